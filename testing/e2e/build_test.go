@@ -287,8 +287,7 @@ func buildsFromRegistry(t *testing.T, l *lab.Lab, b builder) {
 	addr := labRegistry(t, l, h)
 	base, cache := addr+"/base:1", addr+"/cache:1"
 	h.MustMinictl("login", "-u", "joe", "-p", "secret", addr)
-	b.must("FROM busybox\nRUN echo pushed >/base\n", "-t", base, "-")
-	h.MustMinictl("push", base)
+	b.must("FROM busybox\nRUN echo pushed >/base\n", "-t", base, "--push", "-")
 	h.MustMinictl("rmi", base)
 
 	dockerfile := "FROM " + base + "\nRUN grep pushed /base && head -c 16 /dev/urandom >/random\n"

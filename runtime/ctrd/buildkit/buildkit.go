@@ -25,6 +25,7 @@ func solveOptions(o image.Build, tar io.Reader) client.SolveOpt {
 		Frontend:            frontend.Name,
 		FrontendAttrs:       frontend.Attrs(o),
 		AllowedEntitlements: frontend.Entitlements(o),
+		CacheExports:        frontend.InlineCache(o),
 		Session:             []session.Attachable{frontend.Credentials(func(host string) (image.Auth, error) { return o.Auth[host], nil })},
 	}
 
@@ -74,6 +75,10 @@ func solveInSession(ctx context.Context, c *client.Client, opt client.SolveOpt, 
 		FrontendAttrs: opt.FrontendAttrs,
 		Entitlements:  opt.AllowedEntitlements,
 		Exporters:     []*controlapi.Exporter{{Type: opt.Exports[0].Type, Attrs: opt.Exports[0].Attrs}},
+		Cache:         &controlapi.CacheOptions{},
+	}
+	for _, e := range opt.CacheExports {
+		req.Cache.Exports = append(req.Cache.Exports, &controlapi.CacheOptionsEntry{Type: e.Type})
 	}
 
 	// The stream ends with the build, or after some seconds if that never began.

@@ -27,6 +27,8 @@ func runAgainst(t *testing.T, grpc http.HandlerFunc, args ...string) (string, er
 		case strings.HasSuffix(r.URL.Path, "/build"):
 			_, _ = io.Copy(io.Discard, r.Body)
 			_, _ = io.WriteString(w, `{"stream":"built `+r.URL.Query().Get("t")+`"}`)
+		case strings.HasSuffix(r.URL.Path, "/push"):
+			_, _ = io.WriteString(w, `{"stream":", pushed `+r.URL.Query().Get("tag")+`"}`)
 		}
 	}))
 	defer srv.Close()
@@ -66,7 +68,11 @@ func TestRefusals(t *testing.T) {
 		"--build-context a .":                   "--build-context a: want NAME=SOURCE",
 		"--build-context a=oci-layout:///x .":   "--build-context a=oci-layout:///x: not supported",
 		"--cache-from type=s3,bucket=b .":       "--cache-from type=s3 is not supported",
-		"--output type=image,push=true -t a .":  "--output type=image is not supported",
+		"--push .":                              "tag is needed when pushing to registry",
+		"-o type=registry .":                    "tag is needed when pushing to registry",
+		"-o type=image,compression=zstd .":      "compression is not supported; an image takes name and push",
+		"-o type=image,push=maybe .":            "push takes true or false",
+		"-o type=floppy .":                      "--output type=floppy: want a type of",
 		"--progress fancy .":                    "--progress fancy: invalid progress mode",
 		"--progress quiet --build-arg A=b -q .": "BuildKit went away",
 	} {
@@ -76,8 +82,25 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
+// refuse answers as a daemon without a BuildKit of its own does.
+func refuse(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNotImplemented) }
+
+func TestOutputsThatAreImages(t *testing.T) {
+	for args, want := range map[string]string{
+		"-t a:1 -t a:2 -t docker.io/library/a:1 --push -": "built a:1, pushed 1, pushed 2",
+		`-o type=image,"name=a:1,a:2",push=true -`:        "built a:1, pushed 1, pushed 2",
+		"-t a -o type=registry -":                         "built a, pushed latest",
+		"-t a --push --progress quiet -":                  "",
+		"-t a -o type=image -":                            "built a",
+		"-t a -o type=docker -":                           "built a",
+	} {
+		if out, err := runAgainst(t, refuse, strings.Fields(args)...); out != want || err != nil {
+			t.Errorf("%s: %q, %v, want %q", args, out, err, want)
+		}
+	}
+}
+
 func TestOlderDaemon(t *testing.T) {
-	refuse := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNotImplemented) }
 	if out, err := runAgainst(t, refuse, "-t", "a:1", "-"); out != "built a:1" || err != nil {
 		t.Errorf("%q, %v", out, err)
 	}

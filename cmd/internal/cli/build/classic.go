@@ -68,7 +68,7 @@ func (o *options) buildClassic(ctx context.Context, cl *client.Client, c *consol
 func (o *options) needSession() (flags []string) {
 	for flag, given := range map[string]bool{
 		"--secret": len(o.secrets) > 0, "--ssh": len(o.ssh) > 0, "--build-context": len(o.contexts) > 0, "--allow": len(o.allow) > 0,
-		"--output": len(o.outputs) > 0, "--cache-to": len(o.cacheTo) > 0, "--no-cache-filter": len(o.uncached) > 0,
+		"--output": len(o.outputs) > 0 || !o.load, "--cache-to": len(o.cacheTo) > 0, "--no-cache-filter": len(o.uncached) > 0,
 		"--cache-from with a type": slices.ContainsFunc(o.cacheFrom, func(v string) bool { return strings.Contains(v, "type=") }),
 		"--progress rawjson":       o.displayMode() == progressui.RawJSONMode,
 	} {

@@ -5,10 +5,12 @@
 package build
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
+	"strconv"
 	"strings"
 
 	"github.com/docker/cli/opts"
@@ -39,7 +41,7 @@ type options struct {
 	provenance, sbom                                  string
 	cacheFrom, cacheTo, uncached, allow               []string
 	secrets, ssh, contexts, outputs                   []string
-	quiet, noCache, pull, load, compress              bool
+	quiet, noCache, pull, load, push, compress        bool
 }
 
 // NewCommand returns the minictl build command.
@@ -81,6 +83,7 @@ func NewCommand(c *console.Console) *cobra.Command {
 	fs.StringVar(&o.platform, "platform", os.Getenv("DOCKER_DEFAULT_PLATFORM"), "Set target platform for build")
 	fs.StringArrayVarP(&o.outputs, "output", "o", nil, `Write the result to a folder instead of an image (or "type=tar,dest=path")`)
 	fs.BoolVar(&o.load, "load", false, "Keep the result as an image, which is the default without --output")
+	fs.BoolVar(&o.push, "push", false, "Push the image to the registries of its tags")
 	fs.StringVar(&o.idFile, "iidfile", "", "Write the image ID to the file")
 	fs.StringArrayVar(&o.cacheFrom, "cache-from", nil, `External cache sources ("user/app:cache", "type=local,src=path/to/dir")`)
 	fs.StringArrayVar(&o.cacheTo, "cache-to", nil, `Cache export destinations ("user/app:cache", "type=local,dest=path/to/dir")`)
@@ -103,7 +106,7 @@ func validTag(name string) (string, error) {
 }
 
 func (o *options) run(ctx context.Context, cl *client.Client, c *console.Console, where string) error {
-	if err := o.check(where); err != nil {
+	if err := cmp.Or(o.check(where), o.sortOutputs()); err != nil {
 		return err
 	}
 
@@ -114,6 +117,10 @@ func (o *options) run(ctx context.Context, cl *client.Client, c *console.Console
 	}
 
 	id, err := o.build(ctx, cl, c, where)
+	if err == nil && o.push {
+		err = o.pushAll(ctx, cl, c)
+	}
+
 	switch {
 	case err != nil || o.idFile == "":
 		return err
@@ -132,7 +139,7 @@ func (o *options) check(where string) error {
 	}
 
 	for flag, value := range map[string]string{"--provenance": o.provenance, "--sbom": o.sbom} {
-		if value != "" && value != "false" {
+		if wanted, err := strconv.ParseBool(cmp.Or(value, "false")); wanted || err != nil {
 			return fmt.Errorf("%s %s is not supported: an image here has no attestations", flag, value)
 		}
 	}

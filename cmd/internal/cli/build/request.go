@@ -2,7 +2,6 @@ package build
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -47,9 +46,7 @@ func (o *options) solveOptions(
 	if opt.CacheExports, err = caches("--cache-to", o.cacheTo, buildctl.ParseExportCache); err != nil {
 		return opt, done, err
 	}
-	if b.Args["BUILDKIT_INLINE_CACHE"] == "1" {
-		opt.CacheExports = append(opt.CacheExports, buildkit.CacheOptionsEntry{Type: "inline"})
-	}
+	opt.CacheExports = append(opt.CacheExports, frontend.InlineCache(b)...)
 
 	if err := in.add(where, o.file, o.contexts); err != nil {
 		return opt, done, err
@@ -167,42 +164,4 @@ func caches(flag string, values []string, parse func([]string) ([]buildkit.Cache
 		}
 	}
 	return entries, nil
-}
-
-// exports says where the result goes.
-func (o *options) exports() ([]buildkit.ExportEntry, error) {
-	var typed []string
-	for _, v := range o.outputs {
-		switch {
-		case v == "-":
-			v = "type=tar"
-		case !strings.Contains(v, "="):
-			v = "type=local,dest=" + v
-		}
-		typed = append(typed, v)
-	}
-
-	out, err := buildctl.ParseOutput(typed)
-	if err != nil {
-		return nil, fmt.Errorf("--output: %w", err)
-	}
-
-	names := strings.Join(o.tags.GetSlice(), ",")
-	for _, e := range out {
-		switch e.Type {
-		case buildkit.ExporterLocal, buildkit.ExporterTar:
-		case buildkit.ExporterOCI, buildkit.ExporterDocker:
-			if names != "" {
-				e.Attrs["name"] = names
-			}
-		default:
-			return nil, errors.New("--output type=" + e.Type + " is not supported; there are local, tar, oci and docker. " +
-				"Without --output the result is an image, which minictl push sends to a registry")
-		}
-	}
-
-	if len(out) == 0 || o.load {
-		out = append(out, buildkit.ExportEntry{Type: frontend.Exporter, Attrs: map[string]string{"name": names}})
-	}
-	return out, nil
 }

@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"slices"
 	"strings"
 
 	buildkit "github.com/moby/buildkit/client"
@@ -67,10 +66,7 @@ func once(conn net.Conn) func(context.Context, string) (net.Conn, error) {
 
 // solve runs the build and shows it.
 func (o *options) solve(ctx context.Context, builder *buildkit.Client, c *console.Console, opt buildkit.SolveOpt) (id string, err error) {
-	out := c.Out
-	if len(o.outputs) > 0 { // which may be on standard output
-		out = c.Err
-	}
+	out := o.screen(c)
 
 	var screen io.Writer = out
 	if f, ok := out.File(); ok {
@@ -102,7 +98,7 @@ func (o *options) solve(ctx context.Context, builder *buildkit.Client, c *consol
 		return "", frontend.Error(err)
 	}
 
-	if !slices.ContainsFunc(opt.Exports, func(e buildkit.ExportEntry) bool { return e.Type == frontend.Exporter }) {
+	if !o.load {
 		return "", nil
 	}
 
@@ -110,7 +106,7 @@ func (o *options) solve(ctx context.Context, builder *buildkit.Client, c *consol
 	if o.quiet {
 		fmt.Fprintln(c.Out, id)
 	}
-	if mode != progressui.QuietMode && mode != progressui.RawJSONMode {
+	if o.talks() {
 		o.summarize(out, id, warnings)
 	}
 	return id, nil
@@ -133,8 +129,7 @@ func (o *options) summarize(out io.Writer, id string, warnings []buildkit.Vertex
 	}
 
 	fmt.Fprintln(out, "Successfully built", image.ShortID(id))
-	for _, tag := range o.tags.GetSlice() {
-		name, _ := image.NewName(tag) // the flag has checked it
+	for _, name := range o.names() {
 		fmt.Fprintln(out, "Successfully tagged", image.Familiar(name))
 	}
 }

@@ -39,12 +39,12 @@ func newPushCommand(c *console.Console) *cobra.Command {
 	return cmd
 }
 
-// pushClient is what push needs of the daemon.
-type pushClient interface {
+// Pusher is what push needs of the daemon.
+type Pusher interface {
 	ImagePush(ctx context.Context, ref string, o client.ImagePushOptions) (client.ImagePushResponse, error)
 }
 
-func runPush(ctx context.Context, cl pushClient, c *console.Console, name string, o pushOptions) error {
+func runPush(ctx context.Context, cl Pusher, c *console.Console, name string, o pushOptions) error {
 	ref, err := tagged(name, o.all, o.quiet, c.Out)
 	if err != nil {
 		return err
@@ -59,23 +59,28 @@ func runPush(ctx context.Context, cl pushClient, c *console.Console, name string
 		po.Platform = &p
 	}
 
-	if po.RegistryAuth, err = credentials(c, ref.String()); err != nil {
-		return err
-	}
-
-	resp, err := cl.ImagePush(ctx, ref.String(), po)
-	if err != nil {
-		return err
-	}
-	defer resp.Close()
-
 	if !o.quiet {
-		return show(resp, c.Out)
+		return Push(ctx, cl, c, ref.String(), po, c.Out)
 	}
-	if err := show(resp, io.Discard); err != nil {
+	if err := Push(ctx, cl, c, ref.String(), po, io.Discard); err != nil {
 		return err
 	}
 
 	fmt.Fprintln(c.Out, ref.String())
 	return nil
+}
+
+// Push uploads ref, a full name, with the credentials that docker's configuration file has for its registry. Progress goes to out.
+func Push(ctx context.Context, cl Pusher, c *console.Console, ref string, o client.ImagePushOptions, out io.Writer) (err error) {
+	if o.RegistryAuth, err = credentials(c, ref); err != nil {
+		return err
+	}
+
+	resp, err := cl.ImagePush(ctx, ref, o)
+	if err != nil {
+		return err
+	}
+	defer resp.Close()
+
+	return show(resp, out)
 }

@@ -5,10 +5,12 @@ package frontend
 import (
 	"context"
 	"errors"
+	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/buildkit/client"
 	"github.com/moby/buildkit/session"
 	"github.com/moby/buildkit/session/auth"
 	"github.com/moby/buildkit/util/grpcerrors"
@@ -84,6 +86,14 @@ func Entitlements(o image.Build) []string {
 	return nil
 }
 
+// InlineCache returns the export that the build argument BUILDKIT_INLINE_CACHE asks for. BuildKit leaves that to its clients.
+func InlineCache(o image.Build) []client.CacheOptionsEntry {
+	if wanted, _ := strconv.ParseBool(o.Args["BUILDKIT_INLINE_CACHE"]); wanted {
+		return []client.CacheOptionsEntry{{Type: "inline"}}
+	}
+	return nil
+}
+
 // Credentials returns the part of a session that serves registries' credentials. find gets a registry's host as
 // image.RegistryHost spells it. The builder trades them for tokens, so the client need not reach the registry.
 func Credentials(find func(registry string) (image.Auth, error)) session.Attachable {
@@ -110,7 +120,7 @@ func (c credentials) Credentials(_ context.Context, req *auth.CredentialsRequest
 // Error returns BuildKit's message without a prefix, since the cause is usually a mistake in the Dockerfile.
 func Error(err error) error {
 	if grpcerrors.Code(err) == codes.Unavailable {
-		return errdefs.ErrUnavailable.WithMessage("build: BuildKit went away: " + Reason(err))
+		return errdefs.ErrUnavailable.WithMessage("build: BuildKit went away (" + Reason(err) + "): build again; finished steps are cached")
 	}
 	return errors.New(Reason(err))
 }
@@ -121,5 +131,8 @@ func Reason(err error) string {
 	if s, ok := status.FromError(err); ok && s.Message() != "" {
 		text = s.Message()
 	}
-	return strings.TrimPrefix(text, "failed to solve: ")
+	return prefixes.ReplaceAllString(text, "")
 }
+
+// prefixes are those that BuildKit's client and gRPC put before a cause.
+var prefixes = regexp.MustCompile(`^((failed to (solve|receive status)|error reading from server): |rpc error: code = \w+ desc = )*`)

@@ -1,8 +1,13 @@
 package frontend
 
 import (
+	"errors"
+	"fmt"
 	"maps"
 	"testing"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/minictl/minictl/runtime/image"
 )
@@ -26,5 +31,28 @@ func TestAttrs(t *testing.T) {
 
 	if got := Attrs(image.Build{}); len(got) != 0 {
 		t.Errorf("nothing asked for: %v", got)
+	}
+}
+
+func TestInlineCache(t *testing.T) {
+	t.Parallel()
+	for value, want := range map[string]int{"1": 1, "true": 1, "0": 0, "": 0} {
+		if got := InlineCache(image.Build{Args: map[string]string{"BUILDKIT_INLINE_CACHE": value}}); len(got) != want {
+			t.Errorf("%q: %v", value, got)
+		}
+	}
+}
+
+func TestError(t *testing.T) {
+	t.Parallel()
+	lost := fmt.Errorf("failed to receive status: %w", status.Error(codes.Unavailable, "error reading from server: EOF"))
+
+	for want, err := range map[string]error{
+		"build: BuildKit went away (EOF): build again; finished steps are cached": lost,
+		`process "echo failed to solve: x" did not complete`:                      errors.New(`failed to solve: process "echo failed to solve: x" did not complete`),
+	} {
+		if got := Error(err).Error(); got != want {
+			t.Errorf("%q, want %q", got, want)
+		}
 	}
 }

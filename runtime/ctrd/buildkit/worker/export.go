@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/containerd/containerd/v2/core/images"
@@ -44,7 +45,9 @@ func (e hostExporter) Resolve(ctx context.Context, id int, attrs map[string]stri
 		if err != nil {
 			return nil, fmt.Errorf("tag %q: %w", given, err)
 		}
-		names = append(names, name)
+		if !slices.Contains(names, name) {
+			names = append(names, name)
+		}
 	}
 
 	own := map[string]string{}
