@@ -50,3 +50,8 @@ type CachePrune struct {
 	// Deleting stops at Reserved, or once the cache is within MaxUsed and the disk has MinFree.
 	Reserved, MaxUsed, MinFree int64
 }
+
+// Spares reports whether a filter or a limit keeps some of the cache.
+func (p CachePrune) Spares() bool {
+	return len(p.Filters) > 0 || p.Unused > 0 || p.Reserved > 0 || p.MaxUsed > 0 || p.MinFree > 0
+}

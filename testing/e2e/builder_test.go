@@ -33,10 +33,26 @@ func builderPid(t *testing.T, h *lab.Host) string {
 	return pids[0]
 }
 
+// withStrictUmask returns a program that runs minictl as a hardened system would.
+func withStrictUmask(t *testing.T) string {
+	t.Helper()
+	bin, err := lab.Binary()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	script := filepath.Join(t.TempDir(), "minictl")
+	if err := os.WriteFile(script, []byte("#!/bin/sh\numask 077\nexec '"+bin+"' \"$@\"\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	return script
+}
+
 // TestBuilderLife ends builds in every way, on a host that has only crun. Nothing may be left but the cache.
 func TestBuilderLife(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
+	l.UseDaemon(withStrictUmask(t))
 	h := withCrun(t, l, "host1")
 	b := minictlBuilder(t, h)
 
@@ -98,6 +114,10 @@ func TestBuilderLife(t *testing.T) {
 	both.Wait()
 	count(1)
 
+	t.Log("the umask of the daemon's caller reaches no step or container")
+	b.must("FROM busybox\nCOPY <<END /new/file\ntext\nEND\nWORKDIR /work\nUSER 1000\nRUN cat /new/file /etc/resolv.conf /etc/hosts && ls /work\n", "-t", "modes", "-")
+	h.MustMinictl("run", "--rm", "modes", "cat", "/new/file", "/etc/resolv.conf", "/etc/hosts")
+
 	t.Log("the client is interrupted")
 	p := hang()
 	if err := p.Signal(syscall.SIGTERM); err != nil {
@@ -138,6 +158,20 @@ func TestBuilderLife(t *testing.T) {
 	sh(h, "cd /var/lib/minictl/builder/* && printf another >workerid")
 	h.RestartDaemon()
 	count(1)
+
+	t.Log("a database of the cache is damaged")
+	h.StopDaemon()
+	sh(h, "cd /var/lib/minictl/builder/* && yes | head -c 65536 >metadata_v2.db")
+	h.RestartDaemon()
+	b.fails("`minictl builder prune` discards it", "FROM busybox\n", "-")
+	if out, warning, code := h.Minictl("system", "df"); code != 0 || !strings.Contains(warning, "the build cache is not counted") {
+		t.Errorf("df: code %d\n%s%s", code, out, warning)
+	}
+	if _, _, code := h.Minictl("builder", "prune", "-f", "--filter", "until=1h"); code == 0 {
+		t.Error("a prune that is to spare some of the cache discards it")
+	}
+	h.MustMinictl("system", "prune", "-f")
+	count(1)
 }
 
 // TestBuildFillsDisk checks that a build ends at the disk's reserve, and gives the space back.
@@ -164,6 +198,15 @@ func TestBuildFillsDisk(t *testing.T) {
 		return nil
 	})
 	h.MustMinictl("run", "--rm", "busybox", "true")
+
+	t.Log("something else fills the disk to its last block while no builder runs")
+	b.must("FROM busybox\nRUN fallocate -l 20M /much\n", "-o", "type=cacheonly", "-")
+	awaitIdleCache(l, h)
+	sh(h, "kill -9 "+builderPid(t, h)+"; cat /dev/zero >/run/disk/other || true")
+
+	h.MustMinictl("system", "df")
+	h.MustMinictl("builder", "prune", "-f")
+	sh(h, "fallocate -l 10M /run/disk/freed")
 }
 
 // TestExternalBuilder gives one daemon another's BuildKit, which is as good as a buildkitd.

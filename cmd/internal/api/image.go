@@ -8,5 +8,6 @@ type Progress interface {
 	Stream(text string)
 }
 
-// HeaderBuilderError repeats why /grpc or /session has failed. docker's client drops the body of a refused upgrade.
+// HeaderBuilderError repeats why /grpc or /session has failed, since docker's client drops the body of a refused upgrade. In the
+// answer of /system/df, it says why the build cache is missing.
 const HeaderBuilderError = "Minictl-Builder-Error"

@@ -2,10 +2,9 @@ package daemon
 
 import (
 	"context"
+	"net/netip"
 	"path/filepath"
 	"strings"
-
-	"net/netip"
 
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 

@@ -140,13 +140,19 @@ func (b *Builtin) Cache(ctx context.Context) ([]build.CacheRecord, error) {
 	return out, nil
 }
 
-// Prune deletes from the build cache what no running build uses.
+// Prune deletes from the build cache what no running build uses. If that means all, it also gets rid of a cache that keeps the
+// worker from starting.
 func (b *Builtin) Prune(ctx context.Context, o image.CachePrune) (report build.CachePruneReport, err error) {
 	if b.neverBuilt() {
 		return report, nil
 	}
 
 	c, err := b.client(ctx)
+	if errors.Is(err, errBroken) && !o.Spares() {
+		if err = b.worker.unlessRunning(func() error { return os.RemoveAll(b.cfg.Worker.Databases()) }); err == nil {
+			c, err = b.client(ctx)
+		}
+	}
 	if err != nil {
 		return report, err
 	}

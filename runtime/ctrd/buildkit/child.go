@@ -22,6 +22,9 @@ import (
 	"github.com/minictl/minictl/runtime/ctrd/buildkit/worker"
 )
 
+// errBroken marks a worker that ended before it served.
+var errBroken = errdefs.ErrUnavailable.WithMessage("if the build cache is damaged, `minictl builder prune` discards it")
+
 // child is the worker's process.
 type child struct {
 	socket string
@@ -50,7 +53,7 @@ func startChild(ctx context.Context, cfg Config) (_ process, err error) {
 		return c, nil
 	case <-c.gone:
 		kill()
-		return nil, fmt.Errorf("start the builder: %w: %w", failure, errdefs.ErrUnavailable)
+		return nil, fmt.Errorf("start the builder: %w: %w", failure, errBroken)
 	case <-ctx.Done():
 		c.stop()
 		return nil, context.Cause(ctx)
@@ -94,7 +97,8 @@ func runChild(ctx context.Context, cfg Config, ready chan<- struct{}) error {
 	line, _ := bufio.NewReader(out).ReadString('\n') // empty if it has crashed
 	if line = strings.TrimSpace(line); line != worker.Ready {
 		exit := cmd.Wait()
-		return errors.New(cmp.Or(line, fmt.Sprint(exit, ": ", log.crash)))
+		crash, _, _ := strings.Cut(log.crash, "\n")
+		return errors.New(cmp.Or(line, crash, fmt.Sprint(exit)))
 	}
 
 	close(ready)

@@ -112,6 +112,17 @@ func (d *onDemand) stop() {
 	}
 }
 
+// unlessRunning calls do if no process runs, and keeps one from starting meanwhile.
+func (d *onDemand) unlessRunning(do func() error) error {
+	d.lock()
+	defer d.unlock()
+
+	if d.running != nil {
+		return nil
+	}
+	return do()
+}
+
 // close ends the process for good.
 func (d *onDemand) close() {
 	d.lock()

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"net"
@@ -89,6 +90,20 @@ func (s *server) tunnel(w http.ResponseWriter, c *call, open func(context.Contex
 	return nil
 }
 
+// buildCache lists the cache. A builder that fails must not hide what else fills the disk, so its error is only noted.
+func (s *server) buildCache(w http.ResponseWriter, c *call) []build.CacheRecord {
+	if s.Builder == nil {
+		return []build.CacheRecord{}
+	}
+
+	records, err := s.Builder.Cache(c.Context())
+	if err != nil && c.Context().Err() == nil {
+		s.Log.Warn("the build cache is left out of the disk usage", "err", err)
+		w.Header().Set(api.HeaderBuilderError, s.message(err))
+	}
+	return orEmpty(records)
+}
+
 // buildPrune frees nothing on an external BuildKit, but does not fail: docker system prune calls it.
 func (s *server) buildPrune(w http.ResponseWriter, c *call) error {
 	o, matches, err := pruneOptions(c)
@@ -150,8 +165,13 @@ func addCacheFilter(o *image.CachePrune, key, value string) error {
 		o.Filters = append(o.Filters, "id~="+strconv.Quote("^"+regexp.QuoteMeta(value)))
 	case "type", "description", "parents":
 		o.Filters = append(o.Filters, key+"=="+strconv.Quote(value))
+	case "inuse", "shared", "private": // BuildKit asks only whether a record has these
+		if is, err := strconv.ParseBool(cmp.Or(value, "true")); err != nil || !is {
+			return apierror.Invalid("invalid filter %s: it takes only the value true", quoted(key+"="+value))
+		}
+		o.Filters = append(o.Filters, key)
 	default:
-		return apierror.Invalid("invalid filter %s: there are until, id, type, description and parents", quoted(key))
+		return apierror.Invalid("invalid filter %s: there are until, id, type, description, parents, inuse, shared and private", quoted(key))
 	}
 	return nil
 }

@@ -129,6 +129,7 @@ func TestBuildPrune(t *testing.T) {
 		"all=1&keep-storage=1&max-used-space=2&min-free-space=3": {{All: true, Reserved: 1, MaxUsed: 2, MinFree: 3}},
 		`filters={"until":["2h"]}`:                               {{Unused: 2 * time.Hour}},
 		`filters={"type":["exec.cachemount"],"label!":["a"]}`:    {{Filters: []string{`type=="exec.cachemount"`}}},
+		`filters={"private":["true"]}`:                           {{Filters: []string{"private"}}},
 		`filters={"label":["a"]}`:                                nil,
 	} {
 		f := &fakeBuilder{}

@@ -46,9 +46,13 @@ func (s *server) systemDisk(w http.ResponseWriter, c *call) error {
 		}
 	}
 
-	du, err := s.measure(c.Context(), func(kind string) bool { return len(kinds) == 0 || kinds[kind] })
+	wanted := func(kind string) bool { return len(kinds) == 0 || kinds[kind] }
+	du, err := s.measure(c.Context(), wanted)
 	if err != nil {
 		return err
+	}
+	if wanted("build-cache") {
+		du.BuildCache = s.buildCache(w, c)
 	}
 
 	out := struct {
@@ -63,15 +67,6 @@ func (s *server) systemDisk(w http.ResponseWriter, c *call) error {
 
 // measure leaves the kinds that are not wanted nil, which clients tell from empty.
 func (s *server) measure(ctx context.Context, wanted func(kind string) bool) (du diskUsage, err error) {
-	if wanted("build-cache") {
-		if s.Builder != nil {
-			if du.BuildCache, err = s.Builder.Cache(ctx); err != nil {
-				return du, err
-			}
-		}
-		du.BuildCache = orEmpty(du.BuildCache)
-	}
-
 	if wanted("image") {
 		if du.LayersSize, err = s.Image.LayersSize(ctx); err != nil {
 			return du, err

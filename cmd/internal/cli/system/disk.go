@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"strings"
 
 	"github.com/docker/cli/cli/command/formatter"
@@ -13,6 +14,7 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/container"
@@ -33,7 +35,12 @@ func newDfCommand(c *console.Console) *cobra.Command {
 		ValidArgsFunction:     complete.None,
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, _ []string) error {
-			return runDf(ctx, cl, c.Out, format, verbose)
+			var header http.Header
+			err := runDf(console.KeepHeader(ctx, &header), cl, c.Out, format, verbose)
+			if why := header.Get(api.HeaderBuilderError); why != "" {
+				c.Warn([]string{"the build cache is not counted: " + why})
+			}
+			return err
 		}),
 	}
 	cmd.Flags().BoolVarP(&verbose, "verbose", "v", false, "Show detailed information on space usage")

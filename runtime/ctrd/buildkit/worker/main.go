@@ -34,7 +34,7 @@ const CgroupParent = "/minictl-build"
 
 // Config is sent as JSON on the worker's standard input. The worker ends when that is closed, as when the daemon is killed.
 type Config struct {
-	Root        string // keeps the cache's databases
+	Root        string // exists once there is a cache
 	State       string // holds the sockets
 	Containerd  string // its socket
 	Images      string // containerd namespace of the host's images
@@ -48,6 +48,9 @@ func (c Config) Socket() string { return filepath.Join(c.State, "buildkit.sock")
 
 // HostSocket returns the path at which the worker expects ServeHost.
 func (c Config) HostSocket() string { return filepath.Join(c.State, "host.sock") }
+
+// Databases returns the directory with the worker's half of the cache. A worker that finds it gone deletes containerd's half.
+func (c Config) Databases() string { return filepath.Join(c.Root, c.Snapshotter) }
 
 // scratch returns a path in the file system that only the worker sees, and that goes with it.
 func (c Config) scratch(name string) string { return filepath.Join(c.State, "scratch", name) }

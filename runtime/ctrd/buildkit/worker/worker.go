@@ -65,7 +65,7 @@ func (w *hostWorker) options(ctx context.Context, c *containerd.Client) (opt bas
 	leases := leaseutil.WithNamespace(c.LeasesService(), Namespace)
 
 	opt = base.WorkerOpt{
-		Root: filepath.Join(cfg.Root, cfg.Snapshotter),
+		Root: cfg.Databases(),
 		// Without label.Snapshotter: buildx would take that as leave to send indexes, and an image here is one manifest.
 		Labels:          map[string]string{label.Executor: "oci", label.Hostname: hostname},
 		Platforms:       []ocispec.Platform{platforms.Normalize(platforms.DefaultSpec())},
@@ -84,7 +84,7 @@ func (w *hostWorker) options(ctx context.Context, c *containerd.Client) (opt bas
 		return opt, fmt.Errorf("open the build cache: %w", err)
 	}
 	if opt.MetadataStore, err = metadata.NewStore(filepath.Join(opt.Root, "metadata_v2.db")); err != nil {
-		return opt, fmt.Errorf("%w: to start with an empty build cache, delete %s", err, opt.Root)
+		return opt, err
 	}
 	if opt.GCPolicy, err = cachePolicy(opt.Root); err != nil {
 		return opt, err
