@@ -2,7 +2,7 @@
 # by hand, and host 2 is a witness.
 restarted() { [ "$(running)" = site ]; }
 step 'restart policies hold' soon restarted
-step "docker's socket after a boot" has_api site
+step "docker's socket after a boot" soon has_api site
 signalled() { minictl inspect -f '{{.State.ExitCode}}' last | grep -x 5 && minictl run --rm -v seen:/seen busybox grep ' 0% packet loss' /seen/ping; }
 step 'its STOPSIGNAL came while there was a network' signalled
 
