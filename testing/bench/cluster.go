@@ -145,22 +145,23 @@ func (g *growing) settled() error {
 }
 
 // traffic measures each idle host's traffic on eth0 and its CPU time.
-func (g *growing) traffic() error {
-	before, used, err := g.counters()
-	if err != nil {
-		return err
+func (g *growing) traffic() (err error) {
+	before := make([]activity, len(g.hosts))
+	for i, h := range g.hosts {
+		if before[i], err = activityOf(h); err != nil {
+			return err
+		}
 	}
 
 	time.Sleep(quietTime)
-	after, now, err := g.counters()
-	if err != nil {
-		return err
-	}
-
 	var perHost, busy sample
-	for i := range after {
-		perHost = append(perHost, float64(after[i]-before[i])*8/1000/quietTime.Seconds())
-		busy = append(busy, 100*(now[i]-used[i]).Seconds()/quietTime.Seconds())
+	for i, h := range g.hosts {
+		after, err := activityOf(h)
+		if err != nil {
+			return err
+		}
+		cpu, traffic := after.since(before[i], quietTime)
+		busy, perHost = append(busy, cpu), append(perHost, traffic)
 	}
 
 	g.table.add(figure{
@@ -172,32 +173,27 @@ func (g *growing) traffic() error {
 	return nil
 }
 
-func (g *growing) counters() (bytes []uint64, cpu []time.Duration, err error) {
-	for _, h := range g.hosts {
-		used, err := h.CPU()
-		if err != nil {
-			return nil, nil, err
-		}
-		cpu = append(cpu, used)
-	}
-	bytes, err = g.bytes()
-	return bytes, cpu, err
+// activity is what a host has done so far.
+type activity struct {
+	cpu   time.Duration
+	bytes uint64 // on eth0, in both directions
 }
 
-func (g *growing) bytes() ([]uint64, error) {
-	var out []uint64
-	for _, h := range g.hosts {
-		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/dev", h.Pid()))
-		if err != nil {
-			return nil, err
-		}
-		n, err := interfaceBytes(string(text), "eth0")
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", h.Name(), err)
-		}
-		out = append(out, n)
+func activityOf(h *lab.Host) (a activity, err error) {
+	if a.cpu, err = h.CPU(); err != nil {
+		return a, err
 	}
-	return out, nil
+
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/dev", h.Pid()))
+	if err == nil {
+		a.bytes, err = interfaceBytes(string(text), "eth0")
+	}
+	return a, err
+}
+
+// since returns the per cent of a processor and the kbit/s since an earlier time.
+func (a activity) since(before activity, d time.Duration) (busy, traffic float64) {
+	return 100 * (a.cpu - before.cpu).Seconds() / d.Seconds(), float64(a.bytes-before.bytes) * 8 / 1000 / d.Seconds()
 }
 
 // interfaceBytes returns an interface's received plus sent bytes, from the text of /proc/net/dev (proc_pid_net(5)).

@@ -164,6 +164,11 @@ func (b *bench) parts() []part {
 		{"remote", b.remoteExec},
 		{"cluster", b.clusters},
 		{"noise", b.noise},
+		{"scale-hosts", b.scale(moreHosts())},
+		{"scale-containers", b.scale(moreContainers())},
+		{"scale-endpoints", b.scale(moreEndpoints())},
+		{"scale-services", b.scale(moreServices())},
+		{"lifetimes", b.lifetimes},
 	}
 }
 

@@ -1,0 +1,111 @@
+package main
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"github.com/minictl/minictl/testing/lab"
+)
+
+const (
+	usualLifetimes = 10_000
+	warmLifetimes  = 300 // fill the caches and the list of recent events first
+
+	// restTime lets Go's collector, which runs every two minutes at least, and containerd's do their work.
+	restTime = 150 * time.Second
+)
+
+// lifetimes runs many short containers on an overlay, and compares what their host and another hold before and after.
+func (b *bench) lifetimes() error {
+	s, err := b.newSite(2)
+	if err != nil {
+		return err
+	}
+	defer s.lab.Close()
+
+	n := b.rounds(usualLifetimes)
+	var held [2][]figure
+	for i, count := range []int{warmLifetimes, n} {
+		b.Logf("%s running %d containers", time.Now().Format(time.TimeOnly), count)
+		err := inParallel(0, count, func(int) error {
+			_, err := cli(s.hosts[0], "run", "--rm", "--network", overlay, "--publish", "80", "busybox", "echo", "hello")
+			return err
+		})
+		if err != nil {
+			return err
+		}
+
+		time.Sleep(restTime)
+		for _, h := range s.hosts {
+			figures, err := holdings(h)
+			if err != nil {
+				return err
+			}
+			held[i] = append(held[i], figures...)
+		}
+	}
+
+	for i, f := range held[1] {
+		f.what = fmt.Sprintf("after %d containers on %s, %s", n, s.hosts[0].Name(), f.what)
+		f.against, f.peer = "before", held[0][i].values
+		b.table.add(f)
+	}
+	return nil
+}
+
+// holdings returns what a host's daemon holds.
+func holdings(h *lab.Host) ([]figure, error) {
+	pid := h.Running().Pid()
+	memory, err := memoryOf(pid)
+	if err != nil {
+		return nil, err
+	}
+
+	files, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
+	if err != nil {
+		return nil, err
+	}
+
+	goroutines, err := numberFrom(cli(h, "info", "--format", "{{.NGoroutines}}"))
+	if err != nil {
+		return nil, err
+	}
+
+	disk, err := diskUsage(h.Path("/var/lib/minictl"), h.Path("/run"))
+	return []figure{
+		{what: h.Name() + ": private memory", values: sample{memory.Private}, format: "%.1f MB"},
+		{what: h.Name() + ": descriptors", values: sample{float64(len(files))}, format: "%.0f"},
+		{what: h.Name() + ": goroutines", values: sample{goroutines}, format: "%.0f"},
+		{what: h.Name() + ": disk", values: sample{disk}, format: "%.1f MB"},
+	}, err
+}
+
+func numberFrom(c call, err error) (n float64, _ error) {
+	if err == nil {
+		_, err = fmt.Sscan(c.out, &n)
+	}
+	return n, err
+}
+
+// diskUsage returns the MB that the files below some folders take.
+func diskUsage(folders ...string) (mb float64, err error) {
+	for _, folder := range folders {
+		err := filepath.WalkDir(folder+"/", func(_ string, d fs.DirEntry, err error) error {
+			if err != nil {
+				return err
+			}
+			if info, err := d.Info(); err == nil { // else it has just gone
+				mb += float64(info.Sys().(*syscall.Stat_t).Blocks) * 512 / 1e6
+			}
+			return nil
+		})
+		if err != nil {
+			return 0, err
+		}
+	}
+	return mb, nil
+}

@@ -1,0 +1,258 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/minictl/minictl/testing/lab"
+)
+
+// scaleFactor is how much larger than usual a cluster is made.
+const scaleFactor = 10
+
+// dimension is one way for a cluster to grow.
+type dimension struct {
+	what  string
+	usual int
+	hosts int // to begin with
+	add   func(s *site, from, to int) error
+}
+
+func moreHosts() dimension {
+	return dimension{"hosts", 5, 1, func(s *site, from, to int) error {
+		for len(s.hosts) < to {
+			if _, err := s.join(s.boot()); err != nil {
+				return err
+			}
+		}
+		return inParallel(from, to, func(i int) error { return s.sleeper(s.hosts[i], i) })
+	}}
+}
+
+func moreContainers() dimension {
+	return dimension{"containers on a host", 50, 2, func(s *site, from, to int) error {
+		return inParallel(from, to, func(i int) error { return s.sleeper(s.hosts[0], i) })
+	}}
+}
+
+// moreEndpoints leaves the first host, where everything is measured, with few of them.
+func moreEndpoints() dimension {
+	return dimension{"endpoints on a network", 100, 5, func(s *site, from, to int) error {
+		return inParallel(from, to, func(i int) error { return s.sleeper(s.hosts[1+i%(len(s.hosts)-1)], i) })
+	}}
+}
+
+func moreServices() dimension {
+	return dimension{"services", 20, 3, func(s *site, from, to int) error {
+		return inParallel(from, to, func(i int) error {
+			return s.service("idle"+strconv.Itoa(i), "--publish", fmt.Sprintf("%d:80", 20000+i))
+		})
+	}}
+}
+
+// inParallel calls do with each number of a range, a few at a time.
+func inParallel(from, to int, do func(i int) error) error {
+	var g errgroup.Group
+	g.SetLimit(4)
+	for i := from; i < to; i++ {
+		g.Go(func() error { return do(i) })
+	}
+	return g.Wait()
+}
+
+// scale returns the part that measures a cluster at its usual size in one dimension, and then at ten times that.
+func (b *bench) scale(d dimension) func() error {
+	return func() error {
+		s, err := b.newSite(d.hosts)
+		if err != nil {
+			return err
+		}
+		defer s.lab.Close()
+
+		var sizes [2][]figure
+		for i, r := range [][2]int{{0, d.usual}, {d.usual, scaleFactor * d.usual}} {
+			b.Logf("%s growing to %d %s", time.Now().Format(time.TimeOnly), r[1], d.what)
+			if err := d.add(s, r[0], r[1]); err != nil {
+				return fmt.Errorf("grow to %d %s: %w", r[1], d.what, err)
+			}
+			if sizes[i], err = s.figures(); err != nil {
+				return fmt.Errorf("with %d %s: %w", r[1], d.what, err)
+			}
+		}
+
+		for i, f := range sizes[1] {
+			f.what = fmt.Sprintf("%d %s: %s", scaleFactor*d.usual, d.what, f.what)
+			f.against, f.peer = strconv.Itoa(d.usual), sizes[0][i].values
+			b.table.add(f)
+		}
+		return nil
+	}
+}
+
+// site is a cluster with one large overlay, and a service on it that can be updated.
+type site struct {
+	lab     *lab.Lab
+	image   string // its file
+	hosts   []*lab.Host
+	booted  int
+	token   string
+	updates int
+}
+
+func (b *bench) newSite(hosts int) (_ *site, err error) {
+	image, err := filepath.Abs(busybox)
+	if err != nil {
+		return nil, err
+	}
+
+	s := &site{lab: lab.New(b), image: image}
+	defer func() {
+		if err != nil {
+			s.lab.Close()
+		}
+	}()
+
+	first := s.boot()
+	first.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
+	first.MustMinictl("network", "create", "-d", "overlay", "--subnet", "10.8.0.0/20", overlay)
+	s.hosts, s.token = []*lab.Host{first}, strings.TrimSpace(first.MustMinictl("cluster", "token", "-q"))
+
+	for len(s.hosts) < hosts {
+		if _, err := s.join(s.boot()); err != nil {
+			return nil, err
+		}
+	}
+	return s, s.service("updated", "--constraint", "node.hostname=="+first.Name())
+}
+
+// boot starts a host that is no member yet.
+func (s *site) boot() *lab.Host {
+	s.booted++
+	h := s.lab.Host("host" + strconv.Itoa(s.booted))
+	h.Daemon()
+	h.MustMinictl("load", "-q", "-i", s.image)
+	return h
+}
+
+func (s *site) join(h *lab.Host) (call, error) {
+	s.hosts = append(s.hosts, h)
+	return cli(h, "cluster", "join", "--token", s.token, s.hosts[0].Addr().String())
+}
+
+func (s *site) sleeper(h *lab.Host, i int) error {
+	_, err := cli(h, "run", "-d", "--name", "sleeper"+strconv.Itoa(i), "--network", overlay, "busybox", "sleep", "1d")
+	return err
+}
+
+// service creates a service with one replica, which stops at once and is not watched after a start.
+func (s *site) service(name string, more ...string) error {
+	args := []string{"service", "create", "--quiet", "--name", name, "--network", overlay, "--init", "--update-monitor", "1ms"}
+	_, err := cli(s.hosts[0], append(append(args, more...), "busybox", "httpd", "-f")...)
+	return err
+}
+
+// figures measures the cluster as it is, at its first host.
+func (s *site) figures() ([]figure, error) {
+	figures, err := s.idle()
+	if err != nil {
+		return nil, err
+	}
+
+	for _, m := range []struct {
+		what string
+		do   func() (float64, error)
+	}{
+		{"`run --rm` on the overlay", s.command(runTrue(overlay)...)},
+		{"`ps`", s.command("ps")},
+		{"`service update` of one replica", s.update},
+		{"a daemon's restart", s.restart},
+		{"`cluster join`", s.visit},
+	} {
+		t := &timed{do: m.do}
+		if err := race(fewRounds, t); err != nil {
+			return nil, fmt.Errorf("%s: %w", m.what, err)
+		}
+		figures = append(figures, figure{what: m.what, values: t.took})
+	}
+	return figures, nil
+}
+
+func (s *site) command(args ...string) func() (float64, error) {
+	return func() (float64, error) {
+		c, err := cli(s.hosts[0], args...)
+		return ms(c.wall), err
+	}
+}
+
+func (s *site) update() (float64, error) {
+	s.updates++
+	return s.command("service", "update", "--quiet", "--env-add", "N="+strconv.Itoa(s.updates), "updated")()
+}
+
+// restart times a daemon from its start until it answers, which it does with all its containers restored.
+func (s *site) restart() (float64, error) {
+	s.hosts[0].StopDaemon()
+	begin := time.Now()
+	s.hosts[0].RestartDaemon()
+	took := ms(time.Since(begin))
+
+	return took, s.awaitMembers()
+}
+
+// visit times the join of a host, which then leaves again.
+func (s *site) visit() (float64, error) {
+	h := s.boot()
+	defer h.Halt()
+
+	c, err := s.join(h)
+	if s.hosts = s.hosts[:len(s.hosts)-1]; err != nil {
+		return 0, err
+	}
+
+	_, err = cli(h, "cluster", "leave", "--force")
+	return ms(c.wall), errors.Join(err, s.awaitMembers())
+}
+
+func (s *site) awaitMembers() error {
+	return until(func() error {
+		c, err := cli(s.hosts[0], "node", "ls", "--format", "{{.Status}}")
+		if n := strings.Count(c.out, "Ready"); err == nil && n != len(s.hosts) {
+			err = fmt.Errorf("%d hosts of %d are ready", n, len(s.hosts))
+		}
+		return err
+	})
+}
+
+// idle watches the first host, which also leads, while nothing happens.
+func (s *site) idle() ([]figure, error) {
+	if err := s.awaitMembers(); err != nil {
+		return nil, err
+	}
+
+	h := s.hosts[0]
+	time.Sleep(quietTime / 3)
+	before, err := activityOf(h)
+	if err != nil {
+		return nil, err
+	}
+
+	time.Sleep(quietTime)
+	after, err := activityOf(h)
+	if err != nil {
+		return nil, err
+	}
+
+	memory, err := memoryOf(h.Running().Pid())
+	busy, traffic := after.since(before, quietTime)
+	return []figure{
+		{what: "an idle host's processor", values: sample{busy}, format: "%.2f %%"},
+		{what: "… its traffic", values: sample{traffic}, format: "%.0f kbit/s"},
+		{what: "… its daemon's private memory", values: sample{memory.Private}, format: "%.0f MB"},
+	}, err
+}
