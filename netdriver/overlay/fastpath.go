@@ -46,7 +46,7 @@ func (d *Driver) syncFastPath(c *nl.Conn, nw *network) error {
 		nw.fast, err = d.newFastPath()
 	}
 	if err == nil {
-		err = nw.fast.Set(c, fastPorts(nw.endpoints, nw.tunnel))
+		err = nw.fast.Set(c, fastPorts(nw.endpoints, nw.seen))
 	}
 	if err == nil {
 		return nil
@@ -68,18 +68,12 @@ func (d *Driver) closeFastPath(nw *network, cause error) {
 	nw.slow = cause
 }
 
-// tunnelPort is the tunnel as the bridge sees it.
-type tunnelPort struct {
-	index int
-	fdb   []nl.Entry
-}
-
 // fastPorts returns the port of each MAC. As on the bridge, a local endpoint wins over a peer. Peers beyond the fast path's
 // capacity are left to the bridge, whose 1,024 ports always fit.
-func fastPorts(endpoints map[netdriver.EndpointID]localEndpoint, tunnel tunnelPort) map[nl.HardwareAddr]fastpath.Port {
-	ports := make(map[nl.HardwareAddr]fastpath.Port, len(endpoints)+len(tunnel.fdb))
-	for _, e := range tunnel.fdb[:min(len(tunnel.fdb), max(0, fastpath.Capacity-len(endpoints)))] {
-		ports[e.MAC] = fastpath.Port{Index: tunnel.index}
+func fastPorts(endpoints map[netdriver.EndpointID]localEndpoint, seen observed) map[nl.HardwareAddr]fastpath.Port {
+	ports := make(map[nl.HardwareAddr]fastpath.Port, len(endpoints)+len(seen.fdb))
+	for _, e := range seen.fdb[:min(len(seen.fdb), max(0, fastpath.Capacity-len(endpoints)))] {
+		ports[e.MAC] = fastpath.Port{Index: seen.tunnel}
 	}
 
 	owners := make(map[nl.HardwareAddr]int, len(endpoints))

@@ -236,17 +236,17 @@ func TestFastPorts(t *testing.T) {
 		"plain": local(2, 12), "just moved here": local(3, 13), "not attached yet": local(4, 0), "twin": local(5, 15), "other twin": local(5, 16),
 		"without a MAC": {port: 17},
 	}
-	tunnel := tunnelPort{index: 9, fdb: []nl.Entry{{MAC: mac(3)}, {MAC: mac(4)}, {MAC: mac(6)}}}
+	seen := observed{tunnel: 9, tables: tables{fdb: []nl.Entry{{MAC: mac(3)}, {MAC: mac(4)}, {MAC: mac(6)}}}}
 
 	want := map[nl.HardwareAddr]fastpath.Port{mac(2): {Index: 12, Veth: true}, mac(3): {Index: 13, Veth: true}, mac(6): {Index: 9}}
-	if got := fastPorts(endpoints, tunnel); !maps.Equal(got, want) {
+	if got := fastPorts(endpoints, seen); !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 
 	for i := range 2 * fastpath.Capacity {
-		tunnel.fdb = append(tunnel.fdb, nl.Entry{MAC: nl.HardwareAddr{2, 4: byte(i >> 8), 5: byte(i)}})
+		seen.fdb = append(seen.fdb, nl.Entry{MAC: nl.HardwareAddr{2, 4: byte(i >> 8), 5: byte(i)}})
 	}
-	if got := fastPorts(endpoints, tunnel); len(got) > fastpath.Capacity || got[mac(2)] != want[mac(2)] {
+	if got := fastPorts(endpoints, seen); len(got) > fastpath.Capacity || got[mac(2)] != want[mac(2)] {
 		t.Errorf("with too many peers there are %d MACs, and the local one has %v", len(got), got[mac(2)])
 	}
 }

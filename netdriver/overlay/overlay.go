@@ -2,8 +2,8 @@
 // Its ports are the local containers and one VXLAN device (RFC 7348) that reaches all other hosts.
 //
 // The tunnel learns nothing from traffic. SetPeers supplies each remote endpoint's address, MAC and host, and the
-// driver writes them as permanent neighbour and FDB entries. It compares against the kernel's tables instead of a
-// cache, so a daemon that restarts or crashes midway needs no recovery step.
+// driver writes them as permanent neighbour and FDB entries. It begins with the kernel's tables, so a daemon that
+// restarts or crashes midway needs no recovery step. Ensure and Repair read them again.
 //
 // Frames between known endpoints bypass br0; see netdriver/fastpath.
 package overlay
@@ -52,7 +52,7 @@ type Driver struct {
 	tuned    bool // the neighbour tables' limits have been raised
 }
 
-// network is the desired state of one network. The observed state is always read from the kernel.
+// network is the state of one network.
 type network struct {
 	id netdriver.NetworkID
 
@@ -64,7 +64,7 @@ type network struct {
 	lastMAC   map[netip.Addr]nl.HardwareAddr // what containers may have cached; omits MACs derived from IPv4 addresses
 	peersSet  bool                           // until SetPeers is called, an earlier daemon's entries are kept
 
-	tunnel  tunnelPort     // as last written
+	seen    observed
 	cleared bool           // the namespace has no fast path but fast
 	fast    *fastpath.Path // nil while the bridge forwards everything
 	slow    error          // why the fast path was given up; written with the Driver's mutex held too
@@ -163,10 +163,12 @@ func (d *Driver) Join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	nw.spec = &n
 	present := sandbox.Exists(d.file(n.ID))
 	nw.endpoints[e.ID] = localEndpoint{endpoint: e, sandbox: s}
+	delete(nw.seen.inherited, e.ID)
 	mtu, err := d.join(ctx, nw, e.ID)
 	if err != nil {
 		delete(nw.endpoints, e.ID)
-		if !present { // the namespace was made for this endpoint
+		nw.seen = observed{} // an earlier daemon's port for it may still be there
+		if !present {        // the namespace was made for this endpoint
 			err = errors.Join(err, removeNamespace(d.file(n.ID)))
 			d.closeFastPath(nw, nil)
 		}
@@ -190,7 +192,7 @@ func (d *Driver) join(ctx context.Context, nw *network, id netdriver.EndpointID)
 
 	// Update the entries first. With a stale entry for this address, vxlan0 would also answer for it, and br0 would
 	// learn the wrong port.
-	err = d.syncTables(ctx, c, nw)
+	_, err = d.syncTables(ctx, c, nw)
 	if err == nil {
 		err = nw.attach(ctx, c, want, id)
 	}
@@ -208,7 +210,16 @@ func (d *Driver) join(ctx context.Context, nw *network, id netdriver.EndpointID)
 	}
 
 	delete(nw.endpoints, id)
-	return 0, errors.Join(err, sandbox.Detach(c, id), d.syncTables(context.WithoutCancel(ctx), c, nw))
+	return 0, errors.Join(err, d.detach(context.WithoutCancel(ctx), c, nw, id))
+}
+
+// detach removes the port of an endpoint that nw no longer has.
+func (d *Driver) detach(ctx context.Context, c *nl.Conn, nw *network, id netdriver.EndpointID) error {
+	delete(nw.seen.inherited, id)
+	detached := sandbox.Detach(c, id)
+	_, err := d.syncTables(ctx, c, nw)
+
+	return errors.Join(detached, err)
 }
 
 // Leave detaches the endpoint. If a remote endpoint has taken over its address, Leave writes that peer's entries.
@@ -223,7 +234,7 @@ func (d *Driver) Leave(ctx context.Context, n netdriver.Network, e netdriver.End
 	}
 	if err == nil {
 		defer c.Close()
-		err = errors.Join(sandbox.Detach(c, e.ID), d.syncTables(ctx, c, nw))
+		err = d.detach(ctx, c, nw, e.ID)
 	}
 	if err != nil {
 		return fmt.Errorf("leave network %s: %w", n.Name, err)
@@ -251,7 +262,7 @@ func (d *Driver) SetPeers(ctx context.Context, id netdriver.NetworkID, peers []n
 	}
 	defer c.Close()
 
-	if err := d.syncTables(ctx, c, nw); err != nil {
+	if _, err := d.syncTables(ctx, c, nw); err != nil {
 		return fmt.Errorf("set peers: %w", err)
 	}
 	return nil

@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/containerd/errdefs"
+
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/nl"
 	"github.com/minictl/minictl/netdriver/sandbox"
@@ -55,7 +57,8 @@ func (d *Driver) repair(ctx context.Context, id netdriver.NetworkID, drift map[s
 	}
 	defer c.Close()
 
-	todo, err := d.reconcileTables(ctx, c, nw)
+	nw.seen = observed{}
+	todo, err := d.syncTables(ctx, c, nw)
 	drift["fdb"] += len(todo.setFDB) + len(todo.deleteFDB)
 	drift["neighbour"] += len(todo.setNeighbours) + len(todo.deleteNeighbours)
 	return err
@@ -78,24 +81,19 @@ func (d *Driver) missing(nw *network) (n int, err error) {
 	}
 	defer c.Close()
 
-	links, err := c.Links()
-	if err != nil {
+	br, err := c.Link(bridgeName)
+	if err != nil && !errdefs.IsNotFound(err) {
 		return 0, err
 	}
-
-	up := map[string]nl.Link{}
-	for _, l := range links {
-		if l.Up {
-			up[l.Name] = l
-		}
-	}
-
-	br, ok := up[bridgeName]
-	if !ok {
+	if !br.Up {
 		return 1, nil
 	}
 
-	if _, ok := up[tunnelName]; !ok && want.tunnel.Local.IsValid() && !want.keep {
+	tunnel, err := c.Link(tunnelName)
+	if err != nil && !errdefs.IsNotFound(err) {
+		return 0, err
+	}
+	if !tunnel.Up && want.tunnel.Local.IsValid() && !want.keep {
 		n++
 	}
 
@@ -104,9 +102,12 @@ func (d *Driver) missing(nw *network) (n int, err error) {
 		return 0, err
 	}
 
-	for id, p := range nw.endpoints {
-		there := slices.ContainsFunc(attached, func(a sandbox.Attachment) bool { return a.ID == id })
-		if !there && sandbox.Exists(p.sandbox.Path) {
+	absent := maps.Clone(nw.endpoints)
+	for _, a := range attached {
+		delete(absent, a.ID)
+	}
+	for _, p := range absent {
+		if sandbox.Exists(p.sandbox.Path) {
 			n++
 		}
 	}

@@ -37,7 +37,10 @@ func (d *Driver) ensure(ctx context.Context, nw *network) error {
 	}
 	defer c.Close()
 
-	errs := []error{d.syncTables(ctx, c, nw)}
+	nw.seen = observed{}
+	_, err = d.syncTables(ctx, c, nw)
+
+	errs := []error{err}
 	for _, id := range slices.Sorted(maps.Keys(nw.endpoints)) {
 		if !sandbox.Exists(nw.endpoints[id].sandbox.Path) {
 			continue // the container is gone; its Leave is on the way
@@ -85,6 +88,7 @@ func (d *Driver) open(ctx context.Context, nw *network, want *deviceSpec) (*nl.C
 
 // forgetLinks forgets the links of a namespace that is gone, because a new one reuses their indexes.
 func (d *Driver) forgetLinks(nw *network) {
+	nw.seen = observed{}
 	d.closeFastPath(nw, nil)
 	for id, p := range nw.endpoints {
 		p.port = 0

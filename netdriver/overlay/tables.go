@@ -123,63 +123,81 @@ func compare[K comparable](want, have []nl.Entry, key func(nl.Entry) K) (set, de
 	return set, del
 }
 
-// syncTables updates the entries of the tunnel device, if there is one, and the fast path. It continues after errors.
-func (d *Driver) syncTables(ctx context.Context, c *nl.Conn, nw *network) error {
-	_, err := d.reconcileTables(ctx, c, nw)
-	return err
+// observed is what a network's namespace holds, as far as its tunnel's entries depend on it. It is read once and then kept up to
+// date, because reading takes time for every endpoint, and would make a daemon's restart take that for every pair.
+type observed struct {
+	tunnel int // its index; 0 if the namespace has to be read
+	tables
+	inherited map[netdriver.EndpointID][]netip.Addr // the endpoints that an earlier daemon attached, until they join or leave
 }
 
-// reconcileTables is like syncTables, and also returns the changes.
-func (d *Driver) reconcileTables(ctx context.Context, c *nl.Conn, nw *network) (todo plan, err error) {
-	tunnel, err := c.Link(tunnelName)
-	if errdefs.IsNotFound(err) {
-		nw.tunnel = tunnelPort{}
-		return plan{}, d.syncFastPath(c, nw)
-	}
+// observe reads a namespace.
+func observe(c *nl.Conn, tunnel nl.Link, known map[netdriver.EndpointID]localEndpoint) (o observed, err error) {
+	attached, err := sandbox.Attached(c, tunnel.Master)
 	if err != nil {
-		return plan{}, err
+		return observed{}, err
 	}
 
-	topo := topology{peers: nw.peers, self: tunnel.VXLAN.Local}
-	local, err := sandbox.Attached(c, tunnel.Master)
-	if err != nil {
-		return plan{}, err
-	}
-
-	for _, p := range local {
-		topo.local = append(topo.local, p.Addresses...)
-	}
-	for _, p := range nw.endpoints { // includes one that is about to be attached
-		for _, a := range p.endpoint.Addresses() {
-			topo.local = append(topo.local, a.Addr())
+	o = observed{tunnel: tunnel.Index, inherited: map[netdriver.EndpointID][]netip.Addr{}}
+	for _, a := range attached {
+		if _, ok := known[a.ID]; !ok {
+			o.inherited[a.ID] = a.Addresses
 		}
 	}
 
-	have, err := readTables(c, tunnel.Index)
+	if o.fdb, err = c.FDB(tunnel.Index); err == nil {
+		o.neighbours, err = c.Neighbours(tunnel.Index)
+	}
+	if err != nil {
+		return observed{}, err
+	}
+	return o, nil
+}
+
+// syncTables updates the entries of the tunnel device, if there is one, and the fast path. It continues after errors, and returns
+// the changes.
+func (d *Driver) syncTables(ctx context.Context, c *nl.Conn, nw *network) (todo plan, err error) {
+	tunnel, err := c.Link(tunnelName)
+	if errdefs.IsNotFound(err) {
+		nw.seen = observed{}
+		return plan{}, d.syncFastPath(c, nw)
+	}
+	if err == nil && nw.seen.tunnel != tunnel.Index {
+		nw.seen, err = observe(c, tunnel, nw.endpoints)
+	}
 	if err != nil {
 		return plan{}, err
 	}
 
+	topo := topology{peers: nw.peers, local: nw.localAddresses(), self: tunnel.VXLAN.Local}
 	want := derive(topo)
 	if !nw.peersSet {
-		want = without(have, topo.local)
+		want = without(nw.seen.tables, topo.local)
 	}
 
-	todo = diff(want, have)
-	nw.tunnel = tunnelPort{index: tunnel.Index, fdb: want.fdb}
-	if err := errors.Join(apply(ctx, c, tunnel, todo), d.syncFastPath(c, nw)); err != nil {
+	todo = diff(want, nw.seen.tables)
+	nw.seen.tables = want
+	if err = apply(ctx, c, tunnel, todo); err != nil {
+		nw.seen = observed{}
+	}
+
+	if err := errors.Join(err, d.syncFastPath(c, nw)); err != nil {
 		return todo, err
 	}
 	return todo, c.Announce(tunnel.Master, nw.changedMACs(todo.setNeighbours))
 }
 
-// readTables reads both tables from the kernel.
-func readTables(c *nl.Conn, tunnel int) (r tables, err error) {
-	if r.fdb, err = c.FDB(tunnel); err != nil {
-		return r, err
+// localAddresses returns the addresses of this host's endpoints, including one that is about to be attached.
+func (nw *network) localAddresses() (local []netip.Addr) {
+	for _, addresses := range nw.seen.inherited {
+		local = append(local, addresses...)
 	}
-	r.neighbours, err = c.Neighbours(tunnel)
-	return r, err
+	for _, p := range nw.endpoints {
+		for _, a := range p.endpoint.Addresses() {
+			local = append(local, a.Addr())
+		}
+	}
+	return local
 }
 
 // apply carries out a plan. An FDB entry is added before, and deleted after, the neighbour entries that rely on it.
