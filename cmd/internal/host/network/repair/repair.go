@@ -75,8 +75,10 @@ func (rp *Repairer) Run(ctx context.Context) {
 	var watches sync.WaitGroup
 	defer watches.Wait()
 
-	wake := background.NewWakeup()
-	watches.Go(func() { rp.cfg.WatchRules.Follow(ctx, rp.cfg.Log, "packet rules", wake.Send) })
+	wake, rules := background.NewWakeup(), background.NewWakeup()
+	watches.Go(func() {
+		rp.cfg.WatchRules.Follow(ctx, rp.cfg.Log, "packet rules", func() { wake.Send(); rules.Send() })
+	})
 	watches.Go(func() { rp.cfg.WatchLinks.Follow(ctx, rp.cfg.Log, "links", wake.Send) })
 	watches.Go(func() { rp.cfg.WatchPolicy.Follow(ctx, rp.cfg.Log, "routing rules", wake.Send) })
 
@@ -89,7 +91,30 @@ func (rp *Repairer) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+
+		began := time.Now()
 		rp.repair(ctx)
+		rp.rest(ctx, min(restFactor*time.Since(began), longestRest), rules)
+	}
+}
+
+// Every container that starts or stops causes a round, which takes time for every container. Resting keeps that to a tenth of a processor.
+const (
+	restFactor  = 9
+	longestRest = 5 * time.Second
+)
+
+// rest waits, but restores the packet rules meanwhile: a host without them is open.
+func (rp *Repairer) rest(ctx context.Context, d time.Duration, rules background.Wakeup) {
+	for over := time.After(d); ; {
+		select {
+		case <-rules:
+			rp.repairRules(ctx)
+		case <-over:
+			return
+		case <-ctx.Done():
+			return
+		}
 	}
 }
 
