@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/containerd/errdefs"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 )
@@ -25,6 +26,21 @@ func (c *Conn) Addresses(index int) ([]netip.Prefix, error) {
 		}
 	}
 	return list, nil
+}
+
+// LinkWith looks up the device that holds an address, without listing all devices. It returns ErrNotFound if there is none.
+func (c *Conn) LinkWith(addr netip.Addr) (Link, error) {
+	all, err := dump(func() ([]netlink.Addr, error) { return c.h.AddrList(nil, netlink.FAMILY_ALL) })
+	if err != nil {
+		return Link{}, fmt.Errorf("list addresses: %w", err)
+	}
+
+	for _, a := range all {
+		if fromIPNet(a.IPNet).Addr() == addr {
+			return c.LinkAt(a.LinkIndex)
+		}
+	}
+	return Link{}, fmt.Errorf("find the link with address %s: %w", addr, errdefs.ErrNotFound)
 }
 
 // SetAddresses replaces a device's addresses, adding before it removes. IPv6 addresses skip duplicate address

@@ -9,7 +9,10 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/containerd/errdefs"
+
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/netdriver/nl"
 )
 
 // parse resolves an IP address or an interface's name, with or without a port. What s leaves out is zero.
@@ -120,24 +123,15 @@ func interfaceNames() string {
 }
 
 // interfaceOf finds the interface that holds an address.
-func interfaceOf(a netip.Addr) (net.Interface, error) {
-	all, err := net.Interfaces()
-	if err != nil {
-		return net.Interface{}, fmt.Errorf("list interfaces: %w", err)
+func interfaceOf(a netip.Addr) (link nl.Link, err error) {
+	err = nl.With(func(c *nl.Conn) (err error) {
+		link, err = c.LinkWith(a)
+		return err
+	})
+	if errdefs.IsNotFound(err) {
+		err = apierror.Invalid("no interface of this host has the address %s; its interfaces are %s", a, interfaceNames())
 	}
-
-	for _, i := range all {
-		addrs, err := i.Addrs()
-		if err != nil {
-			continue // it went away meanwhile
-		}
-		for _, x := range addrs {
-			if p, err := netip.ParsePrefix(x.String()); err == nil && p.Addr().Unmap() == a {
-				return i, nil
-			}
-		}
-	}
-	return net.Interface{}, apierror.Invalid("no interface of this host has the address %s; its interfaces are %s", a, interfaceNames())
+	return link, err
 }
 
 // MTU returns the MTU, in bytes, of the interface that holds an address.
