@@ -11,7 +11,7 @@ import (
 
 func TestFailureTable(t *testing.T) { checkTables(t, "../FAILURES.md", 25) }
 
-func TestNetworkTable(t *testing.T) { checkTables(t, "../NETWORKS.md", 41) }
+func TestNetworkTable(t *testing.T) { checkTables(t, "../NETWORKS.md", 42) }
 
 // TestWorkerTable checks that every claim about a compromised worker names tests that exist.
 func TestWorkerTable(t *testing.T) {
