@@ -71,7 +71,8 @@ func (h *slogHook) Fire(e *logrus.Entry) error {
 func harmless(msg string) bool {
 	switch msg {
 	case "copy shim log", // the end of every shim's log
-		"failed check for fsverity support", // file systems differ
+		"ttrpc: received message on inactive stream", // a shim's answer to a cancelled wait, one for each container when the daemon stops
+		"failed check for fsverity support",          // file systems differ
 		// A failed create or delete is our caller's error already; containerd adds
 		// these for the same event.
 		"failed to delete task", "warnings while cleaning up dead shim":
