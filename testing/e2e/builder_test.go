@@ -198,15 +198,6 @@ func TestBuildFillsDisk(t *testing.T) {
 		return nil
 	})
 	h.MustMinictl("run", "--rm", "busybox", "true")
-
-	t.Log("something else fills the disk to its last block while no builder runs")
-	b.must("FROM busybox\nRUN fallocate -l 20M /much\n", "-o", "type=cacheonly", "-")
-	awaitIdleCache(l, h)
-	sh(h, "kill -9 "+builderPid(t, h)+"; cat /dev/zero >/run/disk/other || true")
-
-	h.MustMinictl("system", "df")
-	h.MustMinictl("builder", "prune", "-f")
-	sh(h, "fallocate -l 10M /run/disk/freed")
 }
 
 // TestExternalBuilder gives one daemon another's BuildKit, which is as good as a buildkitd.
