@@ -28,8 +28,9 @@ func awaitServer(ctx context.Context, pid int, ports []swarm.PortConfig, limit t
 	tick := time.NewTicker(listenPause)
 	defer tick.Stop()
 
+	l := listing{pid: pid}
 	for began := time.Now(); ; {
-		open, err := servers(pid)
+		open, err := l.servers()
 		if os.IsNotExist(err) {
 			return false
 		}
@@ -68,6 +69,45 @@ func listens(open map[port]bool, wanted []swarm.PortConfig) bool {
 type port struct {
 	proto  network.IPProtocol
 	number uint32
+}
+
+// relistAfter is when sockets are listed again although their number is the same: one may have closed as another opened.
+const relistAfter = 500 * time.Millisecond
+
+// listing remembers a container's servers. To list its sockets, the kernel searches those of the whole host, which takes
+// milliseconds. Their numbers cost nothing.
+type listing struct {
+	pid    int
+	open   map[port]bool
+	counts string
+	at     time.Time
+}
+
+func (l *listing) servers() (_ map[port]bool, err error) {
+	if counts := socketCounts(l.pid); counts == "" || counts != l.counts || time.Since(l.at) > relistAfter {
+		l.counts, l.at = counts, time.Now()
+		l.open, err = servers(l.pid)
+	}
+	return l.open, err
+}
+
+// socketCounts returns the numbers of sockets in a process's network namespace by protocol, or "" if it cannot.
+func socketCounts(pid int) (counts string) {
+	for _, file := range []string{"sockstat", "sockstat6"} {
+		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/net/%s", pid, file))
+		counts += inUse(string(text))
+	}
+	return counts
+}
+
+// inUse returns the part of a sockstat file that is about one namespace. The other fields count the whole host.
+func inUse(sockstat string) (counts string) {
+	for line := range strings.Lines(sockstat) {
+		if f := strings.Fields(line); len(f) > 2 && f[1] == "inuse" {
+			counts += f[0] + f[2]
+		}
+	}
+	return counts
 }
 
 // servers returns the non-loopback listening ports in a process's network namespace.
