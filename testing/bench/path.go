@@ -64,7 +64,9 @@ func (p *path) values(m metric) sample { return p.took[m.kind][m.index] }
 // compare measures a path and its baselines in the same rounds, with the given kinds of probes unless -kinds names others.
 func (b *bench) compare(what string, kinds []string, ours *path, baselines ...*path) error {
 	if b.kinds != nil {
-		kinds = b.kinds
+		isDNS := func(kind string) bool { return strings.HasPrefix(kind, "dns") }
+		dns := isDNS(kinds[0])
+		kinds = slices.DeleteFunc(slices.Clone(b.kinds), func(kind string) bool { return isDNS(kind) != dns })
 	}
 	if err := b.drive(kinds, append(baselines, ours)); err != nil {
 		return err

@@ -85,8 +85,17 @@ func (t *trio) prepare(l *lab.Lab) (err error) {
 // serve creates a service whose replicas answer with their host names.
 func (t *trio) serve(name string, more ...string) error {
 	args := []string{"service", "create", "--quiet", "--name", name, "--network", shop, "--mount", probeMount(t.self)}
-	_, err := t.run(append(append(args, more...), "busybox", probeBin, "probe", "desk")...)
-	return err
+	args = append(append(args, more...), "busybox", probeBin, "probe", "desk")
+	if t.docker != nil {
+		_, err := t.run(args...)
+		return err
+	}
+
+	// On the host: elsewhere root would unpack the program for each service command.
+	if _, said, code := t.host.Minictl(args...); code != 0 {
+		return fmt.Errorf("service create: exit code %d: %s", code, said)
+	}
+	return nil
 }
 
 // update runs `service update`. Swarm refuses one that crosses its own record of the previous update's end.
