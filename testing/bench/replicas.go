@@ -195,8 +195,8 @@ func (b *bench) againstPlain(t *trio) error {
 			return 0, err
 		}
 
-		// Asking the replicas all along would take a tenth of the processors from them.
-		err := errors.Join(t.running(manyReplicas, t.engines), t.answer(manyReplicas, t.engines))
+		// From the cheapest question to the dearest: asking all replicas all along would take a tenth of the processors from them.
+		err := errors.Join(t.answer(1, t.engines[:1]), t.running(manyReplicas, t.engines), t.answer(manyReplicas, t.engines))
 		return time.Since(began).Seconds(), errors.Join(err, t.remove("web"))
 	}}
 
