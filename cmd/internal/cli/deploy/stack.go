@@ -7,7 +7,6 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 )
@@ -33,27 +32,25 @@ type stack struct {
 	configs  []swarm.Config
 }
 
-// readStack reads a stack's state.
+// readStack reads a stack's state. It asks one thing after another, because over ssh each further connection is a login.
 func readStack(ctx context.Context, cl client.APIClient, name string) (*stack, error) {
-	s := &stack{name: name}
-	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return s.refresh(ctx, cl) })
-	g.Go(func() error {
-		r, err := cl.NetworkList(ctx, client.NetworkListOptions{})
-		s.networks = r.Items
-		return err
-	})
-	g.Go(func() error {
-		r, err := cl.SecretList(ctx, client.SecretListOptions{})
-		s.secrets = r.Items
-		return err
-	})
-	g.Go(func() error {
-		r, err := cl.ConfigList(ctx, client.ConfigListOptions{})
-		s.configs = r.Items
-		return err
-	})
-	return s, g.Wait()
+	networks, err := cl.NetworkList(ctx, client.NetworkListOptions{})
+	if err != nil {
+		return nil, err
+	}
+
+	secrets, err := cl.SecretList(ctx, client.SecretListOptions{})
+	if err != nil {
+		return nil, err
+	}
+
+	configs, err := cl.ConfigList(ctx, client.ConfigListOptions{})
+	if err != nil {
+		return nil, err
+	}
+
+	s := &stack{name: name, networks: networks.Items, secrets: secrets.Items, configs: configs.Items}
+	return s, s.refresh(ctx, cl)
 }
 
 // refresh reads the hosts, services and tasks again. The tasks come last, so that they include the cause of what a service shows.
