@@ -31,7 +31,7 @@ func (b *bench) lifetimes() error {
 	var held [2][]figure
 	for i, count := range []int{warmLifetimes, n} {
 		b.Logf("%s running %d containers", time.Now().Format(time.TimeOnly), count)
-		err := inParallel(0, count, func(int) error {
+		err := inParallel(count, func(int) error {
 			_, err := cli(s.hosts[0], "run", "--rm", "--network", overlay, "--publish", "80", "busybox", "echo", "hello")
 			return err
 		})

@@ -21,78 +21,109 @@ type dimension struct {
 	what  string
 	usual int
 	hosts int // to begin with
-	add   func(s *site, from, to int) error
+	grow  func(s *site, size int) error
 }
 
 func moreHosts() dimension {
-	return dimension{"hosts", 5, 1, func(s *site, from, to int) error {
-		for len(s.hosts) < to {
+	return dimension{"hosts", 5, 1, func(s *site, size int) error {
+		for len(s.hosts) < size {
 			if _, err := s.join(s.boot()); err != nil {
 				return err
 			}
 		}
-		return inParallel(from, to, func(i int) error { return s.sleeper(s.hosts[i], i) })
+		return inParallel(size, func(i int) error { return s.sleeper(s.hosts[i], i) })
 	}}
 }
 
 func moreContainers() dimension {
-	return dimension{"containers on a host", 50, 2, func(s *site, from, to int) error {
-		return inParallel(from, to, func(i int) error { return s.sleeper(s.hosts[0], i) })
+	return dimension{"containers on a host", 50, 2, func(s *site, size int) error {
+		return inParallel(size, func(i int) error { return s.sleeper(s.hosts[0], i) })
 	}}
 }
 
 // moreEndpoints leaves the first host, where everything is measured, with few of them.
 func moreEndpoints() dimension {
-	return dimension{"endpoints on a network", 100, 5, func(s *site, from, to int) error {
-		return inParallel(from, to, func(i int) error { return s.sleeper(s.hosts[1+i%(len(s.hosts)-1)], i) })
+	return dimension{"endpoints on a network", 100, 5, func(s *site, size int) error {
+		return inParallel(size, func(i int) error { return s.sleeper(s.hosts[1+i%(len(s.hosts)-1)], i) })
 	}}
 }
 
 func moreServices() dimension {
-	return dimension{"services", 20, 3, func(s *site, from, to int) error {
-		return inParallel(from, to, func(i int) error {
+	return dimension{"services", 20, 3, func(s *site, size int) error {
+		return inParallel(size, func(i int) error {
 			return s.service("idle"+strconv.Itoa(i), "--publish", fmt.Sprintf("%d:80", 20000+i))
 		})
 	}}
 }
 
-// inParallel calls do with each number of a range, a few at a time.
-func inParallel(from, to int, do func(i int) error) error {
+// inParallel calls do with each number below n, a few at a time.
+func inParallel(n int, do func(i int) error) error {
 	var g errgroup.Group
 	g.SetLimit(4)
-	for i := from; i < to; i++ {
+	for i := range n {
 		g.Go(func() error { return do(i) })
 	}
 	return g.Wait()
 }
 
-// scale returns the part that measures a cluster at its usual size in one dimension, and then at ten times that.
+// scale returns the part that compares two clusters: one of the usual size in a dimension, and one of ten times that.
 func (b *bench) scale(d dimension) func() error {
 	return func() error {
-		s, err := b.newSite(d.hosts)
-		if err != nil {
+		var both [2]*site
+		for i, size := range []int{d.usual, scaleFactor * d.usual} {
+			b.Logf("%s growing to %d %s", time.Now().Format(time.TimeOnly), size, d.what)
+			s, err := b.newSite(d.hosts)
+			if err != nil {
+				return err
+			}
+			defer s.lab.Close()
+
+			if err := errors.Join(d.grow(s, size), s.awaitMembers()); err != nil {
+				return fmt.Errorf("grow to %d %s: %w", size, d.what, err)
+			}
+			both[i] = s
+		}
+
+		return compareSites(both[0], both[1], func(f figure) {
+			f.what, f.against = fmt.Sprintf("%d %s: %s", scaleFactor*d.usual, d.what, f.what), strconv.Itoa(d.usual)
+			b.table.add(f)
+		})
+	}
+}
+
+// compareSites measures two clusters in turn, each at its first host.
+func compareSites(usual, large *site, add func(figure)) error {
+	time.Sleep(quietTime) // for what their growth has set off
+	var idle [2][]figure
+	for i, s := range []*site{usual, large} {
+		var err error
+		if idle[i], err = s.idle(); err != nil {
 			return err
 		}
-		defer s.lab.Close()
-
-		var sizes [2][]figure
-		for i, r := range [][2]int{{0, d.usual}, {d.usual, scaleFactor * d.usual}} {
-			b.Logf("%s growing to %d %s", time.Now().Format(time.TimeOnly), r[1], d.what)
-			if err := d.add(s, r[0], r[1]); err != nil {
-				return fmt.Errorf("grow to %d %s: %w", r[1], d.what, err)
-			}
-			if sizes[i], err = s.figures(); err != nil {
-				return fmt.Errorf("with %d %s: %w", r[1], d.what, err)
-			}
-		}
-
-		for i, f := range sizes[1] {
-			f.what = fmt.Sprintf("%d %s: %s", scaleFactor*d.usual, d.what, f.what)
-			f.against, f.peer = strconv.Itoa(d.usual), sizes[0][i].values
-			b.table.add(f)
-		}
-		return nil
 	}
+	for i, f := range idle[1] {
+		f.peer = idle[0][i].values
+		add(f)
+	}
+
+	for _, m := range []struct {
+		what string
+		do   func(*site) (float64, error)
+	}{
+		{"`run --rm` on the overlay", func(s *site) (float64, error) { return s.time(runTrue(overlay)...) }},
+		{"`ps`", func(s *site) (float64, error) { return s.time("ps") }},
+		{"`service update` of one replica", (*site).update},
+		{"`cluster join`", (*site).visit},
+		{"a daemon's restart", (*site).restart},
+	} {
+		on := func(s *site) *timed { return &timed{do: func() (float64, error) { return m.do(s) }} }
+		few, many := on(usual), on(large)
+		if err := race(fewRounds, few, many); err != nil {
+			return fmt.Errorf("%s: %w", m.what, err)
+		}
+		add(figure{what: m.what, values: many.took, peer: few.took})
+	}
+	return nil
 }
 
 // site is a cluster with one large overlay, and a service on it that can be updated.
@@ -157,42 +188,14 @@ func (s *site) service(name string, more ...string) error {
 	return err
 }
 
-// figures measures the cluster as it is, at its first host.
-func (s *site) figures() ([]figure, error) {
-	figures, err := s.idle()
-	if err != nil {
-		return nil, err
-	}
-
-	for _, m := range []struct {
-		what string
-		do   func() (float64, error)
-	}{
-		{"`run --rm` on the overlay", s.command(runTrue(overlay)...)},
-		{"`ps`", s.command("ps")},
-		{"`service update` of one replica", s.update},
-		{"a daemon's restart", s.restart},
-		{"`cluster join`", s.visit},
-	} {
-		t := &timed{do: m.do}
-		if err := race(fewRounds, t); err != nil {
-			return nil, fmt.Errorf("%s: %w", m.what, err)
-		}
-		figures = append(figures, figure{what: m.what, values: t.took})
-	}
-	return figures, nil
-}
-
-func (s *site) command(args ...string) func() (float64, error) {
-	return func() (float64, error) {
-		c, err := cli(s.hosts[0], args...)
-		return ms(c.wall), err
-	}
+func (s *site) time(args ...string) (float64, error) {
+	c, err := cli(s.hosts[0], args...)
+	return ms(c.wall), err
 }
 
 func (s *site) update() (float64, error) {
 	s.updates++
-	return s.command("service", "update", "--quiet", "--env-add", "N="+strconv.Itoa(s.updates), "updated")()
+	return s.time("service", "update", "--quiet", "--env-add", "N="+strconv.Itoa(s.updates), "updated")
 }
 
 // restart times a daemon from its start until it answers, which it does with all its containers restored.
@@ -231,12 +234,7 @@ func (s *site) awaitMembers() error {
 
 // idle watches the first host, which also leads, while nothing happens.
 func (s *site) idle() ([]figure, error) {
-	if err := s.awaitMembers(); err != nil {
-		return nil, err
-	}
-
 	h := s.hosts[0]
-	time.Sleep(quietTime / 3)
 	before, err := activityOf(h)
 	if err != nil {
 		return nil, err
