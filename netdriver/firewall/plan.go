@@ -266,6 +266,7 @@ func (l *layout) planGuard(t *nftables.Table, g guard, barred []Tunnel, bridges 
 	}
 
 	// Filter at input, not at prerouting: fragments are reassembled by then, and tunnels in transit are unaffected.
+	// What is left of the port's packets comes from no bridge, so it can skip the bridges' rules.
 	l.input(t, append(rules, rule(udpTo(g.port), accept()))...)
 	l.prerouting(t, received...)
 	l.base(t, "tunnel_sent", nftables.ChainTypeFilter, nftables.ChainHookOutput, *nftables.ChainPriorityRaw, sent...)

@@ -68,7 +68,7 @@ func (d *Driver) closeFastPath(nw *network, cause error) {
 	nw.slow = cause
 }
 
-// fastPorts returns the port of each MAC. As on the bridge, a local endpoint wins over a peer. Peers beyond the fast path's
+// fastPorts returns the port of each MAC. As on the bridge, a local endpoint wins over a peer, and the gateway over both. Peers beyond the fast path's
 // capacity are left to the bridge, whose 1,024 ports always fit.
 func fastPorts(endpoints map[netdriver.EndpointID]localEndpoint, seen observed) map[nl.HardwareAddr]fastpath.Port {
 	ports := make(map[nl.HardwareAddr]fastpath.Port, len(endpoints)+len(seen.fdb))
@@ -86,6 +86,8 @@ func fastPorts(endpoints map[netdriver.EndpointID]localEndpoint, seen observed) 
 
 	// Only the bridge knows which of two endpoints has a MAC now.
 	maps.DeleteFunc(ports, func(mac nl.HardwareAddr, p fastpath.Port) bool { return p.Index == 0 || owners[mac] > 1 })
+	delete(ports, seen.gateway)
+
 	return ports
 }
 

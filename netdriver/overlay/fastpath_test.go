@@ -194,13 +194,13 @@ func TestGuardComesFirst(t *testing.T) {
 		r := newTrio(t, a, b, testNetwork(0))
 		netdrivertest.MustRun(t, r.two, "ip addr add 10.0.0.9/24 dev eth0")
 
+		var drops guard.Drops
+		namespace := a.driver.file(r.network.ID)
 		for to, box := range map[string]string{"10.0.0.3": r.three, "10.0.0.4": r.four} {
-			before := received(t, box)
-			if _, err := netdrivertest.Run(r.two, "busybox", "ping", "-c", "1", "-W", "1", "-s", "9000", "-I", "10.0.0.9", to); err == nil {
-				t.Errorf("%s answers a forged address", to)
-			}
-			if n := received(t, box) - before; n >= 9000 {
-				t.Errorf("%s has received %d bytes from a forged address", to, n)
+			before, dropped := received(t, box), drops.Count(namespace)
+			_, _ = netdrivertest.Run(r.two, "busybox", "ping", "-c", "1", "-W", "1", "-s", "9000", "-I", "10.0.0.9", to)
+			if n := received(t, box) - before; n >= 9000 || drops.Count(namespace) == dropped {
+				t.Errorf("%s has received %d bytes from a forged address, and the guard has dropped %d frames", to, n, drops.Count(namespace)-dropped)
 			}
 		}
 	})
@@ -236,7 +236,7 @@ func TestFastPorts(t *testing.T) {
 		"plain": local(2, 12), "just moved here": local(3, 13), "not attached yet": local(4, 0), "twin": local(5, 15), "other twin": local(5, 16),
 		"without a MAC": {port: 17},
 	}
-	seen := observed{tunnel: 9, tables: tables{fdb: []nl.Entry{{MAC: mac(3)}, {MAC: mac(4)}, {MAC: mac(6)}}}}
+	seen := observed{tunnel: 9, gateway: mac(1), tables: tables{fdb: []nl.Entry{{MAC: mac(1)}, {MAC: mac(3)}, {MAC: mac(4)}, {MAC: mac(6)}}}}
 
 	want := map[nl.HardwareAddr]fastpath.Port{mac(2): {Index: 12, Veth: true}, mac(3): {Index: 13, Veth: true}, mac(6): {Index: 9}}
 	if got := fastPorts(endpoints, seen); !maps.Equal(got, want) {

@@ -31,6 +31,10 @@ func onBothPaths(t *testing.T, test func(t *testing.T, a, b *node)) {
 			t.Parallel()
 			a, b := nodesWith(t, bridgeOnly)
 			test(t, a, b)
+
+			if on, err := a.driver.FastPath(); on == bridgeOnly {
+				t.Errorf("the fast path is %v: %v", on, err)
+			}
 		})
 	}
 }
@@ -328,6 +332,19 @@ func TestHalfMade(t *testing.T) {
 		t.Fatal(err)
 	}
 	reach(t, a.join(t, w, 2, "one"), 1, true)
+}
+
+// A tunnel loses its neighbours when it goes down, and the next Join must not take them for written.
+func TestJoinAfterTunnelWasDown(t *testing.T) {
+	a, b := nodes(t)
+	w := testNetwork(0)
+	b.join(t, w, 3, "there")
+	b.peers(t, w, a, 2, 4)
+	a.join(t, w, 2, "one")
+	a.peers(t, w, b, 3)
+
+	netdrivertest.MustRun(t, a.driver.file(w.ID), "ip link set vxlan0 down")
+	reach(t, a.join(t, w, 4, "two"), 3, true)
 }
 
 // TestInvalidSpec: a network that cannot be is refused, and is not tried again with whatever comes later: what this host

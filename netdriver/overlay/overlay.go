@@ -2,8 +2,8 @@
 // Its ports are the local containers and one VXLAN device (RFC 7348) that reaches all other hosts.
 //
 // The tunnel learns nothing from traffic. SetPeers supplies each remote endpoint's address, MAC and host, and the
-// driver writes them as permanent neighbour and FDB entries. It begins with the kernel's tables, so a daemon that
-// restarts or crashes midway needs no recovery step. Ensure and Repair read them again.
+// driver writes them as permanent neighbour and FDB entries. It compares against the kernel's tables, so a daemon
+// that restarts or crashes midway needs no recovery step.
 //
 // Frames between known endpoints bypass br0; see netdriver/fastpath.
 package overlay
@@ -167,8 +167,8 @@ func (d *Driver) Join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	mtu, err := d.join(ctx, nw, e.ID)
 	if err != nil {
 		delete(nw.endpoints, e.ID)
-		nw.seen = observed{} // an earlier daemon's port for it may still be there
-		if !present {        // the namespace was made for this endpoint
+		nw.seen.expire() // an earlier daemon's port for it may still be there
+		if !present {    // the namespace was made for this endpoint
 			err = errors.Join(err, removeNamespace(d.file(n.ID)))
 			d.closeFastPath(nw, nil)
 		}
@@ -217,6 +217,10 @@ func (d *Driver) join(ctx context.Context, nw *network, id netdriver.EndpointID)
 func (d *Driver) detach(ctx context.Context, c *nl.Conn, nw *network, id netdriver.EndpointID) error {
 	delete(nw.seen.inherited, id)
 	detached := sandbox.Detach(c, id)
+	if detached != nil {
+		nw.seen.expire()
+	}
+
 	_, err := d.syncTables(ctx, c, nw)
 
 	return errors.Join(detached, err)

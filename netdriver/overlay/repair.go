@@ -57,7 +57,7 @@ func (d *Driver) repair(ctx context.Context, id netdriver.NetworkID, drift map[s
 	}
 	defer c.Close()
 
-	nw.seen = observed{}
+	nw.seen.expire()
 	todo, err := d.syncTables(ctx, c, nw)
 	drift["fdb"] += len(todo.setFDB) + len(todo.deleteFDB)
 	drift["neighbour"] += len(todo.setNeighbours) + len(todo.deleteNeighbours)

@@ -37,7 +37,7 @@ func (d *Driver) ensure(ctx context.Context, nw *network) error {
 	}
 	defer c.Close()
 
-	nw.seen = observed{}
+	nw.seen.expire()
 	_, err = d.syncTables(ctx, c, nw)
 
 	errs := []error{err}
@@ -68,6 +68,10 @@ func (d *Driver) open(ctx context.Context, nw *network, want *deviceSpec) (*nl.C
 	c, err := nl.At(want.file)
 	if err != nil {
 		return nil, err
+	}
+
+	if tunnel, _ := c.Link(tunnelName); !tunnel.Up { // going down has cost it its neighbours
+		nw.seen.expire()
 	}
 
 	if err = adopt(c, want); err == nil {

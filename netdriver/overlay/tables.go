@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -123,13 +124,21 @@ func compare[K comparable](want, have []nl.Entry, key func(nl.Entry) K) (set, de
 	return set, del
 }
 
-// observed is what a network's namespace holds, as far as its tunnel's entries depend on it. It is read once and then kept up to
-// date, because reading takes time for every endpoint, and would make a daemon's restart take that for every pair.
+// observed is what a network's namespace holds, as far as its tunnel's entries depend on it. Changes in quick succession
+// share one reading, because that takes time for every endpoint: a daemon's restart would take it for every pair.
 type observed struct {
-	tunnel int // its index; 0 if the namespace has to be read
+	read    time.Time       // zero if it must be read again
+	tunnel  int             // its index; 0 if there is none
+	gateway nl.HardwareAddr // the bridge's own
 	tables
 	inherited map[netdriver.EndpointID][]netip.Addr // the endpoints that an earlier daemon attached, until they join or leave
 }
+
+// trusted is how long a reading is taken for the truth, though another program may have changed the namespace.
+const trusted = time.Second
+
+// expire has the next change read the namespace.
+func (o *observed) expire() { o.read = time.Time{} }
 
 // observe reads a namespace.
 func observe(c *nl.Conn, tunnel nl.Link, known map[netdriver.EndpointID]localEndpoint) (o observed, err error) {
@@ -138,7 +147,11 @@ func observe(c *nl.Conn, tunnel nl.Link, known map[netdriver.EndpointID]localEnd
 		return observed{}, err
 	}
 
-	o = observed{tunnel: tunnel.Index, inherited: map[netdriver.EndpointID][]netip.Addr{}}
+	o = observed{read: time.Now(), tunnel: tunnel.Index, inherited: map[netdriver.EndpointID][]netip.Addr{}}
+	if br, err := c.Link(bridgeName); err == nil {
+		o.gateway, _ = nl.MAC(br.MAC)
+	}
+
 	for _, a := range attached {
 		if _, ok := known[a.ID]; !ok {
 			o.inherited[a.ID] = a.Addresses
@@ -162,7 +175,7 @@ func (d *Driver) syncTables(ctx context.Context, c *nl.Conn, nw *network) (todo 
 		nw.seen = observed{}
 		return plan{}, d.syncFastPath(c, nw)
 	}
-	if err == nil && nw.seen.tunnel != tunnel.Index {
+	if err == nil && (nw.seen.tunnel != tunnel.Index || time.Since(nw.seen.read) > trusted) {
 		nw.seen, err = observe(c, tunnel, nw.endpoints)
 	}
 	if err != nil {
@@ -178,7 +191,7 @@ func (d *Driver) syncTables(ctx context.Context, c *nl.Conn, nw *network) (todo 
 	todo = diff(want, nw.seen.tables)
 	nw.seen.tables = want
 	if err = apply(ctx, c, tunnel, todo); err != nil {
-		nw.seen = observed{}
+		nw.seen.expire()
 	}
 
 	if err := errors.Join(err, d.syncFastPath(c, nw)); err != nil {

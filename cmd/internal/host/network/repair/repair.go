@@ -98,7 +98,7 @@ func (rp *Repairer) Run(ctx context.Context) {
 	}
 }
 
-// Every container that starts or stops causes a round, which takes time for every container. Resting keeps that to a tenth of a processor.
+// Every container that starts or stops causes a round, which takes time for every container. Resting keeps rounds from filling a processor.
 const (
 	restFactor  = 9
 	longestRest = 5 * time.Second
