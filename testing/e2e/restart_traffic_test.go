@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -197,10 +198,14 @@ func (w *trafficWorld) kernel(h *lab.Host) string {
 		{"ip", "-n", w.ns, "neigh", "show", "nud", "permanent"},
 		{"bridge", "-n", w.ns, "fdb", "show"},
 	} {
-		out = append(out, strings.Join(args, " "), h.MustRun(args...))
+		out = append(out, strings.Join(args, " "))
+		out = append(out, slices.DeleteFunc(lines(h.MustRun(args...)), learned.MatchString)...)
 	}
 	return strings.Join(out, "\n")
 }
+
+// learned matches what br0 learns while it stands in for the fast path, and forgets after five minutes, as bridge and ip print it.
+var learned = regexp.MustCompile(`dev vxlan0 (master br0( stale)?|lladdr \S+ (REACHABLE|STALE)) *$`)
 
 // watcher monitors changes to a host's links, forwarding entries and rules.
 type watcher struct {
@@ -253,6 +258,9 @@ func (k *watcher) gone() (events []string) {
 		out := p.Output()
 		for _, line := range lines(out[k.read[i]:]) {
 			if strings.Contains(line, "mark") || strings.Contains(line, "02:00:00:00:00:0") { // the name may be gone already
+				continue
+			}
+			if learned.MatchString(line) {
 				continue
 			}
 			if strings.HasSuffix(strings.TrimSpace(line), "NOARP") { // a multicast group's: the kernel makes it and collects it
