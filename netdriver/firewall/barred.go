@@ -67,7 +67,7 @@ func (in inside) plan(t *nftables.Table, tunnels []Tunnel) *layout {
 		return nil
 	}
 
-	l.input(t, rules...)
+	l.base(t, "guard_tunnel", nftables.ChainTypeFilter, nftables.ChainHookInput, *nftables.ChainPriorityRaw, rules...)
 	return &l
 }
 

@@ -167,7 +167,7 @@ func (l *layout) planMesh(t *nftables.Table, m Mesh, nats []nat) (r meshRules) {
 	from, to := ifaceIs(expr.MetaKeyIIFNAME, m.Interface), ifaceIs(expr.MetaKeyOIFNAME, m.Interface)
 	hosts := l.set(&nftables.Set{Table: t, Name: "mesh_hosts", KeyType: nftables.TypeEtherAddr, IsMap: true, DataType: nftables.TypeMark,
 		KeyByteOrder: binaryutil.BigEndian}, neighbourMarks(m.Neighbours))
-	l.prerouting(t,
+	l.base(t, "mesh_arrive", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityRaw,
 		rule(from, senderMark(hosts), []expr.Any{setMark(), meta(expr.MetaKeyMARK, reg1)}, setPacketMark())) // in two steps, for nft to list it
 
 	l.regular(t, "mesh_remember",
@@ -197,7 +197,7 @@ func (l *layout) planMesh(t *nftables.Table, m Mesh, nats []nat) (r meshRules) {
 	for _, n := range nats {
 		spread := func(dnat []expr.Any) {
 			r.arriving = append(r.arriving, rule(n.Match(), from, keySlot(), dnat))
-			r.published = append(r.published, rule(n.Match(), keyAny(), []expr.Any{notIn(taken)}, keySlot(), dnat))
+			r.published = append(r.published, rule(n.Match(), local(), keyAny(), []expr.Any{notIn(taken)}, keySlot(), dnat))
 		}
 
 		targets := l.set(&nftables.Set{Table: t, Name: "mesh_ports" + n.Suffix, IsMap: true, Concatenation: true, Interval: true,
