@@ -68,8 +68,8 @@ func (d *Driver) closeFastPath(nw *network, cause error) {
 	nw.slow = cause
 }
 
-// fastPorts returns the port of each MAC. As on the bridge, a local endpoint wins over a peer, and the gateway over both. Peers beyond the fast path's
-// capacity are left to the bridge, whose 1,024 ports always fit.
+// fastPorts returns the port of each MAC. As on the bridge, a local endpoint wins over a peer, and the gateway over both.
+// Peers beyond the fast path's capacity are left to the bridge, whose 1,024 ports always fit.
 func fastPorts(endpoints map[netdriver.EndpointID]localEndpoint, seen observed) map[nl.HardwareAddr]fastpath.Port {
 	ports := make(map[nl.HardwareAddr]fastpath.Port, len(endpoints)+len(seen.fdb))
 	for _, e := range seen.fdb[:min(len(seen.fdb), max(0, fastpath.Capacity-len(endpoints)))] {

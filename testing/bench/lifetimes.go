@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 
@@ -14,14 +15,13 @@ import (
 const (
 	usualLifetimes = 10_000
 	warmLifetimes  = 300 // fill the caches and the list of recent events first
-
-	// restTime lets Go's collector, which runs every two minutes at least, and containerd's do their work.
-	restTime = 150 * time.Second
 )
+
+const metricsAddr = "127.0.0.1:9323"
 
 // lifetimes runs many short containers on an overlay, and compares what their host and another hold before and after.
 func (b *bench) lifetimes() error {
-	s, err := b.newSite(2)
+	s, err := b.newSite(2, "--metrics-addr", metricsAddr)
 	if err != nil {
 		return err
 	}
@@ -39,8 +39,11 @@ func (b *bench) lifetimes() error {
 			return err
 		}
 
-		time.Sleep(restTime)
 		for _, h := range s.hosts {
+			if err := awaitGarbage(h); err != nil {
+				return err
+			}
+
 			figures, err := holdings(h)
 			if err != nil {
 				return err
@@ -55,6 +58,29 @@ func (b *bench) lifetimes() error {
 		b.table.add(f)
 	}
 	return nil
+}
+
+// awaitGarbage waits until a daemon has collected its garbage twice, since the first time may have begun too early.
+func awaitGarbage(h *lab.Host) error {
+	collections := func() (n int, err error) {
+		metrics := h.MustRun("busybox", "wget", "-qO-", "http://"+metricsAddr+"/metrics")
+		_, count, _ := strings.Cut(metrics, "\ngo_gc_duration_seconds_count ")
+		_, err = fmt.Sscan(count, &n)
+		return n, err
+	}
+
+	before, err := collections()
+	if err != nil {
+		return fmt.Errorf("count %s's garbage collections: %w", h.Name(), err)
+	}
+
+	return until(func() error {
+		n, err := collections()
+		if err == nil && n < before+2 {
+			err = fmt.Errorf("%s has not collected its garbage", h.Name())
+		}
+		return err
+	})
 }
 
 // holdings returns what a host's daemon holds.
@@ -99,7 +125,8 @@ func diskUsage(folders ...string) (mb float64, err error) {
 				return err
 			}
 			if info, err := d.Info(); err == nil { // else it has just gone
-				mb += float64(info.Sys().(*syscall.Stat_t).Blocks) * 512 / 1e6
+				st := info.Sys().(*syscall.Stat_t)
+				mb += float64(st.Blocks) * 512 / 1e6 / float64(max(st.Nlink, 1)) // its hard links share them
 			}
 			return nil
 		})

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"math"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -93,7 +94,6 @@ func (b *bench) scale(d dimension) func() error {
 
 // compareSites measures two clusters in turn, each at its first host.
 func compareSites(usual, large *site, add func(figure)) error {
-	time.Sleep(quietTime) // for what their growth has set off
 	var idle [2][]figure
 	for i, s := range []*site{usual, large} {
 		var err error
@@ -129,20 +129,21 @@ func compareSites(usual, large *site, add func(figure)) error {
 // site is a cluster with one large overlay, and a service on it that can be updated.
 type site struct {
 	lab     *lab.Lab
-	image   string // its file
+	image   string   // its file
+	flags   []string // of its daemons
 	hosts   []*lab.Host
 	booted  int
 	token   string
 	updates int
 }
 
-func (b *bench) newSite(hosts int) (_ *site, err error) {
+func (b *bench) newSite(hosts int, flags ...string) (_ *site, err error) {
 	image, err := filepath.Abs(busybox)
 	if err != nil {
 		return nil, err
 	}
 
-	s := &site{lab: lab.New(b), image: image}
+	s := &site{lab: lab.New(b), image: image, flags: flags}
 	defer func() {
 		if err != nil {
 			s.lab.Close()
@@ -166,7 +167,7 @@ func (b *bench) newSite(hosts int) (_ *site, err error) {
 func (s *site) boot() *lab.Host {
 	s.booted++
 	h := s.lab.Host("host" + strconv.Itoa(s.booted))
-	h.Daemon()
+	h.Daemon(s.flags...)
 	h.MustMinictl("load", "-q", "-i", s.image)
 	return h
 }
@@ -232,22 +233,29 @@ func (s *site) awaitMembers() error {
 	})
 }
 
-// idle watches the first host, which also leads, while nothing happens.
+// idle watches the first host, which also leads, until its work no longer falls: its growth has set some off.
 func (s *site) idle() ([]figure, error) {
 	h := s.hosts[0]
-	before, err := activityOf(h)
-	if err != nil {
-		return nil, err
-	}
 
-	time.Sleep(quietTime)
-	after, err := activityOf(h)
-	if err != nil {
-		return nil, err
+	var busy, traffic float64
+	for last := math.Inf(1); ; last = busy {
+		before, err := activityOf(h)
+		if err != nil {
+			return nil, err
+		}
+
+		time.Sleep(quietTime) // what is measured over
+		after, err := activityOf(h)
+		if err != nil {
+			return nil, err
+		}
+
+		if busy, traffic = after.since(before, quietTime); busy >= 0.9*last {
+			break
+		}
 	}
 
 	memory, err := memoryOf(h.Running().Pid())
-	busy, traffic := after.since(before, quietTime)
 	return []figure{
 		{what: "an idle host's processor", values: sample{busy}, format: "%.2f %%"},
 		{what: "… its traffic", values: sample{traffic}, format: "%.0f kbit/s"},

@@ -153,7 +153,7 @@ func (sys *System) addSettings(i *system.Info) {
 	i.LoggingDriver, i.LiveRestoreEnabled, i.CDISpecDirs = sys.cfg.LogDriver, true, []string{}
 }
 
-// addFastPath says whether overlays bypass their bridges. Docker's clients print SystemStatus as it is.
+// addFastPath says whether overlays bypass their bridges.
 func (sys *System) addFastPath(i *system.Info) {
 	status := "on"
 	switch on, why := sys.cfg.Overlay.FastPath(); {
