@@ -84,7 +84,9 @@ func (s *Survey) probePath(ctx context.Context, self doctor.Host, to cluster.Mem
 		w.Clone = strings.Contains(err.Error(), transport.ErrCopy.Error()) // only the text crosses the wire
 	case w.Control == doctor.Answered:
 		w.WatchError = err.Error()
-		if errors.Is(err, context.DeadlineExceeded) { // the TLS handshake may exceed the path MTU
+
+		// The TLS handshake may exceed the path MTU. It then times out here, or the other end gives up first and hangs up.
+		if errdefs.IsUnavailable(err) || errors.Is(err, context.DeadlineExceeded) {
 			w.MTU = min(self.MTU, to.MTU)
 			w.PathMTU = searchMTU(w.MTU, func(sizes []int) []int { return ping(ctx, from, to.Addr.Addr(), sizes) })
 		}
