@@ -67,7 +67,7 @@ func (in inside) plan(t *nftables.Table, tunnels []Tunnel) *layout {
 		return nil
 	}
 
-	l.base(t, "guard_tunnel", nftables.ChainTypeFilter, nftables.ChainHookInput, *nftables.ChainPriorityRaw, rules...)
+	l.input(t, rules...)
 	return &l
 }
 

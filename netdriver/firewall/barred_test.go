@@ -69,7 +69,7 @@ func TestRepairTunnel(t *testing.T) {
 
 	rules := inside("nft list ruleset")
 	for command, found := range map[string]string{
-		"nft flush ruleset": "the table was gone", "nft flush chain inet minictl guard_tunnel": "chain guard_tunnel had 0 rules, not 1",
+		"nft flush ruleset": "the table was gone", "nft flush chain inet minictl input": "chain input had 0 rules, not 1",
 	} {
 		inside(command)
 		repairs(found)

@@ -167,6 +167,9 @@ func (f fam) toLoopback6() []expr.Any {
 func ctState(bits uint32) []expr.Any { return nft.CtBits(expr.CtKeySTATE, bits) }
 func ctDNAT() []expr.Any             { return nft.CtBits(expr.CtKeySTATUS, ipsDstNat) }
 
+// established matches packets of connections that have been answered, and those that belong to them.
+func established() []expr.Any { return ctState(expr.CtStateBitESTABLISHED | expr.CtStateBitRELATED) }
+
 // noDNAT matches packets of connections whose destination was not rewritten.
 func noDNAT() []expr.Any { return noneOf(ctDNAT()) }
 

@@ -150,8 +150,8 @@ func (s MeshPort) equal(o MeshPort) bool {
 
 // meshRules are the rules that the mesh adds to the chains shared by all bridges.
 type meshRules struct {
-	arriving, published              [][]expr.Any // before and after the host's other ports
-	forward, toBridge, toHost, leave [][]expr.Any // at the start of their chains
+	arriving, published    [][]expr.Any // before and after the host's other ports
+	forward, toHost, leave [][]expr.Any // at the start of their chains
 }
 
 // planMesh adds the mesh's own chains. The source MAC of a connection's first packet identifies the neighbour that
@@ -167,7 +167,7 @@ func (l *layout) planMesh(t *nftables.Table, m Mesh, nats []nat) (r meshRules) {
 	from, to := ifaceIs(expr.MetaKeyIIFNAME, m.Interface), ifaceIs(expr.MetaKeyOIFNAME, m.Interface)
 	hosts := l.set(&nftables.Set{Table: t, Name: "mesh_hosts", KeyType: nftables.TypeEtherAddr, IsMap: true, DataType: nftables.TypeMark,
 		KeyByteOrder: binaryutil.BigEndian}, neighbourMarks(m.Neighbours))
-	l.base(t, "mesh_arrive", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityRaw,
+	l.prerouting(t,
 		rule(from, senderMark(hosts), []expr.Any{setMark(), meta(expr.MetaKeyMARK, reg1)}, setPacketMark())) // in two steps, for nft to list it
 
 	l.regular(t, "mesh_remember",
@@ -184,8 +184,10 @@ func (l *layout) planMesh(t *nftables.Table, m Mesh, nats []nat) (r meshRules) {
 	l.base(t, "mesh_size", nftables.ChainTypeFilter, nftables.ChainHookPostrouting, *nftables.ChainPriorityMangle,
 		rule(nats[0].Match(), to, clampMSS(m.MTU-headers4)), rule(nats[1].Match(), to, clampMSS(m.MTU-headers6)))
 
-	r.forward = [][]expr.Any{rule(from, noDNAT(), drop())}
-	r.toBridge = [][]expr.Any{rule(from, to, drop())} // the neighbour does not know yet that the last local target is gone
+	r.forward = [][]expr.Any{
+		rule(from, noDNAT(), drop()),
+		rule(from, to, drop()), // the neighbour does not know yet that the last local target is gone
+	}
 	r.toHost = [][]expr.Any{rule(from, nats[1].icmp(), ctState(expr.CtStateBitUNTRACKED), accept()), rule(from, drop())}
 	r.leave = [][]expr.Any{rule(to, sourceIsLocal(), masquerade())}
 
@@ -197,7 +199,7 @@ func (l *layout) planMesh(t *nftables.Table, m Mesh, nats []nat) (r meshRules) {
 	for _, n := range nats {
 		spread := func(dnat []expr.Any) {
 			r.arriving = append(r.arriving, rule(n.Match(), from, keySlot(), dnat))
-			r.published = append(r.published, rule(n.Match(), local(), keyAny(), []expr.Any{notIn(taken)}, keySlot(), dnat))
+			r.published = append(r.published, rule(n.Match(), keyAny(), []expr.Any{notIn(taken)}, keySlot(), dnat))
 		}
 
 		targets := l.set(&nftables.Set{Table: t, Name: "mesh_ports" + n.Suffix, IsMap: true, Concatenation: true, Interval: true,

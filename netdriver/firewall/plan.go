@@ -41,18 +41,41 @@ func plan(sp spec) *layout {
 
 	l := &layout{}
 	table := &nftables.Table{Name: tableName, Family: nftables.TableFamilyINet}
-	var bridges *nftables.Set
+	var ifs interfaces
 	if len(sp.bridges) > 0 {
-		bridges = l.planBridges(table, sp)
+		ifs = l.interfaceSets(table, sp.sortedBridges())
 	}
+
+	// The guard's rules come first in the chains that both use, because the bridges' rules accept.
 	if sp.guard.port != 0 {
-		l.planGuard(table, sp.guard, sp.barred, bridges)
+		l.planGuard(table, sp.guard, sp.barred, ifs.bridges)
+	}
+	if len(sp.bridges) > 0 {
+		l.planBridges(table, sp, ifs)
 	}
 	return l
 }
 
+// Each base chain takes every packet's time, so those that can share one do.
+
+func (l *layout) prerouting(t *nftables.Table, rules ...[]expr.Any) {
+	l.base(t, "prerouting", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityRaw, rules...)
+}
+
+func (l *layout) input(t *nftables.Table, rules ...[]expr.Any) {
+	l.base(t, "input", nftables.ChainTypeFilter, nftables.ChainHookInput, *nftables.ChainPriorityRaw, rules...)
+}
+
+func (l *layout) forward(t *nftables.Table, rules ...[]expr.Any) {
+	l.base(t, "forward", nftables.ChainTypeFilter, nftables.ChainHookForward, *nftables.ChainPriorityFilter, rules...)
+}
+
 // interfaces holds the sets of interface names that the rules look up.
-type interfaces struct{ bridges, internal, icc, trusted *nftables.Set }
+type interfaces struct {
+	bridges, internal, icc, trusted *nftables.Set
+
+	anyInternal bool // a look-up in an empty set takes time too
+}
 
 // nat holds the sets and maps of one IP family.
 type nat struct {
@@ -63,9 +86,8 @@ type nat struct {
 	open, routed, direct, private          *nftables.Set
 }
 
-// planBridges adds the sets and chains for the bridges and returns the set of their names.
-func (l *layout) planBridges(t *nftables.Table, sp spec) *nftables.Set {
-	ifs := l.interfaceSets(t, sp.sortedBridges())
+// planBridges adds the sets and chains for the bridges.
+func (l *layout) planBridges(t *nftables.Table, sp spec, ifs interfaces) {
 	var nats []nat
 	for _, f := range families {
 		nats = append(nats, l.natSets(t, f, sp))
@@ -73,41 +95,27 @@ func (l *layout) planBridges(t *nftables.Table, sp spec) *nftables.Set {
 
 	mesh := l.planMesh(t, sp.mesh, nats)
 	begin, beginWith := l.planQuota(t, sp.quota, ifs.bridges)
-	dnat := func() (rules [][]expr.Any) {
-		for _, n := range nats {
-			// A port bound to one address takes precedence over the same port on all addresses.
-			rules = append(rules,
-				rule(n.Match(), local(), n.keyAddr(), n.dnat(n.byAddr)),
-				rule(n.Match(), local(), n.keyAddr(), n.dnatKeepPort(n.rangesByAddr)),
-				rule(n.Match(), local(), keyAny(), n.dnat(n.byPort)),
-				rule(n.Match(), local(), keyAny(), n.dnatKeepPort(n.rangesByPort)))
-		}
-		return append(rules, mesh.published...)
-	}
+	l.prerouting(t, loopbackRules(ifs, nats[0])...)
 
-	l.base(t, "guard_loopback", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityRaw,
-		loopbackRules(ifs, nats[0])...)
+	l.regular(t, "to_ports", append(portRules(nats), mesh.published...)...)
+	toPorts := rule(local(), jump("to_ports"))
 
 	// A link-local client cannot be routed to a bridge. Its packets go to the socket that reserves the port.
 	linkLocal := rule(nats[1].onLinkOnly(), []expr.Any{meta(expr.MetaKeyIIFNAME, reg1), notIn(ifs.bridges)}, accept())
 	l.base(t, "publish", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, *nftables.ChainPriorityNATDest,
-		slices.Concat(begin, mesh.arriving, [][]expr.Any{linkLocal}, dnat())...)
+		slices.Concat(begin, mesh.arriving, [][]expr.Any{linkLocal, toPorts})...)
 
 	// ::1 cannot be translated: IPv6 has no route_localnet, so the kernel drops replies to ::1 from a bridge. Such
 	// packets go to that socket too.
 	l.base(t, "publish_local", nftables.ChainTypeNAT, nftables.ChainHookOutput, *nftables.ChainPriorityNATDest,
-		slices.Concat([][]expr.Any{rule(nats[1].toLoopback6(), accept()), rule(nats[1].onLinkOnly(), accept())}, dnat())...)
+		rule(nats[1].toLoopback6(), accept()), rule(nats[1].onLinkOnly(), accept()), toPorts)
 
-	l.regular(t, "to_bridge", slices.Concat(mesh.toBridge,
-		[][]expr.Any{rule(ctState(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED), accept())}, beginWith, toBridgeRules(ifs, nats))...)
-	l.base(t, "forward", nftables.ChainTypeFilter, nftables.ChainHookForward, *nftables.ChainPriorityFilter,
-		slices.Concat(mesh.forward, forwardRules(ifs, nats))...)
+	l.regular(t, "to_bridge", slices.Concat(beginWith, toBridgeRules(ifs, nats))...)
+	l.forward(t, slices.Concat(mesh.forward, forwardRules(ifs, nats))...)
 	l.regular(t, "from_bridge", slices.Concat(mesh.toHost, hostRules(ifs, nats))...)
 
 	// Accept replies first: the host may have connected from any of its addresses.
-	l.base(t, "guard_host", nftables.ChainTypeFilter, nftables.ChainHookInput, *nftables.ChainPriorityFilter,
-		rule(ctState(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED), accept()),
-		rule(iifIn(ifs.bridges), jump("from_bridge")))
+	l.input(t, rule(established(), accept()), rule(iifIn(ifs.bridges), jump("from_bridge")))
 
 	// Run after IPVS (priorities 98 and 99), which balances connections of which it sees only one direction.
 	l.base(t, "guard_connections", nftables.ChainTypeFilter, nftables.ChainHookInput, *nftables.ChainPriorityNATSource+1,
@@ -115,16 +123,29 @@ func (l *layout) planBridges(t *nftables.Table, sp spec) *nftables.Set {
 
 	l.base(t, "leave", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, *nftables.ChainPriorityNATSource,
 		slices.Concat(mesh.leave, leaveRules(ifs, nats))...)
-	return ifs.bridges
+}
+
+// portRules translates connections to published ports. A port bound to one address takes precedence over the same port on all.
+func portRules(nats []nat) (rules [][]expr.Any) {
+	for _, n := range nats {
+		rules = append(rules,
+			rule(n.Match(), n.keyAddr(), n.dnat(n.byAddr)),
+			rule(n.Match(), n.keyAddr(), n.dnatKeepPort(n.rangesByAddr)),
+			rule(n.Match(), keyAny(), n.dnat(n.byPort)),
+			rule(n.Match(), keyAny(), n.dnatKeepPort(n.rangesByPort)))
+	}
+	return rules
 }
 
 // forwardRules filters forwarded packets. Invalid packets, such as the last one of an expired connection, are never
 // translated. They are dropped if they would leak a container's private address.
 func forwardRules(ifs interfaces, nats []nat) [][]expr.Any {
-	rules := [][]expr.Any{
-		rule(oifIn(ifs.bridges), jump("to_bridge")),
-		rule(iifIn(ifs.internal), dropFor(dropIsolation)),
+	var rules [][]expr.Any
+	if ifs.anyInternal {
+		rules = append(rules, rule(iifIn(ifs.internal), []expr.Any{meta(expr.MetaKeyOIFNAME, reg1), notIn(ifs.bridges)}, dropFor(dropIsolation)))
 	}
+
+	rules = append(rules, rule(established(), accept()), rule(oifIn(ifs.bridges), jump("to_bridge")))
 	for _, n := range nats {
 		rules = append(rules,
 			rule(n.Match(), ctState(expr.CtStateBitINVALID), []expr.Any{n.Load(n.Src, reg1), in(n.masquerade)}, dropFor(dropInvalid)))
@@ -183,13 +204,16 @@ func loopbackRules(ifs interfaces, v4 nat) [][]expr.Any {
 // toBridgeRules filters new connections forwarded to a bridge. Their DNAT status identifies those to published ports,
 // so no rule per port is needed. A container's own address is unreachable from outside, unless the bridge's mode or a
 // trusted interface allows it.
+//
+// A UDP flow without answers, such as logs or metrics, stays new. All its packets pass here, so they are spared needless look-ups.
 func toBridgeRules(ifs interfaces, nats []nat) [][]expr.Any {
-	rules := [][]expr.Any{
-		rule(pairIn(ifs.icc), accept()),
-		rule(iifIn(ifs.internal), dropFor(dropIsolation)),
-		rule(oifIn(ifs.internal), dropFor(dropIsolation)),
-		rule(ctDNAT(), accept()),
+	icc, published := rule(pairIn(ifs.icc), accept()), rule(ctDNAT(), accept())
+
+	rules := [][]expr.Any{published, icc}
+	if ifs.anyInternal {
+		rules = [][]expr.Any{icc, rule(iifIn(ifs.internal), dropFor(dropIsolation)), rule(oifIn(ifs.internal), dropFor(dropIsolation)), published}
 	}
+
 	for _, n := range nats {
 		rules = append(rules,
 			rule(n.Match(), oifIn(n.open), accept()),
@@ -248,11 +272,12 @@ func (l *layout) planGuard(t *nftables.Table, g guard, barred []Tunnel, bridges 
 	}
 
 	// Filter at input, not at prerouting: fragments are reassembled by then, and tunnels in transit are unaffected.
-	l.base(t, "guard_tunnel", nftables.ChainTypeFilter, nftables.ChainHookInput, *nftables.ChainPriorityRaw, rules...)
-	l.base(t, "tunnel_received", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityRaw, received...)
+	// What is left of the port's packets comes from no bridge, so it can skip the bridges' rules.
+	l.input(t, append(rules, rule(udpTo(g.port), accept()))...)
+	l.prerouting(t, received...)
 	l.base(t, "tunnel_sent", nftables.ChainTypeFilter, nftables.ChainHookOutput, *nftables.ChainPriorityRaw, sent...)
 	if bridges != nil {
-		l.base(t, "guard_members", nftables.ChainTypeFilter, nftables.ChainHookForward, *nftables.ChainPriorityRaw, leaving...)
+		l.forward(t, leaving...)
 	}
 }
 
@@ -273,6 +298,8 @@ func (l *layout) interfaceSets(t *nftables.Table, bridges []Bridge) interfaces {
 		internal: one("internal", func(b Bridge) bool { return b.Internal }),
 		icc:      two("icc", func(b Bridge) bool { return b.ICC }),
 		trusted:  l.set(&nftables.Set{Table: t, Name: "trusted", KeyType: pair, Concatenation: true}, trustedElements(bridges)),
+
+		anyInternal: slices.ContainsFunc(bridges, func(b Bridge) bool { return b.Internal }),
 	}
 }
 
@@ -522,9 +549,14 @@ func (l *layout) regular(t *nftables.Table, name string, rules ...[]expr.Any) {
 	l.chains = append(l.chains, filledChain{&nftables.Chain{Table: t, Name: name}, rules})
 }
 
-// base adds a base chain. Its policy is accept, because the table filters only our own traffic.
+// base adds rules to a base chain, which it creates if necessary. Its policy is accept, because the table filters only our own traffic.
 func (l *layout) base(t *nftables.Table, name string, typ nftables.ChainType, hook *nftables.ChainHook,
 	priority nftables.ChainPriority, rules ...[]expr.Any) {
+	if i := slices.IndexFunc(l.chains, func(c filledChain) bool { return c.chain.Name == name }); i >= 0 {
+		l.chains[i].rules = append(l.chains[i].rules, rules...)
+		return
+	}
+
 	policy := nftables.ChainPolicyAccept
 	l.chains = append(l.chains, filledChain{&nftables.Chain{Table: t, Name: name, Type: typ, Hooknum: hook,
 		Priority: &priority, Policy: &policy}, rules})

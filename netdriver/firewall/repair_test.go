@@ -50,15 +50,15 @@ func TestRepair(t *testing.T) {
 		{do("flush set inet minictl members4"), "set members4 lacked an element"},
 		{do("delete element inet minictl members4 { 192.0.2.10 }"), "set members4 lacked an element"},
 		{do("add rule inet minictl forward accept"), "chain forward had"},
-		{do("flush chain inet minictl guard_tunnel ; delete chain inet minictl guard_tunnel"), "chain guard_tunnel was gone"},
+		{do("flush chain inet minictl input ; delete chain inet minictl input"), "chain input was gone"},
 		{func() string {
-			return "replace rule inet minictl guard_tunnel handle " + l.handle("guard_tunnel", "@members4") + " accept"
-		}, "chain guard_tunnel had another rule"},
+			return "replace rule inet minictl input handle " + l.handle("input", "@members4") + " accept"
+		}, "chain input had another rule"},
 		{do("add element inet minictl members4 { 192.0.2.66 }"), "set members4 had an extra element"},
 		{do("delete element inet minictl ports4 { tcp . 8080 } ; add element inet minictl ports4 { tcp . 8080 : 172.18.0.3 . 80 }"), "map ports4 had a wrong value"},
 		{do("delete element inet minictl ports4 { tcp . 8080 } ; add element inet minictl ports4 { tcp . 8080 : 172.18.0.2 . 81 }"), "map ports4 had a wrong value"},
 		{do("delete element inet minictl masquerade4 { 172.18.0.0/16 } ; add element inet minictl masquerade4 { 172.18.0.0/17 }"), "set masquerade4 lacked an element"},
-		{do("chain inet minictl guard_host { policy drop ; }"), "chain guard_host was at another hook, or of another policy"},
+		{do("chain inet minictl input { policy drop ; }"), "chain input was at another hook, or of another policy"},
 		{do("add chain inet minictl extra { type filter hook input priority 0 ; policy drop ; }"), "chain extra was unexpected"},
 		{do("add set inet minictl extra { type ipv4_addr ; }"), "set extra was unexpected"},
 		{reload(func(s string) string {

@@ -24,7 +24,7 @@ func TestClosedNetwork(t *testing.T) {
 	bars := func(want bool) {
 		t.Helper()
 		l.Eventually(soon, func() error {
-			if rules := manager.MustRun("nft", "list", "chain", "inet", "minictl", "guard_tunnel"); strings.Contains(rules, "@barred") != want {
+			if rules := manager.MustRun("nft", "list", "chain", "inet", "minictl", "input"); strings.Contains(rules, "@barred") != want {
 				return errf("the worker's packets are dropped: %v\n%s", !want, rules)
 			}
 			return nil
