@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"reflect"
 	"slices"
 
 	"github.com/google/nftables"
@@ -18,19 +19,36 @@ const maxElements = 400
 // after a deletion blocks for an RCU grace period (10 to 30 ms), which would slow container starts.
 type kernel struct {
 	log  *slog.Logger
-	conn *nftables.Conn
+	conn *nft.Conn
+
+	// The table was last known to be as planned in generation intact. The plan was this layout.
+	intact uint32 // 0: never
+	layout *layout
 }
 
 func (k *kernel) dial() (*nftables.Conn, error) {
-	if k.conn != nil {
-		return k.conn, nil
+	if k.conn == nil {
+		c, err := nft.Dial()
+		if err != nil {
+			return nil, err
+		}
+		k.conn = c
 	}
-	c, err := nft.Dial()
+	return k.conn.Conn, nil
+}
+
+// generation returns the counter of the namespace's transactions. It is 0 only if it cannot be read.
+func (k *kernel) generation() uint32 {
+	if _, err := k.dial(); err != nil {
+		return 0
+	}
+
+	gen, err := k.conn.Generation()
 	if err != nil {
-		return nil, err
+		_ = k.close() // it may hold an unread reply
+		return 0
 	}
-	k.conn = c.Conn
-	return k.conn, nil
+	return gen
 }
 
 func (k *kernel) close() error {
@@ -49,7 +67,12 @@ func (k *kernel) close() error {
 // the old one after it meets no rule, and its connection is refused. The table is therefore recreated only if it cannot
 // take the new contents, for example because an older version wrote it.
 func (k *kernel) apply(l *layout) error {
-	err := k.commit(l, false)
+	write := func() error { return k.commit(l, false) }
+	if k.untouched() && l.sameRules(k.layout) {
+		write = func() error { return k.refill(l) }
+	}
+
+	err := write()
 	if err != nil && l != nil {
 		k.log.Warn("the firewall table cannot be changed in place and is replaced", "err", err)
 		err = k.commit(l, true)
@@ -57,7 +80,30 @@ func (k *kernel) apply(l *layout) error {
 	if err != nil {
 		return fmt.Errorf("commit nftables table %s: %w", tableName, err)
 	}
+
+	if k.intact != 0 && k.generation() == k.intact+1 { // nobody else has written meanwhile
+		k.intact, k.layout = k.intact+1, l
+	}
 	return nil
+}
+
+// untouched reports whether the table is known to equal k.layout.
+func (k *kernel) untouched() bool { return k.intact != 0 && k.generation() == k.intact }
+
+// sameRules reports whether two layouts differ in nothing but their sets' elements. Ports and members are only elements.
+func (l *layout) sameRules(o *layout) bool {
+	return l != nil && o != nil && reflect.DeepEqual(l.chains, o.chains) &&
+		slices.EqualFunc(l.sets, o.sets, func(a, b filledSet) bool { return reflect.DeepEqual(a.set, b.set) })
+}
+
+// refill replaces the elements of the sets in which l differs from k.layout. It takes a fraction of the time of a commit.
+func (k *kernel) refill(l *layout) (err error) {
+	for i, s := range l.sets {
+		if !reflect.DeepEqual(s.elements, k.layout.sets[i].elements) {
+			err = errors.Join(err, s.queue(k.conn.Conn))
+		}
+	}
+	return k.flush(err)
 }
 
 func (k *kernel) commit(l *layout, recreate bool) error {
@@ -75,8 +121,13 @@ func (k *kernel) commit(l *layout, recreate bool) error {
 	if l != nil {
 		err = errors.Join(l.clear(c, t, recreate), queueCounters(c, t, recreate), l.queue(c, t))
 	}
+	return k.flush(err)
+}
+
+// flush commits the queued transaction, unless queueing it has failed with err.
+func (k *kernel) flush(err error) error {
 	if err == nil {
-		err = c.Flush()
+		err = k.conn.Flush()
 	}
 	if err != nil {
 		// Replies to the failed transaction may still be queued in the socket, so it cannot be reused.
@@ -136,15 +187,8 @@ func (l *layout) queue(c *nftables.Conn, t *nftables.Table) error {
 		if err := c.AddSet(s.set, nil); err != nil {
 			return fmt.Errorf("add set %s: %w", s.set.Name, err)
 		}
-		if !s.set.Dynamic { // dynamic sets hold the kernel's state
-			c.FlushSet(s.set)
-		}
-		for els := s.elements; len(els) > 0; {
-			n := min(len(els), maxElements)
-			if err := c.SetAddElements(s.set, els[:n]); err != nil {
-				return fmt.Errorf("fill set %s: %w", s.set.Name, err)
-			}
-			els = els[n:]
+		if err := s.queue(c); err != nil {
+			return err
 		}
 	}
 
@@ -155,6 +199,20 @@ func (l *layout) queue(c *nftables.Conn, t *nftables.Table) error {
 	for _, ch := range l.chains {
 		for _, r := range ch.rules {
 			c.AddRule(&nftables.Rule{Table: t, Chain: ch.chain, Exprs: r})
+		}
+	}
+	return nil
+}
+
+// queue adds the replacement of the set's elements to the transaction.
+func (s filledSet) queue(c *nftables.Conn) error {
+	if !s.set.Dynamic { // dynamic sets hold the kernel's state
+		c.FlushSet(s.set)
+	}
+
+	for els := range slices.Chunk(s.elements, maxElements) {
+		if err := c.SetAddElements(s.set, els); err != nil {
+			return fmt.Errorf("fill set %s: %w", s.set.Name, err)
 		}
 	}
 	return nil

@@ -277,6 +277,48 @@ func TestReplacesAnOlderTable(t *testing.T) {
 	golden(t, "full", listing(t))
 }
 
+// Ports and members change without the rules being written again, unless another program has been at the table.
+func TestChangesElementsAlone(t *testing.T) {
+	netdrivertest.NewNS(t)
+	f := newFirewall(t)
+	bridges, ports, members := fullSpec()
+
+	ok := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	rules := func() string { return netdrivertest.MustRun(t, "", "nft -a list chain inet minictl forward") }
+	change := func() {
+		ok(f.SetMembers(t.Context(), 4789, members))
+		for _, owner := range []string{"web", "dns"} {
+			ok(f.SetPorts(t.Context(), owner, ports[owner][:1]))
+			ok(f.SetPorts(t.Context(), owner, ports[owner]))
+		}
+	}
+
+	for _, b := range bridges {
+		ok(f.SetBridge(t.Context(), b))
+	}
+	ok(f.SetMembers(t.Context(), 4789, members[:1]))
+	_, err := f.Repair(t.Context())
+	ok(err)
+
+	before := rules()
+	change()
+	if after := rules(); after != before {
+		t.Errorf("the rules were written again:\n%s\nbefore:\n%s", after, before)
+	}
+	refilled := listing(t)
+
+	netdrivertest.MustRun(t, "", "nft flush chain inet minictl forward")
+	change()
+	if rewritten := listing(t); !slices.Equal(blocks(rewritten), blocks(refilled)) {
+		t.Errorf("with its sets refilled:\n%s\nwritten again:\n%s", refilled, rewritten)
+	}
+}
+
 // A second process adopts the table of the first without replacing it.
 func TestChangesInPlace(t *testing.T) {
 	netdrivertest.NewNS(t)
@@ -441,6 +483,7 @@ func BenchmarkSetPorts(b *testing.B) {
 
 	_ = f.SetMembers(ctx, 4789, members)
 	_ = f.SetPorts(ctx, "web", ports["web"])
+	_, _ = f.Repair(ctx) // as the daemon does
 	for i := 0; b.Loop(); i++ {
 		if err := f.SetPorts(ctx, "dns", ports["dns"][1:1+i%2]); err != nil {
 			b.Fatal(err)

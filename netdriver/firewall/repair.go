@@ -26,12 +26,18 @@ func (f *Firewall) Repair(ctx context.Context) (diff string, err error) {
 	}
 
 	f.syncDockerChain(f.spec.bridges)
-	l := plan(f.spec)
-	if diff, err = f.kernel.differs(l); err != nil || diff == f.ignored {
+
+	// Listing the table takes longer than writing it, and each write brings a caller here.
+	if f.kernel.untouched() {
+		return "", nil
+	}
+
+	gen, l := f.kernel.generation(), plan(f.spec)
+	if diff, err = f.kernel.differs(l); err != nil {
 		return "", err
 	}
-	if diff == "" {
-		f.ignored = ""
+	if diff == "" || diff == f.ignored {
+		f.ignored, f.kernel.intact, f.kernel.layout = diff, gen, l
 		return "", nil
 	}
 
