@@ -43,8 +43,8 @@ func (d *daemon) newOverview() *overview.Overview {
 			}
 			return ids
 		},
-		Ask: func(ctx context.Context, id string) (overview.Report, error) {
-			r, err := d.cluster.Peers.Stream(ctx, cluster.NodeID(id), overview.Stream, struct{}{})
+		Ask: func(ctx context.Context, id string, request overview.Request) (overview.Report, error) {
+			r, err := d.cluster.Peers.Stream(ctx, cluster.NodeID(id), overview.Stream, request)
 			if err != nil {
 				return overview.Report{}, err
 			}

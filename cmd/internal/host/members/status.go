@@ -19,6 +19,32 @@ import (
 func (ms *Members) ClusterStatus(ctx context.Context) (api.ClusterStatus, error) {
 	v := ms.cfg.Quorum.View()
 	v.Lags, v.Stopped = ms.cfg.Replica.Lags(ctx), ms.cfg.Replica.Stopped()
+	if v.Clustered && !v.Status.HasLeader {
+		v.Reserves = ms.cfg.Leases.Left(ctx)
+	}
+
+	s := ms.figures(ctx, v)
+	s.Summary = v.Summary()
+	ms.showStore(&s)
+	if v.Clustered {
+		s.Summary = append(s.Summary, v.Roles(ms.cfg.Trust.Exposed(ctx))...)
+	}
+
+	s.Summary = append(s.Summary, ms.cfg.Leases.Conflicts(ctx)...)
+	if words := ms.cfg.Repairer.Summary(); words != "" {
+		s.Summary = append(s.Summary, strings.ToUpper(words[:1])+words[1:]+".")
+	}
+	return s, nil
+}
+
+// BriefStatus is ClusterStatus without the sentences, and without what other hosts would have to be asked for.
+func (ms *Members) BriefStatus(ctx context.Context) api.ClusterStatus {
+	s := ms.figures(ctx, ms.cfg.Quorum.View())
+	ms.showStore(&s)
+	return s
+}
+
+func (ms *Members) figures(ctx context.Context, v summary.View) api.ClusterStatus {
 	s := api.ClusterStatus{
 		ClusterID: ms.cfg.Cluster.ID(),
 		Epoch:     ms.cfg.Cluster.Epoch(),
@@ -34,9 +60,6 @@ func (ms *Members) ClusterStatus(ctx context.Context) (api.ClusterStatus, error)
 	if id, ok := ms.cfg.Replica.Leader(); ok {
 		s.Leader = string(id)
 	}
-	if v.Clustered && !v.Status.HasLeader {
-		v.Reserves = ms.cfg.Leases.Left(ctx)
-	}
 
 	specs, _ := cluster.NodeSpecs(ctx, ms.cfg.Replica.Store()) // the status is needed most when the store fails
 	votes := slices.ContainsFunc(v.Members, func(m cluster.Member) bool { return m.Voter })
@@ -48,18 +71,7 @@ func (ms *Members) ClusterStatus(ctx context.Context) (api.ClusterStatus, error)
 		s.Nodes = append(s.Nodes, n)
 	}
 	ms.showPaths(s.Nodes, v.Members)
-
-	s.Summary = v.Summary()
-	ms.showStore(&s)
-	if v.Clustered {
-		s.Summary = append(s.Summary, v.Roles(ms.cfg.Trust.Exposed(ctx))...)
-	}
-
-	s.Summary = append(s.Summary, ms.cfg.Leases.Conflicts(ctx)...)
-	if words := ms.cfg.Repairer.Summary(); words != "" {
-		s.Summary = append(s.Summary, strings.ToUpper(words[:1])+words[1:]+".")
-	}
-	return s, nil
+	return s
 }
 
 func nodeStatus(m cluster.Member, role cluster.Role, spec cluster.NodeSpec, lags map[cluster.NodeID]uint64) api.ClusterNodeStatus {

@@ -160,6 +160,7 @@ func (v View) Worst() string {
 // Cluster provides the cluster-wide state.
 type Cluster interface {
 	ClusterStatus(ctx context.Context) (api.ClusterStatus, error)
+	BriefStatus(ctx context.Context) api.ClusterStatus // contacts nobody
 	NetworkList(ctx context.Context, f api.Filters) ([]network.Summary, error)
 }
 
@@ -181,7 +182,7 @@ type Config struct {
 	// Shown returns the IDs of the members that are down, but may lack only their daemon. It may be nil.
 	Shown func() []string
 	// Ask fetches the Report of a member, which may be this host.
-	Ask func(ctx context.Context, node string) (Report, error)
+	Ask func(ctx context.Context, node string, r Request) (Report, error)
 	// Patience lengthens a timeout if some members are far away. It may be nil.
 	Patience func(onLAN time.Duration) time.Duration
 	// Tail fetches the last n lines of a task's output from its host.
@@ -196,6 +197,7 @@ const (
 	statusReady  = "Ready"
 	maxAge       = 2 * time.Second        // of a cached View
 	pollInterval = time.Minute            // between background refreshes
+	pollAge      = 10 * time.Second       // of the reports that those accept; every manager polls every host
 	askTimeout   = 500 * time.Millisecond // for the hosts' reports
 )
 
@@ -212,19 +214,40 @@ type Overview struct {
 // New returns an Overview with an empty cache.
 func New(cfg Config) *Overview { return &Overview{cfg: cfg, hosts: map[string]Host{}} }
 
-// Run refreshes the view until ctx ends, so that a recent report exists of any host that dies.
+// Run polls the hosts until ctx ends, so that a recent report exists of any host that dies, and faults are dated.
+//
+// When the members change, it asks only those that have come up. All managers notice a change at the same moment.
 func (o *Overview) Run(ctx context.Context) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
-	for {
-		o.look(ctx, 0)
+
+	for due := everyHost; ; {
+		o.poll(ctx, due)
+
 		select {
 		case <-tick.C:
+			due = everyHost
 		case <-o.cfg.Changed:
+			due = func(was Host) bool { return was.Report == nil || !was.Up() }
 		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+func everyHost(Host) bool { return true }
+
+// poll refreshes the reports that are due.
+func (o *Overview) poll(ctx context.Context, due func(was Host) bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+
+	ctx, cancel := context.WithTimeout(ctx, 5*o.askTime())
+	defer cancel()
+
+	v, _ := o.gather(ctx, o.cfg.Cluster.BriefStatus(ctx), Request{MaxAge: pollAge}, due)
+	o.date(findFaults(v), v.At)
+	o.last = View{} // it may be outdated now
 }
 
 // Look returns a view that is at most maxAge old. It ignores the cancellation of ctx, because other callers may be
@@ -280,41 +303,50 @@ func (o *Overview) look(ctx context.Context, old time.Duration) View {
 	ctx, cancel := context.WithTimeout(ctx, 5*o.askTime())
 	defer cancel()
 
-	v := View{}
-	var problems []api.Finding
-	failed := func(err error) {
-		if err != nil && !errdefs.IsUnavailable(err) { // a missing leader has its own finding
-			problems = append(problems, api.Finding{Severity: api.SeverityError, Cause: sentence(apierror.Sentence(err))})
-		}
-	}
-
-	var err error
-	v.Status, err = o.cfg.Cluster.ClusterStatus(ctx)
-	failed(err)
-
-	if v.Hosts = o.ask(ctx, v.Status); v.OnWorker() {
-		problems = append(problems, seeManagers(v.Hosts))
-	} else {
-		v.Services, err = readServices(ctx, o.cfg.Services)
-		failed(err)
-		v.Volumes, err = readVolumes(ctx, o.cfg.Services, v.Hosts)
-		failed(err)
-	}
-
-	v.Networks, err = o.cfg.Cluster.NetworkList(ctx, nil)
-	failed(err)
+	status, err := o.cfg.Cluster.ClusterStatus(ctx)
+	v, problems := o.gather(ctx, status, Request{}, everyHost)
+	problems = append(failure(err), problems...)
 	if o.cfg.Found != nil {
 		problems = append(problems, o.cfg.Found(ctx)...)
 	}
 
-	v.At = time.Now()
 	faults := findFaults(v)
 	o.date(faults, v.At)
 	problems = explain(faults, problems)
 	v.Verdict = verdict(v, faults, problems)
 	v.Findings = findings(faults, problems)
+
+	v.At = time.Now()
 	o.last = v
 	return v
+}
+
+// gather returns a view that is yet to be judged, and what went wrong in making it.
+func (o *Overview) gather(ctx context.Context, status api.ClusterStatus, r Request, due func(was Host) bool) (View, []api.Finding) {
+	v := View{Status: status, Hosts: o.ask(ctx, status, r, due)}
+
+	var problems []api.Finding
+	var err error
+	if v.OnWorker() {
+		problems = append(problems, seeManagers(v.Hosts))
+	} else {
+		v.Services, err = readServices(ctx, o.cfg.Services)
+		problems = append(problems, failure(err)...)
+		v.Volumes, err = readVolumes(ctx, o.cfg.Services, v.Hosts)
+		problems = append(problems, failure(err)...)
+	}
+
+	v.Networks, err = o.cfg.Cluster.NetworkList(ctx, nil)
+	v.At = time.Now()
+	return v, append(problems, failure(err)...)
+}
+
+// failure returns the finding for an error, if any. A missing leader has its own.
+func failure(err error) []api.Finding {
+	if err == nil || errdefs.IsUnavailable(err) {
+		return nil
+	}
+	return []api.Finding{{Severity: api.SeverityError, Cause: sentence(apierror.Sentence(err))}}
 }
 
 func (o *Overview) askTime() time.Duration {
@@ -324,9 +356,9 @@ func (o *Overview) askTime() time.Duration {
 	return o.cfg.Patience(askTimeout)
 }
 
-// ask fetches the reports of all live hosts concurrently. The other hosts keep their last report. A worker asks only
-// itself.
-func (o *Overview) ask(ctx context.Context, status api.ClusterStatus) []Host {
+// ask fetches the reports of the live hosts that are due, concurrently. The other hosts keep their last report. A worker asks
+// only itself.
+func (o *Overview) ask(ctx context.Context, status api.ClusterStatus, r Request, due func(was Host) bool) []Host {
 	ctx, cancel := context.WithTimeout(ctx, o.askTime())
 	defer cancel()
 
@@ -359,8 +391,13 @@ func (o *Overview) ask(ctx context.Context, status api.ClusterStatus) []Host {
 			continue
 		}
 
+		if was := o.hosts[n.ID]; !due(was) {
+			out[i].Silent = was.Silent
+			continue
+		}
+
 		wg.Go(func() {
-			f, err := o.cfg.Ask(ctx, n.ID)
+			f, err := o.cfg.Ask(ctx, n.ID, r)
 			if other && h.Worker {
 				f = f.fromWorker(nodes)
 			}

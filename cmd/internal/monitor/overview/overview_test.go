@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -32,6 +33,7 @@ type cluster struct {
 func (c *cluster) ClusterStatus(context.Context) (api.ClusterStatus, error) {
 	return c.status, c.broken
 }
+func (c *cluster) BriefStatus(context.Context) api.ClusterStatus { return c.status }
 func (c *cluster) NetworkList(context.Context, api.Filters) ([]network.Summary, error) {
 	return nil, nil
 }
@@ -42,7 +44,7 @@ func (c *cluster) BindingList(context.Context, []string) ([]api.Binding, error) 
 }
 
 func (c *cluster) overview() *Overview {
-	return New(Config{Cluster: c, Services: c, Found: func(context.Context) []api.Finding { return c.found }, Ask: func(_ context.Context, node string) (Report, error) {
+	return New(Config{Cluster: c, Services: c, Found: func(context.Context) []api.Finding { return c.found }, Ask: func(_ context.Context, node string, _ Request) (Report, error) {
 		if f, ok := c.report[node]; ok {
 			return f, nil
 		}
@@ -163,6 +165,44 @@ func TestSince(t *testing.T) {
 		if v := o.Look(ctx); len(v.Findings) != 1 || v.Hosts[1].Silent != "" {
 			t.Errorf("after it came back: %+v", v.Findings)
 		}
+	})
+}
+
+// A change of the members makes each manager ask one host, not all.
+func TestPollsOnlyNewcomers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &cluster{status: hosts("a", "b", "c")}
+		changed, asked := make(chan struct{}), make(chan string, 10)
+		o := New(Config{Cluster: c, Services: c, Changed: changed, Ask: func(_ context.Context, node string, _ Request) (Report, error) {
+			asked <- node
+			return Report{}, nil
+		}})
+		go o.Run(t.Context())
+
+		expect := func(want ...string) {
+			t.Helper()
+			synctest.Wait()
+
+			var got []string
+			for len(asked) > 0 {
+				got = append(got, <-asked)
+			}
+			if slices.Sort(got); !slices.Equal(got, want) {
+				t.Errorf("with %v, it asked %q, want %q", c.status.Nodes, got, want)
+			}
+		}
+		change := func(now ...string) {
+			c.status = hosts(now...)
+			changed <- struct{}{}
+		}
+
+		expect("a", "b", "c")
+		change("a", "b", "c!", "d")
+		expect("d")
+		change("a", "b", "c", "d")
+		expect("c")
+		time.Sleep(pollInterval) //nolint:forbidigo // virtual time
+		expect("a", "b", "c", "d")
 	})
 }
 

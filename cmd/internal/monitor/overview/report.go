@@ -49,11 +49,22 @@ type Reporter struct {
 	cpu    cpuMeter
 }
 
-// Serve answers a member.
-func (t *Reporter) Serve(ctx context.Context, _ json.RawMessage) (io.ReadCloser, error) {
+// Request asks a host for its Report.
+type Request struct {
+	MaxAge time.Duration `json:"maxAge,omitempty"` // of a report that was made for another caller; a second is always allowed
+}
+
+// Serve answers a member's Request.
+func (t *Reporter) Serve(ctx context.Context, request json.RawMessage) (io.ReadCloser, error) {
+	var r Request
+	if err := json.Unmarshal(request, &r); err != nil {
+		return nil, fmt.Errorf("read the request for a host report: %w: %w", err, errdefs.ErrInvalidArgument)
+	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.cached == nil || time.Since(t.at) > maxAge/2 {
+
+	if t.cached == nil || time.Since(t.at) > max(r.MaxAge, maxAge/2) {
 		f, err := t.report(ctx)
 		if err != nil {
 			return nil, err

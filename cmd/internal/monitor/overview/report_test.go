@@ -72,7 +72,7 @@ func TestReport(t *testing.T) {
 	}
 
 	reporter := &Reporter{Root: t.TempDir(), Engine: e, Paths: func() map[string]api.Path { return nil }}
-	r, err := reporter.Serve(t.Context(), nil)
+	r, err := reporter.Serve(t.Context(), []byte("{}"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -34,6 +34,7 @@ type cluster struct {
 }
 
 func (c *cluster) ClusterStatus(context.Context) (api.ClusterStatus, error) { return c.status, nil }
+func (c *cluster) BriefStatus(context.Context) api.ClusterStatus            { return c.status }
 func (c *cluster) NetworkList(context.Context, api.Filters) ([]network.Summary, error) {
 	return c.networks, nil
 }
@@ -47,7 +48,9 @@ func (c *cluster) overview() *overview.Overview {
 	return overview.New(overview.Config{
 		Cluster: c, Services: c, Found: func(context.Context) []api.Finding { return c.found },
 		Shown: func() []string { return c.shown },
-		Ask:   func(_ context.Context, node string) (overview.Report, error) { return c.facts[node], nil },
+		Ask: func(_ context.Context, node string, _ overview.Request) (overview.Report, error) {
+			return c.facts[node], nil
+		},
 	})
 }
 
