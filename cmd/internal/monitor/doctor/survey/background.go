@@ -31,7 +31,21 @@ const glanceInterval = 2 * time.Second
 
 // Run checks in the background until ctx ends. Each problem is logged once when it begins and once when it ends.
 func (s *Survey) Run(ctx context.Context) {
-	schedule(ctx, s.found.troubled, s.outages, func() { _, _ = s.surveyLocal(ctx) }) // it fails only when ctx ends
+	schedule(ctx, s.found.troubled, s.outages, func() {
+		_, _ = s.surveyLocal(ctx) // it fails only when ctx ends
+
+		select {
+		case <-time.After(restAmong(len(s.cluster.Members()))):
+		case <-ctx.Done():
+		}
+	})
+}
+
+// restAmong returns the least time between two background checks. One host's trouble has all hosts probe all others, which must not
+// overwhelm a large cluster that is merely busy.
+func restAmong(members int) time.Duration {
+	const few, each = 10, 2 * time.Second
+	return time.Duration(max(0, members-few)) * each
 }
 
 // schedule calls check from time to time. Trouble, which doctor may have found as well, brings the next check forward, and the

@@ -3,7 +3,6 @@ package survey
 import (
 	"context"
 	"errors"
-	"net"
 	"net/netip"
 	"slices"
 
@@ -162,16 +161,12 @@ func refusal(r firewall.Refusal) doctor.Refusal {
 
 // deviceOf returns the name and MTU of the interface that has an address.
 func deviceOf(a netip.Addr) (name string, mtu int) {
-	all, _ := net.Interfaces()
-	for _, i := range all {
-		addrs, _ := i.Addrs() // fails only if the interface was just removed
-		for _, x := range addrs {
-			if p, err := netip.ParsePrefix(x.String()); err == nil && p.Addr().Unmap() == a {
-				return i.Name, i.MTU
-			}
-		}
-	}
-	return "", 0
+	_ = nl.With(func(c *nl.Conn) error { // it may have just lost the address
+		l, err := c.LinkWith(a)
+		name, mtu = l.Name, l.MTU
+		return err
+	})
+	return name, mtu
 }
 
 // bridged reports whether the host has a bridge, whose containers need IP forwarding.

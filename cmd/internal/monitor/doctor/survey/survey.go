@@ -310,7 +310,13 @@ func call[T any](ctx context.Context, s *Survey, node cluster.NodeID, name strin
 		return out, err
 	}
 	defer r.Close()
-	return out, json.NewDecoder(io.LimitReader(r, maxAnswer)).Decode(&out)
+
+	// A stream that is not read to its end takes its connection with it.
+	b, err := io.ReadAll(io.LimitReader(r, maxAnswer))
+	if err != nil {
+		return out, err
+	}
+	return out, json.Unmarshal(b, &out)
 }
 
 // answer runs do and returns a stream of the JSON values that it emits. Closing the stream cancels do.

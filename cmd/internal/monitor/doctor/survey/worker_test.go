@@ -26,7 +26,13 @@ type opened struct {
 func (s *Survey) open(w http.ResponseWriter, r *http.Request) {
 	var request json.RawMessage
 	_ = json.NewDecoder(r.Body).Decode(&request)
-	first, err := call[json.RawMessage](r.Context(), s, s.member(r.PathValue("host")).ID, r.PathValue("stream"), request)
+
+	var first json.RawMessage
+	stream, err := s.peers.Stream(r.Context(), s.member(r.PathValue("host")).ID, r.PathValue("stream"), request)
+	if err == nil {
+		defer stream.Close()
+		err = json.NewDecoder(stream).Decode(&first)
+	}
 	_ = json.NewEncoder(w).Encode(opened{errdefs.IsPermissionDenied(err), first})
 }
 
