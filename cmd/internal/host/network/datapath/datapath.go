@@ -66,10 +66,10 @@ type Config struct {
 type DataPath struct {
 	cfg Config
 
-	mu    sync.Mutex // held while the overlays change their path
-	path  netdriver.DataPath
-	made  int  // see tunnelState
-	stuck bool // an overlay could not follow
+	mu       sync.Mutex // held while the overlays change their path
+	path     netdriver.DataPath
+	made     int  // see tunnelState
+	followed bool // all overlays have taken it
 }
 
 // New returns the DataPath of a host.
@@ -91,10 +91,14 @@ func (dp *DataPath) setPath(ctx context.Context) error {
 	dp.mu.Lock()
 	defer dp.mu.Unlock()
 
-	was := dp.path
+	was, made := dp.path, dp.made
 	dp.path = netdriver.DataPath{}
 	if tunnel := dp.cfg.Tunnel.apply(ctx); dp.cfg.Cluster.Clustered() {
 		dp.path, dp.made = tunnel.dataPath(dp.cfg.Cluster.Self()), tunnel.made
+	}
+
+	if dp.followed && dp.path == was && dp.made == made {
+		return nil // the driver would go through every endpoint
 	}
 
 	err := dp.cfg.Overlay.SetDataPath(ctx, dp.path)
@@ -102,7 +106,7 @@ func (dp *DataPath) setPath(ctx context.Context) error {
 		dp.cfg.Ingress.MembersChanged() // it limits the size of clients' segments
 	}
 
-	if dp.stuck = err != nil; dp.stuck { // one network may have failed; the others must still work
+	if dp.followed = err == nil; !dp.followed { // one network may have failed; the others must still work
 		return fmt.Errorf("set up the data path: %w", err)
 	}
 

@@ -47,3 +47,30 @@ func TestOneNetworkStuck(t *testing.T) {
 		t.Errorf("peers were stated %d times", o.peers)
 	}
 }
+
+// countingOverlay counts how often it is given a data path, and fails the first time.
+type countingOverlay struct {
+	hosttest.Overlay
+	paths int
+}
+
+func (o *countingOverlay) SetDataPath(context.Context, netdriver.DataPath) error {
+	if o.paths++; o.paths == 1 {
+		return errdefs.ErrUnavailable
+	}
+	return nil
+}
+
+// Members come and go without every container being attached again. A path that was not taken is given again.
+func TestUnchangedPath(t *testing.T) {
+	h := hosttest.New(t, memstore.New(), "a")
+	o := &countingOverlay{}
+	h.Reconfigure(t, func(cfg *host.Config) { cfg.Overlay = o })
+
+	for range 4 {
+		h.MembersChanged()
+	}
+	if o.paths != 2 {
+		t.Errorf("the path was given %d times, want 2", o.paths)
+	}
+}

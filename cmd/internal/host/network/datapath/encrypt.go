@@ -53,7 +53,7 @@ func (dp *DataPath) behind() bool {
 
 	now := dp.cfg.Tunnel.current()
 
-	return now.encrypted && (dp.stuck || dp.made != now.made || dp.path != now.dataPath(dp.cfg.Cluster.Self()))
+	return now.encrypted && (!dp.followed || dp.made != now.made || dp.path != now.dataPath(dp.cfg.Cluster.Self()))
 }
 
 func (dp *DataPath) failed(ctx context.Context, err error) {
