@@ -71,6 +71,8 @@ func (n *need) same(o *need) bool {
 	return n.ref == o.ref && slices.Equal(n.eligible, o.eligible) && slices.Equal(n.workers, o.workers) && slices.Equal(n.standIns, o.standIns)
 }
 
+func (n *need) isDue() bool { return !time.Now().Before(n.due) }
+
 // concerns reports whether a host may have to copy the image.
 func (n *need) concerns(self string) bool {
 	return n.ref != "" && (slices.Contains(n.eligible, self) || slices.Contains(n.standIns, self))

@@ -25,7 +25,7 @@ import (
 const (
 	// copies is how many eligible hosts should have an image.
 	copies = 2
-	// lookEvery is how often services and nodes are read. That is cheap, unlike asking all hosts for an image.
+	// lookEvery is how often a Copier looks for changes. That is cheap, unlike asking all hosts for an image.
 	lookEvery = 2 * time.Second
 	// recountEvery is how often copies are counted while nothing changes, to notice a removed one.
 	recountEvery = 10 * time.Minute
@@ -52,6 +52,13 @@ type Copier struct {
 	Open    func(sealed []byte) ([]byte, error) // decrypts registry credentials
 
 	needs []*need
+	basis basis // of needs
+}
+
+// basis changes whenever the needs may.
+type basis struct {
+	rev  store.Revision
+	live string // the members' IDs
 }
 
 // Run copies images, one at a time, until ctx ends.
@@ -74,10 +81,35 @@ func (c *Copier) Run(ctx context.Context) error {
 
 // look attends to the needs that are new or due.
 func (c *Copier) look(ctx context.Context) error {
-	if (hosts{members: c.Members()}).member(c.Node()).IsWorker() {
+	members := c.Members()
+	if (hosts{members: members}).member(c.Node()).IsWorker() {
 		return nil
 	}
 
+	_, rev, err := c.Store.Range(ctx, object.KeyService, false)
+	if err != nil {
+		return err
+	}
+
+	now := basis{rev: rev}
+	for _, m := range members {
+		if m.Alive {
+			now.live += string(m.ID)
+		}
+	}
+	if now == c.basis && !slices.ContainsFunc(c.needs, (*need).isDue) {
+		return nil
+	}
+
+	if err := c.attend(ctx); err != nil {
+		return err
+	}
+	c.basis = now
+	return nil
+}
+
+// attend works out the needs from all services and nodes.
+func (c *Copier) attend(ctx context.Context) error {
 	services, err := object.Services(ctx, c.Store, false)
 	if err != nil || len(services) == 0 {
 		c.needs = nil
@@ -99,7 +131,7 @@ func (c *Copier) look(ctx context.Context) error {
 		}
 		needs = append(needs, n)
 
-		if time.Now().Before(n.due) || !n.count(c.Node(), c.Images.Holders(ctx, n.ref), time.Now()) {
+		if !n.isDue() || !n.count(c.Node(), c.Images.Holders(ctx, n.ref), time.Now()) {
 			continue
 		}
 		if err := c.fetch(ctx, n.ref, s.Auth); err != nil && ctx.Err() == nil {

@@ -51,8 +51,15 @@ func (w *world) nodes(context.Context) (all []swarm.Node, _ error) {
 }
 
 func (w *world) members() (all []cluster.Member) {
-	for id := range strings.SplitSeq(w.workers, "") {
-		all = append(all, cluster.Member{Node: cluster.Node{ID: cluster.NodeID(id), Role: cluster.Worker}})
+	w.Lock()
+	defer w.Unlock()
+
+	for id := range strings.SplitSeq("abcde", "") {
+		m := cluster.Member{Node: cluster.Node{ID: cluster.NodeID(id)}, Alive: !strings.Contains(w.down, id)}
+		if strings.Contains(w.workers, id) {
+			m.Role = cluster.Worker
+		}
+		all = append(all, m)
 	}
 	return all
 }
