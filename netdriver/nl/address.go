@@ -28,6 +28,26 @@ func (c *Conn) Addresses(index int) ([]netip.Prefix, error) {
 	return list, nil
 }
 
+// RoutableAddresses returns the addresses that are not link-local, by their devices' names. It does not list all devices.
+func (c *Conn) RoutableAddresses() (map[string][]netip.Prefix, error) {
+	all, err := dump(func() ([]netlink.Addr, error) { return c.h.AddrList(nil, netlink.FAMILY_ALL) })
+	if err != nil {
+		return nil, fmt.Errorf("list addresses: %w", err)
+	}
+
+	out := map[string][]netip.Prefix{}
+	for _, a := range all {
+		p := fromIPNet(a.IPNet)
+		if p.Addr().IsLinkLocalUnicast() {
+			continue
+		}
+		if l, err := c.LinkAt(a.LinkIndex); err == nil { // else it has just gone
+			out[l.Name] = append(out[l.Name], p)
+		}
+	}
+	return out, nil
+}
+
 // LinkWith looks up the device that holds an address, without listing all devices. It returns ErrNotFound if there is none.
 func (c *Conn) LinkWith(addr netip.Addr) (Link, error) {
 	all, err := dump(func() ([]netlink.Addr, error) { return c.h.AddrList(nil, netlink.FAMILY_ALL) })

@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"net"
 	"net/netip"
 	"os"
 
@@ -35,23 +34,10 @@ func routes() ([]netip.Prefix, error) {
 }
 
 // addresses returns this host's addresses by interface.
-func addresses() (map[string][]netip.Prefix, error) {
-	all, err := net.Interfaces()
-	if err != nil {
-		return nil, err
-	}
-
-	out := map[string][]netip.Prefix{}
-	for _, i := range all {
-		addrs, err := i.Addrs()
-		if err != nil {
-			continue // it went away meanwhile
-		}
-		for _, a := range addrs {
-			if p, err := netip.ParsePrefix(a.String()); err == nil && !p.Addr().IsLinkLocalUnicast() {
-				out[i.Name] = append(out[i.Name], p)
-			}
-		}
-	}
-	return out, nil
+func addresses() (all map[string][]netip.Prefix, err error) {
+	err = nl.With(func(c *nl.Conn) error {
+		all, err = c.RoutableAddresses()
+		return err
+	})
+	return all, err
 }
