@@ -91,7 +91,7 @@ func (w *addressWatcher) checkInterfaces() map[netip.Addr]netip.Addr {
 		at = map[netip.Addr]string{}
 	}
 
-	own := []netip.Addr{st.Self.LocalAddr().Addr(), st.Self.LocalDataPath()}
+	own := slices.Compact([]netip.Addr{st.Self.LocalAddr().Addr(), st.Self.LocalDataPath()})
 	for _, a := range own {
 		if name, ok := w.cfg.Addresses.Interface(a); ok {
 			at[a] = name

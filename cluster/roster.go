@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
+	"golang.org/x/sync/singleflight"
 
 	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/local"
@@ -29,6 +31,8 @@ type roster struct {
 	peers    *peers.Peers
 	replica  *replica.Replica
 	presence *presence.Replicator
+
+	seeking singleflight.Group // by node
 }
 
 // dropDelay is how long the connections of a node outlive its membership.
@@ -92,13 +96,24 @@ func (ro *roster) authorize(ctx context.Context, id NodeID) error {
 
 	if _, ok := ro.local.Node(id); !ok {
 		if _, led := ro.replica.Leader(); !led { // with a leader the replica is authoritative
-			ro.refresh(ctx, func(nodes map[NodeID]Node) bool { _, here := nodes[id]; return here })
+			ro.seek(ctx, id)
 		}
 	}
 	return ro.local.AwaitMember(ctx, id)
 }
 
-// refresh adopts the managers' node tables if they are newer, until one is enough. The current leader may have joined or
+// seek asks the managers about an unknown node, once for all the connections that it has just opened.
+func (ro *roster) seek(ctx context.Context, id NodeID) {
+	_, _, _ = ro.seeking.Do(string(id), func() (any, error) {
+		ro.refresh(ctx, func(nodes map[NodeID]Node) bool { _, here := nodes[id]; return here })
+		return nil, nil
+	})
+}
+
+// maxAsked is how many managers a refresh asks. Any that is up to date will do, and without a leader all hosts may ask at once.
+const maxAsked = 5
+
+// refresh adopts some managers' node tables if they are newer, until one is enough. The current leader may have joined or
 // been promoted while this host was down, and cannot update the local replica until it is authorized.
 //
 // Managers are asked even if gossip considers them down, because the gossip key may have been rotated.
@@ -111,8 +126,11 @@ func (ro *roster) refresh(ctx context.Context, enough func(map[NodeID]Node) bool
 	ctx, cancel := context.WithTimeout(ctx, authorizeWait)
 	defer cancel()
 
+	managers := ro.local.Managers()
+	rand.Shuffle(len(managers), func(i, j int) { managers[i], managers[j] = managers[j], managers[i] })
+
 	var asked sync.WaitGroup
-	for _, id := range ro.local.Managers() {
+	for _, id := range managers[:min(len(managers), maxAsked)] {
 		asked.Go(func() {
 			table, err := replica.AskNodes(ctx, s.Client(), id)
 			if err != nil {

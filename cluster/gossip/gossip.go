@@ -14,6 +14,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/hashicorp/memberlist"
+	"golang.org/x/sync/singleflight"
 )
 
 // Peer is another member and where to find it.
@@ -77,6 +78,8 @@ type Gossip struct {
 	meta    []byte
 	echoes  echoes
 
+	exchanges singleflight.Group // by peer and address
+
 	mu       sync.Mutex
 	stopped  bool                      // suppresses further member events
 	listed   map[string]netip.AddrPort // alive according to memberlist
@@ -135,6 +138,7 @@ func (g *Gossip) listConfig() *memberlist.Config {
 	c.GossipInterval, c.GossipNodes = gossipInterval, gossipNodes
 	c.DeadNodeReclaimTime = time.Nanosecond // a dead member may come back with another address at once: the ID is its key
 	c.RequireNodeNames = true
+	c.EnableCompression = false // its tables take more time for each packet than all the rest
 	c.Ping, c.DisableTcpPingsForNode = &g.echoes, g.echoes.missed
 	d := delegate{g}
 	c.Delegate, c.Events, c.Alive, c.Conflict = d, d, d, d
@@ -144,12 +148,7 @@ func (g *Gossip) listConfig() *memberlist.Config {
 // Join exchanges state with the given peers, at once and in parallel. It returns how many answered, and the last error
 // if none did.
 func (g *Gossip) Join(ctx context.Context, peers []Peer) (int, error) {
-	type result struct {
-		n   int
-		err error
-	}
-
-	results := make(chan result, len(peers))
+	results := make(chan error, len(peers))
 	g.mu.Lock()
 	if g.stopped {
 		g.mu.Unlock()
@@ -157,21 +156,18 @@ func (g *Gossip) Join(ctx context.Context, peers []Peer) (int, error) {
 	}
 
 	for _, p := range peers {
-		g.wg.Go(func() {
-			n, err := g.list.Join([]string{p.ID + "/" + p.Addr.String()})
-			g.exchanged(p, n > 0)
-			results <- result{n, err}
-		})
+		g.wg.Go(func() { results <- g.exchange(p) })
 	}
 	g.mu.Unlock()
 
 	joined, last := 0, error(nil)
 	for range peers {
 		select {
-		case r := <-results:
-			joined += r.n
-			if r.err != nil {
-				last = r.err
+		case err := <-results:
+			if err != nil {
+				last = err
+			} else {
+				joined++
 			}
 		case <-ctx.Done():
 			return joined, fmt.Errorf("join gossip: %w", ctx.Err())
@@ -182,6 +178,17 @@ func (g *Gossip) Join(ctx context.Context, peers []Peer) (int, error) {
 		return 0, fmt.Errorf("join gossip: %w: %w", oneLine(last), errdefs.ErrUnavailable)
 	}
 	return joined, nil
+}
+
+// exchange exchanges state with a peer, or waits for the exchange that is under way: a host that joins also finds all peers absent.
+func (g *Gossip) exchange(p Peer) error {
+	to := p.ID + "/" + p.Addr.String()
+	_, err, _ := g.exchanges.Do(to, func() (any, error) {
+		_, err := g.list.Join([]string{to})
+		g.exchanged(p, err == nil)
+		return nil, err
+	})
+	return err
 }
 
 // oneLine flattens memberlist's multi-line error into one line.

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/singleflight"
+
 	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/records"
 	"github.com/minictl/minictl/cluster/rpc"
@@ -72,6 +74,7 @@ type Replicator struct {
 	log    *slog.Logger
 	table  *table
 	events *queue
+	asking singleflight.Group // by owner
 
 	handlers  atomic.Pointer[Handlers] // nil until Start
 	ready     atomic.Bool              // the daemon has applied the records from before Start

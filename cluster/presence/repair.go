@@ -74,9 +74,7 @@ func (r *Replicator) compare(ctx context.Context, v versions) {
 			return false
 		}
 		// Prefer a live owner's own snapshot. Trust the sender's copy only if the owner is unreachable.
-		call, cancel := context.WithTimeout(ctx, callTimeout/2)
-		defer cancel()
-		return r.Fetch(call, s.Client(), node.ID(owner), []string{owner}) == nil
+		return r.askOwner(ctx, s, owner, v.Versions[owner]) == nil
 	})
 	if len(missing) == 0 {
 		return
@@ -88,6 +86,21 @@ func (r *Replicator) compare(ctx context.Context, v versions) {
 	if err := r.Fetch(call, s.Client(), v.From, missing); err != nil {
 		r.log.Debug("could not fetch records", "node", v.From, "err", err)
 	}
+}
+
+// askOwner fetches a member's snapshot, unless a version has arrived meanwhile. A host that starts gets the digests of all members
+// at once, and each names every owner.
+func (r *Replicator) askOwner(ctx context.Context, s Session, owner string, want records.Version) error {
+	_, err, _ := r.asking.Do(owner, func() (any, error) {
+		if len(r.table.missing(map[string]records.Version{owner: want})) == 0 {
+			return nil, nil
+		}
+
+		ctx, cancel := context.WithTimeout(ctx, callTimeout/2)
+		defer cancel()
+		return nil, r.Fetch(ctx, s.Client(), node.ID(owner), []string{owner})
+	})
+	return err
 }
 
 // errNotListening occurs when gossip reports a member before the session is fully set up.
