@@ -25,14 +25,25 @@ type dimension struct {
 	grow  func(s *site, size int) error
 }
 
-func moreHosts() dimension {
-	return dimension{"hosts", 5, 1, func(s *site, size int) error {
+// usualHosts are managers in any case.
+const usualHosts = 5
+
+// moreHosts adds hosts with a role, and runs a container on each.
+func moreHosts(role string) dimension {
+	return dimension{"hosts, the further ones " + role + "s", usualHosts, usualHosts, func(s *site, size int) error {
+		s.token = tokenFor(s.hosts[0], role)
 		for len(s.hosts) < size {
 			if _, err := s.join(s.boot()); err != nil {
 				return err
 			}
 		}
-		return inParallel(size, func(i int) error { return s.sleeper(s.hosts[i], i) })
+
+		for i, h := range s.hosts {
+			if err := errors.Join(s.calm(), s.sleeper(h, i)); err != nil {
+				return err
+			}
+		}
+		return nil
 	}}
 }
 
@@ -116,7 +127,15 @@ func compareSites(usual, large *site, add func(figure)) error {
 		{"`cluster join`", (*site).visit},
 		{"a daemon's restart", (*site).restart},
 	} {
-		on := func(s *site) *timed { return &timed{do: func() (float64, error) { return m.do(s) }} }
+		on := func(s *site) *timed {
+			return &timed{do: func() (float64, error) {
+				if err := errors.Join(usual.calm(), large.calm()); err != nil {
+					return 0, err
+				}
+				return m.do(s)
+			}}
+		}
+
 		few, many := on(usual), on(large)
 		if err := race(fewRounds, few, many); err != nil {
 			return fmt.Errorf("%s: %w", m.what, err)
@@ -153,7 +172,7 @@ func (b *bench) newSite(hosts int, flags ...string) (_ *site, err error) {
 	first := s.boot()
 	first.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
 	first.MustMinictl("network", "create", "-d", "overlay", "--subnet", "10.8.0.0/20", overlay)
-	s.hosts, s.token = []*lab.Host{first}, strings.TrimSpace(first.MustMinictl("cluster", "token", "-q"))
+	s.hosts, s.token = []*lab.Host{first}, tokenFor(first, "manager")
 
 	for len(s.hosts) < hosts {
 		if _, err := s.join(s.boot()); err != nil {
@@ -161,6 +180,10 @@ func (b *bench) newSite(hosts int, flags ...string) (_ *site, err error) {
 		}
 	}
 	return s, s.service("updated", "--constraint", "node.hostname=="+first.Name())
+}
+
+func tokenFor(h *lab.Host, role string) string {
+	return strings.TrimSpace(h.MustMinictl("cluster", "token", "-q", "--role", role))
 }
 
 // boot starts a host that is no member yet.
@@ -172,7 +195,31 @@ func (s *site) boot() *lab.Host {
 	return h
 }
 
+// A cluster is calm if it takes less than calmLoad processors during calmTime.
+const (
+	calmLoad = 1.4
+	calmTime = 250 * time.Millisecond
+)
+
+// calm waits until the hosts have done what the last step left them. Real hosts do that at once, each on processors of its own.
+func (s *site) calm() error {
+	return until(func() error {
+		before, err := s.lab.CPU()
+		time.Sleep(calmTime) // what is measured over
+		after, err2 := s.lab.CPU()
+
+		if load := float64(after-before) / float64(calmTime); load > calmLoad {
+			return fmt.Errorf("%d hosts keep %.1f processors busy", len(s.hosts), load)
+		}
+		return errors.Join(err, err2)
+	})
+}
+
 func (s *site) join(h *lab.Host) (call, error) {
+	if err := s.calm(); err != nil {
+		return call{}, err
+	}
+
 	s.hosts = append(s.hosts, h)
 	return cli(h, "cluster", "join", "--token", s.token, s.hosts[0].Addr().String())
 }
