@@ -59,6 +59,24 @@ func ownProcs() (string, error) {
 	return "", fmt.Errorf("find the own cgroup below %s: %w", cgroupRoot, fs.ErrNotExist)
 }
 
+// cgroupsOf returns the candidate directories of a container that has just been created. Its process may move below them later.
+// The hierarchies in which it shares the shim's cgroup are left out.
+func cgroupsOf(pid int) (dirs []string) {
+	own, err := os.ReadFile("/proc/self/cgroup")
+	its, err2 := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/cgroup")
+	if err != nil || err2 != nil {
+		return nil
+	}
+
+	shared := procsFiles(string(own))
+	for _, file := range procsFiles(string(its)) {
+		if !slices.Contains(shared, file) {
+			dirs = append(dirs, path.Dir(file))
+		}
+	}
+	return dirs
+}
+
 // procsFiles returns the candidate cgroup.procs files for the lines of /proc/PID/cgroup. A line is
 // "hierarchy:controllers:path", or "0::path" for v2 (cgroups(7)).
 func procsFiles(lines string) []string {

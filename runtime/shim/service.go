@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/log"
 	"github.com/containerd/ttrpc"
 
+	"github.com/minictl/minictl/runtime/cgroup"
 	"github.com/minictl/minictl/runtime/shim/wire"
 )
 
@@ -21,6 +22,8 @@ type service struct {
 	mu     sync.Mutex
 	stdio  *stdio // nil unless stdout is a wire URI
 	bundle string // the container's bundle directory
+
+	cgroups []string // the container's directories; see cgroupsOf
 }
 
 // RegisterTTRPC implements containerd's shim.TTRPCService.
@@ -68,7 +71,7 @@ func (s *service) Create(ctx context.Context, r *taskapi.CreateTaskRequest) (*ta
 	}
 
 	s.mu.Lock()
-	s.stdio, s.bundle = io, r.Bundle
+	s.stdio, s.bundle, s.cgroups = io, r.Bundle, cgroupsOf(int(resp.Pid))
 	s.mu.Unlock()
 	return resp, nil
 }
@@ -108,6 +111,10 @@ func (s *service) Delete(ctx context.Context, r *taskapi.DeleteRequest) (*taskap
 // Pids includes the main process even after it has exited. At start-up containerd deletes shims without processes as
 // leaked, which would lose the exit status of containers that exited while the daemon was down.
 func (s *service) Pids(ctx context.Context, r *taskapi.PidsRequest) (*taskapi.PidsResponse, error) {
+	if found := s.processes(); len(found) > 0 {
+		return &taskapi.PidsResponse{Processes: found}, nil
+	}
+
 	resp, err := s.TTRPCTaskService.Pids(ctx, r)
 	if err == nil && len(resp.Processes) > 0 {
 		return resp, nil
@@ -117,4 +124,19 @@ func (s *service) Pids(ctx context.Context, r *taskapi.PidsRequest) (*taskapi.Pi
 		return resp, err
 	}
 	return &taskapi.PidsResponse{Processes: []*tasktypes.ProcessInfo{{Pid: st.Pid}}}, nil
+}
+
+// processes reads the container's cgroup, as "runc ps" would. containerd asks every shim when the daemon starts, and each start of
+// runc takes time for every container's mounts.
+func (s *service) processes() (found []*tasktypes.ProcessInfo) {
+	s.mu.Lock()
+	dirs := s.cgroups
+	s.mu.Unlock()
+
+	for i := 0; i < len(dirs) && found == nil; i++ {
+		for _, pid := range cgroup.Processes(dirs[i]) {
+			found = append(found, &tasktypes.ProcessInfo{Pid: uint32(pid)})
+		}
+	}
+	return found
 }
