@@ -12,6 +12,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	mobycontainer "github.com/moby/moby/api/types/container"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
@@ -21,10 +22,20 @@ import (
 
 // Restore takes over the containers that an earlier daemon left. Running ones go on; exited ones are cleaned up.
 func (e *Engine) Restore(ctx context.Context) {
+	var g errgroup.Group
+	g.SetLimit(parallelRestores)
+
 	for _, c := range e.cfg.Containers.All() {
-		e.restore(ctx, c)
+		g.Go(func() error {
+			e.restore(ctx, c)
+			return nil
+		})
 	}
+	_ = g.Wait()
 }
+
+// parallelRestores is how many containers are taken over at once. Half of the time goes to waiting for shims and the kernel.
+const parallelRestores = 4
 
 // restore takes over one container.
 func (e *Engine) restore(ctx context.Context, c *inventory.Container) {
