@@ -2,7 +2,6 @@ package balance
 
 import (
 	"hash/fnv"
-	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -20,18 +19,23 @@ type change struct {
 }
 
 // plan returns the changes that turn have into want: removals first, then updates, each ordered by address.
-func plan(have, want Spec) (steps []change) {
-	for _, a := range slices.SortedFunc(maps.Keys(have), netip.Addr.Compare) {
+func plan(have, want Spec) []change {
+	var removals, updates []change
+	for a := range have {
 		if _, stays := want[a]; !stays {
-			steps = append(steps, change{address: a, gone: true})
+			removals = append(removals, change{address: a, gone: true})
 		}
 	}
-	for _, a := range slices.SortedFunc(maps.Keys(want), netip.Addr.Compare) {
-		if old, had := have[a]; !had || !slices.Equal(old, want[a]) {
-			steps = append(steps, change{address: a, backends: want[a], fresh: !had})
+	for a, backends := range want {
+		if old, had := have[a]; !had || !slices.Equal(old, backends) {
+			updates = append(updates, change{address: a, backends: backends, fresh: !had})
 		}
 	}
-	return steps
+
+	byAddress := func(a, b change) int { return a.address.Compare(b.address) }
+	slices.SortFunc(removals, byAddress)
+	slices.SortFunc(updates, byAddress)
+	return append(removals, updates...)
 }
 
 // unsettled returns the addresses that may have stale flows, with their backends in want: those that lose a backend, and

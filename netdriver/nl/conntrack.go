@@ -113,8 +113,12 @@ func attributes(b []byte) iter.Seq2[int, []byte] {
 }
 
 // DeleteFlows deletes the matching conntrack entries in the calling thread's network namespace and returns their
-// number. Each call dumps the whole table.
+// number. A dump walks the table of all namespaces. It takes one to find that nothing matches, and two more to delete.
 func DeleteFlows(ctx context.Context, match func(Flow) bool) (int, error) {
+	if found, err := HasFlow(match); err == nil && !found {
+		return 0, nil
+	}
+
 	var n uint
 	for _, family := range []netlink.InetFamily{netlink.FAMILY_V4, netlink.FAMILY_V6} {
 		if err := ctx.Err(); err != nil {
