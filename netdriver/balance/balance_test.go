@@ -28,7 +28,7 @@ var elements = regexp.MustCompile(`(?s)elements = \{(.*?)\}`)
 func listing(t testing.TB, path string) string {
 	t.Helper()
 	out := netdrivertest.MustRun(t, path, "nft --stateless list ruleset")
-	out = regexp.MustCompile(`(hook output priority) dstnat`).ReplaceAllString(out, "$1 -100") // nft 1.1
+	out = strings.NewReplacer("output priority dstnat + 1", "output priority -99", "output priority dstnat", "output priority -100").Replace(out) // nft 1.1
 	return elements.ReplaceAllStringFunc(out, func(s string) string {
 		list := strings.Split(elements.FindStringSubmatch(s)[1], ",")
 		for i := range list {

@@ -116,11 +116,18 @@ func dispatch(f nft.Family, services *nftables.Set) []expr.Any {
 }
 
 // hooks returns the base chains, for the container's own connections and for those that it forwards.
+//
+// Each is there twice. A packet that is in a chain during a commit has the old rules but the new elements, and may find no backend.
+// The second chain sees only what the first has left untranslated, and begins with the new rules.
 func hooks(t *nftables.Table) []*nftables.Chain {
-	chain := func(name string, hook *nftables.ChainHook) *nftables.Chain {
-		return &nftables.Chain{Name: name, Table: t, Type: nftables.ChainTypeNAT, Hooknum: hook, Priority: nftables.ChainPriorityNATDest}
+	chain := func(name string, hook *nftables.ChainHook, later nftables.ChainPriority) *nftables.Chain {
+		return &nftables.Chain{Name: name, Table: t, Type: nftables.ChainTypeNAT, Hooknum: hook, Priority: new(*nftables.ChainPriorityNATDest + later)}
 	}
-	return []*nftables.Chain{chain("output", nftables.ChainHookOutput), chain("prerouting", nftables.ChainHookPrerouting)}
+
+	return []*nftables.Chain{
+		chain("output", nftables.ChainHookOutput, 0), chain("output_again", nftables.ChainHookOutput, 1),
+		chain("prerouting", nftables.ChainHookPrerouting, 0), chain("prerouting_again", nftables.ChainHookPrerouting, 1),
+	}
 }
 
 // clear queues the removal of everything except the empty base chains and named maps.
