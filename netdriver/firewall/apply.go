@@ -69,7 +69,11 @@ func (k *kernel) close() error {
 func (k *kernel) apply(l *layout) error {
 	write := func() error { return k.commit(l, false) }
 	if k.untouched() && l.sameRules(k.layout) {
-		write = func() error { return k.refill(l) }
+		changed := l.setsUnlike(k.layout)
+		if len(changed) == 0 {
+			return nil
+		}
+		write = func() error { return k.refill(changed) }
 	}
 
 	err := write()
@@ -96,12 +100,20 @@ func (l *layout) sameRules(o *layout) bool {
 		slices.EqualFunc(l.sets, o.sets, func(a, b filledSet) bool { return reflect.DeepEqual(a.set, b.set) })
 }
 
-// refill replaces the elements of the sets in which l differs from k.layout. It takes a fraction of the time of a commit.
-func (k *kernel) refill(l *layout) (err error) {
+// setsUnlike returns the sets that have other elements in a layout with the same rules.
+func (l *layout) setsUnlike(o *layout) (changed []filledSet) {
 	for i, s := range l.sets {
-		if !reflect.DeepEqual(s.elements, k.layout.sets[i].elements) {
-			err = errors.Join(err, s.queue(k.conn.Conn))
+		if !reflect.DeepEqual(s.elements, o.sets[i].elements) {
+			changed = append(changed, s)
 		}
+	}
+	return changed
+}
+
+// refill replaces the elements of some sets. It takes a fraction of the time of a commit.
+func (k *kernel) refill(sets []filledSet) (err error) {
+	for _, s := range sets {
+		err = errors.Join(err, s.queue(k.conn.Conn))
 	}
 	return k.flush(err)
 }

@@ -2,6 +2,7 @@ package firewall
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
@@ -36,8 +37,10 @@ func (f *Firewall) Repair(ctx context.Context) (diff string, err error) {
 	if diff, err = f.kernel.differs(l); err != nil {
 		return "", err
 	}
-	if diff == "" || diff == f.ignored {
-		f.ignored, f.kernel.intact, f.kernel.layout = diff, gen, l
+	if diff == "" {
+		f.ignored, f.kernel.intact, f.kernel.layout = "", gen, l
+	}
+	if diff == f.ignored {
 		return "", nil
 	}
 
@@ -85,6 +88,8 @@ func (l *layout) differs(c *nftables.Conn) (string, error) {
 		return "the table is there", nil
 	case i < 0:
 		return "the table was gone", nil
+	case isDormant(tables[i]):
+		return "the table was dormant", nil
 	}
 
 	diff, err := l.setsDiffer(c, tables[i])
@@ -92,6 +97,11 @@ func (l *layout) differs(c *nftables.Conn) (string, error) {
 		return diff, err
 	}
 	return l.chainsDiffer(c, tables[i])
+}
+
+// isDormant reports whether a table is switched off. The library leaves its flags in network byte order.
+func isDormant(t *nftables.Table) bool {
+	return binary.BigEndian.Uint32(nft.Native(t.Flags))&unix.NFT_TABLE_F_DORMANT != 0
 }
 
 func (l *layout) chainsDiffer(c *nftables.Conn, t *nftables.Table) (string, error) {

@@ -46,6 +46,7 @@ func TestRepair(t *testing.T) {
 	}{
 		{do("flush ruleset"), "the table was gone"},
 		{do("delete table inet minictl"), "the table was gone"},
+		{do("add table inet minictl { flags dormant ; }"), "the table was dormant"},
 		{do("flush chain inet minictl forward"), "chain forward had 0 rules"},
 		{do("flush set inet minictl members4"), "set members4 lacked an element"},
 		{do("delete element inet minictl members4 { 192.0.2.10 }"), "set members4 lacked an element"},
