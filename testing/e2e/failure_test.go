@@ -196,6 +196,29 @@ func TestRestart(t *testing.T) {
 		wantMatch(t, "ps", h1.MustMinictl("ps", "-a", "--filter", "name=ends"), `Exited \(7\)`)
 	})
 
+	// The newest containers are taken over first, several at once.
+	t.Run("exits leave the network to others", func(t *testing.T) {
+		h1.MustMinictl("network", "create", "-d", "overlay", "shared")
+		run := func(name string) string {
+			h1.MustMinictl("run", "-d", "--name", name, "--network", "shared", "busybox", "sleep", "600")
+			return strings.TrimSpace(h1.MustMinictl("inspect", "-f", "{{.State.Pid}}", name))
+		}
+
+		run("stays")
+		var pids []string
+		for i := range 8 {
+			pids = append(pids, run("ends"+itoa(i)))
+		}
+		link := h1.MustMinictl("exec", "stays", "cat", "/sys/class/net/eth0/iflink", "/sys/class/net/eth0/ifindex")
+
+		h1.KillDaemon()
+		h1.MustRun(append([]string{"kill", "-KILL"}, pids...)...)
+		h1.Daemon()
+		if now := h1.MustMinictl("exec", "stays", "cat", "/sys/class/net/eth0/iflink", "/sys/class/net/eth0/ifindex"); now != link {
+			t.Errorf("its interface was made anew: indexes %q, were %q", now, link)
+		}
+	})
+
 	t.Run("no line lost", func(t *testing.T) {
 		h1.MustMinictl("kill", "count")
 		for i, line := range lines(h1.MustMinictl("logs", "count")) {

@@ -45,11 +45,16 @@ func (ns *Networks) attach(n *catalog.Network, id string) error {
 	if ns.removing[n.ID] || n.CNI() && ns.cfg.Catalog.LocalByID(n.ID) == nil {
 		return apierror.NotFound("network %s not found", n.Name)
 	}
-	if ns.attached[n.ID] == nil {
-		ns.attached[n.ID] = map[string]bool{}
-	}
-	ns.attached[n.ID][id] = true
+	ns.register(n.ID, id)
 	return nil
+}
+
+// register adds to ns.attached. ns.mu must be held.
+func (ns *Networks) register(networkID, endpointID string) {
+	if ns.attached[networkID] == nil {
+		ns.attached[networkID] = map[string]bool{}
+	}
+	ns.attached[networkID][endpointID] = true
 }
 
 // detach unregisters an endpoint, and reports whether the network's kernel objects must go with it. ns.mu must be held.

@@ -24,7 +24,22 @@ func (ns *Networks) Restore(ctx context.Context) error {
 	}
 
 	ns.awaitNetworks(ctx)
+	ns.expectEndpoints()
 	return nil
+}
+
+// expectEndpoints registers the endpoints of the containers that were running. Otherwise one that has exited meanwhile could
+// count as its network's last, and take the network from those that are yet to be restored.
+func (ns *Networks) expectEndpoints() {
+	for _, c := range ns.cfg.Containers.All() {
+		if st := c.Status(); st.Running() {
+			ns.mu.Lock()
+			for _, ep := range st.Endpoints {
+				ns.register(ep.NetworkID, ep.ID)
+			}
+			ns.mu.Unlock()
+		}
+	}
 }
 
 // Restored marks the end of the daemon's start. Until then no plugin is waited for.
