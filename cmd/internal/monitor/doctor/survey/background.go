@@ -31,33 +31,27 @@ const glanceInterval = 2 * time.Second
 
 // Run checks in the background until ctx ends. Each problem is logged once when it begins and once when it ends.
 func (s *Survey) Run(ctx context.Context) {
-	schedule(ctx, s.found.troubled, s.outages, func() {
-		_, _ = s.surveyLocal(ctx) // it fails only when ctx ends
-
-		select {
-		case <-time.After(restAmong(len(s.cluster.Members()))):
-		case <-ctx.Done():
-		}
-	})
+	members := func() int { return len(s.cluster.Members()) }
+	schedule(ctx, members, s.found.troubled, s.outages, func() { _, _ = s.surveyLocal(ctx) }) // it fails only when ctx ends
 }
 
-// restAmong returns the least time between two background checks. One host's trouble has all hosts probe all others, which must not
-// overwhelm a large cluster that is merely busy.
-func restAmong(members int) time.Duration {
-	const few, each = 10, 2 * time.Second
-	return time.Duration(max(0, members-few)) * each
-}
+// fewMembers is the size of a cluster beyond which the intervals grow with it. Every check probes every host, so a host is then
+// probed no more often than in a cluster of this size.
+const fewMembers = 10
 
 // schedule calls check from time to time. Trouble, which doctor may have found as well, brings the next check forward, and the
 // end of an outage brings it on at once, so that no finding outlives its cause.
-func schedule(ctx context.Context, troubled func() bool, outages func() []string, check func()) {
+func schedule(ctx context.Context, members func() int, troubled func() bool, outages func() []string, check func()) {
+	stretch := func(d time.Duration) time.Duration { return d * time.Duration(max(members(), fewMembers)) / fewMembers }
+
 	// Jitter spreads out hosts that started together.
-	about := func(d time.Duration) time.Time { return time.Now().Add(d/2 + rand.N(d)) }
+	about := func(d time.Duration) time.Time { return time.Now().Add(stretch(d/2 + rand.N(d))) }
 
 	var was []string
-	for next := about(recheckInterval); ; {
+	for next, rest := about(recheckInterval), time.Duration(0); ; {
 		select {
-		case <-time.After(glanceInterval):
+		case <-time.After(glanceInterval + rest):
+			rest = 0
 		case <-ctx.Done():
 			return
 		}
@@ -69,8 +63,8 @@ func schedule(ctx context.Context, troubled func() bool, outages func() []string
 		switch {
 		case time.Now().After(next), ended && troubled():
 			check()
-			next = about(checkInterval)
-		case troubled() && time.Until(next) > recheckInterval*3/2:
+			next, rest = about(checkInterval), stretch(recheckInterval)-recheckInterval // a busy cluster has one outage after another
+		case troubled() && time.Until(next) > stretch(recheckInterval)*3/2:
 			next = about(recheckInterval)
 		}
 	}

@@ -69,7 +69,7 @@ func TestSilenceIsCheckedAgain(t *testing.T) {
 			}
 
 			checked := make(chan struct{}, 1)
-			go schedule(t.Context(), l.troubled, outages, func() {
+			go schedule(t.Context(), func() int { return 3 }, l.troubled, outages, func() {
 				l.record(facts(doctor.Answered), time.Now())
 				checked <- struct{}{}
 			})
@@ -84,5 +84,26 @@ func TestSilenceIsCheckedAgain(t *testing.T) {
 				t.Errorf("%s: checked again after %s", c.name, time.Since(began))
 			}
 		})
+	}
+}
+
+// However many hosts there are, and whatever is wrong, each is probed about as often as among ten.
+func TestScheduleOfALargeCluster(t *testing.T) {
+	for _, troubled := range []bool{false, true} {
+		probes := func(members int) (n int64) {
+			synctest.Test(t, func(t *testing.T) {
+				var checks atomic.Int64
+				go schedule(t.Context(), func() int { return members }, func() bool { return troubled }, func() []string { return nil },
+					func() { checks.Add(1) })
+
+				<-time.After(24 * time.Hour)
+				n = checks.Load() * int64(members)
+			})
+			return n
+		}
+
+		if few, many := probes(fewMembers), probes(50); many > few*3/2 || many < few/3 {
+			t.Errorf("troubled %v: %d probes a day among 50 hosts, %d among %d", troubled, many, few, fewMembers)
+		}
 	}
 }
