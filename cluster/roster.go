@@ -116,7 +116,7 @@ const maxAsked = 5
 // refresh adopts some managers' node tables if they are newer, until one is enough. The current leader may have joined or
 // been promoted while this host was down, and cannot update the local replica until it is authorized.
 //
-// Managers are asked even if gossip considers them down, because the gossip key may have been rotated.
+// Those that gossip considers down come last, but are asked too, because the gossip key may have been rotated.
 func (ro *roster) refresh(ctx context.Context, enough func(map[NodeID]Node) bool) {
 	s, st := ro.peers.Session(), ro.local.State()
 	if s == nil || st.Store != "" {
@@ -128,6 +128,9 @@ func (ro *roster) refresh(ctx context.Context, enough func(map[NodeID]Node) bool
 
 	managers := ro.local.Managers()
 	rand.Shuffle(len(managers), func(i, j int) { managers[i], managers[j] = managers[j], managers[i] })
+
+	down := slices.DeleteFunc(slices.Clone(managers), ro.peers.Alive)
+	managers = append(slices.DeleteFunc(managers, func(id NodeID) bool { return slices.Contains(down, id) }), down...)
 
 	var asked sync.WaitGroup
 	for _, id := range managers[:min(len(managers), maxAsked)] {

@@ -74,7 +74,7 @@ type Replicator struct {
 	log    *slog.Logger
 	table  *table
 	events *queue
-	asking singleflight.Group // by owner
+	asking singleflight.Group // by owner and version
 
 	handlers  atomic.Pointer[Handlers] // nil until Start
 	ready     atomic.Bool              // the daemon has applied the records from before Start

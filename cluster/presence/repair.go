@@ -91,7 +91,7 @@ func (r *Replicator) compare(ctx context.Context, v versions) {
 // askOwner fetches a member's snapshot, unless a version has arrived meanwhile. A host that starts gets the digests of all members
 // at once, and each names every owner.
 func (r *Replicator) askOwner(ctx context.Context, s Session, owner string, want records.Version) error {
-	_, err, _ := r.asking.Do(owner, func() (any, error) {
+	_, err, _ := r.asking.Do(fmt.Sprint(owner, want), func() (any, error) {
 		if len(r.table.missing(map[string]records.Version{owner: want})) == 0 {
 			return nil, nil
 		}
