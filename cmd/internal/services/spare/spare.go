@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"reflect"
 	"slices"
 	"time"
 
@@ -58,7 +59,7 @@ type Copier struct {
 // basis changes whenever the needs may.
 type basis struct {
 	rev  store.Revision
-	live string // the members' IDs
+	live []cluster.Node // they follow the store with a delay
 }
 
 // Run copies images, one at a time, until ctx ends.
@@ -94,10 +95,10 @@ func (c *Copier) look(ctx context.Context) error {
 	now := basis{rev: rev}
 	for _, m := range members {
 		if m.Alive {
-			now.live += string(m.ID)
+			now.live = append(now.live, m.Node)
 		}
 	}
-	if now == c.basis && !slices.ContainsFunc(c.needs, (*need).isDue) {
+	if reflect.DeepEqual(now, c.basis) && !slices.ContainsFunc(c.needs, (*need).isDue) {
 		return nil
 	}
 
