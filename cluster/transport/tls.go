@@ -163,8 +163,12 @@ func Probe(ctx context.Context, w Wire, from netip.Addr, addr string, patience t
 
 	answer, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	// Any reply counts, even a refusal.
-	_ = tls.Client(conn, &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true}).HandshakeContext(answer)
+	defer context.AfterFunc(answer, func() { conn.Close() })()
+
+	// This is no TLS record, so a daemon hangs up at once. A handshake would load a host that all members probe because it is slow.
+	if _, err := conn.Write([]byte("probe")); err == nil {
+		_, _ = conn.Read(make([]byte, 1))
+	}
 	if answer.Err() != nil {
 		return fmt.Errorf("%s: %w", addr, ErrHung)
 	}
