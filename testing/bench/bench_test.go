@@ -1,8 +1,6 @@
 package main
 
 import (
-	"math"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -47,19 +45,6 @@ func TestTableSaysWhetherTargetsAreMet(t *testing.T) {
 	}
 }
 
-func TestParseRollup(t *testing.T) {
-	const text = "00400000-7ffd000 ---p 00000000 00:00 0 [rollup]\nRss:    2000 kB\nPss:  1 kB\nPrivate_Clean:  500 kB\nPrivate_Dirty:  250 kB\nAnonymous: 3 kB\n"
-	u, err := parseRollup(strings.NewReader(text))
-	if err != nil || math.Abs(u.Resident-2.048) > 1e-9 || math.Abs(u.Private-0.768) > 1e-9 {
-		t.Errorf("got %+v, %v", u, err)
-	}
-	for _, bad := range []string{"", "Rss: 2000 kB\n", strings.Replace(text, "250", "many", 1)} {
-		if u, err := parseRollup(strings.NewReader(bad)); err == nil {
-			t.Errorf("%q: %+v", bad, u)
-		}
-	}
-}
-
 func TestChoose(t *testing.T) {
 	for only, want := range map[string]string{"": "", "run,names": "", "services": "", "serv": `no part "serv"`, "run,walk": `no part "walk"`} {
 		b := &bench{cuts: 1, slice: 1}
@@ -95,16 +80,6 @@ func TestPointsOf(t *testing.T) {
 	want = []time.Time{begin, time.Unix(2, 0), time.Unix(3, 0), end}
 	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %v, %v, want %v", got, err, want)
-	}
-}
-
-func TestWeigh(t *testing.T) {
-	u, err := memoryOf(os.Getpid())
-	if err != nil || u.Resident < 1 || u.Private <= 0 || u.Private > u.Resident {
-		t.Errorf("this process: %+v, %v", u, err)
-	}
-	if _, err := memoryOf(1 << 30); err == nil {
-		t.Error("a process that is not there has a weight")
 	}
 }
 

@@ -2,13 +2,11 @@ package main
 
 import (
 	"fmt"
-	"io/fs"
 	"os"
-	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
+	"github.com/minictl/minictl/testing/bench/usage"
 	"github.com/minictl/minictl/testing/lab"
 )
 
@@ -86,7 +84,7 @@ func awaitGarbage(h *lab.Host) error {
 // holdings returns what a host's daemon holds.
 func holdings(h *lab.Host) ([]figure, error) {
 	pid := h.Running().Pid()
-	memory, err := memoryOf(pid)
+	memory, err := usage.MemoryOf(pid)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +99,7 @@ func holdings(h *lab.Host) ([]figure, error) {
 		return nil, err
 	}
 
-	disk, err := diskUsage(h.Path("/var/lib/minictl"), h.Path("/run"))
+	disk, err := usage.Disk(h.Path("/var/lib/minictl"), h.Path("/run"))
 	return []figure{
 		{what: h.Name() + ": private memory", values: sample{memory.Private}, format: "%.1f MB"},
 		{what: h.Name() + ": descriptors", values: sample{float64(len(files))}, format: "%.0f"},
@@ -115,24 +113,4 @@ func numberFrom(c call, err error) (n float64, _ error) {
 		_, err = fmt.Sscan(c.out, &n)
 	}
 	return n, err
-}
-
-// diskUsage returns the MB that the files below some folders take.
-func diskUsage(folders ...string) (mb float64, err error) {
-	for _, folder := range folders {
-		err := filepath.WalkDir(folder+"/", func(_ string, d fs.DirEntry, err error) error {
-			if err != nil {
-				return err
-			}
-			if info, err := d.Info(); err == nil { // else it has just gone
-				st := info.Sys().(*syscall.Stat_t)
-				mb += float64(st.Blocks) * 512 / 1e6 / float64(max(st.Nlink, 1)) // its hard links share them
-			}
-			return nil
-		})
-		if err != nil {
-			return 0, err
-		}
-	}
-	return mb, nil
 }

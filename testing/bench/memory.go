@@ -1,15 +1,14 @@
 package main
 
 import (
-	"bufio"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/minictl/minictl/testing/bench/usage"
 	"github.com/minictl/minictl/testing/lab"
 )
 
@@ -24,9 +23,6 @@ const ratioMemory = 0.5
 
 // memoryContainers is how many containers the second measurement has.
 const memoryContainers = 10
-
-// usage is a process's memory in MB of 10^6 bytes. Resident includes shared pages, and Private does not.
-type usage struct{ Resident, Private float64 }
 
 // memory measures the daemons with and without containers, and minictl's shims. It restarts minictl's daemon first, so
 // that earlier parts do not count. Docker's daemons have just started.
@@ -102,9 +98,9 @@ func (b *bench) daemonMemory(when string) error {
 }
 
 // memory returns the total of an engine's daemons.
-func (e *engine) memory() (sum usage, err error) {
+func (e *engine) memory() (sum usage.Memory, err error) {
 	for _, pid := range e.pids() {
-		u, err := memoryOf(pid)
+		u, err := usage.MemoryOf(pid)
 		if err != nil {
 			return sum, err
 		}
@@ -185,7 +181,7 @@ func processorTime(pid int) (time.Duration, error) {
 }
 
 // shims returns the memory use of each shim on a host.
-func shims(h *lab.Host) ([]usage, error) {
+func shims(h *lab.Host) ([]usage.Memory, error) {
 	space, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/pid", h.Pid()))
 	if err != nil {
 		return nil, err
@@ -196,7 +192,7 @@ func shims(h *lab.Host) ([]usage, error) {
 		return nil, err
 	}
 
-	var out []usage
+	var out []usage.Memory
 	for _, dir := range dirs {
 		comm, err := os.ReadFile(filepath.Join(dir, "comm"))
 		if err != nil || !strings.HasPrefix(string(comm), "minictl-shim") {
@@ -212,7 +208,7 @@ func shims(h *lab.Host) ([]usage, error) {
 			continue
 		}
 
-		u, err := memoryOf(pid)
+		u, err := usage.MemoryOf(pid)
 		if err != nil {
 			return nil, err
 		}
@@ -223,47 +219,4 @@ func shims(h *lab.Host) ([]usage, error) {
 		return nil, fmt.Errorf("no shim runs on %s", h.Name())
 	}
 	return out, nil
-}
-
-func memoryOf(pid int) (usage, error) {
-	f, err := os.Open(fmt.Sprintf("/proc/%d/smaps_rollup", pid))
-	if err != nil {
-		return usage{}, err
-	}
-	defer f.Close()
-	u, err := parseRollup(f)
-	if err != nil {
-		return usage{}, fmt.Errorf("weigh process %d: %w", pid, err)
-	}
-	return u, nil
-}
-
-// parseRollup reads /proc/<pid>/smaps_rollup (proc_pid_smaps_rollup(5)), whose lines are "Rss:   1234 kB" of 1024 bytes.
-func parseRollup(r io.Reader) (usage, error) {
-	var u usage
-	found := 0
-	for sc := bufio.NewScanner(r); sc.Scan(); {
-		f := strings.Fields(sc.Text())
-		if len(f) != 3 || f[2] != "kB" {
-			continue
-		}
-
-		kb, err := strconv.ParseFloat(f[1], 64)
-		if err != nil {
-			return usage{}, fmt.Errorf("line %q: %w", sc.Text(), err)
-		}
-
-		mb := kb * 1024 / 1e6
-		switch f[0] {
-		case "Rss:":
-			u.Resident, found = mb, found+1
-		case "Private_Clean:", "Private_Dirty:":
-			u.Private, found = u.Private+mb, found+1
-		}
-	}
-
-	if found != 3 {
-		return usage{}, fmt.Errorf("found %d of 3 lines", found)
-	}
-	return u, nil
 }

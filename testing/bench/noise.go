@@ -1,5 +1,7 @@
 package main
 
+import "github.com/minictl/minictl/testing/bench/usage"
+
 // ratioNoise is the acceptable slowdown caused by one noisy container.
 const ratioNoise = 2
 
@@ -79,7 +81,7 @@ func (b *bench) others() (w waits, err error) {
 		w.page = append(w.page, ms(c.wall))
 	}
 
-	u, err := memoryOf(b.h1.Running().Pid())
+	u, err := usage.MemoryOf(b.h1.Running().Pid())
 	w.memory = sample{u.Resident}
 	return w, err
 }

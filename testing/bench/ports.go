@@ -1,6 +1,10 @@
 package main
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/minictl/minictl/testing/bench/usage"
+)
 
 // Targets and sizes for publishing ports.
 const (
@@ -29,7 +33,7 @@ func (b *bench) publish() error {
 			return err
 		}
 
-		before, err := memoryOf(pid)
+		before, err := usage.MemoryOf(pid)
 		if err != nil {
 			return err
 		}
@@ -39,7 +43,7 @@ func (b *bench) publish() error {
 			return err
 		}
 
-		after, err := memoryOf(pid)
+		after, err := usage.MemoryOf(pid)
 		if err != nil {
 			return err
 		}

@@ -16,6 +16,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/testing/bench/probe"
+
+	"github.com/minictl/minictl/testing/bench/usage"
 )
 
 // Targets for services on three hosts.
@@ -344,7 +346,7 @@ func (t *trio) idleServices() ([]figure, error) {
 
 // quiet is an idle daemon's resource use.
 type quiet struct {
-	usage
+	usage.Memory
 	busy float64 // per cent of a processor
 }
 
@@ -363,6 +365,6 @@ func (t *trio) calm() (q quiet, err error) {
 	}
 
 	q.busy = 100 * (after - before).Seconds() / idleServiceTime.Seconds()
-	q.usage, err = t.memory()
+	q.Memory, err = t.memory()
 	return q, err
 }

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/minictl/minictl/testing/bench/usage"
 	"github.com/minictl/minictl/testing/lab"
 )
 
@@ -302,7 +303,7 @@ func (s *site) idle() ([]figure, error) {
 		}
 	}
 
-	memory, err := memoryOf(h.Running().Pid())
+	memory, err := usage.MemoryOf(h.Running().Pid())
 	return []figure{
 		{what: "an idle host's processor", values: sample{busy}, format: "%.2f %%"},
 		{what: "… its traffic", values: sample{traffic}, format: "%.0f kbit/s"},
