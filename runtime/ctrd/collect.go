@@ -5,13 +5,14 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/containerd/containerd/v2/core/leases"
 	"github.com/containerd/containerd/v2/core/snapshots"
 	"github.com/containerd/errdefs"
 )
 
-// containerd's garbage collector (plugins/gc) deletes a layer's files shortly after its record. It misses a removal if
-// containerd exits in between, or if a collection is already running. The files then stay until the next metadata
-// change, which on a quiet host can take days. collect covers the first case, nudge the second.
+// containerd's garbage collector (plugins/gc) deletes files shortly after their layer's record or their lease. It misses
+// a removal if containerd exits in between, or if a collection is already running. The files then stay until the next
+// metadata change, which on a quiet host can take days. collect covers the first case, nudge the second.
 
 // nudgeAfter is the time within which containerd collects a removal that it has noticed.
 const nudgeAfter = 3 * time.Second
@@ -28,7 +29,7 @@ func collect(ctx context.Context, sn snapshots.Snapshotter) error {
 	return nil
 }
 
-// scheduleNudge asks for a nudge after a layer was removed.
+// scheduleNudge asks for a nudge after a layer or a lease was removed.
 func (r *Runtime) scheduleNudge() {
 	select {
 	case r.removed <- struct{}{}:
@@ -36,7 +37,7 @@ func (r *Runtime) scheduleNudge() {
 	}
 }
 
-// nudge updates a dummy label some time after the last removal, to trigger a collection that containerd missed.
+// nudge has containerd collect some time after the last removal, in case it missed one.
 func (r *Runtime) nudge() {
 	later := time.NewTimer(0)
 	<-later.C
@@ -52,9 +53,17 @@ func (r *Runtime) nudge() {
 			return
 		}
 
-		now := time.Now().UTC().Format(time.RFC3339)
-		if err := r.client.NamespaceService().SetLabel(r.ctx(r.life), Namespace, "minictl/nudged", now); err != nil {
+		if err := collectNow(r.ctx(r.life), r.client.LeasesService()); err != nil {
 			r.log.Debug("removed layers may stay on the disk until the next change", "err", err)
 		}
 	}
+}
+
+// collectNow waits for a collection that begins after the call. containerd cannot miss that request.
+func collectNow(ctx context.Context, ls leases.Manager) error {
+	l, err := ls.Create(ctx, leases.WithRandomID(), leases.WithExpiration(time.Hour))
+	if err != nil {
+		return err
+	}
+	return ls.Delete(ctx, l, leases.SynchronousDelete)
 }

@@ -42,6 +42,7 @@ func (r *Runtime) Changes(ctx context.Context, id string, hide func(path string)
 	if err != nil {
 		return nil, fmt.Errorf("compare with the image: %w", err)
 	}
+	defer r.scheduleNudge()
 	defer done(context.WithoutCancel(ctx))
 
 	found := map[string]ChangeKind{}

@@ -76,7 +76,7 @@ type Runtime struct {
 	life   context.Context
 	cancel context.CancelFunc
 	waits  sync.WaitGroup
-	// removed tells nudge that a layer has been removed.
+	// removed tells nudge that a layer or a lease has been removed.
 	removed chan struct{}
 }
 
@@ -142,6 +142,7 @@ func (r *Runtime) open(ctx context.Context) (err error) {
 		Snapshotter: r.snapshotter,
 		Dir:         r.cfg.Root,
 		Registries:  r.cfg.Registries,
+		Released:    r.scheduleNudge,
 		Log:         r.log,
 	})
 

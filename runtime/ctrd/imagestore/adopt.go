@@ -14,11 +14,11 @@ import (
 // Adopt makes an image of a manifest that the builder has written into another containerd namespace, and returns its ID.
 // The names are normalized; without any the image is dangling.
 func (s *Store) Adopt(ctx context.Context, namespace string, target ocispec.Descriptor, names []string) (id string, err error) {
-	ctx, done, err := s.client.WithLease(s.ctx(ctx))
+	ctx, release, err := s.lease(ctx)
 	if err != nil {
 		return "", fmt.Errorf("store image: %w", err)
 	}
-	defer done(context.WithoutCancel(ctx))
+	defer release()
 
 	target = ocispec.Descriptor{MediaType: target.MediaType, Digest: target.Digest, Size: target.Size}
 	err = s.withSpaceGuard(ctx, func(ctx context.Context) error {

@@ -39,11 +39,11 @@ func (s *Store) CommitLayer(ctx context.Context, imageID string, o CommitOptions
 		}
 	}
 
-	ctx, done, err := s.client.WithLease(s.ctx(ctx))
+	ctx, release, err := s.lease(ctx)
 	if err != nil {
 		return "", fmt.Errorf("commit: %w", err)
 	}
-	defer done(context.WithoutCancel(ctx))
+	defer release()
 
 	m, c, err := s.parent(ctx, imageID)
 	if err != nil {

@@ -46,11 +46,11 @@ func (s *Store) Import(
 		return "", fmt.Errorf("import image: %w", err)
 	}
 
-	ctx, done, err := s.client.WithLease(s.ctx(ctx))
+	ctx, release, err := s.lease(ctx)
 	if err != nil {
 		return "", fmt.Errorf("import image: %w", err)
 	}
-	defer done(context.WithoutCancel(ctx))
+	defer release()
 
 	var id string
 	err = s.withSpaceGuard(ctx, func(ctx context.Context) (err error) {

@@ -28,11 +28,11 @@ func (s *Store) Load(ctx context.Context, in io.Reader, platform string, p image
 		match = platforms.Only(want)
 	}
 
-	ctx, done, err := s.client.WithLease(s.ctx(ctx))
+	ctx, release, err := s.lease(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("load images: %w", err)
 	}
-	defer done(context.WithoutCancel(ctx))
+	defer release()
 
 	err = s.withSpaceGuard(ctx, func(ctx context.Context) error {
 		loaded, err = s.load(ctx, in, match, p)

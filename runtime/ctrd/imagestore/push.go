@@ -31,11 +31,11 @@ func (s *Store) Push(ctx context.Context, ref string, all bool, auth *image.Auth
 		return fmt.Errorf("cannot push a digest reference: %w", errdefs.ErrInvalidArgument)
 	}
 
-	ctx, done, err := s.client.WithLease(s.ctx(ctx))
+	ctx, release, err := s.lease(ctx)
 	if err != nil {
 		return fmt.Errorf("push %s: %w", ref, err)
 	}
-	defer done(context.WithoutCancel(ctx))
+	defer release()
 
 	recs, byID, err := s.records(ctx)
 	if err != nil {

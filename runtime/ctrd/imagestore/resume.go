@@ -66,6 +66,8 @@ func (s *Store) leasePull(ctx context.Context, name string) (context.Context, fu
 	return leases.WithLease(ctx, l.ID), func(succeeded, fetched bool) {
 		ctx := context.WithoutCancel(ctx)
 		s.pulls.end(l.ID)
+		defer s.released()
+
 		var err error
 		switch {
 		case succeeded:

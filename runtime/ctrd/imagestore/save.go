@@ -15,11 +15,11 @@ import (
 // Save writes images to w as one tar that is valid both as an OCI layout and in docker save's format. A reference
 // without a tag means all tags, and an ID saves the image unnamed. It writes nothing if any image is missing.
 func (s *Store) Save(ctx context.Context, refs []string, w io.Writer) error {
-	ctx, done, err := s.client.WithLease(s.ctx(ctx))
+	ctx, release, err := s.lease(ctx)
 	if err != nil {
 		return fmt.Errorf("save images: %w", err)
 	}
-	defer done(context.WithoutCancel(ctx)) // the lease protects against concurrent removal
+	defer release() // the lease protects against concurrent removal
 
 	recs, byID, err := s.records(ctx)
 	if err != nil {

@@ -21,7 +21,9 @@ type Config struct {
 	Dir         string             // on the file system whose free space limits pulls, loads and imports
 	// Registries returns the current registry settings. It may be nil.
 	Registries func() image.Registries
-	Log        *slog.Logger
+	// Released is called when the end of a lease may have left garbage.
+	Released func()
+	Log      *slog.Logger
 }
 
 // Store holds the images of one containerd namespace.
@@ -31,6 +33,7 @@ type Store struct {
 	snapshotter string
 	disk        room.FileSystem
 	registries  func() image.Registries
+	released    func()
 	log         *slog.Logger
 
 	pulls activePulls
@@ -47,6 +50,7 @@ func New(cfg Config) *Store {
 		snapshotter: cfg.Snapshotter,
 		disk:        room.At(cfg.Dir),
 		registries:  cfg.Registries,
+		released:    cfg.Released,
 		log:         cfg.Log,
 	}
 }
