@@ -183,9 +183,7 @@ func TestDropUnfinishedPulls(t *testing.T) {
 	if err := r.Pull(t.Context(), name+":none", "", nil, new(lines)); err == nil {
 		t.Fatal("pulled what is not there")
 	}
-	if all, err := r.Client().LeasesService().List(r.WithNamespace(t.Context())); err != nil || len(all) != 0 {
-		t.Errorf("leases %v, %v", all, err)
-	}
+	awaitNoLeases(t, r)
 }
 
 // The leases of a killed daemon, except those of pulls, are deleted at the next start.
@@ -205,9 +203,7 @@ func TestLeftoversOfACrash(t *testing.T) {
 	}
 
 	r = h.start(t)
-	if all, err := r.Client().LeasesService().List(r.WithNamespace(t.Context())); err != nil || len(all) != 0 {
-		t.Errorf("leases %v, %v", all, err)
-	}
+	awaitNoLeases(t, r)
 
 	if err := r.DropUnfinishedPulls(t.Context()); err != nil {
 		t.Error(err)
@@ -314,4 +310,13 @@ type watch struct {
 func (w *watch) Status(status, id string, current, total int64) {
 	w.lines.Status(status, id, current, total)
 	w.seen(status)
+}
+
+// awaitNoLeases allows for the lease that asks for a collection, which lasts a moment.
+func awaitNoLeases(t *testing.T, r *fixture) {
+	t.Helper()
+	eventually(t, "no leases", func() bool {
+		all, err := r.Client().LeasesService().List(r.WithNamespace(t.Context()))
+		return err == nil && len(all) == 0
+	})
 }
