@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/raft"
 	"github.com/minictl/minictl/cluster/rpc"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
@@ -117,6 +118,7 @@ func (f *Follower) read(source node.ID) error {
 	}))
 
 	var pairs []store.Pair
+	var peers []raft.Peer
 	for first := true; ; first = false {
 		var u update
 		if err := lines.Decode(&u); err != nil {
@@ -126,7 +128,10 @@ func (f *Follower) read(source node.ID) error {
 			return errors.New("the node is no manager any more")
 		}
 
-		pairs = u.apply(pairs)
+		if u.Peers != nil {
+			peers = u.Peers
+		}
+		u.Peers, pairs = peers, u.apply(pairs)
 		if err := f.adopt(u, pairs, first); err != nil {
 			return err
 		}

@@ -11,7 +11,7 @@ import (
 
 // These follow package raft, so that a worker judges its leader as a learner does.
 const (
-	silence       = 3 * heartbeat   // makes a leader suspect
+	silence       = 2 * heartbeat   // makes a leader suspect
 	contactGrace  = 2 * time.Second // to find the leader after Open
 	electionGrace = 5 * time.Second // to find the next one
 )

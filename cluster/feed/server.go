@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/containerd/errdefs"
 
@@ -133,8 +134,13 @@ func (f *feed) next() error {
 		return err
 	}
 
+	line := u
+	if f.last != nil && slices.Equal(u.Peers, f.last.Peers) {
+		line.Peers = nil
+	}
+
 	f.last = &u
-	return json.NewEncoder(&f.line).Encode(u)
+	return json.NewEncoder(&f.line).Encode(line)
 }
 
 // compare adds the changes since the last update to u.

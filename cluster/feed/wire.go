@@ -18,8 +18,8 @@ const (
 	callBarrier = "feed-barrier"
 )
 
-// heartbeat is the longest pause between two updates. It is about that of raft's leader.
-const heartbeat = 200 * time.Millisecond
+// heartbeat is the longest pause between two updates. With many workers, heartbeats are most of an idle leader's work.
+const heartbeat = 400 * time.Millisecond
 
 // request opens a stream.
 type request struct {
@@ -35,7 +35,8 @@ type Status struct {
 	Peers []raft.Peer `json:"peers,omitempty"`
 }
 
-// update is one line of a stream. The first one holds the whole state, and each later one the changes.
+// update is one line of a stream. The first one holds the whole state, and each later one the changes. That goes
+// for Peers too.
 type update struct {
 	Status
 	Rev store.Revision `json:"rev"`

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"strings"
@@ -56,9 +55,6 @@ const (
 	suspicionMult = 4
 	streamTimeout = 2 * time.Second
 	pushPull      = 15 * time.Second
-	retryMin      = 500 * time.Millisecond
-	retryMax      = 4 * time.Second
-	retryIdle     = 2 * time.Second // nobody is absent
 )
 
 // Updates go to gossipNodes members every gossipInterval. With fifty members memberlist retransmits each update 8
@@ -202,50 +198,6 @@ func oneLine(err error) error {
 		all = append(all, e.Error())
 	}
 	return errors.New(strings.Join(all, "; "))
-}
-
-// retry keeps contacting absent peers, with backoff.
-func (g *Gossip) retry(ctx context.Context) {
-	pause := retryMin
-	timer := time.NewTimer(0) // contact the peers at once after a restart
-	defer timer.Stop()
-
-	// Jitter keeps the members of a healed partition from calling each other in step.
-	for ; ; timer.Reset(pause/2 + rand.N(pause)) {
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			return
-		}
-
-		absent := g.absent()
-		if len(absent) == 0 {
-			pause = retryIdle
-			continue
-		}
-
-		n, err := g.Join(ctx, absent)
-		if n > 0 || pause == retryIdle {
-			pause = retryMin
-			continue
-		}
-
-		g.cfg.Log.Debug("absent members do not answer", "count", len(absent), "err", err)
-		pause = min(2*pause, retryMax)
-	}
-}
-
-func (g *Gossip) absent() []Peer {
-	peers := g.cfg.Layer.Peers()
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	var absent []Peer
-	for _, p := range peers {
-		if _, ok := g.alive[p.ID]; !ok && p.ID != g.cfg.ID {
-			absent = append(absent, p)
-		}
-	}
-	return absent
 }
 
 // Alive reports whether a member is alive. This host always is.

@@ -24,14 +24,17 @@ func (ps *Peers) Probe(ctx context.Context, id node.ID, timeout time.Duration) e
 	return transport.Probe(ctx, ps.cfg.Wire, ps.local.Self().LocalAddr().Addr(), addr.String(), timeout)
 }
 
-// answers reports whether a daemon answers at a member's recorded address.
-func (ps *Peers) answers(id node.ID, patience time.Duration) bool {
+// probeRecorded is Probe at the address in the node table, which gossip cannot forge.
+func (ps *Peers) probeRecorded(ctx context.Context, id node.ID, patience time.Duration) error {
 	if ps.dialsOut(id) {
-		return ps.probeLink(context.Background(), id, 2*patience) == nil // as long as a connection and its answer may take
+		return ps.probeLink(ctx, id, 2*patience) // as long as a connection and its answer may take
 	}
 
 	addr, ok := ps.recorded(id)
-	return ok && transport.Probe(context.Background(), ps.cfg.Wire, ps.local.Self().LocalAddr().Addr(), addr.String(), patience) == nil
+	if !ok {
+		return fmt.Errorf("node %s has no address", id)
+	}
+	return transport.Probe(ctx, ps.cfg.Wire, ps.local.Self().LocalAddr().Addr(), addr.String(), patience)
 }
 
 // SendProbe sends one packet to a member's gossip port.

@@ -37,14 +37,29 @@ func (s *Session) Client() *rpc.Client { return s.client }
 // Alive reports whether gossip considers a member alive.
 func (s *Session) Alive(id string) bool { return s.Gossip.Alive(id) }
 
-// dropPatience is how long a manager has to show that gossip is wrong about it.
-const dropPatience = 250 * time.Millisecond
+const (
+	// dropPatience is how long a member has to show that gossip is wrong about it.
+	dropPatience = 250 * time.Millisecond
+	// busyGrace is how long a member whose port is open has to refute its death.
+	busyGrace = 5 * time.Second
+)
 
-// Drop closes all connections to a member that gossip has lost, unless it is a manager that answers: any member can
-// gossip, and must not cut raft's connections that way.
-func (s *Session) Drop(id string) {
-	if s.peers.local.IsManager(node.ID(id)) && s.peers.answers(node.ID(id), dropPatience) {
-		return
+// Drop closes all connections to a member that gossip has lost.
+//
+// One whose port is open may only be busy, and new connections from all members would make it busier, so it gets time to
+// return. A manager that answers keeps them anyway: any member can gossip, and must not cut raft's connections that way.
+func (s *Session) Drop(ctx context.Context, id string) {
+	member := node.ID(id)
+	if err := s.peers.probeRecorded(ctx, member, dropPatience); err == nil || errors.Is(err, transport.ErrHung) {
+		grace, cancel := context.WithTimeout(ctx, busyGrace)
+		defer cancel()
+
+		if s.Gossip.Await(grace, id) == nil || ctx.Err() != nil {
+			return
+		}
+		if s.peers.local.IsManager(member) && s.peers.probeRecorded(ctx, member, dropPatience) == nil {
+			return
+		}
 	}
 	s.Transport.Drop(id)
 }

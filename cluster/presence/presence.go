@@ -45,8 +45,8 @@ type Session interface {
 	Client() *rpc.Client
 	// Alive reports whether gossip considers a member alive.
 	Alive(id string) bool
-	// Drop closes all connections to a member.
-	Drop(id string)
+	// Drop closes all connections to a member that gossip has lost, unless it soon returns.
+	Drop(ctx context.Context, id string)
 }
 
 // Config configures a Replicator.

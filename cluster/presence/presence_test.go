@@ -35,7 +35,7 @@ func (h testHost) NameOf(id node.ID) string     { return string(id) }
 func (h testHost) Session() Session             { return h }
 func (h testHost) Client() *rpc.Client          { return h.client }
 func (h testHost) Alive(id string) bool         { return h.nodes[node.ID(id)].ID != "" }
-func (h testHost) Drop(string)                  {}
+func (h testHost) Drop(context.Context, string) {}
 
 func (h testHost) Probe(context.Context, node.ID, time.Duration) error { return nil }
 
