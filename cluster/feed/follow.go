@@ -17,15 +17,8 @@ import (
 	"github.com/minictl/minictl/cluster/store/memstore"
 )
 
-const (
-	// A search for the leader waits searchTimeout for managers that are down. The pause after one in vain doubles.
-	searchTimeout  = time.Second
-	searchPause    = 20 * time.Millisecond
-	searchPauseMax = 500 * time.Millisecond
-
-	// deadAfter is how long a stream may deliver no byte. Raft's followers take as long to give their leader up.
-	deadAfter = 1500 * time.Millisecond
-)
+// deadAfter is how long a stream may deliver no byte. Raft's followers take as long to give their leader up.
+const deadAfter = 1500 * time.Millisecond
 
 // follow reads one manager's stream after another until the Follower closes.
 func (f *Follower) follow() {
@@ -48,50 +41,6 @@ func (f *Follower) follow() {
 			return
 		}
 	}
-}
-
-// search returns the first manager to say that it leads, or else the one with the newest state if that is news here.
-func (f *Follower) search() (source node.ID, ok bool) {
-	client, managers := f.cfg.Client(), f.cfg.Managers()
-	if client == nil {
-		return "", false
-	}
-
-	ctx, cancel := context.WithTimeout(f.ctx, searchTimeout)
-	defer cancel()
-
-	type answer struct {
-		Status
-		from node.ID
-	}
-	answers := make(chan answer, len(managers))
-	for _, id := range managers {
-		f.running.Go(func() {
-			st, _ := rpc.Call[struct{}, Status](ctx, client, string(id), callStatus, struct{}{}, true) // none is an empty one
-			answers <- answer{st, id}
-		})
-	}
-
-	// Managers that are up answer within moments of each other. Waiting for a dead one would delay the next search.
-	var enough <-chan time.Time
-	newest := f.AppliedIndex()
-	for range managers {
-		select {
-		case a := <-answers:
-			if a.Leads {
-				return a.from, true
-			}
-			if a.Index > newest {
-				source, newest = a.from, a.Index
-			}
-			if a.Index > 0 && enough == nil {
-				enough = time.After(silence)
-			}
-		case <-enough:
-			return source, source != ""
-		}
-	}
-	return source, source != ""
 }
 
 // read applies a manager's updates until its stream ends or falls silent, or it is a manager no more.

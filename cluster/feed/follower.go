@@ -23,7 +23,7 @@ type Config struct {
 	Key  keyring.Key // that managers seal secrets with
 	Log  *slog.Logger
 
-	// Managers lists the hosts whose word counts.
+	// Managers lists the hosts whose word counts, sorted.
 	Managers func() []node.ID
 	// Client returns the RPC client, or nil while this host is not listening.
 	Client func() *rpc.Client

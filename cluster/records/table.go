@@ -269,7 +269,14 @@ func (t *Table) Networks(owner string) []string {
 	if s == nil {
 		return nil
 	}
-	return difference(s.records, nil)
+
+	var sorted []string
+	for _, r := range s.records {
+		if i, found := slices.BinarySearch(sorted, r.Network); !found {
+			sorted = slices.Insert(sorted, i, r.Network)
+		}
+	}
+	return sorted
 }
 
 // Count returns the number of an owner's records.
