@@ -126,7 +126,7 @@ func (lc *lifecycle) awaitNoticed(ctx context.Context, s *peers.Session, others 
 	var wg sync.WaitGroup
 	for _, p := range others {
 		wg.Go(func() {
-			if _, err := rpc.Call[struct{}, struct{}](ctx, s.Client(), p.ID, callMet, struct{}{}, true); err != nil {
+			if _, err := rpc.Call[struct{}, struct{}](ctx, s.Client(), p.ID, callMet, struct{}{}, rpc.Harmless); err != nil {
 				lc.log.Debug("a member does not see this host yet", "node", p.ID, "err", err)
 			}
 		})

@@ -123,6 +123,28 @@ func (h *host) usurp(t *testing.T, hosts []*host) {
 	}
 }
 
+// A member that refutes its death keeps its connections: new ones from everybody would make a busy host miss more probes.
+func TestRefutedDeathCostsNoConnection(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		a := managers(t, 1)[0]
+		v, w := newWorker(t, "v", a), newWorker(t, "w", a)
+		open, err := a.Peers.Session().Transport.Dial(t.Context(), string(v.id()), transport.RPC)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer open.Close()
+
+		if w.spread(t, a, rumorDead, rumor{Incarnation: 100, Node: string(v.id())}); a.Peers.Alive(v.id()) {
+			t.Fatal("the rumor has not arrived")
+		}
+		pass(8 * time.Second)
+
+		if _, err := open.Write([]byte("G")); err != nil || !a.Peers.Alive(v.id()) {
+			t.Errorf("alive: %v; its connection: %v", a.Peers.Alive(v.id()), err)
+		}
+	})
+}
+
 func TestGossipDoesNotPartManagers(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		all := managers(t, 3)

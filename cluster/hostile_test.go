@@ -43,7 +43,7 @@ func call[Req any](t *testing.T, h, to *host, name string, req Req) (json.RawMes
 
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	return rpc.Call[Req, json.RawMessage](ctx, client, string(to.id()), name, req, false)
+	return rpc.Call[Req, json.RawMessage](ctx, client, string(to.id()), name, req, rpc.Once)
 }
 
 func TestEveryCallHasARule(t *testing.T) {

@@ -192,7 +192,7 @@ func (ms *Membership) askAdmission(
 	}
 
 	r := admitRequest{Secret: tok.Secret, Request: csr, Node: self, Availability: o.Availability}
-	reply, err := rpc.Call[admitRequest, admitReply](ctx, client, "member", callAdmit, r, false)
+	reply, err := rpc.Call[admitRequest, admitReply](ctx, client, "member", callAdmit, r, rpc.Once)
 	if err != nil {
 		return fail(err)
 	}

@@ -192,7 +192,7 @@ func TestForgedOwner(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b := pair(t)
 		u := records.Update{Owner: "somebody", Version: records.Version{Incarnation: 1}, Full: true}
-		_, err := rpc.Call[records.Update, struct{}](t.Context(), b.Peers.Session().Client(), string(a.View.Self().ID), "records", u, true)
+		_, err := rpc.Call[records.Update, struct{}](t.Context(), b.Peers.Session().Client(), string(a.View.Self().ID), "records", u, rpc.Idempotent)
 		if !errdefs.IsPermissionDenied(err) {
 			t.Errorf("err = %v", err)
 		}

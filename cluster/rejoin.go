@@ -198,7 +198,7 @@ func (rec *Recovery) askRejoin(ctx context.Context, via NodeID, discard bool) (a
 	defer client.Close()
 
 	own := rec.local.State().Fence()
-	r, err := rpc.Call[rejoinRequest, admitReply](ctx, client, string(via), callRejoin, rejoinRequest{own, discard}, true)
+	r, err := rpc.Call[rejoinRequest, admitReply](ctx, client, string(via), callRejoin, rejoinRequest{own, discard}, rpc.Idempotent)
 	if err != nil {
 		return admitReply{}, err
 	}

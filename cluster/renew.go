@@ -161,7 +161,7 @@ func (t *Trust) askRenewal(ctx context.Context, s *peers.Session, via NodeID) er
 
 	due := s.Transport.Credentials().Due(t.cfg.Now()) || t.wrongRole()
 	req := trust.RenewRequest{Request: csr, Generation: t.local.State().Authority, Due: due}
-	r, err := rpc.Call[trust.RenewRequest, trust.RenewReply](ctx, client, string(via), trust.CallRenew, req, true)
+	r, err := rpc.Call[trust.RenewRequest, trust.RenewReply](ctx, client, string(via), trust.CallRenew, req, rpc.Idempotent)
 	if err != nil {
 		return err
 	}

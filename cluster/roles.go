@@ -143,7 +143,7 @@ func (rs *Roles) askLeader(ctx context.Context, r roleRequest) (replica.Nodes, e
 	if !ok || client == nil {
 		return replica.Nodes{}, errNoLeader
 	}
-	return rpc.Call[roleRequest, replica.Nodes](ctx, client, string(leader), callRole, r, true)
+	return rpc.Call[roleRequest, replica.Nodes](ctx, client, string(leader), callRole, r, rpc.Idempotent)
 }
 
 var errNoLeader = fmt.Errorf("change a node's role: no leader answers: %w", errdefs.ErrUnavailable)
@@ -237,7 +237,7 @@ func (rs *Roles) tell(ctx context.Context, id NodeID, table replica.Nodes) error
 		return fmt.Errorf("node %s is down: %w", id, errdefs.ErrUnavailable)
 	}
 
-	_, err := rpc.Call[replica.Nodes, struct{}](ctx, client, string(id), callRoleChanged, table, true)
+	_, err := rpc.Call[replica.Nodes, struct{}](ctx, client, string(id), callRoleChanged, table, rpc.Idempotent)
 	return err
 }
 

@@ -207,7 +207,7 @@ func TestRenewIsForOneself(t *testing.T) {
 			t.Errorf("somebody else's certificate: %v", err)
 		}
 
-		_, err = rpc.Call[trust.RenewRequest, trust.RenewReply](t.Context(), b.Peers.Session().Client(), string(a.View.Self().ID), trust.CallRenew, trust.RenewRequest{Request: csr, Generation: 0}, true)
+		_, err = rpc.Call[trust.RenewRequest, trust.RenewReply](t.Context(), b.Peers.Session().Client(), string(a.View.Self().ID), trust.CallRenew, trust.RenewRequest{Request: csr, Generation: 0}, rpc.Idempotent)
 		if err == nil {
 			t.Error("served to whoever has a good certificate: that one need not ask")
 		}

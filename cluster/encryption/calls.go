@@ -153,7 +153,7 @@ func callAll[Req, Resp any](ctx context.Context, k *Keeper, wanted func(node.ID)
 		}
 
 		wg.Go(func() {
-			answer, err := rpc.Call[Req, Resp](ctx, client, string(n.ID), name, req, true)
+			answer, err := rpc.Call[Req, Resp](ctx, client, string(n.ID), name, req, rpc.Idempotent)
 			if err != nil {
 				k.cfg.Log.Debug("a member does not answer", "call", name, "node", n.ID, "err", err)
 				return

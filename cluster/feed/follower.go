@@ -122,7 +122,7 @@ func (f *Follower) catchUp(ctx context.Context, leader string) error {
 		return errNotListening
 	}
 
-	rev, err := rpc.Call[struct{}, store.Revision](ctx, client, leader, callBarrier, struct{}{}, true)
+	rev, err := rpc.Call[struct{}, store.Revision](ctx, client, leader, callBarrier, struct{}{}, rpc.Harmless)
 	if err != nil {
 		return err
 	}

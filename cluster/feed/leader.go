@@ -9,7 +9,7 @@ import (
 	"github.com/minictl/minictl/cluster/raft"
 )
 
-// These follow package raft, so that a worker judges its leader as a learner does.
+// These are close to package raft's, so that a worker judges its leader as a learner does.
 const (
 	silence       = 2 * heartbeat   // makes a leader suspect
 	contactGrace  = 2 * time.Second // to find the leader after Open

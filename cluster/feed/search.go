@@ -64,7 +64,7 @@ func (f *Follower) search() (source node.ID, ok bool) {
 // keepAsking asks a manager for its status, one call at a time, until ctx ends.
 func keepAsking(ctx context.Context, client *rpc.Client, id node.ID, answers chan<- answer) {
 	for pause := searchPause; ; pause = min(2*pause, searchPauseMax) {
-		if st, err := rpc.Call[struct{}, Status](ctx, client, string(id), callStatus, struct{}{}, true); err == nil {
+		if st, err := rpc.Call[struct{}, Status](ctx, client, string(id), callStatus, struct{}{}, rpc.Harmless); err == nil {
 			select {
 			case answers <- answer{st, id}:
 			case <-ctx.Done():

@@ -3,7 +3,6 @@ package gossip
 import (
 	"context"
 	"math/rand/v2"
-	"slices"
 	"time"
 )
 
@@ -14,9 +13,9 @@ const (
 	retryIdle = 2 * time.Second // nobody is absent
 )
 
-// retryFanout is how many absent peers a member calls in a round, and about how many members call an absent peer. One exchange
-// is enough, since gossip spreads its result. More would keep a peer absent that has only been too busy to answer probes.
-const retryFanout = 5
+// retryPerMember lengthens the shortest pause. All members call an absent one, and must not keep it absent if it has only been
+// too busy to answer probes.
+const retryPerMember = 100 * time.Millisecond
 
 // retry keeps contacting absent peers, with backoff.
 func (g *Gossip) retry(ctx context.Context) {
@@ -24,21 +23,16 @@ func (g *Gossip) retry(ctx context.Context) {
 	timer := time.NewTimer(0) // contact the peers at once after a restart
 	defer timer.Stop()
 
-	// Jitter keeps the members of a healed partition from calling each other in step.
-	for first := true; ; first = false {
+	for {
 		select {
 		case <-timer.C:
 		case <-ctx.Done():
 			return
 		}
 
-		absent, alive := g.absent()
-		due := absent // at first all: few of them may be up
-		if !first {
-			due = share(absent, alive)
-		}
-
-		switch n, err := g.Join(ctx, due); {
+		peers := g.cfg.Layer.Peers()
+		absent := g.absent(peers)
+		switch n, err := g.Join(ctx, absent); {
 		case len(absent) == 0:
 			pause = retryIdle
 		case n > 0 || pause == retryIdle:
@@ -47,13 +41,14 @@ func (g *Gossip) retry(ctx context.Context) {
 			g.cfg.Log.Debug("absent members do not answer", "count", len(absent), "err", err)
 			pause = min(2*pause, retryMax)
 		}
-		timer.Reset(pause/2 + rand.N(pause))
+
+		// Jitter keeps the members of a healed partition from calling each other in step.
+		mean := max(pause, min(time.Duration(len(peers))*retryPerMember, retryMax))
+		timer.Reset(mean/2 + rand.N(mean))
 	}
 }
 
-// absent returns the peers that are not alive, and how many members are, with this host.
-func (g *Gossip) absent() (absent []Peer, alive int) {
-	peers := g.cfg.Layer.Peers()
+func (g *Gossip) absent(peers []Peer) (absent []Peer) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
@@ -62,12 +57,5 @@ func (g *Gossip) absent() (absent []Peer, alive int) {
 			absent = append(absent, p)
 		}
 	}
-	return absent, len(g.alive) + 1
-}
-
-// share draws the absent peers that one of the live members is to call.
-func share(absent []Peer, alive int) []Peer {
-	drawn := slices.DeleteFunc(slices.Clone(absent), func(Peer) bool { return rand.N(alive) >= retryFanout })
-	rand.Shuffle(len(drawn), func(i, j int) { drawn[i], drawn[j] = drawn[j], drawn[i] })
-	return drawn[:min(len(drawn), retryFanout)]
+	return absent
 }

@@ -72,7 +72,7 @@ func (r *Replicator) handle(ctx context.Context, wg *sync.WaitGroup, ev event) {
 	case ev.down != "":
 		r.log.Warn("member is down", "node", ev.down, "name", r.host.NameOf(ev.down))
 		if s := r.host.Session(); s != nil {
-			wg.Go(func() { s.Drop(ctx, string(ev.down)) }) // calls to it fail now instead of timing out
+			wg.Go(func() { s.Drop(ctx, string(ev.down)) }) // calls to it fail instead of timing out
 		}
 		wg.Go(func() { r.probe(ctx, ev.down, true) })
 	case ev.gone != "":

@@ -64,7 +64,7 @@ func (r *Replicator) behind() (names []string) {
 // push sends a member an update, followed by the full snapshot if the member lacks the update's base.
 func (r *Replicator) push(ctx context.Context, client *rpc.Client, id node.ID, u records.Update) error {
 	for range 3 { // the delta, the snapshot, the snapshot under a new incarnation
-		reply, err := rpc.Call[records.Update, recordsReply](ctx, client, string(id), callRecords, u, true)
+		reply, err := rpc.Call[records.Update, recordsReply](ctx, client, string(id), callRecords, u, rpc.Harmless)
 		if err != nil {
 			return err
 		}

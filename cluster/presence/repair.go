@@ -144,7 +144,7 @@ func (r *Replicator) catchUp(ctx context.Context, id node.ID, more <-chan struct
 // speaks only for itself.
 func (r *Replicator) Fetch(ctx context.Context, client *rpc.Client, from node.ID, owners []string) error {
 	reply, err := rpc.Call[snapshotsRequest, snapshotsReply](ctx, client, string(from), callSnapshots,
-		snapshotsRequest{Owners: owners}, true)
+		snapshotsRequest{Owners: owners}, rpc.Harmless)
 	if err != nil {
 		return err
 	}

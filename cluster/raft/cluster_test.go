@@ -87,6 +87,22 @@ func TestLeaderDies(t *testing.T) {
 	mustPut(t, back, "c", "3")
 }
 
+// A request that waits on a frozen leader goes to its successor.
+func TestLeaderHangs(t *testing.T) {
+	checkLeaks(t)
+	f := newCluster(t, 3, 3)
+	old := f.leader()
+	mustPut(t, old, "a", "1")
+	f.hung.Store(old.node)
+	f.stop(old.node)
+
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if _, err := f.host(f.ids()[0]).Txn(ctx, put("b", "2")); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestPartitionedLeader(t *testing.T) {
 	checkLeaks(t)
 	f := newCluster(t, 3, 3)

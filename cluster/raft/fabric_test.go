@@ -33,6 +33,7 @@ type fabric struct {
 	late      map[[2]string]int        // what arrived at a held host (first) from another, and is not read
 
 	loseAnswers atomic.Int32 // every n-th forwarded transaction loses its answer
+	hung        atomic.Value // the ID of a host that takes transactions and never answers
 	forwarded   atomic.Int32
 	written     atomic.Int64 // messages written to connections
 }
@@ -270,6 +271,11 @@ func (w *forwarder) peer(leader string) (*Backend, error) {
 }
 
 func (w *forwarder) Txn(ctx context.Context, leader string, t store.Txn) (store.Revision, error) {
+	if w.f.hung.Load() == leader {
+		<-ctx.Done()
+		return 0, ctx.Err()
+	}
+
 	b, err := w.peer(leader)
 	if err != nil {
 		return 0, err

@@ -28,8 +28,8 @@ func (b *Backend) Txn(ctx context.Context, t store.Txn) (store.Revision, error) 
 			rev, err = b.LocalTxn(ctx, t)
 			return err
 		},
-		func(leader string) (err error) {
-			if rev, err = b.forward.Txn(ctx, leader, t); err == nil {
+		func(tenure context.Context, leader string) (err error) {
+			if rev, err = b.forward.Txn(tenure, leader, t); err == nil {
 				// Let the caller read its own write. The transaction is committed even if ctx ends first.
 				_ = b.WaitApplied(ctx, uint64(rev))
 			}
@@ -51,8 +51,8 @@ func (b *Backend) Range(ctx context.Context, prefix string, fresh bool) (pairs [
 			pairs, rev, err = b.LocalRange(ctx, prefix)
 			return err
 		},
-		func(leader string) (err error) {
-			pairs, rev, err = b.forward.Range(ctx, leader, prefix)
+		func(tenure context.Context, leader string) (err error) {
+			pairs, rev, err = b.forward.Range(tenure, leader, prefix)
 			return err
 		})
 	return pairs, rev, err
@@ -216,7 +216,7 @@ func (b *Backend) current(ctx context.Context, what string) error {
 
 // ask runs a request on the leader: here if this host leads, and there otherwise. It retries until it has an answer, no
 // leader can be expected, or ctx ends. Both functions must be idempotent.
-func (b *Backend) ask(ctx context.Context, what string, here func() error, there func(leader string) error) error {
+func (b *Backend) ask(ctx context.Context, what string, here func() error, there remote) error {
 	var last error
 	for pause := retryPause; ; pause = min(2*pause, maxPause) {
 		changed := b.leaderChanged()
@@ -231,7 +231,7 @@ func (b *Backend) ask(ctx context.Context, what string, here func() error, there
 		case known && b.forward == nil:
 			return fmt.Errorf("%s: host %s is the leader and there is no way to ask it: %w", what, leader, errdefs.ErrUnavailable)
 		case known:
-			last = there(leader)
+			last = b.whileLeader(ctx, leader, there)
 		}
 		if known && (last == nil || !errdefs.IsUnavailable(last) && ctx.Err() == nil) {
 			return last
@@ -256,6 +256,35 @@ func (b *Backend) ask(ctx context.Context, what string, here func() error, there
 			return b.timeout(ctx, what, last)
 		}
 	}
+}
+
+// remote makes a request of another host.
+type remote func(ctx context.Context, leader string) error
+
+// whileLeader runs a request until another host leads. A leader that hangs keeps its connections, and never answers.
+func (b *Backend) whileLeader(ctx context.Context, leader string, there remote) error {
+	tenure, end := context.WithCancel(ctx)
+	defer end()
+
+	go func() {
+		for tenure.Err() == nil {
+			changed := b.leaderChanged()
+			if now, known := b.Leader(); known && now != leader {
+				end()
+			}
+
+			select {
+			case <-changed:
+			case <-tenure.Done():
+			}
+		}
+	}()
+
+	err := there(tenure, leader)
+	if err != nil && tenure.Err() != nil && ctx.Err() == nil {
+		return fmt.Errorf("host %s leads no more: %w", leader, errdefs.ErrUnavailable)
+	}
+	return err
 }
 
 // pause waits for a change that may bring a leader that answers.

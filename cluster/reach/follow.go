@@ -75,7 +75,7 @@ func (c *Checker) ask(ctx context.Context, self node.Node, turn int) netip.Addr 
 	defer cancel()
 
 	id := managers[turn%len(managers)]
-	seen, err := rpc.Call[netip.AddrPort, sighting](ctx, s.Client(), string(id), callSeen, self.Addr, true)
+	seen, err := rpc.Call[netip.AddrPort, sighting](ctx, s.Client(), string(id), callSeen, self.Addr, rpc.Harmless)
 	if err != nil {
 		c.cfg.Log.Debug("cannot ask for this host's public address", "node", id, "err", err)
 	}

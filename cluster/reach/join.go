@@ -42,7 +42,7 @@ func (j Join) Try(ctx context.Context) (node.Node, error) {
 	}
 	defer shut()
 
-	v, err := rpc.Call[request, verdict](ctx, j.Client, "member", callDialBack, r, false)
+	v, err := rpc.Call[request, verdict](ctx, j.Client, "member", callDialBack, r, rpc.Once)
 	switch {
 	case errdefs.IsNotImplemented(err) && j.Self.DialOut:
 		return j.Self, fmt.Errorf("the minictl at %s cannot reach a host that only dials out: upgrade every member, and join again: %w",

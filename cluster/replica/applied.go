@@ -51,7 +51,7 @@ func (rep *Replica) askLive(ctx context.Context, wait time.Duration) map[node.ID
 	var wg sync.WaitGroup
 	for _, n := range rep.peers.Live() {
 		wg.Go(func() {
-			r, err := rpc.Call[appliedBody, appliedBody](ctx, s.Client(), string(n.ID), callApplied, appliedBody{}, true)
+			r, err := rpc.Call[appliedBody, appliedBody](ctx, s.Client(), string(n.ID), callApplied, appliedBody{}, rpc.Harmless)
 			if err != nil {
 				return
 			}
@@ -93,7 +93,7 @@ func (rep *Replica) Synced(ctx context.Context) error {
 		if !ok {
 			return fmt.Errorf("wait for all members: no leader answers: %w", errdefs.ErrUnavailable)
 		}
-		reply, err := rpc.Call[appliedBody, appliedBody](ctx, s.Client(), leader, callApplied, appliedBody{}, true)
+		reply, err := rpc.Call[appliedBody, appliedBody](ctx, s.Client(), leader, callApplied, appliedBody{}, rpc.Harmless)
 		if err != nil {
 			return fmt.Errorf("wait for all members: %w", err)
 		}
@@ -105,7 +105,7 @@ func (rep *Replica) Synced(ctx context.Context) error {
 	go func() { errs <- b.WaitApplied(ctx, index) }()
 	for _, n := range live {
 		go func() {
-			_, err := rpc.Call[appliedBody, appliedBody](ctx, s.Client(), string(n.ID), callApplied, appliedBody{Index: index}, true)
+			_, err := rpc.Call[appliedBody, appliedBody](ctx, s.Client(), string(n.ID), callApplied, appliedBody{Index: index}, rpc.Harmless)
 			if err != nil {
 				err = fmt.Errorf("node %s: %w", n.Name, err)
 			}

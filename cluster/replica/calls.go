@@ -52,13 +52,13 @@ func (rep *Replica) Register(s *rpc.Server) {
 
 // AskLearner asks member via to add this host to raft, and returns the index at which it is up to date.
 func AskLearner(ctx context.Context, client *rpc.Client, via, self node.ID) (index uint64, err error) {
-	reply, err := rpc.Call[memberRequest, appliedBody](ctx, client, string(via), callLearner, memberRequest{ID: self}, true)
+	reply, err := rpc.Call[memberRequest, appliedBody](ctx, client, string(via), callLearner, memberRequest{ID: self}, rpc.Idempotent)
 	return reply.Index, err
 }
 
 // AskForget asks member via to drop this host from raft and from the store.
 func AskForget(ctx context.Context, client *rpc.Client, via, self node.ID) error {
-	_, err := rpc.Call[memberRequest, appliedBody](ctx, client, string(via), callForget, memberRequest{ID: self}, true)
+	_, err := rpc.Call[memberRequest, appliedBody](ctx, client, string(via), callForget, memberRequest{ID: self}, rpc.Idempotent)
 	return err
 }
 
@@ -73,5 +73,5 @@ func (rep *Replica) Nodes(ctx context.Context, fresh bool) (Nodes, error) {
 
 // AskNodes returns the node records in a member's replica.
 func AskNodes(ctx context.Context, client *rpc.Client, member node.ID) (Nodes, error) {
-	return rpc.Call[struct{}, Nodes](ctx, client, string(member), callMembers, struct{}{}, true)
+	return rpc.Call[struct{}, Nodes](ctx, client, string(member), callMembers, struct{}{}, rpc.Harmless)
 }

@@ -46,7 +46,7 @@ func (f forwarder) Txn(ctx context.Context, leader string, t store.Txn) (store.R
 	if s == nil {
 		return 0, fmt.Errorf("ask node %s: this host is not listening: %w", leader, errdefs.ErrUnavailable)
 	}
-	reply, err := rpc.Call[store.Txn, txnReply](ctx, s.Client(), leader, callTxn, t, false)
+	reply, err := rpc.Call[store.Txn, txnReply](ctx, s.Client(), leader, callTxn, t, rpc.Once)
 	if err != nil {
 		return 0, err
 	}
@@ -62,7 +62,7 @@ func (f forwarder) Range(ctx context.Context, leader, prefix string) ([]store.Pa
 	if s == nil {
 		return nil, 0, fmt.Errorf("ask node %s: this host is not listening: %w", leader, errdefs.ErrUnavailable)
 	}
-	reply, err := rpc.Call[rangeRequest, rangeReply](ctx, s.Client(), leader, callRange, rangeRequest{Prefix: prefix}, true)
+	reply, err := rpc.Call[rangeRequest, rangeReply](ctx, s.Client(), leader, callRange, rangeRequest{Prefix: prefix}, rpc.Harmless)
 	return reply.Pairs, reply.Rev, err
 }
 

@@ -31,7 +31,7 @@ func (rep *Replica) awaitLearner(ctx context.Context, rev store.Revision) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, rep.Patience(learnerWait))
 	defer cancel()
-	if _, err := rpc.Call[appliedBody, appliedBody](ctx, s.Client(), other, callApplied, appliedBody{Index: uint64(rev)}, true); err != nil {
+	if _, err := rpc.Call[appliedBody, appliedBody](ctx, s.Client(), other, callApplied, appliedBody{Index: uint64(rev)}, rpc.Harmless); err != nil {
 		rep.skipLearnerUntil.Store(time.Now().Add(learnerPause).UnixNano())
 		rep.log.Debug("the learner has not applied a commit yet", "node", other, "err", err)
 	}

@@ -140,7 +140,7 @@ func (rep *Replica) onLeader(
 	if !ok || s == nil || r.Forwarded || node.ID(leader) == rep.local.Self().ID {
 		return appliedBody{}, fmt.Errorf("change the cluster's members: no leader answers: %w", errdefs.ErrUnavailable)
 	}
-	return rpc.Call[memberRequest, appliedBody](ctx, s.Client(), leader, name, memberRequest{ID: r.ID, Forwarded: true}, true)
+	return rpc.Call[memberRequest, appliedBody](ctx, s.Client(), leader, name, memberRequest{ID: r.ID, Forwarded: true}, rpc.Idempotent)
 }
 
 // addLearner adds an admitted node to raft and returns the index it must reach to be up to date.
@@ -186,6 +186,6 @@ const pingTimeout = time.Second
 func (rep *Replica) ping(ctx context.Context, client *rpc.Client, id string) bool {
 	ctx, cancel := context.WithTimeout(ctx, rep.peers.PatienceWith(node.ID(id), pingTimeout))
 	defer cancel()
-	_, err := rpc.Call[appliedBody, appliedBody](ctx, client, id, callApplied, appliedBody{}, true)
+	_, err := rpc.Call[appliedBody, appliedBody](ctx, client, id, callApplied, appliedBody{}, rpc.Harmless)
 	return err == nil
 }

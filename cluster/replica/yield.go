@@ -26,7 +26,7 @@ func (rep *Replica) Yield(ctx context.Context, owner node.ID, t store.Txn) (stor
 	if s == nil {
 		return 0, fmt.Errorf("ask node %s: this host is not listening: %w", owner, errdefs.ErrUnavailable)
 	}
-	reply, err := rpc.Call[store.Txn, txnReply](ctx, s.Client(), string(owner), callYield, t, false)
+	reply, err := rpc.Call[store.Txn, txnReply](ctx, s.Client(), string(owner), callYield, t, rpc.Once)
 	if err != nil {
 		return 0, err
 	}

@@ -49,19 +49,28 @@ func (c *Client) Close() {
 	c.transport.CloseIdleConnections()
 }
 
+// Kind says which liberties may be taken with a call.
+type Kind int
+
+const (
+	// Once is sent no more than that.
+	Once Kind = iota
+	// Idempotent is repeated if a connection that was kept open turns out to be dead.
+	Idempotent
+	// Harmless is Idempotent, and its handler may run on for a few seconds after the caller has given up.
+	Harmless
+)
+
 // Call calls name on node id. An error that the node answered is an *Error; one without an answer is
 // errdefs.ErrUnavailable, or ctx's.
-//
-// An idempotent call is repeated once if a connection that was kept open turns out to be dead, and its handler may run on
-// for a few seconds after ctx has ended.
-func Call[Req, Resp any](ctx context.Context, c *Client, id, name string, req Req, idempotent bool) (resp Resp, err error) {
-	hr, err := newRequest(ctx, id, name, req, idempotent)
+func Call[Req, Resp any](ctx context.Context, c *Client, id, name string, req Req, kind Kind) (resp Resp, err error) {
+	hr, err := newRequest(ctx, id, name, req, kind)
 	if err != nil {
 		return resp, err
 	}
 
 	exchange := c.exchange
-	if idempotent {
+	if kind == Harmless {
 		exchange = c.exchangeLingering
 	}
 	body, err := exchange(hr, id, name)
@@ -98,7 +107,7 @@ func (c *Client) exchange(hr *http.Request, id, name string) ([]byte, error) {
 	return body, nil
 }
 
-func newRequest(ctx context.Context, id, name string, req any, idempotent bool) (*http.Request, error) {
+func newRequest(ctx context.Context, id, name string, req any, kind Kind) (*http.Request, error) {
 	b, err := json.Marshal(req)
 	if err != nil {
 		return nil, fmt.Errorf("call %s: %w", name, err)
@@ -108,7 +117,7 @@ func newRequest(ctx context.Context, id, name string, req any, idempotent bool) 
 		return nil, fmt.Errorf("call %s on node %s: %w", name, id, err)
 	}
 	hr.Header.Set("Content-Type", "application/json")
-	if idempotent {
+	if kind != Once {
 		hr.Header["X-Idempotency-Key"] = nil // a nil value enables retries without sending the header
 	}
 	return hr, nil

@@ -16,7 +16,7 @@ const duplexProtocol = "minictl-duplex"
 // Duplex opens the named stream on node id for reading and writing. Its StreamFunc must return an io.ReadWriteCloser. ctx
 // bounds only the opening. When either end closes the stream, both directions end, and no reason is passed on.
 func Duplex(ctx context.Context, c *Client, id, name string, req any) (io.ReadWriteCloser, error) {
-	hr, err := newRequest(ctx, id, "stream/"+name, req, true)
+	hr, err := newRequest(ctx, id, "stream/"+name, req, Idempotent)
 	if err != nil {
 		return nil, err
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // A handshake costs a host far more than most calls. If callers that give up on a busy host came back with new connections,
-// their handshakes would keep it busy for good. So a connection outlives its caller, and a caller waits for the dials that
+// their handshakes would keep it busy for good. So a Harmless call outlives its caller, and a caller waits for the dials that
 // others have left behind.
 const (
 	// lingerTime is how long the answer to an abandoned call is awaited, to keep its connection.

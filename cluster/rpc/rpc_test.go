@@ -51,7 +51,7 @@ func serve(t *testing.T, ask func(context.Context, question) (answer, error)) (*
 func TestCallsShareAConnection(t *testing.T) {
 	c, dials := serve(t, func(ctx context.Context, q question) (answer, error) { return answer{q.Text + "!", Peer(ctx)}, nil })
 	for range 3 {
-		got, err := Call[question, answer](t.Context(), c, "node1", "ask", question{"hi"}, true)
+		got, err := Call[question, answer](t.Context(), c, "node1", "ask", question{"hi"}, Harmless)
 		if err != nil || got != (answer{"hi!", "peer1"}) {
 			t.Fatalf("%+v, %v", got, err)
 		}
@@ -69,11 +69,11 @@ func TestStrangersGetLittle(t *testing.T) {
 		Handle(s, "ask", func(_ context.Context, q question) (answer, error) { return answer{Text: q.Text}, nil })
 		go s.Serve(l)
 		c := NewClient(func(context.Context, string) (net.Conn, error) { return l.dial(), nil })
-		if got, err := Call[question, answer](t.Context(), c, "node1", "ask", question{"hi"}, true); err != nil || got.Text != "hi" {
+		if got, err := Call[question, answer](t.Context(), c, "node1", "ask", question{"hi"}, Harmless); err != nil || got.Text != "hi" {
 			t.Errorf("a small request: %+v, %v", got, err)
 		}
 
-		if _, err := Call[question, answer](t.Context(), c, "node1", "ask", question{strings.Repeat("x", 300<<10)}, true); err == nil {
+		if _, err := Call[question, answer](t.Context(), c, "node1", "ask", question{strings.Repeat("x", 300<<10)}, Harmless); err == nil {
 			t.Error("300 KiB were read")
 		}
 
@@ -124,13 +124,13 @@ func TestErrorsCrossTheWire(t *testing.T) {
 	c, _ := serve(t, func(context.Context, question) (answer, error) { return answer{}, answers })
 	for _, class := range classes {
 		answers = fmt.Errorf("do it: %w", class.err)
-		_, err := Call[question, answer](t.Context(), c, "node1", "ask", question{}, true)
+		_, err := Call[question, answer](t.Context(), c, "node1", "ask", question{}, Harmless)
 		if !errors.Is(err, class.err) || err.Error() != answers.Error() {
 			t.Errorf("%s: %v", class.name, err)
 		}
 	}
 	answers = errors.New(strings.Repeat("x", 2*maxText))
-	_, err := Call[question, answer](t.Context(), c, "node1", "ask", question{}, true)
+	_, err := Call[question, answer](t.Context(), c, "node1", "ask", question{}, Harmless)
 	if !errors.Is(err, errdefs.ErrUnknown) || len(err.Error()) != maxText {
 		t.Errorf("long and unknown: %d bytes, %v", len(err.Error()), errors.Is(err, errdefs.ErrUnknown))
 	}
@@ -143,17 +143,17 @@ func TestNobodyAnswers(t *testing.T) {
 		<-ctx.Done() // the caller's going ends the call here
 		return answer{}, ctx.Err()
 	})
-	if _, err := Call[question, answer](t.Context(), c, "node2", "ask", question{}, true); !errdefs.IsUnavailable(err) || !errdefs.IsNotFound(err) {
+	if _, err := Call[question, answer](t.Context(), c, "node2", "ask", question{}, Harmless); !errdefs.IsUnavailable(err) || !errdefs.IsNotFound(err) {
 		t.Errorf("no such node: %v", err)
 	}
 
-	if _, err := Call[question, answer](t.Context(), c, "node1", "unheard", question{}, true); err == nil {
+	if _, err := Call[question, answer](t.Context(), c, "node1", "unheard", question{}, Harmless); err == nil {
 		t.Error("an unknown call was answered")
 	}
 
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() { <-started; cancel() }()
-	if _, err := Call[question, answer](ctx, c, "node1", "ask", question{}, true); !errors.Is(err, context.Canceled) {
+	if _, err := Call[question, answer](ctx, c, "node1", "ask", question{}, Harmless); !errors.Is(err, context.Canceled) {
 		t.Errorf("cancelled: %v", err)
 	}
 }

@@ -100,7 +100,7 @@ func trailer(err error) string {
 // Stream opens the named stream on node id. Reads end with io.EOF, the node's *Error, or errdefs.ErrUnavailable if the
 // connection broke. Closing the stream or canceling ctx also stops the handler.
 func Stream(ctx context.Context, c *Client, id, name string, req any) (io.ReadCloser, error) {
-	hr, err := newRequest(ctx, id, "stream/"+name, req, true)
+	hr, err := newRequest(ctx, id, "stream/"+name, req, Idempotent)
 	if err != nil {
 		return nil, err
 	}

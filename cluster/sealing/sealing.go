@@ -186,7 +186,7 @@ func (s *Sealer) Exchange(ctx context.Context) {
 	var wg sync.WaitGroup
 	for _, n := range s.members.LiveManagers() {
 		wg.Go(func() {
-			r, err := rpc.Call[keySet, keySet](ctx, client, string(n.ID), callExchange, keySet{s.ring.Keys()}, true)
+			r, err := rpc.Call[keySet, keySet](ctx, client, string(n.ID), callExchange, keySet{s.ring.Keys()}, rpc.Idempotent)
 			if err == nil {
 				err = s.ring.Add(r.Keys...)
 			}

@@ -174,7 +174,7 @@ func (m *Manager) askStatus(ctx context.Context) map[string]*status {
 	var wg sync.WaitGroup
 	for _, n := range m.host.Live() {
 		wg.Go(func() {
-			t, err := rpc.Call[struct{}, status](ctx, client, string(n.ID), callStatus, struct{}{}, true)
+			t, err := rpc.Call[struct{}, status](ctx, client, string(n.ID), callStatus, struct{}{}, rpc.Harmless)
 			mu.Lock()
 			defer mu.Unlock()
 			out[n.Name] = &t

@@ -53,8 +53,17 @@ func (r *Runtime) nudge() {
 			return
 		}
 
-		if err := collectNow(r.ctx(r.life), r.client.LeasesService()); err != nil {
-			r.log.Debug("removed layers may stay on the disk until the next change", "err", err)
+		// containerd ignores the context while an earlier collection runs, and that must not hold up Close.
+		collected := make(chan error, 1)
+		go func() { collected <- collectNow(r.ctx(r.life), r.client.LeasesService()) }()
+
+		select {
+		case err := <-collected:
+			if err != nil {
+				r.log.Debug("removed layers may stay on the disk until the next change", "err", err)
+			}
+		case <-r.life.Done():
+			return
 		}
 	}
 }
