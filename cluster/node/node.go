@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"runtime"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -97,10 +98,10 @@ func (n Node) Check() error {
 }
 
 // namePattern matches a DNS label, plus the dots and underscores that occur in host names.
-const namePattern = `^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$`
+var namePattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$`) })
 
 func checkName(name string) error {
-	if ok, err := regexp.MatchString(namePattern, name); err != nil || !ok {
+	if !namePattern().MatchString(name) {
 		return fmt.Errorf("node name %q must be 1 to 63 letters, digits, dots, dashes and underscores: give another with --node-name: %w",
 			name, errdefs.ErrInvalidArgument)
 	}

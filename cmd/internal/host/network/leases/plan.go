@@ -21,7 +21,7 @@ type view struct {
 	partition string              // see Partition
 }
 
-// step corrects one address, by one transaction that is conditional on the key's revision.
+// step corrects one address, by a transaction that is conditional on the key's revision.
 // The host's list is changed before the transaction to give an address up, and after it to gain one.
 type step struct {
 	addr     netip.Addr
@@ -30,6 +30,22 @@ type step struct {
 	list     bool   // put it on the list after, free or requested
 	unlist   bool   // take it off the list after: it is leased like any other now
 	listOnly bool   // the key is right, the list is wrong
+}
+
+// fillsReserve reports whether the step adds a free address to the reserve.
+func (s step) fillsReserve() bool { return s.list && s.put.reserved() }
+
+// batches groups steps into transactions, in order. Each transaction wakes every host, so a reserve is filled by one. Other
+// steps go alone, and hold up no other if they fail.
+func batches(steps []step) (out [][]step) {
+	for i, s := range steps {
+		if i > 0 && s.fillsReserve() && steps[i-1].fillsReserve() {
+			out[len(out)-1] = append(out[len(out)-1], s)
+		} else {
+			out = append(out, []step{s})
+		}
+	}
+	return out
 }
 
 // conflict is an address that a container of this host has and the cluster has given to another holder.

@@ -245,8 +245,8 @@ func (l *Leases) reconcileNetwork(
 	steps, found := plan(v)
 
 	var full error // other steps go on, since they may free space
-	for _, s := range steps {
-		switch err := l.apply(ctx, n, s, v); {
+	for _, batch := range batches(steps) {
+		switch err := l.apply(ctx, n, batch, v); {
 		case errdefs.IsResourceExhausted(err):
 			full = err
 		case err != nil:
@@ -260,46 +260,74 @@ func (l *Leases) reconcileNetwork(
 	return out, full
 }
 
-// apply executes one step. If the key has changed meanwhile, the step is left to the next round.
-func (l *Leases) apply(ctx context.Context, n *catalog.Network, s step, v view) error {
-	if s.strike && !l.reserve.strike(v.self, n.ID, s.addr, v.reserve[s.addr]) {
-		return nil
-	}
-
-	if !s.listOnly {
-		key := addressKey(n.ID, s.addr)
-		ops := []store.Op{{Key: key, Delete: true}}
-		if s.put != nil {
-			put := *s.put
-			if !put.reserved() {
-				put.Heir = put.heirAfter(lease{Heir: v.held[s.addr].Heir})
-			}
-			value, err := put.over(v.held[s.addr])
-			if err != nil {
-				return err
-			}
-			ops = []store.Op{{Key: key, Value: value}, {Key: keyUse + n.ID, Value: []byte(s.put.Endpoint)}}
-		}
-
-		_, err := l.cfg.Replica.Store().Txn(ctx, store.Txn{If: []store.Cond{n.Unchanged(), {Key: key, Rev: v.held[s.addr].rev}}, Then: ops})
-		if errdefs.IsConflict(err) {
-			l.Wake()
+// apply executes some steps in one transaction. If a key has changed meanwhile, they are left to the next round.
+func (l *Leases) apply(ctx context.Context, n *catalog.Network, batch []step, v view) error {
+	for _, s := range batch {
+		if s.strike && !l.reserve.strike(v.self, n.ID, s.addr, v.reserve[s.addr]) {
 			return nil
 		}
-		if err != nil {
-			return err
-		}
-		l.cfg.Log.Info("brought a lease up to date", "network", n.Name, "address", s.addr, "was", v.held[s.addr].Container, "is", holderWord(s.put))
+	}
+
+	switch err := l.commit(ctx, n, slices.DeleteFunc(slices.Clone(batch), func(s step) bool { return s.listOnly }), v); {
+	case errdefs.IsConflict(err):
+		l.Wake()
+		return nil
+	case err != nil:
+		return err
 	}
 
 	return l.reserve.change(v.self, n.ID, func(addrs map[netip.Addr]lease) {
-		switch now, listed := addrs[s.addr]; {
-		case s.list && (listed && now == v.reserve[s.addr] || !listed && l.holds(ctx, n.ID, s.addr, *s.put)):
-			addrs[s.addr] = s.put.listed()
-		case s.unlist && (now.Endpoint == v.uses[s.addr].Endpoint || now == v.reserve[s.addr] && now.Endpoint == ""):
-			delete(addrs, s.addr)
+		for _, s := range batch {
+			switch now, listed := addrs[s.addr]; {
+			case s.list && (listed && now == v.reserve[s.addr] || !listed && l.holds(ctx, n.ID, s.addr, *s.put)):
+				addrs[s.addr] = s.put.listed()
+			case s.unlist && (now.Endpoint == v.uses[s.addr].Endpoint || now == v.reserve[s.addr] && now.Endpoint == ""):
+				delete(addrs, s.addr)
+			}
 		}
 	})
+}
+
+// commit writes the keys of some steps, unless one has changed since v.
+func (l *Leases) commit(ctx context.Context, n *catalog.Network, steps []step, v view) error {
+	if len(steps) == 0 {
+		return nil
+	}
+
+	t := store.Txn{If: []store.Cond{n.Unchanged()}}
+	for _, s := range steps {
+		op, err := s.op(n.ID, v.held[s.addr])
+		if err != nil {
+			return err
+		}
+		t.If, t.Then = append(t.If, store.Cond{Key: op.Key, Rev: v.held[s.addr].rev}), append(t.Then, op)
+	}
+	if put := steps[0].put; put != nil {
+		t.Then = append(t.Then, store.Op{Key: keyUse + n.ID, Value: []byte(put.Endpoint)})
+	}
+
+	if _, err := l.cfg.Replica.Store().Txn(ctx, t); err != nil {
+		return err
+	}
+	for _, s := range steps {
+		l.cfg.Log.Info("brought a lease up to date", "network", n.Name, "address", s.addr, "was", v.held[s.addr].Container, "is", holderWord(s.put))
+	}
+	return nil
+}
+
+// op returns the step's change of its key, which has the lease held.
+func (s step) op(networkID string, held lease) (store.Op, error) {
+	key := addressKey(networkID, s.addr)
+	if s.put == nil {
+		return store.Op{Key: key, Delete: true}, nil
+	}
+
+	put := *s.put
+	if !put.reserved() {
+		put.Heir = put.heirAfter(lease{Heir: held.Heir})
+	}
+	value, err := put.over(held)
+	return store.Op{Key: key, Value: value}, err
 }
 
 func holderWord(h *lease) string {

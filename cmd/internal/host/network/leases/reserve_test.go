@@ -340,6 +340,24 @@ func TestNewerFieldsOfALease(t *testing.T) {
 	check("another has the address", false)
 }
 
+// Every transaction wakes all hosts, so a host that joins takes its reserve in one.
+func TestReserveIsFilledAtOnce(t *testing.T) {
+	hosts, _ := newHosts(t, 2)
+	first, joiner := hosts[0], hosts[1]
+	first.fake.members = first.fake.members[:1]
+	n := first.create(t, "older", "10.1.0.0/24")
+
+	transactions := 0
+	joiner.fake.fate = func() fate { transactions++; return arrives }
+	if err := joiner.Reconcile(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+
+	if list, _ := joiner.reserve.list(joiner.cfg.NodeName, n.ID); len(list) < 2 || transactions != 1 {
+		t.Errorf("%d addresses in %d transactions", len(list), transactions)
+	}
+}
+
 // TestReserveGrowsWithTheCluster: a network made on a host alone has no reserves; they come with the second host, smaller
 // ones with more, and a host takes its own for want of anything else.
 func TestReserveGrowsWithTheCluster(t *testing.T) {
