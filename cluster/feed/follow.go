@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -23,16 +24,14 @@ const deadAfter = 1500 * time.Millisecond
 // follow reads one manager's stream after another until the Follower closes.
 func (f *Follower) follow() {
 	for pause := searchPause; ; pause = min(2*pause, searchPauseMax) {
-		if source, ok := f.search(); ok {
+		before := f.LastContact()
+		if source, ok := f.search(f.ctx); ok {
 			err := f.read(source)
 			f.cfg.Log.Debug("a feed has ended", "node", source, "err", err)
 		}
 
-		if f.leader.lose() {
+		if f.loseLeader(); f.LastContact() != before {
 			pause = searchPause
-			if f.ctx.Err() == nil {
-				f.cfg.Log.Info("no leader", "last", f.LastLeader())
-			}
 		}
 
 		select {
@@ -43,7 +42,41 @@ func (f *Follower) follow() {
 	}
 }
 
-// read applies a manager's updates until its stream ends or falls silent, or it is a manager no more.
+func (f *Follower) loseLeader() {
+	if f.leader.lose() && f.ctx.Err() == nil {
+		f.cfg.Log.Info("no leader", "last", f.LastLeader())
+	}
+}
+
+// watch returns when a stream is to be given up: it has been silent, and stayed so during a search. A leader that was only busy
+// goes on with its streams, and need not send every worker the whole state again.
+func (f *Follower) watch(ctx context.Context, source node.ID, heard <-chan struct{}) {
+	for {
+		select {
+		case <-heard:
+			continue
+		case <-time.After(f.cfg.Patience(source, deadAfter)):
+		case <-ctx.Done():
+			return
+		}
+
+		f.loseLeader()
+		search, end := context.WithCancel(ctx)
+		f.running.Go(func() {
+			defer end()
+			f.search(search)
+		})
+
+		select {
+		case <-heard:
+			end()
+		case <-search.Done():
+			return
+		}
+	}
+}
+
+// read applies a manager's updates until its stream ends or is given up, or it is a manager no more.
 func (f *Follower) read(source node.ID) error {
 	client := f.cfg.Client()
 	if client == nil {
@@ -51,9 +84,15 @@ func (f *Follower) read(source node.ID) error {
 	}
 
 	ctx, cancel := context.WithCancel(f.ctx)
+	heard := make(chan struct{}, 1)
+
+	var watching sync.WaitGroup
+	defer watching.Wait()
 	defer cancel()
-	watchdog := time.AfterFunc(f.cfg.Patience(source, deadAfter), cancel)
-	defer watchdog.Stop()
+	watching.Go(func() {
+		defer cancel()
+		f.watch(ctx, source, heard)
+	})
 
 	stream, err := rpc.Stream(ctx, client, string(source), Stream, request{f.cfg.Key, f.AppliedIndex()})
 	if err != nil {
@@ -62,7 +101,10 @@ func (f *Follower) read(source node.ID) error {
 	defer stream.Close()
 
 	lines := json.NewDecoder(readerFunc(func(b []byte) (int, error) {
-		watchdog.Reset(f.cfg.Patience(source, deadAfter))
+		select {
+		case heard <- struct{}{}:
+		default: // already signaled
+		}
 		return stream.Read(b)
 	}))
 

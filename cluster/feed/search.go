@@ -25,13 +25,13 @@ type answer struct {
 }
 
 // search returns the first manager to say that it leads, or else the one with the newest state if that is news here.
-func (f *Follower) search() (source node.ID, ok bool) {
+func (f *Follower) search(ctx context.Context) (source node.ID, ok bool) {
 	client, managers := f.cfg.Client(), f.cfg.Managers()
 	if client == nil {
 		return "", false
 	}
 
-	ctx, cancel := context.WithTimeout(f.ctx, searchTimeout)
+	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
 
 	answers := make(chan answer)

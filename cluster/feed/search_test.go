@@ -21,8 +21,8 @@ type manager struct {
 	asked  atomic.Int32
 }
 
-// searchAmong runs one search in a synctest bubble.
-func searchAmong(t *testing.T, a, b *manager) node.ID {
+// workerOf returns a Follower that is not running. It needs a synctest bubble.
+func workerOf(t *testing.T, a, b *manager) *Follower {
 	t.Helper()
 
 	ports := map[string]*connqueue.Listener{}
@@ -39,29 +39,30 @@ func searchAmong(t *testing.T, a, b *manager) node.ID {
 
 		ports[id] = connqueue.New(&net.TCPAddr{})
 		go s.Serve(ports[id])
-		defer s.Close()
+		t.Cleanup(func() { s.Close() })
 	}
 
 	client := rpc.NewClient(func(ctx context.Context, id string) (net.Conn, error) {
 		near, far := net.Pipe()
 		return near, ports[id].Deliver(ctx, far)
 	})
-	defer client.Close()
+	t.Cleanup(client.Close)
 
 	f := &Follower{ctx: t.Context(), cfg: Config{
+		Log:      slog.New(slog.DiscardHandler),
+		Patience: func(_ node.ID, d time.Duration) time.Duration { return d },
 		Client:   func() *rpc.Client { return client },
 		Managers: func() []node.ID { return []node.ID{"a", "b"} },
 	}}
-	defer f.running.Wait()
-
-	source, _ := f.search()
-	return source
+	f.leader.init()
+	t.Cleanup(f.running.Wait)
+	return f
 }
 
 func TestSearchWaitsForABusyLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		leader := &manager{status: Status{Leads: true}, delay: 3 * time.Second}
-		if got := searchAmong(t, &manager{}, leader); got != "b" || leader.asked.Load() != 1 {
+		if got, _ := workerOf(t, &manager{}, leader).search(t.Context()); got != "b" || leader.asked.Load() != 1 {
 			t.Errorf("found %q, and asked the leader %d times", got, leader.asked.Load())
 		}
 	})
@@ -70,9 +71,33 @@ func TestSearchWaitsForABusyLeader(t *testing.T) {
 func TestSearchTakesNewsBesideADeadLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
-		got := searchAmong(t, &manager{status: Status{Index: 7}}, &manager{delay: time.Hour})
+		got, _ := workerOf(t, &manager{status: Status{Index: 7}}, &manager{delay: time.Hour}).search(t.Context())
 		if got != "a" || time.Since(began) > time.Second {
 			t.Errorf("found %q in %v", got, time.Since(began))
+		}
+	})
+}
+
+// A leader that stalls is none for the time, but keeps its stream until another one is found.
+func TestStreamOutlastsAStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		successor := &manager{status: Status{Leads: true}, delay: 3 * time.Second}
+		f := workerOf(t, &manager{delay: time.Hour}, successor)
+		f.leader.hear("a", Status{Leads: true})
+
+		const stall = 2 * deadAfter
+		heard := make(chan struct{}, 1)
+		time.AfterFunc(stall, func() {
+			if _, ok := f.Leader(); ok {
+				t.Error("a silent leader still counts")
+			}
+			heard <- struct{}{}
+		})
+
+		began := time.Now()
+		f.watch(t.Context(), "a", heard)
+		if took, want := time.Since(began), stall+deadAfter+successor.delay; took != want {
+			t.Errorf("the stream was given up after %v, want %v", took, want)
 		}
 	})
 }
