@@ -3,5 +3,5 @@
 // call whose response is an unbounded sequence of bytes.
 //
 // The package defines no calls itself: users register them with Handle and make them with Call. HTTP provides
-// persistent connections, concurrent calls and cancellation.
+// persistent connections, concurrent calls and cancellation. overload.go keeps callers from swamping a busy host.
 package rpc
