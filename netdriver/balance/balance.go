@@ -54,6 +54,9 @@ type sandbox struct {
 	known  bool       // have matches the kernel's table
 	have   Spec
 	gone   bool
+
+	// datagrams is set once conntrack has listed a connectionless flow to a service. It may be older than the table's counter.
+	datagrams bool
 }
 
 func (b *Balancer) find(path string, create bool) *sandbox {
@@ -140,7 +143,12 @@ func (s *sandbox) write(w Spec) (err error) {
 		}
 	}
 
-	return s.deleteStale(unsettled(before, w))
+	// Most containers speak only TCP to services, which spares them a search at every replica's stop.
+	stale := unsettled(before, w)
+	if len(stale) == 0 || !adds(before, w) && !s.datagrams && s.kernel.onlyTCP() {
+		return nil
+	}
+	return s.deleteStale(stale)
 }
 
 // watchFlows opens the conntrack counter and makes TCP tracking liberal, so that out-of-window packets are still
@@ -178,9 +186,6 @@ func (s *sandbox) forget() {
 // deleteStale deletes the connectionless flows to the addresses of w that lead to none of their backends, so that their
 // next packet picks one. TCP and SCTP connections are left to finish.
 func (s *sandbox) deleteStale(w Spec) error {
-	if len(w) == 0 {
-		return nil
-	}
 	if none, err := s.idle(); err != nil || none {
 		return err // a conntrack dump takes milliseconds even if it is empty
 	}
@@ -188,7 +193,12 @@ func (s *sandbox) deleteStale(w Spec) error {
 	return nl.Enter(s.path, func() error {
 		_, err := nl.DeleteFlows(context.Background(), func(f nl.Flow) bool {
 			backends, ours := w[f.Orig.Dst.Addr()]
-			return ours && f.Proto != unix.IPPROTO_TCP && f.Proto != unix.IPPROTO_SCTP && !slices.Contains(backends, f.Reply.Src.Addr())
+			if !ours || f.Proto == unix.IPPROTO_TCP || f.Proto == unix.IPPROTO_SCTP {
+				return false
+			}
+
+			s.datagrams = true
+			return !slices.Contains(backends, f.Reply.Src.Addr())
 		})
 		return err
 	})

@@ -22,13 +22,17 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
-var elements = regexp.MustCompile(`(?s)elements = \{(.*?)\}`)
+var (
+	elements = regexp.MustCompile(`(?s)elements = \{(.*?)\}`)
+	counter  = regexp.MustCompile(`(counter \w+ \{)[^}]*\}`) // each version of nft has its own form without state
+)
 
 // listing is the kernel's own view of the rules in a sandbox. Sets are hashes, so their elements come in any order.
 func listing(t testing.TB, path string) string {
 	t.Helper()
 	out := netdrivertest.MustRun(t, path, "nft --stateless list ruleset")
 	out = strings.NewReplacer("output priority dstnat + 1", "output priority -99", "output priority dstnat", "output priority -100").Replace(out) // nft 1.1
+	out = counter.ReplaceAllString(out, "$1 }")
 	return elements.ReplaceAllStringFunc(out, func(s string) string {
 		list := strings.Split(elements.FindStringSubmatch(s)[1], ",")
 		for i := range list {

@@ -17,6 +17,9 @@ import (
 // tableName is the name of the table in each sandbox.
 const tableName = "minictl_services"
 
+// notTCP is the name of the table's counter of new flows other than TCP's.
+const notTCP = "not_tcp"
+
 const reg1 = nft.Reg1
 
 // kernel is a connection to nftables in one sandbox. It stays open, because closing is slow.
@@ -78,6 +81,14 @@ func (k *kernel) replace(w Spec, sandbox string) error {
 		if err := k.clear(t); err != nil {
 			return err
 		}
+	}
+
+	counters, err := nft.Counters(k.conn.Conn, t)
+	if err != nil {
+		return err
+	}
+	if _, ok := counters[notTCP]; !ok {
+		k.conn.AddObj(nft.Counter(t, notTCP))
 	}
 
 	var sets []*nftables.Set
@@ -200,6 +211,7 @@ func (k *kernel) queue(s change, sandbox string) error {
 	if err != nil {
 		return err
 	}
+	k.conn.AddRule(&nftables.Rule{Table: t, Chain: c, Exprs: append(matchTCP(expr.CmpOpNeq), nft.Count(notTCP))})
 	k.conn.AddRule(&nftables.Rule{Table: t, Chain: c, Exprs: rule})
 
 	if !s.fresh {
@@ -208,15 +220,22 @@ func (k *kernel) queue(s change, sandbox string) error {
 	return k.conn.SetAddElements(k.set(f), element)
 }
 
-// rule returns the only rule of an address's chain.
+func matchTCP(op expr.CmpOp) []expr.Any {
+	return []expr.Any{&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: reg1}, &expr.Cmp{Op: op, Register: reg1, Data: []byte{unix.IPPROTO_TCP}}}
+}
+
+// onlyTCP reports whether the table is known to have seen no other protocol.
+func (k *kernel) onlyTCP() bool {
+	counters, err := nft.Counters(k.conn.Conn, table())
+	n, ok := counters[notTCP]
+	return err == nil && ok && n == 0
+}
+
+// rule returns the rule that decides in an address's chain.
 func (k *kernel) rule(t *nftables.Table, f nft.Family, backends []netip.Addr, sandbox string) ([]expr.Any, error) {
 	if len(backends) == 0 {
 		// Only TCP: a rejected datagram fails its sendto with EPERM, which senders of logs and metrics do not expect.
-		return []expr.Any{
-			&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: reg1},
-			&expr.Cmp{Op: expr.CmpOpEq, Register: reg1, Data: []byte{unix.IPPROTO_TCP}},
-			&expr.Reject{Type: unix.NFT_REJECT_TCP_RST},
-		}, nil
+		return append(matchTCP(expr.CmpOpEq), &expr.Reject{Type: unix.NFT_REJECT_TCP_RST}), nil
 	}
 
 	choose, err := k.choose(t, f, rotated(backends, filepath.Base(sandbox)))
@@ -298,7 +317,7 @@ func (k *kernel) differs(w Spec) (bool, error) {
 		if err != nil {
 			return false, fmt.Errorf("list chain %s: %w", c.Name, err)
 		}
-		want := 1
+		want := 2 // one counts and one decides
 		if c.Hooknum != nil {
 			want = len(families)
 		}

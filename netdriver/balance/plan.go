@@ -51,6 +51,16 @@ func unsettled(have, want Spec) Spec {
 	return out
 }
 
+// adds reports whether want has a new address. Flows to it may have begun before the table could count them.
+func adds(have, want Spec) bool {
+	for a := range want {
+		if _, had := have[a]; !had {
+			return true
+		}
+	}
+	return false
+}
+
 // rotated returns the backends in the order in which a sandbox uses them. Each sandbox starts at its own offset, or the
 // first backend would serve all clients that connect only once.
 func rotated(backends []netip.Addr, sandbox string) []netip.Addr {

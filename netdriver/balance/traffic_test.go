@@ -230,6 +230,40 @@ func TestSteadySender(t *testing.T) {
 	}
 }
 
+// A flow that an earlier table has translated leaves a removed backend too, although the present one has not counted it.
+func TestFlowOlderThanTheTable(t *testing.T) {
+	l := newLab(t)
+	client := l.hosts[0]
+	netdrivertest.MustRun(t, client.Path, "nft add table inet other ; add chain inet other c ; add rule inet other c ct state new")
+	l.lead(client, l.replicas[0])
+	sender := l.dial(client, "udp", l.v4)
+	ask(t, sender)
+
+	netdrivertest.MustRun(t, client.Path, "nft delete table inet "+tableName)
+	if _, err := l.b.Repair(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+
+	l.lead(client, l.replicas[1])
+	if got := ask(t, sender); got != "r2" {
+		t.Errorf("r1 is taken out, and a packet goes to %s", got)
+	}
+}
+
+func TestOnlyTCP(t *testing.T) {
+	l := newLab(t)
+	client := l.hosts[0]
+	l.lead(client, l.replicas...)
+	k := l.b.find(client.Path, false).kernel
+
+	for _, network := range []string{"tcp", "udp"} {
+		ask(t, l.dial(client, network, l.v4))
+		if got := k.onlyTCP(); got != (network == "tcp") {
+			t.Errorf("after %s: %v", network, got)
+		}
+	}
+}
+
 // A replica may ask its own service, and be the one that answers.
 func TestOwnService(t *testing.T) {
 	l := newLab(t)

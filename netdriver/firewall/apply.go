@@ -60,7 +60,8 @@ func (k *kernel) close() error {
 	return c.CloseLasting()
 }
 
-// apply makes the kernel's table equal l in one transaction. A nil l removes the table.
+// apply makes the kernel's table equal l in one transaction. A nil l removes the table. If only sets differ, only they are
+// written.
 //
 // The table, chains and sets are kept and only their contents replaced. Recreating the table in one transaction is
 // atomic too, but the old and new chains are separate hooks. A packet that passes the new hook before the switch and

@@ -1,14 +1,13 @@
 package firewall
 
 import (
-	"fmt"
-
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+
+	"github.com/minictl/minictl/netdriver/nft"
 )
 
 // dropReason says why a rule drops a packet. It names a counter in the table and is a label value in the metrics.
-// The counters are named objects because those survive when the rules are replaced.
 type dropReason string
 
 const (
@@ -26,7 +25,7 @@ func dropReasons() []dropReason {
 
 // dropFor counts a packet and drops it.
 func dropFor(r dropReason) []expr.Any {
-	return append([]expr.Any{&expr.Objref{Type: int(nftables.ObjTypeCounter), Name: string(r)}}, drop()...)
+	return append([]expr.Any{nft.Count(string(r))}, drop()...)
 }
 
 // Drops returns the number of dropped packets by reason. The counts restart at zero when the table is deleted.
@@ -38,48 +37,30 @@ func (f *Firewall) Drops() (map[string]uint64, error) {
 	if err != nil {
 		return nil, err
 	}
-	counts, err := readCounters(c, &nftables.Table{Name: tableName, Family: nftables.TableFamilyINet})
+	counts, err := nft.Counters(c, &nftables.Table{Name: tableName, Family: nftables.TableFamilyINet})
 	if err != nil {
 		return nil, closeAfter(err, &f.kernel)
 	}
 
 	drops := map[string]uint64{}
 	for _, r := range dropReasons() {
-		drops[string(r)] = counts[r]
+		drops[string(r)] = counts[string(r)]
 	}
 	return drops, nil
 }
 
-// readCounters returns the packet count of each counter in t. A table that does not exist has none.
-func readCounters(c *nftables.Conn, t *nftables.Table) (map[dropReason]uint64, error) {
-	objects, err := c.GetNamedObjects(t)
-	if err != nil {
-		return nil, fmt.Errorf("list counters of table %s: %w", t.Name, err)
-	}
-
-	counts := map[dropReason]uint64{}
-	for _, o := range objects {
-		if named, ok := o.(*nftables.NamedObj); ok {
-			if counter, ok := named.Obj.(*expr.Counter); ok {
-				counts[dropReason(named.Name)] = counter.Packets
-			}
-		}
-	}
-	return counts, nil
-}
-
 // queueCounters adds the counters that t lacks to the transaction, or all of them if the transaction recreates t.
 func queueCounters(c *nftables.Conn, t *nftables.Table, recreated bool) (err error) {
-	var have map[dropReason]uint64
+	var have map[string]uint64
 	if !recreated {
-		if have, err = readCounters(c, t); err != nil {
+		if have, err = nft.Counters(c, t); err != nil {
 			return err
 		}
 	}
 
 	for _, r := range dropReasons() {
-		if _, ok := have[r]; !ok {
-			c.AddObj(&nftables.NamedObj{Table: t, Name: string(r), Type: nftables.ObjTypeCounter, Obj: &expr.Counter{}})
+		if _, ok := have[string(r)]; !ok {
+			c.AddObj(nft.Counter(t, string(r)))
 		}
 	}
 	return nil
