@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -275,5 +277,31 @@ func TestWatchRoutes(t *testing.T) {
 	cancel()
 	if err := <-ended; err != nil {
 		t.Error(err)
+	}
+}
+
+func TestListeners(t *testing.T) {
+	netdrivertest.NewNS(t)
+	netdrivertest.MustRun(t, "", "ip link set lo up")
+
+	want := []string{"0.0.0.0:80", "127.0.0.1:81", "[::]:82"}
+	for i, network := range []string{"tcp4", "tcp4", "tcp6"} {
+		l, err := net.Listen(network, want[i])
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = l.Close() })
+	}
+
+	connected, err := net.Dial("tcp", want[1])
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer connected.Close()
+
+	got, err := nl.Listeners()
+	slices.SortFunc(got, netip.AddrPort.Compare)
+	if err != nil || fmt.Sprint(got) != fmt.Sprint(want) {
+		t.Errorf("got %v, %v; want %v", got, err, want)
 	}
 }

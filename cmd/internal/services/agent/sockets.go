@@ -13,6 +13,8 @@ import (
 
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/netdriver/nl"
 )
 
 // listenPause is the interval at which awaitServer polls.
@@ -74,8 +76,8 @@ type port struct {
 // relistAfter is when sockets are listed again although their number is the same: one may have closed as another opened.
 const relistAfter = 500 * time.Millisecond
 
-// listing remembers a container's servers. To list its sockets, the kernel searches those of the whole host, which takes
-// milliseconds. Their numbers cost nothing.
+// listing remembers a container's servers. To list its sockets, the kernel searches those of the whole host, which is slow.
+// Their numbers cost nothing.
 type listing struct {
 	pid    int
 	open   map[port]bool
@@ -113,7 +115,12 @@ func inUse(sockstat string) (counts string) {
 // servers returns the non-loopback listening ports in a process's network namespace.
 func servers(pid int) (map[port]bool, error) {
 	open := map[port]bool{}
-	for proto, state := range map[network.IPProtocol]string{network.TCP: listening, network.UDP: bound} {
+	states := map[network.IPProtocol]string{network.UDP: bound}
+	if err := tcpServers(pid, open); err != nil {
+		states[network.TCP] = listening // ten times slower, but needs no kernel module
+	}
+
+	for proto, state := range states {
 		err := sockets(pid, string(proto), func(s socket) {
 			number, err := strconv.ParseUint(s.localPort, 16, 16)
 			if err == nil && s.state == state && !loopback(s.local) {
@@ -125,6 +132,19 @@ func servers(pid int) (map[port]bool, error) {
 		}
 	}
 	return open, nil
+}
+
+// tcpServers adds the non-loopback TCP ports to open.
+func tcpServers(pid int, open map[port]bool) error {
+	return nl.Enter(fmt.Sprintf("/proc/%d/ns/net", pid), func() error {
+		all, err := nl.Listeners()
+		for _, a := range all {
+			if !a.Addr().IsLoopback() {
+				open[port{network.TCP, uint32(a.Port())}] = true
+			}
+		}
+		return err
+	})
 }
 
 // drainPause is the interval at which drain counts connections. It also waits once before the first count, for

@@ -50,7 +50,6 @@ func FuzzReadSockets(f *testing.F) {
 	})
 }
 
-// A container is ready when it listens on the ports that lead to it, for others than itself.
 func TestInUse(t *testing.T) {
 	const sockstat = "sockets: used 13\nTCP: inuse 1 orphan 4 tw 0 alloc 70 mem 0\nUDP: inuse 2 mem 250\n"
 	if got := inUse(sockstat); got != "TCP:1UDP:2" {
@@ -58,6 +57,7 @@ func TestInUse(t *testing.T) {
 	}
 }
 
+// A container is ready when it listens on the ports that lead to it, for others than itself.
 func TestListens(t *testing.T) {
 	t.Parallel()
 	tcp, udp := port{network.TCP, 80}, port{network.UDP, 53}
