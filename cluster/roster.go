@@ -116,7 +116,7 @@ const maxAsked = 5
 // refresh adopts some managers' node tables if they are newer, until one is enough. The current leader may have joined or
 // been promoted while this host was down, and cannot update the local replica until it is authorized.
 //
-// Those that gossip considers down come last, but are asked too, because the gossip key may have been rotated.
+// Those that gossip considers down fill the places that remain, because the gossip key may have been rotated.
 func (ro *roster) refresh(ctx context.Context, enough func(map[NodeID]Node) bool) {
 	s, st := ro.peers.Session(), ro.local.State()
 	if s == nil || st.Store != "" {

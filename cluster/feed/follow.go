@@ -18,7 +18,7 @@ import (
 	"github.com/minictl/minictl/cluster/store/memstore"
 )
 
-// deadAfter is how long a stream may deliver no byte. Raft's followers take as long to give their leader up.
+// deadAfter is how long a stream may deliver no byte before its leader counts as lost. Raft's followers take as long.
 const deadAfter = 1500 * time.Millisecond
 
 // follow reads one manager's stream after another until the Follower closes.
@@ -48,30 +48,38 @@ func (f *Follower) loseLeader() {
 	}
 }
 
-// watch returns when a stream is to be given up: it has been silent, and stayed so during a search. A leader that was only busy
-// goes on with its streams, and need not send every worker the whole state again.
-func (f *Follower) watch(ctx context.Context, source node.ID, heard <-chan struct{}) {
+// watch returns when a stream is to be given up: it is silent, and another manager leads or searchTimeout has passed. A leader
+// that was only busy goes on with its streams, and need not send every worker the whole state again.
+func (f *Follower) watch(ctx context.Context, client *rpc.Client, source node.ID, heard <-chan struct{}) {
 	for {
 		select {
 		case <-heard:
-			continue
 		case <-time.After(f.cfg.Patience(source, deadAfter)):
+			if f.loseLeader(); !f.resumes(ctx, client, source, heard) {
+				return
+			}
 		case <-ctx.Done():
 			return
 		}
+	}
+}
 
-		f.loseLeader()
-		search, end := context.WithCancel(ctx)
-		f.running.Go(func() {
-			defer end()
-			f.search(search)
-		})
+// resumes reports whether a silent stream is heard again in time.
+func (f *Follower) resumes(ctx context.Context, client *rpc.Client, source node.ID, heard <-chan struct{}) bool {
+	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+	defer cancel()
 
+	// The source is asked too: after a reboot, it then resets the connection.
+	for answers := f.askAll(ctx, client, f.cfg.Managers()); ; {
 		select {
 		case <-heard:
-			end()
-		case <-search.Done():
-			return
+			return true
+		case a := <-answers:
+			if a.Leads && a.from != source {
+				return false
+			}
+		case <-ctx.Done():
+			return false
 		}
 	}
 }
@@ -91,7 +99,7 @@ func (f *Follower) read(source node.ID) error {
 	defer cancel()
 	watching.Go(func() {
 		defer cancel()
-		f.watch(ctx, source, heard)
+		f.watch(ctx, client, source, heard)
 	})
 
 	stream, err := rpc.Stream(ctx, client, string(source), Stream, request{f.cfg.Key, f.AppliedIndex()})

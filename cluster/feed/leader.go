@@ -58,7 +58,7 @@ func (l *leadership) hear(from string, st Status) bool {
 	return l.set(from)
 }
 
-// lose notes that a stream has ended, and reports whether it was the leader's.
+// lose notes that a stream has ended or fallen silent, and reports whether it was the leader's.
 func (l *leadership) lose() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -34,11 +34,7 @@ func (f *Follower) search(ctx context.Context) (source node.ID, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
 
-	answers := make(chan answer)
-	for _, id := range managers {
-		f.running.Go(func() { keepAsking(ctx, client, id, answers) })
-	}
-
+	answers := f.askAll(ctx, client, managers)
 	recheck := time.NewTicker(silence) // by then the leader has answered too, if it is not dead or busy
 	defer recheck.Stop()
 
@@ -59,6 +55,15 @@ func (f *Follower) search(ctx context.Context) (source node.ID, ok bool) {
 			return source, source != ""
 		}
 	}
+}
+
+// askAll returns the managers' answers until ctx ends.
+func (f *Follower) askAll(ctx context.Context, client *rpc.Client, managers []node.ID) <-chan answer {
+	answers := make(chan answer)
+	for _, id := range managers {
+		f.running.Go(func() { keepAsking(ctx, client, id, answers) })
+	}
+	return answers
 }
 
 // keepAsking asks a manager for its status, one call at a time, until ctx ends.

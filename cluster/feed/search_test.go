@@ -95,9 +95,27 @@ func TestStreamOutlastsAStall(t *testing.T) {
 		})
 
 		began := time.Now()
-		f.watch(t.Context(), "a", heard)
+		f.watch(t.Context(), f.cfg.Client(), "a", heard)
 		if took, want := time.Since(began), stall+deadAfter+successor.delay; took != want {
 			t.Errorf("the stream was given up after %v, want %v", took, want)
 		}
 	})
+}
+
+// Neither the silent leader's own answer nor a follower's newer state is a reason to fetch everything again.
+func TestStreamOutlastsAnswers(t *testing.T) {
+	for name, managers := range map[string][2]*manager{
+		"the leader's": {{status: Status{Leads: true}}, {}},
+		"a follower's": {{delay: time.Hour}, {status: Status{Index: 7}}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := workerOf(t, managers[0], managers[1])
+
+			began := time.Now()
+			f.watch(t.Context(), f.cfg.Client(), "a", nil)
+			if took, want := time.Since(began), deadAfter+searchTimeout; took != want {
+				t.Errorf("%s: the stream was given up after %v, want %v", name, took, want)
+			}
+		})
+	}
 }
