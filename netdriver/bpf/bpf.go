@@ -2,6 +2,8 @@
 package bpf
 
 import (
+	"sync"
+
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/asm"
 	"golang.org/x/sys/unix"
@@ -21,16 +23,25 @@ func Classifier(name string, program asm.Instructions) (*ebpf.Program, error) {
 // Map creates a map.
 func Map(spec *ebpf.MapSpec) (*ebpf.Map, error) { return load(ebpf.NewMap, spec) }
 
-// load creates an object. Kernels before 5.11 charge it to RLIMIT_MEMLOCK, so after a failure load raises that limit and retries.
+// raising keeps one load from taking another's raised limit for the original.
+var raising sync.Mutex
+
+// load creates an object. Kernels before 5.11 charge it to RLIMIT_MEMLOCK, so after a failure load retries without that limit.
+// It puts the limit back, which containers would inherit.
 func load[Spec, Object any](create func(Spec) (Object, error), spec Spec) (Object, error) {
 	object, err := create(spec)
 	if err == nil {
 		return object, nil
 	}
 
-	all := unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}
-	if unix.Setrlimit(unix.RLIMIT_MEMLOCK, &all) != nil {
+	raising.Lock()
+	defer raising.Unlock()
+
+	var old unix.Rlimit
+	if unix.Prlimit(0, unix.RLIMIT_MEMLOCK, &unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}, &old) != nil {
 		return object, err
 	}
+	defer func() { _ = unix.Setrlimit(unix.RLIMIT_MEMLOCK, &old) }() // lowering cannot fail
+
 	return create(spec)
 }
