@@ -110,8 +110,8 @@ func compare[K comparable](want, have []nl.Entry, key func(nl.Entry) K) (set, de
 	}
 
 	for _, r := range have {
-		topo, ok := wanted[key(r)]
-		if !ok || r != topo && count[key(r)] > 1 {
+		w, ok := wanted[key(r)]
+		if !ok || r != w && count[key(r)] > 1 {
 			del = append(del, r)
 		}
 	}
