@@ -17,7 +17,7 @@ type hedged struct {
 
 // AppendEntries implements raft.Transport.
 func (t hedged) AppendEntries(id hraft.ServerID, to hraft.ServerAddress, req *hraft.AppendEntriesRequest, resp *hraft.AppendEntriesResponse) error {
-	if req.PrevLogEntry != 0 || req.LeaderCommitIndex != 0 || len(req.Entries) > 0 {
+	if !isHeartbeat(req) {
 		return t.NetworkTransport.AppendEntries(id, to, req, resp)
 	}
 
@@ -48,4 +48,8 @@ func (t hedged) AppendEntries(id hraft.ServerID, to hraft.ServerAddress, req *hr
 			late.Reset(hedgeAfter)
 		}
 	}
+}
+
+func isHeartbeat(req *hraft.AppendEntriesRequest) bool {
+	return req.PrevLogEntry == 0 && req.LeaderCommitIndex == 0 && len(req.Entries) == 0
 }

@@ -132,7 +132,7 @@ func (b *Backend) start(c Config) error {
 	if err := b.replay(snaps); err != nil {
 		return fmt.Errorf("open store in %s: %w", c.Dir, err)
 	}
-	if b.raft, err = hraft.NewRaft(conf, b.fsm, b.logs, b.logs, snaps, b.trans); err != nil {
+	if b.raft, err = hraft.NewRaft(conf, b.fsm, b.logs, b.logs, snaps, withPatience(b.trans, b.ctx.Done())); err != nil {
 		return fmt.Errorf("open store in %s: %w", c.Dir, err)
 	}
 
