@@ -132,6 +132,14 @@ func TestFailedSteps(t *testing.T) {
 			h1.MustMinictl("rm", "-f", "victim")
 		})
 	}
+
+	t.Run("no process runs before the other hosts know it", func(t *testing.T) {
+		arm(t, h1, "publish")
+		fails(t, h1, 125, "failpoint publish", "run", "--rm", "-v", "/run/traces:/host", "--network", "ov_net1", "busybox", "touch", "/host/ran")
+		if _, err := os.Stat(h1.Path("/run/traces/ran")); !os.IsNotExist(err) {
+			t.Errorf("the process has run: %v", err)
+		}
+	})
 }
 
 // TestRestart stops the daemon in every way. Containers, names, ports and logs keep working.

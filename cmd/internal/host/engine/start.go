@@ -197,32 +197,22 @@ func startError(err error) error {
 	return fmt.Errorf("failed to create task for container: %w", err)
 }
 
-// begin starts the process, and publishes the endpoints at the same time.
+// begin publishes the endpoints and then starts the process. Other hosts could not answer its first packets otherwise.
 func (r *run) begin(ctx context.Context) error {
 	r.warnings = append(r.warnings, r.network.Commit(ctx, &r.undo)...)
 	if err := errors.Join(r.c.ConnectEarly(ctx, r.task, &r.undo), failpoint.Step("begin")); err != nil {
 		return err
 	}
 
-	var g errgroup.Group
-	g.Go(func() error {
-		warnings, err := r.network.Publish(ctx, &r.undo)
-		r.warnings = append(r.warnings, warnings...)
+	warnings, err := r.network.Publish(ctx, &r.undo)
+	r.warnings = append(r.warnings, warnings...)
+	if err := errors.Join(err, failpoint.Step("start")); err != nil {
 		return err
-	})
+	}
 
 	exit := r.task.Wait()
-	g.Go(func() error {
-		if err := failpoint.Step("start"); err != nil {
-			return err
-		}
-		if err := r.task.Start(ctx); err != nil {
-			return startError(err)
-		}
-		return nil
-	})
-	if err := g.Wait(); err != nil {
-		return err
+	if err := r.task.Start(ctx); err != nil {
+		return startError(err)
 	}
 	failpoint.Reach("began")
 
