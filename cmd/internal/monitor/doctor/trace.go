@@ -230,6 +230,7 @@ func (tr Trace) explainLoss(f *api.Finding, dst Endpoint) {
 		f.Cause = fmt.Sprintf("%s gets no reply from %s (%s on %s), although their hosts reach each other.",
 			tr.From.Name, tr.To.Name, dst.Addr, dst.Network)
 		f.Cure = "minictl restart " + tr.To.Name
+		f.Advice = fmt.Sprintf("If that does not help, restart %s. Either may have changed its own firewall, address or MAC.", tr.From.Name)
 	}
 }
 
