@@ -18,7 +18,7 @@ func TestReturnedFollowerCatchesUpAtOnce(t *testing.T) {
 		for _, absence := range []time.Duration{20 * time.Second, 24 * time.Second, time.Minute} {
 			f.stop(away)
 			rev := mustPut(t, leader, "a", absence.String())
-			time.Sleep(absence)
+			time.Sleep(absence) //nolint:forbidigo // of the bubble
 
 			began := time.Now()
 			if err := f.start(away, false).WaitApplied(t.Context(), uint64(rev)); err != nil {
