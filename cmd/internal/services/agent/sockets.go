@@ -117,7 +117,7 @@ func servers(pid int) (map[port]bool, error) {
 	open := map[port]bool{}
 	states := map[network.IPProtocol]string{network.UDP: bound}
 	if err := tcpServers(pid, open); err != nil {
-		states[network.TCP] = listening // ten times slower, but needs no kernel module
+		states[network.TCP] = listening // slower, but needs no kernel module
 	}
 
 	for proto, state := range states {
