@@ -36,6 +36,7 @@ type fabric struct {
 	hung        atomic.Value // the ID of a host that takes transactions and never answers
 	forwarded   atomic.Int32
 	written     atomic.Int64 // messages written to connections
+	refused     atomic.Int32 // dials that failed
 }
 
 func newFabric(t testing.TB) *fabric {
@@ -208,11 +209,13 @@ func (y *layer) Dial(ctx context.Context, node string) (net.Conn, error) {
 	l, cut := y.f.listeners[node], y.f.cut[[2]string{y.node, node}]
 	y.f.mu.Unlock()
 	if l == nil || cut {
+		y.f.refused.Add(1)
 		return nil, fmt.Errorf("dial %s: connection refused", node)
 	}
 
 	here, there := net.Pipe()
 	if err := l.Deliver(ctx, &heldConn{there, y.f, [2]string{node, y.node}}); err != nil {
+		y.f.refused.Add(1)
 		return nil, fmt.Errorf("dial %s: %w", node, err)
 	}
 

@@ -15,10 +15,14 @@ func TestReturnedFollowerCatchesUpAtOnce(t *testing.T) {
 			away = f.ids()[1]
 		}
 
-		for _, absence := range []time.Duration{20 * time.Second, 24 * time.Second, time.Minute} {
+		for _, dials := range []int32{50, 57, 64} { // enough for raft's longest pause, and ending at different points of it
 			f.stop(away)
-			rev := mustPut(t, leader, "a", absence.String())
-			time.Sleep(absence) //nolint:forbidigo // of the bubble
+			f.refused.Store(0)
+
+			left := time.Now()
+			rev := mustPut(t, leader, "a", left.String())
+			eventually(t, "the leader has kept failing to reach the follower", func() bool { return f.refused.Load() >= dials })
+			absence := time.Since(left)
 
 			began := time.Now()
 			if err := f.start(away, false).WaitApplied(t.Context(), uint64(rev)); err != nil {
