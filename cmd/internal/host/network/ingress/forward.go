@@ -65,12 +65,13 @@ func (in *Ingress) forward(ctx context.Context, wanted map[openPort]string) erro
 		ports[p] = &mesh.Port{Proto: p.proto, Port: p.port, Here: here[p], Taken: in.ports[p].taken != ""}
 	}
 
+	self, sources := in.cfg.Cluster.Self().ID, sourcesOf(in.cfg.Cluster.Members())
 	for _, r := range in.cfg.Records.Records(n.ID) {
 		mac, err := net.ParseMAC(r.MAC)
-		if r.Owner == in.cfg.Cluster.Self().ID || err != nil {
+		if r.Owner == self || err != nil {
 			continue
 		}
-		host := mesh.Host{Addresses: state.Addrs(r.Addresses()), MAC: mac, Own: in.addressesOf(r.Owner)}
+		host := mesh.Host{Addresses: state.Addrs(r.Addresses()), MAC: mac, Own: sources[r.Owner]}
 		w.Others = append(w.Others, host)
 		for _, c := range r.Ports {
 			if p := ports[openPort{c.Proto, c.Port}]; p != nil && r.Alive {
@@ -85,15 +86,14 @@ func (in *Ingress) forward(ctx context.Context, wanted map[openPort]string) erro
 	return errors.Join(in.cfg.Mesh.Set(ctx, w), in.relayPorts(w.Ports))
 }
 
-// addressesOf returns the source addresses of connections from a member's programs and containers.
-func (in *Ingress) addressesOf(id cluster.NodeID) []netip.Addr {
-	for _, m := range in.cfg.Cluster.Members() {
-		if m.ID == id {
-			own := []netip.Addr{m.DataPath, m.Addr.Addr(), m.LocalDataPath(), m.LocalAddr().Addr()}
-			return slices.DeleteFunc(own, func(a netip.Addr) bool { return !a.IsValid() })
-		}
+// sourcesOf returns the source addresses of connections from each member's programs and containers.
+func sourcesOf(members []cluster.Member) map[cluster.NodeID][]netip.Addr {
+	sources := map[cluster.NodeID][]netip.Addr{}
+	for _, m := range members {
+		own := []netip.Addr{m.DataPath, m.Addr.Addr(), m.LocalDataPath(), m.LocalAddr().Addr()}
+		sources[m.ID] = slices.DeleteFunc(own, func(a netip.Addr) bool { return !a.IsValid() })
 	}
-	return nil
+	return sources
 }
 
 // relayPorts proxies the connections that no rule can forward: from ::1, and over IPv6 to containers without it.
