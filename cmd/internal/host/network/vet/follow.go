@@ -35,7 +35,12 @@ func (v *Vet) Await(ctx context.Context, from cluster.NodeID, networks []string)
 			}
 		}
 
-		left := time.Until(v.newestDoubt(from, networks).Add(v.cfg.Cluster.Patience(storeLag)))
+		doubted := v.newestDoubt(from, networks)
+		if doubted.IsZero() {
+			return
+		}
+
+		left := time.Until(doubted.Add(v.cfg.Cluster.Patience(storeLag)))
 		if left <= 0 {
 			return
 		}
