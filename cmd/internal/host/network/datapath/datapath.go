@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"strings"
 	"sync"
 
 	"github.com/minictl/minictl/cluster"
@@ -64,7 +65,8 @@ type Config struct {
 
 // DataPath is this host's end of the tunnels.
 type DataPath struct {
-	cfg Config
+	cfg    Config
+	rounds background.Rounds // by networks
 
 	mu       sync.Mutex // held while the overlays change their path
 	path     netdriver.DataPath
@@ -152,7 +154,15 @@ func callers(self cluster.Node, members []cluster.Member) (port uint16, from []n
 // It returns when all of them are in effect: the other host's run, or the end of its task, waits for that.
 func (dp *DataPath) RecordsChanged(ctx context.Context, networks []string) error {
 	dp.cfg.Names.RecordsChanged(networks)
-	return errors.Join(dp.cfg.Networks.SetPeers(ctx, networks), dp.cfg.Backends.UpdateNetworks(ctx, networks), dp.cfg.Ingress.RecordsChanged(ctx, networks))
+
+	// All hosts may write at once, as for a service's first port.
+	return dp.rounds.Do(ctx, strings.Join(networks, " "), func(ctx context.Context) error {
+		return errors.Join(
+			dp.cfg.Networks.SetPeers(ctx, networks),
+			dp.cfg.Backends.UpdateNetworks(ctx, networks),
+			dp.cfg.Ingress.RecordsChanged(ctx, networks),
+		)
+	})
 }
 
 // pathMTU returns the smallest MTU of the members' data paths.
