@@ -22,11 +22,8 @@ func AwaitSolicited(ctx context.Context, device string, addrs ...netip.Addr) err
 	ctx, cancel := context.WithTimeout(ctx, solicitedTime)
 	defer cancel()
 
-	tick := time.NewTicker(200 * time.Microsecond)
-	defer tick.Stop()
-
 	for _, a := range addrs {
-		for a.Is6() {
+		for pause := 200 * time.Microsecond; a.Is6(); pause = min(2*pause, 20*time.Millisecond) { // a late work queue means a busy host
 			b, err := os.ReadFile("/proc/thread-self/net/igmp6")
 			if errors.Is(err, os.ErrNotExist) || err == nil && joined(string(b), device, a) {
 				break
@@ -37,7 +34,7 @@ func AwaitSolicited(ctx context.Context, device string, addrs ...netip.Addr) err
 			select {
 			case <-ctx.Done():
 				return fmt.Errorf("wait until %s answers neighbour solicitations for %s: %w", device, a, ctx.Err())
-			case <-tick.C:
+			case <-time.After(pause):
 			}
 		}
 	}
