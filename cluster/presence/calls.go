@@ -81,5 +81,11 @@ func (r *Replicator) apply(ctx context.Context, u records.Update) (records.Outco
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), applyTimeout)
 	defer cancel()
-	return out, r.NotifyChanged(ctx, out.Networks)
+
+	// After a timeout the owner sends its records again. They are no news then, but must still take effect.
+	networks := r.table.takeUnapplied(u.Owner, out.Networks)
+	if err = r.NotifyChanged(ctx, networks); err != nil && ctx.Err() != nil {
+		r.table.setUnapplied(u.Owner, networks)
+	}
+	return out, err
 }

@@ -147,6 +147,45 @@ func TestOneBringsAMemberUpToDate(t *testing.T) {
 	}
 }
 
+// TestSlowMemberIsCalledOnce: a member that takes longer than Publish waits has the update nevertheless.
+func TestSlowMemberIsCalledOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMembers(t, "a", "b")
+		m["b"].Start(Handlers{OnRecords: func(context.Context, []string) error { <-time.After(3 * time.Second); return nil }})
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+
+		if missing, err := m["a"].Publish(ctx, snapshot("a", 1, "10.0.0.3").Put, nil); err != nil || len(missing) != 1 {
+			t.Fatal(missing, err)
+		}
+
+		<-time.After(3 * time.Second)
+		if events, age := m["a"].events.take(), m["a"].Ages()["b"]; len(events) > 0 || age > 0 {
+			t.Errorf("late for %v, and to do: %+v", age, events)
+		}
+	})
+}
+
+// TestTimeoutIsNoAcknowledgement: the second time the update is no news, and must still be applied.
+func TestTimeoutIsNoAcknowledgement(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, calls := newMembers(t, "a")["a"], 0
+		r.Start(Handlers{OnRecords: func(ctx context.Context, networks []string) error {
+			if calls++; calls == 1 {
+				<-ctx.Done()
+			}
+			return ctx.Err()
+		}})
+
+		for i, fails := range []bool{true, false, false} {
+			if _, err := r.apply(t.Context(), snapshot("b", 1, "10.0.0.3")); (err != nil) != fails || calls != min(i+1, 2) {
+				t.Errorf("update %d: %v, after %d calls", i, err, calls)
+			}
+		}
+	})
+}
+
 // unseen is a host whose gossip sees nobody, although the daemons answer.
 type unseen struct{ testHost }
 

@@ -30,30 +30,65 @@ func (r *Replicator) Publish(ctx context.Context, put []records.Record, del []st
 	var wg sync.WaitGroup
 	for _, n := range live {
 		wg.Go(func() {
-			if !r.table.isLate(n.ID) {
-				perr := r.push(ctx, s.Client(), n.ID, u)
-				if perr == nil {
-					return
-				}
-				r.table.setLate(n.ID, true)
-				r.log.Debug("records not acknowledged", "node", n.ID, "err", perr)
+			if !r.deliver(ctx, s.Client(), n.ID, u) {
+				mu.Lock()
+				missing = append(missing, n.Name)
+				mu.Unlock()
 			}
-			r.events.add(event{behind: n.ID})
-			mu.Lock()
-			missing = append(missing, n.Name)
-			mu.Unlock()
 		})
 	}
 	wg.Wait()
+
 	slices.Sort(missing)
 	return missing, err
+}
+
+// deliver pushes an update to a member that is not late, and reports whether it was acknowledged before ctx ended.
+//
+// The push outlives ctx. A member that is only busy would get busier from being sent everything again, on a new connection.
+func (r *Replicator) deliver(ctx context.Context, client *rpc.Client, id node.ID, u records.Update) bool {
+	if !r.table.beginPush(id) {
+		r.remind(id)
+		return false
+	}
+
+	acknowledged := make(chan bool, 1)
+	go func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), applyTimeout)
+		defer cancel()
+
+		err := r.push(ctx, client, id, u)
+		if err != nil {
+			r.log.Debug("records not acknowledged", "node", id, "err", err)
+		}
+
+		r.table.endPush(id, u, err == nil)
+		r.remind(id)
+		acknowledged <- err == nil
+	}()
+
+	select {
+	case ok := <-acknowledged:
+		return ok
+	case <-ctx.Done():
+		r.table.setLate(id, true)
+		r.remind(id) // the push may just have ended
+		return false
+	}
+}
+
+// remind schedules the catch-up of a member that is late, unless a push to it is still under way.
+func (r *Replicator) remind(id node.ID) {
+	if r.table.needsCatchUp(id) {
+		r.events.add(event{behind: id})
+	}
 }
 
 // behind returns the names of the live members that missed an update, and schedules their catch-up.
 func (r *Replicator) behind() (names []string) {
 	for _, n := range r.host.Live() {
 		if r.table.isLate(n.ID) {
-			r.events.add(event{behind: n.ID})
+			r.remind(n.ID)
 			names = append(names, n.Name)
 		}
 	}

@@ -65,9 +65,7 @@ func (r *Replicator) compare(ctx context.Context, v versions) {
 		}
 	}
 
-	if r.table.isLate(v.From) { // catchUp may have given up on it
-		r.events.add(event{behind: v.From})
-	}
+	r.remind(v.From) // catchUp may have given up on it
 
 	missing := slices.DeleteFunc(r.table.missing(v.Versions), func(owner string) bool {
 		if owner == string(v.From) || !s.Alive(owner) {
@@ -107,8 +105,9 @@ func (r *Replicator) askOwner(ctx context.Context, s Session, owner string, want
 var errNotListening = errors.New("this host does not listen yet")
 
 // catchUp exchanges snapshots with a member, retrying with backoff while it is alive. A signal on more cuts the backoff
-// short.
+// short. An attempt that has run out of time doubles the time of the next, since the member may be busy with it.
 func (r *Replicator) catchUp(ctx context.Context, id node.ID, more <-chan struct{}) {
+	timeout := callTimeout
 	for pause := 100 * time.Millisecond; pause < 10*time.Second; pause *= 2 {
 		s := r.host.Session()
 		if s != nil && !s.Alive(string(id)) {
@@ -117,12 +116,15 @@ func (r *Replicator) catchUp(ctx context.Context, id node.ID, more <-chan struct
 
 		err := errNotListening
 		if s != nil {
-			call, cancel := context.WithTimeout(ctx, callTimeout)
+			call, cancel := context.WithTimeout(ctx, timeout)
 			err = r.Fetch(call, s.Client(), id, []string{string(id)})
 			if err == nil { // even if the push fails, so that two starting daemons do not wait for each other
 				r.table.markSynced(id)
 			}
 			err = errors.Join(err, r.pushFull(call, s.Client(), id))
+			if call.Err() != nil {
+				timeout = min(2*timeout, applyTimeout)
+			}
 			cancel()
 		}
 		if err == nil {

@@ -17,7 +17,10 @@ type table struct {
 	records *records.Table
 	owners  map[string]*sync.Mutex // held while one owner's change is merged and applied
 	late    map[node.ID]time.Time  // when members first missed an update; Publish does not wait for them
+	pushes  map[node.ID]int        // how many of Publish's are under way
 	synced  map[node.ID]bool       // members that have sent their records since startup, or are gone
+
+	unapplied map[string][]string // by owner: the networks for which the daemon ran out of time
 
 	news    chan struct{} // closed at the next change of synced or of remote records
 	changed chan struct{} // wakes saveLoop
@@ -25,12 +28,14 @@ type table struct {
 
 func newTable(rs *records.Table) *table {
 	return &table{
-		records: rs,
-		owners:  map[string]*sync.Mutex{},
-		late:    map[node.ID]time.Time{},
-		synced:  map[node.ID]bool{},
-		news:    make(chan struct{}),
-		changed: make(chan struct{}, 1),
+		records:   rs,
+		owners:    map[string]*sync.Mutex{},
+		late:      map[node.ID]time.Time{},
+		pushes:    map[node.ID]int{},
+		synced:    map[node.ID]bool{},
+		unapplied: map[string][]string{},
+		news:      make(chan struct{}),
+		changed:   make(chan struct{}, 1),
 	}
 }
 
@@ -165,6 +170,24 @@ func (t *table) lockOwner(id string) (unlock func()) {
 	return m.Unlock
 }
 
+// takeUnapplied returns networks together with those that were left of an owner's last update, sorted.
+func (t *table) takeUnapplied(owner string, networks []string) []string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	all := slices.Concat(networks, t.unapplied[owner])
+	delete(t.unapplied, owner)
+
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+func (t *table) setUnapplied(owner string, networks []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.unapplied[owner] = networks
+}
+
 func (t *table) network(id string) []records.Owned {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -235,6 +258,42 @@ func (t *table) setLate(id node.ID, late bool) {
 	} else if t.late[id].IsZero() {
 		t.late[id] = time.Now()
 	}
+}
+
+// beginPush counts a push to a member, or reports false if that one is late.
+func (t *table) beginPush(id node.ID) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	if !t.late[id].IsZero() {
+		return false
+	}
+	t.pushes[id]++
+	return true
+}
+
+// endPush notes the outcome of a push. A member that has acknowledged the newest update is late no more.
+func (t *table) endPush(id node.ID, u records.Update, acknowledged bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	if t.pushes[id]--; t.pushes[id] == 0 {
+		delete(t.pushes, id)
+	}
+
+	switch {
+	case acknowledged && u.Version == t.records.Version():
+		delete(t.late, id)
+	case !acknowledged && t.late[id].IsZero():
+		t.late[id] = time.Now()
+	}
+}
+
+// needsCatchUp reports whether a member is late, and no push under way can change that.
+func (t *table) needsCatchUp(id node.ID) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return !t.late[id].IsZero() && t.pushes[id] == 0
 }
 
 // unsynced returns the members that CaughtUp still waits for, and a channel that is closed when that may have changed.
