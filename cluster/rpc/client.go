@@ -22,25 +22,28 @@ type Client struct {
 	transport *http.Transport
 	closed    chan struct{}
 	close     func()
+
+	dials, calls underWay
 }
 
 // NewClient makes a client.
 func NewClient(dial Dialer) *Client {
-	dials := &dials{dial: dial}
-	t := &http.Transport{
+	c := &Client{closed: make(chan struct{})}
+	c.close = sync.OnceFunc(func() { close(c.closed) })
+
+	c.transport = &http.Transport{
 		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
 			id, _, err := net.SplitHostPort(addr)
 			if err != nil {
 				return nil, err
 			}
-			return dials.begin(ctx, id)
+			return c.dial(ctx, id, dial)
 		},
 		MaxIdleConnsPerHost: 8,
 		DisableCompression:  true,
 	}
-
-	closed := make(chan struct{})
-	return &Client{transport: t, http: &http.Client{Transport: t}, closed: closed, close: sync.OnceFunc(func() { close(closed) })}
+	c.http = &http.Client{Transport: c.transport}
+	return c
 }
 
 // Close drops the connections that no caller waits on.

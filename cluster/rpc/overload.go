@@ -14,13 +14,13 @@ import (
 )
 
 // A handshake costs a host far more than most calls. If callers that give up on a busy host came back with new connections,
-// their handshakes would keep it busy for good. So a Harmless call outlives its caller, and a caller waits for the dials that
-// others have left behind.
+// their handshakes would keep it busy for good. So a Harmless call outlives its caller, and a caller waits for the dials and
+// calls that others have left behind.
 const (
 	// lingerTime is how long the answer to an abandoned call is awaited, to keep its connection.
-	lingerTime = 5 * time.Second
-	// maxAbandoned is how many abandoned dials of one host hold up further ones. With two, SYNs go out about every second, so
-	// that a host that was cut off is reached as soon as it is back.
+	lingerTime = 10 * time.Second
+	// maxAbandoned is how many abandoned dials of one host, or calls of one name to it, hold up further ones. With two, SYNs go
+	// out about every second, so that a host that was cut off is reached as soon as it is back.
 	maxAbandoned = 2
 )
 
@@ -28,6 +28,11 @@ const (
 // closing its connection.
 func (c *Client) exchangeLingering(hr *http.Request, id, name string) ([]byte, error) {
 	caller := hr.Context()
+	leave, err := c.calls.enter(caller.Done(), id+" "+name)
+	if err != nil {
+		return nil, fmt.Errorf("call %s on node %s: %w", name, id, caller.Err())
+	}
+
 	ctx, end := context.WithCancel(context.WithoutCancel(caller))
 
 	var sent atomic.Bool
@@ -41,15 +46,13 @@ func (c *Client) exchangeLingering(hr *http.Request, id, name string) ([]byte, e
 	})
 
 	var body []byte
-	var err error
 	done := make(chan struct{})
-	if caller.Err() == nil {
-		go func() {
-			defer close(done)
-			defer end()
-			body, err = c.exchange(hr.WithContext(ctx), id, name)
-		}()
-	}
+	go func() {
+		defer close(done)
+		defer leave()
+		defer end()
+		body, err = c.exchange(hr.WithContext(ctx), id, name)
+	}()
 
 	select {
 	case <-done:
@@ -80,26 +83,34 @@ func (c *Client) linger(done <-chan struct{}, end func()) {
 // keeps the connection for a later call.
 type callerKey struct{}
 
-var errAbandoned = errors.New("the call has ended before its dial")
+var errAbandoned = errors.New("the caller has gone")
 
-// dials are those under way.
-type dials struct {
-	dial Dialer
+// dial opens a connection to a node, once it has few enough abandoned dials.
+func (c *Client) dial(ctx context.Context, id string, open Dialer) (net.Conn, error) {
+	caller, _ := ctx.Value(callerKey{}).(<-chan struct{})
+	leave, err := c.dials.enter(caller, id)
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
 
-	mu      sync.Mutex
-	pending []*pendingDial
+	return open(ctx, id)
 }
 
-type pendingDial struct {
-	id     string
-	caller <-chan struct{}
+// underWay holds the dials or the calls that have not ended.
+type underWay struct {
+	mu   sync.Mutex
+	work map[string][]*work // by key
+}
+
+type work struct {
+	caller <-chan struct{} // closed when it is abandoned
 	done   chan struct{}
 }
 
-// begin dials a node, once it has few enough abandoned dials.
-func (d *dials) begin(ctx context.Context, id string) (net.Conn, error) {
-	caller, _ := ctx.Value(callerKey{}).(<-chan struct{})
-	for old := d.abandoned(id); len(old) >= maxAbandoned; old = d.abandoned(id) {
+// enter waits until few enough with a key are abandoned, and adds one until leave is called. It fails once caller is closed.
+func (u *underWay) enter(caller <-chan struct{}, key string) (leave func(), err error) {
+	for old := u.abandoned(key); len(old) >= maxAbandoned; old = u.abandoned(key) {
 		select {
 		case <-old[0].done:
 		case <-old[1].done:
@@ -108,32 +119,43 @@ func (d *dials) begin(ctx context.Context, id string) (net.Conn, error) {
 		}
 	}
 
-	p := &pendingDial{id, caller, make(chan struct{})}
-	d.mu.Lock()
-	d.pending = append(d.pending, p)
-	d.mu.Unlock()
+	w := &work{caller, make(chan struct{})}
+	if w.isAbandoned() {
+		return nil, errAbandoned
+	}
 
-	defer func() {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		d.pending = slices.DeleteFunc(d.pending, func(other *pendingDial) bool { return other == p })
-		close(p.done)
-	}()
-	return d.dial(ctx, id)
+	u.mu.Lock()
+	defer u.mu.Unlock()
+
+	if u.work == nil {
+		u.work = map[string][]*work{}
+	}
+	u.work[key] = append(u.work[key], w)
+	return func() { u.leave(key, w) }, nil
 }
 
-func (d *dials) abandoned(id string) (out []*pendingDial) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+func (u *underWay) leave(key string, w *work) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
 
-	for _, p := range d.pending {
-		select {
-		case <-p.caller:
-			if p.id == id {
-				out = append(out, p)
-			}
-		default:
-		}
+	if u.work[key] = slices.DeleteFunc(u.work[key], func(other *work) bool { return other == w }); len(u.work[key]) == 0 {
+		delete(u.work, key)
 	}
-	return out
+	close(w.done)
+}
+
+func (u *underWay) abandoned(key string) []*work {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+
+	return slices.DeleteFunc(slices.Clone(u.work[key]), func(w *work) bool { return !w.isAbandoned() })
+}
+
+func (w *work) isAbandoned() bool {
+	select {
+	case <-w.caller:
+		return true
+	default:
+		return false
+	}
 }

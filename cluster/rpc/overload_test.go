@@ -116,6 +116,24 @@ func TestAbandonedDialsHoldUpOthers(t *testing.T) {
 	})
 }
 
+func TestAbandonedCallsHoldUpOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newBusyHost(t, 0, 4*time.Second)
+		for range 30 {
+			if h.ask(100*time.Millisecond, Harmless) == nil {
+				t.Fatal("answered early")
+			}
+		}
+
+		if err := h.ask(time.Minute, Harmless); err != nil {
+			t.Error(err)
+		}
+		if h.dials.Load() > maxAbandoned || h.handled.Load() != maxAbandoned+1 {
+			t.Errorf("%d dials, and %d calls handled", h.dials.Load(), h.handled.Load())
+		}
+	})
+}
+
 // A distant host's handshakes take long too, and must not wait for each other.
 func TestAwaitedDialsRunTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
