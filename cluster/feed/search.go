@@ -66,9 +66,11 @@ func (f *Follower) askAll(ctx context.Context, client *rpc.Client, managers []no
 	return answers
 }
 
-// keepAsking asks a manager for its status, one call at a time, until ctx ends.
+// keepAsking asks a manager for its status, one call at a time, until ctx ends. One that is slow to answer is left alone
+// for as long again.
 func keepAsking(ctx context.Context, client *rpc.Client, id node.ID, answers chan<- answer) {
 	for pause := searchPause; ; pause = min(2*pause, searchPauseMax) {
+		began := time.Now()
 		if st, err := rpc.Call[struct{}, Status](ctx, client, string(id), callStatus, struct{}{}, rpc.Harmless); err == nil {
 			select {
 			case answers <- answer{st, id}:
@@ -77,7 +79,7 @@ func keepAsking(ctx context.Context, client *rpc.Client, id node.ID, answers cha
 		}
 
 		select {
-		case <-time.After(pause):
+		case <-time.After(max(pause, time.Since(began))):
 		case <-ctx.Done():
 			return
 		}
