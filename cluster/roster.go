@@ -135,7 +135,7 @@ func (ro *roster) refresh(ctx context.Context, enough func(map[NodeID]Node) bool
 	var asked sync.WaitGroup
 	for _, id := range managers[:min(len(managers), maxAsked)] {
 		asked.Go(func() {
-			table, err := replica.AskNodes(ctx, s.Client(), id)
+			table, err := replica.AskNodes(ctx, s.Client(), id, st.NodesRev)
 			if err != nil {
 				return
 			}

@@ -7,6 +7,7 @@ import (
 	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/rpc"
+	"github.com/minictl/minictl/cluster/store"
 )
 
 // Names of the calls that this package serves.
@@ -41,7 +42,7 @@ func (rep *Replica) Register(s *rpc.Server) {
 	rpc.Handle(s, callYield, rep.serveYield)
 	rpc.Handle(s, callApplied, rep.serveApplied)
 	rpc.Handle(s, callForget, rep.serveForget)
-	rpc.Handle(s, callMembers, func(ctx context.Context, _ struct{}) (Nodes, error) { return rep.Nodes(ctx, false) })
+	rpc.Handle(s, callMembers, rep.serveNodes)
 	rpc.Handle(s, callLearner, func(ctx context.Context, r memberRequest) (appliedBody, error) {
 		return rep.onLeader(ctx, callLearner, r, rep.addLearner)
 	})
@@ -71,7 +72,20 @@ func (rep *Replica) Nodes(ctx context.Context, fresh bool) (Nodes, error) {
 	return Nodes{Pairs: pairs, Rev: rev}, err
 }
 
-// AskNodes returns the node records in a member's replica.
-func AskNodes(ctx context.Context, client *rpc.Client, member node.ID) (Nodes, error) {
-	return rpc.Call[struct{}, Nodes](ctx, client, string(member), callMembers, struct{}{}, rpc.Harmless)
+type nodesRequest struct {
+	Have store.Revision `json:"have,omitempty"`
+}
+
+// AskNodes returns the node records in a member's replica. They may be left out unless their revision is above have: without a
+// leader, all hosts keep asking.
+func AskNodes(ctx context.Context, client *rpc.Client, member node.ID, have store.Revision) (Nodes, error) {
+	return rpc.Call[nodesRequest, Nodes](ctx, client, string(member), callMembers, nodesRequest{have}, rpc.Harmless)
+}
+
+func (rep *Replica) serveNodes(ctx context.Context, r nodesRequest) (Nodes, error) {
+	nodes, err := rep.Nodes(ctx, false)
+	if nodes.Rev <= r.Have {
+		nodes.Pairs = nil
+	}
+	return nodes, err
 }
