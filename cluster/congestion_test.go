@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/minictl/minictl/cluster/replica"
 	"github.com/minictl/minictl/cluster/transport"
 )
 
@@ -112,6 +113,51 @@ func TestJoinOfABusyHost(t *testing.T) {
 
 		busy.Store(true)
 		b.join(t, a)
+	})
+}
+
+// TestSlowHandshake: a connection for calls is kept, so it is worth waiting for. Gossip's are not.
+func TestSlowHandshake(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		var busy atomic.Bool
+		a := managers(t, 1)[0]
+		b := newHost(t, "b", func(c *Config) {
+			c.Wire = slowWire{c.Wire, func(int) time.Duration {
+				if busy.Load() {
+					return 3 * time.Second
+				}
+				return 0
+			}}
+		})
+		b.join(t, a)
+
+		busy.Store(true)
+		defer busy.Store(false)
+
+		for protocol, succeeds := range map[transport.Protocol]bool{transport.RPC: true, transport.Gossip: false} {
+			conn, err := b.Peers.Session().Transport.Dial(t.Context(), string(a.id()), protocol)
+			if err == nil {
+				conn.NetConn().Close()
+			}
+			if (err == nil) != succeeds {
+				t.Errorf("%s: %v", protocol, err)
+			}
+		}
+	})
+}
+
+// TestKnownNodesAreNotSent: without a leader, every host asks for them every second.
+func TestKnownNodesAreNotSent(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		a, b := pair(t)
+		all, err := replica.AskNodes(t.Context(), b.Peers.Client(), a.id(), 0)
+		if err != nil || len(all.Pairs) != 2 {
+			t.Fatalf("%d nodes: %v", len(all.Pairs), err)
+		}
+
+		if again, err := replica.AskNodes(t.Context(), b.Peers.Client(), a.id(), all.Rev); err != nil || len(again.Pairs) > 0 {
+			t.Errorf("%d nodes the second time: %v", len(again.Pairs), err)
+		}
 	})
 }
 

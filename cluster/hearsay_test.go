@@ -123,7 +123,7 @@ func (h *host) usurp(t *testing.T, hosts []*host) {
 	}
 }
 
-// A member that refutes its death keeps its connections: new ones from everybody would make a busy host miss more probes.
+// A member that refutes its death stays up and keeps its connections: new ones from everybody would make a busy host miss more probes.
 func TestRefutedDeathCostsNoConnection(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a := managers(t, 1)[0]
@@ -134,14 +134,16 @@ func TestRefutedDeathCostsNoConnection(t *testing.T) {
 		}
 		defer open.Close()
 
-		if w.spread(t, a, rumorDead, rumor{Incarnation: 100, Node: string(v.id())}); a.Peers.Alive(v.id()) {
-			t.Fatal("the rumor has not arrived")
-		}
-		pass(8 * time.Second)
+		w.spread(t, a, rumorDead, rumor{Incarnation: 100, Node: string(v.id())})
+		holds(t, 8*time.Second, "v is alive", func() bool { return a.Peers.Alive(v.id()) })
 
-		if _, err := open.Write([]byte("G")); err != nil || !a.Peers.Alive(v.id()) {
-			t.Errorf("alive: %v; its connection: %v", a.Peers.Alive(v.id()), err)
+		if _, err := open.Write([]byte("G")); err != nil {
+			t.Errorf("its connection: %v", err)
 		}
+
+		unplug(v, true, a, w)
+		w.spread(t, a, rumorDead, rumor{Incarnation: 200, Node: string(v.id())})
+		within(t, 200*time.Millisecond, "a rumor that is true is believed", func() bool { return !a.Peers.Alive(v.id()) })
 	})
 }
 

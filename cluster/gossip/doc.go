@@ -1,8 +1,9 @@
 // Package gossip detects which members are alive. It is the only importer of hashicorp/memberlist.
 //
 // Members probe each other with encrypted UDP packets. A host that answers neither directly, nor through others, nor
-// over TCP is marked dead within five seconds of that probe. Members are named by node ID. Their metadata carries their
-// name, cluster and epoch (see transport.Fence), and packets from another cluster or epoch are ignored.
+// over TCP is marked dead within five seconds of that probe, unless its daemon is only busy (see doubt.go). Members are
+// named by node ID. Their metadata carries their name, cluster and epoch (see transport.Fence), and packets from another
+// cluster or epoch are ignored.
 //
 // memberlist eventually forgets dead members, so this package keeps retrying every known peer that is absent. A
 // partition therefore heals however long it lasted.

@@ -69,6 +69,7 @@ type Gossip struct {
 	cfg     Config
 	list    *memberlist.Memberlist
 	keyring *memberlist.Keyring
+	life    context.Context // ends with Stop
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
 	meta    []byte
@@ -80,7 +81,8 @@ type Gossip struct {
 	stopped  bool                      // suppresses further member events
 	listed   map[string]netip.AddrPort // alive according to memberlist
 	vouched  map[string]voucher        // alive whatever memberlist says
-	alive    map[string]netip.AddrPort // both together
+	doubted  map[string]doubt          // alive for now, although memberlist has given them up
+	alive    map[string]netip.AddrPort // all together
 	memberUp chan struct{}             // closed when a member comes up
 }
 
@@ -102,16 +104,17 @@ func Start(cfg Config) (*Gossip, error) {
 
 	g := &Gossip{
 		cfg: cfg, keyring: keyring, meta: meta, memberUp: make(chan struct{}),
-		listed: map[string]netip.AddrPort{}, vouched: map[string]voucher{}, alive: map[string]netip.AddrPort{},
+		listed: map[string]netip.AddrPort{}, vouched: map[string]voucher{}, doubted: map[string]doubt{},
+		alive: map[string]netip.AddrPort{},
 	}
+	g.life, g.cancel = context.WithCancel(context.Background())
 	if g.list, err = memberlist.Create(g.listConfig()); err != nil {
+		g.cancel()
 		return nil, fmt.Errorf("start gossip: %w", err)
 	}
 
-	ctx, cancel := context.WithCancel(context.Background())
-	g.cancel = cancel
-	g.wg.Go(func() { g.retry(ctx) })
-	g.wg.Go(func() { g.watchVouched(ctx) })
+	g.wg.Go(func() { g.retry(g.life) })
+	g.wg.Go(func() { g.watchVouched(g.life) })
 	return g, nil
 }
 
@@ -326,10 +329,14 @@ func (d delegate) NotifyJoin(n *memberlist.Node) {
 	if n.Name == d.g.cfg.ID {
 		return
 	}
-	addr, _ := netip.AddrFromSlice(n.Addr)
+	ip, _ := netip.AddrFromSlice(n.Addr)
+	addr := netip.AddrPortFrom(ip.Unmap(), n.Port)
+
 	d.g.mu.Lock()
 	defer d.g.mu.Unlock()
-	d.g.listed[n.Name] = netip.AddrPortFrom(addr.Unmap(), n.Port)
+
+	d.g.endDoubt(n.Name, addr)
+	d.g.listed[n.Name] = addr
 	if d.g.vouched[n.Name].answers < vouchAfter {
 		delete(d.g.vouched, n.Name)
 	}
@@ -342,6 +349,10 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 	}
 	d.g.mu.Lock()
 	defer d.g.mu.Unlock()
+
+	if addr, listed := d.g.listed[n.Name]; listed && !d.g.stopped {
+		d.g.doubt(n.Name, addr)
+	}
 	delete(d.g.listed, n.Name)
 	d.g.settle(n.Name)
 }

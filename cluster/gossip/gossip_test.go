@@ -20,6 +20,7 @@ type wire struct {
 	ends map[netip.AddrPort]*end
 	cut  func(a, b netip.AddrPort) bool
 	lost map[netip.AddrPort]time.Time // when the first packet to an address was lost
+	busy map[string]time.Duration     // the daemons that answer a probe of their port, and how late
 }
 
 func newWire() *wire {
@@ -100,6 +101,19 @@ func (e *end) Dial(ctx context.Context, _, addr string) (net.Conn, error) {
 		return nil, ctx.Err()
 	}
 }
+
+func (e *end) Answers(ctx context.Context, id string) bool {
+	e.wire.mu.Lock()
+	slow, busy := e.wire.busy[id]
+	e.wire.mu.Unlock()
+
+	select {
+	case <-time.After(slow):
+	case <-ctx.Done():
+	}
+	return busy
+}
+
 func (e *end) Streams() net.Listener   { return streamEnd{e} }
 func (e *end) Packets() net.PacketConn { return packetEnd{e} }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"log"
 	"log/slog"
+	"strings"
 )
 
 // newLogger turns memberlist's lines ("[WARN] memberlist: text") into records of to.
@@ -15,6 +16,10 @@ type lineWriter struct{ log *slog.Logger }
 // Write takes one line, as log.Logger calls it.
 func (w lineWriter) Write(p []byte) (int, error) {
 	level, text := splitLine(p)
+	if strings.Contains(text, `unacceptable label ""`) { // the caller has given up before its first byte
+		level = slog.LevelDebug
+	}
+
 	w.log.Log(context.Background(), level, text)
 	return len(p), nil
 }

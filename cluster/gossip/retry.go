@@ -42,10 +42,14 @@ func (g *Gossip) retry(ctx context.Context) {
 			pause = min(2*pause, retryMax)
 		}
 
-		// Jitter keeps the members of a healed partition from calling each other in step.
-		mean := max(pause, min(time.Duration(len(peers))*retryPerMember, retryMax))
-		timer.Reset(mean/2 + rand.N(mean))
+		timer.Reset(jitter(pause, len(peers)))
 	}
+}
+
+// jitter returns a random pause that suits the number of members, so that they do not call in step.
+func jitter(pause time.Duration, members int) time.Duration {
+	mean := max(pause, min(time.Duration(members)*retryPerMember, retryMax))
+	return mean/2 + rand.N(mean)
 }
 
 func (g *Gossip) absent(peers []Peer) (absent []Peer) {

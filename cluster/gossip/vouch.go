@@ -74,6 +74,9 @@ func (g *Gossip) settle(id string) {
 	}
 
 	addr, is := g.listed[id]
+	if d, ok := g.doubted[id]; ok {
+		addr, is = d.addr, true
+	}
 	if v := g.vouched[id]; v.answers == vouchAfter {
 		addr, is = v.addr, true
 	}

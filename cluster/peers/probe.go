@@ -21,7 +21,7 @@ func (ps *Peers) Probe(ctx context.Context, id node.ID, timeout time.Duration) e
 	if !ok {
 		return fmt.Errorf("node %s has no address", id)
 	}
-	return transport.Probe(ctx, ps.cfg.Wire, ps.local.Self().LocalAddr().Addr(), addr.String(), timeout)
+	return transport.Probe(ctx, ps.cfg.Wire, ps.local.Self().LocalAddr().Addr(), addr.String(), timeout, timeout)
 }
 
 // probeRecorded is Probe at the address in the node table, which gossip cannot forge.
@@ -34,7 +34,25 @@ func (ps *Peers) probeRecorded(ctx context.Context, id node.ID, patience time.Du
 	if !ok {
 		return fmt.Errorf("node %s has no address", id)
 	}
-	return transport.Probe(ctx, ps.cfg.Wire, ps.local.Self().LocalAddr().Addr(), addr.String(), patience)
+	return transport.Probe(ctx, ps.cfg.Wire, ps.local.Self().LocalAddr().Addr(), addr.String(), patience, patience)
+}
+
+const (
+	// kernelPatience is how long a host may take to accept a connection, which needs no time from its daemon. It adds to each failover.
+	kernelPatience = 100 * time.Millisecond
+	// daemonPatience tells a busy daemon from one that hangs.
+	daemonPatience = 5 * time.Second
+)
+
+// answers reports whether a daemon answers at a member's address. A dial-out member has no port to ask.
+func (ps *Peers) answers(ctx context.Context, id node.ID) bool {
+	addr, ok := ps.address(id)
+	if !ok || ps.dialsOut(id) {
+		return false
+	}
+
+	from := ps.local.Self().LocalAddr().Addr()
+	return transport.Probe(ctx, ps.cfg.Wire, from, addr.String(), ps.PatienceWith(id, kernelPatience), daemonPatience) == nil
 }
 
 // SendProbe sends one packet to a member's gossip port.

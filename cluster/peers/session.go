@@ -128,7 +128,7 @@ func (ps *Peers) Listen(ctx context.Context, cred *identity.Credentials, service
 	s.Gossip, err = gossip.Start(gossip.Config{
 		ID: string(st.Self.ID), Addr: gossipAddr(st.Self), Keys: st.Keys,
 		Meta:    gossip.Meta{Cluster: st.Cluster, Epoch: st.Epoch, Name: st.Self.Name, Version: st.Self.Version},
-		Network: network{tr}, Layer: services.Gossip, Log: ps.cfg.Log.With("component", "gossip"),
+		Network: network{tr, ps}, Layer: services.Gossip, Log: ps.cfg.Log.With("component", "gossip"),
 	})
 	if err != nil {
 		return nil, errors.Join(err, s.close())
@@ -215,7 +215,14 @@ func (d directory) Authorize(ctx context.Context, id string, addr netip.AddrPort
 }
 
 // network implements gossip.Network with the transport.
-type network struct{ *transport.Transport }
+type network struct {
+	*transport.Transport
+	peers *Peers
+}
+
+func (n network) Answers(ctx context.Context, id string) bool {
+	return n.peers.answers(ctx, node.ID(id))
+}
 
 func (n network) Dial(ctx context.Context, id, addr string) (net.Conn, error) {
 	return n.DialAddr(ctx, id, addr, transport.Gossip)

@@ -123,7 +123,7 @@ const joinDialTimeout = 3500 * time.Millisecond
 // DialJoin connects a joining host to the member at addr. The member needs a manager's valid certificate from the CA
 // with the given digest; see identity.Token. Another CA is ErrForeign, and a worker ErrWorker.
 func DialJoin(ctx context.Context, w Wire, addr string, digest [32]byte, now time.Time) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 
 	dial, stop := context.WithTimeout(ctx, joinDialTimeout)
@@ -152,8 +152,9 @@ func DialJoin(ctx context.Context, w Wire, addr string, digest [32]byte, now tim
 var ErrHung = errors.New("the host takes connections, and its daemon does not answer")
 
 // Probe checks whether a daemon answers at addr, without authenticating. It returns nil, ErrHung or the dial error.
-func Probe(ctx context.Context, w Wire, from netip.Addr, addr string, patience time.Duration) error {
-	dial, cancel := context.WithTimeout(ctx, patience)
+// The host has toConnect to accept the connection, and its daemon then toAnswer.
+func Probe(ctx context.Context, w Wire, from netip.Addr, addr string, toConnect, toAnswer time.Duration) error {
+	dial, cancel := context.WithTimeout(ctx, toConnect)
 	defer cancel()
 	conn, err := w.Dial(dial, from, addr)
 	if err != nil {
@@ -161,7 +162,7 @@ func Probe(ctx context.Context, w Wire, from netip.Addr, addr string, patience t
 	}
 	defer conn.Close()
 
-	answer, cancel := context.WithTimeout(ctx, patience)
+	answer, cancel := context.WithTimeout(ctx, toAnswer)
 	defer cancel()
 	defer context.AfterFunc(answer, func() { conn.Close() })()
 

@@ -39,7 +39,13 @@ const (
 // byKey reports whether the two ends authenticate each other without the CA.
 func (p Protocol) byKey() bool { return p == Renew || p == Link }
 
-const handshakeTimeout = 5 * time.Second
+const (
+	// dialTimeout bounds a dial with its handshake.
+	dialTimeout = 5 * time.Second
+	// handshakeTimeout replaces it once a host has accepted a connection for calls. Such a connection is kept, and a busy host
+	// that had to begin all its handshakes again would never finish one.
+	handshakeTimeout = 15 * time.Second
+)
 
 // Peers is what a transport must know of the cluster's members.
 type Peers interface {
@@ -234,7 +240,7 @@ func (t *Transport) serve(conn net.Conn) {
 	if p != Join {
 		c.Peer, _ = identity.IDOf(state.PeerCertificates[0].PublicKey) // verified by the handshake
 		if err := t.admit(ctx, c, p); err != nil {
-			t.cfg.Log.Warn("refused cluster connection", "node", c.Peer, "remote", conn.RemoteAddr().String(), "err", err)
+			t.cfg.Log.Log(ctx, level(err), "refused cluster connection", "node", c.Peer, "remote", conn.RemoteAddr().String(), "err", err)
 			conn.Close()
 			return
 		}
@@ -245,6 +251,14 @@ func (t *Transport) serve(conn net.Conn) {
 	if !t.adopt(c) || t.listeners[p].Deliver(ctx, c) != nil {
 		c.Close()
 	}
+}
+
+// level tells a refusal from a caller that has given up waiting.
+func level(err error) slog.Level {
+	if errdefs.IsUnavailable(err) && !errdefs.IsPermissionDenied(err) {
+		return slog.LevelDebug
+	}
+	return slog.LevelWarn
 }
 
 // admit checks fence and membership of a caller with a good certificate and answers it.
@@ -312,13 +326,20 @@ func (t *Transport) met(node string, theirs hello) {
 func (t *Transport) DialAddr(ctx context.Context, id, addr string, p Protocol) (_ *Conn, err error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
+
+	dial, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	if p != RPC {
+		ctx = dial
+	}
+
 	defer func() {
 		if err != nil {
 			err = quoting{err}
 		}
 	}()
 
-	conn, err := t.connect(ctx, id, addr, p)
+	conn, err := t.connect(dial, id, addr, p)
 	if err != nil {
 		return nil, fmt.Errorf("dial node %s: %w: %w", id, err, errdefs.ErrUnavailable)
 	}

@@ -5,8 +5,11 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
+	"syscall"
 
 	"github.com/containerd/errdefs"
+	"golang.org/x/sys/unix"
 )
 
 // Wire is the network below a transport: the kernel's, or one in a test's memory.
@@ -42,11 +45,48 @@ func (Kernel) Listen(ctx context.Context, addr netip.AddrPort) (net.Listener, ne
 	return nil, nil, fmt.Errorf("listen on %v: %w: %w", addr, err, errdefs.ErrUnavailable)
 }
 
-// Dial implements Wire.
+// Dial implements Wire. A deadline counts against the other host, not against this process: if that runs too late to notice a
+// connection in time, it still gets it.
 func (Kernel) Dial(ctx context.Context, from netip.Addr, to string) (net.Conn, error) {
 	var d net.Dialer
 	if from.IsValid() {
 		d.LocalAddr = &net.TCPAddr{IP: from.AsSlice()}
 	}
-	return d.DialContext(ctx, "tcp", to)
+	if _, err := netip.ParseAddrPort(to); err != nil { // a name may lead to several sockets
+		return d.DialContext(ctx, "tcp", to)
+	}
+
+	var socket *os.File // a copy, since net closes its own at the deadline
+	defer func() { socket.Close() }()
+
+	d.Control = func(_, _ string, c syscall.RawConn) error {
+		return c.Control(func(fd uintptr) {
+			socket.Close() // net tries again after some errors
+			if dup, err := unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0); err == nil {
+				socket = os.NewFile(uintptr(dup), "socket")
+			}
+		})
+	}
+
+	conn, err := d.DialContext(ctx, "tcp", to)
+	if os.IsTimeout(err) && socket != nil {
+		if late := connected(socket); late != nil {
+			return late, nil
+		}
+	}
+	return conn, err
+}
+
+// connected returns a socket's connection, or nil if it has none.
+func connected(socket *os.File) net.Conn {
+	conn, err := net.FileConn(socket)
+	if err != nil {
+		return nil
+	}
+
+	if conn.RemoteAddr() == nil {
+		conn.Close()
+		return nil
+	}
+	return conn
 }
