@@ -25,6 +25,8 @@ type Config struct {
 
 	// Managers lists the hosts whose word counts, sorted.
 	Managers func() []node.ID
+	// Members counts the cluster's hosts.
+	Members func() int
 	// Client returns the RPC client, or nil while this host is not listening.
 	Client func() *rpc.Client
 	// Patience lengthens a timeout if a manager is far away.

@@ -16,6 +16,10 @@ const (
 	// The pause before a manager is asked again doubles.
 	searchPause    = 20 * time.Millisecond
 	searchPauseMax = 500 * time.Millisecond
+
+	// pausePerMember lengthens that pause beyond fewMembers, so that managers have time left to elect a leader.
+	pausePerMember = 25 * time.Millisecond
+	fewMembers     = 10
 )
 
 // answer is a manager's Status.
@@ -59,18 +63,16 @@ func (f *Follower) search(ctx context.Context) (source node.ID, ok bool) {
 
 // askAll returns the managers' answers until ctx ends.
 func (f *Follower) askAll(ctx context.Context, client *rpc.Client, managers []node.ID) <-chan answer {
-	answers := make(chan answer)
+	answers, least := make(chan answer), time.Duration(f.cfg.Members()-fewMembers)*pausePerMember
 	for _, id := range managers {
-		f.running.Go(func() { keepAsking(ctx, client, id, answers) })
+		f.running.Go(func() { keepAsking(ctx, client, id, least, answers) })
 	}
 	return answers
 }
 
-// keepAsking asks a manager for its status, one call at a time, until ctx ends. One that is slow to answer is left alone
-// for as long again.
-func keepAsking(ctx context.Context, client *rpc.Client, id node.ID, answers chan<- answer) {
+// keepAsking asks a manager for its status, one call at a time, until ctx ends. It pauses for least or longer.
+func keepAsking(ctx context.Context, client *rpc.Client, id node.ID, least time.Duration, answers chan<- answer) {
 	for pause := searchPause; ; pause = min(2*pause, searchPauseMax) {
-		began := time.Now()
 		if st, err := rpc.Call[struct{}, Status](ctx, client, string(id), callStatus, struct{}{}, rpc.Harmless); err == nil {
 			select {
 			case answers <- answer{st, id}:
@@ -79,7 +81,7 @@ func keepAsking(ctx context.Context, client *rpc.Client, id node.ID, answers cha
 		}
 
 		select {
-		case <-time.After(max(pause, time.Since(began))):
+		case <-time.After(max(pause, least)):
 		case <-ctx.Done():
 			return
 		}

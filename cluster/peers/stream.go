@@ -136,6 +136,14 @@ func (ps *Peers) Stream(ctx context.Context, id node.ID, name string, request an
 	return rpc.Stream(ctx, s.client, string(id), name, request)
 }
 
+// Report is Stream for a short answer that all members are asked for again and again; see rpc.Report.
+func (ps *Peers) Report(ctx context.Context, id node.ID, name string, request any) (io.ReadCloser, error) {
+	if s := ps.Session(); s != nil && id != ps.local.Self().ID {
+		return rpc.Report(ctx, s.client, string(id), name, request)
+	}
+	return ps.Stream(ctx, id, name, request)
+}
+
 // Duplex is Stream for both directions; see rpc.Duplex. ctx bounds only the opening.
 func (ps *Peers) Duplex(ctx context.Context, id node.ID, name string, request any) (io.ReadWriteCloser, error) {
 	if id == ps.local.Self().ID {

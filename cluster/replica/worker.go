@@ -28,6 +28,7 @@ func (rep *Replica) openFeed() (Backend, error) {
 		Key:      key,
 		Log:      rep.cfg.Log.With("component", "feed"),
 		Managers: func() []node.ID { return rep.local.Managers() },
+		Members:  func() int { return len(rep.local.Known()) },
 		Client:   rep.peers.Client,
 		Patience: rep.peers.PatienceWith,
 		Commit:   forwarder{rep.peers}.Txn,

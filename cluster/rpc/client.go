@@ -106,6 +106,8 @@ func (c *Client) exchange(hr *http.Request, id, name string) ([]byte, error) {
 		return nil, fmt.Errorf("call %s on node %s: response above %d bytes: %w", name, id, maxBody, errdefs.ErrInvalidArgument)
 	case res.StatusCode != http.StatusOK:
 		return nil, decodeError(body, res.StatusCode)
+	case res.Trailer.Get(trailerError) != "": // of a stream; see Report
+		return nil, decodeError([]byte(res.Trailer.Get(trailerError)), res.StatusCode)
 	}
 	return body, nil
 }

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -113,6 +114,20 @@ func Stream(ctx context.Context, c *Client, id, name string, req any) (io.ReadCl
 		return &stream{res: res, ctx: ctx, what: fmt.Sprintf("call %s on node %s", name, id)}, nil
 	}
 	return nil, refusal(res, id, name)
+}
+
+// Report reads a short stream whole, as a Harmless call. Giving up on it therefore costs no connection.
+func Report(ctx context.Context, c *Client, id, name string, req any) (io.ReadCloser, error) {
+	hr, err := newRequest(ctx, id, "stream/"+name, req, Harmless)
+	if err != nil {
+		return nil, err
+	}
+
+	body, err := c.exchangeLingering(hr, id, name)
+	if err != nil {
+		return nil, err
+	}
+	return io.NopCloser(bytes.NewReader(body)), nil
 }
 
 // refusal returns the error in the response to a stream that was not opened, and closes it.

@@ -78,6 +78,10 @@ func (s site) Stream(ctx context.Context, node cluster.NodeID, name string, requ
 	return s.all[string(node)].serveContainer(ctx, b)
 }
 
+func (s site) Report(ctx context.Context, node cluster.NodeID, name string, request any) (io.ReadCloser, error) {
+	return s.Stream(ctx, node, name, request)
+}
+
 func (s site) NetworkInspect(context.Context, string, string, bool) (n api.NetworkInspect, _ error) {
 	n.Name, n.Driver, n.Scope, n.Labels = "ov", "overlay", "swarm", map[string]string{api.LabelWorkers: s.workers}
 	return n, nil

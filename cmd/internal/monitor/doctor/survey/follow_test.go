@@ -43,6 +43,10 @@ func (a alone) Stream(ctx context.Context, _ cluster.NodeID, name string, reques
 	return a.s.Streams()[name](ctx, b)
 }
 
+func (a alone) Report(ctx context.Context, node cluster.NodeID, name string, request any) (io.ReadCloser, error) {
+	return a.Stream(ctx, node, name, request)
+}
+
 // fakeContainers holds containers by name, all on one network.
 type fakeContainers map[string]*container.InspectResponse
 

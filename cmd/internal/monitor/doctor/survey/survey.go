@@ -54,6 +54,8 @@ type Cluster interface {
 // Peers reaches the other members.
 type Peers interface {
 	Stream(ctx context.Context, node cluster.NodeID, name string, request any) (io.ReadCloser, error)
+	// Report is Stream for a short answer, which the host may go on making after ctx has ended.
+	Report(ctx context.Context, node cluster.NodeID, name string, request any) (io.ReadCloser, error)
 	SendProbe(node cluster.NodeID, token transport.ProbeToken) error
 	HearProbes(token transport.ProbeToken, heard func()) (stop func())
 }
@@ -305,7 +307,12 @@ func call[T any](ctx context.Context, s *Survey, node cluster.NodeID, name strin
 		defer func() { err = untrusted.Error(err) }()
 	}
 
-	r, err := s.peers.Stream(ctx, node, name, req)
+	open := s.peers.Stream
+	if name == streamFound { // the others send probes, which must stop with their caller
+		open = s.peers.Report
+	}
+
+	r, err := open(ctx, node, name, req)
 	if err != nil {
 		return out, err
 	}
