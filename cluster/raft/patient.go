@@ -1,7 +1,9 @@
 package raft
 
 import (
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	hraft "github.com/hashicorp/raft"
@@ -14,18 +16,21 @@ import (
 type patient struct {
 	hedged
 	closed <-chan struct{}
+	raft   atomic.Pointer[hraft.Raft] // nil until it has started
 
 	mu     sync.Mutex
 	absent map[hraft.ServerID]chan struct{} // whose last heartbeat has failed; the next one's end closes the channel
 }
 
-// withPatience returns the transport for raft's own use.
-func withPatience(t hraft.Transport, closed <-chan struct{}) hraft.Transport {
+// withPatience returns the transport for raft's own use, and a function that tells it of that raft.
+func withPatience(t hraft.Transport, closed <-chan struct{}) (_ hraft.Transport, started func(*hraft.Raft)) {
 	network, ok := t.(hedged)
 	if !ok {
-		return t
+		return t, func(*hraft.Raft) {}
 	}
-	return &patient{hedged: network, closed: closed, absent: map[hraft.ServerID]chan struct{}{}}
+
+	p := &patient{hedged: network, closed: closed, absent: map[hraft.ServerID]chan struct{}{}}
+	return p, p.raft.Store
 }
 
 // AppendEntries implements raft.Transport.
@@ -34,7 +39,7 @@ func (t *patient) AppendEntries(id hraft.ServerID, to hraft.ServerAddress, req *
 	switch {
 	case isHeartbeat(req):
 		t.noteHeartbeat(id, err)
-	case err != nil && t.awaitReturn(id):
+	case err != nil && t.awaitReturn(id, req.Term):
 		return t.hedged.AppendEntries(id, to, req, resp)
 	}
 	return err
@@ -53,9 +58,9 @@ func (t *patient) noteHeartbeat(id hraft.ServerID, err error) {
 	}
 }
 
-// awaitReturn reports whether a follower was absent and is back.
-func (t *patient) awaitReturn(id hraft.ServerID) bool {
-	for waited := false; ; waited = true {
+// awaitReturn reports whether a follower was absent and is back. Raft's heartbeats go on for as long as it waits.
+func (t *patient) awaitReturn(id hraft.ServerID, term uint64) bool {
+	for waited := false; t.leads(id, term); waited = true {
 		t.mu.Lock()
 		next := t.absent[id]
 		t.mu.Unlock()
@@ -66,9 +71,19 @@ func (t *patient) awaitReturn(id hraft.ServerID) bool {
 		select {
 		case <-next:
 		case <-time.After(2 * ioTimeout):
-			return false // there are no heartbeats: this host no longer leads, or the follower was removed
+			return false // the failed heartbeat was of an earlier term
 		case <-t.closed:
 			return false
 		}
 	}
+	return false
+}
+
+// leads reports whether this host still leads in a term, with id among its followers.
+func (t *patient) leads(id hraft.ServerID, term uint64) bool {
+	r := t.raft.Load()
+	if r == nil || r.State() != hraft.Leader || r.CurrentTerm() != term {
+		return false
+	}
+	return slices.ContainsFunc(r.GetConfiguration().Configuration().Servers, func(s hraft.Server) bool { return s.ID == id })
 }

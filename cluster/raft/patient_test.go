@@ -34,3 +34,28 @@ func TestReturnedFollowerCatchesUpAtOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestRemovedFollowerIsLeftAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newCluster(t, 3, 3)
+		leader := f.leader()
+		away := f.ids()[0]
+		if away == leader.node {
+			away = f.ids()[1]
+		}
+
+		f.stop(away)
+		mustPut(t, leader, "a", "1")
+		eventually(t, "the leader has kept failing to reach the follower", func() bool { return f.refused.Load() >= 10 })
+
+		if err := leader.RemoveNode(t.Context(), away); err != nil {
+			t.Fatal(err)
+		}
+
+		<-time.After(time.Minute)
+		f.refused.Store(0)
+		if <-time.After(time.Minute); f.refused.Load() > 0 {
+			t.Errorf("%d dials in the second minute after its removal", f.refused.Load())
+		}
+	})
+}

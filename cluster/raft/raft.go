@@ -132,9 +132,12 @@ func (b *Backend) start(c Config) error {
 	if err := b.replay(snaps); err != nil {
 		return fmt.Errorf("open store in %s: %w", c.Dir, err)
 	}
-	if b.raft, err = hraft.NewRaft(conf, b.fsm, b.logs, b.logs, snaps, withPatience(b.trans, b.ctx.Done())); err != nil {
+
+	trans, started := withPatience(b.trans, b.ctx.Done())
+	if b.raft, err = hraft.NewRaft(conf, b.fsm, b.logs, b.logs, snaps, trans); err != nil {
 		return fmt.Errorf("open store in %s: %w", c.Dir, err)
 	}
+	started(b.raft)
 
 	b.nudges, b.confirms = newNudger(b), newConfirmer(b)
 	b.leader.init()
