@@ -151,7 +151,7 @@ func TestOneBringsAMemberUpToDate(t *testing.T) {
 func TestSlowMemberIsCalledOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMembers(t, "a", "b")
-		m["b"].Start(Handlers{OnRecords: func(context.Context, []string) error { <-time.After(3 * time.Second); return nil }})
+		m["b"].Start(Handlers{OnRecords: func(context.Context, []string) error { <-time.After(callTimeout * 3 / 4); return nil }})
 
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

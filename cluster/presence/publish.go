@@ -5,11 +5,15 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/records"
 	"github.com/minictl/minictl/cluster/rpc"
 )
+
+// pushPerMember lengthens callTimeout for a push. The member may have one from every host to apply.
+const pushPerMember = 200 * time.Millisecond
 
 // Publish changes this host's records and waits until every live member has applied the change or ctx ends.
 //
@@ -26,11 +30,16 @@ func (r *Replicator) Publish(ctx context.Context, put []records.Record, del []st
 		return nil, err
 	}
 
+	patience := max(callTimeout, time.Duration(len(live))*pushPerMember)
+	if deadline, ok := ctx.Deadline(); ok {
+		patience = max(patience, time.Until(deadline))
+	}
+
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, n := range live {
 		wg.Go(func() {
-			if !r.deliver(ctx, s.Client(), n.ID, u) {
+			if !r.deliver(ctx, s.Client(), n.ID, u, patience) {
 				mu.Lock()
 				missing = append(missing, n.Name)
 				mu.Unlock()
@@ -45,8 +54,9 @@ func (r *Replicator) Publish(ctx context.Context, put []records.Record, del []st
 
 // deliver pushes an update to a member that is not late, and reports whether it was acknowledged before ctx ended.
 //
-// The push outlives ctx. A member that is only busy would get busier from being sent everything again, on a new connection.
-func (r *Replicator) deliver(ctx context.Context, client *rpc.Client, id node.ID, u records.Update) bool {
+// The push goes on for patience, whatever ctx does. A member that is only busy would get busier from being sent everything
+// again, on a new connection.
+func (r *Replicator) deliver(ctx context.Context, client *rpc.Client, id node.ID, u records.Update, patience time.Duration) bool {
 	if !r.table.beginPush(id) {
 		r.remind(id)
 		return false
@@ -54,7 +64,7 @@ func (r *Replicator) deliver(ctx context.Context, client *rpc.Client, id node.ID
 
 	acknowledged := make(chan bool, 1)
 	go func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), applyTimeout)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
 		defer cancel()
 
 		err := r.push(ctx, client, id, u)
@@ -79,7 +89,7 @@ func (r *Replicator) deliver(ctx context.Context, client *rpc.Client, id node.ID
 
 // remind schedules the catch-up of a member that is late, unless a push to it is still under way.
 func (r *Replicator) remind(id node.ID) {
-	if r.table.needsCatchUp(id) {
+	if r.table.takeCatchUp(id) {
 		r.events.add(event{behind: id})
 	}
 }

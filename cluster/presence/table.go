@@ -18,6 +18,7 @@ type table struct {
 	owners  map[string]*sync.Mutex // held while one owner's change is merged and applied
 	late    map[node.ID]time.Time  // when members first missed an update; Publish does not wait for them
 	pushes  map[node.ID]int        // how many of Publish's are under way
+	skipped map[node.ID]bool       // members that Publish has left out, and whose catch-up is yet to be scheduled
 	synced  map[node.ID]bool       // members that have sent their records since startup, or are gone
 
 	unapplied map[string][]string // by owner: the networks for which the daemon ran out of time
@@ -32,6 +33,7 @@ func newTable(rs *records.Table) *table {
 		owners:    map[string]*sync.Mutex{},
 		late:      map[node.ID]time.Time{},
 		pushes:    map[node.ID]int{},
+		skipped:   map[node.ID]bool{},
 		synced:    map[node.ID]bool{},
 		unapplied: map[string][]string{},
 		news:      make(chan struct{}),
@@ -266,6 +268,7 @@ func (t *table) beginPush(id node.ID) bool {
 	defer t.mu.Unlock()
 
 	if !t.late[id].IsZero() {
+		t.skipped[id] = true
 		return false
 	}
 	t.pushes[id]++
@@ -289,11 +292,17 @@ func (t *table) endPush(id node.ID, u records.Update, acknowledged bool) {
 	}
 }
 
-// needsCatchUp reports whether a member is late, and no push under way can change that.
-func (t *table) needsCatchUp(id node.ID) bool {
+// takeCatchUp reports whether the caller must schedule a member's catch-up. That waits for the pushes under way.
+func (t *table) takeCatchUp(id node.ID) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return !t.late[id].IsZero() && t.pushes[id] == 0
+
+	if t.pushes[id] > 0 {
+		return false
+	}
+
+	defer delete(t.skipped, id)
+	return t.skipped[id] || !t.late[id].IsZero()
 }
 
 // unsynced returns the members that CaughtUp still waits for, and a channel that is closed when that may have changed.
