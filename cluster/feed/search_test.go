@@ -53,6 +53,7 @@ func workerOf(t *testing.T, a, b *manager) *Follower {
 		Patience: func(_ node.ID, d time.Duration) time.Duration { return d },
 		Client:   func() *rpc.Client { return client },
 		Managers: func() []node.ID { return []node.ID{"a", "b"} },
+		Members:  func() int { return 3 },
 	}}
 	f.leader.init()
 	t.Cleanup(f.running.Wait)
@@ -74,6 +75,18 @@ func TestSearchTakesNewsBesideADeadLeader(t *testing.T) {
 		got, _ := workerOf(t, &manager{status: Status{Index: 7}}, &manager{delay: time.Hour}).search(t.Context())
 		if got != "a" || time.Since(began) > time.Second {
 			t.Errorf("found %q in %v", got, time.Since(began))
+		}
+	})
+}
+
+func TestManyWorkersAskLessOften(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		candidate := &manager{}
+		f := workerOf(t, candidate, &manager{})
+		f.cfg.Members = func() int { return 50 }
+
+		if f.search(t.Context()); candidate.asked.Load() > 5 {
+			t.Errorf("asked %d times in %v", candidate.asked.Load(), searchTimeout)
 		}
 	})
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/fnv"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptrace"
@@ -19,7 +21,7 @@ import (
 const (
 	// lingerTime is how long the answer to an abandoned call is awaited, to keep its connection.
 	lingerTime = 10 * time.Second
-	// maxAbandoned is how many abandoned dials of one host, or calls of one name to it, hold up further ones. With two, SYNs go
+	// maxAbandoned is how many abandoned dials of one host, or repetitions of one call to it, hold up further ones. With two, SYNs go
 	// out about every second, so that a host that was cut off is reached as soon as it is back.
 	maxAbandoned = 2
 )
@@ -28,7 +30,7 @@ const (
 // closing its connection.
 func (c *Client) exchangeLingering(hr *http.Request, id, name string) ([]byte, error) {
 	caller := hr.Context()
-	leave, err := c.calls.enter(caller.Done(), id+" "+name)
+	leave, err := c.calls.enter(caller.Done(), identify(hr))
 	if err != nil {
 		return nil, fmt.Errorf("call %s on node %s: %w", name, id, caller.Err())
 	}
@@ -67,6 +69,16 @@ func (c *Client) exchangeLingering(hr *http.Request, id, name string) ([]byte, e
 		}
 	}
 	return nil, fmt.Errorf("call %s on node %s: %w", name, id, caller.Err())
+}
+
+// identify returns a key that a request shares with its repetitions. With another body, a call of the same name may wait for
+// something else, or for nothing.
+func identify(hr *http.Request) string {
+	sum := fnv.New64a()
+	if body, err := hr.GetBody(); err == nil {
+		_, _ = io.Copy(sum, body) // from memory
+	}
+	return fmt.Sprint(hr.URL, " ", sum.Sum64())
 }
 
 func (c *Client) linger(done <-chan struct{}, end func()) {

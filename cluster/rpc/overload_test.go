@@ -2,14 +2,19 @@ package rpc
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"io"
 	"log/slog"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/containerd/errdefs"
 )
 
 // busyHost is slow to shake hands and to answer. It needs a synctest bubble.
@@ -32,6 +37,11 @@ func newBusyHost(t *testing.T, handshake, work time.Duration) *busyHost {
 		}
 		return answer{}, nil
 	})
+	HandleStreams(s, func(context.Context, string, json.RawMessage) (io.ReadCloser, error) {
+		<-time.After(work)
+		return io.NopCloser(ended{strings.NewReader("so far"), errdefs.ErrDataLoss}), nil
+	})
+
 	l := &pipes{conns: make(chan net.Conn, 100), done: make(chan struct{})}
 	go s.Serve(l)
 
@@ -78,6 +88,23 @@ func TestConnectionOutlivesItsCaller(t *testing.T) {
 
 		if err := h.ask(time.Minute, Harmless); err != nil || h.dials.Load() != 1 {
 			t.Errorf("%d connections: %v", h.dials.Load(), err)
+		}
+	})
+}
+
+func TestConnectionOutlivesAReport(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newBusyHost(t, 0, 2*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+
+		if _, err := Report(ctx, h.client, "node1", "report", nil); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("given up: %v", err)
+		}
+		pass(2 * time.Second)
+
+		if _, err := Report(t.Context(), h.client, "node1", "report", nil); !errdefs.IsDataLoss(err) || h.dials.Load() != 1 {
+			t.Errorf("%d connections, and the reader's error: %v", h.dials.Load(), err)
 		}
 	})
 }
