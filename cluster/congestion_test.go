@@ -28,7 +28,7 @@ func (w slowWire) Dial(ctx context.Context, from netip.Addr, to string) (net.Con
 	}
 
 	closed := make(chan struct{})
-	return slowConn{conn, w.delay, closed, sync.OnceFunc(func() { close(closed) })}, nil
+	return &slowConn{conn, w.delay, closed, sync.OnceFunc(func() { close(closed) })}, nil
 }
 
 type slowConn struct {

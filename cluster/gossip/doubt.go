@@ -2,7 +2,6 @@ package gossip
 
 import (
 	"context"
-	"errors"
 	"net/netip"
 	"time"
 )
@@ -14,7 +13,8 @@ const doubtFor = time.Minute
 // doubt keeps a member alive that memberlist has given up, until this host has seen for itself. The caller holds g.mu.
 func (g *Gossip) doubt(id string, addr netip.AddrPort) {
 	ctx, cancel := context.WithTimeout(g.life, doubtFor)
-	g.doubted[id] = doubt{addr, cancel}
+	d := &doubt{addr, cancel}
+	g.doubted[id] = d
 
 	g.wg.Go(func() {
 		defer cancel()
@@ -23,7 +23,7 @@ func (g *Gossip) doubt(id string, addr netip.AddrPort) {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 
-		if !errors.Is(ctx.Err(), context.Canceled) { // by endDoubt or Stop
+		if g.doubted[id] == d {
 			delete(g.doubted, id)
 			g.settle(id)
 		}
@@ -48,6 +48,13 @@ func (g *Gossip) endDoubt(id string, addr netip.AddrPort) {
 	if d.addr != addr { // the verdict was right, and the connections to the old address are dead
 		g.settle(id)
 	}
+}
+
+// Doubted reports whether a member counts as alive only because something answers at its address.
+func (g *Gossip) Doubted(id string) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.doubted[id] != nil && g.vouched[id].answers < vouchAfter
 }
 
 // watchDoubted returns when a member turns out to be gone, or ctx ends.

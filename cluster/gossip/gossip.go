@@ -81,7 +81,7 @@ type Gossip struct {
 	stopped  bool                      // suppresses further member events
 	listed   map[string]netip.AddrPort // alive according to memberlist
 	vouched  map[string]voucher        // alive whatever memberlist says
-	doubted  map[string]doubt          // alive for now, although memberlist has given them up
+	doubted  map[string]*doubt         // alive for now, although memberlist has given them up
 	alive    map[string]netip.AddrPort // all together
 	memberUp chan struct{}             // closed when a member comes up
 }
@@ -104,7 +104,7 @@ func Start(cfg Config) (*Gossip, error) {
 
 	g := &Gossip{
 		cfg: cfg, keyring: keyring, meta: meta, memberUp: make(chan struct{}),
-		listed: map[string]netip.AddrPort{}, vouched: map[string]voucher{}, doubted: map[string]doubt{},
+		listed: map[string]netip.AddrPort{}, vouched: map[string]voucher{}, doubted: map[string]*doubt{},
 		alive: map[string]netip.AddrPort{},
 	}
 	g.life, g.cancel = context.WithCancel(context.Background())

@@ -99,7 +99,7 @@ type Transport struct {
 	fence  atomic.Pointer[Fence]
 	mu     sync.Mutex
 	conns  map[*Conn]struct{}
-	raw    map[net.Conn]struct{} // in their handshake
+	raw    map[net.Conn]string // in their handshake; with the node, if this host has dialled
 	closed bool
 }
 
@@ -141,7 +141,7 @@ func Listen(ctx context.Context, cfg Config) (*Transport, error) {
 		run:       rand.Text(),
 		done:      make(chan struct{}),
 		conns:     map[*Conn]struct{}{},
-		raw:       map[net.Conn]struct{}{},
+		raw:       map[net.Conn]string{},
 	}
 	if t.cfg.Now == nil {
 		t.cfg.Now = time.Now
@@ -212,7 +212,7 @@ func (t *Transport) serve(conn net.Conn) {
 		}
 	}()
 
-	if !t.track(conn) {
+	if !t.track(conn, "") {
 		conn.Close()
 		return
 	}
@@ -344,6 +344,12 @@ func (t *Transport) DialAddr(ctx context.Context, id, addr string, p Protocol) (
 		return nil, fmt.Errorf("dial node %s: %w: %w", id, err, errdefs.ErrUnavailable)
 	}
 
+	if !t.track(conn, id) {
+		conn.Close()
+		return nil, fmt.Errorf("dial node %s: %w", id, net.ErrClosed)
+	}
+	defer t.untrack(conn)
+
 	setKeepAlive(conn)
 	c := &Conn{Conn: tls.Client(conn, t.clientConfig(id, p)), Peer: id, protocol: p, owner: t}
 	if err := c.HandshakeContext(ctx); err != nil {
@@ -411,11 +417,11 @@ func (t *Transport) introduce(c *Conn) error {
 	return nil
 }
 
-func (t *Transport) track(conn net.Conn) bool {
+func (t *Transport) track(conn net.Conn, id string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !t.closed {
-		t.raw[conn] = struct{}{}
+		t.raw[conn] = id
 	}
 	return !t.closed
 }
@@ -446,7 +452,18 @@ func (t *Transport) Drop(id string, only ...Protocol) {
 			drop = append(drop, c)
 		}
 	}
+
+	var handshakes []net.Conn
+	for c, to := range t.raw {
+		if to == id && len(only) == 0 {
+			handshakes = append(handshakes, c)
+		}
+	}
 	t.mu.Unlock()
+
+	for _, c := range handshakes {
+		c.Close()
+	}
 	for _, c := range drop {
 		c.NetConn().Close() // at once: a TLS close would wait to write its alert to a dead host
 		c.Close()
