@@ -161,22 +161,6 @@ func TestForeignProcesses(t *testing.T) {
 	}
 }
 
-// parseSocket reads what the kernel writes, and survives what it does not.
-func FuzzSocket(f *testing.F) {
-	f.Add("   0: 0100007F:1F90 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 12345 1 0 100 0 0 10 0")
-	f.Add("   0: 00000000000000000000000000000000:0016 00000000000000000000000000000000:0000 0A 0:0 0:0 0 0 0 99 1 0")
-	f.Add("  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode")
-	f.Fuzz(func(t *testing.T, line string) {
-		if s, ok := parseSocket(line); ok && s.inode == "" {
-			t.Errorf("%q gives %+v", line, s)
-		}
-	})
-	s, ok := parseSocket("0: 0100007F:1F90 00000000:0000 0A 0:0 0:0 0 0 0 12345 1")
-	if !ok || s.ip.String() != "127.0.0.1" || s.port != 8080 || !s.listens || s.inode != "12345" {
-		f.Errorf("parsed %+v, %v", s, ok)
-	}
-}
-
 // A connection in TIME_WAIT on the port does not refuse it.
 func TestTimeWait(t *testing.T) {
 	netdrivertest.NewNS(t)

@@ -1,13 +1,10 @@
 package agent
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"os"
-	"strconv"
 	"strings"
 	"time"
 
@@ -15,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/netdriver/nl"
+	"github.com/minictl/minictl/netdriver/sockets"
 )
 
 // listenPause is the interval at which awaitServer polls.
@@ -115,16 +113,15 @@ func inUse(sockstat string) (counts string) {
 // servers returns the non-loopback listening ports in a process's network namespace.
 func servers(pid int) (map[port]bool, error) {
 	open := map[port]bool{}
-	states := map[network.IPProtocol]string{network.UDP: bound}
+	states := map[network.IPProtocol]sockets.State{network.UDP: sockets.Bound}
 	if err := tcpServers(pid, open); err != nil {
-		states[network.TCP] = listening // slower, but needs no kernel module
+		states[network.TCP] = sockets.Listening // slower, but needs no kernel module
 	}
 
 	for proto, state := range states {
-		err := sockets(pid, string(proto), func(s socket) {
-			number, err := strconv.ParseUint(s.localPort, 16, 16)
-			if err == nil && s.state == state && !loopback(s.local) {
-				open[port{proto, uint32(number)}] = true
+		err := sockets.Each(pid, string(proto), func(s sockets.Socket) {
+			if s.State == state && !s.Local.Addr().IsLoopback() {
+				open[port{proto, uint32(s.Local.Port())}] = true
 			}
 		})
 		if err != nil {
@@ -172,7 +169,7 @@ func drain(ctx context.Context, pid int, limit time.Duration) {
 // clients counts the inbound, non-loopback TCP connections in a process's network namespace.
 func clients(pid int) (int, error) {
 	var c count
-	if err := sockets(pid, "tcp", c.add); err != nil {
+	if err := sockets.Each(pid, "tcp", c.add); err != nil {
 		return 0, err
 	}
 	return c.clients(), nil
@@ -180,19 +177,19 @@ func clients(pid int) (int, error) {
 
 // count separates inbound connections from outbound ones, by whether their local port is listening.
 type count struct {
-	servers map[string]bool
-	peers   map[string]int
+	servers map[uint16]bool
+	peers   map[uint16]int
 }
 
-func (c *count) add(s socket) {
+func (c *count) add(s sockets.Socket) {
 	if c.servers == nil {
-		c.servers, c.peers = map[string]bool{}, map[string]int{}
+		c.servers, c.peers = map[uint16]bool{}, map[uint16]int{}
 	}
 	switch {
-	case s.state == listening:
-		c.servers[s.localPort] = true
-	case s.state == established && !loopback(s.remote):
-		c.peers[s.localPort]++
+	case s.State == sockets.Listening:
+		c.servers[s.Local.Port()] = true
+	case s.State == sockets.Established && !s.Remote.Addr().IsLoopback():
+		c.peers[s.Local.Port()]++
 	}
 }
 
@@ -203,56 +200,4 @@ func (c *count) clients() (n int) {
 		}
 	}
 	return n
-}
-
-// States of sockets in /proc/net/tcp and udp (include/net/tcp_states.h).
-const (
-	established = "01"
-	bound       = "07" // of UDP, without a peer
-	listening   = "0A"
-)
-
-// socket is a line of /proc/net/tcp and the like, in its hexadecimal digits.
-type socket struct{ local, localPort, remote, state string }
-
-// sockets calls visit for each IPv4 and IPv6 socket in a process's network namespace.
-func sockets(pid int, proto string, visit func(socket)) error {
-	for _, family := range []string{proto, proto + "6"} {
-		f, err := os.Open(fmt.Sprintf("/proc/%d/net/%s", pid, family))
-		if os.IsNotExist(err) && family != proto {
-			continue // a kernel without IPv6
-		}
-		if err != nil {
-			return err
-		}
-		err = readSockets(f, visit)
-		_ = f.Close()
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func readSockets(r io.Reader, visit func(socket)) error {
-	lines := bufio.NewScanner(r)
-	for lines.Scan() {
-		fields := strings.Fields(lines.Text())
-		if len(fields) < 4 {
-			continue
-		}
-		local, localPort, ok := strings.Cut(fields[1], ":")
-		remote, _, also := strings.Cut(fields[2], ":")
-		if ok && also { // not the heading
-			visit(socket{local, localPort, remote, fields[3]})
-		}
-	}
-	return lines.Err()
-}
-
-// loopback reports whether an address in /proc/net's little-endian hex form is a loopback address.
-func loopback(ip string) bool {
-	const mapped = "0000000000000000FFFF0000"
-	ip = strings.TrimPrefix(ip, mapped)
-	return len(ip) == 8 && strings.HasSuffix(ip, "7F") || ip == "00000000000000000000000001000000"
 }

@@ -1,53 +1,40 @@
 package agent
 
 import (
-	"strings"
+	"net/netip"
 	"testing"
 	"time"
 
+	"github.com/minictl/minictl/netdriver/sockets"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 )
-
-const procNetTCP = `  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode
-   0: 00000000:0050 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 1 1 0 100 0 0 10 0
-   1: 0300000A:0050 6401A8C0:C350 01 00000000:00000000 00:00000000 00000000     0        0 2 1 0 20 4 30 10 -1
-   2: 0300000A:0050 6501A8C0:C351 06 00000000:00000000 03:00000000 00000000     0        0 0 3 0
-   3: 0100007F:0050 0100007F:C352 01 00000000:00000000 00:00000000 00000000     0        0 3 1 0 20 4 30 10 -1
-   4: 0300000A:D431 0500000A:1538 01 00000000:00000000 00:00000000 00000000     0        0 4 1 0 20 4 30 10 -1
-`
-
-const procNetTCP6 = `  sl  local_address                         remote_address                        st
-   0: 00000000000000000000000000000000:1F90 00000000000000000000000000000000:0000 0A
-   1: 0000000000000000FFFF00000300000A:1F90 0000000000000000FFFF00006401A8C0:C350 01
-   2: 0000000000000000FFFF00000100007F:1F90 0000000000000000FFFF00000100007F:C351 01
-   3: 00000000000000000000000001000000:1F90 00000000000000000000000001000000:C352 01
-   4: 000080FE0000000000000000050000FE:1F90 000080FE0000000000000000060000FE:C353 01
-`
 
 // Only who has connected from elsewhere to a server of the container is waited for: not its own connections to a database,
 // nor a health check's.
 func TestClients(t *testing.T) {
 	t.Parallel()
-	for text, want := range map[string]int{procNetTCP: 1, procNetTCP6: 2, "": 0, "torn": 0} {
-		var c count
-		if err := readSockets(strings.NewReader(text), c.add); c.clients() != want || err != nil {
-			t.Errorf("%d clients, %v; want %d of\n%s", c.clients(), err, want, text)
-		}
-	}
-}
+	const timeWait = 6
 
-func FuzzReadSockets(f *testing.F) {
-	f.Add(procNetTCP)
-	f.Add(procNetTCP6)
-	f.Fuzz(func(t *testing.T, text string) {
-		var c count
-		err := readSockets(strings.NewReader(text), c.add)
-		n := c.clients()
-		if lines := strings.Count(text, "\n") + 1; err == nil && (n < 0 || n > lines) {
-			t.Errorf("%d clients in %d lines", n, lines)
-		}
-	})
+	var c count
+	for _, s := range []struct {
+		local, remote string
+		state         sockets.State
+	}{
+		{"10.0.0.3:80", "192.168.1.100:50000", sockets.Established},
+		{"0.0.0.0:80", "0.0.0.0:0", sockets.Listening},
+		{"[fe80::5]:80", "[fe80::6]:50003", sockets.Established},
+		{"10.0.0.3:80", "192.168.1.101:50001", timeWait},
+		{"127.0.0.1:80", "127.0.0.1:50002", sockets.Established},
+		{"[::1]:80", "[::1]:50002", sockets.Established},
+		{"10.0.0.3:54321", "10.0.0.5:5432", sockets.Established},
+	} {
+		c.add(sockets.Socket{Local: netip.MustParseAddrPort(s.local), Remote: netip.MustParseAddrPort(s.remote), State: s.state})
+	}
+
+	if n := c.clients(); n != 2 {
+		t.Errorf("%d clients, want 2", n)
+	}
 }
 
 func TestInUse(t *testing.T) {

@@ -2,13 +2,10 @@ package survey
 
 import (
 	"context"
-	"encoding/binary"
-	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net/netip"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,6 +19,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/netdriver/sockets"
 )
 
 // Containers gives access to this host's containers and networks.
@@ -97,39 +95,14 @@ func (s *Survey) inspect(ctx context.Context, name string) (doctor.Container, st
 // optionICC is the bridge option that allows traffic between containers.
 const optionICC = "com.docker.network.bridge.enable_icc"
 
-// listeners returns the listening TCP sockets in a process's network namespace (proc(5), /proc/net/tcp).
-func listeners(pid int) []netip.AddrPort {
-	var out []netip.AddrPort
-	for _, file := range []string{"tcp", "tcp6"} {
-		b, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/%s", pid, file))
-		if err != nil {
-			continue // the process has exited, or IPv6 is disabled
+// listeners returns the listening TCP sockets in a process's network namespace.
+func listeners(pid int) (out []netip.AddrPort) {
+	_ = sockets.Each(pid, "tcp", func(s sockets.Socket) { // it fails if the process has exited
+		if s.State == sockets.Listening && s.Local.Addr().String() != resolver {
+			out = append(out, s.Local)
 		}
-		for line := range strings.Lines(string(b)) {
-			const listening = "0A"
-			if f := strings.Fields(line); len(f) > 3 && f[3] == listening {
-				if a, ok := socketAddr(f[1]); ok && a.Addr().String() != resolver {
-					out = append(out, a)
-				}
-			}
-		}
-	}
+	})
 	return out
-}
-
-// socketAddr parses an address from /proc/net/tcp: 32-bit words in host byte order, a colon and the port.
-func socketAddr(s string) (netip.AddrPort, bool) {
-	addr, port, _ := strings.Cut(s, ":")
-	a, err := hex.DecodeString(addr)
-	p, err2 := hex.DecodeString(port)
-	if err != nil || err2 != nil || len(a)%4 != 0 || len(p) != 2 {
-		return netip.AddrPort{}, false
-	}
-	for i := 0; i < len(a); i += 4 {
-		binary.NativeEndian.PutUint32(a[i:], binary.BigEndian.Uint32(a[i:]))
-	}
-	out, ok := netip.AddrFromSlice(a)
-	return netip.AddrPortFrom(out.Unmap(), binary.BigEndian.Uint16(p)), ok
 }
 
 // describeOn asks a host to describe one of its containers.
