@@ -70,10 +70,11 @@ func (f *Follower) askAll(ctx context.Context, client *rpc.Client, managers []no
 	return answers
 }
 
-// keepAsking asks a manager for its status, one call at a time, until ctx ends. It pauses for least or longer.
+// keepAsking asks a manager for its status, one call at a time, until ctx ends. After an answer it pauses for least or longer.
 func keepAsking(ctx context.Context, client *rpc.Client, id node.ID, least time.Duration, answers chan<- answer) {
 	for pause := searchPause; ; pause = min(2*pause, searchPauseMax) {
 		if st, err := rpc.Call[struct{}, Status](ctx, client, string(id), callStatus, struct{}{}, rpc.Harmless); err == nil {
+			pause = max(pause, least)
 			select {
 			case answers <- answer{st, id}:
 			case <-ctx.Done():
@@ -81,7 +82,7 @@ func keepAsking(ctx context.Context, client *rpc.Client, id node.ID, least time.
 		}
 
 		select {
-		case <-time.After(max(pause, least)):
+		case <-time.After(pause):
 		case <-ctx.Done():
 			return
 		}
