@@ -1,6 +1,8 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -143,7 +145,11 @@ func compareSites(usual, large *site, add func(figure)) error {
 		}
 		add(figure{what: m.what, values: many.took, peer: few.took})
 	}
-	return nil
+
+	few, err := usual.openPort()
+	many, err2 := large.openPort()
+	add(figure{what: "a new service's port, until it is open on all hosts", values: sample{many}, peer: sample{few}})
+	return errors.Join(err, err2)
 }
 
 // site is a cluster with one large overlay, and a service on it that can be updated.
@@ -255,6 +261,31 @@ func (s *site) restart() (float64, error) {
 	took := ms(time.Since(begin))
 
 	return took, s.awaitMembers()
+}
+
+// portLimit is generous: for a cluster's first port, all hosts join the ingress network and write to each other at once.
+const portLimit = 10 * time.Minute
+
+// openPort times a service with a port, until each host has accepted a connection to it.
+func (s *site) openPort() (float64, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), portLimit)
+	defer cancel()
+
+	calm, begin := s.calm(), time.Now()
+	err := errors.Join(calm, s.service("public", "--detach", "--publish", "80:80"))
+	for _, h := range s.hosts {
+		err = cmp.Or(err, await(ctx, func() error {
+			dial, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+
+			conn, err := h.Dial(dial, "tcp", h.Addr().String()+":80")
+			if err != nil {
+				return err
+			}
+			return conn.Close()
+		}))
+	}
+	return ms(time.Since(begin)), err
 }
 
 // visit times the join of a host, which then leaves again.
