@@ -6,14 +6,10 @@ import "time"
 // records. The age is zero for a member that has acknowledged every change.
 func (r *Replicator) Ages() map[string]time.Duration {
 	live := r.host.Live()
-
-	r.table.mu.Lock()
-	defer r.table.mu.Unlock()
-
 	ages := make(map[string]time.Duration, len(live))
 	for _, n := range live {
 		ages[n.Name] = 0
-		if since, late := r.table.late[n.ID]; late {
+		if since, lacks := r.debts.since(n.ID); lacks {
 			ages[n.Name] = time.Since(since)
 		}
 	}

@@ -167,6 +167,33 @@ func TestSlowMemberIsCalledOnce(t *testing.T) {
 	})
 }
 
+// TestCatchUpConfirmsNoLaterChange: a replica is stopped once no member is reported to lack its withdrawal.
+func TestCatchUpConfirmsNoLaterChange(t *testing.T) {
+	t.Parallel()
+	m := newMembers(t, "a", "b")
+	a, first, second := m["a"], snapshot("a", 1, "10.0.0.3").Put, snapshot("a", 1, "10.0.0.4").Put
+	publish := func(put []records.Record) []string {
+		missing, _ := a.Publish(t.Context(), put, nil)
+		return missing
+	}
+
+	m["b"].ready.Store(false)
+	publish(first)
+
+	m["b"].Start(Handlers{OnRecords: func(context.Context, []string) error { publish(second); return nil }})
+	m["b"].DropRemote() // so that the snapshot is news, and the second change is made while it is applied
+	a.catchUp(t.Context(), "b", nil)
+
+	if missing := publish(second); len(missing) != 1 {
+		t.Errorf("missing: %v, but b has %+v", missing, m["b"].Records("n"))
+	}
+
+	m["b"].Start(Handlers{})
+	if a.catchUp(t.Context(), "b", nil); publish(second) != nil {
+		t.Error("b is still missing after the second catch-up")
+	}
+}
+
 // TestTimeoutIsNoAcknowledgement: the second time the update is no news, and must still be applied.
 func TestTimeoutIsNoAcknowledgement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

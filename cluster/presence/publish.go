@@ -57,7 +57,7 @@ func (r *Replicator) Publish(ctx context.Context, put []records.Record, del []st
 // The push goes on for patience, whatever ctx does. A member that is only busy would get busier from being sent everything
 // again, on a new connection.
 func (r *Replicator) deliver(ctx context.Context, client *rpc.Client, id node.ID, u records.Update, patience time.Duration) bool {
-	if !r.table.beginPush(id) {
+	if !r.debts.beginPush(id, u.Version) {
 		r.remind(id)
 		return false
 	}
@@ -72,7 +72,7 @@ func (r *Replicator) deliver(ctx context.Context, client *rpc.Client, id node.ID
 			r.log.Debug("records not acknowledged", "node", id, "err", err)
 		}
 
-		r.table.endPush(id, u, err == nil)
+		r.debts.endPush(id, u.Version, err == nil)
 		r.remind(id)
 		acknowledged <- err == nil
 	}()
@@ -81,15 +81,15 @@ func (r *Replicator) deliver(ctx context.Context, client *rpc.Client, id node.ID
 	case ok := <-acknowledged:
 		return ok
 	case <-ctx.Done():
-		r.table.setLate(id, true)
+		r.debts.overdue(id, u.Version)
 		r.remind(id) // the push may just have ended
 		return false
 	}
 }
 
-// remind schedules the catch-up of a member that is late, unless a push to it is still under way.
+// remind schedules the catch-up of a member that lacks a change, unless a push to it is still under way.
 func (r *Replicator) remind(id node.ID) {
-	if r.table.takeCatchUp(id) {
+	if r.debts.needsCatchUp(id) {
 		r.events.add(event{behind: id})
 	}
 }
@@ -97,7 +97,7 @@ func (r *Replicator) remind(id node.ID) {
 // behind returns the names of the live members that missed an update, and schedules their catch-up.
 func (r *Replicator) behind() (names []string) {
 	for _, n := range r.host.Live() {
-		if r.table.isLate(n.ID) {
+		if _, lacks := r.debts.since(n.ID); lacks {
 			r.remind(n.ID)
 			names = append(names, n.Name)
 		}
@@ -134,5 +134,10 @@ func (r *Replicator) pushFull(ctx context.Context, client *rpc.Client, id node.I
 	if !ok {
 		return nil
 	}
-	return r.push(ctx, client, id, u)
+
+	err := r.push(ctx, client, id, u)
+	if err == nil {
+		r.debts.caughtUp(id, u.Version)
+	}
+	return err
 }

@@ -128,7 +128,6 @@ func (r *Replicator) catchUp(ctx context.Context, id node.ID, more <-chan struct
 			cancel()
 		}
 		if err == nil {
-			r.table.setLate(id, false)
 			return
 		}
 

@@ -11,14 +11,11 @@ import (
 	"github.com/minictl/minictl/cluster/records"
 )
 
-// table is a records.Table that is safe for concurrent use, with the replication status of each member.
+// table is a records.Table that is safe for concurrent use, with what is known of each member's records.
 type table struct {
 	mu      sync.Mutex
 	records *records.Table
 	owners  map[string]*sync.Mutex // held while one owner's change is merged and applied
-	late    map[node.ID]time.Time  // when members first missed an update; Publish does not wait for them
-	pushes  map[node.ID]int        // how many of Publish's are under way
-	skipped map[node.ID]bool       // members that Publish has left out, and whose catch-up is yet to be scheduled
 	synced  map[node.ID]bool       // members that have sent their records since startup, or are gone
 
 	unapplied map[string][]string // by owner: the networks for which the daemon ran out of time
@@ -31,9 +28,6 @@ func newTable(rs *records.Table) *table {
 	return &table{
 		records:   rs,
 		owners:    map[string]*sync.Mutex{},
-		late:      map[node.ID]time.Time{},
-		pushes:    map[node.ID]int{},
-		skipped:   map[node.ID]bool{},
 		synced:    map[node.ID]bool{},
 		unapplied: map[string][]string{},
 		news:      make(chan struct{}),
@@ -244,65 +238,6 @@ func (t *table) unsuspended() []records.Update {
 		}
 	}
 	return all
-}
-
-func (t *table) isLate(id node.ID) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return !t.late[id].IsZero()
-}
-
-func (t *table) setLate(id node.ID, late bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if !late {
-		delete(t.late, id)
-	} else if t.late[id].IsZero() {
-		t.late[id] = time.Now()
-	}
-}
-
-// beginPush counts a push to a member, or reports false if that one is late.
-func (t *table) beginPush(id node.ID) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-
-	if !t.late[id].IsZero() {
-		t.skipped[id] = true
-		return false
-	}
-	t.pushes[id]++
-	return true
-}
-
-// endPush notes the outcome of a push. A member that has acknowledged the newest update is late no more.
-func (t *table) endPush(id node.ID, u records.Update, acknowledged bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-
-	if t.pushes[id]--; t.pushes[id] == 0 {
-		delete(t.pushes, id)
-	}
-
-	switch {
-	case acknowledged && u.Version == t.records.Version():
-		delete(t.late, id)
-	case !acknowledged && t.late[id].IsZero():
-		t.late[id] = time.Now()
-	}
-}
-
-// takeCatchUp reports whether the caller must schedule a member's catch-up. That waits for the pushes under way.
-func (t *table) takeCatchUp(id node.ID) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-
-	if t.pushes[id] > 0 {
-		return false
-	}
-
-	defer delete(t.skipped, id)
-	return t.skipped[id] || !t.late[id].IsZero()
 }
 
 // unsynced returns the members that CaughtUp still waits for, and a channel that is closed when that may have changed.

@@ -160,9 +160,6 @@ func (t *Table) Full(owner string) (u Update, ok bool) {
 	return u, true
 }
 
-// Version returns the version of this host's records.
-func (t *Table) Version() Version { return t.owners[t.self].version }
-
 // Digest returns the version of each snapshot.
 func (t *Table) Digest() map[string]Version {
 	d := make(map[string]Version, len(t.owners))
