@@ -79,12 +79,12 @@ func findFaults(v View) []fault {
 			hostFaults(h, v.At, add)
 		case h.Witness():
 			add(witnessDown, h.ID, api.Finding{
-				Severity: api.SeverityWarning, Since: h.Heard, Hosts: []string{h.Name},
+				Severity: api.SeverityWarning, Hosts: []string{h.Name},
 				Cause: fmt.Sprintf("The witness %s is down.", h.Name),
 			})
 		default:
 			add(hostDown, h.ID, api.Finding{
-				Severity: api.SeverityError, Since: h.Heard, Hosts: []string{h.Name},
+				Severity: api.SeverityError, Hosts: []string{h.Name},
 				Cause: fmt.Sprintf("Host %s is down%s.", h.Name, ran(h)),
 			})
 		}

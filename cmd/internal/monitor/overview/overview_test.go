@@ -147,7 +147,7 @@ func TestSince(t *testing.T) {
 		v := o.Look(ctx)
 		for i, want := range []string{"Host b is down; it was running 1 container.", "Host c is down."} {
 			f := v.Findings[i]
-			since := died.Add(-10 * time.Second) // when b was last known to be up
+			since := died // not the poll before, which may be a minute earlier
 			if i == 1 {
 				since = time.Time{}
 			}
