@@ -3,6 +3,7 @@ package peers
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -21,7 +22,7 @@ func (ps *Peers) Probe(ctx context.Context, id node.ID, timeout time.Duration) e
 	if !ok {
 		return fmt.Errorf("node %s has no address", id)
 	}
-	return transport.Probe(ctx, ps.cfg.Wire, ps.local.Self().LocalAddr().Addr(), addr.String(), timeout, timeout)
+	return ps.probeAt(ctx, addr, timeout, timeout)
 }
 
 // probeRecorded is Probe at the address in the node table, which gossip cannot forge.
@@ -34,7 +35,7 @@ func (ps *Peers) probeRecorded(ctx context.Context, id node.ID, patience time.Du
 	if !ok {
 		return fmt.Errorf("node %s has no address", id)
 	}
-	return transport.Probe(ctx, ps.cfg.Wire, ps.local.Self().LocalAddr().Addr(), addr.String(), patience, patience)
+	return ps.probeAt(ctx, addr, patience, patience)
 }
 
 const (
@@ -47,12 +48,11 @@ const (
 // answers reports whether a daemon answers at a member's address. A dial-out member has no port to ask.
 func (ps *Peers) answers(ctx context.Context, id node.ID) bool {
 	addr, ok := ps.address(id)
-	if !ok || ps.dialsOut(id) {
-		return false
-	}
+	return ok && !ps.dialsOut(id) && ps.probeAt(ctx, addr, ps.PatienceWith(id, kernelPatience), daemonPatience) == nil
+}
 
-	from := ps.local.Self().LocalAddr().Addr()
-	return transport.Probe(ctx, ps.cfg.Wire, from, addr.String(), ps.PatienceWith(id, kernelPatience), daemonPatience) == nil
+func (ps *Peers) probeAt(ctx context.Context, addr netip.AddrPort, toConnect, toAnswer time.Duration) error {
+	return transport.Probe(ctx, ps.cfg.Wire, ps.local.Self().LocalAddr().Addr(), addr.String(), toConnect, toAnswer)
 }
 
 // SendProbe sends one packet to a member's gossip port.

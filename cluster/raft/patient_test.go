@@ -6,14 +6,21 @@ import (
 	"time"
 )
 
+// leaderAndFollower starts three voters.
+func leaderAndFollower(t *testing.T) (f *fabric, leader *Backend, follower string) {
+	t.Helper()
+	f = newCluster(t, 3, 3)
+	leader = f.leader()
+
+	if follower = f.ids()[0]; follower == leader.node {
+		follower = f.ids()[1]
+	}
+	return f, leader, follower
+}
+
 func TestReturnedFollowerCatchesUpAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newCluster(t, 3, 3)
-		leader := f.leader()
-		away := f.ids()[0]
-		if away == leader.node {
-			away = f.ids()[1]
-		}
+		f, leader, away := leaderAndFollower(t)
 
 		for _, dials := range []int32{50, 57, 64} { // enough for raft's longest pause, and ending at different points of it
 			f.stop(away)
@@ -37,12 +44,7 @@ func TestReturnedFollowerCatchesUpAtOnce(t *testing.T) {
 
 func TestRemovedFollowerIsLeftAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newCluster(t, 3, 3)
-		leader := f.leader()
-		away := f.ids()[0]
-		if away == leader.node {
-			away = f.ids()[1]
-		}
+		f, leader, away := leaderAndFollower(t)
 
 		f.stop(away)
 		mustPut(t, leader, "a", "1")

@@ -5,9 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/minictl/minictl/netdriver/sockets"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/netdriver/sockets"
 )
 
 // Only who has connected from elsewhere to a server of the container is waited for: not its own connections to a database,
