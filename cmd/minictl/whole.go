@@ -15,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/service"
 	"github.com/minictl/minictl/cmd/internal/daemon"
 	"github.com/minictl/minictl/cmd/internal/edge/proxy"
+	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
 	"github.com/minictl/minictl/cmd/internal/pkg/version"
 	"github.com/minictl/minictl/netdriver/wireguard/userspace"
 	"github.com/minictl/minictl/runtime/cgroup"
@@ -28,6 +29,8 @@ import (
 // of this binary instead, as it always does for WireGuard, the builder and the freezer. Such a copy recognizes its role by its
 // name, and never returns from here.
 func daemonCommands() []*cobra.Command {
+	failpoint.UseClock()
+
 	switch name := filepath.Base(os.Args[0]); {
 	case strings.HasPrefix(name, "minictl-shim-"):
 		shim.Main()

@@ -125,6 +125,9 @@ func (h *Host) serve(verb string, flags []string) *Process {
 	if err != nil {
 		h.lab.tb.Fatalf("lab: %s: daemon does not answer on %s: %v\n%s", h.name, Socket, err, tail(p.Output(), 40))
 	}
+	if err := h.checkClock(); err != nil {
+		h.lab.tb.Fatalf("lab: %s: %v", h.name, err)
+	}
 	return p
 }
 

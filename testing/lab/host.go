@@ -6,7 +6,9 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -21,9 +23,15 @@ type Host struct {
 	disk   string // the file that holds DataRoot, after UseDisk
 	xfs    bool   // or else it has an ext4
 
+	hostname string        // a clone's is not its name
+	clock    time.Duration // how far it is ahead
+	saved    int           // copies of its disk so far
+	replaced int           // machines before this one
+
 	mu     sync.Mutex
 	init   *holder // nil while the host is down
 	procs  []*Process
+	nases  []*NAS
 	daemon *Process
 	bin    string   // overrides the lab's binary if set
 	verb   string   // of the daemon's last start: daemon or witness
@@ -31,14 +39,14 @@ type Host struct {
 }
 
 func newHost(l *Lab, name string, addr netip.Addr, behind *Router) *Host {
-	h := &Host{cable: cable{name: name, bridge: wire}, lab: l, router: behind, addr: addr, dir: filepath.Join(l.dir, name)}
+	h := &Host{cable: cable{name: name, bridge: wire}, hostname: name, lab: l, router: behind, addr: addr, dir: filepath.Join(l.dir, name)}
 	if behind != nil {
 		h.bridge = behind.lan
 	}
 	return h
 }
 
-// Name returns the host name.
+// Name returns the name in the lab. It is also the host name, unless the host is a clone.
 func (h *Host) Name() string { return h.name }
 
 // Addr returns eth0's address.
@@ -98,7 +106,7 @@ func (h *Host) boot() error {
 	if len(h.name) > 15 {
 		return fmt.Errorf("name %q: longer than an interface name's 15 characters", h.name)
 	}
-	if err := errors.Join(os.MkdirAll(h.dir, 0o755), makeCgroups(h.lab.cg, h.cgroup())); err != nil {
+	if err := errors.Join(os.MkdirAll(h.dir, 0o755), h.writeClock(), makeCgroups(h.lab.cg, h.cgroup())); err != nil {
 		return err
 	}
 
@@ -109,8 +117,9 @@ func (h *Host) boot() error {
 	}
 
 	c := hostConf{
-		Name: h.name, Dir: h.dir, Self: self, Cgroup: h.cgroup(), Cgroups: h.lab.cg,
-		Hosts:  fmt.Sprintf("127.0.0.1\tlocalhost\n::1\tlocalhost\n%s\t%s\n", h.addr, h.name),
+		Name: h.hostname, Dir: h.dir, Self: self, Cgroup: h.cgroup(), Cgroups: h.lab.cg,
+		Hosts:  fmt.Sprintf("127.0.0.1\tlocalhost\n::1\tlocalhost\n%s\t%s\n", h.addr, h.hostname),
+		UUID:   fmt.Sprintf("00%s-0000-4000-8000-%06x%06x", h.lab.id, h.replaced, slices.Index(h.lab.hosts, h)),
 		Resolv: "nameserver " + Gateway + "\n",
 	}
 
@@ -145,13 +154,21 @@ func (h *Host) halt() error {
 	cut := h.cutDisk()
 
 	h.mu.Lock()
-	init, procs := h.init, h.procs
-	h.init, h.procs, h.daemon = nil, nil, nil
+	init, procs, nases := h.init, h.procs, h.nases
+	h.init, h.procs, h.nases, h.daemon = nil, nil, nil, nil
 	h.mu.Unlock()
 	if init == nil {
 		return nil
 	}
-	err := init.stop()
+
+	// A process that is blocked in a NAS dies only after its server.
+	_ = init.cmd.Process.Kill()
+	var err error
+	for _, n := range nases {
+		err = errors.Join(err, n.server.stop())
+	}
+
+	err = errors.Join(err, init.stop())
 	for _, p := range procs {
 		<-p.done
 	}

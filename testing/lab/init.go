@@ -24,6 +24,7 @@ type hostConf struct {
 	Cgroups []hierarchy
 	Hosts   string // text of /etc/hosts
 	Resolv  string // text of /etc/resolv.conf
+	UUID    string // the firmware's product UUID
 }
 
 // bootMain waits until the parent has moved it into the host's cgroup, creates a cgroup namespace there and execs
@@ -90,7 +91,7 @@ func setUpHost(c hostConf) error {
 	if err := unix.Sethostname([]byte(c.Name)); err != nil {
 		return fmt.Errorf("set host name: %w", err)
 	}
-	steps := []func(hostConf) error{privateMounts, dropForeign, mountSystem, mountState, mountEtc, leafCgroup, shareMounts}
+	steps := []func(hostConf) error{privateMounts, dropForeign, mountSystem, mountFirmware, mountState, mountEtc, leafCgroup, shareMounts}
 	for _, s := range steps {
 		if err := s(c); err != nil {
 			return err
@@ -164,6 +165,22 @@ func mountSystem(c hostConf) error {
 	return nil
 }
 
+// mountFirmware gives the host a product UUID of its own. Of the other classes of devices, only the links stay.
+func mountFirmware(c hostConf) error {
+	links, err := os.Open("/sys/class/net")
+	if err != nil {
+		return err
+	}
+	defer links.Close()
+
+	if err := mount("tmpfs", "/sys/class", "tmpfs", 0, "mode=755"); err != nil {
+		return err
+	}
+	return errors.Join(
+		os.MkdirAll("/sys/class/dmi/id", 0o755), os.WriteFile("/sys/class/dmi/id/product_uuid", []byte(c.UUID+"\n"), 0o400),
+		os.Mkdir("/sys/class/net", 0o755), mount(fmt.Sprint("/proc/self/fd/", links.Fd()), "/sys/class/net", "", unix.MS_BIND, ""))
+}
+
 // optionalSys mounts a file system below /sys if the kernel has it.
 func optionalSys(fsType string) {
 	at := map[string]string{"bpf": "/sys/fs/bpf", "tracefs": "/sys/kernel/tracing", "securityfs": "/sys/kernel/security"}[fsType]
@@ -204,7 +221,7 @@ func mountState(c hostConf) error {
 	}
 	disk := filepath.Join(c.Dir, "data")
 	err := errors.Join(os.MkdirAll("/run/lock", 0o755), os.MkdirAll("/run/netns", 0o755),
-		os.MkdirAll("/var/lib/minictl", 0o755), os.MkdirAll(disk, 0o755))
+		os.MkdirAll("/var/lib/minictl", 0o755), os.MkdirAll(disk, 0o755), os.Symlink(filepath.Join(c.Dir, clockFile), clockLink))
 	if err != nil {
 		return err
 	}

@@ -25,6 +25,7 @@ const (
 	roleRouter   = "router"    // a router's namespace
 	roleBoot     = "host-boot" // a host's pid 1 before it has its cgroup namespace
 	roleHost     = "host"      // a host's pid 1
+	roleNAS      = "nas"       // the server of a file system that can hang
 )
 
 // Main runs a package's tests with the lab available; TestMain calls it and nothing else. It does not return.
@@ -51,6 +52,8 @@ func Reexec() {
 		err = bootMain()
 	case roleHost:
 		err = hostMain()
+	case roleNAS:
+		err = nasMain()
 	default:
 		err = fmt.Errorf("unknown role %q", role)
 	}

@@ -60,7 +60,7 @@ func plainSwitch() error {
 // plug connects a host's eth0 to a bridge port named after the host.
 func (u *underlay) plug(h *Host) error {
 	// A machine keeps its MAC over a reboot. With a new one, its neighbours would miss it for half a minute.
-	mac := fmt.Sprintf("02:00:c0:a8:00:%02x", slices.Index(h.lab.hosts, h))
+	mac := fmt.Sprintf("02:%02x:c0:a8:00:%02x", h.replaced, slices.Index(h.lab.hosts, h))
 	if err := batch(u.pid(), h.lay("eth0", mac, h.pid())); err != nil {
 		return err
 	}

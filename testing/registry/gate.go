@@ -3,6 +3,7 @@ package registry
 import (
 	"context"
 	"io"
+	"math"
 	"net/http"
 	"net/http/httputil"
 	"net/url"
@@ -19,6 +20,9 @@ type Gate struct {
 	asked   []Request
 	cut     map[string]int64         // by digest: bytes of its blob that pass
 	held    map[string]chan struct{} // by digest: closed when its answer may pass
+	stalled map[string]stall         // by digest
+	hung    chan struct{}            // closed when requests may pass again; nil before Hang
+	waiting int                      // requests that Hang or Stall holds
 	no      []refusal
 	now     int // blob downloads in flight
 	most    int
@@ -36,6 +40,7 @@ func (r *Registry) Gate() *Gate {
 		proxy:   httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: r.Addr}),
 		cut:     map[string]int64{},
 		held:    map[string]chan struct{}{},
+		stalled: map[string]stall{},
 		changed: make(chan struct{}),
 	}
 	if d := r.opts.Dial; d != nil {
@@ -148,13 +153,17 @@ func (g *Gate) Asked(digest string) []Request {
 
 // ServeHTTP implements http.Handler.
 func (g *Gate) ServeHTTP(w http.ResponseWriter, req *http.Request) {
+	if !g.wait(req, g.hanging()) {
+		return
+	}
+
 	_, digest, blob := strings.Cut(req.URL.Path, "/blobs/")
 	blob = blob && req.Method == http.MethodGet
 
 	g.mu.Lock()
 	g.asked = append(g.asked, Request{req.Method, req.URL.Path, req.Header.Get("Range")})
 	limit, cut := g.cut[digest]
-	held := g.held[digest]
+	held, stall := g.held[digest], g.stalled[digest]
 
 	if blob {
 		g.now++
@@ -190,15 +199,19 @@ func (g *Gate) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		if limit == 0 {
 			panic(http.ErrAbortHandler)
 		}
-		w = &short{ResponseWriter: w, left: limit}
+		w = &short{ResponseWriter: w, left: limit, then: func() bool { return false }}
+	}
+	if stall.over != nil {
+		w = &short{ResponseWriter: w, left: stall.after, then: func() bool { return g.wait(req, stall.over) }}
 	}
 	g.proxy.ServeHTTP(w, req)
 }
 
-// short breaks the connection after some bytes.
+// short interrupts an answer after some bytes.
 type short struct {
 	http.ResponseWriter
 	left int64
+	then func() bool // reports whether the rest follows; otherwise the connection breaks
 }
 
 // Write implements io.Writer.
@@ -207,7 +220,14 @@ func (s *short) Write(b []byte) (int, error) {
 		s.left -= int64(len(b))
 		return s.ResponseWriter.Write(b)
 	}
-	_, _ = s.ResponseWriter.Write(b[:s.left])
+
+	first, _ := s.ResponseWriter.Write(b[:s.left])
 	_ = http.NewResponseController(s.ResponseWriter).Flush()
-	panic(http.ErrAbortHandler)
+	if !s.then() {
+		panic(http.ErrAbortHandler)
+	}
+
+	s.left = math.MaxInt64
+	rest, err := s.ResponseWriter.Write(b[first:])
+	return first + rest, err
 }
