@@ -233,7 +233,7 @@ func (g *Gossip) SetKeys(keys [][]byte) error {
 		return fmt.Errorf("change gossip keys: %w", err)
 	}
 
-	for _, old := range g.keyring.GetKeys() {
+	for _, old := range slices.Clone(g.keyring.GetKeys()) { // RemoveKey shifts the ring's own array
 		if !contains(keys, old) {
 			if err := g.keyring.RemoveKey(old); err != nil {
 				return fmt.Errorf("change gossip keys: %w", err)

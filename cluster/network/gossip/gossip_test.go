@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -523,4 +524,42 @@ func TestStoppedIsSilent(t *testing.T) {
 			time.Sleep(time.Minute) //nolint:forbidigo // of the bubble
 		})
 	}
+}
+
+// TestDroppedKeys: however many keys are dropped at once, a member that has only one of them is not heard.
+func TestDroppedKeys(t *testing.T) {
+	for old := byte(2); old <= 5; old++ {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWire()
+			a := start(t, w, 1, 2, metaOf("c", "1.a"), key(1), key(2), key(3), key(4), key(5))
+			if err := a.SetKeys([][]byte{key(1)}); err != nil {
+				t.Fatal(err)
+			}
+
+			b := start(t, w, 2, 2, metaOf("c", "1.a"), key(old))
+			time.Sleep(time.Minute) //nolint:forbidigo // of the bubble
+			if a.hasHeard(b.id) {
+				t.Errorf("key %d is still accepted", old)
+			}
+			stopAll(t, []*member{a, b})
+		})
+	}
+}
+
+// TestRepeatedComplaints: each kind is a warning once an hour, with the number of those in between.
+func TestRepeatedComplaints(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out strings.Builder
+		logger := newLogger(slog.New(slog.NewTextHandler(&out, nil)))
+		for i := range 3601 {
+			logger.Printf("[ERR] memberlist: Failed to send UDP ping: write udp 10.0.0.1:%d", i)
+			logger.Printf("[ERR] memberlist: Decrypt packet failed: %d", i)
+			time.Sleep(time.Second) //nolint:forbidigo // of the bubble
+		}
+
+		got := out.String()
+		if strings.Count(got, "\n") != 4 || !strings.Contains(got, `level=WARN msg="Decrypt packet failed: 3600" repeats=3599`) {
+			t.Errorf("the log has %d lines:\n%.1000s", strings.Count(got, "\n"), got)
+		}
+	})
 }

@@ -2,25 +2,50 @@ package gossip
 
 import (
 	"bytes"
-	"context"
 	"log"
 	"log/slog"
 	"strings"
+	"time"
 )
 
+// warnEvery is how often one of memberlist's complaints is a warning. It repeats them for every packet that a firewall refuses,
+// or that a stranger sends.
+const warnEvery = time.Hour
+
 // newLogger turns memberlist's lines ("[WARN] memberlist: text") into records of to.
-func newLogger(to *slog.Logger) *log.Logger { return log.New(lineWriter{to}, "", 0) }
+func newLogger(to *slog.Logger) *log.Logger {
+	return log.New(&lineWriter{log: to, warned: map[string]warning{}}, "", log.Lshortfile)
+}
 
-type lineWriter struct{ log *slog.Logger }
+type lineWriter struct {
+	log    *slog.Logger
+	warned map[string]warning // by the place in memberlist's source, since the texts vary without limit
+}
 
-// Write takes one line, as log.Logger calls it.
-func (w lineWriter) Write(p []byte) (int, error) {
-	level, text := splitLine(p)
+// warning is the last one of its kind.
+type warning struct {
+	at      time.Time
+	repeats int // since then
+}
+
+// Write takes one line, as log.Logger calls it: never twice at once.
+func (w *lineWriter) Write(p []byte) (int, error) {
+	place, line, _ := bytes.Cut(p, []byte(": "))
+	level, text := splitLine(line)
 	if strings.Contains(text, `unacceptable label ""`) { // the caller has given up before its first byte
 		level = slog.LevelDebug
 	}
 
-	w.log.Log(context.Background(), level, text)
+	switch last, seen := w.warned[string(place)]; {
+	case level == slog.LevelDebug:
+		w.log.Debug(text)
+	case seen && time.Since(last.at) < warnEvery:
+		w.warned[string(place)] = warning{last.at, last.repeats + 1}
+		w.log.Debug(text)
+	default:
+		w.warned[string(place)] = warning{at: time.Now()}
+		w.log.Warn(text, "repeats", last.repeats)
+	}
 	return len(p), nil
 }
 
