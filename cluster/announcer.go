@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"net/netip"
-	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -60,9 +59,7 @@ func (an *Announcer) SetLabels(pairs []string) {
 // SetRoutes announces the prefixes that this host routes elsewhere. The node record is updated in the background, and
 // only if the routes have changed.
 func (an *Announcer) SetRoutes(routes []netip.Prefix) {
-	routes = slices.Clone(routes)
-	slices.SortFunc(routes, netip.Prefix.Compare)
-	routes = slices.Compact(routes)
+	routes = node.MergeRoutes(routes)
 
 	changed := an.local.SetSelf(func(self *Node) { self.Routes = routes })
 	// The first call always writes, because the previous daemon may have died before its update was committed.

@@ -7,23 +7,34 @@ import (
 	"slices"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/vishvananda/netlink"
 )
 
 // Routes returns the destinations and gateways in the main table, which address pools must avoid. It omits default
-// routes and IPv6 link-local, multicast and loopback prefixes.
-func (c *Conn) Routes() ([]netip.Prefix, error) {
+// routes, IPv6 link-local, multicast and loopback prefixes, and the routes of the named links.
+func (c *Conn) Routes(except ...string) ([]netip.Prefix, error) {
 	routes, err := dump(func() ([]netlink.Route, error) { return c.h.RouteList(nil, netlink.FAMILY_ALL) })
 	if err != nil {
 		return nil, err
 	}
 
+	for _, name := range except {
+		link, err := c.Link(name)
+		if err == nil {
+			routes = slices.DeleteFunc(routes, func(r netlink.Route) bool { return r.LinkIndex == link.Index })
+		} else if !errdefs.IsNotFound(err) {
+			return nil, err
+		}
+	}
+
 	var out []netip.Prefix
+	seen := map[netip.Prefix]bool{}
 	add := func(p netip.Prefix) {
 		a := p.Addr()
 		everywhere := a.Is6() && (a.IsLinkLocalUnicast() || a.IsMulticast() || a.IsLoopback())
-		if p.IsValid() && p.Bits() > 0 && !everywhere && !slices.Contains(out, p) {
-			out = append(out, p)
+		if p.IsValid() && p.Bits() > 0 && !everywhere && !seen[p] {
+			out, seen[p] = append(out, p), true
 		}
 	}
 

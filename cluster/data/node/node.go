@@ -49,7 +49,7 @@ type Node struct {
 
 	// Labels are the daemon's own, from its configuration.
 	Labels map[string]string `json:"labels,omitempty"`
-	// Routes are the prefixes that the host routes elsewhere, sorted. No network may use them.
+	// Routes are the prefixes that the host routes elsewhere, as MergeRoutes leaves them. No network may use them.
 	Routes []netip.Prefix `json:"routes,omitempty"`
 }
 
