@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
@@ -82,4 +83,27 @@ func TestOwnAddressChanges(t *testing.T) {
 			t.Errorf("b sees a at %s", got)
 		}
 	})
+}
+
+// TestSecondAddress: a host answers from the address that it was called at, the only one that the caller's router lets back in.
+func TestSecondAddress(t *testing.T) {
+	for _, second := range []string{"192.168.66.99/24", "fd00:66::99/64 nodad preferred_lft 0"} {
+		t.Run(second[:4], func(t *testing.T) {
+			eachKind(t, 2, func(t *testing.T, hosts []*host) {
+				a, b := hosts[0], hosts[1]
+				netdrivertest.MustRun(t, a.Path, "ip address add dev eth0 "+second)
+				netdrivertest.MustRun(t, b.Path, "nft table inet router { chain in { type filter hook input priority 0; udp dport 7947 ct state new drop; }; }")
+
+				floating := netip.MustParsePrefix(strings.Fields(second)[0]).Addr()
+				a.spec.Peers[0].Endpoint, b.spec.Peers[0].Endpoint = netip.AddrPort{}, netip.AddrPortFrom(floating, port)
+				setAll(hosts)
+
+				b.mustReach(a.direct())
+				a.mustReach(b.direct())
+				if got := b.sees(a).Endpoint.Addr(); got != floating {
+					t.Errorf("b sees a at %s", got)
+				}
+			})
+		})
+	}
 }

@@ -7,7 +7,6 @@ import (
 	"runtime/debug"
 
 	"golang.org/x/sys/unix"
-	"golang.zx2c4.com/wireguard/conn"
 	"golang.zx2c4.com/wireguard/device"
 )
 
@@ -43,7 +42,7 @@ func serve() error {
 		return err
 	}
 
-	udp := &sockets{Bind: conn.NewStdNetBind(), sending: &link.sending, receiving: &link.receiving}
+	udp := &sockets{sending: &link.sending, receiving: &link.receiving}
 	dev := device.NewDevice(link, udp, device.NewLogger(device.LogLevelSilent, ""))
 	if err := dev.Up(); err != nil {
 		return err

@@ -3,46 +3,67 @@ package userspace
 import (
 	"errors"
 	"net"
-	"reflect"
+	"net/netip"
 	"sync/atomic"
 
+	"golang.org/x/sys/unix"
 	"golang.zx2c4.com/wireguard/conn"
 )
 
-// sockets are wireguard-go's UDP sockets, with a bound on what they take in, and ways around the packets that they would lose.
+// sockets are the device's UDP sockets, one for each IP family, with a bound on what they take in.
+//
+// They stand in for wireguard-go's own, which forget the address that a packet was sent to. The answer must come from that
+// address, as the kernel's WireGuard has it, or the peer's router drops it.
 type sockets struct {
-	conn.Bind
 	sending, receiving *backlog
 
-	senders atomic.Pointer[senders] // nil until Open
+	four, six atomic.Pointer[socket] // nil while closed, and for a family that the kernel lacks
 }
 
-// senders share one pair of sockets. A StdNetBind reuses its buffers for addresses, and one that has held an IPv4 address
-// takes only four bytes of an IPv6 address. So each family is sent through a copy with buffers of its own.
-type senders struct{ v4, v6 conn.StdNetBind }
+// Open opens the sockets on a port. Port 0, with which the device starts, may become another in each family.
+func (s *sockets) Open(port uint16) (receivers []conn.ReceiveFunc, actual uint16, err error) {
+	for _, family := range []struct {
+		six  bool
+		slot *atomic.Pointer[socket]
+	}{{true, &s.six}, {false, &s.four}} {
+		sock, err := listen(family.six, port)
+		if errors.Is(err, unix.EAFNOSUPPORT) {
+			continue
+		}
+		if err != nil {
+			return nil, 0, errors.Join(err, s.Close())
+		}
 
-// Open opens the sockets on a port.
-func (s *sockets) Open(port uint16) ([]conn.ReceiveFunc, uint16, error) {
-	receivers, port, err := s.Bind.Open(port)
-	if err != nil {
-		return nil, 0, err
-	}
-
-	// The original never sends, and does not yet receive: its locks are free, and its pool of addresses is empty.
-	next := new(senders)
-	reflect.ValueOf(&next.v4).Elem().Set(reflect.ValueOf(s.Bind).Elem())
-	reflect.ValueOf(&next.v6).Elem().Set(reflect.ValueOf(s.Bind).Elem())
-	s.senders.Store(next)
-
-	for i, receive := range receivers {
-		receivers[i] = func(bufs [][]byte, sizes []int, from []conn.Endpoint) (int, error) {
+		family.slot.Store(sock)
+		actual = sock.port()
+		receivers = append(receivers, func(bufs [][]byte, sizes []int, from []conn.Endpoint) (int, error) {
 			s.receiving.wait()
-			n, err := receive(bufs, sizes, from)
+			n, err := sock.receive(bufs, sizes, from)
 			s.receiving.add(n)
 			return n, err
+		})
+	}
+	return receivers, actual, nil
+}
+
+// Close closes the sockets, if they are open.
+func (s *sockets) Close() (err error) {
+	for _, sock := range []*socket{s.four.Swap(nil), s.six.Swap(nil)} {
+		if sock != nil {
+			err = errors.Join(err, sock.udp.Close())
 		}
 	}
-	return receivers, port, nil
+	return err
+}
+
+// SetMark gives the packets a firewall mark.
+func (s *sockets) SetMark(mark uint32) (err error) {
+	for _, sock := range []*socket{s.four.Load(), s.six.Load()} {
+		if sock != nil {
+			err = errors.Join(err, sock.set(unix.SOL_SOCKET, unix.SO_MARK, int(mark)))
+		}
+	}
+	return err
 }
 
 // Send sends packets to one endpoint.
@@ -50,31 +71,41 @@ func (s *sockets) Send(bufs [][]byte, to conn.Endpoint) error {
 	s.sending.begin()
 	defer s.sending.end(len(bufs))
 
-	both := s.senders.Load()
-	if both == nil {
+	sock := s.four.Load()
+	if to.DstIP().Is6() {
+		sock = s.six.Load()
+	}
+	if sock == nil {
 		return net.ErrClosed
 	}
+	return sock.send(bufs, to.(*endpoint))
+}
 
-	sender := &both.v4
-	if to.DstIP().Is6() {
-		sender = &both.v6
-	}
+// BatchSize returns how many packets are sent or received at once, at most.
+func (*sockets) BatchSize() int { return conn.IdealBatchSize }
 
-	err := sender.Send(bufs, to)
-	if retried := new(conn.ErrUDPGSODisabled); err == nil || errors.As(err, retried) {
-		return err
-	}
+// ParseEndpoint reads an address with a port.
+func (*sockets) ParseEndpoint(text string) (conn.Endpoint, error) {
+	peer, err := netip.ParseAddrPort(text)
+	return &endpoint{peer: peer}, err
+}
 
-	// The kernel refuses a batch whose packets exceed the path's MTU, but fragments single ones. It also refuses the source
-	// address that the peer last wrote to, if the host has lost it.
-	for i := range bufs {
-		if sender.Send(bufs[i:i+1], to) == nil {
-			continue
-		}
-		to = &conn.StdNetEndpoint{AddrPort: to.(*conn.StdNetEndpoint).AddrPort}
-		if err := sender.Send(bufs[i:i+1], to); err != nil {
-			return err
-		}
+// endpoint is where a peer is, and which of this host's addresses it last wrote to. It implements conn.Endpoint.
+type endpoint struct {
+	peer    netip.AddrPort
+	own     netip.Addr  // invalid: the route chooses
+	cleared atomic.Bool // own no longer counts
+}
+
+func (e *endpoint) ClearSrc()           { e.cleared.Store(true) }
+func (e *endpoint) SrcToString() string { return e.SrcIP().String() }
+func (e *endpoint) DstToString() string { return e.peer.String() }
+func (e *endpoint) DstToBytes() []byte  { return e.peer.AppendTo(nil) }
+func (e *endpoint) DstIP() netip.Addr   { return e.peer.Addr() }
+
+func (e *endpoint) SrcIP() netip.Addr {
+	if e.cleared.Load() {
+		return netip.Addr{}
 	}
-	return nil
+	return e.own
 }
