@@ -34,7 +34,7 @@ func flushUntranslated(ctx context.Context, sp spec) error {
 		inside = append(inside, masqueraded(f, sp.sortedBridges())...)
 	}
 
-	staleMesh := staleMeshFlows(nil, sp.mesh.Ports)
+	staleMesh := staleMeshFlows(nil, sp.mesh.Ports, sp.mesh.Transit)
 
 	_, err := nl.DeleteFlows(ctx, func(f nl.Flow) bool {
 		private := f.Proto != protocols["tcp"] && f.Reply.Dst == f.Orig.Src &&

@@ -38,6 +38,7 @@ type Mesh struct {
 	Interface  string // empty if there is no mesh
 	MTU        int    // bytes
 	Subnets    []netip.Prefix
+	Transit    []netip.Prefix // in whole bytes: the destinations that connections get on their way to a neighbour
 	Neighbours []Neighbour
 	Ports      []MeshPort
 }
@@ -88,7 +89,7 @@ func (f *Firewall) SetMesh(ctx context.Context, m Mesh) error {
 		return err
 	}
 
-	if stale := staleMeshFlows(before.Ports, m.Ports); stale != nil {
+	if stale := staleMeshFlows(before.Ports, m.Ports, before.Transit); stale != nil {
 		if _, err := nl.DeleteFlows(ctx, stale); err != nil {
 			f.log.WarnContext(ctx, "stale UDP connections stay until they expire", "err", err)
 		}
@@ -97,8 +98,9 @@ func (f *Firewall) SetMesh(ctx context.Context, m Mesh) error {
 }
 
 // staleMeshFlows returns a filter for UDP flows whose destination is no longer a target of their port. It returns nil
-// if no UDP port changed.
-func staleMeshFlows(before, after []MeshPort) func(nl.Flow) bool {
+// if no UDP port changed. A neighbour's flow stays unless another container here can take it: what its container still sends
+// would otherwise count as a new flow, and go straight to the client.
+func staleMeshFlows(before, after []MeshPort, transit []netip.Prefix) func(nl.Flow) bool {
 	was, is := udpPorts(before), udpPorts(after)
 	targets := map[uint16][]netip.AddrPort{}
 	for _, s := range slices.Concat(before, after) {
@@ -118,8 +120,16 @@ func staleMeshFlows(before, after []MeshPort) func(nl.Flow) bool {
 		}
 	}
 
+	local := func(a netip.AddrPort) bool {
+		return !slices.ContainsFunc(transit, func(p netip.Prefix) bool { return p.Contains(a.Addr()) })
+	}
+
 	return func(f nl.Flow) bool {
 		now, changed := targets[f.Orig.Dst.Port()]
+		if !local(f.Orig.Dst) && !slices.ContainsFunc(now, local) {
+			return false
+		}
+
 		passing := f.Reply.Src == f.Orig.Dst && f.Reply.Dst != f.Orig.Src
 		return changed && f.Proto == protocols["udp"] && !passing && !slices.Contains(now, f.Reply.Src)
 	}
@@ -136,7 +146,7 @@ func udpPorts(ports []MeshPort) map[uint16]MeshPort {
 }
 
 func (m Mesh) equal(o Mesh) bool {
-	return m.Interface == o.Interface && m.MTU == o.MTU && slices.Equal(m.Subnets, o.Subnets) &&
+	return m.Interface == o.Interface && m.MTU == o.MTU && slices.Equal(m.Subnets, o.Subnets) && slices.Equal(m.Transit, o.Transit) &&
 		slices.EqualFunc(m.Neighbours, o.Neighbours, Neighbour.equal) && slices.EqualFunc(m.Ports, o.Ports, MeshPort.equal)
 }
 
@@ -159,7 +169,11 @@ type meshRules struct {
 //
 // Incoming packets are marked as early as possible, so that they pass other programs' reverse path filters (firewalld's
 // IPv6_rpfilter). VPNs overwrite marks at priority mangle, so the one that counts for routing is set after that.
-func (l *layout) planMesh(t *nftables.Table, m Mesh, nats []nat) (r meshRules) {
+func (l *layout) planMesh(t *nftables.Table, m Mesh, ifs interfaces, nats []nat) (r meshRules) {
+	// Without its route, a forwarded connection would take the host's default route, in clear. The replies of one outlive the mesh.
+	astray := rule([]expr.Any{meta(expr.MetaKeyOIFNAME, reg1), notIn(ifs.bridges)}, drop())
+	strayReply := rule(fromNeighbour(), isReply(), astray)
+	r.forward = [][]expr.Any{strayReply}
 	if m.Interface == "" {
 		return r
 	}
@@ -181,13 +195,18 @@ func (l *layout) planMesh(t *nftables.Table, m Mesh, nats []nat) (r meshRules) {
 
 	// The host's own ICMP errors take the same route if they are for the client, but not if they are for the container.
 	l.base(t, "mesh_errors", nftables.ChainTypeRoute, nftables.ChainHookOutput, afterMangle, rule(isReply(), restoreMark()))
-	l.base(t, "mesh_size", nftables.ChainTypeFilter, nftables.ChainHookPostrouting, *nftables.ChainPriorityMangle,
-		rule(nats[0].Match(), to, clampMSS(m.MTU-headers4)), rule(nats[1].Match(), to, clampMSS(m.MTU-headers6)))
 
-	r.forward = [][]expr.Any{
+	leaving := [][]expr.Any{rule(nats[0].Match(), to, clampMSS(m.MTU-headers4)), rule(nats[1].Match(), to, clampMSS(m.MTU-headers6))}
+	leaving = append(leaving, strayReply) // again, for the host's errors, which quote the client's data
+	for _, p := range m.Transit {
+		leaving = append(leaving, rule(destinationIn(p), ctDNAT(), astray))
+	}
+	l.base(t, "mesh_leave", nftables.ChainTypeFilter, nftables.ChainHookPostrouting, *nftables.ChainPriorityMangle, leaving...)
+
+	r.forward = append(r.forward,
 		rule(from, noDNAT(), drop()),
 		rule(from, to, drop()), // the neighbour does not know yet that the last local target is gone
-	}
+	)
 	r.toHost = [][]expr.Any{rule(from, nats[1].icmp(), ctState(expr.CtStateBitUNTRACKED), accept()), rule(from, drop())}
 	r.leave = [][]expr.Any{rule(to, sourceIsLocal(), masquerade())}
 
@@ -321,12 +340,24 @@ func setPacketMark() []expr.Any {
 
 // restoreMark marks the packet if its connection has a mesh mark.
 func restoreMark() []expr.Any {
-	return append([]expr.Any{
+	return rule(fromNeighbour(), []expr.Any{&expr.Ct{Key: expr.CtKeyMARK, Register: reg1}}, setPacketMark())
+}
+
+// fromNeighbour matches the packets of connections that have a mesh mark.
+func fromNeighbour() []expr.Any {
+	return []expr.Any{
 		&expr.Ct{Key: expr.CtKeyMARK, Register: reg1},
 		&expr.Bitwise{SourceRegister: reg1, DestRegister: reg1, Len: 4, Mask: nft.Native(MeshMask), Xor: nft.Native(0)},
 		equals(nft.Native(MeshMarks)...),
-		&expr.Ct{Key: expr.CtKeyMARK, Register: reg1},
-	}, setPacketMark()...)
+	}
+}
+
+// destinationIn matches packets for a prefix of whole bytes.
+func destinationIn(p netip.Prefix) []expr.Any {
+	f, length := nft.FamilyOf(p.Addr()), p.Bits()/8
+	return append(f.Match(),
+		&expr.Payload{DestRegister: reg1, Base: expr.PayloadBaseNetworkHeader, Offset: f.Dst, Len: uint32(length)},
+		equals(p.Addr().AsSlice()[:length]...))
 }
 
 // isReply matches packets on their way to the side that opened the connection.

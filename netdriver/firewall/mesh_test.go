@@ -14,6 +14,7 @@ import (
 func meshSpec() Mesh {
 	to := func(addr string, weight int) Target { return Target{netip.MustParseAddrPort(addr), weight} }
 	return Mesh{
+		Transit:   []netip.Prefix{netip.MustParsePrefix("240.0.0.0/8"), netip.MustParsePrefix("fd00:9::6d69:0:0:0/96")},
 		Interface: "mc-ingress", MTU: 1450, Subnets: prefixes("10.0.0.0/24", "fd00:9::/64"),
 		Neighbours: []Neighbour{
 			{MAC: net.HardwareAddr{2, 0x42, 10, 0, 0, 3}, Mark: MeshMarks | 3, Via: addrs("240.1.2.3", "fd00:9::1:3"), Own: addrs("192.0.2.3", "2001:db8::3")},
@@ -88,10 +89,10 @@ func TestSteadySender(t *testing.T) {
 func TestStaleSpread(t *testing.T) {
 	now := meshSpec().Ports
 	before := []MeshPort{now[0], {Proto: "udp", Port: 53, Targets: []Target{{netip.MustParseAddrPort("172.18.0.9:5353"), 1}, now[1].Targets[0]}}}
-	if staleMeshFlows(now, now) != nil {
+	if staleMeshFlows(now, now, nil) != nil {
 		t.Error("streams are looked through when no port has changed")
 	}
-	stale := staleMeshFlows(before, now)
+	stale := staleMeshFlows(before, now, nil)
 
 	flow := func(proto uint8, to, by, client string) nl.Flow {
 		f := nl.Flow{Proto: proto}

@@ -93,7 +93,7 @@ func (l *layout) planBridges(t *nftables.Table, sp spec, ifs interfaces) {
 		nats = append(nats, l.natSets(t, f, sp))
 	}
 
-	mesh := l.planMesh(t, sp.mesh, nats)
+	mesh := l.planMesh(t, sp.mesh, ifs, nats)
 	begin, beginWith := l.planQuota(t, sp.quota, ifs.bridges)
 	l.prerouting(t, loopbackRules(ifs, nats[0])...)
 

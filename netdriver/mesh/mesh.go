@@ -16,6 +16,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"slices"
 	"sync"
@@ -59,7 +60,7 @@ func (m *Mesh) Sandbox() (netdriver.Sandbox, error) {
 	return netdriver.Sandbox{ID: "host", Path: fmt.Sprintf("/proc/self/fd/%d", m.home.Fd())}, nil
 }
 
-// Set applies a spec. The interface must exist. Routes are added before, and removed after, the rules that need them.
+// Set applies a spec. The interface must exist if the host has addresses. Routes are added before, and removed after, the rules that need them.
 func (m *Mesh) Set(ctx context.Context, spec Spec) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -74,11 +75,29 @@ func (m *Mesh) Set(ctx context.Context, spec Spec) error {
 func (m *Mesh) Clear(ctx context.Context) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if err := errors.Join(m.firewall.SetMesh(ctx, firewall.Mesh{}), Prune()); err != nil {
+	if err := errors.Join(m.endForwarded(ctx), m.firewall.SetMesh(ctx, firewall.Mesh{}), Prune()); err != nil {
 		return fmt.Errorf("leave the other hosts' ports: %w", err)
 	}
 	m.spec = nil
 	return nil
+}
+
+// endForwarded ends the connections that this host forwards to others. They would keep their transit addresses, and find the
+// default route.
+func (m *Mesh) endForwarded(ctx context.Context) error {
+	if m.spec == nil {
+		return nil
+	}
+
+	transit := m.spec.transit()
+	if err := m.firewall.SetMesh(ctx, firewall.Mesh{Interface: m.spec.Interface, Transit: transit}); err != nil { // no new ones
+		return err
+	}
+
+	_, err := nl.DeleteFlows(ctx, func(f nl.Flow) bool {
+		return f.Reply.Src != f.Orig.Dst && slices.ContainsFunc(transit, func(p netip.Prefix) bool { return p.Contains(f.Reply.Src.Addr()) })
+	})
+	return err
 }
 
 // Repair undoes outside changes to the routes and routing rules and returns their number. The firewall repairs the
@@ -104,16 +123,7 @@ func (m *Mesh) apply(ctx context.Context, spec Spec) (changed int, err error) {
 	}
 	defer c.Close()
 
-	link, err := c.Link(spec.Interface)
-	if err != nil {
-		return 0, err
-	}
-
-	if err := setSysctls(spec); err != nil {
-		return 0, err
-	}
-
-	haveRoutes, err := c.GatewayRoutes(link.Index)
+	link, haveRoutes, err := prepare(c, spec)
 	if err != nil {
 		return 0, err
 	}
@@ -158,6 +168,23 @@ func (m *Mesh) apply(ctx context.Context, spec Spec) (changed int, err error) {
 		}
 	}
 	return len(newRoutes) + len(oldRoutes) + damage(rules, haveRules), errors.Join(errs...)
+}
+
+// prepare sets the interface up for forwarding, and returns it with its routes.
+func prepare(c *nl.Conn, spec Spec) (link nl.Link, routes []nl.GatewayRoute, err error) {
+	if len(spec.Self.Addresses) == 0 {
+		return link, nil, nil
+	}
+
+	if link, err = c.Link(spec.Interface); err != nil {
+		return link, nil, err
+	}
+	if err := setSysctls(spec); err != nil {
+		return link, nil, err
+	}
+
+	routes, err = c.GatewayRoutes(link.Index)
+	return link, routes, err
 }
 
 // setSysctls enables forwarding, loose reverse path filtering for forwarded clients, and route_localnet for replies to

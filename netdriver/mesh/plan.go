@@ -15,7 +15,7 @@ type Spec struct {
 	Interface string // this host's interface on the ingress network
 	MTU       int    // bytes
 	Subnets   []netip.Prefix
-	Self      Host
+	Self      Host // without Addresses, the host is not on the network, and serves the ports only from its own containers
 	Others    []Host
 	Ports     []Port
 }
@@ -50,7 +50,7 @@ type plan struct {
 
 // derive computes the plan. It skips a host whose number collides with an earlier one's.
 func derive(spec Spec) plan {
-	p := plan{mesh: firewall.Mesh{Interface: spec.Interface, MTU: spec.MTU, Subnets: spec.Subnets}}
+	p := plan{mesh: firewall.Mesh{Interface: spec.Interface, MTU: spec.MTU, Subnets: spec.Subnets, Transit: spec.transit()}}
 	self, seen := spec.number(spec.Self), map[uint16]bool{}
 	transit := map[netip.Addr][]netip.Addr{} // a host's transit addresses, by each of its ingress addresses
 	for _, h := range spec.Others {
@@ -136,6 +136,17 @@ func (spec Spec) number(h Host) uint16 {
 
 // TransitRange contains all IPv4 transit addresses. The IPv6 ones lie in the ingress network's subnet.
 var TransitRange = netip.PrefixFrom(netip.AddrFrom4([4]byte{240}), 8)
+
+// transit returns the prefixes of all transit addresses.
+func (spec Spec) transit() []netip.Prefix {
+	out := []netip.Prefix{TransitRange}
+	for _, s := range spec.Subnets {
+		if s.Addr().Is6() {
+			out = append(out, netip.PrefixFrom(transitAddr(s.Addr(), 0, 0), 96))
+		}
+	}
+	return out
+}
 
 // transitAddr returns the destination that one host gives to connections it forwards to another. No interface holds the
 // address: a route leads it to the receiver, which translates it on arrival. Each pair of hosts has its own address, or
