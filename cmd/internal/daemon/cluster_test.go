@@ -12,7 +12,7 @@ import (
 // Whoever opens a call to workers must have its handler keep them to their own affairs, and say so here.
 func TestWhatWorkersMayCall(t *testing.T) {
 	open := []string{
-		"stream/doctor-survey", "stream/doctor-watch", "stream/image", "stream/image-blob", "stream/volume-move",
+		"stream/doctor-problems", "stream/doctor-survey", "stream/doctor-watch", "stream/image", "stream/image-blob", "stream/volume-move",
 		"volume-move/check", "volume-move/commit", "volume-move/expect", "volume-move/fetch", "volume-move/outcome", "volume-move/read",
 		"volume-copy/capture", "volume-copy/fetch", "volume-copy/index", "volume-copy/pass",
 		"needs",                       // answers only about the one volume or image that the caller names

@@ -39,11 +39,16 @@ func (d *daemon) newOverview() *overview.Overview {
 			}
 			return ids
 		},
-		DaemonDown: func(id string) bool { return cluster.StateOf(d.cluster.View.Members(), id) == cluster.DaemonDown },
+		DaemonDown: daemonDown(d.cluster),
 		Ask: func(ctx context.Context, id string, request overview.Request) (overview.Report, error) {
 			return overview.Call.Do(ctx, d.cluster.Peers, cluster.NodeID(id), request)
 		},
 	})
+}
+
+// daemonDown tells whether a member lacks only its daemon.
+func daemonDown(cl *cluster.Cluster) func(id string) bool {
+	return func(id string) bool { return cluster.StateOf(cl.View.Members(), id) == cluster.DaemonDown }
 }
 
 // reporter returns the back end that says which tasks serve.

@@ -23,6 +23,7 @@ import (
 
 func (d *daemon) serve(ctx context.Context) error {
 	h, o := d.host, d.newOverview()
+	d.survey.SetStatus(o)
 	keeper := control.NewKeeper(d.services, append(kinds.Base(), storedKinds(d.services, d.stacks)...), d.cluster.Partitions)
 	webPage := webui.New(d.page(o))
 

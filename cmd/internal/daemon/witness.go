@@ -25,6 +25,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor/survey"
+	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/runtime/pace"
 )
@@ -130,6 +131,7 @@ func runWitness(ctx context.Context, cfg config.Config, join api.ClusterJoinRequ
 	defer h.Close()
 
 	look := survey.New(log.With("component", "doctor"), fw, cl.View, cl.Peers, nil, nil, nil)
+	look.SetStatus(overview.New(overview.Config{Cluster: viewOf(h), DaemonDown: daemonDown(cl)}))
 	proxy := remote.New(h.Members, cl.Peers)
 	cl.Start(cluster.Handlers{OnMembers: members.Send, Calls: append(look.Handlers(), proxy.Handler(), certs.Handler())})
 

@@ -41,7 +41,8 @@ is reported with its cause and the command that cures it. Given two containers
 or services, doctor traces a packet from the first to the second, or to one of
 its ports. Given one service, it connects to its published ports on every host.
 Given a route's name or URL, it follows a visitor: DNS, ports 80 and 443, the
-certificate and the replicas.
+certificate and the replicas. Whatever cluster status calls a problem counts
+too, even if doctor cannot find its cause.
 
 Nothing is changed without --fix. The exit status is 0 if nothing is wrong,
 1 if there are warnings, and 2 if something is broken.`,

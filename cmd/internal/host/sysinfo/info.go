@@ -199,10 +199,18 @@ func (sys *System) addRuntime(ctx context.Context, i *system.Info) {
 	i.Runtimes = map[string]system.RuntimeWithStatus{}
 	for _, o := range installed {
 		i.Runtimes[o.Name] = system.RuntimeWithStatus{Runtime: system.Runtime{Path: o.Path}}
+	}
+	i.Warnings = append(i.Warnings, sys.Advisories(ctx)...)
+}
+
+// Advisories returns those warnings of info that ask for a security update.
+func (sys *System) Advisories(ctx context.Context) (out []string) {
+	for _, o := range sys.cfg.Runtime.OCIRuntimes(ctx) {
 		if w := o.Warning(); w != "" {
-			i.Warnings = append(i.Warnings, "WARNING: "+w)
+			out = append(out, "WARNING: "+w)
 		}
 	}
+	return out
 }
 
 func (sys *System) countContainers(i *system.Info) {

@@ -55,8 +55,8 @@ func (x fault) explainWireGuard(f *api.Finding) {
 		return
 	}
 
-	f.Cause = fmt.Sprintf("The WireGuard tunnel %s does not work, although no blocked port was found.", x.direction())
-	f.Advice = "After a change it needs some seconds. If this lasts, read the daemon's log on those hosts, and check that no clock was set back."
+	f.Cause = fmt.Sprintf("The WireGuard tunnel %s does not work. Doctor has not found the cause: no port is seen to be blocked.", x.direction())
+	f.Advice = "After a change it needs some seconds. If this lasts, read the daemon's log on those hosts."
 }
 
 // meanwhile says how containers fare while a tunnel limps.

@@ -32,7 +32,8 @@ type Report struct {
 	Disk       Capacity    `json:"disk"` // of the data root
 	Memory     Capacity    `json:"memory"`
 	CPU        CPU         `json:"cpu,omitzero"`
-	Warnings   []string    `json:"warnings,omitempty"` // from info
+	Warnings   []string    `json:"warnings,omitempty"`   // from info
+	Advisories []string    `json:"advisories,omitempty"` // those of them that are about security updates, while all works
 	Containers []Container `json:"containers,omitempty"`
 	Proxy      Proxy       `json:"proxy,omitzero"`
 
@@ -149,7 +150,9 @@ type View struct {
 	Findings []api.Finding          // the worst first
 	Verdict  string                 // one line
 
-	measured bool // the services have their Load
+	measured bool          // the services have their Load
+	faults   []fault       // the Findings of this package
+	others   []api.Finding // and the rest
 }
 
 // Self returns the name of the host that took the snapshot.
@@ -189,7 +192,7 @@ type Services interface {
 // Config is what an Overview needs.
 type Config struct {
 	Cluster  Cluster
-	Services Services
+	Services Services // nil on a witness
 	// Copies sums up the copies of each named volume. It may be nil.
 	Copies func(ctx context.Context) ([]api.VolumeCopyStatus, error)
 	// Routes returns the routes as they are stored, and contacts nobody. It may be nil.
@@ -202,7 +205,7 @@ type Config struct {
 	Relays func() []string
 	// DaemonDown reports whether a member lacks only its daemon. It may be nil.
 	DaemonDown func(node string) bool
-	// Ask fetches the Report of a member, which may be this host.
+	// Ask fetches the Report of a member, which may be this host. It is nil on a witness.
 	Ask func(ctx context.Context, node string, r Request) (Report, error)
 	// Patience lengthens a timeout if some members are far away. It may be nil.
 	Patience func(onLAN time.Duration) time.Duration
@@ -328,7 +331,13 @@ func (o *Overview) look(ctx context.Context, r Request) View {
 		return o.last
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, 5*o.askTime())
+	o.last = o.judge(ctx, r, o.cfg.Found)
+	return o.last
+}
+
+// judge makes a new view. found may be nil. o.mu must be held.
+func (o *Overview) judge(ctx context.Context, r Request, found func(context.Context) []api.Finding) View {
+	ctx, cancel := context.WithTimeout(ctx, 4*o.askTime()+o.patience(r))
 	defer cancel()
 
 	status, err := o.cfg.Cluster.ClusterStatus(ctx)
@@ -338,8 +347,8 @@ func (o *Overview) look(ctx context.Context, r Request) View {
 	}
 
 	problems = append(failure(err), problems...)
-	if o.cfg.Found != nil {
-		problems = append(problems, o.cfg.Found(ctx)...)
+	if found != nil {
+		problems = append(problems, found(ctx)...)
 	}
 
 	faults := findFaults(v)
@@ -348,8 +357,7 @@ func (o *Overview) look(ctx context.Context, r Request) View {
 	v.Verdict = verdict(v, faults, problems)
 	v.Findings = findings(faults, problems)
 
-	v.At = time.Now()
-	o.last = v
+	v.At, v.faults, v.others = time.Now(), faults, problems
 	return v
 }
 
@@ -361,7 +369,7 @@ func (o *Overview) gather(ctx context.Context, status api.ClusterStatus, r Reque
 	var err error
 	if v.OnWorker() {
 		problems = append(problems, seeManagers(v.Hosts))
-	} else {
+	} else if o.cfg.Services != nil {
 		v.Services, err = readServices(ctx, o.cfg.Services)
 		problems = append(problems, failure(err)...)
 		v.Volumes, err = readVolumes(ctx, o.cfg.Services, v.Hosts)
@@ -394,14 +402,21 @@ func (o *Overview) askTime() time.Duration {
 	return o.cfg.Patience(askTimeout)
 }
 
+// patience is how long the hosts may take for their reports.
+func (o *Overview) patience(r Request) time.Duration {
+	switch {
+	case r.Fresh: // the last report would bring back what has been cured
+		return 6 * o.askTime()
+	case r.Usage:
+		return 2 * o.askTime()
+	}
+	return o.askTime()
+}
+
 // ask fetches the reports of the live hosts that are due, concurrently. The other hosts keep their last report. A worker asks
 // only itself.
 func (o *Overview) ask(ctx context.Context, status api.ClusterStatus, r Request, due func(was Host) bool) []Host {
-	patience := o.askTime()
-	if r.Usage {
-		patience *= 2
-	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, o.patience(r))
 	defer cancel()
 
 	workers, relays := idsOf(o.cfg.Workers), idsOf(o.cfg.Relays)
@@ -429,7 +444,7 @@ func (o *Overview) ask(ctx context.Context, status api.ClusterStatus, r Request,
 		}
 
 		out[i].Heard = time.Now()
-		if h.Witness() || other && onWorker {
+		if h.Witness() || other && onWorker || o.cfg.Ask == nil {
 			continue
 		}
 

@@ -40,6 +40,9 @@ type Reporter struct {
 	Paths  func() map[string]api.Path
 	Proxy  func() Proxy // may be nil
 
+	Advisories func(ctx context.Context) []string // see Report; may be nil
+	Recheck    func(ctx context.Context)          // brings the Engine's Problems up to date; may be nil
+
 	mu     sync.Mutex // guards the cached report, which concurrent callers share
 	at     time.Time
 	cached Report
@@ -50,6 +53,7 @@ type Reporter struct {
 // Request asks a host for its Report.
 type Request struct {
 	MaxAge time.Duration `json:"maxAge,omitempty"` // of a report that was made for another caller; a second is always allowed
+	Fresh  bool          `json:"fresh,omitempty"`  // not even that
 	Usage  bool          `json:"usage,omitempty"`
 }
 
@@ -58,7 +62,10 @@ func (t *Reporter) Serve(ctx context.Context, r Request) (Report, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	if time.Since(t.at) > max(r.MaxAge, maxAge/2) {
+	if r.Fresh && t.Recheck != nil {
+		t.Recheck(ctx)
+	}
+	if r.Fresh || time.Since(t.at) > max(r.MaxAge, maxAge/2) {
 		f, err := t.report(ctx)
 		if err != nil {
 			return Report{}, err
@@ -94,6 +101,9 @@ func (t *Reporter) report(ctx context.Context) (Report, error) {
 	}
 
 	f := Report{Disk: disk(t.Root), Memory: memory(), CPU: t.cpu.read(), Warnings: warnings, Paths: t.Paths()}
+	if t.Advisories != nil {
+		f.Advisories = t.Advisories(ctx)
+	}
 	if t.Proxy != nil {
 		f.Proxy = t.Proxy()
 	}

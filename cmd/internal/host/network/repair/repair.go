@@ -129,7 +129,7 @@ func (rp *Repairer) repair(ctx context.Context) {
 	rp.repairBridges(ctx)
 	rp.repairServices(ctx)
 	rp.repairPorts(ctx)
-	rp.findBlocks(ctx)
+	rp.FindBlocks(ctx)
 }
 
 func (rp *Repairer) repairRules(ctx context.Context) {
@@ -157,8 +157,8 @@ func (rp *Repairer) repairOverlays(ctx context.Context) {
 	rp.repairFailed(ctx, "overlays", err)
 }
 
-// findBlocks logs other programs' rules that drop containers' packets, each once. Those are the operator's to change.
-func (rp *Repairer) findBlocks(ctx context.Context) {
+// FindBlocks logs other programs' rules that drop containers' packets, each once. Those are the operator's to change.
+func (rp *Repairer) FindBlocks(ctx context.Context) {
 	blocks, err := rp.cfg.Firewall.Blocks(ctx)
 	if err != nil {
 		rp.repairFailed(ctx, "others' rules", err)

@@ -9,12 +9,14 @@ import (
 	"github.com/minictl/minictl/cmd/internal/monitor/untrusted"
 )
 
-// A worker learns of the paths between itself and another host, and of nothing else.
+// A worker learns of the paths between itself and another host. Of the rest it learns only how much is wrong.
 var (
 	// Report which probes arrive.
 	streamWatch = rpc.Stream[watchRequest]{Name: "stream/doctor-watch", Callers: rpc.Members}
 	// Run a survey; for a worker, of the path back to it.
 	callSurvey = newCall[surveyRequest, doctor.Facts]("survey", rpc.Members)
+	// Count the problems of the cluster's status.
+	callProblems = newCall[struct{}, int]("problems", rpc.Members)
 
 	callFound     = newCall[struct{}, confirmed]("found", rpc.Managers)                    // the background results
 	callContainer = newCall[containerRequest, doctor.Container]("container", rpc.Managers) // describe a container
@@ -34,7 +36,7 @@ func newCall[Req, Resp any](name string, callers rpc.Callers) rpc.Call[Req, Resp
 // Handlers returns what members can ask.
 func (s *Survey) Handlers() rpc.Handlers {
 	return rpc.Handlers{
-		streamWatch.Handle(s.serveWatch), callSurvey.Handle(s.serveSurvey), callFound.Handle(s.serveFound),
+		streamWatch.Handle(s.serveWatch), callSurvey.Handle(s.serveSurvey), callFound.Handle(s.serveFound), callProblems.Handle(s.serveProblems),
 		callContainer.Handle(s.serveContainer), callAttempt.Handle(s.serveAttempt),
 		callConnect.Handle(s.serveConnect), callPassed.Handle(s.servePassed), callProxy.Handle(s.serveProxy),
 	}

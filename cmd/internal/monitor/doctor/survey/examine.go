@@ -16,13 +16,18 @@ func (s *Survey) Examine(ctx context.Context, req api.DoctorRequest) (api.Doctor
 		return s.preflight(ctx, req.Host, req.Encrypt || s.cluster.Self().Tunnel.Encrypted)
 	}
 
-	t := &tracer{
-		s: s, req: req, report: api.DoctorReport{At: time.Now(), Self: s.cluster.Self().Name},
-		hosts: sync.OnceValues(func() (doctor.Facts, error) { return s.surveyAll(ctx) }),
-	}
+	t := &tracer{s: s, req: req, report: api.DoctorReport{At: time.Now(), Self: s.cluster.Self().Name}}
+	t.hosts = sync.OnceValues(func() (doctor.Facts, error) {
+		facts, err := s.surveyAll(ctx)
+		t.surveyed = &facts
+		return facts, err
+	})
+
 	if req.From != "" || req.To != "" {
-		err := t.refer(t.follow(ctx))
-		return t.finish(), err
+		if err := t.refer(t.follow(ctx)); err != nil {
+			return t.report, err
+		}
+		return t.finish(ctx), nil
 	}
 
 	proxies := make(chan []doctor.Proxy, 1)
@@ -41,7 +46,7 @@ func (s *Survey) Examine(ctx context.Context, req api.DoctorRequest) (api.Doctor
 	}
 	t.report.Findings = append(t.report.Findings, doctor.Diagnose(facts)...)
 	t.checkProxies(<-proxies)
-	return t.finish(), nil
+	return t.finish(ctx), nil
 }
 
 // tracer writes the report for one request.
@@ -50,6 +55,8 @@ type tracer struct {
 	req    api.DoctorRequest
 	report api.DoctorReport
 	hosts  func() (doctor.Facts, error) // surveys all hosts, once
+
+	surveyed *doctor.Facts // nil until then
 }
 
 // step adds a check to the report, less what that says already, and reports whether it passed.

@@ -14,6 +14,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/minictl/minictl/cluster/network/rpc"
@@ -57,7 +58,8 @@ type Survey struct {
 	containers Containers
 	services   Services
 	tunnels    Tunnels
-	edge       Edge // nil on a witness
+	edge       Edge                   // nil on a witness
+	status     atomic.Pointer[Status] // set after the members may have begun to call
 
 	port, tunnelPort probe.Port // in the host's namespace, and in the tunnel's
 

@@ -91,8 +91,9 @@ func (t *tracer) refer(err error) error {
 	return nil
 }
 
-// finish returns the report, with the worst finding first and advice that works on this host.
-func (t *tracer) finish() api.DoctorReport {
+// finish returns the report with its verdict, the worst finding first, and advice that works on this host.
+func (t *tracer) finish(ctx context.Context) api.DoctorReport {
+	t.conclude(ctx)
 	doctor.Sort(t.report.Findings)
 	if t.s.cluster.Self().IsWorker() {
 		for i, f := range t.report.Findings {

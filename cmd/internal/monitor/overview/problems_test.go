@@ -1,0 +1,50 @@
+package overview
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/tally"
+)
+
+// TestProblems checks what doctor is told, at once, of a cluster that was well a moment ago.
+func TestProblems(t *testing.T) {
+	lacks := func(r tally.Replica) []tally.Service {
+		s := &object.Service{ID: "s", Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "web"}}}
+		return []tally.Service{{Service: s, Count: tally.Count{Wanted: 1, Replicas: []tally.Replica{r}}}}
+	}
+	runc := []string{"WARNING: runc is old"}
+
+	for name, tt := range map[string]struct {
+		c     cluster
+		kinds []string
+	}{
+		"a note":                 {cluster{status: hosts("a"), found: []api.Finding{{Severity: api.SeverityNote}}}, nil},
+		"a host and the witness": {cluster{status: hosts("a", "b!", "w!")}, []string{"unexplained", "unexplained"}},
+		"a replica that waits":   {cluster{status: hosts("a"), services: lacks(tally.Replica{State: tally.Waiting, Why: "no room"})}, []string{"replica-missing"}},
+		"one whose host is down": {cluster{status: hosts("a", "b!"), services: lacks(tally.Replica{State: tally.Down, Host: "b"})}, []string{"unexplained"}},
+		"an advisory":            {cluster{status: hosts("a"), report: map[string]Report{"a": {Warnings: runc, Advisories: runc}}}, nil},
+		"a warning and a disk": {cluster{status: hosts("a"), report: map[string]Report{"a": {Warnings: []string{"WARNING: a port"}, Disk: Capacity{1, 1 << 40}}}},
+			[]string{"status", "host-warning"}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := cluster{status: hosts("a")}
+			o := c.overview()
+			o.Look(t.Context())
+			c = tt.c
+
+			var kinds []string
+			for _, f := range o.Problems(t.Context()) {
+				kinds = append(kinds, f.Kind)
+			}
+			if n := o.CountProblems(t.Context()); !slices.Equal(kinds, tt.kinds) || n != len(kinds) {
+				t.Errorf("%s: %v and %d, want %v", name, kinds, n, tt.kinds)
+			}
+		})
+	}
+}
