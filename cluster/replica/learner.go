@@ -23,7 +23,7 @@ const (
 // transactions already wait for its replica.
 func (rep *Replica) awaitLearner(ctx context.Context, rev store.Revision) {
 	b, s := rep.Backend(), rep.peers.Session()
-	if s == nil || !leads(b) || time.Now().UnixNano() < rep.skipLearnerUntil.Load() {
+	if s == nil || !leads(b) || rep.skipLearner.Lasts() {
 		return
 	}
 	other := soleLearner(peersOf(b), string(rep.local.Self().ID))
@@ -33,7 +33,7 @@ func (rep *Replica) awaitLearner(ctx context.Context, rev store.Revision) {
 	ctx, cancel := context.WithTimeout(ctx, rep.Patience(learnerWait))
 	defer cancel()
 	if _, err := callApplied.Do(ctx, s, node.ID(other), appliedBody{Index: uint64(rev)}); err != nil {
-		rep.skipLearnerUntil.Store(time.Now().Add(learnerPause).UnixNano())
+		rep.skipLearner.Begin(learnerPause)
 		rep.log.Debug("the learner has not applied a commit yet", "node", other, "err", err)
 	}
 }

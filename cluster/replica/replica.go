@@ -21,6 +21,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/raft"
 	"github.com/minictl/minictl/cluster/store/stable"
+	"github.com/minictl/minictl/runtime/pace"
 )
 
 // Config configures a Replica.
@@ -46,11 +47,11 @@ type Replica struct {
 	streams *streams
 	opened  time.Time
 
-	yield            atomic.Pointer[YieldFunc] // nil until ServeYield
-	skipLearnerUntil atomic.Int64              // Unix nanoseconds; see awaitLearner
-	handOverAt       atomic.Int64              // Unix nanoseconds; see ReconcileVoters
-	votersPaused     atomic.Bool
-	workersLeft      atomic.Uint64
+	yield        atomic.Pointer[YieldFunc] // nil until ServeYield
+	skipLearner  pace.Period               // see awaitLearner
+	keepLead     pace.Period               // see ReconcileVoters
+	votersPaused atomic.Bool
+	workersLeft  atomic.Uint64
 }
 
 // Open finishes any interrupted epoch change and opens the store that cfg names.

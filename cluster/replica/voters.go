@@ -55,7 +55,7 @@ func (rep *Replica) ReconcileVoters(ctx context.Context) {
 	b, s := rep.Backend(), rep.peers.Session()
 	g, ok := rep.voterGroup(b, s)
 	if !ok || s == nil || rep.votersPaused.Load() || !leads(b) {
-		rep.handOverAt.Store(time.Now().Add(settleTime).UnixNano())
+		rep.keepLead.Begin(settleTime)
 		return
 	}
 
@@ -68,8 +68,8 @@ func (rep *Replica) ReconcileVoters(ctx context.Context) {
 	maps.DeleteFunc(managers, func(_ node.ID, n node.Node) bool { return n.IsWorker() })
 	g.Reconcile(ctx, managers)
 
-	if time.Now().UnixNano() > rep.handOverAt.Load() && g.LeadNearby(ctx) {
-		rep.handOverAt.Store(time.Now().Add(handOverPause).UnixNano())
+	if !rep.keepLead.Lasts() && g.LeadNearby(ctx) {
+		rep.keepLead.Begin(handOverPause)
 	}
 }
 

@@ -4,6 +4,7 @@ package pace
 import (
 	"context"
 	"iter"
+	"sync/atomic"
 	"time"
 )
 
@@ -53,6 +54,18 @@ func (b *Backoff) Sleep(ctx context.Context) bool { return Sleep(ctx, b.Next()) 
 
 // Reset makes Min the next pause.
 func (b *Backoff) Reset() { b.last = 0 }
+
+// Period is a stretch of time that no step of the wall clock lengthens. The zero value is over. It is safe for concurrent use.
+type Period struct{ end atomic.Pointer[time.Time] }
+
+// Begin makes the period last for d from now.
+func (p *Period) Begin(d time.Duration) { p.end.Store(new(time.Now().Add(d))) }
+
+// Lasts reports whether the period is not over yet.
+func (p *Period) Lasts() bool {
+	end := p.end.Load()
+	return end != nil && time.Now().Before(*end)
+}
 
 // Wakeup asks one loop for another round. Requests made while the loop is busy count as one.
 type Wakeup chan struct{}

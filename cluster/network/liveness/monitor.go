@@ -13,7 +13,6 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/minictl/minictl/cluster/data/node"
@@ -51,12 +50,12 @@ type Change struct {
 
 // Monitor holds the state of each other member. It is safe for concurrent use.
 type Monitor struct {
-	net       Network
-	log       *slog.Logger
-	life      context.Context // ends with Run
-	end       context.CancelFunc
-	wg        sync.WaitGroup
-	slowUntil atomic.Int64 // see firstPingSlow; Unix nanoseconds
+	net  Network
+	log  *slog.Logger
+	life context.Context // ends with Run
+	end  context.CancelFunc
+	wg   sync.WaitGroup
+	slow pace.Period // see firstPingSlow
 
 	refreshing sync.Mutex // held from asking the Network to using its answer
 	mu         sync.Mutex // never held while calling the Network

@@ -80,7 +80,7 @@ func (m *Monitor) reach(ctx context.Context, id node.ID, first bool) answer {
 	began, patience := time.Now(), laterPing
 	if first {
 		patience = firstPing
-		if began.UnixNano() < m.slowUntil.Load() {
+		if m.slow.Lasts() {
 			patience = firstPingSlow
 		}
 	}
@@ -100,7 +100,7 @@ func (m *Monitor) reach(ctx context.Context, id node.ID, first bool) answer {
 	}
 
 	if late && a == daemon {
-		m.slowUntil.Store(time.Now().Add(slowMemory).UnixNano())
+		m.slow.Begin(slowMemory)
 	}
 	return a
 }
