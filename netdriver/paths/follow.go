@@ -89,20 +89,20 @@ func (p *Paths) noteAnswer(from netip.Addr, seq uint16) {
 const tryFor = 6
 
 // nextEndpoints returns where to try the peers that have been silent for long enough. Their last packet may have come from an
-// address that is no longer theirs.
+// address that is no longer theirs. Those that have to call first are there too, so that Aim lets them.
 func (p *Paths) nextEndpoints() map[string]netip.AddrPort {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
 	next, silent, now := map[string]netip.AddrPort{}, map[string]int{}, time.Now()
 	for _, peer := range p.spec.Peers {
-		if len(peer.Endpoints) == 0 || p.history(direct.address(peer.Number)).works(now) {
+		if p.history(direct.address(peer.Number)).works(now) {
 			continue
 		}
 
 		n := p.silent[peer.ID] + 1
 		if silent[peer.ID] = n; n%tryFor == 0 {
-			next[peer.ID] = peer.Endpoints[n/tryFor%len(peer.Endpoints)]
+			next[peer.ID] = peer.endpoint(n / tryFor)
 		}
 	}
 	p.silent = silent

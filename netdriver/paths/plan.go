@@ -33,6 +33,15 @@ type Host struct {
 	Endpoints []netip.AddrPort
 }
 
+// endpoint returns where to look for the host at the nth try, or the zero value if it has to call first.
+func (h Host) endpoint(n int) netip.AddrPort {
+	if len(h.Endpoints) == 0 {
+		return netip.AddrPort{}
+	}
+
+	return h.Endpoints[n%len(h.Endpoints)]
+}
+
 // A lane is one way between two hosts: direct, or through the first, second or third relay.
 type lane int
 

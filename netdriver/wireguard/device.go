@@ -6,6 +6,7 @@
 package wireguard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -155,8 +156,9 @@ func (d *Device) setPeers(ctx context.Context, link nl.Link, have *wgtypes.Devic
 	return nil
 }
 
-// Aim forces a peer's endpoint. If the peer has been silent, Aim also drops the session: the next packet then starts a
-// handshake, for which WireGuard would wait up to 15 seconds.
+// Aim forces a peer's endpoint; the zero value keeps the present one. If the peer has been silent, Aim also drops the session: the
+// next packet then starts a handshake, for which WireGuard would wait up to 15 seconds. The date of the peer's last handshake goes
+// with it. WireGuard takes every earlier one for a replay, so a peer whose clock has gone back could not call.
 func (d *Device) Aim(ctx context.Context, id string, endpoint netip.AddrPort) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -168,7 +170,7 @@ func (d *Device) Aim(ctx context.Context, id string, endpoint netip.AddrPort) er
 }
 
 func (d *Device) aim(ctx context.Context, id string, endpoint netip.AddrPort) error {
-	if endpoint = usable(endpoint); !endpoint.IsValid() {
+	if endpoint.IsValid() && !usable(endpoint).IsValid() {
 		return errdefs.ErrInvalidArgument
 	}
 
@@ -183,7 +185,10 @@ func (d *Device) aim(ctx context.Context, id string, endpoint netip.AddrPort) er
 		return errdefs.ErrNotFound
 	}
 
-	steps := []wgtypes.PeerConfig{{PublicKey: peer.PublicKey, Endpoint: net.UDPAddrFromAddrPort(endpoint)}}
+	steps := []wgtypes.PeerConfig{{PublicKey: peer.PublicKey}}
+	if endpoint = cmp.Or(usable(endpoint), endpointOf(peer)); endpoint.IsValid() {
+		steps[0].Endpoint = net.UDPAddrFromAddrPort(endpoint)
+	}
 	if d.memory.silent(known.Key, time.Now()) {
 		steps[0].AllowedIPs = peer.AllowedIPs
 		steps = slices.Insert(steps, 0, wgtypes.PeerConfig{PublicKey: peer.PublicKey, Remove: true})
