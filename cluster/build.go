@@ -7,6 +7,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/keyring"
 	"github.com/minictl/minictl/cluster/data/local"
 	"github.com/minictl/minictl/cluster/data/statedir"
+	"github.com/minictl/minictl/cluster/feature/clocks"
 	"github.com/minictl/minictl/cluster/feature/encryption"
 	"github.com/minictl/minictl/cluster/feature/presence"
 	"github.com/minictl/minictl/cluster/feature/reach"
@@ -27,7 +28,7 @@ func build(ctx context.Context, cfg *Config) (*Cluster, error) {
 		return nil, err
 	}
 
-	others := peers.New(host, peers.Config{Network: cfg.Network, Now: cfg.Now, Log: cfg.Log})
+	others := peers.New(host, peers.Config{Network: cfg.Network, Log: cfg.Log})
 	storage := replica.Config{Log: cfg.Log, Kinds: cfg.Kinds}
 	if x := cfg.External; x != nil {
 		storage.External = &replica.External{Name: x.Name, Dial: x.Dial}
@@ -63,6 +64,7 @@ func (c *Cluster) assemble(cfg *Config, log *slog.Logger) {
 	})
 
 	l := &layers{cfg: cfg, log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, store: st, presence: c.Endpoints}
+	l.clocks = clocks.New(clocks.Config{Host: host, Now: cfg.Now, Earliest: cfg.Earliest, File: dir.Clock(), Synced: clocks.Synced, Log: log})
 	c.View = &View{layers: l, ledger: ledger}
 	c.Announcer = &Announcer{layers: l}
 	c.Secrets = &Secrets{ops: c.ops, sealer: sealer}
@@ -104,9 +106,10 @@ type layers struct {
 	replica  *replica.Replica
 	store    store.Store
 	presence *presence.Replicator
+	clocks   *clocks.Watch
 }
 
-// connectedHost implements presence.Host, sealing.Members, trust.Host and encryption.Host.
+// connectedHost implements presence.Host, clocks.Host, sealing.Members, trust.Host and encryption.Host.
 type connectedHost struct {
 	*local.Host
 	*peers.Peers

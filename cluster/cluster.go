@@ -86,6 +86,7 @@ func (c *Cluster) run() error {
 	}
 
 	c.ops.spawn(c.Endpoints.Run)
+	c.ops.spawn(c.View.clocks.Run)
 	c.ops.spawn(c.Trust.keepRotating)
 	c.ops.spawn(c.Trust.keepCertificate)
 	c.ops.spawn(c.Trust.keepSigned)

@@ -27,8 +27,10 @@ type Config struct {
 	Log     *slog.Logger
 	// Addresses lets this host follow its interfaces to new addresses. If nil, it waits for the old ones to return.
 	Addresses Addresses
-	// Now is the clock for certificates and join tokens. Nil means time.Now.
+	// Now is the wall clock. Nil means time.Now.
 	Now func() time.Time
+	// Earliest is a time that has passed. A clock that shows less was never set.
+	Earliest time.Time
 	// Step, if set, is called at each step of Init, Join, Leave and admission. An error fails the step. It is for
 	// tests.
 	Step func(name string) error

@@ -47,6 +47,7 @@
 //	sealing     encrypts secrets with keys that managers share
 //	reach       dials a joining host back, and follows a changed public address
 //	encryption  switches WireGuard on, and replaces its keys
+//	clocks      tells which hosts' clocks are wrong
 //	backup      the backup file
 //
 // replica, this host's copy of the store:

@@ -58,7 +58,7 @@ func (h *host) callNames() (names []string) {
 // the cluster stays as it is.
 func TestWorkerCallsEverything(t *testing.T) {
 	open := []string{ // to workers
-		"applied", "feed-barrier", "feed-status", "forget", "members", "met", "records", "rejoin", "renew", "seen", "snapshots",
+		"applied", "clock", "feed-barrier", "feed-status", "forget", "members", "met", "records", "rejoin", "renew", "seen", "snapshots",
 		"stream/feed", "tunnel-key", "tunnel-report", "txn", "yield",
 	}
 

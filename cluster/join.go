@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -10,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -56,9 +54,6 @@ func (ms *Membership) Join(ctx context.Context, o JoinOptions) error {
 		return fmt.Errorf("join cluster: %w", err)
 	}
 
-	if err := tok.CheckExpiry(ms.cfg.Now()); err != nil {
-		return fmt.Errorf("join cluster: %w", err)
-	}
 	if err := ms.cfg.Kinds.CheckEmpty(ctx, ms.store); err != nil {
 		return fmt.Errorf("join cluster: %w", err)
 	}
@@ -142,8 +137,7 @@ func (ms *Membership) askAdmission(
 	fail := func(err error) (admitReply, *identity.Credentials, error) { return admitReply{}, nil, err }
 	addr := remoteAddr(o.Remote)
 
-	var invalid x509.CertificateInvalidError
-	conn, err := transport.DialJoin(ctx, ms.cfg.Network, addr, tok.Digest, ms.cfg.Now())
+	conn, err := transport.DialJoin(ctx, ms.cfg.Network, addr, tok.Digest)
 	switch {
 	case errors.Is(err, transport.ErrForeign):
 		return fail(fmt.Errorf("this token is of another cluster than the one at %s, from before its authority was replaced, "+
@@ -152,10 +146,6 @@ func (ms *Membership) askAdmission(
 	case errors.Is(err, transport.ErrWorker):
 		return fail(fmt.Errorf("the host at %s is a worker, and was not sent the token: join through a manager, "+
 			"with the command that `minictl cluster token` prints there: %w", addr, errdefs.ErrFailedPrecondition))
-	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
-		return fail(fmt.Errorf("the clocks of this host (%s) and of the member at %s are more than a day apart, "+
-			"or its certificate has ended: set the clocks right: %w",
-			ms.cfg.Now().Format(time.RFC3339), addr, err))
 	case err != nil:
 		_, port, _ := net.SplitHostPort(addr)
 		return fail(fmt.Errorf("no member of a cluster answers at %s: is that its --advertise-addr, and is port %s (tcp and udp) open to %s? %w",
@@ -171,14 +161,14 @@ func (ms *Membership) askAdmission(
 	var used atomic.Bool
 	client := rpc.NewClient(func(ctx context.Context, _ NodeID) (net.Conn, error) {
 		if used.Swap(true) { // on a busy host, net/http may close it between two calls
-			return transport.DialJoin(ctx, ms.cfg.Network, addr, tok.Digest, ms.cfg.Now())
+			return transport.DialJoin(ctx, ms.cfg.Network, addr, tok.Digest)
 		}
 		return conn, nil
 	}, nil)
 	defer client.Close()
 	defer conn.Close()
 
-	trial := reach.Join{Network: ms.cfg.Network, Now: ms.cfg.Now(), Token: tok, Self: self, Guessed: o.Guessed, Conn: conn, Client: client}
+	trial := reach.Join{Network: ms.cfg.Network, Token: tok, Self: self, Guessed: o.Guessed, Conn: conn, Client: client}
 	if self, err = trial.Try(ctx); err != nil {
 		return fail(err)
 	}

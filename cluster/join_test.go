@@ -69,13 +69,6 @@ func TestJoinRefused(t *testing.T) {
 		a.init(t)
 		other.init(t)
 		good := a.token(t)
-		parsed, err := identity.ParseToken(good)
-		if err != nil {
-			t.Fatal(err)
-		}
-
-		expired := parsed
-		expired.Expires = time.Now().Add(-2 * time.Hour).Truncate(time.Second)
 
 		// The secret has expired in the store, the token's text says otherwise.
 		late, err := identity.NewToken(a.Peers.Session().Transport.Credentials().CA, time.Now().Add(time.Hour))
@@ -97,7 +90,6 @@ func TestJoinRefused(t *testing.T) {
 			says          []string
 		}{
 			"damaged":         {good[:20], a.addr.String(), errdefs.IsInvalidArgument, []string{"not a join token", "minictl cluster token"}},
-			"expired":         {expired.String(), a.addr.String(), errdefs.IsFailedPrecondition, []string{"expired 2h0m", "minictl cluster token --rotate"}},
 			"expired there":   {late.String(), a.addr.String(), errdefs.IsFailedPrecondition, []string{"expired", "minictl cluster token --rotate"}},
 			"replaced":        {unknown.String(), a.addr.String(), errdefs.IsPermissionDenied, []string{"has been replaced", "minictl cluster token"}},
 			"foreign":         {good, other.addr.String(), errdefs.IsPermissionDenied, []string{"of another cluster", other.addr.String()}},

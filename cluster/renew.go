@@ -18,13 +18,11 @@ import (
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/network/transport"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/runtime/pace"
 )
 
-// renewCheck is the interval between checks of the certificate's expiry.
-const renewCheck = 12 * time.Hour
-
-// renewAgain is the retry interval while another operation is in progress.
-const renewAgain = time.Minute
+// renewCheck is the interval between checks of the certificates' dates. It is short, because a step of the clock wakes nobody.
+const renewCheck = 30 * time.Second
 
 // renewed returns cred or, if it is outdated, new credentials, which it saves. For a worker see keepSigned.
 func (t *Trust) renewed(cred *identity.Credentials, now time.Time) (*identity.Credentials, error) {
@@ -46,26 +44,23 @@ func (t *Trust) saveCredentials(cred *identity.Credentials, generation uint64) e
 	return t.local.Update(func(st *statedir.State) { st.Authority = generation })
 }
 
-// keepCertificate renews the certificate of a daemon that runs for months.
+// keepCertificate renews a manager's certificate when it is due, and the leader's CA.
 func (t *Trust) keepCertificate(ctx context.Context) {
-	next := time.NewTimer(renewCheck)
-	defer next.Stop()
-
-	for {
-		select {
-		case <-next.C:
-		case <-ctx.Done():
-			return
-		}
-		if !t.ops.tryLock() {
-			next.Reset(renewAgain)
+	for range pace.Every(ctx, renewCheck) {
+		cred := t.peers.Credentials()
+		if cred == nil || t.local.State().Feed {
 			continue
 		}
-		next.Reset(renewCheck)
-		if err := t.renewRunning(t.cfg.Now()); err != nil {
-			t.log.Warn("cannot renew certificate", "err", err)
+
+		if cred.Due(t.cfg.Now()) {
+			t.renewVia(ctx, "")
 		}
-		t.ops.unlock()
+		if !t.replica.Leads() {
+			continue
+		}
+		if err := t.authority.RenewAuthority(ctx); err != nil {
+			t.log.Debug("cannot renew the authority yet", "err", err)
+		}
 	}
 }
 
@@ -86,11 +81,17 @@ func (t *Trust) resign(ctx context.Context) {
 	}
 
 	for _, id := range t.local.Managers() {
-		// Gossip sees nobody once the certificate has expired.
-		if cred := t.peers.Credentials(); cred != nil && t.authority.Outdated(ctx, cred) && (t.peers.Alive(id) || cred.Due(t.cfg.Now())) {
+		// A manager of protocol 3 does not look alive once the certificate has expired.
+		if cred := t.peers.Credentials(); cred != nil && (t.dueAt(id, cred) || t.peers.Alive(id) && t.authority.Outdated(ctx, cred)) {
 			t.renewVia(ctx, id)
 		}
 	}
+}
+
+// dueAt goes by the clock of the manager that would sign. By another, each new certificate might be due at once.
+func (t *Trust) dueAt(manager NodeID, cred *identity.Credentials) bool {
+	now, known := t.clocks.TimeOf(manager)
+	return known && cred.Due(now)
 }
 
 func (t *Trust) wrongRole() bool {
@@ -120,9 +121,8 @@ func (t *Trust) renewRunning(now time.Time) error {
 	return err
 }
 
-// renewVia handles a handshake that failed for lack of trust: the certificate expired while the machine was suspended,
-// or the CA was rotated while it was down. It renews from the local replica and then through via, if that is a
-// manager.
+// renewVia handles a handshake that failed for lack of trust: the CA was rotated while this host was down, or a member of
+// protocol 3 minds the certificate's dates. It renews from the local replica and then through via, if that is a manager.
 func (t *Trust) renewVia(ctx context.Context, via NodeID) {
 	if !t.ops.tryLock() {
 		return // the next failed handshake retries
@@ -159,7 +159,7 @@ func (t *Trust) askRenewal(ctx context.Context, s *peers.Session, via NodeID) er
 	}, nil)
 	defer client.Close()
 
-	due := s.Transport.Credentials().Due(t.cfg.Now()) || t.wrongRole()
+	due := t.dueAt(via, s.Transport.Credentials()) || t.wrongRole()
 	req := trust.RenewRequest{Request: csr, Generation: t.local.State().Authority, Due: due}
 	r, err := trust.CallRenew.Do(ctx, client, via, req)
 	if err != nil {

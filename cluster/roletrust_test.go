@@ -16,7 +16,7 @@ import (
 // getsTokens reports whether a joining host would send its token to h.
 func getsTokens(t *testing.T, h *host) bool {
 	t.Helper()
-	conn, err := transport.DialJoin(t.Context(), h.cfg.Network, h.addr.String(), identity.Digest(h.Peers.Credentials().CA), time.Now())
+	conn, err := transport.DialJoin(t.Context(), h.cfg.Network, h.addr.String(), identity.Digest(h.Peers.Credentials().CA))
 	if err == nil {
 		conn.Close()
 	} else if !strings.Contains(err.Error(), "worker") {

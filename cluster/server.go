@@ -100,7 +100,7 @@ func (srv *server) handlers() map[transport.Protocol]rpc.Handlers {
 		transport.Renew:  {trust.CallRenew.Handle(srv.trust.serveRenew)},
 		transport.RPC: slices.Concat(
 			srv.replica.Handlers(), feeds.Handlers(), srv.presence.Handlers(), srv.sealer.Handlers(), srv.authority.Handlers(),
-			srv.reach.Handlers(), srv.encryption.Handlers(),
+			srv.reach.Handlers(), srv.encryption.Handlers(), srv.clocks.Handlers(),
 			rpc.Handlers{
 				callMet.Handle(srv.roster.serveMet),
 				callRole.Handle(srv.roles.serveRole),

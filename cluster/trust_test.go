@@ -251,14 +251,7 @@ func TestSlept(t *testing.T) {
 		}
 
 		c := newHost(t, "c") // it lives a hundred days ago
-		if err := c.Membership.Join(t.Context(), c.options(token, a)); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "set the clocks right") {
-			t.Errorf("certificates from the future: %v", err)
-		}
-
 		asleep.Add(int64(25 * time.Hour))
-		c.close(t)
-		c.cfg.Now = clock
-		c.open(t)
 		if err := c.Membership.Join(t.Context(), c.options(token, a)); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "expired 1h0m") {
 			t.Errorf("a day later the token admits nobody: %v", err)
 		}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/minictl/minictl/cluster/feature/clocks"
 	"github.com/minictl/minictl/cluster/feature/takeover"
 	"github.com/minictl/minictl/cluster/network/gossip"
 	"github.com/minictl/minictl/cluster/network/peers"
@@ -102,6 +103,7 @@ type Status struct {
 	Missing     []NodeID
 	OtherEpochs []OtherEpoch
 	Refused     string // why the other members reject this host; empty if they do not
+	Clocks      []clocks.Fault
 }
 
 // Status returns this host's view without contacting other members.
@@ -110,6 +112,7 @@ func (v *View) Status() Status {
 	if q, ok := v.replica.Backend().(replica.Quorum); ok {
 		st.Heard, st.Led = q.LastContact(), NodeID(q.LastLeader())
 	}
+	st.Clocks = v.clocks.Faults()
 	st.Since = later(st.Heard, v.replica.OpenedAt())
 
 	if t, ok := v.ledger.Last(v.ops.ctx); ok {

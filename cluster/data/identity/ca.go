@@ -21,14 +21,6 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-const (
-	caLifetime   = 10 * 365 * 24 * time.Hour
-	certLifetime = 90 * 24 * time.Hour
-	renewBefore  = 30 * 24 * time.Hour
-	// Tolerate a host whose clock is a day behind the signer's, as after setting the wrong date.
-	backdate = 25 * time.Hour
-)
-
 // Authority signs the cluster's node certificates.
 type Authority struct {
 	Cert *x509.Certificate
@@ -42,6 +34,16 @@ func NewAuthority(cluster string, now time.Time) (*Authority, error) {
 		return nil, fmt.Errorf("make cluster authority: %w", err)
 	}
 
+	return selfSigned(key, pkix.Name{CommonName: "minictl cluster " + cluster}, now)
+}
+
+// Renewed returns the authority with a certificate that lasts ten years from now. Key and name stay, so either certificate vouches
+// for all that is signed before and after.
+func (a *Authority) Renewed(now time.Time) (*Authority, error) {
+	return selfSigned(a.key, a.Cert.Subject, now)
+}
+
+func selfSigned(key *ecdsa.PrivateKey, name pkix.Name, now time.Time) (*Authority, error) {
 	serial, err := serial()
 	if err != nil {
 		return nil, err
@@ -49,8 +51,8 @@ func NewAuthority(cluster string, now time.Time) (*Authority, error) {
 
 	tmpl := &x509.Certificate{
 		SerialNumber:          serial,
-		Subject:               pkix.Name{CommonName: "minictl cluster " + cluster},
-		NotBefore:             now.Add(-backdate),
+		Subject:               name,
+		NotBefore:             beginning(),
 		NotAfter:              now.Add(caLifetime),
 		KeyUsage:              x509.KeyUsageCertSign,
 		BasicConstraintsValid: true,
@@ -164,7 +166,7 @@ func (a *Authority) sign(request []byte, now time.Time, units []string) (cert []
 		SerialNumber: serial,
 		Subject:      pkix.Name{CommonName: id, OrganizationalUnit: units},
 		DNSNames:     []string{id}, // what a dialling node verifies: it dials IDs, not addresses
-		NotBefore:    now.Add(-backdate),
+		NotBefore:    beginning(),
 		NotAfter:     now.Add(certLifetime),
 		KeyUsage:     x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
@@ -251,9 +253,6 @@ func (a *Authority) Issue(n *Node, now time.Time) (*Credentials, error) {
 func (c *Credentials) Same(o *Credentials) bool {
 	return c.Cert.Leaf.Equal(o.Cert.Leaf) && slices.EqualFunc(c.Roots, o.Roots, (*x509.Certificate).Equal)
 }
-
-// Due reports whether the certificate has expired or expires within 30 days.
-func (c *Credentials) Due(now time.Time) bool { return c.Cert.Leaf.NotAfter.Sub(now) < renewBefore }
 
 // Save writes the certificates to dir.
 func (c *Credentials) Save(dir string) error {

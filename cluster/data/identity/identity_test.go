@@ -73,8 +73,8 @@ func TestSignBelievesOnlyTheKey(t *testing.T) {
 		t.Fatalf("certificate: %+v", cert.Subject)
 	}
 
-	if d := now.Sub(cert.NotBefore); d < 24*time.Hour || d > 26*time.Hour {
-		t.Errorf("NotBefore is %v back", d)
+	if cert.NotBefore.Unix() != 0 {
+		t.Errorf("valid only from %v", cert.NotBefore)
 	}
 	if d := cert.NotAfter.Sub(now); d < 89*24*time.Hour || d > 91*24*time.Hour {
 		t.Errorf("valid for %v", d)
@@ -214,4 +214,24 @@ func newNode(t *testing.T) *Node {
 		t.Fatal(err)
 	}
 	return n
+}
+
+// Release 2bbf4e8 dates a certificate from the day before, by a clock that may have been ahead.
+func TestCertificateFromTheFuture(t *testing.T) {
+	now := time.Now()
+	ca := authority(t, now)
+	cred, err := ca.Issue(newNode(t), now.AddDate(0, 0, 100))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if cred.Cert.Leaf.NotBefore = now.AddDate(0, 0, 99); !cred.Due(now) {
+		t.Error("it is not renewed")
+	}
+	if err := Verify(cred.Cert.Leaf, cred.Roots, x509.ExtKeyUsageClientAuth, cred.ID); err != nil {
+		t.Error(err)
+	}
+	if Verify(cred.Cert.Leaf, []*x509.Certificate{authority(t, now).Cert}, x509.ExtKeyUsageClientAuth, cred.ID) == nil {
+		t.Error("another authority of the same name vouches for it")
+	}
 }

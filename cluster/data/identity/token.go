@@ -64,7 +64,8 @@ func (t Token) SecretIs(secret string) bool {
 
 // String is the text for the command line: MCTL1-<digest, base 32>-<secret>-<expiry, Unix seconds in base 36>.
 func (t Token) String() string {
-	return strings.Join([]string{tokenPrefix, encoding().EncodeToString(t.Digest[:]), t.Secret, strconv.FormatInt(t.Expires.Unix(), 36)}, "-")
+	expiry := min(max(t.Expires.Unix(), firstExpiry), lastExpiry) // a wrong clock must not make it look damaged
+	return strings.Join([]string{tokenPrefix, encoding().EncodeToString(t.Digest[:]), t.Secret, strconv.FormatInt(expiry, 36)}, "-")
 }
 
 // ParseToken reads String's form. It does not look at the clock; see CheckExpiry.
@@ -110,12 +111,19 @@ func ParseToken(text string) (Token, error) {
 	return t, nil
 }
 
-// CheckExpiry returns an error if the token has expired.
+// CheckExpiry returns an error if the token has expired by the clock of the manager that has it, or is dated over a day ahead of
+// that: one from a wrong clock would else admit hosts for years.
 func (t Token) CheckExpiry(now time.Time) error {
-	if now.Before(t.Expires) {
+	var why string
+	switch left, expires := t.Expires.Sub(now), t.Expires.Format(time.RFC3339); {
+	case left <= 0:
+		why = fmt.Sprintf("expired %s ago (%s)", left.Abs().Round(time.Second), expires)
+	case left > 2*TokenLifetime:
+		why = fmt.Sprintf("lasts until %s, but the manager's clock shows %s, so a clock is wrong or has been", expires, now.UTC().Format(time.RFC3339))
+	default:
 		return nil
 	}
-	return fmt.Errorf("this join token expired %s ago (%s): run `minictl cluster token --rotate` on a manager for a new one, "+
-		"with `--role worker` for a worker: %w",
-		now.Sub(t.Expires).Round(time.Second), t.Expires.Format(time.RFC3339), errdefs.ErrFailedPrecondition)
+
+	return fmt.Errorf("this join token %s: run `minictl cluster token --rotate` on a manager for a new one, "+
+		"with `--role worker` for a worker: %w", why, errdefs.ErrFailedPrecondition)
 }

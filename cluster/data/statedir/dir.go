@@ -44,6 +44,9 @@ func (d Dir) Keyring() string { return d.join("sealing.json") }
 // Stash returns the path of the objects kept from abandoned partitions; see package takeover.
 func (d Dir) Stash() string { return d.join("before.json") }
 
+// Clock returns the path of the last time that this host believed; see package clocks.
+func (d Dir) Clock() string { return d.join("clock") }
+
 func (d Dir) join(name string) string { return filepath.Join(string(d), name) }
 
 // Load reads cluster.json. Without that file it returns the state of a new cluster of one.

@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/netip"
 	"sync"
-	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -21,7 +20,6 @@ import (
 // Join is a host that is about to ask for admission.
 type Join struct {
 	Network transport.Network
-	Now     time.Time
 	Token   identity.Token
 
 	Self    node.Node
@@ -66,7 +64,7 @@ func (j Join) dialManagers(ctx context.Context, managers []node.Node) error {
 		}
 
 		wg.Go(func() {
-			conn, err := transport.DialJoin(ctx, j.Network, m.Addr.String(), j.Token.Digest, j.Now)
+			conn, err := transport.DialJoin(ctx, j.Network, m.Addr.String(), j.Token.Digest)
 			switch {
 			case err == nil:
 				conn.Close()

@@ -27,10 +27,7 @@ func (m *Manager) Refresh(
 ) (*identity.Credentials, uint64, error) {
 	s, err := m.readSecrets(ctx, false)
 	if err != nil {
-		if cred.Due(now) {
-			return nil, 0, fmt.Errorf("renew certificate: %w", err)
-		}
-		return nil, 0, nil
+		return nil, 0, nil // the replica is still empty, and cred will do to fill it
 	}
 	if s.roots.Generation < m.host.State().Authority {
 		return nil, 0, nil // the replica has not caught up with the credentials that another member issued
@@ -54,16 +51,37 @@ func (m *Manager) Refresh(
 	return next, s.roots.Generation, nil
 }
 
+// RenewAuthority extends the CA's certificate if that is due. Members then renew theirs. No step has to wait for them, because the
+// key stays.
+func (m *Manager) RenewAuthority(ctx context.Context) error {
+	s, err := m.readSecrets(ctx, false)
+	if err != nil || s.rotating() || !s.ca.Due(m.now()) {
+		return err
+	}
+
+	ca, err := s.ca.Renewed(m.now())
+	if err != nil {
+		return err
+	}
+
+	err = store.PutJSON(ctx, m.store, s.authority, map[string]any{keyspace.CA: ca, keyspace.Roots: s.roots.after([][]byte{ca.Cert.Raw})})
+	if err == nil {
+		m.log.Info("renewed the cluster's authority", "expires", ca.Cert.NotAfter)
+	}
+	return err
+}
+
 // WrongRole reports whether cred dates from before this host was promoted or demoted.
 func (m *Manager) WrongRole(cred *identity.Credentials) bool {
 	return identity.IsWorker(cred.Cert.Leaf) != m.host.State().Self.IsWorker()
 }
 
-// Outdated reports whether a worker, which cannot sign for itself, must ask a manager for new credentials.
+// Outdated reports whether a worker, which cannot sign for itself, must ask for new credentials because its role or the CA
+// has changed.
 func (m *Manager) Outdated(ctx context.Context, cred *identity.Credentials) bool {
 	var roots struct{ Generation uint64 }
 	_, _ = store.GetJSON(ctx, m.store, keyspace.Roots, false, &roots) // a local read cannot fail
-	return cred.Due(m.now()) || m.WrongRole(cred) || roots.Generation > m.host.State().Authority
+	return m.WrongRole(cred) || roots.Generation > m.host.State().Authority
 }
 
 // RenewRequest is sent by a worker, or by a manager whose certificate is no longer trusted. Both ends are authenticated

@@ -46,12 +46,12 @@ func (m *Manager) Token(ctx context.Context, role node.Role, rotate bool) (strin
 	var revoke []store.Op // key by key, to spare a token that another manager is handing out just now
 	for _, t := range tokens {
 		revoke = append(revoke, store.Op{Key: tokenPrefix(role) + t.ID(), Delete: true})
-		if t.Expires.After(best.Expires) {
+		if t.CheckExpiry(m.now()) == nil && t.Expires.After(best.Expires) {
 			best = t
 		}
 	}
 
-	if !rotate && best.CheckExpiry(m.now()) == nil {
+	if !rotate && best.Secret != "" {
 		best.Digest = identity.Digest(cred.CA)
 		return best.String(), best.Expires, nil
 	}

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/minictl/minictl/cluster/data/identity"
 	"github.com/minictl/minictl/cluster/data/local"
@@ -23,7 +22,6 @@ import (
 // Config configures Peers.
 type Config struct {
 	Network transport.Network
-	Now     func() time.Time // the clock for certificates
 	Log     *slog.Logger
 }
 

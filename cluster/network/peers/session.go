@@ -57,7 +57,6 @@ func (ps *Peers) Listen(ctx context.Context, cred *identity.Credentials, service
 		Fence:       st.Fence(),
 		Peers:       directory{ps, services.Authorize},
 		Log:         ps.log,
-		Now:         ps.cfg.Now,
 		Network:     ps.cfg.Network,
 		Detour:      detour{ps, links},
 		Release:     node.Describe(st.Self).Protocol,

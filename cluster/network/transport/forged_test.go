@@ -128,15 +128,26 @@ func TestRenewProtocol(t *testing.T) {
 	}
 }
 
-// TestClock: certificates are judged by the clock that the transport was given.
+// TestClock: no date keeps two members apart, nor a host from joining.
 func TestClock(t *testing.T) {
-	ca, peers, epoch := authority(t), book{}, fence.Fence{Cluster: "c", Epoch: "1.a"}
-	a, _ := member(t, ca, epoch, peers)
-	_, bID := member(t, ca, epoch, peers)
-	a.cfg.Now = func() time.Time { return time.Now().Add(100 * 24 * time.Hour) }
-	if _, err := a.Dial(t.Context(), bID, RPC); err == nil || !strings.Contains(err.Error(), "expired") {
-		t.Errorf("a hundred days later: %v", err)
+	ca, err := identity.NewAuthority("test", time.Unix(0, 0)) // it ended in 1980
+	if err != nil {
+		t.Fatal(err)
 	}
+
+	peers, epoch := book{}, fence.Fence{Cluster: "c", Epoch: "1.a"}
+	a, _ := member(t, ca, epoch, peers)
+	b, bID := member(t, ca, epoch, peers)
+	go b.Listener(RPC).Accept()
+	if _, err := a.Dial(t.Context(), bID, RPC); err != nil {
+		t.Error(err)
+	}
+
+	c, err := DialJoin(t.Context(), Kernel{}, b.Addr().String(), identity.Digest(ca.Cert))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.Close()
 }
 
 // TestAnotherRelease: what a host of another release speaks is refused with a sentence, and what it says beyond what this

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net"
 	"testing"
-	"time"
 
 	"github.com/minictl/minictl/cluster/data/fence"
 	"github.com/minictl/minictl/cluster/data/identity"
@@ -37,7 +36,7 @@ func TestStrangersAtTheGate(t *testing.T) {
 			c, _ := b.Listener(Join).Accept()
 			accepted <- c
 		}()
-		c, err := DialJoin(t.Context(), Kernel{}, b.Addr().String(), identity.Digest(ca.Cert), time.Now())
+		c, err := DialJoin(t.Context(), Kernel{}, b.Addr().String(), identity.Digest(ca.Cert))
 		if err != nil {
 			t.Fatalf("a host that joins: %v", err)
 		}

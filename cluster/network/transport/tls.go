@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -32,7 +33,6 @@ func (t *Transport) serverConfig() *tls.Config {
 		MinVersion:             tls.VersionTLS13,
 		Certificates:           []tls.Certificate{cred.Cert},
 		SessionTicketsDisabled: true, // connections are long-lived, and resumption would skip the certificate check
-		Time:                   t.cfg.Now,
 	}
 
 	base.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
@@ -50,10 +50,9 @@ func (t *Transport) serverConfig() *tls.Config {
 			case Renew, Link:
 				c.ClientAuth = tls.RequireAnyClientCert // authenticated by its key alone
 			default:
-				c.ClientAuth = tls.RequireAndVerifyClientCert
-				c.ClientCAs = pool(cred)
+				c.ClientAuth = tls.RequireAnyClientCert
 				c.VerifyConnection = func(s tls.ConnectionState) error {
-					return checkKey(s, s.PeerCertificates[0].Subject.CommonName)
+					return cmp.Or(checkIssuer(s, cred, x509.ExtKeyUsageClientAuth, ""), checkKey(s, s.PeerCertificates[0].Subject.CommonName))
 				}
 			}
 			return c, nil
@@ -76,23 +75,25 @@ func (t *Transport) clientConfig(id string, p Protocol) *tls.Config {
 	return &tls.Config{
 		MinVersion:   tls.VersionTLS13,
 		Certificates: []tls.Certificate{cred.Cert},
-		RootCAs:      pool(cred),
 		ServerName:   id,
 		NextProtos:   []string{string(p)},
-		Time:         t.cfg.Now,
-		// The ID is a hash of the key, so checkKey authenticates the server without a common CA.
-		InsecureSkipVerify: p.byKey(),
-		VerifyConnection:   func(s tls.ConnectionState) error { return checkKey(s, id) },
+		// The usual verification goes by the clock: VerifyConnection takes its place.
+		InsecureSkipVerify: true,
+		VerifyConnection: func(s tls.ConnectionState) error {
+			if p.byKey() { // the ID is a hash of the key, so that authenticates the server without a common CA
+				return checkKey(s, id)
+			}
+			return cmp.Or(checkIssuer(s, cred, x509.ExtKeyUsageServerAuth, id), checkKey(s, id))
+		},
 	}
 }
 
-// pool returns the trusted CAs.
-func pool(cred *identity.Credentials) *x509.CertPool {
-	p := x509.NewCertPool()
-	for _, root := range cred.Roots {
-		p.AddCert(root)
+// checkIssuer verifies that the peer's certificate is from a CA that cred trusts.
+func checkIssuer(s tls.ConnectionState, cred *identity.Credentials, usage x509.ExtKeyUsage, id string) error {
+	if err := identity.Verify(s.PeerCertificates[0], cred.Roots, usage, id); err != nil {
+		return &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: err}
 	}
-	return p
+	return nil
 }
 
 // checkKey verifies that the peer's key belongs to node id. The name in its certificate is not enough, because every
@@ -120,9 +121,9 @@ func otherRelease(p Protocol, err error) error {
 // joinDialTimeout outlasts two lost SYNs, and lets a join to a host that drops packets fail within five seconds.
 const joinDialTimeout = 3500 * time.Millisecond
 
-// DialJoin connects a joining host to the member at addr. The member needs a manager's valid certificate from the CA
+// DialJoin connects a joining host to the member at addr. The member needs a manager's certificate from the CA
 // with the given digest; see identity.Token. Another CA is ErrForeign, and a worker ErrWorker.
-func DialJoin(ctx context.Context, w Network, addr string, digest [32]byte, now time.Time) (net.Conn, error) {
+func DialJoin(ctx context.Context, w Network, addr string, digest [32]byte) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 
@@ -139,7 +140,7 @@ func DialJoin(ctx context.Context, w Network, addr string, digest [32]byte, now 
 		NextProtos: []string{string(Join)},
 		// The usual verification needs a root and a name, and there is only a digest to go by: VerifyConnection does it.
 		InsecureSkipVerify: true,
-		VerifyConnection:   func(cs tls.ConnectionState) error { return verifyDigest(cs.PeerCertificates, digest, now) },
+		VerifyConnection:   func(cs tls.ConnectionState) error { return verifyDigest(cs.PeerCertificates, digest) },
 	})
 	if err := tc.HandshakeContext(ctx); err != nil {
 		conn.Close()
@@ -177,7 +178,7 @@ func Probe(ctx context.Context, w Network, from netip.Addr, addr string, toConne
 }
 
 // verifyDigest checks that chain holds the CA with that digest and a manager's leaf signed by it.
-func verifyDigest(chain []*x509.Certificate, digest [32]byte, now time.Time) error {
+func verifyDigest(chain []*x509.Certificate, digest [32]byte) error {
 	if len(chain) < 2 {
 		return fmt.Errorf("it shows no authority: %w", ErrForeign)
 	}
@@ -185,9 +186,7 @@ func verifyDigest(chain []*x509.Certificate, digest [32]byte, now time.Time) err
 	if i < 0 {
 		return ErrForeign
 	}
-	pool := x509.NewCertPool()
-	pool.AddCert(chain[1+i])
-	if _, err := chain[0].Verify(x509.VerifyOptions{Roots: pool, CurrentTime: now}); err != nil {
+	if err := identity.Verify(chain[0], chain[1+i:2+i], x509.ExtKeyUsageServerAuth, ""); err != nil {
 		return fmt.Errorf("its certificate is not good: %w", err)
 	}
 	if identity.IsWorker(chain[0]) {

@@ -73,10 +73,9 @@ type Config struct {
 	Fence       fence.Fence
 	Peers       Peers
 	Log         *slog.Logger
-	Network     Network          // nil: Kernel
-	Now         func() time.Time // the clock for certificates; nil: time.Now
-	Detour      Detour           // nil: all members can be dialled
-	Release     int              // this release's node.Node.Protocol
+	Network     Network // nil: Kernel
+	Detour      Detour  // nil: all members can be dialled
+	Release     int     // this release's node.Node.Protocol
 	// Encrypted reports whether this host's containers' traffic is, which releases that name no number cannot do.
 	Encrypted func() bool
 	// Met is called for a member in another epoch, with its listening address.
@@ -130,9 +129,6 @@ func Listen(ctx context.Context, cfg Config) (*Transport, error) {
 		raw:       map[net.Conn]string{},
 		shared:    map[string][]*shared{},
 		dials:     map[route]*sharedDial{},
-	}
-	if t.cfg.Now == nil {
-		t.cfg.Now = time.Now
 	}
 
 	t.cred.Store(cfg.Credentials)

@@ -229,7 +229,7 @@ func TestForeignClientCertificate(t *testing.T) {
 func TestDialJoin(t *testing.T) {
 	ca, peers := authority(t), book{}
 	b, _ := member(t, ca, fence.Fence{Cluster: "c", Epoch: "1.a"}, peers)
-	c, err := DialJoin(t.Context(), Kernel{}, b.Addr().String(), identity.Digest(ca.Cert), time.Now())
+	c, err := DialJoin(t.Context(), Kernel{}, b.Addr().String(), identity.Digest(ca.Cert))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -240,7 +240,7 @@ func TestDialJoin(t *testing.T) {
 		t.Fatalf("peer %q, err %v", in.(*Conn).Peer, err)
 	}
 
-	if _, err := DialJoin(t.Context(), Kernel{}, b.Addr().String(), identity.Digest(authority(t).Cert), time.Now()); !errors.Is(err, ErrForeign) {
+	if _, err := DialJoin(t.Context(), Kernel{}, b.Addr().String(), identity.Digest(authority(t).Cert)); !errors.Is(err, ErrForeign) {
 		t.Errorf("another cluster: %v", err)
 	}
 
@@ -252,7 +252,7 @@ func TestDialJoin(t *testing.T) {
 	}
 	defer imp.Close()
 
-	if c, err := DialJoin(t.Context(), Kernel{}, imp.Addr().String(), identity.Digest(ca.Cert), time.Now()); err == nil {
+	if c, err := DialJoin(t.Context(), Kernel{}, imp.Addr().String(), identity.Digest(ca.Cert)); err == nil {
 		c.Close()
 		t.Error("an impostor was believed")
 	}

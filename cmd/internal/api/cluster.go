@@ -97,6 +97,8 @@ type ClusterStatus struct {
 	// Verdict summarizes the cluster's health in one line. Findings are the problems behind it, worst first.
 	Verdict  string    `json:"Verdict,omitempty"`
 	Findings []Finding `json:"Findings,omitempty"`
+	// Clocks are the wrong ones, among this host's and those of the members that it hears.
+	Clocks []WrongClock `json:"Clocks,omitempty"`
 	// Copies has each named volume's newest copy. A worker knows of none.
 	Copies []VolumeCopyStatus `json:"Copies,omitempty"`
 	// Jobs are the scheduled ones. A worker knows of none.

@@ -21,6 +21,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor/survey"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+	"github.com/minictl/minictl/cmd/internal/pkg/version"
 	"github.com/minictl/minictl/cmd/internal/services/spare"
 	"github.com/minictl/minictl/dnsd"
 	"github.com/minictl/minictl/netdriver"
@@ -122,6 +123,7 @@ func (d *daemon) openCluster(ctx context.Context) (err error) {
 		Dir:       filepath.Join(d.cfg.DataRoot, "cluster"),
 		Name:      d.cfg.NodeName,
 		Version:   d.cfg.Version,
+		Earliest:  version.Earliest(),
 		External:  clusterStore(d.cfg),
 		Addresses: advertise.Host{},
 		Step:      failpoint.Hit,

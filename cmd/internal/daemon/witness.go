@@ -26,6 +26,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor/survey"
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
+	"github.com/minictl/minictl/cmd/internal/pkg/version"
 	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/runtime/pace"
 )
@@ -102,7 +103,7 @@ func runWitness(ctx context.Context, cfg config.Config, join api.ClusterJoinRequ
 
 	cl, err := cluster.Open(ctx, cluster.Config{
 		Dir: filepath.Join(cfg.DataRoot, "cluster"), Name: cfg.NodeName, Version: cfg.Version, Log: log, Witness: true,
-		Addresses: advertise.Host{}, Kinds: storedKinds(nil, nil),
+		Addresses: advertise.Host{}, Earliest: version.Earliest(), Kinds: storedKinds(nil, nil),
 	})
 	if err != nil {
 		return err

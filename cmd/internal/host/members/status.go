@@ -57,6 +57,7 @@ func (ms *Members) figures(ctx context.Context, v summary.View) api.ClusterStatu
 		State:     "single",
 		Self:      string(v.Self.ID),
 		Nodes:     []api.ClusterNodeStatus{},
+		Clocks:    wrongClocks(v.Status.Clocks),
 	}
 	if v.Clustered {
 		s.State, s.LastContact = "cluster", v.Status.Heard

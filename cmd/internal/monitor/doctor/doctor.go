@@ -34,7 +34,7 @@ const (
 	KindClone        = "duplicate-node"
 )
 
-// maxSkew is the largest tolerated clock difference. Certificates and tokens are backdated by one minute.
+// maxSkew is the largest tolerated clock difference. The status has the same.
 const maxSkew = 30 * time.Second
 
 // fault is one cause, found on one or more paths.

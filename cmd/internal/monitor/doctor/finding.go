@@ -250,7 +250,7 @@ func clocks(hosts []Host) []api.Finding {
 		}
 		f := api.Finding{
 			Kind: KindClock, Severity: api.SeverityError, Hosts: []string{h.Name, middle.Name}, On: h.Name,
-			Cause: fmt.Sprintf("The clocks of %s and %s are %s apart, so one may reject the other's certificates and tokens.",
+			Cause: fmt.Sprintf("The clocks of %s and %s are %s apart, so schedules, join tokens and the dates in logs go wrong.",
 				h.Name, middle.Name, off.Abs().Round(time.Second)),
 			Cure: "timedatectl set-ntp true", Undo: "timedatectl set-ntp false",
 		}

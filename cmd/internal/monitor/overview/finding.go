@@ -24,6 +24,7 @@ const (
 	witnessDown
 	noPath    // the tunnel between live hosts does not work
 	switching // the switch to encryption is unfinished
+	wrongClock
 	unhealthy
 	restarting
 	lacking     // a service lacks replicas
@@ -123,6 +124,7 @@ func findFaults(v View) []fault {
 		add(mixedVersions, "", api.Finding{Severity: api.SeverityNote, Cause: "Hosts have different versions: " + strings.Join(words, "; ") + "."})
 	}
 
+	findClockFaults(v, add)
 	findReleaseFaults(v, add)
 	findRouteFaults(v, add)
 	findCopyFaults(v, add)
@@ -259,7 +261,7 @@ func (c Container) Running() bool { return c.State == "running" || c.State == "p
 
 // looping reports whether the container is in a restart loop.
 func (c Container) looping(now time.Time) bool {
-	return c.State == "restarting" || c.State == "running" && c.Restarts >= manyRestarts && now.Sub(c.Since) < shortRun
+	return c.State == "restarting" || c.State == "running" && c.Restarts >= manyRestarts && now.Sub(c.Since).Abs() < shortRun
 }
 
 // Bad reports whether the container needs attention.

@@ -4,6 +4,7 @@ package version
 import (
 	"runtime/debug"
 	"strings"
+	"time"
 )
 
 // override is set by the linker: make VERSION=1.2.3.
@@ -20,6 +21,10 @@ func String() string {
 	}
 	return fromModule(v)
 }
+
+// Earliest returns a time before this build: a clock that shows less was never set. It is not the build's own date, which comes from
+// a clock too.
+func Earliest() time.Time { return time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC) }
 
 func fromModule(v string) string {
 	if v == "" || v == "(devel)" {

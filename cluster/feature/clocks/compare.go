@@ -1,0 +1,110 @@
+package clocks
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// Tolerance is how far apart two clocks may be and still agree.
+const Tolerance = 30 * time.Second
+
+// Kind is the evidence against a clock.
+type Kind string
+
+// The kinds, the surest first.
+const (
+	Unset    Kind = "unset"    // it shows a time that has long passed
+	Apart    Kind = "apart"    // it differs from the clocks that have more in their favour
+	Disputed Kind = "disputed" // it differs from others, which may as well be the wrong ones
+	Stepped  Kind = "stepped"  // it has jumped, and nothing says whether to the right time or away from it
+)
+
+// Fault is one wrong time, on one or more hosts.
+type Fault struct {
+	Kind   Kind
+	Hosts  []string
+	Shows  time.Time
+	Others []string      // the hosts that it differs from
+	Ahead  time.Duration // of Others, or of the time before the step; negative: behind
+}
+
+type host struct {
+	name string
+	reading
+}
+
+func agree(a, b time.Time) bool { return a.Sub(b).Abs() <= Tolerance }
+
+// compare returns the faults that hosts' clocks show at one moment.
+func compare(hosts []host, earliest time.Time) (faults []Fault) {
+	slices.SortFunc(hosts, func(a, b host) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.name, b.name)) })
+
+	var unset group
+	for len(hosts) > 0 && hosts[0].Time.Before(earliest) {
+		unset, hosts = append(unset, hosts[0]), hosts[1:]
+	}
+	if len(unset) > 0 {
+		faults = append(faults, Fault{Kind: Unset, Hosts: unset.names(), Shows: unset[0].Time})
+	}
+
+	var right group
+	for len(hosts) > 0 {
+		var g group
+		if g, hosts = strongest(hosts); right == nil {
+			right = g
+			continue
+		}
+
+		f := Fault{Kind: Apart, Hosts: g.names(), Shows: g[0].Time, Others: right.names(), Ahead: g[0].Time.Sub(right[0].Time)}
+		if g.compare(right) == 0 {
+			f.Kind = Disputed
+		}
+		faults = append(faults, f)
+	}
+	return faults
+}
+
+// group is hosts whose clocks agree with the first one's.
+type group []host
+
+// strongest returns the group that has most in its favour, and the other hosts.
+func strongest(hosts []host) (best group, rest []host) {
+	for _, center := range hosts {
+		g, others := group{center}, []host(nil)
+		for _, h := range hosts {
+			if !agree(h.Time, center.Time) {
+				others = append(others, h)
+			} else if h.name != center.name {
+				g = append(g, h)
+			}
+		}
+
+		if g.compare(best) > 0 {
+			best, rest = g, others
+		}
+	}
+	return best, rest
+}
+
+// compare counts first the hosts that have no doubt of their clocks.
+func (g group) compare(o group) int {
+	return cmp.Or(cmp.Compare(g.sure(), o.sure()), cmp.Compare(len(g), len(o)))
+}
+
+func (g group) sure() (n int) {
+	for _, h := range g {
+		if !h.Doubtful {
+			n++
+		}
+	}
+	return n
+}
+
+func (g group) names() (names []string) {
+	for _, h := range g {
+		names = append(names, h.name)
+	}
+	slices.Sort(names)
+	return names
+}

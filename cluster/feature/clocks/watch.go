@@ -1,0 +1,212 @@
+// Package clocks tells which hosts' wall clocks are wrong. The cluster works with any clock, but dates, schedules and users'
+// programs do not.
+//
+// Hosts compare their clocks, which finds those that differ from the rest. To notice that all are wrong alike, each host also
+// compares its clock with the time that it last believed.
+package clocks
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/network/rpc"
+	"github.com/minictl/minictl/runtime/pace"
+)
+
+var callClock = rpc.Call[struct{}, reading]{Name: "clock", Callers: rpc.Members, Idempotent: true, MaxResponse: 200}
+
+const (
+	protocol    = 4 // the first with callClock
+	askEvery    = 20 * time.Second
+	callTimeout = 5 * time.Second // a reading is off by half of this at most
+)
+
+// reading is what a host says of its clock.
+type reading struct {
+	Time     time.Time `json:"time"`
+	Doubtful bool      `json:"doubtful,omitempty"` // it was never set, or has stepped
+}
+
+// Host is the local member.
+type Host interface {
+	rpc.Sender
+	Self() node.Node
+	Node(node.ID) (node.Node, bool)
+	// Live returns the other members that are alive.
+	Live() []node.Node
+}
+
+// Config is what a Watch is built from.
+type Config struct {
+	Host     Host
+	Now      func() time.Time // the wall clock
+	Earliest time.Time        // a clock that shows less was never set
+	Synced   func() bool      // a time service keeps the clock
+	File     string           // keeps the believed time across reboots
+	Log      *slog.Logger
+}
+
+// Watch follows the clocks of this host and of the live members. It is safe for concurrent use.
+type Watch struct {
+	cfg Config
+
+	mu     sync.Mutex
+	memory memory
+	others map[node.ID]sample
+}
+
+// sample is what came of asking a member.
+type sample struct {
+	name     string
+	asked    time.Time
+	clock    running // unset until it has answered
+	doubtful bool
+}
+
+// running is a time that goes on with the monotonic clock, so that no step of this host's wall clock moves it.
+type running struct{ was, at time.Time }
+
+func runFrom(t time.Time) running { return running{t.Round(0), time.Now()} }
+func (r running) isSet() bool     { return !r.at.IsZero() }
+func (r running) now() time.Time  { return r.was.Add(time.Since(r.at)) }
+
+// New returns a Watch that remembers what an earlier one has believed.
+func New(cfg Config) *Watch {
+	w := &Watch{cfg: cfg, others: map[node.ID]sample{}}
+	w.memory = recall(cfg.File, w.now())
+	return w
+}
+
+// now has no monotonic part, which would hide every step from a comparison.
+func (w *Watch) now() time.Time { return w.cfg.Now().Round(0) }
+
+// Handlers returns the call by which members read this host's clock.
+func (w *Watch) Handlers() rpc.Handlers {
+	return rpc.Handlers{callClock.Handle(func(context.Context, struct{}) (reading, error) {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		return w.own(), nil
+	})}
+}
+
+// own reads this host's clock. Callers hold mu.
+func (w *Watch) own() reading {
+	now := w.now()
+	return reading{now.UTC(), now.Before(w.cfg.Earliest) || w.memory.step(now) != 0}
+}
+
+// Run asks each member when it comes up, and from then on every 20 seconds, until ctx ends.
+func (w *Watch) Run(ctx context.Context) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+
+	for range pace.Every(ctx, time.Second) {
+		for _, id := range w.due() {
+			wg.Go(func() { w.ask(ctx, id) })
+		}
+
+		if believed, save := w.reconsider(); save {
+			if err := remember(w.cfg.File, believed); err != nil {
+				w.cfg.Log.Debug("cannot save the time", "err", err)
+			}
+		}
+	}
+}
+
+// due forgets the members that are gone, and returns those to ask now. Workers ask only managers.
+func (w *Watch) due() (ids []node.ID) {
+	self, live := w.cfg.Host.Self(), w.cfg.Host.Live()
+
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	others := map[node.ID]sample{}
+	for _, n := range live {
+		if n.Protocol < protocol || self.IsWorker() && n.IsWorker() {
+			continue
+		}
+
+		s := w.others[n.ID]
+		if s.name = n.Name; time.Since(s.asked) >= askEvery {
+			s.asked, ids = time.Now(), append(ids, n.ID)
+		}
+		others[n.ID] = s
+	}
+	w.others = others
+	return ids
+}
+
+func (w *Watch) ask(ctx context.Context, id node.ID) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+
+	began := time.Now()
+	r, err := callClock.Do(ctx, w.cfg.Host, id, struct{}{})
+
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	if s, live := w.others[id]; live {
+		if s.clock, s.doubtful = runFrom(r.Time.Add(time.Since(began)/2)), r.Doubtful; err != nil {
+			s.clock = running{} // its clock may have been set since the last answer
+		}
+		w.others[id] = s
+	}
+}
+
+// reconsider returns the time that this host believes, and whether to save it.
+func (w *Watch) reconsider() (believed time.Time, save bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	now := w.now()
+	if now.Before(w.cfg.Earliest) {
+		return time.Time{}, false
+	}
+
+	confirms := func(h host) bool { return !h.Doubtful && agree(h.Time, now) }
+	confirmed := w.memory.believed.now().Before(w.cfg.Earliest) || w.cfg.Synced() || slices.ContainsFunc(w.answers(), confirms)
+	return now, w.memory.observe(now, confirmed)
+}
+
+// answers returns what the other members' clocks show now. Callers hold mu.
+func (w *Watch) answers() (all []host) {
+	for _, s := range w.others {
+		if s.clock.isSet() {
+			all = append(all, host{s.name, reading{s.clock.now(), s.doubtful}})
+		}
+	}
+	return all
+}
+
+// TimeOf returns what a member's clock shows, if that is known. This host's stands in for that of a release which does not tell.
+func (w *Watch) TimeOf(id node.ID) (_ time.Time, known bool) {
+	if n, _ := w.cfg.Host.Node(id); n.Protocol < protocol {
+		return w.now(), true
+	}
+
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	c := w.others[id].clock
+	return c.now(), c.isSet()
+}
+
+// Faults returns what is wrong with the clocks of this host and of the members that it asks.
+func (w *Watch) Faults() []Fault {
+	name := w.cfg.Host.Self().Name
+
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	self := host{name, w.own()}
+	faults := compare(append(w.answers(), self), w.cfg.Earliest)
+	if step := w.memory.step(self.Time); len(faults) == 0 && step != 0 {
+		return []Fault{{Kind: Stepped, Hosts: []string{name}, Shows: self.Time, Ahead: step}}
+	}
+	return faults
+}

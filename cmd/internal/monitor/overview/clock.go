@@ -1,0 +1,67 @@
+package overview
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/go-units"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+)
+
+func findClockFaults(v View, add func(kind, string, api.Finding)) {
+	for _, c := range v.Status.Clocks {
+		add(wrongClock, strings.Join(c.Hosts, " "), clockFinding(c))
+	}
+}
+
+func clockFinding(c api.WrongClock) api.Finding {
+	const harm = " Schedules, join tokens and the dates in logs go wrong with it."
+	f := api.Finding{
+		Kind: "clock", Severity: api.SeverityError, Hosts: c.Hosts, On: c.Hosts[0],
+		Cure: "timedatectl set-ntp true", Undo: "timedatectl set-ntp false",
+	}
+	if len(c.Hosts) > 1 {
+		f.On, f.Advice = "", "Run that on each of them."
+	}
+
+	clock, shows := "The clock on "+strings.Join(c.Hosts, ", "), c.Shows.UTC().Format("2006-01-02 15:04 MST")
+	way, jump := "ahead of", "ahead"
+	if c.Ahead < 0 {
+		way, jump = "behind", "back"
+	}
+
+	switch c.Evidence {
+	case api.ClockUnset:
+		f.Cause = fmt.Sprintf("%s is not set: it shows %s.%s", clock, shows, harm)
+	case api.ClockStepped:
+		f.Severity = api.SeverityNote
+		f.Cause = fmt.Sprintf("%s has jumped %s %s, and shows %s. No time service confirms that.", clock, span(c.Ahead), jump, shows)
+		f.Advice = "If the time is right, this note ends by itself within a day."
+	default:
+		f.Cause = fmt.Sprintf("%s is %s %s that on %s.%s", clock, span(c.Ahead), way, few(c.Others), harm)
+	}
+
+	if c.Evidence == api.ClockDisputed {
+		f.Hosts, f.On, f.Advice = slices.Concat(c.Hosts, c.Others), "", "Either may be wrong, so run that on each of them."
+	}
+	return f
+}
+
+// span says how long d is, as in "3 days" or "1m30s".
+func span(d time.Duration) string {
+	if d = d.Abs(); d < 2*time.Hour {
+		return d.Round(time.Second).String()
+	}
+	return units.HumanDuration(d)
+}
+
+// few names some hosts, and counts many.
+func few(names []string) string {
+	if len(names) > 3 {
+		return fmt.Sprintf("%d other hosts", len(names))
+	}
+	return strings.Join(names, ", ")
+}
