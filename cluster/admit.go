@@ -23,6 +23,7 @@ import (
 	"github.com/minictl/minictl/cluster/feature/trust"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cluster/store/history"
 )
 
 // admission lets other hosts in: new ones by their token, and members from another epoch.
@@ -59,6 +60,8 @@ type admitReply struct {
 
 	// Sealing holds the keys that seal secrets, for a manager.
 	Sealing []keyring.Key `json:"sealing,omitempty"`
+	// History is the responder's, for a manager that rejoins.
+	History history.History `json:"history,omitzero"`
 	// Copy means that a node with the same key is up elsewhere, or one has the same number. The host must generate a new key and retry.
 	Copy bool `json:"copy,omitempty"`
 }
@@ -279,5 +282,9 @@ func (ad *admission) serveRejoin(ctx context.Context, r rejoinRequest) (admitRep
 
 	ad.peers.AddPast(past)
 	ad.log.Info("readmitted a member from an earlier epoch", "node", peer, "name", ad.local.NameOf(peer))
-	return ad.welcome(ctx, peer)
+	welcome, err := ad.welcome(ctx, peer)
+	if n, ok := welcome.node(peer); ok && !n.IsWorker() {
+		welcome.History = ad.replica.History()
+	}
+	return welcome, err
 }

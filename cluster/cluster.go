@@ -98,6 +98,7 @@ func (c *Cluster) run() error {
 	c.ops.spawn(c.addresses.keepAddress)
 	c.ops.spawn(c.addresses.keepPublicAddress)
 	c.ops.spawn(c.Recovery.followTakeovers)
+	c.ops.spawn(c.Replica.CompareHistories)
 
 	switch {
 	case c.View.ExternalStore() != "":

@@ -84,6 +84,7 @@
 //
 //	raft        the Store that managers replicate among themselves
 //	journal     the Store in etcd, Consul or ZooKeeper
+//	history     whether two replicas have applied the same transactions
 //	memstore    the Store in memory, on which both rest
 //
 // # Locks

@@ -32,22 +32,30 @@ type Recovery struct {
 }
 
 // RecoveryPlan describes the consequences of a takeover by this host.
-type RecoveryPlan = takeover.Recovery
+type RecoveryPlan struct {
+	takeover.Recovery
+
+	Fork        *Fork                // if that is the reason. The other fields then say what this host's history would replace
+	Differences []replica.Difference // in the other members' replicas
+	Silent      []NodeID             // members whose replicas could not be compared
+}
 
 // Recover makes this host the only voter after the quorum is lost. Its replica becomes the cluster's state, and missing
 // hosts keep their addresses. Hosts from the earlier epoch are fenced off until they rejoin, which they do
 // automatically. Recover is refused while there is a leader or one is likely to be elected.
+//
+// After a Fork, it chooses this host's history. With an external store, that is all it does.
 func (rec *Recovery) Recover(ctx context.Context) error {
 	if err := rec.ops.begin("recover"); err != nil {
 		return err
 	}
 	defer rec.ops.unlock()
 
-	if err := rec.cfg.errExternal("recover"); err != nil {
+	if _, err := rec.Recoverable(ctx); err != nil {
 		return err
 	}
-	if _, err := rec.mayRecover(ctx, time.Now()); err != nil {
-		return err
+	if rec.replica.IsExternal() {
+		return rec.replica.ReplaceStore(ctx)
 	}
 
 	before := rec.local.State()
@@ -60,7 +68,13 @@ func (rec *Recovery) Recover(ctx context.Context) error {
 }
 
 // Recoverable returns the consequences of Recover, or the error with which it would be refused.
-func (rec *Recovery) Recoverable(ctx context.Context) (RecoveryPlan, error) {
+func (rec *Recovery) Recoverable(ctx context.Context) (plan RecoveryPlan, err error) {
+	st := rec.local.State()
+	if plan.Fork = rec.replica.Fork(); plan.Fork != nil && !st.Feed && !st.Self.IsWorker() && rec.replica.Backend().AppliedIndex() > 0 {
+		plan.Differences, plan.Silent, err = rec.replica.Differences(ctx)
+		return plan, err
+	}
+
 	if err := rec.cfg.errExternal("recover"); err != nil {
 		return RecoveryPlan{}, err
 	}
@@ -122,7 +136,7 @@ func (rec *Recovery) mayRecover(ctx context.Context, now time.Time) (RecoveryPla
 		}
 		return refuse("%s is the leader, %s, and this host does not hear it: look at %s", who, how, way)
 	}
-	return r, nil
+	return RecoveryPlan{Recovery: r}, nil
 }
 
 // takeOver starts a new epoch. It persists the epoch first, so that after a crash the next start finishes the takeover.

@@ -138,7 +138,7 @@ func (rec *Recovery) rejoin(ctx context.Context, via NodeID, discard bool) (pend
 		return pendingJoin{}, err
 	}
 
-	if err := rec.stashEpoch(ctx); err != nil { // if the stash cannot be written, fail before closing anything
+	if err := rec.stashEpoch(ctx, r); err != nil { // if the stash cannot be written, fail before closing anything
 		return pendingJoin{}, err
 	}
 
@@ -163,13 +163,13 @@ func (rec *Recovery) switchPartition(ctx context.Context, r admitReply, live []N
 		rec.log.Warn("close the cluster's store", "err", err)
 	}
 	// Stash again: only the closed replica is sure to hold every acknowledged write.
-	err := rec.cfg.step("rejoin-keep", func() error { return rec.stashEpoch(ctx) })
+	err := rec.cfg.step("rejoin-keep", func() error { return rec.stashEpoch(ctx, r) })
 	if err == nil {
 		err = rec.cfg.step("rejoin-adopt", func() error { return rec.adoptEpoch(r) })
 		rec.peers.Liveness.GiveUp(live...) // the new node table may have more members
 	}
 	if err != nil { // this host stays in its epoch and keeps its replica
-		return errors.Join(err, rec.stash.Replace(rec.local.State().Epoch, nil))
+		return errors.Join(err, rec.stash.Replace(rec.local.State().Epoch, nil, 0))
 	}
 
 	rec.replica.ExpectRefill(r.Rev)
@@ -177,11 +177,19 @@ func (rec *Recovery) switchPartition(ctx context.Context, r admitReply, live []N
 }
 
 // stashEpoch keeps what users have created in this partition. On a worker they have created nothing.
-func (rec *Recovery) stashEpoch(ctx context.Context) error {
+func (rec *Recovery) stashEpoch(ctx context.Context, r admitReply) error {
 	if rec.local.State().Feed {
 		return nil
 	}
-	return rec.ledger.StashEpoch(ctx, rec.cfg.Kinds)
+	return rec.ledger.StashEpoch(ctx, rec.cfg.Kinds, rec.shared(r))
+}
+
+// shared returns the last revision of this host's replica that means the same in the partition that has sent r.
+func (rec *Recovery) shared(r admitReply) store.Revision {
+	if rev, forked := rec.replica.History().Forked(r.History, rec.local.State().Epoch); forked {
+		return rev
+	}
+	return store.Revision(rec.replica.Backend().AppliedIndex())
 }
 
 func (rec *Recovery) askRejoin(ctx context.Context, via NodeID, discard bool) (admitReply, error) {
@@ -222,7 +230,7 @@ func (rec *Recovery) adoptEpoch(r admitReply) error {
 		return err
 	}
 
-	decided := store.Revision(rec.replica.Backend().AppliedIndex())
+	decided := rec.shared(r)
 	err := rec.local.Adopt(func(st *statedir.State) {
 		if !st.Feed {
 			st.Abandoned = append(slices.Clone(st.Abandoned), statedir.PastEpoch{Epoch: st.Epoch, Decided: decided})

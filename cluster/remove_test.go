@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"testing"
@@ -111,7 +112,7 @@ func removedOnTheOtherSide(t *testing.T, leaves bool) {
 	eventually(t, "those who are there have all", func() bool { return a.Replica.Synced(t.Context()) == nil })
 	eventually(t, "three vote", func() bool { return a.Replica.IsVoter(c.View.Self().ID) && a.Replica.IsVoter(d.View.Self().ID) })
 	c.close(t)
-	if err := a.Recovery.ledger.StashEpoch(t.Context(), a.Replica.Kinds()); err != nil { // as a daemon does that dies before it has given its side up
+	if err := a.Recovery.ledger.StashEpoch(t.Context(), a.Replica.Kinds(), math.MaxUint64); err != nil { // as a daemon does that dies before it has given its side up
 		t.Fatal(err)
 	}
 

@@ -130,7 +130,7 @@ func (ro *roster) refresh(ctx context.Context, enough func(map[NodeID]Node) bool
 				return
 			}
 
-			if table.Rev > st.NodesRev && ro.peers.Session() == s { // a session has one epoch
+			if table.Rev > st.NodesRev && ro.replica.Agrees(ctx, id) == nil && ro.peers.Session() == s { // a session has one epoch
 				ro.setNodes(st.Epoch, table)
 				if enough(ro.local.Known()) {
 					cancel()

@@ -91,6 +91,7 @@ func (srv *server) handlers() map[transport.Protocol]rpc.Handlers {
 	feeds := feed.Server{
 		Policy: srv.cfg.Kinds.Policy(),
 		Source: srv.replica.FeedSource,
+		Admit:  srv.replica.AdmitWorker,
 		Sealer: func(key keyring.Key) authz.Sealer { return srv.sealer.ForWorker(key) },
 	}
 

@@ -92,6 +92,9 @@ const (
 // OtherEpoch is a member that is reachable but in another epoch.
 type OtherEpoch = peers.OtherEpoch
 
+// Fork says that members have applied what the leader lacks.
+type Fork = replica.Fork
+
 // Status is this host's view of the cluster's ability to commit.
 type Status struct {
 	HasLeader bool      // store requests can be expected to succeed
@@ -104,6 +107,7 @@ type Status struct {
 	OtherEpochs []OtherEpoch
 	Refused     string // why the other members reject this host; empty if they do not
 	Clocks      []clocks.Fault
+	Fork        *Fork // nil unless the cluster's state has gone back in time
 }
 
 // Status returns this host's view without contacting other members.
@@ -113,6 +117,7 @@ func (v *View) Status() Status {
 		st.Heard, st.Led = q.LastContact(), NodeID(q.LastLeader())
 	}
 	st.Clocks = v.clocks.Faults()
+	st.Fork = v.replica.Fork()
 	st.Since = later(st.Heard, v.replica.OpenedAt())
 
 	if t, ok := v.ledger.Last(v.ops.ctx); ok {

@@ -9,6 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store/raft"
 )
 
@@ -42,16 +43,22 @@ func (rep *Replica) askLive(ctx context.Context, wait time.Duration) map[node.ID
 	return answers
 }
 
-// serveApplied waits for the requested index, and returns this host's applied index and leader.
+// serveApplied waits for the requested index, and returns this host's position and leader.
 func (rep *Replica) serveApplied(ctx context.Context, r appliedBody) (appliedBody, error) {
-	b := rep.Backend()
+	c := rep.comparison()
+	if r.Fork != nil && rep.local.IsManager(rpc.Peer(ctx)) {
+		c.hear(r.Fork)
+	}
+
+	b := c.backend
 	if r.Index > 0 {
 		if err := b.WaitApplied(ctx, r.Index); err != nil {
 			return appliedBody{}, err
 		}
 	}
 
-	reply := appliedBody{Index: b.AppliedIndex()}
+	reply := report(b)
+	reply.Apart = reply.Index > 0 && historyOf(b).Contradicts(r.At)
 	if leader, led := leaderOf(b); led && leaderState(b) == raft.LeaderReachable {
 		reply.Leader = leader
 	}

@@ -76,6 +76,14 @@ func leaderState(b Backend) raft.LeaderState {
 	return raft.LeaderReachable
 }
 
+// termOf returns raft's term, or 0 with an external store.
+func termOf(b Backend) uint64 {
+	if q, ok := b.(Quorum); ok {
+		return q.Term()
+	}
+	return 0
+}
+
 // peersOf returns b's voters and learners. An external store has none.
 func peersOf(b Backend) []raft.Peer {
 	if q, ok := b.(Quorum); ok {
@@ -88,11 +96,13 @@ func peersOf(b Backend) []raft.Peer {
 type streams struct {
 	local    *local.Host
 	peers    *peers.Peers
+	redial   func(node.ID)
 	incoming *connqueue.Listener
 }
 
 // Dial implements raft.StreamLayer.
 func (s *streams) Dial(ctx context.Context, id string) (net.Conn, error) {
+	s.redial(node.ID(id))
 	return s.connect(ctx, id, (*transport.Transport).Dial)
 }
 

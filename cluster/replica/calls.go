@@ -8,6 +8,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cluster/store/history"
 )
 
 var (
@@ -27,6 +28,12 @@ const callTimeout = 2 * time.Second
 type appliedBody struct {
 	Index  uint64 `json:"index,omitempty"`  // in a request, the index to wait for; 0: do not wait
 	Leader string `json:"leader,omitempty"` // in a reply, the leader if the responder heard from it recently
+
+	// Earlier releases send none of these.
+	At    history.Position `json:"at,omitzero"`     // the sender's
+	Term  uint64           `json:"term,omitempty"`  // in a reply, raft's
+	Apart bool             `json:"apart,omitempty"` // in a reply: the responder's history contradicts the caller's position
+	Fork  *Fork            `json:"fork,omitempty"`  // in a request, what the leader has found
 }
 
 type memberRequest struct {
@@ -41,6 +48,7 @@ func (rep *Replica) Handlers() rpc.Handlers {
 		callRange.Handle(rep.serveRange),
 		callYield.Handle(rep.serveYield),
 		callApplied.Handle(rep.serveApplied),
+		callObjects.Handle(rep.serveObjects),
 		callForget.Handle(rep.serveForget),
 		callMembers.Handle(rep.serveNodes),
 		callLearner.Handle(func(ctx context.Context, r memberRequest) (appliedBody, error) {

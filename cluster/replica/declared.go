@@ -21,5 +21,18 @@ func (d declared) Txn(ctx context.Context, t store.Txn) (store.Revision, error) 
 	if err := d.rep.cfg.Kinds.CheckWrite(t, d.rep.local.Require); err != nil {
 		return 0, err
 	}
+	if err := d.rep.halted(); err != nil { // the leader would refuse it, and be asked again until ctx ends
+		return 0, err
+	}
 	return d.Store.Txn(ctx, t)
+}
+
+// Range implements store.Store. While the cluster is halted, no state is the current one.
+func (d declared) Range(ctx context.Context, prefix string, fresh bool) ([]store.Pair, store.Revision, error) {
+	if fresh {
+		if err := d.rep.halted(); err != nil {
+			return nil, 0, err
+		}
+	}
+	return d.Store.Range(ctx, prefix, fresh)
 }

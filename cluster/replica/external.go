@@ -43,7 +43,7 @@ func (rep *Replica) openExternal(id node.ID) (Backend, error) {
 	}
 	return &externalBackend{remote: r, Store: journal.Open(journal.Config{
 		Remote: r, Name: rep.cfg.External.Name, By: string(id), File: rep.local.Dir().ExternalReplica(),
-		Log: rep.cfg.Log.With("component", "store"),
+		Log: rep.cfg.Log.With("component", "store"), Prepare: rep.prepare,
 	})}, nil
 }
 

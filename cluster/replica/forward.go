@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -58,7 +59,7 @@ func (f forwarder) Range(ctx context.Context, leader, prefix string) ([]store.Pa
 // serveTxn commits a forwarded transaction if its sender is authorized.
 func (rep *Replica) serveTxn(ctx context.Context, t store.Txn) (txnReply, error) {
 	leader, err := asLeader(rep.Backend())
-	if err != nil {
+	if err = cmp.Or(err, rep.checkCaller(ctx)); err != nil {
 		return txnReply{}, err
 	}
 
@@ -71,7 +72,7 @@ func (rep *Replica) serveTxn(ctx context.Context, t store.Txn) (txnReply, error)
 
 func (rep *Replica) serveRange(ctx context.Context, r rangeRequest) (rangeReply, error) {
 	leader, err := asLeader(rep.Backend())
-	if err != nil {
+	if err = cmp.Or(err, rep.checkCaller(ctx)); err != nil {
 		return rangeReply{}, err
 	}
 	pairs, rev, err := leader.LocalRange(ctx, r.Prefix)

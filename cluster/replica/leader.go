@@ -14,17 +14,22 @@ import (
 )
 
 // Leader returns the raft leader and whether there is one. With an external store the ID is empty, and the boolean
-// reports whether that store is usable.
+// reports whether that store is usable. A cluster that a Fork has halted has none.
 func (rep *Replica) Leader() (node.ID, bool) {
 	id, ok := leaderOf(rep.Backend())
+	if rep.halted() != nil {
+		return "", false
+	}
 	return node.ID(id), ok
 }
 
 // Leads reports whether this host performs the leader's duties. With an external store every host does.
-func (rep *Replica) Leads() bool { return leads(rep.Backend()) }
+func (rep *Replica) Leads() bool { return leads(rep.Backend()) && rep.halted() == nil }
 
 // HasLeader reports whether store requests can be expected to succeed.
-func (rep *Replica) HasLeader() bool { return leaderState(rep.Backend()) == raft.LeaderReachable }
+func (rep *Replica) HasLeader() bool {
+	return leaderState(rep.Backend()) == raft.LeaderReachable && rep.halted() == nil
+}
 
 // Patience lengthens the timeout of a store request if some members are far away.
 func (rep *Replica) Patience(onLAN time.Duration) time.Duration { return rep.peers.Patience(onLAN) }
@@ -63,6 +68,10 @@ const electionTime = 5 * time.Second
 
 // outlook is the leader's state, in which an election counts as a silent leader: a busy machine can cause one at any time.
 func (rep *Replica) outlook() raft.LeaderState {
+	if rep.halted() != nil {
+		return raft.LeaderNone
+	}
+
 	b := rep.Backend()
 	state := leaderState(b)
 	q, ok := b.(Quorum)
@@ -86,12 +95,7 @@ func (rep *Replica) outlook() raft.LeaderState {
 }
 
 // Term returns the current raft term, or 0 with an external store.
-func (rep *Replica) Term() uint64 {
-	if q, ok := rep.Backend().(Quorum); ok {
-		return q.Term()
-	}
-	return 0
-}
+func (rep *Replica) Term() uint64 { return termOf(rep.Backend()) }
 
 // Stopped returns the error that halted this host's replica, or nil. A replica halts at an entry from a newer release
 // that it cannot apply, because skipping it would make the replicas diverge.

@@ -42,10 +42,13 @@ type Replica struct {
 	store  *stable.Store
 	steady steady
 
-	mu      sync.Mutex
-	backend Backend
-	streams *streams
-	opened  time.Time
+	contacted chan struct{} // closed once the members have been asked after the start; see firstContact
+
+	mu       sync.Mutex
+	backend  Backend
+	compared *comparison // of backend
+	streams  *streams
+	opened   time.Time
 
 	yield        atomic.Pointer[YieldFunc] // nil until ServeYield
 	skipLearner  pace.Period               // see awaitLearner
@@ -57,6 +60,7 @@ type Replica struct {
 // Open finishes any interrupted epoch change and opens the store that cfg names.
 func Open(ctx context.Context, host *local.Host, others *peers.Peers, cfg Config) (rep *Replica, err error) {
 	rep = &Replica{cfg: cfg, policy: cfg.Kinds.Policy(), log: cfg.Log.With("component", "cluster"), local: host, peers: others}
+	rep.contacted = make(chan struct{})
 	if err := rep.finishEpoch(ctx); err != nil {
 		return nil, err
 	}
@@ -64,9 +68,12 @@ func Open(ctx context.Context, host *local.Host, others *peers.Peers, cfg Config
 		return nil, err
 	}
 
-	if rep.backend, rep.streams, err = rep.openBackend(ctx, host.State().Feed, !host.Clustered()); err != nil {
+	b, s, err := rep.openBackend(ctx, host.State().Feed, !host.Clustered())
+	if err != nil {
 		return nil, err
 	}
+
+	rep.setBackend(b, s)
 	rep.store = stable.New(rep.backend, rep.awaitLearner)
 	rep.steady.store = stable.New(rep.backend, nil)
 	return rep, nil
@@ -85,7 +92,7 @@ func (rep *Replica) Backend() Backend {
 
 func (rep *Replica) openBackend(ctx context.Context, worker, bootstrap bool) (Backend, *streams, error) {
 	id := rep.local.Self().ID
-	s := &streams{local: rep.local, peers: rep.peers, incoming: connqueue.New(&net.TCPAddr{})}
+	s := &streams{local: rep.local, peers: rep.peers, redial: rep.doubt, incoming: connqueue.New(&net.TCPAddr{})}
 
 	if worker {
 		s.incoming.Close() // raft's connections are turned away
@@ -100,7 +107,7 @@ func (rep *Replica) openBackend(ctx context.Context, worker, bootstrap bool) (Ba
 
 	b, err := raft.Open(ctx, raft.Config{
 		Dir: rep.local.Dir().Raft(), NodeID: string(id), Log: rep.cfg.Log,
-		Stream: s, Bootstrap: bootstrap, Forward: forwarder{rep.peers},
+		Stream: s, Bootstrap: bootstrap, Forward: forwarder{rep.peers}, Prepare: rep.prepare, Vet: rep.vet,
 	})
 	if err != nil {
 		return nil, nil, err
@@ -108,6 +115,12 @@ func (rep *Replica) openBackend(ctx context.Context, worker, bootstrap bool) (Ba
 
 	rep.setOpened()
 	return b, s, nil
+}
+
+func (rep *Replica) setBackend(b Backend, s *streams) {
+	rep.mu.Lock()
+	defer rep.mu.Unlock()
+	rep.backend, rep.compared, rep.streams = b, newComparison(b), s
 }
 
 func (rep *Replica) setOpened() {
@@ -131,9 +144,7 @@ func (rep *Replica) Reopen(ctx context.Context, bootstrap bool) error {
 		return err
 	}
 
-	rep.mu.Lock()
-	rep.backend, rep.streams = b, s
-	rep.mu.Unlock()
+	rep.setBackend(b, s)
 	rep.store.Replace(b)
 	rep.steady.replace(b, bootstrap)
 	return nil

@@ -54,7 +54,7 @@ func (rep *Replica) voterGroup(b Backend, s *peers.Session) (g voters.Group, ok 
 func (rep *Replica) ReconcileVoters(ctx context.Context) {
 	b, s := rep.Backend(), rep.peers.Session()
 	g, ok := rep.voterGroup(b, s)
-	if !ok || s == nil || rep.votersPaused.Load() || !leads(b) {
+	if !ok || s == nil || rep.votersPaused.Load() || !rep.Leads() {
 		rep.keepLead.Begin(settleTime)
 		return
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/replica/feed"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cluster/store/history"
 )
 
 // openFeed opens a worker's backend.
@@ -53,6 +54,8 @@ type source struct {
 func (s source) WaitApplied(ctx context.Context, index uint64) error {
 	return s.backend.WaitApplied(ctx, index)
 }
+
+func (s source) Position() history.Position { return historyOf(s.backend).Position() }
 
 func (s source) Status() feed.Status {
 	st := feed.Status{Index: s.backend.AppliedIndex(), Leads: leads(s.backend) && s.backend.Usable() == nil}
@@ -103,7 +106,7 @@ func (rep *Replica) Switch(ctx context.Context, toFeed bool, catchUp func(Backen
 
 	rep.mu.Lock()
 	if err == nil {
-		rep.backend = next
+		rep.backend, rep.compared = next, newComparison(next)
 	} else {
 		rep.streams = oldStreams
 	}

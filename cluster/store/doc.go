@@ -57,7 +57,8 @@
 //
 // memstore, in one process and without a disk, is the reference. cluster/raft
 // is the default. journal runs on etcd, consul or zk, which external selects
-// by address. stable wraps a backend so that it can be replaced.
+// by address. stable wraps a backend so that it can be replaced. history
+// tells whether two replicas have applied the same transactions.
 //
 // Every backend must pass the suite in storetest. A difference between two
 // backends is a bug in one of them or a missing check in the suite.

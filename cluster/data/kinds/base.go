@@ -3,6 +3,7 @@ package kinds
 import (
 	"github.com/minictl/minictl/cluster/data/authz"
 	"github.com/minictl/minictl/cluster/data/keyspace"
+	"github.com/minictl/minictl/cluster/store/history"
 )
 
 // Base returns the cluster's own kinds, and those of networks.
@@ -27,6 +28,7 @@ func Base() Table {
 		internal(keyspace.Cluster, rule(authz.Fixed, authz.Never, authz.Hidden), Saved, Dropped),
 		internal(keyspace.Takeover, rule(authz.Always, authz.WorkerSettles, authz.Public), Saved, Dropped),
 		internal(keyspace.Epochs, public, Saved, Dropped),
+		internal(history.Prefix, hidden, Omitted, Dropped), // its revisions mean nothing in another log
 		internal(keyspace.Encryption, public, Saved, Dropped),
 
 		// Tokens last a day, and a backup may be kept for years.

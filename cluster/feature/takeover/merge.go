@@ -16,8 +16,9 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// StashEpoch stashes the current epoch's keys, except for those that a takeover drops.
-func (l *Ledger) StashEpoch(ctx context.Context, table kinds.Table) error {
+// StashEpoch stashes the current epoch's keys, except for those that a takeover drops. The other partition numbers its revisions
+// as this one does up to shared.
+func (l *Ledger) StashEpoch(ctx context.Context, table kinds.Table, shared store.Revision) error {
 	all, _, err := l.host.Replica().Range(ctx, "", false)
 	if err != nil {
 		return err
@@ -26,7 +27,7 @@ func (l *Ledger) StashEpoch(ctx context.Context, table kinds.Table) error {
 	return l.stash.Replace(l.host.State().Epoch, slices.DeleteFunc(slices.Clone(all), func(p store.Pair) bool {
 		how := table.Of(p.Key).Takeover
 		return how != kinds.Merged && how != kinds.Stashed
-	}))
+	}), shared)
 }
 
 // Unmerged returns the leftovers below prefixes that the current partition has never seen, in the order of prefixes. It

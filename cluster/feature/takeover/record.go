@@ -35,7 +35,7 @@ type Record struct {
 // hasSeen reports whether this partition has already seen p, and so either has it or has deleted it.
 func (t Record) hasSeen(p Leftover) bool {
 	switch last, ok := t.Decided[p.Epoch]; {
-	case ok && p.Rev <= last:
+	case ok && p.Rev <= last && !p.Forked:
 		return true
 	case strings.HasPrefix(p.Key, keyspace.NodePrefix):
 		return slices.Contains(t.Nodes, node.ID(strings.TrimPrefix(p.Key, keyspace.NodePrefix)))

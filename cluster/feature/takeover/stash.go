@@ -19,7 +19,8 @@ import (
 type Leftover struct {
 	store.Pair
 
-	Epoch    string `json:"epoch,omitempty"` // the abandoned epoch
+	Epoch    string `json:"epoch,omitempty"`  // the abandoned epoch
+	Forked   bool   `json:"forked,omitempty"` // written after a fork, so its revision says nothing to the other side
 	listedIn string // the epoch in which Unmerged returned it
 }
 
@@ -77,13 +78,14 @@ func (s *Stash) Update(change func([]Leftover) []Leftover) error {
 }
 
 // Replace replaces the leftovers of epoch with pairs. Those of other epochs stay, unless pairs has the same key.
-func (s *Stash) Replace(epoch string, pairs []store.Pair) error {
+// Those with a revision above shared are Forked.
+func (s *Stash) Replace(epoch string, pairs []store.Pair, shared store.Revision) error {
 	return s.Update(func(old []Leftover) []Leftover {
 		old = slices.DeleteFunc(old, func(o Leftover) bool {
 			return o.Epoch == epoch || slices.ContainsFunc(pairs, func(p store.Pair) bool { return p.Key == o.Key })
 		})
 		for _, p := range pairs {
-			old = append(old, Leftover{Pair: p, Epoch: epoch})
+			old = append(old, Leftover{Pair: p, Epoch: epoch, Forked: p.Rev > shared})
 		}
 		return old
 	})

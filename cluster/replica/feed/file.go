@@ -12,6 +12,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/atomicfile"
+	"github.com/minictl/minictl/cluster/store/history"
 	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/cluster/store/raft"
 )
@@ -27,6 +28,8 @@ type file struct {
 	Rev     store.Revision `json:"rev"`
 	Peers   []raft.Peer    `json:"peers,omitempty"`
 	Pairs   []store.Pair   `json:"pairs"`
+
+	At history.Position `json:"at,omitzero"`
 }
 
 func (f *Follower) load() error {
@@ -50,6 +53,7 @@ func (f *Follower) load() error {
 	}
 
 	f.applied.Advance(uint64(saved.Rev))
+	f.at.Store(&saved.At)
 	f.leader.hear("", Status{Peers: saved.Peers})
 	return nil
 }
@@ -59,8 +63,8 @@ func (f *Follower) Save() error {
 	f.saving.Lock()
 	defer f.saving.Unlock()
 
-	state := f.mem.Snapshot()
-	b, err := json.Marshal(file{Version: fileVersion, Rev: state.Rev, Peers: f.Configuration(), Pairs: state.Pairs})
+	at, state := f.Position(), f.mem.Snapshot()
+	b, err := json.Marshal(file{Version: fileVersion, Rev: state.Rev, Peers: f.Configuration(), Pairs: state.Pairs, At: at})
 	if err == nil {
 		err = atomicfile.Write(f.cfg.File, b)
 	}

@@ -102,7 +102,7 @@ func (f *Follower) read(source node.ID) error {
 		f.watch(ctx, client, source, heard)
 	})
 
-	stream, err := streamFeed.Open(ctx, client, source, request{f.cfg.Key, f.AppliedIndex()})
+	stream, err := streamFeed.Open(ctx, client, source, request{f.cfg.Key, f.AppliedIndex(), f.Position()})
 	if err != nil {
 		return err
 	}
@@ -153,6 +153,7 @@ func (f *Follower) adopt(u update, pairs []store.Pair, first bool) error {
 		return err
 	}
 	f.applied.Advance(u.Index)
+	f.at.Store(&u.At)
 
 	if changed {
 		f.unsaved.Send()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -14,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cluster/store/history"
 	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/runtime/pace"
 )
@@ -41,6 +43,7 @@ type Follower struct {
 	cfg     Config
 	mem     *memstore.Store
 	applied store.Progress
+	at      atomic.Pointer[history.Position]
 	leader  leadership
 
 	saving  sync.Mutex  // serializes Save
@@ -94,6 +97,14 @@ func (f *Follower) Usable() error {
 
 // AppliedIndex returns the index of the managers' state that the copy stands for.
 func (f *Follower) AppliedIndex() uint64 { return f.applied.Index() }
+
+// Position returns that of the managers' state that the copy stands for. It is zero if they have not said.
+func (f *Follower) Position() history.Position {
+	if at := f.at.Load(); at != nil {
+		return *at
+	}
+	return history.Position{}
+}
 
 // WaitApplied returns when the copy is no older than index, which may be a revision.
 func (f *Follower) WaitApplied(ctx context.Context, index uint64) error {

@@ -16,6 +16,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cluster/store/history"
 )
 
 // Source is a manager's replica.
@@ -23,6 +24,7 @@ type Source interface {
 	authz.Leader
 	WaitApplied(ctx context.Context, index uint64) error
 	Status() Status
+	Position() history.Position
 }
 
 // Server serves workers their feeds.
@@ -32,6 +34,8 @@ type Server struct {
 	Source func() (Source, error)
 	// Sealer returns what seals secrets with a worker's key.
 	Sealer func(keyring.Key) authz.Sealer
+	// Admit returns an error if the caller's copy, at that index and position, is of another history than this host's.
+	Admit func(ctx context.Context, index uint64, at history.Position) error
 }
 
 // Handlers returns the calls that this package serves.
@@ -70,7 +74,12 @@ func (s Server) serve(ctx context.Context, r request) (io.ReadCloser, error) {
 
 	behind, cancel := context.WithTimeout(ctx, heartbeat)
 	defer cancel()
-	if src.WaitApplied(behind, r.Index) != nil {
+
+	lags := src.WaitApplied(behind, r.Index) != nil
+	if err := s.Admit(ctx, r.Index, r.At); err != nil {
+		return nil, fmt.Errorf("serve a feed: %w", err)
+	}
+	if lags {
 		return nil, fmt.Errorf("serve a feed: this host has not applied entry %d yet: %w", r.Index, errdefs.ErrUnavailable)
 	}
 
@@ -143,6 +152,7 @@ func (f *feed) next() error {
 
 // compare adds the changes since the last update to u.
 func (f *feed) compare(u *update) error {
+	u.At = f.src.Position()
 	state, rev, err := f.src.Range(f.ctx, "", false)
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/keyring"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cluster/store/history"
 	"github.com/minictl/minictl/cluster/store/raft"
 )
 
@@ -26,6 +27,8 @@ const heartbeat = 400 * time.Millisecond
 type request struct {
 	Key   keyring.Key `json:"key"`   // seals the secrets
 	Index uint64      `json:"index"` // the worker has this state, and must not get an older one
+
+	At history.Position `json:"at,omitzero"` // of that state
 }
 
 // Status is what a manager says of itself.
@@ -43,6 +46,8 @@ type update struct {
 	Rev store.Revision `json:"rev"`
 	Put []store.Pair   `json:"put,omitempty"`
 	Del []string       `json:"del,omitempty"`
+
+	At history.Position `json:"at,omitzero"` // a heartbeat has none, nor has an earlier release
 }
 
 // diff returns what turns was into now. Both are sorted by key. A value can change without its revision, because what a

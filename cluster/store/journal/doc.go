@@ -38,6 +38,7 @@
 // a restart without the store.
 //
 // A store that was emptied or rolled back is not followed, because addresses
-// and names could be allocated twice. Requests fail with ErrFailedPrecondition
-// until its content is restored.
+// and names could be allocated twice. A host checks that its own last entry is
+// still the journal's before it reads on. Requests fail with a [SetBackError]
+// until the content is back, or [Store.Replace] has written a replica there.
 package journal

@@ -101,6 +101,10 @@ func (s *Store) readUpTo(ctx context.Context, h head, version uint64) error {
 		return err
 	}
 
+	if err := s.checkLast(ctx, h, version); err != nil {
+		return err
+	}
+
 	if s.AppliedIndex() < h.oldest() {
 		if err := s.readSnapshot(ctx, h); err != nil {
 			return err
@@ -142,13 +146,12 @@ func (s *Store) follows(h head, version uint64) error {
 	case s.journal == "":
 		return nil
 	case version == 0:
-		return fmt.Errorf("%s has lost this cluster's log entries: nothing is there, and this host knows %d of them: %s: %w",
-			s.cfg.Name, s.applied.Index(), cure, errdefs.ErrFailedPrecondition)
+		return SetBackError{fmt.Sprintf("%s has lost this cluster's log entries: nothing is there, and this host knows %d of them",
+			s.cfg.Name, s.applied.Index())}
 	case h.Journal != s.journal:
 		return fmt.Errorf("%s holds another cluster's log than this host's: %s: %w", s.cfg.Name, cure, errdefs.ErrFailedPrecondition)
 	case h.Index < s.applied.Index():
-		return fmt.Errorf("%s was set back: it ends at entry %d, and this host knows %d: %s: %w",
-			s.cfg.Name, h.Index, s.applied.Index(), cure, errdefs.ErrFailedPrecondition)
+		return SetBackError{fmt.Sprintf("%s was set back: it ends at entry %d, and this host knows %d", s.cfg.Name, h.Index, s.applied.Index())}
 	}
 	return nil
 }
@@ -236,7 +239,7 @@ func (s *Store) append(ctx context.Context, t store.Txn) (store.Revision, error)
 	}
 
 	began := time.Now()
-	version, err := s.swap(ctx, next, KV{entryKey(next.Index), value})
+	version, err := s.swap(ctx, s.version, next, KV{entryKey(next.Index), value})
 	if err != nil {
 		return 0, err
 	}
@@ -283,14 +286,14 @@ func (s *Store) writeParts(ctx context.Context, prefix string, index uint64, nam
 	return len(parts), nil
 }
 
-func (s *Store) swap(ctx context.Context, h head, e KV) (uint64, error) {
+func (s *Store) swap(ctx context.Context, version uint64, h head, e KV) (uint64, error) {
 	value, err := json.Marshal(h)
 	if err != nil {
 		return 0, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.CallTimeout)
 	defer cancel()
-	return s.cfg.Remote.Swap(ctx, s.version, KV{keyHead, value}, e)
+	return s.cfg.Remote.Swap(ctx, version, KV{keyHead, value}, e)
 }
 
 // unreachable classifies a failed call and marks the store unavailable, unless the caller's ctx has ended.
@@ -315,7 +318,7 @@ func (s *Store) unreachable(ctx context.Context, err error) error {
 	s.mu.Lock()
 	first := s.away == nil
 	if s.away = err; first {
-		s.since = time.Now()
+		s.since, s.tenure = time.Now(), newTenure()
 	}
 
 	wake := s.wake

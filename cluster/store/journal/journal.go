@@ -13,6 +13,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cluster/store/history"
 	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/runtime/pace"
 )
@@ -58,6 +59,9 @@ type Config struct {
 	File   string       // where the replica's copy is; empty: nowhere
 	Log    *slog.Logger // nil: nothing is logged
 
+	// Prepare sees each transaction before it is appended. Optional.
+	Prepare history.PrepareFunc
+
 	SnapshotEvery int           // entries; 0: 512
 	CallTimeout   time.Duration // of one call to the store; 0: 3 s
 	Heartbeat     time.Duration // the longest time between two calls; 0: 3 s
@@ -96,6 +100,7 @@ type Store struct {
 	applied store.Progress // advanced under mu, together with journal
 	away    error          // why the store cannot be used now; nil when the last call went well
 	since   time.Time      // of away
+	tenure  string         // see prepared
 	wake    context.CancelFunc
 }
 
@@ -121,7 +126,7 @@ func Open(cfg Config) *Store {
 	s := &Store{
 		cfg: cfg, log: cfg.Log, mem: memstore.New(),
 		due: pace.NewWakeup(), save: pace.NewWakeup(),
-		turn: make(chan struct{}, 1), wake: func() {},
+		turn: make(chan struct{}, 1), wake: func() {}, tenure: newTenure(),
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.close = sync.OnceValue(s.shutdown)
@@ -174,6 +179,11 @@ func (s *Store) Txn(ctx context.Context, t store.Txn) (store.Revision, error) {
 }
 
 func (s *Store) txn(ctx context.Context, t store.Txn) (store.Revision, error) {
+	t, err := s.prepared(ctx, t)
+	if err != nil {
+		return 0, err
+	}
+
 	if err := s.begin(ctx); err != nil {
 		return 0, err
 	}

@@ -40,18 +40,28 @@ func (s *Store) adopt(i image) error {
 
 // readSnapshot brings a replica that is behind the oldest entry to the snapshot.
 func (s *Store) readSnapshot(ctx context.Context, h head) error {
-	b, err := s.readParts(ctx, prefixSnapshot, h.Snapshot.Index, h.Snapshot.Name, h.Snapshot.Parts)
+	i, err := s.fetchSnapshot(ctx, h)
 	if err != nil {
 		return err
 	}
+	return s.adopt(i)
+}
+
+// fetchSnapshot returns the snapshot that h names, if it descends from the replica.
+func (s *Store) fetchSnapshot(ctx context.Context, h head) (image, error) {
+	b, err := s.readParts(ctx, prefixSnapshot, h.Snapshot.Index, h.Snapshot.Name, h.Snapshot.Parts)
+	if err != nil {
+		return image{}, err
+	}
+
 	i, err := decodeImage(b)
 	if err == nil && (i.Index != h.Snapshot.Index || i.Journal != h.Journal) {
 		err = fmt.Errorf("read the journal's snapshot: it is of another state: %w", errdefs.ErrDataLoss)
 	}
 	if err != nil {
-		return err
+		return image{}, err
 	}
-	return s.adopt(i)
+	return i, s.continues(i)
 }
 
 // keepSnapshots writes one when this host's entry has made it due.
@@ -115,7 +125,7 @@ func (s *Store) pointTo(ctx context.Context, ref snapshotRef) error {
 
 		next := s.head
 		next.Snapshot = &ref
-		version, err := s.swap(ctx, next, KV{})
+		version, err := s.swap(ctx, s.version, next, KV{})
 		if err == nil {
 			s.head, s.version = next, version
 			return nil

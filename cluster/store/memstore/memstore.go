@@ -211,6 +211,14 @@ func (s *Store) Snapshot() State {
 	return State{Rev: s.rev, Pairs: slices.Clone(s.pairs), IDs: slices.Clone(s.ids)}
 }
 
+// Excerpt is Snapshot for the pairs below prefix. Its IDs are shared with the store, which only appends to them.
+func (s *Store) Excerpt(prefix string) State {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	from, to := s.span(prefix)
+	return State{Rev: s.rev, Pairs: slices.Clone(s.pairs[from:to]), IDs: slices.Clip(s.ids)}
+}
+
 // Restore replaces everything. Watchers see the difference, without a gap. It
 // refuses a state whose keys are not sorted and unique.
 func (s *Store) Restore(st State) error {

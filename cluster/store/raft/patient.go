@@ -1,6 +1,8 @@
 package raft
 
 import (
+	"context"
+	"io"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,6 +18,7 @@ import (
 type patient struct {
 	hedged
 	closed <-chan struct{}
+	vet    func(hraft.ServerID) error // see Config.Vet
 	raft   atomic.Pointer[hraft.Raft] // nil until it has started
 
 	mu     sync.Mutex
@@ -23,26 +26,52 @@ type patient struct {
 }
 
 // withPatience returns the transport for raft's own use, and a function that tells it of that raft.
-func withPatience(t hraft.Transport, closed <-chan struct{}) (_ hraft.Transport, started func(*hraft.Raft)) {
+func withPatience(ctx context.Context, t hraft.Transport, vet func(context.Context, string) error) (_ hraft.Transport, started func(*hraft.Raft)) {
 	network, ok := t.(hedged)
 	if !ok {
 		return t, func(*hraft.Raft) {}
 	}
 
-	p := &patient{hedged: network, closed: closed, absent: map[hraft.ServerID]chan struct{}{}}
+	p := &patient{hedged: network, closed: ctx.Done(), absent: map[hraft.ServerID]chan struct{}{}}
+	p.vet = func(id hraft.ServerID) error {
+		if vet == nil {
+			return nil
+		}
+		return vet(ctx, string(id))
+	}
 	return p, p.raft.Store
 }
 
 // AppendEntries implements raft.Transport.
 func (t *patient) AppendEntries(id hraft.ServerID, to hraft.ServerAddress, req *hraft.AppendEntriesRequest, resp *hraft.AppendEntriesResponse) error {
-	err := t.hedged.AppendEntries(id, to, req, resp)
-	switch {
-	case isHeartbeat(req):
+	if isHeartbeat(req) {
+		err := t.hedged.AppendEntries(id, to, req, resp)
 		t.noteHeartbeat(id, err)
-	case err != nil && t.awaitReturn(id, req.Term):
+		return err
+	}
+
+	send := func() error {
+		if err := t.vet(id); err != nil {
+			return err
+		}
 		return t.hedged.AppendEntries(id, to, req, resp)
 	}
+
+	err := send()
+	if err != nil && t.awaitReturn(id, req.Term) {
+		return send()
+	}
 	return err
+}
+
+// InstallSnapshot implements raft.Transport.
+func (t *patient) InstallSnapshot(
+	id hraft.ServerID, to hraft.ServerAddress, req *hraft.InstallSnapshotRequest, resp *hraft.InstallSnapshotResponse, data io.Reader,
+) error {
+	if err := t.vet(id); err != nil {
+		return err
+	}
+	return t.hedged.InstallSnapshot(id, to, req, resp, data)
 }
 
 func (t *patient) noteHeartbeat(id hraft.ServerID, err error) {

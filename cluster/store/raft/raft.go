@@ -14,6 +14,7 @@ import (
 	hraft "github.com/hashicorp/raft"
 
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cluster/store/history"
 	"github.com/minictl/minictl/runtime/pace"
 )
 
@@ -36,6 +37,12 @@ type Config struct {
 	// Forward carries transactions and fresh reads to the leader. Nil: only
 	// the leader can answer them.
 	Forward Forwarder
+
+	// Prepare sees each transaction before this host logs it as the leader. Optional.
+	Prepare history.PrepareFunc
+	// Vet must return nil before entries or a snapshot go to a follower. Raft takes entries with the same term and index for
+	// equal, and overwrites others, which is wrong once a disk has gone back in time. Optional.
+	Vet func(ctx context.Context, id string) error
 }
 
 // Forwarder sends requests to the leader, which serves them with LocalTxn and LocalRange. Errors must keep their
@@ -58,7 +65,9 @@ type Backend struct {
 	node    string
 	log     *slog.Logger
 	forward Forwarder
+	prepare history.PrepareFunc
 	opened  time.Time
+	run     string // differs with each Open
 
 	fsm   *fsm
 	logs  *logStore
@@ -98,6 +107,7 @@ func Open(ctx context.Context, c Config) (*Backend, error) {
 	}
 
 	b := &Backend{node: c.NodeID, log: c.Log.With("component", "raft"), forward: c.Forward, opened: time.Now()}
+	b.prepare, b.run = c.Prepare, store.NewID()[:12]
 	b.ctx, b.cancel = context.WithCancel(context.Background())
 	b.gone = make(chan struct{})
 	b.close = sync.OnceValue(b.shutdown)
@@ -134,7 +144,7 @@ func (b *Backend) start(c Config) error {
 		return fmt.Errorf("open store in %s: %w", c.Dir, err)
 	}
 
-	trans, started := withPatience(b.trans, b.ctx.Done())
+	trans, started := withPatience(b.ctx, b.trans, c.Vet)
 	if b.raft, err = hraft.NewRaft(conf, b.fsm, b.logs, b.logs, snaps, trans); err != nil {
 		return fmt.Errorf("open store in %s: %w", c.Dir, err)
 	}

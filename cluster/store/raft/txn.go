@@ -81,6 +81,11 @@ func (b *Backend) LocalTxn(ctx context.Context, t store.Txn) (store.Revision, er
 		return 0, err
 	}
 
+	t, err := b.prepared(ctx, t)
+	if err != nil {
+		return 0, fmt.Errorf("apply transaction: %w", err)
+	}
+
 	cmd, err := encodeCommand(t)
 	if err != nil {
 		return 0, fmt.Errorf("encode transaction: %w", err)

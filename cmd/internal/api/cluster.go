@@ -94,6 +94,8 @@ type ClusterStatus struct {
 	LastContact time.Time           `json:"LastContact,omitzero"`
 	Nodes       []ClusterNodeStatus `json:"Nodes"`
 	Summary     []string            `json:"Summary"` // plain sentences: who votes, what happens if this host dies now
+	// Fork is nil unless the cluster's state has gone back in time.
+	Fork *ClusterFork `json:"Fork,omitempty"`
 	// Verdict summarizes the cluster's health in one line. Findings are the problems behind it, worst first.
 	Verdict  string    `json:"Verdict,omitempty"`
 	Findings []Finding `json:"Findings,omitempty"`
@@ -106,6 +108,14 @@ type ClusterStatus struct {
 	// Routes has their names, and Edge their settings. A worker knows of neither.
 	Routes []string     `json:"Routes,omitempty"`
 	Edge   EdgeSettings `json:"Edge,omitzero"`
+}
+
+// ClusterFork says that members have applied changes which the leader, or the external store, lacks.
+type ClusterFork struct {
+	Hosts  []string `json:"Hosts"`  // those members
+	Halted bool     `json:"Halted"` // nothing changes until a history is chosen
+	Cause  string   `json:"Cause"`
+	Advice string   `json:"Advice"`
 }
 
 // ClusterNodeStatus is one row of ClusterStatus.
@@ -198,6 +208,7 @@ type ClusterRecoverResponse struct {
 	NodeID  string   `json:"NodeID,omitempty"` // empty: it was a dry run
 	Epoch   string   `json:"Epoch"`
 	Summary []string `json:"Summary"`
+	Fork    bool     `json:"Fork,omitempty"` // it chooses one of two histories, and Summary lists what differs
 }
 
 // ClusterRestoreRequest is the query of POST /cluster/restore, whose body is the output of GET /cluster/backup. Empty

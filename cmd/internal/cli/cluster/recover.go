@@ -26,7 +26,9 @@ func newRecoverCommand(c *console.Console) *cobra.Command {
 		Use:   "recover [OPTIONS]",
 		Short: "Make this host the leader after the cluster has lost its quorum",
 		Long: "Make this host the leader after too many voters were lost for good. Changes that were not replicated to this host\n" +
-			"are lost. If the other hosts return, they rejoin automatically and their containers keep running.",
+			"are lost. If the other hosts return, they rejoin automatically and their containers keep running.\n\n" +
+			"After a manager or the cluster store has gone back to a snapshot, it makes this host's state the cluster's, and first\n" +
+			"lists what differs on the other hosts.",
 		Example:               "  minictl cluster recover\n  minictl cluster recover --force",
 		Args:                  console.NoArgs,
 		ValidArgsFunction:     complete.None,
@@ -57,7 +59,15 @@ func runRecover(ctx context.Context, cl recoverClient, c *console.Console, force
 		return err
 	}
 
-	fmt.Fprintf(c.Out, "This host is the cluster's leader now (epoch %s).\n", res.Epoch)
+	if !res.Fork {
+		fmt.Fprintf(c.Out, "This host is the cluster's leader now (epoch %s).\n", res.Epoch)
+		return nil
+	}
+
+	if force { // no prompt has shown the list
+		fmt.Fprintln(c.Out, strings.Join(res.Summary, "\n"))
+	}
+	fmt.Fprintln(c.Out, "This host's state is the cluster's now.")
 	return nil
 }
 

@@ -19,6 +19,7 @@ func (ms *Members) ClusterRecover(ctx context.Context, dryRun bool) (r api.Clust
 	}
 
 	r.Summary = summary.Recovery(ms.cfg.Cluster.Self(), plan, ms.cfg.Cluster.Members(), ms.cfg.Cluster.Status().Since, time.Now())
+	r.Fork = plan.Fork != nil
 	if dryRun {
 		r.Epoch = ms.cfg.Cluster.Epoch()
 		return r, nil

@@ -64,6 +64,14 @@ func (ms *Members) figures(ctx context.Context, v summary.View) api.ClusterStatu
 		s.Encryption = string(ms.cfg.Encryption.Phase(ctx))
 	}
 
+	if f := v.Status.Fork; f != nil {
+		s.Fork = &api.ClusterFork{Halted: f.Halted}
+		s.Fork.Cause, s.Fork.Advice = v.Fork()
+		for _, id := range f.Members {
+			s.Fork.Hosts = append(s.Fork.Hosts, ms.nodeName(string(id)))
+		}
+	}
+
 	if id, ok := ms.cfg.Replica.Leader(); ok {
 		s.Leader = string(id)
 	}
@@ -132,6 +140,9 @@ func (ms *Members) showStore(s *api.ClusterStatus) {
 	hosts := 0
 	if s.State == "cluster" {
 		hosts = len(s.Nodes)
+	}
+	if s.Fork != nil && s.Fork.Halted {
+		return // the summary says that
 	}
 	s.Summary = summary.Store(s.Store, hosts, ms.cfg.Replica.StoreError(), summary.Down(ms.cfg.Cluster.Members()))
 }

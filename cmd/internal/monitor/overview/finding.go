@@ -19,7 +19,8 @@ import (
 type kind int
 
 const (
-	undecided kind = iota
+	forked kind = iota // the cluster's state has gone back in time
+	undecided
 	hostDown
 	witnessDown
 	noPath    // the tunnel between live hosts does not work
@@ -72,7 +73,9 @@ const (
 func findFaults(v View) []fault {
 	var out []fault
 	add := func(k kind, subject string, f api.Finding) { out = append(out, fault{f, k, subject}) }
-	if v.Status.State == "cluster" && v.Status.Leader == "" && v.Status.Store == "" {
+	if f := v.Status.Fork; f != nil {
+		add(forked, "", api.Finding{Kind: "fork", Severity: api.SeverityError, Hosts: f.Hosts, Cause: f.Cause, Advice: f.Advice})
+	} else if v.Status.State == "cluster" && v.Status.Leader == "" && v.Status.Store == "" {
 		add(undecided, "", api.Finding{
 			Severity: api.SeverityError, Since: v.Status.LastContact,
 			Cause: "No leader: containers keep running, but networks and services cannot be changed.", Cure: "minictl cluster status",
@@ -292,6 +295,7 @@ func verdict(v View, faults []fault, others []api.Finding) string {
 			words = append(words, text)
 		}
 	}
+	say(forked, "the cluster's state has gone back in time")
 	say(undecided, "no leader")
 	say(hostDown, fmt.Sprintf("%d of %s down", n[hostDown], count(hosts, "host", "hosts")))
 	say(witnessDown, "the witness is down")

@@ -38,6 +38,16 @@ func (l *Leases) fixed(ctx context.Context, n *catalog.Network) map[netip.Addr]b
 func (l *Leases) spared(ctx context.Context, n *catalog.Network) map[netip.Addr]bool {
 	out := l.fixed(ctx, n)
 	maps.Copy(out, l.requested(n))
+
+	// The store and the reserve know of these, unless a disk has gone back in time.
+	self := l.self()
+	for _, r := range l.cfg.Records.Records(n.ID) {
+		for _, p := range r.Addresses() {
+			if string(r.Owner) != self {
+				out[p.Addr()] = true
+			}
+		}
+	}
 	return out
 }
 

@@ -28,6 +28,10 @@ func (v View) Explain(what string, err error) error {
 	if v.Refused != "" {
 		return apierror.Unavailable("%s: %s", what, refusedWords(v.Refused))
 	}
+	if v.halted() {
+		cause, advice := v.Fork()
+		return apierror.Unavailable("%s: %s %s", what, cause, advice)
+	}
 	o := v.findOutage()
 	if o.why == "" {
 		return fmt.Errorf("%s: %w", what, err)

@@ -35,6 +35,11 @@ func (v View) Summary() []string {
 		return append([]string{upper(refusedWords(v.Refused)) + ". Containers here go on."}, v.stoppedWords()...)
 	}
 
+	if v.halted() { // what follows would speak of a leader
+		cause, advice := v.Fork()
+		return append([]string{cause, advice}, Down(cluster.Hosts(v.Members))...)
+	}
+
 	voters := slices.DeleteFunc(slices.Clone(v.Members), func(m cluster.Member) bool { return !m.Voter })
 	out := []string{v.describeVoters(voters)}
 	switch {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/fence"
+	"github.com/minictl/minictl/cluster/feature/takeover"
 )
 
 // hostsOf reads a cluster out of words: upper case votes, a trailing - is down, a trailing ? lacks its daemon, a + before it only votes.
@@ -143,11 +144,11 @@ func TestRecovery(t *testing.T) {
 		members []cluster.Member
 		want    []string
 	}{
-		{cluster.RecoveryPlan{Missing: m[2:3], Others: m[:1], Lag: 3}, m, []string{
+		{cluster.RecoveryPlan{Recovery: takeover.Recovery{Missing: m[2:3], Others: m[:1], Lag: 3}}, m, []string{
 			"Not heard for 5s: a (10.0.0.3), which votes in this cluster.", "Up, and heard here: d (10.0.0.4), e (10.0.0.5). They follow by themselves",
 			"From now on b is the only voter", "not reached it are lost", "The last 3 entries", "Until minictl node rm, the addresses and reserves of a, c stay theirs.",
 		}},
-		{cluster.RecoveryPlan{Missing: m[2:3], Lag: 1}, m[1:3], []string{
+		{cluster.RecoveryPlan{Recovery: takeover.Recovery{Missing: m[2:3], Lag: 1}}, m[1:3], []string{
 			"No other host is heard here.", "The last entry that it has heard of may not have been committed; it will count.", "the addresses and reserves of a stay its own.",
 		}},
 	} {

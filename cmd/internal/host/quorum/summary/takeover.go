@@ -14,6 +14,10 @@ import (
 
 // Recovery describes what a recovery would do: which hosts are missing, which are up, and what happens to both.
 func Recovery(self cluster.Node, r cluster.RecoveryPlan, members []cluster.Member, since, now time.Time) []string {
+	if r.Fork != nil {
+		return choice(self, r, members)
+	}
+
 	var out []string
 	if len(r.Missing) > 0 {
 		out = append(out, fmt.Sprintf("Not heard for %s: %s, which %s in this cluster.",

@@ -29,7 +29,8 @@ func (s *Survey) host(ctx context.Context) doctor.Host {
 func (s *Survey) hostAmong(ctx context.Context, self cluster.Node, others []netip.Addr) doctor.Host {
 	h := identity(self)
 	h.Responded, h.Worker = true, false
-	h.NoLeader = !s.cluster.Status().HasLeader
+	status := s.cluster.Status()
+	h.NoLeader = !status.HasLeader && status.Fork == nil // a fork is one finding, not one for each host
 	if h.Device, h.MTU = deviceOf(self.LocalDataPath()); h.MTU == 0 {
 		h.MTU = self.MTU
 	}

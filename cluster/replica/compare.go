@@ -1,0 +1,225 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/data/keyspace"
+	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/network/rpc"
+	"github.com/minictl/minictl/cluster/replica/feed"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cluster/store/history"
+	"github.com/minictl/minictl/cluster/store/raft"
+	"github.com/minictl/minictl/runtime/pace"
+)
+
+// A leader has all that any member has applied, unless it has gone back in time. So it compares histories with a member before it
+// gives that member any state, and regularly after that. A member that has gone back is merely behind, and catches up.
+
+const (
+	compareEvery = 30 * time.Second
+	// firstContact is how long a host that needs nobody's vote holds its writes back after a start, to hear the members first.
+	firstContact = 2 * time.Second
+	askPause     = 20 * time.Millisecond
+)
+
+// History returns how this manager's replica has come to its state. A worker's is empty.
+func (rep *Replica) History() history.History { return historyOf(rep.Backend()) }
+
+func historyOf(b Backend) history.History {
+	if h, ok := b.(interface{ History() history.History }); ok {
+		return h.History()
+	}
+	return history.History{}
+}
+
+// report describes b to another member. A closed backend may be of another cluster or epoch, and has nothing to compare.
+func report(b Backend) (r appliedBody) {
+	if errors.Is(b.Usable(), store.ErrClosed) {
+		return r
+	}
+
+	if f, ok := b.(*feed.Follower); ok {
+		r.At = f.Position()
+	} else {
+		r.At = historyOf(b).Position()
+	}
+
+	r.Index = b.AppliedIndex()
+	if q, ok := b.(*raft.Backend); ok {
+		r.Term = q.Term() // last, so that no entry above is of a later term
+	}
+	return r
+}
+
+// prepare is a history.PrepareFunc: the last step before this host writes to the log or the journal.
+func (rep *Replica) prepare(ctx context.Context, t store.Txn, h history.History, tenure string) (store.Txn, error) {
+	select {
+	case <-rep.contacted:
+	case <-ctx.Done():
+		return t, fmt.Errorf("the members have not been heard yet: %w (%w)", errdefs.ErrUnavailable, context.Cause(ctx))
+	}
+
+	epoch := rep.local.State().Epoch
+	if rep.IsExternal() {
+		epoch = "" // a host writes there before it knows the cluster's
+	}
+	return h.Begin(t, epoch, tenure), rep.halted()
+}
+
+// CompareHistories keeps comparing the members' histories with this host's while it leads, and tells them of a fork, until ctx
+// ends. No transaction is written before it runs.
+func (rep *Replica) CompareHistories(ctx context.Context) {
+	rep.contactMembers(ctx)
+	close(rep.contacted)
+
+	for {
+		rep.compareDue(ctx)
+		if !pace.Sleep(ctx, time.Second) {
+			return
+		}
+	}
+}
+
+// contactMembers compares with every member once. Several voters need not: none of them writes without comparing with another.
+func (rep *Replica) contactMembers(ctx context.Context) {
+	c, self := rep.comparison(), rep.local.Self().ID
+	othersVote := slices.ContainsFunc(peersOf(c.backend), func(p raft.Peer) bool { return p.Voter && p.ID != string(self) })
+	if othersVote || !rep.IsExternal() && !rep.IsVoter(self) {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, firstContact)
+	defer cancel()
+
+	var wg sync.WaitGroup
+	for id, n := range rep.local.Known() {
+		wg.Go(func() {
+			for id != self {
+				if leads(c.backend) && rep.peers.Listening() {
+					err := rep.compare(ctx, c, id)
+					if err == nil || errors.As(err, new(apartError)) || !n.DialOut { // or it has yet to call
+						return
+					}
+				}
+				if !pace.Sleep(ctx, askPause) {
+					return
+				}
+			}
+		})
+	}
+	wg.Wait()
+}
+
+func (rep *Replica) compareDue(ctx context.Context) {
+	c := rep.comparison()
+	if !leads(c.backend) {
+		return
+	}
+
+	var wg sync.WaitGroup
+	forked := rep.foundFork(c) != nil
+	for _, n := range rep.peers.Live() {
+		if forked || !c.agrees(n.ID, compareEvery) {
+			wg.Go(func() { _ = rep.compare(ctx, c, n.ID) }) // the next round asks again
+		}
+	}
+	wg.Wait()
+}
+
+// vet returns nil if a member is known to be on this host's history, and compares if need be.
+func (rep *Replica) vet(ctx context.Context, id string) error {
+	if c := rep.comparison(); c == nil || !c.agrees(node.ID(id), math.MaxInt64) {
+		return rep.Agrees(ctx, node.ID(id))
+	}
+	return nil
+}
+
+// Agrees asks a member for its position, and returns nil unless it is known to be of another history or does not answer.
+func (rep *Replica) Agrees(ctx context.Context, id node.ID) error {
+	c := rep.comparison()
+	if c == nil { // raft has started before Open has returned
+		return store.ErrClosed
+	}
+	return rep.compare(ctx, c, id)
+}
+
+func (rep *Replica) compare(ctx context.Context, c *comparison, id node.ID) error {
+	if err := c.backend.Usable(); errors.Is(err, store.ErrClosed) {
+		return err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, rep.peers.PatienceWith(id, callTimeout))
+	defer cancel()
+
+	term := termOf(c.backend)
+	theirs, err := callApplied.Do(ctx, rep.peers, id, appliedBody{At: report(c.backend).At, Fork: rep.foundFork(c)})
+	if err != nil {
+		return err
+	}
+
+	if err := rep.judge(ctx, c, id, term, theirs); err != nil || !theirs.Apart {
+		return err
+	}
+	return apartError{rep.local.NameOf(id)}
+}
+
+// AdmitWorker returns an error unless the calling worker, which has that index and position, may be fed from this replica.
+func (rep *Replica) AdmitWorker(ctx context.Context, index uint64, at history.Position) error {
+	c := rep.comparison()
+	return rep.judge(ctx, c, rpc.Peer(ctx), termOf(c.backend), appliedBody{Index: index, At: at})
+}
+
+// judge compares what a member has reported during term with this host's history. Only a leader notes the result.
+func (rep *Replica) judge(ctx context.Context, c *comparison, id node.ID, term uint64, theirs appliedBody) error {
+	b, manager, ahead := c.backend, rep.local.IsManager(id), false
+	leading := leads(b)
+
+	if q, ok := b.(*raft.Backend); ok && manager {
+		ahead = q.Lacks(theirs.Index, theirs.At, theirs.Term)
+	} else if leading && theirs.Index > b.AppliedIndex() {
+		leader, err := asLeader(b)
+		if err == nil {
+			_, _, err = leader.LocalRange(ctx, keyspace.Cluster) // after which this host has all that was committed
+		}
+		if err != nil {
+			return err
+		}
+		ahead = theirs.Index > b.AppliedIndex()
+	}
+
+	h := historyOf(b)
+	differs := h.Contradicts(theirs.At)
+	if !ahead && !differs {
+		if leading && termOf(b) == term && theirs.Term <= term {
+			c.noteAgreed(id, term)
+		}
+		return nil
+	}
+
+	proven := manager || h.Sealed(theirs.At) && (differs || theirs.At.Rev > h.Rev)
+	if leading && c.noteApart(id, proven) {
+		rep.log.Error("the cluster's state has gone back in time: a member has applied changes that it lacks; see `minictl cluster status`",
+			"node", id, "name", rep.local.NameOf(id))
+	}
+	return apartError{rep.local.NameOf(id)}
+}
+
+// checkCaller refuses a manager of another history, which would take this leader's answers for its own cluster's. A worker asks only
+// the leader that feeds it.
+func (rep *Replica) checkCaller(ctx context.Context) error {
+	if id := rpc.Peer(ctx); rep.local.IsManager(id) && leads(rep.Backend()) {
+		if err := rep.vet(ctx, string(id)); errors.As(err, new(apartError)) {
+			return err
+		}
+	}
+	return nil
+}

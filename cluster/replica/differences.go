@@ -1,0 +1,156 @@
+package replica
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/data/keyspace"
+	"github.com/minictl/minictl/cluster/data/kinds"
+	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/data/sanitize"
+	"github.com/minictl/minictl/cluster/network/rpc"
+	"github.com/minictl/minictl/cluster/store"
+)
+
+var callObjects = rpc.Call[struct{}, map[string]object]{Name: "objects", Callers: rpc.Managers, Idempotent: true}
+
+// object is what a replica has under one key of a kind that users know.
+type object struct {
+	Name string         `json:"name"`
+	Rev  store.Revision `json:"rev"`
+	Sum  string         `json:"sum,omitempty"` // of the value; a worker has its own form of that, and sends none
+}
+
+// Change is how another member's replica differs from this host's in one object.
+type Change int
+
+// The changes.
+const (
+	OnlyThere Change = iota
+	Differs
+	OnlyHere
+)
+
+// Difference is one object in which other members' replicas differ from this host's.
+type Difference struct {
+	Change     Change
+	Noun, Name string
+	Members    []node.ID // sorted
+}
+
+// Differences compares the objects in the members' replicas with this host's. silent lists the members that have not told theirs.
+func (rep *Replica) Differences(ctx context.Context) (found []Difference, silent []node.ID, err error) {
+	own, err := rep.serveObjects(ctx, struct{}{})
+	if err != nil {
+		return nil, nil, err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, rep.Patience(2*callTimeout))
+	defer cancel()
+	answers, _ := callObjects.DoAll(ctx, rep.peers, rep.peers.Live(), struct{}{})
+
+	for _, id := range slices.Sorted(maps.Keys(rep.local.Known())) {
+		theirs, told := answers[id]
+		if !told {
+			if id != rep.local.Self().ID {
+				silent = append(silent, id)
+			}
+			continue
+		}
+
+		for _, d := range rep.differences(own, theirs, rep.local.IsManager(id)) {
+			i := slices.IndexFunc(found, func(o Difference) bool { return compareDifferences(o, d) == 0 })
+			if i < 0 {
+				i, found = len(found), append(found, d)
+			}
+			found[i].Members = slices.Compact(append(found[i].Members, id))
+		}
+	}
+
+	slices.SortFunc(found, compareDifferences)
+	return found, silent, nil
+}
+
+func compareDifferences(a, b Difference) int {
+	return cmp.Or(cmp.Compare(a.Change, b.Change), cmp.Compare(a.Noun, b.Noun), cmp.Compare(a.Name, b.Name))
+}
+
+// differences compares two replicas. Unless theirs is whole, what it lacks says nothing.
+func (rep *Replica) differences(own, theirs map[string]object, whole bool) (out []Difference) {
+	add := func(c Change, key string, o object) {
+		if noun := rep.nounOf(key); noun != "" {
+			out = append(out, Difference{Change: c, Noun: noun, Name: fmt.Sprintf("%.100s", sanitize.Line(o.Name))})
+		}
+	}
+
+	for key, o := range theirs {
+		switch mine, here := own[key]; {
+		case !here:
+			add(OnlyThere, key, o)
+		case whole && o.Sum != mine.Sum, !whole && o.Rev != mine.Rev:
+			add(Differs, key, mine)
+		}
+	}
+
+	for key, o := range own {
+		if _, there := theirs[key]; whole && !there {
+			add(OnlyHere, key, o)
+		}
+	}
+	return out
+}
+
+// nounOf returns what users call the object at key, or "" if they know of none.
+func (rep *Replica) nounOf(key string) string {
+	if strings.HasPrefix(key, keyspace.NodePrefix) {
+		return "node"
+	}
+	if k := rep.cfg.Kinds.Of(key); k.Leave == kinds.Kept {
+		return k.Noun
+	}
+	return ""
+}
+
+func (rep *Replica) serveObjects(ctx context.Context, _ struct{}) (map[string]object, error) {
+	pairs, _, err := rep.Backend().Range(ctx, "", false)
+	out := map[string]object{}
+	for _, p := range pairs {
+		if rep.nounOf(p.Key) == "" {
+			continue
+		}
+
+		o := object{Name: rep.cfg.Kinds.Of(p.Key).Object(p).Name, Rev: p.Rev}
+		if strings.HasPrefix(p.Key, keyspace.NodePrefix) { // a host writes its record anew, all but its role
+			n, _ := node.Decode(p.Value)
+			o.Rev, p.Value = 0, []byte(n.Role)
+		}
+		if !rep.local.State().Feed {
+			o.Sum = fmt.Sprintf("%x", sha256.Sum256(p.Value))
+		}
+		out[p.Key] = o
+	}
+	return out, err
+}
+
+// ReplaceStore makes this host's replica the content of the external store.
+func (rep *Replica) ReplaceStore(ctx context.Context) error {
+	e, ok := rep.Backend().(*externalBackend)
+	if !ok {
+		return fmt.Errorf("this host uses no external store: %w", errdefs.ErrFailedPrecondition)
+	}
+	if err := e.Replace(ctx); err != nil {
+		return err
+	}
+
+	rep.mu.Lock()
+	defer rep.mu.Unlock()
+	rep.compared = newComparison(e)
+	return nil
+}

@@ -1,0 +1,114 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/minictl/minictl/cluster/store"
+)
+
+// Prefix is followed by "<epoch>/<tenure>.<random>" in the key of a timeline.
+const Prefix = "history/"
+
+// maxTimelines is how many the store keeps. A daemon's start or an election adds one.
+const maxTimelines = 512
+
+// timeline is the value of a timeline's key.
+type timeline struct {
+	After  store.Revision `json:"after"`            // the writer's revision before it
+	Secret []byte         `json:"secret"`           // seals positions; handed on within an epoch
+	Chosen bool           `json:"chosen,omitempty"` // an operator has put this state in the place of all others
+}
+
+func decode(p store.Pair) (t timeline) {
+	_ = json.Unmarshal(p.Value, &t) // the key alone still tells histories apart
+	return t
+}
+
+func epochOf(p store.Pair) string {
+	epoch, _, _ := strings.Cut(strings.TrimPrefix(p.Key, Prefix), "/")
+	return epoch
+}
+
+// PrepareFunc amends or refuses a transaction that this host is about to add to h. tenure is unique, and changes whenever the
+// store may have been elsewhere in between.
+type PrepareFunc func(ctx context.Context, t store.Txn, h History, tenure string) (store.Txn, error)
+
+// Begin returns t, extended to begin a timeline unless h has one of that tenure. An empty epoch continues h's.
+func (h History) Begin(t store.Txn, epoch, tenure string) store.Txn {
+	epoch = cmp.Or(epoch, h.epoch())
+	name := Prefix + epoch + "/" + tenure + "."
+	if len(t.Then) == 0 || slices.ContainsFunc(h.Timelines, func(p store.Pair) bool { return strings.HasPrefix(p.Key, name) }) {
+		return t
+	}
+
+	marked := t
+	marked.Then = slices.Concat(t.Then, h.add(name, timeline{Secret: h.secret(epoch)}))
+	if marked.Validate() != nil {
+		return t // it is too large, so the next one begins the timeline
+	}
+	return marked
+}
+
+// Choose returns the transaction after which h contradicts no earlier position, so that every replica takes its state.
+func (h History) Choose() store.Txn {
+	return store.Txn{ID: store.NewID(), Then: h.add(Prefix+random()+"/chosen.", timeline{Chosen: true})}
+}
+
+// add returns the writes of a new timeline. Each has a key of its own, because a second write would move its beginning.
+func (h History) add(name string, t timeline) []store.Op {
+	if t.After = h.Rev; len(t.Secret) == 0 {
+		t.Secret = []byte(rand.Text())
+	}
+
+	value, _ := json.Marshal(t) // cannot fail
+	ops := []store.Op{{Key: name + random(), Value: value}}
+	for _, old := range h.Timelines[:max(len(h.Timelines)+1-maxTimelines, 0)] {
+		ops = append(ops, store.Op{Key: old.Key, Delete: true})
+	}
+	return ops
+}
+
+func random() string { return rand.Text()[:12] }
+
+// epoch returns that of the last timeline.
+func (h History) epoch() string {
+	if len(h.Timelines) == 0 {
+		return "first"
+	}
+	return epochOf(h.Timelines[len(h.Timelines)-1])
+}
+
+func (h History) secret(epoch string) []byte {
+	if i := slices.IndexFunc(h.Timelines, func(p store.Pair) bool { return epochOf(p) == epoch }); i >= 0 {
+		return decode(h.Timelines[i]).Secret
+	}
+	return nil
+}
+
+// horizon returns the first revision that h answers for.
+func (h History) horizon() store.Revision {
+	for _, p := range slices.Backward(h.Timelines) {
+		if decode(p).Chosen {
+			return p.Rev
+		}
+	}
+	if len(h.Timelines) >= maxTimelines {
+		return h.Timelines[0].Rev
+	}
+	return 1
+}
+
+// endOf returns h's last revision in an epoch that it has left.
+func (h History) endOf(epoch string) (_ store.Revision, ok bool) {
+	for i := len(h.Timelines) - 1; i > 0; i-- {
+		if epochOf(h.Timelines[i-1]) == epoch && epochOf(h.Timelines[i]) != epoch {
+			return decode(h.Timelines[i]).After, true
+		}
+	}
+	return 0, false
+}
