@@ -95,10 +95,8 @@ func (s *Store) Watch(ctx context.Context, prefix string) (<-chan []store.Event,
 	}
 
 	in, err := backend.Watch(ctx, prefix)
-	if errors.Is(err, store.ErrClosed) { // between backends: start by waiting for the next
-		ended := make(chan []store.Event)
-		close(ended)
-		in, err = ended, nil
+	if errors.Is(err, store.ErrClosed) { // the next backend may be long in coming
+		in, err = lastState(ctx, backend, prefix)
 	}
 	if err != nil {
 		return nil, err
@@ -107,6 +105,20 @@ func (s *Store) Watch(ctx context.Context, prefix string) (<-chan []store.Event,
 	out := make(chan []store.Event)
 	go s.follow(ctx, prefix, in, replaced, out) // ends with ctx or Close
 	return out, nil
+}
+
+// lastState returns the watch of a closed backend, which ends after its first batch.
+func lastState(ctx context.Context, closed store.Store, prefix string) (<-chan []store.Event, error) {
+	pairs, _, err := closed.Range(ctx, prefix, false)
+	var first []store.Event
+	for _, p := range pairs {
+		first = append(first, store.Event{Pair: p})
+	}
+
+	in := make(chan []store.Event, 1)
+	in <- first
+	close(in)
+	return in, err
 }
 
 func (s *Store) follow(ctx context.Context, prefix string, in <-chan []store.Event, replaced <-chan struct{}, out chan<- []store.Event) {

@@ -95,10 +95,11 @@ func TestBetweenTwoStores(t *testing.T) {
 		t.Fatal("watch between two stores:", err)
 	}
 
-	s.Replace(memstore.New())
-	if batch := <-events; len(batch) != 0 {
+	if batch := <-events; len(batch) != 0 { // it does not wait for the next store
 		t.Errorf("first the watcher saw %v", batch)
 	}
+
+	s.Replace(memstore.New())
 	if err := ask(); err != nil {
 		t.Errorf("in the new one: %v", err)
 	}
