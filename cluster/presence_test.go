@@ -37,6 +37,7 @@ func TestDaemonAway(t *testing.T) {
 
 		shows := func(what string, alive bool) {
 			t.Helper()
+			synctest.Wait() // or the state may change between two looks
 			got := a.up().Endpoints.Records("n")
 			if is := len(got) == 1 && got[0].Alive; is != alive {
 				t.Errorf("%s: %+v", what, got)
