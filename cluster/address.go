@@ -22,6 +22,13 @@ type Addresses interface {
 	Address(iface string, like netip.Addr) (a netip.Addr, ok bool)
 }
 
+func (cfg *Config) hasAddress(a netip.Addr) (ok bool) {
+	if cfg.Addresses != nil {
+		_, ok = cfg.Addresses.Interface(a)
+	}
+	return ok
+}
+
 // addressCheck is the interval between checks of this host's addresses. An address must be found replaced twice in a
 // row, because it can vanish briefly while an interface is reconfigured.
 const addressCheck = time.Second
@@ -60,17 +67,13 @@ func (w *addressWatcher) keepPublicAddress(ctx context.Context) {
 }
 
 // recordInterfaces records the interfaces right away, because the address may change before the next periodic check.
-func (w *addressWatcher) recordInterfaces() {
-	if w.cfg.Addresses != nil {
-		w.checkInterfaces()
-	}
-}
+func (w *addressWatcher) recordInterfaces() { w.checkInterfaces() }
 
 // checkInterfaces records which interfaces have this host's addresses. It returns the replacement for each address that
 // is gone.
 func (w *addressWatcher) checkInterfaces() map[netip.Addr]netip.Addr {
 	st := w.local.State()
-	if !st.Clustered {
+	if !st.Clustered || w.cfg.Addresses == nil {
 		return nil
 	}
 
@@ -90,7 +93,7 @@ func (w *addressWatcher) checkInterfaces() map[netip.Addr]netip.Addr {
 
 	maps.DeleteFunc(at, func(a netip.Addr, _ string) bool { return !slices.Contains(own, a) })
 	err := w.local.Update(func(now *statedir.State) {
-		if now.Self.ID == st.Self.ID && !maps.Equal(at, now.Interfaces) {
+		if now.Self.ID == st.Self.ID && maps.Equal(st.Interfaces, now.Interfaces) { // else a later check has overtaken this one
 			now.Interfaces = at
 		}
 	})
@@ -100,9 +103,10 @@ func (w *addressWatcher) checkInterfaces() map[netip.Addr]netip.Addr {
 	return moved
 }
 
-// move listens on the new addresses and announces them. It returns false if another operation is in progress.
+// move listens on the new addresses and announces them. It returns false if another operation is in progress, or if this
+// machine may be a copy.
 func (w *addressWatcher) move(ctx context.Context, moved map[netip.Addr]netip.Addr) bool {
-	if !w.ops.tryLock() {
+	if !w.clones.MayMove() || !w.ops.tryLock() {
 		return false
 	}
 	defer w.ops.unlock()

@@ -52,10 +52,12 @@ func (c *cards) Address(name string, _ netip.Addr) (netip.Addr, bool) {
 	return a, ok && a.IsValid()
 }
 
+func cardsOf(h *host) *cards { return &cards{card: map[string]netip.Addr{"eth0": h.addr.Addr()}} }
+
 // carded attaches fake interfaces to a host that is open and not clustered.
 func carded(t *testing.T, h *host) *cards {
 	t.Helper()
-	c := &cards{card: map[string]netip.Addr{"eth0": h.addr.Addr()}}
+	c := cardsOf(h)
 	h.close(t)
 	h.cfg.Addresses, h.cfg.Network = c, cardWire{h.cfg.Network, c}
 	h.open(t)
@@ -243,8 +245,8 @@ func TestAllAddressesChange(t *testing.T) {
 	})
 }
 
-// TestCopyOfAMember: a machine is cloned with its data, and both run. The one that came first goes on undisturbed, the
-// other is refused and told what to do; done, it is a node of its own.
+// TestCopyOfAMember: a machine without marks is cloned, and both run. The one that came first goes on undisturbed. The other is
+// told by its address, and kept out until it is a node of its own.
 func TestCopyOfAMember(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b := newHost(t, "a"), newHost(t, "b")
@@ -266,18 +268,13 @@ func TestCopyOfAMember(t *testing.T) {
 		b.open(t)
 		heardBy := func() bool { return a.alive() == "a b" && b.alive() == "a b" }
 		eventually(t, "b is back", heardBy)
-		copied.cfg.Addresses = &cards{card: map[string]netip.Addr{"eth0": copied.addr.Addr()}}
+		copied.cfg.Addresses = cardsOf(copied)
 		copied.open(t)
 		if copied.View.Self().ID != b.View.Self().ID {
 			t.Fatal("not a copy")
 		}
 
-		eventually(t, "the copy is told", func() bool {
-			said := copied.Peers.Refused()
-			return strings.Contains(said, "node b ("+b.addr.Addr().String()+") is up, and this host has its key") && strings.Contains(said, "minictl cluster leave --force") &&
-				strings.HasSuffix(said, "and join it") // no class of an error
-		})
-
+		holds(t, time.Minute, "the copy is out from its start", func() bool { return copied.keptOut(t) })
 		converse(t, a, b)
 		if n, ok := a.Peers.Session().Gossip.Address(string(b.View.Self().ID)); !heardBy() || !ok || n != b.addr {
 			t.Errorf("a sees %q, b at %v", a.alive(), n)

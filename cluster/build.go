@@ -8,6 +8,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/local"
 	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/feature/clocks"
+	"github.com/minictl/minictl/cluster/feature/clones"
 	"github.com/minictl/minictl/cluster/feature/encryption"
 	"github.com/minictl/minictl/cluster/feature/presence"
 	"github.com/minictl/minictl/cluster/feature/reach"
@@ -63,8 +64,13 @@ func (c *Cluster) assemble(cfg *Config, log *slog.Logger) {
 		c.Endpoints.StateChanged(change)
 	})
 
+	c.Clones = clones.New(clones.Config{
+		Local: c.local, Peers: c.Peers, Network: cfg.Network, Log: log, Marks: cfg.Machine, Has: cfg.hasAddress, Become: c.become,
+	})
+
 	l := &layers{cfg: cfg, log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, store: st, presence: c.Endpoints}
 	l.clocks = clocks.New(clocks.Config{Host: host, Now: cfg.Now, Earliest: cfg.Earliest, File: dir.Clock(), Synced: clocks.Synced, Log: log})
+	l.clones = c.Clones
 	c.View = &View{layers: l, ledger: ledger}
 	c.Announcer = &Announcer{layers: l}
 	c.Secrets = &Secrets{ops: c.ops, sealer: sealer}
@@ -107,6 +113,7 @@ type layers struct {
 	store    store.Store
 	presence *presence.Replicator
 	clocks   *clocks.Watch
+	clones   *clones.Guard
 }
 
 // connectedHost implements presence.Host, clocks.Host, sealing.Members, trust.Host and encryption.Host.

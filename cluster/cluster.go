@@ -8,6 +8,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/data/local"
+	"github.com/minictl/minictl/cluster/feature/clones"
 	"github.com/minictl/minictl/cluster/feature/encryption"
 	"github.com/minictl/minictl/cluster/feature/presence"
 	"github.com/minictl/minictl/cluster/network/peers"
@@ -22,6 +23,7 @@ type Cluster struct {
 	Peers      *peers.Peers
 	Replica    *replica.Replica
 	Endpoints  *presence.Replicator
+	Clones     *clones.Guard
 	Announcer  *Announcer
 	Secrets    *Secrets
 	Partitions *Partitions
@@ -70,6 +72,9 @@ func (c *Cluster) Start(h Handlers) {
 func (c *Cluster) run() error {
 	c.Peers.Liveness.GiveUp(c.Endpoints.Resume()...)
 	c.ops.spawn(c.Peers.Liveness.Run)
+	if err := c.Clones.Start(c.ops.ctx, len(c.addresses.checkInterfaces()) > 0); err != nil {
+		return err
+	}
 
 	for prefix, follow := range map[string]func(<-chan []store.Event){
 		keyspace.NodePrefix: c.roster.watchNodes,
@@ -100,13 +105,8 @@ func (c *Cluster) run() error {
 	c.ops.spawn(c.Recovery.followTakeovers)
 	c.ops.spawn(c.Replica.CompareHistories)
 
-	switch {
-	case c.View.ExternalStore() != "":
-		return c.enlister.start()
-	case c.View.Clustered():
-		c.lifecycle.resume()
-	}
-	return nil
+	defer c.ops.spawn(c.Clones.Run) // after takePart, which it may call itself
+	return c.takePart()
 }
 
 // Close stops this host's participation without leaving the cluster. Other members see it fail, and its records return

@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/data/kinds"
+	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cluster/feature/encryption"
 	"github.com/minictl/minictl/cluster/network/peers"
 	"github.com/minictl/minictl/cluster/network/rpc"
@@ -27,6 +28,8 @@ type Config struct {
 	Log     *slog.Logger
 	// Addresses lets this host follow its interfaces to new addresses. If nil, it waits for the old ones to return.
 	Addresses Addresses
+	// Machine returns the marks of this machine. If nil, a copy of this host is told only by its address.
+	Machine func() machine.Marks
 	// Now is the wall clock. Nil means time.Now.
 	Now func() time.Time
 	// Earliest is a time that has passed. A clock that shows less was never set.
@@ -62,6 +65,9 @@ func (cfg *Config) setDefaults() (err error) {
 	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now
+	}
+	if cfg.Machine == nil {
+		cfg.Machine = func() machine.Marks { return machine.Marks{} }
 	}
 	if cfg.Step == nil {
 		cfg.Step = func(string) error { return nil }

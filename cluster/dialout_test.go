@@ -5,7 +5,6 @@ import (
 	"io"
 	"math"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -395,29 +394,5 @@ func TestDialOutHostsLeaveAndAreRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 		eventually(t, "a is alone", func() bool { return a.roles() == "a:manager" })
-	})
-}
-
-// TestCloneOfADialOutHost has the same key and the same private address, in another home.
-func TestCloneOfADialOutHost(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		a := newEncrypted(t, "a")
-		x := newHostAt(t, "x", newHome(), 10).dialOut(t, Worker, a)
-
-		x.close(t)
-		disk := memDir(t)
-		if err := os.CopyFS(disk, os.DirFS(x.cfg.Dir)); err != nil {
-			t.Fatal(err)
-		}
-		x.open(t)
-		agree(t, a, x)
-
-		clone := newHostAt(t, "x", newHome(), 10, func(c *Config) { c.Dir = disk })
-		eventually(t, "the clone is told", func() bool { return strings.Contains(clone.Peers.Refused(), "copied") })
-		talk(t, a, x)
-
-		if _, err := streamSay.Open(t.Context(), clone.Peers, a.id(), 1); !errdefs.IsPermissionDenied(err) {
-			t.Errorf("the clone streams: %v", err)
-		}
 	})
 }

@@ -20,6 +20,7 @@
 //	peers.Peers          the control port: who is alive or in another epoch, calls and streams
 //	replica.Replica      this host's copy of the store, its leader and its voters
 //	presence.Replicator  the endpoint records
+//	clones.Guard         whether this machine is the host, or a copy of it
 //	View                 the members and the status, read only
 //	Announcer            writes this host's node record
 //	Secrets              seals and opens secrets
@@ -48,6 +49,7 @@
 //	reach       dials a joining host back, and follows a changed public address
 //	encryption  switches WireGuard on, and replaces its keys
 //	clocks      tells which hosts' clocks are wrong
+//	clones      keeps a copy of a host's disk out, and lets a new machine replace a dead one
 //	backup      the backup file
 //
 // replica, this host's copy of the store:
@@ -75,6 +77,7 @@
 //	node        a host's record, its state and the version gate
 //	records     endpoint records and their merge rules
 //	statedir    the files in Config.Dir, and the content of cluster.json
+//	machine     the marks that tell a machine from its disk, and its standing
 //	fence       a cluster's epochs
 //	identity    node keys, certificates and the token format
 //	keyring     the file of sealing keys

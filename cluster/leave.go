@@ -8,6 +8,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/network/rpc"
@@ -33,6 +34,9 @@ func (ms *Membership) Leave(ctx context.Context, force bool) error {
 
 	if !ms.local.Clustered() {
 		return fmt.Errorf("leave cluster: this host is not in a cluster with others: %w", errdefs.ErrFailedPrecondition)
+	}
+	if ms.local.State().Standing != machine.Host { // the node is not this machine's to remove
+		return ms.clones.Withdraw(ctx, ms.lifecycle.depart)
 	}
 	if err := ms.peers.CheckSpare(ms.local.Self().ID); err != nil && !force && !ms.local.State().Leaving {
 		return fmt.Errorf("leave cluster: %w; to leave anyway, use --force", err)

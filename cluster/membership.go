@@ -9,6 +9,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/identity"
 	"github.com/minictl/minictl/cluster/data/keyring"
 	"github.com/minictl/minictl/cluster/data/keyspace"
+	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/feature/encryption"
@@ -31,6 +32,9 @@ type Membership struct {
 
 // errClustered is the error for Init, Join or Restore on a host that is already a member.
 func errClustered(verb string, st statedir.State) error {
+	if st.Standing != machine.Host {
+		return fmt.Errorf("%s cluster: %w", verb, errdefs.ErrFailedPrecondition.WithMessage(st.Standing.Explain(st.Self.Name)))
+	}
 	if st.Leaving {
 		return fmt.Errorf("%s cluster: this host is still leaving cluster %s, since its daemon ended in the middle of that: "+
 			"try again in a moment, or run `minictl cluster leave --force`: %w",

@@ -8,6 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/data/keyring"
+	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cluster/feature/sealing"
 	"github.com/minictl/minictl/cluster/replica"
 	"github.com/minictl/minictl/runtime/pace"
@@ -59,7 +60,8 @@ func (or *ownRole) follow(ctx context.Context) {
 // settled reports whether the backend fits the role, and a worker has nothing left of a manager's.
 func (or *ownRole) settled() bool {
 	st := or.local.State()
-	return !st.Clustered || st.Leaving || st.Feed == st.Self.IsWorker() && !(st.Feed && or.replica.HasManagersFiles())
+	apart := !st.Clustered || st.Leaving || st.Standing != machine.Host
+	return apart || st.Feed == st.Self.IsWorker() && !(st.Feed && or.replica.HasManagersFiles())
 }
 
 // takeUp switches the backend if it does not fit the role.

@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/data/keyring"
+	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/feature/takeover"
 	"github.com/minictl/minictl/cluster/network/gossip"
@@ -86,6 +87,9 @@ func (rec *Recovery) mayRecover(ctx context.Context, now time.Time) (RecoveryPla
 		return RecoveryPlan{}, fmt.Errorf("recover cluster: %s: %w", fmt.Sprintf(format, args...), errdefs.ErrFailedPrecondition)
 	}
 
+	if st := rec.local.State(); st.Standing != machine.Host {
+		return refuse("%s", st.Standing.Explain(st.Self.Name))
+	}
 	if rec.local.State().Feed || rec.local.Self().IsWorker() {
 		return refuse("this host is a worker, and has no copy of the cluster's state: run this on a manager. " +
 			"If all are gone for good, `minictl cluster restore` brings one back from a backup")

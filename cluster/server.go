@@ -75,6 +75,7 @@ func (srv *server) startSession(cred *identity.Credentials) error {
 		Calls:     srv.handlers(),
 		Raft:      srv.replica.AcceptRaft,
 		Digests:   srv.presence,
+		Inquired:  srv.clones.Reply,
 		Authorize: srv.roster.authorize,
 		Untrusted: func(id string) { srv.ops.spawn(func(ctx context.Context) { srv.trust.renewVia(ctx, NodeID(id)) }) },
 	})

@@ -5,7 +5,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cluster/feature/clocks"
+	"github.com/minictl/minictl/cluster/feature/clones"
 	"github.com/minictl/minictl/cluster/feature/takeover"
 	"github.com/minictl/minictl/cluster/network/gossip"
 	"github.com/minictl/minictl/cluster/network/peers"
@@ -29,6 +31,9 @@ func (v *View) Clustered() bool { return v.local.Clustered() }
 
 // ExternalStore returns the address of the external store, or "" if the cluster uses raft or this host is a worker.
 func (v *View) ExternalStore() string { return v.local.State().Store }
+
+// Standing says whether this machine is the member whose key it has.
+func (v *View) Standing() machine.Standing { return v.local.State().Standing }
 
 // Self returns this host's node record. It has no addresses in a cluster of one.
 func (v *View) Self() Node { return v.local.Self() }
@@ -108,11 +113,14 @@ type Status struct {
 	Refused     string // why the other members reject this host; empty if they do not
 	Clocks      []clocks.Fault
 	Fork        *Fork // nil unless the cluster's state has gone back in time
+	Standing    machine.Standing
+	Copies      []clones.Copy // of members
 }
 
 // Status returns this host's view without contacting other members.
 func (v *View) Status() Status {
 	st := Status{HasLeader: v.replica.HasLeader(), Refused: v.peers.Refused(), OtherEpochs: v.peers.OtherEpochs()}
+	st.Standing, st.Copies = v.Standing(), v.clones.Copies()
 	if q, ok := v.replica.Backend().(replica.Quorum); ok {
 		st.Heard, st.Led = q.LastContact(), NodeID(q.LastLeader())
 	}

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"time"
@@ -53,11 +54,13 @@ var (
 
 // leaderOf returns b's leader and whether it has one. An external store counts as a nameless leader while it is usable.
 func leaderOf(b Backend) (id string, ok bool) {
-	if q, ok := b.(Quorum); ok {
+	if q, ok := b.(Quorum); ok && !closed(b) {
 		return q.Leader()
 	}
 	return "", b.Usable() == nil
 }
+
+func closed(b Backend) bool { return errors.Is(b.Usable(), store.ErrClosed) }
 
 // leads reports whether this host performs the leader's duties. With an external store every host does.
 func leads(b Backend) bool {
@@ -67,7 +70,7 @@ func leads(b Backend) bool {
 
 // leaderState returns how likely b is to answer a request now.
 func leaderState(b Backend) raft.LeaderState {
-	if q, ok := b.(Quorum); ok {
+	if q, ok := b.(Quorum); ok && !closed(b) {
 		return q.LeaderState()
 	}
 	if b.Usable() != nil {

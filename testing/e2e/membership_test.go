@@ -204,12 +204,12 @@ func TestAddressChanges(t *testing.T) {
 		t.Fatal(err)
 	}
 	copied.Daemon()
-	says(t, l, copied, "node host2 (192.168.66.12) is up, and this host has its key")
+	says(t, l, copied, "This machine is a copy of host2")
 	oneCluster(t, l, h1, h2)
 	reaches(t, l, h1, "bbox1", "bbox2")
 	diagnosis, _, _ := copied.Minictl("doctor")
-	wantMatch(t, "doctor on the copy", diagnosis, `(?s)duplicate-node.*192\.168\.66\.13 has the same node key.*cluster leave --force\n$`)
-	copied.MustMinictl("cluster", "leave", "--force")
+	wantMatch(t, "doctor on the copy", diagnosis, `(?s)is a copy of host2.*cluster leave\n$`)
+	copied.MustMinictl("cluster", "leave")
 	copied.MustMinictl(append(joinArgs(t, h1), "192.168.66.51")...)
 	oneCluster(t, l, h1, h2, copied)
 }

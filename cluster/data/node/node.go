@@ -45,6 +45,9 @@ type Node struct {
 	// need not be unique.
 	DialOut bool `json:"dialOut,omitempty"`
 
+	// Moves counts how often another machine has taken this host's place. A machine that knows of fewer is an earlier one.
+	Moves int `json:"moves,omitempty"`
+
 	Tunnel Tunnel `json:"tunnel,omitzero"`
 
 	// Labels are the daemon's own, from its configuration.

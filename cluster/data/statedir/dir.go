@@ -47,6 +47,9 @@ func (d Dir) Stash() string { return d.join("before.json") }
 // Clock returns the path of the last time that this host believed; see package clocks.
 func (d Dir) Clock() string { return d.join("clock") }
 
+// Machine returns the path of the marks of machines; see package clones. They outlast a Reset.
+func (d Dir) Machine() string { return d.join("machine.json") }
+
 func (d Dir) join(name string) string { return filepath.Join(string(d), name) }
 
 // Load reads cluster.json. Without that file it returns the state of a new cluster of one.

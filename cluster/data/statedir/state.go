@@ -11,6 +11,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 )
@@ -49,6 +50,8 @@ type State struct {
 	// NodesRev is the revision at which Nodes was read. An older table is ignored, or replaying the log would give a demoted
 	// node its rights back for a moment.
 	NodesRev store.Revision `json:"nodesRev,omitempty"`
+
+	Standing machine.Standing `json:"standing,omitempty"` // whether this machine is the member Self
 
 	TunnelKey []byte `json:"tunnelKey,omitempty"` // the private half of Self.Tunnel's
 	PathMTU   int    `json:"pathMTU,omitempty"`   // a copy of encryption.Settings.MTU

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/store"
@@ -24,7 +25,7 @@ func (k *Keeper) Follow(ctx context.Context) error {
 	}
 
 	st, tunnel := k.cfg.Host.State(), k.device()
-	if !st.Clustered || st.Leaving || tunnel == nil && !st.Self.Witness {
+	if !st.Clustered || st.Leaving || st.Standing != machine.Host || tunnel == nil && !st.Self.Witness {
 		return nil
 	}
 

@@ -9,6 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/data/keyspace"
+	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/network/rpc"
@@ -85,6 +86,7 @@ func (k *Keeper) device() Tunnel {
 type Keys struct {
 	Encrypted bool // no packet may take the plain path, even while there is no tunnel
 	Ready     bool // this host has a key, so the tunnel must be up
+	Withheld  bool // this machine may be a copy of the host, so no packet may take any path
 	Private   Key
 	Public    map[node.ID]Key // of the other members that have one
 	MTU       int             // see Settings
@@ -101,8 +103,8 @@ func (k *Keeper) Keys() Keys {
 	switched := k.switched == st.Self.ID
 	k.mu.Unlock()
 
-	keys := Keys{Encrypted: st.Self.Tunnel.Encrypted || switched, Ready: hasKey(st), MTU: st.PathMTU}
-	if !keys.Ready {
+	keys := Keys{Encrypted: st.Self.Tunnel.Encrypted || switched, Withheld: st.Standing != machine.Host, MTU: st.PathMTU}
+	if keys.Ready = hasKey(st) && !keys.Withheld; !keys.Ready {
 		return keys
 	}
 

@@ -33,6 +33,7 @@ type Peers struct {
 	log        *slog.Logger
 	local      *local.Host
 	superseded chan node.ID
+	doubted    chan node.ID
 	handlers   atomic.Pointer[rpc.Handlers] // nil until Serve
 
 	mu          sync.Mutex // never held while calling local
@@ -49,6 +50,7 @@ func New(host *local.Host, cfg Config) *Peers {
 		log:        cfg.Log.With("component", "cluster"),
 		local:      host,
 		superseded: make(chan node.ID, 1),
+		doubted:    make(chan node.ID, 1),
 		sightings:  map[node.ID]sighting{},
 	}
 	ps.Liveness = liveness.New(evidence{ps}, ps.log)

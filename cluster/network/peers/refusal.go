@@ -1,6 +1,8 @@
 package peers
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -8,6 +10,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/transport"
 )
@@ -19,23 +22,35 @@ type refusal struct {
 }
 
 // refused records a refusal reported by the transport. A worker's does not count: its node table may be outdated, or it may lie.
-func (ps *Peers) refused(by, reason string) {
+func (ps *Peers) refused(by string, why transport.Refusal) {
+	if why.Copy {
+		select {
+		case ps.doubted <- node.ID(by):
+		default: // the next refusal retries
+		}
+	}
 	if !ps.local.IsManager(node.ID(by)) {
 		return
 	}
 
 	ps.mu.Lock()
-	first := ps.lastRefusal.reason != reason
-	ps.lastRefusal = refusal{reason, time.Now()}
+	first := ps.lastRefusal.reason != why.Reason
+	ps.lastRefusal = refusal{why.Reason, time.Now()}
 	ps.mu.Unlock()
 	if first {
-		ps.log.Error("the other members refuse this host", "err", reason)
+		ps.log.Error("the other members refuse this host", "err", why.Reason)
 	}
 }
+
+// Doubted delivers a member each time it refuses this host as a copy. It may be wrong; see package clones.
+func (ps *Peers) Doubted() <-chan node.ID { return ps.doubted }
 
 // Refused returns the reason why the managers reject this host, or "" if they do not. It can lag by the few
 // seconds between connection attempts.
 func (ps *Peers) Refused() string {
+	if st := ps.local.State(); st.Standing != machine.Host {
+		return st.Standing.Explain(st.Self.Name)
+	}
 	if len(ps.LiveManagers()) > 0 {
 		return ""
 	}
@@ -63,16 +78,37 @@ func (ps *Peers) IsCopy(id node.ID, addr netip.AddrPort) bool {
 	return id == ps.local.Self().ID || ok && up != addr && recorded != addr
 }
 
-// errCopy is the error for a host that has the key of a member which is up at another address, as after cloning a
-// machine. The host that came first stays.
+// Answers reports whether a daemon with a member's key answers now, in whatever epoch.
+func (ps *Peers) Answers(ctx context.Context, id node.ID) bool {
+	s := ps.Session()
+	if s == nil || id == s.self {
+		return s != nil
+	}
+
+	conn, err := s.Transport.Dial(ctx, string(id), transport.Renew)
+	if err == nil {
+		conn.Close()
+	}
+	_, refuses := errors.AsType[transport.Refusal](err)
+	return err == nil || refuses
+}
+
+// checkMoves implements transport.Config.Replaced.
+func (ps *Peers) checkMoves(id string, moves int) error {
+	if n, _ := ps.local.Node(node.ID(id)); moves < n.Moves {
+		return ps.errCopy(n.ID)
+	}
+	return nil
+}
+
+// errCopy is the error for a machine that has the key of a member which seems to be on another. It gives no advice, because a host
+// that has just changed its address gets it too.
 func (ps *Peers) errCopy(id node.ID) error {
 	n, ok := ps.local.Node(id)
 	name := string(id)
 	if ok {
 		name = fmt.Sprintf("%s (%s)", n.Name, n.Addr.Addr())
 	}
-	return fmt.Errorf("node %s is up, and this host has its key: one machine was copied from the other, "+
-		"or a backup of it was restored there. To make this one a node of its own, run `minictl cluster leave --force` on it, "+
-		"give it a host name of its own, and join it: %w: %w",
-		name, transport.ErrCopy, errdefs.ErrPermissionDenied)
+	return fmt.Errorf("node %s is on another machine, and this host has its key: one was copied from the other, "+
+		"or a backup of it was restored there: %w: %w", name, transport.ErrCopy, errdefs.ErrPermissionDenied)
 }

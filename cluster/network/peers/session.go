@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/minictl/minictl/cluster/data/identity"
+	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/gossip"
 	"github.com/minictl/minictl/cluster/network/reverse"
@@ -44,11 +45,17 @@ type Services struct {
 	Authorize func(context.Context, node.ID) error
 	// Untrusted is called after a handshake has failed for lack of trust. It must not block.
 	Untrusted func(id string)
+	// Inquired answers a machine that is not sure of being the member whose key it has.
+	Inquired func(ctx context.Context, id node.ID, from netip.Addr, q machine.Inquiry) machine.Reply
 }
 
 // Listen opens the port and starts gossip. The session takes effect with SetSession.
 func (ps *Peers) Listen(ctx context.Context, cred *identity.Credentials, services Services) (*Session, error) {
 	st := ps.local.State()
+	if st.Standing != machine.Host {
+		return nil, errors.New(st.Standing.Explain(st.Self.Name))
+	}
+
 	links := reverse.New(st.Self, ps.local, ps.log)
 	tr, err := transport.Listen(ctx, transport.Config{
 		Addr:        st.Self.LocalAddr(),
@@ -64,6 +71,11 @@ func (ps *Peers) Listen(ctx context.Context, cred *identity.Credentials, service
 		Met:         ps.sighted,
 		Untrusted:   services.Untrusted,
 		Refused:     ps.refused,
+		Moves:       st.Self.Moves,
+		Replaced:    ps.checkMoves,
+		Inquired: func(ctx context.Context, id string, from netip.Addr, q machine.Inquiry) machine.Reply {
+			return services.Inquired(ctx, node.ID(id), from, q)
+		},
 	})
 	if err != nil {
 		return nil, err

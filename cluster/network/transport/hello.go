@@ -12,6 +12,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/data/fence"
+	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cluster/data/sanitize"
 )
 
@@ -22,6 +23,9 @@ type hello struct {
 
 	Release int    `json:"protocol,omitempty"` // see Config
 	Run     string `json:"run,omitempty"`      // see Conn
+	Moves   int    `json:"moves,omitempty"`    // see Config
+
+	Inquiry *machine.Inquiry `json:"inquiry,omitempty"` // see Inquire
 }
 
 // answer is the server's reply to hello.
@@ -31,6 +35,8 @@ type answer struct {
 	Fence   *fence.Fence   `json:"fence,omitempty"`    // the server's, if it refuses a member
 	Addr    netip.AddrPort `json:"addr,omitzero"`      // the server's, sent with Fence
 	Release int            `json:"protocol,omitempty"` // see Config
+	Moves   int            `json:"moves,omitempty"`    // see Config
+	Reply   machine.Reply  `json:"reply,omitzero"`     // to an inquiry
 }
 
 // Refusal is a node's answer that it rejects this one.

@@ -20,6 +20,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/fence"
 	"github.com/minictl/minictl/cluster/data/identity"
+	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cluster/network/connqueue"
 )
 
@@ -76,6 +77,7 @@ type Config struct {
 	Network     Network // nil: Kernel
 	Detour      Detour  // nil: all members can be dialled
 	Release     int     // this release's node.Node.Protocol
+	Moves       int     // this host's node.Node.Moves
 	// Encrypted reports whether this host's containers' traffic is, which releases that name no number cannot do.
 	Encrypted func() bool
 	// Met is called for a member in another epoch, with its listening address.
@@ -83,7 +85,11 @@ type Config struct {
 	// Untrusted is called when either end rejects the other's certificate. node is empty for an incoming connection.
 	Untrusted func(node string)
 	// Refused is called with a server's reason for rejecting this host as a non-member or a clone.
-	Refused func(node, reason string)
+	Refused func(node string, why Refusal)
+	// Replaced returns ErrCopy if a member's record shows more moves than a machine with its key knows of.
+	Replaced func(node string, moves int) error
+	// Inquired answers Inquire. It alone may block.
+	Inquired func(ctx context.Context, node string, from netip.Addr, q machine.Inquiry) machine.Reply
 }
 
 // Transport is a listening host's end of the cluster's connections.
@@ -259,6 +265,10 @@ func (t *Transport) admit(ctx context.Context, c *Conn, p Protocol) error {
 		return err
 	}
 
+	if theirs.Inquiry != nil && t.cfg.Inquired != nil {
+		return t.reply(ctx, c, *theirs.Inquiry)
+	}
+
 	c.Run, c.listens, c.hello = theirs.Run, theirs.Addr.String(), &theirs
 	own := *t.fence.Load()
 	relation, err, member := own.Compare(theirs.Fence), own.Check(theirs.Fence), false
@@ -280,7 +290,7 @@ func (t *Transport) admit(ctx context.Context, c *Conn, p Protocol) error {
 		return fmt.Errorf("both hosts have dialled: %w", errdefs.ErrUnavailable)
 	}
 
-	a := answer{Release: t.cfg.Release}
+	a := answer{Release: t.cfg.Release, Moves: t.cfg.Moves}
 	if err != nil {
 		a.Refused, a.Copy = err.Error(), errors.Is(err, ErrCopy)
 	}
@@ -294,6 +304,9 @@ func (t *Transport) admit(ctx context.Context, c *Conn, p Protocol) error {
 // authorize returns an error unless the caller is a member that this host can work with.
 func (t *Transport) authorize(ctx context.Context, id string, theirs hello) error {
 	if err := t.cfg.Peers.Authorize(ctx, id, theirs.Addr); err != nil {
+		return err
+	}
+	if err := t.checkMoves(id, theirs.Moves); err != nil && theirs.Epoch == t.fence.Load().Epoch { // a restored backup counts anew
 		return err
 	}
 	if err := t.checkRelease(id, theirs.Release); err != nil || t.cfg.Detour == nil {
@@ -389,7 +402,7 @@ func (t *Transport) untrusted(id string, p Protocol, err error) {
 }
 
 func (t *Transport) introduce(c *Conn) error {
-	if err := writeFrame(c, hello{Fence: *t.fence.Load(), Addr: t.Addr(), Release: t.cfg.Release, Run: t.run}); err != nil {
+	if err := writeFrame(c, hello{Fence: *t.fence.Load(), Addr: t.Addr(), Release: t.cfg.Release, Run: t.run, Moves: t.cfg.Moves}); err != nil {
 		return err
 	}
 
@@ -407,9 +420,12 @@ func (t *Transport) introduce(c *Conn) error {
 			return fenced{a.refusal()}
 		}
 		if t.cfg.Refused != nil {
-			t.cfg.Refused(c.Peer, a.refusal().Reason)
+			t.cfg.Refused(c.Peer, a.refusal())
 		}
 		return a.refusal()
+	}
+	if c.protocol == Shared { // else a replaced machine would never dial, and so never be told
+		return t.checkMoves(c.Peer, a.Moves)
 	}
 	return nil
 }

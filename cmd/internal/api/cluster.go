@@ -96,6 +96,9 @@ type ClusterStatus struct {
 	Summary     []string            `json:"Summary"` // plain sentences: who votes, what happens if this host dies now
 	// Fork is nil unless the cluster's state has gone back in time.
 	Fork *ClusterFork `json:"Fork,omitempty"`
+	// Standing is "copy" on a copy of the member Self, "waiting" on a machine that may be one, and otherwise empty.
+	Standing string  `json:"Standing,omitempty"`
+	Clones   []Clone `json:"Clones,omitempty"` // the running copies of members
 	// Verdict summarizes the cluster's health in one line. Findings are the problems behind it, worst first.
 	Verdict  string    `json:"Verdict,omitempty"`
 	Findings []Finding `json:"Findings,omitempty"`

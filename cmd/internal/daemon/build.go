@@ -126,6 +126,7 @@ func (d *daemon) openCluster(ctx context.Context) (err error) {
 		Earliest:  version.Earliest(),
 		External:  clusterStore(d.cfg),
 		Addresses: advertise.Host{},
+		Machine:   marks,
 		Step:      failpoint.Hit,
 		Kinds:     storedKinds(nil, nil),
 	})

@@ -2,11 +2,13 @@ package daemon
 
 import (
 	"context"
+	"os"
 	"slices"
 
 	"github.com/minictl/minictl/cluster/network/rpc"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cmd/internal/edge/certs"
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/host/remote"
@@ -18,9 +20,11 @@ import (
 func withCluster(cl *cluster.Cluster, cfg host.Config) host.Config {
 	cfg.View, cfg.Replica, cfg.Records, cfg.Announcer = cl.View, cl.Replica, cl.Endpoints, cl.Announcer
 	cfg.Partitions, cfg.Membership, cfg.Recovery, cfg.Trust = cl.Partitions, cl.Membership, cl.Recovery, cl.Trust
-	cfg.Roles, cfg.Encryption = cl.Roles, cl.Encryption
+	cfg.Roles, cfg.Encryption, cfg.Clones = cl.Roles, cl.Encryption, cl.Clones
 	return cfg
 }
+
+func marks() machine.Marks { return machine.Read(os.DirFS("/sys")) }
 
 // newProxy lets managers reach this host's API, and this host theirs.
 func (d *daemon) newProxy() *remote.Proxy {
@@ -55,6 +59,7 @@ func (d *daemon) handlers() cluster.Handlers {
 		OnMembers: func() {
 			d.members.Send()
 			d.seen.Send()
+			d.stood.Send()
 			d.host.MembersChanged()
 		},
 	}

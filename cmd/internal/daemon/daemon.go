@@ -58,6 +58,7 @@ func Run(ctx context.Context, cfg config.Config, log *slog.Logger, reload func()
 	defer signal.Stop(hangup)
 
 	d := &daemon{cfg: cfg, log: log, reload: reload, hangup: hangup, members: pace.NewWakeup(), seen: pace.NewWakeup()}
+	d.stood = pace.NewWakeup()
 	d.live.Store(new(live(cfg)))
 	defer func() { err = errors.Join(err, d.close()) }()
 
@@ -128,6 +129,7 @@ type daemon struct {
 	resolver  *dnsd.Server
 	members   pace.Wakeup // a host has joined, left or failed
 	seen      pace.Wakeup // the same, for the overview
+	stood     pace.Wakeup // the same, for whileHost
 	closer    []func() error
 	// halting: containers are restored only to be stopped.
 	halting bool

@@ -86,7 +86,7 @@ func workers(cl *cluster.Cluster) (ids []string) {
 // runTasks runs the tasks that are assigned to this host.
 func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 	cl, h := d.cluster, d.host
-	a := agent.New(agent.Config{
+	cfg := agent.Config{
 		Log:        d.log,
 		Store:      cl.Replica.Store(),
 		Node:       func() string { return string(cl.View.Self().ID) },
@@ -103,8 +103,10 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 
 		NetworkName: d.networkName,
 		Alive:       func(node string) bool { return cluster.StateOf(cl.View.Members(), node).Alive() },
+	}
+	g.Go(func() error {
+		return d.whileHost(ctx, func(ctx context.Context) error { return agent.New(cfg).Run(ctx) })
 	})
-	g.Go(func() error { return a.Run(ctx) })
 }
 
 func (d *daemon) networkName(ctx context.Context, id string) (string, error) {

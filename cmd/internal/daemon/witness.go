@@ -103,7 +103,7 @@ func runWitness(ctx context.Context, cfg config.Config, join api.ClusterJoinRequ
 
 	cl, err := cluster.Open(ctx, cluster.Config{
 		Dir: filepath.Join(cfg.DataRoot, "cluster"), Name: cfg.NodeName, Version: cfg.Version, Log: log, Witness: true,
-		Addresses: advertise.Host{}, Earliest: version.Earliest(), Kinds: storedKinds(nil, nil),
+		Addresses: advertise.Host{}, Machine: marks, Earliest: version.Earliest(), Kinds: storedKinds(nil, nil),
 	})
 	if err != nil {
 		return err

@@ -263,6 +263,7 @@ func (h *Host) buildCommands() {
 		Recovery:   cfg.Recovery,
 		Trust:      cfg.Trust,
 		Roles:      cfg.Roles,
+		Clones:     cfg.Clones,
 		Encryption: cfg.Encryption,
 		Events:     cfg.Events,
 		Quorum:     h.Quorum,
@@ -276,7 +277,8 @@ func (h *Host) buildCommands() {
 		Engine:     h.Engine,
 		Repairer:   h.Repairer,
 
-		EndProxy: func(ctx context.Context) (func(), error) { return h.Edge.StayOff(ctx) },
+		DisownVolumes: cfg.Volumes.Disown,
+		EndProxy:      func(ctx context.Context) (func(), error) { return h.Edge.StayOff(ctx) },
 	})
 
 	h.System = sysinfo.New(sysinfo.Config{

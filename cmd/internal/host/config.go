@@ -61,6 +61,7 @@ type Config struct {
 	Recovery   members.Recovery
 	Trust      members.Trust
 	Roles      members.Roles
+	Clones     members.Clones
 	Encryption Encryption
 
 	// Witness is a host that only votes. It needs none of the fields below.

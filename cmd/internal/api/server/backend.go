@@ -144,6 +144,7 @@ type ClusterBackend interface {
 	ClusterRejoin(ctx context.Context, remote string) error
 	// ClusterAccept lets a member of a restored backup, by name or ID, come back.
 	ClusterAccept(ctx context.Context, node string) error
+	ClusterClaim(ctx context.Context) error
 	// ClusterFind contacts a member, given by name or ID, at its new address.
 	ClusterFind(ctx context.Context, node, addr string) (api.ClusterFindResponse, error)
 	// ClusterBackup writes the cluster's state, including private keys. It writes nothing if it fails.

@@ -26,6 +26,7 @@ func (s *server) clusterRoutes() []route {
 		{"POST", "/cluster/recover", s.clusterRecover},
 		{"POST", "/cluster/rejoin", s.clusterRejoin},
 		{"POST", "/cluster/accept", s.clusterAccept},
+		{"POST", "/cluster/claim", s.clusterClaim},
 		{"POST", "/cluster/find", s.clusterFind},
 		{"GET", "/cluster/backup", s.clusterBackup},
 		{"POST", "/cluster/restore", s.clusterRestore},
@@ -130,6 +131,10 @@ func (s *server) clusterAccept(w http.ResponseWriter, c *call) error {
 		return err
 	}
 	return c.do(w, http.StatusOK, func(ctx context.Context) error { return s.Cluster.ClusterAccept(ctx, req.Node) })
+}
+
+func (s *server) clusterClaim(w http.ResponseWriter, c *call) error {
+	return c.do(w, http.StatusOK, s.Cluster.ClusterClaim)
 }
 
 // clusterFind tells this host where another has moved to.

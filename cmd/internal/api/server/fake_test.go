@@ -257,6 +257,8 @@ func (f *fakeCluster) SwarmUpdate(_ context.Context, _ uint64, spec swarm.Spec) 
 func (f *fakeCluster) ClusterRotation(context.Context) (api.ClusterRotation, error) {
 	return f.rotation, nil
 }
+func (f *fakeCluster) ClusterClaim(context.Context) error { return nil }
+
 func (f *fakeCluster) ClusterAccept(_ context.Context, node string) error {
 	if node != "host2" {
 		return errdefs.ErrNotFound

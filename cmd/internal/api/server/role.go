@@ -18,7 +18,7 @@ func (r *route) managersOnly() bool {
 	switch r.pattern {
 	case "/swarm/init", "/swarm/join", "/swarm/leave",
 		"/cluster/init", "/cluster/join", "/cluster/leave", "/cluster/restore", "/cluster/rejoin", "/cluster/find",
-		"/cluster/status", "/cluster/doctor", "/cluster/findings":
+		"/cluster/claim", "/cluster/status", "/cluster/doctor", "/cluster/findings":
 		return false
 	case "/volumes/move":
 		return true

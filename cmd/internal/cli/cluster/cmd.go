@@ -29,7 +29,7 @@ func NewCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{Use: "cluster COMMAND", Short: "Manage the cluster of hosts",
 		Example: "  minictl cluster init --advertise-addr eth0\n  minictl cluster status"}
 	cmd.AddCommand(newInitCommand(c), newJoinCommand(c), newTokenCommand(c), newLeaveCommand(c), newStatusCommand(c),
-		newPsCommand(c), newFindCommand(c), newRecoverCommand(c), newRejoinCommand(c),
+		newPsCommand(c), newClaimCommand(c), newFindCommand(c), newRecoverCommand(c), newRejoinCommand(c),
 		newBackupCommand(c), newRestoreCommand(c), newAcceptCommand(c), newCACommand(c), newUpdateCommand(c))
 	return cmd
 }
@@ -242,6 +242,12 @@ func runLeave(ctx context.Context, cl leaveClient, c *console.Console, force boo
 	before, _ := cl.Status(ctx) // only for the hints below
 	if err := cl.Leave(ctx, force); err != nil {
 		return err
+	}
+
+	if before.Standing != "" {
+		fmt.Fprintf(c.Out, "This machine is a host of its own now, with a new key; %s is not affected.\n"+
+			"To join the cluster it needs another name: change its host name or --node-name, and restart its daemon.\n", before.SelfName())
+		return nil
 	}
 
 	fmt.Fprintln(c.Out, "This host left the cluster.")

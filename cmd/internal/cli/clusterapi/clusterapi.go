@@ -120,6 +120,11 @@ func (c *Client) Rejoin(ctx context.Context, req api.ClusterRejoinRequest) error
 	return c.do(ctx, http.MethodPost, "/cluster/rejoin", nil, req, nil)
 }
 
+// Claim puts this copy of a member in its place.
+func (c *Client) Claim(ctx context.Context) error {
+	return c.do(ctx, http.MethodPost, "/cluster/claim", nil, nil, nil)
+}
+
 // Accept lets a member of a restored backup come back.
 func (c *Client) Accept(ctx context.Context, req api.ClusterAcceptRequest) error {
 	return c.do(ctx, http.MethodPost, "/cluster/accept", nil, req, nil)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/kinds"
+	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/host/members"
@@ -41,6 +42,7 @@ type Cluster struct {
 
 func (c *Cluster) ID() string                            { return "cluster" }
 func (c *Cluster) Epoch() string                         { return cmp.Or(c.InEpoch, "1") }
+func (c *Cluster) Standing() machine.Standing            { return machine.Host }
 func (c *Cluster) Clustered() bool                       { return true }
 func (c *Cluster) RecoveryPending() bool                 { return c.Partitioned }
 func (c *Cluster) Self() cluster.Node                    { return c.Node }

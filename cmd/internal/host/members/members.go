@@ -11,6 +11,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/kinds"
+	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/host/engine"
 	"github.com/minictl/minictl/cmd/internal/host/network/announce"
@@ -33,6 +34,7 @@ type Cluster interface {
 	Self() cluster.Node
 	Members() []cluster.Member
 	Status() cluster.Status
+	Standing() machine.Standing
 	ExternalStore() string
 	Echo(id cluster.NodeID) cluster.Echo
 }
@@ -92,6 +94,7 @@ type Config struct {
 	Recovery   Recovery
 	Trust      Trust
 	Roles      Roles
+	Clones     Clones
 	Encryption Encryption
 
 	Events     *eventlog.Feed
@@ -106,6 +109,7 @@ type Config struct {
 	Engine     *engine.Engine
 	Repairer   *repair.Repairer
 
+	DisownVolumes func() error // see volumes.Volumes.Disown
 	// EndProxy ends the proxy for routes until resume is called, which must be also after an error.
 	EndProxy func(ctx context.Context) (resume func(), err error)
 }

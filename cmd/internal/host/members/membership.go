@@ -175,10 +175,7 @@ func (ms *Members) ClusterLeave(ctx context.Context, force bool) error {
 	}
 
 	if !force {
-		if err := ms.checkLastHost(ctx); err != nil {
-			return err
-		}
-		if err := ms.checkNoData(ctx, ms.cfg.Cluster.Self()); err != nil {
+		if err := ms.checkLeave(ctx); err != nil {
 			return err
 		}
 	}
@@ -210,6 +207,9 @@ func (ms *Members) ClusterLeave(ctx context.Context, force bool) error {
 		return err
 	}
 
+	if err := ms.disownVolumes(); err != nil {
+		return err
+	}
 	if err := ms.cfg.Membership.Leave(ctx, force); err != nil {
 		return err
 	}

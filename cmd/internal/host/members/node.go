@@ -21,7 +21,7 @@ import (
 
 // NodeList implements docker node ls.
 func (ms *Members) NodeList(ctx context.Context, f api.Filters) ([]swarm.Node, error) {
-	if err := checkNodeFilters(f); err != nil {
+	if err := cmp.Or(checkNodeFilters(f), ms.errCopy()); err != nil {
 		return nil, err
 	}
 

@@ -26,6 +26,10 @@ func (ms *Members) ClusterStatus(ctx context.Context) (api.ClusterStatus, error)
 
 	s := ms.figures(ctx, v)
 	s.Summary = v.Summary()
+	if s.Standing != "" { // all else that it knows is the original's past
+		return s, nil
+	}
+
 	ms.showStore(&s)
 	if v.Clustered {
 		s.Summary = append(s.Summary, v.Roles(ms.cfg.Trust.Exposed(ctx))...)
@@ -86,6 +90,7 @@ func (ms *Members) figures(ctx context.Context, v summary.View) api.ClusterStatu
 		s.Nodes = append(s.Nodes, n)
 	}
 	ms.showPaths(s.Nodes, v.Members)
+	showClones(&s, v)
 	return s
 }
 

@@ -31,7 +31,7 @@ const (
 	KindSegmentation = "segmentation-offload"
 	KindPortInUse    = "tunnel-port-in-use"
 	KindModule       = "kernel-module"
-	KindClone        = "duplicate-node"
+	KindClone        = api.KindClone
 )
 
 // maxSkew is the largest tolerated clock difference. The status has the same.

@@ -47,8 +47,8 @@ func (x fault) finding(hosts map[string]Host) api.Finding {
 	case KindClone:
 		f.Cause = fmt.Sprintf("The host at %s has the same node key as the running member %s: "+
 			"it was cloned from that machine or restored from its backup.", at.Addr.Addr(), x.at)
-		f.Advice = "Take the copy out of the cluster, give it its own host name or --node-name, and join it again."
-		f.Cure = "minictl cluster leave --force"
+		f.Advice = "If its address has just changed, this passes within seconds. Otherwise its status says what to do."
+		f.Cure = "minictl cluster status"
 	case KindOld:
 		f.Severity = api.SeverityNote
 		f.Cause = fmt.Sprintf("%s runs an older minictl that does not answer probes, so the path to it was not checked.", x.at)

@@ -21,7 +21,9 @@ type kind int
 const (
 	forked kind = iota // the cluster's state has gone back in time
 	undecided
+	apart // this machine is not the member whose disk it has
 	hostDown
+	cloned // a copy of a member is running
 	witnessDown
 	noPath    // the tunnel between live hosts does not work
 	switching // the switch to encryption is unfinished
@@ -73,6 +75,11 @@ const (
 func findFaults(v View) []fault {
 	var out []fault
 	add := func(k kind, subject string, f api.Finding) { out = append(out, fault{f, k, subject}) }
+	if v.Status.Standing != "" {
+		return []fault{{api.StandingFinding(v.Status.Standing, v.Status.SelfName()), apart, ""}}
+	}
+
+	findClones(v, add)
 	if f := v.Status.Fork; f != nil {
 		add(forked, "", api.Finding{Kind: "fork", Severity: api.SeverityError, Hosts: f.Hosts, Cause: f.Cause, Advice: f.Advice})
 	} else if v.Status.State == "cluster" && v.Status.Leader == "" && v.Status.Store == "" {
@@ -298,6 +305,8 @@ func verdict(v View, faults []fault, others []api.Finding) string {
 	say(forked, "the cluster's state has gone back in time")
 	say(undecided, "no leader")
 	say(hostDown, fmt.Sprintf("%d of %s down", n[hostDown], count(hosts, "host", "hosts")))
+	say(apart, "this machine takes no part in the cluster")
+	say(cloned, "a copy of a host is running")
 	say(witnessDown, "the witness is down")
 	say(noPath, "some hosts' containers cannot reach each other")
 	say(switching, "the switch to encryption is unfinished")

@@ -64,6 +64,7 @@ type Tunnel struct {
 type tunnelState struct {
 	wanted    bool
 	encrypted bool
+	withheld  bool   // see encryption.Keys
 	namespace string // empty until it exists and is guarded
 	made      int    // how often it was made anew
 	mtu       int    // of the paths between hosts
@@ -91,7 +92,7 @@ func (t *Tunnel) apply(ctx context.Context) tunnelState {
 	}
 
 	now := t.current()
-	now.wanted, now.encrypted, now.mtu = keys.Ready, keys.Encrypted, mtu
+	now.wanted, now.encrypted, now.withheld, now.mtu = keys.Ready, keys.Encrypted, keys.Withheld, mtu
 	return t.ensure(ctx, now)
 }
 
@@ -186,6 +187,8 @@ func (t *Tunnel) current() tunnelState {
 // dataPath returns the overlays' end of the path to other hosts.
 func (s tunnelState) dataPath(self cluster.Node) netdriver.DataPath {
 	switch {
+	case !s.encrypted && s.withheld:
+		return netdriver.DataPath{MTU: s.mtu}
 	case !s.encrypted:
 		return netdriver.DataPath{Addr: self.LocalDataPath(), Port: self.DataPathPort, MTU: s.mtu}
 	case s.namespace == "":

@@ -13,6 +13,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
@@ -28,6 +29,10 @@ func (l *Leases) takeGlobal(ctx context.Context, n *catalog.Network, pool ipam.P
 	a, err := l.takeFromStore(decided, n, pool, asked, want)
 	if ctx.Err() != nil || !errdefs.IsUnavailable(err) && !errdefs.IsResourceExhausted(err) {
 		return a, err
+	}
+
+	if l.cfg.Cluster.Standing() != machine.Host { // the reserve is the original's
+		return a, l.cfg.Explain("take an address on network "+n.Name, err)
 	}
 
 	l.Wake() // the address may have been given, and the answer lost

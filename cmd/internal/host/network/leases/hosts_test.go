@@ -18,6 +18,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/authz"
+	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -131,6 +132,7 @@ func (c *fakeCluster) WithLeader(ctx context.Context, _ time.Duration) (context.
 	}
 	return ctx, cancel
 }
+func (c *fakeCluster) Standing() machine.Standing            { return machine.Host }
 func (c *fakeCluster) Epoch() string                         { return cmp.Or(c.epoch, "1") }
 func (c *fakeCluster) RecoveryPending() bool                 { return c.cautious }
 func (c *fakeCluster) Settled(context.Context, string) error { return nil }

@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/state"
@@ -38,6 +39,7 @@ const attempts = 100
 // Cluster knows this host and the other members.
 type Cluster interface {
 	Epoch() string
+	Standing() machine.Standing
 	Self() cluster.Node
 	Members() []cluster.Member
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/fence"
+	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 )
 
@@ -24,6 +25,9 @@ const electing = 10 * time.Second
 func (v View) Explain(what string, err error) error {
 	if !errdefs.IsUnavailable(err) || v.Status.HasLeader {
 		return fmt.Errorf("%s: %w", what, err)
+	}
+	if v.Status.Standing != machine.Host {
+		return apierror.Unavailable("%s: %s", what, v.Refused)
 	}
 	if v.Refused != "" {
 		return apierror.Unavailable("%s: %s", what, refusedWords(v.Refused))

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/data/machine"
 )
 
 // View is what this host knows of its cluster at one moment.
@@ -30,6 +31,9 @@ func (v View) nameOf(id string) string { return cluster.NameOf(v.Members, id) }
 func (v View) Summary() []string {
 	if !v.Clustered {
 		return []string{aloneWords(v.Self)}
+	}
+	if v.Status.Standing != machine.Host {
+		return []string{upper(v.Refused) + "."}
 	}
 	if v.Refused != "" { // its view of the others is stale
 		return append([]string{upper(refusedWords(v.Refused)) + ". Containers here go on."}, v.stoppedWords()...)

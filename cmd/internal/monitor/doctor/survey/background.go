@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 	"github.com/minictl/minictl/runtime/pace"
@@ -100,6 +101,10 @@ func (s *Survey) note(f doctor.Facts) {
 // Findings implements server.DoctorBackend. It merges the background results of all live hosts and sends no probes.
 // A worker has only its own.
 func (s *Survey) Findings(ctx context.Context) []api.Finding {
+	if s.cluster.Status().Standing != machine.Host { // its probes fail for that reason alone
+		return nil
+	}
+
 	self := s.cluster.Self().ID
 	own := s.found.snapshot()
 	surveys, since := map[cluster.NodeID]doctor.Facts{self: own.Facts}, own.Since

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 )
@@ -14,6 +15,10 @@ import (
 func (s *Survey) Examine(ctx context.Context, req api.DoctorRequest) (api.DoctorReport, error) {
 	if req.Host != "" {
 		return s.preflight(ctx, req.Host, req.Encrypt || s.cluster.Self().Tunnel.Encrypted)
+	}
+
+	if self, standing := s.cluster.Self().Name, s.cluster.Status().Standing; standing != machine.Host { // it can probe nothing
+		return api.DoctorReport{At: time.Now(), Self: self, Findings: []api.Finding{api.StandingFinding(string(standing), self)}}, nil
 	}
 
 	t := &tracer{s: s, req: req, report: api.DoctorReport{At: time.Now(), Self: s.cluster.Self().Name}}

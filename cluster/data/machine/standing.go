@@ -1,0 +1,67 @@
+package machine
+
+import (
+	"fmt"
+	"net/netip"
+)
+
+// Standing says whether a machine is the member whose key it has. Only the Host takes part in the cluster.
+type Standing string
+
+// The standings.
+const (
+	Host    Standing = ""
+	Waiting Standing = "waiting" // it may be a copy, and is finding out
+	Copy    Standing = "copy"    // it is one, until an operator says otherwise
+)
+
+// Explain tells the operator of a machine that is not the Host what it is, and what to type. name is the member's.
+func (s Standing) Explain(name string) string {
+	if s == Waiting {
+		return fmt.Sprintf("this machine has the disk of %s, and may be a copy: it waits until the other hosts have not heard %[1]s for a minute. "+
+			"If %[1]s is gone for good, `minictl cluster claim` ends the wait; `minictl cluster leave --force` makes this a host of its own", name)
+	}
+	return fmt.Sprintf("this machine is a copy of %s, and takes no part in the cluster: `minictl cluster leave` makes it a host of its own, "+
+		"and does not affect %[1]s. If %[1]s is gone for good, `minictl cluster claim` puts this machine in its place", name)
+}
+
+// Purpose is why a machine sends an Inquiry.
+type Purpose string
+
+// The purposes.
+const (
+	Ask      Purpose = "ask"      // whether it may be the host
+	Claim    Purpose = "claim"    // the same, on an operator's order
+	Locate   Purpose = "locate"   // only where the host is
+	Confess  Purpose = "confess"  // it knows that it is a copy
+	Withdraw Purpose = "withdraw" // it is giving up the key
+)
+
+// Inquiry is what a machine with a member's key says to the members, in place of joining them.
+type Inquiry struct {
+	Purpose Purpose `json:"purpose"`
+	Marks   Marks   `json:"marks"`
+	Foreign bool    `json:"foreign,omitempty"` // its disk was written on another machine
+	Epoch   string  `json:"epoch"`
+	Moves   int     `json:"moves,omitempty"` // see node.Node
+}
+
+// Ruling is a member's opinion of a machine. A greater one outweighs a lesser.
+type Ruling int
+
+// The rulings.
+const (
+	Vacant   Ruling = iota // nothing speaks against it
+	Unsure                 // the host answers, although its daemon does not
+	Excluded               // it was found to be a copy before, or another machine has taken its place
+	Taken                  // another daemon with its key answers
+)
+
+// Reply answers an Inquiry.
+type Reply struct {
+	Ruling Ruling `json:"ruling,omitempty"`
+
+	// Addr and Moves are from the host's record.
+	Addr  netip.AddrPort `json:"addr,omitzero"`
+	Moves int            `json:"moves,omitempty"`
+}

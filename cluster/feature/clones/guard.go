@@ -1,0 +1,250 @@
+package clones
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/data/local"
+	"github.com/minictl/minictl/cluster/data/machine"
+	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/data/statedir"
+	"github.com/minictl/minictl/cluster/network/peers"
+	"github.com/minictl/minictl/cluster/network/transport"
+	"github.com/minictl/minictl/runtime/pace"
+)
+
+const (
+	// Grace is how long a new machine waits for the old one, which is often booted at the same time as its clone.
+	Grace = time.Minute
+
+	askEvery     = 2 * time.Second
+	confessEvery = 10 * time.Second
+
+	// calm is how long refusals raise no doubt after a change of address or standing. Gossip takes seconds to give the old address up.
+	calm = 15 * time.Second
+)
+
+// Config is what a Guard is built from.
+type Config struct {
+	Local   *local.Host
+	Peers   *peers.Peers
+	Network transport.Network
+	Log     *slog.Logger
+
+	Marks func() machine.Marks
+	Has   func(netip.Addr) bool // whether an interface has that address
+	// Become changes the state, and opens or closes the port and the store to fit its Standing. It does nothing if this host is no
+	// longer that node.
+	Become func(ctx context.Context, id node.ID, change func(*statedir.State)) error
+}
+
+// Guard decides this machine's standing, and answers other machines that ask about theirs. It is safe for concurrent use.
+type Guard struct {
+	cfg    Config
+	memory *memory
+	wake   pace.Wakeup
+
+	// turn is held from an inquiry to its effect. It is a channel because testing/synctest does not advance time while a goroutine
+	// waits for a mutex.
+	turn   chan struct{}
+	vacant time.Time // since when nothing has spoken against this machine; guarded by turn
+
+	mu      sync.Mutex
+	changed time.Time // see calm
+}
+
+// New returns a Guard, which decides nothing until Run.
+func New(cfg Config) *Guard {
+	return &Guard{cfg: cfg, memory: load(cfg.Local.Dir().Machine(), cfg.Log), wake: pace.NewWakeup(), turn: make(chan struct{}, 1)}
+}
+
+// Start settles the standing with which a daemon begins. It must return before the port is opened.
+func (g *Guard) Start(ctx context.Context, newAddress bool) error {
+	st := g.cfg.Local.State()
+	foreign := st.Clustered && g.foreign()
+	if !foreign {
+		g.memory.settle(g.cfg.Marks())
+	}
+
+	switch {
+	case st.Standing != machine.Host:
+		return g.become(ctx, st, st.Standing)
+	case foreign || newAddress:
+		return g.become(ctx, st, machine.Waiting)
+	}
+	return nil
+}
+
+// MayMove reports whether this host may take a new address now. A machine that was cloned with its memory notices no other change.
+func (g *Guard) MayMove() bool {
+	if g.cfg.Local.State().Standing != machine.Host {
+		return false
+	}
+	if g.foreign() {
+		g.wake.Send()
+		return false
+	}
+
+	g.noteChange()
+	return true
+}
+
+// foreign reports whether the disk was written on another machine.
+func (g *Guard) foreign() bool { return g.memory.own().Differ(g.cfg.Marks()) }
+
+func (g *Guard) noteChange() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.changed = time.Now()
+}
+
+func (g *Guard) justChanged() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return time.Since(g.changed) < calm
+}
+
+// Run follows up doubts until ctx ends.
+func (g *Guard) Run(ctx context.Context) {
+	var doubter node.ID
+	for {
+		var again <-chan time.Time
+		err := g.inTurn(ctx, func(st statedir.State) error {
+			switch st.Standing {
+			case machine.Waiting:
+				again = time.After(askEvery)
+				return g.ask(ctx, st)
+			case machine.Copy:
+				again = time.After(confessEvery)
+				g.inquire(ctx, st, machine.Confess)
+				return nil
+			}
+			return g.doubt(ctx, st, doubter)
+		})
+		if err != nil && ctx.Err() == nil {
+			g.cfg.Log.Warn("cannot settle whether this machine is a copy", "err", err)
+		}
+
+		doubter = ""
+		select {
+		case doubter = <-g.cfg.Peers.Doubted():
+		case <-g.wake:
+		case <-again:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (g *Guard) inTurn(ctx context.Context, do func(statedir.State) error) error {
+	select {
+	case g.turn <- struct{}{}:
+		defer func() { <-g.turn }()
+		return do(g.cfg.Local.State())
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// doubt has the host stand back if there is reason to. by is the member that has refused it as a copy, if any.
+func (g *Guard) doubt(ctx context.Context, st statedir.State, by node.ID) error {
+	switch {
+	case !st.Clustered:
+		return nil
+	case g.foreign():
+		return g.become(ctx, st, machine.Waiting)
+	case by == "" || g.justChanged():
+		return nil
+	case g.cfg.Local.IsManager(by):
+		return g.become(ctx, st, machine.Waiting)
+	}
+
+	// The only manager has nobody but workers to tell it, whose word must not stop it.
+	if g.noteChange(); g.findSuccessor(ctx, st, by) {
+		return g.become(ctx, st, machine.Copy)
+	}
+	return nil
+}
+
+// ask is one round of a waiting machine.
+func (g *Guard) ask(ctx context.Context, st statedir.State) error {
+	switch found := g.inquire(ctx, st, machine.Ask); {
+	case ctx.Err() != nil:
+		return nil
+	case found.ruling >= machine.Excluded:
+		return g.become(ctx, st, machine.Copy)
+	case !found.foreign:
+		return g.become(ctx, st, machine.Host)
+	case found.ruling == machine.Unsure || found.isolated:
+		g.vacant = time.Time{}
+	case g.vacant.IsZero():
+		g.vacant = time.Now()
+	case time.Since(g.vacant) >= Grace:
+		return g.succeed(ctx, st, found.moves)
+	}
+	return nil
+}
+
+// Claim makes this machine the host whose disk it has, unless that host is up.
+func (g *Guard) Claim(ctx context.Context) error {
+	return g.inTurn(ctx, func(st statedir.State) error {
+		if st.Standing == machine.Host {
+			return errdefs.ErrFailedPrecondition.WithMessage("this machine is " + st.Self.Name + " already, and no copy: there is nothing to claim")
+		}
+
+		found := g.inquire(ctx, st, machine.Claim)
+		if found.ruling == machine.Taken {
+			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("%s is up on another machine: switch that off first, "+
+				"or make this one a host of its own with `minictl cluster leave`", st.Self.Name))
+		}
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		return g.succeed(ctx, st, found.moves)
+	})
+}
+
+// Withdraw runs leave, which gives up the member's key, and has the members forget this machine.
+func (g *Guard) Withdraw(ctx context.Context, leave func() error) error {
+	g.inquire(ctx, g.cfg.Local.State(), machine.Withdraw)
+	err := leave()
+	if !g.cfg.Local.Clustered() {
+		g.memory.settle(g.cfg.Marks())
+	}
+	return err
+}
+
+// succeed makes this machine the host in another's place. moves is the most that a member knows of.
+func (g *Guard) succeed(ctx context.Context, was statedir.State, moves int) error {
+	g.noteChange()
+	g.cfg.Log.Warn("this machine takes the place of the one whose disk it has", "name", was.Self.Name)
+
+	err := g.cfg.Become(ctx, was.Self.ID, func(st *statedir.State) {
+		st.Standing, st.Self.Moves, st.TunnelKey = machine.Host, moves+1, nil
+	})
+	if g.cfg.Local.State().Standing == machine.Host {
+		g.memory.settle(g.cfg.Marks()) // only now: with its own marks, a machine would not wait after a crash
+	}
+	return err
+}
+
+func (g *Guard) become(ctx context.Context, was statedir.State, now machine.Standing) error {
+	switch now {
+	case machine.Host:
+		g.noteChange()
+	case machine.Waiting:
+		g.cfg.Log.Info("asking the other hosts whether this machine is a copy", "name", was.Self.Name)
+	case machine.Copy:
+		g.cfg.Log.Error("this machine is a copy of a member: see `minictl cluster status`", "name", was.Self.Name)
+	}
+
+	g.vacant = time.Time{}
+	defer g.wake.Send()
+	return g.cfg.Become(ctx, was.Self.ID, func(st *statedir.State) { st.Standing = now })
+}

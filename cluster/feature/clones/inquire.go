@@ -1,0 +1,153 @@
+package clones
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/minictl/minictl/cluster/data/machine"
+	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/data/statedir"
+	"github.com/minictl/minictl/cluster/network/transport"
+)
+
+const (
+	// searchTimeout is how long a member looks for the host, and inquiryTimeout how long its reply may take.
+	searchTimeout  = 2 * time.Second
+	inquiryTimeout = searchTimeout + 3*time.Second
+
+	// maxMoves bounds what a worker can add to the count.
+	maxMoves = 1000
+)
+
+// findings are the replies to one inquiry, taken together.
+type findings struct {
+	foreign  bool // see machine.Inquiry
+	ruling   machine.Ruling
+	moves    int
+	isolated bool // there are members to ask, and none is within reach
+}
+
+// inquire asks all members that can be dialled, and whatever is at the host's own address.
+func (g *Guard) inquire(ctx context.Context, st statedir.State, why machine.Purpose) findings {
+	var (
+		q       = g.inquiry(st, why)
+		found   = findings{foreign: q.Foreign, moves: st.Self.Moves}
+		reached bool
+		mu      sync.Mutex
+		wg      sync.WaitGroup
+	)
+
+	for _, n := range st.Nodes {
+		self := n.ID == st.Self.ID
+		if n.DialOut && !self {
+			continue
+		}
+
+		found.isolated = found.isolated || !self
+		wg.Go(func() {
+			r, err := g.send(ctx, st, n.ID, n.Addr, q)
+
+			mu.Lock()
+			defer mu.Unlock()
+
+			// A closed port counts, or hosts that have all got new machines would wait for each other.
+			reached = reached || !self && (err == nil || errors.Is(err, syscall.ECONNREFUSED))
+			switch {
+			case err != nil:
+				return
+			case self:
+				r.Ruling = machine.Taken
+			case n.IsWorker() && (!q.Foreign || why == machine.Claim): // its word may only add to a doubt that the marks have raised
+				r.Ruling = machine.Vacant
+			}
+			found.ruling, found.moves = max(found.ruling, r.Ruling), max(found.moves, min(r.Moves, st.Self.Moves+maxMoves))
+		})
+	}
+	wg.Wait()
+
+	found.isolated = found.isolated && !reached
+	return found
+}
+
+// findSuccessor reports whether a machine with this host's key and more moves answers where a member says that the host is.
+func (g *Guard) findSuccessor(ctx context.Context, st statedir.State, member node.ID) bool {
+	q := g.inquiry(st, machine.Locate)
+	n, _ := g.cfg.Local.Node(member)
+
+	r, err := g.send(ctx, st, member, n.Addr, q)
+	if err == nil {
+		r, err = g.send(ctx, st, st.Self.ID, r.Addr, q)
+	}
+	return err == nil && r.Moves > st.Self.Moves
+}
+
+func (g *Guard) inquiry(st statedir.State, why machine.Purpose) machine.Inquiry {
+	return machine.Inquiry{Purpose: why, Marks: g.cfg.Marks(), Foreign: g.foreign(), Epoch: st.Epoch, Moves: st.Self.Moves}
+}
+
+func (g *Guard) send(ctx context.Context, st statedir.State, to node.ID, addr netip.AddrPort, q machine.Inquiry) (machine.Reply, error) {
+	cred, err := g.cfg.Local.Key().LoadCredentials(g.cfg.Local.Dir().Identity())
+	if err != nil {
+		return machine.Reply{}, err
+	}
+
+	cfg := transport.Config{Credentials: cred, Fence: st.Fence(), Network: g.cfg.Network, Release: node.Protocol}
+	if from := st.Self.LocalAddr(); g.cfg.Has(from.Addr()) {
+		cfg.Addr = from // it may be the only one that the member's firewall allows
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, inquiryTimeout)
+	defer cancel()
+	return transport.Inquire(ctx, cfg, string(to), addr, q)
+}
+
+// Reply answers a machine that has the key of the node id, and calls from an address.
+func (g *Guard) Reply(ctx context.Context, id node.ID, from netip.Addr, q machine.Inquiry) machine.Reply {
+	n, member := g.cfg.Local.Node(id)
+	if self := g.cfg.Local.Self(); id == self.ID {
+		n = self
+	}
+	if !member {
+		return machine.Reply{}
+	}
+
+	r := machine.Reply{Addr: n.Addr, Moves: n.Moves}
+	switch q.Purpose {
+	case machine.Ask, machine.Claim:
+		if r.Ruling = g.rule(ctx, n, from, q); r.Ruling == machine.Vacant && q.Purpose == machine.Claim {
+			g.memory.forget(id, from, q.Marks)
+		}
+	case machine.Confess:
+		if g.memory.hear(id, from, q, g.cfg.Local.Known()) {
+			g.cfg.Log.Warn("a copy of a member is running: see `minictl cluster status`", "node", id, "name", n.Name, "addr", from.String())
+		}
+	case machine.Withdraw:
+		g.memory.forget(id, from, q.Marks)
+	}
+	return r
+}
+
+// rule says whether a machine, whose port is closed, may be the host n.
+func (g *Guard) rule(ctx context.Context, n node.Node, from netip.Addr, q machine.Inquiry) machine.Ruling {
+	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+	defer cancel()
+
+	inItsPlace := !n.DialOut && (from == n.Addr.Addr() || from == n.LocalAddr().Addr()) // then it is what answers there
+	switch {
+	case g.cfg.Peers.Answers(ctx, n.ID):
+		return machine.Taken
+	case q.Purpose == machine.Claim:
+		return machine.Vacant
+	case q.Foreign && g.memory.knows(n.ID, q.Marks):
+		return machine.Excluded
+	case !q.Foreign && q.Moves < n.Moves && q.Epoch == g.cfg.Local.State().Epoch: // a restored backup counts anew
+		return machine.Excluded
+	case !inItsPlace && g.cfg.Peers.StateOf(n.ID).HostUp():
+		return machine.Unsure
+	}
+	return machine.Vacant
+}

@@ -1,0 +1,161 @@
+package clones
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"os"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/minictl/minictl/cluster/data/machine"
+	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/store/atomicfile"
+)
+
+const (
+	// maxCopies is how many copies of one member are remembered, and how many are named.
+	maxCopies = 16
+	// namedFor is how long a copy is named after it was last heard. One that is deleted needs no command.
+	namedFor = 3 * confessEvery
+)
+
+// Copy is a running copy of a member.
+type Copy struct {
+	Of   node.ID
+	Addr netip.Addr // that it calls from
+}
+
+// Copies returns those that have been heard lately, sorted.
+func (g *Guard) Copies() []Copy {
+	members, m := g.cfg.Local.Known(), g.memory
+
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
+	m.expire(members)
+	return slices.SortedFunc(maps.Keys(m.heard), func(a, b Copy) int { return cmp.Or(cmp.Compare(a.Of, b.Of), a.Addr.Compare(b.Addr)) })
+}
+
+// file is the content of machine.json.
+type file struct {
+	Own    machine.Marks               `json:"own"`
+	Copies map[node.ID][]machine.Marks `json:"copies,omitempty"` // the oldest first
+}
+
+// memory is what a host knows of machines: its own, and the copies of members. It needs no leader.
+type memory struct {
+	path string
+	log  *slog.Logger
+
+	mu    sync.Mutex
+	file  file
+	heard map[Copy]time.Time
+}
+
+func load(path string, log *slog.Logger) *memory {
+	m := &memory{path: path, log: log, heard: map[Copy]time.Time{}}
+	b, err := os.ReadFile(path)
+	if err == nil {
+		err = json.Unmarshal(b, &m.file)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		log.Warn("cannot read this machine's marks; taking them anew", "file", path, "err", err)
+	}
+
+	if m.file.Copies == nil {
+		m.file.Copies = map[node.ID][]machine.Marks{}
+	}
+	return m
+}
+
+// save needs m.mu held. What cannot be saved still holds until the daemon ends.
+func (m *memory) save() {
+	b, err := json.Marshal(m.file)
+	if err == nil {
+		err = atomicfile.Write(m.path, b)
+	}
+	if err != nil {
+		m.log.Warn("cannot save the marks of machines", "err", err)
+	}
+}
+
+func (m *memory) own() machine.Marks {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.file.Own
+}
+
+// settle records the marks of the machine that this disk belongs to.
+func (m *memory) settle(now machine.Marks) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
+	if len(now.Cards) == 0 && !now.Differ(m.file.Own) {
+		now.Cards = m.file.Own.Cards // their drivers may be late
+	}
+	if !reflect.DeepEqual(now, m.file.Own) {
+		m.file.Own = now
+		m.save()
+	}
+}
+
+func sameAs(marks machine.Marks) func(machine.Marks) bool {
+	return func(o machine.Marks) bool { return !marks.Differ(o) }
+}
+
+func (m *memory) knows(of node.ID, marks machine.Marks) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.ContainsFunc(m.file.Copies[of], sameAs(marks))
+}
+
+// hear notes a copy, and reports whether it is news. Its marks are kept only if they tell it from the host.
+func (m *memory) hear(of node.ID, from netip.Addr, q machine.Inquiry, members map[node.ID]node.Node) (news bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
+	m.expire(members)
+	others := 0
+	for c := range m.heard {
+		if c.Of == of && c.Addr != from {
+			others++
+		}
+	}
+	if others >= maxCopies {
+		return false
+	}
+
+	_, known := m.heard[Copy{of, from}]
+	m.heard[Copy{of, from}] = time.Now()
+
+	if list := m.file.Copies[of]; q.Foreign && !slices.ContainsFunc(list, sameAs(q.Marks)) {
+		m.file.Copies[of] = append(list[max(len(list)+1-maxCopies, 0):], q.Marks)
+		m.save()
+	}
+	return !known
+}
+
+// expire needs m.mu held.
+func (m *memory) expire(members map[node.ID]node.Node) {
+	maps.DeleteFunc(m.heard, func(c Copy, at time.Time) bool { return members[c.Of].ID == "" || time.Since(at) > namedFor })
+	maps.DeleteFunc(m.file.Copies, func(of node.ID, _ []machine.Marks) bool { return members[of].ID == "" })
+}
+
+// forget is for a machine that is no copy any more.
+func (m *memory) forget(of node.ID, from netip.Addr, marks machine.Marks) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
+	delete(m.heard, Copy{of, from})
+	if list := m.file.Copies[of]; slices.ContainsFunc(list, sameAs(marks)) {
+		m.file.Copies[of] = slices.DeleteFunc(list, sameAs(marks))
+		m.save()
+	}
+}

@@ -1,0 +1,64 @@
+package transport
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"net"
+	"net/netip"
+
+	"github.com/minictl/minictl/cluster/data/machine"
+)
+
+// Inquire sends q to the node id at addr, from a host whose own port may be closed. Of cfg it uses Addr, Credentials, Fence,
+// Network and Release. The nodes know each other by their keys, so the age of a disk does not matter.
+//
+// A release that knows no inquiries takes it for a handshake, and can only tell of a host that has a link to it.
+func Inquire(ctx context.Context, cfg Config, id string, addr netip.AddrPort, q machine.Inquiry) (machine.Reply, error) {
+	conn, err := cfg.Network.Dial(ctx, cfg.Addr.Addr(), addr.String())
+	if err != nil {
+		return machine.Reply{}, err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+
+	t := Transport{cfg: cfg}
+	t.cred.Store(cfg.Credentials)
+	tc := tls.Client(conn, t.clientConfig(id, Renew))
+	if err := writeFrame(tc, hello{Fence: cfg.Fence, Release: cfg.Release, Inquiry: &q}); err != nil {
+		return machine.Reply{}, err
+	}
+
+	var a answer
+	if err := readFrame(tc, &a); err != nil {
+		return machine.Reply{}, err
+	}
+	if a.refusal().Copy {
+		a.Reply.Ruling = machine.Taken
+	}
+	return a.Reply, nil
+}
+
+// errInquiry ends a connection that has served its purpose.
+var errInquiry = fmt.Errorf("it has only inquired: %w", errNotConnected)
+
+// reply answers an inquiry. The caller is not admitted.
+func (t *Transport) reply(ctx context.Context, c *Conn, q machine.Inquiry) error {
+	var from netip.Addr
+	if tcp, ok := c.RemoteAddr().(*net.TCPAddr); ok {
+		from = tcp.AddrPort().Addr().Unmap()
+	}
+
+	if err := writeFrame(c, answer{Release: t.cfg.Release, Reply: t.cfg.Inquired(ctx, c.Peer, from, q)}); err != nil {
+		return err
+	}
+	return errInquiry
+}
+
+// checkMoves keeps out a machine whose place another has taken.
+func (t *Transport) checkMoves(id string, moves int) error {
+	if t.cfg.Replaced == nil {
+		return nil
+	}
+	return t.cfg.Replaced(id, moves)
+}

@@ -1,0 +1,48 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
+	"github.com/minictl/minictl/cmd/internal/cli/complete"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
+)
+
+func newClaimCommand(c *console.Console) *cobra.Command {
+	var force bool
+	cmd := &cobra.Command{
+		Use:   "claim [OPTIONS]",
+		Short: "Put this copy of a host in the place of the original",
+		Long: "Put this machine, which was started from a copy of a host's disk, in the place of that host. It is refused while the\n" +
+			"original is up. If the original returns, it is kept out as the copy.",
+		Example:               "  minictl cluster claim",
+		Args:                  console.NoArgs,
+		ValidArgsFunction:     complete.None,
+		DisableFlagsInUseLine: true,
+		RunE: withClient(c, func(ctx context.Context, cl *clusterapi.Client, _ []string) error {
+			st, err := cl.Status(ctx)
+			if err != nil {
+				return err
+			}
+
+			warning := fmt.Sprintf("The replicas of %s will run on this machine's volumes, without what %[1]s has written since the copy was made.",
+				st.SelfName())
+			if ok, err := c.Confirm(ctx, force || st.Standing == "", warning); !ok { // the daemon refuses a host that is no copy
+				return cmp.Or(err, errDeclined())
+			}
+			if err := cl.Claim(ctx); err != nil {
+				return err
+			}
+
+			fmt.Fprintf(c.Out, "This machine is %s now.\n", st.SelfName())
+			return nil
+		}),
+	}
+
+	cmd.Flags().BoolVarP(&force, "force", "f", false, "Do not prompt for confirmation")
+	return cmd
+}

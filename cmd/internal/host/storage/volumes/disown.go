@@ -1,0 +1,17 @@
+package volumes
+
+import (
+	"crypto/rand"
+	"errors"
+
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+// Disown gives every volume a new identity. It is for a copy of a host, whose data must never be taken for the original's.
+func (v *Volumes) Disown() error {
+	var errs []error
+	for _, e := range v.all() {
+		errs = append(errs, v.amend(e, func(r *volume.Volume) { r.ID = rand.Text() }))
+	}
+	return errors.Join(errs...)
+}
