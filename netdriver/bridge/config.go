@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"strconv"
@@ -55,7 +56,7 @@ type options struct {
 
 // parse parses a network's options. It returns ErrInvalidArgument naming a bad option and its value.
 func parse(n netdriver.Network) (options, error) {
-	o := options{name: "br-" + string(n.ID[:min(idDigits, len(n.ID))]), icc: true, masquerade: true, mtu: defaultMTU}
+	o := options{name: LinkName(n), icc: true, masquerade: true, mtu: defaultMTU}
 	for _, b := range []struct {
 		key string
 		to  *bool
@@ -75,7 +76,6 @@ func parse(n netdriver.Network) (options, error) {
 		if !validName(text) {
 			return o, invalidOption(OptionName, text, "an interface name: at most 15 characters, no slash, colon or space")
 		}
-		o.name = text
 	}
 
 	if text := n.Options[OptionMTU]; text != "" {
@@ -188,4 +188,9 @@ func alias(id netdriver.NetworkID) string { return aliasPrefix + string(id) }
 func owner(text string) (id netdriver.NetworkID, ok bool) {
 	rest, ok := strings.CutPrefix(text, aliasPrefix)
 	return netdriver.NetworkID(rest), ok
+}
+
+// LinkName returns the name of a network's bridge.
+func LinkName(n netdriver.Network) string {
+	return cmp.Or(n.Options[OptionName], "br-"+string(n.ID[:min(idDigits, len(n.ID))]))
 }

@@ -94,10 +94,10 @@ func (m *Mesh) endForwarded(ctx context.Context) error {
 		return err
 	}
 
-	_, err := nl.DeleteFlows(ctx, func(f nl.Flow) bool {
+	_, _ = nl.DeleteFlows(ctx, func(f nl.Flow) bool { // a host must be able to leave without that
 		return f.Reply.Src != f.Orig.Dst && slices.ContainsFunc(transit, func(p netip.Prefix) bool { return p.Contains(f.Reply.Src.Addr()) })
 	})
-	return err
+	return nil
 }
 
 // Repair undoes outside changes to the routes and routing rules and returns their number. The firewall repairs the

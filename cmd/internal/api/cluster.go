@@ -45,6 +45,7 @@ type ClusterInitResponse struct {
 	Token       ClusterToken `json:"Token"`
 	JoinCommand string       `json:"JoinCommand"`      // complete, to be pasted on another host
 	Notice      string       `json:"Notice,omitempty"` // a sentence about addresses behind NAT
+	Warnings    []string     `json:"Warnings,omitempty"`
 }
 
 // ClusterJoinRequest is the body of POST /cluster/join.
@@ -68,6 +69,7 @@ type ClusterJoinResponse struct {
 	NodeRole  NodeRole `json:"NodeRole,omitempty"`
 	Notice    string   `json:"Notice,omitempty"` // a sentence about addresses behind NAT
 
+	Warnings  []string `json:"Warnings,omitempty"`
 	Unreached []string `json:"Unreached,omitempty"` // live hosts that do not answer through the tunnel, each as NAME (IP:PORT)
 }
 

@@ -4,19 +4,20 @@ import (
 	"net/netip"
 	"os"
 
+	"github.com/minictl/minictl/cmd/internal/host/network/ingress"
 	"github.com/minictl/minictl/dnsd"
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
 // routes returns the prefixes that this host has routes to, and its name servers, which may lie behind the default
-// route.
+// route. The ingress network's are left out by their link: the host's LAN may have the same prefix.
 func routes() ([]netip.Prefix, error) {
 	c, err := nl.Here()
 	if err != nil {
 		return nil, err
 	}
 	defer c.Close()
-	out, err := c.Routes()
+	out, err := c.Routes(ingress.Link)
 	if err != nil {
 		return nil, err
 	}
@@ -33,11 +34,12 @@ func routes() ([]netip.Prefix, error) {
 	return out, nil
 }
 
-// addresses returns this host's addresses by interface.
+// addresses returns this host's addresses by interface, without those on the ingress network.
 func addresses() (all map[string][]netip.Prefix, err error) {
 	err = nl.With(func(c *nl.Conn) error {
 		all, err = c.RoutableAddresses()
 		return err
 	})
+	delete(all, ingress.Link)
 	return all, err
 }

@@ -153,6 +153,8 @@ func (h *Host) buildEndpoints() {
 		Mesh:       cfg.Mesh,
 		Allocator:  cfg.Ports,
 		Relayed:    cfg.Relayed,
+
+		HiddenChanged: func() { h.DataPath.AnnounceRoutes() },
 	})
 
 	h.Backends = backends.New(backends.Config{

@@ -66,7 +66,7 @@ func newInitCommand(c *console.Console) *cobra.Command {
 				}
 				req.AddrPools = append(req.AddrPools, prefix)
 			}
-			return runInit(ctx, cl, c.Out, req)
+			return runInit(ctx, cl, c, req)
 		}),
 	}
 
@@ -88,11 +88,13 @@ func newInitCommand(c *console.Console) *cobra.Command {
 }
 
 // runInit creates the cluster and prints the complete join command.
-func runInit(ctx context.Context, cl initClient, out io.Writer, req api.ClusterInitRequest) error {
+func runInit(ctx context.Context, cl initClient, c *console.Console, req api.ClusterInitRequest) error {
 	res, err := cl.Init(ctx, req)
 	if err != nil {
 		return err
 	}
+
+	out := c.Out
 	fmt.Fprintf(out, "Cluster initialized: node %s (%s)%s.\n", res.NodeName, res.NodeID, advertised(ctx, cl, res.NodeID))
 	writeNotice(out, res.Notice)
 	fmt.Fprintln(out)
@@ -100,6 +102,7 @@ func runInit(ctx context.Context, cl initClient, out io.Writer, req api.ClusterI
 	if res.Token.Role != "" { // an older daemon has no workers
 		fmt.Fprintln(out, "\nThat host becomes a manager. For a worker: minictl cluster token --role worker")
 	}
+	c.Warn(res.Warnings)
 	return nil
 }
 
@@ -170,7 +173,7 @@ func newJoinCommand(c *console.Console) *cobra.Command {
 			if req.Token == "" {
 				return fmt.Errorf("--token is missing: run 'minictl cluster token' on a manager for the whole line")
 			}
-			return runJoin(ctx, cl, c.Out, req)
+			return runJoin(ctx, cl, c, req)
 		}),
 	}
 
@@ -186,13 +189,13 @@ func newJoinCommand(c *console.Console) *cobra.Command {
 }
 
 // runJoin joins and prints the node count, which helps the user confirm that it is the right cluster.
-func runJoin(ctx context.Context, cl joinClient, out io.Writer, req api.ClusterJoinRequest) error {
+func runJoin(ctx context.Context, cl joinClient, c *console.Console, req api.ClusterJoinRequest) error {
 	res, err := cl.Join(ctx, req)
 	if err != nil {
 		return err
 	}
 
-	as := "node"
+	out, as := c.Out, "node"
 	if res.NodeRole == api.RoleWorker {
 		as = "worker"
 	}
@@ -202,6 +205,7 @@ func runJoin(ctx context.Context, cl joinClient, out io.Writer, req api.ClusterJ
 		fmt.Fprintf(out, "Warning: the containers of these hosts cannot be reached yet: %s. Is that UDP port open? minictl doctor says more.\n",
 			strings.Join(res.Unreached, ", "))
 	}
+	c.Warn(res.Warnings)
 	return nil
 }
 

@@ -75,6 +75,7 @@ func (ms *Members) ClusterInit(ctx context.Context, req api.ClusterInitRequest) 
 	self := ms.cfg.Cluster.Self()
 	return api.ClusterInitResponse{
 		NodeID: string(self.ID), NodeName: self.Name, Token: token, JoinCommand: token.JoinCommand, Notice: advertise.Notice(self),
+		Warnings: ms.entryWarnings(ctx),
 	}, nil
 }
 
@@ -146,6 +147,7 @@ func (ms *Members) joined(ctx context.Context) api.ClusterJoinResponse {
 	return api.ClusterJoinResponse{
 		NodeID: string(self.ID), NodeName: self.Name, ClusterID: ms.cfg.Cluster.ID(), Nodes: nodes, NodeRole: api.NodeRole(self.Role),
 		Notice:    joinNotice(self),
+		Warnings:  ms.entryWarnings(ctx),
 		Unreached: ms.unreached(ctx),
 	}
 }

@@ -214,13 +214,7 @@ func (h Host) findings(reportLeader bool) []api.Finding {
 	}
 
 	for _, o := range h.Overlaps {
-		add(api.Finding{
-			Kind:     KindOverlap,
-			Severity: api.SeverityWarning,
-			Cause: fmt.Sprintf("Network %s (%s) overlaps the route to %s on %s: its containers cannot reach the machines there.",
-				o.Network, o.Subnet, o.Route, h.Name),
-			Advice: fmt.Sprintf("Recreate the network %s with another --subnet.", o.Network),
-		})
+		out = append(out, o.finding(h.Name))
 	}
 
 	if h.NoLeader && reportLeader {

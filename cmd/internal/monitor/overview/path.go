@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 )
 
 // Pair is the path between two hosts that run containers.
@@ -61,11 +62,7 @@ func findPathFaults(v View, add func(kind, string, api.Finding)) {
 		return api.Public(addr)
 	})
 	if len(public) > 0 && v.Status.Encryption == "" {
-		add(inClear, "", api.Finding{
-			Severity: api.SeverityNote, Hosts: public, Cure: "minictl cluster update --encrypt",
-			Cause: fmt.Sprintf("Containers' traffic between hosts is not encrypted, and %s on the internet: others may read and forge it.",
-				subject(public, "has an address", "have addresses")),
-		})
+		add(inClear, "", doctor.InClearAt(public))
 	}
 
 	if slow := names(v.Hosts, func(h Host) bool { return h.encrypts() && h.Tunnel.Userspace }); len(slow) > 0 {

@@ -10,12 +10,15 @@ import (
 
 // FollowRoutes announces this host's routes whenever they change, until ctx ends.
 func (dp *DataPath) FollowRoutes(ctx context.Context) {
-	dp.cfg.WatchRoutes.Follow(ctx, dp.cfg.Log, "routes", dp.announceRoutes)
+	dp.cfg.WatchRoutes.Follow(ctx, dp.cfg.Log, "routes", func() {
+		dp.AnnounceRoutes()
+		dp.cfg.Ingress.RoutesChanged()
+	})
 }
 
-// announceRoutes announces the prefixes that this host routes elsewhere, so that new subnets avoid them.
-// Its local networks and the ingress routes are left out: every host has the same ones.
-func (dp *DataPath) announceRoutes() {
+// AnnounceRoutes announces the prefixes that this host routes elsewhere, so that new subnets avoid them.
+// Its local networks are left out, since every host has the same ones, unless one keeps it off the ingress network.
+func (dp *DataPath) AnnounceRoutes() {
 	routes, err := dp.cfg.Routes()
 	if err != nil {
 		dp.cfg.Log.Warn("list this host's routes", "err", err)
@@ -27,7 +30,12 @@ func (dp *DataPath) announceRoutes() {
 			own[s.Prefix.Masked()] = true
 		}
 	}
-	dp.cfg.Announcer.SetRoutes(slices.DeleteFunc(routes, func(p netip.Prefix) bool { return own[p.Masked()] || dp.cfg.Ingress.Routes(p) }))
+
+	routes = slices.DeleteFunc(routes, func(p netip.Prefix) bool { return own[p.Masked()] })
+	if hidden := dp.cfg.Ingress.Hidden(); hidden.IsValid() {
+		routes = append(routes, hidden)
+	}
+	dp.cfg.Announcer.SetRoutes(routes)
 }
 
 // FollowMTU announces the data path's MTU whenever links change, until ctx ends.

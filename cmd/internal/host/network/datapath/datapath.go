@@ -84,7 +84,7 @@ func (dp *DataPath) Apply(ctx context.Context) error {
 	}
 	err := dp.setPath(ctx)
 
-	dp.announceRoutes() // leaving a cluster clears them
+	dp.AnnounceRoutes() // leaving a cluster clears them
 	return errors.Join(err, dp.applyMembers(ctx))
 }
 

@@ -20,7 +20,6 @@ import (
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/guard"
 	"github.com/minictl/minictl/netdriver/ipam"
-	"github.com/minictl/minictl/netdriver/mesh"
 )
 
 // holder returns the ID that stands for this host where leases and records name a container.
@@ -117,7 +116,7 @@ func (in *Ingress) join(ctx context.Context) error {
 	in.mu.Lock()
 	err := in.createEndpoint(ctx)
 	in.mu.Unlock() // before publishing: other hosts wait for this one in the same way
-	if err == nil && in.endpoint.Load() != before {
+	if now := in.endpoint.Load(); err == nil && now != nil && now != before {
 		in.cfg.Announcer.Publish(ctx, in.Record(), nil)
 	}
 	return err
@@ -137,11 +136,15 @@ func (in *Ingress) createEndpoint(ctx context.Context) (err error) {
 		return err
 	}
 
+	if apart, err := in.keepApart(ctx, n); apart || err != nil {
+		return err
+	}
+
 	if have := in.endpoint.Load(); have != nil {
 		if have.NetworkID == n.ID {
 			return nil
 		}
-		if err := in.leave(ctx); err != nil { // the endpoint is on an older ingress network, from before a recovery
+		if err := in.leave(ctx); err != nil { // the endpoint is on an older ingress network, which was removed or is from before a recovery
 			return err
 		}
 	}
@@ -179,6 +182,7 @@ func (in *Ingress) createEndpoint(ctx context.Context) (err error) {
 	}
 
 	in.endpoint.Store(&ep)
+	in.setHidden(nil)
 	return nil
 }
 
@@ -220,7 +224,12 @@ func (in *Ingress) Restore(ctx context.Context) error {
 	var errs []error
 	err := state.Each(in.cfg.State, state.Ingress, func(ep state.Endpoint) {
 		in.endpoint.Store(&ep)
-		errs = append(errs, in.attach(ctx, in.cfg.Networks.Of(ctx, ep), &ep, nil))
+		n := in.cfg.Networks.Of(ctx, ep)
+		if overlaps, _ := in.cfg.Networks.OverlapsOf(n); len(overlaps) > 0 { // the host has booted on another LAN; Run does the rest
+			in.setHidden(&overlaps[0].Hidden)
+			return
+		}
+		errs = append(errs, in.attach(ctx, n, &ep, nil))
 	})
 	if err = errors.Join(append(errs, err)...); err != nil || in.endpoint.Load() == nil {
 		return err
@@ -246,11 +255,4 @@ func (in *Ingress) Record() []cluster.Record {
 	r := ep.Record(ep.NetworkID, in.holder(), endpointName)
 	r.Ports = in.portCounts()
 	return []cluster.Record{r}
-}
-
-// Routes reports whether a prefix is routed over the ingress network.
-func (in *Ingress) Routes(to netip.Prefix) bool {
-	ep := in.endpoint.Load()
-	return ep != nil && (mesh.TransitRange.Contains(to.Addr()) ||
-		slices.ContainsFunc(ep.Addresses(), func(p netip.Prefix) bool { return p.Contains(to.Addr()) }))
 }

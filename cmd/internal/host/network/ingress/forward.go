@@ -22,9 +22,9 @@ func (in *Ingress) RecordsChanged(ctx context.Context, networks []string) error 
 	return in.Forward(ctx)
 }
 
-// Forward distributes the ports over the tasks that are known now. It does nothing without an endpoint.
+// Forward distributes the ports over the tasks that are known now. It does nothing before the first port is open.
 func (in *Ingress) Forward(ctx context.Context) error {
-	if in.endpoint.Load() == nil {
+	if !in.serving() {
 		return nil
 	}
 	wanted, err := in.servicePorts(ctx)
@@ -38,17 +38,38 @@ func (in *Ingress) Forward(ctx context.Context) error {
 
 // forward is Forward with in.mu held.
 func (in *Ingress) forward(ctx context.Context, wanted map[openPort]string) error {
-	ep := in.endpoint.Load()
-	if ep == nil {
+	if !in.serving() {
 		return nil
 	}
 
+	here := in.portTargets(true)
+	ports := map[openPort]*mesh.Port{}
+	for p := range wanted {
+		ports[p] = &mesh.Port{Proto: p.proto, Port: p.port, Here: here[p], Taken: in.ports[p].taken != ""}
+	}
+
+	w := mesh.Spec{Interface: Link}
+	if !in.Hidden().IsValid() {
+		if err := in.addNetwork(ctx, &w, ports); err != nil {
+			return err
+		}
+	}
+
+	for _, p := range sortedPorts(ports) {
+		w.Ports = append(w.Ports, *ports[p])
+	}
+	return errors.Join(in.cfg.Mesh.Set(ctx, w), in.relayPorts(w.Ports))
+}
+
+// addNetwork adds the hosts on the network to a spec, and their tasks to the ports. The host must have an endpoint.
+func (in *Ingress) addNetwork(ctx context.Context, w *mesh.Spec, ports map[openPort]*mesh.Port) error {
+	ep := in.endpoint.Load()
 	n, err := in.findNetwork(ctx, false)
 	if err != nil {
 		return err
 	}
 
-	w := mesh.Spec{Interface: ep.Interface, Self: mesh.Host{Addresses: state.Addrs(ep.Addresses()), MAC: ep.HardwareAddr()}}
+	w.Self = mesh.Host{Addresses: state.Addrs(ep.Addresses()), MAC: ep.HardwareAddr()}
 	for _, s := range n.Subnets {
 		w.Subnets = append(w.Subnets, s.Prefix)
 	}
@@ -57,12 +78,6 @@ func (in *Ingress) forward(ctx context.Context, wanted map[openPort]string) erro
 		if w.MTU, err = s.MTU(n.ForDriver()); err != nil {
 			return err
 		}
-	}
-
-	here := in.portTargets(true)
-	ports := map[openPort]*mesh.Port{}
-	for p := range wanted {
-		ports[p] = &mesh.Port{Proto: p.proto, Port: p.port, Here: here[p], Taken: in.ports[p].taken != ""}
 	}
 
 	self, sources := in.cfg.Cluster.Self().ID, sourcesOf(in.cfg.Cluster.Members())
@@ -79,11 +94,7 @@ func (in *Ingress) forward(ctx context.Context, wanted map[openPort]string) erro
 			}
 		}
 	}
-
-	for _, p := range sortedPorts(ports) {
-		w.Ports = append(w.Ports, *ports[p])
-	}
-	return errors.Join(in.cfg.Mesh.Set(ctx, w), in.relayPorts(w.Ports))
+	return nil
 }
 
 // sourcesOf returns the source addresses of connections from each member's programs and containers.

@@ -7,6 +7,7 @@ package ingress
 import (
 	"context"
 	"log/slog"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 
@@ -68,12 +69,15 @@ type Config struct {
 	Mesh       Mesh        // nil: no ports are opened
 	Allocator  *portmap.Allocator
 	Relayed    bool // whether the daemon proxies what no rule can forward
+
+	HiddenChanged func() // called after the result of Hidden has changed
 }
 
 // Ingress is this host's part in the services' ports.
 type Ingress struct {
 	cfg      Config
 	endpoint atomic.Pointer[state.Endpoint] // the host's own, or nil
+	hidden   atomic.Pointer[netip.Prefix]   // see Hidden
 	joining  atomic.Bool                    // the endpoint is being created or removed
 	away     atomic.Int32                   // calls of StayOff that have not been resumed
 	wake     pace.Wakeup
@@ -103,10 +107,23 @@ func (in *Ingress) Holder() (h state.Container, busy bool) {
 // MembersChanged has Run update the ports now.
 func (in *Ingress) MembersChanged() { in.wake.Send() }
 
+// RoutesChanged has Run compare the network with the host's routes again.
+func (in *Ingress) RoutesChanged() {
+	if in.serving() {
+		in.wake.Send()
+	}
+}
+
 // Leave takes this host off the ingress network.
 func (in *Ingress) Leave(ctx context.Context) error {
 	in.mu.Lock()
 	defer in.mu.Unlock()
+
+	if in.setHidden(nil) {
+		if err := in.cfg.Mesh.Clear(ctx); err != nil {
+			return err
+		}
+	}
 	return in.leave(ctx)
 }
 
@@ -123,7 +140,7 @@ func (in *Ingress) StayOff() (resume func()) {
 // Repair restores the routes to other hosts, and returns how many were wrong.
 // It also has Run retry the ports that were in use, and repeat this host's record.
 func (in *Ingress) Repair(ctx context.Context) (int, error) {
-	if in.endpoint.Load() == nil {
+	if !in.serving() {
 		return 0, nil
 	}
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/netdriver/portmap"
 )
@@ -55,6 +56,10 @@ func (in *Ingress) Run(ctx context.Context) {
 	if err != nil {
 		return // the cluster is closed
 	}
+	networks, err := in.cfg.Store.Watch(ctx, catalog.KeyNetwork) // the ingress network may be replaced
+	if err != nil {
+		return
+	}
 
 	for {
 		var again <-chan time.Time
@@ -75,6 +80,10 @@ func (in *Ingress) Run(ctx context.Context) {
 		case _, open := <-services:
 			if !open {
 				services = nil
+			}
+		case _, open := <-networks:
+			if !open {
+				networks = nil
 			}
 		case <-in.wake:
 		case <-again:
@@ -98,7 +107,7 @@ func (in *Ingress) Sync(ctx context.Context) error {
 	switch {
 	case !in.cfg.Cluster.Clustered():
 		return in.Leave(ctx)
-	case len(wanted) == 0 && in.endpoint.Load() == nil:
+	case len(wanted) == 0 && !in.serving():
 		return nil
 	}
 

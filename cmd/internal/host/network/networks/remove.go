@@ -130,7 +130,7 @@ func (ns *Networks) removeGlobal(ctx context.Context, n *catalog.Network) error 
 
 		// No service wants the replicas that are left, and their hosts cannot say that they have ended.
 		users = slices.DeleteFunc(users, func(u leases.Holder) bool { return ns.down(u.Node) && ns.isReplica(ctx, u) })
-		if len(users) > 0 {
+		if len(users) > 0 && !ns.inTheWay(n) {
 			var holders []string
 			for _, u := range users {
 				holders = append(holders, fmt.Sprintf("name:%q id:%q", u.Name, state.ShortID(u.Endpoint)))

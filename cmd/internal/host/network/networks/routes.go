@@ -12,7 +12,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/netdriver"
-	"github.com/minictl/minictl/netdriver/bridge"
 	"github.com/minictl/minictl/netdriver/ipam"
 )
 
@@ -83,18 +82,12 @@ func describeRoutes(blocks []ipam.Block, routes []hostRoute) string {
 // checkHostLAN refuses a bridge whose subnet the host is on itself.
 // The host's packets to its gateway and its name servers would go to the containers.
 func (ns *Networks) checkHostLAN(n *catalog.Network) error {
-	if n.Driver != netdriver.TypeBridge || n.Options[bridge.OptionNoAddress] == "true" || ns.cfg.Addresses == nil {
+	if n.Driver != netdriver.TypeBridge || ns.cfg.Addresses == nil {
 		return nil
 	}
-	links, err := ns.cfg.Addresses()
+	around, links, err := ns.surroundings()
 	if err != nil {
-		return fmt.Errorf("list this host's addresses: %w", err)
-	}
-	delete(links, n.Options[bridge.OptionName]) // an existing bridge, which may hold the LAN's interface
-
-	around, err := ns.cfg.Routes()
-	if err != nil {
-		return fmt.Errorf("list this host's routes: %w", err)
+		return err
 	}
 
 	hint := "choose another --subnet, or --driver macvlan to put containers on that network"
@@ -102,7 +95,7 @@ func (ns *Networks) checkHostLAN(n *catalog.Network) error {
 		hint = "choose another --bip"
 	}
 	for _, s := range n.Subnets {
-		if link, on := hiddenBy(s.Prefix, links, around); link != "" {
+		if link, on := bridgeHides(n, s.Prefix, around, links); link != "" {
 			return apierror.Forbidden("invalid pool request: Pool overlaps with other one on this address space: "+
 				"this host is on %s itself, by %s, and %s would take it from there; %s",
 				on.Masked(), link, s.Prefix, hint)
@@ -126,7 +119,7 @@ func hiddenBy(subnet netip.Prefix, links map[string][]netip.Prefix, around []net
 	return "", netip.Prefix{}
 }
 
-// hidesMembers returns a warning if an overlay's subnet contains a member's address, which its containers then cannot reach.
+// hidesMembers returns a warning if an overlay's subnet contains a member's address or one of its routes, which its containers then cannot reach.
 func (ns *Networks) hidesMembers(n *catalog.Network) string {
 	if !n.Global() {
 		return ""
@@ -137,6 +130,12 @@ func (ns *Networks) hidesMembers(n *catalog.Network) string {
 				return fmt.Sprintf("%s has the address %s, which is in %s: containers on %s reach neither it nor others of its network there; "+
 					"another --subnet avoids that",
 					m.Name, a, s.Prefix, n.Name)
+			}
+
+			inside := func(r netip.Prefix) bool { return r.Bits() >= s.Prefix.Bits() && r.Overlaps(s.Prefix) }
+			if i := slices.IndexFunc(m.Routes, inside); i >= 0 && n.Driver == netdriver.TypeOverlay {
+				return fmt.Sprintf("%s routes %s, which is in %s: containers on %s do not reach the machines there; another --subnet avoids that",
+					m.Name, m.Routes[i], s.Prefix, n.Name)
 			}
 		}
 	}

@@ -68,6 +68,7 @@ func (s *Survey) preflight(ctx context.Context, host string, encrypt bool) (api.
 		}
 	}
 
+	report.Findings = append(report.Findings, wouldBeInClear(own, candidate(host, to, encrypt))...)
 	if !member.DataPath.IsValid() && !api.Public(from) && api.Public(to) {
 		report.Findings = append(report.Findings, doctor.BehindNAT(self.Name, from, to))
 	}

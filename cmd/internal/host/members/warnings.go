@@ -1,0 +1,24 @@
+package members
+
+import (
+	"context"
+
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
+)
+
+// entryWarnings returns what a user must know who has just made this host a member.
+func (ms *Members) entryWarnings(ctx context.Context) (out []string) {
+	if note, found := doctor.InClear(ms.cfg.Cluster.Members()); found {
+		out = append(out, note.Cause+" To encrypt it, run on a manager: "+note.Cure)
+	}
+	if ms.cfg.Witness {
+		return out
+	}
+
+	overlaps, _ := ms.cfg.Networks.Overlaps(ctx, (*catalog.Network).Global) // the host is a member either way, and doctor tells too
+	for _, o := range overlaps {
+		out = append(out, o.String())
+	}
+	return out
+}

@@ -1,0 +1,143 @@
+package networks
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/moby/moby/api/types/network"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/bridge"
+)
+
+// Overlap is a network whose subnet covers something that this host reaches another way. New subnets avoid that, but a host may
+// join, or come to a LAN, later.
+type Overlap struct {
+	Network *catalog.Network
+	Subnet  netip.Prefix
+	Hidden  netip.Prefix // a route, a gateway, a name server or the host's own address
+}
+
+// String says what is lost, and what to do.
+func (o Overlap) String() string {
+	n := o.Network
+	s := fmt.Sprintf("network %s (%s) overlaps %s, which this host reaches another way: ", n.Name, o.Subnet, o.Hidden)
+	switch {
+	case n.Ingress:
+		return s + "the host stays off the network, so " + api.OffIngress + ". For another subnet, run on a manager: " + api.MoveIngress
+	case n.Edge:
+		return s + "replicas with routes cannot reach the machines there. " + api.MoveEdge
+	case n.Global():
+		return s + "its containers cannot reach the machines there. Create it again with another --subnet."
+	case n.Name == network.NetworkBridge:
+		return s + "only one of the two works. Stop its containers and restart the daemon, with another --bip if it has one."
+	}
+	return s + "only one of the two works. Stop its containers, and run: minictl network rm " + n.Name
+}
+
+// Overlaps returns the overlaps of the networks that match.
+func (ns *Networks) Overlaps(ctx context.Context, match func(*catalog.Network) bool) ([]Overlap, error) {
+	all, err := ns.cfg.Catalog.All(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return ns.OverlapsOf(slices.DeleteFunc(all, func(n *catalog.Network) bool { return !match(n) })...)
+}
+
+// OverlapsOf compares networks with this host's present routes and addresses. It returns at most one Overlap for each.
+func (ns *Networks) OverlapsOf(networks ...*catalog.Network) (out []Overlap, err error) {
+	if len(networks) == 0 || ns.cfg.Routes == nil || ns.cfg.Addresses == nil {
+		return nil, nil
+	}
+
+	routes, links, err := ns.surroundings()
+	if err != nil {
+		return nil, err
+	}
+
+	for _, n := range networks {
+		for _, s := range n.Subnets {
+			if hidden := hides(n, s.Prefix, routes, links); hidden.IsValid() {
+				out = append(out, Overlap{n, s.Prefix, hidden})
+				break
+			}
+		}
+	}
+	return out, nil
+}
+
+// hides returns what a network's subnet takes from the host or its containers, if anything.
+// A route that is wider than an overlay does not count: the subnet was presumably cut from it on purpose.
+func hides(n *catalog.Network, subnet netip.Prefix, routes []netip.Prefix, links map[string][]netip.Prefix) netip.Prefix {
+	if n.Driver == netdriver.TypeBridge {
+		_, on := bridgeHides(n, subnet, routes, links)
+		return on.Masked()
+	}
+	if n.Driver != netdriver.TypeOverlay {
+		return netip.Prefix{}
+	}
+
+	var covered []netip.Prefix
+	for _, r := range routes {
+		if r.Bits() >= subnet.Bits() && r.Overlaps(subnet) {
+			covered = append(covered, r)
+		}
+	}
+	for _, on := range slices.Concat(slices.Collect(maps.Values(links))...) {
+		if subnet.Contains(on.Addr()) {
+			covered = append(covered, netip.PrefixFrom(on.Addr(), on.Addr().BitLen()))
+		}
+	}
+
+	if len(covered) == 0 {
+		return netip.Prefix{}
+	}
+	return slices.MinFunc(covered, netip.Prefix.Compare)
+}
+
+// bridgeHides is hiddenBy for one of a bridge's subnets.
+func bridgeHides(
+	n *catalog.Network, subnet netip.Prefix, routes []netip.Prefix, links map[string][]netip.Prefix,
+) (link string, on netip.Prefix) {
+	if n.Options[bridge.OptionNoAddress] == "true" {
+		return "", on
+	}
+
+	others := maps.Clone(links)
+	delete(others, bridge.LinkName(n.ForDriver())) // an existing bridge may also hold the LAN's interface
+	return hiddenBy(subnet, others, routes)
+}
+
+// surroundings returns this host's routes, and its addresses by interface.
+func (ns *Networks) surroundings() (routes []netip.Prefix, links map[string][]netip.Prefix, err error) {
+	if links, err = ns.cfg.Addresses(); err != nil {
+		return nil, nil, fmt.Errorf("list this host's addresses: %w", err)
+	}
+	if routes, err = ns.cfg.Routes(); err != nil {
+		return nil, nil, fmt.Errorf("list this host's routes: %w", err)
+	}
+	return routes, links, nil
+}
+
+// OverlapWarnings returns the lines for docker info about the networks that the host itself has an address on.
+func (ns *Networks) OverlapWarnings(ctx context.Context) (out []string) {
+	found, _ := ns.Overlaps(ctx, func(n *catalog.Network) bool { return n.Ingress || !n.Global() && !n.Template() }) // info goes on
+	for _, o := range found {
+		out = append(out, "WARNING: "+o.String())
+	}
+	return out
+}
+
+// inTheWay reports whether n is the ingress network and overlaps a member's route. Then it may be removed under the hosts, which
+// make another.
+func (ns *Networks) inTheWay(n *catalog.Network) bool {
+	return n.Ingress && slices.ContainsFunc(ns.cfg.Cluster.Members(), func(m cluster.Member) bool {
+		return slices.ContainsFunc(n.Subnets, func(s netdriver.Subnet) bool { return slices.ContainsFunc(m.Routes, s.Prefix.Overlaps) })
+	})
+}

@@ -1,0 +1,25 @@
+package doctor
+
+import (
+	"fmt"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+)
+
+func (o Overlap) finding(host string) api.Finding {
+	f := api.Finding{Kind: KindOverlap, Severity: api.SeverityWarning, Hosts: []string{host}, On: host}
+	effect := "its containers cannot reach the machines there"
+
+	switch o.Network {
+	case "ingress":
+		f.On, effect = "", host+" stays off the network, so "+api.OffIngress
+		f.Advice, f.Cure = "A manager can give the network another subnet, which cuts the connections that hosts forward.", api.MoveIngress
+	case api.EdgeNetwork:
+		f.Advice = api.MoveEdge
+	default:
+		f.Advice = fmt.Sprintf("Recreate the network %s with another --subnet.", o.Network)
+	}
+
+	f.Cause = fmt.Sprintf("Network %s (%s) overlaps the route to %s on %s: %s.", o.Network, o.Subnet, o.Route, host, effect)
+	return f
+}
