@@ -235,7 +235,8 @@ func (tb *Table) lossHint(b *object.Binding) string {
 		for _, n := range tb.given.Nodes {
 			for _, k := range n.Kept {
 				theirs := k.Volume == b.Volume && volume.Lineage(k.Data) == volume.Lineage(b.ID)
-				if k.Host = n.Name(); theirs && n.Worker == worker && n.Status.State == swarm.NodeStateReady && k.Time.After(newest.Time) {
+				newer := k.Number > newest.Number || k.Number == newest.Number && k.Time.After(newest.Time)
+				if k.Host = n.Name(); theirs && n.Worker == worker && n.Status.State == swarm.NodeStateReady && newer {
 					newest = k
 				}
 			}

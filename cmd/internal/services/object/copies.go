@@ -34,4 +34,6 @@ type Kept struct {
 	api.VolumeCopy
 	Data  string `json:"data"` // the volume's identity
 	Count int    `json:"count,omitempty"`
+	// Number orders the copies of a volume on all hosts, whatever the clocks say.
+	Number int `json:"number,omitempty"`
 }

@@ -78,6 +78,7 @@ type keepOrder struct {
 	Volumes  []volume.Volume `json:"volumes"`
 	Size     int64           `json:"size"`
 	Keep     int             `json:"keep"`
+	Number   int             `json:"number"` // at least
 	Replaced bool            `json:"replaced,omitempty"`
 	Verify   bool            `json:"verify,omitempty"` // read the last copy again, even if that was done lately
 }

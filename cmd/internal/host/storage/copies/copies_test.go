@@ -345,3 +345,22 @@ func TestScheduleOutlivesItsVolume(t *testing.T) {
 		}
 	})
 }
+
+func TestCopyFromTheFutureIsNotTheNewest(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		for range 2 {
+			must(t, w.copy(api.CopyOptions{To: "b"}))
+		}
+		shelf := w.hosts["b"].shelf
+		shelf.mu.Lock()
+		shelf.records[0].Time = time.Now().AddDate(5, 0, 0)
+		shelf.mu.Unlock()
+		w.pass(time.Second)
+
+		w.write("a", "2")
+		must(t, w.copy(api.CopyOptions{To: "c"}))
+		w.write("a", "3")
+		must(t, w.restore(api.CopyRef{}, ""))
+		w.wantRows("a 2 2")
+	})
+}

@@ -166,7 +166,7 @@ func (s *session) copy(v *view, j job) (done copied, err error) {
 
 	done.line, err = give(s, streamKeep, j.keeper, keepOrder{
 		order: order{done.id, j.source.ID}, Source: j.source.Name(), Volumes: offered.Volumes, Size: offered.Size,
-		Keep: keep, Replaced: j.restore != "", Verify: j.verify,
+		Keep: keep, Number: v.nextNumber(done.names), Replaced: j.restore != "", Verify: j.verify,
 	})
 	return done, err
 }

@@ -133,7 +133,7 @@ func (h *Host) take(ctx context.Context, in *intake) (line, error) {
 	}
 
 	failpoint.Reach("copy-fetched")
-	err = h.shelf.add(&record{ID: in.ID, Time: at.Time, Source: in.Source, Replaced: in.Replaced, Parts: in.parts}, in.Keep)
+	err = h.shelf.add(&record{ID: in.ID, Number: in.Number, Time: at.Time, Source: in.Source, Replaced: in.Replaced, Parts: in.parts}, in.Keep)
 	return line{Sent: in.sent, instant: at}, err
 }
 

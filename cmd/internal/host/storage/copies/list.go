@@ -38,7 +38,7 @@ func (v *view) status(now time.Time) []api.VolumeCopyStatus {
 
 		if listed[d] = true; s != nil {
 			st.Schedule, st.Failure, scheduled[d.name] = &s.CopySchedule, s.Failure, true
-			st.Late = min(now.Sub(last), now.Sub(s.Since)) > 2*s.Every+lateAfter
+			st.Late = min(now.Sub(last), now.Sub(s.Since).Abs()) > 2*s.Every+lateAfter
 		}
 		all = append(all, st)
 	}

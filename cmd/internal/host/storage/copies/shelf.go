@@ -33,7 +33,7 @@ const recordExt = ".json"
 type record struct {
 	Format   int       `json:"format"`
 	ID       string    `json:"id"`
-	Number   int       `json:"number"` // orders a host's copies, whatever the clocks say
+	Number   int       `json:"number"` // see object.Kept
 	Time     time.Time `json:"time"`
 	Source   string    `json:"source"`
 	Replaced bool      `json:"replaced,omitempty"`
@@ -194,14 +194,15 @@ func (s *shelf) sweep(ctx context.Context, path mirror.Repository) {
 	}
 }
 
-// add commits a copy, whose repositories are locked. Then it drops the copies of which each volume has keep newer ones.
+// add commits a copy, whose repositories are locked. Its number is raised above this host's others. Then add drops the copies
+// of which each volume has keep newer ones.
 func (s *shelf) add(r *record, keep int) error {
 	defer s.announce(r.Parts)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	if r.Format, r.Number = format, 1; len(s.records) > 0 {
-		r.Number += s.records[0].Number
+	if r.Format = format; len(s.records) > 0 {
+		r.Number = max(r.Number, s.records[0].Number+1)
 	}
 	b, err := json.Marshal(r)
 	if err == nil {
@@ -331,7 +332,7 @@ func (s *shelf) list(name string) (all []object.Kept) {
 					c.With = append(c.With, other.Name)
 				}
 			}
-			all = append(all, object.Kept{VolumeCopy: c, Data: p.ID, Count: 1})
+			all = append(all, object.Kept{VolumeCopy: c, Data: p.ID, Count: 1, Number: r.Number})
 		}
 	}
 	return all

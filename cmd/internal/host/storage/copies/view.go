@@ -173,7 +173,7 @@ func (v *view) keeper(s site) (object.Node, error) {
 		var last, load, drained int64
 		for _, k := range n.Kept {
 			if load += k.Size; dataOf(k) == s.data() {
-				last = k.Time.UnixNano()
+				last = 1 + int64(k.Number)
 			}
 		}
 		if n.Spec.Availability == swarm.NodeAvailabilityDrain {
@@ -194,8 +194,22 @@ func (v *view) kept(keep func(object.Node, object.Kept) bool) (all []object.Kept
 		}
 	}
 
-	slices.SortStableFunc(all, func(a, b object.Kept) int { return b.Time.Compare(a.Time) })
+	slices.SortStableFunc(all, func(a, b object.Kept) int { return cmp.Or(cmp.Compare(b.Number, a.Number), b.Time.Compare(a.Time)) })
 	return all
+}
+
+// maxNumber is more copies than a cluster ever takes. A worker that claims more cannot make the next number overflow.
+const maxNumber = 1 << 30
+
+// nextNumber returns a number above those of the named volumes' copies.
+func (v *view) nextNumber(names []string) int {
+	all := v.kept(func(n object.Node, k object.Kept) bool {
+		return slices.Contains(names, k.Volume) && k.Number < maxNumber && v.vouched(n, k)
+	})
+	if len(all) == 0 {
+		return 1
+	}
+	return all[0].Number + 1
 }
 
 // vouched reports whether there is more than a worker's word for a copy. It could otherwise silence a schedule, or have its own
