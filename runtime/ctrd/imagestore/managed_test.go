@@ -72,3 +72,26 @@ func TestManagedNames(t *testing.T) {
 		t.Errorf("%d layers are left, and the names %v", layers, names())
 	}
 }
+
+func TestTagFollowsOneFromTheFuture(t *testing.T) {
+	r, ctx, future := newHost(t).start(t), t.Context(), time.Now().AddDate(5, 0, 0)
+	load := func(body string) image.Image {
+		t.Helper()
+		if _, err := r.Load(ctx, saved(t, tiny(t, runtime.GOARCH, []string{"web:latest"}, body)), "", image.Quiet{}); err != nil {
+			t.Fatal(err)
+		}
+		img, err := r.Image(ctx, "web")
+		if err != nil {
+			t.Fatal(err)
+		}
+		return img
+	}
+
+	if err := r.Follow(ctx, image.ReleaseTag{Ref: "web:latest@" + load("old").Target.Digest.String(), Since: future, Built: true}); err != nil {
+		t.Fatal(err)
+	}
+	img := load("new")
+	if o, err := r.Offer(ctx, "web"); err != nil || !o.Tagged.After(future) || !img.Tagged.After(future) {
+		t.Errorf("the new image passes for the older: tagged %v, offered as of %v, %v", img.Tagged, o.Tagged, err)
+	}
+}

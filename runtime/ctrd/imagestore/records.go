@@ -114,7 +114,7 @@ func named(img image.Image, rec images.Image) image.Image {
 		img.RepoTags = add(img.RepoTags, image.Familiar(rec.Name))
 
 		at := rec.UpdatedAt
-		if r := (record{Image: rec}); r.managed() { // the host rewrites such a record without any news
+		if r := (record{Image: rec}); r.managed() || r.tagged().After(at) { // the host rewrites a managed one without any news
 			at = r.tagged()
 		}
 		if at.After(img.Tagged) {
@@ -279,6 +279,9 @@ func (s *Store) setName(
 	rec := record{Image: images.Image{Name: name, Target: target, Labels: map[string]string{}}}
 	if labels == nil && same {
 		labels = map[string]string{labelRepoDigest: old.Labels[labelRepoDigest]}
+	}
+	if last := old.tagged(); last.After(time.Now()) { // a clock is wrong or has been, and the tag's new meaning is the later all the same
+		rec.Labels[labelTagged] = last.Add(1).Format(time.RFC3339Nano)
 	}
 	maps.Copy(rec.Labels, labels)
 	if image.IsPending(name) || image.IsManaged(ctx) && (!same || old.managed()) { // a user's name stays the user's

@@ -96,7 +96,7 @@ func isDue(policy string, img *mobyimage.InspectResponse) bool {
 	config.PullPolicy = policy
 	_, interval, _ := config.GetPullPolicy() // the files' schema has checked it
 
-	return policy == types.PullPolicyAlways || interval > 0 && img != nil && time.Since(img.Metadata.LastTagTime) > interval
+	return policy == types.PullPolicyAlways || interval > 0 && img != nil && time.Since(img.Metadata.LastTagTime).Abs() > interval
 }
 
 // resolve pins a tag to the registry's image.

@@ -51,6 +51,12 @@ func withImages(r api.ReleaseSpec, last *api.ReleaseSpec, now time.Time) *api.Re
 		}
 	}
 
+	for _, was := range last.Images {
+		if !now.After(was.Since) { // a clock is wrong or has been
+			now = was.Since.Add(1)
+		}
+	}
+
 	for i, img := range r.Images {
 		if r.Images[i].Since = now; last.Image(img.Ref) != nil {
 			r.Images[i].Since = last.Image(img.Ref).Since

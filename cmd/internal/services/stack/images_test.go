@@ -33,4 +33,8 @@ func TestTagsGoOnFollowing(t *testing.T) {
 	if !slices.EqualFunc(got, want, func(a, b api.ReleaseImage) bool { return a.Equal(b) && a.Since.Equal(b.Since) }) {
 		t.Errorf("the images are\n%v, want\n%v", got, want)
 	}
+
+	if since := withImages(r, last, time.Unix(0, 0)).Images[0].Since; !since.After(then) {
+		t.Errorf("with a clock that went back, the new image has its tag since %v", since)
+	}
 }
