@@ -70,11 +70,14 @@ func orDefault(d, otherwise time.Duration) time.Duration {
 // Next returns the delay before the next probe, given how long the container has run. StartInterval applies during the
 // start period, until a probe succeeds.
 func (k *Check) Next(status container.HealthStatus, ran time.Duration) time.Duration {
-	if status == container.Starting && ran < k.StartPeriod {
+	if status == container.Starting && k.starting(ran) {
 		return k.StartInterval
 	}
 	return k.Interval
 }
+
+// starting reports whether the start period lasts. It must end also if the clock has gone back to long before the start.
+func (k *Check) starting(ran time.Duration) bool { return ran.Abs() < k.StartPeriod }
 
 // Apply records one result. Failures during the start period do not count before the first success.
 func (k *Check) Apply(h container.Health, r container.HealthcheckResult, started time.Time) container.Health {
@@ -86,7 +89,7 @@ func (k *Check) Apply(h container.Health, r container.HealthcheckResult, started
 	switch {
 	case r.ExitCode == 0:
 		h.Status, h.FailingStreak = container.Healthy, 0
-	case h.Status == container.Starting && r.Start.Sub(started) < k.StartPeriod:
+	case h.Status == container.Starting && k.starting(r.Start.Sub(started)):
 	default:
 		if h.FailingStreak++; h.FailingStreak >= k.Retries {
 			h.Status = container.Unhealthy

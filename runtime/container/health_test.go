@@ -77,6 +77,9 @@ func TestApply(t *testing.T) {
 	if d := k.Next(mobycontainer.Starting, 3*time.Second); d != time.Minute {
 		t.Errorf("next after it after %v", d)
 	}
+	if h := k.Apply(mobycontainer.Health{Status: mobycontainer.Starting}, mobycontainer.HealthcheckResult{ExitCode: 1}, began); h.FailingStreak != 1 {
+		t.Error("after the clock has gone back, no failure counts")
+	}
 	if d := k.Next(mobycontainer.Healthy, 0); d != time.Minute {
 		t.Errorf("next when healthy after %v", d)
 	}

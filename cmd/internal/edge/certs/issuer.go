@@ -210,7 +210,7 @@ func (t *term) dispatch(ctx context.Context) {
 		return
 	}
 
-	t.setClock(ctx, time.Hour)
+	t.setClock(ctx, 30*time.Second) // a clock that was wrong may have been set
 
 	var room time.Time
 	if Directory(t.ca.settings) == LetsEncrypt {

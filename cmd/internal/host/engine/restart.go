@@ -24,7 +24,7 @@ func (e *Engine) shouldRestart(c *inventory.Container, end *state.Status) bool {
 	if e.halting.Load() || !container.ShouldRestart(c.Spec().HostConfig.RestartPolicy, &end.Status) {
 		return false
 	}
-	c.Backoff.Next(end.FinishedAt.Sub(end.StartedAt))
+	c.Backoff.Next(end.FinishedAt.Sub(end.StartedAt).Abs())
 	return true
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 )
 
 func findClockFaults(v View, add func(kind, string, api.Finding)) {
@@ -20,7 +21,7 @@ func findClockFaults(v View, add func(kind, string, api.Finding)) {
 func clockFinding(c api.WrongClock) api.Finding {
 	const harm = " Schedules, join tokens and the dates in logs go wrong with it."
 	f := api.Finding{
-		Kind: "clock", Severity: api.SeverityError, Hosts: c.Hosts, On: c.Hosts[0],
+		Kind: doctor.KindClock, Severity: api.SeverityError, Hosts: c.Hosts, On: c.Hosts[0],
 		Cure: "timedatectl set-ntp true", Undo: "timedatectl set-ntp false",
 	}
 	if len(c.Hosts) > 1 {

@@ -19,7 +19,14 @@ func (o *Overview) Problems(ctx context.Context) []api.Finding {
 
 	v := o.judge(context.WithoutCancel(ctx), Request{Fresh: true}, nil)
 	o.last = View{} // the status must not contradict doctor
-	return v.problems()
+
+	problems := v.problems()
+	for _, f := range v.faults {
+		if f.kind == wrongClock && f.Severity == api.SeverityNote { // no probe sees that all clocks have jumped alike
+			problems = append(problems, f.Finding)
+		}
+	}
+	return problems
 }
 
 // problems returns the findings that count in doctor's verdict.

@@ -82,7 +82,7 @@ func exhausted(sl *slot, last *object.Task) bool {
 
 	starts := 0
 	for _, t := range sl.tasks {
-		if t != last && t.Version == last.Version && failed(t) && (window == 0 || last.Status.Time.Sub(t.Status.Time) < window) {
+		if t != last && t.Version == last.Version && failed(t) && (window == 0 || last.Status.Time.Sub(t.Status.Time).Abs() < window) {
 			starts++
 		}
 	}

@@ -28,7 +28,7 @@ func (p *plan) progress(s *object.Service, slots []*slot, monitor time.Duration)
 		if i >= 0 {
 			t := sl.tasks[i]
 			pr.tried = append(pr.tried, t)
-			if failed(t) && !t.Finished() && !t.Rests() && (t.Status.Started.IsZero() || t.Status.Time.Sub(t.Status.Started) <= monitor) {
+			if failed(t) && !t.Finished() && !t.Rests() && (t.Status.Started.IsZero() || t.Status.Time.Sub(t.Status.Started).Abs() <= monitor) {
 				pr.failed = append(pr.failed, t)
 			}
 		}

@@ -95,11 +95,11 @@ func (f Facts) serving(newer []*object.Task, t *object.Task, older []*object.Tas
 // looping reports whether t follows a run of recent failures. Those of an earlier spec do not count, since the update may
 // have cured them.
 func (f Facts) looping(t *object.Task, older []*object.Task) bool {
-	if len(older) < loopFailures || f.Now.Sub(older[0].Status.Time) > loopCalm {
+	if len(older) < loopFailures || f.Now.Sub(older[0].Status.Time).Abs() > loopCalm {
 		return false
 	}
 	return !slices.ContainsFunc(older[:loopFailures], func(o *object.Task) bool {
-		return o.State() != swarm.TaskStateFailed || o.Version != t.Version || f.Now.Sub(o.Status.Time) > loopWindow
+		return o.State() != swarm.TaskStateFailed || o.Version != t.Version || f.Now.Sub(o.Status.Time).Abs() > loopWindow
 	})
 }
 
