@@ -63,7 +63,8 @@ func ManagerAddress(r *Request, op store.Op) error {
 	return onlyHeirChanges(r.Caller.ID, old, op)
 }
 
-// WorkerAddress lets a worker claim a free address for itself, and use, free or hand over its own.
+// WorkerAddress lets a worker claim a free address for itself, and use, free or hand over its own. It may also claim
+// one whose lease is damaged, which only the holder can mend.
 func WorkerAddress(r *Request, op store.Op) error {
 	now, err := workerLease(op)
 	if err != nil {
@@ -74,10 +75,11 @@ func WorkerAddress(r *Request, op store.Op) error {
 	network, _ := splitAddress(op.Key)
 
 	var was lease
+	damaged := exists && json.Unmarshal(old, &was) != nil
 	switch {
-	case exists && json.Unmarshal(old, &was) == nil && was.Node == r.Caller.ID, !exists && op.Delete:
+	case exists && !damaged && was.Node == r.Caller.ID, !exists && op.Delete:
 		return nil
-	case exists:
+	case exists && !damaged:
 		return onlyHeirChanges(r.Caller.ID, old, op)
 	case now.Node != r.Caller.ID:
 		return errNotTaker

@@ -37,6 +37,7 @@ func TestWorkerAllowed(t *testing.T) {
 		"address/n/10.1.0.1": `{"node":"a","endpoint":"e"}`,
 		"address/n/10.1.0.2": `{"node":"w","endpoint":"e"}`,
 		"address/n/10.1.0.3": `{"node":"c","endpoint":"e"}`,
+		"address/n/10.1.0.6": `{"node":`,
 		"address/n/10.1.0.5": `{"node":"","endpoint":"s"}`,
 	}
 	r := &authz.Request{
@@ -90,6 +91,8 @@ func TestWorkerAllowed(t *testing.T) {
 		{"its own is freed", del("address/n/10.1.0.2"), ""},
 		{"a free one is freed", del("address/n/10.1.0.4"), ""},
 		{"next in the queue", put("address/n/10.1.0.1", `{"node":"a","endpoint":"e","heir":{"node":"w"}}`), ""},
+		{"a damaged one is mended", put("address/n/10.1.0.6", mine), ""},
+		{"a damaged one is freed", del("address/n/10.1.0.6"), "takes it by itself"},
 		{"one for a service", put("address/n/10.1.0.4", `{"node":"","endpoint":"s"}`), "takes it by itself"},
 		{"another's", put("address/n/10.1.0.1", mine), "the address is node a's"},
 		{"another's, spelled otherwise", put("address/n/::ffff:10.1.0.1", mine), "no address"},

@@ -74,7 +74,7 @@ func (l *Leases) CheckFixed(ctx context.Context, network string, a netip.Addr, o
 	if err != nil {
 		return l.cfg.Explain("look up the address "+a.String(), err)
 	}
-	if h := held[a]; h.service() || h.Endpoint != "" && !h.Static && !own(h.Name) {
+	if h := held[a]; h.service() || h.damaged || h.Endpoint != "" && !h.Static && !own(h.Name) {
 		return l.heldElsewhere(all[i], a, h)
 	}
 	return nil

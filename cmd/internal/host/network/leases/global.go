@@ -229,13 +229,9 @@ func (l *Leases) planChange(ctx context.Context, networkID string, a netip.Addr,
 		return store.Txn{}, err
 	}
 
-	old, err := readLease(p)
-	if err != nil {
-		return store.Txn{}, err
-	}
-
+	old := readLease(p)
 	next, concerned := fn(old)
-	if !concerned {
+	if !concerned || old.damaged {
 		return store.Txn{}, nil
 	}
 	if !next.Static && next.Endpoint == "" {
@@ -303,6 +299,9 @@ func inUse(a netip.Addr, n *catalog.Network, holder, node string) error {
 
 // heldElsewhere refuses an address that another host, or a service, has.
 func (l *Leases) heldElsewhere(n *catalog.Network, a netip.Addr, h lease) error {
+	if h.damaged {
+		return apierror.Forbidden("Address already in use: the record of who has %s on network %s is damaged; choose another", a, n.Name)
+	}
 	if h.service() {
 		return apierror.Forbidden("Address already in use: %s on network %s is held by service %s", a, n.Name, h.Name)
 	}
@@ -330,6 +329,8 @@ func (l *Leases) shares(pool ipam.Pool, held map[netip.Addr]lease) string {
 		name := l.nodeName(h.Node)
 		if h.service() {
 			name = "services"
+		} else if h.damaged {
+			name = "damaged records"
 		}
 		used[name] += 0
 		if h.reserved() {

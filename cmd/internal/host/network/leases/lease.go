@@ -3,7 +3,6 @@ package leases
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -34,6 +33,9 @@ type lease struct {
 
 	rev store.Revision // of the key
 	was string         // the value as it was read
+
+	// damaged says that the value cannot be read. Anybody may have the address, so it stays taken until its holder writes it anew.
+	damaged bool
 }
 
 // heir is a container of another host that requests the address too. This host knows its own containers' requests.
@@ -62,7 +64,9 @@ func (l lease) heirAfter(old lease) heir {
 }
 
 // reserved reports whether the address is in its node's reserve, and free there.
-func (l lease) reserved() bool { return l.Container == "" && l.Endpoint == "" && !l.Static }
+func (l lease) reserved() bool {
+	return l.Container == "" && l.Endpoint == "" && !l.Static && !l.damaged
+}
 
 // givesWay reports whether an address that this host holds may pass to another of its containers.
 // It must be unused, and a mere request does not displace another request.
@@ -97,12 +101,13 @@ func (l lease) over(old lease) ([]byte, error) {
 	return store.Carry([]byte(old.was), l)
 }
 
-func readLease(p store.Pair) (lease, error) {
+// readLease never fails: one damaged lease must cost no more than its address.
+func readLease(p store.Pair) lease {
 	l := lease{rev: p.Rev, was: string(p.Value)}
-	if err := json.Unmarshal(p.Value, &l); err != nil {
-		return l, fmt.Errorf("read %s: %w", p.Key, err)
+	if json.Unmarshal(p.Value, &l) != nil {
+		return lease{rev: p.Rev, damaged: true}
 	}
-	return l, nil
+	return l
 }
 
 func addressKey(networkID string, a netip.Addr) string {
@@ -126,20 +131,15 @@ func (l *Leases) known(ctx context.Context, networkID string) (map[netip.Addr]le
 }
 
 func (l *Leases) read(ctx context.Context, networkID string, fresh bool) (map[netip.Addr]lease, error) {
-	prefix := keyAddress + networkID + "/"
-	pairs, _, err := l.cfg.Replica.Store().Range(ctx, prefix, fresh)
+	pairs, _, err := l.cfg.Replica.Store().Range(ctx, keyAddress+networkID+"/", fresh)
 	if err != nil {
 		return nil, err
 	}
 
 	out := make(map[netip.Addr]lease, len(pairs))
 	for _, p := range pairs {
-		a, err := netip.ParseAddr(strings.TrimPrefix(p.Key, prefix))
-		if err != nil {
-			return nil, fmt.Errorf("read %s: %w", p.Key, err)
-		}
-		if out[a], err = readLease(p); err != nil {
-			return nil, err
+		if _, a, err := parseAddressKey(p.Key); err == nil {
+			out[a] = readLease(p)
 		}
 	}
 	return out, nil
@@ -151,8 +151,8 @@ func (l *Leases) knownAt(ctx context.Context, networkID string, a netip.Addr) (l
 	if err != nil || !ok {
 		return lease{}, false
 	}
-	h, err := readLease(p)
-	return h, err == nil
+	h := readLease(p)
+	return h, !h.damaged
 }
 
 // inReserve returns the addresses in reserve by the names of their hosts.

@@ -101,7 +101,7 @@ type Leases struct {
 
 // New reads this host's reserves.
 func New(cfg Config) (*Leases, error) {
-	r, err := openReserve(cfg.State)
+	r, err := openReserve(cfg)
 	if err != nil {
 		return nil, err
 	}

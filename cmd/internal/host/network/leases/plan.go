@@ -70,7 +70,7 @@ func plan(v view) (steps []step, conflicts []conflict) {
 		held, stored := v.held[a]
 		use, used := v.uses[a]
 		own, listed := v.reserve[a]
-		mine := stored && held.Node == v.self
+		mine := stored && held.Node == v.self || held.damaged && (listed || use.Endpoint != "") // a mere request proves nothing
 		switch {
 		case !used && !listed && !mine:
 		case v.busy(use.Container) || v.busy(own.Container) || mine && v.busy(held.Container):
@@ -104,7 +104,7 @@ func plan(v view) (steps []step, conflicts []conflict) {
 func planRequest(v view, a netip.Addr, request lease) []step {
 	held, stored := v.held[a]
 	own, listed := v.reserve[a]
-	theirs := stored && held.Node != v.self
+	theirs := stored && held.Node != v.self && !(held.damaged && listed)
 	switch {
 	case theirs && listed:
 		return []step{{addr: a, listOnly: true, strike: true}}

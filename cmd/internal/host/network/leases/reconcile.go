@@ -111,15 +111,16 @@ func (r *Reconciler) Run(ctx context.Context) {
 	}
 }
 
-// concernsRequest reports whether an address was given back that a container of this host may request, or has passed to one.
+// concernsRequest reports whether an address was given back that a container of this host may request, or has passed to one,
+// or is damaged.
 func (l *Leases) concernsRequest(ev store.Event) bool {
 	_, a, err := parseAddressKey(ev.Pair.Key)
 	if err != nil {
 		return false
 	}
 	if !ev.Deleted {
-		h, err := readLease(ev.Pair)
-		return err == nil && h.Node == l.self() && h.Static && h.Endpoint == ""
+		h := readLease(ev.Pair)
+		return h.damaged || h.Node == l.self() && h.Static && h.Endpoint == ""
 	}
 	return slices.ContainsFunc(l.cfg.Containers.Records(), func(c state.Container) bool { return requests(c, a) })
 }
@@ -168,19 +169,18 @@ func (r *Reconciler) Reconcile(ctx context.Context) error {
 	return r.leases.cfg.Takeover.Settled(ctx, epoch)
 }
 
-// byNetwork groups the store's leases by network ID. It skips unreadable ones.
+// byNetwork groups the store's leases by network ID. It skips keys that name no address.
 func byNetwork(pairs []store.Pair) map[string]map[netip.Addr]lease {
 	out := map[string]map[netip.Addr]lease{}
 	for _, p := range pairs {
 		id, a, err := parseAddressKey(p.Key)
-		h, lerr := readLease(p)
-		if err != nil || lerr != nil {
+		if err != nil {
 			continue
 		}
 		if out[id] == nil {
 			out[id] = map[netip.Addr]lease{}
 		}
-		out[id][a] = h
+		out[id][a] = readLease(p)
 	}
 	return out
 }
@@ -243,12 +243,14 @@ func (l *Leases) reconcileNetwork(
 		partition: l.Partition(), fixed: l.fixed(ctx, n),
 	}
 	steps, found := plan(v)
+	mends := func(s step) bool { return held[s.addr].damaged }
 
 	var full error // other steps go on, since they may free space
 	for _, batch := range batches(steps) {
 		switch err := l.apply(ctx, n, batch, v); {
 		case errdefs.IsResourceExhausted(err):
 			full = err
+		case errdefs.IsPermissionDenied(err) && slices.ContainsFunc(batch, mends): // a leader of protocol 3 lets no worker do that
 		case err != nil:
 			return nil, err
 		}

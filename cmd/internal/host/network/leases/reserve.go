@@ -32,12 +32,18 @@ type reserveNet struct {
 	Addrs map[netip.Addr]lease `json:"addrs,omitempty"` // an empty lease: free; with a container alone: requested
 }
 
-func openReserve(st *state.DB) (*reserve, error) {
-	r := &reserve{state: st, nets: map[string]*reserveNet{}}
-	err := st.EachKey(state.Reserves, func(id string, b []byte) error {
+// openReserve reads the lists. A damaged one counts as empty, and Reconcile fills it again. It must not count as missing, or
+// adoptReserve would believe a replica that lags.
+func openReserve(cfg Config) (*reserve, error) {
+	r := &reserve{state: cfg.State, nets: map[string]*reserveNet{}}
+	err := cfg.State.EachKey(state.Reserves, func(id string, b []byte) error {
 		n := &reserveNet{}
+		if err := json.Unmarshal(b, n); err != nil {
+			cfg.Log.Warn("this host's reserve is damaged, and empty until there is a leader", "network", id, "err", err)
+			n = &reserveNet{Node: string(cfg.Cluster.Self().ID)}
+		}
 		r.nets[id] = n
-		return json.Unmarshal(b, n)
+		return nil
 	})
 	if err != nil {
 		return nil, fmt.Errorf("read this host's reserves: %w", err)

@@ -46,8 +46,8 @@ func TestCalledOff(t *testing.T) {
 	}
 
 	for _, p := range pairs {
-		if l, lerr := readLease(p); lerr != nil || !l.reserved() {
-			t.Errorf("%s is left behind, after %v: %s %v", a, err, p.Value, lerr)
+		if !readLease(p).reserved() {
+			t.Errorf("%s is left behind, after %v: %s", a, err, p.Value)
 		}
 	}
 }
@@ -60,8 +60,7 @@ func TestGivenBackSoon(t *testing.T) {
 		if err != nil || len(pairs) == 0 {
 			return false
 		}
-		l, err := readLease(pairs[0])
-		return err != nil || !l.reserved()
+		return !readLease(pairs[0]).reserved()
 	}
 
 	for name, end := range map[string]func(t *testing.T, h *host, network string){

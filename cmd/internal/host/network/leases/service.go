@@ -59,6 +59,12 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID string, s *obje
 		return nil, take, l.cfg.Explain("take an address for service "+name, err)
 	}
 
+	for _, a := range s.Addresses(n.ID) {
+		if h := held[a]; h.damaged { // it is written anew below
+			held[a] = lease{Endpoint: serviceID, rev: h.rev}
+		}
+	}
+
 	spared := l.spared(ctx, n)
 	for _, a := range s.Options.Addresses[n.Name] { // the store does not have this spec yet
 		spared[a] = true
@@ -137,10 +143,7 @@ func (l *Leases) FreeServiceAddresses(ctx context.Context, uses func(networkID, 
 	}
 
 	for _, p := range pairs {
-		h, err := readLease(p)
-		if err != nil {
-			return err
-		}
+		h := readLease(p)
 		networkID, a, err := parseAddressKey(p.Key)
 		if err != nil || !h.service() || uses(networkID, h.Endpoint) {
 			continue

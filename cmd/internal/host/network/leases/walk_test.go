@@ -120,7 +120,7 @@ func TestReserveWalk(t *testing.T) {
 			"deliver":   func(*host) { deliver() },
 			"restart": func(h *host) {
 				var err error
-				if h.reserve, err = openReserve(h.cfg.State); err != nil {
+				if h.reserve, err = openReserve(h.cfg); err != nil {
 					rt.Fatal(err)
 				}
 			},
