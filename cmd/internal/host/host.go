@@ -124,12 +124,13 @@ func (h *Host) Restore(ctx context.Context) error {
 	return nil
 }
 
-// load reads the stored networks, containers and volumes.
+// load reads the stored networks, services, containers and volumes.
 func (h *Host) load(ctx context.Context) error {
 	if err := h.Networks.Load(); err != nil {
 		return err
 	}
 
+	h.Directory.Load(ctx, h.log("directory"), h.cfg.Replica.Steady())
 	h.cfg.Resolver.Hold()
 	h.cfg.Firewall.Hold() // the old rules keep serving until every port is restored
 

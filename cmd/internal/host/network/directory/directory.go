@@ -32,22 +32,47 @@ type Directory struct {
 	zones    map[string]*dnsd.Zone // by network ID; built on demand
 }
 
-// Follow keeps the directory up to date until ctx ends, and passes the networks whose services have changed to apply.
+// Load reads the services once. It must precede the first use: rules that are written from an empty directory lack the addresses of
+// services without tasks, so that connections to those hang where they should be refused.
+func (d *Directory) Load(ctx context.Context, log *slog.Logger, st store.Store) {
+	pairs, _, _ := st.Range(ctx, object.KeyService, false) // Follow waits for a store that is not open yet
+
+	batch := make([]store.Event, len(pairs))
+	for i, p := range pairs {
+		batch[i].Pair = p
+	}
+	d.take(log, object.NewView(), batch)
+}
+
+// Follow keeps the directory up to date until ctx ends, and passes the networks whose services have changed to apply. At first that is
+// all of them, since the last daemon may have missed a change.
 func (d *Directory) Follow(ctx context.Context, log *slog.Logger, st store.Store, apply func(context.Context, []string) error) {
 	changes, err := st.Watch(ctx, object.KeyService)
 	if err != nil {
 		return // the cluster is closed
 	}
 
-	view := object.NewView()
+	view, loaded := object.NewView(), d.networks()
 	for batch := range changes {
-		if _, err := view.Apply(batch); err != nil {
-			log.Error("read services", "err", err)
-		}
-		if err := apply(ctx, d.set(byNetwork(view.Services))); err != nil && ctx.Err() == nil {
+		if err := apply(ctx, append(d.take(log, view, batch), loaded...)); err != nil && ctx.Err() == nil {
 			log.Warn("apply services' addresses", "err", err)
 		}
+		loaded = nil
 	}
+}
+
+// take adds a batch to view, makes that the index, and returns the networks that have changed.
+func (d *Directory) take(log *slog.Logger, view *object.View, batch []store.Event) (changed []string) {
+	if _, err := view.Apply(batch); err != nil {
+		log.Error("read services", "err", err)
+	}
+	return d.set(byNetwork(view.Services))
+}
+
+func (d *Directory) networks() []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.Collect(maps.Keys(d.services))
 }
 
 func byNetwork(services map[string]*object.Service) map[string][]Service {
