@@ -184,6 +184,8 @@ func (h *Host) buildEndpoints() {
 		Names:      h.Names,
 		Announcer:  h.Announcer,
 		Backends:   h.Backends,
+		Cluster:    cfg.View,
+		Records:    cfg.Records,
 		Sandboxes:  cfg.Sandboxes,
 		Balancer:   cfg.Balancer,
 		Admit:      h.Vet.Admit,

@@ -117,6 +117,7 @@ func (r *change) createMissing(ctx context.Context, plans []endpointPlan) error 
 		r.now = append(r.now, ep)
 		r.fresh = append(r.fresh, ep)
 		r.save()
+		r.e.macs.drop(ep)
 		failpoint.Reach("endpoint-kept")
 		if err := r.e.join(ctx, p.network, &ep, r.sb, &r.undo); err != nil {
 			return err

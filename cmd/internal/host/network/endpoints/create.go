@@ -90,12 +90,18 @@ func (e *Endpoints) allocate(ctx context.Context, spec *container.Spec, p endpoi
 		}
 	}
 
-	if all := ep.Addresses(); ep.MAC == "" && len(all) > 0 && !p.byPlugin && !n.CNI() {
-		ep.MAC = ipam.MAC(all[0].Addr()).String()
+	failpoint.Reach("address-taken")
+	chosen := ep.MAC
+	if err := e.cfg.Networks.FixMAC(n, &ep, p.set); err != nil || ep.MAC != chosen { // the driver's is every endpoint's
+		return ep, err
 	}
 
-	failpoint.Reach("address-taken")
-	return ep, e.cfg.Networks.FixMAC(n, &ep, p.set)
+	derive := ep.MAC == "" && len(ep.Addresses()) > 0 && !p.byPlugin && !n.CNI()
+	if ep.MAC == "" && !derive {
+		return ep, nil
+	}
+	err := e.claimMAC(n, spec, &ep, u)
+	return ep, err
 }
 
 // allocateAddress leases the endpoint's address of one family.

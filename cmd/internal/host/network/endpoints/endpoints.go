@@ -52,6 +52,8 @@ type Config struct {
 	Ports      *ports.Ports
 	Names      *discovery.Names
 	Announcer  *announce.Announcer
+	Cluster    Cluster
+	Records    Records
 	Backends   *backends.Backends
 	Sandboxes  Sandboxes
 	Balancer   Balancer
@@ -65,6 +67,7 @@ type Endpoints struct {
 	cfg Config
 	// unplugging is read-locked while a container's links are gone but its drivers have not been told yet.
 	unplugging sync.RWMutex
+	macs       macClaims
 }
 
 // New returns the Endpoints of a host.

@@ -126,6 +126,7 @@ func (s *Setup) Commit(ctx context.Context, u *undo.Steps) (warnings []string) {
 	c.Update(func(st *state.Status) {
 		st.SandboxPath, st.Endpoints, st.Serves, st.Error = s.sandbox.Path, s.endpoints, nil, ""
 	})
+	s.e.macs.drop(s.endpoints...)
 	cfg.Names.Invalidate(s.endpoints)
 	u.Add(func(context.Context) { cfg.Names.Invalidate(s.endpoints) })
 
@@ -150,5 +151,6 @@ func (s *Setup) Publish(ctx context.Context, u *undo.Steps) (warnings []string, 
 	if err := failpoint.Step("publish"); err != nil {
 		return nil, err
 	}
-	return pub.Publish(ctx, records, nil), nil
+	warnings = pub.Publish(ctx, records, nil)
+	return warnings, s.recheckMACs()
 }

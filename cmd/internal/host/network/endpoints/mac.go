@@ -1,0 +1,127 @@
+package endpoints
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/exitcode"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/pkg/undo"
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/ipam"
+	"github.com/minictl/minictl/runtime/container"
+)
+
+// A bridge and an overlay have one forwarding row for each MAC, so two endpoints that share one would take each other's frames.
+
+// Cluster knows this host and the other members.
+type Cluster interface {
+	Self() cluster.Node
+	Members() []cluster.Member
+}
+
+// Records holds the endpoint records of all hosts.
+type Records interface {
+	Records(network string) []cluster.Owned
+}
+
+// macClaims are the endpoints that have a MAC, and are not in their container's status yet.
+type macClaims struct {
+	mu      sync.Mutex
+	pending []inventory.Attachment
+}
+
+func (m *macClaims) drop(endpoints ...state.Endpoint) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.pending = slices.DeleteFunc(m.pending, func(a inventory.Attachment) bool {
+		return slices.ContainsFunc(endpoints, func(ep state.Endpoint) bool { return ep.ID == a.Endpoint.ID })
+	})
+}
+
+// claimMAC refuses an endpoint's MAC if another on the network has it. An endpoint without one gets that of its address, or else a
+// random one. The claim lasts until u runs, or the caller drops it.
+func (e *Endpoints) claimMAC(n *catalog.Network, spec *container.Spec, ep *state.Endpoint, u *undo.Steps) error {
+	e.macs.mu.Lock()
+	defer e.macs.mu.Unlock()
+
+	chosen := ep.MAC != ""
+	if !chosen {
+		ep.MAC = ipam.MAC(firstAddress(*ep)).String()
+	}
+
+	switch holder := cmp.Or(e.localHolder(n, spec.ID, *ep), e.remoteHolder(n, *ep)); {
+	case holder != "" && chosen:
+		return macInUse(n, *ep, holder)
+	case holder != "":
+		mac := net.HardwareAddr{0x02, 0x43, 0, 0, 0, 0} // locally administered, and no address's
+		rand.Read(mac[2:])
+		ep.MAC = mac.String()
+	}
+
+	claim := *ep
+	e.macs.pending = append(e.macs.pending, inventory.Attachment{ContainerID: spec.ID, Name: spec.Name, Endpoint: claim})
+	u.Add(func(context.Context) { e.macs.drop(claim) })
+	return nil
+}
+
+// localHolder names what else on this host has an endpoint's MAC, if anything. e.macs.mu must be held.
+func (e *Endpoints) localHolder(n *catalog.Network, containerID string, ep state.Endpoint) string {
+	isGateways := func(s netdriver.Subnet) bool { return ipam.MAC(s.Gateway).String() == ep.MAC }
+	if n.Driver == netdriver.TypeOverlay && slices.ContainsFunc(n.Subnets, isGateways) {
+		return "its gateway"
+	}
+
+	for _, a := range slices.Concat(e.macs.pending, e.cfg.Containers.EndpointsOn(n.ID)) {
+		if a.Endpoint.NetworkID == n.ID && a.Endpoint.MAC == ep.MAC && a.ContainerID != containerID {
+			return "container " + a.Name
+		}
+	}
+	return ""
+}
+
+// remoteHolder names a container of another live host that has an endpoint's MAC, if any. One with the same address is a predecessor,
+// whose record is on its way out: the lease is this endpoint's.
+func (e *Endpoints) remoteHolder(n *catalog.Network, ep state.Endpoint) string {
+	if !n.Global() {
+		return ""
+	}
+
+	self := e.cfg.Cluster.Self().ID
+	for _, r := range e.cfg.Records.Records(n.ID) {
+		if r.MAC == ep.MAC && r.Alive && r.Owner != self && cmp.Or(r.Address, r.Address6) != firstAddress(ep) {
+			return "container " + r.Name + " on " + cluster.NameOf(e.cfg.Cluster.Members(), string(r.Owner))
+		}
+	}
+	return ""
+}
+
+// recheckMACs finds a container that another host has started at the same moment with the same MAC. Each host has published its
+// own by now, so at least one of them sees the other's.
+func (s *Setup) recheckMACs() error {
+	for i, p := range s.plans {
+		if p.set == nil || len(p.set.MacAddress) == 0 {
+			continue
+		}
+		if holder := s.e.remoteHolder(p.network, s.endpoints[i]); holder != "" {
+			return macInUse(p.network, s.endpoints[i], holder)
+		}
+	}
+	return nil
+}
+
+func macInUse(n *catalog.Network, ep state.Endpoint, holder string) error {
+	return exitcode.NotCommand(apierror.Forbidden("MAC address already in use: %s on network %s is held by %s; choose another --mac-address",
+		ep.MAC, n.Name, holder))
+}
+
+func firstAddress(ep state.Endpoint) netip.Addr { return cmp.Or(ep.Address.Addr(), ep.Address6.Addr()) }
