@@ -68,6 +68,18 @@ func (an *Announcer) SetRoutes(routes []netip.Prefix) {
 	}
 }
 
+// SetLeaving announces that this host is about to leave, and waits briefly for the store; or that it stays after all.
+func (an *Announcer) SetLeaving(ctx context.Context, on bool) {
+	switch changed := an.local.SetSelf(func(self *Node) { self.Leaving = on }); {
+	case changed && on:
+		ctx, cancel := an.ops.withTimeout(ctx, LongLeaderWait)
+		defer cancel()
+		an.writeSelf(ctx)
+	case changed:
+		an.ops.spawn(an.writeSelf)
+	}
+}
+
 // refreshSelf writes this host's node record again if the daemon or the machine has changed since it was written.
 func (an *Announcer) refreshSelf(ctx context.Context) {
 	if an.describeSelf() {
@@ -80,6 +92,7 @@ func (an *Announcer) describeSelf() bool {
 	return an.local.SetSelf(func(self *Node) {
 		*self = node.Describe(*self)
 		self.Version, self.Witness = an.cfg.Version, an.cfg.Witness
+		self.Leaving = false // that command has ended with its daemon
 	})
 }
 

@@ -48,6 +48,9 @@ type Node struct {
 	// Moves counts how often another machine has taken this host's place. A machine that knows of fewer is an earlier one.
 	Moves int `json:"moves,omitempty"`
 
+	// Leaving is set while the host stops its containers in order to leave. It gets no new ones meanwhile.
+	Leaving bool `json:"leaving,omitempty"`
+
 	Tunnel Tunnel `json:"tunnel,omitzero"`
 
 	// Labels are the daemon's own, from its configuration.

@@ -99,6 +99,7 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 		Ports:      h.Ingress,
 		Files:      taskFiles(cl, d.cfg.ExecRoot),
 		HasLeader:  func() bool { return cl.View.Status().HasLeader },
+		Leaving:    func() bool { return cl.View.Self().Leaving },
 		Refused:    func() bool { return cl.Peers.Refused() != "" },
 
 		NetworkName: d.networkName,

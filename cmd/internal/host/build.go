@@ -282,6 +282,7 @@ func (h *Host) buildCommands() {
 		Repairer:   h.Repairer,
 
 		DisownVolumes: cfg.Volumes.Disown,
+		SetLeaving:    func(ctx context.Context, on bool) { cfg.Announcer.SetLeaving(ctx, on) },
 		EndProxy:      func(ctx context.Context) (func(), error) { return h.Edge.StayOff(ctx) },
 	})
 

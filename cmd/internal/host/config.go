@@ -1,6 +1,7 @@
 package host
 
 import (
+	"context"
 	"log/slog"
 	"net/netip"
 
@@ -55,7 +56,7 @@ type Config struct {
 	View       View
 	Replica    Replica
 	Records    Records
-	Announcer  datapath.Announcer
+	Announcer  Announcer
 	Partitions Partitions
 	Membership members.Membership
 	Recovery   members.Recovery
@@ -166,3 +167,9 @@ type (
 		discovery.Sandboxes
 	}
 )
+
+// Announcer writes this host's node record.
+type Announcer interface {
+	datapath.Announcer
+	SetLeaving(ctx context.Context, on bool)
+}

@@ -51,6 +51,7 @@ func (c *Cluster) Store() store.Store                    { return c.store }
 func (c *Cluster) Steady() store.Store                   { return c.store }
 func (c *Cluster) Echo(cluster.NodeID) cluster.Echo      { return cluster.Echo{} }
 func (c *Cluster) ExternalStore() string                 { return "" }
+func (c *Cluster) SetLeaving(context.Context, bool)      {}
 func (c *Cluster) SetMTU(int)                            {}
 func (c *Cluster) CaughtUp(context.Context) error        { return nil }
 func (c *Cluster) Records(string) []cluster.Owned        { return slices.Clone(c.Remote) }

@@ -110,6 +110,9 @@ type Config struct {
 	Repairer   *repair.Repairer
 
 	DisownVolumes func() error // see volumes.Volumes.Disown
+
+	// SetLeaving keeps replicas off this host, and has those that end count as shut down.
+	SetLeaving func(ctx context.Context, on bool)
 	// EndProxy ends the proxy for routes until resume is called, which must be also after an error.
 	EndProxy func(ctx context.Context) (resume func(), err error)
 }

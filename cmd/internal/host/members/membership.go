@@ -194,6 +194,9 @@ func (ms *Members) ClusterLeave(ctx context.Context, force bool) error {
 			"remove them, or leave with --force, which stops them", strings.Join(names, ", "))
 	}
 
+	ms.cfg.SetLeaving(ctx, true)
+	defer ms.cfg.SetLeaving(ctx, false)
+
 	resumeProxy, err := ms.cfg.EndProxy(ctx)
 	defer resumeProxy()
 	if err != nil {

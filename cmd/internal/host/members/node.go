@@ -33,6 +33,7 @@ func (ms *Members) NodeList(ctx context.Context, f api.Filters) ([]swarm.Node, e
 }
 
 // ServiceNodes lists the nodes for the services. One that lacks only its daemon is unknown rather than down: its containers still run.
+// One that is leaving is paused.
 func (ms *Members) ServiceNodes(ctx context.Context) ([]swarm.Node, error) {
 	members := ms.cfg.Cluster.Members()
 	nodes, err := ms.swarmNodes(ctx, members, swarm.TLSInfo{})
@@ -43,6 +44,9 @@ func (ms *Members) ServiceNodes(ctx context.Context) ([]swarm.Node, error) {
 	for i, n := range nodes {
 		if cluster.StateOf(members, n.ID) == cluster.DaemonDown {
 			nodes[i].Status.State = swarm.NodeStateUnknown
+		}
+		if n.Spec.Availability == swarm.NodeAvailabilityActive && ms.stored(ctx, n.ID).Leaving {
+			nodes[i].Spec.Availability = swarm.NodeAvailabilityPause
 		}
 	}
 	return nodes, nil
@@ -170,17 +174,25 @@ func (ms *Members) swarmNodes(ctx context.Context, members []cluster.Member, tls
 
 	out := make([]swarm.Node, 0, len(members))
 	for _, m := range members {
-		// The members follow the store with a delay. A client that got an old role with a new version would restore that role.
-		var stored struct{ Role cluster.Role }
-		if _, err := store.GetJSON(ctx, ms.cfg.Replica.Store(), keyspace.NodePrefix+string(m.ID), false, &stored); err == nil {
-			m.Role = cmp.Or(stored.Role, m.Role)
-		}
+		// A client that got an old role with a new version would restore that role.
+		m.Role = cmp.Or(ms.stored(ctx, string(m.ID)).Role, m.Role)
 
 		n := swarmNode(m, ms.shownRole(m), specs[m.ID])
 		n.Description.TLSInfo = tls
 		out = append(out, n)
 	}
 	return out, nil
+}
+
+// storedNode is what must be read from the store, which the members follow with a delay.
+type storedNode struct {
+	Role    cluster.Role
+	Leaving bool
+}
+
+func (ms *Members) stored(ctx context.Context, id string) (n storedNode) {
+	_, _ = store.GetJSON(ctx, ms.cfg.Replica.Store(), keyspace.NodePrefix+id, false, &n) // the member's record will do
+	return n
 }
 
 func swarmNode(m cluster.Member, role swarm.NodeRole, spec cluster.NodeSpec) swarm.Node {

@@ -83,6 +83,8 @@ type Config struct {
 	HasLeader func() bool
 	// Refused reports whether the managers reject this host, as they do once it is removed. Optional.
 	Refused func() bool
+	// Leaving reports whether this host is stopping its containers in order to leave the cluster. Optional.
+	Leaving func() bool
 	// Alive reports whether this host hears a node.
 	Alive func(node string) bool
 }
@@ -165,6 +167,8 @@ func (a *Agent) Run(ctx context.Context) error {
 		}
 	}
 }
+
+func (a *Agent) hostLeaves() bool { return a.cfg.Leaving != nil && a.cfg.Leaving() }
 
 // containers returns this host's task containers, by task ID.
 func (a *Agent) containers(ctx context.Context) (map[string]container.Summary, error) {

@@ -39,6 +39,7 @@ type host struct {
 	stubborn   string // the container that does not stop
 	volumes    []volume.Copy
 	closed     []object.ClosedPort
+	stopped    bool // what ContainerEnd says
 	edge
 }
 
@@ -194,7 +195,12 @@ func (h *host) PullFromMembers(context.Context, string, api.Progress) (bool, err
 	return false, nil
 }
 func (h *host) ImagePull(context.Context, string, string, string, api.Progress) error { return nil }
-func (h *host) ContainerEnd(string) (stopped, interrupted bool)                       { return false, false }
+
+func (h *host) ContainerEnd(string) (stopped, interrupted bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.stopped, false
+}
 
 func (h *host) Copy(name string) (volume.Copy, error) {
 	c, exists := object.Node{Volumes: h.Copies()}.Volume(name)
@@ -239,6 +245,7 @@ type rig struct {
 	store   store.Store
 	led     atomic.Bool
 	refused atomic.Bool
+	leaving atomic.Bool
 	end     func()
 }
 
@@ -258,7 +265,7 @@ func (r *rig) begin() {
 	a := New(Config{
 		Log: slog.New(slog.DiscardHandler), Store: r.store, Node: func() string { return "host1" },
 		Containers: r.host, Images: r.host, Volumes: r.host, Balancer: r.host, Edge: r.host, Ports: r.host,
-		HasLeader: r.led.Load, Refused: r.refused.Load, Alive: func(string) bool { return true },
+		HasLeader: r.led.Load, Refused: r.refused.Load, Leaving: r.leaving.Load, Alive: func(string) bool { return true },
 	})
 	a.listeners, a.requests = r.listening, r.inFlight
 	done := make(chan struct{})

@@ -43,6 +43,10 @@ func (r *runner) restartLocally(ctx context.Context, t *object.Task, o observed,
 		return true // the removal of a host lets its replicas start elsewhere
 	}
 
+	if r.a.hostLeaves() {
+		return true
+	}
+
 	r.a.log.Info("no leader: restarting a task's container locally", "task", r.id, "service", t.Name)
 	if err := r.start(ctx, t); err != nil && ctx.Err() == nil {
 		r.a.log.Error("restart a task's container; will retry", "task", r.id, "service", t.Name, "err", err)

@@ -126,6 +126,11 @@ func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
 		return true
 	}
 
+	if (action == prepare || action == start) && r.a.hostLeaves() { // the task moves on, unless the host stays after all
+		pace.Sleep(ctx, leaderPause)
+		return true
+	}
+
 	r.report(t, o, st)
 	r.reportDown(t, o, down(action, o, r.reported.Down))
 	if now.Status = r.reported; now.Ended() && !o.alive() {
@@ -168,6 +173,7 @@ func (r *runner) observe(ctx context.Context) (observed, error) {
 		id: c.ID, state: c.State.Status, pid: c.State.Pid, exit: c.State.ExitCode, oom: c.State.OOMKilled, served: r.served,
 	}
 	o.stopped, o.interrupted = r.a.cfg.Containers.ContainerEnd(c.ID)
+	o.hostLeaves = o.stopped && r.a.hostLeaves()
 	if h := c.State.Health; h != nil {
 		o.health = h.Status
 	}

@@ -36,6 +36,7 @@ type observed struct {
 	oom         bool // the kernel killed a process for lack of memory
 	stopped     bool // it was told to stop
 	interrupted bool // its host went down under it
+	hostLeaves  bool // its host is leaving the cluster
 }
 
 // alive reports whether there is a process.
@@ -108,6 +109,8 @@ func exited(o observed) object.Status {
 	switch {
 	case o.interrupted:
 		return object.Status{State: swarm.TaskStateShutdown, Message: "shutdown", Err: "its host went down"}
+	case o.hostLeaves:
+		return object.Status{State: swarm.TaskStateShutdown, Message: "shutdown", Err: "its host is leaving the cluster"}
 	case why != "" && o.exit == 0: // it has obeyed the stop signal
 		return failed("started", why)
 	case why != "":
