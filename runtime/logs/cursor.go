@@ -19,9 +19,37 @@ type cursor struct {
 	size       int64  // uncompressed size at the time of opening
 	off        int64  // file offset of buf[0]
 	buf        []byte // read but not yet returned
+	last       []byte // what was just before off when the end was reached; nil once reading goes on
 }
 
 const readSize = 32 << 10
+
+// lastSize is enough for the time with which an entry ends.
+const lastSize = 64
+
+// before returns the bytes just before the cursor, or fewer if the file has shrunk.
+func (c *cursor) before() []byte {
+	b := make([]byte, min(c.off, lastSize))
+	n, _ := c.f.ReadAt(b, c.off-int64(len(b))) // the next read reports an error
+	return b[:n]
+}
+
+// noteEnd is called at the end of the file, and checkEnd when reading goes on. They take the cursor back to the start of a file that
+// somebody has truncated, as logrotate does, even if it has grown again since.
+func (c *cursor) noteEnd() (rewound bool) {
+	c.last = c.before()
+	if rewound = int64(len(c.last)) < min(c.off, lastSize); rewound {
+		c.off, c.last = 0, nil
+	}
+	return rewound
+}
+
+func (c *cursor) checkEnd() {
+	if c.last != nil && !bytes.Equal(c.last, c.before()) {
+		c.off = 0
+	}
+	c.last = nil
+}
 
 // next returns the next complete line without its newline, or nil if there is none yet.
 func (c *cursor) next() ([]byte, error) {
@@ -29,6 +57,7 @@ func (c *cursor) next() ([]byte, error) {
 		return nil, err
 	}
 
+	c.checkEnd()
 	seen := 0
 	for {
 		if i := bytes.IndexByte(c.buf[seen:], '\n'); i >= 0 {
@@ -58,10 +87,12 @@ func (c *cursor) next() ([]byte, error) {
 
 		// Discard the partial line: the writer truncates it if the disk is full.
 		c.buf = nil
-		if errors.Is(err, io.EOF) {
+		if !errors.Is(err, io.EOF) {
+			return nil, err
+		}
+		if seen = 0; !c.noteEnd() {
 			return nil, nil
 		}
-		return nil, err
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -281,6 +282,9 @@ func (w *Writer) commit() {
 	}
 	defer func() { w.buf, w.noted = w.buf[:0], false }()
 
+	if end, err := w.file.Seek(0, io.SeekEnd); err == nil {
+		w.size = min(w.size, end) // somebody may have truncated it
+	}
 	if limit := w.limits.MaxSize; limit > 0 && w.size > 0 && w.size+int64(len(w.buf)) > limit {
 		if err := w.rotate(); err != nil {
 			w.drop(0, err)
