@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -35,6 +36,28 @@ func TestStalledDownloadEnds(t *testing.T) {
 
 		if got, err := io.ReadAll(resp.Body); string(got) != "xxx" || !transient(err) {
 			t.Errorf("read %q, %v", got, err)
+		}
+	})
+}
+
+// deaf takes three bytes slowly, and then nothing.
+type deaf struct{ taken *int }
+
+func (d deaf) RoundTrip(r *http.Request) (*http.Response, error) {
+	for ; *d.taken < 3 && r.Context().Err() == nil; *d.taken++ {
+		_, _ = r.Body.Read(make([]byte, 1))
+		<-time.After(stallTimeout - time.Second)
+	}
+	<-r.Context().Done()
+	return nil, r.Context().Err()
+}
+
+func TestStalledUploadEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		taken := 0
+		_, err := impatient{deaf{&taken}}.RoundTrip(httptest.NewRequest(http.MethodPut, "https://registry.test/", strings.NewReader("layer")))
+		if taken != 3 || !transient(err) {
+			t.Errorf("after %d bytes: %v", taken, err)
 		}
 	})
 }
