@@ -1,17 +1,19 @@
 package volume
 
 import (
+	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"path"
 	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
-	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/tree"
 )
 
 // mountFlags maps mount(8) options to the mount(2) flags that they set or clear.
@@ -131,7 +133,7 @@ func (l *Local) Mount(v *Volume) error {
 	}
 
 	at := l.Path(v.Name)
-	if on, err := mountinfo.Mounted(at); err != nil || on {
+	if on, err := isMountPoint(at); err != nil || on {
 		return err
 	}
 
@@ -161,13 +163,33 @@ func (l *Local) Mount(v *Volume) error {
 	return nil
 }
 
-// Unmount reverses Mount. It is idempotent.
+// isMountPoint reports whether something is mounted on a directory. It does not enter that, and so asks no server.
+func isMountPoint(dir string) (bool, error) {
+	parent, err := os.OpenFile(path.Dir(dir), unix.O_PATH, 0)
+	if err != nil {
+		return false, err
+	}
+	defer parent.Close()
+
+	n, err := tree.Openat2(fd(parent), path.Base(dir), unix.OpenHow{
+		Flags: unix.O_PATH | unix.O_NOFOLLOW | unix.O_CLOEXEC, Resolve: unix.RESOLVE_NO_XDEV,
+	})
+	switch {
+	case errors.Is(err, unix.EXDEV):
+		return true, nil
+	case err != nil:
+		return false, &os.PathError{Op: "open", Path: dir, Err: err}
+	}
+	return false, unix.Close(n)
+}
+
+// Unmount reverses Mount, also if the file system does not answer. It is idempotent.
 func (l *Local) Unmount(v *Volume) error {
 	if len(v.Options) == 0 {
 		return nil
 	}
 	at := l.Path(v.Name)
-	if on, err := mountinfo.Mounted(at); err != nil || !on {
+	if on, err := isMountPoint(at); err != nil || !on {
 		return ignoreGone(err)
 	}
 	// Detach, because a host process such as a shell may keep the mount busy.

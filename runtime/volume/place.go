@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/minictl/minictl/runtime/hang"
 )
 
 // Place identifies storage however it is named. It holds a key for a file or directory, and then for each one above it.
@@ -17,8 +19,19 @@ func (p Place) Overlaps(o Place) bool {
 	return len(p) > 0 && len(o) > 0 && (slices.Contains(o, p[0]) || slices.Contains(p, o[0]))
 }
 
-// PlaceOf returns the place of a path on the host, which need not exist yet.
-func PlaceOf(name string) (p Place) {
+// PlaceOf returns the place of a path on the host, which need not exist yet. What does not answer is known by its name.
+func PlaceOf(g *hang.Guard, name string) Place {
+	var found Place
+	switch err := g.Do(name, func() error { found = placeOf(name); return nil }); {
+	case err == nil:
+		return found
+	case name == filepath.Dir(name):
+		return Place{name}
+	}
+	return append(Place{name}, PlaceOf(g, filepath.Dir(name))...)
+}
+
+func placeOf(name string) (p Place) {
 	for {
 		if resolved, err := filepath.EvalSymlinks(name); err == nil {
 			name = resolved
@@ -36,13 +49,13 @@ func PlaceOf(name string) (p Place) {
 }
 
 // Place returns the place of a path in a volume, which need not be mounted. It asks no server.
-func (l *Local) Place(v *Volume, subpath string) (p Place) {
+func (l *Local) Place(g *hang.Guard, v *Volume, subpath string) (p Place) {
 	m, _ := parse(v.Options)
 	switch {
 	case m == nil || m.kind == "tmpfs":
-		return PlaceOf(filepath.Join(l.Path(v.Name), subpath))
+		return PlaceOf(g, filepath.Join(l.Path(v.Name), subpath))
 	case !m.remote():
-		return PlaceOf(filepath.Join(m.source, subpath))
+		return PlaceOf(g, filepath.Join(m.source, subpath))
 	}
 
 	for dir := path.Join("/", m.export(), subpath); dir != "/"; dir = path.Dir(dir) {

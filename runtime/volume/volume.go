@@ -180,23 +180,23 @@ func empty(dir string) (bool, error) {
 }
 
 // Usage returns the total size of the volume's files in bytes, counting hard links once, as docker does. It returns -1
-// (unknown) for a network file system.
-func (l *Local) Usage(v *Volume) (size int64, err error) {
+// (unknown) for a network file system. It calls each for every file and directory.
+func (l *Local) Usage(v *Volume, each func()) (size int64, err error) {
 	if m, err := parse(v.Options); err == nil && m != nil && m.remote() {
 		return -1, nil
 	}
-	return l.sum(v.Name, func(st *syscall.Stat_t) int64 { return st.Size })
+	return l.sum(v.Name, each, func(st *syscall.Stat_t) int64 { return st.Size })
 }
 
-// Allocated returns the disk space of the volume's files in bytes. Holes take none.
-func (l *Local) Allocated(name string) (int64, error) {
-	return l.sum(name, func(st *syscall.Stat_t) int64 { return st.Blocks * 512 })
+// Allocated returns the disk space of the volume's files in bytes. Holes take none. each is as for Usage.
+func (l *Local) Allocated(name string, each func()) (int64, error) {
+	return l.sum(name, each, func(st *syscall.Stat_t) int64 { return st.Blocks * 512 })
 }
 
-func (l *Local) sum(name string, measure func(*syscall.Stat_t) int64) (size int64, err error) {
+func (l *Local) sum(name string, each func(), measure func(*syscall.Stat_t) int64) (size int64, err error) {
 	seen := map[inode]bool{}
 	err = filepath.WalkDir(l.Path(name), func(_ string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
+		if each(); err != nil || d.IsDir() {
 			return ignoreGone(err)
 		}
 

@@ -153,7 +153,7 @@ func TestLife(t *testing.T) {
 	}
 
 	write(t, filepath.Join(at, "d/x"), "123")
-	if n, err := l.Usage(&Volume{Name: "data"}); err != nil || n != 18 {
+	if n, err := l.Usage(&Volume{Name: "data"}, func() {}); err != nil || n != 18 {
 		t.Errorf("usage %d, %v", n, err)
 	}
 	if empty, err := l.Empty("data"); err != nil || empty {

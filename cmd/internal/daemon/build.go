@@ -166,7 +166,7 @@ func (d *daemon) buildHost(rt *ctrd.Runtime, fw *firewall.Firewall, ports *portm
 	if d.host, err = host.New(cfg); err != nil {
 		return err
 	}
-	d.onClose(func() error { d.host.Close(); return nil })
+	d.onClose(func() error { return d.await("background work", func() error { d.host.Close(); return nil }) })
 	return nil
 }
 

@@ -40,6 +40,10 @@ func Run(ctx context.Context, cfg config.Config, log *slog.Logger, reload func()
 	ctx, done := untilHalt(ctx)
 	defer done()
 
+	end := &deadline{log: log, exit: os.Exit}
+	defer end.lift()
+	defer context.AfterFunc(ctx, func() { end.allow(exitLimit) })()
+
 	syscall.Umask(0o022) // with a stricter one, only root could enter a container's root directory
 
 	lock, err := acquire(cfg)
@@ -47,6 +51,7 @@ func Run(ctx context.Context, cfg config.Config, log *slog.Logger, reload func()
 		return err
 	}
 	defer func() { err = errors.Join(err, lock.release()) }()
+	defer forgetHalt(cfg.ExecRoot)
 
 	if err := rememberSysctls(cfg.ExecRoot); err != nil {
 		return err
@@ -84,8 +89,14 @@ func Run(ctx context.Context, cfg config.Config, log *slog.Logger, reload func()
 		return err
 	}
 
+	limit := d.host.Engine.HaltTime() + haltMargin
+	end.allow(limit)
+	if err := noteHalt(cfg.ExecRoot, limit); err != nil {
+		log.Warn("tell --halt how long to wait", "err", err)
+	}
+
 	// The sender of the signal retries the containers that fail to stop.
-	if err := d.host.Engine.Halt(context.WithoutCancel(ctx)); err != nil {
+	if err := d.host.Engine.Halt(context.WithoutCancel(ctx), false); err != nil {
 		log.Error("end all containers", "err", err)
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"syscall"
 	"time"
 
@@ -45,7 +46,15 @@ func halt(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 		return nil // no daemon since boot
 	}
 
-	lock, err := takeOver(ctx, cfg)
+	end := &deadline{log: log, exit: os.Exit}
+	defer end.lift()
+	allow := func(limit time.Duration) { // a little longer than the daemon, whose own end leaves the rest to this process
+		end.allow(limit + stepLimit)
+		notify(log, fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", (limit+2*stepLimit).Microseconds()))
+	}
+
+	allow(exitLimit)
+	lock, tried, err := takeOver(ctx, cfg, allow)
 	if err != nil {
 		return err
 	}
@@ -55,33 +64,63 @@ func halt(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 		return nil
 	}
 
+	allow(exitLimit)
 	d := &daemon{cfg: cfg, log: log, halting: true}
 	d.live.Store(new(live(cfg)))
-	err = d.build(ctx)
-	if err == nil {
-		err = d.host.Engine.Halt(ctx)
+	if err = d.build(ctx); err == nil {
+		if tried { // they have had their time
+			allow(haltMargin)
+		} else {
+			allow(d.host.Engine.HaltTime() + haltMargin)
+		}
+		err = d.host.Engine.Halt(ctx, tried)
 	}
 	return errors.Join(err, d.close())
 }
 
-// takeOver asks the daemon that owns the directories to halt, and returns its lock once it has.
-func takeOver(ctx context.Context, cfg config.Config) (*dirLock, error) {
+// takeOver asks the daemon that owns the directories to halt, and returns its lock once it has. It passes on the time that the daemon
+// asks for, and reports whether that has got as far as its containers.
+func takeOver(ctx context.Context, cfg config.Config, allow func(time.Duration)) (lock *dirLock, tried bool, err error) {
 	for asked := 0; ; {
-		lock, err := acquire(cfg)
-		var other *ownedError
-		if !errors.As(err, &other) {
-			return lock, err
+		f, err := lockFile(filepath.Join(cfg.ExecRoot, lockName)) // first, because the data root may hang
+		if err == nil {
+			_ = f.Close()
+			lock, err = acquire(cfg)
+		}
+		other, owned := errors.AsType[*ownedError](err)
+		if !owned {
+			return lock, tried, err
 		}
 
 		if other.pid > 0 && other.pid != asked {
 			if err := syscall.Kill(other.pid, syscall.SIGPWR); err != nil && !errors.Is(err, syscall.ESRCH) {
-				return nil, fmt.Errorf("ask the daemon, pid %d, to end its containers: %w", other.pid, err)
+				return nil, tried, fmt.Errorf("ask the daemon, pid %d, to end its containers: %w", other.pid, err)
 			}
 			asked = other.pid
 		}
+		if limit, noted := notedHalt(cfg.ExecRoot, other.pid); noted && !tried {
+			allow(limit)
+			tried = true
+		}
 
 		if !pace.Sleep(ctx, 20*time.Millisecond) {
-			return nil, ctx.Err()
+			return nil, tried, ctx.Err()
 		}
 	}
 }
+
+// haltNote is the file in the exec root in which a halting daemon has its pid, and how long it may take.
+const haltNote = "halt"
+
+func noteHalt(execRoot string, limit time.Duration) error {
+	return os.WriteFile(filepath.Join(execRoot, haltNote), fmt.Appendf(nil, "%d %d\n", os.Getpid(), limit/time.Second), 0o600)
+}
+
+func notedHalt(execRoot string, daemon int) (limit time.Duration, noted bool) {
+	text, _ := os.ReadFile(filepath.Join(execRoot, haltNote)) // there is none until the daemon gets to its containers
+	var pid, seconds int
+	_, err := fmt.Sscanf(string(text), "%d %d\n", &pid, &seconds)
+	return time.Duration(seconds) * time.Second, err == nil && pid == daemon
+}
+
+func forgetHalt(execRoot string) { _ = os.Remove(filepath.Join(execRoot, haltNote)) }

@@ -62,7 +62,8 @@ func startHaltUnit(ctx context.Context, name, dataRoot string) error {
 	cmd := exec.CommandContext(ctx, "systemd-run", "--quiet", "--no-block", "--collect", "--remain-after-exit", "--unit="+name,
 		"--description=containers of minictl, which end before the host's network does",
 		"--property=After="+neededToTheEnd+" "+ownUnit(string(cgroups)), "--property=RequiresMountsFor="+dataRoot,
-		"--property=TimeoutStopSec=infinity", "--property=ExecStop="+stop, "true")
+		"--property=TimeoutStopSec=90", "--property=NotifyAccess=exec", // --halt asks for more time if containers need it
+		"--property=ExecStop="+stop, "true")
 	if text, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("systemd-run: %w: %s", err, strings.TrimSpace(string(text)))
 	}

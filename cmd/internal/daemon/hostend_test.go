@@ -50,6 +50,8 @@ func TestHaltUnit(t *testing.T) {
 	for _, want := range []string{
 		`--unit=minictl-containers-run-my\x2dminictl.service`,
 		`--property=RequiresMountsFor=/srv/my`,
+		`--property=TimeoutStopSec=90`,
+		`--property=NotifyAccess=exec`,
 		`--property=ExecStop="` + os.Args[0] + `" "daemon" "--data-root" "/srv/my \"$$data\"" --halt`,
 	} {
 		if !strings.Contains("\n"+string(got), "\n"+want+"\n") {

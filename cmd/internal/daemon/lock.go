@@ -12,6 +12,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/config"
 )
 
+// lockName is the file in each directory that is locked, and holds the pid of its owner.
+const lockName = "daemon.lock"
+
 // dirLock keeps a second daemon out of the same directories. The kernel releases it when the process ends.
 type dirLock struct{ files []*os.File }
 
@@ -24,7 +27,7 @@ func acquire(cfg config.Config) (*dirLock, error) {
 		if err := os.MkdirAll(dir, 0o711); err != nil {
 			return nil, errors.Join(fmt.Errorf("make the daemon's folder: %w", err), l.release())
 		}
-		f, err := lockFile(filepath.Join(dir, "daemon.lock"))
+		f, err := lockFile(filepath.Join(dir, lockName))
 		if err != nil {
 			return nil, errors.Join(err, l.release())
 		}

@@ -109,7 +109,8 @@ func (d *daemon) serve(ctx context.Context) error {
 		notify(d.log, sd.SdNotifyStopping)
 	})
 
-	err = g.Wait()
+	<-gctx.Done()
+	err = d.await("commands and tasks", g.Wait)
 	if halting(ctx) {
 		d.log.Info("ending all containers; they come back as their restart policies say")
 	} else {

@@ -110,6 +110,7 @@ func (h *Host) Restore(ctx context.Context) error {
 	h.background.Loop(h.Repairer.Run)
 	h.background.Loop(h.Repairer.ShareConnections)
 	h.background.Loop(h.Names.Run)
+	h.background.Loop(h.cfg.Volumes.Watch)
 	h.background.Loop(func(ctx context.Context) { h.Vet.Run(ctx, h.DataPath.RecordsChanged) })
 	h.background.Loop(func(ctx context.Context) {
 		h.Directory.Follow(ctx, h.log("directory"), h.cfg.Replica.Steady(), h.Backends.UpdateNetworks)

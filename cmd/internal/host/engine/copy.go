@@ -30,7 +30,7 @@ func (e *Engine) ContainerStatPath(ctx context.Context, ref, path string) (mobyc
 		return mobycontainer.PathStat{}, err
 	}
 	var out mobycontainer.PathStat
-	err = e.files(ctx, c, func(root *tree.Root) (err error) {
+	err = e.files(ctx, c, path, func(root *tree.Root) (err error) {
 		out, err = statPath(root, ref, path)
 		return err
 	})
@@ -64,7 +64,7 @@ func (e *Engine) ContainerArchive(ctx context.Context, ref, path string, begin f
 	}
 
 	clean := tree.Clean(path)
-	err = e.files(ctx, c, func(root *tree.Root) error {
+	err = e.files(ctx, c, path, func(root *tree.Root) error {
 		st, err := statPath(root, ref, path)
 		if err != nil {
 			return err
@@ -98,7 +98,7 @@ func (e *Engine) ContainerExtract(ctx context.Context, ref, path string, o api.E
 		}
 	}
 
-	err = e.files(ctx, c, func(root *tree.Root) error {
+	err = e.files(ctx, c, path, func(root *tree.Root) error {
 		// The trailing slash follows a final symlink: the archive goes into the directory that it points to.
 		if _, err := root.Stat(tree.Clean(path + "/")); err != nil {
 			if errors.Is(err, unix.ENOTDIR) {
@@ -135,8 +135,17 @@ func (e *Engine) owner(ctx context.Context, c *inventory.Container) (*tree.Owner
 }
 
 // files calls fn with a container's root: the process's view if it is running, else its layer with its mounts.
-// A stopped container cannot be started meanwhile.
-func (e *Engine) files(ctx context.Context, c *inventory.Container, fn func(*tree.Root) error) error {
+// A stopped container cannot be started meanwhile. fn works on path, so the mounts above and below that must answer.
+func (e *Engine) files(ctx context.Context, c *inventory.Container, path string, fn func(*tree.Root) error) error {
+	within := func(inner, outer string) bool { return outer == "/" || strings.HasPrefix(inner+"/", outer+"/") }
+	path = filepath.Join("/", path)
+	apart := func(m container.Mount) bool {
+		return c.Status().Running() && !within(path, m.Target) && !within(m.Target, path)
+	}
+	if err := e.cfg.Volumes.Reach(slices.DeleteFunc(slices.Clone(c.Spec().Mounts), apart)...); err != nil {
+		return err
+	}
+
 	if st := c.Status(); st.Running() {
 		err := e.cfg.Files.ProcessFiles(c.ID, st.Pid, fn)
 		if !errdefs.IsUnavailable(err) {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -11,34 +13,64 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 )
 
-// Halt stops all containers in parallel because the host is shutting down, each with its own signal and timeout.
-// Their restart policies bring them back with the next daemon. Nothing starts afterwards; the API must be closed already.
-func (e *Engine) Halt(ctx context.Context) error {
+const (
+	// longestHalt replaces a stop timeout of for ever in a halt.
+	longestHalt = 10 * time.Minute
+	// haltStep is how long a halt waits for a step in progress, such as a start.
+	haltStep = 15 * time.Second
+)
+
+// Halt stops all containers in parallel because the host is shutting down, each with its own signal and timeout. In a hurry none gets
+// more than the default timeout. Their restart policies bring them back with the next daemon. The API must be closed already.
+func (e *Engine) Halt(ctx context.Context, hurry bool) error {
 	e.halting.Store(true)
 
-	var g errgroup.Group
-	for _, c := range e.cfg.Containers.All() {
-		g.Go(func() error {
-			c.Op.Lock() // wait for a start in progress
-			running := c.Status().Running()
-			c.Op.Unlock()
-
-			if !running {
-				return nil
+	all := e.cfg.Containers.All()
+	errs := make([]error, len(all))
+	var wg sync.WaitGroup
+	for i, c := range all {
+		wait := haltWait(c)
+		if hurry {
+			wait = min(wait, stopTimeout)
+		}
+		wg.Go(func() {
+			if c.AwaitOp(haltStep) == nil {
+				c.Op.Unlock()
 			}
-			if err := e.stop(ctx, c, "", nil); err != nil {
-				return fmt.Errorf("end container %s: %w", c.ID[:12], err)
+			if !c.Status().Running() {
+				return
 			}
-			return nil
+			if err := e.stop(ctx, c, "", new(int(wait/time.Second))); err != nil {
+				errs[i] = fmt.Errorf("end container %s: %w", c.Spec().Name, err)
+			}
 		})
 	}
-	return g.Wait()
+	wg.Wait()
+	return errors.Join(errs...)
+}
+
+func haltWait(c *inventory.Container) time.Duration {
+	if wait := stopWait(c); wait >= 0 {
+		return wait
+	}
+	return longestHalt
+}
+
+// HaltTime returns the longest stop timeout that Halt may wait for.
+func (e *Engine) HaltTime() (longest time.Duration) {
+	for _, c := range e.cfg.Containers.All() {
+		if c.Status().Active() {
+			longest = max(longest, haltWait(c))
+		}
+	}
+	return longest
 }
 
 // stoppedByUser disables a container's restart policy, unless the host is shutting down.
 func (e *Engine) stoppedByUser(c *inventory.Container) {
 	if e.halting.Load() {
-		c.Update(func(s *state.Status) { s.Interrupted = true })
+		c.Edit(func(s *state.Status) { s.Interrupted = true })
+		e.cfg.Background.Go(c.Checkpoint) // the signal must not wait for a data root that hangs
 	} else {
 		c.Update(func(s *state.Status) { s.ManuallyStopped = true })
 	}

@@ -1,17 +1,11 @@
 package engine
 
 import (
-	"errors"
-	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	mobycontainer "github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
-	"github.com/moby/sys/mountinfo"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -34,8 +28,8 @@ func (e *Engine) resolveMounts(s *container.Spec) error {
 		if err := m.CheckDataRoot(e.cfg.Root); err != nil {
 			return err
 		}
-		if m := e.standIn(m); m.Type == mount.TypeBind && !m.Create {
-			if err := missingSource(m); err != nil {
+		if m := e.standIn(m); m.Type == mount.TypeBind {
+			if err := e.cfg.Volumes.CheckBind(m); err != nil {
 				return err
 			}
 		}
@@ -94,7 +88,7 @@ func (e *Engine) userMounts(s *container.Spec) ([]specs.Mount, error) {
 		case m.Type == mount.TypeVolume:
 			source = e.cfg.Volumes.Path(m.Name)
 		default:
-			err = e.prepareBind(&m)
+			m, err = e.cfg.Volumes.PrepareBind(m, e.cfg.Root, e.cfg.ExecRoot)
 		}
 		if err != nil {
 			return nil, err
@@ -138,75 +132,4 @@ func (e *Engine) mountPoints(s *container.Spec) []mobycontainer.MountPoint {
 		}
 	}
 	return out
-}
-
-// prepareBind creates a missing source directory for -v, as docker does, and refuses it for --mount.
-func (e *Engine) prepareBind(b *container.Mount) error {
-	if b.Create {
-		if err := makeSource(b.Source); err != nil {
-			return fmt.Errorf("bind %s: %w", b.Source, err)
-		}
-	} else if err := missingSource(*b); err != nil {
-		return err
-	}
-
-	err := checkPropagation(*b)
-	if err != nil && b.Propagation == "rslave" && b.Overlaps(e.cfg.Root, e.cfg.ExecRoot) {
-		b.Propagation, err = "rprivate", nil // the host shares no mounts, and the user asked for no propagation
-	}
-	return err
-}
-
-// makeSource creates a directory if the path does not exist.
-func makeSource(path string) error {
-	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return os.MkdirAll(path, 0o755)
-}
-
-// missingSource refuses a bind whose source does not exist.
-func missingSource(b container.Mount) error {
-	_, err := os.Stat(b.Source)
-	if errors.Is(err, fs.ErrNotExist) {
-		return apierror.Invalid("invalid mount config for type \"bind\": bind source path does not exist: %s", b.Source)
-	}
-	if err != nil {
-		return apierror.Invalid("invalid mount config for type \"bind\": %v", err)
-	}
-	return nil
-}
-
-// checkPropagation refuses a propagation that the kernel would silently ignore, because the source's mount is not shared.
-func checkPropagation(b container.Mount) error {
-	shared, slave := strings.HasSuffix(b.Propagation, "shared"), strings.HasSuffix(b.Propagation, "slave")
-	if !shared && !slave {
-		return nil
-	}
-
-	source, err := filepath.EvalSymlinks(b.Source)
-	if err != nil {
-		return fmt.Errorf("bind %s: %w", b.Source, err)
-	}
-
-	all, err := mountinfo.GetMounts(mountinfo.ParentsFilter(source))
-	if err != nil {
-		return fmt.Errorf("bind %s: %w", b.Source, err)
-	}
-
-	var on *mountinfo.Info // the innermost
-	for _, m := range all {
-		if on == nil || len(m.Mountpoint) >= len(on.Mountpoint) {
-			on = m
-		}
-	}
-
-	switch {
-	case on == nil || strings.Contains(on.Optional, "shared:"):
-	case shared:
-		return apierror.Invalid("path %s is mounted on %s but it is not a shared mount", b.Source, on.Mountpoint)
-	case !strings.Contains(on.Optional, "master:"):
-		return apierror.Invalid("path %s is mounted on %s but it is not a shared or slave mount", b.Source, on.Mountpoint)
-	}
-	return nil
 }

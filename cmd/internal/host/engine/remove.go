@@ -27,14 +27,19 @@ func (e *Engine) ContainerRemove(ctx context.Context, ref string, force, volumes
 			return apierror.Conflict("cannot remove container %q: container is %s: stop the container before removing or force remove",
 				"/"+c.Spec().Name, st.State)
 		}
-		if !e.cancelRestart(c) && c.Status().Running() {
+		if _, err := e.cancelRestart(c); err != nil {
+			return err
+		}
+		if c.Status().Running() {
 			if err := e.kill(ctx, c); err != nil {
 				return err
 			}
 		}
 	}
 
-	c.Op.Lock()
+	if err := c.AwaitOp(stepTimeout); err != nil {
+		return err
+	}
 	defer c.Op.Unlock()
 
 	if c.Removed() {

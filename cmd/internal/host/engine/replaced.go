@@ -26,6 +26,10 @@ func (e *Engine) ContainerReplaced(_ context.Context, ref string) (sources []str
 				continue
 			}
 
+			if e.cfg.Volumes.Reach(m) != nil {
+				continue // nobody can tell
+			}
+
 			now, err := os.Stat(e.standIn(m).Source)
 			if errors.Is(err, fs.ErrNotExist) || err == nil && root.Differs(m.Target, now) {
 				sources = append(sources, m.Source)

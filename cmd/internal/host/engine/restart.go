@@ -71,19 +71,22 @@ func (e *Engine) startAgain(ctx context.Context, c *inventory.Container) {
 }
 
 // cancelRestart cancels a pending restart because the user stops the container, and reports whether there was one.
-func (e *Engine) cancelRestart(c *inventory.Container) bool {
+func (e *Engine) cancelRestart(c *inventory.Container) (bool, error) {
 	if e.halting.Load() {
-		return false // the next daemon starts it
+		return false, nil // the next daemon starts it
 	}
-	c.Op.Lock()
+	if err := c.AwaitOp(stepTimeout); err != nil {
+		return false, err
+	}
 	defer c.Op.Unlock()
+
 	if c.Removed() || c.Status().State != mobycontainer.StateRestarting {
-		return false
+		return false, nil
 	}
 	c.Backoff.Cancel()
 	c.Update(func(s *state.Status) { s.State, s.ManuallyStopped = mobycontainer.StateExited, true })
 	c.Exited()
-	return true
+	return true, nil
 }
 
 // StartAtBoot enables restart policies, and starts the containers that they want running. It follows Restore.

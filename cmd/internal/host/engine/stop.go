@@ -27,14 +27,17 @@ const killTimeout = 10 * time.Second
 // clearTimeout is how much longer the cleanup may take: unmounting an overlay waits for all pending writes to the disk.
 const clearTimeout = time.Minute
 
+// stepTimeout is how long stop, kill and rm wait for another command on the same container.
+const stepTimeout = time.Minute
+
 // ContainerStop sends the stop signal, and kills the container if it does not exit in time.
 func (e *Engine) ContainerStop(ctx context.Context, ref, sig string, timeout *int) error {
 	c, err := e.cfg.Containers.Find(ref)
 	if err != nil {
 		return err
 	}
-	if e.cancelRestart(c) {
-		return nil
+	if cancelled, err := e.cancelRestart(c); cancelled || err != nil {
+		return err
 	}
 	if !c.Status().Running() {
 		return errdefs.ErrNotModified.WithMessage("Container already stopped")
@@ -56,10 +59,7 @@ func (e *Engine) stop(ctx context.Context, c *inventory.Container, sig string, t
 		}
 	}
 
-	wait := stopTimeout
-	if spec.Config.StopTimeout != nil {
-		wait = time.Duration(*spec.Config.StopTimeout) * time.Second
-	}
+	wait := stopWait(c)
 	if timeout != nil {
 		wait = time.Duration(*timeout) * time.Second
 	}
@@ -70,8 +70,7 @@ func (e *Engine) stop(ctx context.Context, c *inventory.Container, sig string, t
 	if err := errors.Join(failpoint.Step("stop"), e.signal(ctx, c, s)); err != nil {
 		return err
 	}
-	// The container may have just exited by itself, and be waiting to restart.
-	defer e.cancelRestart(c)
+	defer e.stayDown(c)
 
 	var limit <-chan time.Time
 	if wait >= 0 { // negative: for ever
@@ -84,13 +83,31 @@ func (e *Engine) stop(ctx context.Context, c *inventory.Container, sig string, t
 	return e.kill(ctx, c)
 }
 
+// stopWait returns the time that a container gets between its stop signal and SIGKILL. A negative one is for ever.
+func stopWait(c *inventory.Container) time.Duration {
+	if seconds := c.Spec().Config.StopTimeout; seconds != nil {
+		return time.Duration(*seconds) * time.Second
+	}
+	return stopTimeout
+}
+
+// stayDown cancels the restart of a container that exited by itself just before it was signalled.
+func (e *Engine) stayDown(c *inventory.Container) {
+	if c.Status().State != mobycontainer.StateRestarting {
+		return
+	}
+	if _, err := e.cancelRestart(c); err != nil {
+		e.cfg.Log.Error("cancel a restart", "container", c.ID, "err", err)
+	}
+}
+
 // kill ends the process and waits until that is cleaned up.
 func (e *Engine) kill(ctx context.Context, c *inventory.Container) error {
 	e.stoppedByUser(c)
 	if err := errors.Join(failpoint.Step("kill"), e.signal(ctx, c, syscall.SIGKILL)); err != nil {
 		return err
 	}
-	defer e.cancelRestart(c) // see stop
+	defer e.stayDown(c)
 
 	task := c.Task()
 	ended, err := c.WaitGone(ctx, time.After(killTimeout))
@@ -99,7 +116,8 @@ func (e *Engine) kill(ctx context.Context, c *inventory.Container) error {
 	}
 
 	if task == nil || !task.Exited() {
-		return fmt.Errorf("container %s did not end within %s of SIGKILL: its process hangs in the kernel", c.ID[:12], killTimeout)
+		return fmt.Errorf("container %s did not end within %s of SIGKILL: its process hangs in the kernel, and ends when its disk or "+
+			"file server answers; minictl info names those that do not", c.ID[:12], killTimeout)
 	}
 	if ended, err = c.WaitGone(ctx, time.After(clearTimeout)); ended || err != nil {
 		return err
@@ -114,6 +132,9 @@ func (e *Engine) signal(ctx context.Context, c *inventory.Container, s syscall.S
 	if task == nil {
 		return nil
 	}
+
+	ctx, cancel := context.WithTimeout(ctx, killTimeout) // the shim may hang
+	defer cancel()
 	if err := task.Kill(ctx, s, false); err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("cannot kill container: %s: %w", c.ID[:12], err)
 	}
@@ -146,8 +167,8 @@ func (e *Engine) ContainerKill(ctx context.Context, ref, sig string) error {
 		}
 	}
 
-	if e.cancelRestart(c) {
-		return nil
+	if cancelled, err := e.cancelRestart(c); cancelled || err != nil {
+		return err
 	}
 	if !c.Status().Running() {
 		return apierror.Conflict("cannot kill container: %s: container %s is not running", ref, c.ID)
@@ -171,7 +192,10 @@ func (e *Engine) ContainerRestart(ctx context.Context, ref, sig string, timeout 
 	}
 	defer c.BeginRestart()()
 
-	if !e.cancelRestart(c) && c.Status().Running() {
+	if _, err := e.cancelRestart(c); err != nil {
+		return err
+	}
+	if c.Status().Running() {
 		if err := e.stop(ctx, c, sig, timeout); err != nil {
 			return err
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/balance"
 	"github.com/minictl/minictl/netdriver/firewall"
@@ -71,6 +72,7 @@ func New(t *testing.T, st store.Store, name string) *Host {
 			Live:       func() config.Live { return h.Live },
 			Events:     eventlog.New(),
 			State:      db,
+			Volumes:    volumes.New(volumes.Config{Log: log, Events: eventlog.New(), State: db, Dir: filepath.Join(dir, "volumes")}),
 			View:       h.Cluster,
 			Replica:    h.Cluster,
 			Records:    h.Cluster,

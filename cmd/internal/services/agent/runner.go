@@ -262,6 +262,7 @@ func (r *runner) fail(ctx context.Context, t *object.Task, o observed, during ac
 	}
 	if during == stop {
 		r.a.log.Error("stop a task", "task", r.id, "service", t.Name, "err", err)
+		r.reportWait(apierror.Sentence(err))
 		pace.Sleep(ctx, stopRetry)
 		return
 	}

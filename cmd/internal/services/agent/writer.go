@@ -12,6 +12,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/services/bind"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/hang"
 	"github.com/minictl/minictl/runtime/pace"
 	"github.com/minictl/minictl/runtime/volume"
 )
@@ -41,25 +42,35 @@ func (r *runner) startOnStorage(ctx context.Context, t *object.Task) error {
 	}
 }
 
-// awaitDisks waits while the disk of one of t's volumes is not mounted. After a boot the leader may not know that yet, and a failure
-// would count against the restart policy.
+// awaitDisks waits while the disk of one of t's volumes is not mounted or hangs. After a boot the leader may not know that yet, and a
+// failure would count against the restart policy.
 func (r *runner) awaitDisks(ctx context.Context, t *object.Task) error {
 	defer r.reportWait("")
 	names := slices.Sorted(maps.Keys(t.Volumes))
 	for {
-		i := slices.IndexFunc(names, func(name string) bool {
-			c, err := r.a.cfg.Volumes.Copy(name)
-			return err == nil && c.Unmounted
-		})
-		if i < 0 {
+		why := r.a.absentDisk(names)
+		if why == "" {
 			return nil
 		}
 
-		r.reportWait(fmt.Sprintf("the disk of volume %s is not mounted on this host; mount it, and the replica starts", names[i]))
+		r.reportWait(why)
 		if !pace.Sleep(ctx, compareEvery) {
 			return ctx.Err()
 		}
 	}
+}
+
+// absentDisk says what the first of some volumes waits for, or returns "" if all are there.
+func (a *Agent) absentDisk(names []string) string {
+	for _, name := range names {
+		switch c, err := a.cfg.Volumes.Copy(name); {
+		case hang.Is(err):
+			return fmt.Sprintf("%v, and the replica starts", err)
+		case err == nil && c.Unmounted:
+			return fmt.Sprintf("the disk of volume %s is not mounted on this host; mount it, and the replica starts", name)
+		}
+	}
+	return ""
 }
 
 // leaving reports whether a writer has been told to stop, or is about to be.

@@ -15,7 +15,7 @@ import (
 type Container struct {
 	ID string
 	// Op serialises life-cycle steps: create, start, the cleanup after an exit, a change of networks, removal.
-	Op sync.Mutex
+	Op Lock
 	// Draining is the service that the container is being withdrawn from, or nil.
 	Draining atomic.Pointer[state.Service]
 	Backoff  Backoff

@@ -14,6 +14,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/filters"
 	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/runtime/hang"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -111,7 +112,7 @@ func (v *Volumes) VolumeUsage(context.Context) ([]mobyvolume.Volume, error) {
 	out := []mobyvolume.Volume{}
 	for _, e := range v.all() {
 		view := v.view(e)
-		size, err := v.local.Usage(e.record())
+		size, err := v.usage(e)
 		if err != nil {
 			v.cfg.Log.Warn("measure a volume", "volume", e.Name, "err", err)
 			size = -1 // unknown
@@ -161,7 +162,7 @@ func (v *Volumes) VolumePrune(ctx context.Context, f filters.Set) (mobyvolume.Pr
 			continue
 		}
 
-		size, err := v.local.Usage(e.record())
+		size, err := v.usage(e)
 		if err != nil {
 			v.cfg.Log.Warn("measure a volume", "volume", e.Name, "err", err)
 		}
@@ -172,8 +173,8 @@ func (v *Volumes) VolumePrune(ctx context.Context, f filters.Set) (mobyvolume.Pr
 			continue
 		}
 
-		if err := v.VolumeRemove(ctx, e.Name, true); errdefs.IsConflict(err) {
-			continue // a container started using it
+		if err := v.VolumeRemove(ctx, e.Name, true); errdefs.IsConflict(err) || hang.Is(err) {
+			continue // a container started using it, or it has to wait for the next prune
 		} else if err != nil {
 			return r, err
 		}

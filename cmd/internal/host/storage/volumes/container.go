@@ -123,8 +123,13 @@ func (v *Volumes) fillable(name string) bool {
 	if e == nil || !e.record().Fillable() {
 		return false
 	}
-	empty, err := v.local.Empty(name)
-	return err != nil || empty || len(e.record().Options) > 0 // a volume with options must be mounted to find out
+	if len(e.record().Options) > 0 {
+		return true // it must be mounted to find out
+	}
+
+	var empty bool
+	err := v.guard.Do(v.Path(name), func() (err error) { empty, err = v.local.Empty(name); return err })
+	return err != nil || empty
 }
 
 func (v *Volumes) fill(ctx context.Context, root string, m container.Mount) error {
@@ -132,6 +137,10 @@ func (v *Volumes) fill(ctx context.Context, root string, m container.Mount) erro
 	if e == nil {
 		return notFound(m.Name)
 	}
+	if err := v.reach(e); err != nil {
+		return err
+	}
+
 	e.op.Lock()
 	defer e.op.Unlock()
 	if v.admit(e, false) != nil {

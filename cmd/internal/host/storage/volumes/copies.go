@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -25,13 +26,7 @@ func (v *Volumes) survey() {
 	var looks []<-chan struct{}
 	for _, e := range v.all() {
 		if watched(e.record()) {
-			looks = append(looks, e.lookout.look(func() sight {
-				r := v.look(e)
-				if r.Inherited() && !r.Unmounted && r.Fillable() { // nothing is written to a read-only device
-					v.adopt(e)
-				}
-				return sight{r.Substitute, r.Unmounted}
-			}))
+			looks = append(looks, e.lookout.look(func() sight { return v.see(e) }))
 		}
 	}
 
@@ -40,13 +35,34 @@ func (v *Volumes) survey() {
 	}
 }
 
+// see returns what is in the place of a volume's data, or what was last there if that does not answer.
+func (v *Volumes) see(e *entry) sight {
+	last := e.lookout.last.Load()
+	if last != nil && *last == (sight{}) && v.guard.Served(cmp.Or(e.record().Device(), v.Path(e.Name))) {
+		return *last // it is still mounted, and each question to a server takes a process
+	}
+
+	r, err := v.look(e)
+	switch {
+	case err != nil:
+		return *cmp.Or(last, &sight{})
+	case r.Inherited() && !r.Unmounted && r.Fillable(): // nothing is written to a read-only device
+		v.adopt(e)
+	}
+	return sight{r.Substitute, r.Unmounted}
+}
+
 // look checks whether a volume's data is there. That may wait for a disk, so no lock must be held.
-func (v *Volumes) look(e *entry) volume.Volume {
+func (v *Volumes) look(e *entry) (volume.Volume, error) {
+	if err := v.reach(e); err != nil {
+		return volume.Volume{}, err
+	}
+
 	r := v.local.Look(*e.record(), v.isMounted(e))
 	if r.Unmounted || r.Substitute != "" { // the last container may just have ended
 		r = v.local.Look(*e.record(), v.isMounted(e))
 	}
-	return r
+	return r, nil
 }
 
 func (v *Volumes) recorded() []volume.Copy {
@@ -77,13 +93,13 @@ func (v *Volumes) recorded() []volume.Copy {
 	return out
 }
 
-// Copy returns one volume, which may be anonymous. It waits for its disk.
+// Copy returns one volume, which may be anonymous. It waits for its disk, and returns a *hang.Error if that does not answer.
 func (v *Volumes) Copy(name string) (volume.Copy, error) {
 	e := v.find(name)
 	if e == nil {
 		return volume.Copy{}, notFound(name)
 	}
 
-	r := v.look(e)
-	return r.Copy(), nil
+	r, err := v.look(e)
+	return r.Copy(), err
 }

@@ -67,7 +67,7 @@ func unresolved(r *volume.Volume) error {
 func (d *Departure) Record() volume.Volume { return d.e.essence() }
 
 // Size returns the disk space that the volume takes, in bytes.
-func (d *Departure) Size() (int64, error) { return d.v.local.Allocated(d.e.Name) }
+func (d *Departure) Size() (int64, error) { return d.v.allocated(d.e.Name) }
 
 // Freeze refuses all further mounts until Close, and reports whether the last one has ended. Exports may go on.
 func (d *Departure) Freeze() (idle bool) {

@@ -41,7 +41,7 @@ func (v *Volumes) label(e *entry, service, target string, crashed bool) {
 	}
 
 	v.cfg.Log.Warn("keep a task's anonymous volume for its data", "volume", e.Name, "service", service, "path", target)
-	size, _ := v.local.Allocated(e.Name) // as far as it can be read
+	size, _ := v.allocated(e.Name) // as far as it can be read
 
 	err := v.update(e, func(r *volume.Volume) {
 		labels := map[string]string{api.LabelKeptService: service, api.LabelKeptPath: target, api.LabelKeptSize: strconv.FormatInt(size, 10)}
@@ -82,8 +82,8 @@ func (v *Volumes) crashes(service, target string) (n int) {
 	return n
 }
 
-// Warnings says if kept volumes take much space.
-func (v *Volumes) Warnings() []string {
+// keptWarnings says if kept volumes take much space.
+func (v *Volumes) keptWarnings() []string {
 	var total int64
 	for _, labels := range v.kept() {
 		size, _ := strconv.ParseInt(labels[api.LabelKeptSize], 10, 64)
@@ -100,5 +100,5 @@ func (v *Volumes) Warnings() []string {
 // AnonymousData reports whether a volume is anonymous, and has files that do not come from an image.
 func (v *Volumes) AnonymousData(name string) bool {
 	e := v.find(name)
-	return e != nil && e.record().Anonymous() && len(e.record().Options) == 0 && v.local.HoldsData(name)
+	return e != nil && e.record().Anonymous() && len(e.record().Options) == 0 && v.holdsData(name)
 }

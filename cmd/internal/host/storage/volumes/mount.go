@@ -18,6 +18,9 @@ func (v *Volumes) Mount(s *container.Spec) error {
 		if e == nil {
 			return fmt.Errorf("mount volume %s at %s: its record is gone: %w", m.Name, m.Target, errdefs.ErrInternal)
 		}
+		if err := v.reach(e); err != nil {
+			return err
+		}
 		if v.required(s.ID, m.Name) == "" {
 			v.local.Renew(e.record())
 		}
@@ -57,12 +60,16 @@ func (v *Volumes) borrow(name string, readOnly bool) (done func(), err error) {
 	if e == nil {
 		return nil, notFound(name)
 	}
+	if err := v.reach(e); err != nil {
+		return nil, err
+	}
 	if err := v.mount(e, borrower, readOnly); err != nil {
 		return nil, err
 	}
 	return func() { v.unmount(e, borrower) }, nil
 }
 
+// mount mounts a volume that has just been reached.
 func (v *Volumes) mount(e *entry, container string, readOnly bool) error {
 	e.op.Lock()
 	defer e.op.Unlock()
@@ -123,7 +130,7 @@ func (v *Volumes) unmountUnused(e *entry) error {
 	if v.isMounted(e) {
 		return nil
 	}
-	return v.local.Unmount(e.record())
+	return v.detach(e)
 }
 
 func (v *Volumes) isMounted(e *entry) bool {

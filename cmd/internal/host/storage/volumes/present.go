@@ -26,7 +26,7 @@ func (v *Volumes) checkPresent(e *entry) error {
 
 // attach mounts a volume, provided that its data is there and has the identity id, if one is given. e.op must be held.
 func (v *Volumes) attach(e *entry, id string) error {
-	if err := v.local.Mount(e.record()); err != nil {
+	if err := v.mountOptions(e); err != nil {
 		return err
 	}
 	if err := v.recognise(e, id); err != nil {
@@ -59,7 +59,9 @@ func (v *Volumes) mark(e *entry) error {
 		return nil
 	}
 
-	mark, system, err := volume.Mark(v.Path(e.Name))
+	var mark, system string
+	dir := v.Path(e.Name)
+	err := v.guard.Run(dir, slowLimit, func(func()) (err error) { mark, system, err = volume.Mark(dir); return err })
 	if err != nil || mark == "" {
 		return err
 	}

@@ -1,7 +1,6 @@
 package volumes
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/moby/moby/api/types/events"
@@ -59,7 +58,7 @@ func (r *Reading) Record() volume.Volume {
 }
 
 // Size returns the disk space that the volume takes, in bytes.
-func (r *Reading) Size() (int64, error) { return r.v.local.Allocated(r.e.Name) }
+func (r *Reading) Size() (int64, error) { return r.v.allocated(r.e.Name) }
 
 // Close ends the reading.
 func (r *Reading) Close() {
@@ -69,14 +68,14 @@ func (r *Reading) Close() {
 
 // Writers returns the running containers that can write to some volumes' storage, by whatever name or path. They are sorted.
 func (v *Volumes) Writers(all []*Reading) (ids []string) {
-	v.mu.Lock()
-	runs := maps.Clone(v.runs)
-	v.mu.Unlock()
+	var places []volume.Place
+	for _, read := range all {
+		places = append(places, v.local.Place(&v.guard, read.was, ""))
+	}
 
-	for id, r := range runs {
+	for id, r := range v.running() {
 		if slices.ContainsFunc(writable(&r.spec), func(m container.Mount) bool {
-			theirs := v.place(m)
-			return slices.ContainsFunc(all, func(read *Reading) bool { return v.local.Place(read.was, "").Overlaps(theirs) })
+			return slices.ContainsFunc(places, v.place(m).Overlaps)
 		}) {
 			ids = append(ids, id)
 		}

@@ -38,6 +38,12 @@ func (v *Volumes) Restore(containers []state.Container) error {
 
 // Sweep finishes what an earlier daemon left unfinished. exists reports whether there is a container of that ID.
 func (v *Volumes) Sweep(exists func(container string) bool) {
+	var dirs []string
+	for _, e := range v.all() {
+		dirs = append(dirs, v.Path(e.Name))
+	}
+	v.checkAll(dirs)
+
 	for _, e := range v.all() {
 		e.op.Lock()
 		err := v.sweep(e, exists)
@@ -70,8 +76,11 @@ func (v *Volumes) sweep(e *entry, exists func(container string) bool) error {
 		}
 	}
 
-	if err := v.ensure(e); err != nil {
+	if err := v.unmountUnused(e); err != nil {
 		return err
 	}
-	return v.unmountUnused(e)
+	if err := v.guard.Check(v.Path(e.Name)); err != nil {
+		return err
+	}
+	return v.ensure(e)
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
+	"github.com/minictl/minictl/runtime/hang"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -45,6 +46,7 @@ type Config struct {
 type Volumes struct {
 	cfg   Config
 	local *volume.Local
+	guard hang.Guard // see reach.go
 
 	mu     sync.Mutex // guards what follows, and every entry's maps
 	byName map[string]*entry
@@ -215,13 +217,19 @@ func (v *Volumes) remove(e *entry) error {
 		if err := v.cfg.State.Put(state.Volumes, e.Name, record); err != nil {
 			return err
 		}
+		if err := v.detach(e); err != nil {
+			return err
+		}
+		if err := v.guard.Check(v.Path(e.Name)); err != nil { // above all, a mount must not arrive during the removal
+			return fmt.Errorf("remove %s: %w", e.Name, err)
+		}
 		return v.local.Remove(&record)
 	})
 }
 
 // tidy removes a volume on the daemon's own accord, and so only if that loses nothing. e.op must be held.
 func (v *Volumes) tidy(e *entry) error {
-	if len(v.usersOf(e)) > 0 || v.local.HoldsData(e.Name) {
+	if len(v.usersOf(e)) > 0 || v.holdsData(e.Name) {
 		return apierror.Conflict("volume %s is in use, or holds data", e.Name)
 	}
 	return v.remove(e)

@@ -41,6 +41,13 @@ func (v *Volumes) Admit(s *container.Spec, terms volume.Terms) error {
 	return nil
 }
 
+// running returns the runs by container.
+func (v *Volumes) running() map[string]*run {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return maps.Clone(v.runs)
+}
+
 func (v *Volumes) dismiss(container string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -126,10 +133,10 @@ func writable(s *container.Spec) []container.Mount {
 
 func (v *Volumes) place(m container.Mount) volume.Place {
 	if m.Type == mount.TypeBind {
-		return volume.PlaceOf(m.Source)
+		return volume.PlaceOf(&v.guard, m.Source)
 	}
 	if e := v.find(m.Name); e != nil {
-		return v.local.Place(e.record(), m.Subpath)
+		return v.local.Place(&v.guard, e.record(), m.Subpath)
 	}
 	return nil
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
+	"github.com/minictl/minictl/runtime/hang"
 )
 
 // needs is what a replica needs of a host, and the scheduler cannot see.
@@ -79,7 +80,10 @@ func (m *Mover) readyTarget(ctx context.Context, v *view, p *plan, node string) 
 // getReady is the target's side of readyTarget.
 func (m *Mover) getReady(ctx context.Context, n needs) (a readiness, _ error) {
 	for _, path := range n.Paths {
-		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		switch err := m.cfg.Volumes.Touch(path, func() error { _, err := os.Stat(path); return err }); {
+		case hang.Is(err):
+			return readiness{Refusal: err.Error()}, nil
+		case errors.Is(err, fs.ErrNotExist):
 			return readiness{Refusal: "it mounts " + path + ", which does not exist there: create that first"}, nil
 		}
 	}
