@@ -15,6 +15,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/input"
 	"github.com/minictl/minictl/cmd/internal/api/streaming"
 	"github.com/minictl/minictl/runtime/image"
 )
@@ -137,7 +138,7 @@ func buildOptions(c *call) (image.Build, error) {
 	case "none", "host":
 		o.Network = n
 	default:
-		return o, apierror.Unsupported("building on network %s is not supported; there are default, host and none", quoted(n))
+		return o, apierror.Unsupported("building on network %s is not supported; there are default, host and none", input.Quote(n))
 	}
 
 	for _, name := range c.query["t"] {
@@ -146,10 +147,10 @@ func buildOptions(c *call) (image.Build, error) {
 		}
 		n, err := reference.ParseNormalizedNamed(name)
 		if err != nil {
-			return o, apierror.Invalid("invalid reference format: %s: %v", quoted(name), err)
+			return o, apierror.Invalid("invalid reference format: %s: %v", input.Quote(name), err)
 		}
 		if _, digested := n.(reference.Digested); digested {
-			return o, apierror.Invalid("build tag cannot contain a digest: %s", quoted(name))
+			return o, apierror.Invalid("build tag cannot contain a digest: %s", input.Quote(name))
 		}
 		o.Tags = append(o.Tags, reference.TagNameOnly(n).String())
 	}
@@ -157,7 +158,7 @@ func buildOptions(c *call) (image.Build, error) {
 	if s := c.text("shmsize"); s != "" {
 		n, err := strconv.ParseInt(s, 10, 64)
 		if err != nil || n < 0 {
-			return o, apierror.Invalid("invalid value %s for \"shmsize\": must be a number of bytes", quoted(s))
+			return o, apierror.Invalid("invalid value %s for \"shmsize\": must be a number of bytes", input.Quote(s))
 		}
 		o.ShmSize = n
 	}
@@ -172,7 +173,7 @@ func buildMaps(c *call, o *image.Build) error {
 			return nil
 		}
 		if err := json.Unmarshal([]byte(s), v); err != nil {
-			return apierror.Invalid("invalid value for %q: %s", key, clip(err.Error()))
+			return apierror.Invalid("invalid value for %q: %s", key, input.Clip(err.Error()))
 		}
 		return nil
 	}
@@ -202,7 +203,7 @@ func buildMaps(c *call, o *image.Build) error {
 
 	for _, h := range o.ExtraHosts {
 		if name, addr, ok := strings.Cut(h, ":"); !ok || name == "" || addr == "" || strings.Contains(h, ",") {
-			return apierror.Invalid("invalid extra host %s: want name:address", quoted(h))
+			return apierror.Invalid("invalid extra host %s: want name:address", input.Quote(h))
 		}
 	}
 

@@ -17,6 +17,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/filters"
+	"github.com/minictl/minictl/cmd/internal/api/input"
 	"github.com/minictl/minictl/cmd/internal/api/streaming"
 	"github.com/minictl/minictl/runtime/image"
 )
@@ -134,7 +135,7 @@ func pruneOptions(c *call) (o image.CachePrune, matches bool, err error) {
 		if text := c.text(key); text != "" {
 			n, err := strconv.ParseInt(text, 10, 64)
 			if err != nil || n < 0 {
-				return o, false, apierror.Invalid("invalid value %s for %q: must be a number of bytes", quoted(text), key)
+				return o, false, apierror.Invalid("invalid value %s for %q: must be a number of bytes", input.Quote(text), key)
 			}
 			*size = max(*size, n)
 		}
@@ -168,11 +169,11 @@ func addCacheFilter(o *image.CachePrune, key, value string) error {
 		o.Filters = append(o.Filters, key+"=="+strconv.Quote(value))
 	case "inuse", "shared", "private": // BuildKit asks only whether a record has these
 		if is, err := strconv.ParseBool(cmp.Or(value, "true")); err != nil || !is {
-			return apierror.Invalid("invalid filter %s: it takes only the value true", quoted(key+"="+value))
+			return apierror.Invalid("invalid filter %s: it takes only the value true", input.Quote(key+"="+value))
 		}
 		o.Filters = append(o.Filters, key)
 	default:
-		return apierror.Invalid("invalid filter %s: there are until, id, type, description, parents, inuse, shared and private", quoted(key))
+		return apierror.Invalid("invalid filter %s: there are until, id, type, description, parents, inuse, shared and private", input.Quote(key))
 	}
 	return nil
 }

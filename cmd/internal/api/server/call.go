@@ -1,28 +1,22 @@
 package server
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"math"
 	"mime"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/compat"
+	"github.com/minictl/minictl/cmd/internal/api/input"
 )
-
-// maxJSONBody limits JSON bodies, in bytes. The largest legitimate one is a container with a long environment.
-const maxJSONBody = 4 << 20
 
 // call is a request with its parsed path, API version and query.
 type call struct {
@@ -53,7 +47,7 @@ func (c *call) number(key string) (*int, error) {
 	}
 	n, err := strconv.Atoi(s)
 	if err != nil {
-		return nil, apierror.Invalid("invalid value %s for %q: must be a whole number", quoted(s), key)
+		return nil, apierror.Invalid("invalid value %s for %q: must be a whole number", input.Quote(s), key)
 	}
 	return &n, nil
 }
@@ -62,13 +56,13 @@ func (c *call) number(key string) (*int, error) {
 func (c *call) size(key, what string) (uint32, error) {
 	n, err := strconv.ParseInt(c.text(key), 10, 64)
 	if err != nil || n < 0 || n > math.MaxUint32 {
-		return 0, apierror.Invalid("invalid resize %s %s: %v", what, quoted(c.text(key)), cmp.Or(errors.Unwrap(err), strconv.ErrRange))
+		return 0, apierror.Invalid("invalid resize %s %s: %v", what, input.Quote(c.text(key)), cmp.Or(errors.Unwrap(err), strconv.ErrRange))
 	}
 	return uint32(n), nil
 }
 
 // filters reads the filters parameter.
-func (c *call) filters() (api.Filters, error) { return parseFilters(c.query.Get("filters")) }
+func (c *call) filters() (api.Filters, error) { return input.Filters(c.query.Get("filters")) }
 
 // since reports whether the client uses API 1.minor or newer.
 func (c *call) since(minor int) bool { return c.version.Since(minor) }
@@ -118,7 +112,7 @@ func (c *call) body(w http.ResponseWriter, v any) error {
 	if c.Body == nil || c.Body == http.NoBody || c.ContentLength == 0 {
 		return nil
 	}
-	return decodeJSON(http.MaxBytesReader(w, c.Body, maxJSONBody), v)
+	return input.Decode(http.MaxBytesReader(w, c.Body, input.MaxJSON), v)
 }
 
 // checkJSON requires the JSON content type. A browser can be tricked into posting a form to a loopback port, but not
@@ -130,87 +124,18 @@ func (c *call) checkJSON() error {
 	}
 	kind, _, err := mime.ParseMediaType(ct)
 	if err != nil {
-		return apierror.Invalid("malformed Content-Type header (%s): %v", clip(ct), err)
+		return apierror.Invalid("malformed Content-Type header (%s): %v", input.Clip(ct), err)
 	}
 	if kind != "application/json" {
-		return apierror.Invalid("unsupported Content-Type header (%s): must be 'application/json'", clip(ct))
+		return apierror.Invalid("unsupported Content-Type header (%s): must be 'application/json'", input.Clip(ct))
 	}
 	return nil
-}
-
-// decodeJSON reads exactly one JSON document. Unknown fields are ignored: clients are often newer than we are.
-func decodeJSON(r io.Reader, v any) error {
-	var raw bytes.Buffer
-	dec := json.NewDecoder(io.TeeReader(r, &raw))
-	if err := dec.Decode(v); err != nil {
-		return badJSON(err)
-	}
-	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		var tooLarge *http.MaxBytesError
-		if errors.As(err, &tooLarge) {
-			return badJSON(err)
-		}
-		return apierror.Invalid("unexpected content after JSON")
-	}
-	return refuseNUL(raw.Bytes())
-}
-
-// refuseNUL rejects strings with a NUL character. Names, paths, arguments and environments cannot hold one, and the
-// kernel would fail the operation halfway through.
-func refuseNUL(doc []byte) error {
-	var v any
-	if !bytes.Contains(doc, []byte(`\u0000`)) || json.Unmarshal(doc, &v) != nil || !holdsNUL(v) {
-		return nil
-	}
-	return apierror.Invalid("invalid JSON: a string in it holds a NUL character")
-}
-
-// holdsNUL reports whether any key or string in a decoded document contains a NUL.
-func holdsNUL(v any) bool {
-	switch v := v.(type) {
-	case string:
-		return strings.Contains(v, "\x00")
-	case []any:
-		return slices.ContainsFunc(v, holdsNUL)
-	case map[string]any:
-		for key, value := range v {
-			if strings.Contains(key, "\x00") || holdsNUL(value) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// badJSON converts a decoder error to docker's wording. The error may quote client input, so it is truncated.
-func badJSON(err error) error {
-	var tooLarge *http.MaxBytesError
-	switch {
-	case errors.As(err, &tooLarge):
-		return fmt.Errorf("invalid JSON: more than %d bytes: %w", tooLarge.Limit, err)
-	case errors.Is(err, io.EOF):
-		return apierror.Invalid("invalid JSON: got EOF while reading request body")
-	default:
-		return apierror.Invalid("invalid JSON: %s", clip(err.Error()))
-	}
-}
-
-// quoted truncates and quotes client input for an error message.
-func quoted(s string) string { return strconv.Quote(clip(s)) }
-
-// clip truncates client input to 128 bytes.
-func clip(s string) string {
-	const limit = 128
-	if len(s) <= limit {
-		return s
-	}
-	return strings.ToValidUTF8(s[:limit], "") + "…"
 }
 
 // dropBody discards the JSON body that some clients send with attach, so that it does not reach stdin. A chunked body
 // is left alone, because it may last as long as the connection.
 func (c *call) dropBody() {
 	if c.ContentLength > 0 {
-		_, _ = io.Copy(io.Discard, io.LimitReader(c.Body, maxJSONBody))
+		_, _ = io.Copy(io.Discard, io.LimitReader(c.Body, input.MaxJSON))
 	}
 }

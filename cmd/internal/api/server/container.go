@@ -11,6 +11,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/compat"
+	"github.com/minictl/minictl/cmd/internal/api/input"
 )
 
 // containerRoutes cover a container's life cycle and streams.
@@ -82,7 +83,7 @@ func networkOrder(h http.Header) (names []string) {
 func (s *server) containerCreate(w http.ResponseWriter, c *call) error {
 	name := c.text("name")
 	if c.query.Has("name") && name != "" {
-		if err := checkContainerName(name); err != nil {
+		if err := input.CheckContainerName(name); err != nil {
 			return err
 		}
 	}
@@ -207,7 +208,7 @@ func (s *server) containerRename(w http.ResponseWriter, c *call) error {
 	if name == "" {
 		return apierror.Invalid("Neither old nor new names may be empty")
 	}
-	if err := checkContainerName(name); err != nil {
+	if err := input.CheckContainerName(name); err != nil {
 		return err
 	}
 	return c.do(w, http.StatusNoContent, func(ctx context.Context) error { return s.Container.ContainerRename(ctx, c.name, name) })

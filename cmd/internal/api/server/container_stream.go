@@ -15,6 +15,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/input"
 	"github.com/minictl/minictl/cmd/internal/api/streaming"
 )
 
@@ -29,7 +30,7 @@ func (s *server) containerWait(w http.ResponseWriter, c *call) error {
 	switch condition {
 	case container.WaitConditionNotRunning, container.WaitConditionNextExit, container.WaitConditionRemoved:
 	default:
-		return apierror.Invalid("invalid condition: %s", quoted(string(condition)))
+		return apierror.Invalid("invalid condition: %s", input.Quote(string(condition)))
 	}
 
 	answers, err := s.Container.ContainerWait(c.Context(), c.name, condition)
@@ -94,7 +95,7 @@ func (c *call) attachOptions() (api.AttachOptions, error) {
 	keys := c.text("detachKeys")
 	if keys != "" {
 		if _, err := term.ToBytes(keys); err != nil {
-			return api.AttachOptions{}, apierror.Invalid("Invalid detach keys (%s) provided", clip(keys))
+			return api.AttachOptions{}, apierror.Invalid("Invalid detach keys (%s) provided", input.Clip(keys))
 		}
 	}
 	return api.AttachOptions{
@@ -184,5 +185,5 @@ func checkTime(key, text string) error {
 			return nil
 		}
 	}
-	return apierror.Invalid("invalid value %s for %q: must be Unix seconds or RFC 3339", quoted(text), key)
+	return apierror.Invalid("invalid value %s for %q: must be Unix seconds or RFC 3339", input.Quote(text), key)
 }

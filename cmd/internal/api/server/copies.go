@@ -8,6 +8,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/filters"
+	"github.com/minictl/minictl/cmd/internal/api/input"
 	"github.com/minictl/minictl/cmd/internal/api/streaming"
 )
 
@@ -55,7 +56,7 @@ func (c *call) copyRef() (api.CopyRef, error) {
 
 	var err error
 	if ref.At, err = filters.Time(c.text("at")); err == nil && ref.At.IsZero() && c.query.Has("at") { // which would select all
-		err = apierror.Invalid("invalid time %s: want Unix seconds or RFC 3339", quoted(c.text("at")))
+		err = apierror.Invalid("invalid time %s: want Unix seconds or RFC 3339", input.Quote(c.text("at")))
 	}
 	return ref, err
 }
@@ -109,7 +110,7 @@ func (s *server) copyExport(w http.ResponseWriter, c *call) error {
 	w.Header().Set("Content-Type", "application/x-tar")
 	archive := &recorder{ResponseWriter: w}
 	if err = s.Copies.VolumeCopyExport(c.Context(), ref, archive); err != nil && archive.begun {
-		s.Log.Warn("the export of a copy broke off", "volume", clip(ref.Volume), "err", err)
+		s.Log.Warn("the export of a copy broke off", "volume", input.Clip(ref.Volume), "err", err)
 	}
 	return err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/compat"
+	"github.com/minictl/minictl/cmd/internal/api/input"
 )
 
 // diskRoutes measure disk space and free it.
@@ -42,7 +43,7 @@ func (s *server) systemDisk(w http.ResponseWriter, c *call) error {
 		case "container", "image", "volume", "build-cache":
 			kinds[k] = true
 		default:
-			return apierror.Invalid("unknown object type: %s", clip(k))
+			return apierror.Invalid("unknown object type: %s", input.Clip(k))
 		}
 	}
 

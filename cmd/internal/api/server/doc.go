@@ -2,7 +2,7 @@
 //
 // Each noun has a file with its routes and handlers, and route.go assembles them. A handler parses the request, calls
 // one back end, and either responds or returns an error, which apierror.Status maps to a status. Differences between API
-// versions live in package compat.
+// versions live in package compat, and the checks of bodies, filters and names in package input.
 //
 // # Contexts
 //

@@ -11,6 +11,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/forward"
+	"github.com/minictl/minictl/cmd/internal/api/input"
 	"github.com/minictl/minictl/cmd/internal/api/streaming"
 )
 
@@ -79,7 +80,7 @@ func (s *server) execStart(w http.ResponseWriter, c *call) error {
 
 	stream, err := s.Exec.ExecStart(ctx, c.name, req)
 	if err != nil {
-		s.Log.Debug("exec did not start", "exec", clip(c.name), "err", err)
+		s.Log.Debug("exec did not start", "exec", input.Clip(c.name), "err", err)
 		_, _ = conn.Write(streaming.Frame(req.Tty, streaming.Stdout, message(err)+"\r\n"))
 		_ = conn.Close()
 		return nil

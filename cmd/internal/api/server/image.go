@@ -14,6 +14,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/input"
 	"github.com/minictl/minictl/cmd/internal/api/streaming"
 	rules "github.com/minictl/minictl/runtime/image"
 )
@@ -185,7 +186,7 @@ func joinTag(name, tag string) (string, error) {
 		ref += ":" + tag
 	}
 	if _, err := reference.ParseNormalizedNamed(ref); err != nil {
-		return "", apierror.Invalid("invalid reference format: %s: %v", quoted(ref), err)
+		return "", apierror.Invalid("invalid reference format: %s: %v", input.Quote(ref), err)
 	}
 	return ref, nil
 }
@@ -198,7 +199,7 @@ func (c *call) platform(key string) (string, error) {
 	case 1:
 		var p ocispec.Platform
 		if err := json.Unmarshal([]byte(given[0]), &p); err != nil || p.OS == "" || p.Architecture == "" {
-			return "", apierror.Invalid("invalid platform %s: want JSON with os and architecture", quoted(given[0]))
+			return "", apierror.Invalid("invalid platform %s: want JSON with os and architecture", input.Quote(given[0]))
 		}
 		return platforms.FormatAll(p), nil
 	}
@@ -214,7 +215,7 @@ func (s *server) checkPlatform(c *call, key, ref string) error {
 
 	want, err := platforms.Parse(text)
 	if err != nil {
-		return apierror.Invalid("invalid platform %s: %v", quoted(text), err)
+		return apierror.Invalid("invalid platform %s: %v", input.Quote(text), err)
 	}
 
 	info, err := s.Image.ImageInspect(c.Context(), ref)

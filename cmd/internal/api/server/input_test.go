@@ -7,16 +7,15 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"reflect"
 	"strings"
 	"testing"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/compat"
+	"github.com/minictl/minictl/cmd/internal/api/input"
 )
 
 // newRequest makes a request without a network; a body is JSON.
@@ -77,8 +76,8 @@ func TestBadInput(t *testing.T) {
 		"no type":           {"POST", "/networks/create", "", `{}`, 400, "malformed Content-Type header"},
 		"bad type":          {"POST", "/networks/create", "a/b/c", `{}`, 400, "malformed Content-Type header"},
 		"bad utf8":          {"POST", "/networks/create", js, "{\"Name\":\"a\xff\"}", 400, "invalid name"},
-		"too large":         {"POST", "/networks/create", js, `{"Name":"` + strings.Repeat("x", maxJSONBody) + `"}`, 413, "invalid JSON: more than 4194304 bytes"},
-		"too large, spaces": {"POST", "/networks/create", js, `{"Name":"ab"}` + strings.Repeat(" ", maxJSONBody), 413, "invalid JSON: more than 4194304 bytes"},
+		"too large":         {"POST", "/networks/create", js, `{"Name":"` + strings.Repeat("x", input.MaxJSON) + `"}`, 413, "invalid JSON: more than 4194304 bytes"},
+		"too large, spaces": {"POST", "/networks/create", js, `{"Name":"ab"}` + strings.Repeat(" ", input.MaxJSON), 413, "invalid JSON: more than 4194304 bytes"},
 		"too deep":          {"POST", "/networks/create", js, `{"Labels":` + strings.Repeat("[", 20000), 400, "invalid JSON"},
 		"bad address":       {"POST", "/networks/create", js, `{"Name":"ab","IPAM":{"Config":[{"Subnet":"10.0.0/24"}]}}`, 400, "invalid JSON"},
 		"bad port":          {"POST", "/containers/create", js, `{"Image":"x","ExposedPorts":{"99999/tcp":{}}}`, 400, "invalid JSON"},
@@ -150,7 +149,7 @@ func TestNoNUL(t *testing.T) {
 	for doc, want := range map[string]bool{
 		`{"a":"\\u0000"}`: false, `{"a":"\u0000"}`: true, `{"a":[{"b":["c\u0000"]}]}`: true, `["\\\u0000"]`: true, `{"\u0000":1}`: true, `{"a":"\u0001"}`: false, `5`: false,
 	} {
-		if err := refuseNUL([]byte(doc)); (err != nil) != want {
+		if err := input.Decode(strings.NewReader(doc), new(any)); (err != nil) != want {
 			t.Errorf("%s: %v", doc, err)
 		}
 	}
@@ -158,12 +157,12 @@ func TestNoNUL(t *testing.T) {
 
 func TestGoodNames(t *testing.T) {
 	for _, name := range []string{"web", "/web", "a1", "0_.-", strings.Repeat("x", 255)} {
-		if err := checkContainerName(name); err != nil {
+		if err := input.CheckContainerName(name); err != nil {
 			t.Error(err)
 		}
 	}
 	for _, name := range []string{"a", "my net", "proj_default", "näme", strings.Repeat("x", 255)} {
-		if err := checkNetworkName(name); err != nil {
+		if err := input.CheckNetworkName(name); err != nil {
 			t.Error(err)
 		}
 	}
@@ -196,34 +195,6 @@ func TestCreateBody(t *testing.T) {
 				t.Errorf("MAC %q, image %q", mac, got.Image)
 			}
 		})
-	}
-}
-
-func TestFilters(t *testing.T) {
-	tests := []struct {
-		in   string
-		want api.Filters
-	}{
-		{"", nil},
-		{"{}", api.Filters{}},
-		{`{"label":{"a=b":true,"c":false}}`, api.Filters{"label": {"a=b": true, "c": true}}},
-		{`{"label":["a=b","c"]}`, api.Filters{"label": {"a=b": true, "c": true}}},
-		{`{"a":["x"],"b":{"y":true}}`, api.Filters{"a": {"x": true}, "b": {"y": true}}},
-		{`{"a":[]}`, api.Filters{"a": {}}},
-		{`{"a":null}`, api.Filters{"a": {}}},
-		{`null`, api.Filters{}},
-	}
-
-	for _, tt := range tests {
-		got, err := parseFilters(tt.in)
-		if err != nil || !reflect.DeepEqual(got, tt.want) && len(got)+len(tt.want) > 0 {
-			t.Errorf("%s: %v %v, want %v", tt.in, got, err, tt.want)
-		}
-		for term, values := range got {
-			if values == nil {
-				t.Errorf("%s: nil set for %s", tt.in, term)
-			}
-		}
 	}
 }
 
@@ -282,27 +253,6 @@ func TestNotModifiedHasNoBody(t *testing.T) {
 	}
 }
 
-func FuzzFilters(f *testing.F) {
-	for _, s := range []string{"", "{}", `{"a":["b"]}`, `{"a":{"b":true}}`, "null", "[", `{"a":null}`} {
-		f.Add(s)
-	}
-
-	f.Fuzz(func(t *testing.T, s string) {
-		got, err := parseFilters(s)
-		if err != nil {
-			if apierror.Status(err) != 400 {
-				t.Fatalf("%d for %q", apierror.Status(err), s)
-			}
-			return
-		}
-		text, _ := json.Marshal(got)
-		again, err := parseFilters(string(text))
-		if err != nil || len(again) != len(got) {
-			t.Fatalf("%s does not survive itself: %v", text, err)
-		}
-	})
-}
-
 // FuzzBodies sends each body to each decoder. Any input is accepted, or refused with a 4xx.
 func FuzzBodies(f *testing.F) {
 	for _, s := range []string{
@@ -317,7 +267,7 @@ func FuzzBodies(f *testing.F) {
 
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, v := range bodies() {
-			err := decodeJSON(io.LimitReader(strings.NewReader(string(b)), maxJSONBody), v)
+			err := input.Decode(io.LimitReader(strings.NewReader(string(b)), input.MaxJSON), v)
 			if body, ok := v.(*compat.CreateBody); ok && err == nil {
 				_, err = body.Request()
 			}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/input"
 	"github.com/minictl/minictl/cmd/internal/api/streaming"
 )
 
@@ -23,7 +24,7 @@ func (s *server) stackLogs(w http.ResponseWriter, c *call) (err error) {
 	if text := c.text("slot"); text != "" {
 		slot, err := strconv.Atoi(text)
 		if err != nil {
-			return apierror.Invalid("invalid slot %s: want a number", quoted(text))
+			return apierror.Invalid("invalid slot %s: want a number", input.Quote(text))
 		}
 		o.Slot = &slot
 	}

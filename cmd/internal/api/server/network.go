@@ -10,6 +10,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/compat"
+	"github.com/minictl/minictl/cmd/internal/api/input"
 )
 
 // networkRoutes are networks by name, ID or prefix of one.
@@ -61,7 +62,7 @@ func (s *server) networkCreate(w http.ResponseWriter, c *call) error {
 	if err := c.body(w, &req); err != nil {
 		return err
 	}
-	if err := checkNetworkName(req.Name); err != nil {
+	if err := input.CheckNetworkName(req.Name); err != nil {
 		return err
 	}
 	if !c.version.Since(48) {

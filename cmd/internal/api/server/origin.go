@@ -6,6 +6,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cmd/internal/api/input"
 	"github.com/minictl/minictl/cmd/internal/api/rebinding"
 )
 
@@ -18,11 +19,11 @@ func refuseSites(h http.Handler) http.Handler {
 	var origins http.CrossOriginProtection
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := origins.Check(r); err != nil {
-			writeError(w, http.StatusForbidden, "a web site may not use this API: it asked for it from "+quoted(r.Header.Get("Origin")))
+			writeError(w, http.StatusForbidden, "a web site may not use this API: it asked for it from "+input.Quote(r.Header.Get("Origin")))
 			return
 		}
 		if r.TLS == nil && rebinding.Suspected(r) {
-			writeError(w, http.StatusForbidden, "this is not "+quoted(r.Host)+": reach this API as 127.0.0.1 or localhost")
+			writeError(w, http.StatusForbidden, "this is not "+input.Quote(r.Host)+": reach this API as 127.0.0.1 or localhost")
 			return
 		}
 		h.ServeHTTP(w, r)
@@ -36,7 +37,7 @@ func checkOrigin(r *http.Request) error {
 		return nil
 	}
 	if u, err := url.Parse(origin); err != nil || u.Host != r.Host {
-		return errdefs.ErrPermissionDenied.WithMessage("a page of " + quoted(origin) + " may not attach to containers")
+		return errdefs.ErrPermissionDenied.WithMessage("a page of " + input.Quote(origin) + " may not attach to containers")
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/input"
 	"github.com/minictl/minictl/cmd/internal/api/streaming"
 )
 
@@ -100,7 +101,7 @@ func credentials(conn syscall.Conn) (peer *unix.Ucred) {
 // logRemote records a request from another host. Query, headers and body stay out, because they may hold secrets.
 func (s *server) logRemote(r *http.Request) {
 	if caller, remote := callerOf(r); remote && r.URL.Path != "/_ping" {
-		s.Log.Info("remote request", "node", caller.Node, "user", clip(caller.User), "method", clip(r.Method), "path", clip(r.URL.Path))
+		s.Log.Info("remote request", "node", caller.Node, "user", input.Clip(caller.User), "method", input.Clip(r.Method), "path", input.Clip(r.URL.Path))
 	}
 }
 

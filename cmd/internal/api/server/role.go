@@ -10,6 +10,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/input"
 )
 
 // managersOnly reports whether a worker refuses the route. In the cluster's families that is the default, because a worker
@@ -64,7 +65,7 @@ func (s *server) clusterRole(w http.ResponseWriter, c *call) error {
 
 func checkRole(role swarm.NodeRole) error {
 	if role != swarm.NodeRoleManager && role != swarm.NodeRoleWorker {
-		return apierror.Invalid("invalid role %s: want manager or worker", quoted(string(role)))
+		return apierror.Invalid("invalid role %s: want manager or worker", input.Quote(string(role)))
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"sync"
+	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -19,6 +20,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/compat"
+	"github.com/minictl/minictl/cmd/internal/api/input"
 	"github.com/minictl/minictl/cmd/internal/api/pattern"
 )
 
@@ -124,12 +126,12 @@ func (s *server) dispatch(w http.ResponseWriter, r *http.Request) error {
 
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
-		return apierror.Invalid("invalid query: %s", clip(err.Error()))
+		return apierror.Invalid("invalid query: %s", input.Clip(err.Error()))
 	}
 
 	for key, values := range query {
-		if holdsNUL(key) || slices.ContainsFunc(values, func(v string) bool { return holdsNUL(v) }) {
-			return apierror.Invalid("invalid query: parameter %s holds a NUL character", quoted(key))
+		if strings.Contains(key+strings.Join(values, ""), "\x00") {
+			return apierror.Invalid("invalid query: parameter %s holds a NUL character", input.Quote(key))
 		}
 	}
 	return row.serve(w, &call{Request: r, name: name, version: version, query: query})
@@ -141,9 +143,9 @@ func (s *server) fail(w *recorder, r *http.Request, err error) {
 	status := apierror.Status(err)
 	known := status == http.StatusNotImplemented || status == http.StatusServiceUnavailable // expected; the client is told why
 	if status >= http.StatusInternalServerError && !known {
-		s.Log.Error("request failed", "method", r.Method, "path", clip(r.URL.Path), "status", status, "err", err)
+		s.Log.Error("request failed", "method", r.Method, "path", input.Clip(r.URL.Path), "status", status, "err", err)
 	} else {
-		s.Log.Debug("request refused", "method", r.Method, "path", clip(r.URL.Path), "status", status, "err", err)
+		s.Log.Debug("request refused", "method", r.Method, "path", input.Clip(r.URL.Path), "status", status, "err", err)
 	}
 	if w.begun {
 		panic(http.ErrAbortHandler)
@@ -180,7 +182,7 @@ func (s *server) recoverPanic(w *recorder, r *http.Request) {
 	if err, ok := p.(error); ok && errors.Is(err, http.ErrAbortHandler) {
 		panic(p) // net/http's own way to drop a connection
 	}
-	s.Log.Error("request panicked", "method", r.Method, "path", clip(r.URL.Path), "err", p, "stack", string(debug.Stack()))
+	s.Log.Error("request panicked", "method", r.Method, "path", input.Clip(r.URL.Path), "err", p, "stack", string(debug.Stack()))
 	if w.begun {
 		panic(http.ErrAbortHandler)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/input"
 	"github.com/minictl/minictl/cmd/internal/api/streaming"
 )
 
@@ -55,7 +56,7 @@ func (c *call) strictFlag(key string) (bool, error) {
 	}
 	v, err := strconv.ParseBool(text)
 	if err != nil {
-		return false, apierror.Invalid("invalid value for %s: %s: %v", key, clip(text), err)
+		return false, apierror.Invalid("invalid value for %s: %s: %v", key, input.Clip(text), err)
 	}
 	return v, nil
 }
@@ -64,7 +65,7 @@ func (c *call) strictFlag(key string) (bool, error) {
 func (c *call) objectVersion(noun string) (uint64, error) {
 	v, err := strconv.ParseUint(c.text("version"), 10, 64)
 	if err != nil {
-		return 0, apierror.Invalid("invalid %s version '%s': %v", noun, clip(c.text("version")), err)
+		return 0, apierror.Invalid("invalid %s version '%s': %v", noun, input.Clip(c.text("version")), err)
 	}
 	return v, nil
 }

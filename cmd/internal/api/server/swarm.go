@@ -16,6 +16,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/input"
 )
 
 // swarmRoutes let docker swarm init, join, leave and docker node ls work.
@@ -195,7 +196,7 @@ func (s *server) swarmUpdate(w http.ResponseWriter, c *call) error {
 	version, err := strconv.ParseUint(cmp.Or(c.text("version"), "0"), 10, 64)
 	switch {
 	case err != nil:
-		return apierror.Invalid("invalid swarm version %s: %v", quoted(c.text("version")), errors.Unwrap(err))
+		return apierror.Invalid("invalid swarm version %s: %v", input.Quote(c.text("version")), errors.Unwrap(err))
 	case c.flag("rotateManagerUnlockKey"):
 		return errAutolock()
 	}
@@ -274,11 +275,11 @@ func (s *server) nodeUpdate(w http.ResponseWriter, c *call) error {
 
 	version, err := strconv.ParseUint(c.text("version"), 10, 64)
 	if err != nil {
-		return apierror.Invalid("invalid node version %s: %v", quoted(c.text("version")), errors.Unwrap(err))
+		return apierror.Invalid("invalid node version %s: %v", input.Quote(c.text("version")), errors.Unwrap(err))
 	}
 
 	if spec.Role != swarm.NodeRoleManager && spec.Role != swarm.NodeRoleWorker {
-		return apierror.Invalid("invalid Role: %s", quoted(string(spec.Role)))
+		return apierror.Invalid("invalid Role: %s", input.Quote(string(spec.Role)))
 	}
 	if spec.Availability == "" {
 		return apierror.Invalid("invalid Availability: \"\"")
@@ -316,7 +317,7 @@ func checkAvailability(a swarm.NodeAvailability) error {
 	case "", swarm.NodeAvailabilityActive, swarm.NodeAvailabilityPause, swarm.NodeAvailabilityDrain:
 		return nil
 	}
-	return apierror.Invalid("invalid Availability: %s", quoted(string(a)))
+	return apierror.Invalid("invalid Availability: %s", input.Quote(string(a)))
 }
 
 // hostOf strips the optional port, which docker ignores in a data path address.

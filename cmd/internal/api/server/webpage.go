@@ -3,6 +3,7 @@ package server
 import (
 	"net/http"
 
+	"github.com/minictl/minictl/cmd/internal/api/input"
 	"github.com/minictl/minictl/cmd/internal/api/rebinding"
 )
 
@@ -12,7 +13,7 @@ func WebPage(page http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case rebinding.Suspected(r):
-			http.Error(w, "this is not "+quoted(r.Host)+": open this page as 127.0.0.1 or localhost", http.StatusForbidden)
+			http.Error(w, "this is not "+input.Quote(r.Host)+": open this page as 127.0.0.1 or localhost", http.StatusForbidden)
 		case r.Method != http.MethodGet && r.Method != http.MethodHead:
 			http.Error(w, "read only", http.StatusMethodNotAllowed)
 		case r.URL.Path != "/" && r.URL.Path != "/ui":

@@ -1,4 +1,4 @@
-package server
+package input
 
 import (
 	"encoding/json"
@@ -7,16 +7,16 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 )
 
-// parseFilters reads the filters parameter in both its forms: {"label":{"a=b":true}}, and the list form
+// Filters reads the filters parameter in both its forms: {"label":{"a=b":true}}, and the list form
 // {"label":["a=b"]} that docker-py and old clients send. In the first the value's presence counts, not its boolean.
-func parseFilters(s string) (api.Filters, error) {
+func Filters(s string) (api.Filters, error) {
 	if s == "" {
 		return nil, nil
 	}
 
 	var terms map[string]json.RawMessage
 	if err := json.Unmarshal([]byte(s), &terms); err != nil {
-		return nil, apierror.Invalid("invalid filter: %s", clip(err.Error()))
+		return nil, apierror.Invalid("invalid filter: %s", Clip(err.Error()))
 	}
 
 	f := make(api.Filters, len(terms))
@@ -25,7 +25,7 @@ func parseFilters(s string) (api.Filters, error) {
 		if err := json.Unmarshal(raw, &values); err != nil {
 			var list []string
 			if json.Unmarshal(raw, &list) != nil {
-				return nil, apierror.Invalid("invalid filter %s: %s", quoted(term), clip(err.Error()))
+				return nil, apierror.Invalid("invalid filter %s: %s", Quote(term), Clip(err.Error()))
 			}
 			values = make(map[string]bool, len(list))
 			for _, v := range list {
