@@ -115,6 +115,12 @@ func (w *addressWatcher) move(ctx context.Context, moved map[netip.Addr]netip.Ad
 		return true
 	}
 
+	w.relocate(func(st *statedir.State) { replaceAddresses(st, moved) })
+	return true
+}
+
+// relocate reopens the port at the addresses that change sets. The caller holds the operation lock.
+func (w *addressWatcher) relocate(change func(*statedir.State)) {
 	if s := w.peers.Session(); s != nil {
 		// Save the others from having to detect a failure at the old address.
 		if err := s.Gossip.Leave(leaveNotice); err != nil {
@@ -126,7 +132,7 @@ func (w *addressWatcher) move(ctx context.Context, moved map[netip.Addr]netip.Ad
 	w.peers.Liveness.GiveUp()
 
 	was := w.local.Self()
-	err := w.local.Update(func(st *statedir.State) { replaceAddresses(st, moved) })
+	err := w.local.Update(change)
 	now := w.local.Self()
 
 	w.log.Warn("this host's address has changed",
@@ -134,7 +140,6 @@ func (w *addressWatcher) move(ctx context.Context, moved map[netip.Addr]netip.Ad
 	w.lifecycle.resume()
 	w.ops.spawn(w.announcer.writeSelf)
 	w.presence.NotifyMembers()
-	return true
 }
 
 // replaceAddresses replaces this host's addresses in st.

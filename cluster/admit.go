@@ -13,12 +13,13 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/data/authz"
-	"github.com/minictl/minictl/cluster/data/fence"
+	"github.com/minictl/minictl/cluster/data/identity"
 	"github.com/minictl/minictl/cluster/data/keyring"
 	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/feature/encryption"
 	"github.com/minictl/minictl/cluster/feature/reach"
+	"github.com/minictl/minictl/cluster/feature/readmit"
 	"github.com/minictl/minictl/cluster/feature/takeover"
 	"github.com/minictl/minictl/cluster/feature/trust"
 	"github.com/minictl/minictl/cluster/network/rpc"
@@ -29,10 +30,10 @@ import (
 // admission lets other hosts in: new ones by their token, and members from another epoch.
 type admission struct {
 	*layers
-	ring       *keyring.Ring
-	authority  *trust.Manager
-	ledger     *takeover.Ledger
-	partitions *Partitions
+	ring      *keyring.Ring
+	authority *trust.Manager
+	ledger    *takeover.Ledger
+	desk      *readmit.Desk
 }
 
 // admitRequest is sent by a joining host after it has authenticated the cluster.
@@ -41,7 +42,8 @@ type admitRequest struct {
 	Request []byte `json:"request"` // certificate request, PKCS #10
 	Node    Node   `json:"node"`
 
-	Availability string `json:"availability,omitempty"`
+	Availability string           `json:"availability,omitempty"`
+	Rejoin       *readmit.Request `json:"rejoin,omitempty"` // of a host that has been in this cluster, and keeps its containers
 }
 
 // admitReply holds everything a host needs to become a member.
@@ -73,6 +75,15 @@ func (r admitReply) node(id NodeID) (Node, bool) {
 		return Node{}, false
 	}
 	return r.Nodes[i], true
+}
+
+// credentials returns those that the reply holds for a key.
+func (r admitReply) credentials(key *identity.Node) (*identity.Credentials, error) {
+	cred, err := key.Credentials(r.Certificate, r.Authority)
+	if err != nil {
+		return nil, err
+	}
+	return cred.Accepting(r.Roots.Roots)
 }
 
 func (r admitReply) check() error {
@@ -123,6 +134,11 @@ func (ad *admission) admit(ctx context.Context, r admitRequest) (admitReply, err
 		return admitReply{}, err
 	}
 
+	if r.Rejoin != nil {
+		if err := ad.desk.CheckToken(ctx, n.ID, role, *r.Rejoin); err != nil {
+			return admitReply{}, err
+		}
+	}
 	if err := ad.cfg.Kinds.Admit(ctx, ad.store, n); err != nil {
 		return admitReply{}, err
 	}
@@ -146,6 +162,11 @@ func (ad *admission) admit(ctx context.Context, r admitRequest) (admitReply, err
 
 	if err := ad.register(ctx, n, r.Availability); err != nil {
 		return admitReply{}, err
+	}
+	if r.Rejoin != nil {
+		if err := ad.desk.Admitted(ctx, n, *r.Rejoin); err != nil {
+			return admitReply{}, err
+		}
 	}
 	if err := ad.cfg.Step("admit-registered"); err != nil {
 		return admitReply{}, err
@@ -226,7 +247,7 @@ func (ad *admission) welcome(ctx context.Context, to NodeID) (admitReply, error)
 	}
 
 	if n, ok := r.node(to); ok && !n.IsWorker() {
-		r.Sealing = ad.ring.Keys()
+		r.Sealing, r.History = ad.ring.Keys(), ad.replica.History()
 	}
 
 	if _, trusted, err := ad.authority.Certificates(ctx); err == nil {
@@ -239,52 +260,16 @@ func (ad *admission) welcome(ctx context.Context, to NodeID) (admitReply, error)
 	return r, nil
 }
 
-// rejoinRequest is sent by a host from another epoch, over transport.Rejoin.
-type rejoinRequest struct {
-	Fence   fence.Fence `json:"fence"`
-	Discard bool        `json:"discard,omitempty"` // an operator chose to abandon the sender's own takeover
-}
-
-// serveRejoin readmits a member from another epoch. Any manager can, as long as there is a leader.
-func (ad *admission) serveRejoin(ctx context.Context, r rejoinRequest) (admitReply, error) {
-	peer := rpc.Peer(ctx)
-	if err := errors.Join(errWorker(ad.local, "let a node join again"), ad.partitions.checkAccepted(peer)); err != nil {
+// serveRejoin readmits a member from another epoch.
+func (ad *admission) serveRejoin(ctx context.Context, r readmit.Request) (admitReply, error) {
+	cred, err := ad.desk.Member(ctx, rpc.Peer(ctx), r)
+	if err != nil {
 		return admitReply{}, err
 	}
 
-	st := ad.local.State()
-	own := st.Fence()
-	if st.Unrecorded {
-		return admitReply{}, fmt.Errorf("let node %s join again: this host's takeover is not recorded yet: %w",
-			ad.local.NameOf(peer), errdefs.ErrUnavailable)
-	}
-
-	switch how := own.Compare(r.Fence); {
-	case how == fence.Behind:
-	case how == fence.Split, how == fence.Ahead && ad.local.IsWorker(peer):
-		if !r.Discard {
-			return admitReply{}, own.Check(r.Fence)
-		}
-	default:
-		return admitReply{}, fmt.Errorf("node %s has nothing to join again: %w", peer, errdefs.ErrFailedPrecondition)
-	}
-
-	var past []string
-	var err error
-	if ad.local.IsWorker(peer) {
-		err = ad.ledger.ReadmitWorker(ctx, peer)
-	} else {
-		past, err = ad.ledger.Readmit(ctx, peer, append(r.Fence.Past, r.Fence.Epoch))
-	}
-	if err != nil {
-		return admitReply{}, fmt.Errorf("let node %s join again: %w", ad.local.NameOf(peer), err)
-	}
-
-	ad.peers.AddPast(past)
-	ad.log.Info("readmitted a member from an earlier epoch", "node", peer, "name", ad.local.NameOf(peer))
-	welcome, err := ad.welcome(ctx, peer)
-	if n, ok := welcome.node(peer); ok && !n.IsWorker() {
-		welcome.History = ad.replica.History()
+	welcome, err := ad.welcome(ctx, rpc.Peer(ctx))
+	if cred.Certificate != nil {
+		welcome.Certificate, welcome.Authority, welcome.Roots = cred.Certificate, cred.Authority, cred.Roots
 	}
 	return welcome, err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cluster/feature/encryption"
 	"github.com/minictl/minictl/cluster/feature/presence"
 	"github.com/minictl/minictl/cluster/feature/reach"
+	"github.com/minictl/minictl/cluster/feature/readmit"
 	"github.com/minictl/minictl/cluster/feature/sealing"
 	"github.com/minictl/minictl/cluster/feature/takeover"
 	"github.com/minictl/minictl/cluster/feature/trust"
@@ -81,7 +82,11 @@ func (c *Cluster) assemble(cfg *Config, log *slog.Logger) {
 
 	own := &ownRole{layers: l, ring: ring, sealer: sealer, roster: c.roster, trust: c.Trust}
 	c.Roles = &Roles{layers: l, roster: c.roster, own: own, turn: make(chan struct{}, 1)}
-	admitter := &admission{layers: l, ring: ring, authority: authority, ledger: ledger, partitions: c.Partitions}
+	desk := readmit.New(readmit.Config{
+		Log: log, Local: c.local, Store: st, Ledger: ledger, Authority: authority, Accepted: c.Partitions.checkAccepted,
+		AddPast: c.Peers.AddPast, Lacking: cfg.Lacking,
+	})
+	admitter := &admission{layers: l, ring: ring, authority: authority, ledger: ledger, desk: desk}
 	dialer := reach.New(reach.Config{
 		Network: cfg.Network, Log: log, Local: c.local, Peers: c.Peers, Leader: c.Replica.Leader, CheckToken: authority.CheckToken,
 	})
@@ -99,6 +104,7 @@ func (c *Cluster) assemble(cfg *Config, log *slog.Logger) {
 	}
 	c.Recovery = &Recovery{
 		layers: l, ring: ring, stash: stash, ledger: ledger, view: c.View, partitions: c.Partitions, server: srv, lifecycle: c.lifecycle,
+		membership: c.Membership,
 	}
 }
 

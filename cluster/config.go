@@ -13,10 +13,12 @@ import (
 	"github.com/minictl/minictl/cluster/data/kinds"
 	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cluster/feature/encryption"
+	"github.com/minictl/minictl/cluster/feature/readmit"
 	"github.com/minictl/minictl/cluster/network/peers"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/network/transport"
 	"github.com/minictl/minictl/cluster/replica"
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/external"
 )
 
@@ -45,6 +47,10 @@ type Config struct {
 	Network transport.Network
 	// Kinds declares what the daemon stores, beyond kinds.Base. No other key can be written.
 	Kinds kinds.Table
+	// Lacking, if set, tells a host that is about to rejoin which part of its work the store lacks.
+	Lacking func(context.Context, store.Store, readmit.Work) (readmit.Work, error)
+	// BeforeRejoin, if set, gets a worker's store and epoch before it gives them up. An error keeps it from doing so.
+	BeforeRejoin func(ctx context.Context, s store.Store, self NodeID, epoch string) error
 }
 
 // External describes an external store that replaces raft.

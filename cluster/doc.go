@@ -30,8 +30,8 @@
 //	roster, admission    who is a member; letting hosts in
 //	ownRole, Roles       what this host holds for its role; promotion and demotion
 //	server, lifecycle    what the port serves; reopening the port and the replica
-//	Membership           Init, Join, Leave and Remove
-//	Recovery             Recover, Rejoin, Backup and Restore
+//	Membership           Init, Join, Advertise, Leave and Remove
+//	Recovery             Recover, Rejoin, Return, Backup and Restore
 //
 // A daemon builds itself on them, and then passes its Handlers to Start.
 //
@@ -44,6 +44,7 @@
 //
 //	presence    replicates endpoint records and suspends those of dead hosts
 //	takeover    tracks missing hosts and merges partitions after a lost quorum
+//	readmit     lets a host come back as the node that it is
 //	trust       join tokens, certificate renewal, rotation of the CA and the gossip key
 //	sealing     encrypts secrets with keys that managers share
 //	reach       dials a joining host back, and follows a changed public address

@@ -19,6 +19,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/data/records"
 	"github.com/minictl/minictl/cluster/data/statedir"
+	"github.com/minictl/minictl/cluster/feature/readmit"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/network/transport"
 	"github.com/minictl/minictl/cluster/store"
@@ -296,7 +297,7 @@ func TestWorkerRejoinsFromNowhere(t *testing.T) {
 		a := managers(t, 1)[0]
 		w := newWorker(t, "w", a)
 
-		_, err := call(t, w, a, callRejoin.Name, rejoinRequest{fence.Fence{Cluster: a.local.State().Cluster, Epoch: "x"}, true})
+		_, err := call(t, w, a, callRejoin.Name, readmit.Request{Fence: fence.Fence{Cluster: a.local.State().Cluster, Epoch: "x"}, Discard: true})
 		if err != nil || has(t, a, keyspace.Takeover, true) || has(t, a, keyspace.Epochs, true) {
 			t.Errorf("the cluster has recorded a takeover, or: %v", err)
 		}

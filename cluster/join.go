@@ -15,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/identity"
 	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/feature/reach"
+	"github.com/minictl/minictl/cluster/feature/readmit"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/network/transport"
 	"github.com/minictl/minictl/cluster/replica"
@@ -32,6 +33,8 @@ type JoinOptions struct {
 	Guessed bool
 
 	InitOptions
+
+	rejoin *readmit.Request // see Recovery.Return
 }
 
 // Join makes this host a member of another cluster. On return it has its share of the store and the endpoint records, and the
@@ -137,34 +140,15 @@ func (ms *Membership) askAdmission(
 	fail := func(err error) (admitReply, *identity.Credentials, error) { return admitReply{}, nil, err }
 	addr := remoteAddr(o.Remote)
 
-	conn, err := transport.DialJoin(ctx, ms.cfg.Network, addr, tok.Digest)
-	switch {
-	case errors.Is(err, transport.ErrForeign):
-		return fail(fmt.Errorf("this token is of another cluster than the one at %s, from before its authority was replaced, "+
-			"or mistyped: run `minictl cluster token` there, with `--role worker` for a worker: %w",
-			addr, errdefs.ErrPermissionDenied))
-	case errors.Is(err, transport.ErrWorker):
-		return fail(fmt.Errorf("the host at %s is a worker, and was not sent the token: join through a manager, "+
-			"with the command that `minictl cluster token` prints there: %w", addr, errdefs.ErrFailedPrecondition))
-	case err != nil:
-		_, port, _ := net.SplitHostPort(addr)
-		return fail(fmt.Errorf("no member of a cluster answers at %s: is that its --advertise-addr, and is port %s (tcp and udp) open to %s? %w",
-			addr, port, self.Name, err))
-	}
-
 	csr, err := ms.local.Key().Request()
 	if err != nil {
-		conn.Close()
 		return fail(err)
 	}
 
-	var used atomic.Bool
-	client := rpc.NewClient(func(ctx context.Context, _ NodeID) (net.Conn, error) {
-		if used.Swap(true) { // on a busy host, net/http may close it between two calls
-			return transport.DialJoin(ctx, ms.cfg.Network, addr, tok.Digest)
-		}
-		return conn, nil
-	}, nil)
+	conn, client, err := ms.dialManager(ctx, addr, tok)
+	if err != nil {
+		return fail(err)
+	}
 	defer client.Close()
 	defer conn.Close()
 
@@ -173,7 +157,7 @@ func (ms *Membership) askAdmission(
 		return fail(err)
 	}
 
-	r := admitRequest{Secret: tok.Secret, Request: csr, Node: self, Availability: o.Availability}
+	r := admitRequest{Secret: tok.Secret, Request: csr, Node: self, Availability: o.Availability, Rejoin: o.rejoin}
 	reply, err := callAdmit.Do(ctx, client, "member", r)
 	if err != nil {
 		return fail(err)
@@ -186,16 +170,43 @@ func (ms *Membership) askAdmission(
 		return fail(err)
 	}
 
-	cred, err := ms.local.Key().Credentials(reply.Certificate, reply.Authority)
+	cred, err := reply.credentials(ms.local.Key())
 	if err != nil {
 		return fail(err)
 	}
 	if identity.Digest(cred.CA) != tok.Digest {
 		return fail(fmt.Errorf("the member at %s presented one authority and signed with another: %w", addr, errdefs.ErrPermissionDenied))
 	}
+	return reply, cred, nil
+}
 
-	cred, err = cred.Accepting(reply.Roots.Roots)
-	return reply, cred, err
+// dialManager connects to the manager at addr, which must be of the token's cluster. The caller closes both results.
+func (ms *Membership) dialManager(ctx context.Context, addr string, tok identity.Token) (net.Conn, *rpc.Client, error) {
+	fail := func(err error) (net.Conn, *rpc.Client, error) { return nil, nil, err }
+
+	conn, err := transport.DialJoin(ctx, ms.cfg.Network, addr, tok.Digest)
+	switch {
+	case errors.Is(err, transport.ErrForeign):
+		return fail(fmt.Errorf("this token is of another cluster than the one at %s, from before its authority was replaced, "+
+			"or mistyped: run `minictl cluster token` there, with `--role worker` for a worker: %w",
+			addr, errdefs.ErrPermissionDenied))
+	case errors.Is(err, transport.ErrWorker):
+		return fail(fmt.Errorf("the host at %s is a worker, and was not sent the token: join through a manager, "+
+			"with the command that `minictl cluster token` prints there: %w", addr, errdefs.ErrFailedPrecondition))
+	case err != nil:
+		_, port, _ := net.SplitHostPort(addr)
+		return fail(fmt.Errorf("no member of a cluster answers at %s: is that its --advertise-addr, and is port %s (tcp and udp) open to %s? %w",
+			addr, port, ms.local.Self().Name, err))
+	}
+
+	var used atomic.Bool
+	client := rpc.NewClient(func(ctx context.Context, _ NodeID) (net.Conn, error) {
+		if used.Swap(true) { // on a busy host, net/http may close it between two calls
+			return transport.DialJoin(ctx, ms.cfg.Network, addr, tok.Digest)
+		}
+		return conn, nil
+	}, nil)
+	return conn, client, nil
 }
 
 // enter replaces the cluster of one by the one that has admitted this host.

@@ -30,6 +30,7 @@ type Recovery struct {
 	partitions *Partitions
 	server     *server
 	lifecycle  *lifecycle
+	membership *Membership
 }
 
 // RecoveryPlan describes the consequences of a takeover by this host.
@@ -214,6 +215,7 @@ func (rec *Recovery) Find(ctx context.Context, node, addr string) error {
 	began := time.Now()
 	if _, err := s.Gossip.Join(ctx, []gossip.Peer{{ID: string(id), Addr: at}}); err != nil {
 		if rec.peers.SightedSince(id, began) {
+			rec.peers.AwaitSightings(ctx, began)
 			return nil
 		}
 		return fmt.Errorf("find %s at %s: %w", node, at, err)

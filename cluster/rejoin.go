@@ -13,6 +13,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/fence"
 	"github.com/minictl/minictl/cluster/data/statedir"
+	"github.com/minictl/minictl/cluster/feature/readmit"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/network/transport"
 	"github.com/minictl/minictl/cluster/store"
@@ -54,35 +55,28 @@ func (rec *Recovery) followTakeover(ctx context.Context, via NodeID) {
 //
 // After an error this host may be in either partition. If it has switched, it finishes in the background.
 func (rec *Recovery) Rejoin(ctx context.Context, via string) error {
-	r, err := rec.abandonPartition(ctx, via)
-	if err != nil {
+	return rec.abandonPartition(ctx, func() (pendingJoin, error) {
+		to, err := rec.otherPartition(ctx, via)
+		if err != nil {
+			return pendingJoin{}, err
+		}
+		return rec.rejoin(ctx, to, true)
+	})
+}
+
+// abandonPartition runs leave under the operation lock, and then waits for this host to catch up.
+func (rec *Recovery) abandonPartition(ctx context.Context, leave func() (pendingJoin, error)) error {
+	if err := rec.ops.begin("rejoin"); err != nil {
 		return err
+	}
+	r, err := leave()
+	rec.ops.unlock()
+
+	if err != nil {
+		return fmt.Errorf("rejoin cluster: %w", err)
 	}
 	rec.completeRejoin(ctx, r)
 	return nil
-}
-
-func (rec *Recovery) abandonPartition(ctx context.Context, via string) (pendingJoin, error) {
-	if err := rec.ops.begin("rejoin"); err != nil {
-		return pendingJoin{}, err
-	}
-	defer rec.ops.unlock()
-
-	if err := rec.cfg.errExternal("rejoin"); err != nil {
-		return pendingJoin{}, err
-	}
-
-	rec.peers.Revisit(ctx)
-	to, err := rec.otherPartition(via)
-	if err != nil {
-		return pendingJoin{}, fmt.Errorf("rejoin cluster: %w", err)
-	}
-
-	r, err := rec.rejoin(ctx, to, true)
-	if err != nil {
-		return pendingJoin{}, fmt.Errorf("rejoin cluster: %w", err)
-	}
-	return r, nil
 }
 
 // completeRejoin waits until this host has caught up after a rejoin. It runs without the lock, because the new partition may
@@ -98,7 +92,12 @@ func (rec *Recovery) completeRejoin(ctx context.Context, r pendingJoin) {
 	}
 }
 
-func (rec *Recovery) otherPartition(via string) (NodeID, error) {
+func (rec *Recovery) otherPartition(ctx context.Context, via string) (NodeID, error) {
+	if err := rec.cfg.errExternal("rejoin"); err != nil {
+		return "", err
+	}
+	rec.peers.Revisit(ctx)
+
 	var to []OtherEpoch
 	var names []string
 	epochs := map[string]bool{}
@@ -114,12 +113,15 @@ func (rec *Recovery) otherPartition(via string) (NodeID, error) {
 		epochs[e.Epoch] = true
 	}
 
-	switch {
+	switch no := rec.peers.Refused(); {
+	case len(to) == 0 && no != "":
+		return "", fmt.Errorf("the managers refuse this host: %s: %w", no, errdefs.ErrPermissionDenied)
 	case len(to) == 0 && via != "":
 		return "", fmt.Errorf("%s has not been seen in another partition of this cluster: %w", via, errdefs.ErrFailedPrecondition)
 	case len(to) == 0:
 		return "", fmt.Errorf("no host has been seen in another partition of this cluster: there is nothing to join again; "+
-			"if one has another address now, run `minictl cluster find NODE ADDRESS` first: %w", errdefs.ErrFailedPrecondition)
+			"if one has another address now, run `minictl cluster find NODE ADDRESS` first; if it is new to this host, or this host to it, "+
+			"run `minictl cluster rejoin --token TOKEN ADDRESS`: %w", errdefs.ErrFailedPrecondition)
 	case len(epochs) > 1:
 		return "", fmt.Errorf("there are several other partitions: name a host of the one to join: %s: %w",
 			strings.Join(names, ", "), errdefs.ErrInvalidArgument)
@@ -138,14 +140,32 @@ func (rec *Recovery) rejoin(ctx context.Context, via NodeID, discard bool) (pend
 		return pendingJoin{}, err
 	}
 
-	if err := rec.stashEpoch(ctx, r); err != nil { // if the stash cannot be written, fail before closing anything
+	if err := rec.prepareSwitch(ctx, r); err != nil {
 		return pendingJoin{}, err
 	}
+	return rec.enterPartition(ctx, r, rec.closePort())
+}
 
-	rec.log.Warn("rejoining after a takeover", "before", rec.local.State().Epoch, "epoch", r.Epoch, "node", via, "name", rec.local.NameOf(via))
+// closePort ends the session, and returns the members that were alive. Traffic to those goes on.
+func (rec *Recovery) closePort() []Node {
 	live := rec.peers.Live()
 	rec.peers.StopSession()
 	rec.peers.Liveness.GiveUp(live...)
+	return live
+}
+
+// prepareSwitch saves what would be lost, so that a full disk fails a rejoin before the store is closed.
+func (rec *Recovery) prepareSwitch(ctx context.Context, r admitReply) error {
+	if st := rec.local.State(); st.Feed && rec.cfg.BeforeRejoin != nil {
+		return rec.cfg.BeforeRejoin(ctx, rec.store, st.Self.ID, st.Epoch)
+	}
+	return rec.stashEpoch(ctx, r)
+}
+
+// enterPartition takes this host, whose port is closed, into the partition that has admitted it.
+func (rec *Recovery) enterPartition(ctx context.Context, r admitReply, live []Node) (pendingJoin, error) {
+	rec.log.Warn("rejoining after a takeover",
+		"before", rec.local.State().Epoch, "epoch", r.Epoch, "node", r.Member, "name", rec.local.NameOf(r.Member))
 	closed := rec.replica.Backend()
 	if err := rec.switchPartition(ctx, r, live); err != nil {
 		rec.lifecycle.reopenLater(closed, rec.lifecycle.openStore)
@@ -153,6 +173,7 @@ func (rec *Recovery) rejoin(ctx context.Context, via NodeID, discard bool) (pend
 	}
 
 	rec.lifecycle.resume()
+	rec.ops.spawn(rec.lifecycle.announcer.writeSelf) // the record there may be as old as a backup
 	return pendingJoin{rec.peers.Session(), rec.replica.Backend(), r}, nil
 }
 
@@ -178,7 +199,7 @@ func (rec *Recovery) switchPartition(ctx context.Context, r admitReply, live []N
 
 // stashEpoch keeps what users have created in this partition. On a worker they have created nothing.
 func (rec *Recovery) stashEpoch(ctx context.Context, r admitReply) error {
-	if rec.local.State().Feed {
+	if st := rec.local.State(); st.Feed || st.Epoch == r.Epoch {
 		return nil
 	}
 	return rec.ledger.StashEpoch(ctx, rec.cfg.Kinds, rec.shared(r))
@@ -192,22 +213,37 @@ func (rec *Recovery) shared(r admitReply) store.Revision {
 	return store.Revision(rec.replica.Backend().AppliedIndex())
 }
 
-func (rec *Recovery) askRejoin(ctx context.Context, via NodeID, discard bool) (admitReply, error) {
-	s := rec.peers.Session()
-	if s == nil {
-		return admitReply{}, fmt.Errorf("this host is not listening: %w", errdefs.ErrUnavailable)
-	}
+// request describes this host to the partition that it wants to enter.
+func (rec *Recovery) request(discard bool) readmit.Request {
+	st := rec.local.State()
+	return readmit.Request{Fence: st.Fence(), Discard: discard, Encrypted: st.Self.Tunnel.Encrypted}
+}
 
-	client := rpc.NewClient(func(ctx context.Context, id NodeID) (net.Conn, error) {
-		if addr := rec.peers.SightedAt(via); addr.IsValid() {
+// dialPartition returns a client for members in other epochs.
+func (rec *Recovery) dialPartition() *rpc.Client {
+	return rpc.NewClient(func(ctx context.Context, id NodeID) (net.Conn, error) {
+		s := rec.peers.Session()
+		if s == nil {
+			return nil, fmt.Errorf("this host is not listening: %w", errdefs.ErrUnavailable)
+		}
+		if addr := rec.peers.SightedAt(id); addr.IsValid() {
 			return s.Transport.DialAddr(ctx, string(id), addr.String(), transport.Rejoin)
 		}
 		return s.Transport.Dial(ctx, string(id), transport.Rejoin)
 	}, nil)
+}
+
+func (rec *Recovery) askRejoin(ctx context.Context, via NodeID, discard bool) (r admitReply, err error) {
+	request := rec.request(discard)
+	if request.Signing, err = rec.local.Key().Request(); err != nil {
+		return admitReply{}, err
+	}
+
+	client := rec.dialPartition()
 	defer client.Close()
 
-	own := rec.local.State().Fence()
-	r, err := callRejoin.Do(ctx, client, via, rejoinRequest{own, discard})
+	own := request.Fence
+	r, err = callRejoin.Do(ctx, client, via, request)
 	if err != nil {
 		return admitReply{}, err
 	}
@@ -230,17 +266,28 @@ func (rec *Recovery) adoptEpoch(r admitReply) error {
 		return err
 	}
 
+	if r.Certificate != nil { // a manager of protocol 3 sends none
+		cred, err := r.credentials(rec.local.Key())
+		if err != nil {
+			return err
+		}
+		if err := cred.Save(rec.local.Dir().Identity()); err != nil {
+			return err
+		}
+	}
+
 	decided := rec.shared(r)
 	err := rec.local.Adopt(func(st *statedir.State) {
-		if !st.Feed {
+		if !st.Feed && st.Epoch != r.Epoch {
 			st.Abandoned = append(slices.Clone(st.Abandoned), statedir.PastEpoch{Epoch: st.Epoch, Decided: decided})
 		}
 		if self, ok := r.node(st.Self.ID); ok {
-			st.Self.Role = cmp.Or(self.Role, st.Self.Role)
+			st.Self.Role, st.Self.Joined = cmp.Or(self.Role, st.Self.Role), self.Joined
+			st.Self.Tunnel.Encrypted = st.Self.Tunnel.Encrypted || self.Tunnel.Encrypted
 		}
 		st.Epoch, st.Past, st.Keys, st.Nodes, st.Rejoining, st.Unrecorded = r.Epoch, r.Past, r.Keys, r.Nodes, true, false
 		st.Authority, st.TakenOver, st.NodesRev = r.Roots.Generation, nil, r.Rev
-		if st.Feed && st.Authority > 0 {
+		if st.Feed && st.Authority > 0 && r.Certificate == nil {
 			st.Authority-- // a worker has yet to ask for these roots, and its old generation says nothing in this epoch
 		}
 	})

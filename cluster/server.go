@@ -9,6 +9,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/keyring"
 	"github.com/minictl/minictl/cluster/feature/encryption"
 	"github.com/minictl/minictl/cluster/feature/reach"
+	"github.com/minictl/minictl/cluster/feature/readmit"
 	"github.com/minictl/minictl/cluster/feature/sealing"
 	"github.com/minictl/minictl/cluster/feature/trust"
 	"github.com/minictl/minictl/cluster/network/peers"
@@ -20,7 +21,7 @@ import (
 
 var (
 	callAdmit       = rpc.Call[admitRequest, admitReply]{Name: "admit", Callers: rpc.Anyone} // with a join token
-	callRejoin      = rpc.Call[rejoinRequest, admitReply]{Name: "rejoin", Callers: rpc.Members, Idempotent: true}
+	callRejoin      = rpc.Call[readmit.Request, admitReply]{Name: "rejoin", Callers: rpc.Members, Idempotent: true}
 	callMet         = rpc.Call[struct{}, struct{}]{Name: "met", Callers: rpc.Members, Idempotent: true}
 	callRole        = rpc.Call[roleRequest, replica.Nodes]{Name: "role", Callers: rpc.Managers, Idempotent: true}
 	callRoleChanged = rpc.Call[replica.Nodes, struct{}]{Name: "role-changed", Callers: rpc.Managers, Idempotent: true}
@@ -96,9 +97,11 @@ func (srv *server) handlers() map[transport.Protocol]rpc.Handlers {
 		Sealer: func(key keyring.Key) authz.Sealer { return srv.sealer.ForWorker(key) },
 	}
 
+	desk := srv.admission.desk
 	return map[transport.Protocol]rpc.Handlers{
-		transport.Join:   append(srv.reach.JoinHandlers(), callAdmit.Handle(srv.admission.admit)),
-		transport.Rejoin: {callRejoin.Handle(srv.admission.serveRejoin)},
+		transport.Join: append(srv.reach.JoinHandlers(),
+			callAdmit.Handle(srv.admission.admit), readmit.CallPreviewByToken.Handle(desk.ServePreviewByToken)),
+		transport.Rejoin: {callRejoin.Handle(srv.admission.serveRejoin), readmit.CallPreview.Handle(desk.ServePreview)},
 		transport.Renew:  {trust.CallRenew.Handle(srv.trust.serveRenew)},
 		transport.RPC: slices.Concat(
 			srv.replica.Handlers(), feeds.Handlers(), srv.presence.Handlers(), srv.sealer.Handlers(), srv.authority.Handlers(),

@@ -6,6 +6,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/fence"
 	"github.com/minictl/minictl/cluster/data/statedir"
+	"github.com/minictl/minictl/cluster/feature/readmit"
 )
 
 func FuzzAdmitReply(f *testing.F) {
@@ -35,11 +36,11 @@ func FuzzAdmitRequest(f *testing.F) {
 }
 
 func FuzzRejoinRequest(f *testing.F) {
-	b, _ := json.Marshal(rejoinRequest{Fence: fence.Fence{Cluster: "c", Epoch: "1.a", Past: []string{"0.x"}}})
+	b, _ := json.Marshal(readmit.Request{Fence: fence.Fence{Cluster: "c", Epoch: "1.a", Past: []string{"0.x"}}})
 	f.Add(b)
 	own := statedir.State{Cluster: "c", Epoch: "2.b", Past: []string{"1.a"}}.Fence()
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var r rejoinRequest
+		var r readmit.Request
 		if json.Unmarshal(b, &r) != nil {
 			return
 		}

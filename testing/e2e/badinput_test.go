@@ -101,6 +101,8 @@ func apiRoutes() []apiRoute {
 		{"POST", "/session", false, nil, ""},
 		{"POST", "/cluster/update", true, nil, ""},
 		{"POST", "/cluster/doctor", true, nil, ""},
+		{"POST", "/cluster/rejoin/plan", true, nil, ""},
+		{"POST", "/cluster/advertise", true, nil, ""},
 		{"POST", "/cluster/accept", true, nil, ""},
 		{"POST", "/cluster/restore", true, nil, ""},
 	}

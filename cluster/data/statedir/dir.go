@@ -50,6 +50,9 @@ func (d Dir) Clock() string { return d.join("clock") }
 // Machine returns the path of the marks of machines; see package clones. They outlast a Reset.
 func (d Dir) Machine() string { return d.join("machine.json") }
 
+// Dropped returns the path of the services that a worker has lost by rejoining. The daemon writes it.
+func (d Dir) Dropped() string { return d.join("dropped.json") }
+
 func (d Dir) join(name string) string { return filepath.Join(string(d), name) }
 
 // Load reads cluster.json. Without that file it returns the state of a new cluster of one.
@@ -103,6 +106,7 @@ func (d Dir) Reset() (State, error) {
 		RemoveFile(d.OwnRecords()),
 		RemoveFile(d.RemoteRecords()),
 		RemoveFile(d.Stash()),
+		RemoveFile(d.Dropped()),
 		RemoveFile(d.Keyring()),
 	)
 	if err != nil {

@@ -157,3 +157,10 @@ func Admit(ctx context.Context, s store.Store, nodes map[node.ID]node.Node) (nod
 
 	return node.Tunnel{Encrypted: set.given(nodes).Phase == On}, nil
 }
+
+// Begun reports whether the cluster encrypts or prepares to, so that a host which encrypts already will reach the others.
+func Begun(ctx context.Context, s store.Store, nodes map[node.ID]node.Node) (bool, error) {
+	set, _, _, err := read(ctx, s, true)
+
+	return set.given(nodes).Phase != Off, err
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/network/transport"
+	"github.com/minictl/minictl/runtime/pace"
 )
 
 // sightingTTL is how long a sighting or a refusal stays valid. Connections are retried every few seconds.
@@ -50,6 +51,22 @@ func (ps *Peers) OtherEpochs() []OtherEpoch {
 	}
 	slices.SortFunc(out, func(a, b OtherEpoch) int { return cmp.Compare(a.ID, b.ID) })
 	return out
+}
+
+// departure bounds how long a member that has just left this host's epoch goes on counting as alive.
+const departure = 10 * time.Second
+
+// AwaitSightings returns once OtherEpochs lists the members that were met in another epoch at or after t, or they stay alive.
+func (ps *Peers) AwaitSightings(ctx context.Context, t time.Time) {
+	ctx, cancel := context.WithTimeout(ctx, departure)
+	defer cancel()
+
+	hidden := func(n node.Node) bool { return ps.SightedSince(n.ID, t) }
+	for slices.ContainsFunc(ps.Live(), hidden) {
+		if !pace.Sleep(ctx, 100*time.Millisecond) {
+			return
+		}
+	}
 }
 
 // Superseded delivers a member at each contact that shows its epoch to supersede this host's.
@@ -95,25 +112,39 @@ func (ps *Peers) SightedSince(id node.ID, t time.Time) bool {
 	return !ps.sightings[id].at.Before(t)
 }
 
-// Revisit renews the sightings of members that have moved. Nothing else does if they cannot call this host.
+// Revisit renews the sightings of members that have moved. Nothing else does if they cannot call this host. Without any sighting,
+// it tries all managers.
 func (ps *Peers) Revisit(ctx context.Context) {
 	ps.mu.Lock()
 	s, sightings := ps.sess, maps.Clone(ps.sightings)
 	ps.mu.Unlock()
+	if s == nil {
+		return
+	}
+
+	at := map[node.ID]netip.AddrPort{}
+	if len(ps.OtherEpochs()) == 0 {
+		for _, id := range ps.local.Managers() {
+			at[id], _ = ps.recorded(id)
+		}
+	}
+	for id, m := range sightings {
+		if recorded, _ := ps.recorded(id); m.addr.IsValid() && m.addr != recorded {
+			at[id] = m.addr
+		}
+	}
 
 	var wg sync.WaitGroup
-	for id, m := range sightings {
-		if recorded, _ := ps.recorded(id); s == nil || !m.addr.IsValid() || m.addr == recorded {
-			continue
-		}
-
+	began := time.Now()
+	for id, addr := range at {
 		wg.Go(func() {
-			if conn, err := s.Transport.DialAddr(ctx, string(id), m.addr.String(), transport.RPC); err == nil {
+			if conn, err := s.Transport.DialAddr(ctx, string(id), addr.String(), transport.RPC); err == nil {
 				conn.Close() // a refusal is what counts as a sighting
 			}
 		})
 	}
 	wg.Wait()
+	ps.AwaitSightings(ctx, began)
 }
 
 // ForgetSighting is called when a member is up in this host's epoch.

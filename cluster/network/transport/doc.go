@@ -1,11 +1,11 @@
 // Package transport carries all control traffic between members through one port, bound to one address only.
 //
-// TCP carries TLS 1.3, and ALPN (RFC 7301) selects the Protocol. Except for Join, Renew and Link, both ends need a
+// TCP carries TLS 1.3, and ALPN (RFC 7301) selects the Protocol. Except for Join, Rejoin, Renew and Link, both ends need a
 // certificate from the cluster's CA, of any date. The client verifies the server's node ID rather than its address, and
 // the server verifies that the client is a current member.
 //
 // After the handshake the client presents its Fence: cluster and epoch. A host from another cluster or epoch is
-// rejected with an explanation. A member from another epoch may only use Rejoin, Renew and Link.
+// rejected with an explanation. A member from another epoch may only use Rejoin and Link.
 //
 // Calls, streams and gossip's exchanges share one kept connection for each pair of members; see Open.
 //

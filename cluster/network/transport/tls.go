@@ -47,7 +47,7 @@ func (t *Transport) serverConfig() *tls.Config {
 			c.NextProtos = []string{name}
 			switch p {
 			case Join:
-			case Renew, Link:
+			case Rejoin, Renew, Link:
 				c.ClientAuth = tls.RequireAnyClientCert // authenticated by its key alone
 			default:
 				c.ClientAuth = tls.RequireAnyClientCert

@@ -34,13 +34,13 @@ const (
 	Raft   Protocol = "minictl-raft/1"
 	RPC    Protocol = "minictl-rpc/1"
 	Join   Protocol = "minictl-join/1"
-	Rejoin Protocol = "minictl-rejoin/1" // for members from another epoch
+	Rejoin Protocol = "minictl-rejoin/1" // for members from another epoch; by node keys alone, since either may have another CA
 	Renew  Protocol = "minictl-renew/1"  // for members with an invalid certificate; authenticated by node keys alone
 	Link   Protocol = "minictl-link/1"   // carries the others to a host that only dials out; by node keys alone, in any epoch
 )
 
 // byKey reports whether the two ends authenticate each other without the CA.
-func (p Protocol) byKey() bool { return p == Renew || p == Link }
+func (p Protocol) byKey() bool { return p == Rejoin || p == Renew || p == Link }
 
 const (
 	// dialTimeout bounds a dial with its handshake.
@@ -275,13 +275,14 @@ func (t *Transport) admit(ctx context.Context, c *Conn, p Protocol) error {
 	if relation != fence.Foreign {
 		unknown := t.authorize(ctx, c.Peer, theirs)
 		member = unknown == nil
-		if !member || p == Renew || p == Rejoin || p == Link {
+		if !member || p.crossesEpochs(theirs.Release) {
 			err = unknown
 		}
 		if !member && (relation == fence.Behind || relation == fence.Split) {
 			err = fmt.Errorf("it is from before a takeover of this cluster (epoch %s, now %s), or from another partition, "+
-				"and is unknown here: if it joined there, it is admitted once a host that knows it has rejoined; else %w",
-				theirs.Epoch, own.Epoch, unknown)
+				"and is unknown here: if it joined there, it is admitted once a host that knows it has rejoined; else node %s is not a member: "+
+				"run `minictl cluster rejoin --token TOKEN ADDRESS` on it, with what `minictl cluster token` prints on a manager: %w",
+				theirs.Epoch, own.Epoch, c.Peer, errdefs.ErrPermissionDenied)
 		}
 	}
 
@@ -364,8 +365,8 @@ func (t *Transport) DialAddr(ctx context.Context, id, addr string, p Protocol) (
 	c := &Conn{Conn: tc, Peer: id, below: conn, listens: addr, protocol: p, owner: t}
 	if err := tc.HandshakeContext(ctx); err != nil {
 		conn.Close()
-		if err = otherRelease(p, err); !errdefs.IsNotImplemented(err) {
-			t.untrusted(id, p, err)
+		if err = otherRelease(p, err); !errdefs.IsNotImplemented(err) && t.untrusted(id, p, err) {
+			t.greet(ctx, id, addr)
 		}
 		return nil, fmt.Errorf("dial node %s at %s: %w: %w", id, addr, err, errdefs.ErrUnavailable)
 	}
@@ -379,7 +380,9 @@ func (t *Transport) DialAddr(ctx context.Context, id, addr string, p Protocol) (
 	}
 	if err != nil {
 		conn.Close()
-		t.untrusted(id, p, err)
+		if t.untrusted(id, p, err) {
+			t.greet(ctx, id, addr)
+		}
 		return nil, fmt.Errorf("dial node %s at %s: %w", id, addr, err)
 	}
 
@@ -391,14 +394,16 @@ func (t *Transport) DialAddr(ctx context.Context, id, addr string, p Protocol) (
 	return c, nil
 }
 
-// untrusted reports err if a certificate caused it. In TLS 1.3 a client learns only after its handshake that its
+// untrusted reports err, and returns true, if a certificate caused it. In TLS 1.3 a client learns only after its handshake that its
 // certificate was rejected.
-func (t *Transport) untrusted(id string, p Protocol, err error) {
+func (t *Transport) untrusted(id string, p Protocol, err error) bool {
 	var theirs *tls.CertificateVerificationError
 	var own *net.OpError
 	if t.cfg.Untrusted != nil && !p.byKey() && (errors.As(err, &theirs) || errors.As(err, &own) && own.Op == "remote error") {
 		t.cfg.Untrusted(id)
+		return true
 	}
+	return false
 }
 
 func (t *Transport) introduce(c *Conn) error {

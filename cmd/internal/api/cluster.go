@@ -256,8 +256,3 @@ type ClusterFindRequest struct {
 	Node string `json:"Node"` // name or ID
 	Addr string `json:"Addr"` // its new address, with an optional port
 }
-
-// ClusterRejoinRequest is the body of POST /cluster/rejoin.
-type ClusterRejoinRequest struct {
-	Remote string `json:"Remote,omitempty"` // name or ID of a node in the other partition; optional if there is only one
-}

@@ -217,6 +217,10 @@ func TestClusterAccept(t *testing.T) {
 func TestClusterRejoin(t *testing.T) {
 	d := clitest.Start(t)
 	d.Handle("POST /cluster/rejoin", clitest.Empty(200))
+	d.Handle("POST /cluster/rejoin/plan", clitest.Empty(404)) // as a daemon of 2bbf4e8, which would also ignore a token
+	if r := clitest.Run(t, d, "cluster", "rejoin", "-f", "--token", "x", "host2"); r.Code != 1 {
+		t.Errorf("with a token: %+v", r)
+	}
 	if r := clitest.RunInput(t, d, "n\n", "cluster", "rejoin"); r.Code != 1 || strings.Contains(r.Out, "joined") || r.Err != "minictl: nothing was changed\n" {
 		t.Errorf("declined: %+v", r)
 	}

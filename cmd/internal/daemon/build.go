@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/store/boltfile"
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/host/config"
@@ -22,6 +23,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor/survey"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
 	"github.com/minictl/minictl/cmd/internal/pkg/version"
+	"github.com/minictl/minictl/cmd/internal/services/parting"
 	"github.com/minictl/minictl/cmd/internal/services/spare"
 	"github.com/minictl/minictl/dnsd"
 	"github.com/minictl/minictl/netdriver"
@@ -118,9 +120,11 @@ func (d *daemon) startRuntime(ctx context.Context) (*ctrd.Runtime, error) {
 }
 
 func (d *daemon) openCluster(ctx context.Context) (err error) {
+	dir := filepath.Join(d.cfg.DataRoot, "cluster")
+	d.dropped = parting.NewRecord(statedir.Dir(dir).Dropped())
 	d.cluster, err = cluster.Open(ctx, cluster.Config{
 		Log:       d.log,
-		Dir:       filepath.Join(d.cfg.DataRoot, "cluster"),
+		Dir:       dir,
 		Name:      d.cfg.NodeName,
 		Version:   d.cfg.Version,
 		Earliest:  version.Earliest(),
@@ -129,6 +133,8 @@ func (d *daemon) openCluster(ctx context.Context) (err error) {
 		Machine:   marks,
 		Step:      failpoint.Hit,
 		Kinds:     storedKinds(nil, nil),
+
+		Lacking: parting.Lacking, BeforeRejoin: d.dropped.Note,
 	})
 	if err == nil {
 		d.onClose(d.cluster.Close)
@@ -175,6 +181,7 @@ func (d *daemon) hostConfig() host.Config {
 	cfg, n := &d.cfg, &d.cfg.Networks
 	return withCluster(d.cluster, host.Config{
 		Log:        d.log,
+		Dropped:    d.dropped,
 		Root:       cfg.DataRoot,
 		ExecRoot:   cfg.ExecRoot,
 		NodeName:   cfg.NodeName,

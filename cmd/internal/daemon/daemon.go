@@ -24,6 +24,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor/survey"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/needs"
+	"github.com/minictl/minictl/cmd/internal/services/parting"
 	"github.com/minictl/minictl/cmd/internal/services/retain"
 	"github.com/minictl/minictl/cmd/internal/services/stack"
 	"github.com/minictl/minictl/dnsd"
@@ -130,6 +131,7 @@ type daemon struct {
 	conductor *copies.Conductor
 	services  *control.Control
 	retainer  *retain.Keeper
+	dropped   *parting.Record
 	stacks    *stack.Stacks
 	edge      *keeper.Keeper
 	stopEdge  func() error

@@ -98,6 +98,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	})
 
 	g.Go(func() error { return keeper.Run(gctx) })
+	g.Go(func() error { d.dropped.Run(gctx, d.cluster.Replica.Store(), d.cluster.View.Epoch); return nil })
 	g.Go(func() error { return d.mover.Run(gctx) })
 	g.Go(func() error { return d.copies.Tidy(gctx) })
 	notify(d.log, sd.SdNotifyReady)

@@ -27,6 +27,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor/survey"
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 	"github.com/minictl/minictl/cmd/internal/pkg/version"
+	"github.com/minictl/minictl/cmd/internal/services/parting"
 	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/runtime/pace"
 )
@@ -103,7 +104,7 @@ func runWitness(ctx context.Context, cfg config.Config, join api.ClusterJoinRequ
 
 	cl, err := cluster.Open(ctx, cluster.Config{
 		Dir: filepath.Join(cfg.DataRoot, "cluster"), Name: cfg.NodeName, Version: cfg.Version, Log: log, Witness: true,
-		Addresses: advertise.Host{}, Machine: marks, Earliest: version.Earliest(), Kinds: storedKinds(nil, nil),
+		Addresses: advertise.Host{}, Machine: marks, Earliest: version.Earliest(), Kinds: storedKinds(nil, nil), Lacking: parting.Lacking,
 	})
 	if err != nil {
 		return err

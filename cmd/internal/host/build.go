@@ -265,6 +265,7 @@ func (h *Host) buildCommands() {
 		Replica:    cfg.Replica,
 		Membership: cfg.Membership,
 		Recovery:   cfg.Recovery,
+		Dropped:    cfg.Dropped,
 		Trust:      cfg.Trust,
 		Roles:      cfg.Roles,
 		Clones:     cfg.Clones,

@@ -27,6 +27,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/host/sysinfo"
 	"github.com/minictl/minictl/cmd/internal/pkg/background"
+	"github.com/minictl/minictl/cmd/internal/services/parting"
 	"github.com/minictl/minictl/dnsd"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/firewall"
@@ -67,6 +68,8 @@ type Config struct {
 
 	// Witness is a host that only votes. It needs none of the fields below.
 	Witness bool
+
+	Dropped *parting.Record
 
 	Runtime Runtime
 	Files   engine.Files

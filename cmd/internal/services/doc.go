@@ -11,6 +11,7 @@
 //	agent        runs this host's tasks as containers and reports their status
 //	spare        copies each service's image to a second host ahead of need
 //	needs        says who needs a volume or an image, before a host prunes it
+//	parting      says which replicas a rejoin stops, before and afterwards
 //	stack        keeps applications and their releases, and rolls those out on the leader
 //	retain       moves this host's tags with the stacks' releases, and removes the images that they no longer need
 //	tally        counts the replicas that serve, and says why others do not; pure

@@ -141,7 +141,10 @@ type ClusterBackend interface {
 	// ClusterRecover makes this host the leader after quorum was lost. With dryRun it only describes the effects.
 	ClusterRecover(ctx context.Context, dryRun bool) (api.ClusterRecoverResponse, error)
 	// ClusterRejoin abandons this partition of a cluster that was recovered in two places.
-	ClusterRejoin(ctx context.Context, remote string) error
+	ClusterRejoin(ctx context.Context, req api.ClusterRejoinRequest) error
+	ClusterRejoinPlan(ctx context.Context, req api.ClusterRejoinRequest) (api.ClusterRejoinPlan, error)
+	ClusterDismissDropped(ctx context.Context) error
+	ClusterAdvertise(ctx context.Context, req api.ClusterAdvertiseRequest) (api.ClusterAdvertiseResponse, error)
 	// ClusterAccept lets a member of a restored backup, by name or ID, come back.
 	ClusterAccept(ctx context.Context, node string) error
 	ClusterClaim(ctx context.Context) error

@@ -25,6 +25,9 @@ func (s *server) clusterRoutes() []route {
 		{"GET", "/cluster/containers", s.clusterContainers},
 		{"POST", "/cluster/recover", s.clusterRecover},
 		{"POST", "/cluster/rejoin", s.clusterRejoin},
+		{"POST", "/cluster/rejoin/plan", s.clusterRejoinPlan},
+		{"DELETE", "/cluster/rejoin/dropped", s.clusterDismissDropped},
+		{"POST", "/cluster/advertise", s.clusterAdvertise},
 		{"POST", "/cluster/accept", s.clusterAccept},
 		{"POST", "/cluster/claim", s.clusterClaim},
 		{"POST", "/cluster/find", s.clusterFind},
@@ -121,7 +124,40 @@ func (s *server) clusterRejoin(w http.ResponseWriter, c *call) error {
 	if err := c.body(w, &req); err != nil {
 		return err
 	}
-	return c.do(w, http.StatusOK, func(ctx context.Context) error { return s.Cluster.ClusterRejoin(ctx, req.Remote) })
+	return c.do(w, http.StatusOK, func(ctx context.Context) error { return s.Cluster.ClusterRejoin(ctx, req) })
+}
+
+// clusterRejoinPlan is no dry run of clusterRejoin, because an older daemon would ignore that field, and rejoin.
+func (s *server) clusterRejoinPlan(w http.ResponseWriter, c *call) error {
+	var req api.ClusterRejoinRequest
+	if err := c.body(w, &req); err != nil {
+		return err
+	}
+
+	plan, err := s.Cluster.ClusterRejoinPlan(c.Context(), req)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusOK, plan)
+}
+
+func (s *server) clusterDismissDropped(w http.ResponseWriter, c *call) error {
+	return c.do(w, http.StatusOK, s.Cluster.ClusterDismissDropped)
+}
+
+func (s *server) clusterAdvertise(w http.ResponseWriter, c *call) error {
+	var req api.ClusterAdvertiseRequest
+	if err := c.body(w, &req); err != nil {
+		return err
+	}
+	ctx, cancel := c.detached()
+	defer cancel()
+
+	res, err := s.Cluster.ClusterAdvertise(ctx, req)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusOK, res)
 }
 
 // clusterAccept lets a member of a restored backup come back.

@@ -271,8 +271,10 @@ func (f *fakeCluster) ClusterFind(_ context.Context, node, addr string) (r api.C
 	}
 	return r, nil
 }
-func (f *fakeCluster) Managers() []string                                       { return []string{"host2", "host1"} }
-func (f *fakeCluster) ClusterRejoin(_ context.Context, remote string) error     { return f.rejoin(remote) }
+func (f *fakeCluster) Managers() []string { return []string{"host2", "host1"} }
+func (f *fakeCluster) ClusterRejoin(_ context.Context, r api.ClusterRejoinRequest) error {
+	return f.rejoin(r.Remote)
+}
 func (f *fakeCluster) ClusterStatus(context.Context) (api.ClusterStatus, error) { return f.status, nil }
 func (f *fakeCluster) NodeList(context.Context, api.Filters) ([]swarm.Node, error) {
 	return f.nodes, nil

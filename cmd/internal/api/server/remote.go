@@ -116,7 +116,8 @@ func (r *route) checkRemote(req *http.Request) error {
 	case "/cluster/leave", "/swarm/leave":
 		return apierror.Forbidden(text + ", as with `minictl -H ssh://USER@HOST cluster leave`; " +
 			"if you cannot log in there, use `minictl node rm --force`")
-	case "/cluster/init", "/swarm/init", "/cluster/join", "/swarm/join", "/cluster/recover", "/cluster/rejoin", "/cluster/restore":
+	case "/cluster/init", "/swarm/init", "/cluster/join", "/swarm/join", "/cluster/recover", "/cluster/rejoin", "/cluster/restore",
+		"/cluster/advertise":
 		return apierror.Forbidden(text)
 	}
 	return nil

@@ -19,6 +19,7 @@ func (r *route) managersOnly() bool {
 	switch r.pattern {
 	case "/swarm/init", "/swarm/join", "/swarm/leave",
 		"/cluster/init", "/cluster/join", "/cluster/leave", "/cluster/restore", "/cluster/rejoin", "/cluster/find",
+		"/cluster/rejoin/plan", "/cluster/rejoin/dropped", "/cluster/advertise",
 		"/cluster/claim", "/cluster/status", "/cluster/doctor", "/cluster/findings":
 		return false
 	case "/volumes/move":

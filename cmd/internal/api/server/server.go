@@ -11,8 +11,8 @@ import (
 	"net/url"
 	"runtime/debug"
 	"slices"
-	"sync"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"

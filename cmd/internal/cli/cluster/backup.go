@@ -98,7 +98,7 @@ func newRestoreCommand(c *console.Console) *cobra.Command {
 		Long: "Restore a cluster from a backup. This host must not be in a cluster. It takes the identity of the node that wrote\n" +
 			"the backup, and becomes the leader.\n\n" +
 			"The other nodes are listed as missing. To bring one back, run minictl cluster accept here and minictl cluster rejoin\n" +
-			"on that host, or minictl cluster join if it has left its old cluster. Containers on the backup's networks keep running.",
+			"on that host. One that joined after the backup needs minictl cluster rejoin --token instead.",
 		Example:               "  minictl cluster restore cluster.age\n  minictl cluster restore --advertise-addr eth0 cluster.age < phrase",
 		Args:                  console.Exactly(1),
 		DisableFlagsInUseLine: true,
@@ -153,6 +153,9 @@ func runRestore(ctx context.Context, cl restoreClient, c *console.Console, file,
 		st, _ := cl.Status(ctx) // only for the roles
 		warnOfOldRoles(c.Out, st)
 	}
+
+	fmt.Fprintln(c.Out, "A host that joined after the backup returns with minictl cluster rejoin --token TOKEN ADDRESS.\n"+
+		"minictl cluster token prints both, for a worker with --role worker.")
 	return nil
 }
 

@@ -81,9 +81,13 @@ func runRotate(ctx context.Context, cl rotateClient, c *console.Console, detach,
 
 	if detach && !force {
 		fmt.Fprintln(c.Out, "The rotation has begun and continues in the background.")
+		fmt.Fprintln(c.Err, "Take a new backup once it is done"+oldBackups)
 		return nil
 	}
 
 	fmt.Fprintln(c.Out, "The cluster has a new certificate authority. minictl cluster token prints the new join command.")
+	fmt.Fprintln(c.Err, "Take a new backup now"+oldBackups)
 	return nil
 }
+
+const oldBackups = ", with minictl cluster backup FILE: restoring an earlier one would bring the old authority back."

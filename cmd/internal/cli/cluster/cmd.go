@@ -29,7 +29,7 @@ func NewCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{Use: "cluster COMMAND", Short: "Manage the cluster of hosts",
 		Example: "  minictl cluster init --advertise-addr eth0\n  minictl cluster status"}
 	cmd.AddCommand(newInitCommand(c), newJoinCommand(c), newTokenCommand(c), newLeaveCommand(c), newStatusCommand(c),
-		newPsCommand(c), newClaimCommand(c), newFindCommand(c), newRecoverCommand(c), newRejoinCommand(c),
+		newPsCommand(c), newClaimCommand(c), newFindCommand(c), newAdvertiseCommand(c), newRecoverCommand(c), newRejoinCommand(c),
 		newBackupCommand(c), newRestoreCommand(c), newAcceptCommand(c), newCACommand(c), newUpdateCommand(c))
 	return cmd
 }
@@ -279,8 +279,8 @@ func warnOfAbsentWorkers(w io.Writer, st api.ClusterStatus) {
 	}
 
 	if len(down) > 0 {
-		fmt.Fprintf(w, "Warning: these workers are down: %s. One that knows none of the remaining managers cannot return:\n"+
-			"run minictl cluster leave --force on it, then minictl node rm NODE on a manager, and join it again.\n", strings.Join(down, ", "))
+		fmt.Fprintf(w, "Warning: these workers are down: %s. One that knows none of the remaining managers cannot return by itself:\n"+
+			"run minictl cluster rejoin --token TOKEN ADDRESS on it, with what minictl cluster token --role worker prints.\n", strings.Join(down, ", "))
 	}
 }
 

@@ -125,6 +125,23 @@ func (c *Client) Claim(ctx context.Context) error {
 	return c.do(ctx, http.MethodPost, "/cluster/claim", nil, nil, nil)
 }
 
+// RejoinPlan says what Rejoin would stop.
+func (c *Client) RejoinPlan(ctx context.Context, req api.ClusterRejoinRequest) (out api.ClusterRejoinPlan, err error) {
+	err = c.do(ctx, http.MethodPost, "/cluster/rejoin/plan", nil, req, &out)
+	return out, err
+}
+
+// DismissDropped takes the services that this host has lost by rejoining out of the status.
+func (c *Client) DismissDropped(ctx context.Context) error {
+	return c.do(ctx, http.MethodDelete, "/cluster/rejoin/dropped", nil, nil, nil)
+}
+
+// Advertise gives this member other addresses.
+func (c *Client) Advertise(ctx context.Context, req api.ClusterAdvertiseRequest) (out api.ClusterAdvertiseResponse, err error) {
+	err = c.do(ctx, http.MethodPost, "/cluster/advertise", nil, req, &out)
+	return out, err
+}
+
 // Accept lets a member of a restored backup come back.
 func (c *Client) Accept(ctx context.Context, req api.ClusterAcceptRequest) error {
 	return c.do(ctx, http.MethodPost, "/cluster/accept", nil, req, nil)

@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/kinds"
 	"github.com/minictl/minictl/cluster/data/machine"
+	"github.com/minictl/minictl/cluster/feature/readmit"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/host/engine"
 	"github.com/minictl/minictl/cmd/internal/host/network/announce"
@@ -23,6 +24,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/quorum"
 	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/services/parting"
 	"github.com/minictl/minictl/runtime/pace"
 )
 
@@ -43,6 +45,7 @@ type Cluster interface {
 type Membership interface {
 	Init(ctx context.Context, o cluster.InitOptions) error
 	Join(ctx context.Context, o cluster.JoinOptions) error
+	Advertise(ctx context.Context, o cluster.InitOptions) error
 	Leave(ctx context.Context, force bool) error
 	Remove(ctx context.Context, node string, force bool) error
 }
@@ -61,7 +64,9 @@ type Replica interface {
 type Recovery interface {
 	Recoverable(ctx context.Context) (cluster.RecoveryPlan, error)
 	Recover(ctx context.Context) error
+	Preview(ctx context.Context, token, via string, work readmit.Work) (readmit.Preview, error)
 	Rejoin(ctx context.Context, via string) error
+	Return(ctx context.Context, token, addr string) error
 	Accept(ctx context.Context, node string) error
 	Find(ctx context.Context, node, addr string) error
 	Backup(ctx context.Context) (cluster.Backup, error)
@@ -108,6 +113,7 @@ type Config struct {
 	Tunnel     *datapath.Tunnel
 	Engine     *engine.Engine
 	Repairer   *repair.Repairer
+	Dropped    *parting.Record
 
 	DisownVolumes func() error // see volumes.Volumes.Disown
 

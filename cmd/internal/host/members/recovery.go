@@ -33,15 +33,6 @@ func (ms *Members) ClusterRecover(ctx context.Context, dryRun bool) (r api.Clust
 	return r, ms.cfg.DataPath.Apply(ctx)
 }
 
-// ClusterRejoin abandons this partition of a cluster that was recovered in several places.
-func (ms *Members) ClusterRejoin(ctx context.Context, via string) error {
-	if err := ms.cfg.Recovery.Rejoin(ctx, via); err != nil {
-		return ms.cfg.Quorum.View().ExplainRejoin(err)
-	}
-	ms.cfg.Leases.Wake()
-	return ms.cfg.DataPath.Apply(ctx)
-}
-
 // ClusterAccept lets a member of a restored backup come back.
 func (ms *Members) ClusterAccept(ctx context.Context, node string) error {
 	err := ms.cfg.Recovery.Accept(ctx, node)

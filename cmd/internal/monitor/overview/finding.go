@@ -31,6 +31,7 @@ const (
 	unhealthy
 	restarting
 	lacking     // a service lacks replicas
+	dropped     // a rejoin has stopped a service that the cluster lacks
 	crashing    // a service's replica keeps failing
 	stalled     // a service's update does not advance
 	jobFailed   // the last run of a scheduled job has
@@ -139,6 +140,7 @@ func findFaults(v View) []fault {
 	findRouteFaults(v, add)
 	findCopyFaults(v, add)
 	findPathFaults(v, add)
+	findDropped(v.Hosts, add)
 	findWarnings(v.Hosts, add)
 	findDuplicates(v.Hosts, add)
 	return out
@@ -313,6 +315,7 @@ func verdict(v View, faults []fault, others []api.Finding) string {
 	say(unhealthy, count(n[unhealthy], "container", "containers")+" unhealthy")
 	say(restarting, count(n[restarting], "container", "containers")+" restarting")
 	say(lacking, count(n[lacking], "service lacks", "services lack")+" replicas")
+	say(dropped, count(n[dropped], "service was", "services were")+" stopped by a rejoin")
 	say(crashing, count(n[crashing], "service keeps", "services keep")+" failing")
 	say(stalled, count(n[stalled], "update", "updates")+" stalled")
 	say(jobFailed, count(n[jobFailed], "job has", "jobs have")+" failed")

@@ -37,6 +37,8 @@ type Report struct {
 	Containers []Container `json:"containers,omitempty"`
 	Proxy      Proxy       `json:"proxy,omitzero"`
 
+	Dropped []api.DroppedService `json:"dropped,omitempty"`
+
 	Paths map[string]api.Path `json:"paths,omitempty"` // to the other hosts, by node ID
 	Usage map[string]Usage    `json:"usage,omitempty"` // of the replicas, by container ID; only on request
 }

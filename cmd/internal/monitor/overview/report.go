@@ -43,6 +43,8 @@ type Reporter struct {
 	Advisories func(ctx context.Context) []string // see Report; may be nil
 	Recheck    func(ctx context.Context)          // brings the Engine's Problems up to date; may be nil
 
+	Dropped func() []api.DroppedService // may be nil
+
 	mu     sync.Mutex // guards the cached report, which concurrent callers share
 	at     time.Time
 	cached Report
@@ -103,6 +105,9 @@ func (t *Reporter) report(ctx context.Context) (Report, error) {
 	f := Report{Disk: disk(t.Root), Memory: memory(), CPU: t.cpu.read(), Warnings: warnings, Paths: t.Paths()}
 	if t.Advisories != nil {
 		f.Advisories = t.Advisories(ctx)
+	}
+	if t.Dropped != nil {
+		f.Dropped = t.Dropped()
 	}
 	if t.Proxy != nil {
 		f.Proxy = t.Proxy()

@@ -22,7 +22,7 @@ const (
 // fromWorker returns what counts of a worker's report: names that are safe in a command, and text in quotation marks.
 func (f Report) fromWorker(nodes []api.ClusterNodeStatus) Report {
 	out := Report{Disk: f.Disk, Memory: f.Memory, CPU: f.CPU, Paths: map[string]api.Path{}, Usage: map[string]Usage{}}
-	out.Proxy = f.Proxy
+	out.Proxy, out.Dropped = f.Proxy, droppedByWorker(f.Dropped)
 	out.Proxy.Error = untrusted.Quote(f.Proxy.Error)
 	for _, n := range nodes {
 		if p, ok := f.Paths[n.ID]; ok {

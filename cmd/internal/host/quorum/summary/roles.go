@@ -25,11 +25,9 @@ func (v View) onManager() string {
 	return ""
 }
 
-// startOver is what to type when this host cannot get back into its cluster as the node that it is.
-func (v View) startOver() string {
-	return "run minictl cluster leave --force here, which stops the containers on overlay networks, " +
-		"then minictl node rm " + v.Self.Name + " on a manager, and join again"
-}
+// byToken is what to type when this host and its cluster do not know each other's keys.
+const byToken = "run minictl cluster token on a manager, with --role worker if this host is to be a worker, " +
+	"then minictl cluster rejoin --token TOKEN ADDRESS on this host"
 
 // Roles names the hosts that have keys which their role does not call for. exposed are those that were demoted since the CA was
 // last replaced.

@@ -46,8 +46,8 @@ func TestSummaryWithWorkers(t *testing.T) {
 		{"w", "v! m! w", false, "minictl cluster recover, on a manager that is left.", ", here."},
 		{"w", "v! w", false, "minictl cluster restore, with a backup", "recover"},
 
-		{"w", "v! w", false, "cannot find the new ones: run minictl cluster leave --force here", "rejoin"},
-		{"w", "m! w", false, "then minictl node rm w on a manager, and join again.", "rejoin"},
+		{"w", "v! w", false, "cannot find the new ones: run minictl cluster token on a manager", "leave"},
+		{"w", "m! w", false, "then minictl cluster rejoin --token TOKEN ADDRESS on this host.", "leave"},
 		{"m", "v! m w", false, "minictl cluster recover, here.", "leave"},
 		{"w", "v w", true, "minictl node promote on a manager makes", "leave"},
 		{"w", "v m w", true, "(minictl node promote on a manager)", "leave"},
@@ -80,7 +80,7 @@ func TestHostInAnEarlierEpoch(t *testing.T) {
 		{"w", "v! m! w", "m", false, "go back to m: minictl cluster rejoin, here.", "automatically"},
 		{"w", "v m! w", "m", true, "it rejoins automatically.", "minictl cluster rejoin"},
 		{"w", "v! w w2!", "w2", false, "it rejoins automatically.", "minictl cluster rejoin"},
-		{"v", "v m! w", "m", true, "they ignore this host: run minictl cluster leave --force here", "minictl cluster rejoin"},
+		{"v", "v m! w", "m", true, "they ignore this host: run minictl cluster token on a manager", "minictl cluster leave"},
 		{"v", "v w!", "w", true, "it rejoins automatically.", "leave"},
 	} {
 		v := viewOf(c.self, c.hosts, c.led)
@@ -92,7 +92,7 @@ func TestHostInAnEarlierEpoch(t *testing.T) {
 		}
 
 		err := v.ExplainRejoin(refusal)
-		if !errdefs.IsFailedPrecondition(err) || strings.Contains(err.Error(), "leave --force") != strings.Contains(c.says, "leave --force") {
+		if !errdefs.IsFailedPrecondition(err) || strings.Contains(err.Error(), "cluster token") != strings.Contains(c.says, "cluster token") {
 			t.Errorf("%s of %s: rejoin: %v", c.self, c.hosts, err)
 		}
 	}

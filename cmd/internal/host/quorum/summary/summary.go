@@ -227,7 +227,7 @@ func (v View) noLeaderWords() []string {
 	o := v.findOutage()
 	if !o.soon && v.Self.IsWorker() && len(v.Status.OtherEpochs) == 0 { // it learns of new managers only from those it knows
 		o.says = append(o.says, "If the managers that this host knows were replaced while it was away, it cannot find the new ones: "+
-			v.startOver()+".")
+			byToken+".")
 	}
 
 	if o.soon || v.Reserves == "" || v.Self.Witness {

@@ -74,7 +74,7 @@ func (v View) estrangedWords() []string {
 	if len(split) > 0 {
 		slices.Sort(split)
 		out = append(out, fmt.Sprintf("This cluster has gone on apart: here, and on %s. Nothing passes between these partitions. "+
-			"Choose the one whose state to keep, and run on the hosts of each other one: minictl cluster rejoin. Their containers go on.",
+			"Choose the one whose state to keep, and run on the hosts of each other one: minictl cluster rejoin. It lists what would stop.",
 			strings.Join(split, ", ")))
 	}
 	return out
@@ -110,7 +110,7 @@ func (v View) awaitsManagers() bool {
 
 // ifIgnored has the user look first: to leave gives up this host's state, and the others may only be slow.
 func (v View) ifIgnored() string {
-	return "see minictl cluster status there. If it lists this host as a worker or not at all, they ignore this host: " + v.startOver()
+	return "see minictl cluster status there. If it lists this host as a worker or not at all, they ignore this host: " + byToken
 }
 
 func (v View) isManager(id cluster.NodeID) bool {

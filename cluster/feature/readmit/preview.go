@@ -1,0 +1,68 @@
+package readmit
+
+import (
+	"context"
+
+	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/network/rpc"
+)
+
+// The calls that ask what a return would mean. They change nothing, and are refused as the return would be.
+var (
+	CallPreview        = rpc.Call[Question, Preview]{Name: "rejoin-preview", Callers: rpc.Members, Idempotent: true}
+	CallPreviewByToken = rpc.Call[Question, Preview]{Name: "return-preview", Callers: rpc.Anyone, Idempotent: true}
+)
+
+// Work is what runs in a partition.
+type Work struct {
+	Tasks    []string `json:"tasks,omitempty"`    // IDs
+	Services []string `json:"services,omitempty"` // names
+	Networks []string `json:"networks,omitempty"` // IDs
+}
+
+// Question asks what would become of some work.
+type Question struct {
+	Request
+	Work Work `json:"work"`
+
+	// Those of a host that comes with a token.
+	Secret string  `json:"secret,omitempty"`
+	Node   node.ID `json:"node,omitempty"`
+}
+
+// Preview answers a Question.
+type Preview struct {
+	Manager string `json:"manager"`          // the name of the responder
+	Worker  bool   `json:"worker,omitempty"` // the role that the host would have
+	Merges  bool   `json:"merges,omitempty"` // what was created in its partition would be carried over
+	Lacking Work   `json:"lacking"`
+}
+
+// ServePreview handles CallPreview.
+func (d *Desk) ServePreview(ctx context.Context, q Question) (Preview, error) {
+	id := rpc.Peer(ctx)
+	if err := d.checkMember(ctx, id, q.Request); err != nil {
+		return Preview{}, err
+	}
+	return d.preview(ctx, d.cfg.Local.IsWorker(id), q)
+}
+
+// ServePreviewByToken handles CallPreviewByToken.
+func (d *Desk) ServePreviewByToken(ctx context.Context, q Question) (Preview, error) {
+	role, err := d.cfg.Authority.CheckToken(ctx, q.Secret)
+	if err == nil {
+		err = d.CheckToken(ctx, q.Node, role, q.Request)
+	}
+	if err != nil {
+		return Preview{}, err
+	}
+	return d.preview(ctx, role == node.Worker, q)
+}
+
+func (d *Desk) preview(ctx context.Context, worker bool, q Question) (p Preview, err error) {
+	p = Preview{Manager: d.cfg.Local.Self().Name, Worker: worker, Merges: !worker && q.Fence.Epoch != d.cfg.Local.State().Epoch}
+	if d.cfg.Lacking != nil {
+		p.Lacking, err = d.cfg.Lacking(ctx, d.cfg.Store, q.Work)
+	}
+	return p, err
+}

@@ -1,0 +1,175 @@
+// Package readmit decides whether a host may come back into its cluster as the node that it is, with its containers.
+//
+// A member from another epoch proves itself by its key, so whatever was rotated in either partition does not matter. A host that
+// the cluster does not list, or that knows none of its managers, needs a join token, and passes the checks of a new host as well.
+package readmit
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/data/fence"
+	"github.com/minictl/minictl/cluster/data/local"
+	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/feature/encryption"
+	"github.com/minictl/minictl/cluster/feature/takeover"
+	"github.com/minictl/minictl/cluster/feature/trust"
+	"github.com/minictl/minictl/cluster/store"
+)
+
+// Request is what a host says of itself when it asks to come back.
+type Request struct {
+	Fence     fence.Fence `json:"fence"`
+	Discard   bool        `json:"discard,omitempty"`   // an operator chose to abandon the sender's partition
+	Encrypted bool        `json:"encrypted,omitempty"` // it accepts no containers' packets in clear
+	Signing   []byte      `json:"request,omitempty"`   // certificate request, PKCS #10; protocol 3 sends none
+}
+
+// Config is what a Desk is built from.
+type Config struct {
+	Log       *slog.Logger
+	Local     *local.Host
+	Store     store.Store
+	Ledger    *takeover.Ledger
+	Authority *trust.Manager
+
+	// Accepted returns an error for a member that has not been accepted since the cluster was restored.
+	Accepted func(node.ID) error
+	// AddPast adds to this host's past epochs.
+	AddPast func([]string)
+	// Lacking returns the part of some work that a store lacks. Without it, nothing is lacking.
+	Lacking func(context.Context, store.Store, Work) (Work, error)
+}
+
+// Desk serves the hosts that come back. Any manager's can, as long as there is a leader.
+type Desk struct{ cfg Config }
+
+// New returns a Desk.
+func New(cfg Config) *Desk { return &Desk{cfg} }
+
+// Member readmits a member that has shown its key. It returns its new credentials, if it has asked for some.
+func (d *Desk) Member(ctx context.Context, id node.ID, r Request) (cred trust.RenewReply, err error) {
+	if err := d.checkMember(ctx, id, r); err != nil {
+		return cred, err
+	}
+
+	if r.Signing != nil { // of any generation: those of two epochs cannot be compared
+		if cred, err = d.cfg.Authority.ServeRenew(ctx, trust.RenewRequest{Request: r.Signing, Due: true}); err != nil {
+			return cred, err
+		}
+	}
+
+	if d.cfg.Local.IsWorker(id) {
+		return cred, d.recorded(id, d.cfg.Ledger.ReadmitWorker(ctx, id))
+	}
+	return cred, d.supersede(ctx, id, append(r.Fence.Past, r.Fence.Epoch))
+}
+
+func (d *Desk) checkMember(ctx context.Context, id node.ID, r Request) error {
+	if err := d.checkSelf(); err != nil {
+		return err
+	}
+	if err := d.cfg.Accepted(id); err != nil {
+		return err
+	}
+
+	own, worker := d.cfg.Local.State().Fence(), d.cfg.Local.IsWorker(id)
+	switch how := own.Compare(r.Fence); {
+	case how == fence.Behind:
+	case how == fence.Split, how == fence.Ahead && worker:
+		if !r.Discard {
+			return own.Check(r.Fence)
+		}
+	default:
+		return fmt.Errorf("node %s has nothing to join again: %w", id, errdefs.ErrFailedPrecondition)
+	}
+
+	if worker && r.Discard {
+		return d.checkEncryption(ctx, r)
+	}
+	return nil
+}
+
+// CheckToken returns an error unless a host may come back with a token for that role.
+func (d *Desk) CheckToken(ctx context.Context, id node.ID, role node.Role, r Request) error {
+	if err := d.checkSelf(); err != nil {
+		return err
+	}
+
+	self := d.cfg.Local.Self().Name
+	was, member := d.cfg.Local.Node(id)
+	switch how := d.cfg.Local.State().Fence().Compare(r.Fence); {
+	case how == fence.Foreign:
+		return fmt.Errorf("%s is of another cluster than this host: to move there, run `minictl cluster leave` and `minictl cluster join`: %w",
+			self, errdefs.ErrFailedPrecondition)
+	case member && was.IsWorker() && role != node.Worker:
+		return fmt.Errorf("%s is a worker there, and this is a manager's token: run `minictl cluster token --role worker` on %s: %w",
+			was.Name, self, errdefs.ErrInvalidArgument)
+	case member && !was.IsWorker() && role == node.Worker:
+		return fmt.Errorf("%s is a manager there, and this is a worker's token: run `minictl node demote %[1]s` or `minictl cluster token` on %s: %w",
+			was.Name, self, errdefs.ErrInvalidArgument)
+	case member && !was.IsWorker() && how == fence.Same: // it would drop its replica, and raft must not forget its vote
+		return fmt.Errorf("%s is a manager of this very partition. If it cannot find the others, run `minictl node rm %[1]s` on %s first: %w",
+			was.Name, self, errdefs.ErrFailedPrecondition)
+	case role == node.Worker:
+		return d.checkEncryption(ctx, r)
+	}
+	return nil
+}
+
+// Admitted records the return of a host that has passed CheckToken and is registered.
+func (d *Desk) Admitted(ctx context.Context, n node.Node, r Request) error {
+	how := d.cfg.Local.State().Fence().Compare(r.Fence)
+	if how != fence.Behind && how != fence.Split {
+		return nil
+	}
+
+	if n.IsWorker() { // its word on epochs counts for nothing
+		return d.supersede(ctx, n.ID, nil)
+	}
+	return d.supersede(ctx, n.ID, append(r.Fence.Past, r.Fence.Epoch))
+}
+
+func (d *Desk) checkSelf() error {
+	switch st := d.cfg.Local.State(); {
+	case st.Feed || st.Self.IsWorker():
+		return fmt.Errorf("%s is a worker, and lets no host rejoin: name a manager: %w", st.Self.Name, errdefs.ErrFailedPrecondition)
+	case st.Unrecorded:
+		return fmt.Errorf("the takeover by %s is not recorded yet: %w", st.Self.Name, errdefs.ErrUnavailable)
+	}
+	return nil
+}
+
+// checkEncryption keeps out a worker whose containers would reach nobody. A manager that encrypts switches the cluster instead.
+func (d *Desk) checkEncryption(ctx context.Context, r Request) error {
+	if !r.Encrypted {
+		return nil
+	}
+
+	if begun, err := encryption.Begun(ctx, d.cfg.Store, d.cfg.Local.Known()); err != nil || begun {
+		return err
+	}
+	return fmt.Errorf("this host encrypts its containers' packets, and the cluster's state is from before that: "+
+		"run `minictl cluster update --encrypt --detach` on %s first: %w", d.cfg.Local.Self().Name, errdefs.ErrFailedPrecondition)
+}
+
+// supersede records a host's return, after which those still in the epochs that it has left follow by themselves.
+func (d *Desk) supersede(ctx context.Context, id node.ID, left []string) error {
+	past, err := d.cfg.Ledger.Readmit(ctx, id, left)
+	if err == nil {
+		d.cfg.AddPast(past)
+	}
+	return d.recorded(id, err)
+}
+
+func (d *Desk) recorded(id node.ID, err error) error {
+	if err != nil {
+		return fmt.Errorf("let node %s join again: %w", d.cfg.Local.NameOf(id), err)
+	}
+
+	d.cfg.Log.Info("readmitted a member from an earlier epoch", "node", id, "name", d.cfg.Local.NameOf(id))
+	return nil
+}
