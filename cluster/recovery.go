@@ -14,7 +14,6 @@ import (
 	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/feature/takeover"
-	"github.com/minictl/minictl/cluster/network/gossip"
 	"github.com/minictl/minictl/cluster/replica"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/raft"
@@ -213,7 +212,7 @@ func (rec *Recovery) Find(ctx context.Context, node, addr string) error {
 	defer cancel()
 
 	began := time.Now()
-	if _, err := s.Gossip.Join(ctx, []gossip.Peer{{ID: string(id), Addr: at}}); err != nil {
+	if err := s.Meet(ctx, id, at); err != nil {
 		if rec.peers.SightedSince(id, began) {
 			rec.peers.AwaitSightings(ctx, began)
 			return nil

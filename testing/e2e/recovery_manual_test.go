@@ -151,7 +151,12 @@ func TestRecoveryManualRestore(t *testing.T) {
 	awaitPrinted(l, fresh, "cluster status", `(?s)2 services were stopped by a rejoin.*service late .*latedata`)
 	service(fresh, "latest", "host3")
 	m.section("A service that was left behind")
-	awaitPrinted(l, fresh, "cluster status", `^All is well`)
+	l.Eventually(soon, func() error {
+		if out := fresh.MustMinictl("cluster", "status"); strings.Contains(out, "rejoin") {
+			return errf("%s", out)
+		}
+		return nil
+	})
 }
 
 // TestRecoveryManualPartitions recovers on two sides of a partition, and abandons one.

@@ -1,0 +1,30 @@
+package peers
+
+import (
+	"context"
+	"net/netip"
+	"time"
+
+	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/network/gossip"
+	"github.com/minictl/minictl/runtime/pace"
+)
+
+// Meet exchanges gossip with a member at an address. Gossip ignores a new address until it has given the old one up, and nobody
+// would try it again. So Meet repeats the exchange until then, or until ctx is about to end.
+func (s *Session) Meet(ctx context.Context, id node.ID, at netip.AddrPort) error {
+	const pause = 500 * time.Millisecond
+	was, _ := s.peers.recorded(id)
+
+	for {
+		if _, err := s.Gossip.Join(ctx, []gossip.Peer{{ID: string(id), Addr: at}}); err != nil {
+			return err
+		}
+
+		up, listed := s.Gossip.Address(string(id))
+		taken := listed && (up == at || up != was) || s.peers.dialsOut(id)
+		if end, ends := ctx.Deadline(); taken || ends && time.Until(end) < 2*pause || !pace.Sleep(ctx, pause) {
+			return nil
+		}
+	}
+}
