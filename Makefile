@@ -268,7 +268,7 @@ proof: deps build server-images ## a database under random operations and faults
 	$(GO) build -tags $(TAGS) -o bin/proof ./testing/proof
 	bin/proof $(if $(SEED),-seeds $(SEED)) $(if $(FOR),-for $(FOR)) -keep bin/proof-logs
 
-chaos: deps build images proof ## the proof, then random operations and faults on networks and hosts: make chaos FOR=1h SEED=7
+chaos: deps build images bin/minictl-failpoint proof ## the proof, then random operations and faults on networks and hosts: make chaos FOR=1h SEED=7
 	$(GO) build -tags $(TAGS) -o bin/chaos ./testing/chaos
 	GOGC=400 MINICTL_SIM_SEED=$(or $(SEED),$$RANDOM) MINICTL_SIM_HOSTS=50 $(GO) test -tags $(TAGS) -count=1 -timeout 2h -run TestSimulation -v ./cluster
 	GOGC=400 MINICTL_SIM_SEED=$(or $(SEED),$$RANDOM) MINICTL_SIM_HOSTS=50 MINICTL_SIM_WORKERS=47 $(GO) test -tags $(TAGS) -count=1 -timeout 2h -run TestSimulation -v ./cluster

@@ -23,7 +23,7 @@ func TestChaos(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o := options{hosts: 4, workers: 1, episodes: 2, rounds: 8, images: images, patience: 4 * time.Minute}
+	o := options{hosts: 4, workers: 1, episodes: 2, rounds: 8, accidents: []string{opRevert, opClock}, images: images, patience: 4 * time.Minute}
 	var total counts
 	if err := o.play(t.Context(), t, seed, &total); err != nil {
 		t.Errorf("seed %d: %v", seed, err)
@@ -48,7 +48,9 @@ func TestASeedIsAPlan(t *testing.T) {
 	for seed := range uint64(50) {
 		episodes := plan(seed, 3, 4, 12)
 		planRoles(episodes, seed, 3, 1)
+		planAccidents(episodes, seed, 3, accidentOps)
 		for _, e := range episodes {
+			all += e.accident.String()
 			if e.role != nil {
 				all += e.role.String()
 			}
@@ -62,7 +64,8 @@ func TestASeedIsAPlan(t *testing.T) {
 	}
 
 	for _, op := range []string{"--ip", opRun, opRemove, opStop, opStart, opRestart, opConnect, opDisconnect, opNetCreate, opNetRemove, opService, opServiceRemove, opPartition, opIsolate,
-		opMute, opLoss, opDropUDP, opDropTCP, opHeal, opKill, opDaemon, opBoot, opPowerCut, opRecover, opLeave, opNodeRm, opLostPower, opPromote, opDemote} {
+		opMute, opLoss, opDropUDP, opDropTCP, opHeal, opKill, opDaemon, opBoot, opPowerCut, opRecover, opLeave, opNodeRm, opLostPower, opPromote, opDemote,
+		opRevert, opClone, opClock, opHang} {
 		if !strings.Contains(strings.ToLower(all), op) {
 			t.Errorf("nobody ever does %s", op)
 		}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -308,14 +309,19 @@ func (w *world) checkConverged(ctx context.Context) error {
 		lists = append(lists, list)
 	}
 
+	vteps, err := w.vteps(ctx)
+	if err != nil {
+		return err
+	}
+
 	errs := []error{w.checkServices(ctx, lists)}
 	for _, n := range all {
-		errs = append(errs, w.checkNetwork(ctx, n, lists))
+		errs = append(errs, w.checkNetwork(ctx, n, lists, vteps))
 	}
 	return errors.Join(errs...)
 }
 
-func (w *world) checkNetwork(ctx context.Context, n network, lists [][]container) error {
+func (w *world) checkNetwork(ctx context.Context, n network, lists [][]container, vteps map[string]string) error {
 	want := placementsOf(n.ID, lists)
 	kept, err := keptFor(n.Name, lists)
 	if err != nil {
@@ -341,7 +347,7 @@ func (w *world) checkNetwork(ctx context.Context, n network, lists [][]container
 		}
 
 		ns := "1-" + n.ID[:10]
-		if err := w.checkTables(ctx, i, ns, want); err != nil {
+		if err := w.checkTables(ctx, i, ns, want, vteps); err != nil {
 			return fmt.Errorf("%s, %s: %w", h.Name(), n.Name, err)
 		}
 
@@ -427,12 +433,36 @@ func (w *world) checkLeases(ctx context.Context, host int, n network, used, kept
 	return nil
 }
 
+// vteps returns the hosts' names by the addresses that VXLAN packets go to. In an encrypted cluster those are inside the tunnel.
+func (w *world) vteps(ctx context.Context) (map[string]string, error) {
+	all := map[string]string{}
+	for i, h := range w.hosts {
+		if !w.encrypted {
+			all[h.Addr().String()] = h.Name()
+			continue
+		}
+
+		var links []struct {
+			Addrs []struct{ Local string } `json:"addr_info"`
+		}
+		if err := w.list(ctx, i, &links, "ip", "-4", "-j", "-n", "mini_wg", "address", "show", "dev", "mini_wg"); err != nil {
+			return nil, err
+		}
+		for _, link := range links {
+			for _, a := range link.Addrs {
+				all[a.Local] = h.Name()
+			}
+		}
+	}
+	return all, nil
+}
+
 // checkTables compares a tunnel's FDB and neighbour table with the endpoints' placements.
-func (w *world) checkTables(ctx context.Context, host int, ns string, want []placement) error {
+func (w *world) checkTables(ctx context.Context, host int, ns string, want []placement, vteps map[string]string) error {
 	var fdb, neighbours []string
 	for _, p := range want {
 		if p.host != host {
-			fdb = append(fdb, p.mac+" "+w.hosts[p.host].Addr().String())
+			fdb = append(fdb, p.mac+" "+w.hosts[p.host].Name())
 			neighbours = append(neighbours, p.addr.String()+" "+p.mac)
 		}
 	}
@@ -450,7 +480,7 @@ func (w *world) checkTables(ctx context.Context, host int, ns string, want []pla
 	var haveFDB, haveNeighbours []string
 	for _, r := range gotFDB {
 		if r.Dst != "" {
-			haveFDB = append(haveFDB, r.Mac+" "+r.Dst)
+			haveFDB = append(haveFDB, r.Mac+" "+cmp.Or(vteps[r.Dst], r.Dst))
 		}
 	}
 

@@ -175,6 +175,7 @@ func (d *daemon) overlays(ctx context.Context) ([]network, error) {
 type status struct {
 	Epoch, Leader, Self string
 	Summary             []string
+	Findings            []finding
 	Nodes               []struct{ ID, Name, Status, Role, NodeRole, Addr string }
 }
 

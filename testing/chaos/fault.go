@@ -15,6 +15,8 @@ func (w *world) fault(ctx context.Context, s step) {
 	w.count.add(&w.count.calls, s.op)
 	h := w.hosts[s.host]
 	switch s.op {
+	case opClock:
+		w.setClock(s.host, s.arg)
 	case opPartition:
 		for i, a := range w.hosts {
 			for j, b := range w.hosts[:i] {
@@ -84,17 +86,23 @@ func (w *world) boot(host int) {
 	h := w.hosts[host]
 	if off {
 		h.Boot()
-		w.mu.Lock()
-		w.off[host] = false
-		for slot := range slotsPerHost {
-			k := w.expectation(containerName(host, slot))
-			k.running = k.running && hasPolicy(slot)
-		}
-		w.mu.Unlock()
+		w.powerOn(host)
 	}
 
 	if h.Running() == nil || off {
 		h.RestartDaemon()
+	}
+}
+
+// powerOn notes that a host has booted.
+func (w *world) powerOn(host int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	w.off[host] = false
+	for slot := range slotsPerHost {
+		k := w.expectation(containerName(host, slot))
+		k.running = k.running && hasPolicy(slot)
 	}
 }
 

@@ -12,6 +12,8 @@ import (
 
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/testing/lab"
 )
 
 // ledger names a permanent service of one replica, and its volume. Each start of the replica picks a signature, and
@@ -32,7 +34,7 @@ func (w *world) setUpLedger(ctx context.Context) error {
 
 	return w.eventually(ctx, w.patience, func() error {
 		for i := range w.hosts {
-			if log := w.readLedger(i); log != "" {
+			if log := readLedger(w.hosts[i]); log != "" {
 				w.ledgerHost, w.ledgerLog = i, log
 				return w.checkCounts(ctx, map[string]int{ledger: 1}) // all managers know it, so it outlasts any takeover
 			}
@@ -42,20 +44,20 @@ func (w *world) setUpLedger(ctx context.Context) error {
 }
 
 // readLedger returns the file on a host's disk, or "" if there is none.
-func (w *world) readLedger(host int) string {
-	b, _ := os.ReadFile(filepath.Join(w.hosts[host].Dir(), "data", "volumes", ledger, "_data", "log"))
+func readLedger(h *lab.Host) string {
+	b, _ := os.ReadFile(filepath.Join(h.Dir(), "data", "volumes", ledger, "_data", "log"))
 	return string(b)
 }
 
 // checkLedger checks that the replica has only ever run on its data, and alone, and that nothing of the data is gone.
 func (w *world) checkLedger() {
 	for i := range w.hosts {
-		if i != w.ledgerHost && w.readLedger(i) != "" {
+		if i != w.ledgerHost && readLedger(w.hosts[i]) != "" {
 			w.violate("the ledger has run on host%d, and its data is on host%d", i+1, w.ledgerHost+1)
 		}
 	}
 
-	log := w.readLedger(w.ledgerHost)
+	log := readLedger(w.hosts[w.ledgerHost])
 	if !strings.HasPrefix(log, w.ledgerLog) {
 		w.violate("the ledger on host%d has lost data", w.ledgerHost+1)
 	}

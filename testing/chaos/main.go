@@ -7,6 +7,10 @@
 //   - Services reach their desired replicas, and every manager counts those that run.
 //   - A replica with a volume runs on its data and alone, and the data stays.
 //   - All hosts agree on the roles, and only managers vote. Promotion and demotion break none of the above.
+//   - After a host has gone back to a snapshot, the cluster converges or names the choice, and loses nothing unlisted.
+//   - A clone of a host is named on the managers, runs no replica and holds no tunnel, even while the original is off.
+//   - A wrong clock is reported while it lasts, and leaves no harm.
+//   - With a hung mount, every command is answered and the daemon ends when told to.
 //   - Removing everything leaves no kernel state behind.
 //
 // Each seed determines a plan of episodes and runs on a fresh cluster. It is printed first, so a run can be replayed.
@@ -42,7 +46,16 @@ func main() {
 	flag.DurationVar(&o.patience, "patience", 90*time.Second, "what a healed cluster may take to be whole again")
 	flag.StringVar(&o.images, "images", "bin/images", "where make images puts them")
 	flag.StringVar(&o.keep, "keep", "", "a directory for the hosts' logs of seeds that fail")
+	flag.StringVar(&o.encrypt, "encrypt", "", "yes or no; by default, by the seed")
+	accidents := flag.String("accidents", strings.Join(accidentOps, ","), "those that end the episodes; empty: none")
 	flag.Parse()
+
+	o.accidents = strings.FieldsFunc(*accidents, func(r rune) bool { return r == ',' })
+	unknown := func(op string) bool { return !slices.Contains(accidentOps, op) }
+	if slices.ContainsFunc(o.accidents, unknown) || !slices.Contains([]string{"", "yes", "no"}, o.encrypt) {
+		flag.Usage()
+		os.Exit(2)
+	}
 	if abs, err := filepath.Abs(o.images); err == nil { // hosts have another working directory
 		o.images = abs
 	}
@@ -62,6 +75,8 @@ type options struct {
 	hosts, workers   int
 	episodes, rounds int
 	images, keep     string
+	encrypt          string
+	accidents        []string
 }
 
 // run plays seed after seed until the time is over, and reports.
@@ -123,10 +138,14 @@ func (o options) play(ctx context.Context, tb lab.TB, seed uint64, total *counts
 		workers = int(seed % 3)
 	}
 
+	if o.encrypt == "" { // neighbouring seeds differ, and every size and number of workers gets both
+		o.encrypt = [2]string{"no", "yes"}[(seed+seed/12)%2]
+	}
+
 	began := time.Now()
 	log := func(s string) { tb.Logf("%8.3f %s", time.Since(began).Seconds(), s) }
-	log(fmt.Sprintf("seed %d: %d hosts; again: chaos -seed %d -hosts %d -workers %d -episodes %d -rounds %d",
-		seed, hosts, seed, hosts, workers, o.episodes, o.rounds))
+	log(fmt.Sprintf("seed %d: %d hosts; again: chaos -seed %d -hosts %d -workers %d -episodes %d -rounds %d -encrypt %s -accidents '%s'",
+		seed, hosts, seed, hosts, workers, o.episodes, o.rounds, o.encrypt, strings.Join(o.accidents, ",")))
 	w, err := newWorld(ctx, tb, o, firstRoles(hosts, workers), log)
 	if err != nil {
 		return err
@@ -135,6 +154,7 @@ func (o options) play(ctx context.Context, tb lab.TB, seed uint64, total *counts
 
 	episodes := plan(seed, hosts, o.episodes, o.rounds)
 	planRoles(episodes, seed, hosts, workers)
+	planAccidents(episodes, seed, hosts, o.accidents)
 	for _, e := range episodes {
 		w.episode(ctx, e)
 		if len(w.violations) > 0 || ctx.Err() != nil {
@@ -162,7 +182,7 @@ func (o options) keepLogs(w *world, seed uint64) error {
 		return err
 	}
 
-	for _, h := range w.hosts {
+	for _, h := range slices.Concat(w.hosts, w.clones) {
 		b, err := os.ReadFile(filepath.Join(h.Dir(), "daemon.log"))
 		if err == nil {
 			err = os.WriteFile(filepath.Join(dir, h.Name()+".log"), b, 0o644)

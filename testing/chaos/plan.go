@@ -51,7 +51,7 @@ type step struct {
 	net  int // or the service
 
 	// arg depends on op: the replicas for opService, a bit mask of one group for opPartition, 1 for opRun with --ip,
-	// and the second host for opMute, opLeave, opNodeRm and opSplit.
+	// the hours ahead for opClock, and the second host for opMute, opLeave, opNodeRm and opSplit.
 	arg  int
 	wait int // milliseconds after the start of the round
 }
@@ -75,6 +75,8 @@ func (s step) String() string {
 		return s.op
 	case opPartition:
 		return fmt.Sprintf("%s %b", s.op, s.arg)
+	case opClock:
+		return fmt.Sprintf("host%d: %s, %+d h", s.host+1, s.op, s.arg)
 	case opMute:
 		return fmt.Sprintf("%s host%d to host%d", s.op, s.host+1, s.arg+1)
 	}
@@ -114,11 +116,12 @@ func (r round) String() string {
 	return strings.Join(out, "; ")
 }
 
-// episode is a series of rounds, followed by healing, checks, and optional changes of membership and of a role.
+// episode is a series of rounds, followed by healing, checks, optional changes of membership and of a role, and an accident.
 type episode struct {
 	rounds     []round
 	membership *step
 	role       *step
+	accident   *accident
 }
 
 const (

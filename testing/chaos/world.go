@@ -29,13 +29,15 @@ type world struct {
 	lab *lab.Lab
 	log func(string)
 	// patience is how long a healed cluster may take to converge.
-	patience time.Duration
-	hosts    []*lab.Host
-	daemons  []*daemon
-	roles    roles
-	before   []lab.Snapshot
-	history  *history
-	count    counts
+	patience  time.Duration
+	hosts     []*lab.Host
+	daemons   []*daemon
+	clones    []*lab.Host // switched off, but for the last during its accident
+	encrypted bool
+	roles     roles
+	before    []lab.Snapshot
+	history   *history
+	count     counts
 
 	ledgerHost int    // has the ledger's volume
 	ledgerLog  string // its content as last seen
@@ -110,6 +112,7 @@ const movedBy = 40
 func newWorld(ctx context.Context, tb lab.TB, o options, is roles, log func(string)) (*world, error) {
 	w := &world{
 		patience:   o.patience,
+		encrypted:  o.encrypt == "yes",
 		lab:        lab.New(tb),
 		log:        log,
 		roles:      is,
@@ -120,6 +123,14 @@ func newWorld(ctx context.Context, tb lab.TB, o options, is roles, log func(stri
 		last:       map[int][]container{},
 		off:        map[int]bool{},
 	}
+	if slices.Contains(o.accidents, opClock) {
+		bin, err := lab.Built("minictl-failpoint")
+		if err != nil {
+			return nil, err
+		}
+		w.lab.UseDaemon(bin)
+	}
+
 	for i := range is {
 		h := w.lab.Host(fmt.Sprint("host", i+1))
 		h.Daemon("--debug")
@@ -127,7 +138,7 @@ func newWorld(ctx context.Context, tb lab.TB, o options, is roles, log func(stri
 		w.hosts, w.daemons = append(w.hosts, h), append(w.daemons, newDaemon(h, log))
 	}
 
-	if err := w.daemons[0].call(ctx, "POST", "/cluster/init", map[string]string{"AdvertiseAddr": "eth0"}, nil); err != nil {
+	if err := w.daemons[0].call(ctx, "POST", "/cluster/init", map[string]any{"AdvertiseAddr": "eth0", "Encrypt": w.encrypted}, nil); err != nil {
 		return nil, err
 	}
 
@@ -162,16 +173,11 @@ func (w *world) join(ctx context.Context, host, via int) error {
 	return nil
 }
 
-// episode runs the rounds, heals and checks the cluster, and applies the changes of membership and role.
+// episode runs the rounds, heals and checks the cluster, and applies the changes of membership and role, and the accident.
 func (w *world) episode(ctx context.Context, e episode) {
 	w.recovered = false
-	for _, r := range e.rounds {
-		w.log(r.String())
-		w.round(ctx, r)
-		w.checkUniqueAddrs(ctx)
-		if ctx.Err() != nil {
-			return
-		}
+	if w.play(ctx, e.rounds); ctx.Err() != nil {
+		return
 	}
 
 	w.settle(ctx)
@@ -186,6 +192,25 @@ func (w *world) episode(ctx context.Context, e episode) {
 		w.log(e.role.String())
 		w.changeRole(ctx, *e.role)
 		w.settle(ctx)
+	}
+
+	if e.accident != nil && len(w.violations) == 0 {
+		w.log(strings.ToUpper(e.accident.String()))
+		if w.suffer(ctx, *e.accident); len(w.violations) == 0 {
+			w.settle(ctx)
+		}
+	}
+}
+
+// play runs one round after the other.
+func (w *world) play(ctx context.Context, rounds []round) {
+	for _, r := range rounds {
+		if ctx.Err() != nil {
+			return
+		}
+		w.log(r.String())
+		w.round(ctx, r)
+		w.checkUniqueAddrs(ctx)
 	}
 }
 
@@ -299,6 +324,7 @@ func (w *world) eventually(ctx context.Context, within time.Duration, ok func() 
 func (w *world) settle(ctx context.Context) {
 	w.lab.HealAll()
 	for i := range w.hosts {
+		w.setClock(i, 0)
 		w.boot(i)
 	}
 

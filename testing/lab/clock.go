@@ -23,7 +23,7 @@ const clockLink, clockFile = "/run/minictl-clock", "clock"
 // containers and the times of files keep the machine's.
 func (h *Host) SetClock(offset time.Duration) {
 	h.lab.tb.Helper()
-	if s, ok := h.lab.tb.(interface{ Skip(...any) }); ok && runtime.GOARCH != "amd64" {
+	if s, ok := h.lab.tb.(interface{ Skip(...any) }); ok && offset != 0 && runtime.GOARCH != "amd64" {
 		s.Skip("lab: hosts have clocks of their own only on amd64")
 	}
 
