@@ -34,9 +34,13 @@ type fakeTunnels struct {
 	stuck   error           // what Apply returns
 }
 
+func newTunnels() *fakeTunnels {
+	return &fakeTunnels{keys: map[NodeID]encryption.Keys{}, blocked: map[NodeID]bool{}, moved: map[NodeID]bool{}}
+}
+
 func withTunnels(t *testing.T) {
 	t.Helper()
-	tunnels = &fakeTunnels{keys: map[NodeID]encryption.Keys{}, blocked: map[NodeID]bool{}, moved: map[NodeID]bool{}}
+	tunnels = newTunnels()
 	t.Cleanup(func() { tunnels = nil })
 }
 

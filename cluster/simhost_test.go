@@ -10,12 +10,15 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/data/fence"
 	"github.com/minictl/minictl/cluster/data/keyspace"
+	"github.com/minictl/minictl/cluster/data/machine"
+	"github.com/minictl/minictl/cluster/feature/encryption"
 	"github.com/minictl/minictl/cluster/store"
 )
 
@@ -25,6 +28,7 @@ type simHost struct {
 	index int
 	cfg   Config
 	addr  netip.AddrPort
+	ahead atomic.Int64 // of its wall clock, in nanoseconds
 
 	mu      sync.Mutex
 	cluster *Cluster // nil while it is down
@@ -90,7 +94,11 @@ func (h *simHost) boot() error {
 	}
 	c, err := Open(context.Background(), h.cfg)
 	if err == nil {
-		c.Start(Handlers{OnMembers: func() {
+		tunnel := h.tunnel(c)
+		c.Start(Handlers{Tunnel: tunnel, OnMembers: func() {
+			if tunnel != nil {
+				tunnel.ApplyKeys(context.Background())
+			}
 			if h.sim.changed != nil {
 				h.sim.changed(h)
 			}
@@ -99,6 +107,32 @@ func (h *simHost) boot() error {
 	done(c)
 	return err
 }
+
+// tunnel returns the host's WireGuard device. A copy's is connected to nothing.
+func (h *simHost) tunnel(c *Cluster) encryption.Tunnel {
+	if h.sim.tunnels == nil || h.sim.hosts[h.index] != h {
+		return nil
+	}
+	return fakeTunnel{h.sim.tunnels, c}
+}
+
+// plugIn gives the host its machine: a network, an interface, marks and a clock.
+func (h *simHost) plugIn() {
+	h.cfg.Network = h.sim.net.Wire(h.addr.Addr())
+	if h.dialsOut() {
+		h.cfg.Network = h.sim.net.Router(h.addr.Addr(), netip.PrefixFrom(simPrivate().Addr(), 24)).Wire(simPrivate().Addr())
+	}
+
+	h.cfg.Addresses = simCard(h.advertised().Addr())
+	h.cfg.Machine = func() machine.Marks { return machine.Marks{Board: h.addr.String()} }
+	h.cfg.Now = func() time.Time { return time.Now().Add(time.Duration(h.ahead.Load())) }
+}
+
+// simCard implements Addresses for a machine with one address.
+type simCard netip.Addr
+
+func (c simCard) Interface(a netip.Addr) (string, bool)         { return "eth0", a == netip.Addr(c) }
+func (c simCard) Address(string, netip.Addr) (netip.Addr, bool) { return netip.Addr(c), true }
 
 // end takes the daemon away from its users.
 func (h *simHost) end() *Cluster {
@@ -137,6 +171,13 @@ func (h *simHost) isWorker() bool {
 	return h.sim.size.workers > 0 && h.index >= h.sim.size.hosts-h.sim.size.workers
 }
 
+func (h *simHost) role() Role {
+	if h.isWorker() {
+		return Worker
+	}
+	return Manager
+}
+
 func (h *simHost) another() *simHost {
 	all := h.sim.hosts
 	return all[(h.index+1+h.rng.IntN(len(all)-1))%len(all)]
@@ -147,16 +188,12 @@ func (h *simHost) join(ctx context.Context, via *simHost) error {
 	if c == nil || v == nil {
 		return errdefs.ErrUnavailable
 	}
-	role := Manager
-	if h.isWorker() {
-		role = Worker
-	}
 
-	token, _, err := v.Trust.Token(ctx, role, false)
+	token, _, err := v.Trust.Token(ctx, h.role(), false)
 	if err != nil {
 		return err
 	}
-	return c.Membership.Join(ctx, JoinOptions{Token: token, Remote: via.addr.String(), InitOptions: h.initOptions(c)})
+	return c.Membership.Join(ctx, JoinOptions{Token: token, Remote: via.addr.String(), InitOptions: h.initOptions(c, false)})
 }
 
 func (h *simHost) dialsOut() bool { return h.sim.size.dialOut && h.isWorker() }
@@ -174,9 +211,9 @@ func simPrivate() netip.AddrPort {
 }
 
 // initOptions returns the host's addresses. It marks the host as encrypted if the cluster has to be.
-func (h *simHost) initOptions(c *Cluster) InitOptions {
+func (h *simHost) initOptions(c *Cluster, founding bool) InitOptions {
 	c.local.SetSelf(func(n *Node) { n.Tunnel.Encrypted = h.sim.size.dialOut })
-	return InitOptions{Advertise: h.advertised(), MTU: 1500, DialOut: h.dialsOut()}
+	return InitOptions{Advertise: h.advertised(), MTU: 1500, DialOut: h.dialsOut(), Encrypt: h.sim.size.encrypted && founding}
 }
 
 // use is what users and operators of the host do.
@@ -205,6 +242,7 @@ func (h *simHost) act(ctx context.Context, c *Cluster) {
 	case h.isWorker() && n >= 70 && n < 87 && n != 82: // all that a worker does of these is to leave
 	case n < 78:
 		h.found(ctx, c)
+	case h.sim.calm && n < 87:
 	case n < 82:
 		h.takeOver(ctx, c)
 	case n < 84:
@@ -429,6 +467,7 @@ func (h *simHost) mend(ctx context.Context, c *Cluster, healed bool) {
 
 	h.publish(ctx, c, nil, stale)
 	switch {
+	case h.sim.calm:
 	case h.isOutside():
 		h.comeBack(ctx, c)
 	case healed && h.strange(c):
@@ -443,7 +482,7 @@ func (h *simHost) mend(ctx context.Context, c *Cluster, healed bool) {
 	if healed {
 		h.epoch = "" // what nobody answered may have been done since
 	}
-	if healed && h == h.sim.inside() {
+	if healed && !h.sim.calm && h == h.sim.inside() {
 		h.clearOut(ctx, c)
 	}
 	if !h.isOutside() {

@@ -30,7 +30,8 @@ import (
 // TestSimulation has clusters of several hosts allocate addresses, found networks and publish endpoints while links are cut,
 // hosts crash, take the cluster over, leave, are removed and join again, in virtual time and a network in memory. No address
 // is ever held twice; what was acknowledged stays; each epoch's history has an order that explains it; and when all is
-// healed the hosts are one cluster, in which every host has every other's records.
+// healed the hosts are one cluster, in which every host has every other's records. Meanwhile clocks step and hosts hang. Then
+// the cluster meets the accidents of simaccident_test.go, one at a time. Clusters with an odd seed are encrypted.
 //
 // MINICTL_SIM_SEED takes another seed than 1. The plan of faults is the same again; how goroutines interleave is not.
 // MINICTL_SIM_HOSTS makes it one cluster of that size, of which MINICTL_SIM_WORKERS are workers. 50 hosts keep a processor busy
@@ -52,7 +53,8 @@ func TestSimulation(t *testing.T) {
 
 	for i, size := range sizes {
 		seed := seed + uint64(i)
-		t.Run(fmt.Sprintf("%d hosts, %d workers, seed %d", size.hosts, size.workers, seed), func(t *testing.T) {
+		size.encrypted = size.dialOut || seed%2 == 1
+		t.Run(fmt.Sprintf("%d hosts, %d workers, seed %d, encrypted %v", size.hosts, size.workers, seed, size.encrypted), func(t *testing.T) {
 			dir := memDir(t)
 			var s *simulation
 			synctest.Test(t, func(t *testing.T) { s = simulate(t, dir, seed, size) })
@@ -65,6 +67,7 @@ func TestSimulation(t *testing.T) {
 type simSize struct {
 	hosts, workers int
 	dialOut        bool // each worker is behind a router, whose address is its simHost.addr
+	encrypted      bool
 }
 
 // memDir returns a directory in memory, so that fifty hosts do not wait for a disk.
@@ -87,6 +90,9 @@ type simulation struct {
 	ended time.Duration
 	first string // epoch
 
+	tunnels *fakeTunnels // nil unless the cluster is encrypted
+	calm    bool         // no operator takes over, leaves or removes
+
 	mu       sync.Mutex
 	holders  map[string]int    // by address: who was told that it has it
 	networks map[string]string // acknowledged, by key: the epoch they were made in
@@ -102,6 +108,9 @@ const simNetwork = "n1"
 func simulate(t *testing.T, dir string, seed uint64, size simSize) *simulation {
 	s := &simulation{t: t, size: size, net: memnet.New(), began: time.Now(), holders: map[string]int{}, networks: map[string]string{}, history: map[simPart][]porcupine.Operation{}, did: map[string]int{}}
 	defer s.closeAll()
+	if size.encrypted {
+		s.tunnels = newTunnels()
+	}
 
 	for i := range size.hosts {
 		s.add(dir, seed, i)
@@ -114,11 +123,13 @@ func simulate(t *testing.T, dir string, seed uint64, size simSize) *simulation {
 	}
 
 	faults.Go(func() { s.harm(ctx, rand.New(rand.NewPCG(seed, 1<<32))) })
+	faults.Go(func() { s.disturb(ctx, rand.New(rand.NewPCG(seed, 2<<32))) })
 	pass(2 * time.Minute)
 	cancel()
 	users.Wait()
 	faults.Wait()
 	s.heal()
+	s.suffer(rand.New(rand.NewPCG(seed, 3<<32)))
 	s.ended = time.Since(s.began)
 	t.Log(s.did)
 	return s
@@ -133,12 +144,10 @@ func (s *simulation) newHost(dir string, seed uint64, i int) *simHost {
 
 	h.cfg = Config{
 		Dir: filepath.Join(dir, fmt.Sprint(i)), Name: fmt.Sprintf("host%02d", i+1), Version: "test",
-		Log: slog.New(slog.DiscardHandler), Network: s.net.Wire(h.addr.Addr()), Step: s.step, Kinds: testKinds(),
+		Log: slog.New(slog.DiscardHandler), Step: s.step, Kinds: testKinds(),
 	}
 
-	if h.dialsOut() {
-		h.cfg.Network = s.net.Router(h.addr.Addr(), netip.PrefixFrom(simPrivate().Addr(), 24)).Wire(simPrivate().Addr())
-	}
+	h.plugIn()
 	if os.Getenv("CLUSTER_TEST_LOG") != "" {
 		h.cfg.Log = testLog(s.t, h.cfg.Name)
 	}
@@ -154,7 +163,7 @@ func (s *simulation) add(dir string, seed uint64, i int) {
 	switch {
 	case err != nil:
 	case i == 0:
-		err = h.cluster.Membership.Init(s.t.Context(), h.initOptions(h.cluster))
+		err = h.cluster.Membership.Init(s.t.Context(), h.initOptions(h.cluster, true))
 	default:
 		err = h.join(s.t.Context(), s.hosts[0])
 	}
@@ -338,7 +347,7 @@ func (s *simulation) beginAgain() {
 	if first.cluster.View.Clustered() || slices.ContainsFunc(s.managers(), func(h *simHost) bool { return !h.isOutside() }) {
 		return
 	}
-	if err := first.cluster.Membership.Init(s.t.Context(), InitOptions{Advertise: first.addr, MTU: 1500}); err != nil {
+	if err := first.cluster.Membership.Init(s.t.Context(), first.initOptions(first.cluster, true)); err != nil {
 		s.t.Error(err)
 	}
 	s.addNetwork(first)
@@ -379,6 +388,8 @@ func (s *simulation) whole() error {
 			errs = append(errs, fmt.Errorf("%s sees %d members, %d voters", h.cfg.Name, len(members), votes))
 		}
 
+		errs = append(errs, s.tunnelled(h))
+
 		var got []string
 		for _, r := range h.cluster.Endpoints.Records(simNetwork) {
 			got = append(got, fmt.Sprintf("%s at %s %v", r.Address, r.VTEP, r.Alive))
@@ -390,6 +401,21 @@ func (s *simulation) whole() error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// tunnelled wants a host of an encrypted cluster to encrypt, and to agree with every other on their keys.
+func (s *simulation) tunnelled(h *simHost) error {
+	if s.tunnels == nil {
+		return nil
+	}
+
+	reached := s.tunnels.reached(h.cluster.View.Self().ID)
+	for _, o := range s.hosts {
+		if o != h && (!h.cluster.Encryption.Keys().Encrypted || !slices.Contains(reached, o.cluster.View.Self().ID)) {
+			return fmt.Errorf("%s has no tunnel to %s", h.cfg.Name, o.cfg.Name)
+		}
+	}
+	return nil
 }
 
 // published is what all hosts have told.

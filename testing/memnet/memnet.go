@@ -23,7 +23,8 @@ type Net struct {
 	listeners map[netip.AddrPort]*listener
 	sockets   map[netip.AddrPort]*socket
 	cuts      map[Link]bool
-	changed   chan struct{} // closed when cuts change
+	hung      map[netip.Addr]bool
+	changed   chan struct{} // closed when cuts or hung change
 	far       distance
 	wire      sync.Map // has a key for each packet or write on its way: a channel that is closed on arrival
 
@@ -39,7 +40,7 @@ type Link [2]netip.Addr
 func New() *Net {
 	return &Net{
 		listeners: map[netip.AddrPort]*listener{}, sockets: map[netip.AddrPort]*socket{}, cuts: map[Link]bool{}, changed: make(chan struct{}),
-		open: map[netip.Addr]bool{}, gone: map[netip.Addr]bool{},
+		open: map[netip.Addr]bool{}, gone: map[netip.Addr]bool{}, hung: map[netip.Addr]bool{},
 	}
 }
 
@@ -50,6 +51,18 @@ func (n *Net) Change(fn func(cuts map[Link]bool)) {
 	fn(n.cuts)
 	close(n.changed)
 	n.changed = make(chan struct{})
+}
+
+// Hang keeps a host from reading, or lets it read again. Unlike a cut, it loses nothing: connections are accepted and stay
+// open, and all that was sent arrives late.
+func (n *Net) Hang(host netip.Addr, on bool) {
+	n.Change(func(map[Link]bool) { n.hung[host] = on })
+}
+
+func (n *Net) hangs(host netip.Addr) (hung bool, changed chan struct{}) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.hung[host], n.changed
 }
 
 func (n *Net) state(from, to netip.Addr) (cut bool, changed chan struct{}) {
@@ -182,11 +195,20 @@ type socket struct {
 }
 
 func (s *socket) ReadFrom(b []byte) (int, net.Addr, error) {
-	select {
-	case p := <-s.packets:
-		return copy(b, p.b), net.UDPAddrFromAddrPort(p.from), nil
-	case <-s.done:
-		return 0, nil, net.ErrClosed
+	for {
+		packets := s.packets
+		hung, changed := s.net.hangs(s.addr.Addr())
+		if hung {
+			packets = nil
+		}
+
+		select {
+		case p := <-packets:
+			return copy(b, p.b), net.UDPAddrFromAddrPort(p.from), nil
+		case <-changed:
+		case <-s.done:
+			return 0, nil, net.ErrClosed
+		}
 	}
 }
 
@@ -271,9 +293,10 @@ func (h *half) read(b []byte) (int, error) {
 	var silence <-chan time.Time // begins when the cut is seen
 	for {
 		cut, healed := h.net.state(h.from, h.to)
+		hung, _ := h.net.hangs(h.to)
 		h.mu.Lock()
 		broken, ended, deadline, changed := h.broken, h.ended, h.deadline, h.changed
-		if !cut && !broken && h.buf.Len() > 0 {
+		if !cut && !hung && !broken && h.buf.Len() > 0 {
 			n, err := h.buf.Read(b)
 			h.mu.Unlock()
 			return n, err
@@ -283,7 +306,7 @@ func (h *half) read(b []byte) (int, error) {
 		switch {
 		case broken:
 			return 0, net.ErrClosed
-		case ended && !cut:
+		case ended && !cut && !hung:
 			return 0, io.EOF
 		case !deadline.IsZero() && !time.Now().Before(deadline):
 			return 0, os.ErrDeadlineExceeded
