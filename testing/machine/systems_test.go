@@ -59,6 +59,7 @@ func TestSystems(t *testing.T) {
 			{story: "life", system: suite},
 			{story: "beside", system: suite + "-beside", rebootParams: "ipv6.disable=1"},
 			{story: "encrypted", system: suite, rebootParams: "module_blacklist=wireguard"},
+			{story: "accidents", system: suite, accidents: true},
 		} {
 			t.Run(suite+"/"+w.story, func(t *testing.T) {
 				w.run(t)
@@ -102,11 +103,14 @@ func nativeStartTime(t *testing.T) {
 	t.Log(h.MustRun("bash", filepath.Join(root, "testing/machine/walk/starttime.sh"), filepath.Join(root, "bin/minictl")))
 }
 
-// walk is a scenario in which two connected hosts boot twice, and its results.
+// walk is a scenario in which two connected hosts boot twice or more, and its results.
 type walk struct {
-	story        string // the scripts are walk/<story>1.sh and walk/<story>2.sh, one for each boot
+	story        string // the scripts are walk/<story>1.sh and so on, one for each boot
 	system       string // the image's directory below bin/systems
 	rebootParams string // extra kernel parameters for host 2's second boot
+
+	// accidents makes host 2's clock wrong at its second boot. In a third, host 1 has its disk as the first left it.
+	accidents bool
 
 	t      *testing.T
 	shared string    // the directory that both hosts mount
@@ -131,7 +135,19 @@ func (w *walk) run(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 
-	for boot := 1; boot <= 2 && ctx.Err() == nil; boot++ {
+	boots := 2
+	if w.accidents {
+		boots = 3
+	}
+
+	for boot := 1; boot <= boots && ctx.Err() == nil; boot++ {
+		switch {
+		case w.accidents && boot == 2:
+			w.copyDisk("disk1", "snapshot")
+		case boot == 3:
+			w.copyDisk("snapshot", "disk1")
+		}
+
 		var hosts sync.WaitGroup
 		for host := 1; host <= 2; host++ {
 			hosts.Go(func() {
@@ -142,6 +158,12 @@ func (w *walk) run(t *testing.T) {
 			})
 		}
 		hosts.Wait()
+	}
+}
+
+func (w *walk) copyDisk(from, to string) {
+	if out, err := exec.Command("cp", "--sparse=always", filepath.Join(w.shared, from), filepath.Join(w.shared, to)).CombinedOutput(); err != nil {
+		w.t.Fatalf("copy %s: %v: %s", from, err, out)
 	}
 }
 
@@ -169,8 +191,12 @@ func (w *walk) boot(ctx context.Context, host, boot int) error {
 
 func (w *walk) machine(host, boot int) Machine {
 	params := fmt.Sprintf("story=%s host=%d turn=%d", w.story, host, boot)
+	clock := time.Now().UTC()
 	if host == 2 && boot == 2 {
 		params += " " + w.rebootParams
+		if w.accidents {
+			clock = clock.AddDate(0, 0, 100)
+		}
 	}
 
 	system := filepath.Join("../../bin/systems", w.system)
@@ -179,6 +205,7 @@ func (w *walk) machine(host, boot int) Machine {
 		Initrd: filepath.Join(system, "initrd"),
 		Append: "root=/dev/vda rw systemd.show_status=false systemd.mask=serial-getty@ttyS0.service " + params,
 		Args: []string{
+			"-rtc", "base=" + clock.Format("2006-01-02T15:04:05"),
 			"-drive", fmt.Sprintf("if=virtio,format=raw,cache=unsafe,file=%s/disk%d", w.shared, host),
 			"-virtfs", "local,path=" + w.shared + ",mount_tag=x,security_model=none",
 			"-netdev", "socket,id=cable,udp=" + w.cable[2-host] + ",localaddr=" + w.cable[host-1],

@@ -1,4 +1,4 @@
-# What both boots of the encrypted story check. On each host a container pings the other's for as long as the story lasts.
+# What the stories with encryption check. On each host a container pings the other's for as long as the story lasts.
 
 # is_kind KIND succeeds if the tunnel's link is of that kind: wireguard or tun.
 is_kind() { ip -n mini_wg -d link show mini_wg | grep "^ *$1 "; }
