@@ -495,7 +495,7 @@ func (h *simHost) comeBack(ctx context.Context, c *Cluster) {
 	if c.View.Clustered() {
 		h.giveUp()
 		h.sim.forgive(h)
-		booked := h.sim.wipe(h, c) // those who hear of it free what it had
+		booked := h.sim.wipeEverywhere(h) // those who hear of it free what it had
 		err := c.Membership.Leave(ctx, true)
 		booked()
 		if err != nil {

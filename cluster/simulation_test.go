@@ -566,6 +566,21 @@ func (s *simulation) wipe(h *simHost, c *Cluster) (end func()) {
 	}
 }
 
+// wipeEverywhere books it in every epoch that there is, since a host may follow a takeover just before it leaves.
+func (s *simulation) wipeEverywhere(h *simHost) (end func()) {
+	ends := map[string]func(){}
+	for _, o := range s.hosts {
+		if c := o.up(); c != nil {
+			ends[c.View.Epoch()] = s.wipe(h, c)
+		}
+	}
+	return func() {
+		for _, end := range ends {
+			end()
+		}
+	}
+}
+
 // wipeAll books it of a node that no host is any more; its name may be any host's.
 func (s *simulation) wipeAll(c *Cluster) (end func()) {
 	var ends []func()
