@@ -199,7 +199,7 @@ func (l *layout) planMesh(t *nftables.Table, m Mesh, ifs interfaces, nats []nat)
 	leaving := [][]expr.Any{rule(nats[0].Match(), to, clampMSS(m.MTU-headers4)), rule(nats[1].Match(), to, clampMSS(m.MTU-headers6))}
 	leaving = append(leaving, strayReply) // again, for the host's errors, which quote the client's data
 	for _, p := range m.Transit {
-		leaving = append(leaving, rule(destinationIn(p), ctDNAT(), astray))
+		leaving = append(leaving, rule(destinationIn(p), ctDNAT(), isOriginal(), astray)) // a client may be in that range
 	}
 	l.base(t, "mesh_leave", nftables.ChainTypeFilter, nftables.ChainHookPostrouting, *nftables.ChainPriorityMangle, leaving...)
 
@@ -364,6 +364,12 @@ func destinationIn(p netip.Prefix) []expr.Any {
 func isReply() []expr.Any {
 	const reply = 1 // IP_CT_DIR_REPLY
 	return []expr.Any{&expr.Ct{Key: expr.CtKeyDIRECTION, Register: reg1}, equals(reply)}
+}
+
+// isOriginal matches packets from the side that opened the connection.
+func isOriginal() []expr.Any {
+	const original = 0 // IP_CT_DIR_ORIGINAL
+	return []expr.Any{&expr.Ct{Key: expr.CtKeyDIRECTION, Register: reg1}, equals(original)}
 }
 
 func sourceIsLocal() []expr.Any {

@@ -158,3 +158,12 @@ func TestClearEndsConnections(t *testing.T) {
 		t.Errorf("the client gets: %v", err)
 	}
 }
+
+// A client on a LAN in the transit range reaches a host's own containers, although their replies belong to a translated connection.
+func TestClientInTheTransitRange(t *testing.T) {
+	l := newLab(t)
+	l.state(1)
+	netdrivertest.MustRun(t, l.hosts[0].Path, "ip address add 240.200.0.1/24 dev eth0")
+	netdrivertest.MustRun(t, l.hosts[3].Path, "ip address add 240.200.0.2/24 dev eth0")
+	l.expect("a client", "client", "tcp", "240.200.0.1:80", "c1 saw 240.200.0.2")
+}
