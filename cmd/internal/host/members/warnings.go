@@ -20,5 +20,8 @@ func (ms *Members) entryWarnings(ctx context.Context) (out []string) {
 	for _, o := range overlaps {
 		out = append(out, o.String())
 	}
+	if s := ms.cfg.Networks.TransitOverlap(ctx); s != "" {
+		out = append(out, s)
+	}
 	return out
 }

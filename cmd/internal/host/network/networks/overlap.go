@@ -14,6 +14,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/bridge"
+	"github.com/minictl/minictl/netdriver/mesh"
 )
 
 // Overlap is a network whose subnet covers something that this host reaches another way. New subnets avoid that, but a host may
@@ -82,7 +83,11 @@ func hides(n *catalog.Network, subnet netip.Prefix, routes []netip.Prefix, links
 	if n.Driver != netdriver.TypeOverlay {
 		return netip.Prefix{}
 	}
+	return within(subnet, routes, links)
+}
 
+// within returns the first of the host's routes and addresses that lies in a subnet, if any does.
+func within(subnet netip.Prefix, routes []netip.Prefix, links map[string][]netip.Prefix) netip.Prefix {
 	var covered []netip.Prefix
 	for _, r := range routes {
 		if r.Bits() >= subnet.Bits() && r.Overlaps(subnet) {
@@ -131,7 +136,28 @@ func (ns *Networks) OverlapWarnings(ctx context.Context) (out []string) {
 	for _, o := range found {
 		out = append(out, "WARNING: "+o.String())
 	}
+	if s := ns.TransitOverlap(ctx); s != "" {
+		out = append(out, "WARNING: "+s)
+	}
 	return out
+}
+
+// TransitOverlap returns a warning if hosts forward services' ports by addresses that this host reaches another way, or else "".
+// The host stays on the ingress network: other clients are served, and another subnet would not help.
+func (ns *Networks) TransitOverlap(ctx context.Context) string {
+	all, _ := ns.cfg.Catalog.All(ctx) // what cannot be read gives no warning
+	if ns.cfg.Routes == nil || ns.cfg.Addresses == nil || !slices.ContainsFunc(all, func(n *catalog.Network) bool { return n.Ingress }) {
+		return ""
+	}
+
+	routes, links, _ := ns.surroundings()
+	hidden := within(mesh.TransitRange, routes, links)
+	if !hidden.IsValid() {
+		return ""
+	}
+	return fmt.Sprintf("hosts forward services' ports by addresses in %s, which overlaps %s on this host: "+
+		"clients there reach only its own replicas, and it loses any machine with a forwarding address. Move that LAN out of the range.",
+		mesh.TransitRange, hidden)
 }
 
 // inTheWay reports whether n is the ingress network and overlaps a member's route. Then it may be removed under the hosts, which
