@@ -27,7 +27,10 @@ type Copy struct {
 
 // Identity tells this volume's data from other data of the same name. It stays the same when the volume moves.
 func (v *Volume) Identity() string {
-	return cmp.Or(v.Substitute, v.ID, strconv.FormatInt(v.Created.UnixNano(), 36))
+	if v.Substitute != "" {
+		return v.Disowned + v.Substitute
+	}
+	return cmp.Or(v.ID, strconv.FormatInt(v.Created.UnixNano(), 36))
 }
 
 // Copy returns what other hosts need to know of the volume.

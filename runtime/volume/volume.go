@@ -42,6 +42,8 @@ type Volume struct {
 	ID string `json:"id,omitempty"`
 	// Substitute overrides the identity while the directory is not the original one; see Local.Substitute.
 	Substitute string `json:"-"`
+	// Disowned sets a Substitute apart from the same one on the host that this disk was copied from.
+	Disowned string `json:"disowned,omitempty"`
 	// Mark recognises data outside the data root, and Unmounted is set while an empty directory or nothing is in its place;
 	// see Local.Look.
 	Mark      string `json:"mark,omitempty"`

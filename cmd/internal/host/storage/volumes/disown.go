@@ -11,7 +11,7 @@ import (
 func (v *Volumes) Disown() error {
 	var errs []error
 	for _, e := range v.all() {
-		errs = append(errs, v.amend(e, func(r *volume.Volume) { r.ID = rand.Text() }))
+		errs = append(errs, v.amend(e, func(r *volume.Volume) { r.ID, r.Disowned = rand.Text(), rand.Text() }))
 	}
 	return errors.Join(errs...)
 }
