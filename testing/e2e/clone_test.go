@@ -97,13 +97,13 @@ func TestCloneIsKeptOut(t *testing.T) {
 	awaitPrinted(l, manager, "service ps --no-trunc db", `host2, which has left the cluster`)
 }
 
-// TestCloneReplacesItsOriginal, which is the copy when it returns.
+// TestCloneReplacesItsOriginal, whose containers and tunnel have outlived its daemon. It is the copy when that returns.
 func TestCloneReplacesItsOriginal(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
 	manager, worker, clone := clonedWorker(t, l)
 
-	worker.Halt()
+	worker.StopDaemon()
 	clone.Daemon()
 	says(t, l, clone, "may be a copy")
 	fails(t, clone, 1, `cluster claim.*cluster leave --force`, "cluster", "leave")
@@ -114,11 +114,13 @@ func TestCloneReplacesItsOriginal(t *testing.T) {
 	reaches(t, l, manager, "client", "own")
 
 	losesNothing(t, l, manager, "net", "own", "the return of the old machine", func() {
-		worker.Boot()
 		worker.RestartDaemon()
 		says(t, l, worker, "This machine is a copy of host2")
 	})
-	if out := worker.MustMinictl("ps", "--filter", "status=running"); strings.Contains(out, "db.1") {
-		t.Errorf("the old machine runs the replica:\n%s", out)
-	}
+	l.Eventually(patient, func() error {
+		if out := worker.MustMinictl("ps", "--filter", "status=running", "--format", "{{.Names}}"); out != "own\n" {
+			return errf("the old machine must stop the replica, and nothing else. It runs: %q", out)
+		}
+		return nil
+	})
 }

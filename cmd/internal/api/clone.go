@@ -35,10 +35,13 @@ func StandingFinding(standing, name string) Finding {
 			Severity: SeverityError, Kind: KindClone,
 			Cause: fmt.Sprintf("This machine has the disk of %s, and may be a copy. It takes no part in the cluster "+
 				"until the other hosts have answered it for a minute without hearing %[1]s.", name),
+			Advice: fmt.Sprintf("If %s is gone for good, or was this machine, `minictl cluster claim` ends the wait.", name),
 		}
 	}
 	return Finding{
 		Severity: SeverityError, Kind: KindClone, Cure: "minictl cluster leave",
-		Cause: fmt.Sprintf("This machine is a copy of %s, and takes no part in the cluster. Make it a host of its own; that does not affect %[1]s.", name),
+		Cause: fmt.Sprintf("This machine is a copy of %s, and takes no part in the cluster.", name),
+		Advice: fmt.Sprintf("If %s is gone for good, `minictl cluster claim` puts this machine in its place. "+
+			"Otherwise make it a host of its own; that does not affect %[1]s.", name),
 	}
 }
