@@ -39,7 +39,8 @@ func TestOnlyVoterGoesBackToASnapshot(t *testing.T) {
 
 	prompt, _, _ := h1.Minictl("cluster", "recover")
 	wantMatch(t, "what the older state lacks", prompt, `(?s)Not in this state.*network late \(host2\).*service db \(host2\)`)
-	wantMatch(t, "the list despite --force", h2.MustMinictl("cluster", "recover", "--force"), `service db \(host1\)`)
+	printed := manualOf(t, "recovery.md", h1, h2).section("Going back to a snapshot")
+	wantMatch(t, "what the newer state keeps", printed, `(?s)service db \(host1\).*Are you sure`)
 
 	for _, h := range []*lab.Host{h1, h2} {
 		says(t, l, h, "All hosts are up to date.")

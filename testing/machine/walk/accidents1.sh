@@ -22,4 +22,8 @@ step "the link is the kernel's" is_kind wireguard
 step 'pings are answered' answered
 meet first
 
+# systemd gives the halt 90 seconds unless that asks for more.
+step 'run a container that is slow to stop' minictl run -d --name slow --stop-timeout 300 busybox \
+  sh -c 'trap "sleep 110; exit 7" TERM; sleep 1h & wait'
+
 go_down poweroff

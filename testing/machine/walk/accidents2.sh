@@ -7,6 +7,7 @@ has_clock() { minictl "$@" 2>&1 | grep -i 'clock'; }
 no_clock() { minictl cluster status && ! has_clock cluster status; }
 
 step "the link is the kernel's" soon is_kind wireguard
+step 'the slow container has had its time' soon prints '^7$' minictl inspect -f '{{.State.ExitCode}}' slow
 meet ahead
 step 'pings are answered with a clock ahead' answered
 step 'cluster status names the clock' soon has_clock cluster status
