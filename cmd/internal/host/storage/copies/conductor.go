@@ -119,6 +119,7 @@ func (c *Conductor) survey(ctx context.Context, name string, fresh bool) (*view,
 		return nil, err
 	}
 
+	v.reported = v.kept(v.vouched)
 	answered := make([]bool, len(v.nodes))
 	var wg sync.WaitGroup
 	for i := range v.nodes {

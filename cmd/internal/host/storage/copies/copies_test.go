@@ -364,3 +364,20 @@ func TestCopyFromTheFutureIsNotTheNewest(t *testing.T) {
 		w.wantRows("a 2 2")
 	})
 }
+
+func TestCopyWhileTheKeeperIsDownIsTheNewest(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		for range 2 {
+			must(t, w.copy(api.CopyOptions{To: "b"}))
+		}
+
+		w.down.Store("b", true)
+		w.write("a", "2")
+		must(t, w.copy(api.CopyOptions{To: "c"}))
+
+		w.down.Delete("b")
+		w.write("a", "3")
+		must(t, w.restore(api.CopyRef{}, ""))
+		w.wantRows("a 2 2")
+	})
+}

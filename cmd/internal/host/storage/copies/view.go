@@ -20,6 +20,7 @@ type view struct {
 	bindings  []*object.Binding
 	schedules map[string]*object.Schedule // by volume
 	silent    []string                    // the names of hosts that keep copies of the volume asked for, and did not answer
+	reported  []object.Kept               // the vouched copies in the hosts' reports, of which a survey drops some
 }
 
 // data identifies a volume on all hosts and in all generations.
@@ -201,15 +202,15 @@ func (v *view) kept(keep func(object.Node, object.Kept) bool) (all []object.Kept
 // maxNumber is more copies than a cluster ever takes. A worker that claims more cannot make the next number overflow.
 const maxNumber = 1 << 30
 
-// nextNumber returns a number above those of the named volumes' copies.
+// nextNumber returns a number above those of the named volumes' copies, also on hosts that are down.
 func (v *view) nextNumber(names []string) int {
-	all := v.kept(func(n object.Node, k object.Kept) bool {
-		return slices.Contains(names, k.Volume) && k.Number < maxNumber && v.vouched(n, k)
-	})
-	if len(all) == 0 {
-		return 1
+	var last int
+	for _, k := range slices.Concat(v.reported, v.kept(v.vouched)) {
+		if slices.Contains(names, k.Volume) && k.Number < maxNumber {
+			last = max(last, k.Number)
+		}
 	}
-	return all[0].Number + 1
+	return last + 1
 }
 
 // vouched reports whether there is more than a worker's word for a copy. It could otherwise silence a schedule, or have its own
