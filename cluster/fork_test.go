@@ -387,3 +387,88 @@ func TestExternalStoreGoesBack(t *testing.T) {
 		noFork(t, a, b, w)
 	})
 }
+
+// TestOnlyVoterGoesBackOnAnotherMachine: it first waits to learn that it is no copy, and yet hears the worker before it writes.
+func TestOnlyVoterGoesBackOnAnotherMachine(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		a := newHost(t, "a", onBoard("old"))
+		a.init(t)
+		w := newWorker(t, "w", a)
+		revert := a.snapshotDisk(t)
+		agree(t, a, w)
+		a.create(t, "network/late")
+
+		revert()
+		onBoard("new")(&a.cfg)
+		a.open(t)
+		pass(2100 * time.Millisecond) // past the first contact, and just after a regular comparison
+		must(t, a.Clones.Claim(t.Context()))
+		if err := a.tryCreate(t, "service/new"); !errdefs.IsUnavailable(err) {
+			t.Fatalf("the first write after the revert: %v", err)
+		}
+		staysHalted(t, a, w)
+	})
+}
+
+// TestVotersGoBackAndOnlyElect: two have committed nothing but an election where the third has transactions, and the third
+// wins the next. Raft would overwrite those entries, and never apply them.
+func TestVotersGoBackAndOnlyElect(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		all := managers(t, 3)
+		a, b, c := all[1], all[2], all[0]
+		revertA, revertB := a.snapshotDisk(t), b.snapshotDisk(t)
+		agree(t, all...)
+		c.create(t, "service/1", "service/2", "service/3")
+
+		for range 5 { // c's log ends in a later term than a and b will reach
+			for _, h := range all {
+				h.close(t)
+			}
+			for _, h := range all {
+				h.open(t)
+			}
+			agree(t, all...)
+			pass(time.Second)
+		}
+
+		c.close(t)
+		revertA()
+		revertB()
+		a.open(t)
+		b.open(t)
+		agree(t, a, b)
+		pass(5 * time.Second)
+
+		b.close(t)
+		c.open(t)
+		if pass(time.Minute); c.View.Status().Fork == nil {
+			t.Fatalf("no fork: a has %q, and c has %q", a.keys(t, "service/"), c.keys(t, "service/"))
+		}
+
+		must(t, c.Recovery.Recover(t.Context()))
+		eventually(t, "a has all", func() bool { return a.keys(t, "service/") == "1 2 3" })
+	})
+}
+
+// TestChoiceHoldsForHostsThatAreOff: a manager that has met a newer worker goes on after the choice, although that is off by now.
+func TestChoiceHoldsForHostsThatAreOff(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		a, b, r := externalPair(t)
+		w := newWorker(t, "w", b)
+		revert := a.snapshotDisk(t)
+		pass(10 * time.Second)
+		backup := r.All()
+		b.create(t, "network/late")
+
+		b.close(t)
+		revert()
+		r.Set(backup)
+		a.open(t)
+		b.open(t)
+		staysHalted(t, a, b, w)
+
+		w.close(t)
+		must(t, b.Recovery.Recover(t.Context()))
+		a.create(t, "x/on")
+	})
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/history"
+	"github.com/minictl/minictl/cluster/store/raft"
 )
 
 var (
@@ -30,10 +31,11 @@ type appliedBody struct {
 	Leader string `json:"leader,omitempty"` // in a reply, the leader if the responder heard from it recently
 
 	// Earlier releases send none of these.
-	At    history.Position `json:"at,omitzero"`     // the sender's
-	Term  uint64           `json:"term,omitempty"`  // in a reply, raft's
-	Apart bool             `json:"apart,omitempty"` // in a reply: the responder's history contradicts the caller's position
-	Fork  *Fork            `json:"fork,omitempty"`  // in a request, what the leader has found
+	At        history.Position `json:"at,omitzero"`        // the sender's
+	Term      uint64           `json:"term,omitempty"`     // in a reply, raft's
+	Committed raft.Mark        `json:"committed,omitzero"` // in a reply
+	Apart     bool             `json:"apart,omitempty"`    // in a reply: the responder's history contradicts the caller's position
+	Fork      *Fork            `json:"fork,omitempty"`     // in a request, what the leader has found
 }
 
 type memberRequest struct {

@@ -55,6 +55,7 @@ func report(b Backend) (r appliedBody) {
 
 	r.Index = b.AppliedIndex()
 	if q, ok := b.(*raft.Backend); ok {
+		r.Committed = q.Committed()
 		r.Term = q.Term() // last, so that no entry above is of a later term
 	}
 	return r
@@ -78,6 +79,14 @@ func (rep *Replica) prepare(ctx context.Context, t store.Txn, h history.History,
 // CompareHistories keeps comparing the members' histories with this host's while it leads, and tells them of a fork, until ctx
 // ends. No transaction is written before it runs.
 func (rep *Replica) CompareHistories(ctx context.Context) {
+	for closed(rep.Backend()) { // until this machine knows that it is no copy
+		select {
+		case <-rep.reopened:
+		case <-ctx.Done():
+			return
+		}
+	}
+
 	rep.contactMembers(ctx)
 	close(rep.contacted)
 
@@ -184,7 +193,7 @@ func (rep *Replica) judge(ctx context.Context, c *comparison, id node.ID, term u
 	leading := leads(b)
 
 	if q, ok := b.(*raft.Backend); ok && manager {
-		ahead = q.Lacks(theirs.Index, theirs.At, theirs.Term)
+		ahead = q.Lacks(theirs.Index, theirs.At, theirs.Committed, theirs.Term)
 	} else if leading && theirs.Index > b.AppliedIndex() {
 		leader, err := asLeader(b)
 		if err == nil {
@@ -206,7 +215,7 @@ func (rep *Replica) judge(ctx context.Context, c *comparison, id node.ID, term u
 	}
 
 	proven := manager || h.Sealed(theirs.At) && (differs || theirs.At.Rev > h.Rev)
-	if leading && c.noteApart(id, proven) {
+	if leading && c.noteApart(id, parting{proven, h.Rev}) {
 		rep.log.Error("the cluster's state has gone back in time: a member has applied changes that it lacks; see `minictl cluster status`",
 			"node", id, "name", rep.local.NameOf(id))
 	}

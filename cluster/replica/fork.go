@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/journal"
 )
 
@@ -50,6 +51,11 @@ func (rep *Replica) foundFork(c *comparison) *Fork {
 	c.mu.Unlock()
 
 	_, external := c.backend.(*externalBackend)
+	if external && len(apart) > 0 { // another manager may have chosen since
+		horizon := historyOf(c.backend).Horizon()
+		maps.DeleteFunc(apart, func(_ node.ID, p parting) bool { return p.at < horizon })
+	}
+
 	setBack := external && errors.As(c.backend.Usable(), new(journal.SetBackError))
 	if !setBack && (len(apart) == 0 || !leads(c.backend)) {
 		return nil
@@ -57,13 +63,13 @@ func (rep *Replica) foundFork(c *comparison) *Fork {
 
 	f := &Fork{By: rep.local.Self().ID, Store: external}
 	if setBack { // then those that differ from this host are the ones that went back with the store
-		apart = map[node.ID]bool{f.By: true}
+		apart = map[node.ID]parting{f.By: {proven: true}}
 	}
 	if f.Members = rep.local.StillMembers(slices.Sorted(maps.Keys(apart))); len(f.Members) == 0 {
 		return nil
 	}
 
-	f.Halted = slices.ContainsFunc(f.Members, func(id node.ID) bool { return apart[id] })
+	f.Halted = slices.ContainsFunc(f.Members, func(id node.ID) bool { return apart[id].proven })
 	return f
 }
 
@@ -84,7 +90,7 @@ type comparison struct {
 
 	mu     sync.Mutex
 	agreed map[node.ID]agreement
-	apart  map[node.ID]bool // true if it is proven
+	apart  map[node.ID]parting
 	told   *Fork
 	toldAt time.Time
 }
@@ -95,8 +101,14 @@ type agreement struct {
 	at   time.Time
 }
 
+// parting says that a member was found on another history.
+type parting struct {
+	proven bool
+	at     store.Revision // this host's, then
+}
+
 func newComparison(b Backend) *comparison {
-	return &comparison{backend: b, agreed: map[node.ID]agreement{}, apart: map[node.ID]bool{}}
+	return &comparison{backend: b, agreed: map[node.ID]agreement{}, apart: map[node.ID]parting{}}
 }
 
 func (rep *Replica) comparison() *comparison {
@@ -135,12 +147,12 @@ func (c *comparison) noteAgreed(id node.ID, term uint64) {
 }
 
 // noteApart reports whether it is news.
-func (c *comparison) noteApart(id node.ID, proven bool) bool {
+func (c *comparison) noteApart(id node.ID, p parting) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
 	_, known := c.apart[id]
-	c.apart[id] = proven
+	c.apart[id] = p
 	delete(c.agreed, id)
 	return !known
 }

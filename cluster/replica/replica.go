@@ -43,6 +43,7 @@ type Replica struct {
 	steady steady
 
 	contacted chan struct{} // closed once the members have been asked after the start; see firstContact
+	reopened  pace.Wakeup
 
 	mu       sync.Mutex
 	backend  Backend
@@ -60,7 +61,7 @@ type Replica struct {
 // Open finishes any interrupted epoch change and opens the store that cfg names.
 func Open(ctx context.Context, host *local.Host, others *peers.Peers, cfg Config) (rep *Replica, err error) {
 	rep = &Replica{cfg: cfg, policy: cfg.Kinds.Policy(), log: cfg.Log.With("component", "cluster"), local: host, peers: others}
-	rep.contacted = make(chan struct{})
+	rep.contacted, rep.reopened = make(chan struct{}), pace.NewWakeup()
 	if err := rep.finishEpoch(ctx); err != nil {
 		return nil, err
 	}
@@ -147,6 +148,7 @@ func (rep *Replica) Reopen(ctx context.Context, bootstrap bool) error {
 	rep.setBackend(b, s)
 	rep.store.Replace(b)
 	rep.steady.replace(b, bootstrap)
+	rep.reopened.Send()
 	return nil
 }
 

@@ -75,7 +75,7 @@ func (h History) Contradicts(p Position) bool {
 	own := h.at(p.Rev)
 	skipped := p.Rev < h.Rev && len(h.Recent) > 0 && h.Recent[0].Rev < p.Rev // if own has no transaction, there was none
 	differs := own.Timeline != p.Timeline || p.Txn != "" && own.Txn != p.Txn && (own.Txn != "" || skipped)
-	return differs && p.Rev >= h.horizon()
+	return differs && p.Rev >= h.Horizon()
 }
 
 // at returns the position that h had at a revision, as far as it remembers.
@@ -100,7 +100,7 @@ func (h History) Forked(later History, epoch string) (shared store.Revision, ok 
 	end = min(end, h.Rev)
 	differs := func(rev store.Revision) bool { return later.Contradicts(h.at(rev)) || h.Contradicts(later.at(rev)) }
 
-	from := max(h.horizon(), later.horizon())
+	from := max(h.Horizon(), later.Horizon())
 	if !known || end < from || !differs(end) {
 		return 0, false
 	}

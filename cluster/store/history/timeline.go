@@ -90,8 +90,8 @@ func (h History) secret(epoch string) []byte {
 	return nil
 }
 
-// horizon returns the first revision that h answers for.
-func (h History) horizon() store.Revision {
+// Horizon returns the first revision that h answers for.
+func (h History) Horizon() store.Revision {
 	for _, p := range slices.Backward(h.Timelines) {
 		if decode(p).Chosen {
 			return p.Rev

@@ -36,7 +36,7 @@ func (s *Store) History() history.History { return history.Of(s.mem) }
 
 // prepared passes a transaction through Config.Prepare. A tenure ends with each outage, during which the store may be restored.
 func (s *Store) prepared(ctx context.Context, t store.Txn) (store.Txn, error) {
-	if s.cfg.Prepare == nil {
+	if s.cfg.Prepare == nil || s.ctx.Err() != nil { // a closed store refuses it without a wait
 		return t, nil
 	}
 

@@ -9,10 +9,21 @@ import (
 	"github.com/minictl/minictl/cluster/replica"
 )
 
+const untilChosen = "Containers go on, but nothing in the cluster changes until you choose a history"
+
 // Fork says who has gone back in time and what follows from that, and how to choose a history. v.Status.Fork must be set.
 func (v View) Fork() (cause, advice string) {
 	f := v.Status.Fork
 	newer := strings.Join(namesOf(v.Members, f.Members), ", ")
+
+	// Of several voters, one that did not go back may come to lead, and then finds those that did.
+	otherVoter := func(m cluster.Member) bool { return m.Voter && m.ID != f.By }
+	if !f.Store && slices.ContainsFunc(v.Members, otherVoter) && slices.ContainsFunc(f.Members, v.isManager) {
+		return fmt.Sprintf("A manager has gone back in time, as after a snapshot or a restore: the history on %s differs from that on %s. %s.",
+				v.nameOf(string(f.By)), newer, untilChosen),
+			fmt.Sprintf("Run %s on a manager that did not go back to keep the newer state, or on one that did to keep the older one; "+
+				"it lists what differs before it asks. Or put the newer disks back.", recoverHint)
+	}
 
 	back, undo := v.nameOf(string(f.By)), "put its newer disk back"
 	if f.Store {
@@ -20,7 +31,7 @@ func (v View) Fork() (cause, advice string) {
 	}
 
 	cause = fmt.Sprintf("%s has gone back in time, as after a snapshot or a restore: it lacks changes that %s %s applied. %s.",
-		back, newer, plural(f.Members, "has", "have"), "Containers go on, but nothing in the cluster changes until you choose a history")
+		back, newer, plural(f.Members, "has", "have"), untilChosen)
 	if !f.Halted {
 		cause = fmt.Sprintf("%s may have gone back in time, as after a snapshot or a restore: %s %s to have applied changes that it lacks, "+
 			"and %s no new tasks.", back, newer, plural(f.Members, "claims", "claim"), plural(f.Members, "gets", "get"))

@@ -11,13 +11,14 @@ import (
 
 func TestForkNamesTheChoice(t *testing.T) {
 	members := []cluster.Member{
-		{Node: cluster.Node{ID: "1", Name: "h1"}}, {Node: cluster.Node{ID: "2", Name: "h2"}},
+		{Node: cluster.Node{ID: "1", Name: "h1"}, Voter: true}, {Node: cluster.Node{ID: "2", Name: "h2"}},
 		{Node: cluster.Node{ID: "3", Name: "w", Role: cluster.Worker}},
 	}
 
 	for want, f := range map[string]cluster.Fork{
 		"recover on h2 to keep the newer state, or on h1 to keep the older one": {By: "1", Members: []cluster.NodeID{"2", "3"}},
 		"recover on h1 to go on with the older state":                           {By: "1", Members: []cluster.NodeID{"3"}},
+		"recover on a manager that did not go back":                             {By: "2", Members: []cluster.NodeID{"1"}},
 		"recover on h2 to keep the newer state; it lists":                       {By: "2", Members: []cluster.NodeID{"2"}, Store: true},
 	} {
 		f.Halted = true
