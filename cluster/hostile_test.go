@@ -30,7 +30,9 @@ import (
 // call makes any call with h's certificate, and returns the raw answer.
 func call[Req any](t *testing.T, h, to *host, name string, req Req) (json.RawMessage, error) {
 	t.Helper()
-	protocol := map[string]transport.Protocol{callRejoin.Name: transport.Rejoin, "renew": transport.Renew}[name]
+	protocol := map[string]transport.Protocol{
+		callRejoin.Name: transport.Rejoin, readmit.CallPreview.Name: transport.Rejoin, "renew": transport.Renew,
+	}[name]
 	if protocol == "" {
 		protocol = transport.RPC
 	}
@@ -59,8 +61,8 @@ func (h *host) callNames() (names []string) {
 // the cluster stays as it is.
 func TestWorkerCallsEverything(t *testing.T) {
 	open := []string{ // to workers
-		"applied", "clock", "feed-barrier", "feed-status", "forget", "members", "met", "records", "rejoin", "renew", "seen", "snapshots",
-		"stream/feed", "tunnel-key", "tunnel-report", "txn", "yield",
+		"applied", "clock", "feed-barrier", "feed-status", "forget", "members", "met", "records", "rejoin", "rejoin-preview", "renew",
+		"seen", "snapshots", "stream/feed", "tunnel-key", "tunnel-report", "txn", "yield",
 	}
 
 	bubble(t, func(t *testing.T) {

@@ -3,6 +3,7 @@ package e2e
 import (
 	"bytes"
 	"encoding/base64"
+	"errors"
 	"io/fs"
 	"maps"
 	"os"
@@ -99,6 +100,9 @@ func found(t *testing.T, h *lab.Host, log string, texts map[string][]byte) []str
 
 			b, _ := os.ReadFile(path)
 			search(b)
+		}
+		if errors.Is(err, fs.ErrNotExist) && d != nil { // a container has just been removed
+			return nil
 		}
 		return err
 	})
