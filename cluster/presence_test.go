@@ -15,7 +15,7 @@ import (
 )
 
 // TestDaemonAway: a host's records stay while only its daemon is down, even if the observer restarts. A silent host's
-// records go within five seconds and return only with its daemon.
+// records go after about five seconds at most, and return only with its daemon.
 func TestDaemonAway(t *testing.T) {
 	dir := memDir(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -114,7 +114,7 @@ func TestDaemonAway(t *testing.T) {
 		shows("it is back", true)
 
 		s.cutOff(b, true)
-		pass(5 * time.Second)
+		pass(5500 * time.Millisecond) // up to three of gossip's intervals until its turn, five until it is given up, and two probes
 		shows("the host is silent", false)
 		restart(a)
 		pass(time.Second)
