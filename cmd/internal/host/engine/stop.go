@@ -91,9 +91,10 @@ func stopWait(c *inventory.Container) time.Duration {
 	return stopTimeout
 }
 
-// stayDown cancels the restart of a container that exited by itself just before it was signalled.
+// stayDown cancels the restart of a container that exited by itself just before it was signalled. It also waits for the removal that
+// follows the exit of a --rm container, so that its name is free when stop returns.
 func (e *Engine) stayDown(c *inventory.Container) {
-	if c.Status().State != mobycontainer.StateRestarting {
+	if c.Status().Running() {
 		return
 	}
 	if _, err := e.cancelRestart(c); err != nil {
