@@ -90,8 +90,14 @@ func (g *Guard) run(c *call, limit time.Duration, fn func(alive func()) error) e
 	timer, done := time.NewTimer(limit), make(chan error, 1)
 	defer timer.Stop()
 
+	alive := func() {
+		timer.Reset(limit)
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		delete(g.overdue, c) // the rest of the work may take hours
+	}
 	go func() {
-		err := fn(func() { timer.Reset(limit) })
+		err := fn(alive)
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		delete(g.overdue, c)

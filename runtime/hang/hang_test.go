@@ -54,6 +54,25 @@ func TestLongWorkDoesNotHang(t *testing.T) {
 	})
 }
 
+func TestLongWorkThatGoesOnIsHungNoMore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var g Guard
+		step := make(chan struct{})
+		defer close(step)
+
+		err := g.Run("/a", Limit, func(alive func()) error {
+			for range step {
+				alive()
+			}
+			return nil
+		})
+		step <- struct{}{}
+		if synctest.Wait(); !Is(err) || g.Hung() != nil {
+			t.Errorf("%v; hung: %q", err, g.Hung())
+		}
+	})
+}
+
 func TestDeviceOf(t *testing.T) {
 	dir, err := filepath.EvalSymlinks(t.TempDir())
 	if err != nil {

@@ -101,8 +101,11 @@ func (v *Volumes) Warnings() (out []string) {
 
 // mountOptions mounts what a volume's options describe. A mount that arrives late is taken over by the next one. e.op must be held.
 func (v *Volumes) mountOptions(e *entry) error {
-	r := e.record()
-	return v.guard.Run(v.Path(e.Name), slowLimit, func(func()) error { return v.local.Mount(r) })
+	r, dir := e.record(), v.Path(e.Name)
+	if slices.Contains(v.guard.Hung(), dir) { // since the caller has waited for e.op
+		return &hang.Error{Path: dir}
+	}
+	return v.guard.Run(dir, slowLimit, func(func()) error { return v.local.Mount(r) })
 }
 
 // detach undoes mountOptions. The last unmount of a file system waits for its pending writes. e.op must be held.

@@ -1,0 +1,24 @@
+package volumes
+
+import (
+	"testing"
+
+	"github.com/minictl/minictl/cmd/internal/pkg/undo"
+	"github.com/minictl/minictl/runtime/hang"
+)
+
+// Containers that start together have all reached their volume before the first one's mount hangs.
+func TestNoMountBehindOneThatHangs(t *testing.T) {
+	v := open(t, t.TempDir())
+	if err := v.Take(user("c", false, "nas"), &undo.Steps{}); err != nil {
+		t.Fatal(err)
+	}
+
+	thaw := make(chan struct{})
+	defer close(thaw)
+	first := v.guard.Run(v.Path("nas"), 0, func(func()) error { <-thaw; return nil })
+
+	if second := v.mountOptions(v.find("nas")); !hang.Is(first) || !hang.Is(second) {
+		t.Errorf("the first: %v; the second: %v", first, second)
+	}
+}
