@@ -12,7 +12,7 @@ import (
 // TestDuplicateMAC checks that no two containers of a network get one MAC, whoever chooses it and wherever they run.
 func TestDuplicateMAC(t *testing.T) {
 	t.Parallel()
-	l := lab.New(t)
+	l := breakable(t)
 	h1, h2 := pair(t, l)
 	h1.MustMinictl("network", "create", "-d", "overlay", "--subnet", "10.5.0.0/24", "shop")
 	run := func(name, network string) []string {
@@ -25,6 +25,8 @@ func TestDuplicateMAC(t *testing.T) {
 	fails(t, h1, 125, `already in use: `+mac+` on network bridge is held by container apart;`, run("local", "bridge,mac-address="+mac)...)
 	fails(t, h2, 125, `on network shop is held by container first on host1;`, run("second", "shop,mac-address="+mac)...)
 	fails(t, h2, 125, `is held by its gateway`, run("router", "shop,mac-address=02:42:0a:05:00:01")...)
+	h2.MustMinictl("network", "create", "--subnet", "10.6.0.0/24", "local")
+	fails(t, h2, 125, `is held by its gateway`, run("bridge", "local,mac-address=02:42:0a:06:00:01")...)
 
 	h2.MustMinictl(run("innocent", "shop,ip=10.5.0.99")...)
 	h2.MustMinictl("exec", "innocent", "ping", "-c", "1", "first")
@@ -38,6 +40,23 @@ func TestDuplicateMAC(t *testing.T) {
 		}
 		return nil
 	})
+
+	// host2 has given a MAC to a running container, and has not said so yet.
+	const late = "02:00:00:00:00:09"
+	h2.MustMinictl(run("late", "bridge")...)
+	arm(t, h2, "endpoint-kept wait")
+	refusal := make(chan string, 1)
+	go func() {
+		out, _, _ := h2.Run(t.Context(), "curl", "-s", "--unix-socket", lab.Socket, "-H", "Content-Type: application/json",
+			"-d", `{"Container":"late","EndpointConfig":{"MacAddress":"`+late+`"}}`, "http://minictl/networks/shop/connect")
+		refusal <- out
+	}()
+	awaitPrinted(l, h2, "inspect late", `10\.5\.0\.`)
+	h1.MustMinictl(run("early", "shop,mac-address="+late)...)
+	disarm(t, h2)
+	wantMatch(t, "connect", <-refusal, `is held by container early on host1`)
+	h2.MustMinictl("exec", "second", "ping", "-c", "1", "early")
+	h1.MustMinictl("restart", "-t", "0", "early") // no record of the loser is left
 
 	var started atomic.Int32
 	var wg sync.WaitGroup

@@ -71,6 +71,9 @@ func (e *Endpoints) reconcile(ctx context.Context, c *inventory.Container) (err 
 		}
 	}
 
+	if err := r.contestMACs(ctx); err != nil {
+		return err
+	}
 	if err := r.moveGateway(ctx, plans); err != nil {
 		return err
 	}

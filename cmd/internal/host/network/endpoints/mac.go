@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/exitcode"
+	"github.com/minictl/minictl/cmd/internal/host/network/announce"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
@@ -77,7 +78,7 @@ func (e *Endpoints) claimMAC(n *catalog.Network, spec *container.Spec, ep *state
 // localHolder names what else on this host has an endpoint's MAC, if anything. e.macs.mu must be held.
 func (e *Endpoints) localHolder(n *catalog.Network, containerID string, ep state.Endpoint) string {
 	isGateways := func(s netdriver.Subnet) bool { return ipam.MAC(s.Gateway).String() == ep.MAC }
-	if n.Driver == netdriver.TypeOverlay && slices.ContainsFunc(n.Subnets, isGateways) {
+	if (n.Driver == netdriver.TypeOverlay || n.Driver == netdriver.TypeBridge) && slices.ContainsFunc(n.Subnets, isGateways) {
 		return "its gateway"
 	}
 
@@ -105,18 +106,34 @@ func (e *Endpoints) remoteHolder(n *catalog.Network, ep state.Endpoint) string {
 	return ""
 }
 
-// recheckMACs finds a container that another host has started at the same moment with the same MAC. Each host has published its
-// own by now, so at least one of them sees the other's.
-func (s *Setup) recheckMACs() error {
-	for i, p := range s.plans {
-		if p.set == nil || len(p.set.MacAddress) == 0 {
-			continue
-		}
-		if holder := s.e.remoteHolder(p.network, s.endpoints[i]); holder != "" {
-			return macInUse(p.network, s.endpoints[i], holder)
+// contested returns those of a container's new endpoints whose MAC a user may have chosen on another host as well.
+func contested(spec *container.Spec, fresh []state.Endpoint) []state.Endpoint {
+	return slices.DeleteFunc(slices.Clone(fresh), func(ep state.Endpoint) bool {
+		set := spec.Networks[ep.Key]
+		return set == nil || len(set.MacAddress) == 0
+	})
+}
+
+// recheckMACs finds a container that has taken the same MAC on another host at the same moment. The endpoints must be published, so
+// that at least one of the hosts sees the other's.
+func (e *Endpoints) recheckMACs(ctx context.Context, endpoints []state.Endpoint) error {
+	for _, ep := range endpoints {
+		n := e.cfg.Networks.Of(ctx, ep)
+		if holder := e.remoteHolder(n, ep); holder != "" {
+			return macInUse(n, ep, holder)
 		}
 	}
 	return nil
+}
+
+// contestMACs publishes the contested endpoints ahead of the rest of a change, which cannot be undone.
+func (r *change) contestMACs(ctx context.Context) error {
+	pub, chosen := r.e.cfg.Announcer, contested(&r.spec, r.fresh)
+	records := pub.Records(&r.spec, chosen, r.c.Status().Serves)
+	r.undo.Add(func(ctx context.Context) { pub.Publish(ctx, nil, announce.IDs(records)) })
+
+	pub.Publish(ctx, records, nil)
+	return r.e.recheckMACs(ctx, chosen)
 }
 
 func macInUse(n *catalog.Network, ep state.Endpoint, holder string) error {

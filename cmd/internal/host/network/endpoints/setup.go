@@ -152,5 +152,5 @@ func (s *Setup) Publish(ctx context.Context, u *undo.Steps) (warnings []string, 
 		return nil, err
 	}
 	warnings = pub.Publish(ctx, records, nil)
-	return warnings, s.recheckMACs()
+	return warnings, s.e.recheckMACs(ctx, contested(&s.spec, s.endpoints))
 }
