@@ -571,6 +571,7 @@ func TestReserveLimits(t *testing.T) {
 	l.HealAll()
 	says(t, l, h2, "c7 is on a network, ov_net1, that the cluster does not have: it was removed, or made, while this host was apart from the others. "+
 		"There is another one named ov_net1 now: minictl restart c7 takes it there.")
+	awaitPrinted(l, h1, "doctor", `On host2: c7 is on a network, ov_net1, that the cluster does not have`)
 	wantUniqueAddresses(t, l, 1, h1, h2)
 	h2.MustMinictl("restart", "-t", "0", "c7")
 	wantUniqueAddresses(t, l, 2, h1, h2)

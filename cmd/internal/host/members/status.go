@@ -47,6 +47,14 @@ func (ms *Members) ClusterStatus(ctx context.Context) (api.ClusterStatus, error)
 	return s, nil
 }
 
+// Warnings returns the problems of the status that only this host knows of. As warnings of info they reach the managers, and doctor.
+func (ms *Members) Warnings(ctx context.Context) (out []string) {
+	for _, w := range append(summary.Stopped(ms.cfg.Replica.Stopped()), ms.cfg.Leases.Conflicts(ctx)...) {
+		out = append(out, "WARNING: "+w)
+	}
+	return out
+}
+
 // BriefStatus is ClusterStatus without the sentences, and without what other hosts would have to be asked for.
 func (ms *Members) BriefStatus(ctx context.Context) api.ClusterStatus {
 	s := ms.figures(ctx, ms.cfg.Quorum.View())

@@ -133,7 +133,7 @@ func (sys *System) describe(ctx context.Context) (system.Info, error) {
 	i.Plugins = system.PluginsInfo{Volume: []string{"local"}, Network: cfg.Networks.DriverTypes(ctx), Log: container.LogDrivers()}
 	i.Warnings = slices.Concat(
 		cfg.Repairer.Warnings(), cfg.Ingress.Warnings(), cfg.ProxyWarnings(), cfg.Networks.Warnings(ctx), cfg.Volumes.Warnings(),
-		cfg.Networks.OverlapWarnings(ctx),
+		cfg.Networks.OverlapWarnings(ctx), cfg.Members.Warnings(ctx),
 	)
 
 	addKernel(&i, cfg.Host)

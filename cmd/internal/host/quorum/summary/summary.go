@@ -36,7 +36,7 @@ func (v View) Summary() []string {
 		return []string{upper(v.Refused) + "."}
 	}
 	if v.Refused != "" { // its view of the others is stale
-		return append([]string{upper(refusedWords(v.Refused)) + ". Containers here go on."}, v.stoppedWords()...)
+		return append([]string{upper(refusedWords(v.Refused)) + ". Containers here go on."}, Stopped(v.Stopped)...)
 	}
 
 	if v.halted() { // what follows would speak of a leader
@@ -85,15 +85,16 @@ func (v View) Summary() []string {
 		out = append(out, "No other host can be heard. Should all have got other addresses at once, tell this one where another is: "+
 			"minictl cluster find NODE ADDRESS.")
 	}
-	out = append(out, v.stoppedWords()...)
+	out = append(out, Stopped(v.Stopped)...)
 	return append(out, v.estrangedWords()...)
 }
 
-func (v View) stoppedWords() []string {
-	if v.Stopped == nil {
+// Stopped says why this host's replica has stopped, if it has.
+func Stopped(why error) []string {
+	if why == nil {
 		return nil
 	}
-	return []string{fmt.Sprintf("This host no longer replicates the cluster's state: %v. Its containers go on.", v.Stopped)}
+	return []string{fmt.Sprintf("This host no longer replicates the cluster's state: %v. Its containers go on.", why)}
 }
 
 // aloneWords describes a host that is in no cluster with others.
