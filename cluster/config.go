@@ -49,7 +49,7 @@ type Config struct {
 	Kinds kinds.Table
 	// Lacking, if set, tells a host that is about to rejoin which part of its work the store lacks.
 	Lacking func(context.Context, store.Store, readmit.Work) (readmit.Work, error)
-	// BeforeRejoin, if set, gets a worker's store and epoch before it gives them up. An error keeps it from doing so.
+	// BeforeRejoin, if set, gets the store and epoch that a host is about to give up, if it is or becomes a worker. An error stops it.
 	BeforeRejoin func(ctx context.Context, s store.Store, self NodeID, epoch string) error
 }
 

@@ -156,8 +156,11 @@ func (rec *Recovery) closePort() []Node {
 
 // prepareSwitch saves what would be lost, so that a full disk fails a rejoin before the store is closed.
 func (rec *Recovery) prepareSwitch(ctx context.Context, r admitReply) error {
-	if st := rec.local.State(); st.Feed && rec.cfg.BeforeRejoin != nil {
-		return rec.cfg.BeforeRejoin(ctx, rec.store, st.Self.ID, st.Epoch)
+	st := rec.local.State()
+	if self, _ := r.node(st.Self.ID); (st.Feed || self.IsWorker()) && rec.cfg.BeforeRejoin != nil {
+		if err := rec.cfg.BeforeRejoin(ctx, rec.store, st.Self.ID, st.Epoch); err != nil {
+			return err
+		}
 	}
 	return rec.stashEpoch(ctx, r)
 }

@@ -17,6 +17,8 @@ func (rec *Recovery) Preview(ctx context.Context, token, via string, work readmi
 	ctx, cancel := rec.ops.withTimeout(ctx, opTimeout)
 	defer cancel()
 
+	defer func() { p.Merges = p.Merges && !rec.local.State().Feed }() // a worker has nothing to bring, whatever it returns as
+
 	q := readmit.Question{Request: rec.request(true), Work: work}
 	if token != "" {
 		return rec.previewReturn(ctx, token, via, q)

@@ -1,8 +1,10 @@
 package cluster
 
 import (
+	"context"
 	"net/netip"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -10,6 +12,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/feature/encryption"
 	"github.com/minictl/minictl/cluster/feature/readmit"
+	"github.com/minictl/minictl/cluster/store"
 )
 
 // restoredElsewhere restores a backup at a new address, and accepts some hosts.
@@ -201,6 +204,36 @@ func TestFindRightAfterARestore(t *testing.T) {
 		}
 		must(t, w.Recovery.Rejoin(t.Context(), ""))
 		agree(t, a, w)
+	})
+}
+
+// TestRejoinInAnotherRole swaps two hosts' roles after the backup. Neither can carry its services over.
+func TestRejoinInAnotherRole(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		all := managers(t, 2)
+		a, demoted, promoted := all[0], all[1], newWorker(t, "w", all[0])
+		backup := backedUp(t, a)
+		for h, role := range map[*host]Role{promoted: Manager, demoted: Worker} {
+			_, err := a.Roles.Set(t.Context(), h.id(), role)
+			must(t, err)
+		}
+
+		var noted atomic.Bool
+		promoted.close(t)
+		promoted.cfg.BeforeRejoin = func(context.Context, store.Store, NodeID, string) error { noted.Store(true); return nil }
+		promoted.open(t)
+		agree(t, a, demoted, promoted)
+		a.close(t)
+
+		a = restoredElsewhere(t, backup, "b", "w")
+		if p, err := demoted.Recovery.Preview(t.Context(), "", "", readmit.Work{}); err != nil || p.Worker || p.Merges {
+			t.Errorf("the worker that returns as a manager is told %+v, %v", p, err)
+		}
+
+		must(t, promoted.Recovery.Rejoin(t.Context(), ""))
+		if agree(t, a, promoted); !noted.Load() {
+			t.Error("the manager that returns as a worker has not noted what it ran")
+		}
 	})
 }
 
