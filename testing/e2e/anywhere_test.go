@@ -14,6 +14,7 @@ import (
 func TestHostsAnywhere(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
+	l.UseDisks()
 	flat, shed := l.Router("flat"), l.Router("shed")
 	public, cloud := l.PublicHost("public"), l.CloudHost("cloud")
 	home1, home2, far := flat.Host("home1"), flat.Host("home2"), shed.Host("far")

@@ -14,6 +14,7 @@ func TestWrongClocks(t *testing.T) {
 	t.Parallel()
 	const year = 365 * 24 * time.Hour
 	l := breakable(t)
+	l.UseDisks()
 	router := l.Router("flat")
 	cloud, home := l.PublicHost("cloud"), router.Host("home")
 	hosts := []*lab.Host{cloud, home}

@@ -17,6 +17,7 @@ import (
 func TestDoctor(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
+	l.UseDisks()
 	h1, h2 := pair(t, l)
 	hosts := map[string]*lab.Host{"host1": h1, "host2": h2}
 	h1.MustMinictl("network", "create", "-d", "overlay", "ov_net1")
@@ -182,6 +183,7 @@ func runCure(t *testing.T, h *lab.Host, cure string) {
 func TestDoctorLocalNetworks(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
+	l.UseDisks()
 	h1, h2 := pair(t, l)
 	run := func(h *lab.Host, name, network string, flags ...string) {
 		h.MustMinictl(slices.Concat([]string{"run", "-d", "--name", name, "--network", network}, flags, []string{"busybox", "sleep", "6000"})...)

@@ -16,6 +16,7 @@ import (
 func TestDoctorRoutes(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
+	l.UseDisks()
 	ca := pebble.Start(t, l, 90*24*time.Hour)
 	h1, worker := start(t, l, "host1", "--metrics-addr", "127.0.0.1:9323"), start(t, l, "host2")
 	h1.MustMinictl("cluster", "init", "--advertise-addr", "eth0")

@@ -12,6 +12,7 @@ import (
 func TestDoctorServices(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
+	l.UseDisks()
 	h1, h2 := pair(t, l)
 	h3 := start(t, l, "host3")
 	h3.MustMinictl(append(joinArgs(t, h1), h1.Addr().String())...)

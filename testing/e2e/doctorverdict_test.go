@@ -14,6 +14,7 @@ import (
 func TestDoctorVerdict(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
+	l.UseDisks()
 	manager, worker, witness := start(t, l, "host1"), start(t, l, "host2"), l.Host("third")
 	manager.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
 	joinWorker(t, manager, worker)

@@ -13,6 +13,7 @@ import (
 func TestPathsAreVisible(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
+	l.UseDisks()
 	flat := l.Router("flat")
 	public, cloud, home := l.PublicHost("public"), l.CloudHost("cloud"), flat.Host("home")
 	for _, h := range []*lab.Host{public, cloud, home} {

@@ -24,6 +24,10 @@ func (h *Host) UseDisk() {
 	}
 }
 
+// UseDisks calls UseDisk on every later host. A test that expects doctor to find nothing needs it, since the machine's own disk may be
+// nearly full.
+func (l *Lab) UseDisks() { l.disks = true }
+
 // UseXFS is UseDisk with a file system that has reflinks.
 func (h *Host) UseXFS() {
 	h.lab.tb.Helper()

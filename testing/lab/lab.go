@@ -40,6 +40,8 @@ type Lab struct {
 	bin       string // the minictl binary under test
 	daemonBin string // overrides bin for daemons if set
 
+	disks bool // see UseDisks
+
 	underlay *underlay
 	hosts    []*Host
 	routers  []*Router
@@ -126,6 +128,9 @@ func (l *Lab) add(name string, addr netip.Addr, behind *Router) *Host {
 	l.hosts = append(l.hosts, h)
 	if err := h.boot(); err != nil {
 		l.tb.Fatalf("lab: boot host %s: %v", name, err)
+	}
+	if l.disks {
+		h.UseDisk()
 	}
 	return h
 }
