@@ -30,9 +30,7 @@ type routed struct {
 
 // wants returns those of all names. If a name's routes disagree, a secret goes first, and then the oldest service.
 func wants(services map[string]routed, s api.EdgeSettings, secrets map[string]*object.Secret) map[string]want {
-	oldest := func(a, b routed) int {
-		return cmp.Or(a.service.Created.Compare(b.service.Created), cmp.Compare(a.service.ID, b.service.ID))
-	}
+	oldest := func(a, b routed) int { return object.Senior(a.service, b.service) }
 	account := accountID(s)
 
 	out := map[string]want{}

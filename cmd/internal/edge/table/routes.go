@@ -27,8 +27,7 @@ func Routes(services []*object.Service) (all []Route) {
 	}
 
 	slices.SortFunc(all, func(a, b Route) int {
-		return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.Path, b.Path),
-			a.Service.Created.Compare(b.Service.Created), cmp.Compare(a.Service.ID, b.Service.ID))
+		return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.Path, b.Path), object.Senior(a.Service, b.Service))
 	})
 	for i := 1; i < len(all); i++ {
 		if before := all[i-1]; before.Host == all[i].Host && before.Path == all[i].Path {

@@ -91,6 +91,14 @@ func TestTheOldestServiceWins(t *testing.T) {
 	}
 }
 
+func TestTheFirstServiceWinsWhateverTheClocksSaid(t *testing.T) {
+	first, second := service("b", 9, "x.internal:1"), service("a", 1, "x.internal:1")
+	first.Serial, second.Serial = 1, 2
+	if all := Routes([]*object.Service{second, first}); all[0].Service != first || all[1].Shadowed != first {
+		t.Errorf("%s has the route", all[0].Service.ID)
+	}
+}
+
 func TestComing(t *testing.T) {
 	type change = func(*object.Service, *object.Task)
 	running := object.Status{State: swarm.TaskStateRunning}

@@ -15,7 +15,7 @@ import (
 // The outlines name what they keep, so that a new field stays with the managers until it is added here.
 
 func serviceOutline(s *object.Service, withImage bool) object.Service {
-	out := object.Service{ID: s.ID, Created: s.Created, Updated: s.Updated, Version: s.Version, Endpoint: s.Endpoint}
+	out := object.Service{ID: s.ID, Serial: s.Serial, Created: s.Created, Updated: s.Updated, Version: s.Version, Endpoint: s.Endpoint}
 	out.Spec = swarm.ServiceSpec{
 		Annotations:  swarm.Annotations{Name: s.Spec.Name, Labels: map[string]string{}},
 		TaskTemplate: specOutline(s.Spec.TaskTemplate, s.Options, withImage),

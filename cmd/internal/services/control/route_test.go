@@ -58,6 +58,22 @@ func mustApply(t *testing.T, c *Control, specs ...swarm.ServiceSpec) {
 	}
 }
 
+func TestServiceFollowsOneFromTheFuture(t *testing.T) {
+	c := newControl(t)
+	mustApply(t, c, withRoutes("first", ""))
+	first, err := serviceKind.one(t.Context(), c, "first")
+	if err != nil {
+		t.Fatal(err)
+	}
+	first.Created = first.Created.AddDate(1, 0, 0)
+	put(t, c, object.KeyService+first.ID, first)
+
+	mustApply(t, c, withRoutes("web", ""), withRoutes("web", "a.com:80"))
+	if object.Senior(first, storedWeb(t, c)) >= 0 {
+		t.Error("the second service passes for the first")
+	}
+}
+
 func TestRefusedRoutes(t *testing.T) {
 	c := newControl(t)
 	mustApply(t, c, withRoutes("shop", "a.com:80 www.a.com,redirect=b.com"), withRoutes("there", ""))

@@ -84,6 +84,11 @@ func (c *Control) add(ctx context.Context, s *object.Service, conds []store.Cond
 		if slices.ContainsFunc(others, func(o *object.Service) bool { return strings.EqualFold(o.Spec.Name, name) }) {
 			return store.Txn{}, rpcError(alreadyExists, "name conflicts with an existing object: service %s already exists", name)
 		}
+
+		s.Serial = 1
+		for _, o := range others {
+			s.Serial = max(s.Serial, o.Serial+1)
+		}
 		return c.write(ctx, s, nil, others, conds, fresh)
 	})
 	return err

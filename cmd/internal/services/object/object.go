@@ -29,6 +29,8 @@ type Service struct {
 	ID      string    `json:"id"`
 	Created time.Time `json:"created"`
 	Updated time.Time `json:"updated"`
+	// Serial is above that of all services that existed when this one was created. Earlier releases gave none.
+	Serial uint64 `json:"serial,omitempty"`
 
 	Spec    swarm.ServiceSpec `json:"spec"`
 	Options Options           `json:"-"` // of Spec; see SetSpec
