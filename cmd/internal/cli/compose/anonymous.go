@@ -6,6 +6,7 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/moby/moby/api/types/mount"
@@ -18,8 +19,8 @@ import (
 type Keeper struct {
 	Running map[string]swarm.ServiceSpec // the stack's services, by name
 	Bound   []Bound
-	// Renewal is set for new, empty volumes. It is a word that sorts after all earlier ones.
-	Renewal string
+	// Renewal is set for new, empty volumes. It is the least number that they get: the time, so that no forgotten volume has it.
+	Renewal uint64
 	// Switch is set if the user consents to other storage.
 	Switch bool
 
@@ -48,7 +49,7 @@ func (k *Keeper) Keep(spec *swarm.ServiceSpec, targets []string, known bool) {
 	for _, target := range targets {
 		switch target = path.Join("/", target); {
 		case k.has(*spec, target, k.kept):
-		case len(api.Lenders(was)) > 0 && !k.has(was, target, nil) && !k.Switch && k.Renewal == "":
+		case len(api.Lenders(was)) > 0 && !k.has(was, target, nil) && !k.Switch && k.Renewal == 0:
 			// Release 2bbf4e8 named none beside volumes_from. A name would replace the replica, and its data would go with it.
 			if k.Unkept == nil {
 				k.Unkept = map[string][]string{}
@@ -131,21 +132,34 @@ func (k *Keeper) add(spec *swarm.ServiceSpec, target string, tied bool) {
 
 // current returns an anonymous volume's name with the mark of its renewal: a new one, the one in use, or the last that was used.
 func (k *Keeper) current(base string, was swarm.ServiceSpec) string {
-	if k.Renewal != "" {
-		return base + "." + k.Renewal
+	var last uint64
+	for _, b := range k.Bound {
+		last = max(last, renewalOf(base, b.Volume))
 	}
 
 	for _, m := range value(was.TaskTemplate.ContainerSpec).Mounts {
-		if strings.HasPrefix(m.Source, base+".") {
+		if k.Renewal == 0 && strings.HasPrefix(m.Source, base+".") {
 			return strings.TrimSuffix(m.Source, api.PerSlot)
 		}
+		last = max(last, renewalOf(base, m.Source))
 	}
 
-	latest := base
-	for _, b := range k.Bound {
-		if strings.HasPrefix(b.Volume, base+".") {
-			latest = max(latest, strings.TrimSuffix(b.Volume, path.Ext(b.Volume)))
-		}
+	if k.Renewal != 0 {
+		last = max(last+1, k.Renewal) // a clock may be wrong, or have been
 	}
-	return latest
+	if last == 0 {
+		return base
+	}
+	return base + "." + strconv.FormatUint(last, 36)
+}
+
+// renewalOf returns the number in a name of the form BASE.MARK.SLOT, or 0.
+func renewalOf(base, volume string) uint64 {
+	rest, ours := strings.CutPrefix(volume, base+".")
+	mark, _, marked := strings.Cut(rest, ".")
+	n, err := strconv.ParseUint(mark, 36, 63)
+	if !ours || !marked || err != nil {
+		return 0
+	}
+	return n
 }

@@ -72,12 +72,26 @@ func TestImageVolumesBesideVolumesFrom(t *testing.T) {
 func TestRenewalLasts(t *testing.T) {
 	const web = "web: {image: a, volumes: [/modules]}"
 	_, first := keep(t, &Keeper{}, web)
-	running, renewed := keep(t, &Keeper{Renewal: "r2"}, web)
+	running, renewed := keep(t, &Keeper{Renewal: 1000}, web)
 	left := []Bound{{Volume: first + ".1"}, {Volume: renewed + ".1"}, {Volume: first + ".r1.1"}}
 
 	for name, k := range map[string]*Keeper{"running": {Running: running}, "removed": {Bound: left}} {
 		if _, got := keep(t, k, web); got != renewed || got == first || !api.AnonymousOf("shop_web", got+".1") {
 			t.Errorf("%s: %s became %s, and then %s", name, first, renewed, got)
+		}
+	}
+}
+
+func TestLastRenewalWinsWhateverTheClocksSaid(t *testing.T) {
+	const web = "web: {image: a, volumes: [/modules]}"
+	k := &Keeper{}
+	for _, clock := range []uint64{35, 36, 1 << 41, 1 << 40, 35} {
+		k.Renewal = clock
+		running, renewed := keep(t, k, web)
+		k = &Keeper{Running: running, Bound: append(k.Bound, Bound{Volume: renewed + ".1"})}
+
+		if _, got := keep(t, &Keeper{Bound: k.Bound}, web); got != renewed {
+			t.Errorf("renewed at %d as %s, but a service that comes back gets %s", clock, renewed, got)
 		}
 	}
 }

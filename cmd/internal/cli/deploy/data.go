@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -88,7 +87,7 @@ func (d *deployer) keepVolumes(s *stack, services []api.ReleaseService, targets 
 		k.Running[v.Spec.Name] = v.Spec
 	}
 	if d.renewAnonymous {
-		k.Renewal = strconv.FormatInt(time.Now().UnixMilli(), 36)
+		k.Renewal = uint64(max(time.Now().UnixMilli(), 1))
 	}
 
 	for i := range services {

@@ -112,7 +112,7 @@ func (w *world) deployProject(p *compose.Project, c command) answer {
 
 	keeper := compose.Keeper{Running: site.Had.Running(), Bound: site.Had.Bound, Switch: c.SwitchStorage}
 	if w.clock++; c.RenewAnonymous {
-		keeper.Renewal = fmt.Sprintf("%04d", w.clock)
+		keeper.Renewal = uint64(w.clock)
 	}
 
 	spec := &api.ReleaseSpec{StackSite: api.StackSite{Home: site.Home, Folder: site.Folder, WritesHome: app.WritesHome, Source: "laptop:" + p.Dir}}
