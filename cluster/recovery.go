@@ -76,6 +76,9 @@ func (rec *Recovery) Recoverable(ctx context.Context) (plan RecoveryPlan, err er
 		return plan, err
 	}
 
+	if err := rec.replica.StoreError(); err != nil {
+		return RecoveryPlan{}, fmt.Errorf("recover cluster: the store must work first, even if it is empty: %w", err)
+	}
 	if err := rec.cfg.errExternal("recover"); err != nil {
 		return RecoveryPlan{}, err
 	}

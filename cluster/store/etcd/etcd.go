@@ -4,6 +4,7 @@ package etcd
 import (
 	"context"
 	"errors"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -79,9 +80,27 @@ func requireLeader(members int) grpc.UnaryClientInterceptor {
 func connectionError(err error) error {
 	s, _ := status.FromError(err)
 	if _, why, ok := strings.Cut(s.Message(), "latest balancer error: "); ok && s.Code() == codes.DeadlineExceeded {
-		return errors.New(why)
+		return errors.New(withoutFrame(why))
 	}
 	return err
+}
+
+// plain returns an error of gRPC as its cause alone, since users read it. Other errors stay as they are.
+func plain(err error) error {
+	if s, ok := status.FromError(err); ok && err != nil && !errors.As(err, new(rpctypes.EtcdError)) {
+		return errors.New(withoutFrame(s.Message()))
+	}
+	return err
+}
+
+// withoutFrame removes the words that gRPC puts around a connection's failure, which it passes on only as text.
+func withoutFrame(text string) string {
+	if _, quoted, ok := strings.Cut(text, "connection error: desc = "); ok {
+		if cause, err := strconv.Unquote(quoted); err == nil {
+			text = cause
+		}
+	}
+	return strings.TrimPrefix(strings.TrimPrefix(text, "transport: "), "Error while dialing: ")
 }
 
 // connect creates the client lazily. With a password that fetches a token, which fails while etcd is down.
@@ -92,7 +111,7 @@ func (r *Remote) connect() (*clientv3.Client, error) {
 		r.conf.DialOptions = []grpc.DialOption{grpc.WithChainUnaryInterceptor(requireLeader(len(r.conf.Endpoints)))}
 		c, err := clientv3.New(r.conf)
 		if err != nil {
-			return nil, err
+			return nil, plain(err)
 		}
 		r.client = c
 	}
@@ -117,7 +136,7 @@ func (r *Remote) Get(ctx context.Context, key string) ([]byte, uint64, error) {
 	}
 	resp, err := c.Get(ctx, r.prefix+key)
 	if err != nil || len(resp.Kvs) == 0 {
-		return nil, 0, err
+		return nil, 0, plain(err)
 	}
 	return resp.Kvs[0].Value, uint64(resp.Kvs[0].ModRevision), nil
 }
@@ -136,7 +155,7 @@ func (r *Remote) Swap(ctx context.Context, version uint64, head, entry journal.K
 
 	resp, err := c.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(r.prefix+head.Key), "=", int64(version))).Then(puts...).Commit()
 	if err != nil {
-		return 0, err
+		return 0, plain(err)
 	}
 	if !resp.Succeeded {
 		return 0, errdefs.ErrConflict
@@ -151,7 +170,7 @@ func (r *Remote) Put(ctx context.Context, kv journal.KV) error {
 		return err
 	}
 	_, err = c.Put(ctx, r.prefix+kv.Key, string(kv.Value))
-	return err
+	return plain(err)
 }
 
 // Keys implements journal.Remote.
@@ -162,7 +181,7 @@ func (r *Remote) Keys(ctx context.Context, prefix string) ([]string, error) {
 	}
 	resp, err := c.Get(ctx, r.prefix+prefix, clientv3.WithPrefix(), clientv3.WithKeysOnly())
 	if err != nil {
-		return nil, err
+		return nil, plain(err)
 	}
 	var keys []string
 	for _, kv := range resp.Kvs {
@@ -182,7 +201,7 @@ func (r *Remote) Delete(ctx context.Context, keys ...string) error {
 		ops = append(ops, clientv3.OpDelete(r.prefix+k))
 	}
 	_, err = c.Txn(ctx).Then(ops...).Commit()
-	return err
+	return plain(err)
 }
 
 // Wait implements journal.Remote by a watch that begins right after the version.
