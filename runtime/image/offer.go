@@ -15,7 +15,7 @@ type Offer struct {
 	Root ocispec.Descriptor `json:"root"`
 	// Tagged is when the image got the tag, on that host or the one it was copied from; zero if it was requested by digest.
 	Tagged time.Time `json:"tagged,omitzero"`
-	// Stored is when that host first got the image, under any name.
+	// Stored is when that host first got the image, under any name, or a later date that it came with or was tagged with.
 	Stored time.Time `json:"stored,omitzero"`
 	// Local means that the tag was built, loaded or set in the cluster, and neither pulled from a registry nor pushed.
 	Local bool `json:"local,omitempty"`
@@ -31,6 +31,7 @@ type Source struct {
 	Root   ocispec.Descriptor
 	Local  bool      // as in Offer
 	Tagged time.Time // as in Offer
+	Stored time.Time // likewise
 	Open   func(ctx context.Context, blob digest.Digest, offset int64) (io.ReadCloser, error)
 }
 
@@ -42,4 +43,14 @@ type Resolution struct {
 	Warning   string             // why this may not be the image that the user meant
 	// Shadows is set if that is because a host has built or loaded another under the same tag.
 	Shadows bool
+}
+
+// After returns the date of what happens now, and so after all the earlier dates. That is now, unless a clock is wrong or has been.
+func After(now time.Time, earlier ...time.Time) time.Time {
+	for _, t := range earlier {
+		if !now.After(t) {
+			now = t.Add(1)
+		}
+	}
+	return now
 }

@@ -1,5 +1,11 @@
 package api
 
+import (
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+)
+
 // LabelDeploy marks the secrets and configs that minictl deploy has made. Its value is their role.
 const LabelDeploy = "io.minictl.deploy"
 
@@ -9,6 +15,14 @@ const RoleFile = "file"
 // LabelTagged on a service says when its image got its tag. Only a tag that was set later replaces the image: a host's tag does not
 // advance when another host deploys or pulls.
 const LabelTagged = "io.minictl.deploy.tagged"
+
+// TaggedAt returns the date in a service's LabelTagged. One that stack deploy has made goes by its last update.
+func TaggedAt(spec swarm.ServiceSpec, updated time.Time) time.Time {
+	if t, err := time.Parse(time.RFC3339Nano, spec.Labels[LabelTagged]); err == nil {
+		return t
+	}
+	return updated
+}
 
 // The roles of the configs in which the client of 2bbf4e8 keeps a stack.
 const (

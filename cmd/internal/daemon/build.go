@@ -259,6 +259,7 @@ func (d *daemon) buildImages(rt *ctrd.Runtime) {
 		},
 		Hosts: d.host.Names.BuildHosts,
 	})
+	local.DateAfter(d.images.LastDate)
 }
 
 // relay returns the proxy for connections that no rule can forward, or nil if it is disabled.

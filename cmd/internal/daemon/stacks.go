@@ -12,7 +12,7 @@ import (
 func (d *daemon) newStacks() *stack.Stacks {
 	return &stack.Stacks{
 		Log: d.log.With("component", "stacks"), Services: d.reporter(), Logs: taskLogs(d.cluster), Networks: d.host.Networks,
-		Follow: d.retainer.Follow,
+		Follow: d.retainer.Follow, LastDate: d.images.LastDate,
 	}
 }
 

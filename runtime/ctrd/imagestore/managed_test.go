@@ -1,6 +1,7 @@
 package imagestore_test
 
 import (
+	"context"
 	"runtime"
 	"slices"
 	"strings"
@@ -93,5 +94,28 @@ func TestTagFollowsOneFromTheFuture(t *testing.T) {
 	img := load("new")
 	if o, err := r.Offer(ctx, "web"); err != nil || !o.Tagged.After(future) || !img.Tagged.After(future) {
 		t.Errorf("the new image passes for the older: tagged %v, offered as of %v, %v", img.Tagged, o.Tagged, err)
+	}
+}
+
+// An image that follows a tag from the future must count as the newer also where it is known only by its digest.
+func TestCopyKeepsDateFromTheFuture(t *testing.T) {
+	a, b := newHost(t).start(t), newHost(t).start(t)
+	ctx, future := t.Context(), time.Now().AddDate(5, 0, 0)
+	a.DateAfter(func(context.Context, string, bool) time.Time { return future })
+	if _, err := a.Load(ctx, saved(t, tiny(t, runtime.GOARCH, []string{"web:latest"}, "new")), "", image.Quiet{}); err != nil {
+		t.Fatal(err)
+	}
+
+	o, err := a.Offer(ctx, "web")
+	if err != nil || !o.Tagged.After(future) {
+		t.Fatalf("tagged at %v, %v", o.Tagged, err)
+	}
+
+	pinned := "web@" + o.Root.Digest.String()
+	if err := b.PullFrom(ctx, pinned, image.Source{Root: o.Root, Stored: o.Stored, Open: a.Blob}, image.Quiet{}); err != nil {
+		t.Fatal(err)
+	}
+	if o, err := b.Offer(ctx, pinned); err != nil || !o.Stored.After(future) {
+		t.Errorf("the copy is of %v, %v", o.Stored, err)
 	}
 }

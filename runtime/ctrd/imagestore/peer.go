@@ -49,6 +49,9 @@ func (s *Store) Offer(ctx context.Context, ref string) (image.Offer, error) {
 		}
 
 		o, err := s.offerOf(ctx, root)
+		if kept := s.keptDate(ctx, rec.Target.Digest); kept.After(o.Stored) {
+			o.Stored = kept
+		}
 		if !byDigest {
 			o.Tagged, o.Local = rec.tagged(), rec.Labels[labelRepoDigest] == ""
 		}
@@ -148,7 +151,7 @@ func (s *Store) PullFrom(ctx context.Context, ref string, from image.Source, p i
 		if d, ok := pl.name.(reference.Digested); ok && d.Digest() != from.Root.Digest {
 			return fmt.Errorf("%s offers %s: %w", from.Name, from.Root.Digest, errdefs.ErrFailedPrecondition)
 		}
-		pl.local, pl.tagged = from.Local, from.Tagged
+		pl.local, pl.tagged = from.Local, cmp.Or(from.Tagged, from.Stored)
 		pl.fetcher = remotes.FetcherFunc(func(ctx context.Context, d ocispec.Descriptor) (io.ReadCloser, error) {
 			return &remoteBlob{open: func(offset int64) (io.ReadCloser, error) {
 				rc, err := from.Open(ctx, d.Digest, offset)

@@ -27,8 +27,8 @@ const (
 	danglingPrefix = "dangling@"
 	// labelRepoDigest holds the repository@digest that the registry reported. The digest may be that of an index.
 	labelRepoDigest = "minictl/repo-digest"
-	// labelTagged holds when a tag that was copied from a member was set there. Otherwise the copy of an old tag would pass for
-	// the cluster's newest.
+	// labelTagged holds a name's date, unless that is the record's own. The copy of a member's old tag must not pass for the
+	// cluster's newest, nor a new tag for older than one that a wrong clock has dated.
 	labelTagged = "minictl/tagged"
 )
 
@@ -253,6 +253,8 @@ func (s *Store) Tag(ctx context.Context, ref, target string) error {
 func (s *Store) setName(
 	ctx context.Context, name string, target ocispec.Descriptor, labels map[string]string,
 ) (displaced string, err error) {
+	elsewhere := s.knownElsewhere(ctx, name, labels)
+
 	s.naming.Lock()
 	defer s.naming.Unlock()
 
@@ -280,10 +282,14 @@ func (s *Store) setName(
 	if labels == nil && same {
 		labels = map[string]string{labelRepoDigest: old.Labels[labelRepoDigest]}
 	}
-	if last := old.tagged(); last.After(time.Now()) { // a clock is wrong or has been, and the tag's new meaning is the later all the same
-		rec.Labels[labelTagged] = last.Add(1).Format(time.RFC3339Nano)
+	now := time.Now()
+	if at := image.After(now, old.tagged(), elsewhere); at.After(now) {
+		rec.Labels[labelTagged] = at.Format(time.RFC3339Nano)
 	}
 	maps.Copy(rec.Labels, labels)
+	if err := s.keepDate(ctx, rec); err != nil {
+		return "", err
+	}
 	if image.IsPending(name) || image.IsManaged(ctx) && (!same || old.managed()) { // a user's name stays the user's
 		rec.Labels[labelManaged] = "true"
 	}

@@ -36,6 +36,7 @@ type Store struct {
 	registries  func() image.Registries
 	released    func()
 	log         *slog.Logger
+	elsewhere   Elsewhere // may be nil
 
 	pulls     activePulls
 	repairing sync.Mutex

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/opencontainers/go-digest"
 
@@ -162,8 +163,13 @@ func (i *images) reuse(ctx context.Context, sum digest.Digest, in build.Inputs, 
 
 	for name, ref := range in.Images {
 		base, err := i.inspect(ctx, ref)
-		if err != nil || own[name] == "" && base != nil && !slices.Contains(b.Bases, base.ID) && base.Metadata.LastTagTime.After(b.Built) {
+		if err != nil {
 			return brought{}, err
+		}
+
+		other := own[name] == "" && base != nil && !slices.Contains(b.Bases, base.ID)
+		if other && (base.Metadata.LastTagTime.After(b.Built) || b.Built.After(time.Now())) { // a date that is ahead tells nothing
+			return brought{}, nil
 		}
 	}
 
@@ -204,7 +210,7 @@ func (i *images) build(ctx context.Context, j *job, sum digest.Digest, in build.
 		return b, err
 	}
 
-	b.Ref, b.Built = image.TagOf(j.Image)+"@"+digestOf(b.img, pending), b.img.Metadata.LastTagTime.UTC()
+	b.Ref, b.Built = image.TagOf(j.Image)+"@"+digestOf(b.img, pending), i.dateOfBuild(ctx, j, sum, b.img.Metadata.LastTagTime)
 	known := sum != "" && j.Inputs(ctx).Digest == in.Digest // else a file was saved meanwhile, and the image may have either version
 	for _, name := range slices.Sorted(maps.Keys(in.Images)) {
 		base := i.fresh[fullRef(in.Images[name])].img
@@ -226,6 +232,19 @@ func (i *images) build(ctx context.Context, j *job, sum digest.Digest, in build.
 		b.Inputs = sum
 	}
 	return b, nil
+}
+
+// dateOfBuild returns the date of a build that has ended now. It follows those that reuse and builtSince will compare it with.
+func (i *images) dateOfBuild(ctx context.Context, j *job, sum digest.Digest, now time.Time) time.Time {
+	for _, e := range i.earlier {
+		if sum != "" && e.Inputs == sum {
+			now = image.After(now, e.Built)
+		}
+	}
+	if img, _ := i.inspect(ctx, j.Image); img != nil { // at worst the next deploy builds again
+		now = image.After(now, img.Metadata.LastTagTime)
+	}
+	return now.UTC()
 }
 
 // wouldBuild reports whether a dry run has left out the build of a reference's tag.

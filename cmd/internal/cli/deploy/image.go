@@ -108,12 +108,9 @@ func (i *images) pin(ctx context.Context, s compose.Service) (swarm.ServiceSpec,
 		return spec, err
 	}
 
-	tagged := img.Metadata.LastTagTime
-	switch there := i.stack.service(spec.Name); {
-	case there != nil && there.Spec.TaskTemplate.ContainerSpec.Image == ref:
+	tagged := img.Metadata.LastTagTime // the daemon dates an image that the deploy has brought
+	if there := i.stack.service(spec.Name); there != nil && there.Spec.TaskTemplate.ContainerSpec.Image == ref {
 		tagged = taggedAt(there)
-	case i.fresh[image.TagOf(ref)].Ref == ref:
-		tagged = time.Now()
 	}
 	spec.Labels[api.LabelTagged] = tagged.UTC().Format(time.RFC3339Nano)
 
@@ -260,12 +257,7 @@ func runs(s *swarm.Service, ref string) bool {
 	return image.DigestOf(has) != "" && image.TagOf(has) == image.TagOf(ref)
 }
 
-func taggedAt(s *swarm.Service) time.Time {
-	if t, err := time.Parse(time.RFC3339Nano, s.Spec.Labels[api.LabelTagged]); err == nil {
-		return t
-	}
-	return s.UpdatedAt // stack deploy has made it
-}
+func taggedAt(s *swarm.Service) time.Time { return api.TaggedAt(s.Spec, s.UpdatedAt) }
 
 // digestOf returns the digest by which the registry knows an image, which covers all its platforms, or else its own.
 func digestOf(img *mobyimage.InspectResponse, ref string) string {

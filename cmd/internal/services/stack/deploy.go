@@ -34,6 +34,7 @@ type intent struct {
 	unwanted []string
 	from     int
 	notes    []string
+	tagged   time.Time // when its new images get their tags
 }
 
 // StackDeploy plans a release. Unless that is a dry run, it has the leader roll it out.
@@ -116,6 +117,12 @@ func (k *Stacks) prepare(ctx context.Context, name string, req api.StackDeploy) 
 	in, err := intend(s, h, req)
 	if err != nil {
 		return out, nil, err
+	}
+
+	if !req.DryRun {
+		if in.tagged = k.dateImages(ctx, in.spec, h.proven()); req.Spec != nil {
+			labelImages(s, req.Spec, in.tagged) // in shares its labels
+		}
 	}
 
 	out.Refusals = conflicts(s, in.applied, in.unwanted)
@@ -258,7 +265,7 @@ func (k *Stacks) begin(s *stack, h *history, in intent, p plan, req api.StackDep
 	}
 
 	h.Rollout = &api.StackRollout{ID: object.NewID(), State: api.ReleaseDeploying}
-	if in.spec = withImages(*in.spec, h.proven(), now); h.settled() && same(in.spec, h.proven()) {
+	if in.spec = withImages(*in.spec, h.proven(), in.tagged); h.settled() && same(in.spec, h.proven()) {
 		h.Rollout.Release, changed = h.Current().Number, h.noteImages(in.spec.Images) || changed
 	} else {
 		r := api.Release{State: api.ReleaseDeploying, Time: now, Author: req.Author, Commit: req.Commit, From: in.from}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -52,9 +53,7 @@ func withImages(r api.ReleaseSpec, last *api.ReleaseSpec, now time.Time) *api.Re
 	}
 
 	for _, was := range last.Images {
-		if !now.After(was.Since) { // a clock is wrong or has been
-			now = was.Since.Add(1)
-		}
+		now = image.After(now, was.Since)
 	}
 
 	for i, img := range r.Images {
@@ -63,6 +62,32 @@ func withImages(r api.ReleaseSpec, last *api.ReleaseSpec, now time.Time) *api.Re
 		}
 	}
 	return &r
+}
+
+// dateImages returns the date at which the new images of a release get their tags: after all that the cluster knows for those tags.
+func (k *Stacks) dateImages(ctx context.Context, r, last *api.ReleaseSpec) time.Time {
+	images := withImages(*r, last, time.Now()).Images
+	dates := make([]time.Time, len(images))
+
+	var asking sync.WaitGroup
+	for i, img := range images {
+		if dates[i] = img.Since; k.LastDate != nil && (last == nil || last.Image(img.Ref) == nil) {
+			asking.Go(func() { dates[i] = k.LastDate(ctx, image.TagOf(img.Ref), img.IsBuilt()) })
+		}
+	}
+
+	asking.Wait()
+	return image.After(time.Now(), dates...).UTC()
+}
+
+// labelImages dates the services that get an image which their deploy has brought.
+func labelImages(s *stack, r *api.ReleaseSpec, at time.Time) {
+	for _, v := range r.Services {
+		there := s.service(v.Spec.Name)
+		if r.Image(v.Image()) != nil && (there == nil || there.Spec.TaskTemplate.ContainerSpec.Image != v.Image()) {
+			v.Spec.Labels[api.LabelTagged] = at.Format(time.RFC3339Nano)
+		}
+	}
 }
 
 // noteImages gives the current release the images of a deploy that runs the same services, and reports whether that is news. So

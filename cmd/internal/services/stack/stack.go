@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -45,6 +46,8 @@ type Stacks struct {
 	Networks Networks
 	// Follow returns once this host's tags are those of a revision. It may be nil.
 	Follow func(ctx context.Context, rev store.Revision)
+	// LastDate returns the latest date that the cluster knows for a tag; made is set for an image that was built. It may be nil.
+	LastDate func(ctx context.Context, tag string, made bool) time.Time
 }
 
 // Kinds declares what stacks keep in the cluster's store. k may be nil; see control.Kinds.

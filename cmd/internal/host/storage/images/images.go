@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"maps"
+	"time"
 
 	"github.com/minictl/minictl/cluster/network/rpc"
 
@@ -75,6 +76,8 @@ type Needs interface {
 	// Images returns the needed references as far as this host knows them, each with one who needs it: "service web".
 	Images(ctx context.Context) (map[string]string, error)
 	Origin(ctx context.Context, ref string) image.Origin
+	// Tag returns the latest date that services and releases have for a tag, and the images that services have pinned it to.
+	Tag(ctx context.Context, tag string) (last time.Time, pinned []string)
 }
 
 // Config holds the dependencies of [Images].

@@ -134,7 +134,7 @@ func (i *Images) PullFromMembers(ctx context.Context, ref string, p api.Progress
 
 func (i *Images) source(o offer) image.Source {
 	return image.Source{
-		Name: cmp.Or(o.node.Name, string(o.node.ID)), Root: o.Root, Local: o.Local, Tagged: o.Tagged,
+		Name: cmp.Or(o.node.Name, string(o.node.ID)), Root: o.Root, Local: o.Local, Tagged: o.Tagged, Stored: o.Stored,
 		Open: func(ctx context.Context, blob digest.Digest, offset int64) (io.ReadCloser, error) {
 			return streamBlob.Open(ctx, i.cfg.Peers, o.node.ID, blobRequest{blob, offset})
 		},

@@ -3,7 +3,6 @@ package images
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -149,8 +148,8 @@ func (i *Images) supersedes(ctx context.Context, o offer, pinned string) bool {
 		return complete
 	}
 
-	older := func(c offer) bool { return !c.Stored.IsZero() && c.Stored.Before(o.Tagged) } // earlier releases give no time
-	return o.Root.Digest == image.DigestOf(pinned) || slices.ContainsFunc(copies, older)
+	first := firstStored(copies)
+	return o.Root.Digest == image.DigestOf(pinned) || !first.IsZero() && first.Before(o.Tagged)
 }
 
 // lost reports whether no live host has an image, so that nothing can be known to be newer.

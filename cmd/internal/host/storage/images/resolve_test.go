@@ -8,6 +8,8 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -138,3 +140,32 @@ func (n needed) Images(context.Context) (map[string]string, error) { return n, n
 func (needed) Image(context.Context, image.Image) (bool, error) { return true, nil }
 
 func (needed) Origin(context.Context, string) image.Origin { return image.Origin{} }
+
+func (n needed) Tag(context.Context, string) (time.Time, []string) {
+	return time.Time{}, slices.Collect(maps.Keys(n))
+}
+
+func TestLastDate(t *testing.T) {
+	v1, v2 := digest.FromString("1"), digest.FromString("2")
+	tagged := image.Offer{Root: ocispec.Descriptor{Digest: v1}, Tagged: time.Unix(5, 0)}
+	copied := func(at int64) image.Offer {
+		return image.Offer{Root: ocispec.Descriptor{Digest: v2}, Stored: time.Unix(at, 0)}
+	}
+
+	for name, c := range map[string]struct {
+		hosts  []image.Offer
+		pulled bool
+		want   time.Time
+	}{
+		"a member's tag":                    {hosts: []image.Offer{copied(1), tagged}, want: time.Unix(5, 0)},
+		"a service's image without its tag": {hosts: []image.Offer{copied(9), tagged, copied(7)}, want: time.Unix(7, 0)},
+		"a lone host is not asked":          {hosts: []image.Offer{tagged}},
+		"nor anybody for a pull":            {hosts: []image.Offer{copied(1), tagged}, pulled: true},
+	} {
+		m := holding(c.hosts)
+		i := New(Config{Log: slog.New(slog.DiscardHandler), Members: m, Peers: m, Needs: needed{"app:1@" + v2.String(): "service web"}})
+		if got := i.LastDate(t.Context(), "app:1", !c.pulled); !got.Equal(c.want) {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
