@@ -35,6 +35,7 @@ type Cluster struct {
 	Outdated    bool   // some host is older than node.OldestProtocol
 	InEpoch     string // default "1"
 	Partitioned bool
+	Stands      machine.Standing
 	Unmerged    []cluster.Leftover
 
 	store store.Store
@@ -42,7 +43,7 @@ type Cluster struct {
 
 func (c *Cluster) ID() string                            { return "cluster" }
 func (c *Cluster) Epoch() string                         { return cmp.Or(c.InEpoch, "1") }
-func (c *Cluster) Standing() machine.Standing            { return machine.Host }
+func (c *Cluster) Standing() machine.Standing            { return c.Stands }
 func (c *Cluster) Clustered() bool                       { return true }
 func (c *Cluster) RecoveryPending() bool                 { return c.Partitioned }
 func (c *Cluster) Self() cluster.Node                    { return c.Node }

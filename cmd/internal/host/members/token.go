@@ -14,6 +14,9 @@ import (
 
 // ClusterToken returns a role's join token, and the command that uses it.
 func (ms *Members) ClusterToken(ctx context.Context, role swarm.NodeRole, rotate bool) (t api.ClusterToken, err error) {
+	if err := ms.errCopy(); err != nil {
+		return t, err
+	}
 	if !ms.cfg.Cluster.Clustered() {
 		return t, apierror.New(errdefs.ErrFailedPrecondition, "this host is a cluster of its own that no other can join yet: "+
 			"minictl cluster init opens it")

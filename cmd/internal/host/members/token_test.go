@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/host/hosttest"
@@ -40,5 +41,16 @@ func TestJoinCommandNamesAManagerThatCanBeDialled(t *testing.T) {
 	self, err := h.Members.NodeInspect(t.Context(), string(h.Cluster.Node.ID))
 	if err != nil || self.ManagerStatus == nil || self.ManagerStatus.Addr != "203.0.113.3:7946" {
 		t.Errorf("docker's client would print %+v, %v", self.ManagerStatus, err)
+	}
+}
+
+func TestCopyHandsOutNoToken(t *testing.T) {
+	h := hosttest.New(t, memstore.New(), "host1")
+	h.Reconfigure(t, func(c *host.Config) { c.Trust = oneToken{} })
+	h.Cluster.Stands = machine.Copy
+
+	_, err := h.Members.ClusterToken(t.Context(), swarm.NodeRoleWorker, false)
+	if err == nil || !strings.Contains(err.Error(), "is a copy of host1") {
+		t.Errorf("a copy answers %v", err)
 	}
 }

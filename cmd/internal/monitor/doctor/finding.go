@@ -21,6 +21,7 @@ func (x fault) finding(hosts map[string]Host) api.Finding {
 		f.Cause = fmt.Sprintf("The minictl daemon on %s is not running: port %d refuses connections. "+
 			"Its containers keep running but cannot be managed.", x.at, at.Addr.Port())
 		f.Cure = "systemctl start minictl"
+		f.Advice = "A daemon on a new machine with that host's disk keeps the port closed too, while it waits. minictl doctor there says so."
 		if at.DialOut {
 			f.Cause = fmt.Sprintf("%s answers through the tunnel, but its daemon has not connected. Its containers cannot be managed.", x.at)
 			f.Advice = "If the daemon is running, minictl doctor there says why it cannot connect."

@@ -352,6 +352,9 @@ func (o *Overview) judge(ctx context.Context, r Request, found func(context.Cont
 	if found != nil {
 		problems = append(problems, found(ctx)...)
 	}
+	if status.Standing != "" { // a copy can read nothing, and each failure would say so again
+		problems = nil
+	}
 
 	faults := findFaults(v)
 	o.date(faults, v.At)

@@ -87,6 +87,8 @@ func TestVerdict(t *testing.T) {
 		web := newContainer("web", "running", now)
 		web.Networks = []Endpoint{{Network: "1", Name: "shop"}}
 		plenty := Capacity{Free: 1 << 40, Size: 100 << 40}
+		clone := hosts("a", "b!")
+		clone.Self, clone.Standing = "a", "copy"
 		for _, tt := range []struct {
 			c       cluster
 			verdict string
@@ -117,6 +119,8 @@ func TestVerdict(t *testing.T) {
 			{cluster{status: old}, "1 host needs an upgrade", []string{"b runs a minictl that is too old for this cluster: upgrade this host."}},
 			{cluster{status: mixed}, "All is well: 2 hosts up, no containers running", []string{"Hosts have different versions: 1 on a; 2 on b."}},
 			{cluster{broken: errors.New("disk on fire")}, "1 problem", []string{"Disk on fire."}},
+			{cluster{status: clone, broken: errors.New("this machine is a copy")}, "This machine takes no part in the cluster",
+				[]string{"This machine is a copy of a, and takes no part in the cluster."}},
 		} {
 			v := tt.c.overview().Look(t.Context())
 			var causes []string
