@@ -280,3 +280,11 @@ func list(names []string) string {
 func sentence(s string) string {
 	return strings.ToUpper(s[:min(1, len(s))]) + s[min(1, len(s)):] + "."
 }
+
+// WithoutLeader adapts a finding to a host that has no leader, so that no member can be removed.
+func WithoutLeader(f api.Finding) api.Finding {
+	if f.Kind == KindDown {
+		f.Advice = "Start it, or check its link and address. If it is gone for good, `minictl cluster status` says what to do."
+	}
+	return f
+}

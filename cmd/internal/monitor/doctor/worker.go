@@ -156,12 +156,8 @@ func OnWorker(f api.Finding, manager string, hasLeader bool) api.Finding {
 		f.On = manager
 	}
 
-	switch {
-	case hasLeader:
-	case f.Kind == KindNoReplica, f.Kind == KindNoService:
+	if !hasLeader && (f.Kind == KindNoReplica || f.Kind == KindNoService) {
 		f.Cause += " But this worker has lost contact with the leader: replicas started since are unknown here until it reaches a manager."
-	case f.Kind == KindDown: // no host can be removed now
-		f.Advice = "Start it, or check its link and address. If it is gone for good, `minictl cluster status` says what to do."
 	}
 	return f
 }

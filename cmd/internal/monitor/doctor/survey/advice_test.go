@@ -125,8 +125,11 @@ func TestAdviceOnAWorker(t *testing.T) {
 		}
 
 		facts := doctor.Facts{Hosts: []doctor.Host{{Name: "m1"}}, Paths: []doctor.Path{{From: "w1", To: "m1", Control: doctor.Silent}}}
-		if f := doctor.OnWorker(doctor.Diagnose(facts)[0], "m1", led); strings.Contains(f.Advice, "node rm m1` on a manager") != led {
-			t.Errorf("with a leader: %v: %+v", led, f)
+		for name, s := range newSites(led, "true") {
+			tr := &tracer{s: s, req: api.DoctorRequest{To: "web"}, report: api.DoctorReport{Findings: doctor.Diagnose(facts)}}
+			if f := tr.finish(t.Context()).Findings[0]; strings.Contains(f.Advice, "node rm m1` on a manager") != led {
+				t.Errorf("on %s, with a leader: %v: %+v", name, led, f)
+			}
 		}
 	}
 }

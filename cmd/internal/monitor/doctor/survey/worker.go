@@ -95,10 +95,16 @@ func (t *tracer) refer(err error) error {
 func (t *tracer) finish(ctx context.Context) api.DoctorReport {
 	t.conclude(ctx)
 	doctor.Sort(t.report.Findings)
-	if t.s.cluster.Self().IsWorker() {
-		for i, f := range t.report.Findings {
-			t.report.Findings[i] = doctor.OnWorker(f, t.s.manager(), t.s.cluster.Status().HasLeader)
+
+	hasLeader := t.s.cluster.Status().HasLeader
+	for i, f := range t.report.Findings {
+		if t.s.cluster.Self().IsWorker() {
+			f = doctor.OnWorker(f, t.s.manager(), hasLeader)
 		}
+		if !hasLeader {
+			f = doctor.WithoutLeader(f)
+		}
+		t.report.Findings[i] = f
 	}
 	return t.report
 }
