@@ -53,6 +53,7 @@ func member(args []string) error {
 	}
 
 	s := New(log, fw, c.View, c.Peers, nil, nil, nil)
+	s.SetStatus(noProblems{})
 	s.now = func() time.Time {
 		if _, err := os.Stat(lateFile); err == nil {
 			return time.Now().Add(-time.Hour)
@@ -391,3 +392,9 @@ func healthy(t testing.TB, l *lab.Lab, asked *host, cure string) {
 		return nil
 	})
 }
+
+// noProblems is the status of a cluster in which only probes can find something.
+type noProblems struct{}
+
+func (noProblems) Problems(context.Context) []api.Finding { return nil }
+func (noProblems) CountProblems(context.Context) int      { return 0 }

@@ -64,7 +64,7 @@ func workersPaths(t *testing.T, l *lab.Lab, manager, worker *host) {
 	})
 }
 
-// workersStreams checks that a worker gets nothing from a manager but the path between them.
+// workersStreams checks that a worker gets nothing from a manager but the path between them and the number of problems.
 func workersStreams(t *testing.T, l *lab.Lab, manager, worker *host) {
 	open := func(stream string, request json.RawMessage) (out opened) {
 		worker.ask(l, http.MethodPost, "/open/host1/"+stream, request, &out)
@@ -79,7 +79,7 @@ func workersStreams(t *testing.T, l *lab.Lab, manager, worker *host) {
 	for _, h := range new(Survey).Handlers() {
 		stream := h.Name
 		got := open(stream, json.RawMessage("{}"))
-		if allowed := stream == streamWatch.Name || stream == callSurvey.Name; got.Denied == allowed {
+		if allowed := stream == streamWatch.Name || stream == callSurvey.Name || stream == callProblems.Name; got.Denied == allowed {
 			t.Errorf("%s: %s", stream, text(got))
 		}
 		for _, hidden := range []string{"FORWARD", "host2", "host3"} {
