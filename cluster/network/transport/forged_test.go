@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -103,14 +102,17 @@ func TestRenewProtocol(t *testing.T) {
 		t.Errorf("untrusted: %q", got)
 	}
 
-	go slept.Dial(context.WithoutCancel(t.Context()), bID, Renew)
-	in, err := b.Listener(Renew).Accept()
-	if err != nil {
+	if _, err := slept.Dial(t.Context(), bID, Renew); err != nil {
 		t.Fatal(err)
 	}
-
-	if peer := in.(*Conn).Peer; peer != sleptID {
-		t.Errorf("peer %s, want %s", peer, sleptID)
+	for _, what := range []string{"the greeting after the failed handshake", "the renewal"} {
+		in, err := b.Listener(Renew).Accept()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if peer := in.(*Conn).Peer; peer != sleptID {
+			t.Errorf("%s: peer %s, want %s", what, peer, sleptID)
+		}
 	}
 
 	delete(peers, sleptID)
