@@ -43,7 +43,7 @@ func TestLongWorkDoesNotHang(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		err := new(Guard).Run("/a", Limit, func(alive func()) error {
 			for range 10 {
-				time.Sleep(Limit - time.Second)
+				time.Sleep(Limit - time.Second) //nolint:forbidigo // virtual time
 				alive()
 			}
 			return nil

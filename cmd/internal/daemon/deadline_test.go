@@ -35,10 +35,10 @@ func TestDeadlineOnlyMovesOn(t *testing.T) {
 		end.allow(time.Hour)
 		end.allow(exitLimit)
 
-		if time.Sleep(time.Hour - time.Second); exited.Load() {
+		if time.Sleep(time.Hour - time.Second); exited.Load() { //nolint:forbidigo // virtual time
 			t.Error("it has cut a long stop timeout short")
 		}
-		if time.Sleep(time.Minute); !exited.Load() {
+		if time.Sleep(time.Minute); !exited.Load() { //nolint:forbidigo // virtual time
 			t.Error("it has not ended the process")
 		}
 	})
