@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"net/netip"
 	"os"
 	"slices"
 	"testing"
@@ -150,6 +151,24 @@ func TestCopyBootsFirst(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestCopyOfAHostThatHasMoved: the only manager learns of its copy, whose disk knows only its earlier address.
+func TestCopyOfAHostThatHasMoved(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		a := rented(t, "a")
+		a.init(t)
+		w := newWorker(t, "w", a)
+		image := a.image(t)
+		a.open(t)
+
+		a.addr = netip.AddrPortFrom(a.addr.Addr(), a.addr.Port()+10)
+		must(t, a.Membership.Advertise(t.Context(), InitOptions{Advertise: a.addr}))
+		eventually(t, "the worker follows", func() bool { return recordOf(w, a).Addr == a.addr })
+
+		c := bootImage(t, image, "c")
+		eventually(t, "the manager names the copy", a.names(c))
+	})
 }
 
 // TestIsolatedCopyWaits: silence is no sign that the original is gone.

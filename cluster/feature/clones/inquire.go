@@ -31,44 +31,64 @@ type findings struct {
 	isolated bool // there are members to ask, and none is within reach
 }
 
-// inquire asks all members that can be dialled, and whatever is at the host's own address.
+// inquire asks all members that can be dialled, and whatever is at the host's own address: the one on this disk, and any that a
+// member knows, since the host may have moved after the disk was copied.
 func (g *Guard) inquire(ctx context.Context, st statedir.State, why machine.Purpose) findings {
 	var (
 		q       = g.inquiry(st, why)
 		found   = findings{foreign: q.Foreign, moves: st.Self.Moves}
 		reached bool
+		sought  = map[netip.AddrPort]bool{}
 		mu      sync.Mutex
 		wg      sync.WaitGroup
 	)
+	note := func(r machine.Reply) {
+		found.ruling, found.moves = max(found.ruling, r.Ruling), max(found.moves, min(r.Moves, st.Self.Moves+maxMoves))
+	}
+	seek := func(at netip.AddrPort) {
+		if !at.IsValid() || sought[at] {
+			return
+		}
+		sought[at] = true
+		wg.Go(func() {
+			if r, err := g.send(ctx, st, st.Self.ID, at, q); err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				note(machine.Reply{Ruling: machine.Taken, Moves: r.Moves})
+			}
+		})
+	}
 
+	mu.Lock()
 	for _, n := range st.Nodes {
-		self := n.ID == st.Self.ID
-		if n.DialOut && !self {
+		if n.ID == st.Self.ID {
+			seek(n.Addr)
+			continue
+		}
+		if n.DialOut {
 			continue
 		}
 
-		found.isolated = found.isolated || !self
+		found.isolated = true
 		wg.Go(func() {
 			r, err := g.send(ctx, st, n.ID, n.Addr, q)
-
 			mu.Lock()
 			defer mu.Unlock()
 
 			// A closed port counts, or hosts that have all got new machines would wait for each other.
-			reached = reached || !self && (err == nil || errors.Is(err, syscall.ECONNREFUSED))
-			switch {
-			case err != nil:
+			if reached = reached || err == nil || errors.Is(err, syscall.ECONNREFUSED); err != nil {
 				return
-			case self:
-				r.Ruling = machine.Taken
-			case n.IsWorker() && (!q.Foreign || why == machine.Claim): // its word may only add to a doubt that the marks have raised
+			}
+			if n.IsWorker() && (!q.Foreign || why == machine.Claim) { // its word may only add to a doubt that the marks have raised
 				r.Ruling = machine.Vacant
 			}
-			found.ruling, found.moves = max(found.ruling, r.Ruling), max(found.moves, min(r.Moves, st.Self.Moves+maxMoves))
+			note(r)
+			seek(r.Addr)
 		})
 	}
-	wg.Wait()
+	mu.Unlock()
 
+	wg.Wait()
 	found.isolated = found.isolated && !reached
 	return found
 }
