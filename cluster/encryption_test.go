@@ -32,10 +32,14 @@ type fakeTunnels struct {
 	blocked map[NodeID]bool
 	moved   map[NodeID]bool // its packets take the tunnel
 	stuck   error           // what Apply returns
+
+	public map[encryption.Key][]byte // by private key; deriving them anew took a third of a simulation's time
 }
 
 func newTunnels() *fakeTunnels {
-	return &fakeTunnels{keys: map[NodeID]encryption.Keys{}, blocked: map[NodeID]bool{}, moved: map[NodeID]bool{}}
+	return &fakeTunnels{
+		keys: map[NodeID]encryption.Keys{}, blocked: map[NodeID]bool{}, moved: map[NodeID]bool{}, public: map[encryption.Key][]byte{},
+	}
 }
 
 func withTunnels(t *testing.T) {
@@ -64,9 +68,12 @@ func (f *fakeTunnels) reached(from NodeID) (ids []NodeID) {
 
 	knows := func(a, b NodeID) bool {
 		private, public := f.keys[b].Private, f.keys[a].Public[b]
-		key, _ := ecdh.X25519().NewPrivateKey(private[:])
+		if f.public[private] == nil {
+			key, _ := ecdh.X25519().NewPrivateKey(private[:])
+			f.public[private] = key.PublicKey().Bytes()
+		}
 
-		return !f.blocked[b] && bytes.Equal(key.PublicKey().Bytes(), public[:])
+		return !f.blocked[b] && bytes.Equal(f.public[private], public[:])
 	}
 	for to := range f.keys {
 		if knows(from, to) && knows(to, from) {
