@@ -93,14 +93,14 @@ func plain(err error) error {
 	return err
 }
 
-// withoutFrame removes the words that gRPC puts around a connection's failure, which it passes on only as text.
+// withoutFrame replaces the words that gRPC puts around a connection's failure, which it passes on only as text.
 func withoutFrame(text string) string {
-	if _, quoted, ok := strings.Cut(text, "connection error: desc = "); ok {
-		if cause, err := strconv.Unquote(quoted); err == nil {
-			text = cause
-		}
+	_, quoted, _ := strings.Cut(text, "connection error: desc = ")
+	cause, err := strconv.Unquote(quoted)
+	if err != nil {
+		return text
 	}
-	return strings.TrimPrefix(strings.TrimPrefix(text, "transport: "), "Error while dialing: ")
+	return "no connection: " + strings.TrimPrefix(strings.TrimPrefix(cause, "transport: "), "Error while dialing: ")
 }
 
 // connect creates the client lazily. With a password that fetches a token, which fails while etcd is down.
