@@ -11,7 +11,6 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/data/keyring"
-	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/feature/takeover"
 	"github.com/minictl/minictl/cluster/replica"
@@ -90,8 +89,8 @@ func (rec *Recovery) mayRecover(ctx context.Context, now time.Time) (RecoveryPla
 		return RecoveryPlan{}, fmt.Errorf("recover cluster: %s: %w", fmt.Sprintf(format, args...), errdefs.ErrFailedPrecondition)
 	}
 
-	if st := rec.local.State(); st.Standing != machine.Host {
-		return refuse("%s", st.Standing.Explain(st.Self.Name))
+	if err := rec.errCopy(); err != nil {
+		return refuse("%v", err)
 	}
 	if rec.local.State().Feed || rec.local.Self().IsWorker() {
 		return refuse("this host is a worker, and has no copy of the cluster's state: run this on a manager. " +
