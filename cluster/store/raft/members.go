@@ -80,8 +80,15 @@ func (b *Backend) RemoveNode(ctx context.Context, id string) error {
 }
 
 // TransferLeadership hands leadership to a voter and returns when this host has stepped down.
+//
+// The voter must keep up with the log. Raft refuses all writes during a transfer, and in v1.8.0 a second one to a follower that
+// takes no entries has no time limit.
 func (b *Backend) TransferLeadership(ctx context.Context, id string) error {
 	for {
+		if b.IsLeader() && b.followers != nil && !b.followers.awaitLog(ctx, hraft.ServerID(id)) {
+			return fmt.Errorf("hand over to %s: it lacks entries of the log: %w", id, errdefs.ErrUnavailable)
+		}
+
 		err := b.change(ctx, "hand over to "+id, func() hraft.Future {
 			return b.raft.LeadershipTransferToServer(hraft.ServerID(id), hraft.ServerAddress(id))
 		})

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	hraft "github.com/hashicorp/raft"
+
+	"github.com/minictl/minictl/runtime/pace"
 )
 
 // patient is a transport that keeps the entries for an absent follower, and sends them again when it answers a heartbeat.
@@ -23,23 +25,22 @@ type patient struct {
 
 	mu     sync.Mutex
 	absent map[hraft.ServerID]chan struct{} // whose last heartbeat has failed; the next one's end closes the channel
+	acked  map[hraft.ServerID]ack
 }
 
-// withPatience returns the transport for raft's own use, and a function that tells it of that raft.
-func withPatience(ctx context.Context, t hraft.Transport, vet func(context.Context, string) error) (_ hraft.Transport, started func(*hraft.Raft)) {
-	network, ok := t.(hedged)
-	if !ok {
-		return t, func(*hraft.Raft) {}
-	}
+// ack is the last entry that a follower has acknowledged to raft, and the term in which it did.
+type ack struct{ term, index uint64 }
 
-	p := &patient{hedged: network, closed: ctx.Done(), absent: map[hraft.ServerID]chan struct{}{}}
+// withPatience returns the transport for raft's own use. The caller tells it of that raft.
+func withPatience(ctx context.Context, network hedged, vet func(context.Context, string) error) *patient {
+	p := &patient{hedged: network, closed: ctx.Done(), absent: map[hraft.ServerID]chan struct{}{}, acked: map[hraft.ServerID]ack{}}
 	p.vet = func(id hraft.ServerID) error {
 		if vet == nil {
 			return nil
 		}
 		return vet(ctx, string(id))
 	}
-	return p, p.raft.Store
+	return p
 }
 
 // AppendEntries implements raft.Transport.
@@ -54,7 +55,13 @@ func (t *patient) AppendEntries(id hraft.ServerID, to hraft.ServerAddress, req *
 		if err := t.vet(id); err != nil {
 			return err
 		}
-		return t.hedged.AppendEntries(id, to, req, resp)
+		err := t.hedged.AppendEntries(id, to, req, resp)
+		if err == nil && resp.Success {
+			t.mu.Lock()
+			defer t.mu.Unlock()
+			t.acked[id] = ack{req.Term, req.PrevLogEntry + uint64(len(req.Entries))}
+		}
+		return err
 	}
 
 	err := send()
@@ -72,6 +79,23 @@ func (t *patient) InstallSnapshot(
 		return err
 	}
 	return t.hedged.InstallSnapshot(id, to, req, resp, data)
+}
+
+// awaitLog reports whether a follower acknowledges all that is in the log now, before an election would have ended.
+func (t *patient) awaitLog(ctx context.Context, id hraft.ServerID) bool {
+	ctx, cancel := context.WithTimeout(ctx, electionTimeout)
+	defer cancel()
+
+	r, backoff := t.raft.Load(), pace.Backoff{Min: time.Millisecond, Max: retryPause}
+	for term, last := r.CurrentTerm(), r.LastIndex(); ; {
+		t.mu.Lock()
+		has := t.acked[id]
+		t.mu.Unlock()
+
+		if done := has.term == term && has.index >= last; done || !backoff.Sleep(ctx) {
+			return done
+		}
+	}
 }
 
 func (t *patient) noteHeartbeat(id hraft.ServerID, err error) {

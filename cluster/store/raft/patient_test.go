@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -58,6 +59,27 @@ func TestRemovedFollowerIsLeftAlone(t *testing.T) {
 		f.refused.Store(0)
 		if <-time.After(time.Minute); f.refused.Load() > 0 {
 			t.Errorf("%d dials in the second minute after its removal", f.refused.Load())
+		}
+	})
+}
+
+func TestHandingOverToAbsentFollowerStopsNoWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, leader, away := leaderAndFollower(t)
+
+		f.stop(away)
+		mustPut(t, leader, "a", "1")
+		eventually(t, "the leader has kept failing to reach the follower", func() bool { return f.refused.Load() >= 20 })
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		for range 3 {
+			if err := leader.TransferLeadership(ctx, away); err == nil {
+				t.Fatal("handed over to a host that is off")
+			}
+			if _, err := leader.Txn(ctx, put("a", "2")); err != nil {
+				t.Fatal(err)
+			}
 		}
 	})
 }

@@ -74,9 +74,10 @@ type Backend struct {
 	trans hraft.Transport
 	raft  *hraft.Raft
 
-	leader   leadership
-	nudges   *nudger
-	confirms *confirmer
+	leader    leadership
+	followers *patient // nil without a Stream
+	nudges    *nudger
+	confirms  *confirmer
 
 	ctx     context.Context // ends when the backend closes
 	cancel  context.CancelFunc
@@ -144,11 +145,17 @@ func (b *Backend) start(c Config) error {
 		return fmt.Errorf("open store in %s: %w", c.Dir, err)
 	}
 
-	trans, started := withPatience(b.ctx, b.trans, c.Vet)
+	trans := b.trans
+	if network, ok := trans.(hedged); ok {
+		b.followers = withPatience(b.ctx, network, c.Vet)
+		trans = b.followers
+	}
 	if b.raft, err = hraft.NewRaft(conf, b.fsm, b.logs, b.logs, snaps, trans); err != nil {
 		return fmt.Errorf("open store in %s: %w", c.Dir, err)
 	}
-	started(b.raft)
+	if b.followers != nil {
+		b.followers.raft.Store(b.raft)
+	}
 
 	b.nudges, b.confirms = newNudger(b), newConfirmer(b)
 	b.leader.init()
