@@ -139,12 +139,14 @@ func storeAway(t *testing.T, w *walk, keys *keyServer) {
 		t.Fatal(err)
 	}
 
-	w.l.Eventually(3*soon, func() error {
-		if out := w.h1.MustMinictl("cluster", "status"); !strings.Contains(out, "the store is unavailable") {
-			return errf("host1 has not noticed: %s", out)
-		}
-		return nil
-	})
+	for _, h := range []*lab.Host{w.h1, w.h2} { // both, or a status without the outage would not mean that it is over
+		w.l.Eventually(3*soon, func() error {
+			if out := h.MustMinictl("cluster", "status"); !strings.Contains(out, "the store is unavailable") {
+				return errf("%s has not noticed: %s", h.Name(), out)
+			}
+			return nil
+		})
+	}
 
 	fails(t, w.h1, 1, keys.shown()+` does not answer`, "network", "create", "-d", "overlay", "ov_net9")
 	w.c.must(w.h1, "run", "--rm", "--network", "ov_net1", "busybox", "true") // with an address out of the host's reserve

@@ -443,14 +443,24 @@ func (r *Remote) Wait(ctx context.Context, key string, version uint64) error {
 		}
 	}
 
-	select {
-	case e := <-w.fired:
+	for {
 		r.mu.Lock()
-		r.pending = watch{}
+		news := r.news
 		r.mu.Unlock()
-		return e.Err
-	case <-ctx.Done():
-		return ctx.Err()
+		if conn.State() != zk.StateHasSession { // the client keeps its watches for the next connection, and tells them nothing
+			return zk.ErrConnectionClosed
+		}
+
+		select {
+		case e := <-w.fired:
+			r.mu.Lock()
+			r.pending = watch{}
+			r.mu.Unlock()
+			return e.Err
+		case <-news:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
 	}
 }
 

@@ -33,6 +33,7 @@ func TestConformance(t *testing.T) {
 
 	extstore.Start(t, addr, args...)
 	t.Run("WatchIsReused", func(t *testing.T) { checkWatchIsReused(t, addr) })
+	t.Run("WaitEndsWithServer", func(t *testing.T) { checkWaitEndsWithServer(t, addr) })
 	t.Run("Password", func(t *testing.T) { checkPassword(t, addr) })
 	t.Run("Names", func(t *testing.T) { checkNames(t, addr) })
 	n := 0
@@ -75,6 +76,31 @@ func checkWatchIsReused(t *testing.T, addr string) {
 		if now := r.set(); now == nil || now != first {
 			t.Fatal("another watch was set")
 		}
+	}
+}
+
+// checkWaitEndsWithServer: a host must not take a dead server for a quiet one.
+func checkWaitEndsWithServer(t *testing.T, addr string) {
+	front, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	go passOn(front, addr)
+
+	r := New(journal.Address{Hosts: []string{front.Addr().String()}, Prefix: "ended"})
+	defer r.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+
+	done := make(chan error)
+	go func() { done <- r.Wait(ctx, "head", 0) }()
+	for r.set() == nil && ctx.Err() == nil {
+		runtime.Gosched()
+	}
+
+	_ = front.Close()
+	if err := <-done; !errors.Is(err, zk.ErrConnectionClosed) {
+		t.Errorf("the wait ended with %v", err)
 	}
 }
 
@@ -180,13 +206,14 @@ func checkNames(t *testing.T, addr string) {
 	}
 }
 
-// passOn leads what is said to a listener to the server at addr.
+// passOn leads what is said to a listener to the server at addr, until the listener is closed.
 func passOn(front net.Listener, addr string) {
 	for {
 		in, err := front.Accept()
 		if err != nil {
 			return
 		}
+		defer in.Close()
 		go func() {
 			defer in.Close()
 			out, err := net.Dial("tcp", addr)
