@@ -36,7 +36,6 @@ const addressCheck = time.Second
 // addressWatcher follows this host to new addresses.
 type addressWatcher struct {
 	*layers
-	announcer *Announcer
 	lifecycle *lifecycle
 	reach     *reach.Checker
 }
@@ -138,7 +137,6 @@ func (w *addressWatcher) relocate(change func(*statedir.State)) {
 	w.log.Warn("this host's address has changed",
 		"was", was.Addr.String(), "addr", now.Addr.String(), "bind", now.LocalAddr().String(), "dataPath", now.DataPath.String(), "err", err)
 	w.lifecycle.resume()
-	w.ops.spawn(w.announcer.writeSelf)
 	w.presence.NotifyMembers()
 }
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/netip"
 	"strings"
-	"sync/atomic"
+	"time"
 
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/data/statedir"
@@ -15,7 +15,7 @@ import (
 type Announcer struct {
 	*layers
 
-	routesSent atomic.Bool // see SetRoutes
+	due pace.Wakeup // the stored record may be out of date
 }
 
 // SetMTU announces the MTU of this host's data path in bytes, including outer headers. The smallest MTU of all hosts
@@ -32,7 +32,7 @@ func (an *Announcer) SetMTU(mtu int) {
 	}
 
 	if changed {
-		an.ops.spawn(an.writeSelf)
+		an.due.Send()
 		an.presence.NotifyMembers()
 	}
 }
@@ -51,7 +51,7 @@ func (an *Announcer) SetLabels(pairs []string) {
 	}
 
 	if changed {
-		an.ops.spawn(an.writeSelf)
+		an.due.Send()
 		an.presence.NotifyMembers()
 	}
 }
@@ -61,59 +61,60 @@ func (an *Announcer) SetLabels(pairs []string) {
 func (an *Announcer) SetRoutes(routes []netip.Prefix) {
 	routes = node.MergeRoutes(routes)
 
-	changed := an.local.SetSelf(func(self *Node) { self.Routes = routes })
-	// The first call always writes, because the previous daemon may have died before its update was committed.
-	if first := !an.routesSent.Swap(true); (first || changed) && an.local.Clustered() {
-		an.ops.spawn(an.writeSelf)
+	if an.local.SetSelf(func(self *Node) { self.Routes = routes }) {
+		an.due.Send()
 	}
 }
 
 // SetLeaving announces that this host is about to leave, and waits briefly for the store; or that it stays after all.
 func (an *Announcer) SetLeaving(ctx context.Context, on bool) {
-	switch changed := an.local.SetSelf(func(self *Node) { self.Leaving = on }); {
-	case changed && on:
-		ctx, cancel := an.ops.withTimeout(ctx, LongLeaderWait)
-		defer cancel()
-		an.writeSelf(ctx)
-	case changed:
-		an.ops.spawn(an.writeSelf)
+	if !an.local.SetSelf(func(self *Node) { self.Leaving = on }) {
+		return
+	}
+	if !on || an.write(ctx, LongLeaderWait) != nil {
+		an.due.Send()
 	}
 }
 
-// refreshSelf writes this host's node record again if the daemon or the machine has changed since it was written.
-func (an *Announcer) refreshSelf(ctx context.Context) {
-	if an.describeSelf() {
-		an.writeSelf(ctx)
-	}
-}
-
-// describeSelf puts the current daemon and machine into this host's record, and reports whether that changed it.
-func (an *Announcer) describeSelf() bool {
-	return an.local.SetSelf(func(self *Node) {
+// refresh describes the current daemon and machine, and has the stored record checked. That may be as old as a backup, or lack what
+// the last daemon had no time to write.
+func (an *Announcer) refresh() {
+	an.local.SetSelf(func(self *Node) {
 		*self = node.Describe(*self)
 		self.Version, self.Witness = an.cfg.Version, an.cfg.Witness
 		self.Leaving = false // that command has ended with its daemon
 	})
+	an.due.Send()
 }
 
-// writeSelf updates this host's node record. It retries until it succeeds or the record is superseded.
-func (an *Announcer) writeSelf(ctx context.Context) {
-	now := an.local.Self()
-	current := func() bool {
-		self := an.local.Self()
-		self.Role = now.Role // not this host's to write
-		return self.Equal(now)
-	}
-
+// keepRecord writes the record whenever that is due, until ctx ends.
+func (an *Announcer) keepRecord(ctx context.Context) {
 	// The first attempts often come before the leader is found. Workers are admitted only once the record shows this release.
 	backoff := pace.Backoff{Min: joinPause, Max: callTimeout}
-	for ctx.Err() == nil && an.local.Clustered() && current() {
-		err := node.Update(ctx, an.store, now)
-		if err == nil {
+	var again <-chan time.Time
+	for {
+		select {
+		case <-an.due:
+			backoff.Reset()
+		case <-again:
+		case <-ctx.Done():
 			return
 		}
 
-		an.log.Debug("cannot update this host's node record", "err", err)
-		backoff.Sleep(ctx)
+		again = nil
+		if err := an.write(ctx, opTimeout); err != nil {
+			an.log.Debug("cannot update this host's node record", "err", err)
+			again = time.After(backoff.Next())
+		}
 	}
+}
+
+func (an *Announcer) write(ctx context.Context, limit time.Duration) error {
+	if !an.local.Clustered() {
+		return nil
+	}
+
+	ctx, cancel := an.ops.withTimeout(ctx, limit)
+	defer cancel()
+	return node.Update(ctx, an.store, an.local.Self)
 }

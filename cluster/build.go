@@ -20,6 +20,7 @@ import (
 	"github.com/minictl/minictl/cluster/network/peers"
 	"github.com/minictl/minictl/cluster/replica"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/runtime/pace"
 )
 
 // build opens the state and the replica, and assembles the objects on top of them.
@@ -73,7 +74,7 @@ func (c *Cluster) assemble(cfg *Config, log *slog.Logger) {
 	l.clocks = clocks.New(clocks.Config{Host: host, Now: cfg.Now, Earliest: cfg.Earliest, File: dir.Clock(), Synced: clocks.Synced, Log: log})
 	l.clones = c.Clones
 	c.View = &View{layers: l, ledger: ledger}
-	c.Announcer = &Announcer{layers: l}
+	c.Announcer = &Announcer{layers: l, due: pace.NewWakeup()}
 	c.Secrets = &Secrets{ops: c.ops, sealer: sealer}
 	c.Encryption = encryption.New(encryption.Config{Host: host, Store: st, Log: log, Leads: c.Replica.Leads})
 	c.Partitions = &Partitions{layers: l, ledger: ledger}
@@ -95,11 +96,11 @@ func (c *Cluster) assemble(cfg *Config, log *slog.Logger) {
 		reach: dialer, encryption: c.Encryption,
 	}
 	c.lifecycle = &lifecycle{layers: l, ring: ring, announcer: c.Announcer, partitions: c.Partitions, roster: c.roster, server: srv}
-	c.addresses = &addressWatcher{layers: l, announcer: c.Announcer, lifecycle: c.lifecycle, reach: dialer}
+	c.addresses = &addressWatcher{layers: l, lifecycle: c.lifecycle, reach: dialer}
 	c.enlister = &enlister{layers: l, authority: authority, announcer: c.Announcer, admission: admitter, server: srv}
 
 	c.Membership = &Membership{
-		layers: l, ring: ring, authority: authority, view: c.View, announcer: c.Announcer, partitions: c.Partitions, server: srv,
+		layers: l, ring: ring, authority: authority, view: c.View, partitions: c.Partitions, server: srv,
 		lifecycle: c.lifecycle, addresses: c.addresses,
 	}
 	c.Recovery = &Recovery{

@@ -91,6 +91,7 @@ func (c *Cluster) run() error {
 	}
 
 	c.ops.spawn(c.Endpoints.Run)
+	c.ops.spawn(c.Announcer.keepRecord)
 	c.ops.spawn(c.View.clocks.Run)
 	c.ops.spawn(c.Trust.keepRotating)
 	c.ops.spawn(c.Trust.keepCertificate)

@@ -76,11 +76,8 @@ func (en *enlister) start() error {
 	if en.local.Clustered() {
 		en.readdress()
 		en.server.keepListening()
-		en.announcer.describeSelf()
-		en.ops.spawn(func(ctx context.Context) {
-			en.announcer.writeSelf(ctx)
-			en.warnIfRemoved(ctx)
-		})
+		en.announcer.refresh()
+		en.ops.spawn(en.warnIfRemoved)
 		return nil
 	}
 
@@ -109,10 +106,15 @@ func (en *enlister) keepOutOldReleases(ctx context.Context) error {
 
 // warnIfRemoved logs why the other members ignore this host, if it was removed.
 func (en *enlister) warnIfRemoved(ctx context.Context) {
-	if _, ok, err := store.Get(ctx, en.store, node.Key(en.local.Self().ID), true); err == nil && !ok {
-		en.log.Error("this host was removed from the cluster: run `minictl cluster leave --force` on it and restart its daemon to come in again",
-			"store", en.local.State().Store)
-	}
+	everySecond(ctx, func() (done bool) {
+		st := en.local.State()
+		_, listed, err := store.Get(ctx, en.store, node.Key(st.Self.ID), true)
+		if err == nil && st.Clustered && !listed {
+			en.log.Error("this host was removed from the cluster: run `minictl cluster leave --force` on it and restart its daemon to come in again",
+				"store", st.Store)
+		}
+		return err == nil
+	})
 }
 
 // isTransient reports whether a retry can succeed without an operator's help.

@@ -22,6 +22,7 @@ type lifecycle struct {
 // resume listens again and continues interrupted operations.
 func (lc *lifecycle) resume() {
 	lc.server.keepListening()
+	lc.announcer.refresh()
 	lc.ops.spawn(lc.partitions.recordTakeoverLater)
 	lc.ops.spawn(lc.partitions.introduceLater)
 	lc.ops.spawn(func(ctx context.Context) {
@@ -30,7 +31,6 @@ func (lc *lifecycle) resume() {
 			return
 		}
 		lc.roster.ensureMember(ctx)
-		lc.announcer.refreshSelf(ctx)
 	})
 }
 

@@ -23,7 +23,6 @@ type Membership struct {
 	ring       *keyring.Ring
 	authority  *trust.Manager
 	view       *View
-	announcer  *Announcer
 	partitions *Partitions
 	server     *server
 	lifecycle  *lifecycle

@@ -176,7 +176,6 @@ func (rec *Recovery) enterPartition(ctx context.Context, r admitReply, live []No
 	}
 
 	rec.lifecycle.resume()
-	rec.ops.spawn(rec.lifecycle.announcer.writeSelf) // the record there may be as old as a backup
 	return pendingJoin{rec.peers.Session(), rec.replica.Backend(), r}, nil
 }
 

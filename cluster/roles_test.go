@@ -293,7 +293,6 @@ func TestWorkersWaitForTheUpgrade(t *testing.T) {
 		}
 
 		b.reopen(t)
-		b.Announcer.SetRoutes(nil) // as a daemon does at its start
 		eventually(t, "b is upgraded", func() bool { return a.View.Require(node.OldestProtocol, "") == nil })
 		newWorker(t, "v", a)
 

@@ -29,7 +29,6 @@ func (c *Cluster) become(ctx context.Context, id NodeID, change func(*statedir.S
 	if err := c.lifecycle.reopen(); err != nil {
 		return err
 	}
-	c.ops.spawn(c.Announcer.writeSelf)
 	return c.takePart()
 }
 

@@ -84,11 +84,14 @@ func formerName(ctx context.Context, s store.Store, n Node) []store.Op {
 	return []store.Op{{Key: NameKey(was.Name), Delete: true}}
 }
 
-// Update replaces a node's record, but keeps a stored role. It does nothing if the record is unchanged or the node has
-// been removed.
-func Update(ctx context.Context, s store.Store, n Node) error {
-	p, ok, err := store.Get(ctx, s, Key(n.ID), true)
-	if err != nil || !ok {
+// Update replaces a node's record with what current returns, but keeps a stored role. It does nothing if the record is unchanged or
+// the node has been removed.
+//
+// What it writes is taken after the read, which may wait long for a leader. So it never puts an older record over a newer one.
+func Update(ctx context.Context, s store.Store, current func() Node) error {
+	p, ok, err := store.Get(ctx, s, Key(current().ID), true)
+	n := current()
+	if err != nil || !ok || p.Key != Key(n.ID) {
 		return err
 	}
 

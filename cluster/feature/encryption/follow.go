@@ -162,7 +162,7 @@ func (k *Keeper) publish(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 
-	return node.Update(ctx, k.cfg.Store, self)
+	return node.Update(ctx, k.cfg.Store, func() node.Node { return k.cfg.Host.State().Self })
 }
 
 // hasTurn reports whether this host may replace its key now. Its calls also open the connections, for packets wait from the

@@ -58,7 +58,6 @@ func (r *router) open() {
 	c, err := cluster.Open(context.Background(), r.cfg)
 	r.must(err)
 	c.Start(cluster.Handlers{})
-	c.Announcer.SetRoutes(nil) // as a daemon does, which writes its record
 
 	r.Cluster = c
 	r.ctrl = control.New(control.Config{Store: c.Replica.Store(), Cluster: clustered{}, Log: slog.New(slog.DiscardHandler)})
