@@ -107,6 +107,20 @@ func (h *hub) end() {
 	clear(h.clients)
 }
 
+// lastOutput is more than the pipes of a container that has ended can hold.
+const lastOutput = 4 << 20
+
+// makeRoom lets each client's socket hold that many bytes, which the kernel still delivers after the shim has ended.
+func (h *hub) makeRoom(size int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for c := range h.clients {
+		if raw, err := c.conn.SyscallConn(); err == nil { // without the room, drain drops a client that stalls
+			_ = raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, size) })
+		}
+	}
+}
+
 // unblock makes writes to the attached clients fail, including blocked ones.
 func (h *hub) unblock() {
 	h.mu.Lock()

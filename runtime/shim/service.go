@@ -94,7 +94,7 @@ func (s *service) Delete(ctx context.Context, r *taskapi.DeleteRequest) (*taskap
 	}
 
 	if st, err := s.State(ctx, &taskapi.StateRequest{ID: r.ID}); err == nil && st.Status == tasktypes.Status_STOPPED {
-		io.drain()
+		io.drain(lastOutput)
 	}
 
 	resp, err := s.TTRPCTaskService.Delete(ctx, r)

@@ -224,9 +224,11 @@ func (s *stdio) pump(o output) {
 	}
 }
 
-// drain waits for the streams to end while they make progress. When they stall, it first drops the clients, because the
-// log matters more.
-func (s *stdio) drain() {
+// drain waits for the streams to end while they make progress. Each client may be behind by room bytes. When the streams stall
+// all the same, it first drops the clients, because the log matters more.
+func (s *stdio) drain(room int) {
+	s.hub.makeRoom(room)
+
 	done := make(chan struct{})
 	go func() { s.output.Wait(); close(done) }()
 	tick := time.NewTicker(drainIdle)

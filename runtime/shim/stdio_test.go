@@ -8,9 +8,12 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/runtime/logs"
 	"github.com/minictl/minictl/runtime/shim/wire"
@@ -169,7 +172,7 @@ func TestStalledClient(t *testing.T) {
 	case <-time.After(100 * time.Millisecond):
 	}
 
-	f.drain()
+	f.drain(0)
 	f.close()
 	n := 0
 	var line string
@@ -192,13 +195,38 @@ func TestStalledClient(t *testing.T) {
 	}
 }
 
+// TestLateReader: a client that reads only after the container and its shim have ended gets all output.
+func TestLateReader(t *testing.T) {
+	if os.Geteuid() != 0 && os.Getenv("CI") == "" {
+		t.Skip("needs root")
+	}
+	f := newFixture(t, wire.Stdio{TTY: true})
+	c := f.attach(t, false, true, true)
+	f.clients(t, 1)
+
+	want := bytes.Repeat([]byte(strings.Repeat("x", 1023)+"\n"), 512) // more than a socket holds
+	if _, err := unix.FcntlInt(f.outw.Fd(), unix.F_SETPIPE_SZ, len(want)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := f.outw.Write(want); err != nil {
+		t.Fatal(err)
+	}
+	f.outw.Close()
+	f.drain(lastOutput)
+	f.close()
+
+	if got, err := io.ReadAll(c); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("%d of %d bytes: %v", len(got), len(want), err)
+	}
+}
+
 // TestDrainIsBounded: a process outside the container that keeps the pipe open
 // does not keep Delete.
 func TestDrainIsBounded(t *testing.T) {
 	f := newFixture(t, wire.Stdio{})
 	fmt.Fprint(f.outw, "last\n")
 	done := make(chan struct{})
-	go func() { f.drain(); f.close(); close(done) }()
+	go func() { f.drain(lastOutput); f.close(); close(done) }()
 	select {
 	case <-done:
 	case <-time.After(time.Minute):
