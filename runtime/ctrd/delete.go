@@ -17,10 +17,16 @@ import (
 // system call can take arbitrarily long.
 const killTimeout = 10 * time.Second
 
+// deleteTimeout bounds a deletion. Unmounting an overlay waits for all pending writes to the disk, and the shim answers nothing else
+// meanwhile.
+const deleteTimeout = 45 * time.Second
+
 // Delete removes a stopped or never started task. When it returns, all output is in the log. It returns the exit status
 // even if the shim was killed.
 func (t *Task) Delete(ctx context.Context) (ExitStatus, error) {
-	ctx = t.rt.ctx(ctx)
+	ctx, cancel := context.WithTimeout(t.rt.ctx(ctx), deleteTimeout)
+	defer cancel()
+
 	req := &tasksapi.DeleteTaskRequest{ContainerID: t.id}
 	resp, err := t.rt.client.TaskService().Delete(ctx, req)
 	err = errgrpc.ToNative(err)
@@ -95,6 +101,9 @@ func (t *Task) kill(ctx context.Context) error {
 
 // Destroy kills the task if it runs, and deletes it.
 func (t *Task) Destroy(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, deleteTimeout)
+	defer cancel()
+
 	select {
 	case <-t.exit.done:
 	default:
@@ -104,4 +113,16 @@ func (t *Task) Destroy(ctx context.Context) error {
 	}
 	_, err := t.Delete(ctx)
 	return err
+}
+
+// clearLastRun removes what is left of a container's last task: containerd keeps one whose deletion has run out of time.
+func (r *Runtime) clearLastRun(ctx context.Context, id string) error {
+	r.mu.Lock()
+	last := r.tasks[id]
+	r.mu.Unlock()
+
+	if last == nil {
+		return r.purgeInherited(ctx, id)
+	}
+	return last.Destroy(ctx)
 }

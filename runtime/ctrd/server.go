@@ -164,6 +164,13 @@ func serverConfig(cfg Config) *srvconfig.Config {
 		Version: version.ConfigVersion,
 		Root:    cfg.Root,
 		State:   cfg.State,
+		// At its start containerd kills the container of a shim that misses the first limit, by default 5 s. One that is swapped
+		// out can. A dead shim costs no time, since it refuses the connection.
+		Timeouts: map[string]string{
+			"io.containerd.timeout.shim.load":     "30s",
+			"io.containerd.timeout.shim.cleanup":  "15s",
+			"io.containerd.timeout.shim.shutdown": "15s",
+		},
 		Plugins: map[string]any{
 			"io.containerd.server.v1.grpc": map[string]any{"address": sock},
 			// The shims publish their events over this one.

@@ -62,7 +62,7 @@ type Task struct {
 const newTaskTimeout = 5 * time.Minute
 
 // NewTask runs "runc create": it creates the namespaces, and the process waits for Start. It stores o.Spec in the
-// container's record.
+// container's record. The container must not be running.
 func (r *Runtime) NewTask(ctx context.Context, id string, o TaskOptions) (*Task, error) {
 	ctx = r.ctx(ctx)
 	program, err := findOCI(o.OCI)
@@ -70,7 +70,7 @@ func (r *Runtime) NewTask(ctx context.Context, id string, o TaskOptions) (*Task,
 		return nil, err
 	}
 
-	if err := r.purgeInherited(ctx, id); err != nil {
+	if err := r.clearLastRun(ctx, id); err != nil {
 		return nil, err
 	}
 

@@ -107,6 +107,21 @@ func TestRunAndLog(t *testing.T) {
 	}
 }
 
+// TestRunAfterMissedDelete: a deletion that ran out of time does not keep the container from starting again.
+func TestRunAfterMissedDelete(t *testing.T) {
+	h := newHost(t)
+	r := h.start(t)
+	id, task := create(t, r, h, busybox(t, r), TaskOptions{}, "true")
+	if err := task.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	waitExit(t, task.Wait())
+
+	if _, err := r.NewTask(t.Context(), id, TaskOptions{Spec: h.spec(id, "true")}); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestStartErrors(t *testing.T) {
 	h := newHost(t)
 	r := h.start(t)
