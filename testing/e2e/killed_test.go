@@ -145,6 +145,7 @@ func TestShimSilent(t *testing.T) {
 	if _, _, code := h.Minictl("exec", "victim", "true"); code == 0 {
 		t.Error("the shim answers: nothing is tested here")
 	}
+	fails(t, h, 1, `its shim has not answered`, "stop", "victim")
 
 	disarm(t, h)
 	l.Eventually(patient, func() error {
@@ -162,6 +163,17 @@ func TestShimSilent(t *testing.T) {
 	h.MustMinictl("rm", "victim")
 	h.MustMinictl("network", "rm", "lan")
 	clean(l, h, before, was)
+}
+
+// TestRemovalFails: a client of --rm hears of it, and does not wait for ever.
+func TestRemovalFails(t *testing.T) {
+	t.Parallel()
+	h := start(t, breakable(t), "host1")
+
+	arm(t, h, "remove")
+	fails(t, h, 125, `remove container \w+: remove: failpoint`, "run", "--rm", "--name", "stays", "busybox", "true")
+	disarm(t, h)
+	h.MustMinictl("rm", "stays")
 }
 
 // TestRuncKilled kills runc before and after each of its commands. The user's command may fail, but the container can

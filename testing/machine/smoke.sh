@@ -2,7 +2,9 @@
 set -e
 minictl-daemon daemon >/run/daemon.log 2>&1 &
 daemon=$!
-trap 'tail -20 /run/daemon.log' EXIT
+trap 'set +e; kill $daemon; wait; cat /run/daemon.log' EXIT
+# A step that hangs is explained by the daemon's log and stacks, before the guest is given up for its silence.
+minictl() { busybox timeout -s KILL 540 minictl "$@" || { kill -QUIT $daemon; exit 1; }; }
 until grep -qs msg=ready /run/daemon.log; do kill -0 $daemon; sleep 1; done
 minictl load -qi bin/images/busybox.tar
 minictl load -qi bin/images/httpd.tar

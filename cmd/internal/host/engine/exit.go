@@ -34,7 +34,7 @@ func (e *Engine) watch(c *inventory.Container, task *ctrd.Task, exit <-chan ctrd
 	// The network is torn down while runc and the shim clean up: both take about equally long.
 	left := make(chan []state.Endpoint, 1)
 	go func() { left <- e.teardown(ctx, c) }()
-	if d, err := task.Delete(ctx); err != nil {
+	if d, err := task.Delete(context.WithoutCancel(ctx)); err != nil { // it has a longer limit of its own
 		if !errdefs.IsNotFound(err) {
 			e.cfg.Log.Error("delete task", "container", c.ID, "err", err)
 		}
@@ -52,7 +52,7 @@ func (e *Engine) watch(c *inventory.Container, task *ctrd.Task, exit <-chan ctrd
 	close(gone)
 
 	if c.Spec().HostConfig.AutoRemove && !c.Restarting() {
-		if err := e.remove(ctx, c); err != nil {
+		if err := e.remove(context.WithoutCancel(ctx), c); err != nil {
 			e.cfg.Log.Error("remove container after its exit", "container", c.ID, "err", err)
 		}
 	}

@@ -60,8 +60,25 @@ func spent(spec *container.Spec, st *state.Status) bool {
 
 // remove removes a container that is not running. c.Op must be held.
 func (e *Engine) remove(ctx context.Context, c *inventory.Container) error {
+	ctx, cancel := context.WithTimeout(ctx, clearTimeout)
+	defer cancel()
+
+	if err := e.erase(ctx, c); err != nil {
+		err = fmt.Errorf("remove container %s: %w", c.ID[:12], err)
+		c.RemovalFailed(err)
+		return err
+	}
+
+	e.cfg.Containers.Remove(c)
+	e.event(c, events.ActionDestroy)
+	c.MarkRemoved()
+	return nil
+}
+
+// erase deletes all that is stored of a container.
+func (e *Engine) erase(ctx context.Context, c *inventory.Container) error {
 	if err := failpoint.Step("remove"); err != nil {
-		return fmt.Errorf("remove container %s: %w", c.ID[:12], err)
+		return err
 	}
 
 	// The mark lets the next daemon finish the removal. An exited --rm container needs none.
@@ -72,12 +89,12 @@ func (e *Engine) remove(ctx context.Context, c *inventory.Container) error {
 	failpoint.Reach("remove-marked")
 	if err := e.cfg.Runtime.Remove(ctx, c.ID); err != nil {
 		c.Update(func(s *state.Status) { s.State = mobycontainer.StateDead })
-		return fmt.Errorf("remove container %s: %w", c.ID[:12], err)
+		return err
 	}
 
 	failpoint.Reach("remove-snapshot")
 	if err := os.RemoveAll(e.cfg.Containers.Dir(c.ID)); err != nil {
-		return fmt.Errorf("remove container %s: %w", c.ID[:12], err)
+		return err
 	}
 
 	failpoint.Reach("remove-folder")
@@ -86,14 +103,10 @@ func (e *Engine) remove(ctx context.Context, c *inventory.Container) error {
 	e.cfg.Volumes.Drop(&spec, st.Status)
 	failpoint.Reach("remove-volumes")
 	if err := e.cfg.State.Delete(state.Containers, c.ID); err != nil {
-		return fmt.Errorf("remove container %s: %w", c.ID[:12], err)
+		return err
 	}
 
 	failpoint.Reach("remove-state")
 	e.cfg.Leases.DropRequests(ctx, &spec)
-	e.cfg.Containers.Remove(c)
-	e.event(c, events.ActionDestroy)
-
-	c.MarkRemoved()
 	return nil
 }

@@ -129,9 +129,9 @@ func (e *Engine) kill(ctx context.Context, c *inventory.Container) error {
 
 // signal signals a container's process. A process that has already exited is not an error.
 func (e *Engine) signal(ctx context.Context, c *inventory.Container, s syscall.Signal) error {
-	task := c.Task()
+	task, err := c.TaskToSignal()
 	if task == nil {
-		return nil
+		return err
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, killTimeout) // the shim may hang

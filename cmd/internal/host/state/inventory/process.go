@@ -1,6 +1,7 @@
 package inventory
 
 import (
+	"github.com/containerd/errdefs"
 	mobycontainer "github.com/moby/moby/api/types/container"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -12,6 +13,18 @@ func (c *Container) Task() *ctrd.Task {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.task
+}
+
+// TaskToSignal is Task, with an error if the container runs and this daemon has yet to take it over.
+func (c *Container) TaskToSignal() (*ctrd.Task, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	if c.status.Running() && c.gone == nil {
+		return nil, apierror.New(errdefs.ErrUnavailable,
+			"cannot signal container %s: its shim has not answered since the daemon started: try again later", c.spec.Name)
+	}
+	return c.task, nil
 }
 
 // SetTask begins a run. The caller closes the returned channel once the run has ended and is cleaned up.

@@ -25,7 +25,9 @@ func (c *Container) Wait(ctx context.Context, condition mobycontainer.WaitCondit
 		answer <- exitAnswer(&c.status)
 		return answer
 	}
-	c.waits = append(c.waits, waiter{condition, answer})
+	if c.waits = append(c.waits, waiter{condition, answer}); c.removed {
+		c.answerWaits(true)
+	}
 	context.AfterFunc(ctx, func() { // abandoned waits would pile up on a long-running container
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -55,6 +57,17 @@ func (c *Container) answerWaits(removed bool) {
 		w.answer <- answer
 		return true
 	})
+}
+
+// RemovalFailed tells all waiting clients why the container stays, as docker does.
+func (c *Container) RemovalFailed(err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	for _, w := range c.waits {
+		w.answer <- mobycontainer.WaitResponse{StatusCode: int64(c.status.ExitCode), Error: &mobycontainer.WaitExitError{Message: err.Error()}}
+	}
+	c.waits = nil
 }
 
 // WaitGone waits until the current run has ended and is cleaned up. It reports false if limit fires first.

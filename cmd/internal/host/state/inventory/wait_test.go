@@ -33,3 +33,11 @@ func TestWaitEndsWithItsClient(t *testing.T) {
 		}
 	})
 }
+
+func TestWaitAfterRemoval(t *testing.T) {
+	ctr := &Container{}
+	ctr.MarkRemoved()
+	if len(ctr.Wait(t.Context(), mobycontainer.WaitConditionRemoved)) != 1 {
+		t.Error("no answer")
+	}
+}
