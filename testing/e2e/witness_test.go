@@ -96,3 +96,22 @@ func TestWitness(t *testing.T) {
 	}
 	says(t, l, h1, "minictl witness, on any third machine")
 }
+
+// TestWitnessLosesItsDisk: a witness that can no longer vote must not look well.
+func TestWitnessLosesItsDisk(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	h, w := l.Host("host1"), l.Host("third")
+	h.Daemon()
+	h.MustMinictl("cluster", "init")
+	w.UseDisk()
+	witness := w.Witness("--join", h.Addr().String(), "--token", strings.TrimSpace(h.MustMinictl("cluster", "token", "-q")))
+
+	w.FailDisk()
+	h.MustMinictl("network", "create", "-d", "overlay", "ov_net1")
+	if code, err := witness.Wait(patient); err != nil || code != 1 {
+		t.Fatalf("exit %d: %v", code, err)
+	}
+	wantMatch(t, "its last words", witness.Output(), `this witness can no longer vote: .*raft\.db`)
+	says(t, l, h, "The witness third is down.")
+}

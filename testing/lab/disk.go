@@ -35,6 +35,14 @@ func (h *Host) UseXFS() {
 	h.UseDisk()
 }
 
+// FailDisk makes all further writes to the disk of UseDisk fail.
+func (h *Host) FailDisk() {
+	h.lab.tb.Helper()
+	if err := h.cutDisk(); err != nil {
+		h.lab.tb.Fatalf("lab: fail the disk of %s: %v", h.name, err)
+	}
+}
+
 // Wipe empties the DataRoot of a halted host.
 func (h *Host) Wipe() {
 	h.lab.tb.Helper()

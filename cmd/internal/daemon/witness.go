@@ -8,6 +8,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"syscall"
+	"time"
 
 	sd "github.com/coreos/go-systemd/v22/daemon"
 	"github.com/spf13/cobra"
@@ -177,6 +178,14 @@ func serveWitness(
 
 	g.Go(func() error {
 		look.Run(gctx)
+		return nil
+	})
+	g.Go(func() error { // nobody asks a witness for its warnings, but all notice when it is down
+		for range pace.Every(gctx, time.Second) {
+			if err := cl.Replica.Stopped(); err != nil {
+				return fmt.Errorf("this witness can no longer vote: %w", err)
+			}
+		}
 		return nil
 	})
 
