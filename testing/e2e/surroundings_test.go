@@ -53,6 +53,8 @@ func TestSurroundings(t *testing.T) {
 	public.MustMinictl("service", "create", "-q", "--name", "near", "--constraint", "node.hostname==cloud", "-p", "8081:80", "httpd")
 	answers(cloud, 8081)
 	says(cloud, ingressLink, `does not exist`)
+	public.MustMinictl("service", "create", "-q", "--name", "free", "--replicas", "2", "-p", "8082:80", "httpd")
+	wantMatch(t, "replicas that all hosts must reach", public.MustMinictl("service", "ps", "--format", "{{.Node}}", "free"), `^public\npublic\n$`)
 	says(public, "minictl cluster status", `(?s)cloud.*minictl network rm ingress`)
 	says(public, "minictl doctor", `(?s)cloud stays off the network.*\nType:\n\n +minictl network rm ingress\n.*\n +minictl cluster update --encrypt\n`)
 

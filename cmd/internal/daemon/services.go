@@ -39,7 +39,7 @@ func lead(
 		Log: log, Store: cl.Replica.Store(), Node: func() string { return string(cl.View.Self().ID) },
 		NodesChanged: members, Addresses: h.Leases, Edge: h.Networks, Workers: func() []string { return workers(cl) },
 		Leads: leading,
-		Nodes: h.Members.ServiceNodes,
+		Nodes: h.Members.ServiceNodes, OffIngress: h.Networks.OffIngress,
 	})
 	g.Go(func() error { return l.Run(ctx) })
 	g.Go(func() error {

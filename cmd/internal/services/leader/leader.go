@@ -38,7 +38,8 @@ type Config struct {
 	// Nodes lists the cluster's hosts. NodesChanged receives whenever that list changes.
 	Nodes        func(ctx context.Context) ([]swarm.Node, error)
 	NodesChanged <-chan struct{}
-	Workers      func() []string // the IDs of those that are workers; optional
+	Workers      func() []string                // the IDs of those that are workers; optional
+	OffIngress   func(context.Context) []string // see object.Node; optional
 	Addresses    Addresses
 	Edge         Edge             // optional
 	Now          func() time.Time // the wall clock, which may step; optional
@@ -217,6 +218,12 @@ func (l *Leader) planAndCommit(ctx context.Context) (time.Duration, error) {
 	}
 
 	nodes, now := l.view.Nodes(hosts, l.cfg.Workers), time.Now()
+	if l.cfg.OffIngress != nil {
+		off := l.cfg.OffIngress(ctx)
+		for i, n := range nodes {
+			nodes[i].OffIngress = slices.Contains(off, n.ID)
+		}
+	}
 	l.observe(nodes, now)
 	changes := orchestrate.Plan(orchestrate.State{
 		Services: slices.Collect(maps.Values(l.view.Services)), Tasks: slices.Collect(maps.Values(l.view.Tasks)), Nodes: nodes,

@@ -21,6 +21,8 @@ type Node struct {
 	// Worker is set if the host's reports count only for replicas that may run there. Spec.Role does not tell: a learner from
 	// before there were roles is shown as a worker too.
 	Worker bool
+	// OffIngress is set if other hosts cannot forward services' ports to the host. Only the leader fills it in.
+	OffIngress bool
 }
 
 // Name returns the name that users know the node by.

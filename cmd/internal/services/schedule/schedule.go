@@ -127,12 +127,23 @@ func (s *Scheduler) load(h *host, t *object.Task, l Limits) []int {
 	if l.Rank != nil {
 		load = append(load, l.Rank(h.Node))
 	}
+	load = append(load, h.portsCutOff(t))
 	if p := t.Spec.Placement; p != nil {
 		load = append(load, s.spread(h, t, p.Preferences)...)
 	}
 
 	same, all := h.count(t.Service, t.Replaces)
 	return append(load, same, all)
+}
+
+// portsCutOff counts the task's ports that other hosts could not forward to this one.
+func (h *host) portsCutOff(t *object.Task) (n int) {
+	for _, p := range t.Endpoint.Ports {
+		if h.OffIngress && p.PublishMode == swarm.PortConfigPublishModeIngress {
+			n++
+		}
+	}
+	return n
 }
 
 // spread returns, for each prefix of prefs, the number of the service's tasks on hosts that share those labels with h.

@@ -160,6 +160,22 @@ func (ns *Networks) TransitOverlap(ctx context.Context) string {
 		mesh.TransitRange, hidden)
 }
 
+// OffIngress returns the IDs of the members that stay off the ingress network, going by the routes that they announce.
+func (ns *Networks) OffIngress(ctx context.Context) (ids []string) {
+	all, _ := ns.cfg.Catalog.All(ctx) // what cannot be read keeps nobody off
+	i := slices.IndexFunc(all, func(n *catalog.Network) bool { return n.Ingress })
+	if i < 0 {
+		return nil
+	}
+
+	for _, m := range ns.cfg.Cluster.Members() {
+		if slices.ContainsFunc(all[i].Subnets, func(s netdriver.Subnet) bool { return within(s.Prefix, m.Routes, nil).IsValid() }) {
+			ids = append(ids, string(m.ID))
+		}
+	}
+	return ids
+}
+
 // inTheWay reports whether n is the ingress network and overlaps a member's route. Then it may be removed under the hosts, which
 // make another.
 func (ns *Networks) inTheWay(n *catalog.Network) bool {
