@@ -247,6 +247,31 @@ func TestVotersGoBack(t *testing.T) {
 		})
 	})
 
+	t.Run("all hear a worker before they write", func(t *testing.T) {
+		bubble(t, func(t *testing.T) {
+			all := managers(t, 3)
+			everybody := append(slices.Clone(all), newWorker(t, "w", all[0]))
+			var reverts []func()
+			for _, h := range all {
+				reverts = append(reverts, h.snapshotDisk(t))
+				agree(t, everybody...)
+			}
+			all[0].create(t, "network/late")
+
+			for _, revert := range reverts {
+				revert()
+			}
+			pass(time.Minute) // the worker now calls only rarely
+			for _, h := range all {
+				h.open(t)
+			}
+			if err := all[0].tryCreate(t, "network/new"); !errdefs.IsUnavailable(err) {
+				t.Errorf("the first write after the revert: %v", err)
+			}
+			staysHalted(t, everybody...)
+		})
+	})
+
 	t.Run("a majority does not overwrite the third", func(t *testing.T) {
 		bubble(t, func(t *testing.T) {
 			all, revert := prepare(t)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"sync"
 	"time"
 
@@ -26,7 +25,7 @@ import (
 
 const (
 	compareEvery = 30 * time.Second
-	// firstContact is how long a host that needs nobody's vote holds its writes back after a start, to hear the members first.
+	// firstContact is how long the first leader after a start holds its writes back, to hear the members first.
 	firstContact = 2 * time.Second
 	askPause     = 20 * time.Millisecond
 )
@@ -98,11 +97,24 @@ func (rep *Replica) CompareHistories(ctx context.Context) {
 	}
 }
 
-// contactMembers compares with every member once. Several voters need not: none of them writes without comparing with another.
+// leadsFirst waits for the first leader since this voter's start, and reports whether that is this host. Being elected proves
+// nothing: its voters may have gone back with it. Another leader counts once it has had the time to hear the members.
+func (rep *Replica) leadsFirst(ctx context.Context, b Backend) bool {
+	for leaderless := time.Now(); !leads(b); {
+		if _, led := leaderOf(b); !led {
+			leaderless = time.Now()
+		}
+		if closed(b) || time.Since(leaderless) > firstContact || !pace.Sleep(ctx, askPause) {
+			return false
+		}
+	}
+	return true
+}
+
+// contactMembers compares with every member once, unless another leader does.
 func (rep *Replica) contactMembers(ctx context.Context) {
 	c, self := rep.comparison(), rep.local.Self().ID
-	othersVote := slices.ContainsFunc(peersOf(c.backend), func(p raft.Peer) bool { return p.Voter && p.ID != string(self) })
-	if othersVote || !rep.IsExternal() && !rep.IsVoter(self) {
+	if !rep.IsExternal() && !rep.IsVoter(self) || !rep.leadsFirst(ctx, c.backend) {
 		return
 	}
 
