@@ -122,11 +122,15 @@ func (c *Config) Flags(f *pflag.FlagSet) {
 	f.IntVar(&c.Registries.Downloads, "max-concurrent-downloads", image.Downloads, "layers of an image that are pulled at the same time")
 	f.IntVar(&c.Registries.Uploads, "max-concurrent-uploads", image.Uploads, "layers of an image that are pushed at the same time")
 	c.Proxies.flags(f)
+	dockerdFlags(f)
 }
 
 // Load merges the configuration file into the parsed flags and validates the result.
 func (c *Config) Load(f *pflag.FlagSet) error {
 	if err := c.readFile(f); err != nil {
+		return err
+	}
+	if err := c.checkDockerdFlags(f); err != nil {
 		return err
 	}
 	c.TLS.recordSet(f)

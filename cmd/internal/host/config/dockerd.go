@@ -1,13 +1,17 @@
 package config
 
 import (
+	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"reflect"
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/spf13/pflag"
 )
 
 // fixedSetting is a dockerd setting that is not configurable in minictl.
@@ -17,7 +21,7 @@ type fixedSetting struct {
 	reason     string // why other values are ignored; if empty, they are rejected
 }
 
-// dockerd returns dockerd's keys that have no flag in minictl. docs/configuration.md lists them.
+// dockerd returns dockerd's settings that minictl only checks, by their keys. docs/configuration.md lists them.
 func dockerd() map[string]fixedSetting {
 	const (
 		always  = ".*"
@@ -51,7 +55,7 @@ func dockerd() map[string]fixedSetting {
 		"extension-dirs":                   {value: []string{}},
 		"features": {
 			value:      object{},
-			equivalent: "(buildkit|containerd-snapshotter)=true",
+			equivalent: "(buildkit|containerd-snapshotter)(=true)?",
 			reason:     "features cannot be switched; images are containerd's, builds are BuildKit's",
 		},
 		"firewall-backend":          {value: "nftables", reason: "packet rules are written with nftables"},
@@ -85,19 +89,69 @@ func dockerd() map[string]fixedSetting {
 
 type object = map[string]any
 
-// read checks the file's value. It returns a warning if the value is ignored, and an error if it is rejected.
+// dockerdFlags adds a flag for each of these settings. The help leaves them out, since they change nothing.
+func dockerdFlags(f *pflag.FlagSet) {
+	singular := map[string]string{}
+	for flag, key := range plural() {
+		singular[key] = flag
+	}
+
+	short := map[string]string{"bridge": "b", "restart": "r", "storage-driver": "s"}
+	for key, s := range dockerd() {
+		name := cmp.Or(singular[key], key)
+		switch value := s.value.(type) {
+		case bool:
+			f.BoolP(name, short[key], value, "")
+		case int:
+			f.Int(name, value, "")
+		case string:
+			f.StringP(name, short[key], value, "")
+		default:
+			f.StringArray(name, nil, "")
+		}
+		f.Lookup(name).Hidden = true
+	}
+}
+
+// checkDockerdFlags treats those flags as the file's keys are treated.
+func (c *Config) checkDockerdFlags(f *pflag.FlagSet) (refused error) {
+	settings := dockerd()
+	f.Visit(func(flag *pflag.Flag) {
+		s, ok := settings[keyOf(flag.Name)]
+		if !ok {
+			return
+		}
+
+		requested := []string{flag.Value.String()}
+		if list, ok := flag.Value.(pflag.SliceValue); ok {
+			requested = list.GetSlice()
+		}
+
+		if note, err := s.check("--"+flag.Name, requested); err != nil {
+			refused = errors.Join(refused, fmt.Errorf("--%s: %w", flag.Name, err))
+		} else if note != "" {
+			c.Notes = append(c.Notes, note)
+		}
+	})
+	return refused
+}
+
+// read checks the file's value.
 func (s fixedSetting) read(key string, value json.RawMessage) (note string, err error) {
 	decoded := reflect.New(reflect.TypeOf(s.value))
 	if err := decodeStrict(value, decoded.Interface(), kindOf(s.value)); err != nil {
 		return "", err
 	}
-	requested := decoded.Elem().Interface()
+	return s.check(key, words(decoded.Elem().Interface()))
+}
 
+// check returns a warning if a value is ignored, and an error if it is rejected.
+func (s fixedSetting) check(key string, requested []string) (note string, err error) {
 	equivalent := regexp.MustCompile("^(" + s.equivalent + ")$")
-	differing := slices.DeleteFunc(words(requested),
+	differing := slices.DeleteFunc(slices.Clone(requested),
 		func(w string) bool { return w == "" || s.equivalent != "" && equivalent.MatchString(w) })
 	switch {
-	case reflect.DeepEqual(requested, s.value), len(differing) == 0:
+	case slices.Equal(requested, words(s.value)), len(differing) == 0:
 		return "", nil
 	case s.reason != "":
 		return fmt.Sprintf("%s %s has no effect: %s", key, strings.Join(differing, ", "), s.reason), nil
@@ -109,7 +163,7 @@ func (s fixedSetting) read(key string, value json.RawMessage) (note string, err 
 func words(value any) (out []string) {
 	switch v := value.(type) {
 	case []string:
-		return slices.Clone(v)
+		return v
 	case object:
 		for _, key := range slices.Sorted(maps.Keys(v)) {
 			text, _ := json.Marshal(v[key]) // it was JSON

@@ -41,6 +41,23 @@ func TestForeignFiles(t *testing.T) {
 	}
 }
 
+// A command line written for dockerd is treated like its file.
+func TestForeignFlags(t *testing.T) {
+	for line, want := range map[string]string{
+		"--ip-forward-no-drop --live-restore -s overlay2 --feature buildkit --add-runtime crun=/bin/crun --shutdown-timeout 15": "[] <nil>",
+
+		"--cdi-spec-dir /a --cdi-spec-dir /b": "[--cdi-spec-dir /a, /b has no effect: containers cannot ask for CDI devices] <nil>",
+		"--userns-remap default":              "[] --userns-remap: default is not supported",
+		"--authorization-plugin opa":          "[] --authorization-plugin: opa is not supported",
+		"--raw-logs":                          "both as a flag and in the configuration file: raw-logs",
+	} {
+		cfg, err := load(t, `{"raw-logs": true}`, strings.Fields(line)...)
+		if got := fmt.Sprint(cfg.Notes, err); !strings.Contains(got, want) {
+			t.Errorf("%s: %s, want %s", line, got, want)
+		}
+	}
+}
+
 // TestSavedFiles reads one file as editors and shells save it.
 func TestSavedFiles(t *testing.T) {
 	const text = "{\r\n  \"debug\": true,\r\n  \"labels\": [\"place=Büro\"]\r\n}\r\n"

@@ -53,7 +53,7 @@ func apply(text []byte, f *pflag.FlagSet) (notes []string, err error) {
 		flag := flagOf(key, f)
 		other, isOther := others[key]
 		switch {
-		case isOther:
+		case isOther && !flag.Changed:
 			note, err := other.read(key, keys[key])
 			if err != nil {
 				refused = append(refused, key+": "+err.Error())
@@ -117,10 +117,11 @@ func flatten(keys map[string]json.RawMessage) error {
 
 // plural maps repeatable flags to their keys, which are plural as in dockerd.
 func plural() map[string]string {
-	out := map[string]string{"insecure-registry": "insecure-registries"}
+	out := map[string]string{"insecure-registry": "insecure-registries", "add-runtime": "runtimes"}
 	for _, flag := range []string{
 		"host", "label", "registry-mirror", "log-opt", "cluster-store-opt", "default-address-pool", "default-network-opt", "dns-opt",
-		"default-ulimit", "host-gateway-ip",
+		"default-ulimit", "host-gateway-ip", "authorization-plugin", "cdi-spec-dir", "exec-opt", "extension-dir", "feature",
+		"node-generic-resource", "storage-opt",
 	} {
 		out[flag] = flag + "s"
 	}
@@ -151,7 +152,7 @@ func flagOf(key string, f *pflag.FlagSet) (found *pflag.Flag) {
 
 // Keys returns all valid keys of the file, sorted.
 func Keys(f *pflag.FlagSet) []string {
-	out := slices.Collect(maps.Keys(dockerd()))
+	var out []string
 	f.VisitAll(func(flag *pflag.Flag) {
 		if key := keyOf(flag.Name); key != "" {
 			out = append(out, key)
