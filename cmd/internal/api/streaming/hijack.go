@@ -3,6 +3,7 @@
 package streaming
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -47,11 +48,11 @@ func Hijack(w http.ResponseWriter, r *http.Request, contentType string) (*Conn, 
 	}
 
 	header.Set("Content-Type", contentType)
-	_, _ = buf.WriteString(status)
-	_ = header.Write(buf)
-	_, _ = buf.WriteString("\r\n")
+	answer := bytes.NewBufferString(status)
+	_ = header.Write(answer)
+	answer.WriteString("\r\n")
 
-	if err := buf.Flush(); err != nil {
+	if err := writeHeader(conn, answer.Bytes()); err != nil {
 		_ = conn.Close()
 		return nil, fmt.Errorf("answer upgrade: %w", err)
 	}

@@ -1,0 +1,32 @@
+package streaming
+
+import (
+	"net"
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+// writeHeader sends an answer's header so that the read which gets it gets nothing else. docker-py reads the header through a
+// buffer and the stream past that, and so loses the output that came along.
+//
+// With TLS, a read ends with the record. On a unix socket it ends with the bytes that carry a descriptor (unix(7), "barrier"), which
+// the kernel drops for a reader that asks for none. Plain TCP has no such mark.
+func writeHeader(conn net.Conn, header []byte) error {
+	if socket, ok := conn.(*net.UnixConn); ok {
+		if null, err := os.Open(os.DevNull); err == nil {
+			defer null.Close()
+
+			// A client may refuse descriptors.
+			if n, _, err := socket.WriteMsgUnix(header, unix.UnixRights(int(null.Fd())), nil); err == nil {
+				header = header[n:]
+			}
+		}
+	}
+
+	if len(header) == 0 {
+		return nil
+	}
+	_, err := conn.Write(header)
+	return err
+}
