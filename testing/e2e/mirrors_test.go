@@ -62,6 +62,10 @@ func TestMirrors(t *testing.T) {
 		wantMatch(t, c.name, out, "Status: Downloaded newer image for multi:1")
 		c.must(h, "rmi", "multi:1")
 	}
+
+	asked.reset()
+	h.Minictl("pull", "--all-tags", "multi") // none of them has a list
+	wantMatch(t, "asked for the tags", asked.first(), "^81 82 80$")
 }
 
 // static is a registry that holds one image, whatever it is called.

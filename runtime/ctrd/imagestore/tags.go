@@ -45,13 +45,23 @@ func (s *Store) PullAll(ctx context.Context, repository, platform string, auth *
 	return nil
 }
 
-// tags lists a repository's tags, following pagination.
-func (s *Store) tags(ctx context.Context, name reference.Named, auth *image.Auth) ([]string, error) {
-	h, err := s.registryHost(reference.Domain(name), auth)
+// tags lists a repository's tags at the first mirror that can, or else at its registry.
+func (s *Store) tags(ctx context.Context, name reference.Named, auth *image.Auth) (tags []string, err error) {
+	hosts, err := s.hosts(reference.Domain(name), auth)
 	if err != nil {
 		return nil, err
 	}
 
+	for _, h := range hosts {
+		if tags, err = tagsAt(ctx, h, name); err == nil {
+			break
+		}
+	}
+	return tags, err
+}
+
+// tagsAt follows pagination.
+func tagsAt(ctx context.Context, h docker.RegistryHost, name reference.Named) ([]string, error) {
 	ctx = docker.ContextWithAppendPullRepositoryScope(ctx, reference.Path(name))
 	at := &url.URL{Scheme: h.Scheme, Host: h.Host, Path: h.Path + "/" + reference.Path(name) + "/tags/list"}
 	var all []string
