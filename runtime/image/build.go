@@ -44,6 +44,15 @@ type Build struct {
 	Trace func(status []byte)
 }
 
+// StepError is the failure of a process that a build has run.
+type StepError struct {
+	Message  string
+	ExitCode int
+}
+
+// Error implements error.
+func (e *StepError) Error() string { return e.Message }
+
 // CachePrune selects what to delete from the build cache. Sizes are bytes, and 0 is no limit.
 type CachePrune struct {
 	All     bool          // also BuildKit's internal records

@@ -1,12 +1,19 @@
 package e2e
 
 import (
+	"context"
 	"encoding/json"
+	"io"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/moby/buildkit/session"
+	"github.com/moby/buildkit/session/secrets/secretsprovider"
+	"github.com/moby/moby/client"
 
 	"github.com/minictl/minictl/testing/lab"
 	"github.com/minictl/minictl/testing/sshd"
@@ -87,6 +94,9 @@ func TestBuild(t *testing.T) {
 
 	t.Run("session", func(t *testing.T) { buildsWithSession(t, minictlBuilder(t, h)) })
 	t.Run("contexts", func(t *testing.T) { buildsFromAnywhere(t, l, minictlBuilder(t, h)) })
+	t.Run("archives", func(t *testing.T) { buildsArchives(t, l, h) })
+	t.Run("upload", func(t *testing.T) { buildsUploadWithSession(t, h) })
+	t.Run("sdk", func(t *testing.T) { sdk(t, h, "build") })
 	t.Run("again", func(t *testing.T) { buildsOnlyWhatChanged(t, l, minictlBuilder(t, h)) })
 	t.Run("network", func(t *testing.T) { buildsOnTheBridge(t, l, minictlBuilder(t, h)) })
 	t.Run("registry", func(t *testing.T) { buildsFromRegistry(t, l, minictlBuilder(t, h)) })
@@ -145,7 +155,7 @@ func buildsLikeDocker(t *testing.T, b builder, app string) {
 	h := b.h
 	dir := folder(t, map[string]string{
 		"Dockerfile":    "FROM busybox AS base\nARG V=none\nRUN echo v$V >/v\nFROM base\nCOPY . /ctx/\nCMD [\"cat\", \"/v\"]\n",
-		".dockerignore": "secret\n", "secret": "s", "a.txt": "a", "Broken": "FROM busybox\nRUN exit 7\n",
+		".dockerignore": "secret\nDockerfile\n.dockerignore\n", "secret": "s", "a.txt": "a", "Broken": "FROM busybox\nRUN exit 7\n",
 	})
 
 	out := b.must("", "-t", app+":1", "-t", app, "--build-arg", "V="+app, "--label", "k=l", "--iidfile", "/run/iid", dir)
@@ -154,7 +164,7 @@ func buildsLikeDocker(t *testing.T, b builder, app string) {
 		wantMatch(t, "output", out, `(?s)RUN echo v.*Successfully built `+id[7:19]+"\nSuccessfully tagged "+app+":1\nSuccessfully tagged "+app+":latest\n")
 	}
 
-	wantMatch(t, "the ID", h.MustMinictl("run", "--rm", id, "sh", "-c", "cat /v; ls /ctx"), "^v"+app+"\nBroken\nDockerfile\na.txt\n$")
+	wantMatch(t, "the ID", h.MustMinictl("run", "--rm", id, "sh", "-c", "cat /v; ls -A /ctx"), "^v"+app+"\nBroken\na.txt\n$")
 	wantMatch(t, "inspect", h.MustMinictl("image", "inspect", "-f", "{{.Id}} {{.Config.Labels.k}}", app), "^"+id+" l\n$")
 
 	// A second image under the names leaves the first one dangling, as a pull does.
@@ -196,8 +206,8 @@ COPY --from=work /out/seen /
 // buildsFromAnywhere tries the contexts that are no folder.
 func buildsFromAnywhere(t *testing.T, l *lab.Lab, b builder) {
 	h := b.h
-	dir := folder(t, map[string]string{"Dockerfile": "FROM busybox\nCOPY a /\n", "a": "packed"})
-	sh(h, "cd "+dir+" && tar czf context.tgz Dockerfile a && git init -q -b main && git add Dockerfile a && "+
+	dir := folder(t, map[string]string{"Dockerfile": "FROM busybox\nCOPY a* /\n", "a": "packed", "a.key": "secret", ".dockerignore": "*.key"})
+	sh(h, "cd "+dir+" && tar czf context.tgz Dockerfile a* .d* && git init -q -b main && git add Dockerfile a* .d* && "+
 		"git -c user.name=n -c user.email=n@lab commit -qm first")
 
 	h.Start("busybox", "httpd", "-f", "-p", "127.0.0.1:8081", "-h", dir)
@@ -208,15 +218,77 @@ func buildsFromAnywhere(t *testing.T, l *lab.Lab, b builder) {
 		"-": sh(h, "cat "+dir+"/context.tgz"), "http://127.0.0.1:8081/context.tgz": "", "git://127.0.0.1/.git#main": "",
 	} {
 		id := strings.TrimSpace(b.must(stdin, "-q", where))
-		wantMatch(t, where, h.MustMinictl("run", "--rm", id, "cat", "/a"), "^packed$")
+		wantMatch(t, where, h.MustMinictl("run", "--rm", id, "sh", "-c", "cat /a*"), "^packed$")
 	}
 
 	b.must("FROM busybox\nENTRYPOINT [\"sh\", \"-c\", \"exit 42\"]\n", "-t", "frontend", "-")
 	b.fails("exit code: 42", "# syntax=frontend\n", "-")
 
 	b.fails(`(?s)>>> RUM true.*unknown instruction: RUM`, "FROM busybox\nRUM true\n", "-")
+	b.fails(`\.dockerignore: line 1: a zero byte`, "", folder(t, map[string]string{"Dockerfile": "FROM busybox", ".dockerignore": "secret\x00"}))
 	b.fails(`Missing: no such file`, "", "-f", dir+"/Missing", dir)
 	b.fails(`one platform and no attestations`, "FROM busybox\n", "--build-arg", "BUILDKIT_MULTI_PLATFORM=1", "-")
+}
+
+// packable returns a context whose build fails unless it gets the right files, and a tar command that lacks only the format.
+func packable(t *testing.T) (dir, tar string) {
+	t.Helper()
+	long := strings.Repeat("n", 120) // needs a header of its own
+	dir = folder(t, map[string]string{
+		"Dockerfile":    "FROM busybox\nCOPY . /src\nRUN set -x; test \"$(ls -A /src) $(stat -c %u:%g /src/kept.key)\" = 'kept.key 0:0'\n",
+		".dockerignore": "Dockerfile\n.dockerignore\n*.key\n!kept.key\nnnn*\n", "kept.key": "k", "secret.key": "s", long: "",
+	})
+	return dir, "cd " + dir + " && tar -c --owner 1000 --group 1000 "
+}
+
+// buildsArchives gives every dialect and compression to one client, and the dialect that is hardest to recognize to all.
+func buildsArchives(t *testing.T, l *lab.Lab, h *lab.Host) {
+	const files = " Dockerfile .dockerignore *.key"
+	dir, tar := packable(t)
+	own := minictlBuilder(t, h)
+	for _, format := range []string{"-H v7", "-H ustar", "-H gnu nnn*", "-H pax --pax-option comment=" + strings.Repeat("c", 600), "-H pax -z", "-J"} {
+		own.must(sh(h, tar+format+files), "-")
+	}
+
+	pax := sh(h, tar+"-H pax"+files+" | tee pax.tar")
+	h.Start("busybox", "httpd", "-f", "-p", "127.0.0.1:8082", "-h", dir)
+	awaitPorts(t, l, h, "8082")
+
+	for _, b := range []builder{own, dockerBuilder(t, h, "DOCKER_BUILDKIT=0", "build"), dockerBuilder(t, h, "DOCKER_BUILDKIT=1", "buildx", "build")} {
+		b.must(pax, "-")
+		b.must("", "http://127.0.0.1:8082/pax.tar")
+	}
+	own.fails("read the build context: .*unexpected EOF", pax[:1600], "-")
+}
+
+// buildsUploadWithSession does as dockerode: the context is the request's body, and what is secret stays in a session.
+func buildsUploadWithSession(t *testing.T, h *lab.Host) {
+	c, err := client.New(client.WithHost("unix://" + h.SocketPath()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+
+	s, err := session.NewSession(t.Context(), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+
+	s.Allow(secretsprovider.FromMap(map[string][]byte{"token": []byte("kept")}))
+	go s.Run(t.Context(), func(ctx context.Context, proto string, meta map[string][]string) (net.Conn, error) {
+		return c.DialHijack(ctx, "/session", proto, meta)
+	})
+
+	dir := folder(t, map[string]string{"Dockerfile": "FROM busybox\nCOPY . /\nRUN --mount=type=secret,id=token grep kept /run/secrets/token\n"})
+	res, err := c.ImageBuild(t.Context(), strings.NewReader(sh(h, "tar -cC "+dir+" .")), client.ImageBuildOptions{Version: "2", SessionID: s.ID()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer res.Body.Close()
+
+	answer, _ := io.ReadAll(res.Body)
+	wantMatch(t, "the answer", string(answer), `moby\.image\.id`)
 }
 
 // awaitPorts waits until the host's own programs listen on loopback.

@@ -224,6 +224,12 @@ func TestExternalBuilder(t *testing.T) {
 	b.must("", "-t", "app:1", folder(t, map[string]string{"Dockerfile": "FROM busybox\nCOPY a /\nRUN cat /a /a >/b\n", "a": "far"}))
 	wantMatch(t, "the image", h.MustMinictl("run", "--rm", "app:1", "cat", "/b"), "^farfar$")
 
+	_, tar := packable(t)
+	b.must(sh(h, tar+"-H pax ."), "-f", "Dockerfile", "-")
+	b.must("FROM busybox AS httpd\nRUN touch /stage\nFROM httpd\nRUN test -e /stage\n", "-") // not the image of that name
+	b.fails("rename the stage", "FROM busybox AS busybox\n", "-")
+	sdk(t, h, "build")
+
 	// One service's image is made from another's, whose tag moves only with the release.
 	h.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
 	p := newAppFolder(t, "shop")

@@ -9,12 +9,14 @@ import (
 	controlapi "github.com/moby/buildkit/api/services/control"
 	"github.com/moby/buildkit/client"
 	"github.com/moby/buildkit/exporter/containerimage/exptypes"
+	gateway "github.com/moby/buildkit/frontend/gateway/client"
 	"github.com/moby/buildkit/identity"
 	"github.com/moby/buildkit/session"
 	"github.com/moby/buildkit/session/upload/uploadprovider"
 	"github.com/moby/buildkit/util/progress/progressui"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/minictl/minictl/runtime/ctrd/buildkit/contexts"
 	"github.com/minictl/minictl/runtime/ctrd/buildkit/frontend"
 	"github.com/minictl/minictl/runtime/image"
 )
@@ -37,8 +39,8 @@ func solveOptions(o image.Build, tar io.Reader) client.SolveOpt {
 	return opt
 }
 
-// solve runs a build, relays its progress, and returns the image's ID.
-func solve(ctx context.Context, c *client.Client, opt client.SolveOpt, o image.Build, p image.Progress) (string, error) {
+// solve runs a build, relays its progress, and returns the image's ID. own, if set, runs here in place of the frontend.
+func solve(ctx context.Context, c *client.Client, opt client.SolveOpt, own gateway.BuildFunc, o image.Build, p image.Progress) (string, error) {
 	display, err := progressui.NewDisplay(streamWriter{p}, progressui.PlainMode)
 	if err != nil {
 		return "", err
@@ -58,7 +60,12 @@ func solve(ctx context.Context, c *client.Client, opt client.SolveOpt, o image.B
 		return nil
 	})
 
-	res, err := c.Solve(ctx, nil, opt, steps)
+	var res *client.SolveResponse
+	if own != nil {
+		res, err = c.Build(ctx, opt, "", own, steps)
+	} else {
+		res, err = c.Solve(ctx, nil, opt, steps)
+	}
 	_ = g.Wait()
 	if err != nil {
 		return "", err
@@ -98,6 +105,18 @@ func solveInSession(ctx context.Context, c *client.Client, opt client.SolveOpt, 
 		trace(o, s)
 	}
 	err = g.Wait()
+	return id, err
+}
+
+// solveUploadInSession is for a client that uploads its context but keeps its logins in a session, as dockerode does. A build has only
+// one session, so another takes the upload: builds that run at the same time share their steps.
+func solveUploadInSession(ctx context.Context, c *client.Client, opt client.SolveOpt, o image.Build) (id string, err error) {
+	hold := contexts.Prepare(func(ctx context.Context, _ gateway.Client) (_ *gateway.Result, err error) {
+		id, err = solveInSession(ctx, c, opt, o)
+		return gateway.NewResult(), err
+	})
+
+	_, err = c.Build(ctx, client.SolveOpt{FrontendAttrs: opt.FrontendAttrs, Session: opt.Session}, "", hold, nil)
 	return id, err
 }
 

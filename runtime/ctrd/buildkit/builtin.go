@@ -96,10 +96,13 @@ func (b *Builtin) Build(ctx context.Context, o image.Build, tar io.Reader, p ima
 	opt := solveOptions(o, tar)
 	opt.Exports = []client.ExportEntry{{Type: frontend.Exporter, Attrs: map[string]string{"name": strings.Join(o.Tags, ",")}}}
 
-	if o.ContextInSession || o.Session != "" && o.Remote != "" {
+	switch {
+	case o.ContextInSession, o.Session != "" && o.Remote != "":
 		id, err = solveInSession(ctx, c, opt, o)
-	} else {
-		id, err = solve(ctx, c, opt, o, p)
+	case o.Session != "" && len(o.Auth) == 0:
+		id, err = solveUploadInSession(ctx, c, opt, o)
+	default:
+		id, err = solve(ctx, c, opt, nil, o, p)
 	}
 	if err != nil {
 		return "", frontend.Error(err)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"github.com/containerd/platforms"
 	"github.com/moby/buildkit/client"
 
+	"github.com/minictl/minictl/runtime/ctrd/buildkit/contexts"
 	"github.com/minictl/minictl/runtime/ctrd/buildkit/frontend"
 	"github.com/minictl/minictl/runtime/image"
 )
@@ -60,23 +60,7 @@ func (b *External) Build(ctx context.Context, o image.Build, tar io.Reader, p im
 		return "", err
 	}
 
-	if len(here) > 0 && o.Remote == "" && !o.ContextInSession {
-		upload, err := newReplay(tar)
-		if err != nil {
-			return "", err
-		}
-		defer upload.read.Close()
-
-		if here, err = withoutStages(here, stagesOf(ctx, upload, o.Dockerfile)); err != nil {
-			return "", err
-		}
-		if tar, err = upload.again(); err != nil {
-			return "", fmt.Errorf("build: keep the context: %w", err)
-		}
-	}
-
 	opt := solveOptions(o, tar)
-	maps.Copy(opt.FrontendAttrs, localImages(here))
 	if len(here) > 0 {
 		opt.OCIStores = map[string]content.Store{store: b.images.Blobs()}
 	}
@@ -94,7 +78,7 @@ func (b *External) Build(ctx context.Context, o image.Build, tar io.Reader, p im
 		loaded <- err
 	}()
 
-	id, err = solve(ctx, c, opt, o, p)
+	id, err = solve(ctx, c, opt, contexts.Prepare(withImages(here)), o, p)
 	pw.CloseWithError(err)
 
 	switch loadErr := <-loaded; {

@@ -21,12 +21,14 @@ import (
 	"github.com/containerd/errdefs"
 	control "github.com/moby/buildkit/api/services/control"
 	"github.com/moby/buildkit/exporter/containerimage/exptypes"
+	gateway "github.com/moby/buildkit/frontend/gateway/pb"
 	"github.com/moby/buildkit/session"
 	"github.com/moby/buildkit/session/auth"
 	sessioncontent "github.com/moby/buildkit/session/content"
 	"github.com/moby/buildkit/session/filesync"
 	"github.com/moby/buildkit/session/grpchijack"
 	"github.com/moby/buildkit/session/upload"
+	"github.com/moby/buildkit/solver/pb"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"google.golang.org/grpc"
@@ -41,6 +43,7 @@ import (
 type fakeBuildKit struct {
 	control.UnimplementedControlServer
 	sessions *session.Manager
+	gateway  *fakeGateway
 	build    func(ctx context.Context, req *control.SolveRequest, c session.Caller) (map[string]string, error)
 }
 
@@ -67,8 +70,42 @@ func (f *fakeBuildKit) Solve(ctx context.Context, req *control.SolveRequest) (*c
 	if err != nil {
 		return nil, err
 	}
+	select {
+	case req.FrontendAttrs = <-f.gateway.attrs:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 	res, err := f.build(ctx, req, c)
 	return &control.SolveResponse{ExporterResponse: res}, err
+}
+
+// fakeGateway finds a Dockerfile in every file, and passes on what the frontend is called with.
+type fakeGateway struct {
+	gateway.UnimplementedLLBBridgeServer
+	attrs chan map[string]string
+}
+
+func (*fakeGateway) Ping(context.Context, *gateway.PingRequest) (*gateway.PongResponse, error) {
+	return &gateway.PongResponse{FrontendAPICaps: gateway.Caps.All(), LLBCaps: pb.Caps.All()}, nil
+}
+
+func (*fakeGateway) Inputs(context.Context, *gateway.InputsRequest) (*gateway.InputsResponse, error) {
+	return &gateway.InputsResponse{}, nil
+}
+
+func (*fakeGateway) ReadFile(context.Context, *gateway.ReadFileRequest) (*gateway.ReadFileResponse, error) {
+	return &gateway.ReadFileResponse{Data: []byte("FROM base")}, nil
+}
+
+func (*fakeGateway) Return(context.Context, *gateway.ReturnRequest) (*gateway.ReturnResponse, error) {
+	return &gateway.ReturnResponse{}, nil
+}
+
+func (g *fakeGateway) Solve(_ context.Context, req *gateway.SolveRequest) (*gateway.SolveResponse, error) {
+	if req.Frontend != "" {
+		g.attrs <- req.FrontendOpt
+	}
+	return &gateway.SolveResponse{Result: &gateway.Result{Result: &gateway.Result_Ref{Ref: &gateway.Ref{Id: "files"}}}}, nil
 }
 
 // serve runs a fake until the test ends.
@@ -90,7 +127,9 @@ func serve(t *testing.T, build func(context.Context, *control.SolveRequest, sess
 func serveOn(t *testing.T, l net.Listener, m *session.Manager, build func(context.Context, *control.SolveRequest, session.Caller) (map[string]string, error), o ...grpc.ServerOption) {
 	t.Helper()
 	s := grpc.NewServer(o...)
-	control.RegisterControlServer(s, &fakeBuildKit{sessions: m, build: build})
+	g := &fakeGateway{attrs: make(chan map[string]string, 1)}
+	gateway.RegisterLLBBridgeServer(s, g)
+	control.RegisterControlServer(s, &fakeBuildKit{gateway: g, sessions: m, build: build})
 	done := make(chan error, 1)
 	go func() { done <- s.Serve(l) }()
 	t.Cleanup(func() { s.Stop(); <-done })

@@ -1,14 +1,10 @@
 package buildkit
 
 import (
-	"archive/tar"
-	"bufio"
-	"cmp"
+	"bytes"
 	"context"
 	"fmt"
-	"io"
-	"os"
-	"path"
+	"maps"
 	"slices"
 	"strings"
 
@@ -16,76 +12,51 @@ import (
 	"github.com/moby/buildkit/frontend/dockerfile/instructions"
 	"github.com/moby/buildkit/frontend/dockerfile/linter"
 	"github.com/moby/buildkit/frontend/dockerfile/parser"
-	"github.com/moby/buildkit/util/archiveutil"
+	"github.com/moby/buildkit/frontend/dockerui"
+	gateway "github.com/moby/buildkit/frontend/gateway/client"
+	"github.com/moby/buildkit/solver/pb"
 
+	"github.com/minictl/minictl/runtime/ctrd/buildkit/frontend"
 	"github.com/minictl/minictl/runtime/image"
-	"github.com/minictl/minictl/runtime/plain"
 )
 
-// maxDockerfile is how much of a Dockerfile is searched for stages.
-const maxDockerfile = 16 << 20
-
-// replay is a stream that can be read once more from its start.
-type replay struct {
-	in   io.Reader
-	read *os.File // what has been
-	size int64
-	err  error // of keeping that
-}
-
-func newReplay(in io.Reader) (*replay, error) {
-	f, err := os.CreateTemp("", "minictl-context-")
-	if err != nil {
-		return nil, err
-	}
-	return &replay{in: in, read: f}, os.Remove(f.Name())
-}
-
-func (r *replay) Read(b []byte) (int, error) {
-	n, err := r.in.Read(b)
-	if _, r.err = r.read.Write(b[:n]); r.err != nil {
-		return 0, r.err
-	}
-	r.size += int64(n)
-	return n, err
-}
-
-// again returns the whole stream.
-func (r *replay) again() (io.Reader, error) {
-	return io.MultiReader(io.NewSectionReader(r.read, 0, r.size), r.in), r.err
-}
-
-// stagesOf reads a context as far as its Dockerfile. What is wrong with either is left for the builder to say.
-func stagesOf(ctx context.Context, upload io.Reader, dockerfile string) []instructions.Stage {
-	unpacked, err := plain.Open(ctx, upload)
-	if err != nil {
-		return nil
-	}
-	defer unpacked.Close()
-
-	in := bufio.NewReader(unpacked)
-	if head, _ := in.Peek(1024); !archiveutil.IsArchive(head) { // a Dockerfile alone
-		return parseStages(in)
-	}
-
-	var lower []instructions.Stage // of the file that stands in for a missing Dockerfile
-	want := path.Join("/", cmp.Or(dockerfile, "Dockerfile"))
-	for files := tar.NewReader(in); ; {
-		h, err := files.Next()
+// withImages calls an external BuildKit's frontend, and offers it the local images.
+func withImages(here []image.Image) gateway.BuildFunc {
+	return func(ctx context.Context, c gateway.Client) (*gateway.Result, error) {
+		ui, err := dockerui.NewClient(c)
 		if err != nil {
-			return lower
+			return nil, err
+		}
+		dockerfile, err := ui.ReadEntrypoint(ctx, "Dockerfile")
+		if err != nil {
+			return nil, err
+		}
+		offered, err := withoutStages(here, parseStages(dockerfile.Data))
+		if err != nil {
+			return nil, err
 		}
 
-		if name := path.Join("/", h.Name); name == want {
-			return parseStages(files)
-		} else if name == path.Join(path.Dir(want), "dockerfile") {
-			lower = parseStages(files)
+		req := gateway.SolveRequest{Frontend: frontend.Name, FrontendOpt: localImages(offered), FrontendInputs: map[string]*pb.Definition{}}
+		maps.Copy(req.FrontendOpt, c.BuildOpts().Opts)
+
+		inputs, err := c.Inputs(ctx)
+		if err != nil {
+			return nil, err
 		}
+		for name, state := range inputs {
+			def, err := state.Marshal(ctx)
+			if err != nil {
+				return nil, err
+			}
+			req.FrontendInputs[name] = def.ToPB()
+		}
+		return c.Solve(ctx, req)
 	}
 }
 
-func parseStages(dockerfile io.Reader) []instructions.Stage {
-	parsed, err := parser.Parse(io.LimitReader(dockerfile, maxDockerfile))
+// parseStages leaves it to the builder to say what is wrong with a Dockerfile.
+func parseStages(dockerfile []byte) []instructions.Stage {
+	parsed, err := parser.Parse(bytes.NewReader(dockerfile))
 	if err != nil {
 		return nil
 	}

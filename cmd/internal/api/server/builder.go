@@ -67,6 +67,8 @@ func (s *server) tunnel(w http.ResponseWriter, c *call, open func(context.Contex
 		return apierror.Invalid("this route needs the header Upgrade: %s", streaming.ProtocolHTTP2)
 	}
 
+	_, _ = io.Copy(io.Discard, c.Body) // dockerode sends an empty chunked one, whose end is no HTTP/2
+
 	ctx, cancel := c.streaming()
 	defer cancel()
 

@@ -86,6 +86,17 @@ func TestBuilderTunnels(t *testing.T) {
 	if !reflect.DeepEqual(f.header, session) {
 		t.Errorf("the session's header: %v", f.header)
 	}
+
+	conn, err := net.Dial("tcp", srv.Listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+
+	_, _ = io.WriteString(conn, "POST /session HTTP/1.1\r\nHost: d\r\nUpgrade: h2c\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\nframe")
+	if got, _ := io.ReadAll(io.LimitReader(<-f.conns, 5)); string(got) != "frame" {
+		t.Errorf("after a chunked body: %q", got)
+	}
 }
 
 func TestBuilderSaysWhyItDoesNotStart(t *testing.T) {

@@ -2,12 +2,14 @@ package streaming
 
 import (
 	"encoding/json"
+	"errors"
 	"net/http"
 	"sync"
 
 	"github.com/moby/moby/api/types/jsonstream"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/runtime/image"
 )
 
 // Line is one line of a long operation. Error is the old form of errorDetail; docker-py still reads it.
@@ -85,6 +87,9 @@ func (p *Progress) Finish(err error) error {
 
 // Fail writes err as a line of the stream.
 func (p *Progress) Fail(err error) {
-	text := p.message(err)
-	p.Send(Line{Detail: &jsonstream.Error{Code: apierror.Status(err), Message: text}, Error: text})
+	text, code := p.message(err), apierror.Status(err)
+	if step, ok := errors.AsType[*image.StepError](err); ok {
+		code = step.ExitCode
+	}
+	p.Send(Line{Detail: &jsonstream.Error{Code: code, Message: text}, Error: text})
 }

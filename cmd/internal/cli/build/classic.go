@@ -1,13 +1,11 @@
 package build
 
 import (
-	"bytes"
+	"bufio"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -24,12 +22,11 @@ import (
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/client"
 	"github.com/moby/moby/client/pkg/jsonmessage"
-	"github.com/moby/patternmatcher/ignorefile"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
-	"github.com/minictl/minictl/runtime/textfile"
+	"github.com/minictl/minictl/runtime/ctrd/buildkit/frontend"
 )
 
 // buildClassic sends the whole context to /build, for a daemon that has no BuildKit of its own to speak to.
@@ -140,7 +137,11 @@ func buildContext(c *console.Console, where string, o *options) (in io.ReadClose
 	dir := where
 	switch kind {
 	case dockerbuild.ContextTypeStdin:
-		in, dockerfile, err = dockerbuild.GetContextFromReader(c.In, o.file)
+		stdin := bufio.NewReader(c.In)
+		in, dockerfile = io.NopCloser(stdin), o.file
+		if head, _ := stdin.Peek(frontend.HeadSize); !frontend.IsArchive(head) {
+			in, dockerfile, err = dockerbuild.GetContextFromReader(in, o.file)
+		}
 	case dockerbuild.ContextTypeRemote:
 		in, dockerfile, err = dockerbuild.GetContextFromURL(c.Err, where, o.file)
 	case dockerbuild.ContextTypeGit:
@@ -183,13 +184,9 @@ func buildContext(c *console.Console, where string, o *options) (in io.ReadClose
 
 // pack archives a directory, honouring its .dockerignore.
 func pack(dir, dockerfile string, fromStdin bool) (io.ReadCloser, error) {
-	text, err := textfile.Read(filepath.Join(dir, ".dockerignore"))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
-	excludes, err := ignorefile.ReadAll(bytes.NewReader(text))
+	excludes, err := ignored(filepath.Join(dir, ".dockerignore"))
 	if err != nil {
-		return nil, fmt.Errorf("read .dockerignore: %w", err)
+		return nil, err
 	}
 	if err := dockerbuild.ValidateContextDirectory(dir, excludes); err != nil {
 		return nil, fmt.Errorf("checking context: %w", err)

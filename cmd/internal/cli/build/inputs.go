@@ -15,10 +15,9 @@ import (
 	buildkit "github.com/moby/buildkit/client"
 	"github.com/moby/buildkit/frontend/dockerfile/dfgitutil"
 	"github.com/moby/buildkit/session/upload/uploadprovider"
-	"github.com/moby/buildkit/util/archiveutil"
 	"github.com/tonistiigi/fsutil"
 
-	"github.com/minictl/minictl/runtime/textfile"
+	"github.com/minictl/minictl/runtime/ctrd/buildkit/frontend"
 )
 
 // The names under which the frontend asks for folders.
@@ -84,7 +83,7 @@ func (in *inputs) fromFolder(dir, file string) error {
 	host, _ := os.Hostname() // at worst two machines overwrite each other's copy
 	in.opt.SharedKey = host + ":" + abs
 
-	return errors.Join(in.mount(contextName, dir), in.addDockerfile(cmp.Or(file, filepath.Join(dir, "Dockerfile"))))
+	return errors.Join(in.mount(contextName, dir, ".dockerignore"), in.addDockerfile(cmp.Or(file, filepath.Join(dir, "Dockerfile"))))
 }
 
 // fromRemote takes a relative Dockerfile from the context.
@@ -102,12 +101,12 @@ func (in *inputs) fromStdin(file string) error {
 	stdin := bufio.NewReader(in.stdin)
 	in.stdin = stdin
 
-	head, err := stdin.Peek(1024)
+	head, err := stdin.Peek(frontend.HeadSize)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return fmt.Errorf("read standard input: %w", err)
 	}
 
-	if archiveutil.IsArchive(head) {
+	if frontend.IsArchive(head) {
 		upload := uploadprovider.New()
 		in.opt.Session = append(in.opt.Session, upload)
 		in.opt.FrontendAttrs[contextName] = upload.Add(io.NopCloser(stdin))
@@ -122,7 +121,7 @@ func (in *inputs) fromStdin(file string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(in.mount(contextName, empty), in.addDockerfile("-"))
+	return errors.Join(in.mount(contextName, empty, ".dockerignore"), in.addDockerfile("-"))
 }
 
 // addDockerfile offers a file of this machine, or standard input.
@@ -144,7 +143,7 @@ func (in *inputs) addDockerfile(file string) error {
 	}
 
 	in.opt.FrontendAttrs["filename"], in.opt.FrontendAttrs["dockerfilekey"] = filepath.Base(file), dockerfileName
-	return in.mount(dockerfileName, filepath.Dir(file))
+	return in.mount(dockerfileName, filepath.Dir(file), filepath.Base(file)+".dockerignore")
 }
 
 // addNamed offers a context that FROM and COPY --from can name.
@@ -159,7 +158,7 @@ func (in *inputs) addNamed(entry string) error {
 	switch {
 	case isFolder(source):
 		in.opt.FrontendAttrs["context:"+name] = "local:named-" + name
-		return in.mount("named-"+name, source)
+		return in.mount("named-"+name, source, ".dockerignore")
 	case isRemote(source), strings.HasPrefix(source, imageScheme):
 		in.opt.FrontendAttrs["context:"+name] = source
 		return nil
@@ -167,8 +166,12 @@ func (in *inputs) addNamed(entry string) error {
 	return errors.New("not supported, or no such folder: want a folder, a URL or docker-image://IMAGE")
 }
 
-func (in *inputs) mount(name, dir string) error {
+// mount offers a folder. Its ignore file is tried first: one that cannot be read would arrive empty, and hide nothing.
+func (in *inputs) mount(name, dir, ignore string) error {
 	files, err := fsutil.NewFS(dir)
+	if err == nil {
+		_, err = ignored(filepath.Join(dir, ignore))
+	}
 	if err != nil {
 		return fmt.Errorf("unable to prepare %s: %w", name, err)
 	}
@@ -190,8 +193,7 @@ func (in *inputs) remove() {
 	}
 }
 
-// folder sends a .dockerignore in UTF-16, as PowerShell writes it, as UTF-8. BuildKit would match nothing with it, and put
-// the files that it hides into the image.
+// folder sends a .dockerignore as BuildKit can read it.
 type folder struct{ fsutil.FS }
 
 // Open implements fsutil.FS.
@@ -203,8 +205,22 @@ func (f folder) Open(name string) (io.ReadCloser, error) {
 	defer file.Close()
 
 	text, err := io.ReadAll(file)
-	if err == nil && bytes.IndexByte(text, 0) >= 0 {
-		text, err = textfile.Decode(text)
+	if err == nil {
+		text, err = frontend.IgnoreText(text)
 	}
 	return io.NopCloser(bytes.NewReader(text)), err
+}
+
+// ignored returns the patterns in the first of some files that exists.
+func ignored(files ...string) ([]string, error) {
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err == nil {
+			return frontend.Ignored(file, text)
+		}
+		if !errors.Is(err, os.ErrNotExist) {
+			return nil, err
+		}
+	}
+	return nil, nil
 }

@@ -1,7 +1,6 @@
 package build
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -17,14 +16,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/moby/patternmatcher/ignorefile"
 	"github.com/opencontainers/go-digest"
 	"github.com/tonistiigi/fsutil"
 	"github.com/tonistiigi/fsutil/types"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/minictl/minictl/runtime/image"
-	"github.com/minictl/minictl/runtime/textfile"
 )
 
 // sources are the files and images that a build reads.
@@ -108,18 +105,12 @@ func (o *options) givenArgs() map[string]string {
 
 // addFolder adds what the builder would ask for to get some paths, or all. The patterns in the file ignore go before the folder's own.
 func (s *sources) addFolder(ctx context.Context, name, dir string, paths []string, ignore string) error {
-	text, err := textfile.Read(ignore)
-	if errors.Is(err, fs.ErrNotExist) {
-		text, err = textfile.Read(filepath.Join(dir, ".dockerignore"))
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	patterns, err := ignored(ignore, filepath.Join(dir, ".dockerignore"))
+	if err != nil {
 		return err
 	}
 
-	var only fsutil.FilterOpt
-	if only.ExcludePatterns, err = ignorefile.ReadAll(bytes.NewReader(text)); err != nil {
-		return err
-	}
+	only := fsutil.FilterOpt{ExcludePatterns: patterns}
 	if !slices.Contains(paths, ".") {
 		only.FollowPaths = paths
 	}

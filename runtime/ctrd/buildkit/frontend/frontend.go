@@ -11,6 +11,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/buildkit/client"
+	gateway "github.com/moby/buildkit/frontend/gateway/pb"
 	"github.com/moby/buildkit/session"
 	"github.com/moby/buildkit/session/auth"
 	"github.com/moby/buildkit/util/grpcerrors"
@@ -122,6 +123,9 @@ func Error(err error) error {
 	if grpcerrors.Code(err) == codes.Unavailable {
 		return errdefs.ErrUnavailable.WithMessage("build: BuildKit went away (" + Reason(err) + "): build again; finished steps are cached")
 	}
+	if exit, ok := errors.AsType[*gateway.ExitError](err); ok {
+		return &image.StepError{Message: Reason(err), ExitCode: int(exit.ExitCode)}
+	}
 	return errors.New(Reason(err))
 }
 
@@ -135,4 +139,4 @@ func Reason(err error) string {
 }
 
 // prefixes are those that BuildKit's client and gRPC put before a cause.
-var prefixes = regexp.MustCompile(`^((failed to (solve|receive status)|error reading from server): |rpc error: code = \w+ desc = )*`)
+var prefixes = regexp.MustCompile(`^((failed to (solve|receive status|run Build function)|error reading from server): |rpc error: code = \w+ desc = )*`)

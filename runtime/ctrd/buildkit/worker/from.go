@@ -178,6 +178,11 @@ func credentials(ctx context.Context, sm *session.Manager, g session.Group, regi
 		registry = "registry-1.docker.io" // the name that clients know
 	}
 
+	// BuildKit ends a session that answers no health checks, such as dockerode's. A public image needs none.
+	if sm.Any(ctx, g, func(context.Context, string, session.Caller) error { return nil }) != nil {
+		return nil, ctx.Err()
+	}
+
 	_, user, secret, err := auth.CredentialsFunc(ctx, sm, g)(registry)
 	switch {
 	case err != nil:

@@ -26,6 +26,8 @@ import (
 	"github.com/moby/buildkit/worker"
 	"go.etcd.io/bbolt"
 	"google.golang.org/grpc"
+
+	"github.com/minictl/minictl/runtime/ctrd/buildkit/contexts"
 )
 
 // newServer assembles BuildKit's API as buildkitd does.
@@ -96,7 +98,7 @@ func newController(ctx context.Context, w *hostWorker) (*control.Controller, err
 		SessionManager:   sessions,
 		WorkerController: workers,
 		Frontends: map[string]frontend.Frontend{
-			"dockerfile.v0": forwarder.NewGatewayForwarder(workers.Infos(), dockerfile.Build),
+			"dockerfile.v0": forwarder.NewGatewayForwarder(workers.Infos(), contexts.Prepare(dockerfile.Build)),
 			"gateway.v0":    external,
 		},
 		ResolveCacheExporterFuncs: map[string]remotecache.ResolveCacheExporterFunc{

@@ -1,0 +1,202 @@
+// Package contexts makes an archive or a Git repository mean to a build what the same files mean in a folder.
+//
+// BuildKit's frontend takes some tar dialects for a Dockerfile, keeps an archive's owners, and applies .dockerignore only to
+// folders. So it is handed the finished files instead. The work is done by BuildKit, which may be on another machine.
+package contexts
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+
+	"github.com/moby/buildkit/client/llb"
+	"github.com/moby/buildkit/frontend/dockerui"
+	gateway "github.com/moby/buildkit/frontend/gateway/client"
+
+	"github.com/minictl/minictl/runtime/ctrd/buildkit/frontend"
+)
+
+// Options of the frontend. The first is also the name of an input.
+const (
+	keyContext    = dockerui.DefaultLocalNameContext
+	keyDockerfile = "filename"
+	keyElsewhere  = "dockerfilekey" // the client's folder with the Dockerfile, if that is not in the context
+)
+
+// Prepare returns a frontend that prepares the context, and then calls build.
+func Prepare(build gateway.BuildFunc) gateway.BuildFunc {
+	return func(ctx context.Context, c gateway.Client) (*gateway.Result, error) {
+		inputs, err := c.Inputs(ctx)
+		if err != nil {
+			return nil, err
+		}
+
+		p := &prepared{Client: c, opts: map[string]string{}, inputs: map[string]llb.State{}}
+		maps.Copy(p.opts, c.BuildOpts().Opts)
+		maps.Copy(p.inputs, inputs)
+
+		switch _, isGit, _ := dockerui.DetectGitContext(p.opts[keyContext], nil); {
+		case p.opts["contextsubdir"] != "": // none of docker's clients
+		case isGit:
+			err = p.fromGit(ctx)
+		case p.opts[keyContext] != "":
+			err = p.fromURL(ctx)
+		case len(inputs) == 0:
+			return p.buildFolder(ctx, build)
+		}
+		if err != nil {
+			return nil, err
+		}
+		return build(ctx, p)
+	}
+}
+
+// prepared is a build with other options and inputs.
+type prepared struct {
+	gateway.Client
+	opts   map[string]string
+	inputs map[string]llb.State
+}
+
+// BuildOpts implements gateway.Client.
+func (p *prepared) BuildOpts() gateway.BuildOpts {
+	o := p.Client.BuildOpts()
+	o.Opts = p.opts
+	return o
+}
+
+// Inputs implements gateway.Client.
+func (p *prepared) Inputs(context.Context) (map[string]llb.State, error) { return p.inputs, nil }
+
+func (p *prepared) dockerfile() string {
+	return cmp.Or(p.opts[keyDockerfile], dockerui.DefaultDockerfileName)
+}
+
+func (p *prepared) fromGit(ctx context.Context) error {
+	ui, err := dockerui.NewClient(p)
+	if err != nil {
+		return err
+	}
+	checkout, err := ui.MainContext(ctx)
+	if err != nil {
+		return err
+	}
+
+	all, err := p.load(ctx, *checkout)
+	if err != nil {
+		return err
+	}
+	return p.use(ctx, all, "!.git") // which is there only on request
+}
+
+// fromURL reads a download, or an upload, which has a URL in the session. A Dockerfile alone is left to the frontend.
+func (p *prepared) fromURL(ctx context.Context) error {
+	source, name, ok := dockerui.DetectHTTPContext(p.opts[keyContext])
+	if !ok {
+		return fmt.Errorf("the context %q is neither a Git repository nor an http(s) URL", p.opts[keyContext])
+	}
+
+	download, err := p.load(ctx, *source)
+	if err != nil || !download.hasArchive(ctx, name) {
+		return err
+	}
+
+	// docker's command lines know as few dialects as BuildKit, and send the others as the Dockerfile of an empty context.
+	all, err := p.unpack(ctx, download, name)
+	if err == nil && all.hasArchive(ctx, p.dockerfile()) {
+		all, err = p.unpack(ctx, all, p.dockerfile())
+	}
+	if err != nil {
+		return err
+	}
+	return p.use(ctx, all)
+}
+
+// buildFolder looks for an archive that buildx has sent as the Dockerfile only after a failure, to spare other builds the transfer.
+func (p *prepared) buildFolder(ctx context.Context, build gateway.BuildFunc) (*gateway.Result, error) {
+	res, failure := build(ctx, p.Client)
+	if failure == nil {
+		return res, nil
+	}
+
+	folder := cmp.Or(p.opts[keyElsewhere], dockerui.DefaultLocalNameDockerfile)
+	sent, err := p.load(ctx, llb.Local(folder, llb.SessionID(p.BuildOpts().SessionID), llb.SharedKeyHint(folder),
+		llb.FollowPaths([]string{p.dockerfile()}), llb.Differ(llb.DiffNone, false), dockerui.WithInternalName("load "+p.dockerfile())))
+	if err != nil || !sent.hasArchive(ctx, p.dockerfile()) {
+		return nil, failure
+	}
+
+	delete(p.opts, keyElsewhere)
+	all, err := p.unpack(ctx, sent, p.dockerfile())
+	if err == nil {
+		err = p.use(ctx, all)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return build(ctx, p)
+}
+
+// use makes the files that are not ignored the context. The Dockerfile is found even if it is ignored.
+func (p *prepared) use(ctx context.Context, all files, exceptions ...string) error {
+	patterns, err := all.ignored(ctx, p.dockerfile())
+	if err != nil {
+		return err
+	}
+
+	delete(p.opts, keyContext)
+	p.inputs[keyContext], p.inputs[dockerui.DefaultLocalNameDockerfile] = all.state, all.state
+	if len(patterns) > 0 {
+		rest := &llb.CopyInfo{CopyDirContentsOnly: true, ExcludePatterns: append(patterns, exceptions...)}
+		p.inputs[keyContext] = llb.Scratch().File(llb.Copy(all.state, "/", "/", rest), dockerui.WithInternalName("apply .dockerignore"))
+	}
+	return nil
+}
+
+// files is a tree in the builder.
+type files struct {
+	state llb.State
+	ref   gateway.Reference
+}
+
+func (p *prepared) load(ctx context.Context, state llb.State) (files, error) {
+	def, err := state.Marshal(ctx, llb.WithCaps(p.BuildOpts().Caps)) // as the frontend does: an upload can be read only once
+	if err != nil {
+		return files{}, err
+	}
+
+	res, err := p.Solve(ctx, gateway.SolveRequest{Definition: def.ToPB(), Evaluate: true})
+	if err != nil {
+		return files{}, fmt.Errorf("read the build context: %w", err)
+	}
+	ref, err := res.SingleRef()
+	return files{state, ref}, err
+}
+
+// unpack gives all files to root, as COPY promises. SDKs pack them with the user's ID.
+func (p *prepared) unpack(ctx context.Context, from files, archive string) (files, error) {
+	action := llb.Copy(from.state, archive, "/", &llb.CopyInfo{AttemptUnpack: true}, llb.WithUIDGID(0, 0))
+	return p.load(ctx, llb.Scratch().File(action, dockerui.WithInternalName("unpack build context")))
+}
+
+func (f files) hasArchive(ctx context.Context, name string) bool {
+	head, err := f.ref.ReadFile(ctx, gateway.ReadRequest{Filename: name, Range: &gateway.FileRange{Length: frontend.HeadSize}})
+	return err == nil && frontend.IsArchive(head)
+}
+
+// ignored returns the patterns of the Dockerfile's own ignore file, or else those of the context's.
+func (f files) ignored(ctx context.Context, dockerfile string) ([]string, error) {
+	for _, name := range []string{dockerfile + dockerui.DefaultDockerignoreName, dockerui.DefaultDockerignoreName} {
+		if _, err := f.ref.StatFile(ctx, gateway.StatRequest{Path: name}); err != nil {
+			continue // gRPC does not carry the kind of error
+		}
+
+		text, err := dockerui.ReadFile(ctx, f.ref, name)
+		if err != nil {
+			return nil, fmt.Errorf("read %s: %w", name, err)
+		}
+		return frontend.Ignored(name, text)
+	}
+	return nil, nil
+}
