@@ -129,7 +129,8 @@ func Merge(user *container.Config, img ocispec.ImageConfig) {
 	}
 }
 
-// mergeEnv keeps the image's variables that the user did not set, then the user's.
+// mergeEnv keeps the image's variables that the user did not set, then the user's. A bare NAME, which unsets a variable, stays
+// too, so that a container made from this one's configuration lacks it as well.
 func mergeEnv(img, user []string) []string {
 	set := make(map[string]bool, len(user))
 	for _, kv := range user {
@@ -143,14 +144,7 @@ func mergeEnv(img, user []string) []string {
 			out = append(out, kv)
 		}
 	}
-
-	for _, kv := range user {
-		// A bare NAME means: unset what the image set.
-		if strings.Contains(kv, "=") {
-			out = append(out, kv)
-		}
-	}
-	return out
+	return append(out, user...)
 }
 
 // Text returns the STATUS column of docker ps.

@@ -38,7 +38,7 @@ func TestMerge(t *testing.T) {
 
 	user := mobycontainer.Config{Env: []string{"A=user", "B"}, Labels: map[string]string{"l": "user"}, User: "me"}
 	Merge(&user, img)
-	if want := []string{"PATH=/bin", "A=user"}; !slices.Equal(user.Env, want) {
+	if want := []string{"PATH=/bin", "A=user", "B"}; !slices.Equal(user.Env, want) {
 		t.Errorf("environment %q, want %q", user.Env, want)
 	}
 	if user.Labels["l"] != "user" || user.Labels["m"] != "image" || user.User != "me" || user.WorkingDir != "/srv" || user.StopSignal != "SIGQUIT" || len(user.ExposedPorts) != 1 {

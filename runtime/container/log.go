@@ -128,8 +128,9 @@ func logAttrs(s *Spec, o map[string]string) (map[string]string, error) {
 	attrs := map[string]string{}
 	env := map[string]string{}
 	for _, kv := range s.Config.Env {
-		k, v, _ := strings.Cut(kv, "=")
-		env[k] = v
+		if k, v, set := strings.Cut(kv, "="); set {
+			env[k] = v
+		}
 	}
 
 	for _, from := range []struct {

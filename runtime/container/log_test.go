@@ -45,7 +45,7 @@ func TestNewLog(t *testing.T) {
 	} {
 		s := &Spec{
 			ID: strings.Repeat("c", 64), Name: "web", Image: "busybox", ImageID: "sha256:0123456789abcdef",
-			Config:     &mobycontainer.Config{Env: []string{"E=x=y", "F"}, Cmd: []string{"sh", "-c"}, Labels: map[string]string{"a": "1", "ab": "2", "b": "3"}},
+			Config:     &mobycontainer.Config{Env: []string{"E=x=y", "F=", "FUNSET"}, Cmd: []string{"sh", "-c"}, Labels: map[string]string{"a": "1", "ab": "2", "b": "3"}},
 			HostConfig: &mobycontainer.HostConfig{LogConfig: mobycontainer.LogConfig{Type: c.driver, Config: c.opts}},
 		}
 		got, err := NewLog(s)

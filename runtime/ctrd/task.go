@@ -238,15 +238,22 @@ func (t *Task) Resize(ctx context.Context, h, w uint32) error {
 	return t.task.Resize(t.rt.ctx(ctx), w, h)
 }
 
+// exitNotice bounds the wait for the news of an exit.
+const exitNotice = 5 * time.Second
+
 // Pause freezes all processes of the container.
 func (t *Task) Pause(ctx context.Context) error {
 	err := t.task.Pause(t.rt.ctx(ctx))
 	if err == nil {
 		return nil
 	}
-	// The shim returns an unclassified error for a process that has just exited.
-	if s, serr := t.Status(ctx); serr == nil && s == string(containerd.Stopped) || errdefs.IsNotFound(serr) {
+
+	// The shim returns an unclassified error for a process that has just exited, and may learn of the exit later than runc.
+	select {
+	case <-t.exit.done:
 		return fmt.Errorf("container is not running: %w", errdefs.ErrFailedPrecondition)
+	case <-time.After(exitNotice):
+	case <-ctx.Done():
 	}
 	return err
 }

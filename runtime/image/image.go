@@ -13,6 +13,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
+	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
@@ -20,6 +21,10 @@ import (
 type Image struct {
 	// ID is the digest of the image's configuration, such as sha256:1f2e…: the same on every host.
 	ID string
+	// Parent is the ID of the image that this one was committed from, if that is on this host.
+	Parent string
+	// Base is the digest of that image's manifest, wherever it is.
+	Base digest.Digest
 	// RepoTags are its names as docker shows them (busybox:latest), sorted; none for a dangling image.
 	RepoTags []string
 	// RepoDigests name it by the digest a registry knows it by (busybox@sha256:…), sorted; none if it was never pulled.

@@ -45,7 +45,11 @@ func (s *Store) CommitLayer(ctx context.Context, imageID string, o CommitOptions
 	}
 	defer release()
 
-	m, c, err := s.parent(ctx, imageID)
+	parent, err := s.Resolve(ctx, imageID)
+	if err != nil {
+		return "", fmt.Errorf("commit: %w", err)
+	}
+	m, c, err := s.parent(ctx, parent.Target())
 	if err != nil {
 		return "", fmt.Errorf("commit: %w", err)
 	}
@@ -60,7 +64,7 @@ func (s *Store) CommitLayer(ctx context.Context, imageID string, o CommitOptions
 	c.RootFS.DiffIDs = append(slices.Clone(c.RootFS.DiffIDs), diffID)
 	c.History = append(slices.Clone(c.History),
 		ocispec.History{Created: &now, CreatedBy: o.CreatedBy, Author: o.Author, Comment: o.Comment})
-	newID, err := s.createImage(ctx, name, append(m.Layers, layer), c)
+	newID, err := s.createImage(ctx, name, parent.Target().Digest, append(m.Layers, layer), c)
 	if err != nil {
 		return "", fmt.Errorf("commit: %w", err)
 	}
@@ -68,13 +72,9 @@ func (s *Store) CommitLayer(ctx context.Context, imageID string, o CommitOptions
 }
 
 // parent reads an image's manifest and configuration, docker's additions included.
-func (s *Store) parent(ctx context.Context, imageID string) (m ocispec.Manifest, c dockerspec.DockerOCIImage, err error) {
-	img, err := s.Resolve(ctx, imageID)
-	if err != nil {
-		return m, c, err
-	}
+func (s *Store) parent(ctx context.Context, target ocispec.Descriptor) (m ocispec.Manifest, c dockerspec.DockerOCIImage, err error) {
 	cs := s.client.ContentStore()
-	if err := readJSON(ctx, cs, img.Target(), &m); err != nil {
+	if err := readJSON(ctx, cs, target, &m); err != nil {
 		return m, c, fmt.Errorf("read manifest: %w", err)
 	}
 	if err := readJSON(ctx, cs, m.Config, &c); err != nil {
@@ -84,7 +84,9 @@ func (s *Store) parent(ctx context.Context, imageID string) (m ocispec.Manifest,
 }
 
 // createImage writes the configuration and manifest, unpacks the new layers and names the image.
-func (s *Store) createImage(ctx context.Context, name string, layers []ocispec.Descriptor, c dockerspec.DockerOCIImage) (string, error) {
+func (s *Store) createImage(
+	ctx context.Context, name string, base digest.Digest, layers []ocispec.Descriptor, c dockerspec.DockerOCIImage,
+) (string, error) {
 	config, err := s.writeJSON(ctx, ocispec.MediaTypeImageConfig, c)
 	if err != nil {
 		return "", err
@@ -96,6 +98,7 @@ func (s *Store) createImage(ctx context.Context, name string, layers []ocispec.D
 
 	m, err := s.writeJSON(ctx, ocispec.MediaTypeImageManifest, ocispec.Manifest{
 		Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: ocispec.MediaTypeImageManifest, Config: config, Layers: layers,
+		Annotations: map[string]string{ocispec.AnnotationBaseImageDigest: base.String()},
 	})
 	if err != nil {
 		return "", err

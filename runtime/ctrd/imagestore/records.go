@@ -82,6 +82,13 @@ func (s *Store) records(ctx context.Context) ([]record, map[string]image.Image, 
 		}
 		byID[img.ID] = named(img, rec)
 	}
+
+	for id, img := range byID {
+		if base := byTarget[img.Base]; base.ID != id {
+			img.Parent = base.ID
+			byID[id] = img
+		}
+	}
 	return out, byID, nil
 }
 
@@ -145,6 +152,7 @@ func (s *Store) describe(ctx context.Context, target ocispec.Descriptor) (image.
 	c.Config = d.Config.ImageConfig
 	img := image.Image{
 		ID:      m.Config.Digest.String(),
+		Base:    digest.Digest(m.Annotations[ocispec.AnnotationBaseImageDigest]),
 		Config:  c,
 		Docker:  d.Config.DockerOCIImageConfigExt,
 		Target:  target,

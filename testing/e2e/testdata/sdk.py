@@ -1,9 +1,11 @@
 """What programs do with Docker's SDK for Python, at the daemon that DOCKER_HOST names. Each step says what it saw."""
 
 import io
+import pathlib
 import socket
 import sys
 import tarfile
+import tempfile
 import threading
 import time
 import urllib.request
@@ -35,15 +37,6 @@ def refused(what, kind, text, call):
             raise AssertionError(f"{what}: {e}, want {text!r}") from e
         return
     raise AssertionError(f"{what}: no error")
-
-
-def check_exec(what, call, want):
-    """A check with a few tries: the SDK drops output that comes in one piece with the answer's header, from any daemon."""
-    for _ in range(20):
-        got = call()
-        if got == want:
-            return
-    check(what, got, want)
 
 
 def system(client):
@@ -121,11 +114,11 @@ def life(client):
 
 def exec_streams(client):
     c = client.containers.run("busybox", "sleep 600", name="talk", detach=True)
-    check_exec("exec", lambda: tuple(c.exec_run(["sh", "-c", "echo out; echo err >&2; exit 3"], demux=True)), (3, (b"out\n", b"err\n")))
-    check_exec("exec as somebody", lambda: c.exec_run("id -u", user="9").output, b"9\n")
-    check_exec("exec's environment", lambda: c.exec_run(["sh", "-c", "echo $A; pwd"], environment={"A": "x"}, workdir="/tmp").output, b"x\n/tmp\n")
-    check_exec("exec, streamed", lambda: b"".join(c.exec_run("seq 1 1000", stream=True).output), "".join(f"{i}\n" for i in range(1, 1001)).encode())
-    check_exec("exec with a terminal", lambda: c.exec_run("tty", tty=True).output[:9], b"/dev/pts/")
+    check("exec", tuple(c.exec_run(["sh", "-c", "echo out; echo err >&2; exit 3"], demux=True)), (3, (b"out\n", b"err\n")))
+    check("exec as somebody", c.exec_run("id -u", user="9").output, b"9\n")
+    check("exec's environment", c.exec_run(["sh", "-c", "echo $A; pwd"], environment={"A": "x"}, workdir="/tmp").output, b"x\n/tmp\n")
+    check("exec, streamed", b"".join(c.exec_run("seq 1 1000", stream=True).output), "".join(f"{i}\n" for i in range(1, 1001)).encode())
+    check("exec with a terminal", c.exec_run("tty", tty=True).output[:9], b"/dev/pts/")
     _, sock = c.exec_run("cat", stdin=True, socket=True)
     raw = getattr(sock, "_sock", sock)
     raw.sendall(b"in and out\n")
@@ -154,6 +147,7 @@ def attach(client):
         got += chunk
     check("attach", got, b"\x01\0\0\0\0\0\0\x03hi\n")
     check("the end of stdin ends it", c.wait()["StatusCode"], 0)
+    check("the output that is there already", {c.attach(logs=True) for _ in range(50)}, {b"hi\n"})
     c.remove()
 
 
@@ -232,6 +226,45 @@ def images(client):
     check("prune", client.images.prune()["SpaceReclaimed"], 0)
 
 
+def commit(client):
+    base = client.containers.create("busybox", "env", environment=["GONE=1"])
+    first = base.commit()
+    c = client.containers.run(first.id, environment=["GONE"], detach=True)
+    c.wait()
+    check("an unset variable", (b"GONE" in c.logs(), "GONE" in c.attrs["Config"]["Env"]), (False, True))
+    second = c.commit()
+    check("it is in no image", [v for v in second.attrs["Config"]["Env"] or [] if v.startswith("GONE")], [])
+    check("parent", second.attrs["Parent"], first.id)
+    check("parent in the list", [i["Id"] for i in client.api.images() if i["ParentId"] == first.id], [second.id])
+    c.remove()
+    base.remove()
+    client.images.remove(first.id)
+    check("a parent that is gone", client.images.get(second.id).attrs["Parent"], "")
+    client.images.remove(second.id)
+
+
+def commit_while_exiting(client):
+    c = client.containers.create("busybox", "true", network_mode="none")
+    for _ in range(5):
+        c.start()
+        client.images.remove(c.commit().id)
+        c.wait()
+    c.remove()
+
+
+def build(client):
+    with tempfile.TemporaryDirectory() as name:
+        top = pathlib.Path(name)
+        (top / "context").mkdir()
+        (top / "context/a").write_text("a")
+        (top / "Outside").write_text("FROM busybox\nCOPY . /src\n")
+        img, _ = client.images.build(path=str(top / "context"), dockerfile=str(top / "Outside"))
+    check("the context", client.containers.run(img.id, "ls -A /src", remove=True), b"a\n")
+    client.images.remove(img.id)
+    *_, last = client.api.build(fileobj=io.BytesIO(b"FROM busybox\nRUN exit 3"), decode=True)
+    check("a step's exit code", last["errorDetail"]["code"], 3)
+
+
 def events(client):
     seen, ready = [], threading.Event()
     stream = client.events(decode=True, filters={"type": "container", "event": ["create", "destroy"]})
@@ -305,9 +338,9 @@ def services(client):
 
 
 def main(wanted):
-    steps = (system, run, life, exec_streams, attach, files, networks, volumes, images, events)
-    if wanted == ["services"]:
-        steps = (services,)
+    steps = (system, run, life, exec_streams, attach, files, networks, volumes, images, commit, commit_while_exiting, events)
+    if wanted:
+        steps = [globals()[name] for name in wanted]
     client = docker.from_env(timeout=120)
     before = {i.id for i in client.images.list()}
     for step in steps:

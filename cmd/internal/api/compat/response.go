@@ -140,8 +140,8 @@ type Image struct {
 }
 
 // Image adds the legacy fields that v has to an image's inspect response.
-func (v Version) Image(info image.InspectResponse) (Image, error) {
-	out := Image{InspectResponse: info, Comment: info.Comment, Author: info.Author, GraphDriver: graphDriver{Name: "overlayfs"}}
+func (v Version) Image(info image.InspectResponse, parent string) (Image, error) {
+	out := Image{InspectResponse: info, Parent: parent, Comment: info.Comment, Author: info.Author, GraphDriver: graphDriver{Name: "overlayfs"}}
 	if !v.Since(44) {
 		out.VirtualSize = info.Size
 		out.Created = cmp.Or(info.Created, time.Time{}.Format(time.RFC3339Nano))

@@ -95,7 +95,7 @@ type ImageBackend interface {
 	ImageShares(ctx context.Context) (map[string]int64, error)
 	// LayersSize returns the disk usage of all images, in bytes.
 	LayersSize(ctx context.Context) (int64, error)
-	ImageInspect(ctx context.Context, ref string) (image.InspectResponse, error)
+	ImageWithParent(ctx context.Context, ref string) (info image.InspectResponse, parent string, err error)
 	ImageHistory(ctx context.Context, ref string) ([]image.HistoryResponseItem, error)
 	// ImagePull, ImageLoad and ImageImport write progress as they go; the API turns it into NDJSON.
 	ImagePull(ctx context.Context, ref, platform, registryAuth string, p api.Progress) error

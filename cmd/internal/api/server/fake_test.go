@@ -169,8 +169,9 @@ func (f *fakeImage) ImageShares(context.Context) (map[string]int64, error) {
 	return map[string]int64{"sha256:00": 5}, nil
 }
 func (f *fakeImage) LayersSize(context.Context) (int64, error) { return 7, nil }
-func (f *fakeImage) ImageInspect(_ context.Context, ref string) (image.InspectResponse, error) {
-	return f.inspect(ref)
+func (f *fakeImage) ImageWithParent(_ context.Context, ref string) (image.InspectResponse, string, error) {
+	info, err := f.inspect(ref)
+	return info, "", err
 }
 func (f *fakeImage) ImagePull(ctx context.Context, ref, platform, auth string, p api.Progress) error {
 	return f.pull(ctx, ref, platform, auth, p)

@@ -137,7 +137,7 @@ func (s *server) imageInspect(w http.ResponseWriter, c *call) error {
 		return err
 	}
 
-	info, err := s.Image.ImageInspect(c.Context(), c.name)
+	info, parent, err := s.Image.ImageWithParent(c.Context(), c.name)
 	if err != nil {
 		return err
 	}
@@ -146,7 +146,7 @@ func (s *server) imageInspect(w http.ResponseWriter, c *call) error {
 	}
 
 	info.RepoTags, info.RepoDigests = orEmpty(info.RepoTags), orEmpty(info.RepoDigests)
-	out, err := c.version.Image(info)
+	out, err := c.version.Image(info, parent)
 	if err != nil {
 		return err
 	}
@@ -218,7 +218,7 @@ func (s *server) checkPlatform(c *call, key, ref string) error {
 		return apierror.Invalid("invalid platform %s: %v", input.Quote(text), err)
 	}
 
-	info, err := s.Image.ImageInspect(c.Context(), ref)
+	info, _, err := s.Image.ImageWithParent(c.Context(), ref)
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/containerd/errdefs"
 	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
 	mobycontainer "github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/events"
@@ -19,6 +20,7 @@ import (
 	"github.com/minictl/minictl/runtime/ctrd"
 	"github.com/minictl/minictl/runtime/ctrd/imagestore"
 	"github.com/minictl/minictl/runtime/image"
+	"github.com/minictl/minictl/runtime/oci"
 )
 
 // ContainerChanges lists a container's changes to its image's files, without the mount points that every start creates.
@@ -98,7 +100,11 @@ func freeze(ctx context.Context, c *inventory.Container) (resume func(), err err
 	if task == nil {
 		return func() {}, nil
 	}
-	if err := task.Pause(ctx); err != nil {
+
+	switch err := task.Pause(ctx); {
+	case errdefs.IsFailedPrecondition(err): // the exit waits for our lock
+		return func() {}, nil
+	case err != nil:
 		return nil, fmt.Errorf("pause container %s: %w", c.ID[:12], err)
 	}
 	return func() { _ = task.Resume(context.WithoutCancel(ctx)) }, nil
@@ -132,7 +138,7 @@ func commitConfig(own, given *mobycontainer.Config, changes []string) (dockerspe
 func imageConfig(c *mobycontainer.Config) dockerspec.DockerOCIImageConfig {
 	out := dockerspec.DockerOCIImageConfig{
 		ImageConfig: ocispec.ImageConfig{
-			User: c.User, Env: slices.Clone(c.Env), Entrypoint: slices.Clone(c.Entrypoint), Cmd: slices.Clone(c.Cmd), Volumes: map[string]struct{}{},
+			User: c.User, Env: oci.SetEnv(nil, c.Env), Entrypoint: slices.Clone(c.Entrypoint), Cmd: slices.Clone(c.Cmd), Volumes: map[string]struct{}{},
 			WorkingDir: c.WorkingDir, Labels: withoutTaskLabels(c.Labels), StopSignal: c.StopSignal, ExposedPorts: map[string]struct{}{},
 		},
 		DockerOCIImageConfigExt: dockerspec.DockerOCIImageConfigExt{Healthcheck: c.Healthcheck, OnBuild: c.OnBuild, Shell: c.Shell},

@@ -13,9 +13,15 @@ import (
 
 // ImageInspect returns the details of an image.
 func (i *Images) ImageInspect(ctx context.Context, ref string) (mobyimage.InspectResponse, error) {
+	r, _, err := i.ImageWithParent(ctx, ref)
+	return r, err
+}
+
+// ImageWithParent adds the ID of the image's parent, for which docker's newest type has no field.
+func (i *Images) ImageWithParent(ctx context.Context, ref string) (_ mobyimage.InspectResponse, parent string, _ error) {
 	img, err := i.cfg.Store.Image(ctx, ref)
 	if err != nil {
-		return mobyimage.InspectResponse{}, err
+		return mobyimage.InspectResponse{}, "", err
 	}
 
 	r := mobyimage.InspectResponse{
@@ -44,7 +50,7 @@ func (i *Images) ImageInspect(ctx context.Context, ref string) (mobyimage.Inspec
 	for _, d := range img.Config.RootFS.DiffIDs {
 		r.RootFS.Layers = append(r.RootFS.Layers, d.String())
 	}
-	return r, nil
+	return r, img.Parent, nil
 }
 
 // ImageHistory lists an image's build steps, newest first. Steps without a layer have size 0.

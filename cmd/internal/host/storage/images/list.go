@@ -48,7 +48,7 @@ func (i *Images) ImageList(ctx context.Context, _ bool, f filters.Set) ([]mobyim
 
 		users := i.cfg.Users(img.ID)
 		out = append(out, mobyimage.Summary{
-			ID: img.ID, RepoTags: tags, RepoDigests: digests, Created: img.Created.Unix(), Size: img.Size,
+			ID: img.ID, ParentID: img.Parent, RepoTags: tags, RepoDigests: digests, Created: img.Created.Unix(), Size: img.Size,
 			Labels: img.Config.Config.Labels, Containers: int64(len(users)), SharedSize: -1, Manifests: manifests(img, users),
 		})
 	}
