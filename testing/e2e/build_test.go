@@ -1,19 +1,17 @@
 package e2e
 
 import (
-	"context"
 	"encoding/json"
 	"io"
-	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/moby/buildkit/session"
-	"github.com/moby/buildkit/session/secrets/secretsprovider"
 	"github.com/moby/moby/client"
+	"golang.org/x/net/http2"
 
 	"github.com/minictl/minictl/testing/lab"
 	"github.com/minictl/minictl/testing/sshd"
@@ -251,12 +249,12 @@ func buildsArchives(t *testing.T, l *lab.Lab, h *lab.Host) {
 	}
 
 	pax := sh(h, tar+"-H pax"+files+" | tee pax.tar")
-	h.Start("busybox", "httpd", "-f", "-p", "127.0.0.1:8082", "-h", dir)
-	awaitPorts(t, l, h, "8082")
+	h.Start("busybox", "httpd", "-f", "-p", "127.0.0.1:8083", "-h", dir)
+	awaitPorts(t, l, h, "8083")
 
 	for _, b := range []builder{own, dockerBuilder(t, h, "DOCKER_BUILDKIT=0", "build"), dockerBuilder(t, h, "DOCKER_BUILDKIT=1", "buildx", "build")} {
 		b.must(pax, "-")
-		b.must("", "http://127.0.0.1:8082/pax.tar")
+		b.must("", "http://127.0.0.1:8083/pax.tar")
 	}
 	own.fails("read the build context: .*unexpected EOF", pax[:1600], "-")
 }
@@ -269,19 +267,21 @@ func buildsUploadWithSession(t *testing.T, h *lab.Host) {
 	}
 	defer c.Close()
 
-	s, err := session.NewSession(t.Context(), "")
+	session, err := c.DialHijack(t.Context(), "/session", "h2c", map[string][]string{"X-Docker-Expose-Session-Uuid": {"s1"}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer s.Close()
+	defer session.Close()
 
-	s.Allow(secretsprovider.FromMap(map[string][]byte{"token": []byte("kept")}))
-	go s.Run(t.Context(), func(ctx context.Context, proto string, meta map[string][]string) (net.Conn, error) {
-		return c.DialHijack(ctx, "/session", proto, meta)
+	secret := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/grpc")
+		_, _ = io.WriteString(w, "\x00\x00\x00\x00\x06"+"\x0a\x04kept") // gRPC's frame, and a message with one field
+		w.Header().Set(http.TrailerPrefix+"Grpc-Status", "0")
 	})
+	go new(http2.Server).ServeConn(session, &http2.ServeConnOpts{Handler: secret}) //nolint:staticcheck // net/http serves only listeners
 
 	dir := folder(t, map[string]string{"Dockerfile": "FROM busybox\nCOPY . /\nRUN --mount=type=secret,id=token grep kept /run/secrets/token\n"})
-	res, err := c.ImageBuild(t.Context(), strings.NewReader(sh(h, "tar -cC "+dir+" .")), client.ImageBuildOptions{Version: "2", SessionID: s.ID()})
+	res, err := c.ImageBuild(t.Context(), strings.NewReader(sh(h, "tar -cC "+dir+" .")), client.ImageBuildOptions{Version: "2", SessionID: "s1"})
 	if err != nil {
 		t.Fatal(err)
 	}
