@@ -71,7 +71,7 @@ func (e *Engine) stoppedByUser(c *inventory.Container) {
 	if e.halting.Load() {
 		c.Edit(func(s *state.Status) { s.Interrupted = true })
 		e.cfg.Background.Go(c.Checkpoint) // the signal must not wait for a data root that hangs
-	} else {
+	} else if _, err := c.TaskToSignal(); err == nil { // else it runs on
 		c.Update(func(s *state.Status) { s.ManuallyStopped = true })
 	}
 }
