@@ -290,7 +290,7 @@ func Exec(s *container.Spec, in ExecInput) (*specs.Process, error) {
 
 	return &specs.Process{
 		Terminal: in.TTY, User: user, Args: in.Args, Cwd: cwd, Rlimits: limits,
-		Env:             Env(&c, in.Home, SetEnv(slices.Clone(c.Env), in.Env)),
+		Env:             Env(&c, in.Home, slices.Concat(c.Env, in.Env)),
 		Capabilities:    &specs.LinuxCapabilities{Bounding: caps, Effective: caps, Permitted: caps},
 		OOMScoreAdj:     &s.HostConfig.OomScoreAdj,
 		NoNewPrivileges: sec.NoNewPrivileges,
