@@ -21,7 +21,7 @@ import (
 type Image struct {
 	// ID is the digest of the image's configuration, such as sha256:1f2e…: the same on every host.
 	ID string
-	// Parent is the ID of the image that this one was committed from, if that is on this host.
+	// Parent is the ID of the image that this one's manifest names as its base, if that is on this host.
 	Parent string
 	// Base is the digest of that image's manifest, wherever it is.
 	Base digest.Digest

@@ -219,6 +219,9 @@ func buildsFromAnywhere(t *testing.T, l *lab.Lab, b builder) {
 		wantMatch(t, where, h.MustMinictl("run", "--rm", id, "sh", "-c", "cat /a*"), "^packed$")
 	}
 
+	local := folder(t, map[string]string{"Mine": "FROM busybox\nCOPY a* /\nRUN test ! -e /a -a -e /a.key\n", "Mine.dockerignore": "a"})
+	b.must("", "-f", local+"/Mine", "http://127.0.0.1:8081/context.tgz")
+
 	b.must("FROM busybox\nENTRYPOINT [\"sh\", \"-c\", \"exit 42\"]\n", "-t", "frontend", "-")
 	b.fails("exit code: 42", "# syntax=frontend\n", "-")
 

@@ -224,8 +224,15 @@ func TestExternalBuilder(t *testing.T) {
 	b.must("", "-t", "app:1", folder(t, map[string]string{"Dockerfile": "FROM busybox\nCOPY a /\nRUN cat /a /a >/b\n", "a": "far"}))
 	wantMatch(t, "the image", h.MustMinictl("run", "--rm", "app:1", "cat", "/b"), "^farfar$")
 
-	_, tar := packable(t)
-	b.must(sh(h, tar+"-H pax ."), "-f", "Dockerfile", "-")
+	served, tar := packable(t)
+	b.must(sh(h, tar+"-H pax Dockerfile .dockerignore *.key | tee pax.tar"), "-f", "Dockerfile", "-")
+	h.Start("busybox", "httpd", "-f", "-p", "127.0.0.1:8083", "-h", served)
+	awaitPorts(t, l, h, "8083")
+	b.must("", "-f", "Dockerfile", "http://127.0.0.1:8083/pax.tar")
+	b.must("", folder(t, map[string]string{
+		"Dockerfile": "FROM busybox\nCOPY . /src\nRUN test \"$(ls /src)\" = dist\n", "dist": "", "secret": "",
+		".dockerignore": "Dockerfile*\ndist", "Dockerfile.dockerignore": "Dockerfile*\nsecret",
+	}))
 	b.must("FROM busybox AS httpd\nRUN touch /stage\nFROM httpd\nRUN test -e /stage\n", "-") // not the image of that name
 	b.fails("rename the stage", "FROM busybox AS busybox\n", "-")
 	sdk(t, h, "build")

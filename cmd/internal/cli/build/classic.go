@@ -2,10 +2,12 @@ package build
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -43,7 +45,7 @@ func (o *options) buildClassic(ctx context.Context, cl *client.Client, c *consol
 		return "", err
 	}
 
-	in, dockerfile, done, err := buildContext(c, where, o)
+	in, dockerfile, done, err := buildContext(ctx, c, where, o)
 	defer done()
 	if err != nil {
 		return "", err
@@ -127,7 +129,7 @@ func (o *options) request(c *console.Console) (client.ImageBuildOptions, error) 
 
 // buildContext returns the context to upload, from a directory, an archive or a git repository. The caller must call
 // done to remove temporary files, even after an error.
-func buildContext(c *console.Console, where string, o *options) (in io.ReadCloser, dockerfile string, done func(), err error) {
+func buildContext(ctx context.Context, c *console.Console, where string, o *options) (in io.ReadCloser, dockerfile string, done func(), err error) {
 	done = func() {}
 	kind, err := dockerbuild.DetectContextType(where)
 	if err != nil {
@@ -137,13 +139,13 @@ func buildContext(c *console.Console, where string, o *options) (in io.ReadClose
 	dir := where
 	switch kind {
 	case dockerbuild.ContextTypeStdin:
-		stdin := bufio.NewReader(c.In)
-		in, dockerfile = io.NopCloser(stdin), o.file
-		if head, _ := stdin.Peek(frontend.HeadSize); !frontend.IsArchive(head) {
-			in, dockerfile, err = dockerbuild.GetContextFromReader(in, o.file)
-		}
+		in, dockerfile, err = fromStream(c.In, o.file)
 	case dockerbuild.ContextTypeRemote:
-		in, dockerfile, err = dockerbuild.GetContextFromURL(c.Err, where, o.file)
+		var body io.ReadCloser
+		if body, err = download(ctx, where); err == nil {
+			done = func() { _ = body.Close() }
+			in, dockerfile, err = fromStream(body, o.file)
+		}
 	case dockerbuild.ContextTypeGit:
 		if dir, dockerfile, err = dockerbuild.GetContextFromGitURL(where, o.file); err == nil {
 			done = func() { _ = os.RemoveAll(dir) }
@@ -182,15 +184,43 @@ func buildContext(c *console.Console, where string, o *options) (in io.ReadClose
 	return in, filepath.ToSlash(dockerfile), done, err
 }
 
-// pack archives a directory, honouring its .dockerignore.
+// fromStream passes an archive on as it is, and packs a Dockerfile. docker's own function takes some archives for the latter.
+func fromStream(r io.Reader, file string) (in io.ReadCloser, dockerfile string, err error) {
+	stream := bufio.NewReader(r)
+	if head, _ := stream.Peek(frontend.HeadSize); frontend.IsArchive(head) {
+		return io.NopCloser(stream), file, nil
+	}
+	return dockerbuild.GetContextFromReader(io.NopCloser(stream), file)
+}
+
+func download(ctx context.Context, url string) (io.ReadCloser, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	if resp.StatusCode >= http.StatusBadRequest {
+		_ = resp.Body.Close()
+		return nil, fmt.Errorf("download %s: %s", req.URL.Redacted(), resp.Status)
+	}
+	return resp.Body, nil
+}
+
+// pack archives a directory without the files that are ignored, but with the Dockerfile and the lists, which the daemon needs.
 func pack(dir, dockerfile string, fromStdin bool) (io.ReadCloser, error) {
-	excludes, err := ignored(filepath.Join(dir, ".dockerignore"))
+	own := cmp.Or(dockerfile, "Dockerfile") + ".dockerignore"
+	excludes, err := ignored(filepath.Join(dir, own), filepath.Join(dir, ".dockerignore"))
 	if err != nil {
 		return nil, err
 	}
 	if err := dockerbuild.ValidateContextDirectory(dir, excludes); err != nil {
 		return nil, fmt.Errorf("checking context: %w", err)
 	}
+
+	excludes = dockerbuild.TrimBuildFilesFromExcludes(excludes, own, fromStdin)
 	return archive.TarWithOptions(dir, &archive.TarOptions{
 		ExcludePatterns: dockerbuild.TrimBuildFilesFromExcludes(excludes, dockerfile, fromStdin), ChownOpts: &archive.ChownOpts{},
 	})

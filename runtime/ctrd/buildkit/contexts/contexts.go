@@ -120,9 +120,7 @@ func (p *prepared) buildFolder(ctx context.Context, build gateway.BuildFunc) (*g
 		return res, nil
 	}
 
-	folder := cmp.Or(p.opts[keyElsewhere], dockerui.DefaultLocalNameDockerfile)
-	sent, err := p.load(ctx, llb.Local(folder, llb.SessionID(p.BuildOpts().SessionID), llb.SharedKeyHint(folder),
-		llb.FollowPaths([]string{p.dockerfile()}), llb.Differ(llb.DiffNone, false), dockerui.WithInternalName("load "+p.dockerfile())))
+	sent, err := p.besideDockerfile(ctx, p.dockerfile())
 	if err != nil || !sent.hasArchive(ctx, p.dockerfile()) {
 		return nil, failure
 	}
@@ -138,9 +136,16 @@ func (p *prepared) buildFolder(ctx context.Context, build gateway.BuildFunc) (*g
 	return build(ctx, p)
 }
 
+// besideDockerfile fetches a file from the client's folder with the Dockerfile.
+func (p *prepared) besideDockerfile(ctx context.Context, name string) (files, error) {
+	folder := cmp.Or(p.opts[keyElsewhere], dockerui.DefaultLocalNameDockerfile)
+	return p.load(ctx, llb.Local(folder, llb.SessionID(p.BuildOpts().SessionID), llb.SharedKeyHint(folder),
+		llb.FollowPaths([]string{name}), llb.Differ(llb.DiffNone, false), dockerui.WithInternalName("load "+name)))
+}
+
 // use makes the files that are not ignored the context. The Dockerfile is found even if it is ignored.
 func (p *prepared) use(ctx context.Context, all files, exceptions ...string) error {
-	patterns, err := all.ignored(ctx, p.dockerfile())
+	patterns, err := p.ignored(ctx, all)
 	if err != nil {
 		return err
 	}
@@ -186,17 +191,27 @@ func (f files) hasArchive(ctx context.Context, name string) bool {
 }
 
 // ignored returns the patterns of the Dockerfile's own ignore file, or else those of the context's.
-func (f files) ignored(ctx context.Context, dockerfile string) ([]string, error) {
-	for _, name := range []string{dockerfile + dockerui.DefaultDockerignoreName, dockerui.DefaultDockerignoreName} {
-		if _, err := f.ref.StatFile(ctx, gateway.StatRequest{Path: name}); err != nil {
-			continue // gRPC does not carry the kind of error
+func (p *prepared) ignored(ctx context.Context, all files) (_ []string, err error) {
+	in, name := all, p.dockerfile()+dockerui.DefaultDockerignoreName
+	if p.opts[keyElsewhere] != "" {
+		if in, err = p.besideDockerfile(ctx, name); err != nil {
+			return nil, err
 		}
-
-		text, err := dockerui.ReadFile(ctx, f.ref, name)
-		if err != nil {
-			return nil, fmt.Errorf("read %s: %w", name, err)
-		}
-		return frontend.Ignored(name, text)
 	}
-	return nil, nil
+	if !in.has(ctx, name) {
+		if in, name = all, dockerui.DefaultDockerignoreName; !in.has(ctx, name) {
+			return nil, nil
+		}
+	}
+
+	text, err := dockerui.ReadFile(ctx, in.ref, name)
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", name, err)
+	}
+	return frontend.Ignored(name, text)
+}
+
+func (f files) has(ctx context.Context, name string) bool {
+	_, err := f.ref.StatFile(ctx, gateway.StatRequest{Path: name})
+	return err == nil // gRPC does not carry the kind of error
 }
