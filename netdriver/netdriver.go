@@ -42,6 +42,14 @@ type Subnet struct {
 	// Pool and Space are an IPAM plugin's pool ID and address space. They are empty with the built-in allocator.
 	Pool  string `json:"pool,omitempty"`
 	Space string `json:"space,omitempty"`
+	// PluginGateway is the gateway as that plugin wrote it. It may be a mere sign for its network driver: Calico's is 0.0.0.0/0.
+	PluginGateway netip.Prefix `json:"pluginGateway,omitzero"`
+}
+
+// Overlaps reports whether the subnet claims a part of p. A pool of all addresses claims none: it is a plugin's way to name no
+// subnet.
+func (s Subnet) Overlaps(p netip.Prefix) bool {
+	return s.Prefix.Bits() > 0 && p.Bits() > 0 && s.Prefix.Overlaps(p)
 }
 
 // Network is the desired state of a network. Options holds docker's driver options, of which a driver ignores those
@@ -95,6 +103,7 @@ type Endpoint struct {
 	Routes     []Route           // additional routes through the interface
 	Options    map[string]string // the user's driver options
 	Answers    []uint16          // if any, it only accepts TCP connections to these ports, and opens none; honoured by overlays
+	Unused     bool              // nothing relies on it yet, so a driver that cannot change it may replace it
 }
 
 // DNS holds resolver settings. The zero value sets nothing.
@@ -134,7 +143,7 @@ func (e Endpoint) Gateways() []netip.Addr {
 
 // Sandbox identifies a container's network namespace.
 type Sandbox struct {
-	ID   string
+	ID   string // the container's, in full
 	Path string
 }
 

@@ -47,6 +47,7 @@ type Driver struct {
 	addLimit time.Duration
 	step     func(name string) error
 	exec     *runner
+	busy     sync.Map // see lock
 
 	mu    sync.Mutex
 	names map[string]*sync.RWMutex // by configuration name; GC takes the lock exclusively
@@ -102,7 +103,7 @@ func (d *Driver) Ensure(context.Context, netdriver.Network) error { return nil }
 func (d *Driver) Remove(ctx context.Context, n netdriver.Network) error {
 	left, err := d.records(func(r *record) bool { return r.Network == n.ID })
 	for _, r := range left {
-		if derr := d.delete(ctx, r); derr != nil {
+		if derr := d.withRecord(ctx, r.Endpoint, d.delete); derr != nil {
 			err = errors.Join(err, fmt.Errorf("%w; delete %s if there is nothing left to clean up", derr, d.recordPath(r.Endpoint)))
 		}
 	}
@@ -122,14 +123,15 @@ func (d *Driver) Prune(ctx context.Context, keep []netdriver.NetworkID) error {
 
 	left, err := d.records(func(r *record) bool { return !slices.Contains(keep, r.Network) })
 	for _, r := range left {
-		err = errors.Join(err, d.delete(ctx, r))
+		err = errors.Join(err, d.withRecord(ctx, r.Endpoint, d.delete))
 	}
 	return err
 }
 
 // Join runs ADD, unless the endpoint exists. The plugins choose what e leaves unset, and the Attachment reports it. A
-// first Join without gateways keeps the plugins' routes. A later Join sets the default routes as e specifies.
+// first Join without gateways keeps the sandbox's default routes, or else the plugins'. A later Join sets them as e specifies.
 func (d *Driver) Join(ctx context.Context, n netdriver.Network, e netdriver.Endpoint, s netdriver.Sandbox) (netdriver.Attachment, error) {
+	defer d.lock(s.ID)()
 	made, err := d.join(ctx, n, e, s)
 	if err != nil {
 		return netdriver.Attachment{}, err
@@ -150,8 +152,14 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	if err != nil {
 		return none, err
 	}
-	if r != nil && r.Sandbox == s.Path && len(r.Result) > 0 && hasLink(s.Path, r.Interface) {
-		return d.rejoin(r, n, e)
+	if r != nil && r.worksIn(s.Path) {
+		if slices.Equal(r.Args.Ports, portMappings(e.Ports)) {
+			return r.rejoin(e)
+		}
+		if !e.Unused {
+			return none, fmt.Errorf("network %s: CNI plugins publish ports when a container joins, and not later: stop it first: %w",
+				n.Name, errdefs.ErrNotImplemented)
+		}
 	}
 
 	c, err := parse(n.Options)
@@ -162,10 +170,14 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	fresh := &record{
 		Endpoint: e.ID, Network: n.ID, Name: n.Name, Container: s.ID, Interface: e.Interface, Sandbox: s.Path, Options: n.Options,
 	}
-	if r != nil { // in another sandbox, or incomplete
+	if r != nil { // in another sandbox, incomplete, or with other ports
 		d.log.Info("an endpoint is made again", "network", n.Name, "endpoint", string(e.ID), "interface", e.Interface)
 		fresh.Args = r.Args
+		fresh.Args.Ports = portMappings(e.Ports)
 	} else if fresh.Args, err = c.capabilityArgs(n, e); err != nil {
+		return none, err
+	}
+	if err := c.checkCapable(n, fresh.Args); err != nil {
 		return none, err
 	}
 
@@ -178,7 +190,7 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 		return none, fmt.Errorf("network %s: the sandbox already has an interface %s: %w", n.Name, e.Interface, errdefs.ErrAlreadyExists)
 	}
 
-	if err := d.clear(ctx, fresh); err != nil {
+	if err := d.makeRoom(ctx, c, fresh); err != nil {
 		return none, err
 	}
 
@@ -190,15 +202,9 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	return at, nil
 }
 
-// clear deletes earlier endpoints with the same container and interface name, left over from a failed DEL.
-func (d *Driver) clear(ctx context.Context, fresh *record) error {
-	stale, err := d.records(func(r *record) bool {
-		return r.Network == fresh.Network && r.Container == fresh.Container && r.Interface == fresh.Interface
-	})
-	for _, r := range stale {
-		err = errors.Join(err, d.delete(ctx, r))
-	}
-	return err
+// worksIn reports whether the endpoint is complete, and in that sandbox.
+func (r *record) worksIn(path string) bool {
+	return r.Sandbox == path && len(r.Result) > 0 && hasLink(path, r.Interface)
 }
 
 // hasLink reports whether a sandbox has the named interface.
@@ -218,7 +224,9 @@ func linkIn(path, name string) (nl.Link, error) {
 
 // runtimeConf converts the record for libcni. If the sandbox is gone the path is empty, so that plugins skip it.
 func (r *record) runtimeConf() *libcni.RuntimeConf {
-	rt := &libcni.RuntimeConf{ContainerID: r.Container, NetNS: r.Sandbox, IfName: r.Interface, CapabilityArgs: r.Args.capabilities()}
+	rt := &libcni.RuntimeConf{
+		ContainerID: r.Container, NetNS: r.Sandbox, IfName: r.Interface, Args: r.Args.environment(), CapabilityArgs: r.Args.capabilities(),
+	}
 	if !sandbox.Exists(r.Sandbox) {
 		rt.NetNS = ""
 	}
@@ -238,18 +246,27 @@ func (d *Driver) add(ctx context.Context, c conf, r *record, e netdriver.Endpoin
 	ctx, done := withTimeLimit(ctx, d.addLimit)
 	defer done()
 
-	result, err := d.client(c).AddNetworkList(ctx, c.list, r.runtimeConf())
+	in, err := nl.At(r.Sandbox)
 	if err != nil {
-		return status{}, networkError(r.Name, err)
+		return status{}, err
 	}
+	defer in.Close()
 
-	if r.Result, err = json.Marshal(result); err != nil {
+	// Plugins expect to be alone. Beside another default route Calico fails, and Weave omits its own.
+	err = in.WithDefaultsDemoted(func() error {
+		result, err := d.client(c).AddNetworkList(ctx, c.list, r.runtimeConf())
+		if err != nil {
+			return networkError(r.Name, err)
+		}
+		if r.Result, err = json.Marshal(result); err != nil {
+			return err
+		}
+		return r.recordGateways(in)
+	})
+	if err != nil {
 		return status{}, err
 	}
 	if err := d.step("cni-added"); err != nil {
-		return status{}, err
-	}
-	if err := r.recordGateways(); err != nil {
 		return status{}, err
 	}
 
@@ -267,29 +284,22 @@ func (d *Driver) add(ctx context.Context, c conf, r *record, e netdriver.Endpoin
 }
 
 // rejoin implements Join for an endpoint that already exists.
-func (d *Driver) rejoin(r *record, n netdriver.Network, e netdriver.Endpoint) (status, error) {
+func (r *record) rejoin(e netdriver.Endpoint) (status, error) {
 	f, err := r.status()
 	if err != nil {
 		return f, err
 	}
-	if !slices.Equal(r.Args.Ports, portMappings(e.Ports)) {
-		return f, fmt.Errorf("network %s: CNI plugins publish ports when a container joins, and not later: stop it first: %w",
-			n.Name, errdefs.ErrNotImplemented)
-	}
 	return f, r.setDefaultRoutes(f, e)
 }
 
-// Leave runs DEL for the endpoint, if it has a record.
+// Leave runs DEL for the endpoint, if it has a record. If that fails, the sandbox still loses the interface, and the caller should
+// retry.
 func (d *Driver) Leave(ctx context.Context, _ netdriver.Network, e netdriver.Endpoint) error {
-	r, err := d.load(e.ID)
-	if err != nil || r == nil {
-		return err
-	}
-	return d.delete(ctx, r)
+	return d.withRecord(ctx, e.ID, d.delete)
 }
 
 // delete runs DEL with the arguments of the ADD, and retries once. After an interrupted ADD, the bridge plugin removes
-// the interface but fails on rules that were never created. The retry then succeeds.
+// the interface but fails on rules that were never created. The retry then succeeds. The container's lock must be held.
 func (d *Driver) delete(ctx context.Context, r *record) error {
 	c, err := parse(r.Options)
 	if err != nil {
@@ -309,13 +319,26 @@ func (d *Driver) delete(ctx context.Context, r *record) error {
 		err = d.client(c).DelNetworkList(ctx, c.list, r.runtimeConf())
 	}
 	if err != nil {
-		return networkError(r.Name, err)
+		return errors.Join(networkError(r.Name, err), d.abandon(r))
 	}
 
 	if err := d.step("cni-deleted"); err != nil {
 		return err
 	}
 	return d.forget(r.Endpoint)
+}
+
+// abandon takes an endpoint out of its sandbox without the plugins. The next DEL gets no sandbox, because the interface's name may
+// be another endpoint's by then.
+func (d *Driver) abandon(r *record) (err error) {
+	if r.Sandbox == "" {
+		return nil
+	}
+	if l, missing := linkIn(r.Sandbox, r.Interface); missing == nil {
+		err = sandbox.Do(r.Sandbox, func() error { return nl.With(func(in *nl.Conn) error { return in.Delete(l.Index) }) })
+	}
+	r.Sandbox = ""
+	return errors.Join(err, d.save(r))
 }
 
 // Endpoints returns the network's endpoints for which ADD has started and DEL has not succeeded.
@@ -330,9 +353,12 @@ func (d *Driver) Endpoints(n netdriver.Network) ([]netdriver.EndpointID, error) 
 
 // Verify runs CHECK for an endpoint. It returns nil if the configuration's version lacks CHECK or disables it.
 func (d *Driver) Verify(ctx context.Context, _ netdriver.Network, id netdriver.EndpointID) error {
-	r, err := d.load(id)
-	if err != nil || r == nil || len(r.Result) == 0 {
-		return err
+	return d.withRecord(ctx, id, d.verify)
+}
+
+func (d *Driver) verify(ctx context.Context, r *record) error {
+	if len(r.Result) == 0 || r.Sandbox == "" {
+		return nil
 	}
 
 	c, err := parse(r.Options)
@@ -394,9 +420,9 @@ func (d *Driver) Collect(ctx context.Context, n netdriver.Network) error {
 
 // checkHonoured verifies that the endpoint got the requested addresses and MAC. Some plugins silently ignore them.
 func (r *record) checkHonoured(f status) error {
-	refused := func(what, asked, got any) error {
-		return fmt.Errorf("network %s: its CNI plugins were asked for the %s %v and gave %v: %w",
-			r.Name, what, asked, got, errdefs.ErrInvalidArgument)
+	refused := func(what, flag, asked, got any) error {
+		return fmt.Errorf("network %s: its CNI plugins were asked for the %s %v and gave %v: leave out %s: %w",
+			r.Name, what, asked, got, flag, errdefs.ErrInvalidArgument)
 	}
 
 	for _, asked := range r.Args.IPs {
@@ -405,17 +431,17 @@ func (r *record) checkHonoured(f status) error {
 		if err != nil {
 			return err
 		}
-		got := f.Address.Addr()
+		got, flag := f.Address.Addr(), "--ip"
 		if a.Is6() {
-			got = f.Address6.Addr()
+			got, flag = f.Address6.Addr(), "--ip6"
 		}
 		if got != a {
-			return refused("address", a, got)
+			return refused("address", flag, a, got)
 		}
 	}
 
 	if asked := r.Args.MAC; asked != "" && f.MAC.String() != asked {
-		return refused("MAC address", asked, f.MAC)
+		return refused("MAC address", "--mac-address", asked, f.MAC)
 	}
 	return nil
 }
@@ -451,13 +477,7 @@ func (r *record) status() (f status, err error) {
 
 // recordGateways reads a new endpoint's default gateways from the kernel. Calico creates default routes that its result
 // omits, and they must be restorable after another network's have replaced them.
-func (r *record) recordGateways() error {
-	in, err := nl.At(r.Sandbox)
-	if err != nil {
-		return err
-	}
-	defer in.Close()
-
+func (r *record) recordGateways(in *nl.Conn) error {
 	l, err := in.Link(r.Interface)
 	if errdefs.IsNotFound(err) {
 		return nil // status reports this

@@ -32,6 +32,8 @@ const (
 	// optionClusterNames controls whether container names resolve across hosts, on networks with the same name and
 	// configuration. The default depends on the plugins; see spanning.
 	optionClusterNames = "cluster-names"
+	// optionMultiAttach says that the plugins tell a container's interfaces apart; see makeRoom.
+	optionMultiAttach = "multi-attach"
 )
 
 // defaultBinPath lists the conventional plugin directory and Debian's.
@@ -42,14 +44,15 @@ const maxConf = 1 << 20
 
 // Options returns the names of the supported options.
 func (d *Driver) Options() []string {
-	return []string{optionConf, optionBinPath, optionConfig, optionClusterNames}
+	return []string{optionConf, optionBinPath, optionConfig, optionClusterNames, optionMultiAttach}
 }
 
 // conf is a network's parsed options.
 type conf struct {
-	list  *libcni.NetworkConfigList
-	bin   []string
-	spans bool // networks of this name on all hosts form one network
+	list        *libcni.NetworkConfigList
+	bin         []string
+	spans       bool // networks of this name on all hosts form one network
+	multiAttach bool
 }
 
 // spanning returns the plugins known to assign unique, mutually reachable addresses across hosts. With other plugins
@@ -80,9 +83,11 @@ func parse(options map[string]string) (conf, error) {
 	}
 
 	c.spans = slices.ContainsFunc(c.list.Plugins, func(p *libcni.PluginConfig) bool { return slices.Contains(spanning(), p.Network.Type) })
-	if asked, ok := options[optionClusterNames]; ok {
-		if c.spans, err = strconv.ParseBool(asked); err != nil {
-			return c, invalid(optionClusterNames, "%q is neither true nor false", asked)
+	for option, to := range map[string]*bool{optionClusterNames: &c.spans, optionMultiAttach: &c.multiAttach} {
+		if asked, ok := options[option]; ok {
+			if *to, err = strconv.ParseBool(asked); err != nil {
+				return c, invalid(option, "%q is neither true nor false", asked)
+			}
 		}
 	}
 	return c, nil
@@ -339,8 +344,16 @@ func (args capabilityArgs) capabilities() map[string]any {
 	return out
 }
 
-// capabilityArgs returns the arguments for an endpoint. It rejects a request that no plugin supports, which would
-// otherwise be silently ignored.
+// environment returns CNI_ARGS, the older way to ask for an address and the only one that Calico reads. It takes just one.
+// Without IgnoreUnknown, plugins that expect other keys fail.
+func (args capabilityArgs) environment() [][2]string {
+	if len(args.IPs) != 1 {
+		return nil
+	}
+	return [][2]string{{"IgnoreUnknown", "1"}, {"IP", args.IPs[0]}}
+}
+
+// capabilityArgs returns the arguments for an endpoint.
 func (c conf) capabilityArgs(n netdriver.Network, e netdriver.Endpoint) (capabilityArgs, error) {
 	args := capabilityArgs{Ports: portMappings(e.Ports)}
 	for _, p := range e.Addresses() {
@@ -353,21 +366,6 @@ func (c conf) capabilityArgs(n netdriver.Network, e netdriver.Endpoint) (capabil
 
 	if len(e.MAC) > 0 {
 		args.MAC = e.MAC.String()
-	}
-
-	for _, asked := range []struct {
-		asked                          bool
-		what, flag, capability, takers string
-	}{
-		{len(args.Ports) > 0, "publishes no ports", "-p", "portMappings", "portmap"},
-		{len(args.IPs) > 0, "takes no chosen address", "--ip", "ips", "those whose IPAM is host-local or static"},
-		{args.MAC != "", "takes no chosen MAC address", "--mac-address", "mac", "bridge, macvlan or tuning"},
-	} {
-		if asked.asked && !c.capable(asked.capability) {
-			return args, fmt.Errorf("network %s %s: no plugin of its CNI configuration %s says \"capabilities\": {%q: true}, "+
-				"as %s may; recreate the network with one that does, or leave out %s: %w",
-				n.Name, asked.what, c.list.Name, asked.capability, asked.takers, asked.flag, errdefs.ErrInvalidArgument)
-		}
 	}
 
 	if len(e.LinkLocal) > 0 {
@@ -385,6 +383,25 @@ func (c conf) capabilityArgs(n netdriver.Network, e netdriver.Endpoint) (capabil
 		}
 	}
 	return args, nil
+}
+
+// checkCapable rejects a request that no plugin supports, which would otherwise be silently ignored.
+func (c conf) checkCapable(n netdriver.Network, args capabilityArgs) error {
+	for _, asked := range []struct {
+		asked                          bool
+		what, flag, capability, takers string
+	}{
+		{len(args.Ports) > 0, "publishes no ports", "-p", "portMappings", "portmap"},
+		{len(args.IPs) > 1, "takes only one chosen address", "--ip6", "ips", "those whose IPAM is host-local or static"},
+		{args.MAC != "", "takes no chosen MAC address", "--mac-address", "mac", "bridge, macvlan or tuning"},
+	} {
+		if asked.asked && !c.capable(asked.capability) {
+			return fmt.Errorf("network %s %s: no plugin of its CNI configuration %s says \"capabilities\": {%q: true}, "+
+				"as %s may; recreate the network with one that does, or leave out %s: %w",
+				n.Name, asked.what, c.list.Name, asked.capability, asked.takers, asked.flag, errdefs.ErrInvalidArgument)
+		}
+	}
+	return nil
 }
 
 // formatIP formats a requested address for the network's plugins. The static IPAM plugin needs a prefix length, which

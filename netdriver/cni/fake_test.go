@@ -214,14 +214,14 @@ func TestCapabilities(t *testing.T) {
 	e := testEndpoint(2, "eth0")
 	h := newHost(t)
 	for _, c := range []struct{ name, flag, want string }{
-		{"portMappings", "-p", "publishes no ports"}, {"ips", "--ip", "takes no chosen address"}, {"mac", "--mac-address", "takes no chosen MAC address"},
+		{"portMappings", "-p", "publishes no ports"}, {"ips", "--ip6", "takes only one chosen address"}, {"mac", "--mac-address", "takes no chosen MAC address"},
 	} {
 		req := e
 		switch c.name {
 		case "portMappings":
 			req.Ports = []netdriver.PortMapping{{Proto: "tcp", HostPort: 8080, ContainerPort: 80}}
 		case "ips":
-			req.Address = prefixOf("10.9.0.2/32")
+			req.Address, req.Address6 = prefixOf("10.9.0.2/32"), prefixOf("fd00::2/128")
 		case "mac":
 			req.MAC = []byte{2, 0, 0, 0, 0, 9}
 		}

@@ -19,10 +19,10 @@ import (
 type record struct {
 	Endpoint  netdriver.EndpointID `json:"endpoint"`
 	Network   netdriver.NetworkID  `json:"network"`
-	Name      string               `json:"name"` // the network's
-	Container string               `json:"container"`
+	Name      string               `json:"name"`      // the network's
+	Container string               `json:"container"` // as ADD got it: earlier releases gave 12 digits
 	Interface string               `json:"interface"`
-	Sandbox   string               `json:"sandbox"` // path of the network namespace
+	Sandbox   string               `json:"sandbox"` // path of the network namespace; empty after a failed DEL
 	Options   map[string]string    `json:"options"` // the network's
 	Args      capabilityArgs       `json:"wishes"`
 	Result    json.RawMessage      `json:"result,omitempty"` // of ADD; empty if ADD did not complete
