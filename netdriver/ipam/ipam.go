@@ -54,7 +54,8 @@ func Check(s netdriver.Subnet, addr netip.Addr) error {
 		return errdefs.ErrInvalidArgument.WithMessage(
 			fmt.Sprintf("no configured subnet contains IP address %s", addr))
 	}
-	if newReserved(s).has(addr) {
+	// A plugin knows best what its pool has to give. Calico gives the first and the last address, too.
+	if addr == s.Gateway || s.Pool == "" && newReserved(s).has(addr) {
 		return errdefs.ErrPermissionDenied.WithMessage("Address already in use")
 	}
 	return nil

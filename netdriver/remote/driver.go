@@ -234,6 +234,10 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	if !e.Address6.IsValid() {
 		chosen.dropIPv6()
 	}
+	if !n.Internal { // where gateways go unused
+		chosen.promoteDefaults()
+	}
+	chosen.routeSubnets(n, e)
 
 	e.Routes = chosen.routes
 	at.Decided = &netdriver.Decided{
@@ -492,6 +496,18 @@ func (d *Driver) Info(ctx context.Context, n netdriver.NetworkID, e netdriver.En
 		out[printable(k)] = printable(fmt.Sprint(v))
 	}
 	return out, err
+}
+
+// Forwards reports whether the plugin says that it publishes ports for an endpoint. Its answer to ProgramExternalConnectivity
+// does not tell: Calico agrees, and does nothing.
+func (d *Driver) Forwards(ctx context.Context, n netdriver.NetworkID, e netdriver.EndpointID) bool {
+	var answer struct {
+		Value struct {
+			Ports []portMapping `json:"com.docker.network.portmap"`
+		}
+	}
+	err := d.call(ctx, min(notifyTimeout, d.timeout), "EndpointOperInfo", endpointRef{string(n), string(e)}, &answer)
+	return err == nil && len(answer.Value.Ports) > 0
 }
 
 // SetNodes announces joined and departed members to a plugin with global connectivity. The next call repeats

@@ -417,7 +417,7 @@ func FuzzAnswers(f *testing.F) {
 
 		for _, v6 := range []bool{false, true} {
 			if p, err := parsePool(out.PoolID, out.Pool, out.Data[keyGateway], v6); err == nil {
-				if p.Prefix != p.Prefix.Masked() || p.Prefix.Addr().Is6() != v6 || p.Gateway.IsValid() && !p.Prefix.Contains(p.Gateway) {
+				if p.Prefix != p.Prefix.Masked() || p.Prefix.Addr().Is6() != v6 || p.Gateway.IsValid() != (out.Data[keyGateway] != "") {
 					t.Errorf("pool %+v", p)
 				}
 			}

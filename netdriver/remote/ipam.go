@@ -72,7 +72,7 @@ type PoolRequest struct {
 type Pool struct {
 	ID      string
 	Prefix  netip.Prefix
-	Gateway netip.Addr // set if it came with the pool, in which case it needs no release
+	Gateway netip.Prefix // set if it came with the pool; it may lie outside
 }
 
 // RequestPool allocates a pool.
@@ -123,11 +123,9 @@ func parsePool(id, pool, gw string, v6 bool) (Pool, error) {
 	}
 
 	if gw != "" {
-		g, err := netip.ParsePrefix(gw)
-		if err != nil || !p.Prefix.Contains(g.Addr()) {
-			return p, fmt.Errorf("its gateway %q is not an address of %s with a prefix length", printable(gw), p.Prefix)
+		if p.Gateway, err = netip.ParsePrefix(gw); err != nil {
+			return p, fmt.Errorf("its gateway %q is not an address with a prefix length", printable(gw))
 		}
-		p.Gateway = g.Addr()
 	}
 	return p, nil
 }

@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -130,7 +131,9 @@ func pools(n netdriver.Network, global bool) (v4, v6 []poolData) {
 	v4, v6 = []poolData{}, []poolData{}
 	for _, s := range n.Subnets {
 		d := poolData{AddressSpace: space(s, global), Pool: s.Prefix.String()}
-		if s.Gateway.IsValid() {
+		if s.PluginGateway.IsValid() {
+			d.Gateway = s.PluginGateway.String()
+		} else if s.Gateway.IsValid() {
 			d.Gateway = netip.PrefixFrom(s.Gateway, s.Prefix.Bits()).String()
 		}
 
@@ -292,6 +295,37 @@ func (d *choices) parseJoin(j joined) (err error) {
 func (d *choices) dropIPv6() {
 	d.gateway6 = netip.Addr{}
 	d.routes = slices.DeleteFunc(d.routes, func(r netdriver.Route) bool { return r.To.Addr().Is6() })
+}
+
+// routeSubnets adds routes to the network's subnets for addresses that have no neighbours on their link, such as Calico's. The
+// network then stays reachable when another has the default route.
+func (d *choices) routeSubnets(n netdriver.Network, e netdriver.Endpoint) {
+	for _, s := range n.Subnets {
+		own, via := e.Address, d.gateway
+		if s.Prefix.Addr().Is6() {
+			own, via = e.Address6, d.gateway6
+		}
+		routed := slices.ContainsFunc(d.routes, func(r netdriver.Route) bool { return r.To == s.Prefix })
+		if own.IsSingleIP() && via.IsValid() && s.Prefix.Bits() > 0 && !routed {
+			d.routes = append(d.routes, netdriver.Route{To: s.Prefix, Via: via})
+		}
+	}
+}
+
+// promoteDefaults turns static default routes into gateways. As routes, they would replace another network's whatever its
+// priority, and leave the sandbox without any when they go.
+func (d *choices) promoteDefaults() {
+	d.routes = slices.DeleteFunc(d.routes, func(r netdriver.Route) bool {
+		switch {
+		case r.To.Bits() > 0 || !r.Via.IsValid():
+			return false
+		case r.Via.Is6():
+			d.gateway6 = cmp.Or(d.gateway6, r.Via)
+		default:
+			d.gateway = cmp.Or(d.gateway, r.Via)
+		}
+		return true
+	})
 }
 
 func gateway(s string, v6 bool) (netip.Addr, error) {

@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"github.com/minictl/minictl/testing/lab"
+	"github.com/minictl/minictl/testing/plugin"
 )
 
 // flannelShape is the configuration that flannel passes to its delegates: a bridge on this host's pod subnet, a route
@@ -178,7 +179,7 @@ func TestCNIBeside(t *testing.T) {
 	h.MustMinictl("run", "-d", "--name", "box2", "--network", "net1", "--network", "ov1", "busybox", "sleep", "600")
 	wantDefault(t, h, "box2", "10.244.1.1 dev eth0")
 
-	fails(t, h, 125, `network net1 takes no chosen address: no plugin of its CNI configuration cbr0 says "capabilities": {"ips": true}`, "run", "--rm", "--network", "net1", "--ip", "10.244.1.77", "busybox", "true")
+	wantMatch(t, "--ip", h.MustMinictl("run", "--rm", "--network", "net1", "--ip", "10.244.1.77", "busybox", "ip", "addr"), `10\.244\.1\.77/24`)
 	fails(t, h, 125, `network net1 takes no chosen MAC address: .*"mac"`, "run", "--rm", "--network", "net1", "--mac-address", "02:00:00:00:00:07", "busybox", "true")
 	for flag, args := range map[string][]string{
 		"--subnet": {"--subnet", "10.5.0.0/24"}, "--internal": {"--internal"}, "--ipv6": {"--ipv6"}, "--ipv4=false": {"--ipv4=false"}, "--ipam-opt": {"--ipam-opt", "a=b"},
@@ -382,4 +383,67 @@ func TestCNIAcross(t *testing.T) {
 	}
 	h2.Halt()
 	gone("box4")
+}
+
+// TestCNICalico uses a plugin that knows a container by its ID alone, reads CNI_ARGS, needs the default route, and has a store that
+// can be down.
+func TestCNICalico(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	h := start(t, l, "host1")
+	h.MustRun("mkdir", "/run/cni-bin", "/run/calico")
+	if err := os.WriteFile(h.Path("/run/routed"), plugin.CalicoCNI, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	h.MustRun("install", "/run/routed", "/run/cni-bin") // a child of this process may still have the original open for writing
+	for _, name := range []string{"cal", "cal2"} {
+		conf := confFile(t, h, name+".conflist", `{"name": "`+name+`", "cniVersion": "0.3.1",
+		  "plugins": [{"type": "routed"}, {"type": "portmap", "capabilities": {"portMappings": true}}]}`)
+		h.MustMinictl("network", "create", "-d", "cni", "-o", "conf="+conf, "-o", "bin-path=/run/cni-bin:/usr/lib/cni", name)
+	}
+	h.MustMinictl("network", "create", "--subnet", "172.30.0.0/16", "br")
+
+	id := h.MustMinictl("run", "-d", "--name", "box", "--network", "cal", "--ip", "10.91.0.77", "busybox", "sleep", "600")
+	onlyBox := func(when string) {
+		t.Helper()
+		wantMatch(t, when, h.MustRun("sh", "-c", "cat /run/calico/*"), "^"+strings.TrimSpace(id)+`\nprofile\s*$`)
+	}
+	onlyBox("at first")
+	fails(t, h, 1, "network cal2 shares the CNI plugin routed with the container's network cal", "network", "connect", "cal2", "box")
+	onlyBox("after a second network was refused")
+
+	h.MustMinictl("run", "-d", "--name", "web", "--network", "br", "-p", "8080:80", "httpd")
+	served := func(via string) {
+		t.Helper()
+		wantMatch(t, "default routes", h.MustMinictl("exec", "web", "sh", "-c", "ip route | grep default"), `^default via `+via+`\s*$`)
+		awaitListener(t, l, h, "web", 80)
+		wantMatch(t, "via "+via, fetch(t, h, "http://"+h.Addr().String()+":8080/"), "It works!")
+	}
+	for _, step := range [][]string{{"network", "connect", "cal", "web"}, {"restart", "-t", "0", "web"}} {
+		h.MustMinictl(step...)
+		served("169.254.1.1 dev eth1")
+		h.MustMinictl("exec", "web", "ping", "-c", "1", "box")
+	}
+
+	h.MustRun("mv", "/run/calico", "/run/calico-down")
+	h.MustMinictl("network", "disconnect", "cal", "web")
+	wantInterfaces(t, h, "web", "eth0 172.30.0.2/16")
+	fails(t, h, 1, "the store is down", "network", "connect", "cal2", "web")
+	served("172.30.0.1 dev eth0")
+	h.MustMinictl("network", "connect", "bridge", "web") // eth1 again, which the repeated DEL must spare
+
+	warnings := func() string { return h.MustMinictl("info", "--format", "{{.Warnings}}") }
+	wantMatch(t, "info", warnings(), `missed a delete.*\(web\) of network cal .*plugin routed: DEL: the store is down`)
+	h.KillDaemon()
+	h.Daemon()
+	wantMatch(t, "info after a restart", warnings(), `missed a delete.*\(web\) of network cal`)
+	h.MustRun("mv", "/run/calico-down", "/run/calico")
+	l.Eventually(soon, func() error {
+		if w := warnings(); strings.Contains(w, "missed") {
+			return errf("still %s", w)
+		}
+		return nil
+	})
+	onlyBox("after the store's return")
+	h.MustMinictl("exec", "web", "ip", "link", "show", "eth1")
 }

@@ -226,6 +226,9 @@ func TestRemoteGateway(t *testing.T) {
 	wantDefault(t, h, "box3", "10.9.0.9 dev eth0")
 	h.MustMinictl("restart", "-t", "0", "box3")
 	wantDefault(t, h, "box3", "10.9.0.9 dev eth0")
+	h.MustMinictl("network", "connect", "--gw-priority", "1", "aside", "box3")
+	h.MustMinictl("network", "disconnect", "aside", "box3")
+	wantDefault(t, h, "box3", "10.9.0.9 dev eth0")
 
 	// Or give no interface.
 	p.set(plugin.Options{Answer: map[string]json.RawMessage{"NetworkDriver.Join": json.RawMessage("{}")}})
@@ -328,7 +331,9 @@ func TestRemoteKnown(t *testing.T) {
 				h.MustRun("ip", "link", "set", "weave", "up")
 
 				for _, name := range []string{"net1", "net2"} {
-					h.MustMinictl("network", "create", "-d", c.As, "--ipam-driver", c.As, name)
+					if _, errOut, code := h.Minictl("network", "create", "-d", c.As, "--ipam-driver", c.As, name); code != 0 || errOut != "" {
+						t.Errorf("create %s: code %d: %s", name, code, errOut)
+					}
 				}
 
 				h.MustMinictl("run", "-d", "--name", "box1", "--network", "net1", "busybox", "sleep", "600")
@@ -337,6 +342,7 @@ func TestRemoteKnown(t *testing.T) {
 				wantInterfaces(t, h, "box1", c.inside)
 				wantDefault(t, h, "box1", c.leads)
 				h.MustMinictl("network", "create", "br1") // a pool of everything leaves room for others
+				h.MustMinictl("network", "create", "--subnet", "10.8.0.0/24", "br2")
 				h.MustMinictl("network", "create", "-d", "overlay", "ov1")
 				wantMatch(t, "by name", h.MustMinictl("exec", "box2", "ping", "-c", "1", "box1"), ` 0% packet loss`)
 				h.KillDaemon()
@@ -348,6 +354,45 @@ func TestRemoteKnown(t *testing.T) {
 				p.wantEmpty()
 			})
 		}
+	}
+}
+
+// TestRemoteCalico gives Calico's plugin a pool, and its containers a bridge and ports. They always reach each other, and a port is
+// listed only while it is forwarded.
+func TestRemoteCalico(t *testing.T) {
+	t.Parallel()
+	for _, scope := range []string{"local", "global"} {
+		t.Run(scope, func(t *testing.T) {
+			t.Parallel()
+			l := lab.New(t)
+			h := start(t, l, "host1")
+			p := startPlugin(t, l, h, "calico", plugin.Options{As: plugin.Calico, Engine: lab.Socket, Scope: scope})
+			h.MustMinictl("network", "create", "-d", "calico", "--ipam-driver", "calico", "--subnet", "10.92.0.0/16", "cal")
+			fails(t, h, 1, "which the driver bridge cannot use", "network", "create", "--ipam-driver", "calico", "--subnet", "10.93.0.0/16", "br")
+			h.MustMinictl("network", "create", "br")
+			h.MustMinictl("run", "-d", "--name", "box", "--network", "cal", "busybox", "sleep", "600")
+			wantInterfaces(t, h, "box", "cali0 10.92.0.0/32")
+			h.MustMinictl("network", "connect", "br", "box")
+			wantDefault(t, h, "box", "169.254.1.1 dev cali0")
+
+			_, warning, _ := h.Minictl("run", "-d", "--name", "web", "--network", "cal", "--ip", "10.92.255.255", "-p", "8080:80", "httpd")
+			wantMatch(t, "run -p", warning, "plugin calico of network cal does not say that it forwards")
+			wantMatch(t, "port", h.MustMinictl("port", "web"), `^$`)
+			for _, step := range [][]string{{"network", "connect", "br", "web"}, {"restart", "-t", "0", "web"}} {
+				h.MustMinictl(step...)
+				awaitListener(t, l, h, "web", 80)
+				wantMatch(t, "port", h.MustMinictl("port", "web"), `0.0.0.0:8080`)
+				wantMatch(t, "the page", fetch(t, h, "http://"+h.Addr().String()+":8080/"), "It works!")
+				wantMatch(t, "the way to Calico", h.MustMinictl("exec", "web", "ip", "route", "get", "10.92.0.0"), "dev cali0")
+				h.MustMinictl("exec", "web", "ping", "-c", "1", "10.92.0.0")
+			}
+
+			h.MustMinictl("network", "disconnect", "br", "web")
+			wantMatch(t, "port", h.MustMinictl("port", "web"), `^$`)
+			h.MustMinictl("rm", "-f", "box", "web")
+			h.MustMinictl("network", "rm", "cal")
+			p.wantEmpty()
+		})
 	}
 }
 

@@ -1,7 +1,9 @@
 package plugin
 
 import (
+	"cmp"
 	"context"
+	_ "embed"
 	"errors"
 	"fmt"
 	"net"
@@ -15,10 +17,15 @@ import (
 const (
 	// Weave uses one pool for all networks, returns its base address as the gateway, and reports its links' MACs.
 	Weave = "weave"
-	// Calico has no subnets: its pool is 0.0.0.0/0, its addresses are /32s and its gateway is link-local. It queries
-	// the engine for each endpoint's network and rejects enabled options.
+	// Calico has no subnets: its pool is 0.0.0.0/0 unless one is asked for, its addresses are /32s and its gateway is link-local.
+	// It queries the engine for each endpoint's network and rejects enabled options.
 	Calico = "calico"
 )
+
+// CalicoCNI is a script that imitates Calico's CNI plugin.
+//
+//go:embed calico.sh
+var CalicoCNI []byte
 
 // calicoHop is the gateway of Calico's containers. The host answers for it by proxy ARP.
 const calicoHop = "169.254.1.1"
@@ -28,9 +35,9 @@ func (p *Plugin) knownAnswer(method string, r request) (any, error) {
 	ok := struct{}{}
 	switch p.opts.As + " " + method {
 	case "weave IpamDriver.RequestPool":
-		return p.sharedPool("10.32.0.0/12")
+		return p.sharedPool("10.32.0.0/12", "10.32.0.0/12")
 	case "calico IpamDriver.RequestPool":
-		return p.sharedPool("0.0.0.0/0")
+		return p.sharedPool(cmp.Or(r.Pool, "0.0.0.0/0"), "0.0.0.0/0")
 	case "weave IpamDriver.ReleasePool", "calico IpamDriver.ReleasePool":
 		p.pools[r.PoolID].users--
 		if p.pools[r.PoolID].users == 0 {
@@ -56,6 +63,8 @@ func (p *Plugin) knownAnswer(method string, r request) (any, error) {
 	case "calico NetworkDriver.CreateEndpoint":
 		p.endpoints[r.EndpointID] = endpoint{network: r.NetworkID, address: r.Interface.Address}
 		return endpointMAC("ee:ee:ee:ee:ee:ee"), p.askEngine(r.NetworkID)
+	case "calico NetworkDriver.EndpointOperInfo":
+		return ok, nil
 	case "calico NetworkDriver.Join":
 		return p.calicoJoin(r)
 	}
@@ -67,23 +76,26 @@ func endpointMAC(mac string) any {
 }
 
 // sharedPool returns the same pool for every request.
-func (p *Plugin) sharedPool(prefix string) (any, error) {
+func (p *Plugin) sharedPool(prefix, gateway string) (any, error) {
 	id := p.opts.As + "-" + prefix
 	if p.pools[id] == nil {
 		all := netip.MustParsePrefix(prefix)
 		p.pools[id] = &pool{prefix: all, sub: all, given: map[netip.Addr]bool{}}
 	}
 	p.pools[id].users++
-	return map[string]any{"PoolID": id, "Pool": prefix, "Data": map[string]string{"com.docker.network.gateway": prefix}}, nil
+	return map[string]any{"PoolID": id, "Pool": prefix, "Data": map[string]string{"com.docker.network.gateway": gateway}}, nil
 }
 
-// calicoAddress allocates from Calico's own default pool, 192.168.0.0/16.
+// calicoAddress allocates from the pool's very first address on, or from Calico's default pool, 192.168.0.0/16.
 func (p *Plugin) calicoAddress(r request) (any, error) {
 	if r.Options["RequestAddressType"] != nil {
 		return nil, errors.New("Calico IPAM does not support specifying a gateway.")
 	}
 	if r.Address == "" {
 		a := netip.MustParseAddr("192.168.7.0")
+		if asked := p.pools[r.PoolID].prefix; asked.Bits() > 0 {
+			a = asked.Addr()
+		}
 		for p.pools[r.PoolID].given[a] {
 			a = a.Next()
 		}

@@ -95,6 +95,7 @@ type endpoint struct {
 	network          string
 	address          string
 	joined, external bool
+	ports            any // as ProgramExternalConnectivity got them
 }
 
 type pool struct {
@@ -197,6 +198,8 @@ func (p *Plugin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 	}
 }
+
+const keyPorts = "com.docker.network.portmap"
 
 var errUnknown = errors.New("no such method")
 
@@ -329,7 +332,7 @@ func (p *Plugin) answer(method string, body []byte) (any, error) {
 	case "NetworkDriver.CreateEndpoint":
 		return map[string]any{"Interface": struct{}{}}, p.createEndpoint(r)
 	case "NetworkDriver.EndpointOperInfo":
-		return map[string]any{"Value": map[string]any{"end": "veth"}}, p.known(r)
+		return map[string]any{"Value": map[string]any{"end": "veth", keyPorts: p.endpoints[r.EndpointID].ports}}, p.known(r)
 	case "NetworkDriver.DeleteEndpoint":
 		return ok, p.deleteEndpoint(r)
 	case "NetworkDriver.Join":
@@ -337,7 +340,11 @@ func (p *Plugin) answer(method string, body []byte) (any, error) {
 	case "NetworkDriver.Leave":
 		return ok, p.change(r, func(e *endpoint) bool { was := e.joined; e.joined = false; return was })
 	case "NetworkDriver.ProgramExternalConnectivity":
-		return ok, p.change(r, func(e *endpoint) bool { was := e.external; e.external = true; return !was })
+		return ok, p.change(r, func(e *endpoint) bool {
+			was := e.external
+			e.external, e.ports = true, r.Options[keyPorts]
+			return !was
+		})
 	case "NetworkDriver.RevokeExternalConnectivity":
 		return ok, p.change(r, func(e *endpoint) bool { was := e.external; e.external = false; return was })
 	case "NetworkDriver.DiscoverNew":

@@ -37,6 +37,8 @@ type Endpoint struct {
 	NoGateway bool              `json:"noGateway,omitempty"`
 	Options   map[string]string `json:"options,omitempty"`
 	DNS       netdriver.DNS     `json:"dns,omitzero"` // of CNI networks: as the user asks, else as the network says
+	// PortsUnconfirmed is set if a plugin was given Ports, and does not say that it forwards them.
+	PortsUnconfirmed bool `json:"portsUnconfirmed,omitempty"`
 }
 
 // OnCluster reports whether the endpoint's network is the cluster's, not this host's alone. Older records of overlays do
@@ -64,7 +66,9 @@ func (e *Endpoint) Addresses() []netip.Prefix {
 func (e *Endpoint) LeadsOutside() bool { return e.Default || e.Default6 }
 
 // Publishes reports whether clients of a family reach published ports through the endpoint.
-func (e *Endpoint) Publishes(v6 bool) bool { return len(e.Ports) > 0 && e.PortFamily.Has(v6) }
+func (e *Endpoint) Publishes(v6 bool) bool {
+	return len(e.Ports) > 0 && !e.PortsUnconfirmed && e.PortFamily.Has(v6)
+}
 
 // HardwareAddr returns the endpoint's MAC address; nil when it has none.
 func (e *Endpoint) HardwareAddr() net.HardwareAddr {

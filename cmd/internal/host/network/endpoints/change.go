@@ -37,7 +37,7 @@ type change struct {
 func (e *Endpoints) reconcile(ctx context.Context, c *inventory.Container) (err error) {
 	st := c.Status()
 	r := &change{
-		e: e, c: c, spec: c.Spec(), sb: netdriver.Sandbox{ID: c.ID[:12], Path: st.SandboxPath},
+		e: e, c: c, spec: c.Spec(), sb: netdriver.Sandbox{ID: c.ID, Path: st.SandboxPath},
 		before: st.Endpoints, now: slices.Clone(st.Endpoints),
 	}
 	defer func() {
@@ -51,7 +51,7 @@ func (e *Endpoints) reconcile(ctx context.Context, c *inventory.Container) (err 
 		return err
 	}
 
-	replan := slices.ContainsFunc(plans, func(p endpointPlan) bool { return p.gatewayUnknown() })
+	replan := slices.ContainsFunc(plans, func(p endpointPlan) bool { return p.gatewayUnknown() || p.awaitsCNI() })
 	r.undo.Add(func(context.Context) {
 		r.now = r.before
 		r.save()
@@ -155,6 +155,7 @@ func (r *change) moveGateway(ctx context.Context, plans []endpointPlan) error {
 			continue
 		}
 		if !reserved {
+			r.e.cfg.Ports.Release(r.spec.Name) // those that it held while a plugin had the ports
 			var err error
 			if ports, err = r.e.cfg.Ports.Reserve(ctx, &r.spec, *ep, p.ports, &r.undo); err != nil {
 				r.now = was
@@ -173,12 +174,20 @@ func (r *change) moveGateway(ctx context.Context, plans []endpointPlan) error {
 	r.save()
 	for _, i := range changed {
 		n := r.e.cfg.Networks.Of(ctx, was[i])
-		r.undo.Add(func(ctx context.Context) {
-			if err := r.e.cfg.Networks.Join(ctx, n, &was[i], r.sb, nil); err != nil {
-				r.e.cfg.Log.Error("revert a change of the gateway", "container", r.c.ID, "network", n.Name, "err", err)
-			}
-		})
-		if err := errors.Join(failpoint.Step("lead"), r.e.cfg.Networks.Join(ctx, n, &r.now[i], r.sb, nil)); err != nil {
+		var remove *undo.Steps
+		if n.CNI() && i >= len(r.before) { // it is new, so it can be made again with the ports
+			remove = &r.undo
+		} else {
+			r.undo.Add(func(ctx context.Context) {
+				if err := r.e.cfg.Networks.Join(ctx, n, &was[i], r.sb, nil); err != nil {
+					r.e.cfg.Log.Error("revert a change of the gateway", "container", r.c.ID, "network", n.Name, "err", err)
+				}
+			})
+		}
+		if n.CNI() && slices.ContainsFunc(r.gone, func(ep state.Endpoint) bool { return ep.ID == was[i].ID }) {
+			continue // its ports can only go with it
+		}
+		if err := errors.Join(failpoint.Step("lead"), r.e.cfg.Networks.Join(ctx, n, &r.now[i], r.sb, remove)); err != nil {
 			return fmt.Errorf("change the gateway to network %s: %w", n.Name, err)
 		}
 	}

@@ -145,15 +145,18 @@ func (e *Endpoints) makeDefault(
 	ctx context.Context, spec *container.Spec, sb netdriver.Sandbox, p endpointPlan, u *undo.Steps,
 ) (state.Endpoint, error) {
 	ep := *p.have
-	if !p.gateway && !p.gateway6 && !p.publishes {
+	if ep.Default == p.gateway && ep.Default6 == p.gateway6 { // the ports follow the routes
 		return ep, nil
 	}
 	ep.Default, ep.Default6 = p.gateway, p.gateway6
-	var err error
-	if ep.Ports, err = e.cfg.Ports.Reserve(ctx, spec, ep, p.ports, u); err != nil {
-		return ep, err
+	if len(ep.Ports) == 0 {
+		var err error
+		if ep.Ports, err = e.cfg.Ports.Reserve(ctx, spec, ep, p.ports, u); err != nil {
+			return ep, err
+		}
 	}
-	return ep, e.join(ctx, p.network, &ep, sb, u)
+	err := e.join(ctx, p.network, &ep, sb, u)
+	return ep, err
 }
 
 // requestCNI fills in what is requested from CNI plugins. Addresses get no prefix length: the plugins know the subnets.

@@ -63,7 +63,7 @@ func (e *Endpoints) setAnswers(ctx context.Context, c *inventory.Container, port
 	}
 
 	ep.Answers = ports
-	if err := e.join(ctx, e.cfg.Networks.Of(ctx, ep), &ep, netdriver.Sandbox{ID: c.ID[:12], Path: st.SandboxPath}, nil); err != nil {
+	if err := e.join(ctx, e.cfg.Networks.Of(ctx, ep), &ep, netdriver.Sandbox{ID: c.ID, Path: st.SandboxPath}, nil); err != nil {
 		return err
 	}
 	c.Update(func(s *state.Status) { s.Endpoints[i] = ep })

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/moby/moby/api/types/network"
@@ -38,6 +39,9 @@ type endpointPlan struct {
 
 // gatewayUnknown reports whether the driver must create the endpoint before its gateway is known.
 func (p *endpointPlan) gatewayUnknown() bool { return p.byPlugin && p.have == nil }
+
+// awaitsCNI reports whether CNI plugins have yet to show how much the endpoint needs the default routes.
+func (p *endpointPlan) awaitsCNI() bool { return p.network.CNI() && p.have == nil }
 
 // plan returns the endpoints that a container should have, in order, and which of them get the default routes and the ports.
 // have are its existing endpoints, whose interfaces keep their names.
@@ -142,7 +146,7 @@ func disablesIPv6(spec *container.Spec, set *network.EndpointSettings) bool {
 // assignGateways chooses the endpoint of each family's default route. The ports follow IPv4's, or IPv6's if there is none.
 // If the routes lead over two bridges, each serves its own family, so that replies leave the way that requests came.
 func assignGateways(plans []endpointPlan, published []portmap.Request) {
-	via, via6 := gatewayOf(plans, false), gatewayOf(plans, true)
+	via, via6 := gatewayOf(plans, false, len(published) > 0), gatewayOf(plans, true, len(published) > 0)
 	if at := slices.IndexFunc(plans, func(p endpointPlan) bool { return p.hasCNIPorts() }); at >= 0 {
 		via, via6 = at, at
 	}
@@ -228,9 +232,16 @@ func needsGatewayBridge(plans []endpointPlan) bool {
 	return outside
 }
 
-// gatewayOf returns the index of the endpoint with a family's default route, or -1. As in docker, priority decides, then the
-// name.
-func gatewayOf(plans []endpointPlan, v6 bool) int {
+// gatewayOf returns the index of the endpoint with a family's default route, or -1. As in docker, priority decides first and the
+// name last.
+func gatewayOf(plans []endpointPlan, v6, withPorts bool) int {
+	before := func(a, b *endpointPlan) bool {
+		return cmp.Or(
+			cmp.Compare(priority(b), priority(a)),
+			cmp.Compare(b.claim(v6, withPorts), a.claim(v6, withPorts)),
+			cmp.Compare(a.network.Name, b.network.Name)) < 0
+	}
+
 	best := -1
 	for i := range plans {
 		if plans[i].routes(v6) && (best < 0 || before(&plans[i], &plans[best])) {
@@ -240,14 +251,33 @@ func gatewayOf(plans []endpointPlan, v6 bool) int {
 	return best
 }
 
-func before(a, b *endpointPlan) bool {
-	if d := cmp.Compare(priority(b), priority(a)); d != 0 {
-		return d < 0
+// Claims to a default route, weakest first.
+const (
+	claimYields   = iota // it has a route to its subnet, and the ports are safer with another network
+	claimDoubtful        // a CNI network may have no gateway
+	claimUsual
+	claimVital // its address has no neighbours, like Calico's: even its own network lies behind the gateway
+)
+
+// claim returns the endpoint's claim to a family's default route.
+func (p *endpointPlan) claim(v6, withPorts bool) int {
+	var own netip.Prefix
+	var gateway netip.Addr
+	if p.have != nil {
+		if own, gateway = p.have.Address, p.have.Gateway; v6 {
+			own, gateway = p.have.Address6, p.have.Gateway6
+		}
 	}
-	if a.network.CNI() != b.network.CNI() { // prefer a network that is known to have a gateway
-		return b.network.CNI()
+
+	switch alone := own.IsSingleIP() && gateway.IsValid(); {
+	case alone && withPorts && slices.ContainsFunc(p.have.Routes, func(r netdriver.Route) bool { return r.To.Overlaps(own) }):
+		return claimYields
+	case alone:
+		return claimVital
+	case p.network.CNI():
+		return claimDoubtful
 	}
-	return a.network.Name < b.network.Name
+	return claimUsual
 }
 
 func priority(p *endpointPlan) int {

@@ -19,7 +19,7 @@ func (e *Endpoints) Restore(ctx context.Context, c *inventory.Container, task *c
 		return nil
 	}
 
-	sb := netdriver.Sandbox{ID: spec.Short(), Path: st.SandboxPath}
+	sb := netdriver.Sandbox{ID: c.ID, Path: st.SandboxPath}
 	var errs []error
 	now, byPlugin := slices.Clone(st.Endpoints), false
 	for i := range now {

@@ -31,6 +31,7 @@ func (e *Endpoints) sandboxFor(ctx context.Context, spec *container.Spec, u *und
 		return sb, fmt.Errorf("make network namespace: %w", err)
 	}
 	failpoint.Reach("sandbox-made")
+	sb.ID = spec.ID
 	return sb, nil
 }
 
@@ -48,7 +49,7 @@ func (e *Endpoints) sandboxOf(ref string) (sb netdriver.Sandbox, err error) {
 	case other.Spec().HostConfig.NetworkMode.IsHost():
 		return sb, nil
 	}
-	return netdriver.Sandbox{ID: other.ID[:12], Path: st.SandboxPath}, nil
+	return netdriver.Sandbox{ID: other.ID, Path: st.SandboxPath}, nil
 }
 
 // SweepSandboxes removes the network namespaces that no container has. A crash during a start leaves such.

@@ -2,6 +2,7 @@ package endpoints
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/host/network/announce"
@@ -86,24 +87,30 @@ func (s *Setup) publishIPv6(ctx context.Context) error {
 	return s.e.join(ctx, s.plans[i].network, &s.endpoints[i], s.sandbox, nil)
 }
 
-// joinPlugins creates the endpoints whose gateway only their plugin knows, and plans again with the answers.
+// joinPlugins creates the endpoints whose routes only their plugins know, and plans again with the answers. CNI comes second,
+// because it needs to know by then whether it gets the ports.
 func (s *Setup) joinPlugins(ctx context.Context, u *undo.Steps) (err error) {
 	var have []state.Endpoint
-	for _, p := range s.plans {
-		if !p.gatewayUnknown() {
-			continue
+	for _, due := range []func(*endpointPlan) bool{(*endpointPlan).gatewayUnknown, (*endpointPlan).awaitsCNI} {
+		had := len(have)
+		for _, p := range s.plans {
+			if !due(&p) {
+				continue
+			}
+			ep, err := s.e.create(ctx, &s.spec, s.sandbox, p, u)
+			if err != nil {
+				return err
+			}
+			have = append(have, ep)
 		}
-		ep, err := s.e.create(ctx, &s.spec, s.sandbox, p, u)
-		if err != nil {
-			return err
-		}
-		have = append(have, ep)
-	}
 
-	if len(have) > 0 {
-		s.plans, err = s.e.plan(ctx, &s.spec, have)
+		if len(have) > had {
+			if s.plans, err = s.e.plan(ctx, &s.spec, have); err != nil {
+				return err
+			}
+		}
 	}
-	return err
+	return nil
 }
 
 // ServeNames writes the addresses into the container's files, and starts answering its queries.
@@ -133,6 +140,14 @@ func (s *Setup) Commit(ctx context.Context, u *undo.Steps) (warnings []string) {
 	if err := cfg.Backends.Update(ctx, c); err != nil {
 		cfg.Log.Error("write a container's rules for services", "container", c.ID, "err", err)
 		warnings = append(warnings, "the container does not reach services by their addresses: "+err.Error())
+	}
+
+	for _, ep := range s.endpoints {
+		if ep.PortsUnconfirmed {
+			warnings = append(warnings, fmt.Sprintf("plugin %s of network %s does not say that it forwards the published ports, so they are "+
+				"not listed: use the container's own address, or run: minictl network connect --gw-priority 1 bridge %s",
+				ep.Driver, ep.NetworkName, s.spec.Name))
+		}
 	}
 
 	if len(s.spec.HostConfig.Links) > 0 && slices.ContainsFunc(s.plans, func(p endpointPlan) bool { return p.blocksLinks() }) {

@@ -113,13 +113,19 @@ func (ns *Networks) requestPool(
 	u.Add(func(ctx context.Context) { ns.returnPool(ctx, n, p.ID) })
 
 	if !s.Gateway.IsValid() && p.Gateway.IsValid() {
-		s.Gateway = p.Gateway
+		s.PluginGateway = p.Gateway
+		if s.Prefix.Contains(p.Gateway.Addr()) {
+			s.Gateway = p.Gateway.Addr()
+		} else if ns.plugin(n) == nil {
+			return s, apierror.Invalid("plugin %s gives %s the gateway %s, which the driver %s cannot use: give the plugin's own --driver",
+				n.IPAM, s.Prefix, p.Gateway, n.Driver)
+		}
 	} else if s.Gateway.IsValid() || !skip {
 		gw, err := a.RequestGateway(ctx, p.ID, s.Gateway)
 		if err != nil {
 			return s, fmt.Errorf("gateway of %s: %w", s.Prefix, err)
 		}
-		s.Gateway = gw.Addr()
+		s.Gateway, s.PluginGateway = gw.Addr(), gw
 		u.Add(func(ctx context.Context) { ns.returnTo(ctx, n, p.ID, gw.Addr()) })
 	}
 

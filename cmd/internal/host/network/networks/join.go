@@ -14,7 +14,8 @@ import (
 	"github.com/minictl/minictl/netdriver/remote"
 )
 
-// Join has the network's driver create an endpoint in the kernel, or repair it. If u is not nil, it removes the endpoint.
+// Join has the network's driver create an endpoint in the kernel, or repair it. u is nil for an endpoint that is
+// in use, and removes any other.
 func (ns *Networks) Join(ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox, u *undo.Steps) error {
 	if err := ns.attach(n, ep.ID); err != nil {
 		return err
@@ -26,9 +27,9 @@ func (ns *Networks) Join(ctx context.Context, n *catalog.Network, ep *state.Endp
 	var err error
 	switch d := ns.plugin(n); {
 	case d != nil:
-		err = ns.pluginJoin(ctx, d, n, ep, sb)
+		err = ns.pluginJoin(ctx, d, n, ep, sb, u != nil)
 	case n.CNI():
-		err = ns.cniJoin(ctx, n, ep, sb)
+		err = ns.cniJoin(ctx, n, ep, sb, u != nil)
 	default:
 		err = ns.builtinJoin(ctx, n, ep, sb)
 	}
@@ -82,9 +83,10 @@ func (ns *Networks) builtinJoin(ctx context.Context, n *catalog.Network, ep *sta
 }
 
 // cniJoin has CNI plugins create the endpoint, and adopts their result. The lock is not held.
-func (ns *Networks) cniJoin(ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox) error {
-	d := ns.drivers[n.Driver]
-	at, err := d.Join(ctx, n.ForDriver(), ep.ForDriver(), sb)
+func (ns *Networks) cniJoin(ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox, unused bool) error {
+	d, e := ns.drivers[n.Driver], ep.ForDriver()
+	e.Unused = unused
+	at, err := d.Join(ctx, n.ForDriver(), e, sb)
 	if err != nil || at.Decided == nil || !adoptResult(ep, *at.Decided) {
 		return err
 	}
@@ -93,7 +95,9 @@ func (ns *Networks) cniJoin(ctx context.Context, n *catalog.Network, ep *state.E
 }
 
 // pluginJoin has a libnetwork plugin create the endpoint, and adopts its result. The lock is not held.
-func (ns *Networks) pluginJoin(ctx context.Context, d *remote.Driver, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox) error {
+func (ns *Networks) pluginJoin(
+	ctx context.Context, d *remote.Driver, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox, unused bool,
+) error {
 	if !ns.restored.Load() {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, pluginAtStart)
@@ -106,6 +110,9 @@ func (ns *Networks) pluginJoin(ctx context.Context, d *remote.Driver, n *catalog
 	if at.Decided != nil {
 		ep.Interface = at.Interface
 		adoptResult(ep, *at.Decided)
+	}
+	if unused || ns.restored.Load() { // a restored endpoint keeps the earlier answer
+		ep.PortsUnconfirmed = len(ep.Ports) > 0 && !d.Forwards(ctx, netdriver.NetworkID(n.ID), netdriver.EndpointID(ep.ID))
 	}
 	return nil
 }
@@ -121,22 +128,17 @@ func adoptResult(ep *state.Endpoint, d netdriver.Decided) (changed bool) {
 
 // Leave removes an endpoint from the kernel, and a lazy network with its last endpoint on this host.
 func (ns *Networks) Leave(ctx context.Context, n *catalog.Network, ep state.Endpoint) {
-	if d := ns.plugin(n); d != nil {
+	d := ns.Driver(n)
+	if n.CNI() || ns.plugin(n) != nil {
 		ns.pluginLeave(ctx, d, n, ep)
-		return
-	}
-	d := ns.drivers[n.Driver]
-	if n.CNI() { // plugins run outside the lock; the CNI driver retries their failures itself
-		ns.leave(ctx, d, n, ep)
-		ns.mu.Lock()
-		defer ns.mu.Unlock()
-		ns.detach(n, ep.ID)
 		return
 	}
 
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
-	ns.leave(ctx, d, n, ep)
+	if err := d.Leave(ctx, n.ForDriver(), ep.ForDriver()); err != nil {
+		ns.cfg.Log.Error("leave network", "network", n.Name, "endpoint", ep.ID, "err", err)
+	}
 	if !ns.detach(n, ep.ID) {
 		return
 	}
@@ -145,16 +147,10 @@ func (ns *Networks) Leave(ctx context.Context, n *catalog.Network, ep state.Endp
 	}
 }
 
-func (ns *Networks) leave(ctx context.Context, d netdriver.Driver, n *catalog.Network, ep state.Endpoint) {
-	if err := d.Leave(ctx, n.ForDriver(), ep.ForDriver()); err != nil {
-		ns.cfg.Log.Error("leave network", "network", n.Name, "endpoint", ep.ID, "err", err)
-	}
-}
-
-// pluginLeave has a plugin delete an endpoint, now or once it answers again.
-func (ns *Networks) pluginLeave(ctx context.Context, d *remote.Driver, n *catalog.Network, ep state.Endpoint) {
+// pluginLeave has a plugin of either kind delete an endpoint, now or once it answers again. The lock is not held.
+func (ns *Networks) pluginLeave(ctx context.Context, d netdriver.Driver, n *catalog.Network, ep state.Endpoint) {
 	err := errStarting
-	if ns.restored.Load() {
+	if ns.restored.Load() || n.CNI() { // CNI plugins need the sandbox, which is about to go
 		err = d.Leave(ctx, n.ForDriver(), ep.ForDriver())
 	}
 	if err != nil {
@@ -176,7 +172,7 @@ func (ns *Networks) pluginLeave(ctx context.Context, d *remote.Driver, n *catalo
 }
 
 // pluginRemove has a plugin delete a global network that has no endpoints left on this host.
-func (ns *Networks) pluginRemove(ctx context.Context, d *remote.Driver, n *catalog.Network) {
+func (ns *Networks) pluginRemove(ctx context.Context, d netdriver.Driver, n *catalog.Network) {
 	err := d.Remove(ctx, n.ForDriver())
 	if err != nil && !errdefs.IsFailedPrecondition(err) { // a failed precondition means that the network has an endpoint again
 		ns.deleteLater(pendingDelete{Plugin: n.Driver, Network: n.ID, NetworkName: n.Name, Global: n.Global()}, err)

@@ -1,6 +1,7 @@
 package networks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +25,7 @@ const pluginAtStart = 2 * time.Second
 // retryEvery is how often pending deletes are retried.
 const retryEvery = 5 * time.Second
 
-// pendingDelete is a delete notification that a plugin missed.
+// pendingDelete is a delete that a libnetwork plugin missed, or the plugins of the driver cni.
 // It is for an address, a pool (no Address), an endpoint (no Pool), or a network (no Endpoint either).
 type pendingDelete struct {
 	ID          string     `json:"id"`
@@ -36,6 +37,20 @@ type pendingDelete struct {
 	Names       []string   `json:"names,omitempty"` // of the endpoint
 	Pool        string     `json:"pool,omitempty"`
 	Address     netip.Addr `json:"address,omitzero"`
+
+	why  error // of this daemon's last attempt
+	turn int   // lower ones are tried first
+}
+
+// cni reports whether the delete is for CNI plugins.
+func (d *pendingDelete) cni() bool { return d.Plugin == netdriver.TypeCNI && d.Endpoint != "" }
+
+// queue identifies the deletes that are put off when one of them fails. Each CNI network has plugins of its own.
+func (d *pendingDelete) queue() string {
+	if d.cni() {
+		return d.Network
+	}
+	return d.Plugin
 }
 
 // describe names what the plugin still holds.
@@ -71,12 +86,26 @@ type pendingDeletes struct {
 func (d *pendingDeletes) all() []pendingDelete {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return slices.SortedFunc(maps.Values(d.list), func(a, b pendingDelete) int { return strings.Compare(a.describe(), b.describe()) })
+	return slices.SortedFunc(maps.Values(d.list), func(a, b pendingDelete) int {
+		return cmp.Or(cmp.Compare(a.turn, b.turn), strings.Compare(a.describe(), b.describe()))
+	})
+}
+
+// failed notes a failed attempt. CNI plugins may refuse one endpoint for good, so it goes behind the others.
+func (d *pendingDeletes) failed(id string, why error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if p, ok := d.list[id]; ok {
+		if p.why = why; p.cni() {
+			p.turn++
+		}
+		d.list[id] = p
+	}
 }
 
 // deleteLater records a delete that a plugin missed. It is retried until the plugin answers.
 func (ns *Networks) deleteLater(d pendingDelete, why error) {
-	d.ID = state.NewID()
+	d.ID, d.why = cmp.Or(d.Endpoint, state.NewID()), why // an endpoint is listed once
 	ns.cfg.Log.Warn("a plugin missed a delete, will retry", "plugin", d.Plugin, "object", d.describe(), "err", why)
 	ns.pending.mu.Lock()
 	if ns.pending.list == nil {
@@ -152,14 +181,15 @@ func (ns *Networks) RunPlugins(ctx context.Context) {
 
 // retryDeletes retries the pending deletes that which selects. The error lists those that remain.
 func (ns *Networks) retryDeletes(ctx context.Context, which func(pendingDelete) bool) error {
-	missing := map[string]error{} // plugins that did not answer
+	missing := map[string]error{} // by queue
 	for _, d := range ns.pending.all() {
-		if !which(d) || missing[d.Plugin] != nil {
+		if !which(d) || missing[d.queue()] != nil {
 			continue
 		}
 
 		if err := ns.retryDelete(ctx, d); err != nil {
-			missing[d.Plugin] = fmt.Errorf("plugin %s still has %s: %w", d.Plugin, d.describe(), err)
+			ns.pending.failed(d.ID, err)
+			missing[d.queue()] = fmt.Errorf("plugin %s still has %s: %w", d.Plugin, d.describe(), err)
 			ns.cfg.Log.Debug("a pending delete failed again", "plugin", d.Plugin, "object", d.describe(), "err", err)
 			continue
 		}
@@ -177,8 +207,10 @@ func (ns *Networks) retryDeletes(ctx context.Context, which func(pendingDelete) 
 }
 
 func (ns *Networks) retryDelete(ctx context.Context, d pendingDelete) error {
-	if err := ns.cfg.Plugins.Present(d.Plugin); err != nil {
-		return err
+	if !d.cni() {
+		if err := ns.cfg.Plugins.Present(d.Plugin); err != nil {
+			return err
+		}
 	}
 
 	if d.Pool != "" {
@@ -189,7 +221,8 @@ func (ns *Networks) retryDelete(ctx context.Context, d pendingDelete) error {
 		return a.ReleasePool(ctx, d.Pool)
 	}
 
-	n, dr := d.network(), ns.cfg.Plugins.Driver(d.Plugin)
+	n := d.network()
+	dr := ns.Driver(n)
 	if d.Endpoint != "" {
 		if err := dr.Leave(ctx, n.ForDriver(), netdriver.Endpoint{ID: netdriver.EndpointID(d.Endpoint)}); err != nil {
 			return err
@@ -250,7 +283,12 @@ func (ns *Networks) Warnings(ctx context.Context) []string {
 	}
 
 	for _, d := range ns.pending.all() {
-		out = append(out, fmt.Sprintf("WARNING: plugin %s missed a delete, which is repeated until it answers: %s", d.Plugin, d.describe()))
+		line := fmt.Sprintf("WARNING: plugin %s missed a delete, which is repeated until it answers: %s", d.Plugin, d.describe())
+		if d.why != nil {
+			cause, _, _ := strings.Cut(d.why.Error(), "\n")
+			line += " (" + cause + ")"
+		}
+		out = append(out, line)
 	}
 	return out
 }

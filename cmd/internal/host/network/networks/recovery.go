@@ -78,7 +78,7 @@ func checkConflicts(n *catalog.Network, others []*catalog.Network) error {
 		}
 		for _, s := range o.Subnets {
 			for _, mine := range n.Subnets {
-				if s.Prefix.Overlaps(mine.Prefix) {
+				if s.Overlaps(mine.Prefix) {
 					return apierror.Conflict("network %s has %s, which overlaps %s", o.Name, s.Prefix, mine.Prefix)
 				}
 			}

@@ -160,7 +160,8 @@ func (ns *Networks) SweepEndpoints(ctx context.Context) {
 		}
 
 		for _, id := range listed {
-			if !slices.Contains(valid, id) {
+			pending := slices.ContainsFunc(ns.pending.all(), func(d pendingDelete) bool { return d.Endpoint == string(id) })
+			if !pending && !slices.Contains(valid, id) {
 				ns.cfg.Log.Info("remove an endpoint that no container has", "network", n.Name, "endpoint", string(id))
 				ns.Leave(ctx, n, state.Endpoint{ID: string(id)})
 			}

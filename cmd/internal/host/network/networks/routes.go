@@ -126,13 +126,13 @@ func (ns *Networks) hidesMembers(n *catalog.Network) string {
 	}
 	for _, m := range ns.cfg.Cluster.Members() {
 		for _, s := range n.Subnets {
-			if a := m.Addr.Addr(); s.Prefix.Contains(a) {
+			if a := m.Addr.Addr(); s.Overlaps(netip.PrefixFrom(a, a.BitLen())) {
 				return fmt.Sprintf("%s has the address %s, which is in %s: containers on %s reach neither it nor others of its network there; "+
 					"another --subnet avoids that",
 					m.Name, a, s.Prefix, n.Name)
 			}
 
-			inside := func(r netip.Prefix) bool { return r.Bits() >= s.Prefix.Bits() && r.Overlaps(s.Prefix) }
+			inside := func(r netip.Prefix) bool { return r.Bits() >= s.Prefix.Bits() && s.Overlaps(r) }
 			if i := slices.IndexFunc(m.Routes, inside); i >= 0 && n.Driver == netdriver.TypeOverlay {
 				return fmt.Sprintf("%s routes %s, which is in %s: containers on %s do not reach the machines there; another --subnet avoids that",
 					m.Name, m.Routes[i], s.Prefix, n.Name)

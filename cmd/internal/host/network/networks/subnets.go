@@ -21,7 +21,7 @@ func (ns *Networks) chooseSubnets(n *catalog.Network, others []*catalog.Network,
 		}
 		for _, s := range o.Subnets {
 			for _, mine := range n.Subnets {
-				if !catalog.OnlySize(mine.Prefix) && s.Prefix.Overlaps(mine.Prefix) {
+				if !catalog.OnlySize(mine.Prefix) && s.Overlaps(mine.Prefix) {
 					return apierror.Forbidden("invalid pool request: Pool overlaps with other one on this address space: network %s has %s; "+
 						"choose another --subnet", o.Name, s.Prefix)
 				}
