@@ -103,6 +103,7 @@ type Endpoint struct {
 	Routes     []Route           // additional routes through the interface
 	Options    map[string]string // the user's driver options
 	Answers    []uint16          // if any, it only accepts TCP connections to these ports, and opens none; honoured by overlays
+	Quiet      bool              // the caller advertises its addresses, so the driver must not
 	Unused     bool              // nothing relies on it yet, so a driver that cannot change it may replace it
 }
 

@@ -40,7 +40,7 @@ func setInterface(c *nl.Conn, p Interface) error {
 		}
 	}
 
-	if err := nl.SetSysctl("net/ipv4/conf/"+l.Name+"/arp_notify", "1"); err != nil { // see announce
+	if err := nl.SetSysctl("net/ipv4/conf/"+l.Name+"/arp_notify", notify(p.Endpoint)); err != nil {
 		return err
 	}
 	if err := setIPv6(p.Endpoint); err != nil {
@@ -58,6 +58,41 @@ func setInterface(c *nl.Conn, p Interface) error {
 		return err
 	}
 	return setRoutes(c, l.Index, p)
+}
+
+// notify returns the value of the sysctls that announce relies on.
+func notify(e netdriver.Endpoint) string {
+	if e.Quiet {
+		return "0"
+	}
+	return "1"
+}
+
+// Advertise sends one gratuitous ARP request or neighbour advertisement for each of the endpoint's addresses that its interface
+// still has.
+func Advertise(s netdriver.Sandbox, e netdriver.Endpoint) error {
+	in, err := nl.At(s.Path)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+
+	l, err := in.Link(e.Interface)
+	if err != nil {
+		return err
+	}
+	have, err := in.Addresses(l.Index)
+	if err != nil {
+		return err
+	}
+
+	var entries []nl.Entry
+	for _, p := range e.Addresses() {
+		if mac, ok := nl.MAC(l.MAC); ok && slices.Contains(have, p) {
+			entries = append(entries, nl.Entry{Address: p.Addr(), MAC: mac})
+		}
+	}
+	return in.Announce(l.Index, entries)
 }
 
 // linkLocal returns a with the prefix length of its family's link-local subnet (RFC 3927, RFC 4291 section 2.5.6).
@@ -79,7 +114,7 @@ func setIPv6(e netdriver.Endpoint) error {
 
 	conf := "net/ipv6/conf/" + e.Interface
 	err := errors.Join(nl.SetSysctl(conf+"/accept_dad", "0"), nl.SetSysctl(conf+"/accept_ra", "0"),
-		nl.SetSysctl(conf+"/ndisc_notify", "1"), // see announce
+		nl.SetSysctl(conf+"/ndisc_notify", notify(e)),
 		nl.SetSysctl(conf+"/disable_ipv6", off))
 	if errdefs.IsNotFound(err) && off == "1" { // a kernel without IPv6
 		return nil

@@ -110,6 +110,10 @@ func (ns *Networks) newNetwork(ctx context.Context, req network.CreateRequest) (
 		return nil, err
 	}
 
+	if _, err := parseAdvertising(n.Options); err != nil {
+		return nil, err
+	}
+
 	if req.ConfigOnly { // it has no driver
 		return n, n.SetIPAM(req)
 	}
@@ -254,6 +258,9 @@ func (ns *Networks) unknownOptions(n *catalog.Network) string {
 	}
 
 	known := append(d.Options(), optionIPv4, optionIPv6)
+	if !n.CNI() {
+		known = append(known, optionAdvertiseCount, optionAdvertiseEvery)
+	}
 	var unknown []string
 	for key := range n.Options {
 		if !slices.Contains(known, key) {

@@ -31,7 +31,7 @@ func (ns *Networks) Join(ctx context.Context, n *catalog.Network, ep *state.Endp
 	case n.CNI():
 		err = ns.cniJoin(ctx, n, ep, sb, u != nil)
 	default:
-		err = ns.builtinJoin(ctx, n, ep, sb)
+		err = ns.builtinJoin(ctx, n, ep, sb, u != nil)
 	}
 	if err != nil {
 		return err
@@ -69,12 +69,18 @@ func (ns *Networks) detach(n *catalog.Network, id string) (last bool) {
 
 // builtinJoin has a built-in driver create the endpoint.
 // It holds the lock, because a lazy network's link comes with the first endpoint and goes with the last.
-func (ns *Networks) builtinJoin(ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox) error {
+func (ns *Networks) builtinJoin(ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox, unused bool) error {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
-	d := ns.drivers[n.Driver]
-	if _, err := d.Join(ctx, n.ForDriver(), ep.ForDriver(), sb); err != nil {
+
+	d, e := ns.drivers[n.Driver], ep.ForDriver()
+	a, _ := parseAdvertising(n.Options) // earlier releases stored bad values, which stay without effect
+	e.Quiet = a.asked
+	if _, err := d.Join(ctx, n.ForDriver(), e, sb); err != nil {
 		return err
+	}
+	if a.asked && unused {
+		ns.advertise(a, e, sb)
 	}
 	if ps, ok := d.(netdriver.PeerSetter); ok {
 		return ps.SetPeers(ctx, netdriver.NetworkID(n.ID), ns.peers(n.ID))
