@@ -285,8 +285,7 @@ func (ns *Networks) Warnings(ctx context.Context) []string {
 	for _, d := range ns.pending.all() {
 		line := fmt.Sprintf("WARNING: plugin %s missed a delete, which is repeated until it answers: %s", d.Plugin, d.describe())
 		if d.why != nil {
-			cause, _, _ := strings.Cut(d.why.Error(), "\n")
-			line += " (" + cause + ")"
+			line += fmt.Sprintf(" (%v)", d.why)
 		}
 		out = append(out, line)
 	}
