@@ -2,6 +2,7 @@ package remote
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"time"
@@ -102,7 +103,11 @@ func (a *Allocator) RequestPool(ctx context.Context, w PoolRequest) (Pool, error
 
 	p, err := parsePool(answer.PoolID, answer.Pool, answer.Data[keyGateway], w.V6)
 	if err != nil {
-		return Pool{}, invalidAnswer(a.plugin.name, ipamDriver, "RequestPool", err)
+		err = invalidAnswer(a.plugin.name, ipamDriver, "RequestPool", err)
+		if answer.PoolID != "" {
+			err = errors.Join(err, a.ReleasePool(ctx, answer.PoolID))
+		}
+		return Pool{}, err
 	}
 	return p, nil
 }

@@ -322,6 +322,7 @@ func TestRemoteKnown(t *testing.T) {
 		for _, scope := range []string{"local", "global"} {
 			t.Run(c.As+" "+scope, func(t *testing.T) {
 				t.Parallel()
+				c := c // both scopes run at once
 				c.Scope = scope
 				l := lab.New(t)
 				h := start(t, l, "host1")
@@ -435,6 +436,7 @@ func TestRemoteFailures(t *testing.T) {
 		p.set(plugin.Options{Answer: map[string]json.RawMessage{method: json.RawMessage(answer)}})
 		fails(t, h, 1, `plugin third answers `+method, create...)
 	}
+	wantMatch(t, "an unusable pool", p.heard(), `ReleasePool \{"PoolID":"x"\}`)
 
 	p.wantEmpty()
 	p.set(plugin.Options{})
