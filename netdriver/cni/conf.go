@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -83,6 +84,7 @@ func parse(options map[string]string) (conf, error) {
 	}
 
 	c.spans = slices.ContainsFunc(c.list.Plugins, func(p *libcni.PluginConfig) bool { return slices.Contains(spanning(), p.Network.Type) })
+	c.multiAttach = !c.spans // for the networks of earlier releases, whose containers must start again; Resolve sets the option
 	for option, to := range map[string]*bool{optionClusterNames: &c.spans, optionMultiAttach: &c.multiAttach} {
 		if asked, ok := options[option]; ok {
 			if *to, err = strconv.ParseBool(asked); err != nil {
@@ -152,10 +154,8 @@ func (d *Driver) Resolve(ctx context.Context, network string, options map[string
 		return nil, invalid(optionConfig, "minictl keeps here what the file of %s says; give -o %s=FILE alone", optionConf, optionConf)
 	}
 
-	out := map[string]string{}
-	for k, v := range options {
-		out[k] = v
-	}
+	out := map[string]string{optionMultiAttach: "false"}
+	maps.Copy(out, options)
 
 	if path := options[optionConf]; path != "" {
 		text, err := readConf(path)

@@ -49,6 +49,11 @@ func TestShortID(t *testing.T) {
 
 	n.Options[optionMultiAttach] = "true"
 	h.join(t, n, next, s)
+	h.leave(t, n, next)
+	h.calls(t)
+
+	delete(n.Options, optionMultiAttach) // as a release stored it
+	h.join(t, n, testEndpoint(4, "eth2"), s)
 	h.leave(t, n, old)
 	calls := h.calls(t)
 	if commands(calls) != "ADD DEL" || !slices.Contains(calls[0].Env, "CNI_CONTAINERID="+s.ID) || !slices.Contains(calls[1].Env, "CNI_CONTAINERID=0123456789ab") {
