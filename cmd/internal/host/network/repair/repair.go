@@ -232,7 +232,7 @@ func (rp *Repairer) repairBridge(ctx context.Context, n *catalog.Network, m link
 		st := c.Status()
 		for _, ep := range st.Endpoints {
 			if ep.NetworkID == n.ID && st.Running() {
-				here = append(here, joined{ep, netdriver.Sandbox{ID: c.ID[:12], Path: st.SandboxPath}})
+				here = append(here, joined{ep, netdriver.Sandbox{ID: c.ID, Path: st.SandboxPath}})
 				ids = append(ids, netdriver.EndpointID(ep.ID))
 			}
 		}
