@@ -104,7 +104,6 @@ type Endpoint struct {
 	Options    map[string]string // the user's driver options
 	Answers    []uint16          // if any, it only accepts TCP connections to these ports, and opens none; honoured by overlays
 	Quiet      bool              // the caller advertises its addresses, so the driver must not
-	Unused     bool              // nothing relies on it yet, so a driver that cannot change it may replace it
 }
 
 // DNS holds resolver settings. The zero value sets nothing.

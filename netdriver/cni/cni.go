@@ -153,13 +153,7 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 		return none, err
 	}
 	if r != nil && r.worksIn(s.Path) {
-		if slices.Equal(r.Args.Ports, portMappings(e.Ports)) {
-			return r.rejoin(e)
-		}
-		if !e.Unused {
-			return none, fmt.Errorf("network %s: CNI plugins publish ports when a container joins, and not later: stop it first: %w",
-				n.Name, errdefs.ErrNotImplemented)
-		}
+		return d.rejoin(r, n, e)
 	}
 
 	c, err := parse(n.Options)
@@ -170,19 +164,16 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	fresh := &record{
 		Endpoint: e.ID, Network: n.ID, Name: n.Name, Container: s.ID, Interface: e.Interface, Sandbox: s.Path, Options: n.Options,
 	}
-	if r != nil { // in another sandbox, incomplete, or with other ports
+	if r != nil { // in another sandbox, or incomplete
 		d.log.Info("an endpoint is made again", "network", n.Name, "endpoint", string(e.ID), "interface", e.Interface)
 		fresh.Args = r.Args
-		fresh.Args.Ports = portMappings(e.Ports)
 	} else if fresh.Args, err = c.capabilityArgs(n, e); err != nil {
-		return none, err
-	}
-	if err := c.checkCapable(n, fresh.Args); err != nil {
 		return none, err
 	}
 
 	if r != nil {
-		if err := d.delete(ctx, r); err != nil {
+		promote := func() error { return nl.With((*nl.Conn).PromoteDefaults) } // a daemon may have died during ADD
+		if err := errors.Join(sandbox.Do(s.Path, promote), d.delete(ctx, r)); err != nil {
 			return none, err
 		}
 	}
@@ -261,12 +252,9 @@ func (d *Driver) add(ctx context.Context, c conf, r *record, e netdriver.Endpoin
 		if r.Result, err = json.Marshal(result); err != nil {
 			return err
 		}
-		return r.recordGateways(in)
+		return errors.Join(r.recordGateways(in), d.step("cni-added"))
 	})
 	if err != nil {
-		return status{}, err
-	}
-	if err := d.step("cni-added"); err != nil {
 		return status{}, err
 	}
 
@@ -284,10 +272,14 @@ func (d *Driver) add(ctx context.Context, c conf, r *record, e netdriver.Endpoin
 }
 
 // rejoin implements Join for an endpoint that already exists.
-func (r *record) rejoin(e netdriver.Endpoint) (status, error) {
+func (d *Driver) rejoin(r *record, n netdriver.Network, e netdriver.Endpoint) (status, error) {
 	f, err := r.status()
 	if err != nil {
 		return f, err
+	}
+	if !slices.Equal(r.Args.Ports, portMappings(e.Ports)) {
+		return f, fmt.Errorf("network %s: CNI plugins publish ports when a container joins, and not later: stop it first: %w",
+			n.Name, errdefs.ErrNotImplemented)
 	}
 	return f, r.setDefaultRoutes(f, e)
 }

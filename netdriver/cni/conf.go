@@ -368,6 +368,9 @@ func (c conf) capabilityArgs(n netdriver.Network, e netdriver.Endpoint) (capabil
 		args.MAC = e.MAC.String()
 	}
 
+	if err := c.checkCapable(n, args); err != nil {
+		return args, err
+	}
 	if len(e.LinkLocal) > 0 {
 		return args, fmt.Errorf("network %s: minictl does not support --link-local-ip on CNI networks: %w",
 			n.Name, errdefs.ErrNotImplemented)

@@ -13,25 +13,35 @@ const demoted = 1 << 30
 
 // WithDefaultsDemoted calls fn, which may add default routes as if there were none. The present ones carry the traffic until it
 // does, and replace those of fn afterwards.
-func (c *Conn) WithDefaultsDemoted(fn func() error) (err error) {
+func (c *Conn) WithDefaultsDemoted(fn func() error) error {
+	err := c.shiftDefaults(0, demoted)
+	if err == nil {
+		err = fn()
+	}
+	return errors.Join(err, c.PromoteDefaults())
+}
+
+// PromoteDefaults gives demoted default routes their metrics back, whichever process has demoted them.
+func (c *Conn) PromoteDefaults() error { return c.shiftDefaults(demoted, 0) }
+
+// shiftDefaults moves the default routes from the band of metrics that begins at from to the one that begins at to.
+func (c *Conn) shiftDefaults(from, to int) error {
 	routes, err := dump(func() ([]netlink.Route, error) { return c.h.RouteList(nil, netlink.FAMILY_ALL) })
 	if err != nil {
 		return fmt.Errorf("list routes: %w", err)
 	}
 
 	for _, r := range routes {
-		if r.Dst != nil && fromIPNet(r.Dst).Bits() != 0 || r.Priority >= demoted {
+		metric := r.Priority - from
+		if fromIPNet(r.Dst).Bits() != 0 || metric < 0 || metric >= demoted { // only routes of other families than IP lack Dst
 			continue
 		}
 		r.Flags &= unix.RTNH_F_ONLINK // the kernel refuses those that report a state
-		spare := r
-		spare.Priority += demoted
-		if err := c.swapRoute(r, spare); err != nil {
-			return err
-		}
-		defer func() { err = errors.Join(err, c.swapRoute(spare, r)) }()
+		shifted := r
+		shifted.Priority = to + metric
+		err = errors.Join(err, c.swapRoute(r, shifted))
 	}
-	return fn()
+	return err
 }
 
 // swapRoute adds one default route before it deletes the other.

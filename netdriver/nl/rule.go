@@ -18,8 +18,10 @@ type Rule struct {
 	Priority   int  // the lowest comes first
 	Mark, Mask uint32
 	Input      string // the name of the incoming interface
-	To         netip.Prefix
-	Table      uint32 // 0: the main table
+	From, To   netip.Prefix
+	FromUDP    [2]uint16 // the first and the last source port
+	Table      uint32    // 0: the main table
+	NoDefault  bool      // the table's default route does not count
 }
 
 func (r Rule) rule() *netlink.Rule {
@@ -30,6 +32,15 @@ func (r Rule) rule() *netlink.Rule {
 	}
 	if r.Mask != 0 {
 		out.Mark, out.Mask = r.Mark, &r.Mask
+	}
+	if r.NoDefault {
+		out.SuppressPrefixlen = 0
+	}
+	if r.FromUDP[0] != 0 {
+		out.IPProto, out.Sport = unix.IPPROTO_UDP, netlink.NewRulePortRange(r.FromUDP[0], r.FromUDP[1])
+	}
+	if r.From.IsValid() {
+		out.Src = toIPNet(r.From)
 	}
 	if r.To.IsValid() {
 		out.Dst = toIPNet(r.To)
@@ -51,6 +62,10 @@ func (c *Conn) Rules() ([]Rule, error) {
 
 		for _, r := range rules {
 			rule := Rule{Six: family == netlink.FAMILY_V6, Priority: r.Priority, Mark: r.Mark, Input: r.IifName, To: fromIPNet(r.Dst)}
+			rule.From, rule.NoDefault = fromIPNet(r.Src), r.SuppressPrefixlen == 0
+			if r.IPProto == unix.IPPROTO_UDP && r.Sport != nil {
+				rule.FromUDP = [2]uint16{r.Sport.Start, r.Sport.End}
+			}
 			if r.Mask != nil {
 				rule.Mask = *r.Mask
 			}

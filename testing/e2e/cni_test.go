@@ -3,6 +3,7 @@ package e2e
 import (
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
+	"github.com/minictl/minictl/netdriver/sandbox"
 	"github.com/minictl/minictl/testing/lab"
 	"github.com/minictl/minictl/testing/plugin"
 )
@@ -385,22 +387,27 @@ func TestCNIAcross(t *testing.T) {
 	gone("box4")
 }
 
+// calicoNetworks creates two networks of the imitation of Calico: cal, which can publish ports, and cal2, which cannot.
+func calicoNetworks(t *testing.T, h *lab.Host) {
+	t.Helper()
+	h.MustRun("mkdir", "/run/cni-bin", "/run/calico")
+	if err := os.WriteFile(h.Path("/run/routed"), plugin.CalicoCNI, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	h.MustRun("install", "/run/routed", "/run/cni-bin") // a child of this process may still have the original open for writing
+	for name, more := range map[string]string{"cal": `, {"type": "portmap", "capabilities": {"portMappings": true}}`, "cal2": ""} {
+		conf := confFile(t, h, name+".conflist", `{"name": "`+name+`", "cniVersion": "0.3.1", "plugins": [{"type": "routed"}`+more+`]}`)
+		h.MustMinictl("network", "create", "-d", "cni", "-o", "conf="+conf, "-o", "bin-path=/run/cni-bin:/usr/lib/cni", name)
+	}
+}
+
 // TestCNICalico uses a plugin that knows a container by its ID alone, reads CNI_ARGS, needs the default route, and has a store that
 // can be down.
 func TestCNICalico(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
 	h := start(t, l, "host1")
-	h.MustRun("mkdir", "/run/cni-bin", "/run/calico")
-	if err := os.WriteFile(h.Path("/run/routed"), plugin.CalicoCNI, 0o644); err != nil {
-		t.Fatal(err)
-	}
-	h.MustRun("install", "/run/routed", "/run/cni-bin") // a child of this process may still have the original open for writing
-	for _, name := range []string{"cal", "cal2"} {
-		conf := confFile(t, h, name+".conflist", `{"name": "`+name+`", "cniVersion": "0.3.1",
-		  "plugins": [{"type": "routed"}, {"type": "portmap", "capabilities": {"portMappings": true}}]}`)
-		h.MustMinictl("network", "create", "-d", "cni", "-o", "conf="+conf, "-o", "bin-path=/run/cni-bin:/usr/lib/cni", name)
-	}
+	calicoNetworks(t, h)
 	h.MustMinictl("network", "create", "--subnet", "172.30.0.0/16", "br")
 
 	id := h.MustMinictl("run", "-d", "--name", "box", "--network", "cal", "--ip", "10.91.0.77", "busybox", "sleep", "600")
@@ -446,4 +453,122 @@ func TestCNICalico(t *testing.T) {
 	})
 	onlyBox("after the store's return")
 	h.MustMinictl("exec", "web", "ip", "link", "show", "eth1")
+}
+
+// TestCNICalicoPorts gives Calico the default route of containers whose ports are on a bridge, where they stay and answer.
+func TestCNICalicoPorts(t *testing.T) {
+	t.Parallel()
+	l := breakable(t)
+	h, laptop := start(t, l, "host1"), l.Client("laptop")
+	four, six := h.Addr().String(), "["+sixth(h, 11)+"]"
+	sixth(laptop, 99)
+	calicoNetworks(t, h)
+	h.MustMinictl("network", "create", "--ipv6", "--subnet", "172.30.0.0/16", "--subnet", "fd00:30::/64", "br")
+	h.MustMinictl("network", "create", "-o", "com.docker.network.bridge.host_binding_ipv4=127.0.0.1", "private")
+	h.MustMinictl("run", "-d", "--name", "box", "--network", "cal", "--ip", "10.91.0.77", "busybox", "sleep", "600")
+
+	inside := func(script string) string { return h.MustMinictl("exec", "web", "sh", "-c", script) }
+	run := func(t *testing.T, flags ...string) {
+		t.Helper()
+		t.Cleanup(func() { h.MustMinictl("rm", "-f", "web") })
+		args := strings.Fields("run -d --name web -p 8080:80 -p 5300-5301:53-54/udp --sysctl net.ipv4.conf.all.rp_filter=1")
+		if _, errOut, code := h.Minictl(slices.Concat(args, flags, []string{"httpd"})...); code != 0 {
+			t.Fatal(errOut)
+		}
+	}
+	served := func(t *testing.T) {
+		t.Helper()
+		wantMatch(t, "default routes", inside("(ip route; ip -6 route) | grep default; true"),
+			`^default via 169.254.1.1 dev eth\d\s+default via fd00:30::1 dev eth\d +metric 1024\s*$`)
+		wantMatch(t, "port", h.MustMinictl("port", "web", "80"), `0.0.0.0:8080\s+\[::\]:8080`)
+		if t.Failed() {
+			t.FailNow()
+		}
+		awaitListener(t, l, h, "web", 80)
+		defer echoUnbound(t, h, "web", ":54").Close()
+		for _, addr := range []string{four, six} {
+			wantMatch(t, addr, fetch(t, laptop, "http://"+addr+":8080/"), "It works!")
+			answered(t, l, laptop, addr+":5301")
+		}
+		inside("ping -c 1 10.91.0.77")
+	}
+
+	t.Run("on loopback", func(t *testing.T) {
+		run(t, "--network", "private")
+		h.MustMinictl("network", "connect", "cal", "web")
+		h.MustMinictl("restart", "-t", "0", "web")
+		awaitListener(t, l, h, "web", 80)
+		wantMatch(t, "the page", fetch(t, h, "http://127.0.0.1:8080/"), "It works!")
+		if conn, err := laptop.Dial(deadline(), "tcp", four+":8080"); err == nil {
+			conn.Close()
+			t.Error("another host reaches the port")
+		}
+	})
+
+	for _, cal := range []string{"cal", "cal2"} {
+		t.Run("started on "+cal, func(t *testing.T) {
+			run(t, "--network", cal, "--network", "br")
+			served(t)
+			h.MustMinictl("network", "connect", "private", "web")
+			served(t)
+		})
+	}
+
+	t.Run("repaired", func(t *testing.T) {
+		run(t, "--network", "br", "--network", "cal")
+		h.MustRun("nsenter", "--net="+netnsPath(h, "web"), "ip", "link", "del", "eth0")
+		l.Eventually(patient, func() error {
+			if routes := inside("ip route show table all"); !strings.Contains(routes, "default via 172.30.0.1") {
+				return errf("no route for replies in %s", routes)
+			}
+			return nil
+		})
+		served(t)
+	})
+
+	for _, step := range []string{"lead", "cni-added"} {
+		t.Run("killed at "+step, func(t *testing.T) {
+			const routing = "ip rule; ip -4 route show table all"
+			run(t, "--network", "br")
+			before := inside(routing)
+			arm(t, h, step+" kill")
+			if _, _, code := h.Minictl("network", "connect", "cal", "web"); code == 0 {
+				t.Fatal("the daemon was not killed")
+			}
+			disarm(t, h)
+			h.RestartDaemon()
+			served(t)
+
+			h.MustMinictl("network", "disconnect", "cal", "web")
+			if after := inside(routing); after != before {
+				t.Errorf("routing after the disconnect:\n%s\nwant:\n%s", after, before)
+			}
+		})
+	}
+}
+
+func netnsPath(h *lab.Host, name string) string {
+	return strings.TrimSpace(h.MustMinictl("inspect", "-f", "{{.NetworkSettings.SandboxKey}}", name))
+}
+
+// echoUnbound echoes datagrams in a container's sandbox, and leaves the source of its replies to the routes.
+func echoUnbound(t *testing.T, h *lab.Host, name, addr string) (conn net.PacketConn) {
+	t.Helper()
+	err := sandbox.Do(h.Path(netnsPath(h, name)), func() (err error) {
+		conn, err = net.ListenPacket("udp", addr)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	go func() {
+		for buf := make([]byte, 100); ; {
+			n, from, err := conn.ReadFrom(buf)
+			if err != nil {
+				return
+			}
+			_, _ = conn.WriteTo(fmt.Appendf(buf[:n], " from %s", from), from)
+		}
+	}()
+	return conn
 }

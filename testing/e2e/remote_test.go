@@ -366,7 +366,7 @@ func TestRemoteCalico(t *testing.T) {
 		t.Run(scope, func(t *testing.T) {
 			t.Parallel()
 			l := lab.New(t)
-			h := start(t, l, "host1")
+			h, laptop := start(t, l, "host1"), l.Client("laptop")
 			p := startPlugin(t, l, h, "calico", plugin.Options{As: plugin.Calico, Engine: lab.Socket, Scope: scope})
 			h.MustMinictl("network", "create", "-d", "calico", "--ipam-driver", "calico", "--subnet", "10.92.0.0/16", "cal")
 			fails(t, h, 1, "which the driver bridge cannot use", "network", "create", "--ipam-driver", "calico", "--subnet", "10.93.0.0/16", "br")
@@ -383,7 +383,7 @@ func TestRemoteCalico(t *testing.T) {
 				h.MustMinictl(step...)
 				awaitListener(t, l, h, "web", 80)
 				wantMatch(t, "port", h.MustMinictl("port", "web"), `0.0.0.0:8080`)
-				wantMatch(t, "the page", fetch(t, h, "http://"+h.Addr().String()+":8080/"), "It works!")
+				wantMatch(t, "the page", fetch(t, laptop, "http://"+h.Addr().String()+":8080/"), "It works!")
 				wantMatch(t, "the way to Calico", h.MustMinictl("exec", "web", "ip", "route", "get", "10.92.0.0"), "dev cali0")
 				h.MustMinictl("exec", "web", "ping", "-c", "1", "10.92.0.0")
 			}

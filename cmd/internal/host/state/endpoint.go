@@ -39,6 +39,8 @@ type Endpoint struct {
 	DNS       netdriver.DNS     `json:"dns,omitzero"` // of CNI networks: as the user asks, else as the network says
 	// PortsUnconfirmed is set if a plugin was given Ports, and does not say that it forwards them.
 	PortsUnconfirmed bool `json:"portsUnconfirmed,omitempty"`
+	// Connecting is set until the change that adds it to a running container is finished.
+	Connecting bool `json:"connecting,omitempty"`
 }
 
 // OnCluster reports whether the endpoint's network is the cluster's, not this host's alone. Older records of overlays do
@@ -60,6 +62,14 @@ func (e *Endpoint) Addresses() []netip.Prefix {
 		}
 	}
 	return out
+}
+
+// Family returns the endpoint's address and gateway of one family.
+func (e *Endpoint) Family(v6 bool) (netip.Prefix, netip.Addr) {
+	if v6 {
+		return e.Address6, e.Gateway6
+	}
+	return e.Address, e.Gateway
 }
 
 // LeadsOutside reports whether a default route of the sandbox goes through the endpoint.

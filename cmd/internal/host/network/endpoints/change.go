@@ -116,7 +116,7 @@ func (r *change) createMissing(ctx context.Context, plans []endpointPlan) error 
 			return err
 		}
 
-		ep.Default, ep.Default6, ep.PortFamily = false, false, 0
+		ep.Default, ep.Default6, ep.PortFamily, ep.Connecting = false, false, 0, true
 		r.now = append(r.now, ep)
 		r.fresh = append(r.fresh, ep)
 		r.save()
@@ -174,20 +174,15 @@ func (r *change) moveGateway(ctx context.Context, plans []endpointPlan) error {
 	r.save()
 	for _, i := range changed {
 		n := r.e.cfg.Networks.Of(ctx, was[i])
-		var remove *undo.Steps
-		if n.CNI() && i >= len(r.before) { // it is new, so it can be made again with the ports
-			remove = &r.undo
-		} else {
-			r.undo.Add(func(ctx context.Context) {
-				if err := r.e.cfg.Networks.Join(ctx, n, &was[i], r.sb, nil); err != nil {
-					r.e.cfg.Log.Error("revert a change of the gateway", "container", r.c.ID, "network", n.Name, "err", err)
-				}
-			})
-		}
+		r.undo.Add(func(ctx context.Context) {
+			if err := r.e.cfg.Networks.Join(ctx, n, &was[i], r.sb, nil); err != nil {
+				r.e.cfg.Log.Error("revert a change of the gateway", "container", r.c.ID, "network", n.Name, "err", err)
+			}
+		})
 		if n.CNI() && slices.ContainsFunc(r.gone, func(ep state.Endpoint) bool { return ep.ID == was[i].ID }) {
 			continue // its ports can only go with it
 		}
-		if err := errors.Join(failpoint.Step("lead"), r.e.cfg.Networks.Join(ctx, n, &r.now[i], r.sb, remove)); err != nil {
+		if err := errors.Join(failpoint.Step("lead"), r.e.cfg.Networks.Join(ctx, n, &r.now[i], r.sb, nil)); err != nil {
 			return fmt.Errorf("change the gateway to network %s: %w", n.Name, err)
 		}
 	}
@@ -239,6 +234,9 @@ func (r *change) finish(ctx context.Context) {
 
 	failpoint.Reach("reshape-left")
 	r.now = after
+	for i := range r.now {
+		r.now[i].Connecting = false
+	}
 	r.save()
 	failpoint.Reach("reshape-kept")
 
@@ -260,11 +258,11 @@ func (r *change) finish(ctx context.Context) {
 	}
 }
 
-// FinishDisconnect completes a disconnect that an earlier daemon left unfinished.
+// FinishDisconnect completes a connect or disconnect that an earlier daemon left unfinished.
 func (e *Endpoints) FinishDisconnect(ctx context.Context, c *inventory.Container) error {
 	spec, st := c.Spec(), c.Status()
-	left := func(ep state.Endpoint) bool { return ep.Key != "" && spec.Networks[ep.Key] == nil }
-	if !slices.ContainsFunc(st.Endpoints, left) {
+	unfinished := func(ep state.Endpoint) bool { return ep.Connecting || ep.Key != "" && spec.Networks[ep.Key] == nil }
+	if !slices.ContainsFunc(st.Endpoints, unfinished) {
 		return nil
 	}
 	c.Op.Lock()

@@ -145,7 +145,7 @@ func (e *Endpoints) makeDefault(
 	ctx context.Context, spec *container.Spec, sb netdriver.Sandbox, p endpointPlan, u *undo.Steps,
 ) (state.Endpoint, error) {
 	ep := *p.have
-	if ep.Default == p.gateway && ep.Default6 == p.gateway6 { // the ports follow the routes
+	if ep.Default == p.gateway && ep.Default6 == p.gateway6 { // a libnetwork plugin's ports come with a route, and CNI has its own
 		return ep, nil
 	}
 	ep.Default, ep.Default6 = p.gateway, p.gateway6

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/netip"
 	"slices"
 
 	"github.com/moby/moby/api/types/network"
@@ -143,18 +142,15 @@ func disablesIPv6(spec *container.Spec, set *network.EndpointSettings) bool {
 	return spec.HostConfig.Sysctls["net.ipv6.conf.all.disable_ipv6"] == "1"
 }
 
-// assignGateways chooses the endpoint of each family's default route. The ports follow IPv4's, or IPv6's if there is none.
-// If the routes lead over two bridges, each serves its own family, so that replies leave the way that requests came.
+// assignGateways chooses the endpoints of the default routes and of the ports. The ports are on IPv4's gateway, or on IPv6's if there
+// is none. If those are two bridges, each serves its own family, so that replies leave the way that requests came.
 func assignGateways(plans []endpointPlan, published []portmap.Request) {
-	via, via6 := gatewayOf(plans, false, len(published) > 0), gatewayOf(plans, true, len(published) > 0)
-	if at := slices.IndexFunc(plans, func(p endpointPlan) bool { return p.hasCNIPorts() }); at >= 0 {
-		via, via6 = at, at
-	}
+	via, via6 := gatewayOf(plans, false), gatewayOf(plans, true)
 	if via >= 0 {
-		plans[via].gateway = true
+		plans[defaultOf(plans, via, false, len(published) > 0)].gateway = true
 	}
 	if via6 >= 0 {
-		plans[via6].gateway6 = true
+		plans[defaultOf(plans, via6, true, len(published) > 0)].gateway6 = true
 	}
 
 	if i := cmp.Or(via+1, via6+1) - 1; i >= 0 {
@@ -204,16 +200,17 @@ func (p *endpointPlan) routes(v6 bool) bool {
 	switch {
 	case !p.hasGateway(), v6 && p.noIPv6:
 		return false
+	case p.network.CNI():
+		return !v6 || p.have == nil || p.have.Address6.IsValid()
 	case !p.byPlugin:
-		return p.network.Has(v6) || p.network.CNI()
+		return p.network.Has(v6)
 	case v6:
 		return p.have.Gateway6.IsValid()
 	}
 	return p.have.Gateway.IsValid()
 }
 
-// hasCNIPorts reports whether CNI plugins publish ports for the endpoint.
-// Such ports cannot move, and replies must leave the same way, so the endpoint keeps the default route.
+// hasCNIPorts reports whether CNI plugins publish ports for the endpoint. Such ports cannot move.
 func (p *endpointPlan) hasCNIPorts() bool {
 	return p.network.CNI() && p.have != nil && len(p.have.Ports) > 0
 }
@@ -232,52 +229,62 @@ func needsGatewayBridge(plans []endpointPlan) bool {
 	return outside
 }
 
-// gatewayOf returns the index of the endpoint with a family's default route, or -1. As in docker, priority decides first and the
-// name last.
-func gatewayOf(plans []endpointPlan, v6, withPorts bool) int {
-	before := func(a, b *endpointPlan) bool {
-		return cmp.Or(
-			cmp.Compare(priority(b), priority(a)),
-			cmp.Compare(b.claim(v6, withPorts), a.claim(v6, withPorts)),
-			cmp.Compare(a.network.Name, b.network.Name)) < 0
-	}
+// gatewayOf returns the index of the endpoint that is a family's gateway, or -1. As in docker, priority comes before the name.
+func gatewayOf(plans []endpointPlan, v6 bool) int {
+	return first(plans, func(p *endpointPlan) bool { return p.routes(v6) })
+}
 
+// defaultOf returns the index of the endpoint with a family's default route: the gateway via, unless another of its priority cannot
+// do without. The ports stay behind then, except that libnetwork's protocol gives a plugin both or neither.
+func defaultOf(plans []endpointPlan, via int, v6, withPorts bool) int {
+	needy := first(plans, func(p *endpointPlan) bool {
+		tied := withPorts && (p.byPlugin || plans[via].byPlugin)
+		return !tied && p.routes(v6) && p.alone(v6) && priority(p) >= priority(&plans[via])
+	})
+	if needy < 0 {
+		return via
+	}
+	return needy
+}
+
+// first returns the index of the best gateway among the endpoints that fit, or -1.
+func first(plans []endpointPlan, fits func(*endpointPlan) bool) int {
 	best := -1
 	for i := range plans {
-		if plans[i].routes(v6) && (best < 0 || before(&plans[i], &plans[best])) {
+		if fits(&plans[i]) && (best < 0 || before(&plans[i], &plans[best])) {
 			best = i
 		}
 	}
 	return best
 }
 
-// Claims to a default route, weakest first.
-const (
-	claimYields   = iota // it has a route to its subnet, and the ports are safer with another network
-	claimDoubtful        // a CNI network may have no gateway
-	claimUsual
-	claimVital // its address has no neighbours, like Calico's: even its own network lies behind the gateway
-)
-
-// claim returns the endpoint's claim to a family's default route.
-func (p *endpointPlan) claim(v6, withPorts bool) int {
-	var own netip.Prefix
-	var gateway netip.Addr
-	if p.have != nil {
-		if own, gateway = p.have.Address, p.have.Gateway; v6 {
-			own, gateway = p.have.Address6, p.have.Gateway6
-		}
+func before(a, b *endpointPlan) bool {
+	switch {
+	case a.hasCNIPorts() != b.hasCNIPorts():
+		return a.hasCNIPorts()
+	case priority(a) != priority(b):
+		return priority(a) > priority(b)
+	case a.network.CNI() != b.network.CNI(): // prefer a network that is known to have a gateway
+		return b.network.CNI()
+	case a.yields() != b.yields():
+		return b.yields()
 	}
+	return a.network.Name < b.network.Name
+}
 
-	switch alone := own.IsSingleIP() && gateway.IsValid(); {
-	case alone && withPorts && slices.ContainsFunc(p.have.Routes, func(r netdriver.Route) bool { return r.To.Overlaps(own) }):
-		return claimYields
-	case alone:
-		return claimVital
-	case p.network.CNI():
-		return claimDoubtful
+// alone reports whether the endpoint's address has no neighbours, like Calico's: even its own network lies behind the gateway.
+func (p *endpointPlan) alone(v6 bool) bool {
+	if p.have == nil {
+		return false
 	}
-	return claimUsual
+	own, gateway := p.have.Family(v6)
+	return own.IsSingleIP() && gateway.IsValid()
+}
+
+// yields reports whether the endpoint is like those of Calico's libnetwork plugin, which forwards no ports, and has a route to its subnet.
+func (p *endpointPlan) yields() bool {
+	return p.byPlugin && p.alone(false) &&
+		slices.ContainsFunc(p.have.Routes, func(r netdriver.Route) bool { return r.To.Overlaps(p.have.Address) })
 }
 
 func priority(p *endpointPlan) int {

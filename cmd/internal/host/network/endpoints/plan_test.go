@@ -55,7 +55,7 @@ func TestGatewayChoice(t *testing.T) {
 		if v.plans != "" {
 			in = plans(strings.Split(v.plans, ", ")...)
 		}
-		if got := gatewayOf(in, false, false); got != v.want {
+		if got := gatewayOf(in, false); got != v.want {
 			t.Errorf("%s: gateway %d, want %d", v.plans, got, v.want)
 		}
 		if got := needsGatewayBridge(in); got != v.bridge {
@@ -107,10 +107,10 @@ func TestGatewaysOfBothFamilies(t *testing.T) {
 	in := plans("high four", "bridge both", "overlay wide")
 	in[1].network.Subnets = slices.Concat(subnet("10.1.0.0/24"), subnet("fd00:1::/64"))
 	in[0].network.Subnets = subnet("10.2.0.0/24")
-	if v4, v6 := gatewayOf(in, false, false), gatewayOf(in, true, false); v4 != 0 || v6 != 1 {
+	if v4, v6 := gatewayOf(in, false), gatewayOf(in, true); v4 != 0 || v6 != 1 {
 		t.Errorf("gateways %d and %d", v4, v6)
 	}
-	if v6 := gatewayOf(in[:1], true, false); v6 != -1 {
+	if v6 := gatewayOf(in[:1], true); v6 != -1 {
 		t.Errorf("IPv6 through a network without it: %d", v6)
 	}
 }

@@ -2,6 +2,7 @@ package networks
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/containerd/errdefs"
@@ -12,6 +13,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/pkg/undo"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/remote"
+	"github.com/minictl/minictl/netdriver/sandbox"
 )
 
 // Join has the network's driver create an endpoint in the kernel, or repair it. u is nil for an endpoint that is
@@ -29,14 +31,33 @@ func (ns *Networks) Join(ctx context.Context, n *catalog.Network, ep *state.Endp
 	case d != nil:
 		err = ns.pluginJoin(ctx, d, n, ep, sb, u != nil)
 	case n.CNI():
-		err = ns.cniJoin(ctx, n, ep, sb, u != nil)
+		err = ns.cniJoin(ctx, n, ep, sb)
 	default:
 		err = ns.builtinJoin(ctx, n, ep, sb, u != nil)
 	}
 	if err != nil {
 		return err
 	}
+	if err := routeReplies(ep, sb, u != nil); err != nil {
+		return err
+	}
 	return ns.setSysctls(*ep, sb)
+}
+
+// routeReplies gives an endpoint a route for replies while it has a family's ports without its default route.
+func routeReplies(ep *state.Endpoint, sb netdriver.Sandbox, unused bool) (err error) {
+	for v6, isDefault := range map[bool]bool{false: ep.Default, true: ep.Default6} {
+		own, gateway := ep.Family(v6)
+		replies := sandbox.Replies{Interface: ep.Interface, From: own.Addr(), Via: gateway, Ports: ep.Ports}
+		switch {
+		case !own.IsValid() || !gateway.IsValid():
+		case ep.Publishes(v6) && !isDefault:
+			err = errors.Join(err, replies.Route(sb))
+		case !unused:
+			err = errors.Join(err, replies.Unroute(sb))
+		}
+	}
+	return err
 }
 
 // attach registers an endpoint, which keeps its network from being removed.
@@ -89,10 +110,9 @@ func (ns *Networks) builtinJoin(ctx context.Context, n *catalog.Network, ep *sta
 }
 
 // cniJoin has CNI plugins create the endpoint, and adopts their result. The lock is not held.
-func (ns *Networks) cniJoin(ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox, unused bool) error {
-	d, e := ns.drivers[n.Driver], ep.ForDriver()
-	e.Unused = unused
-	at, err := d.Join(ctx, n.ForDriver(), e, sb)
+func (ns *Networks) cniJoin(ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox) error {
+	d := ns.drivers[n.Driver]
+	at, err := d.Join(ctx, n.ForDriver(), ep.ForDriver(), sb)
 	if err != nil || at.Decided == nil || !adoptResult(ep, *at.Decided) {
 		return err
 	}

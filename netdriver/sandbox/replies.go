@@ -1,0 +1,110 @@
+package sandbox
+
+import (
+	"errors"
+	"math"
+	"net/netip"
+	"slices"
+
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/nl"
+)
+
+// The rules for replies come shortly before the main table's. One table is enough: only one endpoint has a family's ports.
+const (
+	replyPriority = 32700
+	replyTable    = 32700
+)
+
+// Replies are what a container sends to one family's clients of its published ports. They must leave the way that the requests came,
+// even if another interface has the default route.
+type Replies struct {
+	Interface string
+	From, Via netip.Addr
+	Ports     []netdriver.PortMapping
+}
+
+// Route gives the replies a default route of their own. rp_filter finds it too, and so admits the requests.
+func (r Replies) Route(s netdriver.Sandbox) error {
+	in, err := nl.At(s.Path)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+
+	l, err := in.Link(r.Interface)
+	if err != nil {
+		return err
+	}
+	have, err := in.Rules()
+	if err != nil {
+		return err
+	}
+	if err := r.setRules(in, have, append(r.byPort(), r.bySource(), r.nearby())); err != nil {
+		return err
+	}
+	return in.SetGatewayRoute(l.Index, r.route())
+}
+
+// Unroute reverts Route, whatever the ports were. It leaves another endpoint's route alone.
+func (r Replies) Unroute(s netdriver.Sandbox) error {
+	in, err := nl.At(s.Path)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+
+	have, err := in.Rules()
+	if err != nil || !slices.Contains(have, r.bySource()) {
+		return err
+	}
+	return errors.Join(in.DeleteGatewayRoute(0, r.route()), r.setRules(in, have, nil))
+}
+
+// setRules replaces the family's rules for replies, including those of the endpoint that had the ports before.
+func (r Replies) setRules(in *nl.Conn, have, want []nl.Rule) (err error) {
+	for _, rule := range have {
+		ours := rule == r.nearby() || rule.Table == replyTable && rule.Six == r.From.Is6()
+		if ours && !slices.Contains(want, rule) {
+			err = errors.Join(err, in.DeleteRule(rule))
+		}
+	}
+	for _, rule := range want {
+		err = errors.Join(err, in.AddRule(rule))
+	}
+	return err
+}
+
+func (r Replies) route() nl.GatewayRoute {
+	return nl.GatewayRoute{To: nl.DefaultPrefix(r.Via), Via: r.Via, Table: replyTable}
+}
+
+// nearby keeps the routes to the container's own networks in force.
+func (r Replies) nearby() nl.Rule {
+	return nl.Rule{Six: r.From.Is6(), Priority: replyPriority, NoDefault: true}
+}
+
+func (r Replies) bySource() nl.Rule {
+	return nl.Rule{Six: r.From.Is6(), Priority: replyPriority + 1, From: netip.PrefixFrom(r.From, r.From.BitLen()), Table: replyTable}
+}
+
+// byPort selects the replies of UDP sockets that leave their source address to the route. A range of ports takes one rule.
+func (r Replies) byPort() []nl.Rule {
+	rule := nl.Rule{Six: r.From.Is6(), Priority: replyPriority + 2, Table: replyTable}
+	if !rule.Six { // IPv6's rules cannot ask for a missing source
+		rule.From = netip.PrefixFrom(netip.IPv4Unspecified(), 32)
+	}
+
+	var out []nl.Rule
+	for _, p := range r.Ports {
+		switch port, last := p.ContainerPort, len(out)-1; {
+		case p.Proto != "udp" || port == 0 || port == math.MaxUint16: // the kernel refuses these two in a rule
+		case last >= 0 && (port == out[last].FromUDP[1] || port == out[last].FromUDP[1]+1):
+			out[last].FromUDP[1] = port
+		default:
+			rule.FromUDP = [2]uint16{port, port}
+			out = append(out, rule)
+		}
+	}
+	return out
+}
