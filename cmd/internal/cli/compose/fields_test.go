@@ -92,7 +92,7 @@ func TestEveryKey(t *testing.T) {
 		"Soft":          {With: `{"hard": 9}`},
 		"Build.Network": value(`"host"`), "Entitlements": value(`["network.host"]`), "Build.Ulimits": value(`{"core": {"soft": 1, "hard": 1}}`),
 		"Provenance": refused("provenance"), "SBOM": refused("sbom"), "Build.Privileged": refused("privileged"),
-		"Build.Args": value(`{"A": "1"}`),
+		"Build.Args": value(`{"A": "1"}`), "Network.Driver": value(`"macvlan"`),
 	}
 
 	fields.Walk(t, `{

@@ -65,7 +65,15 @@ func (s *service) attach(key string, first bool) swarm.NetworkAttachmentConfig {
 	if predefined(n.Name) {
 		return swarm.NetworkAttachmentConfig{Target: n.Name}
 	}
-	s.need(!bool(n.External) && driverOf(n) != overlay, "its network "+key+" is a "+n.Driver+" network")
+
+	switch driver := driverOf(n); {
+	case bool(n.External), driver == overlay, driver == "null", predefined(driver): // networkOptions refuses the last two
+	case driver == "macvlan", driver == "ipvlan":
+		s.need(true, "its network "+key+" is a "+driver+" network")
+	case s.deploy().EndpointMode != string(swarm.ResolutionModeDNSRR): // the daemon can say so only once the network is made
+		s.refuse("networks", "a service cannot have a virtual address on network %s of the plugin %s, only on an overlay: "+
+			"set deploy.endpoint_mode: dnsrr, so that its name leads to its replicas", key, driver)
+	}
 
 	out := swarm.NetworkAttachmentConfig{Target: n.Name, Aliases: s.aliases(given), DriverOpts: given.DriverOpts}
 	if given.InterfaceName != "" {
