@@ -438,11 +438,14 @@ func networksOf(s *swarm.ServiceSpec) (ids []string) {
 	return ids
 }
 
-// overlaysOf returns the IDs of the networks on which a service has addresses.
+// overlaysOf returns the IDs of the networks on which a service has addresses. It refuses a plugin's network.
 func (c *Control) overlaysOf(ctx context.Context, s *swarm.ServiceSpec) ([]string, error) {
 	ids := networksOf(s)
 	err := c.Cluster.ServiceNetworks(ctx, func(all []object.Network) error {
 		for _, n := range all {
+			if why := n.Refusal(s); why != "" && slices.Contains(ids, n.ID) {
+				return unsupported("%s", why)
+			}
 			ids = slices.DeleteFunc(ids, func(id string) bool { return n.PerHost && n.ID == id })
 		}
 		return nil

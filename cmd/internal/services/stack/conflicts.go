@@ -10,9 +10,15 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/routing"
 )
 
-// conflicts lists the other services that are in a release's way. unwanted are those that its plan removes.
+// conflicts lists the networks and other services that are in a release's way. unwanted are those that its plan removes.
 func conflicts(s *stack, r *api.ReleaseSpec, unwanted []string) (out []string) {
 	for _, want := range r.Services {
+		for _, on := range want.Spec.TaskTemplate.Networks {
+			if n := s.network(on.Target); n != nil && n.Refusal(&want.Spec) != "" {
+				out = append(out, n.Refusal(&want.Spec))
+			}
+		}
+
 		name, wants := want.Spec.Name, claimsOf(want.Spec)
 		for _, there := range s.services {
 			other, own, spec := there.Spec.Name, s.owns(there.Spec.Labels), s.byName(there.Spec)

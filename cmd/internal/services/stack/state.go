@@ -17,7 +17,7 @@ type stack struct {
 	progress map[string]api.ReplicaCount // of those, by ID
 	tasks    []swarm.Task                // of this stack
 	nodes    []swarm.Node
-	networks []swarm.Network
+	networks []object.Network
 
 	secrets, configs []file // only after lookAtFiles
 }
@@ -48,9 +48,7 @@ func (k *Stacks) look(ctx context.Context, name string) (s *stack, err error) {
 	}
 
 	return s, k.Services.Cluster.ServiceNetworks(ctx, func(all []object.Network) error {
-		for _, n := range all {
-			s.networks = append(s.networks, n.Network)
-		}
+		s.networks = all
 		return nil
 	})
 }
@@ -95,8 +93,8 @@ func (s *stack) service(name string) *swarm.Service {
 	return find(s.services, func(v *swarm.Service) bool { return v.Spec.Name == name })
 }
 
-func (s *stack) network(nameOrID string) *swarm.Network {
-	return find(s.networks, func(v *swarm.Network) bool { return v.Spec.Name == nameOrID || v.ID == nameOrID })
+func (s *stack) network(nameOrID string) *object.Network {
+	return find(s.networks, func(v *object.Network) bool { return v.Spec.Name == nameOrID || v.ID == nameOrID })
 }
 
 // node returns a host by its name or ID, or the zero Node.

@@ -136,7 +136,7 @@ func keptBy(network, noun, id string) error {
 	return apierror.Invalid("rpc error: code = FailedPrecondition desc = network %s is in use by %s %s", network, noun, id)
 }
 
-// ServiceNetworks calls look with all networks known on this host. Services can use the overlays and per-host networks among them.
+// ServiceNetworks calls look with all networks known on this host. Services can use the global and per-host networks among them.
 func (ns *Networks) ServiceNetworks(ctx context.Context, look func(all []object.Network) error) error {
 	return ns.cfg.Catalog.Look(ctx, func(all []*catalog.Network) error {
 		list := make([]object.Network, 0, len(all))
@@ -169,7 +169,7 @@ func forServices(n *catalog.Network) object.Network {
 		v.PerHost = n.PerHost() && n.Rev != 0 // an instance may outlive its template
 		v.Spec.Scope = catalog.ScopeSwarm
 		v.Unchanged = n.Unchanged()
-		v.Global = n.Driver == netdriver.TypeOverlay
+		v.Global, v.Plugin = n.Global(), n.Global() && n.Driver != netdriver.TypeOverlay
 	}
 	return v
 }
