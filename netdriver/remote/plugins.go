@@ -6,12 +6,14 @@
 package remote
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"log/slog"
+	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -108,6 +110,26 @@ func (p *Plugins) plugin(name string) *plugin {
 func (p *Plugins) Present(name string) error {
 	_, err := locate(p.cfg, name)
 	return err
+}
+
+// Answers checks that a plugin runs: one that has died may have left its socket. The request is HTTP's own ping, OPTIONS *, because
+// plugins log and act on the protocol's calls. Any response will do.
+func (p *Plugins) Answers(ctx context.Context, name string) error {
+	at, err := locate(p.cfg, name)
+	if err != nil {
+		return err
+	}
+
+	ping := &http.Request{Method: http.MethodOptions, URL: &url.URL{Scheme: "http", Host: "plugin", Path: "*"}, Header: http.Header{}, Close: true}
+	if at.tls != nil {
+		ping.URL.Scheme, ping.URL.Host = "https", at.addr
+	}
+
+	resp, err := at.client().Transport.RoundTrip(ping.WithContext(ctx))
+	if err != nil {
+		return fmt.Errorf("plugin %s cannot be reached: %w", name, err)
+	}
+	return resp.Body.Close()
 }
 
 // pluginAddr is where a plugin listens.

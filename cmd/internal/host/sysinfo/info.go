@@ -86,6 +86,7 @@ func (sys *System) Info(ctx context.Context) (system.Info, error) {
 		return i, err
 	}
 
+	i.Warnings = append(i.Warnings, sys.cfg.Networks.PluginWarnings(ctx)...)
 	if t := sys.cfg.Cluster.Self().Tunnel; t.Userspace && t.Encrypted {
 		i.Warnings = slices.Insert(i.Warnings, 0, "WARNING: this host's kernel lacks WireGuard, so wireguard-go encrypts its containers' "+
 			"traffic, which is several times slower; Linux has WireGuard since 5.6")
@@ -96,10 +97,19 @@ func (sys *System) Info(ctx context.Context) (system.Info, error) {
 	return i, nil
 }
 
+// pluginGlance is how long Problems waits for plugins. One that hangs must not cost the cluster's status this host's whole report.
+const pluginGlance = 100 * time.Millisecond
+
 // Problems returns the warnings of Info without the notices.
 func (sys *System) Problems(ctx context.Context) ([]string, error) {
 	i, err := sys.describe(ctx)
-	return i.Warnings, err
+	if err != nil || sys.cfg.Witness {
+		return i.Warnings, err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, pluginGlance)
+	defer cancel()
+	return append(i.Warnings, sys.cfg.Networks.PluginWarnings(ctx)...), nil
 }
 
 func (sys *System) describe(ctx context.Context) (system.Info, error) {

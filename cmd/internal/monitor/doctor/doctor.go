@@ -73,9 +73,7 @@ func Diagnose(f Facts) []api.Finding {
 		out = append(out, found)
 	}
 
-	cut := slices.ContainsFunc(faults, func(x fault) bool {
-		return slices.Contains([]string{KindStopped, KindDown, KindCut, KindControl, KindRefused, KindClone}, x.kind)
-	})
+	cut := slices.ContainsFunc(faults, func(x fault) bool { return cuts(x.kind) })
 	for _, name := range slices.Sorted(maps.Keys(hosts)) {
 		out = append(out, hosts[name].findings(!cut)...)
 	}
@@ -83,6 +81,11 @@ func Diagnose(f Facts) []api.Finding {
 	out = append(out, clocks(f.Hosts)...)
 	Sort(out)
 	return out
+}
+
+// cuts reports whether a kind of fault keeps two daemons from talking.
+func cuts(kind string) bool {
+	return slices.Contains([]string{KindStopped, KindDown, KindCut, KindControl, KindRefused, KindClone}, kind)
 }
 
 // Sort puts the worst findings first.

@@ -24,7 +24,7 @@ func (f Facts) Between(a, b string) Facts {
 	var out Facts
 	for _, h := range f.Hosts {
 		if h.Name == a || h.Name == b {
-			h.ClockOffset, h.NoForward, h.Obstacles, h.NoLeader, h.Overlaps = 0, false, nil, false, nil
+			h.ClockOffset, h.NoForward, h.Obstacles, h.NoLeader, h.Overlaps, h.Plugins = 0, false, nil, false, nil, nil
 			out.Hosts = append(out.Hosts, h)
 		}
 	}
@@ -60,6 +60,9 @@ type Host struct {
 	NoLeader    bool          `json:"undecided,omitempty"` // it has no contact with a leader
 	Overlaps    []Overlap     `json:"overlaps,omitempty"`  // networks that hide one of its routes
 	NoTunnel    string        `json:"noTunnel,omitempty"`  // why VXLAN is unusable: KindPortInUse or KindModule
+
+	// Plugins says, by network name, which plugin does not answer. Only the host's own survey has it.
+	Plugins map[string]string `json:"plugins,omitempty"`
 }
 
 // Refusal is a firewall chain that drops packets to a port of its own host, or of other hosts if Out is set.

@@ -3,6 +3,7 @@ package doctor
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -216,6 +217,9 @@ func (h Host) findings(reportLeader bool) []api.Finding {
 
 	for _, o := range h.Overlaps {
 		out = append(out, o.finding(h.Name))
+	}
+	for _, network := range slices.Sorted(maps.Keys(h.Plugins)) {
+		out = append(out, h.pluginDown(network))
 	}
 
 	if h.NoLeader && reportLeader {

@@ -56,6 +56,9 @@ type Endpoint struct {
 	Addr    netip.Addr   `json:"addr"`
 	NoICC   bool         `json:"noICC,omitempty"` // the network forbids traffic between its containers
 	LAN     netip.Prefix `json:"lan,omitzero"`    // the subnet, on a macvlan network
+
+	Plugin string `json:"plugin,omitempty"` // the CNI or Docker plugin that carries the network's packets
+	Key    string `json:"key,omitempty"`    // networks with the same one share their containers' names; never shown
 }
 
 // Trace follows a packet from one container to another, or to one of its ports.
@@ -73,6 +76,7 @@ type Attempt struct {
 	Row     string       `json:"row,omitempty"` // what is wrong with the FDB or neighbour entry for the destination
 	Pings   bool         `json:"pings"`
 	Contact Contact      `json:"contact,omitempty"` // at the port
+	Twin    bool         `json:"twin,omitempty"`    // a container of the source's host has the remote destination's address too
 
 	// Bridged is the firewall rule that drops traffic between the ports of the containers' bridge, if any.
 	Bridged Obstacle `json:"bridged,omitzero"`
@@ -88,11 +92,11 @@ func (tr Trace) Destination() (Endpoint, bool) {
 		}
 	}
 
-	// Each host has its own macvlan network for the same LAN. The containers share addresses there, but not names.
+	// Each host has its own macvlan network for the same LAN, and its own part of what a local plugin may connect.
 	for _, a := range tr.From.Endpoints {
 		for _, b := range tr.To.Endpoints {
-			if a.LAN.IsValid() && a.LAN == b.LAN {
-				b.ID, b.Unnamed = a.ID, true
+			if a.LAN.IsValid() && a.LAN == b.LAN || a.Plugin != "" && a.Plugin == b.Plugin && a.Network == b.Network {
+				b.ID, b.Unnamed = a.ID, a.Key == "" || a.Key != b.Key
 				return b, true
 			}
 		}
@@ -164,6 +168,10 @@ func (tr Trace) CheckDelivery() []api.Finding {
 	f := api.Finding{Severity: api.SeverityError, Hosts: concerned(tr.To.Host, []string{tr.From.Host}), On: tr.To.Host}
 
 	switch {
+	case a.Twin:
+		f.Kind = KindNoNetwork
+		f.Cause = fmt.Sprintf("%s and %s each have their own network %s, and both have given out %s.", tr.From.Host, tr.To.Host, dst.Network, dst.Addr)
+		f.Advice = "Give each host its own range of addresses, or connect both containers to an overlay network."
 	case !dst.Unnamed && !slices.Contains(a.Found, dst.Addr):
 		f.Kind, f.On = KindNoName, tr.From.Host
 		f.Cause = fmt.Sprintf("%s cannot resolve the name %s.", tr.From.Name, tr.To.Name)
@@ -187,6 +195,9 @@ func (tr Trace) CheckDelivery() []api.Finding {
 		f.Cause = fmt.Sprintf("%s answers pings from %s, but port %d times out: a firewall inside the container blocks it, "+
 			"or the program is not accepting connections.", tr.To.Name, tr.From.Name, tr.Port)
 		f.Cure = "minictl logs " + tr.To.Name
+		if dst.Plugin != "" {
+			f.Advice = fmt.Sprintf("A policy of the plugin %s may block the port as well.", dst.Plugin)
+		}
 	default:
 		tr.explainLoss(&f, dst)
 	}
@@ -219,6 +230,8 @@ func (tr Trace) explainLoss(f *api.Finding, dst Endpoint) {
 		f.Cause = fmt.Sprintf("On %s, br_netfilter sends traffic within network %s through the firewall, where %s drops it.",
 			tr.To.Host, dst.Network, a.Bridged.Cause)
 		f.Cure, f.Undo = a.Bridged.Cure, undo(a.Bridged.Cure)
+	case dst.Plugin != "":
+		tr.explainPluginLoss(f, dst)
 	case dst.LAN.IsValid() && tr.From.Host != tr.To.Host:
 		f.Kind = KindPromiscuous
 		f.Cause = fmt.Sprintf("%s and %s reach each other, but their containers on the macvlan subnet %s do not: "+

@@ -49,7 +49,7 @@ func repeats(p, f api.Finding) bool {
 	}
 
 	// Info's warnings have no kinds. These are the causes that it knows too; any other shows once they are cured.
-	known := []string{KindFirewall, KindForwarding, KindControl, KindGossip, KindTunnel, KindTunnelDown, KindPortInUse, KindOverlap}
+	known := []string{KindFirewall, KindForwarding, KindControl, KindGossip, KindTunnel, KindTunnelDown, KindPortInUse, KindOverlap, KindPluginDown}
 	return slices.Contains(known, f.Kind) && concernsSame(p, f)
 }
 

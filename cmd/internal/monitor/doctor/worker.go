@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -47,6 +48,13 @@ func (h Host) FromWorker(known Host) Host {
 		out.Overlaps = append(out.Overlaps, Overlap{word(o.Network), o.Subnet, o.Route})
 	}
 
+	if len(h.Plugins) > 0 {
+		out.Plugins = map[string]string{}
+	}
+	for _, network := range untrusted.First(slices.Sorted(maps.Keys(h.Plugins)), maxProblems) {
+		out.Plugins[word(network)] = untrusted.Quote(h.Plugins[network])
+	}
+
 	if len(h.Obstacles) > 0 {
 		cause := fmt.Sprintf("the worker %s reports that its firewall drops its containers' traffic; doctor has the cure there", known.Name)
 		out.Obstacles = []Obstacle{{Cause: cause, Cure: "minictl doctor"}}
@@ -81,6 +89,7 @@ func (c Container) FromWorker(worker string) Container {
 	out := Container{Name: untrusted.Word(c.Name), Host: worker, Running: c.Running, Task: c.Task, Nameserver: c.Nameserver.WithZone("")}
 	for _, p := range untrusted.First(c.Endpoints, maxSockets) {
 		p.Network, p.ID, p.Addr = untrusted.Word(p.Network), untrusted.Word(p.ID), p.Addr.WithZone("")
+		p.Plugin = untrusted.Word(p.Plugin)
 		out.Endpoints = append(out.Endpoints, p)
 	}
 	for _, l := range untrusted.First(c.Listens, maxSockets) {
@@ -91,7 +100,7 @@ func (c Container) FromWorker(worker string) Container {
 
 // FromWorker returns what counts of an attempt that a worker made.
 func (a Attempt) FromWorker() Attempt {
-	out := Attempt{Row: untrusted.Quote(a.Row), Pings: a.Pings, Contact: a.Contact}
+	out := Attempt{Row: untrusted.Quote(a.Row), Pings: a.Pings, Contact: a.Contact, Twin: a.Twin}
 	for _, found := range untrusted.First(a.Found, maxSockets) {
 		out.Found = append(out.Found, found.WithZone(""))
 	}

@@ -133,3 +133,17 @@ func TestAdviceOnAWorker(t *testing.T) {
 		}
 	}
 }
+
+// On a network without known subnets, a worker's word alone must not direct a probe.
+func TestCoversWithoutSubnets(t *testing.T) {
+	for _, c := range []struct {
+		self, owner, plugin string
+		want                bool
+	}{{"w1", "m1", "calico", true}, {"w1", "m1", "", false}, {"m1", "w1", "calico", false}} {
+		here := site{name: c.self}
+		s := &Survey{cluster: here, containers: here}
+		if s.covers(api.NetworkInspect{}, doctor.Endpoint{Plugin: c.plugin}, netip.MustParseAddr("192.0.2.9"), cluster.NodeID(c.owner)) != c.want {
+			t.Errorf("%+v: got the opposite", c)
+		}
+	}
+}

@@ -11,6 +11,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/network"
 
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 	"github.com/minictl/minictl/netdriver/nl"
 )
@@ -31,11 +33,18 @@ func (s *Survey) serveAttempt(ctx context.Context, req attemptRequest) (doctor.A
 	if err != nil {
 		return doctor.Attempt{}, err
 	}
-	if !slices.ContainsFunc(from.Endpoints, func(p doctor.Endpoint) bool { return p.ID == req.At.ID }) || !s.covers(ctx, req.At) {
+
+	to := s.member(req.Node)
+	n, err := s.containers.NetworkInspect(ctx, req.At.ID, "", false)
+	i := slices.IndexFunc(from.Endpoints, func(p doctor.Endpoint) bool { return p.ID == req.At.ID })
+	if err != nil || i < 0 || !s.covers(n, from.Endpoints[i], req.At.Addr, to.ID) {
 		return doctor.Attempt{}, fmt.Errorf("%s is on no network with %s: %w", req.From, req.At.Addr, errdefs.ErrPermissionDenied)
 	}
 
-	if to := s.member(req.Node); to.ID != "" {
+	if to.ID != "" {
+		if !from.Endpoints[i].Global && holds(n, req.At.Addr) {
+			return doctor.Attempt{Twin: true}, nil // it would answer in the other's place
+		}
 		req.Host = s.tunnels.VTEP(to.Node)
 	}
 
@@ -61,10 +70,26 @@ func (s *Survey) bridgedObstacle(ctx context.Context, addr netip.Addr) doctor.Ob
 	return doctor.Obstacle{Cause: chain.String(), Cure: b.Help()}
 }
 
-// covers reports whether the endpoint's address is in a subnet of its network.
-func (s *Survey) covers(ctx context.Context, p doctor.Endpoint) bool {
-	n, err := s.containers.NetworkInspect(ctx, p.ID, "", false)
-	return err == nil && slices.ContainsFunc(n.IPAM.Config, func(c network.IPAMConfig) bool { return c.Subnet.Contains(p.Addr) })
+// covers reports whether an address of a host's container is on n, the network of from. A plugin need not tell its subnets: then a
+// manager is believed, and a worker as far as it has announced the address.
+func (s *Survey) covers(n api.NetworkInspect, from doctor.Endpoint, a netip.Addr, host cluster.NodeID) bool {
+	if slices.ContainsFunc(n.IPAM.Config, func(c network.IPAMConfig) bool { return c.Subnet.Contains(a) }) {
+		return true
+	}
+
+	_, worker := s.worker(host)
+	announces := func(r cluster.Owned) bool { return r.Owner == host && (r.Address == a || r.Address6 == a) }
+	return from.Plugin != "" && (!worker || slices.ContainsFunc(s.containers.Records(from.Key), announces))
+}
+
+// holds reports whether one of a network's containers has an address.
+func holds(n api.NetworkInspect, a netip.Addr) bool {
+	for _, c := range n.Containers {
+		if a.IsValid() && (c.IPv4Address.Addr() == a || c.IPv6Address.Addr() == a) {
+			return true
+		}
+	}
+	return false
 }
 
 // attempt resolves, pings and connects from inside a sandbox, as a program in the container would.

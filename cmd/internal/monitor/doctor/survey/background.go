@@ -234,6 +234,6 @@ func keyOf(f api.Finding) string { return f.Kind + " " + f.On }
 // down.
 func lasting(f doctor.Facts) []api.Finding {
 	return slices.DeleteFunc(doctor.Diagnose(f), func(x api.Finding) bool {
-		return slices.Contains([]string{doctor.KindDown, doctor.KindNoLeader, doctor.KindOld}, x.Kind)
+		return slices.Contains([]string{doctor.KindDown, doctor.KindNoLeader, doctor.KindOld, doctor.KindPluginDown}, x.Kind)
 	})
 }

@@ -27,6 +27,10 @@ type Containers interface {
 	NetworkList(ctx context.Context, f api.Filters) ([]network.Summary, error)
 	// Records returns a cluster-wide network's endpoints on all hosts.
 	Records(network string) []cluster.Owned
+	// Carrier names a network's plugin, if any, and its key for Records.
+	Carrier(ctx context.Context, networkID string) (plugin, key string)
+	// PluginFaults says, by network name, which plugin does not answer.
+	PluginFaults(ctx context.Context) map[string]string
 }
 
 // containerRequest asks a host to describe one of its containers.
@@ -61,6 +65,7 @@ func (s *Survey) inspect(ctx context.Context, name string) (doctor.Container, st
 		}
 		if n, err := containers.NetworkInspect(ctx, ep.NetworkID, "", false); err == nil {
 			p.Network, p.Global = n.Name, spansHosts(n.Network)
+			p.Plugin, p.Key = containers.Carrier(ctx, ep.NetworkID)
 			if icc, err := strconv.ParseBool(n.Options[optionICC]); err == nil && n.Driver == "bridge" {
 				p.NoICC = !icc
 			}

@@ -68,8 +68,11 @@ func (t *tracer) follow(ctx context.Context) error {
 // toContainer traces a packet from one container to another, which the report calls name.
 func (t *tracer) toContainer(ctx context.Context, tr doctor.Trace, name string) (err error) {
 	dst, _ := tr.Destination()
-	if !t.step("shared network", dst.Network, tr.CheckSetup()) {
+	if !t.step("shared network", dst.Describe(), tr.CheckSetup()) {
 		return nil
+	}
+	if dst.Plugin != "" {
+		return t.overPlugin(ctx, tr, dst, name)
 	}
 
 	if tr.From.Host != tr.To.Host {
@@ -95,6 +98,27 @@ func (t *tracer) toContainer(ctx context.Context, tr doctor.Trace, name string) 
 	}
 
 	t.step("from "+t.req.From+" to "+name, dst.Addr.String(), tr.CheckDelivery())
+	return nil
+}
+
+// overPlugin traces across a plugin's network. The packets take none of our paths, so the hosts are surveyed only to explain a loss.
+func (t *tracer) overPlugin(ctx context.Context, tr doctor.Trace, dst doctor.Endpoint, name string) (err error) {
+	if tr.Attempt, err = t.s.requestAttempt(ctx, tr); err != nil {
+		return err
+	}
+
+	found := tr.CheckDelivery()
+	if len(found) > 0 && (found[0].Kind == doctor.KindPluginPath || found[0].Kind == doctor.KindNoName) {
+		facts, err := t.hosts()
+		if err != nil {
+			return err
+		}
+		if causes := tr.CheckPluginHosts(facts); len(causes) > 0 {
+			found = causes
+		}
+	}
+
+	t.step("from "+t.req.From+" to "+name, dst.Addr.String(), found)
 	return nil
 }
 

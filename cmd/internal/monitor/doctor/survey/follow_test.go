@@ -67,6 +67,10 @@ func (b fakeContainers) NetworkList(context.Context, api.Filters) ([]network.Sum
 
 func (fakeContainers) Records(string) []cluster.Owned { return nil }
 
+func (fakeContainers) Carrier(_ context.Context, id string) (plugin, key string) { return "", id }
+
+func (fakeContainers) PluginFaults(context.Context) map[string]string { return nil }
+
 // noRules is a host without a firewall.
 type noRules struct{ Rules }
 

@@ -79,8 +79,8 @@ func tunnelFailure(err error) string {
 	return ""
 }
 
-// overlaps returns the cluster-wide networks that cover one of this host's routes. A route wider than the network does
-// not count: the subnet was presumably cut from it on purpose.
+// overlaps returns the overlay networks that cover one of this host's routes. A route wider than the network does
+// not count: the subnet was presumably cut from it on purpose. Plugins make routes into their networks themselves.
 func (s *Survey) overlaps(ctx context.Context, routes []netip.Prefix) []doctor.Overlap {
 	containers := s.containers
 	if containers == nil {
@@ -96,7 +96,7 @@ func (s *Survey) overlaps(ctx context.Context, routes []netip.Prefix) []doctor.O
 	for _, n := range networks {
 		for _, c := range n.IPAM.Config {
 			i := slices.IndexFunc(routes, func(r netip.Prefix) bool { return r.Bits() >= c.Subnet.Bits() && r.Overlaps(c.Subnet) })
-			if spansHosts(n.Network) && i >= 0 {
+			if n.Driver == netdriver.TypeOverlay && i >= 0 {
 				out = append(out, doctor.Overlap{Network: n.Name, Subnet: c.Subnet, Route: routes[i]})
 			}
 		}

@@ -119,7 +119,13 @@ func (s *Survey) surveyLocal(ctx context.Context) (doctor.Facts, error) {
 			out.Paths, out.Hosts = append(out.Paths, path), append(out.Hosts, there)
 		})
 	}
+
+	var plugins map[string]string
+	if s.containers != nil {
+		plugins = s.containers.PluginFaults(bounded)
+	}
 	wg.Wait()
+	out.Hosts[0].Plugins = plugins
 	if ctx.Err() != nil {
 		return out, ctx.Err()
 	}

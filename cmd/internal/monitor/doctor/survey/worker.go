@@ -150,13 +150,13 @@ func (s *Survey) neighbour(from doctor.Container, ref string) (doctor.Container,
 	found := doctor.Container{Running: true, Unseen: true}
 	id := ""
 	for _, p := range from.Endpoints {
-		for _, r := range s.containers.Records(p.ID) {
+		for _, r := range s.containers.Records(p.Key) {
 			named := r.Name == ref || len(ref) >= minPrefix && strings.HasPrefix(r.Container, ref)
 			if !named || id != "" && r.Container != id {
 				continue
 			}
 
-			at := doctor.Endpoint{Network: p.Network, ID: p.ID, Global: true, Addr: r.Address}
+			at := doctor.Endpoint{Network: p.Network, ID: p.ID, Global: true, Plugin: p.Plugin, Addr: r.Address}
 			if !at.Addr.IsValid() {
 				at.Addr = r.Address6.WithZone("")
 			}

@@ -1,0 +1,84 @@
+package networks
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/netdriver"
+)
+
+// askTime is how long a plugin may take to show that it runs.
+const askTime = 3 * time.Second
+
+// delegator is a built-in driver that leaves the work to other programs, as CNI's does.
+type delegator interface {
+	Plugin(n netdriver.Network) string
+	Ready(ctx context.Context, n netdriver.Network) error
+}
+
+// Carrier names the plugin that carries a network's packets, if any, and returns the network's RecordKey.
+func (ns *Networks) Carrier(ctx context.Context, networkID string) (plugin, key string) {
+	all, _ := ns.cfg.Catalog.All(ctx) // then the network is not found
+	n, err := catalog.Pick(all, networkID)
+	if err != nil {
+		return "", ""
+	}
+
+	if d, ok := ns.drivers[n.Driver].(delegator); ok {
+		plugin = d.Plugin(n.ForDriver())
+	} else if ns.plugin(n) != nil {
+		plugin = n.Driver
+	}
+	return plugin, ns.RecordKey(n)
+}
+
+// PluginFaults says, by network name, which plugin does not answer and why. If ctx ends first, those still awaited are not blamed.
+func (ns *Networks) PluginFaults(ctx context.Context) map[string]string {
+	asking, cancel := context.WithTimeoutCause(ctx, askTime, fmt.Errorf("no answer within %s", askTime))
+	defer cancel()
+
+	all, _ := ns.cfg.Catalog.All(ctx) // networks that are not known yet wait for no plugin
+	faults := map[string]string{}
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for _, n := range all {
+		wg.Go(func() {
+			if err := ns.askPluginsOf(asking, n); err != nil && ctx.Err() == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				faults[n.Name] = err.Error()
+			}
+		})
+	}
+	wg.Wait()
+	return faults
+}
+
+func (ns *Networks) askPluginsOf(ctx context.Context, n *catalog.Network) error {
+	if d, ok := ns.drivers[n.Driver].(delegator); ok {
+		return d.Ready(ctx, n.ForDriver())
+	}
+	if ns.cfg.Plugins == nil {
+		return nil
+	}
+
+	for _, name := range ns.pluginsOf(n) {
+		if err := ns.cfg.Plugins.Answers(ctx, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// PluginWarnings lists, for docker info, the networks that wait for a plugin.
+func (ns *Networks) PluginWarnings(ctx context.Context) (out []string) {
+	for name, why := range ns.PluginFaults(ctx) {
+		out = append(out, fmt.Sprintf("WARNING: network %s waits for its plugin: %s", name, why))
+	}
+	slices.Sort(out)
+	return out
+}
