@@ -97,7 +97,7 @@ func (e *Engine) restoreRunning(ctx context.Context, c *inventory.Container) err
 
 	gone := c.SetTask(task)
 
-	if err := e.cfg.Endpoints.FinishDisconnect(ctx, c); err != nil {
+	if err := e.cfg.Endpoints.FinishChange(ctx, c); err != nil {
 		e.cfg.Log.Error("finish a change of a container's networks", "container", c.ID, "err", err)
 	}
 	if c.Status().State == mobycontainer.StateRunning {

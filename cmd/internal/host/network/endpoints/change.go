@@ -258,8 +258,8 @@ func (r *change) finish(ctx context.Context) {
 	}
 }
 
-// FinishDisconnect completes a connect or disconnect that an earlier daemon left unfinished.
-func (e *Endpoints) FinishDisconnect(ctx context.Context, c *inventory.Container) error {
+// FinishChange completes a connect or disconnect that an earlier daemon left unfinished.
+func (e *Endpoints) FinishChange(ctx context.Context, c *inventory.Container) error {
 	spec, st := c.Spec(), c.Status()
 	unfinished := func(ep state.Endpoint) bool { return ep.Connecting || ep.Key != "" && spec.Networks[ep.Key] == nil }
 	if !slices.ContainsFunc(st.Endpoints, unfinished) {
