@@ -142,7 +142,7 @@ func (sys *System) describe(ctx context.Context) (system.Info, error) {
 	i.Images = len(images)
 	i.Plugins = system.PluginsInfo{Volume: []string{"local"}, Network: cfg.Networks.DriverTypes(ctx), Log: container.LogDrivers()}
 	i.Warnings = slices.Concat(
-		cfg.Repairer.Warnings(), cfg.Ingress.Warnings(), cfg.ProxyWarnings(), cfg.Networks.Warnings(ctx), cfg.Volumes.Warnings(),
+		cfg.Repairer.Warnings(), cfg.Ingress.Warnings(), cfg.ProxyWarnings(), cfg.Networks.Warnings(), cfg.Volumes.Warnings(),
 		cfg.Networks.OverlapWarnings(ctx), cfg.Members.Warnings(ctx),
 	)
 

@@ -45,7 +45,7 @@ func (n *Network) listedScope() string {
 // InspectedScope returns the scope in a network's description. Stack deploy and Portainer's agent look there, and take no
 // word but "swarm" for a network that services can use.
 func (n *Network) InspectedScope() string {
-	if n.Global() {
+	if n.Driver == netdriver.TypeOverlay {
 		return cmp.Or(n.AskedScope, ScopeSwarm)
 	}
 	return n.listedScope()

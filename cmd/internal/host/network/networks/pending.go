@@ -262,26 +262,8 @@ func (ns *Networks) announceNodes(ctx context.Context) {
 	}
 }
 
-// Warnings lists, for docker info, the networks that wait for a plugin, and the pending deletes.
-func (ns *Networks) Warnings(ctx context.Context) []string {
-	if ns.cfg.Plugins == nil {
-		return nil
-	}
-
-	var out []string
-	all, err := ns.cfg.Catalog.All(ctx)
-	if err != nil {
-		return nil
-	}
-
-	for _, n := range all {
-		for _, plugin := range ns.pluginsOf(n) {
-			if err := ns.cfg.Plugins.Present(plugin); err != nil {
-				out = append(out, fmt.Sprintf("WARNING: network %s waits for its plugin: %v", n.Name, err))
-			}
-		}
-	}
-
+// Warnings lists the pending deletes for docker info.
+func (ns *Networks) Warnings() (out []string) {
 	for _, d := range ns.pending.all() {
 		line := fmt.Sprintf("WARNING: plugin %s missed a delete, which is repeated until it answers: %s", d.Plugin, d.describe())
 		if d.why != nil {
