@@ -56,6 +56,13 @@ func TestDoctorCNI(t *testing.T) {
 	wantDiagnosis(t, h2, "box2 box1", 0, fine)
 	wantDiagnosis(t, h1, "box2 box1:80", 2, `Nothing in box1 listens on port 80`)
 
+	for i, h := range hosts { // without names, a worker announces no address
+		conf := confFile(t, h, "own.conf", fmt.Sprintf(ownBridge, 1+i))
+		h.MustMinictl("network", "create", "-d", "cni", "-o", "conf="+conf, "own")
+		h.MustMinictl("run", "-d", "--name", "own"+itoa(1+i), "--network", "own", "busybox", "sleep", "600")
+	}
+	wantDiagnosis(t, h1, "own1 own2", 0, `skipped: only the worker host2 says .* minictl exec own1 ping 10\.245\.2\.2`)
+
 	h1.MustRun("ip", "route", "replace", "blackhole", "10.244.2.0/24")
 	wantDiagnosis(t, h1, "box1 box2", 2, `failed: plugin-path .* The plugin calico carries the packets .* ports of its own\.$`)
 
@@ -73,6 +80,9 @@ func TestDoctorCNI(t *testing.T) {
 	h1.MustRun("touch", "/run/agent-down")
 	wantMatch(t, "info", h1.MustMinictl("info", "-f", "{{.Warnings}}"), `network net2 waits for its plugin: CNI plugin agent: STATUS: no agent`)
 }
+
+const ownBridge = `{"name": "own", "cniVersion": "1.0.0", "type": "bridge", "bridge": "own0",
+	"ipam": {"type": "host-local", "dataDir": "/run/own", "subnet": "10.245.%d.0/24"}}`
 
 // statusPlugin is a CNI plugin that says when its daemon is down.
 const statusPlugin = `#!/bin/sh
@@ -159,7 +169,7 @@ func TestServiceOnPlugin(t *testing.T) {
 
 	const refusal = `cannot have a virtual address on network \w+ of the plugin third.* dnsrr`
 	h1.MustMinictl("network", "create", "-d", "third", "gw")
-	wantMatch(t, "the scope that docker stack deploy wants", h1.MustMinictl("network", "inspect", "-f", "{{.Scope}}", "gw"), `^swarm`)
+	wantMatch(t, "the scope, as in the releases", h1.MustMinictl("network", "inspect", "-f", "{{.Scope}}", "gw"), `^global`)
 	fails(t, h1, 1, refusal, "service", "create", "--name", "web", "--network", "gw", "busybox")
 	h1.MustMinictl("service", "create", "--name", "web", "--network", "name=gw,alias=www", "--endpoint-mode", "dnsrr", "--mode", "global",
 		"--stop-signal", "KILL", "--update-monitor", "1ms", "busybox", "httpd", "-f")

@@ -103,7 +103,13 @@ func (t *tracer) toContainer(ctx context.Context, tr doctor.Trace, name string) 
 
 // overPlugin traces across a plugin's network. The packets take none of our paths, so the hosts are surveyed only to explain a loss.
 func (t *tracer) overPlugin(ctx context.Context, tr doctor.Trace, dst doctor.Endpoint, name string) (err error) {
-	if tr.Attempt, err = t.s.requestAttempt(ctx, tr); err != nil {
+	tr.Attempt, err = t.s.requestAttempt(ctx, tr)
+	if _, worker := t.s.worker(t.s.member(tr.To.Host).ID); worker && errdefs.IsPermissionDenied(err) { // see covers
+		t.skip("from "+t.req.From+" to "+name, fmt.Sprintf("only the worker %s says that the address is on this network; "+
+			"on %s, try: minictl exec %s ping %s", tr.To.Host, tr.From.Host, tr.From.Name, dst.Addr))
+		return nil
+	}
+	if err != nil {
 		return err
 	}
 
