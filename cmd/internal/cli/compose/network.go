@@ -70,9 +70,11 @@ func (s *service) attach(key string, first bool) swarm.NetworkAttachmentConfig {
 	case bool(n.External), driver == overlay, driver == "null", predefined(driver): // networkOptions refuses the last two
 	case driver == "macvlan", driver == "ipvlan":
 		s.need(true, "its network "+key+" is a "+driver+" network")
+	case driver == "cni":
+		s.refuse("networks", "services cannot use network %s, since each host has its own CNI networks: use an overlay", key)
 	case s.deploy().EndpointMode != string(swarm.ResolutionModeDNSRR): // the daemon can say so only once the network is made
 		s.refuse("networks", "a service cannot have a virtual address on network %s of the plugin %s, only on an overlay: "+
-			"set deploy.endpoint_mode: dnsrr, so that its name leads to its replicas", key, driver)
+			"if the plugin has global scope, set deploy.endpoint_mode: dnsrr, so that the name leads to the replicas", key, driver)
 	}
 
 	out := swarm.NetworkAttachmentConfig{Target: n.Name, Aliases: s.aliases(given), DriverOpts: given.DriverOpts}

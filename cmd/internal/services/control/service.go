@@ -376,6 +376,9 @@ func (c *Control) networks(ctx context.Context, spec *swarm.ServiceSpec) ([]stor
 		conds = nil
 		for i, asked := range spec.TaskTemplate.Networks {
 			n, err := pickNetwork(all, asked.Target)
+			if err == nil && n.Plugin && c.Current != nil {
+				err = c.Current("a service on a plugin's network")
+			}
 			if err != nil {
 				return err
 			}
