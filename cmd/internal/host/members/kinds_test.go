@@ -176,7 +176,7 @@ func TestNewKindWaitsForOldMembers(t *testing.T) {
 		old.Protocol--
 
 		b.must(b.Close())
-		a.must(node.Update(t.Context(), a.Replica.Store(), old))
+		a.must(node.Update(t.Context(), a.Replica.Store(), func() node.Node { return old }))
 		synctest.Wait()
 		a.refuses(a.put("route/1", "shop"), "upgrade minictl on b")
 		a.must(a.Replica.Kinds().Admit(t.Context(), a.Replica.Store(), old))
