@@ -150,14 +150,14 @@ func (d *Driver) Remove(_ context.Context, n netdriver.Network) error {
 // it returns.
 func (d *Driver) Join(ctx context.Context, n netdriver.Network, e netdriver.Endpoint, s netdriver.Sandbox) (netdriver.Attachment, error) {
 	if err := d.Check(n); err != nil {
-		return netdriver.Attachment{}, fmt.Errorf("join network %s: %w", n.Name, err)
+		return netdriver.Attachment{}, err
 	}
 
 	nw := d.acquire(n.ID)
 	defer nw.mu.Unlock()
 
 	if err := ctx.Err(); err != nil {
-		return netdriver.Attachment{}, fmt.Errorf("join network %s: %w", n.Name, err)
+		return netdriver.Attachment{}, err
 	}
 
 	nw.spec = &n
@@ -172,7 +172,7 @@ func (d *Driver) Join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 			err = errors.Join(err, removeNamespace(d.file(n.ID)))
 			d.closeFastPath(nw, nil)
 		}
-		return netdriver.Attachment{}, fmt.Errorf("join network %s: %w", n.Name, err)
+		return netdriver.Attachment{}, err
 	}
 	return netdriver.Attachment{Interface: e.Interface, MTU: mtu}, nil
 }

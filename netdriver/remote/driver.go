@@ -169,11 +169,7 @@ func (d *Driver) notify(ctx context.Context, method string, in any) error {
 func (d *Driver) Join(ctx context.Context, n netdriver.Network, e netdriver.Endpoint, s netdriver.Sandbox) (netdriver.Attachment, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	at, err := d.join(ctx, n, e, s)
-	if err != nil {
-		return at, fmt.Errorf("join network %s: %w", n.Name, err)
-	}
-	return at, nil
+	return d.join(ctx, n, e, s)
 }
 
 func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endpoint, s netdriver.Sandbox) (at netdriver.Attachment, err error) {

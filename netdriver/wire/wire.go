@@ -129,7 +129,7 @@ func (d *Driver) Join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	defer d.mu.Unlock()
 	mtu, err := d.join(ctx, n, e, s)
 	if err != nil {
-		return netdriver.Attachment{}, fmt.Errorf("join network %s: %w", n.Name, err)
+		return netdriver.Attachment{}, err
 	}
 	return netdriver.Attachment{Interface: e.Interface, MTU: mtu}, nil
 }
