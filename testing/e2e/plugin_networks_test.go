@@ -124,6 +124,11 @@ func TestDoctorPlugins(t *testing.T) {
 
 	mesh.start(plugin.Options{})
 	wantDiagnosis(t, h1, "", 0, `Nothing is wrong`)
+
+	h1.MustMinictl("network", "create", "-d", "calico", "--ipam-driver", "calico", "--subnet", "10.92.0.0/16", "calnet")
+	h1.MustMinictl("service", "create", "-q", "--name", "web", "--network", "calnet", "--endpoint-mode", "dnsrr", "--update-monitor", "1ms",
+		"--constraint", "node.role==manager", "-p", "mode=host,target=80,published=8080", "httpd")
+	wantDiagnosis(t, h1, "", 1, `does not say that it forwards the ports of service web`)
 }
 
 const pluginStack = `

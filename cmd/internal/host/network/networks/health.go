@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/netdriver"
 )
 
@@ -74,10 +75,22 @@ func (ns *Networks) askPluginsOf(ctx context.Context, n *catalog.Network) error 
 	return nil
 }
 
-// PluginWarnings lists, for docker info, the networks that wait for a plugin.
+// PluginWarnings lists, for docker info, the networks that wait for a plugin, and the replicas whose ports one may not forward.
+// Nobody sees the warnings of a replica's start.
 func (ns *Networks) PluginWarnings(ctx context.Context) (out []string) {
 	for name, why := range ns.PluginFaults(ctx) {
 		out = append(out, fmt.Sprintf("WARNING: network %s waits for its plugin: %s", name, why))
+	}
+	for _, c := range ns.cfg.Containers.All() {
+		for _, ep := range c.Status().Endpoints {
+			if !ep.PortsUnconfirmed {
+				continue
+			}
+			if service := c.Spec().Config.Labels[object.LabelServiceName]; service != "" {
+				out = append(out, fmt.Sprintf("WARNING: plugin %s of network %s does not say that it forwards the ports of service %s: "+
+					"give the service a route in their place", ep.Driver, ep.NetworkName, service))
+			}
+		}
 	}
 	slices.Sort(out)
 	return out
