@@ -11,6 +11,7 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/network/networks"
 	"github.com/minictl/minictl/cmd/internal/host/quorum/summary"
 	"github.com/minictl/minictl/netdriver/ipam"
@@ -172,6 +173,11 @@ func (ms *Members) SwarmInfo(ctx context.Context) swarm.Info {
 		if ms.shownRole(m) == swarm.NodeRoleManager {
 			s.RemoteManagers = append(s.RemoteManagers, swarm.Peer{NodeID: string(m.ID), Addr: m.Addr.String()})
 		}
+	}
+	if err := ms.errCopy(); err != nil {
+		s.Error = apierror.Sentence(err)
+	} else if f := ms.cfg.Quorum.View().Status.Fork; f != nil && f.Halted {
+		s.Error = "the cluster's state has gone back in time: see `minictl cluster status`"
 	}
 	if self.IsWorker() {
 		return s
