@@ -38,6 +38,8 @@ type Config struct {
 	AddLimit time.Duration // time limit for ADD across a network's plugins; default 30 s
 	// Step, if set, is called at each failpoint. An error fails that step.
 	Step func(name string) error
+	// Barred, if set, says why no plugin may run now.
+	Barred func() error
 }
 
 // Driver runs plugins in the calling thread's namespace.
@@ -61,12 +63,15 @@ func New(c Config) *Driver {
 	if c.Step == nil {
 		c.Step = func(string) error { return nil }
 	}
+	if c.Barred == nil {
+		c.Barred = func() error { return nil }
+	}
 	return &Driver{
 		log:      log,
 		dir:      c.Dir,
 		addLimit: cmp.Or(c.AddLimit, addTime),
 		step:     c.Step,
-		exec:     &runner{log: log},
+		exec:     &runner{log: log, barred: c.Barred},
 		names:    map[string]*sync.RWMutex{},
 	}
 }
@@ -181,6 +186,9 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 		return none, fmt.Errorf("network %s: the sandbox already has an interface %s: %w", n.Name, e.Interface, errdefs.ErrAlreadyExists)
 	}
 
+	if err := d.exec.barred(); err != nil { // before there is a record, which only a DEL removes
+		return none, err
+	}
 	if err := d.makeRoom(ctx, c, fresh); err != nil {
 		return none, err
 	}

@@ -38,7 +38,8 @@ const defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bi
 // may hold proxy passwords. On timeout a plugin's whole process group is killed.
 type runner struct {
 	version.PluginDecoder
-	log *slog.Logger
+	log    *slog.Logger
+	barred func() error // see Config
 }
 
 var _ invoke.Exec = (*runner)(nil)
@@ -54,6 +55,10 @@ func (r *runner) FindInPath(plugin string, dirs []string) (string, error) {
 
 // ExecPlugin runs a plugin once. Its errors are pluginErrors.
 func (r *runner) ExecPlugin(ctx context.Context, path string, stdin []byte, environ []string) ([]byte, error) {
+	if err := r.barred(); err != nil {
+		return nil, &pluginError{plugin: filepath.Base(path), err: err}
+	}
+
 	var stdout, stderr limited
 	cmd := exec.CommandContext(ctx, path)
 	cmd.Env = pluginEnv(environ)

@@ -9,7 +9,7 @@ import (
 
 // TestOutputLimit checks that a plugin cannot fill the daemon's memory with its output.
 func TestOutputLimit(t *testing.T) {
-	r := &runner{log: slog.New(slog.DiscardHandler)}
+	r := New(Config{Log: slog.New(slog.DiscardHandler)}).exec
 	emit := func(n int) ([]byte, error) {
 		return r.ExecPlugin(t.Context(), "/bin/sh", fmt.Appendf(nil, "head -c %d /dev/zero\n", n), nil)
 	}

@@ -120,3 +120,6 @@ func (d *Driver) records(fits func(*record) bool) ([]*record, error) {
 	slices.SortFunc(out, func(a, b *record) int { return strings.Compare(string(a.Endpoint), string(b.Endpoint)) })
 	return out, nil
 }
+
+// Disown forgets all endpoints without a DEL. That includes libcni's cache, from which a GC would send one.
+func (d *Driver) Disown() error { return os.RemoveAll(d.dir) }

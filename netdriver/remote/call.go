@@ -135,6 +135,12 @@ func (p *plugin) notify(ctx context.Context, kind, method string, in any) error 
 
 // try makes one attempt at a call.
 func (p *plugin) try(ctx context.Context, kind, method string, in, out any) error {
+	if p.cfg.Barred != nil {
+		if err := p.cfg.Barred(); err != nil {
+			return err
+		}
+	}
+
 	to, err := p.connect(ctx, kind)
 	if err != nil {
 		return err

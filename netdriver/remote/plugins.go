@@ -44,6 +44,8 @@ type Config struct {
 	Specs     []string // the directories of spec files
 	Sandboxes string   // the directory of all sandboxes, which is searched for endpoints
 	Timeout   time.Duration
+	// Barred, if set, says why no plugin may be called now.
+	Barred func() error
 }
 
 // defaultTimeout is the time limit for one call, including retries. It is the same as in docker's client.

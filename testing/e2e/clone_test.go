@@ -1,10 +1,12 @@
 package e2e
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/minictl/minictl/testing/lab"
+	"github.com/minictl/minictl/testing/plugin"
 )
 
 // clonedWorker returns an encrypted cluster whose worker runs a database, a client of it, and a clone of the worker that lacks the
@@ -123,4 +125,35 @@ func TestCloneReplacesItsOriginal(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+// TestCloneLeavesPluginsAlone: the addresses that a clone finds on its disk are still the original's in the plugins' stores.
+func TestCloneLeavesPluginsAlone(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	h, calico := start(t, l, "host1"), plugin.Options{As: plugin.Calico, Engine: lab.Socket, Scope: "global"}
+	h.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
+	calicoNetworks(t, h)
+	startPlugin(t, l, h, "calico", calico)
+	h.MustMinictl("network", "create", "-d", "calico", "--ipam-driver", "calico", "--subnet", "10.92.0.0/16", "calnet")
+	h.MustMinictl("run", "-d", "--network", "calnet", "busybox", "sleep", "600")
+	id := strings.TrimSpace(h.MustMinictl("run", "-d", "--network", "cal2", "busybox", "sleep", "600"))
+
+	clone := l.Clone("clone", h.SaveDisk())
+	installCalico(t, clone)
+	clone.MustRun("sh", "-c", "echo "+id+" >/run/calico/10.91.0.0")
+	p := startPlugin(t, l, clone, "calico", calico)
+
+	clone.Daemon()
+	says(t, l, clone, "This machine is a copy of host1")
+	wantMatch(t, "docker info", clone.MustDocker("info"), `Error: this machine is a copy of host1`)
+	fails(t, clone, 125, `is a copy of host1`, "run", "--rm", "--network", "cal2", "busybox", "true")
+
+	clone.MustMinictl("cluster", "leave", "--force")
+	clone.StopDaemon()
+	clone.RestartDaemon()
+	wantMatch(t, "an address on the former clone", clone.MustMinictl("run", "--rm", "--network", "cal2", "busybox", "ip", "a"), `10\.91\.0\.1/32`)
+	if got := clone.MustMinictl("info", "-f", "{{.Warnings}}") + p.heard(); regexp.MustCompile(`missed|Delete|Release`).MatchString(got) {
+		t.Errorf("it deletes the original's endpoints:\n%s", got)
+	}
 }

@@ -390,15 +390,20 @@ func TestCNIAcross(t *testing.T) {
 // calicoNetworks creates two networks of the imitation of Calico: cal, which can publish ports, and cal2, which cannot.
 func calicoNetworks(t *testing.T, h *lab.Host) {
 	t.Helper()
+	installCalico(t, h)
+	for name, more := range map[string]string{"cal": `, {"type": "portmap", "capabilities": {"portMappings": true}}`, "cal2": ""} {
+		conf := confFile(t, h, name+".conflist", `{"name": "`+name+`", "cniVersion": "0.3.1", "plugins": [{"type": "routed"}`+more+`]}`)
+		h.MustMinictl("network", "create", "-d", "cni", "-o", "conf="+conf, "-o", "bin-path=/run/cni-bin:/usr/lib/cni", name)
+	}
+}
+
+func installCalico(t *testing.T, h *lab.Host) {
+	t.Helper()
 	h.MustRun("mkdir", "/run/cni-bin", "/run/calico")
 	if err := os.WriteFile(h.Path("/run/routed"), plugin.CalicoCNI, 0o644); err != nil {
 		t.Fatal(err)
 	}
 	h.MustRun("install", "/run/routed", "/run/cni-bin") // a child of this process may still have the original open for writing
-	for name, more := range map[string]string{"cal": `, {"type": "portmap", "capabilities": {"portMappings": true}}`, "cal2": ""} {
-		conf := confFile(t, h, name+".conflist", `{"name": "`+name+`", "cniVersion": "0.3.1", "plugins": [{"type": "routed"}`+more+`]}`)
-		h.MustMinictl("network", "create", "-d", "cni", "-o", "conf="+conf, "-o", "bin-path=/run/cni-bin:/usr/lib/cni", name)
-	}
 }
 
 // TestCNICalico uses a plugin that knows a container by its ID alone, reads CNI_ARGS, needs the default route, and has a store that

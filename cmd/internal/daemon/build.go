@@ -217,11 +217,11 @@ func (d *daemon) addNetworking(cfg *host.Config, fw *firewall.Firewall) {
 		bare.New(netdriver.TypeNull),
 		macvlan.New(wires),
 		ipvlan.New(wires),
-		cni.New(cni.Config{Log: d.log, Dir: filepath.Join(cfg.Root, "cni"), Step: failpoint.Hit}),
+		cni.New(cni.Config{Log: d.log, Dir: filepath.Join(cfg.Root, "cni"), Step: failpoint.Hit, Barred: d.barPlugins}),
 	}
 	cfg.Overlay = overlay.New(overlay.Config{Log: d.log, NetnsDir: netnsDir, BridgeOnly: !d.cfg.Networks.FastPath})
 	cfg.WireGuard = wireGuard(d.cfg, d.log)
-	cfg.Plugins = remote.New(remote.Config{Log: d.log, Sockets: remote.SocketDir, Specs: remote.SpecDirs(), Sandboxes: dir})
+	cfg.Plugins = remote.New(remote.Config{Log: d.log, Sockets: remote.SocketDir, Specs: remote.SpecDirs(), Sandboxes: dir, Barred: d.barPlugins})
 
 	cfg.Routes, cfg.Addresses = routes, addresses
 	cfg.WatchRoutes, cfg.WatchLinks, cfg.WatchPolicy = nl.WatchRoutes, nl.WatchLinks, nl.WatchRules

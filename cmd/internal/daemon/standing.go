@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/minictl/minictl/cluster/data/machine"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
@@ -46,4 +47,12 @@ func (d *daemon) stopReplicas(ctx context.Context) {
 	if err := d.host.Engine.StopAll(ctx, replicas); err != nil && ctx.Err() == nil {
 		d.log.Error("stop the replicas on this copy of a host", "err", err)
 	}
+}
+
+// barPlugins keeps a copy from network plugins. Their stores are shared with the original, whose addresses it would give back.
+func (d *daemon) barPlugins() error {
+	if s := d.cluster.View.Standing(); s != machine.Host {
+		return apierror.Unavailable("%s", s.Explain(d.cluster.View.Self().Name))
+	}
+	return nil
 }

@@ -2,6 +2,7 @@ package host
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
 
 	"github.com/minictl/minictl/cmd/internal/host/engine"
@@ -282,9 +283,9 @@ func (h *Host) buildCommands() {
 		Engine:     h.Engine,
 		Repairer:   h.Repairer,
 
-		DisownVolumes: cfg.Volumes.Disown,
-		SetLeaving:    func(ctx context.Context, on bool) { cfg.Announcer.SetLeaving(ctx, on) },
-		EndProxy:      func(ctx context.Context) (func(), error) { return h.Edge.StayOff(ctx) },
+		Disown:     func() error { return errors.Join(cfg.Volumes.Disown(), h.Networks.Disown()) },
+		SetLeaving: func(ctx context.Context, on bool) { cfg.Announcer.SetLeaving(ctx, on) },
+		EndProxy:   func(ctx context.Context) (func(), error) { return h.Edge.StayOff(ctx) },
 	})
 
 	h.System = sysinfo.New(sysinfo.Config{

@@ -49,13 +49,13 @@ func (ms *Members) checkLeave(ctx context.Context) error {
 	return ms.checkNoData(ctx, ms.cfg.Cluster.Self())
 }
 
-// disownVolumes keeps a copy's stale volumes from inheriting the original's replicas, should it join the cluster.
-func (ms *Members) disownVolumes() error {
+// disown keeps a copy that leaves from inheriting the original's replicas by its stale volumes, and from deleting its endpoints.
+func (ms *Members) disown() error {
 	if ms.cfg.Witness || ms.cfg.Cluster.Standing() == machine.Host {
 		return nil
 	}
-	if err := ms.cfg.DisownVolumes(); err != nil {
-		return fmt.Errorf("give this machine's volumes identities of their own: %w", err)
+	if err := ms.cfg.Disown(); err != nil {
+		return fmt.Errorf("part this machine's volumes and endpoints from the original's: %w", err)
 	}
 	return nil
 }

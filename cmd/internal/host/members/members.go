@@ -115,7 +115,7 @@ type Config struct {
 	Repairer   *repair.Repairer
 	Dropped    *parting.Record
 
-	DisownVolumes func() error // see volumes.Volumes.Disown
+	Disown func() error // see the methods of volumes.Volumes and networks.Networks
 
 	// SetLeaving keeps replicas off this host, and has those that end count as shut down.
 	SetLeaving func(ctx context.Context, on bool)

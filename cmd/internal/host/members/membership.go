@@ -212,7 +212,7 @@ func (ms *Members) ClusterLeave(ctx context.Context, force bool) error {
 		return err
 	}
 
-	if err := ms.disownVolumes(); err != nil {
+	if err := ms.disown(); err != nil {
 		return err
 	}
 	if err := ms.cfg.Membership.Leave(ctx, force); err != nil {

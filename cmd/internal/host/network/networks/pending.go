@@ -195,15 +195,29 @@ func (ns *Networks) retryDeletes(ctx context.Context, which func(pendingDelete) 
 		}
 
 		ns.cfg.Log.Info("a pending delete succeeded", "plugin", d.Plugin, "object", d.describe())
-		ns.pending.mu.Lock()
-		delete(ns.pending.list, d.ID)
-		ns.pending.mu.Unlock()
-
-		if err := ns.cfg.State.Delete(state.PendingDeletes, d.ID); err != nil {
+		if err := ns.dropDelete(d.ID); err != nil {
 			ns.cfg.Log.Error("remove a pending delete", "plugin", d.Plugin, "err", err)
 		}
 	}
 	return errors.Join(slices.Collect(maps.Values(missing))...)
+}
+
+func (ns *Networks) dropDelete(id string) error {
+	ns.pending.mu.Lock()
+	delete(ns.pending.list, id)
+	ns.pending.mu.Unlock()
+	return ns.cfg.State.Delete(state.PendingDeletes, id)
+}
+
+// Disown forgets what plugins hold for this host, and tells them nothing. On a copy of a host, all of that is the original's.
+func (ns *Networks) Disown() (err error) {
+	if books, ok := ns.drivers[netdriver.TypeCNI].(bookkeeper); ok {
+		err = books.Disown()
+	}
+	for _, d := range ns.pending.all() {
+		err = errors.Join(err, ns.dropDelete(d.ID))
+	}
+	return err
 }
 
 func (ns *Networks) retryDelete(ctx context.Context, d pendingDelete) error {

@@ -135,6 +135,8 @@ type bookkeeper interface {
 	Verify(ctx context.Context, n netdriver.Network, id netdriver.EndpointID) error
 	// Collect removes what plugins keep for endpoints that are not on the list.
 	Collect(ctx context.Context, n netdriver.Network) error
+	// Disown empties the list.
+	Disown() error
 }
 
 // SweepEndpoints removes the endpoints of CNI networks that no container has. The others are checked in the background, since
