@@ -266,6 +266,25 @@ func readBounded(path string) ([]byte, error) {
 	return text, nil
 }
 
+// programs names the configuration's plugins, those for IPAM too.
+func (c conf) programs() []string {
+	var out []string
+	for _, p := range c.list.Plugins {
+		out = append(out, p.Network.Type, p.Network.IPAM.Type)
+	}
+	return slices.DeleteFunc(out, func(name string) bool { return name == "" })
+}
+
+// installed checks that this host has all of a configuration's programs.
+func (d *Driver) installed(c conf) error {
+	for _, name := range c.programs() {
+		if _, err := d.exec.FindInPath(name, c.bin); err != nil {
+			return fmt.Errorf("CNI plugin %q is in none of %s", name, strings.Join(c.bin, ", "))
+		}
+	}
+	return nil
+}
+
 // validate runs VERSION and STATUS for every plugin.
 func (d *Driver) validate(ctx context.Context, network string, c conf) error {
 	ctx, done := withTimeLimit(ctx, commandTime)
@@ -276,18 +295,12 @@ func (d *Driver) validate(ctx context.Context, network string, c conf) error {
 		cniVersion = "0.1.0" // the specification's default
 	}
 
+	if err := d.installed(c); err != nil {
+		return invalid(optionConf, "network %s: its %v: install it, or give its directory with -o %s=DIR", network, err, optionBinPath)
+	}
+
 	client := d.client(c)
 	for _, p := range c.list.Plugins {
-		for _, name := range []string{p.Network.Type, p.Network.IPAM.Type} {
-			if name == "" {
-				continue
-			}
-			if _, err := d.exec.FindInPath(name, c.bin); err != nil {
-				return invalid(optionConf, "network %s: its CNI plugin %q is in none of %s: install it, or give its directory with -o %s=DIR",
-					network, name, strings.Join(c.bin, ", "), optionBinPath)
-			}
-		}
-
 		info, err := client.GetVersionInfo(ctx, p.Network.Type)
 		if err != nil {
 			return networkError(network, err)

@@ -2,8 +2,6 @@ package cni
 
 import (
 	"context"
-	"fmt"
-	"strings"
 
 	"github.com/minictl/minictl/netdriver"
 )
@@ -25,12 +23,8 @@ func (d *Driver) Ready(ctx context.Context, n netdriver.Network) error {
 		return err
 	}
 
-	for _, p := range c.list.Plugins {
-		for _, name := range []string{p.Network.Type, p.Network.IPAM.Type} {
-			if _, err := d.exec.FindInPath(name, c.bin); name != "" && err != nil {
-				return fmt.Errorf("CNI plugin %q is in none of %s", name, strings.Join(c.bin, ", "))
-			}
-		}
+	if err := d.installed(c); err != nil {
+		return err
 	}
 	return d.client(c).GetStatusNetworkList(ctx, c.list)
 }

@@ -23,11 +23,7 @@ func reference() []string {
 
 // foreign returns the configuration's other plugins.
 func (c conf) foreign() []string {
-	var out []string
-	for _, p := range c.list.Plugins {
-		out = append(out, p.Network.Type, p.Network.IPAM.Type)
-	}
-	return slices.DeleteFunc(out, func(name string) bool { return name == "" || slices.Contains(reference(), name) })
+	return slices.DeleteFunc(c.programs(), func(name string) bool { return slices.Contains(reference(), name) })
 }
 
 // shared names what may confuse a container's endpoints on two networks, or returns "".

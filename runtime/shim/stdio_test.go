@@ -197,9 +197,7 @@ func TestStalledClient(t *testing.T) {
 
 // TestLateReader: a client that reads only after the container and its shim have ended gets all output.
 func TestLateReader(t *testing.T) {
-	if os.Geteuid() != 0 && os.Getenv("CI") == "" {
-		t.Skip("needs root")
-	}
+	needRoot(t)
 	f := newFixture(t, wire.Stdio{TTY: true})
 	c := f.attach(t, false, true, true)
 	f.clients(t, 1)

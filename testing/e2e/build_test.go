@@ -242,7 +242,7 @@ func packable(t *testing.T) (dir, tar string) {
 	return dir, "cd " + dir + " && tar -c --owner 1000 --group 1000 "
 }
 
-// buildsArchives gives every dialect and compression to one client, and the dialect that is hardest to recognize to all.
+// buildsArchives gives every dialect, gzip and xz to one client, and the dialect that is hardest to recognize to all.
 func buildsArchives(t *testing.T, l *lab.Lab, h *lab.Host) {
 	const files = " Dockerfile .dockerignore *.key"
 	dir, tar := packable(t)

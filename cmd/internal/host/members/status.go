@@ -176,7 +176,7 @@ func (ms *Members) SwarmInfo(ctx context.Context) swarm.Info {
 	}
 	if err := ms.errCopy(); err != nil {
 		s.Error = apierror.Sentence(err)
-	} else if f := ms.cfg.Quorum.View().Status.Fork; f != nil && f.Halted {
+	} else if f := ms.cfg.Cluster.Status().Fork; f != nil && f.Halted {
 		s.Error = "the cluster's state has gone back in time: see `minictl cluster status`"
 	}
 	if self.IsWorker() {

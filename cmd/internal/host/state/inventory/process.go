@@ -1,7 +1,6 @@
 package inventory
 
 import (
-	"github.com/containerd/errdefs"
 	mobycontainer "github.com/moby/moby/api/types/container"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -21,7 +20,7 @@ func (c *Container) TaskToSignal() (*ctrd.Task, error) {
 	defer c.mu.Unlock()
 
 	if c.status.Running() && c.gone == nil {
-		return nil, apierror.New(errdefs.ErrUnavailable,
+		return nil, apierror.Unavailable(
 			"cannot signal container %s: its shim has not answered since the daemon started: try again later", c.spec.Name)
 	}
 	return c.task, nil
