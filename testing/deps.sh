@@ -19,6 +19,7 @@
 #   gcc, libc6-dev  for the race detector
 #   chromium        without a screen, opens the web page (64 MB, 230 MB unpacked)
 #   promtool        judges figures and alerts; unpacked
+#   containerd      somebody else's, for minictl to run on; unpacked
 #   restic          takes copies of volumes off site; unpacked
 #   pebble          Let's Encrypt's CA for tests, and its DNS server; unpacked
 #   java            ZooKeeper runs on it (the headless one; the longest of all if it is not there, 60 MB)
@@ -137,6 +138,12 @@ if [ ! -x bin/promtool ]; then
   echo "unpacking promtool"
   unpack prometheus
   mkdir -p bin && cp "$tmp/usr/bin/promtool" bin/promtool
+  rm -rf "$tmp"
+fi
+if [ ! -x bin/debian/containerd ]; then
+  echo "unpacking containerd"
+  unpack containerd
+  mkdir -p bin/debian && cp "$tmp/usr/bin/containerd" bin/debian/
   rm -rf "$tmp"
 fi
 if [ ! -x bin/restic ]; then

@@ -12,7 +12,7 @@ import (
 )
 
 // TestExternal runs on somebody else's containerd: our own server in another
-// process and, where there is one, the system's.
+// process and Debian's.
 func TestExternal(t *testing.T) {
 	t.Run("ours", func(t *testing.T) {
 		h := newHost(t)
@@ -21,8 +21,11 @@ func TestExternal(t *testing.T) {
 	})
 
 	t.Run("system", func(t *testing.T) {
-		bin, err := exec.LookPath("containerd")
+		bin, err := exec.LookPath("../../bin/debian/containerd")
 		if err != nil {
+			if os.Getenv("CI") == "true" {
+				t.Fatalf("%v: run 'make test-deps'", err)
+			}
 			t.Skip(err)
 		}
 
