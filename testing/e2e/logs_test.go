@@ -255,7 +255,7 @@ func TestFullDisk(t *testing.T) {
 	l := lab.New(t)
 	h := start(t, l, "host1")
 	id := strings.TrimSpace(h.MustMinictl("create", "--name", "chatty", "busybox", "sh", "-c",
-		"echo first; head -c 3000000 /dev/zero | tr '\\000' '\\n'; touch /done; while [ ! -e /room ]; do usleep 10000; done; echo again; exec sleep 600"))
+		"echo first; yes $(printf %0999d 0) | head -n 3000; touch /done; while [ ! -e /room ]; do usleep 10000; done; echo again; exec sleep 600"))
 	dir := "/var/lib/minictl/containers/" + id + "/log"
 	if out, errOut, code := h.Run(context.Background(), "sh", "-ec", "mkdir -p "+dir+" && mount -t tmpfs -o size=64k small "+dir); code != 0 {
 		t.Fatal(out, errOut)
@@ -270,12 +270,14 @@ func TestFullDisk(t *testing.T) {
 	})
 
 	wantMatch(t, "what was written", h.MustMinictl("logs", "--tail", "100000", "chatty"), `^first\n`)
-	h.MustRun("mount", "-o", "remount,size=1m", dir)
+
+	// The last lines may still be in the pipe, so there must be room for them too.
+	h.MustRun("mount", "-o", "remount,size=4m", dir)
 	h.MustMinictl("exec", "chatty", "touch", "/room")
 	l.Eventually(soon, func() error {
-		out, errOut, _ := h.Docker("logs", "--tail", "2", "chatty")
-		if out != "again\n" || !strings.Contains(errOut, "log entries lost: no space left on device") {
-			return errf("%q %q", out, errOut)
+		out, errOut, _ := h.Docker("logs", "chatty")
+		if !strings.HasSuffix(out, "0\nagain\n") || !strings.Contains(errOut, "log entries lost: no space left on device") {
+			return errf("%q %q", out[max(0, len(out)-40):], errOut)
 		}
 		return nil
 	})
