@@ -3,6 +3,7 @@ package netdrivertest
 import (
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -195,8 +196,9 @@ func runJSON(t testing.TB, path string, to any, command ...string) {
 // isLinkLocal reports whether an address is IPv6 link-local. The kernel adds those asynchronously.
 func isLinkLocal(text string) bool { return strings.HasPrefix(text, "fe80:") }
 
-// ours reports whether a MAC was derived from an IP address.
-func ours(mac string) bool { return strings.HasPrefix(mac, "02:42:") }
+// ours reports whether a MAC was derived from an address in 10.0/12, 172.16/12, 192.0/16 or 192.168/16, where the tests have theirs.
+// The first two bytes alone would not do: one in 16,384 of the kernel's random MACs has them.
+var ours = regexp.MustCompile(`^02:42:(0a:0|ac:1|c0:00|c0:a8)`).MatchString
 
 // word returns prefix + text, or "" if text is empty.
 func word(prefix, text string) string {
