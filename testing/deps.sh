@@ -15,6 +15,7 @@
 #   ethtool         switches offloads, as minictl doctor advises
 #   git             serves a build's context
 #   curl            is typed in the manual's examples
+#   strace          counts what a daemon asks of the kernel
 #   crun            makes containers where there is no runc
 #   gcc, libc6-dev  for the race detector
 #   chromium        without a screen, opens the web page (64 MB, 230 MB unpacked)
@@ -49,6 +50,7 @@ if [ "${1:-}" = test ]; then
   need gcc gcc
   need git git
   need curl curl
+  need strace strace
   [ -e /usr/include/stdlib.h ] || missing+=(libc6-dev)
   command -v chromium >/dev/null 2>&1 || need chromium-headless-shell chromium-headless-shell
   need qemu-system-x86_64 qemu-system-x86
