@@ -236,10 +236,6 @@ test-upgrade: deps build images server-images ## a cluster of an older commit, u
 	  git worktree add --detach $$old/src $(FROM) && $(MAKE) -C $$old/src build && \
 	  CI=true MINICTL_OLD_BIN=$$old/src/bin/minictl $(GO) test -tags $(TAGS),upgrade -count=1 -v -run 'TestUpgrade$$' ./testing/e2e
 
-.PHONY: test-bridge
-test-bridge: e2e-programs ## the end-to-end tests without the fast path
-	MINICTL_DAEMON_FLAGS=--fast-path=false $(gotest) ./testing/e2e
-
 .PHONY: test-swarm
 test-swarm: test-deps build images ## the same steps on a real Swarm and on minictl, compared: make test-swarm SEED=1,2 STEPS=50
 	@testing/bench/peer.sh bookworm

@@ -13,8 +13,8 @@ type Filter uint16
 
 // The filters, in the order in which they run.
 const (
-	GuardFilter Filter = iota + 1
-	FastPathFilter
+	GuardFilter    Filter = iota + 1
+	FastPathFilter        // only release 2bbf4e8 attaches it
 )
 
 // Filter returns the name of a device's classifier, or "" if there is none.

@@ -19,37 +19,15 @@ import (
 // node is a host with an overlay driver.
 type node struct {
 	netdrivertest.Host
-	driver     *Driver
-	bridgeOnly bool
-}
-
-// onBothPaths runs a test on hosts with the fast path, and on hosts without.
-func onBothPaths(t *testing.T, test func(t *testing.T, a, b *node)) {
-	t.Helper()
-	for name, bridgeOnly := range map[string]bool{"fast path": false, "bridge only": true} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			a, b := nodesWith(t, bridgeOnly)
-			test(t, a, b)
-
-			if on, err := a.driver.FastPath(); on == bridgeOnly {
-				t.Errorf("the fast path is %v: %v", on, err)
-			}
-		})
-	}
+	driver *Driver
 }
 
 // nodes makes two hosts with a driver and a data path each.
 func nodes(t testing.TB) (a, b *node) {
 	t.Helper()
-	return nodesWith(t, false)
-}
-
-func nodesWith(t testing.TB, bridgeOnly bool) (a, b *node) {
-	t.Helper()
 	var list []*node
 	for _, h := range netdrivertest.Hosts(t, 2) {
-		n := &node{Host: h, bridgeOnly: bridgeOnly}
+		n := &node{Host: h}
 		n.restart(t)
 		list = append(list, n)
 	}
@@ -64,7 +42,7 @@ func (n *node) restart(t testing.TB) {
 }
 
 func (n *node) newDriver() {
-	n.driver = New(Config{Log: netdrivertest.Quiet(), NetnsDir: filepath.Join(n.Dir, "netns"), BridgeOnly: n.bridgeOnly})
+	n.driver = New(Config{Log: netdrivertest.Quiet(), NetnsDir: filepath.Join(n.Dir, "netns")})
 }
 
 // setDataPath states the host's end of the tunnels.
@@ -125,9 +103,9 @@ func reach(t testing.TB, from string, to byte, want bool) {
 	}
 }
 
-func TestFirstPacketAcrossHosts(t *testing.T) { onBothPaths(t, firstPacketAcrossHosts) }
-
-func firstPacketAcrossHosts(t *testing.T, a, b *node) {
+func TestFirstPacketAcrossHosts(t *testing.T) {
+	t.Parallel()
+	a, b := nodes(t)
 	w := testNetwork(0)
 	// The peers are stated before on one host and after the join on the other: both orders occur.
 	a.peers(t, w, b, 3)
@@ -143,9 +121,9 @@ func firstPacketAcrossHosts(t *testing.T, a, b *node) {
 	}
 }
 
-func TestIsolation(t *testing.T) { onBothPaths(t, isolation) }
-
-func isolation(t *testing.T, a, b *node) {
+func TestIsolation(t *testing.T) {
+	t.Parallel()
+	a, b := nodes(t)
 	w, other := testNetwork(0), testNetwork(1) // the same subnet and the same MACs
 	a.peers(t, w, b, 3)
 	b.peers(t, w, a, 2)
@@ -170,9 +148,9 @@ func isolation(t *testing.T, a, b *node) {
 	wg.Wait()
 }
 
-func TestAddressMoves(t *testing.T) { onBothPaths(t, addressMoves) }
-
-func addressMoves(t *testing.T, a, b *node) {
+func TestAddressMoves(t *testing.T) {
+	t.Parallel()
+	a, b := nodes(t)
 	w := testNetwork(0)
 	one := a.join(t, w, 2, "one")
 	b.join(t, w, 3, "there")
@@ -212,9 +190,9 @@ func TestPeersGo(t *testing.T) {
 }
 
 // TestLearnedRow is the way Docker loses rows: the kernel has learned the MAC, and an exclusive create fails.
-func TestLearnedRow(t *testing.T) { onBothPaths(t, learnedRow) }
-
-func learnedRow(t *testing.T, a, b *node) {
+func TestLearnedRow(t *testing.T) {
+	t.Parallel()
+	a, b := nodes(t)
 	w := testNetwork(0)
 	a.join(t, w, 2, "one")
 	ns := a.driver.file(w.ID)
@@ -232,9 +210,9 @@ func learnedRow(t *testing.T, a, b *node) {
 	reach(t, b.join(t, w, 3, "two"), 2, true)
 }
 
-func TestDataPathChanges(t *testing.T) { onBothPaths(t, dataPathChanges) }
-
-func dataPathChanges(t *testing.T, a, b *node) {
+func TestDataPathChanges(t *testing.T) {
+	t.Parallel()
+	a, b := nodes(t)
 	w := testNetwork(0)
 	one, two := a.join(t, w, 2, "one"), b.join(t, w, 3, "two")
 	a.peers(t, w, b, 3)
@@ -264,9 +242,9 @@ func dataPathChanges(t *testing.T, a, b *node) {
 
 // TestRestartKeepsTraffic calls the driver in the order a careless daemon might: what works must go on working before
 // data path and peers are stated.
-func TestRestartKeepsTraffic(t *testing.T) { onBothPaths(t, restartKeepsTraffic) }
-
-func restartKeepsTraffic(t *testing.T, a, b *node) {
+func TestRestartKeepsTraffic(t *testing.T) {
+	t.Parallel()
+	a, b := nodes(t)
 	w := testNetwork(0)
 	one := a.join(t, w, 2, "one")
 	b.join(t, w, 3, "two")
@@ -467,9 +445,9 @@ func BenchmarkJoin(b *testing.B) {
 
 // TestNewHolderOfAnAddress gives an address to an endpoint with another MAC: a container that remembers the old one
 // has to reach the new one at once, whichever host it is on.
-func TestNewHolderOfAnAddress(t *testing.T) { onBothPaths(t, newHolderOfAnAddress) }
-
-func newHolderOfAnAddress(t *testing.T, a, b *node) {
+func TestNewHolderOfAnAddress(t *testing.T) {
+	t.Parallel()
+	a, b := nodes(t)
 	w, ctx := testNetwork(0), context.Background()
 	one := a.join(t, w, 2, "one")
 	a.join(t, w, 3, "first")

@@ -4,8 +4,6 @@
 // The tunnel learns nothing from traffic. SetPeers supplies each remote endpoint's address, MAC and host, and the
 // driver writes them as permanent neighbour and FDB entries. It compares against the kernel's tables, so a daemon
 // that restarts or crashes midway needs no recovery step.
-//
-// Frames between known endpoints bypass br0; see netdriver/fastpath.
 package overlay
 
 import (
@@ -22,7 +20,6 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/netdriver"
-	"github.com/minictl/minictl/netdriver/fastpath"
 	"github.com/minictl/minictl/netdriver/guard"
 	"github.com/minictl/minictl/netdriver/nl"
 	"github.com/minictl/minictl/netdriver/sandbox"
@@ -32,18 +29,12 @@ import (
 type Config struct {
 	Log      *slog.Logger
 	NetnsDir string // where the networks' namespace files live; /run/netns makes them visible to `ip netns`
-
-	BridgeOnly bool // no fast path
 }
 
 // Driver creates overlay networks. Its methods must be called from the daemon's own network namespace.
 type Driver struct {
 	log *slog.Logger
 	dir string
-
-	bridgeOnly    bool
-	newFastPath   func() (*fastpath.Path, error)
-	checkFastPath func() error
 
 	mu       sync.Mutex
 	path     netdriver.DataPath
@@ -65,9 +56,7 @@ type network struct {
 	peersSet  bool                           // until SetPeers is called, an earlier daemon's entries are kept
 
 	seen    observed
-	cleared bool           // the namespace has no fast path but fast
-	fast    *fastpath.Path // nil while the bridge forwards everything
-	slow    error          // why the fast path was given up; written with the Driver's mutex held too
+	cleared bool // the namespace has no fast path of an earlier release
 }
 
 // localEndpoint is an endpoint on this host.
@@ -86,13 +75,7 @@ var (
 // New returns a Driver without a data path, so new networks are local to this host until SetDataPath. An earlier
 // daemon's tunnels keep working until SetDataPath, and its entries until SetPeers.
 func New(c Config) *Driver {
-	d := &Driver{
-		log: c.Log.With("component", "overlay"), dir: c.NetnsDir, bridgeOnly: c.BridgeOnly, newFastPath: fastpath.New,
-		networks: make(map[netdriver.NetworkID]*network),
-	}
-	d.checkFastPath = sync.OnceValue(d.tryFastPath)
-
-	return d
+	return &Driver{log: c.Log.With("component", "overlay"), dir: c.NetnsDir, networks: make(map[netdriver.NetworkID]*network)}
 }
 
 // Type returns "overlay".
@@ -138,7 +121,6 @@ func (d *Driver) Remove(_ context.Context, n netdriver.Network) error {
 		return fmt.Errorf("remove network %s: %w", n.Name, err)
 	}
 
-	d.closeFastPath(nw, nil)
 	nw.gone = true
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -170,7 +152,6 @@ func (d *Driver) Join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 		nw.seen.expire() // an earlier daemon's port for it may still be there
 		if !present {    // the namespace was made for this endpoint
 			err = errors.Join(err, removeNamespace(d.file(n.ID)))
-			d.closeFastPath(nw, nil)
 		}
 		return netdriver.Attachment{}, err
 	}
@@ -195,9 +176,6 @@ func (d *Driver) join(ctx context.Context, nw *network, id netdriver.EndpointID)
 	_, err = d.syncTables(ctx, c, nw)
 	if err == nil {
 		err = nw.attach(ctx, c, want, id)
-	}
-	if err == nil {
-		err = d.syncFastPath(c, nw)
 	}
 	if err == nil {
 		if e := nw.endpoints[id].endpoint; len(e.MAC) > 0 { // Attach has announced it

@@ -47,7 +47,7 @@ func (d *Driver) ensure(ctx context.Context, nw *network) error {
 		}
 		errs = append(errs, nw.attach(ctx, c, want, id))
 	}
-	return errors.Join(append(errs, d.syncFastPath(c, nw))...)
+	return errors.Join(errs...)
 }
 
 // open sets up the namespace and its devices and returns a Conn to it. It adjusts want if an earlier daemon's tunnel is
@@ -62,7 +62,7 @@ func (d *Driver) open(ctx context.Context, nw *network, want *deviceSpec) (*nl.C
 		if _, err := sandbox.Create(ctx, want.file); err != nil {
 			return nil, err
 		}
-		d.forgetLinks(nw)
+		nw.forgetLinks()
 	}
 
 	c, err := nl.At(want.file)
@@ -91,9 +91,8 @@ func (d *Driver) open(ctx context.Context, nw *network, want *deviceSpec) (*nl.C
 }
 
 // forgetLinks forgets the links of a namespace that is gone, because a new one reuses their indexes.
-func (d *Driver) forgetLinks(nw *network) {
-	nw.seen = observed{}
-	d.closeFastPath(nw, nil)
+func (nw *network) forgetLinks() {
+	nw.seen, nw.cleared = observed{}, true
 	for id, p := range nw.endpoints {
 		p.port = 0
 		nw.endpoints[id] = p

@@ -127,9 +127,8 @@ func compare[K comparable](want, have []nl.Entry, key func(nl.Entry) K) (set, de
 // observed is what a network's namespace holds, as far as its tunnel's entries depend on it. Changes in quick succession
 // share one reading, because that takes time for every endpoint: a daemon's restart would take it for every pair.
 type observed struct {
-	read    time.Time       // zero if it must be read again
-	tunnel  int             // its index; 0 if there is none
-	gateway nl.HardwareAddr // the bridge's own
+	read   time.Time // zero if it must be read again
+	tunnel int       // its index; 0 if there is none
 	tables
 	inherited map[netdriver.EndpointID][]netip.Addr // the endpoints that an earlier daemon attached, until they join or leave
 }
@@ -148,10 +147,6 @@ func observe(c *nl.Conn, tunnel nl.Link, known map[netdriver.EndpointID]localEnd
 	}
 
 	o = observed{read: time.Now(), tunnel: tunnel.Index, inherited: map[netdriver.EndpointID][]netip.Addr{}}
-	if br, err := c.Link(bridgeName); err == nil {
-		o.gateway, _ = nl.MAC(br.MAC)
-	}
-
 	for _, a := range attached {
 		if _, ok := known[a.ID]; !ok {
 			o.inherited[a.ID] = a.Addresses
@@ -167,13 +162,16 @@ func observe(c *nl.Conn, tunnel nl.Link, known map[netdriver.EndpointID]localEnd
 	return o, nil
 }
 
-// syncTables updates the entries of the tunnel device, if there is one, and the fast path. It continues after errors, and returns
-// the changes.
+// syncTables updates the entries of the tunnel device, if there is one. It continues after errors, and returns the changes.
 func (d *Driver) syncTables(ctx context.Context, c *nl.Conn, nw *network) (todo plan, err error) {
+	if err := nw.clearFastPath(c); err != nil {
+		return plan{}, err
+	}
+
 	tunnel, err := c.Link(tunnelName)
 	if errdefs.IsNotFound(err) {
 		nw.seen = observed{}
-		return plan{}, d.syncFastPath(c, nw)
+		return plan{}, nil
 	}
 	if err == nil && (nw.seen.tunnel != tunnel.Index || time.Since(nw.seen.read) > trusted) {
 		nw.seen, err = observe(c, tunnel, nw.endpoints)
@@ -192,9 +190,6 @@ func (d *Driver) syncTables(ctx context.Context, c *nl.Conn, nw *network) (todo 
 	nw.seen.tables = want
 	if err = apply(ctx, c, tunnel, todo); err != nil {
 		nw.seen.expire()
-	}
-
-	if err := errors.Join(err, d.syncFastPath(c, nw)); err != nil {
 		return todo, err
 	}
 	return todo, c.Announce(tunnel.Master, nw.changedMACs(todo.setNeighbours))

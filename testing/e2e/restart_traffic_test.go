@@ -204,7 +204,7 @@ func (w *trafficWorld) kernel(h *lab.Host) string {
 	return strings.Join(out, "\n")
 }
 
-// learned matches what br0 learns while it stands in for the fast path, and forgets after five minutes, as bridge and ip print it.
+// learned matches what br0 learns from other hosts' frames, and forgets after five minutes, as bridge and ip print it.
 var learned = regexp.MustCompile(`dev vxlan0 (master br0( stale)?|lladdr \S+ (REACHABLE|STALE)) *$`)
 
 // watcher monitors changes to a host's links, forwarding entries and rules.

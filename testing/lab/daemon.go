@@ -14,9 +14,6 @@ import (
 // Socket is the daemon's default socket path inside each host.
 const Socket = "/run/minictl/minictl.sock"
 
-// flagsEnv holds flags for every daemon, so that the tests can run with another setting.
-const flagsEnv = "MINICTL_DAEMON_FLAGS"
-
 // Use makes the lab run bin instead of [Binary]. Call it before adding hosts.
 func (l *Lab) Use(bin string) { l.bin = bin }
 
@@ -74,7 +71,7 @@ func (h *Host) daemonBinary() string {
 func (h *Host) Daemon(flags ...string) *Process {
 	h.lab.tb.Helper()
 	h.copyShim()
-	return h.serve("daemon", append(strings.Fields(os.Getenv(flagsEnv)), flags...))
+	return h.serve("daemon", flags)
 }
 
 // Witness is like Daemon, but starts "minictl witness". The host's daemon methods then apply to the witness.

@@ -23,7 +23,7 @@ func TestOldKernel(t *testing.T) {
 		{pkg: "netdriver/sandbox", tests: "."},
 		{pkg: "netdriver/firewall", tests: "TestListing|TestShareListing|TestTraffic|TestRepair|TestSCTP"},
 		{pkg: "netdriver/bridge", tests: "TestConformance/golden"},
-		{pkg: "netdriver/overlay", tests: "TestFastPathAcrossDaemons|TestReceivedBytesAreCounted/fast"},
+		{pkg: "netdriver/overlay", tests: "TestFastPathIsDetached"},
 		{pkg: "netdriver/balance", tests: "TestListing|TestConnections|TestSCTP"},
 		{pkg: "netdriver/mesh", tests: "TestTraffic"},
 		{pkg: "runtime/cgroup", tests: "."},

@@ -219,7 +219,7 @@ func (d *daemon) addNetworking(cfg *host.Config, fw *firewall.Firewall) {
 		ipvlan.New(wires),
 		cni.New(cni.Config{Log: d.log, Dir: filepath.Join(cfg.Root, "cni"), Step: failpoint.Hit, Barred: d.barPlugins}),
 	}
-	cfg.Overlay = overlay.New(overlay.Config{Log: d.log, NetnsDir: netnsDir, BridgeOnly: !d.cfg.Networks.FastPath})
+	cfg.Overlay = overlay.New(overlay.Config{Log: d.log, NetnsDir: netnsDir})
 	cfg.WireGuard = wireGuard(d.cfg, d.log)
 	cfg.Plugins = remote.New(remote.Config{Log: d.log, Sockets: remote.SocketDir, Specs: remote.SpecDirs(), Sandboxes: dir, Barred: d.barPlugins})
 

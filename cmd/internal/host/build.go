@@ -302,7 +302,6 @@ func (h *Host) buildCommands() {
 		Volumes:    cfg.Volumes,
 		Cluster:    cfg.View,
 		Replica:    cfg.Replica,
-		Overlay:    cfg.Overlay,
 		Resolver:   cfg.Resolver,
 		Containers: h.Containers,
 		Networks:   h.Networks,

@@ -154,7 +154,6 @@ type (
 	Overlay interface {
 		networks.Overlay
 		datapath.Overlay
-		sysinfo.Overlay
 	}
 
 	// Balancer is netdriver/balance.

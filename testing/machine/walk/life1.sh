@@ -35,7 +35,6 @@ done < <(grep '^    host[12]# ' README.md)
 [ "$host" = 2 ] || step 'remove the database' minictl service rm db
 step 'the service by name' prints shop:2 minictl exec "bbox$host" wget -qO- http://web/
 step 'doctor finds nothing' soon minictl doctor
-step 'the fast path is on' prints 'Overlay Fast Path: on' minictl info
 
 page() { minictl exec "bbox$host" wget -qO- "http://10.9.9.$other:8080/" | grep 'It works'; }
 as_asked() { [ "$(minictl exec "bbox$host" cat /proc/1/oom_score_adj)" = 0 ]; }

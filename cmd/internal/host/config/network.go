@@ -26,7 +26,6 @@ type Networks struct {
 	HostIP                       string // default host address of its published ports
 	Proxy                        bool   // proxy the ports that NAT cannot forward
 	IPTables, IP6Tables, Forward bool
-	FastPath                     bool
 
 	Options    networkOptions // defaults of user-defined networks, by driver
 	DNS        []string
@@ -54,7 +53,7 @@ func (n *Networks) flags(f *pflag.FlagSet) {
 	f.BoolVar(&n.IP6Tables, "ip6tables", true, "write packet rules for IPv6; cannot be switched off")
 	f.BoolVar(&n.Forward, "ip-forward", true, "switch the host's forwarding on; cannot be switched off")
 
-	f.BoolVar(&n.FastPath, "fast-path", true, "forward the frames of overlay networks past their bridges, with BPF")
+	f.Bool("fast-path", false, "no effect: overlay networks always forward through their bridges")
 
 	n.Options = networkOptions{}
 	f.Var(n.Options, "default-network-opt",

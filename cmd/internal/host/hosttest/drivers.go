@@ -18,7 +18,6 @@ import (
 type Overlay struct{}
 
 func (Overlay) Type() string                                          { return netdriver.TypeOverlay }
-func (Overlay) FastPath() (bool, error)                               { return false, nil }
 func (Overlay) Check(netdriver.Network) error                         { return nil }
 func (Overlay) Ensure(context.Context, netdriver.Network) error       { return nil }
 func (Overlay) Remove(context.Context, netdriver.Network) error       { return nil }

@@ -148,7 +148,7 @@ func (sys *System) describe(ctx context.Context) (system.Info, error) {
 
 	addKernel(&i, cfg.Host)
 	sys.addSettings(&i)
-	sys.addFastPath(&i)
+	i.SystemStatus = [][2]string{{"Overlay Fast Path", "off"}} // for programs that read a release's line
 	sys.addRuntime(ctx, &i)
 	sys.countContainers(&i)
 	return i, nil
@@ -182,19 +182,6 @@ func (sys *System) addSettings(i *system.Info) {
 	i.IndexServerAddress, i.RegistryConfig = "https://index.docker.io/v1/", registryConfig(live.Registries)
 	i.HTTPProxy, i.HTTPSProxy, i.NoProxy = proxy("HTTP_PROXY"), proxy("HTTPS_PROXY"), proxy("NO_PROXY")
 	i.LoggingDriver, i.LiveRestoreEnabled, i.CDISpecDirs = sys.cfg.LogDriver, true, []string{}
-}
-
-// addFastPath says whether overlays bypass their bridges.
-func (sys *System) addFastPath(i *system.Info) {
-	status := "on"
-	switch on, why := sys.cfg.Overlay.FastPath(); {
-	case why != nil:
-		status = "off: " + why.Error()
-	case !on:
-		status = "off"
-	}
-
-	i.SystemStatus = [][2]string{{"Overlay Fast Path", status}}
 }
 
 // addRuntime fills in containerd and the OCI runtimes. Docker has commits where this has versions; clients show either.

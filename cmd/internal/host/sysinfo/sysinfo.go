@@ -42,11 +42,6 @@ type Replica interface {
 	Leader() (cluster.NodeID, bool)
 }
 
-// Overlay is the overlay driver.
-type Overlay interface {
-	FastPath() (on bool, why error)
-}
-
 // Config is what a [System] is built from.
 type Config struct {
 	ID        string
@@ -62,7 +57,6 @@ type Config struct {
 	Images     Images
 	Cluster    Cluster
 	Replica    Replica
-	Overlay    Overlay
 	Resolver   *dnsd.Server
 	Containers *inventory.Inventory
 	Networks   *networks.Networks
