@@ -70,7 +70,7 @@ func (b *Balancer) find(path string, create bool) *sandbox {
 	return s
 }
 
-// Adopt takes over the table that an earlier daemon left in a sandbox, if any. The table is unchanged until Set.
+// Adopt takes over the table that an earlier daemon left in a sandbox, if any. Set rewrites it only if it is wrong.
 func (b *Balancer) Adopt(_ context.Context, path string) error {
 	k, err := dial(path)
 	if err != nil {

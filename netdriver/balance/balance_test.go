@@ -25,6 +25,7 @@ var update = flag.Bool("update", false, "write the golden files anew")
 var (
 	elements = regexp.MustCompile(`(?s)elements = \{(.*?)\}`)
 	counter  = regexp.MustCompile(`(counter \w+ \{)[^}]*\}`) // each version of nft has its own form without state
+	stamped  = regexp.MustCompile(`comment "[^"]*"`)
 )
 
 // listing is the kernel's own view of the rules in a sandbox. Sets are hashes, so their elements come in any order.
@@ -32,7 +33,7 @@ func listing(t testing.TB, path string) string {
 	t.Helper()
 	out := netdrivertest.MustRun(t, path, "nft --stateless list ruleset")
 	out = strings.NewReplacer("output priority dstnat + 1", "output priority -99", "output priority dstnat", "output priority -100").Replace(out) // nft 1.1
-	out = counter.ReplaceAllString(out, "$1 }")
+	out = stamped.ReplaceAllString(counter.ReplaceAllString(out, "$1 }"), "comment STAMP")
 	return elements.ReplaceAllStringFunc(out, func(s string) string {
 		list := strings.Split(elements.FindStringSubmatch(s)[1], ",")
 		for i := range list {
@@ -219,6 +220,42 @@ func TestRepair(t *testing.T) {
 	if got := listing(t, s.Path); !strings.Contains(got, "table ip own") {
 		t.Errorf("another's table is gone:\n%s", got)
 	}
+}
+
+// The next daemon rewrites a table only if the services or the ruleset have changed meanwhile.
+func TestAdopt(t *testing.T) {
+	s := netdrivertest.NewSandbox(t, netdrivertest.Dir(t), "c1")
+	k, err := dial(s.Path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer k.close()
+
+	restart := func(w Spec, transactions uint32) *Balancer {
+		t.Helper()
+		before, err := k.conn.Generation()
+		b := newBalancer(t)
+		if err := errors.Join(err, b.Adopt(t.Context(), s.Path), b.Set(t.Context(), s.Path, w)); err != nil {
+			t.Fatal(err)
+		}
+		if n, err := b.Repair(t.Context()); n != 0 || err != nil {
+			t.Errorf("%d repairs: %v", n, err)
+		}
+		if after, err := k.conn.Generation(); err != nil || after-before != transactions {
+			t.Errorf("%d transactions, not %d: %v", after-before, transactions, err)
+		}
+		return b
+	}
+
+	all := states()
+	restart(all[0], 1)
+	set(t, restart(all[0], 0), s.Path, all[1])
+	restart(all[1], 0)
+	restart(all[0], 1)
+
+	netdrivertest.MustRun(t, s.Path, "nft flush chain inet "+tableName+" to_10.0.0.9")
+	restart(all[0], 1)
+	golden(t, "services", listing(t, s.Path))
 }
 
 func TestNoSuchSandbox(t *testing.T) {

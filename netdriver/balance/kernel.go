@@ -1,7 +1,9 @@
 package balance
 
 import (
+	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"net/netip"
 	"path/filepath"
@@ -9,6 +11,7 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+	"github.com/google/nftables/userdata"
 	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/netdriver/nft"
@@ -45,11 +48,24 @@ func table() *nftables.Table {
 }
 
 func (k *kernel) present() (bool, error) {
-	all, err := k.conn.ListTablesOfFamily(nftables.TableFamilyINet)
-	if err != nil {
-		return false, fmt.Errorf("list tables: %w", err)
+	_, err := k.conn.ListTableOfFamily(tableName, nftables.TableFamilyINet)
+	if err != nil && !errors.Is(err, unix.ENOENT) {
+		return false, fmt.Errorf("find table %s: %w", tableName, err)
 	}
-	return slices.ContainsFunc(all, func(t *nftables.Table) bool { return t.Name == tableName }), nil
+	return err == nil, nil
+}
+
+// stampChain is the chain that no packet enters. The comment of its one rule is the stamp of the last transaction.
+func stampChain() *nftables.Chain { return &nftables.Chain{Name: "stamp", Table: table()} }
+
+func stampComment(w Spec, gen uint32) []byte {
+	return userdata.AppendString(nil, userdata.TypeComment, stamp(w, gen))
+}
+
+// holds reports whether the namespace's last transaction was one that made the table equal w.
+func (k *kernel) holds(w Spec) bool {
+	rules, err := k.conn.GetRules(table(), stampChain())
+	return err == nil && len(rules) == 1 && bytes.Equal(rules[0].UserData, stampComment(w, k.gen))
 }
 
 var families = []nft.Family{nft.IPv4, nft.IPv6}
@@ -67,25 +83,29 @@ func (k *kernel) set(f nft.Family) *nftables.Set {
 	}
 }
 
-// replace rewrites the whole table in one transaction. It keeps the base chains: a packet that slipped between the old
-// hook and a new one would leave its connection untranslated.
-func (k *kernel) replace(w Spec, sandbox string) error {
+// replace rewrites the whole table in one transaction, unless it is right. It keeps the base chains: a packet that slipped between
+// the old hook and a new one would leave its connection untranslated.
+func (k *kernel) replace(w Spec, sandbox string) (err error) {
+	if k.gen, err = k.conn.Generation(); err != nil {
+		return err
+	}
+
 	there, err := k.present()
-	if err != nil {
+	if err != nil || there && k.holds(w) {
 		return err
 	}
 
 	t := table()
 	k.conn.AddTable(t)
+
+	var counters map[string]uint64
 	if there {
 		if err := k.clear(t); err != nil {
 			return err
 		}
-	}
-
-	counters, err := nft.Counters(k.conn.Conn, t)
-	if err != nil {
-		return err
+		if counters, err = nft.Counters(k.conn.Conn, t); err != nil {
+			return err
+		}
 	}
 	if _, ok := counters[notTCP]; !ok {
 		k.conn.AddObj(nft.Counter(t, notTCP))
@@ -107,12 +127,7 @@ func (k *kernel) replace(w Spec, sandbox string) error {
 		}
 	}
 
-	if err := k.commit(plan(nil, w), sandbox); err != nil {
-		return err
-	}
-
-	k.gen, err = k.conn.Generation()
-	return err
+	return k.change(nil, w, sandbox)
 }
 
 // dispatch returns the rule that sends a packet to the chain of its destination address.
@@ -171,15 +186,18 @@ func (k *kernel) clear(t *nftables.Table) error {
 
 // change updates the table from have to want in one transaction.
 func (k *kernel) change(have, want Spec, sandbox string) error {
-	return k.commit(plan(have, want), sandbox)
-}
-
-func (k *kernel) commit(steps []change, sandbox string) error {
-	for _, s := range steps {
+	for _, s := range plan(have, want) {
 		if err := k.queue(s, sandbox); err != nil {
 			return fmt.Errorf("set backends of %s: %w", s.address, err)
 		}
 	}
+
+	c := k.conn.AddChain(stampChain())
+	k.conn.FlushChain(c)
+	k.conn.AddRule(&nftables.Rule{
+		Table: c.Table, Chain: c, Exprs: []expr.Any{&expr.Verdict{Kind: expr.VerdictReturn}}, UserData: stampComment(want, k.gen+1),
+	})
+
 	if err := k.conn.Flush(); err != nil {
 		return fmt.Errorf("commit nftables table %s: %w", tableName, err)
 	}
@@ -308,7 +326,7 @@ func (k *kernel) differs(w Spec) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if len(chains) != len(hooks(table()))+len(w) {
+	if len(chains) != len(hooks(table()))+len(w)+1 {
 		return true, nil
 	}
 
@@ -320,6 +338,8 @@ func (k *kernel) differs(w Spec) (bool, error) {
 		want := 2 // one counts and one decides
 		if c.Hooknum != nil {
 			want = len(families)
+		} else if c.Name == stampChain().Name {
+			want = 1
 		}
 		if len(rules) != want {
 			return true, nil

@@ -1,7 +1,9 @@
 package balance
 
 import (
+	"fmt"
 	"hash/fnv"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -69,6 +71,25 @@ func rotated(backends []netip.Addr, sandbox string) []netip.Addr {
 	k := int(h.Sum32() % uint32(len(backends)))
 	out := slices.Concat(backends[k:], backends[:k])
 	return out[:min(len(out), maxBackends)]
+}
+
+// layout numbers the form of the table. A release that writes other rules for the same spec must raise it.
+const layout = 1
+
+// stamp identifies a table's content, and the generation of the ruleset that has it. With it the next daemon need neither list
+// nor rewrite the table.
+func stamp(w Spec, gen uint32) string {
+	var text []byte
+	for _, a := range slices.SortedFunc(maps.Keys(w), netip.Addr.Compare) {
+		text = a.AppendTo(append(text, '\n'))
+		for _, b := range w[a] {
+			text = b.AppendTo(append(text, ' '))
+		}
+	}
+
+	h := fnv.New64a()
+	_, _ = h.Write(text)
+	return fmt.Sprintf("%d %d %016x", layout, gen, h.Sum64())
 }
 
 // chainOf returns the name of an address's chain, using only characters that nft can parse.
