@@ -62,6 +62,13 @@ type Host struct {
 	MAC   net.HardwareAddr
 }
 
+// sorted returns the spec with its valid addresses in order.
+func (s Spec) sorted() Spec {
+	s.Addresses = slices.DeleteFunc(slices.Clone(s.Addresses), func(a netip.Addr) bool { return !a.IsValid() })
+	slices.SortFunc(s.Addresses, netip.Addr.Compare)
+	return s
+}
+
 // name encodes the spec as the filter's name, which `tc filter show dev PORT ingress` prints.
 func (s Spec) name() string {
 	var b strings.Builder
@@ -80,16 +87,19 @@ func (s Spec) name() string {
 
 // Set installs the guard on a port. It does nothing if the port is already guarded with the same spec.
 func Set(c *nl.Conn, index int, s Spec) error {
+	if have, err := c.Filter(index, nl.GuardFilter); err != nil || have == s.sorted().name() {
+		return err
+	}
+	return Replace(c, index, s)
+}
+
+// Replace installs the guard on a port, whatever that had before.
+func Replace(c *nl.Conn, index int, s Spec) error {
 	if len(s.MAC) != macLen {
 		return fmt.Errorf("guard port: MAC %q: %w", s.MAC, errdefs.ErrInvalidArgument)
 	}
 
-	s.Addresses = slices.DeleteFunc(slices.Clone(s.Addresses), func(a netip.Addr) bool { return !a.IsValid() })
-	slices.SortFunc(s.Addresses, netip.Addr.Compare)
-	if have, err := c.Filter(index, nl.GuardFilter); err != nil || have == s.name() {
-		return err
-	}
-
+	s = s.sorted()
 	prog, err := bpf.Classifier("minictl_guard", program(s))
 	if err != nil {
 		return fmt.Errorf("guard port against forged sources: %w; a network with -o %s=false does without", err, Option)

@@ -72,7 +72,7 @@ func (c *Conn) SetAddresses(index int, want []netip.Prefix) error {
 	}
 
 	missing, extra := diff(want, have)
-	if err := c.addAddresses(index, missing); err != nil || len(extra) == 0 {
+	if err := c.AddAddresses(index, missing); err != nil || len(extra) == 0 {
 		return err
 	}
 
@@ -89,11 +89,11 @@ func (c *Conn) SetAddresses(index int, want []netip.Prefix) error {
 	}
 
 	missing, _ = diff(want, have)
-	return c.addAddresses(index, missing)
+	return c.AddAddresses(index, missing)
 }
 
-// addAddresses adds addresses to a device.
-func (c *Conn) addAddresses(index int, list []netip.Prefix) error {
+// AddAddresses is SetAddresses for a device that has no others.
+func (c *Conn) AddAddresses(index int, list []netip.Prefix) error {
 	for _, p := range list {
 		a := &netlink.Addr{IPNet: toIPNet(p)}
 		if p.Addr().Is6() {
@@ -133,6 +133,28 @@ func (c *Conn) SetRoute(index int, to netip.Prefix, via netip.Addr) error {
 		return wrap(err, "set route "+to.String()+" of link", index)
 	}
 	return nil
+}
+
+// Route is a route in the main table.
+type Route struct {
+	Index int // of its device
+	To    netip.Prefix
+	Via   netip.Addr // invalid if it is on-link
+}
+
+// MainRoutes lists the main table's routes of both families, of each destination the preferred one first.
+func (c *Conn) MainRoutes() ([]Route, error) {
+	routes, err := dump(func() ([]netlink.Route, error) { return c.h.RouteList(nil, netlink.FAMILY_ALL) })
+	if err != nil {
+		return nil, fmt.Errorf("list routes: %w", err)
+	}
+
+	list := make([]Route, len(routes))
+	for i, r := range routes {
+		via, _ := netip.AddrFromSlice(r.Gw)
+		list[i] = Route{Index: r.LinkIndex, To: fromIPNet(r.Dst), Via: via.Unmap()}
+	}
+	return list, nil
 }
 
 // DefaultRoute returns the device and gateway of one family's default route in the main table. The index is 0 if there

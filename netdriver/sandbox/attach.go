@@ -42,9 +42,9 @@ func Attach(ctx context.Context, c *nl.Conn, p Interface) (int, error) {
 	return port.Index, nil
 }
 
-// setPair configures both ends of the pair and pins the MAC to the port.
+// setPair configures both ends of the pair.
 func setPair(ctx context.Context, c *nl.Conn, port nl.Link, fresh bool, p Interface) error {
-	if err := setPort(c, port, p); err != nil {
+	if err := setPort(c, port, fresh, p); err != nil {
 		return err
 	}
 
@@ -53,7 +53,7 @@ func setPair(ctx context.Context, c *nl.Conn, port nl.Link, fresh bool, p Interf
 		if in, err = nl.Here(); err != nil {
 			return err
 		}
-		if err := setInterface(in, p); err != nil {
+		if err := setInterface(in, fresh, p); err != nil {
 			return err
 		}
 		return nl.AwaitSolicited(ctx, p.Endpoint.Interface, allAddrs(p.Endpoint)...)
@@ -65,14 +65,8 @@ func setPair(ctx context.Context, c *nl.Conn, port nl.Link, fresh bool, p Interf
 		return err
 	}
 
-	mac, ok := nl.MAC(p.Endpoint.MAC)
-	if ok {
-		if err := c.SetPortFDB(port.Index, mac); err != nil {
-			return err
-		}
-	}
-
-	if err := awaitUp(ctx, c, port.Index, p.Bridge); err != nil || !fresh || !ok {
+	_, hasMAC := nl.MAC(p.Endpoint.MAC)
+	if err := awaitUp(ctx, c, port.Index, p.Bridge); err != nil || !fresh || !hasMAC {
 		return err
 	}
 	return announce(in, p)
@@ -133,13 +127,15 @@ func Attached(c *nl.Conn, bridge int) ([]Attachment, error) {
 	return list, nil
 }
 
-// portNames returns the candidate names of an endpoint's port: "veth" and 7 digits of the ID, as in docker, and two
+const portPrefix = "veth"
+
+// portNames returns the candidate names of an endpoint's port: portPrefix and 7 digits of the ID, as in docker, and two
 // fallbacks in case another ID has the same prefix.
 func portNames(id netdriver.EndpointID) []string {
 	const digits = 7
 	var names []string
 	for s := string(id); s != "" && len(names) < 3; s = s[min(digits, len(s)):] {
-		names = append(names, "veth"+s[:min(digits, len(s))])
+		names = append(names, portPrefix+s[:min(digits, len(s))])
 	}
 	return names
 }
@@ -238,7 +234,7 @@ func peerMatches(c *nl.Conn, port nl.Link, p Interface) (bool, error) {
 }
 
 // setPort configures the bridge's end of the pair.
-func setPort(c *nl.Conn, port nl.Link, p Interface) error {
+func setPort(c *nl.Conn, port nl.Link, fresh bool, p Interface) error {
 	if want := Alias(p.Endpoint); port.Alias != want {
 		if err := c.SetAlias(port.Index, want); err != nil {
 			return err
@@ -257,15 +253,18 @@ func setPort(c *nl.Conn, port nl.Link, p Interface) error {
 		return err
 	}
 
-	if p.Host && port.Master != p.Bridge {
-		if err := guard.Clear(c, port.Index); err != nil { // the guard holds the old bridge's index
-			return err
-		}
-	}
-	if err := setGuard(c, port, p); err != nil {
+	if err := setGuard(c, port, fresh, p); err != nil {
 		return err
 	}
 
+	if port.Up && port.Master == p.Bridge {
+		return nil // it came up with what follows, which an endpoint never changes
+	}
+	return enslave(c, port, p)
+}
+
+// enslave puts the port on the bridge, pins the MAC to it, and brings it up.
+func enslave(c *nl.Conn, port nl.Link, p Interface) error {
 	if port.Master != p.Bridge {
 		if err := c.SetMaster(port.Index, p.Bridge); err != nil {
 			return err
@@ -279,14 +278,24 @@ func setPort(c *nl.Conn, port nl.Link, p Interface) error {
 	if err := c.SetFlood(port.Index, p.Open || len(p.Endpoint.MAC) == 0); err != nil {
 		return err
 	}
+
+	if mac, ok := nl.MAC(p.Endpoint.MAC); ok {
+		if err := c.SetPortFDB(port.Index, mac); err != nil {
+			return err
+		}
+	}
 	return c.SetUp(port.Index)
 }
 
 // setGuard restricts the port to the endpoint's own addresses. It must run before the port comes up.
-func setGuard(c *nl.Conn, port nl.Link, p Interface) error {
+func setGuard(c *nl.Conn, port nl.Link, fresh bool, p Interface) error {
 	if p.Open || len(p.Endpoint.MAC) == 0 {
+		if fresh {
+			return nil
+		}
 		return guard.Clear(c, port.Index)
 	}
+
 	w := guard.Spec{MAC: p.Endpoint.MAC, Addresses: allAddrs(p.Endpoint), Answers: p.Endpoint.Answers}
 	if p.Host {
 		br, err := c.LinkAt(p.Bridge)
@@ -294,6 +303,10 @@ func setGuard(c *nl.Conn, port nl.Link, p Interface) error {
 			return err
 		}
 		w.Host = guard.Host{Index: br.Index, MAC: br.MAC}
+	}
+
+	if port.Master != p.Bridge { // it has no guard, or one that holds another bridge's index
+		return guard.Replace(c, port.Index, w)
 	}
 	return guard.Set(c, port.Index, w)
 }

@@ -15,15 +15,16 @@ import (
 // Configure sets the MTU, MAC, addresses and routes of an interface that is already in the sandbox.
 func Configure(ctx context.Context, p Interface) error {
 	return Do(p.Sandbox.Path, func() error {
-		if err := nl.With(func(in *nl.Conn) error { return setInterface(in, p) }); err != nil {
+		if err := nl.With(func(in *nl.Conn) error { return setInterface(in, false, p) }); err != nil {
 			return err
 		}
 		return nl.AwaitSolicited(ctx, p.Endpoint.Interface, allAddrs(p.Endpoint)...)
 	})
 }
 
-// setInterface configures the container's end. Both the calling thread and c must be in the sandbox.
-func setInterface(c *nl.Conn, p Interface) error {
+// setInterface configures the container's end. Both the calling thread and c must be in the sandbox. A fresh interface has no addresses
+// or routes to list.
+func setInterface(c *nl.Conn, fresh bool, p Interface) error {
 	l, err := c.Link(p.Endpoint.Interface)
 	if err != nil {
 		return err
@@ -51,13 +52,21 @@ func setInterface(c *nl.Conn, p Interface) error {
 	for _, a := range p.Endpoint.LinkLocal {
 		addrs = append(addrs, linkLocal(a))
 	}
-	if err := c.SetAddresses(l.Index, addrs); err != nil {
+
+	setAddresses := c.SetAddresses
+	if fresh {
+		setAddresses = c.AddAddresses
+	}
+	if err := setAddresses(l.Index, addrs); err != nil {
 		return err
 	}
-	if err := c.SetUp(l.Index); err != nil {
-		return err
+
+	if !l.Up {
+		if err := c.SetUp(l.Index); err != nil {
+			return err
+		}
 	}
-	return setRoutes(c, l.Index, p)
+	return setRoutes(c, l.Index, fresh, p)
 }
 
 // notify returns the value of the sysctls that announce relies on.
@@ -122,46 +131,45 @@ func setIPv6(e netdriver.Endpoint) error {
 	return err
 }
 
-// setRoutes sets the interface's static and default routes.
-func setRoutes(c *nl.Conn, index int, p Interface) error {
+// setRoutes sets the interface's static and default routes. It removes a family's default route if the endpoint has none.
+func setRoutes(c *nl.Conn, index int, fresh bool, p Interface) (err error) {
+	var have, want []nl.Route
+	if !fresh {
+		if have, err = c.MainRoutes(); err != nil {
+			return err
+		}
+	}
+
 	for _, to := range p.OnLink {
-		if err := c.SetRoute(index, to, netip.Addr{}); err != nil {
-			return err
-		}
+		want = append(want, nl.Route{Index: index, To: to.Masked()})
 	}
-
 	for _, r := range p.Endpoint.Routes {
-		if err := c.SetRoute(index, r.To, r.Via); err != nil {
-			return err
+		want = append(want, nl.Route{Index: index, To: r.To.Masked(), Via: r.Via})
+	}
+	for _, gw := range p.Endpoint.Gateways() {
+		want = append(want, nl.Route{Index: index, To: nl.DefaultPrefix(gw), Via: gw})
+	}
+
+	if slices.ContainsFunc(want, func(r nl.Route) bool { return routeTo(have, r.To) != r }) {
+		for _, r := range want {
+			if err := c.SetRoute(index, r.To, r.Via); err != nil {
+				return err
+			}
 		}
 	}
 
-	for _, v6 := range []bool{false, true} {
-		if err := setDefaultRoute(c, index, p.Endpoint, v6); err != nil {
-			return err
+	for _, family := range []netip.Addr{netip.IPv4Unspecified(), netip.IPv6Unspecified()} {
+		if all := nl.DefaultPrefix(family); routeTo(have, all).Index == index && routeTo(want, all).Index == 0 {
+			err = errors.Join(err, c.DeleteRoute(index, all))
 		}
 	}
-	return nil
+	return err
 }
 
-// setDefaultRoute sets one family's default route, or removes it from this interface if the endpoint has none.
-func setDefaultRoute(c *nl.Conn, index int, e netdriver.Endpoint, v6 bool) error {
-	all := netip.PrefixFrom(netip.IPv4Unspecified(), 0)
-	if v6 {
-		all = netip.PrefixFrom(netip.IPv6Unspecified(), 0)
+// routeTo returns the first route with a destination, or the zero Route.
+func routeTo(routes []nl.Route, to netip.Prefix) nl.Route {
+	if i := slices.IndexFunc(routes, func(r nl.Route) bool { return r.To == to }); i >= 0 {
+		return routes[i]
 	}
-
-	for _, gw := range e.Gateways() {
-		if gw.Is6() == v6 {
-			return c.SetRoute(index, all, gw)
-		}
-	}
-
-	if slices.ContainsFunc(e.Routes, func(r netdriver.Route) bool { return r.To == all }) {
-		return nil
-	}
-	if dev, _, err := c.DefaultRoute(v6); err != nil || dev != index {
-		return err
-	}
-	return c.DeleteRoute(index, all)
+	return nl.Route{}
 }
