@@ -55,6 +55,13 @@ func (f *Firewall) Repair(ctx context.Context) (diff string, err error) {
 	return diff, err
 }
 
+// Untouched reports whether all changes of nftables since the last Repair are known to be this Firewall's.
+func (f *Firewall) Untouched() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.kernel.untouched()
+}
+
 // differs describes the first difference between the kernel's table and l, or returns "".
 func (k *kernel) differs(l *layout) (string, error) {
 	c, err := k.dial()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
 )
 
 // Routes returns the destinations and gateways in the main table, which address pools must avoid. It omits default
@@ -52,39 +53,41 @@ func (c *Conn) Routes(except ...string) ([]netip.Prefix, error) {
 // WatchRoutes calls changed after routes change in the calling thread's namespace, until ctx ends. A burst of changes
 // causes one call.
 func WatchRoutes(ctx context.Context, changed func()) error {
-	return watch(ctx, "routes", netlink.RouteSubscribe, changed)
+	return watch(ctx, "routes", netlink.RouteSubscribe, always, changed)
 }
 
-// WatchLinks is like WatchRoutes, for links.
-func WatchLinks(ctx context.Context, changed func()) error {
-	return watch(ctx, "links", netlink.LinkSubscribe, changed)
+// WatchLinks is like WatchRoutes, for the changes of links that matter. matters sees every change at once.
+func WatchLinks(ctx context.Context, matters func(l Link, gone bool) bool, changed func()) error {
+	return watch(ctx, "links", netlink.LinkSubscribe, func(u netlink.LinkUpdate) bool {
+		// A bridge repeats the news of its ports in its own family, with less detail.
+		return u.Family != unix.AF_BRIDGE && matters(read(u.Link), u.Header.Type == unix.RTM_DELLINK)
+	}, changed)
 }
 
-func watch[T any](ctx context.Context, what string, subscribe func(chan<- T, <-chan struct{}) error, changed func()) error {
+func always[T any](T) bool { return true }
+
+func watch[T any](ctx context.Context, what string, subscribe func(chan<- T, <-chan struct{}) error, matters func(T) bool, changed func()) error {
 	updates := make(chan T, 64)
 	if err := subscribe(updates, ctx.Done()); err != nil {
 		return fmt.Errorf("watch %s: %w", what, err)
 	}
 
+	var over <-chan time.Time // nil between bursts
 	for {
 		select {
-		case _, ok := <-updates:
+		case u, ok := <-updates:
 			if !ok && ctx.Err() == nil {
 				return fmt.Errorf("watch %s: the netlink subscription was closed", what)
 			}
+			if ok && matters(u) && over == nil {
+				over = time.After(debounce)
+			}
+		case <-over:
+			over = nil
+			changed()
 		case <-ctx.Done():
 			return nil
 		}
-
-		over := time.After(debounce)
-		for waiting := true; waiting; {
-			select {
-			case _, waiting = <-updates:
-			case <-over:
-				waiting = false
-			}
-		}
-		changed()
 	}
 }
 

@@ -103,7 +103,7 @@ func WatchRules(ctx context.Context, changed func()) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
-	return watch(ctx, "routing rules", subscribeRules, changed)
+	return watch(ctx, "routing rules", subscribeRules, always, changed)
 }
 
 // subscribeRules is the counterpart of netlink.RouteSubscribe, which the library lacks.

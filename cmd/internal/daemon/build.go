@@ -39,6 +39,7 @@ import (
 	"github.com/minictl/minictl/netdriver/overlay"
 	"github.com/minictl/minictl/netdriver/portmap"
 	"github.com/minictl/minictl/netdriver/remote"
+	"github.com/minictl/minictl/netdriver/sandbox"
 	"github.com/minictl/minictl/netdriver/wire"
 	"github.com/minictl/minictl/netdriver/wireguard"
 	"github.com/minictl/minictl/runtime/ctrd"
@@ -224,7 +225,7 @@ func (d *daemon) addNetworking(cfg *host.Config, fw *firewall.Firewall) {
 	cfg.Plugins = remote.New(remote.Config{Log: d.log, Sockets: remote.SocketDir, Specs: remote.SpecDirs(), Sandboxes: dir, Barred: d.barPlugins})
 
 	cfg.Routes, cfg.Addresses = routes, addresses
-	cfg.WatchRoutes, cfg.WatchLinks, cfg.WatchPolicy = nl.WatchRoutes, nl.WatchLinks, nl.WatchRules
+	cfg.WatchRoutes, cfg.WatchLinks, cfg.WatchPolicy = nl.WatchRoutes, sandbox.WatchLinks, nl.WatchRules
 	cfg.WatchRules, cfg.WatchResolvers = firewall.Watch, dnsd.WatchHost
 }
 

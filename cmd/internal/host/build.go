@@ -23,6 +23,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/quorum"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/host/sysinfo"
+	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/runtime/container"
 )
 
@@ -213,7 +214,7 @@ func (h *Host) buildUpkeep() {
 		Tunnel:      h.Tunnel,
 		Routes:      cfg.Routes,
 		WatchRoutes: cfg.WatchRoutes,
-		WatchLinks:  cfg.WatchLinks,
+		WatchLinks:  cfg.WatchLinks.With(func(netdriver.EndpointID) {}),
 	})
 
 	h.Repairer = repair.New(repair.Config{

@@ -94,7 +94,7 @@ type Config struct {
 	Routes         func() ([]netip.Prefix, error)
 	Addresses      func() (map[string][]netip.Prefix, error)
 	WatchRoutes    background.Watch
-	WatchLinks     background.Watch
+	WatchLinks     repair.LinkWatch
 	WatchPolicy    background.Watch
 	WatchRules     background.Watch
 	WatchResolvers background.Watch

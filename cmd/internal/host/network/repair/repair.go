@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -46,8 +47,16 @@ type Config struct {
 	UnlessTearingDown func(fn func())
 
 	WatchRules  background.Watch // the host's packet rules, whoever writes them
-	WatchLinks  background.Watch
 	WatchPolicy background.Watch // its routing rules
+	WatchLinks  LinkWatch
+}
+
+// LinkWatch is a [background.Watch] of the host's links. Of endpoints' ports it tells only that one is lost, whoever has removed it.
+type LinkWatch func(ctx context.Context, changed func(), lost func(netdriver.EndpointID)) error
+
+// With returns the Watch that passes lost ports to a function, which must not block.
+func (w LinkWatch) With(lost func(netdriver.EndpointID)) background.Watch {
+	return func(ctx context.Context, changed func()) error { return w(ctx, changed, lost) }
 }
 
 // Repairer compares the kernel with the desired state.
@@ -71,35 +80,75 @@ func (rp *Repairer) Summary() string { return rp.drift.summary() }
 // Warnings returns the lines for docker info.
 func (rp *Repairer) Warnings() []string { return append(rp.drift.warnings(), rp.shareWarnings()...) }
 
-// Run repairs periodically, and soon after the kernel reports a change, until ctx ends.
+// Run repairs periodically, and soon after another program has made a change, until ctx ends.
 func (rp *Repairer) Run(ctx context.Context) {
 	var watches sync.WaitGroup
 	defer watches.Wait()
 
-	wake, rules := pace.NewWakeup(), pace.NewWakeup()
-	watches.Go(func() {
-		rp.cfg.WatchRules.Follow(ctx, rp.cfg.Log, "packet rules", func() { wake.Send(); rules.Send() })
-	})
-	watches.Go(func() { rp.cfg.WatchLinks.Follow(ctx, rp.cfg.Log, "links", wake.Send) })
-	watches.Go(func() { rp.cfg.WatchPolicy.Follow(ctx, rp.cfg.Log, "routing rules", wake.Send) })
+	wake, rules, ownRules, policy := pace.NewWakeup(), pace.NewWakeup(), pace.NewWakeup(), pace.NewWakeup()
+	rulesChanged := func() {
+		if rp.cfg.Firewall.Untouched() {
+			ownRules.Send()
+			return
+		}
+		wake.Send()
+		rules.Send()
+	}
+	portLost := func(id netdriver.EndpointID) {
+		watches.Go(func() {
+			if rp.needs(id) {
+				wake.Send()
+			}
+		})
+	}
+
+	watches.Go(func() { rp.cfg.WatchRules.Follow(ctx, rp.cfg.Log, "packet rules", rulesChanged) })
+	watches.Go(func() { rp.cfg.WatchLinks.With(portLost).Follow(ctx, rp.cfg.Log, "links", wake.Send) })
+	watches.Go(func() { rp.cfg.WatchPolicy.Follow(ctx, rp.cfg.Log, "routing rules", policy.Send) })
 
 	tick := time.NewTicker(repairEvery)
 	defer tick.Stop()
 	for {
+		check := rp.repair
 		select {
 		case <-tick.C:
 		case <-wake:
+		case <-ownRules:
+			check = rp.FindBlocks // a new bridge or member may meet old rules
+		case <-policy:
+			check = rp.repairPorts
 		case <-ctx.Done():
 			return
 		}
 
 		began := time.Now()
-		rp.repair(ctx)
+		check(ctx)
 		rp.rest(ctx, min(restFactor*time.Since(began), longestRest), rules)
 	}
 }
 
-// Every container that starts or stops causes a round, which takes time for every container. Resting keeps rounds from filling a processor.
+// stepWait bounds the wait for the end of a container's life-cycle step.
+const stepWait = 5 * time.Second
+
+// needs reports whether a container has an endpoint, once it has ended a step that may be removing it.
+func (rp *Repairer) needs(id netdriver.EndpointID) bool {
+	has := func(c *inventory.Container) bool {
+		return slices.ContainsFunc(c.Status().Endpoints, func(ep state.Endpoint) bool { return ep.ID == string(id) })
+	}
+
+	for _, c := range rp.cfg.Containers.All() {
+		if !has(c) {
+			continue
+		}
+		if c.AwaitOp(stepWait) == nil {
+			defer c.Op.Unlock()
+		}
+		return has(c)
+	}
+	return false
+}
+
+// A round takes time for every container. Resting keeps a program that changes rules all the time from filling a processor.
 const (
 	restFactor  = 9
 	longestRest = 5 * time.Second

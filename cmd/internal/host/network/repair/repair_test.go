@@ -69,7 +69,10 @@ func TestRepairTick(t *testing.T) {
 				}
 			},
 			WatchPolicy: func(ctx context.Context, _ func()) error { <-ctx.Done(); return ctx.Err() },
-			WatchLinks:  func(ctx context.Context, _ func()) error { <-ctx.Done(); return ctx.Err() },
+			WatchLinks: func(ctx context.Context, _ func(), _ func(netdriver.EndpointID)) error {
+				<-ctx.Done()
+				return ctx.Err()
+			},
 		})
 
 		var running sync.WaitGroup

@@ -1,0 +1,23 @@
+package sandbox
+
+import (
+	"context"
+	"strings"
+
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/nl"
+)
+
+// WatchLinks calls changed after links change in the calling thread's namespace, until ctx ends. It leaves out endpoints' ports,
+// which come and go with containers. When one of those has been deleted or has left its bridge, it calls lost, which must not block.
+func WatchLinks(ctx context.Context, changed func(), lost func(netdriver.EndpointID)) error {
+	return nl.WatchLinks(ctx, func(l nl.Link, gone bool) bool {
+		id, _, ours := parseAlias(l.Alias)
+		if ours && (gone || l.Up && l.Master == 0) { // a new port comes up only on its bridge
+			lost(id)
+		}
+
+		unnamed := !l.Up && strings.HasPrefix(l.Name, portPrefix) // a new port, until it has its alias
+		return !ours && !unnamed
+	}, changed)
+}
