@@ -55,6 +55,10 @@ type Network struct {
 // Global reports whether all hosts of the cluster have the network.
 func (n *Network) Global() bool { return n.Scope == ScopeGlobal }
 
+// HasReserves reports whether hosts set addresses of a global network aside for their containers. A plugin's addresses are its own to
+// give, and the ingress network has no containers.
+func (n *Network) HasReserves() bool { return n.IPAM == "" && !n.Ingress }
+
 // Predefined reports whether the network is one of those that every host has from the start: bridge, host and none.
 func (n *Network) Predefined() bool {
 	return !n.Global() && (n.Name == network.NetworkBridge || n.Name == network.NetworkHost || n.Name == network.NetworkNone)

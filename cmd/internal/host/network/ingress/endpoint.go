@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,12 +38,21 @@ func (in *Ingress) findNetwork(ctx context.Context, fresh bool) (*catalog.Networ
 	return nil, apierror.NotFound("network %s not found", catalog.IngressName)
 }
 
-// networkWait bounds a worker's wait for the ingress network.
+// networkWait bounds the wait for another host to create the ingress network.
 const networkWait = 5 * time.Second
 
 var errNoNetwork = errdefs.ErrUnavailable.WithMessage("no manager has created the network " + catalog.IngressName + " yet")
 
-// awaitNetwork waits for the ingress network. A worker cannot create it, and hears of the first port when the managers do.
+// creator returns the host that creates the ingress network: the leader or, if that is a witness or there is none, the first manager.
+func creator(members []cluster.Member) cluster.NodeID {
+	able := slices.DeleteFunc(cluster.Hosts(members), func(m cluster.Member) bool { return m.IsWorker() || !m.Alive() })
+	if len(able) == 0 {
+		return ""
+	}
+	return able[max(0, slices.IndexFunc(able, func(m cluster.Member) bool { return m.Leader }))].ID
+}
+
+// awaitNetwork waits for another host to create the ingress network. All hosts hear of the first port at once.
 func (in *Ingress) awaitNetwork(ctx context.Context) error {
 	if _, err := in.findNetwork(ctx, false); !errdefs.IsNotFound(err) {
 		return err
@@ -106,8 +116,11 @@ func newNetwork(ipv6 bool) *catalog.Network {
 
 // join gives this host an endpoint if it has none, and publishes it: other hosts drop packets from unknown sources.
 func (in *Ingress) join(ctx context.Context) error {
-	if in.cfg.Cluster.Self().IsWorker() && in.away.Load() == 0 {
-		if err := in.awaitNetwork(ctx); err != nil {
+	self := in.cfg.Cluster.Self()
+	waits := self.IsWorker() || cmp.Or(creator(in.cfg.Cluster.Members()), self.ID) != self.ID
+	if waits && in.away.Load() == 0 {
+		// A manager that has waited in vain tries by itself, and so learns what is in the way.
+		if err := in.awaitNetwork(ctx); err != nil && self.IsWorker() {
 			return err
 		}
 	}

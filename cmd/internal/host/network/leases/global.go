@@ -75,7 +75,7 @@ func (l *Leases) takeFromStore(ctx context.Context, n *catalog.Network, pool ipa
 				}
 				present = h.rev // the address is held but unused
 			}
-		} else if a, err = l.next(pool, held, requested); err != nil && lost {
+		} else if a, err = l.next(n, pool, held, requested); err != nil && lost {
 			held, lost = nil, false // an address may have been given back meanwhile
 			continue
 		} else if err != nil {
@@ -172,12 +172,25 @@ func (l *Leases) alive(node string) bool {
 
 // next returns the lowest address that is neither held nor requested.
 // In a partition it returns one that other partitions are unlikely to choose.
-func (l *Leases) next(pool ipam.Pool, held map[netip.Addr]lease, requested map[netip.Addr]bool) (netip.Addr, error) {
+func (l *Leases) next(n *catalog.Network, pool ipam.Pool, held map[netip.Addr]lease, requested map[netip.Addr]bool) (netip.Addr, error) {
 	used := func(a netip.Addr) bool { _, ok := held[a]; return ok || requested[a] }
 	if part := l.Partition(); part != "" {
 		return pool.Apart(part, used)
 	}
+	if n.Ingress {
+		if a, err := l.place(pool); err == nil && !used(a) {
+			return a, nil
+		}
+	}
 	return pool.Lowest(used)
+}
+
+// place returns the address whose position in a pool is this host's among the members. All hosts join the ingress network at once,
+// and would otherwise race for each address in turn.
+func (l *Leases) place(pool ipam.Pool) (netip.Addr, error) {
+	self := l.cfg.Cluster.Self().ID
+	before := slices.IndexFunc(cluster.Hosts(l.cfg.Cluster.Members()), func(m cluster.Member) bool { return m.ID == self })
+	return pool.Lowest(func(netip.Addr) bool { before--; return before >= 0 })
 }
 
 // Partition names this partition of a recovered cluster, or returns "" once all earlier hosts are back or removed.

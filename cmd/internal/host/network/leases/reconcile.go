@@ -235,8 +235,8 @@ func (l *Leases) reconcileNetwork(
 	v := view{
 		self: l.self(), held: held, uses: uses, reserve: list, busy: func(container string) bool { return busy[container] },
 		pools: ipam.Pools(n.Subnets), size: func(p ipam.Pool) int {
-			if n.IPAM != "" {
-				return 0 // the addresses are a plugin's to give
+			if !n.HasReserves() {
+				return 0
 			}
 			return p.ReserveSize(len(cluster.Hosts(l.cfg.Cluster.Members())))
 		},

@@ -353,8 +353,8 @@ func (l *Leases) SetAside(n *catalog.Network) ([]store.Op, error) {
 
 func (l *Leases) setAside(n *catalog.Network) map[netip.Addr]lease {
 	out := map[netip.Addr]lease{}
-	if n.IPAM != "" {
-		return out // the addresses are a plugin's to give
+	if !n.HasReserves() {
+		return out
 	}
 
 	members, part, has := cluster.Hosts(l.cfg.Cluster.Members()), l.Partition(), l.heard(n)
@@ -400,6 +400,9 @@ func (l *Leases) Left(ctx context.Context) string {
 	node := l.self()
 	var out []string
 	for _, n := range all {
+		if n.Ingress {
+			continue
+		}
 		l.adoptReserve(ctx, n.ID, node)
 		list, _ := l.reserve.list(node, n.ID)
 		free := 0

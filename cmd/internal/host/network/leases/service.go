@@ -74,7 +74,7 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID string, s *obje
 	for _, pool := range ipam.Pools(n.Subnets) {
 		a, has := addressOf(held, pool, serviceID)
 		if !has {
-			a, err = l.next(pool, held, spared)
+			a, err = l.next(n, pool, held, spared)
 		}
 		if err != nil {
 			if a, err = l.fromReserves(ctx, n, pool, held, serviceLease(serviceID, name)); err != nil {
