@@ -37,9 +37,18 @@ type Firewall interface {
 type Mesh struct {
 	firewall Firewall
 
-	mu   sync.Mutex
-	spec *Spec // nil before Set and after Clear
-	home *os.File
+	mu      sync.Mutex
+	spec    *Spec    // nil before Set and after Clear
+	written *routing // for spec; nil: the kernel has to be asked
+	home    *os.File
+}
+
+// routing is the mesh's part of the kernel's routes and routing rules.
+type routing struct {
+	link     int // the interface's index
+	priority int // see priorityAmong
+	routes   []nl.GatewayRoute
+	rules    []nl.Rule
 }
 
 // New returns a Mesh. It does not touch the kernel.
@@ -60,11 +69,20 @@ func (m *Mesh) Sandbox() (netdriver.Sandbox, error) {
 	return netdriver.Sandbox{ID: "host", Path: fmt.Sprintf("/proc/self/fd/%d", m.home.Fd())}, nil
 }
 
-// Set applies a spec. The interface must exist if the host has addresses. Routes are added before, and removed after, the rules that need them.
+// Set writes what differs from the last spec. The interface must exist if the host has addresses. Routes are added before, and removed
+// after, the rules that need them.
 func (m *Mesh) Set(ctx context.Context, spec Spec) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if _, err := m.apply(ctx, spec); err != nil {
+
+	if m.written != nil && m.spec.Interface == spec.Interface && slices.Equal(m.spec.Self.Addresses, spec.Self.Addresses) {
+		if _, err := m.apply(ctx, spec, m.written); err == nil { // else another program has interfered
+			m.spec = &spec
+			return nil
+		}
+	}
+
+	if _, err := m.apply(ctx, spec, nil); err != nil {
 		return fmt.Errorf("join ports with the other hosts: %w", err)
 	}
 	m.spec = &spec
@@ -75,6 +93,8 @@ func (m *Mesh) Set(ctx context.Context, spec Spec) error {
 func (m *Mesh) Clear(ctx context.Context) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
+	m.written = nil
 	if err := errors.Join(m.endForwarded(ctx), m.firewall.SetMesh(ctx, firewall.Mesh{}), Prune()); err != nil {
 		return fmt.Errorf("leave the other hosts' ports: %w", err)
 	}
@@ -108,39 +128,36 @@ func (m *Mesh) Repair(ctx context.Context) (int, error) {
 	if m.spec == nil {
 		return 0, nil
 	}
-	n, err := m.apply(ctx, *m.spec)
+	n, err := m.apply(ctx, *m.spec, nil)
 	if err != nil {
 		err = fmt.Errorf("repair the routes between the hosts' ports: %w", err)
 	}
 	return n, err
 }
 
-// apply implements Set and returns the number of routes and rules that were wrong.
-func (m *Mesh) apply(ctx context.Context, spec Spec) (changed int, err error) {
+// apply implements Set and returns the number of routes and rules that were wrong. It asks the kernel if have is nil.
+func (m *Mesh) apply(ctx context.Context, spec Spec, have *routing) (changed int, err error) {
+	m.written = nil
+
 	c, err := nl.Here()
 	if err != nil {
 		return 0, err
 	}
 	defer c.Close()
 
-	link, haveRoutes, err := prepare(c, spec)
-	if err != nil {
-		return 0, err
-	}
-
-	haveRules, err := c.Rules()
-	if err != nil {
-		return 0, err
+	if have == nil {
+		if have, err = prepare(c, spec); err != nil {
+			return 0, err
+		}
 	}
 
 	p := derive(spec)
-	rules := p.rules(priorityAmong(haveRules))
-	haveRules = slices.DeleteFunc(haveRules, foreign)
+	want := &routing{link: have.link, priority: have.priority, routes: p.routes, rules: p.rules(have.priority)}
 
-	newRoutes, oldRoutes := diff(p.routes, haveRoutes)
-	newRules, oldRules := diff(rules, haveRules)
+	newRoutes, oldRoutes := diff(want.routes, have.routes)
+	newRules, oldRules := diff(want.rules, have.rules)
 	for _, route := range newRoutes {
-		if err := c.SetGatewayRoute(link.Index, route); err != nil {
+		if err := c.SetGatewayRoute(have.link, route); err != nil {
 			return 0, err
 		}
 	}
@@ -164,27 +181,40 @@ func (m *Mesh) apply(ctx context.Context, spec Spec) (changed int, err error) {
 	for _, route := range oldRoutes {
 		replaces := func(n nl.GatewayRoute) bool { return n.To == route.To && n.Table == route.Table }
 		if !slices.ContainsFunc(p.routes, replaces) {
-			errs = append(errs, c.DeleteGatewayRoute(link.Index, route))
+			errs = append(errs, c.DeleteGatewayRoute(have.link, route))
 		}
 	}
-	return len(newRoutes) + len(oldRoutes) + damage(rules, haveRules), errors.Join(errs...)
+
+	if err = errors.Join(errs...); err == nil {
+		m.written = want
+	}
+	return len(newRoutes) + len(oldRoutes) + damage(want.rules, have.rules), err
 }
 
-// prepare sets the interface up for forwarding, and returns it with its routes.
-func prepare(c *nl.Conn, spec Spec) (link nl.Link, routes []nl.GatewayRoute, err error) {
-	if len(spec.Self.Addresses) == 0 {
-		return link, nil, nil
+// prepare sets the interface up for forwarding, and lists the routes and rules.
+func prepare(c *nl.Conn, spec Spec) (*routing, error) {
+	rules, err := c.Rules()
+	if err != nil {
+		return nil, err
 	}
 
-	if link, err = c.Link(spec.Interface); err != nil {
-		return link, nil, err
+	have := &routing{priority: priorityAmong(rules)}
+	have.rules = slices.DeleteFunc(rules, foreign)
+	if len(spec.Self.Addresses) == 0 {
+		return have, nil
+	}
+
+	link, err := c.Link(spec.Interface)
+	if err != nil {
+		return nil, err
 	}
 	if err := setSysctls(spec); err != nil {
-		return link, nil, err
+		return nil, err
 	}
 
-	routes, err = c.GatewayRoutes(link.Index)
-	return link, routes, err
+	have.link = link.Index
+	have.routes, err = c.GatewayRoutes(link.Index)
+	return have, err
 }
 
 // setSysctls enables forwarding, loose reverse path filtering for forwarded clients, and route_localnet for replies to
@@ -222,7 +252,11 @@ func Prune() error {
 // diff compares two lists as sets.
 func diff[T comparable](want, have []T) (missing, extra []T) {
 	without := func(list, other []T) []T {
-		return slices.DeleteFunc(slices.Clone(list), func(v T) bool { return slices.Contains(other, v) })
+		there := make(map[T]bool, len(other))
+		for _, v := range other {
+			there[v] = true
+		}
+		return slices.DeleteFunc(slices.Clone(list), func(v T) bool { return there[v] })
 	}
 	return without(want, have), without(have, want)
 }

@@ -81,6 +81,7 @@ type Ingress struct {
 	joining  atomic.Bool                    // the endpoint is being created or removed
 	away     atomic.Int32                   // calls of StayOff that have not been resumed
 	wake     pace.Wakeup
+	rerouted pace.Wakeup // see RoutesChanged
 
 	mu    sync.Mutex // serialises changes
 	ports map[openPort]heldPort
@@ -88,7 +89,7 @@ type Ingress struct {
 
 // New returns an Ingress without an endpoint. Restore takes over an earlier daemon's.
 func New(cfg Config) *Ingress {
-	return &Ingress{cfg: cfg, wake: pace.NewWakeup(), ports: map[openPort]heldPort{}}
+	return &Ingress{cfg: cfg, wake: pace.NewWakeup(), rerouted: pace.NewWakeup(), ports: map[openPort]heldPort{}}
 }
 
 // Endpoint returns the host's endpoint on the ingress network, or nil.
@@ -107,10 +108,10 @@ func (in *Ingress) Holder() (h state.Container, busy bool) {
 // MembersChanged has Run update the ports now.
 func (in *Ingress) MembersChanged() { in.wake.Send() }
 
-// RoutesChanged has Run compare the network with the host's routes again.
+// RoutesChanged has Run compare the network with the host's routes again, and restore the routes to other hosts.
 func (in *Ingress) RoutesChanged() {
 	if in.serving() {
-		in.wake.Send()
+		in.rerouted.Send()
 	}
 }
 

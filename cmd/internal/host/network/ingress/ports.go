@@ -86,6 +86,8 @@ func (in *Ingress) Run(ctx context.Context) {
 				networks = nil
 			}
 		case <-in.wake:
+		case <-in.rerouted:
+			_, _ = in.cfg.Mesh.Repair(ctx) // after a failure Sync tries again, and reports it
 		case <-again:
 		case <-ctx.Done():
 			return
