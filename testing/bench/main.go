@@ -46,6 +46,8 @@ func main() {
 	flag.IntVar(&b.changes, "updates", updateTimes, "update a service so often while its lost requests are counted")
 	flag.IntVar(&b.cuts, "cuts", trioSize, "cut the power of a service's host so often")
 	flag.Float64Var(&b.rate, "rate", visitsRate, "have services asked by so many requests a second while they change")
+	flag.IntVar(&b.factor, "factor", scaleFactor, "make the large cluster of the scale and events parts so many times the usual size")
+	flag.DurationVar(&b.watch, "watch", idleTime, "watch the idle clusters of the scale parts for so long")
 	docker := flag.Bool("docker", true, "compare with Docker Engine, when make bench-deps has brought it here")
 	flag.BoolVar(&b.swarm, "swarm", false, "compare the parts on three hosts, too, which takes Docker many minutes")
 	other := flag.String("other", "", "compare with this minictl `binary` in place of Docker")
@@ -95,6 +97,8 @@ type bench struct {
 	changes     int           // service updates under load
 	cuts        int           // power cuts
 	rate        float64       // requests per second
+	factor      int           // of a large cluster
+	watch       time.Duration // an idle cluster
 	swarm       bool          // the peer gets three hosts, too
 	startPeer   starter       // nil if there is no peer
 
@@ -169,11 +173,13 @@ func (b *bench) parts() []part {
 		{"remote", b.remoteExec},
 		{"cluster", b.clusters},
 		{"noise", b.noise},
-		{"scale-workers", b.scale(moreHosts("worker"))},
-		{"scale-managers", b.scale(moreHosts("manager"))},
-		{"scale-containers", b.scale(moreContainers())},
-		{"scale-endpoints", b.scale(moreEndpoints())},
-		{"scale-services", b.scale(moreServices())},
+		{"scale-workers", b.scaleAll(moreHosts("worker"))},
+		{"scale-managers", b.scaleAll(moreHosts("manager"))},
+		{"scale-containers", b.scaleAll(moreContainers())},
+		{"scale-endpoints", b.scaleAll(moreEndpoints())},
+		{"scale-services", b.scaleAll(moreServices())},
+		{"events-workers", b.scale(moreHosts("worker"), compareJoin, comparePort)},
+		{"events-managers", b.scale(moreHosts("manager"), compareJoin, comparePort)},
 		{"lifetimes", b.lifetimes},
 	}
 }

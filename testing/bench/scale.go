@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -19,8 +20,12 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// scaleFactor is how much larger than usual a cluster is made.
-const scaleFactor = 10
+const (
+	// scaleFactor is how much larger than usual a cluster is made.
+	scaleFactor = 10
+	// idleTime is longer than the longest period of a daemon's work, which is doctor's three minutes.
+	idleTime = 190 * time.Second
+)
 
 // dimension is one way for a cluster to grow.
 type dimension struct {
@@ -83,13 +88,16 @@ func inParallel(n int, do func(i int) error) error {
 	return g.Wait()
 }
 
-// scale returns the part that compares two clusters: one of the usual size in a dimension, and one of ten times that.
-func (b *bench) scale(d dimension) func() error {
+// comparison measures a cluster of the usual size and a large one.
+type comparison func(usual, large *site, add func(report.Figure)) error
+
+// scale returns the part that compares two clusters: one of the usual size in a dimension, and one of many times that.
+func (b *bench) scale(d dimension, comparisons ...comparison) func() error {
 	return func() error {
 		var both [2]*site
-		for i, size := range []int{d.usual, scaleFactor * d.usual} {
+		for i, size := range []int{d.usual, b.factor * d.usual} {
 			b.Logf("%s growing to %d %s", time.Now().Format(time.TimeOnly), size, d.what)
-			s, err := b.newSite(d.hosts)
+			s, err := b.newSite(d.hosts, "--metrics-addr", metricsAddr)
 			if err != nil {
 				return err
 			}
@@ -101,27 +109,49 @@ func (b *bench) scale(d dimension) func() error {
 			both[i] = s
 		}
 
-		return compareSites(both[0], both[1], func(f report.Figure) {
-			f.What, f.Against = fmt.Sprintf("%d %s: %s", scaleFactor*d.usual, d.what, f.What), strconv.Itoa(d.usual)
+		add := func(f report.Figure) {
+			f.What, f.Against = fmt.Sprintf("%d %s: %s", b.factor*d.usual, d.what, f.What), strconv.Itoa(d.usual)
 			b.table.Add(f)
-		})
+		}
+
+		var err error
+		for _, compare := range comparisons {
+			err = errors.Join(err, compare(both[0], both[1], add))
+		}
+		return err
 	}
 }
 
-// compareSites measures two clusters in turn, each at its first host.
-func compareSites(usual, large *site, add func(report.Figure)) error {
-	var idle [2][]report.Figure
-	for i, s := range []*site{usual, large} {
-		var err error
-		if idle[i], err = s.idle(); err != nil {
-			return err
-		}
-	}
-	for i, f := range idle[1] {
-		f.Peer = idle[0][i].Values
-		add(f)
+// scaleAll is scale with every comparison.
+func (b *bench) scaleAll(d dimension) func() error {
+	return b.scale(d, b.compareIdle, compareCommands, compareJoin, comparePort)
+}
+
+// Targets for a large cluster.
+const (
+	targetPortMs = 15000
+	ratioJoin    = 5
+)
+
+// race times a step at the first host of each cluster in turn.
+func race(usual, large *site, what string, do func(*site) (float64, error)) (report.Figure, error) {
+	on := func(s *site) *report.Timed {
+		return &report.Timed{Do: func() (float64, error) {
+			if err := errors.Join(usual.calm(), large.calm()); err != nil {
+				return 0, err
+			}
+			return do(s)
+		}}
 	}
 
+	few, many := on(usual), on(large)
+	if err := report.Race(report.FewRounds, few, many); err != nil {
+		return report.Figure{}, fmt.Errorf("%s: %w", what, err)
+	}
+	return report.Figure{What: what, Values: many.Took, Peer: few.Took}, nil
+}
+
+func compareCommands(usual, large *site, add func(report.Figure)) error {
 	for _, m := range []struct {
 		what string
 		do   func(*site) (float64, error)
@@ -129,29 +159,61 @@ func compareSites(usual, large *site, add func(report.Figure)) error {
 		{"`run --rm` on the overlay", func(s *site) (float64, error) { return s.time(runTrue(overlay)...) }},
 		{"`ps`", func(s *site) (float64, error) { return s.time("ps") }},
 		{"`service update` of one replica", (*site).update},
-		{"`cluster join`", (*site).visit},
 		{"a daemon's restart", (*site).restart},
 	} {
-		on := func(s *site) *report.Timed {
-			return &report.Timed{Do: func() (float64, error) {
-				if err := errors.Join(usual.calm(), large.calm()); err != nil {
-					return 0, err
-				}
-				return m.do(s)
-			}}
+		f, err := race(usual, large, m.what, m.do)
+		if err != nil {
+			return err
 		}
+		add(f)
+	}
+	return nil
+}
 
-		few, many := on(usual), on(large)
-		if err := report.Race(report.FewRounds, few, many); err != nil {
-			return fmt.Errorf("%s: %w", m.what, err)
+func compareJoin(usual, large *site, add func(report.Figure)) error {
+	f, err := race(usual, large, "`cluster join`", (*site).visit)
+	f.Ratio = ratioJoin
+	add(f)
+	return err
+}
+
+func comparePort(usual, large *site, add func(report.Figure)) error {
+	var took, elections [2]report.Sample
+	for i, s := range []*site{usual, large} {
+		before := s.term()
+		ms, err := s.openPort()
+		if err = errors.Join(err, s.calm()); err != nil { // the hosts may still be writing each other's routes
+			return err
 		}
-		add(report.Figure{What: m.what, Values: many.Took, Peer: few.Took})
+		took[i], elections[i] = report.Sample{ms}, report.Sample{s.term() - before}
 	}
 
-	few, err := usual.openPort()
-	many, err2 := large.openPort()
-	add(report.Figure{What: "a new service's port, until it is open on all hosts", Values: report.Sample{many}, Peer: report.Sample{few}})
-	return errors.Join(err, err2)
+	add(report.Figure{What: "a new service's port, until it is open on all hosts", Values: took[1], Peer: took[0], Target: targetPortMs})
+	add(report.Figure{What: "… elections meanwhile", Values: elections[1], Peer: elections[0], Format: "%.0f", None: true})
+	return nil
+}
+
+// compareIdle watches a host of each role in both clusters at once.
+func (b *bench) compareIdle(usual, large *site, add func(report.Figure)) error {
+	var idle [2][]report.Figure
+	var g errgroup.Group
+	for i, s := range []*site{usual, large} {
+		g.Go(func() (err error) {
+			idle[i], err = s.idle(b.watch)
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return err
+	}
+
+	for i, f := range idle[1] {
+		if i < len(idle[0]) { // it may have no worker
+			f.Peer = idle[0][i].Values
+		}
+		add(f)
+	}
+	return nil
 }
 
 // site is a cluster with one large overlay, and a service on it that can be updated.
@@ -314,32 +376,67 @@ func (s *site) awaitMembers() error {
 	})
 }
 
-// idle watches the first host, which also leads, until its work no longer falls: its growth has set some off.
-func (s *site) idle() ([]report.Figure, error) {
-	h := s.hosts[0]
+// term returns raft's term at the first host. Each election raises it, also one that nobody wins.
+func (s *site) term() (n float64) {
+	_, rest, _ := strings.Cut(s.hosts[0].MustRun("busybox", "wget", "-qO-", "http://"+metricsAddr+"/metrics"), "\nminictl_elections_total ")
+	if _, err := fmt.Sscan(rest, &n); err != nil {
+		return math.NaN()
+	}
+	return n
+}
 
-	var busy, traffic float64
-	for last := math.Inf(1); ; last = busy {
-		before, err := activityOf(h)
-		if err != nil {
-			return nil, err
+// watched is a host that stands for those with its role.
+type watched struct {
+	role   string
+	host   *lab.Host
+	before activity
+}
+
+// roles returns the leader, another manager, and a worker if there is one.
+func (s *site) roles() (out []*watched, err error) {
+	c, err := cli(s.hosts[0], "node", "ls", "--format", "{{.Hostname}}={{.ManagerStatus}}")
+	for _, r := range [][2]string{{"leader", "Leader"}, {"follower", "Reachable"}, {"worker", ""}} {
+		has := func(h *lab.Host) bool { return slices.Contains(strings.Fields(c.out), h.Name()+"="+r[1]) }
+		if i := slices.IndexFunc(s.hosts, has); i >= 0 {
+			out = append(out, &watched{role: r[0], host: s.hosts[i]})
 		}
+	}
+	return out, err
+}
 
-		time.Sleep(quietTime) // what is measured over
-		after, err := activityOf(h)
-		if err != nil {
+// idle watches a host of each role for a time.
+func (s *site) idle(d time.Duration) (out []report.Figure, err error) {
+	term := s.term()
+	hosts, err := s.roles()
+	if err != nil {
+		return nil, err
+	}
+
+	time.Sleep(quietTime) // for the work that its growth has set off
+	for _, w := range hosts {
+		if w.before, err = activityOf(w.host); err != nil {
 			return nil, err
-		}
-
-		if busy, traffic = after.since(before, quietTime); busy >= 0.9*last {
-			break
 		}
 	}
 
-	memory, err := usage.MemoryOf(h.Running().Pid())
-	return []report.Figure{
-		{What: "an idle host's processor", Values: report.Sample{busy}, Format: "%.2f %%"},
-		{What: "… its traffic", Values: report.Sample{traffic}, Format: "%.0f kbit/s"},
-		{What: "… its daemon's private memory", Values: report.Sample{memory.Private}, Format: "%.0f MB"},
-	}, err
+	time.Sleep(d) // what is measured over
+	for _, w := range hosts {
+		after, err := activityOf(w.host)
+		memory, err2 := usage.MemoryOf(w.host.Running().Pid())
+		if err := errors.Join(err, err2); err != nil {
+			return nil, err
+		}
+
+		busy, traffic := after.since(w.before, d)
+		out = append(out,
+			report.Figure{What: "an idle " + w.role + "'s processor", Values: report.Sample{busy}, Format: "%.2f %%"},
+			report.Figure{What: "… its traffic", Values: report.Sample{traffic}, Format: "%.0f kbit/s"},
+			report.Figure{What: "… its daemon's private memory", Values: report.Sample{memory.Private}, Format: "%.0f MB"},
+		)
+	}
+
+	if n := s.term() - term; n != 0 {
+		return nil, fmt.Errorf("%d idle hosts had %.0f elections, so no one host was the leader", len(s.hosts), n)
+	}
+	return out, nil
 }
