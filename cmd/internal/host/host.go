@@ -181,7 +181,6 @@ func (h *Host) RunWitness(ctx context.Context, req api.ClusterJoinRequest) error
 func (h *Host) MembersChanged() {
 	h.Names.MembersChanged()
 	h.Vet.MembersChanged()
-	h.Leases.Wake()
 	h.Members.Changed()
 	h.Ingress.MembersChanged()
 	h.Networks.MembersChanged()
@@ -190,7 +189,9 @@ func (h *Host) MembersChanged() {
 	life := h.background.Context()
 	ctx, cancel := context.WithTimeout(life, undo.Timeout)
 	defer cancel()
-	if err := h.DataPath.Apply(ctx); err != nil && life.Err() == nil {
+
+	h.Reconciler.MembersChanged(ctx)
+	if err := h.DataPath.MembersChanged(ctx); err != nil && life.Err() == nil {
 		h.log("datapath").Error("follow the members", "err", err)
 	}
 }

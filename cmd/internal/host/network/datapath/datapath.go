@@ -65,8 +65,9 @@ type Config struct {
 
 // DataPath is this host's end of the tunnels.
 type DataPath struct {
-	cfg    Config
-	rounds background.Rounds // by networks
+	cfg       Config
+	rounds    background.Rounds // by networks
+	appliedAs *cluster.Node     // this host, when MembersChanged last applied everything
 
 	mu       sync.Mutex // held while the overlays change their path
 	path     netdriver.DataPath
@@ -77,7 +78,7 @@ type DataPath struct {
 // New returns the DataPath of a host.
 func New(cfg Config) *DataPath { return &DataPath{cfg: cfg} }
 
-// Apply points the overlays at this host's current tunnel address, and admits the members' packets.
+// Apply points the overlays at this host's current tunnel address, admits the members' packets, and applies all their records.
 func (dp *DataPath) Apply(ctx context.Context) error {
 	if dp.cfg.Witness {
 		return nil
@@ -85,7 +86,22 @@ func (dp *DataPath) Apply(ctx context.Context) error {
 	err := dp.setPath(ctx)
 
 	dp.AnnounceRoutes() // leaving a cluster clears them
-	return errors.Join(err, dp.applyMembers(ctx))
+	return errors.Join(err, dp.admitMembers(ctx), dp.RecordsChanged(ctx, dp.cfg.Networks.Attached()))
+}
+
+// MembersChanged is Apply the first time, and whenever this host's own record has changed. Otherwise the records are left alone:
+// RecordsChanged hears of those that another member's change affects. Calls must not overlap.
+func (dp *DataPath) MembersChanged(ctx context.Context) (err error) {
+	if self := dp.cfg.Cluster.Self(); dp.cfg.Witness || dp.appliedAs == nil || !dp.appliedAs.Equal(self) {
+		dp.appliedAs, err = &self, dp.Apply(ctx)
+	} else {
+		err = errors.Join(dp.setPath(ctx), dp.admitMembers(ctx))
+	}
+
+	if err != nil {
+		dp.appliedAs = nil
+	}
+	return err
 }
 
 // setPath sets the tunnel up, if there is to be one, and points the overlays at it or at the host's own address.
@@ -115,8 +131,8 @@ func (dp *DataPath) setPath(ctx context.Context) error {
 	return nil
 }
 
-// applyMembers passes the members to the firewall, and all remote endpoints to the overlay driver.
-func (dp *DataPath) applyMembers(ctx context.Context) error {
+// admitMembers passes the members to the firewall.
+func (dp *DataPath) admitMembers(ctx context.Context) error {
 	var port uint16
 	var members []netip.Addr
 	if self := dp.cfg.Cluster.Self(); dp.cfg.Cluster.Clustered() {
@@ -130,12 +146,10 @@ func (dp *DataPath) applyMembers(ctx context.Context) error {
 
 	dp.cfg.Firewall.ExpectWireGuard(callers(dp.cfg.Cluster.Self(), dp.cfg.Cluster.Members()))
 
-	err := dp.cfg.Firewall.SetMembers(ctx, port, members)
-	if err != nil {
-		err = fmt.Errorf("let members' packets in: %w", err)
+	if err := dp.cfg.Firewall.SetMembers(ctx, port, members); err != nil {
+		return fmt.Errorf("let members' packets in: %w", err)
 	}
-
-	return errors.Join(err, dp.RecordsChanged(ctx, dp.cfg.Networks.Attached()))
+	return nil
 }
 
 // callers returns the port and the addresses from which other hosts begin tunnels to this one, if it encrypts and can be dialled.

@@ -12,6 +12,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/state"
@@ -45,13 +46,56 @@ type Host interface {
 type Reconciler struct {
 	leases *Leases
 	host   Host
+	seen   membership // by MembersChanged
 }
 
 // NewReconciler returns a Reconciler. Call Run to start it.
-func NewReconciler(l *Leases, h Host) *Reconciler { return &Reconciler{l, h} }
+func NewReconciler(l *Leases, h Host) *Reconciler { return &Reconciler{leases: l, host: h} }
 
 // Wake has the Reconciler compare the leases now.
 func (l *Leases) Wake() { l.wake.Send() }
+
+// membership is what Reconcile takes from the members.
+type membership struct {
+	self  identity
+	hosts int
+}
+
+type identity struct {
+	node, epoch string
+	role        cluster.Role
+	standing    machine.Standing
+}
+
+// MembersChanged wakes the Reconciler unless the change leaves this host's addresses alone, as another host's arrival mostly does.
+// Calls must not overlap.
+func (r *Reconciler) MembersChanged(ctx context.Context) {
+	l, was := r.leases, r.seen
+	members := l.cfg.Cluster.Members()
+	r.seen = membership{
+		self:  identity{l.self(), l.cfg.Cluster.Epoch(), l.cfg.Cluster.Self().Role, l.cfg.Cluster.Standing()},
+		hosts: len(cluster.Hosts(members)),
+	}
+
+	// A host that is cut off may lose addresses meanwhile. Run keeps trying until it is back.
+	led := slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Leader && m.Alive() })
+	if !led || r.seen.self != was.self || l.Partition() != "" || len(l.conflicts.all()) > 0 || l.resized(ctx, was.hosts, r.seen.hosts) {
+		l.Wake()
+	}
+}
+
+// resized reports whether some reserve has another size for another number of hosts.
+func (l *Leases) resized(ctx context.Context, was, now int) bool {
+	if was == now {
+		return false
+	}
+
+	all, _, err := l.cfg.Networks.Global(ctx, false)
+	return err != nil || slices.ContainsFunc(all, func(n *catalog.Network) bool {
+		differs := func(p ipam.Pool) bool { return p.ReserveSize(was) != p.ReserveSize(now) }
+		return n.HasReserves() && slices.ContainsFunc(ipam.Pools(n.Subnets), differs)
+	})
+}
 
 // Run keeps the cluster's leases in step with this host's containers, until ctx ends.
 func (r *Reconciler) Run(ctx context.Context) {
