@@ -6,6 +6,7 @@ import (
 	"sort"
 	"strings"
 
+	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 )
@@ -23,7 +24,6 @@ type View struct {
 	Worker node.ID
 
 	policy Policy
-	rules  []string // the policy's keys, sorted
 	sealer Sealer
 	state  []store.Pair
 
@@ -35,29 +35,22 @@ type View struct {
 type share struct {
 	Rule
 	pairs []store.Pair
-	input fingerprint // of the pairs that it was made from
 
 	sealed, sealedBefore map[string][]byte // by input, so that a secret does not look changed in every state
 	incomplete           bool
 }
 
-// fingerprint changes with every write to a set of pairs: a deletion lowers the count, and a put raises the revision.
-type fingerprint struct {
-	count  int
-	latest store.Revision
-}
-
 // NewView returns the view of a worker.
 func (p Policy) NewView(worker node.ID, sealer Sealer) *View {
-	v := &View{Worker: worker, policy: p, rules: slices.Sorted(maps.Keys(p)), sealer: sealer}
-	for _, key := range v.rules {
+	v, rules := &View{Worker: worker, policy: p, sealer: sealer}, slices.Sorted(maps.Keys(p))
+	for _, key := range rules {
 		rule := p[key]
 		if rule.Filter == nil {
 			continue
 		}
 
 		if rule.Reads == nil {
-			rule.Reads = slices.DeleteFunc(slices.Clone(v.rules), func(key string) bool { return p[key].Read != Filtered })
+			rule.Reads = slices.DeleteFunc(slices.Clone(rules), func(key string) bool { return p[key].Read != Filtered })
 		}
 		v.shares = append(v.shares, &share{Rule: rule})
 	}
@@ -68,40 +61,46 @@ func (p Policy) NewView(worker node.ID, sealer Sealer) *View {
 func (v *View) Of(state []store.Pair) []store.Pair {
 	v.state = state
 
-	var out []store.Pair
-	for _, key := range v.rules {
-		switch v.policy[key].Read {
-		case Public:
-			out = append(out, v.Range(key)...)
-		case Own:
-			out = append(out, v.Range(key+string(v.Worker))...)
-		case Filtered, Hidden:
-		}
-	}
-
+	out := slices.DeleteFunc(slices.Clone(state), func(p store.Pair) bool { return !v.Shows(p.Key) })
 	for _, s := range v.shares {
-		v.refresh(s)
-		out = append(out, s.pairs...)
+		out = append(out, v.filter(s)...)
 	}
 	slices.SortFunc(out, byKey)
 	return out
 }
 
-// refresh runs a filter again, unless its result would be the same.
-func (v *View) refresh(s *share) {
-	var input fingerprint
-	for _, key := range s.Reads {
-		for _, p := range v.Range(key) {
-			input = fingerprint{input.count + 1, max(input.latest, p.Rev)}
+// Shows reports whether the worker sees a key as it is stored.
+func (v *View) Shows(key string) bool {
+	kind := keyspace.Kind(key)
+	read := v.policy[kind].Read
+	return read == Public || read == Own && key[len(kind):] == string(v.Worker)
+}
+
+// Refilter moves on to a state in which some keys have changed, and runs the filters that read them. It returns their last results
+// and their new ones, each sorted by key.
+func (v *View) Refilter(state []store.Pair, changed []string) (was, now []store.Pair) {
+	v.state = state
+
+	for _, s := range v.shares {
+		reads := func(key string) bool {
+			return slices.ContainsFunc(s.Reads, func(read string) bool { return strings.HasPrefix(key, read) })
+		}
+		if s.incomplete || slices.ContainsFunc(changed, reads) {
+			was = append(was, s.pairs...)
+			now = append(now, v.filter(s)...)
 		}
 	}
-	if input == s.input && !s.incomplete {
-		return
-	}
 
-	s.input, s.sealed, s.sealedBefore, s.incomplete = input, map[string][]byte{}, s.sealed, false
+	slices.SortFunc(was, byKey)
+	slices.SortFunc(now, byKey)
+	return was, now
+}
+
+func (v *View) filter(s *share) []store.Pair {
+	s.sealed, s.sealedBefore, s.incomplete = map[string][]byte{}, s.sealed, false
 	v.current = s
 	s.pairs = slices.SortedFunc(slices.Values(s.Filter(v)), byKey)
+	return s.pairs
 }
 
 func byKey(a, b store.Pair) int { return strings.Compare(a.Key, b.Key) }
