@@ -1,6 +1,7 @@
 // Package feed is the store of a worker: a filtered copy that a manager keeps up to date.
 //
-// The Server on each manager passes its replica through an authz.View and streams the differences. That stream is the only
+// The Server on each manager passes its replica through an authz.View and streams the differences. It reads and compares
+// each state once for all workers, and runs a worker's filters only if they read a key that has changed. That stream is the only
 // way in which stored data reaches a worker. A fresh read asks the leader for its revision, and waits until the stream has
 // delivered that. Writes go to the leader, which authorizes them.
 //

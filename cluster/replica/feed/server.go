@@ -19,7 +19,7 @@ import (
 	"github.com/minictl/minictl/cluster/store/history"
 )
 
-// Source is a manager's replica.
+// Source is a manager's replica. Two are equal if they are the same one.
 type Source interface {
 	authz.Leader
 	WaitApplied(ctx context.Context, index uint64) error
@@ -40,8 +40,9 @@ type Server struct {
 
 // Handlers returns the calls that this package serves.
 func (s Server) Handlers() rpc.Handlers {
+	shared := new(states)
 	return rpc.Handlers{
-		streamFeed.Handle(s.serve),
+		streamFeed.Handle(func(ctx context.Context, r request) (io.ReadCloser, error) { return s.serve(ctx, shared, r) }),
 		callStatus.Handle(func(context.Context, struct{}) (Status, error) {
 			src, err := s.Source()
 			if err != nil {
@@ -62,7 +63,7 @@ func (s Server) Handlers() rpc.Handlers {
 }
 
 // serve opens a feed. It ends after the first update in which this host does not lead.
-func (s Server) serve(ctx context.Context, r request) (io.ReadCloser, error) {
+func (s Server) serve(ctx context.Context, shared *states, r request) (io.ReadCloser, error) {
 	if err := keyring.Check([]keyring.Key{r.Key}); err != nil {
 		return nil, err
 	}
@@ -83,7 +84,7 @@ func (s Server) serve(ctx context.Context, r request) (io.ReadCloser, error) {
 		return nil, fmt.Errorf("serve a feed: this host has not applied entry %d yet: %w", r.Index, errdefs.ErrUnavailable)
 	}
 
-	f := &feed{src: src, view: s.Policy.NewView(rpc.Peer(ctx), s.Sealer(r.Key))}
+	f := &feed{src: src, states: shared, view: s.Policy.NewView(rpc.Peer(ctx), s.Sealer(r.Key))}
 	f.ctx, f.cancel = context.WithCancel(ctx)
 	return f, nil
 }
@@ -93,10 +94,11 @@ type feed struct {
 	ctx    context.Context // of the request
 	cancel context.CancelFunc
 	src    Source
+	states *states
 	view   *authz.View
 
 	last  *update      // nil before the first
-	pairs []store.Pair // what the worker has
+	state *state       // of which the worker has its share
 	line  bytes.Buffer // the unread rest of last
 }
 
@@ -152,19 +154,23 @@ func (f *feed) next() error {
 
 // compare adds the changes since the last update to u.
 func (f *feed) compare(u *update) error {
-	u.At = f.src.Position()
-	state, rev, err := f.src.Range(f.ctx, "", false)
+	now, err := f.states.at(f.ctx, f.src, u.Index)
 	if err != nil {
 		return err
 	}
 
-	now := f.view.Of(state)
+	if f.state == nil {
+		u.Put = f.view.Of(now.pairs)
+	} else {
+		c := f.states.between(f.state, now)
+		u.Put, u.Del = diff(f.view.Refilter(now.pairs, c.keys))
+		u.Put = append(u.Put, slices.DeleteFunc(slices.Clone(c.put), func(p store.Pair) bool { return !f.view.Shows(p.Key) })...)
+		u.Del = append(u.Del, slices.DeleteFunc(slices.Clone(c.del), func(key string) bool { return !f.view.Shows(key) })...)
+	}
 	if len(f.view.Range(node.Key(f.view.Worker))) == 0 {
 		return fmt.Errorf("node %s is no member: %w", f.view.Worker, errdefs.ErrPermissionDenied)
 	}
 
-	u.Index, u.Rev = max(u.Index, uint64(rev)), rev
-	u.Put, u.Del = diff(f.pairs, now)
-	f.pairs = now
+	u.Index, u.Rev, u.At, f.state = now.index, now.rev, now.at, now
 	return nil
 }

@@ -1,0 +1,73 @@
+package feed
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cluster/store/history"
+)
+
+// states reads and compares the states of a manager's store once for all its feeds.
+type states struct {
+	mu     sync.Mutex
+	latest *state
+	serial int
+}
+
+// state is the whole store at one moment.
+type state struct {
+	src    Source
+	serial int
+	index  uint64
+	rev    store.Revision
+	at     history.Position
+	pairs  []store.Pair
+
+	changes map[int]change // since earlier states, by their serial; guarded by states.mu
+}
+
+// change is the difference between two states.
+type change struct {
+	put  []store.Pair
+	del  []string
+	keys []string // of both
+}
+
+// at returns the state at an index that src has applied, or a later one.
+func (ss *states) at(ctx context.Context, src Source, index uint64) (*state, error) {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+
+	if s := ss.latest; s != nil && s.src == src && s.index == index {
+		return s, nil
+	}
+
+	at := src.Position()
+	pairs, rev, err := src.Range(ctx, "", false)
+	if err != nil {
+		return nil, err
+	}
+
+	ss.serial++
+	ss.latest = &state{src: src, serial: ss.serial, index: max(index, uint64(rev)), rev: rev, at: at, pairs: pairs, changes: map[int]change{}}
+	return ss.latest, nil
+}
+
+// between returns what has changed from one state to a later one. The caller must not change it.
+func (ss *states) between(was, now *state) change {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+
+	c, known := now.changes[was.serial]
+	if !known {
+		c.put, c.del = diff(was.pairs, now.pairs)
+		c.keys = slices.Clone(c.del)
+		for _, p := range c.put {
+			c.keys = append(c.keys, p.Key)
+		}
+		now.changes[was.serial] = c
+	}
+	return c
+}
