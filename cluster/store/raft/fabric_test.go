@@ -34,6 +34,7 @@ type fabric struct {
 	loseAnswers atomic.Int32 // every n-th forwarded transaction loses its answer
 	hung        atomic.Value // the ID of a host that takes transactions and never answers
 	forwarded   atomic.Int32
+	downloaded  atomic.Int64 // pairs that leaders have sent for fresh reads
 	written     atomic.Int64 // messages written to connections
 	refused     atomic.Int32 // dials that failed
 }
@@ -296,7 +297,9 @@ func (w *forwarder) Range(ctx context.Context, leader, prefix string) ([]store.P
 	if err != nil {
 		return nil, 0, err
 	}
-	return b.LocalRange(ctx, prefix)
+	pairs, rev, err := b.LocalRange(ctx, prefix)
+	w.f.downloaded.Add(int64(len(pairs)))
+	return pairs, rev, err
 }
 
 // eventually polls until ok, for at most a minute.

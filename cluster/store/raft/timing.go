@@ -44,6 +44,9 @@ const (
 	// here nudge.go tells them, and this is only the second chance.
 	commitTimeout = time.Second
 
+	// catchUpWait is how long a follower's fresh read waits for its own replica, before it downloads the leader's values.
+	catchUpWait = time.Second
+
 	// ioTimeout bounds one exchange with a peer, dialling included. A peer
 	// that lost power holds its connection up for as long.
 	ioTimeout = 3 * time.Second

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -54,10 +55,33 @@ func (b *Backend) Range(ctx context.Context, prefix string, fresh bool) (pairs [
 			return err
 		},
 		func(tenure context.Context, leader string) (err error) {
-			pairs, rev, err = b.forward.Range(tenure, leader, prefix)
+			pairs, rev, err = b.followerRange(tenure, leader, prefix)
 			return err
 		})
 	return pairs, rev, err
+}
+
+// noKey is a prefix of no key. A range of it is just the leader's revision, in every release.
+const noKey = "\x00"
+
+// followerRange reads the replica once it has the leader's revision. Only a replica that does not follow gets the leader's values.
+func (b *Backend) followerRange(ctx context.Context, leader, prefix string) ([]store.Pair, store.Revision, error) {
+	_, rev, err := b.forward.Range(ctx, leader, noKey)
+	if err != nil {
+		return nil, 0, err
+	}
+
+	patience := catchUpWait
+	if b.logs.room() != nil || !slices.ContainsFunc(b.Configuration(), func(p Peer) bool { return p.ID == b.node }) {
+		patience = 0
+	}
+	wait, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+
+	if b.WaitApplied(wait, uint64(rev)) != nil {
+		return b.forward.Range(ctx, leader, prefix)
+	}
+	return b.fsm.mem.Range(ctx, prefix, false)
 }
 
 // Watch implements store.Store.
