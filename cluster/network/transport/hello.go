@@ -24,6 +24,7 @@ type hello struct {
 	Release int    `json:"protocol,omitempty"` // see Config
 	Run     string `json:"run,omitempty"`      // see Conn
 	Moves   int    `json:"moves,omitempty"`    // see Config
+	Terse   bool   `json:"terse,omitempty"`    // it offers to go on as a terse connection
 
 	Inquiry *machine.Inquiry `json:"inquiry,omitempty"` // see Inquire
 }
@@ -36,6 +37,7 @@ type answer struct {
 	Addr    netip.AddrPort `json:"addr,omitzero"`      // the server's, sent with Fence
 	Release int            `json:"protocol,omitempty"` // see Config
 	Moves   int            `json:"moves,omitempty"`    // see Config
+	Terse   bool           `json:"terse,omitempty"`    // it takes the offer, which earlier releases do not
 	Reply   machine.Reply  `json:"reply,omitzero"`     // to an inquiry
 }
 

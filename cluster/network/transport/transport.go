@@ -291,7 +291,7 @@ func (t *Transport) admit(ctx context.Context, c *Conn, p Protocol) error {
 		return fmt.Errorf("both hosts have dialled: %w", errdefs.ErrUnavailable)
 	}
 
-	a := answer{Release: t.cfg.Release, Moves: t.cfg.Moves}
+	a := answer{Release: t.cfg.Release, Moves: t.cfg.Moves, Terse: theirs.Terse && p == Raft}
 	if err != nil {
 		a.Refused, a.Copy = err.Error(), errors.Is(err, ErrCopy)
 	}
@@ -299,7 +299,11 @@ func (t *Transport) admit(ctx context.Context, c *Conn, p Protocol) error {
 		a.Fence, a.Addr = &own, t.Addr()
 		t.met(c.Peer, theirs)
 	}
-	return errors.Join(err, writeFrame(c, a))
+
+	if err = errors.Join(err, writeFrame(c, a)); a.Terse {
+		c.Conn = &terse{Conn: c.Conn}
+	}
+	return err
 }
 
 // authorize returns an error unless the caller is a member that this host can work with.
@@ -407,7 +411,8 @@ func (t *Transport) untrusted(id string, p Protocol, err error) bool {
 }
 
 func (t *Transport) introduce(c *Conn) error {
-	if err := writeFrame(c, hello{Fence: *t.fence.Load(), Addr: t.Addr(), Release: t.cfg.Release, Run: t.run, Moves: t.cfg.Moves}); err != nil {
+	own := hello{Fence: *t.fence.Load(), Addr: t.Addr(), Release: t.cfg.Release, Run: t.run, Moves: t.cfg.Moves, Terse: c.protocol == Raft}
+	if err := writeFrame(c, own); err != nil {
 		return err
 	}
 
@@ -428,6 +433,9 @@ func (t *Transport) introduce(c *Conn) error {
 			t.cfg.Refused(c.Peer, a.refusal())
 		}
 		return a.refusal()
+	}
+	if own.Terse && a.Terse {
+		c.Conn = &terse{Conn: c.Conn}
 	}
 	if c.protocol == Shared { // else a replaced machine would never dial, and so never be told
 		return t.checkMoves(c.Peer, a.Moves)

@@ -108,7 +108,11 @@ func TestProtocolsFindTheirListeners(t *testing.T) {
 		if peer := in.(*Conn).Peer; peer != aID {
 			t.Errorf("%s: peer %s, want %s", p, peer, aID)
 		}
-		if out.Conn.(*tls.Conn).ConnectionState().Version != tls.VersionTLS13 {
+		encrypted := out.Conn
+		if p == Raft {
+			encrypted = encrypted.(*terse).Conn
+		}
+		if encrypted.(*tls.Conn).ConnectionState().Version != tls.VersionTLS13 {
 			t.Errorf("%s: not TLS 1.3", p)
 		}
 
