@@ -15,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/authz"
 	"github.com/minictl/minictl/cluster/data/kinds"
 	"github.com/minictl/minictl/cluster/data/local"
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/network/connqueue"
 	"github.com/minictl/minictl/cluster/network/peers"
@@ -108,7 +109,7 @@ func (rep *Replica) openBackend(ctx context.Context, worker, bootstrap bool) (Ba
 
 	b, err := raft.Open(ctx, raft.Config{
 		Dir: rep.local.Dir().Raft(), NodeID: string(id), Log: rep.cfg.Log,
-		Stream: s, Bootstrap: bootstrap, Forward: forwarder{rep.peers}, Prepare: rep.prepare, Vet: rep.vet,
+		Stream: s, Bootstrap: bootstrap, Forward: forwarder{rep.peers}, Prepare: rep.prepare, Vet: rep.vet, Waits: rep.waits,
 	})
 	if err != nil {
 		return nil, nil, err
@@ -116,6 +117,14 @@ func (rep *Replica) openBackend(ctx context.Context, worker, bootstrap bool) (Ba
 
 	rep.setOpened()
 	return b, s, nil
+}
+
+// waitsSince is the first node.Node.Protocol for which raft.Config.Waits holds.
+const waitsSince = 4
+
+func (rep *Replica) waits(id string) bool {
+	n, _ := rep.local.Node(node.ID(id))
+	return n.Protocol >= waitsSince
 }
 
 func (rep *Replica) setBackend(b Backend, s *streams) {

@@ -12,8 +12,8 @@ import (
 // commits, so two nodes have one.
 func Target(n int) int {
 	switch {
-	case n >= 5:
-		return 5
+	case n >= raft.MaxVoters:
+		return raft.MaxVoters
 	case n >= 3:
 		return 3
 	default:

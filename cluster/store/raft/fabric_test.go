@@ -33,6 +33,7 @@ type fabric struct {
 
 	loseAnswers atomic.Int32 // every n-th forwarded transaction loses its answer
 	hung        atomic.Value // the ID of a host that takes transactions and never answers
+	older       atomic.Value // the ID of a host of an earlier release
 	forwarded   atomic.Int32
 	downloaded  atomic.Int64 // pairs that leaders have sent for fresh reads
 	written     atomic.Int64 // messages written to connections
@@ -93,6 +94,7 @@ func (f *fabric) start(id string, bootstrap bool) *Backend {
 	b, err := Open(context.Background(), Config{
 		Dir: filepath.Join(f.dir, id), NodeID: id, Log: testLog(f.t), Bootstrap: bootstrap,
 		Stream: &layer{f, id, l}, Forward: &forwarder{f, id},
+		Waits: func(id string) bool { return f.older.Load() != id },
 	})
 	if err != nil {
 		f.t.Fatalf("start %s: %v", id, err)

@@ -28,7 +28,28 @@ func (l *leadership) init() {
 // Leader returns the leader's ID, if this host knows one.
 func (b *Backend) Leader() (id string, ok bool) {
 	_, leader := b.raft.LeaderWithID()
-	return string(leader), leader != ""
+	if id = string(leader); id == "" && b.stillWaits() > 0 {
+		if last := b.LastLeader(); last != b.node {
+			id = last
+		}
+	}
+	return id, id != ""
+}
+
+// slack returns by how much this host's timeouts are longer than a voter's.
+func (b *Backend) slack() time.Duration {
+	if isSpare(b.raft, hraft.ServerID(b.node)) {
+		return spareBeat
+	}
+	return 0
+}
+
+// stillWaits returns for how much longer a spare believes in a silent leader. Raft forgets it as soon as a voter would.
+func (b *Backend) stillWaits() time.Duration {
+	if b.slack() == 0 {
+		return 0
+	}
+	return time.Until(b.LastContact().Add(spareBeat + 2*heartbeatTimeout))
 }
 
 // IsLeader reports whether this host considers itself the leader. It may have been deposed without knowing yet.
@@ -56,8 +77,14 @@ func (b *Backend) watchLeader() {
 	defer b.raft.DeregisterObserver(o)
 
 	for {
+		var givenUp <-chan time.Time
+		if left := b.stillWaits(); left > 0 {
+			givenUp = time.After(left)
+		}
+
 		b.noteLeader()
 		select {
+		case <-givenUp:
 		case <-seen:
 		case <-b.raft.LeaderCh():
 		case <-b.ctx.Done():
@@ -191,15 +218,15 @@ func (b *Backend) LeaderState() LeaderState {
 	since, heard := l.since, l.heard
 	l.mu.Unlock()
 
-	voters := b.voters()
+	voters, slack := b.voters(), b.slack()
 	switch {
 	case known && leader == b.node:
 		return LeaderReachable // it steps down by itself when it hears no majority
-	case known && time.Since(since) > silence && time.Since(b.raft.LastContact()) > silence:
+	case known && time.Since(since) > silence && time.Since(b.raft.LastContact()) > silence+slack:
 		return LeaderSuspect
 	case known, len(voters) == 1 && voters[0] == b.node: // a sole voter elects itself within milliseconds
 		return LeaderReachable
-	case heard || time.Since(b.opened) > contactGrace:
+	case heard || time.Since(b.opened) > contactGrace+slack:
 		return LeaderNone
 	}
 	return LeaderReachable // it is too early to say

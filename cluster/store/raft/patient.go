@@ -21,6 +21,8 @@ type patient struct {
 	hedged
 	closed <-chan struct{}
 	vet    func(hraft.ServerID) error // see Config.Vet
+	waits  func(id string) bool       // see Config.Waits
+	beats  beats
 	raft   atomic.Pointer[hraft.Raft] // nil until it has started
 
 	mu     sync.Mutex
@@ -32,13 +34,14 @@ type patient struct {
 type ack struct{ term, index uint64 }
 
 // withPatience returns the transport for raft's own use. The caller tells it of that raft.
-func withPatience(ctx context.Context, network hedged, vet func(context.Context, string) error) *patient {
+func withPatience(ctx context.Context, network hedged, c Config) *patient {
 	p := &patient{hedged: network, closed: ctx.Done(), absent: map[hraft.ServerID]chan struct{}{}, acked: map[hraft.ServerID]ack{}}
+	p.waits, p.beats.followers = c.Waits, map[hraft.ServerID]*pulse{}
 	p.vet = func(id hraft.ServerID) error {
-		if vet == nil {
+		if c.Vet == nil {
 			return nil
 		}
-		return vet(ctx, string(id))
+		return c.Vet(ctx, string(id))
 	}
 	return p
 }
@@ -46,7 +49,11 @@ func withPatience(ctx context.Context, network hedged, vet func(context.Context,
 // AppendEntries implements raft.Transport.
 func (t *patient) AppendEntries(id hraft.ServerID, to hraft.ServerAddress, req *hraft.AppendEntriesRequest, resp *hraft.AppendEntriesResponse) error {
 	if isHeartbeat(req) {
-		err := t.hedged.AppendEntries(id, to, req, resp)
+		if t.beats.await(id, t.beatOf(id), t.closed); !t.leads(id, req.Term) {
+			return hraft.ErrLeadershipLost
+		}
+
+		err := t.exchange(id, to, req, resp)
 		t.noteHeartbeat(id, err)
 		return err
 	}
@@ -55,7 +62,7 @@ func (t *patient) AppendEntries(id hraft.ServerID, to hraft.ServerAddress, req *
 		if err := t.vet(id); err != nil {
 			return err
 		}
-		err := t.hedged.AppendEntries(id, to, req, resp)
+		err := t.exchange(id, to, req, resp)
 		if err == nil && resp.Success {
 			t.mu.Lock()
 			defer t.mu.Unlock()
@@ -69,6 +76,30 @@ func (t *patient) AppendEntries(id hraft.ServerID, to hraft.ServerAddress, req *
 		return send()
 	}
 	return err
+}
+
+// exchange sends one message, which stands in for a heartbeat if it is accepted.
+func (t *patient) exchange(id hraft.ServerID, to hraft.ServerAddress, req *hraft.AppendEntriesRequest, resp *hraft.AppendEntriesResponse) error {
+	if slices.ContainsFunc(req.Entries, func(e *hraft.Log) bool { return e.Type == hraft.LogConfiguration }) {
+		t.beats.hurry(id) // it may be a spare no more
+	}
+
+	sent := time.Now()
+	err := t.hedged.AppendEntries(id, to, req, resp)
+	if err == nil && resp.Success {
+		t.beats.accepted(id, sent)
+	} else {
+		t.beats.hurry(id)
+	}
+	return err
+}
+
+// beatOf returns how often a follower must hear from this host.
+func (t *patient) beatOf(id hraft.ServerID) time.Duration {
+	if r := t.raft.Load(); r != nil && isSpare(r, id) && (t.waits == nil || t.waits(string(id))) {
+		return spareBeat
+	}
+	return beat
 }
 
 // InstallSnapshot implements raft.Transport.

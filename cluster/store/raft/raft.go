@@ -43,6 +43,8 @@ type Config struct {
 	// Vet must return nil before entries or a snapshot go to a follower. Raft takes entries with the same term and index for
 	// equal, and overwrites others, which is wrong once a disk has gone back in time. Optional.
 	Vet func(ctx context.Context, id string) error
+	// Waits reports whether a member's release waits long enough for a spare's rare heartbeats; see isSpare. Nil: all do.
+	Waits func(id string) bool
 }
 
 // Forwarder sends requests to the leader, which serves them with LocalTxn and LocalRange. Errors must keep their
@@ -147,7 +149,7 @@ func (b *Backend) start(c Config) error {
 
 	trans := b.trans
 	if network, ok := trans.(hedged); ok {
-		b.followers = withPatience(b.ctx, network, c.Vet)
+		b.followers = withPatience(b.ctx, network, c)
 		trans = b.followers
 	}
 	if b.raft, err = hraft.NewRaft(conf, b.fsm, b.logs, b.logs, snaps, trans); err != nil {

@@ -9,9 +9,15 @@ const (
 	// so it notices a failure after 0.8 to 2.4 s.
 	heartbeatTimeout = 800 * time.Millisecond
 
-	// leadingTimeout is the leader's heartbeatTimeout. It only sets the heartbeat interval, a tenth to a fifth of it:
-	// 120 to 240 ms. Heartbeats are most of an idle cluster's work.
-	leadingTimeout = heartbeatTimeout * 3 / 2
+	// beat is how often a follower hears from its leader. Heartbeats are most of an idle cluster's work.
+	beat = 240 * time.Millisecond
+
+	// spareBeat replaces beat for a spare; see isSpare. An idle leader repeats its commit index a little sooner, so it sends a
+	// spare nothing else.
+	spareBeat = 2 * commitTimeout
+
+	// leadingTimeout is the leader's heartbeatTimeout. It only sets the pause after a heartbeat, a tenth to a fifth of it.
+	leadingTimeout = 5 * beat
 
 	// electionTimeout is how long a candidate waits for votes before it asks
 	// again; raft does not allow it to be shorter than heartbeatTimeout.
@@ -67,6 +73,9 @@ const (
 
 // Sizes.
 const (
+	// MaxVoters is how many members vote in a large cluster. Package voters sees to that.
+	MaxVoters = 5
+
 	// batchEntries is how many entries go into one write or one message.
 	batchEntries = 64
 

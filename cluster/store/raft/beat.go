@@ -1,0 +1,81 @@
+package raft
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	hraft "github.com/hashicorp/raft"
+
+	"github.com/minictl/minictl/runtime/pace"
+)
+
+// isSpare reports whether a member is a learner among more than MaxVoters. No election waits for a spare, so it need not notice
+// soon that its leader is gone. It hears from that one only every spareBeat, and its timeouts are that much longer.
+func isSpare(r *hraft.Raft, id hraft.ServerID) bool {
+	all := r.GetConfiguration().Configuration().Servers
+	return len(all) > MaxVoters && slices.ContainsFunc(all, func(s hraft.Server) bool { return s.ID == id && s.Suffrage != hraft.Voter })
+}
+
+// beats holds raft's heartbeats back until they are due. Raft sends them at random intervals, to all followers alike, and also
+// right after other messages.
+type beats struct {
+	mu        sync.Mutex
+	followers map[hraft.ServerID]*pulse
+}
+
+// pulse is what decides when a follower's next heartbeat is due.
+type pulse struct {
+	heard   time.Time // when the last message that it has accepted was sent; zero: a heartbeat is due now
+	hurried pace.Wakeup
+}
+
+// of returns a follower's pulse. The caller holds s.mu.
+func (s *beats) of(id hraft.ServerID) *pulse {
+	if s.followers[id] == nil {
+		s.followers[id] = &pulse{hurried: pace.NewWakeup()}
+	}
+	return s.followers[id]
+}
+
+// await returns once a follower has heard nothing for every, is hurried, or closed is closed.
+func (s *beats) await(id hraft.ServerID, every time.Duration, closed <-chan struct{}) {
+	for {
+		s.mu.Lock()
+		p := *s.of(id)
+		s.mu.Unlock()
+
+		left := time.Until(p.heard.Add(every))
+		if left <= 0 {
+			return
+		}
+
+		select {
+		case <-time.After(left):
+		case <-p.hurried:
+			return
+		case <-closed:
+			return
+		}
+	}
+}
+
+// accepted notes that a follower has accepted a message that was sent at that time.
+func (s *beats) accepted(id hraft.ServerID, sent time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	if p := s.of(id); sent.After(p.heard) {
+		p.heard = sent
+	}
+}
+
+// hurry makes a follower's heartbeat due.
+func (s *beats) hurry(id hraft.ServerID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	p := s.of(id)
+	p.heard = time.Time{}
+	p.hurried.Send()
+}
