@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -37,12 +38,23 @@ func (or *ownRole) confirm(ctx context.Context) error {
 	return or.trust.showRole(ctx)
 }
 
+// askPause is the longest pause of a host without a leader, before it asks the managers again. They need their time to elect one.
+const askPause = 2 * time.Second
+
 // follow takes up a role that changed while this host was away. A demoted host gets nothing more from raft, so without a
 // leader it asks the managers. A dial-out host hears them all out: a leader that is new to it cannot call it until it has linked.
 func (or *ownRole) follow(ctx context.Context) {
-	said := ""
+	var (
+		said    string
+		asked   pace.Period
+		backoff = pace.Backoff{Min: time.Second / 2}
+	)
 	everySecond(ctx, func() (done bool) {
-		if !or.replica.HasLeader() {
+		if or.replica.HasLeader() {
+			backoff.Reset()
+		} else if !asked.Lasts() {
+			backoff.Max = pace.Stretch(askPause, len(or.local.Known()))
+			asked.Begin(backoff.Next())
 			or.roster.refresh(ctx, func(map[NodeID]Node) bool { return !or.local.Self().DialOut })
 		}
 

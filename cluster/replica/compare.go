@@ -147,9 +147,9 @@ func (rep *Replica) compareDue(ctx context.Context) {
 	}
 
 	var wg sync.WaitGroup
-	forked := rep.foundFork(c) != nil
-	for _, n := range rep.peers.Live() {
-		if forked || !c.agrees(n.ID, compareEvery) {
+	forked, live := rep.foundFork(c) != nil, rep.peers.Live()
+	for _, n := range live {
+		if forked || !c.agrees(n.ID, pace.Stretch(compareEvery, len(live))) {
 			wg.Go(func() { _ = rep.compare(ctx, c, n.ID) }) // the next round asks again
 		}
 	}

@@ -99,7 +99,7 @@ func (w *Watch) own() reading {
 	return reading{now.UTC(), now.Before(w.cfg.Earliest) || w.memory.step(now) != 0}
 }
 
-// Run asks each member when it comes up, and from then on every 20 seconds, until ctx ends.
+// Run asks each member when it comes up, and from then on every 20 seconds or more, until ctx ends.
 func (w *Watch) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -131,7 +131,7 @@ func (w *Watch) due() (ids []node.ID) {
 		}
 
 		s := w.others[n.ID]
-		if s.name = n.Name; time.Since(s.asked) >= askEvery {
+		if s.name = n.Name; time.Since(s.asked) >= pace.Stretch(askEvery, len(live)) {
 			s.asked, ids = time.Now(), append(ids, n.ID)
 		}
 		others[n.ID] = s

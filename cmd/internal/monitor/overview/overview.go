@@ -25,6 +25,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/monitor/untrusted"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/tally"
+	"github.com/minictl/minictl/runtime/pace"
 )
 
 // Report is a host's description of itself.
@@ -248,11 +249,12 @@ func (o *Overview) Run(ctx context.Context) {
 	defer tick.Stop()
 
 	for due := everyHost; ; {
-		o.poll(ctx, due)
+		hosts := o.poll(ctx, due)
 
 		select {
 		case <-tick.C:
 			due = everyHost
+			tick.Reset(pace.Stretch(pollInterval, hosts))
 		case <-o.cfg.Changed:
 			due = func(was Host) bool { return was.Report == nil || !was.Up() }
 		case <-ctx.Done():
@@ -263,8 +265,8 @@ func (o *Overview) Run(ctx context.Context) {
 
 func everyHost(Host) bool { return true }
 
-// poll refreshes the reports that are due.
-func (o *Overview) poll(ctx context.Context, due func(was Host) bool) {
+// poll refreshes the reports that are due, and returns the number of hosts.
+func (o *Overview) poll(ctx context.Context, due func(was Host) bool) int {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 
@@ -274,6 +276,7 @@ func (o *Overview) poll(ctx context.Context, due func(was Host) bool) {
 	v, _ := o.gather(ctx, o.cfg.Cluster.BriefStatus(ctx), Request{MaxAge: pollAge}, due)
 	o.date(findFaults(v), v.At)
 	o.last = View{} // it may be outdated now
+	return len(v.Hosts)
 }
 
 // Look returns a view that is at most maxAge old. It ignores the cancellation of ctx, because other callers may be

@@ -35,14 +35,10 @@ func (s *Survey) Run(ctx context.Context) {
 	schedule(ctx, members, s.found.troubled, s.outages, func() { _, _ = s.surveyLocal(ctx) }) // it fails only when ctx ends
 }
 
-// fewMembers is the size of a cluster beyond which the intervals grow with it. Every check probes every host, so a host is then
-// probed no more often than in a cluster of this size.
-const fewMembers = 10
-
 // schedule calls check from time to time. Trouble, which doctor may have found as well, brings the next check forward, and the
 // end of an outage brings it on at once, so that no finding outlives its cause.
 func schedule(ctx context.Context, members func() int, troubled func() bool, outages func() []string, check func()) {
-	stretch := func(d time.Duration) time.Duration { return d * time.Duration(max(members(), fewMembers)) / fewMembers }
+	stretch := func(d time.Duration) time.Duration { return pace.Stretch(d, members()) }
 
 	// Jitter spreads out hosts that started together.
 	about := func(d time.Duration) time.Time { return time.Now().Add(stretch(d/2 + rand.N(d))) }

@@ -102,6 +102,7 @@ func TestScheduleOfALargeCluster(t *testing.T) {
 			return n
 		}
 
+		const fewMembers = 10
 		if few, many := probes(fewMembers), probes(50); many > few*3/2 || many < few/3 {
 			t.Errorf("troubled %v: %d probes a day among 50 hosts, %d among %d", troubled, many, few, fewMembers)
 		}
