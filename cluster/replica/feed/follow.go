@@ -22,6 +22,14 @@ import (
 // deadAfter is how long a stream may deliver no byte before its leader counts as lost. Raft's followers take as long.
 const deadAfter = 1500 * time.Millisecond
 
+// slack returns by how much a slow stream lengthens the timeouts.
+func (f *Follower) slack() time.Duration {
+	if r := f.asked.Load(); r != nil {
+		return r.beat() - heartbeat
+	}
+	return 0
+}
+
 // follow reads one manager's stream after another until the Follower closes.
 func (f *Follower) follow() {
 	backoff := pace.Backoff{Min: searchPause, Max: searchPauseMax}
@@ -54,7 +62,7 @@ func (f *Follower) watch(ctx context.Context, client rpc.Sender, source node.ID,
 	for {
 		select {
 		case <-heard:
-		case <-time.After(f.cfg.Patience(source, deadAfter)):
+		case <-time.After(f.cfg.Patience(source, deadAfter+f.slack())):
 			if f.loseLeader(); !f.resumes(ctx, client, source, heard) {
 				return
 			}
@@ -91,6 +99,9 @@ func (f *Follower) read(source node.ID) error {
 		return errNotListening
 	}
 
+	r := request{f.cfg.Key, f.AppliedIndex(), f.Position(), f.cfg.Members() > raft.MaxVoters}
+	f.asked.Store(&r)
+
 	ctx, cancel := context.WithCancel(f.ctx)
 	heard := pace.NewWakeup()
 
@@ -102,7 +113,7 @@ func (f *Follower) read(source node.ID) error {
 		f.watch(ctx, client, source, heard)
 	})
 
-	stream, err := streamFeed.Open(ctx, client, source, request{f.cfg.Key, f.AppliedIndex(), f.Position()})
+	stream, err := streamFeed.Open(ctx, client, source, r)
 	if err != nil {
 		return err
 	}

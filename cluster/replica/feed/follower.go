@@ -45,6 +45,7 @@ type Follower struct {
 	applied store.Progress
 	at      atomic.Pointer[history.Position]
 	leader  leadership
+	asked   atomic.Pointer[request] // for the latest stream
 
 	saving  sync.Mutex  // serializes Save
 	unsaved pace.Wakeup // holds a token while the file is behind

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -84,7 +85,7 @@ func (s Server) serve(ctx context.Context, shared *states, r request) (io.ReadCl
 		return nil, fmt.Errorf("serve a feed: this host has not applied entry %d yet: %w", r.Index, errdefs.ErrUnavailable)
 	}
 
-	f := &feed{src: src, states: shared, view: s.Policy.NewView(rpc.Peer(ctx), s.Sealer(r.Key))}
+	f := &feed{src: src, states: shared, beat: r.beat(), view: s.Policy.NewView(rpc.Peer(ctx), s.Sealer(r.Key))}
 	f.ctx, f.cancel = context.WithCancel(ctx)
 	return f, nil
 }
@@ -95,6 +96,7 @@ type feed struct {
 	cancel context.CancelFunc
 	src    Source
 	states *states
+	beat   time.Duration
 	view   *authz.View
 
 	last  *update      // nil before the first
@@ -125,7 +127,7 @@ func (f *feed) next() error {
 			return io.EOF
 		}
 
-		wait, cancel := context.WithTimeout(f.ctx, heartbeat)
+		wait, cancel := context.WithTimeout(f.ctx, f.beat)
 		err := f.src.WaitApplied(wait, f.last.Index+1)
 		broken := err != nil && wait.Err() == nil
 		if cancel(); broken {

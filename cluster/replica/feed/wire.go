@@ -21,7 +21,11 @@ var (
 )
 
 // heartbeat is the longest pause between two updates. With many workers, heartbeats are most of an idle leader's work.
-const heartbeat = 400 * time.Millisecond
+// So in a cluster of more than raft.MaxVoters hosts, they ask for slowBeat.
+const (
+	heartbeat = 400 * time.Millisecond
+	slowBeat  = 2 * time.Second
+)
 
 // request opens a stream.
 type request struct {
@@ -29,6 +33,16 @@ type request struct {
 	Index uint64      `json:"index"` // the worker has this state, and must not get an older one
 
 	At history.Position `json:"at,omitzero"` // of that state
+
+	Slow bool `json:"slow,omitempty"` // slowBeat will do; earlier releases neither send nor heed it
+}
+
+// beat returns the longest pause that the worker expects.
+func (r request) beat() time.Duration {
+	if r.Slow {
+		return slowBeat
+	}
+	return heartbeat
 }
 
 // Status is what a manager says of itself.
