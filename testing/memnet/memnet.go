@@ -1,5 +1,5 @@
 // Package memnet is an in-memory network for tests that run whole clusters in virtual time. It carries streams and
-// packets, and its links can be cut in either direction, or made long and lossy.
+// packets, and its links can be cut in either direction, or made long and lossy. It counts each host's Traffic.
 package memnet
 
 import (
@@ -28,6 +28,9 @@ type Net struct {
 	far       distance
 	wire      sync.Map // has a key for each packet or write on its way: a channel that is closed on arrival
 
+	traffic map[netip.Addr]Traffic
+	flows   map[*flow]bool
+
 	hidden []netip.Prefix      // routers and their LANs
 	open   map[netip.Addr]bool // routers that forward
 	gone   map[netip.Addr]bool // routers' former addresses
@@ -41,6 +44,7 @@ func New() *Net {
 	return &Net{
 		listeners: map[netip.AddrPort]*listener{}, sockets: map[netip.AddrPort]*socket{}, cuts: map[Link]bool{}, changed: make(chan struct{}),
 		open: map[netip.Addr]bool{}, gone: map[netip.Addr]bool{}, hung: map[netip.Addr]bool{},
+		traffic: map[netip.Addr]Traffic{}, flows: map[*flow]bool{},
 	}
 }
 
@@ -131,7 +135,8 @@ func (w Wire) Dial(ctx context.Context, from netip.Addr, to string) (net.Conn, e
 	}
 
 	a, b := newHalf(w.net, w.addr, addr.Addr()), newHalf(w.net, addr.Addr(), w.addr)
-	here, there := &conn{in: b, out: a}, &conn{in: a, out: b}
+	f := w.net.opened(Link{w.addr, addr.Addr()})
+	here, there := &conn{in: b, out: a, flow: f}, &conn{in: a, out: b, flow: f}
 	select {
 	case l.conns <- there:
 		return here, nil
@@ -218,6 +223,7 @@ func (s *socket) WriteTo(b []byte, to net.Addr) (int, error) {
 	cut, _ := s.net.state(s.addr.Addr(), addr.Addr())
 	s.net.mu.Lock()
 	other := s.net.sockets[addr]
+	s.net.count(Link{s.addr.Addr(), addr.Addr()}, 1, udpHeaders+len(b))
 	s.net.mu.Unlock()
 	if other != nil && !cut {
 		p := packet{bytes.Clone(b), s.addr}
@@ -338,12 +344,20 @@ func (h *half) read(b []byte) (int, error) {
 }
 
 // conn simulates a TCP connection.
-type conn struct{ in, out *half }
+type conn struct {
+	in, out *half
+	flow    *flow
+}
 
-func (c *conn) Read(b []byte) (int, error)  { return c.in.read(b) }
-func (c *conn) Write(b []byte) (int, error) { return c.out.write(b) }
+func (c *conn) Read(b []byte) (int, error) { return c.in.read(b) }
+
+func (c *conn) Write(b []byte) (int, error) {
+	c.out.net.wrote(c.flow, c.out, len(b))
+	return c.out.write(b)
+}
 
 func (c *conn) Close() error {
+	c.out.net.closed(c.flow)
 	transit := c.out.net.transit(0)
 	c.out.change(func() {
 		c.out.closed = true
