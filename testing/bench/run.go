@@ -1,12 +1,17 @@
 package main
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/minictl/minictl/testing/bench/report"
 
+	specs "github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -14,14 +19,14 @@ import (
 const (
 	ratioNone    = 0.5
 	ratioBridge  = 1
-	ratioOverlay = 0.35
+	ratioOverlay = 0.18
 	ratioCold    = 0.3
 	ratioExec    = 0.6
 	ratioMany    = 0.4
 )
 
 // ratioFloor is the target for a run on an overlay, relative to runc's alone.
-const ratioFloor = 2.5
+const ratioFloor = 2
 
 // targetOverlayMs is the absolute target for a run on an overlay.
 const targetOverlayMs = 300
@@ -91,7 +96,8 @@ func (c client) timing(args ...string) *report.Timed {
 	}}
 }
 
-// floor compares a run on an overlay with runc's alone: the same files and command, in a network namespace without links.
+// floor compares a run on an overlay with runc's alone: the same files, command and seccomp filter, in a network namespace
+// without links.
 func (b *bench) floor() error {
 	if err := b.cluster(); err != nil {
 		return err
@@ -101,8 +107,11 @@ func (b *bench) floor() error {
 	}
 
 	const bundle = "/var/lib/minictl/floor"
-	b.h1.MustRun("sh", "-ec", `mkdir -p "$1/rootfs"; cd "$1"; "$0" export keep | tar -xC rootfs; runc spec
-		sed -i 's/"sh"/"true"/; s/"terminal": true/"terminal": false/; s,"linux": {,& "cgroupsPath": "/floor"\,,' config.json`, b.ours.bin, bundle)
+	b.h1.MustRun("sh", "-ec", `mkdir -p "$1/rootfs"; cd "$1"; "$0" export keep | tar -xC rootfs; runc spec`, b.ours.bin, bundle)
+	id := strings.TrimSpace(b.h1.MustMinictl("inspect", "-f", "{{.Id}}", "keep"))
+	if err := likeOurs(b.h1.Path(bundle), b.h1.Path(bundles+id)); err != nil {
+		return err
+	}
 
 	ours := b.ours.timing(runTrue(overlay)...)
 	runc := &report.Timed{Do: func() (float64, error) {
@@ -117,6 +126,31 @@ func (b *bench) floor() error {
 	b.table.Add(report.Figure{What: "`run --rm busybox true`, overlay", Values: ours.Took,
 		Against: "`runc run`", Peer: runc.Took, Ratio: ratioFloor})
 	return nil
+}
+
+// bundles is where the daemon keeps its containers' bundles.
+const bundles = "/run/minictl/containerd/io.containerd.runtime.v2.task/minictl/"
+
+// likeOurs makes runc's default bundle run `true` with the seccomp filter of one of minictl's.
+func likeOurs(bundle, ours string) error {
+	var spec, model specs.Spec
+	for dir, into := range map[string]*specs.Spec{bundle: &spec, ours: &model} {
+		text, err := os.ReadFile(filepath.Join(dir, "config.json"))
+		if err != nil {
+			return err
+		}
+		if err := json.Unmarshal(text, into); err != nil {
+			return err
+		}
+	}
+
+	spec.Process.Args, spec.Process.Terminal = []string{"true"}, false
+	spec.Linux.CgroupsPath, spec.Linux.Seccomp = "/floor", model.Linux.Seccomp
+	text, err := json.Marshal(spec)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(bundle, "config.json"), text, 0o600)
 }
 
 // costOf returns a command's wall time, and the CPU time of the command plus everything on the host.
