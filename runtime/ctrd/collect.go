@@ -10,8 +10,8 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// containerd's garbage collector (plugins/gc) deletes files shortly after their layer's record or their lease. It misses
-// a removal if containerd exits in between, or if a collection is already running. The files then stay until the next
+// containerd's garbage collector deletes files shortly after their layer's record or their lease. It misses a removal if
+// containerd exits in between. An external one also does if a collection is already running. The files then stay until the next
 // metadata change, which on a quiet host can take days. collect covers the first case, nudge the second.
 
 // nudgeAfter is the time within which containerd collects a removal that it has noticed.
@@ -34,7 +34,7 @@ func (r *Runtime) scheduleNudge() {
 	r.removed.Send()
 }
 
-// nudge has containerd collect some time after the last removal, in case it missed one.
+// nudge has an external containerd collect some time after the last removal, in case it missed one.
 func (r *Runtime) nudge() {
 	later := time.NewTimer(0)
 	<-later.C

@@ -2,14 +2,14 @@ package ctrd
 
 // The embedded server consists of the plugins imported here and nothing else:
 // importing one registers it. Left out on purpose are CRI (most of Kubernetes),
-// NRI (a WebAssembly runtime) and tracing (OpenTelemetry's exporters).
+// NRI (a WebAssembly runtime) and tracing (OpenTelemetry's exporters). collector
+// takes the place of the scheduler of garbage collections.
 import (
 	_ "github.com/containerd/containerd/api/types/runc/options"
 	_ "github.com/containerd/containerd/v2/core/runtime/v2"
 	_ "github.com/containerd/containerd/v2/plugins/content/local/plugin"
 	_ "github.com/containerd/containerd/v2/plugins/diff/walking/plugin"
 	_ "github.com/containerd/containerd/v2/plugins/events"
-	_ "github.com/containerd/containerd/v2/plugins/gc"
 	_ "github.com/containerd/containerd/v2/plugins/leases"
 	_ "github.com/containerd/containerd/v2/plugins/metadata"
 	_ "github.com/containerd/containerd/v2/plugins/mount"

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	containerd "github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/core/containers"
+	"github.com/containerd/containerd/v2/core/metadata"
 	"github.com/containerd/containerd/v2/core/snapshots"
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 	"github.com/containerd/containerd/v2/plugins/snapshots/overlay/overlayutils"
@@ -60,6 +62,7 @@ type Runtime struct {
 	cfg         Config
 	log         *slog.Logger
 	client      *containerd.Client
+	records     containers.Store // can take part in a transaction of together
 	snapshotter string
 	shim        string // absolute path of the unpacked shim
 	server      *embedded
@@ -107,7 +110,9 @@ func Start(ctx context.Context, cfg Config) (*Runtime, error) {
 		return nil, err
 	}
 
-	r.waits.Go(r.nudge)
+	if r.server == nil {
+		r.waits.Go(r.nudge)
+	}
 	r.waits.Go(func() { r.OCIRuntimes(r.life) }) // warm the cache
 	return r, nil
 }
@@ -121,9 +126,12 @@ func (r *Runtime) open(ctx context.Context) (err error) {
 		if r.server, err = startEmbedded(ctx, cfg); err != nil {
 			return err
 		}
-		r.client = r.server.client
-	} else if r.client, err = containerd.New(cfg.External, containerd.WithTimeout(5*time.Second)); err != nil {
-		return fmt.Errorf("connect to containerd at %s: %w", cfg.External, err)
+		r.client, r.records = r.server.client, metadata.NewContainerStore(r.server.gc.db)
+	} else {
+		if r.client, err = containerd.New(cfg.External, containerd.WithTimeout(5*time.Second)); err != nil {
+			return fmt.Errorf("connect to containerd at %s: %w", cfg.External, err)
+		}
+		r.records = r.client.ContainerService()
 	}
 
 	if r.shim, err = r.cfg.Shim(filepath.Join(r.cfg.Root, "shims")); err != nil {
@@ -178,10 +186,12 @@ func (r *Runtime) ready(ctx context.Context) error {
 	return nil
 }
 
+// The snapshotters.
+const overlay, native = "overlayfs", "native"
+
 // pickSnapshotter prefers overlayfs. The native snapshotter copies whole layers, but works on file systems that
 // overlayfs rejects, such as older ZFS and overlayfs itself.
 func (r *Runtime) pickSnapshotter(ctx context.Context) string {
-	const overlay, native = "overlayfs", "native"
 	var err error
 	if r.server != nil {
 		// containerd does not check this, and every container would fail to mount.
@@ -210,7 +220,7 @@ func (r *Runtime) Snapshotter() string { return r.snapshotter }
 // data root has moved to another file system.
 func (r *Runtime) snapshotterOf(ctx context.Context, id string) snapshots.Snapshotter {
 	name := r.snapshotter
-	if rec, err := r.client.ContainerService().Get(r.ctx(ctx), id); err == nil && rec.Snapshotter != "" {
+	if rec, err := r.records.Get(r.ctx(ctx), id); err == nil && rec.Snapshotter != "" {
 		name = rec.Snapshotter
 	}
 	return r.client.SnapshotService(name)

@@ -13,7 +13,9 @@ import (
 	containerd "github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/cmd/containerd/server"
 	srvconfig "github.com/containerd/containerd/v2/cmd/containerd/server/config"
+	"github.com/containerd/containerd/v2/core/metadata"
 	"github.com/containerd/containerd/v2/core/mount"
+	runtimev2 "github.com/containerd/containerd/v2/core/runtime/v2"
 	"github.com/containerd/containerd/v2/plugins"
 	"github.com/containerd/containerd/v2/version"
 	"github.com/containerd/errdefs"
@@ -28,6 +30,8 @@ const maxSocketDir = 42
 type embedded struct {
 	srv    *server.Server
 	client *containerd.Client
+	tasks  *runtimev2.TaskManager
+	gc     *collector
 	lock   *os.File
 	logs   *slogHook
 	cancel context.CancelFunc // ends the server's own loops
@@ -107,7 +111,7 @@ func (e *embedded) start(ctx context.Context, cfg Config) error {
 		return err
 	}
 
-	registerCapture()
+	registerPlugins()
 	srv, err := server.New(context.WithValue(ctx, captureKey{}, e), c)
 	if err != nil {
 		return err
@@ -124,9 +128,9 @@ func (e *embedded) start(ctx context.Context, cfg Config) error {
 	return nil
 }
 
-// registerCapture registers the plugin that creates the in-memory client. The plugin registry is global, so the plugin
-// is registered once per process and finds its server in the context.
-func registerCapture() {
+// registerPlugins registers the collector, and the plugin that creates the in-memory client. The plugin registry is global, so
+// they are registered once per process, and the second finds its server in the context.
+func registerPlugins() {
 	const id = "minictl"
 	for _, p := range registry.Graph(func(*plugin.Registration) bool { return false }) {
 		if p.ID == id {
@@ -135,20 +139,40 @@ func registerCapture() {
 	}
 
 	registry.Register(&plugin.Registration{
+		Type:     plugins.GCPlugin,
+		ID:       id,
+		Requires: []plugin.Type{plugins.MetadataPlugin},
+		InitFn: func(ic *plugin.InitContext) (any, error) {
+			db, err := ic.GetSingle(plugins.MetadataPlugin)
+			if err != nil {
+				return nil, err
+			}
+			c := newCollector(db.(*metadata.DB))
+			go c.run(ic.Context)
+			return c, nil
+		},
+	})
+
+	registry.Register(&plugin.Registration{
 		Type: plugins.GRPCPlugin,
 		ID:   id,
 		Requires: []plugin.Type{
 			plugins.EventPlugin, plugins.LeasePlugin, plugins.SandboxStorePlugin,
-			plugins.TransferPlugin, plugins.MountManagerPlugin, plugins.ServicePlugin,
+			plugins.TransferPlugin, plugins.MountManagerPlugin, plugins.ServicePlugin, plugins.RuntimePluginV2, plugins.GCPlugin,
 		},
 		InitFn: func(ic *plugin.InitContext) (any, error) {
 			e, ok := ic.Context.Value(captureKey{}).(*embedded)
 			if !ok {
 				return nil, plugin.ErrSkipPlugin
 			}
-			c, err := containerd.New("", containerd.WithInMemoryServices(ic))
-			e.client = c
-			return c, err
+			tasks, err1 := ic.GetByID(plugins.RuntimePluginV2, "task")
+			gc, err2 := ic.GetSingle(plugins.GCPlugin)
+			c, err3 := containerd.New("", containerd.WithInMemoryServices(ic))
+			if err := errors.Join(err1, err2, err3); err != nil {
+				return nil, err
+			}
+			e.client, e.tasks, e.gc = c, tasks.(*runtimev2.TaskManager), gc.(*collector)
+			return c, nil
 		},
 	})
 }
@@ -174,13 +198,9 @@ func serverConfig(cfg Config) *srvconfig.Config {
 		Plugins: map[string]any{
 			"io.containerd.server.v1.grpc": map[string]any{"address": sock},
 			// The shims publish their events over this one.
-			"io.containerd.server.v1.ttrpc": map[string]any{"address": sock + ".ttrpc"},
-			"io.containerd.shim.v1.manager": map[string]any{"socket_dir": filepath.Clean(cfg.SocketDir)},
-			"io.containerd.internal.v1.opt": map[string]any{"path": filepath.Join(cfg.Root, "opt")},
-			// By default a removed container's disk space is freed only after 100 other changes, which containerd polls
-			// for four times a second. The pause threshold slows that to once in 5 s (the shortest collection, 5 ms,
-			// divided by 0.001).
-			"io.containerd.gc.v1.scheduler":   map[string]any{"deletion_threshold": 1, "schedule_delay": "1s", "pause_threshold": 0.001},
+			"io.containerd.server.v1.ttrpc":   map[string]any{"address": sock + ".ttrpc"},
+			"io.containerd.shim.v1.manager":   map[string]any{"socket_dir": filepath.Clean(cfg.SocketDir)},
+			"io.containerd.internal.v1.opt":   map[string]any{"path": filepath.Join(cfg.Root, "opt")},
 			"io.containerd.transfer.v1.local": map[string]any{"max_concurrent_downloads": 3},
 		},
 		// Nobody reads the metrics of a server that only this process calls.

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"time"
 
-	containerd "github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/containers"
 	"github.com/containerd/containerd/v2/core/mount"
 	"github.com/containerd/containerd/v2/core/snapshots"
@@ -32,8 +31,9 @@ func (r *Runtime) Create(ctx context.Context, id, imageID string, labels map[str
 		return fmt.Errorf("create container: %w", err)
 	}
 
-	if err := r.prepare(ctx, id, img); err != nil {
-		return fmt.Errorf("create container: %w", err)
+	layers, err := img.RootFS(ctx)
+	if err != nil {
+		return fmt.Errorf("create container: read image %s: %w", img.Name(), err)
 	}
 
 	spec, err := typeurl.MarshalAny(&specs.Spec{})
@@ -45,44 +45,48 @@ func (r *Runtime) Create(ctx context.Context, id, imageID string, labels map[str
 		ID: id, Labels: labels, Image: img.Name(), Spec: spec, Runtime: containers.RuntimeInfo{Name: r.shim},
 		Snapshotter: r.snapshotter, SnapshotKey: id,
 	}
-	if _, err := r.client.ContainerService().Create(ctx, rec); err != nil {
-		if !errdefs.IsAlreadyExists(err) {
-			_ = r.client.SnapshotService(r.snapshotter).Remove(context.WithoutCancel(ctx), id)
+	create := func(ctx context.Context) error { return r.create(ctx, rec, identity.ChainID(layers).String()) }
+	if err = r.together(ctx, create); errdefs.IsNotFound(err) {
+		// Pulled or imported, never unpacked.
+		if err := r.images.Unpack(ctx, img.Target(), nil); err != nil {
+			return fmt.Errorf("create container: unpack image %s: %w", img.Name(), err)
 		}
+		err = r.together(ctx, create)
+	}
+	if err != nil {
 		return fmt.Errorf("create container: %w", err)
 	}
 	return nil
 }
 
-// prepare makes the writable layer. The label keeps it from containerd's garbage
-// collector without the two writes that a lease would take.
-func (r *Runtime) prepare(ctx context.Context, id string, img containerd.Image) error {
-	layers, err := img.RootFS(ctx)
-	if err != nil {
-		return fmt.Errorf("read image %s: %w", img.Name(), err)
+// together runs fn in one transaction of an embedded containerd's metadata, where each of its changes would take two syncs.
+// Copies of whole images are left out, since they would hold up all other changes.
+func (r *Runtime) together(ctx context.Context, fn func(context.Context) error) error {
+	if r.server == nil || r.snapshotter == native {
+		return fn(ctx)
 	}
+	return r.server.gc.between(ctx, fn)
+}
 
+// create makes the writable layer, and stores the record. The label keeps the layer from containerd's garbage
+// collector without the two writes that a lease would take.
+func (r *Runtime) create(ctx context.Context, rec containers.Container, parent string) error {
 	sn := r.client.SnapshotService(r.snapshotter)
-	parent := identity.ChainID(layers).String()
-	label := snapshots.WithLabels(map[string]string{
+	mounts, err := sn.Prepare(ctx, rec.ID, parent, snapshots.WithLabels(map[string]string{
 		"containerd.io/gc.root": time.Now().UTC().Format(time.RFC3339),
-		labelContainer:          id,
-	})
-	mounts, err := sn.Prepare(ctx, id, parent, label)
-	if errdefs.IsNotFound(err) {
-		// Pulled or imported, never unpacked.
-		if err := r.images.Unpack(ctx, img.Target(), nil); err != nil {
-			return fmt.Errorf("unpack image %s: %w", img.Name(), err)
-		}
-		mounts, err = sn.Prepare(ctx, id, parent, label)
-	}
+		labelContainer:          rec.ID,
+	}))
 	if err == nil && upperDir(mounts) == "" { // it is a copy of the image, which revive could not make again
 		err = syncFS(mounts[0].Source)
 	}
 	if err != nil {
 		return fmt.Errorf("prepare layer: %w", err)
 	}
-	return nil
+
+	if _, err = r.records.Create(ctx, rec); err != nil && !errdefs.IsAlreadyExists(err) {
+		_ = sn.Remove(context.WithoutCancel(ctx), rec.ID)
+	}
+	return err
 }
 
 func syncFS(dir string) error {
@@ -109,7 +113,7 @@ func revive(ctx context.Context, sn snapshots.Snapshotter, id string) error {
 
 // Containers lists the IDs of all containers that have a record.
 func (r *Runtime) Containers(ctx context.Context) ([]string, error) {
-	all, err := r.client.ContainerService().List(r.ctx(ctx))
+	all, err := r.records.List(r.ctx(ctx))
 	if err != nil {
 		return nil, fmt.Errorf("list containers: %w", err)
 	}
@@ -139,16 +143,16 @@ func (r *Runtime) Remove(ctx context.Context, id string) error {
 
 	ctx = r.ctx(ctx)
 	layers := r.snapshotterOf(ctx, id)
-	if err := r.client.ContainerService().Delete(ctx, id); err != nil && !errdefs.IsNotFound(err) {
-		return fmt.Errorf("remove container: %w", err)
-	}
-
-	if err := layers.Remove(ctx, id); err != nil && !errdefs.IsNotFound(err) {
-		return fmt.Errorf("remove container's layer: %w", err)
-	}
-
-	r.scheduleNudge()
-	return nil
+	defer r.scheduleNudge()
+	return r.together(ctx, func(ctx context.Context) error {
+		if err := r.records.Delete(ctx, id); err != nil && !errdefs.IsNotFound(err) {
+			return fmt.Errorf("remove container: %w", err)
+		}
+		if err := layers.Remove(ctx, id); err != nil && !errdefs.IsNotFound(err) {
+			return fmt.Errorf("remove container's layer: %w", err)
+		}
+		return nil
+	})
 }
 
 // RootFS calls fn with the container's mounted root. It reuses the mount of a container that has a task, because

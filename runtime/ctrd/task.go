@@ -2,7 +2,9 @@ package ctrd
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -13,7 +15,9 @@ import (
 	"github.com/containerd/containerd/api/types/runc/options"
 	containerd "github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/containers"
+	"github.com/containerd/containerd/v2/core/runtime"
 	"github.com/containerd/containerd/v2/pkg/cio"
+	"github.com/containerd/containerd/v2/pkg/oci"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/errdefs/pkg/errgrpc"
 	"github.com/containerd/ttrpc"
@@ -61,8 +65,8 @@ type Task struct {
 // newTaskTimeout bounds the start of a shim and "runc create", which nothing else interrupts.
 const newTaskTimeout = 5 * time.Minute
 
-// NewTask runs "runc create": it creates the namespaces, and the process waits for Start. It stores o.Spec in the
-// container's record. The container must not be running.
+// NewTask runs "runc create": it creates the namespaces, and the process waits for Start. The container must
+// not be running.
 func (r *Runtime) NewTask(ctx context.Context, id string, o TaskOptions) (*Task, error) {
 	ctx = r.ctx(ctx)
 	program, err := findOCI(o.OCI)
@@ -80,14 +84,6 @@ func (r *Runtime) NewTask(ctx context.Context, id string, o TaskOptions) (*Task,
 		return nil, err
 	}
 
-	err = c.Update(ctx, func(_ context.Context, _ *containerd.Client, rec *containers.Container) (err error) {
-		rec.Spec, err = typeurl.MarshalAny(spec)
-		return err
-	})
-	if err != nil {
-		return nil, fmt.Errorf("update container: %w", err)
-	}
-
 	t := r.newTask(id, spec)
 	stdio := wire.Stdio{Socket: t.socket, Log: o.Log, TTY: o.TTY, Stdin: o.OpenStdin, StdinOnce: o.StdinOnce}
 	t.tty = o.TTY
@@ -96,10 +92,18 @@ func (r *Runtime) NewTask(ctx context.Context, id string, o TaskOptions) (*Task,
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), newTaskTimeout)
 	defer cancel()
 
+	encoded, err := typeurl.MarshalAny(spec)
+	if err != nil {
+		return nil, fmt.Errorf("encode spec: %w", err)
+	}
+
+	create := r.createExternal
+	if r.server != nil {
+		create = r.createEmbedded
+	}
 	done := r.cgroups.holdParents(t.cgroup)
-	t.task, err = c.NewTask(ctx, func(string) (cio.IO, error) {
-		return fixedIO{cio.Config{Terminal: o.TTY, Stdout: stdio.URI()}}, nil
-	}, r.withRuntime(program))
+	t.task, err = create(ctx, c, encoded, cio.Config{Terminal: o.TTY, Stdout: stdio.URI()},
+		&options.Options{Root: filepath.Join(r.cfg.State, program), BinaryName: program})
 	done()
 	if err != nil {
 		r.pruneCgroups(t.cgroup)
@@ -108,14 +112,56 @@ func (r *Runtime) NewTask(ctx context.Context, id string, o TaskOptions) (*Task,
 	return r.adopt(t), nil
 }
 
-// withRuntime selects the current shim and an OCI runtime for a task. The runtime in the container's record is
-// immutable, and would be stale after an upgrade.
-func (r *Runtime) withRuntime(program string) containerd.NewTaskOpts {
-	return func(_ context.Context, _ *containerd.Client, info *containerd.TaskInfo) error {
-		info.RuntimePath = r.shim
-		info.Options = &options.Options{Root: filepath.Join(r.cfg.State, program), BinaryName: program}
-		return nil
+// createExternal creates a task through containerd's API, which takes the spec from the container's record. It names the current
+// shim, because the one in the record is immutable, and would be stale after an upgrade.
+func (r *Runtime) createExternal(
+	ctx context.Context, c containerd.Container, spec typeurl.Any, io cio.Config, o *options.Options,
+) (containerd.Task, error) {
+	if _, err := r.records.Update(ctx, containers.Container{ID: c.ID(), Spec: spec}, "spec"); err != nil {
+		return nil, fmt.Errorf("update container: %w", err)
 	}
+
+	streams := func(string) (cio.IO, error) { return fixedIO{io}, nil }
+	return c.NewTask(ctx, streams, func(_ context.Context, _ *containerd.Client, info *containerd.TaskInfo) error {
+		info.RuntimePath, info.Options = r.shim, o
+		return nil
+	})
+}
+
+// createEmbedded hands the spec to containerd's task manager, which keeps it in the bundle. A reboot ends its use, so it need
+// not be synced to the record.
+func (r *Runtime) createEmbedded(
+	ctx context.Context, c containerd.Container, spec typeurl.Any, io cio.Config, o *options.Options,
+) (containerd.Task, error) {
+	mounts, err := r.snapshotterOf(ctx, c.ID()).Mounts(ctx, c.ID())
+	if err != nil {
+		return nil, err
+	}
+	encoded, err := typeurl.MarshalAny(o)
+	if err != nil {
+		return nil, err
+	}
+
+	_, err = r.server.tasks.Create(ctx, c.ID(), runtime.CreateOpts{
+		Spec: spec, Rootfs: mounts, IO: runtime.IO{Terminal: io.Terminal, Stdout: io.Stdout}, Runtime: r.shim, TaskOptions: encoded,
+	})
+	if err != nil {
+		return nil, errgrpc.ToNative(errgrpc.ToGRPC(err)) // worded as by the API
+	}
+	return c.Task(ctx, nil)
+}
+
+// specOf returns the spec of a container's task.
+func (r *Runtime) specOf(ctx context.Context, c containerd.Container) (*specs.Spec, error) {
+	if r.server == nil {
+		return c.Spec(ctx)
+	}
+
+	spec, err := oci.ReadSpec(filepath.Join(r.bundle(c.ID()), oci.ConfigFilename))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("its shim has just gone: %w", errdefs.ErrNotFound)
+	}
+	return spec, err
 }
 
 // LoadTask returns a container's task, including one that an earlier daemon started, or ErrNotFound.
@@ -133,15 +179,17 @@ func (r *Runtime) LoadTask(ctx context.Context, id string) (*Task, error) {
 		return nil, err
 	}
 
-	spec, err := c.Spec(ctx)
+	task, err := c.Task(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	spec, err := r.specOf(ctx, c)
 	if err != nil {
 		return nil, err
 	}
 
 	t = r.newTask(id, spec)
-	if t.task, err = c.Task(ctx, nil); err != nil {
-		return nil, err
-	}
+	t.task = task
 	return r.adopt(t), nil
 }
 
