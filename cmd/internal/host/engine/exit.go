@@ -75,14 +75,19 @@ func (e *Engine) finished(ctx context.Context, c *inventory.Container, st ctrd.E
 	again := e.shouldRestart(c, &end)
 	happened := exitEvents(&spec, &end, st.OOM, c.TakeStopping())
 
-	e.cfg.Endpoints.Release(ctx, c, left) // first: a client that sees the exit may reuse the address or remove the network
-
-	c.Update(func(s *state.Status) {
+	exited := func(s *state.Status) {
 		s.State, s.Pid, s.ExitCode, s.OOMKilled, s.FinishedAt = mobycontainer.StateExited, 0, int(st.Code), st.OOM, at.UTC()
 		s.SandboxPath, s.Endpoints, s.Serves = "", nil, nil
 		if again {
 			s.State, s.RestartCount = mobycontainer.StateRestarting, s.RestartCount+1
 		}
+	}
+
+	c.CheckpointAhead(exited)
+	e.cfg.Endpoints.Release(ctx, left) // first: a client that sees the exit may reuse the address or remove the network
+
+	c.Update(func(s *state.Status) {
+		exited(s)
 		for _, m := range happened { // under the lock, so that status and events appear together
 			e.cfg.Events.Publish(m)
 		}

@@ -58,6 +58,16 @@ func spent(spec *container.Spec, st *state.Status) bool {
 	return spec.HostConfig.AutoRemove && st.State == mobycontainer.StateExited
 }
 
+// requestsAddress reports whether a container has a static address.
+func requestsAddress(spec *container.Spec) bool {
+	for _, set := range spec.Networks {
+		if len(container.StaticAddresses(set)) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // remove removes a container that is not running. c.Op must be held.
 func (e *Engine) remove(ctx context.Context, c *inventory.Container) error {
 	ctx, cancel := context.WithTimeout(ctx, clearTimeout)
@@ -102,7 +112,10 @@ func (e *Engine) erase(ctx context.Context, c *inventory.Container) error {
 	st.RemoveVolumes = st.RemoveVolumes || spec.HostConfig.AutoRemove
 	e.cfg.Volumes.Drop(&spec, st.Status)
 	failpoint.Reach("remove-volumes")
-	if err := e.cfg.State.Delete(state.Containers, c.ID); err != nil {
+	// The record of a spent container may outlive a crash, unless the next daemon would give up its static addresses a second time.
+	if spent(&spec, &st) && !requestsAddress(&spec) {
+		e.cfg.State.DropContainer(c.ID)
+	} else if err := e.cfg.State.Delete(state.Containers, c.ID); err != nil {
 		return err
 	}
 

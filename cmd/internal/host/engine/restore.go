@@ -64,7 +64,7 @@ func (e *Engine) restore(ctx context.Context, c *inventory.Container) {
 		if len(st.Endpoints) > 0 || st.SandboxPath != "" {
 			left := e.teardown(ctx, c)
 			c.Update(func(s *state.Status) { s.SandboxPath, s.Endpoints, s.Serves = "", nil, nil })
-			e.cfg.Endpoints.Release(ctx, c, left)
+			e.cfg.Endpoints.Release(ctx, left)
 		}
 	}
 }

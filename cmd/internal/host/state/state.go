@@ -3,6 +3,7 @@
 package state
 
 import (
+	"bytes"
 	"crypto/rand"
 	"encoding/hex"
 	"encoding/json"
@@ -11,6 +12,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -76,7 +78,12 @@ type Status struct {
 }
 
 // DB is an open state.db.
-type DB struct{ *boltfile.DB }
+type DB struct {
+	*boltfile.DB
+
+	mu    sync.Mutex // held for a whole transaction; bbolt has one writer at a time anyway
+	stale []string   // containers whose records the next transaction deletes
+}
 
 // Open opens the file. It creates a missing one, migrates an older one, and refuses a damaged one.
 func Open(path string) (*DB, error) {
@@ -107,7 +114,7 @@ func Open(path string) (*DB, error) {
 		return nil, errors.Join(fmt.Errorf("open %s: %w", path, err), boltfile.Unbroken(broken, db.Close))
 	}
 
-	s := &DB{boltfile.New(db)}
+	s := &DB{DB: boltfile.New(db)}
 	_ = boltfile.Unbroken(broken, s.Room) // a full disk is reported by Add
 	return s, nil
 }
@@ -188,6 +195,47 @@ func (s *DB) Identity() (id string, err error) {
 	return id, err
 }
 
+// errUnchanged ends a transaction that has nothing to write, which saves its two syncs.
+var errUnchanged = errors.New("nothing has changed")
+
+// Update runs fn in a transaction, together with the deletions of DropContainer.
+func (s *DB) Update(fn func(*bolt.Tx) error) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	err := s.DB.Update(func(tx *bolt.Tx) error {
+		for _, id := range s.stale {
+			if err := tx.Bucket([]byte(Containers)).Delete([]byte(id)); err != nil {
+				return err
+			}
+		}
+		return fn(tx)
+	})
+	if err == nil {
+		s.stale = nil
+	}
+	return err
+}
+
+// DropContainer deletes a container's record with the next change, or at Close. It is for a record that the next daemon
+// would delete too.
+func (s *DB) DropContainer(id string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stale = append(s.stale, id)
+}
+
+// Close closes the file.
+func (s *DB) Close() error {
+	_ = s.Update(func(*bolt.Tx) error { // after a failure the next daemon deletes the dropped records
+		if len(s.stale) == 0 {
+			return errUnchanged
+		}
+		return nil
+	})
+	return s.DB.Close()
+}
+
 // Add writes a record that may be new. A new one is refused while the disk is full, a change of what is there is not.
 func (s *DB) Add(bucket Bucket, id string, v any) error {
 	b, err := json.Marshal(v)
@@ -211,15 +259,23 @@ func (s *DB) Put(bucket Bucket, id string, v any) error {
 }
 
 // Write stores the record that now returns. now is called inside the transaction, so the last writer stores the newest
-// state.
+// state. A record that is stored already costs no write.
 func (s *DB) Write(bucket Bucket, id string, now func() any) error {
-	return s.Update(func(tx *bolt.Tx) error {
+	err := s.Update(func(tx *bolt.Tx) error {
 		b, err := json.Marshal(now())
 		if err != nil {
 			return err
 		}
-		return tx.Bucket([]byte(bucket)).Put([]byte(id), b)
+		in := tx.Bucket([]byte(bucket))
+		if bytes.Equal(in.Get([]byte(id)), b) {
+			return errUnchanged
+		}
+		return in.Put([]byte(id), b)
 	})
+	if errors.Is(err, errUnchanged) {
+		return nil
+	}
+	return err
 }
 
 // Delete removes a record, if it is there.

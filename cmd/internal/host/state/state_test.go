@@ -75,3 +75,46 @@ func TestStoredForm(t *testing.T) {
 		t.Errorf("%v\n%s, want\n%s", err, got, want)
 	}
 }
+
+// TestSavedCommits checks that an unchanged record and a dropped one cost no transaction of their own.
+func TestSavedCommits(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "state.db")
+	s, err := Open(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	want := func(stored string) {
+		t.Helper()
+		var ids []string
+		err := s.EachKey(Containers, func(id string, _ []byte) error { ids = append(ids, id); return nil })
+		if got := strings.Join(ids, " "); err != nil || got != stored {
+			t.Errorf("stored are %q, want %q: %v", got, stored, err)
+		}
+	}
+	put := func(id string) {
+		t.Helper()
+		if err := s.Put(Containers, id, Container{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	put("a")
+	put("b")
+	s.DropContainer("a")
+	put("b")
+	want("a b")
+
+	put("c")
+	want("b c")
+
+	s.DropContainer("b")
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if s, err = Open(path); err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	want("c")
+}

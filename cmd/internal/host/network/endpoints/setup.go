@@ -127,12 +127,18 @@ func (s *Setup) ServeNames(ctx context.Context, task *ctrd.Task, u *undo.Steps) 
 	return nil
 }
 
-// Commit saves the endpoints in the container's status, and lets it reach services. It returns warnings for the user.
+// Commit puts the endpoints into the container's status, and lets it reach services. It returns warnings for the user.
+//
+// The engine saves the status once the process runs. After a crash before that, the next daemon sweeps up the endpoints that no
+// container has. Only those of libnetwork's plugins cannot be listed, and are saved at once.
 func (s *Setup) Commit(ctx context.Context, u *undo.Steps) (warnings []string) {
 	cfg, c := &s.e.cfg, s.container
-	c.Update(func(st *state.Status) {
+	c.Edit(func(st *state.Status) {
 		st.SandboxPath, st.Endpoints, st.Serves, st.Error = s.sandbox.Path, s.endpoints, nil, ""
 	})
+	if slices.ContainsFunc(s.plans, func(p endpointPlan) bool { return p.byPlugin || p.network.IPAM != "" }) {
+		c.Checkpoint()
+	}
 	s.e.macs.drop(s.endpoints...)
 	cfg.Names.Invalidate(s.endpoints)
 	u.Add(func(context.Context) { cfg.Names.Invalidate(s.endpoints) })

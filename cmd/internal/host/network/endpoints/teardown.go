@@ -59,15 +59,11 @@ func (e *Endpoints) Teardown(ctx context.Context, c *inventory.Container) (left 
 	return left
 }
 
-// Release saves the container without its endpoints, and then frees the addresses that Teardown returned.
+// Release frees the addresses that Teardown returned. The caller must have saved the container without its endpoints.
 //
 // A crash in between only leaks addresses, which leases.Reconcile finds. In the other order the next daemon would free them a
 // second time, when another host may have them.
-func (e *Endpoints) Release(ctx context.Context, c *inventory.Container, left []state.Endpoint) {
-	if len(left) == 0 {
-		return
-	}
-	c.Checkpoint()
+func (e *Endpoints) Release(ctx context.Context, left []state.Endpoint) {
 	for _, ep := range left {
 		e.cfg.Networks.ReleaseAddresses(ctx, e.cfg.Networks.Of(ctx, ep), &ep)
 		failpoint.Reach("leave-freed")

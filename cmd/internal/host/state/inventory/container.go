@@ -80,11 +80,20 @@ func (c *Container) Update(change func(*state.Status)) {
 }
 
 // Checkpoint saves a container unless it is removed. A failure is only logged: the next daemon goes by the kernel anyway.
-func (c *Container) Checkpoint() {
+func (c *Container) Checkpoint() { c.CheckpointAhead(func(*state.Status) {}) }
+
+// CheckpointAhead saves a change that clients are not to see yet. The Update that makes it then has nothing to write.
+func (c *Container) CheckpointAhead(change func(*state.Status)) {
 	if c.Removed() {
 		return
 	}
-	if err := c.Save(); err != nil {
+
+	err := c.inv.cfg.State.Write(state.Containers, c.ID, func() any {
+		r := c.Record()
+		change(&r.Status)
+		return r
+	})
+	if err != nil {
 		c.inv.cfg.Log.Error("save container's status", "container", c.ID, "err", err)
 	}
 }
