@@ -126,7 +126,7 @@ func (d *Driver) join(ctx context.Context, c *nl.Conn, n netdriver.Network, o op
 	}
 
 	undo := context.WithoutCancel(ctx)
-	_, err = sandbox.Attach(ctx, c, sandbox.Interface{
+	err = sandbox.Attach(ctx, c, sandbox.Interface{
 		Endpoint: e,
 		Sandbox:  s,
 		Bridge:   br.Index,

@@ -2,7 +2,7 @@
 // Its ports are the local containers and one VXLAN device (RFC 7348) that reaches all other hosts.
 //
 // The tunnel learns nothing from traffic. SetPeers supplies each remote endpoint's address, MAC and host, and the
-// driver writes them as permanent neighbour and FDB entries. It compares against the kernel's tables, so a daemon
+// driver writes them as permanent neighbour and FDB entries. It begins with the kernel's tables, so a daemon
 // that restarts or crashes midway needs no recovery step.
 package overlay
 
@@ -63,7 +63,6 @@ type network struct {
 type localEndpoint struct {
 	endpoint netdriver.Endpoint
 	sandbox  netdriver.Sandbox
-	port     int // its index; 0 until the endpoint is attached
 }
 
 var (

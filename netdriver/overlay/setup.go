@@ -62,7 +62,7 @@ func (d *Driver) open(ctx context.Context, nw *network, want *deviceSpec) (*nl.C
 		if _, err := sandbox.Create(ctx, want.file); err != nil {
 			return nil, err
 		}
-		nw.forgetLinks()
+		nw.seen, nw.cleared = observed{}, true // a new namespace reuses the indexes of links
 	}
 
 	c, err := nl.At(want.file)
@@ -88,15 +88,6 @@ func (d *Driver) open(ctx context.Context, nw *network, want *deviceSpec) (*nl.C
 		return nil, err
 	}
 	return c, nil
-}
-
-// forgetLinks forgets the links of a namespace that is gone, because a new one reuses their indexes.
-func (nw *network) forgetLinks() {
-	nw.seen, nw.cleared = observed{}, true
-	for id, p := range nw.endpoints {
-		p.port = 0
-		nw.endpoints[id] = p
-	}
 }
 
 // adopt copies the MTU of a tunnel that is kept because the data path is not known yet.
@@ -339,12 +330,9 @@ func (nw *network) attach(ctx context.Context, c *nl.Conn, want deviceSpec, id n
 		}
 	}
 
-	p.port, err = sandbox.Attach(ctx, c, sandbox.Interface{
+	return sandbox.Attach(ctx, c, sandbox.Interface{
 		Endpoint: p.endpoint, Sandbox: p.sandbox, Bridge: br.Index, MTU: want.mtu, Open: want.open, OnLink: onLink,
 	})
-	nw.endpoints[id] = p
-
-	return err
 }
 
 // removeNamespace removes a network's namespace and its devices, if it exists.

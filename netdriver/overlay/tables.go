@@ -7,7 +7,6 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
-	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -124,20 +123,16 @@ func compare[K comparable](want, have []nl.Entry, key func(nl.Entry) K) (set, de
 	return set, del
 }
 
-// observed is what a network's namespace holds, as far as its tunnel's entries depend on it. Changes in quick succession
-// share one reading, because that takes time for every endpoint: a daemon's restart would take it for every pair.
+// observed is what a network's namespace holds, as far as its tunnel's entries depend on it. A reading takes time for every
+// endpoint, so the driver keeps it up to date with its own changes. Repair finds those of other programs.
 type observed struct {
-	read   time.Time // zero if it must be read again
-	tunnel int       // its index; 0 if there is none
+	tunnel int // its index; 0 if there is none, or if the namespace must be read again
 	tables
 	inherited map[netdriver.EndpointID][]netip.Addr // the endpoints that an earlier daemon attached, until they join or leave
 }
 
-// trusted is how long a reading is taken for the truth, though another program may have changed the namespace.
-const trusted = time.Second
-
 // expire has the next change read the namespace.
-func (o *observed) expire() { o.read = time.Time{} }
+func (o *observed) expire() { o.tunnel = 0 }
 
 // observe reads a namespace.
 func observe(c *nl.Conn, tunnel nl.Link, known map[netdriver.EndpointID]localEndpoint) (o observed, err error) {
@@ -146,7 +141,7 @@ func observe(c *nl.Conn, tunnel nl.Link, known map[netdriver.EndpointID]localEnd
 		return observed{}, err
 	}
 
-	o = observed{read: time.Now(), tunnel: tunnel.Index, inherited: map[netdriver.EndpointID][]netip.Addr{}}
+	o = observed{tunnel: tunnel.Index, inherited: map[netdriver.EndpointID][]netip.Addr{}}
 	for _, a := range attached {
 		if _, ok := known[a.ID]; !ok {
 			o.inherited[a.ID] = a.Addresses
@@ -173,7 +168,7 @@ func (d *Driver) syncTables(ctx context.Context, c *nl.Conn, nw *network) (todo 
 		nw.seen = observed{}
 		return plan{}, nil
 	}
-	if err == nil && (nw.seen.tunnel != tunnel.Index || time.Since(nw.seen.read) > trusted) {
+	if err == nil && nw.seen.tunnel != tunnel.Index {
 		nw.seen, err = observe(c, tunnel, nw.endpoints)
 	}
 	if err != nil {

@@ -29,17 +29,17 @@ type Interface struct {
 	Host     bool           // the host has an address on the bridge; see guard.Host
 }
 
-// Attach connects a sandbox to a bridge in c's namespace with a veth pair, or repairs the existing pair. It returns the
-// port's index once that is forwarding, so that the first packet is not lost. On error it leaves nothing of the endpoint behind.
-func Attach(ctx context.Context, c *nl.Conn, p Interface) (int, error) {
+// Attach connects a sandbox to a bridge in c's namespace with a veth pair, or repairs the existing pair. It returns
+// once the port is forwarding, so that the first packet is not lost. On error it leaves nothing of the endpoint behind.
+func Attach(ctx context.Context, c *nl.Conn, p Interface) error {
 	port, fresh, err := ensurePair(c, p)
 	if err == nil {
 		err = setPair(ctx, c, port, fresh, p)
 	}
 	if err != nil {
-		return 0, errors.Join(fmt.Errorf("attach %s: %w", p.Endpoint.Interface, err), Detach(c, p.Endpoint.ID))
+		return errors.Join(fmt.Errorf("attach %s: %w", p.Endpoint.Interface, err), Detach(c, p.Endpoint.ID))
 	}
-	return port.Index, nil
+	return nil
 }
 
 // setPair configures both ends of the pair.

@@ -188,7 +188,7 @@ func TestIPv6(t *testing.T) {
 		LinkLocal: []netip.Addr{netip.MustParseAddr("169.254.7.7"), netip.MustParseAddr("fe80::7")},
 	}
 	for range 2 {
-		if _, err := sandbox.Attach(context.Background(), c, sandbox.Interface{Endpoint: e, Sandbox: s, Bridge: br.Index, MTU: 1500}); err != nil {
+		if err := sandbox.Attach(context.Background(), c, sandbox.Interface{Endpoint: e, Sandbox: s, Bridge: br.Index, MTU: 1500}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -212,7 +212,7 @@ func TestIPv6(t *testing.T) {
 	}
 
 	e.Gateway6 = netip.Addr{}
-	if _, err := sandbox.Attach(context.Background(), c, sandbox.Interface{Endpoint: e, Sandbox: s, Bridge: br.Index, MTU: 1500}); err != nil {
+	if err := sandbox.Attach(context.Background(), c, sandbox.Interface{Endpoint: e, Sandbox: s, Bridge: br.Index, MTU: 1500}); err != nil {
 		t.Fatal(err)
 	}
 	if out := netdrivertest.MustRun(t, s.Path, "ip -6 route"); strings.Contains(out, "default") {
@@ -241,7 +241,7 @@ func TestLikeIDs(t *testing.T) {
 	}
 
 	attachTo := func(id, name string) error {
-		_, err := sandbox.Attach(context.Background(), c, sandbox.Interface{
+		err := sandbox.Attach(context.Background(), c, sandbox.Interface{
 			Endpoint: netdriver.Endpoint{ID: netdriver.EndpointID(id), Interface: "eth0"},
 			Sandbox:  netdrivertest.NewSandbox(t, dir, name), Bridge: br.Index, MTU: 1500,
 		})
