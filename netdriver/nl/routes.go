@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"reflect"
 	"slices"
 	"time"
 
@@ -58,9 +59,19 @@ func WatchRoutes(ctx context.Context, changed func()) error {
 
 // WatchLinks is like WatchRoutes, for the changes of links that matter. matters sees every change at once.
 func WatchLinks(ctx context.Context, matters func(l Link, gone bool) bool, changed func()) error {
+	last := map[int]Link{}
 	return watch(ctx, "links", netlink.LinkSubscribe, func(u netlink.LinkUpdate) bool {
-		// A bridge repeats the news of its ports in its own family, with less detail.
-		return u.Family != unix.AF_BRIDGE && matters(read(u.Link), u.Header.Type == unix.RTM_DELLINK)
+		// A bridge repeats the news of its ports in its own family, with less detail. It also reports its features whenever a port
+		// comes or goes, which is no change of the Link.
+		l, gone := read(u.Link), u.Header.Type == unix.RTM_DELLINK
+		if u.Family == unix.AF_BRIDGE || !gone && reflect.DeepEqual(l, last[l.Index]) {
+			return false
+		}
+
+		if last[l.Index] = l; gone {
+			delete(last, l.Index)
+		}
+		return matters(l, gone)
 	}, changed)
 }
 
