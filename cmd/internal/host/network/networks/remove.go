@@ -136,7 +136,7 @@ func (ns *Networks) removeGlobal(ctx context.Context, n *catalog.Network) error 
 				holders = append(holders, fmt.Sprintf("name:%q id:%q", u.Name, state.ShortID(u.Endpoint)))
 			}
 			slices.Sort(holders)
-			return store.Txn{}, activeEndpoints(n, holders)
+			return store.Txn{}, activeEndpoints(n, slices.Compact(holders)) // one with IPv6 holds two addresses
 		}
 
 		txn.If = append(txn.If, store.Cond{Key: catalog.KeyNetwork + n.ID, Rev: record.Rev}, services)
