@@ -79,7 +79,7 @@ func (l *Leader) freeAddresses(ctx context.Context) {
 
 // attachments returns the attachments of all services, and of all tasks that have not ended.
 func (l *Leader) attachments(ctx context.Context) (map[attachment]bool, error) {
-	services, err := object.Services(ctx, l.cfg.Store, false)
+	services, err := l.stored.Services(ctx, l.cfg.Store, false)
 	if err != nil {
 		return nil, err
 	}

@@ -50,6 +50,8 @@ type Leader struct {
 	cfg  Config
 	log  *slog.Logger
 	view *object.View
+	// stored serves what must go by the store itself, which view follows with a delay.
+	stored object.ServiceCache
 
 	term store.Revision // revision of keyTerm; 0 while this host is not orchestrating
 	seen map[string]observation

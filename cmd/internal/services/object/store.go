@@ -32,8 +32,10 @@ const KeyNames = keyspace.ServiceNames
 
 // Services returns all services from the local replica, or from the leader if fresh is set.
 func Services(ctx context.Context, s store.Store, fresh bool) ([]*Service, error) {
-	return list(ctx, s, KeyService, fresh, func(v *Service, p store.Pair) { v.setRev(p.Rev) })
+	return list(ctx, s, KeyService, fresh, placeService)
 }
+
+func placeService(v *Service, p store.Pair) { v.setRev(p.Rev) }
 
 // SecretEditions returns all secrets, also those whose content was replaced.
 func SecretEditions(ctx context.Context, s store.Store, fresh bool) ([]*Secret, error) {
@@ -101,14 +103,22 @@ func list[T any](ctx context.Context, s store.Store, prefix string, fresh bool, 
 	}
 	out := make([]*T, 0, len(pairs))
 	for _, p := range pairs {
-		v := new(T)
-		if err := json.Unmarshal(p.Value, v); err != nil {
-			return nil, fmt.Errorf("read %s: %w: %w", p.Key, err, errdefs.ErrDataLoss)
+		v, err := decodePair(p, place)
+		if err != nil {
+			return nil, err
 		}
-		place(v, p)
 		out = append(out, v)
 	}
 	return out, nil
+}
+
+func decodePair[T any](p store.Pair, place func(*T, store.Pair)) (*T, error) {
+	v := new(T)
+	if err := json.Unmarshal(p.Value, v); err != nil {
+		return nil, fmt.Errorf("read %s: %w: %w", p.Key, err, errdefs.ErrDataLoss)
+	}
+	place(v, p)
+	return v, nil
 }
 
 // PutConfig encodes a new config for a transaction. Its data never changes.

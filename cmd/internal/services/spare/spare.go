@@ -54,8 +54,9 @@ type Copier struct {
 	Images  Images
 	Open    func(sealed []byte) ([]byte, error) // decrypts registry credentials
 
-	needs []*need
-	basis basis // of needs
+	stored object.ServiceCache
+	needs  []*need
+	basis  basis // of needs
 }
 
 // basis changes whenever the needs may.
@@ -105,7 +106,7 @@ func (c *Copier) look(ctx context.Context) error {
 
 // attend works out the needs from all services and nodes.
 func (c *Copier) attend(ctx context.Context) error {
-	services, err := wanted(ctx, c.Store)
+	services, err := c.wanted(ctx)
 	if err != nil || len(services) == 0 {
 		c.needs = nil
 		return err
@@ -138,13 +139,13 @@ func (c *Copier) attend(ctx context.Context) error {
 }
 
 // wanted returns the services, and those of kept releases whose image no registry has.
-func wanted(ctx context.Context, st store.Store) ([]*object.Service, error) {
-	services, err := object.Services(ctx, st, false)
+func (c *Copier) wanted(ctx context.Context) ([]*object.Service, error) {
+	services, err := c.stored.Services(ctx, c.Store, false)
 	if err != nil {
 		return nil, err
 	}
 
-	releases, err := object.Releases(ctx, st, false)
+	releases, err := object.Releases(ctx, c.Store, false)
 	for _, r := range releases {
 		for _, v := range r.Services {
 			if img := r.Image(v.Image()); img != nil && img.IsBuilt() {

@@ -23,6 +23,7 @@ const tick = 500 * time.Millisecond
 type leader struct {
 	*Stacks
 	running sync.WaitGroup
+	stored  object.ServiceCache
 
 	pursuits map[string]context.CancelFunc // by the ID of their rollout
 	// seen says since when a claim has not been renewed. No clocks are compared, and a new leader starts over.
@@ -96,7 +97,7 @@ func (l *leader) tend(ctx context.Context) error {
 	if err != nil || len(stacks)+len(l.pursuits) == 0 {
 		return err
 	}
-	services, err := object.Services(ctx, l.store(), false)
+	services, err := l.stored.Services(ctx, l.store(), false)
 	if err != nil {
 		return err
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/networks"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/mesh"
 	"github.com/minictl/minictl/netdriver/portmap"
@@ -82,6 +83,7 @@ type Ingress struct {
 	away     atomic.Int32                   // calls of StayOff that have not been resumed
 	wake     pace.Wakeup
 	rerouted pace.Wakeup // see RoutesChanged
+	services object.ServiceCache
 
 	mu    sync.Mutex // serialises changes
 	ports map[openPort]heldPort

@@ -32,7 +32,7 @@ func (h heldPort) owner(p openPort) string { return fmt.Sprintf("service %s (%s)
 
 // servicePorts returns the published ports, each with its service's name.
 func (in *Ingress) servicePorts(ctx context.Context) (map[openPort]string, error) {
-	all, err := object.Services(ctx, in.cfg.Store, false)
+	all, err := in.services.Services(ctx, in.cfg.Store, false)
 	if err != nil {
 		return nil, err
 	}

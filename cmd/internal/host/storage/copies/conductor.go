@@ -51,10 +51,13 @@ type Config struct {
 }
 
 // Conductor is the API's back end for copies, and on the leader runs their schedules. It needs no volumes of its own.
-type Conductor struct{ cfg Config }
+type Conductor struct {
+	cfg    Config
+	stored object.ServiceCache
+}
 
 // NewConductor returns a Conductor.
-func NewConductor(cfg Config) *Conductor { return &Conductor{cfg} }
+func NewConductor(cfg Config) *Conductor { return &Conductor{cfg: cfg} }
 
 // look reads this host's replica of the store, or asks the leader if fresh is set.
 func (c *Conductor) look(ctx context.Context, fresh bool) (*view, error) {
@@ -80,7 +83,7 @@ func (c *Conductor) readView(ctx context.Context, fresh bool) (*view, error) {
 	}
 
 	schedules, err1 := object.Schedules(ctx, st, fresh)
-	services, err2 := object.Services(ctx, st, fresh)
+	services, err2 := c.stored.Services(ctx, st, fresh)
 	reports, err3 := object.Storages(ctx, st, fresh)
 	hosts, err4 := c.cfg.Nodes.NodeList(ctx, nil)
 	if err := errors.Join(err1, err2, err3, err4); err != nil {
