@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/minictl/minictl/testing/bench/inprocess"
 	"github.com/minictl/minictl/testing/bench/report"
 
 	"github.com/minictl/minictl/testing/bench/probe"
@@ -47,7 +48,7 @@ func main() {
 	flag.IntVar(&b.cuts, "cuts", trioSize, "cut the power of a service's host so often")
 	flag.Float64Var(&b.rate, "rate", visitsRate, "have services asked by so many requests a second while they change")
 	flag.IntVar(&b.factor, "factor", scaleFactor, "make the large cluster of the scale and events parts so many times the usual size")
-	flag.DurationVar(&b.watch, "watch", idleTime, "watch the idle clusters of the scale parts for so long")
+	flag.DurationVar(&b.watch, "watch", watchTime, "watch the idle clusters of the scale parts for so long")
 	docker := flag.Bool("docker", true, "compare with Docker Engine, when make bench-deps has brought it here")
 	flag.BoolVar(&b.swarm, "swarm", false, "compare the parts on three hosts, too, which takes Docker many minutes")
 	other := flag.String("other", "", "compare with this minictl `binary` in place of Docker")
@@ -168,7 +169,7 @@ func (b *bench) parts() []part {
 		{"volume-copy-files", b.copyFiles},
 		{"ports", b.publish},
 		{"attach", b.attach},
-		{"members", b.members},
+		{"members", func() error { return inprocess.Measure(b.table.Add) }},
 		{"worker", b.worker},
 		{"remote", b.remoteExec},
 		{"cluster", b.clusters},

@@ -23,8 +23,8 @@ import (
 const (
 	// scaleFactor is how much larger than usual a cluster is made.
 	scaleFactor = 10
-	// idleTime is longer than the longest period of a daemon's work, which is doctor's three minutes.
-	idleTime = 190 * time.Second
+	// watchTime is longer than the longest period of a daemon's work, which is doctor's three minutes.
+	watchTime = 190 * time.Second
 )
 
 // dimension is one way for a cluster to grow.

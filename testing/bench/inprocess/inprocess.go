@@ -1,4 +1,5 @@
-package main
+// Package inprocess measures package cluster without containers. The members run in this process and use TLS over loopback.
+package inprocess
 
 import (
 	"context"
@@ -9,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -20,6 +22,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/runtime/pace"
 )
 
 // Targets for the in-process measurements.
@@ -37,21 +40,22 @@ const (
 	addressesTaken = 400
 	manyRecords    = 10_000
 	idleMembers    = 10 * time.Second
+	waitLimit      = 2 * time.Minute
 	joinLimit      = 5 * time.Second // of each
 	benchNetwork   = "b3c4e1f0b3c4e1f0b3c4e1f0b3c4e1f0b3c4e1f0b3c4e1f0b3c4e1f0b3c4e1f0"
 )
 
-// members measures package cluster without containers. The members run in this process and use TLS over loopback.
-func (b *bench) members() error {
-	m := &inProcess{bench: b}
+// Measure passes each figure to add.
+func Measure(add func(report.Figure)) error {
+	m := &inProcess{add: add}
 	return errors.Join(
 		m.with(memberCount, m.publish, func() error { return m.addresses(1) }, func() error { return m.addresses(memberCount) }, m.records),
 		m.with(mostMembers, m.records))
 }
 
 // with runs steps on a fresh cluster of n members.
-func (m *inProcess) with(n int, steps ...func() error) error {
-	defer m.close()
+func (m *inProcess) with(n int, steps ...func() error) (err error) {
+	defer func() { err = errors.Join(err, m.close()) }()
 	if err := m.open(n); err != nil {
 		return err
 	}
@@ -65,19 +69,17 @@ func (m *inProcess) with(n int, steps ...func() error) error {
 
 // inProcess is a cluster within this process.
 type inProcess struct {
-	*bench
+	add func(report.Figure)
 	dir string
 	all []*cluster.Cluster
 }
 
-func (m *inProcess) close() {
+func (m *inProcess) close() (err error) {
 	for _, c := range m.all {
-		if err := c.Close(); err != nil {
-			m.Errorf("close a member: %w", err)
-		}
+		err = errors.Join(err, c.Close())
 	}
 	m.all = nil
-	os.RemoveAll(m.dir)
+	return errors.Join(err, os.RemoveAll(m.dir))
 }
 
 // open founds a cluster and lets the others join it, each at an address of its own.
@@ -117,19 +119,24 @@ func (m *inProcess) open(n int) (err error) {
 		}
 	}
 
-	return await(ctx, func() error {
-		for _, c := range m.all {
-			for _, x := range c.View.Members() {
-				if !x.Alive() {
-					return fmt.Errorf("%s does not see %s", c.View.Self().Name, x.Name)
-				}
-			}
-			if len(c.View.Members()) != n {
-				return errors.New("not all are known")
+	return m.await("all others", func(c *cluster.Cluster) bool {
+		return len(slices.DeleteFunc(c.View.Members(), func(x cluster.Member) bool { return !x.Alive() })) == n
+	})
+}
+
+// await waits until each member knows what has asks for.
+func (m *inProcess) await(what string, has func(*cluster.Cluster) bool) error {
+	ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
+	defer cancel()
+
+	for _, c := range m.all {
+		for !has(c) {
+			if !pace.Sleep(ctx, 10*time.Millisecond) {
+				return fmt.Errorf("%s does not know %s", c.View.Self().Name, what)
 			}
 		}
-		return nil
-	})
+	}
+	return nil
 }
 
 func benchRecord(owner, i int) cluster.Record {
@@ -148,7 +155,7 @@ func (m *inProcess) publish() error {
 		owner := i % len(m.all)
 		began := time.Now()
 		missing, err := m.all[owner].Endpoints.Publish(context.Background(), []cluster.Record{benchRecord(owner, i)}, nil)
-		took = append(took, ms(time.Since(began)))
+		took = append(took, time.Since(began).Seconds()*1000)
 		if err != nil || len(missing) > 0 {
 			return fmt.Errorf("publish: %v, %w", missing, err)
 		}
@@ -156,8 +163,8 @@ func (m *inProcess) publish() error {
 
 	o := took.Sorted()
 	what := fmt.Sprintf("what `run` waits for, a record acknowledged by all of %d members (in one process)", len(m.all))
-	m.table.Add(report.Figure{What: what, Values: took, Format: "%.1f ms"})
-	m.table.Add(report.Figure{What: "… the 99th of 100", Values: report.Sample{o[len(o)*99/100]}, Format: "%.1f ms", Target: targetPublishMs})
+	m.add(report.Figure{What: what, Values: took, Format: "%.1f ms"})
+	m.add(report.Figure{What: "… the 99th of 100", Values: report.Sample{o[len(o)*99/100]}, Format: "%.1f ms", Target: targetPublishMs})
 	return nil
 }
 
@@ -188,7 +195,7 @@ func (m *inProcess) addresses(hosts int) error {
 		return fmt.Errorf("%d addresses of %d: %w", len(pairs), want, err)
 	}
 
-	m.table.Add(report.Figure{What: fmt.Sprintf("addresses per second, taken in order by %d of %d members (in one process)", hosts, len(m.all)),
+	m.add(report.Figure{What: fmt.Sprintf("addresses per second, taken in order by %d of %d members (in one process)", hosts, len(m.all)),
 		Values: report.Sample{addressesTaken / took}, Format: "%.0f", Target: targetAddresses, More: true})
 	return nil
 }
@@ -228,23 +235,13 @@ func (m *inProcess) records() error {
 		}
 	}
 
-	ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
-	defer cancel()
-
 	held := len(m.all) * (manyRecords / len(m.all))
-	if err := await(ctx, func() error {
-		for _, c := range m.all {
-			if n := len(c.Endpoints.Records(benchNetwork)); n < held {
-				return fmt.Errorf("%s has %d records of %d", c.View.Self().Name, n, held)
-			}
-		}
-		return nil
-	}); err != nil {
+	if err := m.await("all records", func(c *cluster.Cluster) bool { return len(c.Endpoints.Records(benchNetwork)) >= held }); err != nil {
 		return err
 	}
 
 	mb := float64(heap()-before) / 1e6 / float64(len(m.all))
-	m.table.Add(report.Figure{
+	m.add(report.Figure{
 		What:   fmt.Sprintf("memory of %d endpoint records in each of %d members (in one process)", manyRecords, len(m.all)),
 		Values: report.Sample{mb},
 		Format: "%.1f MB",
@@ -262,7 +259,7 @@ func (m *inProcess) records() error {
 	}
 
 	idle := 100 * (now - used).Seconds() / idleMembers.Seconds() / float64(len(m.all))
-	m.table.Add(report.Figure{
+	m.add(report.Figure{
 		What:   "… processor of such a member while nothing happens",
 		Values: report.Sample{idle},
 		Format: "%.2f %%",
