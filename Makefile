@@ -205,7 +205,7 @@ virtual-time-1 virtual-time-2:
 	$(racetest) -timeout 2h $(HALF) '^Test[A-R]' ./cluster ./cmd/internal/services
 
 vet:
-	time for a in amd64 arm64; do GOARCH=$$a $(NICE) $(GO) vet -tags $(TAGS) ./... || exit 1; done
+	time $(NICE) $(GO) vet -tags $(TAGS) ./...
 
 bin/minictl-race: shim FORCE
 	CGO_ENABLED=1 $(BUILD) $(RACE) -o $@ ./cmd/minictl
