@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -9,30 +11,50 @@ import (
 // idleTime is longer than the period of all that this package does in clusters of these sizes.
 const idleTime = 2 * time.Minute
 
-// idleLeader returns the kbit/s at the leader of so many managers while nothing happens, in both directions and with headers.
-func idleLeader(t *testing.T, size int) (kbits float64) {
+// idle returns the kbit/s at the leader and at the average follower while nothing happens, in both directions and with headers. Every manager
+// reads its addresses afresh twice a minute, as the daemon does, of which each network has eight for each host.
+func idle(t *testing.T, size, networks int) (leader, follower float64) {
 	t.Helper()
 	bubble(t, func(t *testing.T) {
 		all := managers(t, size)
+		for i := range networks * size * 8 {
+			put(t, all[0], fmt.Sprint("address/n/", i), strings.Repeat("x", 100))
+		}
 		pass(30 * time.Second)
 
-		leader := all[slices.IndexFunc(all, func(h *host) bool { return h.Replica.Leads() })].addr.Addr()
-		before := lan.Traffic(leader)
-		pass(idleTime)
-		after := lan.Traffic(leader)
+		i := slices.IndexFunc(all, func(h *host) bool { return h.Replica.Leads() })
+		kbits := func(h *host) float64 {
+			return float64(lan.Traffic(h.addr.Addr()).Bytes) * 8 / 1000 / idleTime.Seconds()
+		}
+		leader, follower = -kbits(all[i]), -kbits(all[(i+1)%size])
 
-		kbits = float64(after.Bytes-before.Bytes) * 8 / 1000 / idleTime.Seconds()
-		t.Logf("leader of %d: %.1f kbit/s, %.1f packets/s", size, kbits, float64(after.Packets-before.Packets)/idleTime.Seconds())
+		for range idleTime / (30 * time.Second) {
+			for _, h := range all {
+				if _, _, err := h.Replica.Store().Range(t.Context(), "address/", true); err != nil {
+					t.Fatal(err)
+				}
+			}
+			pass(30 * time.Second)
+		}
+
+		leader, follower = leader+kbits(all[i]), follower+kbits(all[(i+1)%size])
+		t.Logf("%d managers, %d networks: %.1f kbit/s at the leader, %.1f at a follower", size, networks, leader, follower)
 	})
-	return kbits
+	return leader, follower
 }
 
-func TestIdleLeadersBudget(t *testing.T) {
-	three, six, twelve := idleLeader(t, 3), idleLeader(t, 6), idleLeader(t, 12)
-	if three > 40 || six > 70 {
-		t.Errorf("%.0f kbit/s with three managers and %.0f with six, want at most 40 and 70", three, six)
+func TestIdleBudget(t *testing.T) {
+	three, follower := idle(t, 3, 1)
+	six, _ := idle(t, 6, 1)
+	if three > 40 || follower > 25 || six > 70 {
+		t.Errorf("want at most 40 and 25 kbit/s among three managers, and 70 at the leader of six")
 	}
-	if each := (twelve - six) / 6; each > 5 { // heartbeats at a voter's pace alone take 8
-		t.Errorf("each further manager costs the leader %.1f kbit/s, want at most 5", each)
+
+	if more, _ := idle(t, 3, 31); more > 1.25*three {
+		t.Errorf("30 more networks cost %.2f times as much, want at most 1.25", more/three)
+	}
+
+	if twelve, _ := idle(t, 12, 0); (twelve-six)/6 > 5 { // heartbeats at a voter's pace alone take 8
+		t.Errorf("each further manager costs the leader %.1f kbit/s, want at most 5", (twelve-six)/6)
 	}
 }
