@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,8 +10,8 @@ import (
 // idleTime is longer than the period of all that this package does in clusters of these sizes.
 const idleTime = 2 * time.Minute
 
-// idle returns the kbit/s at the leader and at the average follower while nothing happens, in both directions and with headers. Every manager
-// reads its addresses afresh twice a minute, as the daemon does, of which each network has eight for each host.
+// idle returns the kbit/s at the leader and at the average follower while nothing happens, in both directions and with headers.
+// Each network has eight addresses for each host, and every manager reads them afresh twice a minute, as the daemon does.
 func idle(t *testing.T, size, networks int) (leader, follower float64) {
 	t.Helper()
 	bubble(t, func(t *testing.T) {
@@ -22,12 +21,18 @@ func idle(t *testing.T, size, networks int) (leader, follower float64) {
 		}
 		pass(30 * time.Second)
 
-		i := slices.IndexFunc(all, func(h *host) bool { return h.Replica.Leads() })
-		kbits := func(h *host) float64 {
-			return float64(lan.Traffic(h.addr.Addr()).Bytes) * 8 / 1000 / idleTime.Seconds()
+		count := func(sign float64) {
+			for _, h := range all {
+				kbits := sign * float64(lan.Traffic(h.addr.Addr()).Bytes) * 8 / 1000 / idleTime.Seconds()
+				if h.Replica.Leads() {
+					leader += kbits
+				} else {
+					follower += kbits / float64(size-1)
+				}
+			}
 		}
-		leader, follower = -kbits(all[i]), -kbits(all[(i+1)%size])
 
+		count(-1)
 		for range idleTime / (30 * time.Second) {
 			for _, h := range all {
 				if _, _, err := h.Replica.Store().Range(t.Context(), "address/", true); err != nil {
@@ -36,8 +41,8 @@ func idle(t *testing.T, size, networks int) (leader, follower float64) {
 			}
 			pass(30 * time.Second)
 		}
+		count(1)
 
-		leader, follower = leader+kbits(all[i]), follower+kbits(all[(i+1)%size])
 		t.Logf("%d managers, %d networks: %.1f kbit/s at the leader, %.1f at a follower", size, networks, leader, follower)
 	})
 	return leader, follower
