@@ -124,11 +124,17 @@ func (an *Announcer) Publish(ctx context.Context, put []cluster.Record, del []st
 func (an *Announcer) Send(ctx context.Context, put []cluster.Record, del []string) (missing []string) {
 	put = slices.DeleteFunc(slices.Clone(put), func(r cluster.Record) bool { return an.cfg.InConflict(r.ID) })
 	var networks []string
-	for _, r := range slices.Concat(put, an.cfg.Records.Own()) {
-		if slices.Contains(del, r.ID) || slices.ContainsFunc(put, func(p cluster.Record) bool { return p.ID == r.ID }) {
-			networks = append(networks, r.Network)
+	for _, r := range put {
+		networks = append(networks, r.Network)
+	}
+	if len(del) > 0 { // the listing takes time for every endpoint
+		for _, r := range an.cfg.Records.Own() {
+			if slices.Contains(del, r.ID) {
+				networks = append(networks, r.Network)
+			}
 		}
 	}
+
 	missing, err := an.cfg.Records.Publish(ctx, put, del)
 	an.cfg.Names.RecordsChanged(networks) // a query may have cached a zone without the new records
 	if err != nil {

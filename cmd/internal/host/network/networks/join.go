@@ -84,6 +84,7 @@ func (ns *Networks) detach(n *catalog.Network, id string) (last bool) {
 	delete(ns.attached[n.ID], id)
 	if last = ns.lazy(n) && len(ns.attached[n.ID]) == 0; last {
 		delete(ns.attached, n.ID)
+		delete(ns.peered, n.ID)
 	}
 	return last
 }
@@ -103,8 +104,10 @@ func (ns *Networks) builtinJoin(ctx context.Context, n *catalog.Network, ep *sta
 	if a.asked && unused {
 		ns.advertise(a, e, sb)
 	}
-	if ps, ok := d.(netdriver.PeerSetter); ok {
-		return ps.SetPeers(ctx, netdriver.NetworkID(n.ID), ns.peers(n.ID))
+	if ps, ok := d.(netdriver.PeerSetter); ok && !ns.peered[n.ID] {
+		err := ps.SetPeers(ctx, netdriver.NetworkID(n.ID), ns.peers(n.ID))
+		ns.peered[n.ID] = err == nil
+		return err
 	}
 	return nil
 }

@@ -116,6 +116,7 @@ type Networks struct {
 	creating map[string]*catalog.Network // by ID: local networks that plugins are creating
 	removing map[string]bool             // by ID: those that plugins are removing
 	attached map[string]map[string]bool  // network ID -> IDs of this host's endpoints in the kernel
+	peered   map[string]bool             // the attached networks whose driver has its peers; SetPeers keeps those up to date
 
 	restored   atomic.Bool // see Restored
 	pending    pendingDeletes
@@ -130,6 +131,7 @@ func New(cfg Config) *Networks {
 		creating:   map[string]*catalog.Network{},
 		removing:   map[string]bool{},
 		attached:   map[string]map[string]bool{},
+		peered:     map[string]bool{},
 		pluginWake: pace.NewWakeup(),
 	}
 
