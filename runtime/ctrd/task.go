@@ -148,7 +148,17 @@ func (r *Runtime) createEmbedded(
 	if err != nil {
 		return nil, errgrpc.ToNative(errgrpc.ToGRPC(err)) // worded as by the API
 	}
-	return c.Task(ctx, nil)
+
+	task, err := c.Task(ctx, nil)
+	for errdefs.IsDeadlineExceeded(err) && ctx.Err() == nil { // containerd gives the shim only two seconds
+		task, err = c.Task(ctx, nil)
+	}
+	if err != nil {
+		undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+		defer cancel()
+		_, _ = r.server.tasks.Delete(undo, c.ID()) // else the next daemon destroys it
+	}
+	return task, err
 }
 
 // specOf returns the spec of a container's task.
