@@ -89,6 +89,11 @@ func (k *kernel) replace(w Spec, sandbox string) (err error) {
 	if k.gen, err = k.conn.Generation(); err != nil {
 		return err
 	}
+	defer func() {
+		if err != nil {
+			k.gen = 0 // or the next repair would take the table for untouched
+		}
+	}()
 
 	there, err := k.present()
 	if err != nil || there && k.holds(w) {
