@@ -43,7 +43,7 @@ func (d *daemon) newKeeper(allocator *portmap.Allocator) *keeper.Keeper {
 		Blocked: d.blockedWeb,
 		Holds: func(held []uint16) {
 			d.firewall.ExpectWeb(held)
-			h.Ingress.MembersChanged() // a service may be waiting for one
+			h.Ingress.Wake() // a service may be waiting for one
 		},
 	})
 

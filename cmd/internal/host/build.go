@@ -227,6 +227,7 @@ func (h *Host) buildUpkeep() {
 		Balancer:          cfg.Balancer,
 		Ingress:           h.Ingress,
 		UnlessTearingDown: h.Endpoints.UnlessTearingDown,
+		RetryPorts:        h.Ingress.Wake,
 		WatchRules:        cfg.WatchRules,
 		WatchLinks:        cfg.WatchLinks,
 		WatchPolicy:       cfg.WatchPolicy,

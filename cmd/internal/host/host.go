@@ -182,7 +182,7 @@ func (h *Host) MembersChanged() {
 	h.Names.MembersChanged()
 	h.Vet.MembersChanged()
 	h.Members.Changed()
-	h.Ingress.MembersChanged()
+	h.Ingress.Wake()
 	h.Networks.MembersChanged()
 	h.Edge.MembersChanged()
 

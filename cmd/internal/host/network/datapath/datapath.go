@@ -121,7 +121,7 @@ func (dp *DataPath) setPath(ctx context.Context) error {
 
 	err := dp.cfg.Overlay.SetDataPath(ctx, dp.path)
 	if dp.path.MTU != was.MTU {
-		dp.cfg.Ingress.MembersChanged() // it limits the size of clients' segments
+		dp.cfg.Ingress.Wake() // it limits the size of clients' segments
 	}
 
 	if dp.followed = err == nil; !dp.followed { // one network may have failed; the others must still work

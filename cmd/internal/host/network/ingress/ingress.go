@@ -107,8 +107,8 @@ func (in *Ingress) Holder() (h state.Container, busy bool) {
 	return h, busy
 }
 
-// MembersChanged has Run update the ports now.
-func (in *Ingress) MembersChanged() { in.wake.Send() }
+// Wake has Run update the ports now, and retry those that were in use.
+func (in *Ingress) Wake() { in.wake.Send() }
 
 // RoutesChanged has Run compare the network with the host's routes again, and restore the routes to other hosts.
 func (in *Ingress) RoutesChanged() {

@@ -45,6 +45,8 @@ type Config struct {
 
 	// UnlessTearingDown calls fn unless a container's links are being removed.
 	UnlessTearingDown func(fn func())
+	// RetryPorts has the services' ports opened that were in use. It does not block.
+	RetryPorts func()
 
 	WatchRules  background.Watch // the host's packet rules, whoever writes them
 	WatchPolicy background.Watch // its routing rules
@@ -114,6 +116,7 @@ func (rp *Repairer) Run(ctx context.Context) {
 		case <-tick.C:
 		case <-wake:
 		case <-ownRules:
+			rp.cfg.RetryPorts()   // a container may have given one up
 			check = rp.FindBlocks // a new bridge or member may meet old rules
 		case <-policy:
 			check = rp.repairPorts

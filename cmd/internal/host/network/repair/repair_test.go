@@ -68,6 +68,7 @@ func TestRepairTick(t *testing.T) {
 					}
 				}
 			},
+			RetryPorts:  func() {},
 			WatchPolicy: func(ctx context.Context, _ func()) error { <-ctx.Done(); return ctx.Err() },
 			WatchLinks: func(ctx context.Context, _ func(), _ func(netdriver.EndpointID)) error {
 				<-ctx.Done()
