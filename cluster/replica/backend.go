@@ -36,6 +36,8 @@ type Quorum interface {
 	IsLeader() bool
 	LastLeader() string
 	LastContact() time.Time
+	// Slack returns how much older than a voter's that contact may be while all is well.
+	Slack() time.Duration
 	Term() uint64
 	LeaderState() raft.LeaderState
 	Configuration() []raft.Peer

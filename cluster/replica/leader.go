@@ -75,7 +75,7 @@ func (rep *Replica) outlook() raft.LeaderState {
 	b := rep.Backend()
 	state := leaderState(b)
 	q, ok := b.(Quorum)
-	if state != raft.LeaderNone || !ok || time.Since(q.LastContact()) > electionTime {
+	if state != raft.LeaderNone || !ok || time.Since(q.LastContact()) > electionTime+q.Slack() {
 		return state
 	}
 

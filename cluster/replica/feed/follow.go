@@ -22,8 +22,8 @@ import (
 // deadAfter is how long a stream may deliver no byte before its leader counts as lost. Raft's followers take as long.
 const deadAfter = 1500 * time.Millisecond
 
-// slack returns by how much a slow stream lengthens the timeouts.
-func (f *Follower) slack() time.Duration {
+// Slack returns by how much a slow stream lengthens the timeouts.
+func (f *Follower) Slack() time.Duration {
 	if r := f.asked.Load(); r != nil {
 		return r.beat() - heartbeat
 	}
@@ -62,7 +62,7 @@ func (f *Follower) watch(ctx context.Context, client rpc.Sender, source node.ID,
 	for {
 		select {
 		case <-heard:
-		case <-time.After(f.cfg.Patience(source, deadAfter+f.slack())):
+		case <-time.After(f.cfg.Patience(source, deadAfter+f.Slack())):
 			if f.loseLeader(); !f.resumes(ctx, client, source, heard) {
 				return
 			}

@@ -36,8 +36,8 @@ func (b *Backend) Leader() (id string, ok bool) {
 	return id, id != ""
 }
 
-// slack returns by how much this host's timeouts are longer than a voter's.
-func (b *Backend) slack() time.Duration {
+// Slack returns by how much this host's timeouts are longer than a voter's.
+func (b *Backend) Slack() time.Duration {
 	if isSpare(b.raft, hraft.ServerID(b.node)) {
 		return spareBeat
 	}
@@ -46,7 +46,7 @@ func (b *Backend) slack() time.Duration {
 
 // stillWaits returns for how much longer a spare believes in a silent leader. Raft forgets it as soon as a voter would.
 func (b *Backend) stillWaits() time.Duration {
-	if b.slack() == 0 {
+	if b.Slack() == 0 {
 		return 0
 	}
 	return time.Until(b.LastContact().Add(spareBeat + 2*heartbeatTimeout))
@@ -218,7 +218,7 @@ func (b *Backend) LeaderState() LeaderState {
 	since, heard := l.since, l.heard
 	l.mu.Unlock()
 
-	voters, slack := b.voters(), b.slack()
+	voters, slack := b.voters(), b.Slack()
 	switch {
 	case known && leader == b.node:
 		return LeaderReachable // it steps down by itself when it hears no majority
