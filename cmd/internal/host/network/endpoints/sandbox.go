@@ -65,6 +65,8 @@ func (e *Endpoints) SweepSandboxes() {
 	}
 	for _, name := range all {
 		if path := filepath.Join(e.cfg.SandboxDir, filepath.Base(name)); !used[path] {
+			// The kernel would delete them later, when their overlay may have taken their addresses for local ones.
+			_ = e.cfg.Sandboxes.DeleteInterfaces(path) // it may be a mere file
 			if err := e.removeSandbox(path); err != nil {
 				e.cfg.Log.Error("remove an unused network namespace", "err", err)
 			}

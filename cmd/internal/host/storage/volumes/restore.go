@@ -24,7 +24,9 @@ func (v *Volumes) Restore(containers []state.Container) error {
 		for _, m := range mountsOf(&c.Spec) {
 			e := v.byName[m.Name]
 			if e == nil {
-				v.cfg.Log.Error("a container's volume has no record", "container", c.Spec.ID, "volume", m.Name)
+				if !c.Spec.HostConfig.AutoRemove || c.Status.Running() { // else the container's record has outlived it
+					v.cfg.Log.Error("a container's volume has no record", "container", c.Spec.ID, "volume", m.Name)
+				}
 				continue
 			}
 			e.users[c.Spec.ID] = true
