@@ -1,4 +1,4 @@
-// Package bpf loads the drivers' BPF programs and maps. The programs are assembled in Go, so no compiler is needed.
+// Package bpf loads the drivers' BPF programs. They are assembled in Go, so no compiler is needed.
 package bpf
 
 import (
@@ -15,23 +15,16 @@ const (
 	Drop     = 2  // TC_ACT_SHOT
 )
 
-// Classifier loads a program for tc's hooks.
-func Classifier(name string, program asm.Instructions) (*ebpf.Program, error) {
-	return load(ebpf.NewProgram, &ebpf.ProgramSpec{Name: name, Type: ebpf.SchedCLS, License: "MIT", Instructions: program})
-}
-
-// Map creates a map.
-func Map(spec *ebpf.MapSpec) (*ebpf.Map, error) { return load(ebpf.NewMap, spec) }
-
 // raising keeps one load from taking another's raised limit for the original.
 var raising sync.Mutex
 
-// load creates an object. Kernels before 5.11 charge it to RLIMIT_MEMLOCK, so after a failure load retries without that limit.
-// It puts the limit back, which containers would inherit.
-func load[Spec, Object any](create func(Spec) (Object, error), spec Spec) (Object, error) {
-	object, err := create(spec)
+// Classifier loads a program for tc's hooks. Kernels before 5.11 charge it to RLIMIT_MEMLOCK, so after a failure it retries without
+// that limit. It puts the limit back, which containers would inherit.
+func Classifier(name string, instructions asm.Instructions) (*ebpf.Program, error) {
+	spec := &ebpf.ProgramSpec{Name: name, Type: ebpf.SchedCLS, License: "MIT", Instructions: instructions}
+	program, err := ebpf.NewProgram(spec)
 	if err == nil {
-		return object, nil
+		return program, nil
 	}
 
 	raising.Lock()
@@ -39,9 +32,9 @@ func load[Spec, Object any](create func(Spec) (Object, error), spec Spec) (Objec
 
 	var old unix.Rlimit
 	if unix.Prlimit(0, unix.RLIMIT_MEMLOCK, &unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}, &old) != nil {
-		return object, err
+		return nil, err
 	}
 	defer func() { _ = unix.Setrlimit(unix.RLIMIT_MEMLOCK, &old) }() // lowering cannot fail
 
-	return create(spec)
+	return ebpf.NewProgram(spec)
 }
