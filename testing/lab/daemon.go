@@ -88,9 +88,6 @@ func (h *Host) serve(verb string, flags []string) *Process {
 	if err != nil {
 		h.lab.tb.Fatalf("lab: %s: start daemon: %v", h.name, err)
 	}
-	if h.onServe != nil {
-		h.onServe(p)
-	}
 
 	h.mu.Lock()
 	h.daemon, h.verb, h.flags = p, verb, flags

@@ -28,8 +28,6 @@ type Host struct {
 	saved    int           // copies of its disk so far
 	replaced int           // machines before this one
 
-	onServe func(daemon *Process) // while Syscalls counts
-
 	mu     sync.Mutex
 	init   *holder // nil while the host is down
 	procs  []*Process

@@ -19,7 +19,7 @@ type Syscalls struct {
 	Transactions int      // of nftables
 }
 
-// Syscalls counts while fn runs. If the daemon is stopped, fn may start it, and the count begins a moment after that.
+// Syscalls counts while fn runs.
 func (h *Host) Syscalls(fn func()) Syscalls {
 	h.lab.tb.Helper()
 	dir, err := os.MkdirTemp(h.dir, "strace")
@@ -47,25 +47,14 @@ func (h *Host) Syscalls(fn func()) Syscalls {
 // traceDaemon leaves a file in dir for each thread.
 func (h *Host) traceDaemon(dir string, fn func()) {
 	h.lab.tb.Helper()
-	var tracers []*exec.Cmd
+	tracer, err := strace(dir, h.Running().Pid())
+	if err != nil {
+		h.lab.tb.Fatalf("lab: %s: trace the daemon: %v", h.name, err)
+	}
 	defer func() {
-		h.onServe = nil
-		for _, t := range tracers {
-			_ = t.Process.Signal(syscall.SIGINT)
-			_ = t.Wait() // it ends by that signal
-		}
+		_ = tracer.Process.Signal(syscall.SIGINT)
+		_ = tracer.Wait() // it ends by that signal
 	}()
-
-	h.onServe = func(daemon *Process) {
-		t, err := strace(dir, daemon.Pid())
-		if err != nil {
-			h.lab.tb.Fatalf("lab: %s: trace the daemon: %v", h.name, err)
-		}
-		tracers = append(tracers, t)
-	}
-	if p := h.Running(); p != nil {
-		h.onServe(p)
-	}
 
 	fn()
 }
