@@ -63,6 +63,10 @@ func TestSurroundings(t *testing.T) {
 	answers(public, 8081)
 	says(cloud, ingressLink, ` 172\.31\.1\.\d+/24`)
 
+	// Another program takes the interface down.
+	cloud.MustRun("sh", "-c", "ip address flush mc-ingress; ip link set mc-ingress down")
+	answers(cloud, 8080)
+
 	// A LAN that comes and goes, also while no daemon runs.
 	const plug = "ip link add lan0 type bridge; ip link set lan0 up; ip address add 172.31.1.200/24 dev lan0"
 	cloud.MustRun("sh", "-ec", plug)

@@ -140,7 +140,7 @@ func (in *Ingress) StayOff() (resume func()) {
 	}
 }
 
-// Repair restores the routes to other hosts, and returns how many were wrong.
+// Repair restores the interface and the routes to other hosts, and returns how many of those were wrong.
 // It also has Run retry the ports that were in use, and repeat this host's record.
 func (in *Ingress) Repair(ctx context.Context) (int, error) {
 	if !in.serving() {
@@ -148,5 +148,23 @@ func (in *Ingress) Repair(ctx context.Context) (int, error) {
 	}
 
 	defer in.wake.Send()
+	if err := in.reattach(ctx); err != nil {
+		return 0, err
+	}
 	return in.cfg.Mesh.Repair(ctx)
+}
+
+// reattach brings the interface up with its addresses again.
+func (in *Ingress) reattach(ctx context.Context) error {
+	if !in.mu.TryLock() {
+		return nil // in the middle of a change: the next round checks it
+	}
+	defer in.mu.Unlock()
+
+	own := in.endpoint.Load()
+	if n, _ := in.findNetwork(ctx, false); own != nil && n != nil && n.ID == own.NetworkID && in.hidden.Load() == nil {
+		ep := *own // others read that one
+		return in.attach(ctx, n, &ep, nil)
+	}
+	return nil // Run joins or leaves
 }
