@@ -60,21 +60,31 @@ func TestKernelBudgets(t *testing.T) {
 		}
 		beside := fmt.Sprintf("beside %d containers, ", size)
 
-		budget(t, beside+"syncs of a run", 20, func() int {
+		budget(t, beside+"syncs of the disk for a run", 20, func() int {
 			l.Eventually(patient, func() error { // or this run would count the collection of the last one's layer
 				if n := layers(); n > images+size {
 					return errf("%d layers for %d containers", n-images, size)
 				}
 				return nil
 			})
-			return len(full.Syscalls(runOn(full)).Fsyncs)
+
+			// A slow run also pays for saving the applied index after each of its two raft entries, which the budget has room for.
+			return len(slices.DeleteFunc(full.Syscalls(runOn(full)).Fsyncs, func(file string) bool { return !strings.HasPrefix(file, lab.DataRoot) }))
 		})
-		budget(t, beside+"netlink dumps of a run", 6, func() int { return len(full.Syscalls(runOn(full)).Dumps) })
+
+		// A run also lists the addresses of its two bridges. That cannot be told from the daemon's watch on the host's own address.
+		budget(t, beside+"netlink dumps of a run, but for addresses", 4, func() int {
+			return len(slices.DeleteFunc(full.Syscalls(runOn(full)).Dumps, listsAddresses))
+		})
 		budget(t, beside+"netlink bytes for a run on another host", 20_000, func() int { return full.Syscalls(runOn(other)).NetlinkBytes })
 
 		// One for the address, which refuses connections until the replica is ready, and one for the replica.
 		budget(t, beside+"nftables transactions for a new service", 2*size, func() int { return full.Syscalls(newService).Transactions })
 	}
+}
+
+func listsAddresses(request string) bool {
+	return request == "RTM_GETADDR" || strings.HasPrefix(request, "0x16 ")
 }
 
 // TestTrafficBudgets counts what a join and the first port cost the managers' links, among three and among six.
