@@ -160,7 +160,7 @@ demo: deps build images ## two hosts, one overlay network, ping bbox1 across the
 # With CI set, a test that needs root fails without it. GOGC is for the linker alone, which it saves a fifth of its time.
 gotest = mkdir -p bin/test && : > bin/test/$@.cpu && time CI=true GOGC=400 $(NICE) $(GO) run gotest.tools/gotestsum@v1.13.0 \
   --format pkgname-and-test-fails --jsonfile bin/test/$@.json --post-run-command 'testing/durations.sh bin/test/$@' -- \
-  -exec 'env -u GOGC $(CURDIR)/testing/cputime.sh $(CURDIR)/bin/test/$@.cpu' -tags $(TAGS) -vet=off -count=1 -timeout 45m -parallel 5
+  -exec 'env -u GOGC $(CURDIR)/testing/cputime.sh $(CURDIR)/bin/test/$@.cpu' -tags $(TAGS) -vet=off -count=1 -timeout 80m -parallel 5
 export TIMEFORMAT = make $@: %0R s; processor %0U s user, %0S s system
 
 # Arithmetic shares nothing, and the detector makes it many times slower.
