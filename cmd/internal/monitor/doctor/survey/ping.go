@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/minictl/minictl/netdriver/probe"
@@ -35,25 +36,32 @@ func ping(ctx context.Context, from, to netip.Addr, sizes []int) (answered []int
 		return nil
 	}
 
-	id := uint16(rand.Uint32())
-	for _, size := range sizes {
-		packet := make([]byte, max(8, size-header))
-		packet[0] = request
-		binary.BigEndian.PutUint16(packet[4:], id)
-		binary.BigEndian.PutUint16(packet[6:], uint16(size))           // the sequence number carries the size
-		binary.BigEndian.PutUint16(packet[2:], probe.Checksum(packet)) // the kernel overwrites it for IPv6
-		_, _ = c.Write(packet)                                         // a failed send counts as unanswered
-	}
+	id, b := uint16(rand.Uint32()), make([]byte, 1<<16)
+	for range 2 { // a request may be lost, or a busy host may get to the replies only after its deadline
+		for _, size := range sizes {
+			if slices.Contains(answered, size) {
+				continue
+			}
 
-	_ = c.SetReadDeadline(time.Now().Add(2 * roundTime))
-	b := make([]byte, 1<<16)
-	for len(answered) < len(sizes) {
-		n, _, err := c.ReadFromIP(b)
-		if err != nil {
-			break
+			packet := make([]byte, max(8, size-header))
+			packet[0] = request
+			binary.BigEndian.PutUint16(packet[4:], id)
+			binary.BigEndian.PutUint16(packet[6:], uint16(size))           // the sequence number carries the size
+			binary.BigEndian.PutUint16(packet[2:], probe.Checksum(packet)) // the kernel overwrites it for IPv6
+			_, _ = c.Write(packet)                                         // a failed send counts as unanswered
 		}
-		if n >= 8 && b[0] == reply && binary.BigEndian.Uint16(b[4:]) == id {
-			answered = append(answered, int(binary.BigEndian.Uint16(b[6:])))
+
+		_ = c.SetReadDeadline(time.Now().Add(roundTime))
+		for len(answered) < len(sizes) {
+			n, _, err := c.ReadFromIP(b)
+			if err != nil {
+				break
+			}
+
+			size := int(binary.BigEndian.Uint16(b[6:]))
+			if n >= 8 && b[0] == reply && binary.BigEndian.Uint16(b[4:]) == id && !slices.Contains(answered, size) {
+				answered = append(answered, size)
+			}
 		}
 	}
 	return answered
