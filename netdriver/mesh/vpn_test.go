@@ -131,6 +131,7 @@ func TestUpgrade(t *testing.T) {
 	defer c.Close()
 
 	netdrivertest.MustRun(t, h.Path, "nft delete table ip old")
+	l.meshes[1].written = nil // as in a new daemon
 	l.state(2)
 
 	_ = c.SetDeadline(time.Now().Add(time.Minute))
