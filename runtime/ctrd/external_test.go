@@ -2,6 +2,7 @@ package ctrd
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -48,7 +49,10 @@ func TestExternal(t *testing.T) {
 			_ = cmd.Wait()
 		})
 
-		eventually(t, "containerd's socket", func() bool { return exists(sock) })
+		eventually(t, "containerd's socket", func() bool { // the file is there before it listens
+			c, err := net.Dial("unix", sock)
+			return err == nil && c.Close() == nil
+		})
 		testExternal(t, h, sock)
 	})
 }
