@@ -2,6 +2,7 @@ package certs
 
 import (
 	"bytes"
+	"context"
 	"crypto/x509"
 	"fmt"
 	"io"
@@ -23,18 +24,49 @@ import (
 
 const shop = "shop.example.test"
 
+// stalling is the store of a leader that stands still between its first probe and the write that begins its attempt.
+type stalling struct {
+	store.Store
+	w               *world
+	once            atomic.Bool
+	stalled, resume chan struct{}
+	result          chan error // of that write
+}
+
+func (s *stalling) Txn(ctx context.Context, txn store.Txn) (store.Revision, error) {
+	if s.w.lookups.Load() == 0 || s.once.Swap(true) {
+		return s.Store.Txn(ctx, txn)
+	}
+
+	close(s.stalled)
+	select {
+	case <-s.resume:
+	case <-ctx.Done():
+	}
+	rev, err := s.Store.Txn(ctx, txn)
+	s.result <- err
+	return rev, err
+}
+
 func TestOneOrder(t *testing.T) {
 	w := newWorld(t)
 	w.route(shop+":80", shop+"/api:81", "http://plain.example.test:80")
-	w.lead()
-	w.lead() // one that has not heard that it was deposed
+	deposed := &stalling{Store: w.store, w: w, stalled: make(chan struct{}), resume: make(chan struct{}), result: make(chan error, 1)}
+	w.leadOn(deposed)
 
 	if w.fails(shop, "minictl cluster update --acme-email"); w.lookups.Load() != 0 {
 		t.Error("a name was looked up before a CA was set")
 	}
 
 	p := w.newPebble()
+	<-deposed.stalled
+	w.lead()
 	first := w.certified(shop, record{})
+
+	close(deposed.resume) // it has not heard that it was deposed
+	if err := <-deposed.result; err == nil {
+		t.Error("the deposed leader has begun an attempt of its own")
+	}
 
 	w.route()
 	w.await(shop, "the route to go", func(r record) bool { return r.Streak.For == "" })

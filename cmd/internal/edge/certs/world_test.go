@@ -151,8 +151,10 @@ func (w *world) transport() *http.Transport {
 }
 
 // lead starts a leader, and returns what kills it.
-func (w *world) lead() (kill func()) {
-	i := &Issuer{Log: slog.New(slog.NewTextHandler(w.t.Output(), nil)), Store: w.store, Sealer: w.key, Cluster: w, Peers: w, Patience: time.Nanosecond}
+func (w *world) lead() (kill func()) { return w.leadOn(w.store) }
+
+func (w *world) leadOn(s store.Store) (kill func()) {
+	i := &Issuer{Log: slog.New(slog.NewTextHandler(w.t.Output(), nil)), Store: s, Sealer: w.key, Cluster: w, Peers: w, Patience: time.Nanosecond}
 	i.Transport = w.transport()
 	i.Prober = Prober{
 		Lookup: func(context.Context, string, string) ([]netip.Addr, error) {
