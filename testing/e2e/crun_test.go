@@ -18,7 +18,8 @@ func withCrun(t *testing.T, l *lab.Lab, name string) *lab.Host {
 	h := l.Host(name)
 	h.MustRun("mount", "--bind", "/dev/null", runc)
 	// crun refuses a machine whose controllers are partly in cgroup v1 and partly in v2; ours needs those of v1 alone.
-	h.MustRun("sh", "-c", "! mountpoint -q /sys/fs/cgroup/unified || umount /sys/fs/cgroup/unified")
+	// The mount point goes too, or crun fills it with plain files that pass for a cgroup.
+	h.MustRun("sh", "-c", `! mountpoint -q "$0" || { umount "$0" && rmdir "$0"; }`, "/sys/fs/cgroup/unified")
 	h.Daemon()
 	loadImages(t, h)
 	return h
