@@ -147,9 +147,13 @@ func (h *Host) KillDaemon() {
 	h.endDaemon(syscall.SIGKILL)
 }
 
-// RestartDaemon starts the daemon again with the flags it had last.
+// RestartDaemon starts the daemon again with the flags it had last. It stops one that still runs, which would keep the new one
+// out and answer in its place.
 func (h *Host) RestartDaemon() *Process {
 	h.lab.tb.Helper()
+	if h.Running() != nil {
+		h.StopDaemon()
+	}
 	return h.serve(h.verb, h.flags)
 }
 
