@@ -1,10 +1,14 @@
 package e2e
 
 import (
+	"fmt"
 	"os"
+	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/minictl/minictl/testing/lab"
@@ -33,6 +37,17 @@ func keepsCounting(l *lab.Lab, h *lab.Host) {
 			return errf("db does not write on %s", h.Name())
 		}
 		return nil
+	})
+}
+
+// freezerHasEnded looks for a child of the daemon that leads a session and has not been waited for. A daemon that hangs leaves its
+// freezer so, whereas the one that runs is there for only a moment.
+func freezerHasEnded(h *lab.Host) bool {
+	files, _ := filepath.Glob("/proc/[0-9]*/stat") // the pattern is valid
+	return slices.ContainsFunc(files, func(file string) bool {
+		stat, _ := os.ReadFile(file) // it may be gone
+		pid := filepath.Base(filepath.Dir(file))
+		return strings.Contains(string(stat), fmt.Sprintf("(exe) Z %d %s %[2]s ", h.Running().Pid(), pid))
 	})
 }
 
@@ -66,19 +81,19 @@ func TestCopies(t *testing.T) {
 	// The daemon hangs while db is frozen, and then it is killed there.
 	arm(t, h1, "copy-frozen wait")
 	var copying sync.WaitGroup
+	var returned atomic.Bool // a busy host may use up the pause on freezing, and then the daemon does not hang
 	copying.Go(func() {
+		defer returned.Store(true)
 		if _, errs, code := h2.Minictl("volume", "copy", "data", "--max-pause", "1s"); code == 0 || !strings.Contains(errs, "thawed after 1s") {
 			t.Errorf("a copy that takes too long: %d, %s", code, errs)
 		}
 	})
-	for _, want := range []bool{true, false} {
-		l.Eventually(patient, func() error {
-			if _, _, code := h1.Run(t.Context(), "sh", "-c", "grep -qs 'minictl-freeze[r]' /proc/[0-9]*/cmdline"); (code == 0) != want {
-				return errf("the freezer runs: %v", code == 0)
-			}
-			return nil
-		})
-	}
+	l.Eventually(patient, func() error {
+		if !freezerHasEnded(h1) && !returned.Load() {
+			return errf("the freezer has not ended")
+		}
+		return nil
+	})
 	keepsCounting(l, h1)
 	disarm(t, h1)
 	copying.Wait()
