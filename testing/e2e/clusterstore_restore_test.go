@@ -16,6 +16,7 @@ func TestEtcdGoesBack(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
 	keys := serve(t, l, "etcd")
+	l.UseDisks()
 	h1, h2 := l.Host("host1"), l.Host("host2")
 	h1.Daemon("--cluster-store=" + keys.url())
 	h2.Daemon("--cluster-store=" + keys.url())
