@@ -35,7 +35,7 @@ func TestNamesBeforeReadiness(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if _, said, code := h1.RunInput(deadline(), peersStack, program, "stack", "deploy", "-c", "-", "z"); code != 0 {
+	if _, said, code := h1.RunInput(t.Context(), peersStack, program, "stack", "deploy", "-c", "-", "z"); code != 0 {
 		t.Fatal(said)
 	}
 

@@ -77,7 +77,7 @@ func TestFirstService(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, said, code = h2.RunInput(deadline(), stack, bin, "stack", "deploy", "-d", "--resolve-image", "never", "-c", "-", "more")
+	_, said, code = h2.RunInput(t.Context(), stack, bin, "stack", "deploy", "-d", "--resolve-image", "never", "-c", "-", "more")
 	if code != 0 || !strings.Contains(said, "WARNING: services.idle.tmpfs") {
 		t.Errorf("a stack on an external network: code %d: %s", code, said)
 	}
