@@ -10,7 +10,9 @@ import (
 )
 
 // slowWriter notes its start and its end in /d/log. Told to stop, it goes on until /d/go exists.
-const slowWriter = `trap "until rm /d/go; do sleep 0.1; done; printf '] ' >> /d/log; exit" TERM; printf '[' >> /d/log; sleep 3600 & wait`
+// A restarted daemon repeats the signal, for which the shell would enter the trap again and wait for a second /d/go.
+const slowWriter = `trap "trap '' TERM; until rm /d/go; do sleep 0.1; done; printf '] ' >> /d/log; exit" TERM; ` +
+	`printf '[' >> /d/log; sleep 3600 & wait`
 
 func TestOneWriterWhateverItsName(t *testing.T) {
 	t.Parallel()
