@@ -24,6 +24,16 @@ func (c cli) until(l *lab.Lab, h *lab.Host, name, format, want string) {
 	})
 }
 
+// awaitOutput waits until a command prints what matches.
+func (c cli) awaitOutput(l *lab.Lab, h *lab.Host, pattern string, args ...string) {
+	l.Eventually(soon, func() error {
+		if out := c.must(h, args...); !regexp.MustCompile(pattern).MatchString(out) {
+			return errf("%v: want /%s/ in:\n%s", args, pattern, out)
+		}
+		return nil
+	})
+}
+
 // now is this moment as events --until takes it: 0s would be the beginning of this second.
 func now() string { return time.Now().Format(time.RFC3339Nano) }
 
@@ -57,8 +67,9 @@ func TestRestartPolicy(t *testing.T) {
 				return nil
 			})
 
-			wantMatch(t, "ps", c.must(h, "ps"), `Restarting \(1\) \S+ `)
-			wantMatch(t, "filter", c.must(h, "ps", "-q", "--filter", "status=restarting"), `\S`)
+			// It runs for a moment between two back-offs.
+			c.awaitOutput(l, h, `Restarting \(1\) \S+ `, "ps")
+			c.awaitOutput(l, h, `\S`, "ps", "-q", "--filter", "status=restarting")
 			for _, bad := range []struct{ pattern, args string }{
 				{`restarting: stop the container before removing or force remove`, "rm always"},
 				{`is restarting, wait until the container is running|is not running`, "pause always"},
@@ -87,9 +98,14 @@ func TestRestartPolicy(t *testing.T) {
 			c.must(h, "rm", "-f", "always")
 
 			// A user's stop or kill suspends the policy; other signals do not.
-			c.must(h, "run", "-d", "--name", "runs", "--restart", "unless-stopped", "busybox", "sh", "-c", "trap 'exit 4' USR1; trap 'exit 0' TERM; while :; do sleep 60 & wait $!; done")
+			c.must(h, "run", "-d", "--name", "runs", "--restart", "unless-stopped", "busybox", "sh", "-c",
+				"trap 'exit 4' USR1; trap 'exit 0' TERM; echo ready; while :; do sleep 60 & wait $!; done")
+			// The kernel drops a signal to process 1 that comes before its trap.
+			awaitTraps := func(starts int) { c.awaitOutput(l, h, `^(ready\n){`+itoa(starts)+`}$`, "logs", "runs") }
+			awaitTraps(1)
 			c.must(h, "kill", "-s", "USR1", "runs")
 			c.until(l, h, "runs", "{{.State.Status}} {{.RestartCount}}", "running 1")
+			awaitTraps(2)
 			c.must(h, "stop", "runs")
 			wantMatch(t, "stopped", happened(h, "runs"), `start kill die start kill die stop$`)
 			c.must(h, "start", "runs")
@@ -97,6 +113,7 @@ func TestRestartPolicy(t *testing.T) {
 				t.Errorf("after start: %s", got)
 			}
 			c.must(h, "update", "--restart", "no", "runs")
+			awaitTraps(3)
 			c.must(h, "kill", "-s", "USR1", "runs")
 			c.until(l, h, "runs", "{{.State.Status}} {{.State.ExitCode}}", "exited 4")
 
