@@ -85,6 +85,11 @@ services:
 `)
 		p.write(release+"/src/page", release)
 	}
+	// The command returns with the replica, before the leader has ended the update. Until then a deploy shows that update.
+	restart := func(service string) {
+		h1.MustMinictl("service", "restart", service)
+		awaitPrinted(l, h1, "service inspect -f {{.UpdateStatus.State}} "+service, "^completed")
+	}
 	const current = "cd current && minictl deploy"
 	p.run(h1, 0, "ln -s r1 current && "+current)
 	quiet("a folder that the deploy has created", p.run(h1, 0, current))
@@ -92,14 +97,14 @@ services:
 
 	p.write("r1/sql/2.sql", "")
 	warns("a one-shot's files", p.run(h1, 0, current), `site_migrate has not run since the changes to \S+/sql/2.sql: minictl service restart`)
-	h1.MustMinictl("service", "restart", "site_migrate")
+	restart("site_migrate")
 	quiet("a one-shot that has run again", p.run(h1, 0, current))
 
 	p.run(h1, 0, "mkdir r2/media && ln -sfn r2 current")
 	warns("a moved link", p.run(h1, 0, current), `site_web still has the former \S+/current/media, \S+/current/src.*service restart site_web`)
 	wantMatch(t, "a new replica", p.run(h1, 1, current+" --force-recreate"), `data in the former \S+/current/src, (?s:.*)--switch-storage`)
 
-	h1.MustMinictl("service", "restart", "site_web")
+	restart("site_web")
 	quiet("a restarted replica", p.run(h1, 0, current))
 	if got := h1.MustMinictl("service", "exec", "site_web", "cat", "/www/page"); got != "r2" {
 		t.Errorf("after the restart the page is %q", got)
