@@ -189,6 +189,7 @@ func TestRecoveryManualPartitions(t *testing.T) {
 	h3.MustMinictl("service", "create", "--name", "web", "--stop-signal", "KILL", "busybox", "sleep", "600")
 
 	l.Heal(h2, h3)
+	says(t, l, h3, "This cluster has gone on apart") // a dial may still fail with an ARP request that the partition has dropped
 	wantMatch(t, "the list", m.section("Two partitions"), `(?s)are restarted.*\n  web\.1\.\w+ on host3\n.*Are you sure`)
 	l.HealAll()
 	oneCluster(t, l, h1, h2, h3)
