@@ -136,8 +136,8 @@ func (d depot) privateRegistry(t *testing.T) {
 	const credentials = `{"username":"joe","password":"secret"`
 	header := base64.URLEncoding.EncodeToString([]byte(credentials[:30]))
 	for _, h := range []*lab.Host{d.manager, d.w2} {
-		if out, errs, code := h.Run(t.Context(), "grep", "-rlF", "-e", credentials, "-e", header, "/var/lib/minictl"); code != 1 {
-			t.Errorf("the credentials on %s: %s%s", h.Name(), out, errs)
+		if got := found(t, h, "", map[string][]byte{"in clear": []byte(credentials), "as a header": []byte(header)}); len(got) > 0 {
+			t.Errorf("%s has the credentials %q", h.Name(), got)
 		}
 	}
 }
