@@ -551,6 +551,7 @@ func TestReserveLimits(t *testing.T) {
 	l := lab.New(t)
 	h1, h2 := pair(t, l)
 	h1.MustMinictl("network", "create", "-d", "overlay", "ov_net1")
+	whole(t, l, 8, 0, h1, h2)
 	l.Partition(h1, h2)
 
 	for i := range 8 {
