@@ -232,6 +232,12 @@ func openOnce(dir string, cur *cursor) (found []*cursor, settled bool, err error
 		settled = settled && err == nil && os.SameFile(now, c.info)
 	}
 
+	// A rotation between the listing and the first open has moved the oldest file to a number that was not listed.
+	if settled && len(found) == len(numbers) {
+		now, err := rotated(dir)
+		settled = err == nil && slices.Equal(now, numbers)
+	}
+
 	slices.Reverse(found)
 	return found, settled, nil
 }
