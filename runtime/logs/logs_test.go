@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -55,11 +56,13 @@ func text(es []Entry) string {
 
 func TestWriteRead(t *testing.T) {
 	dir := t.TempDir()
-	w := newWriter(t, dir, Limits{})
-	w.Write(Stdout, []byte("one\ntw"), t0)
-	w.Write(Stderr, []byte("err\n"), t0.Add(time.Second))
-	w.Write(Stdout, []byte("o\nend"), t0.Add(2*time.Second))
-	w.Close()
+	synctest.Test(t, func(t *testing.T) { // so that partialDelay cannot pass between two writes
+		w := newWriter(t, dir, Limits{})
+		w.Write(Stdout, []byte("one\ntw"), t0)
+		w.Write(Stderr, []byte("err\n"), t0.Add(time.Second))
+		w.Write(Stdout, []byte("o\nend"), t0.Add(2*time.Second))
+		w.Close()
+	})
 
 	want := `{"log":"one\n","stream":"stdout","time":"2026-01-02T03:04:05.0000006Z"}
 {"log":"err\n","stream":"stderr","time":"2026-01-02T03:04:06.0000006Z"}
