@@ -66,7 +66,7 @@ func setPair(ctx context.Context, c *nl.Conn, port nl.Link, fresh bool, p Interf
 	}
 
 	_, hasMAC := nl.MAC(p.Endpoint.MAC)
-	if err := awaitUp(ctx, c, port.Index, p.Bridge); err != nil || !fresh || !hasMAC {
+	if err := awaitUp(ctx, c, upTime, port.Index, p.Bridge); err != nil || !fresh || !hasMAC {
 		return err
 	}
 	return announce(in, p)
@@ -311,13 +311,16 @@ func setGuard(c *nl.Conn, port nl.Link, fresh bool, p Interface) error {
 	return guard.Set(c, port.Index, w)
 }
 
-// upTime bounds the wait for a port: the kernel reports a carrier from a work queue, normally within a millisecond.
-const upTime = 2 * time.Second
+// The kernel reports a carrier from a work queue, normally within a millisecond. It may put that of a bridge off for a second.
+const (
+	upTime       = 10 * time.Second // for a port that must come up, however busy the host is
+	announceTime = 2 * time.Second  // for a device that may have no carrier
+)
 
 // awaitUp waits until the devices are operationally up. Until then a bridge drops its port's frames, and a bridge that
 // just got its first port drops its own replies.
-func awaitUp(ctx context.Context, c *nl.Conn, indices ...int) error {
-	ctx, cancel := context.WithTimeout(ctx, upTime)
+func awaitUp(ctx context.Context, c *nl.Conn, limit time.Duration, indices ...int) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 
 	for _, index := range indices {

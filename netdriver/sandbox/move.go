@@ -110,13 +110,13 @@ func Announce(ctx context.Context, c *nl.Conn, p Interface) error {
 		return err
 	}
 
-	if err := awaitUp(ctx, in, l.Index); err != nil {
+	if err := awaitUp(ctx, in, announceTime, l.Index); err != nil {
 		return ctx.Err()
 	}
 
 	// Frames are lost until the peer's bridge port is forwarding.
 	if port, err := c.LinkAt(l.Peer); l.Kind == "veth" && err == nil && port.Kind == "veth" && port.Peer == l.Index {
-		if err := awaitUp(ctx, c, port.Index); err != nil {
+		if err := awaitUp(ctx, c, announceTime, port.Index); err != nil {
 			return ctx.Err()
 		}
 	}
