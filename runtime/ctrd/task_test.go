@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -283,10 +284,15 @@ func TestSignalsPauseAndFDs(t *testing.T) {
 	h := newHost(t)
 	r := h.start(t)
 	img := busybox(t, r)
-	_, task := create(t, r, h, img, TaskOptions{}, "sh", "-c", "trap 'exit 5' TERM; while :; do sleep 0.01; done")
+	logDir := filepath.Join(h.Base, "log")
+	const script = "trap 'exit 5' TERM; sleep 1000 & echo ready; wait"
+	_, task := create(t, r, h, img, TaskOptions{Log: logs.Config{Dir: logDir}}, "sh", "-c", script)
 	if err := task.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
+	// The kernel discards a signal for which a pid 1 has no handler yet.
+	eventually(t, "the trap is set", func() bool { return logText(t, logDir, "") == "ready\n" })
 
 	if err := task.Pause(t.Context()); err != nil {
 		t.Fatal(err)
@@ -301,7 +307,7 @@ func TestSignalsPauseAndFDs(t *testing.T) {
 	if _, err := task.Delete(t.Context()); err == nil {
 		t.Error("a running task was deleted")
 	}
-	if pids, err := task.Pids(t.Context()); err != nil || len(pids) < 1 || pids[0] != task.Pid() {
+	if pids, err := task.Pids(t.Context()); err != nil || len(pids) != 2 || !slices.Contains(pids, task.Pid()) { // in any order: pids wrap
 		t.Errorf("pids %v, %v; pid %d", pids, err, task.Pid())
 	}
 
@@ -331,13 +337,12 @@ func TestSignalsPauseAndFDs(t *testing.T) {
 		t.Errorf("unknown name: %v", err)
 	}
 
-	// The trap may not be set yet, so ask again until it is.
 	exit := task.Wait()
 	if err := task.Kill(t.Context(), syscall.SIGTERM, false); err != nil {
 		t.Fatal(err)
 	}
 
-	if st := waitExit(t, exit); st.Code != 5 && st.Code != 143 {
+	if st := waitExit(t, exit); st.Code != 5 {
 		t.Errorf("exit %+v", st)
 	}
 	if err := task.Kill(t.Context(), syscall.SIGTERM, false); !errdefs.IsNotFound(err) {
