@@ -24,10 +24,13 @@ func TestEachListsWhatTheKernelHas(t *testing.T) {
 	}
 	defer conn.Close()
 
+	// Clients of an earlier server at that port may still be listed, in TIME_WAIT.
+	client := conn.LocalAddr().(*net.TCPAddr).AddrPort()
+
 	for _, pid := range []int{Here, os.Getpid()} {
 		var states []State
 		err := Each(pid, "tcp", func(s Socket) {
-			if s.Local == server && !s.Remote.Addr().IsLoopback() || s.Remote == server {
+			if s.Local == server && !s.Remote.Addr().IsLoopback() || s.Local == client && s.Remote == server {
 				states = append(states, s.State)
 			}
 		})
