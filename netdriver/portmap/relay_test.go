@@ -22,6 +22,10 @@ func container(t *testing.T, name string) netip.AddrPort {
 	}
 
 	pc, err := net.ListenPacket("udp4", ln.Addr().String())
+	if errors.Is(err, syscall.EADDRINUSE) { // the kernel has chosen a port that is free for TCP alone
+		defer ln.Close()
+		return container(t, name)
+	}
 	if err != nil {
 		t.Fatal(err)
 	}
