@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
@@ -208,7 +209,7 @@ func TestSocketsAreDeaf(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	d := net.Dialer{Timeout: 200e6}
+	d := net.Dialer{Timeout: time.Minute}
 	if c, err := d.Dial("tcp4", "127.0.0.1:8080"); err == nil {
 		c.Close()
 		t.Error("IPv4 connects")
