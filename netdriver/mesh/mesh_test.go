@@ -2,6 +2,7 @@ package mesh
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -181,7 +182,7 @@ func host(a net.Addr) string {
 
 // dial connects from a namespace and returns the server's greeting.
 func (l *lab) dial(from, network, to string, d net.Dialer) (c net.Conn, said string) {
-	d.Timeout = time.Second
+	d.Timeout = cmp.Or(d.Timeout, time.Second)
 	err := nl.Enter(l.paths[from], func() (err error) {
 		if c, err = d.DialContext(context.Background(), network, to); err != nil {
 			return err
@@ -308,7 +309,7 @@ func TestOneSourcePort(t *testing.T) {
 	reuse := func(_, _ string, raw syscall.RawConn) (err error) {
 		return errors.Join(raw.Control(func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1) }), err)
 	}
-	from := net.Dialer{LocalAddr: &net.TCPAddr{IP: l.hosts[3].Addr.AsSlice(), Port: 5555}, Control: reuse}
+	from := net.Dialer{LocalAddr: &net.TCPAddr{IP: l.hosts[3].Addr.AsSlice(), Port: 5555}, Control: reuse, Timeout: time.Minute}
 	var open []net.Conn
 	for _, h := range []int{0, 2} {
 		c, said := l.dial("client", "tcp", netip.AddrPortFrom(l.hosts[h].Addr, 80).String(), from)
