@@ -195,7 +195,9 @@ func TestAnswers(t *testing.T) {
 			dir := t.TempDir()
 			serve(t, dir, "third", scripted{"NetworkDriver.CreateNetwork": c.answer})
 			cfg := config(dir)
-			cfg.Timeout = 900 * time.Millisecond
+			if name == "hangs" || name == "ends" { // too short for a second try
+				cfg.Timeout = 900 * time.Millisecond
+			}
 			err := New(cfg).Driver("third").Ensure(context.Background(), testNetwork())
 			if err == nil || !strings.Contains(err.Error(), c.want) || c.class != nil && !c.class(err) || strings.Contains(err.Error(), "\n") {
 				t.Errorf("got %v, want %q", err, c.want)
