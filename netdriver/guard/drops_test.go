@@ -3,7 +3,9 @@ package guard_test
 import (
 	"net"
 	"net/netip"
+	"runtime"
 	"testing"
+	"time"
 
 	"github.com/minictl/minictl/netdriver/guard"
 	"github.com/minictl/minictl/netdriver/netdrivertest"
@@ -40,6 +42,10 @@ func TestDrops(t *testing.T) {
 		}
 	}
 
+	// A busy kernel leaves the frames to ksoftirqd, which may run after Write has returned.
+	for end := time.Now().Add(time.Minute); d.Count("")-before < 3 && time.Now().Before(end); {
+		runtime.Gosched()
+	}
 	if n := d.Count("") - before; n != 3 {
 		t.Errorf("%d dropped, want 3", n)
 	}
