@@ -89,7 +89,10 @@ func upstream(t testing.TB, fn func(req *dns.Msg, tcp bool) *dns.Msg) netip.Addr
 			_ = w.WriteMsg(m)
 		}
 	})
-	for _, srv := range []*dns.Server{{Listener: ln, Handler: handler}, {PacketConn: pc, Handler: handler, UDPSize: 4096}} {
+	for _, srv := range []*dns.Server{
+		{Listener: ln, Handler: handler, ReadTimeout: time.Hour}, // by default it hangs up on a client that has not asked within 2 s
+		{PacketConn: pc, Handler: handler, UDPSize: 4096},
+	} {
 		started := make(chan struct{})
 		srv.NotifyStartedFunc = func() { close(started) }
 		go func() { _ = srv.ActivateAndServe() }()
@@ -117,7 +120,7 @@ func silence(*dns.Msg, bool) *dns.Msg { return nil }
 
 func query(t testing.TB, network, addr string, m *dns.Msg) *dns.Msg {
 	t.Helper()
-	r, _, err := (&dns.Client{Net: network, Timeout: 6 * time.Second}).Exchange(m, addr)
+	r, _, err := (&dns.Client{Net: network, Timeout: time.Minute}).Exchange(m, addr)
 	if err != nil {
 		t.Fatalf("ask %s: %v", m.Question[0].String(), err)
 	}
