@@ -62,3 +62,11 @@ func TestStarvedManagers(t *testing.T) {
 		h.Throttle(100)
 	}
 }
+
+// dials returns how many TCP connections the hosts have begun, by their kernels' count.
+func dials(hosts []*lab.Host) (n int) {
+	for _, h := range hosts {
+		n += h.Dials()
+	}
+	return n
+}
