@@ -148,7 +148,7 @@ func TestEdgeProxy(t *testing.T) {
 
 	s.run(h, "service update -d --replicas 0 --route-add "+plainRoute+" web")
 	awaitPrinted(s.l, h, "route ls --format {{.Hosts}}", `^1/1`)
-	awaitPrinted(s.l, h, "ps -q -f name=web", `^$`)
+	awaitPrinted(s.l, h, "ps -q -f label=com.docker.swarm.service.name=web", `^$`)
 	h.StopDaemon()
 	s.run(h, "daemon --cleanup --purge")
 	s.l.Eventually(soon, func() error {

@@ -104,7 +104,8 @@ func anonymousData(t *testing.T, l *lab.Lab, from, to *lab.Host) {
 		return h.MustMinictl("volume", "ls", "-q", "-f", "label=io.minictl.kept.service=db")
 	}
 	l.Eventually(patient, func() error {
-		if out := from.MustMinictl("ps", "-aq", "-f", "name=db") + to.MustMinictl("ps", "-aq", "-f", "name=db"); out != "" {
+		const ofDB = "label=com.docker.swarm.service.name=db" // the ID in another task's name may contain "db"
+		if out := from.MustMinictl("ps", "-aq", "-f", ofDB) + to.MustMinictl("ps", "-aq", "-f", ofDB); out != "" {
 			return errf("containers are left: %s", out)
 		}
 		return nil
