@@ -53,6 +53,7 @@ func TestDuplicateMAC(t *testing.T) {
 	}()
 	awaitPrinted(l, h2, "inspect late", `10\.5\.0\.`)
 	h1.MustMinictl(run("early", "shop,mac-address="+late)...)
+	awaitPrinted(l, h2, "network inspect shop", `"Name": "early"`) // run waits only briefly for other hosts
 	disarm(t, h2)
 	wantMatch(t, "connect", <-refusal, `is held by container early on host1`)
 	h2.MustMinictl("exec", "second", "ping", "-c", "1", "early")
