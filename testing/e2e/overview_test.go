@@ -19,7 +19,7 @@ func TestOverview(t *testing.T) {
 	h3.MustMinictl(append(joinArgs(t, h1), "192.168.66.11")...)
 	h1.MustMinictl("network", "create", "-d", "overlay", "shop")
 	h1.MustMinictl("run", "-d", "--name", "web", "-p", "8080:80", "--network", "shop", "httpd")
-	h2.MustMinictl("run", "-d", "--name", "db", "--network", "shop", "busybox", "sleep", "6000")
+	h2.MustMinictl("run", "-d", "--name", "store", "--network", "shop", "busybox", "sleep", "6000") // no ID begins with that name
 	h3.MustMinictl("run", "-d", "--name", "sick", "--health-cmd", "echo no luck; false", "--health-interval", "100ms", "--health-retries", "1", "busybox", "sleep", "6000")
 
 	// What info warns of on this machine, an old runc for one, is a problem more on any verdict.
@@ -33,12 +33,17 @@ func TestOverview(t *testing.T) {
 		})
 	}
 	verdict("1 container unhealthy")
-	page := fetch(t, h1, "http://127.0.0.1:7947/")
-	for _, want := range []string{"1 container unhealthy", "Container sick is unhealthy: no luck.", ">db</td>", "8080→80", ">shop</text>", ">10.0."} {
-		if !strings.Contains(page, want) {
-			t.Errorf("the page lacks %q:\n%s", want, page)
+	l.Eventually(patient, func() error { // a view does not wait long for a host's report
+		page := fetch(t, h1, "http://127.0.0.1:7947/")
+		for _, want := range []string{
+			"1 container unhealthy", "Container sick is unhealthy: no luck.", ">store</td>", "8080→80", ">shop</text>", ">10.0.",
+		} {
+			if !strings.Contains(page, want) {
+				return errf("the page lacks %q:\n%s", want, page)
+			}
 		}
-	}
+		return nil
+	})
 
 	app := newAppFolder(t, "blog")
 	app.write("compose.yaml", blog)
@@ -48,11 +53,14 @@ func TestOverview(t *testing.T) {
 		`127\.0\.0\.1:5432→80 only where it runs .* postgres running .* 1 earlier replica .* migrate done .* `+
 		`Other containers 3 .* blog_data in use host2 blog_db\.1 \(bound\)`)
 
-	fails(t, h1, 1, `No such container: db \(it is on host2\)`, "exec", "db", "true")
+	fails(t, h1, 1, `No such container: store \(it is on host2\)`, "exec", "store", "true")
 	fails(t, h1, 1, `No such container: nobody\n$`, "stop", "nobody")
-	if _, errOut, code := h3.Docker("logs", "db"); code != 1 || !strings.Contains(errOut, "No such container: db (it is on host2)") {
-		t.Errorf("docker logs: %d, %s", code, errOut)
-	}
+	l.Eventually(patient, func() error { // until host3 has a report of host2 too
+		if _, errOut, code := h3.Docker("logs", "store"); code != 1 || !strings.Contains(errOut, "No such container: store (it is on host2)") {
+			return errf("docker logs: %d, %s", code, errOut)
+		}
+		return nil
+	})
 
 	h3.MustMinictl("rm", "-f", "sick")
 	l.Eventually(patient, func() error {
