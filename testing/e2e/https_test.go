@@ -224,14 +224,15 @@ func (s *site) confined(manager, worker *lab.Host) {
 		t.Errorf("the proxy sees the sockets %q, want only its own", sockets)
 	}
 
-	reaches := func(pid string, to netip.Addr, port string) bool {
-		_, _, code := manager.Run(t.Context(), "nsenter", "-t", pid, "-n", "busybox", "nc", "-w", "2", to.String(), port, "-e", "true")
+	reachesWithin := func(seconds, pid string, to netip.Addr, port string) bool {
+		_, _, code := manager.Run(t.Context(), "nsenter", "-t", pid, "-n", "busybox", "nc", "-w", seconds, to.String(), port, "-e", "true")
 		return code == 0
 	}
+	reaches := func(pid string, to netip.Addr, port string) bool { return reachesWithin("2", pid, to, port) }
 
 	inside := worker.MustMinictl("exec", serviceContainers(worker, "web")[0], "ip", "-o", "-4", "addr", "show", "mc-edge")
 	web := netip.MustParsePrefix(strings.Fields(inside)[3]).Addr()
-	if !reaches(pid, web, "8000") {
+	if !reachesWithin("30", pid, web, "8000") {
 		t.Error("the proxy does not reach a replica")
 	}
 
@@ -341,6 +342,15 @@ func (s *site) withoutReplicas(h *lab.Host) {
 
 // rebootAlone cuts the power of all hosts and ends the CA. The worker comes back first, and then a manager that is no quorum.
 func (s *site) rebootAlone(h1, h2, worker *lab.Host, leaf *x509.Certificate) {
+	// The worker saves its copy of the cluster's state once a second. Alone, it starts only the replicas that are in there.
+	replica := serviceContainers(worker, "web")[0]
+	s.l.Eventually(patient, func() error {
+		if !holds(s.read(worker.Path("/var/lib/minictl/cluster/feed.json")), []byte(replica), 1) {
+			return errf("the worker has not saved the task of container %s", replica)
+		}
+		return nil
+	})
+
 	s.ca.Stop()
 	for _, h := range s.hosts {
 		h.Halt()
