@@ -96,6 +96,7 @@ func TestRunFlags(t *testing.T) {
 	}
 
 	h.MustMinictl("run", "-d", "--umask", "027", "--name", "masked", "busybox", "sh", "-c", "touch /made; exec sleep 600")
+	awaitPrinted(l, h, "exec masked ls /made", `made`)
 	if got := strings.TrimSpace(h.MustMinictl("exec", "masked", "stat", "-c", "%a", "/made")); got != "640" {
 		t.Errorf("--umask 027: %q", got)
 	}

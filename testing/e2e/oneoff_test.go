@@ -86,6 +86,7 @@ func TestDailyWork(t *testing.T) {
 	d.write("compose.yaml", dailyFile)
 
 	d.expect(0, "M compose stop db && M compose run -d --name late -p 9000:80 tools httpd -f -h /data", "(?s)shop_db +Started.*is on host2")
+	awaitListener(t, l, d.worker, "late", 80)
 	wantMatch(t, "the port of -p", fetch(t, d.laptop, "http://"+d.worker.Addr().String()+":9000/pw"), "two")
 	d.expect(0, "M compose ps -a", `late .* tools .*Up .*host2`)
 	d.expect(0, "M compose down -v --remove-orphans", "Container late on host2 +Removed")
