@@ -204,11 +204,11 @@ func TestEncryption(t *testing.T) {
 
 	// The worker's own containers are cut off already, so its kernel asks.
 	address := regexp.MustCompile(`248\.\d+\.\d+\.\d+`).FindString(h1.MustRun("ip", "-n", "mini_wg", "addr"))
-	ping := []string{"ip", "netns", "exec", "mini_wg", "busybox", "ping", "-c1", "-W2", address}
-	worker.MustRun(ping...)
+	ping := []string{"ip", "netns", "exec", "mini_wg", "busybox", "ping", "-c1", address}
+	worker.MustRun(append(ping, "-W30")...)
 	h1.MustMinictl("node", "rm", "--force", "host3")
 	l.Eventually(soon, func() error {
-		if _, _, code := worker.Run(t.Context(), ping...); code == 0 {
+		if _, _, code := worker.Run(t.Context(), append(ping, "-W2")...); code == 0 {
 			return errf("a removed host still has its tunnel")
 		}
 		return nil

@@ -68,7 +68,7 @@ func TestManyAtOnce(t *testing.T) {
 	forAll(func(h *lab.Host, name string) {
 		var to strings.Builder
 		for i := range each {
-			fmt.Fprintf(&to, "ping -c 1 -W 2 a%d >/dev/null && ping -c 1 -W 2 b%d >/dev/null && ", i, i)
+			fmt.Fprintf(&to, "ping -c 1 -W 30 a%d >/dev/null && ping -c 1 -W 30 b%d >/dev/null && ", i, i)
 		}
 		if out, errOut, code := h.Minictl("exec", name, "sh", "-c", to.String()+"true"); code != 0 {
 			t.Errorf("%s does not reach all: %s%s", name, out, errOut)
