@@ -67,23 +67,43 @@ func Consul(dir, addr string) ([]string, error) {
 // FreeAddr returns an unused loopback address and port.
 func FreeAddr(t testing.TB) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	addr, err := reserve()
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close()
-	return l.Addr().String()
+	return addr
 }
 
 // freePort returns an unused port, for a server that cannot pick one itself.
 func freePort() string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	addr, err := reserve()
 	if err != nil {
 		return "0" // which the server refuses
 	}
-	defer l.Close()
-	_, port, _ := net.SplitHostPort(l.Addr().String())
+	_, port, _ := net.SplitHostPort(addr)
 	return port
+}
+
+// reserve has the kernel pick a port, and leaves a connection of it in TIME_WAIT. For a minute the kernel picks it for nobody
+// else, but a server that asks for it by number gets it.
+func reserve() (string, error) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return "", err
+	}
+	defer l.Close()
+
+	out, err := net.Dial("tcp", l.Addr().String())
+	if err != nil {
+		return "", err
+	}
+	defer out.Close()
+
+	in, err := l.Accept()
+	if err != nil {
+		return "", err
+	}
+	return l.Addr().String(), in.Close() // the end that closes first is the one that lingers
 }
 
 // Start runs a server until the test ends, and waits until it listens at addr.
