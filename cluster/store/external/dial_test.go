@@ -67,15 +67,17 @@ func TestTLS(t *testing.T) {
 	}
 
 	extstore.Start(t, addr, slices.Concat(args, []string{"--cert-file", cert, "--key-file", key, "--trusted-ca-file", cert, "--client-cert-auth"})...)
-	for name, c := range map[string]struct {
+	for _, c := range []struct {
+		name    string
 		options map[string]string
 		ok      bool
 		why     string // why not
 	}{
-		"with a certificate":     {map[string]string{"kv.cacertfile": cert, "kv.certfile": cert, "kv.keyfile": key}, true, ""},
-		"without a certificate":  {map[string]string{"kv.cacertfile": cert}, false, ""}, // TLS 1.3 ends as it happens
-		"with another authority": {map[string]string{"kv.cacertfile": other, "kv.certfile": cert, "kv.keyfile": key}, false, "unknown authority"},
-		"without TLS":            {nil, false, "connection"},
+		// This one is first and waits for etcd, which listens long before it answers a handshake.
+		{"with a certificate", map[string]string{"kv.cacertfile": cert, "kv.certfile": cert, "kv.keyfile": key}, true, ""},
+		{"without a certificate", map[string]string{"kv.cacertfile": cert}, false, ""}, // TLS 1.3 ends as it happens
+		{"with another authority", map[string]string{"kv.cacertfile": other, "kv.certfile": cert, "kv.keyfile": key}, false, "unknown authority"},
+		{"without TLS", nil, false, "connection"},
 	} {
 		s, err := Parse("etcd://"+addr, c.options)
 		if err != nil {
@@ -93,8 +95,8 @@ func TestTLS(t *testing.T) {
 			ctx, cancel = context.WithTimeout(t.Context(), time.Minute)
 		}
 
-		if err := r.Put(ctx, journal.KV{Key: "head", Value: []byte(name)}); (err == nil) != c.ok || err != nil && (errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), c.why)) {
-			t.Errorf("%s: %v", name, err)
+		if err := r.Put(ctx, journal.KV{Key: "head", Value: []byte(c.name)}); (err == nil) != c.ok || err != nil && (errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), c.why)) {
+			t.Errorf("%s: %v", c.name, err)
 		}
 
 		cancel()
