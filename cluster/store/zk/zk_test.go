@@ -195,7 +195,7 @@ func checkNames(t *testing.T, addr string) {
 
 	for r, want := range map[*Remote]string{stranger: "certificate", lost: "no such host"} {
 		_, _, _, _ = r.connect()
-		for r.lastError.Load() == nil && ctx.Err() == nil {
+		for !r.failedWith(want) && ctx.Err() == nil { // a handshake has a second, so a slow one ends with another error
 			runtime.Gosched()
 		}
 		gaveUp, stop := context.WithCancel(ctx)
@@ -204,6 +204,12 @@ func checkNames(t *testing.T, addr string) {
 			t.Errorf("%v, want %s", err, want)
 		}
 	}
+}
+
+// failedWith reports whether the client's last complaint contains text.
+func (r *Remote) failedWith(text string) bool {
+	why := r.lastError.Load()
+	return why != nil && strings.Contains(*why, text)
 }
 
 // passOn leads what is said to a listener to the server at addr, until the listener is closed.
