@@ -222,24 +222,27 @@ func TestSnapshot(t *testing.T) {
 
 // TestStalePosition: a host that slept while the journal was shortened cannot write where entries have been.
 func TestStalePosition(t *testing.T) {
-	r := &journaltest.Remote{}
-	asleep := sleepy{r}
-	s := open(t, r, "a", often)
-	put(t, s, "k", "0")
-	old := journal.Open(journal.Config{Remote: asleep, Name: name, By: "b", Heartbeat: time.Hour})
-	defer old.Close()
+	synctest.Test(t, func(t *testing.T) {
+		r := &journaltest.Remote{}
+		asleep := sleepy{r}
+		s := open(t, r, "a", often)
+		put(t, s, "k", "0")
+		old := journal.Open(journal.Config{Remote: asleep, Name: name, By: "b", Heartbeat: time.Hour})
+		defer old.Close()
 
-	want(t, old, true, "k", "0")
-	for i := range 30 {
-		put(t, s, "k", fmt.Sprint(i))
-	}
+		want(t, old, true, "k", "0")
+		synctest.Wait() // it has made its first poll, and sleeps
+		for i := range 30 {
+			put(t, s, "k", fmt.Sprint(i))
+		}
 
-	p, _, _ := store.Get(t.Context(), old, "k", false)
-	_, err := old.Txn(t.Context(), store.Txn{If: []store.Cond{{Key: "k", Rev: p.Rev}}, Then: []store.Op{{Key: "k", Value: []byte("stale")}}})
-	if !errdefs.IsConflict(err) {
-		t.Fatalf("txn of a host that slept: %v", err)
-	}
-	want(t, s, true, "k", "29")
+		p, _, _ := store.Get(t.Context(), old, "k", false)
+		_, err := old.Txn(t.Context(), store.Txn{If: []store.Cond{{Key: "k", Rev: p.Rev}}, Then: []store.Op{{Key: "k", Value: []byte("stale")}}})
+		if !errdefs.IsConflict(err) {
+			t.Fatalf("txn of a host that slept: %v", err)
+		}
+		want(t, s, true, "k", "29")
+	})
 }
 
 // sleepy is a host whose waits tell it nothing.
