@@ -82,19 +82,20 @@ func snapshot(owner string, incarnation uint64, addr string) records.Update {
 
 // TestOwnerIsAsked: when a member claims newer records of a live owner, the owner's own answer counts.
 func TestOwnerIsAsked(t *testing.T) {
-	t.Parallel()
-	m := newMembers(t, "a", "b", "c")
-	if missing, err := m["a"].Publish(t.Context(), snapshot("a", 1, "10.0.0.3").Put, nil); err != nil || missing != nil {
-		t.Fatal(missing, err)
-	}
-	if _, err := m["b"].apply(t.Context(), snapshot("a", 1<<60, "10.0.0.66")); err != nil {
-		t.Fatal(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		m := newMembers(t, "a", "b", "c")
+		if missing, err := m["a"].Publish(t.Context(), snapshot("a", 1, "10.0.0.3").Put, nil); err != nil || missing != nil {
+			t.Fatal(missing, err)
+		}
+		if _, err := m["b"].apply(t.Context(), snapshot("a", 1<<60, "10.0.0.66")); err != nil {
+			t.Fatal(err)
+		}
 
-	m["c"].compare(t.Context(), versions{From: "b", Versions: m["b"].table.digest()})
-	if got := m["c"].Records("n"); len(got) != 1 || got[0].Address.String() != "10.0.0.3" {
-		t.Errorf("after b's digest: %+v", got)
-	}
+		m["c"].compare(t.Context(), versions{From: "b", Versions: m["b"].table.digest()})
+		if got := m["c"].Records("n"); len(got) != 1 || got[0].Address.String() != "10.0.0.3" {
+			t.Errorf("after b's digest: %+v", got)
+		}
+	})
 }
 
 // TestRecordsOfNoMemberAreHidden: relayed records of a removed host must not bring its names back.
@@ -166,29 +167,30 @@ func TestSlowMemberIsCalledOnce(t *testing.T) {
 
 // TestCatchUpConfirmsNoLaterChange: a replica is stopped once no member is reported to lack its withdrawal.
 func TestCatchUpConfirmsNoLaterChange(t *testing.T) {
-	t.Parallel()
-	m := newMembers(t, "a", "b")
-	a, first, second := m["a"], snapshot("a", 1, "10.0.0.3").Put, snapshot("a", 1, "10.0.0.4").Put
-	publish := func(put []records.Record) []string {
-		missing, _ := a.Publish(t.Context(), put, nil)
-		return missing
-	}
+	synctest.Test(t, func(t *testing.T) {
+		m := newMembers(t, "a", "b")
+		a, first, second := m["a"], snapshot("a", 1, "10.0.0.3").Put, snapshot("a", 1, "10.0.0.4").Put
+		publish := func(put []records.Record) []string {
+			missing, _ := a.Publish(t.Context(), put, nil)
+			return missing
+		}
 
-	m["b"].ready.Store(false)
-	publish(first)
+		m["b"].ready.Store(false)
+		publish(first)
 
-	m["b"].Start(Handlers{OnRecords: func(context.Context, []string) error { publish(second); return nil }})
-	m["b"].DropRemote() // so that the snapshot is news, and the second change is made while it is applied
-	a.catchUp(t.Context(), "b", nil)
+		m["b"].Start(Handlers{OnRecords: func(context.Context, []string) error { publish(second); return nil }})
+		m["b"].DropRemote() // so that the snapshot is news, and the second change is made while it is applied
+		a.catchUp(t.Context(), "b", nil)
 
-	if missing := publish(second); len(missing) != 1 {
-		t.Errorf("missing: %v, but b has %+v", missing, m["b"].Records("n"))
-	}
+		if missing := publish(second); len(missing) != 1 {
+			t.Errorf("missing: %v, but b has %+v", missing, m["b"].Records("n"))
+		}
 
-	m["b"].Start(Handlers{})
-	if a.catchUp(t.Context(), "b", nil); publish(second) != nil {
-		t.Error("b is still missing after the second catch-up")
-	}
+		m["b"].Start(Handlers{})
+		if a.catchUp(t.Context(), "b", nil); publish(second) != nil {
+			t.Error("b is still missing after the second catch-up")
+		}
+	})
 }
 
 // TestTimeoutIsNoAcknowledgement: the second time the update is no news, and must still be applied.
