@@ -38,20 +38,16 @@ func newServer(h Handler, strangers bool) *Server {
 // serve starts a server with a call "ask" and returns a client of it and the number of connections made.
 func serve(t *testing.T, ask func(context.Context, question) (answer, error)) (*Client, *atomic.Int32) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-
+	l := &pipes{conns: make(chan net.Conn, 2), done: make(chan struct{})}
 	s := newServer(callAsk.Handle(ask), false)
 	go s.Serve(l)
 	var dials atomic.Int32
-	c := NewClient(func(ctx context.Context, id node.ID) (net.Conn, error) {
+	c := NewClient(func(_ context.Context, id node.ID) (net.Conn, error) {
 		dials.Add(1)
 		if id != "node1" {
 			return nil, fmt.Errorf("no such node: %w", errdefs.ErrNotFound)
 		}
-		return (&net.Dialer{}).DialContext(ctx, "tcp", l.Addr().String())
+		return l.dial(), nil
 	}, nil)
 	t.Cleanup(func() {
 		c.Close()
@@ -62,19 +58,22 @@ func serve(t *testing.T, ask func(context.Context, question) (answer, error)) (*
 	return c, &dials
 }
 
+// In real time, net/http gives up a connection if its writing goroutine runs 50 ms later than the answer arrives.
 func TestCallsShareAConnection(t *testing.T) {
-	c, dials := serve(t, func(ctx context.Context, q question) (answer, error) {
-		return answer{q.Text + "!", string(Peer(ctx))}, nil
-	})
-	for range 3 {
-		got, err := callAsk.Do(t.Context(), c, "node1", question{"hi"})
-		if err != nil || got != (answer{"hi!", "peer1"}) {
-			t.Fatalf("%+v, %v", got, err)
+	synctest.Test(t, func(t *testing.T) {
+		c, dials := serve(t, func(ctx context.Context, q question) (answer, error) {
+			return answer{q.Text + "!", string(Peer(ctx))}, nil
+		})
+		for range 3 {
+			got, err := callAsk.Do(t.Context(), c, "node1", question{"hi"})
+			if err != nil || got != (answer{"hi!", "peer1"}) {
+				t.Fatalf("%+v, %v", got, err)
+			}
 		}
-	}
-	if dials.Load() != 1 {
-		t.Errorf("%d connections", dials.Load())
-	}
+		if dials.Load() != 1 {
+			t.Errorf("%d connections", dials.Load())
+		}
+	})
 }
 
 // An unauthenticated caller must not be able to exhaust memory or hold a connection open.
