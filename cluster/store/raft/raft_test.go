@@ -201,15 +201,17 @@ func TestUndecidedIsUnavailable(t *testing.T) {
 
 // TestNothingAskedOfWhatCloses: raft never answers what it agrees on while it shuts down, so nothing may be asked any more.
 func TestNothingAskedOfWhatCloses(t *testing.T) {
-	b := openAlone(t, t.TempDir())
-	mustPut(t, b, "a", "0") // it leads
-	if err := b.stopRaft(); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := b.LocalTxn(t.Context(), put("a", "1")); !errdefs.IsUnavailable(err) {
-		t.Errorf("a transaction: %v", err)
-	}
-	if n := b.pending.close(); n != 0 {
-		t.Errorf("%d questions are open", n)
-	}
+	bubble(t, func(t *testing.T) {
+		b := openAlone(t, t.TempDir())
+		mustPut(t, b, "a", "0") // it leads
+		if err := b.stopRaft(); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := b.LocalTxn(t.Context(), put("a", "1")); !errdefs.IsUnavailable(err) {
+			t.Errorf("a transaction: %v", err)
+		}
+		if n := b.pending.close(); n != 0 {
+			t.Errorf("%d questions are open", n)
+		}
+	})
 }
