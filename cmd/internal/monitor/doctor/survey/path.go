@@ -304,8 +304,10 @@ func (t *prober) record(n watchEvent) {
 func (t *prober) trySizes(ctx context.Context) func(sizes []int) []int {
 	return func(sizes []int) []int {
 		t.path.PathMTU = 0
-		t.send(sizes)
-		t.await(ctx, roundTime, func() bool { return t.path.PathMTU == slices.Max(sizes) })
+		for i := 0; i < rounds && t.path.PathMTU < slices.Min(sizes) && ctx.Err() == nil; i++ { // a busy host reports late
+			t.send(sizes)
+			t.await(ctx, roundTime, func() bool { return t.path.PathMTU == slices.Max(sizes) })
+		}
 		return []int{t.path.PathMTU}
 	}
 }
