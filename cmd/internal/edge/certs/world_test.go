@@ -274,7 +274,12 @@ func (p *pebble) reset() {
 	quiet, port := log.New(io.Discard, "", 0), int(netip.MustParseAddrPort(p.w.port80).Port())
 	p.db = db.NewMemoryStore()
 	ca := pebbleca.New(quiet, p.db, "", "ecdsa", 0, 1, map[string]pebbleca.Profile{"default": {ValidityPeriod: 90 * 24 * 3600}})
-	front := wfe.New(quiet, p.db, va.New(quiet, port, port, false, p.w.dns, p.db), ca, []string{"ca.test"}, false, false, 0, 0)
+	validator := va.New(quiet, port, port, false, p.w.dns, p.db)
+	front := wfe.New(quiet, p.db, validator, ca, []string{"ca.test"}, false, false, 0, 0)
+
+	// Its look-ups would give up after two seconds, and so fail a validation while this process is busy.
+	resolver := reflect.ValueOf(validator).Elem().FieldByName("dnsClient").Elem()
+	*(*time.Duration)(resolver.FieldByName("Timeout").Addr().UnsafePointer()) = time.Minute
 
 	// With PEBBLE_AUTHZREUSE=0, one renewal in a hundred still skips its validation.
 	*(*int)(reflect.ValueOf(&front).Elem().FieldByName("authzReusePercent").Addr().UnsafePointer()) = -1
