@@ -103,6 +103,12 @@ func meetClose(t *testing.T, body string) {
 		}
 	})
 
+	for _, each := range r.table.Load().replicas { // however late the second request is, it takes the first one's connection
+		each.mu.Lock()
+		each.fresh = keptTimeout
+		each.mu.Unlock()
+	}
+
 	c := r.client(1)
 	post(c, "http://"+site, "first").want(t, http.StatusOK)
 	post(c, "http://"+site, body).want(t, http.StatusOK)
