@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/miekg/dns"
 )
 
 // TestMain is also the binary under test: called as "… daemon" it is a daemon that only answers pings.
@@ -289,9 +291,6 @@ func TestDropOfAPort(t *testing.T) {
 	}
 }
 
-// resolverTimeout is how long nslookup waits before it asks again.
-const resolverTimeout = 5 * time.Second
-
 func TestDNSAnswersAtOnce(t *testing.T) {
 	l := New(t)
 	l.Name("registry.test", netip.MustParseAddr("192.168.66.200"))
@@ -301,7 +300,6 @@ func TestDNSAnswersAtOnce(t *testing.T) {
 		return out + errs
 	}
 
-	start := time.Now()
 	if got := lookup("registry.test"); !strings.Contains(got, "192.168.66.200") {
 		t.Errorf("known name: %s", got)
 	}
@@ -309,8 +307,21 @@ func TestDNSAnswersAtOnce(t *testing.T) {
 	if got := lookup("unknown.test"); !strings.Contains(got, "NXDOMAIN") {
 		t.Errorf("unknown name: %s", got)
 	}
-	if d := time.Since(start); d >= resolverTimeout {
-		t.Errorf("two answers took %v: one was waited for in vain", d)
+
+	// A resolver asks for both families, and waits for each answer. Here no question is repeated.
+	conn, err := h.Dial(t.Context(), "udp", Gateway+":53")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+
+	client := dns.Client{Timeout: waitLimit}
+	for _, name := range []string{"registry.test.", "unknown.test."} {
+		for _, kind := range []uint16{dns.TypeA, dns.TypeAAAA} {
+			if _, _, err := client.ExchangeWithConn(new(dns.Msg).SetQuestion(name, kind), &dns.Conn{Conn: conn}); err != nil {
+				t.Errorf("%s of %s: %v", dns.TypeToString[kind], name, err)
+			}
+		}
 	}
 }
 
@@ -407,12 +418,12 @@ func TestPowerCutSilencesTheKernel(t *testing.T) {
 func TestTerminal(t *testing.T) {
 	h := New(t).Host("host1")
 	tty := h.TTY("sh", "-c", "stty size; read x; stty size; echo got $x; tty; exit 5")
-	tty.Expect("24 80", 5*time.Second)
+	tty.Expect("24 80", waitLimit)
 	tty.Resize(30, 100)
 	tty.Type("hello\r")
-	tty.Expect("30 100", 5*time.Second)
-	tty.Expect("got hello", 5*time.Second)
-	if code, err := tty.Wait(5 * time.Second); code != 5 || err != nil {
+	tty.Expect("30 100", waitLimit)
+	tty.Expect("got hello", waitLimit)
+	if code, err := tty.Wait(waitLimit); code != 5 || err != nil {
 		t.Errorf("code %d, %v\n%s", code, err, tty.Output())
 	}
 	if strings.Contains(tty.Output(), "not a tty") {
