@@ -7,10 +7,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"sync"
 	"testing"
+	"time"
 )
 
 // programs are the browser's names in Debian, the smallest first.
@@ -75,6 +77,9 @@ func StartIn(t testing.TB, enter func(start func() error) error, flags ...string
 		"--no-first-run", "--no-proxy-server", "--force-color-profile=srgb", "--user-data-dir="+t.TempDir())
 	cmd.Args = append(cmd.Args, flags...)
 	cmd.ExtraFiles = []*os.File{theirIn, theirOut}
+
+	// Its helpers outlive it for a moment, with the profile open. They inherit this pipe, so Wait waits for them too.
+	cmd.Stderr, cmd.WaitDelay = io.Discard, time.Minute
 	if err := enter(cmd.Start); err != nil {
 		t.Fatal(err)
 	}
