@@ -386,6 +386,9 @@ func TestLooks(t *testing.T) {
 		}
 		u.typeKeys("over\n") // the terminal's own echo comes behind all that was written
 		u.waitFor("over")
+
+		u.mu.Lock() // the end of the line may still be on its way
+		defer u.mu.Unlock()
 		return strings.ReplaceAll(u.screen.String(), "\r\n", "\n")
 	}
 
