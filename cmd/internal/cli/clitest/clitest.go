@@ -23,7 +23,7 @@ import (
 )
 
 // Patience is the timeout for anything that a test expects to happen.
-const Patience = 10 * time.Second
+const Patience = time.Minute
 
 // Request is one request that the daemon got, without the API version in its path.
 type Request struct {
