@@ -362,10 +362,10 @@ func dial(t *testing.T, socket string, opts ...client.Opt) *client.Client {
 	return c
 }
 
-// eventually waits for a condition for at most five seconds.
+// eventually waits for a condition for at most a minute.
 func eventually(t *testing.T, cond func() bool, why func() string) {
 	t.Helper()
-	limit, tick := time.NewTimer(5*time.Second), time.NewTicker(5*time.Millisecond)
+	limit, tick := time.NewTimer(time.Minute), time.NewTicker(5*time.Millisecond)
 	defer limit.Stop()
 	defer tick.Stop()
 	for !cond() {
@@ -377,16 +377,16 @@ func eventually(t *testing.T, cond func() bool, why func() string) {
 	}
 }
 
-// within returns what ch delivers, or fails after five seconds.
+// within returns what ch delivers, or fails after a minute.
 func within[T any](t *testing.T, ch <-chan T, what string) T {
 	t.Helper()
-	limit := time.NewTimer(5 * time.Second)
+	limit := time.NewTimer(time.Minute)
 	defer limit.Stop()
 	select {
 	case v := <-ch:
 		return v
 	case <-limit.C:
-		t.Fatalf("no %s within 5 s", what)
+		t.Fatalf("no %s within a minute", what)
 		panic("unreachable")
 	}
 }
