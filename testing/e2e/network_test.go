@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -43,7 +44,8 @@ func TestNames(t *testing.T) {
 		wantMatch(t, "forwarded", ask(h.h, h.from, "-type=a", "outside.example"), `Address: +192\.168\.66\.1`)
 		wantMatch(t, "an unknown name", ask(h.h, h.from, "-type=a", "nosuch.example"), `NXDOMAIN`)
 		wantMatch(t, "resolv.conf", h.h.MustMinictl("exec", h.from, "cat", "/etc/resolv.conf"), `(?m)^nameserver 127\.0\.0\.11$`)
-		wantMatch(t, "hosts", h.h.MustMinictl("exec", h.from, "cat", "/etc/hosts"), `(?m)^10\.0\.0\.[23]\s`)
+		own := address(t, h.h, h.from, "ov_net1").String() // out of the host's reserve if the leader was slow
+		wantMatch(t, "hosts", h.h.MustMinictl("exec", h.from, "cat", "/etc/hosts"), `(?m)^`+regexp.QuoteMeta(own)+`\s`)
 	}
 
 	wantMatch(t, "a user-defined bridge", h1.MustMinictl("exec", "b1", "ping", "-c", "1", "b2"), ` 0% packet loss`)
