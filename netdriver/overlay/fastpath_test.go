@@ -6,6 +6,7 @@ import (
 	"github.com/cilium/ebpf/asm"
 
 	"github.com/minictl/minictl/netdriver/bpf"
+	"github.com/minictl/minictl/netdriver/netdrivertest"
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
@@ -39,6 +40,10 @@ func TestFastPathIsDetached(t *testing.T) {
 
 	a.restart(t)
 	a.peers(t, w, b, 3)
-	reach(t, two, 3, true)
-	reach(t, two, 4, true)
+
+	// The unanswered ping has left an ARP lookup behind. If that has used up its tries, it takes the next packet down with it.
+	netdrivertest.MustRun(t, two, "ip neigh flush dev eth0")
+	for _, to := range []byte{3, 4} {
+		netdrivertest.MustRun(t, two, "busybox ping -c 1 -W 60 "+addr(to).String())
+	}
 }
