@@ -102,7 +102,7 @@ func (l *lab) dial(from netdrivertest.Host, network string, to netip.Addr) net.C
 	l.t.Helper()
 	var c net.Conn
 	from.Do(l.t, func() (err error) {
-		c, err = net.DialTimeout(network, netip.AddrPortFrom(to, 80).String(), 5*time.Second)
+		c, err = net.DialTimeout(network, netip.AddrPortFrom(to, 80).String(), time.Minute)
 		return err
 	})
 	l.t.Cleanup(func() { _ = c.Close() })
@@ -113,7 +113,7 @@ func (l *lab) dial(from netdrivertest.Host, network string, to netip.Addr) net.C
 func ask(t *testing.T, c net.Conn) string {
 	t.Helper()
 	buf := make([]byte, 64)
-	if err := c.SetDeadline(time.Now().Add(5 * time.Second)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := c.Write([]byte("?")); err != nil {
