@@ -75,6 +75,33 @@ func TestCompressed(t *testing.T) {
 	}
 }
 
+// TestRotationCutShort: a rotation that ends before it has moved the compressed files loses no line at the next start.
+func TestRotationCutShort(t *testing.T) {
+	dir := t.TempDir()
+	limits := Limits{MaxSize: 1, MaxFiles: 4, Compress: true}
+	w := newWriter(t, dir, limits)
+	w.Write(Stdout, []byte("old\n"), t0)
+	w.Write(Stdout, []byte("new\n"), t0)
+
+	// A directory that is not empty cannot be removed, so the rotation stops there as it would in a crash.
+	obstacle := filepath.Join(dir, "json.log.3.gz")
+	if err := os.MkdirAll(filepath.Join(obstacle, "full"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := w.rotate(); err == nil {
+		t.Fatal("the rotation was completed")
+	}
+	w.Close()
+	if err := os.RemoveAll(obstacle); err != nil {
+		t.Fatal(err)
+	}
+
+	newWriter(t, dir, limits).Close()
+	if got := text(collect(t, dir, Options{Tail: -1})); got != "old\nnew\n" {
+		t.Errorf("%q", got)
+	}
+}
+
 // TestCompressFails: a file that cannot be compressed stays readable.
 func TestCompressFails(t *testing.T) {
 	dir := t.TempDir()

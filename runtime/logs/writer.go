@@ -354,16 +354,18 @@ func (w *Writer) rotate() error {
 	return old.Close()
 }
 
-// shift renumbers the files and removes the oldest.
+// shift renumbers the files and removes the oldest. It frees a number in both forms before the next file takes it: after a crash,
+// removeLeftovers would take a plain file beside an older compressed one for its original.
 func (w *Writer) shift() error {
 	last := max(w.limits.MaxFiles-1, 0)
-	for _, suffix := range []string{"", gzSuffix} {
-		// Readers recognise a new file by its identity, so the old one is not reused.
-		if err := os.Remove(filepath.Join(w.dir, numbered(last)+suffix)); err != nil && !errors.Is(err, os.ErrNotExist) {
-			return err
-		}
-		for i := last - 1; i >= 0; i-- {
-			err := os.Rename(filepath.Join(w.dir, numbered(i)+suffix), filepath.Join(w.dir, numbered(i+1)+suffix))
+	for i := last; i >= 0; i-- {
+		for _, suffix := range []string{"", gzSuffix} {
+			var err error
+			if path := filepath.Join(w.dir, numbered(i)+suffix); i == last {
+				err = os.Remove(path) // readers recognise a new file by its identity, so the old one is not reused
+			} else {
+				err = os.Rename(path, filepath.Join(w.dir, numbered(i+1)+suffix))
+			}
 			if err != nil && !errors.Is(err, os.ErrNotExist) {
 				return err
 			}
