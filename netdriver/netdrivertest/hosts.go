@@ -61,6 +61,15 @@ func Hosts(t testing.TB, n int) []Host {
 	return hosts
 }
 
+// Reaches is like Ping, but waits a minute if an answer is expected.
+func Reaches(path string, to netip.Addr, expected bool) bool {
+	if !expected {
+		return Ping(path, to)
+	}
+	_, err := Run(path, "busybox", "ping", "-c", "1", "-W", "60", to.String())
+	return err == nil
+}
+
 // Ping reports whether an echo request from the namespace at path is answered within a second.
 func Ping(path string, to netip.Addr) bool {
 	_, err := Run(path, "busybox", "ping", "-c", "1", "-W", "1", to.String())
