@@ -114,10 +114,10 @@ func TestModes(t *testing.T) {
 				}
 			}
 
-			if !netdrivertest.Ping(a.Path, router) {
+			if !netdrivertest.Reaches(a.Path, router, true) {
 				t.Error("the machine on the wire is not reached")
 			}
-			if got := netdrivertest.Ping(a.Path, netip.MustParseAddr(c.subnet+"3")); got != c.neighbours {
+			if got := netdrivertest.Reaches(a.Path, netip.MustParseAddr(c.subnet+"3"), c.neighbours); got != c.neighbours {
 				t.Errorf("neighbours reach each other: %v", got)
 			}
 		})

@@ -75,10 +75,10 @@ func TestModes(t *testing.T) {
 			a, b := netdrivertest.NewSandbox(t, dir, "a"), netdrivertest.NewSandbox(t, dir, "b")
 			join(t, d, n, testEndpoint(2, "eth0"), a)
 			join(t, d, n, testEndpoint(3, "eth0"), b)
-			if !netdrivertest.Ping(a.Path, netip.MustParseAddr("192.0.2.1")) {
+			if !netdrivertest.Reaches(a.Path, netip.MustParseAddr("192.0.2.1"), true) {
 				t.Error("the router is not reached")
 			}
-			if got := netdrivertest.Ping(a.Path, netip.MustParseAddr("192.0.2.3")); got != c.neighbours {
+			if got := netdrivertest.Reaches(a.Path, netip.MustParseAddr("192.0.2.3"), c.neighbours); got != c.neighbours {
 				t.Errorf("neighbours reach each other: %v", got)
 			}
 		})
@@ -90,7 +90,7 @@ func TestModes(t *testing.T) {
 		a, b := netdrivertest.NewSandbox(t, dir, "a"), netdrivertest.NewSandbox(t, dir, "b")
 		join(t, d, n, testEndpoint(2, "eth0"), a)
 		join(t, d, n, testEndpoint(2, "eth0"), a)
-		if !netdrivertest.Ping(a.Path, netip.MustParseAddr("192.0.2.1")) {
+		if !netdrivertest.Reaches(a.Path, netip.MustParseAddr("192.0.2.1"), true) {
 			t.Error("the router is not reached")
 		}
 
