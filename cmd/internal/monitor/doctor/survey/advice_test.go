@@ -112,6 +112,26 @@ func TestClosedNetwork(t *testing.T) {
 	}
 }
 
+// A host that has no container of a name takes it for the start of an ID.
+func TestNameComesBeforeAnID(t *testing.T) {
+	for _, c := range []struct{ ref, named, other, want string }{
+		{"db", "m1", "w1", "m1"},
+		{"db", "w1", "m1", "w1"},
+		{"db0123456789", "w1", "m1", "m1"}, // a worker cannot take a manager's ID for a name
+	} {
+		all := newSites(true, "true")
+		for host, name := range map[string]string{c.named: c.ref, c.other: "other"} {
+			all[host].containers.(site).fakeContainers[c.ref] = &container.InspectResponse{
+				Name: "/" + name, State: &container.State{Running: true}, NetworkSettings: &container.NetworkSettings{},
+			}
+		}
+
+		if found, _ := all["m1"].find(t.Context(), c.ref); found.Host != c.want {
+			t.Errorf("%+v: found %s on %s", c, found.Name, found.Host)
+		}
+	}
+}
+
 func TestAdviceOnAWorker(t *testing.T) {
 	for _, led := range []bool{true, false} {
 		w1 := newSites(led, "true")["w1"]

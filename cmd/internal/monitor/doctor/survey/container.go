@@ -112,9 +112,15 @@ func (s *Survey) describeOn(ctx context.Context, host cluster.Member, name strin
 	return c, err
 }
 
+// certainPrefix is the length from which a name is not the start of an ID by chance.
+const certainPrefix = 6
+
 // find searches all hosts for a container, or only this one if it is a worker. It also returns the hosts that did not respond.
 func (s *Survey) find(ctx context.Context, name string) (found doctor.Container, unanswered []string) {
 	found = doctor.Container{Name: name}
+	byChance := func(c doctor.Container) bool {
+		return len(name) < certainPrefix && c.Name != strings.TrimPrefix(name, "/")
+	}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	self, onWorker := s.cluster.Self(), false
@@ -131,7 +137,8 @@ func (s *Survey) find(ctx context.Context, name string) (found doctor.Container,
 			case errdefs.IsNotFound(err), errdefs.IsInvalidArgument(err): // an invalid name matches no container
 			case err != nil:
 				unanswered = append(unanswered, m.Name)
-			case found.Host == "" || !found.Running && b.Running,
+			case found.Host != "" && !byChance(found) && byChance(b): // as on one host, the name db comes before an ID that begins so
+			case found.Host == "" || byChance(found) && !byChance(b) || !found.Running && b.Running,
 				found.Running == b.Running && onWorker && !m.IsWorker(): // a worker cannot stand in for a manager's container
 				found, onWorker = b, m.IsWorker()
 			}
