@@ -71,7 +71,7 @@ func TestEdgeNetwork(t *testing.T) {
 	worker.Boot()
 	worker.RestartDaemon()
 	l.Eventually(patient, func() error {
-		replica := strings.TrimSpace(worker.MustMinictl("ps", "-q", "-f", "name=web"))
+		replica := strings.TrimSpace(worker.MustMinictl("ps", "-q", "-f", "label=com.docker.swarm.service.name=web"))
 		out, errOut, _ := worker.Minictl("exec", replica, "sh", "-c", "ip -o -4 addr | grep mc-edge")
 		if out == "" {
 			return errf("not on the edge network after a reboot without a leader: %s", errOut)
