@@ -302,9 +302,10 @@ type asker struct {
 	conn  net.Conn
 	slots chan struct{}
 
-	mu   sync.Mutex
-	next uint16
-	open map[uint16]question
+	mu       sync.Mutex
+	next     uint16
+	open     map[uint16]question
+	answered time.Time // when the latest question that has an answer was asked
 }
 
 type question struct {
@@ -341,6 +342,7 @@ func trafficAsk(ctx context.Context, args []string) error {
 	defer beat.Stop()
 
 	deadline := time.Time{}
+	peak := 0 // of the questions that wait, while they are many
 	for i := 0; ; {
 		open := 0
 		select {
@@ -359,6 +361,12 @@ func trafficAsk(ctx context.Context, args []string) error {
 			if ctx.Err() != nil {
 				tick.Stop()
 				deadline = time.Now().Add(never)
+				continue
+			}
+			// The kernel frees the room of what has been read only a quarter of the buffer at a time, so a long queue drains first.
+			if n := len(slots); n < askWaiting/2 {
+				peak = 0
+			} else if peak = max(peak, n); n < peak {
 				continue
 			}
 			select {
@@ -415,6 +423,9 @@ func (k *asker) hear() {
 		k.mu.Lock()
 		q, ok := k.open[m.Id]
 		delete(k.open, m.Id)
+		if q.began.After(k.answered) {
+			k.answered = q.began
+		}
 		k.mu.Unlock()
 
 		if ok {
@@ -438,12 +449,13 @@ func answers(m *dns.Msg, name, want string) error {
 	return nil
 }
 
-// look resends overdue queries and returns how many are pending.
+// look resends overdue queries and returns how many are pending. Until a later query is answered, one may still wait in the
+// resolver's socket, which has no room for copies.
 func (k *asker) look(again bool) int {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for id, q := range k.open {
-		if again && time.Since(q.sent) > askAgain {
+		if again && time.Since(q.sent) > askAgain && k.answered.After(q.sent) {
 			q.sent = time.Now()
 			k.open[id] = q
 			k.attempts.mu.Lock()
