@@ -67,7 +67,8 @@ func TestServiceAddress(t *testing.T) {
 		h.StopDaemon()
 		h.RestartDaemon()
 	}
-	h1.MustMinictl("exec", "asker", "touch", "/end")
+	// From outside, because the container's end would kill an exec that has yet to exit.
+	h1.MustRun("touch", "/proc/"+strings.TrimSpace(h1.MustMinictl("inspect", "-f", "{{.State.Pid}}", "asker"))+"/root/end")
 	h1.MustMinictl("wait", "asker")
 	if out := h1.MustMinictl("logs", "asker"); strings.Contains(out, "lost") || !strings.Contains(out, "host2") {
 		t.Errorf("requests were lost while daemons restarted: %d of %d", strings.Count(out, "lost"), strings.Count(out, "\n"))
