@@ -3,6 +3,7 @@ package e2e
 import (
 	"bytes"
 	"encoding/base64"
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -36,6 +37,9 @@ func TestSecretsAtRest(t *testing.T) {
 				return err
 			}
 			b, err := os.ReadFile(path)
+			if errors.Is(err, fs.ErrNotExist) { // a temporary file has been renamed
+				return nil
+			}
 			for _, form := range []string{text, base64.StdEncoding.EncodeToString([]byte(text))} {
 				if bytes.Contains(b, []byte(form)) {
 					t.Errorf("%s shows the secret", path)
