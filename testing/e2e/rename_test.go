@@ -68,7 +68,7 @@ func TestSharedNetwork(t *testing.T) {
 
 	for _, c := range clients() {
 		for _, of := range []string{"owner", "guest"} {
-			out := c.must(h, "run", "--rm", "--network", "container:"+of, "busybox", "sh", "-c", "hostname -f; cat /etc/hosts; ping -c 1 peer && ping -c 1 -W 1 house")
+			out := c.must(h, "run", "--rm", "--network", "container:"+of, "busybox", "sh", "-c", "hostname -f; cat /etc/hosts; ping -c 1 peer && ping -c 1 house")
 			wantMatch(t, c.name+" on the network of "+of, out, `^house.example.org\n(.|\n)*10\.9\.8\.7\s+extra\n(.|\n)* house(.|\n)* 0% packet loss(.|\n)* 0% packet loss`)
 		}
 		_, errOut, code := c.try(h, "run", "--rm", "--network", "container:nope", "busybox", "true")

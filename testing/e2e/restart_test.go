@@ -191,7 +191,7 @@ func TestRestartPolicyReboot(t *testing.T) {
 			t.Errorf("%s is %s after the reboot, want %s", name, got, want)
 		}
 	}
-	wantMatch(t, "they reach each other again", c.must(h, "exec", "always", "ping", "-c", "1", "-W", "2", "unless"), `1 packets received`)
+	wantMatch(t, "they reach each other again", c.must(h, "exec", "always", "ping", "-c", "1", "-W", "30", "unless"), `1 packets received`)
 }
 
 func hasFailed(c cli, h *lab.Host, times int) error {

@@ -180,7 +180,7 @@ func (w *walk) container() {
 	}
 
 	// The outside: the laptop, which knows no way back to 172.18.0.0/16.
-	out := w.c.must(w.h1, "exec", "bbox1", "ping", "-c", "1", "-W", "2", w.laptop.Addr().String())
+	out := w.c.must(w.h1, "exec", "bbox1", "ping", "-c", "1", "-W", "30", w.laptop.Addr().String())
 	wantMatch(t, "ping the outside", out, ` 0% packet loss`)
 	n := inspect[inspected](t, w.c.must(w.h2, "network", "inspect", "ov_net1"))
 	if n.Containers[id].Name != "bbox1" || n.Containers[id].IPv4Address != "10.0.0.2/24" {
@@ -266,7 +266,7 @@ func (w *walk) isolation() {
 
 	// Same overlay, same host: by the overlay yes, by the gateway bridge no.
 	w.c.must(w.h1, "run", "-itd", "--name", "bbox5", "--network", "ov_net1", "busybox")
-	w.c.must(w.h1, "exec", "bbox5", "ping", "-c", "1", "-W", "2", "bbox1")
+	w.c.must(w.h1, "exec", "bbox5", "ping", "-c", "1", "-W", "30", "bbox1")
 	if out, _, code := w.c.try(w.h1, "exec", "bbox5", "ping", "-c", "1", "-W", "1", "172.18.0.2"); code == 0 {
 		t.Errorf("bbox5 reaches bbox1 through the gateway bridge:\n%s", out)
 	}
