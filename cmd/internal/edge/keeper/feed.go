@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/edge/table"
+	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
 )
 
 const (
@@ -31,9 +32,14 @@ func (k *Keeper) RecordsChanged(ctx context.Context, networks []string) error {
 		return nil
 	}
 
+	timeout := time.After(withdrawTimeout)
+	if failpoint.Hit("proxy-timeout") != nil {
+		timeout = nil // so that a test can tell a wait that cannot end from a slow one
+	}
+
 	select {
 	case <-k.nextFeed():
-	case <-time.After(withdrawTimeout):
+	case <-timeout:
 		k.cfg.Log.Warn("the proxy has not confirmed a change of replicas", "within", withdrawTimeout)
 	case <-ctx.Done():
 		return ctx.Err()
