@@ -15,7 +15,7 @@ func TestHalt(t *testing.T) {
 	l := lab.New(t)
 	h := start(t, l, "host1")
 	obeys := func(signal, code string) string {
-		return "trap 'exit " + code + "' " + signal + "; while :; do sleep 60 & wait $!; done"
+		return "trap 'exit " + code + "' " + signal + "; echo trapped; while :; do sleep 60 & wait $!; done"
 	}
 
 	for _, c := range []struct{ name, flags, script string }{
@@ -25,11 +25,12 @@ func TestHalt(t *testing.T) {
 		{"failing", "--restart on-failure", obeys("TERM", "4")},
 		{"done", "--restart on-failure", obeys("TERM", "0")},
 		{"plain", "", obeys("TERM", "5")},
-		{"deaf", "--stop-timeout 1", "trap '' TERM; sleep 600"},
+		{"deaf", "--stop-timeout 1", "trap '' TERM; echo trapped; sleep 600"},
 		{"stopped", "--restart unless-stopped", obeys("TERM", "0")},
 		{"spent", "--rm", obeys("TERM", "0")},
 	} {
 		h.MustMinictl(slices.Concat([]string{"run", "-d", "--name", c.name}, strings.Fields(c.flags), []string{"busybox", "sh", "-c", c.script})...)
+		awaitPrinted(l, h, "logs "+c.name, `trapped`) // until then the kernel drops a signal to process 1
 	}
 
 	h.MustMinictl("stop", "stopped")
