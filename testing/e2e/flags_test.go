@@ -259,6 +259,9 @@ func TestDefaultsShown(t *testing.T) {
 	}
 }
 
+// childSleeps matches a listing of processes once a shell has started its sleep. The shell's own line has those words too.
+const childSleeps = `(?m)^ *\S+ +sleep 60 *$`
+
 // TestUpdatedPolicy checks that a changed restart policy applies from the next exit.
 func TestUpdatedPolicy(t *testing.T) {
 	t.Parallel()
@@ -268,12 +271,7 @@ func TestUpdatedPolicy(t *testing.T) {
 		c.must(h, "run", "-d", "--name", "box", "busybox", "sh", "-c", "trap 'exit 4' USR1; while :; do sleep 60 & wait $!; done")
 		trapped := func() {
 			t.Helper()
-			l.Eventually(patient, func() error {
-				if out := c.must(h, "top", "box", "-o", "pid,args"); !strings.Contains(out, "sleep 60") {
-					return errf("%s", out)
-				}
-				return nil
-			})
+			c.awaitOutput(l, h, childSleeps, "top", "box", "-o", "pid,args")
 		}
 		trapped()
 		c.must(h, "update", "--restart", "on-failure:3", "box")
@@ -313,12 +311,7 @@ func TestStopSettings(t *testing.T) {
 	for _, c := range clients() {
 		c.must(h, "run", "-d", "--name", "polite", "--stop-signal", "USR1", "--stop-timeout", "600", "busybox", "sh", "-c", "trap 'exit 9' USR1; while :; do sleep 60 & wait $!; done")
 		c.must(h, "run", "-d", "--name", "deaf", "--stop-signal", "USR1", "--stop-timeout", "0", "busybox", "sh", "-c", "trap '' USR1; sleep 600")
-		l.Eventually(soon, func() error { // the trap is set a little later than run returns
-			if out := c.must(h, "top", "polite", "-o", "pid,args"); !strings.Contains(out, "sleep 60") {
-				return errf("%s", out)
-			}
-			return nil
-		})
+		c.awaitOutput(l, h, childSleeps, "top", "polite", "-o", "pid,args") // the trap is set a little later than run returns
 		c.must(h, "stop", "polite", "deaf")
 		if got := strings.Fields(c.must(h, "wait", "polite", "deaf")); len(got) != 2 || got[0] != "9" || got[1] != "137" {
 			t.Errorf("%s: exit codes %v, want the trap's 9 and 137", c.name, got)

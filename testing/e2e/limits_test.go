@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"os"
+	"regexp"
 	"runtime"
 	"strings"
 	"testing"
@@ -132,7 +133,7 @@ func TestInit(t *testing.T) {
 
 	l.Eventually(soon, func() error {
 		out := h.MustMinictl("exec", "reaped", "ps", "-o", "stat,args")
-		if strings.Contains(out, "Z") || !strings.Contains(out, "sleep 60") {
+		if strings.Contains(out, "Z") || !regexp.MustCompile(childSleeps).MatchString(out) {
 			return errf("%s", out)
 		}
 		return nil
