@@ -18,14 +18,18 @@ func TestPause(t *testing.T) {
 			l := lab.New(t)
 			h := start(t, l, "host1")
 			before := h.Snapshot()
-			c.must(h, "run", "-d", "--name", "count", "busybox", "sh", "-c", "trap 'exit 6' TERM; i=0; while :; do i=$((i+1)); echo $i; usleep 10000; done")
+			c.must(h, "run", "-d", "--name", "count", "busybox", "sh", "-c",
+				"trap 'exit 6' TERM; i=0; while :; do i=$((i+1)); echo $i >>/count; echo $i; usleep 10000; done")
+			c.awaitOutput(l, h, `^1\n`, "logs", "count")
 			c.must(h, "pause", "count")
 			wantMatch(t, "ps", c.must(h, "ps"), `Up .* \(Paused\)`)
 			if got := c.field(h, "count", "{{.State.Status}} {{.State.Paused}} {{.State.Running}}"); got != "paused true true" {
 				t.Errorf("state %s", got)
 			}
 
-			first := c.must(h, "logs", "count")
+			// The log may still grow by lines that are in the pipe. The file cannot.
+			file := "/proc/" + c.field(h, "count", "{{.State.Pid}}") + "/root/count"
+			first := h.MustRun("cat", file)
 			for _, bad := range []struct{ pattern, args string }{
 				{`already paused`, "pause count"},
 				{`unpause the container before exec`, "exec count true"},
@@ -44,13 +48,13 @@ func TestPause(t *testing.T) {
 			if got := c.field(h, "count", "{{.State.Status}}"); got != "paused" {
 				t.Errorf("after the daemon's restart it is %s", got)
 			}
-			if again := c.must(h, "logs", "count"); again != first {
-				t.Errorf("it went on: %d bytes of log, then %d", len(first), len(again))
+			if again := h.MustRun("cat", file); again != first {
+				t.Errorf("it went on: %d bytes, then %d", len(first), len(again))
 			}
 
 			c.must(h, "unpause", "count")
 			l.Eventually(soon, func() error {
-				if c.must(h, "logs", "count") == first {
+				if len(c.must(h, "logs", "count")) <= len(first) {
 					return errf("it stands still")
 				}
 				return nil
@@ -86,6 +90,7 @@ func TestTopAndStats(t *testing.T) {
 			h := start(t, l, "host1")
 			c.must(h, "network", "create", "-d", "overlay", "ov_net1")
 			c.must(h, "run", "-d", "--name", "busy", "--network", "ov_net1", "-m", "32m", "--pids-limit", "20", "--cpus", "0.5", "busybox", "sh", "-c", "sleep 4321 & while :; do :; done")
+			c.awaitOutput(l, h, `(?m)^ *\d+ +sleep 4321 *$`, "top", "busy", "-o", "pid,args") // run returns before the shell forks
 			wantMatch(t, "top", c.must(h, "top", "busy"), `^UID +PID +PPID .*CMD\n(.|\n)*sleep 4321`)
 			out := c.must(h, "top", "busy", "-o", "pid,args")
 			wantMatch(t, "top -o", out, `^PID +COMMAND\n`)
