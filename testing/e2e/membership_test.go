@@ -1,10 +1,12 @@
 package e2e
 
 import (
+	"errors"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/minictl/minictl/testing/lab"
@@ -200,7 +202,12 @@ func TestAddressChanges(t *testing.T) {
 
 	copied := l.Host("host3")
 	noted(h2)
-	if err := os.CopyFS(filepath.Join(copied.Dir(), "data", "cluster"), os.DirFS(filepath.Join(h2.Dir(), "data", "cluster"))); err != nil {
+	// The daemon stands still meanwhile, as for a snapshot of its disk: it would rename files, and write to those being read.
+	if err := errors.Join(
+		h2.Running().Signal(syscall.SIGSTOP),
+		os.CopyFS(filepath.Join(copied.Dir(), "data", "cluster"), os.DirFS(filepath.Join(h2.Dir(), "data", "cluster"))),
+		h2.Running().Signal(syscall.SIGCONT),
+	); err != nil {
 		t.Fatal(err)
 	}
 	copied.Daemon()
