@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -38,10 +39,8 @@ type distant struct {
 
 func newDistant(t *testing.T, roundTrip time.Duration, managers, workers int) *distant {
 	t.Helper()
-
-	// Three losses close together can hold up a heartbeat and its copies for longer than the lease. Of the first 30,000 packets,
-	// this seed loses 1 %, also two in a row, but never three among 24.
-	const seed = 411
+	seed := rand.Uint64()
+	t.Logf("seed %d", seed)
 
 	d := &distant{}
 	counted := func(c *Config) { c.Log = slog.New(deaths{slog.DiscardHandler, &d.deaths}) }

@@ -25,10 +25,11 @@ const (
 
 	// leaseTimeout is how long a leader stays in office without hearing from a majority. It is below heartbeatTimeout,
 	// so that there is no leader rather than two. The cost is a step-down when all followers stall for that long.
-	leaseTimeout = 700 * time.Millisecond
+	// It outlasts a beat, hedgeAfter, and the 400 ms that a copy takes over a round trip of 100 ms if it is lost once.
+	leaseTimeout = 780 * time.Millisecond
 
-	// hedgeAfter is how long a heartbeat may go unanswered before a copy follows it, up to hedgedCopies in all. With round
-	// trips of up to 200 ms, all of them must be lost for the lease to end.
+	// hedgeAfter is how long a heartbeat may go unanswered before a copy follows it, up to hedgedCopies in all. The copies
+	// share a connection, so a loss on it holds up both.
 	hedgeAfter   = 120 * time.Millisecond
 	hedgedCopies = 3
 
