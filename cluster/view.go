@@ -90,8 +90,8 @@ func (v *View) Require(protocol int, what string) error { return v.local.Require
 
 // How long the replica's WithLeader waits for a silent leader, which may only be busy.
 const (
-	ShortLeaderWait = 300 * time.Millisecond // for callers with a fallback
-	LongLeaderWait  = 3 * time.Second        // for callers without one
+	ShortLeaderWait = 1500 * time.Millisecond // for callers with a fallback
+	LongLeaderWait  = 3 * time.Second         // for callers without one
 )
 
 // OtherEpoch is a member that is reachable but in another epoch.

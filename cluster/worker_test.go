@@ -237,7 +237,7 @@ func TestWorkerWithoutAManager(t *testing.T) {
 
 		within(t, 3*time.Second, "the worker knows that there is no leader", func() bool { return !w.Replica.HasLeader() })
 		began := time.Now()
-		if _, err := w.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "x"}}}); !errdefs.IsUnavailable(err) || time.Since(began) > ShortLeaderWait {
+		if _, err := w.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "x"}}}); !errdefs.IsUnavailable(err) || time.Since(began) > 300*time.Millisecond {
 			t.Errorf("a write without a manager, after %v: %v", time.Since(began), err)
 		}
 

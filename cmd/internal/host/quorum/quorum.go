@@ -11,8 +11,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/quorum/summary"
 )
 
-// syncTimeout bounds the wait for other hosts to apply a write.
-const syncTimeout = 500 * time.Millisecond
+// syncTimeout bounds the wait for other hosts to apply a write. A busy host may stand still for a second.
+const syncTimeout = 1500 * time.Millisecond
 
 // Cluster knows this host and the other members.
 type Cluster interface {

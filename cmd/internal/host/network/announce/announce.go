@@ -17,8 +17,9 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// publishTimeout bounds how long run waits for other hosts to confirm an endpoint's record.
-const publishTimeout = 500 * time.Millisecond
+// publishTimeout bounds how long run waits for other hosts to confirm an endpoint's record. A busy host may stand still for a
+// second. One that is dead costs this wait once, since the next run does not wait for a host that is late already.
+const publishTimeout = 1500 * time.Millisecond
 
 // Cluster knows this host and the other members.
 type Cluster interface {
