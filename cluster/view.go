@@ -38,6 +38,9 @@ func (v *View) Standing() machine.Standing { return v.local.State().Standing }
 // Self returns this host's node record. It has no addresses in a cluster of one.
 func (v *View) Self() Node { return v.local.Self() }
 
+// Node returns a member's record. Unlike Members, it costs the same in a cluster of any size.
+func (v *View) Node(id NodeID) (Node, bool) { return v.local.Node(id) }
+
 // Members returns all nodes, including this host, sorted by name.
 func (v *View) Members() []Member {
 	votes := map[NodeID]bool{}

@@ -37,6 +37,8 @@ type Layer interface {
 	StateFrom(b []byte)
 	// Peers returns all expected members. Those that are not alive are retried indefinitely.
 	Peers() []Peer
+	// Expects reports whether Peers has a member.
+	Expects(id string) bool
 }
 
 // Config describes a member.
@@ -299,7 +301,7 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 		return fmt.Errorf("node %s speaks another version of gossip", n.Name)
 	}
 
-	if n.Name != d.g.cfg.ID && !slices.ContainsFunc(d.g.cfg.Layer.Peers(), func(p Peer) bool { return p.ID == n.Name }) {
+	if n.Name != d.g.cfg.ID && !d.g.cfg.Layer.Expects(n.Name) {
 		return fmt.Errorf("node %s is no member", n.Name)
 	}
 	return nil

@@ -217,6 +217,10 @@ func (m *member) StateFrom(b []byte) {
 }
 func (m *member) Peers() []Peer { return m.peers }
 
+func (m *member) Expects(id string) bool {
+	return slices.ContainsFunc(m.peers, func(p Peer) bool { return p.ID == id })
+}
+
 func (m *member) downAt(id string) time.Time {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -102,6 +102,11 @@ func (l layer) Changed()             { l.ps.Liveness.Refresh() }
 func (l layer) Answered(id string)   { l.ps.Liveness.Answered(node.ID(id)) }
 func (l layer) Alive(id string) bool { return l.ps.Liveness.State(node.ID(id)).Alive() }
 
+func (l layer) Expects(id string) bool {
+	_, ok := l.ps.local.Node(node.ID(id))
+	return ok
+}
+
 func (l layer) Peers() (out []gossip.Peer) {
 	for id, n := range l.ps.local.Known() {
 		out = append(out, gossip.Peer{ID: string(id), Addr: n.Addr})

@@ -27,10 +27,12 @@ func (d *daemon) newRetainer(local retain.Images) *retain.Keeper {
 // standsInForWitness reports whether this host rolls releases out because the leader is a witness, which knows no images and
 // sees no replica serve. The live manager with the lowest ID does.
 func (d *daemon) standsInForWitness() bool {
-	self, members := d.cluster.View.Self(), d.cluster.View.Members()
-	leader, led := d.cluster.Replica.Leader()
+	view := d.cluster.View
+	id, led := d.cluster.Replica.Leader()
+	leader, _ := view.Node(id)
+	self := view.Self()
 
-	return led && !self.IsWorker() &&
-		slices.ContainsFunc(members, func(m cluster.Member) bool { return m.ID == leader && m.Witness }) &&
-		!slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Alive() && !m.IsWorker() && !m.Witness && m.ID < self.ID })
+	return led && leader.Witness && !self.IsWorker() && !slices.ContainsFunc(view.Members(), func(m cluster.Member) bool {
+		return m.Alive() && !m.IsWorker() && !m.Witness && m.ID < self.ID
+	})
 }
