@@ -119,13 +119,16 @@ func parents(path string) []string {
 	return out
 }
 
-// cgroupDirs returns the directories of a cgroup in all hierarchies.
-func cgroupDirs(path string) []string {
-	out, _ := filepath.Glob(filepath.Join(cgroupRoot, "*", path))
-	if _, err := os.Stat(filepath.Join(cgroupRoot, "cgroup.controllers")); err == nil {
-		out = nil
-		if d := filepath.Join(cgroupRoot, path); exists(d) {
-			out = []string{d}
+// cgroupDirs returns the directories of a cgroup in all hierarchies. A glob would list every container's cgroup in each.
+func cgroupDirs(path string) (out []string) {
+	hierarchies := []string{cgroupRoot}
+	if !exists(filepath.Join(cgroupRoot, "cgroup.controllers")) {
+		hierarchies, _ = filepath.Glob(filepath.Join(cgroupRoot, "*")) // the pattern is valid
+	}
+
+	for _, h := range hierarchies {
+		if d := filepath.Join(h, path); exists(d) {
+			out = append(out, d)
 		}
 	}
 	return out
