@@ -107,6 +107,14 @@ func planPeer(p Peer, entries map[Key]wgtypes.Peer, known record) (step wgtypes.
 	return step, !exists || meddled || step.Endpoint != nil || step.ReplaceAllowedIPs || len(step.AllowedIPs) > 0
 }
 
+// splitRemovals returns a plan without its removals, and those.
+func splitRemovals(change wgtypes.Config) (rest, removals wgtypes.Config) {
+	if i := slices.IndexFunc(change.Peers, func(p wgtypes.PeerConfig) bool { return p.Remove }); i >= 0 {
+		change.Peers, removals.Peers = change.Peers[:i], change.Peers[i:]
+	}
+	return change, removals
+}
+
 // size counts the things that a plan changes.
 func size(change wgtypes.Config) int {
 	return len(change.Peers) + count(change.PrivateKey != nil, change.FirewallMark != nil)
