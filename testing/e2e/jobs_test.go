@@ -70,7 +70,6 @@ func jobOutage(t *testing.T, l *lab.Lab, manager, worker *lab.Host) {
 	awaitPrinted(l, manager, "service ps tick", `host2 +Complete +Running`)
 
 	manager.MustMinictl("service", "update", "--env-add", "NEW=1", "tick")
-	manager.StopDaemon()
 	manager.RestartDaemon()
 	l.Partition(manager, worker)
 	awaitPrinted(l, manager, "cluster status", `Job tick is held up: host host2 is down`)
