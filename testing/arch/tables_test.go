@@ -10,7 +10,7 @@ import (
 // TestTablesNameTests checks that the tests exist which the tables give as evidence.
 func TestTablesNameTests(t *testing.T) {
 	declared := declaredTests(t)
-	for _, file := range []string{"../FAILURES.md", "../NETWORKS.md", "../../docs/security.md"} {
+	for _, file := range []string{"../FAILURES.md", "../NETWORKS.md", "../WORKERS.md"} {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
