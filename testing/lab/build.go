@@ -70,6 +70,8 @@ func isSource(path string) bool {
 	switch filepath.Ext(path) {
 	case ".go", ".mod", ".html", ".css", ".js":
 		return !strings.HasSuffix(path, "_test.go")
+	case ".sh":
+		return strings.HasPrefix(path, "cmd/internal/")
 	}
 	return false
 }

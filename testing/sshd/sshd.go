@@ -16,6 +16,22 @@ import (
 // that uses that key and ignores the user's configuration.
 func Start(t *testing.T, l *lab.Lab, h *lab.Host, port string) (bin string) {
 	t.Helper()
+	program, err := lab.Binary()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	far := t.TempDir()
+	if err := os.Symlink(program, filepath.Join(far, "minictl")); err != nil {
+		t.Fatal(err)
+	}
+	return StartAll(t, l, port, far+":"+os.Getenv("PATH"), h)
+}
+
+// StartAll is like Start for several hosts, whose sessions find only the programs on path.
+func StartAll(t *testing.T, l *lab.Lab, port, path string, hosts ...*lab.Host) (bin string) {
+	t.Helper()
+	h := hosts[0]
 	server, err := filepath.Abs("../../bin/sshd")
 	if err != nil {
 		t.Fatal(err)
@@ -26,11 +42,6 @@ func Start(t *testing.T, l *lab.Lab, h *lab.Host, port string) (bin string) {
 			t.Fatalf("no sshd: run make test-deps: %v", err)
 		}
 		t.Skipf("no sshd: run make test-deps: %v", err)
-	}
-
-	program, err := lab.Binary()
-	if err != nil {
-		t.Fatal(err)
 	}
 
 	dir := t.TempDir()
@@ -49,18 +60,9 @@ func Start(t *testing.T, l *lab.Lab, h *lab.Host, port string) (bin string) {
 		h.MustRun("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", filepath.Join(dir, key))
 	}
 
-	far := filepath.Join(dir, "far") // the PATH of ssh sessions
-	if err := os.MkdirAll(far, 0o755); err != nil {
-		t.Fatal(err)
-	}
-
-	if err := os.Symlink(program, filepath.Join(far, "minictl")); err != nil {
-		t.Fatal(err)
-	}
-
-	config := fmt.Sprintf("Port %s\nListenAddress %s\nHostKey %s/host\nAuthorizedKeysFile %s/user.pub\n"+
+	config := fmt.Sprintf("Port %s\nHostKey %s/host\nAuthorizedKeysFile %s/user.pub\n"+
 		"StrictModes no\nUsePAM no\nPidFile none\nPermitRootLogin prohibit-password\nPasswordAuthentication no\n"+
-		"SetEnv PATH=%s:%s DOCKER_HOST=unix://%s\n", port, h.Addr(), dir, dir, far, os.Getenv("PATH"), lab.Socket)
+		"SetEnv PATH=%s DOCKER_HOST=unix://%s\n", port, dir, dir, path, lab.Socket)
 	if session := filepath.Join(server, "sshd-session"); exists(session) { // since OpenSSH 9.8 it is of several programs
 		config += "SshdSessionPath " + session + "\n"
 	}
@@ -74,18 +76,20 @@ func Start(t *testing.T, l *lab.Lab, h *lab.Host, port string) (bin string) {
 	write("passwd", "root:x:0:0:root:/root:/bin/sh\nsshd:x:100:65534::/run/sshd:/usr/sbin/nologin\n", 0o644)
 	script := fmt.Sprintf("mkdir -p /run/sshd && mount --bind %s/passwd /etc/passwd && "+
 		"LD_LIBRARY_PATH=%s exec %s/sshd -D -E %s/log -f %s/sshd_config", dir, server, server, dir, dir)
-	p := h.Start("unshare", "-m", "sh", "-ec", script)
 	write("ssh_config", fmt.Sprintf("IdentityFile %s/user\nIdentitiesOnly yes\nUserKnownHostsFile %s/known\n"+
 		"GlobalKnownHostsFile none\nStrictHostKeyChecking accept-new\n", dir, dir), 0o600)
 	write("bin/ssh", "#!/bin/sh\nexec "+strings.TrimSpace(h.MustRun("sh", "-c", "command -v ssh"))+" -F "+dir+"/ssh_config \"$@\"\n", 0o755)
 
-	l.Eventually(time.Minute, func() error {
-		c, err := h.Dial(t.Context(), "tcp", h.Addr().String()+":"+port)
-		if err != nil {
-			return fmt.Errorf("sshd: %w: %s%s", err, p.Output(), log(bin))
-		}
-		return c.Close()
-	})
+	for _, h := range hosts {
+		p := h.Start("unshare", "-m", "sh", "-ec", script+" -o ListenAddress="+h.Addr().String()+":"+port)
+		l.Eventually(time.Minute, func() error {
+			c, err := h.Dial(t.Context(), "tcp", h.Addr().String()+":"+port)
+			if err != nil {
+				return fmt.Errorf("sshd: %w: %s%s", err, p.Output(), log(bin))
+			}
+			return c.Close()
+		})
+	}
 	return bin
 }
 

@@ -163,6 +163,9 @@ type Path struct {
 	Loss      float64       `json:"Loss"`                // the share of recent probes that was not answered, 0 to 1
 }
 
+// LabelSSH on a node is the address, ssh://USER@HOST, by which minictl node add has logged in to it.
+const LabelSSH = "io.minictl.ssh"
+
 // NodeRole says how far a node is trusted. An older daemon sends none.
 type NodeRole string
 

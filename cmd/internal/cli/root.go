@@ -21,6 +21,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/node"
 	"github.com/minictl/minictl/cmd/internal/cli/registry"
 	"github.com/minictl/minictl/cmd/internal/cli/route"
+	"github.com/minictl/minictl/cmd/internal/cli/setup"
 	"github.com/minictl/minictl/cmd/internal/cli/system"
 	"github.com/minictl/minictl/cmd/internal/cli/volume"
 )
@@ -91,6 +92,7 @@ func newRoot(c *console.Console, services func(*console.Console) []*cobra.Comman
 
 	addGroup(root, groupNouns, cluster.NewCommand(c), node.NewCommand(c), network.NewCommand(c), route.NewCommand(c),
 		volume.NewCommand(c), container.NewCommand(c), image.NewCommand(c), system.NewCommand(c), contexts.NewCommand(c))
+	addServices(root, setup.Commands(c))
 	_ = root.RegisterFlagCompletionFunc("context", contexts.Complete())
 	top := slices.Concat(container.Commands(c), image.Commands(c), registry.Commands(c))
 	for _, cmd := range append(top, system.Commands(c, c.Version)...) {

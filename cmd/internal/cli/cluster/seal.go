@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -20,6 +21,18 @@ func seal(w io.Writer, passphrase string, work int) (io.WriteCloser, error) {
 	}
 	r.SetWorkFactor(work)
 	return age.Encrypt(w, r)
+}
+
+// SealAtRandom encrypts a backup as cluster backup does, with a passphrase that it makes up. Nobody can guess that, so a guess may be cheap.
+func SealAtRandom(to io.Writer, backup io.Reader) (passphrase string, err error) {
+	passphrase = rand.Text()
+	w, err := seal(to, passphrase, 10)
+	if err != nil {
+		return "", err
+	}
+
+	_, err = io.Copy(w, backup)
+	return passphrase, errors.Join(err, w.Close())
 }
 
 // unseal decrypts the output of seal. It reads everything first, because only the last chunk proves the file complete.

@@ -4,7 +4,6 @@ package contexts
 import (
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 
 	"github.com/docker/cli/cli/command/formatter"
@@ -146,21 +145,12 @@ func newUseCommand(c *console.Console) *cobra.Command {
 				}
 			}
 
-			cfg, err := c.WritableConfig()
-			if err != nil {
-				return err
-			}
-			if err := dial.UseContext(cfg, args[0]); err != nil {
+			if err := Use(c, args[0]); err != nil {
 				return err
 			}
 
 			fmt.Fprintln(c.Out, args[0])
 			fmt.Fprintf(c.Err, "Current context is now %q\n", args[0])
-			for _, env := range []string{dial.HostEnv, dial.ContextEnv} {
-				if os.Getenv(env) != "" {
-					c.Warn([]string{fmt.Sprintf("%s is set and takes precedence", env)})
-				}
-			}
 			return nil
 		},
 	}

@@ -1,0 +1,54 @@
+package contexts
+
+import (
+	"fmt"
+	"os"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/cli/cli/context/docker"
+	"github.com/docker/cli/cli/context/store"
+
+	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/dial"
+)
+
+// Ensure returns the name of a context for the daemon at host. That is the wanted name, with a number if another daemon has it.
+func Ensure(wanted, host string) (string, error) {
+	s := dial.Contexts()
+	if store.ValidateContextName(wanted) != nil {
+		wanted = "cluster"
+	}
+
+	for n, name := 2, wanted; ; n, name = n+1, fmt.Sprintf("%s-%d", wanted, n) {
+		meta, err := s.GetMetadata(name)
+		if errdefs.IsNotFound(err) {
+			return name, s.CreateOrUpdate(store.Metadata{Name: name, Metadata: dial.Meta{"Description": "minictl on " + wanted},
+				Endpoints: map[string]any{docker.DockerEndpoint: docker.EndpointMeta{Host: host}}})
+		}
+		if err != nil {
+			return "", err
+		}
+
+		if ep, err := docker.EndpointFromContext(meta); err == nil && ep.Host == host {
+			return name, nil
+		}
+	}
+}
+
+// Use makes a context the current one, and warns if the environment hides that.
+func Use(c *console.Console, name string) error {
+	cfg, err := c.WritableConfig()
+	if err != nil {
+		return err
+	}
+	if err := dial.UseContext(cfg, name); err != nil {
+		return err
+	}
+
+	for _, env := range []string{dial.HostEnv, dial.ContextEnv} {
+		if os.Getenv(env) != "" {
+			c.Warn([]string{fmt.Sprintf("%s is set and takes precedence", env)})
+		}
+	}
+	return nil
+}

@@ -1,0 +1,72 @@
+package setup
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/cluster"
+	"github.com/minictl/minictl/cmd/internal/cli/setup/plan"
+)
+
+// backups is outside the data root, which a purge deletes.
+const backups = "/var/backups/minictl"
+
+// keeper returns the manager that takes the backup and keeps it, or nil if there is none. That is the last to be upgraded.
+func (u *upgrade) keeper(st api.ClusterStatus, todo []plan.Step) *host {
+	if st.Store != "" {
+		return nil
+	}
+
+	var candidates []*host
+	for _, s := range slices.Backward(todo) {
+		candidates = append(candidates, u.hosts[s.Node.ID])
+	}
+	for _, n := range st.Nodes {
+		candidates = append(candidates, u.hosts[n.ID])
+	}
+
+	for _, h := range candidates {
+		if h != nil && plan.Clustered(h.Status) && !plan.Self(*h.Status).Witness && plan.Self(*h.Status).NodeRole != api.RoleWorker {
+			return h
+		}
+	}
+	return nil
+}
+
+// backUp leaves a backup on a manager, with a random passphrase beside it. That needs no question, and gives nothing away: root
+// there has the cluster's keys anyway.
+func (u *upgrade) backUp(ctx context.Context, st api.ClusterStatus, todo []plan.Step) error {
+	h := u.keeper(st, todo)
+	if h == nil {
+		return nil
+	}
+
+	plain, err := h.cluster.Backup(ctx)
+	if err != nil {
+		return err
+	}
+	defer plain.Close()
+
+	var sealed bytes.Buffer
+	phrase, err := cluster.SealAtRandom(&sealed, plain)
+	if err != nil {
+		return err
+	}
+
+	name := fmt.Sprintf("%s/cluster-%s", backups, time.Now().UTC().Format("20060102-150405"))
+	if err := h.write(ctx, name+".passphrase", len(phrase)+1, strings.NewReader(phrase+"\n")); err != nil {
+		return err
+	}
+	if err := h.write(ctx, name+".age", sealed.Len(), &sealed); err != nil {
+		return err
+	}
+
+	u.backup = fmt.Sprintf("%s.age on %s, with its passphrase beside it", name, plan.Self(*h.Status).Name)
+	say(u.c, "The backup is %s.", u.backup)
+	return h.do(ctx, "prune", backups)
+}

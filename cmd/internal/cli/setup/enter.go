@@ -1,0 +1,139 @@
+package setup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
+	"github.com/minictl/minictl/cmd/internal/cli/contexts"
+	"github.com/minictl/minictl/cmd/internal/cli/setup/plan"
+)
+
+// enter makes the host a member, and remembers the way to it.
+func (a *addition) enter(ctx context.Context) error {
+	err := a.enterOnce(ctx)
+	if err != nil && a.plan.Entry == plan.Join && a.cureEntry(ctx) {
+		err = a.enterOnce(ctx)
+	}
+	return err
+}
+
+// enterOnce is not interrupted, so that no member is left that the user does not know of. The daemon undoes what fails.
+func (a *addition) enterOnce(ctx context.Context) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), startLimit)
+	defer cancel()
+
+	var failure error
+	switch a.plan.Entry {
+	case plan.Init:
+		failure = a.init(ctx)
+	case plan.Join:
+		failure = a.join(ctx)
+	case plan.Stay:
+		say(a.c, "%s is a member already.", a.plan.Name)
+	}
+
+	// The answer may be all that was lost.
+	st, err := a.host.status(ctx)
+	switch {
+	case err != nil:
+		return fmt.Errorf("ask %s whether it is a member: %w\nRepeat this command to find out", a.plan.Name, errors.Join(failure, err))
+	case !plan.Clustered(&st):
+		return fmt.Errorf("add %s: %s\nminictl is installed there, and in no cluster. Repeat this command when that is mended",
+			a.plan.Name, a.c.Explain(failure))
+	case failure != nil:
+		a.c.Warn([]string{fmt.Sprintf("%s is a member, in spite of this: %v", a.plan.Name, failure)})
+	}
+
+	a.host.Status = &st
+	if err := a.label(ctx); err != nil {
+		a.c.Warn([]string{fmt.Sprintf("the cluster does not know the host's ssh address, until you repeat this command: %v", err)})
+	}
+	return a.makeContext()
+}
+
+func (a *addition) init(ctx context.Context) error {
+	res, err := a.host.cluster.Init(ctx, api.ClusterInitRequest{AdvertiseAddr: a.plan.Advertise, Encrypt: a.plan.Encrypt})
+	if err != nil {
+		return err
+	}
+
+	say(a.c, "%s started %s. %s", res.NodeName, a.plan.NewCluster(), res.Notice)
+	a.c.Warn(res.Warnings)
+	return nil
+}
+
+// join hands the token over in the body of a request, so it is in no command line and no file.
+func (a *addition) join(ctx context.Context) error {
+	role := swarm.NodeRole(a.plan.Role)
+	token, err := clusterapi.New(a.manager).Token(ctx, role, false)
+	if err != nil {
+		return err
+	}
+	if token.Role != role {
+		return errors.New("the cluster's release is too old for this: run `minictl cluster upgrade` first")
+	}
+
+	a.entrance = token.JoinCommand[strings.LastIndexByte(token.JoinCommand, ' ')+1:]
+	say(a.c, "Joining the cluster at %s", a.entrance)
+	res, err := a.host.cluster.Join(ctx, api.ClusterJoinRequest{
+		Token: token.Token, Remote: a.entrance, AdvertiseAddr: a.plan.Advertise, DialOut: a.o.DialOut,
+	})
+	if err != nil {
+		return err
+	}
+
+	say(a.c, "%s joined the cluster as a %s. %s", res.NodeName, a.plan.Role, res.Notice)
+	a.c.Warn(res.Warnings)
+	return nil
+}
+
+// label keeps the host's ssh address in the cluster, where cluster upgrade finds it from any client.
+func (a *addition) label(ctx context.Context) error {
+	res, err := a.manager.NodeInspect(ctx, a.host.Status.Self, client.NodeInspectOptions{})
+	if err != nil || res.Node.Spec.Labels[api.LabelSSH] == a.host.Login {
+		return err
+	}
+
+	spec := res.Node.Spec
+	spec.Labels = map[string]string{}
+	maps.Copy(spec.Labels, res.Node.Spec.Labels)
+	spec.Labels[api.LabelSSH] = a.host.Login
+
+	_, err = a.manager.NodeUpdate(ctx, res.Node.ID, client.NodeUpdateOptions{Version: res.Node.Version, Spec: spec})
+	return err
+}
+
+// makeContext gives each manager a context, for the day when the first is gone.
+func (a *addition) makeContext() error {
+	if a.plan.Role == api.RoleWorker || a.host.Witness {
+		return nil
+	}
+
+	name, err := contexts.Ensure(a.plan.Name, a.host.Login)
+	if err != nil {
+		return fmt.Errorf("create a context for %s: %w", a.plan.Name, err)
+	}
+
+	if a.cluster != nil {
+		say(a.c, "`minictl context use %s` reaches the cluster through this host.", name)
+		return nil
+	}
+
+	if err := contexts.Use(a.c, name); err != nil {
+		return err
+	}
+	say(a.c, "The current context is now %s.", name)
+	return nil
+}

@@ -1,0 +1,182 @@
+#!/bin/sh
+# The steps that change a host. It runs as root; the first argument names the step.
+set -eu
+umask 022
+PATH=$PATH:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+work=/var/lib/minictl/install
+
+# quietly COMMAND... prints only the end of a failure. The command thus never writes to a client that has gone, and is not ended by that.
+quietly() {
+	said=$("$@" 2>&1) && return
+	printf '%s failed:\n%s\n' "$1" "$(printf '%s\n' "$said" | tail -n 15)" >&2
+	return 1
+}
+
+# apt waits for the updates that a new server runs by itself. It removes nothing, keeps the user's settings and restarts no other service.
+apt() {
+	DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get --yes --quiet --no-remove --no-install-recommends \
+		-o DPkg::Lock::Timeout=300 -o Dpkg::Options::=--force-confold "$@"
+}
+
+# packages INSTALLER NAME...
+step_packages() {
+	installer=$1
+	shift
+	if [ "$installer" = dnf ]; then
+		quietly dnf --assumeyes install "$@"
+		return
+	fi
+
+	quietly apt-get update || true # the lists that are there may do
+	quietly apt install "$@"
+}
+
+# copy_package DIRECTORY lays the installed Debian package out for dpkg-deb, with the settings that it came with.
+copy_package() {
+	mkdir -p "$1/DEBIAN" "$1/etc/minictl"
+	dpkg-query --listfiles minictl | while read -r file; do
+		[ ! -f "$file" ] || cp --parents --preserve=mode,timestamps "$file" "$1"
+	done
+
+	echo '{}' >"$1/etc/minictl/daemon.json"
+	echo /etc/minictl/daemon.json >"$1/DEBIAN/conffiles"
+	dpkg-query --status minictl | sed '/^Status:/d; /^Config-Version:/d; /^Conffiles:/d; /^ \/etc\//d' >"$1/DEBIAN/control"
+	for script in postinst prerm postrm; do
+		cp "$(dpkg-query --control-path minictl $script)" "$1/DEBIAN/$script"
+	done
+}
+
+# build_package DIRECTORY FILE
+build_package() {
+	(cd "$1" && find usr -type f -exec md5sum {} + >DEBIAN/md5sums)
+	quietly dpkg-deb --build -Znone "$1" "$2"
+}
+
+# keep PROGRAM PACKAGE saves the installed release, as the way back.
+step_keep() {
+	mkdir -p "$tmp/previous"
+	if [ "$2" = deb ]; then
+		copy_package "$tmp/package"
+		build_package "$tmp/package" "$tmp/previous/minictl.deb"
+	else
+		cp "$1" "$tmp/previous/minictl"
+	fi
+
+	rm -rf $work/previous
+	mv "$tmp/previous" $work/previous
+}
+
+# unpack VERSION PREFIX extracts the archive that was sent, and tries its program.
+unpack() {
+	mkdir "$tmp/new"
+	quietly tar -C "$tmp/new" -xzof "$tmp/sent"
+	sed -i "s,/usr/local/bin/,$2/bin/," "$tmp"/new/lib/systemd/system/*
+
+	found=$("$tmp/new/bin/minictl" --version)
+	if [ "$found" != "minictl version $1" ]; then
+		echo "the program is not version $1: it says: $found" >&2
+		return 1
+	fi
+}
+
+# copy_files PREFIX copies what was unpacked. The program is replaced in one step, and only once it is on disk.
+copy_files() {
+	mkdir -p "$1/bin"
+	cp "$tmp/new/bin/minictl" "$1/bin/.minictl.new"
+	sync "$1/bin/.minictl.new"
+	mv -f "$1/bin/.minictl.new" "$1/bin/minictl"
+
+	cp -R "$tmp/new/lib" "$1"
+	[ ! -d "$tmp/new/share" ] || cp -R "$tmp/new/share" "$1"
+}
+
+# install_archive VERSION PREFIX does what the packages and their scripts do.
+install_archive() {
+	unpack "$1" "$2"
+	copy_files "$2"
+	getent group minictl >/dev/null || groupadd --system minictl
+
+	systemctl daemon-reload
+	udevadm control --reload 2>/dev/null || true
+	! systemctl --quiet is-active systemd-networkd.service || networkctl reload || true
+}
+
+# install_repacked VERSION installs the archive's files as a new version of the Debian package, so that dpkg's records stay true.
+install_repacked() {
+	unpack "$1" /usr
+	copy_package "$tmp/package"
+	rm -rf "$tmp/new/share/zsh/site-functions" # Debian has it elsewhere
+	copy_files "$tmp/package/usr"
+	[ ! -d "$tmp/new/debian" ] || install "$tmp"/new/debian/* "$tmp/package/DEBIAN"
+
+	sed -i "s/^Version:.*/Version: $(echo "$1" | sed 's/-/~/; s/-/./g')/" "$tmp/package/DEBIAN/control"
+	build_package "$tmp/package" "$tmp/minictl.deb"
+	quietly apt install "$tmp/minictl.deb"
+}
+
+main_pid() { systemctl show --property=MainPID "$1"; }
+
+# install UNIT METHOD SUM VERSION PREFIX installs the file that was sent, and leaves its daemon running.
+step_install() {
+	mv $work/sent "$tmp/sent"
+	if [ "$(sha256sum <"$tmp/sent" | cut -d' ' -f1)" != "$3" ]; then
+		echo "the file was damaged on its way: its checksum differs" >&2
+		return 1
+	fi
+
+	before=$(main_pid "$1")
+	case $2 in
+	unpack) install_archive "$4" "$5" ;;
+	repack) install_repacked "$4" ;;
+	deb) mv "$tmp/sent" "$tmp/minictl.deb" && quietly apt install "$tmp/minictl.deb" ;;
+	rpm) mv "$tmp/sent" "$tmp/minictl.rpm" && quietly rpm --upgrade "$tmp/minictl.rpm" ;;
+	esac
+
+	# A package may have restarted it.
+	[ "$(main_pid "$1")" != "$before" ] || step_restart "$1"
+}
+
+# restart UNIT
+step_restart() {
+	systemctl reset-failed "$1" 2>/dev/null || true
+	quietly systemctl restart "$1"
+}
+
+# firewall COMMAND
+step_firewall() { quietly sh -c "$1"; }
+
+# enable UNIT
+step_enable() { quietly systemctl enable "$1"; }
+
+# log UNIT
+step_log() { journalctl --unit "$1" --lines 10 --no-pager --quiet --output cat; }
+
+# group USER prints a line if the user was not in the group.
+step_group() {
+	case " $(id -nG "$1") " in
+	*" minictl "*) ;;
+	*) quietly usermod --append --groups minictl "$1" && echo added ;;
+	esac
+}
+
+# prune DIRECTORY keeps its five newest backups, each with its passphrase.
+step_prune() {
+	ls -t "$1"/cluster-*.age | tail -n +6 | while read -r backup; do
+		rm -f "$backup" "${backup%.age}.passphrase"
+	done
+}
+
+main() {
+	step=$1
+	shift
+	case $step in
+	keep | install)
+		tmp=$(mktemp -d $work/tmp.XXXXXX)
+		trap 'rm -rf "$tmp"' EXIT
+		;;
+	esac
+	"step_$step" "$@"
+}
+
+# The standard input is this script.
+main "$@" </dev/null

@@ -1,0 +1,314 @@
+package plan
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/setup/source"
+	"github.com/minictl/minictl/runtime/textfile"
+)
+
+// Request holds the flags of node add. Those that were not given are empty.
+type Request struct {
+	Role            api.NodeRole
+	Name, Advertise string
+	Encrypt         *bool
+	DialOut         bool
+}
+
+// Cluster is the one that a host is added to.
+type Cluster struct {
+	Status  api.ClusterStatus
+	Subnets []Subnet
+}
+
+// Subnet belongs to an overlay network.
+type Subnet struct {
+	Network string
+	Ingress bool
+	Prefix  netip.Prefix
+}
+
+// Entry is how a host becomes a member.
+type Entry int
+
+// The entries.
+const (
+	Init Entry = iota
+	Join
+	Stay // it is one
+)
+
+// Addition is the plan of node add, in the order of its steps.
+type Addition struct {
+	Packages []string
+	Config   []byte   // a new daemon.json; nil if it stays
+	Install  *Install // nil if the program stays
+	Restart  bool     // the daemon, which Install does too
+	Firewall string   // the command that opens it, to be offered
+	Group    bool     // the user joins the group minictl
+
+	Entry      Entry
+	Name       string
+	Role       api.NodeRole
+	Advertise  string // empty: the daemon finds it
+	Encrypt    bool
+	translated bool // no interface has Advertise
+
+	Warnings []string
+}
+
+// Add plans how a host comes into a cluster, or starts one if c is nil. Its error is a Refusal.
+func Add(h Host, c *Cluster, src *source.Source, req Request) (Addition, error) {
+	if Clustered(h.Status) {
+		return stay(h, c, src, req)
+	}
+
+	no := unfit(h)
+	if len(no) > 0 { // nothing else that the survey says can be trusted, or is worth mending
+		return Addition{}, no
+	}
+
+	a := Addition{Role: cmp.Or(req.Role, api.RoleManager), Advertise: req.Advertise}
+	a.chooseName(h, req.Name, &no)
+	a.chooseSoftware(h, src, &no)
+	if c == nil {
+		a.init(h, req, &no)
+	} else {
+		a.join(h, *c, src, req, &no)
+	}
+
+	a.checkHost(h, &no)
+	a.Group = h.User != "" && a.Role != api.RoleWorker
+	return a, no.err()
+}
+
+// stay is for a host that is in a cluster. Its software is left to cluster upgrade.
+func stay(h Host, c *Cluster, src *source.Source, req Request) (Addition, error) {
+	var no Refusal
+	self := Self(*h.Status)
+	a := Addition{Entry: Stay, Name: self.Name, Role: api.RoleManager, Encrypt: h.Status.Encryption != ""}
+	if self.NodeRole == api.RoleWorker {
+		a.Role = api.RoleWorker
+	}
+
+	switch {
+	case h.Status.Standing != "":
+		no.add("its disk is a copy of the member %s: run `minictl cluster leave` on the copy, and repeat this command with --name", self.Name)
+	case c == nil && a.Role == api.RoleWorker:
+		no.add("it is a worker of a cluster: add one of that cluster's managers first, or run `minictl cluster leave` on it")
+	case c != nil && c.Status.ClusterID != h.Status.ClusterID:
+		no.add("it is a member of another cluster: run `minictl cluster leave` on it, or add --new to make that cluster the current one")
+	case c != nil && Node(c.Status, self.ID).ID == "":
+		no.add("it was removed from this cluster: run `minictl cluster leave --force` on it, and repeat this command")
+	case req.Name != "" && req.Name != self.Name:
+		no.add("it is the member %s, and members keep their names: leave out --name", self.Name)
+	case req.Role != "" && req.Role != a.Role:
+		verb := map[api.NodeRole]string{api.RoleManager: "promote", api.RoleWorker: "demote"}[req.Role]
+		no.add("it is a %s already: run `minictl node %s %s`", a.Role, verb, self.Name)
+	}
+	checkEncryption(*h.Status, req, &no)
+
+	if older(self.Version, src.Version) {
+		a.warn("%s runs minictl %s. `minictl cluster upgrade` installs %s.", self.Name, self.Version, src.Version)
+	}
+	if req.Advertise != "" && !strings.HasPrefix(self.Addr+":", req.Advertise+":") {
+		a.warn("%s goes on advertising %s. `minictl cluster advertise`, on that host, changes it.", self.Name, self.Addr)
+	}
+
+	a.Group = h.User != "" && a.Role != api.RoleWorker
+	return a, no.err()
+}
+
+func (a *Addition) warn(format string, args ...any) {
+	a.Warnings = append(a.Warnings, fmt.Sprintf(format, args...))
+}
+
+// chooseName finds the name that the daemon has or will take, and sets another in daemon.json.
+func (a *Addition) chooseName(h Host, wanted string, no *Refusal) {
+	const key = "node-name"
+	settings := map[string]json.RawMessage{}
+	text, err := textfile.Decode(h.Config)
+	if err == nil && len(bytes.TrimSpace(text)) > 0 {
+		err = textfile.JSON(text, &settings)
+	}
+	if err != nil || settings == nil {
+		no.add("its /etc/minictl/daemon.json is no JSON object: mend or remove it")
+		return
+	}
+
+	a.Name, _, _ = strings.Cut(h.Hostname, ".")
+	_ = json.Unmarshal(settings[key], &a.Name) // there may be none
+	if h.Status != nil {
+		a.Name = Self(*h.Status).Name
+	}
+	if wanted == "" || wanted == a.Name {
+		return
+	}
+
+	a.Name, a.Restart = wanted, true
+	settings[key], _ = json.Marshal(wanted)              // a string
+	a.Config, _ = json.MarshalIndent(settings, "", "  ") // valid JSON
+	a.Config = append(a.Config, '\n')
+}
+
+func (a *Addition) chooseSoftware(h Host, src *source.Source, no *Refusal) {
+	if h.Program != "" && h.Used && h.Status == nil {
+		no.add("its daemon does not answer, so it is not known whether it belongs to a cluster: run `systemctl start %s` there, "+
+			"and see `journalctl -u %[1]s`", h.Unit())
+		return
+	}
+
+	a.Packages = h.Lacks
+	if len(h.Lacks) > 0 && h.Installer == "" {
+		no.add("it lacks %s, and has neither apt-get nor dnf: install that by hand", strings.Join(h.Lacks, ", "))
+	}
+
+	a.Restart = a.Restart || h.Status == nil || Self(*h.Status).Version != h.Version
+	if h.Program == "" || older(h.Version, src.Version) {
+		var err error
+		if a.Install, err = install(h, src); err != nil {
+			no.add("%v", err)
+		}
+	} else if a.Restart && !h.Systemd {
+		no.add("it has no systemd to run the daemon: start `minictl daemon --node-name %s` there, and repeat this command", a.Name)
+	}
+}
+
+func (a *Addition) init(h Host, req Request, no *Refusal) {
+	a.Entry, a.Encrypt = Init, req.Encrypt == nil || *req.Encrypt
+	if a.Role == api.RoleWorker {
+		no.add("there is no cluster yet, and its first host is a manager: leave out --role, or choose one with `minictl context use`")
+	}
+	if req.DialOut {
+		no.add("there is no cluster yet, and others must be able to dial its first host: leave out --dial-out")
+	}
+	if a.Advertise != "" {
+		return
+	}
+
+	addr, translated := advertise(h)
+	if addr.IsValid() {
+		a.Advertise = addr.String()
+	}
+	a.translated = translated
+}
+
+// advertise returns the address of a first host: the next hosts will probably reach it as the user does. It is invalid if that
+// tells nothing. A host that joins needs none, because the manager sees where it comes from.
+func advertise(h Host) (addr netip.Addr, translated bool) {
+	dialled := slices.DeleteFunc(slices.Clone(h.Dialled), func(a netip.Addr) bool { return !a.IsGlobalUnicast() })
+	slices.SortStableFunc(dialled, func(a, b netip.Addr) int { return a.BitLen() - b.BitLen() }) // every host has IPv4
+
+	own := append(slices.Clone(h.Addresses), h.Reached)
+	for _, a := range dialled {
+		behind := slices.DeleteFunc(slices.Clone(own), func(o netip.Addr) bool { return o.BitLen() != a.BitLen() })
+		switch {
+		case slices.Contains(own, a):
+			return a, false
+		case api.Public(a) && len(behind) > 0 && !slices.ContainsFunc(behind, api.Public):
+			return a, true
+		}
+	}
+
+	if h.Reached.IsGlobalUnicast() {
+		return h.Reached, false
+	}
+	return netip.Addr{}, false
+}
+
+func (a *Addition) join(h Host, c Cluster, src *source.Source, req Request, no *Refusal) {
+	st := c.Status
+	a.Entry, a.Encrypt = Join, st.Encryption != ""
+	if !Clustered(&st) {
+		no.add("the current context leads to %s, which is in no cluster: add that host first, or start a cluster without it with --new", Self(st).Name)
+		return
+	}
+
+	if err := CheckManager(st); err != nil {
+		no.add("%v", err)
+	}
+	checkEncryption(st, req, no)
+	if req.DialOut && !a.Encrypt {
+		no.add("only an encrypted cluster takes hosts that dial out: run `minictl cluster update --encrypt` first")
+	}
+	if st.Store != "" && a.Role != api.RoleWorker {
+		no.add("managers of this cluster join by its external store: start the daemon with --cluster-store, or add --role worker")
+	}
+
+	for _, n := range st.Nodes {
+		switch {
+		case !strings.EqualFold(n.Name, a.Name):
+		case Up(n):
+			no.add("the cluster has a host named %s: give this one another name with --name", n.Name)
+		default:
+			no.add("the cluster has a host named %s, which is down: if it is gone for good, run `minictl node rm %[1]s`; "+
+				"otherwise give this one another name with --name", n.Name)
+		}
+	}
+
+	version, theirs := h.Version, Self(st).Version
+	if a.Install != nil {
+		version = src.Version
+	}
+
+	switch {
+	case version == "":
+	case older(version, theirs):
+		no.add("the cluster runs minictl %s, and %s has the older %s: upgrade the client, or name that release with --from", theirs, src.Name, src.Version)
+	case older(theirs, version):
+		a.warn("The cluster runs minictl %s, and %s will run %s. Run `minictl cluster upgrade` afterwards.", theirs, a.Name, version)
+	}
+
+	a.checkSubnets(h, c.Subnets)
+}
+
+func checkEncryption(st api.ClusterStatus, req Request, no *Refusal) {
+	switch {
+	case req.Encrypt == nil || *req.Encrypt == (st.Encryption != ""):
+	case *req.Encrypt:
+		no.add("the cluster is not encrypted: leave out --encrypt, or run `minictl cluster update --encrypt` first")
+	default:
+		no.add("the cluster is encrypted, and stays so: leave out --encrypt=false")
+	}
+}
+
+// Steps describes the plan, a line for each step.
+func (a Addition) Steps(h Host, src *source.Source) (steps []string) {
+	add := func(wanted bool, format string, args ...any) {
+		if wanted {
+			steps = append(steps, fmt.Sprintf(format, args...))
+		}
+	}
+
+	add(len(a.Packages) > 0, "install %s with %s", strings.Join(a.Packages, ", "), h.Installer)
+	add(a.Config != nil, "name it %s in /etc/minictl/daemon.json", a.Name)
+	add(a.Install != nil, "install minictl %s from %s, %v", src.Version, src.Name, a.Install)
+	add(a.Install != nil || a.Restart, "start the daemon, now and at every boot")
+	add(a.Firewall != "", "open its firewall, if you agree: %s", a.Firewall)
+	add(a.Group, "add %s to the group minictl, which amounts to root without sudo", h.User)
+
+	address := cmp.Or(a.Advertise, "the address that it finds")
+	if a.translated {
+		address += ", from which NAT must lead to this host"
+	}
+
+	add(a.Entry == Init, "start %s, at %s", a.NewCluster(), address)
+	add(a.Entry == Join, "join the cluster as a %s, at %s", a.Role, address)
+	add(a.Entry == Stay, "leave it in its cluster, as a %s", a.Role)
+	return steps
+}
+
+// NewCluster describes the cluster that Init starts.
+func (a Addition) NewCluster() string {
+	if a.Encrypt {
+		return "a new, encrypted cluster"
+	}
+	return "a new cluster without encryption"
+}

@@ -1,0 +1,212 @@
+package plan
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/setup/source"
+)
+
+// Login returns how to log in to a node, unless the user says otherwise. current is the address by which the client has reached st,
+// and label is the node's api.LabelSSH.
+func Login(st api.ClusterStatus, n api.ClusterNodeStatus, current, label string) (string, error) {
+	u, err := url.Parse(current)
+	if err != nil || u.Scheme != "ssh" {
+		u = new(url.URL)
+	}
+
+	addr, err := netip.ParseAddrPort(n.Addr)
+	host := u.Host
+	switch {
+	case n.ID == st.Self && host != "": // it has just worked
+	case label != "":
+		return label, nil
+	case n.DialOut || err != nil: // on the client's LAN, its address may be a stranger's
+		return "", errors.New("it has no address to log in to")
+	case u.Port() != "":
+		host = net.JoinHostPort(addr.Addr().String(), u.Port())
+	default:
+		host = strings.TrimSuffix(netip.AddrPortFrom(addr.Addr(), 0).String(), ":0") // with brackets for IPv6
+	}
+	return (&url.URL{Scheme: "ssh", User: u.User, Host: host}).String(), nil
+}
+
+// Member is a node, with what a login to it has shown.
+type Member struct {
+	Node api.ClusterNodeStatus
+	Host Host
+}
+
+// Step upgrades one host.
+type Step struct {
+	Member
+	Install *Install // nil if it has the program, and only its daemon is old or down
+	Keep    bool     // the installed release works, and is the way back
+}
+
+// Upgrade plans the steps for those members that need any, in their order. Its error is a Refusal.
+func Upgrade(st api.ClusterStatus, members []Member, src *source.Source) ([]Step, error) {
+	var no Refusal
+	var steps []Step
+	for _, m := range members {
+		step, err := upgrade(m, src)
+		if err != nil {
+			no.add("%s: %v", m.Node.Name, err)
+		} else if step != nil {
+			steps = append(steps, *step)
+		}
+	}
+
+	// Those that are down have their turn first.
+	if i := slices.IndexFunc(steps, func(s Step) bool { return Up(s.Node) && votes(s.Node) }); i >= 0 {
+		st.Nodes = slices.DeleteFunc(slices.Clone(st.Nodes), func(n api.ClusterNodeStatus) bool {
+			return slices.ContainsFunc(members, func(m Member) bool { return m.Node.ID == n.ID })
+		})
+		if err := CheckTurn(st, steps[i]); err != nil {
+			no.add("%v", err)
+		}
+	}
+
+	Order(steps, st.Leader)
+	return steps, no.err()
+}
+
+// CheckTurn refuses to restart a voter while another is down.
+func CheckTurn(st api.ClusterStatus, s Step) error {
+	for _, n := range st.Nodes {
+		if votes(n) && !Up(n) && votes(s.Node) && Up(s.Node) {
+			return fmt.Errorf("the voter %s is down, so restarting another may cost the quorum: start it, or run `minictl node rm %[1]s`", n.Name)
+		}
+	}
+	return nil
+}
+
+func upgrade(m Member, src *source.Source) (*Step, error) {
+	h, running := m.Host, m.Node.Version
+	if err := checkIdentity(m); err != nil {
+		return nil, err
+	}
+
+	if newest := slices.MaxFunc([]string{running, h.Version}, compare); older(src.Version, newest) {
+		return nil, fmt.Errorf("it has minictl %s, and %s has the older %s: upgrade the client, or name a newer release with --from",
+			newest, src.Name, src.Version)
+	}
+
+	otherBuild := h.Package == "" && src.ProgramSum != "" && src.ProgramSum != h.Sum && slices.ContainsFunc(src.Files,
+		func(f source.File) bool { return f.Arch == h.Arch() })
+	switch {
+	case h.Version != src.Version || otherBuild && h.Systemd:
+		how, err := install(h, src)
+		return &Step{Member: m, Install: how, Keep: h.Status != nil && running == h.Version && h.Package != source.RPM}, err
+	case h.Status != nil && running == src.Version:
+		return nil, nil
+	case !h.Systemd:
+		return nil, errors.New("it has no systemd: restart its daemon by hand")
+	}
+	return &Step{Member: m}, nil
+}
+
+// checkIdentity makes sure that the login has led to the node, and that nothing but a stopped daemon is wrong with it.
+func checkIdentity(m Member) error {
+	var alone Addition
+	alone.chooseName(m.Host, "", new(Refusal))
+
+	switch h := m.Host; {
+	case h.Program == "" || h.Status != nil && h.Status.Self != m.Node.ID || h.Status == nil && (alone.Name != m.Node.Name || !h.Used):
+		return fmt.Errorf("%s leads to another host: name the right one with --ssh %s=ssh://USER@HOST", h.Login, m.Node.Name)
+	case h.Status == nil && Up(m.Node):
+		return fmt.Errorf("it is up, but no daemon answers at %s: if that is another host, name the right one with --ssh %s=ssh://USER@HOST",
+			h.Login, m.Node.Name)
+	case h.Status != nil && h.Status.Standing != "":
+		return fmt.Errorf("%s leads to a copy of it: see `minictl cluster status`", h.Login)
+	case h.Status != nil && !Up(m.Node):
+		return errors.New("its daemon runs, but the cluster does not hear it: see `minictl doctor`")
+	}
+	return nil
+}
+
+// Order puts hosts that are down first, because nothing is lost there. The leader comes last, so that the cluster elects once.
+func Order(steps []Step, leader string) {
+	rank := func(s Step) int {
+		return slices.Index([]bool{s.Host.Status == nil, !votes(s.Node) && s.Node.ID != leader, s.Node.ID != leader, true}, true)
+	}
+	slices.SortFunc(steps, func(a, b Step) int { return cmp.Or(rank(a)-rank(b), strings.Compare(a.Node.Name, b.Node.Name)) })
+}
+
+// Describe returns the step's line in the plan.
+func (s Step) Describe(src *source.Source) string {
+	if s.Install == nil {
+		return fmt.Sprintf("%s (%s): restart the daemon, since %s is installed", s.Node.Name, s.Host.Login, src.Version)
+	}
+	return fmt.Sprintf("%s (%s): replace %s, %v", s.Node.Name, s.Host.Login, s.Host.Version, s.Install)
+}
+
+// Previous is where a host keeps the release that an upgrade has replaced.
+const Previous = "/var/lib/minictl/install/previous"
+
+// WayBack returns the command that gives the host its previous release again, or "" if it has kept none.
+func (s Step) WayBack() string {
+	h := s.Host
+	restart := fmt.Sprintf("systemctl reset-failed %s; systemctl restart %[1]s", h.Unit())
+	switch {
+	case !s.Keep && !h.Kept || h.Package == source.RPM:
+		return ""
+	case h.Package == source.Deb:
+		return fmt.Sprintf("systemctl reset-failed %s; dpkg -i %s/minictl.deb", h.Unit(), Previous)
+	}
+	return fmt.Sprintf("install %s/minictl %s; %s", Previous, h.Program, restart)
+}
+
+// maxBehind is how many entries of the log a replica of a busy cluster may lag.
+const maxBehind = 16
+
+// Unwell says what keeps an upgraded node from being as well as it was before, or "" if nothing does. own is its status now, and
+// seen that of a manager.
+func Unwell(id, version string, before, own, seen api.ClusterStatus) string {
+	n := Node(seen, id)
+	switch {
+	case Self(own).Version != version:
+		return "its daemon runs " + Self(own).Version
+	case Clustered(&before) && (own.Leader == "" || seen.Leader == ""):
+		return "there is no leader"
+	case !Up(n) || n.Version != version:
+		return Self(seen).Name + " has not heard from it"
+	case n.Behind != nil && *n.Behind > maxBehind:
+		return fmt.Sprintf("its copy of the cluster's state is %d changes behind", *n.Behind)
+	case cut(n) && !cut(Node(before, id)):
+		return "its containers cannot be reached from " + Self(seen).Name
+	}
+
+	for _, other := range seen.Nodes {
+		was := Node(before, other.ID)
+		if Up(was) && !Up(other) {
+			return other.Name + " is down"
+		}
+		if votes(was) && Up(other) && !Up(Node(own, other.ID)) {
+			return "it does not hear " + other.Name
+		}
+	}
+
+	if len(Errors(before.Findings, n.Name)) == 0 {
+		for _, f := range Errors(seen.Findings, n.Name) {
+			return strings.TrimSuffix(f.Cause, ".")
+		}
+	}
+	return ""
+}
+
+func cut(n api.ClusterNodeStatus) bool { return n.Path != nil && n.Path.Down }
+
+// Errors returns the findings which say that something on a host does not work.
+func Errors(findings []api.Finding, host string) []api.Finding {
+	return slices.DeleteFunc(slices.Clone(findings), func(f api.Finding) bool {
+		return f.Severity != api.SeverityError || f.On != host && !slices.Contains(f.Hosts, host)
+	})
+}

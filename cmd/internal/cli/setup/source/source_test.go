@@ -1,0 +1,117 @@
+package source
+
+import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+const deb = "minictl_0.2.1-0.20261225064500-90882fa1b2c3+dirty_linux_arm64.deb"
+
+func TestRelease(t *testing.T) {
+	dir := t.TempDir()
+	write := func(name, text string) {
+		t.Helper()
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	server := httptest.NewServer(http.FileServer(http.Dir(dir)))
+	defer server.Close()
+
+	fetch := func(from string) (string, error) {
+		s, err := Release(t.Context(), from)
+		if err != nil {
+			return "", err
+		}
+
+		f, ok := s.Find("arm64", Deb)
+		if _, other := s.Find("amd64", Deb); !ok || other || s.Version != "0.2.1-0.20261225064500-90882fa1b2c3+dirty" {
+			t.Fatalf("%s has %+v", from, s)
+		}
+		content, err := s.Fetch(t.Context(), f)
+		return string(content), err
+	}
+
+	for _, c := range []struct{ sums, content, want string }{
+		{"", "", "make release"},
+		{"\uFEFF" + Sum([]byte("whole")) + "  " + deb + "\r\n" + Sum(nil) + "  minictl_0.2.0_darwin_arm64.tar.gz\r\n", "whole", ""},
+		{Sum([]byte("whole")) + " *" + deb, "who", "does not match its checksum"},
+		{Sum(nil) + "  " + deb + "\n" + Sum(nil) + "  minictl_0.1.0_linux_amd64.rpm\n", "", "two versions"},
+		{Sum(nil) + "  ../" + deb, "", "no file of minictl"},
+	} {
+		if c.sums != "" {
+			write(sumsFile, c.sums)
+			write(deb, c.content)
+		}
+
+		for _, from := range []string{dir, server.URL} {
+			got, err := fetch(from)
+			if c.want == "" && (err != nil || got != c.content) || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
+				t.Errorf("%s with %q: got %q, %v; want %q", from, c.sums, got, err, c.want)
+			}
+		}
+	}
+}
+
+// The archive has what make install writes for systemd and the network managers.
+func TestPack(t *testing.T) {
+	archive, err := pack([]byte("program"))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	plain, err := gzip.NewReader(bytes.NewReader(archive))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	files := map[string]string{}
+	for r := tar.NewReader(plain); ; {
+		h, err := r.Next()
+		if err != nil {
+			break
+		}
+		text, _ := io.ReadAll(r)
+		files[h.Name] = string(text)
+	}
+
+	for name, want := range map[string]string{
+		"bin/minictl":                                "program",
+		"lib/systemd/system/minictl.service":         "ExecStart=/usr/local/bin/minictl daemon",
+		"lib/systemd/system/minictl-witness.service": "ExecStart=/usr/local/bin/minictl witness",
+		"lib/systemd/system/minictl.socket":          "ListenStream",
+		"lib/systemd/network/05-minictl.network":     "Unmanaged",
+		"lib/udev/rules.d/90-minictl.rules":          "NM_UNMANAGED",
+		"debian/postinst":                            "groupadd",
+	} {
+		if !strings.Contains(files[name], want) {
+			t.Errorf("%s lacks %q: %q", name, want, files[name])
+		}
+	}
+}
+
+func FuzzParseSums(f *testing.F) {
+	f.Add([]byte(Sum(nil) + "  " + deb + "\n"))
+	f.Add([]byte("\xff\xfe0\x00"))
+	f.Fuzz(func(t *testing.T, sums []byte) {
+		s, err := parseSums(sums)
+		if err != nil {
+			return
+		}
+
+		for _, file := range s.Files {
+			if strings.ContainsAny(file.name, `/\ `) || !strings.Contains(file.name, s.Version) || len(file.sum) != 64 {
+				t.Errorf("version %q has the file %+v", s.Version, file)
+			}
+		}
+	})
+}

@@ -1,0 +1,153 @@
+package e2e
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/minictl/minictl/testing/lab"
+	"github.com/minictl/minictl/testing/sshd"
+)
+
+// servers are hosts that have only sshd, and a laptop that can log in to them.
+type servers struct {
+	laptop   *lab.Host
+	client   string // the laptop's minictl
+	ssh, dir string
+}
+
+func newServers(t *testing.T, l *lab.Lab, hosts ...*lab.Host) *servers {
+	t.Helper()
+	systemd, err := filepath.Abs("testdata/systemd")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for _, h := range hosts { // these are the machine's own
+		h.MustRun("sh", "-ec", "for d in /usr/local/bin /usr/local/lib /usr/local/share /var/backups; do mount -t tmpfs -o mode=755 none $d; done")
+	}
+
+	ssh := sshd.StartAll(t, l, "22", systemd+":/usr/local/bin:/usr/sbin:/usr/bin", hosts...)
+	return &servers{laptop: l.Client("laptop"), client: built(t, "minictl"), ssh: ssh, dir: t.TempDir()}
+}
+
+func (s *servers) command(args ...string) []string {
+	return slices.Concat([]string{"env", "PATH=" + s.ssh + ":" + os.Getenv("PATH"), s.client, "--config", s.dir}, args)
+}
+
+// want runs the laptop's client, and checks its exit code and all that it prints.
+func (s *servers) want(t *testing.T, code int, pattern string, args ...string) string {
+	t.Helper()
+	out, errs, got := s.laptop.Run(t.Context(), s.command(args...)...)
+	t.Logf("minictl %s\n%s%s", strings.Join(args, " "), out, errs)
+	if got != code || !regexp.MustCompile("(?s)"+pattern).MatchString(out+errs) {
+		t.Fatalf("exit code %d, want %d and %s", got, code, pattern)
+	}
+	return out + errs
+}
+
+func sshTo(h *lab.Host) string { return "ssh://root@" + h.PublicAddr().String() }
+
+// TestSetup makes a cluster of bare hosts from a laptop, and upgrades it.
+func TestSetup(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	l.UseDisks()
+	cloud, second, worker := l.CloudHost("cloud"), l.PublicHost("second"), l.PublicHost("third")
+	worker.MustRun("hostname", "second")
+	s := newServers(t, l, cloud, second, worker)
+
+	s.want(t, 0, `install minictl .* below /usr/local.*encrypted cluster, at `+cloud.PublicAddr().String()+`.*dry run`,
+		"node", "add", "--dry-run", sshTo(cloud))
+	if left := cloud.MustRun("find", "/usr/local/bin", "/var/lib/minictl", "-type", "f"); left != "" {
+		t.Errorf("a dry run has left %s", left)
+	}
+
+	logins := sshd.Logins(s.ssh)
+	s.want(t, 0, `cloud started a new, encrypted cluster.*current context is now cloud.*Nothing is wrong.*With one host`, "node", "add", sshTo(cloud))
+	if n := sshd.Logins(s.ssh) - logins; n != 1 {
+		t.Errorf("the first host took %d logins, want 1", n)
+	}
+	cloud.MustRun("test", "-e", "/run/minictl.enabled")
+
+	// A firewall that doctor can read stops the join, until the user lets it be opened.
+	second.MustRun("nft", "table inet own { chain in { type filter hook input priority 0; tcp dport 7946 drop; }; }")
+	s.want(t, 1, `minictl is installed there, and in no cluster`, "node", "add", sshTo(second))
+	s.want(t, 0, `^cloud\n$`, "node", "ls", "--format", "{{.Hostname}}")
+	s.want(t, 0, `Opening the firewall: nft insert.*second joined the cluster as a manager.*Nothing is wrong.*A third manager`,
+		"node", "add", "--open-firewall", sshTo(second))
+	s.want(t, 0, `second is a member already`, "node", "add", sshTo(second))
+
+	s.want(t, 1, `the cluster has a host named second: .* --name`, "node", "add", "--role", "worker", sshTo(worker))
+	s.want(t, 0, `third joined the cluster as a worker.*Nothing is wrong`, "node", "add", "--role", "worker", "--name", "third", sshTo(worker))
+	s.want(t, 0, `^cloud voter \(leader\)\nsecond learner\nthird worker\n$`, "--context", "second", "node", "ls", "--format", "{{.Hostname}} {{.Role}}")
+
+	s.want(t, 0, `^[^P]*All 3 hosts run`, "cluster", "upgrade")
+	s.upgradeFails(t, l, second)
+	s.upgrade(t, cloud, second, worker)
+}
+
+// upgradeFails installs a release whose daemon does not start, and takes the way back that it is told.
+func (s *servers) upgradeFails(t *testing.T, l *lab.Lab, first *lab.Host) {
+	t.Helper()
+	release := t.TempDir()
+	s.laptop.MustRun("sh", "-ec", `cd "$1" && mkdir -p bin lib/systemd/system
+		printf '#!/bin/sh\n[ "$1" = --version ] && echo minictl version 99.0.0\n' >bin/minictl && chmod +x bin/minictl
+		echo ExecStart=/usr/local/bin/minictl daemon >lib/systemd/system/minictl.service
+		tar -czf minictl_99.0.0_linux_$2.tar.gz bin lib && sha256sum minictl_* >SHA256SUMS`, "sh", release, runtime.GOARCH)
+
+	out := s.want(t, 1, `stopped at second: .*Job for minictl.service failed.*To go back`, "cluster", "upgrade", "--from", release)
+	if strings.Contains(out, "Upgrading third") {
+		t.Error("the upgrade has gone on after a failure")
+	}
+
+	back := regexp.MustCompile(`(?m)^    (install .*)$`).FindStringSubmatch(out)[1]
+	s.laptop.MustRun(filepath.Join(s.ssh, "ssh"), "root@"+first.PublicAddr().String(), back)
+	l.Eventually(patient, func() error {
+		if states := s.laptop.MustRun(s.command("node", "ls", "--format", "{{.Status}}")...); states != "Ready\nReady\nReady\n" {
+			return errf("after the way back: %s", states)
+		}
+		return nil
+	})
+}
+
+// upgrade gives all hosts another build, under running containers.
+func (s *servers) upgrade(t *testing.T, hosts ...*lab.Host) {
+	t.Helper()
+	program, err := os.ReadFile(s.client)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	program = append(program, 0)
+	s.client = filepath.Join(t.TempDir(), "minictl")
+	if err := os.WriteFile(s.client, program, 0o755); err != nil {
+		t.Fatal(err)
+	}
+
+	const state = "{{.State.Running}} {{.State.StartedAt}}"
+	var before []string
+	for _, h := range hosts {
+		h.MustMinictl("load", "-q", "-i", filepath.Join(imageDir(t), "busybox.tar"))
+		h.MustMinictl("run", "-d", "--name", "box", "busybox", "sleep", "36000")
+		before = append(before, h.MustMinictl("inspect", "-f", state, "box"))
+	}
+
+	out := s.want(t, 0, `Upgrading second.*Upgrading third.*Upgrading cloud.*All 3 hosts run`, "cluster", "upgrade")
+	for i, h := range hosts {
+		wantMatch(t, h.Name()+"'s program", h.MustRun("sha256sum", "/usr/local/bin/minictl"), fmt.Sprintf("^%x ", sha256.Sum256(program)))
+		if now := h.MustMinictl("inspect", "-f", state, "box"); now != before[i] {
+			t.Errorf("%s: the container was %s and is %s", h.Name(), before[i], now)
+		}
+	}
+
+	// The backup is one that restore opens. That it then refuses is because the host is a member.
+	backup := regexp.MustCompile(`(/var/backups/\S+)\.age on cloud`).FindStringSubmatch(out)[1]
+	fails(t, hosts[0], 1, `Error response from daemon: .*cluster`, "cluster", "restore", "--passphrase-file", backup+".passphrase", backup+".age")
+}
