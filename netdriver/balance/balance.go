@@ -18,6 +18,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
@@ -47,6 +48,7 @@ func New(log *slog.Logger) *Balancer {
 // sandbox is the state of a namespace that has or had a table.
 type sandbox struct {
 	path string
+	owed atomic.Pointer[Spec] // what Set has put off; written with mu held
 
 	mu     sync.Mutex // guards what follows
 	kernel *kernel    // nil before the first use and after a failure
@@ -93,6 +95,9 @@ func (b *Balancer) Adopt(_ context.Context, path string) error {
 }
 
 // Set replaces all services of a sandbox. No table is created until there is a service.
+//
+// If all that is new is addresses without backends, they wait for the next change, Flush or Repair. Every service begins that way,
+// and most clients do not call it before its first backend is ready.
 func (b *Balancer) Set(_ context.Context, path string, w Spec) error {
 	w = maps.Clone(w)
 	s := b.find(path, len(w) > 0)
@@ -103,11 +108,39 @@ func (b *Balancer) Set(_ context.Context, path string, w Spec) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	if s.gone || s.known && s.have.equal(w) {
+	switch {
+	case s.gone || s.known && s.have.equal(w):
+		s.owed.Store(nil)
+		return nil
+	case s.known && addsOnlyRefusals(s.have, w):
+		s.owed.Store(&w)
 		return nil
 	}
+	return s.commit(w)
+}
+
+// Flush writes what Set has put off for a sandbox. It costs next to nothing otherwise.
+func (b *Balancer) Flush(path string) error {
+	s := b.find(path, false)
+	if s == nil || s.owed.Load() == nil {
+		return nil
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	if w := s.owed.Load(); w != nil && !s.gone {
+		return s.commit(*w)
+	}
+	return nil
+}
+
+// commit writes w, which replaces what is owed.
+func (s *sandbox) commit(w Spec) error {
+	defer s.owed.Store(nil) // only afterwards, so that a concurrent Flush waits
+
 	if err := s.write(w); err != nil {
-		return fmt.Errorf("balance services in %s: %w", path, err)
+		return fmt.Errorf("balance services in %s: %w", s.path, err)
 	}
 	return nil
 }
@@ -221,7 +254,7 @@ func (b *Balancer) Forget(path string) {
 }
 
 // Repair rewrites the tables that were changed from inside their sandboxes and returns their number. It also removes
-// empty tables that no connection needs any more.
+// empty tables that no connection needs any more, and writes what Set has put off.
 func (b *Balancer) Repair(ctx context.Context) (repaired int, err error) {
 	b.mu.Lock()
 	all := slices.Collect(maps.Values(b.sandboxes))
@@ -239,6 +272,7 @@ func (b *Balancer) Repair(ctx context.Context) (repaired int, err error) {
 		if err != nil {
 			errs = append(errs, fmt.Errorf("repair services in %s: %w", s.path, err))
 		}
+		errs = append(errs, b.Flush(s.path))
 	}
 	return repaired, errors.Join(errs...)
 }

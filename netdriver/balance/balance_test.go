@@ -94,7 +94,7 @@ func newBalancer(t testing.TB) *Balancer {
 
 func set(t testing.TB, b *Balancer, path string, w Spec) {
 	t.Helper()
-	if err := b.Set(t.Context(), path, w); err != nil {
+	if err := errors.Join(b.Set(t.Context(), path, w), b.Flush(path)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -131,6 +131,38 @@ func TestListing(t *testing.T) {
 
 	set(t, b, s.Path, states()[0])
 	golden(t, "services", listing(t, s.Path))
+}
+
+// A new address without backends gets no transaction of its own, and is not forgotten.
+func TestRefusalWaits(t *testing.T) {
+	const old, fresh = "10.0.0.9: 10.0.0.2", "10.0.0.10: "
+
+	for name, then := range map[string]func(b *Balancer, path string) error{
+		"Flush": (*Balancer).Flush,
+		"change": func(b *Balancer, path string) error {
+			return b.Set(t.Context(), path, parseSpec(old+" 10.0.0.3", fresh))
+		},
+		"Repair": func(b *Balancer, _ string) error {
+			n, err := b.Repair(t.Context())
+			if n > 0 {
+				return errors.New("it blames the container")
+			}
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, b := netdrivertest.NewSandbox(t, netdrivertest.Dir(t), "c1"), newBalancer(t)
+			set(t, b, s.Path, parseSpec(old))
+			before := listing(t, s.Path)
+
+			if err := b.Set(t.Context(), s.Path, parseSpec(old, fresh)); err != nil || listing(t, s.Path) != before {
+				t.Fatalf("after Set: %v\n%s", err, listing(t, s.Path))
+			}
+			if err := then(b, s.Path); err != nil || !strings.Contains(listing(t, s.Path), "reject with tcp reset") {
+				t.Errorf("afterwards: %v\n%s", err, listing(t, s.Path))
+			}
+		})
+	}
 }
 
 // The table matches the spec, whatever it held before and whichever daemon wrote it.

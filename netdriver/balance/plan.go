@@ -63,6 +63,11 @@ func adds(have, want Spec) bool {
 	return false
 }
 
+// addsOnlyRefusals reports whether want is have, plus addresses without backends.
+func addsOnlyRefusals(have, want Spec) bool {
+	return !slices.ContainsFunc(plan(have, want), func(c change) bool { return !c.fresh || len(c.backends) > 0 })
+}
+
 // rotated returns the backends in the order in which a sandbox uses them. Each sandbox starts at its own offset, or the
 // first backend would serve all clients that connect only once.
 func rotated(backends []netip.Addr, sandbox string) []netip.Addr {

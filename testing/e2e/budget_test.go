@@ -78,8 +78,7 @@ func TestKernelBudgets(t *testing.T) {
 		})
 		budget(t, beside+"netlink bytes for a run on another host", 20_000, func() int { return full.Syscalls(runOn(other)).NetlinkBytes })
 
-		// One for the address, which refuses connections until the replica is ready, and one for the replica.
-		budget(t, beside+"nftables transactions for a new service", 2*size, func() int { return full.Syscalls(newService).Transactions })
+		budget(t, beside+"nftables transactions for a new service", size, func() int { return full.Syscalls(newService).Transactions })
 	}
 }
 

@@ -123,6 +123,7 @@ func (h *Host) buildNetworks() {
 		Records:        cfg.Records,
 		Resolver:       cfg.Resolver,
 		Sandboxes:      cfg.Sandboxes,
+		Balancer:       cfg.Balancer,
 		WatchResolvers: cfg.WatchResolvers,
 	})
 }

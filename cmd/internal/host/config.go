@@ -159,6 +159,7 @@ type (
 	// Balancer is netdriver/balance.
 	Balancer interface {
 		backends.Balancer
+		discovery.Balancer
 		endpoints.Balancer
 		repair.Part
 	}

@@ -49,6 +49,8 @@ func (b *Balancer) Set(_ context.Context, path string, rules balance.Spec) error
 	return b.Err
 }
 
+func (b *Balancer) Flush(string) error { return nil }
+
 // Rules returns what was last set for a sandbox.
 func (b *Balancer) Rules(path string) balance.Spec {
 	b.mu.Lock()

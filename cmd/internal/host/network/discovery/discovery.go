@@ -50,6 +50,12 @@ type Sandboxes interface {
 	OpenResolver(ctx context.Context, path string) (*Sockets, error)
 }
 
+// Balancer keeps the rules for services in each sandbox.
+type Balancer interface {
+	// Flush writes the rules that have been put off.
+	Flush(path string) error
+}
+
 // Config is what [Names] is built from.
 type Config struct {
 	Log           *slog.Logger
@@ -66,6 +72,7 @@ type Config struct {
 	Records    Records
 	Resolver   *dnsd.Server
 	Sandboxes  Sandboxes
+	Balancer   Balancer
 
 	WatchResolvers background.Watch // the host's resolv.conf
 }

@@ -111,7 +111,15 @@ var hyphens = strings.NewReplacer("_", "-", ".", "-")
 
 // viewer returns the function that the resolver calls for each of a container's queries.
 func (nm *Names) viewer(c *inventory.Container) func() dnsd.View {
-	return func() dnsd.View { return nm.view(c.Spec(), c.Status()) }
+	return func() dnsd.View {
+		status := c.Status()
+
+		// The answer may be the address of a new service, which must refuse connections until it has a replica.
+		if err := nm.cfg.Balancer.Flush(status.SandboxPath); err != nil {
+			nm.cfg.Log.Warn("write a container's rules for services", "container", c.ID, "err", err)
+		}
+		return nm.view(c.Spec(), status)
+	}
 }
 
 // view returns what the resolver currently knows for one container.
