@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"runtime"
 	"runtime/debug"
 	"time"
 
@@ -51,8 +52,10 @@ func Main() {
 
 func newTaskService(ic *plugin.InitContext) (any, error) {
 	debug.SetGCPercent(startPercent) // containerd's 40 has been set already
-	// This is inherited by runc, which is sequential and short-lived. Spinning scheduler threads would cost it, and
-	// anything starting beside it, a tenth of its time.
+
+	// A shim and runc, which inherits the variable, do one thing at a time. More threads would only spin and share out the
+	// collection of a tiny heap, which containerd forces twice a minute in every shim.
+	runtime.GOMAXPROCS(1)
 	if err := os.Setenv("GOMAXPROCS", "1"); err != nil {
 		return nil, err
 	}
