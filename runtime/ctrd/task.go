@@ -2,9 +2,11 @@ package ctrd
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -161,17 +163,28 @@ func (r *Runtime) createEmbedded(
 	return task, err
 }
 
-// specOf returns the spec of a container's task.
+// specOf returns the spec of a container's task, or at least what newTask reads of it.
 func (r *Runtime) specOf(ctx context.Context, c containerd.Container) (*specs.Spec, error) {
 	if r.server == nil {
 		return c.Spec(ctx)
 	}
 
-	spec, err := oci.ReadSpec(filepath.Join(r.bundle(c.ID()), oci.ConfigFilename))
+	text, err := os.ReadFile(filepath.Join(r.bundle(c.ID()), oci.ConfigFilename))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("its shim has just gone: %w", errdefs.ErrNotFound)
 	}
-	return spec, err
+	if err != nil {
+		return nil, err
+	}
+
+	var part struct { // decoding the seccomp filter would take a tenth of a daemon's start
+		Process struct{ Terminal bool }
+		Linux   struct{ CgroupsPath string }
+	}
+	if err := json.Unmarshal(text, &part); err != nil {
+		return nil, fmt.Errorf("read the spec of %s: %w", c.ID(), err)
+	}
+	return &specs.Spec{Process: &specs.Process{Terminal: part.Process.Terminal}, Linux: &specs.Linux{CgroupsPath: part.Linux.CgroupsPath}}, nil
 }
 
 // LoadTask returns a container's task, including one that an earlier daemon started, or ErrNotFound.
