@@ -50,8 +50,14 @@ type Driver struct {
 	firewall Firewall
 	relay    Relay
 
-	mu    sync.Mutex
-	locks map[string]*sync.Mutex // by bridge name; serializes changes to a network
+	mu      sync.Mutex
+	bridges map[string]*bridge // by name
+}
+
+// bridge is what a Driver knows of one device.
+type bridge struct {
+	sync.Mutex                     // serializes changes to its network
+	ensured    netdriver.NetworkID // the network that it has been set up for, if any
 }
 
 var (
@@ -61,7 +67,7 @@ var (
 
 // New returns a Driver.
 func New(c Config) *Driver {
-	return &Driver{log: c.Log.With("component", "bridge"), firewall: c.Firewall, relay: c.Relay, locks: make(map[string]*sync.Mutex)}
+	return &Driver{log: c.Log.With("component", "bridge"), firewall: c.Firewall, relay: c.Relay, bridges: make(map[string]*bridge)}
 }
 
 // Type returns "bridge".
@@ -90,6 +96,8 @@ func (d *Driver) Ensure(ctx context.Context, n netdriver.Network) error {
 // Remove removes the network's rules, and the bridge if this driver created it.
 func (d *Driver) Remove(ctx context.Context, n netdriver.Network) error {
 	return d.withNetwork(n, "remove", func(c *nl.Conn, o options) error {
+		d.bridge(o.name).ensured = ""
+
 		br, err := c.Link(o.name)
 		switch {
 		case errdefs.IsNotFound(err):
@@ -120,7 +128,7 @@ func (d *Driver) join(ctx context.Context, c *nl.Conn, n netdriver.Network, o op
 		return err
 	}
 
-	br, err := d.ensure(ctx, c, n, o)
+	br, err := d.bridgeFor(ctx, c, n, o, e)
 	if err != nil {
 		return err
 	}
@@ -143,6 +151,22 @@ func (d *Driver) join(ctx context.Context, c *nl.Conn, n netdriver.Network, o op
 		return errors.Join(err, d.setPorts(undo, string(e.ID), nil, nil), sandbox.Detach(c, e.ID))
 	}
 	return nil
+}
+
+// bridgeFor sets up the bridge for an endpoint. That takes time for every port, so the inherited endpoints have it done once.
+func (d *Driver) bridgeFor(ctx context.Context, c *nl.Conn, n netdriver.Network, o options, e netdriver.Endpoint) (nl.Link, error) {
+	b := d.bridge(o.name)
+	if e.Inherited && b.ensured == n.ID {
+		if br, err := c.Link(o.name); err == nil && br.Up {
+			return br, nil
+		}
+	}
+
+	br, err := d.ensure(ctx, c, n, o)
+	if err == nil {
+		b.ensured = n.ID
+	}
+	return br, err
 }
 
 // setPorts replaces an endpoint's published ports, both the translated and the relayed ones.
@@ -339,13 +363,17 @@ func relayed(o options, e netdriver.Endpoint) []portmap.Target {
 
 // lock locks the named bridge.
 func (d *Driver) lock(name string) (unlock func()) {
+	b := d.bridge(name)
+	b.Lock()
+	return b.Unlock
+}
+
+func (d *Driver) bridge(name string) *bridge {
 	d.mu.Lock()
-	l := d.locks[name]
-	if l == nil {
-		l = new(sync.Mutex)
-		d.locks[name] = l
+	defer d.mu.Unlock()
+
+	if d.bridges[name] == nil {
+		d.bridges[name] = new(bridge)
 	}
-	d.mu.Unlock()
-	l.Lock()
-	return l.Unlock
+	return d.bridges[name]
 }

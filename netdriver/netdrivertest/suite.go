@@ -55,6 +55,7 @@ func Suite(t *testing.T, subject func(t *testing.T, dir string) Subject) {
 		{"repeat", repeat, false},
 		{"random", random, false},
 		{"restart", restart, false},
+		{"inherited", inherited, true},
 		{"faults", faults, true},
 		{"sandbox gone", sandboxGone, true},
 		{"sandbox moved", sandboxMoved, true},
@@ -240,6 +241,22 @@ func restart(t *testing.T, b *fixture) {
 		b.visit(t, state{}, never)
 		same(t, b.listing(t), empty)
 	}
+}
+
+// inherited has a new driver take over two endpoints, of which the second has lost its interface meanwhile.
+func inherited(t *testing.T, b *fixture) {
+	b.visit(t, state{present: true, joined: [2]bool{true, true}}, never)
+	before := b.listing(t)
+	MustRun(t, b.sandboxes[1].Path, "ip link delete "+b.Endpoints[1].Interface)
+
+	b.driver = b.New(t)
+	for i, e := range b.Endpoints {
+		e.Inherited = true
+		if err := b.tryJoin(t.Context(), e, b.sandboxes[i]); err != nil {
+			t.Fatal(err)
+		}
+	}
+	same(t, b.listing(t), before)
 }
 
 // faults checks that a failed Join leaves nothing behind.

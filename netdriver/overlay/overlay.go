@@ -56,6 +56,7 @@ type network struct {
 	peersSet  bool                           // until SetPeers is called, an earlier daemon's entries are kept
 
 	seen    observed
+	opened  bool // the last attempt to set up its devices for the data path has succeeded
 	cleared bool // the namespace has no fast path of an earlier release
 }
 
@@ -144,7 +145,6 @@ func (d *Driver) Join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	nw.spec = &n
 	present := sandbox.Exists(d.file(n.ID))
 	nw.endpoints[e.ID] = localEndpoint{endpoint: e, sandbox: s}
-	delete(nw.seen.inherited, e.ID)
 	mtu, err := d.join(ctx, nw, e.ID)
 	if err != nil {
 		delete(nw.endpoints, e.ID)
@@ -164,7 +164,17 @@ func (d *Driver) join(ctx context.Context, nw *network, id netdriver.EndpointID)
 		return 0, err
 	}
 
-	c, err := d.open(ctx, nw, &want)
+	// The first of the inherited endpoints has set up the network, and its entries leave room for the others.
+	_, listed := nw.seen.inherited[id]
+	ready := listed && nw.endpoints[id].endpoint.Inherited && nw.opened
+	delete(nw.seen.inherited, id)
+
+	var c *nl.Conn
+	if ready {
+		c, err = nl.At(want.file)
+	} else {
+		c, err = d.open(ctx, nw, &want)
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -172,7 +182,9 @@ func (d *Driver) join(ctx context.Context, nw *network, id netdriver.EndpointID)
 
 	// Update the entries first. With a stale entry for this address, vxlan0 would also answer for it, and br0 would
 	// learn the wrong port.
-	_, err = d.syncTables(ctx, c, nw)
+	if !ready {
+		_, err = d.syncTables(ctx, c, nw)
+	}
 	if err == nil {
 		err = nw.attach(ctx, c, want, id)
 	}

@@ -54,6 +54,7 @@ func (d *Driver) ensure(ctx context.Context, nw *network) error {
 // kept.
 func (d *Driver) open(ctx context.Context, nw *network, want *deviceSpec) (*nl.Conn, error) {
 	d.tune()
+	nw.opened = false
 
 	if !sandbox.Exists(want.file) {
 		if err := sandbox.ShareDir(d.dir); err != nil {
@@ -87,6 +88,8 @@ func (d *Driver) open(ctx context.Context, nw *network, want *deviceSpec) (*nl.C
 		c.Close()
 		return nil, err
 	}
+
+	nw.opened = !want.keep
 	return c, nil
 }
 

@@ -32,6 +32,10 @@ type Interface struct {
 // Attach connects a sandbox to a bridge in c's namespace with a veth pair, or repairs the existing pair. It returns
 // once the port is forwarding, so that the first packet is not lost. On error it leaves nothing of the endpoint behind.
 func Attach(ctx context.Context, c *nl.Conn, p Interface) error {
+	if p.Endpoint.Inherited && adopt(c, p) {
+		return nil
+	}
+
 	port, fresh, err := ensurePair(c, p)
 	if err == nil {
 		err = setPair(ctx, c, port, fresh, p)
@@ -40,6 +44,14 @@ func Attach(ctx context.Context, c *nl.Conn, p Interface) error {
 		return errors.Join(fmt.Errorf("attach %s: %w", p.Endpoint.Interface, err), Detach(c, p.Endpoint.ID))
 	}
 	return nil
+}
+
+// adopt reports whether an endpoint's port works as p describes it, once it has today's guard. A port has a carrier only while its
+// peer is up.
+func adopt(c *nl.Conn, p Interface) bool {
+	port, _, err := findPort(c, p.Endpoint.ID)
+	inPlace := err == nil && port.Oper && port.Master == p.Bridge && port.MTU == p.MTU && port.Alias == Alias(p.Endpoint)
+	return inPlace && setGuard(c, port, false, p) == nil
 }
 
 // setPair configures both ends of the pair.

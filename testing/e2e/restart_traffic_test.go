@@ -57,6 +57,16 @@ func TestRestartUnderTraffic(t *testing.T) {
 		h1.Use(other)
 		w.restart(t, w.hosts[:1], false, (*lab.Host).StopDaemon)
 	})
+
+	// That is how people send a container's traffic through another one with a VPN.
+	t.Run("a container's own default route stays", func(t *testing.T) {
+		via := w.addrs["server-host2"]
+		h1.MustMinictl("run", "-d", "--name", "routed", "--network", "ov_net1", "--cap-add", "NET_ADMIN", "busybox", "sleep", "1d")
+		h1.MustMinictl("exec", "routed", "ip", "route", "replace", "default", "via", via)
+
+		h1.RestartDaemon()
+		wantMatch(t, "its routes", h1.MustMinictl("exec", "routed", "ip", "route"), "^default via "+regexp.QuoteMeta(via)+" dev eth0")
+	})
 }
 
 // trafficWorld is two hosts with a server each, and an external client.

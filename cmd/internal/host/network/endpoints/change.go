@@ -260,12 +260,18 @@ func (r *change) finish(ctx context.Context) {
 
 // FinishChange completes a connect or disconnect that an earlier daemon left unfinished.
 func (e *Endpoints) FinishChange(ctx context.Context, c *inventory.Container) error {
-	spec, st := c.Spec(), c.Status()
-	unfinished := func(ep state.Endpoint) bool { return ep.Connecting || ep.Key != "" && spec.Networks[ep.Key] == nil }
-	if !slices.ContainsFunc(st.Endpoints, unfinished) {
+	if !inChange(c) {
 		return nil
 	}
 	c.Op.Lock()
 	defer c.Op.Unlock()
 	return e.reconcile(ctx, c)
+}
+
+// inChange reports whether a connect or disconnect is unfinished, so that the kernel may not be as the container's status says.
+func inChange(c *inventory.Container) bool {
+	requested := c.Spec().Networks
+	return slices.ContainsFunc(c.Status().Endpoints, func(ep state.Endpoint) bool {
+		return ep.Connecting || ep.Key != "" && requested[ep.Key] == nil
+	})
 }

@@ -21,7 +21,7 @@ func (e *Endpoints) Restore(ctx context.Context, c *inventory.Container, task *c
 
 	sb := netdriver.Sandbox{ID: c.ID, Path: st.SandboxPath}
 	var errs []error
-	now, byPlugin := slices.Clone(st.Endpoints), false
+	now, changing, byPlugin := slices.Clone(st.Endpoints), inChange(c), false
 	for i := range now {
 		ep := &now[i]
 		n := e.cfg.Networks.Of(ctx, *ep)
@@ -30,7 +30,11 @@ func (e *Endpoints) Restore(ctx context.Context, c *inventory.Container, task *c
 			e.cfg.Leases.Hold(n, *ep)
 		}
 		errs = append(errs, e.cfg.Ports.Restore(spec.Name, ep))
-		errs = append(errs, e.cfg.Networks.Join(ctx, n, ep, sb, nil))
+		if changing {
+			errs = append(errs, e.cfg.Networks.Join(ctx, n, ep, sb, nil))
+		} else {
+			errs = append(errs, e.cfg.Networks.Inherit(ctx, n, ep, sb))
+		}
 	}
 
 	if byPlugin {

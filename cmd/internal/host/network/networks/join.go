@@ -19,6 +19,15 @@ import (
 // Join has the network's driver create an endpoint in the kernel, or repair it. u is nil for an endpoint that is
 // in use, and removes any other.
 func (ns *Networks) Join(ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox, u *undo.Steps) error {
+	return ns.join(ctx, n, ep, sb, u, false)
+}
+
+// Inherit is Join for an endpoint that an earlier daemon has finished joining; see [netdriver.Endpoint.Inherited].
+func (ns *Networks) Inherit(ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox) error {
+	return ns.join(ctx, n, ep, sb, nil, true)
+}
+
+func (ns *Networks) join(ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox, u *undo.Steps, inherited bool) error {
 	if err := ns.attach(n, ep.ID); err != nil {
 		return err
 	}
@@ -33,19 +42,22 @@ func (ns *Networks) Join(ctx context.Context, n *catalog.Network, ep *state.Endp
 	case n.CNI():
 		err = ns.cniJoin(ctx, n, ep, sb)
 	default:
-		err = ns.builtinJoin(ctx, n, ep, sb, u != nil)
+		e := ep.ForDriver()
+		e.Inherited = inherited
+		err = ns.builtinJoin(ctx, n, e, sb, u != nil)
 	}
 	if err != nil {
 		return err
 	}
-	if err := routeReplies(ep, sb, u != nil); err != nil {
+	if err := routeReplies(ep, sb, u == nil && !inherited); err != nil {
 		return err
 	}
 	return ns.setSysctls(*ep, sb)
 }
 
-// routeReplies gives an endpoint a route for replies while it has a family's ports without its default route.
-func routeReplies(ep *state.Endpoint, sb netdriver.Sandbox, unused bool) (err error) {
+// routeReplies gives an endpoint a route for replies while it has a family's ports without its default route. Only one that
+// has changed may have such a route to lose.
+func routeReplies(ep *state.Endpoint, sb netdriver.Sandbox, changed bool) (err error) {
 	for v6, isDefault := range map[bool]bool{false: ep.Default, true: ep.Default6} {
 		own, gateway := ep.Family(v6)
 		replies := sandbox.Replies{Interface: ep.Interface, From: own.Addr(), Via: gateway, Ports: ep.Ports}
@@ -53,7 +65,7 @@ func routeReplies(ep *state.Endpoint, sb netdriver.Sandbox, unused bool) (err er
 		case !own.IsValid() || !gateway.IsValid():
 		case ep.Publishes(v6) && !isDefault:
 			err = errors.Join(err, replies.Route(sb))
-		case !unused:
+		case changed:
 			err = errors.Join(err, replies.Unroute(sb))
 		}
 	}
@@ -91,11 +103,11 @@ func (ns *Networks) detach(n *catalog.Network, id string) (last bool) {
 
 // builtinJoin has a built-in driver create the endpoint.
 // It holds the lock, because a lazy network's link comes with the first endpoint and goes with the last.
-func (ns *Networks) builtinJoin(ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox, unused bool) error {
+func (ns *Networks) builtinJoin(ctx context.Context, n *catalog.Network, e netdriver.Endpoint, sb netdriver.Sandbox, unused bool) error {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
 
-	d, e := ns.drivers[n.Driver], ep.ForDriver()
+	d := ns.drivers[n.Driver]
 	a, _ := parseAdvertising(n.Options) // earlier releases stored bad values, which stay without effect
 	e.Quiet = a.asked
 	if _, err := d.Join(ctx, n.ForDriver(), e, sb); err != nil {
