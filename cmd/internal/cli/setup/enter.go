@@ -117,7 +117,7 @@ func (a *addition) label(ctx context.Context) error {
 
 // makeContext gives each manager a context, for the day when the first is gone.
 func (a *addition) makeContext() error {
-	if a.plan.Role == api.RoleWorker || a.host.Witness {
+	if !a.plan.Context {
 		return nil
 	}
 

@@ -35,7 +35,7 @@ step_packages() {
 copy_package() {
 	mkdir -p "$1/DEBIAN" "$1/etc/minictl"
 	dpkg-query --listfiles minictl | while read -r file; do
-		[ ! -f "$file" ] || cp --parents --preserve=mode,timestamps "$file" "$1"
+		[ ! -f "$file" ] || cp --parents "$file" "$1"
 	done
 
 	echo '{}' >"$1/etc/minictl/daemon.json"

@@ -183,7 +183,7 @@ func (u *upgrade) visit(ctx context.Context, st api.ClusterStatus, n api.Cluster
 	address := u.o.logins[n.Name]
 	if address == "" {
 		res, err := u.docker.NodeInspect(ctx, n.ID, client.NodeInspectOptions{})
-		if err != nil {
+		if err != nil && plan.Clustered(&st) { // a host by itself has no labels
 			return nil, err
 		}
 		if address, err = plan.Login(st, n, u.c.Host(), res.Node.Spec.Labels[api.LabelSSH]); err != nil {

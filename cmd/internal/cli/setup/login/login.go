@@ -141,10 +141,9 @@ func (s *Session) Run(ctx context.Context, input io.Reader, command ...string) (
 		return out.String(), nil
 	case ctx.Err() != nil:
 		return "", context.Cause(ctx)
-	case said.Len() == 0:
-		return "", err
+	default: // an account that may not log in is told so on standard output
+		return "", errors.New(cmp.Or(strings.TrimSpace(said.String()), strings.TrimSpace(out.String()), err.Error()))
 	}
-	return "", errors.New(strings.TrimSpace(said.String()))
 }
 
 // Script runs a POSIX sh script as root. Only its arguments show in the host's list of processes and in sudo's log.

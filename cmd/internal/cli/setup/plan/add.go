@@ -61,6 +61,7 @@ type Addition struct {
 	Encrypt    bool
 	translated bool // no interface has Advertise
 
+	Context  bool // the client gets one for the host
 	Warnings []string
 }
 
@@ -85,7 +86,8 @@ func Add(h Host, c *Cluster, src *source.Source, req Request) (Addition, error) 
 	}
 
 	a.checkHost(h, &no)
-	a.Group = h.User != "" && a.Role != api.RoleWorker
+	a.Context = a.Role != api.RoleWorker && !h.Witness
+	a.Group = a.Context && h.User != ""
 	return a, no.err()
 }
 
@@ -101,8 +103,8 @@ func stay(h Host, c *Cluster, src *source.Source, req Request) (Addition, error)
 	switch {
 	case h.Status.Standing != "":
 		no.add("its disk is a copy of the member %s: run `minictl cluster leave` on the copy, and repeat this command with --name", self.Name)
-	case c == nil && a.Role == api.RoleWorker:
-		no.add("it is a worker of a cluster: add one of that cluster's managers first, or run `minictl cluster leave` on it")
+	case c == nil && (a.Role == api.RoleWorker || self.Witness):
+		no.add("it is a %s of a cluster: add one of that cluster's managers first, or run `minictl cluster leave` on it", self.Role)
 	case c != nil && c.Status.ClusterID != h.Status.ClusterID:
 		no.add("it is a member of another cluster: run `minictl cluster leave` on it, or add --new to make that cluster the current one")
 	case c != nil && Node(c.Status, self.ID).ID == "":
@@ -122,7 +124,8 @@ func stay(h Host, c *Cluster, src *source.Source, req Request) (Addition, error)
 		a.warn("%s goes on advertising %s. `minictl cluster advertise`, on that host, changes it.", self.Name, self.Addr)
 	}
 
-	a.Group = h.User != "" && a.Role != api.RoleWorker
+	a.Context = a.Role != api.RoleWorker && !self.Witness
+	a.Group = a.Context && h.User != ""
 	return a, no.err()
 }
 

@@ -55,12 +55,22 @@ type Step struct {
 func Upgrade(st api.ClusterStatus, members []Member, src *source.Source) ([]Step, error) {
 	var no Refusal
 	var steps []Step
+	var done []api.ClusterNodeStatus
 	for _, m := range members {
-		step, err := upgrade(m, src)
-		if err != nil {
+		switch step, err := upgrade(m, src); {
+		case err != nil:
 			no.add("%s: %v", m.Node.Name, err)
-		} else if step != nil {
+		case step != nil:
 			steps = append(steps, *step)
+		default:
+			done = append(done, m.Node)
+		}
+	}
+
+	// A repetition must not pass the host at which the upgrade has stopped.
+	for _, n := range done {
+		if why := broken(st, n); why != "" && len(steps) > 0 {
+			no.add("%s runs %s and is not well: %s. Mend that, or name only the other hosts", n.Name, src.Version, why)
 		}
 	}
 
@@ -180,8 +190,6 @@ func Unwell(id, version string, before, own, seen api.ClusterStatus) string {
 		return Self(seen).Name + " has not heard from it"
 	case n.Behind != nil && *n.Behind > maxBehind:
 		return fmt.Sprintf("its copy of the cluster's state is %d changes behind", *n.Behind)
-	case cut(n) && !cut(Node(before, id)):
-		return "its containers cannot be reached from " + Self(seen).Name
 	}
 
 	for _, other := range seen.Nodes {
@@ -194,15 +202,22 @@ func Unwell(id, version string, before, own, seen api.ClusterStatus) string {
 		}
 	}
 
-	if len(Errors(before.Findings, n.Name)) == 0 {
-		for _, f := range Errors(seen.Findings, n.Name) {
-			return strings.TrimSuffix(f.Cause, ".")
-		}
+	if broken(before, Node(before, id)) != "" {
+		return ""
+	}
+	return broken(seen, n)
+}
+
+// broken says what does not work on a node that is up, or "" if all does.
+func broken(st api.ClusterStatus, n api.ClusterNodeStatus) string {
+	if n.Path != nil && n.Path.Down {
+		return "its containers cannot be reached from " + Self(st).Name
+	}
+	if found := Errors(st.Findings, n.Name); len(found) > 0 {
+		return strings.TrimSuffix(found[0].Cause, ".")
 	}
 	return ""
 }
-
-func cut(n api.ClusterNodeStatus) bool { return n.Path != nil && n.Path.Down }
 
 // Errors returns the findings which say that something on a host does not work.
 func Errors(findings []api.Finding, host string) []api.Finding {

@@ -56,6 +56,9 @@ func TestUpgrade(t *testing.T) {
 		"interrupted": {func(c *upgradeCase) { c.members[3].Host.Version, c.members[3].Host.Kept = "1.1.0", true }, `^w restart back: install`},
 		"after a failure, the way back is not overwritten": {
 			func(c *upgradeCase) { c.down(2); c.members[2].Host.Version = "1.0.5" }, `^c unpack back: \nw `},
+		"an upgraded host is still not well": {func(c *upgradeCase) {
+			c.members[3].Host.Version, c.members[3].Node.Version, c.members[3].Node.Path = "1.1.0", "1.1.0", &api.Path{Down: true}
+		}, `^no: w runs 1.1.0 and is not well: its containers`},
 		"a voter is down and left out":  {func(c *upgradeCase) { c.down(2); c.members = c.members[:2] }, `^no: the voter c is down`},
 		"a worker is down and left out": {func(c *upgradeCase) { c.down(3); c.members = c.members[:3] }, `^b `},
 		"cut off":                       {func(c *upgradeCase) { c.members[1].Node.Status = "Down" }, `^no: b: its daemon runs, but`},
@@ -104,10 +107,10 @@ func TestLogin(t *testing.T) {
 }
 
 func TestUnwell(t *testing.T) {
-	broken := []api.Finding{{Severity: api.SeverityError, Hosts: []string{"b"}, Cause: "web fails on b."}}
+	failing := []api.Finding{{Severity: api.SeverityError, Hosts: []string{"b"}, Cause: "web fails on b."}}
 	for want, change := range map[string]func(before, own, seen *api.ClusterStatus){
-		"":                        func(before, _, seen *api.ClusterStatus) { before.Findings, seen.Findings = broken, broken },
-		"web fails on b":          func(_, _, seen *api.ClusterStatus) { seen.Findings = broken },
+		"":                        func(before, _, seen *api.ClusterStatus) { before.Findings, seen.Findings = failing, failing },
+		"web fails on b":          func(_, _, seen *api.ClusterStatus) { seen.Findings = failing },
 		"its daemon runs 1.0.0":   func(_, own, _ *api.ClusterStatus) { own.Nodes[1].Version = "1.0.0" },
 		"there is no leader":      func(_, own, _ *api.ClusterStatus) { own.Leader = "" },
 		"a has not heard from it": func(_, _, seen *api.ClusterStatus) { seen.Nodes[1].Version = "1.0.0" },
