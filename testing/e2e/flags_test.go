@@ -271,7 +271,7 @@ func TestUpdatedPolicy(t *testing.T) {
 		c.must(h, "run", "-d", "--name", "box", "busybox", "sh", "-c", "trap 'exit 4' USR1; while :; do sleep 60 & wait $!; done")
 		trapped := func() {
 			t.Helper()
-			c.awaitOutput(l, h, childSleeps, "top", "box", "-o", "pid,args")
+			c.awaitPrinted(l, h, "top box -o pid,args", childSleeps)
 		}
 		trapped()
 		c.must(h, "update", "--restart", "on-failure:3", "box")
@@ -311,7 +311,7 @@ func TestStopSettings(t *testing.T) {
 	for _, c := range clients() {
 		c.must(h, "run", "-d", "--name", "polite", "--stop-signal", "USR1", "--stop-timeout", "600", "busybox", "sh", "-c", "trap 'exit 9' USR1; while :; do sleep 60 & wait $!; done")
 		c.must(h, "run", "-d", "--name", "deaf", "--stop-signal", "USR1", "--stop-timeout", "0", "busybox", "sh", "-c", "trap '' USR1; sleep 600")
-		c.awaitOutput(l, h, childSleeps, "top", "polite", "-o", "pid,args") // the trap is set a little later than run returns
+		c.awaitPrinted(l, h, "top polite -o pid,args", childSleeps) // the trap is set a little later than run returns
 		c.must(h, "stop", "polite", "deaf")
 		if got := strings.Fields(c.must(h, "wait", "polite", "deaf")); len(got) != 2 || got[0] != "9" || got[1] != "137" {
 			t.Errorf("%s: exit codes %v, want the trap's 9 and 137", c.name, got)

@@ -20,7 +20,7 @@ func TestPause(t *testing.T) {
 			before := h.Snapshot()
 			c.must(h, "run", "-d", "--name", "count", "busybox", "sh", "-c",
 				"trap 'exit 6' TERM; i=0; while :; do i=$((i+1)); echo $i >>/count; echo $i; usleep 10000; done")
-			c.awaitOutput(l, h, `^1\n`, "logs", "count")
+			c.awaitPrinted(l, h, "logs count", `^1\n`)
 			c.must(h, "pause", "count")
 			wantMatch(t, "ps", c.must(h, "ps"), `Up .* \(Paused\)`)
 			if got := c.field(h, "count", "{{.State.Status}} {{.State.Paused}} {{.State.Running}}"); got != "paused true true" {
@@ -90,7 +90,7 @@ func TestTopAndStats(t *testing.T) {
 			h := start(t, l, "host1")
 			c.must(h, "network", "create", "-d", "overlay", "ov_net1")
 			c.must(h, "run", "-d", "--name", "busy", "--network", "ov_net1", "-m", "32m", "--pids-limit", "20", "--cpus", "0.5", "busybox", "sh", "-c", "sleep 4321 & while :; do :; done")
-			c.awaitOutput(l, h, `(?m)^ *\d+ +sleep 4321 *$`, "top", "busy", "-o", "pid,args") // run returns before the shell forks
+			c.awaitPrinted(l, h, "top busy -o pid,args", `(?m)^ *\d+ +sleep 4321 *$`) // run returns before the shell forks
 			wantMatch(t, "top", c.must(h, "top", "busy"), `^UID +PID +PPID .*CMD\n(.|\n)*sleep 4321`)
 			out := c.must(h, "top", "busy", "-o", "pid,args")
 			wantMatch(t, "top -o", out, `^PID +COMMAND\n`)

@@ -24,16 +24,6 @@ func (c cli) until(l *lab.Lab, h *lab.Host, name, format, want string) {
 	})
 }
 
-// awaitOutput waits until a command prints what matches.
-func (c cli) awaitOutput(l *lab.Lab, h *lab.Host, pattern string, args ...string) {
-	l.Eventually(soon, func() error {
-		if out := c.must(h, args...); !regexp.MustCompile(pattern).MatchString(out) {
-			return errf("%v: want /%s/ in:\n%s", args, pattern, out)
-		}
-		return nil
-	})
-}
-
 // now is this moment as events --until takes it: 0s would be the beginning of this second.
 func now() string { return time.Now().Format(time.RFC3339Nano) }
 
@@ -68,8 +58,8 @@ func TestRestartPolicy(t *testing.T) {
 			})
 
 			// It runs for a moment between two back-offs.
-			c.awaitOutput(l, h, `Restarting \(1\) \S+ `, "ps")
-			c.awaitOutput(l, h, `\S`, "ps", "-q", "--filter", "status=restarting")
+			c.awaitPrinted(l, h, "ps", `Restarting \(1\) \S+ `)
+			c.awaitPrinted(l, h, "ps -q --filter status=restarting", `\S`)
 			for _, bad := range []struct{ pattern, args string }{
 				{`restarting: stop the container before removing or force remove`, "rm always"},
 				{`is restarting, wait until the container is running|is not running`, "pause always"},
@@ -101,7 +91,7 @@ func TestRestartPolicy(t *testing.T) {
 			c.must(h, "run", "-d", "--name", "runs", "--restart", "unless-stopped", "busybox", "sh", "-c",
 				"trap 'exit 4' USR1; trap 'exit 0' TERM; echo ready; while :; do sleep 60 & wait $!; done")
 			// The kernel drops a signal to process 1 that comes before its trap.
-			awaitTraps := func(starts int) { c.awaitOutput(l, h, `^(ready\n){`+itoa(starts)+`}$`, "logs", "runs") }
+			awaitTraps := func(starts int) { c.awaitPrinted(l, h, "logs runs", `^(ready\n){`+itoa(starts)+`}$`) }
 			awaitTraps(1)
 			c.must(h, "kill", "-s", "USR1", "runs")
 			c.until(l, h, "runs", "{{.State.Status}} {{.RestartCount}}", "running 1")

@@ -27,8 +27,12 @@ func createReplicas(t *testing.T, h *lab.Host, flags, script string) string {
 
 // awaitPrinted waits until a command prints what matches.
 func awaitPrinted(l *lab.Lab, h *lab.Host, command, pattern string) {
+	clients()[0].awaitPrinted(l, h, command, pattern)
+}
+
+func (c cli) awaitPrinted(l *lab.Lab, h *lab.Host, command, pattern string) {
 	l.Eventually(patient, func() error {
-		if out, errOut, _ := h.Minictl(strings.Fields(command)...); !regexp.MustCompile(pattern).MatchString(out) {
+		if out, errOut, _ := c.try(h, strings.Fields(command)...); !regexp.MustCompile(pattern).MatchString(out) {
 			return errf("%s: %s: want /%s/ in:\n%s%s", h.Name(), command, pattern, out, errOut)
 		}
 		return nil

@@ -2,30 +2,19 @@ package e2e
 
 import (
 	"net"
-	"regexp"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// shows waits until a command's output matches pattern.
-func shows(t *testing.T, l *lab.Lab, h *lab.Host, pattern string, args ...string) {
-	t.Helper()
-	l.Eventually(time.Minute, func() error {
-		if out, errOut, _ := h.Minictl(args...); !regexp.MustCompile(pattern).MatchString(out) {
-			return errf("%s: %v: want %s:\n%s%s", h.Name(), args, pattern, out, errOut)
-		}
-		return nil
-	})
-}
-
 // The status follows what clients get, through a crash loop, a stopped daemon and a pulled cable.
 func TestServiceStatus(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
 	h1, h2 := pair(t, l)
-	count := []string{"service", "ls", "--format", "{{.Name}} {{.Replicas}}"}
+	const count = "service ls --format {{.Name}}={{.Replicas}}"
 	h1.MustMinictl("network", "create", "-d", "overlay", "n")
 	h1.MustMinictl("service", "create", "-d", "--no-resolve-image", "--name", "db", "--network", "n", "--restart-delay", "1h",
 		"--constraint", "node.hostname==host2", "busybox", "httpd", "-f")
@@ -36,23 +25,23 @@ func TestServiceStatus(t *testing.T) {
 	create.Type("\x03")
 	create.Expect("no such table", time.Minute)
 
-	shows(t, l, h2, `(?s)Service bad has 0 of 2 replicas: task: non-zero exit \(3\).*\| no such table`, "cluster", "status")
-	shows(t, l, h1, `^bad 0/2\ndb 1/1\n$`, count...)
+	awaitPrinted(l, h2, "cluster status", `(?s)Service bad has 0 of 2 replicas: task: non-zero exit \(3\).*\| no such table`)
+	awaitPrinted(l, h1, count, `^bad=0/2\ndb=1/1\n$`)
 	h1.MustMinictl("service", "rm", "bad")
 
 	h2.StopDaemon()
-	shows(t, l, h1, `host2 +Down`, "node", "ls")
-	wantMatch(t, "without the daemon", h1.MustMinictl(count...), `db 1/1`)
+	awaitPrinted(l, h1, "node ls", `host2 +Down`)
+	wantMatch(t, "without the daemon", h1.MustMinictl(strings.Fields(count)...), `db=1/1`)
 	h2.Daemon()
-	shows(t, l, h1, `host2 +Ready`, "node", "ls")
+	awaitPrinted(l, h1, "node ls", `host2 +Ready`)
 
 	l.Unplug(h2)
-	shows(t, l, h1, `Service db has 0 of 1 replica: host host2 is down`, "cluster", "status")
-	wantMatch(t, "with the host gone", h1.MustMinictl(count...), `db 0/1`)
-	wantMatch(t, "on the host itself", h2.MustMinictl(count...), `db 1/1`)
+	awaitPrinted(l, h1, "cluster status", `Service db has 0 of 1 replica: host host2 is down`)
+	wantMatch(t, "with the host gone", h1.MustMinictl(strings.Fields(count)...), `db=0/1`)
+	wantMatch(t, "on the host itself", h2.MustMinictl(strings.Fields(count)...), `db=1/1`)
 
 	h2.MustMinictl("kill", lines(h2.MustMinictl("ps", "-q", "--filter", "name=db.1"))[0])
-	shows(t, l, h2, `db 0/1`, count...) // although it can tell no leader
+	awaitPrinted(l, h2, count, `db=0/1`) // although it can tell no leader
 }
 
 // A host's networks outlive a failed init, and its services a careless leave.
@@ -72,7 +61,7 @@ func TestNothingLostUnasked(t *testing.T) {
 	fails(t, h, 1, `data path`, "cluster", "init")
 	h.MustMinictl("cluster", "init", "--data-path-port", "4790")
 	h.MustMinictl("service", "create", "-d", "--no-resolve-image", "--name", "web", "--network", "n", "busybox", "httpd", "-f")
-	shows(t, l, h, `1/1`, "service", "ls")
+	awaitPrinted(l, h, "service ls", `1/1`)
 	replica := lines(h.MustMinictl("ps", "-q", "--filter", "name=web.1"))[0]
 
 	fails(t, h, 1, `minictl service rm web`, "cluster", "leave")
