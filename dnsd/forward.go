@@ -32,13 +32,14 @@ const (
 type forwarder struct {
 	log     *slog.Logger
 	timeout time.Duration
+	hedge   time.Duration
 
 	mu     sync.Mutex
 	silent map[netip.AddrPort]time.Time
 }
 
 func newForwarder(log *slog.Logger) *forwarder {
-	return &forwarder{log: log, timeout: exchangeTimeout, silent: map[netip.AddrPort]time.Time{}}
+	return &forwarder{log: log, timeout: exchangeTimeout, hedge: hedgeDelay, silent: map[netip.AddrPort]time.Time{}}
 }
 
 // upstreamResult is one upstream's response or error.
@@ -78,7 +79,7 @@ func (f *forwarder) exchange(ctx context.Context, req *dns.Msg, upstreams []neti
 
 	var refusal []byte
 	var errs []error
-	timer := time.NewTimer(hedgeDelay)
+	timer := time.NewTimer(f.hedge)
 	defer timer.Stop()
 
 	for next(); len(pending) > 0; {
@@ -100,7 +101,7 @@ func (f *forwarder) exchange(ctx context.Context, req *dns.Msg, upstreams []neti
 			errs = append(errs, v.err)
 			next()
 		}
-		timer.Reset(hedgeDelay)
+		timer.Reset(f.hedge)
 	}
 
 	if refusal != nil {

@@ -46,7 +46,21 @@ func zones() []*Zone {
 // serve starts a Server with one client and returns the addresses of its sockets.
 func serve(t testing.TB, view func() View) (udp, tcp string) {
 	t.Helper()
+	return serveOn(t, patientServer(), view)
+}
+
+// never is a delay that outlasts every test.
+const never = time.Hour
+
+// patientServer returns a Server that gives up on no upstream, so that a busy machine cannot change its answers.
+func patientServer() *Server {
 	s := NewServer(quiet())
+	s.forward.timeout, s.forward.hedge = never, never
+	return s
+}
+
+func serveOn(t testing.TB, s *Server, view func() View) (udp, tcp string) {
+	t.Helper()
 	t.Cleanup(s.Close)
 	pc, err := net.ListenPacket("udp4", "127.0.0.1:0")
 	if err != nil {
@@ -341,39 +355,52 @@ func TestTruncation(t *testing.T) {
 	}
 }
 
+// closedPort returns a UDP port that refuses every query, and that no other test can take.
+func closedPort(t testing.TB, peer netip.AddrPort) netip.AddrPort {
+	t.Helper()
+	c, err := net.Dial("udp4", peer.String()) // a connected socket accepts only its peer's packets
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = c.Close() })
+	return netip.MustParseAddrPort(c.LocalAddr().String())
+}
+
+// A delay that a case must not wait for is endless, so any answer at all shows that it did not.
 func TestForwarding(t *testing.T) {
 	good, other := upstream(t, says("198.51.100.1")), upstream(t, says("198.51.100.2"))
 	servfail, refused := upstream(t, refuses(dns.RcodeServerFailure)), upstream(t, refuses(dns.RcodeRefused))
 	nxdomain, mute := upstream(t, refuses(dns.RcodeNameError)), upstream(t, silence)
-	closed := netip.MustParseAddrPort("127.0.0.1:1")
+	closed := closedPort(t, mute)
+
+	const brief = 10 * time.Millisecond
 	for _, c := range []struct {
-		what string
-		ups  []netip.AddrPort
-		want string
-		most time.Duration // on a busy machine too, but less than a time-out more
+		what           string
+		ups            []netip.AddrPort
+		want           string
+		hedge, timeout time.Duration
 	}{
-		{"the first", []netip.AddrPort{good, other}, "198.51.100.1", exchangeTimeout},
-		{"the next after SERVFAIL", []netip.AddrPort{servfail, other}, "198.51.100.2", exchangeTimeout},
-		{"the next after REFUSED", []netip.AddrPort{refused, other}, "198.51.100.2", exchangeTimeout},
-		{"the next after a closed port", []netip.AddrPort{closed, other}, "198.51.100.2", exchangeTimeout},
-		{"the third", []netip.AddrPort{refused, servfail, good}, "198.51.100.1", exchangeTimeout},
-		{"no such name is an answer", []netip.AddrPort{nxdomain, good}, "NXDOMAIN", exchangeTimeout},
-		{"the last refusal, at once", []netip.AddrPort{servfail, refused}, "REFUSED", exchangeTimeout},
-		{"the only refusal, at once", []netip.AddrPort{refused}, "REFUSED", exchangeTimeout},
-		{"nobody listens", []netip.AddrPort{closed}, "SERVFAIL", exchangeTimeout},
-		{"the next after silence", []netip.AddrPort{mute, good}, "198.51.100.1", 2 * exchangeTimeout},
-		{"the refusal after silence", []netip.AddrPort{mute, refused}, "REFUSED", 2 * exchangeTimeout},
-		{"silence alone", []netip.AddrPort{mute}, "SERVFAIL", 2 * exchangeTimeout},
+		{"the first", []netip.AddrPort{good, other}, "198.51.100.1", never, never},
+		{"the next after SERVFAIL", []netip.AddrPort{servfail, other}, "198.51.100.2", never, never},
+		{"the next after REFUSED", []netip.AddrPort{refused, other}, "198.51.100.2", never, never},
+		{"the next after a closed port", []netip.AddrPort{closed, other}, "198.51.100.2", never, never},
+		{"the third", []netip.AddrPort{refused, servfail, good}, "198.51.100.1", never, never},
+		{"no such name is an answer", []netip.AddrPort{nxdomain, good}, "NXDOMAIN", never, never},
+		{"the last refusal, at once", []netip.AddrPort{servfail, refused}, "REFUSED", never, never},
+		{"the only refusal, at once", []netip.AddrPort{refused}, "REFUSED", never, never},
+		{"nobody listens", []netip.AddrPort{closed}, "SERVFAIL", never, never},
+		{"the next after silence", []netip.AddrPort{mute, good}, "198.51.100.1", brief, never},
+		{"the refusal after silence", []netip.AddrPort{mute, refused}, "REFUSED", brief, never},
+		{"silence alone", []netip.AddrPort{mute}, "SERVFAIL", never, brief},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			t.Parallel()
-			udp, _ := serve(t, func() View { return View{Upstreams: c.ups, Ndots: -1} })
-			start := time.Now()
+			s := NewServer(quiet())
+			s.forward.hedge, s.forward.timeout = c.hedge, c.timeout
+
+			udp, _ := serveOn(t, s, func() View { return View{Upstreams: c.ups, Ndots: -1} })
 			if got := show(query(t, "udp", udp, question("example.com.", dns.TypeA))); got != c.want {
 				t.Errorf("%q, want %q", got, c.want)
-			}
-			if took := time.Since(start); took > c.most {
-				t.Errorf("took %v", took)
 			}
 		})
 	}
@@ -409,14 +436,16 @@ func TestUpstreamsFromWithin(t *testing.T) {
 
 // A silent server costs hedgeDelay once, not on every query.
 func TestSilentUpstreamIsAskedLast(t *testing.T) {
-	var asked atomic.Int32
-	mute := upstream(t, func(*dns.Msg, bool) *dns.Msg { asked.Add(1); return nil })
-	good := upstream(t, says("198.51.100.1"))
-	udp, _ := serve(t, func() View { return View{Upstreams: []netip.AddrPort{mute, good}, Ndots: -1} })
-	query(t, "udp", udp, question("example.com.", dns.TypeA))
-	query(t, "udp", udp, question("example.com.", dns.TypeA))
-	if n := asked.Load(); n != 1 {
-		t.Errorf("the silent server was asked %d times", n)
+	ups := []netip.AddrPort{upstream(t, silence), upstream(t, says("198.51.100.1"))}
+	s := patientServer()
+	defer s.Close()
+
+	for _, s.forward.hedge = range []time.Duration{time.Millisecond, never} {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		_, err := s.forward.exchange(ctx, question("example.com.", dns.TypeA), ups, nil, false)
+		if cancel(); err != nil {
+			t.Errorf("with a delay of %v: %v", s.forward.hedge, err)
+		}
 	}
 }
 
@@ -478,8 +507,7 @@ func TestThousandAtOnce(t *testing.T) {
 		return says("198.51.100.1")(req, false)
 	})
 
-	s := NewServer(quiet())
-	s.forward.timeout = 2 * time.Minute // the first query waits for the last, however slow the machine
+	s := patientServer() // the first query waits for the last
 	defer s.Close()
 
 	var failed atomic.Int64
@@ -504,7 +532,7 @@ func TestThousandAtOnce(t *testing.T) {
 func TestRemove(t *testing.T) {
 	arrived := make(chan struct{}, 1)
 	up := upstream(t, func(*dns.Msg, bool) *dns.Msg { arrived <- struct{}{}; return nil })
-	s := NewServer(quiet())
+	s := patientServer()
 	defer s.Close()
 
 	for range 2 {
@@ -519,26 +547,26 @@ func TestRemove(t *testing.T) {
 		}
 		s.Add("c1", pc, ln, func() View { return View{Upstreams: []netip.AddrPort{up}, Ndots: -1} })
 
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
-			_, _, _ = (&dns.Client{Timeout: 6 * time.Second}).Exchange(question("example.com.", dns.TypeA), pc.LocalAddr().String())
-		}()
-
+		client, err := dns.Dial("udp4", pc.LocalAddr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(client.WriteMsg(question("example.com.", dns.TypeA)), client.Close()); err != nil {
+			t.Fatal(err)
+		}
 		<-arrived
-		start := time.Now()
-		s.Remove("c1")
-		if took := time.Since(start); took >= exchangeTimeout {
-			t.Errorf("Remove took %v: it waited for the query", took)
+
+		removed := make(chan struct{})
+		go func() { s.Remove("c1"); close(removed) }()
+		select {
+		case <-removed:
+		case <-time.After(time.Minute):
+			t.Fatal("Remove waits for a query that never ends")
 		}
 
-		if _, err := pc.WriteTo(nil, pc.LocalAddr()); err == nil {
-			t.Error("the UDP socket is open")
+		if udp, tcp := pc.Close(), ln.Close(); !errors.Is(udp, net.ErrClosed) || !errors.Is(tcp, net.ErrClosed) {
+			t.Errorf("a socket was still open: UDP %v, TCP %v", udp, tcp)
 		}
-		if _, err := net.Dial("tcp", ln.Addr().String()); err == nil {
-			t.Error("the TCP socket listens")
-		}
-		_ = done // the client's own socket times out or is refused; nobody waits for it
 	}
 
 	s.Remove("nobody")
