@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 )
@@ -40,6 +41,11 @@ type Container struct {
 
 	// Unseen is set if its host was not asked, so that only its name and addresses are known.
 	Unseen bool `json:"-"`
+}
+
+// Named reports whether ref is the container's name, as opposed to the start of its ID. It is false if none was found.
+func (c Container) Named(ref string) bool {
+	return c.Host != "" && c.Name == strings.TrimPrefix(ref, "/")
 }
 
 // Accepts reports whether the container listens on a port for connections from outside.

@@ -132,6 +132,28 @@ func TestNameComesBeforeAnID(t *testing.T) {
 	}
 }
 
+// The service web and the manager's container mm come before a container whose ID begins with their names.
+func TestOtherNamesComeBeforeAnID(t *testing.T) {
+	for _, c := range []struct{ on, prefix, from, to, want string }{
+		{"m1", "web", "web", "mm", doctor.KindNoReplica},
+		{"w1", "web", "web", "ww", doctor.KindNoReplica},
+		{"w1", "mm", "ww", "mm", doctor.KindClosed},
+		{"m1", "ab", "ab", "mm", doctor.KindNoNetwork}, // without such a name, the ID counts
+		{"w1", "ab", "ab", "ww", doctor.KindNoNetwork},
+		{"w1", "ab", "ww", "ab", doctor.KindNoNetwork},
+	} {
+		s := newSites(true, "false")[c.on]
+		s.containers.(site).fakeContainers[c.prefix] = &container.InspectResponse{
+			Name: "/other", State: &container.State{Running: true}, NetworkSettings: &container.NetworkSettings{},
+		}
+
+		r, err := s.Examine(t.Context(), api.DoctorRequest{From: c.from, To: c.to})
+		if err != nil || len(r.Findings) != 1 || r.Findings[0].Kind != c.want {
+			t.Errorf("%+v: %s, %v", c, text(r), err)
+		}
+	}
+}
+
 func TestAdviceOnAWorker(t *testing.T) {
 	for _, led := range []bool{true, false} {
 		w1 := newSites(led, "true")["w1"]

@@ -118,9 +118,7 @@ const certainPrefix = 6
 // find searches all hosts for a container, or only this one if it is a worker. It also returns the hosts that did not respond.
 func (s *Survey) find(ctx context.Context, name string) (found doctor.Container, unanswered []string) {
 	found = doctor.Container{Name: name}
-	byChance := func(c doctor.Container) bool {
-		return len(name) < certainPrefix && c.Name != strings.TrimPrefix(name, "/")
-	}
+	byChance := func(c doctor.Container) bool { return len(name) < certainPrefix && !c.Named(name) }
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	self, onWorker := s.cluster.Self(), false

@@ -29,9 +29,10 @@ func (t *tracer) follow(ctx context.Context) error {
 		return t.toPublished(ctx, to, port)
 	}
 
+	// At both ends every name comes before an ID, because a name like db is also the start of some containers' IDs.
 	tr := doctor.Trace{Port: port}
 	onWorker := t.s.cluster.Self().IsWorker()
-	if tr.From, tr.Unanswered = t.s.find(ctx, t.req.From); tr.From.Host == "" {
+	if tr.From, tr.Unanswered = t.s.find(ctx, t.req.From); !tr.From.Named(t.req.From) {
 		service, ok := t.s.findService(ctx, t.req.From, doctor.Container{})
 		if ok && !t.checkReplicas(service) {
 			return nil
@@ -43,12 +44,11 @@ func (t *tracer) follow(ctx context.Context) error {
 			if tr.From, err = t.s.inspectReplica(ctx, service.Replicas[usable]); err != nil {
 				return err
 			}
-		case onWorker:
+		case onWorker && (ok || tr.From.Host == ""):
 			return unseenError(t.req.From + " does not run on this host.")
 		}
 	}
 
-	// The service comes first, because a name like db is also the start of some containers' IDs.
 	name, direct := strings.CutPrefix(to, "tasks.")
 	if service, ok := t.s.findService(ctx, name, tr.From); ok {
 		if direct {
@@ -57,9 +57,13 @@ func (t *tracer) follow(ctx context.Context) error {
 		tr.To.Name = to
 		return t.toService(ctx, tr, service)
 	}
-	if tr.To, _ = t.s.find(ctx, to); onWorker && tr.To.Host == "" && tr.From.Running {
-		if tr.To, err = t.s.neighbour(tr.From, to); err != nil {
+
+	if tr.To, _ = t.s.find(ctx, to); onWorker && !tr.To.Named(to) && tr.From.Running {
+		switch other, err := t.s.neighbour(tr.From, to); {
+		case err != nil && tr.To.Host == "":
 			return err
+		case tr.To.Host == "" || other.Named(to):
+			tr.To = other
 		}
 	}
 	return t.toContainer(ctx, tr, t.req.To)
