@@ -128,6 +128,22 @@ func TestPortOnEveryHost(t *testing.T) {
 		})
 	}
 
+	// Without ports the network can go, and the next port brings another.
+	fails(t, h2, 1, `service \w+ depends on it`, "network", "rm", "ingress")
+	h2.MustMinictl(append([]string{"service", "rm"}, lines(h2.MustMinictl("service", "ls", "-q"))...)...)
+	h2.MustMinictl("network", "rm", "ingress")
+	for _, h := range hosts {
+		l.Eventually(patient, func() error {
+			if left := h.MustRun("ip", "link") + h.MustMinictl("network", "ls"); strings.Contains(left, "ingress") {
+				return errf("%s still has the network:\n%s", h.Name(), left)
+			}
+			return nil
+		})
+	}
+	h1.MustMinictl("service", "create", "-d", "--no-resolve-image", "--name", "next", "-p", "81:80", "--hostname", "next",
+		"--constraint", "node.hostname==host3", "busybox", "httpd", "-f", "-h", "/etc")
+	awaitServed(l, h1, "81/hostname", "next\n")
+
 	h1.StopDaemon()
 	h1.MustMinictl("daemon", "--cleanup")
 	if left := h1.MustRun("sh", "-c", "ip rule; ip -6 rule; ip link; nft list ruleset"); strings.Contains(left, "4789:") || strings.Contains(left, "mc-ingress") {

@@ -49,7 +49,7 @@ func TestKeepApart(t *testing.T) {
 		}
 	}
 
-	// The network can be removed under the hosts only while it is in a member's way.
+	// With a port, the network can be removed only while it is in a member's way.
 	if err := h.Networks.NetworkRemove(t.Context(), "ingress"); !errdefs.IsPermissionDenied(err) {
 		t.Errorf("removed without need: %v", err)
 	}

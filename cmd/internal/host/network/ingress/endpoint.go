@@ -38,10 +38,22 @@ func (in *Ingress) findNetwork(ctx context.Context, fresh bool) (*catalog.Networ
 	return nil, apierror.NotFound("network %s not found", catalog.IngressName)
 }
 
+// networkRemoved reports whether the cluster has no ingress network. The leader must confirm that, since this host's copy of the
+// store may still be empty.
+func (in *Ingress) networkRemoved(ctx context.Context) bool {
+	_, err := in.findNetwork(ctx, false)
+	if errdefs.IsNotFound(err) {
+		_, err = in.findNetwork(ctx, true)
+	}
+	return errdefs.IsNotFound(err)
+}
+
 // networkWait bounds the wait for another host to create the ingress network.
 const networkWait = 5 * time.Second
 
 var errNoNetwork = errdefs.ErrUnavailable.WithMessage("no manager has created the network " + catalog.IngressName + " yet")
+
+var errNoPorts = errors.New("no service publishes a port")
 
 // creator returns the host that creates the ingress network: the leader or, if that is a witness or there is none, the first manager.
 func creator(members []cluster.Member) cluster.NodeID {
@@ -76,6 +88,11 @@ func (in *Ingress) awaitNetwork(ctx context.Context) error {
 
 // createNetwork creates the ingress network, unless another host is faster.
 func (in *Ingress) createNetwork(ctx context.Context) (*catalog.Network, error) {
+	// Since the caller looked, a user may have removed the last port and then the network.
+	if wanted, err := in.servicePorts(ctx); err != nil || len(wanted) == 0 {
+		return nil, cmp.Or(err, errNoPorts)
+	}
+
 	n := newNetwork(true)
 	err := in.cfg.Networks.CreateGlobal(ctx, n)
 	if errors.Is(err, netdriver.ErrNoRoomForIPv6) { // nobody has asked for IPv6

@@ -97,6 +97,51 @@ func TestJoinIngress(t *testing.T) {
 	}
 }
 
+// Without ports the network can be removed by name. It stays away until the next port.
+func TestRemoveIngress(t *testing.T) {
+	netdrivertest.NewNS(t)
+	st := memstore.New()
+	hosts := []*hosttest.Host{hosttest.New(t, st, "a"), hosttest.New(t, st, "b")}
+	networks := hosts[0].Networks
+
+	wantJoined := func(when string, want bool) {
+		t.Helper()
+		for _, h := range hosts {
+			if err := h.Ingress.Sync(t.Context()); err != nil || (h.Ingress.Endpoint() != nil) != want {
+				t.Fatalf("%s: endpoint %v, %v", when, h.Ingress.Endpoint(), err)
+			}
+		}
+		if all, _, err := hosts[0].Catalog.Global(t.Context(), true); err != nil || (len(all) > 0) != want {
+			t.Fatalf("%s: networks %v, %v", when, all, err)
+		}
+	}
+
+	publishService(t, st, "web", 80)
+	wantJoined("with a port", true)
+	err := networks.NetworkRemove(t.Context(), "ingress")
+	if !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "service web depends on it") {
+		t.Errorf("with a port: %v", err)
+	}
+
+	publishService(t, st, "web")
+	if report, err := networks.NetworkPrune(t.Context(), nil); err != nil || len(report.NetworksDeleted) > 0 {
+		t.Errorf("prune: %v, %v", report, err)
+	}
+	if err := networks.NetworkRemove(t.Context(), "ingress"); err != nil { // before any host has noticed that the port is gone
+		t.Fatal(err)
+	}
+	wantJoined("after the removal", false)
+
+	ln, err := net.Listen("tcp", "127.0.0.1:80")
+	if err != nil {
+		t.Fatalf("the port is still held: %v", err)
+	}
+	ln.Close()
+
+	publishService(t, st, "web", 80)
+	wantJoined("with the next port", true)
+}
+
 // A host does not join while it leaves its cluster, and does if that fails.
 func TestStayOff(t *testing.T) {
 	netdrivertest.NewNS(t)

@@ -95,7 +95,8 @@ func (in *Ingress) Run(ctx context.Context) {
 	}
 }
 
-// Sync opens the services' ports on this host. It joins the ingress network when the first port is published.
+// Sync opens the services' ports on this host. It joins the ingress network when the first port is published, and stays there
+// until the network is removed.
 func (in *Ingress) Sync(ctx context.Context) error {
 	if in.cfg.Mesh == nil {
 		return nil
@@ -111,9 +112,14 @@ func (in *Ingress) Sync(ctx context.Context) error {
 		return in.Leave(ctx)
 	case len(wanted) == 0 && !in.serving():
 		return nil
+	case len(wanted) == 0 && in.networkRemoved(ctx):
+		return errors.Join(in.Leave(ctx), in.takePorts(ctx, nil), in.relayPorts(nil))
 	}
 
-	if err := in.join(ctx); err != nil {
+	switch err := in.join(ctx); {
+	case errors.Is(err, errNoPorts): // Run is about to hear of that change
+		return nil
+	case err != nil:
 		return err
 	}
 	return in.takePorts(ctx, wanted)

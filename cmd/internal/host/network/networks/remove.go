@@ -115,6 +115,12 @@ func (ns *Networks) removeGlobal(ctx context.Context, n *catalog.Network) error 
 			return store.Txn{}, err
 		}
 
+		if n.Ingress && !ns.inTheWay(n) {
+			if err := ns.checkNoPorts(ctx); err != nil {
+				return store.Txn{}, err
+			}
+		}
+
 		record, there, err := store.Get(ctx, ns.cfg.Store, catalog.KeyNetwork+n.ID, true)
 		if err != nil {
 			return store.Txn{}, ns.cfg.Quorum.Explain("remove network "+n.Name, err)
@@ -130,7 +136,7 @@ func (ns *Networks) removeGlobal(ctx context.Context, n *catalog.Network) error 
 
 		// No service wants the replicas that are left, and their hosts cannot say that they have ended.
 		users = slices.DeleteFunc(users, func(u leases.Holder) bool { return ns.down(u.Node) && ns.isReplica(ctx, u) })
-		if len(users) > 0 && !ns.inTheWay(n) {
+		if len(users) > 0 && !n.Ingress { // there they are the hosts, which leave it when it is gone
 			var holders []string
 			for _, u := range users {
 				holders = append(holders, fmt.Sprintf("name:%q id:%q", u.Name, state.ShortID(u.Endpoint)))
@@ -165,7 +171,7 @@ func (ns *Networks) isReplica(ctx context.Context, u leases.Holder) bool {
 }
 
 // NetworkPrune removes the unused networks that match the filters. A failure, such as a missing leader, does not stop the
-// others' removal.
+// others' removal. As in Swarm, the ingress network goes only if it is named.
 func (ns *Networks) NetworkPrune(ctx context.Context, f api.Filters) (network.PruneReport, error) {
 	p, err := filters.NewPrune(f)
 	if err != nil {

@@ -46,6 +46,23 @@ func (ns *Networks) leftByServices(ctx context.Context, n *catalog.Network) (sto
 	return store.Cond{Key: object.KeyNames, Rev: names.Rev}, nil
 }
 
+// checkNoPorts refuses while a service needs the ingress network. The condition of leftByServices covers new ports too.
+func (ns *Networks) checkNoPorts(ctx context.Context) error {
+	services, err := object.Services(ctx, ns.cfg.Store, true)
+	if err != nil {
+		return ns.cfg.Quorum.Explain("remove network "+catalog.IngressName, err)
+	}
+
+	everywhere := func(p swarm.PortConfig) bool { return p.PublishMode != swarm.PortConfigPublishModeHost }
+	for _, s := range services {
+		if slices.ContainsFunc(s.Endpoint.Ports, everywhere) {
+			return apierror.Forbidden("ingress network cannot be removed because service %s depends on it: "+
+				"remove its published ports first", s.Spec.Name)
+		}
+	}
+	return nil
+}
+
 // down reports whether a host is gone. One that lacks only its daemon is not: its containers still send.
 func (ns *Networks) down(node string) bool {
 	return node != string(ns.cfg.Cluster.Self().ID) && !cluster.StateOf(ns.cfg.Cluster.Members(), node).HostUp()
