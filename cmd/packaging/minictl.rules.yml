@@ -20,7 +20,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The cluster has no leader"
-          description: "Containers keep running, but networks and services cannot be changed. minictl cluster status says what to do."
+          description: "Containers keep running, but nothing can be deployed, a lost host's replicas are not replaced, and schedules wait. minictl cluster status says what to do."
       - alert: MinictlElections
         expr: max(increase(minictl_elections_total[1h])) > 5
         labels: {severity: warning}

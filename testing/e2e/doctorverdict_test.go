@@ -1,6 +1,8 @@
 package e2e
 
 import (
+	"os"
+	"os/exec"
 	"regexp"
 	"strings"
 	"syscall"
@@ -9,15 +11,63 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// TestDoctorVerdict makes problems that no probe explains. Doctor must have a finding on a manager, a worker and a witness, in a trace,
-// and in JSON.
+// disguiseRunc returns a function that makes a host's runc claim a version.
+func disguiseRunc(t *testing.T, h *lab.Host) (claim func(version string)) {
+	t.Helper()
+	runc, err := exec.LookPath("runc")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	h.MustRun("cp", runc, "/run/runc-real")
+	return func(version string) {
+		wrapper := "/run/runc-" + version
+		script := "#!/bin/sh\n[ \"$1\" = --version ] || exec /run/runc-real \"$@\"\necho runc version " + version + "\n"
+		if err := os.WriteFile(h.Path(wrapper+".txt"), []byte(script), 0o600); err != nil {
+			t.Fatal(err)
+		}
+
+		h.MustRun("install", wrapper+".txt", wrapper) // a child of this process may have inherited the open file, and keep it busy
+		h.MustRun("mount", "--bind", wrapper, runc)
+	}
+}
+
+// wantGreen checks that the terminal, the page, the metrics and doctor agree on a new cluster: an old runc is one note, until it is replaced.
+func wantGreen(t *testing.T, l *lab.Lab, manager, worker *lab.Host) {
+	t.Helper()
+	onManager, onWorker := disguiseRunc(t, manager), disguiseRunc(t, worker)
+	onManager("1.1.5+ds1")
+	onWorker("1.1.15+ds1")
+
+	const well = `All is well: 2 hosts up, no containers running`
+	const note = `A malicious .* runc 1\.1\.15 on host2, and 1\.1\.5 on host1\.`
+	const wayOut = `If the distribution has no update, .* /usr/local/sbin/runc`
+	awaitPrinted(l, manager, "cluster status", `^`+well+`\n\n- Note: `+note+`.*\n`+wayOut+`.*\n\nNODE `)
+	awaitPrinted(l, worker, "cluster status", `^All is well on this worker`)
+	pageSays(t, l, manager, well+` note `+note+`.* `+wayOut)
+	wantMatch(t, "the metrics", fetch(t, manager, "http://127.0.0.1:9323/metrics"),
+		`minictl_findings{severity="error"} 0\n.*"note"} 1\n.*"warning"} 0\n`)
+	awaitPrinted(l, manager, "doctor", `\n\nNothing is wrong\.\n$`)
+	wantMatch(t, "info", worker.MustMinictl("info", "-f", "{{.Warnings}}"), `runc 1\.1\.15.*CVE-2025-52881.* `+wayOut)
+
+	awaitPrinted(l, manager, "cluster status", `If this host dies, .* not replaced, .*\n.* even minictl service ls would stop`)
+	fails(t, worker, 1, `manager`, "service", "ls")
+
+	onManager("1.3.3")
+	onWorker("1.3.3")
+	awaitPrinted(l, manager, "cluster status", `^`+well+`\n\nNODE `)
+}
+
+// TestDoctorVerdict begins with a new cluster, and then makes problems that no probe explains. Doctor must have a finding on a manager,
+// a worker and a witness, in a trace, and in JSON.
 func TestDoctorVerdict(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
 	l.UseDisks()
-	manager, worker, witness := start(t, l, "host1"), start(t, l, "host2"), l.Host("third")
+	manager, worker, witness := start(t, l, "host1", "--metrics-addr", "127.0.0.1:9323"), start(t, l, "host2"), l.Host("third")
 	manager.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
 	joinWorker(t, manager, worker)
+	wantGreen(t, l, manager, worker)
 	witness.Witness("--join", manager.Addr().String(), "--token", strings.TrimSpace(manager.MustMinictl("cluster", "token", "-q")))
 
 	manager.MustMinictl("network", "create", "-d", "overlay", "shop")

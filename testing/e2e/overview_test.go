@@ -22,7 +22,7 @@ func TestOverview(t *testing.T) {
 	h2.MustMinictl("run", "-d", "--name", "store", "--network", "shop", "busybox", "sleep", "6000") // no ID begins with that name
 	h3.MustMinictl("run", "-d", "--name", "sick", "--health-cmd", "echo no luck; false", "--health-interval", "100ms", "--health-retries", "1", "busybox", "sleep", "6000")
 
-	// What info warns of on this machine, an old runc for one, is a problem more on any verdict.
+	// This machine's disk may be nearly full, which is a problem more on any verdict.
 	verdict := func(want string) {
 		t.Helper()
 		l.Eventually(patient, func() error {

@@ -36,7 +36,8 @@ func TestPathsAreVisible(t *testing.T) {
 
 	join := joinLine(t, public.MustMinictl("cluster", "init"))
 	cloud.MustMinictl(append(join, "--advertise-addr", cloud.PublicAddr().String())...)
-	says(cloud, "doctor", 0, `^cloud - public  ok: packets of 1500 bytes, not encrypted, direct, [\d.]+ ms, \d+% loss\n\n.* not encrypted, and cloud and public have `)
+	says(cloud, "doctor", 0, `^cloud - public  ok: packets of 1500 bytes, not encrypted, direct, [\d.]+ ms, \d+% loss\n\n`+
+		`Nothing is wrong\.\n\nNote: .* not encrypted, and cloud and public have `)
 	says(cloud, "cluster status", 0, `not encrypted, and cloud and public have .*\n +minictl cluster update --encrypt\n`)
 
 	// The tunnel that exists survives a firewall such as ufw's. The next host finds the port closed.

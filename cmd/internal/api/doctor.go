@@ -13,6 +13,10 @@ const (
 	SeverityNote    = "note"    // nothing is wrong, but it may surprise
 )
 
+// NeedsLeader says what stops while a cluster has no leader.
+const NeedsLeader = "the replicas of a lost host are not replaced, scheduled jobs and copies wait, certificates are not renewed, " +
+	"and services, stacks and networks cannot be changed"
+
 // Finding is a problem and its remedy.
 type Finding struct {
 	Severity string    `json:"Severity"`

@@ -38,8 +38,8 @@ func (d *daemon) newProxy() *remote.Proxy {
 func (d *daemon) handlers() cluster.Handlers {
 	reporter := &overview.Reporter{
 		Root: d.cfg.DataRoot, Engine: containersWithInfo{d.host.Engine, d.host.System}, Stats: d.host.Engine.ContainerStats,
-		Paths: d.host.Members.Paths, Proxy: d.proxyReport, Advisories: d.host.System.Advisories, Recheck: d.host.Repairer.FindBlocks,
-		Dropped: d.dropped.Dropped,
+		Paths: d.host.Members.Paths, Proxy: d.proxyReport, Recheck: d.host.Repairer.FindBlocks, Dropped: d.dropped.Dropped,
+		UnsafeRunc: func(ctx context.Context) string { return d.host.System.UnsafeRunc(ctx).Version },
 	}
 	calls := slices.Concat(
 		d.images.Handlers(), d.mover.Handlers(), d.copies.Handlers(), d.survey.Handlers(), d.needs.Handlers(),

@@ -172,7 +172,7 @@ func write(out *streams.Out, paint func(color, text string) string, report api.D
 	if len(report.Steps) > 0 {
 		fmt.Fprintln(out)
 	}
-	fine := exitCode(report) == nil && (len(report.Findings) == 0 || req.Host != "") // a note on NAT is no verdict
+	fine := exitCode(report) == nil
 	if fine {
 		fmt.Fprintln(out, wrap(allClear(report, req), width))
 	}
@@ -181,6 +181,10 @@ func write(out *streams.Out, paint func(color, text string) string, report api.D
 		if i > 0 || fine {
 			fmt.Fprintln(out)
 		}
+		if f.Severity == api.SeverityNote {
+			f.Cause = "Note: " + f.Cause
+		}
+
 		fmt.Fprintln(out, wrap(f.Cause, width))
 		if f.Advice != "" {
 			fmt.Fprintln(out, wrap(f.Advice, width))
@@ -191,7 +195,7 @@ func write(out *streams.Out, paint func(color, text string) string, report api.D
 	}
 }
 
-// allClear returns the message for a report without findings.
+// allClear returns the message for a report without problems.
 func allClear(report api.DoctorReport, req api.DoctorRequest) string {
 	switch {
 	case slices.ContainsFunc(report.Steps, func(s api.DoctorStep) bool { return s.Result == api.StepSkipped }):

@@ -16,9 +16,11 @@ import (
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/system"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/compat"
 	"github.com/minictl/minictl/cmd/internal/host/engine"
 	"github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/ctrd"
 	"github.com/minictl/minictl/runtime/image"
 	"github.com/minictl/minictl/runtime/oci"
 )
@@ -79,7 +81,7 @@ func securityOptions(h oci.Host) []string {
 	return out
 }
 
-// Info implements docker info. Its warnings begin with notices, which call for no action.
+// Info implements docker info. Its warnings begin with notices, which are no problems.
 func (sys *System) Info(ctx context.Context) (system.Info, error) {
 	i, err := sys.describe(ctx)
 	if err != nil || sys.cfg.Witness {
@@ -87,6 +89,9 @@ func (sys *System) Info(ctx context.Context) (system.Info, error) {
 	}
 
 	i.Warnings = append(i.Warnings, sys.cfg.Networks.PluginWarnings(ctx)...)
+	if w := sys.UnsafeRunc(ctx).Warning(); w != "" {
+		i.Warnings = slices.Insert(i.Warnings, 0, "WARNING: "+w+". "+api.ReplaceRunc)
+	}
 	if t := sys.cfg.Cluster.Self().Tunnel; t.Userspace && t.Encrypted {
 		i.Warnings = slices.Insert(i.Warnings, 0, "WARNING: this host's kernel lacks WireGuard, so wireguard-go encrypts its containers' "+
 			"traffic, which is several times slower; Linux has WireGuard since 5.6")
@@ -198,17 +203,16 @@ func (sys *System) addRuntime(ctx context.Context, i *system.Info) {
 	for _, o := range installed {
 		i.Runtimes[o.Name] = system.RuntimeWithStatus{Runtime: system.Runtime{Path: o.Path}}
 	}
-	i.Warnings = append(i.Warnings, sys.Advisories(ctx)...)
 }
 
-// Advisories returns those warnings of info that ask for a security update.
-func (sys *System) Advisories(ctx context.Context) (out []string) {
+// UnsafeRunc returns the installed runc if it has known escapes, or else the zero value.
+func (sys *System) UnsafeRunc(ctx context.Context) ctrd.OCIRuntime {
 	for _, o := range sys.cfg.Runtime.OCIRuntimes(ctx) {
-		if w := o.Warning(); w != "" {
-			out = append(out, "WARNING: "+w)
+		if len(o.Escapes) > 0 {
+			return o
 		}
 	}
-	return out
+	return ctrd.OCIRuntime{}
 }
 
 func (sys *System) countContainers(i *system.Info) {

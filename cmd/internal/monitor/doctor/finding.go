@@ -225,7 +225,7 @@ func (h Host) findings(reportLeader bool) []api.Finding {
 	if h.NoLeader && reportLeader {
 		add(api.Finding{
 			Kind:  KindNoLeader,
-			Cause: fmt.Sprintf("%s has no contact with a leader: containers keep running, but networks and services cannot be changed.", h.Name),
+			Cause: fmt.Sprintf("%s has no contact with a leader: containers keep running, but %s.", h.Name, api.NeedsLeader),
 			Cure:  "minictl cluster status",
 		})
 	}

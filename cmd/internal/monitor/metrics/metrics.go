@@ -69,7 +69,7 @@ var (
 	pathRoundTrip = desc("path_round_trip_seconds", "Median round trip of the recent probes to a host.", "host")
 	pathLoss      = desc("path_loss_ratio", "Share of the recent probes to a host that were not answered.", "host")
 
-	findings = desc("findings", "Problems listed by cluster status, by severity.", "severity")
+	findings = desc("findings", "What cluster status lists: problems (error or warning), and notes.", "severity")
 	wanted   = desc("service_replicas_wanted", "Desired replicas of a service.", "service")
 	running  = desc("service_replicas_running", "Replicas of a service that serve, or of a job that have completed.", "service")
 

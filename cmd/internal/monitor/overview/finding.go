@@ -47,6 +47,7 @@ const (
 	warned        // a warning from a host's info
 	inClear       // hosts on the internet do not encrypt
 	userspace     // hosts encrypt with wireguard-go
+	unsafeRunc    // hosts have a runc with known escapes
 	mixedVersions // hosts run different versions
 	undeployed    // a stack's last release has failed
 	duplicateName // containers on one network share a name
@@ -86,7 +87,7 @@ func findFaults(v View) []fault {
 	} else if v.Status.State == "cluster" && v.Status.Leader == "" && v.Status.Store == "" {
 		add(undecided, "", api.Finding{
 			Severity: api.SeverityError, Since: v.Status.LastContact,
-			Cause: "No leader: containers keep running, but networks and services cannot be changed.", Cure: "minictl cluster status",
+			Cause: "No leader: containers keep running, but " + api.NeedsLeader + ".", Cure: "minictl cluster status",
 		})
 	}
 
@@ -142,6 +143,7 @@ func findFaults(v View) []fault {
 	findPathFaults(v, add)
 	findDropped(v.Hosts, add)
 	findWarnings(v.Hosts, add)
+	findUnsafeRunc(v.Hosts, add)
 	findDuplicates(v.Hosts, add)
 	return out
 }
@@ -281,11 +283,14 @@ func (c Container) Bad(now time.Time) bool {
 	return c.Health == "unhealthy" || c.State == "dead" || c.looping(now)
 }
 
-// verdict summarises the view in one line.
+// verdict summarises the view in one line. It counts every problem, and no note.
 func verdict(v View, faults []fault, others []api.Finding) string {
-	n := map[kind]int{}
+	n, more := map[kind]int{}, 0 // more are those that have no words yet
 	for _, f := range faults {
-		n[f.kind]++
+		if f.Severity != api.SeverityNote {
+			n[f.kind]++
+			more++
+		}
 	}
 
 	hosts, running := 0, 0
@@ -301,7 +306,7 @@ func verdict(v View, faults []fault, others []api.Finding) string {
 	var words []string
 	say := func(k kind, text string) {
 		if n[k] > 0 {
-			words = append(words, text)
+			words, more = append(words, text), more-n[k]
 		}
 	}
 	say(forked, "the cluster's state has gone back in time")
@@ -312,6 +317,7 @@ func verdict(v View, faults []fault, others []api.Finding) string {
 	say(witnessDown, "the witness is down")
 	say(noPath, "some hosts' containers cannot reach each other")
 	say(switching, "the switch to encryption is unfinished")
+	say(wrongClock, "a clock is wrong")
 	say(unhealthy, count(n[unhealthy], "container", "containers")+" unhealthy")
 	say(restarting, count(n[restarting], "container", "containers")+" restarting")
 	say(lacking, count(n[lacking], "service lacks", "services lack")+" replicas")
@@ -329,7 +335,6 @@ func verdict(v View, faults []fault, others []api.Finding) string {
 	say(fullMemory, count(n[fullMemory], "host", "hosts")+" short of memory")
 	say(outdated, count(n[outdated], "host needs", "hosts need")+" an upgrade")
 
-	more := n[warned]
 	for _, f := range others {
 		if f.Severity != api.SeverityNote {
 			more++
@@ -367,6 +372,8 @@ func explains(kindFound string) kind {
 		return hostDown
 	case "undecided":
 		return undecided
+	case "clock":
+		return wrongClock
 	}
 	return -1
 }
@@ -384,6 +391,10 @@ func explain(faults []fault, found []api.Finding) (others []api.Finding) {
 			others = append(others, f)
 			continue
 		}
+		if faults[i].kind == wrongClock && faults[i].Severity == f.Severity { // the status knows better whose clock it is
+			continue
+		}
+
 		if f.Since.IsZero() {
 			f.Since = faults[i].Since
 		}

@@ -34,7 +34,7 @@ type Report struct {
 	Memory     Capacity    `json:"memory"`
 	CPU        CPU         `json:"cpu,omitzero"`
 	Warnings   []string    `json:"warnings,omitempty"`   // from info
-	Advisories []string    `json:"advisories,omitempty"` // those of them that are about security updates, while all works
+	UnsafeRunc string      `json:"unsafeRunc,omitempty"` // the version of runc, if that has known escapes
 	Containers []Container `json:"containers,omitempty"`
 	Proxy      Proxy       `json:"proxy,omitzero"`
 

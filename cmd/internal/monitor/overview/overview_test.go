@@ -87,6 +87,10 @@ func TestVerdict(t *testing.T) {
 		web := newContainer("web", "running", now)
 		web.Networks = []Endpoint{{Network: "1", Name: "shop"}}
 		plenty := Capacity{Free: 1 << 40, Size: 100 << 40}
+		late, jumped := hosts("a", "b"), hosts("a")
+		late.Clocks = []api.WrongClock{{Evidence: api.ClockApart, Hosts: []string{"a"}, Others: []string{"b"}, Ahead: time.Hour}}
+		jumped.Clocks = []api.WrongClock{{Evidence: api.ClockStepped, Hosts: []string{"a"}, Ahead: time.Hour, Shows: now}}
+		lateCause := []string{clockFinding(late.Clocks[0]).Cause}
 		clone := hosts("a", "b!")
 		clone.Self, clone.Standing = "a", "copy"
 		for _, tt := range []struct {
@@ -103,19 +107,22 @@ func TestVerdict(t *testing.T) {
 				"1 of 2 hosts down", []string{"Nobody started minictl on b."}},
 			{cluster{status: hosts("a"), report: map[string]Report{"a": {Warnings: []string{"WARNING: FORWARD drops: iptables -I FORWARD -j ACCEPT"}}},
 				found: []api.Finding{{Severity: api.SeverityError, Kind: "firewall", Hosts: []string{"a"}, Cause: "Rules drop.", Cure: "iptables -I FORWARD -j ACCEPT"}}}, "1 problem", []string{"Rules drop."}},
-			{cluster{status: noLeader}, "No leader", []string{"No leader: containers keep running, but networks and services cannot be changed."}},
+			{cluster{status: noLeader}, "No leader", []string{"No leader: containers keep running, but " + api.NeedsLeader + "."}},
 			{cluster{status: hosts("a"), report: map[string]Report{"a": {Containers: []Container{loop, sick}}}}, "1 container unhealthy, 1 container restarting", []string{
 				"Container sick is unhealthy: refused.", "Container loop keeps restarting: 4 restarts, last exit code 3.",
 			}},
 			{cluster{status: hosts("a", "b"), report: map[string]Report{
-				"a": {Disk: Capacity{Free: 1 << 30, Size: 100 << 30}, Warnings: []string{"WARNING: runc is old"}}, "b": {Warnings: []string{"WARNING: runc is old"}, Disk: Capacity{Free: 1, Size: 100 << 30}, Memory: Capacity{Free: 1 << 20, Size: 1 << 30}},
+				"a": {Disk: Capacity{Free: 1 << 30, Size: 100 << 30}, Warnings: []string{"WARNING: a port is taken"}}, "b": {Warnings: []string{"WARNING: a port is taken"}, Disk: Capacity{Free: 1, Size: 100 << 30}, Memory: Capacity{Free: 1 << 20, Size: 1 << 30}},
 			}, found: []api.Finding{{Severity: api.SeverityWarning, Cause: "From elsewhere."}, {Severity: api.SeverityNote, Cause: "By the way."}}},
 				"2 disks nearly full, 1 host short of memory, 2 other problems", []string{
 					"The disk of b is nearly full: 1B of 100GiB are free.", "The disk of a is nearly full: 1GiB of 100GiB are free.",
-					"b is low on memory: 1MiB of 1GiB are free.", "On a, b: runc is old.", "From elsewhere.", "By the way.",
+					"b is low on memory: 1MiB of 1GiB are free.", "On a, b: a port is taken.", "From elsewhere.", "By the way.",
 				}},
 			{cluster{status: hosts("a", "b"), report: map[string]Report{"a": {Containers: []Container{web}}, "b": {Containers: []Container{web}}}}, "All is well: 2 hosts up, 2 containers running",
 				[]string{"The name web resolves to 2 containers on network shop, on a and b."}},
+			{cluster{status: late}, "A clock is wrong", lateCause},
+			{cluster{status: late, found: []api.Finding{{Severity: api.SeverityError, Kind: "clock", Hosts: []string{"b", "a"}}}}, "A clock is wrong", lateCause},
+			{cluster{status: jumped}, "All is well: no containers running", []string{clockFinding(jumped.Clocks[0]).Cause}},
 			{cluster{status: old}, "1 host needs an upgrade", []string{"b runs a minictl that is too old for this cluster: upgrade this host."}},
 			{cluster{status: mixed}, "All is well: 2 hosts up, no containers running", []string{"Hosts have different versions: 1 on a; 2 on b."}},
 			{cluster{broken: errors.New("disk on fire")}, "1 problem", []string{"Disk on fire."}},

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
@@ -32,7 +31,7 @@ func (o *Overview) Problems(ctx context.Context) []api.Finding {
 // problems returns the findings that count in doctor's verdict.
 func (v View) problems() (out []api.Finding) {
 	for _, f := range v.faults {
-		if f.Kind = cmp.Or(f.Kind, f.kind.name()); !v.followsFromHosts(f) && !v.isAdvisory(f) {
+		if f.Kind = cmp.Or(f.Kind, f.kind.name()); !v.followsFromHosts(f) {
 			out = append(out, f.Finding)
 		}
 	}
@@ -77,13 +76,4 @@ func (v View) followsFromHosts(f fault) bool {
 		}
 	}
 	return lost > 0 && s.Serving+s.Completed+lost >= s.Wanted
-}
-
-// isAdvisory reports whether a fault only asks for a security update. A distribution may ship none for years, during which doctor's
-// exit status would say nothing.
-func (v View) isAdvisory(f fault) bool {
-	is := func(w string) bool { return strings.TrimPrefix(w, "WARNING: ") == f.subject }
-	return f.kind == warned && slices.ContainsFunc(v.Hosts, func(h Host) bool {
-		return h.Report != nil && slices.ContainsFunc(h.Report.Advisories, is)
-	})
 }

@@ -18,7 +18,6 @@ func TestProblems(t *testing.T) {
 		s := &object.Service{ID: "s", Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "web"}}}
 		return []tally.Service{{Service: s, Count: tally.Count{Wanted: 1, Replicas: []tally.Replica{r}}}}
 	}
-	runc := []string{"WARNING: runc is old"}
 
 	for name, tt := range map[string]struct {
 		c     cluster
@@ -28,7 +27,7 @@ func TestProblems(t *testing.T) {
 		"a host and the witness": {cluster{status: hosts("a", "b!", "w!")}, []string{"unexplained", "unexplained"}},
 		"a replica that waits":   {cluster{status: hosts("a"), services: lacks(tally.Replica{State: tally.Waiting, Why: "no room"})}, []string{"replica-missing"}},
 		"one whose host is down": {cluster{status: hosts("a", "b!"), services: lacks(tally.Replica{State: tally.Down, Host: "b"})}, []string{"unexplained"}},
-		"an advisory":            {cluster{status: hosts("a"), report: map[string]Report{"a": {Warnings: runc, Advisories: runc}}}, nil},
+		"an old runc":            {cluster{status: hosts("a"), report: map[string]Report{"a": {UnsafeRunc: "1.1.5"}}}, nil},
 		"a warning and a disk": {cluster{status: hosts("a"), report: map[string]Report{"a": {Warnings: []string{"WARNING: a port"}, Disk: Capacity{1, 1 << 40}}}},
 			[]string{"status", "host-warning"}},
 	} {

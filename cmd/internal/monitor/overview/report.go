@@ -40,8 +40,8 @@ type Reporter struct {
 	Paths  func() map[string]api.Path
 	Proxy  func() Proxy // may be nil
 
-	Advisories func(ctx context.Context) []string // see Report; may be nil
-	Recheck    func(ctx context.Context)          // brings the Engine's Problems up to date; may be nil
+	UnsafeRunc func(ctx context.Context) string // see Report; may be nil
+	Recheck    func(ctx context.Context)        // brings the Engine's Problems up to date; may be nil
 
 	Dropped func() []api.DroppedService // may be nil
 
@@ -82,15 +82,21 @@ func (t *Reporter) Serve(ctx context.Context, r Request) (Report, error) {
 	return f, nil
 }
 
-// UnmarshalJSON leaves out the notices.
+// UnmarshalJSON takes out of the warnings what is no problem. Hosts below protocol 4 report that all the same.
 func (f *Report) UnmarshalJSON(b []byte) error {
 	type plain Report
 	err := json.Unmarshal(b, (*plain)(f))
-	f.Warnings = slices.DeleteFunc(f.Warnings, isNotice)
+
+	f.Warnings = slices.DeleteFunc(f.Warnings, func(w string) bool {
+		version, _, ofRunc := strings.Cut(strings.TrimPrefix(w, "WARNING: runc "), " lets what runs in a container break out")
+		if ofRunc {
+			f.UnsafeRunc = version
+		}
+		return ofRunc || isNotice(w)
+	})
 	return err
 }
 
-// isNotice recognises the warnings that are no problem, and that hosts below protocol 4 report all the same.
 func isNotice(warning string) bool {
 	return strings.HasPrefix(warning, "WARNING: something else on this host has changed what minictl made") ||
 		strings.HasPrefix(warning, "WARNING: this host's kernel lacks WireGuard")
@@ -103,8 +109,8 @@ func (t *Reporter) report(ctx context.Context) (Report, error) {
 	}
 
 	f := Report{Disk: disk(t.Root), Memory: memory(), CPU: t.cpu.read(), Warnings: warnings, Paths: t.Paths()}
-	if t.Advisories != nil {
-		f.Advisories = t.Advisories(ctx)
+	if t.UnsafeRunc != nil {
+		f.UnsafeRunc = t.UnsafeRunc(ctx)
 	}
 	if t.Dropped != nil {
 		f.Dropped = t.Dropped()

@@ -30,7 +30,10 @@ func (f Report) fromWorker(nodes []api.ClusterNodeStatus) Report {
 		}
 	}
 
-	out.Warnings, out.Advisories = quoteWarnings(f.Warnings), quoteWarnings(f.Advisories)
+	out.UnsafeRunc = releaseOf(f.UnsafeRunc)
+	for _, w := range untrusted.First(f.Warnings, maxWarnings) {
+		out.Warnings = append(out.Warnings, "the worker reports "+untrusted.Quote(strings.TrimPrefix(w, "WARNING: ")))
+	}
 
 	word := untrusted.Word
 	for _, c := range untrusted.First(f.Containers, maxContainers) {
@@ -51,13 +54,6 @@ func (f Report) fromWorker(nodes []api.ClusterNodeStatus) Report {
 			out.Usage[clean.ID] = Usage{max(0, min(u.Cores, float64(f.CPU.Count), maxCores)), min(u.Memory, f.Memory.Size, maxMemory)}
 		}
 		out.Containers = append(out.Containers, clean)
-	}
-	return out
-}
-
-func quoteWarnings(warnings []string) (out []string) {
-	for _, w := range untrusted.First(warnings, maxWarnings) {
-		out = append(out, "the worker reports "+untrusted.Quote(strings.TrimPrefix(w, "WARNING: ")))
 	}
 	return out
 }

@@ -343,7 +343,7 @@ func degraded(c *cluster) {
 // warned is what an old runc does to a healthy cluster.
 func warned(c *cluster) {
 	for id, f := range c.facts {
-		f.Warnings = []string{"WARNING: runc 1.1.5 lets what runs in a container break out of it (CVE-2025-31133): update it"}
+		f.UnsafeRunc = "1.1.5"
 		c.facts[id] = f
 	}
 }

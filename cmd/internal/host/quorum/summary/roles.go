@@ -63,6 +63,7 @@ func (v View) ifOnlyVoterDies(voter cluster.Member) []string {
 	switch {
 	case len(heirs) == 0:
 		return []string{fmt.Sprintf("If %s dies, %s until it is back or a backup is restored.%s", who, withoutLeader, then),
+			"Workers take no commands for the cluster, so even minictl service ls would stop.",
 			"No other host could take its place: minictl node promote" + v.onManager() + " makes a worker a manager."}
 	case voter.ID != v.Self.ID && !v.Self.IsWorker():
 		where = "here"

@@ -34,7 +34,7 @@ func TestSummaryWithWorkers(t *testing.T) {
 		says, never string
 	}{
 		{"v", "v w", true, "2 hosts (1 worker); v is the only voter.", "witness"},
-		{"v", "v w1 w2", true, "until it is back or a backup is restored. No other host could take its place", "recover"},
+		{"v", "v w1 w2", true, "until it is back or a backup is restored. Workers take no commands for the cluster, so even minictl service ls would stop. No other host could take its place", "recover"},
 		{"v", "v m w", true, "minictl cluster recover is run on m.", "on another"},
 		{"m", "v m w", true, "minictl cluster recover is run here.", "worker but"},
 		{"m", "v m w", true, "A third manager (minictl node promote), or minictl witness", "third machine"},

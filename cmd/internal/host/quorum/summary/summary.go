@@ -10,6 +10,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/machine"
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // View is what this host knows of its cluster at one moment.
@@ -166,9 +167,9 @@ func (v View) howMany() string {
 
 // What works while there is no leader, and what ends that.
 const (
-	needsLeader   = "the replicas of a lost host are not replaced, scheduled jobs wait, and services, stacks and networks cannot be changed"
-	withoutLeader = "containers go on and reach each other, and each host starts new ones with the addresses it has in reserve; " + needsLeader
-	afterDeath    = withoutLeader + " until %s back or " + recoverHint + " is run"
+	withoutLeader = "containers go on and reach each other, and each host starts new ones with the addresses it has in reserve; " +
+		api.NeedsLeader
+	afterDeath = withoutLeader + " until %s back or " + recoverHint + " is run"
 )
 
 func (v View) ifOneDies(voters []cluster.Member) []string {
@@ -235,7 +236,7 @@ func (v View) noLeaderWords() []string {
 		return o.says
 	}
 	return slices.Insert(o.says, 1, fmt.Sprintf("Containers go on, and new ones can be started here with the addresses in reserve: "+
-		"%s. %s.", v.Reserves, upper(needsLeader)))
+		"%s. %s.", v.Reserves, upper(api.NeedsLeader)))
 }
 
 // lagWords list lagging members. They say that all are up to date only if every member has reported.

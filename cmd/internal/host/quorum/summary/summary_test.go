@@ -37,7 +37,8 @@ func hostsOf(words string) []cluster.Member {
 func TestSummary(t *testing.T) {
 	now := time.Now()
 	const away = "containers go on and reach each other, and each host starts new ones with the addresses it has in reserve; " +
-		"the replicas of a lost host are not replaced, scheduled jobs wait, and services, stacks and networks cannot be changed"
+		"the replicas of a lost host are not replaced, scheduled jobs and copies wait, certificates are not renewed, " +
+		"and services, stacks and networks cannot be changed"
 	for _, c := range []struct {
 		hosts, self string
 		st          cluster.Status
