@@ -32,7 +32,8 @@ func disguiseRunc(t *testing.T, h *lab.Host) (claim func(version string)) {
 	}
 }
 
-// wantGreen checks that the terminal, the page, the metrics and doctor agree on a new cluster: an old runc is one note, until it is replaced.
+// wantGreen checks that the terminal, the page, the metrics and doctor agree on a new cluster. An old runc is one note,
+// until it is replaced.
 func wantGreen(t *testing.T, l *lab.Lab, manager, worker *lab.Host) {
 	t.Helper()
 	onManager, onWorker := disguiseRunc(t, manager), disguiseRunc(t, worker)

@@ -15,11 +15,11 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/cmd/internal/host/hosttest"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
-	"github.com/minictl/minictl/cmd/internal/host/network/leases"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/pkg/undo"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -47,6 +47,15 @@ func publishService(t *testing.T, st store.Store, name string, ports ...uint32) 
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+func countLeases(t *testing.T, st store.Store) int {
+	t.Helper()
+	pairs, _, err := st.Range(t.Context(), keyspace.AddressPrefix, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return len(pairs)
 }
 
 // Each host becomes an endpoint of one network with the first port, and its address stays its own.
@@ -79,10 +88,8 @@ func TestJoinIngress(t *testing.T) {
 			t.Error(err)
 		}
 
-		_, users, err := h.Leases.Clear(t.Context(), h.Networks.Of(t.Context(), *ep))
-		mine := slices.DeleteFunc(users, func(u leases.Holder) bool { return u.Endpoint != ep.ID })
-		if err != nil || len(mine) != len(ep.Addresses()) {
-			t.Errorf("%s after a look at all addresses: %+v, %v", h.Cluster.Node.Name, mine, err)
+		if n := countLeases(t, st); n != len(addresses) {
+			t.Errorf("%s after a look at all addresses: %d leases for %v", h.Cluster.Node.Name, n, addresses)
 		}
 	}
 
@@ -130,7 +137,13 @@ func TestRemoveIngress(t *testing.T) {
 	if err := networks.NetworkRemove(t.Context(), "ingress"); err != nil { // before any host has noticed that the port is gone
 		t.Fatal(err)
 	}
+
+	// The leader would refuse a manager that frees the address of another.
+	before := countLeases(t, st)
 	wantJoined("after the removal", false)
+	if after := countLeases(t, st); before != 4 || after != 0 {
+		t.Errorf("%d leases were left to the hosts, and %d are left now", before, after)
+	}
 
 	ln, err := net.Listen("tcp", "127.0.0.1:80")
 	if err != nil {

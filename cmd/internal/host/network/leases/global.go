@@ -280,6 +280,9 @@ func (l *Leases) Clear(ctx context.Context, n *catalog.Network) (txn store.Txn, 
 	txn.If = []store.Cond{{Key: keyUse + n.ID, Rev: use.Rev}}
 	txn.Then = []store.Op{{Key: keyUse + n.ID, Delete: true}}
 	for a, h := range held {
+		if h.Endpoint != "" && n.Ingress { // a host's own, which it frees when it sees that the network is gone
+			continue
+		}
 		if h.Endpoint != "" && !h.service() { // a service has left the network by now
 			users = append(users, Holder{Name: l.holderName(n.ID, h), Endpoint: h.Endpoint, Node: h.Node})
 		}

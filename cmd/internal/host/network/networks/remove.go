@@ -136,7 +136,7 @@ func (ns *Networks) removeGlobal(ctx context.Context, n *catalog.Network) error 
 
 		// No service wants the replicas that are left, and their hosts cannot say that they have ended.
 		users = slices.DeleteFunc(users, func(u leases.Holder) bool { return ns.down(u.Node) && ns.isReplica(ctx, u) })
-		if len(users) > 0 && !n.Ingress { // there they are the hosts, which leave it when it is gone
+		if len(users) > 0 {
 			var holders []string
 			for _, u := range users {
 				holders = append(holders, fmt.Sprintf("name:%q id:%q", u.Name, state.ShortID(u.Endpoint)))
