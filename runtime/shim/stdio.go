@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -44,6 +45,10 @@ type logWriter interface {
 }
 
 func openLog(o logs.Config) (logWriter, error) {
+	if o.Compress { // on the shim's only thread, gzip would hold up the container's output
+		runtime.GOMAXPROCS(2)
+	}
+
 	limits := logs.Limits{MaxSize: o.MaxSize, MaxFiles: o.MaxFiles, Compress: o.Compress}
 	to, err := openSink(o.Forward)
 	if err != nil {
