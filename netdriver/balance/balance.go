@@ -272,7 +272,9 @@ func (b *Balancer) Repair(ctx context.Context) (repaired int, err error) {
 		if err != nil {
 			errs = append(errs, fmt.Errorf("repair services in %s: %w", s.path, err))
 		}
-		errs = append(errs, b.Flush(s.path))
+		if err := b.Flush(s.path); !errors.Is(err, os.ErrNotExist) { // its container may have exited
+			errs = append(errs, err)
+		}
 	}
 	return repaired, errors.Join(errs...)
 }

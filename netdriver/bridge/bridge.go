@@ -153,10 +153,10 @@ func (d *Driver) join(ctx context.Context, c *nl.Conn, n netdriver.Network, o op
 	return nil
 }
 
-// bridgeFor sets up the bridge for an endpoint. That takes time for every port, so the inherited endpoints have it done once.
+// bridgeFor sets up the bridge for an endpoint. That takes time for every port, so unchanged endpoints have it done once.
 func (d *Driver) bridgeFor(ctx context.Context, c *nl.Conn, n netdriver.Network, o options, e netdriver.Endpoint) (nl.Link, error) {
 	b := d.bridge(o.name)
-	if e.Inherited && b.ensured == n.ID {
+	if e.Unchanged && b.ensured == n.ID {
 		if br, err := c.Link(o.name); err == nil && br.Up {
 			return br, nil
 		}

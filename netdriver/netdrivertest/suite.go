@@ -251,7 +251,7 @@ func inherited(t *testing.T, b *fixture) {
 
 	b.driver = b.New(t)
 	for i, e := range b.Endpoints {
-		e.Inherited = true
+		e.Unchanged = true
 		if err := b.tryJoin(t.Context(), e, b.sandboxes[i]); err != nil {
 			t.Fatal(err)
 		}

@@ -154,6 +154,9 @@ func (d *Driver) Join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 		}
 		return netdriver.Attachment{}, err
 	}
+
+	e.Unchanged = true // for repairs
+	nw.endpoints[e.ID] = localEndpoint{endpoint: e, sandbox: s}
 	return netdriver.Attachment{Interface: e.Interface, MTU: mtu}, nil
 }
 
@@ -166,7 +169,7 @@ func (d *Driver) join(ctx context.Context, nw *network, id netdriver.EndpointID)
 
 	// The first of the inherited endpoints has set up the network, and its entries leave room for the others.
 	_, listed := nw.seen.inherited[id]
-	ready := listed && nw.endpoints[id].endpoint.Inherited && nw.opened
+	ready := listed && nw.endpoints[id].endpoint.Unchanged && nw.opened
 	delete(nw.seen.inherited, id)
 
 	var c *nl.Conn

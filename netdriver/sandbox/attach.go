@@ -32,7 +32,7 @@ type Interface struct {
 // Attach connects a sandbox to a bridge in c's namespace with a veth pair, or repairs the existing pair. It returns
 // once the port is forwarding, so that the first packet is not lost. On error it leaves nothing of the endpoint behind.
 func Attach(ctx context.Context, c *nl.Conn, p Interface) error {
-	if p.Endpoint.Inherited && adopt(c, p) {
+	if p.Endpoint.Unchanged && adopt(c, p) {
 		return nil
 	}
 
@@ -46,12 +46,36 @@ func Attach(ctx context.Context, c *nl.Conn, p Interface) error {
 	return nil
 }
 
-// adopt reports whether an endpoint's port works as p describes it, once it has today's guard. A port has a carrier only while its
-// peer is up.
+// adopt reports whether an endpoint's pair works as p describes it, once it has today's MTU and guard. A port has a carrier only while
+// its peer is up.
 func adopt(c *nl.Conn, p Interface) bool {
 	port, _, err := findPort(c, p.Endpoint.ID)
-	inPlace := err == nil && port.Oper && port.Master == p.Bridge && port.MTU == p.MTU && port.Alias == Alias(p.Endpoint)
-	return inPlace && setGuard(c, port, false, p) == nil
+	if err != nil || !port.Oper || port.Master != p.Bridge || port.Alias != Alias(p.Endpoint) {
+		return false
+	}
+	return resize(c, port, p) == nil && setGuard(c, port, false, p) == nil
+}
+
+// resize sets the MTU of a pair. The port comes last, so that its MTU stands for both ends, also after a crash.
+func resize(c *nl.Conn, port nl.Link, p Interface) error {
+	if port.MTU == p.MTU {
+		return nil
+	}
+
+	in, err := nl.At(p.Sandbox.Path)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+
+	l, err := in.Link(p.Endpoint.Interface)
+	if err != nil {
+		return err
+	}
+	if err := in.SetMTU(l.Index, p.MTU); err != nil {
+		return err
+	}
+	return c.SetMTU(port.Index, p.MTU)
 }
 
 // setPair configures both ends of the pair.
@@ -253,10 +277,8 @@ func setPort(c *nl.Conn, port nl.Link, fresh bool, p Interface) error {
 		}
 	}
 
-	if port.MTU != p.MTU {
-		if err := c.SetMTU(port.Index, p.MTU); err != nil {
-			return err
-		}
+	if err := resize(c, port, p); err != nil {
+		return err
 	}
 
 	// Keep the port itself from sending router solicitations into the network.

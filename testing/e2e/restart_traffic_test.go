@@ -64,7 +64,11 @@ func TestRestartUnderTraffic(t *testing.T) {
 		h1.MustMinictl("run", "-d", "--name", "routed", "--network", "ov_net1", "--cap-add", "NET_ADMIN", "busybox", "sleep", "1d")
 		h1.MustMinictl("exec", "routed", "ip", "route", "replace", "default", "via", via)
 
+		h1.StopDaemon()
+		h1.MustRun("ip", "link", "set", "eth0", "mtu", "1400")
 		h1.RestartDaemon()
+
+		wantMatch(t, "its interface", h1.MustMinictl("exec", "routed", "ip", "link", "show", "eth0"), " mtu 1350 ")
 		wantMatch(t, "its routes", h1.MustMinictl("exec", "routed", "ip", "route"), "^default via "+regexp.QuoteMeta(via)+" dev eth0")
 	})
 }

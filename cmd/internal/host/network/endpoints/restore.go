@@ -33,7 +33,7 @@ func (e *Endpoints) Restore(ctx context.Context, c *inventory.Container, task *c
 		if changing {
 			errs = append(errs, e.cfg.Networks.Join(ctx, n, ep, sb, nil))
 		} else {
-			errs = append(errs, e.cfg.Networks.Inherit(ctx, n, ep, sb))
+			errs = append(errs, e.cfg.Networks.Rejoin(ctx, n, ep, sb))
 		}
 	}
 

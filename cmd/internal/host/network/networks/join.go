@@ -22,12 +22,12 @@ func (ns *Networks) Join(ctx context.Context, n *catalog.Network, ep *state.Endp
 	return ns.join(ctx, n, ep, sb, u, false)
 }
 
-// Inherit is Join for an endpoint that an earlier daemon has finished joining; see [netdriver.Endpoint.Inherited].
-func (ns *Networks) Inherit(ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox) error {
+// Rejoin is Join for an endpoint that has not changed since its last one. Only what is missing is made again.
+func (ns *Networks) Rejoin(ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox) error {
 	return ns.join(ctx, n, ep, sb, nil, true)
 }
 
-func (ns *Networks) join(ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox, u *undo.Steps, inherited bool) error {
+func (ns *Networks) join(ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox, u *undo.Steps, unchanged bool) error {
 	if err := ns.attach(n, ep.ID); err != nil {
 		return err
 	}
@@ -43,13 +43,13 @@ func (ns *Networks) join(ctx context.Context, n *catalog.Network, ep *state.Endp
 		err = ns.cniJoin(ctx, n, ep, sb)
 	default:
 		e := ep.ForDriver()
-		e.Inherited = inherited
+		e.Unchanged = unchanged
 		err = ns.builtinJoin(ctx, n, e, sb, u != nil)
 	}
 	if err != nil {
 		return err
 	}
-	if err := routeReplies(ep, sb, u == nil && !inherited); err != nil {
+	if err := routeReplies(ep, sb, u == nil && !unchanged); err != nil {
 		return err
 	}
 	return ns.setSysctls(*ep, sb)

@@ -15,7 +15,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/pkg/background"
-	"github.com/minictl/minictl/cmd/internal/pkg/undo"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/runtime/pace"
@@ -29,7 +28,7 @@ type Part interface {
 // Networks has drivers recreate endpoints.
 type Networks interface {
 	Driver(n *catalog.Network) netdriver.Driver
-	Join(ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox, u *undo.Steps) error
+	Rejoin(ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox) error
 }
 
 // Config is what a [Repairer] is built from.
@@ -302,7 +301,7 @@ func (rp *Repairer) repairBridge(ctx context.Context, n *catalog.Network, m link
 	rp.drift.add("link", missing, fmt.Sprintf("%d links of network %s were missing", missing, n.Name))
 	rp.cfg.Log.Warn("repaired a bridge: another program has removed links of it", "network", n.Name, "count", missing)
 	for _, p := range here {
-		if err := rp.cfg.Networks.Join(ctx, n, &p.endpoint, p.sandbox, nil); err != nil {
+		if err := rp.cfg.Networks.Rejoin(ctx, n, &p.endpoint, p.sandbox); err != nil {
 			return err
 		}
 	}
