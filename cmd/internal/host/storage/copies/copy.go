@@ -83,7 +83,7 @@ func (c *Conductor) VolumeCopy(ctx context.Context, req api.VolumeCopyRequest, p
 	if err := c.putSchedule(ctx, plan); err != nil {
 		return err
 	}
-	s.say("From now on it is copied every %s, and the last %d copies are kept.", req.Every, j.Keep)
+	s.say("From now on it is copied every %s, and the last %d copies are kept.", api.CopySchedule{Every: req.Every}.Interval(), j.Keep)
 	return nil
 }
 
