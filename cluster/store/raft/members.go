@@ -56,7 +56,7 @@ func (b *Backend) Promote(ctx context.Context, id string) error {
 	if !b.IsLeader() {
 		return b.notLeader(what)
 	}
-	if err := b.nudges.reach(ctx, id); err != nil {
+	if err := b.nudges.reach(ctx, hraft.ServerID(id)); err != nil {
 		return fmt.Errorf("%s: it does not follow: %w", what, err)
 	}
 	return b.change(ctx, what, func() hraft.Future {

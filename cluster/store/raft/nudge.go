@@ -2,14 +2,12 @@ package raft
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
-	"time"
 
 	"github.com/containerd/errdefs"
 	hraft "github.com/hashicorp/raft"
-
-	"github.com/minictl/minictl/runtime/pace"
 )
 
 // nudger sends followers the commit index as soon as it advances.
@@ -44,7 +42,7 @@ func (n *nudger) broadcast() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 
-	if n.closed {
+	if n.closed || n.b.followers == nil { // a backend without a network reaches nobody
 		return
 	}
 
@@ -75,7 +73,7 @@ func (n *nudger) close() {
 func (n *nudger) send(id string, x *nudge) {
 	for {
 		ctx, cancel := context.WithTimeout(n.b.ctx, commitTimeout)
-		_ = n.reach(ctx, id) // an absent follower is raft's business
+		n.inform(ctx, hraft.ServerID(id))
 		cancel()
 		n.mu.Lock()
 		if !x.again || n.b.ctx.Err() != nil {
@@ -88,31 +86,56 @@ func (n *nudger) send(id string, x *nudge) {
 	}
 }
 
-// reach nudges a follower until it holds all that is committed now.
-func (n *nudger) reach(ctx context.Context, id string) error {
-	backoff := pace.Backoff{Min: time.Millisecond, Max: time.Minute}
-	for {
-		req, err := n.message()
-		if err != nil {
-			return err
-		}
-
-		var resp hraft.AppendEntriesResponse
-		err = n.b.trans.AppendEntries(hraft.ServerID(id), hraft.ServerAddress(id), req, &resp)
-		switch {
-		case err != nil:
-			return fmt.Errorf("%w (%w)", err, errdefs.ErrUnavailable)
-		case resp.Success:
-			return nil
-		case resp.Term > req.Term:
-			return fmt.Errorf("host %s knows a newer leader: %w", id, errdefs.ErrUnavailable)
-		}
-
-		// The entry has not arrived yet.
-		if !backoff.Sleep(ctx) {
-			return fmt.Errorf("host %s has not received entry %d yet: %w", id, req.PrevLogEntry, ctx.Err())
-		}
+// inform has a follower learn of all that is committed now. An absent one is raft's business.
+//
+// A commit does not wait for the spares, so most of them would reject a nudge that came at once. It follows their entries instead,
+// unless those were sent late enough to tell them. A busy leader thus sends fewer messages.
+func (n *nudger) inform(ctx context.Context, id hraft.ServerID) {
+	if !isSpare(n.b.raft, id) {
+		_ = n.reach(ctx, id)
+		return
 	}
+
+	req, err := n.message()
+	if err != nil {
+		return
+	}
+
+	if has, err := n.b.followers.acks.await(ctx, id, req.Term, req.PrevLogEntry); err == nil && has.commit < req.LeaderCommitIndex {
+		_ = n.tell(id, req)
+	}
+}
+
+// reach returns nil once a follower has accepted a nudge for all that is committed now.
+func (n *nudger) reach(ctx context.Context, id hraft.ServerID) error {
+	req, err := n.message()
+	if err != nil {
+		return err
+	}
+	if err := n.tell(id, req); !errors.Is(err, errBehind) {
+		return err
+	}
+
+	if _, err := n.b.followers.acks.await(ctx, id, req.Term, req.PrevLogEntry); err != nil {
+		return fmt.Errorf("host %s has not received entry %d yet: %w", id, req.PrevLogEntry, err)
+	}
+	return n.tell(id, req)
+}
+
+var errBehind = fmt.Errorf("it lacks entries of the log: %w", errdefs.ErrUnavailable)
+
+// tell sends one nudge.
+func (n *nudger) tell(id hraft.ServerID, req *hraft.AppendEntriesRequest) error {
+	var resp hraft.AppendEntriesResponse
+	switch err := n.b.trans.AppendEntries(id, hraft.ServerAddress(id), req, &resp); {
+	case err != nil:
+		return fmt.Errorf("%w (%w)", err, errdefs.ErrUnavailable)
+	case resp.Term > req.Term:
+		return fmt.Errorf("host %s knows a newer leader: %w", id, errdefs.ErrUnavailable)
+	case !resp.Success:
+		return errBehind
+	}
+	return nil
 }
 
 // message returns a nudge for the current commit index.

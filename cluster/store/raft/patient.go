@@ -9,8 +9,6 @@ import (
 	"time"
 
 	hraft "github.com/hashicorp/raft"
-
-	"github.com/minictl/minictl/runtime/pace"
 )
 
 // patient is a transport that keeps the entries for an absent follower, and sends them again when it answers a heartbeat.
@@ -23,19 +21,16 @@ type patient struct {
 	vet    func(hraft.ServerID) error // see Config.Vet
 	waits  func(id string) bool       // see Config.Waits
 	beats  beats
+	acks   acks
 	raft   atomic.Pointer[hraft.Raft] // nil until it has started
 
 	mu     sync.Mutex
 	absent map[hraft.ServerID]chan struct{} // whose last heartbeat has failed; the next one's end closes the channel
-	acked  map[hraft.ServerID]ack
 }
-
-// ack is the last entry that a follower has acknowledged to raft, and the term in which it did.
-type ack struct{ term, index uint64 }
 
 // withPatience returns the transport for raft's own use. The caller tells it of that raft.
 func withPatience(ctx context.Context, network hedged, c Config) *patient {
-	p := &patient{hedged: network, closed: ctx.Done(), absent: map[hraft.ServerID]chan struct{}{}, acked: map[hraft.ServerID]ack{}}
+	p := &patient{hedged: network, closed: ctx.Done(), absent: map[hraft.ServerID]chan struct{}{}}
 	p.waits, p.beats.followers = c.Waits, map[hraft.ServerID]*pulse{}
 	p.vet = func(id hraft.ServerID) error {
 		if c.Vet == nil {
@@ -64,9 +59,7 @@ func (t *patient) AppendEntries(id hraft.ServerID, to hraft.ServerAddress, req *
 		}
 		err := t.exchange(id, to, req, resp)
 		if err == nil && resp.Success {
-			t.mu.Lock()
-			defer t.mu.Unlock()
-			t.acked[id] = ack{req.Term, req.PrevLogEntry + uint64(len(req.Entries))}
+			t.acks.note(id, req)
 		}
 		return err
 	}
@@ -117,16 +110,9 @@ func (t *patient) awaitLog(ctx context.Context, id hraft.ServerID) bool {
 	ctx, cancel := context.WithTimeout(ctx, electionTimeout)
 	defer cancel()
 
-	r, backoff := t.raft.Load(), pace.Backoff{Min: time.Millisecond, Max: retryPause}
-	for term, last := r.CurrentTerm(), r.LastIndex(); ; {
-		t.mu.Lock()
-		has := t.acked[id]
-		t.mu.Unlock()
-
-		if done := has.term == term && has.index >= last; done || !backoff.Sleep(ctx) {
-			return done
-		}
-	}
+	r := t.raft.Load()
+	_, err := t.acks.await(ctx, id, r.CurrentTerm(), r.LastIndex())
+	return err == nil
 }
 
 func (t *patient) noteHeartbeat(id hraft.ServerID, err error) {
