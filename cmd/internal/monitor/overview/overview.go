@@ -11,6 +11,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"strings"
@@ -257,9 +258,25 @@ func (o *Overview) Run(ctx context.Context) {
 			tick.Reset(pace.Stretch(pollInterval, hosts))
 		case <-o.cfg.Changed:
 			due = func(was Host) bool { return was.Report == nil || !was.Up() }
+			o.settle(ctx, hosts)
 		case <-ctx.Done():
 			return
 		}
+	}
+}
+
+// settle lets a change of the members pass, in a large cluster. A join is several changes, and all managers would ask the new host
+// while it is busiest.
+func (o *Overview) settle(ctx context.Context, hosts int) {
+	pause := pace.Stretch(time.Second, hosts) - time.Second
+	if pause == 0 {
+		return
+	}
+
+	pace.Sleep(ctx, pause/2+rand.N(pause))
+	select {
+	case <-o.cfg.Changed:
+	default:
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/tally"
+	"github.com/minictl/minictl/runtime/pace"
 )
 
 // cluster answers as its fields say.
@@ -297,4 +299,38 @@ func TestPorts(t *testing.T) {
 	if text := fmt.Sprint(got.Ports, got.HostPorts); text != "[8080→80] [auto→81 127.0.0.1:5432→5432 auto→53/udp]" {
 		t.Error(text)
 	}
+}
+
+// In a large cluster, the changes that make up a join cause one poll, after the join.
+func TestPollsAfterAJoin(t *testing.T) {
+	for size, want := range map[int][2]int32{5: {3, 3}, 50: {0, 1}} {
+		synctest.Test(t, func(t *testing.T) {
+			c := &countedPolls{cluster: cluster{status: hosts(strings.Split(strings.Repeat("a", size), "")...)}}
+			changed := pace.NewWakeup()
+			go New(Config{Cluster: c, Changed: changed}).Run(t.Context())
+			synctest.Wait()
+			c.polls.Store(0)
+
+			for range 3 {
+				changed.Send()
+				<-time.After(time.Second / 2)
+			}
+			during := c.polls.Load()
+
+			<-time.After(pollInterval / 2)
+			if got := [2]int32{during, c.polls.Load()}; got != want {
+				t.Errorf("%d hosts: %v polls during the join and in all, want %v", size, got, want)
+			}
+		})
+	}
+}
+
+type countedPolls struct {
+	cluster
+	polls atomic.Int32
+}
+
+func (c *countedPolls) BriefStatus(context.Context) api.ClusterStatus {
+	c.polls.Add(1)
+	return c.status
 }
