@@ -51,8 +51,8 @@ func idle(t *testing.T, size, networks int) (leader, follower float64) {
 func TestIdleBudget(t *testing.T) {
 	three, follower := idle(t, 3, 1)
 	six, _ := idle(t, 6, 1)
-	if three > 40 || follower > 27 || six > 70 { // a follower has 25, give or take a half: gossip chooses at random
-		t.Errorf("want at most 40 and 27 kbit/s among three managers, and 70 at the leader of six")
+	if three > 40 || follower > 25 || six > 70 {
+		t.Errorf("want at most 40 and 25 kbit/s among three managers, and 70 at the leader of six")
 	}
 
 	if more, _ := idle(t, 3, 31); more > 1.25*three {

@@ -59,7 +59,7 @@ const (
 	probeInterval = 500 * time.Millisecond
 	probeTimeout  = 250 * time.Millisecond
 	suspicionMult = 4
-	pushPull      = 15 * time.Second
+	pushPull      = 20 * time.Second
 )
 
 // StreamTimeout bounds an exchange of state.
@@ -120,13 +120,13 @@ func Start(cfg Config) (*Gossip, error) {
 func (g *Gossip) listConfig() *memberlist.Config {
 	c := memberlist.DefaultLANConfig()
 	c.Name = g.cfg.ID
-	c.Transport = newFabric(g.cfg.Network, g.cfg.Addr)
 	c.AdvertiseAddr, c.AdvertisePort = g.cfg.Addr.Addr().String(), int(g.cfg.Addr.Port())
 	c.BindPort = int(g.cfg.Addr.Port())
 	c.Keyring = g.keyring
 
 	// The label is authenticated in every packet and stream, so those from another epoch are dropped unread.
 	c.Label = g.cfg.Meta.Cluster + "/" + g.cfg.Meta.Epoch
+	c.Transport = newFabric(g.life, g.cfg.Network, g.cfg.Addr, c.Label, g.grace)
 	c.Logger = newLogger(g.cfg.Log)
 	c.ProbeInterval, c.ProbeTimeout = probeInterval, probeTimeout
 	c.SuspicionMult, c.SuspicionMaxTimeoutMult = suspicionMult, 1
@@ -137,7 +137,8 @@ func (g *Gossip) listConfig() *memberlist.Config {
 	c.DeadNodeReclaimTime = time.Nanosecond // a dead member may come back with another address at once: the ID is its key
 	c.RequireNodeNames = true
 	c.EnableCompression = false // its tables take more time for each packet than all the rest
-	c.Ping, c.DisableTcpPingsForNode = &g.echoes, g.echoes.missed
+	c.Ping = &g.echoes
+	c.DisableTcpPingsForNode = func(id string) bool { return g.echoes.missed(id) && g.grace() == 0 } // a busy member looks distant
 	d := delegate{g}
 	c.Delegate, c.Events, c.Alive, c.Conflict = d, d, d, d
 	return c

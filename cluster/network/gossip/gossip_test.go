@@ -10,9 +10,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/memberlist"
 )
 
 // wire is an in-memory network: packets and streams between numbered hosts, some pairs of which may be cut.
@@ -21,6 +24,10 @@ type wire struct {
 	ends map[netip.AddrPort]*end
 	cut  func(a, b netip.AddrPort) bool
 	lost map[netip.AddrPort]time.Time // when the first packet to an address was lost
+
+	late    atomic.Int64 // how long each packet and each answer on a stream takes
+	packets atomic.Int64
+	older   string // the member whose release needs the label
 }
 
 func newWire() *wire {
@@ -93,7 +100,7 @@ func (e *end) Dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	}
 	near, far := net.Pipe()
 	select {
-	case to.streams <- far:
+	case to.streams <- lateConn{far, e.wire}:
 		return near, nil
 	case <-to.done:
 		return nil, errors.New("connection refused")
@@ -102,12 +109,29 @@ func (e *end) Dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	}
 }
 
+type lateConn struct {
+	net.Conn
+	wire *wire
+}
+
+func (c lateConn) Write(b []byte) (int, error) {
+	<-time.After(time.Duration(c.wire.late.Load()))
+	return c.Conn.Write(b)
+}
+
+func (e *end) TakesBare(id string) bool { return id != e.wire.older }
+func (e *end) Acknowledges(string) bool { return true } // a cut line has no stream
+
 func (e *end) Streams() net.Listener   { return streamEnd{e} }
 func (e *end) Packets() net.PacketConn { return packetEnd{e} }
 
 func (e *end) DetouredPackets() <-chan []byte { return nil }
 
-func (e *end) SendPacket(_ string, addr netip.AddrPort, packet []byte) error {
+func (e *end) SendPacket(id string, addr netip.AddrPort, packet []byte) error {
+	if _, label, _ := memberlist.RemoveLabelHeaderFromPacket(packet); (label == "") != e.TakesBare(id) {
+		return fmt.Errorf("the label for %s is %q", id, label)
+	}
+
 	_, err := e.Packets().WriteTo(packet, net.UDPAddrFromAddrPort(addr))
 	return err
 }
@@ -154,10 +178,14 @@ func (p packetEnd) WriteTo(b []byte, to net.Addr) (int, error) {
 		return len(b), nil
 	}
 
-	select {
-	case e.packets <- packet{p.addr, slices.Clone(b)}:
-	default: // as a full socket buffer does
-	}
+	p.wire.packets.Add(1)
+	sent := packet{p.addr, slices.Clone(b)}
+	time.AfterFunc(time.Duration(p.wire.late.Load()), func() {
+		select {
+		case e.packets <- sent:
+		default: // as a full socket buffer does
+		}
+	})
 	return len(b), nil
 }
 func (p packetEnd) LocalAddr() net.Addr              { return net.UDPAddrFromAddrPort(p.addr) }
@@ -417,6 +445,29 @@ func TestStrangersStayOut(t *testing.T) {
 			}
 		}
 		stopAll(t, append(strangers, a, b))
+	})
+}
+
+// TestPacketsWithoutLabel: the wire carries a label only to an earlier release, and yet another epoch gets no answer.
+func TestPacketsWithoutLabel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWire()
+		w.older = idOf(3)
+
+		var ms []*member
+		for i, epoch := range []string{"1.a", "1.a", "1.a", "2.b"} {
+			ms = append(ms, start(t, w, 1+i, 4, metaOf("c", epoch)))
+		}
+		defer stopAll(t, ms)
+
+		for _, from := range ms {
+			for _, to := range ms {
+				_, err := from.list.Ping(to.id, net.UDPAddrFromAddrPort(to.cfg.Addr))
+				if (err == nil) != (from.cfg.Meta == to.cfg.Meta) {
+					t.Errorf("%s pings %s: %v", from.id, to.id, err)
+				}
+			}
+		}
 	})
 }
 

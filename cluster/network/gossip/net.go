@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"net"
@@ -23,12 +24,22 @@ type Network interface {
 	DetouredPackets() <-chan []byte
 	// SendPacket sends a packet to the node id, expected at addr. Private addresses are not unique.
 	SendPacket(id string, addr netip.AddrPort, packet []byte) error
+	// TakesBare reports whether a node's release reads packets without a label.
+	TakesBare(id string) bool
+	// Acknowledges reports whether a node's kernel is known to take what is sent on streams to it.
+	Acknowledges(id string) bool
 }
 
 // fabric adapts a Network to memberlist.
+//
+// The label is more than a quarter of a probe, so packets travel without it and the receiver puts its own back. The encryption
+// covers the label, and fails if the sender had another.
 type fabric struct {
+	life    context.Context // ends dials
 	net     Network
 	addr    netip.AddrPort // to advertise
+	label   string
+	grace   func() time.Duration
 	packets chan *memberlist.Packet
 	streams chan net.Conn
 	done    chan struct{}
@@ -38,8 +49,12 @@ type fabric struct {
 
 var _ memberlist.NodeAwareTransport = (*fabric)(nil)
 
-func newFabric(n Network, addr netip.AddrPort) *fabric {
-	f := &fabric{net: n, addr: addr, packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), done: make(chan struct{})}
+func newFabric(life context.Context, n Network, addr netip.AddrPort, label string, grace func() time.Duration) *fabric {
+	f := &fabric{
+		life: life, net: n, addr: addr, label: label, grace: grace,
+		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), done: make(chan struct{}),
+	}
+
 	f.wg.Go(f.readPackets)
 	f.wg.Go(f.readDetoured)
 	f.wg.Go(f.acceptStreams)
@@ -59,12 +74,7 @@ func (f *fabric) readPackets() {
 			}
 		}
 
-		p := &memberlist.Packet{Buf: append([]byte(nil), buf[:n]...), From: from, Timestamp: time.Now()}
-		select {
-		case f.packets <- p:
-		case <-f.done:
-			return
-		}
+		f.receive(bytes.Clone(buf[:n]), from)
 	}
 }
 
@@ -73,13 +83,22 @@ func (f *fabric) readDetoured() {
 	for {
 		select {
 		case b := <-f.net.DetouredPackets():
-			select {
-			case f.packets <- &memberlist.Packet{Buf: b, From: &net.UDPAddr{}, Timestamp: time.Now()}:
-			case <-f.done:
-			}
+			f.receive(b, &net.UDPAddr{})
 		case <-f.done:
 			return
 		}
+	}
+}
+
+// receive hands a packet to memberlist.
+func (f *fabric) receive(b []byte, from net.Addr) {
+	if _, label, err := memberlist.RemoveLabelHeaderFromPacket(b); err == nil && label == "" {
+		b, _ = memberlist.AddLabelHeaderToPacket(b, f.label) // memberlist has checked its length
+	}
+
+	select {
+	case f.packets <- &memberlist.Packet{Buf: b, From: from, Timestamp: time.Now()}:
+	case <-f.done:
 	}
 }
 
@@ -111,6 +130,10 @@ func (f *fabric) WriteToAddress(b []byte, a memberlist.Address) (time.Time, erro
 	if err != nil {
 		return time.Time{}, fmt.Errorf("send gossip packet: %w", err)
 	}
+
+	if bare, _, err := memberlist.RemoveLabelHeaderFromPacket(b); err == nil && f.net.TakesBare(a.Name) {
+		b = bare
+	}
 	return time.Now(), f.net.SendPacket(a.Name, to, b)
 }
 
@@ -124,9 +147,16 @@ func (f *fabric) DialAddressTimeout(a memberlist.Address, timeout time.Duration)
 	if a.Name == "" { // the peer cannot be verified without its node ID
 		return nil, fmt.Errorf("open gossip stream to %s: no node ID", a.Addr)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+
+	grace := f.grace() // also for a handshake, which a joining host has with all members at once
+	ctx, cancel := context.WithTimeout(f.life, timeout+grace)
 	defer cancel()
-	return f.net.Dial(ctx, a.Name, a.Addr)
+
+	conn, err := f.net.Dial(ctx, a.Name, a.Addr)
+	if err != nil || grace == 0 {
+		return conn, err
+	}
+	return &patient{conn, grace, func() bool { return f.net.Acknowledges(a.Name) }}, nil
 }
 
 func (f *fabric) StreamCh() <-chan net.Conn { return f.streams }

@@ -51,6 +51,8 @@ func (c *Client) Send(ctx context.Context, to node.ID, r Request) (io.ReadCloser
 		return nil, fmt.Errorf("%s: %w", out.what, err)
 	}
 
+	hr.Header.Set("User-Agent", "") // which leaves it out
+
 	transport := c.usual
 	if r.bulk {
 		transport = c.bulk

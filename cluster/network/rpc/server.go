@@ -98,6 +98,8 @@ func (s *Server) Close() error {
 }
 
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
+	w.Header()["Date"], w.Header()["Content-Type"] = nil, nil // nobody reads them, and they are longer than most answers
+
 	if err := s.answer(w, r); err != nil {
 		w.WriteHeader(http.StatusInternalServerError)
 		w.Write(encodeError(err, maxText))

@@ -47,23 +47,48 @@ const (
 	deadAfter  = probeAfter + probes*probeEvery
 )
 
-func setKeepAlive(conn net.Conn) {
+// raftProbeAfter replaces probeAfter. Raft has timeouts of its own, so its idle connections need only be remembered by firewalls.
+const raftProbeAfter = 30 * time.Second
+
+func setKeepAlive(conn net.Conn, p Protocol) {
+	idle := probeAfter
+	if p == Raft {
+		idle = raftProbeAfter
+	}
+
 	if tcp, ok := conn.(*net.TCPConn); ok {
-		tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: probeAfter, Interval: probeEvery, Count: probes})
+		tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: idle, Interval: probeEvery, Count: probes})
 	}
 }
 
 // limitUnacknowledged makes deadAfter hold for a connection in use, too. TCP would retransmit for a quarter of an hour, and no
 // caller gives up a shared connection.
 func limitUnacknowledged(conn net.Conn) {
+	control(conn, func(fd int) {
+		unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(deadAfter.Milliseconds()))
+	})
+}
+
+// recentAck is how old an acknowledgement may be while more bytes await theirs.
+const recentAck = 200 * time.Millisecond
+
+// acknowledged reports whether the other end of a TCP connection has acknowledged all bytes, or has just acknowledged some.
+func acknowledged(conn net.Conn) (yes bool) {
+	control(conn, func(fd int) {
+		info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
+		yes = err == nil && (info.Unacked == 0 || time.Duration(info.Last_ack_recv)*time.Millisecond < recentAck)
+	})
+	return yes
+}
+
+// control calls f with the socket of a TCP connection, unless that is closed or of another kind.
+func control(conn net.Conn, f func(fd int)) {
 	tcp, ok := conn.(*net.TCPConn)
 	if !ok {
 		return
 	}
 
-	if raw, err := tcp.SyscallConn(); err == nil { // else it is closed
-		raw.Control(func(fd uintptr) {
-			unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(deadAfter.Milliseconds()))
-		})
+	if raw, err := tcp.SyscallConn(); err == nil {
+		raw.Control(func(fd uintptr) { f(int(fd)) })
 	}
 }

@@ -249,22 +249,34 @@ func (t *Transport) reauthorize(ctx context.Context, c *Conn) error {
 	return t.authorize(ctx, c.Peer, *c.hello)
 }
 
+// sharedWith returns the connection to a member, or nil.
+func (t *Transport) sharedWith(id string) *shared {
+	to, err := t.routeTo(id)
+	if err != nil {
+		return nil
+	}
+	return t.sharedOn(to)
+}
+
 // Ping returns nil once a member's daemon has answered on their connection, and fails at once if they have none.
 func (t *Transport) Ping(ctx context.Context, id string) error {
-	if to, err := t.routeTo(id); err == nil {
-		if s := t.sharedOn(to); s != nil {
-			return s.Ping(ctx)
-		}
+	if s := t.sharedWith(id); s != nil {
+		return s.Ping(ctx)
 	}
 	return errNotConnected
 }
 
 // Heard returns when the last byte of a member arrived on their connection, or the zero time if they have none.
 func (t *Transport) Heard(id string) time.Time {
-	if to, err := t.routeTo(id); err == nil {
-		if s := t.sharedOn(to); s != nil {
-			return s.Heard()
-		}
+	if s := t.sharedWith(id); s != nil {
+		return s.Heard()
 	}
 	return time.Time{}
+}
+
+// Acknowledges reports whether a member's kernel takes what is sent on their connection, as it does however busy its daemon is.
+// That costs no packet. It is false if they have no connection, or one through the Detour.
+func (t *Transport) Acknowledges(id string) bool {
+	s := t.sharedWith(id)
+	return s != nil && acknowledged(s.conn.below)
 }

@@ -212,7 +212,6 @@ func (t *Transport) serve(conn net.Conn) {
 	defer cancel()
 
 	conn.SetDeadline(time.Now().Add(handshakeTimeout))
-	setKeepAlive(conn)
 	tc := tls.Server(conn, t.serverConfig())
 	if err := tc.HandshakeContext(ctx); err != nil {
 		// Anybody can open a connection; that is nothing an operator acts upon.
@@ -226,6 +225,8 @@ func (t *Transport) serve(conn net.Conn) {
 
 	state := tc.ConnectionState()
 	p := Protocol(state.NegotiatedProtocol)
+	setKeepAlive(conn, p)
+
 	c := &Conn{Conn: tc, below: conn, protocol: p, owner: t}
 	if p != Join {
 		c.Peer, _ = identity.IDOf(state.PeerCertificates[0].PublicKey) // verified by the handshake
@@ -364,7 +365,7 @@ func (t *Transport) DialAddr(ctx context.Context, id, addr string, p Protocol) (
 	}
 	defer t.untrack(conn)
 
-	setKeepAlive(conn)
+	setKeepAlive(conn, p)
 	tc := tls.Client(conn, t.clientConfig(id, p))
 	c := &Conn{Conn: tc, Peer: id, below: conn, listens: addr, protocol: p, owner: t}
 	if err := tc.HandshakeContext(ctx); err != nil {

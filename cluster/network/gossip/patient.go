@@ -1,0 +1,44 @@
+package gossip
+
+import (
+	"net"
+	"os"
+	"time"
+
+	"github.com/minictl/minictl/runtime/pace"
+)
+
+// A suspicion and its refutation cost every member up to 32 messages. If busy members were suspected in a large cluster, those
+// messages would keep them busy. So the last resort of a probe, the ping on a stream, waits longer there. The prober sends no
+// other probe meanwhile, and the work falls as the members slow down.
+
+// grace returns how much longer a busy member may take to answer: nothing in a cluster of ten, and two seconds among fifty.
+func (g *Gossip) grace() time.Duration {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return pace.Stretch(probeInterval, 1+len(g.listed)) - probeInterval
+}
+
+// patient is a stream that waits for a late answer, if the other host's kernel answers. A dead host is found as soon as without it.
+type patient struct {
+	net.Conn
+	grace  time.Duration
+	hostUp func() bool
+}
+
+// SetDeadline implements net.Conn. This host may have used the time up itself.
+func (c *patient) SetDeadline(t time.Time) error {
+	return c.Conn.SetDeadline(time.Now().Add(max(time.Until(t), probeInterval-probeTimeout)))
+}
+
+// Read implements net.Conn.
+func (c *patient) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if n > 0 || !os.IsTimeout(err) || c.grace == 0 || !c.hostUp() {
+		return n, err
+	}
+
+	c.Conn.SetReadDeadline(time.Now().Add(c.grace)) // if that fails, so does the read
+	c.grace = 0
+	return c.Conn.Read(b)
+}
