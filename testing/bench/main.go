@@ -49,6 +49,7 @@ func main() {
 	flag.Float64Var(&b.rate, "rate", visitsRate, "have services asked by so many requests a second while they change")
 	flag.IntVar(&b.factor, "factor", scaleFactor, "make the large cluster of the scale and events parts so many times the usual size")
 	flag.DurationVar(&b.watch, "watch", watchTime, "watch the idle clusters of the scale parts for so long")
+	flag.DurationVar(&b.limit, "limit", 0, "fit each events part into about this time, with fewer hosts and rounds if it is slow")
 	docker := flag.Bool("docker", true, "compare with Docker Engine, when make bench-deps has brought it here")
 	flag.BoolVar(&b.swarm, "swarm", false, "compare the parts on three hosts, too, which takes Docker many minutes")
 	other := flag.String("other", "", "compare with this minictl `binary` in place of Docker")
@@ -100,6 +101,7 @@ type bench struct {
 	rate        float64       // requests per second
 	factor      int           // of a large cluster
 	watch       time.Duration // an idle cluster
+	limit       time.Duration // of an events part, or 0
 	swarm       bool          // the peer gets three hosts, too
 	startPeer   starter       // nil if there is no peer
 

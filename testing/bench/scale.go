@@ -42,18 +42,16 @@ const usualHosts = 5
 func moreHosts(role string) dimension {
 	return dimension{"hosts, the further ones " + role + "s", usualHosts, usualHosts, func(s *site, size int) error {
 		s.token = tokenFor(s.hosts[0], role)
-		for len(s.hosts) < size {
+		for len(s.hosts) < size && !s.clock.past(growthShare) {
 			if _, err := s.join(s.boot()); err != nil {
 				return err
 			}
 		}
 
-		for i, h := range s.hosts {
-			if err := errors.Join(s.calm(), s.sleeper(h, i)); err != nil {
-				return err
-			}
+		if err := s.calm(); err != nil {
+			return err
 		}
-		return nil
+		return inParallel(len(s.hosts), func(i int) error { return s.sleeper(s.hosts[i], i) })
 	}}
 }
 
@@ -95,7 +93,8 @@ type comparison func(usual, large *site, add func(report.Figure)) error
 func (b *bench) scale(d dimension, comparisons ...comparison) func() error {
 	return func() error {
 		var both [2]*site
-		for i, size := range []int{d.usual, b.factor * d.usual} {
+		clock, sizes := timetable{time.Now(), b.limit}, []int{d.usual, b.factor * d.usual}
+		for i, size := range sizes {
 			b.Logf("%s growing to %d %s", time.Now().Format(time.TimeOnly), size, d.what)
 			s, err := b.newSite(d.hosts, "--metrics-addr", metricsAddr)
 			if err != nil {
@@ -103,14 +102,20 @@ func (b *bench) scale(d dimension, comparisons ...comparison) func() error {
 			}
 			defer s.lab.Close()
 
+			s.clock = clock
 			if err := errors.Join(d.grow(s, size), s.awaitMembers()); err != nil {
 				return fmt.Errorf("grow to %d %s: %w", size, d.what, err)
 			}
 			both[i] = s
 		}
 
+		if d.usual == d.hosts { // it grows in hosts, which -limit may have cut short
+			sizes[1] = len(both[1].hosts)
+		}
+		b.Logf("%s grown to %d, in raft's term %.0f", time.Now().Format(time.TimeOnly), sizes[1], both[1].term())
+
 		add := func(f report.Figure) {
-			f.What, f.Against = fmt.Sprintf("%d %s: %s", b.factor*d.usual, d.what, f.What), strconv.Itoa(d.usual)
+			f.What, f.Against = fmt.Sprintf("%d %s: %s", sizes[1], d.what, f.What), strconv.Itoa(d.usual)
 			b.table.Add(f)
 		}
 
@@ -133,22 +138,32 @@ const (
 	ratioJoin    = 5
 )
 
-// race times a step at the first host of each cluster in turn.
+// race times a step at the first host of each cluster in turn. After an error, the figure has the rounds before it.
 func race(usual, large *site, what string, do func(*site) (float64, error)) (report.Figure, error) {
-	on := func(s *site) *report.Timed {
-		return &report.Timed{Do: func() (float64, error) {
-			if err := errors.Join(usual.calm(), large.calm()); err != nil {
-				return 0, err
-			}
-			return do(s)
-		}}
+	took := map[*site]report.Sample{}
+	step := func(s *site) error {
+		if err := errors.Join(usual.calm(), large.calm()); err != nil {
+			return err
+		}
+
+		v, err := do(s)
+		if err != nil {
+			return fmt.Errorf("%s: %w", what, err)
+		}
+		took[s] = append(took[s], v)
+		return nil
 	}
 
-	few, many := on(usual), on(large)
-	if err := report.Race(report.FewRounds, few, many); err != nil {
-		return report.Figure{}, fmt.Errorf("%s: %w", what, err)
+	var err error
+	for round := 0; round == 0 || err == nil && round <= report.FewRounds && !large.clock.past(racesShare); round++ {
+		err = report.Rounds(1, []*site{usual, large}, step)
 	}
-	return report.Figure{What: what, Values: many.Took, Peer: few.Took}, nil
+
+	few, many := took[usual], took[large]
+	if len(few) > 1 && len(many) > 1 { // the first round has warmed the caches
+		few, many = few[1:], many[1:]
+	}
+	return report.Figure{What: what, Values: many, Peer: few}, err
 }
 
 func compareCommands(usual, large *site, add func(report.Figure)) error {
@@ -179,18 +194,22 @@ func compareJoin(usual, large *site, add func(report.Figure)) error {
 
 func comparePort(usual, large *site, add func(report.Figure)) error {
 	var took, elections [2]report.Sample
+	var failed error
 	for i, s := range []*site{usual, large} {
 		before := s.term()
 		ms, err := s.openPort()
-		if err = errors.Join(err, s.calm()); err != nil { // the hosts may still be writing each other's routes
-			return err
-		}
+		failed = errors.Join(failed, err, s.calm()) // the hosts may still be writing each other's routes
 		took[i], elections[i] = report.Sample{ms}, report.Sample{s.term() - before}
 	}
 
-	add(report.Figure{What: "a new service's port, until it is open on all hosts", Values: took[1], Peer: took[0], Target: targetPortMs})
+	what := "a new service's port, until it is open on all hosts"
+	if failed != nil {
+		what = "a new service's port, until it was given up"
+	}
+
+	add(report.Figure{What: what, Values: took[1], Peer: took[0], Target: targetPortMs})
 	add(report.Figure{What: "… elections meanwhile", Values: elections[1], Peer: elections[0], Format: "%.0f", None: true})
-	return nil
+	return failed
 }
 
 // compareIdle watches a host of each role in both clusters at once.
@@ -225,6 +244,8 @@ type site struct {
 	booted  int
 	token   string
 	updates int
+	clock   timetable
+	logf    func(format string, args ...any)
 }
 
 func (b *bench) newSite(hosts int, flags ...string) (_ *site, err error) {
@@ -233,7 +254,7 @@ func (b *bench) newSite(hosts int, flags ...string) (_ *site, err error) {
 		return nil, err
 	}
 
-	s := &site{lab: lab.New(b), image: image, flags: flags}
+	s := &site{lab: lab.New(b), image: image, flags: flags, logf: b.Logf}
 	defer func() {
 		if err != nil {
 			s.lab.Close()
@@ -274,7 +295,7 @@ const (
 
 // calm waits until the hosts have done what the last step left them. Real hosts do that at once, each on processors of its own.
 func (s *site) calm() error {
-	return until(func() error {
+	return s.settle(func() error {
 		before, err := s.lab.CPU()
 		time.Sleep(calmTime) // what is measured over
 		after, err2 := s.lab.CPU()
@@ -327,15 +348,12 @@ func (s *site) restart() (float64, error) {
 	return took, s.awaitMembers()
 }
 
-// portLimit is generous: for a cluster's first port, all hosts join the ingress network and write to each other at once.
-const portLimit = 10 * time.Minute
-
 // openPort times a service with a port, until each host has accepted a connection to it.
 func (s *site) openPort() (float64, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), portLimit)
+	calm, begin := s.calm(), time.Now()
+	ctx, cancel := context.WithTimeout(context.Background(), s.clock.forPort())
 	defer cancel()
 
-	calm, begin := s.calm(), time.Now()
 	err := errors.Join(calm, s.service("public", "--detach", "--publish", "80:80"))
 	for _, h := range s.hosts {
 		err = cmp.Or(err, await(ctx, func() error {
@@ -367,7 +385,7 @@ func (s *site) visit() (float64, error) {
 }
 
 func (s *site) awaitMembers() error {
-	return until(func() error {
+	return s.settle(func() error {
 		c, err := cli(s.hosts[0], "node", "ls", "--format", "{{.Status}}")
 		if n := strings.Count(c.out, "Ready"); err == nil && n != len(s.hosts) {
 			err = fmt.Errorf("%d hosts of %d are ready", n, len(s.hosts))
@@ -412,7 +430,10 @@ func (s *site) idle(d time.Duration) (out []report.Figure, err error) {
 		return nil, err
 	}
 
-	time.Sleep(quietTime) // for the work that its growth has set off
+	if err := s.calm(); err != nil {
+		return nil, err
+	}
+
 	for _, w := range hosts {
 		if w.before, err = activityOf(w.host); err != nil {
 			return nil, err
