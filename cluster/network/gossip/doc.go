@@ -5,7 +5,8 @@
 // over TCP is marked dead within five seconds of that probe. Members are named by node ID. Their metadata carries their
 // name, cluster and epoch (see fence.Fence), and packets from another cluster or epoch are ignored.
 //
-// Beyond ten members, one that is slow has more time for that probe, as long as its kernel answers; see patient.go.
+// Beyond ten members, one that is slow has more time for that probe, as long as its kernel answers. So has one to which
+// the prober has no connection yet; see patient.go.
 //
 // memberlist eventually forgets dead members, so this package keeps retrying every known peer that is absent. A
 // partition therefore heals however long it lasted.

@@ -90,9 +90,12 @@ func (f *fabric) readDetoured() {
 	}
 }
 
-// receive hands a packet to memberlist.
+// lastEncryption is the highest first byte of a packet that memberlist has encrypted.
+const lastEncryption = 1
+
+// receive hands a packet to memberlist. What is no gossip stays without a label, and is dropped without a warning.
 func (f *fabric) receive(b []byte, from net.Addr) {
-	if _, label, err := memberlist.RemoveLabelHeaderFromPacket(b); err == nil && label == "" {
+	if len(b) > 0 && b[0] <= lastEncryption {
 		b, _ = memberlist.AddLabelHeaderToPacket(b, f.label) // memberlist has checked its length
 	}
 

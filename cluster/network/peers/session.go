@@ -105,7 +105,7 @@ func (ps *Peers) Listen(ctx context.Context, cred *identity.Credentials, service
 	s.Gossip, err = gossip.Start(gossip.Config{
 		ID: string(st.Self.ID), Addr: gossipAddr(st.Self), Keys: st.Keys,
 		Meta:    gossip.Meta{Cluster: st.Cluster, Epoch: st.Epoch, Name: st.Self.Name, Version: st.Self.Version},
-		Network: network{tr, ps}, Layer: layer{services.Digests, ps}, Log: ps.cfg.Log.With("component", "gossip"),
+		Network: network{tr}, Layer: layer{services.Digests, ps}, Log: ps.cfg.Log.With("component", "gossip"),
 	})
 	if err != nil {
 		return nil, errors.Join(err, s.close())
@@ -189,18 +189,11 @@ func (d directory) Authorize(ctx context.Context, id string, addr netip.AddrPort
 }
 
 // network implements gossip.Network with the transport.
-type network struct {
-	*transport.Transport
-	peers *Peers
-}
+type network struct{ *transport.Transport }
 
-// bareSince is the first node.Node.Protocol that reads gossip's packets without their label.
-const bareSince = 4
-
-func (n network) TakesBare(id string) bool {
-	member, _ := n.peers.local.Node(node.ID(id))
-	return member.Protocol >= bareSince
-}
+// TakesBare goes by the connection, which only such releases share. The node's record would be wrong for a while after a downgrade,
+// and reading it may wait for the disk.
+func (n network) TakesBare(id string) bool { return n.Connected(id) }
 
 func (n network) Dial(ctx context.Context, id, addr string) (net.Conn, error) {
 	return n.OpenAddr(ctx, id, addr, transport.Gossip)

@@ -76,7 +76,7 @@ const recentAck = 200 * time.Millisecond
 func acknowledged(conn net.Conn) (yes bool) {
 	control(conn, func(fd int) {
 		info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
-		yes = err == nil && (info.Unacked == 0 || time.Duration(info.Last_ack_recv)*time.Millisecond < recentAck)
+		yes = err == nil && (info.Unacked+info.Notsent_bytes == 0 || time.Duration(info.Last_ack_recv)*time.Millisecond < recentAck)
 	})
 	return yes
 }

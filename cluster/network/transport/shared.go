@@ -258,6 +258,13 @@ func (t *Transport) sharedWith(id string) *shared {
 	return t.sharedOn(to)
 }
 
+// Connected reports whether a member shares a connection with this host. It does not consult Peers.
+func (t *Transport) Connected(id string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.ContainsFunc(t.shared[id], func(s *shared) bool { return !s.Closed() })
+}
+
 // Ping returns nil once a member's daemon has answered on their connection, and fails at once if they have none.
 func (t *Transport) Ping(ctx context.Context, id string) error {
 	if s := t.sharedWith(id); s != nil {
