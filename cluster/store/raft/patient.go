@@ -102,7 +102,12 @@ func (t *patient) InstallSnapshot(
 	if err := t.vet(id); err != nil {
 		return err
 	}
-	return t.hedged.InstallSnapshot(id, to, req, resp, data)
+
+	err := t.hedged.InstallSnapshot(id, to, req, resp, data)
+	if err == nil && resp.Success {
+		t.acks.note(id, &hraft.AppendEntriesRequest{Term: req.Term, PrevLogEntry: req.LastLogIndex, LeaderCommitIndex: req.LastLogIndex})
+	}
+	return err
 }
 
 // awaitLog reports whether a follower acknowledges all that is in the log now, before an election would have ended.
