@@ -194,22 +194,22 @@ func compareJoin(usual, large *site, add func(report.Figure)) error {
 
 func comparePort(usual, large *site, add func(report.Figure)) error {
 	var took, elections [2]report.Sample
-	var failed error
+	var failed, busy error
 	for i, s := range []*site{usual, large} {
 		before := s.term()
 		ms, err := s.openPort()
-		failed = errors.Join(failed, err, s.calm()) // the hosts may still be writing each other's routes
+		failed, busy = errors.Join(failed, err), errors.Join(busy, s.calm()) // the hosts may still be writing each other's routes
 		took[i], elections[i] = report.Sample{ms}, report.Sample{s.term() - before}
 	}
 
-	what := "a new service's port, until it is open on all hosts"
+	port := report.Figure{What: "a new service's port, until it is open on all hosts", Values: took[1], Peer: took[0], Target: targetPortMs}
 	if failed != nil {
-		what = "a new service's port, until it was given up"
+		port.What, port.Target = "a new service's port, until it was given up", 0
 	}
 
-	add(report.Figure{What: what, Values: took[1], Peer: took[0], Target: targetPortMs})
+	add(port)
 	add(report.Figure{What: "… elections meanwhile", Values: elections[1], Peer: elections[0], Format: "%.0f", None: true})
-	return failed
+	return errors.Join(failed, busy)
 }
 
 // compareIdle watches a host of each role in both clusters at once.
