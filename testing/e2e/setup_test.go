@@ -132,16 +132,20 @@ func (s *servers) upgrade(t *testing.T, hosts ...*lab.Host) {
 	}
 
 	const state = "{{.State.Running}} {{.State.StartedAt}}"
-	var before []string
+	var before, daemons []string
 	for _, h := range hosts {
 		h.MustMinictl("load", "-q", "-i", filepath.Join(imageDir(t), "busybox.tar"))
 		h.MustMinictl("run", "-d", "--name", "box", "busybox", "sleep", "36000")
 		before = append(before, h.MustMinictl("inspect", "-f", state, "box"))
+		daemons = append(daemons, h.MustRun("cat", "/var/lib/minictl/daemon.lock"))
 	}
 
 	out := s.want(t, 0, `Upgrading second.*Upgrading third.*Upgrading cloud.*All 3 hosts run`, "cluster", "upgrade")
 	for i, h := range hosts {
 		wantMatch(t, h.Name()+"'s program", h.MustRun("sha256sum", "/usr/local/bin/minictl"), fmt.Sprintf("^%x ", sha256.Sum256(program)))
+		if h.MustRun("cat", "/var/lib/minictl/daemon.lock") == daemons[i] {
+			t.Errorf("%s's daemon was not restarted", h.Name())
+		}
 		if now := h.MustMinictl("inspect", "-f", state, "box"); now != before[i] {
 			t.Errorf("%s: the container was %s and is %s", h.Name(), before[i], now)
 		}

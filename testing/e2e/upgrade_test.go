@@ -30,6 +30,10 @@ func TestUpgrade(t *testing.T) {
 		t.Parallel()
 		upgradeStack(t)
 	})
+	t.Run("command", func(t *testing.T) {
+		t.Parallel()
+		upgradeByCommand(t)
+	})
 
 	for _, c := range []struct {
 		name  string
