@@ -98,7 +98,8 @@ func upgradeByCommand(t *testing.T) {
 		t.Errorf("after the upgrade:\n%s", got)
 	}
 
-	if got := h1.MustRun("sh", "-c", "dpkg -i /var/lib/minictl/install/previous/minictl.deb >&2 && cmp /usr/bin/minictl $0 && "+records, w.old); got != "0.0.1"+rest {
+	const back = "apt-get -y --allow-downgrades install /var/lib/minictl/install/previous/minictl.deb >&2 && cmp /usr/bin/minictl $0 && "
+	if got := h1.MustRun("sh", "-c", back+records, w.old); got != "0.0.1"+rest {
 		t.Errorf("after the way back:\n%s", got)
 	}
 	h1.MustRun(here+"/testdata/systemd/systemctl", "restart", "minictl")

@@ -46,7 +46,7 @@ func newSSHDialer(u *url.URL, batch bool) (*sshDialer, error) {
 		remote = []string{"minictl", "--host=unix://" + spec.Path, "system", "dial-stdio"}
 	}
 
-	args, err := spec.Command([]string{"-o", "ConnectTimeout=30", "-T"}, remote...)
+	args, err := spec.Command([]string{"-o", "ConnectTimeout=30", "-o", "RemoteCommand=none", "-T"}, remote...)
 	if err != nil {
 		return nil, err
 	}

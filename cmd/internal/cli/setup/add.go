@@ -98,7 +98,7 @@ func (a *addition) findCluster(ctx context.Context) error {
 	}
 
 	a.manager, a.cluster = manager, &plan.Cluster{Status: st}
-	if !plan.Clustered(&st) || st.Leader == "" { // no host can join
+	if !plan.Clustered(&st) || plan.Leaderless(st) { // no host can join
 		return nil
 	}
 
@@ -133,12 +133,11 @@ func (a *addition) makePlan(ctx context.Context) (err error) {
 // prepare leaves the host with a daemon that answers, and with the ports that the user has agreed to.
 func (a *addition) prepare(ctx context.Context) error {
 	h, p := a.host, a.plan
-	if p.Entry == plan.Stay {
-		return a.admitUser(ctx)
-	}
-
 	if err := a.openFirewall(ctx); err != nil { // first, so that the user need not wait for the question
 		return err
+	}
+	if p.Entry == plan.Stay {
+		return a.admitUser(ctx)
 	}
 
 	if len(p.Packages) > 0 {

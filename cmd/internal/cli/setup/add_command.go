@@ -17,8 +17,7 @@ import (
 type addOptions struct {
 	options
 	plan.Request
-	isNew    bool
-	firewall *bool // nil: ask
+	isNew bool
 }
 
 func newAddCommand(c *console.Console) *cobra.Command {
@@ -45,7 +44,7 @@ Repeating the command is harmless.`,
 				o.Encrypt = &encrypt
 			}
 			if cmd.Flags().Changed("open-firewall") {
-				o.firewall = &firewall
+				o.OpenFirewall = &firewall
 			}
 
 			if err := errors.Join(refuseNode(c, "node add"), login.Check(args[0]), o.check()); err != nil {

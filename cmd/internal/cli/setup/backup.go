@@ -2,11 +2,15 @@ package setup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/cluster"
@@ -40,14 +44,20 @@ func (u *upgrade) keeper(st api.ClusterStatus, todo []plan.Step) *host {
 
 // backUp leaves a backup on a manager, with a random passphrase beside it. That needs no question, and gives nothing away: root
 // there has the cluster's keys anyway.
-func (u *upgrade) backUp(ctx context.Context, st api.ClusterStatus, todo []plan.Step) error {
-	h := u.keeper(st, todo)
+func (u *upgrade) backUp(ctx context.Context, h *host) error {
 	if h == nil {
 		return nil
 	}
 
-	plain, err := h.cluster.Backup(ctx)
-	if err != nil {
+	var plain io.ReadCloser
+	var refusal error
+	err := await(ctx, u.o.timeout, func() error {
+		if plain, refusal = h.cluster.Backup(ctx); errdefs.IsUnavailable(refusal) { // an election
+			return refusal
+		}
+		return nil
+	})
+	if err := cmp.Or(err, refusal); err != nil {
 		return err
 	}
 	defer plain.Close()
@@ -68,5 +78,5 @@ func (u *upgrade) backUp(ctx context.Context, st api.ClusterStatus, todo []plan.
 
 	u.backup = fmt.Sprintf("%s.age on %s, with its passphrase beside it", name, plan.Self(*h.Status).Name)
 	say(u.c, "The backup is %s.", u.backup)
-	return h.do(ctx, "prune", backups)
+	return nil
 }

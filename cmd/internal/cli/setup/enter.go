@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -51,7 +52,7 @@ func (a *addition) enterOnce(ctx context.Context) error {
 		return fmt.Errorf("ask %s whether it is a member: %w\nRepeat this command to find out", a.plan.Name, errors.Join(failure, err))
 	case !plan.Clustered(&st):
 		return fmt.Errorf("add %s: %s\nminictl is installed there, and in no cluster. Repeat this command when that is mended",
-			a.plan.Name, a.c.Explain(failure))
+			a.plan.Name, a.c.Explain(cmp.Or(failure, errors.New("it has just left the cluster"))))
 	case failure != nil:
 		a.c.Warn([]string{fmt.Sprintf("%s is a member, in spite of this: %v", a.plan.Name, failure)})
 	}

@@ -27,8 +27,8 @@ func (a *addition) openFirewall(ctx context.Context) error {
 
 // offer runs a command that opens the host's firewall, if the user agrees.
 func (a *addition) offer(ctx context.Context, why, command string) (ran bool, err error) {
-	if a.o.firewall != nil {
-		ran = *a.o.firewall
+	if a.o.OpenFirewall != nil {
+		ran = *a.o.OpenFirewall
 	} else {
 		question := fmt.Sprintf("%s\n\n    %s\n\nOpen the firewall of %s with this command?", why, command, a.plan.Name)
 		ran, err = a.o.agree(ctx, a.c, console.Printable(question), false)
@@ -52,7 +52,7 @@ func (a *addition) offer(ctx context.Context, why, command string) (ran bool, er
 func (a *addition) cure(ctx context.Context, report api.DoctorReport) (cured bool) {
 	var offered []string
 	for _, f := range report.Findings {
-		blocked := slices.Contains([]string{"firewall", "control-port", "gossip-port", "tunnel-port"}, f.Kind)
+		blocked := slices.Contains([]string{"firewall", "proxy-firewall", "control-port", "gossip-port", "tunnel-port"}, f.Kind)
 		if !blocked || f.On != a.plan.Name || f.Undo == "" || slices.Contains(offered, f.Cure) {
 			continue
 		}

@@ -27,7 +27,13 @@ step_packages() {
 		return
 	fi
 
-	quietly apt-get update || true # the lists that are there may do
+	# apt does not wait for the lock of its lists. After another failure, those that are there may do.
+	for _ in $(seq 60); do
+		case $(LC_ALL=C apt-get update 2>&1) in
+		*"Could not get lock"*) sleep 5 ;;
+		*) break ;;
+		esac
+	done
 	quietly apt install "$@"
 }
 
@@ -52,8 +58,13 @@ build_package() {
 	quietly dpkg-deb --build -Znone "$1" "$2"
 }
 
-# keep PROGRAM PACKAGE saves the installed release, as the way back.
+# keep PROGRAM PACKAGE VERSION saves the installed release, as the way back.
 step_keep() {
+	if [ "$("$1" --version | cut -d' ' -f3)" != "$3" ]; then
+		echo "its minictl has just been replaced: repeat this command" >&2
+		return 1
+	fi
+
 	mkdir -p "$tmp/previous"
 	if [ "$2" = deb ]; then
 		copy_package "$tmp/package"
@@ -171,6 +182,8 @@ main() {
 	shift
 	case $step in
 	keep | install)
+		exec 9>$work/lock
+		flock -n 9 || { echo "an earlier installation is still running there: wait for it, and repeat this command" >&2 && exit 1; }
 		tmp=$(mktemp -d $work/tmp.XXXXXX)
 		trap 'rm -rf "$tmp"' EXIT
 		;;

@@ -110,26 +110,44 @@ func (u *upgrade) run(ctx context.Context, names []string) (err error) {
 		return fmt.Errorf("cannot upgrade: %w", err)
 	}
 
-	if len(todo) > 0 {
-		if yes, err := u.confirm(ctx, st, todo); !yes {
-			return err
-		}
-		if err := u.backUp(ctx, st, todo); err != nil {
-			return fmt.Errorf("back up the cluster: %w\nNo host was changed", err)
-		}
+	if len(todo) == 0 {
+		return u.conclude(ctx)
+	}
+	if yes, err := u.confirm(ctx, st, todo); !yes {
+		return err
+	}
+
+	keeper := u.keeper(st, todo)
+	if err := u.backUp(ctx, keeper); err != nil {
+		return fmt.Errorf("no host was changed, because the backup failed: %w", err)
 	}
 
 	for ; len(todo) > 0; todo = todo[1:] {
-		if st, err = u.cluster.Status(ctx); err != nil {
-			return err
+		if st, err = u.awaitTurn(ctx, todo); err != nil {
+			return fmt.Errorf("stopped before %s: %w", todo[0].Node.Name, err)
 		}
-
-		plan.Order(todo, st.Leader) // it may have changed
 		if err := u.step(ctx, todo[0], st); err != nil {
 			return err
 		}
 	}
+
+	if keeper != nil { // only now, or repetitions would push out the backup from before the upgrade
+		_ = keeper.do(ctx, "prune", backups) // one too many does no harm
+	}
 	return u.conclude(ctx)
+}
+
+// awaitTurn waits out an election, and puts the host that can go next first.
+func (u *upgrade) awaitTurn(ctx context.Context, todo []plan.Step) (st api.ClusterStatus, err error) {
+	err = await(ctx, u.o.timeout, func() (err error) {
+		if st, err = u.cluster.Status(ctx); err != nil {
+			return err
+		}
+
+		plan.Order(todo, st.Leader)
+		return cmp.Or(plan.CheckManager(st), plan.CheckTurn(st, todo[0]))
+	})
+	return st, err
 }
 
 // makePlan visits all hosts and gets all files, before any host is touched.
@@ -159,7 +177,7 @@ func (u *upgrade) makePlan(ctx context.Context, st api.ClusterStatus, names []st
 			no = append(no, fmt.Sprintf("%s: %v\n    Name its login with --ssh %[1]s=ssh://USER@HOST, or name only the other hosts", n.Name, err))
 			continue
 		}
-		members = append(members, plan.Member{Node: n, Host: h.Host})
+		members = append(members, plan.Member{Node: n, Host: h.Host, Named: u.o.logins[n.Name] != ""})
 	}
 
 	todo, err := plan.Upgrade(st, members, u.src)
@@ -220,16 +238,13 @@ func (u *upgrade) confirm(ctx context.Context, st api.ClusterStatus, todo []plan
 func (u *upgrade) step(ctx context.Context, s plan.Step, before api.ClusterStatus) (err error) {
 	h, name := u.hosts[s.Node.ID], s.Node.Name
 	say(u.c, "Upgrading %s", name)
-	if err := plan.CheckTurn(before, s); err != nil {
-		return fmt.Errorf("stopped before %s: %w", name, err)
-	}
 
 	var sum string
 	if s.Install != nil {
 		sum, err = h.send(ctx, u.c, u.src, *s.Install)
 	}
 	if err == nil && s.Keep {
-		err = h.do(ctx, "keep", h.Program, h.Package)
+		err = h.do(ctx, "keep", h.Program, h.Package, h.Version)
 	}
 	if err != nil {
 		return fmt.Errorf("stopped before %s, which is unchanged: %w", name, err)
@@ -239,7 +254,7 @@ func (u *upgrade) step(ctx context.Context, s plan.Step, before api.ClusterStatu
 		say(u.c, "Interrupted. %s finishes its installation by itself. Repeat this command to go on.", name)
 		return context.Cause(ctx)
 	} else if err != nil {
-		return fmt.Errorf("stopped at %s: %w%s\n\n%s", name, err, h.log(ctx), u.wayBack(s))
+		return fmt.Errorf("stopped at %s: %w%s\n\n%s", name, err, h.log(ctx), u.wayBack(s, before))
 	}
 
 	say(u.c, "%s runs %s, and is well.", name, u.src.Version)
@@ -297,8 +312,12 @@ func (u *upgrade) check(ctx context.Context, h *host, id string, before api.Clus
 	return nil
 }
 
-func (u *upgrade) wayBack(s plan.Step) string {
+func (u *upgrade) wayBack(s plan.Step, before api.ClusterStatus) string {
 	text := "The hosts after it are unchanged. To go on, mend the cause and repeat this command.\n"
+	if s.Node.ID == before.Self || s.Node.ID == before.Leader {
+		text += fmt.Sprintf("That needs a leader and the current context's daemon: if either is gone with %s, go back first.\n", s.Node.Name)
+	}
+
 	if command := s.WayBack(); command != "" {
 		text += fmt.Sprintf("To go back, run this as root on %s:\n\n    %s\n\n", s.Node.Name, command)
 	} else {

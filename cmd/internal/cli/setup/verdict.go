@@ -28,9 +28,9 @@ func (a *addition) judge(ctx context.Context) error {
 	})
 
 	say(a.c, "Running minictl doctor")
-	report, err := a.examine(ctx, manager)
+	report, err := a.examine(ctx, manager, st)
 	if err == nil && a.cure(ctx, report) {
-		report, err = a.examine(ctx, manager)
+		report, err = a.examine(ctx, manager, st)
 	}
 	if err != nil {
 		return fmt.Errorf("%s is a member, but doctor could not be asked: %w", a.plan.Name, err)
@@ -44,17 +44,17 @@ func (a *addition) judge(ctx context.Context) error {
 	}
 	say(a.c, "\n%s", plan.Survives(st))
 
-	if len(plan.Errors(report.Findings, a.plan.Name)) > 0 {
+	if len(plan.Errors(st, report.Findings, a.plan.Name)) > 0 {
 		return fmt.Errorf("%s is a member, but does not work yet: do what doctor says above", a.plan.Name)
 	}
 	return nil
 }
 
 // examine runs doctor, and again while it finds something on the new host that no command cures, and that time may.
-func (a *addition) examine(ctx context.Context, manager *clusterapi.Client) (report api.DoctorReport, err error) {
+func (a *addition) examine(ctx context.Context, manager *clusterapi.Client, st api.ClusterStatus) (report api.DoctorReport, err error) {
 	_ = await(ctx, settleLimit, func() error {
 		report, err = manager.Doctor(ctx, api.DoctorRequest{})
-		if err == nil && slices.ContainsFunc(plan.Errors(report.Findings, a.plan.Name), func(f api.Finding) bool { return f.Undo == "" }) {
+		if err == nil && slices.ContainsFunc(plan.Errors(st, report.Findings, a.plan.Name), func(f api.Finding) bool { return f.Undo == "" }) {
 			return errors.New("something does not work")
 		}
 		return nil

@@ -185,7 +185,7 @@ func (c stream) Read(b []byte) (int, error) {
 }
 
 func (s *Session) args(command []string) ([]string, error) {
-	flags := []string{"-T", "-o", "ConnectTimeout=30", "-o", "ServerAliveInterval=15"}
+	flags := []string{"-T", "-o", "ConnectTimeout=30", "-o", "ServerAliveInterval=15", "-o", "RemoteCommand=none"}
 	if s.dir != "" { // the limit ends the connection of a client that was killed
 		flags = append(flags, "-S", s.socket(), "-o", "ControlMaster=auto", "-o", "ControlPersist=15m")
 	}

@@ -20,6 +20,7 @@ type Request struct {
 	Name, Advertise string
 	Encrypt         *bool
 	DialOut         bool
+	OpenFirewall    *bool
 }
 
 // Cluster is the one that a host is added to.
@@ -120,8 +121,12 @@ func stay(h Host, c *Cluster, src *source.Source, req Request) (Addition, error)
 	if older(self.Version, src.Version) {
 		a.warn("%s runs minictl %s. `minictl cluster upgrade` installs %s.", self.Name, self.Version, src.Version)
 	}
-	if req.Advertise != "" && !strings.HasPrefix(self.Addr+":", req.Advertise+":") {
+	if given, err := netip.ParseAddr(req.Advertise); err == nil && !strings.Contains(self.Addr, given.String()) {
 		a.warn("%s goes on advertising %s. `minictl cluster advertise`, on that host, changes it.", self.Name, self.Addr)
+	}
+
+	if a.Advertise = self.Addr; req.OpenFirewall != nil && *req.OpenFirewall {
+		a.Firewall = openPorts(h.Firewall, slices.Concat(a.ports(), webPorts()))
 	}
 
 	a.Context = a.Role != api.RoleWorker && !self.Witness
@@ -144,6 +149,13 @@ func (a *Addition) chooseName(h Host, wanted string, no *Refusal) {
 	if err != nil || settings == nil {
 		no.add("its /etc/minictl/daemon.json is no JSON object: mend or remove it")
 		return
+	}
+
+	if hosts := string(settings["hosts"]); hosts != "" && !strings.Contains(hosts, "/run/minictl/minictl.sock") && h.Status == nil {
+		no.add(`"hosts" in its daemon.json lacks unix:///run/minictl/minictl.sock, which this command needs: add that`)
+	}
+	if group := string(settings["group"]); group != "" && group != `"minictl"` && h.User != "" {
+		a.warn("Its daemon.json gives the socket to the group %s: add %s to that, or a context will be denied.", group, h.User)
 	}
 
 	a.Name, _, _ = strings.Cut(h.Hostname, ".")

@@ -124,7 +124,7 @@ func TestAdd(t *testing.T) {
 		"no leader":           {func(c *addCase) { c.c.Status.Leader = "" }, `^no: the cluster has no leader`},
 		"context of a worker": {func(c *addCase) { c.c.Status = status("1.0.0", "one worker") }, `^no: .* the worker one`},
 		"context of a single": {func(c *addCase) { c.c.Status.State = "single" }, `^no: .*add that host first`},
-		"external store":      {func(c *addCase) { c.c.Status.Store = "etcd://x" }, `^no: .*--role worker`},
+		"external store":      {func(c *addCase) { c.c.Status.Store, c.c.Status.Leader = "etcd://x", "" }, `^no: managers .*--role worker`},
 		"dial out in clear":   {func(c *addCase) { c.req.DialOut, c.c.Status.Encryption = true, "" }, `^no: only an encrypted cluster`},
 		"join in clear":       {func(c *addCase) { c.req.Encrypt = new(false) }, `^no: the cluster is encrypted`},
 
@@ -134,6 +134,8 @@ func TestAdd(t *testing.T) {
 		"member":           {func(c *addCase) { c.member("learner") }, `^leave it in its cluster, as a manager$`},
 		"older member":     {func(c *addCase) { c.member("worker"); c.src = client("2.0.0") }, `^leave it .* worker\n! .*cluster upgrade`},
 		"member, new role": {func(c *addCase) { c.member("worker"); c.req.Role = api.RoleManager }, `^no: .*minictl node promote new`},
+		"member, firewall": {func(c *addCase) { c.member("voter"); c.h.Firewall, c.req.OpenFirewall = "ufw", new(true) }, `^open .*7947/udp.*leave it`},
+		"another socket":   {func(c *addCase) { c.h.Config = []byte(`{"hosts":["tcp://:2376"]}`) }, `^no: .*"hosts"`},
 		"second laptop":    {func(c *addCase) { c.member("voter"); c.c = nil }, `^leave it`},
 		"only a worker":    {func(c *addCase) { c.member("worker"); c.c = nil }, `^no: it is a worker of a cluster`},
 		"clone":            {func(c *addCase) { c.member("voter"); c.h.Status.Standing = "copy" }, `^no: its disk is a copy`},

@@ -52,7 +52,7 @@ func (a *Addition) checkHost(h Host, no *Refusal) {
 		a.warn("%s has only %s free for images and volumes, in /var/lib.", a.Name, units.HumanSize(float64(h.Free)))
 	}
 
-	between, web := a.ports(), []survey.Port{{Number: 80, Proto: "tcp"}, {Number: 443, Proto: "tcp"}}
+	between, web := a.ports(), webPorts()
 	a.Firewall = openPorts(h.Firewall, slices.Concat(between, web))
 
 	if h.Status != nil { // that daemon may be what has the other ports
@@ -78,6 +78,10 @@ func (a *Addition) ports() []survey.Port {
 		data = control + 1
 	}
 	return []survey.Port{{Number: control, Proto: "tcp"}, {Number: control, Proto: "udp"}, {Number: data, Proto: "udp"}}
+}
+
+func webPorts() []survey.Port {
+	return []survey.Port{{Number: 80, Proto: "tcp"}, {Number: 443, Proto: "tcp"}}
 }
 
 // listening lists those of the ports that are in use.

@@ -42,6 +42,11 @@ func Node(st api.ClusterStatus, id string) api.ClusterNodeStatus {
 // Clustered reports whether a status is that of a cluster's member.
 func Clustered(st *api.ClusterStatus) bool { return st != nil && st.State == "cluster" }
 
+// Leaderless reports whether a cluster lacks its leader. One with an external store has none to lack.
+func Leaderless(st api.ClusterStatus) bool {
+	return Clustered(&st) && st.Store == "" && st.Leader == ""
+}
+
 // Up reports whether a node's daemon is heard.
 func Up(n api.ClusterNodeStatus) bool { return n.Status == "Ready" }
 
@@ -54,7 +59,7 @@ func CheckManager(st api.ClusterStatus) error {
 		return fmt.Errorf("the current context leads to a copy of %s: choose a manager with `minictl context use`", self.Name)
 	case self.NodeRole == api.RoleWorker:
 		return fmt.Errorf("the current context leads to the worker %s: choose a manager with `minictl context use`", self.Name)
-	case Clustered(&st) && st.Leader == "":
+	case Leaderless(st):
 		return errors.New("the cluster has no leader: see `minictl cluster status`")
 	}
 	return nil

@@ -40,8 +40,9 @@ func Login(st api.ClusterStatus, n api.ClusterNodeStatus, current, label string)
 
 // Member is a node, with what a login to it has shown.
 type Member struct {
-	Node api.ClusterNodeStatus
-	Host Host
+	Node  api.ClusterNodeStatus
+	Host  Host
+	Named bool // the user has given its login
 }
 
 // Step upgrades one host.
@@ -57,7 +58,7 @@ func Upgrade(st api.ClusterStatus, members []Member, src *source.Source) ([]Step
 	var steps []Step
 	var done []api.ClusterNodeStatus
 	for _, m := range members {
-		switch step, err := upgrade(m, src); {
+		switch step, err := upgrade(st, m, src); {
 		case err != nil:
 			no.add("%s: %v", m.Node.Name, err)
 		case step != nil:
@@ -69,7 +70,7 @@ func Upgrade(st api.ClusterStatus, members []Member, src *source.Source) ([]Step
 
 	// A repetition must not pass the host at which the upgrade has stopped.
 	for _, n := range done {
-		if why := broken(st, n); why != "" && len(steps) > 0 {
+		if why := broken(st, n, nil); why != "" && len(steps) > 0 {
 			no.add("%s runs %s and is not well: %s. Mend that, or name only the other hosts", n.Name, src.Version, why)
 		}
 	}
@@ -98,7 +99,7 @@ func CheckTurn(st api.ClusterStatus, s Step) error {
 	return nil
 }
 
-func upgrade(m Member, src *source.Source) (*Step, error) {
+func upgrade(st api.ClusterStatus, m Member, src *source.Source) (*Step, error) {
 	h, running := m.Host, m.Node.Version
 	if err := checkIdentity(m); err != nil {
 		return nil, err
@@ -114,7 +115,8 @@ func upgrade(m Member, src *source.Source) (*Step, error) {
 	switch {
 	case h.Version != src.Version || otherBuild && h.Systemd:
 		how, err := install(h, src)
-		return &Step{Member: m, Install: how, Keep: h.Status != nil && running == h.Version && h.Package != source.RPM}, err
+		works := running == h.Version && slices.ContainsFunc(st.Nodes, func(n api.ClusterNodeStatus) bool { return Up(n) && n.Version == running })
+		return &Step{Member: m, Install: how, Keep: works && h.Package != source.RPM}, err
 	case h.Status != nil && running == src.Version:
 		return nil, nil
 	case !h.Systemd:
@@ -129,7 +131,7 @@ func checkIdentity(m Member) error {
 	alone.chooseName(m.Host, "", new(Refusal))
 
 	switch h := m.Host; {
-	case h.Program == "" || h.Status != nil && h.Status.Self != m.Node.ID || h.Status == nil && (alone.Name != m.Node.Name || !h.Used):
+	case h.Program == "" || h.Status != nil && h.Status.Self != m.Node.ID || h.Status == nil && !m.Named && alone.Name != m.Node.Name:
 		return fmt.Errorf("%s leads to another host: name the right one with --ssh %s=ssh://USER@HOST", h.Login, m.Node.Name)
 	case h.Status == nil && Up(m.Node):
 		return fmt.Errorf("it is up, but no daemon answers at %s: if that is another host, name the right one with --ssh %s=ssh://USER@HOST",
@@ -169,7 +171,9 @@ func (s Step) WayBack() string {
 	case !s.Keep && !h.Kept || h.Package == source.RPM:
 		return ""
 	case h.Package == source.Deb:
-		return fmt.Sprintf("systemctl reset-failed %s; dpkg -i %s/minictl.deb", h.Unit(), Previous)
+		// The package's script may still wait for the new daemon, with dpkg's lock.
+		return fmt.Sprintf("systemctl stop %s; systemctl reset-failed %[1]s; "+
+			"apt-get -y -o DPkg::Lock::Timeout=120 --allow-downgrades install %s/minictl.deb; systemctl start %[1]s", h.Unit(), Previous)
 	}
 	return fmt.Sprintf("install %s/minictl %s; %s", Previous, h.Program, restart)
 }
@@ -184,7 +188,7 @@ func Unwell(id, version string, before, own, seen api.ClusterStatus) string {
 	switch {
 	case Self(own).Version != version:
 		return "its daemon runs " + Self(own).Version
-	case Clustered(&before) && (own.Leader == "" || seen.Leader == ""):
+	case Leaderless(seen) || seen.Store == "" && Leaderless(own): // a worker does not know of a store
 		return "there is no leader"
 	case !Up(n) || n.Version != version:
 		return Self(seen).Name + " has not heard from it"
@@ -202,26 +206,42 @@ func Unwell(id, version string, before, own, seen api.ClusterStatus) string {
 		}
 	}
 
-	if broken(before, Node(before, id)) != "" {
-		return ""
-	}
-	return broken(seen, n)
+	return broken(seen, n, &before)
 }
 
-// broken says what does not work on a node that is up, or "" if all does.
-func broken(st api.ClusterStatus, n api.ClusterNodeStatus) string {
-	if n.Path != nil && n.Path.Down {
+// broken says what does not work on a node that is up, or "" if all does. With an earlier status, only what is new counts, and then
+// also of the services.
+func broken(st api.ClusterStatus, n api.ClusterNodeStatus, before *api.ClusterStatus) string {
+	cut := func(n api.ClusterNodeStatus) bool { return n.Path != nil && n.Path.Down }
+	if cut(n) && (before == nil || !cut(Node(*before, n.ID))) {
 		return "its containers cannot be reached from " + Self(st).Name
 	}
-	if found := Errors(st.Findings, n.Name); len(found) > 0 {
-		return strings.TrimSuffix(found[0].Cause, ".")
+
+	found := Errors(st, st.Findings, n.Name)
+	if before != nil {
+		for _, f := range st.Findings {
+			if f.Severity == api.SeverityError && f.Task != "" {
+				found = append(found, f)
+			}
+		}
+
+		found = slices.DeleteFunc(found, func(f api.Finding) bool { // a cause has counters in it
+			return slices.ContainsFunc(before.Findings, func(old api.Finding) bool { return old.Kind == f.Kind && old.Cure == f.Cure })
+		})
 	}
-	return ""
+
+	if len(found) == 0 {
+		return ""
+	}
+	return strings.TrimSuffix(found[0].Cause, ".")
 }
 
-// Errors returns the findings which say that something on a host does not work.
-func Errors(findings []api.Finding, host string) []api.Finding {
+// Errors returns the findings which say that something on a host does not work. One that also names a host that is down is that one's.
+func Errors(st api.ClusterStatus, findings []api.Finding, host string) []api.Finding {
 	return slices.DeleteFunc(slices.Clone(findings), func(f api.Finding) bool {
-		return f.Severity != api.SeverityError || f.On != host && !slices.Contains(f.Hosts, host)
+		excused := slices.ContainsFunc(st.Nodes, func(n api.ClusterNodeStatus) bool {
+			return !Up(n) && n.Name != host && slices.Contains(f.Hosts, n.Name)
+		})
+		return excused || f.Severity != api.SeverityError || f.On != host && !slices.Contains(f.Hosts, host)
 	})
 }

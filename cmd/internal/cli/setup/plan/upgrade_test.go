@@ -20,7 +20,7 @@ func newUpgradeCase() *upgradeCase {
 		h, own := bare(), c.st
 		own.Self = n.ID
 		h.Hostname, h.Program, h.Version, h.Sum, h.Used, h.Status = n.Name, "/usr/local/bin/minictl", "1.0.0", "sum", true, &own
-		c.members = append(c.members, Member{n, h})
+		c.members = append(c.members, Member{Node: n, Host: h})
 	}
 	return c
 }
@@ -45,8 +45,8 @@ func TestUpgrade(t *testing.T) {
 		"downgrade":   {func(c *upgradeCase) { c.src = client("1.0.0-rc1") }, `^no: 4 things.*a: it has minictl 1.0.0, and this client has the older`},
 		"witness":     {func(c *upgradeCase) { c.members[1].Host.Witness = true }, `\nb unpack [^\n]*restart minictl-witness\n`},
 
-		"deb":            {func(c *upgradeCase) { c.packaged("deb"); c.src = release("1.1.0") }, `^a deb back: .*dpkg -i`},
-		"deb, no --from": {func(c *upgradeCase) { c.packaged("deb") }, `^a repack back: .*dpkg -i`},
+		"deb":            {func(c *upgradeCase) { c.packaged("deb"); c.src = release("1.1.0") }, `^a deb back: .*install \S+/minictl.deb`},
+		"deb, no --from": {func(c *upgradeCase) { c.packaged("deb") }, `^a repack back: .*install \S+/minictl.deb`},
 		"rpm":            {func(c *upgradeCase) { c.packaged("rpm"); c.src = release("1.1.0") }, `^a rpm back: \n$`},
 		"rpm, no --from": {func(c *upgradeCase) { c.packaged("rpm") }, `^no: a: its minictl belongs to an rpm.*--from`},
 		"no package now": {func(c *upgradeCase) { c.src = release("1.1.0") }, `^w unpack`},
@@ -109,7 +109,11 @@ func TestLogin(t *testing.T) {
 func TestUnwell(t *testing.T) {
 	failing := []api.Finding{{Severity: api.SeverityError, Hosts: []string{"b"}, Cause: "web fails on b."}}
 	for want, change := range map[string]func(before, own, seen *api.ClusterStatus){
-		"":                        func(before, _, seen *api.ClusterStatus) { before.Findings, seen.Findings = failing, failing },
+		"": func(before, _, seen *api.ClusterStatus) { before.Findings, seen.Findings = failing, failing },
+		"db lacks a replica": func(before, _, seen *api.ClusterStatus) {
+			before.Findings = failing
+			seen.Findings = append(failing, api.Finding{Severity: api.SeverityError, Task: "t", Cause: "db lacks a replica.", Cure: "minictl service ps db"})
+		},
 		"web fails on b":          func(_, _, seen *api.ClusterStatus) { seen.Findings = failing },
 		"its daemon runs 1.0.0":   func(_, own, _ *api.ClusterStatus) { own.Nodes[1].Version = "1.0.0" },
 		"there is no leader":      func(_, own, _ *api.ClusterStatus) { own.Leader = "" },
