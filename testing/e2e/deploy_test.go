@@ -4,7 +4,6 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/testing/lab"
+	"github.com/minictl/minictl/testing/page"
 	"github.com/minictl/minictl/testing/sshd"
 )
 
@@ -88,31 +88,23 @@ func TestDeployManual(t *testing.T) {
 // follow saves the files of a page of the manual, has its commands for host1 typed, and expects their output.
 func (p *appFolder) follow(name string, run func(line string) string) {
 	t := p.t
-	page, err := os.ReadFile("../../docs/" + name)
+	text, err := os.ReadFile("../../docs/" + name)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	for _, m := range regexp.MustCompile("(?s)\n`([^`\n]+)`:\n\n```\\w+\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
-		p.write(m[1], m[2])
-	}
-
-	var typed int
-	for _, block := range regexp.MustCompile("(?s)```console\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
-		for _, exchange := range strings.Split(block[1], "host1# ")[1:] {
-			line, shown, _ := strings.Cut(exchange, "\n")
-			out := run(line)
-			typed++
-
-			for _, want := range lines(shown) {
-				pattern := strings.ReplaceAll(strings.Join(strings.Fields(regexp.QuoteMeta(want)), " +"), "…", `\S+`)
-				wantMatch(t, line, out, `(?m)^ *`+pattern+`$`)
-			}
-		}
-	}
-
-	if typed == 0 {
+	script := page.Parse(string(text), "host1# ")
+	if len(script.Steps) == 0 {
 		t.Error("the page has no commands")
+	}
+
+	for file, content := range script.Files {
+		p.write(file, content)
+	}
+	for _, step := range script.Steps {
+		if err := step.Check(run(step.Line)); err != nil {
+			t.Error(err)
+		}
 	}
 }
 
