@@ -13,11 +13,11 @@ const postgresScript = `#!/bin/sh
 set -e
 bin=$(echo /usr/lib/postgresql/*/bin)
 cd /var/lib/postgresql
-password=$(cat "$POSTGRES_PASSWORD_FILE")
+password=${POSTGRES_PASSWORD:-$(cat "$POSTGRES_PASSWORD_FILE")}
 if [ ! -d data ]; then
 	rm -rf new
 	echo "$password" >/tmp/password
-	$bin/initdb -D new --pwfile /tmp/password --auth md5 --no-locale --encoding UTF8 --wal-segsize 1 --no-sync
+	$bin/initdb -D new --pwfile /tmp/password --auth-local trust --auth-host md5 --no-locale --encoding UTF8 --wal-segsize 1 --no-sync
 	echo 'host all all all md5' >>new/pg_hba.conf
 	mv new data
 fi
@@ -25,18 +25,20 @@ exec $bin/postgres -D data -h '*' -k /tmp -c shared_buffers=16MB -c jit=off "$@"
 `
 
 // Postgres builds postgres:latest from Debian's packages, on top of busybox. Its data is in /var/lib/postgresql, and
-// the password of the user postgres in the file that POSTGRES_PASSWORD_FILE names.
+// the password of the user postgres in POSTGRES_PASSWORD, or the file that POSTGRES_PASSWORD_FILE names. As in the
+// official image, a client in the same container needs none.
 func Postgres(ctx context.Context, base Image) (Image, error) {
 	const lib, share = "usr/lib/postgresql/*/", "usr/share/postgresql/*/"
 	patterns := []string{
 		lib + "bin/postgres", lib + "bin/initdb", lib + "lib/plpgsql.so", lib + "lib/dict_snowball.so",
 		share + "*.*", share + "extension/plpgsql*", share + "timezonesets/Default", share + "tsearch_data/*.stop",
 		lib + "lib/amcheck.so", share + "extension/amcheck*", lib + "bin/pg_dump", lib + "bin/pg_restore", lib + "bin/psql",
+		lib + "bin/pg_isready",
 	}
 	layer, err := fromDebian(ctx, "postgresql", patterns,
 		File{Path: "etc/passwd", Mode: 0o644, Body: []byte(passwd + "postgres:x:999:999::/var/lib/postgresql:/bin/sh\n")},
 		File{Path: "usr/bin/postgres", Mode: 0o755, Body: []byte(postgresScript)},
-		client("pg_dump"), client("pg_restore"), client("psql"),
+		client("pg_dump"), client("pg_restore"), client("psql"), client("pg_isready"),
 		File{Path: "usr/share/zoneinfo/", Mode: 0o755},
 		File{Path: "var/lib/postgresql/", Mode: 0o1777})
 	if err != nil {
@@ -51,7 +53,8 @@ func Postgres(ctx context.Context, base Image) (Image, error) {
 
 // client puts one of PostgreSQL's programs on the PATH.
 func client(name string) File {
-	return File{Path: "usr/bin/" + name, Mode: 0o755, Body: []byte("#!/bin/sh\nexec /usr/lib/postgresql/*/bin/" + name + ` "$@"` + "\n")}
+	script := "#!/bin/sh\nPGHOST=${PGHOST:-/tmp} exec /usr/lib/postgresql/*/bin/" + name + ` "$@"` + "\n"
+	return File{Path: "usr/bin/" + name, Mode: 0o755, Body: []byte(script)}
 }
 
 // Redis builds redis-server:latest from Debian's packages, on top of busybox.
