@@ -255,10 +255,19 @@ test-https: test-deps build images bin/images/shop.tar ## 20 updates under 20,00
 	CI=true $(GO) test -tags $(TAGS) -count=1 -timeout 45m -v ./testing/e2e -run 'TestHTTPSLosesNothing$$' -updates 20 -requests 20000
 
 SYSTEMS := bullseye bookworm trixie
-test-systems: build images deb ## whole Debians, 11 to 13, in an emulator, from installation to removal
-	@testing/deps.sh systems
+test-systems: guide-programs images deb ## whole Debians, 11 to 13, in an emulator: the guide, and from installation to removal
 	for s in $(SYSTEMS); do testing/machine/image.sh $$s && testing/machine/image.sh $$s beside || exit 1; done
-	CI=true $(GO) test -tags $(TAGS),systems -count=1 -timeout 0 -v -run 'TestSystems$$' ./testing/machine -systems '$(SYSTEMS)'
+	CI=true $(GO) test -tags $(TAGS),systems -count=1 -timeout 0 -v -run 'Test(Guide|Systems)$$' ./testing/machine -systems '$(SYSTEMS)'
+
+.PHONY: test-guide guide-programs
+test-guide: guide-programs ## only docs/guide.md, typed as it is written, on emulated Debians 12 and 13 that have only sshd
+	CI=true $(GO) test -tags $(TAGS),systems -count=1 -timeout 0 -v -run 'TestGuide$$' ./testing/machine
+
+# The guide upgrades a cluster, so it begins with this source under an older version.
+guide-programs: test-deps build
+	@testing/deps.sh systems && testing/deps.sh lists
+	for s in bookworm trixie; do testing/machine/server.sh $$s || exit 1; done
+	$(MAKE) build OUT=bin/systems/older VERSION=0.1.0
 
 proof: deps build server-images ## a database under random operations and faults, FOR each seed: make proof FOR=10m SEED=1,2,3
 	$(GO) build -tags $(TAGS) -o bin/proof ./testing/proof

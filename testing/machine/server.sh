@@ -1,0 +1,41 @@
+#!/usr/bin/env bash
+# server.sh SUITE builds a Debian of that release as one rents it, in bin/systems/SUITE-server: a disk image and its kernel.
+# The system has systemd, sshd and a user "admin" with sudo, and nothing that minictl needs. What apt may be asked for
+# lies in the repository "apt" beside it.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+suite=$1 to=$PWD/bin/systems/$1-server
+[ ! -e "$to/disk" ] || exit 0
+
+rm -rf "$to" && mkdir -p "$to/apt"
+root=$(mktemp -d)
+trap 'rm -rf --one-file-system "$root"' EXIT
+chmod 755 "$root"
+echo "making a Debian $suite with sshd"
+
+# The initrd needs only three modules.
+small='d=$1/etc/initramfs-tools; mkdir -p "$d/conf.d"; echo MODULES=list >"$d/conf.d/small"
+  d=$1/usr/share/initramfs-tools/modules.d; mkdir -p "$d"; printf "%s\n" virtio_pci virtio_blk ext4 >"$d/small"'
+fetch='APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get -qq -o Dir::Cache::Archives="$REPOSITORY" -o APT::Sandbox::User=root \
+  install --download-only runc xz-utils'
+REPOSITORY=$to/apt mmdebstrap --quiet --variant=minbase --essential-hook="$small" --customize-hook="$fetch" \
+  --customize-hook='chroot "$1" systemctl -q enable systemd-networkd' \
+  --include=systemd-sysv,udev,dbus,linux-image-cloud-amd64,ca-certificates,openssh-server,sudo "$suite" "$root"
+
+for deb in "$to"/apt/*.deb; do
+  name=$(dpkg-deb -f "$deb" Package).deb # apt's own names have characters that a URL must escape
+  dpkg-deb -f "$deb"
+  printf 'Filename: ./%s\nSize: %d\nSHA256: %.64s\n\n' "$name" "$(stat -c %s "$deb")" "$(sha256sum "$deb")"
+  mv "$deb" "$to/apt/$name"
+done >"$to/apt/Packages"
+
+chroot "$root" useradd --create-home --shell /bin/bash admin
+echo 'admin ALL=(ALL) NOPASSWD: ALL' >"$root/etc/sudoers.d/admin"
+# Each server gets its own at the first boot.
+: >"$root/etc/machine-id"
+rm -f "$root/var/lib/dbus/machine-id" "$root/etc/resolv.conf"
+
+cp "$root"/boot/vmlinuz-* "$to/vmlinuz"
+cp "$root"/boot/initrd.img-* "$to/initrd"
+mke2fs -q -t ext4 -d "$root" "$to/disk.new" 20G
+mv "$to/disk.new" "$to/disk"

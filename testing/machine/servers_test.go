@@ -1,0 +1,180 @@
+//go:build systems
+
+package machine
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/minictl/minictl/testing/images/bake"
+	"github.com/minictl/minictl/testing/lab"
+	"github.com/minictl/minictl/testing/registry"
+)
+
+// provider rents out emulated Debians that have only sshd. They are on a lab's internet, and reach nothing else.
+type provider struct {
+	t        *testing.T
+	rack     *lab.Host // runs the emulators, and serves them packages and images
+	registry *registry.Registry
+	key      string // the customer's public ssh key
+}
+
+// newProvider starts the rack, whose registry mirrors these images of Docker Hub, by name and tag.
+func newProvider(t *testing.T, l *lab.Lab, key string, images map[string]bake.Image) *provider {
+	p := &provider{t: t, rack: l.PublicHost("rack"), key: key}
+	addr := p.rack.Addr().String()
+
+	const bridge = `ip link add switch up type bridge mcast_snooping 0
+		ip addr flush eth0
+		ip link set eth0 master switch
+		ip addr add "$0/24" dev switch
+		ip route add "$1" dev switch`
+	p.rack.MustRun("sh", "-ec", bridge, addr, lab.Subnet)
+
+	var ln net.Listener
+	must(t, p.rack.Do(func() (err error) {
+		ln, err = net.Listen("tcp4", ":80")
+		return err
+	}))
+	packages := &http.Server{Handler: http.FileServer(http.Dir("../../bin/systems"))}
+	go func() { _ = packages.Serve(ln) }()
+	t.Cleanup(func() { packages.Close() })
+
+	var err error
+	p.registry, err = registry.Prepare(t.Context(), p.rack.Dir(), registry.Options{Listen: addr + ":5000", Dial: p.rack.Dial})
+	must(t, err)
+	p.rack.Start(p.registry.Args()...)
+	l.Eventually(patience, func() error { return p.registry.Await(nil) })
+
+	for ref, image := range images {
+		blobs, err := image.Blobs()
+		must(t, err)
+
+		name, tag, _ := strings.Cut(ref, ":")
+		must(t, p.registry.Push(t.Context(), "library/"+name, tag, blobs))
+	}
+	return p
+}
+
+// server is one rented machine.
+type server struct {
+	name     string
+	addr     netip.Addr
+	powerOff func()
+}
+
+// rent boots a server of that release, and does not wait for it. Its journal is left in bin/systems/NAME.log.
+func (p *provider) rent(name, addr, suite string) server {
+	s := server{name: name, addr: netip.MustParseAddr(addr)}
+	system := filepath.Join("../../bin/systems", suite+"-server")
+	disk := p.install(s, system)
+
+	p.rack.MustRun("ip", "tuntap", "add", name, "mode", "tap")
+	p.rack.MustRun("ip", "link", "set", name, "master", "switch", "up")
+
+	n := s.addr.As4()[3]
+	guest := Machine{
+		Kernel: filepath.Join(system, "vmlinuz"),
+		Initrd: filepath.Join(system, "initrd"),
+		Append: "root=/dev/vda rw systemd.show_status=false systemd.mask=serial-getty@ttyS0.service " +
+			"systemd.journald.forward_to_console=1 systemd.wants=alive.service",
+		Args: []string{
+			"-uuid", fmt.Sprintf("00000000-0000-4000-8000-%012x", n),
+			"-drive", "if=virtio,format=raw,cache=unsafe,file=" + disk,
+			"-netdev", "tap,id=cable,script=no,downscript=no,ifname=" + name,
+			"-device", fmt.Sprintf("virtio-net-pci,netdev=cable,mac=52:54:00:00:00:%02x", n),
+		},
+	}
+
+	console, err := os.Create(filepath.Join(system, "..", name+".log"))
+	must(p.t, err)
+
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() {
+		defer console.Close()
+
+		// The emulator inherits the thread's network namespace, and finds its tap there.
+		err := p.rack.Do(func() error {
+			return guest.Run(ctx, func(line string) { fmt.Fprintln(console, time.Now().Format(time.TimeOnly), line) })
+		})
+		if ctx.Err() == nil {
+			p.t.Errorf("%s has gone down: %v", name, err)
+		}
+	})
+
+	s.powerOff = func() {
+		cancel()
+		running.Wait()
+	}
+	p.t.Cleanup(s.powerOff)
+	return s
+}
+
+const networkFile = `[Match]
+Name=eth0
+[Network]
+Address=%s/24
+[Route]
+Destination=%s
+[Route]
+Gateway=%s
+GatewayOnLink=yes
+`
+
+// aliveUnit keeps a server that has nothing to log from being taken for hung.
+const aliveUnit = `[Service]
+ExecStart=/bin/sh -c 'while sleep 60; do echo >/dev/ttyS0; done'
+`
+
+// install returns a copy of a system's disk, with the settings that a provider makes.
+func (p *provider) install(s server, system string) (disk string) {
+	disk = filepath.Join(p.rack.Dir(), s.name+".disk")
+	template, err := filepath.Abs(filepath.Join(system, "disk"))
+	must(p.t, err)
+
+	const root = "/run/disk"
+	p.rack.MustRun("cp", "--sparse=always", template, disk)
+	p.rack.MustRun("mount", "-o", "loop,X-mount.mkdir", disk, root)
+	defer p.rack.MustRun("umount", root)
+
+	writeFiles(p.t, p.rack.Path(root), map[string]string{
+		"etc/hostname":                     s.name + "\n",
+		"etc/hosts":                        "127.0.0.1 localhost\n127.0.1.1 " + s.name + "\n",
+		"etc/resolv.conf":                  "nameserver " + lab.Gateway + "\n",
+		"etc/systemd/network/eth0.network": fmt.Sprintf(networkFile, s.addr, lab.Subnet, lab.Gateway),
+		"etc/systemd/system/alive.service": aliveUnit,
+		"root/.ssh/authorized_keys":        p.key,
+		"home/admin/.ssh/authorized_keys":  p.key,
+
+		// The rack stands in for Debian's archive and for Docker Hub.
+		"etc/apt/sources.list":    fmt.Sprintf("deb [trusted=yes] http://%s/%s/apt ./\n", p.rack.Addr(), filepath.Base(system)),
+		"etc/minictl/daemon.json": fmt.Sprintf(`{"registry-mirrors": ["http://%s"], "insecure-registries": [%[1]q]}`, p.registry.Addr),
+	})
+	return disk
+}
+
+func writeFiles(t *testing.T, dir string, files map[string]string) {
+	t.Helper()
+	for name, content := range files {
+		file := filepath.Join(dir, name)
+		must(t, os.MkdirAll(filepath.Dir(file), 0o755))
+		must(t, os.WriteFile(file, []byte(content), 0o644))
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
