@@ -32,7 +32,9 @@ type Source struct {
 	Local  bool      // as in Offer
 	Tagged time.Time // as in Offer
 	Stored time.Time // likewise
-	Open   func(ctx context.Context, blob digest.Digest, offset int64) (io.ReadCloser, error)
+	// Platform is the one to take. Empty means this host's.
+	Platform string
+	Open     func(ctx context.Context, blob digest.Digest, offset int64) (io.ReadCloser, error)
 }
 
 // Resolution is the image that a reference stands for in a cluster.
@@ -41,6 +43,7 @@ type Resolution struct {
 	Platforms []ocispec.Platform // empty if unknown
 	Local     bool               // as in Offer
 	Warning   string             // why this may not be the image that the user meant
+	Parts     string             // whose images the processors get, if Ref joins several
 	// Shadows is set if that is because a host has built or loaded another under the same tag.
 	Shadows bool
 }

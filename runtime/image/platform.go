@@ -35,3 +35,15 @@ func ForeignPlatform(i Image) string {
 		"and no specific platform was requested",
 		platforms.FormatAll(has), platforms.FormatAll(host))
 }
+
+// Processor returns the architecture of the hosts that run images of a platform. 64-bit hosts also run those of their 32-bit kind.
+func Processor(p platforms.Platform) string {
+	switch arch := platforms.Normalize(p).Architecture; arch {
+	case "386":
+		return "amd64"
+	case "arm":
+		return "arm64"
+	default:
+		return arch
+	}
+}

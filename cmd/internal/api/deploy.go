@@ -16,6 +16,17 @@ const RoleFile = "file"
 // advance when another host deploys or pulls.
 const LabelTagged = "io.minictl.deploy.tagged"
 
+// LabelPlatform on a service is the platform that its compose file names. Of an image's several, the service runs only on that one.
+const LabelPlatform = "io.minictl.platform"
+
+// JoinedImage is the answer of POST /cluster/images/join: the images that hosts of several processors have made under one tag. It is empty
+// for any other tag.
+type JoinedImage struct {
+	Ref    string    `json:",omitempty"` // with the digest of their index
+	Tagged time.Time `json:",omitzero"`  // when the last of them got the tag
+	Note   string    `json:",omitempty"` // whose they are
+}
+
 // TaggedAt returns the date in a service's LabelTagged. One that stack deploy has made goes by its last update.
 func TaggedAt(spec swarm.ServiceSpec, updated time.Time) time.Time {
 	if t, err := time.Parse(time.RFC3339Nano, spec.Labels[LabelTagged]); err == nil {

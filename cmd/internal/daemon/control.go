@@ -35,6 +35,7 @@ func (d *daemon) newServices() *control.Control {
 		Certifies: certs.Check,
 
 		DeclaredVolumes: d.images.DeclaredVolumes,
+		ImagePlatforms:  d.images.Platforms,
 	})
 }
 

@@ -127,7 +127,7 @@ func (d *daemon) newAPI(o *overview.Overview, webPage http.Handler, keeper *cont
 	if d.builder != nil {
 		backends.Builder = d.builder
 	}
-	backends.Transfer, backends.Copies, backends.Stacks = transferAPI{d.volumes, d.mover}, d.conductor, d.stacks
+	backends.Transfer, backends.Copies, backends.Stacks, backends.Joins = transferAPI{d.volumes, d.mover}, d.conductor, d.stacks, d.images
 	backends.Service, backends.Secret, backends.Configs, backends.Logs = d.reporter(), d.services, d.services, taskLogs(d.cluster)
 	backends.Contents, backends.OneOff, backends.Edge = d.services, d.oneOffs.manager, d.edgeStatus()
 	return server.New(backends)

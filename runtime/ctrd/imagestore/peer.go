@@ -20,9 +20,9 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// labelIndex on a manifest protects the index that it was pulled through. A host that requests the image by the index's
-// digest needs the index to verify the manifest.
-const labelIndex = "containerd.io/gc.ref.content.index"
+// labelIndex on a manifest, followed by a digest, protects an index that it was pulled through. A host that requests the image by
+// the index's digest needs the index to verify the manifest. There are several if only another platform's part has changed.
+const labelIndex = "containerd.io/gc.ref.content.index."
 
 // Offer resolves a name or digest for another host. For a missing image it returns docker's error.
 func (s *Store) Offer(ctx context.Context, ref string) (image.Offer, error) {
@@ -119,8 +119,10 @@ func (s *Store) keepIndex(ctx context.Context, index, manifest ocispec.Descripto
 	if index.Digest == manifest.Digest {
 		return nil
 	}
-	info := content.Info{Digest: manifest.Digest, Labels: map[string]string{labelIndex: index.Digest.String()}}
-	if _, err := s.client.ContentStore().Update(ctx, info, "labels."+labelIndex); err != nil {
+
+	label := labelIndex + index.Digest.Encoded()
+	info := content.Info{Digest: manifest.Digest, Labels: map[string]string{label: index.Digest.String()}}
+	if _, err := s.client.ContentStore().Update(ctx, info, "labels."+label); err != nil {
 		return fmt.Errorf("keep index %s: %w", index.Digest, err)
 	}
 	return nil
@@ -147,7 +149,7 @@ type section struct {
 // PullFrom is like Pull, but fetches from another host. It skips stored blobs, verifies digests and resumes interrupted
 // transfers. If ref has a digest, the source must match it.
 func (s *Store) PullFrom(ctx context.Context, ref string, from image.Source, p image.Progress) error {
-	return s.pull(ctx, ref, "", p, func(ctx context.Context, pl *pull) error {
+	return s.pull(ctx, ref, from.Platform, p, func(ctx context.Context, pl *pull) error {
 		if d, ok := pl.name.(reference.Digested); ok && d.Digest() != from.Root.Digest {
 			return fmt.Errorf("%s offers %s: %w", from.Name, from.Root.Digest, errdefs.ErrFailedPrecondition)
 		}

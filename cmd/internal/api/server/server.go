@@ -50,6 +50,8 @@ type Config struct {
 	Copies CopyBackend
 	// Stacks keeps applications and their releases. Optional.
 	Stacks StackBackend
+	// Joins pins the tags of a deploy that hosts of several processors have. It goes with Stacks.
+	Joins JoinBackend
 	// Edge reports on routes, and keeps their settings. Optional.
 	Edge EdgeBackend
 	// OneOff serves compose run. A witness has none.

@@ -20,6 +20,11 @@ type StackBackend interface {
 	StackDeploy(ctx context.Context, name string, req api.StackDeploy) (api.StackPlan, error)
 }
 
+// JoinBackend joins the images that hosts of several processors have made under one tag.
+type JoinBackend interface {
+	ImageJoin(ctx context.Context, ref, current string, dryRun bool) (api.JoinedImage, error)
+}
+
 func (s *server) stackRoutes() []route {
 	routes := []route{
 		{"GET", "/cluster/stacks", s.stackList},
@@ -30,6 +35,7 @@ func (s *server) stackRoutes() []route {
 		{"PUT", "/cluster/stacks/{id}/claim", s.stackClaim},
 		{"DELETE", "/cluster/stacks/{id}/claim", s.stackUnclaim},
 		{"POST", "/cluster/stacks/{id}/releases", s.stackDeploy},
+		{"POST", "/cluster/images/join", s.imageJoin},
 	}
 	return s.optional(routes, s.Stacks != nil, "this host keeps no stacks: ask a manager")
 }
@@ -66,6 +72,14 @@ func (s *server) stackBuilds(w http.ResponseWriter, c *call) error {
 		return err
 	}
 	return writeJSON(w, http.StatusOK, builds)
+}
+
+func (s *server) imageJoin(w http.ResponseWriter, c *call) error {
+	joined, err := s.Joins.ImageJoin(c.Context(), c.text("tag"), c.text("current"), c.flag("dryRun"))
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusOK, joined)
 }
 
 func (s *server) stackDependencies(w http.ResponseWriter, c *call) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"strconv"
 
 	"github.com/containerd/errdefs"
 
@@ -27,6 +28,13 @@ func (c *Client) Stack(ctx context.Context, name string) (out api.Stack, err err
 // StackBuilds returns the images that deploys have built for a stack's kept releases.
 func (c *Client) StackBuilds(ctx context.Context, name string) (out []api.ReleaseImage, err error) {
 	err = c.do(ctx, http.MethodGet, stacks+"/"+name+"/builds", nil, nil, &out)
+	return out, err
+}
+
+// ImageJoin pins a tag that hosts of several processors have built or loaded. current is the image that its service has, if any.
+func (c *Client) ImageJoin(ctx context.Context, tag, current string, dryRun bool) (out api.JoinedImage, err error) {
+	q := url.Values{"tag": {tag}, "current": {current}, "dryRun": {strconv.FormatBool(dryRun)}}
+	err = c.do(ctx, http.MethodPost, "/cluster/images/join", q, nil, &out)
 	return out, err
 }
 

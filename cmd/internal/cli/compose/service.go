@@ -42,6 +42,10 @@ func (s *service) translate() {
 
 	s.spec.Labels = s.t.labels(s.deploy().Labels)
 	s.spec.Labels[api.LabelStackImage] = s.image()
+	if p := s.platform(); p != "" {
+		s.spec.Labels[api.LabelPlatform] = p
+	}
+
 	labels := s.t.labels(s.Labels)
 	// Proxies name a container's routes after these. Docker compose leaves it alone unless it also has a configuration hash.
 	labels[api.LabelComposeProject], labels[api.LabelComposeService], labels[api.LabelOwnNames] = s.t.Name, s.Name, "true"

@@ -180,11 +180,10 @@ func (i *images) reuse(ctx context.Context, sum digest.Digest, in build.Inputs, 
 		return b, err
 	}
 
-	if err := i.download(ctx, b.Ref, "", true); err != nil {
+	if b.img, err = i.download(ctx, b.Ref, "", true); err != nil {
 		return brought{}, ctx.Err()
 	}
-	b.img, err = i.mustInspect(ctx, b.Ref)
-	return b, err
+	return b, nil
 }
 
 // builtSince reports whether a user has given a job's tag another image after b was built, as compose build --no-cache does. The

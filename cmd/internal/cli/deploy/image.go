@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/containerd/platforms"
 	mobyimage "github.com/moby/moby/api/types/image"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
@@ -32,6 +31,8 @@ type images struct {
 
 	fresh map[string]brought // what tags mean in this deploy, by fullRef
 	asked map[string]bool    // the tags that a registry was asked for, or would be in a dry run
+	// joined has, by service, the images of tags that hosts of several processors have made.
+	joined map[string]api.JoinedImage
 	// skipped says what a dry run would have done.
 	skipped []string
 	volumes map[string][]string // of each service's image, if that is at hand
@@ -44,7 +45,7 @@ type images struct {
 func newImages(d *deployer, s *stack) *images {
 	return &images{
 		deployer: d, stack: s, first: func() error { return nil },
-		fresh: map[string]brought{}, asked: map[string]bool{},
+		fresh: map[string]brought{}, asked: map[string]bool{}, joined: map[string]api.JoinedImage{},
 	}
 }
 
@@ -99,7 +100,7 @@ func fullRef(ref string) string {
 func (i *images) pin(ctx context.Context, s compose.Service) (swarm.ServiceSpec, error) {
 	spec := api.CloneSpec(s.Spec)
 	ref, img, err := i.choose(ctx, s)
-	if err == nil && (img == nil || !suits(img, s.Platform)) {
+	if err == nil && (img == nil || !i.suits(img, ref, s.Platform)) {
 		img, err = i.obtain(ctx, s, ref)
 	}
 
@@ -111,6 +112,9 @@ func (i *images) pin(ctx context.Context, s compose.Service) (swarm.ServiceSpec,
 	tagged := img.Metadata.LastTagTime // the daemon dates an image that the deploy has brought
 	if there := i.stack.service(spec.Name); there != nil && there.Spec.TaskTemplate.ContainerSpec.Image == ref {
 		tagged = taggedAt(there)
+	}
+	if j := i.joined[spec.Name]; j.Ref == ref {
+		tagged = j.Tagged
 	}
 	spec.Labels[api.LabelTagged] = tagged.UTC().Format(time.RFC3339Nano)
 
@@ -139,6 +143,9 @@ func (i *images) explain(app *compose.Application) {
 		for _, note := range i.kept.Notes[v.Spec.Name] {
 			app.Note(v.Spec.Name, note)
 		}
+		if note := i.joined[v.Spec.Name].Note; note != "" && !slices.Contains(app.Notes, note) {
+			app.Notes = append(app.Notes, note)
+		}
 	}
 	app.NoteImageChecks(i.checked)
 }
@@ -149,6 +156,13 @@ func (i *images) choose(ctx context.Context, s compose.Service) (ref string, img
 	ref = s.Spec.TaskTemplate.ContainerSpec.Image
 	if b := i.fresh[fullRef(ref)]; b.Ref != "" {
 		return b.Ref, b.img, nil
+	}
+
+	if j, err := i.join(ctx, s); err != nil || j.Ref != "" {
+		if i.dryRun { // no host has the index yet, and this one's part tells as much
+			img, _ = i.inspect(ctx, ref)
+		}
+		return j.Ref, img, err
 	}
 
 	img, err = i.inspect(ctx, ref)
@@ -271,10 +285,4 @@ func digestOf(img *mobyimage.InspectResponse, ref string) string {
 		return img.Manifests[0].ID
 	}
 	return img.ID
-}
-
-// suits reports whether an image is for the platform that a service names, if it names one.
-func suits(img *mobyimage.InspectResponse, platform string) bool {
-	want, err := platforms.Parse(platform)
-	return err != nil || platforms.Only(want).Match(platforms.Platform{OS: img.Os, Architecture: img.Architecture, Variant: img.Variant})
 }

@@ -76,12 +76,10 @@ func (i *images) renew(ctx context.Context, s compose.Service) error {
 		return err
 	}
 
-	if b.img = old; old != nil && pinned(tag, old) == b.Ref && suits(old, s.Platform) {
+	if b.img = old; old != nil && pinned(tag, old) == b.Ref && i.suits(old, tag, s.Platform) {
 		_, err = i.cl.ImageTag(managed(ctx), client.ImageTagOptions{Source: tag, Target: tag}) // which begins the next interval
 	} else if err = i.reserve(ctx, b.Ref); err == nil {
-		if err = i.download(ctx, b.Ref, s.Platform, false); err == nil {
-			b.img, err = i.mustInspect(ctx, b.Ref)
-		}
+		b.img, err = i.download(ctx, b.Ref, s.Platform, false)
 	}
 
 	if err == nil {
@@ -122,7 +120,7 @@ func (i *images) obtain(ctx context.Context, s compose.Service, ref string) (*mo
 	_, fresh := i.fresh[fullRef(named)]
 
 	img, err := i.inspect(ctx, ref)
-	if err != nil || img != nil && suits(img, s.Platform) || i.dryRun && (fresh || i.asked[fullRef(named)]) {
+	if err != nil || img != nil && i.suits(img, ref, s.Platform) || i.dryRun && (fresh || i.asked[fullRef(named)]) {
 		return img, err
 	}
 
@@ -132,13 +130,25 @@ func (i *images) obtain(ctx context.Context, s compose.Service, ref string) (*mo
 	if pulls, err := i.announce("pull", ref); !pulls {
 		return nil, err
 	}
-	if err := i.download(ctx, fullRef(ref), s.Platform, false); err != nil {
-		return nil, err
-	}
-	return i.mustInspect(ctx, ref)
+	return i.download(ctx, fullRef(ref), s.Platform, false)
 }
 
-func (i *images) download(ctx context.Context, ref, platform string, quiet bool) error {
+// download fetches an image and returns it. Without a platform, that is this host's if the image has it, or else another host's.
+func (i *images) download(ctx context.Context, ref, platform string, quiet bool) (*mobyimage.InspectResponse, error) {
+	err := i.pull(ctx, ref, platform, quiet)
+	if err == nil {
+		return i.mustInspect(ctx, ref)
+	}
+
+	if platform == "" {
+		if foreign := i.downloadForeign(ctx, ref); foreign != "" {
+			return i.mustInspect(ctx, foreign)
+		}
+	}
+	return nil, err
+}
+
+func (i *images) pull(ctx context.Context, ref, platform string, quiet bool) error {
 	o := imagecli.PullOptions{Platform: platform, Out: i.c.Out, Quiet: quiet || !i.c.Out.IsTerminal()}
 	if err := imagecli.Pull(managed(ctx), i.cl, i.c, ref, o); err != nil {
 		return fmt.Errorf("pull %s: %w", api.ShortImage(ref), err)

@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"runtime"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -26,11 +28,20 @@ func (a *Agent) fetch(ctx context.Context, t *object.Task) error {
 
 // Fetch pulls an image if it is missing, from a cluster member or else from its registry.
 func Fetch(ctx context.Context, images Images, ref string, credentials func() (string, error)) error {
-	_, err := images.ImageInspect(ctx, ref)
-	if !errdefs.IsNotFound(err) {
-		return err
+	has, err := images.ImageInspect(ctx, ref)
+	if errdefs.IsNotFound(err) {
+		return pull(ctx, images, ref, credentials)
 	}
 
+	// An index may have been pulled for another processor. If it has no part for this one, the host may yet emulate that.
+	foreign := has.Architecture != "" && image.Processor(ocispec.Platform{Architecture: has.Architecture}) != runtime.GOARCH
+	if err == nil && foreign && image.DigestOf(ref) != "" {
+		_ = pull(ctx, images, ref, credentials)
+	}
+	return err
+}
+
+func pull(ctx context.Context, images Images, ref string, credentials func() (string, error)) error {
 	found, missed := images.PullFromMembers(ctx, ref, image.Quiet{})
 	if found {
 		return nil

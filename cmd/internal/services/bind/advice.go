@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/schedule"
 )
 
 // Advice returns what a user should know about the data of a service's new tasks.
@@ -48,8 +49,12 @@ func (tb *Table) Advice(s *object.Service) (out []string) {
 // placementAdvice says if a single replica has to wait for its user, or gets other data than a service beside it.
 func (tb *Table) placementAdvice(s *object.Service, t *object.Task) (out []string) {
 	v := tb.Where(s, t, stackWait)
-	if v.Wait == "" && !slices.ContainsFunc(v.sites, func(at site) bool { return meets(t.Spec, at.Node) }) {
+	switch {
+	case v.Wait != "":
+	case !slices.ContainsFunc(v.sites, func(at site) bool { return meets(t.Spec, at.Node) }):
 		v.Wait = v.Explain(func(string) string { return "the service's constraints exclude that host" })
+	case !slices.ContainsFunc(v.sites, func(at site) bool { return schedule.Allows(t.Spec.Placement, at.Node) }):
+		v.Wait = v.Explain(func(string) string { return "the service's image is not for that host's processor" })
 	}
 	if v.Wait != "" {
 		return []string{fmt.Sprintf("service %s waits: %s.", s.Spec.Name, v.Wait)}

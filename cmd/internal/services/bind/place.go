@@ -258,6 +258,7 @@ func bindHint(r object.Replica) string {
 	return "`minictl service bind " + name + " HOST` runs the replica on that host's copy, or with --empty on a new one"
 }
 
+// meets leaves platforms out: data on a host of the wrong processor is still the replica's, which waits rather than start empty.
 func meets(spec swarm.TaskSpec, n object.Node) bool {
 	return spec.Placement == nil || schedule.Meets(spec.Placement.Constraints, n)
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/schedule"
 )
 
 // Rebind binds a replica to the volumes that n has, because a user says so. With empty, n may lack them. slot may be 0 if
@@ -87,6 +88,9 @@ func (tb *Table) checkRebind(s *object.Service, t *object.Task, n object.Node, e
 			name, AnywhereLabel, anywhereKey)
 	case !meets(t.Spec, n):
 		return apierror.Conflict("the constraints of service %s exclude %s: change them first, with `minictl service update`", name, n.Name())
+	case schedule.Foreign(t.Spec.Placement, n):
+		return apierror.Conflict("the image of service %s is not for the processor of %s: change it first, with `minictl service update --image`",
+			name, n.Name())
 	}
 
 	if why := tb.barred(t, n); why != "" {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -69,6 +70,8 @@ type Config struct {
 	MaySeal func() bool
 	// DeclaredVolumes returns the paths that an image declares with VOLUME, as far as they are known. Optional.
 	DeclaredVolumes func(ctx context.Context, ref, registryAuth string) []string
+	// ImagePlatforms returns those of an image with a digest, as far as they are known. Optional.
+	ImagePlatforms func(ctx context.Context, ref, registryAuth string) []ocispec.Platform
 	// Workers returns the IDs of the cluster's workers. Optional.
 	Workers func() []string
 	// Upgraded refuses what, unless every host's release knows api.RunOptions; see node.Require. Optional.

@@ -6,11 +6,9 @@ import (
 	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
-	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/schedule"
 	"github.com/minictl/minictl/runtime/image"
 )
 
@@ -22,21 +20,14 @@ type pinning struct {
 }
 
 // pin gives the spec's image a digest, so that all tasks run the same image even if its tag moves. was is nil for a new
-// service.
-func (c *Control) pin(ctx context.Context, spec *swarm.ServiceSpec, was *object.Service, auth string, silence []api.Code) pinning {
+// service. It refuses an image that no host can run.
+func (c *Control) pin(ctx context.Context, spec *swarm.ServiceSpec, was *object.Service, auth string, silence []api.Code) (pinning, error) {
 	task := &spec.TaskTemplate
 	r, follows := c.chooseImage(ctx, spec, was, auth)
 	task.ContainerSpec.Image = r.Ref
 
 	asked := placementOf(task).Platforms
-	if r.Ref == imageOf(was) {
-		// Stack files carry no platforms. An unchanged one must not count as an update.
-		if p := was.Spec.TaskTemplate.Placement; p != nil && len(asked) == 0 {
-			restrict(task, p.Platforms)
-		}
-	} else {
-		restrict(task, platformsOf(r.Platforms))
-	}
+	c.setPlatforms(ctx, spec, was, r.Platforms, auth)
 
 	var out pinning
 	if len(asked) == 0 {
@@ -50,7 +41,13 @@ func (c *Control) pin(ctx context.Context, spec *swarm.ServiceSpec, was *object.
 		// docker's stack deploy does not print the warnings for a new service.
 		c.Log.Warn("a service may not run the intended image", "service", spec.Name, "err", r.Warning)
 	}
-	return out
+	if r.Parts != "" {
+		out.warnings = append(out.warnings, r.Parts)
+	}
+
+	notes, err := c.checkReach(ctx, spec, was)
+	out.warnings = append(out.warnings, notes...)
+	return out, err
 }
 
 // chooseImage returns the image that a spec asks for, and whether a forced update may move it with its tag. A digest that
@@ -98,43 +95,4 @@ func placementOf(task *swarm.TaskSpec) swarm.Placement {
 		return swarm.Placement{}
 	}
 	return *task.Placement
-}
-
-// asSent returns a service's spec without the platforms that pin has added.
-func asSent(s *object.Service) swarm.ServiceSpec {
-	spec := s.Spec
-	if p := placementOf(&spec.TaskTemplate); len(s.Inferred) > 0 && slices.Equal(p.Platforms, s.Inferred) {
-		p.Platforms = nil
-		spec.TaskTemplate.Placement = &p
-	}
-	return spec
-}
-
-// restrict keeps a task off the platforms that its image lacks. If none of its own remain, it gets the image's.
-func restrict(task *swarm.TaskSpec, supported []swarm.Platform) {
-	if len(supported) == 0 {
-		return
-	}
-
-	p := placementOf(task)
-	p.Platforms = slices.DeleteFunc(slices.Clone(p.Platforms), func(has swarm.Platform) bool { return !schedule.Supports(supported, has) })
-	if len(p.Platforms) == 0 {
-		p.Platforms = supported
-	}
-	task.Placement = &p
-}
-
-// platformsOf converts an image's platforms to a placement's.
-func platformsOf(all []ocispec.Platform) []swarm.Platform {
-	var out []swarm.Platform
-	for _, p := range all {
-		next := swarm.Platform{OS: p.OS, Architecture: p.Architecture}
-		if p.Architecture == "arm" || p.Architecture == "386" { // 64-bit hosts run these too
-			next.Architecture = ""
-		}
-		if !slices.Contains(out, next) {
-			out = append(out, next)
-		}
-	}
-	return out
 }

@@ -33,7 +33,12 @@ func (c *Control) OneOffService(ctx context.Context, o api.OneOff) (*object.Serv
 	if err := c.identify(ctx, s.Spec.TaskTemplate.ContainerSpec, cmp.Or(o.Files, &api.OneOffFiles{})); err != nil {
 		return nil, err
 	}
-	return s, check(&s.Spec)
+	if err := check(&s.Spec); err != nil {
+		return nil, err
+	}
+
+	c.setPlatforms(ctx, &s.Spec, nil, nil, "")
+	return s, nil
 }
 
 func (c *Control) released(ctx context.Context, stack, name string) (*object.Service, error) {
@@ -64,7 +69,7 @@ func (c *Control) released(ctx context.Context, stack, name string) (*object.Ser
 	for _, r := range releases {
 		i := slices.IndexFunc(r.Services, func(v api.ReleaseService) bool { return v.Spec.Name == name })
 		if r.Stack == stack && r.Number == last && i >= 0 {
-			placement := s.Spec.TaskTemplate.Placement // it follows the data
+			placement := asSent(s).TaskTemplate.Placement // it follows the data
 			s.Spec = r.Services[i].Spec
 			s.Spec.TaskTemplate.Placement = placement
 		}

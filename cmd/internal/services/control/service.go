@@ -34,7 +34,11 @@ func (c *Control) ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o a
 		return swarm.ServiceCreateResponse{}, err
 	}
 
-	pinned := c.pin(ctx, &spec, nil, o.RegistryAuth, o.Silence)
+	pinned, err := c.pin(ctx, &spec, nil, o.RegistryAuth, o.Silence)
+	if err != nil {
+		return swarm.ServiceCreateResponse{}, err
+	}
+
 	now := time.Now().UTC()
 	s := &object.Service{
 		ID: object.NewID(), Created: now, Updated: now, Spec: spec, Options: options, Version: 1, Auth: o.RegistryAuth,
@@ -129,7 +133,9 @@ func (c *Control) ServiceUpdate(
 		if err := c.checkRunnable(ctx, &spec, options, was); err != nil {
 			return swarm.ServiceUpdateResponse{}, err
 		}
-		pinned = c.pin(ctx, &spec, was, auth, o.Silence)
+		if pinned, err = c.pin(ctx, &spec, was, auth, o.Silence); err != nil {
+			return swarm.ServiceUpdateResponse{}, err
+		}
 	}
 
 	next := &object.Service{}

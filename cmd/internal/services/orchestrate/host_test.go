@@ -208,6 +208,34 @@ func TestGlobalWaits(t *testing.T) {
 	wantLive(t, w, "all", "0:n1:v1:running")
 }
 
+func TestGlobalSkipsOtherProcessors(t *testing.T) {
+	only := func(archs ...string) func(*swarm.ServiceSpec) {
+		return func(s *swarm.ServiceSpec) {
+			s.TaskTemplate.Placement = &swarm.Placement{}
+			for _, arch := range archs {
+				s.TaskTemplate.Placement.Platforms = append(s.TaskTemplate.Placement.Platforms, swarm.Platform{Architecture: arch})
+			}
+		}
+	}
+
+	w := newSim(t, 2)
+	w.node(1).Description.Platform.Architecture, w.node(2).Description.Platform.Architecture = "x86_64", "aarch64"
+	w.create("all", 0, isGlobal, only("amd64"))
+	w.run(10 * time.Second)
+	wantLive(t, w, "all", "0:n1:v1:running")
+
+	w.update("all", only("amd64", "arm64"))
+	w.run(40 * time.Second)
+	wantLive(t, w, "all", "0:n1:v1:running 0:n2:v1:running")
+
+	w.update("all", func(s *swarm.ServiceSpec) { only("arm64")(s); image("v2")(s) })
+	w.run(40 * time.Second)
+	wantLive(t, w, "all", "0:n2:v2:running")
+	if u := w.services["all"].Update; u == nil || u.State != swarm.UpdateStateCompleted {
+		t.Errorf("the update: %+v", u)
+	}
+}
+
 func TestRebalance(t *testing.T) {
 	w := newSim(t, 3)
 	w.node(2).Spec.Availability, w.node(3).Spec.Availability = swarm.NodeAvailabilityDrain, swarm.NodeAvailabilityDrain

@@ -226,6 +226,5 @@ func (p *plan) global(s *object.Service, tasks []*object.Task) []*slot {
 }
 
 func meets(s *object.Service, n object.Node) bool {
-	p := s.Spec.TaskTemplate.Placement
-	return p == nil || schedule.Meets(p.Constraints, n)
+	return schedule.Allows(s.Spec.TaskTemplate.Placement, n)
 }

@@ -8,7 +8,17 @@ import (
 
 // Suits reports whether a node takes tasks and meets a placement, however full it is.
 func Suits(n object.Node, p *swarm.Placement) bool {
-	return Available(n) && (p == nil || Meets(p.Constraints, n) && Supports(p.Platforms, n.Description.Platform))
+	return Available(n) && Allows(p, n)
+}
+
+// Allows reports whether a node meets a placement's constraints, and can run its image. p may be nil.
+func Allows(p *swarm.Placement, n object.Node) bool {
+	return p == nil || Meets(p.Constraints, n) && Supports(p.Platforms, n.Description.Platform)
+}
+
+// Foreign reports whether a node lacks the processor for a placement's image. p may be nil.
+func Foreign(p *swarm.Placement, n object.Node) bool {
+	return p != nil && !Supports(p.Platforms, n.Description.Platform)
 }
 
 // Supports reports whether a placement's platforms include p.

@@ -27,9 +27,26 @@ type need struct {
 
 // hosts is the cluster at one moment.
 type hosts struct {
-	nodes   []swarm.Node // sorted by ID
+	nodes   []swarm.Node // of this host's platform, sorted by ID
+	foreign []string     // the IDs of the others
 	members []cluster.Member
 	tasks   []*object.Task // that have not ended; left out if there are no workers
+}
+
+// keepLike sets the nodes of other platforms than self's apart. A host keeps only its own part of an index, so each platform needs
+// copies of its own.
+func (h *hosts) keepLike(self string) {
+	var own swarm.Platform
+	if i := slices.IndexFunc(h.nodes, func(n swarm.Node) bool { return n.ID == self }); i >= 0 {
+		own = h.nodes[i].Description.Platform
+	}
+
+	for _, n := range h.nodes {
+		if n.Description.Platform != own {
+			h.foreign = append(h.foreign, n.ID)
+		}
+	}
+	h.nodes = slices.DeleteFunc(h.nodes, func(n swarm.Node) bool { return n.Description.Platform != own })
 }
 
 func (h hosts) member(id string) cluster.Member {
@@ -42,27 +59,25 @@ func (h hosts) member(id string) cluster.Member {
 func (h hosts) needOf(s *object.Service) *need {
 	n := &need{ref: imageOf(s.Spec.TaskTemplate)}
 
-	var others []swarm.Node
-	platforms := map[swarm.Platform]bool{} // of the eligible workers
+	var others []string
+	var forWorkers bool // some worker is eligible
 	for _, node := range h.nodes {
 		runs := func(t *object.Task) bool { return t.Node == node.ID && t.Wanted() && imageOf(t.Spec) == n.ref }
 
 		switch m, suits := h.member(node.ID), schedule.Suits(object.Node{Node: node}, s.Spec.TaskTemplate.Placement); {
 		case suits && m.IsWorker():
-			if platforms[node.Description.Platform] = true; slices.ContainsFunc(h.tasks, runs) {
+			if forWorkers = true; slices.ContainsFunc(h.tasks, runs) {
 				n.workers = append(n.workers, node.ID)
 			}
 		case suits:
 			n.eligible = append(n.eligible, node.ID)
 		case !m.IsWorker() && !m.Witness && node.Status.State == swarm.NodeStateReady:
-			others = append(others, node)
+			others = append(others, node.ID)
 		}
 	}
 
-	for _, node := range others {
-		if platforms[node.Description.Platform] { // a host keeps only its own architecture's part of an index
-			n.standIns = append(n.standIns, node.ID)
-		}
+	if forWorkers {
+		n.standIns = others
 	}
 	return n
 }

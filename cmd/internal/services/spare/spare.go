@@ -127,7 +127,15 @@ func (c *Copier) attend(ctx context.Context) error {
 		}
 		needs = append(needs, n)
 
-		if !n.isDue() || !n.count(c.Node(), c.Images.Holders(ctx, n.ref), time.Now()) {
+		if !n.isDue() {
+			continue
+		}
+
+		holders := c.Images.Holders(ctx, n.ref)
+		if p := s.Spec.TaskTemplate.Placement; p == nil || len(p.Platforms) == 0 { // as in a release: only a holder shows what runs it
+			holders = slices.DeleteFunc(holders, func(id string) bool { return slices.Contains(h.foreign, id) })
+		}
+		if !n.count(c.Node(), holders, time.Now()) {
 			continue
 		}
 		if err := c.fetch(ctx, n.ref, s.Auth); err != nil && ctx.Err() == nil {
@@ -161,6 +169,7 @@ func (c *Copier) hosts(ctx context.Context) (h hosts, err error) {
 		return h, err
 	}
 	slices.SortFunc(h.nodes, func(a, b swarm.Node) int { return cmp.Compare(a.ID, b.ID) })
+	h.keepLike(c.Node())
 
 	if h.members = c.Members(); slices.ContainsFunc(h.members, cluster.Member.IsWorker) {
 		h.tasks, err = unended(ctx, c.Store, false)

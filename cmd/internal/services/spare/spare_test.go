@@ -179,6 +179,23 @@ func TestKeptReleaseGetsACopy(t *testing.T) {
 	})
 }
 
+// d and e have another processor, and so can neither give nor use what the others have.
+func TestEachProcessorHasItsOwnCopies(t *testing.T) {
+	for _, c := range []struct{ have, want string }{{"d", "de"}, {"ad", "abde"}} {
+		synctest.Test(t, func(t *testing.T) {
+			w := &world{have: c.have, arm: "de", released: true}
+			w.start(t, "node.id!=c", "")
+			<-time.After(5 * turnTime)
+
+			w.Lock()
+			defer w.Unlock()
+			if got := string(slices.Sorted(slices.Values([]byte(w.have)))); got != c.want {
+				t.Errorf("from %q the image has spread to %q, want %q", c.have, got, c.want)
+			}
+		})
+	}
+}
+
 // The managers are a and b.
 func TestManagersKeepCopiesForWorkers(t *testing.T) {
 	for name, c := range map[string]struct{ constraint, runs, have, arm, full, down, want string }{

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -176,7 +178,7 @@ func (k *Stacks) prepare(ctx context.Context, name string, req api.StackDeploy) 
 	return out, h, nil
 }
 
-// judgeData reads where the cluster has data, and says what a plan does to it.
+// judgeData reads where the cluster has data, and says what a plan does to it. That depends on where its images can run.
 func (k *Stacks) judgeData(ctx context.Context, s *stack, h *history, site api.StackSite, p plan, req api.StackData) (dataVerdict, error) {
 	state, err := k.Services.BindState(ctx, false)
 	if err != nil {
@@ -192,7 +194,33 @@ func (k *Stacks) judgeData(ctx context.Context, s *stack, h *history, site api.S
 	for _, spec := range h.Left {
 		has.former = append(has.former, api.ReleaseService{Spec: spec})
 	}
-	return checkData(s.name, has, site, p, req), nil
+
+	p, notes, refusals := k.withPlatforms(ctx, p, state.Services, s.nodes)
+	if len(refusals) > 0 {
+		return dataVerdict{refusals: refusals}, nil
+	}
+
+	v := checkData(s.name, has, site, p, req)
+	v.notes = append(notes, v.notes...)
+	return v, nil
+}
+
+// withPlatforms returns a plan whose specs have the platforms that their images will give them, and what that means for the hosts.
+func (k *Stacks) withPlatforms(ctx context.Context, p plan, services []*object.Service, nodes []swarm.Node) (_ plan, notes, refusals []string) {
+	p = slices.Clone(p)
+	for i, st := range p {
+		if st.Action == remove {
+			continue
+		}
+
+		switch r := k.Services.Foresee(ctx, &p[i].Spec, named(services, st.Spec.Name), nodes); {
+		case r.Refusal != "":
+			refusals = append(refusals, r.Refusal)
+		case r.Note != "":
+			notes = append(notes, r.Note)
+		}
+	}
+	return p, notes, refusals
 }
 
 // intend works out what a request wants to run.

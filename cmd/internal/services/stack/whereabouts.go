@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -109,11 +110,8 @@ func replicas(s *object.Service, tb *bind.Table) (out []*object.Task) {
 
 // reach returns the hosts on which a service's replicas could run, or why one would wait for its volumes.
 func (c *dataCheck) reach(s *object.Service, tb *bind.Table) (hosts []object.Node, wait string) {
-	var constraints []string
-	if p := s.Spec.TaskTemplate.Placement; p != nil {
-		constraints = p.Constraints
-	}
-	allowed := slices.DeleteFunc(slices.Clone(c.nodes), func(n object.Node) bool { return !schedule.Meets(constraints, n) })
+	p := cmp.Or(s.Spec.TaskTemplate.Placement, &swarm.Placement{})
+	allowed := slices.DeleteFunc(slices.Clone(c.nodes), func(n object.Node) bool { return !schedule.Allows(p, n) })
 	if isGlobal(s.Spec) {
 		return allowed, ""
 	}
@@ -126,15 +124,18 @@ func (c *dataCheck) reach(s *object.Service, tb *bind.Table) (hosts []object.Nod
 
 		fit := slices.DeleteFunc(slices.Clone(allowed), func(n object.Node) bool { return v.Allow != nil && !v.Allow(n) })
 		if len(fit) == 0 {
-			return nil, v.Explain(func(string) string { return c.exclusion(constraints) })
+			return nil, v.Explain(func(node string) string { return c.exclusion(p.Constraints, node) })
 		}
 		hosts = append(hosts, slices.DeleteFunc(fit, func(n object.Node) bool { return includes(hosts, n.ID) })...)
 	}
 	return hosts, ""
 }
 
-// exclusion says why constraints keep a service off the host of its volume.
-func (c *dataCheck) exclusion(constraints []string) string {
+// exclusion says what keeps a service off the host of its volume.
+func (c *dataCheck) exclusion(constraints []string, node string) string {
+	if slices.ContainsFunc(c.nodes, func(n object.Node) bool { return n.ID == node && schedule.Meets(constraints, n) }) {
+		return "its image is not for that host's processor, as one would be that is built there"
+	}
 	if slices.Equal(constraints, []string{"node.hostname==" + c.home}) {
 		return "the service belongs on " + c.home + ", the stack's home, which --home changes"
 	}

@@ -131,7 +131,7 @@ func (f Facts) perHost(s *object.Service, tasks []*object.Task) (out []Replica) 
 // belongsOn reports whether a global service should have a replica on a node, where it has the given tasks. A host that is
 // down counts: otherwise a service whose only host died would be whole, with 0 of 0.
 func belongsOn(s *object.Service, n swarm.Node, tasks []*object.Task) bool {
-	if p := s.Spec.TaskTemplate.Placement; p != nil && !schedule.Meets(p.Constraints, object.Node{Node: n}) {
+	if !schedule.Allows(s.Spec.TaskTemplate.Placement, object.Node{Node: n}) {
 		return false
 	}
 

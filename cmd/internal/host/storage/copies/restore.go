@@ -157,6 +157,12 @@ func (v *view) accepts(r restoration) error {
 	if s := v.excluded(r.target, users); s != nil && (r.target.Worker || slices.ContainsFunc(v.nodes, fits)) {
 		return apierror.Conflict("a constraint of service %s excludes it: choose another host with --to, or first run %s", s.Spec.Name, release(s, r.target))
 	}
+
+	// Likewise the image, if only the lost host had its processor.
+	runs := func(n object.Node) bool { return fits(n) && v.foreign(n, users) == nil }
+	if s := v.foreign(r.target, users); s != nil && slices.ContainsFunc(v.nodes, runs) {
+		return apierror.Conflict("the image of service %s is not for its processor: choose another host with --to", s.Spec.Name)
+	}
 	if i := slices.IndexFunc(users, func(b *object.Binding) bool { return b.Global != "" }); i >= 0 {
 		return apierror.Conflict("service %s is global, and has a volume of its own on each host: use minictl volume export --copy", users[i].Service)
 	}

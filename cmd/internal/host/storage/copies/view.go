@@ -146,6 +146,16 @@ func (v *view) excluded(n object.Node, users []*object.Binding) *object.Service 
 	return nil
 }
 
+// foreign returns a service that has some data, and whose image a node cannot run; or nil.
+func (v *view) foreign(n object.Node, users []*object.Binding) *object.Service {
+	for _, b := range users {
+		if s := v.services[b.Service]; s != nil && schedule.Foreign(s.Spec.TaskTemplate.Placement, n) {
+			return s
+		}
+	}
+	return nil
+}
+
 // mayKeep returns an error if a worker would get data through a copy that it could not get through a replica.
 func (v *view) mayKeep(keeper object.Node, s site) error {
 	if !keeper.Worker || keeper.ID == s.node.ID {

@@ -84,7 +84,7 @@ func (i *Images) BaseImage(ctx context.Context, ref string) (ocispec.Descriptor,
 // PullBase fetches a base image as run would: from its registry, or else from a member.
 func (i *Images) PullBase(ctx context.Context, ref string, auth *image.Auth, p api.Progress) error {
 	if err := i.cfg.Registries.Pull(ctx, ref, "", auth, p); err != nil {
-		return i.fallBackToMembers(ctx, ref, err, p)
+		return i.fallBackToMembers(ctx, ref, "", err, p)
 	}
 	i.publishPull(ctx, ref)
 	return nil

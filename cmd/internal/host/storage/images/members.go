@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/containerd/platforms"
 	"github.com/opencontainers/go-digest"
 
 	"github.com/minictl/minictl/cluster"
@@ -26,7 +27,8 @@ const offerTimeout = 3 * time.Second
 // offer is an image offer and the member that made it.
 type offer struct {
 	image.Offer
-	node cluster.Node
+	node  cluster.Node
+	parts []offer // if Root is an index that joins them; see meaning
 }
 
 // offers asks all live members, including this host, for an image. This host's offer comes first, and those of workers
@@ -85,14 +87,14 @@ func (i *Images) ask(ctx context.Context, ref string) (out []offer, complete boo
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			out = append(out, offer{o, m.Node})
+			out = append(out, offer{Offer: o, node: m.Node})
 		})
 	}
 	wg.Wait()
 	return out, !unknown.Load()
 }
 
-// latest returns the most recently tagged offer, which defines what the tag means in the cluster.
+// latest returns the most recently tagged offer.
 func latest(all []offer) (offer, bool) {
 	if len(all) == 0 {
 		return offer{}, false
@@ -112,14 +114,27 @@ func (i *Images) Holders(ctx context.Context, ref string) []string {
 // PullFromMembers fetches the missing layers of an image from a member, and reports whether it succeeded. The error is
 // nil if no member has the image.
 func (i *Images) PullFromMembers(ctx context.Context, ref string, p api.Progress) (found bool, err error) {
+	return i.pullFromMembers(ctx, ref, "", p)
+}
+
+// pullFromMembers is PullFromMembers for a platform. An empty one is this host's.
+func (i *Images) pullFromMembers(ctx context.Context, ref, platform string, p api.Progress) (found bool, err error) {
+	arch := i.cfg.Members.Self().Arch
+	if want, err := platforms.Parse(platform); err == nil {
+		arch = image.Processor(want)
+	}
+
 	all := i.offers(ctx, ref)
+	if fit := slices.DeleteFunc(slices.Clone(all), func(o offer) bool { return !o.isFor(arch) }); len(fit) > 0 { // else the pull says why not
+		all = fit
+	}
 	if newest, ok := latest(all); ok { // hosts may have different images under one tag
 		all = slices.DeleteFunc(all, func(o offer) bool { return o.Root.Digest != newest.Root.Digest })
 	}
 
 	var errs []error
 	for _, o := range all {
-		err := i.cfg.Exchange.PullFrom(ctx, ref, i.source(o), p)
+		err := i.cfg.Exchange.PullFrom(ctx, ref, i.source(o, platform), p)
 		if err == nil {
 			i.publishPull(ctx, ref)
 			return true, nil
@@ -132,9 +147,10 @@ func (i *Images) PullFromMembers(ctx context.Context, ref string, p api.Progress
 	return false, errors.Join(errs...)
 }
 
-func (i *Images) source(o offer) image.Source {
+func (i *Images) source(o offer, platform string) image.Source {
 	return image.Source{
 		Name: cmp.Or(o.node.Name, string(o.node.ID)), Root: o.Root, Local: o.Local, Tagged: o.Tagged, Stored: o.Stored,
+		Platform: platform,
 		Open: func(ctx context.Context, blob digest.Digest, offset int64) (io.ReadCloser, error) {
 			return streamBlob.Open(ctx, i.cfg.Peers, o.node.ID, blobRequest{blob, offset})
 		},
@@ -142,11 +158,11 @@ func (i *Images) source(o offer) image.Source {
 }
 
 // fallBackToMembers tries the members after a registry pull has failed. It never replaces a local image.
-func (i *Images) fallBackToMembers(ctx context.Context, ref string, failed error, p api.Progress) error {
+func (i *Images) fallBackToMembers(ctx context.Context, ref, platform string, failed error, p api.Progress) error {
 	if _, err := i.cfg.Store.Image(ctx, ref); !errdefs.IsNotFound(err) || ctx.Err() != nil {
 		return failed
 	}
-	found, err := i.PullFromMembers(ctx, ref, p)
+	found, err := i.pullFromMembers(ctx, ref, platform, p)
 	if found {
 		return nil
 	}

@@ -46,13 +46,13 @@ type lostError struct{ error }
 func (e lostError) Unwrap() error { return e.error }
 
 // pullBuilt fetches an image that a deploy has built. Only a user can have pushed it, and not under the name of an official image.
-func (i *Images) pullBuilt(ctx context.Context, ref string, auth *image.Auth, p api.Progress) error {
-	found, err := i.PullFromMembers(ctx, ref, p)
+func (i *Images) pullBuilt(ctx context.Context, ref, platform string, auth *image.Auth, p api.Progress) error {
+	found, err := i.pullFromMembers(ctx, ref, platform, p)
 	if found {
 		return nil
 	}
 
-	if strings.Contains(image.Repository(ref), "/") && i.cfg.Registries.Pull(ctx, ref, "", auth, p) == nil {
+	if strings.Contains(image.Repository(ref), "/") && i.cfg.Registries.Pull(ctx, ref, platform, auth, p) == nil {
 		i.publishPull(ctx, ref)
 		return nil
 	}

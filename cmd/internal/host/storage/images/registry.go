@@ -20,7 +20,7 @@ func (i *Images) ImagePull(ctx context.Context, ref, platform, registryAuth stri
 	}
 
 	if image.DigestOf(ref) != "" && i.cfg.Needs.Origin(ctx, ref).Built {
-		return i.pullBuilt(ctx, ref, auth, p)
+		return i.pullBuilt(ctx, ref, platform, auth, p)
 	}
 
 	pull := i.cfg.Registries.Pull
@@ -29,10 +29,10 @@ func (i *Images) ImagePull(ctx context.Context, ref, platform, registryAuth stri
 		pull, all = i.cfg.Registries.PullAll, true
 	}
 	if err := pull(ctx, ref, platform, auth, p); err != nil {
-		if all || platform != "" {
+		if all {
 			return err
 		}
-		return i.fallBackToMembers(ctx, ref, err, p)
+		return i.fallBackToMembers(ctx, ref, platform, err, p)
 	}
 	i.publishPull(ctx, ref)
 	return nil

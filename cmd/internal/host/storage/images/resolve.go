@@ -26,16 +26,28 @@ func (i *Images) Resolve(ctx context.Context, ref, current, registryAuth string)
 		return image.Resolution{Ref: ref}
 	}
 
-	own, held := latest(i.offers(ctx, tag))
-	if image.DigestOf(ref) != "" {
-		r := own.compare(ref)
-		if r.Platforms == nil && i.cfg.Needs.Origin(ctx, ref).Released { // its tag follows later
-			copied, _ := latest(i.offers(ctx, ref))
-			r.Platforms = copied.Platforms
-		}
+	own, held := meaning(i.offers(ctx, tag))
+	r := i.choose(ctx, ref, current, registryAuth, own, held)
+	if len(own.parts) == 0 || image.DigestOf(r.Ref) != own.Root.Digest {
 		return r
 	}
 
+	r.Parts = i.describeParts(ctx, tag, own, current)
+	if err := i.join(ctx, tag, own); err != nil {
+		newest, _ := latest(own.parts)
+		r = newest.compare(tag + "@" + newest.Root.Digest.String())
+		r.Warning = fmt.Sprintf("%s\nThe service runs the image of %s.", apierror.Sentence(err), newest.node.Name)
+	}
+	return r
+}
+
+// choose is Resolve, given what the tag means on the hosts, if any holds it.
+func (i *Images) choose(ctx context.Context, ref, current, registryAuth string, own offer, held bool) image.Resolution {
+	if image.DigestOf(ref) != "" {
+		return own.compare(ref)
+	}
+
+	tag := image.TagOf(ref)
 	found, err := i.askRegistry(ctx, tag, registryAuth)
 	if err == nil {
 		r := own.compare(tag + "@" + found.Descriptor.Digest.String())
@@ -97,8 +109,8 @@ func (i *Images) DistributionInspect(ctx context.Context, ref, registryAuth stri
 		return found, nil
 	}
 
-	own, held := latest(i.offers(ctx, ref))
-	if !held || image.DigestOf(ref) == "" && !i.standsIn(ctx, own, image.TagOf(ref)) {
+	own, held := meaning(i.offers(ctx, ref))
+	if !held || image.DigestOf(ref) == "" && !i.standsIn(ctx, own, image.TagOf(ref)) || i.join(ctx, image.TagOf(ref), own) != nil {
 		return registry.DistributionInspect{}, failure
 	}
 	return registry.DistributionInspect{Descriptor: own.Root}, nil

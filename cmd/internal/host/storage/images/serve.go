@@ -24,7 +24,7 @@ var (
 
 // Handlers returns what members can ask.
 func (i *Images) Handlers() rpc.Handlers {
-	return rpc.Handlers{callOffer.Handle(i.serveOffer), streamBlob.Handle(i.serveBlob)}
+	return rpc.Handlers{callOffer.Handle(i.serveOffer), streamBlob.Handle(i.serveBlob), callJoin.Handle(i.serveJoin)}
 }
 
 // confirmTimeout bounds the fresh read before a refusal. It is below offerTimeout.

@@ -125,6 +125,10 @@ func (v *view) nextTask(s *object.Service, r object.Replica) *object.Task {
 
 // remedy says what a user can do about a node that the scheduler has refused.
 func remedy(s *object.Service, n object.Node) string {
+	if schedule.Foreign(s.Spec.TaskTemplate.Placement, n) {
+		return fmt.Sprintf("choose another host, or first give service %s an image that is also for the processor of %s", s.Spec.Name, n.Name())
+	}
+
 	var constraints []string
 	if p := s.Spec.TaskTemplate.Placement; p != nil {
 		constraints = p.Constraints

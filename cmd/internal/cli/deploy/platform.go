@@ -1,0 +1,85 @@
+package deploy
+
+import (
+	"context"
+	"slices"
+
+	"github.com/containerd/platforms"
+	mobyimage "github.com/moby/moby/api/types/image"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/compose"
+	"github.com/minictl/minictl/runtime/image"
+)
+
+// otherPlatforms returns those of the hosts that have another processor than the one which the deploy talks to.
+func (s *stack) otherPlatforms() (out []string) {
+	own := s.node(s.self).Description.Platform
+	for _, n := range s.nodes {
+		if p := n.Description.Platform; p != own && p.Architecture != "" {
+			out = append(out, platforms.Format(platforms.Normalize(platforms.Platform{OS: p.OS, Architecture: p.Architecture})))
+		}
+	}
+
+	slices.Sort(out)
+	return slices.Compact(out)
+}
+
+// join returns the image that a service gets if hosts of several processors have each built its tag, or else nothing. As with any tag, a
+// service keeps its image unless that was set later.
+func (i *images) join(ctx context.Context, s compose.Service) (api.JoinedImage, error) {
+	ref := s.Spec.TaskTemplate.ContainerSpec.Image
+	if image.DigestOf(ref) != "" || image.IsID(ref) || len(i.stack.otherPlatforms()) == 0 {
+		return api.JoinedImage{}, nil
+	}
+	if j, asked := i.joined[s.Spec.Name]; asked {
+		return j, nil
+	}
+
+	there, current := i.stack.service(s.Spec.Name), ""
+	if runs(there, ref) {
+		current = there.Spec.TaskTemplate.ContainerSpec.Image
+	}
+
+	j, err := i.cluster.ImageJoin(ctx, ref, current, i.dryRun)
+	if err != nil {
+		return j, err
+	}
+
+	if j.Ref != "" && current != "" && !j.Tagged.After(taggedAt(there)) {
+		j = api.JoinedImage{Ref: current, Tagged: taggedAt(there)}
+	}
+	i.joined[s.Spec.Name] = j
+	return j, nil
+}
+
+// suits reports whether this host's image of ref will do for the platform that a service names, if it names one. Where that is only other
+// hosts', any part of an index does: they take their own.
+func (i *images) suits(img *mobyimage.InspectResponse, ref, platform string) bool {
+	want, err := platforms.Parse(platform)
+	if err != nil || platforms.Only(want).Match(platforms.Platform{OS: img.Os, Architecture: img.Architecture, Variant: img.Variant}) {
+		return true
+	}
+
+	index := image.DigestOf(pinned(ref, img))
+	isPart := index != "" && len(img.Manifests) > 0 && img.Manifests[0].ID != index.String()
+	return isPart && slices.Contains(i.stack.otherPlatforms(), want.OS+"/"+image.Processor(want))
+}
+
+// downloadForeign fetches an image that only other hosts can run, and returns its pinned reference, or "". The deploy has to see it to
+// know its volumes. It goes by the digest, so that no tag here names what cannot run here.
+func (i *images) downloadForeign(ctx context.Context, ref string) string {
+	others := i.stack.otherPlatforms()
+	if len(others) == 0 {
+		return ""
+	}
+
+	ref, err := i.resolve(ctx, ref)
+	if err == nil {
+		err = i.reserve(ctx, ref)
+	}
+	if err != nil || !slices.ContainsFunc(others, func(p string) bool { return i.pull(ctx, ref, p, true) == nil }) {
+		return ""
+	}
+	return ref
+}
