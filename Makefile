@@ -269,6 +269,15 @@ guide-programs: test-deps build
 	for s in bookworm trixie; do testing/machine/server.sh $$s || exit 1; done
 	$(MAKE) build OUT=bin/systems/older VERSION=0.1.0
 
+.PHONY: test-arm64
+test-systems: test-arm64
+test-arm64: build images ## an emulated arm64 Debian 13 in one encrypted cluster with a host of this machine's processor, x86-64
+	@testing/deps.sh systems
+	$(MAKE) deb GOARCH=arm64
+	GOARCH=arm64 $(GO) build -o bin/linux_arm64/images ./testing/images
+	testing/machine/arm64.sh trixie
+	CI=true $(GO) test -tags $(TAGS),systems -count=1 -timeout 0 -v -run 'TestProcessors$$' ./testing/machine
+
 proof: deps build server-images ## a database under random operations and faults, FOR each seed: make proof FOR=10m SEED=1,2,3
 	$(GO) build -tags $(TAGS) -o bin/proof ./testing/proof
 	bin/proof $(if $(SEED),-seeds $(SEED)) $(if $(FOR),-for $(FOR)) -keep bin/proof-logs

@@ -24,7 +24,7 @@
 #   restic          takes copies of volumes off site; unpacked
 #   pebble          Let's Encrypt's CA for tests, and its DNS server; unpacked
 #   java            ZooKeeper runs on it (the headless one; the longest of all if it is not there, 60 MB)
-# With the word systems: mmdebstrap and qemu, which make and run whole Debians.
+# With the word systems: mmdebstrap, kmod and qemu, which make and run whole Debians, also for arm64.
 # With the word apps: Ansible, and unpacked into bin/apps its community.docker, Prometheus, etcd and conda-forge's Traefik.
 # With the word lists: apt's lists of packages, for those that testing/images downloads.
 set -euo pipefail
@@ -63,7 +63,9 @@ fi
 if [ "${1:-}" = systems ]; then
   need mmdebstrap mmdebstrap
   need mke2fs e2fsprogs
+  need depmod kmod
   need qemu-system-x86_64 qemu-system-x86
+  need qemu-system-aarch64 qemu-system-arm
 fi
 
 apt() {

@@ -24,10 +24,19 @@ import (
 const silence = 10 * time.Minute
 
 // kernelParams are every guest's kernel parameters.
-const kernelParams = "console=ttyS0 loglevel=1 panic=-1 net.ifnames=0 " + // only a panic reaches the console
+const kernelParams = "loglevel=1 panic=-1 net.ifnames=0 " + // only a panic reaches the console
 	"mitigations=off init_on_alloc=0 cryptomgr.notests " + // slow to emulate
-	"norandmaps " + // QEMU would translate a program again for each new address
-	"tsc=reliable no_timer_check " // on a busy host the kernel would distrust its timers and fall back to a slow clock
+	"norandmaps " // QEMU would translate a program again for each new address
+
+// processor is how QEMU emulates one kind of computer.
+type processor struct{ emulator, board, cpu, params string }
+
+// Five-level paging, wide vector instructions and pointer authentication are slow to emulate, so the processors are old ones.
+var (
+	// On a busy host the kernel would distrust its timers and fall back to a slow clock.
+	amd64 = processor{"qemu-system-x86_64", "q35", "Westmere,+rdrand", "console=ttyS0 tsc=reliable no_timer_check "}
+	arm64 = processor{"qemu-system-aarch64", "virt", "cortex-a57", "console=ttyAMA0 "}
+)
 
 // Machine describes an emulated guest.
 type Machine struct {
@@ -35,6 +44,7 @@ type Machine struct {
 	Initrd string   // the initramfs
 	Append string   // extra kernel parameters
 	Args   []string // extra QEMU arguments: disks, network devices, shared directories
+	Arm64  bool     // or else it is an x86-64
 }
 
 // setupScript prepares a guest for running containers.
@@ -74,12 +84,16 @@ func (m Machine) Run(ctx context.Context, onLine func(line string)) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 
-	// Five-level paging and wide vector instructions are slow to emulate, so the processor is an old one. There is
-	// only one: on a busy host, a second one mostly spins while it waits for the first.
-	args := []string{"-M", "q35", "-accel", "tcg,thread=multi", "-cpu", "Westmere,+rdrand", "-smp", "1", "-m", "3G",
+	p := amd64
+	if m.Arm64 {
+		p = arm64
+	}
+
+	// There is only one processor: on a busy host, a second one mostly spins while it waits for the first.
+	args := []string{"-M", p.board, "-accel", "tcg,thread=multi", "-cpu", p.cpu, "-smp", "1", "-m", "3G",
 		"-nodefaults", "-display", "none", "-no-reboot", "-serial", "stdio", "-kernel", m.Kernel, "-initrd", m.Initrd,
-		"-append", kernelParams + m.Append}
-	q := exec.CommandContext(ctx, "qemu-system-x86_64", append(args, m.Args...)...)
+		"-append", p.params + kernelParams + m.Append}
+	q := exec.CommandContext(ctx, p.emulator, append(args, m.Args...)...)
 
 	// A test that times out runs no cleanup, hence Pdeathsig. The scheduler divides processor time among sessions, so
 	// without Setsid the tests running in parallel would starve the guest.
