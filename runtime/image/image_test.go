@@ -62,6 +62,17 @@ func TestNewName(t *testing.T) {
 	}
 }
 
+func TestFindPrefersThisHostsPart(t *testing.T) {
+	all := []Image{{ID: idA, RepoDigests: []string{"a" + dig}}, {ID: idB, RepoDigests: []string{"a" + dig}}}
+	all[0].Config.OS, all[0].Config.Architecture = "linux", "s390x"
+
+	for want, among := range map[string][]Image{idB: all, idA: all[:1]} {
+		if img, _, err := Find(among, "a"+dig); err != nil || img.ID != want {
+			t.Errorf("found %s, want %s: %v", img.ID, want, err)
+		}
+	}
+}
+
 func TestFind(t *testing.T) {
 	all := []Image{{ID: idA, RepoTags: []string{"a:latest", "aaaa2:latest"}, RepoDigests: []string{"a" + dig}}, {ID: idB}}
 	for _, c := range []struct {

@@ -134,10 +134,15 @@ func Find(all []Image, ref string) (img Image, byID bool, err error) {
 
 	if n, err := ParseName(ref); err == nil {
 		want := reference.FamiliarString(n)
-		for _, i := range all {
-			if slices.Contains(i.RepoTags, want) || slices.Contains(i.RepoDigests, want) {
-				return i, false, nil
-			}
+		named := func(i Image) bool { return slices.Contains(i.RepoTags, want) || slices.Contains(i.RepoDigests, want) }
+
+		// The parts of an index share its digest, and the one that runs here comes first.
+		at := slices.IndexFunc(all, func(i Image) bool { return named(i) && ForeignPlatform(i) == "" })
+		if at < 0 {
+			at = slices.IndexFunc(all, named)
+		}
+		if at >= 0 {
+			return all[at], false, nil
 		}
 	} else if !isHex(hex) {
 		return Image{}, false, err

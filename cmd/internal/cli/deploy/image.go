@@ -32,7 +32,8 @@ type images struct {
 	fresh map[string]brought // what tags mean in this deploy, by fullRef
 	asked map[string]bool    // the tags that a registry was asked for, or would be in a dry run
 	// joined has, by service, the images of tags that hosts of several processors have made.
-	joined map[string]api.JoinedImage
+	joined  map[string]api.JoinedImage
+	answers map[joinQuestion]api.JoinedImage
 	// skipped says what a dry run would have done.
 	skipped []string
 	volumes map[string][]string // of each service's image, if that is at hand
@@ -45,7 +46,8 @@ type images struct {
 func newImages(d *deployer, s *stack) *images {
 	return &images{
 		deployer: d, stack: s, first: func() error { return nil },
-		fresh: map[string]brought{}, asked: map[string]bool{}, joined: map[string]api.JoinedImage{},
+		fresh: map[string]brought{}, asked: map[string]bool{},
+		joined: map[string]api.JoinedImage{}, answers: map[joinQuestion]api.JoinedImage{},
 	}
 }
 
@@ -99,6 +101,8 @@ func fullRef(ref string) string {
 // pin returns a service's spec with the digest of its image.
 func (i *images) pin(ctx context.Context, s compose.Service) (swarm.ServiceSpec, error) {
 	spec := api.CloneSpec(s.Spec)
+	i.stack.dropIdlePlatform(&spec)
+
 	ref, img, err := i.choose(ctx, s)
 	if err == nil && (img == nil || !i.suits(img, ref, s.Platform)) {
 		img, err = i.obtain(ctx, s, ref)

@@ -6,17 +6,19 @@ import (
 
 	"github.com/containerd/platforms"
 	mobyimage "github.com/moby/moby/api/types/image"
+	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/compose"
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// otherPlatforms returns those of the hosts that have another processor than the one which the deploy talks to.
+// otherPlatforms returns those of the hosts that have another processor than the one which the deploy talks to. Drained hosts, such
+// as witnesses, run nothing.
 func (s *stack) otherPlatforms() (out []string) {
 	own := s.node(s.self).Description.Platform
 	for _, n := range s.nodes {
-		if p := n.Description.Platform; p != own && p.Architecture != "" {
+		if p := n.Description.Platform; p != own && p.Architecture != "" && n.Spec.Availability != swarm.NodeAvailabilityDrain {
 			out = append(out, platforms.Format(platforms.Normalize(platforms.Platform{OS: p.OS, Architecture: p.Architecture})))
 		}
 	}
@@ -24,6 +26,19 @@ func (s *stack) otherPlatforms() (out []string) {
 	slices.Sort(out)
 	return slices.Compact(out)
 }
+
+// dropIdlePlatform removes a service's platform if it has no hosts to choose between. A new label would be an update, which runs a job
+// again. A service that has it keeps it, since its hosts may only be drained.
+func (s *stack) dropIdlePlatform(spec *swarm.ServiceSpec) {
+	there := s.service(spec.Name)
+	has := there != nil && there.Spec.Labels[api.LabelPlatform] == spec.Labels[api.LabelPlatform]
+	if !has && len(s.otherPlatforms()) == 0 {
+		delete(spec.Labels, api.LabelPlatform)
+	}
+}
+
+// joinQuestion is what services with one image have in common, so that the hosts are asked once.
+type joinQuestion struct{ ref, current string }
 
 // join returns the image that a service gets if hosts of several processors have each built its tag, or else nothing. As with any tag, a
 // service keeps its image unless that was set later.
@@ -41,9 +56,14 @@ func (i *images) join(ctx context.Context, s compose.Service) (api.JoinedImage, 
 		current = there.Spec.TaskTemplate.ContainerSpec.Image
 	}
 
-	j, err := i.cluster.ImageJoin(ctx, ref, current, i.dryRun)
-	if err != nil {
-		return j, err
+	question := joinQuestion{ref, current}
+	j, asked := i.answers[question]
+	if !asked {
+		var err error
+		if j, err = i.cluster.ImageJoin(ctx, ref, current, i.dryRun); err != nil {
+			return j, err
+		}
+		i.answers[question] = j
 	}
 
 	if j.Ref != "" && current != "" && !j.Tagged.After(taggedAt(there)) {

@@ -27,7 +27,9 @@ func (c *Control) pin(ctx context.Context, spec *swarm.ServiceSpec, was *object.
 	task.ContainerSpec.Image = r.Ref
 
 	asked := placementOf(task).Platforms
-	c.setPlatforms(ctx, spec, was, r.Platforms, auth)
+	if err := c.setPlatforms(ctx, spec, was, r.Platforms, auth); err != nil {
+		return pinning{}, err
+	}
 
 	var out pinning
 	if len(asked) == 0 {
@@ -41,7 +43,7 @@ func (c *Control) pin(ctx context.Context, spec *swarm.ServiceSpec, was *object.
 		// docker's stack deploy does not print the warnings for a new service.
 		c.Log.Warn("a service may not run the intended image", "service", spec.Name, "err", r.Warning)
 	}
-	if r.Parts != "" {
+	if r.Parts != "" && c.within == nil { // a deploy has said it
 		out.warnings = append(out.warnings, r.Parts)
 	}
 

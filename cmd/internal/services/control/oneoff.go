@@ -37,7 +37,9 @@ func (c *Control) OneOffService(ctx context.Context, o api.OneOff) (*object.Serv
 		return nil, err
 	}
 
-	c.setPlatforms(ctx, &s.Spec, nil, nil, "")
+	if err := c.setPlatforms(ctx, &s.Spec, nil, nil, ""); err != nil {
+		return nil, err
+	}
 	return s, nil
 }
 

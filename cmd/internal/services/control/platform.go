@@ -19,14 +19,15 @@ import (
 )
 
 // setPlatforms keeps a spec's tasks off the hosts that cannot run its image. known are the image's platforms, if the caller has them.
-func (c *Control) setPlatforms(ctx context.Context, spec *swarm.ServiceSpec, was *object.Service, known []ocispec.Platform, auth string) {
+func (c *Control) setPlatforms(ctx context.Context, spec *swarm.ServiceSpec, was *object.Service, known []ocispec.Platform, auth string) error {
 	task, named := &spec.TaskTemplate, spec.Labels[api.LabelPlatform]
+	asked := placementOf(task).Platforms
 	if was != nil && task.ContainerSpec.Image == imageOf(was) && named == was.Spec.Labels[api.LabelPlatform] {
-		// Stack files carry no platforms. An unchanged one must not count as an update.
-		if len(placementOf(task).Platforms) == 0 {
-			restrict(task, placementOf(&was.Spec.TaskTemplate).Platforms)
+		// An unchanged stack file must not count as an update, whether or not its client adds platforms.
+		if has := placementOf(&was.Spec.TaskTemplate).Platforms; len(asked) == 0 || slices.Equal(asked, has) {
+			restrict(task, has)
+			return nil
 		}
-		return
 	}
 
 	if len(known) == 0 && c.ImagePlatforms != nil {
@@ -34,16 +35,47 @@ func (c *Control) setPlatforms(ctx context.Context, spec *swarm.ServiceSpec, was
 	}
 
 	supported := hostsFor(known)
-	if only, ok := namedPlatform(spec); ok && schedule.Supports(supported, only) {
+	wildcard := slices.IndexFunc(asked, func(p swarm.Platform) bool { return p.Architecture == "" })
+	if named == "" && wildcard < 0 {
+		restrict(task, supported)
+		return nil
+	}
+
+	nodes, err := c.Cluster.NodeList(ctx, nil)
+	if err != nil {
+		return err
+	}
+	if only, ok := namedPlatform(spec, nodes); ok && schedule.Supports(supported, only) {
 		supported = []swarm.Platform{only}
 	}
+
+	// Docker's client sends 32-bit arm as any architecture. That does no harm unless a host cannot run the image.
+	if wildcard >= 0 && len(supported) > 0 {
+		if slices.ContainsFunc(nodes, func(n swarm.Node) bool { return takesTasks(n) && !schedule.Supports(supported, n.Description.Platform) }) {
+			task.Placement = new(placementOf(task))
+			task.Placement.Platforms = nil
+		} else {
+			supported = append(supported, asked[wildcard])
+		}
+	}
 	restrict(task, supported)
+	return nil
 }
 
-// namedPlatform returns the platform of the hosts that a service's compose file asks for, if it does.
-func namedPlatform(spec *swarm.ServiceSpec) (swarm.Platform, bool) {
+// takesTasks reports whether a host's processor counts. That of one which is down does, since it may return.
+func takesTasks(n swarm.Node) bool {
+	return n.Description.Platform.Architecture != "" && n.Spec.Availability != swarm.NodeAvailabilityDrain
+}
+
+// namedPlatform returns the platform that a service's compose file asks for, if a host has it. Any other has no hosts to choose, and
+// often comes from a DOCKER_DEFAULT_PLATFORM that was set for something else.
+func namedPlatform(spec *swarm.ServiceSpec, nodes []swarm.Node) (swarm.Platform, bool) {
 	p, err := platforms.Parse(spec.Labels[api.LabelPlatform])
-	return hostsFor([]ocispec.Platform{p})[0], err == nil
+	named := hostsFor([]ocispec.Platform{p})
+
+	return named[0], err == nil && slices.ContainsFunc(nodes, func(n swarm.Node) bool {
+		return n.Description.Platform.Architecture != "" && schedule.Supports(named, n.Description.Platform)
+	})
 }
 
 // restrict keeps a task off the platforms that its image lacks. If none of its own remain, it gets the image's.
@@ -53,7 +85,12 @@ func restrict(task *swarm.TaskSpec, supported []swarm.Platform) {
 	}
 
 	p := placementOf(task)
-	p.Platforms = slices.DeleteFunc(slices.Clone(p.Platforms), func(has swarm.Platform) bool { return !schedule.Supports(supported, has) })
+	asked := p.Platforms
+	p.Platforms = slices.DeleteFunc(slices.Clone(asked), func(has swarm.Platform) bool {
+		// A 32-bit platform matches no host, so it stays only beside its 64-bit kind.
+		host := swarm.Platform{OS: has.OS, Architecture: image.Processor(ocispec.Platform{Architecture: has.Architecture})}
+		return !schedule.Supports(supported, has) && (!schedule.Supports(supported, host) || !schedule.Supports(asked, host))
+	})
 	if len(p.Platforms) == 0 {
 		p.Platforms = supported
 	}
@@ -70,8 +107,7 @@ func hostsFor(all []ocispec.Platform) (out []swarm.Platform) {
 	return out
 }
 
-// asSent returns a service's spec without the platforms that the daemon has added. After a rollback they are another image's than
-// those in Inferred.
+// asSent returns a service's spec without the platforms that the daemon has added.
 func asSent(s *object.Service) swarm.ServiceSpec {
 	spec := s.Spec
 	if p := placementOf(&spec.TaskTemplate); len(s.Inferred) > 0 && len(p.Platforms) > 0 {
@@ -91,7 +127,9 @@ type Reach struct {
 // An image without a digest is yet to be built or pulled, and is taken to be like the present one.
 func (c *Control) Foresee(ctx context.Context, spec *swarm.ServiceSpec, was *object.Service, nodes []swarm.Node) Reach {
 	if image.DigestOf(spec.TaskTemplate.ContainerSpec.Image) != "" {
-		c.setPlatforms(ctx, spec, was, nil, "")
+		if err := c.setPlatforms(ctx, spec, was, nil, ""); err != nil {
+			return Reach{Refusal: err.Error()}
+		}
 		return reachOf(spec, was, nodes)
 	}
 
@@ -115,7 +153,7 @@ func (c *Control) checkReach(ctx context.Context, spec *swarm.ServiceSpec, was *
 	switch r := reachOf(spec, was, nodes); {
 	case r.Refusal != "":
 		return nil, apierror.Conflict("%s", r.Refusal)
-	case r.Note != "":
+	case r.Note != "" && c.within == nil: // a deploy's plan has said it
 		return []string{r.Note}, nil
 	}
 	return nil, nil
@@ -127,21 +165,28 @@ func samePlace(spec *swarm.ServiceSpec, was *object.Service) bool {
 	return was != nil && task.ContainerSpec.Image == imageOf(was) && sparse.Equal(task.Placement, was.Spec.TaskTemplate.Placement)
 }
 
-// reachOf compares a spec's platforms with the hosts'. One that is down counts, since it may return.
+// dropPlatform names all that can give a service a platform.
+const dropPlatform = "remove its platform (from the compose file, DOCKER_DEFAULT_PLATFORM or the label " + api.LabelPlatform + ")"
+
+// reachOf compares a spec's platforms with the hosts'.
 func reachOf(spec *swarm.ServiceSpec, was *object.Service, nodes []swarm.Node) Reach {
 	p := placementOf(&spec.TaskTemplate)
 
-	named, asks := namedPlatform(spec)
+	named, asks := namedPlatform(spec, nodes)
 	if asks && !schedule.Supports(p.Platforms, named) {
-		return Reach{Refusal: fmt.Sprintf("service %s asks for the platform %s, and its image is for %s: remove its platform (the label %s), "+
-			"or use another image", spec.Name, spec.Labels[api.LabelPlatform], platformNames(p.Platforms), api.LabelPlatform)}
+		return Reach{Refusal: fmt.Sprintf("service %s asks for the platform %s, and its image is for %s: %s, or use another image",
+			spec.Name, spec.Labels[api.LabelPlatform], platformNames(p.Platforms), dropPlatform)}
 	}
 
-	var able, unable []string
+	var able, unable, drained []string
 	var theirs []swarm.Platform
 	for _, host := range nodes {
 		switch n, has := (object.Node{Node: host}), host.Description.Platform; {
-		case has.Architecture == "" || n.Spec.Availability == swarm.NodeAvailabilityDrain || !schedule.Meets(p.Constraints, n):
+		case has.Architecture == "" || !schedule.Meets(p.Constraints, n):
+		case !takesTasks(host):
+			if schedule.Supports(p.Platforms, has) {
+				drained = append(drained, n.Name())
+			}
 		case schedule.Supports(p.Platforms, has):
 			able = append(able, n.Name())
 		default:
@@ -155,10 +200,14 @@ func reachOf(spec *swarm.ServiceSpec, was *object.Service, nodes []swarm.Node) R
 	cause := "its image is for " + platformNames(p.Platforms)
 	cure := fmt.Sprintf("use an image for %s, as a build on %s makes one", platformNames(theirs), slices.Min(unable))
 	if asks {
-		cause, cure = "it asks for the platform "+spec.Labels[api.LabelPlatform], "remove its platform"
+		cause, cure = "it asks for the platform "+spec.Labels[api.LabelPlatform], dropPlatform
 	}
 	if len(able) > 0 {
 		return Reach{Note: fmt.Sprintf("service %s runs only on %s: %s", spec.Name, someOf(able), cause)}
+	}
+
+	if len(drained) > 0 {
+		return Reach{Note: fmt.Sprintf("service %s waits, since only drained hosts (%s) can run it: %s", spec.Name, someOf(drained), cause)}
 	}
 
 	other := "add a host that has that processor"

@@ -10,6 +10,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/runtime/image"
 )
@@ -58,7 +59,11 @@ func TestSaysWhereAServiceRuns(t *testing.T) {
 		{image: "arm64-arm", note: "only on ampere"},
 		{image: "amd64-arm64", platform: "linux/arm64/v8", note: "only on ampere: it asks for the platform linux/arm64/v8"},
 		{image: "amd64", platform: "linux/arm64", refusal: "its image is for amd64: remove its platform"},
-		{image: "riscv64", refusal: "an unsupported platform on ampere, intel (amd64, arm64)"},
+		{image: "amd64-arm64", platform: "linux/s390x"},
+		{image: "amd64", platform: "linux/s390x", note: "only on intel: its image is for amd64"},
+		{image: "amd64", platform: "linux/arm64", refusal: "DOCKER_DEFAULT_PLATFORM"},
+		{image: "riscv64", note: "only drained hosts (witness)"},
+		{image: "s390x", refusal: "an unsupported platform on ampere, intel (amd64, arm64)"},
 		{image: "amd64", constraint: "node.hostname==ampere", refusal: "use an image for arm64, as a build on ampere makes one"},
 	} {
 		control, s := newMixed(t), webFor(c.image)
@@ -118,5 +123,67 @@ func TestOneOffGetsItsImagesPlatforms(t *testing.T) {
 	}
 	if got := fmt.Sprint(placementOf(&s.Spec.TaskTemplate).Platforms); got != "[{arm64 linux}]" {
 		t.Error(got)
+	}
+}
+
+func webWith(archs string, sent ...string) swarm.ServiceSpec {
+	s := webFor(archs)
+	s.TaskTemplate.Placement = &swarm.Placement{}
+	for _, arch := range sent {
+		s.TaskTemplate.Placement.Platforms = append(s.TaskTemplate.Placement.Platforms, swarm.Platform{OS: "linux", Architecture: arch})
+	}
+	return s
+}
+
+// Docker's client sends the registry's platforms with each deploy, and arm as "".
+func TestPlatformsThatAClientSendsTwice(t *testing.T) {
+	for _, c := range []struct {
+		image string
+		sent  []string
+		want  string
+	}{
+		{"amd64-arm-arm64-386", []string{"amd64", "", "arm64", "386"}, "[{amd64 linux} { linux} {arm64 linux} {386 linux}]"},
+		{"amd64-386", []string{"amd64", "386"}, "[{amd64 linux} {386 linux}]"},
+		{"amd64-arm64", []string{"arm64"}, "[{arm64 linux}]"},
+		{"arm64-arm", []string{"arm64", ""}, "[{arm64 linux}]"},
+		{"386", []string{"386"}, "[{amd64 linux}]"},
+	} {
+		control := newMixed(t)
+		if _, err := control.ServiceCreate(t.Context(), webWith(c.image, c.sent...), api.ServiceOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		version := inspect(t, control, "web").Version.Index
+		if _, err := control.ServiceUpdate(t.Context(), "web", version, webWith(c.image, c.sent...), api.ServiceOptions{}); err != nil {
+			t.Fatal(err)
+		}
+
+		now := inspect(t, control, "web")
+		if got := fmt.Sprint(now.Spec.TaskTemplate.Placement.Platforms); got != c.want || now.UpdateStatus != nil {
+			t.Errorf("%s: %s, and the update is %+v", c.image, got, now.UpdateStatus)
+		}
+	}
+}
+
+func TestPlatformsOfAUserSurviveARollback(t *testing.T) {
+	c := newMixed(t)
+	if _, err := c.ServiceCreate(t.Context(), webWith("amd64-arm64", "arm64"), api.ServiceOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	for _, rollback := range []string{"", "previous"} {
+		version := inspect(t, c, "web").Version.Index
+		if _, err := c.ServiceUpdate(t.Context(), "web", version, webFor("amd64"), api.ServiceOptions{Rollback: rollback}); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	if got := fmt.Sprint(placementOf(new(inspect(t, c, "web").Spec.TaskTemplate)).Platforms); got != "[{arm64 linux}]" {
+		t.Error(got)
+	}
+}
+
+func TestPlatformsAreLeftToADeploysPlan(t *testing.T) {
+	c := newMixed(t).Within(func(context.Context, bool) (store.Txn, error) { return store.Txn{}, nil })
+	if r, err := c.ServiceCreate(t.Context(), webFor("amd64"), api.ServiceOptions{}); err != nil || len(r.Warnings) > 0 {
+		t.Error(r.Warnings, err)
 	}
 }

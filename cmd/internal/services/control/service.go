@@ -157,7 +157,7 @@ func (c *Control) ServiceUpdate(
 			if was.Previous == nil {
 				return store.Txn{}, rpcError(failedPrecondition, "service %s does not have a previous spec", was.ID)
 			}
-			requested = change{spec: *was.Previous, auth: was.PreviousAuth, resolved: was.Resolved, inferred: was.Inferred, rollback: true}
+			requested = change{spec: *was.Previous, auth: was.PreviousAuth, resolved: was.Resolved, inferred: was.InferredBefore(), rollback: true}
 			requested.options = object.ParseOptions(requested.spec.TaskTemplate)
 			if conds, err = c.networks(ctx, &requested.spec); err != nil {
 				return store.Txn{}, err
@@ -210,6 +210,7 @@ func (c change) apply(was *object.Service, now time.Time) (next *object.Service,
 	}
 
 	s.Previous, s.PreviousAuth, s.PreviousEndpoint = &was.Spec, was.Auth, &was.Endpoint
+	s.PreviousInferred = append([]swarm.Platform{}, was.Inferred...)
 	if was.Job != nil && !s.Scheduled() {
 		s.Runs = object.Runs{}
 		s.Job = &swarm.JobStatus{JobIteration: swarm.Version{Index: was.Job.JobIteration.Index + 1}, LastExecution: now}

@@ -57,6 +57,8 @@ type Service struct {
 	// Inferred are the platforms that the daemon added to a spec that had none. The API leaves them out, because tools compare
 	// a service with what they sent.
 	Inferred []swarm.Platform `json:"inferred,omitempty"`
+	// PreviousInferred is that for the previous spec. It is nil, rather than empty, if an earlier release has made the update.
+	PreviousInferred []swarm.Platform `json:"previousInferred,omitzero"`
 
 	// Auth is the X-Registry-Auth value for pulling the image; see OpenAuth. The API never returns it.
 	Auth         string `json:"auth,omitempty"`
@@ -65,6 +67,14 @@ type Service struct {
 	Rev store.Revision `json:"-"` // of the key: docker's Version.Index
 	// Since is where the current spec first appeared. Readers fill it in, and writes that keep the spec carry it on.
 	Since SpecRevision `json:"since,omitzero"`
+}
+
+// InferredBefore returns what Inferred is after a rollback.
+func (s *Service) InferredBefore() []swarm.Platform {
+	if s.PreviousInferred == nil {
+		return s.Inferred
+	}
+	return s.PreviousInferred
 }
 
 // SpecRevision is the first revision known to hold a version of a service's spec.

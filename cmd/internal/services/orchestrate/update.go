@@ -180,6 +180,7 @@ func (p *plan) abortUpdate(s *object.Service, action swarm.FailureAction, t *obj
 	case action == swarm.UpdateFailureActionRollback && s.Previous != nil:
 		s.Endpoint, s.PreviousEndpoint = previousEndpoint(s), nil
 		s.SetSpec(*s.Previous)
+		s.Inferred, s.PreviousInferred = s.InferredBefore(), nil
 		s.Previous, s.Auth, s.PreviousAuth = nil, s.PreviousAuth, ""
 		s.Version++
 		s.Updated = p.Now

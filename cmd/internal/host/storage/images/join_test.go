@@ -110,6 +110,13 @@ func TestTagOfSeveralProcessors(t *testing.T) {
 			if j, err := i.ImageJoin(t.Context(), "app:1", "", true); err != nil || j.Ref != r.Ref || p.joined != nil {
 				t.Errorf("a dry run: %+v, %v, and %q have got the index", j, err, p.joined)
 			}
+
+			p.old = true // from now on the join fails
+			for ref, current := range map[string]string{r.Ref: "", "app:1": r.Ref} {
+				if again := i.Resolve(t.Context(), ref, current, ""); again.Ref != r.Ref {
+					t.Errorf("%s has become %s", ref, again.Ref)
+				}
+			}
 		})
 	}
 }

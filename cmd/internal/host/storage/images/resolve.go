@@ -33,7 +33,9 @@ func (i *Images) Resolve(ctx context.Context, ref, current, registryAuth string)
 	}
 
 	r.Parts = i.describeParts(ctx, tag, own, current)
-	if err := i.join(ctx, tag, own); err != nil {
+
+	// An index that the caller gave, or that the service runs, was joined before, and no other image may take its place.
+	if err := i.join(ctx, tag, own); err != nil && image.DigestOf(ref) == "" && r.Ref != current {
 		newest, _ := latest(own.parts)
 		r = newest.compare(tag + "@" + newest.Root.Digest.String())
 		r.Warning = fmt.Sprintf("%s\nThe service runs the image of %s.", apierror.Sentence(err), newest.node.Name)
