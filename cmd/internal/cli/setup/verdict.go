@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -50,11 +49,11 @@ func (a *addition) judge(ctx context.Context) error {
 	return nil
 }
 
-// examine runs doctor, and again while it finds something on the new host that no command cures, and that time may.
+// examine runs doctor, and again while it finds something on the new host that time may cure.
 func (a *addition) examine(ctx context.Context, manager *clusterapi.Client, st api.ClusterStatus) (report api.DoctorReport, err error) {
 	_ = await(ctx, settleLimit, func() error {
 		report, err = manager.Doctor(ctx, api.DoctorRequest{})
-		if err == nil && slices.ContainsFunc(plan.Errors(st, report.Findings, a.plan.Name), func(f api.Finding) bool { return f.Undo == "" }) {
+		if err == nil && plan.MayPass(st, report.Findings, a.plan.Name) {
 			return errors.New("something does not work")
 		}
 		return nil

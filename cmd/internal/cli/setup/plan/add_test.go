@@ -203,3 +203,19 @@ func TestSurvives(t *testing.T) {
 	home.Nodes[2].DialOut = true
 	wantMatch(t, Survives(home), `^.minictl cluster status`)
 }
+
+func TestMayPass(t *testing.T) {
+	for _, c := range []struct {
+		found api.Finding
+		want  bool
+	}{
+		{api.Finding{Kind: "proxy-down", Severity: api.SeverityWarning, Hosts: []string{"new"}}, true},
+		{api.Finding{Kind: "proxy-down", Severity: api.SeverityWarning, Hosts: []string{"old"}}, false},
+		{api.Finding{Kind: "gossip-port", Severity: api.SeverityError, On: "new"}, true},
+		{api.Finding{Kind: "firewall", Severity: api.SeverityError, On: "new", Undo: "ufw delete allow 7946/tcp"}, false},
+	} {
+		if got := MayPass(api.ClusterStatus{}, []api.Finding{c.found}, "new"); got != c.want {
+			t.Errorf("%+v: %v", c.found, got)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 )
@@ -58,4 +59,12 @@ func Survives(st api.ClusterStatus) string {
 		return fmt.Sprintf("With %d managers, the cluster survives the loss of any two hosts.", l.managers) + volumes
 	}
 	return fmt.Sprintf("With %d managers, the cluster survives the loss of any one host.", l.managers) + volumes
+}
+
+// MayPass reports whether doctor has found something on a new host that may end by itself: an error that no command cures, or a proxy
+// that is still starting.
+func MayPass(st api.ClusterStatus, findings []api.Finding, host string) bool {
+	uncured := func(f api.Finding) bool { return f.Undo == "" }
+	starting := func(f api.Finding) bool { return f.Kind == "proxy-down" && slices.Contains(f.Hosts, host) }
+	return slices.ContainsFunc(Errors(st, findings, host), uncured) || slices.ContainsFunc(findings, starting)
 }
