@@ -32,7 +32,7 @@ type Interface struct {
 // Attach connects a sandbox to a bridge in c's namespace with a veth pair, or repairs the existing pair. It returns
 // once the port is forwarding, so that the first packet is not lost. On error it leaves nothing of the endpoint behind.
 func Attach(ctx context.Context, c *nl.Conn, p Interface) error {
-	if p.Endpoint.Unchanged && adopt(c, p) {
+	if p.Endpoint.Unchanged && adopt(ctx, c, p) {
 		return nil
 	}
 
@@ -46,12 +46,15 @@ func Attach(ctx context.Context, c *nl.Conn, p Interface) error {
 	return nil
 }
 
-// adopt reports whether an endpoint's pair works as p describes it, once it has today's MTU and guard. A port has a carrier only while
-// its peer is up.
-func adopt(c *nl.Conn, p Interface) bool {
+// adopt puts an endpoint's port right, and reports whether its pair works then. It leaves the inside of the sandbox as it is, but for
+// the MTU. A port has a carrier only while its peer is up.
+func adopt(ctx context.Context, c *nl.Conn, p Interface) bool {
 	port, _, err := findPort(c, p.Endpoint.ID)
-	if err != nil || !port.Oper || port.Master != p.Bridge || port.Alias != Alias(p.Endpoint) {
+	switch {
+	case err != nil || !port.Oper || port.Alias != Alias(p.Endpoint):
 		return false
+	case port.Master != p.Bridge: // the bridge was deleted
+		return setPort(c, port, false, p) == nil && awaitUp(ctx, c, upTime, p.Bridge) == nil
 	}
 	return resize(c, port, p) == nil && setGuard(c, port, false, p) == nil
 }
