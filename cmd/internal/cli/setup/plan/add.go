@@ -77,6 +77,12 @@ func Add(h Host, c *Cluster, src *source.Source, req Request) (Addition, error) 
 		return Addition{}, no
 	}
 
+	if h.Program != "" && h.Used && h.Status == nil { // it may be a member, so all other advice may be wrong
+		no.add("its daemon does not answer, so it is not known whether it belongs to a cluster: run `systemctl start %s` there, "+
+			"and see `journalctl -u %[1]s`", h.Unit())
+		return Addition{}, no
+	}
+
 	a := Addition{Role: cmp.Or(req.Role, api.RoleManager), Advertise: req.Advertise}
 	a.chooseName(h, req.Name, &no)
 	a.chooseSoftware(h, src, &no)
@@ -174,12 +180,6 @@ func (a *Addition) chooseName(h Host, wanted string, no *Refusal) {
 }
 
 func (a *Addition) chooseSoftware(h Host, src *source.Source, no *Refusal) {
-	if h.Program != "" && h.Used && h.Status == nil {
-		no.add("its daemon does not answer, so it is not known whether it belongs to a cluster: run `systemctl start %s` there, "+
-			"and see `journalctl -u %[1]s`", h.Unit())
-		return
-	}
-
 	a.Packages = h.Lacks
 	if len(h.Lacks) > 0 && h.Installer == "" {
 		no.add("it lacks %s, and has neither apt-get nor dnf: install that by hand", strings.Join(h.Lacks, ", "))

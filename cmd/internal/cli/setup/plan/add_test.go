@@ -128,9 +128,13 @@ func TestAdd(t *testing.T) {
 		"dial out in clear":   {func(c *addCase) { c.req.DialOut, c.c.Status.Encryption = true, "" }, `^no: only an encrypted cluster`},
 		"join in clear":       {func(c *addCase) { c.req.Encrypt = new(false) }, `^no: the cluster is encrypted`},
 
-		"started by hand":  {func(c *addCase) { c.runs("single", "", "voter"); c.h.Systemd = false }, `^join the cluster[^\n]*$`},
-		"newer is kept":    {func(c *addCase) { c.runs("single", "", "voter"); c.src = client("0.9.0") }, `^join the cluster`},
-		"daemon stopped":   {func(c *addCase) { c.runs("single", "", "voter"); c.h.Status = nil }, `^no: its daemon does not answer`},
+		"started by hand": {func(c *addCase) { c.runs("single", "", "voter"); c.h.Systemd = false }, `^join the cluster[^\n]*$`},
+		"newer is kept":   {func(c *addCase) { c.runs("single", "", "voter"); c.src = client("0.9.0") }, `^join the cluster`},
+		"daemon stopped":  {func(c *addCase) { c.runs("single", "", "voter"); c.h.Status = nil }, `^no: its daemon does not answer`},
+		"member, stopped": {func(c *addCase) {
+			c.member("worker")
+			c.h.Status, c.c.Status.Nodes[len(c.c.Status.Nodes)-1].Status = nil, "Down"
+		}, `^no: its daemon does not answer`},
 		"member":           {func(c *addCase) { c.member("learner") }, `^leave it in its cluster, as a manager$`},
 		"older member":     {func(c *addCase) { c.member("worker"); c.src = client("2.0.0") }, `^leave it .* worker\n! .*cluster upgrade`},
 		"member, new role": {func(c *addCase) { c.member("worker"); c.req.Role = api.RoleManager }, `^no: .*minictl node promote new`},
