@@ -57,3 +57,17 @@ func TestContextUseKeepsBrokenConfig(t *testing.T) {
 		t.Errorf("config.json holds %q (%v), want it unchanged", got, err)
 	}
 }
+
+func TestContextsFollowTheConfigFlag(t *testing.T) {
+	noWhere(t)
+	usual, other := t.TempDir(), t.TempDir()
+	if r := plain(t, usual, "--config", other, "context", "create", "lab", "--docker", "host=ssh://root@host1"); r.Code != 0 {
+		t.Fatalf("context create: %+v", r)
+	}
+
+	for dir, want := range map[string]string{other: "default\nlab\n", usual: "default\n"} {
+		if r := plain(t, usual, "--config", dir, "context", "ls", "-q"); r.Out != want {
+			t.Errorf("context ls: %+v, want %q", r, want)
+		}
+	}
+}

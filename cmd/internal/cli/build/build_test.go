@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/docker/cli/cli/config"
 	buildkit "github.com/moby/buildkit/client"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -35,7 +36,8 @@ func runAgainst(t *testing.T, grpc http.HandlerFunc, args ...string) (string, er
 
 	var out strings.Builder
 	c := console.New(io.NopCloser(strings.NewReader("FROM busybox\n")), &out, io.Discard)
-	c.Daemon.Host, c.Daemon.ConfigDir = "tcp://"+srv.Listener.Addr().String(), t.TempDir()
+	c.Daemon.Host = "tcp://" + srv.Listener.Addr().String()
+	config.SetDir(t.TempDir())
 
 	cmd := NewCommand(c)
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true

@@ -23,9 +23,6 @@ func (c *Console) Config() *configfile.ConfigFile {
 	if c.config != nil {
 		return c.config
 	}
-	if c.Daemon.ConfigDir != "" {
-		config.SetDir(c.Daemon.ConfigDir)
-	}
 
 	file := filepath.Join(config.Dir(), config.ConfigFileName)
 	c.config = configfile.New(file)

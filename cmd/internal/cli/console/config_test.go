@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	dockerconfig "github.com/docker/cli/cli/config"
 	"github.com/docker/cli/cli/config/types"
 )
 
@@ -21,7 +22,7 @@ func at(t *testing.T, config string) (c *Console, file string, said *bytes.Buffe
 		t.Fatal(err)
 	}
 	c = New(io.NopCloser(strings.NewReader("")), io.Discard, said)
-	c.Daemon.ConfigDir = dir
+	dockerconfig.SetDir(dir)
 	return c, file, said
 }
 

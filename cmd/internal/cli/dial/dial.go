@@ -36,7 +36,6 @@ const (
 type Options struct {
 	Host, Context string
 	Node          string // the host that the daemon passes commands on to; only the flag sets it
-	ConfigDir     string // docker's configuration directory
 	Batch         bool   // ssh must ask the user nothing
 	tls, verify   bool
 	ca, cert, key string
@@ -51,12 +50,25 @@ func (o *Options) AddFlags(fs *pflag.FlagSet) {
 	fs.StringVarP(&o.Context, "context", "c", "",
 		"Name of the context to use to connect to the daemon (overrides "+HostEnv+` and "minictl context use")`)
 	fs.Var((*nodeFlag)(&o.Node), "node", "Run the command on another host of the cluster, given by `name` or ID")
-	fs.StringVar(&o.ConfigDir, "config", config.Dir(), "Location of docker's client config files")
+	fs.Var(configFlag{}, "config", "Location of docker's client config files")
 	fs.BoolVar(&o.tls, "tls", false, "Use TLS; implied by --tlsverify")
 	fs.BoolVar(&o.verify, "tlsverify", os.Getenv(client.EnvTLSVerify) != "", "Use TLS and verify the remote")
 	fs.StringVar(&o.ca, "tlscacert", filepath.Join(certs, "ca.pem"), "Trust certs signed only by this CA")
 	fs.StringVar(&o.cert, "tlscert", filepath.Join(certs, "cert.pem"), "Path to TLS certificate file")
 	fs.StringVar(&o.key, "tlskey", filepath.Join(certs, "key.pem"), "Path to TLS key file")
+}
+
+// configFlag is docker's configuration directory. Its libraries keep that in a global, which must be set before any of them is used.
+type configFlag struct{}
+
+func (configFlag) String() string { return config.Dir() }
+func (configFlag) Type() string   { return "string" }
+
+func (configFlag) Set(dir string) error {
+	if dir != "" {
+		config.SetDir(dir)
+	}
+	return nil
 }
 
 // Target is a daemon's address and the client options that reach it.
