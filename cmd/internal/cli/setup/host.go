@@ -148,16 +148,18 @@ func (h *host) log(ctx context.Context) string {
 	return fmt.Sprintf("\nThe end of `journalctl -u %s` there:\n    %s", h.Unit(), strings.ReplaceAll(out, "\n", "\n    "))
 }
 
-// await asks until check finds nothing wrong, and otherwise returns what it has found last.
+// await asks until check finds nothing wrong, and otherwise returns what it has found last. One slow check does not use up
+// the limit: the last one begins after it.
 func await(ctx context.Context, limit time.Duration, check func() error) error {
 	for end := time.Now().Add(limit); ; {
+		last := time.Now().After(end)
 		err := check()
 		switch {
 		case err == nil:
 			return nil
 		case !pace.Sleep(ctx, pollPause):
 			return context.Cause(ctx)
-		case time.Now().After(end):
+		case last:
 			return fmt.Errorf("after %s, %w", limit, err)
 		}
 	}

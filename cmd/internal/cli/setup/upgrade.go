@@ -164,7 +164,7 @@ func (u *upgrade) makePlan(ctx context.Context, st api.ClusterStatus, names []st
 
 	var members []plan.Member
 	var no plan.Refusal
-	for _, n := range st.Nodes {
+	for i, n := range st.Nodes {
 		if len(names) > 0 && !slices.Contains(names, n.Name) {
 			continue
 		}
@@ -177,7 +177,11 @@ func (u *upgrade) makePlan(ctx context.Context, st api.ClusterStatus, names []st
 			no = append(no, fmt.Sprintf("%s: %v\n    Name its login with --ssh %[1]s=ssh://USER@HOST, or name only the other hosts", n.Name, err))
 			continue
 		}
-		members = append(members, plan.Member{Node: n, Host: h.Host, Named: u.o.logins[n.Name] != ""})
+
+		if !plan.Up(n) && h.Status != nil && h.Status.Self == n.ID {
+			st.Nodes[i] = u.awaitHeard(ctx, n)
+		}
+		members = append(members, plan.Member{Node: st.Nodes[i], Host: h.Host, Named: u.o.logins[n.Name] != ""})
 	}
 
 	todo, err := plan.Upgrade(st, members, u.src)
@@ -195,6 +199,19 @@ func (u *upgrade) makePlan(ctx context.Context, st api.ClusterStatus, names []st
 		}
 	}
 	return todo, nil
+}
+
+// awaitHeard returns a node's row once the cluster hears its daemon, which may have just started, as after the way back.
+func (u *upgrade) awaitHeard(ctx context.Context, n api.ClusterNodeStatus) api.ClusterNodeStatus {
+	_ = await(ctx, settleLimit, func() error { // else the plan refuses it
+		st, err := u.cluster.Status(ctx)
+		if now := plan.Node(st, n.ID); err == nil && plan.Up(now) {
+			n = now
+			return nil
+		}
+		return errors.New("it is not heard")
+	})
+	return n
 }
 
 func (u *upgrade) visit(ctx context.Context, st api.ClusterStatus, n api.ClusterNodeStatus) (*host, error) {

@@ -12,24 +12,15 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/setup/plan"
 )
 
-// settleLimit is how long a new member may take to get its vote, and to be reached by all.
-const settleLimit = 20 * time.Second
+// settleLimit is how long a member that has just joined or started may take to get its vote, and to be reached by all.
+const settleLimit = 30 * time.Second
 
 // judge ends node add with doctor's verdict and the cluster's layout. It fails if something on the new host does not work.
 func (a *addition) judge(ctx context.Context) error {
-	manager := clusterapi.New(a.manager)
-	var st api.ClusterStatus
-	_ = await(ctx, settleLimit, func() (err error) { // else the sentence on the layout says less
-		if st, err = manager.Status(ctx); err == nil && !plan.Settled(st) {
-			err = errors.New("a manager has no vote yet")
-		}
-		return err
-	})
-
 	say(a.c, "Running minictl doctor")
-	report, err := a.examine(ctx, manager, st)
+	st, report, err := a.examine(ctx)
 	if err == nil && a.cure(ctx, report) {
-		report, err = a.examine(ctx, manager, st)
+		st, report, err = a.examine(ctx)
 	}
 	if err != nil {
 		return fmt.Errorf("%s is a member, but doctor could not be asked: %w", a.plan.Name, err)
@@ -49,14 +40,26 @@ func (a *addition) judge(ctx context.Context) error {
 	return nil
 }
 
-// examine runs doctor, and again while it finds something on the new host that time may cure.
-func (a *addition) examine(ctx context.Context, manager *clusterapi.Client, st api.ClusterStatus) (report api.DoctorReport, err error) {
-	_ = await(ctx, settleLimit, func() error {
-		report, err = manager.Doctor(ctx, api.DoctorRequest{})
-		if err == nil && plan.MayPass(st, report.Findings, a.plan.Name) {
-			return errors.New("something does not work")
+// examine runs doctor, and again while the cluster settles or has something that time may cure.
+func (a *addition) examine(ctx context.Context) (st api.ClusterStatus, report api.DoctorReport, err error) {
+	var before api.ClusterStatus
+	if a.cluster != nil {
+		before = a.cluster.Status
+	}
+
+	manager := clusterapi.New(a.manager)
+	_ = await(ctx, settleLimit, func() error { // what has not passed is in the report
+		if report, err = manager.Doctor(ctx, api.DoctorRequest{}); err != nil {
+			return nil
+		}
+		if st, err = manager.Status(ctx); err != nil {
+			return err
+		}
+
+		if !plan.Settled(st) || plan.Unheard(before, st) || plan.MayPass(before, report, a.plan.Name) {
+			return errors.New("the cluster has not settled")
 		}
 		return nil
 	})
-	return report, err
+	return st, report, err
 }

@@ -208,7 +208,22 @@ func TestSurvives(t *testing.T) {
 	wantMatch(t, Survives(home), `^.minictl cluster status`)
 }
 
+func TestUnheard(t *testing.T) {
+	up, down := status("1.0.0", "a voter", "b learner"), status("1.0.0", "a voter", "b learner")
+	down.Nodes[1].Status = "Down"
+
+	if !Unheard(up, down) || !Unheard(status("1.0.0", "a voter"), down) {
+		t.Error("a host that was up, or is new, is not waited for")
+	}
+	if Unheard(down, down) || Unheard(up, up) {
+		t.Error("a host that was down, or is up, is waited for")
+	}
+}
+
 func TestMayPass(t *testing.T) {
+	before := status("1.0.0", "old voter", "gone learner")
+	before.Nodes[1].Status = "Down"
+
 	for _, c := range []struct {
 		found api.Finding
 		want  bool
@@ -217,9 +232,18 @@ func TestMayPass(t *testing.T) {
 		{api.Finding{Kind: "proxy-down", Severity: api.SeverityWarning, Hosts: []string{"old"}}, false},
 		{api.Finding{Kind: "gossip-port", Severity: api.SeverityError, On: "new"}, true},
 		{api.Finding{Kind: "firewall", Severity: api.SeverityError, On: "new", Undo: "ufw delete allow 7946/tcp"}, false},
+		{api.Finding{Kind: "tunnel-down", Severity: api.SeverityWarning, Hosts: []string{"old", "new"}}, true},
+		{api.Finding{Kind: "tunnel-down", Severity: api.SeverityError, Hosts: []string{"gone", "new"}}, false},
+		{api.Finding{Kind: "status", Severity: api.SeverityWarning, On: "new"}, false},
 	} {
-		if got := MayPass(api.ClusterStatus{}, []api.Finding{c.found}, "new"); got != c.want {
+		if got := MayPass(before, api.DoctorReport{Findings: []api.Finding{c.found}}, "new"); got != c.want {
 			t.Errorf("%+v: %v", c.found, got)
+		}
+	}
+
+	for what, want := range map[string]bool{"new - old": true, "gone - new": false} {
+		if got := MayPass(before, api.DoctorReport{Steps: []api.DoctorStep{{What: what, Result: api.StepSkipped}}}, "new"); got != want {
+			t.Errorf("%s was skipped: %v", what, got)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package plan
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 )
@@ -61,10 +62,29 @@ func Survives(st api.ClusterStatus) string {
 	return fmt.Sprintf("With %d managers, the cluster survives the loss of any one host.", l.managers) + volumes
 }
 
-// MayPass reports whether doctor has found something on a new host that may end by itself: an error that no command cures, or a proxy
-// that is still starting.
-func MayPass(st api.ClusterStatus, findings []api.Finding, host string) bool {
+// Unheard reports whether a node counts as down that did not before. It may be new, or only busy.
+func Unheard(before, st api.ClusterStatus) bool {
+	return slices.ContainsFunc(st.Nodes, func(n api.ClusterNodeStatus) bool {
+		was := Node(before, n.ID)
+		return !Up(n) && (was.ID == "" || Up(was))
+	})
+}
+
+// MayPass reports whether doctor has found something that may end by itself: on a new host an error that no command cures, or a proxy
+// that is still starting; and on any host that was up before, a probe that is late or a tunnel that is not made yet.
+func MayPass(before api.ClusterStatus, report api.DoctorReport, host string) bool {
+	wereUp := func(names []string) bool {
+		return !slices.ContainsFunc(before.Nodes, func(n api.ClusterNodeStatus) bool { return !Up(n) && slices.Contains(names, n.Name) })
+	}
+
 	uncured := func(f api.Finding) bool { return f.Undo == "" }
 	starting := func(f api.Finding) bool { return f.Kind == "proxy-down" && slices.Contains(f.Hosts, host) }
-	return slices.ContainsFunc(Errors(st, findings, host), uncured) || slices.ContainsFunc(findings, starting)
+	late := func(f api.Finding) bool {
+		return slices.Contains([]string{"gossip-port", "tunnel-port", "tunnel-down", "unexplained"}, f.Kind) && uncured(f) && wereUp(f.Hosts)
+	}
+	skipped := func(s api.DoctorStep) bool { return s.Result == api.StepSkipped && wereUp(strings.Fields(s.What)) }
+
+	found := report.Findings
+	return slices.ContainsFunc(Errors(before, found, host), uncured) || slices.ContainsFunc(found, starting) ||
+		slices.ContainsFunc(found, late) || slices.ContainsFunc(report.Steps, skipped)
 }
