@@ -40,12 +40,15 @@ func (in *Ingress) findNetwork(ctx context.Context, fresh bool) (*catalog.Networ
 
 // networkRemoved reports whether the cluster has no ingress network. The leader must confirm that, since this host's copy of the
 // store may still be empty.
-func (in *Ingress) networkRemoved(ctx context.Context) bool {
+func (in *Ingress) networkRemoved(ctx context.Context) (bool, error) {
 	_, err := in.findNetwork(ctx, false)
 	if errdefs.IsNotFound(err) {
 		_, err = in.findNetwork(ctx, true)
 	}
-	return errdefs.IsNotFound(err)
+	if errdefs.IsNotFound(err) {
+		return true, nil
+	}
+	return false, err
 }
 
 // networkWait bounds the wait for another host to create the ingress network.

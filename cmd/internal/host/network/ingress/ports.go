@@ -112,8 +112,14 @@ func (in *Ingress) Sync(ctx context.Context) error {
 		return in.Leave(ctx)
 	case len(wanted) == 0 && !in.serving():
 		return nil
-	case len(wanted) == 0 && in.networkRemoved(ctx):
-		return errors.Join(in.Leave(ctx), in.takePorts(ctx, nil), in.relayPorts(nil))
+	case len(wanted) == 0:
+		removed, err := in.networkRemoved(ctx)
+		if err != nil { // no change would wake Run again
+			return err
+		}
+		if removed {
+			return errors.Join(in.Leave(ctx), in.takePorts(ctx, nil), in.relayPorts(nil))
+		}
 	}
 
 	switch err := in.join(ctx); {
