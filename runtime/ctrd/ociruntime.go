@@ -84,6 +84,10 @@ func (k *ociRuntimes) inspect(ctx context.Context, name, path string) (OCIRuntim
 		info.Escapes = escapes(info.Version, func() string { return changelog(ctx, path, string(text)) })
 	}
 
+	if ctx.Err() != nil { // a busy host's silence says nothing about the binary
+		return info, err
+	}
+
 	if k.known == nil {
 		k.known = map[string]knownOCI{}
 	}
