@@ -46,8 +46,13 @@ func wantGreen(t *testing.T, l *lab.Lab, manager, worker *lab.Host) {
 	awaitPrinted(l, manager, "cluster status", `^`+well+`\n\n- Note: `+note+`.*\n`+wayOut+`.*\n\nNODE `)
 	awaitPrinted(l, worker, "cluster status", `^All is well on this worker`)
 	pageSays(t, l, manager, well+` note `+note+`.* `+wayOut)
-	wantMatch(t, "the metrics", fetch(t, manager, "http://127.0.0.1:9323/metrics"),
-		`minictl_findings{severity="error"} 0\n.*"note"} 1\n.*"warning"} 0\n`)
+	l.Eventually(patient, func() error { // as in the status, a busy worker is missed for a moment
+		const want = `minictl_findings{severity="error"} 0\n.*"note"} 1\n.*"warning"} 0\n`
+		if got := fetch(t, manager, "http://127.0.0.1:9323/metrics"); !regexp.MustCompile(want).MatchString(got) {
+			return errf("want /%s/ in:\n%s", want, got)
+		}
+		return nil
+	})
 	awaitPrinted(l, manager, "doctor", `\n\nNothing is wrong\.\n$`)
 	wantMatch(t, "info", worker.MustMinictl("info", "-f", "{{.Warnings}}"), `runc 1\.1\.15.*CVE-2025-52881.* `+wayOut)
 

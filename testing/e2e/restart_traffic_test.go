@@ -69,7 +69,7 @@ func TestRestartUnderTraffic(t *testing.T) {
 		h1.MustRun("sh", "-ec", "ip -br link show type bridge | while read -r name _; do ip link delete $name; done")
 		h1.RestartDaemon()
 
-		wantMatch(t, "its interface", h1.MustMinictl("exec", "routed", "ip", "link", "show", "eth0"), " mtu 1350 ")
+		awaitPrinted(l, h1, "exec routed ip link show eth0", " mtu 1350 ") // the daemon follows the links in the background
 		wantMatch(t, "its routes", h1.MustMinictl("exec", "routed", "ip", "route"), "^default via "+regexp.QuoteMeta(via)+" dev eth0")
 		h1.MustMinictl("exec", "routed", "ping", "-c", "1", "-w", "60", "172.18.0.1")
 	})

@@ -31,6 +31,7 @@ func newServers(t *testing.T, l *lab.Lab, hosts ...*lab.Host) *servers {
 
 	for _, h := range hosts { // these are the machine's own
 		h.MustRun("sh", "-ec", "for d in /usr/local/bin /usr/local/lib /usr/local/share /var/backups; do mount -t tmpfs -o mode=755 none $d; done")
+		h.MustRun("sh", "-ec", "mkdir -p /etc/pki/tls/certs; echo none >/etc/pki/tls/certs/ca-bundle.crt") // or node add would run apt
 	}
 
 	ssh := sshd.StartAll(t, l, "22", systemd+":/usr/local/bin:/usr/sbin:/usr/bin", hosts...)
@@ -61,6 +62,9 @@ func TestSetup(t *testing.T) {
 	l.UseDisks()
 	cloud, second, worker := l.CloudHost("cloud"), l.PublicHost("second"), l.PublicHost("third")
 	worker.MustRun("hostname", "second")
+	for _, h := range []*lab.Host{cloud, second, worker} { // this machine may have minictl's package
+		h.MustRun("sh", "-ec", "[ ! -e /usr/bin/minictl ] || mount --bind /dev/null /usr/bin/minictl")
+	}
 	s := newServers(t, l, cloud, second, worker)
 
 	s.want(t, 0, `install minictl .* below /usr/local.*encrypted cluster, at `+cloud.PublicAddr().String()+`.*dry run`,
@@ -125,11 +129,10 @@ func (s *servers) upgrade(t *testing.T, hosts ...*lab.Host) {
 		t.Fatal(err)
 	}
 
-	program = append(program, 0)
-	s.client = filepath.Join(t.TempDir(), "minictl")
-	if err := os.WriteFile(s.client, program, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	// If this process wrote the file, a child of it might inherit that and keep it busy.
+	next := filepath.Join(t.TempDir(), "minictl")
+	s.laptop.MustRun("sh", "-ec", `cp "$0" "$1"; printf '\0' >>"$1"`, s.client, next)
+	s.client, program = next, append(program, 0)
 
 	const state = "{{.State.Running}} {{.State.StartedAt}}"
 	var before, daemons []string
