@@ -122,7 +122,7 @@ install_repacked() {
 
 	sed -i "s/^Version:.*/Version: $(echo "$1" | sed 's/-/~/; s/-/./g')/" "$tmp/package/DEBIAN/control"
 	build_package "$tmp/package" "$tmp/minictl.deb"
-	quietly apt install "$tmp/minictl.deb"
+	quietly apt install --reinstall "$tmp/minictl.deb" # two builds may have one version
 }
 
 main_pid() { systemctl show --property=MainPID "$1"; }

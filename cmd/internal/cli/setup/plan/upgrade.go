@@ -110,7 +110,7 @@ func upgrade(st api.ClusterStatus, m Member, src *source.Source) (*Step, error) 
 			newest, src.Name, src.Version)
 	}
 
-	otherBuild := h.Package == "" && src.ProgramSum != "" && src.ProgramSum != h.Sum && slices.ContainsFunc(src.Files,
+	otherBuild := h.Package != source.RPM && src.ProgramSum != "" && src.ProgramSum != h.Sum && slices.ContainsFunc(src.Files,
 		func(f source.File) bool { return f.Arch == h.Arch() })
 	switch {
 	case h.Version != src.Version || otherBuild && h.Systemd:
@@ -173,7 +173,7 @@ func (s Step) WayBack() string {
 	case h.Package == source.Deb:
 		// The package's script may still wait for the new daemon, with dpkg's lock.
 		return fmt.Sprintf("systemctl stop %s; systemctl reset-failed %[1]s; "+
-			"apt-get -y -o DPkg::Lock::Timeout=120 --allow-downgrades install %s/minictl.deb; systemctl start %[1]s", h.Unit(), Previous)
+			"apt-get -y -o DPkg::Lock::Timeout=120 --allow-downgrades --reinstall install %s/minictl.deb; systemctl start %[1]s", h.Unit(), Previous)
 	}
 	return fmt.Sprintf("install %s/minictl %s; %s", Previous, h.Program, restart)
 }

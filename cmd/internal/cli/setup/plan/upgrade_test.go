@@ -41,6 +41,9 @@ func TestUpgrade(t *testing.T) {
 	}{
 		"leader last": {func(*upgradeCase) {}, `^w unpack .*\nb unpack .*\nc unpack .*\na unpack back: install \S+ /usr/local/bin/minictl; [^\n]*\n$`},
 		"up to date":  {func(c *upgradeCase) { c.src = client("1.0.0") }, `^$`},
+		"other build, deb": {func(c *upgradeCase) {
+			c.src, c.members[1].Host.Sum, c.members[1].Host.Package = client("1.0.0"), "other", "deb"
+		}, `^b repack [^\n]*\n$`},
 		"other build": {func(c *upgradeCase) { c.src, c.members[1].Host.Sum = client("1.0.0"), "other" }, `^b unpack [^\n]*\n$`},
 		"downgrade":   {func(c *upgradeCase) { c.src = client("1.0.0-rc1") }, `^no: 4 things.*a: it has minictl 1.0.0, and this client has the older`},
 		"witness":     {func(c *upgradeCase) { c.members[1].Host.Witness = true }, `\nb unpack [^\n]*restart minictl-witness\n`},
