@@ -26,6 +26,10 @@ func upgradeByCommand(t *testing.T) {
 	const settings = `{"log-level": "info"}`
 	for _, name := range []string{"host1", "host2", "host3"} {
 		h := w.l.Host(name)
+		if !hasRoles(h) {
+			t.Skip("the older release has no encryption")
+		}
+
 		h.MustRun(here+"/testdata/install-deb.sh", w.old, here+"/../../cmd/packaging")
 		h.MustRun("sh", "-c", `echo "$0" >/etc/minictl/daemon.json`, settings)
 		h.MustRun(here+"/testdata/systemd/systemctl", "restart", "minictl")
@@ -34,10 +38,6 @@ func upgradeByCommand(t *testing.T) {
 	}
 
 	h1 := w.hosts[0]
-	if !hasRoles(h1) {
-		t.Skip("the older release has no encryption")
-	}
-
 	line := joinLine(t, h1.MustMinictl("cluster", "init", "--encrypt", "--advertise-addr", "eth0"))
 	for _, h := range w.hosts[1:] {
 		h.MustMinictl(line...)
