@@ -261,7 +261,15 @@ done`
 // containers returns the application's containers, as the servers' kernels see them. Proxies are part of minictl.
 func (g *guide) containers() (all []string) {
 	for _, s := range g.servers {
-		for line := range strings.Lines(g.ssh(s, firstProcesses)) {
+		var listing string
+		g.lab.Eventually(patience, func() error { // an upgraded host replaces its proxy, which has runc's name at first
+			if listing = g.ssh(s, firstProcesses); strings.Contains(listing, "runc") {
+				return fmt.Errorf("a container is starting on %s:\n%s", s.name, listing)
+			}
+			return nil
+		})
+
+		for line := range strings.Lines(listing) {
 			if !strings.Contains(line, "edge") {
 				all = append(all, s.name+" "+line)
 			}
