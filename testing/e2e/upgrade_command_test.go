@@ -27,7 +27,8 @@ func upgradeByCommand(t *testing.T) {
 	for _, name := range []string{"host1", "host2", "host3"} {
 		h := w.l.Host(name)
 		if !hasRoles(h) {
-			t.Skip("the older release has no encryption")
+			t.Log("the older release has no encryption")
+			return
 		}
 
 		h.MustRun(here+"/testdata/install-deb.sh", w.old, here+"/../../cmd/packaging")

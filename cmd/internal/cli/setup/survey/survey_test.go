@@ -56,10 +56,6 @@ func TestParse(t *testing.T) {
 }
 
 func TestScriptDescribesThisMachine(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		t.Skip("hosts run Linux")
-	}
-
 	sh := exec.CommandContext(t.Context(), "sh", "-s")
 	sh.Stdin = strings.NewReader(Script)
 	out, err := sh.CombinedOutput()
