@@ -89,7 +89,8 @@ func (p *player) settled(s state) error {
 func atRest(t swarm.Task, on swarm.Node) bool {
 	switch t.Status.State {
 	case swarm.TaskStateComplete, swarm.TaskStateShutdown, swarm.TaskStateFailed, swarm.TaskStateRejected, swarm.TaskStateOrphaned:
-		return t.DesiredState != swarm.TaskStateRunning && t.DesiredState != swarm.TaskStateReady
+		// It is about to be replaced, or to be deleted.
+		return !slices.Contains([]swarm.TaskState{swarm.TaskStateRunning, swarm.TaskStateReady, swarm.TaskStateRemove}, t.DesiredState)
 	case swarm.TaskStatePending:
 		return t.Status.Err != "" || !isWanted(t)
 	}
