@@ -289,7 +289,7 @@ func TestPing(t *testing.T) {
 	}
 	l.lead(l.hosts[0], l.replicas...)
 	for _, vip := range []netip.Addr{l.v4, l.v6} {
-		if !netdrivertest.Ping(l.hosts[0].Path, vip) {
+		if !netdrivertest.Reaches(l.hosts[0].Path, vip, true) {
 			t.Errorf("no answer from %s", vip)
 		}
 	}

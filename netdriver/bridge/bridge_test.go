@@ -158,10 +158,10 @@ func TestFirstPacketAndIsolation(t *testing.T) {
 			d := New(Config{Log: netdrivertest.Quiet(), Firewall: newRecorder(), Relay: newRecorder()})
 			n := testNetwork(map[string]string{OptionICC: icc})
 			a, b := joinNew(t, d, n, dir, 2), joinNew(t, d, n, dir, 3)
-			if !netdrivertest.Ping(a, netip.MustParseAddr("172.18.0.1")) {
+			if !netdrivertest.Reaches(a, netip.MustParseAddr("172.18.0.1"), true) {
 				t.Error("the first packet to the gateway is lost")
 			}
-			if got := netdrivertest.Ping(b, netip.MustParseAddr("172.18.0.2")); got != (icc == "true") {
+			if got := netdrivertest.Reaches(b, netip.MustParseAddr("172.18.0.2"), icc == "true"); got != (icc == "true") {
 				t.Errorf("containers reach each other: %v", got)
 			}
 		})

@@ -132,10 +132,10 @@ func TestIPv6AcrossHosts(t *testing.T) {
 				})
 			}
 
-			if !netdrivertest.Ping(boxes[a], addr6(3)) || !netdrivertest.Ping(boxes[b], addr6(2)) {
+			if !netdrivertest.Reaches(boxes[a], addr6(3), true) || !netdrivertest.Reaches(boxes[b], addr6(2), true) {
 				t.Error("the first packet is lost")
 			}
-			if !netdrivertest.Ping(boxes[a], addr6(1)) {
+			if !netdrivertest.Reaches(boxes[a], addr6(1), true) {
 				t.Error("the gateway does not answer")
 			}
 			if !c.only6 {
@@ -172,7 +172,7 @@ func TestIPv6AddressMoves(t *testing.T) {
 		return err
 	})
 
-	if !netdrivertest.Ping(one.Path, addr6(3)) {
+	if !netdrivertest.Reaches(one.Path, addr6(3), true) {
 		t.Fatal("not reached in the beginning")
 	}
 
@@ -188,7 +188,7 @@ func TestIPv6AddressMoves(t *testing.T) {
 	})
 
 	a.Do(t, func() error { return a.driver.SetPeers(ctx, w.ID, peers6(second, b.Addr)) })
-	if !netdrivertest.Ping(one.Path, addr6(3)) {
+	if !netdrivertest.Reaches(one.Path, addr6(3), true) {
 		t.Errorf("the address moved, and its neighbour does not know:\n%s", netdrivertest.MustRun(t, one.Path, "ip -6 neigh"))
 	}
 }

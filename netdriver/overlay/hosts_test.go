@@ -98,7 +98,7 @@ func addr(last byte) netip.Addr { return testEndpoint(last, "").Address.Addr() }
 // reach wants one ping to be answered, or not to be.
 func reach(t testing.TB, from string, to byte, want bool) {
 	t.Helper()
-	if got := netdrivertest.Ping(from, addr(to)); got != want {
+	if got := netdrivertest.Reaches(from, addr(to), want); got != want {
 		t.Errorf("%s reaches %s: %v, want %v", filepath.Base(from), addr(to), got, want)
 	}
 }

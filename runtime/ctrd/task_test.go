@@ -437,6 +437,7 @@ func TestCanceledNewTask(t *testing.T) {
 
 	// The time grows until it is enough, so that every step is hit however slow the machine is.
 	for after, done := time.Millisecond, false; !done; after += after / 16 {
+		t.Log("given", after) // an emulated guest that prints nothing counts as hung
 		remove()
 		task = nil
 		eventually(t, fmt.Sprint("the shim ends before the start that is given ", after), func() bool { return len(r.shimsOf(id)) == 0 })

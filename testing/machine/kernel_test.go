@@ -66,6 +66,9 @@ func runOnKernel(t *testing.T, kernel string, selected []selection) {
 		script += fmt.Sprintf("try %s %s '%s' -test.v -test.run '%s' -test.skip '%s'\n", w.pkg, w.pkg, program, w.tests, w.skip)
 		wanted = append(wanted, w.pkg)
 		preload = append(preload, program)
+		if w.pkg == "runtime/ctrd" && w.tests == "." { // TestExternal waits only a minute for it
+			preload = append(preload, filepath.Join(root, "bin/debian/containerd"))
+		}
 	}
 	if out, err := compile.CombinedOutput(); err != nil {
 		t.Fatalf("compile the tests: %v\n%s", err, out)
