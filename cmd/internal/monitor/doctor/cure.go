@@ -42,8 +42,7 @@ func openPorts(refusals []Refusal) (cure, undo string) {
 			}
 		case "nft":
 			chain, rule := fmt.Sprintf("%s %s %s", r.Family, r.Table, r.Chain), fmt.Sprintf("%s dport %d accept", r.Port.Proto, r.Port.Number)
-			add("nft insert rule "+chain+" "+rule,
-				fmt.Sprintf(`nft delete rule %s handle $(nft -a list chain %[1]s | sed -n 's/.*%s # handle //p' | head -n 1)`, chain, rule))
+			add("nft insert rule "+chain+" "+rule, deleteRule(chain, rule))
 		default:
 			tables := "iptables"
 			if r.Family == "ip6" {
@@ -61,11 +60,20 @@ func openPorts(refusals []Refusal) (cure, undo string) {
 	return strings.Join(do, " && "), strings.Join(back, " && ")
 }
 
-// undo returns the inverse of an iptables or ufw command, or "" if it has no simple inverse.
+// deleteRule returns the command that deletes the first rule of a chain that nft lists as rule.
+func deleteRule(chain, rule string) string {
+	return fmt.Sprintf(`nft delete rule %s handle $(nft -a list chain %[1]s | sed -n 's/.*%s # handle //p' | head -n 1)`, chain, rule)
+}
+
+// undo returns the inverse of a command that lets a bridge's packets through a firewall, or "" if it has no simple inverse.
 func undo(cure string) string {
 	var out []string
 	for _, c := range strings.Split(cure, " && ") {
-		switch {
+		switch words := strings.Fields(c); {
+		case strings.HasPrefix(c, "firewall-cmd "):
+			out = append(out, strings.Replace(c, " --add-", " --remove-", 1))
+		case strings.HasPrefix(c, "nft insert rule ") && len(words) == 9: // FAMILY TABLE CHAIN iifname BRIDGE accept
+			out = append(out, deleteRule(strings.Join(words[3:6], " "), fmt.Sprintf("%s %q accept", words[6], words[7])))
 		case strings.HasPrefix(c, "iptables -I "), strings.HasPrefix(c, "ip6tables -I "):
 			out = append(out, strings.Replace(c, " -I ", " -D ", 1))
 		case strings.HasPrefix(c, "ufw route allow "):
