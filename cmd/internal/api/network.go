@@ -38,3 +38,10 @@ func ClosedToWorkers(driver string, labels map[string]string) bool {
 	open, err := strconv.ParseBool(labels[LabelWorkers])
 	return err == nil && !open && driver == "overlay"
 }
+
+// The interfaces to and from which a host forwards packets, by their default names. Another firewall must let those pass.
+const (
+	BridgeLink  = "mini0" // not docker0, so that both engines can run on one host
+	GatewayLink = "mini_gwbridge"
+	IngressLink = "mc-ingress"
+)

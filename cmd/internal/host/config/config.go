@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/minictl/minictl/cluster/store/external"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/netdriver/ipam"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/image"
@@ -89,7 +90,7 @@ func (c *Config) Flags(f *pflag.FlagSet) {
 
 	f.StringArrayVar(&c.Labels, "label", nil, "KEY=VALUE about this host, shown by info")
 	f.StringVar(&c.NodeName, "node-name", "", "this host's name in its cluster (default: the host name)")
-	f.StringVar(&c.GatewayBridge, "gateway-bridge", "mini_gwbridge", "name of the bridge that leads overlay containers outside")
+	f.StringVar(&c.GatewayBridge, "gateway-bridge", api.GatewayLink, "name of the bridge that leads overlay containers outside")
 	f.Var(pools{&c.AddressPools}, "default-address-pool",
 		"base=PREFIX,size=BITS, where this host's own networks get their subnets (again for more, or for IPv6)")
 	c.Networks.flags(f)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/network/announce"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/network/leases"
@@ -29,7 +30,7 @@ import (
 
 const (
 	// Link is the host's own interface on the ingress network.
-	Link = "mc-ingress"
+	Link = api.IngressLink
 	// endpointName is docker's name for a host's endpoint there.
 	endpointName = "ingress-endpoint"
 )

@@ -14,14 +14,12 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/network"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/bridge"
 )
-
-// defaultBridgeLink is the default bridge's link. It is not docker0, so that both engines can run on one host.
-const defaultBridgeLink = "mini0"
 
 // updateBridge applies the daemon's settings to the network called bridge, but only while no container uses it.
 // An automatically chosen subnet also changes if another link of the host has taken it: Docker starts first, and prefers the
@@ -92,7 +90,7 @@ func (ns *Networks) wantedBridge() (*catalog.Network, error) {
 		Options: map[string]string{
 			bridge.OptionICC:        "true",
 			bridge.OptionMasquerade: "true",
-			bridge.OptionName:       defaultBridgeLink,
+			bridge.OptionName:       api.BridgeLink,
 			bridge.OptionDefault:    "true",
 		},
 	}

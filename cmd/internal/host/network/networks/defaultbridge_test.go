@@ -7,9 +7,9 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"github.com/minictl/minictl/cluster/store/memstore"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/host/hosttest"
-	"github.com/minictl/minictl/cmd/internal/host/network/networks"
 	"github.com/minictl/minictl/netdriver"
 )
 
@@ -43,7 +43,7 @@ func TestBridgeBesideDocker(t *testing.T) {
 	}
 
 	settled("alone", "172.17.0.0/16")
-	on(networks.DefaultBridgeLink)
+	on(api.BridgeLink)
 	settled("with its own link", "172.17.0.0/16")
 	on("docker0")
 	settled("beside docker", "172.18.0.0/16")

@@ -8,11 +8,10 @@ import (
 )
 
 const (
-	FirstVNI          = firstVNI
-	LastVNI           = lastVNI
-	OptionIPv4        = optionIPv4
-	OptionIPv6        = optionIPv6
-	DefaultBridgeLink = defaultBridgeLink
+	FirstVNI   = firstVNI
+	LastVNI    = lastVNI
+	OptionIPv4 = optionIPv4
+	OptionIPv6 = optionIPv6
 )
 
 func (ns *Networks) Config() *Config                        { return &ns.cfg }
