@@ -3,7 +3,7 @@ package packaging
 
 import "embed"
 
-// Files are the systemd units, the rules for network managers, and the scripts of the Debian package.
+// Files are the systemd units, the rules for network managers, the alerts and the dashboard, and the scripts of the Debian package.
 //
-//go:embed *.service *.socket *.network *.rules debian/postinst debian/postrm debian/prerm
+//go:embed *.service *.socket *.network *.rules minictl.rules.yml grafana.json debian/postinst debian/postrm debian/prerm
 var Files embed.FS

@@ -79,6 +79,7 @@ func TestSetup(t *testing.T) {
 		t.Errorf("the first host took %d logins, want 1", n)
 	}
 	cloud.MustRun("test", "-e", "/run/minictl.enabled")
+	cloud.MustRun("grep", "-q", "complete .*minictl", "/usr/local/share/bash-completion/completions/minictl")
 
 	// A firewall that doctor can read stops the join, until the user lets it be opened.
 	second.MustRun("nft", "table inet own { chain in { type filter hook input priority 0; tcp dport 7946 drop; }; }")
@@ -89,7 +90,12 @@ func TestSetup(t *testing.T) {
 	s.want(t, 0, `second is a member already`, "node", "add", sshTo(second))
 
 	s.want(t, 1, `the cluster has a host named second: .* --name`, "node", "add", "--role", "worker", sshTo(worker))
-	s.want(t, 0, `third joined the cluster as a worker.*Nothing is wrong`, "node", "add", "--role", "worker", "--name", "third", sshTo(worker))
+
+	// It has the bare program, and a firewall whose cure no manager knows.
+	worker.MustRun("cp", s.client, "/usr/local/bin/minictl")
+	worker.MustRun("nft", "table inet own { chain through { type filter hook forward priority 0; policy drop; }; }")
+	s.want(t, 0, `third joined the cluster as a worker.*Opening the firewall: nft insert rule inet own through .*Nothing is wrong`,
+		"node", "add", "--role", "worker", "--name", "third", "--open-firewall", sshTo(worker))
 	s.want(t, 0, `^cloud voter \(leader\)\nsecond learner\nthird worker\n$`, "--context", "second", "node", "ls", "--format", "{{.Hostname}} {{.Role}}")
 
 	s.want(t, 0, `^[^P]*All 3 hosts run`, "cluster", "upgrade")
@@ -102,7 +108,7 @@ func (s *servers) upgradeFails(t *testing.T, l *lab.Lab, first *lab.Host) {
 	t.Helper()
 	release := t.TempDir()
 	s.laptop.MustRun("sh", "-ec", `cd "$1" && mkdir -p bin lib/systemd/system
-		printf '#!/bin/sh\n[ "$1" = --version ] && echo minictl version 99.0.0\n' >bin/minictl && chmod +x bin/minictl
+		printf '#!/bin/sh\n[ "$1" != daemon ] && echo minictl version 99.0.0\n' >bin/minictl && chmod +x bin/minictl
 		echo ExecStart=/usr/local/bin/minictl daemon >lib/systemd/system/minictl.service
 		tar -czf minictl_99.0.0_linux_$2.tar.gz bin lib && sha256sum minictl_* >SHA256SUMS`, "sh", release, runtime.GOARCH)
 

@@ -24,12 +24,10 @@ func upgradeByCommand(t *testing.T) {
 	}
 
 	const settings = `{"log-level": "info"}`
+	var recent bool // the older release has encryption and services, and opens the new one's data
 	for _, name := range []string{"host1", "host2", "host3"} {
 		h := w.l.Host(name)
-		if !hasRoles(h) {
-			t.Log("the older release has no encryption")
-			return
-		}
+		recent = hasRoles(h)
 
 		h.MustRun(here+"/testdata/install-deb.sh", w.old, here+"/../../cmd/packaging")
 		h.MustRun("sh", "-c", `echo "$0" >/etc/minictl/daemon.json`, settings)
@@ -39,15 +37,26 @@ func upgradeByCommand(t *testing.T) {
 	}
 
 	h1 := w.hosts[0]
-	line := joinLine(t, h1.MustMinictl("cluster", "init", "--encrypt", "--advertise-addr", "eth0"))
+	start := []string{"cluster", "init", "--advertise-addr", "eth0"}
+	if recent {
+		start = append(start, "--encrypt")
+	}
+
+	line := joinLine(t, h1.MustMinictl(start...))
 	for _, h := range w.hosts[1:] {
 		h.MustMinictl(line...)
 	}
 	oneCluster(t, w.l, w.hosts...)
 
-	h1.MustMinictl("service", "create", "-q", "--name", "web", "--replicas", "2", "-p", "8080:80", "httpd")
+	if recent {
+		h1.MustMinictl("service", "create", "-q", "--name", "web", "--replicas", "2", "-p", "8080:80", "httpd")
+	}
+
 	var urls []string
 	for _, h := range w.hosts {
+		if !recent {
+			h.MustMinictl("run", "-d", "-p", "8080:80", "httpd")
+		}
 		urls = append(urls, "http://"+h.Addr().String()+":8080/")
 	}
 
@@ -82,7 +91,10 @@ func upgradeByCommand(t *testing.T) {
 
 	func() {
 		defer func() { close(done); t.Logf("%d requests", <-asked) }()
-		s.want(t, 0, `repacks.*The backup is.*Upgrading host2.*Upgrading host3.*Upgrading host1.*All 3 hosts run`, "-H", sshTo(h1), "cluster", "upgrade")
+		const steps = `repacks.*The backup is.*Upgrading host2.*Upgrading host3.*Upgrading host1.*All 3 hosts run`
+		if out := s.want(t, 0, steps, "-H", sshTo(h1), "cluster", "upgrade"); strings.Contains(out, "converts the hosts' data") == recent {
+			t.Error("the plan is wrong about the way back")
+		}
 	}()
 
 	if now := containers(); now != before {
@@ -95,8 +107,11 @@ func upgradeByCommand(t *testing.T) {
 	version := strings.Fields(h1.MustRun(s.client, "--version"))[2]
 	version = strings.ReplaceAll(strings.Replace(version, "-", "~", 1), "-", ".")
 	rest := "\n??5?????? c /etc/minictl/daemon.json\n" + settings + "\ngrafana.json\n"
-	if got := h1.MustRun("sh", "-c", records); got != version+rest {
+	if got := h1.MustRun("sh", "-c", records); got != version+rest+"minictl.rules.yml\n" {
 		t.Errorf("after the upgrade:\n%s", got)
+	}
+	if !recent {
+		return
 	}
 
 	const back = "apt-get -y --allow-downgrades install /var/lib/minictl/install/previous/minictl.deb >&2 && cmp /usr/bin/minictl $0 && "

@@ -62,7 +62,7 @@ Repeating the command is harmless.`,
 	fs.BoolVar(&o.DialOut, "dial-out", false, "Other hosts cannot dial this one (default: found, if it is behind a router)")
 	fs.BoolVar(&o.isNew, "new", false, "Start another cluster, whatever the current context is")
 	fs.BoolVar(&encrypt, "encrypt", true, "Encrypt the containers' traffic in a new cluster")
-	fs.BoolVar(&firewall, "open-firewall", false, "Open the cluster's ports, 80 and 443 in the host's firewall (default: ask)")
+	fs.BoolVar(&firewall, "open-firewall", false, "Let the cluster, visitors and containers through the host's firewall (default: ask)")
 	_ = cmd.RegisterFlagCompletionFunc("role", cobra.FixedCompletions([]string{"manager", "worker"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }

@@ -35,7 +35,7 @@ func (u *upgrade) keeper(st api.ClusterStatus, todo []plan.Step) *host {
 	}
 
 	for _, h := range candidates {
-		if h != nil && plan.Clustered(h.Status) && !plan.Self(*h.Status).Witness && plan.Self(*h.Status).NodeRole != api.RoleWorker {
+		if h != nil && plan.Clustered(h.Status) && !plan.Witness(plan.Self(*h.Status)) && plan.Self(*h.Status).NodeRole != api.RoleWorker {
 			return h
 		}
 	}

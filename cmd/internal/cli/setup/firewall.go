@@ -20,7 +20,7 @@ func (a *addition) openFirewall(ctx context.Context) error {
 
 	opened, err := a.offer(ctx, a.host.Firewall+" is active.", a.plan.Firewall)
 	if err == nil && !opened {
-		a.c.Warn([]string{fmt.Sprintf("%s is left as it is. If it blocks these ports, add --open-firewall", a.host.Firewall)})
+		a.c.Warn([]string{fmt.Sprintf("%s is left as it is. If it blocks minictl, add --open-firewall", a.host.Firewall)})
 	}
 	return err
 }
@@ -65,6 +65,19 @@ func (a *addition) cure(ctx context.Context, report api.DoctorReport) (cured boo
 		cured = cured || ran
 	}
 	return cured
+}
+
+// withCures returns a report that has the cures for the host. A manager's has none of a worker's, since it does not trust those.
+func (a *addition) withCures(ctx context.Context, report api.DoctorReport) api.DoctorReport {
+	if a.plan.Role != api.RoleWorker || len(report.Findings) == 0 {
+		return report
+	}
+
+	own, err := a.host.cluster.Doctor(ctx, api.DoctorRequest{})
+	if err == nil {
+		report.Findings = slices.Concat(report.Findings, own.Findings)
+	}
+	return report
 }
 
 // cureEntry asks the host's doctor why it could not join, and reports whether another attempt is worth it.

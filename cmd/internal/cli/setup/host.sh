@@ -37,6 +37,9 @@ step_packages() {
 	quietly apt install "$@"
 }
 
+# await_apt fails if another installation goes on for too long, or if the installed packages are broken.
+step_await_apt() { quietly apt check; }
+
 # copy_package DIRECTORY lays the installed Debian package out for dpkg-deb, with the settings that it came with.
 copy_package() {
 	mkdir -p "$1/DEBIAN" "$1/etc/minictl"
@@ -88,6 +91,16 @@ unpack() {
 		echo "the program is not version $1: it says: $found" >&2
 		return 1
 	fi
+
+	completion bash bash-completion/completions minictl
+	completion zsh zsh/site-functions _minictl
+	completion fish fish/vendor_completions.d minictl.fish
+}
+
+# completion SHELL DIRECTORY FILE adds a script to what was unpacked. The client's own archive has none.
+completion() {
+	mkdir -p "$tmp/new/share/$2"
+	"$tmp/new/bin/minictl" completion "$1" >"$tmp/new/share/$2/$3"
 }
 
 # copy_files PREFIX copies what was unpacked. The program is replaced in one step, and only once it is on disk.
@@ -97,8 +110,7 @@ copy_files() {
 	sync "$1/bin/.minictl.new"
 	mv -f "$1/bin/.minictl.new" "$1/bin/minictl"
 
-	cp -R "$tmp/new/lib" "$1"
-	[ ! -d "$tmp/new/share" ] || cp -R "$tmp/new/share" "$1"
+	cp -R "$tmp/new/lib" "$tmp/new/share" "$1"
 }
 
 # install_archive VERSION PREFIX does what the packages and their scripts do.
@@ -116,7 +128,7 @@ install_archive() {
 install_repacked() {
 	unpack "$1" /usr
 	copy_package "$tmp/package"
-	rm -rf "$tmp/new/share/zsh/site-functions" # Debian has it elsewhere
+	mv "$tmp/new/share/zsh/site-functions" "$tmp/new/share/zsh/vendor-completions" # Debian's place
 	copy_files "$tmp/package/usr"
 	[ ! -d "$tmp/new/debian" ] || install "$tmp"/new/debian/* "$tmp/package/DEBIAN"
 
@@ -164,6 +176,11 @@ step_log() { journalctl --unit "$1" --lines 10 --no-pager --quiet --output cat; 
 
 # group USER prints a line if the user was not in the group.
 step_group() {
+	if ! getent group minictl >/dev/null; then # after an installation by hand
+		groupadd --system minictl
+		chgrp minictl /run/minictl/minictl.sock
+	fi
+
 	case " $(id -nG "$1") " in
 	*" minictl "*) ;;
 	*) quietly usermod --append --groups minictl "$1" && echo added ;;

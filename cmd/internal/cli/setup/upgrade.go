@@ -248,6 +248,9 @@ func (u *upgrade) confirm(ctx context.Context, st api.ClusterStatus, todo []plan
 	for _, s := range todo {
 		lines = append(lines, s.Describe(u.src))
 	}
+	if slices.ContainsFunc(todo, plan.Step.Converts) {
+		warnings = append(warnings, "this upgrade converts the hosts' data: once the new daemon has started on a host, the old one cannot run there")
+	}
 	return u.o.confirm(ctx, u.c, fmt.Sprintf("Plan for minictl %s, from %s:", u.src.Version, u.src.Name), lines, warnings)
 }
 
@@ -259,6 +262,9 @@ func (u *upgrade) step(ctx context.Context, s plan.Step, before api.ClusterStatu
 	var sum string
 	if s.Install != nil {
 		sum, err = h.send(ctx, u.c, u.src, *s.Install)
+	}
+	if err == nil && s.Install != nil && h.Package == source.Deb { // here, or the wait would count as the daemon's
+		err = h.do(ctx, "await_apt")
 	}
 	if err == nil && s.Keep {
 		err = h.do(ctx, "keep", h.Program, h.Package, h.Version)

@@ -19,7 +19,7 @@ const settleLimit = 30 * time.Second
 func (a *addition) judge(ctx context.Context) error {
 	say(a.c, "Running minictl doctor")
 	st, report, err := a.examine(ctx)
-	if err == nil && a.cure(ctx, report) {
+	if err == nil && a.cure(ctx, a.withCures(ctx, report)) {
 		st, report, err = a.examine(ctx)
 	}
 	if err != nil {

@@ -110,7 +110,7 @@ func stay(h Host, c *Cluster, src *source.Source, req Request) (Addition, error)
 	switch {
 	case h.Status.Standing != "":
 		no.add("its disk is a copy of the member %s: run `minictl cluster leave` on the copy, and repeat this command with --name", self.Name)
-	case c == nil && (a.Role == api.RoleWorker || self.Witness):
+	case c == nil && (a.Role == api.RoleWorker || Witness(self)):
 		no.add("it is a %s of a cluster: add one of that cluster's managers first, or run `minictl cluster leave` on it", self.Role)
 	case c != nil && c.Status.ClusterID != h.Status.ClusterID:
 		no.add("it is a member of another cluster: run `minictl cluster leave` on it, or add --new to make that cluster the current one")
@@ -132,10 +132,10 @@ func stay(h Host, c *Cluster, src *source.Source, req Request) (Addition, error)
 	}
 
 	if a.Advertise = self.Addr; req.OpenFirewall != nil && *req.OpenFirewall {
-		a.Firewall = openPorts(h.Firewall, slices.Concat(a.ports(), webPorts()))
+		a.Firewall = a.openFirewall(h)
 	}
 
-	a.Context = a.Role != api.RoleWorker && !self.Witness
+	a.Context = a.Role != api.RoleWorker && !Witness(self)
 	a.Group = a.Context && h.User != ""
 	return a, no.err()
 }
@@ -159,6 +159,9 @@ func (a *Addition) chooseName(h Host, wanted string, no *Refusal) {
 
 	if hosts := string(settings["hosts"]); hosts != "" && !strings.Contains(hosts, "/run/minictl/minictl.sock") && h.Status == nil {
 		no.add(`"hosts" in its daemon.json lacks unix:///run/minictl/minictl.sock, which this command needs: add that`)
+	}
+	if root := string(settings["exec-root"]); root != "" && root != `"/run/minictl"` && settings["hosts"] == nil {
+		no.add(`"exec-root" in its daemon.json moves the socket: add "hosts": ["unix:///run/minictl/minictl.sock"], which this command needs`)
 	}
 	if group := string(settings["group"]); group != "" && group != `"minictl"` && h.User != "" {
 		a.warn("Its daemon.json gives the socket to the group %s: add %s to that, or a context will be denied.", group, h.User)
@@ -186,13 +189,14 @@ func (a *Addition) chooseSoftware(h Host, src *source.Source, no *Refusal) {
 	}
 
 	a.Restart = a.Restart || h.Status == nil || Self(*h.Status).Version != h.Version
-	if h.Program == "" || older(h.Version, src.Version) {
+	onlyProgram := h.Systemd && !h.HasUnit && h.Status == nil && h.Version == src.Version
+	if h.Program == "" || older(h.Version, src.Version) || onlyProgram {
 		var err error
 		if a.Install, err = install(h, src); err != nil {
 			no.add("%v", err)
 		}
-	} else if a.Restart && !h.Systemd {
-		no.add("it has no systemd to run the daemon: start `minictl daemon --node-name %s` there, and repeat this command", a.Name)
+	} else if err := checkUnit(h); a.Restart && err != nil {
+		no.add("%v: start `minictl daemon --node-name %s` there, and repeat this command", err, a.Name)
 	}
 }
 
@@ -248,6 +252,9 @@ func (a *Addition) join(h Host, c Cluster, src *source.Source, req Request, no *
 
 	if err := CheckManager(st); err != nil {
 		no.add("%v", err)
+	}
+	if beforeRoles(&st) {
+		no.add("the cluster's release is too old to take this host: run `minictl cluster upgrade` first")
 	}
 	checkEncryption(st, req, no)
 	if req.DialOut && !a.Encrypt {

@@ -33,7 +33,7 @@ func release(version string) *source.Source {
 
 // status has a node for each "NAME ROLE". The first leads, and answers.
 func status(version string, nodes ...string) api.ClusterStatus {
-	st := api.ClusterStatus{ClusterID: "ours", State: "cluster", Encryption: "on"}
+	st := api.ClusterStatus{ClusterID: "ours", State: "cluster", Encryption: "on", Verdict: "All is well"}
 	for _, n := range nodes {
 		name, role, _ := strings.Cut(n, " ")
 		row := api.ClusterNodeStatus{ID: name, Name: name, Role: role, NodeRole: api.RoleManager, Status: "Ready", Version: version}
@@ -73,6 +73,7 @@ func (c *addCase) runs(state, clusterID, role string) {
 	st := status("1.0.0", "new "+role)
 	st.State, st.ClusterID = state, clusterID
 	c.h.Program, c.h.Version, c.h.Used, c.h.Status = "/usr/local/bin/minictl", "1.0.0", true, &st
+	c.h.HasUnit, c.h.Active = true, true
 }
 
 func (c *addCase) member(role string) {
@@ -95,7 +96,7 @@ func TestAdd(t *testing.T) {
 		"deb":               {func(c *addCase) { c.src = release("1.0.0") }, `from bin/release, as a deb\n`},
 		"rpm":               {func(c *addCase) { c.src, c.h.Installer = release("1.0.0"), "dnf" }, `as an rpm`},
 		"firewalld": {func(c *addCase) { c.h.Firewall, c.req.Advertise = "firewalld", "203.0.113.7:8946" },
-			`--permanent --add-port=8946/tcp --add-port=8946/udp --add-port=8947/udp --add-port=80/tcp --add-port=443/tcp && firewall-cmd --reload`},
+			`--permanent --add-port=8946/tcp --add-port=8946/udp --add-port=8947/udp --add-port=80/tcp --add-port=443/tcp && .*=mini_gwbridge .*--reload`},
 
 		"macOS":         {func(c *addCase) { c.h.System = "Darwin" }, `^no: it runs Darwin`},
 		"old and small": {func(c *addCase) { c.h.Machine, c.h.Kernel = "armv7l", "5.4.0" }, `^no: 2 things.*armv7l.*Linux 5.4.0`},
@@ -128,9 +129,14 @@ func TestAdd(t *testing.T) {
 		"dial out in clear":   {func(c *addCase) { c.req.DialOut, c.c.Status.Encryption = true, "" }, `^no: only an encrypted cluster`},
 		"join in clear":       {func(c *addCase) { c.req.Encrypt = new(false) }, `^no: the cluster is encrypted`},
 
-		"started by hand": {func(c *addCase) { c.runs("single", "", "voter"); c.h.Systemd = false }, `^join the cluster[^\n]*$`},
-		"newer is kept":   {func(c *addCase) { c.runs("single", "", "voter"); c.src = client("0.9.0") }, `^join the cluster`},
-		"daemon stopped":  {func(c *addCase) { c.runs("single", "", "voter"); c.h.Status = nil }, `^no: its daemon does not answer`},
+		"started by hand":   {func(c *addCase) { c.runs("single", "", "voter"); c.h.Systemd = false }, `^join the cluster[^\n]*$`},
+		"by hand, older":    {func(c *addCase) { c.runs("single", "", "voter"); c.h.Active, c.h.Version = false, "0.9.0" }, `^no: .*not started by systemd`},
+		"only the program":  {func(c *addCase) { c.h.Program, c.h.Version = "/usr/local/bin/minictl", "1.0.0" }, `^install minictl`},
+		"another exec-root": {func(c *addCase) { c.h.Config = []byte(`{"exec-root":"/run/x"}`) }, `^no: "exec-root"`},
+		"old witness":       {func(c *addCase) { c.member("witness, no vote"); c.c = nil }, `^no: it is a witness`},
+		"before roles":      {func(c *addCase) { c.c.Status.Nodes[0].NodeRole = "" }, `^no: the cluster's release is too old.*cluster upgrade`},
+		"newer is kept":     {func(c *addCase) { c.runs("single", "", "voter"); c.src = client("0.9.0") }, `^join the cluster`},
+		"daemon stopped":    {func(c *addCase) { c.runs("single", "", "voter"); c.h.Status = nil }, `^no: its daemon does not answer`},
 		"member, stopped": {func(c *addCase) {
 			c.member("worker")
 			c.h.Status, c.c.Status.Nodes[len(c.c.Status.Nodes)-1].Status = nil, "Down"
@@ -232,6 +238,7 @@ func TestMayPass(t *testing.T) {
 		{api.Finding{Kind: "proxy-down", Severity: api.SeverityWarning, Hosts: []string{"old"}}, false},
 		{api.Finding{Kind: "gossip-port", Severity: api.SeverityError, On: "new"}, true},
 		{api.Finding{Kind: "firewall", Severity: api.SeverityError, On: "new", Undo: "ufw delete allow 7946/tcp"}, false},
+		{api.Finding{Kind: "firewall", Severity: api.SeverityError, On: "new", Cure: "minictl doctor"}, false},
 		{api.Finding{Kind: "tunnel-down", Severity: api.SeverityWarning, Hosts: []string{"old", "new"}}, true},
 		{api.Finding{Kind: "tunnel-down", Severity: api.SeverityError, Hosts: []string{"gone", "new"}}, false},
 		{api.Finding{Kind: "status", Severity: api.SeverityWarning, On: "new"}, false},

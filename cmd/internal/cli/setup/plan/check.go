@@ -9,6 +9,7 @@ import (
 
 	"github.com/docker/go-units"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/setup/survey"
 	"github.com/minictl/minictl/cmd/internal/pkg/version"
 )
@@ -53,7 +54,7 @@ func (a *Addition) checkHost(h Host, no *Refusal) {
 	}
 
 	between, web := a.ports(), webPorts()
-	a.Firewall = openPorts(h.Firewall, slices.Concat(between, web))
+	a.Firewall = a.openFirewall(h)
 
 	if h.Status != nil { // that daemon may be what has the other ports
 		between, web = between[:2], nil
@@ -95,18 +96,22 @@ func listening(h Host, ports []survey.Port) string {
 	return strings.Join(taken, " and ")
 }
 
-// openPorts returns the command for a firewall, or "" if there is none. Other firewalls take a daemon to read: doctor has their cures.
-func openPorts(firewall string, ports []survey.Port) string {
-	var each []string
-	for _, p := range ports {
-		each = append(each, p.String())
+// openFirewall returns the command for the host's firewall, or "" if it has none. Other firewalls take a daemon to read: doctor has
+// their cures. It cannot stand in for this, because it judges only the interfaces that exist, and most come with the first service.
+func (a *Addition) openFirewall(h Host) string {
+	var ports []string
+	for _, p := range slices.Concat(a.ports(), webPorts()) {
+		ports = append(ports, p.String())
 	}
+	links := []string{api.BridgeLink, api.GatewayLink, api.IngressLink}
 
-	switch firewall {
+	switch h.Firewall {
 	case "ufw":
-		return "ufw allow " + strings.Join(each, " && ufw allow ")
+		return fmt.Sprintf("ufw allow %s && for link in %s; do ufw route allow in on $link && ufw route allow out on $link; done",
+			strings.Join(ports, " && ufw allow "), strings.Join(links, " "))
 	case "firewalld":
-		return "firewall-cmd --permanent --add-port=" + strings.Join(each, " --add-port=") + " && firewall-cmd --reload"
+		return fmt.Sprintf("firewall-cmd --permanent --add-port=%s && firewall-cmd --permanent --zone=trusted --add-interface=%s && firewall-cmd --reload",
+			strings.Join(ports, " --add-port="), strings.Join(links, " --add-interface="))
 	}
 	return ""
 }

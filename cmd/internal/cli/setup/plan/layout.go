@@ -77,7 +77,7 @@ func MayPass(before api.ClusterStatus, report api.DoctorReport, host string) boo
 		return !slices.ContainsFunc(before.Nodes, func(n api.ClusterNodeStatus) bool { return !Up(n) && slices.Contains(names, n.Name) })
 	}
 
-	uncured := func(f api.Finding) bool { return f.Undo == "" }
+	uncured := func(f api.Finding) bool { return f.Undo == "" && f.Kind != "firewall" } // a worker has the cure for its own
 	starting := func(f api.Finding) bool { return f.Kind == "proxy-down" && slices.Contains(f.Hosts, host) }
 	late := func(f api.Finding) bool {
 		return slices.Contains([]string{"gossip-port", "tunnel-port", "tunnel-down", "unexplained"}, f.Kind) && uncured(f) && wereUp(f.Hosts)

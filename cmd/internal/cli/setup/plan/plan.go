@@ -50,6 +50,12 @@ func Leaderless(st api.ClusterStatus) bool {
 // Up reports whether a node's daemon is heard.
 func Up(n api.ClusterNodeStatus) bool { return n.Status == "Ready" }
 
+// Witness reports whether a node is one. Earlier releases say so only in its role.
+func Witness(n api.ClusterNodeStatus) bool { return strings.HasPrefix(n.Role, "witness") }
+
+// beforeRoles reports whether a status comes from a release that had no roles, and an earlier format of the hosts' data.
+func beforeRoles(st *api.ClusterStatus) bool { return Clustered(st) && Self(*st).NodeRole == "" }
+
 func votes(n api.ClusterNodeStatus) bool { return n.Role == "voter" || n.Role == "witness" }
 
 // CheckManager refuses a daemon that cannot speak for its cluster.
@@ -98,16 +104,26 @@ type Install struct {
 	Prefix string
 }
 
+// checkUnit refuses to restart a daemon that systemd does not run. The unit would start a second one, which fails.
+func checkUnit(h Host) error {
+	switch {
+	case !h.Systemd:
+		return errors.New("it has no systemd to run the daemon")
+	case h.Status != nil && !h.Active:
+		return errors.New("its daemon was not started by systemd")
+	}
+	return nil
+}
+
 // neededDisk holds the transfer, the program, the daemon that it unpacks, and the previous release.
 const neededDisk = 400e6
 
 // install chooses how a host gets the source's version. A package's files are replaced only by a package.
 func install(h Host, src *source.Source) (*Install, error) {
-	switch {
-	case !h.Systemd:
-		return nil, fmt.Errorf("it has no systemd to run the daemon: install minictl %s there by hand, start `minictl daemon`, "+
-			"and repeat this command", src.Version)
-	case h.Free < neededDisk:
+	if err := checkUnit(h); err != nil {
+		return nil, fmt.Errorf("%w: install minictl %s there by hand, start its daemon, and repeat this command", err, src.Version)
+	}
+	if h.Free < neededDisk {
 		return nil, fmt.Errorf("/var/lib has %s free, and the installation needs %s: make room",
 			units.HumanSize(float64(h.Free)), units.HumanSize(neededDisk))
 	}

@@ -113,14 +113,16 @@ func upgrade(st api.ClusterStatus, m Member, src *source.Source) (*Step, error) 
 	otherBuild := h.Package != source.RPM && src.ProgramSum != "" && src.ProgramSum != h.Sum && slices.ContainsFunc(src.Files,
 		func(f source.File) bool { return f.Arch == h.Arch() })
 	switch {
-	case h.Version != src.Version || otherBuild && h.Systemd:
+	case h.Version != src.Version || otherBuild && checkUnit(h) == nil:
 		how, err := install(h, src)
 		works := running == h.Version && slices.ContainsFunc(st.Nodes, func(n api.ClusterNodeStatus) bool { return Up(n) && n.Version == running })
 		return &Step{Member: m, Install: how, Keep: works && h.Package != source.RPM}, err
 	case h.Status != nil && running == src.Version:
 		return nil, nil
-	case !h.Systemd:
-		return nil, errors.New("it has no systemd: restart its daemon by hand")
+	}
+
+	if err := checkUnit(h); err != nil {
+		return nil, fmt.Errorf("%w: restart it by hand", err)
 	}
 	return &Step{Member: m}, nil
 }
@@ -159,6 +161,9 @@ func (s Step) Describe(src *source.Source) string {
 	}
 	return fmt.Sprintf("%s (%s): replace %s, %v", s.Node.Name, s.Host.Login, s.Host.Version, s.Install)
 }
+
+// Converts reports whether the new daemon converts the host's data, which the old one then refuses.
+func (s Step) Converts() bool { return beforeRoles(s.Host.Status) }
 
 // Previous is where a host keeps the release that an upgrade has replaced.
 const Previous = "/var/lib/minictl/install/previous"
@@ -215,6 +220,10 @@ func broken(st api.ClusterStatus, n api.ClusterNodeStatus, before *api.ClusterSt
 	cut := func(n api.ClusterNodeStatus) bool { return n.Path != nil && n.Path.Down }
 	if cut(n) && (before == nil || !cut(Node(*before, n.ID))) {
 		return "its containers cannot be reached from " + Self(st).Name
+	}
+
+	if before != nil && before.Verdict == "" { // the first release reports no problems, so all would seem new
+		return ""
 	}
 
 	found := Errors(st, st.Findings, n.Name)

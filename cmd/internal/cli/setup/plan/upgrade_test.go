@@ -20,6 +20,7 @@ func newUpgradeCase() *upgradeCase {
 		h, own := bare(), c.st
 		own.Self = n.ID
 		h.Hostname, h.Program, h.Version, h.Sum, h.Used, h.Status = n.Name, "/usr/local/bin/minictl", "1.0.0", "sum", true, &own
+		h.HasUnit, h.Active = true, true
 		c.members = append(c.members, Member{Node: n, Host: h})
 	}
 	return c
@@ -48,13 +49,14 @@ func TestUpgrade(t *testing.T) {
 		"downgrade":   {func(c *upgradeCase) { c.src = client("1.0.0-rc1") }, `^no: 4 things.*a: it has minictl 1.0.0, and this client has the older`},
 		"witness":     {func(c *upgradeCase) { c.members[1].Host.Witness = true }, `\nb unpack [^\n]*restart minictl-witness\n`},
 
-		"deb":            {func(c *upgradeCase) { c.packaged("deb"); c.src = release("1.1.0") }, `^a deb back: .*install \S+/minictl.deb`},
-		"deb, no --from": {func(c *upgradeCase) { c.packaged("deb") }, `^a repack back: .*install \S+/minictl.deb`},
-		"rpm":            {func(c *upgradeCase) { c.packaged("rpm"); c.src = release("1.1.0") }, `^a rpm back: \n$`},
-		"rpm, no --from": {func(c *upgradeCase) { c.packaged("rpm") }, `^no: a: its minictl belongs to an rpm.*--from`},
-		"no package now": {func(c *upgradeCase) { c.src = release("1.1.0") }, `^w unpack`},
-		"odd place":      {func(c *upgradeCase) { c.members[0].Host.Program = "/opt/minictl" }, `^no: a: .*by hand`},
-		"no systemd":     {func(c *upgradeCase) { c.members[3].Host.Systemd = false }, `^no: w: it has no systemd`},
+		"deb":             {func(c *upgradeCase) { c.packaged("deb"); c.src = release("1.1.0") }, `^a deb back: .*install \S+/minictl.deb`},
+		"deb, no --from":  {func(c *upgradeCase) { c.packaged("deb") }, `^a repack back: .*install \S+/minictl.deb`},
+		"rpm":             {func(c *upgradeCase) { c.packaged("rpm"); c.src = release("1.1.0") }, `^a rpm back: \n$`},
+		"rpm, no --from":  {func(c *upgradeCase) { c.packaged("rpm") }, `^no: a: its minictl belongs to an rpm.*--from`},
+		"no package now":  {func(c *upgradeCase) { c.src = release("1.1.0") }, `^w unpack`},
+		"odd place":       {func(c *upgradeCase) { c.members[0].Host.Program = "/opt/minictl" }, `^no: a: .*by hand`},
+		"started by hand": {func(c *upgradeCase) { c.members[3].Host.Active = false }, `^no: w: its daemon was not started by systemd`},
+		"no systemd":      {func(c *upgradeCase) { c.members[3].Host.Systemd = false }, `^no: w: it has no systemd`},
 
 		"interrupted": {func(c *upgradeCase) { c.members[3].Host.Version, c.members[3].Host.Kept = "1.1.0", true }, `^w restart back: install`},
 		"after a failure, the way back is not overwritten": {

@@ -49,8 +49,10 @@ func pack(program []byte) ([]byte, error) {
 		return err
 	}
 
-	units := "lib/systemd/system"
-	places := map[string]string{".service": units, ".socket": units, ".network": "lib/systemd/network", ".rules": "lib/udev/rules.d"}
+	const units, share = "lib/systemd/system", "share/minictl"
+	places := map[string]string{
+		".service": units, ".socket": units, ".network": "lib/systemd/network", ".rules": "lib/udev/rules.d", ".yml": share, ".json": share,
+	}
 	err := fs.WalkDir(packaging.Files, ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err

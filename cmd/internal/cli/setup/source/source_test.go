@@ -91,6 +91,7 @@ func TestPack(t *testing.T) {
 		"lib/systemd/system/minictl.socket":          "ListenStream",
 		"lib/systemd/network/05-minictl.network":     "Unmanaged",
 		"lib/udev/rules.d/90-minictl.rules":          "NM_UNMANAGED",
+		"share/minictl/minictl.rules.yml":            "MinictlHostDown",
 		"debian/postinst":                            "groupadd",
 	} {
 		if !strings.Contains(files[name], want) {

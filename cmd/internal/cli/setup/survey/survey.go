@@ -39,6 +39,8 @@ type Facts struct {
 	Config  []byte // daemon.json
 	Used    bool   // a daemon has left its state
 	Kept    bool   // an upgrade has kept the previous release
+	HasUnit bool   // systemd knows minictl.service
+	Active  bool   // systemd runs the daemon
 	Witness bool   // the host runs minictl-witness.service in place of minictl.service
 }
 
@@ -89,7 +91,9 @@ func (f *Facts) set(key, value string) (err error) {
 		*to = value
 	}
 
-	marks := map[string]*bool{"systemd": &f.Systemd, "used": &f.Used, "kept": &f.Kept, "witness": &f.Witness}
+	marks := map[string]*bool{
+		"systemd": &f.Systemd, "used": &f.Used, "kept": &f.Kept, "unit": &f.HasUnit, "active": &f.Active, "witness": &f.Witness,
+	}
 	if to := marks[key]; to != nil {
 		*to = value != ""
 	}

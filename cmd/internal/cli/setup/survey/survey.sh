@@ -22,15 +22,17 @@ software() {
 	for tool in tar gzip sha256sum; do
 		has $tool || echo "lacks=$tool"
 	done
-	has runc || has crun || echo lacks=runc
 	[ -s /etc/ssl/certs/ca-certificates.crt ] || [ -s /etc/pki/tls/certs/ca-bundle.crt ] || [ -s /etc/ssl/ca-bundle.pem ] ||
 		echo lacks=ca-certificates
 
+	runtime=runc
 	if has apt-get; then
 		echo installer=apt-get
 	elif has dnf; then
 		echo installer=dnf
+		runtime=crun # not all that have dnf have runc
 	fi
+	has runc || has crun || echo lacks=$runtime
 }
 
 network() {
@@ -50,16 +52,23 @@ network() {
 
 installation() {
 	echo "config=$(base64 </etc/minictl/daemon.json | tr -d '\n')"
-	[ ! -d /var/lib/minictl/cluster ] || echo used=yes
+	data=$(sed -n 's/.*"data-root" *: *"\([^"]*\)".*/\1/p' /etc/minictl/daemon.json)
+	[ ! -d "${data:-/var/lib/minictl}/cluster" ] || echo used=yes
 	[ -z "$(ls /var/lib/minictl/install/previous)" ] || echo kept=yes
 
-	if ! systemctl --quiet is-active minictl.service; then
-		if systemctl --quiet is-active minictl-witness.service || systemctl --quiet is-enabled minictl-witness.service; then
-			echo witness=yes
-		fi
+	if systemctl --quiet is-active minictl.service; then
+		echo active=yes
+	elif systemctl --quiet is-active minictl-witness.service; then
+		echo active=yes
+		echo witness=yes
+	elif systemctl --quiet is-enabled minictl-witness.service; then
+		echo witness=yes
 	fi
 
-	program=$(command -v minictl) || return 0
+	# The program that counts is the unit's. The first on the PATH may be a client.
+	start=$(systemctl show --property=ExecStart minictl.service | grep ' path=') && echo unit=yes
+	program=$(echo "$start" | sed -n '1s,.* path=\([^ ]*/minictl\) .*,\1,p')
+	[ -x "$program" ] || program=$(command -v minictl) || return 0
 	echo "program=$program"
 	echo "version=$("$program" --version | cut -d' ' -f3)"
 	echo "sum=$(sha256sum <"$program" | cut -d' ' -f1)"
