@@ -255,13 +255,15 @@ test-https: test-deps build images bin/images/shop.tar ## 20 updates under 20,00
 	CI=true $(GO) test -tags $(TAGS) -count=1 -timeout 45m -v ./testing/e2e -run 'TestHTTPSLosesNothing$$' -updates 20 -requests 20000
 
 SYSTEMS := bullseye bookworm trixie
-test-systems: guide-programs images deb ## whole Debians, 11 to 13, in an emulator: the guide, and from installation to removal
+systemstest = CI=true $(GO) test -tags $(TAGS),systems -count=1 -timeout 0 -v ./testing/machine
+test-systems: guide-programs arm64-programs images deb ## whole Debians, 11 to 13, in an emulator: the guide, arm64, and from installation to removal
 	for s in $(SYSTEMS); do testing/machine/image.sh $$s && testing/machine/image.sh $$s beside || exit 1; done
-	CI=true $(GO) test -tags $(TAGS),systems -count=1 -timeout 0 -v -run 'Test(Guide|Systems)$$' ./testing/machine -systems '$(SYSTEMS)'
+	testing/machine/server.sh bookworm-ufw && testing/machine/server.sh trixie-firewalld
+	$(systemstest) -run 'Test(Guide|Firewalls|Processors|Systems)$$' -systems '$(SYSTEMS)'
 
 .PHONY: test-guide guide-programs
 test-guide: guide-programs ## only docs/guide.md, typed as it is written, on emulated Debians 12 and 13 that have only sshd
-	CI=true $(GO) test -tags $(TAGS),systems -count=1 -timeout 0 -v -run 'TestGuide$$' ./testing/machine
+	$(systemstest) -run 'TestGuide$$'
 
 # The guide upgrades a cluster, so it begins with this source under an older version.
 guide-programs: test-deps build
@@ -269,14 +271,15 @@ guide-programs: test-deps build
 	for s in bookworm trixie; do testing/machine/server.sh $$s || exit 1; done
 	$(MAKE) build OUT=bin/systems/older VERSION=0.1.0
 
-.PHONY: test-arm64
-test-systems: test-arm64
-test-arm64: build images ## an emulated arm64 Debian 13 in one encrypted cluster with a host of this machine's processor, x86-64
+.PHONY: test-arm64 arm64-programs
+test-arm64: arm64-programs ## an emulated arm64 Debian 13 in one encrypted cluster with a host of this machine's processor, x86-64
+	$(systemstest) -run 'TestProcessors$$'
+
+arm64-programs: build images
 	@testing/deps.sh systems
-	$(MAKE) deb GOARCH=arm64
+	$(MAKE) build deb GOARCH=arm64
 	GOARCH=arm64 $(GO) build -o bin/linux_arm64/images ./testing/images
 	testing/machine/arm64.sh trixie
-	CI=true $(GO) test -tags $(TAGS),systems -count=1 -timeout 0 -v -run 'TestProcessors$$' ./testing/machine
 
 proof: deps build server-images ## a database under random operations and faults, FOR each seed: make proof FOR=10m SEED=1,2,3
 	$(GO) build -tags $(TAGS) -o bin/proof ./testing/proof

@@ -1,17 +1,18 @@
 #!/usr/bin/env bash
-# server.sh SUITE builds a Debian of that release as one rents it, in bin/systems/SUITE-server: a disk image and its kernel.
+# server.sh SUITE[-FIREWALL] builds a Debian of that release as one rents it, in bin/systems/SUITE[-FIREWALL]-server: a disk image and its kernel.
 # The system has systemd, sshd and a user "admin" with sudo, and nothing that minictl needs. What apt may be asked for
 # lies in the repository "apt" beside it.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-suite=$1 to=$PWD/bin/systems/$1-server
+IFS=- read -r suite firewall <<<"$1"
+to=$PWD/bin/systems/$1-server
 [ ! -e "$to/disk" ] || exit 0
 
 rm -rf "$to" && mkdir -p "$to/apt"
 root=$(mktemp -d)
 trap 'rm -rf --one-file-system "$root"' EXIT
 chmod 755 "$root"
-echo "making a Debian $suite with sshd"
+echo "making a Debian $suite with sshd${firewall:+ and $firewall}"
 
 # The initrd needs only three modules.
 small='d=$1/etc/initramfs-tools; mkdir -p "$d/conf.d"; echo MODULES=list >"$d/conf.d/small"
@@ -20,7 +21,7 @@ fetch='APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get -qq -o Dir::Cache::Archives="$R
   install --download-only runc xz-utils'
 REPOSITORY=$to/apt mmdebstrap --quiet --variant=minbase --essential-hook="$small" --customize-hook="$fetch" \
   --customize-hook='chroot "$1" systemctl -q enable systemd-networkd' \
-  --include=systemd-sysv,udev,dbus,linux-image-cloud-amd64,ca-certificates,openssh-server,sudo "$suite" "$root"
+  --include=systemd-sysv,udev,dbus,linux-image-cloud-amd64,ca-certificates,openssh-server,sudo${firewall:+,$firewall} "$suite" "$root"
 
 for deb in "$to"/apt/*.deb; do
   name=$(dpkg-deb -f "$deb" Package).deb # apt's own names have characters that a URL must escape

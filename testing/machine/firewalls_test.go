@@ -1,0 +1,47 @@
+//go:build systems
+
+package machine
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/minictl/minictl/testing/lab"
+)
+
+// TestFirewalls adds servers that have ufw and firewalld, from a release's package. What node add opens must be enough for
+// the services that come later, since their user does not log in.
+func TestFirewalls(t *testing.T) {
+	g := newGuide(t)
+	manager, worker := g.rent("ufw", "203.0.113.7", "bookworm-ufw"), g.rent("firewalld", "203.0.113.8", "trixie-firewalld")
+	g.awaitBare(manager, worker)
+	g.ssh(manager, "ufw allow 22/tcp && ufw --force enable")
+	g.await(fmt.Sprintf("ssh root@%s firewall-cmd --state", worker.addr))
+
+	client, err := lab.Binary()
+	must(t, err)
+	g.install(client)
+	g.run(fmt.Sprintf("mkdir release && cd release && cp '%s'/minictl_*_amd64.deb . && sha256sum *.deb >SHA256SUMS", filepath.Dir(client)))
+
+	t.Log(g.run(fmt.Sprintf("minictl node add --yes --from release ssh://root@%s", manager.addr)))
+	t.Log(g.run(fmt.Sprintf("minictl node add --yes --from release --role worker ssh://admin@%s", worker.addr)))
+	g.run("minictl network create -d overlay shop")
+
+	for i, s := range g.servers {
+		g.ssh(s, "dpkg --verify minictl && test -e /usr/share/man/man1/minictl.1.gz")
+		g.run(fmt.Sprintf("minictl service create -q --name %s --constraint node.hostname==%[1]s --network shop -p %d:80 "+
+			"busybox sh -c 'echo %[1]s >index.html && exec httpd -f'", s.name, 8080+i))
+	}
+
+	for i, s := range g.servers {
+		g.run(fmt.Sprintf("minictl service exec %s timeout 60 wget -qO- http://%s/", s.name, g.provider.rack.Addr()))
+		for _, through := range g.servers {
+			if got := g.run(fmt.Sprintf("curl -sS -m 60 http://%s:%d/", through.addr, 8080+i)); strings.TrimSpace(got) != s.name {
+				t.Errorf("the service on %s answers through %s: %q", s.name, through.name, got)
+			}
+		}
+	}
+	g.await("minictl doctor")
+}
