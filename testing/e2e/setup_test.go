@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"crypto/sha256"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -22,7 +21,7 @@ type servers struct {
 	ssh, dir string
 }
 
-func newServers(t *testing.T, l *lab.Lab, hosts ...*lab.Host) *servers {
+func newServers(t *testing.T, l *lab.Lab, laptop *lab.Host, hosts ...*lab.Host) *servers {
 	t.Helper()
 	systemd, err := filepath.Abs("testdata/systemd")
 	if err != nil {
@@ -35,7 +34,16 @@ func newServers(t *testing.T, l *lab.Lab, hosts ...*lab.Host) *servers {
 	}
 
 	ssh := sshd.StartAll(t, l, "22", systemd+":/usr/local/bin:/usr/sbin:/usr/bin", hosts...)
-	return &servers{laptop: l.Client("laptop"), client: built(t, "minictl"), ssh: ssh, dir: t.TempDir()}
+	return &servers{laptop: laptop, client: built(t, "minictl"), ssh: ssh, dir: t.TempDir()}
+}
+
+// bareServers is newServers for hosts that must not have minictl, although this machine may have its package.
+func bareServers(t *testing.T, l *lab.Lab, laptop *lab.Host, hosts ...*lab.Host) *servers {
+	t.Helper()
+	for _, h := range hosts {
+		h.MustRun("sh", "-ec", "[ ! -e /usr/bin/minictl ] || mount --bind /dev/null /usr/bin/minictl")
+	}
+	return newServers(t, l, laptop, hosts...)
 }
 
 func (s *servers) command(args ...string) []string {
@@ -62,10 +70,7 @@ func TestSetup(t *testing.T) {
 	l.UseDisks()
 	cloud, second, worker := l.CloudHost("cloud"), l.PublicHost("second"), l.PublicHost("third")
 	worker.MustRun("hostname", "second")
-	for _, h := range []*lab.Host{cloud, second, worker} { // this machine may have minictl's package
-		h.MustRun("sh", "-ec", "[ ! -e /usr/bin/minictl ] || mount --bind /dev/null /usr/bin/minictl")
-	}
-	s := newServers(t, l, cloud, second, worker)
+	s := bareServers(t, l, l.Client("laptop"), cloud, second, worker)
 
 	s.want(t, 0, `install minictl .* below /usr/local.*encrypted cluster, at `+cloud.PublicAddr().String()+`.*dry run`,
 		"node", "add", "--dry-run", sshTo(cloud))
@@ -130,31 +135,16 @@ func (s *servers) upgradeFails(t *testing.T, l *lab.Lab, first *lab.Host) {
 // upgrade gives all hosts another build, under running containers.
 func (s *servers) upgrade(t *testing.T, hosts ...*lab.Host) {
 	t.Helper()
-	program, err := os.ReadFile(s.client)
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	// If this process wrote the file, a child of it might inherit that and keep it busy.
-	next := filepath.Join(t.TempDir(), "minictl")
-	s.laptop.MustRun("sh", "-ec", `cp "$0" "$1"; printf '\0' >>"$1"`, s.client, next)
-	s.client, program = next, append(program, 0)
-
 	const state = "{{.State.Running}} {{.State.StartedAt}}"
-	var before, daemons []string
+	var before []string
 	for _, h := range hosts {
 		h.MustMinictl("load", "-q", "-i", filepath.Join(imageDir(t), "busybox.tar"))
 		h.MustMinictl("run", "-d", "--name", "box", "busybox", "sleep", "36000")
 		before = append(before, h.MustMinictl("inspect", "-f", state, "box"))
-		daemons = append(daemons, h.MustRun("cat", "/var/lib/minictl/daemon.lock"))
 	}
 
-	out := s.want(t, 0, `Upgrading second.*Upgrading third.*Upgrading cloud.*All 3 hosts run`, "cluster", "upgrade")
+	out := s.nextBuild(t, `Upgrading second.*Upgrading third.*Upgrading cloud.*All 3 hosts run`, hosts...)
 	for i, h := range hosts {
-		wantMatch(t, h.Name()+"'s program", h.MustRun("sha256sum", "/usr/local/bin/minictl"), fmt.Sprintf("^%x ", sha256.Sum256(program)))
-		if h.MustRun("cat", "/var/lib/minictl/daemon.lock") == daemons[i] {
-			t.Errorf("%s's daemon was not restarted", h.Name())
-		}
 		if now := h.MustMinictl("inspect", "-f", state, "box"); now != before[i] {
 			t.Errorf("%s: the container was %s and is %s", h.Name(), before[i], now)
 		}
@@ -163,4 +153,83 @@ func (s *servers) upgrade(t *testing.T, hosts ...*lab.Host) {
 	// The backup is one that restore opens. That it then refuses is because the host is a member.
 	backup := regexp.MustCompile(`(/var/backups/\S+)\.age on cloud`).FindStringSubmatch(out)[1]
 	fails(t, hosts[0], 1, `Error response from daemon: .*cluster`, "cluster", "restore", "--passphrase-file", backup+".passphrase", backup+".age")
+}
+
+// nextBuild upgrades the cluster to another build of the client. Each host must then have that, and a new daemon.
+func (s *servers) nextBuild(t *testing.T, pattern string, hosts ...*lab.Host) (printed string) {
+	t.Helper()
+	// If this process wrote the file, a child of it might inherit that and keep it busy.
+	next := filepath.Join(t.TempDir(), "minictl")
+	s.laptop.MustRun("sh", "-ec", `cp "$0" "$1"; printf '\0' >>"$1"`, s.client, next)
+	s.client = next
+
+	var daemons []string
+	for _, h := range hosts {
+		daemons = append(daemons, h.MustRun("cat", "/var/lib/minictl/daemon.lock"))
+	}
+
+	printed = s.want(t, 0, pattern, "cluster", "upgrade")
+	for i, h := range hosts {
+		h.MustRun("cmp", next, "/usr/local/bin/minictl")
+		if h.MustRun("cat", "/var/lib/minictl/daemon.lock") == daemons[i] {
+			t.Errorf("%s's daemon was not restarted", h.Name())
+		}
+	}
+	return printed
+}
+
+// TestSetupAtHome adds a host that only dials out, from its LAN, and upgrades it with a cloud's host and a witness.
+func TestSetupAtHome(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	l.UseDisks()
+	router := l.Router("router")
+	cloud, home, witness := l.PublicHost("cloud"), router.Host("home"), l.PublicHost("witness")
+	s := bareServers(t, l, router.Host("laptop"), cloud, home, witness)
+
+	s.want(t, 0, `cloud started`, "node", "add", sshTo(cloud))
+	s.want(t, 0, `home joined the cluster as a manager.*only dials out.*Nothing is wrong`, "node", "add", "ssh://root@"+home.Addr().String())
+
+	const byHand = `install "$0" /usr/local/bin
+		mkdir -p /usr/local/lib/systemd/system /etc/default
+		sed s,@BINDIR@,/usr/local/bin, ../../cmd/packaging/minictl-witness.service >/usr/local/lib/systemd/system/minictl-witness.service
+		echo "MINICTL_WITNESS='--join $1 --token $2'" >/etc/default/minictl-witness
+		testdata/systemd/systemctl restart minictl-witness`
+	here, err := os.Getwd()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	token := strings.TrimSpace(s.laptop.MustRun(s.command("cluster", "token", "-q")...))
+	witness.MustRun("env", "-C", here, "sh", "-ec", byHand, s.client, cloud.Addr().String(), token)
+
+	const roles = `^cloud voter.*\nhome voter.*\nwitness witness.*\n$`
+	voting := func() error {
+		if got := s.laptop.MustRun(s.command("node", "ls", "--format", "{{.Hostname}} {{.Role}}")...); !regexp.MustCompile(roles).MatchString(got) {
+			return errf("the roles are %s", got)
+		}
+		return nil
+	}
+	l.Eventually(patient, voting)
+
+	s.nextBuild(t, `The backup is \S+ on (cloud|home),.*All 3 hosts run`, cloud, home, witness)
+	l.Eventually(patient, voting)
+}
+
+// TestSetupWithExternalStore adds a worker to a manager whose daemon.json names a store, and upgrades both.
+func TestSetupWithExternalStore(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	l.UseDisks()
+	keys := serve(t, l, "etcd")
+	manager, worker := l.Host("manager"), l.Host("worker")
+	s := bareServers(t, l, l.Client("laptop"), manager, worker)
+
+	settings := fmt.Sprintf(`{"cluster-store": %q, "cluster-advertise": "eth0"}`, keys.url())
+	manager.MustRun("sh", "-ec", `mkdir -p /etc/minictl; echo "$0" >/etc/minictl/daemon.json`, settings)
+
+	s.want(t, 0, `manager is a member already.*current context is now manager`, "node", "add", sshTo(manager))
+	s.want(t, 1, `join by its external store`, "node", "add", sshTo(worker))
+	s.want(t, 0, `worker joined the cluster as a worker.*Nothing is wrong`, "node", "add", "--role", "worker", sshTo(worker))
+	s.nextBuild(t, `All 2 hosts run.*no backup is taken`, manager, worker)
 }

@@ -60,7 +60,7 @@ func upgradeByCommand(t *testing.T) {
 		urls = append(urls, "http://"+h.Addr().String()+":8080/")
 	}
 
-	s := newServers(t, w.l, w.hosts...)
+	s := newServers(t, w.l, w.l.Client("laptop"), w.hosts...)
 	for _, url := range urls {
 		w.l.Eventually(patient, func() error { return answers200(s.laptop, url) })
 	}
