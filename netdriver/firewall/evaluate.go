@@ -9,7 +9,6 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
-	"github.com/google/nftables/xt"
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 
@@ -29,6 +28,9 @@ type packet struct {
 	tracked  bool       // seen by conntrack; our rules exempt tunnels
 	from, to netip.Addr // the peer, if port is set
 }
+
+// somePort is the source port of a packet that has ports.
+const somePort = 49152
 
 // ruling is the outcome of evaluating a chain. none leaves the decision to the calling chain or the policy.
 type ruling int
@@ -164,7 +166,7 @@ func (ev *evaluator) apply(r *nftables.Rule, p packet) (*expr.Verdict, error) {
 			unsure = unsure || !known
 			fits = !known || found != e.Invert
 		case *expr.Match:
-			same, known := p.matches(e.Info)
+			same, known := p.matches(e)
 			unsure = unsure || !known
 			fits = !known || same
 		case *expr.Verdict:
@@ -188,27 +190,6 @@ func (ev *evaluator) apply(r *nftables.Rule, p packet) (*expr.Verdict, error) {
 		}
 	}
 	return next, nil
-}
-
-// matches evaluates the xtables matches that ufw and docker use. The bits come from xt_conntrack.h.
-func (p packet) matches(info xt.InfoAny) (same, known bool) {
-	switch m := info.(type) {
-	case *xt.Comment:
-		return true, true
-	case *xt.ConntrackMtinfo3:
-		const byState, isNew, isDNAT, isUntracked = 1 << 0, 1 << 3, 1 << 7, 1 << 8
-		state := uint16(isNew)
-		if p.dnat {
-			state |= isDNAT
-		}
-		if p.port != 0 && !p.tracked {
-			state = isUntracked // by our notrack rules
-		}
-		return (m.StateMask&state != 0) != (m.InvertFlags&byState != 0), m.MatchFlags == byState
-	case *xt.AddrTypeV1:
-		return m.Dest&(1<<unix.RTN_LOCAL) != 0, p.port != 0 && m.Source == 0 && m.Flags == 0
-	}
-	return false, false
 }
 
 // protocol returns the IP protocol number of a packet that has a port.
@@ -334,7 +315,6 @@ func (p packet) payload(e *expr.Payload) []byte {
 	switch {
 	case p.port == 0:
 	case e.Base == expr.PayloadBaseTransportHeader && e.Offset < 4:
-		const somePort = 49152 // an ephemeral source port
 		known = binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(nil, somePort), p.port)[e.Offset:]
 	case e.Base == expr.PayloadBaseNetworkHeader && e.Offset == protocol:
 		known = []byte{p.protocol()}

@@ -24,6 +24,9 @@ func TestRefusedPorts(t *testing.T) {
 		{[]string{"iptables -A OUTPUT -d 192.168.66.11 -p udp --dport 7946 -j DROP"}, []string{"iptables OUTPUT out udp 7946 of 1"}},
 		{[]string{"iptables -P INPUT DROP", "iptables -A INPUT -p udp --dport 4789 -j ACCEPT", "iptables -A INPUT -m conntrack --ctstate ESTABLISHED -j ACCEPT", "iptables -A INPUT -p tcp --dport 7946 -j ACCEPT"},
 			[]string{"iptables INPUT in udp 7946 of 2"}},
+		{[]string{"iptables -P INPUT DROP", "iptables -A INPUT -p tcp -m multiport --dports 80,443 -j ACCEPT", "iptables -A INPUT -p udp -m multiport --dports 53,7000:8000 -j ACCEPT"},
+			[]string{"iptables INPUT in udp 4789 of 2", "iptables INPUT in tcp 7946 of 2"}},
+		{[]string{"iptables -A INPUT -p udp -m multiport ! --dports 7946,7947 -j DROP"}, []string{"iptables INPUT in udp 4789 of 2"}},
 		{[]string{"nft add table inet mine", "nft add chain inet mine in { type filter hook input priority 0 ; policy drop ; }", "nft add rule inet mine in tcp dport 7946 ct state new accept"},
 			[]string{"nft in in udp 4789 of 2", "nft in in udp 7946 of 2"}},
 	} {
