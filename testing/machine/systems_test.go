@@ -54,7 +54,13 @@ func TestSystems(t *testing.T) {
 	t.Run("native/start", nativeStartTime)
 
 	suites := strings.Fields(*systems)
-	for i, suite := range suites {
+
+	// The two hosts of a story often wait for each other, which leaves a processor for one more guest.
+	var kernels sync.WaitGroup
+	defer kernels.Wait()
+	kernels.Go(func() { testPackages(t, suites) })
+
+	for _, suite := range suites {
 		for _, w := range []*walk{
 			{story: "life", system: suite},
 			{story: "beside", system: suite + "-beside", rebootParams: "ipv6.disable=1"},
@@ -66,7 +72,12 @@ func TestSystems(t *testing.T) {
 				fmt.Fprintf(table, "%s\t%s\t%s\t%d\t%d\t%v\t%v\n", suite, w.story, w.kernel, w.ok+w.failed, w.failed, w.shutdown[0], w.shutdown[1])
 			})
 		}
+	}
+}
 
+func testPackages(t *testing.T, suites []string) {
+	t.Helper()
+	for i, suite := range suites {
 		t.Run(suite+"/packages", func(t *testing.T) {
 			var selected []selection
 			for _, pkg := range packagesFor(i, len(suites)) {
