@@ -41,7 +41,9 @@ func newServers(t *testing.T, l *lab.Lab, laptop *lab.Host, hosts ...*lab.Host) 
 func bareServers(t *testing.T, l *lab.Lab, laptop *lab.Host, hosts ...*lab.Host) *servers {
 	t.Helper()
 	for _, h := range hosts {
-		h.MustRun("sh", "-ec", "[ ! -e /usr/bin/minictl ] || mount --bind /dev/null /usr/bin/minictl")
+		for _, file := range []string{"/usr/bin/minictl", "/usr/lib/systemd/system/minictl.service"} {
+			h.MustRun("sh", "-ec", "[ ! -e $0 ] || mount --bind /dev/null $0", file)
+		}
 	}
 	return newServers(t, l, laptop, hosts...)
 }
@@ -203,7 +205,7 @@ func TestSetupAtHome(t *testing.T) {
 	token := strings.TrimSpace(s.laptop.MustRun(s.command("cluster", "token", "-q")...))
 	witness.MustRun("env", "-C", here, "sh", "-ec", byHand, s.client, cloud.Addr().String(), token)
 
-	const roles = `^cloud voter.*\nhome voter.*\nwitness witness.*\n$`
+	const roles = `^cloud voter.*\nhome voter.*\nwitness witness( \(leader\))?\n$`
 	voting := func() error {
 		if got := s.laptop.MustRun(s.command("node", "ls", "--format", "{{.Hostname}} {{.Role}}")...); !regexp.MustCompile(roles).MatchString(got) {
 			return errf("the roles are %s", got)

@@ -66,6 +66,13 @@ func visit(ctx context.Context, c *console.Console, address string) (*host, erro
 	if st, err := h.status(ctx); err == nil {
 		h.Status = &st
 	}
+
+	if h.Status != nil && !h.Active { // the question may have started it, through minictl.socket, or have waited for its start
+		if err := h.survey(ctx); err != nil {
+			session.Close()
+			return nil, err
+		}
+	}
 	return h, nil
 }
 

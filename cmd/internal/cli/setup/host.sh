@@ -37,8 +37,8 @@ step_packages() {
 	quietly apt install "$@"
 }
 
-# await_apt fails if another installation goes on for too long, or if the installed packages are broken.
-step_await_apt() { quietly apt check; }
+# await_apt fails if another installation goes on for too long. A broken package is no reason: it may be the one to be replaced.
+step_await_apt() { ! (export LC_ALL=C && apt check 2>&1) | grep '^E: Unable to acquire' >&2; }
 
 # copy_package DIRECTORY lays the installed Debian package out for dpkg-deb, with the settings that it came with.
 copy_package() {
@@ -178,7 +178,7 @@ step_log() { journalctl --unit "$1" --lines 10 --no-pager --quiet --output cat; 
 step_group() {
 	if ! getent group minictl >/dev/null; then # after an installation by hand
 		groupadd --system minictl
-		chgrp minictl /run/minictl/minictl.sock
+		find /run/minictl/minictl.sock -gid 0 -exec chgrp minictl {} +
 	fi
 
 	case " $(id -nG "$1") " in

@@ -160,7 +160,7 @@ func (a *Addition) chooseName(h Host, wanted string, no *Refusal) {
 	if hosts := string(settings["hosts"]); hosts != "" && !strings.Contains(hosts, "/run/minictl/minictl.sock") && h.Status == nil {
 		no.add(`"hosts" in its daemon.json lacks unix:///run/minictl/minictl.sock, which this command needs: add that`)
 	}
-	if root := string(settings["exec-root"]); root != "" && root != `"/run/minictl"` && settings["hosts"] == nil {
+	if root := string(settings["exec-root"]); root != "" && root != `"/run/minictl"` && settings["hosts"] == nil && h.Status == nil {
 		no.add(`"exec-root" in its daemon.json moves the socket: add "hosts": ["unix:///run/minictl/minictl.sock"], which this command needs`)
 	}
 	if group := string(settings["group"]); group != "" && group != `"minictl"` && h.User != "" {

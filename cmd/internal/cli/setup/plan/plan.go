@@ -54,7 +54,7 @@ func Up(n api.ClusterNodeStatus) bool { return n.Status == "Ready" }
 func Witness(n api.ClusterNodeStatus) bool { return strings.HasPrefix(n.Role, "witness") }
 
 // beforeRoles reports whether a status comes from a release that had no roles, and an earlier format of the hosts' data.
-func beforeRoles(st *api.ClusterStatus) bool { return Clustered(st) && Self(*st).NodeRole == "" }
+func beforeRoles(st *api.ClusterStatus) bool { return st != nil && Self(*st).NodeRole == "" }
 
 func votes(n api.ClusterNodeStatus) bool { return n.Role == "voter" || n.Role == "witness" }
 
