@@ -71,6 +71,7 @@ func TestLife(t *testing.T) {
 		b.set()
 		checkListing(t, a)
 		a.mustReach(b.direct())
+		a.mustReach(b.direct()) // wireguard-go may count a packet after its answer has come, but does so before it sends the next
 
 		first := a.sees(b)
 		if first.Endpoint != b.endpoint() || time.Since(first.Handshake) > time.Minute || first.Sent < 1420 || first.Received < 1420 {
