@@ -16,8 +16,8 @@ meet named
 
 # Host 1's kernel now takes host 2's handshakes for replays. It cannot begin one either, as if a router were in between.
 if [ "$host" = 2 ]; then
-  step 'refuse handshakes from outside' nft 'add table ip router; add chain ip router in { type filter hook input priority -10; };
-    add rule ip router in udp dport 7947 @th,64,8 1 drop'
+  step 'refuse handshakes from outside' nft 'add table ip router; add chain ip router arriving { type filter hook input priority -10; };
+    add rule ip router arriving udp dport 7947 @th,64,8 1 drop'
   step_clock '-100 days'
   step 'end the session' ip -n mini_wg link delete mini_wg
 fi
