@@ -23,7 +23,7 @@ func upgradeByCommand(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	const settings = `{"log-level": "info"}`
+	const settings = `{"log-format": "text"}`
 	var recent bool // the older release has encryption and services, and opens the new one's data
 	for _, name := range []string{"host1", "host2", "host3"} {
 		h := w.l.Host(name)
