@@ -37,7 +37,15 @@ without_loss() {
 }
 
 # A request leaves one line: the image's name, or why it failed.
-ask_port() { until [ -e "met.$turn.updated.1" ]; do http_get "10.9.9.$other" 80 2>&1 | grep shop: || echo lost; read -rt 1 -u 5; done; }
+ask_port() {
+  local got code
+  until [ -e "met.$turn.updated.1" ]; do
+    got=$(http_get "10.9.9.$other" 80 2>&1)
+    code=$? # 124 if it has timed out
+    grep shop: <<<"$got" || echo "lost at $(date +%T), exit status $code: ${got//$'\n'/ }"
+    read -rt 1 -u 5
+  done
+}
 ask_name() { minictl exec "pinger$host" sh -c "until [ -e /updated$turn ]; do wget -qO- http://web/ 2>&1 || echo lost; sleep 1; done"; }
 none_lost() { sort "$1" | uniq -c >&4 && grep -q shop: "$1" && ! grep -v '^shop:[12]$' "$1"; }
 
