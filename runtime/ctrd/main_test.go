@@ -242,7 +242,7 @@ func waitExit(t testing.TB, ch <-chan ExitStatus) ExitStatus {
 	case st := <-ch:
 		return st
 	case <-time.After(time.Minute):
-		t.Fatal("no exit within 10 s")
+		t.Fatal("no exit within a minute")
 		return ExitStatus{}
 	}
 }

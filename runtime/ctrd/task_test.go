@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -347,6 +348,48 @@ func TestSignalsPauseAndFDs(t *testing.T) {
 	}
 	if err := task.Kill(t.Context(), syscall.SIGTERM, false); !errdefs.IsNotFound(err) {
 		t.Errorf("signal to an ended process: %v", err)
+	}
+}
+
+// TestSignalsStartNoProgram: a host that shuts down signals all of its containers at once, and a runc for each would starve a slow one.
+func TestSignalsStartNoProgram(t *testing.T) {
+	installed, err := exec.LookPath(runc)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	dir := t.TempDir()
+	script := fmt.Sprintf("#!/bin/sh\necho \"$*\" >>%s/calls\nexec %s \"$@\"\n", dir, installed)
+	if err := os.WriteFile(filepath.Join(dir, runc), []byte(script), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+
+	h := newHost(t)
+	r := h.start(t)
+	logDir := filepath.Join(h.Base, "log")
+	_, task := create(t, r, h, busybox(t, r), TaskOptions{Log: logs.Config{Dir: logDir}},
+		"sh", "-c", "trap 'echo asked' TERM; sleep 1000 & echo ready; wait; wait")
+	if err := task.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the trap is set", func() bool { return logText(t, logDir, "") == "ready\n" })
+
+	if err := task.Kill(t.Context(), syscall.SIGTERM, false); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the signal arrives", func() bool { return logText(t, logDir, "") == "ready\nasked\n" })
+
+	if err := task.Kill(t.Context(), syscall.SIGKILL, false); err != nil {
+		t.Fatal(err)
+	}
+	if st := waitExit(t, task.Wait()); st.Code != 137 {
+		t.Errorf("exit %+v", st)
+	}
+
+	calls, err := os.ReadFile(filepath.Join(dir, "calls"))
+	if words := strings.Fields(string(calls)); err != nil || !slices.Contains(words, "start") || slices.Contains(words, "kill") {
+		t.Errorf("runc was called with (%v):\n%s", err, calls)
 	}
 }
 

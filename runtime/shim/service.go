@@ -2,14 +2,19 @@ package shim
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
 	"sync"
+	"syscall"
 
 	taskapi "github.com/containerd/containerd/api/runtime/task/v3"
 	tasktypes "github.com/containerd/containerd/api/types/task"
+	"github.com/containerd/errdefs"
 	"github.com/containerd/errdefs/pkg/errgrpc"
 	"github.com/containerd/log"
 	"github.com/containerd/ttrpc"
+	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/minictl/minictl/runtime/cgroup"
 	"github.com/minictl/minictl/runtime/shim/wire"
@@ -23,7 +28,8 @@ type service struct {
 	stdio  *stdio // nil unless stdout is a wire URI
 	bundle string // the container's bundle directory
 
-	cgroups []string // the container's directories; see cgroupsOf
+	cgroups []string    // the container's directories; see cgroupsOf
+	main    *os.Process // holds a pidfd, so that it never stands for a later process with the same pid
 }
 
 // RegisterTTRPC implements containerd's shim.TTRPCService.
@@ -70,8 +76,10 @@ func (s *service) Create(ctx context.Context, r *taskapi.CreateTaskRequest) (*ta
 		}
 	}
 
+	main, _ := os.FindProcess(int(resp.Pid)) // it never fails on Linux
+
 	s.mu.Lock()
-	s.stdio, s.bundle, s.cgroups = io, r.Bundle, cgroupsOf(int(resp.Pid))
+	s.stdio, s.bundle, s.cgroups, s.main = io, r.Bundle, cgroupsOf(int(resp.Pid)), main
 	s.mu.Unlock()
 	return resp, nil
 }
@@ -84,6 +92,29 @@ func (s *service) Start(ctx context.Context, r *taskapi.StartRequest) (*taskapi.
 	return s.TTRPCTaskService.Start(ctx, r)
 }
 
+// Kill signals a running container's main process itself. The task service would start runc for that, and a host that shuts down
+// would start it for all containers at once. A paused container is left to runc, which thaws it for SIGKILL.
+func (s *service) Kill(ctx context.Context, r *taskapi.KillRequest) (*emptypb.Empty, error) {
+	s.mu.Lock()
+	main := s.main
+	s.mu.Unlock()
+	if r.ExecID != "" || r.All || main == nil || !s.is(ctx, r.ID, tasktypes.Status_RUNNING) {
+		return s.TTRPCTaskService.Kill(ctx, r)
+	}
+
+	err := main.Signal(syscall.Signal(r.Signal))
+	if errors.Is(err, os.ErrProcessDone) {
+		err = fmt.Errorf("%w: %w", err, errdefs.ErrNotFound)
+	}
+	return &emptypb.Empty{}, errgrpc.ToGRPC(err)
+}
+
+// is reports whether the container has that status.
+func (s *service) is(ctx context.Context, id string, status tasktypes.Status) bool {
+	st, err := s.State(ctx, &taskapi.StateRequest{ID: id})
+	return err == nil && st.Status == status
+}
+
 // Delete drains the container's output into the log, for a bounded time, before the task service closes the pipes.
 func (s *service) Delete(ctx context.Context, r *taskapi.DeleteRequest) (*taskapi.DeleteResponse, error) {
 	s.mu.Lock()
@@ -93,7 +124,7 @@ func (s *service) Delete(ctx context.Context, r *taskapi.DeleteRequest) (*taskap
 		return s.TTRPCTaskService.Delete(ctx, r)
 	}
 
-	if st, err := s.State(ctx, &taskapi.StateRequest{ID: r.ID}); err == nil && st.Status == tasktypes.Status_STOPPED {
+	if s.is(ctx, r.ID, tasktypes.Status_STOPPED) {
 		io.drain(lastOutput)
 	}
 
