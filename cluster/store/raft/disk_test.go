@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -142,14 +143,25 @@ func TestRemovalOnAFullDisk(t *testing.T) {
 		disk.Small(t, filepath.Join(f.dir, "n1"), "size=8m")
 		f.grow(2, 1)
 		n1, other := f.host("n1"), f.host("n2")
+
+		// bbolt reuses no page while the log is read for n2. Writes that overtook a reader would leave the file with free pages, more
+		// of them the busier the machine.
+		write := func(txn store.Txn) error {
+			defer synctest.Wait()
+			_, err := other.Txn(minute(t), txn)
+			return err
+		}
+
 		for i := range 500 {
-			mustPut(t, n1, fmt.Sprint("key", i), "value")
+			if err := write(put(fmt.Sprint("key", i), "value")); err != nil {
+				t.Fatal(err)
+			}
 		}
 
 		f.fill("n1")
 		last, err := 500, error(nil)
 		for ; err == nil && last < 5000; last++ { // the first fill what the file has left
-			_, err = other.Txn(minute(t), put(fmt.Sprint("key", last), "value"))
+			err = write(put(fmt.Sprint("key", last), "value"))
 		}
 		if !errdefs.IsResourceExhausted(err) || !strings.Contains(err.Error(), n1.logs.path) {
 			t.Fatalf("a new key: %v", err)
@@ -158,11 +170,11 @@ func TestRemovalOnAFullDisk(t *testing.T) {
 		for i := range last - 1 {
 			key := fmt.Sprint("key", i)
 			if i%10 == 0 {
-				if _, err := other.Txn(minute(t), put(key, "other")); err != nil {
+				if err := write(put(key, "other")); err != nil {
 					t.Fatalf("key %d of %d: %v", i, last, err)
 				}
 			}
-			if _, err := other.Txn(minute(t), store.Txn{Then: []store.Op{{Key: key, Delete: true}}}); err != nil {
+			if err := write(store.Txn{Then: []store.Op{{Key: key, Delete: true}}}); err != nil {
 				t.Fatalf("key %d of %d: %v", i, last, err)
 			}
 		}
