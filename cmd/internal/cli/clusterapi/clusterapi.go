@@ -295,6 +295,9 @@ func (e *daemonError) Error() string { return e.text }
 // Unwrap returns the errdefs class.
 func (e *daemonError) Unwrap() error { return e.class }
 
+// Answered reports whether err is the daemon's own answer, and not a failure to get one.
+func Answered(err error) bool { return errors.As(err, new(*daemonError)) }
+
 // unwrapURL drops `Get "http://…/cluster/status":` from a failed request's text.
 func unwrapURL(err error) error {
 	var u *url.Error

@@ -50,6 +50,8 @@ func (a *addition) enterOnce(ctx context.Context) error {
 	switch {
 	case err != nil:
 		return fmt.Errorf("ask %s whether it is a member: %w\nRepeat this command to find out", a.plan.Name, errors.Join(failure, err))
+	case !plan.Clustered(&st) && errors.Is(failure, errUnanswered):
+		return fmt.Errorf("add %s: %w\nIt may still be entering a cluster. Repeat this command to find out", a.plan.Name, failure)
 	case !plan.Clustered(&st):
 		return fmt.Errorf("add %s: %s\nminictl is installed there, and in no cluster. Repeat this command when that is mended",
 			a.plan.Name, a.c.Explain(cmp.Or(failure, errors.New("it has just left the cluster"))))
@@ -64,10 +66,20 @@ func (a *addition) enterOnce(ctx context.Context) error {
 	return a.makeContext()
 }
 
+// errUnanswered marks an init or a join whose end is unknown: a daemon goes on after it has lost its client.
+var errUnanswered = errors.New("its daemon did not answer")
+
+func entryError(err error) error {
+	if clusterapi.Answered(err) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", errUnanswered, err)
+}
+
 func (a *addition) init(ctx context.Context) error {
 	res, err := a.host.cluster.Init(ctx, api.ClusterInitRequest{AdvertiseAddr: a.plan.Advertise, Encrypt: a.plan.Encrypt})
 	if err != nil {
-		return err
+		return entryError(err)
 	}
 
 	say(a.c, "%s started %s. %s", res.NodeName, a.plan.NewCluster(), res.Notice)
@@ -92,7 +104,7 @@ func (a *addition) join(ctx context.Context) error {
 		Token: token.Token, Remote: a.entrance, AdvertiseAddr: a.plan.Advertise, DialOut: a.o.DialOut,
 	})
 	if err != nil {
-		return err
+		return entryError(err)
 	}
 
 	say(a.c, "%s joined the cluster as a %s. %s", res.NodeName, a.plan.Role, res.Notice)
