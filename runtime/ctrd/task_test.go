@@ -380,6 +380,9 @@ func TestSignalsStartNoProgram(t *testing.T) {
 	}
 	eventually(t, "the signal arrives", func() bool { return logText(t, logDir, "") == "ready\nasked\n" })
 
+	if err := task.Pause(t.Context()); err != nil { // SIGKILL must thaw it
+		t.Fatal(err)
+	}
 	if err := task.Kill(t.Context(), syscall.SIGKILL, false); err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 
 	taskapi "github.com/containerd/containerd/api/runtime/task/v3"
 	tasktypes "github.com/containerd/containerd/api/types/task"
+	"github.com/containerd/containerd/v2/cmd/containerd-shim-runc-v2/runc"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/errdefs/pkg/errgrpc"
 	"github.com/containerd/log"
@@ -92,27 +93,27 @@ func (s *service) Start(ctx context.Context, r *taskapi.StartRequest) (*taskapi.
 	return s.TTRPCTaskService.Start(ctx, r)
 }
 
-// Kill signals a running container's main process itself. The task service would start runc for that, and a host that shuts down
-// would start it for all containers at once. A paused container is left to runc, which thaws it for SIGKILL.
+// Kill signals the main process itself. The task service would start runc for that, and a host that shuts down would start it for
+// all containers at once.
 func (s *service) Kill(ctx context.Context, r *taskapi.KillRequest) (*emptypb.Empty, error) {
 	s.mu.Lock()
-	main := s.main
+	main, bundle, dirs := s.main, s.bundle, s.cgroups
 	s.mu.Unlock()
-	if r.ExecID != "" || r.All || main == nil || !s.is(ctx, r.ID, tasktypes.Status_RUNNING) {
+
+	// In a shared pid namespace the other processes do not die with the main one, so runc gives SIGKILL to them all.
+	sig := syscall.Signal(r.Signal)
+	if main == nil || r.ExecID != "" || r.All || sig == syscall.SIGKILL && runc.ShouldKillAllOnExit(ctx, bundle) {
 		return s.TTRPCTaskService.Kill(ctx, r)
 	}
 
-	err := main.Signal(syscall.Signal(r.Signal))
+	err := main.Signal(sig)
 	if errors.Is(err, os.ErrProcessDone) {
 		err = fmt.Errorf("%w: %w", err, errdefs.ErrNotFound)
 	}
+	if freezer := cgroup.FreezerOf(dirs); err == nil && sig == syscall.SIGKILL && freezer != "" {
+		cgroup.Thaw(freezer) // a frozen process cannot die in cgroup v1
+	}
 	return &emptypb.Empty{}, errgrpc.ToGRPC(err)
-}
-
-// is reports whether the container has that status.
-func (s *service) is(ctx context.Context, id string, status tasktypes.Status) bool {
-	st, err := s.State(ctx, &taskapi.StateRequest{ID: id})
-	return err == nil && st.Status == status
 }
 
 // Delete drains the container's output into the log, for a bounded time, before the task service closes the pipes.
@@ -124,7 +125,7 @@ func (s *service) Delete(ctx context.Context, r *taskapi.DeleteRequest) (*taskap
 		return s.TTRPCTaskService.Delete(ctx, r)
 	}
 
-	if s.is(ctx, r.ID, tasktypes.Status_STOPPED) {
+	if st, err := s.State(ctx, &taskapi.StateRequest{ID: r.ID}); err == nil && st.Status == tasktypes.Status_STOPPED {
 		io.drain(lastOutput)
 	}
 

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -190,10 +191,10 @@ func TestRuncKilled(t *testing.T) {
 
 	// Over runc in this host's own mounts; the real one is beside it.
 	wrapper := `#!/bin/sh
-case " $* " in *" $(cat /run/runc-dies-before 2>/dev/null || echo /) "*) kill -9 $$;; esac
+case " $* " in *" $(cat /run/runc-dies-before 2>/dev/null || echo /) "*) touch /run/runc-died; kill -9 $$;; esac
 /run/runc-real "$@"
 code=$?
-case " $* " in *" $(cat /run/runc-dies-after 2>/dev/null || echo /) "*) kill -9 $$;; esac
+case " $* " in *" $(cat /run/runc-dies-after 2>/dev/null || echo /) "*) touch /run/runc-died; kill -9 $$;; esac
 exit $code
 `
 	if err := os.WriteFile(h.Path("/run/runc-wrapper"), []byte(wrapper), 0o755); err != nil {
@@ -211,7 +212,12 @@ exit $code
 					t.Fatal(err)
 				}
 
-				_, errOut, code := h.Minictl("run", "-d", "--name", "victim", "-p", "8080:80", "busybox", "sleep", "6000")
+				run := []string{"run", "-d", "--name", "victim", "-p", "8080:80"}
+				if verb == "kill" {
+					run = append(run, "--pid", "host") // the shim kills any other container without runc
+				}
+
+				_, errOut, code := h.Minictl(append(run, "busybox", "sleep", "6000")...)
 				if begins := verb == "create" || verb == "start"; begins && code == 0 {
 					t.Error("run succeeded")
 				} else if !begins && code != 0 {
@@ -219,7 +225,7 @@ exit $code
 				}
 
 				_, _, code = h.Minictl("rm", "-f", "victim")
-				if err := os.Remove(dies); err != nil {
+				if err := errors.Join(os.Remove(dies), os.Remove(h.Path("/run/runc-died"))); err != nil {
 					t.Fatal(err)
 				}
 				if code != 0 {
