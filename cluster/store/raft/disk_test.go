@@ -144,8 +144,8 @@ func TestRemovalOnAFullDisk(t *testing.T) {
 		f.grow(2, 1)
 		n1, other := f.host("n1"), f.host("n2")
 
-		// bbolt reuses no page while the log is read for n2. Writes that overtook a reader would leave the file with free pages, more
-		// of them the busier the machine.
+		// The log is read for n2, and a stalled reader keeps bbolt from reusing pages. Writes that overtook one would leave the file
+		// with free pages, more of them the busier the machine.
 		write := func(txn store.Txn) error {
 			defer synctest.Wait()
 			_, err := other.Txn(minute(t), txn)
