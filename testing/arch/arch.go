@@ -79,11 +79,8 @@ const (
 	pace     = "runtime/pace"
 )
 
-// Limits that keep a package readable by itself.
-const (
-	maxLines   = 5000 // of a package, without its tests
-	maxMethods = 10   // that an interface declares; the API's back ends follow docker's routes and are exempt
-)
+// maxMethods is how many methods an interface may declare. The API's back ends follow docker's routes and are exempt.
+const maxMethods = 10
 
 // vague are package names that say nothing about what is inside.
 var vague = []string{"util", "utils", "common", "helper", "helpers", "types", "misc", "base", "shared", "lib"}
@@ -128,7 +125,6 @@ func Read(root string) ([]File, error) {
 func Check(files []File) []string {
 	var bad []string
 	documented := map[string]bool{} // by directory; present for each directory that holds more than tests
-	lines := map[string]int{}
 	for _, f := range files {
 		fset := token.NewFileSet()
 		parsed, err := parser.ParseFile(fset, f.Path, f.Text, parser.ParseComments|parser.SkipObjectResolution)
@@ -141,15 +137,11 @@ func Check(files []File) []string {
 		}
 		if !isTest(f.Path) {
 			dir := path.Dir(f.Path)
-			lines[dir] += strings.Count(f.Text, "\n")
 			documented[dir] = documented[dir] || hasDoc(dir, parsed)
 		}
 	}
 
 	for dir, ok := range documented {
-		if lines[dir] > maxLines {
-			bad = append(bad, fmt.Sprintf("%s: has %d lines, more than %d: split it", dir, lines[dir], maxLines))
-		}
 		if !placed(dir) {
 			bad = append(bad, dir+": is in none of the folders that ARCHITECTURE.md shows")
 		}

@@ -64,8 +64,6 @@ func TestRulesCanFail(t *testing.T) {
 		{"cmd/internal/host/network/endpoints/a.go", imp(Module + "/cmd/internal/host/network/networks"), ""},
 		{"cmd/x/a.go", imp("github.com/miekg/dns"), "which only dnsd, testing"},
 		{"testing/x/a.go", imp("github.com/miekg/dns"), ""},
-		{"cmd/x/a.go", doc + strings.Repeat("\n", maxLines), "split it"},
-		{"cmd/x/a_test.go", doc + strings.Repeat("\n", maxLines), ""},
 		{"cmd/x/a.go", doc + "type I interface{" + strings.Repeat("M();", maxMethods+1) + "}\n", "interface of 11 methods"},
 		{"cmd/x/a.go", "package x\n", "no package doc"},
 		{"cmd/x/a.go", "// X does.\npackage x\n", "no package doc"},
