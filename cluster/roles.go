@@ -122,7 +122,7 @@ func otherManagers(nodes map[NodeID]Node, id NodeID) (out []NodeID) {
 func checkWorkersKnown(nodes map[NodeID]Node, self Node) error {
 	others := maps.Clone(nodes)
 	delete(others, self.ID) // its record lags for a moment after its upgrade
-	return node.Require(others, node.OldestProtocol, "a worker")
+	return node.Require(others, node.FeatureWorkers, "a worker")
 }
 
 func (rs *Roles) askLeader(ctx context.Context, r roleRequest) (replica.Nodes, error) {

@@ -293,7 +293,7 @@ func TestWorkersWaitForTheUpgrade(t *testing.T) {
 		}
 
 		b.reopen(t)
-		eventually(t, "b is upgraded", func() bool { return a.View.Require(node.OldestProtocol, "") == nil })
+		eventually(t, "b is upgraded", func() bool { return a.View.Require(node.FeatureWorkers, "") == nil })
 		newWorker(t, "v", a)
 
 		w.local.SetSelf(func(n *Node) { n.Protocol = 0 })

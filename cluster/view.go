@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cluster/data/machine"
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/feature/clocks"
 	"github.com/minictl/minictl/cluster/feature/clones"
 	"github.com/minictl/minictl/cluster/feature/takeover"
@@ -88,8 +89,10 @@ func (v *View) Echo(id NodeID) Echo {
 // Patience lengthens the timeout of a call to members if some are far away.
 func (v *View) Patience(onLAN time.Duration) time.Duration { return v.peers.Patience(onLAN) }
 
-// Require refuses what, unless every member's release has that protocol; see node.Require.
-func (v *View) Require(protocol int, what string) error { return v.local.Require(protocol, what) }
+// Require returns an error unless every member supports the feature; see node.Require.
+func (v *View) Require(feature node.Feature, subject string) error {
+	return v.local.Require(feature, subject)
+}
 
 // How long the replica's WithLeader waits for a silent leader, which may only be busy.
 const (

@@ -119,12 +119,9 @@ func (rep *Replica) openBackend(ctx context.Context, worker, bootstrap bool) (Ba
 	return b, s, nil
 }
 
-// waitsSince is the first node.Node.Protocol for which raft.Config.Waits holds.
-const waitsSince = 4
-
 func (rep *Replica) waits(id string) bool {
 	n, _ := rep.local.Node(node.ID(id))
-	return n.Protocol >= waitsSince
+	return n.Supports(node.FeatureRaftWaits)
 }
 
 func (rep *Replica) setBackend(b Backend, s *streams) {

@@ -30,9 +30,9 @@ type Kind struct {
 	Takeover Takeover
 	Leave    Leave
 	Events   Events
-	// Since is the node.Protocol of the release that introduces the kind. It cannot be written while a member is older, and
+	// Since is the feature that introduces the kind. The kind cannot be written while a member is older, and
 	// while it has keys, an older host cannot join.
-	Since int
+	Since node.Feature
 
 	// Removal is the command that removes the object %s, if that is not `minictl NOUN rm`. Optional.
 	Removal string
@@ -80,7 +80,7 @@ const (
 )
 
 // AnyRelease is the Since of a kind that the last release knows, and that does no harm beside earlier ones.
-const AnyRelease = -1
+const AnyRelease node.Feature = -1
 
 // Table lists kinds, each after those that it refers to.
 type Table []Kind
@@ -101,7 +101,7 @@ func (t Table) Check() error {
 			"Takeover":       k.Takeover != 0 && (k.Merge == nil || k.Takeover == Merged),
 			"Leave":          k.Leave != 0,
 			"Events":         k.Events != 0,
-			"Since":          k.Since == AnyRelease || k.Since > 0 && k.Since <= node.Protocol,
+			"Since":          k.Since == AnyRelease || (k.Since > 0 && int(k.Since) <= node.Protocol),
 		} {
 			if !valid {
 				return fmt.Errorf("the stored kind %q has no valid %s: %w", k.Key, field, errdefs.ErrInvalidArgument)
@@ -135,7 +135,7 @@ func (t Table) Policy() authz.Policy {
 
 // CheckWrite refuses a transaction that writes a key of no kind, or of one that a member does not know. require is the
 // version gate; see node.Require.
-func (t Table) CheckWrite(txn store.Txn, require func(protocol int, what string) error) error {
+func (t Table) CheckWrite(txn store.Txn, require func(feature node.Feature, subject string) error) error {
 	for _, op := range txn.Then {
 		switch k := t.Of(op.Key); {
 		case op.Delete || op.Prefix:
@@ -161,7 +161,7 @@ func (t Table) Admit(ctx context.Context, s store.Store, n node.Node) error {
 	}
 
 	for _, k := range t {
-		if n.Protocol >= k.Since {
+		if n.Supports(k.Since) {
 			continue
 		}
 

@@ -16,7 +16,7 @@ func TestNoFieldCanBeForgotten(t *testing.T) {
 
 	whole := Kind{
 		Key: "route/", Noun: "route", Access: authz.Rule{Manager: authz.Always, Worker: authz.Never, Read: authz.Hidden},
-		Backup: Saved, Takeover: Merged, Leave: Kept, Events: Published, Since: node.Protocol,
+		Backup: Saved, Takeover: Merged, Leave: Kept, Events: Published, Since: node.Feature(node.Protocol),
 	}
 	if err := append(Base(), whole).Check(); err != nil {
 		t.Fatal(err)

@@ -40,10 +40,10 @@ func (h *Host) Node(id node.ID) (node.Node, bool) {
 }
 
 // Require is node.Require for the current members. This host's stored record lags for a moment after its upgrade.
-func (h *Host) Require(protocol int, what string) error {
+func (h *Host) Require(feature node.Feature, subject string) error {
 	nodes := h.Known()
 	delete(nodes, h.Self().ID)
-	return node.Require(nodes, protocol, what)
+	return node.Require(nodes, feature, subject)
 }
 
 // IsWorker reports whether a node is a member without a manager's rights.

@@ -7,23 +7,61 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// The values of Node.Protocol.
+// The values of Node.Protocol that move from release to release. They are typed so that neither can be used as a Feature: raising
+// it would then switch a released feature off during an upgrade.
 const (
-	Protocol       = 4 // this release's
-	OldestProtocol = 3 // that of the oldest release that works beside this one
+	Protocol       int = 4 // of this release
+	OldestProtocol int = 3 // of the oldest release that works beside this one
 )
 
-// Speaks reports whether a member's release has at least that protocol. No release before OldestProtocol can be a worker, so a
-// worker that claims one holds nothing up.
-func (n Node) Speaks(protocol int) bool {
-	return n.Protocol >= protocol || n.IsWorker() && protocol <= OldestProtocol
+// Feature is something that older releases would refuse or misread. Its value is the protocol of the release that introduced it,
+// and never changes.
+type Feature int
+
+// The features of protocol 3.
+const (
+	FeatureWorkers           Feature = 3
+	FeatureEncryption        Feature = 3
+	FeatureDialOut           Feature = 3 // hosts behind a router, and the calls that find a host's public address
+	FeatureNetworkUpdate     Feature = 3
+	FeatureRunOptions        Feature = 3 // settings of docker run in a service, and the labels that a deploy gives secrets and configs
+	FeatureSealedCredentials Feature = 3 // a service's registry credentials are stored encrypted
+)
+
+// The features of protocol 4.
+const (
+	FeatureStacks           Feature = 4
+	FeatureScheduledJobs    Feature = 4
+	FeatureRoutes           Feature = 4 // with their certificates and the edge network
+	FeatureVolumeSnapshots  Feature = 4 // volume copy and volume restore
+	FeatureSecretUpdate     Feature = 4 // secret update and config update
+	FeatureStoppedServices  Feature = 4
+	FeaturePluginNetworks   Feature = 4 // services on a plugin's network
+	FeatureClockCheck       Feature = 4 // the call that reads a host's clock
+	FeatureSharedConnection Feature = 4 // see transport.Shared
+	FeatureRaftWaits        Feature = 4 // see raft.Config.Waits
+)
+
+// Supports reports whether the node's release has a feature.
+func (n Node) Supports(feature Feature) bool { return n.effectiveProtocol() >= int(feature) }
+
+// Outdated reports whether the node's release is too old to work beside this one.
+func (n Node) Outdated() bool { return n.effectiveProtocol() < OldestProtocol }
+
+func (n Node) effectiveProtocol() int {
+	// A worker writes its own record, and is not trusted. It must not block encryption by claiming a release that had no workers.
+	if n.IsWorker() {
+		return max(n.Protocol, int(FeatureWorkers))
+	}
+	return n.Protocol
 }
 
-// Require is the version gate. It refuses what, such as "encryption", unless all nodes speak the protocol.
-func Require(nodes map[ID]Node, protocol int, what string) error {
+// Require is the version gate: it returns an error unless all nodes support the feature. The error's text begins with subject, such
+// as "encryption".
+func Require(nodes map[ID]Node, feature Feature, subject string) error {
 	var old []string
 	for _, n := range nodes {
-		if !n.Speaks(protocol) {
+		if !n.Supports(feature) {
 			old = append(old, n.Name)
 		}
 	}
@@ -32,6 +70,6 @@ func Require(nodes map[ID]Node, protocol int, what string) error {
 	}
 
 	slices.Sort(old)
-	return errdefs.ErrFailedPrecondition.WithMessage(what + " needs a newer release on every host: upgrade minictl on " +
+	return errdefs.ErrFailedPrecondition.WithMessage(subject + " needs a newer release on every host: upgrade minictl on " +
 		strings.Join(old, ", ") + " first")
 }

@@ -20,7 +20,6 @@ import (
 var callClock = rpc.Call[struct{}, reading]{Name: "clock", Callers: rpc.Members, Idempotent: true, MaxResponse: 200}
 
 const (
-	protocol    = 4 // the first with callClock
 	askEvery    = 20 * time.Second
 	callTimeout = 5 * time.Second // a reading is off by half of this at most
 )
@@ -126,7 +125,7 @@ func (w *Watch) due() (ids []node.ID) {
 
 	others := map[node.ID]sample{}
 	for _, n := range live {
-		if n.Protocol < protocol || self.IsWorker() && n.IsWorker() {
+		if !n.Supports(node.FeatureClockCheck) || (self.IsWorker() && n.IsWorker()) {
 			continue
 		}
 
@@ -185,7 +184,7 @@ func (w *Watch) answers() (all []host) {
 
 // TimeOf returns what a member's clock shows, if that is known. This host's stands in for that of a release which does not tell.
 func (w *Watch) TimeOf(id node.ID) (_ time.Time, known bool) {
-	if n, _ := w.cfg.Host.Node(id); n.Protocol < protocol {
+	if n, _ := w.cfg.Host.Node(id); !n.Supports(node.FeatureClockCheck) {
 		return w.now(), true
 	}
 

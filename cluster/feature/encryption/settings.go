@@ -127,7 +127,7 @@ func checkMembers(nodes map[node.ID]node.Node) error {
 		}
 	}
 
-	return node.Require(nodes, node.OldestProtocol, "encryption or a data path MTU")
+	return node.Require(nodes, node.FeatureEncryption, "encryption or a data path MTU")
 }
 
 // twinOf returns another node with the same number.

@@ -39,7 +39,7 @@ func shareRouter(a, b node.Node) bool {
 // dialOutObstacle returns what an operator must do before n can join as a host that only dials out, or "".
 func dialOutObstacle(n node.Node, nodes map[node.ID]node.Node) string {
 	var steps []string
-	if err := node.Require(nodes, node.OldestProtocol, "the cluster"); err != nil {
+	if err := node.Require(nodes, node.FeatureDialOut, "the cluster"); err != nil {
 		steps = append(steps, err.Error())
 	}
 	if !n.Witness && !node.ManagerEncrypts(nodes) {

@@ -80,7 +80,7 @@ func (c *Checker) ask(ctx context.Context, self node.Node, turn int) netip.Addr 
 func (c *Checker) askable() []node.ID {
 	all := slices.DeleteFunc(c.cfg.Local.Managers(), func(id node.ID) bool {
 		n, _ := c.cfg.Local.Node(id)
-		return n.DialOut || !n.Speaks(node.OldestProtocol)
+		return n.DialOut || !n.Supports(node.FeatureDialOut)
 	})
 
 	if live := slices.DeleteFunc(slices.Clone(all), func(id node.ID) bool { return !c.cfg.Peers.Alive(id) }); len(live) > 0 {

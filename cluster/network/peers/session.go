@@ -167,12 +167,9 @@ func (d directory) Address(id string) (netip.AddrPort, bool) { return d.peers.ad
 
 func (d directory) Recorded(id string) (netip.AddrPort, bool) { return d.peers.recorded(node.ID(id)) }
 
-// sharedSince is the first node.Node.Protocol with transport.Shared.
-const sharedSince = 4
-
 func (d directory) Shares(id string) bool {
 	n, _ := d.peers.local.Node(node.ID(id))
-	return n.Protocol >= sharedSince
+	return n.Supports(node.FeatureSharedConnection)
 }
 
 func (d directory) Authorize(ctx context.Context, id string, addr netip.AddrPort) error {

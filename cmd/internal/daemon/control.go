@@ -19,7 +19,9 @@ import (
 
 // newServices returns the API's back end for services, secrets and configs.
 func (d *daemon) newServices() *control.Control {
-	upgraded := func(what string) error { return d.cluster.View.Require(node.OldestProtocol, what) }
+	maySeal := func() bool {
+		return d.cluster.View.Require(node.FeatureSealedCredentials, "") == nil && !d.cluster.View.Self().IsWorker()
+	}
 
 	return control.New(control.Config{
 		Log:       d.log.With("component", "services"),
@@ -29,9 +31,8 @@ func (d *daemon) newServices() *control.Control {
 		Sealer:    d.cluster.Secrets,
 		Images:    d.images,
 		Workers:   func() []string { return workers(d.cluster) },
-		MaySeal:   func() bool { return upgraded("") == nil && !d.cluster.View.Self().IsWorker() },
-		Upgraded:  upgraded,
-		Current:   func(what string) error { return d.cluster.View.Require(node.Protocol, what) },
+		MaySeal:   maySeal,
+		Require:   d.cluster.View.Require,
 		Certifies: certs.Check,
 
 		DeclaredVolumes: d.images.DeclaredVolumes,

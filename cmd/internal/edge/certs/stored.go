@@ -31,7 +31,7 @@ func Kinds() kinds.Table {
 		rule.Manager, rule.Worker = authz.Always, authz.Never
 		return kinds.Kind{
 			Key: key, Noun: noun, Access: rule,
-			Backup: kinds.Saved, Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent, Since: 4,
+			Backup: kinds.Saved, Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent, Since: node.FeatureRoutes,
 		}
 	}
 

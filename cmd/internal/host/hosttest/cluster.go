@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/kinds"
 	"github.com/minictl/minictl/cluster/data/machine"
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/host/members"
@@ -65,7 +66,7 @@ func (c *Cluster) Settled(context.Context, string) error { return nil }
 func (c *Cluster) Kinds() kinds.Table { return append(kinds.Base(), control.Kinds(nil)...) }
 
 // Require fails if the cluster is Outdated.
-func (c *Cluster) Require(int, string) error {
+func (c *Cluster) Require(node.Feature, string) error {
 	if c.Outdated {
 		return errdefs.ErrFailedPrecondition
 	}

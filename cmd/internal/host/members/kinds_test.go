@@ -26,7 +26,7 @@ import (
 // routeKind is made up. No code but this declaration knows of it.
 var routeKind = kinds.Kind{
 	Key: "route/", Noun: "route", Access: authz.Rule{Manager: authz.Always, Worker: authz.Never, Read: authz.Public},
-	Backup: kinds.Saved, Takeover: kinds.Merged, Leave: kinds.Kept, Events: kinds.Published, Since: node.Protocol,
+	Backup: kinds.Saved, Takeover: kinds.Merged, Leave: kinds.Kept, Events: kinds.Published, Since: node.Feature(node.Protocol),
 }
 
 // router is a real cluster's host that stores routes. It lives in a bubble.

@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -74,10 +75,8 @@ type Config struct {
 	ImagePlatforms func(ctx context.Context, ref, registryAuth string) []ocispec.Platform
 	// Workers returns the IDs of the cluster's workers. Optional.
 	Workers func() []string
-	// Upgraded refuses what, unless every host's release knows api.RunOptions; see node.Require. Optional.
-	Upgraded func(what string) error
-	// Current refuses what, unless every host speaks this release's protocol. Optional.
-	Current func(what string) error
+	// Require returns an error unless every host supports the feature; see node.Require. Optional.
+	Require func(feature node.Feature, subject string) error
 	// Certifies returns why the contents of a route's secrets give its name no certificate. Optional.
 	Certifies func(name string, files ...[]byte) error
 }
@@ -93,8 +92,8 @@ type Control struct {
 
 // New returns a Control.
 func New(cfg Config) *Control {
-	if cfg.Upgraded == nil {
-		cfg.Upgraded = func(string) error { return nil }
+	if cfg.Require == nil {
+		cfg.Require = func(node.Feature, string) error { return nil }
 	}
 	return &Control{Config: cfg}
 }

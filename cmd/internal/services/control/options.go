@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/bind"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -25,7 +26,7 @@ func (c *Control) checkOptions(ctx context.Context, s *swarm.ServiceSpec, o obje
 	if !o.IsSet() {
 		return nil, nil
 	}
-	if err := c.Upgraded("service " + s.Name + " has settings of docker run, and so"); err != nil {
+	if err := c.Require(node.FeatureRunOptions, "service "+s.Name+" has settings of docker run, and so"); err != nil {
 		return nil, err
 	}
 
@@ -188,7 +189,7 @@ func (c *Control) checkClaims(ctx context.Context, s, was *object.Service, other
 func (c *Control) checkMarks(noun string, a swarm.Annotations, data []byte) error {
 	for _, mark := range marks {
 		if object.Marked(a, mark) {
-			if err := c.Upgraded(noun + " " + a.Name + " has the label " + mark + ", and so"); err != nil {
+			if err := c.Require(node.FeatureRunOptions, noun+" "+a.Name+" has the label "+mark+", and so"); err != nil {
 				return err
 			}
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
@@ -155,12 +156,12 @@ func TestOptionsWaitForAllHosts(t *testing.T) {
 		saysOrPasses(t, "config", err, want)
 	}
 
-	c.Upgraded = func(string) error { return errdefs.ErrFailedPrecondition.WithMessage("upgrade minictl on host2") }
+	c.Require = besideProtocol(2)
 	create("upgrade minictl on host2")
 	_, err := c.ServiceCreate(ctx, web(), api.ServiceOptions{})
 	saysOrPasses(t, "a plain service", err, "")
 
-	c.Upgraded = func(string) error { return nil }
+	c.Require = besideProtocol(3)
 	create("")
 }
 
@@ -190,4 +191,10 @@ func TestMarkedConfigs(t *testing.T) {
 		stored.Spec.Labels = nil
 		saysOrPasses(t, "without the label", c.ConfigUpdate(t.Context(), "site", stored.Version.Index, stored.Spec), "cannot change")
 	}
+}
+
+// besideProtocol returns the version gate of a cluster in which host2 has that protocol.
+func besideProtocol(protocol int) func(node.Feature, string) error {
+	nodes := map[node.ID]node.Node{"node2": {Name: "host2", Protocol: protocol}}
+	return func(feature node.Feature, subject string) error { return node.Require(nodes, feature, subject) }
 }

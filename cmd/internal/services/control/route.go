@@ -10,6 +10,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/routing"
@@ -57,9 +58,8 @@ func (c *Control) claimRoutes(ctx context.Context, s, was *object.Service, other
 
 	switch key := keyRouted + s.ID; {
 	case routed(&s.Spec) || unfinished(s.Update) && routed(s.Previous): // the leader may roll it back
-		if txn.Then = []store.Op{{Key: key, Value: []byte("{}")}}; c.Current != nil {
-			err = c.Current("service " + s.Spec.Name + " has a route, and so")
-		}
+		txn.Then = []store.Op{{Key: key, Value: []byte("{}")}}
+		err = c.Require(node.FeatureRoutes, "service "+s.Spec.Name+" has a route, and so")
 	case was != nil && (routed(&was.Spec) || routed(was.Previous)):
 		txn.Then = []store.Op{{Key: key, Delete: true}}
 	}

@@ -1,7 +1,6 @@
 package control
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -147,12 +146,12 @@ func TestRoutesAndOlderHosts(t *testing.T) {
 	c := newControl(t)
 	admitsOld := func() bool { return Kinds(nil).Admit(t.Context(), c.Store, node.Node{Protocol: 3}) == nil }
 
-	c.Current = func(what string) error { return errors.New(what + " needs a newer release") }
+	c.Require = besideProtocol(3)
 	if got := apply(t, c, withRoutes("web", "a.com:80"), api.ServiceOptions{}); !strings.Contains(got, "newer release") {
 		t.Error(got)
 	}
 
-	c.Current = nil
+	c.Require = besideProtocol(4)
 	for _, routes := range []string{"", "a.com:80", "", "a.com:80"} {
 		if mustApply(t, c, withRoutes("web", routes)); admitsOld() != (routes == "") {
 			t.Errorf("with %q: %v", routes, admitsOld())

@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/agent"
@@ -383,8 +384,8 @@ func (c *Control) networks(ctx context.Context, spec *swarm.ServiceSpec) ([]stor
 		conds = nil
 		for i, asked := range spec.TaskTemplate.Networks {
 			n, err := pickNetwork(all, asked.Target)
-			if err == nil && n.Plugin && c.Current != nil {
-				err = c.Current("a service on a plugin's network")
+			if err == nil && n.Plugin {
+				err = c.Require(node.FeaturePluginNetworks, "a service on a plugin's network")
 			}
 			if err != nil {
 				return err

@@ -6,16 +6,17 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // checkStop refuses to stop a service while a host could lead that would start it again.
 func (c *Control) checkStop(s *object.Service) error {
-	if !s.Stopped() || c.Current == nil {
+	if !s.Stopped() {
 		return nil
 	}
-	return c.Current("stopping a service")
+	return c.Require(node.FeatureStoppedServices, "stopping a service")
 }
 
 // stopsOrStarts reports whether that is all that tells two specs apart.

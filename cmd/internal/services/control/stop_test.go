@@ -35,11 +35,11 @@ func TestStopWaitsForAllHosts(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	c.Current = func(string) error { return errdefs.ErrFailedPrecondition.WithMessage("upgrade minictl on host2") }
+	c.Require = besideProtocol(3)
 	_, err := resend(t, c, "web", stopped)
 	saysOrPasses(t, "stop", err, "upgrade minictl on host2")
 
-	c.Current = nil
+	c.Require = besideProtocol(4)
 	_, err = resend(t, c, "web", stopped)
 	saysOrPasses(t, "stop", err, "")
 

@@ -4,6 +4,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/authz"
 	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/data/kinds"
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/services/access"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
@@ -52,16 +53,16 @@ func Kinds(c *Control) kinds.Table {
 
 		{
 			Key: object.KeyScheduled, Noun: "scheduled job", Access: hidden, Backup: kinds.Saved,
-			Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent, Since: 4,
+			Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent, Since: node.FeatureScheduledJobs,
 		},
 		{
 			Key: keyRouted, Noun: "route", Access: hidden, Backup: kinds.Saved,
-			Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent, Since: 4,
+			Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent, Since: node.FeatureRoutes,
 		},
 
 		{
 			Key: object.KeyReplacement, Noun: "secret or config update", Access: hidden, Backup: kinds.Saved,
-			Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent, Since: 4,
+			Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent, Since: node.FeatureSecretUpdate,
 		},
 
 		internal(object.KeyNames, hidden),

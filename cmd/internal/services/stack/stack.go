@@ -16,6 +16,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/authz"
 	"github.com/minictl/minictl/cluster/data/kinds"
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/control"
@@ -24,9 +25,6 @@ import (
 
 // keyCourse, followed by a stack's name, holds the course of its rollout until that has ended.
 const keyCourse = "stack-course/"
-
-// protocol is the node.Protocol of the first release that stores stacks.
-const protocol = 4
 
 // Logs reads what a task has written.
 type Logs interface {
@@ -55,7 +53,7 @@ func Kinds(k *Stacks) kinds.Table {
 	kind := func(key string, backup kinds.Backup) kinds.Kind {
 		return kinds.Kind{
 			Key: key, Noun: "stack", Access: authz.Rule{Manager: authz.Always, Worker: authz.Never, Read: authz.Hidden},
-			Backup: backup, Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent, Since: protocol,
+			Backup: backup, Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent, Since: node.FeatureStacks,
 		}
 	}
 

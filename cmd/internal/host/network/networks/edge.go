@@ -9,6 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/events"
 
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/state"
@@ -17,8 +18,6 @@ import (
 )
 
 const (
-	// edgeProtocol is that of the first release that keeps containers off the edge network.
-	edgeProtocol = 4
 	// edgeBits is the edge network's prefix length, if the pools have room.
 	edgeBits = 20
 )
@@ -28,7 +27,7 @@ func (ns *Networks) EnsureEdge(ctx context.Context) (id string, err error) {
 	if n, err := ns.cfg.Catalog.Edge(ctx, false); !errdefs.IsNotFound(err) {
 		return idOf(n, err)
 	}
-	if err := ns.cfg.Cluster.Require(edgeProtocol, "serving routes"); err != nil {
+	if err := ns.cfg.Cluster.Require(node.FeatureRoutes, "serving routes"); err != nil {
 		return "", err
 	}
 

@@ -18,6 +18,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/network/leases"
@@ -36,7 +37,7 @@ import (
 type Cluster interface {
 	ID() string
 	Clustered() bool
-	Require(protocol int, what string) error
+	Require(feature node.Feature, subject string) error
 	Self() cluster.Node
 	Members() []cluster.Member
 }

@@ -36,7 +36,7 @@ func (ns *Networks) NetworkUpdate(ctx context.Context, ref string, req api.Netwo
 		return res, apierror.Invalid("network %s takes no containers: to keep proxies off workers, run minictl cluster update --edge-hosts managers",
 			n.Name)
 	}
-	if err := ns.cfg.Cluster.Require(node.OldestProtocol, "updating network "+n.Name); err != nil {
+	if err := ns.cfg.Cluster.Require(node.FeatureNetworkUpdate, "updating network "+n.Name); err != nil {
 		return res, apierror.Conflict("%v", err)
 	}
 

@@ -15,9 +15,7 @@ import (
 )
 
 const (
-	// protocol is the node.Protocol of the release that has these calls.
-	protocol = 4
-	prefix   = "volume-copy/"
+	prefix = "volume-copy/"
 
 	// maxAnswer bounds an answer or a line, in bytes.
 	maxAnswer = 4 << 20

@@ -17,6 +17,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -30,7 +31,7 @@ import (
 type Cluster interface {
 	Self() cluster.Node
 	Members() []cluster.Member
-	Require(protocol int, what string) error
+	Require(feature node.Feature, subject string) error
 }
 
 // Nodes describes the cluster's hosts.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/docker/go-units"
 
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -40,7 +41,7 @@ type copied struct {
 // VolumeCopy takes a copy now. With req.Every it then sets the schedule.
 func (c *Conductor) VolumeCopy(ctx context.Context, req api.VolumeCopyRequest, p api.Progress) error {
 	asked := api.CopySchedule{Volume: req.Volume, Every: req.Every, CopyOptions: req.CopyOptions}
-	if err := cmp.Or(checkSchedule(asked), c.cfg.Cluster.Require(protocol, "a copy of a volume")); err != nil {
+	if err := cmp.Or(checkSchedule(asked), c.cfg.Cluster.Require(node.FeatureVolumeSnapshots, "a copy of a volume")); err != nil {
 		return err
 	}
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -42,7 +43,7 @@ func (c *Conductor) VolumeRestorePlan(ctx context.Context, req api.VolumeRestore
 }
 
 func (c *Conductor) planRestore(ctx context.Context, req api.VolumeRestoreRequest) (v *view, r restoration, err error) {
-	if err := c.cfg.Cluster.Require(protocol, "a restore of a volume"); err != nil {
+	if err := c.cfg.Cluster.Require(node.FeatureVolumeSnapshots, "a restore of a volume"); err != nil {
 		return nil, r, err
 	}
 	if v, err = c.find(ctx, &req.CopyRef, true); err != nil {

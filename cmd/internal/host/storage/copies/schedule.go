@@ -7,6 +7,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/authz"
 	"github.com/minictl/minictl/cluster/data/kinds"
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -18,7 +19,7 @@ import (
 func Kinds() kinds.Table {
 	return kinds.Table{{
 		Key: object.KeySchedule, Noun: "copy schedule", Access: authz.Rule{Manager: authz.Always, Worker: authz.Never, Read: authz.Hidden},
-		Backup: kinds.Saved, Takeover: kinds.Merged, Leave: kinds.Kept, Events: kinds.Silent, Since: protocol,
+		Backup: kinds.Saved, Takeover: kinds.Merged, Leave: kinds.Kept, Events: kinds.Silent, Since: node.FeatureVolumeSnapshots,
 		Removal: "minictl volume copy %s --every 0",
 	}}
 }

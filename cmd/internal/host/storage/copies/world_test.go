@@ -21,6 +21,7 @@ import (
 	mobyvolume "github.com/moby/moby/api/types/volume"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
@@ -225,7 +226,7 @@ func (m member) Self() cluster.Node {
 	return n
 }
 
-func (member) Require(int, string) error { return nil }
+func (member) Require(node.Feature, string) error { return nil }
 
 func (m member) Members() (all []cluster.Member) {
 	for id := range m.w.hosts {
