@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 
 	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/feature/reach"
@@ -54,7 +54,7 @@ func (w *addressWatcher) keepAddress(ctx context.Context) {
 		} else {
 			missed = len(moved) > 0
 		}
-		if !pace.Sleep(ctx, addressCheck) {
+		if !wait.Sleep(ctx, addressCheck) {
 			return
 		}
 	}

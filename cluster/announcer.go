@@ -8,14 +8,14 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/data/statedir"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // Announcer keeps this host's node record in the store up to date.
 type Announcer struct {
 	*layers
 
-	due pace.Wakeup // the stored record may be out of date
+	due wait.Wakeup // the stored record may be out of date
 }
 
 // SetMTU announces the MTU of this host's data path in bytes, including outer headers. The smallest MTU of all hosts
@@ -90,7 +90,7 @@ func (an *Announcer) refresh() {
 // keepRecord writes the record whenever that is due, until ctx ends.
 func (an *Announcer) keepRecord(ctx context.Context) {
 	// The first attempts often come before the leader is found. Workers are admitted only once the record shows this release.
-	backoff := pace.Backoff{Min: joinPause, Max: callTimeout}
+	backoff := wait.Backoff{Min: joinPause, Max: callTimeout}
 	var again <-chan time.Time
 	for {
 		select {

@@ -10,7 +10,7 @@ import (
 	"github.com/minictl/minictl/cluster/feature/clocks"
 	"github.com/minictl/minictl/cluster/feature/clones"
 	"github.com/minictl/minictl/cluster/feature/encryption"
-	"github.com/minictl/minictl/cluster/feature/presence"
+	"github.com/minictl/minictl/cluster/feature/endpointsync"
 	"github.com/minictl/minictl/cluster/feature/reach"
 	"github.com/minictl/minictl/cluster/feature/readmit"
 	"github.com/minictl/minictl/cluster/feature/sealing"
@@ -20,7 +20,7 @@ import (
 	"github.com/minictl/minictl/cluster/network/peers"
 	"github.com/minictl/minictl/cluster/replica"
 	"github.com/minictl/minictl/cluster/store"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // build opens the state and the replica, and assembles the objects on top of them.
@@ -58,7 +58,7 @@ func (c *Cluster) assemble(cfg *Config, log *slog.Logger) {
 	authority := trust.New(st, host, cfg.Now, log)
 	stash := takeover.NewStash(dir.Stash())
 	ledger := takeover.NewLedger(st, stash, replicatingHost{c.local, c.Replica}, log)
-	c.Endpoints = presence.New(host, presence.Config{Dir: dir, Incarnation: c.local.State().Incarnation, Log: log})
+	c.Endpoints = endpointsync.New(host, endpointsync.Config{Dir: dir, Incarnation: c.local.State().Incarnation, Log: log})
 	c.Peers.Liveness.Notify(func(change liveness.Change) {
 		if change.Now.Alive() && !change.Was.Alive() {
 			c.Peers.ForgetSighting(change.ID)
@@ -74,7 +74,7 @@ func (c *Cluster) assemble(cfg *Config, log *slog.Logger) {
 	l.clocks = clocks.New(clocks.Config{Host: host, Now: cfg.Now, Earliest: cfg.Earliest, File: dir.Clock(), Synced: clocks.Synced, Log: log})
 	l.clones = c.Clones
 	c.View = &View{layers: l, ledger: ledger}
-	c.Announcer = &Announcer{layers: l, due: pace.NewWakeup()}
+	c.Announcer = &Announcer{layers: l, due: wait.NewWakeup()}
 	c.Secrets = &Secrets{ops: c.ops, sealer: sealer}
 	c.Encryption = encryption.New(encryption.Config{Host: host, Store: st, Log: log, Leads: c.Replica.Leads})
 	c.Partitions = &Partitions{layers: l, ledger: ledger}
@@ -118,12 +118,12 @@ type layers struct {
 	peers    *peers.Peers
 	replica  *replica.Replica
 	store    store.Store
-	presence *presence.Replicator
+	presence *endpointsync.Replicator
 	clocks   *clocks.Watch
 	clones   *clones.Guard
 }
 
-// connectedHost implements presence.Host, clocks.Host, sealing.Members, trust.Host and encryption.Host.
+// connectedHost implements endpointsync.Host, clocks.Host, sealing.Members, trust.Host and encryption.Host.
 type connectedHost struct {
 	*local.Host
 	*peers.Peers

@@ -12,7 +12,7 @@ import (
 	"github.com/minictl/minictl/cluster/network/gossip"
 	"github.com/minictl/minictl/cluster/network/peers"
 	"github.com/minictl/minictl/cluster/replica"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // pendingJoin is a join or rejoin that was admitted but has not caught up yet.
@@ -37,7 +37,7 @@ func retry(ctx context.Context, transient func(error) bool, try func() error) er
 			return err
 		}
 
-		if !pace.Sleep(ctx, joinPause) {
+		if !wait.Sleep(ctx, joinPause) {
 			return err
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/local"
 	"github.com/minictl/minictl/cluster/feature/clones"
 	"github.com/minictl/minictl/cluster/feature/encryption"
-	"github.com/minictl/minictl/cluster/feature/presence"
+	"github.com/minictl/minictl/cluster/feature/endpointsync"
 	"github.com/minictl/minictl/cluster/network/peers"
 	"github.com/minictl/minictl/cluster/replica"
 	"github.com/minictl/minictl/cluster/store"
@@ -22,7 +22,7 @@ type Cluster struct {
 	View       *View
 	Peers      *peers.Peers
 	Replica    *replica.Replica
-	Endpoints  *presence.Replicator
+	Endpoints  *endpointsync.Replicator
 	Clones     *clones.Guard
 	Announcer  *Announcer
 	Secrets    *Secrets
@@ -64,7 +64,7 @@ func (c *Cluster) Start(h Handlers) {
 	c.Peers.Serve(h.Calls)
 	c.Peers.SetHostAnswers(h.HostAnswers)
 	c.Replica.ServeYield(h.Yield)
-	c.Endpoints.Start(presence.Handlers{OnRecords: h.OnRecords, OnMembers: h.OnMembers})
+	c.Endpoints.Start(endpointsync.Handlers{OnRecords: h.OnRecords, OnMembers: h.OnMembers})
 	c.Encryption.Start(h.Tunnel)
 }
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/minictl/minictl/cluster/feature/presence"
+	"github.com/minictl/minictl/cluster/feature/endpointsync"
 	"github.com/minictl/minictl/cluster/network/transport"
 	"github.com/minictl/minictl/testing/memnet"
 )
@@ -133,7 +133,7 @@ func (h *host) voters() (names string) {
 }
 
 func (h *host) shows(other *host) bool {
-	return slices.ContainsFunc(h.Endpoints.Records("n"), func(r presence.Owned) bool { return r.Owner == other.id() && r.Alive })
+	return slices.ContainsFunc(h.Endpoints.Records("n"), func(r endpointsync.Owned) bool { return r.Owner == other.id() && r.Alive })
 }
 
 // TestHostsAnywhere has a public host, one behind 1:1 NAT, and four behind three routers, of which three have the same address.

@@ -19,7 +19,7 @@
 //	local.Host           this host's key, cluster.json and the node table
 //	peers.Peers          the control port: who is alive or in another epoch, calls and streams
 //	replica.Replica      this host's copy of the store, its leader and its voters
-//	presence.Replicator  the endpoint records
+//	endpointsync.Replicator  the endpoint records
 //	clones.Guard         whether this machine is the host, or a copy of it
 //	View                 the members and the status, read only
 //	Announcer            writes this host's node record
@@ -42,54 +42,54 @@
 //
 // feature, what members do together:
 //
-//	presence    replicates endpoint records and suspends those of dead hosts
-//	takeover    tracks missing hosts and merges partitions after a lost quorum
-//	readmit     lets a host come back as the node that it is
-//	trust       join tokens, certificate renewal, rotation of the CA and the gossip key
-//	sealing     encrypts secrets with keys that managers share
-//	reach       dials a joining host back, and follows a changed public address
-//	encryption  switches WireGuard on, and replaces its keys
-//	clocks      tells which hosts' clocks are wrong
-//	clones      keeps a copy of a host's disk out, and lets a new machine replace a dead one
-//	backup      the backup file
+//	endpointsync  replicates endpoint records and suspends those of dead hosts
+//	takeover      tracks missing hosts and merges partitions after a lost quorum
+//	readmit       lets a host come back as the node that it is
+//	trust         join tokens, certificate renewal, rotation of the CA and the gossip key
+//	sealing       encrypts secrets with keys that managers share
+//	reach         dials a joining host back, and follows a changed public address
+//	encryption    switches WireGuard on, and replaces its keys
+//	clocks        tells which hosts' clocks are wrong
+//	clones        keeps a copy of a host's disk out, and lets a new machine replace a dead one
+//	backup        the backup file
 //
 // replica, this host's copy of the store:
 //
-//	feed        the Store of a worker
-//	voters      chooses raft's voters and hands leadership over
+//	feed          the Store of a worker
+//	voters        chooses raft's voters and hands leadership over
 //
 // network, how members reach each other:
 //
-//	peers       assembles the rest of this folder
-//	liveness    whether each member is up, busy, without its daemon or down
-//	gossip      hashicorp/memberlist
-//	rpc         typed calls and streams, each with the rule for its callers
-//	reverse     links to the hosts that only dial out
-//	transport   one port with mutual TLS, and one shared connection to each member
-//	mux         streams on a connection
-//	connqueue   a listener for connections accepted elsewhere
+//	peers         assembles the rest of this folder
+//	liveness      whether each member is up, busy, without its daemon or down
+//	gossip        hashicorp/memberlist
+//	rpc           typed calls and streams, each with the rule for its callers
+//	reverse       links to the hosts that only dial out
+//	transport     one port with mutual TLS, and one shared connection to each member
+//	mux           streams on a connection
+//	connqueue     a listener for connections accepted elsewhere
 //
 // data, what a host knows:
 //
-//	kinds       the table of what is stored, and of what is done with each kind
-//	authz       what a member may write and read
-//	keyspace    the keys in the store
-//	local       this host's key, its state and the node table
-//	node        a host's record, its state and the version gate
-//	records     endpoint records and their merge rules
-//	statedir    the files in Config.Dir, and the content of cluster.json
-//	machine     the marks that tell a machine from its disk, and its standing
-//	fence       a cluster's epochs
-//	identity    node keys, certificates and the token format
-//	keyring     the file of sealing keys
-//	sanitize    other hosts' text without control characters
+//	kinds         the table of what is stored, and of what is done with each kind
+//	authz         what a member may write and read
+//	keyspace      the keys in the store
+//	local         this host's key, its state and the node table
+//	node          a host's record, its state and the version gate
+//	records       endpoint records and their merge rules
+//	statedir      the files in Config.Dir, and the content of cluster.json
+//	machine       the marks that tell a machine from its disk, and its standing
+//	fence         a cluster's epochs
+//	identity      node keys, certificates and the token format
+//	keyring       the file of sealing keys
+//	sanitize      other hosts' text without control characters
 //
 // store, the Store interface and Update:
 //
-//	raft        the Store that managers replicate among themselves
-//	journal     the Store in etcd, Consul or ZooKeeper
-//	history     whether two replicas have applied the same transactions
-//	memstore    the Store in memory, on which both rest
+//	raft          the Store that managers replicate among themselves
+//	journal       the Store in etcd, Consul or ZooKeeper
+//	history       whether two replicas have applied the same transactions
+//	memstore      the Store in memory, on which both rest
 //
 // # Locks
 //

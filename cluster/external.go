@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 
 	"github.com/containerd/errdefs"
 
@@ -147,7 +147,7 @@ func (en *enlister) readdress() {
 
 func (en *enlister) enlistLater(ctx context.Context) {
 	said := ""
-	for range pace.Every(ctx, enlistPause) {
+	for range wait.Every(ctx, enlistPause) {
 		en.ops.lock()
 		var err error
 		if ctx.Err() == nil {

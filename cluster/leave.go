@@ -14,7 +14,7 @@ import (
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/network/transport"
 	"github.com/minictl/minictl/cluster/replica"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // leaveNotice is how long a leaving host waits for its gossip announcement to go out.
@@ -146,7 +146,7 @@ func (ms *Membership) askForget(ctx context.Context, client rpc.Sender, self Nod
 		if hasForgotten(err) {
 			return nil
 		}
-		if !pace.Sleep(ctx, 20*time.Millisecond) { // the successor may not know yet that it leads
+		if !wait.Sleep(ctx, 20*time.Millisecond) { // the successor may not know yet that it leads
 			return err
 		}
 	}

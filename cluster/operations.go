@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 
 	"github.com/containerd/errdefs"
 )
@@ -100,7 +100,7 @@ func (ops *operations) endClose() {
 
 // everySecond calls try once a second until it reports done or ctx ends.
 func everySecond(ctx context.Context, try func() (done bool)) {
-	for range pace.Every(ctx, time.Second) {
+	for range wait.Every(ctx, time.Second) {
 		if try() {
 			return
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cluster/feature/sealing"
 	"github.com/minictl/minictl/cluster/replica"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // ownRole makes this host hold what its role calls for: a manager the whole store and the keys, a worker only its feed.
@@ -46,14 +46,14 @@ const askPause = 2 * time.Second
 func (or *ownRole) follow(ctx context.Context) {
 	var (
 		said    string
-		asked   pace.Period
-		backoff = pace.Backoff{Min: time.Second / 2}
+		asked   wait.Period
+		backoff = wait.Backoff{Min: time.Second / 2}
 	)
 	everySecond(ctx, func() (done bool) {
 		if or.replica.HasLeader() {
 			backoff.Reset()
 		} else if !asked.Lasts() {
-			backoff.Max = pace.Stretch(askPause, len(or.local.Known()))
+			backoff.Max = wait.Stretch(askPause, len(or.local.Known()))
 			asked.Begin(backoff.Next())
 			or.roster.refresh(ctx, func(map[NodeID]Node) bool { return !or.local.Self().DialOut })
 		}
@@ -83,7 +83,7 @@ func (or *ownRole) takeUp(ctx context.Context) error {
 	}
 
 	for !or.ops.tryLock() { // an operation that holds the lock may be waiting for this call to end
-		if !pace.Sleep(ctx, joinPause) {
+		if !wait.Sleep(ctx, joinPause) {
 			return ctx.Err()
 		}
 	}

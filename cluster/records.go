@@ -2,7 +2,7 @@ package cluster
 
 import (
 	"github.com/minictl/minictl/cluster/data/records"
-	"github.com/minictl/minictl/cluster/feature/presence"
+	"github.com/minictl/minictl/cluster/feature/endpointsync"
 )
 
 // Record is one endpoint on a global network.
@@ -15,4 +15,4 @@ type Service = records.Service
 type Port = records.Port
 
 // Owned is a record with its owner and tunnel endpoint.
-type Owned = presence.Owned
+type Owned = endpointsync.Owned

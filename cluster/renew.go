@@ -18,7 +18,7 @@ import (
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/network/transport"
 	"github.com/minictl/minictl/cluster/store"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // renewCheck is the interval between checks of the certificates' dates. It is short, because a step of the clock wakes nobody.
@@ -46,7 +46,7 @@ func (t *Trust) saveCredentials(cred *identity.Credentials, generation uint64) e
 
 // keepCertificate renews a manager's certificate when it is due, and the leader's CA.
 func (t *Trust) keepCertificate(ctx context.Context) {
-	for range pace.Every(ctx, renewCheck) {
+	for range wait.Every(ctx, renewCheck) {
 		cred := t.peers.Credentials()
 		if cred == nil || t.local.State().Feed {
 			continue

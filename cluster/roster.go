@@ -17,7 +17,7 @@ import (
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/replica"
 	"github.com/minictl/minictl/cluster/store"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // roster keeps the node table and raft's configuration in line with the store, and says who is a member.
@@ -64,7 +64,7 @@ func (ro *roster) setNodes(epoch string, table replica.Nodes) {
 // dropLater closes a removed node's connections. The delay lets it receive the reply to its own request to leave.
 func (ro *roster) dropLater(id NodeID) {
 	ro.ops.spawn(func(ctx context.Context) {
-		if !pace.Sleep(ctx, dropDelay) {
+		if !wait.Sleep(ctx, dropDelay) {
 			return
 		}
 		if _, here := ro.local.Known()[id]; here {

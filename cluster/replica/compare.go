@@ -17,7 +17,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/history"
 	"github.com/minictl/minictl/cluster/store/raft"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // A leader has all that any member has applied, unless it has gone back in time. So it compares histories with a member before it
@@ -91,7 +91,7 @@ func (rep *Replica) CompareHistories(ctx context.Context) {
 
 	for {
 		rep.compareDue(ctx)
-		if !pace.Sleep(ctx, time.Second) {
+		if !wait.Sleep(ctx, time.Second) {
 			return
 		}
 	}
@@ -104,7 +104,7 @@ func (rep *Replica) leadsFirst(ctx context.Context, b Backend) bool {
 		if _, led := leaderOf(b); !led {
 			leaderless = time.Now()
 		}
-		if closed(b) || time.Since(leaderless) > firstContact || !pace.Sleep(ctx, askPause) {
+		if closed(b) || time.Since(leaderless) > firstContact || !wait.Sleep(ctx, askPause) {
 			return false
 		}
 	}
@@ -131,7 +131,7 @@ func (rep *Replica) contactMembers(ctx context.Context) {
 						return
 					}
 				}
-				if !pace.Sleep(ctx, askPause) {
+				if !wait.Sleep(ctx, askPause) {
 					return
 				}
 			}
@@ -149,7 +149,7 @@ func (rep *Replica) compareDue(ctx context.Context) {
 	var wg sync.WaitGroup
 	forked, live := rep.foundFork(c) != nil, rep.peers.Live()
 	for _, n := range live {
-		if forked || !c.agrees(n.ID, pace.Stretch(compareEvery, len(live))) {
+		if forked || !c.agrees(n.ID, wait.Stretch(compareEvery, len(live))) {
 			wg.Go(func() { _ = rep.compare(ctx, c, n.ID) }) // the next round asks again
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 
 	"github.com/containerd/errdefs"
 
@@ -52,7 +52,7 @@ func (rep *Replica) WithLeader(ctx context.Context, patience time.Duration) (con
 
 	began := time.Now()
 	go func() { // ends with the context
-		for range pace.Every(out, leaderCheck) {
+		for range wait.Every(out, leaderCheck) {
 			p := rep.outlook()
 			if p == raft.LeaderNone || p == raft.LeaderSuspect && time.Since(began) > patience {
 				cancel(errNoLeader)

@@ -22,7 +22,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/raft"
 	"github.com/minictl/minictl/cluster/store/stable"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // Config configures a Replica.
@@ -44,7 +44,7 @@ type Replica struct {
 	steady steady
 
 	contacted chan struct{} // closed once the members have been asked after the start; see firstContact
-	reopened  pace.Wakeup
+	reopened  wait.Wakeup
 
 	mu       sync.Mutex
 	backend  Backend
@@ -53,8 +53,8 @@ type Replica struct {
 	opened   time.Time
 
 	yield        atomic.Pointer[YieldFunc] // nil until ServeYield
-	skipLearner  pace.Period               // see awaitLearner
-	keepLead     pace.Period               // see ReconcileVoters
+	skipLearner  wait.Period               // see awaitLearner
+	keepLead     wait.Period               // see ReconcileVoters
 	votersPaused atomic.Bool
 	workersLeft  atomic.Uint64
 }
@@ -62,7 +62,7 @@ type Replica struct {
 // Open finishes any interrupted epoch change and opens the store that cfg names.
 func Open(ctx context.Context, host *local.Host, others *peers.Peers, cfg Config) (rep *Replica, err error) {
 	rep = &Replica{cfg: cfg, policy: cfg.Kinds.Policy(), log: cfg.Log.With("component", "cluster"), local: host, peers: others}
-	rep.contacted, rep.reopened = make(chan struct{}), pace.NewWakeup()
+	rep.contacted, rep.reopened = make(chan struct{}), wait.NewWakeup()
 	if err := rep.finishEpoch(ctx); err != nil {
 		return nil, err
 	}

@@ -20,7 +20,7 @@ import (
 	"github.com/minictl/minictl/netdriver/wireguard/userspace"
 	"github.com/minictl/minictl/runtime/cgroup"
 	"github.com/minictl/minictl/runtime/ctrd/buildkit/worker"
-	"github.com/minictl/minictl/runtime/hang"
+	"github.com/minictl/minictl/runtime/fstimeout"
 	"github.com/minictl/minictl/runtime/reaper"
 	"github.com/minictl/minictl/runtime/shim"
 	"github.com/minictl/minictl/runtime/shim/embedded"
@@ -42,8 +42,8 @@ func daemonCommands() []*cobra.Command {
 		os.Exit(worker.Main())
 	case name == cgroup.FreezerProgram:
 		os.Exit(cgroup.FreezerMain())
-	case name == hang.ProbeProgram:
-		hang.ProbeMain()
+	case name == fstimeout.ProbeProgram:
+		fstimeout.ProbeMain()
 		os.Exit(0)
 	case name == embedded.EdgeProgram && len(os.Args) == 2:
 		if err := proxy.Run(os.Args[1]); err != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/antispoof"
 	"github.com/minictl/minictl/netdriver/firewall"
-	"github.com/minictl/minictl/netdriver/guard"
 )
 
 // The supported options of docker's bridge driver.
@@ -102,7 +102,7 @@ func parse(n netdriver.Network) (options, error) {
 	}
 
 	var err error
-	o.open, err = guard.Off(n.Options)
+	o.open, err = antispoof.Off(n.Options)
 	return o, err
 }
 
@@ -164,7 +164,7 @@ func (o options) mode(a netip.Addr) firewall.Mode {
 func (d *Driver) Options() []string {
 	return []string{
 		OptionName, OptionICC, OptionMasquerade, OptionHostBinding, OptionNoAddress, OptionDefault, OptionMode4, OptionMode6, optionTrusted,
-		optionHost4, optionHost6, OptionPrefix, OptionMTU, guard.Option,
+		optionHost4, optionHost6, OptionPrefix, OptionMTU, antispoof.Option,
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 
 	"github.com/containerd/errdefs"
 	"github.com/google/nftables"
@@ -64,7 +64,7 @@ func (f *Firewall) EnforceQuotas(ctx context.Context, notify func(spent []netip.
 			notify(f.OverQuota())
 		}
 
-		pace.Sleep(ctx, sampleInterval)
+		wait.Sleep(ctx, sampleInterval)
 	}
 	return nil
 }

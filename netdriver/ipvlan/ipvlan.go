@@ -1,6 +1,6 @@
 // Package ipvlan is the driver of networks whose containers join a host interface's segment and share its MAC. That
 // suits switches, hypervisors and wireless networks that allow one MAC per machine. Most of the implementation is in
-// package wire.
+// package parentlink.
 //
 // In l2 mode containers use a router on the segment. In l3 and l3s mode the host routes for them: their default route
 // has no gateway, and other machines need a route to their subnet.
@@ -17,26 +17,26 @@ import (
 
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/nl"
-	"github.com/minictl/minictl/netdriver/wire"
+	"github.com/minictl/minictl/netdriver/parentlink"
 )
 
-// Docker's ipvlan options, in addition to those of package wire.
+// Docker's ipvlan options, in addition to those of package parentlink.
 const (
 	optionMode = "ipvlan_mode" // l2 (default), l3 or l3s
 	optionFlag = "ipvlan_flag" // bridge (default), private or vepa
 )
 
 // Driver creates ipvlan networks in the calling thread's namespace.
-type Driver struct{ *wire.Driver }
+type Driver struct{ *parentlink.Driver }
 
 // New returns a Driver.
-func New(c wire.Config) *Driver {
-	return &Driver{wire.New(wire.Kind{Type: netdriver.TypeIPvlan, Dummy: "di-", Parse: parse}, c)}
+func New(c parentlink.Config) *Driver {
+	return &Driver{parentlink.New(parentlink.Kind{Type: netdriver.TypeIPvlan, Dummy: "di-", Parse: parse}, c)}
 }
 
 // Options returns the names of the supported options.
 func (*Driver) Options() []string {
-	return []string{wire.OptionParent, optionMode, optionFlag, wire.OptionMTU}
+	return []string{parentlink.OptionParent, optionMode, optionFlag, parentlink.OptionMTU}
 }
 
 // Ensure sets up the parent. It fails early if the kernel lacks ipvlan.
@@ -77,7 +77,7 @@ func routedByHost(e netdriver.Endpoint) netdriver.Endpoint {
 // CheckBeside rejects a network whose parent another network uses with a different mode or flag. The kernel stores them
 // per parent.
 func (d *Driver) CheckBeside(n netdriver.Network, others []netdriver.Network) error {
-	if n.Options[wire.OptionParent] == "" {
+	if n.Options[parentlink.OptionParent] == "" {
 		return nil
 	}
 	mine, err := read(n)
@@ -85,9 +85,9 @@ func (d *Driver) CheckBeside(n netdriver.Network, others []netdriver.Network) er
 		return err
 	}
 	for _, o := range others {
-		if theirs, err := read(o); err == nil && o.Options[wire.OptionParent] == n.Options[wire.OptionParent] && theirs != mine {
+		if theirs, err := read(o); err == nil && o.Options[parentlink.OptionParent] == n.Options[parentlink.OptionParent] && theirs != mine {
 			return fmt.Errorf("network %s is already using parent interface %s in another mode, and an interface has one: %w",
-				o.Name, n.Options[wire.OptionParent], errdefs.ErrPermissionDenied)
+				o.Name, n.Options[parentlink.OptionParent], errdefs.ErrPermissionDenied)
 		}
 	}
 	return nil
@@ -99,12 +99,12 @@ type port struct {
 	flag nl.IPvlanFlag
 }
 
-func parse(n netdriver.Network) (wire.DeviceSpec, error) {
+func parse(n netdriver.Network) (parentlink.DeviceSpec, error) {
 	p, err := read(n)
 	add := func(c *nl.Conn, name string, parent int, _ net.HardwareAddr, ns string) error {
 		return c.AddIPvlan(name, parent, p.mode, p.flag, ns)
 	}
-	return wire.DeviceSpec{SharesMAC: true, Add: add}, err
+	return parentlink.DeviceSpec{SharesMAC: true, Add: add}, err
 }
 
 // read parses the mode and flag. The error texts are docker's.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/netdrivertest"
-	"github.com/minictl/minictl/netdriver/wire"
+	"github.com/minictl/minictl/netdriver/parentlink"
 )
 
 // router is where the machine on the other end of the cable is.
@@ -30,7 +30,7 @@ func cable(t *testing.T) {
 }
 
 func testNetwork(options map[string]string) netdriver.Network {
-	options[wire.OptionParent] = "parent0"
+	options[parentlink.OptionParent] = "parent0"
 	return netdriver.Network{
 		ID: netdriver.NetworkID(strings.Repeat("a72ce58f3bd2", 6)[:64]), Name: "lan", Driver: netdriver.TypeIPvlan, Options: options,
 		Subnets: []netdriver.Subnet{{Prefix: netip.MustParsePrefix("192.0.2.0/24"), Gateway: router}},
@@ -56,7 +56,7 @@ func lacking(t *testing.T) bool {
 	}
 
 	before := netdrivertest.Listing(t, "")
-	err := New(wire.Config{Log: netdrivertest.Quiet()}).Ensure(t.Context(), testNetwork(map[string]string{}))
+	err := New(parentlink.Config{Log: netdrivertest.Quiet()}).Ensure(t.Context(), testNetwork(map[string]string{}))
 	if !errdefs.IsNotImplemented(err) || !strings.Contains(err.Error(), "kernel lacks ipvlan (modprobe ipvlan)") {
 		t.Errorf("a kernel without ipvlan: %v", err)
 	}
@@ -78,9 +78,9 @@ func TestConformance(t *testing.T) {
 		return netdrivertest.Subject{
 			Golden: "ipvlan", Kind: "ipvlan", Prepare: cable,
 			New: func(*testing.T) netdriver.Driver {
-				return New(wire.Config{Log: netdrivertest.Quiet(), Sandboxes: filepath.Join(dir, "sandboxes")})
+				return New(parentlink.Config{Log: netdrivertest.Quiet(), Sandboxes: filepath.Join(dir, "sandboxes")})
 			},
-			Network:   testNetwork(map[string]string{wire.OptionMTU: "1400"}),
+			Network:   testNetwork(map[string]string{parentlink.OptionMTU: "1400"}),
 			Endpoints: [2]netdriver.Endpoint{testEndpoint("192.0.2.2", "eth0"), testEndpoint("192.0.2.3", "eth1")},
 		}
 	})
@@ -106,7 +106,7 @@ func TestModes(t *testing.T) {
 			cable(t)
 			netdrivertest.MustRun(t, "", "ip addr add 192.0.2.9/24 dev parent0")
 			dir := netdrivertest.Dir(t)
-			d, n := New(wire.Config{Log: netdrivertest.Quiet(), Sandboxes: dir}), testNetwork(map[string]string{optionMode: c.mode, optionFlag: c.flag})
+			d, n := New(parentlink.Config{Log: netdrivertest.Quiet(), Sandboxes: dir}), testNetwork(map[string]string{optionMode: c.mode, optionFlag: c.flag})
 			a, b := netdrivertest.NewSandbox(t, dir, "a"), netdrivertest.NewSandbox(t, dir, "b")
 			for i, s := range []netdriver.Sandbox{a, b} {
 				if _, err := d.Join(context.Background(), n, testEndpoint(c.subnet+string("23"[i]), "eth0"), s); err != nil {
@@ -132,7 +132,7 @@ func TestRoutedByHost(t *testing.T) {
 }
 
 func TestRefusals(t *testing.T) {
-	d := New(wire.Config{Log: netdrivertest.Quiet()})
+	d := New(parentlink.Config{Log: netdrivertest.Quiet()})
 	for text, options := range map[string]map[string]string{
 		"requested ipvlan mode 'l4' is not valid, 'l2' mode is the ipvlan driver default":      {optionMode: "l4"},
 		"requested ipvlan flag 'passthru' is not valid, 'bridge' is the ipvlan driver default": {optionFlag: "passthru"},

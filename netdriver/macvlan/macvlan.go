@@ -1,5 +1,5 @@
 // Package macvlan is the driver of networks whose containers join a host interface's segment, each with its own MAC.
-// Most of the implementation is in package wire.
+// Most of the implementation is in package parentlink.
 package macvlan
 
 import (
@@ -10,25 +10,27 @@ import (
 
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/nl"
-	"github.com/minictl/minictl/netdriver/wire"
+	"github.com/minictl/minictl/netdriver/parentlink"
 )
 
 // optionMode selects bridge (the default), private, vepa or passthru mode.
 const optionMode = "macvlan_mode"
 
 // Driver creates macvlan networks in the calling thread's namespace.
-type Driver struct{ *wire.Driver }
+type Driver struct{ *parentlink.Driver }
 
 // New returns a Driver.
-func New(c wire.Config) *Driver {
-	return &Driver{wire.New(wire.Kind{Type: netdriver.TypeMacvlan, Dummy: "dm-", Parse: parse}, c)}
+func New(c parentlink.Config) *Driver {
+	return &Driver{parentlink.New(parentlink.Kind{Type: netdriver.TypeMacvlan, Dummy: "dm-", Parse: parse}, c)}
 }
 
 // Options returns the names of the supported options.
-func (*Driver) Options() []string { return []string{wire.OptionParent, optionMode, wire.OptionMTU} }
+func (*Driver) Options() []string {
+	return []string{parentlink.OptionParent, optionMode, parentlink.OptionMTU}
+}
 
 // parse parses optionMode. It returns ErrInvalidArgument for an unknown mode.
-func parse(n netdriver.Network) (wire.DeviceSpec, error) {
+func parse(n netdriver.Network) (parentlink.DeviceSpec, error) {
 	mode := nl.MacvlanBridge
 	if text := n.Options[optionMode]; text != "" {
 		var ok bool
@@ -36,7 +38,7 @@ func parse(n netdriver.Network) (wire.DeviceSpec, error) {
 			"bridge": nl.MacvlanBridge, "private": nl.MacvlanPrivate, "vepa": nl.MacvlanVEPA, "passthru": nl.MacvlanPassthru,
 		}[text]
 		if !ok {
-			return wire.DeviceSpec{}, fmt.Errorf("option %s: %q is not bridge, private, vepa or passthru: %w",
+			return parentlink.DeviceSpec{}, fmt.Errorf("option %s: %q is not bridge, private, vepa or passthru: %w",
 				optionMode, text, errdefs.ErrInvalidArgument)
 		}
 	}
@@ -44,5 +46,5 @@ func parse(n netdriver.Network) (wire.DeviceSpec, error) {
 	add := func(c *nl.Conn, name string, parent int, mac net.HardwareAddr, ns string) error {
 		return c.AddMacvlan(name, parent, mode, mac, ns)
 	}
-	return wire.DeviceSpec{SharesMAC: mode == nl.MacvlanPassthru, Add: add}, nil
+	return parentlink.DeviceSpec{SharesMAC: mode == nl.MacvlanPassthru, Add: add}, nil
 }

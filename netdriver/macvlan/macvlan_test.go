@@ -12,7 +12,7 @@ import (
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/ipam"
 	"github.com/minictl/minictl/netdriver/netdrivertest"
-	"github.com/minictl/minictl/netdriver/wire"
+	"github.com/minictl/minictl/netdriver/parentlink"
 )
 
 // cable makes parent0, the host's end of a cable, and router on its other end with the gateway's address.
@@ -29,8 +29,8 @@ func testNetwork(options map[string]string) netdriver.Network {
 	if options == nil {
 		options = map[string]string{}
 	}
-	if _, given := options[wire.OptionParent]; !given {
-		options[wire.OptionParent] = "parent0"
+	if _, given := options[parentlink.OptionParent]; !given {
+		options[parentlink.OptionParent] = "parent0"
 	}
 	return netdriver.Network{
 		ID: netdriver.NetworkID(strings.Repeat("a72ce58f3bd2", 6)[:64]), Name: "lan", Driver: netdriver.TypeMacvlan, Options: options,
@@ -53,9 +53,9 @@ func TestConformance(t *testing.T) {
 				return netdrivertest.Subject{
 					Golden: "macvlan", Kind: "macvlan", Prepare: cable,
 					New: func(*testing.T) netdriver.Driver {
-						return New(wire.Config{Log: netdrivertest.Quiet(), Sandboxes: filepath.Join(dir, "sandboxes")})
+						return New(parentlink.Config{Log: netdrivertest.Quiet(), Sandboxes: filepath.Join(dir, "sandboxes")})
 					},
-					Network:   testNetwork(map[string]string{optionMode: mode, wire.OptionMTU: "1400"}),
+					Network:   testNetwork(map[string]string{optionMode: mode, parentlink.OptionMTU: "1400"}),
 					Endpoints: [2]netdriver.Endpoint{testEndpoint(2, "eth0"), testEndpoint(3, "eth1")},
 				}
 			})
@@ -120,7 +120,7 @@ func lab(t *testing.T, mode string) (*Driver, netdriver.Network, string) {
 	netdrivertest.NewNS(t)
 	cable(t)
 	dir := netdrivertest.Dir(t)
-	return New(wire.Config{Log: netdrivertest.Quiet(), Sandboxes: dir}), testNetwork(map[string]string{optionMode: mode}), dir
+	return New(parentlink.Config{Log: netdrivertest.Quiet(), Sandboxes: dir}), testNetwork(map[string]string{optionMode: mode}), dir
 }
 
 func join(t *testing.T, d *Driver, n netdriver.Network, e netdriver.Endpoint, s netdriver.Sandbox) {
@@ -131,7 +131,7 @@ func join(t *testing.T, d *Driver, n netdriver.Network, e netdriver.Endpoint, s 
 }
 
 func TestRefusals(t *testing.T) {
-	d := New(wire.Config{Log: netdrivertest.Quiet()})
+	d := New(parentlink.Config{Log: netdrivertest.Quiet()})
 	err := d.Check(testNetwork(map[string]string{optionMode: "l2"}))
 	if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), `"l2" is not bridge, private, vepa or passthru`) {
 		t.Error(err)

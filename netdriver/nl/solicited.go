@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // solicitedTime bounds the wait for a multicast group: the kernel joins it from a work queue, normally within a
@@ -25,7 +25,7 @@ func AwaitSolicited(ctx context.Context, device string, addrs ...netip.Addr) err
 	defer cancel()
 
 	for _, a := range addrs {
-		backoff := pace.Backoff{Min: 200 * time.Microsecond, Max: 20 * time.Millisecond} // a late work queue means a busy host
+		backoff := wait.Backoff{Min: 200 * time.Microsecond, Max: 20 * time.Millisecond} // a late work queue means a busy host
 		for a.Is6() {
 			b, err := os.ReadFile("/proc/thread-self/net/igmp6")
 			if errors.Is(err, os.ErrNotExist) || err == nil && joined(string(b), device, a) {

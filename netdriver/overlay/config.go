@@ -10,7 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/netdriver"
-	"github.com/minictl/minictl/netdriver/guard"
+	"github.com/minictl/minictl/netdriver/antispoof"
 	"github.com/minictl/minictl/netdriver/ipam"
 	"github.com/minictl/minictl/netdriver/nl"
 )
@@ -72,7 +72,7 @@ func parse(n netdriver.Network) (o options, err error) {
 		return o, fmt.Errorf("option %s: %d is asked for, VNI %d was given: %w", OptionVNI, asked, n.VNI, errdefs.ErrInvalidArgument)
 	}
 
-	o.open, err = guard.Off(n.Options)
+	o.open, err = antispoof.Off(n.Options)
 	return o, err
 }
 

@@ -20,7 +20,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/netdriver"
-	"github.com/minictl/minictl/netdriver/guard"
+	"github.com/minictl/minictl/netdriver/antispoof"
 	"github.com/minictl/minictl/netdriver/nl"
 	"github.com/minictl/minictl/netdriver/sandbox"
 )
@@ -83,7 +83,7 @@ func (d *Driver) Type() string { return netdriver.TypeOverlay }
 
 // Options returns the names of the supported options.
 func (d *Driver) Options() []string {
-	return []string{optionMTU, OptionVNI, optionEncrypted, guard.Option}
+	return []string{optionMTU, OptionVNI, optionEncrypted, antispoof.Option}
 }
 
 // Check rejects a network without a VNI or subnet, with a bad option value, or with too small an MTU for IPv6.

@@ -24,7 +24,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/netdriver/wireguard"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // Device is this host's WireGuard device.
@@ -45,7 +45,7 @@ type Config struct {
 // Paths is this host's paths to the others. It is safe for concurrent use.
 type Paths struct {
 	cfg      Config
-	answered pace.Wakeup // a peer has answered that had not
+	answered wait.Wakeup // a peer has answered that had not
 
 	op     sync.Mutex // held while the device or pinger is used
 	pinger *pinger    // nil while there is no tunnel
@@ -61,7 +61,7 @@ type Paths struct {
 // New returns Paths with the lanes that an earlier daemon chose. It does not touch the kernel.
 func New(cfg Config) *Paths {
 	p := &Paths{
-		cfg: cfg, answered: pace.NewWakeup(),
+		cfg: cfg, answered: wait.NewWakeup(),
 		histories: map[netip.Addr]*history{}, lanes: map[string]lane{}, silent: map[string]int{},
 	}
 

@@ -20,7 +20,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // The interfaces that a plugin can list in its response to Plugin.Activate.
@@ -95,7 +95,7 @@ func (p *plugin) call(ctx context.Context, limit time.Duration, kind, method str
 	bound, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 
-	backoff := pace.Backoff{Min: time.Second, Max: limit}
+	backoff := wait.Backoff{Min: time.Second, Max: limit}
 	for {
 		err := p.try(bound, kind, method, in, out)
 		var gone *unreachable
@@ -109,14 +109,14 @@ func (p *plugin) call(ctx context.Context, limit time.Duration, kind, method str
 				p.name, kind, method, time.Since(began).Round(100*time.Millisecond), errdefs.ErrUnavailable)
 		}
 
-		wait := backoff.Next()
-		if deadline, ok := bound.Deadline(); ok && time.Until(deadline) <= wait {
+		delay := backoff.Next()
+		if deadline, ok := bound.Deadline(); ok && time.Until(deadline) <= delay {
 			return fmt.Errorf("plugin %s cannot be reached for %s.%s (tried for %s): start it, then try again: %w: %w",
 				p.name, kind, method, time.Since(began).Round(100*time.Millisecond), gone.err, errdefs.ErrUnavailable)
 		}
 
-		p.log.Warn("the plugin is unreachable, retrying", "method", kind+"."+method, "wait", wait, "err", gone.err)
-		if !pace.Sleep(bound, wait) {
+		p.log.Warn("the plugin is unreachable, retrying", "method", kind+"."+method, "wait", delay, "err", gone.err)
+		if !wait.Sleep(bound, delay) {
 			return ctx.Err()
 		}
 	}

@@ -8,12 +8,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/netdriver"
-	"github.com/minictl/minictl/netdriver/guard"
+	"github.com/minictl/minictl/netdriver/antispoof"
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
@@ -26,7 +26,7 @@ type Interface struct {
 	Isolated bool           // the port exchanges no frames with other isolated ports
 	Open     bool           // no guard: the port accepts any source
 	OnLink   []netip.Prefix // additional destinations reachable without a gateway
-	Host     bool           // the host has an address on the bridge; see guard.Host
+	Host     bool           // the host has an address on the bridge; see antispoof.Host
 }
 
 // Attach connects a sandbox to a bridge in c's namespace with a veth pair, or repairs the existing pair. It returns
@@ -330,22 +330,22 @@ func setGuard(c *nl.Conn, port nl.Link, fresh bool, p Interface) error {
 		if fresh {
 			return nil
 		}
-		return guard.Clear(c, port.Index)
+		return antispoof.Clear(c, port.Index)
 	}
 
-	w := guard.Spec{MAC: p.Endpoint.MAC, Addresses: allAddrs(p.Endpoint), Answers: p.Endpoint.Answers}
+	w := antispoof.Spec{MAC: p.Endpoint.MAC, Addresses: allAddrs(p.Endpoint), Answers: p.Endpoint.Answers}
 	if p.Host {
 		br, err := c.LinkAt(p.Bridge)
 		if err != nil {
 			return err
 		}
-		w.Host = guard.Host{Index: br.Index, MAC: br.MAC}
+		w.Host = antispoof.Host{Index: br.Index, MAC: br.MAC}
 	}
 
 	if port.Master != p.Bridge { // it has no guard, or one that holds another bridge's index
-		return guard.Replace(c, port.Index, w)
+		return antispoof.Replace(c, port.Index, w)
 	}
-	return guard.Set(c, port.Index, w)
+	return antispoof.Set(c, port.Index, w)
 }
 
 // The kernel reports a carrier from a work queue, normally within a millisecond. It may put that of a bridge off for a second.
@@ -369,7 +369,7 @@ func awaitUp(ctx context.Context, c *nl.Conn, limit time.Duration, indices ...in
 			if l.Oper {
 				break
 			}
-			if !pace.Sleep(ctx, 200*time.Microsecond) {
+			if !wait.Sleep(ctx, 200*time.Microsecond) {
 				return fmt.Errorf("wait for link %s to come up: %w", l.Name, ctx.Err())
 			}
 		}

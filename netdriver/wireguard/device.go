@@ -25,7 +25,7 @@ import (
 
 	"github.com/minictl/minictl/netdriver/nl"
 	"github.com/minictl/minictl/netdriver/wireguard/userspace"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // Name is the name of the link, and of its namespace.
@@ -157,7 +157,7 @@ func (d *Device) setPeers(ctx context.Context, link nl.Link, have *wgtypes.Devic
 			return err
 		}
 		if size(removals) > 0 {
-			pace.Sleep(ctx, drainTime)
+			wait.Sleep(ctx, drainTime)
 		}
 	}
 	if size(removals) > 0 {

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 
 	"github.com/minictl/minictl/runtime/cgroup"
 )
@@ -78,7 +78,7 @@ func (r *Runtime) pruneCgroups(path string) {
 
 	r.waits.Go(func() {
 		for end := time.Now().Add(10 * time.Second); time.Now().Before(end); {
-			if !pace.Sleep(r.life, 20*time.Millisecond) || r.cgroups.prune(path, r.cfg.CgroupParent) {
+			if !wait.Sleep(r.life, 20*time.Millisecond) || r.cgroups.prune(path, r.cfg.CgroupParent) {
 				return
 			}
 		}

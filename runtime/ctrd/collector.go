@@ -12,7 +12,7 @@ import (
 	"github.com/containerd/log"
 	bolt "go.etcd.io/bbolt"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // A collection follows a removal after collectAfter, so that a burst of them shares one. Other changes can leave garbage too, such
@@ -26,13 +26,13 @@ const (
 // and can tell when no collection runs.
 type collector struct {
 	db      *metadata.DB
-	due     pace.Wakeup
+	due     wait.Wakeup
 	changes atomic.Int64
 	running sync.RWMutex // locked by a collection, and for reading by between
 }
 
 func newCollector(db *metadata.DB) *collector {
-	c := &collector{db: db, due: pace.NewWakeup()}
+	c := &collector{db: db, due: wait.NewWakeup()}
 	db.RegisterMutationCallback(func(removal bool) {
 		if c.changes.Add(1)%collectEvery == 0 || removal {
 			c.due.Send()
@@ -43,7 +43,7 @@ func newCollector(db *metadata.DB) *collector {
 
 // run collects once, and then whenever it is due, until ctx ends.
 func (c *collector) run(ctx context.Context) {
-	for pause := (pace.Backoff{Min: collectAfter, Max: 5 * collectAfter}); pause.Sleep(ctx); {
+	for pause := (wait.Backoff{Min: collectAfter, Max: 5 * collectAfter}); pause.Sleep(ctx); {
 		if _, err := c.ScheduleAndWait(ctx); err != nil {
 			log.G(ctx).WithError(err).Error("garbage collection failed")
 			continue

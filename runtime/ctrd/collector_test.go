@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // TestCreateBesideCollections checks that a collection neither blocks a transaction for good, nor takes a layer that it has
@@ -21,7 +21,7 @@ func TestCreateBesideCollections(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	var collections, users sync.WaitGroup
 	collections.Go(func() {
-		for pace.Sleep(ctx, time.Millisecond) {
+		for wait.Sleep(ctx, time.Millisecond) {
 			if _, err := r.server.gc.ScheduleAndWait(ctx); err != nil {
 				t.Error(err)
 			}

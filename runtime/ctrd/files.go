@@ -14,17 +14,17 @@ import (
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
-	"github.com/minictl/minictl/runtime/tree"
+	"github.com/minictl/minictl/runtime/archive"
 )
 
 // ProcessFiles calls fn with the root that a container's process sees, including volumes and tmpfs mounts. It returns
 // errdefs.ErrUnavailable if the process has exited.
-func (r *Runtime) ProcessFiles(id string, pid int, fn func(*tree.Root) error) error {
+func (r *Runtime) ProcessFiles(id string, pid int, fn func(*archive.Root) error) error {
 	dir, err := processFile(id, pid, "root", unix.O_PATH|unix.O_DIRECTORY)
 	if err != nil {
 		return fmt.Errorf("open the container's root: %w: %w", err, errdefs.ErrUnavailable)
 	}
-	root := tree.From(dir)
+	root := archive.From(dir)
 	defer root.Close()
 	return fn(root)
 }
@@ -62,7 +62,7 @@ func processFile(id string, pid int, name string, flags int) (*os.File, error) {
 
 // StoppedFiles calls fn with the root of a container that has no task, with binds mounted on top. The binds live in a
 // temporary mount namespace, so other processes do not see them and a crash leaks none.
-func (r *Runtime) StoppedFiles(ctx context.Context, id string, binds []specs.Mount, readOnly bool, fn func(*tree.Root) error) error {
+func (r *Runtime) StoppedFiles(ctx context.Context, id string, binds []specs.Mount, readOnly bool, fn func(*archive.Root) error) error {
 	return r.RootFS(ctx, id, func(dir string) error {
 		done := make(chan error, 1)
 		go onDisposableThread(func() error { return withBinds(dir, binds, readOnly, fn) }, done)
@@ -85,12 +85,12 @@ func onDisposableThread(fn func() error, done chan<- error) {
 	done <- err
 }
 
-func withBinds(dir string, binds []specs.Mount, readOnly bool, fn func(*tree.Root) error) error {
+func withBinds(dir string, binds []specs.Mount, readOnly bool, fn func(*archive.Root) error) error {
 	if err := errors.Join(unix.Unshare(unix.CLONE_FS|unix.CLONE_NEWNS), unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, "")); err != nil {
 		return fmt.Errorf("make a mount namespace: %w", err)
 	}
 
-	root, err := tree.Open(dir)
+	root, err := archive.Open(dir)
 	if err != nil {
 		return err
 	}
@@ -111,7 +111,7 @@ func withBinds(dir string, binds []specs.Mount, readOnly bool, fn func(*tree.Roo
 }
 
 // bind mounts b into root. A missing source is skipped.
-func bind(root *tree.Root, b specs.Mount) error {
+func bind(root *archive.Root, b specs.Mount) error {
 	st, err := os.Stat(b.Source)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -149,12 +149,12 @@ func bind(root *tree.Root, b specs.Mount) error {
 // Export writes a container's whole root file system to w as a tar, without what is mounted into it.
 func (r *Runtime) Export(ctx context.Context, id string, w io.Writer) error {
 	return r.RootFS(ctx, id, func(dir string) error {
-		root, err := tree.Open(dir)
+		root, err := archive.Open(dir)
 		if err != nil {
 			return err
 		}
 		defer root.Close()
-		return root.Pack(ctx, w, "/", tree.PackOptions{OneMount: true})
+		return root.Pack(ctx, w, "/", archive.PackOptions{OneMount: true})
 	})
 }
 

@@ -10,14 +10,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/minictl/minictl/runtime/tree"
+	"github.com/minictl/minictl/runtime/archive"
 )
 
 // A container's process number that has gone to a process of the host must not open the host's root.
 func TestProcessFilesAreTheContainers(t *testing.T) {
 	id := strings.Repeat("ab", 32)
 	for _, pid := range []int{os.Getpid(), 1, 0, -1, 1 << 30} {
-		err := (&Runtime{}).ProcessFiles(id, pid, func(*tree.Root) error {
+		err := (&Runtime{}).ProcessFiles(id, pid, func(*archive.Root) error {
 			t.Errorf("opened the root of process %d", pid)
 			return nil
 		})

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 
 	"github.com/containerd/containerd/v2/pkg/shim"
 
@@ -88,7 +88,7 @@ func (r *Runtime) purge(ctx context.Context, id string) error {
 				append(shims, cgroupProcesses(path)...), id, errors.Join(err, context.DeadlineExceeded))
 		}
 
-		if !pace.Sleep(ctx, 10*time.Millisecond) {
+		if !wait.Sleep(ctx, 10*time.Millisecond) {
 			return ctx.Err()
 		}
 	}

@@ -24,7 +24,7 @@ import (
 
 	"github.com/minictl/minictl/runtime/ctrd/imagestore"
 	"github.com/minictl/minictl/runtime/image"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // Namespace is minictl's containerd namespace.
@@ -81,7 +81,7 @@ type Runtime struct {
 	cancel context.CancelFunc
 	waits  sync.WaitGroup
 	// removed tells nudge that a layer or a lease has been removed.
-	removed pace.Wakeup
+	removed wait.Wakeup
 }
 
 // Start brings containerd up (or connects to Config.External) and returns when
@@ -103,7 +103,7 @@ func Start(ctx context.Context, cfg Config) (*Runtime, error) {
 		return nil, fmt.Errorf("start containerd: no shim given: %w", errdefs.ErrInvalidArgument)
 	}
 
-	r := &Runtime{cfg: cfg, log: cfg.Log, tasks: map[string]*Task{}, removed: pace.NewWakeup()}
+	r := &Runtime{cfg: cfg, log: cfg.Log, tasks: map[string]*Task{}, removed: wait.NewWakeup()}
 	r.life, r.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	if err := r.open(ctx); err != nil {
 		_ = r.Close()

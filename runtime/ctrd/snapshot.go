@@ -17,7 +17,7 @@ import (
 	"github.com/opencontainers/image-spec/identity"
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 
-	"github.com/minictl/minictl/runtime/tree"
+	"github.com/minictl/minictl/runtime/archive"
 )
 
 // labelContainer marks a snapshot with the container it belongs to.
@@ -90,7 +90,7 @@ func (r *Runtime) create(ctx context.Context, rec containers.Container, parent s
 }
 
 func syncFS(dir string) error {
-	root, err := tree.Open(dir)
+	root, err := archive.Open(dir)
 	if err != nil {
 		return err
 	}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/minictl/minictl/runtime/room"
+	"github.com/minictl/minictl/runtime/diskspace"
 )
 
 // A log that is never rotated could fill the disk, and then nothing else on the host could be started or written.
@@ -17,12 +17,12 @@ const (
 	checkEvery = 1 << 20
 )
 
-// mayGrow returns room.ErrFull if a large unrotated log would grow into the disk's reserve.
+// mayGrow returns diskspace.ErrFull if a large unrotated log would grow into the disk's reserve.
 func (w *Writer) mayGrow() error {
 	if w.limits.MaxSize > 0 || w.size < max(smallLog, w.nextCheck) {
 		return nil
 	}
-	if err := room.Grow(w.disk); err != nil {
+	if err := diskspace.Grow(w.disk); err != nil {
 		return err
 	}
 	w.nextCheck = w.size + checkEvery

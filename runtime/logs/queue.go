@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // Queue buffers writes to a Writer, so that callers never wait for the disk. Lines that do not fit are dropped, and
@@ -23,7 +23,7 @@ type Queue struct {
 	lost    int // lines
 	streams map[string]*lineState
 	closed  bool
-	wake    pace.Wakeup
+	wake    wait.Wakeup
 	done    chan struct{}
 }
 
@@ -43,7 +43,7 @@ var errFull = errors.New("the buffer was full")
 
 // NewQueue returns a Queue of max bytes that owns w.
 func NewQueue(w *Writer, max int) *Queue {
-	q := &Queue{w: w, max: max, streams: map[string]*lineState{}, wake: pace.NewWakeup(), done: make(chan struct{})}
+	q := &Queue{w: w, max: max, streams: map[string]*lineState{}, wake: wait.NewWakeup(), done: make(chan struct{})}
 	go q.run() // until Close, which waits for it
 	return q
 }

@@ -14,7 +14,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/minictl/minictl/runtime/room"
+	"github.com/minictl/minictl/runtime/diskspace"
 )
 
 // partialDelay is how long the writer waits for the rest of a line: long enough
@@ -44,7 +44,7 @@ type Writer struct {
 	mu        sync.Mutex
 	file      *os.File
 	size      int64 // up to the end of the last whole entry
-	disk      room.FileSystem
+	disk      diskspace.FileSystem
 	nextCheck int64 // the size at which to check the free space again
 	dropped   int
 	noted     bool // buf starts with a notice about dropped entries
@@ -96,7 +96,7 @@ func NewWriter(dir string, l Limits, attrs map[string]string) (*Writer, error) {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
 
-	w := &Writer{dir: dir, limits: l, attrs: attrs, streams: map[string]*stream{}, disk: room.At(dir)}
+	w := &Writer{dir: dir, limits: l, attrs: attrs, streams: map[string]*stream{}, disk: diskspace.At(dir)}
 	if err := w.open(os.O_APPEND); err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/minictl/minictl/runtime/tree"
+	"github.com/minictl/minictl/runtime/archive"
 )
 
 // Archive writes a version as a tar, like that of the directory which it was made from.
@@ -25,7 +25,7 @@ func (r Repository) Archive(ctx context.Context, w io.Writer, n int) (err error)
 	}
 	defer func() { err = cmp.Or(behind.close(), err) }()
 
-	out, body := tree.NewWriter(ctx, w), &contents{Repository: r, rows: &behind.rows}
+	out, body := archive.NewWriter(ctx, w), &contents{Repository: r, rows: &behind.rows}
 	for ahead.head != nil {
 		is := ahead.pop()
 		if is.Path == "" {
@@ -33,13 +33,13 @@ func (r Repository) Archive(ctx context.Context, w io.Writer, n int) (err error)
 		}
 
 		e := is.Entry
-		f := tree.File{
+		f := archive.File{
 			Name: is.Path, Stat: unix.Stat_t{Mode: e.Mode, Uid: e.UID, Gid: e.GID, Size: e.Size, Mtim: e.Mtime, Rdev: e.Device},
 			Target: e.Target, HardLink: e.Action == link, Xattrs: e.Xattrs, Body: body,
 		}
 		for ahead.atBlock() {
 			b := ahead.pop()
-			f.Data = extend(f.Data, tree.Extent{Start: b.Offset, End: b.Offset + int64(b.Len)})
+			f.Data = extend(f.Data, archive.Extent{Start: b.Offset, End: b.Offset + int64(b.Len)})
 		}
 
 		behind.find(is.Path)

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/minictl/minictl/runtime/tree"
+	"github.com/minictl/minictl/runtime/archive"
 )
 
 const (
@@ -29,12 +29,12 @@ type Capture struct {
 
 	clones *os.File // all changed files, one behind the other; nil without reflinks
 	end    int64
-	drafts map[inode]tree.Extent // the room of the files that were cloned before Take
+	drafts map[inode]archive.Extent // the room of the files that were cloned before Take
 }
 
 // NewCapture prepares the last pass, while the directory may still be in use.
 func (s *Sender) NewCapture(ctx context.Context) (c *Capture, err error) {
-	c = &Capture{s: s, drafts: map[inode]tree.Extent{}}
+	c = &Capture{s: s, drafts: map[inode]archive.Extent{}}
 	if c.spool, err = scratchFile(s.scratch); err != nil {
 		return nil, err
 	}
@@ -81,14 +81,14 @@ func (c *Capture) draftFile(ctx context.Context, f *os.File, e *entry) error {
 	room := c.reserve(2 * e.Size) // it may grow
 	c.drafts[e.inode] = room
 
-	for rest := (tree.Extent{End: wholeBlocks(e.Size)}); rest.Len() > 0; {
-		data, err := tree.NextData(f, rest)
+	for rest := (archive.Extent{End: wholeBlocks(e.Size)}); rest.Len() > 0; {
+		data, err := archive.NextData(f, rest)
 		if err != nil {
 			return err
 		}
 
 		for offset := data.Start; offset < data.End; offset += draftStep {
-			if ctx.Err() != nil || !c.clone(f, room.Start, tree.Extent{Start: offset, End: min(offset+draftStep, data.End)}) {
+			if ctx.Err() != nil || !c.clone(f, room.Start, archive.Extent{Start: offset, End: min(offset+draftStep, data.End)}) {
 				return ctx.Err()
 			}
 		}
@@ -101,10 +101,10 @@ func (c *Capture) draftFile(ctx context.Context, f *os.File, e *entry) error {
 func wholeBlocks(size int64) int64 { return size - size%blockSize }
 
 // reserve returns unused room in c.clones.
-func (c *Capture) reserve(size int64) tree.Extent {
+func (c *Capture) reserve(size int64) archive.Extent {
 	start := c.end
 	c.end += wholeBlocks(size + blockSize - 1)
-	return tree.Extent{Start: start, End: c.end}
+	return archive.Extent{Start: start, End: c.end}
 }
 
 func sameDevice(a, b string) bool {
@@ -134,7 +134,7 @@ func (c *Capture) Take(ctx context.Context) error {
 }
 
 // clone clones a part of a file that lies in c.clones from start on. Some cannot be, such as those without copy-on-write on Btrfs.
-func (c *Capture) clone(f *os.File, start int64, part tree.Extent) bool {
+func (c *Capture) clone(f *os.File, start int64, part archive.Extent) bool {
 	return unix.IoctlFileCloneRange(fd(c.clones), &unix.FileCloneRange{
 		Src_fd: int64(fd(f)), Src_offset: uint64(part.Start), Src_length: uint64(part.Len()), Dest_offset: uint64(start + part.Start),
 	}) == nil
@@ -142,8 +142,8 @@ func (c *Capture) clone(f *os.File, start int64, part tree.Extent) bool {
 
 // put puts a file into c.clones, over its draft if it has one. What is not cloned is copied.
 func (c *Capture) put(f *os.File, start, size int64) error {
-	rest := tree.Extent{End: size}
-	if size >= minClone && c.clone(f, start, tree.Extent{End: wholeBlocks(size)}) {
+	rest := archive.Extent{End: size}
+	if size >= minClone && c.clone(f, start, archive.Extent{End: wholeBlocks(size)}) {
 		rest.Start = wholeBlocks(size)
 	}
 	if err := punch(c.clones, start+rest.Start, start+size); err != nil {
@@ -151,7 +151,7 @@ func (c *Capture) put(f *os.File, start, size int64) error {
 	}
 
 	for rest.Len() > 0 {
-		data, err := tree.NextData(f, rest)
+		data, err := archive.NextData(f, rest)
 		if err == nil {
 			_, err = io.Copy(io.NewOffsetWriter(c.clones, start+data.Start), io.NewSectionReader(f, data.Start, data.Len()))
 		}

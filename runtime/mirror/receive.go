@@ -12,7 +12,7 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
-	"github.com/minictl/minictl/runtime/tree"
+	"github.com/minictl/minictl/runtime/archive"
 )
 
 var (
@@ -163,7 +163,7 @@ func verify(dir *os.File, e *entry) error {
 }
 
 func (r *receiver) link(dir *os.File, e *entry) error {
-	from, err := tree.Openat2(fd(r.root), path.Dir(e.Target), unix.OpenHow{
+	from, err := archive.Openat2(fd(r.root), path.Dir(e.Target), unix.OpenHow{
 		Flags: unix.O_PATH | unix.O_DIRECTORY | unix.O_CLOEXEC, Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS,
 	})
 	if err != nil {
@@ -228,7 +228,7 @@ func (r *receiver) block(f *os.File, b block) error {
 
 // punch makes a range a hole, unless it is one.
 func punch(f *os.File, start, end int64) error {
-	if data, err := tree.NextData(f, tree.Extent{Start: start, End: end}); err != nil || data.Len() == 0 {
+	if data, err := archive.NextData(f, archive.Extent{Start: start, End: end}); err != nil || data.Len() == 0 {
 		return err
 	}
 	return unix.Fallocate(fd(f), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, start, end-start)
@@ -237,7 +237,7 @@ func punch(f *os.File, start, end int64) error {
 // setAttributes sets the owner first, because that clears set-user-ID bits and capabilities.
 func setAttributes(f *os.File, e *entry) error {
 	if e.Action != keep {
-		err := errors.Join(unix.Fchownat(fd(f), "", int(e.UID), int(e.GID), unix.AT_EMPTY_PATH), tree.SetXattrs(fd(f), e.Xattrs))
+		err := errors.Join(unix.Fchownat(fd(f), "", int(e.UID), int(e.GID), unix.AT_EMPTY_PATH), archive.SetXattrs(fd(f), e.Xattrs))
 		if err == nil && e.kind() != unix.S_IFLNK {
 			err = unix.Chmod(procPath(f), e.Mode&0o7777)
 		}

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
 
-	"github.com/minictl/minictl/runtime/tree"
+	"github.com/minictl/minictl/runtime/archive"
 	"github.com/minictl/minictl/testing/disk"
 )
 
@@ -74,11 +74,11 @@ func (h *history) restored(f fataler, n int) string {
 	ctx := h.t.Context()
 	byPass, byArchive := h.t.TempDir(), h.t.TempDir()
 
-	var pass, archive bytes.Buffer
-	must(f, h.Send(ctx, &pass, n), Receive(&pass, byPass), h.Archive(ctx, &archive, n))
-	root, err := tree.Open(byArchive)
+	var pass, content bytes.Buffer
+	must(f, h.Send(ctx, &pass, n), Receive(&pass, byPass), h.Archive(ctx, &content, n))
+	root, err := archive.Open(byArchive)
 	must(f, err)
-	must(f, root.Unpack(ctx, &archive, "/", tree.UnpackOptions{Exact: true}), root.Close())
+	must(f, root.Unpack(ctx, &content, "/", archive.UnpackOptions{Exact: true}), root.Close())
 
 	want := listing(f, byPass)
 	if got := listing(f, byArchive); got != want {

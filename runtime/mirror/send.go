@@ -14,7 +14,7 @@ import (
 	"github.com/minio/highwayhash"
 	"golang.org/x/sys/unix"
 
-	"github.com/minictl/minictl/runtime/tree"
+	"github.com/minictl/minictl/runtime/archive"
 )
 
 // settleTime is how old a change must be for the next one to get another timestamp, on the coarsest file system.
@@ -189,7 +189,7 @@ func (p *pass) describe(f *os.File, name, path string) (e *entry, err error) {
 		}
 		e.Target = string(p.buf[:n])
 	}
-	e.Xattrs, err = tree.Xattrs(fd(f))
+	e.Xattrs, err = archive.Xattrs(fd(f))
 	return e, err
 }
 
@@ -246,7 +246,7 @@ func (p *pass) file(ctx context.Context, file *os.File, e *entry) error {
 // blocks sends a file that lies in f from start on, which is a multiple of blockSize.
 func (p *pass) blocks(ctx context.Context, f *os.File, start, size int64) error {
 	for offset, end := start, start+size; offset < end; {
-		data, err := tree.NextData(f, tree.Extent{Start: offset, End: end})
+		data, err := archive.NextData(f, archive.Extent{Start: offset, End: end})
 		if err != nil {
 			return err
 		}

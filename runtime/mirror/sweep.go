@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/minictl/minictl/runtime/tree"
+	"github.com/minictl/minictl/runtime/archive"
 )
 
 const pageSize = 4096
@@ -45,12 +45,12 @@ func (r Repository) Sweep(ctx context.Context, keep []int) error {
 
 // used returns the parts of each pack that some versions have, in order. It skips a version whose list is damaged: that
 // is of no use any more, and must not make the repository grow for ever.
-func (r Repository) used(ctx context.Context, versions []int) (map[int][]tree.Extent, error) {
-	used := map[int][]tree.Extent{}
+func (r Repository) used(ctx context.Context, versions []int) (map[int][]archive.Extent, error) {
+	used := map[int][]archive.Extent{}
 	for _, n := range versions {
 		err := r.each(ctx, n, func(b *row) error {
 			if b.isBlock() {
-				used[b.Pack] = extend(used[b.Pack], tree.Extent{Start: b.At, End: b.At + int64(b.Len)})
+				used[b.Pack] = extend(used[b.Pack], archive.Extent{Start: b.At, End: b.At + int64(b.Len)})
 			}
 			return nil
 		})
@@ -61,7 +61,7 @@ func (r Repository) used(ctx context.Context, versions []int) (map[int][]tree.Ex
 		}
 
 		for pack, parts := range used {
-			slices.SortFunc(parts, func(a, b tree.Extent) int { return cmp.Compare(a.Start, b.Start) })
+			slices.SortFunc(parts, func(a, b archive.Extent) int { return cmp.Compare(a.Start, b.Start) })
 			used[pack] = nil
 			for _, e := range parts {
 				used[pack] = extend(used[pack], e)
@@ -72,7 +72,7 @@ func (r Repository) used(ctx context.Context, versions []int) (map[int][]tree.Ex
 }
 
 // extend appends e, or joins it with the last extent if it begins in that or at its end.
-func extend(all []tree.Extent, e tree.Extent) []tree.Extent {
+func extend(all []archive.Extent, e archive.Extent) []archive.Extent {
 	if i := len(all) - 1; i >= 0 && all[i].Start <= e.Start && e.Start <= all[i].End {
 		all[i].End = max(all[i].End, e.End)
 		return all
@@ -81,7 +81,7 @@ func extend(all []tree.Extent, e tree.Extent) []tree.Extent {
 }
 
 // trim frees all of a pack but the parts in use.
-func (r Repository) trim(pack int, used []tree.Extent) error {
+func (r Repository) trim(pack int, used []archive.Extent) error {
 	if len(used) == 0 {
 		return os.Remove(r.path(pack, packExt))
 	}

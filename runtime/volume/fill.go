@@ -13,7 +13,7 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
-	"github.com/minictl/minictl/runtime/tree"
+	"github.com/minictl/minictl/runtime/archive"
 )
 
 // Fill copies the directory target of a container's root into an empty, mounted volume, with owners, modes, times and
@@ -102,7 +102,7 @@ func openBelow(root, target string) (*os.File, error) {
 	}
 	defer at.Close()
 
-	n, err := tree.Openat2(fd(at), target, unix.OpenHow{
+	n, err := archive.Openat2(fd(at), target, unix.OpenHow{
 		Flags: unix.O_RDONLY | unix.O_DIRECTORY | unix.O_CLOEXEC, Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS,
 	})
 
@@ -224,7 +224,7 @@ func (c *copier) file(src, dst *os.File, name string) error {
 
 // link hard-links a file that was copied earlier, without following symlinks.
 func (c *copier) link(first string, dst *os.File, name string) error {
-	n, err := tree.Openat2(fd(c.root), path.Dir(first), unix.OpenHow{
+	n, err := archive.Openat2(fd(c.root), path.Dir(first), unix.OpenHow{
 		Flags: unix.O_PATH | unix.O_DIRECTORY | unix.O_CLOEXEC, Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS,
 	})
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
-	"github.com/minictl/minictl/runtime/tree"
+	"github.com/minictl/minictl/runtime/archive"
 )
 
 // Data outside the data root can be missing or replaced while the volume's record stays, as when a disk is not mounted. So its
@@ -49,7 +49,7 @@ func Mark(name string) (mark, system string, err error) {
 	}
 	defer dir.Close()
 
-	if unix.Fsetxattr(fd(dir), tree.VolumeMark, []byte(rand.Text()), unix.XATTR_CREATE) == nil {
+	if unix.Fsetxattr(fd(dir), archive.VolumeMark, []byte(rand.Text()), unix.XATTR_CREATE) == nil {
 		if err := dir.Sync(); err != nil {
 			return "", "", fmt.Errorf("mark %s: %w", name, err)
 		}
@@ -94,7 +94,7 @@ func systemOf(dir string) string {
 
 func markOf(dir string) string {
 	b := make([]byte, 64)
-	n, err := unix.Getxattr(dir, tree.VolumeMark, b)
+	n, err := unix.Getxattr(dir, archive.VolumeMark, b)
 	if err != nil {
 		return ""
 	}

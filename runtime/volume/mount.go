@@ -12,8 +12,8 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
+	"github.com/minictl/minictl/runtime/archive"
 	"github.com/minictl/minictl/runtime/container"
-	"github.com/minictl/minictl/runtime/tree"
 )
 
 // mountFlags maps mount(8) options to the mount(2) flags that they set or clear.
@@ -171,7 +171,7 @@ func isMountPoint(dir string) (bool, error) {
 	}
 	defer parent.Close()
 
-	n, err := tree.Openat2(fd(parent), path.Base(dir), unix.OpenHow{
+	n, err := archive.Openat2(fd(parent), path.Base(dir), unix.OpenHow{
 		Flags: unix.O_PATH | unix.O_NOFOLLOW | unix.O_CLOEXEC, Resolve: unix.RESOLVE_NO_XDEV,
 	})
 	switch {

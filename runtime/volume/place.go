@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/minictl/minictl/runtime/hang"
+	"github.com/minictl/minictl/runtime/fstimeout"
 )
 
 // Place identifies storage however it is named. It holds a key for a file or directory, and then for each one above it.
@@ -20,7 +20,7 @@ func (p Place) Overlaps(o Place) bool {
 }
 
 // PlaceOf returns the place of a path on the host, which need not exist yet. What does not answer is known by its name.
-func PlaceOf(g *hang.Guard, name string) Place {
+func PlaceOf(g *fstimeout.Guard, name string) Place {
 	var found Place
 	switch err := g.Do(name, func() error { found = placeOf(name); return nil }); {
 	case err == nil:
@@ -49,7 +49,7 @@ func placeOf(name string) (p Place) {
 }
 
 // Place returns the place of a path in a volume, which need not be mounted. It asks no server.
-func (l *Local) Place(g *hang.Guard, v *Volume, subpath string) (p Place) {
+func (l *Local) Place(g *fstimeout.Guard, v *Volume, subpath string) (p Place) {
 	m, _ := parse(v.Options)
 	switch {
 	case m == nil || m.kind == "tmpfs":

@@ -76,7 +76,7 @@ const server = "cmd/internal/api/server"
 // The packages that all parts share: each of them reads some file that a user has saved, and has loops that wait.
 const (
 	textfile = "runtime/textfile"
-	pace     = "runtime/pace"
+	wait     = "runtime/wait"
 )
 
 // maxMethods is how many methods an interface may declare. The API's back ends follow docker's routes and are exempt.
@@ -183,7 +183,7 @@ func imports(file string, f *ast.File) []string {
 
 		for _, p := range parts {
 			others := slices.DeleteFunc(slices.Concat(parts, []string{"cmd"}), func(o string) bool { return o == p })
-			if under(dir, p) && under(ours, others...) && ours != textfile && ours != pace {
+			if under(dir, p) && under(ours, others...) && ours != textfile && ours != wait {
 				bad = append(bad, fmt.Sprintf("imports %s: %s knows nothing of its neighbours; declare an interface and let cmd/internal/daemon adapt", ours, p))
 			}
 		}

@@ -12,7 +12,7 @@ var readsText = []string{
 	"runtime/ctrd", "cmd/internal/api/exitcode", "cmd/internal/host/engine/start.go", "cmd/internal/host/sysinfo/full.go", // runc, containerd
 	"cluster/store/boltfile/boltfile.go", "cluster/store/etcd/etcd.go", "cluster/network/transport/tls.go",
 	"cluster/network/gossip/logs.go",
-	"cmd/internal/cli/compose/load.go", "cmd/internal/cli/compose/problem.go", "cmd/internal/cli/usage.go", "cmd/internal/cli/dial/ssh.go",
+	"cmd/internal/cli/composefile/load.go", "cmd/internal/cli/composefile/problem.go", "cmd/internal/cli/usage.go", "cmd/internal/cli/dial/ssh.go",
 
 	// Docker's daemon and client library.
 	"cmd/internal/cli/dial/node.go", "cmd/internal/cli/system/inspect.go", "cmd/internal/cli/service/client.go",

@@ -18,7 +18,7 @@ type selection struct{ pkg, tests, skip string }
 // cgroup v2. Tests that are slow in the emulator are left to TestSystems.
 func TestOldKernel(t *testing.T) {
 	runOnKernel(t, "bin/kernel", []selection{
-		{pkg: "netdriver/guard", tests: "."},
+		{pkg: "netdriver/antispoof", tests: "."},
 		{pkg: "netdriver/nl", tests: "."},
 		{pkg: "netdriver/sandbox", tests: "."},
 		{pkg: "netdriver/firewall", tests: "TestListing|TestShareListing|TestTraffic|TestRepair|TestSCTP"},

@@ -33,9 +33,9 @@ var onEveryKernel = []string{
 
 // onOneKernel are the other packages that use the kernel. To save time, they are divided among the releases.
 var onOneKernel = []string{
-	"netdriver/bare", "netdriver/bridge", "netdriver/cni", "netdriver/guard", "netdriver/macvlan", "netdriver/ipvlan",
+	"netdriver/bare", "netdriver/bridge", "netdriver/cni", "netdriver/antispoof", "netdriver/macvlan", "netdriver/ipvlan",
 	"netdriver/nl", "netdriver/portmap", "netdriver/remote", "netdriver/sandbox", "runtime/cgroup",
-	"netdriver/wire", "runtime/ctrd", "runtime/ctrd/imagestore",
+	"netdriver/parentlink", "runtime/ctrd", "runtime/ctrd/imagestore",
 }
 
 // repetitive matches the conformance tests that repeat the others' operations hundreds of times. They take hours in the

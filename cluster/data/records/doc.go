@@ -1,5 +1,5 @@
 // Package records defines the endpoint records of global networks and how they merge. Each host owns one versioned
-// snapshot, and merging does not depend on the order of messages. The package is pure; package presence does the
+// snapshot, and merging does not depend on the order of messages. The package is pure; package endpointsync does the
 // replication.
 //
 // Only its owner writes a snapshot. An Update carries a full snapshot or the delta between two versions. A Table

@@ -20,10 +20,10 @@ type Dir string
 // StateFile returns the path of the file that holds the State.
 func (d Dir) StateFile() string { return d.join("cluster.json") }
 
-// OwnRecords returns the path of this host's endpoint records; see package presence.
+// OwnRecords returns the path of this host's endpoint records; see package endpointsync.
 func (d Dir) OwnRecords() string { return d.join("records.json") }
 
-// RemoteRecords returns the path of the other hosts' endpoint records; see package presence.
+// RemoteRecords returns the path of the other hosts' endpoint records; see package endpointsync.
 func (d Dir) RemoteRecords() string { return d.join("others.json") }
 
 // Identity returns the directory of this host's key and certificates; see package identity.

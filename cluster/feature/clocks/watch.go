@@ -14,7 +14,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/rpc"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 var callClock = rpc.Call[struct{}, reading]{Name: "clock", Callers: rpc.Members, Idempotent: true, MaxResponse: 200}
@@ -103,7 +103,7 @@ func (w *Watch) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 
-	for range pace.Every(ctx, time.Second) {
+	for range wait.Every(ctx, time.Second) {
 		for _, id := range w.due() {
 			wg.Go(func() { w.ask(ctx, id) })
 		}
@@ -130,7 +130,7 @@ func (w *Watch) due() (ids []node.ID) {
 		}
 
 		s := w.others[n.ID]
-		if s.name = n.Name; time.Since(s.asked) >= pace.Stretch(askEvery, len(live)) {
+		if s.name = n.Name; time.Since(s.asked) >= wait.Stretch(askEvery, len(live)) {
 			s.asked, ids = time.Now(), append(ids, n.ID)
 		}
 		others[n.ID] = s

@@ -15,7 +15,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/rpc"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 const day = 24 * time.Hour
@@ -70,7 +70,7 @@ func TestAlone(t *testing.T) {
 		set := func(ahead time.Duration) { m.ahead.Store(int64(ahead)) }
 		boot := func(off, ahead time.Duration) {
 			m.stop()
-			pace.Sleep(t.Context(), off)
+			wait.Sleep(t.Context(), off)
 			set(ahead)
 
 			now := func() time.Time { return time.Now().Add(time.Duration(m.ahead.Load())) }
@@ -96,11 +96,11 @@ func TestAlone(t *testing.T) {
 			{"a boot three days behind", func() { boot(0, -3*day) }, "stepped [a] -72h0m0s []"},
 			{"a time service confirms that", func() { m.synced.Store(true) }, ""},
 			{"a step by hand", func() { m.synced.Store(false); set(0) }, "stepped [a] 72h0m0s []"},
-			{"a day later", func() { pace.Sleep(t.Context(), day) }, ""},
+			{"a day later", func() { wait.Sleep(t.Context(), day) }, ""},
 			{"a damaged file", func() { m.stop(); _ = os.WriteFile(file, []byte("20"), 0o600); boot(0, 50*day) }, ""},
 		} {
 			step.do()
-			pace.Sleep(t.Context(), 2500*time.Millisecond)
+			wait.Sleep(t.Context(), 2500*time.Millisecond)
 			if got := describe(m.Faults()); got != step.want {
 				t.Fatalf("%s: %q, want %q", step.what, got, step.want)
 			}

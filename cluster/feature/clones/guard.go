@@ -16,7 +16,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/network/peers"
 	"github.com/minictl/minictl/cluster/network/transport"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 const (
@@ -48,7 +48,7 @@ type Config struct {
 type Guard struct {
 	cfg    Config
 	memory *memory
-	wake   pace.Wakeup
+	wake   wait.Wakeup
 
 	// turn is held from an inquiry to its effect. It is a channel because testing/synctest does not advance time while a goroutine
 	// waits for a mutex.
@@ -61,7 +61,7 @@ type Guard struct {
 
 // New returns a Guard, which decides nothing until Run.
 func New(cfg Config) *Guard {
-	return &Guard{cfg: cfg, memory: load(cfg.Local.Dir().Machine(), cfg.Log), wake: pace.NewWakeup(), turn: make(chan struct{}, 1)}
+	return &Guard{cfg: cfg, memory: load(cfg.Local.Dir().Machine(), cfg.Log), wake: wait.NewWakeup(), turn: make(chan struct{}, 1)}
 }
 
 // Start settles the standing with which a daemon begins. It must return before the port is opened.

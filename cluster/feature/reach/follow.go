@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/rpc"
@@ -31,7 +31,7 @@ type sighting struct {
 func (c *Checker) Follow(ctx context.Context, move func(was, now netip.Addr)) {
 	var said netip.Addr
 	turn := 0
-	for range pace.Every(ctx, askEvery) {
+	for range wait.Every(ctx, askEvery) {
 		self := c.cfg.Local.Self()
 		switch now := c.ask(ctx, self, turn); {
 		case !replaces(now, self):

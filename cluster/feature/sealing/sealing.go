@@ -21,7 +21,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 var callExchange = rpc.Call[keySet, keySet]{Name: "sealing", Callers: rpc.Managers, Idempotent: true}
@@ -45,12 +45,12 @@ type Sealer struct {
 	store   store.Store
 	members Members
 	log     *slog.Logger
-	missed  pace.Wakeup
+	missed  wait.Wakeup
 }
 
 // New returns a Sealer that keeps its keys in ring.
 func New(ring *keyring.Ring, s store.Store, members Members, log *slog.Logger) *Sealer {
-	return &Sealer{ring: ring, store: s, members: members, log: log, missed: pace.NewWakeup()}
+	return &Sealer{ring: ring, store: s, members: members, log: log, missed: wait.NewWakeup()}
 }
 
 // Handlers returns the calls that this package serves.
@@ -86,7 +86,7 @@ func (s *Sealer) Open(ctx context.Context, sealed []byte) ([]byte, error) {
 
 	key, ok := s.ring.Key(id)
 	for try := 0; !ok && try < openTries; try++ {
-		if !pace.Sleep(ctx, time.Duration(try)*openPause) {
+		if !wait.Sleep(ctx, time.Duration(try)*openPause) {
 			return nil, ctx.Err()
 		}
 		s.Exchange(ctx)

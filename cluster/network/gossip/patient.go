@@ -5,7 +5,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // A suspicion and its refutation cost every member up to 32 messages. If busy members were suspected in a large cluster, those
@@ -16,7 +16,7 @@ import (
 func (g *Gossip) grace() time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return pace.Stretch(probeInterval, 1+len(g.listed)) - probeInterval
+	return wait.Stretch(probeInterval, 1+len(g.listed)) - probeInterval
 }
 
 // patient is a stream that waits for a late answer, if the other host's kernel answers. A dead host is found as soon as without it.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // The pause between two rounds of retries.
@@ -22,7 +22,7 @@ const retryPerMember = 100 * time.Millisecond
 
 // retry keeps contacting absent peers, with backoff.
 func (g *Gossip) retry(ctx context.Context) {
-	backoff := pace.Backoff{Min: retryMin, Max: retryMax}
+	backoff := wait.Backoff{Min: retryMin, Max: retryMax}
 	backoff.Next() // the first round is at once
 
 	for {
@@ -39,7 +39,7 @@ func (g *Gossip) retry(ctx context.Context) {
 		if len(absent) > 0 {
 			pause = backoff.Next()
 		}
-		if !pace.Sleep(ctx, jitter(pause, len(peers))) {
+		if !wait.Sleep(ctx, jitter(pause, len(peers))) {
 			return
 		}
 	}

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cluster/data/node"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // Network is where the evidence comes from. It reaches members at their recorded addresses, which gossip cannot forge.
@@ -55,7 +55,7 @@ type Monitor struct {
 	life context.Context // ends with Run
 	end  context.CancelFunc
 	wg   sync.WaitGroup
-	slow pace.Period // see firstPingSlow
+	slow wait.Period // see firstPingSlow
 
 	refreshing sync.Mutex // held from asking the Network to using its answer
 	mu         sync.Mutex // never held while calling the Network
@@ -225,7 +225,7 @@ func (m *Monitor) startProbes(en *entry, after time.Duration) {
 	m.wg.Go(func() {
 		defer stop()
 
-		for first, again := after == 0, true; again && pace.Sleep(ctx, after); first = false {
+		for first, again := after == 0, true; again && wait.Sleep(ctx, after); first = false {
 			after, again = m.probe(ctx, en, first)
 		}
 	})

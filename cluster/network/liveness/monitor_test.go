@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cluster/data/node"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // peer describes the only other member, b.
@@ -97,7 +97,7 @@ func (p *pair) Ping(ctx context.Context, _ node.ID) error {
 	case b.dead:
 		<-ctx.Done()
 	default:
-		pace.Sleep(ctx, b.delay)
+		wait.Sleep(ctx, b.delay)
 	}
 	return ctx.Err()
 }
@@ -112,10 +112,10 @@ func (p *pair) Heard(node.ID) (at time.Time) {
 func (p *pair) Probe(ctx context.Context, _ node.ID, toConnect, _ time.Duration) error {
 	b := p.locked(func() { p.probes++ })
 	if b.dead {
-		pace.Sleep(ctx, toConnect)
+		wait.Sleep(ctx, toConnect)
 		return errNo
 	}
-	pace.Sleep(ctx, b.delay)
+	wait.Sleep(ctx, b.delay)
 	return nil
 }
 

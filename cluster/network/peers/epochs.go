@@ -13,7 +13,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/network/transport"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // sightingTTL is how long a sighting or a refusal stays valid. Connections are retried every few seconds.
@@ -63,7 +63,7 @@ func (ps *Peers) AwaitSightings(ctx context.Context, t time.Time) {
 
 	hidden := func(n node.Node) bool { return ps.SightedSince(n.ID, t) }
 	for slices.ContainsFunc(ps.Live(), hidden) {
-		if !pace.Sleep(ctx, 100*time.Millisecond) {
+		if !wait.Sleep(ctx, 100*time.Millisecond) {
 			return
 		}
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/gossip"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // Meet exchanges gossip with a member at an address. Gossip ignores a new address until it has given the old one up, and nobody
@@ -23,7 +23,7 @@ func (s *Session) Meet(ctx context.Context, id node.ID, at netip.AddrPort) error
 
 		up, listed := s.Gossip.Address(string(id))
 		taken := listed && (up == at || up != was) || s.peers.dialsOut(id)
-		if end, ends := ctx.Deadline(); taken || ends && time.Until(end) < 2*pause || !pace.Sleep(ctx, pause) {
+		if end, ends := ctx.Deadline(); taken || ends && time.Until(end) < 2*pause || !wait.Sleep(ctx, pause) {
 			return nil
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/transport"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // The pause between dials doubles from redialMin up to one of the others.
@@ -23,7 +23,7 @@ const (
 // keep links to a member again and again, until gone is closed. The last link is left to the transport to drop, since the reply
 // to a member that leaves has yet to cross it.
 func (ls *Links) keep(ctx context.Context, gone <-chan struct{}, port Port, id node.ID) {
-	backoff := pace.Backoff{Min: 2 * redialMin}
+	backoff := wait.Backoff{Min: 2 * redialMin}
 	for {
 		lasted, err := ls.link(ctx, port, id)
 		switch {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cluster/network/mux"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/transport"
@@ -36,7 +36,7 @@ type link struct {
 	mux     *mux.Session
 
 	frames   chan frame
-	announce pace.Wakeup // the peer has yet to hear whom this host reaches
+	announce wait.Wakeup // the peer has yet to hear whom this host reaches
 
 	// Under the lock of Links:
 	reaches []node.ID       // whom the peer says it has links from
@@ -95,7 +95,7 @@ func newLink(conn *transport.Conn, dialled bool, peer node.Node) (*link, error) 
 	session, err := mux.New(conn, cfg)
 	return &link{
 		peer: node.ID(conn.Peer), run: conn.Run, dialled: dialled, mux: session,
-		frames: make(chan frame, queuedFrames), announce: pace.NewWakeup(), splices: map[node.ID]int{},
+		frames: make(chan frame, queuedFrames), announce: wait.NewWakeup(), splices: map[node.ID]int{},
 	}, err
 }
 

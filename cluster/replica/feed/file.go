@@ -8,7 +8,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/atomicfile"
@@ -77,7 +77,7 @@ func (f *Follower) Save() error {
 // keepSaved saves the copy after it has changed, and retries while the disk is full.
 func (f *Follower) keepSaved() {
 	failed := false
-	for range pace.Every(f.ctx, saveEvery) {
+	for range wait.Every(f.ctx, saveEvery) {
 		select {
 		case <-f.unsaved:
 		default:

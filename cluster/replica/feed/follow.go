@@ -16,7 +16,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/cluster/store/raft"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // deadAfter is how long a stream may deliver no byte before its leader counts as lost. Raft's followers take as long.
@@ -32,7 +32,7 @@ func (f *Follower) Slack() time.Duration {
 
 // follow reads one manager's stream after another until the Follower closes.
 func (f *Follower) follow() {
-	backoff := pace.Backoff{Min: searchPause, Max: searchPauseMax}
+	backoff := wait.Backoff{Min: searchPause, Max: searchPauseMax}
 	for {
 		before := f.LastContact()
 		if source, ok := f.search(f.ctx); ok {
@@ -103,7 +103,7 @@ func (f *Follower) read(source node.ID) error {
 	f.asked.Store(&r)
 
 	ctx, cancel := context.WithCancel(f.ctx)
-	heard := pace.NewWakeup()
+	heard := wait.NewWakeup()
 
 	var watching sync.WaitGroup
 	defer watching.Wait()

@@ -17,7 +17,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/history"
 	"github.com/minictl/minictl/cluster/store/memstore"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // Config is what Open needs.
@@ -48,7 +48,7 @@ type Follower struct {
 	asked   atomic.Pointer[request] // for the latest stream
 
 	saving  sync.Mutex  // serializes Save
-	unsaved pace.Wakeup // holds a token while the file is behind
+	unsaved wait.Wakeup // holds a token while the file is behind
 
 	ctx     context.Context // ends with Close
 	cancel  context.CancelFunc
@@ -60,7 +60,7 @@ var _ store.Store = (*Follower)(nil)
 
 // Open loads the saved copy and starts to follow the managers. It does not wait for them.
 func Open(cfg Config) *Follower {
-	f := &Follower{cfg: cfg, mem: memstore.New(), unsaved: pace.NewWakeup()}
+	f := &Follower{cfg: cfg, mem: memstore.New(), unsaved: wait.NewWakeup()}
 	f.ctx, f.cancel = context.WithCancel(context.Background())
 	f.close = sync.OnceValue(f.shutdown)
 	f.leader.init()

@@ -7,7 +7,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/rpc"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 const (
@@ -73,7 +73,7 @@ func (f *Follower) askAll(ctx context.Context, client rpc.Sender, managers []nod
 
 // keepAsking asks a manager for its status, one call at a time, until ctx ends. After an answer it pauses for least or longer.
 func keepAsking(ctx context.Context, client rpc.Sender, id node.ID, least time.Duration, answers chan<- answer) {
-	backoff := pace.Backoff{Min: searchPause, Max: searchPauseMax}
+	backoff := wait.Backoff{Min: searchPause, Max: searchPauseMax}
 	for {
 		pause := backoff.Next()
 		if st, err := callStatus.Do(ctx, client, id, struct{}{}); err == nil {
@@ -85,7 +85,7 @@ func keepAsking(ctx context.Context, client rpc.Sender, id node.ID, least time.D
 			}
 		}
 
-		if !pace.Sleep(ctx, pause) {
+		if !wait.Sleep(ctx, pause) {
 			return
 		}
 	}

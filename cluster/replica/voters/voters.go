@@ -14,7 +14,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store/raft"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 const (
@@ -178,7 +178,7 @@ func (g Group) StepDown(ctx context.Context) error {
 			g.Log.Debug("leadership transfer failed", "node", next.ID, "err", err)
 		}
 
-		if !pace.Sleep(ctx, retryPause) {
+		if !wait.Sleep(ctx, retryPause) {
 			return err
 		}
 	}

@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/minictl/minictl/cluster/store/journal"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // keepAlive detects a dead server. etcd rejects more frequent pings.
@@ -69,7 +69,7 @@ func requireLeader(members int) grpc.UnaryClientInterceptor {
 				return err
 			}
 
-			if !pace.Sleep(ctx, dialPause) {
+			if !wait.Sleep(ctx, dialPause) {
 				return err
 			}
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/store"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // A writer backs off under contention. It learns the new head first and would otherwise win every race.
@@ -25,7 +25,7 @@ const (
 func (s *Store) follow() {
 	for s.ctx.Err() == nil {
 		if err := s.poll(); err != nil {
-			pace.Sleep(s.ctx, retryPause)
+			wait.Sleep(s.ctx, retryPause)
 			continue
 		}
 		s.await()
@@ -61,7 +61,7 @@ func (s *Store) await() {
 	version := s.version
 	s.end()
 	if err := s.cfg.Remote.Wait(ctx, keyHead, version); err != nil && ctx.Err() == nil {
-		pace.Sleep(s.ctx, retryPause) // the next poll reports the error
+		wait.Sleep(s.ctx, retryPause) // the next poll reports the error
 	}
 }
 
@@ -223,8 +223,8 @@ func (s *Store) advance(journal string, index uint64) {
 // append writes the entry after the replica's last one. It returns ErrConflict if the journal has grown. The caller has
 // the turn.
 func (s *Store) append(ctx context.Context, t store.Txn) (store.Revision, error) {
-	if wait := time.Until(s.yield); wait > 0 {
-		pace.Sleep(s.ctx, wait)
+	if delay := time.Until(s.yield); delay > 0 {
+		wait.Sleep(s.ctx, delay)
 	}
 
 	next := s.head

@@ -15,7 +15,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/history"
 	"github.com/minictl/minictl/cluster/store/memstore"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // KV is a key and what is written there.
@@ -80,8 +80,8 @@ type Store struct {
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 	close   func() error
-	due     pace.Wakeup // holds one token when a snapshot should be written
-	save    pace.Wakeup // the same for the copy on disk
+	due     wait.Wakeup // holds one token when a snapshot should be written
+	save    wait.Wakeup // the same for the copy on disk
 
 	asked atomic.Uint64 // counts Sync requests
 
@@ -125,7 +125,7 @@ func Open(cfg Config) *Store {
 
 	s := &Store{
 		cfg: cfg, log: cfg.Log, mem: memstore.New(),
-		due: pace.NewWakeup(), save: pace.NewWakeup(),
+		due: wait.NewWakeup(), save: wait.NewWakeup(),
 		turn: make(chan struct{}, 1), wake: func() {}, tenure: newTenure(),
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())

@@ -14,7 +14,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/atomicfile"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // saveAfter is how far the copy on disk may be behind: after a crash the rest
@@ -188,7 +188,7 @@ func (s *Store) keepCopy() {
 		case <-s.ctx.Done():
 			return
 		}
-		pace.Sleep(s.ctx, saveAfter)
+		wait.Sleep(s.ctx, saveAfter)
 		if s.ctx.Err() != nil {
 			return // Close saves
 		}

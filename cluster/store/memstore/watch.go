@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/minictl/minictl/cluster/store"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // maxPending is how many events may wait for one slow watcher before they are
@@ -20,7 +20,7 @@ type watcher struct {
 	prefix  string
 	pending []store.Event
 	stale   bool        // pending was given up: compare instead
-	wake    pace.Wakeup // holds one token when there is something to fetch
+	wake    wait.Wakeup // holds one token when there is something to fetch
 	stop    context.CancelFunc
 
 	// seen holds the keys and revisions that the consumer has received. It bounds a watcher's memory by the size of the
@@ -31,7 +31,7 @@ type watcher struct {
 // Watch implements store.Store.
 func (s *Store) Watch(ctx context.Context, prefix string) (<-chan []store.Event, error) {
 	ctx, stop := context.WithCancel(ctx)
-	w := &watcher{prefix: prefix, wake: pace.NewWakeup(), stop: stop, seen: map[string]store.Revision{}}
+	w := &watcher{prefix: prefix, wake: wait.NewWakeup(), stop: stop, seen: map[string]store.Revision{}}
 
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -7,7 +7,7 @@ import (
 
 	hraft "github.com/hashicorp/raft"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // isSpare reports whether a member is a learner among more than MaxVoters. No election waits for a spare, so it need not notice
@@ -27,13 +27,13 @@ type beats struct {
 // pulse is what decides when a follower's next heartbeat is due.
 type pulse struct {
 	heard   time.Time // when the last message that it has accepted was sent; zero: a heartbeat is due now
-	hurried pace.Wakeup
+	hurried wait.Wakeup
 }
 
 // of returns a follower's pulse. The caller holds s.mu.
 func (s *beats) of(id hraft.ServerID) *pulse {
 	if s.followers[id] == nil {
-		s.followers[id] = &pulse{hurried: pace.NewWakeup()}
+		s.followers[id] = &pulse{hurried: wait.NewWakeup()}
 	}
 	return s.followers[id]
 }

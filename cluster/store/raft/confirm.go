@@ -6,7 +6,7 @@ import (
 
 	hraft "github.com/hashicorp/raft"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // confirmer verifies for fresh reads that this host still leads: a majority of the voters must answer a heartbeat sent
@@ -98,7 +98,7 @@ func (c *confirmer) poll(read uint64, voters []string) (confirmed bool, news <-c
 
 // ask sends heartbeats to one voter until it has confirmed all waiting reads.
 func (c *confirmer) ask(id string, v *voterState) {
-	backoff := pace.Backoff{Min: retryPause, Max: maxPause}
+	backoff := wait.Backoff{Min: retryPause, Max: maxPause}
 	for {
 		c.mu.Lock()
 		read := c.begun // noted before the ping is sent

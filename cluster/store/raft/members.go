@@ -8,7 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 	hraft "github.com/hashicorp/raft"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // Configuration lists the members as this host knows them, in the order in
@@ -95,7 +95,7 @@ func (b *Backend) TransferLeadership(ctx context.Context, id string) error {
 		if !errors.Is(err, hraft.ErrLeadershipTransferInProgress) {
 			return err
 		}
-		if !pace.Sleep(ctx, maxPause) { // an earlier transfer is still waiting for its target
+		if !wait.Sleep(ctx, maxPause) { // an earlier transfer is still waiting for its target
 			return err
 		}
 	}

@@ -15,7 +15,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/history"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // Config is what Open needs.
@@ -266,7 +266,7 @@ func (b *Backend) saveApplied() {
 			}
 		}
 
-		if !pace.Sleep(b.ctx, saveAfter) {
+		if !wait.Sleep(b.ctx, saveAfter) {
 			return
 		}
 

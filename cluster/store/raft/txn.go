@@ -13,7 +13,7 @@ import (
 	hraft "github.com/hashicorp/raft"
 
 	"github.com/minictl/minictl/cluster/store"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // Txn implements store.Store.
@@ -249,7 +249,7 @@ func (b *Backend) current(ctx context.Context, what string) error {
 // leader can be expected, or ctx ends. Both functions must be idempotent.
 func (b *Backend) ask(ctx context.Context, what string, here func() error, there remote) error {
 	var last error
-	backoff := pace.Backoff{Min: retryPause, Max: maxPause}
+	backoff := wait.Backoff{Min: retryPause, Max: maxPause}
 	for {
 		changed := b.leaderChanged()
 		leader, known := b.Leader()

@@ -3,7 +3,7 @@ package daemon
 import (
 	"log/slog"
 
-	"github.com/minictl/minictl/cluster/feature/presence"
+	"github.com/minictl/minictl/cluster/feature/endpointsync"
 	"github.com/minictl/minictl/cmd/internal/api/server"
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/host/engine"
@@ -43,7 +43,7 @@ type (
 	doctorHost struct {
 		*engine.Engine
 		*networks.Networks
-		*presence.Replicator // the endpoints' records
+		*endpointsync.Replicator // the endpoints' records
 	}
 
 	clusterView struct {

@@ -23,8 +23,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor/survey"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
 	"github.com/minictl/minictl/cmd/internal/pkg/version"
-	"github.com/minictl/minictl/cmd/internal/services/parting"
-	"github.com/minictl/minictl/cmd/internal/services/spare"
+	"github.com/minictl/minictl/cmd/internal/services/prefetch"
+	"github.com/minictl/minictl/cmd/internal/services/rejoin"
 	"github.com/minictl/minictl/dnsd"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/balance"
@@ -37,10 +37,10 @@ import (
 	"github.com/minictl/minictl/netdriver/mesh"
 	"github.com/minictl/minictl/netdriver/nl"
 	"github.com/minictl/minictl/netdriver/overlay"
+	"github.com/minictl/minictl/netdriver/parentlink"
 	"github.com/minictl/minictl/netdriver/portmap"
 	"github.com/minictl/minictl/netdriver/remote"
 	"github.com/minictl/minictl/netdriver/sandbox"
-	"github.com/minictl/minictl/netdriver/wire"
 	"github.com/minictl/minictl/netdriver/wireguard"
 	"github.com/minictl/minictl/runtime/ctrd"
 	"github.com/minictl/minictl/runtime/image"
@@ -122,7 +122,7 @@ func (d *daemon) startRuntime(ctx context.Context) (*ctrd.Runtime, error) {
 
 func (d *daemon) openCluster(ctx context.Context) (err error) {
 	dir := filepath.Join(d.cfg.DataRoot, "cluster")
-	d.dropped = parting.NewRecord(statedir.Dir(dir).Dropped())
+	d.dropped = rejoin.NewRecord(statedir.Dir(dir).Dropped())
 	d.cluster, err = cluster.Open(ctx, cluster.Config{
 		Log:       d.log,
 		Dir:       dir,
@@ -135,7 +135,7 @@ func (d *daemon) openCluster(ctx context.Context) (err error) {
 		Step:      failpoint.Hit,
 		Kinds:     storedKinds(nil, nil),
 
-		Lacking: parting.Lacking, BeforeRejoin: d.dropped.Note,
+		Lacking: rejoin.Lacking, BeforeRejoin: d.dropped.Note,
 	})
 	if err == nil {
 		d.onClose(d.cluster.Close)
@@ -211,7 +211,7 @@ func (d *daemon) addNetworking(cfg *host.Config, fw *firewall.Firewall) {
 	cfg.Sandboxes, cfg.SetSysctl = sandboxes{}, sandboxes{}.SetSysctl
 
 	dir := filepath.Join(cfg.ExecRoot, "netns")
-	wires := wire.Config{Log: d.log, Sandboxes: dir}
+	wires := parentlink.Config{Log: d.log, Sandboxes: dir}
 	cfg.Drivers = []netdriver.Driver{
 		bridge.New(bridge.Config{Log: d.log, Firewall: fw, Relay: relay(d.cfg.Networks, cfg.Ports)}),
 		bare.New(netdriver.TypeHost),
@@ -255,7 +255,7 @@ func (d *daemon) buildImages(rt *ctrd.Runtime) {
 		Users:      d.host.Containers.ImageUsers,
 		Needs:      d.needs,
 		Assigned: func(ctx context.Context, node string, fresh bool) ([]string, error) {
-			refs, err := spare.Assigned(ctx, d.cluster.Replica.Store(), node, fresh)
+			refs, err := prefetch.Assigned(ctx, d.cluster.Replica.Store(), node, fresh)
 			return slices.Concat(refs, d.mover.ImagesFor(ctx, node), d.oneOffs.manager.ImagesFor(node)), err
 		},
 		Hosts: d.host.Names.BuildHosts,

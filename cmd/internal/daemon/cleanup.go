@@ -17,7 +17,7 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sys/unix"
 
-	"github.com/minictl/minictl/cmd/internal/edge/keeper"
+	"github.com/minictl/minictl/cmd/internal/edge/supervisor"
 	"github.com/minictl/minictl/cmd/internal/host/config"
 	"github.com/minictl/minictl/netdriver/bridge"
 	"github.com/minictl/minictl/netdriver/firewall"
@@ -25,8 +25,8 @@ import (
 	"github.com/minictl/minictl/netdriver/mesh"
 	"github.com/minictl/minictl/netdriver/nl"
 	"github.com/minictl/minictl/netdriver/overlay"
+	"github.com/minictl/minictl/netdriver/parentlink"
 	"github.com/minictl/minictl/netdriver/sandbox"
-	"github.com/minictl/minictl/netdriver/wire"
 	"github.com/minictl/minictl/runtime/ctrd"
 	"github.com/minictl/minictl/runtime/ctrd/buildkit"
 )
@@ -93,7 +93,7 @@ func (c *cleaning) run(ctx context.Context, cfg config.Config, log *slog.Logger,
 // cleanKernel removes the daemon's kernel objects, and with --force its running containers.
 func (c *cleaning) cleanKernel(ctx context.Context, cfg config.Config, log *slog.Logger, out io.Writer) error {
 	rt := runtimeConfig(cfg)
-	proxies := keeper.Proxies(cfg.ExecRoot) // the daemon's own, which no user can stop while it runs
+	proxies := supervisor.Proxies(cfg.ExecRoot) // the daemon's own, which no user can stop while it runs
 	running := slices.DeleteFunc(ctrd.Running(rt), func(id string) bool { return slices.Contains(proxies, id) })
 	if len(running) > 0 && !c.force {
 		return fmt.Errorf("%s: stop them first, or end them with --force", stillRun(running))
@@ -142,7 +142,7 @@ func removeNetwork(ctx context.Context, cfg config.Config, log *slog.Logger) err
 		overlay.New(overlay.Config{Log: log, NetnsDir: netnsDir}).Prune(ctx, nil),
 		wireGuard(cfg, log).Remove(ctx),
 		bridge.New(bridge.Config{Log: log, Firewall: fw}).Prune(ctx, nil),
-		macvlan.New(wire.Config{Log: log, Sandboxes: dir}).Prune(ctx, nil),
+		macvlan.New(parentlink.Config{Log: log, Sandboxes: dir}).Prune(ctx, nil),
 		mesh.Prune(),
 		fw.Sync(ctx), // with nothing desired, this deletes the table
 		fw.Close(),

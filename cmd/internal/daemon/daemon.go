@@ -13,7 +13,7 @@ import (
 	"syscall"
 
 	"github.com/minictl/minictl/cluster"
-	"github.com/minictl/minictl/cmd/internal/edge/keeper"
+	"github.com/minictl/minictl/cmd/internal/edge/supervisor"
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/host/config"
 	"github.com/minictl/minictl/cmd/internal/host/remote"
@@ -23,14 +23,14 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes/move"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor/survey"
 	"github.com/minictl/minictl/cmd/internal/services/control"
-	"github.com/minictl/minictl/cmd/internal/services/needs"
-	"github.com/minictl/minictl/cmd/internal/services/parting"
-	"github.com/minictl/minictl/cmd/internal/services/retain"
+	"github.com/minictl/minictl/cmd/internal/services/imagegc"
+	"github.com/minictl/minictl/cmd/internal/services/inuse"
+	"github.com/minictl/minictl/cmd/internal/services/rejoin"
 	"github.com/minictl/minictl/cmd/internal/services/stack"
 	"github.com/minictl/minictl/dnsd"
 	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/runtime/ctrd/buildkit"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // netnsDir is where plain `ip netns` looks, so that an operator sees the overlays' namespaces.
@@ -63,8 +63,8 @@ func Run(ctx context.Context, cfg config.Config, log *slog.Logger, reload func()
 	signal.Notify(hangup, syscall.SIGHUP)
 	defer signal.Stop(hangup)
 
-	d := &daemon{cfg: cfg, log: log, reload: reload, hangup: hangup, members: pace.NewWakeup(), seen: pace.NewWakeup()}
-	d.stood = pace.NewWakeup()
+	d := &daemon{cfg: cfg, log: log, reload: reload, hangup: hangup, members: wait.NewWakeup(), seen: wait.NewWakeup()}
+	d.stood = wait.NewWakeup()
 	d.live.Store(new(live(cfg)))
 	defer func() { err = errors.Join(err, d.close()) }()
 
@@ -124,25 +124,25 @@ type daemon struct {
 	images    *images.Images
 	builder   *buildkit.Builtin // nil with --buildkit
 	appArmor  string            // the profile of containers, if the kernel has AppArmor
-	needs     *needs.Asker
+	needs     *inuse.Asker
 	volumes   *volumes.Volumes
 	mover     *move.Mover
 	copies    *copies.Host
 	conductor *copies.Conductor
 	services  *control.Control
-	retainer  *retain.Keeper
-	dropped   *parting.Record
+	retainer  *imagegc.Keeper
+	dropped   *rejoin.Record
 	stacks    *stack.Stacks
-	edge      *keeper.Keeper
+	edge      *supervisor.Keeper
 	stopEdge  func() error
 	oneOffs   oneOffs
 	survey    *survey.Survey
 	proxy     *remote.Proxy
 	firewall  *firewall.Firewall
 	resolver  *dnsd.Server
-	members   pace.Wakeup // a host has joined, left or failed
-	seen      pace.Wakeup // the same, for the overview
-	stood     pace.Wakeup // the same, for whileHost
+	members   wait.Wakeup // a host has joined, left or failed
+	seen      wait.Wakeup // the same, for the overview
+	stood     wait.Wakeup // the same, for whileHost
 	closer    []func() error
 	// halting: containers are restored only to be stopped.
 	halting bool

@@ -6,8 +6,8 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/edge/keeper"
 	"github.com/minictl/minictl/cmd/internal/edge/status"
+	"github.com/minictl/minictl/cmd/internal/edge/supervisor"
 	"github.com/minictl/minictl/cmd/internal/host/engine"
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 	"github.com/minictl/minictl/cmd/internal/services/logs"
@@ -20,15 +20,15 @@ func (d *daemon) edgeStatus() *status.Status {
 	return &status.Status{
 		Store: cl.Replica.Store(), Sealer: cl.Secrets, Quorum: viewOf(d.host), Members: cl.View.Members,
 		Tally: d.reporter().Tally, Logs: taskLogs(cl).WriteProxies,
-		Ask: func(ctx context.Context, node cluster.NodeID) (keeper.State, error) {
-			return keeper.CallState.Do(ctx, cl.Peers, node, struct{}{})
+		Ask: func(ctx context.Context, node cluster.NodeID) (supervisor.State, error) {
+			return supervisor.CallState.Do(ctx, cl.Peers, node, struct{}{})
 		},
 	}
 }
 
 // doctorEdge is what doctor knows of routes.
 type doctorEdge struct {
-	*keeper.Keeper
+	*supervisor.Keeper
 	*status.Status
 }
 
@@ -46,7 +46,7 @@ func (d *daemon) proxyReport() overview.Proxy {
 // hostLogs adds the proxy's log to those that managers may read here.
 type hostLogs struct {
 	engine *engine.Engine
-	edge   *keeper.Keeper
+	edge   *supervisor.Keeper
 }
 
 // TaskLogs implements logs.Host.

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 
 	"github.com/minictl/minictl/cmd/internal/host/config"
 	"github.com/minictl/minictl/runtime/ctrd"
@@ -103,7 +103,7 @@ func takeOver(ctx context.Context, cfg config.Config, allow func(time.Duration))
 			tried = true
 		}
 
-		if !pace.Sleep(ctx, 20*time.Millisecond) {
+		if !wait.Sleep(ctx, 20*time.Millisecond) {
 			return nil, tried, ctx.Err()
 		}
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
-	"github.com/minictl/minictl/cmd/internal/edge/keeper"
+	"github.com/minictl/minictl/cmd/internal/edge/supervisor"
 	"github.com/minictl/minictl/cmd/internal/host/network/ports"
 	"github.com/minictl/minictl/netdriver/portmap"
 	"github.com/minictl/minictl/runtime/shim/embedded"
@@ -18,9 +18,9 @@ const proxyUser = 65530
 
 // newKeeper returns who runs this host's proxy for routes. It begins as soon as the host is restored, since the rest of the start
 // applies records, and so waits for it.
-func (d *daemon) newKeeper(allocator *portmap.Allocator) *keeper.Keeper {
+func (d *daemon) newKeeper(allocator *portmap.Allocator) *supervisor.Keeper {
 	cl, h := d.cluster, d.host
-	k := keeper.New(keeper.Config{
+	k := supervisor.New(supervisor.Config{
 		Log:      d.log.With("component", "edge"),
 		Root:     d.cfg.DataRoot,
 		ExecRoot: d.cfg.ExecRoot,
@@ -29,7 +29,7 @@ func (d *daemon) newKeeper(allocator *portmap.Allocator) *keeper.Keeper {
 		Open:     cl.Secrets.OpenWithin,
 		Records:  h.Backends.EdgeRecords,
 
-		Program: keeper.Program{
+		Program: supervisor.Program{
 			Path: "/" + embedded.EdgeProgram, User: proxyUser, Version: sync.OnceValues(embedded.EdgeVersion), Write: embedded.WriteEdge,
 		},
 		Containers: containersWithEvents{h.Engine, h.Events},

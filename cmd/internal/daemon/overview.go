@@ -15,8 +15,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/monitor/webui"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/tally"
-	"github.com/minictl/minictl/netdriver/guard"
+	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
+	"github.com/minictl/minictl/netdriver/antispoof"
 )
 
 // newOverview asks all members, this host among them.
@@ -57,13 +57,13 @@ func (d *daemon) reporter() control.Reporter {
 }
 
 // observe collects what this host knows of tasks without asking the leader.
-func (d *daemon) observe(ctx context.Context, networks map[string]bool) (tally.Facts, error) {
+func (d *daemon) observe(ctx context.Context, networks map[string]bool) (servicestatus.Facts, error) {
 	nodes, err := d.host.Members.ServiceNodes(ctx)
 	if err != nil {
-		return tally.Facts{}, err
+		return servicestatus.Facts{}, err
 	}
 
-	f := tally.Facts{
+	f := servicestatus.Facts{
 		Now: time.Now(), Self: string(d.cluster.View.Self().ID), Nodes: map[string]swarm.Node{}, Leaderless: !d.cluster.Replica.HasLeader(),
 		Routed: d.host.Backends.Routed(maps.Keys(networks)), Networks: networks, Announced: d.host.Backends.Announced,
 	}
@@ -85,7 +85,7 @@ func (d *daemon) page(o *overview.Overview) webui.Config {
 
 // forged counts at the ports of all bridges, those of overlays in their namespaces, what containers sent in others' names.
 func forged() func() uint64 {
-	var drops guard.Drops
+	var drops antispoof.Drops
 	return func() uint64 {
 		overlays, _ := filepath.Glob(filepath.Join(netnsDir, "1-*")) // the pattern is well-formed
 		return drops.Count(append(overlays, "")...)

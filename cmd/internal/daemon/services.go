@@ -13,15 +13,15 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/storage/images"
 	"github.com/minictl/minictl/cmd/internal/services/agent"
 	"github.com/minictl/minictl/cmd/internal/services/control"
+	"github.com/minictl/minictl/cmd/internal/services/inuse"
 	"github.com/minictl/minictl/cmd/internal/services/leader"
-	"github.com/minictl/minictl/cmd/internal/services/needs"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // lead runs the services' orchestrator and the schedules of copies whenever this host is the leader. members is sent when a host
 // joins, leaves or fails.
 func lead(
-	ctx context.Context, g *errgroup.Group, cl *cluster.Cluster, h *host.Host, members pace.Wakeup, log *slog.Logger,
+	ctx context.Context, g *errgroup.Group, cl *cluster.Cluster, h *host.Host, members wait.Wakeup, log *slog.Logger,
 ) (leading func() bool, err error) {
 	nodes, err := cluster.WatchNodes(ctx, cl.Replica.Store())
 	if err != nil {
@@ -119,9 +119,9 @@ func (d *daemon) networkName(ctx context.Context, id string) (string, error) {
 }
 
 // newNeeds returns who says what a prune must spare. It works once the host is built.
-func (d *daemon) newNeeds() *needs.Asker {
+func (d *daemon) newNeeds() *inuse.Asker {
 	cl := d.cluster
-	return &needs.Asker{
+	return &inuse.Asker{
 		Store: cl.Replica.Store(), Cluster: cl.View, Peers: cl.Peers,
 		HasLeader: func() bool { return cl.View.Status().HasLeader },
 		Node:      func(ctx context.Context, id string) (swarm.Node, error) { return d.host.Members.NodeInspect(ctx, id) },

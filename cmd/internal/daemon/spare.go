@@ -6,12 +6,12 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/host/storage/images"
-	"github.com/minictl/minictl/cmd/internal/services/spare"
+	"github.com/minictl/minictl/cmd/internal/services/prefetch"
 )
 
 // keepSpareImages fetches the images of services that this host may have to take over, until ctx ends.
 func (d *daemon) keepSpareImages(ctx context.Context) error {
-	c := spare.Copier{
+	c := prefetch.Copier{
 		Log:     d.log.With("component", "services"),
 		Store:   d.cluster.Replica.Store(),
 		Node:    func() string { return string(d.cluster.View.Self().ID) },

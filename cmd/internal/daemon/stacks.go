@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/minictl/minictl/cluster"
-	"github.com/minictl/minictl/cmd/internal/services/retain"
+	"github.com/minictl/minictl/cmd/internal/services/imagegc"
 	"github.com/minictl/minictl/cmd/internal/services/stack"
 )
 
@@ -17,8 +17,8 @@ func (d *daemon) newStacks() *stack.Stacks {
 }
 
 // newRetainer returns who makes this host's images follow the stacks' releases.
-func (d *daemon) newRetainer(local retain.Images) *retain.Keeper {
-	return retain.New(retain.Config{
+func (d *daemon) newRetainer(local imagegc.Images) *imagegc.Keeper {
+	return imagegc.New(imagegc.Config{
 		Log: d.log.With("component", "images"), Store: d.cluster.Replica.Store(), Cluster: d.cluster.View, Peers: d.cluster.Peers,
 		Images: local, Events: d.host.Events, Judge: d.needs.Judge, Users: d.host.Containers.ImageUsers,
 	})

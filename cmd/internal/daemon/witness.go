@@ -28,9 +28,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor/survey"
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 	"github.com/minictl/minictl/cmd/internal/pkg/version"
-	"github.com/minictl/minictl/cmd/internal/services/parting"
+	"github.com/minictl/minictl/cmd/internal/services/rejoin"
 	"github.com/minictl/minictl/netdriver/firewall"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // witnessFlags returns the daemon's flags that apply without containers.
@@ -99,13 +99,13 @@ func runWitness(ctx context.Context, cfg config.Config, join api.ClusterJoinRequ
 	}
 	defer func() { err = errors.Join(err, lock.release()) }()
 
-	members := pace.NewWakeup()
+	members := wait.NewWakeup()
 	fw := firewall.New(log) // only reads other programs' rules
 	defer fw.Close()
 
 	cl, err := cluster.Open(ctx, cluster.Config{
 		Dir: filepath.Join(cfg.DataRoot, "cluster"), Name: cfg.NodeName, Version: cfg.Version, Log: log, Witness: true,
-		Addresses: advertise.Host{}, Machine: marks, Earliest: version.Earliest(), Kinds: storedKinds(nil, nil), Lacking: parting.Lacking,
+		Addresses: advertise.Host{}, Machine: marks, Earliest: version.Earliest(), Kinds: storedKinds(nil, nil), Lacking: rejoin.Lacking,
 	})
 	if err != nil {
 		return err
@@ -150,7 +150,7 @@ func runWitness(ctx context.Context, cfg config.Config, join api.ClusterJoinRequ
 
 func serveWitness(
 	ctx context.Context, cfg config.Config, cl *cluster.Cluster, h *host.Host, look *survey.Survey, proxy *remote.Proxy,
-	members pace.Wakeup, log *slog.Logger,
+	members wait.Wakeup, log *slog.Logger,
 ) error {
 	backends := apiOf(h, look, proxy, log)
 	backends.Witness = h.Members.WitnessNotice
@@ -181,7 +181,7 @@ func serveWitness(
 		return nil
 	})
 	g.Go(func() error { // nobody asks a witness for its warnings, but all notice when it is down
-		for range pace.Every(gctx, time.Second) {
+		for range wait.Every(gctx, time.Second) {
 			if err := cl.Replica.Stopped(); err != nil {
 				return fmt.Errorf("this witness can no longer vote: %w", err)
 			}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/host/engine"
 	"github.com/minictl/minictl/cmd/internal/host/members"
+	"github.com/minictl/minictl/cmd/internal/host/network/admission"
 	"github.com/minictl/minictl/cmd/internal/host/network/announce"
 	"github.com/minictl/minictl/cmd/internal/host/network/backends"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
@@ -19,7 +20,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/networks"
 	"github.com/minictl/minictl/cmd/internal/host/network/ports"
 	"github.com/minictl/minictl/cmd/internal/host/network/repair"
-	"github.com/minictl/minictl/cmd/internal/host/network/vet"
 	"github.com/minictl/minictl/cmd/internal/host/quorum"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/host/sysinfo"
@@ -35,7 +35,7 @@ func (h *Host) buildRecords() (err error) {
 	h.Catalog = catalog.New(catalog.Config{State: cfg.State, Replica: cfg.Replica, Explain: h.Quorum.Explain})
 	h.Directory = &directory.Directory{}
 
-	h.Vet = vet.New(vet.Config{
+	h.Vet = admission.New(admission.Config{
 		Log:      h.log("vet"),
 		Cluster:  cfg.View,
 		Records:  cfg.Records,

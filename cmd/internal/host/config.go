@@ -11,6 +11,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/config"
 	"github.com/minictl/minictl/cmd/internal/host/engine"
 	"github.com/minictl/minictl/cmd/internal/host/members"
+	"github.com/minictl/minictl/cmd/internal/host/network/admission"
 	"github.com/minictl/minictl/cmd/internal/host/network/announce"
 	"github.com/minictl/minictl/cmd/internal/host/network/backends"
 	"github.com/minictl/minictl/cmd/internal/host/network/datapath"
@@ -20,14 +21,13 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/leases"
 	"github.com/minictl/minictl/cmd/internal/host/network/networks"
 	"github.com/minictl/minictl/cmd/internal/host/network/repair"
-	"github.com/minictl/minictl/cmd/internal/host/network/vet"
 	"github.com/minictl/minictl/cmd/internal/host/quorum"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/host/sysinfo"
 	"github.com/minictl/minictl/cmd/internal/pkg/background"
-	"github.com/minictl/minictl/cmd/internal/services/parting"
+	"github.com/minictl/minictl/cmd/internal/services/rejoin"
 	"github.com/minictl/minictl/dnsd"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/firewall"
@@ -69,7 +69,7 @@ type Config struct {
 	// Witness is a host that only votes. It needs none of the fields below.
 	Witness bool
 
-	Dropped *parting.Record
+	Dropped *rejoin.Record
 
 	Runtime Runtime
 	Files   engine.Files
@@ -123,7 +123,7 @@ type (
 	Records interface {
 		discovery.Records
 		announce.Records
-		vet.Records
+		admission.Records
 	}
 
 	// Partitions is *cluster.Partitions.

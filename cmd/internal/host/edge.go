@@ -2,7 +2,7 @@ package host
 
 import "context"
 
-// Edge is edge/keeper, which runs the host's proxy for routes.
+// Edge is edge/supervisor, which runs the host's proxy for routes.
 type Edge interface {
 	Restore(ctx context.Context)
 	Restored()

@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/engine"
 	"github.com/minictl/minictl/cmd/internal/host/members"
+	"github.com/minictl/minictl/cmd/internal/host/network/admission"
 	"github.com/minictl/minictl/cmd/internal/host/network/announce"
 	"github.com/minictl/minictl/cmd/internal/host/network/backends"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
@@ -24,7 +25,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/networks"
 	"github.com/minictl/minictl/cmd/internal/host/network/ports"
 	"github.com/minictl/minictl/cmd/internal/host/network/repair"
-	"github.com/minictl/minictl/cmd/internal/host/network/vet"
 	"github.com/minictl/minictl/cmd/internal/host/quorum"
 	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
@@ -40,7 +40,7 @@ type Host struct {
 	Quorum     *quorum.Quorum
 	Catalog    *catalog.Catalog
 	Directory  *directory.Directory
-	Vet        *vet.Vet
+	Vet        *admission.Vet
 	Leases     *leases.Leases
 	Tunnel     *datapath.Tunnel
 	Networks   *networks.Networks

@@ -5,13 +5,13 @@ import (
 	"errors"
 
 	"github.com/minictl/minictl/cluster"
-	"github.com/minictl/minictl/cmd/internal/host/network/vet"
+	"github.com/minictl/minictl/cmd/internal/host/network/admission"
 )
 
 // vettedRecords are the members' records as this host believes them.
 type vettedRecords struct {
 	rawRecords
-	vet *vet.Vet
+	vet *admission.Vet
 }
 
 // rawRecords gives the embedded field another name than the method.

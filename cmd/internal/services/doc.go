@@ -1,24 +1,24 @@
 // Package services documents the packages that implement replicated services. It has no code of its own, only tests
 // that run them together in simulated clusters.
 //
-//	object       the stored objects (services, tasks, secrets, configs) and who may write them
-//	access       what a worker may know and change of them
-//	control      docker's API for those objects: validates requests and writes them to the store
-//	schedule     chooses a task's host; pure
-//	bind         ties replicas to their local volumes; pure
-//	orchestrate  plans the tasks: replicas, updates, restarts, jobs; pure
-//	leader       runs the planner on the cluster's leader and commits its changes
-//	agent        runs this host's tasks as containers and reports their status
-//	spare        copies each service's image to a second host ahead of need
-//	needs        says who needs a volume or an image, before a host prunes it
-//	parting      says which replicas a rejoin stops, before and afterwards
-//	stack        keeps applications and their releases, and rolls those out on the leader
-//	retain       moves this host's tags with the stacks' releases, and removes the images that they no longer need
-//	tally        counts the replicas that serve, and says why others do not; pure
-//	files        mounts secrets and configs into a task's container
-//	template     expands placeholders such as {{.Task.Slot}}
-//	oneoff       creates containers like a service's replicas, for compose run
-//	logs         merges the logs of tasks from all hosts
+//	object         the stored objects (services, tasks, secrets, configs) and who may write them
+//	access         what a worker may know and change of them
+//	control        docker's API for those objects: validates requests and writes them to the store
+//	schedule       chooses a task's host; pure
+//	volumebinding  ties replicas to their local volumes; pure
+//	orchestrate    plans the tasks: replicas, updates, restarts, jobs; pure
+//	leader         runs the planner on the cluster's leader and commits its changes
+//	agent          runs this host's tasks as containers and reports their status
+//	prefetch       copies each service's image to a second host ahead of need
+//	inuse          says who needs a volume or an image, before a host prunes it
+//	rejoin         says which replicas a rejoin stops, before and afterwards
+//	stack          keeps applications and their releases, and rolls those out on the leader
+//	imagegc        moves this host's tags with the stacks' releases, and removes the images that they no longer need
+//	servicestatus  counts the replicas that serve, and says why others do not; pure
+//	files          mounts secrets and configs into a task's container
+//	template       expands placeholders such as {{.Task.Slot}}
+//	oneoff         creates containers like a service's replicas, for compose run
+//	logs           merges the logs of tasks from all hosts
 //
 // On `service create`, control writes service/ID. The leader sees the key and calls orchestrate, which creates the
 // tasks and has schedule place them. One transaction commits them. Each agent creates the containers of its own tasks.

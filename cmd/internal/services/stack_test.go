@@ -17,8 +17,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 	"github.com/minictl/minictl/cmd/internal/services/stack"
-	"github.com/minictl/minictl/cmd/internal/services/tally"
 	"github.com/minictl/minictl/testing/memnet"
 )
 
@@ -474,8 +474,8 @@ func (a *application) ends(number int, state api.ReleaseState, version string) {
 // What stacks need of a host.
 
 func (h *host) newStacks() *stack.Stacks {
-	observe := func(ctx context.Context, _ map[string]bool) (tally.Facts, error) {
-		f := tally.Facts{Now: time.Now(), Nodes: map[string]swarm.Node{}}
+	observe := func(ctx context.Context, _ map[string]bool) (servicestatus.Facts, error) {
+		f := servicestatus.Facts{Now: time.Now(), Nodes: map[string]swarm.Node{}}
 		nodes, err := h.nodes(ctx)
 		for _, n := range nodes {
 			f.Nodes[n.ID] = n

@@ -9,7 +9,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/tally"
+	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
 
 // counts wants the host's API to report as many running replicas as there are containers that run.
@@ -31,13 +31,13 @@ func (h *host) counts() error {
 }
 
 // observe collects the facts that a daemon would, while it has a leader.
-func (h *host) observe(ctx context.Context, networks map[string]bool) (tally.Facts, error) {
-	f := tally.Facts{
+func (h *host) observe(ctx context.Context, networks map[string]bool) (servicestatus.Facts, error) {
+	f := servicestatus.Facts{
 		Now: time.Now(), Self: string(h.cluster.View.Self().ID), Nodes: map[string]swarm.Node{}, Networks: networks,
-		Routed: map[tally.Container]bool{},
+		Routed: map[servicestatus.Container]bool{},
 	}
 	for _, r := range h.cluster.Endpoints.Records(shop) {
-		f.Routed[tally.Container{Node: string(r.Owner), ID: r.Container}] = r.Alive && r.Service != nil
+		f.Routed[servicestatus.Container{Node: string(r.Owner), ID: r.Container}] = r.Alive && r.Service != nil
 	}
 
 	nodes, err := h.nodes(ctx)

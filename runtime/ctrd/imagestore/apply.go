@@ -19,7 +19,7 @@ import (
 	"github.com/opencontainers/image-spec/identity"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/minictl/minictl/runtime/tree"
+	"github.com/minictl/minictl/runtime/archive"
 )
 
 // Labels of a layer's snapshot that was whole and on disk: where its files are, and their tally then. A layer without them
@@ -80,7 +80,7 @@ func (s *Store) repair(ctx context.Context, sn snapshots.Snapshotter, name, fres
 	defer func() { _ = sn.Remove(context.WithoutCancel(ctx), view) }()
 
 	dir := topDir(mounts)
-	if repaired, err = tree.Mend(ctx, dir, fresh); err != nil {
+	if repaired, err = archive.Mend(ctx, dir, fresh); err != nil {
 		return false, fmt.Errorf("repair its files: %w", err)
 	}
 	if repaired {

@@ -11,8 +11,8 @@ import (
 	"github.com/containerd/errdefs"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/minictl/minictl/runtime/plain"
-	"github.com/minictl/minictl/runtime/room"
+	"github.com/minictl/minictl/runtime/compression"
+	"github.com/minictl/minictl/runtime/diskspace"
 )
 
 // decompress returns the plain contents of a possibly compressed archive.
@@ -21,7 +21,7 @@ func decompress(ctx context.Context, in io.Reader) (io.ReadCloser, error) {
 	if _, err := b.Peek(1); err != nil {
 		return nil, fmt.Errorf("the archive is empty: %w: %w", err, errdefs.ErrInvalidArgument)
 	}
-	out, err := plain.Open(ctx, b)
+	out, err := compression.Open(ctx, b)
 	if err != nil && !errdefs.IsNotImplemented(err) {
 		err = fmt.Errorf("%w: %w", err, errdefs.ErrInvalidArgument)
 	}
@@ -31,7 +31,7 @@ func decompress(ctx context.Context, in io.Reader) (io.ReadCloser, error) {
 // withSpaceGuard runs fn and cancels it before the disk fills up. An external containerd may keep its images on another
 // file system than the one that is watched.
 func (s *Store) withSpaceGuard(ctx context.Context, fn func(context.Context) error) error {
-	return room.Keep(ctx, s.disk, fn)
+	return diskspace.Keep(ctx, s.disk, fn)
 }
 
 // contextReader fails once its context is done, for consumers that do not check it. It classifies read errors as
@@ -63,7 +63,7 @@ func unsupportedCompression(ctx context.Context, cs content.Provider, l ocispec.
 	defer ra.Close()
 	head := make([]byte, 8)
 	n, _ := ra.ReadAt(head, 0)
-	if f := plain.Format(head[:n]); f == "xz" || f == "bzip2" {
+	if f := compression.Format(head[:n]); f == "xz" || f == "bzip2" {
 		return f
 	}
 	return ""

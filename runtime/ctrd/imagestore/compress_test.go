@@ -17,7 +17,7 @@ import (
 	"github.com/klauspost/compress/gzip"
 	"golang.org/x/sys/unix"
 
-	"github.com/minictl/minictl/runtime/room"
+	"github.com/minictl/minictl/runtime/diskspace"
 	"github.com/minictl/minictl/testing/images/bake"
 )
 
@@ -85,7 +85,7 @@ func TestBombs(t *testing.T) {
 			return err
 		},
 	} {
-		if err := do(t.Context()); !errors.Is(err, room.ErrFull) || !strings.Contains(err.Error(), "must stay free: prune") {
+		if err := do(t.Context()); !errors.Is(err, diskspace.ErrFull) || !strings.Contains(err.Error(), "must stay free: prune") {
 			t.Errorf("%s: %v", name, err)
 		}
 		if n := used(); n > before+size<<20/2 {

@@ -6,7 +6,7 @@ import (
 	containerd "github.com/containerd/containerd/v2/client"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/minictl/minictl/runtime/room"
+	"github.com/minictl/minictl/runtime/diskspace"
 )
 
 // The tests that need a containerd are external, because package ctrd, which starts it, imports this one.
@@ -15,7 +15,7 @@ func (s *Store) Client() *containerd.Client { return s.client }
 
 func (s *Store) WithNamespace(ctx context.Context) context.Context { return s.ctx(ctx) }
 
-func (s *Store) SetDisk(fs room.FileSystem) { s.disk = fs }
+func (s *Store) SetDisk(fs diskspace.FileSystem) { s.disk = fs }
 
 func (s *Store) WriteJSON(ctx context.Context, mediaType string, v any) (ocispec.Descriptor, error) {
 	return s.writeJSON(ctx, mediaType, v)

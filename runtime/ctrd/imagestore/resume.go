@@ -15,7 +15,7 @@ import (
 	remoteerrors "github.com/containerd/containerd/v2/core/remotes/errors"
 	"github.com/containerd/errdefs"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 const (
@@ -151,7 +151,7 @@ func retry(ctx context.Context, report func(string), try func() error) error {
 				plural = ""
 			}
 			report(fmt.Sprintf("Retrying in %d second%s", left, plural))
-			if !pace.Sleep(ctx, time.Second) {
+			if !wait.Sleep(ctx, time.Second) {
 				return err
 			}
 		}

@@ -10,8 +10,8 @@ import (
 	containerd "github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 
+	"github.com/minictl/minictl/runtime/diskspace"
 	"github.com/minictl/minictl/runtime/image"
-	"github.com/minictl/minictl/runtime/room"
 )
 
 // Config holds the dependencies of a Store.
@@ -32,7 +32,7 @@ type Store struct {
 	client      *containerd.Client
 	namespace   string
 	snapshotter string
-	disk        room.FileSystem
+	disk        diskspace.FileSystem
 	registries  func() image.Registries
 	released    func()
 	log         *slog.Logger
@@ -52,7 +52,7 @@ func New(cfg Config) *Store {
 		client:      cfg.Client,
 		namespace:   cfg.Namespace,
 		snapshotter: cfg.Snapshotter,
-		disk:        room.At(cfg.Dir),
+		disk:        diskspace.At(cfg.Dir),
 		registries:  cfg.Registries,
 		released:    cfg.Released,
 		log:         cfg.Log,

@@ -22,7 +22,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/store"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // Targets for the in-process measurements.
@@ -131,7 +131,7 @@ func (m *inProcess) await(what string, has func(*cluster.Cluster) bool) error {
 
 	for _, c := range m.all {
 		for !has(c) {
-			if !pace.Sleep(ctx, 10*time.Millisecond) {
+			if !wait.Sleep(ctx, 10*time.Millisecond) {
 				return fmt.Errorf("%s does not know %s", c.View.Self().Name, what)
 			}
 		}

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 
 	"github.com/spf13/cobra"
 
@@ -74,7 +74,7 @@ func runRotate(ctx context.Context, cl rotateClient, c *console.Console, detach,
 			reported = now
 		}
 
-		if !pace.Sleep(ctx, 200*time.Millisecond) {
+		if !wait.Sleep(ctx, 200*time.Millisecond) {
 			return ctx.Err()
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 
 	"github.com/containerd/errdefs"
 	"github.com/spf13/cobra"
@@ -151,7 +151,7 @@ func awaitUpdate(ctx context.Context, cl updateClient, c *console.Console) error
 			said = true
 		}
 
-		if !pace.Sleep(ctx, 250*time.Millisecond) {
+		if !wait.Sleep(ctx, 250*time.Millisecond) {
 			return ctx.Err()
 		}
 	}

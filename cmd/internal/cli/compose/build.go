@@ -2,199 +2,233 @@ package compose
 
 import (
 	"cmp"
-	"encoding/csv"
+	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
-	"regexp"
+	"io"
+	"maps"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/moby/moby/client"
+	"github.com/spf13/cobra"
+
+	"github.com/minictl/minictl/cmd/internal/cli/build"
+	"github.com/minictl/minictl/cmd/internal/cli/composefile"
+	imagecli "github.com/minictl/minictl/cmd/internal/cli/image"
+	"github.com/minictl/minictl/runtime/image"
 )
 
-// dropBuild leaves a service to its image if there is nothing to build that from. Projects publish one file for their
-// developers and their users, and compose pulls before it builds.
-func (p *Project) dropBuild(s *types.ServiceConfig) {
-	b := s.Build
-	if b == nil || s.Image == "" || s.PullPolicy == types.PullPolicyBuild || b.DockerfileInline != "" || !filepath.IsAbs(b.Context) {
-		return
-	}
-
-	file := dockerfile(b)
-	for _, name := range []string{file, filepath.Join(filepath.Dir(file), strings.ToLower(filepath.Base(file)))} {
-		if _, err := os.Stat(name); !errors.Is(err, fs.ErrNotExist) {
-			return
-		}
-	}
-
-	s.Build = nil
-	p.Warnings = append(p.Warnings, fmt.Sprintf("%s does not exist, so %s runs the image %s without a build", p.shown(file), s.Name, s.Image))
+// declared is what a verb for images works on: the files' services, on the host that it talks to. A deploy takes them from there.
+type declared struct {
+	files    *composefile.Project
+	services []types.ServiceConfig
+	cl       *client.Client
 }
 
-// addBuilds adds the services' builds, each after those that it uses. These may be of a profile that is off.
-func (t *translation) addBuilds(active []*service) {
-	finished := map[string]bool{} // false while it is being visited
+// forImages makes cmd a verb that needs the files, and nothing of the cluster. withDeps is the flag that includes the dependencies.
+func (g *global) forImages(cmd *cobra.Command, withDeps string, do func(context.Context, declared) error) *cobra.Command {
+	deps := cmd.Flags().Bool(withDeps, false, "Include the services that these depend on")
+	g.addDryRun(cmd)
 
-	var visit func(s *service)
-	visit = func(s *service) {
-		if done, begun := finished[s.Name]; begun || s.Build == nil {
-			if begun && !done {
-				s.refuse("build.additional_contexts", "its image is built from itself, directly or through others: remove one context")
-			}
-			return
+	cmd.ValidArgsFunction = g.completeServices
+	cmd.RunE = g.c.WithClient(func(ctx context.Context, cl *client.Client, names []string) (err error) {
+		d, o := declared{cl: cl}, g.files
+		o.Services = names
+		if d.files, err = composefile.Load(ctx, o); err != nil {
+			return err
+		}
+		g.c.Warn(d.files.Warnings)
+
+		policy := types.IgnoreDependencies
+		if *deps {
+			policy = types.IncludeDependencies
+		}
+		err = d.files.Model().ForEachService(names, func(_ string, s *types.ServiceConfig) error {
+			d.services = append(d.services, *s)
+			return nil
+		}, policy)
+		if err != nil {
+			return err
 		}
 
-		finished[s.Name] = false
-		for _, context := range sorted(s.Build.AdditionalContexts) {
-			if base := t.baseOf(context); base != nil {
-				visit(base)
-			}
-		}
-		finished[s.Name], t.app.Builds = true, append(t.app.Builds, s.build())
-	}
-
-	for _, s := range active {
-		visit(s)
-	}
+		slices.SortFunc(d.services, func(a, b types.ServiceConfig) int { return cmp.Compare(a.Name, b.Name) })
+		return do(ctx, d)
+	})
+	return cmd
 }
 
-// baseOf returns the service that a build's context names, or nil.
-func (t *translation) baseOf(context string) *service {
-	if name, ok := strings.CutPrefix(context, types.ServicePrefix); ok {
-		return &service{ServiceConfig: t.model.AllServices()[name], t: t}
+func (g *global) newBuildCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "build [OPTIONS] [SERVICE...]",
+		Short:   "Build the services' images, and change nothing that runs",
+		Example: "  minictl compose build --no-cache web",
+	}
+
+	fs := cmd.Flags()
+	fs.StringArray("build-arg", nil, "Set build-time variables")
+	fs.Bool("no-cache", false, "Do not use cache when building the images")
+	fs.Bool("pull", false, "Always attempt to pull newer versions of the base images")
+	fs.BoolP("quiet", "q", false, "Suppress the build output")
+	fs.String("ssh", "", "SSH agent socket or keys to expose to the build")
+	fs.String("progress", "", "")
+	_ = fs.MarkHidden("progress")
+	push := fs.Bool("push", false, "Push the images that the files name")
+
+	fs.StringP("memory", "m", "", "")
+	refuseFlag(cmd, "memory", "BuildKit has no such limit: leave it out")
+	for _, name := range []string{"builder", "provenance", "sbom"} {
+		fs.String(name, "", "")
+		refuseFlag(cmd, name, "use docker buildx bake, and then minictl compose up -d --no-build")
+	}
+	refuseSwitches(cmd, "use docker buildx bake --print or --check on the same files", "check", "print")
+
+	return g.forImages(cmd, "with-dependencies", func(ctx context.Context, d declared) error {
+		builds, err := d.files.Builds(d.services)
+		if err == nil && len(builds) == 0 {
+			g.c.Warn([]string{"no service has a build section"})
+		}
+
+		flags := given(fs, "build-arg", "no-cache", "pull", "quiet", "ssh", "progress")
+		if g.progress != "auto" {
+			flags = slices.Insert(flags, 0, "--progress="+g.progress)
+		}
+		for _, b := range builds {
+			j, err := build.NewJob(slices.Concat(b.Args, flags), b.Dockerfile, b.Env...)
+			if err == nil && !g.dryRun {
+				err = j.Run(ctx, d.cl, *g.c, j.Tags, nil)
+			}
+			if err != nil {
+				return fmt.Errorf("build %s: %w", b.Image, err)
+			}
+			g.report(b.Image, "Built")
+		}
+
+		if err != nil || !*push {
+			return err
+		}
+		return g.push(ctx, d, false, g.c.Out)
+	})
+}
+
+func (g *global) newPushCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "push [OPTIONS] [SERVICE...]",
+		Short:   "Push the built images that the files name; a deploy needs no registry",
+		Example: "  minictl compose push web",
+	}
+
+	ignore := cmd.Flags().Bool("ignore-push-failures", false, "Push what can be, and only warn of the rest")
+	quiet := cmd.Flags().BoolP("quiet", "q", false, "Push without printing progress information")
+	return g.forImages(cmd, "include-deps", func(ctx context.Context, d declared) error {
+		if *quiet {
+			g.progress = "quiet"
+			return g.push(ctx, d, *ignore, io.Discard)
+		}
+		return g.push(ctx, d, *ignore, g.c.Out)
+	})
+}
+
+func (g *global) push(ctx context.Context, d declared, ignoreFailures bool, out io.Writer) error {
+	for _, s := range d.services {
+		if s.Build == nil || s.Image == "" {
+			g.report(s.Name, "Skipped: it needs both build and image")
+			continue
+		}
+
+		for _, ref := range append([]string{s.Image}, s.Build.Tags...) {
+			err := g.transfer(ref, "Pushed", ignoreFailures, func() error {
+				return imagecli.Push(ctx, d.cl, g.c, cmp.Or(image.TagOf(ref), ref), client.ImagePushOptions{}, out)
+			})
+			if err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }
 
-// flags collects the arguments of minictl build.
-type flags []string
-
-// add adds a flag once for each value that is not empty.
-func (f *flags) add(name string, values ...string) {
-	for _, v := range values {
-		if v != "" {
-			*f = append(*f, name, v)
-		}
-	}
-}
-
-func (f *flags) addIf(on bool, name string) {
-	if on {
-		*f = append(*f, name)
-	}
-}
-
-// build translates the build section.
-func (s *service) build() Build {
-	b := s.Build
-
-	var f flags
-	f.add("-t", appendNew([]string{s.image()}, b.Tags...)...)
-	f.add("-f", dockerfile(b))
-	f.add("--target", b.Target)
-	f.add("--network", b.Network)
-	f.add("--platform", s.buildPlatform())
-	f.add("--cache-from", s.caches(b.CacheFrom)...)
-	f.add("--cache-to", s.caches(b.CacheTo)...)
-	f.add("--no-cache-filter", b.NoCacheFilter...)
-	f.add("--add-host", slices.Sorted(slices.Values(b.ExtraHosts.AsList(":")))...)
-	f.add("--allow", b.Entitlements...)
-	f.addIf(b.NoCache, "--no-cache")
-	f.addIf(b.Pull, "--pull")
-	if b.ShmSize != 0 {
-		f.add("--shm-size", strconv.FormatInt(int64(b.ShmSize), 10))
+// transfer pushes or pulls an image, unless this is a dry run, and says so.
+func (g *global) transfer(ref, done string, ignoreFailure bool, do func() error) (err error) {
+	if !g.dryRun {
+		err = do()
 	}
 
-	for name, v := range sorted(b.Args.ToMapping()) {
-		f.add("--build-arg", name+"="+v)
-	}
-	for name, v := range sorted(b.Labels) {
-		f.add("--label", name+"="+v)
-	}
-	for _, u := range ulimits(b.Ulimits) {
-		f.add("--ulimit", fmt.Sprintf("%s=%d:%d", u.Name, u.Soft, u.Hard))
-	}
-	for _, key := range slices.SortedFunc(slices.Values(b.SSH), func(a, b types.SSHKey) int { return cmp.Compare(a.ID, b.ID) }) {
-		f.add("--ssh", strings.TrimSuffix(key.ID+"="+key.Path, "="))
-	}
-
-	f.add("--build-context", s.buildContexts()...)
-	secrets, env := s.buildSecrets()
-	f.add("--secret", secrets...)
-	return Build{Service: s.t.fullName(s.Name), Image: s.image(), Args: append(f, b.Context), Dockerfile: b.DockerfileInline, Env: env}
-}
-
-var cacheType = regexp.MustCompile(`(?:^|,)type=([^,]*)`)
-
-// caches leaves out the kinds of cache that the builder lacks, as compose's specification asks.
-func (s *service) caches(given []string) (out []string) {
-	for _, c := range given {
-		if m := cacheType.FindStringSubmatch(c); m != nil && !slices.Contains([]string{"registry", "local", "inline"}, m[1]) {
-			s.t.noteOnBuilds([]*service{s}, "%s is built without its cache of type %s, which is not supported", s.Name, m[1])
-			continue
-		}
-		out = append(out, c)
-	}
-	return out
-}
-
-// dockerfile returns the value of -f. Compose's is relative to the context, and the flag's to the working directory.
-func dockerfile(b *types.BuildConfig) string {
 	switch {
-	case b.DockerfileInline != "":
-		return "-"
-	case b.Dockerfile == "" || filepath.IsAbs(b.Dockerfile) || !filepath.IsAbs(b.Context):
-		return b.Dockerfile
+	case err == nil:
+		g.report(ref, done)
+	case ignoreFailure && !errors.Is(err, context.Canceled):
+		g.c.Warn([]string{ref + ": " + err.Error()})
+	default:
+		return fmt.Errorf("%s: %w", ref, err)
 	}
-	return filepath.Join(b.Context, b.Dockerfile)
+	return nil
 }
 
-// buildPlatform chooses one platform, as compose up does. Of several, the builder takes its own.
-func (s *service) buildPlatform() string {
-	if s.platform() == "" && len(s.Build.Platforms) == 1 {
-		return s.Build.Platforms[0]
+func (g *global) newPullCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "pull [OPTIONS] [SERVICE...]",
+		Short:   "Pull the services' images, for the next up",
+		Example: "  minictl compose pull",
 	}
-	return s.platform()
-}
 
-func (s *service) buildContexts() (out []string) {
-	for name, context := range sorted(s.Build.AdditionalContexts) {
-		if base := s.t.baseOf(context); base != nil {
-			context = "docker-image://" + base.image()
+	fs := cmd.Flags()
+	skipBuildable := fs.Bool("ignore-buildable", false, "Leave out the images that can be built")
+	ignore := fs.Bool("ignore-pull-failures", false, "Pull what can be, and only warn of the rest")
+	policy := fs.String("policy", "", `Override pull_policy ("missing", "always")`)
+	quiet := fs.BoolP("quiet", "q", false, "Pull without printing progress information")
+
+	return g.forImages(cmd, "include-deps", func(ctx context.Context, d declared) error {
+		if !slices.Contains([]string{"", types.PullPolicyMissing, types.PullPolicyAlways}, *policy) {
+			return fmt.Errorf("invalid --policy %q: use missing or always", *policy)
 		}
-		out = append(out, name+"="+context)
-	}
-	return out
+		if *quiet {
+			g.progress = "quiet"
+		}
+
+		pulled := map[string]bool{}
+		for _, s := range d.services {
+			if why := d.whyNoPull(ctx, s, cmp.Or(*policy, s.PullPolicy), *skipBuildable); why != "" {
+				g.report(s.Name, "Skipped: "+why)
+			} else if !pulled[s.Image] {
+				pulled[s.Image] = true
+				if err := g.transfer(s.Image, "Pulled", *ignore || s.Build != nil, func() error { return g.pull(ctx, d, s) }); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
 }
 
-// buildSecrets returns the values of --secret, and the variables that they name.
-func (s *service) buildSecrets() (out, env []string) {
-	for _, r := range s.Build.Secrets {
-		declared, id := s.t.model.Secrets[r.Source], "id="+cmp.Or(r.Target, r.Source)
-		_, set := s.t.model.Environment[declared.Environment]
+func (g *global) pull(ctx context.Context, d declared, s types.ServiceConfig) error {
+	o := imagecli.PullOptions{Platform: cmp.Or(s.Platform, d.files.Model().Environment["DOCKER_DEFAULT_PLATFORM"]), Out: g.c.Out}
+	if o.Quiet = g.progress == "quiet" || !g.c.Out.IsTerminal(); o.Quiet {
+		o.Out = io.Discard
+	}
 
-		switch {
-		case declared.File != "":
-			out = append(out, csvLine(id, "src="+declared.File))
-		case declared.Environment == "":
-			s.refuse("build.secrets", "%s is external, and a build cannot read the cluster's secrets: give it a file or environment", r.Source)
-		case set || declared.Content != "":
-			out = append(out, csvLine(id, "env="+declared.Environment))
-			env = append(env, declared.Environment+"="+declared.Content)
-		default:
-			s.t.refuse([]string{secrets, r.Source, "environment"}, "%s is not set: export it, or add it to .env", declared.Environment)
+	ref := s.Image
+	if image.DigestOf(ref) == "" {
+		ref = image.TagOf(ref)
+	}
+	return imagecli.Pull(ctx, d.cl, g.c, ref, o)
+}
+
+// whyNoPull says why a service's image is left out, or returns "".
+func (d declared) whyNoPull(ctx context.Context, s types.ServiceConfig, policy string, skipBuildable bool) string {
+	all := slices.Collect(maps.Values(d.files.Model().Services))
+	builds := func(o types.ServiceConfig) bool {
+		return o.Build != nil && o.Name != s.Name && composefile.ImageOf(d.files.Name, o) == s.Image
+	}
+	switch {
+	case s.Image == "", s.Build != nil && skipBuildable, s.Build == nil && slices.ContainsFunc(all, builds):
+		return "its image is built"
+	case policy == types.PullPolicyNever, policy == types.PullPolicyBuild:
+		return "its pull_policy is " + policy
+	case policy == types.PullPolicyMissing, policy == types.PullPolicyIfNotPresent:
+		if _, err := d.cl.ImageInspect(ctx, s.Image); err == nil {
+			return "its image is present"
 		}
 	}
-	return out, env
-}
-
-// csvLine joins the parts of a flag's value, which buildx reads as CSV.
-func csvLine(parts ...string) string {
-	var line strings.Builder
-	_ = csv.NewWriter(&line).WriteAll([][]string{parts}) // a Builder does not fail
-	return strings.TrimSuffix(line.String(), "\n")
+	return ""
 }

@@ -1,147 +1,138 @@
 package compose
 
 import (
-	"cmp"
+	"context"
+	"fmt"
+	"maps"
 	"slices"
 	"strconv"
-	"strings"
-	"time"
 
-	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/moby/moby/api/types/swarm"
+	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// restartDelay is nearer to docker's 100 ms than Swarm's 5 s are.
-const restartDelay = time.Second
-
-// setMode chooses between replicas and a job.
-func (s *service) setMode() {
-	mode, n := cmp.Or(s.deploy().Mode, "replicated"), uint64(s.GetScale())
-	if (s.setSchedule() || s.awaited()) && !strings.HasSuffix(mode, "-job") {
-		mode += "-job"
-	}
-
-	switch mode {
-	case "replicated":
-		s.spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &n}
-	case "replicated-job":
-		s.spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{MaxConcurrent: new(max(n, 1)), TotalCompletions: &n}
-	case "global":
-		s.spec.Mode.Global = &swarm.GlobalService{}
-	case "global-job":
-		s.spec.Mode.GlobalJob = &swarm.GlobalJob{}
-	default:
-		s.refuse("deploy.mode", "%q is unknown: choose replicated, global, replicated-job or global-job", s.Deploy.Mode)
-	}
-
-	if s.global() && n != 1 {
-		s.refuse("deploy.replicas", "a global service has one replica on each host: leave it out")
-	}
-}
-
-// awaited reports whether another service waits for this one to complete. Inactive ones count, as a service cannot change
-// its mode.
-func (s *service) awaited() bool {
-	for _, other := range s.t.model.AllServices() {
-		if other.DependsOn[s.Name].Condition == types.ServiceConditionCompletedSuccessfully {
-			return true
+// changing makes cmd a verb that changes the services that it names, or all. These are as no deploy is changing them.
+func (g *global) changing(cmd *cobra.Command, do func(ctx context.Context, p *project, chosen []service, order graph) error) *cobra.Command {
+	g.addDryRun(cmd)
+	return g.verb(cmd, func(ctx context.Context, p *project, names []string) error {
+		if err := p.checkDeployed(); err != nil {
+			return err
 		}
-	}
-	return false
-}
-
-func (s *service) job() bool { return s.spec.Mode.ReplicatedJob != nil || s.spec.Mode.GlobalJob != nil }
-
-func (s *service) global() bool { return s.spec.Mode.Global != nil || s.spec.Mode.GlobalJob != nil }
-
-// setRestart translates restart, or deploy.restart_policy if there is one.
-func (s *service) setRestart() {
-	policy := &swarm.RestartPolicy{Delay: new(restartDelay)}
-	s.spec.TaskTemplate.RestartPolicy = policy
-
-	key := "restart"
-	condition, attempts, limited := strings.Cut(cmp.Or(s.Restart, "no"), ":")
-	if p := s.deploy().RestartPolicy; p != nil {
-		key, condition = "deploy.restart_policy.condition", cmp.Or(p.Condition, "any")
-		policy.MaxAttempts, policy.Window = p.MaxAttempts, (*time.Duration)(p.Window)
-		policy.Delay = cmp.Or((*time.Duration)(p.Delay), policy.Delay)
-	} else if limited {
-		n, err := strconv.ParseUint(attempts, 10, 32)
-		if err != nil || condition != "on-failure" {
-			condition = s.Restart
+		if err := p.settle(ctx); err != nil {
+			return err
 		}
-		policy.MaxAttempts = &n
-	}
 
-	switch condition {
-	case "no", "none", "false":
-		policy.Condition = swarm.RestartPolicyConditionNone
-	case "on-failure":
-		policy.Condition = swarm.RestartPolicyConditionOnFailure
-	case "always", "unless-stopped", "any":
-		policy.Condition = swarm.RestartPolicyConditionAny
-		if api.Scheduled(&s.spec) && key == "restart" { // the schedule brings it back
-			policy.Condition = swarm.RestartPolicyConditionNone
-		} else if s.job() {
-			policy.Condition = swarm.RestartPolicyConditionOnFailure
+		chosen, err := p.chosen(names)
+		if err != nil {
+			return err
 		}
-	default:
-		s.refuse(key, `%q is unknown: choose "no", always, unless-stopped, on-failure or on-failure:5`, condition)
-	}
-}
-
-// setUpdates chooses how replicas are replaced. What the files say wins, key by key.
-func (s *service) setUpdates() {
-	if s.job() {
-		return
-	}
-
-	update := swarm.UpdateConfig{Parallelism: 1, Order: swarm.UpdateOrderStartFirst, FailureAction: swarm.UpdateFailureActionRollback}
-	if s.exclusive {
-		update.Order = swarm.UpdateOrderStopFirst
-	}
-	if !s.serves() && s.spec.TaskTemplate.RestartPolicy.Condition != swarm.RestartPolicyConditionAny {
-		// It may be a one-shot, whose old version must not run again. A route rules that out, but must not change the containers.
-		if s.container().Labels[api.LabelMayComplete] = "true"; s.spec.Labels[api.LabelRoutes] == "" {
-			update.FailureAction = swarm.UpdateFailureActionContinue
+		order, err := p.graph(ctx)
+		if err != nil {
+			return err
 		}
-	}
-	s.spec.UpdateConfig = s.override("deploy.update_config", update, s.deploy().UpdateConfig)
-
-	// A rollback that pauses would leave the bad version running.
-	rollback := swarm.UpdateConfig{Parallelism: 1, Order: s.spec.UpdateConfig.Order, FailureAction: swarm.UpdateFailureActionContinue}
-	s.spec.RollbackConfig = s.override("deploy.rollback_config", rollback, s.deploy().RollbackConfig)
-}
-
-// serves reports whether the service is certainly no one-shot. An exposed port or a disabled health check does not tell, as one-shots
-// inherit both. 2bbf4e8 took them for proof, and what it has started stays as it is.
-func (s *service) serves() bool {
-	if len(s.Ports) > 0 || s.checked() {
-		return true
-	}
-
-	return (len(s.Expose) > 0 || s.HealthCheck != nil) && slices.ContainsFunc(value(s.t.site.Had).Services, func(d Deployed) bool {
-		return d.Spec.Name == s.spec.Name && d.Runs && d.Spec.TaskTemplate.ContainerSpec.Labels[api.LabelMayComplete] == ""
+		return do(ctx, p, chosen, order)
 	})
 }
 
-func (s *service) override(key string, u swarm.UpdateConfig, given *types.UpdateConfig) *swarm.UpdateConfig {
-	if given == nil {
-		return &u
+func (g *global) newStopCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "stop [OPTIONS] [SERVICE...]",
+		Short: "Stop services, and keep them",
+		Long: "Stop services, dependents first. They keep their data, their logs and their number of replicas, and stay stopped until\n" +
+			"start or a deploy, also through reboots.",
+		Example: "  minictl compose stop worker",
 	}
 
-	u.Parallelism = *cmp.Or(given.Parallelism, &u.Parallelism)
-	u.Delay, u.Monitor, u.MaxFailureRatio = time.Duration(given.Delay), time.Duration(given.Monitor), given.MaxFailureRatio
-	u.Order = cmp.Or(swarm.UpdateOrder(given.Order), u.Order)
-	u.FailureAction = cmp.Or(swarm.FailureAction(given.FailureAction), u.FailureAction)
+	timeout := addTimeout(cmd)
+	return g.changing(cmd, func(ctx context.Context, p *project, chosen []service, order graph) error {
+		return p.carryOut(ctx, chosen, order, p.stopping(timeout()))
+	})
+}
 
-	if !slices.Contains([]string{"", "pause", "continue", "rollback"}, given.FailureAction) {
-		s.refuse(key+".failure_action", "%q is unknown: choose pause, continue or rollback", given.FailureAction)
+func (p *project) stopping(timeout *int) change {
+	return change{doing: "Stopping", done: "Stopped", ends: true, timeout: timeout, begin: func(ctx context.Context, s service) error {
+		if s.isStopped() {
+			return nil
+		}
+		return p.update(ctx, s, func(spec *swarm.ServiceSpec) { spec.Labels[api.LabelStopped] = "true" })
+	}}
+}
+
+func (g *global) newStartCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "start [OPTIONS] [SERVICE...]",
+		Short: "Start services that have stopped",
+		Long: "Start services that have stopped, and those that they depend on. A one-shot service that has completed runs again only\n" +
+			"if it is named.",
+		Example: "  minictl compose start worker",
 	}
-	if u.MaxFailureRatio < 0 || u.MaxFailureRatio > 1 {
-		s.refuse(key+".max_failure_ratio", "%v is no fraction: choose one from 0 to 1", u.MaxFailureRatio)
+
+	return g.changing(cmd, func(ctx context.Context, p *project, chosen []service, order graph) error {
+		all := closure(chosen, p.services, func(in, other service) bool { return order.edge(in, other) != nil })
+		return p.carryOut(ctx, all, order, change{doing: "Starting", done: "Started", begin: func(ctx context.Context, s service) error {
+			again := s.Stopped || cmd.Flags().NArg() > 0 && s.among(chosen) && s.Completed > 0 && s.Running == 0
+			return p.start(ctx, s, again)
+		}})
+	})
+}
+
+// start lets a stopped service run. With renew, it gets new replicas of the very image that it has.
+func (p *project) start(ctx context.Context, s service, renew bool) error {
+	if !renew && !s.isStopped() {
+		return nil
 	}
-	return &u
+
+	return p.update(ctx, s, func(spec *swarm.ServiceSpec) {
+		if delete(spec.Labels, api.LabelStopped); !renew {
+			return
+		}
+
+		c, labels := spec.TaskTemplate.ContainerSpec, map[string]string{}
+		n, _ := strconv.Atoi(c.Labels[api.LabelRestarts]) // most have none
+		maps.Copy(labels, c.Labels)
+		labels[api.LabelRestarts], c.Labels = strconv.Itoa(n+1), labels
+	})
+}
+
+func (g *global) newRestartCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "restart [OPTIONS] [SERVICE...]",
+		Short: "Replace the replicas of services, one by one",
+		Long: "Give services new replicas of the image and settings that they have, by a rolling update. Changes to the files need up.\n" +
+			"A one-shot service runs again only if it is named.",
+		Example: "  minictl compose restart web",
+	}
+
+	timeout := addTimeout(cmd)
+	noDeps := cmd.Flags().Bool("no-deps", false, "Don't restart the services that depend on these with restart: true")
+	return g.changing(cmd, func(ctx context.Context, p *project, chosen []service, order graph) error {
+		var named []service
+		if cmd.Flags().NArg() > 0 {
+			named = chosen
+		}
+
+		all := closure(chosen, p.services, func(in, other service) bool {
+			d := order.edge(other, in)
+			return !*noDeps && d != nil && d.Restart && !other.isStopped()
+		})
+		return p.restart(ctx, all, named, order, timeout())
+	})
+}
+
+// restart renews some services. Of the one-shots among them, only the named run again.
+func (p *project) restart(ctx context.Context, all, named []service, order graph, timeout *int) error {
+	for _, s := range named {
+		if api.Scheduled(&s.Service.Spec) {
+			return fmt.Errorf("%s runs by its schedule. To run it now: minictl service trigger %s", s.name, s.Service.Spec.Name)
+		}
+	}
+
+	renews := func(s service) bool { return !s.isOneShot() || s.among(named) }
+	all = slices.DeleteFunc(slices.Clone(all), func(s service) bool { return !renews(s) && !s.isStopped() })
+	return p.carryOut(ctx, all, order, change{
+		doing: "Restarting", done: "Started", timeout: timeout,
+		begin: func(ctx context.Context, s service) error { return p.start(ctx, s, renews(s)) },
+	})
 }

@@ -2,113 +2,87 @@ package compose
 
 import (
 	"cmp"
-	"strings"
-
-	"github.com/compose-spec/compose-go/v2/types"
-	"github.com/distribution/reference"
-	"github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/api/types/network"
-	"github.com/moby/moby/api/types/swarm"
+	"slices"
+	"strconv"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// service is one service during its translation.
-type service struct {
-	types.ServiceConfig
-	t    *translation
-	spec swarm.ServiceSpec
-
-	// The container as docker run would be asked for it. What Swarm's spec can say moves there at the end.
-	config    container.Config
-	host      container.HostConfig
-	endpoints map[string]*network.EndpointSettings
-
-	needs      string // why it needs the one machine, such as "it mounts /srv"
-	ties       []tie  // what it shares with whoever is on its host
-	exclusive  bool   // it has something that its successor cannot have at the same time
-	usesFolder bool   // it has a relative mount that does not travel
-	paths      []hostPath
-	atHome     bool
-	lenders    []*service // of volumes_from
+func (s service) isGlobal() bool {
+	return s.Service.Spec.Mode.Global != nil || s.Service.Spec.Mode.GlobalJob != nil
 }
 
-// translate does all that does not depend on the translation of other services.
-func (s *service) translate() {
-	s.spec.Name = s.t.fullName(s.Name)
-	if _, err := reference.ParseNormalizedNamed(s.image()); err != nil && s.Provider == nil {
-		s.refuse("image", "%q: %v", s.image(), err)
-	}
+func (s service) isStopped() bool { return s.Service.Spec.Labels[api.LabelStopped] == "true" }
 
-	s.spec.Labels = s.t.labels(s.deploy().Labels)
-	s.spec.Labels[api.LabelStackImage] = s.image()
-	if p := s.platform(); p != "" {
-		s.spec.Labels[api.LabelPlatform] = p
-	}
-
-	labels := s.t.labels(s.Labels)
-	// Proxies name a container's routes after these. Docker compose leaves it alone unless it also has a configuration hash.
-	labels[api.LabelComposeProject], labels[api.LabelComposeService], labels[api.LabelOwnNames] = s.t.Name, s.Name, "true"
-	s.spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: s.image(), Labels: labels}
-
-	s.refuseUnsupported()
-	s.noteIdleKeys()
-	s.setMode()
-	s.setRestart()
-	s.setProcess()
-	s.setLimits()
-	s.setPrivileges()
-	s.setMounts()
-	s.setFiles()
-	s.setNetworks()
-	s.setPorts()
-	s.setRoutes()
-	s.setNamespaces()
+// isIdle reports whether the service runs nothing, and will not by itself.
+func (s service) isIdle() bool {
+	return s.isStopped() || s.Running == 0 && s.Awaited == "" && (s.Stopped || s.Completed > 0) && !api.Scheduled(&s.Service.Spec)
 }
 
-// finish returns the translated service.
-func (s *service) finish() Service {
-	s.inheritFiles()
-	s.setUpdates()
-	s.lower()
+// isOneShot reports whether the service is a job, or has done its work.
+func (s service) isOneShot() bool {
+	return api.IsJob(s.Service.Spec) || s.Completed > 0 && s.Running == 0
+}
 
-	out := Service{Spec: s.spec, Pull: s.PullPolicy, Platform: s.platform(), AtHome: s.atHome, inputs: s.inputs()}
-	switch {
-	case s.Image == "": // in a registry, its name is somebody else's
-		out.Pull = types.PullPolicyBuild
-	case s.PullPolicy == types.PullPolicyRefresh && s.PullRefreshAfter != "":
-		out.Pull = "every_" + s.PullRefreshAfter
+// index returns the number of a slot. Only a job's count from 0.
+func (s service) index(slot int) int {
+	if s.Service.Spec.Mode.ReplicatedJob != nil {
+		return slot + 1
+	}
+	return slot
+}
+
+// place tells a replica from the service's others.
+func (s service) place(slot int, host string) string {
+	if s.isGlobal() {
+		return host
+	}
+	return strconv.Itoa(s.index(slot))
+}
+
+// containerName returns container_name, if the service has one.
+func (s service) containerName() string {
+	o, _ := api.RunOptionsOf(s.Service.Spec.TaskTemplate) // the daemon has checked them
+	return o.Name
+}
+
+// named returns the services with these names, or all.
+func (p *project) named(names []string) (out []service, err error) {
+	if len(names) == 0 {
+		return slices.Clone(p.services), nil
 	}
 
-	for name, d := range sorted(s.DependsOn) {
-		if s.t.services[name] != nil { // an optional dependency may be inactive
-			out.DependsOn = append(out.DependsOn, api.Dependency{
-				Service: s.t.fullName(name), Condition: api.Condition(d.Condition), Required: d.Required, Restart: d.Restart,
-			})
+	for _, name := range names {
+		s, err := p.service(name)
+		if err != nil {
+			return nil, err
+		}
+		if !s.among(out) {
+			out = append(out, s)
 		}
 	}
-	return out
+	return out, nil
 }
 
-func (s *service) image() string { return cmp.Or(s.Image, s.t.Name+"-"+strings.ToLower(s.Name)) }
-
-func (s *service) platform() string {
-	return cmp.Or(s.Platform, s.t.model.Environment["DOCKER_DEFAULT_PLATFORM"])
-}
-
-func (s *service) deploy() types.DeployConfig { return value(s.Deploy) }
-
-func (s *service) container() *swarm.ContainerSpec { return s.spec.TaskTemplate.ContainerSpec }
-
-// refuse records a problem with a dotted key below the service.
-func (s *service) refuse(key, format string, args ...any) {
-	below := strings.FieldsFunc(key, func(r rune) bool { return r == '.' })
-	s.t.refuse(append([]string{"services", s.Name}, below...), format, args...)
-}
-
-// need records the first reason why the service needs the one machine.
-func (s *service) need(applies bool, reason string) {
-	if applies && s.needs == "" {
-		s.needs = reason
+// chosen is named for a verb that changes something. Without names it leaves out, as docker compose does, the services that the
+// files lack or have under a profile that is off.
+func (p *project) chosen(names []string) ([]service, error) {
+	all, err := p.named(names)
+	if len(names) > 0 || p.model == nil {
+		return all, err
 	}
+
+	return slices.DeleteFunc(all, func(s service) bool {
+		_, active := p.model.Model().Services[s.name]
+		return !active
+	}), err
+}
+
+func (s service) among(all []service) bool {
+	return slices.ContainsFunc(all, func(o service) bool { return o.Service.ID == s.Service.ID })
+}
+
+// prefix returns a replica's name in the logs.
+func (s service) prefix(slot int, host string) string {
+	return cmp.Or(s.containerName(), s.name+"-"+s.place(slot, host))
 }

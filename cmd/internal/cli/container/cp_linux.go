@@ -9,12 +9,12 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/minictl/minictl/runtime/tree"
+	"github.com/minictl/minictl/runtime/archive"
 )
 
 // localSource is a local path that is copied.
 type localSource struct {
-	root  *tree.Root
+	root  *archive.Root
 	path  string // below root
 	name  string // name in the archive; "." for only a directory's contents
 	isDir bool
@@ -33,7 +33,7 @@ func openLocal(p string, follow bool) (*localSource, error) {
 		return nil, err
 	}
 
-	s := &localSource{name: tree.ArchiveName(tree.Clean(abs))}
+	s := &localSource{name: archive.ArchiveName(archive.Clean(abs))}
 	if st.Mode()&fs.ModeSymlink != 0 && follow || assertsDir(abs) {
 		if abs, err = filepath.EvalSymlinks(abs); err != nil {
 			return nil, err
@@ -47,18 +47,18 @@ func openLocal(p string, follow bool) (*localSource, error) {
 	}
 
 	s.isDir, s.path = st.IsDir(), filepath.Base(abs)
-	s.root, err = tree.Open(filepath.Dir(abs))
+	s.root, err = archive.Open(filepath.Dir(abs))
 	return s, err
 }
 
 func (s *localSource) close() { _ = s.root.Close() }
 
 // pack streams the source as an archive. failed stops the packing and returns its error, if any.
-func (s *localSource) pack(ctx context.Context, name string) (archive io.ReadCloser, failed func() error) {
+func (s *localSource) pack(ctx context.Context, name string) (content io.ReadCloser, failed func() error) {
 	r, w := io.Pipe()
 	done := make(chan error, 1)
 	go func() {
-		err := s.root.Pack(ctx, w, s.path, tree.PackOptions{Name: name})
+		err := s.root.Pack(ctx, w, s.path, archive.PackOptions{Name: name})
 		_ = w.CloseWithError(err)
 		done <- err
 	}()
@@ -129,31 +129,31 @@ func parentExists(p string) error {
 }
 
 // saveLocal copies a container's archive to dest.
-func saveLocal(ctx context.Context, archive io.Reader, from containerSource, dest string) error {
+func saveLocal(ctx context.Context, content io.Reader, from containerSource, dest string) error {
 	real, exists, isDir, err := localDest(dest)
 	if err != nil {
 		return err
 	}
 
-	to, err := place(tree.ArchiveName(tree.Clean(from.path)), from.isDir, real, exists, isDir)
+	to, err := place(archive.ArchiveName(archive.Clean(from.path)), from.isDir, real, exists, isDir)
 	if err != nil {
 		return fmt.Errorf("%s: %w", dest, err)
 	}
-	return unpackLocal(ctx, archive, tree.ArchiveName(tree.Clean(from.resolved)), to)
+	return unpackLocal(ctx, content, archive.ArchiveName(archive.Clean(from.resolved)), to)
 }
 
 // unpackLocal extracts a container's archive. The container is untrusted, so no entry may escape the directory, and all
 // files belong to the current user.
-func unpackLocal(ctx context.Context, archive io.Reader, name string, to copyTarget) error {
-	root, err := tree.Open(to.dir)
+func unpackLocal(ctx context.Context, content io.Reader, name string, to copyTarget) error {
+	root, err := archive.Open(to.dir)
 	if err != nil {
 		return err
 	}
 	defer root.Close()
 	if name != to.name {
-		renamed := tree.Rename(archive, name, to.name)
+		renamed := archive.Rename(content, name, to.name)
 		defer renamed.Close()
-		archive = renamed
+		content = renamed
 	}
-	return root.Unpack(ctx, archive, "/", tree.UnpackOptions{KeepKind: true, NoChown: true})
+	return root.Unpack(ctx, content, "/", archive.UnpackOptions{KeepKind: true, NoChown: true})
 }

@@ -19,7 +19,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // localhost stands for the loopback addresses of both families.
@@ -103,7 +103,7 @@ func accept(ctx context.Context, l *net.TCPListener, serve func(*net.TCPConn)) {
 		conn, err := l.AcceptTCP()
 		if err == nil {
 			conns.Go(func() { serve(conn) })
-		} else if errors.Is(err, net.ErrClosed) || !pace.Sleep(ctx, acceptPause) {
+		} else if errors.Is(err, net.ErrClosed) || !wait.Sleep(ctx, acceptPause) {
 			return
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/forward"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 const (
@@ -193,7 +193,7 @@ func (t *target) carry(ctx context.Context, conn *net.TCPConn, port uint16) {
 
 		t.say(err, "A connection waits")
 		since = time.Now()
-		pace.Sleep(ctx, lookAgain)
+		wait.Sleep(ctx, lookAgain)
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 
 	"github.com/docker/cli/cli/command/formatter"
 	"github.com/moby/moby/api/types/container"
@@ -100,7 +100,7 @@ func runStats(ctx context.Context, cl StatsClient, c *console.Console, refs []st
 		return b.draw(out, o)
 	}
 
-	for range pace.Every(ctx, statsInterval) {
+	for range wait.Every(ctx, statsInterval) {
 		var frame bytes.Buffer
 		if err := b.draw(&frame, o); err != nil {
 			return err

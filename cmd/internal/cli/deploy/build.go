@@ -11,20 +11,20 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/build"
-	"github.com/minictl/minictl/cmd/internal/cli/compose"
+	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/runtime/image"
 )
 
 // job is one build, for all services that differ only in the names of its image.
 type job struct {
 	*build.Job
-	compose.Build // of the first
+	composefile.Build // of the first
 
 	begun bool
 }
 
 // buildAll gives the tags of an application's builds their images.
-func (i *images) buildAll(ctx context.Context, app *compose.Application) (err error) {
+func (i *images) buildAll(ctx context.Context, app *composefile.Application) (err error) {
 	if len(app.Builds) == 0 || i.noBuild {
 		return nil
 	}
@@ -45,12 +45,12 @@ func (i *images) buildAll(ctx context.Context, app *compose.Application) (err er
 	return nil
 }
 
-func (i *images) addJob(ctx context.Context, app *compose.Application, b compose.Build) error {
+func (i *images) addJob(ctx context.Context, app *composefile.Application, b composefile.Build) error {
 	if i.jobFor(b.Image) != nil {
 		return nil
 	}
 
-	if s := find(app.Services, func(s *compose.Service) bool { return s.Spec.Name == b.Service }); s != nil {
+	if s := find(app.Services, func(s *composefile.Service) bool { return s.Spec.Name == b.Service }); s != nil {
 		published, err := i.published(ctx, *s)
 		if published {
 			app.Notes = append(app.Notes, fmt.Sprintf("%s is not built, because its pull policy is %s and %s exists: --build builds it",

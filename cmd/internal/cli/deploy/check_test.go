@@ -9,7 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
-	"github.com/minictl/minictl/cmd/internal/cli/compose"
+	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 )
 
 func TestConflictsComeAllAtOnce(t *testing.T) {
@@ -22,13 +22,13 @@ func TestConflictsComeAllAtOnce(t *testing.T) {
 
 	web := want("web").Spec
 	web.TaskTemplate.ContainerSpec.Secrets = []*swarm.SecretReference{{SecretName: "key"}, {SecretName: "own"}}
-	app := &compose.Application{
-		Services: []compose.Service{{Spec: web}},
-		Networks: []compose.Network{
+	app := &composefile.Application{
+		Services: []composefile.Service{{Spec: web}},
+		Networks: []composefile.Network{
 			{Name: "gone", External: true}, {Name: "local"}, {Name: "open", Options: client.NetworkCreateOptions{Internal: true}},
 			{Name: "lan", Options: client.NetworkCreateOptions{Options: map[string]string{"parent": "eth1"}}},
 		},
-		Volumes: []compose.Volume{{Name: "media", External: true}, {Name: "there", External: true}},
+		Volumes: []composefile.Volume{{Name: "media", External: true}, {Name: "there", External: true}},
 		Secrets: []swarm.SecretSpec{{Annotations: swarm.Annotations{Name: "own"}}},
 	}
 
@@ -43,7 +43,7 @@ func TestConflictsComeAllAtOnce(t *testing.T) {
 
 func TestBuiltImageIsNeverPulled(t *testing.T) {
 	o := options{pull: "always"}
-	if built, named := o.policy(compose.Service{Pull: "build"}), o.policy(compose.Service{Pull: "never"}); built != "never" || named != "always" {
+	if built, named := o.policy(composefile.Service{Pull: "build"}), o.policy(composefile.Service{Pull: "never"}); built != "never" || named != "always" {
 		t.Errorf("the policies are %s and %s", built, named)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 const (
@@ -95,7 +95,7 @@ func (c *claim) take(ctx context.Context) (waited bool, err error) {
 			named = r.Holder
 			fmt.Fprintf(c.c.Err, "Waiting for the deploy of %s by %s\n", c.stack, named)
 		}
-		if !pace.Sleep(ctx, claimPoll) {
+		if !wait.Sleep(ctx, claimPoll) {
 			return true, ctx.Err()
 		}
 	}
@@ -103,7 +103,7 @@ func (c *claim) take(ctx context.Context) (waited bool, err error) {
 
 // keep renews the claim until ctx ends, or it is lost.
 func (c *claim) keep(ctx context.Context) {
-	for range pace.Every(ctx, renewEvery) {
+	for range wait.Every(ctx, renewEvery) {
 		attempt, cancel := context.WithTimeout(ctx, 2*renewEvery)
 		err := c.renew(attempt)
 		if cancel(); errdefs.IsConflict(err) {

@@ -12,13 +12,13 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
-	"github.com/minictl/minictl/cmd/internal/cli/compose"
+	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
 // NewCommand returns minictl deploy.
 func NewCommand(c *console.Console) *cobra.Command {
-	var files compose.Options
+	var files composefile.Options
 	var o options
 	cmd := &cobra.Command{
 		Use:   "deploy [OPTIONS] [SERVICE...]",
@@ -51,7 +51,7 @@ func NewCommand(c *console.Console) *cobra.Command {
 }
 
 // AddFileFlags adds docker compose's flags that choose a project.
-func AddFileFlags(fs *pflag.FlagSet, files *compose.Options) {
+func AddFileFlags(fs *pflag.FlagSet, files *composefile.Options) {
 	fs.StringArrayVarP(&files.Files, "file", "f", nil, "Compose configuration files")
 	fs.StringVarP(&files.Name, "project-name", "p", "", "Project name, which is the stack's")
 	fs.StringVar(&files.Dir, "project-directory", "", "Specify an alternate working directory (default: that of the first file)")
@@ -92,7 +92,7 @@ func acceptFlags(fs *pflag.FlagSet, names ...string) {
 	}
 }
 
-func runDeploy(ctx context.Context, c *console.Console, files compose.Options, o options) (_ *compose.Project, err error) {
+func runDeploy(ctx context.Context, c *console.Console, files composefile.Options, o options) (_ *composefile.Project, err error) {
 	if o.pull == "policy" { // compose's word for the default
 		o.pull = ""
 	}
@@ -120,7 +120,7 @@ func runDeploy(ctx context.Context, c *console.Console, files compose.Options, o
 		files.Likely = func(name string) { d.readAhead(ctx, name) }
 	}
 
-	project, err := compose.Load(ctx, files)
+	project, err := composefile.Load(ctx, files)
 	if err != nil {
 		return nil, err
 	}

@@ -8,17 +8,17 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
-	"github.com/minictl/minictl/cmd/internal/cli/compose"
+	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
 // completeProject lets the shell complete the services of the files, and --home.
-func completeProject(c *console.Console, cmd *cobra.Command, files *compose.Options) {
+func completeProject(c *console.Console, cmd *cobra.Command, files *composefile.Options) {
 	_ = cmd.RegisterFlagCompletionFunc("home", complete.Hosts(c))
 
 	cmd.ValidArgsFunction = func(cmd *cobra.Command, typed []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		files.Stdin = strings.NewReader("") // for -f -, which must not take the terminal
-		project, err := compose.Load(cmd.Context(), *files)
+		project, err := composefile.Load(cmd.Context(), *files)
 		if err != nil {
 			return complete.None(cmd, typed, prefix)
 		}

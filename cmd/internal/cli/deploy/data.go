@@ -12,12 +12,12 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
-	"github.com/minictl/minictl/cmd/internal/cli/compose"
+	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 )
 
 // describeData returns what the daemon needs to know from the client to judge what a release does to data. volumes are those that exist.
 func (d *deployer) describeData(
-	ctx context.Context, project *compose.Project, s *stack, app *compose.Application, site api.StackSite, volumes map[string]bool,
+	ctx context.Context, project *composefile.Project, s *stack, app *composefile.Application, site api.StackSite, volumes map[string]bool,
 ) (data api.StackData, err error) {
 	data = api.StackData{
 		SwitchStorage: d.switchStorage, RenewAnonymous: d.renewAnonymous, Namesake: project.Namesake(s.Source, site.Source),
@@ -38,10 +38,10 @@ func (d *deployer) describeData(
 }
 
 // hostsOfNew returns the hosts where docker compose may have run the services that are not in the cluster yet.
-func (s *stack) hostsOfNew(app *compose.Application, likely ...string) (hosts []string) {
+func (s *stack) hostsOfNew(app *composefile.Application, likely ...string) (hosts []string) {
 	for _, v := range app.Services {
 		if s.service(v.Spec.Name) == nil {
-			hosts = append(append(hosts, likely...), compose.HostOf(v.Spec.TaskTemplate.Placement.Constraints))
+			hosts = append(append(hosts, likely...), composefile.HostOf(v.Spec.TaskTemplate.Placement.Constraints))
 		}
 	}
 
@@ -50,7 +50,7 @@ func (s *stack) hostsOfNew(app *compose.Application, likely ...string) (hosts []
 }
 
 // remainsOn returns what docker compose has left of an application's new services on a host, with either engine.
-func (d *deployer) remainsOn(ctx context.Context, s *stack, app *compose.Application, host string) (api.Remains, error) {
+func (d *deployer) remainsOn(ctx context.Context, s *stack, app *composefile.Application, host string) (api.Remains, error) {
 	cl, err := d.clientOn(s, host)
 	if err != nil {
 		return api.Remains{}, err
@@ -75,14 +75,14 @@ func (d *deployer) remainsOn(ctx context.Context, s *stack, app *compose.Applica
 	}
 
 	r.Containers = slices.DeleteFunc(r.Containers, func(c api.ComposeContainer) bool {
-		return !slices.ContainsFunc(app.Services, func(v compose.Service) bool { return c.Of(v.Spec) && s.service(v.Spec.Name) == nil })
+		return !slices.ContainsFunc(app.Services, func(v composefile.Service) bool { return c.Of(v.Spec) && s.service(v.Spec.Name) == nil })
 	})
 	return r, err
 }
 
 // keepVolumes names the anonymous volumes of some services. targets has those of each one's image, if that is at hand.
-func (d *deployer) keepVolumes(s *stack, services []api.ReleaseService, targets map[string][]string) *compose.Keeper {
-	k := &compose.Keeper{Running: map[string]swarm.ServiceSpec{}, Bound: d.bound, Switch: d.switchStorage}
+func (d *deployer) keepVolumes(s *stack, services []api.ReleaseService, targets map[string][]string) *composefile.Keeper {
+	k := &composefile.Keeper{Running: map[string]swarm.ServiceSpec{}, Bound: d.bound, Switch: d.switchStorage}
 	for _, v := range s.own() {
 		k.Running[v.Spec.Name] = v.Spec
 	}

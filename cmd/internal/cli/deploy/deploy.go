@@ -18,7 +18,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
-	"github.com/minictl/minictl/cmd/internal/cli/compose"
+	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 )
@@ -46,7 +46,7 @@ type deployer struct {
 	cluster *clusterapi.Client
 	ahead   map[string]func() (*stack, error) // the reads that have begun before the files were loaded, by stack
 
-	bound   []compose.Bound
+	bound   []composefile.Bound
 	remains map[string]api.Remains // by host
 	copies  []xcopies.Change       // a rollback has none
 	claim   *claim
@@ -64,7 +64,7 @@ func newDeployer(c *console.Console, o options) (*deployer, error) {
 }
 
 // deploy makes a stack what a project says.
-func (d *deployer) deploy(ctx context.Context, project *compose.Project, s *stack) error {
+func (d *deployer) deploy(ctx context.Context, project *composefile.Project, s *stack) error {
 	site, err := d.site(project, s)
 	if err != nil {
 		return err
@@ -181,7 +181,7 @@ func (d *deployer) deploy(ctx context.Context, project *compose.Project, s *stac
 }
 
 // draftOf returns an application's release before its images are known.
-func draftOf(s *stack, app *compose.Application) *api.ReleaseSpec {
+func draftOf(s *stack, app *composefile.Application) *api.ReleaseSpec {
 	r := &api.ReleaseSpec{}
 	for _, v := range app.Services {
 		r.Services = append(r.Services, api.ReleaseService{Spec: s.byName(v.Spec), DependsOn: v.DependsOn})
@@ -190,7 +190,7 @@ func draftOf(s *stack, app *compose.Application) *api.ReleaseSpec {
 }
 
 // recreated returns the services that get new replicas because the flags say so.
-func (o options) recreated(project *compose.Project, app *compose.Application) (names []string) {
+func (o options) recreated(project *composefile.Project, app *composefile.Application) (names []string) {
 	for _, v := range app.Services {
 		named := len(o.services) == 0 || slices.ContainsFunc(o.services, func(name string) bool { return project.FullName(name) == v.Spec.Name })
 		if named && o.recreate || !named && o.recreateDeps {
@@ -201,7 +201,7 @@ func (o options) recreated(project *compose.Project, app *compose.Application) (
 }
 
 // needsOf returns the images and volumes that an application names.
-func needsOf(app *compose.Application) (n api.DeployNeeds) {
+func needsOf(app *composefile.Application) (n api.DeployNeeds) {
 	for _, b := range app.Builds {
 		n.Images = append(n.Images, b.Image)
 	}
@@ -229,7 +229,7 @@ func (d *deployer) check(ctx context.Context, stack string, req api.StackDeploy,
 }
 
 // unencrypted refuses the networks that ask for encryption in a cluster that has none.
-func (d *deployer) unencrypted(ctx context.Context, s *stack, app *compose.Application) ([]string, error) {
+func (d *deployer) unencrypted(ctx context.Context, s *stack, app *composefile.Application) ([]string, error) {
 	names := encryptedNetworks(s, app)
 	if len(names) == 0 {
 		return nil, nil
@@ -243,9 +243,9 @@ func (d *deployer) unencrypted(ctx context.Context, s *stack, app *compose.Appli
 }
 
 // orphansOf returns the names of the stack's services that an application does not know.
-func orphansOf(s *stack, app *compose.Application) (names []string) {
+func orphansOf(s *stack, app *composefile.Application) (names []string) {
 	for _, v := range s.own() {
-		known := slices.ContainsFunc(app.Services, func(want compose.Service) bool { return want.Spec.Name == v.Spec.Name })
+		known := slices.ContainsFunc(app.Services, func(want composefile.Service) bool { return want.Spec.Name == v.Spec.Name })
 		if !known && !slices.Contains(app.Inactive, v.Spec.Name) {
 			names = append(names, v.Spec.Name)
 		}

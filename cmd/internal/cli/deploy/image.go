@@ -16,7 +16,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/cli/compose"
+	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/runtime/image"
 )
 
@@ -37,7 +37,7 @@ type images struct {
 	// skipped says what a dry run would have done.
 	skipped []string
 	volumes map[string][]string // of each service's image, if that is at hand
-	kept    *compose.Keeper     // has named those
+	kept    *composefile.Keeper // has named those
 	checked []string            // the services whose image has a health check
 
 	newlyChecked []string // those of them whose former image had none
@@ -59,7 +59,7 @@ type brought struct {
 
 // pinAll gives a release an application's services with their images pinned. All builds come first, since a service may run another
 // one's.
-func (i *images) pinAll(ctx context.Context, app *compose.Application, r *api.ReleaseSpec) error {
+func (i *images) pinAll(ctx context.Context, app *composefile.Application, r *api.ReleaseSpec) error {
 	if err := i.buildAll(ctx, app); err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func fullRef(ref string) string {
 }
 
 // pin returns a service's spec with the digest of its image.
-func (i *images) pin(ctx context.Context, s compose.Service) (swarm.ServiceSpec, error) {
+func (i *images) pin(ctx context.Context, s composefile.Service) (swarm.ServiceSpec, error) {
 	spec := api.CloneSpec(s.Spec)
 	i.stack.dropIdlePlatform(&spec)
 
@@ -142,7 +142,7 @@ func checks(img *mobyimage.InspectResponse) bool {
 }
 
 // explain adds notes on what the images mean for an application's services.
-func (i *images) explain(app *compose.Application) {
+func (i *images) explain(app *composefile.Application) {
 	for _, v := range app.Services {
 		for _, note := range i.kept.Notes[v.Spec.Name] {
 			app.Note(v.Spec.Name, note)
@@ -156,7 +156,7 @@ func (i *images) explain(app *compose.Application) {
 
 // choose returns the image that a service is to run, which is nil if this host lacks it: the one that this deploy has brought, or
 // the one that the service has unless the tag was set later, or the tag's.
-func (i *images) choose(ctx context.Context, s compose.Service) (ref string, img *mobyimage.InspectResponse, err error) {
+func (i *images) choose(ctx context.Context, s composefile.Service) (ref string, img *mobyimage.InspectResponse, err error) {
 	ref = s.Spec.TaskTemplate.ContainerSpec.Image
 	if b := i.fresh[fullRef(ref)]; b.Ref != "" {
 		return b.Ref, b.img, nil

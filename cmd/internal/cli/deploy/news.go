@@ -9,7 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/cli/compose"
+	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/cmd/internal/pkg/sparse"
 )
 
@@ -22,7 +22,7 @@ func news(s *stack, r *api.ReleaseSpec, p api.StackPlan) (names []string) {
 		case there == nil || settingsOf(s.byName(there.Spec)) != settingsOf(v.Spec):
 			names = append(names, name)
 		default:
-			names = append(names, compose.BuildOf(name))
+			names = append(names, composefile.BuildOf(name))
 		}
 	}
 	return names

@@ -6,19 +6,19 @@ import (
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/cli/compose"
+	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
 // Only deploys some services and touches no other, as compose up -d --no-deps does.
-func Only(ctx context.Context, c *console.Console, files compose.Options, services []string) error {
+func Only(ctx context.Context, c *console.Console, files composefile.Options, services []string) error {
 	_, err := runDeploy(ctx, c, files, options{services: services, noDeps: true, early: true})
 	return err
 }
 
 // OneOff is a service of the files that compose run needs without a deploy.
 type OneOff struct {
-	Project *compose.Project
+	Project *composefile.Project
 	Service string
 	Build   bool // as --build
 	Pull    string
@@ -40,7 +40,7 @@ func (o OneOff) Prepare(ctx context.Context, c *console.Console, use func(*api.O
 	})
 }
 
-func (d *deployer) oneOff(ctx context.Context, project *compose.Project, s *stack, service string) (*api.OneOffFiles, error) {
+func (d *deployer) oneOff(ctx context.Context, project *composefile.Project, s *stack, service string) (*api.OneOffFiles, error) {
 	site, err := d.site(project, s)
 	if err != nil {
 		return nil, err
@@ -55,17 +55,17 @@ func (d *deployer) oneOff(ctx context.Context, project *compose.Project, s *stac
 	if err != nil {
 		return nil, err
 	}
-	if i := slices.IndexFunc(app.Volumes, func(v compose.Volume) bool { return v.External && !volumes[v.Name] }); i >= 0 {
+	if i := slices.IndexFunc(app.Volumes, func(v composefile.Volume) bool { return v.External && !volumes[v.Name] }); i >= 0 {
 		return nil, fmt.Errorf("the external volume %s is on no host: create it with minictl volume create %[1]s", app.Volumes[i].Name)
 	}
-	if i := slices.IndexFunc(app.Networks, func(n compose.Network) bool { return n.External && s.network(n.Name) == nil }); i >= 0 {
+	if i := slices.IndexFunc(app.Networks, func(n composefile.Network) bool { return n.External && s.network(n.Name) == nil }); i >= 0 {
 		return nil, fmt.Errorf("the external network %s does not exist: minictl network create -d overlay %[1]s", app.Networks[i].Name)
 	}
 
 	// The image of a service that is deployed is its release's, whatever the folder holds by now.
-	builds := slices.ContainsFunc(app.Builds, func(b compose.Build) bool { return b.Service == app.Services[0].Spec.Name })
+	builds := slices.ContainsFunc(app.Builds, func(b composefile.Build) bool { return b.Service == app.Services[0].Spec.Name })
 	if !builds && !d.forceBuild {
-		app.Builds = slices.DeleteFunc(app.Builds, func(b compose.Build) bool { return s.service(b.Service) != nil })
+		app.Builds = slices.DeleteFunc(app.Builds, func(b composefile.Build) bool { return s.service(b.Service) != nil })
 	}
 
 	var pinned api.ReleaseSpec

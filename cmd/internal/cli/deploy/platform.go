@@ -9,7 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/cli/compose"
+	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/runtime/image"
 )
 
@@ -42,7 +42,7 @@ type joinQuestion struct{ ref, current string }
 
 // join returns the image that a service gets if hosts of several processors have each built its tag, or else nothing. As with any tag, a
 // service keeps its image unless that was set later.
-func (i *images) join(ctx context.Context, s compose.Service) (api.JoinedImage, error) {
+func (i *images) join(ctx context.Context, s composefile.Service) (api.JoinedImage, error) {
 	ref := s.Spec.TaskTemplate.ContainerSpec.Image
 	if image.DigestOf(ref) != "" || image.IsID(ref) || len(i.stack.otherPlatforms()) == 0 {
 		return api.JoinedImage{}, nil

@@ -12,14 +12,14 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/cli/compose"
+	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	imagecli "github.com/minictl/minictl/cmd/internal/cli/image"
 	"github.com/minictl/minictl/runtime/image"
 )
 
 // policy returns when a service's image is pulled. The flag does not apply to one that only a build can make.
-func (o options) policy(s compose.Service) string {
+func (o options) policy(s composefile.Service) string {
 	if s.Pull == types.PullPolicyBuild {
 		return types.PullPolicyNever
 	}
@@ -28,7 +28,7 @@ func (o options) policy(s compose.Service) string {
 
 // published reports whether a service that could be built runs an image from elsewhere. As with compose, a pull policy puts such
 // an image first, and a pull that fails is no error. A deploy's own build is never left out of date, though.
-func (i *images) published(ctx context.Context, s compose.Service) (bool, error) {
+func (i *images) published(ctx context.Context, s composefile.Service) (bool, error) {
 	if i.forceBuild || s.Pull == types.PullPolicyBuild || i.policy(s) == "" {
 		return false, nil
 	}
@@ -56,7 +56,7 @@ func (i *images) published(ctx context.Context, s compose.Service) (bool, error)
 
 // renew brings the registry's current image, if a service's policy wants that. It goes by the digest, so the tag stays until the
 // release has succeeded.
-func (i *images) renew(ctx context.Context, s compose.Service) error {
+func (i *images) renew(ctx context.Context, s composefile.Service) error {
 	tag := fullRef(s.Spec.TaskTemplate.ContainerSpec.Image)
 	if _, has := i.fresh[tag]; has || i.asked[tag] || image.DigestOf(tag) != "" || image.IsID(tag) {
 		return nil
@@ -115,7 +115,7 @@ func (i *images) resolve(ctx context.Context, ref string) (string, error) {
 }
 
 // obtain returns an image, and pulls it if it is not here. In a dry run it may return nil.
-func (i *images) obtain(ctx context.Context, s compose.Service, ref string) (*mobyimage.InspectResponse, error) {
+func (i *images) obtain(ctx context.Context, s composefile.Service, ref string) (*mobyimage.InspectResponse, error) {
 	named := s.Spec.TaskTemplate.ContainerSpec.Image
 	_, fresh := i.fresh[fullRef(named)]
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/moby/moby/api/types/mount"
 
-	"github.com/minictl/minictl/cmd/internal/cli/compose"
+	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 )
 
 func TestRenameNeedsPrune(t *testing.T) {
@@ -21,7 +21,7 @@ func TestRenameNeedsPrune(t *testing.T) {
 		{data, mount.Mount{Source: "data", Target: "/backup"}, 0}, {data, mount.Mount{Source: "data", Target: "/d", ReadOnly: true}, 0},
 	} {
 		s := stackOf(want("db", mounting(c.old)))
-		app := &compose.Application{Services: []compose.Service{{Spec: want("postgres", mounting(c.next)).Spec}}}
+		app := &composefile.Application{Services: []composefile.Service{{Spec: want("postgres", mounting(c.next)).Spec}}}
 		app.Services[0].Spec.TaskTemplate.ContainerSpec.Image = "shop-postgres" // what is built has its service's name
 		if got := renames(s, app, orphansOf(s, app)); len(got) != c.refused {
 			t.Errorf("%+v: %q", c, got)

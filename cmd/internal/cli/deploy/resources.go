@@ -14,16 +14,16 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
-	"github.com/minictl/minictl/cmd/internal/cli/compose"
+	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 )
 
 // existingVolumes returns which of the volumes exist. It asks other hosts only for those that no replica is bound to.
-func (d *deployer) existingVolumes(ctx context.Context, s *stack, volumes []compose.Volume) (map[string]bool, error) {
+func (d *deployer) existingVolumes(ctx context.Context, s *stack, volumes []composefile.Volume) (map[string]bool, error) {
 	exists := map[string]bool{}
 	for _, b := range s.bindings {
 		exists[b.Volume] = true
 	}
-	if !slices.ContainsFunc(volumes, func(v compose.Volume) bool { return !exists[v.Name] }) {
+	if !slices.ContainsFunc(volumes, func(v composefile.Volume) bool { return !exists[v.Name] }) {
 		return exists, nil
 	}
 
@@ -69,7 +69,7 @@ type resource struct {
 }
 
 // missing returns what an application needs and the stack lacks. Creating a resource adds it to the stack.
-func (d *deployer) missing(s *stack, app *compose.Application, volumes map[string]bool) (out []resource) {
+func (d *deployer) missing(s *stack, app *composefile.Application, volumes map[string]bool) (out []resource) {
 	for _, n := range app.Networks {
 		if s.network(n.Name) == nil {
 			out = append(out, resource{"network " + n.Name, func(ctx context.Context) error { return d.createNetwork(ctx, s, n) }})
@@ -96,7 +96,7 @@ func (d *deployer) missing(s *stack, app *compose.Application, volumes map[strin
 	return out
 }
 
-func (d *deployer) createNetwork(ctx context.Context, s *stack, n compose.Network) error {
+func (d *deployer) createNetwork(ctx context.Context, s *stack, n composefile.Network) error {
 	r, err := d.cl.NetworkCreate(ctx, n.Name, n.Options)
 	if err != nil {
 		return fmt.Errorf("create network %s: %w", n.Name, err)
@@ -108,7 +108,7 @@ func (d *deployer) createNetwork(ctx context.Context, s *stack, n compose.Networ
 }
 
 // seed fills a new volume. An import that fails leaves none, so the next deploy starts over.
-func (d *deployer) seed(ctx context.Context, s *stack, v compose.Volume) error {
+func (d *deployer) seed(ctx context.Context, s *stack, v composefile.Volume) error {
 	cl, err := d.clientOn(s, v.Host)
 	if err != nil {
 		return err

@@ -4,24 +4,24 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/minictl/minictl/cmd/internal/cli/compose"
+	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 )
 
 // site returns where a project's stack is.
-func (d *deployer) site(project *compose.Project, s *stack) (site compose.Site, err error) {
-	from := compose.Caller{Host: s.node(s.self).Description.Hostname, Local: d.c.Local()}
+func (d *deployer) site(project *composefile.Project, s *stack) (site composefile.Site, err error) {
+	from := composefile.Caller{Host: s.node(s.self).Description.Hostname, Local: d.c.Local()}
 	if d.home != "" {
 		if from.Chosen = s.node(d.home).Description.Hostname; from.Chosen == "" {
 			return site, fmt.Errorf("--home: the cluster has no host %s: see minictl node ls", d.home)
 		}
 	}
 
-	c := compose.Cluster{Stack: s.Stack, Bindings: s.bindings}
+	c := composefile.Cluster{Stack: s.Stack, Bindings: s.bindings}
 	for _, n := range s.nodes {
 		c.Hosts = append(c.Hosts, n.Description.Hostname)
 	}
 	for _, v := range s.own() {
-		c.Services = append(c.Services, compose.Deployed{Spec: v.Spec, Runs: slices.ContainsFunc(s.tasksOf(&v), runsNow)})
+		c.Services = append(c.Services, composefile.Deployed{Spec: v.Spec, Runs: slices.ContainsFunc(s.tasksOf(&v), runsNow)})
 	}
 	return project.Site(c, from), nil
 }

@@ -18,7 +18,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
-	"github.com/minictl/minictl/cmd/internal/cli/compose"
+	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 )
 
 // surveyTimeout bounds the wait for a host that has just died, or whose file server has.
@@ -36,7 +36,7 @@ type survey struct {
 
 // replica is a running container that mounts paths of its host.
 type replica struct {
-	service   compose.Service
+	service   composefile.Service
 	container string
 	mounts    []mount.Mount
 
@@ -45,7 +45,7 @@ type replica struct {
 }
 
 // surveysOf returns what to ask of which host, in the order of their names.
-func surveysOf(s *stack, app *compose.Application, bound []compose.Bound) []*survey {
+func surveysOf(s *stack, app *composefile.Application, bound []composefile.Bound) []*survey {
 	named, byHost := namedVolumes(app), map[string]*survey{}
 	on := func(node string) *survey {
 		host := s.node(node).Description.Hostname
@@ -94,7 +94,7 @@ func surveysOf(s *stack, app *compose.Application, bound []compose.Bound) []*sur
 func runsNow(t swarm.Task) bool { return wanted(t) && t.Status.State == swarm.TaskStateRunning }
 
 // namedVolumes returns the volumes that the files declare or fill.
-func namedVolumes(app *compose.Application) (names []string) {
+func namedVolumes(app *composefile.Application) (names []string) {
 	for _, v := range app.Services {
 		for _, m := range v.Spec.TaskTemplate.ContainerSpec.Mounts {
 			if m.Type == mount.TypeVolume && !strings.HasSuffix(m.Source, api.PerSlot) {
@@ -106,7 +106,7 @@ func namedVolumes(app *compose.Application) (names []string) {
 }
 
 // survey asks the hosts that have something of an application, all at once.
-func (d *deployer) survey(ctx context.Context, s *stack, app *compose.Application) []*survey {
+func (d *deployer) survey(ctx context.Context, s *stack, app *composefile.Application) []*survey {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 

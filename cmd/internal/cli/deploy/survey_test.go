@@ -9,17 +9,17 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/cli/compose"
+	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 )
 
 func TestAHostThatIsDownIsNotTakenForUpToDate(t *testing.T) {
 	host := swarm.Node{ID: "n2", Description: swarm.NodeDescription{Hostname: "host2"}, Status: swarm.NodeStatus{State: swarm.NodeStateDown}}
 	s := &stack{name: "shop", self: "n2", nodes: []swarm.Node{host}}
-	d := &deployer{cl: &client.Client{}, bound: []compose.Bound{{Volume: "shop_data", Host: "host2"}}}
+	d := &deployer{cl: &client.Client{}, bound: []composefile.Bound{{Volume: "shop_data", Host: "host2"}}}
 
-	var db compose.Service
+	var db composefile.Service
 	db.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "shop_data"}}}
-	app := &compose.Application{Services: []compose.Service{db}}
+	app := &composefile.Application{Services: []composefile.Service{db}}
 
 	compare(s, app, api.StackPlan{}, d.survey(t.Context(), s, app))
 	if want := "cannot tell whether the volumes and mounts on host2 are as in the files: host2 is down"; !slices.Equal(app.Unapplied, []string{want}) {

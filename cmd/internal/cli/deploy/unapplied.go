@@ -13,11 +13,11 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
-	"github.com/minictl/minictl/cmd/internal/cli/compose"
+	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 )
 
 // compare adds what a plan leaves different from the files to an application's list. What cannot be found out is on it too.
-func compare(s *stack, app *compose.Application, p api.StackPlan, surveys []*survey) {
+func compare(s *stack, app *composefile.Application, p api.StackPlan, surveys []*survey) {
 	for _, n := range s.networks {
 		app.CompareNetwork(n.Network)
 	}
@@ -48,7 +48,7 @@ func (s *stack) completedAt(name string) (last time.Time) {
 }
 
 // compareLeftOut plans the services that exist under a profile that is off, and those that the command does not name.
-func (d *deployer) compareLeftOut(ctx context.Context, project *compose.Project, site compose.Site, s *stack, app *compose.Application) error {
+func (d *deployer) compareLeftOut(ctx context.Context, project *composefile.Project, site composefile.Site, s *stack, app *composefile.Application) error {
 	var names []string
 	for _, name := range slices.Sorted(maps.Keys(project.Model().AllServices())) {
 		full := project.FullName(name)
@@ -106,7 +106,7 @@ func stepOf(p api.StackPlan, service string) api.PlanStep {
 }
 
 // report adds to what is not applied.
-func (v *survey) report(app *compose.Application, p api.StackPlan) {
+func (v *survey) report(app *composefile.Application, p api.StackPlan) {
 	if v.err != nil {
 		app.Omit("cannot tell whether the volumes and mounts on %s are as in the files: %s", v.host, apierror.Sentence(v.err))
 	}

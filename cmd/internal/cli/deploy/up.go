@@ -13,12 +13,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
-	"github.com/minictl/minictl/cmd/internal/cli/compose"
+	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
 // Follow prints the logs of a project's services, or of all if none is named, until ctx ends.
-type Follow func(ctx context.Context, project *compose.Project, services []string) error
+type Follow func(ctx context.Context, project *composefile.Project, services []string) error
 
 // unsupportedUpFlags returns the flags of docker compose up that cannot be had, with what to do instead.
 func unsupportedUpFlags() map[string]string {
@@ -33,7 +33,7 @@ func unsupportedUpFlags() map[string]string {
 }
 
 // NewUpCommand returns minictl compose up. files are filled in when it runs.
-func NewUpCommand(c *console.Console, files *compose.Options, follow Follow) *cobra.Command {
+func NewUpCommand(c *console.Console, files *composefile.Options, follow Follow) *cobra.Command {
 	var o options
 	var detach, wait, withDeps bool
 	var seconds int

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 const (
@@ -21,7 +21,7 @@ const (
 // follow calls until with each state of a rollout, and returns the one for which that reports true.
 func (d *deployer) follow(ctx context.Context, stack string, r *api.StackRollout, until func(*api.StackRollout) bool) (*api.StackRollout, error) {
 	for answered := time.Now(); !until(r); {
-		if !pace.Sleep(ctx, lookEvery) {
+		if !wait.Sleep(ctx, lookEvery) {
 			return nil, ctx.Err()
 		}
 

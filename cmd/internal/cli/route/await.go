@@ -13,7 +13,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 const (
@@ -54,7 +54,7 @@ func Await(ctx context.Context, cl Lister, out, progress io.Writer, services []s
 			said = true
 		}
 
-		if i < 0 || waited >= patience || !pace.Sleep(ctx, lookEvery) {
+		if i < 0 || waited >= patience || !wait.Sleep(ctx, lookEvery) {
 			announce(out, all, time.Now())
 			return
 		}

@@ -22,9 +22,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/cli/build"
+	"github.com/minictl/minictl/cmd/internal/cli/compose"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/deploy"
-	"github.com/minictl/minictl/cmd/internal/cli/project"
 )
 
 // Commands returns deploy, compose, service, stack, secret and config, and a node command with the subcommands that package node lacks.
@@ -54,16 +54,16 @@ func Commands(c *console.Console) []*cobra.Command {
 		cmd.SetHelpFunc(nil) // stack's help function needs docker's root command
 		s.adapt(cmd, cmd.Name())
 		if cmd.Name() == "stack" {
-			cmd.AddCommand(deploy.NewRollbackCommand(c), deploy.NewHistoryCommand(c), project.NewStackLogsCommand(c))
+			cmd.AddCommand(deploy.NewRollbackCommand(c), deploy.NewHistoryCommand(c), compose.NewStackLogsCommand(c))
 			rm, _, _ := cmd.Find([]string{"rm"})
-			project.AddVolumesFlag(c, rm)
+			compose.AddVolumesFlag(c, rm)
 		}
 		if cmd.Name() == "service" {
-			cmd.AddCommand(project.NewServiceRestartCommand(c))
+			cmd.AddCommand(compose.NewServiceRestartCommand(c))
 		}
 		taken = append(taken, cmd)
 	}
-	return append(append(taken, deploy.NewCommand(c), project.NewCommand(c)), build.Commands(c)...)
+	return append(append(taken, deploy.NewCommand(c), compose.NewCommand(c)), build.Commands(c)...)
 }
 
 // keep removes all subcommands of cmd except those named.

@@ -10,7 +10,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // endPause is the interval at which the command looks whether removed replicas have ended.
@@ -28,7 +28,7 @@ func (w *watcher) awaitRemoved(ctx context.Context) error {
 			if !left {
 				break
 			}
-			if !pace.Sleep(ctx, endPause) {
+			if !wait.Sleep(ctx, endPause) {
 				return ctx.Err()
 			}
 		}

@@ -17,7 +17,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // replace returns minictl secret update or minictl config update. rm is the sibling whose completion it borrows.
@@ -128,7 +128,7 @@ const (
 func (r *replacer) await(ctx context.Context, last api.Replacement) (api.Replacement, error) {
 	goesOn := fmt.Sprintf("The cluster goes on with the update of %s. Repeat the command to wait for it.", r.name)
 	for heard := time.Now(); !last.Ended(); {
-		if !pace.Sleep(ctx, askEvery) {
+		if !wait.Sleep(ctx, askEvery) {
 			fmt.Fprintln(r.c.Err, goesOn)
 			return last, ctx.Err()
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/failure"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // trigger returns the service trigger command, a minictl extension.
@@ -48,7 +48,7 @@ func trigger(c *console.Console) *cobra.Command {
 // awaitRun returns when a job's run of that number has ended, and says meanwhile what holds it up.
 func awaitRun(ctx context.Context, c *console.Console, cl *client.Client, name string, number uint64) error {
 	cluster, told := clusterapi.NewPoller(cl), ""
-	for range pace.Every(ctx, endPause) {
+	for range wait.Every(ctx, endPause) {
 		j, err := jobCalled(ctx, cluster, name)
 		switch {
 		case err != nil:

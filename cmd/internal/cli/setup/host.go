@@ -23,7 +23,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/setup/plan"
 	"github.com/minictl/minictl/cmd/internal/cli/setup/source"
 	"github.com/minictl/minictl/cmd/internal/cli/setup/survey"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 //go:embed host.sh
@@ -164,7 +164,7 @@ func await(ctx context.Context, limit time.Duration, check func() error) error {
 		switch {
 		case err == nil:
 			return nil
-		case !pace.Sleep(ctx, pollPause):
+		case !wait.Sleep(ctx, pollPause):
 			return context.Cause(ctx)
 		case last:
 			return fmt.Errorf("after %s, %w", limit, err)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/docker/cli/cli/streams"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 const (
@@ -41,7 +41,7 @@ func firstSize(ctx context.Context, out *streams.Out, set func(context.Context, 
 		if send(ctx, out, set) == nil {
 			return
 		}
-		if !pace.Sleep(ctx, time.Duration(i+1)*resizePause) {
+		if !wait.Sleep(ctx, time.Duration(i+1)*resizePause) {
 			return
 		}
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 const (
@@ -48,7 +48,7 @@ type ca struct {
 	last    *session
 	err     error
 	retry   time.Time
-	backoff pace.Backoff
+	backoff wait.Backoff
 }
 
 // session is a client with an account that the CA has confirmed.
@@ -70,7 +70,7 @@ func (i *Issuer) newCA(s api.EdgeSettings) *ca {
 	way := i.Transport.Clone()
 	way.TLSClientConfig, way.MaxIdleConnsPerHost = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}, maxJobs
 
-	c := &ca{Issuer: i, settings: s, backoff: pace.Backoff{Min: time.Second, Max: 2 * time.Minute}}
+	c := &ca{Issuer: i, settings: s, backoff: wait.Backoff{Min: time.Second, Max: 2 * time.Minute}}
 	c.http = &http.Client{Timeout: requestTimeout, Transport: &transport{clock: &c.clock, Transport: way}}
 	return c
 }

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cluster/data/node"
-	"github.com/minictl/minictl/cmd/internal/edge/keeper"
+	"github.com/minictl/minictl/cmd/internal/edge/supervisor"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 const (
@@ -31,7 +31,7 @@ func (t *term) proxies(ctx context.Context) []proxy {
 		defer cancel()
 
 		_, serving := t.members(ctx)
-		states, _ := keeper.CallState.DoAll(ctx, t.Peers, serving, struct{}{})
+		states, _ := supervisor.CallState.DoAll(ctx, t.Peers, serving, struct{}{})
 
 		for _, n := range serving {
 			s := states[n.ID]
@@ -88,7 +88,7 @@ func (t *term) awaitHosts(ctx context.Context, name, thumbprint string, deadline
 			return nil
 		case late:
 			return why
-		case !pace.Sleep(ctx, pollHosts):
+		case !wait.Sleep(ctx, pollHosts):
 			return ctx.Err()
 		}
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 const (
@@ -52,7 +52,7 @@ type Issuer struct {
 
 // Run works whenever leads says so, until ctx ends.
 func (i *Issuer) Run(ctx context.Context, leads func() bool) error {
-	for range pace.Every(ctx, tick) {
+	for range wait.Every(ctx, tick) {
 		if !leads() {
 			continue
 		}
@@ -63,7 +63,7 @@ func (i *Issuer) Run(ctx context.Context, leads func() bool) error {
 		}
 		if err := t.run(ctx, leads); err != nil && ctx.Err() == nil {
 			i.Log.Warn("cannot keep the certificates; will retry", "err", err)
-			pace.Sleep(ctx, 10*time.Second)
+			wait.Sleep(ctx, 10*time.Second)
 		}
 	}
 	return nil

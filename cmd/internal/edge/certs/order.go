@@ -14,7 +14,7 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 const (
@@ -101,12 +101,12 @@ func (t *term) obtain(ctx context.Context, s *session, r *record, w want) ([]*x5
 		switch o.Status {
 		case acme.StatusPending:
 			if err = s.authorize(ctx, o); err == nil && round > 0 {
-				pace.Sleep(ctx, pollOrder)
+				wait.Sleep(ctx, pollOrder)
 			}
 		case acme.StatusReady:
 			err = s.finalize(ctx, o, r.Name, key)
 		case acme.StatusProcessing:
-			pace.Sleep(ctx, pollOrder)
+			wait.Sleep(ctx, pollOrder)
 		default:
 			return nil, s.failure(ctx, o)
 		}

@@ -36,7 +36,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/edge/keeper"
+	"github.com/minictl/minictl/cmd/internal/edge/supervisor"
 	"github.com/minictl/minictl/cmd/internal/edge/wire"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
@@ -127,14 +127,14 @@ func (w *world) Send(ctx context.Context, _ node.ID, r rpc.Request) (io.ReadClos
 		return io.NopCloser(bytes.NewReader(must(json.Marshal(time.Now().Add(time.Duration(w.ahead.Load())))))), nil
 	}
 
-	s := keeper.State{Thumbprint: must(object.ReadEdge(ctx, w.store, false)).Thumbprint}
+	s := supervisor.State{Thumbprint: must(object.ReadEdge(ctx, w.store, false)).Thumbprint}
 	for _, v := range must(object.Services(ctx, w.store, false)) {
 		for _, r := range must(api.Routes(v.Spec.Labels)) {
 			s.Routes = append(s.Routes, wire.Route{Host: r.Host, ACME: r.Issuer == api.IssuerACME})
 		}
 	}
 	if w.portTaken.Load() {
-		s = keeper.State{Error: "nginx has port 80"}
+		s = supervisor.State{Error: "nginx has port 80"}
 	}
 	return io.NopCloser(bytes.NewReader(must(json.Marshal(s)))), nil
 }

@@ -13,11 +13,11 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/routing"
-	"github.com/minictl/minictl/cmd/internal/edge/keeper"
+	"github.com/minictl/minictl/cmd/internal/edge/supervisor"
 	"github.com/minictl/minictl/cmd/internal/edge/table"
 	"github.com/minictl/minictl/cmd/internal/edge/wire"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/tally"
+	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
 
 // soon is how far off the next attempt at a certificate may be for that to be on its way.
@@ -27,7 +27,7 @@ const soon = 15 * time.Second
 type facts struct {
 	now          time.Time
 	edge         object.Edge
-	counts       map[string]tally.Count         // by service ID
+	counts       map[string]servicestatus.Count // by service ID
 	certificates map[string]*object.Certificate // by name
 	hosts        []host
 }
@@ -51,7 +51,7 @@ func absent(m cluster.Member) host {
 }
 
 // heard returns a host as it describes itself.
-func heard(name string, state keeper.State, err error) host {
+func heard(name string, state supervisor.State, err error) host {
 	h := host{name: name, routes: map[wire.Route]bool{}, serials: state.Serials, blocked: state.Blocked}
 	switch {
 	case errdefs.IsNotImplemented(err):

@@ -13,10 +13,10 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/edge/certs"
-	"github.com/minictl/minictl/cmd/internal/edge/keeper"
+	"github.com/minictl/minictl/cmd/internal/edge/supervisor"
 	"github.com/minictl/minictl/cmd/internal/edge/table"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/tally"
+	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
 
 // patience is how long a host may take to say what it serves.
@@ -35,9 +35,9 @@ type Status struct {
 	Sealer  certs.Sealer
 	Quorum  Quorum
 	Members func() []cluster.Member
-	Tally   func(ctx context.Context) ([]tally.Service, error)
-	// Ask is keeper.CallState.
-	Ask func(ctx context.Context, node cluster.NodeID) (keeper.State, error)
+	Tally   func(ctx context.Context) ([]servicestatus.Service, error)
+	// Ask is supervisor.CallState.
+	Ask func(ctx context.Context, node cluster.NodeID) (supervisor.State, error)
 	// Logs writes those of some hosts' proxies.
 	Logs func(ctx context.Context, nodes []string, o api.LogsOptions, w io.Writer)
 }
@@ -62,7 +62,7 @@ func (s *Status) list(ctx context.Context, f api.Filters, sources ...func(contex
 	}
 
 	var services []*object.Service
-	known := facts{counts: map[string]tally.Count{}, certificates: map[string]*object.Certificate{}, now: time.Now()}
+	known := facts{counts: map[string]servicestatus.Count{}, certificates: map[string]*object.Certificate{}, now: time.Now()}
 	for _, v := range counted {
 		services, known.counts[v.ID] = append(services, v.Service), v.Count
 	}

@@ -17,11 +17,11 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/edge/keeper"
+	"github.com/minictl/minictl/cmd/internal/edge/supervisor"
 	"github.com/minictl/minictl/cmd/internal/edge/table"
 	"github.com/minictl/minictl/cmd/internal/edge/wire"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/tally"
+	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
 
 type alone struct{}
@@ -39,18 +39,18 @@ type fixture struct {
 	*Status
 	t      *testing.T
 	web    *object.Service
-	states map[cluster.NodeID]keeper.State
+	states map[cluster.NodeID]supervisor.State
 	root   []byte // stands in for a certificate
 	serial string
 }
 
 func newFixture(t *testing.T, routes string) *fixture {
-	f := &fixture{t: t, web: &object.Service{ID: "w"}, states: map[cluster.NodeID]keeper.State{}}
+	f := &fixture{t: t, web: &object.Service{ID: "w"}, states: map[cluster.NodeID]supervisor.State{}}
 	f.web.Spec.Name, f.web.Spec.Labels = "web", map[string]string{api.LabelRoutes: routes}
 	f.Status = &Status{
 		Store: memstore.New(), Sealer: alone{}, Quorum: alone{},
-		Tally: func(context.Context) ([]tally.Service, error) {
-			return []tally.Service{{Service: f.web, Count: tally.Count{Serving: 1, Wanted: 2}}}, nil
+		Tally: func(context.Context) ([]servicestatus.Service, error) {
+			return []servicestatus.Service{{Service: f.web, Count: servicestatus.Count{Serving: 1, Wanted: 2}}}, nil
 		},
 		Members: func() (all []cluster.Member) {
 			for id := range f.states {
@@ -62,7 +62,7 @@ func newFixture(t *testing.T, routes string) *fixture {
 			}
 			return all
 		},
-		Ask: func(_ context.Context, id cluster.NodeID) (keeper.State, error) { return f.states[id], nil },
+		Ask: func(_ context.Context, id cluster.NodeID) (supervisor.State, error) { return f.states[id], nil },
 	}
 
 	f.root, _ = f.EdgeRoot(t.Context())
@@ -100,14 +100,14 @@ func TestHostsOfARoute(t *testing.T) {
 	f.must(f.EdgeUpdate(t.Context(), api.EdgeSettings{ACMEEmail: "me@example.com"}))
 	f.certify(object.Certificate{Chain: f.root})
 
-	f.states["good"] = keeper.State{Running: true, Routes: f.serves(), Serials: map[string]string{"a.com": f.serial}}
-	f.states["taken"], f.states["down"], f.states["witness"] = keeper.State{Wanted: true, Error: "port 80 is\x1btaken"}, keeper.State{}, keeper.State{}
+	f.states["good"] = supervisor.State{Running: true, Routes: f.serves(), Serials: map[string]string{"a.com": f.serial}}
+	f.states["taken"], f.states["down"], f.states["witness"] = supervisor.State{Wanted: true, Error: "port 80 is\x1btaken"}, supervisor.State{}, supervisor.State{}
 	want := "[good] map[down:it is down taken:port 80 is taken] 1/2 false"
 	if r := f.route(); fmt.Sprintf("%v %v %d/%d %v", r.Answering, r.Silent, r.Ready, r.Wanted, r.Pending) != want {
 		t.Errorf("%+v", r)
 	}
 
-	for lacks, state := range map[string]keeper.State{"route": {Running: true}, "certificate": {Running: true, Routes: f.serves()}, "starting": {Wanted: true, Starting: true}} {
+	for lacks, state := range map[string]supervisor.State{"route": {Running: true}, "certificate": {Running: true, Routes: f.serves()}, "starting": {Wanted: true, Starting: true}} {
 		if f.states["late"] = state; !strings.Contains(f.route().Silent["late"], lacks) || !f.route().Pending {
 			t.Errorf("%s: %+v", lacks, f.route())
 		}
@@ -116,9 +116,9 @@ func TestHostsOfARoute(t *testing.T) {
 
 func TestAReplicaThatDoesNotListenIsNotReady(t *testing.T) {
 	f := newFixture(t, "http://a.com:81 http://b.com:80")
-	f.Tally = func(context.Context) ([]tally.Service, error) {
-		count := tally.Count{Serving: 1, Wanted: 1, Replicas: []tally.Replica{{Closed: []uint16{81}}}}
-		return []tally.Service{{Service: f.web, Count: count}}, nil
+	f.Tally = func(context.Context) ([]servicestatus.Service, error) {
+		count := servicestatus.Count{Serving: 1, Wanted: 1, Replicas: []servicestatus.Replica{{Closed: []uint16{81}}}}
+		return []servicestatus.Service{{Service: f.web, Count: count}}, nil
 	}
 
 	all, err := f.RouteList(t.Context(), nil)
@@ -130,16 +130,16 @@ func TestAReplicaThatDoesNotListenIsNotReady(t *testing.T) {
 
 func TestHostsAreAwaitedWithoutACertificate(t *testing.T) {
 	f := newFixture(t, "a.com:80")
-	if f.states["late"] = (keeper.State{Wanted: true, Starting: true}); !f.route().Pending {
+	if f.states["late"] = (supervisor.State{Wanted: true, Starting: true}); !f.route().Pending {
 		t.Errorf("%+v", f.route())
 	}
 }
 
 func TestHostOfAnEarlierRelease(t *testing.T) {
 	f := newFixture(t, "http://a.com:80")
-	f.states["old"] = keeper.State{}
-	f.Ask = func(context.Context, cluster.NodeID) (keeper.State, error) {
-		return keeper.State{}, errdefs.ErrNotImplemented
+	f.states["old"] = supervisor.State{}
+	f.Ask = func(context.Context, cluster.NodeID) (supervisor.State, error) {
+		return supervisor.State{}, errdefs.ErrNotImplemented
 	}
 
 	if r := f.route(); r.Pending || !strings.Contains(r.Silent["old"], "upgrade minictl") {
@@ -150,7 +150,7 @@ func TestHostOfAnEarlierRelease(t *testing.T) {
 func TestAFirewallSilencesAHost(t *testing.T) {
 	for route, want := range map[string]string{"a.com:80": "open 443", "http://a.com:80": ""} {
 		f := newFixture(t, route)
-		f.states["walled"] = keeper.State{Running: true, Routes: f.serves(), Blocked: map[uint16]string{443: "open 443"}}
+		f.states["walled"] = supervisor.State{Running: true, Routes: f.serves(), Blocked: map[uint16]string{443: "open 443"}}
 		if got := f.route().Silent["walled"]; strings.Contains(got, "443") != (want != "") {
 			t.Errorf("%s: %q, want %q", route, got, want)
 		}
@@ -160,7 +160,7 @@ func TestAFirewallSilencesAHost(t *testing.T) {
 func TestRoutesAskNobody(t *testing.T) {
 	f := newFixture(t, "a.com:80")
 	f.certify(object.Certificate{Chain: f.root})
-	f.states["good"], f.Ask = keeper.State{}, nil
+	f.states["good"], f.Ask = supervisor.State{}, nil
 
 	all, err := f.Routes(t.Context())
 	f.must(err)

@@ -19,8 +19,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/runtime/archive"
 	"github.com/minictl/minictl/runtime/container"
-	"github.com/minictl/minictl/runtime/tree"
 )
 
 // ContainerStatPath describes one path of a container.
@@ -30,15 +30,15 @@ func (e *Engine) ContainerStatPath(ctx context.Context, ref, path string) (mobyc
 		return mobycontainer.PathStat{}, err
 	}
 	var out mobycontainer.PathStat
-	err = e.files(ctx, c, path, func(root *tree.Root) (err error) {
+	err = e.files(ctx, c, path, func(root *archive.Root) (err error) {
 		out, err = statPath(root, ref, path)
 		return err
 	})
 	return out, err
 }
 
-func statPath(root *tree.Root, ref, path string) (mobycontainer.PathStat, error) {
-	s, err := root.Stat(tree.Clean(path))
+func statPath(root *archive.Root, ref, path string) (mobycontainer.PathStat, error) {
+	s, err := root.Stat(archive.Clean(path))
 	if err != nil {
 		return mobycontainer.PathStat{}, pathError(err, ref, path)
 	}
@@ -63,13 +63,13 @@ func (e *Engine) ContainerArchive(ctx context.Context, ref, path string, begin f
 		return err
 	}
 
-	clean := tree.Clean(path)
-	err = e.files(ctx, c, path, func(root *tree.Root) error {
+	clean := archive.Clean(path)
+	err = e.files(ctx, c, path, func(root *archive.Root) error {
 		st, err := statPath(root, ref, path)
 		if err != nil {
 			return err
 		}
-		return root.Pack(ctx, begin(st), clean, tree.PackOptions{Name: tree.ArchiveName(clean)})
+		return root.Pack(ctx, begin(st), clean, archive.PackOptions{Name: archive.ArchiveName(clean)})
 	})
 	if err == nil {
 		e.event(c, events.ActionArchivePath)
@@ -91,22 +91,22 @@ func (e *Engine) ContainerExtract(ctx context.Context, ref, path string, o api.E
 	}
 	defer done()
 
-	unpack := tree.UnpackOptions{KeepKind: o.NoOverwriteDirNonDir}
+	unpack := archive.UnpackOptions{KeepKind: o.NoOverwriteDirNonDir}
 	if o.CopyUIDGID {
 		if unpack.Owner, err = e.owner(ctx, c); err != nil {
 			return err
 		}
 	}
 
-	err = e.files(ctx, c, path, func(root *tree.Root) error {
+	err = e.files(ctx, c, path, func(root *archive.Root) error {
 		// The trailing slash follows a final symlink: the archive goes into the directory that it points to.
-		if _, err := root.Stat(tree.Clean(path + "/")); err != nil {
+		if _, err := root.Stat(archive.Clean(path + "/")); err != nil {
 			if errors.Is(err, unix.ENOTDIR) {
-				return tree.ErrNotDirectory
+				return archive.ErrNotDirectory
 			}
 			return pathError(err, ref, path)
 		}
-		return root.Unpack(ctx, r, tree.Clean(path), unpack)
+		return root.Unpack(ctx, r, archive.Clean(path), unpack)
 	})
 	if errors.Is(err, unix.EROFS) {
 		return apierror.Forbidden("container rootfs or the mounted volume is marked read-only: %v", err)
@@ -118,7 +118,7 @@ func (e *Engine) ContainerExtract(ctx context.Context, ref, path string, o api.E
 }
 
 // owner returns the container's user, or nil if it has none set.
-func (e *Engine) owner(ctx context.Context, c *inventory.Container) (*tree.Owner, error) {
+func (e *Engine) owner(ctx context.Context, c *inventory.Container) (*archive.Owner, error) {
 	spec := c.Spec()
 	if spec.Config.User == "" {
 		return nil, nil
@@ -131,12 +131,12 @@ func (e *Engine) owner(ctx context.Context, c *inventory.Container) (*tree.Owner
 	if err != nil {
 		return nil, err
 	}
-	return &tree.Owner{UID: int(u.UID), GID: int(u.GID)}, nil
+	return &archive.Owner{UID: int(u.UID), GID: int(u.GID)}, nil
 }
 
 // files calls fn with a container's root: the process's view if it is running, else its layer with its mounts.
 // A stopped container cannot be started meanwhile. fn works on path, so the mounts above and below that must answer.
-func (e *Engine) files(ctx context.Context, c *inventory.Container, path string, fn func(*tree.Root) error) error {
+func (e *Engine) files(ctx context.Context, c *inventory.Container, path string, fn func(*archive.Root) error) error {
 	within := func(inner, outer string) bool { return outer == "/" || strings.HasPrefix(inner+"/", outer+"/") }
 	path = filepath.Join("/", path)
 	apart := func(m container.Mount) bool {

@@ -15,8 +15,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/host/engine"
 	"github.com/minictl/minictl/cmd/internal/host/hosttest"
+	"github.com/minictl/minictl/runtime/archive"
 	"github.com/minictl/minictl/runtime/container"
-	"github.com/minictl/minictl/runtime/tree"
 )
 
 // bindRecorder notes the paths at which a stopped container gets binds.
@@ -25,7 +25,7 @@ type bindRecorder struct {
 	targets []string
 }
 
-func (r *bindRecorder) StoppedFiles(_ context.Context, _ string, binds []specs.Mount, _ bool, _ func(*tree.Root) error) error {
+func (r *bindRecorder) StoppedFiles(_ context.Context, _ string, binds []specs.Mount, _ bool, _ func(*archive.Root) error) error {
 	for _, m := range binds {
 		r.targets = append(r.targets, m.Destination)
 	}

@@ -26,12 +26,12 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/pkg/background"
+	"github.com/minictl/minictl/runtime/archive"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/ctrd"
 	"github.com/minictl/minictl/runtime/ctrd/imagestore"
 	"github.com/minictl/minictl/runtime/image"
 	"github.com/minictl/minictl/runtime/oci"
-	"github.com/minictl/minictl/runtime/tree"
 )
 
 // Runtime creates containers and their processes.
@@ -47,8 +47,8 @@ type Runtime interface {
 // Files gives access to containers' file systems.
 type Files interface {
 	RootFS(ctx context.Context, id string, fn func(root string) error) error
-	ProcessFiles(id string, pid int, fn func(*tree.Root) error) error
-	StoppedFiles(ctx context.Context, id string, binds []specs.Mount, readOnly bool, fn func(*tree.Root) error) error
+	ProcessFiles(id string, pid int, fn func(*archive.Root) error) error
+	StoppedFiles(ctx context.Context, id string, binds []specs.Mount, readOnly bool, fn func(*archive.Root) error) error
 	RebindSocket(id string, pid int, source, target string, readOnly bool) error
 	Export(ctx context.Context, id string, w io.Writer) error
 	Changes(ctx context.Context, id string, hide func(path string) bool) ([]ctrd.Change, error)

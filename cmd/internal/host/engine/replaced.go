@@ -9,7 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/mount"
 
-	"github.com/minictl/minictl/runtime/tree"
+	"github.com/minictl/minictl/runtime/archive"
 )
 
 // ContainerReplaced returns the sources of a running container's binds that lead to another file than when it started, or to none.
@@ -20,7 +20,7 @@ func (e *Engine) ContainerReplaced(_ context.Context, ref string) (sources []str
 		return nil, err
 	}
 
-	err = e.cfg.Files.ProcessFiles(c.ID, c.Status().Pid, func(root *tree.Root) error {
+	err = e.cfg.Files.ProcessFiles(c.ID, c.Status().Pid, func(root *archive.Root) error {
 		for _, m := range c.Spec().Mounts {
 			if m.Type != mount.TypeBind || isDockerSocket(m.Source) || e.isAPISocket(m.Source) { // those are renewed
 				continue

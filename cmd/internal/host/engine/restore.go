@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 
 	"github.com/containerd/errdefs"
 	mobycontainer "github.com/moby/moby/api/types/container"
@@ -127,7 +127,7 @@ func (e *Engine) loadTask(ctx context.Context, c *inventory.Container) (*ctrd.Ta
 
 // restoreLater keeps trying to take over a container whose shim did not answer when the daemon started.
 func (e *Engine) restoreLater(c *inventory.Container) {
-	for range pace.Every(e.cfg.Background.Context(), time.Second) {
+	for range wait.Every(e.cfg.Background.Context(), time.Second) {
 		if _, err := e.loadTask(e.cfg.Background.Context(), c); err != nil && !errdefs.IsNotFound(err) {
 			continue
 		}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 
 	mobycontainer "github.com/moby/moby/api/types/container"
 
@@ -48,7 +48,7 @@ func sampled(
 		}
 	}
 
-	for range pace.Every(ctx, statsInterval) {
+	for range wait.Every(ctx, statsInterval) {
 		next, ok := take()
 		if !ok {
 			return nil

@@ -12,8 +12,8 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/runtime/archive"
 	"github.com/minictl/minictl/runtime/container"
-	"github.com/minictl/minictl/runtime/tree"
 )
 
 // subpathsDir returns where the parts of volumes that a container mounts are bound until it has them.
@@ -30,7 +30,7 @@ func (e *Engine) pinSubpath(id string, index int, m container.Mount) (string, er
 	}
 	defer root.Close()
 
-	fd, err := tree.Openat2(int(root.Fd()), m.Subpath, unix.OpenHow{
+	fd, err := archive.Openat2(int(root.Fd()), m.Subpath, unix.OpenHow{
 		Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_MAGICLINKS,
 	})
 	switch {

@@ -24,8 +24,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/quorum"
 	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
-	"github.com/minictl/minictl/cmd/internal/services/parting"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/cmd/internal/services/rejoin"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // Cluster is this host's cluster, which may be a cluster of one.
@@ -113,7 +113,7 @@ type Config struct {
 	Tunnel     *datapath.Tunnel
 	Engine     *engine.Engine
 	Repairer   *repair.Repairer
-	Dropped    *parting.Record
+	Dropped    *rejoin.Record
 
 	Disown func() error // see the methods of volumes.Volumes and networks.Networks
 
@@ -126,11 +126,11 @@ type Config struct {
 // Members is the API's back end for the cluster.
 type Members struct {
 	cfg  Config
-	wake pace.Wakeup
+	wake wait.Wakeup
 }
 
 // New returns the Members of a host.
-func New(cfg Config) *Members { return &Members{cfg: cfg, wake: pace.NewWakeup()} }
+func New(cfg Config) *Members { return &Members{cfg: cfg, wake: wait.NewWakeup()} }
 
 // Clustered reports whether this host is in a cluster that others can join.
 func (ms *Members) Clustered() bool { return ms.cfg.Cluster.Clustered() }

@@ -7,7 +7,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/parting"
+	"github.com/minictl/minictl/cmd/internal/services/rejoin"
 )
 
 // ClusterRejoinPlan says what ClusterRejoin would stop, or why it would be refused.
@@ -16,14 +16,14 @@ func (ms *Members) ClusterRejoinPlan(ctx context.Context, req api.ClusterRejoinR
 		return plan, err
 	}
 
-	here := parting.Partition{Self: string(ms.cfg.Cluster.Self().ID), HostName: ms.nodeName}
-	if here.Tasks, err = parting.Running(ctx, ms.cfg.Replica.Store(), false); err != nil {
+	here := rejoin.Partition{Self: string(ms.cfg.Cluster.Self().ID), HostName: ms.nodeName}
+	if here.Tasks, err = rejoin.Running(ctx, ms.cfg.Replica.Store(), false); err != nil {
 		return plan, err
 	}
 	for _, c := range ms.cfg.Containers.All() {
 		for _, ep := range c.Status().Endpoints {
 			if spec := c.Spec(); ep.OnCluster() && !ep.Edge && !object.IsTaskContainer(spec.Name, spec.Config.Labels) {
-				here.Endpoints = append(here.Endpoints, parting.Endpoint{Container: spec.Name, NetworkID: ep.NetworkID, Network: ep.NetworkName})
+				here.Endpoints = append(here.Endpoints, rejoin.Endpoint{Container: spec.Name, NetworkID: ep.NetworkID, Network: ep.NetworkName})
 			}
 		}
 	}

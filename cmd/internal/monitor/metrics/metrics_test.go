@@ -20,7 +20,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/edge/wire"
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/tally"
+	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 	"github.com/minictl/minictl/dnsd"
 )
 
@@ -97,8 +97,8 @@ func scrapeAs(t *testing.T, worker bool) string {
 			{ClusterNodeStatus: api.ClusterNodeStatus{ID: "2", Name: "host2", Status: "Down", Behind: &three, Path: &path}, Report: &overview.Report{Containers: []overview.Container{{State: "running"}}}},
 		},
 		Services: []overview.Service{
-			{Name: "web", Count: tally.Count{Wanted: 3, Serving: 2}},
-			{Name: "dump", Count: tally.Count{Schedule: &api.ScheduledJob{Service: "dump", Next: heard, Last: &api.JobRun{Error: "exit 3"}}}},
+			{Name: "web", Count: servicestatus.Count{Wanted: 3, Serving: 2}},
+			{Name: "dump", Count: servicestatus.Count{Schedule: &api.ScheduledJob{Service: "dump", Next: heard, Last: &api.JobRun{Error: "exit 3"}}}},
 		},
 		Copies: []api.VolumeCopyStatus{
 			{Volume: "pg", Host: "host1", Count: 2, Newest: &api.VolumeCopy{Time: heard, Size: 9}, Late: true},

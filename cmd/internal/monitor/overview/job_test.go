@@ -8,7 +8,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/tally"
+	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
 
 func TestScheduledJobs(t *testing.T) {
@@ -27,7 +27,7 @@ func TestScheduledJobs(t *testing.T) {
 	} {
 		s := &object.Service{}
 		s.Spec.Name = "dump"
-		o := (&cluster{status: hosts("a"), services: []tally.Service{{Service: s, Count: tally.Count{Wanted: 1, Schedule: &tt.job}}}}).overview()
+		o := (&cluster{status: hosts("a"), services: []servicestatus.Service{{Service: s, Count: servicestatus.Count{Wanted: 1, Schedule: &tt.job}}}}).overview()
 		o.cfg.Tail = func(_ context.Context, task string, _ int) string { return task + " says\n" }
 
 		got, findings := o.Judge(t.Context())

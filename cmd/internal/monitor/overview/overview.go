@@ -25,8 +25,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/monitor/untrusted"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/tally"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // Report is a host's description of itself.
@@ -188,7 +188,7 @@ type Cluster interface {
 
 // Services counts the services' replicas, and knows where their data is.
 type Services interface {
-	Tally(ctx context.Context) ([]tally.Service, error)
+	Tally(ctx context.Context) ([]servicestatus.Service, error)
 	BindingList(ctx context.Context, services []string) ([]api.Binding, error)
 	Storages(ctx context.Context) ([]*object.Storage, error)
 }
@@ -255,7 +255,7 @@ func (o *Overview) Run(ctx context.Context) {
 		select {
 		case <-tick.C:
 			due = everyHost
-			tick.Reset(pace.Stretch(pollInterval, hosts))
+			tick.Reset(wait.Stretch(pollInterval, hosts))
 		case <-o.cfg.Changed:
 			due = func(was Host) bool { return was.Report == nil || !was.Up() }
 			o.settle(ctx, hosts)
@@ -268,12 +268,12 @@ func (o *Overview) Run(ctx context.Context) {
 // settle lets a change of the members pass, in a large cluster. A join is several changes, and all managers would ask the new host
 // while it is busiest.
 func (o *Overview) settle(ctx context.Context, hosts int) {
-	pause := pace.Stretch(time.Second, hosts) - time.Second
+	pause := wait.Stretch(time.Second, hosts) - time.Second
 	if pause == 0 {
 		return
 	}
 
-	pace.Sleep(ctx, pause/2+rand.N(pause))
+	wait.Sleep(ctx, pause/2+rand.N(pause))
 	select {
 	case <-o.cfg.Changed:
 	default:

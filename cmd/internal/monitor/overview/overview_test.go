@@ -17,14 +17,14 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/tally"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // cluster answers as its fields say.
 type cluster struct {
 	status   api.ClusterStatus
-	services []tally.Service
+	services []servicestatus.Service
 	storages []*object.Storage
 	bindings []api.Binding
 	report   map[string]Report
@@ -40,8 +40,8 @@ func (c *cluster) BriefStatus(context.Context) api.ClusterStatus { return c.stat
 func (c *cluster) NetworkList(context.Context, api.Filters) ([]network.Summary, error) {
 	return nil, nil
 }
-func (c *cluster) Tally(context.Context) ([]tally.Service, error)      { return c.services, nil }
-func (c *cluster) Storages(context.Context) ([]*object.Storage, error) { return c.storages, nil }
+func (c *cluster) Tally(context.Context) ([]servicestatus.Service, error) { return c.services, nil }
+func (c *cluster) Storages(context.Context) ([]*object.Storage, error)    { return c.storages, nil }
 func (c *cluster) BindingList(context.Context, []string) ([]api.Binding, error) {
 	return c.bindings, nil
 }
@@ -227,17 +227,17 @@ func TestPollsOnlyNewcomers(t *testing.T) {
 // TestServices checks what is said of a service in each state.
 func TestServices(t *testing.T) {
 	var (
-		starting = tally.Replica{State: tally.Starting, Why: "not ready"}
-		failing  = tally.Replica{State: tally.Failing, Why: "exit 3", Task: "t1"}
-		looping  = tally.Replica{State: tally.Serving, Host: "a", Why: "out of memory", Looping: true}
-		outdated = tally.Replica{State: tally.Serving, Why: "no such image"}
+		starting = servicestatus.Replica{State: servicestatus.Starting, Why: "not ready"}
+		failing  = servicestatus.Replica{State: servicestatus.Failing, Why: "exit 3", Task: "t1"}
+		looping  = servicestatus.Replica{State: servicestatus.Serving, Host: "a", Why: "out of memory", Looping: true}
+		outdated = servicestatus.Replica{State: servicestatus.Serving, Why: "no such image"}
 	)
-	of := func(serving uint64, replicas ...tally.Replica) tally.Count {
-		return tally.Count{Serving: serving, Wanted: uint64(len(replicas)), Replicas: replicas}
+	of := func(serving uint64, replicas ...servicestatus.Replica) servicestatus.Count {
+		return servicestatus.Count{Serving: serving, Wanted: uint64(len(replicas)), Replicas: replicas}
 	}
 
 	for _, tt := range []struct {
-		count  tally.Count
+		count  servicestatus.Count
 		update swarm.UpdateState
 		want   string
 	}{
@@ -250,7 +250,7 @@ func TestServices(t *testing.T) {
 	} {
 		s := &object.Service{Update: &swarm.UpdateStatus{State: tt.update, Message: "a message"}}
 		s.Spec.Name, s.Spec.Mode.Global = "web", &swarm.GlobalService{}
-		o := (&cluster{status: hosts("a"), services: []tally.Service{{Service: s, Count: tt.count}}}).overview()
+		o := (&cluster{status: hosts("a"), services: []servicestatus.Service{{Service: s, Count: tt.count}}}).overview()
 		o.cfg.Tail = func(_ context.Context, task string, _ int) string { return task + " says\n\x1b[2J no\n" }
 
 		got, findings := o.Judge(t.Context())
@@ -295,7 +295,7 @@ func TestPorts(t *testing.T) {
 		"5432/tcp": [{"HostIp": "127.0.0.1", "HostPort": "5432"}], "81/tcp": [{"HostIp": "0.0.0.0"}, {"HostIp": "::"}]}}}`}}
 	s.SetSpec(s.Spec)
 
-	got := describeService(tally.Service{Service: s})
+	got := describeService(servicestatus.Service{Service: s})
 	if text := fmt.Sprint(got.Ports, got.HostPorts); text != "[8080→80] [auto→81 127.0.0.1:5432→5432 auto→53/udp]" {
 		t.Error(text)
 	}
@@ -306,7 +306,7 @@ func TestPollsAfterAJoin(t *testing.T) {
 	for size, want := range map[int][2]int32{5: {3, 3}, 50: {0, 1}} {
 		synctest.Test(t, func(t *testing.T) {
 			c := &countedPolls{cluster: cluster{status: hosts(strings.Split(strings.Repeat("a", size), "")...)}}
-			changed := pace.NewWakeup()
+			changed := wait.NewWakeup()
 			go New(Config{Cluster: c, Changed: changed}).Run(t.Context())
 			synctest.Wait()
 			c.polls.Store(0)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
-	"github.com/minictl/minictl/cmd/internal/services/tally"
+	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
 
 // Problems implements survey.Status. Nothing of it is cached, since doctor is run right after a cure. It leaves Config.Found out,
@@ -71,7 +71,7 @@ func (v View) followsFromHosts(f fault) bool {
 
 	s, lost := v.Services[i], uint64(0)
 	for _, r := range s.Replicas {
-		if r.State == tally.Down && slices.ContainsFunc(v.Hosts, func(h Host) bool { return h.Name == r.Host && !h.Up() }) {
+		if r.State == servicestatus.Down && slices.ContainsFunc(v.Hosts, func(h Host) bool { return h.Name == r.Host && !h.Up() }) {
 			lost++
 		}
 	}

@@ -9,14 +9,14 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/tally"
+	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
 
 // TestProblems checks what doctor is told, at once, of a cluster that was well a moment ago.
 func TestProblems(t *testing.T) {
-	lacks := func(r tally.Replica) []tally.Service {
+	lacks := func(r servicestatus.Replica) []servicestatus.Service {
 		s := &object.Service{ID: "s", Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "web"}}}
-		return []tally.Service{{Service: s, Count: tally.Count{Wanted: 1, Replicas: []tally.Replica{r}}}}
+		return []servicestatus.Service{{Service: s, Count: servicestatus.Count{Wanted: 1, Replicas: []servicestatus.Replica{r}}}}
 	}
 
 	for name, tt := range map[string]struct {
@@ -25,8 +25,8 @@ func TestProblems(t *testing.T) {
 	}{
 		"a note":                 {cluster{status: hosts("a"), found: []api.Finding{{Severity: api.SeverityNote}}}, nil},
 		"a host and the witness": {cluster{status: hosts("a", "b!", "w!")}, []string{"unexplained", "unexplained"}},
-		"a replica that waits":   {cluster{status: hosts("a"), services: lacks(tally.Replica{State: tally.Waiting, Why: "no room"})}, []string{"replica-missing"}},
-		"one whose host is down": {cluster{status: hosts("a", "b!"), services: lacks(tally.Replica{State: tally.Down, Host: "b"})}, []string{"unexplained"}},
+		"a replica that waits":   {cluster{status: hosts("a"), services: lacks(servicestatus.Replica{State: servicestatus.Waiting, Why: "no room"})}, []string{"replica-missing"}},
+		"one whose host is down": {cluster{status: hosts("a", "b!"), services: lacks(servicestatus.Replica{State: servicestatus.Down, Host: "b"})}, []string{"unexplained"}},
 		"an old runc":            {cluster{status: hosts("a"), report: map[string]Report{"a": {UnsafeRunc: "1.1.5"}}}, nil},
 		"a warning and a disk": {cluster{status: hosts("a"), report: map[string]Report{"a": {Warnings: []string{"WARNING: a port"}, Disk: Capacity{1, 1 << 40}}}},
 			[]string{"status", "host-warning"}},

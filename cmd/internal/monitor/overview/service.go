@@ -14,7 +14,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/monitor/untrusted"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/tally"
+	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
 
 // lastLines is how many lines of a replica's output a finding quotes.
@@ -35,7 +35,7 @@ type Service struct {
 	Paused          bool   // that update waits for the user
 	RolledBack      bool   // the last update was undone
 	Load            Load   // only in a View from Watch
-	tally.Count
+	servicestatus.Count
 }
 
 // Done reports whether all replicas have done their work.
@@ -45,7 +45,7 @@ func (s Service) Done() bool { return s.Completed > 0 && s.Serving == 0 && s.Who
 func (s Service) Places() []string {
 	n := map[string]int{}
 	for _, r := range s.Replicas {
-		if r.State == tally.Serving || s.Done() && r.State == tally.Completed {
+		if r.State == servicestatus.Serving || s.Done() && r.State == servicestatus.Completed {
 			n[r.Host]++
 		}
 	}
@@ -61,8 +61,8 @@ func (s Service) Places() []string {
 }
 
 // Troubled returns the replicas that need attention.
-func (s Service) Troubled() []tally.Replica {
-	return slices.DeleteFunc(slices.Clone(s.Replicas), func(r tally.Replica) bool {
+func (s Service) Troubled() []servicestatus.Replica {
+	return slices.DeleteFunc(slices.Clone(s.Replicas), func(r servicestatus.Replica) bool {
 		return r.Why == "" || !r.Missing() && !r.Looping && !r.Deaf && s.Update == ""
 	})
 }
@@ -105,15 +105,15 @@ func (s Service) fault() fault {
 }
 
 // culprit returns the replica that best explains the service's state, if any.
-func (s Service) culprit() tally.Replica {
+func (s Service) culprit() servicestatus.Replica {
 	troubled := s.Troubled()
 	if len(troubled) == 0 {
-		return tally.Replica{}
+		return servicestatus.Replica{}
 	}
 
-	weight := func(r tally.Replica) int {
+	weight := func(r servicestatus.Replica) int {
 		switch {
-		case r.Missing() && r.State != tally.Starting:
+		case r.Missing() && r.State != servicestatus.Starting:
 			return 3
 		case r.Missing():
 			return 2
@@ -122,7 +122,7 @@ func (s Service) culprit() tally.Replica {
 		}
 		return 0
 	}
-	return slices.MaxFunc(troubled, func(a, b tally.Replica) int { return weight(a) - weight(b) })
+	return slices.MaxFunc(troubled, func(a, b servicestatus.Replica) int { return weight(a) - weight(b) })
 }
 
 // withLogs returns the findings with the last output of the tasks that they name. Output may hold secrets, so it is no part
@@ -166,7 +166,7 @@ func readServices(ctx context.Context, b Services) ([]Service, error) {
 	return out, nil
 }
 
-func describeService(s tally.Service) Service {
+func describeService(s servicestatus.Service) Service {
 	row := Service{ID: s.ID, Name: s.Spec.Name, Stack: s.Spec.Labels[api.LabelStack], Global: s.Spec.Mode.Global != nil, Count: s.Count}
 	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
 		row.Image = c.Image

@@ -7,8 +7,8 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
-	"github.com/minictl/minictl/cmd/internal/services/tally"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // Usage is what containers take of their hosts, counted as docker stats does.
@@ -40,7 +40,7 @@ func addLoads(services []Service, hosts []Host) {
 			name, _ := c.Replica()
 			s := named[name]
 			if s == nil || !c.Running() || !h.Up() && !h.OnlyDaemon ||
-				!slices.ContainsFunc(s.Replicas, func(r tally.Replica) bool { return r.Host == h.Name }) {
+				!slices.ContainsFunc(s.Replicas, func(r servicestatus.Replica) bool { return r.Host == h.Name }) {
 				continue
 			}
 
@@ -83,7 +83,7 @@ func (m *usageMeter) read(ctx context.Context, stats Stats, containers []Contain
 		return m.last
 	case age > usageStale:
 		m.take(ctx, stats, containers)
-		pace.Sleep(ctx, usageGlance)
+		wait.Sleep(ctx, usageGlance)
 	}
 
 	m.take(ctx, stats, containers)

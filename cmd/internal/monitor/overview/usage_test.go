@@ -13,7 +13,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/tally"
+	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -58,10 +58,10 @@ func TestLoadOfAService(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := cluster{status: hosts("a", "b", "old", "liar")}
 		for name, on := range map[string][]string{"web": {"a", "b", "old"}, "own": {"liar"}} {
-			s := tally.Service{Service: &object.Service{}}
+			s := servicestatus.Service{Service: &object.Service{}}
 			s.Spec.Name = name
 			for _, host := range on {
-				s.Replicas = append(s.Replicas, tally.Replica{Host: host, State: tally.Serving})
+				s.Replicas = append(s.Replicas, servicestatus.Replica{Host: host, State: servicestatus.Serving})
 			}
 			c.services = append(c.services, s)
 		}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/tally"
+	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
 
 // TestOnAWorker checks that a host forgets the others' containers when it is demoted, and raises no alarm about them or services.
@@ -18,7 +18,7 @@ func TestOnAWorker(t *testing.T) {
 	c := cluster{
 		status:   hosts("a", "b", "c", "w"),
 		report:   map[string]Report{"a": {Containers: []Container{sick}}, "b": {Containers: []Container{newContainer("own", "running", time.Now())}}},
-		services: []tally.Service{{Service: &object.Service{}, Count: tally.Count{Wanted: 1}}},
+		services: []servicestatus.Service{{Service: &object.Service{}, Count: servicestatus.Count{Wanted: 1}}},
 	}
 	c.status.Self = "b"
 

@@ -16,7 +16,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/tally"
+	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 	storage "github.com/minictl/minictl/runtime/volume"
 )
 
@@ -24,7 +24,7 @@ import (
 type cluster struct {
 	status   api.ClusterStatus
 	networks []network.Summary
-	services []tally.Service
+	services []servicestatus.Service
 	storages []*object.Storage
 	bindings []api.Binding
 	copies   []api.VolumeCopyStatus
@@ -40,8 +40,8 @@ func (c *cluster) BriefStatus(context.Context) api.ClusterStatus            { re
 func (c *cluster) NetworkList(context.Context, api.Filters) ([]network.Summary, error) {
 	return c.networks, nil
 }
-func (c *cluster) Tally(context.Context) ([]tally.Service, error)      { return c.services, nil }
-func (c *cluster) Storages(context.Context) ([]*object.Storage, error) { return c.storages, nil }
+func (c *cluster) Tally(context.Context) ([]servicestatus.Service, error) { return c.services, nil }
+func (c *cluster) Storages(context.Context) ([]*object.Storage, error)    { return c.storages, nil }
 func (c *cluster) BindingList(context.Context, []string) ([]api.Binding, error) {
 	return c.bindings, nil
 }
@@ -91,15 +91,15 @@ func (c *cluster) connect(path func(from, to int) api.Path) {
 const digits = "sha256:4c0ffee5ba11ad0123456789abcdef0123456789abcdef0123456789abcdef01"
 
 // service adds a service whose replicas serve on the given hosts. A name such as shop_web puts it in a stack.
-func (c *cluster) service(name, image string, since time.Time, networks []string, hosts ...string) *tally.Service {
-	s := tally.Service{Service: &object.Service{ID: "id-" + name}}
+func (c *cluster) service(name, image string, since time.Time, networks []string, hosts ...string) *servicestatus.Service {
+	s := servicestatus.Service{Service: &object.Service{ID: "id-" + name}}
 	s.Spec.Name, s.Spec.TaskTemplate.ContainerSpec = name, &swarm.ContainerSpec{Image: image + "@" + digits}
 	if stack, _, ok := strings.Cut(name, "_"); ok {
 		s.Spec.Labels = map[string]string{api.LabelStack: stack}
 	}
 
 	for i, host := range hosts {
-		r := tally.Replica{Name: fmt.Sprintf("%s.%d", name, i+1), Host: host, State: tally.Serving}
+		r := servicestatus.Replica{Name: fmt.Sprintf("%s.%d", name, i+1), Host: host, State: servicestatus.Serving}
 		s.Replicas, s.Serving, s.Wanted = append(s.Replicas, r), s.Serving+1, s.Wanted+1
 		c.replica(host, r.Name, image, since, networks)
 	}
@@ -161,15 +161,15 @@ func (c *cluster) release(stack string, r api.Release) {
 }
 
 // lose takes a replica out of service.
-func (c *cluster) lose(name string, state tally.State, why string) {
+func (c *cluster) lose(name string, state servicestatus.State, why string) {
 	for i, s := range c.services {
-		if j := slices.IndexFunc(s.Replicas, func(r tally.Replica) bool { return r.Name == name }); j >= 0 {
+		if j := slices.IndexFunc(s.Replicas, func(r servicestatus.Replica) bool { return r.Name == name }); j >= 0 {
 			s.Replicas, s.Serving = slices.Clone(s.Replicas), s.Serving-1
 			s.Replicas[j].State, s.Replicas[j].Why = state, why
 			switch state {
-			case tally.Waiting:
+			case servicestatus.Waiting:
 				s.Replicas[j].Host = ""
-			case tally.Completed:
+			case servicestatus.Completed:
 				s.Completed++
 			}
 			c.services[i] = s
@@ -188,12 +188,12 @@ func (c *cluster) volume(name, host, replica string) {
 	}
 }
 
-func bindPorts(s *tally.Service, bindings string) {
+func bindPorts(s *servicestatus.Service, bindings string) {
 	s.Spec.TaskTemplate.ContainerSpec.Labels = map[string]string{api.LabelRunOptions: `{"HostConfig": {"PortBindings": {` + bindings + `}}}`}
 	s.SetSpec(s.Spec)
 }
 
-func publish(s *tally.Service, from, to uint32) {
+func publish(s *servicestatus.Service, from, to uint32) {
 	s.Endpoint.Ports = append(s.Endpoint.Ports, swarm.PortConfig{Protocol: "tcp", PublishedPort: from, TargetPort: to})
 }
 
@@ -265,7 +265,7 @@ func shop(now time.Time) *cluster {
 	c.copies = []api.VolumeCopyStatus{{Volume: "shop_pgdata", Host: "host1", Newest: &api.VolumeCopy{Host: "host2", Time: now.Add(-5 * time.Minute)}}}
 
 	c.service("shop_migrate", "shop:2.4", hours, back, "host2")
-	c.lose("shop_migrate.1", tally.Completed, "")
+	c.lose("shop_migrate.1", servicestatus.Completed, "")
 	c.containers("shop_migrate", exited)
 
 	c.service("shop_search", "opensearch:3", day, back, "host3")
@@ -299,7 +299,7 @@ func shop(now time.Time) *cluster {
 func host3Dies(c *cluster) {
 	c.status.Nodes[2].Status = "Down"
 	c.status.Summary = append(c.status.Summary, "Only 2 of them are up: none of these may die now.")
-	c.lose("shop_search.1", tally.Waiting, "volume shop_index is on host3, which is down")
+	c.lose("shop_search.1", servicestatus.Waiting, "volume shop_index is on host3, which is down")
 
 	c.services[0].Replicas[2].Host = "host2"
 	c.replica("host2", "shop_web.3", "shop:2.4", time.Now(), []string{"shop_back", "shop_front"})
@@ -315,14 +315,14 @@ func daemonStops(c *cluster) {
 // drained takes the database's host out of service.
 func drained(c *cluster) {
 	c.status.Nodes[0].Availability = "drain"
-	c.lose("shop_db.1", tally.Waiting, "volume shop_pgdata is on host1, which is drained")
+	c.lose("shop_db.1", servicestatus.Waiting, "volume shop_pgdata is on host1, which is drained")
 	c.containers("shop_db", exited)
 }
 
 // degraded has a replica that crashes, an update that hangs, a sick container and a warning.
 func degraded(c *cluster) {
-	c.lose("shop_web.1", tally.Failing, "task: non-zero exit (3)")
-	c.lose("shop_web.2", tally.Failing, "task: non-zero exit (3)")
+	c.lose("shop_web.1", servicestatus.Failing, "task: non-zero exit (3)")
+	c.lose("shop_web.2", servicestatus.Failing, "task: non-zero exit (3)")
 
 	grafana := &c.services[4]
 	grafana.Update = &swarm.UpdateStatus{State: swarm.UpdateStatePaused, Message: "update paused due to failure or early termination of task"}
@@ -372,7 +372,7 @@ func databasesDie(c *cluster) {
 	c.status.Nodes[2].Status = "Down"
 	for _, b := range c.bindings {
 		if b.Node == "host3" {
-			c.lose(b.Replica, tally.Waiting, "volume "+b.Volume+" is on host3, which is down")
+			c.lose(b.Replica, servicestatus.Waiting, "volume "+b.Volume+" is on host3, which is down")
 		}
 	}
 
@@ -406,7 +406,7 @@ func nasty(now time.Time) *cluster {
 
 	host := c.status.Nodes[0].Name
 	publish(c.service(evil+"_"+long, evil, now, nil, host), 80, 80)
-	c.lose(evil+"_"+long+".1", tally.Waiting, evil+long)
+	c.lose(evil+"_"+long+".1", servicestatus.Waiting, evil+long)
 	bindPorts(c.service(long+"_"+long, long, now, []string{long}, host),
 		`"80/tcp": [{"HostIp": "fd00:1111:2222:3333:4444:5555:6666:7777", "HostPort": "<img>"}]`)
 	c.volume(evil+long, host, long+"_"+long+".1")

@@ -9,7 +9,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
-	"github.com/minictl/minictl/cmd/internal/services/tally"
+	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
 
 // maxUnfolded is the number of services up to which stacks are open although all is well with them.
@@ -170,7 +170,7 @@ func (s stack) Hosts() []string {
 	on := map[string]bool{}
 	for _, service := range s.Services {
 		for _, r := range service.Replicas {
-			if r.State == tally.Serving {
+			if r.State == servicestatus.Serving {
 				on[r.Host] = true
 			}
 		}

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // Group is a set of goroutines that are stopped together.
@@ -54,7 +54,7 @@ func (w Watch) Follow(ctx context.Context, log *slog.Logger, what string, change
 		}
 
 		log.Warn("cannot watch this host's "+what, "err", err)
-		if !pace.Sleep(ctx, RetryPause) {
+		if !wait.Sleep(ctx, RetryPause) {
 			return
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/services/bind"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
 // The outlines name what they keep, so that a new field stays with the managers until it is added here.
@@ -24,7 +24,7 @@ func serviceOutline(s *object.Service, withImage bool) object.Service {
 
 	if withImage { // the worker runs it, and must know whether an update takes its storage away. Options may hold passwords
 		c := out.Spec.TaskTemplate.ContainerSpec
-		for _, m := range bind.Writable(bind.Example(s, 0)) {
+		for _, m := range volumebinding.Writable(volumebinding.Example(s, 0)) {
 			c.Mounts = append(c.Mounts, mount.Mount{Type: m.Type, Source: m.Source})
 		}
 	}

@@ -24,8 +24,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/filters"
 	"github.com/minictl/minictl/cmd/internal/services/files"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/runtime/pace"
 	"github.com/minictl/minictl/runtime/volume"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // readRetry is the delay before a failed read from the leader is retried.
@@ -240,7 +240,7 @@ func (a *Agent) readFresh(ctx context.Context, prefix string) ([]store.Pair, err
 			return pairs, nil
 		}
 		a.log.Debug("cannot read tasks from the leader", "err", err)
-		if !pace.Sleep(ctx, readRetry) {
+		if !wait.Sleep(ctx, readRetry) {
 			return nil, ctx.Err()
 		}
 	}

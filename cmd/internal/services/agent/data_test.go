@@ -15,8 +15,8 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/runtime/pace"
 	"github.com/minictl/minictl/runtime/volume"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 func (r *rig) boundTask(id string, desired swarm.TaskState) {
@@ -40,7 +40,7 @@ func (r *rig) setVolumes(all ...volume.Copy) {
 }
 
 func (r *rig) pass(d time.Duration) {
-	pace.Sleep(r.t.Context(), d)
+	wait.Sleep(r.t.Context(), d)
 	synctest.Wait()
 }
 

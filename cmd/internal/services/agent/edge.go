@@ -14,7 +14,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	runtime "github.com/minictl/minictl/runtime/container"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // Edge puts containers on the network that the proxies reach them by.
@@ -220,7 +220,7 @@ func (r *runner) withdrawRouted(ctx context.Context, t *object.Task) (missing []
 			r.a.giveUpOn(missing)
 			break
 		}
-		if serves, _ := r.a.siblings(t); !serves || !pace.Sleep(ctx, drainPause) {
+		if serves, _ := r.a.siblings(t); !serves || !wait.Sleep(ctx, drainPause) {
 			break
 		}
 		missing, err = r.a.cfg.Balancer.Withdraw(ctx, r.container)

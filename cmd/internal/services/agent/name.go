@@ -8,7 +8,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // A service may choose its container's name. The container is created under its task's name all the same, so that it can be
@@ -56,7 +56,7 @@ func (r *runner) takeName(ctx context.Context, t *object.Task) error {
 			}
 		case r.a.wanted(labels[object.LabelTaskID]):
 			return fmt.Errorf("the container name %s is in use on this host by a replica of service %s", name, labels[object.LabelServiceName])
-		case !pace.Sleep(ctx, writerPause):
+		case !wait.Sleep(ctx, writerPause):
 			return ctx.Err()
 		}
 	}

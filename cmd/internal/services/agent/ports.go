@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"context"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -17,7 +17,7 @@ type Ports interface {
 
 // followPorts periodically reports the closed ports to the store.
 func (a *Agent) followPorts(ctx context.Context) {
-	for range pace.Every(ctx, compareEvery) {
+	for range wait.Every(ctx, compareEvery) {
 		if err := a.reportPorts(ctx); err != nil {
 			a.log.Debug("cannot report closed ports; will retry", "err", err)
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/sanitize"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 const (
@@ -25,7 +25,7 @@ type reporter struct {
 	store store.Store
 	log   *slog.Logger
 
-	wakeup   pace.Wakeup
+	wakeup   wait.Wakeup
 	mu       sync.Mutex
 	pending  map[string]object.Status // not yet written
 	reported map[string]object.Status // the latest status of each task
@@ -36,7 +36,7 @@ func newReporter(s store.Store, log *slog.Logger) *reporter {
 	return &reporter{
 		store:    s,
 		log:      log,
-		wakeup:   pace.NewWakeup(),
+		wakeup:   wait.NewWakeup(),
 		pending:  map[string]object.Status{},
 		reported: map[string]object.Status{},
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 const (
@@ -26,12 +26,12 @@ func (r *runner) restartLocally(ctx context.Context, t *object.Task, o observed,
 	}
 	r.reportDown(t, o, cmp.Or(end.Err, "its container has exited"))
 
-	wait := delay(t.Spec.RestartPolicy)
+	pause := delay(t.Spec.RestartPolicy)
 	if o.interrupted { // not the program's doing; this is for finding a leader, which may have replaced the task
-		wait = object.DefaultDelay
+		pause = object.DefaultDelay
 	}
-	for until := time.Now().Add(max(wait, leaderPause)); time.Now().Before(until); {
-		if !pace.Sleep(ctx, leaderPause) {
+	for until := time.Now().Add(max(pause, leaderPause)); time.Now().Before(until); {
+		if !wait.Sleep(ctx, leaderPause) {
 			return true
 		}
 		if r.leaderResponds(ctx) {
@@ -50,7 +50,7 @@ func (r *runner) restartLocally(ctx context.Context, t *object.Task, o observed,
 	r.a.log.Info("no leader: restarting a task's container locally", "task", r.id, "service", t.Name)
 	if err := r.start(ctx, t); err != nil && ctx.Err() == nil {
 		r.a.log.Error("restart a task's container; will retry", "task", r.id, "service", t.Name, "err", err)
-		pace.Sleep(ctx, object.DefaultDelay)
+		wait.Sleep(ctx, object.DefaultDelay)
 	}
 	return true
 }

@@ -15,9 +15,9 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
-	"github.com/minictl/minictl/cmd/internal/services/bind"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // stopRetry is the pause after a container could not be stopped.
@@ -28,7 +28,7 @@ type runner struct {
 	a  *Agent
 	id string
 
-	wakeup pace.Wakeup // the task or the container changed
+	wakeup wait.Wakeup // the task or the container changed
 
 	mu     sync.Mutex
 	task   *object.Task // nil once deleted
@@ -46,7 +46,7 @@ type runner struct {
 }
 
 func newRunner(a *Agent, t *object.Task, container string) *runner {
-	return &runner{a: a, id: t.ID, task: t, container: container, reported: t.Status, wakeup: pace.NewWakeup()}
+	return &runner{a: a, id: t.ID, task: t, container: container, reported: t.Status, wakeup: wait.NewWakeup()}
 }
 
 // set replaces the task.
@@ -105,7 +105,7 @@ func (r *runner) run(ctx context.Context) {
 
 // step takes one action. It reports whether to step again without waiting for a change.
 func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
-	r.disposable = !t.Wanted() && !t.Lost && bind.Anywhere(&swarm.ServiceSpec{Annotations: swarm.Annotations{Labels: t.Labels}})
+	r.disposable = !t.Wanted() && !t.Lost && volumebinding.Anywhere(&swarm.ServiceSpec{Annotations: swarm.Annotations{Labels: t.Labels}})
 	now := *t
 	now.Status = r.reported
 	o, err := r.observe(ctx)
@@ -122,12 +122,12 @@ func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
 	// A worker can hear of a task from a manager that does not lead. The leader would not learn that it runs, and start it
 	// elsewhere too.
 	if action == prepare && r.reported.State == "" && !r.a.cfg.HasLeader() {
-		pace.Sleep(ctx, leaderPause)
+		wait.Sleep(ctx, leaderPause)
 		return true
 	}
 
 	if (action == prepare || action == start) && r.a.hostLeaves() { // the task moves on, unless the host stays after all
-		pace.Sleep(ctx, leaderPause)
+		wait.Sleep(ctx, leaderPause)
 		return true
 	}
 
@@ -263,7 +263,7 @@ func (r *runner) fail(ctx context.Context, t *object.Task, o observed, during ac
 	if during == stop {
 		r.a.log.Error("stop a task", "task", r.id, "service", t.Name, "err", err)
 		r.reportWait(apierror.Sentence(err))
-		pace.Sleep(ctx, stopRetry)
+		wait.Sleep(ctx, stopRetry)
 		return
 	}
 	r.report(t, o, st)

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
@@ -37,7 +37,7 @@ func awaitServer(ctx context.Context, pid int, ports []swarm.PortConfig, limit t
 		if err != nil || ctx.Err() != nil || ready(open, ports, time.Since(began), limit) {
 			return true
 		}
-		if !pace.Sleep(ctx, listenPause) {
+		if !wait.Sleep(ctx, listenPause) {
 			return true
 		}
 	}
@@ -159,7 +159,7 @@ const drainPause = 100 * time.Millisecond
 func drain(ctx context.Context, limit time.Duration, open func() (int, error)) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	for range pace.Every(ctx, drainPause) {
+	for range wait.Every(ctx, drainPause) {
 		if n, err := open(); err != nil || n == 0 {
 			return
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // lastCall is all the time that the withdrawal and open connections get while a service is out until its task has stopped.
@@ -26,7 +26,7 @@ func (r *runner) stop(ctx context.Context, t *object.Task, o observed) error {
 	patience, cancel := context.WithCancel(ctx)
 	defer cancel()
 	r.a.wg.Go(func() {
-		for wait := lastCall; pace.Sleep(patience, wait); wait = drainPause {
+		for delay := lastCall; wait.Sleep(patience, delay); delay = drainPause {
 			if r.a.prolongsOutage(t) {
 				cancel()
 			}
@@ -66,7 +66,7 @@ func (r *runner) withdraw(ctx, patience context.Context, t *object.Task) (missin
 
 // linger keeps a withdrawn container running for its service's stop delay, which a user may change meanwhile.
 func (r *runner) linger(ctx context.Context, t *object.Task) {
-	for began := time.Now(); time.Since(began) < r.a.stopDelay(ctx, t) && pace.Sleep(ctx, lingerPause); {
+	for began := time.Now(); time.Since(began) < r.a.stopDelay(ctx, t) && wait.Sleep(ctx, lingerPause); {
 		if o, err := r.observe(ctx); err != nil || !o.alive() {
 			return
 		}

@@ -12,14 +12,14 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api/filters"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/runtime/hang"
+	"github.com/minictl/minictl/runtime/fstimeout"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
 // Volumes lists this host's named volumes.
 type Volumes interface {
 	Copies() []volume.Copy
-	// Copy waits for the volume's disk, which Copies does not. It fails if there is no such volume, or with a *hang.Error.
+	// Copy waits for the volume's disk, which Copies does not. It fails if there is no such volume, or with a *fstimeout.Error.
 	Copy(name string) (volume.Copy, error)
 }
 
@@ -28,7 +28,7 @@ type Volumes interface {
 func CheckVolumes(volumes Volumes, t *object.Task) error {
 	for name, id := range t.Volumes {
 		c, err := volumes.Copy(name)
-		if hang.Is(err) {
+		if fstimeout.Is(err) {
 			return err
 		}
 		if err != nil {

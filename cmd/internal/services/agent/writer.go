@@ -10,11 +10,11 @@ import (
 
 	"github.com/moby/moby/api/types/mount"
 
-	"github.com/minictl/minictl/cmd/internal/services/bind"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/runtime/hang"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
+	"github.com/minictl/minictl/runtime/fstimeout"
 	"github.com/minictl/minictl/runtime/volume"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // writerPause is the interval at which a start looks whether a predecessor has ended.
@@ -36,7 +36,7 @@ func (r *runner) startOnStorage(ctx context.Context, t *object.Task) error {
 		}
 
 		r.reportWait(busy.Error())
-		if !pace.Sleep(ctx, writerPause) {
+		if !wait.Sleep(ctx, writerPause) {
 			return ctx.Err()
 		}
 	}
@@ -54,7 +54,7 @@ func (r *runner) awaitDisks(ctx context.Context, t *object.Task) error {
 		}
 
 		r.reportWait(why)
-		if !pace.Sleep(ctx, compareEvery) {
+		if !wait.Sleep(ctx, compareEvery) {
 			return ctx.Err()
 		}
 	}
@@ -64,7 +64,7 @@ func (r *runner) awaitDisks(ctx context.Context, t *object.Task) error {
 func (a *Agent) absentDisk(names []string) string {
 	for _, name := range names {
 		switch c, err := a.cfg.Volumes.Copy(name); {
-		case hang.Is(err):
+		case fstimeout.Is(err):
 			return fmt.Sprintf("%v, and the replica starts", err)
 		case err == nil && c.Unmounted:
 			return fmt.Sprintf("the disk of volume %s is not mounted on this host; mount it, and the replica starts", name)
@@ -96,9 +96,9 @@ func (a *Agent) leaving(ctx context.Context, w volume.Writer) bool {
 		return false
 	}
 	writes := func(t *object.Task) bool {
-		return slices.ContainsFunc(bind.Writable(t), func(m mount.Mount) bool { return m.Source == w.Source })
+		return slices.ContainsFunc(volumebinding.Writable(t), func(m mount.Mount) bool { return m.Source == w.Source })
 	}
-	return writes(t) && !writes(bind.Example(s, t.Slot))
+	return writes(t) && !writes(volumebinding.Example(s, t.Slot))
 }
 
 // reportWait reports what keeps the container from starting, or with "" that nothing does. For one that serves, it reports

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -50,7 +50,7 @@ func (c *Control) sealAuth(s *object.Service) (changed bool, err error) {
 
 // SealCredentials seals the registry credentials that were stored plain for the sake of earlier releases, until ctx ends.
 func (c *Control) SealCredentials(ctx context.Context) error {
-	for range pace.Every(ctx, sealEvery) {
+	for range wait.Every(ctx, sealEvery) {
 		if err := c.sealStored(ctx); err != nil {
 			c.Log.Debug("cannot seal registry credentials; will retry", "err", err)
 		}

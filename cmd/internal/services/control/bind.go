@@ -8,18 +8,18 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/services/bind"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
 // BindState reads what placing replicas with volumes depends on.
-func (c *Control) BindState(ctx context.Context, fresh bool) (bind.State, error) {
+func (c *Control) BindState(ctx context.Context, fresh bool) (volumebinding.State, error) {
 	v, err := object.ReadView(ctx, c.Store, fresh)
 	if err != nil {
-		return bind.State{}, c.Cluster.Explain("read services' volumes", err)
+		return volumebinding.State{}, c.Cluster.Explain("read services' volumes", err)
 	}
 	hosts, err := c.Cluster.NodeList(ctx, nil)
-	return bind.State{
+	return volumebinding.State{
 		Services: slices.Collect(maps.Values(v.Services)), Nodes: v.Nodes(hosts, c.Workers), Now: time.Now().UTC(),
 		Bindings: slices.Collect(maps.Values(v.Bindings)), Holds: slices.Collect(maps.Values(v.Holds)),
 	}, err
@@ -32,7 +32,7 @@ func (c *Control) BindingList(ctx context.Context, refs []string) ([]api.Binding
 		return nil, err
 	}
 
-	table, names := bind.New(state), map[string]bool{}
+	table, names := volumebinding.New(state), map[string]bool{}
 	for _, ref := range refs {
 		if !slices.ContainsFunc(state.Bindings, func(b *object.Binding) bool { return b.Service == ref }) { // perhaps a removed one
 			s, err := serviceKind.among(state.Services, ref)
@@ -75,7 +75,7 @@ func (c *Control) ServiceBind(ctx context.Context, ref string, req api.BindReque
 			return store.Txn{}, notFound("node", req.Node)
 		}
 
-		table := bind.New(state)
+		table := volumebinding.New(state)
 		bindings, err := table.Rebind(s, req.Slot, state.Nodes[i], req.Empty)
 		if err != nil {
 			return store.Txn{}, err
@@ -100,7 +100,7 @@ func writeBindings(put, drop []*object.Binding) (txn store.Txn, err error) {
 	return txn, nil
 }
 
-func bindingViews(table *bind.Table, all []*object.Binding) []api.Binding {
+func bindingViews(table *volumebinding.Table, all []*object.Binding) []api.Binding {
 	out := []api.Binding{}
 	for _, b := range all {
 		out = append(out, api.Binding{

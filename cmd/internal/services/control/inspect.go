@@ -9,7 +9,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/tally"
+	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
 
 // matching returns the services that match f, by ID.
@@ -105,7 +105,7 @@ func serviceView(s *object.Service) swarm.Service {
 }
 
 // serviceStatus converts a count to its API form, in which a job's desired tasks are those that may run at once.
-func serviceStatus(s tally.Service) *swarm.ServiceStatus {
+func serviceStatus(s servicestatus.Service) *swarm.ServiceStatus {
 	if !isJob(&s.Spec) {
 		return &swarm.ServiceStatus{RunningTasks: s.Serving, DesiredTasks: s.Wanted}
 	}

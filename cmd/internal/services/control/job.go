@@ -12,7 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/cron"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/tally"
+	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
 
 // normaliseSchedule makes a job of a service with a schedule, so that the label is all that a client must send. As in cron, a run
@@ -54,7 +54,7 @@ func markScheduled(s, was *object.Service) []store.Op {
 // and they show the message.
 func scheduleStatus(s *object.Service) *swarm.UpdateStatus {
 	now := time.Now()
-	text := tally.Job(s, now).Summary(now)
+	text := servicestatus.Job(s, now).Summary(now)
 	return &swarm.UpdateStatus{State: swarm.UpdateStateCompleted, StartedAt: &s.Updated, CompletedAt: &s.Updated, Message: text}
 }
 

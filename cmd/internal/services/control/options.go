@@ -14,8 +14,8 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/services/bind"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/volume"
 )
@@ -73,7 +73,7 @@ func checkExclusive(s *swarm.ServiceSpec, o object.Options) error {
 		}
 	}
 
-	if o.Exclusive && !bind.Single(s) {
+	if o.Exclusive && !volumebinding.Single(s) {
 		return invalid("service %s has %s, and so can run only one replica: remove that to scale it", s.Name, what)
 	}
 	return nil

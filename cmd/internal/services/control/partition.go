@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 
 	"github.com/containerd/errdefs"
 
@@ -56,7 +56,7 @@ func (k *Keeper) Lost() []string {
 // Run works until ctx ends.
 func (k *Keeper) Run(ctx context.Context) error {
 	var since time.Time // when the current services first appeared
-	for range pace.Every(ctx, salvageEvery) {
+	for range wait.Every(ctx, salvageEvery) {
 		pairs, err := k.partitions.ObjectsBefore(ctx)
 		if err != nil || len(pairs) == 0 {
 			since = time.Time{}

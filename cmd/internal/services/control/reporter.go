@@ -5,18 +5,18 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/tally"
+	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
 
 // Reporter adds to Control the calls that report what runs, for which the store alone is not enough.
 type Reporter struct {
 	*Control
 	// Observe returns what this host sees of the members, and of the containers on the given networks.
-	Observe func(ctx context.Context, networks map[string]bool) (tally.Facts, error)
+	Observe func(ctx context.Context, networks map[string]bool) (servicestatus.Facts, error)
 }
 
 // Tally returns all services with the state of their replicas.
-func (c Reporter) Tally(ctx context.Context) ([]tally.Service, error) {
+func (c Reporter) Tally(ctx context.Context) ([]servicestatus.Service, error) {
 	services, err := serviceKind.all(ctx, c.Control, false)
 	if err != nil {
 		return nil, err
@@ -24,7 +24,7 @@ func (c Reporter) Tally(ctx context.Context) ([]tally.Service, error) {
 	return c.count(ctx, services)
 }
 
-func (c Reporter) count(ctx context.Context, services []*object.Service) ([]tally.Service, error) {
+func (c Reporter) count(ctx context.Context, services []*object.Service) ([]servicestatus.Service, error) {
 	if len(services) == 0 {
 		return nil, nil
 	}
@@ -43,7 +43,7 @@ func (c Reporter) count(ctx context.Context, services []*object.Service) ([]tall
 
 // facts observes the cluster. Call it after reading the tasks: a task is routed to before it is reported as running, so
 // older facts could deny one that serves.
-func (c Reporter) facts(ctx context.Context) (tally.Facts, error) {
+func (c Reporter) facts(ctx context.Context) (servicestatus.Facts, error) {
 	global := map[string]bool{}
 	err := c.Cluster.ServiceNetworks(ctx, func(all []object.Network) error {
 		for _, n := range all {
@@ -54,7 +54,7 @@ func (c Reporter) facts(ctx context.Context) (tally.Facts, error) {
 		return nil
 	})
 	if err != nil {
-		return tally.Facts{}, err
+		return servicestatus.Facts{}, err
 	}
 	return c.Observe(ctx, global)
 }
@@ -67,5 +67,5 @@ func (c Reporter) IsRestart(ctx context.Context, taskID string) bool {
 	}
 
 	_, err := store.GetJSON(ctx, c.Store, object.KeyStatus+t.Replaces, false, &before.Status)
-	return err == nil && tally.Exited(&before)
+	return err == nil && servicestatus.Exited(&before)
 }

@@ -8,14 +8,14 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/tally"
+	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
 
 // reporter observes two live hosts and a dead one.
 func reporter(c *Control) Reporter {
-	return Reporter{c, func(_ context.Context, networks map[string]bool) (tally.Facts, error) {
+	return Reporter{c, func(_ context.Context, networks map[string]bool) (servicestatus.Facts, error) {
 		nodes := map[string]swarm.Node{"node1": {}, "other": {}, "dead": {Status: swarm.NodeStatus{State: swarm.NodeStateDown}}}
-		return tally.Facts{Self: "self", Nodes: nodes, Networks: networks, Routed: map[tally.Container]bool{{Node: "node1", ID: "c1"}: true}}, nil
+		return servicestatus.Facts{Self: "self", Nodes: nodes, Networks: networks, Routed: map[servicestatus.Container]bool{{Node: "node1", ID: "c1"}: true}}, nil
 	}}
 }
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/tally"
+	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
 
 // upToDate is the filter by which docker's client waits for an update.
@@ -166,7 +166,7 @@ const (
 type taskDetails struct {
 	networks map[string]swarm.Network // by ID
 	closed   map[string]string        // see closedPorts
-	facts    tally.Facts
+	facts    servicestatus.Facts
 }
 
 func (c Reporter) details(ctx context.Context, tasks []*object.Task) (s taskDetails, err error) {

@@ -9,8 +9,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/services/bind"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
 // warnings returns advice on a service that was just written. was is nil for a new one.
@@ -23,7 +23,7 @@ func (c *Control) warnings(ctx context.Context, was *swarm.ServiceSpec, now *obj
 		out = append(out, lostRoutes(was, &now.Spec)...)
 	}
 	if replaces && c.DeclaredVolumes != nil {
-		out = append(out, bind.AnonymousAdvice(now, c.DeclaredVolumes(ctx, imageOf(now), c.openAuth(now.Auth)))...)
+		out = append(out, volumebinding.AnonymousAdvice(now, c.DeclaredVolumes(ctx, imageOf(now), c.openAuth(now.Auth)))...)
 	}
 	if len(now.Mounts()) == 0 {
 		return out
@@ -38,11 +38,11 @@ func (c *Control) warnings(ctx context.Context, was *swarm.ServiceSpec, now *obj
 		return out
 	}
 
-	table := bind.New(state)
+	table := volumebinding.New(state)
 	if replaces {
 		out = append(out, table.Advice(s)...)
 	}
-	if was != nil && bind.Single(was) && !bind.Single(&now.Spec) {
+	if was != nil && volumebinding.Single(was) && !volumebinding.Single(&now.Spec) {
 		out = append(out, table.ScalingAdvice(s)...)
 	}
 	return out

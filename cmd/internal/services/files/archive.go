@@ -15,7 +15,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/runtime/tree"
+	"github.com/minictl/minictl/runtime/archive"
 )
 
 // CheckArchive refuses data that is not a gzipped tar archive of files, directories and links within the limits.
@@ -105,10 +105,10 @@ func unpack(ctx context.Context, dir string, data []byte) error {
 		return err
 	}
 
-	root, err := tree.Open(dir)
+	root, err := archive.Open(dir)
 	if err != nil {
 		return err
 	}
 	defer root.Close()
-	return root.Unpack(ctx, bytes.NewReader(data), "/", tree.UnpackOptions{Exact: true})
+	return root.Unpack(ctx, bytes.NewReader(data), "/", archive.UnpackOptions{Exact: true})
 }

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 
 	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/store"
@@ -47,7 +47,7 @@ func (e Election) Leads(ctx context.Context) bool {
 func (e Election) Run(ctx context.Context) {
 	var last store.Cond
 	var since time.Time // when last was first seen; zero for a seat that was there at the start
-	for range pace.Every(ctx, electionCheck) {
+	for range wait.Every(ctx, electionCheck) {
 		var s seat
 		unchanged, err := store.GetJSON(ctx, e.Store, keyspace.ServiceElection, false, &s)
 		if unchanged != last && (last.Key != "" || s.Challenged) {

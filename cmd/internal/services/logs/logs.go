@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cluster/network/rpc"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 
 	"github.com/containerd/errdefs"
 
@@ -180,7 +180,7 @@ func (q *query) fetch(ctx context.Context, t *object.Task, tail string, now *ato
 				return
 			}
 		}
-		if !pace.Sleep(ctx, retryDelay) {
+		if !wait.Sleep(ctx, retryDelay) {
 			return
 		}
 	}

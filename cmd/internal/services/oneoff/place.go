@@ -14,9 +14,9 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
-	"github.com/minictl/minictl/cmd/internal/services/bind"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/runtime/container"
 )
 
@@ -24,7 +24,7 @@ import (
 type placing struct {
 	view  *object.View
 	nodes []object.Node
-	table *bind.Table
+	table *volumebinding.Table
 
 	service *object.Service
 	task    *object.Task // with the mounts of the command line, to look for their data
@@ -32,7 +32,7 @@ type placing struct {
 
 // place returns a one-off's task, on the host of its data. Without data it prefers a manager, which may be on every network.
 func place(s *object.Service, o api.OneOff, v *object.View, nodes []object.Node, self string) (*object.Task, object.Node, error) {
-	p := &placing{view: v, nodes: nodes, service: s, table: bind.New(bind.State{
+	p := &placing{view: v, nodes: nodes, service: s, table: volumebinding.New(volumebinding.State{
 		Services: slices.Collect(maps.Values(v.Services)), Nodes: nodes, Bindings: slices.Collect(maps.Values(v.Bindings)),
 	})}
 
@@ -61,7 +61,7 @@ func place(s *object.Service, o api.OneOff, v *object.View, nodes []object.Node,
 // example returns a task like that of the service's first replica. As in compose, its anonymous volumes are its own.
 func (p *placing) example(o api.OneOff) *object.Task {
 	s := p.service
-	t := bind.Example(s, p.firstSlot(s))
+	t := volumebinding.Example(s, p.firstSlot(s))
 
 	spec := *t.Spec.ContainerSpec
 	spec.Mounts, t.Spec.ContainerSpec = slices.Clone(spec.Mounts), &spec
@@ -117,7 +117,7 @@ func (p *placing) byPreference(self string) func(a, b object.Node) int {
 		had[t.Node] = had[t.Node] || t.Name == p.service.Spec.Name && t.Status.Container != ""
 	}
 
-	ofHost := bind.MountsHostPath(bind.Example(p.service, 1)) || p.service.Options.OfHost
+	ofHost := volumebinding.MountsHostPath(volumebinding.Example(p.service, 1)) || p.service.Options.OfHost
 	rank := func(n object.Node) (r int) {
 		for _, worse := range []bool{!schedule.Available(n), ofHost && !had[n.ID], n.Worker, !had[n.ID], n.ID != self} {
 			if r *= 2; worse {
@@ -136,9 +136,9 @@ func (p *placing) assign(t *object.Task, n object.Node) (why string) {
 	t.Node, t.Volumes, t.Joined = n.ID, map[string]string{}, map[string]object.Joined{}
 
 	hasData := false
-	for _, name := range bind.Local(p.task, n) {
+	for _, name := range volumebinding.Local(p.task, n) {
 		copies := p.copies(name)
-		if len(copies) == 0 || bind.Anywhere(&p.service.Spec) {
+		if len(copies) == 0 || volumebinding.Anywhere(&p.service.Spec) {
 			continue
 		}
 

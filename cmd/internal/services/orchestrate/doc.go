@@ -13,7 +13,7 @@
 // The tasks of a host that is down may still be running. They keep their desired state, but do not count and are
 // replaced at once. If the host returns, a slot briefly has two heads, and the newer one is stopped.
 //
-// Replicas with data are the exception: package bind says where they may run, and writer.go when. Tasks that share
+// Replicas with data are the exception: package volumebinding says where they may run, and writer.go when. Tasks that share
 // another service's container follow it; see join.go. runs.go has the jobs with a schedule.
 //
 // # Why not swarmkit

@@ -8,9 +8,9 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cmd/internal/services/bind"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
 // A task can join the namespaces or volumes of another service's container, its lender. It runs on the lender's host, and is
@@ -130,13 +130,13 @@ func (p *plan) checkJoins(s *object.Service, t *object.Task) {
 // It returns none if it has no joiners, or has itself to follow a lender.
 func (p *plan) sharedHosts(s *object.Service, t *object.Task) (nodes []string) {
 	joiners := p.joiners[s.Spec.Name]
-	if len(joiners) == 0 || !bind.Single(&s.Spec) || len(s.Options.Joins) > 0 {
+	if len(joiners) == 0 || !volumebinding.Single(&s.Spec) || len(s.Options.Joins) > 0 {
 		return nil
 	}
 
 	suits := p.suits(s, t.Slot)
 	for _, joiner := range joiners {
-		if r := joiner.Spec.Mode.Replicated; bind.Single(&joiner.Spec) && (r == nil || r.Replicas == nil || *r.Replicas > 0) {
+		if r := joiner.Spec.Mode.Replicated; volumebinding.Single(&joiner.Spec) && (r == nil || r.Replicas == nil || *r.Replicas > 0) {
 			theirs := p.suits(joiner, append(p.data.Slots(joiner), 1)[0])
 			suits = slices.DeleteFunc(suits, func(node string) bool { return !slices.Contains(theirs, node) })
 		}
@@ -146,7 +146,7 @@ func (p *plan) sharedHosts(s *object.Service, t *object.Task) (nodes []string) {
 
 // suits returns the nodes that a replica's constraints and volumes allow.
 func (p *plan) suits(s *object.Service, slot int) (nodes []string) {
-	v := p.data.Where(s, bind.Example(s, slot), math.MaxInt64)
+	v := p.data.Where(s, volumebinding.Example(s, slot), math.MaxInt64)
 	for _, n := range p.Nodes {
 		if v.Wait == "" && meets(s, n) && (v.Allow == nil || v.Allow(n)) {
 			nodes = append(nodes, n.ID)
@@ -164,7 +164,7 @@ func within(l schedule.Limits, nodes []string) schedule.Limits {
 }
 
 // explainTie says why the node that a task is tied to does not take it.
-func (p *plan) explainTie(s *object.Service, t *object.Task, n object.Node, v bind.Verdict) string {
+func (p *plan) explainTie(s *object.Service, t *object.Task, n object.Node, v volumebinding.Verdict) string {
 	why := p.hosts.Fits(t, n.ID)
 	if v.Allow != nil && !v.Allow(n) {
 		why = cmp.Or(why, "its volumes are on another host")

@@ -7,9 +7,9 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cmd/internal/services/bind"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
 // place assigns t, which replaces before. With startFirst it looks for room for both. Otherwise, or if that fails, t
@@ -97,7 +97,7 @@ func (p *plan) pick(s *object.Service, t *object.Task) (node string, code object
 // or whatever made the last attempt fail.
 func (p *plan) stay(s *object.Service, t *object.Task) func(object.Node) int {
 	before := p.tasks[t.Replaces]
-	local := bind.MountsHostPath(t) || t.Options.OfHost
+	local := volumebinding.MountsHostPath(t) || t.Options.OfHost
 	if before == nil || s == p.rebalancing || !local && (len(t.Failures) == 0 || !running(before)) {
 		return nil
 	}
@@ -120,7 +120,7 @@ func (p *plan) checkVolumes(s *object.Service, t *object.Task) {
 		return
 	}
 
-	if remote := bind.Remote(t, p.nodes[t.Node]); len(remote) > 0 && !slices.Equal(remote, t.Remote) {
+	if remote := volumebinding.Remote(t, p.nodes[t.Node]); len(remote) > 0 && !slices.Equal(remote, t.Remote) {
 		t.Remote = remote
 		p.changed = true
 	}

@@ -9,9 +9,9 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cmd/internal/services/bind"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
 // State is the input of Plan, which does not modify it.
@@ -83,7 +83,7 @@ type plan struct {
 	compared    Comparisons
 	ports       map[string]map[string]uint16 // those of routes, by the label's text
 	hosts       *schedule.Scheduler
-	data        *bind.Table
+	data        *volumebinding.Table
 	unended     map[string][]*object.Task    // the assigned ones, by service name
 	joiners     map[string][]*object.Service // by the name of the service that they join
 	lenders     map[string][]*object.Task    // those that have a container, by service name
@@ -115,7 +115,7 @@ func newPlan(s State) *plan {
 	for _, n := range s.Nodes {
 		p.nodes[n.ID] = n
 	}
-	p.data = bind.New(bind.State{Services: p.services, Nodes: s.Nodes, Bindings: s.Bindings, Holds: s.Holds, Now: s.Now})
+	p.data = volumebinding.New(volumebinding.State{Services: p.services, Nodes: s.Nodes, Bindings: s.Bindings, Holds: s.Holds, Now: s.Now})
 	return p
 }
 
@@ -337,7 +337,7 @@ func (p *plan) abandoned(t *object.Task) bool {
 		return false
 	}
 	n := p.nodes[t.Node]
-	return len(bind.Writable(t)) == 0 || n.Status.State == swarm.NodeStateDown && len(bind.Remote(t, n)) == 0
+	return len(volumebinding.Writable(t)) == 0 || n.Status.State == swarm.NodeStateDown && len(volumebinding.Remote(t, n)) == 0
 }
 
 // findLeaving finds the tasks whose node is drained or no longer satisfies them.

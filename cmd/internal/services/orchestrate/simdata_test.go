@@ -7,8 +7,8 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cmd/internal/services/bind"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -49,7 +49,7 @@ func (w *sim) volume(n *object.Node, name string) string {
 }
 
 func (w *sim) prepare(t *object.Task) {
-	for _, name := range bind.Local(t, *w.nodeOf(t)) {
+	for _, name := range volumebinding.Local(t, *w.nodeOf(t)) {
 		w.volume(w.nodeOf(t), name)
 	}
 }
@@ -61,11 +61,11 @@ func (w *sim) alive(t *object.Task) bool {
 
 // starts checks that a replica with local volumes has the data that it had before, and has it to itself.
 func (w *sim) starts(t *object.Task) {
-	if s := w.services[t.Name]; s != nil && bind.Anywhere(&s.Spec) {
+	if s := w.services[t.Name]; s != nil && volumebinding.Anywhere(&s.Spec) {
 		return
 	}
 
-	for _, name := range bind.Local(t, *w.nodeOf(t)) {
+	for _, name := range volumebinding.Local(t, *w.nodeOf(t)) {
 		c, _ := w.nodeOf(t).Volume(name)
 		key := t.Name + "." + t.Place() + "/" + name
 		if had, ok := w.data[key]; ok && had != c.ID || c.MovedTo != "" || t.Volumes[name] != c.ID && w.nodeOf(t).Identifies {
@@ -85,7 +85,7 @@ func (w *sim) starts(t *object.Task) {
 func (w *sim) move(name string, from, to *object.Node) {
 	w.holds = []*object.Hold{{Volume: name, Node: from.ID, Why: "volume " + name + " is moving"}}
 	uses := func(t *object.Task) bool {
-		return t.Node == from.ID && w.alive(t) && slices.Contains(bind.Local(t, *from), name)
+		return t.Node == from.ID && w.alive(t) && slices.Contains(volumebinding.Local(t, *from), name)
 	}
 	for w.plan(); slices.ContainsFunc(w.sorted(), uses); {
 		w.step()
@@ -106,7 +106,7 @@ func (w *sim) redeploy(name string) {
 // rebind does what `service bind` does.
 func (w *sim) rebind(name string, slot, node int, empty bool) error {
 	s := w.state()
-	table := bind.New(bind.State{Services: s.Services, Nodes: s.Nodes, Bindings: s.Bindings, Holds: s.Holds, Now: s.Now})
+	table := volumebinding.New(volumebinding.State{Services: s.Services, Nodes: s.Nodes, Bindings: s.Bindings, Holds: s.Holds, Now: s.Now})
 	if _, err := table.Rebind(w.services[name], slot, *w.node(node), empty); err != nil {
 		return err
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"pgregory.net/rapid"
 
-	"github.com/minictl/minictl/cmd/internal/services/bind"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
 // Whatever happens to services and hosts: when it is over, each service has as many tasks as it wants, of its last spec, one
@@ -64,7 +64,7 @@ func choose(w *sim) {
 		if !strings.Contains(t.Waiting, "the copies may differ") {
 			continue
 		}
-		name := bind.Local(t, object.Node{})[0]
+		name := volumebinding.Local(t, object.Node{})[0]
 		i := slices.IndexFunc(w.nodes, func(n object.Node) bool { c, ok := n.Volume(name); return ok && c.MovedTo == "" })
 		if err := w.rebind(t.Name, t.Slot, i+1, false); err != nil {
 			w.Fatalf("%v\n%s", err, w)

@@ -6,8 +6,8 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cmd/internal/services/bind"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
 // soleWriter reports whether a task must never run beside an earlier one of its replica. Such a task is always assigned as
@@ -15,7 +15,7 @@ import (
 func (p *plan) soleWriter(s *object.Service, t *object.Task) bool {
 	o := t.Options
 	return t.SoleWriter || s.Scheduled() || o.Exclusive || o.SharesData ||
-		len(bind.Local(t, p.nodes[t.Node])) > 0 || stopFirst(s) && len(bind.Writable(t)) > 0
+		len(volumebinding.Local(t, p.nodes[t.Node])) > 0 || stopFirst(s) && len(volumebinding.Writable(t)) > 0
 }
 
 // disown stops the task of a host that is down, once its fixed address has gone to a successor. It would otherwise be the one to
@@ -50,7 +50,7 @@ func (p *plan) predecessor(s *object.Service, t *object.Task) *object.Task {
 // formerWriter returns another service's task that is being removed, and may still write, from another host, to one of t's
 // volumes on a server. On one host, its storage sees to that.
 func (p *plan) formerWriter(s *object.Service, t *object.Task) *object.Task {
-	remote := bind.Remote(t, p.nodes[t.Node])
+	remote := volumebinding.Remote(t, p.nodes[t.Node])
 	if len(remote) == 0 || !p.soleWriter(s, t) {
 		return nil
 	}
@@ -59,8 +59,8 @@ func (p *plan) formerWriter(s *object.Service, t *object.Task) *object.Task {
 		if o.Name == t.Name || o.Node == t.Node || o.Desired != swarm.TaskStateRemove || o.Ended() || !released(o) {
 			continue
 		}
-		shares := slices.ContainsFunc(bind.Remote(o, p.nodes[o.Node]), func(name string) bool { return slices.Contains(remote, name) })
-		if shares && (!p.unreachable(o) || bind.Single(&s.Spec) && !bind.Anywhere(&s.Spec) && !p.exists(o.Service)) {
+		shares := slices.ContainsFunc(volumebinding.Remote(o, p.nodes[o.Node]), func(name string) bool { return slices.Contains(remote, name) })
+		if shares && (!p.unreachable(o) || volumebinding.Single(&s.Spec) && !volumebinding.Anywhere(&s.Spec) && !p.exists(o.Service)) {
 			return o
 		}
 	}
@@ -97,21 +97,21 @@ func (p *plan) writesBeside(s *object.Service, t, o *object.Task) bool {
 	switch {
 	case s.Scheduled(): // its work is not done twice at a time, wherever that has its effect
 		return same || o.Service != t.Service || !current(s, o)
-	case !same && !bind.Single(&s.Spec):
+	case !same && !volumebinding.Single(&s.Spec):
 		return o.Node == t.Node && !o.Wanted() &&
-			slices.ContainsFunc(bind.Local(t, n), func(name string) bool { return slices.Contains(bind.Local(o, n), name) })
+			slices.ContainsFunc(volumebinding.Local(t, n), func(name string) bool { return slices.Contains(volumebinding.Local(o, n), name) })
 	case o.Node == t.Node:
 		return true
-	case !same && !bind.MountsHostPath(o) && len(bind.Remote(o, n)) == 0: // it has a copy of its own
+	case !same && !volumebinding.MountsHostPath(o) && len(volumebinding.Remote(o, n)) == 0: // it has a copy of its own
 		return false
 	case !p.unreachable(o):
 		return true
-	case bind.Anywhere(&s.Spec) || !bind.Single(&s.Spec) && !bind.PerSlot(t): // replicas that share data expect other writers
+	case volumebinding.Anywhere(&s.Spec) || !volumebinding.Single(&s.Spec) && !volumebinding.PerSlot(t): // replicas that share data expect other writers
 		return false
 	}
 
 	// Without its daemon a container runs on. A host that seems down may be only cut off, and still reach a file server.
-	return n.Status.State != swarm.NodeStateDown || len(bind.Remote(o, n)) > 0
+	return n.Status.State != swarm.NodeStateDown || len(volumebinding.Remote(o, n)) > 0
 }
 
 // stopsBefore reports whether t, which has no data, waits for o to stop. It does not wait for a host that has not even
@@ -135,7 +135,7 @@ func (p *plan) explainWait(t, before *object.Task) string {
 	text := fmt.Sprintf("task %s may still write to the same data on %s", before.ID, n.Name())
 	if t.Scheduled() {
 		text = fmt.Sprintf("task %s may still run on %s", before.ID, n.Name())
-	} else if t.Options.Exclusive && len(bind.Writable(t)) == 0 {
+	} else if t.Options.Exclusive && len(volumebinding.Writable(t)) == 0 {
 		text = fmt.Sprintf("task %s may still have the same name or address on %s", before.ID, n.Name())
 	}
 

@@ -1,5 +1,5 @@
 // Package schedule assigns tasks to hosts as Swarm does. It filters out unsuitable hosts, then prefers the fewest tasks
-// of the same service, then the fewest tasks in total. Package bind adds the limits that volumes set.
+// of the same service, then the fewest tasks in total. Package volumebinding adds the limits that volumes set.
 //
 // It is pure and deterministic: ties go to the lowest node ID.
 package schedule

@@ -8,8 +8,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/services/bind"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
 // holdings is where the cluster has data.
@@ -58,7 +58,7 @@ func checkData(name string, h holdings, site api.StackSite, p plan, req api.Stac
 		now, was := named(c.after, st.Spec.Name), c.past(st.Spec.Name)
 		fresh := c.volumes(now, after)
 		switch {
-		case bind.Anywhere(&now.Spec): // the files say that its data does not matter
+		case volumebinding.Anywhere(&now.Spec): // the files say that its data does not matter
 		case was != nil:
 			c.comparePaths(was, now)
 			c.compareHosts(was, now, before, after)
@@ -124,12 +124,12 @@ func (c *dataCheck) comparePaths(was, now *object.Service) {
 
 // hasData reports whether some service writes to storage, and it exists.
 func (c *dataCheck) hasData(s *object.Service, at storage) bool {
-	if !at.lasts() || bind.Anywhere(&s.Spec) || !c.exists(s, at) {
+	if !at.lasts() || volumebinding.Anywhere(&s.Spec) || !c.exists(s, at) {
 		return false
 	}
 
 	return !at.ReadOnly || slices.ContainsFunc(c.services, func(o *object.Service) bool {
-		return o.Spec.Labels[api.LabelStack] == c.stack && slices.ContainsFunc(bind.Writable(bind.Example(o, 1)), at.overlapsMount)
+		return o.Spec.Labels[api.LabelStack] == c.stack && slices.ContainsFunc(volumebinding.Writable(volumebinding.Example(o, 1)), at.overlapsMount)
 	})
 }
 
@@ -142,7 +142,7 @@ func (c *dataCheck) exists(s *object.Service, at storage) bool {
 	only := planned(swarm.ServiceSpec{Annotations: s.Spec.Annotations, TaskTemplate: swarm.TaskSpec{
 		ContainerSpec: &swarm.ContainerSpec{Mounts: layout{at.Mount}},
 	}})
-	return slices.ContainsFunc(c.copies(), func(v volumeCopy) bool { return bind.Names(only, v.node, v.name) })
+	return slices.ContainsFunc(c.copies(), func(v volumeCopy) bool { return volumebinding.Names(only, v.node, v.name) })
 }
 
 // unkept finds the data that new replicas would not get from the old.
@@ -167,7 +167,7 @@ func (c *dataCheck) compareLeft(now *object.Service, fresh []string) {
 	unsure := slices.Contains(c.Unsure, now.Spec.Name)
 	returns := unsure
 	for _, v := range c.copies() {
-		switch uses := func(s *object.Service) bool { return bind.Names(s, v.node, v.name) }; {
+		switch uses := func(s *object.Service) bool { return volumebinding.Names(s, v.node, v.name) }; {
 		case v.service != now.Spec.Name:
 		case uses(now):
 			returns = true
@@ -221,7 +221,7 @@ func (c *dataCheck) compareSites(site api.StackSite, p plan) {
 	}
 
 	for _, st := range p {
-		for _, m := range bind.Writable(bind.Example(planned(st.Spec), 1)) {
+		for _, m := range volumebinding.Writable(volumebinding.Example(planned(st.Spec), 1)) {
 			_, inFolder := cutDir(storage{Mount: m}.origin(), path.Dir(site.Folder))
 			if site.Home != c.site.Home || site.Folder != c.site.Folder && c.site.Folder != "" && inFolder {
 				c.switches = append(c.switches, fmt.Sprintf("%s has left files %s, and would start with those %s", c.stack, where(c.site), where(site)))

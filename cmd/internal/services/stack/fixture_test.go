@@ -9,7 +9,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/tally"
+	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
 
 // want returns a service of the stack shop, with changes.
@@ -97,7 +97,7 @@ func (s *stack) store(v api.ReleaseService) {
 
 // count does what the daemon does with the services and tasks that it has.
 func (s *stack) count() {
-	facts := tally.Facts{Self: "elsewhere", Nodes: map[string]swarm.Node{}}
+	facts := servicestatus.Facts{Self: "elsewhere", Nodes: map[string]swarm.Node{}}
 	for _, n := range s.nodes {
 		facts.Nodes[n.ID] = n
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // tick is how often the leader looks at what only time changes.
@@ -32,7 +32,7 @@ type leader struct {
 
 // Lead works on the stacks whenever leads reports true, until ctx ends. Two hosts that do so at once do no harm.
 func (k *Stacks) Lead(ctx context.Context, leads func() bool) error {
-	for range pace.Every(ctx, tick) {
+	for range wait.Every(ctx, tick) {
 		if !leads() {
 			continue
 		}
@@ -74,8 +74,8 @@ func (l *leader) serve(ctx context.Context, leads func() bool) error {
 }
 
 // wakeOn returns a wake-up that is sent now, and whenever a key with one of the prefixes changes.
-func (k *Stacks) wakeOn(ctx context.Context, running *sync.WaitGroup, prefixes ...string) (pace.Wakeup, error) {
-	wake := pace.NewWakeup()
+func (k *Stacks) wakeOn(ctx context.Context, running *sync.WaitGroup, prefixes ...string) (wait.Wakeup, error) {
+	wake := wait.NewWakeup()
 	for _, prefix := range prefixes {
 		events, err := k.store().Watch(ctx, prefix)
 		if err != nil {

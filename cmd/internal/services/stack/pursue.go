@@ -18,7 +18,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 const (
@@ -60,7 +60,7 @@ func (k *Stacks) pursue(ctx context.Context, name, id string) {
 		if err := p.advance(ctx); err != nil && ctx.Err() == nil {
 			k.Log.Debug("cannot advance a rollout; will retry", "stack", name, "err", err)
 		}
-		if !pace.Sleep(ctx, breath) {
+		if !wait.Sleep(ctx, breath) {
 			return
 		}
 

@@ -14,7 +14,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/cli/compose"
+	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/cmd/internal/pkg/sparse"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
@@ -226,7 +226,7 @@ func (k *walk) step() bool {
 func (w *world) findable(files map[string][]seen) map[string][]seen {
 	maps.DeleteFunc(files, func(at string, all []seen) bool {
 		name, _, _ := strings.Cut(at, ":")
-		return strings.Contains(all[0].place, ":/") && compose.HostOf(named(w.services, name).Spec.TaskTemplate.Placement.Constraints) == ""
+		return strings.Contains(all[0].place, ":/") && composefile.HostOf(named(w.services, name).Spec.TaskTemplate.Placement.Constraints) == ""
 	})
 	return files
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cmd/internal/services/bind"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -85,14 +85,14 @@ func atRest(nodes []object.Node) []object.Node {
 }
 
 // placement returns the table by which the leader would place some services.
-func (h holdings) placement(services []*object.Service) *bind.Table {
-	return bind.New(bind.State{Services: services, Nodes: h.nodes, Bindings: h.bindings})
+func (h holdings) placement(services []*object.Service) *volumebinding.Table {
+	return volumebinding.New(volumebinding.State{Services: services, Nodes: h.nodes, Bindings: h.bindings})
 }
 
 // replicas returns a task for each replica of a service, and for one if it is scaled to none. A global service has one for all hosts.
-func replicas(s *object.Service, tb *bind.Table) (out []*object.Task) {
+func replicas(s *object.Service, tb *volumebinding.Table) (out []*object.Task) {
 	n := 1
-	if !bind.Single(&s.Spec) && !isGlobal(s.Spec) {
+	if !volumebinding.Single(&s.Spec) && !isGlobal(s.Spec) {
 		n = max(1, min(replicasOf(s.Spec), slotsChecked))
 	}
 
@@ -103,13 +103,13 @@ func replicas(s *object.Service, tb *bind.Table) (out []*object.Task) {
 		}
 	}
 	for _, slot := range slots[:n] {
-		out = append(out, bind.Example(s, slot))
+		out = append(out, volumebinding.Example(s, slot))
 	}
 	return out
 }
 
 // reach returns the hosts on which a service's replicas could run, or why one would wait for its volumes.
-func (c *dataCheck) reach(s *object.Service, tb *bind.Table) (hosts []object.Node, wait string) {
+func (c *dataCheck) reach(s *object.Service, tb *volumebinding.Table) (hosts []object.Node, wait string) {
 	p := cmp.Or(s.Spec.TaskTemplate.Placement, &swarm.Placement{})
 	allowed := slices.DeleteFunc(slices.Clone(c.nodes), func(n object.Node) bool { return !schedule.Allows(p, n) })
 	if isGlobal(s.Spec) {
@@ -155,7 +155,7 @@ func hostNames(hosts []object.Node) string {
 }
 
 // volumes finds a service that could not get to its volumes. It returns those that are new.
-func (c *dataCheck) volumes(s *object.Service, tb *bind.Table) (fresh []string) {
+func (c *dataCheck) volumes(s *object.Service, tb *volumebinding.Table) (fresh []string) {
 	hosts, wait := c.reach(s, tb)
 	if wait != "" {
 		c.waits(s, wait)
@@ -184,7 +184,7 @@ func (c *dataCheck) volumes(s *object.Service, tb *bind.Table) (fresh []string) 
 			continue
 		case near:
 			continue
-		case len(bound) > 0 && !bind.Anywhere(&s.Spec):
+		case len(bound) > 0 && !volumebinding.Anywhere(&s.Spec):
 			c.switches = append(c.switches, fmt.Sprintf(apart, s.Spec.Name, name, hostNames(hosts), hostNames(bound)))
 		case len(reported) > 0: // a worker's word must not stop a deploy
 			c.notes = append(c.notes, fmt.Sprintf("volume %s on %s is not used: %s cannot run there", name, hostNames(reported), s.Spec.Name))
@@ -195,7 +195,7 @@ func (c *dataCheck) volumes(s *object.Service, tb *bind.Table) (fresh []string) 
 }
 
 // volumesOf returns the names of the volumes that a service would keep in the data root of some hosts.
-func volumesOf(s *object.Service, tb *bind.Table, hosts []object.Node) (names []string) {
+func volumesOf(s *object.Service, tb *volumebinding.Table, hosts []object.Node) (names []string) {
 	for _, t := range replicas(s, tb) {
 		own := *t.Spec.ContainerSpec
 		own.Mounts = slices.DeleteFunc(slices.Clone(own.Mounts), func(m mount.Mount) bool { return len(storage{Mount: m}.options()) > 0 })
@@ -205,7 +205,7 @@ func volumesOf(s *object.Service, tb *bind.Table, hosts []object.Node) (names []
 			if isGlobal(s.Spec) {
 				t.Slot, t.For = 0, n.ID
 			}
-			names = append(names, bind.Local(t, n)...)
+			names = append(names, volumebinding.Local(t, n)...)
 		}
 	}
 	return slices.Compact(slices.Sorted(slices.Values(names)))
@@ -223,7 +223,7 @@ func (c *dataCheck) waits(s *object.Service, why string) {
 }
 
 // compareHosts finds the paths that keep their mount, but would have it on another host, or on more.
-func (c *dataCheck) compareHosts(was, now *object.Service, before, after *bind.Table) {
+func (c *dataCheck) compareHosts(was, now *object.Service, before, after *volumebinding.Table) {
 	from, _ := c.reach(was, before)
 	to, _ := c.reach(now, after)
 	if len(from) == 0 || len(to) == 0 {
@@ -234,7 +234,7 @@ func (c *dataCheck) compareHosts(was, now *object.Service, before, after *bind.T
 		ids := c.ranOn[was.Spec.Name]
 		return len(ids) > 0 && !slices.Contains(ids, n.ID)
 	})
-	spread, spreads := !bind.Single(&was.Spec) && len(from) > 1, !bind.Single(&now.Spec) && len(to) > 1
+	spread, spreads := !volumebinding.Single(&was.Spec) && len(from) > 1, !volumebinding.Single(&now.Spec) && len(to) > 1
 	leaves := slices.ContainsFunc(ran, func(n object.Node) bool { return !includes(to, n.ID) })
 	strays := slices.ContainsFunc(to, func(n object.Node) bool { return !includes(from, n.ID) })
 

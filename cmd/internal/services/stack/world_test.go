@@ -15,10 +15,10 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/cli/compose"
-	"github.com/minictl/minictl/cmd/internal/services/bind"
+	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -81,11 +81,11 @@ func (w *world) must(err error) {
 	}
 }
 
-func (w *world) load(services string) *compose.Project {
+func (w *world) load(services string) *composefile.Project {
 	w.t.Helper()
 	w.must(os.WriteFile(w.dir+"/compose.yaml", []byte("services: {"+services+"}\n"+
 		"volumes: {data: {}, other: {}, bound: {driver_opts: {type: none, o: bind, device: /srv/a}}}"), 0o644))
-	p, err := compose.Load(w.t.Context(), compose.Options{Dir: w.dir})
+	p, err := composefile.Load(w.t.Context(), composefile.Options{Dir: w.dir})
 	w.must(err)
 	return p
 }
@@ -103,14 +103,14 @@ func (w *world) mustDeploy(services string, c command) {
 }
 
 // deployProject is minictl deploy --prune. The image postgres has the VOLUME /d.
-func (w *world) deployProject(p *compose.Project, c command) answer {
+func (w *world) deployProject(p *composefile.Project, c command) answer {
 	w.t.Helper()
 	cluster := w.cluster()
-	site := p.Site(cluster, compose.Caller{Host: cmp.Or(c.on, c.through, "host1"), Local: c.on != "", Chosen: c.home})
+	site := p.Site(cluster, composefile.Caller{Host: cmp.Or(c.on, c.through, "host1"), Local: c.on != "", Chosen: c.home})
 	app, err := p.Application(site)
 	w.must(err)
 
-	keeper := compose.Keeper{Running: site.Had.Running(), Bound: site.Had.Bound, Switch: c.SwitchStorage}
+	keeper := composefile.Keeper{Running: site.Had.Running(), Bound: site.Had.Bound, Switch: c.SwitchStorage}
 	if w.clock++; c.RenewAnonymous {
 		keeper.Renewal = uint64(w.clock)
 	}
@@ -133,11 +133,11 @@ func (w *world) rollBack(consent bool) answer {
 }
 
 // cluster returns what a client can read.
-func (w *world) cluster() compose.Cluster {
-	c := compose.Cluster{Hosts: []string{"host1", "host2", "host3"}}
+func (w *world) cluster() composefile.Cluster {
+	c := composefile.Cluster{Hosts: []string{"host1", "host2", "host3"}}
 	c.Stack = api.Stack{StackSite: w.site, Left: w.left, Releases: make([]api.Release, len(w.releases))}
 	for _, s := range w.services {
-		c.Services = append(c.Services, compose.Deployed{Spec: s.Spec, Runs: len(w.running[s.Spec.Name]) > 0})
+		c.Services = append(c.Services, composefile.Deployed{Spec: s.Spec, Runs: len(w.running[s.Spec.Name]) > 0})
 	}
 
 	tb := w.table()
@@ -147,11 +147,11 @@ func (w *world) cluster() compose.Cluster {
 	return c
 }
 
-func (w *world) table() *bind.Table {
-	return bind.New(bind.State{Services: w.services, Nodes: w.nodes, Bindings: w.bindings, Now: time.Unix(int64(w.clock), 0)})
+func (w *world) table() *volumebinding.Table {
+	return volumebinding.New(volumebinding.State{Services: w.services, Nodes: w.nodes, Bindings: w.bindings, Now: time.Unix(int64(w.clock), 0)})
 }
 
-func (w *world) release(spec *api.ReleaseSpec, data api.StackData, seeds []compose.Volume) answer {
+func (w *world) release(spec *api.ReleaseSpec, data api.StackData, seeds []composefile.Volume) answer {
 	s := &stack{name: "shop"}
 	for _, v := range w.services {
 		s.services = append(s.services, swarm.Service{ID: v.ID, Spec: v.Spec})
@@ -232,7 +232,7 @@ func (w *world) start(st step) {
 		if i := slices.IndexFunc(old, func(o *object.Task) bool { return o.Slot == t.Slot && includes(fit, o.Node) }); i >= 0 {
 			t.Node = old[i].Node // a replica prefers its last host
 		}
-		for _, name := range bind.Local(t, *w.node(t.Node)) {
+		for _, name := range volumebinding.Local(t, *w.node(t.Node)) {
 			w.create(t.Node, name)
 		}
 
@@ -249,7 +249,7 @@ func (w *world) tasksOf(s *object.Service) (tasks []*object.Task) {
 	}
 
 	for _, n := range w.nodes {
-		t := bind.Example(s, 0)
+		t := volumebinding.Example(s, 0)
 		t.For = n.ID
 		tasks = append(tasks, t)
 	}

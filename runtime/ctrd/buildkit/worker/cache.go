@@ -18,7 +18,7 @@ import (
 	"github.com/moby/buildkit/worker/base"
 	"google.golang.org/grpc"
 
-	"github.com/minictl/minictl/runtime/room"
+	"github.com/minictl/minictl/runtime/diskspace"
 )
 
 // openCache returns the ID of the cache. That has two halves: databases in root, and layers that leases hold in containerd.
@@ -95,11 +95,11 @@ func (w *hostWorker) keepRoom(ctx context.Context, req any, info *grpc.UnaryServ
 		return next(ctx, req)
 	}
 
-	err = room.Keep(ctx, room.At(w.Root), func(ctx context.Context) error {
+	err = diskspace.Keep(ctx, diskspace.At(w.Root), func(ctx context.Context) error {
 		res, err = next(ctx, req)
 		return err
 	})
-	if errors.Is(err, room.ErrFull) {
+	if errors.Is(err, diskspace.ErrFull) {
 		go w.emptyCache(context.WithoutCancel(ctx)) // buildx waits only briefly for the reason
 	}
 	return res, err

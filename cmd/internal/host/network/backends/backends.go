@@ -26,7 +26,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/container"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // Cluster identifies this host.
@@ -201,7 +201,7 @@ func (bs *Backends) announce(ctx context.Context, c *inventory.Container, networ
 		if len(missing) == 0 {
 			return nil, err
 		}
-		if !pace.Sleep(ctx, serveAgain) {
+		if !wait.Sleep(ctx, serveAgain) {
 			slices.Sort(missing)
 			bs.cfg.Log.Warn("some hosts have not confirmed a change of a service's tasks", "container", c.ID, "nodes", missing)
 			return slices.Compact(missing), err

@@ -9,7 +9,7 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // freshTimeout bounds how long a look-up waits for this host's replica to catch up.
@@ -64,7 +64,7 @@ func (c *Catalog) Refresh(ctx context.Context) error {
 		if _, have, err = c.Global(ctx, false); err == nil && have >= rev {
 			return nil
 		}
-		if !pace.Sleep(ctx, freshPoll) {
+		if !wait.Sleep(ctx, freshPoll) {
 			return apierror.Unavailable("its copy of the cluster's state has not caught up; try again")
 		}
 	}

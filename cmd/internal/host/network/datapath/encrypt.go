@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/feature/encryption"
@@ -32,7 +32,7 @@ func (dp *DataPath) FollowTunnel(ctx context.Context) {
 		t.paths.Run(ctx, func() { dp.failed(ctx, dp.cfg.Networks.SetPeers(ctx, dp.cfg.Networks.Attached())) })
 	})
 
-	for range pace.Every(ctx, tunnelCheck) {
+	for range wait.Every(ctx, tunnelCheck) {
 		if t.repair(ctx); dp.behind() {
 			dp.failed(ctx, dp.Apply(ctx))
 		}
@@ -71,7 +71,7 @@ func (dp *DataPath) AwaitPaths(ctx context.Context) []cluster.Member {
 			return nil
 		}
 
-		if !pace.Sleep(ctx, 20*time.Millisecond) {
+		if !wait.Sleep(ctx, 20*time.Millisecond) {
 			return silent
 		}
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/pkg/undo"
 	"github.com/minictl/minictl/netdriver"
-	"github.com/minictl/minictl/netdriver/guard"
+	"github.com/minictl/minictl/netdriver/antispoof"
 	"github.com/minictl/minictl/netdriver/ipam"
 )
 
@@ -130,7 +130,7 @@ func newNetwork(ipv6 bool) *catalog.Network {
 		Driver:     netdriver.TypeOverlay,
 		EnableIPv6: ipv6,
 		Ingress:    true,
-		Options:    map[string]string{guard.Option: "false"},
+		Options:    map[string]string{antispoof.Option: "false"},
 	}
 }
 

@@ -25,7 +25,7 @@ import (
 	"github.com/minictl/minictl/netdriver/mesh"
 	"github.com/minictl/minictl/netdriver/portmap"
 	"github.com/minictl/minictl/runtime/container"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 const (
@@ -82,8 +82,8 @@ type Ingress struct {
 	hidden   atomic.Pointer[netip.Prefix]   // see Hidden
 	joining  atomic.Bool                    // the endpoint is being created or removed
 	away     atomic.Int32                   // calls of StayOff that have not been resumed
-	wake     pace.Wakeup
-	rerouted pace.Wakeup // see RoutesChanged
+	wake     wait.Wakeup
+	rerouted wait.Wakeup // see RoutesChanged
 	services object.ServiceCache
 
 	mu    sync.Mutex // serialises changes
@@ -92,7 +92,7 @@ type Ingress struct {
 
 // New returns an Ingress without an endpoint. Restore takes over an earlier daemon's.
 func New(cfg Config) *Ingress {
-	return &Ingress{cfg: cfg, wake: pace.NewWakeup(), rerouted: pace.NewWakeup(), ports: map[openPort]heldPort{}}
+	return &Ingress{cfg: cfg, wake: wait.NewWakeup(), rerouted: wait.NewWakeup(), ports: map[openPort]heldPort{}}
 }
 
 // Endpoint returns the host's endpoint on the ingress network, or nil.

@@ -30,7 +30,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/netdriver/ipam"
 	"github.com/minictl/minictl/runtime/container"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // attempts bounds how often a transaction is retried because another host wrote first.
@@ -93,7 +93,7 @@ type Leases struct {
 	cfg       Config
 	reserve   *reserve
 	conflicts conflicts
-	wake      pace.Wakeup
+	wake      wait.Wakeup
 
 	mu    sync.Mutex
 	local map[string]map[netip.Addr]string // this host's own networks: address -> endpoint ID
@@ -105,7 +105,7 @@ func New(cfg Config) (*Leases, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Leases{cfg: cfg, reserve: r, wake: pace.NewWakeup(), local: map[string]map[netip.Addr]string{}}, nil
+	return &Leases{cfg: cfg, reserve: r, wake: wait.NewWakeup(), local: map[string]map[netip.Addr]string{}}, nil
 }
 
 // User identifies the container that an address is for.

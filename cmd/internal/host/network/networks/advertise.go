@@ -7,7 +7,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/sandbox"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // Docker's options for how a new endpoint tells its neighbours of its addresses.
@@ -50,7 +50,7 @@ func parseAdvertising(options map[string]string) (advertising, error) {
 func (ns *Networks) advertise(a advertising, e netdriver.Endpoint, sb netdriver.Sandbox) {
 	ns.cfg.Background.Go(func() {
 		for i := range a.count {
-			if i > 0 && !pace.Sleep(ns.cfg.Background.Context(), time.Duration(a.ms)*time.Millisecond) {
+			if i > 0 && !wait.Sleep(ns.cfg.Background.Context(), time.Duration(a.ms)*time.Millisecond) {
 				return
 			}
 			if err := sandbox.Advertise(sb, e); err != nil { // it may be gone already

@@ -21,7 +21,7 @@ import (
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/bridge"
 	"github.com/minictl/minictl/netdriver/firewall"
-	"github.com/minictl/minictl/netdriver/wire"
+	"github.com/minictl/minictl/netdriver/parentlink"
 )
 
 // NetworkCreate creates a network: a local one on this host, an overlay in the whole cluster.
@@ -101,7 +101,7 @@ func (ns *Networks) newNetwork(ctx context.Context, req network.CreateRequest) (
 	}
 
 	ns.defaultOptions(n)
-	if n.OnWire() && n.Options[wire.OptionParent] == "" {
+	if n.OnWire() && n.Options[parentlink.OptionParent] == "" {
 		n.Internal = true // without a parent it gets a dummy link, which leads nowhere
 	}
 

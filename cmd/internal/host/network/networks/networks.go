@@ -30,7 +30,7 @@ import (
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/ipam"
 	"github.com/minictl/minictl/netdriver/remote"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // Cluster knows this host and the other members.
@@ -121,7 +121,7 @@ type Networks struct {
 
 	restored   atomic.Bool // see Restored
 	pending    pendingDeletes
-	pluginWake pace.Wakeup
+	pluginWake wait.Wakeup
 }
 
 // New returns Networks without the local networks, which Load reads.
@@ -133,7 +133,7 @@ func New(cfg Config) *Networks {
 		removing:   map[string]bool{},
 		attached:   map[string]map[string]bool{},
 		peered:     map[string]bool{},
-		pluginWake: pace.NewWakeup(),
+		pluginWake: wait.NewWakeup(),
 	}
 
 	for _, d := range cfg.Drivers {

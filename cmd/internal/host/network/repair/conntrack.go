@@ -10,7 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cmd/internal/pkg/background"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // ShareConnections keeps any container from filling the host's connection-tracking table, until ctx ends.
@@ -35,7 +35,7 @@ func (rp *Repairer) ShareConnections(ctx context.Context) {
 		if errdefs.IsNotImplemented(err) {
 			return
 		}
-		if !pace.Sleep(ctx, background.RetryPause) {
+		if !wait.Sleep(ctx, background.RetryPause) {
 			return
 		}
 	}

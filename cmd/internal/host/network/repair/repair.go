@@ -17,7 +17,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/pkg/background"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/firewall"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // Part restores its own kernel objects, and returns how many were wrong.
@@ -86,7 +86,7 @@ func (rp *Repairer) Run(ctx context.Context) {
 	var watches sync.WaitGroup
 	defer watches.Wait()
 
-	wake, rules, ownRules, policy := pace.NewWakeup(), pace.NewWakeup(), pace.NewWakeup(), pace.NewWakeup()
+	wake, rules, ownRules, policy := wait.NewWakeup(), wait.NewWakeup(), wait.NewWakeup(), wait.NewWakeup()
 	rulesChanged := func() {
 		if rp.cfg.Firewall.Untouched() {
 			ownRules.Send()
@@ -157,7 +157,7 @@ const (
 )
 
 // rest waits, but restores the packet rules meanwhile: a host without them is open.
-func (rp *Repairer) rest(ctx context.Context, d time.Duration, rules pace.Wakeup) {
+func (rp *Repairer) rest(ctx context.Context, d time.Duration, rules wait.Wakeup) {
 	for over := time.After(d); ; {
 		select {
 		case <-rules:

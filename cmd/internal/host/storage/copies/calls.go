@@ -10,8 +10,8 @@ import (
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/runtime/pace"
 	"github.com/minictl/minictl/runtime/volume"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 const (
@@ -143,7 +143,7 @@ func (h *Host) lines(ctx context.Context, stay bool, end func(), fn func(ctx con
 
 		show := func(l line) { _ = json.NewEncoder(w).Encode(l) } // one write; if the conductor has gone, ctx ends
 		go func() {
-			for pace.Sleep(ctx, pulseInterval) {
+			for wait.Sleep(ctx, pulseInterval) {
 				_ = h.probe() // an error is an answer too
 				show(line{})
 			}

@@ -24,7 +24,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/monitor/untrusted"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // Cluster knows this host and the other members.
@@ -203,7 +203,7 @@ func (s *session) close() {
 }
 
 func (s *session) watch(n object.Node) {
-	for pace.Sleep(s.life, time.Second) {
+	for wait.Sleep(s.life, time.Second) {
 		if !cluster.StateOf(s.cfg.Cluster.Members(), n.ID).Alive() {
 			s.end(apierror.Unavailable("lost contact with %s", n.Name()))
 		}

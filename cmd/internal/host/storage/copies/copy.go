@@ -15,8 +15,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/runtime/pace"
 	"github.com/minictl/minictl/runtime/volume"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // reportPatience is how long a command waits for a host's report, so that the next command sees what it has done.
@@ -185,7 +185,7 @@ func (c *Conductor) awaitReport(ctx context.Context, n object.Node, shows func(*
 
 	for {
 		var r object.Storage
-		if _, err := store.GetJSON(ctx, c.cfg.Store, object.KeyStorage+n.ID, false, &r); err != nil || shows(&r) || !pace.Sleep(ctx, downtimePoll) {
+		if _, err := store.GetJSON(ctx, c.cfg.Store, object.KeyStorage+n.ID, false, &r); err != nil || shows(&r) || !wait.Sleep(ctx, downtimePoll) {
 			return
 		}
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
-	"github.com/minictl/minictl/runtime/room"
+	"github.com/minictl/minictl/runtime/diskspace"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -96,7 +96,7 @@ func (h *Host) base(ctx context.Context, repo *repository, verify bool) (b base,
 
 func (h *Host) take(ctx context.Context, in *intake) (line, error) {
 	if !slices.ContainsFunc(in.parts, func(p part) bool { return p.Version != 0 }) {
-		if err := room.Fits(room.At(h.cfg.Dir), in.Size); err != nil {
+		if err := diskspace.Fits(diskspace.At(h.cfg.Dir), in.Size); err != nil {
 			return line{}, apierror.Conflict("%v", err)
 		}
 	}
@@ -141,7 +141,7 @@ func (h *Host) take(ctx context.Context, in *intake) (line, error) {
 func (h *Host) fetchPass(ctx context.Context, in *intake) error {
 	for i := range in.parts {
 		p := &in.parts[i]
-		err := room.Keep(ctx, room.At(h.cfg.Dir), func(ctx context.Context) error {
+		err := diskspace.Keep(ctx, diskspace.At(h.cfg.Dir), func(ctx context.Context) error {
 			pass, err := streamPass.Open(ctx, h.cfg.Peers, cluster.NodeID(in.Peer), step{ID: in.ID, Volume: p.Name})
 			if err != nil {
 				return err
@@ -154,7 +154,7 @@ func (h *Host) fetchPass(ctx context.Context, in *intake) error {
 			return err
 		})
 
-		if errors.Is(err, room.ErrFull) {
+		if errors.Is(err, diskspace.ErrFull) {
 			return apierror.Conflict("%v; or keep fewer copies, or choose another host", err)
 		}
 		if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/monitor/untrusted"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 const (
@@ -38,7 +38,7 @@ func (c *Conductor) Lead(ctx context.Context, leads func() bool) error {
 	l := &leader{Conductor: c, busy: map[string]bool{}, next: map[data]time.Time{}, told: map[successor]string{}}
 	defer l.wg.Wait()
 
-	for idleAt := store.Revision(0); pace.Sleep(ctx, lookEvery); {
+	for idleAt := store.Revision(0); wait.Sleep(ctx, lookEvery); {
 		if !leads() {
 			continue
 		}

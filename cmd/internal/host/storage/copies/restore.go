@@ -17,8 +17,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
-	"github.com/minictl/minictl/runtime/pace"
 	"github.com/minictl/minictl/runtime/volume"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // restoration is the plan of a restore.
@@ -324,7 +324,7 @@ func (s *session) awaitReplicas(ctx context.Context, replicas []object.Replica, 
 				s.say("%s runs on the restored data.", r)
 				break
 			}
-			if !pace.Sleep(ctx, 5*downtimePoll) {
+			if !wait.Sleep(ctx, 5*downtimePoll) {
 				s.say("Warning: %s does not run yet (%s). See minictl service ps %s", r, cmp.Or(t.Status.Err, t.Waiting, string(t.State())), r.Service)
 				break
 			}

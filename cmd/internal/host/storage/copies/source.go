@@ -18,10 +18,10 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
 	"github.com/minictl/minictl/runtime/cgroup"
+	"github.com/minictl/minictl/runtime/diskspace"
 	"github.com/minictl/minictl/runtime/mirror"
-	"github.com/minictl/minictl/runtime/pace"
-	"github.com/minictl/minictl/runtime/room"
 	"github.com/minictl/minictl/runtime/volume"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // A capture waits for writers that it cannot freeze, such as a running cp.
@@ -183,7 +183,7 @@ func (h *Host) resume(ctx context.Context, o *offer, r *volumes.Reading) error {
 	defer index.Close()
 
 	o.resumed[name] = true
-	return room.Keep(ctx, h.cfg.Volumes.Disk(), func(ctx context.Context) error {
+	return diskspace.Keep(ctx, h.cfg.Volumes.Disk(), func(ctx context.Context) error {
 		defer context.AfterFunc(ctx, func() { index.Close() })()
 		return r.Resume(index)
 	})
@@ -211,7 +211,7 @@ func (h *Host) capture(ctx context.Context, r step) (at instant, err error) {
 		}
 
 		for range mountAttempts {
-			if at, err = h.freeze(ctx, o); !errors.Is(err, volumes.ErrMounted) || !pace.Sleep(ctx, mountPause) {
+			if at, err = h.freeze(ctx, o); !errors.Is(err, volumes.ErrMounted) || !wait.Sleep(ctx, mountPause) {
 				break
 			}
 		}
@@ -237,7 +237,7 @@ func (h *Host) freeze(ctx context.Context, o *offer) (instant, error) {
 }
 
 func (h *Host) takeCaptures(ctx context.Context, o *offer) error {
-	return room.Keep(ctx, h.cfg.Volumes.Disk(), func(ctx context.Context) error {
+	return diskspace.Keep(ctx, h.cfg.Volumes.Disk(), func(ctx context.Context) error {
 		for _, name := range o.names {
 			if err := o.captures[name].Take(ctx); err != nil {
 				return fmt.Errorf("capture the last changes of %s: %w", name, err)

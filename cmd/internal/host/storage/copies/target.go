@@ -13,7 +13,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 const (
@@ -92,7 +92,7 @@ func (h *Host) vacate(ctx context.Context, a *volumes.Arrival, names []string, l
 				o.end()
 			}
 		})
-		if !pace.Sleep(ctx, downtimePoll) {
+		if !wait.Sleep(ctx, downtimePoll) {
 			return apierror.Conflict("volume %s is still in use after %s: see minictl ps --filter volume=%[1]s there", mounted, limit)
 		}
 	}

@@ -30,8 +30,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/runtime/pace"
 	"github.com/minictl/minictl/runtime/volume"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // world is the managers a, b and c, the worker w, and their store, in virtual time. The service db has the volumes data and wal on a.
@@ -172,7 +172,7 @@ func (w *world) status() api.VolumeCopyStatus {
 
 // report plays the agents.
 func (w *world) report(ctx context.Context) {
-	for pace.Sleep(ctx, 500*time.Millisecond) {
+	for wait.Sleep(ctx, 500*time.Millisecond) {
 		for id, h := range w.hosts {
 			if w.up(id) {
 				_ = store.PutJSON(ctx, w.Store, nil, map[string]any{object.KeyStorage + id: object.Storage{Copies: h.cfg.Volumes.Copies(), Kept: h.Kept()}})

@@ -12,8 +12,8 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/runtime/diskspace"
 	"github.com/minictl/minictl/runtime/image"
-	"github.com/minictl/minictl/runtime/room"
 )
 
 // ImageBuild builds an image. It spools the whole build context before it reports any progress, because many clients
@@ -30,7 +30,7 @@ func (i *Images) ImageBuild(ctx context.Context, o image.Build, tar io.Reader, p
 		return "", fmt.Errorf("build: keep the context: %w", err)
 	}
 
-	n, err := room.Copy(ctx, room.At(i.cfg.Dir), spool, tar)
+	n, err := diskspace.Copy(ctx, diskspace.At(i.cfg.Dir), spool, tar)
 	if err != nil {
 		return "", fmt.Errorf("build: take the context: %w", err)
 	}

@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/minictl/minictl/runtime/diskspace"
 	"github.com/minictl/minictl/runtime/image"
-	"github.com/minictl/minictl/runtime/room"
 	"github.com/minictl/minictl/testing/disk"
 )
 
@@ -55,7 +55,7 @@ func TestBuildOfTooMuch(t *testing.T) {
 	defer tick.Stop()
 
 	sent := &endless{tick: tick.C}
-	if _, err := images.ImageBuild(t.Context(), image.Build{}, sent, nil); !errors.Is(err, room.ErrFull) {
+	if _, err := images.ImageBuild(t.Context(), image.Build{}, sent, nil); !errors.Is(err, diskspace.ErrFull) {
 		t.Errorf("build: %v", err)
 	}
 	if sent.given > left/2 {

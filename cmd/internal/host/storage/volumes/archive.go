@@ -12,7 +12,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/state"
-	"github.com/minictl/minictl/runtime/tree"
+	"github.com/minictl/minictl/runtime/archive"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -35,14 +35,14 @@ func (v *Volumes) VolumeExport(ctx context.Context, name string, force bool, war
 	v.countExport(e, 1)
 	defer v.countExport(e, -1)
 
-	root, err := tree.Open(v.Path(name))
+	root, err := archive.Open(v.Path(name))
 	if err != nil {
 		return err
 	}
 	defer root.Close()
 
 	out := bufio.NewWriterSize(w, 64<<10)
-	if err := root.Pack(ctx, out, "/", tree.PackOptions{Name: ".", Exact: true}); err != nil {
+	if err := root.Pack(ctx, out, "/", archive.PackOptions{Name: ".", Exact: true}); err != nil {
 		return fmt.Errorf("export volume %s: %w", name, err)
 	}
 	return out.Flush()
@@ -126,14 +126,14 @@ func (v *Volumes) takeEmpty(e *entry) (done func(), err error) {
 	return nil, err
 }
 
-func unpack(ctx context.Context, archive io.Reader, to *volume.Local, name string) error {
-	root, err := tree.Open(to.Path(name))
+func unpack(ctx context.Context, content io.Reader, to *volume.Local, name string) error {
+	root, err := archive.Open(to.Path(name))
 	if err != nil {
 		return err
 	}
 	defer root.Close()
 
-	if err := root.Unpack(ctx, archive, "/", tree.UnpackOptions{Exact: true}); err != nil {
+	if err := root.Unpack(ctx, content, "/", archive.UnpackOptions{Exact: true}); err != nil {
 		return fmt.Errorf("import volume %s: %w", name, err)
 	}
 	return root.Sync()

@@ -14,8 +14,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+	"github.com/minictl/minictl/runtime/diskspace"
 	"github.com/minictl/minictl/runtime/mirror"
-	"github.com/minictl/minictl/runtime/room"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -60,7 +60,7 @@ func (v *Volumes) expect(id, why string, records []volume.Volume, size int64, re
 		}
 	}
 
-	if err := room.Fits(room.At(v.cfg.Dir), size); err != nil {
+	if err := diskspace.Fits(diskspace.At(v.cfg.Dir), size); err != nil {
 		return nil, errors.Join(apierror.Conflict("%v", err), a.Close())
 	}
 	return a, nil
@@ -122,7 +122,7 @@ func (a *Arrival) Receive(ctx context.Context, name string, open func(context.Co
 		return errEnded
 	}
 
-	return room.Keep(ctx, room.At(a.v.cfg.Dir), func(ctx context.Context) error {
+	return diskspace.Keep(ctx, diskspace.At(a.v.cfg.Dir), func(ctx context.Context) error {
 		pass, err := open(ctx)
 		if err != nil {
 			return err

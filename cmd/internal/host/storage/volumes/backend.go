@@ -14,7 +14,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/filters"
 	"github.com/minictl/minictl/cmd/internal/host/state"
-	"github.com/minictl/minictl/runtime/hang"
+	"github.com/minictl/minictl/runtime/fstimeout"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -173,7 +173,7 @@ func (v *Volumes) VolumePrune(ctx context.Context, f filters.Set) (mobyvolume.Pr
 			continue
 		}
 
-		if err := v.VolumeRemove(ctx, e.Name, true); errdefs.IsConflict(err) || hang.Is(err) {
+		if err := v.VolumeRemove(ctx, e.Name, true); errdefs.IsConflict(err) || fstimeout.Is(err) {
 			continue // a container started using it, or it has to wait for the next prune
 		} else if err != nil {
 			return r, err

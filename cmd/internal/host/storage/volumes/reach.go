@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/minictl/minictl/runtime/container"
-	"github.com/minictl/minictl/runtime/hang"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/fstimeout"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // Volumes and the sources of binds may be on a server or a disk that stops answering. So every use begins with Reach or Touch, before
@@ -27,10 +27,10 @@ const (
 	parallelChecks = 32
 )
 
-// Touch calls fn, which takes a short look at a user's path. It is hang.Guard.Do.
+// Touch calls fn, which takes a short look at a user's path. It is fstimeout.Guard.Do.
 func (v *Volumes) Touch(path string, fn func() error) error { return v.guard.Do(path, fn) }
 
-// Reach returns a *hang.Error unless the storage of all mounts answers.
+// Reach returns a *fstimeout.Error unless the storage of all mounts answers.
 func (v *Volumes) Reach(mounts ...container.Mount) error {
 	for _, m := range mounts {
 		for _, path := range v.paths(m) {
@@ -73,7 +73,7 @@ func (v *Volumes) checkAll(paths []string) {
 
 // Watch checks the storage of running containers until ctx ends, so that Warnings knows of a hang before a command meets it.
 func (v *Volumes) Watch(ctx context.Context) {
-	for range pace.Every(ctx, watchPause) {
+	for range wait.Every(ctx, watchPause) {
 		var paths []string
 		for _, r := range v.running() {
 			for _, m := range r.spec.Mounts {
@@ -103,7 +103,7 @@ func (v *Volumes) Warnings() (out []string) {
 func (v *Volumes) mountOptions(e *entry) error {
 	r, dir := e.record(), v.Path(e.Name)
 	if slices.Contains(v.guard.Hung(), dir) { // since the caller has waited for e.op
-		return &hang.Error{Path: dir}
+		return &fstimeout.Error{Path: dir}
 	}
 	return v.guard.Run(dir, slowLimit, func(func()) error { return v.local.Mount(r) })
 }
@@ -133,7 +133,7 @@ func (v *Volumes) measure(name string, walk func(alive func()) (int64, error)) (
 
 	var size int64
 	err := v.guard.Run(v.Path(name), slowLimit, func(alive func()) (err error) { size, err = walk(alive); return err })
-	if hang.Is(err) {
+	if fstimeout.Is(err) {
 		return 0, err
 	}
 	return size, err

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/minictl/minictl/cmd/internal/pkg/undo"
-	"github.com/minictl/minictl/runtime/hang"
+	"github.com/minictl/minictl/runtime/fstimeout"
 )
 
 // Containers that start together have all reached their volume before the first one's mount hangs.
@@ -18,7 +18,7 @@ func TestNoMountBehindOneThatHangs(t *testing.T) {
 	defer close(thaw)
 	first := v.guard.Run(v.Path("nas"), 0, func(func()) error { <-thaw; return nil })
 
-	if second := v.mountOptions(v.find("nas")); !hang.Is(first) || !hang.Is(second) {
+	if second := v.mountOptions(v.find("nas")); !fstimeout.Is(first) || !fstimeout.Is(second) {
 		t.Errorf("the first: %v; the second: %v", first, second)
 	}
 }

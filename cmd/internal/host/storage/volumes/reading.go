@@ -7,8 +7,8 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/diskspace"
 	"github.com/minictl/minictl/runtime/mirror"
-	"github.com/minictl/minictl/runtime/room"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -50,7 +50,7 @@ func (v *Volumes) reading(e *entry, done func()) *Reading {
 }
 
 // Disk returns the file system on which a Reading takes space.
-func (v *Volumes) Disk() room.FileSystem { return room.At(v.cfg.Dir) }
+func (v *Volumes) Disk() diskspace.FileSystem { return diskspace.At(v.cfg.Dir) }
 
 // Record returns the part of the volume's record that goes with its data.
 func (r *Reading) Record() volume.Volume {

@@ -19,7 +19,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
-	"github.com/minictl/minictl/runtime/hang"
+	"github.com/minictl/minictl/runtime/fstimeout"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -46,7 +46,7 @@ type Config struct {
 type Volumes struct {
 	cfg   Config
 	local *volume.Local
-	guard hang.Guard // see reach.go
+	guard fstimeout.Guard // see reach.go
 
 	mu     sync.Mutex // guards what follows, and every entry's maps
 	byName map[string]*entry

@@ -14,7 +14,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // Mean intervals of the background checks: normally, and while something is wrong.
@@ -38,14 +38,14 @@ func (s *Survey) Run(ctx context.Context) {
 // schedule calls check from time to time. Trouble, which doctor may have found as well, brings the next check forward, and the
 // end of an outage brings it on at once, so that no finding outlives its cause.
 func schedule(ctx context.Context, members func() int, troubled func() bool, outages func() []string, check func()) {
-	stretch := func(d time.Duration) time.Duration { return pace.Stretch(d, members()) }
+	stretch := func(d time.Duration) time.Duration { return wait.Stretch(d, members()) }
 
 	// Jitter spreads out hosts that started together.
 	about := func(d time.Duration) time.Time { return time.Now().Add(stretch(d/2 + rand.N(d))) }
 
 	var was []string
 	for next, rest := about(recheckInterval), time.Duration(0); ; {
-		if !pace.Sleep(ctx, glanceInterval+rest) {
+		if !wait.Sleep(ctx, glanceInterval+rest) {
 			return
 		}
 		rest = 0

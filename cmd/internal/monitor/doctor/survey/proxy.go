@@ -12,7 +12,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/edge/keeper"
+	"github.com/minictl/minictl/cmd/internal/edge/supervisor"
 	"github.com/minictl/minictl/cmd/internal/edge/wire"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -21,7 +21,7 @@ import (
 
 // Edge knows the routes, and this host's proxy.
 type Edge interface {
-	State() keeper.State
+	State() supervisor.State
 	Settings(ctx context.Context) (object.Edge, error)
 	Routes(ctx context.Context) ([]api.RouteStatus, error)
 }
@@ -52,7 +52,7 @@ func (s *Survey) serveProxy(ctx context.Context, req proxyRequest) (doctor.Proxy
 
 // visitors returns addresses that stand for a site's clients. A firewall may well admit only a load balancer or, unless a public CA must
 // get through, the LAN.
-func (s *Survey) visitors(ctx context.Context, st keeper.State, own []netip.Addr) []netip.Addr {
+func (s *Survey) visitors(ctx context.Context, st supervisor.State, own []netip.Addr) []netip.Addr {
 	out := []netip.Addr{netip.MustParseAddr("192.0.2.1")}
 	if slices.ContainsFunc(own, func(a netip.Addr) bool { return a.Is6() && !a.IsPrivate() }) {
 		out = append(out, netip.MustParseAddr("2001:db8:ffff::1"))

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cluster/network/rpc"
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 
 	"github.com/containerd/errdefs"
 
@@ -80,7 +80,7 @@ func (s *Survey) watch(ctx context.Context, token probe.Token, forWorker bool, o
 		_ = out.Encode(n)
 	}
 
-	heard := pace.NewWakeup()
+	heard := wait.NewWakeup()
 	defer s.peers.HearProbes([16]byte(token), func() {
 		heard.Send()
 	})()

@@ -9,9 +9,9 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
-	"github.com/minictl/minictl/cmd/internal/services/bind"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -26,7 +26,7 @@ func (v *view) accepts(n swarm.Node, from string, names []string) error {
 	}
 
 	state, target := v.afterMove(names, from, n)
-	hosts, data := schedule.New(state.Nodes, v.tasks), bind.New(state)
+	hosts, data := schedule.New(state.Nodes, v.tasks), volumebinding.New(state)
 
 	placed := map[string]bool{}
 	for _, r := range v.withLenders(v.replicas(from, names), n.ID) {
@@ -61,7 +61,7 @@ func (v *view) accepts(n swarm.Node, from string, names []string) error {
 }
 
 // afterMove returns the volumes and bindings as a move would leave them, and its target.
-func (v *view) afterMove(names []string, from string, to swarm.Node) (s bind.State, target object.Node) {
+func (v *view) afterMove(names []string, from string, to swarm.Node) (s volumebinding.State, target object.Node) {
 	moved := func(c volume.Copy) bool { return slices.Contains(names, c.Name) }
 
 	target = object.Node{Node: to, Volumes: slices.DeleteFunc(slices.Clone(v.copies[to.ID]), moved), Identifies: true}
@@ -113,7 +113,7 @@ func (v *view) wanted(r object.Replica) bool {
 
 // nextTask returns the task that a replica would get.
 func (v *view) nextTask(s *object.Service, r object.Replica) *object.Task {
-	t := bind.Example(s, r.Slot)
+	t := volumebinding.Example(s, r.Slot)
 	t.ID, t.Endpoint, t.Desired = r.String(), s.Endpoint, swarm.TaskStateRunning
 	for _, o := range v.tasks {
 		if isTaskOf(o, r) && o.Wanted() {

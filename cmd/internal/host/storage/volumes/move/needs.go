@@ -21,7 +21,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
-	"github.com/minictl/minictl/runtime/hang"
+	"github.com/minictl/minictl/runtime/fstimeout"
 )
 
 // needs is what a replica needs of a host, and the scheduler cannot see.
@@ -81,7 +81,7 @@ func (m *Mover) readyTarget(ctx context.Context, v *view, p *plan, node string) 
 func (m *Mover) getReady(ctx context.Context, n needs) (a readiness, _ error) {
 	for _, path := range n.Paths {
 		switch err := m.cfg.Volumes.Touch(path, func() error { _, err := os.Stat(path); return err }); {
-		case hang.Is(err):
+		case fstimeout.Is(err):
 			return readiness{Refusal: err.Error()}, nil
 		case errors.Is(err, fs.ErrNotExist):
 			return readiness{Refusal: "it mounts " + path + ", which does not exist there: create that first"}, nil

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/minictl/minictl/runtime/pace"
+	"github.com/minictl/minictl/runtime/wait"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
@@ -110,7 +110,7 @@ func poll(ctx context.Context, interval time.Duration, done func() (bool, error)
 			return err
 		}
 
-		if !pace.Sleep(ctx, interval) {
+		if !wait.Sleep(ctx, interval) {
 			return ctx.Err()
 		}
 	}

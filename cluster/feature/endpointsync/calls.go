@@ -1,0 +1,92 @@
+package endpointsync
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/data/records"
+	"github.com/minictl/minictl/cluster/network/rpc"
+)
+
+var (
+	callRecords   = rpc.Call[records.Update, recordsReply]{Name: "records", Callers: rpc.Members, Idempotent: true}
+	callSnapshots = rpc.Call[snapshotsRequest, snapshotsReply]{Name: "snapshots", Callers: rpc.Members, Idempotent: true}
+)
+
+// callTimeout bounds a background call to a member.
+const callTimeout = 2 * time.Second
+
+// applyTimeout bounds applying one remote change. The work outlives the sender's request, because the records are
+// already merged.
+const applyTimeout = 10 * time.Second
+
+type recordsReply struct {
+	NeedFull bool            `json:"needFull,omitempty"`
+	Have     records.Version `json:"have"`
+}
+
+type snapshotsRequest struct {
+	Owners []string `json:"owners,omitempty"` // empty: all
+}
+
+type snapshotsReply struct {
+	Updates []records.Update `json:"updates"`
+}
+
+// Handlers returns the calls that this package serves.
+func (r *Replicator) Handlers() rpc.Handlers {
+	return rpc.Handlers{
+		callRecords.Handle(r.serveRecords),
+		callSnapshots.Handle(r.serveSnapshots),
+	}
+}
+
+// serveRecords merges a member's update. A member may push only its own records.
+func (r *Replicator) serveRecords(ctx context.Context, u records.Update) (recordsReply, error) {
+	if peer := rpc.Peer(ctx); string(peer) != u.Owner {
+		return recordsReply{}, fmt.Errorf("node %s may not change the records of %s: %w", peer, u.Owner, errdefs.ErrPermissionDenied)
+	}
+	out, err := r.apply(ctx, u)
+	if err == nil && !out.NeedFull && !r.ready.Load() {
+		err = rpc.ErrStarting
+	}
+	return recordsReply{NeedFull: out.NeedFull, Have: out.Have}, err
+}
+
+func (r *Replicator) serveSnapshots(_ context.Context, req snapshotsRequest) (snapshotsReply, error) {
+	owners := slices.Compact(slices.Sorted(slices.Values(req.Owners)))
+	if len(owners) == 0 {
+		for owner := range r.table.digest() {
+			owners = append(owners, owner)
+		}
+	}
+	var reply snapshotsReply
+	for _, owner := range owners {
+		if u, ok := r.table.full(owner); ok {
+			reply.Updates = append(reply.Updates, u)
+		}
+	}
+	return reply, nil
+}
+
+// apply merges another host's update and waits for the daemon to apply it.
+func (r *Replicator) apply(ctx context.Context, u records.Update) (records.Outcome, error) {
+	defer r.table.lockOwner(u.Owner)()
+	out, err := r.table.mergeUpdate(u)
+	if err != nil {
+		return out, err
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), applyTimeout)
+	defer cancel()
+
+	// After a timeout the owner sends its records again. They are no news then, but must still take effect.
+	networks := r.table.takeUnapplied(u.Owner, out.Networks)
+	if err = r.NotifyChanged(ctx, networks); err != nil && ctx.Err() != nil {
+		r.table.setUnapplied(u.Owner, networks)
+	}
+	return out, err
+}

@@ -1,0 +1,189 @@
+package endpointsync
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sync/singleflight"
+
+	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/data/records"
+	"github.com/minictl/minictl/cluster/data/statedir"
+	"github.com/minictl/minictl/cluster/network/rpc"
+)
+
+// Host is the local member.
+type Host interface {
+	rpc.Sender
+	// Self returns this host's node record.
+	Self() node.Node
+	// Clustered reports whether this host is in a cluster that others can join.
+	Clustered() bool
+	// Known returns a copy of the node table.
+	Known() map[node.ID]node.Node
+	// Live returns the other members that are alive.
+	Live() []node.Node
+	// IsManager reports whether a node is a member whose word counts.
+	IsManager(node.ID) bool
+	// StateOf returns a member's state.
+	StateOf(node.ID) node.State
+}
+
+// Config configures a Replicator.
+type Config struct {
+	Dir         statedir.Dir
+	Incarnation uint64 // of this host's records; see records.Version
+	Log         *slog.Logger
+}
+
+// Handlers tell the daemon of changes. Each may be nil.
+type Handlers struct {
+	// OnRecords is called after remote records on these networks have changed, before the change is acknowledged.
+	OnRecords func(ctx context.Context, networks []string) error
+	// OnMembers is called after members came up or went down, and after NotifyMembers. Calls do not overlap.
+	OnMembers func()
+}
+
+// Replicator holds the endpoint records of all hosts. It is safe for concurrent use.
+type Replicator struct {
+	cfg    Config
+	host   Host
+	log    *slog.Logger
+	table  *table
+	events *queue
+	lags   lags
+	asking singleflight.Group // by owner and version
+
+	handlers  atomic.Pointer[Handlers] // nil until Start
+	ready     atomic.Bool              // the daemon has applied the records from before Start
+	reporting sync.Mutex               // held during OnMembers
+}
+
+// New returns a Replicator with the records that this host had published when it last ran.
+func New(host Host, cfg Config) *Replicator {
+	own, err := loadList[records.Record](cfg.Dir.OwnRecords())
+	if err != nil {
+		cfg.Log.Warn("own endpoint records lost; they return as they are published", "err", err)
+	}
+
+	return &Replicator{
+		cfg:    cfg,
+		host:   host,
+		log:    cfg.Log,
+		table:  newTable(records.New(string(host.Self().ID), cfg.Incarnation, own)),
+		events: newQueue(),
+	}
+}
+
+// Start sets the handlers and calls OnMembers, which must apply the records that have arrived so far. Until it returns,
+// records are stored but not acknowledged.
+func (r *Replicator) Start(h Handlers) {
+	r.handlers.Store(&h)
+	r.reportMembers()
+	r.ready.Store(true)
+}
+
+// Owned is a record with its owner and tunnel endpoint.
+type Owned struct {
+	records.Record
+	Owner node.ID
+	VTEP  netip.Addr // the owner's DataPath; invalid in a cluster of one
+	Alive bool       // false while the owner is node.Down
+
+	// Worker is set if the owner is one. This package checks nothing that a worker says of its own endpoints.
+	Worker bool
+}
+
+// Records returns a network's endpoints on all hosts, sorted by address. It omits records of non-members, which a
+// member may have relayed before it learned of the removal.
+func (r *Replicator) Records(network string) []Owned {
+	list := r.table.network(network)
+	nodes, self := r.host.Known(), r.host.Self()
+	nodes[self.ID] = self
+
+	up := make(map[node.ID]bool, len(nodes))
+	for id := range nodes {
+		up[id] = r.host.StateOf(id).HostUp()
+	}
+
+	out := make([]Owned, 0, len(list))
+	for _, rec := range list {
+		if n, ok := nodes[node.ID(rec.Owner)]; ok {
+			out = append(out, Owned{Record: rec.Record, Owner: n.ID, VTEP: n.DataPath, Alive: up[n.ID], Worker: n.IsWorker()})
+		}
+	}
+	return out
+}
+
+// WorkerNetworks returns the networks on which other hosts that are workers have records, sorted.
+func (r *Replicator) WorkerNetworks() []string {
+	var out []string
+	self := r.host.Self().ID
+	for id, n := range r.host.Known() {
+		if id != self && n.IsWorker() {
+			out = append(out, r.table.networks(id)...)
+		}
+	}
+
+	slices.Sort(out)
+	return slices.Compact(out)
+}
+
+// Own returns the records that this host has published.
+func (r *Replicator) Own() []records.Record {
+	u, _ := r.table.full(string(r.host.Self().ID))
+	return u.Put
+}
+
+// Count returns the number of a member's records.
+func (r *Replicator) Count(id node.ID) int { return r.table.count(id) }
+
+// CaughtUp waits until every other member has sent its current records or is known to be gone. Before that, a daemon
+// that has just started cannot know which names exist.
+func (r *Replicator) CaughtUp(ctx context.Context) error {
+	for {
+		waits, news := r.table.unsynced(r.host.Known(), r.host.Self().ID)
+		if len(waits) == 0 {
+			return nil
+		}
+		select {
+		case <-news:
+		case <-ctx.Done():
+			return fmt.Errorf("wait for the records of %d members: %w", len(waits), ctx.Err())
+		}
+	}
+}
+
+// NodesChanged adapts the records to a change of the node table from old to next.
+func (r *Replicator) NodesChanged(ctx context.Context, old, next map[node.ID]node.Node) {
+	r.NotifyChanged(ctx, r.table.nodesChanged(old, next))
+	r.NotifyMembers()
+}
+
+// DropRemote forgets the other hosts' records without notifying the daemon.
+func (r *Replicator) DropRemote() { r.table.dropRemote() }
+
+// Reset forgets all records because this host has a new identity. It returns the networks that had remote records, to
+// be passed to NotifyChanged once the daemon can act on them.
+func (r *Replicator) Reset(incarnation uint64) []string {
+	r.lags.forget()
+	return r.table.restart(string(r.host.Self().ID), incarnation)
+}
+
+// NotifyChanged notifies the daemon that the records of these networks have changed.
+func (r *Replicator) NotifyChanged(ctx context.Context, networks []string) error {
+	h := r.handlers.Load()
+	if len(networks) == 0 || h == nil || h.OnRecords == nil {
+		return nil
+	}
+	err := h.OnRecords(ctx, networks)
+	if err != nil {
+		r.log.Warn("could not apply other hosts' endpoints", "networks", networks, "err", err)
+	}
+	return err
+}

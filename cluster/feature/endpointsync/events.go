@@ -1,0 +1,143 @@
+package endpointsync
+
+import (
+	"context"
+	"sync"
+
+	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/network/liveness"
+	"github.com/minictl/minictl/runtime/wait"
+)
+
+// event is one piece of work for Run. Exactly one field is set.
+type event struct {
+	change   *liveness.Change
+	behind   node.ID // it has not acknowledged this host's latest records
+	versions *versions
+	members  bool // just call OnMembers
+}
+
+// StateChanged reports a change of a member's state. It does not block.
+func (r *Replicator) StateChanged(c liveness.Change) { r.events.add(event{change: &c}) }
+
+// NotifyMembers schedules a call of OnMembers. It does not block.
+func (r *Replicator) NotifyMembers() { r.events.add(event{members: true}) }
+
+// Run handles events in order and saves the remote records until ctx ends. Calls to members run concurrently, so that a
+// slow member delays no other.
+func (r *Replicator) Run(ctx context.Context) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { r.saveLoop(ctx) })
+
+	for {
+		select {
+		case <-r.events.wake:
+		case <-ctx.Done():
+			return
+		}
+
+		changed := false
+		for _, ev := range r.events.take() {
+			changed = changed || ev.members || ev.change != nil && (!ev.change.Was.Alive() || !ev.change.Now.Alive())
+			r.handle(ctx, &wg, ev)
+		}
+		if changed {
+			r.reportMembers()
+		}
+	}
+}
+
+func (r *Replicator) handle(ctx context.Context, wg *sync.WaitGroup, ev event) {
+	switch {
+	case ev.change != nil:
+		r.follow(ctx, wg, *ev.change)
+	case ev.behind != "":
+		r.events.coalesce(wg, ev.behind, func(more <-chan struct{}) { r.catchUp(ctx, ev.behind, more) })
+	case ev.versions != nil:
+		wg.Go(func() { r.compare(ctx, *ev.versions) })
+	}
+}
+
+// follow suspends or restores a member's records, and exchanges records with one that has come up.
+func (r *Replicator) follow(ctx context.Context, wg *sync.WaitGroup, c liveness.Change) {
+	if c.Was.HostUp() != c.Now.HostUp() {
+		r.table.changed.Send()
+		r.NotifyChanged(ctx, r.table.networks(c.ID))
+	}
+
+	switch {
+	case c.Final && !r.host.StateOf(c.ID).Alive(): // it may have just returned
+		r.table.markSynced(c.ID)
+	case c.Now.Alive() && !c.Was.Alive():
+		r.events.coalesce(wg, c.ID, func(more <-chan struct{}) { r.catchUp(ctx, c.ID, more) })
+	}
+}
+
+// queue is an unbounded queue of events, so that gossip never blocks.
+type queue struct {
+	wake wait.Wakeup
+
+	mu      sync.Mutex
+	pending []event
+	behind  map[node.ID]wait.Wakeup // running catch-ups; a send requests one more run
+}
+
+func newQueue() *queue {
+	return &queue{wake: wait.NewWakeup(), behind: map[node.ID]wait.Wakeup{}}
+}
+
+func (q *queue) add(ev event) {
+	q.mu.Lock()
+	q.pending = append(q.pending, ev)
+	q.mu.Unlock()
+	q.wake.Send()
+}
+
+func (q *queue) take() []event {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	taken := q.pending
+	q.pending = nil
+	return taken
+}
+
+// coalesce runs catchUp for a member, one run at a time. Any number of requests during a run cause one more run.
+func (q *queue) coalesce(wg *sync.WaitGroup, id node.ID, catchUp func(more <-chan struct{})) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+
+	if more := q.behind[id]; more != nil {
+		more.Send()
+		return
+	}
+
+	more := wait.NewWakeup()
+	q.behind[id] = more
+	again := func() bool {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		select {
+		case <-more:
+			return true
+		default:
+			delete(q.behind, id)
+			return false
+		}
+	}
+
+	wg.Go(func() {
+		catchUp(more)
+		for again() {
+			catchUp(more)
+		}
+	})
+}
+
+func (r *Replicator) reportMembers() {
+	r.reporting.Lock()
+	defer r.reporting.Unlock()
+	if h := r.handlers.Load(); h != nil && h.OnMembers != nil {
+		h.OnMembers()
+	}
+}

@@ -1,0 +1,119 @@
+package endpointsync
+
+import (
+	"sync"
+	"time"
+
+	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/data/records"
+)
+
+// lags says which members lack a change that Publish has stopped waiting for. The zero value is ready for use.
+type lags struct {
+	mu     sync.Mutex
+	behind map[node.ID]lag
+	pushes map[node.ID]int // how many of Publish's are under way
+}
+
+// lag is what one member lacks.
+type lag struct {
+	version records.Version // the newest that it has missed
+	since   time.Time
+	late    bool // Publish does not wait for it
+}
+
+// beginPush counts a push to a member. If that one is late, it adds the version to its lag instead and reports false.
+func (ls *lags) beginPush(id node.ID, v records.Version) bool {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+
+	if ls.behind[id].late {
+		ls.add(id, v)
+		return false
+	}
+
+	if ls.pushes == nil {
+		ls.pushes = map[node.ID]int{}
+	}
+	ls.pushes[id]++
+	return true
+}
+
+// endPush notes the outcome of a push.
+func (ls *lags) endPush(id node.ID, v records.Version, acknowledged bool) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+
+	if ls.pushes[id]--; ls.pushes[id] == 0 {
+		delete(ls.pushes, id)
+	}
+
+	switch {
+	case !acknowledged:
+		ls.add(id, v)
+	case v.Compare(ls.behind[id].version) >= 0:
+		delete(ls.behind, id)
+	}
+}
+
+// overdue notes that a member has not acknowledged a version in time.
+func (ls *lags) overdue(id node.ID, v records.Version) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	ls.add(id, v)
+}
+
+func (ls *lags) add(id node.ID, v records.Version) {
+	l, known := ls.behind[id]
+	if !known {
+		l.since = time.Now()
+	}
+	if v.Compare(l.version) > 0 {
+		l.version = v
+	}
+	l.late = true
+
+	if ls.behind == nil {
+		ls.behind = map[node.ID]lag{}
+	}
+	ls.behind[id] = l
+}
+
+// caughtUp notes that a member has acknowledged a snapshot. It is waited for again even if there has been a change meanwhile, or
+// a distant one would stay late for as long as containers keep starting.
+func (ls *lags) caughtUp(id node.ID, v records.Version) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+
+	if l := ls.behind[id]; v.Compare(l.version) < 0 {
+		l.late = false
+		ls.behind[id] = l
+	} else {
+		delete(ls.behind, id)
+	}
+}
+
+// since returns from when on a member has lacked a change, if it does.
+func (ls *lags) since(id node.ID) (_ time.Time, lacks bool) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+
+	l, lacks := ls.behind[id]
+	return l.since, lacks
+}
+
+// needsCatchUp reports whether a member lacks a change, and no push under way can alter that.
+func (ls *lags) needsCatchUp(id node.ID) bool {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+
+	_, lacks := ls.behind[id]
+	return lacks && ls.pushes[id] == 0
+}
+
+// forget is for a host with a new identity, whose versions begin anew.
+func (ls *lags) forget() {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	clear(ls.behind)
+}

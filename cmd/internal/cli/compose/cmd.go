@@ -1,0 +1,116 @@
+// Package compose is minictl compose: docker compose's verbs, for a stack on all hosts. Package composefile reads the files, and package
+// deploy is the verb up.
+package compose
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/minictl/minictl/cmd/internal/cli/complete"
+	"github.com/minictl/minictl/cmd/internal/cli/composefile"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/deploy"
+)
+
+// global holds what is typed before the verb.
+type global struct {
+	c              *console.Console
+	files          composefile.Options
+	ansi, progress string
+	allResources   bool
+	dryRun         bool
+}
+
+// NewCommand returns minictl compose.
+func NewCommand(c *console.Console) *cobra.Command {
+	g := &global{c: c}
+	cmd := &cobra.Command{
+		Use:   "compose [OPTIONS] COMMAND",
+		Short: "Run an application with docker compose's commands, on all hosts",
+		Long: "Run an application with docker compose's commands, on all hosts. The project is that of the folder, or the stack that -p\n" +
+			"names. Services have their short names.",
+		Example: `  minictl compose up -d
+  minictl compose logs -f web
+  minictl -H ssh://root@host1 compose -p shop ps`,
+		PersistentPreRunE: func(verb *cobra.Command, _ []string) error { return g.check(verb) },
+	}
+
+	fs := cmd.Flags() // not persistent: after logs, -f means --follow
+	deploy.AddFileFlags(fs, &g.files)
+	fs.StringVar(&g.ansi, "ansi", "auto", `When to print colours ("never", "always", "auto")`)
+	fs.StringVar(&g.progress, "progress", "auto", `How to show progress ("auto", "tty", "plain", "quiet")`)
+	fs.BoolVar(&g.allResources, "all-resources", false, "Let config show the networks, volumes and secrets that no service uses")
+	fs.Int("parallel", -1, "")
+	fs.Bool("compatibility", false, "")
+	_ = fs.MarkHidden("parallel")
+	_ = fs.MarkHidden("compatibility")
+	g.addDryRun(cmd)
+	_ = cmd.RegisterFlagCompletionFunc("project-name", complete.Stacks(c))
+
+	cmd.AddCommand(
+		g.newUpCommand(), g.newDownCommand(), g.newRemoveCommand(), g.newConfigCommand(), g.newVersionCommand(),
+		g.newStopCommand(), g.newStartCommand(), g.newRestartCommand(), g.newScaleCommand(),
+		g.newKillCommand(), g.newPauseCommand(), g.newUnpauseCommand(),
+		g.newListCommand(), g.newPsCommand(), g.newLogsCommand(), g.newStatsCommand(), g.newTopCommand(), g.newEventsCommand(),
+		g.newWaitCommand(), g.newPortCommand(), g.newImagesCommand(), g.newVolumesCommand(),
+		g.newRunCommand(), g.newExecCommand(), g.newAttachCommand(), g.newCopyCommand(), g.newExportCommand(),
+		g.newBuildCommand(), g.newPullCommand(), g.newPushCommand(),
+	)
+	cmd.AddCommand(lackingVerbs()...)
+	for _, verb := range cmd.Commands() {
+		verb.DisableFlagsInUseLine = true
+	}
+	return cmd
+}
+
+// verb makes cmd work on the project. Unless it says otherwise, its arguments are services.
+func (g *global) verb(cmd *cobra.Command, do func(ctx context.Context, p *project, args []string) error) *cobra.Command {
+	if cmd.ValidArgsFunction == nil {
+		cmd.ValidArgsFunction = g.completeServices
+	}
+
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		p, err := g.open(cmd.Context())
+		if err != nil {
+			return err
+		}
+		return do(cmd.Context(), p, args)
+	}
+	return cmd
+}
+
+func (g *global) addDryRun(verb *cobra.Command) {
+	verb.Flags().BoolVar(&g.dryRun, "dry-run", false, "Say what would be done, and change nothing")
+}
+
+// check refuses the global flags that the verb cannot honour. A verb that can do a dry run has that flag itself.
+func (g *global) check(verb *cobra.Command) error {
+	g.files.Stdin, g.files.Proxy = g.c.In, g.c.Config().ParseProxyConfig(g.c.Host(), nil)
+
+	fs := verb.Parent().Flags()
+	parallel, _ := fs.GetInt("parallel")
+	switch {
+	case parallel != -1:
+		return refused("compose", "--parallel", "the hosts work side by side: set deploy.update_config.parallelism to pace an update")
+	case fs.Changed("compatibility"):
+		return refused("compose", "--compatibility", "deploy: keys always apply, and replicas are named by the cluster: leave it out")
+	case !slices.Contains([]string{"auto", "never", "always"}, g.ansi):
+		return fmt.Errorf("invalid --ansi option %q: use never, always or auto", g.ansi)
+	case !slices.Contains([]string{"auto", "tty", "plain", "quiet"}, g.progress):
+		return refused("compose", "--progress "+g.progress, "use auto, tty, plain or quiet")
+	case !g.dryRun:
+		return nil
+	case verb.Flags().Lookup("dry-run") == nil:
+		return refused(console.Name(verb), "--dry-run", "leave it out")
+	}
+	return verb.Flags().Set("dry-run", "true")
+}
+
+// coloured reports whether standard output gets colours.
+func (g *global) coloured() bool {
+	return g.ansi == "always" || g.ansi == "auto" && g.c.Out.IsTerminal() && os.Getenv("NO_COLOR") == ""
+}

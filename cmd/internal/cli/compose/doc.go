@@ -1,2 +1,0 @@
-// Package compose reads a compose project and says what it means in a cluster. It talks to no daemon.
-package compose

@@ -1,0 +1,104 @@
+package compose
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+)
+
+// host is a member of the cluster. A replica that has none yet has the zero host.
+type host struct {
+	id, name string
+	up       bool // its daemon answers
+}
+
+// hosts returns the cluster's that run containers, by name.
+func (p *project) hosts(ctx context.Context) (out []host, err error) {
+	nodes, err := p.cl.NodeList(ctx, client.NodeListOptions{})
+
+	var status api.ClusterStatus // to docker's API a witness is a drained node
+	if slices.ContainsFunc(nodes.Items, func(n swarm.Node) bool { return n.Spec.Availability == swarm.NodeAvailabilityDrain }) {
+		status, err = p.cluster.Status(ctx)
+	}
+
+	for _, n := range nodes.Items {
+		if !slices.ContainsFunc(status.Nodes, func(m api.ClusterNodeStatus) bool { return m.ID == n.ID && m.Witness }) {
+			out = append(out, host{n.ID, n.Description.Hostname, n.Status.State == swarm.NodeStateReady})
+		}
+	}
+
+	slices.SortFunc(out, func(a, b host) int { return cmp.Compare(a.name, b.name) })
+	return out, err
+}
+
+// hostOf returns a task's host. Of one that has left the cluster only the ID is known.
+func hostOf(hosts []host, t swarm.Task) host {
+	if i := slices.IndexFunc(hosts, func(h host) bool { return h.id == t.NodeID }); i >= 0 {
+		return hosts[i]
+	}
+	return host{id: t.NodeID, name: t.NodeID}
+}
+
+// onHosts calls do for the hosts that are up, all at once. Its errors name their host.
+func (p *project) onHosts(hosts []host, do func(h host, cl *client.Client) error) error {
+	var wg sync.WaitGroup
+	errs := make([]error, len(hosts))
+	for i, h := range hosts {
+		if !h.up {
+			continue
+		}
+
+		cl, err := p.c.ClientOn(h.id)
+		if errs[i] = err; err == nil {
+			wg.Go(func() {
+				if err := do(h, cl); err != nil {
+					errs[i] = fmt.Errorf("on %s: %w", h.name, err)
+				}
+			})
+		}
+	}
+
+	wg.Wait()
+	return errors.Join(errs...)
+}
+
+// onReplicas calls do with the index of each replica on a host that is up, and names the other hosts. The hosts work side by side.
+func (p *project) onReplicas(replicas []replica, do func(i int, cl *client.Client) error) error {
+	hosts := hostsOf(replicas)
+	p.warnOfDown(hosts, "its replicas are left out")
+
+	return p.onHosts(hosts, func(h host, cl *client.Client) (err error) {
+		for i, r := range replicas {
+			if r.host == h {
+				err = errors.Join(err, do(i, cl))
+			}
+		}
+		return err
+	})
+}
+
+func hostsOf(replicas []replica) (hosts []host) {
+	for _, r := range replicas {
+		if r.host.id != "" && !slices.Contains(hosts, r.host) {
+			hosts = append(hosts, r.host)
+		}
+	}
+	return hosts
+}
+
+// warnOfDown names the hosts that are not up, and what follows from that.
+func (p *project) warnOfDown(hosts []host, consequence string) {
+	for _, h := range hosts {
+		if !h.up {
+			p.c.Warn([]string{h.name + " is down: " + consequence})
+		}
+	}
+}

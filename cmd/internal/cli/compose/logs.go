@@ -1,0 +1,167 @@
+package compose
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
+)
+
+type logsOptions struct {
+	follow, noColor, noPrefix, timestamps bool
+	since, until, tail                    string
+	index                                 int
+}
+
+func (g *global) newLogsCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "logs [OPTIONS] [SERVICE...]",
+		Short:   "Show the output of the replicas on all hosts",
+		Example: "  minictl compose logs -f --tail 20\n  minictl compose logs --since 10m web worker",
+	}
+
+	o := addLogsFlags(cmd)
+	return g.verb(cmd, func(ctx context.Context, p *project, names []string) error { return p.logs(ctx, names, *o) })
+}
+
+func addLogsFlags(cmd *cobra.Command) *logsOptions {
+	o, fs := &logsOptions{}, cmd.Flags()
+	fs.BoolVarP(&o.follow, "follow", "f", false, "Follow log output, also of the replicas that come later")
+	fs.IntVar(&o.index, "index", 0, "Show only the replica with this number")
+	fs.StringVar(&o.since, "since", "", `Show logs since timestamp (e.g. "2013-01-02T13:23:37Z") or relative (e.g. "42m" for 42 minutes)`)
+	fs.StringVar(&o.until, "until", "", `Show logs before a timestamp (e.g. "2013-01-02T13:23:37Z") or relative (e.g. "42m" for 42 minutes)`)
+	fs.StringVarP(&o.tail, "tail", "n", "all", "Number of lines to show from the end of each replica's latest container")
+	o.addLayoutFlags(fs, "t")
+	return o
+}
+
+// addLayoutFlags adds the flags that up has too. There, -t means something else.
+func (o *logsOptions) addLayoutFlags(fs *pflag.FlagSet, timestampsShorthand string) {
+	fs.BoolVar(&o.noColor, "no-color", false, "Produce monochrome output")
+	fs.BoolVar(&o.noPrefix, "no-log-prefix", false, "Don't print the replica's name before each line")
+	fs.BoolVarP(&o.timestamps, "timestamps", timestampsShorthand, false, "Show timestamps")
+}
+
+func (p *project) logs(ctx context.Context, names []string, o logsOptions) error {
+	req, until, err := p.logsRequest(ctx, names, o)
+	if err != nil {
+		return err
+	}
+
+	stream := ctx
+	if req.Follow = o.follow && (until.IsZero() || time.Until(until) > 0); req.Follow && !until.IsZero() {
+		var cancel context.CancelFunc
+		stream, cancel = context.WithDeadline(ctx, until)
+		defer cancel()
+	}
+
+	out := newPrinter(p.c.Out, o, p.coloured() && !o.noColor)
+	shown, _ := p.named(names) // logsRequest has checked them
+	for _, s := range shown {
+		out.makeRoom(s.prefix(max(s.Wanted, 1), ""))
+	}
+
+	err = p.cluster.StackLogs(stream, req, func(line api.LogLine) error {
+		if line.Missing != "" {
+			p.c.Warn([]string{"some logs are missing: " + line.Missing})
+			return nil
+		}
+
+		s := p.serviceOfLine(ctx, line)
+		if len(names) == 0 && p.detaches(s) {
+			return nil
+		}
+		return out.print(s.prefix(line.Slot, line.Host), line)
+	})
+
+	switch flushErr := out.flush(); {
+	case stream.Err() != nil:
+		return ctx.Err()
+	case errdefs.IsNotFound(err):
+		return errors.New("the daemon cannot merge the logs of a project: upgrade minictl there, or use minictl service logs")
+	default:
+		return errors.Join(err, flushErr)
+	}
+}
+
+// logsRequest returns what to ask the daemon for, and the time of --until.
+func (p *project) logsRequest(ctx context.Context, names []string, o logsOptions) (req api.StackLogsOptions, until time.Time, err error) {
+	req.Stack, req.Tail = p.name, o.tail
+	if n, err := strconv.Atoi(o.tail); err != nil && o.tail != "all" {
+		return req, until, fmt.Errorf("invalid --tail %q: use a number, or all", o.tail)
+	} else if n < 0 {
+		req.Tail = "all"
+	}
+
+	since, err := console.ParseTime("--since", o.since, time.Now())
+	if err == nil {
+		until, err = console.ParseTime("--until", o.until, time.Now())
+	}
+	if err != nil {
+		return req, until, err
+	}
+	req.Since, req.Until = formatTime(since), formatTime(until)
+
+	for _, name := range names {
+		s, err := p.service(name)
+		if err != nil {
+			return req, until, err
+		}
+		req.Services = append(req.Services, s.Service.Spec.Name)
+	}
+
+	switch {
+	case o.index == 0:
+		return req, until, p.checkDeployed()
+	case len(names) != 1:
+		return req, until, errors.New("--index needs exactly one service")
+	}
+
+	replicas, err := p.replicasAt(ctx, names[0], o.index)
+	if err == nil {
+		if req.Slot = &replicas[0].task.Slot; replicas[0].service.isGlobal() {
+			req.Node = replicas[0].host.id
+		}
+	}
+	return req, until, err
+}
+
+// serviceOfLine returns the service that has written a line. A deploy may have created it since the command began.
+func (p *project) serviceOfLine(ctx context.Context, line api.LogLine) service {
+	wrote := func(s service) bool { return s.Service.Spec.Name == line.Service }
+	if !slices.ContainsFunc(p.services, wrote) {
+		known := p.services
+		_ = p.refresh(ctx) // else its name has to do
+
+		removed := service{name: strings.TrimPrefix(line.Service, p.name+"_")}
+		removed.Service.Spec.Name = line.Service
+		p.services = slices.Concat(p.services, known, []service{removed})
+	}
+	return p.services[slices.IndexFunc(p.services, wrote)]
+}
+
+// detaches reports whether the files say attach: false of a service.
+func (p *project) detaches(s service) bool {
+	if p.model == nil {
+		return false
+	}
+	attach := p.model.Model().Services[s.name].Attach
+	return attach != nil && !*attach
+}
+
+func formatTime(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return t.UTC().Format(time.RFC3339Nano)
+}

@@ -1,0 +1,77 @@
+package compose
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/runtime/wait"
+)
+
+// lookEvery is how often a verb that waits asks how things stand.
+const lookEvery = 100 * time.Millisecond
+
+// graph has depends_on by the services' full names.
+type graph map[string][]api.Dependency
+
+// graph returns the dependencies of the release that runs, or without one those of the files.
+func (p *project) graph(ctx context.Context) (graph, error) {
+	g, err := p.cluster.StackDependencies(ctx, p.name)
+	if len(g) > 0 || p.model == nil || unlessGone(err) != nil { // a daemon of 2bbf4e8 lacks the route
+		return g, unlessGone(err)
+	}
+
+	g = graph{}
+	for name, s := range p.model.Model().AllServices() {
+		full := p.model.FullName(name)
+		for on, d := range s.DependsOn {
+			g[full] = append(g[full], api.Dependency{Service: p.model.FullName(on), Condition: api.Condition(d.Condition), Restart: d.Restart})
+		}
+	}
+	return g, nil
+}
+
+// settle waits until the cluster has rolled a release out, which would otherwise take a verb's changes for failures of its own.
+func (p *project) settle(ctx context.Context) error {
+	for said := false; p.name != ""; said = true {
+		s, err := p.cluster.Stack(ctx, p.name)
+		if unlessGone(err) != nil {
+			return err
+		}
+		if s.Rollout == nil || s.Rollout.State.Ended() {
+			break
+		}
+
+		if !said {
+			fmt.Fprintf(p.c.Err, "Waiting for the deploy of %s to end\n", p.name)
+		}
+		if !wait.Sleep(ctx, lookEvery) {
+			return ctx.Err()
+		}
+	}
+	return p.refresh(ctx)
+}
+
+// edge returns how a depends on b, or nil.
+func (g graph) edge(a, b service) *api.Dependency {
+	all := g[a.Service.Spec.Name]
+	if i := slices.IndexFunc(all, func(d api.Dependency) bool { return d.Service == b.Service.Spec.Name }); i >= 0 {
+		return &all[i]
+	}
+	return nil
+}
+
+// closure adds to some services the others that they bring along, directly or through others.
+func closure(some, all []service, brings func(in, other service) bool) []service {
+	some = slices.Clone(some)
+	for i := 0; i < len(some); i++ {
+		for _, other := range all {
+			if !other.among(some) && brings(some[i], other) {
+				some = append(some, other)
+			}
+		}
+	}
+	return some
+}

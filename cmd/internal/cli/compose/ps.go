@@ -1,0 +1,141 @@
+package compose
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/docker/cli/cli/command/formatter"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+	"github.com/spf13/cobra"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/jobs"
+	"github.com/minictl/minictl/cmd/internal/cli/route"
+)
+
+type psOptions struct {
+	console.ListOptions
+	all, orphans, services bool
+	filter                 string
+	statuses               []string
+}
+
+func (g *global) newPsCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "ps [OPTIONS] [SERVICE...]",
+		Short:   "List the replicas on all hosts",
+		Example: "  minictl compose ps\n  minictl compose ps -a --format json web",
+	}
+
+	var o psOptions
+	fs := cmd.Flags()
+	fs.BoolVarP(&o.all, "all", "a", false, "Also show the replicas that have stopped, and the containers of run")
+	fs.StringVar(&o.filter, "filter", "", "Filter by a property: status=STATUS")
+	fs.StringVar(&o.Format, "format", "", console.FormatHelp)
+	fs.BoolVar(&o.NoTrunc, "no-trunc", false, "Don't truncate output")
+	fs.BoolVar(&o.orphans, "orphans", true, "Include the services that the files no longer have")
+	fs.BoolVarP(&o.Quiet, "quiet", "q", false, "Only display the containers' IDs")
+	fs.BoolVar(&o.services, "services", false, "Only display the services' names")
+	fs.StringArrayVar(&o.statuses, "status", nil, "Filter by status: paused, restarting, removing, running, dead, created or exited")
+
+	return g.verb(cmd, func(ctx context.Context, p *project, names []string) error { return p.ps(ctx, names, o) })
+}
+
+func (p *project) ps(ctx context.Context, names []string, o psOptions) error {
+	if status, ok := strings.CutPrefix(o.filter, "status="); ok {
+		o.statuses = append(o.statuses, status)
+	} else if o.filter != "" {
+		return fmt.Errorf("invalid --filter %q: use status=STATUS", o.filter)
+	}
+
+	services, err := p.named(names)
+	if !o.orphans {
+		services, err = p.chosen(names)
+	}
+	if err != nil {
+		return err
+	}
+	rows, err := p.rows(ctx, services, o)
+	if err != nil {
+		return err
+	}
+
+	if o.all {
+		rows = append(rows, p.oneOffsOf(ctx, names, o.statuses)...)
+	}
+
+	if o.Quiet || o.services {
+		var lines []string
+		for _, row := range rows {
+			if !o.Quiet {
+				lines = append(lines, row.Service())
+			} else if row.r.id() != "" {
+				lines = append(lines, row.r.id())
+			}
+		}
+		return writeLines(p.c.Out, lines)
+	}
+
+	if err := p.checkDeployed(); err != nil {
+		fmt.Fprintln(p.c.Err, err)
+	}
+	err = p.c.List(o.ListOptions, "", func(out io.Writer, format string) error {
+		f := formatter.Context{Output: out, Format: tableOr(format, psTable)}
+		return console.WriteRows(f, psHeader(), rows, func(r *psRow) *psRow { return r })
+	}, "COMMAND", "CREATED", "IMAGE")
+	if err != nil || o.Format != "" {
+		return err
+	}
+
+	var scheduled []string
+	var specs []swarm.ServiceSpec
+	for _, s := range services {
+		if specs = append(specs, s.Service.Spec); api.Scheduled(&s.Service.Spec) {
+			scheduled = append(scheduled, s.Service.Spec.Name)
+		}
+	}
+	return errors.Join(jobs.Show(ctx, p.c, p.cl, scheduled), route.Show(ctx, p.c, p.cl, specs))
+}
+
+// rows returns the replicas that the options ask for, each with what its host knows of its container.
+func (p *project) rows(ctx context.Context, services []service, o psOptions) ([]*psRow, error) {
+	replicas, err := p.replicas(ctx, services)
+	if err != nil {
+		return nil, err
+	}
+	if !o.all && len(o.statuses) == 0 {
+		replicas = slices.DeleteFunc(replicas, func(r replica) bool { return ended(r.task) })
+	}
+
+	var rows []*psRow
+	for _, r := range replicas {
+		rows = append(rows, &psRow{project: p.name, r: r, trunc: !o.NoTrunc})
+	}
+
+	hosts := hostsOf(replicas)
+	p.warnOfDown(hosts, "what its replicas do is not known")
+	err = p.onHosts(hosts, func(h host, cl *client.Client) error {
+		list, err := cl.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: p.filter()})
+		for _, row := range rows {
+			if i := slices.IndexFunc(list.Items, func(c container.Summary) bool { return c.ID == row.r.id() }); i >= 0 && row.r.host == h {
+				row.c = list.Items[i]
+			}
+		}
+		return err
+	})
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	if err != nil { // the cluster's own record has to do
+		p.c.Warn([]string{p.c.Explain(err)})
+	}
+
+	return slices.DeleteFunc(rows, func(r *psRow) bool { return len(o.statuses) > 0 && !slices.Contains(o.statuses, r.State()) }), nil
+}

@@ -1,0 +1,164 @@
+package compose
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/containerd/errdefs"
+	"github.com/docker/cli/cli/streams"
+	"github.com/spf13/cobra"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
+	"github.com/minictl/minictl/cmd/internal/cli/complete"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/container"
+	"github.com/minictl/minictl/cmd/internal/cli/deploy"
+)
+
+func (g *global) newRunCommand() *cobra.Command {
+	var o runOptions
+	cmd := &cobra.Command{
+		Use:   "run [OPTIONS] SERVICE [COMMAND] [ARG...]",
+		Short: "Run a one-off command in a new container of a service, where its data is",
+		Long: "Run a command in a new container with the image, variables, secrets, networks and mounts of a service, as the last release\n" +
+			"that succeeded has them. A service that is not deployed is taken from the files. The container gets none of its traffic.\n" +
+			"With --rm it is stopped if this command is killed or loses its connection, unless -d is given.",
+		Example: `  minictl compose run --rm web ./manage.py shell
+  minictl compose run --rm -T db pg_dump -h db shop > shop.sql`,
+		Args:              console.AtLeast(1),
+		ValidArgsFunction: complete.First(1, g.completeServices),
+	}
+
+	o.addFlags(cmd)
+	return g.verb(cmd, func(ctx context.Context, p *project, args []string) error {
+		req, err := o.request(cmd.Flags(), p, args[1:])
+		if err != nil {
+			return err
+		}
+
+		created, err := p.aside(o.quiet || o.quietBuild || o.quietPull).createOneOff(ctx, args[0], o, req)
+		if err != nil {
+			return err
+		}
+		defer created.Close()
+		return p.runOneOff(ctx, req, created, o.quiet)
+	})
+}
+
+// aside returns the project with standard error for its output, or none. Standard output is the one-off's.
+func (p *project) aside(quiet bool) *project {
+	out, g, c := *p, *p.global, *p.c
+	if out.global, g.c, c.Out = &g, &c, c.Err; quiet || p.progress == "quiet" {
+		c.Out = streams.NewOut(io.Discard)
+	}
+	return &out
+}
+
+// createOneOff starts what a service depends on, and has the cluster create the container.
+func (p *project) createOneOff(ctx context.Context, name string, o runOptions, req api.OneOff) (created *clusterapi.OneOff, err error) {
+	s, err := p.service(name)
+	deployed, renews := err == nil, o.build || o.pull == types.PullPolicyAlways
+	switch {
+	case deployed:
+		name, req.Service = s.name, s.Service.Spec.Name
+	case !p.declares(name):
+		return nil, err
+	}
+	if renews && !p.declares(name) {
+		return nil, fmt.Errorf("--build and --pull always need the files of %s: change to its folder, or name them with -f", name)
+	}
+
+	if p.declares(name) && !slices.Contains(p.model.ServiceNames(), name) { // its profile is off
+		if p.model, err = p.model.With(ctx, []string{name}); err != nil {
+			return nil, err
+		}
+	}
+	if !o.noDeps {
+		if err := p.startDependencies(ctx, name); err != nil {
+			return nil, err
+		}
+	}
+
+	create := func(files *api.OneOffFiles) (err error) {
+		req.Files = files
+		if created, err = p.cluster.OneOff(ctx, req); errdefs.IsNotFound(err) && p.lacksStacks(ctx) {
+			err = errors.New("this daemon is too old for compose run: upgrade its minictl")
+		}
+		return err
+	}
+	if deployed && !renews {
+		err = create(nil)
+	} else {
+		req.Service = p.model.FullName(name)
+		err = deploy.OneOff{Project: p.model, Service: name, Build: o.build, Pull: o.pull}.Prepare(ctx, p.c, create)
+	}
+	return created, err
+}
+
+// startDependencies starts those that are stopped, and deploys those that the cluster lacks. It changes none that runs.
+func (p *project) startDependencies(ctx context.Context, name string) error {
+	order, err := p.graph(ctx)
+	if err != nil {
+		return err
+	}
+
+	var needed []service
+	var missing []string
+	if s, err := p.service(name); err == nil {
+		needed = closure([]service{s}, p.services, func(in, other service) bool { return order.edge(in, other) != nil })
+	}
+	if p.declares(name) {
+		err = p.model.Model().ForEachService([]string{name}, func(dependency string, _ *types.ServiceConfig) error {
+			if s, err := p.service(dependency); err != nil && dependency != name {
+				missing = append(missing, dependency)
+			} else if err == nil && !s.among(needed) {
+				needed = append(needed, s)
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+
+	if stopped := slices.DeleteFunc(needed, func(s service) bool { return s.name == name || !s.isStopped() }); len(stopped) > 0 {
+		begin := func(ctx context.Context, s service) error { return p.start(ctx, s, false) }
+		if err := p.carryOut(ctx, stopped, order, change{doing: "Starting", done: "Started", begin: begin}); err != nil {
+			return err
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+
+	files := p.model.Options()
+	files.Profiles = p.model.Model().Profiles // with those of the service
+	return deploy.Only(ctx, p.c, files, missing)
+}
+
+// runOneOff starts the container, and stays with it.
+func (p *project) runOneOff(ctx context.Context, req api.OneOff, created *clusterapi.OneOff, quiet bool) error {
+	c := *p.c
+	if c.Warn(created.Warnings); quiet {
+		c.Out = streams.NewOut(io.Discard)
+	}
+	if !quiet && (!req.Remove || req.Detach || req.ServicePorts || len(req.Ports) > 0) {
+		fmt.Fprintf(c.Err, "Container %.12s is on %s\n", created.Container, created.Host)
+	}
+
+	err := container.RunOneOff(ctx, &c, req, created.OneOffCreated)
+	if err == nil { // it has ended, or the user has detached
+		created.Release()
+	}
+	return err
+}
+
+func (p *project) lacksStacks(ctx context.Context) bool {
+	_, err := p.cluster.Stacks(ctx)
+	return errdefs.IsNotFound(err)
+}

@@ -1,0 +1,96 @@
+package compose
+
+import (
+	"context"
+
+	"github.com/moby/moby/client"
+	"github.com/spf13/cobra"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
+	"github.com/minictl/minictl/cmd/internal/cli/complete"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
+)
+
+// NewStackLogsCommand returns minictl stack logs.
+func NewStackLogsCommand(c *console.Console) *cobra.Command {
+	g := &global{c: c, ansi: "auto"}
+	cmd := &cobra.Command{
+		Use:                   "logs [OPTIONS] STACK [SERVICE...]",
+		Short:                 "Show the output of a stack's replicas on all hosts",
+		Example:               "  minictl stack logs -f shop",
+		Args:                  console.AtLeast(1),
+		DisableFlagsInUseLine: true,
+		ValidArgsFunction: complete.Then(complete.Stacks(c),
+			func(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
+				g.files.Name = args[0]
+				return g.completeServices(cmd, args[1:], prefix)
+			}),
+	}
+
+	o := addLogsFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		p, err := g.openNamed(cmd.Context(), args[0], nil)
+		if err != nil {
+			return err
+		}
+		return p.logs(cmd.Context(), args[1:], *o)
+	}
+	return cmd
+}
+
+// AddVolumesFlag gives stack rm the flag -v, with which it is compose down -v.
+func AddVolumesFlag(c *console.Console, rm *cobra.Command) {
+	volumes := rm.Flags().BoolP("volumes", "v", false, "Wait for the stack's end, and remove its volumes on all hosts, as compose down -v does")
+	plain := rm.RunE
+
+	rm.RunE = func(cmd *cobra.Command, names []string) error {
+		if !*volumes {
+			return plain(cmd, names)
+		}
+
+		for _, name := range names {
+			p, err := (&global{c: c}).openNamed(cmd.Context(), name, nil)
+			if err == nil {
+				err = p.down(cmd.Context(), nil, downOptions{volumes: true})
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+// NewServiceRestartCommand returns minictl service restart.
+func NewServiceRestartCommand(c *console.Console) *cobra.Command {
+	return &cobra.Command{
+		Use:                   "restart SERVICE...",
+		Short:                 "Replace a service's replicas one by one, with the image that it has",
+		Example:               "  minictl service restart shop_web",
+		Args:                  console.AtLeast(1),
+		ValidArgsFunction:     complete.Services(c),
+		DisableFlagsInUseLine: true,
+		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, refs []string) error {
+			return c.EachError(refs, "restart services", func(ref string) error { return restartService(ctx, c, cl, ref) })
+		}),
+	}
+}
+
+func restartService(ctx context.Context, c *console.Console, cl *client.Client, ref string) error {
+	found, err := cl.ServiceInspect(ctx, ref, client.ServiceInspectOptions{})
+	if err != nil {
+		return err
+	}
+
+	stack := found.Service.Spec.Labels[api.LabelStack]
+	p := &project{global: &global{c: c, progress: "quiet"}, name: stack, cl: cl, cluster: clusterapi.NewPoller(cl)}
+	if err := p.settle(ctx); err != nil {
+		return err
+	}
+	named, err := p.named([]string{found.Service.Spec.Name})
+	if err != nil {
+		return err
+	}
+	return p.restart(ctx, named, named, nil, nil)
+}

@@ -1,0 +1,128 @@
+package composefile
+
+import (
+	"io"
+	"slices"
+
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+)
+
+// Application is a project in the cluster's terms. Everything has its full name and the stack's label, and is referred to
+// by name. The same files on the same Site give the same Application.
+type Application struct {
+	Name     string
+	Services []Service // each after those that it depends on
+	Builds   []Build   // each after those whose image it uses
+	Networks []Network
+	Volumes  []Volume
+	// Secrets and Configs are named after their content, so a changed file changes the services that use it.
+	Secrets []swarm.SecretSpec
+	Configs []swarm.ConfigSpec
+
+	// WritesHome is set if a service writes to a path of the Site's Home. Unlike a volume, the cluster knows nothing of that data.
+	WritesHome bool
+	// Inactive are the services that the files define under a profile that is off. They are no orphans.
+	Inactive []string
+	// Notes tell the user what was decided for them, such as why a service stays on one host.
+	Notes []string
+	// Unapplied is what the files say and a deploy will not bring about, each with the way out. Every deploy must say all of it.
+	Unapplied []string
+
+	subjects map[string][]string // the services that a note is about
+}
+
+// Files returns the paths, by service, that get a single file rather than a directory.
+func (a *Application) Files() map[string][]string {
+	out := map[string][]string{}
+	for _, s := range a.Services {
+		for _, r := range s.Spec.TaskTemplate.ContainerSpec.Configs {
+			if !slices.ContainsFunc(a.Configs, func(c swarm.ConfigSpec) bool { return c.Name == r.ConfigName && c.Labels[api.LabelArchive] != "" }) {
+				out[s.Spec.Name] = append(out[s.Spec.Name], value(r.File).Name)
+			}
+		}
+	}
+	return out
+}
+
+// Service is one service of the files. A one-shot service is a replicated job.
+type Service struct {
+	// Spec has the image as the files name it. Its references to secrets and configs lack their IDs.
+	Spec      swarm.ServiceSpec
+	DependsOn []api.Dependency
+	Pull      string // compose's pull_policy; empty means missing. It is build if the files name no image.
+	Platform  string
+	AtHome    bool // it is kept on one host: the Site's Home, unless its data is on another
+
+	inputs []string // the paths of this very folder that it mounts, and no other service writes to
+}
+
+// Build is a service's build section, as the arguments of minictl build.
+type Build struct {
+	Service    string // full name
+	Image      string
+	Args       []string // flags, then the context
+	Dockerfile string   // dockerfile_inline, for standard input
+	Env        []string // NAME=VALUE for the secrets that Args take from the environment; .env may be all that has them
+}
+
+// Network is a network that the services use.
+type Network struct {
+	Name     string
+	External bool
+	Options  client.NetworkCreateOptions
+
+	ranged bool // the files give its ip_range
+}
+
+// Volume is a volume that needs something done before a service mounts it. Hosts create all others on demand.
+type Volume struct {
+	Name     string
+	External bool // it must exist
+
+	// Path is the relative mount that the volume stands for, and Seed writes the tar archive that fills it once, on Host.
+	Path string
+	Host string
+	Seed func(io.Writer) error
+
+	source *origin
+}
+
+// Site is where an application is deployed.
+type Site struct {
+	// Home is the host that stands in for compose's one machine. What belongs to a machine stays there: devices, absolute
+	// paths, ports on one address. It is the host that the stack was first deployed to.
+	Home string
+	// Folder is the project's folder on Home, if the stack was first deployed from there. Writable relative mounts are then
+	// that folder's files, and otherwise volumes.
+	Folder string
+	// Here is set if this command runs on Home.
+	Here bool
+	// Had tells which volumes stand for relative mounts already, and where the data is. Optional.
+	Had *Had
+}
+
+// Had names the volumes in which a stack has data.
+type Had struct {
+	Mounted []string            // by its services
+	Left    map[string][]string // by services that were removed, under their full names
+	Bound   []Bound
+	// KeptOn is the host that each service is constrained to, by its full name. It is nil if the user chooses the home.
+	KeptOn map[string]string
+
+	Services []Deployed
+}
+
+// Deployed is a service as the cluster has it.
+type Deployed struct {
+	Spec swarm.ServiceSpec
+	Runs bool // a replica does
+}
+
+// Bound says where a service has a volume.
+type Bound struct {
+	Service, Volume, Host string
+	Anonymous             bool // and not one that the service has given up
+}

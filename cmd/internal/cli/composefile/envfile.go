@@ -1,0 +1,90 @@
+package composefile
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/cli"
+	"github.com/compose-spec/compose-go/v2/dotenv"
+	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/docker/cli/pkg/kvfile"
+
+	"github.com/minictl/minictl/runtime/textfile"
+)
+
+// withDotEnv adds the variables of .env or --env-file to those that are set. Unlike cli.WithDotEnv, it reads UTF-16.
+func withDotEnv(o *cli.ProjectOptions) error {
+	vars := types.Mapping{}
+	for _, path := range o.EnvFiles {
+		if err := readVariables(types.EnvFile{Path: path}, vars, o.Environment.Resolve); err != nil {
+			return fmt.Errorf("read variables: %w", err)
+		}
+	}
+
+	o.Environment.Merge(vars)
+	return nil
+}
+
+// readEnvFiles merges a service's env_file into its environment, which wins.
+func (p *Project) readEnvFiles(s *types.ServiceConfig) {
+	s.Environment = s.Environment.Resolve(p.model.Environment.Resolve)
+	own, vars := s.Environment.ToMapping(), s.Environment.ToMapping()
+	lookup := func(name string) (string, bool) {
+		if value, ok := p.model.Environment[name]; ok {
+			return value, true
+		}
+		return own.Resolve(name)
+	}
+
+	for _, f := range s.EnvFiles {
+		key := []string{"services", s.Name, "env_file"}
+		switch err := readVariables(f, vars, lookup); {
+		case errors.Is(err, fs.ErrNotExist) && bool(f.Required):
+			p.problems = append(p.problems, problem{key, p.shown(f.Path) + " does not exist: create it, or add required: false"})
+		case err != nil && !errors.Is(err, fs.ErrNotExist):
+			p.problems = append(p.problems, problem{key, err.Error()})
+		}
+	}
+	s.Environment = vars.ToMappingWithEquals().OverrideBy(s.Environment)
+}
+
+// readLabelFiles merges a service's label_file into its labels, which win.
+func (p *Project) readLabelFiles(s *types.ServiceConfig) {
+	labels := types.Mapping{}
+	for _, path := range s.LabelFiles {
+		if err := readVariables(types.EnvFile{Path: path}, labels, nil); err != nil {
+			p.problems = append(p.problems, problem{[]string{"services", s.Name, "label_file"}, err.Error()})
+		}
+	}
+
+	maps.Copy(labels, s.Labels)
+	s.Labels = types.Labels(labels)
+}
+
+// readVariables adds a file's variables to vars. Its values can refer to those of lookup, and then to those of vars.
+func readVariables(f types.EnvFile, vars types.Mapping, lookup dotenv.LookupFn) error {
+	text, err := textfile.Read(f.Path)
+	if err != nil {
+		return err
+	}
+	if !bytes.Contains(text, []byte("\n")) { // lines that end in CR alone would all be one value
+		text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
+	}
+	if f.Format != "raw" {
+		return dotenv.ParseWithFormat(bytes.NewReader(append(text, '\n')), f.Path, vars, lookup, f.Format)
+	}
+
+	lines, err := kvfile.ParseFromReader(bytes.NewReader(text), lookup)
+	if err != nil {
+		return fmt.Errorf("%s: %w", f.Path, err)
+	}
+	for _, line := range lines {
+		name, value, _ := strings.Cut(line, "=")
+		vars[name] = value
+	}
+	return nil
+}

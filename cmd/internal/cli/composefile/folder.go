@@ -1,0 +1,301 @@
+package composefile
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/moby/moby/api/types/mount"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/composefile/tarball"
+)
+
+// folder decides what becomes of relative mounts: read-only ones travel with their service, and all others stay on one host.
+// Its paths are this client's, and absolute.
+type folder struct {
+	t *translation
+	// live are the paths that some service writes, or that overlap those. Inactive services count, so that a profile does not
+	// change which volume a path is in.
+	live  []string
+	seeds map[string]*tarball.Tree // by topmost path
+	hosts map[string]string        // where each is filled, by its volume's name
+
+	stay      map[string]*use // the paths that do not travel, by reason
+	travel    use
+	sensitive use // the files among those that travel which seem to hold secrets
+}
+
+func newFolder(t *translation) *folder {
+	f := &folder{t: t, seeds: map[string]*tarball.Tree{}, hosts: map[string]string{}, stay: map[string]*use{}}
+	var written, read []string
+	for _, s := range t.model.AllServices() {
+		for _, v := range s.Volumes {
+			device := t.model.Volumes[v.Source].DriverOpts
+			if v.Type == types.VolumeTypeVolume && binds(device["o"]) {
+				v.Type, v.Source = types.VolumeTypeBind, device["device"]
+			}
+
+			switch {
+			case v.Type != types.VolumeTypeBind:
+			case absolute(v.Source):
+				if !v.ReadOnly && t.site.Folder != "" && f.reaches(path.Clean(v.Source)) {
+					written = append(written, f.local(below(t.site.Folder, v.Source)))
+				}
+			case v.ReadOnly:
+				read = append(read, f.local(v.Source))
+			default:
+				written = append(written, f.local(v.Source))
+			}
+		}
+	}
+
+	f.live = slices.Concat(written, slices.DeleteFunc(read, func(p string) bool {
+		return !slices.ContainsFunc(written, func(w string) bool { return within(p, w) || within(w, p) })
+	}))
+	return f
+}
+
+// reaches reports whether a path of Home may be one that a relative mount means. A mount of / or /home is for other purposes.
+func (f *folder) reaches(p string) bool {
+	return path.IsAbs(p) && (p == f.t.site.Folder || !within(f.t.site.Folder, p))
+}
+
+// stayed reports whether the services that run have a directory of the folder on Home, and none of them to write to. It was missing
+// or too large then. A copy in its place would miss what is put there.
+func (f *folder) stayed(source string) (stayed bool) {
+	if f.t.site.Folder == "" {
+		return false
+	}
+
+	source = escape(path.Join(f.t.site.Folder, source))
+	for _, r := range value(f.t.site.Had).Services {
+		for _, m := range r.Spec.TaskTemplate.ContainerSpec.Mounts {
+			if m.Type == mount.TypeBind && !m.ReadOnly && f.reaches(m.Source) && (within(m.Source, source) || within(source, m.Source)) {
+				return false
+			}
+			stayed = stayed || m.Source == source
+		}
+	}
+	return stayed
+}
+
+func (f *folder) local(source string) string { return filepath.Join(f.t.Dir, source) }
+
+// written returns a path as a file would have it.
+func (f *folder) written(local string) string {
+	rel := below(f.t.Dir, local)
+	if rel == "." || rel == ".." || strings.HasPrefix(rel, "../") {
+		return rel
+	}
+	return "./" + rel
+}
+
+// below returns the way from dir to p.
+func below(dir, p string) string {
+	rel, _ := filepath.Rel(dir, p) // both are absolute, and on one drive
+	return filepath.ToSlash(rel)
+}
+
+func (s *service) mountRelative(v types.ServiceVolumeConfig) {
+	f := s.t.folder
+	source := tarball.Tree{Root: f.local(v.Source), Points: s.mountPoints(v.Target)}
+	info, err := os.Stat(source.Root)
+	missing, live := errors.Is(err, fs.ErrNotExist), slices.Contains(f.live, source.Root)
+
+	var why string
+	switch propagation := value(v.Bind).Propagation; {
+	case live && err == nil && info.Mode().IsRegular():
+		why = "it is a file that a service can write: add :ro there if it should travel"
+	case live:
+		why = "a service writes there"
+	case propagation != "" && !strings.HasSuffix(propagation, "private"):
+		why = "it receives the host's mounts"
+	case missing:
+		why = "it does not exist here"
+	case err == nil && info.IsDir() && f.stayed(v.Source):
+		why = "it did when it was first mounted"
+	default:
+		if err = s.travel(source, v); err == nil {
+			return
+		}
+		why = err.Error()
+	}
+
+	f.stay[why] = cmp.Or(f.stay[why], &use{})
+	f.stay[why].add(s, f.written(source.Root))
+	s.usesFolder, s.exclusive = true, s.exclusive || !v.ReadOnly
+	if s.t.site.Folder != "" {
+		s.usePath(v, path.Join(s.t.site.Folder, v.Source), "it mounts "+f.written(source.Root))
+		s.bindMount(v, path.Join(s.t.site.Folder, v.Source))
+		return
+	}
+
+	switch {
+	case missing && !creates(v):
+		s.refuse("volumes", "%s does not exist: create it, or leave out create_host_path: false", f.written(source.Root))
+	case info != nil && !info.IsDir() && !info.Mode().IsRegular():
+		s.refuse("volumes", "%s is neither a file nor a directory, so no host can get a copy: deploy on the host that has it", f.written(source.Root))
+	}
+	s.mountCopy(source, v)
+}
+
+// mountPoints returns where the service mounts something below a directory, relative to it, and whether that is a directory.
+func (s *service) mountPoints(dir string) map[string]bool {
+	points := map[string]bool{}
+	add := func(target string, isDir bool) {
+		if target = path.Join("/", target); target != dir && within(target, dir) {
+			points[strings.TrimPrefix(target, dir+"/")] = isDir
+		}
+	}
+
+	for _, v := range s.Volumes {
+		source := v.Source
+		if !absolute(source) {
+			source = s.t.folder.local(source)
+		}
+		info, err := os.Stat(source)
+		add(v.Target, v.Type != types.VolumeTypeBind || err != nil || info.IsDir())
+	}
+	for _, entry := range s.Tmpfs {
+		target, _, _ := strings.Cut(entry, ":")
+		add(target, true)
+	}
+	for _, r := range s.references() {
+		add(r.Target, false)
+	}
+	return points
+}
+
+// travel mounts a file or a directory as a config. Its error says why it cannot.
+func (s *service) travel(source tarball.Tree, v types.ServiceVolumeConfig) error {
+	c, err := readContent(source, api.MaxConfig)
+	if err != nil {
+		return err
+	}
+
+	name := s.t.addConfig(s.t.Name+"_"+slug(v.Source, api.MaxObjectName), c)
+	s.addConfigReference(name, c.target(v.Target))
+	s.t.folder.travels(s, source.Root)
+	return nil
+}
+
+// mountCopy mounts a path from the volume that it is in. What is below it in other volumes is mounted on top.
+func (s *service) mountCopy(source tarball.Tree, v types.ServiceVolumeConfig) {
+	f := s.t.folder
+	for _, top := range f.topsBelow(source.Root) {
+		inner, rel := v, below(source.Root, top)
+		inner.Target = path.Join(v.Target, rel)
+		if s.covers(v.Target, inner.Target) {
+			continue
+		}
+
+		info, err := os.Stat(top)
+		source.Points[rel] = err != nil || info.IsDir()
+		s.mountFrom(top, tarball.Tree{Root: top, Points: s.mountPoints(inner.Target)}, inner)
+	}
+	s.mountFrom(f.top(source.Root), source, v)
+}
+
+// covers reports whether the files mount something below dir that hides a target.
+func (s *service) covers(dir, target string) bool {
+	for point := range s.mountPoints(dir) {
+		if within(target, path.Join(dir, point)) {
+			return true
+		}
+	}
+	return false
+}
+
+// top returns the path whose volume p is in: the nearest that has one already, or else the topmost that is mounted. So data stays
+// where it is when a mount around it comes or goes.
+func (f *folder) top(p string) string {
+	if !slices.Contains(f.live, p) {
+		return p
+	}
+
+	had, left := value(f.t.site.Had), []string{}
+	for name := range f.t.model.AllServices() {
+		left = append(left, had.Left[f.t.fullName(name)]...)
+	}
+	for _, volumes := range [][]string{had.Mounted, left} {
+		for dir, last := p, ""; dir != last; dir, last = filepath.Dir(dir), dir {
+			if slices.Contains(volumes, f.volumeName(dir)) {
+				return dir
+			}
+		}
+	}
+
+	for _, other := range f.live {
+		if within(p, other) {
+			p = other
+		}
+	}
+	return p
+}
+
+// topsBelow returns the paths below dir that have a volume of their own, sorted.
+func (f *folder) topsBelow(dir string) (tops []string) {
+	for _, p := range f.live {
+		if top := f.top(p); top != dir && within(top, dir) {
+			tops = appendNew(tops, top)
+		}
+	}
+	slices.Sort(tops)
+	return tops
+}
+
+// mountFrom mounts a path from the volume that starts as a copy of top.
+func (s *service) mountFrom(top string, source tarball.Tree, v types.ServiceVolumeConfig) {
+	f := s.t.folder
+	if f.seeds[top] == nil {
+		f.seeds[top] = &tarball.Tree{Root: top, Points: map[string]bool{}}
+	}
+
+	subpath := below(top, source.Root)
+	if info, err := os.Stat(top); err == nil && !info.IsDir() {
+		subpath = filepath.Base(top)
+	} else {
+		f.seeds[top].Points[subpath] = true
+		for point, isDir := range source.Points {
+			f.seeds[top].Points[path.Join(subpath, point)] = isDir
+		}
+	}
+	if subpath == "." {
+		subpath = ""
+	}
+
+	name := f.volumeName(top)
+	s.noteSubpath(name, subpath, source.Root)
+	s.ties = appendNew(s.ties, tie{kind: copied, name: name})
+	s.mount(v, mount.Mount{
+		Type: mount.TypeVolume, Source: name, VolumeOptions: &mount.VolumeOptions{NoCopy: true, Subpath: subpath, Labels: s.t.labels(nil)},
+	})
+}
+
+func (f *folder) volumeName(top string) string { return nameAfter(f.t.Name, below(f.t.Dir, top)) }
+
+// volumes returns the volumes that stand for paths.
+func (f *folder) volumes() (out []Volume) {
+	for _, top := range slices.Sorted(maps.Keys(f.seeds)) {
+		name := f.volumeName(top)
+		v := Volume{Name: name, Path: f.written(top), Host: f.hosts[name], source: &origin{top, f.advice(top)}}
+		v.Seed = func(w io.Writer) error {
+			if err := f.seeds[top].Pack(w, tarball.Wholly); err != nil {
+				return fmt.Errorf("read %s: %w", f.written(top), err)
+			}
+			return nil
+		}
+		out = append(out, v)
+	}
+	return out
+}

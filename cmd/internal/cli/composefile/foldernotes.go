@@ -1,0 +1,104 @@
+package composefile
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// use is some paths, as written, and the services that mount them.
+type use struct {
+	paths []string
+	by    []*service
+}
+
+func (u *use) add(s *service, path string) {
+	u.paths, u.by = appendNew(u.paths, path), appendNew(u.by, s)
+	slices.Sort(u.paths)
+}
+
+// sensitive matches the usual names of files with passwords and private keys.
+var sensitive = regexp.MustCompile(`(?i)\.env(\.(local|prod\w*))?$|\.(key|p12|pfx)$|key.*\.pem$|^id_[a-z\d]+$|^\.?(ht|pg)pass(wd)?$`)
+
+// travels records that a service gets a copy of a path.
+func (f *folder) travels(s *service, root string) {
+	f.travel.add(s, f.written(root))
+	for _, file := range filesIn(root) {
+		if at := filepath.Join(root, file.name); sensitive.MatchString(filepath.Base(at)) {
+			f.sensitive.add(s, f.written(at))
+		}
+	}
+}
+
+// explain says what travels, and what stays, why, and where.
+func (f *folder) explain() {
+	if paths := f.travel.paths; len(paths) > 0 {
+		f.t.noteOn(f.travel.by, "a copy of %s travels with each deploy, as a config, which is not encrypted", strings.Join(paths, ", "))
+	}
+	if paths := f.sensitive.paths; len(paths) > 0 {
+		f.t.noteOn(f.sensitive.by, "minictl config inspect shows %s: put keys and passwords under secrets, and mount only what is needed",
+			some(paths))
+	}
+
+	site := f.t.site
+	where := "in a volume, which is filled from this folder only once"
+	if site.Folder != "" {
+		where = "in this folder on " + site.Home
+	}
+
+	var foreign []string
+	for why, u := range sorted(f.stay) {
+		switch {
+		case site.Folder != "" && !f.isHomes():
+			foreign = append(foreign, u.paths...)
+		case len(u.paths) > 1:
+			f.t.noteOn(u.by, "each of %s stays %s, because %s", strings.Join(u.paths, ", "), where, why)
+		default:
+			f.t.noteOn(u.by, "%s stays %s, because %s", u.paths[0], where, why)
+		}
+	}
+
+	if slices.Sort(foreign); len(foreign) > 0 {
+		f.t.app.Omit("the mounts of %s are those of %s on %s, which gets nothing from this folder: change them there, "+
+			"or add :ro to what should travel", strings.Join(slices.Compact(foreign), ", "), site.Folder, site.Home)
+	}
+}
+
+// isHomes reports whether the project's folder is the Site's, perhaps by another name.
+func (f *folder) isHomes() bool {
+	if !f.t.site.Here {
+		return false
+	}
+
+	here, err := os.Stat(f.t.Dir)
+	there, siteErr := os.Stat(f.t.site.Folder)
+	return err == nil && siteErr == nil && os.SameFile(here, there)
+}
+
+// advice says how the changes to a path that stays could arrive.
+func (f *folder) advice(top string) string {
+	for why, u := range sorted(f.stay) {
+		if !slices.Contains(f.live, top) && slices.Contains(u.paths, f.written(top)) {
+			return "put it into the image, since it cannot travel: " + why
+		}
+	}
+	return "add :ro to every mount of " + f.written(top) + ", so that it travels, or copy them with minictl compose cp"
+}
+
+// noteSubpath says that a path which is mounted for the first time is not added to a volume that is filled already.
+func (s *service) noteSubpath(volume, subpath, local string) {
+	var filled, known bool
+	for _, r := range value(s.t.site.Had).Services {
+		for _, m := range r.Spec.TaskTemplate.ContainerSpec.Mounts {
+			filled = filled || m.Source == volume
+			known = known || m.Source == volume && within(value(m.VolumeOptions).Subpath, subpath)
+		}
+	}
+
+	if filled && !known && subpath != "" {
+		s.note("%s is a path in the volume %s, which is not filled again: %s starts only if it exists there",
+			s.t.folder.written(local), volume, s.Name)
+	}
+}

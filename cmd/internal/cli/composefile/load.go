@@ -1,0 +1,287 @@
+package composefile
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/cli"
+	"github.com/compose-spec/compose-go/v2/consts"
+	"github.com/compose-spec/compose-go/v2/loader"
+	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
+	"github.com/minictl/minictl/runtime/textfile"
+)
+
+// Options are docker compose's flags that choose a project.
+type Options struct {
+	Files    []string
+	Name     string
+	Dir      string // --project-directory
+	Profiles []string
+	EnvFiles []string
+	Stdin    io.Reader // for -f -
+	// Services are those that the command names, which are active whatever their profile. Scale overrides numbers of replicas.
+	Services []string
+	Scale    map[string]int
+	// Proxy holds the variables for the proxies in docker's configuration file. Services get those that they do not set.
+	Proxy map[string]*string
+	// Likely is told what the project's name seems to be, before the slow part of loading. Optional.
+	Likely func(name string)
+}
+
+// Project is a set of compose files, merged and with their variables filled in.
+type Project struct {
+	Name     string
+	Dir      string
+	Warnings []string
+	Copies   []xcopies.Wish
+	// What COMPOSE_REMOVE_ORPHANS and COMPOSE_IGNORE_ORPHANS ask for.
+	RemoveOrphans, IgnoreOrphans bool
+
+	options  Options
+	model    *types.Project // a mount's source is relative if it was written so; all other paths are absolute
+	files    []types.ConfigFile
+	named    bool      // by a flag or a variable
+	problems []problem // found while loading, and reported with those of the translation
+}
+
+// Load reads a project as docker compose does, which includes the process's environment and working directory.
+func Load(ctx context.Context, o Options) (*Project, error) {
+	p := &Project{options: o}
+	done := make(chan error, 1)
+	go func() { // neither the loader nor a read of standard input heeds a context
+		var err error
+		logged := warningsOf(func() { err = p.load(ctx, o) })
+		p.Warnings = append(logged, p.Warnings...)
+		done <- err
+	}()
+
+	select {
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	case err := <-done:
+		if err != nil {
+			return nil, err
+		}
+		return p, nil
+	}
+}
+
+// With reads the project again, with more services active.
+func (p *Project) With(ctx context.Context, services []string) (*Project, error) {
+	o := p.Options()
+	o.Services = slices.Concat(o.Services, services)
+	return Load(ctx, o)
+}
+
+// Options returns those that read the project once more, also if it has come from standard input.
+func (p *Project) Options() Options {
+	o := p.options
+	o.Likely = nil
+	if i := slices.IndexFunc(p.files, func(f types.ConfigFile) bool { return f.Filename == "-" }); i >= 0 {
+		o.Stdin = bytes.NewReader(p.files[i].Content)
+	}
+	return o
+}
+
+func (p *Project) load(ctx context.Context, o Options) error {
+	found, err := find(o)
+	if err != nil {
+		return err
+	}
+	if p.Dir, err = found.GetWorkingDir(); err != nil {
+		return err
+	}
+	if p.files, err = readFiles(found.ConfigPaths, o.Stdin); err != nil {
+		return err
+	}
+	if err := p.checkNesting(); err != nil {
+		return err
+	}
+
+	env := found.Environment
+	profiles := o.Profiles
+	if len(profiles) == 0 {
+		profiles = list(env[consts.ComposeProfiles])
+	}
+	name, folder := cmp.Or(o.Name, env[consts.ComposeProjectName]), loader.NormalizeProjectName(filepath.Base(p.Dir))
+	if o.Likely != nil {
+		o.Likely(cmp.Or(name, writtenName(p.files), folder))
+	}
+
+	model, err := parse(ctx, types.ConfigDetails{WorkingDir: p.Dir, ConfigFiles: p.files, Environment: env}, func(o *loader.Options) {
+		o.SetProjectName(cmp.Or(name, folder), name != "")
+		o.Profiles = profiles
+	})
+	if err != nil {
+		return p.located(p.explainRoutes(explain(err, p.files)))
+	}
+
+	if model, err = enable(model, o); err != nil {
+		return err
+	}
+
+	p.Name, p.model, p.named = model.Name, model, name != ""
+	p.RemoveOrphans, _ = strconv.ParseBool(env["COMPOSE_REMOVE_ORPHANS"]) // as in compose, anything else is false
+	p.IgnoreOrphans, _ = strconv.ParseBool(env["COMPOSE_IGNORE_ORPHANS"])
+
+	for name, s := range sorted(model.Services) {
+		p.readEnvFiles(&s)
+		p.readLabelFiles(&s)
+		p.dropBuild(&s)
+		s.Environment = types.MappingWithEquals{}.OverrideBy(o.Proxy).OverrideBy(s.Environment)
+		model.Services[name] = s
+	}
+	p.joinLinked()
+	p.readCopies()
+	p.warnOfRoutes()
+	return nil
+}
+
+// writtenName returns the name that some files give their project, if they do so in the usual way.
+func writtenName(files []types.ConfigFile) (name string) {
+	for _, f := range files {
+		for line := range strings.Lines(string(f.Content)) {
+			if value, found := strings.CutPrefix(line, "name:"); found {
+				name = loader.NormalizeProjectName(value)
+			}
+		}
+	}
+	return name
+}
+
+// find chooses the files and reads the variables, in docker compose's order.
+func find(o Options) (*cli.ProjectOptions, error) {
+	pwd, err := os.Getwd()
+	if err != nil {
+		return nil, err
+	}
+	envFiles := o.EnvFiles
+	if len(envFiles) == 0 {
+		envFiles = list(os.Getenv("COMPOSE_ENV_FILES"))
+	}
+
+	found, err := cli.NewProjectOptions(o.Files,
+		cli.WithWorkingDirectory(o.Dir), cli.WithEnv([]string{"PWD=" + pwd}), cli.WithOsEnv,
+		cli.WithEnvFiles(envFiles...), withDotEnv, // it may set COMPOSE_FILE
+		cli.WithConfigFileEnv, cli.WithDefaultConfigPath,
+		cli.WithEnvFiles(envFiles...), withDotEnv, // the project may be in another folder
+	)
+	if err == nil && len(found.ConfigPaths) == 0 {
+		err = fmt.Errorf("no compose.yaml or docker-compose.yml in %s or above: change to the project's folder, or name its file with -f",
+			cmp.Or(o.Dir, pwd))
+	}
+	return found, err
+}
+
+// list splits a variable's value at commas.
+func list(text string) []string {
+	return strings.FieldsFunc(strings.ReplaceAll(text, ", ", ","), func(r rune) bool { return r == ',' })
+}
+
+func readFiles(paths []string, stdin io.Reader) ([]types.ConfigFile, error) {
+	var files []types.ConfigFile
+	for _, path := range paths {
+		f, err := readFile(path, stdin)
+		if err != nil {
+			return nil, fmt.Errorf("read the compose file: %w", err)
+		}
+		if len(f.Content) == 0 {
+			f.Content = []byte{} // for nil, the loader would read the file itself
+		}
+		files = append(files, f)
+	}
+	return files, nil
+}
+
+func readFile(path string, stdin io.Reader) (f types.ConfigFile, err error) {
+	switch {
+	case remote{}.Accept(path):
+		return f, errRemote(path)
+	case path != "-":
+		if f.Filename, err = filepath.Abs(path); err == nil {
+			f.Content, err = textfile.Read(f.Filename)
+		}
+		return f, err
+	case stdin == nil:
+		return f, errors.New("there is no standard input")
+	}
+
+	text, err := io.ReadAll(stdin)
+	if err == nil {
+		text, err = textfile.Decode(text)
+	}
+	return types.ConfigFile{Filename: path, Content: text}, err
+}
+
+// parse merges the files into a project. It leaves env_file and label_file unread.
+func parse(ctx context.Context, details types.ConfigDetails, choose func(*loader.Options)) (_ *types.Project, err error) {
+	defer func() {
+		if r := recover(); r != nil { // the loader merges and includes before it checks types
+			err = fmt.Errorf("%s: a key has the wrong kind of value: %v", details.ConfigFiles[0].Filename, r)
+		}
+	}()
+
+	var options *loader.Options
+	origin := &origins{dir: details.WorkingDir, pwd: details.Environment["PWD"]}
+	tree, err := loader.LoadModelWithContext(ctx, details, choose, func(o *loader.Options) {
+		o.ResolvePaths, o.SkipResolveEnvironment, o.SkipResolveLabels = false, true, true
+		o.Interpolate.Substitute = origin.substitute
+		o.ResourceLoaders = []loader.ResourceLoader{remote{}}
+		options = o
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	if err := origin.resolve(tree); err != nil {
+		return nil, err
+	}
+	return loader.ModelToProject(tree, options, details)
+}
+
+// unseen finds the white space that YAML does not take for indentation or after a key, and that an editor does not show.
+var unseen = regexp.MustCompile(`^ *\t|^[ -]*(?:[\w.-]+:)? *\x{a0}`)
+
+// explain adds the likely cause to a syntax error.
+func explain(err error, files []types.ConfigFile) error {
+	for _, f := range files {
+		if !strings.HasPrefix(err.Error(), "failed to parse "+f.Filename) {
+			continue
+		}
+		if i := slices.IndexFunc(strings.Split(string(f.Content), "\n"), unseen.MatchString); i >= 0 {
+			return fmt.Errorf("%w\nLine %d has a tab or a no-break space: replace it with plain spaces", err, i+1)
+		}
+	}
+	return err
+}
+
+// remote refuses the files that docker compose would download.
+type remote struct{}
+
+// Accept implements loader.ResourceLoader.
+func (remote) Accept(path string) bool {
+	return slices.ContainsFunc([]string{"oci://", "https://", "http://", "git://", "ssh://", "git@"},
+		func(prefix string) bool { return strings.HasPrefix(path, prefix) })
+}
+
+// Load implements loader.ResourceLoader.
+func (remote) Load(_ context.Context, path string) (string, error) { return "", errRemote(path) }
+
+// Dir implements loader.ResourceLoader.
+func (remote) Dir(path string) string { return path }
+
+func errRemote(path string) error {
+	return fmt.Errorf("%s: compose files from git or a registry are not supported: download it, and name the copy", path)
+}

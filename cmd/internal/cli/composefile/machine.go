@@ -1,0 +1,115 @@
+package composefile
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/network"
+)
+
+// hostPath is a path of the host that a service mounts.
+type hostPath struct {
+	path    string
+	written bool
+}
+
+func (p hostPath) overlaps(o hostPath) bool { return within(p.path, o.path) || within(o.path, p.path) }
+
+// machines returns the host for each service that the files do not place, should it need one. Placement follows the data: services
+// that belong together stay where they are. They get Home if they are new, need something of it, or are on several hosts.
+func (t *translation) machines(all []*service) map[*service]string {
+	free := slices.DeleteFunc(slices.Clone(all), (*service).placed)
+	out := map[*service]string{}
+	for _, group := range groups(free, func(a, b *service) bool { return a.tiedTo(b) || a.meets(b) }) {
+		host := t.site.Home
+		if hosts := value(t.site.Had).hostsOf(group); len(hosts) == 1 && !needsHome(group) {
+			host = hosts[0]
+		}
+		for _, s := range group {
+			out[s] = host
+		}
+	}
+	return out
+}
+
+// meets reports whether two services may reach each other through their host: by a path, or by its network.
+func (s *service) meets(o *service) bool {
+	listens := func(s *service) bool { return s.onHostNetwork() || len(s.host.PortBindings) > 0 }
+	return s.onHostNetwork() && listens(o) || o.onHostNetwork() && listens(s) ||
+		slices.ContainsFunc(s.paths, func(p hostPath) bool { return slices.ContainsFunc(o.paths, p.overlaps) })
+}
+
+// needsHome reports whether a group expects something that is not its own on its host: the project's folder, files that it only
+// reads, other containers, or an address.
+func needsHome(group []*service) bool {
+	var paths []hostPath
+	for _, s := range group {
+		if s.usesFolder && s.t.site.Folder != "" || s.proxy() != "" || s.joinsStranger() || s.hasAddress() {
+			return true
+		}
+		paths = append(paths, s.paths...)
+	}
+
+	return slices.ContainsFunc(paths, func(p hostPath) bool {
+		return !slices.ContainsFunc(paths, func(w hostPath) bool { return w.written && w.overlaps(p) })
+	})
+}
+
+// joinsStranger reports whether the service shares something with a container that is not of the project.
+func (s *service) joinsStranger() bool {
+	h := s.host
+	return h.NetworkMode.IsContainer() || h.PidMode.IsContainer() || h.IpcMode.IsContainer() || len(h.VolumesFrom) > len(s.lenders)
+}
+
+// hasAddress reports whether the service has a port on an address that not every host has.
+func (s *service) hasAddress() bool {
+	return slices.ContainsFunc(slices.Concat(slices.Collect(maps.Values(s.host.PortBindings))...), func(b network.PortBinding) bool {
+		return b.HostIP.IsValid() && !b.HostIP.IsLoopback() && !b.HostIP.IsUnspecified()
+	})
+}
+
+// hostsOf returns where a group is: each service on the host of its volumes, or else on the one that it is kept on.
+func (h Had) hostsOf(group []*service) (hosts []string) {
+	for _, s := range group {
+		found := h.volumeHosts(s)
+		if kept := h.KeptOn[s.spec.Name]; len(found) == 0 && kept != "" {
+			found = []string{kept}
+		}
+		hosts = appendNew(hosts, found...)
+	}
+	return hosts
+}
+
+// volumeHosts returns the hosts of a service's volumes. Where it has not used one yet, it would join those who have.
+func (h Had) volumeHosts(s *service) (hosts []string) {
+	for _, m := range s.container().Mounts {
+		users := slices.DeleteFunc(slices.Clone(h.Bound), func(b Bound) bool { return b.Volume != m.Source })
+		own := slices.ContainsFunc(users, func(b Bound) bool { return b.Service == s.spec.Name })
+		for _, b := range users {
+			if !own || b.Service == s.spec.Name {
+				hosts = appendNew(hosts, b.Host)
+			}
+		}
+	}
+
+	for _, b := range h.Bound {
+		if b.Service == s.spec.Name && b.Anonymous {
+			hosts = appendNew(hosts, b.Host)
+		}
+	}
+	return hosts
+}
+
+// onHost begins the constraint that keeps a service on one host.
+const onHost = "node.hostname=="
+
+// HostOf returns the one host that some constraints name, or "".
+func HostOf(constraints []string) string {
+	for _, c := range constraints {
+		if host, ok := strings.CutPrefix(strings.ReplaceAll(c, " ", ""), onHost); ok {
+			return host
+		}
+	}
+	return ""
+}

@@ -1,0 +1,98 @@
+package composefile
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/consts"
+	"github.com/compose-spec/compose-go/v2/loader"
+	"github.com/compose-spec/compose-go/v2/types"
+)
+
+// Model returns the merged files. The caller must not change them.
+func (p *Project) Model() *types.Project { return p.model }
+
+// ImageOf returns the image that a project's service runs.
+func ImageOf(project string, s types.ServiceConfig) string {
+	return cmp.Or(s.Image, project+"-"+strings.ToLower(s.Name))
+}
+
+// Canonical returns the files as docker compose config prints them: the named services with their dependencies, or all, and with
+// absolute paths.
+func (p *Project) Canonical(services []string) (*types.Project, error) {
+	if len(p.problems) > 0 {
+		return nil, p.refusal(p.problems)
+	}
+
+	model, err := p.model.WithSelectedServices(services)
+	if err != nil {
+		return nil, err
+	}
+	return model.WithServicesTransform(func(_ string, s types.ServiceConfig) (types.ServiceConfig, error) {
+		s.EnvFiles, s.LabelFiles = nil, nil // they have been read
+		for i, v := range s.Volumes {
+			if v.Type == types.VolumeTypeBind && !absolute(v.Source) {
+				s.Volumes[i].Source = filepath.Join(p.Dir, v.Source)
+			}
+		}
+		return s, nil
+	})
+}
+
+// Written returns the files merged, but with their variables as they are written.
+func Written(ctx context.Context, o Options) (tree map[string]any, err error) {
+	found, err := find(o)
+	if err != nil {
+		return nil, err
+	}
+
+	p := &Project{}
+	if p.Dir, err = found.GetWorkingDir(); err != nil {
+		return nil, err
+	}
+	if p.files, err = readFiles(found.ConfigPaths, o.Stdin); err != nil {
+		return nil, err
+	}
+	if err := p.checkNesting(); err != nil {
+		return nil, err
+	}
+
+	defer func() {
+		if r := recover(); r != nil { // see parse
+			err = fmt.Errorf("%s: a key has the wrong kind of value: %v", p.files[0].Filename, r)
+		}
+	}()
+
+	name := cmp.Or(o.Name, found.Environment[consts.ComposeProjectName])
+	details := types.ConfigDetails{WorkingDir: p.Dir, ConfigFiles: p.files, Environment: found.Environment}
+	return loader.LoadModelWithContext(ctx, details, func(o *loader.Options) {
+		o.SetProjectName(cmp.Or(name, loader.NormalizeProjectName(filepath.Base(p.Dir))), name != "")
+		o.SkipInterpolation, o.SkipValidation, o.ResourceLoaders = true, true, []loader.ResourceLoader{remote{}}
+	})
+}
+
+// Builds returns the builds of some services, each after those that it uses.
+func (p *Project) Builds(services []types.ServiceConfig) ([]Build, error) {
+	t := &translation{Project: p}
+	var chosen []*service
+	for _, s := range services {
+		chosen = append(chosen, &service{ServiceConfig: s, t: t})
+	}
+
+	if t.addBuilds(chosen); len(t.problems) > 0 {
+		return nil, p.refusal(t.problems)
+	}
+	return t.app.Builds, nil
+}
+
+// pathEnd matches what nameAfter puts behind a name.
+var pathEnd = regexp.MustCompile(`[_-][0-9a-f]{6}$`)
+
+// StandsForPath reports whether a volume has a name that a deploy gives to one for a path of the project's folder.
+func StandsForPath(project, volume string) bool {
+	return strings.HasPrefix(volume, project+"_") && pathEnd.MatchString(volume)
+}

@@ -1,0 +1,281 @@
+package composefile
+
+import (
+	"cmp"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+)
+
+const (
+	overlay = "overlay"
+
+	optionInterface   = "com.docker.network.endpoint.ifname"
+	optionHostBinding = "com.docker.network.bridge.host_binding_ipv4"
+	optionVNI         = "com.docker.network.driver.overlay.vxlanid_list"
+)
+
+// setNetworks attaches the service, and translates how it resolves names.
+func (s *service) setNetworks() {
+	on := &s.spec.TaskTemplate.Networks
+	for i, key := range s.NetworksByPriority() {
+		*on = append(*on, s.attach(key, i == 0))
+	}
+
+	switch mode := container.NetworkMode(asContainer(s.NetworkMode)); {
+	case mode == "", mode.IsContainer(), mode == network.NetworkBridge, mode == network.NetworkDefault:
+	case predefined(s.NetworkMode):
+		*on = append(*on, swarm.NetworkAttachmentConfig{Target: s.NetworkMode})
+	default:
+		*on = append(*on, swarm.NetworkAttachmentConfig{Target: s.NetworkMode})
+		s.t.addNetwork(Network{Name: s.NetworkMode, External: true})
+	}
+
+	if s.onHostNetwork() {
+		s.need(true, "it uses the host's network")
+		s.exclusive = true
+	}
+	if len(s.ExternalLinks) > 0 && len(s.Networks) == 0 {
+		s.refuse("external_links", "they need a network of the cluster's that both containers are on: replace network_mode with networks")
+	}
+
+	s.setResolver()
+	s.needProxysHost()
+}
+
+func predefined(name string) bool {
+	return name == network.NetworkHost || name == network.NetworkNone || name == network.NetworkBridge
+}
+
+func (s *service) onHostNetwork() bool {
+	return slices.ContainsFunc(s.spec.TaskTemplate.Networks, func(n swarm.NetworkAttachmentConfig) bool { return n.Target == network.NetworkHost })
+}
+
+// attach returns the service's attachment to one of the project's networks.
+func (s *service) attach(key string, first bool) swarm.NetworkAttachmentConfig {
+	n, given := s.t.model.Networks[key], value(s.Networks[key])
+	if predefined(n.Name) {
+		return swarm.NetworkAttachmentConfig{Target: n.Name}
+	}
+
+	switch driver := driverOf(n); {
+	case bool(n.External), driver == overlay, driver == "null", predefined(driver): // networkOptions refuses the last two
+	case driver == "macvlan", driver == "ipvlan":
+		s.need(true, "its network "+key+" is a "+driver+" network")
+	case driver == "cni":
+		s.refuse("networks", "services cannot use network %s, since each host has its own CNI networks: use an overlay", key)
+	case s.deploy().EndpointMode != string(swarm.ResolutionModeDNSRR): // the daemon can say so only once the network is made
+		s.refuse("networks", "a service cannot have a virtual address on network %s of the plugin %s, only on an overlay: "+
+			"if the plugin has global scope, set deploy.endpoint_mode: dnsrr, so that the name leads to the replicas", key, driver)
+	}
+
+	out := swarm.NetworkAttachmentConfig{Target: n.Name, Aliases: s.aliases(given), DriverOpts: given.DriverOpts}
+	if given.InterfaceName != "" {
+		out.DriverOpts = map[string]string{optionInterface: given.InterfaceName}
+		maps.Copy(out.DriverOpts, given.DriverOpts)
+	}
+
+	if first {
+		given.MacAddress = cmp.Or(given.MacAddress, s.MacAddress)
+	}
+	if e := s.endpoint(key, given); len(setFields(e)) > 0 {
+		if s.endpoints == nil {
+			s.endpoints = map[string]*network.EndpointSettings{}
+		}
+		s.endpoints[n.Name] = e
+	}
+	return out
+}
+
+// aliases returns the names that compose would give the service on a network.
+func (s *service) aliases(given types.ServiceNetworkConfig) (names []string) {
+	if given.ServiceNameAliasEnabled() {
+		names = append(names, s.Name)
+	}
+	return appendNew(appendNew(names, given.Aliases...), s.containerName())
+}
+
+// endpoint returns the settings of an attachment that Swarm lacks.
+func (s *service) endpoint(key string, given types.ServiceNetworkConfig) *network.EndpointSettings {
+	at := func(field string) []string { return []string{"services", s.Name, "networks", key, field} }
+	e := &network.EndpointSettings{GwPriority: given.GatewayPriority, Links: s.links()}
+
+	fixed := network.EndpointIPAMConfig{
+		IPv4Address: s.t.address(at("ipv4_address"), given.Ipv4Address), IPv6Address: s.t.address(at("ipv6_address"), given.Ipv6Address),
+	}
+	for _, text := range given.LinkLocalIPs {
+		fixed.LinkLocalIPs = append(fixed.LinkLocalIPs, s.t.address(at("link_local_ips"), text))
+	}
+	if len(setFields(&fixed)) > 0 {
+		e.IPAMConfig = &fixed
+	}
+
+	if given.MacAddress != "" {
+		mac, err := net.ParseMAC(given.MacAddress)
+		if err != nil {
+			s.t.refuse(at("mac_address"), "%q is no MAC address such as 02:42:ac:11:00:02", given.MacAddress)
+		}
+		e.MacAddress = network.HardwareAddr(mac)
+	}
+
+	if e.IPAMConfig != nil || given.MacAddress != "" {
+		s.exclusive = true
+		if s.GetScale() > 1 || s.global() {
+			s.t.refuse(at("")[:4], "several replicas cannot have one address: leave it out, and use the service's name")
+		}
+	}
+	return e
+}
+
+func (s *service) setResolver() {
+	h := &s.host
+	h.DNSSearch, h.DNSOptions = s.DNSSearch, s.DNSOpts
+	for _, text := range s.DNS {
+		h.DNS = append(h.DNS, s.t.address([]string{"services", s.Name, "dns"}, text))
+	}
+
+	for name, addresses := range sorted(s.ExtraHosts) {
+		for _, address := range addresses {
+			s.set("extra_hosts", func() { h.ExtraHosts = append(h.ExtraHosts, name+":"+address) })
+			s.need(address == "host-gateway", "it reaches its host as "+name)
+		}
+	}
+}
+
+// addNetworks adds the project's networks that a service uses.
+func (t *translation) addNetworks() {
+	for key, n := range sorted(t.model.Networks) {
+		switch fixed, used := t.fixedAddresses(key); {
+		case !used || predefined(n.Name):
+		case bool(n.External):
+			t.addNetwork(Network{Name: n.Name, External: true})
+		default:
+			ranged := slices.ContainsFunc(n.Ipam.Config, func(pool *types.IPAMPool) bool { return pool.IPRange != "" })
+			t.addNetwork(Network{Name: n.Name, Options: t.networkOptions(key, n, fixed), ranged: ranged})
+		}
+	}
+}
+
+func (t *translation) addNetwork(n Network) {
+	if !slices.ContainsFunc(t.app.Networks, func(other Network) bool { return other.Name == n.Name }) {
+		t.app.Networks = append(t.app.Networks, n)
+	}
+}
+
+// fixedAddresses returns the addresses that services ask for on a network, and whether an active one is on it.
+func (t *translation) fixedAddresses(key string) (fixed []netip.Addr, used bool) {
+	for name, s := range t.model.AllServices() {
+		given, on := s.Networks[key]
+		used = used || on && t.services[name] != nil
+		for _, text := range []string{value(given).Ipv4Address, value(given).Ipv6Address} {
+			if a, err := netip.ParseAddr(text); err == nil {
+				fixed = append(fixed, a)
+			}
+		}
+	}
+	return fixed, used
+}
+
+// driverOf returns the driver that does across hosts what the network's does on one.
+func driverOf(n types.NetworkConfig) string {
+	if n.Driver == "" || n.Driver == "default" || n.Driver == network.NetworkBridge {
+		return overlay
+	}
+	return n.Driver
+}
+
+func (t *translation) networkOptions(key string, n types.NetworkConfig, fixed []netip.Addr) client.NetworkCreateOptions {
+	o := client.NetworkCreateOptions{
+		Driver: driverOf(n), Scope: "swarm", Attachable: true, Internal: n.Internal, EnableIPv4: n.EnableIPv4, EnableIPv6: n.EnableIPv6,
+		Labels: t.labels(n.Labels), Options: maps.Clone(n.DriverOpts), IPAM: t.ipam(key, n.Ipam, fixed),
+	}
+	if o.Driver == network.NetworkHost || o.Driver == "null" || o.Driver == network.NetworkNone {
+		t.refuse([]string{"networks", key, "driver"}, "no network of this kind can be created: give the services network_mode: host or none")
+	}
+
+	var dropped []string
+	for name := range sorted(n.DriverOpts) {
+		if o.Driver == overlay && (strings.HasPrefix(name, "com.docker.network.bridge.") || strings.HasPrefix(name, "com.docker.network.host_ipv")) {
+			delete(o.Options, name)
+			if name != optionHostBinding { // the ports have it
+				dropped = append(dropped, name)
+			}
+		}
+	}
+	if len(dropped) > 0 {
+		t.app.Omit("network %s spans all hosts, so it goes without what only a bridge has: leave out %s", key, strings.Join(dropped, ", "))
+	}
+	return o
+}
+
+func (t *translation) ipam(key string, given types.IPAMConfig, fixed []netip.Addr) *network.IPAM {
+	if given.Driver == "" && len(given.Config)+len(given.Options) == 0 {
+		return nil
+	}
+
+	at := []string{"networks", key, "ipam", "config"}
+	out := &network.IPAM{Driver: given.Driver, Options: given.Options}
+	for _, pool := range given.Config {
+		c := network.IPAMConfig{Subnet: t.prefix(at, pool.Subnet), IPRange: t.prefix(at, pool.IPRange), Gateway: t.address(at, pool.Gateway)}
+		if !c.IPRange.IsValid() {
+			c.IPRange = rangeAround(c.Subnet, fixed)
+		}
+
+		if len(pool.AuxiliaryAddresses) > 0 {
+			c.AuxAddress = map[string]netip.Addr{}
+		}
+		for name, text := range pool.AuxiliaryAddresses {
+			c.AuxAddress[name] = t.address(at, text)
+		}
+		out.Config = append(out.Config, c)
+	}
+	return out
+}
+
+// rangeAround returns the largest part of a subnet that has none of the fixed addresses, or nothing if none is in the subnet.
+// Services take addresses of their own when they are created, which must not be those that a later one asks for.
+func rangeAround(subnet netip.Prefix, fixed []netip.Addr) netip.Prefix {
+	if !slices.ContainsFunc(fixed, subnet.Contains) {
+		return netip.Prefix{}
+	}
+
+	for queue := []netip.Prefix{subnet.Masked()}; len(queue) > 0; queue = queue[1:] {
+		p := queue[0]
+		if !slices.ContainsFunc(fixed, p.Contains) {
+			return p
+		}
+		if !p.IsSingleIP() {
+			bytes := p.Addr().AsSlice()
+			bytes[p.Bits()/8] |= 0x80 >> (p.Bits() % 8)
+			upper, _ := netip.AddrFromSlice(bytes)
+			queue = append(queue, netip.PrefixFrom(upper, p.Bits()+1), netip.PrefixFrom(p.Addr(), p.Bits()+1))
+		}
+	}
+	return netip.Prefix{}
+}
+
+// address parses an optional address.
+func (t *translation) address(key []string, text string) netip.Addr {
+	a, err := netip.ParseAddr(text)
+	if err != nil && text != "" {
+		t.refuse(key, "%q is no IP address", text)
+	}
+	return a
+}
+
+// prefix parses an optional subnet.
+func (t *translation) prefix(key []string, text string) netip.Prefix {
+	p, err := netip.ParsePrefix(text)
+	if err != nil && text != "" {
+		t.refuse(key, "%q is no subnet such as 10.5.0.0/24", text)
+	}
+	return p.Masked()
+}

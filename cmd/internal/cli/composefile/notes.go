@@ -1,0 +1,131 @@
+package composefile
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+)
+
+// NotesOn returns the notes that are worth saying when the services with these full names change. The others were said before.
+func (a *Application) NotesOn(changed []string) []string {
+	return slices.DeleteFunc(slices.Clone(a.Notes), func(note string) bool {
+		subjects := a.subjects[note]
+		return len(subjects) > 0 && !slices.ContainsFunc(subjects, func(name string) bool { return slices.Contains(changed, name) })
+	})
+}
+
+// BuildOf stands for a service in NotesOn if only its image changes.
+func BuildOf(service string) string { return "build of " + service }
+
+// noteOnBuilds adds a note that is about the builds of some services. Their specs do not show when it becomes true.
+func (t *translation) noteOnBuilds(subjects []*service, format string, args ...any) {
+	t.noteOn(subjects, format, args...)
+	for _, s := range subjects {
+		t.app.Note(BuildOf(t.fullName(s.Name)), fmt.Sprintf(format, args...))
+	}
+}
+
+// note adds a note that is about the service.
+func (s *service) note(format string, args ...any) { s.t.noteOn([]*service{s}, format, args...) }
+
+// noteOn adds a note that is about some services.
+func (t *translation) noteOn(subjects []*service, format string, args ...any) {
+	for _, s := range subjects {
+		t.app.Note(t.fullName(s.Name), fmt.Sprintf(format, args...))
+	}
+}
+
+// Note adds a note that is about the service with a full name.
+func (a *Application) Note(service, text string) {
+	if a.subjects == nil {
+		a.subjects = map[string][]string{}
+	}
+	a.Notes, a.subjects[text] = appendNew(a.Notes, text), appendNew(a.subjects[text], service)
+}
+
+const stopsUnhealthy = "an unhealthy replica of %s is stopped, where compose leaves it running: a slow start needs a start_period"
+
+// NoteImageChecks says what a health check does here, of the services that have theirs from their image alone.
+func (a *Application) NoteImageChecks(checked []string) {
+	services := only(a.Services, func(s Service) bool {
+		return slices.Contains(checked, s.Spec.Name) && s.Spec.TaskTemplate.ContainerSpec.Healthcheck == nil
+	})
+
+	var names []string
+	for _, s := range services {
+		names = append(names, s.Spec.TaskTemplate.ContainerSpec.Labels[api.LabelComposeService])
+	}
+	for _, s := range services {
+		a.Note(s.Spec.Name, "by its image's HEALTHCHECK, "+fmt.Sprintf(stopsUnhealthy, strings.Join(names, ", ")))
+	}
+}
+
+// noteTraps says where the files will not do what they do under compose on one machine, once for all services concerned.
+func (t *translation) noteTraps(all []*service) {
+	for _, trap := range []struct {
+		has  func(*service) bool
+		text string
+	}{
+		{(*service).staysDown, "%s will not come back after an exit, a reboot or the loss of a host: add restart: unless-stopped to what should"},
+		{(*service).checked, stopsUnhealthy},
+		{(*service).splitsVolume, "the replicas of %s share a volume only within a host: each host has its own, with other data"},
+		{(*service).nameless, "the names of %s do not resolve on a macvlan or ipvlan network: use addresses, or add a network without a driver"},
+		{(*service).ownsSecretFile, "uid, gid and mode apply to the secrets and configs of %s, where compose ignores them for a file"},
+	} {
+		concerned, names := having(all, trap.has)
+		t.noteOn(concerned, trap.text, names)
+	}
+
+	for _, s := range all {
+		s.noteLosses()
+	}
+
+	concerned, names := having(all, (*service).buildsOnePlatform)
+	t.noteOnBuilds(concerned, "of the platforms of %s, only the building host's is built: hosts of another cannot run the image", names)
+}
+
+// having returns the services with replicas that have something, and a list of their names.
+func having(all []*service, has func(*service) bool) ([]*service, string) {
+	var names []string
+	concerned := only(all, func(s *service) bool { return s.GetScale() > 0 && has(s) })
+	for _, s := range concerned {
+		names = append(names, s.Name)
+	}
+
+	slices.Sort(names)
+	return concerned, strings.Join(names, ", ")
+}
+
+func (s *service) staysDown() bool {
+	return !s.job() && s.spec.TaskTemplate.RestartPolicy.Condition == swarm.RestartPolicyConditionNone
+}
+
+// checked reports whether the files give the service a health check.
+func (s *service) checked() bool {
+	h := healthcheck(s.HealthCheck)
+	return h != nil && !slices.Equal(h.Test, []string{"NONE"})
+}
+
+func (s *service) splitsVolume() bool {
+	return s.placed() && (s.global() || s.GetScale() > 1) && slices.ContainsFunc(s.ties, func(t tie) bool { return t.kind == volume })
+}
+
+func (s *service) nameless() bool {
+	return slices.ContainsFunc(s.NetworksByPriority(), func(key string) bool {
+		return slices.Contains([]string{"macvlan", "ipvlan"}, s.t.model.Networks[key].Driver)
+	})
+}
+
+func (s *service) ownsSecretFile() bool {
+	return slices.ContainsFunc(s.references(), func(r fileReference) bool {
+		return r.declared.File != "" && (r.UID+r.GID != "" || r.Mode != nil)
+	})
+}
+
+func (s *service) buildsOnePlatform() bool {
+	return len(value(s.Build).Platforms) > 1 && s.platform() == ""
+}

@@ -1,0 +1,170 @@
+package composefile
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+)
+
+// tie is something that services can share only on one host.
+type tie struct {
+	kind tieKind
+	name string
+}
+
+type tieKind int
+
+const (
+	volume    tieKind = iota // the cluster keeps its single replicas together
+	copied                   // a volume that is filled from the folder
+	memory                   // a tmpfs volume, which the cluster binds nobody to
+	namespace                // of the named service, or its volumes
+)
+
+// placed reports whether the files say where the service runs, or that its replicas are to be on several hosts.
+func (s *service) placed() bool {
+	p := s.deploy().Placement
+	return s.global() || len(p.Constraints) > 0 || s.GetScale() > 1 && (len(p.Preferences) > 0 || p.MaxReplicas > 0)
+}
+
+// place gives each service its placement: the files' own, or one host where one machine is needed.
+func (t *translation) place(all []*service) {
+	machines := t.machines(all)
+	for _, group := range groups(all, (*service).tiedTo) {
+		why, inherited := together(group), constraintsOf(group)
+		for _, s := range group {
+			s.spec.TaskTemplate.Placement = s.placement()
+			constraints := &s.spec.TaskTemplate.Placement.Constraints
+
+			switch reason := s.reason(group, why, len(inherited) > 0); {
+			case s.placed() && s.usesFolder && (t.site.Folder != "" || HostOf(*constraints) == ""):
+				s.note("%s places itself, but only %s has the relative mounts that stay: other hosts lack their files", s.Name, t.site.Home)
+			case s.placed():
+			case reason != "":
+				s.keepOn(machines[s], reason)
+			case len(inherited) > 0:
+				*constraints = inherited
+				s.note("%s gets the constraints %s, because it shares a volume or a namespace", s.Name, strings.Join(inherited, ", "))
+			}
+			s.seedOn(cmp.Or(HostOf(*constraints), machines[s], t.site.Home))
+		}
+	}
+}
+
+// keepOn constrains the service to a host.
+func (s *service) keepOn(host, reason string) {
+	t := s.t
+	s.spec.TaskTemplate.Placement.Constraints, s.atHome = []string{onHost + host}, true
+	if host != t.site.Home {
+		s.note("%s stays with its data on %s, because %s", s.Name, host, reason)
+		return
+	}
+
+	t.app.WritesHome = t.app.WritesHome || slices.ContainsFunc(s.paths, func(p hostPath) bool { return p.written })
+	s.note("%s runs on %s, because %s", s.Name, host, reason)
+}
+
+// seedOn has the volumes of the service's relative mounts filled on the host where it will run.
+func (s *service) seedOn(host string) {
+	for _, tie := range s.ties {
+		if tie.kind == copied && s.t.folder.hosts[tie.name] == "" {
+			s.t.folder.hosts[tie.name] = host
+		}
+	}
+}
+
+// reason returns why a service that the files do not place needs one machine, or "".
+func (s *service) reason(group []*service, why string, constrained bool) string {
+	if s.needs != "" {
+		return s.needs
+	}
+	if i := slices.IndexFunc(group, func(o *service) bool { return o.needs != "" && !o.placed() }); i >= 0 {
+		return "it must be on one host with " + group[i].Name
+	}
+	if constrained && s.GetScale() <= 1 {
+		return ""
+	}
+	return why
+}
+
+// groups returns the sets of services that are related, directly or through others.
+func groups(all []*service, related func(a, b *service) bool) (out [][]*service) {
+	seen := map[*service]bool{}
+	for _, first := range all {
+		if seen[first] {
+			continue
+		}
+		seen[first] = true
+
+		group := []*service{first}
+		for i := 0; i < len(group); i++ {
+			for _, s := range all {
+				if !seen[s] && related(s, group[i]) {
+					seen[s], group = true, append(group, s)
+				}
+			}
+		}
+		out = append(out, group)
+	}
+	return out
+}
+
+func (s *service) tiedTo(o *service) bool { return slices.ContainsFunc(s.ties, o.has) }
+
+func (s *service) has(t tie) bool { return slices.Contains(s.ties, t) }
+
+// together returns why only a constraint keeps a group on one host, or "" if the cluster does that itself. It does for single
+// replicas that all have one thing in common: whichever comes first chooses the host, and the others follow.
+func together(group []*service) string {
+	var ties []tie
+	for _, s := range group {
+		if s.GetScale() > 1 && len(s.ties) > 0 && !s.placed() {
+			return "the replicas of " + s.Name + " must all see " + s.ties[0].name
+		}
+		ties = appendNew(ties, s.ties...)
+	}
+	if len(group) == 1 {
+		return ""
+	}
+
+	hasCopy := slices.ContainsFunc(ties, func(t tie) bool { return t.kind == copied })
+	for _, t := range ties {
+		common := !slices.ContainsFunc(group, func(s *service) bool { return !s.has(t) })
+		if common && (t.kind == copied || t.kind == volume && !hasCopy || t.kind == namespace && len(ties) == 1) {
+			return ""
+		}
+	}
+
+	var names []string
+	for _, s := range group {
+		names = append(names, s.Name)
+	}
+	return "shared volumes or namespaces tie " + strings.Join(names, ", ") + " together"
+}
+
+// constraintsOf returns the constraints of a group's single replicas, which the others must be able to follow.
+func constraintsOf(group []*service) (all []string) {
+	for _, s := range group {
+		if !s.global() && s.GetScale() <= 1 {
+			all = appendNew(all, s.deploy().Placement.Constraints...)
+		}
+	}
+	return all
+}
+
+func (s *service) placement() *swarm.Placement {
+	given := s.deploy().Placement
+	out := &swarm.Placement{Constraints: given.Constraints, MaxReplicas: given.MaxReplicas}
+	for _, p := range given.Preferences {
+		out.Preferences = append(out.Preferences, swarm.PlacementPreference{Spread: &swarm.SpreadOver{SpreadDescriptor: p.Spread}})
+	}
+
+	for _, c := range given.Constraints {
+		if !strings.Contains(c, "==") && !strings.Contains(c, "!=") {
+			s.refuse("deploy.placement.constraints", "%q is no constraint: write KEY==VALUE or KEY!=VALUE", c)
+		}
+	}
+	return out
+}

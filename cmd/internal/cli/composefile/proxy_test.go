@@ -1,0 +1,32 @@
+package composefile
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestLossesBehindAProxyAreSaid(t *testing.T) {
+	const rule = "labels: [traefik.http.routers.web.rule=a]"
+	for _, c := range []struct{ was, is, want string }{
+		{rule, rule, ""},
+		{rule, "labels: [traefik.http.routers.web.rule=a, traefik.http.routers.new.rule=b]", ""},
+		{rule, "labels: [traefik.http.routers.web.rule=b]", "define differently"},
+		{rule, rule + ", deploy: {update_config: {order: stop-first}}", "no replica runs meanwhile"},
+		{rule, rule + ", deploy: {replicas: 2, update_config: {order: stop-first}}", ""},
+		{rule, "environment: [VIRTUAL_HOST=a]", "through nginx-proxy"},
+		{rule, "labels: [traefik.enable=false], deploy: {update_config: {order: stop-first}}", ""},
+	} {
+		old := serviceOf(t, mustTranslate(t, web(c.was).write(t), afar), "web").Spec
+		site := Site{Home: "host1", Had: &Had{Services: []Deployed{{Spec: old, Runs: true}}}}
+
+		notes := strings.Join(mustTranslate(t, web(c.is).write(t), site).NotesOn([]string{BuildOf("shop_web")}), "\n")
+		if strings.Contains(notes, "can fail") != (c.want != "") || !strings.Contains(notes, c.want) {
+			t.Errorf("%s: the notes are %q, want %q", c.is, notes, c.want)
+		}
+	}
+}
+
+func TestOneHostIsAvoidable(t *testing.T) {
+	wantText(t, "notes", mustTranslate(t, web("labels: [traefik.enable=true], scale: 2").write(t), afar).Notes,
+		"web runs on host1", "x-routes", "--providers.swarm")
+}

@@ -1,0 +1,164 @@
+package composefile
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+)
+
+// Cluster is what a cluster has of a stack.
+type Cluster struct {
+	Hosts    []string
+	Stack    api.Stack
+	Services []Deployed    // the stack's
+	Bindings []api.Binding // of all stacks
+}
+
+// Caller is where a deploy is run from.
+type Caller struct {
+	Host   string // that it talks to
+	Local  bool   // it runs on that host
+	Chosen string // --home
+}
+
+// Site returns where a project's stack is. Deploying from elsewhere must never leave its data behind.
+func (p *Project) Site(c Cluster, from Caller) Site {
+	had := c.had()
+	if from.Chosen != "" {
+		had.KeptOn = nil
+	}
+
+	if was := c.Stack; len(was.Releases) > 0 && was.Home != "" {
+		return p.nextSite(Site{Home: was.Home, Folder: was.Folder, Had: had}, from)
+	}
+	return p.firstSite(c, had, from)
+}
+
+// had returns the volumes in which the stack has data, and where.
+func (c Cluster) had() *Had {
+	had := &Had{Left: map[string][]string{}, KeptOn: map[string]string{}, Services: c.Services}
+	running := had.Running()
+	for _, spec := range running {
+		for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {
+			had.Mounted = append(had.Mounted, m.Source)
+		}
+	}
+
+	last := maps.Clone(running)
+	for _, spec := range c.Stack.Left {
+		if _, runs := running[spec.Name]; !runs {
+			last[spec.Name] = spec
+		}
+	}
+	for name, spec := range last {
+		if host := HostOf(value(spec.TaskTemplate.Placement).Constraints); slices.Contains(c.Hosts, host) {
+			had.KeptOn[name] = host
+		}
+	}
+
+	for _, b := range c.Bindings {
+		_, runs := running[b.Service]
+		if !runs {
+			had.Left[b.Service] = append(had.Left[b.Service], b.Volume)
+		}
+
+		scaledAway := b.Status != api.Bound && slices.ContainsFunc(c.Bindings, func(o api.Binding) bool {
+			return o.Service == b.Service && o.Volume == b.Volume && o.Status == api.Bound
+		})
+		if slices.Contains(c.Hosts, b.Node) && !scaledAway {
+			anonymous := api.AnonymousOf(b.Service, b.Volume) && (!runs || b.Status == api.Bound)
+			had.Bound = append(had.Bound, Bound{b.Service, b.Volume, b.Node, anonymous})
+		}
+	}
+	return had
+}
+
+// Running returns the specs of the stack's services, by name.
+func (h *Had) Running() map[string]swarm.ServiceSpec {
+	specs := map[string]swarm.ServiceSpec{}
+	for _, r := range h.Services {
+		specs[r.Spec.Name] = r.Spec
+	}
+	return specs
+}
+
+// nextSite returns the site of a stack that has one. Its folder follows only if the user says so, or it is gone.
+func (p *Project) nextSite(site Site, from Caller) Site {
+	site.Home = cmp.Or(from.Chosen, site.Home)
+	if site.Here = from.on(site.Home); site.Here && site.Folder != "" {
+		if _, err := os.Stat(site.Folder); from.Chosen != "" || errors.Is(err, fs.ErrNotExist) {
+			site.Folder = p.Dir
+		}
+	}
+	return site
+}
+
+// firstSite returns the site of a stack that is new, or was removed and has left data.
+func (p *Project) firstSite(c Cluster, had *Had, from Caller) Site {
+	app, err := p.Application(Site{Home: from.Host, Had: had})
+	if err != nil { // it cannot do without its folder, or is about to be refused
+		app = &Application{}
+	}
+
+	var homes, copies []string // the hosts with volumes of the services at home, and with those that stand for the folder
+	for _, b := range had.Bound {
+		if slices.ContainsFunc(app.Services, func(v Service) bool { return v.AtHome && v.Spec.Name == b.Service }) {
+			homes = append(homes, b.Host)
+		}
+		if slices.ContainsFunc(app.Volumes, func(v Volume) bool { return v.Seed != nil && v.Name == b.Volume }) {
+			copies = append(copies, b.Host)
+		}
+	}
+	if slices.Contains(homes, from.Host) {
+		homes = []string{from.Host}
+	}
+
+	var was api.StackSite
+	if c.Stack.WritesHome && slices.Contains(c.Hosts, c.Stack.Home) {
+		was = c.Stack.StackSite
+	}
+
+	site := Site{Home: cmp.Or(slices.Concat([]string{from.Chosen, was.Home}, homes, copies, []string{from.Host})...), Had: had}
+	switch site.Here = from.on(site.Home); {
+	case len(copies) > 0:
+	case site.Here:
+		site.Folder = p.Dir
+	case site.Home == was.Home:
+		site.Folder = was.Folder
+	}
+	return site
+}
+
+// on reports whether the command runs on a host.
+func (c Caller) on(host string) bool { return c.Local && host == c.Host }
+
+// Namesake reports whether a stack's source is another project that has its name by chance: both are named after their folder,
+// and both are on this machine. here is the source of this one.
+func (p *Project) Namesake(source, here string) bool {
+	machine, _, _ := strings.Cut(here, ":")
+	dir, sameMachine := strings.CutPrefix(source, machine+":")
+	if !sameMachine || p.named || filepath.Base(dir) != filepath.Base(p.Dir) {
+		return false
+	}
+
+	for _, f := range p.files {
+		var top struct{ Name string }
+		if yaml.Unmarshal(f.Content, &top) == nil && top.Name != "" {
+			return false
+		}
+	}
+
+	theirs, err := os.Stat(dir)
+	ours, _ := os.Stat(p.Dir)
+	return err == nil && !os.SameFile(theirs, ours)
+}

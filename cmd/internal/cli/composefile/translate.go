@@ -1,0 +1,122 @@
+package composefile
+
+import (
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+)
+
+// translation is the work of turning a Project into an Application.
+type translation struct {
+	*Project
+	site     Site
+	app      Application
+	problems []problem
+
+	services map[string]*service // the active ones, by the files' names
+	folder   *folder
+}
+
+// Application says what the project means on a site. Its error lists all that cannot be honoured.
+func (p *Project) Application(site Site) (*Application, error) {
+	t := &translation{Project: p, site: site, app: Application{Name: p.Name}, problems: slices.Clone(p.problems)}
+	t.folder = newFolder(t)
+	t.services = map[string]*service{}
+	for name, config := range p.model.Services {
+		t.services[name] = &service{ServiceConfig: config, t: t}
+	}
+
+	ordered := t.ordered()
+	for _, s := range ordered {
+		s.translate()
+	}
+	t.folder.explain()
+	t.addBuilds(ordered)
+	t.addNetworks()
+	t.place(ordered)
+	t.refuseConflicts(ordered)
+	for name := range p.model.Jobs {
+		t.refuse([]string{"jobs", name}, "jobs are not supported: make it a service with deploy.mode: replicated-job")
+	}
+
+	for _, s := range ordered {
+		t.app.Services = append(t.app.Services, s.finish())
+	}
+	if len(t.problems) > 0 {
+		return nil, p.refusal(t.problems)
+	}
+
+	for name := range sorted(p.model.DisabledServices) {
+		t.app.Inactive = append(t.app.Inactive, t.fullName(name))
+	}
+	t.app.Volumes = append(t.app.Volumes, t.folder.volumes()...)
+	t.noteTraps(ordered)
+	return &t.app, nil
+}
+
+// ordered returns the services, each after those that it depends on. The loader has refused cycles.
+func (t *translation) ordered() (out []*service) {
+	begun := map[*service]bool{}
+
+	var visit func(s *service)
+	visit = func(s *service) {
+		if s == nil || begun[s] {
+			return
+		}
+		begun[s] = true
+
+		for name := range sorted(s.DependsOn) {
+			visit(t.services[name])
+		}
+		out = append(out, s)
+	}
+
+	for _, s := range sorted(t.services) {
+		visit(s)
+	}
+	return out
+}
+
+// labels returns a copy of some labels with the stack's.
+func (t *translation) labels(own map[string]string) map[string]string {
+	out := map[string]string{}
+	maps.Copy(out, own)
+	out[api.LabelStack] = t.Name
+	return out
+}
+
+func (t *translation) refuse(key []string, format string, args ...any) {
+	t.problems = append(t.problems, problem{key, fmt.Sprintf(format, args...)})
+}
+
+// appendNew appends the values that a list does not have yet.
+func appendNew[T comparable](list []T, values ...T) []T {
+	for _, v := range values {
+		if !slices.Contains(list, v) {
+			list = append(list, v)
+		}
+	}
+	return list
+}
+
+// sorted iterates over a map in the order of its keys, so that the same files give the same Application.
+func sorted[M ~map[string]V, V any](m M) iter.Seq2[string, V] {
+	return func(yield func(string, V) bool) {
+		for _, key := range slices.Sorted(maps.Keys(m)) {
+			if !yield(key, m[key]) {
+				return
+			}
+		}
+	}
+}
+
+// value returns what p points to, or the zero value.
+func value[T any](p *T) (v T) {
+	if p != nil {
+		v = *p
+	}
+	return v
+}

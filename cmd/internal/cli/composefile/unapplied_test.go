@@ -1,0 +1,249 @@
+package composefile
+
+import (
+	"fmt"
+	"net/netip"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/moby/moby/api/types/network"
+	mobyvolume "github.com/moby/moby/api/types/volume"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+)
+
+// wantUnapplied expects one entry that has the text, or none for "".
+func wantUnapplied(t *testing.T, what string, app *Application, want string) {
+	t.Helper()
+	if len(app.Unapplied) != min(len(want), 1) || !strings.Contains(fmt.Sprint(app.Unapplied), want) {
+		t.Errorf("%s: not applied is %q, want %q", what, app.Unapplied, want)
+	}
+}
+
+// running returns a site on which an application runs.
+func running(site Site, app *Application) Site {
+	site.Had = &Had{}
+	for _, s := range app.Services {
+		site.Had.Services = append(site.Had.Services, Deployed{s.Spec, true})
+	}
+	return site
+}
+
+func TestEditsThatDoNotArrive(t *testing.T) {
+	large := strings.Repeat("x", largeFile+1)
+	touch := func(t *testing.T, path string) {
+		if err := os.Chtimes(path, time.Time{}, time.Unix(1, 0)); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	for name, c := range map[string]struct {
+		edit func(t *testing.T, dir string)
+		want string
+	}{
+		"nothing": {func(*testing.T, string) {}, ""},
+		"a new checkout": {func(t *testing.T, dir string) {
+			touch(t, dir+"/data/large")
+			touch(t, dir+"/app.conf")
+			chmod(t, dir+"/app.conf", 0o664)
+			save(t, dir+"/data/.git/index", "other")
+		}, ""},
+		"no data here": {func(_ *testing.T, dir string) { _ = os.RemoveAll(dir + "/data") }, ""},
+		"a file": {
+			func(t *testing.T, dir string) { save(t, dir+"/app.conf", "b") },
+			"the changes to ./app.conf do not arrive, as the volume shop_app.conf-",
+		},
+		"its mode": {func(t *testing.T, dir string) { chmod(t, dir+"/app.conf", 0o755) }, "add :ro to every mount of ./app.conf"},
+		"a large file": {func(t *testing.T, dir string) {
+			save(t, dir+"/data/large", "y"+large[1:])
+			touch(t, dir+"/data/large")
+		}, "to ./data/large do"},
+		"added, removed": {func(t *testing.T, dir string) { _ = os.Rename(dir+"/data/sub/a", dir+"/data/b") }, "to ./data/b, ./data/sub/a do"},
+		"among many":     {func(t *testing.T, dir string) { save(t, dir+"/many/b/7", "edited") }, "to ./many/b do"},
+		"too large":      {func(t *testing.T, dir string) { save(t, dir+"/geo", large+"y") }, "put it into the image, since it cannot travel"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := web("volumes: [./app.conf:/app.conf, ./data:/data, ./many:/many, ./gone:/gone, './geo:/geo:ro']")
+			f["app.conf"], f["data/sub/a"], f["data/large"], f["geo"], f["many/a"] = "a", "a", large, large, ""
+			for i := range maxParts {
+				f[fmt.Sprint("many/b/", i)] = ""
+			}
+			dir := f.write(t)
+
+			var filled []mobyvolume.Volume
+			for _, v := range mustTranslate(t, dir, afar).Volumes {
+				filled = append(filled, mobyvolume.Volume{Name: v.Name, Labels: v.Labels()})
+			}
+			c.edit(t, dir)
+
+			app := mustTranslate(t, dir, afar)
+			for _, v := range filled {
+				app.CompareVolume("host1", v)
+			}
+			wantUnapplied(t, name, app, c.want)
+		})
+	}
+}
+
+func TestEditsSinceAVolumeWithoutARecord(t *testing.T) {
+	f := web("volumes: [./conf:/conf]")
+	f["conf/old"], f["conf/new"] = "", ""
+	dir := f.write(t)
+	for name, at := range map[string]int64{"old": 100, "new": 300} {
+		if err := os.Chtimes(dir+"/conf/"+name, time.Time{}, time.Unix(at, 0)); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	app := mustTranslate(t, dir, afar)
+	app.CompareVolume("host1", mobyvolume.Volume{Name: app.Volumes[0].Name, CreatedAt: time.Unix(200, 0).Format(time.RFC3339)})
+	wantUnapplied(t, "by their times", app, "to ./conf/new do not arrive")
+}
+
+func TestVolumesKeepTheirSettings(t *testing.T) {
+	there := mobyvolume.Volume{
+		Name: "shop_db", Options: map[string]string{"type": "cifs", "device": "//a/b", "o": "password=old"},
+		Labels: map[string]string{"tier": "gold", "com.docker.compose.volume": "v"},
+	}
+
+	for keys, want := range map[string]string{
+		"labels: {tier: gold}, driver_opts: {type: cifs, device: //a/b, o: password=old}": "",
+		"labels: {tier: gold}, driver_opts: {type: cifs, device: //a/b, o: password=new}": "on host2 differs from the files in driver_opts.o,",
+		"labels: {a: b}":                "in driver_opts.device, driver_opts.o, driver_opts.type, labels.a, labels.tier, and",
+		"external: true, name: shop_db": "",
+	} {
+		f := web("volumes: ['db:/v']")
+		f["compose.yaml"] += "volumes: {db: {" + keys + "}}"
+		app := mustTranslate(t, f.write(t), afar)
+		app.CompareVolume("host2", there)
+		wantUnapplied(t, keys, app, want)
+	}
+}
+
+func TestNetworksKeepTheirSettings(t *testing.T) {
+	there := network.Network{
+		Name: "shop_default", EnableIPv4: true, Options: map[string]string{optionVNI: "4097", "mtu": "1400"}, Labels: map[string]string{"a": "b"},
+		IPAM: network.IPAM{Config: []network.IPAMConfig{{Subnet: netip.MustParsePrefix("10.1.0.0/24"), Gateway: netip.MustParseAddr("10.1.0.1")}}},
+	}
+	const same = "labels: {a: b}, driver_opts: {mtu: 1400}"
+
+	for keys, want := range map[string]string{
+		same: "",
+		same + ", ipam: {config: [{subnet: 10.1.0.0/24}]}":                        "",
+		same + ", ipam: {config: [{subnet: 10.1.0.0/24, gateway: 10.1.0.9}]}":     "in ipam.config, and",
+		same + ", ipam: {config: [{subnet: 10.1.0.0/24, ip_range: 10.1.0.0/25}]}": "in ipam.config, and",
+		"labels: {a: c}":                     "in driver_opts.mtu, labels.a, and",
+		"external: true, name: shop_default": "",
+	} {
+		f := web("")
+		f["compose.yaml"] += "networks: {default: {" + keys + "}}"
+		app := mustTranslate(t, f.write(t), afar)
+		app.CompareNetwork(there)
+		wantUnapplied(t, keys, app, want)
+	}
+}
+
+func TestPortsOfOneFamily(t *testing.T) {
+	for ports, want := range map[string]string{
+		"'0.0.0.0:8080:80'":                 "port 8080 of web is open over IPv4 and IPv6, not on 0.0.0.0 alone",
+		"'[::]:8080:80'":                    "not on :: alone",
+		"'0.0.0.0:8080:80', '[::]:8080:80'": "",
+		"'8080:80', '127.0.0.1:81:81'":      "",
+	} {
+		wantUnapplied(t, ports, mustTranslate(t, web("ports: ["+ports+"]").write(t), afar), want)
+	}
+}
+
+func TestMountsOfAnotherFolder(t *testing.T) {
+	f := web("volumes: [./src:/www, './conf:/conf:ro']")
+	f["conf/a"] = ""
+	r1, r2 := f.write(t), f.write(t)
+	if err := os.Symlink(r1, r1+"-link"); err != nil {
+		t.Fatal(err)
+	}
+
+	site := Site{Home: "host1", Folder: r1, Here: true}
+	wantUnapplied(t, "the same folder", mustTranslate(t, r1, site), "")
+	wantUnapplied(t, "through a link", mustTranslate(t, r1+"-link", site), "")
+	wantUnapplied(t, "another", mustTranslate(t, r2, site), "the mounts of ./src are those of "+r1+" on host1")
+	site.Here = false
+	wantUnapplied(t, "another machine's", mustTranslate(t, r1, site), "the mounts of ./src are those of "+r1+" on host1")
+}
+
+func TestFilesOfAOneShot(t *testing.T) {
+	f := web("volumes: [./data:/data]")
+	f["compose.yaml"] += "  migrate: {image: a, volumes: [./sql:/sql, ./data/db:/db]}"
+	f["sql/1.sql"], f["sql/2.sql"], f["data/db/row"] = "", "", ""
+	dir := f.write(t)
+	for name, at := range map[string]int64{"sql/1.sql": 100, "sql/2.sql": 300, "data/db/row": 300} {
+		if err := os.Chtimes(dir+"/"+name, time.Time{}, time.Unix(at, 0)); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	app := mustTranslate(t, dir, Site{Home: "host1", Folder: dir, Here: true})
+	app.CompareRun(serviceOf(t, app, "migrate"), time.Unix(200, 0))
+	wantUnapplied(t, "a new migration", app, "shop_migrate has not run since the changes to "+dir+"/sql/2.sql: ")
+}
+
+func TestWhatStayedKeepsStaying(t *testing.T) {
+	dir := web("volumes: ['./media:/m:ro', ./conf:/c]").write(t)
+	site := running(onHome, mustTranslate(t, dir, onHome))
+
+	save(t, dir+"/media/a", "")
+	save(t, dir+"/conf/a", "")
+	save(t, dir+"/compose.yaml", web("volumes: ['./media:/m:ro', './conf:/c:ro']")["compose.yaml"])
+	if got := sources(t, mustTranslate(t, dir, site), "web"); got != "/c=config /m=/srv/shop/media" {
+		t.Errorf("web has %s", got)
+	}
+}
+
+func TestWrittenByItsAbsolutePath(t *testing.T) {
+	const stays = "/c=/srv/shop/certs"
+	for mount, want := range map[string]string{
+		"/srv/shop/certs:/c": stays, "/srv/shop/certs/live/:/c": stays, "/srv/shop:/c": stays,
+		"/srv/shop/certs:/c:ro": "/c=config", "/:/host": "/c=config", "/srv/other/certs:/c": "/c=config",
+	} {
+		f := web("volumes: ['./certs:/c:ro']")
+		f["compose.yaml"] += "  renew: {image: a, volumes: ['" + mount + "']}"
+		f["certs/a"] = ""
+		if got := sources(t, mustTranslate(t, f.write(t), onHome), "web"); got != want {
+			t.Errorf("beside %s, web has %s", mount, got)
+		}
+	}
+}
+
+func TestNewPathInAFilledVolume(t *testing.T) {
+	dir := web("volumes: [./data:/d, ./data/old:/o]").write(t)
+	site := running(afar, mustTranslate(t, dir, afar))
+
+	save(t, dir+"/compose.yaml", web("volumes: [./data:/d, ./data/old:/o, ./data/new:/n]")["compose.yaml"])
+	notes := fmt.Sprint(mustTranslate(t, dir, site).Notes)
+	if !strings.Contains(notes, "./data/new is a path") || strings.Contains(notes, "old is a") {
+		t.Errorf("the notes are %s", notes)
+	}
+}
+
+func TestOneShotsThatInheritKeys(t *testing.T) {
+	for _, keys := range []string{"expose: [80]", "healthcheck: {disable: true}", "healthcheck: {test: [NONE]}"} {
+		dir := web(keys).write(t)
+		app := mustTranslate(t, dir, afar)
+		mayComplete := func(site Site) bool {
+			return containerOf(t, mustTranslate(t, dir, site), "web").Labels[api.LabelMayComplete] != ""
+		}
+		if !mayComplete(afar) || !mayComplete(running(afar, app)) {
+			t.Errorf("with %s, it must not exit", keys)
+		}
+
+		delete(containerOf(t, app, "web").Labels, api.LabelMayComplete) // as 2bbf4e8 deployed it
+		site := running(afar, app)
+		if mayComplete(site) {
+			t.Errorf("with %s, an upgrade replaces its replicas", keys)
+		}
+		if site.Had.Services[0].Runs = false; !mayComplete(site) {
+			t.Errorf("with %s, it fails again", keys)
+		}
+	}
+}

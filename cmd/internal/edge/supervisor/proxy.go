@@ -1,0 +1,206 @@
+package supervisor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/minictl/minictl/cmd/internal/edge/wire"
+	"github.com/minictl/minictl/runtime/wait"
+)
+
+// retireTimeout is how long a retired proxy may go on with downloads and WebSockets.
+const retireTimeout = 10 * time.Minute
+
+// proxy is a process that this daemon is connected to. Keeper.mu guards what changes.
+type proxy struct {
+	container string
+	client    *wire.Client
+
+	listens bool
+	serves  State     // what it has confirmed
+	silent  time.Time // since when it has not answered, if so
+	retired time.Time
+}
+
+func (k *Keeper) all() []*proxy {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return slices.Collect(maps.Values(k.proxies))
+}
+
+// listening returns a proxy that has the listeners, or nil.
+func (k *Keeper) listening() *proxy {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+
+	var found *proxy
+	for _, p := range k.proxies {
+		if p.listens && (found == nil || p.serves.Running) {
+			found = p
+		}
+	}
+	return found
+}
+
+// start runs a container, gives it its table, and only then the listeners.
+func (k *Keeper) start(ctx context.Context, in instance) error {
+	shared := k.shared(in.token)
+	err := errors.Join(os.MkdirAll(shared, 0o700), os.Chown(shared, k.cfg.Program.User, -1),
+		os.WriteFile(filepath.Join(k.folder(in.token), "id"), []byte(in.id), 0o600))
+	if err != nil {
+		return err
+	}
+
+	if _, err := k.cfg.Containers.ContainerStart(ctx, in.id); err != nil {
+		return err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, 3*hangTimeout)
+	defer cancel()
+
+	p, err := k.connect(ctx, in)
+	if err != nil {
+		return err
+	}
+
+	// With that it can write nowhere on the host by the time that it reads a request.
+	if err := errors.Join(os.Chown(shared, os.Getuid(), -1), os.Chmod(shared, 0o711)); err != nil {
+		return err
+	}
+
+	select {
+	case <-k.nextFeed():
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	return k.handOver(ctx, p)
+}
+
+// connect waits for the socket of a proxy that has just started.
+func (k *Keeper) connect(ctx context.Context, in instance) (*proxy, error) {
+	for pause := (wait.Backoff{Min: time.Millisecond, Max: 20 * time.Millisecond}); ; {
+		p, err := k.dial(in.token, in.id)
+		if err == nil {
+			return p, nil
+		}
+
+		if ended := k.ended(ctx, in.id); ended != "" {
+			return nil, fmt.Errorf("its container has ended at once: %s", ended)
+		}
+		if !pause.Sleep(ctx) {
+			return nil, errors.New("it has not opened its control socket")
+		}
+	}
+}
+
+// dial connects to a proxy, which is fed from then on.
+func (k *Keeper) dial(token, container string) (*proxy, error) {
+	client, err := wire.Dial(filepath.Join(k.shared(token), socketName)) // follows no link
+	if err != nil {
+		return nil, err
+	}
+
+	k.mu.Lock()
+	defer k.mu.Unlock()
+
+	k.proxies[token] = &proxy{container: container, client: client}
+	return k.proxies[token], nil
+}
+
+func (k *Keeper) handOver(ctx context.Context, p *proxy) error {
+	k.mu.Lock()
+	serves := p.serves
+	k.mu.Unlock()
+	if !serves.Running {
+		return errors.New(serves.Error)
+	}
+
+	plain, secure, err := k.ports.listen()
+	defer closeAll(plain, secure)
+	if err != nil {
+		return err
+	}
+	if err := p.client.Listen(ctx, plain, secure); err != nil {
+		return err
+	}
+	k.ports.attended()
+
+	k.mu.Lock()
+	defer k.mu.Unlock()
+
+	p.listens = true
+	return nil
+}
+
+// adopt connects to a proxy of an earlier daemon, and gets the listeners back from it.
+func (k *Keeper) adopt(ctx context.Context, token string) error {
+	ctx, cancel := context.WithTimeout(ctx, hangTimeout)
+	defer cancel()
+
+	id, _ := os.ReadFile(filepath.Join(k.folder(token), "id")) // without it there is no socket either
+	p, err := k.dial(token, string(id))
+	if err != nil {
+		return err
+	}
+
+	plain, secure, err := p.client.Listeners(ctx)
+	defer closeAll(plain, secure)
+	if err == nil && len(plain)+len(secure) == 0 { // it retires, or its start was interrupted
+		k.dismiss(ctx, p)
+		return nil
+	}
+
+	if err == nil {
+		err = k.ports.adopt(plain, secure)
+	}
+	if err != nil {
+		return errors.Join(err, k.forget(token)) // tend kills it
+	}
+
+	k.mu.Lock()
+	defer k.mu.Unlock()
+
+	p.listens = true
+	return nil
+}
+
+// dismiss tells a proxy to retire.
+func (k *Keeper) dismiss(ctx context.Context, p *proxy) {
+	k.mu.Lock()
+	p.listens, p.retired = false, time.Now()
+	k.mu.Unlock()
+
+	ctx, cancel := context.WithTimeout(ctx, hangTimeout)
+	defer cancel()
+
+	_ = p.client.Retire(ctx) // it has ended already, or feed finds that it hangs
+}
+
+// forget drops a proxy's connection and folder.
+func (k *Keeper) forget(token string) error {
+	k.hangUp(token)
+	return os.RemoveAll(k.folder(token)) // follows no link
+}
+
+func (k *Keeper) hangUp(token string) {
+	k.mu.Lock()
+	p := k.proxies[token]
+	delete(k.proxies, token)
+	k.mu.Unlock()
+
+	if p != nil {
+		p.client.Close()
+	}
+}
+
+func closeAll(plain, secure []*os.File) {
+	for _, f := range slices.Concat(plain, secure) {
+		f.Close()
+	}
+}

@@ -1,0 +1,184 @@
+// Package supervisor runs this host's proxy, holds its ports and keeps its table current.
+//
+// Three loops do that. follow reads the store, feed gives every proxy its table, and tend starts and retires containers. A
+// withdrawal waits for feed alone: the start of a container waits for other hosts, which may be starting theirs.
+//
+// A host has one proxy that listens, and for a while those that it has replaced. The daemon has the listening sockets too, so
+// connections queue while no proxy accepts them.
+package supervisor
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"sync"
+	"sync/atomic"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/events"
+	"github.com/moby/moby/api/types/image"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/filters"
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/portmap"
+	"github.com/minictl/minictl/runtime/wait"
+)
+
+// Containers is the engine.
+type Containers interface {
+	ContainerCreate(ctx context.Context, name string, o api.CreateOptions, req container.CreateRequest) (container.CreateResponse, error)
+	ContainerList(ctx context.Context, opts api.ListOptions) ([]container.Summary, error)
+	ContainerStart(ctx context.Context, ref string) (warnings []string, err error)
+	ContainerStop(ctx context.Context, ref string, signal string, timeout *int) error
+	// ContainerEnd reports whether a container was told to stop, and whether its host went down under it.
+	ContainerEnd(id string) (stopped, interrupted bool)
+	ContainerRemove(ctx context.Context, ref string, force, volumes bool) error
+	Events(ctx context.Context, since, until string, f api.Filters) (<-chan events.Message, error)
+}
+
+// Images are this host's.
+type Images interface {
+	ImageInspect(ctx context.Context, ref string) (image.InspectResponse, error)
+	ImageImport(ctx context.Context, r io.Reader, ref string, changes []string, message, platform string, p api.Progress) error
+	ImageRemove(ctx context.Context, ref string, force, prune bool) ([]image.DeleteResponse, error)
+}
+
+// Allocator is netdriver/portmap's.
+type Allocator interface {
+	Reserve(ctx context.Context, owner string, reqs []portmap.Request) ([]netdriver.PortMapping, error)
+	Adopt(owner string, port uint16, f *os.File) error
+	Listen(owner string, port uint16) ([]*os.File, error)
+	Refuse(owner string, port uint16) error
+	Release(owner string)
+}
+
+// Program is the proxy that this daemon carries.
+type Program struct {
+	Path    string // in its image
+	User    int
+	Version func() (string, error)
+	Write   func(tar io.Writer) error // its root file system
+}
+
+// Config is what a [Keeper] is built from.
+type Config struct {
+	Log      *slog.Logger
+	Root     string // the data directory
+	ExecRoot string // a directory that a reboot empties
+
+	Store store.Store // must not be empty during a rejoin
+	Self  func() cluster.Node
+	// Open unseals a key. It needs ctx only to ask other hosts.
+	Open func(ctx context.Context, sealed []byte) ([]byte, error)
+	// Records returns those of the edge network, with this host's as they are about to be published.
+	Records func(networkID string) []cluster.Owned
+
+	Program    Program
+	Containers Containers
+	Images     Images
+	Allocator  Allocator
+	// Awaits names a container that is about to be restarted, and publishes a TCP port.
+	Awaits func(port uint16) string
+	// Restarting reports whether docker restart is at work on a container.
+	Restarting func(id string) bool
+	// Holds is told when the ports have been taken or given back.
+	Holds func(ports []uint16)
+	// Blocked says by port how the host's firewall keeps clients out, and what to type.
+	Blocked func(ctx context.Context) map[uint16]string
+}
+
+// Keeper keeps the proxy of one host.
+type Keeper struct {
+	cfg                      Config
+	toFollow, toFeed, toTend wait.Wakeup
+	restored                 chan struct{} // closed by Restored
+	away                     atomic.Int32  // calls of StayOff
+	adopted                  source        // of the table that an earlier daemon has left
+
+	op     sync.Mutex // held during a round of tend, and guards the next two
+	ports  ports
+	images map[string]bool // to be removed once they are of no use
+
+	mu      sync.Mutex        // guards the rest, and the proxies' fields
+	facts   *facts            // nil until the store is read
+	proxies map[string]*proxy // by token
+	fed     chan struct{}     // closed after the next round of feed
+	trouble string            // why the last round of tend has failed
+	passing bool              // that is only a wait
+}
+
+// New returns a Keeper. Restore and Restored follow, and Run at any time.
+func New(cfg Config) *Keeper {
+	k := &Keeper{
+		cfg: cfg, toFollow: wait.NewWakeup(), toFeed: wait.NewWakeup(), toTend: wait.NewWakeup(),
+		images: map[string]bool{}, proxies: map[string]*proxy{}, fed: make(chan struct{}), restored: make(chan struct{}),
+	}
+	k.adopted = readSource(k.sourceFile())
+	k.ports.cfg = &k.cfg
+	return k
+}
+
+// Restore takes over the proxies and ports of an earlier daemon. It precedes all others that ask for ports.
+func (k *Keeper) Restore(ctx context.Context) {
+	for _, token := range tokens(k.cfg.ExecRoot) {
+		if err := k.adopt(ctx, token); err != nil {
+			k.cfg.Log.Warn("a proxy of the previous daemon does not answer, and will be replaced", "err", err)
+		}
+	}
+	k.ports.restore(ctx)
+}
+
+// Restored lets Run begin. From now on a change of records waits for it.
+func (k *Keeper) Restored() { close(k.restored) }
+
+func (k *Keeper) isRestored() bool {
+	select {
+	case <-k.restored:
+		return true
+	default:
+		return false
+	}
+}
+
+// MembersChanged is called when this host may have another identity or role.
+func (k *Keeper) MembersChanged() { k.toFollow.Send() }
+
+// Run keeps the proxy until ctx ends, and leaves it running for the next daemon.
+func (k *Keeper) Run(ctx context.Context) error {
+	select {
+	case <-k.restored:
+	case <-ctx.Done():
+		return nil
+	}
+
+	happened, err := k.cfg.Containers.Events(ctx, "", "", filters.Set{
+		"type": {string(events.ContainerEventType): true}, "label": {api.LabelEdgeProxy: true},
+	})
+	if err != nil {
+		return fmt.Errorf("follow the proxy's container: %w", err)
+	}
+
+	var loops sync.WaitGroup
+	loops.Go(func() {
+		for range happened {
+			k.toTend.Send()
+		}
+	})
+
+	k.catchUp(ctx)
+	k.follow(ctx, sync.OnceFunc(func() {
+		loops.Go(func() { k.feed(ctx) })
+		loops.Go(func() { k.tend(ctx) })
+	}))
+	loops.Wait()
+
+	for _, p := range k.all() {
+		p.client.Close()
+	}
+	return nil
+}

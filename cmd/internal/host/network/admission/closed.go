@@ -1,0 +1,136 @@
+package admission
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"strconv"
+	"sync"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/netdriver/firewall"
+	"github.com/minictl/minictl/netdriver/paths"
+)
+
+// Firewall filters the tunnels' packets.
+type Firewall interface {
+	SetBarred(ctx context.Context, tunnels []firewall.Tunnel) error
+}
+
+// bars are the tunnels that the firewall was last told to drop.
+type bars struct {
+	mu      sync.Mutex
+	tunnels []firewall.Tunnel
+}
+
+// Admit refuses a container of this host on a network where the other hosts would not believe its record.
+func (v *Vet) Admit(ctx context.Context, n *catalog.Network, container string) error {
+	self := v.cfg.Cluster.Self()
+	if !n.ClosedToWorkers() || !self.IsWorker() {
+		return nil
+	}
+
+	tasks, err := object.Tasks(ctx, v.cfg.Store, false) // as the agent sees them, whatever the epoch
+	if err != nil {
+		return err
+	}
+
+	if slices.ContainsFunc(tasks, func(t *object.Task) bool {
+		return t.Node == string(self.ID) && t.Called(container) && !t.Ended() && attachment(t, n.ID) != nil
+	}) {
+		return nil
+	}
+	return apierror.Forbidden("network %[1]s is closed to workers' own containers, and %[2]s is a worker: run the container on a manager "+
+		"or as a service, or open the network on a manager with: minictl network update --workers=true %[1]s", n.Name, self.Name)
+}
+
+// CutOff returns the workers' own containers on a network, as "NAME on HOST". They lose it when it is closed.
+func (v *Vet) CutOff(network string) (containers []string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+
+	f, members := v.current(), v.cfg.Cluster.Members()
+	for _, r := range v.cfg.Records.Records(network) {
+		if r.Worker && attachment(f.taskOf(r), network) == nil {
+			containers = append(containers, printable(r.Name)+" on "+cluster.NameOf(members, string(r.Owner)))
+		}
+	}
+
+	slices.Sort(containers)
+	return containers
+}
+
+// printable makes a worker's text safe for a terminal.
+func printable(text string) string {
+	quoted := strconv.QuoteToASCII(text)
+	return quoted[1 : len(quoted)-1]
+}
+
+// Bar has the firewall drop the packets that workers send into closed networks on which they have no task. Without a record
+// such a worker gets no answers, but could still send.
+func (v *Vet) Bar(ctx context.Context) error {
+	v.bars.mu.Lock()
+	defer v.bars.mu.Unlock()
+
+	var tunnels []firewall.Tunnel
+	self, members := v.cfg.Cluster.Self().ID, v.cfg.Cluster.Members()
+	if slices.ContainsFunc(members, func(m cluster.Member) bool { return m.IsWorker() }) {
+		v.mu.Lock()
+		tunnels = v.current().barred(self, members)
+		v.mu.Unlock()
+	}
+
+	if slices.Equal(tunnels, v.bars.tunnels) {
+		return nil
+	}
+
+	err := v.cfg.Firewall.SetBarred(ctx, tunnels)
+	if err == nil {
+		v.bars.tunnels = tunnels
+	}
+	return err
+}
+
+// barred returns the tunnels from workers into the closed networks on which they have no task.
+func (f *facts) barred(self cluster.NodeID, members []cluster.Member) (tunnels []firewall.Tunnel) {
+	encrypts := slices.ContainsFunc(members, func(m cluster.Member) bool { return m.ID == self && m.Tunnel.Key != nil })
+
+	for id, n := range f.networks.all {
+		if !n.ClosedToWorkers() && !n.Edge {
+			continue
+		}
+
+		// By address, so that a worker cannot shut out another host by claiming that one's.
+		allowed := map[netip.Addr]bool{}
+		for _, m := range members {
+			hasTask := slices.ContainsFunc(f.onHost[m.ID], func(t *object.Task) bool { return attachment(t, id) != nil })
+			if !m.IsWorker() || m.ID == self || hasTask || n.Edge && f.onEdge(m.ID, id) {
+				for _, from := range sources(m.Node, encrypts) {
+					allowed[from] = true
+				}
+			}
+		}
+
+		for _, m := range members {
+			for _, from := range sources(m.Node, encrypts) {
+				if from.IsValid() && !allowed[from] {
+					tunnels = append(tunnels, firewall.Tunnel{From: from, VNI: n.VNI})
+				}
+			}
+		}
+	}
+	return tunnels
+}
+
+// sources returns the addresses that a node's VXLAN packets may come from.
+func sources(n cluster.Node, encrypts bool) []netip.Addr {
+	all := []netip.Addr{n.DataPath.Unmap()}
+	if encrypts {
+		all = append(all, paths.Addresses(n.ID.Number())...)
+	}
+
+	return all
+}

@@ -1,0 +1,200 @@
+package admission
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/minictl/minictl/cluster"
+)
+
+const (
+	// storeLag is how long a new record may wait for the lease or task that backs it. Its owner waits 500 ms for the answer.
+	storeLag = 300 * time.Millisecond
+	// logAfter is the age from which an objection is no longer put down to a lagging store.
+	logAfter = 5 * time.Second
+	// maxLogged bounds the objections that are logged at a time. A worker may have thousands of records.
+	maxLogged = 10
+	// again is the pause before work that is left over is looked at again.
+	again = time.Second
+)
+
+// Await is called when a member has sent records on some networks, before they are applied and acknowledged. It waits briefly
+// for the store to back those that it has only just been unable to.
+func (v *Vet) Await(ctx context.Context, from cluster.NodeID, networks []string) {
+	for {
+		v.mu.Lock()
+		news := v.news
+		v.mu.Unlock()
+
+		for _, network := range v.cfg.Records.WorkerNetworks() {
+			if slices.Contains(networks, network) {
+				v.Records(network)
+			}
+		}
+
+		doubted := v.newestDoubt(from, networks)
+		if doubted.IsZero() {
+			return
+		}
+
+		left := time.Until(doubted.Add(v.cfg.Cluster.Patience(storeLag)))
+		if left <= 0 {
+			return
+		}
+
+		select {
+		case <-news:
+		case <-time.After(left):
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// newestDoubt returns when the last objection to a host's records on some networks arose.
+func (v *Vet) newestDoubt(owner cluster.NodeID, networks []string) (newest time.Time) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+
+	for _, network := range networks {
+		for o, d := range v.rulings[network].doubts {
+			if o.owner == owner && d.since.After(newest) {
+				newest = d.since
+			}
+		}
+	}
+	return newest
+}
+
+// MembersChanged has Run look at the members' roles and addresses now.
+func (v *Vet) MembersChanged() { v.wake.Send() }
+
+// Run passes the networks on which a verdict has changed to apply, until ctx ends.
+func (v *Vet) Run(ctx context.Context, apply func(ctx context.Context, networks []string) error) {
+	changes, err := v.cfg.Store.Watch(ctx, "")
+	if err != nil {
+		return // the cluster is closed
+	}
+
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { // apart from the loop below, so that Await does not wait for the kernel
+		for range changes {
+			v.announceNews()
+		}
+	})
+
+	for {
+		var later <-chan time.Time
+		if !v.round(ctx, apply) {
+			later = time.After(again)
+		}
+
+		select {
+		case <-v.wake:
+		case <-later:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (v *Vet) announceNews() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+
+	close(v.news)
+	v.news = make(chan struct{})
+	v.wake.Send()
+}
+
+// round judges all workers' records anew. It reports false if there is more to do even while nothing changes.
+func (v *Vet) round(ctx context.Context, apply func(context.Context, []string) error) (done bool) {
+	caughtUp := v.followEpoch(ctx)
+
+	for _, network := range v.cfg.Records.WorkerNetworks() {
+		v.Records(network)
+	}
+
+	if stale := v.takeStale(); len(stale) > 0 {
+		if err := apply(ctx, stale); err != nil && ctx.Err() == nil {
+			v.cfg.Log.Warn("apply workers' endpoints", "networks", stale, "err", err)
+		}
+	}
+
+	err := v.Bar(ctx)
+	if err != nil && ctx.Err() == nil {
+		v.cfg.Log.Warn("cannot keep workers off closed networks, will retry", "err", err)
+	}
+	return v.logDoubts() && caughtUp && err == nil
+}
+
+// followEpoch replaces the facts of an earlier epoch once this host's copy of the store has caught up. It reports false until then.
+func (v *Vet) followEpoch(ctx context.Context) bool {
+	v.mu.Lock()
+	was, epoch := v.facts, v.cfg.Cluster.Epoch()
+	v.mu.Unlock()
+
+	if was == nil || was.epoch == epoch {
+		return true
+	}
+	if v.cfg.CatchUp(ctx) != nil {
+		return false
+	}
+
+	v.mu.Lock()
+	defer v.mu.Unlock()
+
+	if now := v.read(); now.epoch == epoch {
+		v.facts = now
+	}
+	return v.facts.epoch == epoch
+}
+
+// takeStale returns the networks to apply again, and forgets the rulings on all but those that workers are on.
+func (v *Vet) takeStale() []string {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+
+	workers := v.cfg.Records.WorkerNetworks()
+	for network := range v.rulings {
+		if !slices.Contains(workers, network) {
+			v.rule(network, ruling{})
+			delete(v.rulings, network)
+		}
+	}
+
+	defer clear(v.stale)
+	return slices.Sorted(maps.Keys(v.stale))
+}
+
+// logDoubts logs each objection that has lasted, once. It reports false if some are too young.
+func (v *Vet) logDoubts() (done bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+
+	done, logged := true, 0
+	for network, r := range v.rulings {
+		for o, d := range r.doubts {
+			if d.logged || time.Since(d.since) < logAfter {
+				done = done && d.logged
+				continue
+			}
+
+			r.doubts[o] = doubt{since: d.since, logged: true}
+			if logged++; logged <= maxLogged {
+				v.cfg.Log.Warn("ignoring what a worker says of an endpoint",
+					"node", o.owner, "network", network, "endpoint", o.record, "container", o.name, "reason", o.why)
+			}
+		}
+	}
+
+	if logged > maxLogged {
+		v.cfg.Log.Warn("ignoring what workers say of more endpoints", "count", logged-maxLogged)
+	}
+	return done
+}

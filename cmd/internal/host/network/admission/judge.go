@@ -1,0 +1,210 @@
+package admission
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"net"
+	"net/netip"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/ipam"
+)
+
+// objection is what is wrong with one record.
+type objection struct {
+	owner        cluster.NodeID
+	record, name string
+	why          string // empty: nothing, but its task has been told to stop
+}
+
+// verdict is the fate of a record that is not believed as it stands.
+type verdict struct {
+	objection
+	kept *cluster.Record // what is left of it; nil: nothing
+}
+
+// hearing is the judgement of one network's records.
+type hearing struct {
+	*facts
+	key     string           // of the network in the records
+	network *catalog.Network // nil: the store has none of that key
+
+	trusted map[string]bool                // the IDs of the endpoints and containers of hosts that are believed
+	macs    map[string][]*cluster.Owned    // the records that hold their addresses by right, by MAC
+	taken   map[*object.Task]bool          // the tasks that have a record
+	shown   map[netip.Addr]bool            // the addresses of hosts that are believed
+	ports   map[cluster.NodeID]portBudgets // what each worker may still announce
+}
+
+// judge returns what is to be believed of a network's records, and the verdicts on those that it has changed or left out.
+func (f *facts) judge(key string, self cluster.NodeID, all []cluster.Owned) (believed []cluster.Owned, verdicts []verdict) {
+	h := &hearing{
+		facts: f, key: key, network: f.networks.get(key), trusted: map[string]bool{}, macs: map[string][]*cluster.Owned{},
+		taken: map[*object.Task]bool{}, shown: map[netip.Addr]bool{}, ports: map[cluster.NodeID]portBudgets{},
+	}
+	suspect := func(r cluster.Owned) bool { return r.Worker && r.Owner != self }
+
+	for _, r := range all {
+		if !suspect(r) && r.Alive {
+			h.trusted[r.ID], h.trusted[r.Container], h.shown[r.Address], h.shown[r.Address6] = true, true, true, true
+		}
+	}
+
+	refusals := make([]string, len(all))
+	for i, r := range all {
+		if suspect(r) {
+			refusals[i] = h.refuse(r)
+		}
+		if mac, err := net.ParseMAC(r.MAC); err == nil && refusals[i] == "" && r.Alive {
+			h.macs[string(mac)] = append(h.macs[string(mac)], &all[i])
+		}
+	}
+
+	believed = make([]cluster.Owned, 0, len(all))
+	for i, r := range all {
+		if !suspect(r) {
+			believed = append(believed, r)
+			continue
+		}
+
+		is := verdict{objection: objection{r.Owner, r.ID, r.Name, cmp.Or(refusals[i], h.refuseMAC(r))}}
+		if is.why == "" {
+			is.kept, is.why = h.trim(r)
+		}
+
+		if is.kept == nil || !reflect.DeepEqual(is.kept, &all[i].Record) {
+			verdicts = append(verdicts, is)
+		}
+		if is.kept != nil {
+			r.Record = *is.kept
+			believed = append(believed, r)
+		}
+	}
+	return believed, verdicts
+}
+
+// refuse says why a worker may not have an endpoint at all, if so.
+func (h *hearing) refuse(r cluster.Owned) (why string) {
+	switch {
+	case h.trusted[r.ID] || h.trusted[r.Container]:
+		return "its endpoint or container is another host's"
+	case strings.Contains(h.key, "/"): // each host has its own instance of the network, and there are no leases
+		return ""
+	case h.network == nil:
+		return "the cluster has no such network"
+	case h.network.ClosedToWorkers() && attachment(h.taskOf(r), h.key) == nil:
+		return "the network is closed to workers' own containers"
+	case h.network.Edge && !routed(h.taskOf(r), h.key) && !h.hasProxy(r.Owner):
+		return "it has no proxy, and runs no such task with a route"
+	case r.Address.Is6() || r.Address6.Is4() || r.Address6.Is4In6() || r.Address6.Zone() != "":
+		return "an address is malformed"
+	}
+	return cmp.Or(h.refuseAddress(r.Owner, r.Address), h.refuseAddress(r.Owner, r.Address6))
+}
+
+func (h *hearing) refuseAddress(owner cluster.NodeID, a netip.Addr) (why string) {
+	if !a.IsValid() {
+		return ""
+	}
+
+	if _, err := h.network.Pool(a); err != nil {
+		return fmt.Sprintf("%s is not an address for the network's containers", a)
+	}
+
+	// After a takeover, a worker may have leases that the store has lost. It reclaims them when it is back.
+	if l := h.holder(h.key, a); l != nil && l.Node == owner || l == nil && h.recovering && !h.shown[a] {
+		return ""
+	}
+	return fmt.Sprintf("the address %s is not leased to it", a)
+}
+
+// refuseMAC says why an endpoint's MAC would draw the frames of others, if so. An overlay has one forwarding row for each MAC.
+func (h *hearing) refuseMAC(r cluster.Owned) (why string) {
+	if h.network == nil || h.network.Driver != netdriver.TypeOverlay {
+		return ""
+	}
+
+	mac, err := net.ParseMAC(r.MAC)
+	switch {
+	case err != nil || len(mac) != 6 || mac[0]&1 != 0 || bytes.Equal(mac, make([]byte, 6)): // the row of zeros is the default route
+		return "its MAC is not one of a single interface"
+	case bytes.Equal(mac, ipam.MAC(r.Address)):
+		return ""
+	}
+
+	a := netip.AddrFrom4([4]byte(mac[2:]))
+	inSubnet := slices.ContainsFunc(h.network.Subnets, func(s netdriver.Subnet) bool { return s.Prefix.Contains(a) })
+	if l := h.holder(h.key, a); inSubnet && bytes.Equal(mac, ipam.MAC(a)) && (l == nil || l.Node != r.Owner) {
+		return fmt.Sprintf("its MAC is that of the address %s, which is not leased to it", a)
+	}
+
+	// Several IPv6 addresses lead to one MAC. Among workers the lowest has it, which is the kind that hosts assign by themselves.
+	derived := func(o *cluster.Owned) bool { return bytes.Equal(mac, ipam.MAC(cmp.Or(o.Address, o.Address6))) }
+	for _, o := range h.macs[string(mac)] {
+		prevails := o.Worker && derived(&r) && (!derived(o) || r.Address6.Less(o.Address6))
+		if o.Owner != r.Owner && !prevails {
+			return fmt.Sprintf("an endpoint of another host has its MAC, %s", mac)
+		}
+	}
+	return ""
+}
+
+// trim returns a record without the service, names and ports that its owner's tasks do not account for, and says which those are.
+func (h *hearing) trim(r cluster.Owned) (kept *cluster.Record, why string) {
+	t := h.taskOf(r)
+	if h.taken[t] { // more endpoints would get more of the service's connections
+		t = nil
+	} else if t != nil {
+		h.taken[t] = true
+	}
+
+	var service, names, ports string
+	r.Service, service = h.service(r.Service, t)
+	r.Name, r.Names, names = h.names(r, t)
+	r.Ports, ports = h.portsOf(r)
+	if h.network != nil && h.network.Edge && len(r.Names) > 0 {
+		r.Names, names = nil, "the edge network has no names"
+	}
+	return &r.Record, cmp.Or(service, names, ports)
+}
+
+// service returns an endpoint's mark if that is the one of its task, t.
+//
+// A task loses the mark as soon as it is told to stop, without the word of its host. That is just ahead of an honest host's
+// withdrawal, and after a start-first successor has been confirmed.
+func (h *hearing) service(said *cluster.Service, t *object.Task) (_ *cluster.Service, why string) {
+	names := attachment(t, h.key)
+	switch {
+	case said == nil:
+		return nil, ""
+	case names == nil && !routed(t, h.key) || h.network == nil || said.ID != t.Service:
+		return nil, "it runs no such task of the service that it announces"
+	case !t.Wanted():
+		return nil, ""
+	}
+
+	own := cluster.Service{ID: t.Service, Names: names}
+	for _, vip := range t.Endpoint.VirtualIPs {
+		switch a := vip.Addr.Addr(); {
+		case vip.NetworkID != h.key || !a.IsValid() || t.Endpoint.Spec.Mode == swarm.ResolutionModeDNSRR:
+		case a.Is4():
+			own.VIP = a
+		default:
+			own.VIP6 = a
+		}
+	}
+
+	if !reflect.DeepEqual(*said, own) {
+		return nil, "the service's names or addresses are not those of its task"
+	}
+	return said, ""
+}

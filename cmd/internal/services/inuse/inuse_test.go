@@ -1,0 +1,87 @@
+package inuse
+
+import (
+	"bytes"
+	"compress/gzip"
+	"encoding/json"
+	"testing"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/image"
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+// spec returns a service without replicas.
+func spec(name, ref string, volumes ...string) swarm.ServiceSpec {
+	s := swarm.ServiceSpec{Annotations: swarm.Annotations{Name: name}}
+	s.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64)}
+	s.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: ref}
+	for _, v := range volumes {
+		s.TaskTemplate.ContainerSpec.Mounts = append(s.TaskTemplate.ContainerSpec.Mounts, mount.Mount{Type: mount.TypeVolume, Source: v})
+	}
+	return s
+}
+
+func config(role, needs string, data []byte) swarm.ConfigSpec {
+	labels := map[string]string{api.LabelStack: "shop", api.LabelDeploy: role, api.LabelDeployNeeds: needs}
+	return swarm.ConfigSpec{Annotations: swarm.Annotations{Labels: labels}, Data: data}
+}
+
+func example(t *testing.T) *state {
+	t.Helper()
+	var release bytes.Buffer
+	z := gzip.NewWriter(&release)
+	err := json.NewEncoder(z).Encode(map[string]any{"services": []any{map[string]any{"spec": spec("shop_old", "old:1", "released")}}})
+	if err != nil || z.Close() != nil {
+		t.Fatal(err)
+	}
+
+	s := &state{deploys: map[string]api.DeployNeeds{}, bindings: []*object.Binding{
+		{Replica: object.Replica{Service: "db"}, Volume: "former", Node: "a"},
+		{Replica: object.Replica{Service: "db"}, Volume: "arrived", Node: "b", ID: "1"},
+		{Replica: object.Replica{Service: "db"}, Volume: "data", Node: "b", Host: "host-b", ID: "2", Chosen: true},
+		{Replica: object.Replica{Service: "removed"}, Volume: "orphan", Node: "a"},
+	}}
+	s.addSpec("1", spec("db", "db:1", "data", "pg17{{.Task.Slot}}", "{{.Service.Name}}-{{.Node.Hostname}}", "job-{{.Task.ID}}"))
+	s.addConfig(config(api.RoleRelease, "", release.Bytes()))
+	s.addConfig(config(api.RoleRelease, "", []byte("damaged")))
+	s.addConfig(config(api.RoleLock, `{"images": ["built"], "volumes": ["reserved"]}`, nil))
+	return s
+}
+
+func TestVolumes(t *testing.T) {
+	s, n := example(t), object.Node{}
+	n.ID, n.Description.Hostname = "a", "host-a"
+
+	for name, want := range map[string]bool{
+		"data": true, "pg171": true, "pg17250": true, "db-host-a": true, "former": true, "arrived": true, "released": true,
+		"reserved": true, "shop_seeded": true,
+		"data2": false, "pg17": false, "pg17x": false, "db-backup": false, "job-1": false, "orphan": false, "shopping": false,
+	} {
+		if got := s.needsVolume(n, volume.Copy{Name: name, ID: "1"}); got != want {
+			t.Errorf("%s is needed: %t", name, got)
+		}
+	}
+}
+
+func TestImages(t *testing.T) {
+	s := example(t)
+	for tag, want := range map[string]bool{"db:1": true, "old:1": true, "built:latest": true, "db:0": false} {
+		if got := s.needsImage(image.Image{RepoTags: []string{tag}}); got != want {
+			t.Errorf("%s is needed: %t", tag, got)
+		}
+	}
+}
+
+func TestSuccessor(t *testing.T) {
+	s := example(t)
+	for _, c := range []struct{ node, volume, want string }{{"a", "data", "host-b"}, {"b", "data", ""}, {"c", "former", ""}} {
+		if got := s.successor(c.node, volume.Copy{Name: c.volume}); got != c.want {
+			t.Errorf("%+v: %q", c, got)
+		}
+	}
+}

@@ -1,0 +1,45 @@
+package servicestatus
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+func TestProgress(t *testing.T) {
+	global := swarm.ServiceSpec{Mode: swarm.ServiceMode{Global: &swarm.GlobalService{}}}
+	job := swarm.ServiceSpec{Mode: swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{
+		MaxConcurrent: new(uint64(1)), TotalCompletions: new(uint64(3)),
+	}}}
+
+	// A task that is "updated" has another version than its service, and here also another spec.
+	for _, tt := range []struct {
+		spec        swarm.ServiceSpec
+		tasks, want string // wanted, started, running, completed, stopped, awaited, restarts
+	}{
+		{twoReplicas(), "1 up running running, 2 up running running", "{2 2 2 0 false  map[]}"},
+		{twoReplicas(), "1 up running running updated, 1 up ready ready, 2 up running running updated", "{2 0 0 0 false 1 map[]}"},
+		{twoReplicas(), "1 up running preparing, 2 - running pending full", "{2 0 0 0 false 1 map[]}"},
+		{twoReplicas(), "1 dead running running, 1 up running preparing", "{2 0 0 0 false 1 map[]}"},
+		{twoReplicas(), "1 up shutdown failed oom, 1 up ready ready", "{2 1 0 0 false 1 map[1:oom]}"},
+		{twoReplicas(), "1 up running failed", "{2 1 0 0 false  map[]}"},
+		{twoReplicas(), "1 up shutdown complete once, 2 up shutdown failed once", "{2 2 0 1 true  map[]}"},
+		{twoReplicas(), "1 dead running running once", "{2 0 0 0 true  map[]}"},
+		{twoReplicas(), "1 up shutdown failed once, 1 up running running updated", "{2 0 0 0 false  map[]}"},
+		{global, "0 up running running, 0 dead running running, 0 paused shutdown failed once", "{2 1 1 0 false  map[]}"},
+		{job, "0 up complete complete job, 1 up complete running job", "{3 2 0 1 false 1 map[]}"},
+	} {
+		f := facts()
+		tasks := parse(f, tt.tasks)
+		for _, task := range tasks {
+			task.Spec.ForceUpdate = task.Version
+		}
+
+		if got := fmt.Sprint(f.Progress([]*object.Service{{Spec: tt.spec}}, tasks)[0]); got != tt.want {
+			t.Errorf("%s\n got %s\nwant %s", tt.tasks, got, tt.want)
+		}
+	}
+}

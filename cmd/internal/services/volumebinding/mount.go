@@ -1,0 +1,167 @@
+package volumebinding
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/template"
+	"github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+// AnywhereLabel on a service says that its volumes do not matter: its replicas are not bound, and fail over like others.
+const AnywhereLabel = anywhereKey + "=" + anywhereValue
+
+const anywhereKey, anywhereValue = "io.minictl.volumes", "anywhere"
+
+// Anywhere reports whether the service has AnywhereLabel.
+func Anywhere(s *swarm.ServiceSpec) bool { return s.Labels[anywhereKey] == anywhereValue }
+
+// Single reports whether the service runs one task at a time at most.
+func Single(s *swarm.ServiceSpec) bool {
+	switch m := s.Mode; {
+	case m.Replicated != nil:
+		return m.Replicated.Replicas == nil || *m.Replicated.Replicas <= 1
+	case m.ReplicatedJob != nil:
+		return concurrency(m.ReplicatedJob) == 1
+	}
+	return false
+}
+
+func concurrency(j *swarm.ReplicatedJob) int {
+	if j.MaxConcurrent == nil {
+		return 1
+	}
+	return max(1, int(*j.MaxConcurrent))
+}
+
+// ReplicaOf returns the replica that a task of s stands for. A job has as many as it runs tasks at once.
+func ReplicaOf(s *object.Service, t *object.Task) object.Replica {
+	r := object.Replica{Service: s.Spec.Name}
+	switch m := s.Spec.Mode; {
+	case m.Global != nil, m.GlobalJob != nil:
+		r.Global = t.Host()
+	case m.ReplicatedJob != nil:
+		r.Slot = t.Slot%concurrency(m.ReplicatedJob) + 1
+	default:
+		r.Slot = t.Slot
+	}
+	return r
+}
+
+// Example returns a task as s would have it for the replica in a slot.
+func Example(s *object.Service, slot int) *object.Task {
+	if s.Spec.Mode.ReplicatedJob != nil {
+		slot = max(0, slot-1) // the slots of a job's tasks count from 0
+	}
+	return &object.Task{Service: s.ID, Name: s.Spec.Name, Labels: s.Spec.Labels, Spec: s.Spec.TaskTemplate, Options: s.Options, Slot: slot}
+}
+
+// Writable returns the mounts through which a task writes data that outlives it.
+func Writable(t *object.Task) []mount.Mount {
+	return filter(t.Mounts(), func(m mount.Mount) bool {
+		switch {
+		case m.ReadOnly:
+			return false
+		case m.Type == mount.TypeVolume:
+			return m.Source != "" && (!portable(m) || volume.Shared(options(m)))
+		}
+		return m.Type == mount.TypeBind && !container.Plumbing(m.Source)
+	})
+}
+
+// PerSlot reports whether each replica writes to a place of its own.
+func PerSlot(t *object.Task) bool {
+	return slices.ContainsFunc(Writable(t), func(m mount.Mount) bool { return varies(m, t, nextSlot) })
+}
+
+func nextSlot(t *object.Task) { t.Slot++ }
+
+// MountsHostPath reports whether a task depends on files that may differ from host to host.
+func MountsHostPath(t *object.Task) bool {
+	return len(filter(t.Mounts(), func(m mount.Mount) bool { return m.Type == mount.TypeBind && !container.Plumbing(m.Source) })) > 0
+}
+
+// Local returns the names of the volumes that the task keeps on n's disks if it runs there.
+func Local(t *object.Task, n object.Node) (names []string) {
+	for _, m := range named(t) {
+		if local(m, t, n) {
+			names = append(names, expand(m, t, n))
+		}
+	}
+	return names
+}
+
+// Remote returns the names of the volumes on a server that the task writes to if it runs on n.
+func Remote(t *object.Task, n object.Node) (names []string) {
+	for _, m := range Writable(t) {
+		if m.Type == mount.TypeVolume && !local(m, t, n) {
+			names = append(names, expand(m, t, n))
+		}
+	}
+	return names
+}
+
+// local goes by the volume that n has, if any. As in docker, a mount's options apply only to a new volume.
+func local(m mount.Mount, t *object.Task, n object.Node) bool {
+	if c, ok := n.Volume(expand(m, t, n)); ok {
+		return !c.Portable
+	}
+	return !portable(m)
+}
+
+func portable(m mount.Mount) bool { return volume.Portable(options(m)) }
+
+func options(m mount.Mount) map[string]string { return driver(m).Options }
+
+func driver(m mount.Mount) mount.Driver {
+	if m.VolumeOptions == nil || m.VolumeOptions.DriverConfig == nil {
+		return mount.Driver{}
+	}
+	return *m.VolumeOptions.DriverConfig
+}
+
+// named returns the mounts of the local driver's volumes that the task's successor would use too.
+func named(t *object.Task) []mount.Mount {
+	return filter(t.Mounts(), func(m mount.Mount) bool {
+		d := driver(m).Name
+		return m.Type == mount.TypeVolume && m.Source != "" && (d == "" || d == volume.Driver) &&
+			!varies(m, t, func(o *object.Task) { o.ID += "x" })
+	})
+}
+
+// varies reports whether a change to the task changes the volume's name.
+func varies(m mount.Mount, t *object.Task, change func(*object.Task)) bool {
+	if !templated(m) {
+		return false
+	}
+	other := *t
+	change(&other)
+	return expand(m, t, object.Node{}) != expand(m, &other, object.Node{})
+}
+
+func templated(m mount.Mount) bool { return strings.Contains(m.Source, "{{") }
+
+// expand returns a name such as data-{{.Task.Slot}} as it reads on n. The API refuses templates that fail.
+func expand(m mount.Mount, t *object.Task, n object.Node) string {
+	if !templated(m) {
+		return m.Source
+	}
+	there := *t
+	there.Node = n.ID
+	if name := strings.ReplaceAll(m.Source, "{{.Task.Slot}}", there.Place()); !strings.Contains(name, "{{") {
+		return name // the usual case, and every plan asks for every task
+	}
+
+	p := n.Description.Platform
+	name, err := template.New(&there, n.Description.Hostname, template.Platform{Architecture: object.Machine(p.Architecture), OS: p.OS}).
+		Expand(m.Source)
+	if err != nil {
+		return m.Source
+	}
+	return name
+}

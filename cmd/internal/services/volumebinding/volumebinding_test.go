@@ -1,0 +1,123 @@
+package volumebinding
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+// Placement over time is tested in package orchestrate. These are the texts that commands answer with.
+
+func service(name string, replicas uint64, m mount.Mount, constraints ...string) *object.Service {
+	s := &object.Service{ID: name}
+	s.Spec.Name, s.Spec.Mode.Replicated = name, &swarm.ReplicatedService{Replicas: &replicas}
+	s.Spec.TaskTemplate = swarm.TaskSpec{
+		ContainerSpec: &swarm.ContainerSpec{Mounts: []mount.Mount{m}}, Placement: &swarm.Placement{Constraints: constraints},
+	}
+	return s
+}
+
+func vol(name string) mount.Mount { return mount.Mount{Type: mount.TypeVolume, Source: name} }
+func dir(path string) mount.Mount { return mount.Mount{Type: mount.TypeBind, Source: path} }
+
+// beside returns a cluster with s, and with db on host a.
+func beside(s *object.Service) *Table {
+	nfs := volume.Copy{Name: "nfs", Portable: true}
+	nodes := []object.Node{
+		{Volumes: []volume.Copy{nfs, {Name: "data", ID: "1"}, {Name: "twice", ID: "2"}, {Name: "moved", ID: "3"}}},
+		{Volumes: []volume.Copy{nfs, {Name: "twice", ID: "4"}, {Name: "moved", ID: "3", MovedTo: "a"}}},
+	}
+	for i, id := range []string{"a", "b"} {
+		nodes[i].ID, nodes[i].Identifies, nodes[i].Status.State = id, true, swarm.NodeStateReady
+	}
+	return New(State{
+		Services: []*object.Service{service("db", 1, vol("data")), s}, Nodes: nodes,
+		Bindings: []*object.Binding{{Replica: object.Replica{Service: "db", Slot: 1}, Volume: "data", Node: "a", ID: "1"}},
+	})
+}
+
+func TestAdvice(t *testing.T) {
+	for _, c := range []struct {
+		s    *object.Service
+		want string
+	}{
+		{service("free", 1, dir("/srv")), "bind mount /srv, and is free to move"},
+		{service("pinned", 1, dir("/srv"), "node.id==a"), ""},
+		{service("reader", 1, mount.Mount{Type: mount.TypeBind, Source: "/srv", ReadOnly: true}), ""},
+		{service("proxy", 1, dir("/var/run/docker.sock")), ""},
+		{service("writer", 1, vol("nfs")), "waits for a host that stops answering"},
+		{service("writers", 2, vol("nfs")), ""},
+		{service("backup", 1, vol("data")), ""},
+		{service("apart", 1, vol("data"), "node.id==b"), "does not share volume data with service db"},
+		{service("asks", 1, vol("twice")), "waits: volume twice is on a and b"},
+		{service("excluded", 1, vol("moved"), "node.id==b"), "constraints exclude that host"},
+	} {
+		if got := strings.Join(beside(c.s).Advice(c.s), "\n"); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%s: %q, want %q", c.s.ID, got, c.want)
+		}
+	}
+}
+
+func TestRebindRefuses(t *testing.T) {
+	for want, s := range map[string]*object.Service{
+		"has no local volume":          service("s", 1, vol("nfs")),
+		"has several replicas":         service("s", 2, vol("twice")),
+		"exclude b":                    service("s", 1, vol("twice"), "node.id==a"),
+		"what a move to a left behind": service("s", 1, vol("moved")),
+		"b has no volume data":         service("s", 1, vol("data")),
+	} {
+		table := beside(s)
+		if _, err := table.Rebind(s, 0, table.members["b"], false); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v, want %q", err, want)
+		}
+	}
+}
+
+func TestAnonymousAdvice(t *testing.T) {
+	for _, c := range []struct{ source, target, want string }{
+		{"data", "/d", "at /d/data,"}, {"data", "/d/data/", ""}, {"", "/d/data", "at /d/data,"},
+	} {
+		s := service("db", 1, mount.Mount{Type: mount.TypeVolume, Source: c.source, Target: c.target})
+		if got := strings.Join(AnonymousAdvice(s, []string{"/d/data/"}), "\n"); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%+v: %s", c, got)
+		}
+	}
+}
+
+// The target of a move has died just after its commit, and was removed. The source has taken the volume back.
+func TestTwinIsNotTheData(t *testing.T) {
+	host := func(id, data string) object.Node {
+		n := object.Node{Volumes: []volume.Copy{{Name: "data", ID: data}}, Identifies: true}
+		n.ID, n.Status.State = id, swarm.NodeStateReady
+		return n
+	}
+	db, source, twin := service("db", 1, vol("data")), host("a", volume.NextGeneration("1")), host("b", "1")
+	bindings := []*object.Binding{{Replica: object.Replica{Service: "db", Slot: 1}, Volume: "data", Node: "a", Host: "a", ID: "1"}}
+
+	var tb *Table
+	for _, nodes := range [][]object.Node{{source}, {source, twin}, {twin}} {
+		tb = New(State{Services: []*object.Service{db}, Nodes: nodes, Bindings: bindings})
+		tb.Reconcile(nil)
+		if bindings = tb.All(); bindings[0].Node != "a" || bindings[0].ID != source.Volumes[0].ID {
+			t.Fatalf("with %d hosts: %+v", len(nodes), bindings[0])
+		}
+	}
+	if wait := tb.Where(db, Example(db, 1), 0).Wait; !strings.Contains(wait, "service bind db.1") {
+		t.Errorf("without the source: %q", wait)
+	}
+
+	// The store is from a backup, before a copy was restored on c. A worker could make that up.
+	for worker, want := range map[bool]string{false: "c", true: "a"} {
+		restored := host("c", volume.NextGeneration(source.Volumes[0].ID))
+		restored.Worker = worker
+		tb = New(State{Services: []*object.Service{db}, Nodes: []object.Node{source, restored}, Bindings: bindings})
+		if tb.Reconcile(nil); tb.All()[0].Node != want {
+			t.Errorf("worker %v: %+v", worker, tb.All()[0])
+		}
+	}
+}

@@ -1,0 +1,333 @@
+// Package antispoof drops frames with a spoofed source at a container's bridge port.
+//
+// A container with NET_RAW can forge frames, and one with NET_ADMIN can change its addresses. Its port is the last
+// place where the host knows the true sender, so a BPF program checks frames there. The source must be the endpoint's
+// own MAC and one of its own addresses, in IP, ARP and neighbour discovery. Other protocols, VLAN tags, router
+// advertisements and ICMPv6 redirects are dropped.
+//
+// The program also delivers frames addressed to the host directly, bypassing the bridge. With br_netfilter, a packet
+// that DNAT sends back to the same bridge is bridged instead of routed, and would never reach an isolated port or the
+// port that it came from. The bypass lets containers reach their own and their neighbours' published ports.
+//
+// The program is a classifier (cls_bpf, direct action) on the port's clsact qdisc. It is removed with the port, and
+// `nft flush ruleset` does not affect it.
+package antispoof
+
+import (
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/cilium/ebpf/asm"
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/netdriver/bpf"
+	"github.com/minictl/minictl/netdriver/nl"
+)
+
+// Option is the network option that enables the guard; the default is true. Turning it off lets a container act as a
+// router or hold a floating address.
+const Option = "io.minictl.port_security"
+
+// Off reports whether options disable the guard. It returns ErrInvalidArgument for a malformed value.
+func Off(options map[string]string) (bool, error) {
+	text, given := options[Option]
+	if !given {
+		return false, nil
+	}
+	on, err := strconv.ParseBool(text)
+	if err != nil {
+		return false, fmt.Errorf("option %s: %q is not true or false: %w", Option, text, errdefs.ErrInvalidArgument)
+	}
+	return !on, nil
+}
+
+// Spec lists the sources allowed on a port. If Addresses is empty, only the MAC is checked.
+type Spec struct {
+	MAC       net.HardwareAddr
+	Addresses []netip.Addr
+	Host      Host
+	// Answers, if any, makes the port passive: of IP it sends only TCP over IPv4, opens no connection, and accepts them only on these.
+	Answers []uint16
+}
+
+// Host identifies the bridge device as the host's interface. It is zero if the host does not use the bridge.
+type Host struct {
+	Index int
+	MAC   net.HardwareAddr
+}
+
+// sorted returns the spec with its valid addresses in order.
+func (s Spec) sorted() Spec {
+	s.Addresses = slices.DeleteFunc(slices.Clone(s.Addresses), func(a netip.Addr) bool { return !a.IsValid() })
+	slices.SortFunc(s.Addresses, netip.Addr.Compare)
+	return s
+}
+
+// name encodes the spec as the filter's name, which `tc filter show dev PORT ingress` prints.
+func (s Spec) name() string {
+	var b strings.Builder
+	b.WriteString("minictl " + s.MAC.String())
+	for _, a := range s.Addresses {
+		b.WriteString(" " + a.String())
+	}
+	if s.Host.Index != 0 {
+		b.WriteString(" host " + s.Host.MAC.String())
+	}
+	if len(s.Answers) > 0 { // a long list would not fit
+		fmt.Fprintf(&b, " answers %08x", crc32.ChecksumIEEE(fmt.Append(nil, s.Answers)))
+	}
+	return b.String()
+}
+
+// Set installs the guard on a port. It does nothing if the port is already guarded with the same spec.
+func Set(c *nl.Conn, index int, s Spec) error {
+	if have, err := c.Filter(index, nl.GuardFilter); err != nil || have == s.sorted().name() {
+		return err
+	}
+	return Replace(c, index, s)
+}
+
+// Replace installs the guard on a port, whatever that had before.
+func Replace(c *nl.Conn, index int, s Spec) error {
+	if len(s.MAC) != macLen {
+		return fmt.Errorf("guard port: MAC %q: %w", s.MAC, errdefs.ErrInvalidArgument)
+	}
+
+	s = s.sorted()
+	prog, err := bpf.Classifier("minictl_guard", program(s))
+	if err != nil {
+		return fmt.Errorf("guard port against forged sources: %w; a network with -o %s=false does without", err, Option)
+	}
+	defer prog.Close() // the filter keeps a reference
+	return c.SetFilter(index, nl.GuardFilter, prog.FD(), s.name())
+}
+
+// Clear removes a port's guard, if any.
+func Clear(c *nl.Conn, index int) error { return c.RemoveFilter(index, nl.GuardFilter) }
+
+// ingress is BPF_F_INGRESS, which makes bpf_redirect deliver a packet as if the link had received it.
+const ingress = 1
+
+// Stack offsets of the headers that the program copies. They are chosen so that every compared field is aligned.
+const (
+	frame     = -18 // the Ethernet header: destination, source, type
+	frameSrc  = frame + macLen
+	frameType = frameSrc + macLen
+	packet    = -64 // the ARP, IP or ICMPv6 header
+	vlanAt    = 20  // __sk_buff.vlan_present
+	macLen    = 6
+	frameLen  = 14
+)
+
+// program assembles the classifier for a spec. It treats truncated frames as spoofed.
+func program(s Spec) asm.Instructions {
+	var v4, v6 []netip.Addr
+	for _, a := range s.Addresses {
+		if a = a.Unmap().WithZone(""); a.Is4() {
+			v4 = append(v4, a)
+		} else if len(s.Answers) == 0 {
+			v6 = append(v6, a)
+		}
+	}
+
+	p := &writer{}
+	p.add(asm.Mov.Reg(asm.R6, asm.R1),
+		asm.LoadMem(asm.R0, asm.R6, vlanAt, asm.Word), asm.JNE.Imm(asm.R0, 0, "shot"))
+	p.read(0, frame, frameLen)
+	p.differs(frameSrc, s.MAC, "shot")
+
+	if len(s.Addresses) == 0 {
+		p.end(s.Host)
+		return p.out
+	}
+
+	if len(v4) > 0 {
+		p.equals(frameType, []byte{0x08, 0x06}, "arp")
+		p.equals(frameType, []byte{0x08, 0x00}, "ipv4")
+	}
+	if len(v6) > 0 {
+		p.equals(frameType, []byte{0x86, 0xdd}, "ipv6")
+	}
+	p.add(asm.Ja.Label("shot"))
+
+	if len(v4) > 0 {
+		p.arp(s.MAC, v4)
+		p.ipv4(v4, s.Answers)
+	}
+	if len(v6) > 0 {
+		p.ipv6(append(v6, linkLocal(s.MAC)))
+	}
+
+	p.end(s.Host)
+	return p.out
+}
+
+// arp checks the sender's hardware and protocol addresses (RFC 826). It allows 0.0.0.0 for address probes (RFC 5227).
+func (p *writer) arp(mac net.HardwareAddr, own []netip.Addr) {
+	const length, sha, spa = 28, 8, 14
+	p.label("arp")
+	p.read(frameLen, packet, length)
+	p.differs(packet, []byte{0, 1, 0x08, 0x00}, "shot") // Ethernet, IPv4
+	p.differs(packet+4, []byte{macLen, 4}, "shot")
+	p.differs(packet+sha, mac, "shot")
+	p.oneOf(packet+spa, append(own, netip.IPv4Unspecified()))
+}
+
+// ipv4 checks the source address (RFC 791).
+func (p *writer) ipv4(own []netip.Addr, answers []uint16) {
+	const length, src = 20, 12
+	p.label("ipv4")
+	if len(answers) > 0 {
+		p.passive(answers)
+	}
+
+	p.read(frameLen, packet, length)
+	p.oneOf(packet+src, own)
+}
+
+// passive drops all but TCP (RFC 9293), and of its handshakes all but the answers from some ports. Established connections outlast a
+// change of those. IP options and fragments could hide the flags.
+func (p *writer) passive(ports []uint16) {
+	const (
+		ipLen, fragment, protocol, tcp = 20, 6, 9, 6
+		flags, syn, ack                = ipLen + 13, 0x02, 0x10
+	)
+
+	p.read(frameLen, packet, flags+1)
+	p.add(asm.LoadMem(asm.R0, asm.RFP, packet, asm.Byte), asm.JNE.Imm(asm.R0, 0x45, "shot"),
+		asm.LoadMem(asm.R0, asm.RFP, packet+protocol, asm.Byte), asm.JNE.Imm(asm.R0, tcp, "shot"),
+		asm.LoadMem(asm.R0, asm.RFP, packet+fragment, asm.Half),
+		asm.JSet.Imm(asm.R0, int32(binary.NativeEndian.Uint16([]byte{0x3f, 0xff})), "shot"),
+		asm.LoadMem(asm.R0, asm.RFP, packet+flags, asm.Byte), asm.And.Imm(asm.R0, syn|ack),
+		asm.JEq.Imm(asm.R0, syn, "shot"), asm.JNE.Imm(asm.R0, syn|ack, "answer"))
+
+	for _, port := range ports {
+		p.equals(packet+ipLen, binary.BigEndian.AppendUint16(nil, port), "answer")
+	}
+	p.add(asm.Ja.Label("shot"))
+	p.label("answer")
+}
+
+// ipv6 checks the source address (RFC 8200) and the target of neighbour advertisements (RFC 4861). The unspecified
+// source is allowed only with ICMPv6 or a hop-by-hop header. Extension headers could hide a neighbour discovery
+// message, so they are dropped at its hop limit of 255.
+func (p *writer) ipv6(own []netip.Addr) {
+	const (
+		length, next, hops, src = 40, 6, 7, 8
+		hopByHop, icmp          = 0, 58
+		target, withTarget      = 8, 24
+	)
+
+	p.label("ipv6")
+	p.read(frameLen, packet, length)
+	p.add(asm.LoadMem(asm.R7, asm.RFP, packet+next, asm.Byte))
+	for i, a := range own {
+		miss := fmt.Sprintf("not6 %d", i)
+		p.differs(packet+src, a.AsSlice(), miss)
+		p.add(asm.Ja.Label("own6"))
+		p.label(miss)
+	}
+
+	p.differs(packet+src, make([]byte, 16), "shot")
+	p.add(asm.JEq.Imm(asm.R7, hopByHop, "own6"), asm.JNE.Imm(asm.R7, icmp, "shot"))
+
+	p.label("own6")
+	p.add(asm.JEq.Imm(asm.R7, icmp, "icmp6"),
+		asm.LoadMem(asm.R0, asm.RFP, packet+hops, asm.Byte), asm.JNE.Imm(asm.R0, 255, "pass"))
+	for _, extension := range []int32{hopByHop, 43, 44, 60} { // routing, fragment, destination options
+		p.add(asm.JEq.Imm(asm.R7, extension, "shot"))
+	}
+	p.add(asm.Ja.Label("pass"))
+
+	const advertisement, neighbour, redirect = 134, 136, 137
+	p.label("icmp6")
+	p.read(frameLen+length, packet, 1)
+	p.add(asm.LoadMem(asm.R0, asm.RFP, packet, asm.Byte),
+		asm.JEq.Imm(asm.R0, advertisement, "shot"), asm.JEq.Imm(asm.R0, redirect, "shot"), asm.JNE.Imm(asm.R0, neighbour, "pass"))
+	p.read(frameLen+length, packet, withTarget)
+	p.oneOf(packet+target, own)
+}
+
+// linkLocal returns the link-local address that the kernel derives from a MAC (RFC 4291 appendix A).
+func linkLocal(mac net.HardwareAddr) netip.Addr {
+	return netip.AddrFrom16([16]byte{0xfe, 0x80, 8: mac[0] ^ 2, mac[1], mac[2], 0xff, 0xfe, mac[3], mac[4], mac[5]})
+}
+
+// writer assembles a program. A label applies to the next instruction added.
+type writer struct {
+	out  asm.Instructions
+	next string
+	n    int
+}
+
+func (p *writer) add(list ...asm.Instruction) {
+	if p.next != "" {
+		list[0] = list[0].WithSymbol(p.next)
+		p.next = ""
+	}
+	p.out = append(p.out, list...)
+}
+
+func (p *writer) label(name string) {
+	if p.next != "" { // an instruction can have only one label
+		p.add(asm.Ja.Label(name))
+	}
+	p.next = name
+}
+
+// read copies bytes of the frame to the stack, and drops a frame that is too short.
+func (p *writer) read(from int32, to int32, length int32) {
+	p.add(asm.Mov.Reg(asm.R1, asm.R6), asm.Mov.Imm(asm.R2, from),
+		asm.Mov.Reg(asm.R3, asm.RFP), asm.Add.Imm(asm.R3, to), asm.Mov.Imm(asm.R4, length),
+		asm.FnSkbLoadBytes.Call(), asm.JNE.Imm(asm.R0, 0, "shot"))
+}
+
+// differs jumps to a label if the bytes at a stack offset differ from want.
+func (p *writer) differs(at int16, want []byte, to string) {
+	for len(want) > 0 {
+		size, v := asm.Half, int32(0)
+		if len(want) >= 4 && at%4 == 0 {
+			size, v = asm.Word, int32(binary.NativeEndian.Uint32(want))
+		} else {
+			v = int32(binary.NativeEndian.Uint16(want))
+		}
+		p.add(asm.LoadMem(asm.R0, asm.RFP, at, size), asm.JNE.Imm32(asm.R0, v, to))
+		at += int16(size.Sizeof())
+		want = want[size.Sizeof():]
+	}
+}
+
+// equals jumps to a label if the bytes at a stack offset equal want.
+func (p *writer) equals(at int16, want []byte, to string) {
+	p.n++
+	miss := fmt.Sprintf("miss %d", p.n)
+	p.differs(at, want, miss)
+	p.add(asm.Ja.Label(to))
+	p.label(miss)
+}
+
+// oneOf passes the frame if the address at a stack offset is one of own, and drops it otherwise.
+func (p *writer) oneOf(at int16, own []netip.Addr) {
+	for _, a := range own {
+		p.equals(at, a.AsSlice(), "pass")
+	}
+	p.add(asm.Ja.Label("shot"))
+}
+
+func (p *writer) end(host Host) {
+	p.label("pass")
+	if host.Index != 0 {
+		p.differs(frame, host.MAC, "bridge")
+		p.add(asm.Mov.Imm(asm.R1, int32(host.Index)), asm.Mov.Imm(asm.R2, ingress), asm.FnRedirect.Call(), asm.Return())
+		p.label("bridge")
+	}
+	p.add(asm.Mov.Imm(asm.R0, bpf.Continue), asm.Return())
+	p.label("shot")
+	p.add(asm.Mov.Imm(asm.R0, bpf.Drop), asm.Return())
+}

@@ -1,0 +1,67 @@
+package antispoof
+
+import (
+	"errors"
+	"sync"
+
+	"github.com/minictl/minictl/netdriver/nl"
+)
+
+// Drops totals the frames dropped by all guards. Unlike the kernel's counters, the total outlives removed ports.
+type Drops struct {
+	mu    sync.Mutex
+	ports map[port]uint64
+	total uint64
+}
+
+// port identifies a link by the path of its network namespace and its index. The empty path is the caller's namespace.
+type port struct {
+	namespace string
+	index     int
+}
+
+// Count reads the counters in the given namespaces and returns the running total. It skips missing namespaces.
+func (d *Drops) Count(namespaces ...string) uint64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+
+	now := map[port]uint64{}
+	for _, ns := range namespaces {
+		_ = count(ns, now) // best effort: the next call tries again
+	}
+
+	for p, n := range now {
+		if before := d.ports[p]; before <= n {
+			n -= before
+		} // otherwise a new port has reused the index
+		d.total += n
+	}
+	d.ports = now
+	return d.total
+}
+
+func count(ns string, now map[port]uint64) (err error) {
+	open := nl.Here
+	if ns != "" {
+		open = func() (*nl.Conn, error) { return nl.At(ns) }
+	}
+
+	c, err := open()
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+
+	dropped, err := c.IngressDrops()
+	if err != nil {
+		return err
+	}
+
+	for index, n := range dropped {
+		name, ferr := c.Filter(index, nl.GuardFilter)
+		if err = errors.Join(err, ferr); name != "" {
+			now[port{ns, index}] = n
+		}
+	}
+	return err
+}

@@ -1,0 +1,274 @@
+package archive
+
+import (
+	"archive/tar"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// capability is the one extended attribute that all archives carry, as docker's do: without it a file such as ping loses its
+// rights. The prefix is GNU tar's.
+const (
+	capability  = "security.capability"
+	xattrPrefix = "SCHILY.xattr."
+	xattrKey    = xattrPrefix + capability
+)
+
+// PackOptions configure Pack.
+type PackOptions struct {
+	// Name is the archive's name for the packed path. If it is empty, only the directory's contents are packed, as for
+	// a root file system.
+	Name string
+	// OneMount omits the contents of other mounts.
+	OneMount bool
+	// Exact keeps holes and all extended attributes, as GNU tar does with --sparse and --xattrs.
+	Exact bool
+}
+
+// Pack writes p and everything below it to w as a tar. Symlinks are not followed, unless p ends in a slash. Sockets are
+// omitted. The archive is not a snapshot: files that are removed concurrently are skipped.
+func (r *Root) Pack(ctx context.Context, w io.Writer, p string, o PackOptions) error {
+	fd, err := r.open(p, unix.O_PATH|unix.O_NOFOLLOW)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	pk := &packer{ctx: ctx, exact: o.Exact, w: w, tw: tar.NewWriter(w), seen: map[inode]string{}}
+	if o.OneMount {
+		pk.mount = mountID(fd)
+	}
+	if err := pk.entry(fd, o.Name); err != nil {
+		return err
+	}
+	return pk.tw.Close()
+}
+
+// inode is a file's identity on this machine.
+type inode struct{ dev, ino uint64 }
+
+type packer struct {
+	ctx   context.Context
+	exact bool
+	w     io.Writer // below tw
+	tw    *tar.Writer
+	seen  map[inode]string // first name of each hard-linked file
+	mount uint64           // the one mount to stay on; 0: any
+}
+
+// entry packs the file of the O_PATH descriptor fd.
+func (p *packer) entry(fd int, name string) error {
+	if err := p.ctx.Err(); err != nil {
+		return err
+	}
+
+	var st unix.Stat_t
+	if err := unix.Fstat(fd, &st); err != nil {
+		return withPath(name, err)
+	}
+
+	h, err := p.header(fd, &st, name)
+	if h == nil || err != nil {
+		return withPath(name, err)
+	}
+
+	if p.exact && h.Typeflag != tar.TypeLink {
+		if h.PAXRecords, err = xattrRecords(fd); err != nil {
+			return withPath(name, err)
+		}
+	}
+
+	switch h.Typeflag {
+	case tar.TypeDir:
+		if name != "" {
+			if err := p.tw.WriteHeader(h); err != nil {
+				return withPath(name, err)
+			}
+		}
+		return p.directory(fd, name)
+	case tar.TypeReg:
+		return withPath(name, p.file(fd, h))
+	}
+	return withPath(name, p.tw.WriteHeader(h))
+}
+
+// header returns a file's tar header, or nil to skip it.
+func (p *packer) header(fd int, st *unix.Stat_t, name string) (h *tar.Header, err error) {
+	if h = newHeader(name, st); h == nil || h.Typeflag == tar.TypeDir {
+		return h, nil
+	}
+
+	if st.Nlink > 1 {
+		id := inode{st.Dev, st.Ino}
+		if first, ok := p.seen[id]; ok {
+			h.Typeflag, h.Linkname, h.Size = tar.TypeLink, first, 0
+			return h, nil
+		}
+		p.seen[id] = name
+	}
+
+	switch h.Typeflag {
+	case tar.TypeSymlink:
+		h.Linkname, err = readlinkFD(fd)
+	case tar.TypeReg:
+		p.xattr(fd, h)
+	}
+	return h, err
+}
+
+// newHeader returns nil for a file that a tar cannot hold.
+func newHeader(name string, st *unix.Stat_t) *tar.Header {
+	h := &tar.Header{
+		Name:    name,
+		Mode:    int64(st.Mode & 0o7777),
+		Uid:     int(st.Uid),
+		Gid:     int(st.Gid),
+		ModTime: time.Unix(st.Mtim.Unix()),
+		Format:  tar.FormatPAX,
+	}
+
+	switch st.Mode & unix.S_IFMT {
+	case unix.S_IFDIR:
+		h.Typeflag = tar.TypeDir
+		if !strings.HasSuffix(name, "/") {
+			h.Name += "/"
+		}
+	case unix.S_IFLNK:
+		h.Typeflag = tar.TypeSymlink
+	case unix.S_IFREG:
+		h.Typeflag, h.Size = tar.TypeReg, st.Size
+	case unix.S_IFIFO:
+		h.Typeflag = tar.TypeFifo
+	case unix.S_IFCHR, unix.S_IFBLK:
+		h.Typeflag = tar.TypeChar
+		if st.Mode&unix.S_IFMT == unix.S_IFBLK {
+			h.Typeflag = tar.TypeBlock
+		}
+		h.Devmajor, h.Devminor = int64(unix.Major(st.Rdev)), int64(unix.Minor(st.Rdev))
+	default:
+		return nil
+	}
+	return h
+}
+
+// xattr adds the file's capabilities, if any.
+func (p *packer) xattr(fd int, h *tar.Header) {
+	buf := make([]byte, 256) // the kernel's own form takes 24 bytes at most
+	if n, err := unix.Getxattr(fdPath(fd), capability, buf); err == nil && n > 0 {
+		h.PAXRecords = map[string]string{xattrKey: string(buf[:n])}
+	}
+}
+
+func (p *packer) file(fd int, h *tar.Header) error {
+	f, err := reopen(fd)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+
+	data := []Extent{{0, h.Size}}
+	if p.exact && h.Size > 0 {
+		if data, err = extents(f, h.Size); err != nil {
+			return err
+		}
+	}
+	return p.contents(f, h, data)
+}
+
+// contents packs a regular file that has data in the given extents.
+func (p *packer) contents(f io.ReaderAt, h *tar.Header, data []Extent) error {
+	if data[0].Len() < h.Size {
+		return p.sparse(f, h, data)
+	}
+
+	if err := p.tw.WriteHeader(h); err != nil {
+		return err
+	}
+	return p.copy(p.tw, io.NewSectionReader(f, 0, h.Size), h.Size)
+}
+
+// copy packs exactly size bytes: a log that grows is cut, one that shrinks is filled with zeros, as GNU tar does.
+func (p *packer) copy(to io.Writer, from io.Reader, size int64) error {
+	_, err := io.CopyN(to, interruptible{p.ctx, io.MultiReader(from, zeros{})}, size)
+	return err
+}
+
+// interruptible ends a long copy with its context.
+type interruptible struct {
+	ctx context.Context
+	r   io.Reader
+}
+
+// Read implements io.Reader.
+func (i interruptible) Read(b []byte) (int, error) {
+	if err := i.ctx.Err(); err != nil {
+		return 0, err
+	}
+	return i.r.Read(b)
+}
+
+type zeros struct{}
+
+// Read implements io.Reader.
+func (zeros) Read(b []byte) (int, error) {
+	clear(b)
+	return len(b), nil
+}
+
+// directory packs a directory's entries sorted by name, so that archives are reproducible.
+func (p *packer) directory(fd int, name string) error {
+	if p.mount != 0 && mountID(fd) != p.mount {
+		return nil // another mount: keep only its empty mount point
+	}
+
+	dir, err := reopen(fd)
+	if err != nil {
+		return withPath(name, err)
+	}
+	defer dir.Close()
+
+	names, err := dir.Readdirnames(-1)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return withPath(name, err)
+	}
+
+	slices.Sort(names)
+	for _, n := range names {
+		if err := p.child(dir, n, join(name, n)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *packer) child(dir *os.File, base, name string) error {
+	fd, err := unix.Openat(int(dir.Fd()), base, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if errors.Is(err, unix.ENOENT) {
+		return nil // gone meanwhile
+	}
+	if err != nil {
+		return withPath(name, err)
+	}
+	defer unix.Close(fd)
+	return p.entry(fd, name)
+}
+
+// join is like path.Join, but preserves a leading "./", which is significant to clients.
+func join(dir, base string) string {
+	if dir == "" || strings.HasSuffix(dir, "/") {
+		return dir + base
+	}
+	return dir + "/" + base
+}
+
+// ArchiveName returns docker's name for p in an archive: its last element, even if that is a followed symlink. p must
+// come from Clean.
+func ArchiveName(p string) string { return path.Base(p) }

@@ -1,0 +1,57 @@
+package archive
+
+import (
+	"archive/tar"
+	"context"
+	"io"
+
+	"golang.org/x/sys/unix"
+)
+
+// Writer writes what Pack does with Exact, of files that are not in a directory.
+type Writer struct{ p packer }
+
+// File is an entry of an archive.
+type File struct {
+	Name     string
+	Stat     unix.Stat_t
+	Target   string // of a link
+	HardLink bool
+	Xattrs   map[string]string
+
+	Data []Extent // what is not a hole, in order
+	Body io.ReaderAt
+}
+
+// NewWriter returns a Writer. The archive is incomplete until Close.
+func NewWriter(ctx context.Context, w io.Writer) *Writer {
+	return &Writer{packer{ctx: ctx, w: w, tw: tar.NewWriter(w)}}
+}
+
+// Add packs a file. It reads the body from start to end.
+func (w *Writer) Add(f File) error {
+	h := newHeader(f.Name, &f.Stat)
+	if h == nil {
+		return nil
+	}
+
+	h.Linkname, h.PAXRecords = f.Target, paxRecords(f.Xattrs)
+	if f.HardLink {
+		h.Typeflag, h.Size = tar.TypeLink, 0
+	}
+	if h.Typeflag != tar.TypeReg {
+		return withPath(f.Name, w.p.tw.WriteHeader(h))
+	}
+
+	data, last := f.Data, len(f.Data)-1
+	switch {
+	case last >= maxExtents:
+		data = append(data[:maxExtents:maxExtents], Extent{data[maxExtents].Start, h.Size})
+	case last < 0 || data[last].End < h.Size:
+		data = append(data, Extent{h.Size, h.Size})
+	}
+	return withPath(f.Name, w.p.contents(f.Body, h, data))
+}
+
+// Close ends the archive.
+func (w *Writer) Close() error { return w.p.tw.Close() }
