@@ -46,9 +46,9 @@ var only = map[string][]string{
 var layers = map[string][]string{
 	"cluster": {"store", "data", "network", "replica", "feature"},
 	"cmd/internal": {
-		"pkg", "api", "cli", "services", "edge", "monitor",
+		"pkg", "api", "cli", "services", "edge",
 		"host/config", "host/state", "host/quorum", "host/storage", "host/network", "host/engine", "host/members", "host/sysinfo", "host",
-		"daemon",
+		"monitor", "daemon",
 	},
 }
 

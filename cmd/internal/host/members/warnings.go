@@ -4,12 +4,12 @@ import (
 	"context"
 
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
-	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
+	"github.com/minictl/minictl/cmd/internal/host/quorum/summary"
 )
 
 // entryWarnings returns what a user must know who has just made this host a member.
 func (ms *Members) entryWarnings(ctx context.Context) (out []string) {
-	if note, found := doctor.InClear(ms.cfg.Cluster.Members()); found {
+	if note, found := summary.Unencrypted(ms.cfg.Cluster.Members()); found {
 		out = append(out, note.Cause+" To encrypt it, run on a manager: "+note.Cure)
 	}
 	if ms.cfg.Witness {

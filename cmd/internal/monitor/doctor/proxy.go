@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/monitor/untrusted"
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 )
 
 // Kinds of findings about the hosts' proxies.

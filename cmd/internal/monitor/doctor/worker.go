@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/monitor/untrusted"
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 )
 
 // KindAskManager is the kind of finding for a question that a worker cannot answer.

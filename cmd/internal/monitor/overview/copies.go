@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/monitor/untrusted"
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 )
 
 // readCopies returns the state of the volumes' copies. A volume's name and the text of a failure may be a worker's.

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/monitor/untrusted"
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 )
 
 // findDropped names the services that workers ran until they rejoined, once each.

@@ -2,7 +2,7 @@ package overview
 
 import (
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/monitor/untrusted"
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 )
 
 // jobFault is fault for a scheduled job, which lacks nothing while it waits for its time.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
+	"github.com/minictl/minictl/cmd/internal/host/quorum/summary"
 )
 
 // Pair is the path between two hosts that run containers.
@@ -62,7 +62,7 @@ func findPathFaults(v View, add func(kind, string, api.Finding)) {
 		return api.Public(addr)
 	})
 	if len(public) > 0 && v.Status.Encryption == "" {
-		add(inClear, "", doctor.InClearAt(public))
+		add(inClear, "", summary.UnencryptedAt(public))
 	}
 
 	if slow := names(v.Hosts, func(h Host) bool { return h.encrypts() && h.Tunnel.Userspace }); len(slow) > 0 {

@@ -17,7 +17,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/monitor/untrusted"
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/monitor/untrusted"
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 )
 
 // Limits on what a worker can add to another host's view.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/network/rpc"
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
-	"github.com/minictl/minictl/cmd/internal/monitor/untrusted"
 )
 
 // A worker learns of the paths between itself and another host. Of the rest it learns only how much is wrong.

@@ -3,12 +3,12 @@ package survey
 import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
+	"github.com/minictl/minictl/cmd/internal/host/quorum/summary"
 )
 
 // inClear returns the note on traffic that crosses the internet in clear, if any does.
 func (s *Survey) inClear() []api.Finding {
-	note, found := doctor.InClear(s.cluster.Members())
+	note, found := summary.Unencrypted(s.cluster.Members())
 	if !found {
 		return nil
 	}
@@ -21,7 +21,7 @@ func (s *Survey) inClear() []api.Finding {
 
 // wouldBeInClear is inClear for two hosts that are yet to form a cluster.
 func wouldBeInClear(a, b cluster.Node) []api.Finding {
-	note, found := doctor.InClear([]cluster.Member{{Node: a}, {Node: b}})
+	note, found := summary.Unencrypted([]cluster.Member{{Node: a}, {Node: b}})
 	if !found {
 		return nil
 	}

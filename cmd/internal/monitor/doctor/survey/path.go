@@ -17,8 +17,8 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/network/transport"
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
-	"github.com/minictl/minictl/cmd/internal/monitor/untrusted"
 	"github.com/minictl/minictl/netdriver/paths"
 	"github.com/minictl/minictl/netdriver/probe"
 )

@@ -1,4 +1,4 @@
-package doctor
+package summary
 
 import (
 	"net/netip"
@@ -8,7 +8,7 @@ import (
 	"github.com/minictl/minictl/cluster"
 )
 
-func TestInClear(t *testing.T) {
+func TestUnencrypted(t *testing.T) {
 	for _, c := range []struct {
 		what   string
 		change func(a, b *cluster.Node)
@@ -23,7 +23,7 @@ func TestInClear(t *testing.T) {
 	} {
 		a, b := cluster.Node{Name: "a", DataPath: netip.MustParseAddr("10.0.0.1")}, cluster.Node{Name: "b", DataPath: netip.MustParseAddr("203.0.113.2")}
 		c.change(&a, &b)
-		if note, found := InClear([]cluster.Member{{Node: b}, {Node: a}}); found != (c.want != "") || strings.Join(note.Hosts, " ") != c.want {
+		if note, found := Unencrypted([]cluster.Member{{Node: b}, {Node: a}}); found != (c.want != "") || strings.Join(note.Hosts, " ") != c.want {
 			t.Errorf("%s: %v, %+v", c.what, found, note)
 		}
 	}
