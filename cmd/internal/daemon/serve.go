@@ -75,13 +75,14 @@ func (d *daemon) serve(ctx context.Context) error {
 		return nil
 	})
 
-	leading, err := lead(gctx, g, d.cluster, h, d.members, d.log)
-	if err != nil {
+	runner := newLeaderRunner(gctx, g, d.cluster, d.log)
+	if err := runLeaderLoops(gctx, g, runner, d.cluster, h, d.members); err != nil {
 		return err
 	}
-	acting := func() bool { return leading() || d.standsInForWitness() }
-	g.Go(func() error { return d.stacks.Lead(gctx, acting) })
-	g.Go(func() error { return d.newIssuer().Run(gctx, acting) })
+	g.Go(func() error {
+		d.runApplicationLoops(gctx, runner.IsLeader)
+		return nil
+	})
 
 	d.runTasks(gctx, g)
 	g.Go(func() error {

@@ -1,9 +1,6 @@
 package daemon
 
 import (
-	"slices"
-
-	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/services/imagegc"
 	"github.com/minictl/minictl/cmd/internal/services/stack"
 )
@@ -21,18 +18,5 @@ func (d *daemon) newRetainer(local imagegc.Images) *imagegc.Keeper {
 	return imagegc.New(imagegc.Config{
 		Log: d.log.With("component", "images"), Store: d.cluster.Replica.Store(), Cluster: d.cluster.View, Peers: d.cluster.Peers,
 		Images: local, Events: d.host.Events, Judge: d.needs.Judge, Users: d.host.Containers.ImageUsers,
-	})
-}
-
-// standsInForWitness reports whether this host rolls releases out because the leader is a witness, which knows no images and
-// sees no replica serve. The live manager with the lowest ID does.
-func (d *daemon) standsInForWitness() bool {
-	view := d.cluster.View
-	id, led := d.cluster.Replica.Leader()
-	leader, _ := view.Node(id)
-	self := view.Self()
-
-	return led && leader.Witness && !self.IsWorker() && !slices.ContainsFunc(view.Members(), func(m cluster.Member) bool {
-		return m.Alive() && !m.IsWorker() && !m.Witness && m.ID < self.ID
 	})
 }

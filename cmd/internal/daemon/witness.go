@@ -172,7 +172,8 @@ func serveWitness(
 		g.Go(func() error { return server.Serve(gctx, backends.Log, l, handler) })
 	}
 
-	if _, err := lead(gctx, g, cl, h, members, log); err != nil {
+	runner := newLeaderRunner(gctx, g, cl, log)
+	if err := runLeaderLoops(gctx, g, runner, cl, h, members); err != nil {
 		return errors.Join(err, closeAll(listeners))
 	}
 

@@ -7,6 +7,7 @@
 //	schedule       chooses a task's host; pure
 //	volumebinding  ties replicas to their local volumes; pure
 //	orchestrate    plans the tasks: replicas, updates, restarts, jobs; pure
+//	leadership     runs the leader's loops, on a context that ends with the leadership
 //	leader         runs the planner on the cluster's leader and commits its changes
 //	agent          runs this host's tasks as containers and reports their status
 //	prefetch       copies each service's image to a second host ahead of need

@@ -26,6 +26,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/files"
 	"github.com/minictl/minictl/cmd/internal/services/leader"
+	"github.com/minictl/minictl/cmd/internal/services/leadership"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/stack"
 	runtime "github.com/minictl/minictl/runtime/container"
@@ -117,10 +118,11 @@ func (h *host) boot() {
 	}
 
 	self := func() string { return string(c.View.Self().ID) }
-	run(leader.New(leader.Config{
-		Log: h.cfg.Log, Store: c.Replica.Store(), Node: self, Nodes: h.nodes, NodesChanged: members, Addresses: h, Now: h.now,
-		Leads: h.leads,
-	}).Run)
+	runner := leadership.Runner{Log: h.cfg.Log, IsLeader: h.leads}
+	orchestrator := leader.Loop(leader.Config{
+		Log: h.cfg.Log, Store: runner.GuardWrites(c.Replica.Store()), Node: self, Nodes: h.nodes, NodesChanged: members, Addresses: h, Now: h.now,
+	})
+	wg.Go(func() { runner.Run(ctx, orchestrator, leadership.Loop{Name: "rollouts", Run: h.stacks.Lead}) })
 
 	run(agent.New(agent.Config{
 		Log: h.cfg.Log, Store: c.Replica.Store(), Node: self, Containers: h, Images: h, Volumes: h, Balancer: h, Edge: h, Ports: h,
@@ -129,7 +131,6 @@ func (h *host) boot() {
 		Alive:     func(node string) bool { return slices.Contains(h.alive(), cluster.NameOf(c.View.Members(), node)) },
 	}).Run)
 
-	run(func(ctx context.Context) error { return h.stacks.Lead(ctx, h.leads) })
 	run(h.keeper.Run)
 	run(func(ctx context.Context) error {
 		h.forgetEnded(ctx)

@@ -19,7 +19,6 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/runtime/wait"
 )
 
 const (
@@ -50,23 +49,13 @@ type Issuer struct {
 	Patience time.Duration
 }
 
-// Run works whenever leads says so, until ctx ends.
-func (i *Issuer) Run(ctx context.Context, leads func() bool) error {
-	for range wait.Every(ctx, tick) {
-		if !leads() {
-			continue
-		}
-
-		t := &term{
-			Issuer: i, services: map[string]routed{}, records: map[string]record{}, names: map[string]*progress{},
-			lost: map[string]bool{}, done: make(chan job, lanes*maxJobs),
-		}
-		if err := t.run(ctx, leads); err != nil && ctx.Err() == nil {
-			i.Log.Warn("cannot keep the certificates; will retry", "err", err)
-			wait.Sleep(ctx, 10*time.Second)
-		}
+// Run keeps the certificates until ctx ends. It is a leadership.Loop.
+func (i *Issuer) Run(ctx context.Context) error {
+	t := &term{
+		Issuer: i, services: map[string]routed{}, records: map[string]record{}, names: map[string]*progress{},
+		lost: map[string]bool{}, done: make(chan job, lanes*maxJobs),
 	}
-	return nil
+	return t.run(ctx)
 }
 
 // term is one time as the leader. Nothing in it needs to outlast that.
@@ -100,7 +89,7 @@ type progress struct {
 	cancel context.CancelFunc // of its job, if one runs
 }
 
-func (t *term) run(ctx context.Context, leads func() bool) error {
+func (t *term) run(ctx context.Context) error {
 	defer t.jobs.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -132,9 +121,6 @@ func (t *term) run(ctx context.Context, leads func() bool) error {
 			t.finish(j)
 
 		case <-next.C:
-			if !leads() {
-				return nil
-			}
 			t.dispatch(ctx)
 			next.Reset(tick)
 			hurried = false

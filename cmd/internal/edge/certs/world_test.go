@@ -38,6 +38,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/edge/supervisor"
 	"github.com/minictl/minictl/cmd/internal/edge/wire"
+	"github.com/minictl/minictl/cmd/internal/services/leadership"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -176,7 +177,9 @@ func (w *world) leadOn(s store.Store) (kill func()) {
 
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
-	wg.Go(func() { i.Run(ctx, func() bool { return true }) })
+	wg.Go(func() {
+		leadership.Runner{Log: i.Log, IsLeader: func() bool { return true }}.Run(ctx, leadership.Loop{Run: i.Run})
+	})
 
 	kill = func() { cancel(); wg.Wait() }
 	w.t.Cleanup(kill)

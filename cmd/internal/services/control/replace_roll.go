@@ -14,12 +14,12 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// rollEvery is how often RollReplacements looks although no service has changed: for a new leader, and for tasks that have ended.
+// rollEvery is how often RollReplacements looks although no service has changed: for tasks that have ended.
 const rollEvery = 2 * time.Second
 
-// RollReplacements carries out what Replace has begun, and removes the editions that nothing needs, until ctx ends. Its writes are
-// conditional, so leads only keeps managers from doing the same work.
-func (c *Control) RollReplacements(ctx context.Context, leads func() bool) error {
+// RollReplacements carries out what Replace has begun, and removes the editions that nothing needs, until ctx ends. It is a
+// leadership.Loop.
+func (c *Control) RollReplacements(ctx context.Context) error {
 	changes, err := store.Prefixes{object.KeyService, object.KeyReplacement}.Watch(ctx, c.Store)
 	if err != nil {
 		return fmt.Errorf("follow the updates of secrets: %w", err)
@@ -39,9 +39,6 @@ func (c *Control) RollReplacements(ctx context.Context, leads func() bool) error
 			return nil
 		}
 
-		if !leads() {
-			continue
-		}
 		if err := c.rollReplacements(ctx); err != nil && ctx.Err() == nil {
 			c.Log.Debug("cannot go on with the update of a secret or config; will retry", "err", err)
 		}

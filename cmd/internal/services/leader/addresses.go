@@ -23,7 +23,7 @@ type Addresses interface {
 }
 
 // reassign gives the tasks that a plan starts their fixed addresses. Only a manager may take one from another host.
-func (l *Leader) reassign(ctx context.Context, tasks []*object.Task) (err error) {
+func (l *orchestrator) reassign(ctx context.Context, tasks []*object.Task) (err error) {
 	for _, t := range tasks {
 		was := l.view.Tasks[t.ID]
 		if was == nil || !was.Gated || t.Gated || len(t.Options.Addresses) == 0 {
@@ -49,12 +49,7 @@ type attachment struct{ network, service string }
 
 // freeAddresses releases a service's virtual IP on a network that it has left, once its last task there has ended. An
 // address must be unused twice in a row, because it is claimed shortly before the service is stored.
-func (l *Leader) freeAddresses(ctx context.Context) {
-	if !l.cfg.Leads() {
-		l.unused = nil
-		return
-	}
-
+func (l *orchestrator) freeAddresses(ctx context.Context) {
 	before := l.unused
 	l.unused = map[attachment]bool{}
 	var used map[attachment]bool
@@ -78,7 +73,7 @@ func (l *Leader) freeAddresses(ctx context.Context) {
 }
 
 // attachments returns the attachments of all services, and of all tasks that have not ended.
-func (l *Leader) attachments(ctx context.Context) (map[attachment]bool, error) {
+func (l *orchestrator) attachments(ctx context.Context) (map[attachment]bool, error) {
 	services, err := l.stored.Services(ctx, l.cfg.Store, false)
 	if err != nil {
 		return nil, err

@@ -17,27 +17,28 @@ type Edge interface {
 
 // edgeState is what a leader remembers of that network.
 type edgeState struct {
-	failed bool // to create it; tendEdge tries again
-	unused bool // at the last call of tendEdge
+	failed bool // to create it; the next attempt follows removeUnusedEdge
+	unused bool // at the last call of removeUnusedEdge
 }
 
 // edgeNetwork returns the edge network's ID, or "" if no route needs one or it cannot be made. Replicas then run without it.
-func (l *Leader) edgeNetwork(ctx context.Context) string {
+func (l *orchestrator) edgeNetwork(ctx context.Context) string {
 	if l.cfg.Edge == nil || l.edge.failed || !l.hasRoutes() {
 		return ""
 	}
 
 	id, err := l.cfg.Edge.EnsureEdge(ctx)
-	if l.edge = (edgeState{failed: err != nil}); err != nil && ctx.Err() == nil {
+	l.edge = edgeState{failed: err != nil}
+	if err != nil && ctx.Err() == nil {
 		l.log.Error("create the network for routes; will retry", "err", err)
 	}
 	return id
 }
 
-// tendEdge removes the edge network once it has been unneeded twice in a row. It reports whether to try again to create it.
-func (l *Leader) tendEdge(ctx context.Context) (retry bool) {
+// removeUnusedEdge removes the edge network once it has been unneeded twice in a row. It reports whether to try again to create it.
+func (l *orchestrator) removeUnusedEdge(ctx context.Context) (retry bool) {
 	before := l.edge
-	l.edge = edgeState{unused: l.cfg.Edge != nil && l.cfg.Leads() && !l.hasRoutes()}
+	l.edge = edgeState{unused: l.cfg.Edge != nil && !l.hasRoutes()}
 
 	if before.unused && l.edge.unused {
 		if err := l.cfg.Edge.RemoveEdge(ctx); err != nil && ctx.Err() == nil {
@@ -47,7 +48,7 @@ func (l *Leader) tendEdge(ctx context.Context) (retry bool) {
 	return before.failed
 }
 
-func (l *Leader) hasRoutes() bool {
+func (l *orchestrator) hasRoutes() bool {
 	for _, s := range l.view.Services {
 		if strings.TrimSpace(s.Spec.Labels[api.LabelRoutes]) != "" {
 			return true

@@ -19,6 +19,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/services/leadership"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/orchestrate"
 )
@@ -26,15 +27,14 @@ import (
 // keyTerm holds the ID of the host that orchestrates services.
 const keyTerm = keyspace.ServiceLeader
 
-// checkEvery is how often a host polls for a change of leadership.
-const checkEvery = 250 * time.Millisecond
+// retryDelay is the pause after a plan could not be committed.
+const retryDelay = 250 * time.Millisecond
 
-// Config holds the dependencies of a Leader.
+// Config holds the dependencies of Loop.
 type Config struct {
 	Log   *slog.Logger
 	Store store.Store
 	Node  func() string // this host's ID
-	Leads func() bool   // reports whether this host is the leader
 	// Nodes lists the cluster's hosts. NodesChanged receives whenever that list changes.
 	Nodes        func(ctx context.Context) ([]swarm.Node, error)
 	NodesChanged <-chan struct{}
@@ -45,15 +45,15 @@ type Config struct {
 	Now          func() time.Time // the wall clock, which may step; optional
 }
 
-// Leader orchestrates services while its host leads the cluster.
-type Leader struct {
+// orchestrator is the state of one run of Loop.
+type orchestrator struct {
 	cfg  Config
 	log  *slog.Logger
 	view *object.View
 	// stored serves what must go by the store itself, which view follows with a delay.
 	stored object.ServiceCache
 
-	term store.Revision // revision of keyTerm; 0 while this host is not orchestrating
+	term store.Revision // revision of keyTerm; 0 until this host has written it, and after another has
 	seen map[string]observation
 	// unused holds the virtual IPs that the previous collection found unused.
 	unused map[attachment]bool
@@ -70,16 +70,19 @@ type observation struct {
 	at    time.Time
 }
 
-// New returns a Leader. Call Run to start it.
-func New(cfg Config) *Leader {
+// Loop returns the loop that orchestrates services. Each run of it starts from the store alone.
+func Loop(cfg Config) leadership.Loop {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
-	return &Leader{cfg: cfg, log: cfg.Log.With("component", "services"), view: object.NewView()}
+	return leadership.Loop{Name: "orchestrator", Run: func(ctx context.Context) error {
+		l := &orchestrator{cfg: cfg, log: cfg.Log.With("component", "services"), view: object.NewView()}
+		return l.run(ctx)
+	}}
 }
 
-// Run orchestrates whenever this host leads, until ctx is done.
-func (l *Leader) Run(ctx context.Context) error {
+// run reconciles whenever the store or the nodes change, until ctx ends.
+func (l *orchestrator) run(ctx context.Context) error {
 	services, err := l.cfg.Store.Watch(ctx, object.KeyService)
 	if err != nil {
 		return fmt.Errorf("follow services: %w", err)
@@ -89,8 +92,6 @@ func (l *Leader) Run(ctx context.Context) error {
 		return fmt.Errorf("follow tasks: %w", err)
 	}
 
-	check := time.NewTicker(checkEvery)
-	defer check.Stop()
 	again := time.NewTimer(0)
 	defer again.Stop()
 	free := time.NewTicker(freeEvery)
@@ -112,13 +113,9 @@ func (l *Leader) Run(ctx context.Context) error {
 			open = l.apply(batch, ok)
 		case <-l.cfg.NodesChanged:
 		case <-again.C:
-		case <-check.C:
-			if l.cfg.Leads() == (l.term != 0) {
-				continue
-			}
 		case <-free.C:
 			l.freeAddresses(ctx)
-			if !l.tendEdge(ctx) {
+			if !l.removeUnusedEdge(ctx) {
 				continue
 			}
 		case <-ctx.Done():
@@ -135,7 +132,7 @@ func (l *Leader) Run(ctx context.Context) error {
 }
 
 // receive waits for one batch of events and applies it.
-func (l *Leader) receive(ctx context.Context, watch <-chan []store.Event) bool {
+func (l *orchestrator) receive(ctx context.Context, watch <-chan []store.Event) bool {
 	select {
 	case batch, open := <-watch:
 		return l.apply(batch, open)
@@ -145,7 +142,7 @@ func (l *Leader) receive(ctx context.Context, watch <-chan []store.Event) bool {
 }
 
 // apply updates the view, and reports whether the watch is still open.
-func (l *Leader) apply(batch []store.Event, open bool) bool {
+func (l *orchestrator) apply(batch []store.Event, open bool) bool {
 	batch = slices.DeleteFunc(slices.Clone(batch), func(ev store.Event) bool {
 		rev, ours := l.written[ev.Pair.Key]
 		if ours && ev.Rev >= rev {
@@ -159,13 +156,8 @@ func (l *Leader) apply(batch []store.Event, open bool) bool {
 	return open
 }
 
-// reconcile plans and commits once if this host leads. It returns when to run again without a change, or 0.
-func (l *Leader) reconcile(ctx context.Context) time.Duration {
-	if !l.cfg.Leads() {
-		l.term, l.written = 0, nil
-		return 0
-	}
-
+// reconcile plans and commits once. It returns when to run again without a change, or 0.
+func (l *orchestrator) reconcile(ctx context.Context) time.Duration {
 	err := l.beginTerm(ctx)
 	var next time.Duration
 	if err == nil {
@@ -182,11 +174,11 @@ func (l *Leader) reconcile(ctx context.Context) time.Duration {
 	default:
 		l.log.Error("orchestrate services", "err", err)
 	}
-	return checkEvery
+	return retryDelay
 }
 
 // beginTerm fences earlier leaders and reloads the view with everything that they wrote.
-func (l *Leader) beginTerm(ctx context.Context) error {
+func (l *orchestrator) beginTerm(ctx context.Context) error {
 	if l.term != 0 {
 		return nil
 	}
@@ -209,7 +201,7 @@ func (l *Leader) beginTerm(ctx context.Context) error {
 }
 
 // planAndCommit runs the planner and writes its changes.
-func (l *Leader) planAndCommit(ctx context.Context) (time.Duration, error) {
+func (l *orchestrator) planAndCommit(ctx context.Context) (time.Duration, error) {
 	if l.term == 0 {
 		return 0, nil
 	}
@@ -259,7 +251,7 @@ func (l *Leader) planAndCommit(ctx context.Context) (time.Duration, error) {
 }
 
 // observe keeps the times for orchestrate.State.Since. It uses the local clock, since other hosts' may be wrong.
-func (l *Leader) observe(nodes []object.Node, now time.Time) {
+func (l *orchestrator) observe(nodes []object.Node, now time.Time) {
 	up := map[string]bool{}
 	for _, n := range nodes {
 		up[n.ID] = n.Status.State == swarm.NodeStateReady
@@ -285,7 +277,7 @@ func (l *Leader) observe(nodes []object.Node, now time.Time) {
 
 // transactions turns changes into conditional writes, and deletes the keys of removed nodes and tasks. Hundreds of new
 // tasks take several transactions. The next plan copes if only some of them commit.
-func (l *Leader) transactions(c orchestrate.Changes, nodes []object.Node) ([]store.Txn, error) {
+func (l *orchestrator) transactions(c orchestrate.Changes, nodes []object.Node) ([]store.Txn, error) {
 	b := batch{term: store.Cond{Key: keyTerm, Rev: l.term}}
 	if guards := l.serviceGuards(c); len(guards) > 0 {
 		first := b.txnFor(0)
@@ -347,7 +339,7 @@ func (l *Leader) transactions(c orchestrate.Changes, nodes []object.Node) ([]sto
 
 // serviceGuards returns conditions that the services which get new tasks are unchanged. When a service is removed, the
 // events that mark its tasks may arrive first, and the planner would replace those tasks.
-func (l *Leader) serviceGuards(c orchestrate.Changes) []store.Cond {
+func (l *orchestrator) serviceGuards(c orchestrate.Changes) []store.Cond {
 	seen := map[string]bool{}
 	for _, s := range c.Services {
 		seen[s.ID] = true // has the same condition already
@@ -396,7 +388,7 @@ func (b *batch) drop(key string, only ...store.Cond) {
 }
 
 // applyOwn applies a committed transaction to the view, without waiting for the watch.
-func (l *Leader) applyOwn(t store.Txn, rev store.Revision) error {
+func (l *orchestrator) applyOwn(t store.Txn, rev store.Revision) error {
 	events := make([]store.Event, len(t.Then))
 	for i, op := range t.Then {
 		events[i] = store.Event{Pair: store.Pair{Key: op.Key, Value: op.Value, Rev: rev}, Deleted: op.Delete, Rev: rev}

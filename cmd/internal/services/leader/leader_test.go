@@ -15,6 +15,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
+	"github.com/minictl/minictl/cmd/internal/services/leadership"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -49,16 +50,16 @@ func newWorldOn(t *testing.T, s closingStore, hosts ...string) *world {
 		w.up[h] = true
 		changed := make(chan struct{}, 1)
 		w.changed = append(w.changed, changed)
-		l := New(Config{
-			Log: slog.New(slog.DiscardHandler), Store: s, Node: func() string { return h }, Nodes: w.nodes, NodesChanged: changed, Addresses: w,
-			Edge:  w,
-			Leads: func() bool { w.mu.Lock(); defer w.mu.Unlock(); return w.leads[h] },
+		runner := leadership.Runner{Log: slog.New(slog.DiscardHandler), IsLeader: func() bool {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			return w.leads[h]
+		}}
+		loop := Loop(Config{
+			Log: runner.Log, Store: runner.GuardWrites(s), Node: func() string { return h }, Nodes: w.nodes, NodesChanged: changed,
+			Addresses: w, Edge: w,
 		})
-		wg.Go(func() {
-			if err := l.Run(ctx); err != nil {
-				t.Errorf("%s: %v", h, err)
-			}
-		})
+		wg.Go(func() { runner.Run(ctx, loop) })
 	}
 
 	wg.Go(func() { w.obey(ctx) })

@@ -30,20 +30,9 @@ type leader struct {
 	seen map[store.Cond]time.Time
 }
 
-// Lead works on the stacks whenever leads reports true, until ctx ends. Two hosts that do so at once do no harm.
-func (k *Stacks) Lead(ctx context.Context, leads func() bool) error {
-	for range wait.Every(ctx, tick) {
-		if !leads() {
-			continue
-		}
-		if err := (&leader{Stacks: k}).serve(ctx, leads); err != nil && ctx.Err() == nil {
-			k.Log.Debug("cannot follow the stacks; will retry", "err", err)
-		}
-	}
-	return nil
-}
-
-func (l *leader) serve(ctx context.Context, leads func() bool) error {
+// Lead runs the rollouts and expires claims until ctx ends. It is a leadership.Loop. Two hosts that run it at once do no harm.
+func (k *Stacks) Lead(ctx context.Context) error {
+	l := &leader{Stacks: k}
 	ctx, cancel := context.WithCancel(ctx)
 	defer l.running.Wait()
 	defer cancel()
@@ -55,7 +44,7 @@ func (l *leader) serve(ctx context.Context, leads func() bool) error {
 
 	ticks := time.NewTicker(tick)
 	defer ticks.Stop()
-	for leads() {
+	for {
 		select {
 		case <-changed:
 		case <-ticks.C:
@@ -70,7 +59,6 @@ func (l *leader) serve(ctx context.Context, leads func() bool) error {
 			l.Log.Debug("cannot tend the stacks; will retry", "err", err)
 		}
 	}
-	return nil
 }
 
 // wakeOn returns a wake-up that is sent now, and whenever a key with one of the prefixes changes.

@@ -33,15 +33,12 @@ type leader struct {
 	told map[successor]string // the node that is being told
 }
 
-// Lead takes the scheduled copies and retires superseded volumes, whenever this host leads, until ctx ends.
-func (c *Conductor) Lead(ctx context.Context, leads func() bool) error {
+// Lead takes the scheduled copies and retires superseded volumes until ctx ends. It is a leadership.Loop.
+func (c *Conductor) Lead(ctx context.Context) error {
 	l := &leader{Conductor: c, busy: map[string]bool{}, next: map[data]time.Time{}, told: map[successor]string{}}
 	defer l.wg.Wait()
 
 	for idleAt := store.Revision(0); wait.Sleep(ctx, lookEvery); {
-		if !leads() {
-			continue
-		}
 		_, rev, err := c.cfg.Store.Range(ctx, object.KeySchedule, false)
 		if err != nil || rev == idleAt {
 			continue

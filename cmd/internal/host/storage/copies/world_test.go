@@ -85,7 +85,7 @@ func inWorld(t *testing.T, test func(*testing.T, *world)) {
 		var wg sync.WaitGroup
 		ctx, cancel := context.WithCancel(t.Context())
 		wg.Go(func() { w.report(ctx) })
-		wg.Go(func() { _ = w.Lead(ctx, func() bool { return true }) })
+		wg.Go(func() { _ = w.Lead(ctx) })
 		defer wg.Wait()
 		defer cancel()
 

@@ -1,0 +1,123 @@
+package daemon
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/edge/certs"
+	"github.com/minictl/minictl/cmd/internal/host"
+	"github.com/minictl/minictl/cmd/internal/services/control"
+	"github.com/minictl/minictl/cmd/internal/services/leader"
+	"github.com/minictl/minictl/cmd/internal/services/leadership"
+	"github.com/minictl/minictl/runtime/wait"
+)
+
+// runLeaderLoops runs the loops that any leader can run, even a witness. nodesChanged is sent when a host joins, leaves or fails.
+func runLeaderLoops(
+	ctx context.Context, g *errgroup.Group, runner leadership.Runner, cl *cluster.Cluster, h *host.Host, nodesChanged wait.Wakeup,
+) error {
+	nodes, err := cluster.WatchNodes(ctx, cl.Replica.Store())
+	if err != nil {
+		return err
+	}
+	g.Go(func() error {
+		for range nodes {
+			nodesChanged.Send()
+		}
+		return nil
+	})
+
+	guarded := runner.GuardWrites(cl.Replica.Store())
+	orchestrator := leader.Config{
+		Log:          runner.Log,
+		Store:        guarded,
+		Node:         func() string { return string(cl.View.Self().ID) },
+		Nodes:        h.Members.ServiceNodes,
+		NodesChanged: nodesChanged,
+		Workers:      func() []string { return workers(cl) },
+		OffIngress:   h.Networks.OffIngress,
+		Addresses:    h.Leases,
+		Edge:         h.Networks,
+	}
+	services := control.New(control.Config{Log: runner.Log, Store: guarded, Cluster: viewOf(h)})
+
+	g.Go(func() error {
+		runner.Run(ctx,
+			leader.Loop(orchestrator),
+			leadership.Loop{Name: "secret updates", Run: services.RollReplacements},
+			leadership.Loop{Name: "scheduled copies", Run: newConductor(cl, h, runner.Log).Lead},
+		)
+		return nil
+	})
+	return nil
+}
+
+// runApplicationLoops runs the leader's loops that a witness cannot run, because it knows no images and sees no replica serve. While
+// a witness leads, another manager runs them.
+func (d *daemon) runApplicationLoops(ctx context.Context, isLeader func() bool) {
+	runner := leadership.Runner{Log: d.log, IsLeader: func() bool { return isLeader() || d.standsInForWitness() }}
+	issuer := &certs.Issuer{
+		Log:       d.log.With("component", "certificates"),
+		Store:     runner.GuardWrites(d.cluster.Replica.Store()),
+		Sealer:    d.cluster.Secrets,
+		Cluster:   d.cluster.View,
+		Peers:     d.cluster.Peers,
+		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, IdleConnTimeout: 30 * time.Second},
+	}
+
+	runner.Run(ctx,
+		leadership.Loop{Name: "rollouts", Run: d.stacks.Lead},
+		leadership.Loop{Name: "certificates", Run: issuer.Run},
+	)
+}
+
+// standsInForWitness reports whether the leader is a witness, and this host is the live manager with the lowest ID among the others.
+func (d *daemon) standsInForWitness() bool {
+	view := d.cluster.View
+	self := view.Self()
+	leaderID, hasLeader := d.cluster.Replica.Leader()
+	leaderNode, _ := view.Node(leaderID)
+	if !hasLeader || !leaderNode.Witness || self.IsWorker() {
+		return false
+	}
+
+	return !slices.ContainsFunc(view.Members(), func(m cluster.Member) bool {
+		return m.Alive() && !m.IsWorker() && !m.Witness && m.ID < self.ID
+	})
+}
+
+// newLeaderRunner returns a runner that follows raft's leadership. With an external store, it follows an election that runs in g.
+func newLeaderRunner(ctx context.Context, g *errgroup.Group, cl *cluster.Cluster, log *slog.Logger) leadership.Runner {
+	if !cl.Replica.IsExternal() {
+		return leadership.Runner{Log: log, IsLeader: func() bool {
+			id, hasLeader := cl.Replica.Leader()
+			return hasLeader && id == cl.View.Self().ID
+		}}
+	}
+
+	election := leadership.Election{
+		Log: log, Store: cl.Replica.Store(),
+		Node: func() string {
+			if !cl.View.Clustered() || !cl.Replica.HasLeader() {
+				return ""
+			}
+			return string(cl.View.Self().ID)
+		},
+		Alive: func(node string) bool {
+			return slices.ContainsFunc(cl.View.Members(), func(m cluster.Member) bool {
+				return string(m.ID) == node && m.Alive() && !m.IsWorker()
+			})
+		},
+	}
+	g.Go(func() error {
+		election.Run(ctx)
+		return nil
+	})
+	return leadership.Runner{Log: log, IsLeader: func() bool { return election.Leads(ctx) }}
+}
