@@ -151,7 +151,7 @@ func TestAddressChanges(t *testing.T) {
 		}
 
 		eventually(t, "the record says so", func() bool {
-			p, ok, err := store.Get(t.Context(), a.Replica.Store(), node.Key(b.View.Self().ID), true)
+			p, ok, err := store.Get(t.Context(), a.LocalStore.Store(), node.Key(b.View.Self().ID), true)
 			return err == nil && ok && strings.Contains(string(p.Value), b.addr.String())
 		})
 	})
@@ -235,7 +235,7 @@ func TestAllAddressesChange(t *testing.T) {
 		for _, h := range hosts {
 			// Raft calls those that it has not reached for a while every ten seconds, and no sooner.
 			within(t, 5*time.Minute, h.cfg.Name+" sees all, and is heard by the leader", func() bool {
-				_, err := h.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "heard", Value: []byte(h.cfg.Name)}}})
+				_, err := h.LocalStore.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "heard", Value: []byte(h.cfg.Name)}}})
 				return h.alive() == "a b c" && err == nil
 			})
 		}

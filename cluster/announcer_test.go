@@ -44,7 +44,7 @@ func TestRoutesReachEveryHost(t *testing.T) {
 		}
 
 		rev := func() store.Revision {
-			_, rev, err := a.Replica.Store().Range(t.Context(), "", true)
+			_, rev, err := a.LocalStore.Store().Range(t.Context(), "", true)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -41,7 +41,7 @@ func TestRestore(t *testing.T) {
 		}
 		backup := backedUp(t, a)
 		put(t, a, "network/later", `{"Name":"later"}`)
-		if err := a.Replica.Synced(t.Context()); err != nil {
+		if err := a.LocalStore.Synced(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		id, epoch, token := a.View.Self().ID, a.View.Epoch(), a.token(t)

@@ -24,7 +24,7 @@ func idle(t *testing.T, size, networks int) (leader, follower float64) {
 		count := func(sign float64) {
 			for _, h := range all {
 				kbits := sign * float64(lan.Traffic(h.addr.Addr()).Bytes) * 8 / 1000 / idleTime.Seconds()
-				if h.Replica.Leads() {
+				if h.LocalStore.Leads() {
 					leader += kbits
 				} else {
 					follower += kbits / float64(size-1)
@@ -35,7 +35,7 @@ func idle(t *testing.T, size, networks int) (leader, follower float64) {
 		count(-1)
 		for range idleTime / (30 * time.Second) {
 			for _, h := range all {
-				if _, _, err := h.Replica.Store().Range(t.Context(), "address/", true); err != nil {
+				if _, _, err := h.LocalStore.Store().Range(t.Context(), "address/", true); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -41,14 +41,14 @@ func build(ctx context.Context, cfg *Config) (*Cluster, error) {
 		return nil, err
 	}
 
-	c := &Cluster{Peers: others, Replica: rep, local: host, ops: newOperations()}
+	c := &Cluster{Peers: others, LocalStore: rep, local: host, ops: newOperations()}
 	c.assemble(cfg, log)
 	return c, nil
 }
 
 // assemble builds each object from those before it.
 func (c *Cluster) assemble(cfg *Config, log *slog.Logger) {
-	dir, st, host := c.local.Dir(), c.Replica.Store(), connectedHost{c.local, c.Peers}
+	dir, st, host := c.local.Dir(), c.LocalStore.Store(), connectedHost{c.local, c.Peers}
 	ring, err := keyring.Load(dir.Keyring())
 	if err != nil {
 		log.Error("cannot read the sealing keys; will fetch them from other members", "err", err)
@@ -57,7 +57,7 @@ func (c *Cluster) assemble(cfg *Config, log *slog.Logger) {
 	sealer := sealing.New(ring, st, host, log)
 	authority := trust.New(st, host, cfg.Now, log)
 	stash := takeover.NewStash(dir.Stash())
-	ledger := takeover.NewLedger(st, stash, replicatingHost{c.local, c.Replica}, log)
+	ledger := takeover.NewLedger(st, stash, replicatingHost{c.local, c.LocalStore}, log)
 	c.Endpoints = endpointsync.New(host, endpointsync.Config{Dir: dir, Incarnation: c.local.State().Incarnation, Log: log})
 	c.Peers.Liveness.Notify(func(change liveness.Change) {
 		if change.Now.Alive() && !change.Was.Alive() {
@@ -70,13 +70,13 @@ func (c *Cluster) assemble(cfg *Config, log *slog.Logger) {
 		Local: c.local, Peers: c.Peers, Network: cfg.Network, Log: log, Marks: cfg.Machine, Has: cfg.hasAddress, Become: c.become,
 	})
 
-	l := &layers{cfg: cfg, log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, store: st, presence: c.Endpoints}
+	l := &layers{cfg: cfg, log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.LocalStore, store: st, presence: c.Endpoints}
 	l.clocks = clocks.New(clocks.Config{Host: host, Now: cfg.Now, Earliest: cfg.Earliest, File: dir.Clock(), Synced: clocks.Synced, Log: log})
 	l.clones = c.Clones
 	c.View = &View{layers: l, ledger: ledger}
 	c.Announcer = &Announcer{layers: l, due: wait.NewWakeup()}
 	c.Secrets = &Secrets{ops: c.ops, sealer: sealer}
-	c.Encryption = encryption.New(encryption.Config{Host: host, Store: st, Log: log, Leads: c.Replica.Leads})
+	c.Encryption = encryption.New(encryption.Config{Host: host, Store: st, Log: log, Leads: c.LocalStore.Leads})
 	c.Partitions = &Partitions{layers: l, ledger: ledger}
 	c.Trust = &Trust{layers: l, authority: authority, partitions: c.Partitions}
 	c.roster = &roster{layers: l}
@@ -89,7 +89,7 @@ func (c *Cluster) assemble(cfg *Config, log *slog.Logger) {
 	})
 	admitter := &admission{layers: l, ring: ring, authority: authority, ledger: ledger, desk: desk}
 	dialer := reach.New(reach.Config{
-		Network: cfg.Network, Log: log, Local: c.local, Peers: c.Peers, Leader: c.Replica.Leader, CheckToken: authority.CheckToken,
+		Network: cfg.Network, Log: log, Local: c.local, Peers: c.Peers, Leader: c.LocalStore.Leader, CheckToken: authority.CheckToken,
 	})
 	srv := &server{
 		layers: l, sealer: sealer, authority: authority, trust: c.Trust, roster: c.roster, roles: c.Roles, admission: admitter,
@@ -116,7 +116,7 @@ type layers struct {
 	ops      *operations
 	local    *local.Host
 	peers    *peers.Peers
-	replica  *replica.Replica
+	replica  *replica.LocalStore
 	store    store.Store
 	presence *endpointsync.Replicator
 	clocks   *clocks.Watch
@@ -132,7 +132,7 @@ type connectedHost struct {
 // replicatingHost implements takeover.Host.
 type replicatingHost struct {
 	*local.Host
-	replica *replica.Replica
+	replica *replica.LocalStore
 }
 
 func (h replicatingHost) Replica() takeover.Replica { return h.replica.Backend() }

@@ -17,12 +17,12 @@ func TestNewerFieldsSurvive(t *testing.T) {
 		id := b.View.Self().ID
 		put(t, a, node.SpecKey(id), `{"labels":{"rack":"1"},"taints":["x"]}`)
 		put(t, a, keyspace.Takeover, `{"epoch":"0.x","node":"gone","at":"2026-11-24T12:00:00Z","missing":["`+string(id)+`"],"witness":"w"}`)
-		specs, err := NodeSpecs(t.Context(), a.Replica.Store())
+		specs, err := NodeSpecs(t.Context(), a.LocalStore.Store())
 		if err != nil || specs[id].Labels["rack"] != "1" {
 			t.Fatalf("%v, %v", specs, err)
 		}
 
-		if err := PutNodeSpec(t.Context(), b.Replica.Store(), id, NodeSpec{Labels: map[string]string{"rack": "2"}, Rev: specs[id].Rev}); err != nil {
+		if err := PutNodeSpec(t.Context(), b.LocalStore.Store(), id, NodeSpec{Labels: map[string]string{"rack": "2"}, Rev: specs[id].Rev}); err != nil {
 			t.Fatal(err)
 		}
 
@@ -36,7 +36,7 @@ func TestNewerFieldsSurvive(t *testing.T) {
 			node.SpecKey(id):  {`"rack":"2"`, `"taints":["x"]`},
 			keyspace.Takeover: {`"witness":"w"`, `"missing":[]`},
 		} {
-			p, _, err := store.Get(t.Context(), a.Replica.Store(), key, true)
+			p, _, err := store.Get(t.Context(), a.LocalStore.Store(), key, true)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -48,7 +48,7 @@ func TestNewerFieldsSurvive(t *testing.T) {
 		}
 
 		// A node record of a newer release is a member's all the same.
-		p, _, err := store.Get(t.Context(), a.Replica.Store(), node.Key(id), true)
+		p, _, err := store.Get(t.Context(), a.LocalStore.Store(), node.Key(id), true)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -56,7 +56,7 @@ func (h *host) passesDates(verifier *host) bool {
 func awaitWhole(t *testing.T, all []dated) {
 	t.Helper()
 	for _, h := range all {
-		eventually(t, h.cfg.Name+" sees all, and a leader", func() bool { return h.alive() == "a b w" && h.Replica.HasLeader() })
+		eventually(t, h.cfg.Name+" sees all, and a leader", func() bool { return h.alive() == "a b w" && h.LocalStore.HasLeader() })
 		put(t, h.host, "x", h.cfg.Name)
 	}
 }

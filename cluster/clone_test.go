@@ -57,8 +57,8 @@ func bootImage(t *testing.T, image, board string, configure ...func(*host)) *hos
 // keptOut reports whether a machine has no port, no leader, no tunnel and no way to write.
 func (h *host) keptOut(t *testing.T) bool {
 	t.Helper()
-	_, led := h.Replica.Leader()
-	_, err := h.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "x", Value: []byte("1")}}})
+	_, led := h.LocalStore.Leader()
+	_, err := h.LocalStore.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "x", Value: []byte("1")}}})
 	keys := h.Encryption.Keys()
 	return !h.Peers.Listening() && !led && !h.View.Status().HasLeader && errdefs.IsUnavailable(err) && keys.Withheld && !keys.Ready
 }
@@ -69,7 +69,7 @@ func (h *host) stands(s machine.Standing) func() bool {
 
 func (h *host) names(c *host) func() bool {
 	return func() bool {
-		return slices.Contains(h.View.Status().Copies, clones.Copy{Of: c.id(), Addr: c.addr.Addr()})
+		return slices.Contains(h.View.Status().Copies, clones.Clone{Of: c.id(), Addr: c.addr.Addr()})
 	}
 }
 
@@ -258,7 +258,7 @@ func TestAllMachinesAreReplaced(t *testing.T) {
 			}
 		}
 		within(t, 2*clones.Grace, "there is a leader", func() bool {
-			return !slices.ContainsFunc(all, func(h *host) bool { return !h.Replica.HasLeader() || len(h.Peers.Live()) < 2 })
+			return !slices.ContainsFunc(all, func(h *host) bool { return !h.LocalStore.HasLeader() || len(h.Peers.Live()) < 2 })
 		})
 		converse(t, all...)
 	})

@@ -21,7 +21,7 @@ import (
 type Cluster struct {
 	View       *View
 	Peers      *peers.Peers
-	Replica    *replica.Replica
+	LocalStore *replica.LocalStore
 	Endpoints  *endpointsync.Replicator
 	Clones     *clones.Guard
 	Announcer  *Announcer
@@ -29,7 +29,7 @@ type Cluster struct {
 	Partitions *Partitions
 	Trust      *Trust
 	Roles      *Roles
-	Encryption *encryption.Keeper
+	Encryption *encryption.Reconciler
 	Membership *Membership
 	Recovery   *Recovery
 
@@ -63,7 +63,7 @@ func Open(ctx context.Context, cfg Config) (*Cluster, error) {
 func (c *Cluster) Start(h Handlers) {
 	c.Peers.Serve(h.Calls)
 	c.Peers.SetHostAnswers(h.HostAnswers)
-	c.Replica.ServeYield(h.Yield)
+	c.LocalStore.ServeYield(h.Yield)
 	c.Endpoints.Start(endpointsync.Handlers{OnRecords: h.OnRecords, OnMembers: h.OnMembers})
 	c.Encryption.Start(h.Tunnel)
 }
@@ -83,7 +83,7 @@ func (c *Cluster) run() error {
 		keyspace.Epochs:     c.Partitions.watchEpochs,
 		keyspace.SealingKey: c.Secrets.watchSealing,
 	} {
-		batches, err := c.Replica.Store().Watch(c.ops.ctx, prefix)
+		batches, err := c.LocalStore.Store().Watch(c.ops.ctx, prefix)
 		if err != nil {
 			return err
 		}
@@ -104,7 +104,7 @@ func (c *Cluster) run() error {
 	c.ops.spawn(c.addresses.keepAddress)
 	c.ops.spawn(c.addresses.keepPublicAddress)
 	c.ops.spawn(c.Recovery.followTakeovers)
-	c.ops.spawn(c.Replica.CompareHistories)
+	c.ops.spawn(c.LocalStore.CompareHistories)
 
 	defer c.ops.spawn(c.Clones.Run) // after takePart, which it may call itself
 	return c.takePart()
@@ -118,10 +118,10 @@ func (c *Cluster) Close() error {
 	}
 	defer c.ops.endClose()
 
-	if g, ok := c.Replica.Voters(); ok {
+	if g, ok := c.LocalStore.Voters(); ok {
 		g.HandOver(c.ops.ctx)
 	}
 	c.ops.cancel()
 	c.Peers.StopSession()
-	return c.Replica.Close()
+	return c.LocalStore.Close()
 }

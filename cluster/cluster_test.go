@@ -197,7 +197,7 @@ func TestAloneNothingListensAndTheStoreWorks(t *testing.T) {
 			t.Fatal("a fresh host is in a cluster")
 		}
 
-		if _, err := h.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/a", Value: []byte(`{}`)}}}); err != nil {
+		if _, err := h.LocalStore.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/a", Value: []byte(`{}`)}}}); err != nil {
 			t.Fatal(err)
 		}
 		if missing, err := h.Endpoints.Publish(t.Context(), []Record{record("e1", "a", 2)}, nil); err != nil || missing != nil {
@@ -216,7 +216,7 @@ func TestAloneNothingListensAndTheStoreWorks(t *testing.T) {
 		if h.View.Self().ID != id || h.View.ID() != cluster {
 			t.Error("another identity after a restart")
 		}
-		if p, ok, err := store.Get(t.Context(), h.Replica.Store(), "network/a", true); err != nil || !ok || string(p.Value) != "{}" {
+		if p, ok, err := store.Get(t.Context(), h.LocalStore.Store(), "network/a", true); err != nil || !ok || string(p.Value) != "{}" {
 			t.Errorf("after a restart: %+v, %v, %v", p, ok, err)
 		}
 		if got := h.Endpoints.Records("a"); len(got) != 1 || got[0].ID != "e1" || !got[0].Alive {
@@ -228,12 +228,12 @@ func TestAloneNothingListensAndTheStoreWorks(t *testing.T) {
 func TestInitJoinPublish(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b := newHost(t, "a"), newHost(t, "b")
-		if _, err := a.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/n1", Value: []byte(`{"name":"n1"}`)}}}); err != nil {
+		if _, err := a.LocalStore.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/n1", Value: []byte(`{"name":"n1"}`)}}}); err != nil {
 			t.Fatal(err)
 		}
 
 		a.init(t)
-		watch, err := b.Replica.Store().Watch(t.Context(), "network/")
+		watch, err := b.LocalStore.Store().Watch(t.Context(), "network/")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -250,7 +250,7 @@ func TestInitJoinPublish(t *testing.T) {
 			if got := h.alive(); got != "a b" {
 				t.Errorf("%s sees %q alive", h.cfg.Name, got)
 			}
-			if l, ok := h.Replica.Leader(); !ok || l != a.View.Self().ID {
+			if l, ok := h.LocalStore.Leader(); !ok || l != a.View.Self().ID {
 				t.Errorf("%s: leader %s, %v", h.cfg.Name, l, ok)
 			}
 		}
@@ -280,14 +280,14 @@ func TestInitJoinPublish(t *testing.T) {
 		if a.appliedCount("n1") != rounds+1 {
 			t.Errorf("a applied n1 %d times", a.appliedCount("n1"))
 		}
-		if _, err := b.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "x", Value: []byte("1")}}}); err != nil {
+		if _, err := b.LocalStore.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "x", Value: []byte("1")}}}); err != nil {
 			t.Fatal(err)
 		}
-		if err := b.Replica.Synced(t.Context()); err != nil {
+		if err := b.LocalStore.Synced(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 
-		_, err = b.Replica.Store().Txn(t.Context(), store.Txn{If: []store.Cond{{Key: "x"}}, Then: []store.Op{{Key: "x"}}})
+		_, err = b.LocalStore.Store().Txn(t.Context(), store.Txn{If: []store.Cond{{Key: "x"}}, Then: []store.Op{{Key: "x"}}})
 		if !errdefs.IsConflict(err) || !strings.Contains(fmt.Sprint(err), `"x"`) {
 			t.Errorf("conflict across hosts: %v", err)
 		}

@@ -85,7 +85,7 @@ func TestTransfersLeaveRoomOnALink(t *testing.T) {
 
 		began := time.Now()
 		holds(t, 15*time.Second, "x answers in time", func() bool {
-			return a.Peers.Session().Links.Probe(ctx, x.id(), 500*time.Millisecond) == nil && a.Peers.Alive(x.id()) && x.Replica.HasLeader()
+			return a.Peers.Session().Links.Probe(ctx, x.id(), 500*time.Millisecond) == nil && a.Peers.Alive(x.id()) && x.LocalStore.HasLeader()
 		})
 
 		stop()

@@ -324,15 +324,15 @@ func TestHostsThatCanBeDialledVoteAndLead(t *testing.T) {
 		x, y := newHostAt(t, "x", newHome(), 10).dialOut(t, Manager, a), newHostAt(t, "y", newHome(), 10).dialOut(t, Manager, a)
 		eventually(t, "three vote", func() bool { return a.voters() == "axy" })
 
-		g, _ := a.Replica.Voters()
+		g, _ := a.LocalStore.Voters()
 		g.HandOver(t.Context())
-		eventually(t, "a dial-out host leads", func() bool { return x.Replica.Leads() || y.Replica.Leads() })
+		eventually(t, "a dial-out host leads", func() bool { return x.LocalStore.Leads() || y.LocalStore.Leads() })
 		converse(t, a, x, y)
 
 		b := newHost(t, "b")
 		b.join(t, a)
 		settled := func() bool {
-			return len(a.voters()) == 3 && strings.HasPrefix(a.voters(), "ab") && (a.Replica.Leads() || b.Replica.Leads())
+			return len(a.voters()) == 3 && strings.HasPrefix(a.voters(), "ab") && (a.LocalStore.Leads() || b.LocalStore.Leads())
 		}
 		eventually(t, "a and b vote, and one of them leads", settled)
 		holds(t, 20*time.Second, "it stays so", settled)
@@ -350,9 +350,9 @@ func TestDialOutHostFindsANewLeader(t *testing.T) {
 		b.join(t, a)
 		c.join(t, a)
 		eventually(t, "three vote", func() bool { return a.voters() == "abc" })
-		g, _ := a.Replica.Voters()
+		g, _ := a.LocalStore.Voters()
 		g.HandOver(t.Context())
-		eventually(t, "another leads", func() bool { return b.Replica.Leads() || c.Replica.Leads() })
+		eventually(t, "another leads", func() bool { return b.LocalStore.Leads() || c.LocalStore.Leads() })
 
 		x.open(t)
 		agree(t, a, b, c, x)

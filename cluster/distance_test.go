@@ -65,7 +65,7 @@ func newDistant(t *testing.T, roundTrip time.Duration, managers, workers int) *d
 // staysCalm writes on one host after the other for ten minutes. The pauses matter: writes stand in for heartbeats.
 func (d *distant) staysCalm(t *testing.T) {
 	t.Helper()
-	term, deaths := d.hosts[0].Replica.Term(), d.deaths.Load()
+	term, deaths := d.hosts[0].LocalStore.Term(), d.deaths.Load()
 	for i, end := 0, time.Now().Add(10*time.Minute); time.Now().Before(end); i++ {
 		put(t, d.hosts[i%len(d.hosts)], "x", fmt.Sprint(i))
 		pass(5 * time.Second)
@@ -75,7 +75,7 @@ func (d *distant) staysCalm(t *testing.T) {
 		t.Errorf("%d false deaths", n)
 	}
 	for _, h := range d.hosts {
-		if now := h.Replica.Term(); now != term {
+		if now := h.LocalStore.Term(); now != term {
 			t.Errorf("%s: elections took the term from %d to %d", h.cfg.Name, term, now)
 		}
 	}
@@ -102,7 +102,7 @@ func TestDistantLeaderIsReplacedOnce(t *testing.T) {
 		})
 
 		eventually(t, "a new leader", func() bool {
-			return slices.ContainsFunc(d.hosts, func(h *host) bool { return h.Replica.Leads() })
+			return slices.ContainsFunc(d.hosts, func(h *host) bool { return h.LocalStore.Leads() })
 		})
 		pass(30 * time.Second)
 		if d.deaths.Load() == 0 {
@@ -124,7 +124,7 @@ func TestPatienceFollowsDistance(t *testing.T) {
 		lan.Distance(100*time.Millisecond, 0, 0)
 		pass(time.Minute)
 		a.Peers.Session().Transport.Drop(string(all[1].id()), transport.Shared) // the next call has to connect first
-		if lags := a.Replica.Lags(t.Context()); len(lags) != 2 {
+		if lags := a.LocalStore.Lags(t.Context()); len(lags) != 2 {
 			t.Errorf("the distant host was not waited for: %v", lags)
 		}
 

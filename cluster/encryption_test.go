@@ -216,7 +216,7 @@ func TestEncryptionOutlivesTheLeader(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				withTunnels(t)
 				all := managers(t, 3)
-				leader := all[slices.IndexFunc(all, func(h *host) bool { return h.Replica.Leads() })]
+				leader := all[slices.IndexFunc(all, func(h *host) bool { return h.LocalStore.Leads() })]
 
 				must(t, encrypt(t, leader, true))
 				pass(after)
@@ -281,7 +281,7 @@ func TestEncryptionIsForGood(t *testing.T) {
 		before := b.Encryption.Keys()
 
 		// As in a store from before the switch.
-		must(t, store.PutJSON(t.Context(), a.Replica.Store(), nil, map[string]any{keyspace.Encryption: encryption.Settings{}}))
+		must(t, store.PutJSON(t.Context(), a.LocalStore.Store(), nil, map[string]any{keyspace.Encryption: encryption.Settings{}}))
 		asReleased(t, a, func(n *Node) { n.Tunnel = node.Tunnel{} }, a, b)
 		pass(5 * time.Second)
 		allEncrypt(t, all...)
@@ -396,7 +396,7 @@ func TestWorkerTakesNoKey(t *testing.T) {
 		record := b.View.Self()
 		record.Tunnel = w.View.Self().Tunnel
 		for key, value := range map[string]any{node.Key(b.id()): record, keyspace.Encryption: encryption.Settings{}} {
-			if err := store.PutJSON(t.Context(), w.Replica.Store(), nil, map[string]any{key: value}); !errdefs.IsPermissionDenied(err) {
+			if err := store.PutJSON(t.Context(), w.LocalStore.Store(), nil, map[string]any{key: value}); !errdefs.IsPermissionDenied(err) {
 				t.Errorf("a worker writes %s: %v", key, err)
 			}
 		}

@@ -112,7 +112,7 @@ func TestExternalFoundsOnce(t *testing.T) {
 		}
 
 		put(t, a, "network/n1", `{"name":"n1"}`)
-		if err := a.Replica.Synced(t.Context()); err != nil {
+		if err := a.LocalStore.Synced(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 
@@ -134,7 +134,7 @@ func TestExternalAway(t *testing.T) {
 		a, b, r := externalPair(t)
 		eventually(t, "a sees b, and so will wait for it", func() bool { return a.alive() == "a b" })
 		put(t, a, "network/n1", "{}")
-		if err := a.Replica.Synced(t.Context()); err != nil {
+		if err := a.LocalStore.Synced(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 
@@ -144,12 +144,12 @@ func TestExternalAway(t *testing.T) {
 			t.Error("the replica is lost with the store")
 		}
 
-		_, err := b.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/n2"}}})
+		_, err := b.LocalStore.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/n2"}}})
 		if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), storeName) {
 			t.Errorf("txn without the store: %v", err)
 		}
 
-		if err := b.Replica.StoreError(); !errdefs.IsUnavailable(err) {
+		if err := b.LocalStore.StoreError(); !errdefs.IsUnavailable(err) {
 			t.Errorf("store error: %v", err)
 		}
 
@@ -159,7 +159,7 @@ func TestExternalAway(t *testing.T) {
 		}
 
 		r.Down(false)
-		eventually(t, "the store answers again", func() bool { return b.Replica.StoreError() == nil })
+		eventually(t, "the store answers again", func() bool { return b.LocalStore.StoreError() == nil })
 		put(t, b, "network/n2", "{}")
 	})
 }
@@ -175,7 +175,7 @@ func TestExternalComesLate(t *testing.T) {
 			t.Fatal("a member of what is not there")
 		}
 
-		_, err := h.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/n"}}})
+		_, err := h.LocalStore.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/n"}}})
 		if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), storeName) {
 			t.Errorf("txn before the store is there: %v", err)
 		}
@@ -409,7 +409,7 @@ func TestExternalKeepsOldReleasesOut(t *testing.T) {
 		a, _, r := externalPair(t)
 		nested := func() bool {
 			var older clusterRecord
-			_, err := store.GetJSON(t.Context(), a.Replica.Store(), keyspace.Cluster, true, &older)
+			_, err := store.GetJSON(t.Context(), a.LocalStore.Store(), keyspace.Cluster, true, &older)
 			return err == nil && older == clusterRecord{}
 		}
 		if !nested() {

@@ -37,19 +37,19 @@ func (h *host) create(t *testing.T, keys ...string) {
 	for _, key := range keys {
 		eventually(t, "create "+key, func() bool { return h.tryCreate(t, key) == nil })
 	}
-	must(t, h.Replica.Synced(t.Context()))
+	must(t, h.LocalStore.Synced(t.Context()))
 }
 
 func (h *host) tryCreate(t *testing.T, key string) error {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
-	_, err := h.Replica.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: key, Value: []byte("{}")}}})
+	_, err := h.LocalStore.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: key, Value: []byte("{}")}}})
 	return err
 }
 
 func (h *host) keys(t *testing.T, prefix string) string {
 	t.Helper()
-	pairs, _, err := h.Replica.Store().Range(t.Context(), prefix, false)
+	pairs, _, err := h.LocalStore.Store().Range(t.Context(), prefix, false)
 	must(t, err)
 
 	var out []string
@@ -352,7 +352,7 @@ func TestGoingBackWithWorkers(t *testing.T) {
 	t.Run("a worker's word alone halts nothing", func(t *testing.T) {
 		bubble(t, func(t *testing.T) {
 			m, w, _, _ := prepare(t)
-			at := m.Replica.History().Position()
+			at := m.LocalStore.History().Position()
 			at.Rev += 1000
 			key, err := w.local.SecretsKey()
 			must(t, err)

@@ -29,7 +29,7 @@ func TestOthersAreRefused(t *testing.T) {
 			"its node record": {Key: node.Key(a.View.Self().ID), Value: record},
 			"its address":     {Key: "address/n/10.1.0.1", Delete: true},
 		} {
-			_, err := b.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{op}})
+			_, err := b.LocalStore.Store().Txn(t.Context(), store.Txn{Then: []store.Op{op}})
 			if !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), string(a.View.Self().ID)) {
 				t.Errorf("%s: %v", key, err)
 			}
@@ -41,16 +41,16 @@ func TestOthersAreRefused(t *testing.T) {
 
 		// A retry of a committed transaction succeeds even if it would now be forbidden.
 		give := store.Txn{ID: store.NewID(), Then: []store.Op{{Key: "address/n/10.1.0.2", Value: []byte(`{"node":"` + string(a.View.Self().ID) + `","endpoint":"e"}`)}}}
-		first, err := b.Replica.Store().Txn(t.Context(), give)
+		first, err := b.LocalStore.Store().Txn(t.Context(), give)
 		if err != nil {
 			t.Fatal(err)
 		}
 
-		if again, err := b.Replica.Store().Txn(t.Context(), give); err != nil || again != first {
+		if again, err := b.LocalStore.Store().Txn(t.Context(), give); err != nil || again != first {
 			t.Errorf("asked again: %d, %v; the first time %d", again, err, first)
 		}
 
-		_, err = b.Replica.Store().Txn(t.Context(), store.Txn{If: []store.Cond{{Key: "address/n/10.1.0.1"}}, Then: []store.Op{{Key: "address/n/10.1.0.1", Value: []byte(`{"node":"b"}`)}}})
+		_, err = b.LocalStore.Store().Txn(t.Context(), store.Txn{If: []store.Cond{{Key: "address/n/10.1.0.1"}}, Then: []store.Op{{Key: "address/n/10.1.0.1", Value: []byte(`{"node":"b"}`)}}})
 		if !errdefs.IsConflict(err) {
 			t.Errorf("too late for a free address: %v", err)
 		}

@@ -204,7 +204,7 @@ func TestGossipDoesNotPartManagers(t *testing.T) {
 
 			for _, h := range all {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-				_, err := h.Replica.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: fmt.Sprint("network/", h.cfg.Name, round), Value: []byte("{}")}}})
+				_, err := h.LocalStore.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: fmt.Sprint("network/", h.cfg.Name, round), Value: []byte("{}")}}})
 				cancel()
 				if err != nil {
 					t.Fatalf("round %d: write on %s: %v", round, h.cfg.Name, err)

@@ -71,7 +71,7 @@ func TestWorkerCallsEverything(t *testing.T) {
 		v, w := newWorker(t, "v", a), newWorker(t, "w", a)
 		seal(t, a, "password")
 		secrets := managersOnly(t, a)
-		before, _, _ := a.Replica.Store().Range(t.Context(), "", true)
+		before, _, _ := a.LocalStore.Store().Range(t.Context(), "", true)
 
 		// One request with the fields of all calls, aimed where it would hurt.
 		type everything struct {
@@ -103,13 +103,13 @@ func TestWorkerCallsEverything(t *testing.T) {
 		}
 
 		pass(5 * time.Second)
-		after, _, _ := a.Replica.Store().Range(t.Context(), "", true)
+		after, _, _ := a.LocalStore.Store().Range(t.Context(), "", true)
 		if !slices.EqualFunc(before, after, func(p, q store.Pair) bool { return p.Key == q.Key && p.Rev == q.Rev }) {
 			t.Error("the store has changed")
 		}
 		for _, h := range []*host{a, b, v} {
-			if got := h.roles(); got != "a:manager b:manager v:worker w:worker" || len(h.Replica.Configuration()) != 2 {
-				t.Errorf("%s sees %s, and raft's peers %v", h.cfg.Name, got, h.Replica.Configuration())
+			if got := h.roles(); got != "a:manager b:manager v:worker w:worker" || len(h.LocalStore.Configuration()) != 2 {
+				t.Errorf("%s sees %s, and raft's peers %v", h.cfg.Name, got, h.LocalStore.Configuration())
 			}
 		}
 	})
@@ -126,12 +126,12 @@ func TestWorkerWritesNothingElse(t *testing.T) {
 			node.Key(w.id()): promoted, node.Key(a.id()): a.View.Self(), node.SpecKey(w.id()): {},
 			keyspace.TokenPrefix + "mine": {}, keyspace.GossipKeys: {}, keyspace.NetworkPrefix + "mine": {}, "unheard-of": {},
 		} {
-			if err := store.PutJSON(t.Context(), w.Replica.Store(), nil, map[string]any{key: value}); !errdefs.IsPermissionDenied(err) {
+			if err := store.PutJSON(t.Context(), w.LocalStore.Store(), nil, map[string]any{key: value}); !errdefs.IsPermissionDenied(err) {
 				t.Errorf("the worker writes %s: %v", key, err)
 			}
 		}
 
-		if _, err := w.Replica.Store().Txn(t.Context(), store.Txn{If: []store.Cond{{Key: keyspace.CA}}}); !errdefs.IsPermissionDenied(err) {
+		if _, err := w.LocalStore.Store().Txn(t.Context(), store.Txn{If: []store.Cond{{Key: keyspace.CA}}}); !errdefs.IsPermissionDenied(err) {
 			t.Errorf("the worker asks for the revision of the CA: %v", err)
 		}
 

@@ -253,8 +253,8 @@ func TestJoinDrained(t *testing.T) {
 		}
 
 		id := b.View.Self().ID
-		record, _, err := store.Get(t.Context(), a.Replica.Store(), keyspace.NodePrefix+string(id), true)
-		specs, err2 := NodeSpecs(t.Context(), a.Replica.Store())
+		record, _, err := store.Get(t.Context(), a.LocalStore.Store(), keyspace.NodePrefix+string(id), true)
+		specs, err2 := NodeSpecs(t.Context(), a.LocalStore.Store())
 		if spec := specs[id]; spec.Availability != "drain" || spec.Rev > record.Rev {
 			t.Errorf("spec %+v, record of revision %d: %v", spec, record.Rev, errors.Join(err, err2))
 		}

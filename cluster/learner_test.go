@@ -23,7 +23,7 @@ func TestLearnerHasIt(t *testing.T) {
 
 		write := func(key string) time.Duration {
 			began := time.Now()
-			if _, err := s.hosts[0].up().Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: key, Value: []byte("1")}}}); err != nil {
+			if _, err := s.hosts[0].up().LocalStore.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: key, Value: []byte("1")}}}); err != nil {
 				t.Fatal(err)
 			}
 			return time.Since(began)
@@ -31,7 +31,7 @@ func TestLearnerHasIt(t *testing.T) {
 		for i := range 200 {
 			key := fmt.Sprint("x/", i)
 			write(key)
-			if _, ok, err := store.Get(t.Context(), s.hosts[1].up().Replica.Store(), key, false); err != nil || !ok {
+			if _, ok, err := store.Get(t.Context(), s.hosts[1].up().LocalStore.Store(), key, false); err != nil || !ok {
 				t.Fatalf("the learner does not have %s: %v", key, err)
 			}
 		}
@@ -50,11 +50,11 @@ func TestCommandOutlastsAnElection(t *testing.T) {
 		all := managers(t, 3)
 		unplug(all[0], true, all...)
 		unplug(all[1], true, all...)
-		eventually(t, "the leader is lost", func() bool { _, led := all[2].Replica.Leader(); return !led })
+		eventually(t, "the leader is lost", func() bool { _, led := all[2].LocalStore.Leader(); return !led })
 		unplug(all[0], false, all...)
 		unplug(all[1], false, all...)
 
-		ctx, cancel := all[2].Replica.WithLeader(t.Context(), LongLeaderWait)
+		ctx, cancel := all[2].LocalStore.WithLeader(t.Context(), LongLeaderWait)
 		defer cancel()
 		if ctx.Err() != nil && all[2].alive() == "a b c" {
 			t.Errorf("it gives up at once, although all voters are up: %v", context.Cause(ctx))

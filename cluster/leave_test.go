@@ -40,7 +40,7 @@ func TestLeaderDoesNotConfirmItsOwnLeave(t *testing.T) {
 func TestLeaveThatEndsHalfWay(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b := pair(t)
-		if err := a.Replica.Backend().(voters.Quorum).RemoveNode(t.Context(), string(b.View.Self().ID)); err != nil {
+		if err := a.LocalStore.Backend().(voters.Quorum).RemoveNode(t.Context(), string(b.View.Self().ID)); err != nil {
 			t.Fatal(err)
 		}
 		put(t, a, "network/later", "{}")
@@ -54,7 +54,7 @@ func TestLearnerLeaves(t *testing.T) {
 		old := b.View.Self().ID
 		put(t, a, "address/n/10.0.0.2", `{"node":"`+string(a.View.Self().ID)+`"}`)
 		put(t, b, "address/n/10.0.0.3", `{"node":"`+string(old)+`"}`)
-		if err := PutNodeSpec(t.Context(), a.Replica.Store(), old, NodeSpec{Labels: map[string]string{"a": "b"}}); err != nil {
+		if err := PutNodeSpec(t.Context(), a.LocalStore.Store(), old, NodeSpec{Labels: map[string]string{"a": "b"}}); err != nil {
 			t.Fatal(err)
 		}
 
@@ -191,7 +191,7 @@ func TestLeaveThatCannotBeNotedTellsNobody(t *testing.T) {
 func TestLeaveOfANodeThatIsForgottenAlready(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b := pair(t)
-		if err := node.Remove(t.Context(), a.Replica.Store(), b.View.Self().ID); err != nil {
+		if err := node.Remove(t.Context(), a.LocalStore.Store(), b.View.Self().ID); err != nil {
 			t.Fatal(err)
 		}
 		eventually(t, "a does not know b", func() bool { return len(a.local.Known()) == 1 })
@@ -227,7 +227,7 @@ func TestLeaveOnAFullDisk(t *testing.T) {
 		}
 
 		eventually(t, "b is alone and decides", func() bool {
-			_, err := b.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "x", Value: []byte("1")}}})
+			_, err := b.LocalStore.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "x", Value: []byte("1")}}})
 			return err == nil && !b.View.Clustered()
 		})
 

@@ -23,14 +23,14 @@ import (
 
 func put(t *testing.T, h *host, key, value string) {
 	t.Helper()
-	if _, err := h.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: key, Value: []byte(value)}}}); err != nil {
+	if _, err := h.LocalStore.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: key, Value: []byte(value)}}}); err != nil {
 		t.Fatalf("%s puts %s: %v", h.cfg.Name, key, err)
 	}
 }
 
 func has(t *testing.T, h *host, key string, fresh bool) bool {
 	t.Helper()
-	_, ok, err := store.Get(t.Context(), h.Replica.Store(), key, fresh)
+	_, ok, err := store.Get(t.Context(), h.LocalStore.Store(), key, fresh)
 	if err != nil {
 		t.Fatalf("%s gets %s: %v", h.cfg.Name, key, err)
 	}
@@ -85,7 +85,7 @@ func TestRestartAloneWithoutTheLeader(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b := pair(t)
 		put(t, a, "network/n", "{}")
-		if err := a.Replica.Synced(t.Context()); err != nil {
+		if err := a.LocalStore.Synced(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 
@@ -106,7 +106,7 @@ func TestRestartAloneWithoutTheLeader(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 
-		if _, err := b.Replica.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: "x"}}}); !errdefs.IsUnavailable(err) {
+		if _, err := b.LocalStore.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: "x"}}}); !errdefs.IsUnavailable(err) {
 			t.Errorf("write without a leader: %v", err)
 		}
 		if err := b.Membership.Leave(ctx, false); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "--force") || !b.View.Clustered() {
@@ -116,7 +116,7 @@ func TestRestartAloneWithoutTheLeader(t *testing.T) {
 		a.open(t)
 		eventually(t, "both found each other", func() bool { return a.alive() == "a b" && b.alive() == "a b" })
 		eventually(t, "b writes through a", func() bool {
-			_, err := b.Replica.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: "x", Value: []byte("1")}}})
+			_, err := b.LocalStore.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: "x", Value: []byte("1")}}})
 			return err == nil
 		})
 	})
@@ -145,10 +145,10 @@ func othersCameWhileAway(t *testing.T, rotated bool) {
 	eventually(t, "b leaves", func() bool { return b.Membership.Leave(t.Context(), false) == nil })
 
 	eventually(t, "d leads", func() bool {
-		if a.Replica.IsVoter(d.View.Self().ID) {
-			_ = a.Replica.Backend().(voters.Quorum).TransferLeadership(t.Context(), string(d.View.Self().ID)) // tried again
+		if a.LocalStore.IsVoter(d.View.Self().ID) {
+			_ = a.LocalStore.Backend().(voters.Quorum).TransferLeadership(t.Context(), string(d.View.Self().ID)) // tried again
 		}
-		leader, _ := a.Replica.Leader()
+		leader, _ := a.LocalStore.Leader()
 		return leader == d.View.Self().ID
 	})
 
@@ -302,7 +302,7 @@ func TestStartingHostAcknowledgesNothing(t *testing.T) {
 		if _, err := streamUnknown.Open(t.Context(), a.Peers, b.View.Self().ID, 0); !errdefs.IsUnavailable(err) {
 			t.Errorf("a stream from b: %v", err)
 		}
-		if _, err := a.Replica.Yield(t.Context(), b.View.Self().ID, store.Txn{}); !errdefs.IsUnavailable(err) {
+		if _, err := a.LocalStore.Yield(t.Context(), b.View.Self().ID, store.Txn{}); !errdefs.IsUnavailable(err) {
 			t.Errorf("an address from b: %v", err)
 		}
 
@@ -328,7 +328,7 @@ func TestStartingHostAcknowledgesNothing(t *testing.T) {
 func TestErrorsKeepTheirTextOverTheWire(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b := pair(t)
-		_, err := b.Replica.Store().Txn(t.Context(), store.Txn{If: []store.Cond{{Key: node.Key(a.View.Self().ID), Rev: 0}}, Then: []store.Op{{Key: "x"}}})
+		_, err := b.LocalStore.Store().Txn(t.Context(), store.Txn{If: []store.Cond{{Key: node.Key(a.View.Self().ID), Rev: 0}}, Then: []store.Op{{Key: "x"}}})
 		var conflict *store.ConflictError
 		if !errors.As(err, &conflict) || conflict.Key != node.Key(a.View.Self().ID) || conflict.Have == 0 {
 			t.Errorf("err = %v", err)

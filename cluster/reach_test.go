@@ -69,7 +69,7 @@ func wantRefusedJoin(t *testing.T, h, manager *host, o JoinOptions, words ...str
 		}
 	}
 
-	_, left, err := store.Get(t.Context(), manager.Replica.Store(), node.Key(h.id()), true)
+	_, left, err := store.Get(t.Context(), manager.LocalStore.Store(), node.Key(h.id()), true)
 	if left || err != nil || h.View.Clustered() {
 		t.Errorf("%s has a record: %v, %v; is clustered: %v", h.cfg.Name, left, err, h.View.Clustered())
 	}

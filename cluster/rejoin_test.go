@@ -18,7 +18,7 @@ import (
 func estranged(t *testing.T) (a, b *host) {
 	t.Helper()
 	a, b = pair(t)
-	if err := a.Replica.Synced(t.Context()); err != nil {
+	if err := a.LocalStore.Synced(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	a.close(t)
@@ -26,7 +26,7 @@ func estranged(t *testing.T) (a, b *host) {
 	b.close(t)
 	a.open(t)
 	eventually(t, "a decides", func() bool {
-		_, err := a.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "alone", Value: []byte("1")}}})
+		_, err := a.LocalStore.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "alone", Value: []byte("1")}}})
 		return err == nil
 	})
 	return a, b
@@ -47,7 +47,7 @@ func TestMadeWhileJoiningAgain(t *testing.T) {
 			defer close(done)
 			for i := 0; ctx.Err() == nil && a.View.Epoch() == before; i++ {
 				key := fmt.Sprintf("%s%d", keyspace.NetworkPrefix, i)
-				if _, err := a.Replica.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: key, Value: []byte("{}")}}}); err == nil {
+				if _, err := a.LocalStore.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: key, Value: []byte("{}")}}}); err == nil {
 					made = append(made, key)
 				}
 				if i%10 == 9 { // time stands still while this writes
@@ -93,7 +93,7 @@ func TestTrafficOutlivesATakeover(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := a.Replica.Synced(t.Context()); err != nil {
+		if err := a.LocalStore.Synced(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 
@@ -106,7 +106,7 @@ func TestTrafficOutlivesATakeover(t *testing.T) {
 			}})
 		}
 
-		changes, err := follows.Replica.Steady().Watch(t.Context(), "x/")
+		changes, err := follows.LocalStore.Steady().Watch(t.Context(), "x/")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -221,7 +221,7 @@ func TestMadeWhileJoining(t *testing.T) {
 		if b.View.Clustered() || !has(t, b, "network/mine", true) {
 			t.Errorf("a member %v, with its network %v", b.View.Clustered(), has(t, b, "network/mine", true))
 		}
-		if _, err := b.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/mine", Delete: true}}}); err != nil {
+		if _, err := b.LocalStore.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/mine", Delete: true}}}); err != nil {
 			t.Fatal(err)
 		}
 

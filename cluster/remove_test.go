@@ -20,7 +20,7 @@ func TestRemoveAfterTakeover(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b := pair(t)
 		put(t, a, "address/n/10.0.0.2", `{"node":"`+string(a.View.Self().ID)+`"}`)
-		if err := a.Replica.Synced(t.Context()); err != nil {
+		if err := a.LocalStore.Synced(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 
@@ -56,7 +56,7 @@ func TestRemovedWhileAway(t *testing.T) {
 		c.join(t, a)
 		d.join(t, a)
 		put(t, a, "network/removed", "{}")
-		if err := a.Replica.Synced(t.Context()); err != nil {
+		if err := a.LocalStore.Synced(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 
@@ -64,7 +64,7 @@ func TestRemovedWhileAway(t *testing.T) {
 		if err := d.Membership.Leave(t.Context(), false); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := a.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/removed", Delete: true}}}); err != nil {
+		if _, err := a.LocalStore.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/removed", Delete: true}}}); err != nil {
 			t.Fatal(err)
 		}
 
@@ -109,17 +109,17 @@ func removedOnTheOtherSide(t *testing.T, leaves bool) {
 	c.join(t, a)
 	d.join(t, a)
 	put(t, a, "network/removed", "{}")
-	eventually(t, "those who are there have all", func() bool { return a.Replica.Synced(t.Context()) == nil })
-	eventually(t, "three vote", func() bool { return a.Replica.IsVoter(c.View.Self().ID) && a.Replica.IsVoter(d.View.Self().ID) })
+	eventually(t, "those who are there have all", func() bool { return a.LocalStore.Synced(t.Context()) == nil })
+	eventually(t, "three vote", func() bool { return a.LocalStore.IsVoter(c.View.Self().ID) && a.LocalStore.IsVoter(d.View.Self().ID) })
 	c.close(t)
-	if err := a.Recovery.ledger.StashEpoch(t.Context(), a.Replica.Kinds(), math.MaxUint64); err != nil { // as a daemon does that dies before it has given its side up
+	if err := a.Recovery.ledger.StashEpoch(t.Context(), a.LocalStore.Kinds(), math.MaxUint64); err != nil { // as a daemon does that dies before it has given its side up
 		t.Fatal(err)
 	}
 
 	if err := d.Membership.Leave(t.Context(), false); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := a.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/removed", Delete: true}}}); err != nil {
+	if _, err := a.LocalStore.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/removed", Delete: true}}}); err != nil {
 		t.Fatal(err)
 	}
 
@@ -185,7 +185,7 @@ func TestRemovedIsTooLate(t *testing.T) {
 
 					ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 					key := fmt.Sprintf("address/n/%d-%d", i, n)
-					_, err := b.Replica.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: key}}, Then: []store.Op{{Key: key, Value: []byte(`{"node":"` + string(id) + `"}`)}}})
+					_, err := b.LocalStore.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: key}}, Then: []store.Op{{Key: key, Value: []byte(`{"node":"` + string(id) + `"}`)}}})
 					cancel()
 					if n == 0 {
 						started <- struct{}{}
@@ -201,7 +201,7 @@ func TestRemovedIsTooLate(t *testing.T) {
 			<-started
 		}
 
-		gone, err := a.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: node.Key(id), Delete: true}}})
+		gone, err := a.LocalStore.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: node.Key(id), Delete: true}}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -209,13 +209,13 @@ func TestRemovedIsTooLate(t *testing.T) {
 		eventually(t, "b is not heard any more", func() bool {
 			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 			defer cancel()
-			_, err := b.Replica.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: "x"}}})
+			_, err := b.LocalStore.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: "x"}}})
 			return err != nil
 		})
 
 		close(stop)
 		asking.Wait()
-		pairs, _, err := a.Replica.Store().Range(t.Context(), "address/n/", true)
+		pairs, _, err := a.LocalStore.Store().Range(t.Context(), "address/n/", true)
 		if err != nil || len(pairs) == 0 {
 			t.Fatalf("%d pairs, %v", len(pairs), err)
 		}

@@ -29,7 +29,7 @@ func setRole(t *testing.T, by, of *host, role Role) {
 // neverLoses fails the test if a watcher of h's store ever sees key deleted.
 func neverLoses(t *testing.T, h *host, key string) {
 	t.Helper()
-	batches, err := h.Replica.Store().Watch(t.Context(), key)
+	batches, err := h.LocalStore.Store().Watch(t.Context(), key)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +55,7 @@ func TestPromote(t *testing.T) {
 		if !has(t, w, keyspace.CA, false) {
 			t.Error("the new manager lacks the store")
 		}
-		eventually(t, "it votes", func() bool { return a.Replica.IsVoter(w.id()) && a.Replica.IsVoter(b.id()) })
+		eventually(t, "it votes", func() bool { return a.LocalStore.IsVoter(w.id()) && a.LocalStore.IsVoter(b.id()) })
 
 		a.close(t)
 		b.close(t)
@@ -63,7 +63,7 @@ func TestPromote(t *testing.T) {
 		opens(t, w, sealed, "password")
 
 		b.open(t)
-		eventually(t, "the two elect a leader", func() bool { _, ok := w.Replica.Leader(); return ok })
+		eventually(t, "the two elect a leader", func() bool { _, ok := w.LocalStore.Leader(); return ok })
 		newWorker(t, "next", w)
 	})
 }
@@ -90,7 +90,7 @@ func TestDemote(t *testing.T) {
 				neverLoses(t, h, "network/n1")
 
 				setRole(t, all[c.by], h, Worker)
-				if has(t, h, keyspace.CA, false) || other.Replica.IsPeer(h.id()) {
+				if has(t, h, keyspace.CA, false) || other.LocalStore.IsPeer(h.id()) {
 					t.Error("the worker still has the store")
 				}
 				if found := onDisk(t, h, secrets); found != nil {
@@ -247,7 +247,7 @@ func asReleased(t *testing.T, leader *host, change func(*Node), hosts ...*host) 
 		values[node.Key(n.ID)] = n
 	}
 
-	if err := store.PutJSON(t.Context(), leader.Replica.Store(), nil, values); err != nil {
+	if err := store.PutJSON(t.Context(), leader.LocalStore.Store(), nil, values); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -263,7 +263,7 @@ func TestInheritedRoles(t *testing.T) {
 
 		c := newHost(t, "c")
 		c.join(t, b)
-		eventually(t, "all three vote", func() bool { return a.Replica.IsVoter(b.id()) && a.Replica.IsVoter(c.id()) })
+		eventually(t, "all three vote", func() bool { return a.LocalStore.IsVoter(b.id()) && a.LocalStore.IsVoter(c.id()) })
 		b.reopen(t)
 		pass(5 * time.Second)
 		if got := a.roles(); got != "a:manager b:trusted-worker c:manager" {

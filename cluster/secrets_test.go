@@ -54,7 +54,7 @@ func TestSecretsOfAllMembers(t *testing.T) {
 			opens(t, h, two, "first")
 		}
 
-		pairs, _, err := a.Replica.Store().Range(t.Context(), "", true)
+		pairs, _, err := a.LocalStore.Store().Range(t.Context(), "", true)
 		if err != nil {
 			t.Fatal(err)
 		}

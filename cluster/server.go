@@ -36,7 +36,7 @@ type server struct {
 	roster     *roster
 	roles      *Roles
 	admission  *admission
-	encryption *encryption.Keeper
+	encryption *encryption.Reconciler
 	reach      *reach.Checker
 }
 

@@ -17,7 +17,7 @@ import (
 
 // successors returns the members to which c would hand its leadership, in order.
 func successors(c *Cluster) []raft.Peer {
-	g, _ := c.Replica.Voters()
+	g, _ := c.LocalStore.Voters()
 	return g.Successors(0)
 }
 
@@ -112,7 +112,7 @@ func TestLeaveBesideADead(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
-		if _, err := leader.Replica.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: "x"}}}); err != nil {
+		if _, err := leader.LocalStore.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: "x"}}}); err != nil {
 			t.Error(err)
 		}
 	})
@@ -152,7 +152,7 @@ func TestMemberSilentDuringJoin(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 
-		if _, err := b.cluster.Replica.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: "x", Value: []byte("1")}}}); err != nil {
+		if _, err := b.cluster.LocalStore.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: "x", Value: []byte("1")}}}); err != nil {
 			t.Errorf("alone again: %v", err)
 		}
 	})

@@ -93,7 +93,7 @@ func (s *simulation) work(d time.Duration) {
 func (s *simulation) alike() error {
 	var first string
 	for i, h := range s.managers() {
-		pairs, _, err := h.cluster.Replica.Store().Range(s.t.Context(), "", false)
+		pairs, _, err := h.cluster.LocalStore.Store().Range(s.t.Context(), "", false)
 		if err != nil {
 			return err
 		}
@@ -187,7 +187,7 @@ func (s *simulation) clone(h *simHost, rng *rand.Rand) error {
 	defer func() { c.end().Close() }()
 
 	aloof := func() error {
-		_, led := c.cluster.Replica.Leader()
+		_, led := c.cluster.LocalStore.Leader()
 		if stands := c.cluster.View.Standing(); stands == machine.Host || led || c.cluster.Encryption.Keys().Ready {
 			return fmt.Errorf("the copy stands as %q; it has a leader: %v, and a tunnel: %v", stands, led, c.cluster.Encryption.Keys().Ready)
 		}
@@ -197,7 +197,7 @@ func (s *simulation) clone(h *simHost, rng *rand.Rand) error {
 	s.work(10 * time.Second)
 	err := s.await(func() error {
 		for _, m := range s.managers() {
-			if !slices.ContainsFunc(m.cluster.View.Status().Copies, func(o clones.Copy) bool { return o.Of == h.cluster.View.Self().ID }) {
+			if !slices.ContainsFunc(m.cluster.View.Status().Copies, func(o clones.Clone) bool { return o.Of == h.cluster.View.Self().ID }) {
 				return fmt.Errorf("%s does not name the copy", m.cfg.Name)
 			}
 		}

@@ -259,7 +259,7 @@ func simKey(addr string) string { return keyspace.AddressPrefix + simNetwork + "
 // take gets the lowest address that this host's replica thinks free. While a host from before a takeover is missing, which
 // may have given those to others, it takes one from a part of the network that is its epoch's.
 func (h *simHost) take(ctx context.Context, c *Cluster) {
-	pairs, _, err := c.Replica.Store().Range(ctx, simKey(""), false)
+	pairs, _, err := c.LocalStore.Store().Range(ctx, simKey(""), false)
 	if err != nil {
 		return
 	}
@@ -301,7 +301,7 @@ func (h *simHost) claim(ctx context.Context, c *Cluster, addr, owner string) boo
 	h.sim.mu.Unlock()
 	answer := h.sim.call(h.index, c, simCall{addr, "take", owner}, func() (simAnswer, error) {
 		var err error
-		rev, err = c.Replica.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: simKey(addr)}}, Then: []store.Op{{Key: simKey(addr), Value: []byte(owner)}}})
+		rev, err = c.LocalStore.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: simKey(addr)}}, Then: []store.Op{{Key: simKey(addr), Value: []byte(owner)}}})
 		return simAnswer{ok: err == nil}, err
 	})
 	if answer.ok {
@@ -335,7 +335,7 @@ func (h *simHost) giveBack(ctx context.Context, c *Cluster, addr string) {
 
 func (h *simHost) free(ctx context.Context, c *Cluster, addr string, x simHold) {
 	answer := h.sim.call(h.index, c, simCall{addr, "give back", x.owner}, func() (simAnswer, error) {
-		_, err := c.Replica.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: simKey(addr), Rev: x.rev}}, Then: []store.Op{{Key: simKey(addr), Delete: true}}})
+		_, err := c.LocalStore.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: simKey(addr), Rev: x.rev}}, Then: []store.Op{{Key: simKey(addr), Delete: true}}})
 		return simAnswer{ok: err == nil}, err
 	})
 	if !answer.ok && !answer.unknown && c.View.Epoch() == h.epoch {
@@ -346,7 +346,7 @@ func (h *simHost) free(ctx context.Context, c *Cluster, addr string, x simHold) 
 // look reads what the leader says.
 func (h *simHost) look(ctx context.Context, c *Cluster, addr string) {
 	h.sim.call(h.index, c, simCall{addr, "read", ""}, func() (simAnswer, error) {
-		p, ok, err := store.Get(ctx, c.Replica.Store(), simKey(addr), true)
+		p, ok, err := store.Get(ctx, c.LocalStore.Store(), simKey(addr), true)
 		return simAnswer{ok: ok, owner: string(p.Value)}, err
 	})
 }
@@ -355,7 +355,7 @@ func (h *simHost) look(ctx context.Context, c *Cluster, addr string) {
 func (h *simHost) found(ctx context.Context, c *Cluster) {
 	h.serial++
 	key, epoch := fmt.Sprintf("%s%s-%d", keyspace.NetworkPrefix, h.cfg.Name, h.serial), c.View.Epoch()
-	_, err := c.Replica.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: key}}, Then: []store.Op{{Key: key, Value: []byte("{}")}}})
+	_, err := c.LocalStore.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: key}}, Then: []store.Op{{Key: key, Value: []byte("{}")}}})
 	if err == nil {
 		h.sim.mu.Lock()
 		h.sim.networks[key] = epoch
@@ -430,7 +430,7 @@ func (h *simHost) remove(ctx context.Context, c *Cluster, other *simHost) {
 // clearOut removes stale nodes: their removal failed, or they left in a partition that was abandoned. It takes over
 // first if there is no leader.
 func (h *simHost) clearOut(ctx context.Context, c *Cluster) {
-	if _, led := c.Replica.Leader(); !led {
+	if _, led := c.LocalStore.Leader(); !led {
 		h.takeOver(ctx, c)
 	}
 	for _, m := range c.View.Members() {
@@ -473,7 +473,7 @@ func (h *simHost) mend(ctx context.Context, c *Cluster, healed bool) {
 	case healed && h.strange(c):
 		h.setOutside(true)
 	case healed && !h.isWorker() && h.leaderless(c):
-		h.setOutside(len(c.Replica.Configuration()) == 0) // its cluster was lost before it had told this host anything
+		h.setOutside(len(c.LocalStore.Configuration()) == 0) // its cluster was lost before it had told this host anything
 		h.takeOver(ctx, c)
 	case healed || h.rng.IntN(4) == 0:
 		h.rejoin(ctx, c, healed)
@@ -536,7 +536,7 @@ func (h *simHost) strange(c *Cluster) bool {
 
 // leaderless reports whether the host has had no leader for a while, because its voters left in another partition.
 func (h *simHost) leaderless(c *Cluster) bool {
-	if _, ok := c.Replica.Leader(); ok {
+	if _, ok := c.LocalStore.Leader(); ok {
 		h.led = 0
 	}
 	h.led++
@@ -566,7 +566,7 @@ func (h *simHost) reconciled(ctx context.Context, c *Cluster) bool {
 		return false
 	}
 
-	pairs, _, err := c.Replica.Store().Range(ctx, simKey(""), true)
+	pairs, _, err := c.LocalStore.Store().Range(ctx, simKey(""), true)
 	if err != nil {
 		return false
 	}
@@ -610,7 +610,7 @@ func (h *simHost) bringNetworks(ctx context.Context, c *Cluster) bool {
 		return false
 	}
 	for _, p := range pairs {
-		_, err := c.Replica.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: p.Key}}, Then: []store.Op{{Key: p.Key, Value: p.Value}}})
+		_, err := c.LocalStore.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: p.Key}}, Then: []store.Op{{Key: p.Key, Value: p.Value}}})
 		if err != nil && !errdefs.IsConflict(err) {
 			return false
 		}

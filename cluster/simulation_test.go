@@ -181,7 +181,7 @@ func (s *simulation) add(dir string, seed uint64, i int) {
 // addNetwork stores the network, without which workers get no address.
 func (s *simulation) addNetwork(h *simHost) {
 	network := store.Op{Key: keyspace.NetworkPrefix + simNetwork, Value: []byte("{}")}
-	if _, err := h.cluster.Replica.Store().Txn(s.t.Context(), store.Txn{Then: []store.Op{network}}); err != nil {
+	if _, err := h.cluster.LocalStore.Store().Txn(s.t.Context(), store.Txn{Then: []store.Op{network}}); err != nil {
 		s.t.Error(err)
 	}
 }
@@ -367,9 +367,9 @@ func (s *simulation) whole() error {
 	var errs []error
 	want := s.published()
 	first := s.hosts[0].cluster
-	leader, _ := first.Replica.Leader()
+	leader, _ := first.LocalStore.Leader()
 	for _, h := range s.hosts {
-		l, ok := h.cluster.Replica.Leader()
+		l, ok := h.cluster.LocalStore.Leader()
 		if !ok || l != leader || h.cluster.View.Epoch() != first.View.Epoch() {
 			errs = append(errs, fmt.Errorf("%s follows %q in %s, %s %q in %s", h.cfg.Name, l, h.cluster.View.Epoch(), s.hosts[0].cfg.Name, leader, first.View.Epoch()))
 		}
@@ -432,7 +432,7 @@ func (s *simulation) published() []string {
 
 // kept checks that the store holds exactly the addresses in use, and every acknowledged network.
 func (s *simulation) kept() error {
-	st := s.hosts[0].cluster.Replica.Store()
+	st := s.hosts[0].cluster.LocalStore.Store()
 	pairs, _, err := st.Range(s.t.Context(), simKey(""), true)
 	if err != nil {
 		return err
@@ -499,7 +499,7 @@ func (s *simulation) forgive(lost *simHost) {
 		if h == lost || c == nil || h.isOutside() || h.isLeaving() { // who is to come in again anew knows nothing then
 			continue
 		}
-		pairs, _, _ := c.Replica.Store().Range(s.t.Context(), keyspace.NetworkPrefix, false)
+		pairs, _, _ := c.LocalStore.Store().Range(s.t.Context(), keyspace.NetworkPrefix, false)
 		before, _ := c.Recovery.stash.Load()
 		for _, p := range pairs {
 			known[p.Key] = true

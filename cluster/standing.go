@@ -23,7 +23,7 @@ func (c *Cluster) become(ctx context.Context, id NodeID, change func(*statedir.S
 	if c.local.State().Standing != machine.Host {
 		c.Peers.StopSession()
 		c.Peers.Liveness.GiveUp()
-		return errors.Join(unsaved, c.Replica.CloseBackend())
+		return errors.Join(unsaved, c.LocalStore.CloseBackend())
 	}
 
 	if err := c.lifecycle.reopen(); err != nil {

@@ -50,8 +50,8 @@ func agree(t *testing.T, hosts ...*host) {
 	slices.Sort(want)
 	eventually(t, "all agree", func() bool {
 		for _, h := range hosts {
-			leader, ok := h.Replica.Leader()
-			first, _ := hosts[0].Replica.Leader()
+			leader, ok := h.LocalStore.Leader()
+			first, _ := hosts[0].LocalStore.Leader()
 			if !ok || leader != first || h.View.Epoch() != hosts[0].View.Epoch() || h.alive() != strings.Join(want, " ") {
 				return false
 			}
@@ -101,7 +101,7 @@ func TestRecoverBesideALeader(t *testing.T) {
 
 		s.addVoters(dir, 3)
 		a, c := s.hosts[0], s.hosts[2]
-		if !a.cluster.Replica.Leads() {
+		if !a.cluster.LocalStore.Leads() {
 			t.Fatal("the first host does not lead")
 		}
 
@@ -120,7 +120,7 @@ func TestRecoverBesideALeader(t *testing.T) {
 		if r, err := c.cluster.Recovery.Recoverable(t.Context()); err != nil || len(r.Missing) != 2 {
 			t.Errorf("nobody is heard: %+v, %v", r, err)
 		}
-		if err := c.cluster.Replica.Backend().Close(); err != nil {
+		if err := c.cluster.LocalStore.Backend().Close(); err != nil {
 			t.Fatal(err)
 		}
 
@@ -135,7 +135,7 @@ func TestRecoverBesideALeader(t *testing.T) {
 func TestLeavingDuringATakeover(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b := pair(t)
-		if err := a.Replica.Synced(t.Context()); err != nil {
+		if err := a.LocalStore.Synced(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 
@@ -163,7 +163,7 @@ func TestTakeover(t *testing.T) {
 		put(t, a, "network/known", "{}")
 		put(t, a, "network/removed", "{}")
 		put(t, a, "address/known/10.0.0.2", `{"node":"`+string(a.View.Self().ID)+`"}`)
-		if err := a.Replica.Synced(t.Context()); err != nil {
+		if err := a.LocalStore.Synced(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 
@@ -182,7 +182,7 @@ func TestTakeover(t *testing.T) {
 		}
 
 		put(t, b, "network/later", "{}")
-		if _, err := b.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/removed", Delete: true}}}); err != nil {
+		if _, err := b.LocalStore.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/removed", Delete: true}}}); err != nil {
 			t.Fatal(err)
 		}
 		if !has(t, b, "address/known/10.0.0.2", true) || len(b.View.Members()) != 2 {
@@ -209,7 +209,7 @@ func TestTakeover(t *testing.T) {
 			t.Errorf("a is %s in epoch %s", a.View.Self().ID, a.View.Epoch())
 		}
 
-		if leader, _ := a.Replica.Leader(); leader != b.View.Self().ID {
+		if leader, _ := a.LocalStore.Leader(); leader != b.View.Self().ID {
 			t.Errorf("%s leads", leader)
 		}
 
@@ -267,9 +267,9 @@ func TestBothRecovered(t *testing.T) {
 		a, b := pair(t)
 		c := newHost(t, "c")
 		c.join(t, a)
-		eventually(t, "three vote", func() bool { return a.Replica.IsVoter(b.View.Self().ID) && a.Replica.IsVoter(c.View.Self().ID) })
+		eventually(t, "three vote", func() bool { return a.LocalStore.IsVoter(b.View.Self().ID) && a.LocalStore.IsVoter(c.View.Self().ID) })
 		put(t, a, "network/known", "{}")
-		if err := a.Replica.Synced(t.Context()); err != nil {
+		if err := a.LocalStore.Synced(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 
@@ -326,7 +326,7 @@ func TestTakeoverCrash(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b := pair(t)
 		put(t, a, "kept", "1")
-		if err := a.Replica.Synced(t.Context()); err != nil {
+		if err := a.LocalStore.Synced(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 
@@ -378,7 +378,7 @@ func TestTakeoverCrash(t *testing.T) {
 		if _, err := os.Stat(b.local.Dir().Stash()); err == nil {
 			t.Error("b has decided nothing alone")
 		}
-		if peers := a.Replica.Configuration(); !slices.Contains(peers, raft.Peer{ID: string(a.View.Self().ID)}) {
+		if peers := a.LocalStore.Configuration(); !slices.Contains(peers, raft.Peer{ID: string(a.View.Self().ID)}) {
 			t.Errorf("a is none of %v", peers)
 		}
 	})
@@ -389,7 +389,7 @@ func TestTakeoverCrash(t *testing.T) {
 func TestWithLeader(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b := pair(t)
-		ctx, cancel := b.Replica.WithLeader(t.Context(), 100*time.Millisecond)
+		ctx, cancel := b.LocalStore.WithLeader(t.Context(), 100*time.Millisecond)
 		defer cancel()
 
 		put(t, b, "x", "1")
@@ -404,7 +404,7 @@ func TestWithLeader(t *testing.T) {
 		}
 
 		eventually(t, "called off at once", func() bool {
-			ctx, cancel := b.Replica.WithLeader(t.Context(), 100*time.Millisecond)
+			ctx, cancel := b.LocalStore.WithLeader(t.Context(), 100*time.Millisecond)
 			defer cancel()
 			return ctx.Err() != nil
 		})
@@ -424,7 +424,7 @@ func TestTakeoverGoesForward(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b := pair(t)
 		put(t, a, "kept", "1")
-		if err := a.Replica.Synced(t.Context()); err != nil {
+		if err := a.LocalStore.Synced(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 
@@ -450,7 +450,7 @@ func TestTakeoverGoesForward(t *testing.T) {
 		}
 
 		eventually(t, "the takeover is finished and noted", func() bool {
-			leader, led := b.Replica.Leader()
+			leader, led := b.LocalStore.Leader()
 			return led && leader == b.View.Self().ID && slices.Equal(b.View.Status().Missing, []NodeID{a.View.Self().ID})
 		})
 
@@ -475,7 +475,7 @@ func TestJoinedWhileAway(t *testing.T) {
 		}
 
 		put(t, a, "network/made", `{"Name":"made"}`)
-		eventually(t, "those who are there have all", func() bool { return a.Replica.Synced(t.Context()) == nil })
+		eventually(t, "those who are there have all", func() bool { return a.LocalStore.Synced(t.Context()) == nil })
 		for _, h := range []*host{a, c, d, e} {
 			h.close(t)
 		}
@@ -536,7 +536,7 @@ func TestJoinedWhileAway(t *testing.T) {
 		if err := b.Membership.Remove(t.Context(), "d", false); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := b.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/made", Delete: true}}}); err != nil {
+		if _, err := b.LocalStore.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/made", Delete: true}}}); err != nil {
 			t.Fatal(err)
 		}
 

@@ -43,7 +43,7 @@ func TestRotation(t *testing.T) {
 		off, gone := newHost(t, "off"), newHost(t, "gone")
 		off.join(t, b)
 		gone.join(t, a)
-		if err := a.Replica.Synced(t.Context()); err != nil {
+		if err := a.LocalStore.Synced(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 
@@ -135,7 +135,7 @@ func TestRemoveAlive(t *testing.T) {
 		}
 
 		// The leader adds a live node back to raft if it looks just before the record is deleted.
-		eventually(t, "b leaves raft", func() bool { return len(a.Replica.Configuration()) == 1 })
+		eventually(t, "b leaves raft", func() bool { return len(a.LocalStore.Configuration()) == 1 })
 		eventually(t, "b's records go", func() bool { return len(a.Endpoints.Records("n")) == 0 })
 		if a.token(t) == before {
 			t.Error("the token that b has seen is good still")

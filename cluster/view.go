@@ -120,7 +120,7 @@ type Status struct {
 	Clocks      []clocks.Fault
 	Fork        *Fork // nil unless the cluster's state has gone back in time
 	Standing    machine.Standing
-	Copies      []clones.Copy // of members
+	Copies      []clones.Clone // of members
 }
 
 // Status returns this host's view without contacting other members.

@@ -72,7 +72,7 @@ func giveSecret(t *testing.T, h *host, key, text string) {
 
 func hasSecret(t *testing.T, h *host, key, want string, fresh bool) {
 	t.Helper()
-	p, _, err := store.Get(t.Context(), h.Replica.Store(), "theirs/"+key, fresh)
+	p, _, err := store.Get(t.Context(), h.LocalStore.Store(), "theirs/"+key, fresh)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +83,7 @@ func hasSecret(t *testing.T, h *host, key, want string, fresh bool) {
 func managersOnly(t *testing.T, h *host) map[string][]byte {
 	t.Helper()
 	var ca struct{ Key []byte }
-	if _, err := store.GetJSON(t.Context(), h.Replica.Store(), keyspace.CA, true, &ca); err != nil {
+	if _, err := store.GetJSON(t.Context(), h.LocalStore.Store(), keyspace.CA, true, &ca); err != nil {
 		t.Fatal(err)
 	}
 
@@ -166,7 +166,7 @@ func TestWorkerHoldsOnlyItsShare(t *testing.T) {
 			t.Errorf("the worker has %v", found)
 		}
 
-		all, _, err := w.Replica.Store().Range(t.Context(), "", true)
+		all, _, err := w.LocalStore.Store().Range(t.Context(), "", true)
 		received, _ := json.Marshal(all)
 		for name, secret := range secrets {
 			if err != nil || contains(received, secret, 2) {
@@ -184,7 +184,7 @@ func TestWorkersNeverVote(t *testing.T) {
 		pass(time.Minute)
 
 		for _, h := range []*host{a, v, w} {
-			if peers := h.Replica.Configuration(); len(peers) != 1 || h.roles() != "a:manager v:worker w:worker" {
+			if peers := h.LocalStore.Configuration(); len(peers) != 1 || h.roles() != "a:manager v:worker w:worker" {
 				t.Errorf("%s sees %s, and raft's peers %v", h.cfg.Name, h.roles(), peers)
 			}
 		}
@@ -197,7 +197,7 @@ func TestWorkerFailsOver(t *testing.T) {
 		w := newWorker(t, "w", all[1])
 		put(t, w, "x/1", "before")
 
-		leader, _ := w.Replica.Leader()
+		leader, _ := w.LocalStore.Leader()
 		var rest []*host
 		for _, h := range all {
 			if h.id() != leader {
@@ -212,7 +212,7 @@ func TestWorkerFailsOver(t *testing.T) {
 		}
 
 		within(t, 8*time.Second, "the worker follows the next leader", func() bool {
-			now, ok := w.Replica.Leader()
+			now, ok := w.LocalStore.Leader()
 			return ok && now != leader
 		})
 
@@ -235,9 +235,9 @@ func TestWorkerWithoutAManager(t *testing.T) {
 		w.reopen(t)
 		hasSecret(t, w, "own", "password", false)
 
-		within(t, 3*time.Second, "the worker knows that there is no leader", func() bool { return !w.Replica.HasLeader() })
+		within(t, 3*time.Second, "the worker knows that there is no leader", func() bool { return !w.LocalStore.HasLeader() })
 		began := time.Now()
-		if _, err := w.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "x"}}}); !errdefs.IsUnavailable(err) || time.Since(began) > 300*time.Millisecond {
+		if _, err := w.LocalStore.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "x"}}}); !errdefs.IsUnavailable(err) || time.Since(began) > 300*time.Millisecond {
 			t.Errorf("a write without a manager, after %v: %v", time.Since(began), err)
 		}
 
@@ -254,7 +254,7 @@ func TestWorkerWithoutAManager(t *testing.T) {
 		}
 
 		a.open(t)
-		within(t, 3*time.Second, "the worker finds the manager again", w.Replica.HasLeader)
+		within(t, 3*time.Second, "the worker finds the manager again", w.LocalStore.HasLeader)
 		put(t, w, "x", "1")
 	})
 }
@@ -295,7 +295,7 @@ func TestRemovedWorker(t *testing.T) {
 		}
 
 		put(t, a, "x", "after the removal")
-		if _, err := w.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "x/1"}}}); err == nil || has(t, w, "x", false) {
+		if _, err := w.LocalStore.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "x/1"}}}); err == nil || has(t, w, "x", false) {
 			t.Errorf("the removed worker still reads or writes: %v", err)
 		}
 		if a.token(t) != forManagers || a.workerToken(t) == forWorkers {
@@ -350,7 +350,7 @@ func TestWorkerFollowsATakeover(t *testing.T) {
 
 		a.close(t)
 		b.recover(t)
-		eventually(t, "the worker is in the new epoch", func() bool { return w.View.Epoch() == b.View.Epoch() && w.Replica.HasLeader() })
+		eventually(t, "the worker is in the new epoch", func() bool { return w.View.Epoch() == b.View.Epoch() && w.LocalStore.HasLeader() })
 
 		hasSecret(t, w, "own", "password", true)
 		if err := w.Partitions.Settled(t.Context(), w.View.Epoch()); err != nil {
@@ -373,7 +373,7 @@ func TestStrandedWorker(t *testing.T) {
 
 		a.close(t)
 		b.recover(t)
-		eventually(t, "the worker is in the new epoch", func() bool { return w.View.Epoch() == b.View.Epoch() && w.Replica.HasLeader() })
+		eventually(t, "the worker is in the new epoch", func() bool { return w.View.Epoch() == b.View.Epoch() && w.LocalStore.HasLeader() })
 
 		b.close(t)
 		a.open(t)
@@ -433,7 +433,7 @@ func TestWorkerOfAnExternalStore(t *testing.T) {
 		if found := onDisk(t, w, secrets); found != nil {
 			t.Errorf("the worker has %v", found)
 		}
-		if _, err := w.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "service/1"}}}); !errdefs.IsPermissionDenied(err) {
+		if _, err := w.LocalStore.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "service/1"}}}); !errdefs.IsPermissionDenied(err) {
 			t.Errorf("the worker writes a service: %v", err)
 		}
 
@@ -443,7 +443,7 @@ func TestWorkerOfAnExternalStore(t *testing.T) {
 			}
 		}
 
-		if leader, _ := w.Replica.Leader(); leader == b.id() {
+		if leader, _ := w.LocalStore.Leader(); leader == b.id() {
 			a, b = b, a
 		}
 		a.close(t)

@@ -18,7 +18,7 @@ const lagWait = 300 * time.Millisecond
 
 // Lags returns how many entries each live member is behind the most advanced one. Members that do not answer are
 // omitted.
-func (rep *Replica) Lags(ctx context.Context) map[node.ID]uint64 {
+func (rep *LocalStore) Lags(ctx context.Context) map[node.ID]uint64 {
 	most := rep.Backend().AppliedIndex()
 	have := map[node.ID]uint64{rep.local.Self().ID: most}
 	for id, r := range rep.askLive(ctx, rep.Patience(lagWait)) {
@@ -35,7 +35,7 @@ func (rep *Replica) Lags(ctx context.Context) map[node.ID]uint64 {
 }
 
 // askLive returns the applied index and the leader of the live members that answer in time.
-func (rep *Replica) askLive(ctx context.Context, wait time.Duration) map[node.ID]appliedBody {
+func (rep *LocalStore) askLive(ctx context.Context, wait time.Duration) map[node.ID]appliedBody {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 
@@ -44,7 +44,7 @@ func (rep *Replica) askLive(ctx context.Context, wait time.Duration) map[node.ID
 }
 
 // serveApplied waits for the requested index, and returns this host's position and leader.
-func (rep *Replica) serveApplied(ctx context.Context, r appliedBody) (appliedBody, error) {
+func (rep *LocalStore) serveApplied(ctx context.Context, r appliedBody) (appliedBody, error) {
 	c := rep.comparison()
 	if r.Fork != nil && rep.local.IsManager(rpc.Peer(ctx)) {
 		c.hear(r.Fork)
@@ -66,7 +66,7 @@ func (rep *Replica) serveApplied(ctx context.Context, r appliedBody) (appliedBod
 }
 
 // Synced waits until every live member has applied what the leader had applied at the time of the call.
-func (rep *Replica) Synced(ctx context.Context) error {
+func (rep *LocalStore) Synced(ctx context.Context) error {
 	b, s := rep.Backend(), rep.peers.Session()
 	if s == nil {
 		return nil

@@ -133,7 +133,7 @@ func (s *streams) connect(
 func (s *streams) Listener() net.Listener { return s.incoming }
 
 // AcceptRaft passes managers' raft connections to the current backend. Raft believes whatever it reads.
-func (rep *Replica) AcceptRaft(l net.Listener) {
+func (rep *LocalStore) AcceptRaft(l net.Listener) {
 	for {
 		conn, err := l.Accept()
 		if err != nil {

@@ -44,7 +44,7 @@ type memberRequest struct {
 }
 
 // Handlers returns the calls that this package serves.
-func (rep *Replica) Handlers() rpc.Handlers {
+func (rep *LocalStore) Handlers() rpc.Handlers {
 	return rpc.Handlers{
 		callTxn.Handle(rep.serveTxn),
 		callRange.Handle(rep.serveRange),
@@ -78,7 +78,7 @@ func AskForget(ctx context.Context, client rpc.Sender, via, self node.ID) error 
 type Nodes rangeReply
 
 // Nodes returns the node records in the local replica, or in the leader's if fresh is set.
-func (rep *Replica) Nodes(ctx context.Context, fresh bool) (Nodes, error) {
+func (rep *LocalStore) Nodes(ctx context.Context, fresh bool) (Nodes, error) {
 	pairs, rev, err := rep.store.Range(ctx, keyspace.NodePrefix, fresh)
 	return Nodes{Pairs: pairs, Rev: rev}, err
 }
@@ -93,7 +93,7 @@ func AskNodes(ctx context.Context, client rpc.Sender, member node.ID, have store
 	return callMembers.Do(ctx, client, member, nodesRequest{have})
 }
 
-func (rep *Replica) serveNodes(ctx context.Context, r nodesRequest) (Nodes, error) {
+func (rep *LocalStore) serveNodes(ctx context.Context, r nodesRequest) (Nodes, error) {
 	nodes, err := rep.Nodes(ctx, false)
 	if nodes.Rev <= r.Have {
 		nodes.Pairs = nil

@@ -31,7 +31,7 @@ const (
 )
 
 // History returns how this manager's replica has come to its state. A worker's is empty.
-func (rep *Replica) History() history.History { return historyOf(rep.Backend()) }
+func (rep *LocalStore) History() history.History { return historyOf(rep.Backend()) }
 
 func historyOf(b Backend) history.History {
 	if h, ok := b.(interface{ History() history.History }); ok {
@@ -61,7 +61,7 @@ func report(b Backend) (r appliedBody) {
 }
 
 // prepare is a history.PrepareFunc: the last step before this host writes to the log or the journal.
-func (rep *Replica) prepare(ctx context.Context, t store.Txn, h history.History, tenure string) (store.Txn, error) {
+func (rep *LocalStore) prepare(ctx context.Context, t store.Txn, h history.History, tenure string) (store.Txn, error) {
 	select {
 	case <-rep.contacted:
 	case <-ctx.Done():
@@ -77,7 +77,7 @@ func (rep *Replica) prepare(ctx context.Context, t store.Txn, h history.History,
 
 // CompareHistories keeps comparing the members' histories with this host's while it leads, and tells them of a fork, until ctx
 // ends. No transaction is written before it runs.
-func (rep *Replica) CompareHistories(ctx context.Context) {
+func (rep *LocalStore) CompareHistories(ctx context.Context) {
 	for closed(rep.Backend()) { // until this machine knows that it is no copy
 		select {
 		case <-rep.reopened:
@@ -99,7 +99,7 @@ func (rep *Replica) CompareHistories(ctx context.Context) {
 
 // leadsFirst waits for the first leader since this voter's start, and reports whether that is this host. Being elected proves
 // nothing: its voters may have gone back with it. Another leader counts once it has had the time to hear the members.
-func (rep *Replica) leadsFirst(ctx context.Context, b Backend) bool {
+func (rep *LocalStore) leadsFirst(ctx context.Context, b Backend) bool {
 	for leaderless := time.Now(); !leads(b); {
 		if _, led := leaderOf(b); !led {
 			leaderless = time.Now()
@@ -112,7 +112,7 @@ func (rep *Replica) leadsFirst(ctx context.Context, b Backend) bool {
 }
 
 // contactMembers compares with every member once, unless another leader does.
-func (rep *Replica) contactMembers(ctx context.Context) {
+func (rep *LocalStore) contactMembers(ctx context.Context) {
 	c, self := rep.comparison(), rep.local.Self().ID
 	if !rep.IsExternal() && !rep.IsVoter(self) || !rep.leadsFirst(ctx, c.backend) {
 		return
@@ -140,7 +140,7 @@ func (rep *Replica) contactMembers(ctx context.Context) {
 	wg.Wait()
 }
 
-func (rep *Replica) compareDue(ctx context.Context) {
+func (rep *LocalStore) compareDue(ctx context.Context) {
 	c := rep.comparison()
 	if !leads(c.backend) {
 		return
@@ -157,7 +157,7 @@ func (rep *Replica) compareDue(ctx context.Context) {
 }
 
 // vet returns nil if a member is known to be on this host's history, and compares if need be.
-func (rep *Replica) vet(ctx context.Context, id string) error {
+func (rep *LocalStore) vet(ctx context.Context, id string) error {
 	if c := rep.comparison(); c == nil || !c.agrees(node.ID(id), math.MaxInt64) {
 		return rep.Agrees(ctx, node.ID(id))
 	}
@@ -165,7 +165,7 @@ func (rep *Replica) vet(ctx context.Context, id string) error {
 }
 
 // Agrees asks a member for its position, and returns nil unless it is known to be of another history or does not answer.
-func (rep *Replica) Agrees(ctx context.Context, id node.ID) error {
+func (rep *LocalStore) Agrees(ctx context.Context, id node.ID) error {
 	c := rep.comparison()
 	if c == nil { // raft has started before Open has returned
 		return store.ErrClosed
@@ -173,7 +173,7 @@ func (rep *Replica) Agrees(ctx context.Context, id node.ID) error {
 	return rep.compare(ctx, c, id)
 }
 
-func (rep *Replica) compare(ctx context.Context, c *comparison, id node.ID) error {
+func (rep *LocalStore) compare(ctx context.Context, c *comparison, id node.ID) error {
 	if err := c.backend.Usable(); errors.Is(err, store.ErrClosed) {
 		return err
 	}
@@ -194,13 +194,13 @@ func (rep *Replica) compare(ctx context.Context, c *comparison, id node.ID) erro
 }
 
 // AdmitWorker returns an error unless the calling worker, which has that index and position, may be fed from this replica.
-func (rep *Replica) AdmitWorker(ctx context.Context, index uint64, at history.Position) error {
+func (rep *LocalStore) AdmitWorker(ctx context.Context, index uint64, at history.Position) error {
 	c := rep.comparison()
 	return rep.judge(ctx, c, rpc.Peer(ctx), termOf(c.backend), appliedBody{Index: index, At: at})
 }
 
 // judge compares what a member has reported during term with this host's history. Only a leader notes the result.
-func (rep *Replica) judge(ctx context.Context, c *comparison, id node.ID, term uint64, theirs appliedBody) error {
+func (rep *LocalStore) judge(ctx context.Context, c *comparison, id node.ID, term uint64, theirs appliedBody) error {
 	b, manager, ahead := c.backend, rep.local.IsManager(id), false
 	leading := leads(b)
 
@@ -236,7 +236,7 @@ func (rep *Replica) judge(ctx context.Context, c *comparison, id node.ID, term u
 
 // checkCaller refuses a manager of another history, which would take this leader's answers for its own cluster's. A worker asks only
 // the leader that feeds it.
-func (rep *Replica) checkCaller(ctx context.Context) error {
+func (rep *LocalStore) checkCaller(ctx context.Context) error {
 	if id := rpc.Peer(ctx); rep.local.IsManager(id) && leads(rep.Backend()) {
 		if err := rep.vet(ctx, string(id)); errors.As(err, new(apartError)) {
 			return err

@@ -8,12 +8,12 @@ import (
 )
 
 // Kinds returns the table of what the store may hold.
-func (rep *Replica) Kinds() kinds.Table { return rep.cfg.Kinds }
+func (rep *LocalStore) Kinds() kinds.Table { return rep.cfg.Kinds }
 
 // declared holds this host's own writes to the table of kinds, whether it leads or not.
 type declared struct {
 	store.Store
-	rep *Replica
+	rep *LocalStore
 }
 
 // Txn implements store.Store.

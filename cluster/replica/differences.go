@@ -46,7 +46,7 @@ type Difference struct {
 }
 
 // Differences compares the objects in the members' replicas with this host's. silent lists the members that have not told theirs.
-func (rep *Replica) Differences(ctx context.Context) (found []Difference, silent []node.ID, err error) {
+func (rep *LocalStore) Differences(ctx context.Context) (found []Difference, silent []node.ID, err error) {
 	own, err := rep.serveObjects(ctx, struct{}{})
 	if err != nil {
 		return nil, nil, err
@@ -83,7 +83,7 @@ func compareDifferences(a, b Difference) int {
 }
 
 // differences compares two replicas. Unless theirs is whole, what it lacks says nothing.
-func (rep *Replica) differences(own, theirs map[string]object, whole bool) (out []Difference) {
+func (rep *LocalStore) differences(own, theirs map[string]object, whole bool) (out []Difference) {
 	add := func(c Change, key string, o object) {
 		if noun := rep.nounOf(key); noun != "" {
 			out = append(out, Difference{Change: c, Noun: noun, Name: fmt.Sprintf("%.100s", sanitize.Line(o.Name))})
@@ -108,7 +108,7 @@ func (rep *Replica) differences(own, theirs map[string]object, whole bool) (out 
 }
 
 // nounOf returns what users call the object at key, or "" if they know of none.
-func (rep *Replica) nounOf(key string) string {
+func (rep *LocalStore) nounOf(key string) string {
 	if strings.HasPrefix(key, keyspace.NodePrefix) {
 		return "node"
 	}
@@ -118,7 +118,7 @@ func (rep *Replica) nounOf(key string) string {
 	return ""
 }
 
-func (rep *Replica) serveObjects(ctx context.Context, _ struct{}) (map[string]object, error) {
+func (rep *LocalStore) serveObjects(ctx context.Context, _ struct{}) (map[string]object, error) {
 	pairs, _, err := rep.Backend().Range(ctx, "", false)
 	out := map[string]object{}
 	for _, p := range pairs {
@@ -140,7 +140,7 @@ func (rep *Replica) serveObjects(ctx context.Context, _ struct{}) (map[string]ob
 }
 
 // ReplaceStore makes this host's replica the content of the external store.
-func (rep *Replica) ReplaceStore(ctx context.Context) error {
+func (rep *LocalStore) ReplaceStore(ctx context.Context) error {
 	e, ok := rep.Backend().(*externalBackend)
 	if !ok {
 		return fmt.Errorf("this host uses no external store: %w", errdefs.ErrFailedPrecondition)

@@ -23,7 +23,7 @@ type External struct {
 }
 
 // StoreError returns why the external store is unusable. It returns nil if it is usable or the cluster uses raft.
-func (rep *Replica) StoreError() error {
+func (rep *LocalStore) StoreError() error {
 	if e, ok := rep.Backend().(*externalBackend); ok {
 		return e.Usable()
 	}
@@ -36,7 +36,7 @@ type externalBackend struct {
 	remote external.Remote
 }
 
-func (rep *Replica) openExternal(id node.ID) (Backend, error) {
+func (rep *LocalStore) openExternal(id node.ID) (Backend, error) {
 	r, err := rep.cfg.External.Dial()
 	if err != nil {
 		return nil, fmt.Errorf("cluster store %s: %w", rep.cfg.External.Name, err)
@@ -52,7 +52,7 @@ func (o *externalBackend) Close() error { return errors.Join(o.Store.Close(), o.
 
 // chooseStore reconciles the configured store with the one used so far. State never moves between stores, because the
 // new store has not committed it.
-func (rep *Replica) chooseStore(ctx context.Context) error {
+func (rep *LocalStore) chooseStore(ctx context.Context) error {
 	x, was := rep.cfg.External, rep.local.State().Store
 	switch {
 	case x == nil && was == "", x != nil && was == x.Name:
@@ -93,7 +93,7 @@ func (rep *Replica) chooseStore(ctx context.Context) error {
 }
 
 // sameJournal verifies that the configured address leads to the store used so far.
-func (rep *Replica) sameJournal(ctx context.Context) error {
+func (rep *LocalStore) sameJournal(ctx context.Context) error {
 	b, err := rep.openExternal(rep.local.Self().ID)
 	if err != nil {
 		return err
@@ -109,7 +109,7 @@ func (rep *Replica) sameJournal(ctx context.Context) error {
 }
 
 // dropClusterOfOne deletes the raft store of a cluster of one. It fails if that holds users' objects.
-func (rep *Replica) dropClusterOfOne(ctx context.Context) error {
+func (rep *LocalStore) dropClusterOfOne(ctx context.Context) error {
 	if _, err := os.Stat(rep.local.Dir().Raft()); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -129,4 +129,4 @@ func (rep *Replica) dropClusterOfOne(ctx context.Context) error {
 }
 
 // IsExternal reports whether this host is configured for an external store, whether it has joined there yet or not.
-func (rep *Replica) IsExternal() bool { return rep.cfg.External != nil }
+func (rep *LocalStore) IsExternal() bool { return rep.cfg.External != nil }

@@ -30,7 +30,7 @@ var errHalted = errdefs.ErrUnavailable.WithMessage(
 	"the cluster's state has gone back in time, and is not changed until you choose a history: see `minictl cluster status`")
 
 // Fork returns the fork that this host has found or been told of, or nil.
-func (rep *Replica) Fork() *Fork {
+func (rep *LocalStore) Fork() *Fork {
 	c := rep.comparison()
 	if f := rep.foundFork(c); f != nil {
 		return f
@@ -45,7 +45,7 @@ func (rep *Replica) Fork() *Fork {
 }
 
 // foundFork returns what this host has found as the leader, or nil.
-func (rep *Replica) foundFork(c *comparison) *Fork {
+func (rep *LocalStore) foundFork(c *comparison) *Fork {
 	c.mu.Lock()
 	apart := maps.Clone(c.apart)
 	c.mu.Unlock()
@@ -74,7 +74,7 @@ func (rep *Replica) foundFork(c *comparison) *Fork {
 }
 
 // halted returns errHalted or nil.
-func (rep *Replica) halted() error {
+func (rep *LocalStore) halted() error {
 	if f := rep.Fork(); f != nil && f.Halted {
 		return errHalted
 	}
@@ -111,7 +111,7 @@ func newComparison(b Backend) *comparison {
 	return &comparison{backend: b, agreed: map[node.ID]agreement{}, apart: map[node.ID]parting{}}
 }
 
-func (rep *Replica) comparison() *comparison {
+func (rep *LocalStore) comparison() *comparison {
 	rep.mu.Lock()
 	defer rep.mu.Unlock()
 	return rep.compared
@@ -128,7 +128,7 @@ func (c *comparison) agrees(id node.ID, maxAge time.Duration) bool {
 }
 
 // doubt has a member compared again, since it may have started from another disk.
-func (rep *Replica) doubt(id node.ID) {
+func (rep *LocalStore) doubt(id node.ID) {
 	c := rep.comparison()
 	if c == nil {
 		return

@@ -57,7 +57,7 @@ func (f forwarder) Range(ctx context.Context, leader, prefix string) ([]store.Pa
 }
 
 // serveTxn commits a forwarded transaction if its sender is authorized.
-func (rep *Replica) serveTxn(ctx context.Context, t store.Txn) (txnReply, error) {
+func (rep *LocalStore) serveTxn(ctx context.Context, t store.Txn) (txnReply, error) {
 	leader, err := asLeader(rep.Backend())
 	if err = cmp.Or(err, rep.checkCaller(ctx)); err != nil {
 		return txnReply{}, err
@@ -70,7 +70,7 @@ func (rep *Replica) serveTxn(ctx context.Context, t store.Txn) (txnReply, error)
 	return replyTo(guard.Txn(ctx, rpc.Peer(ctx), t))
 }
 
-func (rep *Replica) serveRange(ctx context.Context, r rangeRequest) (rangeReply, error) {
+func (rep *LocalStore) serveRange(ctx context.Context, r rangeRequest) (rangeReply, error) {
 	leader, err := asLeader(rep.Backend())
 	if err = cmp.Or(err, rep.checkCaller(ctx)); err != nil {
 		return rangeReply{}, err
@@ -79,12 +79,12 @@ func (rep *Replica) serveRange(ctx context.Context, r rangeRequest) (rangeReply,
 	return rangeReply{Pairs: pairs, Rev: rev}, err
 }
 
-func (rep *Replica) logRefusedWrite(id node.ID, err error) {
+func (rep *LocalStore) logRefusedWrite(id node.ID, err error) {
 	rep.log.Warn("refused what a member asked for", "node", id, "name", rep.local.NameOf(id), "err", err)
 }
 
 // active returns raft's peers that are members and up.
-func (rep *Replica) active() map[node.ID]bool {
+func (rep *LocalStore) active() map[node.ID]bool {
 	out := map[node.ID]bool{}
 	for _, p := range rep.Configuration() {
 		id := node.ID(p.ID)

@@ -15,7 +15,7 @@ import (
 
 // Leader returns the raft leader and whether there is one. With an external store the ID is empty, and the boolean
 // reports whether that store is usable. A cluster that a Fork has halted has none.
-func (rep *Replica) Leader() (node.ID, bool) {
+func (rep *LocalStore) Leader() (node.ID, bool) {
 	id, ok := leaderOf(rep.Backend())
 	if rep.halted() != nil {
 		return "", false
@@ -24,15 +24,15 @@ func (rep *Replica) Leader() (node.ID, bool) {
 }
 
 // Leads reports whether this host performs the leader's duties. With an external store every host does.
-func (rep *Replica) Leads() bool { return leads(rep.Backend()) && rep.halted() == nil }
+func (rep *LocalStore) Leads() bool { return leads(rep.Backend()) && rep.halted() == nil }
 
 // HasLeader reports whether store requests can be expected to succeed.
-func (rep *Replica) HasLeader() bool {
+func (rep *LocalStore) HasLeader() bool {
 	return leaderState(rep.Backend()) == raft.LeaderReachable && rep.halted() == nil
 }
 
 // Patience lengthens the timeout of a store request if some members are far away.
-func (rep *Replica) Patience(onLAN time.Duration) time.Duration { return rep.peers.Patience(onLAN) }
+func (rep *LocalStore) Patience(onLAN time.Duration) time.Duration { return rep.peers.Patience(onLAN) }
 
 // leaderCheck is how often WithLeader checks the leader.
 const leaderCheck = 50 * time.Millisecond
@@ -42,7 +42,7 @@ var errNoLeader = fmt.Errorf("no leader can be heard: %w", errdefs.ErrUnavailabl
 
 // WithLeader returns a context for store requests that is canceled once no answer can be expected: at once if there is no
 // leader, and after patience if the leader is silent or the next one is being elected.
-func (rep *Replica) WithLeader(ctx context.Context, patience time.Duration) (context.Context, context.CancelFunc) {
+func (rep *LocalStore) WithLeader(ctx context.Context, patience time.Duration) (context.Context, context.CancelFunc) {
 	out, cancel := context.WithCancelCause(ctx)
 	done := func() { cancel(context.Canceled) }
 	if rep.outlook() == raft.LeaderNone {
@@ -67,7 +67,7 @@ func (rep *Replica) WithLeader(ctx context.Context, patience time.Duration) (con
 const electionTime = 5 * time.Second
 
 // outlook is the leader's state, in which an election counts as a silent leader: a busy machine can cause one at any time.
-func (rep *Replica) outlook() raft.LeaderState {
+func (rep *LocalStore) outlook() raft.LeaderState {
 	if rep.halted() != nil {
 		return raft.LeaderNone
 	}
@@ -95,11 +95,11 @@ func (rep *Replica) outlook() raft.LeaderState {
 }
 
 // Term returns the current raft term, or 0 with an external store.
-func (rep *Replica) Term() uint64 { return termOf(rep.Backend()) }
+func (rep *LocalStore) Term() uint64 { return termOf(rep.Backend()) }
 
 // Stopped returns the error that halted this host's replica, or nil. A replica halts at an entry from a newer release
 // that it cannot apply, because skipping it would make the replicas diverge.
-func (rep *Replica) Stopped() error {
+func (rep *LocalStore) Stopped() error {
 	if q, ok := rep.Backend().(Quorum); ok {
 		return q.Err()
 	}
@@ -107,7 +107,7 @@ func (rep *Replica) Stopped() error {
 }
 
 // LeaderElsewhere asks the live managers for a leader that this host cannot reach.
-func (rep *Replica) LeaderElsewhere(ctx context.Context) (who, how string, ok bool) {
+func (rep *LocalStore) LeaderElsewhere(ctx context.Context) (who, how string, ok bool) {
 	for id, r := range rep.askLive(ctx, callTimeout) {
 		if !rep.local.IsManager(id) {
 			continue

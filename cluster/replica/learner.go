@@ -21,7 +21,7 @@ const (
 // awaitLearner waits until the live learner of a two-host cluster has applied rev. A commit then survives the loss of
 // the only voter, and a takeover loses only what was committed while the two were disconnected. The learner's own
 // transactions already wait for its replica.
-func (rep *Replica) awaitLearner(ctx context.Context, rev store.Revision) {
+func (rep *LocalStore) awaitLearner(ctx context.Context, rev store.Revision) {
 	b, s := rep.Backend(), rep.peers.Session()
 	if s == nil || !leads(b) || rep.skipLearner.Lasts() {
 		return

@@ -32,9 +32,9 @@ type Config struct {
 	Kinds    kinds.Table
 }
 
-// Replica is this host's copy of the store. Its backend is replaced when the host enters another cluster or epoch.
+// LocalStore is this host's copy of the store. Its backend is replaced when the host enters another cluster or epoch.
 // It is safe for concurrent use, but callers must serialize ExpectRefill, Reopen, CloseBackend and Close.
-type Replica struct {
+type LocalStore struct {
 	cfg    Config
 	policy authz.Policy // of cfg.Kinds
 	log    *slog.Logger
@@ -60,8 +60,8 @@ type Replica struct {
 }
 
 // Open finishes any interrupted epoch change and opens the store that cfg names.
-func Open(ctx context.Context, host *local.Host, others *peers.Peers, cfg Config) (rep *Replica, err error) {
-	rep = &Replica{cfg: cfg, policy: cfg.Kinds.Policy(), log: cfg.Log.With("component", "cluster"), local: host, peers: others}
+func Open(ctx context.Context, host *local.Host, others *peers.Peers, cfg Config) (rep *LocalStore, err error) {
+	rep = &LocalStore{cfg: cfg, policy: cfg.Kinds.Policy(), log: cfg.Log.With("component", "cluster"), local: host, peers: others}
 	rep.contacted, rep.reopened = make(chan struct{}), wait.NewWakeup()
 	if err := rep.finishEpoch(ctx); err != nil {
 		return nil, err
@@ -83,16 +83,16 @@ func Open(ctx context.Context, host *local.Host, others *peers.Peers, cfg Config
 
 // Store returns the replicated store. The value stays valid when Join or Leave move the host to another cluster, and
 // watchers receive the difference.
-func (rep *Replica) Store() store.Store { return declared{rep.store, rep} }
+func (rep *LocalStore) Store() store.Store { return declared{rep.store, rep} }
 
 // Backend returns the current backend, which may be closed.
-func (rep *Replica) Backend() Backend {
+func (rep *LocalStore) Backend() Backend {
 	rep.mu.Lock()
 	defer rep.mu.Unlock()
 	return rep.backend
 }
 
-func (rep *Replica) openBackend(ctx context.Context, worker, bootstrap bool) (Backend, *streams, error) {
+func (rep *LocalStore) openBackend(ctx context.Context, worker, bootstrap bool) (Backend, *streams, error) {
 	id := rep.local.Self().ID
 	s := &streams{local: rep.local, peers: rep.peers, redial: rep.doubt, incoming: connqueue.New(&net.TCPAddr{})}
 
@@ -109,7 +109,7 @@ func (rep *Replica) openBackend(ctx context.Context, worker, bootstrap bool) (Ba
 
 	b, err := raft.Open(ctx, raft.Config{
 		Dir: rep.local.Dir().Raft(), NodeID: string(id), Log: rep.cfg.Log,
-		Stream: s, Bootstrap: bootstrap, Forward: forwarder{rep.peers}, Prepare: rep.prepare, Vet: rep.vet, Waits: rep.waits,
+		Stream: s, Bootstrap: bootstrap, Forward: forwarder{rep.peers}, Prepare: rep.prepare, CheckFollower: rep.vet, Waits: rep.waits,
 	})
 	if err != nil {
 		return nil, nil, err
@@ -119,29 +119,29 @@ func (rep *Replica) openBackend(ctx context.Context, worker, bootstrap bool) (Ba
 	return b, s, nil
 }
 
-func (rep *Replica) waits(id string) bool {
+func (rep *LocalStore) waits(id string) bool {
 	n, _ := rep.local.Node(node.ID(id))
 	return n.Supports(node.FeatureRaftWaits)
 }
 
-func (rep *Replica) setBackend(b Backend, s *streams) {
+func (rep *LocalStore) setBackend(b Backend, s *streams) {
 	rep.mu.Lock()
 	defer rep.mu.Unlock()
 	rep.backend, rep.compared, rep.streams = b, newComparison(b), s
 }
 
-func (rep *Replica) setOpened() {
+func (rep *LocalStore) setOpened() {
 	rep.mu.Lock()
 	defer rep.mu.Unlock()
 	rep.opened = time.Now()
 }
 
 // CloseBackend closes the backend so that it can be replaced. Until Reopen, the store only serves local reads.
-func (rep *Replica) CloseBackend() error { return rep.Backend().Close() }
+func (rep *LocalStore) CloseBackend() error { return rep.Backend().Close() }
 
 // Reopen finishes any pending epoch change and replaces the closed backend. With bootstrap, an empty directory becomes a
 // new cluster with this host as its only voter.
-func (rep *Replica) Reopen(ctx context.Context, bootstrap bool) error {
+func (rep *LocalStore) Reopen(ctx context.Context, bootstrap bool) error {
 	if err := rep.finishEpoch(ctx); err != nil {
 		return err
 	}
@@ -159,21 +159,21 @@ func (rep *Replica) Reopen(ctx context.Context, bootstrap bool) error {
 }
 
 // Close closes the replica for good, and ends all watches.
-func (rep *Replica) Close() error {
+func (rep *LocalStore) Close() error {
 	rep.store.Close()
 	rep.steady.close()
 	return rep.CloseBackend()
 }
 
 // OpenedAt returns when the replica was opened, the earliest time a leader could have been heard.
-func (rep *Replica) OpenedAt() time.Time {
+func (rep *LocalStore) OpenedAt() time.Time {
 	rep.mu.Lock()
 	defer rep.mu.Unlock()
 	return rep.opened
 }
 
 // finishEpoch completes an epoch change that was interrupted.
-func (rep *Replica) finishEpoch(ctx context.Context) error {
+func (rep *LocalStore) finishEpoch(ctx context.Context) error {
 	st := rep.local.State()
 	switch {
 	case st.Rejoining:
@@ -184,7 +184,7 @@ func (rep *Replica) finishEpoch(ctx context.Context) error {
 	return nil
 }
 
-func (rep *Replica) dropReplica() error {
+func (rep *LocalStore) dropReplica() error {
 	if err := errors.Join(os.RemoveAll(rep.local.Dir().Raft()), statedir.RemoveFile(rep.local.Dir().Feed())); err != nil {
 		return err
 	}
@@ -193,7 +193,7 @@ func (rep *Replica) dropReplica() error {
 }
 
 // recoverReplica rewrites the closed replica so that this host is the only voter.
-func (rep *Replica) recoverReplica(ctx context.Context) error {
+func (rep *LocalStore) recoverReplica(ctx context.Context) error {
 	self := rep.local.Self().ID
 	if err := raft.Recover(ctx, raft.Config{Dir: rep.local.Dir().Raft(), NodeID: string(self), Log: rep.cfg.Log}); err != nil {
 		return err

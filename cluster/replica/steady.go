@@ -10,10 +10,10 @@ import (
 
 // Steady returns the store for readers that running traffic depends on. After a rejoin, Store is empty and then replays
 // history. Steady shows the abandoned state meanwhile, and moves to the new one in a single step.
-func (rep *Replica) Steady() store.Store { return rep.steady.store }
+func (rep *LocalStore) Steady() store.Store { return rep.steady.store }
 
 // ExpectRefill says that the next backend starts empty, and is complete once it has rev.
-func (rep *Replica) ExpectRefill(rev store.Revision) { rep.steady.refill = rev }
+func (rep *LocalStore) ExpectRefill(rev store.Revision) { rep.steady.refill = rev }
 
 // steady follows the replica from one complete backend to the next.
 type steady struct {

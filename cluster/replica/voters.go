@@ -19,10 +19,10 @@ import (
 )
 
 // Configuration returns the voters and learners. An external store has none.
-func (rep *Replica) Configuration() []raft.Peer { return peersOf(rep.Backend()) }
+func (rep *LocalStore) Configuration() []raft.Peer { return peersOf(rep.Backend()) }
 
 // IsPeer reports whether a node is a voter or a learner.
-func (rep *Replica) IsPeer(id node.ID) bool {
+func (rep *LocalStore) IsPeer(id node.ID) bool {
 	for _, p := range peersOf(rep.Backend()) {
 		if p.ID == string(id) {
 			return true
@@ -32,18 +32,18 @@ func (rep *Replica) IsPeer(id node.ID) bool {
 }
 
 // IsVoter reports whether a node votes.
-func (rep *Replica) IsVoter(id node.ID) bool {
+func (rep *LocalStore) IsVoter(id node.ID) bool {
 	return slices.Contains(peersOf(rep.Backend()), raft.Peer{ID: string(id), Voter: true})
 }
 
 // Voters returns the manager of the current backend's voters. ok is false for an external store.
-func (rep *Replica) Voters() (g voters.Group, ok bool) {
+func (rep *LocalStore) Voters() (g voters.Group, ok bool) {
 	return rep.voterGroup(rep.Backend(), rep.peers.Session())
 }
 
 // voterGroup returns the manager of b's voters, with liveness as session s sees it. s may be nil. ok is false for an
 // external store.
-func (rep *Replica) voterGroup(b Backend, s *peers.Session) (g voters.Group, ok bool) {
+func (rep *LocalStore) voterGroup(b Backend, s *peers.Session) (g voters.Group, ok bool) {
 	q, ok := b.(voters.Quorum)
 	alive := func(id string) bool { return s != nil && s.Alive(id) }
 	dialsOut := func(id string) bool { n, _ := rep.local.Node(node.ID(id)); return n.DialOut }
@@ -51,7 +51,7 @@ func (rep *Replica) voterGroup(b Backend, s *peers.Session) (g voters.Group, ok 
 }
 
 // ReconcileVoters takes one step toward the configuration that the members call for, if this host leads.
-func (rep *Replica) ReconcileVoters(ctx context.Context) {
+func (rep *LocalStore) ReconcileVoters(ctx context.Context) {
 	b, s := rep.Backend(), rep.peers.Session()
 	g, ok := rep.voterGroup(b, s)
 	if !ok || s == nil || rep.votersPaused.Load() || !rep.Leads() {
@@ -79,19 +79,19 @@ const (
 )
 
 // PauseVoters keeps ReconcileVoters from undoing what a leaving host does, until resume is called.
-func (rep *Replica) PauseVoters() (resume func()) {
+func (rep *LocalStore) PauseVoters() (resume func()) {
 	rep.votersPaused.Store(true)
 	return func() { rep.votersPaused.Store(false) }
 }
 
 // RemovePeer drops a node from raft.
-func (rep *Replica) RemovePeer(ctx context.Context, id node.ID) error {
+func (rep *LocalStore) RemovePeer(ctx context.Context, id node.ID) error {
 	_, err := rep.onLeader(ctx, callRemove, memberRequest{ID: id}, rep.removePeer)
 	return err
 }
 
 // RemoveNode drops a node from raft, and then from the store.
-func (rep *Replica) RemoveNode(ctx context.Context, id node.ID) error {
+func (rep *LocalStore) RemoveNode(ctx context.Context, id node.ID) error {
 	if !rep.local.IsWorker(id) { // removing a peer demotes the voters that are slow to answer
 		if err := rep.RemovePeer(ctx, id); err != nil {
 			return err
@@ -101,7 +101,7 @@ func (rep *Replica) RemoveNode(ctx context.Context, id node.ID) error {
 }
 
 // serveForget drops a node that is leaving or failed to join. A host may ask only for itself.
-func (rep *Replica) serveForget(ctx context.Context, r memberRequest) (appliedBody, error) {
+func (rep *LocalStore) serveForget(ctx context.Context, r memberRequest) (appliedBody, error) {
 	if peer := rpc.Peer(ctx); peer != r.ID {
 		return appliedBody{}, fmt.Errorf("node %s may not remove node %s: %w", peer, r.ID, errdefs.ErrPermissionDenied)
 	}
@@ -120,10 +120,10 @@ func (rep *Replica) serveForget(ctx context.Context, r memberRequest) (appliedBo
 const forgetTimeout = 10 * time.Second
 
 // WorkersLeft returns a number that grows whenever a worker may have left through this host.
-func (rep *Replica) WorkersLeft() uint64 { return rep.workersLeft.Load() }
+func (rep *LocalStore) WorkersLeft() uint64 { return rep.workersLeft.Load() }
 
 // onLeader runs do if this host leads, and otherwise forwards the call to the leader.
-func (rep *Replica) onLeader(
+func (rep *LocalStore) onLeader(
 	ctx context.Context, call rpc.Call[memberRequest, appliedBody], r memberRequest,
 	do func(context.Context, node.ID) (appliedBody, error),
 ) (appliedBody, error) {
@@ -145,7 +145,7 @@ func (rep *Replica) onLeader(
 }
 
 // addLearner adds an admitted node to raft and returns the index it must reach to be up to date.
-func (rep *Replica) addLearner(ctx context.Context, id node.ID) (appliedBody, error) {
+func (rep *LocalStore) addLearner(ctx context.Context, id node.ID) (appliedBody, error) {
 	b := rep.Backend()
 	var n node.Node
 	if _, err := store.GetJSON(ctx, b, node.Key(id), true, &n); err != nil { // fresh: a new leader may not have applied it yet
@@ -168,7 +168,7 @@ func (rep *Replica) addLearner(ctx context.Context, id node.ID) (appliedBody, er
 }
 
 // removePeer drops a node from raft. It pings the other voters, because gossip may not have noticed a failure yet.
-func (rep *Replica) removePeer(ctx context.Context, id node.ID) (appliedBody, error) {
+func (rep *LocalStore) removePeer(ctx context.Context, id node.ID) (appliedBody, error) {
 	b, s := rep.Backend(), rep.peers.Session()
 	var err error
 	if g, ok := rep.voterGroup(b, s); ok {
@@ -184,7 +184,7 @@ func (rep *Replica) removePeer(ctx context.Context, id node.ID) (appliedBody, er
 const pingTimeout = time.Second
 
 // ping reports whether a member responds within pingTimeout.
-func (rep *Replica) ping(ctx context.Context, client rpc.Sender, id string) bool {
+func (rep *LocalStore) ping(ctx context.Context, client rpc.Sender, id string) bool {
 	ctx, cancel := context.WithTimeout(ctx, rep.peers.PatienceWith(node.ID(id), pingTimeout))
 	defer cancel()
 	_, err := callApplied.Do(ctx, client, node.ID(id), appliedBody{})

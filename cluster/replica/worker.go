@@ -20,7 +20,7 @@ import (
 )
 
 // openFeed opens a worker's backend.
-func (rep *Replica) openFeed() (Backend, error) {
+func (rep *LocalStore) openFeed() (Backend, error) {
 	key, err := rep.local.SecretsKey()
 	if err != nil {
 		return nil, err
@@ -39,7 +39,7 @@ func (rep *Replica) openFeed() (Backend, error) {
 }
 
 // FeedSource returns the current backend as what workers' feeds are made of.
-func (rep *Replica) FeedSource() (feed.Source, error) {
+func (rep *LocalStore) FeedSource() (feed.Source, error) {
 	b := rep.Backend()
 	leader, err := asLeader(b)
 	return source{leader, b}, err
@@ -85,7 +85,7 @@ func (o *externalBackend) LocalRange(ctx context.Context, prefix string) ([]stor
 
 // Switch replaces a raft replica with a worker's feed, or the reverse. The old backend serves until catchUp has filled the
 // new one, so that the daemon never sees an empty store. After an error it goes on serving.
-func (rep *Replica) Switch(ctx context.Context, toFeed bool, catchUp func(Backend) error) error {
+func (rep *LocalStore) Switch(ctx context.Context, toFeed bool, catchUp func(Backend) error) error {
 	next, s, err := rep.openBackend(ctx, toFeed, false)
 	if err != nil {
 		return err
@@ -122,7 +122,7 @@ func (rep *Replica) Switch(ctx context.Context, toFeed bool, catchUp func(Backen
 }
 
 // Erase deletes the files of the backend that is not in use. On a worker those hold what only managers may know.
-func (rep *Replica) Erase() error {
+func (rep *LocalStore) Erase() error {
 	st, dir := rep.local.State(), rep.local.Dir()
 
 	switch {
@@ -135,7 +135,7 @@ func (rep *Replica) Erase() error {
 }
 
 // HasManagersFiles reports whether this host's directory holds any of the files that Erase deletes on a worker.
-func (rep *Replica) HasManagersFiles() bool {
+func (rep *LocalStore) HasManagersFiles() bool {
 	dir := rep.local.Dir()
 	return slices.ContainsFunc([]string{dir.Raft(), dir.Keyring(), dir.Stash()}, func(path string) bool {
 		_, err := os.Lstat(path)
@@ -143,7 +143,7 @@ func (rep *Replica) HasManagersFiles() bool {
 	})
 }
 
-func (rep *Replica) sender() rpc.Sender {
+func (rep *LocalStore) sender() rpc.Sender {
 	if s := rep.peers.Session(); s != nil {
 		return s
 	}

@@ -17,11 +17,11 @@ import (
 type YieldFunc func(ctx context.Context, t store.Txn) (store.Revision, error)
 
 // ServeYield sets the handler for other members' Yield; nil refuses all. Until then they get rpc.ErrStarting.
-func (rep *Replica) ServeYield(f YieldFunc) { rep.yield.Store(&f) }
+func (rep *LocalStore) ServeYield(f YieldFunc) { rep.yield.Store(&f) }
 
 // Yield asks owner to commit a transaction that takes addresses away from it. Only the owner knows whether it is using
 // a reserved address. If it refuses, Yield returns its error.
-func (rep *Replica) Yield(ctx context.Context, owner node.ID, t store.Txn) (store.Revision, error) {
+func (rep *LocalStore) Yield(ctx context.Context, owner node.ID, t store.Txn) (store.Revision, error) {
 	reply, err := callYield.Do(ctx, rep.peers, owner, t)
 	if err != nil {
 		return 0, err
@@ -33,7 +33,7 @@ func (rep *Replica) Yield(ctx context.Context, owner node.ID, t store.Txn) (stor
 	return reply.Rev, nil
 }
 
-func (rep *Replica) serveYield(ctx context.Context, t store.Txn) (txnReply, error) {
+func (rep *LocalStore) serveYield(ctx context.Context, t store.Txn) (txnReply, error) {
 	yield := rep.yield.Load()
 	if yield == nil {
 		return txnReply{}, rpc.ErrStarting

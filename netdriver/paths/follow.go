@@ -40,7 +40,7 @@ func (p *Paths) round(ctx context.Context) {
 	}
 
 	for id, endpoint := range p.nextEndpoints() {
-		if err := p.cfg.Device.Aim(ctx, id, endpoint); err != nil {
+		if err := p.cfg.Device.SetEndpoint(ctx, id, endpoint); err != nil {
 			p.cfg.Log.Debug("cannot try another endpoint", "node", id, "err", err)
 		}
 	}
@@ -89,7 +89,7 @@ func (p *Paths) noteAnswer(from netip.Addr, seq uint16) {
 const tryFor = 6
 
 // nextEndpoints returns where to try the peers that have been silent for long enough. Their last packet may have come from an
-// address that is no longer theirs. Those that have to call first are there too, so that Aim lets them.
+// address that is no longer theirs. Those that have to call first are there too, so that SetEndpoint lets them.
 func (p *Paths) nextEndpoints() map[string]netip.AddrPort {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -31,7 +31,7 @@ import (
 type Device interface {
 	Namespace() string
 	Set(ctx context.Context, s wireguard.Spec) (wireguard.Changes, error)
-	Aim(ctx context.Context, id string, endpoint netip.AddrPort) error
+	SetEndpoint(ctx context.Context, id string, endpoint netip.AddrPort) error
 	Remove(ctx context.Context) error
 }
 

@@ -170,10 +170,10 @@ func (d *Device) setPeers(ctx context.Context, link nl.Link, have *wgtypes.Devic
 	return nil
 }
 
-// Aim forces a peer's endpoint; the zero value keeps the present one. If the peer has been silent, Aim also drops the session: the
+// SetEndpoint forces a peer's endpoint; the zero value keeps the present one. If the peer has been silent, SetEndpoint also drops the session: the
 // next packet then starts a handshake, for which WireGuard would wait up to 15 seconds. The date of the peer's last handshake goes
 // with it. WireGuard takes every earlier one for a replay, so a peer whose clock has gone back could not call.
-func (d *Device) Aim(ctx context.Context, id string, endpoint netip.AddrPort) error {
+func (d *Device) SetEndpoint(ctx context.Context, id string, endpoint netip.AddrPort) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 

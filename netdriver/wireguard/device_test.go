@@ -205,7 +205,7 @@ func stream(t *testing.T, from, to *host) (stop func()) {
 	}
 }
 
-// TestEndpoints: a learned endpoint beats an old wish, even after a reboot. A new wish and Aim beat that.
+// TestEndpoints: a learned endpoint beats an old wish, even after a reboot. A new wish and SetEndpoint beat that.
 func TestEndpoints(t *testing.T) {
 	eachKind(t, 2, func(t *testing.T, hosts []*host) {
 		a, b := hosts[0], hosts[1]
@@ -228,9 +228,9 @@ func TestEndpoints(t *testing.T) {
 		a.aim(b, nowhere(2)) // its own look at the device finds the answer
 		session := a.sees(b).Handshake
 		a.set()
-		check("after Aim", nowhere(2))
+		check("after SetEndpoint", nowhere(2))
 		if session.IsZero() {
-			t.Error("Aim dropped a session that worked")
+			t.Error("SetEndpoint dropped a session that worked")
 		}
 		if now, _ := os.Stat(a.device.memory.file); !os.SameFile(saved, now) {
 			t.Error("the file was written without news")
@@ -257,7 +257,7 @@ func TestEndpoints(t *testing.T) {
 		a.aim(b, b.endpoint())
 		a.mustReachAtOnce(b.direct())
 
-		if err := a.device.Aim(t.Context(), "stranger", nowhere(4)); !errdefs.IsNotFound(err) {
+		if err := a.device.SetEndpoint(t.Context(), "stranger", nowhere(4)); !errdefs.IsNotFound(err) {
 			t.Errorf("aim at a stranger: %v", err)
 		}
 	})

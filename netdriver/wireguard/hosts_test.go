@@ -137,7 +137,7 @@ func (h *host) remove() {
 
 func (h *host) aim(at *host, endpoint netip.AddrPort) {
 	h.t.Helper()
-	h.Do(h.t, func() error { return h.device.Aim(context.Background(), at.id(), endpoint) })
+	h.Do(h.t, func() error { return h.device.SetEndpoint(context.Background(), at.id(), endpoint) })
 }
 
 // sees returns what the host knows of another.

@@ -51,7 +51,7 @@ type Status struct {
 	Peers     map[string]PeerStatus // by Peer.ID
 }
 
-// PeerStatus is what the device knows of a peer. A change of its key starts it from zero, and so may Aim.
+// PeerStatus is what the device knows of a peer. A change of its key starts it from zero, and so may SetEndpoint.
 type PeerStatus struct {
 	Endpoint       netip.AddrPort
 	Handshake      time.Time // the latest; zero if there was none

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Copy is what other hosts know of a volume. Several hosts can have a volume of one name, with unrelated contents.
-type Copy struct {
+// Instance is what other hosts know of a volume. Several hosts can have a volume of one name, with unrelated contents.
+type Instance struct {
 	Name string `json:"name"`
 	ID   string `json:"id"` // see Volume.Identity
 	// Portable is set if the contents are not on the host's disks.
@@ -34,12 +34,12 @@ func (v *Volume) Identity() string {
 }
 
 // Copy returns what other hosts need to know of the volume.
-func (v *Volume) Copy() Copy {
-	return Copy{Name: v.Name, ID: v.Identity(), Portable: Portable(v.Options), Unmounted: v.Unmounted, MovedTo: v.MovedTo, Superseded: v.Superseded}
+func (v *Volume) Copy() Instance {
+	return Instance{Name: v.Name, ID: v.Identity(), Portable: Portable(v.Options), Unmounted: v.Unmounted, MovedTo: v.MovedTo, Superseded: v.Superseded}
 }
 
 // Check returns an error unless a replica that is bound to an identity can run on this copy.
-func (c Copy) Check(id string) error {
+func (c Instance) Check(id string) error {
 	switch {
 	case c.Superseded:
 		return fmt.Errorf("volume %s is superseded by the one on %s", c.Name, c.MovedTo)

@@ -26,21 +26,21 @@ const (
 	namedFor = 3 * confessEvery
 )
 
-// Copy is a running copy of a member.
-type Copy struct {
+// Clone is a running copy of a member.
+type Clone struct {
 	Of   node.ID
 	Addr netip.Addr // that it calls from
 }
 
 // Copies returns those that have been heard lately, sorted.
-func (g *Guard) Copies() []Copy {
+func (g *Guard) Copies() []Clone {
 	members, m := g.cfg.Local.Known(), g.memory
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
 	m.expire(members)
-	return slices.SortedFunc(maps.Keys(m.heard), func(a, b Copy) int { return cmp.Or(cmp.Compare(a.Of, b.Of), a.Addr.Compare(b.Addr)) })
+	return slices.SortedFunc(maps.Keys(m.heard), func(a, b Clone) int { return cmp.Or(cmp.Compare(a.Of, b.Of), a.Addr.Compare(b.Addr)) })
 }
 
 // file is the content of machine.json.
@@ -56,11 +56,11 @@ type memory struct {
 
 	mu    sync.Mutex
 	file  file
-	heard map[Copy]time.Time
+	heard map[Clone]time.Time
 }
 
 func load(path string, log *slog.Logger) *memory {
-	m := &memory{path: path, log: log, heard: map[Copy]time.Time{}}
+	m := &memory{path: path, log: log, heard: map[Clone]time.Time{}}
 	b, err := os.ReadFile(path)
 	if err == nil {
 		err = json.Unmarshal(b, &m.file)
@@ -132,8 +132,8 @@ func (m *memory) hear(of node.ID, from netip.Addr, q machine.Inquiry, members ma
 		return false
 	}
 
-	_, known := m.heard[Copy{of, from}]
-	m.heard[Copy{of, from}] = time.Now()
+	_, known := m.heard[Clone{of, from}]
+	m.heard[Clone{of, from}] = time.Now()
 
 	if list := m.file.Copies[of]; q.Foreign && !slices.ContainsFunc(list, sameAs(q.Marks)) {
 		m.file.Copies[of] = append(list[max(len(list)+1-maxCopies, 0):], q.Marks)
@@ -144,7 +144,7 @@ func (m *memory) hear(of node.ID, from netip.Addr, q machine.Inquiry, members ma
 
 // expire needs m.mu held.
 func (m *memory) expire(members map[node.ID]node.Node) {
-	maps.DeleteFunc(m.heard, func(c Copy, at time.Time) bool { return members[c.Of].ID == "" || time.Since(at) > namedFor })
+	maps.DeleteFunc(m.heard, func(c Clone, at time.Time) bool { return members[c.Of].ID == "" || time.Since(at) > namedFor })
 	maps.DeleteFunc(m.file.Copies, func(of node.ID, _ []machine.Marks) bool { return members[of].ID == "" })
 }
 
@@ -153,7 +153,7 @@ func (m *memory) forget(of node.ID, from netip.Addr, marks machine.Marks) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
-	delete(m.heard, Copy{of, from})
+	delete(m.heard, Clone{of, from})
 	if list := m.file.Copies[of]; slices.ContainsFunc(list, sameAs(marks)) {
 		m.file.Copies[of] = slices.DeleteFunc(list, sameAs(marks))
 		m.save()

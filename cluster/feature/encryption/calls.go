@@ -30,7 +30,7 @@ type Report struct {
 }
 
 // Handlers returns the calls that this package serves.
-func (k *Keeper) Handlers() rpc.Handlers {
+func (k *Reconciler) Handlers() rpc.Handlers {
 	return rpc.Handlers{
 		callKey.Handle(k.serveKey),
 		callReport.Handle(k.serveReport),
@@ -38,7 +38,7 @@ func (k *Keeper) Handlers() rpc.Handlers {
 }
 
 // serveKey takes the caller's own new key, and returns once the tunnel has it.
-func (k *Keeper) serveKey(ctx context.Context, key node.TunnelKey) (struct{}, error) {
+func (k *Reconciler) serveKey(ctx context.Context, key node.TunnelKey) (struct{}, error) {
 	id := rpc.Peer(ctx)
 	if _, ok := publicKey(id, key); !ok {
 		return struct{}{}, fmt.Errorf("that is no tunnel key of node %s: %w", id, errdefs.ErrInvalidArgument)
@@ -63,7 +63,7 @@ const (
 )
 
 // hear notes a member's key, unless it has told too many.
-func (k *Keeper) hear(id node.ID, key node.TunnelKey) error {
+func (k *Reconciler) hear(id node.ID, key node.TunnelKey) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 
@@ -79,7 +79,7 @@ func (k *Keeper) hear(id node.ID, key node.TunnelKey) error {
 	return nil
 }
 
-func (k *Keeper) serveReport(context.Context, struct{}) (Report, error) {
+func (k *Reconciler) serveReport(context.Context, struct{}) (Report, error) {
 	t := k.device()
 	if t == nil {
 		return Report{}, rpc.ErrStarting
@@ -89,7 +89,7 @@ func (k *Keeper) serveReport(context.Context, struct{}) (Report, error) {
 }
 
 // report adds to the tunnel's own what keeps this host from following, such as a full disk.
-func (k *Keeper) report(t Tunnel) Report {
+func (k *Reconciler) report(t Tunnel) Report {
 	r := t.Report()
 
 	k.mu.Lock()
@@ -101,12 +101,12 @@ func (k *Keeper) report(t Tunnel) Report {
 }
 
 // tell gives this host's key to all hosts, since gossip may not have found them yet. One that misses it finds it in the record.
-func (k *Keeper) tell(ctx context.Context, key node.TunnelKey) {
+func (k *Reconciler) tell(ctx context.Context, key node.TunnelKey) {
 	callAll(ctx, k, func(node.ID) bool { return true }, callKey, key)
 }
 
 // ask returns the reports of the hosts that answer, including this one.
-func (k *Keeper) ask(ctx context.Context) map[node.ID]Report {
+func (k *Reconciler) ask(ctx context.Context) map[node.ID]Report {
 	reports := callAll(ctx, k, k.cfg.Host.Alive, callReport, struct{}{})
 	if t := k.device(); t != nil {
 		reports[k.cfg.Host.State().Self.ID] = k.report(t)
@@ -117,7 +117,7 @@ func (k *Keeper) ask(ctx context.Context) map[node.ID]Report {
 
 // away names the hosts that answer through the tunnel while their daemons do not, and so would not hear of a new key. Gossip
 // alone cannot tell: it notices a stop late, and takes a host that only dials out for gone.
-func (k *Keeper) away(ctx context.Context) (names []string) {
+func (k *Reconciler) away(ctx context.Context) (names []string) {
 	t := k.device()
 	if t == nil {
 		return nil
@@ -137,7 +137,7 @@ func (k *Keeper) away(ctx context.Context) (names []string) {
 }
 
 // callAll calls the other hosts that are wanted, all at once, and returns the answers that arrive in time.
-func callAll[Req, Resp any](ctx context.Context, k *Keeper, wanted func(node.ID) bool, call rpc.Call[Req, Resp], req Req) map[node.ID]Resp {
+func callAll[Req, Resp any](ctx context.Context, k *Reconciler, wanted func(node.ID) bool, call rpc.Call[Req, Resp], req Req) map[node.ID]Resp {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 

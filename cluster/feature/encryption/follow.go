@@ -16,7 +16,7 @@ import (
 )
 
 // Follow brings this host in line with the settings now, and its record in line with the host.
-func (k *Keeper) Follow(ctx context.Context) error {
+func (k *Reconciler) Follow(ctx context.Context) error {
 	select {
 	case k.turn <- struct{}{}:
 		defer func() { <-k.turn }()
@@ -64,14 +64,14 @@ func (k *Keeper) Follow(ctx context.Context) error {
 }
 
 // recorded reports whether this host's copy of the store has its record. Until then an init or a join may still be undone.
-func (k *Keeper) recorded(ctx context.Context) (bool, error) {
+func (k *Reconciler) recorded(ctx context.Context) (bool, error) {
 	_, found, err := store.Get(ctx, k.cfg.Store, node.Key(k.cfg.Host.State().Self.ID), false)
 
 	return found, err
 }
 
 // followKey makes this host's first key, or replaces an old one when it is this host's turn.
-func (k *Keeper) followKey(ctx context.Context, tunnel Tunnel, set Settings) error {
+func (k *Reconciler) followKey(ctx context.Context, tunnel Tunnel, set Settings) error {
 	st := k.cfg.Host.State()
 	first := set.Phase != Off && !hasKey(st)
 	if !first && (set.Phase != On || st.Self.Tunnel.Generation >= set.Generation || !k.hasTurn(ctx, set.Generation)) {
@@ -99,7 +99,7 @@ func (k *Keeper) followKey(ctx context.Context, tunnel Tunnel, set Settings) err
 }
 
 // followPhase saves what else the settings ask of this host, and then has the tunnel follow.
-func (k *Keeper) followPhase(ctx context.Context, tunnel Tunnel, set Settings) error {
+func (k *Reconciler) followPhase(ctx context.Context, tunnel Tunnel, set Settings) error {
 	userspace := tunnel != nil && tunnel.Report().Userspace
 	follow := func(st *statedir.State) {
 		st.PathMTU, st.Self.Tunnel.Encrypted, st.Self.Tunnel.Userspace = set.MTU, set.Phase == On, userspace
@@ -133,7 +133,7 @@ func (k *Keeper) followPhase(ctx context.Context, tunnel Tunnel, set Settings) e
 }
 
 // change saves a change, unless this host has left the cluster meanwhile.
-func (k *Keeper) change(self node.ID, change func(*statedir.State)) error {
+func (k *Reconciler) change(self node.ID, change func(*statedir.State)) error {
 	err := k.cfg.Host.ChangeState(func(st *statedir.State) {
 		if st.Clustered && st.Self.ID == self {
 			change(st)
@@ -147,7 +147,7 @@ func (k *Keeper) change(self node.ID, change func(*statedir.State)) error {
 }
 
 // publish corrects this host's record if that shows another tunnel, as it may also after a takeover or a restore.
-func (k *Keeper) publish(ctx context.Context) error {
+func (k *Reconciler) publish(ctx context.Context) error {
 	self := k.cfg.Host.State().Self
 
 	var record node.Node
@@ -167,7 +167,7 @@ func (k *Keeper) publish(ctx context.Context) error {
 
 // hasTurn reports whether this host may replace its key now. Its calls also open the connections, for packets wait from the
 // switch until the others are told.
-func (k *Keeper) hasTurn(ctx context.Context, generation uint64) bool {
+func (k *Reconciler) hasTurn(ctx context.Context, generation uint64) bool {
 	away := k.away(ctx)
 
 	return k.queue.due(k.ahead(generation), len(away) > 0)
@@ -175,7 +175,7 @@ func (k *Keeper) hasTurn(ctx context.Context, generation uint64) bool {
 
 // ahead counts the hosts that replace their keys before this one: two that do so at once would find each other only after five
 // seconds.
-func (k *Keeper) ahead(generation uint64) (count int) {
+func (k *Reconciler) ahead(generation uint64) (count int) {
 	self := k.cfg.Host.State().Self.ID
 	for _, n := range hosts(k.nodes()) {
 		if n.ID < self && k.cfg.Host.Alive(n.ID) && n.Tunnel.Generation < generation {

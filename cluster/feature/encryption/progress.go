@@ -15,7 +15,7 @@ import (
 )
 
 // Progress says, a sentence each, what keeps the last Update from being complete. It fails if that was called off.
-func (k *Keeper) Progress(ctx context.Context) ([]string, error) {
+func (k *Reconciler) Progress(ctx context.Context) ([]string, error) {
 	set, _, _, err := read(ctx, k.cfg.Store, true)
 	if err != nil {
 		return nil, err
@@ -38,12 +38,12 @@ func (k *Keeper) Progress(ctx context.Context) ([]string, error) {
 		"`minictl cluster update --encrypt` begins one")
 }
 
-func (k *Keeper) isUp(id node.ID) bool {
+func (k *Reconciler) isUp(id node.ID) bool {
 	return id == k.cfg.Host.State().Self.ID || k.cfg.Host.Alive(id)
 }
 
 // advance has the leader switch encryption on, once that will cut nobody off.
-func (k *Keeper) advance(ctx context.Context) error {
+func (k *Reconciler) advance(ctx context.Context) error {
 	set, unchanged, _, err := read(ctx, k.cfg.Store, false)
 	if err != nil || set.Phase == On || !k.cfg.Host.State().Clustered {
 		return err
@@ -109,7 +109,7 @@ func obstacles(nodes map[node.ID]node.Node, reports map[node.ID]Report) (out []s
 
 // lagging names the hosts that have yet to encrypt, or to replace their keys, or else the daemons for which those wait. A host
 // that is down gets a new key when it returns.
-func (k *Keeper) lagging(ctx context.Context, nodes map[node.ID]node.Node, generation uint64) (out []string) {
+func (k *Reconciler) lagging(ctx context.Context, nodes map[node.ID]node.Node, generation uint64) (out []string) {
 	var old []string
 	for _, n := range hosts(nodes) {
 		switch {

@@ -18,7 +18,7 @@ import (
 type patient struct {
 	hedged
 	closed <-chan struct{}
-	vet    func(hraft.ServerID) error // see Config.Vet
+	vet    func(hraft.ServerID) error // see Config.CheckFollower
 	waits  func(id string) bool       // see Config.Waits
 	beats  beats
 	acks   acks
@@ -33,10 +33,10 @@ func withPatience(ctx context.Context, network hedged, c Config) *patient {
 	p := &patient{hedged: network, closed: ctx.Done(), absent: map[hraft.ServerID]chan struct{}{}}
 	p.waits, p.beats.followers = c.Waits, map[hraft.ServerID]*pulse{}
 	p.vet = func(id hraft.ServerID) error {
-		if c.Vet == nil {
+		if c.CheckFollower == nil {
 			return nil
 		}
-		return c.Vet(ctx, string(id))
+		return c.CheckFollower(ctx, string(id))
 	}
 	return p
 }

@@ -40,9 +40,9 @@ type Config struct {
 
 	// Prepare sees each transaction before this host logs it as the leader. Optional.
 	Prepare history.PrepareFunc
-	// Vet must return nil before entries or a snapshot go to a follower. Raft takes entries with the same term and index for
+	// CheckFollower must return nil before entries or a snapshot go to a follower. Raft takes entries with the same term and index for
 	// equal, and overwrites others, which is wrong once a disk has gone back in time. Optional.
-	Vet func(ctx context.Context, id string) error
+	CheckFollower func(ctx context.Context, id string) error
 	// Waits reports whether a member's release waits long enough for a spare's rare heartbeats; see isSpare. Nil: all do.
 	Waits func(id string) bool
 }

@@ -77,7 +77,7 @@ func (d *daemon) build(ctx context.Context) error {
 	if err := serveHost(d.cfg.HostDNS, d.resolver, d.host.Names.HostView); err != nil {
 		return err
 	}
-	d.retainer = d.newRetainer(rt.ImageStore())
+	d.imageGC = d.newImageGC(rt.ImageStore())
 	d.mover = d.newMover()
 	if err := d.buildCopies(); err != nil {
 		return err
@@ -159,14 +159,14 @@ func (d *daemon) buildHost(rt *ctrd.Runtime, fw *firewall.Firewall, ports *portm
 	}
 	d.onClose(cfg.State.Close)
 
-	d.needs = d.newNeeds()
+	d.inUse = d.newInUse()
 	d.volumes = volumes.New(volumes.Config{
 		Log:    d.log.With("component", "volumes"),
 		Events: cfg.Events,
 		State:  cfg.State,
 		Dir:    filepath.Join(cfg.Root, "volumes"),
 		RootFS: rt.RootFS,
-		Needs:  d.needs,
+		Needs:  d.inUse,
 	})
 	cfg.Volumes = d.volumes
 
@@ -253,9 +253,9 @@ func (d *daemon) buildImages(rt *ctrd.Runtime) {
 		Members:    d.cluster.View,
 		Peers:      d.cluster.Peers,
 		Users:      d.host.Containers.ImageUsers,
-		Needs:      d.needs,
+		Needs:      d.inUse,
 		Assigned: func(ctx context.Context, node string, fresh bool) ([]string, error) {
-			refs, err := prefetch.Assigned(ctx, d.cluster.Replica.Store(), node, fresh)
+			refs, err := prefetch.Assigned(ctx, d.cluster.LocalStore.Store(), node, fresh)
 			return slices.Concat(refs, d.mover.ImagesFor(ctx, node), d.oneOffs.manager.ImagesFor(node)), err
 		},
 		Hosts: d.host.Names.BuildHosts,

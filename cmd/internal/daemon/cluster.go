@@ -18,7 +18,7 @@ import (
 
 // withCluster adds the cluster's objects to cfg.
 func withCluster(cl *cluster.Cluster, cfg host.Config) host.Config {
-	cfg.View, cfg.Replica, cfg.Records, cfg.Announcer = cl.View, cl.Replica, cl.Endpoints, cl.Announcer
+	cfg.View, cfg.Replica, cfg.Records, cfg.Announcer = cl.View, cl.LocalStore, cl.Endpoints, cl.Announcer
 	cfg.Partitions, cfg.Membership, cfg.Recovery, cfg.Trust = cl.Partitions, cl.Membership, cl.Recovery, cl.Trust
 	cfg.Roles, cfg.Encryption, cfg.Clones = cl.Roles, cl.Encryption, cl.Clones
 	return cfg
@@ -42,8 +42,8 @@ func (d *daemon) handlers() cluster.Handlers {
 		UnsafeRunc: func(ctx context.Context) string { return d.host.System.UnsafeRunc(ctx).Version },
 	}
 	calls := slices.Concat(
-		d.images.Handlers(), d.mover.Handlers(), d.copies.Handlers(), d.survey.Handlers(), d.needs.Handlers(),
-		rpc.Handlers{overview.Call.Handle(reporter.Serve), d.proxy.Handler(), d.retainer.Handler()},
+		d.images.Handlers(), d.mover.Handlers(), d.copies.Handlers(), d.survey.Handlers(), d.inUse.Handlers(),
+		rpc.Handlers{overview.Call.Handle(reporter.Serve), d.proxy.Handler(), d.imageGC.Handler()},
 		rpc.Handlers{logs.Serve(hostLogs{d.host.Engine, d.edge}), d.edge.Handler()},
 		d.oneOffs.host.Handlers(),
 		rpc.Handlers{certs.Handler()},

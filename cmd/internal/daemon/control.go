@@ -25,7 +25,7 @@ func (d *daemon) newServices() *control.Control {
 
 	return control.New(control.Config{
 		Log:       d.log.With("component", "services"),
-		Store:     d.cluster.Replica.Store(),
+		Store:     d.cluster.LocalStore.Store(),
 		Cluster:   viewOf(d.host),
 		Addresses: d.host.Leases,
 		Sealer:    d.cluster.Secrets,
@@ -43,20 +43,20 @@ func (d *daemon) newServices() *control.Control {
 // clusterAPI adds the services lost in a recovery to the cluster's status.
 type clusterAPI struct {
 	*members.Members
-	keeper *control.Keeper
+	merger *control.PartitionMerger
 }
 
 // ClusterStatus implements server.ClusterBackend.
 func (c clusterAPI) ClusterStatus(ctx context.Context) (api.ClusterStatus, error) {
 	s, err := c.Members.ClusterStatus(ctx)
-	s.Summary = append(s.Summary, c.keeper.Lost()...)
+	s.Summary = append(s.Summary, c.merger.Lost()...)
 	return s, err
 }
 
 // taskLogs returns the API's back end for services' output.
 func taskLogs(cl *cluster.Cluster) *logs.Logs {
 	return &logs.Logs{
-		Store:   cl.Replica.Store(),
+		Store:   cl.LocalStore.Store(),
 		Members: cl.Peers,
 		Name:    func(node string) string { return cluster.NameOf(cl.View.Members(), node) },
 	}
@@ -67,7 +67,7 @@ func taskFiles(cl *cluster.Cluster, execRoot string) files.Tasks {
 	var u unix.Utsname
 	_ = unix.Uname(&u) // fails for a bad address only
 	return files.Tasks{
-		Source: files.Source{Store: cl.Replica.Store(), Open: cl.Secrets.Open}, Dir: filepath.Join(execRoot, "tasks"),
+		Source: files.Source{Store: cl.LocalStore.Store(), Open: cl.Secrets.Open}, Dir: filepath.Join(execRoot, "tasks"),
 		Hostname: cl.View.Self().Name,
 		Platform: template.Platform{Architecture: unix.ByteSliceToString(u.Machine[:]), OS: "linux"},
 	}

@@ -124,16 +124,16 @@ type daemon struct {
 	images    *images.Images
 	builder   *buildkit.Builtin // nil with --buildkit
 	appArmor  string            // the profile of containers, if the kernel has AppArmor
-	needs     *inuse.Asker
+	inUse     *inuse.Asker
 	volumes   *volumes.Volumes
 	mover     *move.Mover
 	copies    *copies.Host
 	conductor *copies.Conductor
 	services  *control.Control
-	retainer  *imagegc.Keeper
+	imageGC   *imagegc.Collector
 	dropped   *rejoin.Record
 	stacks    *stack.Stacks
-	edge      *supervisor.Keeper
+	edge      *supervisor.Supervisor
 	stopEdge  func() error
 	oneOffs   oneOffs
 	survey    *survey.Survey

@@ -18,7 +18,7 @@ import (
 func (d *daemon) edgeStatus() *status.Status {
 	cl := d.cluster
 	return &status.Status{
-		Store: cl.Replica.Store(), Sealer: cl.Secrets, Quorum: viewOf(d.host), Members: cl.View.Members,
+		Store: cl.LocalStore.Store(), Sealer: cl.Secrets, Quorum: viewOf(d.host), Members: cl.View.Members,
 		Tally: d.reporter().Tally, Logs: taskLogs(cl).WriteProxies,
 		Ask: func(ctx context.Context, node cluster.NodeID) (supervisor.State, error) {
 			return supervisor.CallState.Do(ctx, cl.Peers, node, struct{}{})
@@ -28,7 +28,7 @@ func (d *daemon) edgeStatus() *status.Status {
 
 // doctorEdge is what doctor knows of routes.
 type doctorEdge struct {
-	*supervisor.Keeper
+	*supervisor.Supervisor
 	*status.Status
 }
 
@@ -46,7 +46,7 @@ func (d *daemon) proxyReport() overview.Proxy {
 // hostLogs adds the proxy's log to those that managers may read here.
 type hostLogs struct {
 	engine *engine.Engine
-	edge   *supervisor.Keeper
+	edge   *supervisor.Supervisor
 }
 
 // TaskLogs implements logs.Host.

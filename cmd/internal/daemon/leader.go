@@ -22,7 +22,7 @@ import (
 func runLeaderLoops(
 	ctx context.Context, g *errgroup.Group, runner leadership.Runner, cl *cluster.Cluster, h *host.Host, nodesChanged wait.Wakeup,
 ) error {
-	nodes, err := cluster.WatchNodes(ctx, cl.Replica.Store())
+	nodes, err := cluster.WatchNodes(ctx, cl.LocalStore.Store())
 	if err != nil {
 		return err
 	}
@@ -33,7 +33,7 @@ func runLeaderLoops(
 		return nil
 	})
 
-	guarded := runner.GuardWrites(cl.Replica.Store())
+	guarded := runner.GuardWrites(cl.LocalStore.Store())
 	orchestrator := leader.Config{
 		Log:          runner.Log,
 		Store:        guarded,
@@ -64,7 +64,7 @@ func (d *daemon) runApplicationLoops(ctx context.Context, isLeader func() bool) 
 	runner := leadership.Runner{Log: d.log, IsLeader: func() bool { return isLeader() || d.standsInForWitness() }}
 	issuer := &certs.Issuer{
 		Log:       d.log.With("component", "certificates"),
-		Store:     runner.GuardWrites(d.cluster.Replica.Store()),
+		Store:     runner.GuardWrites(d.cluster.LocalStore.Store()),
 		Sealer:    d.cluster.Secrets,
 		Cluster:   d.cluster.View,
 		Peers:     d.cluster.Peers,
@@ -81,7 +81,7 @@ func (d *daemon) runApplicationLoops(ctx context.Context, isLeader func() bool) 
 func (d *daemon) standsInForWitness() bool {
 	view := d.cluster.View
 	self := view.Self()
-	leaderID, hasLeader := d.cluster.Replica.Leader()
+	leaderID, hasLeader := d.cluster.LocalStore.Leader()
 	leaderNode, _ := view.Node(leaderID)
 	if !hasLeader || !leaderNode.Witness || self.IsWorker() {
 		return false
@@ -94,17 +94,17 @@ func (d *daemon) standsInForWitness() bool {
 
 // newLeaderRunner returns a runner that follows raft's leadership. With an external store, it follows an election that runs in g.
 func newLeaderRunner(ctx context.Context, g *errgroup.Group, cl *cluster.Cluster, log *slog.Logger) leadership.Runner {
-	if !cl.Replica.IsExternal() {
+	if !cl.LocalStore.IsExternal() {
 		return leadership.Runner{Log: log, IsLeader: func() bool {
-			id, hasLeader := cl.Replica.Leader()
+			id, hasLeader := cl.LocalStore.Leader()
 			return hasLeader && id == cl.View.Self().ID
 		}}
 	}
 
 	election := leadership.Election{
-		Log: log, Store: cl.Replica.Store(),
+		Log: log, Store: cl.LocalStore.Store(),
 		Node: func() string {
-			if !cl.View.Clustered() || !cl.Replica.HasLeader() {
+			if !cl.View.Clustered() || !cl.LocalStore.HasLeader() {
 				return ""
 			}
 			return string(cl.View.Self().ID)

@@ -64,7 +64,7 @@ func (d *daemon) observe(ctx context.Context, networks map[string]bool) (service
 	}
 
 	f := servicestatus.Facts{
-		Now: time.Now(), Self: string(d.cluster.View.Self().ID), Nodes: map[string]swarm.Node{}, Leaderless: !d.cluster.Replica.HasLeader(),
+		Now: time.Now(), Self: string(d.cluster.View.Self().ID), Nodes: map[string]swarm.Node{}, Leaderless: !d.cluster.LocalStore.HasLeader(),
 		Routed: d.host.Backends.Routed(maps.Keys(networks)), Networks: networks, Announced: d.host.Backends.Announced,
 	}
 	for _, n := range nodes {

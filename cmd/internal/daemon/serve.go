@@ -24,7 +24,7 @@ import (
 func (d *daemon) serve(ctx context.Context) error {
 	h, o := d.host, d.newOverview()
 	d.survey.SetStatus(o)
-	keeper := control.NewKeeper(d.services, append(kinds.Base(), storedKinds(d.services, d.stacks)...), d.cluster.Partitions)
+	keeper := control.NewPartitionMerger(d.services, append(kinds.Base(), storedKinds(d.services, d.stacks)...), d.cluster.Partitions)
 	webPage := webui.New(d.page(o))
 
 	handler := d.newAPI(o, webPage, keeper)
@@ -50,7 +50,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	d.cluster.Announcer.SetLabels(d.cfg.Labels)
 	d.log.Info("ready", "hosts", d.cfg.Hosts, "node", d.cfg.NodeName, "version", d.cfg.Version)
 	g, gctx := errgroup.WithContext(ctx)
-	d.services.Events(gctx, d.cluster.Replica.Kinds(), h.Members.PublishEvent)
+	d.services.Events(gctx, d.cluster.LocalStore.Kinds(), h.Members.PublishEvent)
 	for _, l := range d.api {
 		g.Go(func() error {
 			h.Engine.AwaitBoot(gctx)
@@ -89,7 +89,7 @@ func (d *daemon) serve(ctx context.Context) error {
 		<-gctx.Done()
 		return d.stopEdge() // before a halt ends the proxy
 	})
-	g.Go(func() error { return d.retainer.Run(gctx) })
+	g.Go(func() error { return d.imageGC.Run(gctx) })
 	g.Go(func() error { return d.oneOffs.host.Run(gctx) })
 	g.Go(func() error { return d.keepSpareImages(gctx) })
 	g.Go(func() error { return d.services.SealCredentials(gctx) })
@@ -99,7 +99,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	})
 
 	g.Go(func() error { return keeper.Run(gctx) })
-	g.Go(func() error { d.dropped.Run(gctx, d.cluster.Replica.Store(), d.cluster.View.Epoch); return nil })
+	g.Go(func() error { d.dropped.Run(gctx, d.cluster.LocalStore.Store(), d.cluster.View.Epoch); return nil })
 	g.Go(func() error { return d.mover.Run(gctx) })
 	g.Go(func() error { return d.copies.Tidy(gctx) })
 	notify(d.log, sd.SdNotifyReady)
@@ -121,7 +121,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	return errors.Join(err, removePidfile(d.cfg.Pidfile))
 }
 
-func (d *daemon) newAPI(o *overview.Overview, webPage http.Handler, keeper *control.Keeper) http.Handler {
+func (d *daemon) newAPI(o *overview.Overview, webPage http.Handler, keeper *control.PartitionMerger) http.Handler {
 	backends := apiOf(d.host, d.survey, d.proxy, d.log)
 	backends.Page, backends.Overview, backends.Cluster = webPage, o, clusterAPI{d.host.Members, keeper}
 	backends.Image, backends.Registry, backends.Build, backends.Volume = d.images, d.images, d.images, d.volumes
@@ -170,7 +170,7 @@ func (d *daemon) serveMetrics(o *overview.Overview, counts *metrics.Counts) (*ht
 		Commit:        version.GitCommit,
 		Engine:        d.host.System,
 		Look:          o.Look,
-		Term:          d.cluster.Replica.Term,
+		Term:          d.cluster.LocalStore.Term,
 		DNS:           d.resolver.Outcomes,
 		Dropped:       forged(),
 		Counts:        counts,

@@ -27,7 +27,7 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 	cl, h := d.cluster, d.host
 	cfg := agent.Config{
 		Log:        d.log,
-		Store:      cl.Replica.Store(),
+		Store:      cl.LocalStore.Store(),
 		Node:       func() string { return string(cl.View.Self().ID) },
 		Containers: containersWithEvents{h.Engine, h.Events},
 		Images:     images.ForServices{Images: d.images},
@@ -57,11 +57,11 @@ func (d *daemon) networkName(ctx context.Context, id string) (string, error) {
 	return n.Name, nil
 }
 
-// newNeeds returns who says what a prune must spare. It works once the host is built.
-func (d *daemon) newNeeds() *inuse.Asker {
+// newInUse returns who says what a prune must spare. It works once the host is built.
+func (d *daemon) newInUse() *inuse.Asker {
 	cl := d.cluster
 	return &inuse.Asker{
-		Store: cl.Replica.Store(), Cluster: cl.View, Peers: cl.Peers,
+		Store: cl.LocalStore.Store(), Cluster: cl.View, Peers: cl.Peers,
 		HasLeader: func() bool { return cl.View.Status().HasLeader },
 		Node:      func(ctx context.Context, id string) (swarm.Node, error) { return d.host.Members.NodeInspect(ctx, id) },
 		Explain:   func(what string, err error) error { return d.host.Quorum.Explain(what, err) },

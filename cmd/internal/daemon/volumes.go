@@ -19,7 +19,7 @@ func (d *daemon) newMover() *move.Mover {
 	return move.New(move.Config{
 		Log:        d.log.With("component", "volumes"),
 		Cluster:    d.cluster.View,
-		Store:      d.cluster.Replica.Store(),
+		Store:      d.cluster.LocalStore.Store(),
 		Peers:      d.cluster.Peers,
 		Nodes:      d.host.Members,
 		Containers: d.host.Engine,
@@ -49,7 +49,7 @@ func (d *daemon) buildCopies() (err error) {
 
 func newConductor(cl *cluster.Cluster, h *host.Host, log *slog.Logger) *copies.Conductor {
 	return copies.NewConductor(copies.Config{
-		Log: log.With("component", "copies"), Cluster: cl.View, Store: cl.Replica.Store(), Peers: cl.Peers, Nodes: h.Members, Explain: h.Quorum.Explain,
+		Log: log.With("component", "copies"), Cluster: cl.View, Store: cl.LocalStore.Store(), Peers: cl.Peers, Nodes: h.Members, Explain: h.Quorum.Explain,
 	})
 }
 

@@ -183,7 +183,7 @@ func serveWitness(
 	})
 	g.Go(func() error { // nobody asks a witness for its warnings, but all notice when it is down
 		for range wait.Every(gctx, time.Second) {
-			if err := cl.Replica.Stopped(); err != nil {
+			if err := cl.LocalStore.Stopped(); err != nil {
 				return fmt.Errorf("this witness can no longer vote: %w", err)
 			}
 		}

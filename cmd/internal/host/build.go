@@ -35,7 +35,7 @@ func (h *Host) buildRecords() (err error) {
 	h.Catalog = catalog.New(catalog.Config{State: cfg.State, Replica: cfg.Replica, Explain: h.Quorum.Explain})
 	h.Directory = &directory.Directory{}
 
-	h.Vet = admission.New(admission.Config{
+	h.Admission = admission.New(admission.Config{
 		Log:      h.log("vet"),
 		Cluster:  cfg.View,
 		Records:  cfg.Records,
@@ -44,7 +44,7 @@ func (h *Host) buildRecords() (err error) {
 		Firewall: cfg.Firewall,
 		CatchUp:  h.Catalog.Refresh,
 	})
-	cfg.Records = vettedRecords{cfg.Records, h.Vet} // no other package sees a worker's unchecked word
+	cfg.Records = admittedRecords{cfg.Records, h.Admission} // no other package sees a worker's unchecked word
 
 	h.Leases, err = leases.New(leases.Config{
 		Log:        h.log("leases"),
@@ -93,7 +93,7 @@ func (h *Host) buildNetworks() {
 		Store:      cfg.Replica.Store(),
 		Recovery:   cfg.Partitions,
 		Tunnel:     h.Tunnel,
-		CutOff:     h.Vet.CutOff,
+		CutOff:     h.Admission.CutOff,
 		Drivers:    cfg.Drivers,
 		Overlay:    cfg.Overlay,
 		Plugins:    cfg.Plugins,
@@ -191,7 +191,7 @@ func (h *Host) buildEndpoints() {
 		Records:    cfg.Records,
 		Sandboxes:  cfg.Sandboxes,
 		Balancer:   cfg.Balancer,
-		Admit:      h.Vet.Admit,
+		Admit:      h.Admission.Admit,
 	})
 }
 

@@ -40,7 +40,7 @@ type Host struct {
 	Quorum     *quorum.Quorum
 	Catalog    *catalog.Catalog
 	Directory  *directory.Directory
-	Vet        *admission.Vet
+	Admission  *admission.Validator
 	Leases     *leases.Leases
 	Tunnel     *datapath.Tunnel
 	Networks   *networks.Networks
@@ -111,7 +111,7 @@ func (h *Host) Restore(ctx context.Context) error {
 	h.background.Loop(h.Repairer.ShareConnections)
 	h.background.Loop(h.Names.Run)
 	h.background.Loop(h.cfg.Volumes.Watch)
-	h.background.Loop(func(ctx context.Context) { h.Vet.Run(ctx, h.DataPath.RecordsChanged) })
+	h.background.Loop(func(ctx context.Context) { h.Admission.Run(ctx, h.DataPath.RecordsChanged) })
 	h.background.Loop(func(ctx context.Context) {
 		h.Directory.Follow(ctx, h.log("directory"), h.cfg.Replica.Steady(), h.Backends.UpdateNetworks)
 	})
@@ -136,7 +136,7 @@ func (h *Host) load(ctx context.Context) error {
 	h.cfg.Firewall.Hold() // the old rules keep serving until every port is restored
 
 	// Before the containers are known: their rules for services must not be rewritten before they are adopted.
-	if err := errors.Join(h.DataPath.Apply(ctx), h.Vet.Bar(ctx)); err != nil {
+	if err := errors.Join(h.DataPath.Apply(ctx), h.Admission.Block(ctx)); err != nil {
 		return err
 	}
 
@@ -180,7 +180,7 @@ func (h *Host) RunWitness(ctx context.Context, req api.ClusterJoinRequest) error
 // MembersChanged is called when a member has joined, left or failed. With an external store that can be this host itself.
 func (h *Host) MembersChanged() {
 	h.Names.MembersChanged()
-	h.Vet.MembersChanged()
+	h.Admission.MembersChanged()
 	h.Members.Changed()
 	h.Ingress.Wake()
 	h.Networks.MembersChanged()

@@ -22,7 +22,7 @@ func (s *simulation) dataHost() *host { return s.hosts[len(s.hosts)-1] }
 func (s *simulation) beginDatabase() {
 	for _, h := range slices.Backward(s.hosts) {
 		h.mu.Lock()
-		h.volumes = []volume.Copy{{Name: "data", ID: h.cfg.Name}}
+		h.volumes = []volume.Instance{{Name: "data", ID: h.cfg.Name}}
 		h.mu.Unlock()
 		if h != s.dataHost() {
 			continue

@@ -83,7 +83,7 @@ func (j *jobLog) look() {
 			continue
 		}
 
-		all, _ := object.Services(t.Context(), h.cluster.Replica.Store(), false)
+		all, _ := object.Services(t.Context(), h.cluster.LocalStore.Store(), false)
 		if len(all) == 0 || all[0].Job.JobIteration.Index == 0 {
 			continue
 		}
@@ -117,7 +117,7 @@ func (j *jobLog) loseLeader() {
 	s, i := j.s, -1
 	j.until("leader that is about to fire", func() bool {
 		i = slices.IndexFunc(s.hosts, func(h *host) bool {
-			id, led := h.cluster.Replica.Leader()
+			id, led := h.cluster.LocalStore.Leader()
 			return led && id == h.cluster.View.Self().ID
 		})
 		return i >= 0 && s.hosts[i].now().Second() == 59

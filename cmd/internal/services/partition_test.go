@@ -127,7 +127,7 @@ func createDatabase(t *testing.T, h *host, name string) {
 	_, errService := h.control.ServiceCreate(ctx, spec, api.ServiceOptions{})
 
 	b := &object.Binding{Replica: object.Replica{Service: name, Slot: 1}, Volume: "data", Node: self, ID: self}
-	errBinding := store.PutJSON(ctx, h.cluster.Replica.Store(), nil, map[string]any{b.Key(): b})
+	errBinding := store.PutJSON(ctx, h.cluster.LocalStore.Store(), nil, map[string]any{b.Key(): b})
 	if err := errors.Join(errSecret, errConfig, errService, errBinding); err != nil {
 		t.Fatal(err)
 	}
@@ -151,7 +151,7 @@ func checkDatabase(t *testing.T, h *host, name string, origin *host) {
 	}
 
 	b := &object.Binding{Replica: object.Replica{Service: name, Slot: 1}, Volume: "data"}
-	if _, err := store.GetJSON(ctx, h.cluster.Replica.Store(), b.Key(), true, b); err != nil || b.ID != want {
+	if _, err := store.GetJSON(ctx, h.cluster.LocalStore.Store(), b.Key(), true, b); err != nil || b.ID != want {
 		t.Errorf("binding: %+v, %v", *b, err)
 	}
 }

@@ -47,13 +47,13 @@ type host struct {
 	off        bool // without power
 	containers map[string]*box
 	listeners  []chan events.Message
-	volumes    []volume.Copy
+	volumes    []volume.Instance
 	made       int
 
 	// While a daemon runs.
 	cluster *cluster.Cluster
 	control *control.Control
-	keeper  *control.Keeper
+	keeper  *control.PartitionMerger
 	stacks  *stack.Stacks
 	met     bool // it has heard all others since it began
 	end     func()
@@ -100,10 +100,10 @@ func (h *host) boot() {
 	h.mu.Lock()
 	h.off, h.cluster, h.met = false, c, false
 	h.control = control.New(control.Config{
-		Store: c.Replica.Store(), Cluster: h, Addresses: h, Sealer: c.Secrets, Images: h, Log: h.cfg.Log, MaySeal: func() bool { return true },
+		Store: c.LocalStore.Store(), Cluster: h, Addresses: h, Sealer: c.Secrets, Images: h, Log: h.cfg.Log, MaySeal: func() bool { return true },
 	})
 	h.stacks = h.newStacks()
-	h.keeper = control.NewKeeper(h.control, append(kinds.Base(), control.Kinds(h.control)...), c.Partitions)
+	h.keeper = control.NewPartitionMerger(h.control, append(kinds.Base(), control.Kinds(h.control)...), c.Partitions)
 	h.mu.Unlock()
 
 	ctx, cancel := context.WithCancel(context.Background())
@@ -120,12 +120,12 @@ func (h *host) boot() {
 	self := func() string { return string(c.View.Self().ID) }
 	runner := leadership.Runner{Log: h.cfg.Log, IsLeader: h.leads}
 	orchestrator := leader.Loop(leader.Config{
-		Log: h.cfg.Log, Store: runner.GuardWrites(c.Replica.Store()), Node: self, Nodes: h.nodes, NodesChanged: members, Addresses: h, Now: h.now,
+		Log: h.cfg.Log, Store: runner.GuardWrites(c.LocalStore.Store()), Node: self, Nodes: h.nodes, NodesChanged: members, Addresses: h, Now: h.now,
 	})
 	wg.Go(func() { runner.Run(ctx, orchestrator, leadership.Loop{Name: "rollouts", Run: h.stacks.Lead}) })
 
 	run(agent.New(agent.Config{
-		Log: h.cfg.Log, Store: c.Replica.Store(), Node: self, Containers: h, Images: h, Volumes: h, Balancer: h, Edge: h, Ports: h,
+		Log: h.cfg.Log, Store: c.LocalStore.Store(), Node: self, Containers: h, Images: h, Volumes: h, Balancer: h, Edge: h, Ports: h,
 		Files:     h.files(),
 		HasLeader: func() bool { return c.View.Status().HasLeader },
 		Alive:     func(node string) bool { return slices.Contains(h.alive(), cluster.NameOf(c.View.Members(), node)) },
@@ -144,7 +144,7 @@ func (h *host) boot() {
 	})
 
 	run(func(ctx context.Context) error {
-		specs, err := cluster.WatchNodes(ctx, c.Replica.Store())
+		specs, err := cluster.WatchNodes(ctx, c.LocalStore.Store())
 		for range specs {
 			wake()
 		}
@@ -156,7 +156,7 @@ func (h *host) now() time.Time { return time.Now().Add(time.Duration(h.skew.Load
 
 func (h *host) files() files.Tasks {
 	return files.Tasks{
-		Source: files.Source{Store: h.cluster.Replica.Store(), Open: h.cluster.Secrets.Open}, Dir: filepath.Join(h.cfg.Dir, "tasks"), Hostname: h.cfg.Name,
+		Source: files.Source{Store: h.cluster.LocalStore.Store(), Open: h.cluster.Secrets.Open}, Dir: filepath.Join(h.cfg.Dir, "tasks"), Hostname: h.cfg.Name,
 	}
 }
 
@@ -260,7 +260,7 @@ func (h *host) ContainerCreate(_ context.Context, name string, _ api.CreateOptio
 	return container.CreateResponse{ID: name}, nil
 }
 
-func (h *host) ContainerStartOn(ctx context.Context, ref string, terms volume.Terms) error {
+func (h *host) ContainerStartOn(ctx context.Context, ref string, terms volume.MountRequirements) error {
 	for name, id := range terms.Identities {
 		c, _ := object.Node{Volumes: h.Copies()}.Volume(name)
 		if err := c.Check(id); err != nil {
@@ -405,7 +405,7 @@ func (h *host) ContainerEnd(ref string) (stopped, interrupted bool) {
 	return false, err == nil && c.State.ExitCode == 137
 }
 
-func (h *host) Copy(name string) (volume.Copy, error) {
+func (h *host) Copy(name string) (volume.Instance, error) {
 	c, exists := object.Node{Volumes: h.Copies()}.Volume(name)
 	if !exists {
 		return c, errdefs.ErrNotFound
@@ -413,7 +413,7 @@ func (h *host) Copy(name string) (volume.Copy, error) {
 	return c, nil
 }
 
-func (h *host) Copies() []volume.Copy {
+func (h *host) Copies() []volume.Instance {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return slices.Clone(h.volumes)
@@ -423,7 +423,7 @@ func (h *host) Copies() []volume.Copy {
 
 // nodes are the hosts as the scheduler is told of them.
 func (h *host) nodes(ctx context.Context) ([]swarm.Node, error) {
-	specs, err := cluster.NodeSpecs(ctx, h.cluster.Replica.Store())
+	specs, err := cluster.NodeSpecs(ctx, h.cluster.LocalStore.Store())
 	if err != nil {
 		return nil, err
 	}
@@ -451,7 +451,7 @@ func (h *host) nodes(ctx context.Context) ([]swarm.Node, error) {
 }
 
 func (h *host) ServiceNetworks(ctx context.Context, look func([]object.Network) error) error {
-	p, _, err := store.Get(ctx, h.cluster.Replica.Store(), keyShop, false)
+	p, _, err := store.Get(ctx, h.cluster.LocalStore.Store(), keyShop, false)
 	if err != nil {
 		return err
 	}
@@ -469,7 +469,7 @@ func (h *host) NodeInspect(context.Context, string) (swarm.Node, error) {
 }
 
 func (h *host) WithLeader(ctx context.Context) (context.Context, context.CancelFunc) {
-	return h.cluster.Replica.WithLeader(ctx, 2*time.Second)
+	return h.cluster.LocalStore.WithLeader(ctx, 2*time.Second)
 }
 func (h *host) Explain(what string, err error) error { return fmt.Errorf("%s: %w", what, err) }
 func (h *host) Clustered() bool                      { return h.cluster.View.Clustered() }
@@ -478,7 +478,7 @@ func (h *host) Clustered() bool                      { return h.cluster.View.Clu
 func (h *host) Synced(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
-	_ = h.cluster.Replica.Synced(ctx)
+	_ = h.cluster.LocalStore.Synced(ctx)
 	return nil
 }
 
@@ -490,7 +490,7 @@ const keyAddresses = "address/" + shop + "/"
 const leased = `{"node":"","endpoint":%q}`
 
 func (h *host) ServiceAddresses(ctx context.Context, _ string, s *object.Service) (out []netip.Prefix, take store.Txn, err error) {
-	held, _, err := h.cluster.Replica.Store().Range(ctx, keyAddresses, true)
+	held, _, err := h.cluster.LocalStore.Store().Range(ctx, keyAddresses, true)
 	if err != nil {
 		return nil, take, err
 	}
@@ -518,7 +518,7 @@ func (h *host) CheckFixed(context.Context, string, netip.Addr, func(string) bool
 func (h *host) Reassign(context.Context, *object.Task, func(string, string) bool) error { return nil }
 
 func (h *host) FreeServiceAddresses(ctx context.Context, uses func(network, service string) bool) error {
-	held, _, err := h.cluster.Replica.Store().Range(ctx, keyAddresses, false)
+	held, _, err := h.cluster.LocalStore.Store().Range(ctx, keyAddresses, false)
 	if err != nil {
 		return err
 	}
@@ -531,7 +531,7 @@ func (h *host) FreeServiceAddresses(ctx context.Context, uses func(network, serv
 		if uses(shop, service) {
 			continue
 		}
-		_, err := h.cluster.Replica.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: p.Key, Rev: p.Rev}}, Then: []store.Op{{Key: p.Key, Delete: true}}})
+		_, err := h.cluster.LocalStore.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: p.Key, Rev: p.Rev}}, Then: []store.Op{{Key: p.Key, Delete: true}}})
 		if err != nil && !errdefs.IsConflict(err) {
 			return err
 		}

@@ -140,7 +140,7 @@ func (s *simulation) begin() {
 		must(h.cluster.Membership.Join(ctx, cluster.JoinOptions{Token: token, Remote: first.addr.String(), InitOptions: cluster.InitOptions{Advertise: h.addr, MTU: 1500}}))
 	}
 
-	_, err := first.cluster.Replica.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: keyShop, Value: []byte("{}")}}})
+	_, err := first.cluster.LocalStore.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: keyShop, Value: []byte("{}")}}})
 	must(err)
 	s.secret, err = first.control.SecretCreate(ctx, swarm.SecretSpec{Annotations: swarm.Annotations{Name: "key"}, Data: []byte("s3cret")})
 	must(err)
@@ -261,7 +261,7 @@ func (s *simulation) part() {
 func (s *simulation) takeOver() {
 	_ = s.eventually(func() error {
 		for _, h := range s.managers() {
-			if _, led := h.cluster.Replica.Leader(); !led {
+			if _, led := h.cluster.LocalStore.Leader(); !led {
 				return h.cluster.Recovery.Recover(s.t.Context())
 			}
 		}
@@ -308,7 +308,7 @@ func (s *simulation) use() {
 
 // drain takes a host out of service, or back if it is. There is one at most.
 func (s *simulation) drain(ctx context.Context, manager, h *host) {
-	specs, err := cluster.NodeSpecs(ctx, manager.cluster.Replica.Store())
+	specs, err := cluster.NodeSpecs(ctx, manager.cluster.LocalStore.Store())
 	if err != nil {
 		s.t.Error(err)
 	}
@@ -326,7 +326,7 @@ func (s *simulation) drain(ctx context.Context, manager, h *host) {
 	} else {
 		spec.Availability = drained
 	}
-	if cluster.PutNodeSpec(ctx, manager.cluster.Replica.Store(), id, spec) == nil {
+	if cluster.PutNodeSpec(ctx, manager.cluster.LocalStore.Store(), id, spec) == nil {
 		s.note("drained or back", h)
 	}
 }
@@ -424,7 +424,7 @@ func (s *simulation) checkPartitions() error {
 			if !h.up() {
 				return false
 			}
-			id, led := h.cluster.Replica.Leader()
+			id, led := h.cluster.LocalStore.Leader()
 			return led && id == h.cluster.View.Self().ID && h.cluster.View.Status().HasLeader
 		})
 		if i < 0 {
@@ -443,7 +443,7 @@ func (s *simulation) checkPartitions() error {
 // replicas wants, on some hosts, as many replicas to run of each service as there are to be in the eyes of one host, each in a slot of
 // its own, and none on a host that is drained.
 func (s *simulation) replicas(view *host, on []*host) error {
-	services, err := object.Services(s.t.Context(), view.cluster.Replica.Store(), false)
+	services, err := object.Services(s.t.Context(), view.cluster.LocalStore.Store(), false)
 	if err != nil {
 		return err
 	}
@@ -506,7 +506,7 @@ func (h *host) running() (out []container.InspectResponse) {
 // healed expects a single cluster. As an operator would, it makes split-off hosts rejoin the first host.
 func (s *simulation) healed() error {
 	first := s.hosts[0].cluster
-	leader, _ := first.Replica.Leader()
+	leader, _ := first.LocalStore.Leader()
 	for _, h := range s.hosts {
 		for _, e := range h.cluster.Peers.OtherEpochs() {
 			if e.How == fence.Split && h != s.hosts[0] && e.Epoch == first.View.Epoch() {
@@ -515,7 +515,7 @@ func (s *simulation) healed() error {
 				}
 			}
 		}
-		l, led := h.cluster.Replica.Leader()
+		l, led := h.cluster.LocalStore.Leader()
 		if !led || l != leader || h.cluster.View.Epoch() != first.View.Epoch() || len(h.alive()) != len(s.hosts) {
 			return fmt.Errorf("%s hears %v and follows %q in epoch %s, host1 %q in %s", h.cfg.Name, h.alive(), l, h.cluster.View.Epoch(), leader, first.View.Epoch())
 		}
@@ -527,7 +527,7 @@ func (s *simulation) healed() error {
 func (s *simulation) settled() error {
 	ctx, view := s.t.Context(), s.hosts[0]
 	errs := []error{s.replicas(view, s.hosts)}
-	services, err := object.Services(ctx, view.cluster.Replica.Store(), true)
+	services, err := object.Services(ctx, view.cluster.LocalStore.Store(), true)
 	if err != nil {
 		return err
 	}
@@ -549,7 +549,7 @@ func (s *simulation) settled() error {
 		}
 	}
 
-	held, _, err := view.cluster.Replica.Store().Range(ctx, keyAddresses, true)
+	held, _, err := view.cluster.LocalStore.Store().Range(ctx, keyAddresses, true)
 	if err != nil {
 		return err
 	}
@@ -584,7 +584,7 @@ func (s *simulation) settled() error {
 
 // told wants the cluster to know of the host's replicas what is true.
 func (h *host) told() error {
-	tasks, err := object.Tasks(h.sim.t.Context(), h.cluster.Replica.Store(), false)
+	tasks, err := object.Tasks(h.sim.t.Context(), h.cluster.LocalStore.Store(), false)
 	if err != nil {
 		return err
 	}
@@ -616,7 +616,7 @@ func (h *host) secrets() error {
 
 // share wants a worker's store to hold the secret only while a container there uses it.
 func (h *host) share() error {
-	_, has, err := store.Get(h.sim.t.Context(), h.cluster.Replica.Store(), object.KeySecret+h.sim.secret, false)
+	_, has, err := store.Get(h.sim.t.Context(), h.cluster.LocalStore.Store(), object.KeySecret+h.sim.secret, false)
 	if uses := len(h.files().List()) > 0; err == nil && has != uses {
 		return fmt.Errorf("the worker %s has the secret: %v, and uses it: %v", h.cfg.Name, has, uses)
 	}
@@ -631,7 +631,7 @@ func (s *simulation) String() string {
 			fmt.Fprintf(&b, "%s is down\n", h.cfg.Name)
 			continue
 		}
-		l, _ := h.cluster.Replica.Leader()
+		l, _ := h.cluster.LocalStore.Leader()
 		fmt.Fprintf(&b, "%s %s hears %v, follows %s in epoch %s\n", h.cfg.Name, h.cluster.View.Self().ID, h.alive(), l, h.cluster.View.Epoch())
 		h.mu.Lock()
 		for id, c := range h.containers {
@@ -640,7 +640,7 @@ func (s *simulation) String() string {
 		h.mu.Unlock()
 	}
 
-	tasks, _ := object.Tasks(context.Background(), s.hosts[0].cluster.Replica.Store(), false)
+	tasks, _ := object.Tasks(context.Background(), s.hosts[0].cluster.LocalStore.Store(), false)
 	slices.SortFunc(tasks, object.Older)
 	for _, t := range tasks {
 		fmt.Fprintf(&b, "task %s on %s v%d: %s, desired %s, replaces %s %s%s\n", t.ContainerName(), t.Node, t.Version, t.State(), t.Desired, t.Replaces, t.Waiting, t.Why)

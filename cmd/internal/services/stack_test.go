@@ -486,7 +486,7 @@ func (h *host) newStacks() *stack.Stacks {
 }
 
 func (h *host) leads() bool {
-	id, led := h.cluster.Replica.Leader()
+	id, led := h.cluster.LocalStore.Leader()
 	return led && id == h.cluster.View.Self().ID
 }
 

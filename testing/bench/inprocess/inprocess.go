@@ -178,7 +178,7 @@ func (m *inProcess) addresses(hosts int) error {
 	for i := range hosts {
 		all.Go(func() {
 			for range addressesTaken / hosts {
-				if errs[i] = takeLowest(m.all[i].Replica.Store(), prefix); errs[i] != nil {
+				if errs[i] = takeLowest(m.all[i].LocalStore.Store(), prefix); errs[i] != nil {
 					return
 				}
 			}
@@ -190,7 +190,7 @@ func (m *inProcess) addresses(hosts int) error {
 		return err
 	}
 
-	pairs, _, err := m.all[0].Replica.Store().Range(context.Background(), prefix, true)
+	pairs, _, err := m.all[0].LocalStore.Store().Range(context.Background(), prefix, true)
 	if want := addressesTaken / hosts * hosts; err != nil || len(pairs) != want {
 		return fmt.Errorf("%d addresses of %d: %w", len(pairs), want, err)
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// Keeper gives anonymous volumes and images' VOLUMEs the names under which they outlive their containers, as they do in compose.
-type Keeper struct {
+// VolumeNamer gives anonymous volumes and images' VOLUMEs the names under which they outlive their containers, as they do in compose.
+type VolumeNamer struct {
 	Running map[string]swarm.ServiceSpec // the stack's services, by name
 	Bound   []Bound
 	// Renewal is set for new, empty volumes. It is the least number that they get: the time, so that no forgotten volume has it.
@@ -33,7 +33,7 @@ type Keeper struct {
 }
 
 // Keep names a service's volumes, after those of its lenders. targets are its image's. If that is not at hand, the volumes stay as they are.
-func (k *Keeper) Keep(spec *swarm.ServiceSpec, targets []string, known bool) {
+func (k *VolumeNamer) Keep(spec *swarm.ServiceSpec, targets []string, known bool) {
 	c, was := spec.TaskTemplate.ContainerSpec, k.Running[spec.Name]
 	if !known {
 		k.Unsure = append(k.Unsure, spec.Name)
@@ -73,7 +73,7 @@ func (k *Keeper) Keep(spec *swarm.ServiceSpec, targets []string, known bool) {
 }
 
 // has reports whether a service has something at target, or may get it through volumes_from. Lenders that next lacks are as they run.
-func (k *Keeper) has(spec swarm.ServiceSpec, target string, next map[string]swarm.ServiceSpec) bool {
+func (k *VolumeNamer) has(spec swarm.ServiceSpec, target string, next map[string]swarm.ServiceSpec) bool {
 	run, _ := api.RunOptionsOf(spec.TaskTemplate) // the translation has written them
 	if mounted(spec.TaskTemplate.ContainerSpec, run.HostConfig.Tmpfs, target) {
 		return true
@@ -100,7 +100,7 @@ func (k *Keeper) has(spec swarm.ServiceSpec, target string, next map[string]swar
 }
 
 // add gives a service a volume for its image, and says what that costs one that nothing else ties to a host.
-func (k *Keeper) add(spec *swarm.ServiceSpec, target string, tied bool) {
+func (k *VolumeNamer) add(spec *swarm.ServiceSpec, target string, tied bool) {
 	c := spec.TaskTemplate.ContainerSpec
 	c.Mounts = append(c.Mounts, mount.Mount{
 		Type: mount.TypeVolume, Source: keptName(spec.Name, target), Target: escape(target),
@@ -131,7 +131,7 @@ func (k *Keeper) add(spec *swarm.ServiceSpec, target string, tied bool) {
 }
 
 // current returns an anonymous volume's name with the mark of its renewal: a new one, the one in use, or the last that was used.
-func (k *Keeper) current(base string, was swarm.ServiceSpec) string {
+func (k *VolumeNamer) current(base string, was swarm.ServiceSpec) string {
 	var last uint64
 	for _, b := range k.Bound {
 		last = max(last, renewalOf(base, b.Volume))

@@ -81,8 +81,8 @@ func (d *deployer) remainsOn(ctx context.Context, s *stack, app *composefile.App
 }
 
 // keepVolumes names the anonymous volumes of some services. targets has those of each one's image, if that is at hand.
-func (d *deployer) keepVolumes(s *stack, services []api.ReleaseService, targets map[string][]string) *composefile.Keeper {
-	k := &composefile.Keeper{Running: map[string]swarm.ServiceSpec{}, Bound: d.bound, Switch: d.switchStorage}
+func (d *deployer) keepVolumes(s *stack, services []api.ReleaseService, targets map[string][]string) *composefile.VolumeNamer {
+	k := &composefile.VolumeNamer{Running: map[string]swarm.ServiceSpec{}, Bound: d.bound, Switch: d.switchStorage}
 	for _, v := range s.own() {
 		k.Running[v.Spec.Name] = v.Spec
 	}

@@ -36,9 +36,9 @@ type images struct {
 	answers map[joinQuestion]api.JoinedImage
 	// skipped says what a dry run would have done.
 	skipped []string
-	volumes map[string][]string // of each service's image, if that is at hand
-	kept    *composefile.Keeper // has named those
-	checked []string            // the services whose image has a health check
+	volumes map[string][]string      // of each service's image, if that is at hand
+	kept    *composefile.VolumeNamer // has named those
+	checked []string                 // the services whose image has a health check
 
 	newlyChecked []string // those of them whose former image had none
 }

@@ -34,9 +34,11 @@ const (
 // container's ID, and "run" is mounted into it.
 func directory(execRoot string) string { return filepath.Join(execRoot, "edge") }
 
-func (k *Keeper) folder(token string) string { return filepath.Join(directory(k.cfg.ExecRoot), token) }
+func (k *Supervisor) folder(token string) string {
+	return filepath.Join(directory(k.cfg.ExecRoot), token)
+}
 
-func (k *Keeper) shared(token string) string { return filepath.Join(k.folder(token), "run") }
+func (k *Supervisor) shared(token string) string { return filepath.Join(k.folder(token), "run") }
 
 func tokens(execRoot string) (all []string) {
 	entries, _ := os.ReadDir(directory(execRoot)) // missing until the first route
@@ -59,7 +61,7 @@ func Proxies(execRoot string) (ids []string) {
 }
 
 // request describes a proxy's container. It leaves nothing to the daemon's defaults that the proxy depends on.
-func (k *Keeper) request(e edition, token string) container.CreateRequest {
+func (k *Supervisor) request(e edition, token string) container.CreateRequest {
 	return container.CreateRequest{
 		Config: &container.Config{
 			Image: e.image, Entrypoint: []string{k.cfg.Program.Path}, Cmd: []string{socketMount + "/" + socketName},
@@ -79,7 +81,7 @@ func (k *Keeper) request(e edition, token string) container.CreateRequest {
 }
 
 // instances lists the proxies' containers, and forgets the proxies that have ended. k.op must be held.
-func (k *Keeper) instances(ctx context.Context) (all []instance, err error) {
+func (k *Supervisor) instances(ctx context.Context) (all []instance, err error) {
 	list, err := k.cfg.Containers.ContainerList(ctx, api.ListOptions{All: true, Filters: filters.Set{"label": {api.LabelEdgeProxy: true}}})
 	if err != nil {
 		return nil, err
@@ -105,7 +107,7 @@ func (k *Keeper) instances(ctx context.Context) (all []instance, err error) {
 	return all, err
 }
 
-func (k *Keeper) instance(c container.Summary, token string) instance {
+func (k *Supervisor) instance(c container.Summary, token string) instance {
 	in := instance{id: c.ID, token: token, edition: edition{c.Image, c.HostConfig.NetworkMode}, state: c.State, lost: true}
 	in.stopped, _ = k.cfg.Containers.ContainerEnd(c.ID)
 	in.restarting = k.cfg.Restarting(c.ID)
@@ -127,7 +129,7 @@ func (k *Keeper) instance(c container.Summary, token string) instance {
 	return in
 }
 
-func (k *Keeper) create(ctx context.Context, e edition) (instance, error) {
+func (k *Supervisor) create(ctx context.Context, e edition) (instance, error) {
 	if err := k.makeImage(ctx, e.image); err != nil {
 		return instance{}, fmt.Errorf("make its image: %w", err)
 	}
@@ -141,7 +143,7 @@ func (k *Keeper) create(ctx context.Context, e edition) (instance, error) {
 	return instance{id: made.ID, token: token}, err
 }
 
-func (k *Keeper) makeImage(ctx context.Context, name string) error {
+func (k *Supervisor) makeImage(ctx context.Context, name string) error {
 	if _, err := k.cfg.Images.ImageInspect(ctx, name); !errdefs.IsNotFound(err) {
 		return err
 	}
@@ -155,7 +157,7 @@ func (k *Keeper) makeImage(ctx context.Context, name string) error {
 }
 
 // remove removes containers, and kills those that run.
-func (k *Keeper) remove(ctx context.Context, all ...instance) error {
+func (k *Supervisor) remove(ctx context.Context, all ...instance) error {
 	var errs []error
 	for _, in := range all {
 		if in.state == container.StateRunning && in.lost {
@@ -172,7 +174,7 @@ func (k *Keeper) remove(ctx context.Context, all ...instance) error {
 }
 
 // ended returns the status of a container that does not run.
-func (k *Keeper) ended(ctx context.Context, id string) string {
+func (k *Supervisor) ended(ctx context.Context, id string) string {
 	list, err := k.cfg.Containers.ContainerList(ctx, api.ListOptions{All: true, Filters: filters.Set{"id": {id: true}}})
 	switch {
 	case err != nil:

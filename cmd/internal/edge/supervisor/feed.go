@@ -20,7 +20,7 @@ const (
 )
 
 // RecordsChanged returns when the proxies know the present records, if the edge network is among networks. It gives up on one that hangs.
-func (k *Keeper) RecordsChanged(ctx context.Context, networks []string) error {
+func (k *Supervisor) RecordsChanged(ctx context.Context, networks []string) error {
 	k.mu.Lock()
 	edge := k.adopted.Network
 	if k.facts != nil {
@@ -48,7 +48,7 @@ func (k *Keeper) RecordsChanged(ctx context.Context, networks []string) error {
 }
 
 // nextFeed returns a channel that is closed after a round of feed that has not begun yet.
-func (k *Keeper) nextFeed() <-chan struct{} {
+func (k *Supervisor) nextFeed() <-chan struct{} {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 
@@ -57,7 +57,7 @@ func (k *Keeper) nextFeed() <-chan struct{} {
 }
 
 // feed gives the proxies their table until ctx ends. Those that retire need it too, for their last requests.
-func (k *Keeper) feed(ctx context.Context) {
+func (k *Supervisor) feed(ctx context.Context) {
 	var noted source
 	for {
 		k.mu.Lock()
@@ -84,7 +84,7 @@ func (k *Keeper) feed(ctx context.Context) {
 	}
 }
 
-func (k *Keeper) set(ctx context.Context, f *facts, proxies []*proxy) {
+func (k *Supervisor) set(ctx context.Context, f *facts, proxies []*proxy) {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, hangTimeout)
 	defer cancel()

@@ -124,7 +124,7 @@ func hasRoute(s *object.Service) bool {
 }
 
 // follow keeps the facts current until ctx ends, and calls known once there are any.
-func (k *Keeper) follow(ctx context.Context, known func()) {
+func (k *Supervisor) follow(ctx context.Context, known func()) {
 	keys := keyring{open: k.cfg.Open}
 	for withTasks := false; k.watch(ctx, withTasks, &keys, known); withTasks = !withTasks {
 	}
@@ -134,7 +134,7 @@ func (k *Keeper) follow(ctx context.Context, known func()) {
 const openAgain = 5 * time.Second
 
 // watch returns true when the tasks come to be needed, or no longer are. A host without a proxy is spared their decoding.
-func (k *Keeper) watch(ctx context.Context, withTasks bool, keys *keyring, known func()) bool {
+func (k *Supervisor) watch(ctx context.Context, withTasks bool, keys *keyring, known func()) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
@@ -177,7 +177,7 @@ func (k *Keeper) watch(ctx context.Context, withTasks bool, keys *keyring, known
 	return false
 }
 
-func (k *Keeper) publish(f *facts) {
+func (k *Supervisor) publish(f *facts) {
 	k.mu.Lock()
 	was := k.facts
 	k.facts = f
@@ -249,7 +249,9 @@ type source struct {
 	Network string
 }
 
-func (k *Keeper) sourceFile() string { return filepath.Join(directory(k.cfg.ExecRoot), "source.json") }
+func (k *Supervisor) sourceFile() string {
+	return filepath.Join(directory(k.cfg.ExecRoot), "source.json")
+}
 
 func (s source) write(file string) error {
 	text, _ := json.Marshal(s) // cannot fail
@@ -268,7 +270,7 @@ func readSource(file string) (s source) {
 
 // catchUp waits until this host's copy of the store is as new as the table of the adopted proxy. A daemon that was killed begins with
 // an older one, which may lack routes and certificates.
-func (k *Keeper) catchUp(ctx context.Context) {
+func (k *Supervisor) catchUp(ctx context.Context) {
 	for want, pause := k.adopted.Rev, (wait.Backoff{Min: 5 * time.Millisecond, Max: time.Second}); ; {
 		_, have, _ := k.cfg.Store.Range(ctx, object.KeyEdge, false)
 		if have >= want || !k.answers(ctx) || !pause.Sleep(ctx) {
@@ -285,7 +287,7 @@ func (k *Keeper) catchUp(ctx context.Context) {
 }
 
 // answers reports whether a proxy listens, and is alive.
-func (k *Keeper) answers(ctx context.Context) bool {
+func (k *Supervisor) answers(ctx context.Context) bool {
 	_, err := k.Counts(ctx)
 	return err == nil && k.listening() != nil
 }

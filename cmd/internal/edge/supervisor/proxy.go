@@ -17,7 +17,7 @@ import (
 // retireTimeout is how long a retired proxy may go on with downloads and WebSockets.
 const retireTimeout = 10 * time.Minute
 
-// proxy is a process that this daemon is connected to. Keeper.mu guards what changes.
+// proxy is a process that this daemon is connected to. Supervisor.mu guards what changes.
 type proxy struct {
 	container string
 	client    *wire.Client
@@ -28,14 +28,14 @@ type proxy struct {
 	retired time.Time
 }
 
-func (k *Keeper) all() []*proxy {
+func (k *Supervisor) all() []*proxy {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return slices.Collect(maps.Values(k.proxies))
 }
 
 // listening returns a proxy that has the listeners, or nil.
-func (k *Keeper) listening() *proxy {
+func (k *Supervisor) listening() *proxy {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 
@@ -49,7 +49,7 @@ func (k *Keeper) listening() *proxy {
 }
 
 // start runs a container, gives it its table, and only then the listeners.
-func (k *Keeper) start(ctx context.Context, in instance) error {
+func (k *Supervisor) start(ctx context.Context, in instance) error {
 	shared := k.shared(in.token)
 	err := errors.Join(os.MkdirAll(shared, 0o700), os.Chown(shared, k.cfg.Program.User, -1),
 		os.WriteFile(filepath.Join(k.folder(in.token), "id"), []byte(in.id), 0o600))
@@ -83,7 +83,7 @@ func (k *Keeper) start(ctx context.Context, in instance) error {
 }
 
 // connect waits for the socket of a proxy that has just started.
-func (k *Keeper) connect(ctx context.Context, in instance) (*proxy, error) {
+func (k *Supervisor) connect(ctx context.Context, in instance) (*proxy, error) {
 	for pause := (wait.Backoff{Min: time.Millisecond, Max: 20 * time.Millisecond}); ; {
 		p, err := k.dial(in.token, in.id)
 		if err == nil {
@@ -100,7 +100,7 @@ func (k *Keeper) connect(ctx context.Context, in instance) (*proxy, error) {
 }
 
 // dial connects to a proxy, which is fed from then on.
-func (k *Keeper) dial(token, container string) (*proxy, error) {
+func (k *Supervisor) dial(token, container string) (*proxy, error) {
 	client, err := wire.Dial(filepath.Join(k.shared(token), socketName)) // follows no link
 	if err != nil {
 		return nil, err
@@ -113,7 +113,7 @@ func (k *Keeper) dial(token, container string) (*proxy, error) {
 	return k.proxies[token], nil
 }
 
-func (k *Keeper) handOver(ctx context.Context, p *proxy) error {
+func (k *Supervisor) handOver(ctx context.Context, p *proxy) error {
 	k.mu.Lock()
 	serves := p.serves
 	k.mu.Unlock()
@@ -139,7 +139,7 @@ func (k *Keeper) handOver(ctx context.Context, p *proxy) error {
 }
 
 // adopt connects to a proxy of an earlier daemon, and gets the listeners back from it.
-func (k *Keeper) adopt(ctx context.Context, token string) error {
+func (k *Supervisor) adopt(ctx context.Context, token string) error {
 	ctx, cancel := context.WithTimeout(ctx, hangTimeout)
 	defer cancel()
 
@@ -171,7 +171,7 @@ func (k *Keeper) adopt(ctx context.Context, token string) error {
 }
 
 // dismiss tells a proxy to retire.
-func (k *Keeper) dismiss(ctx context.Context, p *proxy) {
+func (k *Supervisor) dismiss(ctx context.Context, p *proxy) {
 	k.mu.Lock()
 	p.listens, p.retired = false, time.Now()
 	k.mu.Unlock()
@@ -183,12 +183,12 @@ func (k *Keeper) dismiss(ctx context.Context, p *proxy) {
 }
 
 // forget drops a proxy's connection and folder.
-func (k *Keeper) forget(token string) error {
+func (k *Supervisor) forget(token string) error {
 	k.hangUp(token)
 	return os.RemoveAll(k.folder(token)) // follows no link
 }
 
-func (k *Keeper) hangUp(token string) {
+func (k *Supervisor) hangUp(token string) {
 	k.mu.Lock()
 	p := k.proxies[token]
 	delete(k.proxies, token)

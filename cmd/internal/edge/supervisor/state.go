@@ -31,7 +31,7 @@ type State struct {
 }
 
 // Handler answers CallState.
-func (k *Keeper) Handler() rpc.Handler {
+func (k *Supervisor) Handler() rpc.Handler {
 	return CallState.Handle(func(ctx context.Context, _ struct{}) (State, error) {
 		s := k.State()
 		if s.Running {
@@ -42,7 +42,7 @@ func (k *Keeper) Handler() rpc.Handler {
 }
 
 // State returns what this host's proxy serves now. The caller must not change it.
-func (k *Keeper) State() (s State) {
+func (k *Supervisor) State() (s State) {
 	p := k.listening()
 
 	k.mu.Lock()
@@ -67,7 +67,7 @@ func (k *Keeper) State() (s State) {
 }
 
 // Warnings says for docker info why this host does not answer, or runs an earlier proxy.
-func (k *Keeper) Warnings() []string {
+func (k *Supervisor) Warnings() []string {
 	s := k.State()
 
 	k.mu.Lock()
@@ -83,7 +83,7 @@ func (k *Keeper) Warnings() []string {
 }
 
 // Counts returns the requests that this host's proxy has answered, or nothing if none runs.
-func (k *Keeper) Counts(ctx context.Context) ([]wire.Counts, error) {
+func (k *Supervisor) Counts(ctx context.Context) ([]wire.Counts, error) {
 	p := k.listening()
 	if p == nil {
 		return nil, nil

@@ -65,7 +65,7 @@ type Program struct {
 	Write   func(tar io.Writer) error // its root file system
 }
 
-// Config is what a [Keeper] is built from.
+// Config is what a [Supervisor] is built from.
 type Config struct {
 	Log      *slog.Logger
 	Root     string // the data directory
@@ -92,8 +92,8 @@ type Config struct {
 	Blocked func(ctx context.Context) map[uint16]string
 }
 
-// Keeper keeps the proxy of one host.
-type Keeper struct {
+// Supervisor keeps the proxy of one host.
+type Supervisor struct {
 	cfg                      Config
 	toFollow, toFeed, toTend wait.Wakeup
 	restored                 chan struct{} // closed by Restored
@@ -112,9 +112,9 @@ type Keeper struct {
 	passing bool              // that is only a wait
 }
 
-// New returns a Keeper. Restore and Restored follow, and Run at any time.
-func New(cfg Config) *Keeper {
-	k := &Keeper{
+// New returns a Supervisor. Restore and Restored follow, and Run at any time.
+func New(cfg Config) *Supervisor {
+	k := &Supervisor{
 		cfg: cfg, toFollow: wait.NewWakeup(), toFeed: wait.NewWakeup(), toTend: wait.NewWakeup(),
 		images: map[string]bool{}, proxies: map[string]*proxy{}, fed: make(chan struct{}), restored: make(chan struct{}),
 	}
@@ -124,7 +124,7 @@ func New(cfg Config) *Keeper {
 }
 
 // Restore takes over the proxies and ports of an earlier daemon. It precedes all others that ask for ports.
-func (k *Keeper) Restore(ctx context.Context) {
+func (k *Supervisor) Restore(ctx context.Context) {
 	for _, token := range tokens(k.cfg.ExecRoot) {
 		if err := k.adopt(ctx, token); err != nil {
 			k.cfg.Log.Warn("a proxy of the previous daemon does not answer, and will be replaced", "err", err)
@@ -134,9 +134,9 @@ func (k *Keeper) Restore(ctx context.Context) {
 }
 
 // Restored lets Run begin. From now on a change of records waits for it.
-func (k *Keeper) Restored() { close(k.restored) }
+func (k *Supervisor) Restored() { close(k.restored) }
 
-func (k *Keeper) isRestored() bool {
+func (k *Supervisor) isRestored() bool {
 	select {
 	case <-k.restored:
 		return true
@@ -146,10 +146,10 @@ func (k *Keeper) isRestored() bool {
 }
 
 // MembersChanged is called when this host may have another identity or role.
-func (k *Keeper) MembersChanged() { k.toFollow.Send() }
+func (k *Supervisor) MembersChanged() { k.toFollow.Send() }
 
 // Run keeps the proxy until ctx ends, and leaves it running for the next daemon.
-func (k *Keeper) Run(ctx context.Context) error {
+func (k *Supervisor) Run(ctx context.Context) error {
 	select {
 	case <-k.restored:
 	case <-ctx.Done():

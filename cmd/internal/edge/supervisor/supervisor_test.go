@@ -37,7 +37,7 @@ type host struct {
 	store   store.Store
 	records []cluster.Owned
 
-	keeper *Keeper
+	keeper *Supervisor
 	stop   func()
 }
 

@@ -15,7 +15,7 @@ import (
 )
 
 // tend runs a round whenever something has changed, until ctx ends.
-func (k *Keeper) tend(ctx context.Context) {
+func (k *Supervisor) tend(ctx context.Context) {
 	pause := wait.Backoff{Min: 50 * time.Millisecond, Max: 2 * time.Second}
 	for {
 		err := k.round(ctx)
@@ -47,7 +47,7 @@ func (k *Keeper) tend(ctx context.Context) {
 var errNoNetwork = errors.New("the leader has not created the network " + api.EdgeNetwork + " yet")
 
 // report keeps a round's error for State, and logs it once.
-func (k *Keeper) report(err error) {
+func (k *Supervisor) report(err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 
@@ -60,7 +60,7 @@ func (k *Keeper) report(err error) {
 	}
 }
 
-func (k *Keeper) round(ctx context.Context) error {
+func (k *Supervisor) round(ctx context.Context) error {
 	k.op.Lock()
 	defer k.op.Unlock()
 
@@ -101,7 +101,7 @@ func (k *Keeper) round(ctx context.Context) error {
 }
 
 // replace starts a proxy, and lets it accept once it has its table.
-func (k *Keeper) replace(ctx context.Context, f *facts, e edition, revive *instance) error {
+func (k *Supervisor) replace(ctx context.Context, f *facts, e edition, revive *instance) error {
 	if err := k.ports.take(ctx, f); err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (k *Keeper) replace(ctx context.Context, f *facts, e edition, revive *insta
 }
 
 // retire lets proxies finish their requests. One that does not obey is killed when its time is up.
-func (k *Keeper) retire(ctx context.Context, all []instance) {
+func (k *Supervisor) retire(ctx context.Context, all []instance) {
 	for _, in := range all {
 		k.mu.Lock()
 		p := k.proxies[in.token]
@@ -147,7 +147,7 @@ const stopTimeout = 5
 
 // StayOff ends the proxy, as before the host leaves its cluster, and starts none until resume is called. That must be done also after
 // an error.
-func (k *Keeper) StayOff(ctx context.Context) (resume func(), err error) {
+func (k *Supervisor) StayOff(ctx context.Context) (resume func(), err error) {
 	k.away.Add(1)
 	resume = func() { k.away.Add(-1); k.toTend.Send() }
 
@@ -170,7 +170,7 @@ func (k *Keeper) StayOff(ctx context.Context) (resume func(), err error) {
 }
 
 // removeImages removes the images that no proxy has, or is going to have.
-func (k *Keeper) removeImages(ctx context.Context, want *edition) error {
+func (k *Supervisor) removeImages(ctx context.Context, want *edition) error {
 	all, err := k.instances(ctx)
 	if err != nil {
 		return err

@@ -51,7 +51,7 @@ func (e *Engine) restartLater(c *inventory.Container) <-chan struct{} {
 // startAgain is an automatic restart. c.Op must be held.
 // Docker gives up if it fails. Here that counts as a failed run, so a host that boots before its cluster's leader keeps trying.
 func (e *Engine) startAgain(ctx context.Context, c *inventory.Container) {
-	_, err := e.start(ctx, c, volume.Terms{})
+	_, err := e.start(ctx, c, volume.MountRequirements{})
 	if err == nil {
 		return
 	}

@@ -28,16 +28,16 @@ import (
 
 // ContainerStart starts a container. It returns, with warnings, when the process runs and every live host knows its names.
 func (e *Engine) ContainerStart(ctx context.Context, ref string) ([]string, error) {
-	return e.startOn(ctx, ref, volume.Terms{})
+	return e.startOn(ctx, ref, volume.MountRequirements{})
 }
 
 // ContainerStartOn starts a replica's container on its terms. After a *volume.BusyError nothing has changed.
-func (e *Engine) ContainerStartOn(ctx context.Context, ref string, terms volume.Terms) error {
+func (e *Engine) ContainerStartOn(ctx context.Context, ref string, terms volume.MountRequirements) error {
 	_, err := e.startOn(ctx, ref, terms)
 	return err
 }
 
-func (e *Engine) startOn(ctx context.Context, ref string, terms volume.Terms) ([]string, error) {
+func (e *Engine) startOn(ctx context.Context, ref string, terms volume.MountRequirements) ([]string, error) {
 	c, err := e.cfg.Containers.Find(ref)
 	if err != nil {
 		return nil, err
@@ -107,7 +107,7 @@ type run struct {
 }
 
 // start runs a container, or leaves nothing behind. c.Op must be held.
-func (e *Engine) start(ctx context.Context, c *inventory.Container, terms volume.Terms) (warnings []string, err error) {
+func (e *Engine) start(ctx context.Context, c *inventory.Container, terms volume.MountRequirements) (warnings []string, err error) {
 	r := &run{e: e, c: c, spec: c.Spec()}
 	defer func() {
 		if err != nil {

@@ -60,7 +60,7 @@ func (r *router) open() {
 	c.Start(cluster.Handlers{})
 
 	r.Cluster = c
-	r.ctrl = control.New(control.Config{Store: c.Replica.Store(), Cluster: clustered{}, Log: slog.New(slog.DiscardHandler)})
+	r.ctrl = control.New(control.Config{Store: c.LocalStore.Store(), Cluster: clustered{}, Log: slog.New(slog.DiscardHandler)})
 }
 
 func (r *router) must(err error) {
@@ -81,11 +81,11 @@ func (r *router) eventually(try func() error) {
 }
 
 func (r *router) put(key, name string) error {
-	return store.PutJSON(r.t.Context(), r.Replica.Store(), nil, map[string]any{key: map[string]string{"name": name}})
+	return store.PutJSON(r.t.Context(), r.LocalStore.Store(), nil, map[string]any{key: map[string]string{"name": name}})
 }
 
 func (r *router) has(key string) error {
-	if _, ok, err := store.Get(r.t.Context(), r.Replica.Store(), key, true); err != nil || ok {
+	if _, ok, err := store.Get(r.t.Context(), r.LocalStore.Store(), key, true); err != nil || ok {
 		return err
 	}
 	return errors.New(r.cfg.Name + " lacks " + key)
@@ -121,7 +121,7 @@ func TestNewKindOnOneHost(t *testing.T) {
 		}
 
 		heard := make(chan events.Message, 1)
-		a.ctrl.Events(t.Context(), a.Replica.Kinds(), func(m events.Message) { heard <- m })
+		a.ctrl.Events(t.Context(), a.LocalStore.Kinds(), func(m events.Message) { heard <- m })
 		a.must(a.put("route/1", "shop"))
 		if synctest.Wait(); len(heard) == 0 {
 			t.Error("a new route has no event")
@@ -129,7 +129,7 @@ func TestNewKindOnOneHost(t *testing.T) {
 			t.Errorf("the event: %+v", m)
 		}
 
-		ms := members.New(members.Config{Cluster: a.View, Replica: a.Replica})
+		ms := members.New(members.Config{Cluster: a.View, Replica: a.LocalStore})
 		a.refuses(ms.ClusterLeave(t.Context(), false), "routes would be lost: run `minictl route rm shop`")
 
 		backup, err := a.Recovery.Backup(t.Context())
@@ -154,7 +154,7 @@ func TestNewKindSurvivesATakeover(t *testing.T) {
 		b.eventually(func() error { return b.Recovery.Recover(t.Context()) })
 		a.must(errors.Join(a.put("route/1", "shop"), a.put("route/2", "blog"), b.put("route/3", "blog")))
 
-		keeper := control.NewKeeper(a.ctrl, a.Replica.Kinds(), a.Partitions)
+		keeper := control.NewPartitionMerger(a.ctrl, a.LocalStore.Kinds(), a.Partitions)
 		go keeper.Run(t.Context())
 		part(false)
 
@@ -176,13 +176,13 @@ func TestNewKindWaitsForOldMembers(t *testing.T) {
 		old.Protocol--
 
 		b.must(b.Close())
-		a.must(node.Update(t.Context(), a.Replica.Store(), func() node.Node { return old }))
+		a.must(node.Update(t.Context(), a.LocalStore.Store(), func() node.Node { return old }))
 		synctest.Wait()
 		a.refuses(a.put("route/1", "shop"), "upgrade minictl on b")
-		a.must(a.Replica.Kinds().Admit(t.Context(), a.Replica.Store(), old))
+		a.must(a.LocalStore.Kinds().Admit(t.Context(), a.LocalStore.Store(), old))
 
 		b.open()
 		a.eventually(func() error { return a.put("route/1", "shop") })
-		a.refuses(a.Replica.Kinds().Admit(t.Context(), a.Replica.Store(), old), "too old for this cluster's routes")
+		a.refuses(a.LocalStore.Kinds().Admit(t.Context(), a.LocalStore.Store(), old), "too old for this cluster's routes")
 	})
 }

@@ -13,7 +13,7 @@ import (
 
 // Volume is one host's copy of a named volume.
 type Volume struct {
-	volume.Copy
+	volume.Instance
 	Host       Host          // only ID and Name are set if it has left the cluster
 	Bindings   []api.Binding // of the replicas that are tied to it
 	Containers []Container   // that mount it, stopped ones too
@@ -49,7 +49,7 @@ func readVolumes(ctx context.Context, from Services, hosts []Host) ([]Volume, er
 			continue
 		}
 		for _, c := range believed(s.Copies, h) {
-			all[place{h.ID, c.Name}] = Volume{Copy: c, Host: h}
+			all[place{h.ID, c.Name}] = Volume{Instance: c, Host: h}
 		}
 	}
 
@@ -84,7 +84,7 @@ func (o *Overview) VolumeElsewhere(ctx context.Context, name string) (hosts []st
 	storages, _ := o.cfg.Services.Storages(ctx) // the error that this adds to is true without it
 	has := map[string]bool{}
 	for _, s := range storages {
-		if slices.ContainsFunc(s.Copies, func(c volume.Copy) bool { return c.Name == name && c.MovedTo == "" }) {
+		if slices.ContainsFunc(s.Copies, func(c volume.Instance) bool { return c.Name == name && c.MovedTo == "" }) {
 			has[s.Node] = true
 		}
 	}
@@ -104,7 +104,7 @@ func (o *Overview) VolumeElsewhere(ctx context.Context, name string) (hosts []st
 }
 
 // believed returns what counts of the volumes that a host reports.
-func believed(copies []volume.Copy, h Host) (out []volume.Copy) {
+func believed(copies []volume.Instance, h Host) (out []volume.Instance) {
 	if !h.Worker {
 		return copies
 	}

@@ -16,10 +16,10 @@ func TestVolumes(t *testing.T) {
 		status: hosts("a", "b!", "c"),
 		report: map[string]Report{"a": {Containers: []Container{{Volumes: []string{"data", "anonymous"}}}}},
 		storages: []*object.Storage{
-			{Node: "b", Copies: []volume.Copy{{Name: "data", ID: "2"}}},
-			{Node: "a", Copies: []volume.Copy{{Name: "data", ID: "1"}, {Name: "logs", ID: "new"}}},
-			{Node: "c", Copies: []volume.Copy{{Name: "x\x1b; y"}}},
-			{Node: "gone", Copies: []volume.Copy{{Name: "stale"}}},
+			{Node: "b", Copies: []volume.Instance{{Name: "data", ID: "2"}}},
+			{Node: "a", Copies: []volume.Instance{{Name: "data", ID: "1"}, {Name: "logs", ID: "new"}}},
+			{Node: "c", Copies: []volume.Instance{{Name: "x\x1b; y"}}},
+			{Node: "gone", Copies: []volume.Instance{{Name: "stale"}}},
 		},
 		bindings: []api.Binding{
 			{Volume: "data", NodeID: "b", VolumeID: "2"}, {Volume: "logs", NodeID: "a", VolumeID: "old"},

@@ -37,7 +37,7 @@ type Containers interface {
 	ContainerList(ctx context.Context, opts api.ListOptions) ([]container.Summary, error)
 	ContainerInspect(ctx context.Context, ref string, size bool) (container.InspectResponse, error)
 	// ContainerStartOn returns a *volume.BusyError while a predecessor writes to the container's storage.
-	ContainerStartOn(ctx context.Context, ref string, terms volume.Terms) error
+	ContainerStartOn(ctx context.Context, ref string, terms volume.MountRequirements) error
 	ContainerStop(ctx context.Context, ref string, signal string, timeout *int) error
 	// ContainerEnd reports whether a container was told to stop, and whether its host went down under it.
 	ContainerEnd(id string) (stopped, interrupted bool)
@@ -71,7 +71,7 @@ type Config struct {
 	Containers Containers
 	Images     Images
 	Volumes    Volumes
-	Kept       func() []object.Kept // the dated copies on this host; optional
+	Kept       func() []object.Snapshot // the dated copies on this host; optional
 	Balancer   Balancer
 	Edge       Edge
 	Ports      Ports

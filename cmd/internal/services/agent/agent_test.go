@@ -37,7 +37,7 @@ type host struct {
 	broken     error  // of the next start
 	pid        int    // that it gets
 	stubborn   string // the container that does not stop
-	volumes    []volume.Copy
+	volumes    []volume.Instance
 	closed     []object.ClosedPort
 	stopped    bool // what ContainerEnd says
 	edge
@@ -108,7 +108,7 @@ func (h *host) ContainerInspect(_ context.Context, ref string, _ bool) (containe
 }
 
 // admit plays the host's storage, as if all containers wrote to the volume data.
-func (h *host) admit(ctx context.Context, terms volume.Terms) error {
+func (h *host) admit(ctx context.Context, terms volume.MountRequirements) error {
 	for name, id := range terms.Identities {
 		c, _ := object.Node{Volumes: h.Copies()}.Volume(name)
 		if err := c.Check(id); err != nil {
@@ -126,7 +126,7 @@ func (h *host) admit(ctx context.Context, terms volume.Terms) error {
 	return nil
 }
 
-func (h *host) ContainerStartOn(ctx context.Context, ref string, terms volume.Terms) error {
+func (h *host) ContainerStartOn(ctx context.Context, ref string, terms volume.MountRequirements) error {
 	if err := h.admit(ctx, terms); err != nil {
 		return err
 	}
@@ -202,7 +202,7 @@ func (h *host) ContainerEnd(string) (stopped, interrupted bool) {
 	return h.stopped, false
 }
 
-func (h *host) Copy(name string) (volume.Copy, error) {
+func (h *host) Copy(name string) (volume.Instance, error) {
 	c, exists := object.Node{Volumes: h.Copies()}.Volume(name)
 	if !exists {
 		return c, errdefs.ErrNotFound
@@ -210,7 +210,7 @@ func (h *host) Copy(name string) (volume.Copy, error) {
 	return c, nil
 }
 
-func (h *host) Copies() []volume.Copy {
+func (h *host) Copies() []volume.Instance {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.volumes
@@ -252,7 +252,7 @@ type rig struct {
 func newRig(t *testing.T) *rig {
 	s := memstore.New()
 	r := &rig{t: t, store: s, host: &host{containers: map[string]*container.InspectResponse{}}}
-	r.volumes = []volume.Copy{{Name: "data", ID: "one"}, {Name: "nfs", Portable: true}}
+	r.volumes = []volume.Instance{{Name: "data", ID: "one"}, {Name: "nfs", Portable: true}}
 	r.led.Store(true)
 	t.Cleanup(func() { r.end(); _ = s.Close() })
 	r.begin()

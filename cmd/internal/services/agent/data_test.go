@@ -27,7 +27,7 @@ func (r *rig) boundTask(id string, desired swarm.TaskState) {
 	})
 }
 
-func (r *rig) setVolumes(all ...volume.Copy) {
+func (r *rig) setVolumes(all ...volume.Instance) {
 	r.mu.Lock()
 	r.volumes = all
 	for _, l := range r.listeners {
@@ -52,7 +52,7 @@ func (r *rig) drop(key string) {
 }
 
 func TestRefusesOtherData(t *testing.T) {
-	for why, here := range map[string][]volume.Copy{
+	for why, here := range map[string][]volume.Instance{
 		"is not the one": {{Name: "data", ID: "two"}},
 		"moved to host2": {{Name: "data", ID: "one", MovedTo: "host2"}},
 	} {
@@ -75,13 +75,13 @@ func TestRefusesOtherData(t *testing.T) {
 func TestWaitsForADisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
-		r.setVolumes(volume.Copy{Name: "data", ID: "one", Unmounted: true})
+		r.setVolumes(volume.Instance{Name: "data", ID: "one", Unmounted: true})
 		r.boundTask("t", swarm.TaskStateRunning)
 		if st := r.is(swarm.TaskStatePreparing); !strings.Contains(st.Err, "is not mounted") {
 			t.Errorf("says %q", st.Err)
 		}
 
-		r.setVolumes(volume.Copy{Name: "data", ID: "one"})
+		r.setVolumes(volume.Instance{Name: "data", ID: "one"})
 		r.is(swarm.TaskStateRunning, "create "+it, "start "+it, "serve "+it)
 	})
 }
@@ -141,9 +141,9 @@ func TestOnlyARemovalUnbinds(t *testing.T) {
 			r.put(object.KeyService+"s", object.Service{ID: "s", Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "db"}}})
 			r.setVolumes()
 		}, 1},
-		"its directory was lost":       {func(r *rig) { r.setVolumes(volume.Copy{Name: "data", ID: "two"}) }, 1},
+		"its directory was lost":       {func(r *rig) { r.setVolumes(volume.Instance{Name: "data", ID: "two"}) }, 1},
 		"lost while no daemon ran":     {func(r *rig) { r.end(); r.setVolumes(); r.begin(); r.pass(compareEvery) }, 1},
-		"the source of a move is gone": {func(r *rig) { r.setVolumes(volume.Copy{Name: "data", ID: "one", MovedTo: "x"}); r.setVolumes() }, 1},
+		"the source of a move is gone": {func(r *rig) { r.setVolumes(volume.Instance{Name: "data", ID: "one", MovedTo: "x"}); r.setVolumes() }, 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t)

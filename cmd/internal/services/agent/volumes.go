@@ -18,9 +18,9 @@ import (
 
 // Volumes lists this host's named volumes.
 type Volumes interface {
-	Copies() []volume.Copy
+	Copies() []volume.Instance
 	// Copy waits for the volume's disk, which Copies does not. It fails if there is no such volume, or with a *fstimeout.Error.
-	Copy(name string) (volume.Copy, error)
+	Copy(name string) (volume.Instance, error)
 }
 
 // CheckVolumes refuses to prepare a task whose volumes here are not those that it is bound to. The leader may have gone by an
@@ -52,7 +52,7 @@ func (a *Agent) followVolumes(ctx context.Context) {
 	tick := time.NewTicker(compareEvery)
 	defer tick.Stop()
 
-	r := removals{known: map[string][]volume.Copy{}}
+	r := removals{known: map[string][]volume.Instance{}}
 	for last := (events.Message{}); ; {
 		here := a.cfg.Volumes.Copies()
 		r.see(here, last)
@@ -77,31 +77,31 @@ func (a *Agent) followVolumes(ctx context.Context) {
 // removals remembers the volumes that a user removed. One that is missing when the daemon starts, or that has a new identity
 // because its directory was lost, is not among them.
 type removals struct {
-	known map[string][]volume.Copy // by name: the copies seen since the last removal
-	gone  []volume.Copy
+	known map[string][]volume.Instance // by name: the copies seen since the last removal
+	gone  []volume.Instance
 }
 
 // maxRemovals bounds the memory of a host that makes and removes volumes all day.
 const maxRemovals = 1000
 
 // see takes note of the volumes that exist, and of the event that came before the listing.
-func (r *removals) see(here []volume.Copy, last events.Message) {
+func (r *removals) see(here []volume.Instance, last events.Message) {
 	if last.Action == events.ActionDestroy {
 		r.gone = append(r.gone[max(0, len(r.gone)-maxRemovals):], r.known[last.Actor.ID]...)
 		delete(r.known, last.Actor.ID)
 	}
 
 	for _, c := range here {
-		same := func(o volume.Copy) bool { return o.Name == c.Name && o.ID == c.ID }
+		same := func(o volume.Instance) bool { return o.Name == c.Name && o.ID == c.ID }
 		r.gone, r.known[c.Name] = slices.DeleteFunc(r.gone, same), slices.DeleteFunc(r.known[c.Name], same)
 		if c.MovedTo == "" { // the source of a move does not count: its data lives on
-			r.known[c.Name] = append(r.known[c.Name], volume.Copy{Name: c.Name, ID: c.ID})
+			r.known[c.Name] = append(r.known[c.Name], volume.Instance{Name: c.Name, ID: c.ID})
 		}
 	}
 }
 
 // reportVolumes writes this host's volumes if the store has others, and ends the bindings to those that were removed.
-func (a *Agent) reportVolumes(ctx context.Context, here, removed []volume.Copy) error {
+func (a *Agent) reportVolumes(ctx context.Context, here, removed []volume.Instance) error {
 	self := a.cfg.Node()
 	txn, err := a.unbind(ctx, self, removed)
 	if err != nil {
@@ -132,14 +132,14 @@ func (a *Agent) reportVolumes(ctx context.Context, here, removed []volume.Copy) 
 }
 
 // unbind ends the bindings to removed volumes, or marks them if their service exists.
-func (a *Agent) unbind(ctx context.Context, self string, removed []volume.Copy) (txn store.Txn, err error) {
+func (a *Agent) unbind(ctx context.Context, self string, removed []volume.Instance) (txn store.Txn, err error) {
 	if len(removed) == 0 {
 		return txn, nil
 	}
 
 	bindings, err := object.Bindings(ctx, a.cfg.Store, false)
 	bindings = slices.DeleteFunc(bindings, func(b *object.Binding) bool {
-		return b.Node != self || b.RemovedFrom != "" || !slices.Contains(removed, volume.Copy{Name: b.Volume, ID: b.ID})
+		return b.Node != self || b.RemovedFrom != "" || !slices.Contains(removed, volume.Instance{Name: b.Volume, ID: b.ID})
 	})
 	if len(bindings) == 0 {
 		return txn, err
@@ -162,7 +162,7 @@ func (a *Agent) unbind(ctx context.Context, self string, removed []volume.Copy) 
 	return txn, nil
 }
 
-func localNames(all []volume.Copy) []string {
+func localNames(all []volume.Instance) []string {
 	names := []string{}
 	for _, c := range all {
 		if !c.Portable && c.MovedTo == "" {

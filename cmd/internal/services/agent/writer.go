@@ -22,7 +22,7 @@ const writerPause = 100 * time.Millisecond
 
 // startOnStorage starts the container as soon as the host's storage admits it, and reports meanwhile what it waits for.
 func (r *runner) startOnStorage(ctx context.Context, t *object.Task) error {
-	terms := volume.Terms{Identities: t.Volumes, Overlaps: !t.SoleWriter && len(t.Volumes) == 0} // older tasks have no SoleWriter
+	terms := volume.MountRequirements{Identities: t.Volumes, Overlaps: !t.SoleWriter && len(t.Volumes) == 0} // older tasks have no SoleWriter
 	terms.Leaving = func(w volume.Writer) bool {
 		return (!terms.Overlaps || w.Labels[object.LabelService] != t.Service) && r.a.leaving(ctx, w)
 	}

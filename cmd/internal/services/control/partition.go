@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// salvageEvery is how often the Keeper checks for objects from an abandoned partition.
+	// salvageEvery is how often the PartitionMerger checks for objects from an abandoned partition.
 	salvageEvery = 2 * time.Second
 	// networkWait is how long a service waits for its networks to be carried over too.
 	networkWait = 30 * time.Second
@@ -30,9 +30,9 @@ type Partitions interface {
 	ForgetBefore(ctx context.Context, seen []cluster.Leftover) error
 }
 
-// Keeper carries the objects of the kinds.Merged kinds from an abandoned partition over into the cluster, unless they
+// PartitionMerger carries the objects of the kinds.Merged kinds from an abandoned partition over into the cluster, unless they
 // conflict, and records those that are lost.
-type Keeper struct {
+type PartitionMerger struct {
 	control    *Control
 	table      kinds.Table
 	partitions Partitions
@@ -41,20 +41,20 @@ type Keeper struct {
 	lost []string // see Lost
 }
 
-// NewKeeper returns a Keeper. Call Run to start it.
-func NewKeeper(c *Control, table kinds.Table, s Partitions) *Keeper {
-	return &Keeper{control: c, table: table, partitions: s}
+// NewPartitionMerger returns a PartitionMerger. Call Run to start it.
+func NewPartitionMerger(c *Control, table kinds.Table, s Partitions) *PartitionMerger {
+	return &PartitionMerger{control: c, table: table, partitions: s}
 }
 
 // Lost returns a message for each object or change that was lost with the last abandoned partition.
-func (k *Keeper) Lost() []string {
+func (k *PartitionMerger) Lost() []string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return slices.Clone(k.lost)
 }
 
 // Run works until ctx ends.
-func (k *Keeper) Run(ctx context.Context) error {
+func (k *PartitionMerger) Run(ctx context.Context) error {
 	var since time.Time // when the current services first appeared
 	for range wait.Every(ctx, salvageEvery) {
 		pairs, err := k.partitions.ObjectsBefore(ctx)
@@ -73,7 +73,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	return nil
 }
 
-func (k *Keeper) forget() {
+func (k *PartitionMerger) forget() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.lost = nil
@@ -81,7 +81,7 @@ func (k *Keeper) forget() {
 
 // keep carries each object over and then forgets it, so that it does not come back after a user removes it. Without a leader
 // it stops until the next round, because a service must not come before what it needs.
-func (k *Keeper) keep(ctx context.Context, pairs []cluster.Leftover, awaitNetworks bool) {
+func (k *PartitionMerger) keep(ctx context.Context, pairs []cluster.Leftover, awaitNetworks bool) {
 	values := map[string][]byte{}
 	for _, p := range pairs {
 		values[p.Key] = p.Value
@@ -101,7 +101,7 @@ func (k *Keeper) keep(ctx context.Context, pairs []cluster.Leftover, awaitNetwor
 	}
 }
 
-func (k *Keeper) lose(what string, why error) {
+func (k *PartitionMerger) lose(what string, why error) {
 	text := fmt.Sprintf("Lost with this host's abandoned partition: %s: %v.", what, why)
 	k.control.Log.Warn(text)
 	k.mu.Lock()

@@ -10,7 +10,7 @@ import (
 )
 
 // Kinds declares what services keep in the cluster's store. c merges objects after a takeover. It may be nil for a cluster.Config,
-// because only a Keeper merges.
+// because only a PartitionMerger merges.
 func Kinds(c *Control) kinds.Table {
 	rule := func(worker authz.WriteFunc, read authz.Visibility) authz.Rule {
 		return authz.Rule{Manager: authz.Always, Worker: worker, Read: read}

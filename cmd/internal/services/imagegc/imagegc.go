@@ -1,7 +1,7 @@
 // Package imagegc makes a host's images follow the stacks' releases: tags name what the current release runs, and what a deploy has
 // brought goes when nothing needs it.
 //
-// Every host runs a Keeper, which changes only that host's managed names (see image.Name). It has no state but those, so one round
+// Every host runs a Collector, which changes only that host's managed names (see image.Name). It has no state but those, so one round
 // catches up with all that a host has missed. Rounds follow events, and an idle cluster has none.
 package imagegc
 
@@ -46,7 +46,7 @@ type Cluster interface {
 	Members() []cluster.Member
 }
 
-// Config holds the dependencies of a Keeper.
+// Config holds the dependencies of a Collector.
 type Config struct {
 	Log     *slog.Logger
 	Store   store.Store
@@ -60,8 +60,8 @@ type Config struct {
 	Users func(id string) []image.User
 }
 
-// Keeper tends this host's managed names.
-type Keeper struct {
+// Collector tends this host's managed names.
+type Collector struct {
 	cfg     Config
 	changed wait.Wakeup // releases, services or this host's images have
 	freed   wait.Wakeup // a container or a claim has ended
@@ -71,13 +71,13 @@ type Keeper struct {
 	followed store.Revision // the tags are those of this state, or a later one
 }
 
-// New returns a Keeper.
-func New(cfg Config) *Keeper {
-	return &Keeper{cfg: cfg, changed: wait.NewWakeup(), freed: wait.NewWakeup(), news: wait.NewWakeup()}
+// New returns a Collector.
+func New(cfg Config) *Collector {
+	return &Collector{cfg: cfg, changed: wait.NewWakeup(), freed: wait.NewWakeup(), news: wait.NewWakeup()}
 }
 
 // Run makes rounds until ctx ends.
-func (k *Keeper) Run(ctx context.Context) error {
+func (k *Collector) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
 
@@ -118,7 +118,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 const followTimeout = 5 * time.Second
 
 // Follow returns once this host's tags are those of a revision, so that the command after a deploy finds them moved.
-func (k *Keeper) Follow(ctx context.Context, rev store.Revision) {
+func (k *Collector) Follow(ctx context.Context, rev store.Revision) {
 	ctx, cancel := context.WithTimeout(ctx, followTimeout)
 	defer cancel()
 
@@ -130,7 +130,7 @@ func (k *Keeper) Follow(ctx context.Context, rev store.Revision) {
 	}
 }
 
-func (k *Keeper) round(ctx context.Context) (plan, error) {
+func (k *Collector) round(ctx context.Context) (plan, error) {
 	k.mu.Lock()
 	p, err := k.retag(ctx)
 	k.mu.Unlock()
@@ -142,7 +142,7 @@ func (k *Keeper) round(ctx context.Context) (plan, error) {
 }
 
 // retag plans a round, and carries out all but the removals, which take long. It needs k.mu.
-func (k *Keeper) retag(ctx context.Context) (p plan, err error) {
+func (k *Collector) retag(ctx context.Context) (p plan, err error) {
 	_, rev, err := k.cfg.Store.Range(ctx, object.KeyClaim, false)
 	if err != nil || !k.cfg.Cluster.Clustered() { // a host that has left may be about to restore a backup
 		return p, err
@@ -184,7 +184,7 @@ func idOf(names []image.Name, ref string) string {
 }
 
 // announce publishes the event of a change that has succeeded.
-func (k *Keeper) announce(err error, action events.Action, id, name string) error {
+func (k *Collector) announce(err error, action events.Action, id, name string) error {
 	if err == nil {
 		actor := events.Actor{ID: id, Attributes: map[string]string{"name": name}}
 		k.cfg.Events.Publish(events.Message{Type: events.ImageEventType, Action: action, Actor: actor})

@@ -112,7 +112,7 @@ func TestPlan(t *testing.T) {
 type world struct {
 	Images
 	store  store.Store
-	worker *Keeper
+	worker *Collector
 
 	mu        sync.Mutex
 	cut, gone bool

@@ -25,16 +25,16 @@ var callWake = rpc.Call[struct{}, struct{}]{Name: "retain/wake", Callers: rpc.Ma
 
 const wakeTimeout = 10 * time.Second
 
-// Handler lets managers wake this host's Keeper.
-func (k *Keeper) Handler() rpc.Handler {
+// Handler lets managers wake this host's Collector.
+func (k *Collector) Handler() rpc.Handler {
 	return callWake.Handle(func(context.Context, struct{}) (struct{}, error) {
 		k.changed.Send()
 		return struct{}{}, nil
 	})
 }
 
-// watchStore wakes the Keeper when the keys below a prefix change in what matters for images.
-func (k *Keeper) watchStore(ctx context.Context, prefix string) {
+// watchStore wakes the Collector when the keys below a prefix change in what matters for images.
+func (k *Collector) watchStore(ctx context.Context, prefix string) {
 	batches, err := k.cfg.Store.Watch(ctx, prefix)
 	if err != nil { // the daemon is ending
 		return
@@ -92,13 +92,13 @@ func imageOf(spec *swarm.ServiceSpec) string {
 	return spec.TaskTemplate.ContainerSpec.Image
 }
 
-func (k *Keeper) hasStacks(ctx context.Context) bool {
+func (k *Collector) hasStacks(ctx context.Context) bool {
 	stacks, _, _ := k.cfg.Store.Range(ctx, object.KeyStack, false) // it fails only if the daemon is ending
 	return len(stacks) > 0
 }
 
-// watchHost wakes the Keeper when this host gets an image, or loses a container.
-func (k *Keeper) watchHost(ctx context.Context) {
+// watchHost wakes the Collector when this host gets an image, or loses a container.
+func (k *Collector) watchHost(ctx context.Context) {
 	want := filters.Set{"type": {"image": true, "container": true}, "event": {"pull": true, "tag": true, "destroy": true}}
 	for ctx.Err() == nil { // the feed ends a subscription that falls behind
 		feed, err := k.cfg.Events.Events(ctx, "", "", want)
@@ -119,7 +119,7 @@ func (k *Keeper) watchHost(ctx context.Context) {
 }
 
 // tellWorkers passes news on, and owes them to a worker until it is reached. Every manager does so, and none depends on another.
-func (k *Keeper) tellWorkers(ctx context.Context) {
+func (k *Collector) tellWorkers(ctx context.Context) {
 	var owed []cluster.NodeID
 	for again := (wait.Backoff{Min: time.Second, Max: 30 * time.Second}); ; {
 		var due <-chan time.Time
@@ -144,7 +144,7 @@ func (k *Keeper) tellWorkers(ctx context.Context) {
 }
 
 // tell returns the workers that it has not reached.
-func (k *Keeper) tell(ctx context.Context, workers []cluster.Member) (missed []cluster.NodeID) {
+func (k *Collector) tell(ctx context.Context, workers []cluster.Member) (missed []cluster.NodeID) {
 	ctx, cancel := context.WithTimeout(ctx, wakeTimeout)
 	defer cancel()
 

@@ -26,8 +26,8 @@ const askTimeout = 10 * time.Second
 var call = rpc.Call[question, answer]{Name: "needs", Callers: rpc.Members, Idempotent: true, MaxResponse: 4 << 10}
 
 type question struct {
-	Volume *volume.Copy `json:"volume,omitempty"`
-	Image  *image.Image `json:"image,omitempty"` // only its names
+	Volume *volume.Instance `json:"volume,omitempty"`
+	Image  *image.Image     `json:"image,omitempty"` // only its names
 }
 
 type answer struct {
@@ -53,7 +53,7 @@ type Asker struct {
 }
 
 // Volume reports whether a volume of this host is needed, by the leader's state.
-func (a *Asker) Volume(ctx context.Context, c volume.Copy) (needed bool, err error) {
+func (a *Asker) Volume(ctx context.Context, c volume.Instance) (needed bool, err error) {
 	r, err := a.ask(ctx, question{Volume: &c})
 	if err != nil {
 		return true, fmt.Errorf("%w; so volume %s stays: if it is not needed, run minictl volume rm %[2]s", err, c.Name)
@@ -77,7 +77,7 @@ func (a *Asker) Image(ctx context.Context, img image.Image) (needed bool, err er
 
 // Successor returns the host of the volume that service bind has chosen over this host's, or "". It fails if it knows of none, but
 // cannot be sure.
-func (a *Asker) Successor(ctx context.Context, c volume.Copy) (string, error) {
+func (a *Asker) Successor(ctx context.Context, c volume.Instance) (string, error) {
 	r, doubt, _ := a.askOrRecall(ctx, question{Volume: &c})
 	if r.Successor != "" {
 		return r.Successor, nil

@@ -38,7 +38,7 @@ func TestWorkerWithoutAnAnswer(t *testing.T) {
 				t.Errorf("%s is needed: %t, %v", tag, got, err)
 			}
 		}
-		if _, err := a.Successor(t.Context(), volume.Copy{Name: "data"}); err == nil {
+		if _, err := a.Successor(t.Context(), volume.Instance{Name: "data"}); err == nil {
 			t.Error("it is sure that its volume is the one in use")
 		}
 	}

@@ -119,7 +119,7 @@ func (s *state) addSpec(id string, spec swarm.ServiceSpec) {
 }
 
 // needsVolume reports whether a volume of n is needed. Namesakes of a replica's data count: a user may yet have to choose one.
-func (s *state) needsVolume(n object.Node, c volume.Copy) bool {
+func (s *state) needsVolume(n object.Node, c volume.Instance) bool {
 	return slices.ContainsFunc(s.specs, func(v *object.Service) bool { return volumebinding.Names(v, n, c.Name) }) ||
 		slices.ContainsFunc(s.bindings, func(b *object.Binding) bool { return binds(b, n.ID, c) && s.hasService(b.Service) }) ||
 		slices.ContainsFunc(s.schedules, func(v *object.Schedule) bool { return v.Volume == c.Name }) ||
@@ -127,7 +127,7 @@ func (s *state) needsVolume(n object.Node, c volume.Copy) bool {
 }
 
 // binds reports whether a binding is to a node's copy. One that has just moved there counts before the binding has followed.
-func binds(b *object.Binding, node string, c volume.Copy) bool {
+func binds(b *object.Binding, node string, c volume.Instance) bool {
 	return b.Volume == c.Name && (b.Node == node || b.ID == c.ID)
 }
 
@@ -146,7 +146,7 @@ func (s *state) deploying(volume string) bool {
 }
 
 // successor returns the host of the volume that a user has chosen over a node's copy, or "".
-func (s *state) successor(node string, c volume.Copy) (host string) {
+func (s *state) successor(node string, c volume.Instance) (host string) {
 	for _, b := range s.bindings {
 		switch {
 		case b.Volume != c.Name || c.Portable:

@@ -62,7 +62,7 @@ func TestVolumes(t *testing.T) {
 		"reserved": true, "shop_seeded": true,
 		"data2": false, "pg17": false, "pg17x": false, "db-backup": false, "job-1": false, "orphan": false, "shopping": false,
 	} {
-		if got := s.needsVolume(n, volume.Copy{Name: name, ID: "1"}); got != want {
+		if got := s.needsVolume(n, volume.Instance{Name: name, ID: "1"}); got != want {
 			t.Errorf("%s is needed: %t", name, got)
 		}
 	}
@@ -80,7 +80,7 @@ func TestImages(t *testing.T) {
 func TestSuccessor(t *testing.T) {
 	s := example(t)
 	for _, c := range []struct{ node, volume, want string }{{"a", "data", "host-b"}, {"b", "data", ""}, {"c", "former", ""}} {
-		if got := s.successor(c.node, volume.Copy{Name: c.volume}); got != c.want {
+		if got := s.successor(c.node, volume.Instance{Name: c.volume}); got != c.want {
 			t.Errorf("%+v: %q", c, got)
 		}
 	}

@@ -29,8 +29,8 @@ func Schedules(ctx context.Context, s store.Store, fresh bool) ([]*Schedule, err
 	return list(ctx, s, KeySchedule, fresh, func(v *Schedule, p store.Pair) { v.Rev = p.Rev })
 }
 
-// Kept is a dated copy that a host keeps of a volume. In a Storage, the newest stands for all of its lineage.
-type Kept struct {
+// Snapshot is a dated copy that a host keeps of a volume. In a Storage, the newest stands for all of its lineage.
+type Snapshot struct {
 	api.VolumeCopy
 	Data  string `json:"data"` // the volume's identity
 	Count int    `json:"count,omitempty"`

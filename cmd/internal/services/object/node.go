@@ -13,9 +13,9 @@ import (
 type Node struct {
 	swarm.Node
 	// Volumes are the host's named volumes.
-	Volumes []volume.Copy
+	Volumes []volume.Instance
 	// Kept has the newest of each volume's dated copies on the host.
-	Kept []Kept
+	Kept []Snapshot
 	// Identifies is set once the host has reported its Storage. Older releases report names only, and not of every volume.
 	Identifies bool
 	// Worker is set if the host's reports count only for replicas that may run there. Spec.Role does not tell: a learner from
@@ -29,13 +29,13 @@ type Node struct {
 func (n Node) Name() string { return cmp.Or(n.Description.Hostname, n.ID) }
 
 // Volume returns the node's volume of that name.
-func (n Node) Volume(name string) (volume.Copy, bool) {
+func (n Node) Volume(name string) (volume.Instance, bool) {
 	for _, c := range n.Volumes {
 		if c.Name == name {
 			return c, true
 		}
 	}
-	return volume.Copy{}, false
+	return volume.Instance{}, false
 }
 
 // Nodes adds to each host the volumes that it has reported. workers returns their IDs, and may be nil.
@@ -53,7 +53,7 @@ func (v *View) Nodes(hosts []swarm.Node, workers func() []string) []Node {
 			continue
 		}
 		for _, name := range v.Volumes[h.ID] {
-			out[i].Volumes = append(out[i].Volumes, volume.Copy{Name: name})
+			out[i].Volumes = append(out[i].Volumes, volume.Instance{Name: name})
 		}
 	}
 	return out

@@ -46,7 +46,7 @@ func newWorld() *world {
 		w.nodes = append(w.nodes, n)
 	}
 
-	w.nodes[0].Volumes, w.nodes[2].Volumes = []volume.Copy{{Name: "data", ID: "empty"}}, []volume.Copy{{Name: "data", ID: "real"}}
+	w.nodes[0].Volumes, w.nodes[2].Volumes = []volume.Instance{{Name: "data", ID: "empty"}}, []volume.Instance{{Name: "data", ID: "real"}}
 	w.view.Services["shop_db"] = service("shop_db", "data")
 	w.bind("shop_db", 1, "data", "w", "real")
 	return w
@@ -75,8 +75,10 @@ func TestPlace(t *testing.T) {
 		"on another service's":   {func(w *world) { w.of = service("shop_tools", "data"); w.bind("old", 1, "data", "m1", "empty") }, "w map[data:real]"},
 		"on that of -v":          {func(w *world) { w.of, w.run.Binds = service("shop_tools"), []string{"data:/d"} }, "w map[data:real]"},
 		"unless -v hides it":     {func(w *world) { w.run.Binds = []string{"/tmp:/v0"} }, "m2 map[]"},
-		"on an unbound volume":   {func(w *world) { w.of, w.nodes[0].Volumes = service("x", "own"), []volume.Copy{{Name: "own", ID: "1"}} }, "m1 map[own:1]"},
-		"here without any":       {func(w *world) { w.of = service("shop_web", "new") }, "m2 map[]"},
+		"on an unbound volume": {func(w *world) {
+			w.of, w.nodes[0].Volumes = service("x", "own"), []volume.Instance{{Name: "own", ID: "1"}}
+		}, "m1 map[own:1]"},
+		"here without any": {func(w *world) { w.of = service("shop_web", "new") }, "m2 map[]"},
 		"with anonymous ones new": {func(w *world) {
 			w.of = service("a", "a_d-0123ab"+api.PerSlot)
 			w.bind("a", 1, "a_d-0123ab.1", "w", "1")

@@ -216,17 +216,17 @@ func TestFirstPlacement(t *testing.T) {
 			w.volume(w.node(3), "data")
 		}, map[string]string{"db": "1:n3:v1:running"}},
 		"a remote volume that only some hosts know": {func(w *sim) {
-			w.node(2).Volumes = []volume.Copy{{Name: "data", ID: "a", Portable: true}}
-			w.node(3).Volumes = []volume.Copy{{Name: "data", ID: "b", Portable: true}}
+			w.node(2).Volumes = []volume.Instance{{Name: "data", ID: "a", Portable: true}}
+			w.node(3).Volumes = []volume.Instance{{Name: "data", ID: "b", Portable: true}}
 			w.create("db", 1, volumes("data"))
 			w.run(10 * time.Second)
 			w.node(2).Spec.Availability = swarm.NodeAvailabilityDrain
 		}, map[string]string{"db": "1:n3:v1:running"}},
 		"an import is under way": {func(w *sim) {
-			w.node(3).Volumes = []volume.Copy{{Name: "data", Importing: true}}
+			w.node(3).Volumes = []volume.Instance{{Name: "data", Importing: true}}
 			w.create("db", 1, volumes("data"))
 			w.run(time.Minute)
-			w.node(3).Volumes = []volume.Copy{{Name: "data", ID: "imported"}}
+			w.node(3).Volumes = []volume.Instance{{Name: "data", ID: "imported"}}
 		}, map[string]string{"db": "1:n3:v1:running"}},
 		"a full disk binds nothing": {func(w *sim) {
 			w.full = "n1"
@@ -245,7 +245,7 @@ func TestFirstPlacement(t *testing.T) {
 		}, map[string]string{"db": "1:?:v1:pending"}},
 		"a local volume does not stand in for a remote one": {func(w *sim) {
 			w.volume(w.node(1), "nfs")
-			w.node(3).Volumes = []volume.Copy{{Name: "data", ID: "b", Portable: true}}
+			w.node(3).Volumes = []volume.Instance{{Name: "data", ID: "b", Portable: true}}
 			w.create("options", 1, nfs)
 			w.create("name", 1, volumes("data"), anywhere)
 			w.run(10 * time.Second)

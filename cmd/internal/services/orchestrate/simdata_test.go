@@ -42,7 +42,7 @@ func (w *sim) volume(n *object.Node, name string) string {
 	c, exists := n.Volume(name)
 	if !exists {
 		w.volumes++
-		c = volume.Copy{Name: name, ID: fmt.Sprint("vol", w.volumes)}
+		c = volume.Instance{Name: name, ID: fmt.Sprint("vol", w.volumes)}
 		n.Volumes = append(n.Volumes, c)
 	}
 	return c.ID
@@ -91,7 +91,7 @@ func (w *sim) move(name string, from, to *object.Node) {
 		w.step()
 	}
 
-	named := func(c volume.Copy) bool { return c.Name == name }
+	named := func(c volume.Instance) bool { return c.Name == name }
 	i := slices.IndexFunc(from.Volumes, named)
 	to.Volumes = append(slices.DeleteFunc(to.Volumes, named), from.Volumes[i])
 	from.Volumes[i].MovedTo, w.holds = to.Name(), nil

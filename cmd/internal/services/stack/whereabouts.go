@@ -64,7 +64,7 @@ func seeded(nodes []object.Node, seeds map[string]string) []object.Node {
 	for i, n := range nodes {
 		for name, host := range seeds {
 			if _, there := n.Volume(name); host == n.Name() && !there {
-				nodes[i].Volumes = append(slices.Clip(nodes[i].Volumes), volume.Copy{Name: name})
+				nodes[i].Volumes = append(slices.Clip(nodes[i].Volumes), volume.Instance{Name: name})
 			}
 		}
 	}

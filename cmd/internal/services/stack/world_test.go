@@ -110,7 +110,7 @@ func (w *world) deployProject(p *composefile.Project, c command) answer {
 	app, err := p.Application(site)
 	w.must(err)
 
-	keeper := composefile.Keeper{Running: site.Had.Running(), Bound: site.Had.Bound, Switch: c.SwitchStorage}
+	keeper := composefile.VolumeNamer{Running: site.Had.Running(), Bound: site.Had.Bound, Switch: c.SwitchStorage}
 	if w.clock++; c.RenewAnonymous {
 		keeper.Renewal = uint64(w.clock)
 	}
@@ -186,7 +186,7 @@ func (w *world) release(spec *api.ReleaseSpec, data api.StackData, seeds []compo
 	for i, n := range filling.nodes {
 		for name, host := range data.Seeds {
 			if host == n.Name() {
-				filling.nodes[i].Volumes = append(slices.Clip(filling.nodes[i].Volumes), volume.Copy{Name: name, Importing: true})
+				filling.nodes[i].Volumes = append(slices.Clip(filling.nodes[i].Volumes), volume.Instance{Name: name, Importing: true})
 			}
 		}
 	}
@@ -263,7 +263,7 @@ func (w *world) node(id string) *object.Node {
 func (w *world) create(host, name string) {
 	if _, exists := w.node(host).Volume(name); !exists {
 		w.clock++
-		w.node(host).Volumes = append(w.node(host).Volumes, volume.Copy{Name: name, ID: "v" + strconv.Itoa(w.clock)})
+		w.node(host).Volumes = append(w.node(host).Volumes, volume.Instance{Name: name, ID: "v" + strconv.Itoa(w.clock)})
 	}
 }
 

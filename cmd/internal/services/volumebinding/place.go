@@ -231,7 +231,7 @@ func (v *Verdict) Explain(refusal func(node string) string) string {
 // made its copy up, so that comes last.
 func (tb *Table) lossHint(b *object.Binding) string {
 	for _, worker := range []bool{false, true} {
-		var newest object.Kept
+		var newest object.Snapshot
 		for _, n := range tb.given.Nodes {
 			for _, k := range n.Kept {
 				theirs := k.Volume == b.Volume && volume.Lineage(k.Data) == volume.Lineage(b.ID)

@@ -27,10 +27,10 @@ func dir(path string) mount.Mount { return mount.Mount{Type: mount.TypeBind, Sou
 
 // beside returns a cluster with s, and with db on host a.
 func beside(s *object.Service) *Table {
-	nfs := volume.Copy{Name: "nfs", Portable: true}
+	nfs := volume.Instance{Name: "nfs", Portable: true}
 	nodes := []object.Node{
-		{Volumes: []volume.Copy{nfs, {Name: "data", ID: "1"}, {Name: "twice", ID: "2"}, {Name: "moved", ID: "3"}}},
-		{Volumes: []volume.Copy{nfs, {Name: "twice", ID: "4"}, {Name: "moved", ID: "3", MovedTo: "a"}}},
+		{Volumes: []volume.Instance{nfs, {Name: "data", ID: "1"}, {Name: "twice", ID: "2"}, {Name: "moved", ID: "3"}}},
+		{Volumes: []volume.Instance{nfs, {Name: "twice", ID: "4"}, {Name: "moved", ID: "3", MovedTo: "a"}}},
 	}
 	for i, id := range []string{"a", "b"} {
 		nodes[i].ID, nodes[i].Identifies, nodes[i].Status.State = id, true, swarm.NodeStateReady
@@ -92,7 +92,7 @@ func TestAnonymousAdvice(t *testing.T) {
 // The target of a move has died just after its commit, and was removed. The source has taken the volume back.
 func TestTwinIsNotTheData(t *testing.T) {
 	host := func(id, data string) object.Node {
-		n := object.Node{Volumes: []volume.Copy{{Name: "data", ID: data}}, Identifies: true}
+		n := object.Node{Volumes: []volume.Instance{{Name: "data", ID: data}}, Identifies: true}
 		n.ID, n.Status.State = id, swarm.NodeStateReady
 		return n
 	}

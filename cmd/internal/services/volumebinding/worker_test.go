@@ -9,7 +9,7 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-func host(id string, copies ...volume.Copy) object.Node {
+func host(id string, copies ...volume.Instance) object.Node {
 	n := object.Node{Volumes: copies, Identifies: true, Worker: id == "worker"}
 	n.ID, n.Status.State = id, swarm.NodeStateReady
 	return n
@@ -24,8 +24,8 @@ func TestAWorkersReportKeepsNoOtherReplicaWaiting(t *testing.T) {
 	grown.Spec.TaskTemplate.ContainerSpec.Mounts = append(grown.Spec.TaskTemplate.ContainerSpec.Mounts, vol("data"))
 
 	for name, s := range map[string]*object.Service{"excluded by a constraint": excluded, "bound to the manager": grown} {
-		for _, lie := range []volume.Copy{{Name: "new", ID: "2"}, {Name: "new", Portable: true}} {
-			manager := host("manager", volume.Copy{Name: "data", ID: "1"})
+		for _, lie := range []volume.Instance{{Name: "new", ID: "2"}, {Name: "new", Portable: true}} {
+			manager := host("manager", volume.Instance{Name: "data", ID: "1"})
 			tb := New(State{Services: []*object.Service{s}, Nodes: []object.Node{manager, host("worker", lie)}, Bindings: boundTo("manager", "")})
 
 			if v := tb.Where(s, Example(s, 1), stackWait); v.Wait != "" || !v.Allow(manager) {
@@ -36,7 +36,7 @@ func TestAWorkersReportKeepsNoOtherReplicaWaiting(t *testing.T) {
 }
 
 func TestAReplicaGoesToItsDataOnAWorker(t *testing.T) {
-	s, manager, worker := service("db", 1, vol("data")), host("manager"), host("worker", volume.Copy{Name: "data", ID: "1"})
+	s, manager, worker := service("db", 1, vol("data")), host("manager"), host("worker", volume.Instance{Name: "data", ID: "1"})
 	v := New(State{Services: []*object.Service{s}, Nodes: []object.Node{manager, worker}}).Where(s, Example(s, 1), stackWait)
 	if v.Wait != "" || v.Allow(manager) || !v.Allow(worker) {
 		t.Errorf("%+v", v)
@@ -44,7 +44,7 @@ func TestAReplicaGoesToItsDataOnAWorker(t *testing.T) {
 }
 
 func TestAWorkersWordAloneMovesNoBinding(t *testing.T) {
-	data := volume.Copy{Name: "data", ID: "1"}
+	data := volume.Instance{Name: "data", ID: "1"}
 	for name, c := range map[string]struct {
 		node, host string
 		manager    object.Node
@@ -53,8 +53,8 @@ func TestAWorkersWordAloneMovesNoBinding(t *testing.T) {
 		"the manager has lost it":    {"manager", "manager", host("manager"), "manager"},
 		"its host has left":          {"gone", "gone", host("manager"), "gone"},
 		"a manager has it too":       {"gone", "gone", host("manager", data), "manager"},
-		"it has moved elsewhere":     {"manager", "manager", host("manager", volume.Copy{Name: "data", ID: "1", MovedTo: "other"}), "manager"},
-		"it has moved to the worker": {"manager", "manager", host("manager", volume.Copy{Name: "data", ID: "1", MovedTo: "worker"}), "worker"},
+		"it has moved elsewhere":     {"manager", "manager", host("manager", volume.Instance{Name: "data", ID: "1", MovedTo: "other"}), "manager"},
+		"it has moved to the worker": {"manager", "manager", host("manager", volume.Instance{Name: "data", ID: "1", MovedTo: "worker"}), "worker"},
 		"the worker has rejoined":    {"gone", "worker", host("manager"), "worker"},
 	} {
 		tb := New(State{Nodes: []object.Node{c.manager, host("worker", data)}, Bindings: boundTo(c.node, c.host)})

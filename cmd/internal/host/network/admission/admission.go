@@ -40,7 +40,7 @@ type Takeover interface {
 	RecoveryPending() bool
 }
 
-// Config is what a [Vet] is built from.
+// Config is what a [Validator] is built from.
 type Config struct {
 	Log      *slog.Logger
 	Cluster  Cluster
@@ -53,8 +53,8 @@ type Config struct {
 	CatchUp func(ctx context.Context) error
 }
 
-// Vet stands between the members' records and all that reads them.
-type Vet struct {
+// Validator stands between the members' records and all that reads them.
+type Validator struct {
 	cfg  Config
 	wake wait.Wakeup
 	bars bars
@@ -80,13 +80,13 @@ type doubt struct {
 	logged bool
 }
 
-// New returns the Vet of a host.
-func New(cfg Config) *Vet {
-	return &Vet{cfg: cfg, wake: wait.NewWakeup(), rulings: map[string]ruling{}, stale: map[string]bool{}, news: make(chan struct{})}
+// New returns the Validator of a host.
+func New(cfg Config) *Validator {
+	return &Validator{cfg: cfg, wake: wait.NewWakeup(), rulings: map[string]ruling{}, stale: map[string]bool{}, news: make(chan struct{})}
 }
 
 // Records returns a network's endpoints on all hosts, sorted by address, without what workers have no right to say.
-func (v *Vet) Records(network string) []cluster.Owned {
+func (v *Validator) Records(network string) []cluster.Owned {
 	said := v.cfg.Records.Records(network)
 	if !slices.ContainsFunc(said, func(r cluster.Owned) bool { return r.Worker }) {
 		return said
@@ -105,7 +105,7 @@ func (v *Vet) Records(network string) []cluster.Owned {
 
 // rule replaces a network's ruling. If the verdicts differ from those that the last reader got, Run applies the network again.
 // v.mu must be held.
-func (v *Vet) rule(network string, now ruling) {
+func (v *Validator) rule(network string, now ruling) {
 	last := v.rulings[network]
 
 	now.doubts = map[objection]doubt{}

@@ -27,7 +27,7 @@ type bars struct {
 }
 
 // Admit refuses a container of this host on a network where the other hosts would not believe its record.
-func (v *Vet) Admit(ctx context.Context, n *catalog.Network, container string) error {
+func (v *Validator) Admit(ctx context.Context, n *catalog.Network, container string) error {
 	self := v.cfg.Cluster.Self()
 	if !n.ClosedToWorkers() || !self.IsWorker() {
 		return nil
@@ -48,7 +48,7 @@ func (v *Vet) Admit(ctx context.Context, n *catalog.Network, container string) e
 }
 
 // CutOff returns the workers' own containers on a network, as "NAME on HOST". They lose it when it is closed.
-func (v *Vet) CutOff(network string) (containers []string) {
+func (v *Validator) CutOff(network string) (containers []string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 
@@ -69,9 +69,9 @@ func printable(text string) string {
 	return quoted[1 : len(quoted)-1]
 }
 
-// Bar has the firewall drop the packets that workers send into closed networks on which they have no task. Without a record
+// Block has the firewall drop the packets that workers send into closed networks on which they have no task. Without a record
 // such a worker gets no answers, but could still send.
-func (v *Vet) Bar(ctx context.Context) error {
+func (v *Validator) Block(ctx context.Context) error {
 	v.bars.mu.Lock()
 	defer v.bars.mu.Unlock()
 

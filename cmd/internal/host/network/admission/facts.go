@@ -41,7 +41,7 @@ type lease struct{ Node cluster.NodeID }
 //
 // After a rejoin the copy is empty or replays history. Running traffic would stop for that, so the old epoch's facts stay until
 // followEpoch replaces them.
-func (v *Vet) current() *facts {
+func (v *Validator) current() *facts {
 	_, rev, _ := v.cfg.Store.Range(context.Background(), keyspace.Epochs, false) // any small range tells the revision
 	switch was := v.facts; {
 	case was == nil || was.cluster != v.cfg.Cluster.ID():
@@ -55,7 +55,7 @@ func (v *Vet) current() *facts {
 }
 
 // read reads this host's copy of the store, which always answers. v.mu must be held.
-func (v *Vet) read() *facts {
+func (v *Validator) read() *facts {
 	pairs, rev, _ := v.cfg.Store.Range(context.Background(), "", false)
 	f := newFacts(pairs, v.facts)
 

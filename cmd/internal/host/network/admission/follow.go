@@ -23,7 +23,7 @@ const (
 
 // Await is called when a member has sent records on some networks, before they are applied and acknowledged. It waits briefly
 // for the store to back those that it has only just been unable to.
-func (v *Vet) Await(ctx context.Context, from cluster.NodeID, networks []string) {
+func (v *Validator) Await(ctx context.Context, from cluster.NodeID, networks []string) {
 	for {
 		v.mu.Lock()
 		news := v.news
@@ -56,7 +56,7 @@ func (v *Vet) Await(ctx context.Context, from cluster.NodeID, networks []string)
 }
 
 // newestDoubt returns when the last objection to a host's records on some networks arose.
-func (v *Vet) newestDoubt(owner cluster.NodeID, networks []string) (newest time.Time) {
+func (v *Validator) newestDoubt(owner cluster.NodeID, networks []string) (newest time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 
@@ -71,10 +71,10 @@ func (v *Vet) newestDoubt(owner cluster.NodeID, networks []string) (newest time.
 }
 
 // MembersChanged has Run look at the members' roles and addresses now.
-func (v *Vet) MembersChanged() { v.wake.Send() }
+func (v *Validator) MembersChanged() { v.wake.Send() }
 
 // Run passes the networks on which a verdict has changed to apply, until ctx ends.
-func (v *Vet) Run(ctx context.Context, apply func(ctx context.Context, networks []string) error) {
+func (v *Validator) Run(ctx context.Context, apply func(ctx context.Context, networks []string) error) {
 	changes, err := v.cfg.Store.Watch(ctx, "")
 	if err != nil {
 		return // the cluster is closed
@@ -103,7 +103,7 @@ func (v *Vet) Run(ctx context.Context, apply func(ctx context.Context, networks 
 	}
 }
 
-func (v *Vet) announceNews() {
+func (v *Validator) announceNews() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 
@@ -113,7 +113,7 @@ func (v *Vet) announceNews() {
 }
 
 // round judges all workers' records anew. It reports false if there is more to do even while nothing changes.
-func (v *Vet) round(ctx context.Context, apply func(context.Context, []string) error) (done bool) {
+func (v *Validator) round(ctx context.Context, apply func(context.Context, []string) error) (done bool) {
 	caughtUp := v.followEpoch(ctx)
 
 	for _, network := range v.cfg.Records.WorkerNetworks() {
@@ -126,7 +126,7 @@ func (v *Vet) round(ctx context.Context, apply func(context.Context, []string) e
 		}
 	}
 
-	err := v.Bar(ctx)
+	err := v.Block(ctx)
 	if err != nil && ctx.Err() == nil {
 		v.cfg.Log.Warn("cannot keep workers off closed networks, will retry", "err", err)
 	}
@@ -134,7 +134,7 @@ func (v *Vet) round(ctx context.Context, apply func(context.Context, []string) e
 }
 
 // followEpoch replaces the facts of an earlier epoch once this host's copy of the store has caught up. It reports false until then.
-func (v *Vet) followEpoch(ctx context.Context) bool {
+func (v *Validator) followEpoch(ctx context.Context) bool {
 	v.mu.Lock()
 	was, epoch := v.facts, v.cfg.Cluster.Epoch()
 	v.mu.Unlock()
@@ -156,7 +156,7 @@ func (v *Vet) followEpoch(ctx context.Context) bool {
 }
 
 // takeStale returns the networks to apply again, and forgets the rulings on all but those that workers are on.
-func (v *Vet) takeStale() []string {
+func (v *Validator) takeStale() []string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 
@@ -173,7 +173,7 @@ func (v *Vet) takeStale() []string {
 }
 
 // logDoubts logs each objection that has lasted, once. It reports false if some are too young.
-func (v *Vet) logDoubts() (done bool) {
+func (v *Validator) logDoubts() (done bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 

@@ -82,7 +82,7 @@ func newPair(t *testing.T) *pair {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		p.manager.Vet.Run(t.Context(), p.manager.DataPath.RecordsChanged)
+		p.manager.Admission.Run(t.Context(), p.manager.DataPath.RecordsChanged)
 	}()
 	t.Cleanup(func() { <-done })
 	synctest.Wait()

@@ -103,8 +103,8 @@ type removal struct {
 }
 
 type successor struct {
-	Volume volume.Copy `json:"volume"` // the superseded one
-	Host   string      `json:"host"`
+	Volume volume.Instance `json:"volume"` // the superseded one
+	Host   string          `json:"host"`
 }
 
 // instant is when a capture began, and for how long the writers were frozen.

@@ -139,7 +139,7 @@ func (c *Conductor) survey(ctx context.Context, name string, fresh bool) (*view,
 
 	for i := range v.nodes {
 		n := &v.nodes[i]
-		if n.Kept = filter(n.Kept, func(k object.Kept) bool { return k.Volume == name }); !answered[i] && len(n.Kept) > 0 {
+		if n.Kept = filter(n.Kept, func(k object.Snapshot) bool { return k.Volume == name }); !answered[i] && len(n.Kept) > 0 {
 			v.silent, n.Kept = append(v.silent, n.Name()), nil
 		}
 	}

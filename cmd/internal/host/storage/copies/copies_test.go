@@ -192,11 +192,11 @@ func TestWorkers(t *testing.T) {
 
 func TestWorkersClaims(t *testing.T) {
 	claim := func(id string) object.Node {
-		n := object.Node{Worker: true, Volumes: []volume.Copy{{Name: "data", ID: id}}}
+		n := object.Node{Worker: true, Volumes: []volume.Instance{{Name: "data", ID: id}}}
 		n.ID = "w"
 		return n
 	}
-	manager := object.Node{Volumes: []volume.Copy{{Name: "data", ID: "x"}}}
+	manager := object.Node{Volumes: []volume.Instance{{Name: "data", ID: "x"}}}
 	manager.ID = "a"
 
 	for _, id := range []string{"x", "x+9"} {
@@ -276,7 +276,7 @@ func TestChangeOfScheduleKeepsItsOptions(t *testing.T) {
 // Two hosts have each made a generation of the same number.
 func TestTwinIsRetiredAndNotCopied(t *testing.T) {
 	host := func(id string) object.Node {
-		n := object.Node{Volumes: []volume.Copy{{Name: "data", ID: volume.NextGeneration("x")}}}
+		n := object.Node{Volumes: []volume.Instance{{Name: "data", ID: volume.NextGeneration("x")}}}
 		n.ID = id
 		return n
 	}

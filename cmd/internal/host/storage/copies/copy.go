@@ -153,7 +153,7 @@ func (s *session) copy(v *view, j job) (done copied, err error) {
 
 	keep := j.Keep
 	for _, r := range offered.Volumes { // the source has added those of its containers
-		at := site{j.source, volume.Copy{Name: r.Name, ID: r.ID}}
+		at := site{j.source, volume.Instance{Name: r.Name, ID: r.ID}}
 		if j.restore == "" && !v.believes(at) {
 			return done, apierror.Conflict("the volume %s that is in service is on another host", r.Name)
 		}
@@ -174,7 +174,7 @@ func (s *session) copy(v *view, j job) (done copied, err error) {
 
 func (c *Conductor) awaitCopy(ctx context.Context, keeper object.Node, id string) {
 	c.awaitReport(ctx, keeper, func(r *object.Storage) bool {
-		return slices.ContainsFunc(r.Kept, func(k object.Kept) bool { return k.ID == id })
+		return slices.ContainsFunc(r.Kept, func(k object.Snapshot) bool { return k.ID == id })
 	})
 }
 

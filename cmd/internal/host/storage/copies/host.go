@@ -61,7 +61,7 @@ func (h *Host) Tidy(ctx context.Context) error {
 }
 
 // Kept returns the newest copy of each volume's lineage, for this host's report.
-func (h *Host) Kept() []object.Kept { return newest(h.shelf.list("")) }
+func (h *Host) Kept() []object.Snapshot { return newest(h.shelf.list("")) }
 
 // caller returns the ID of the host that a handler serves.
 func (h *Host) caller(ctx context.Context) string { return cmp.Or(string(rpc.Peer(ctx)), h.cfg.Node()) }

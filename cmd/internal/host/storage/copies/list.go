@@ -46,7 +46,7 @@ func (v *view) status(now time.Time) []api.VolumeCopyStatus {
 	for _, at := range v.sites() {
 		add(at.data(), at.node.Name(), v.scheduleOf(at))
 	}
-	for _, k := range v.kept(func(object.Node, object.Kept) bool { return true }) {
+	for _, k := range v.kept(func(object.Node, object.Snapshot) bool { return true }) {
 		if listed[dataOf(k)] {
 			continue
 		}
@@ -82,7 +82,7 @@ func (c *Conductor) VolumeCopyList(ctx context.Context, name string) (api.Volume
 	return api.VolumeCopyList{Copies: plain(v.matching(api.CopyRef{})), Silent: v.silent}, nil
 }
 
-func plain(all []object.Kept) []api.VolumeCopy {
+func plain(all []object.Snapshot) []api.VolumeCopy {
 	out := []api.VolumeCopy{}
 	for _, k := range all {
 		out = append(out, k.VolumeCopy)
@@ -105,37 +105,37 @@ func (c *Conductor) find(ctx context.Context, ref *api.CopyRef, fresh bool) (*vi
 }
 
 // matching returns the copies of a survey that ref selects.
-func (v *view) matching(ref api.CopyRef) []object.Kept {
-	return v.kept(func(n object.Node, k object.Kept) bool {
+func (v *view) matching(ref api.CopyRef) []object.Snapshot {
+	return v.kept(func(n object.Node, k object.Snapshot) bool {
 		return (ref.From == "" || ref.From == n.ID) && strings.HasPrefix(k.ID, ref.ID) && (ref.At.IsZero() || k.Time.Unix() <= ref.At.Unix())
 	})
 }
 
 // choose returns the one copy that a user means.
-func (v *view) choose(ref api.CopyRef) (object.Kept, error) {
+func (v *view) choose(ref api.CopyRef) (object.Snapshot, error) {
 	all := v.matching(ref)
-	prefer := func(better func(object.Kept) bool) {
+	prefer := func(better func(object.Snapshot) bool) {
 		if some := filter(all, better); len(some) > 0 && ref.ID == "" {
 			all = some
 		}
 	}
 
-	prefer(func(k object.Kept) bool { n, _ := v.node(k.Host); return v.vouched(n, k) })
-	prefer(func(k object.Kept) bool { return !k.Replaced || k.Time.Unix() == ref.At.Unix() }) // its very time names it
-	prefer(func(k object.Kept) bool { return len(v.boundTo(dataOf(k))) > 0 })
-	prefer(func(k object.Kept) bool {
+	prefer(func(k object.Snapshot) bool { n, _ := v.node(k.Host); return v.vouched(n, k) })
+	prefer(func(k object.Snapshot) bool { return !k.Replaced || k.Time.Unix() == ref.At.Unix() }) // its very time names it
+	prefer(func(k object.Snapshot) bool { return len(v.boundTo(dataOf(k))) > 0 })
+	prefer(func(k object.Snapshot) bool {
 		return slices.ContainsFunc(v.sites(), func(s site) bool { return s.data() == dataOf(k) })
 	})
 
-	other := func(k object.Kept) bool { return dataOf(k) != dataOf(all[0]) || ref.ID != "" && k.ID != all[0].ID }
+	other := func(k object.Snapshot) bool { return dataOf(k) != dataOf(all[0]) || ref.ID != "" && k.ID != all[0].ID }
 	switch {
 	case len(v.silent) > 0 && ref.From == "" && (ref.ID == "" || len(all) == 0):
-		return object.Kept{}, apierror.Unavailable("%s keeps copies of %s, and does not answer: bring it back, or choose another host's with --from",
+		return object.Snapshot{}, apierror.Unavailable("%s keeps copies of %s, and does not answer: bring it back, or choose another host's with --from",
 			list(v.silent), ref.Volume)
 	case len(all) == 0:
-		return object.Kept{}, apierror.NotFound("there is no such copy of volume %s: minictl volume copies %[1]s lists them", ref.Volume)
+		return object.Snapshot{}, apierror.NotFound("there is no such copy of volume %s: minictl volume copies %[1]s lists them", ref.Volume)
 	case slices.ContainsFunc(all, other):
-		return object.Kept{}, apierror.Conflict("that fits copies of different data: choose one with --at ID, from minictl volume copies %s", ref.Volume)
+		return object.Snapshot{}, apierror.Conflict("that fits copies of different data: choose one with --at ID, from minictl volume copies %s", ref.Volume)
 	}
 	return all[0], nil
 }
@@ -154,12 +154,12 @@ func (c *Conductor) VolumeCopyRemove(ctx context.Context, ref api.CopyRef) ([]ap
 		if err != nil {
 			return nil, err
 		}
-		all = []object.Kept{one}
+		all = []object.Snapshot{one}
 	}
 
 	for _, n := range v.nodes {
 		var r removal
-		for _, k := range filter(all, func(k object.Kept) bool { return k.Host == n.Name() }) {
+		for _, k := range filter(all, func(k object.Snapshot) bool { return k.Host == n.Name() }) {
 			r.Copies = append(r.Copies, k.ID)
 		}
 		if len(r.Copies) == 0 {
@@ -170,7 +170,7 @@ func (c *Conductor) VolumeCopyRemove(ctx context.Context, ref api.CopyRef) ([]ap
 			return nil, fmt.Errorf("remove copies of %s on %s: %w", ref.Volume, n.Name(), contact(n, err))
 		}
 		c.awaitReport(ctx, n, func(s *object.Storage) bool {
-			return !slices.ContainsFunc(s.Kept, func(k object.Kept) bool {
+			return !slices.ContainsFunc(s.Kept, func(k object.Snapshot) bool {
 				return slices.Contains(r.Copies, k.ID) || k.Volume == ref.Volume && k.Count > len(n.Kept)-len(r.Copies)
 			})
 		})

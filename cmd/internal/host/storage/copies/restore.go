@@ -23,7 +23,7 @@ import (
 
 // restoration is the plan of a restore.
 type restoration struct {
-	copy                 object.Kept
+	copy                 object.Snapshot
 	names                []string    // of its volumes, sorted
 	keeper, home, target object.Node // home has the present data; it may have left the cluster, or be the zero Node
 }
@@ -95,7 +95,7 @@ func (v *view) restoration(ref api.CopyRef, to object.Node) (r restoration, err 
 }
 
 // home returns the host of the data that a copy would replace: its volume in any generation, or else the one that has taken its place.
-func (v *view) home(k object.Kept) object.Node {
+func (v *view) home(k object.Snapshot) object.Node {
 	namesakes := filter(v.bindings, func(b *object.Binding) bool { return b.Volume == k.Volume && v.services[b.Service] != nil })
 	if slices.ContainsFunc(namesakes, func(b *object.Binding) bool { return b.Node != namesakes[0].Node }) {
 		namesakes = nil

@@ -316,7 +316,7 @@ func (s *shelf) borrow(ctx context.Context, id string) (r *record, giveBack func
 }
 
 // list returns the copies of the named volume, or of all, the newest first.
-func (s *shelf) list(name string) (all []object.Kept) {
+func (s *shelf) list(name string) (all []object.Snapshot) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
@@ -332,14 +332,14 @@ func (s *shelf) list(name string) (all []object.Kept) {
 					c.With = append(c.With, other.Name)
 				}
 			}
-			all = append(all, object.Kept{VolumeCopy: c, Data: p.ID, Count: 1, Number: r.Number})
+			all = append(all, object.Snapshot{VolumeCopy: c, Data: p.ID, Count: 1, Number: r.Number})
 		}
 	}
 	return all
 }
 
 // newest sums up copies, which are sorted, by lineage. What a restore has replaced stands for them only if there is nothing else.
-func newest(all []object.Kept) (out []object.Kept) {
+func newest(all []object.Snapshot) (out []object.Snapshot) {
 	at := map[data]int{}
 	for _, k := range all {
 		i, seen := at[dataOf(k)]

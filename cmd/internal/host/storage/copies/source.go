@@ -107,7 +107,7 @@ func (h *Host) together(ctx context.Context, names []string) ([]string, error) {
 				return nil, apierror.Conflict("container %s has its files at %s in an anonymous volume, so the copy would lack them: "+
 					"export that volume, %s, import it under a name, and mount it there", nameOf(c), m.Destination, m.Name)
 			}
-			if m.RW && slices.ContainsFunc(here, func(v volume.Copy) bool { return v.Name == m.Name && !v.Portable }) {
+			if m.RW && slices.ContainsFunc(here, func(v volume.Instance) bool { return v.Name == m.Name && !v.Portable }) {
 				all = append(all, m.Name)
 			}
 		}

@@ -20,18 +20,18 @@ type view struct {
 	bindings  []*object.Binding
 	schedules map[string]*object.Schedule // by volume
 	silent    []string                    // the names of hosts that keep copies of the volume asked for, and did not answer
-	reported  []object.Kept               // the vouched copies in the hosts' reports, of which a survey drops some
+	reported  []object.Snapshot           // the vouched copies in the hosts' reports, of which a survey drops some
 }
 
 // data identifies a volume on all hosts and in all generations.
 type data struct{ name, lineage string }
 
-func dataOf(k object.Kept) data { return data{k.Volume, volume.Lineage(k.Data)} }
+func dataOf(k object.Snapshot) data { return data{k.Volume, volume.Lineage(k.Data)} }
 
 // site is a volume on a host.
 type site struct {
 	node object.Node
-	volume.Copy
+	volume.Instance
 }
 
 func (s site) data() data { return data{s.Name, volume.Lineage(s.ID)} }
@@ -117,7 +117,7 @@ func (v *view) missing(name string) error {
 			return apierror.Invalid("volume %s is on a server or in memory: only what is on a host's disks can be copied", name)
 		}
 	}
-	if len(v.kept(func(_ object.Node, k object.Kept) bool { return k.Volume == name })) > 0 {
+	if len(v.kept(func(_ object.Node, k object.Snapshot) bool { return k.Volume == name })) > 0 {
 		return apierror.NotFound("only copies of volume %s are left: minictl volume restore %[1]s puts the newest into service", name)
 	}
 	return apierror.NotFound("no such volume: %s; minictl volume copies lists them", name)
@@ -196,7 +196,7 @@ func (v *view) keeper(s site) (object.Node, error) {
 }
 
 // kept returns the copies that pass a filter, the newest first, with their hosts' names.
-func (v *view) kept(keep func(object.Node, object.Kept) bool) (all []object.Kept) {
+func (v *view) kept(keep func(object.Node, object.Snapshot) bool) (all []object.Snapshot) {
 	for _, n := range v.nodes {
 		for _, k := range n.Kept {
 			if k.Host = n.Name(); keep(n, k) {
@@ -205,7 +205,7 @@ func (v *view) kept(keep func(object.Node, object.Kept) bool) (all []object.Kept
 		}
 	}
 
-	slices.SortStableFunc(all, func(a, b object.Kept) int { return cmp.Or(cmp.Compare(b.Number, a.Number), b.Time.Compare(a.Time)) })
+	slices.SortStableFunc(all, func(a, b object.Snapshot) int { return cmp.Or(cmp.Compare(b.Number, a.Number), b.Time.Compare(a.Time)) })
 	return all
 }
 
@@ -225,17 +225,17 @@ func (v *view) nextNumber(names []string) int {
 
 // vouched reports whether there is more than a worker's word for a copy. It could otherwise silence a schedule, or have its own
 // files restored.
-func (v *view) vouched(n object.Node, k object.Kept) bool {
+func (v *view) vouched(n object.Node, k object.Snapshot) bool {
 	c, _ := n.Volume(k.Volume)
 	own, s := site{n, c}, v.schedules[k.Volume]
 	return !n.Worker || s != nil && s.Keeper == n.ID || own.data() == dataOf(k) && c.MovedTo == "" && v.believes(own)
 }
 
 // copiesOf returns the copies of some data, the newest first. Unless strict, a worker's word is enough if there are no others.
-func (v *view) copiesOf(d data, strict bool) []object.Kept {
-	all := v.kept(func(n object.Node, k object.Kept) bool { return dataOf(k) == d && v.vouched(n, k) })
+func (v *view) copiesOf(d data, strict bool) []object.Snapshot {
+	all := v.kept(func(n object.Node, k object.Snapshot) bool { return dataOf(k) == d && v.vouched(n, k) })
 	if len(all) == 0 && !strict {
-		return v.kept(func(_ object.Node, k object.Kept) bool { return dataOf(k) == d })
+		return v.kept(func(_ object.Node, k object.Snapshot) bool { return dataOf(k) == d })
 	}
 	return all
 }

@@ -111,7 +111,7 @@ func (w *world) putService(constraints ...string) {
 
 func (w *world) volumes(host string) *volumes.Volumes { return w.hosts[host].cfg.Volumes }
 
-func (w *world) create(host, name string) volume.Copy {
+func (w *world) create(host, name string) volume.Instance {
 	w.pass(time.Millisecond) // the time identifies it
 	_, err := w.volumes(host).VolumeCreate(w.t.Context(), mobyvolume.CreateRequest{Name: name})
 	c, _ := w.volumes(host).Copy(name)

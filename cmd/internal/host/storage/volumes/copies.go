@@ -13,7 +13,7 @@ const importing = "is being imported"
 
 // Copies returns the named volumes, sorted by name. Those that are being imported count, so that replicas wait for them.
 // Of a disk that hangs it tells what was last seen.
-func (v *Volumes) Copies() []volume.Copy {
+func (v *Volumes) Copies() []volume.Instance {
 	v.survey()
 	return v.recorded()
 }
@@ -65,11 +65,11 @@ func (v *Volumes) look(e *entry) (volume.Volume, error) {
 	return r, nil
 }
 
-func (v *Volumes) recorded() []volume.Copy {
+func (v *Volumes) recorded() []volume.Instance {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 
-	out := []volume.Copy{}
+	out := []volume.Instance{}
 	for name, e := range v.byName {
 		if r := *e.record(); !r.Anonymous() { // even while it is being removed, which may fail
 			if seen := e.lookout.last.Load(); seen != nil && watched(&r) {
@@ -85,19 +85,19 @@ func (v *Volumes) recorded() []volume.Copy {
 	}
 	for name, c := range v.claims {
 		if c.why == importing && v.byName[name] == nil {
-			out = append(out, volume.Copy{Name: name, Importing: true})
+			out = append(out, volume.Instance{Name: name, Importing: true})
 		}
 	}
 
-	slices.SortFunc(out, func(a, b volume.Copy) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(out, func(a, b volume.Instance) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }
 
 // Copy returns one volume, which may be anonymous. It waits for its disk, and returns a *hang.Error if that does not answer.
-func (v *Volumes) Copy(name string) (volume.Copy, error) {
+func (v *Volumes) Copy(name string) (volume.Instance, error) {
 	e := v.find(name)
 	if e == nil {
-		return volume.Copy{}, notFound(name)
+		return volume.Instance{}, notFound(name)
 	}
 
 	r, err := v.look(e)

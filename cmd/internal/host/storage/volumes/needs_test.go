@@ -21,11 +21,13 @@ type needs struct {
 	err       error
 }
 
-func (n *needs) Volume(_ context.Context, c volume.Copy) (bool, error) {
+func (n *needs) Volume(_ context.Context, c volume.Instance) (bool, error) {
 	return slices.Contains(n.volumes, c.Name), n.err
 }
 
-func (n *needs) Successor(context.Context, volume.Copy) (string, error) { return n.successor, n.err }
+func (n *needs) Successor(context.Context, volume.Instance) (string, error) {
+	return n.successor, n.err
+}
 
 func TestPruneSparesWhatIsNeeded(t *testing.T) {
 	v, all := open(t, t.TempDir()), filters.Set{"all": {"true": true}}

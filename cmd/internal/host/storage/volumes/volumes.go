@@ -26,9 +26,9 @@ import (
 // Needs knows which volumes services, releases and deploys need.
 type Needs interface {
 	// Volume reports whether one is needed now. It fails if that cannot be found out.
-	Volume(ctx context.Context, c volume.Copy) (needed bool, err error)
+	Volume(ctx context.Context, c volume.Instance) (needed bool, err error)
 	// Successor returns the host of the volume that a user has chosen over this one, or "". It fails if that is unknown.
-	Successor(ctx context.Context, c volume.Copy) (host string, err error)
+	Successor(ctx context.Context, c volume.Instance) (host string, err error)
 }
 
 // Config holds the dependencies of [Volumes].

@@ -18,11 +18,11 @@ import (
 // run is a container from the beginning of its start until its process has ended.
 type run struct {
 	spec  container.Spec
-	terms volume.Terms
+	terms volume.MountRequirements
 }
 
 // Admit begins a container's run, unless a predecessor still writes to its storage: that is a *volume.BusyError. Unmount ends it.
-func (v *Volumes) Admit(s *container.Spec, terms volume.Terms) error {
+func (v *Volumes) Admit(s *container.Spec, terms volume.MountRequirements) error {
 	r := &run{*s, terms}
 
 	// Of two that start at once, the second sees the first.

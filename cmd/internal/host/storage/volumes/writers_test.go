@@ -72,9 +72,9 @@ func TestOneWriterByStorage(t *testing.T) {
 	} {
 		for _, sources := range [][2]string{{c.a, c.b}, {c.b, c.a}} {
 			old, next := writer("old", sources[0], nil), replica("db", "t", sources[1])
-			must(t, v.Admit(old, volume.Terms{}))
+			must(t, v.Admit(old, volume.MountRequirements{}))
 
-			terms := volume.Terms{Leaving: func(volume.Writer) bool { return true }}
+			terms := volume.MountRequirements{Leaving: func(volume.Writer) bool { return true }}
 			if err := v.Admit(next, terms); busy(err) != c.same {
 				t.Errorf("%s: %v", sources, err)
 			}
@@ -93,7 +93,7 @@ func TestWhoMayShare(t *testing.T) {
 
 	for name, c := range map[string]struct {
 		runs, starts *container.Spec
-		terms        volume.Terms
+		terms        volume.MountRequirements
 		waits        bool
 	}{
 		"two plain containers":       {runs: writer("a", "data", nil), starts: writer("b", "data", nil)},
@@ -102,7 +102,7 @@ func TestWhoMayShare(t *testing.T) {
 		"compose's other service":    {runs: composed("shop", "dump", "data"), starts: db},
 		"another image's /init":      {runs: alike, starts: db},
 		"another project's namesake": {runs: composed("blog", "db", "data"), starts: db},
-		"start-first":                {runs: replica("shop_db", "o", "data"), starts: db, terms: volume.Terms{Overlaps: true}},
+		"start-first":                {runs: replica("shop_db", "o", "data"), starts: db, terms: volume.MountRequirements{Overlaps: true}},
 		"the same replica":           {runs: replica("shop_db", "o", "data"), starts: db, waits: true},
 		"compose's container":        {runs: composed("shop", "db", "data"), starts: db, waits: true},
 		"that of another project":    {runs: moved, starts: db, waits: true},
@@ -133,7 +133,7 @@ func TestDeviceIsRecognised(t *testing.T) {
 
 	run := func(s *container.Spec, ids map[string]string) error {
 		defer v.Unmount(s)
-		return errors.Join(v.Admit(s, volume.Terms{Identities: ids}), v.Mount(s))
+		return errors.Join(v.Admit(s, volume.MountRequirements{Identities: ids}), v.Mount(s))
 	}
 	want := func(what string, unmounted, same bool) {
 		t.Helper()

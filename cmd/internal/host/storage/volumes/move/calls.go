@@ -68,7 +68,7 @@ type usage struct {
 }
 
 type found struct {
-	Copies []volume.Copy `json:"copies"`
+	Copies []volume.Instance `json:"copies"`
 }
 
 type verdict struct {

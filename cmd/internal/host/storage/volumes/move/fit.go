@@ -62,11 +62,11 @@ func (v *view) accepts(n swarm.Node, from string, names []string) error {
 
 // afterMove returns the volumes and bindings as a move would leave them, and its target.
 func (v *view) afterMove(names []string, from string, to swarm.Node) (s volumebinding.State, target object.Node) {
-	moved := func(c volume.Copy) bool { return slices.Contains(names, c.Name) }
+	moved := func(c volume.Instance) bool { return slices.Contains(names, c.Name) }
 
 	target = object.Node{Node: to, Volumes: slices.DeleteFunc(slices.Clone(v.copies[to.ID]), moved), Identifies: true}
 	for _, name := range names {
-		target.Volumes = append(target.Volumes, volume.Copy{Name: name})
+		target.Volumes = append(target.Volumes, volume.Instance{Name: name})
 	}
 
 	s.Nodes = []object.Node{target}

@@ -52,7 +52,7 @@ func (v *view) home(name string) (swarm.Node, error) {
 
 	// A namesake must not pass for the data of a replica whose own copy is lost, or is just being handed over.
 	for _, b := range v.bindings {
-		same := func(c volume.Copy) bool { return c.Name == name && c.ID == b.ID }
+		same := func(c volume.Instance) bool { return c.Name == name && c.ID == b.ID }
 		if len(bound) == 0 && b.Volume == name && v.services[b.Service] != nil && !slices.ContainsFunc(v.copies[found[0].ID], same) {
 			return swarm.Node{}, apierror.Conflict("the volume %s that %s is bound to is not available: see minictl service volumes, "+
 				"or move the other one of that name with --from %s", name, b.Replica, hosts[0])
@@ -63,9 +63,9 @@ func (v *view) home(name string) (swarm.Node, error) {
 
 // chosen is home for a user who has named the source. If the volume has made this move already, that is the target.
 func (v *view) chosen(name string, from, to swarm.Node) (swarm.Node, error) {
-	i := slices.IndexFunc(v.copies[from.ID], func(c volume.Copy) bool { return c.Name == name })
+	i := slices.IndexFunc(v.copies[from.ID], func(c volume.Instance) bool { return c.Name == name })
 	switch {
-	case i >= 0 && !v.has(from.ID, name) && slices.Contains(v.copies[to.ID], volume.Copy{Name: name, ID: v.copies[from.ID][i].ID}):
+	case i >= 0 && !v.has(from.ID, name) && slices.Contains(v.copies[to.ID], volume.Instance{Name: name, ID: v.copies[from.ID][i].ID}):
 		return to, nil
 	case !ready(from):
 		return from, apierror.Unavailable("%s is down: a move needs both hosts", hostname(from))

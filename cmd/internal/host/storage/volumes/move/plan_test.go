@@ -15,7 +15,7 @@ import (
 
 // three returns the hosts a, b and c, with the service db and its volume data on a.
 func three() *view {
-	v := &view{services: map[string]*object.Service{}, copies: map[string][]volume.Copy{}}
+	v := &view{services: map[string]*object.Service{}, copies: map[string][]volume.Instance{}}
 	for _, id := range []string{"a", "b", "c"} {
 		v.nodes = append(v.nodes, node(id))
 	}
@@ -36,7 +36,7 @@ func (v *view) run(service string, volumes ...string) {
 	for _, name := range volumes {
 		spec.Mounts = append(spec.Mounts, mount.Mount{Type: mount.TypeVolume, Source: name})
 		v.bindings = append(v.bindings, &object.Binding{Replica: object.Replica{Service: service, Slot: 1}, Volume: name, Node: "a"})
-		v.copies["a"] = append(v.copies["a"], volume.Copy{Name: name})
+		v.copies["a"] = append(v.copies["a"], volume.Instance{Name: name})
 	}
 }
 
@@ -67,7 +67,7 @@ func TestRefusals(t *testing.T) {
 		},
 		"but volume files is on a": func(v *view, db *swarm.TaskSpec) {
 			db.ContainerSpec.Mounts = append(db.ContainerSpec.Mounts, mount.Mount{Type: mount.TypeVolume, Source: "files"})
-			v.copies["a"] = append(v.copies["a"], volume.Copy{Name: "files", Portable: true})
+			v.copies["a"] = append(v.copies["a"], volume.Instance{Name: "files", Portable: true})
 		},
 		"vpn.1 could not start there": func(v *view, _ *swarm.TaskSpec) {
 			v.run("vpn", "keys")
@@ -118,7 +118,7 @@ func TestHome(t *testing.T) {
 		"is bound to":         func(v *view) { v.nodes, v.bindings[0].ID = v.nodes[1:], "lost" },
 	} {
 		v := three()
-		v.copies["c"] = []volume.Copy{{Name: "data"}}
+		v.copies["c"] = []volume.Instance{{Name: "data"}}
 		change(v)
 		if n, err := v.home("data"); !strings.Contains(fmt.Sprint(n.ID, err), want) {
 			t.Errorf("%s, %v; want %q", n.ID, err, want)

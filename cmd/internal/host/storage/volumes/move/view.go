@@ -18,8 +18,8 @@ type view struct {
 	services map[string]*object.Service // by name
 	tasks    []*object.Task
 	bindings []*object.Binding
-	copies   map[string][]volume.Copy // by node ID
-	worker   string                   // this host, if it sees only its own share
+	copies   map[string][]volume.Instance // by node ID
+	worker   string                       // this host, if it sees only its own share
 }
 
 // look reads this host's replica of the store, or asks the leader if fresh is set.
@@ -35,7 +35,7 @@ func (m *Mover) look(ctx context.Context, fresh bool) (*view, error) {
 }
 
 func (m *Mover) readView(ctx context.Context, fresh bool) (v *view, err error) {
-	v = &view{services: map[string]*object.Service{}, copies: map[string][]volume.Copy{}}
+	v = &view{services: map[string]*object.Service{}, copies: map[string][]volume.Instance{}}
 	st := m.cfg.Store
 	if m.cfg.Cluster.Self().IsWorker() {
 		v.worker = m.self()
@@ -77,7 +77,7 @@ func (v *view) node(id string) swarm.Node {
 
 // has reports whether a node has a volume that is not retired.
 func (v *view) has(node, name string) bool {
-	return slices.ContainsFunc(v.copies[node], func(c volume.Copy) bool { return c.Name == name && c.MovedTo == "" })
+	return slices.ContainsFunc(v.copies[node], func(c volume.Instance) bool { return c.Name == name && c.MovedTo == "" })
 }
 
 func ready(n swarm.Node) bool { return n.Status.State == swarm.NodeStateReady }

@@ -13,7 +13,7 @@ import (
 func (d *daemon) keepSpareImages(ctx context.Context) error {
 	c := prefetch.Copier{
 		Log:     d.log.With("component", "services"),
-		Store:   d.cluster.Replica.Store(),
+		Store:   d.cluster.LocalStore.Store(),
 		Node:    func() string { return string(d.cluster.View.Self().ID) },
 		Nodes:   func(ctx context.Context) ([]swarm.Node, error) { return d.host.Members.NodeList(ctx, nil) },
 		Members: d.cluster.View.Members,

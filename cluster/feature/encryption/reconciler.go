@@ -28,14 +28,14 @@ type Host interface {
 
 // Tunnel is the daemon's WireGuard device. A witness has none.
 type Tunnel interface {
-	// ApplyKeys puts Keeper.Keys into effect at once.
+	// ApplyKeys puts Reconciler.Keys into effect at once.
 	ApplyKeys(ctx context.Context)
-	// Apply also moves the containers' packets to where Keeper.Keys says.
+	// Apply also moves the containers' packets to where Reconciler.Keys says.
 	Apply(ctx context.Context) error
 	Report() Report
 }
 
-// Config is what a Keeper is built from.
+// Config is what a Reconciler is built from.
 type Config struct {
 	Host  Host
 	Store store.Store
@@ -44,8 +44,8 @@ type Config struct {
 	Leads func() bool
 }
 
-// Keeper makes this host follow the Settings, and advances them while it leads. It is safe for concurrent use.
-type Keeper struct {
+// Reconciler makes this host follow the Settings, and advances them while it leads. It is safe for concurrent use.
+type Reconciler struct {
 	cfg Config
 
 	// turn is held for one round of following. It is a channel because testing/synctest does not advance time while a
@@ -62,20 +62,20 @@ type Keeper struct {
 	fault    string                     // why Follow fails
 }
 
-// New returns a Keeper, which does nothing until Run.
-func New(cfg Config) *Keeper {
-	return &Keeper{cfg: cfg, turn: make(chan struct{}, 1), told: map[node.ID]node.TunnelKey{}, rested: map[node.ID]time.Time{}}
+// New returns a Reconciler, which does nothing until Run.
+func New(cfg Config) *Reconciler {
+	return &Reconciler{cfg: cfg, turn: make(chan struct{}, 1), told: map[node.ID]node.TunnelKey{}, rested: map[node.ID]time.Time{}}
 }
 
 // Start connects the daemon's tunnel, which may be nil.
-func (k *Keeper) Start(t Tunnel) {
+func (k *Reconciler) Start(t Tunnel) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 
 	k.tunnel = t
 }
 
-func (k *Keeper) device() Tunnel {
+func (k *Reconciler) device() Tunnel {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 
@@ -93,7 +93,7 @@ type Keys struct {
 }
 
 // Keys needs neither the store nor other members, so that a host encrypts from the moment it boots.
-func (k *Keeper) Keys() Keys {
+func (k *Reconciler) Keys() Keys {
 	st := k.cfg.Host.State()
 	if !st.Clustered {
 		return Keys{}
@@ -119,7 +119,7 @@ func (k *Keeper) Keys() Keys {
 }
 
 // nodes returns the members, each with the newest key that this host has heard of.
-func (k *Keeper) nodes() map[node.ID]node.Node {
+func (k *Reconciler) nodes() map[node.ID]node.Node {
 	nodes, self := k.cfg.Host.Known(), k.cfg.Host.State().Self
 	nodes[self.ID] = self
 
@@ -141,7 +141,7 @@ func (k *Keeper) nodes() map[node.ID]node.Node {
 }
 
 // Update changes the settings. The hosts follow in the background; see Progress.
-func (k *Keeper) Update(ctx context.Context, c Change) error {
+func (k *Reconciler) Update(ctx context.Context, c Change) error {
 	_, err := store.Update(ctx, k.cfg.Store, func() (store.Txn, error) {
 		set, unchanged, _, err := read(ctx, k.cfg.Store, true)
 		if err == nil {
@@ -156,7 +156,7 @@ func (k *Keeper) Update(ctx context.Context, c Change) error {
 }
 
 // Phase returns the cluster's phase by this host's knowledge. It is On only when every host has confirmed it.
-func (k *Keeper) Phase(ctx context.Context) Phase {
+func (k *Reconciler) Phase(ctx context.Context) Phase {
 	set, _, _, _ := read(ctx, k.cfg.Store, false) // without the store, the records tell
 	nodes := k.nodes()
 
@@ -179,7 +179,7 @@ func (k *Keeper) Phase(ctx context.Context) Phase {
 }
 
 // Run follows the settings until ctx ends.
-func (k *Keeper) Run(ctx context.Context) {
+func (k *Reconciler) Run(ctx context.Context) {
 	changes, err := k.cfg.Store.Watch(ctx, keyspace.Encryption)
 	if err != nil {
 		k.cfg.Log.Warn("cannot watch the encryption settings; will read them every second", "err", err)
@@ -209,7 +209,7 @@ func (k *Keeper) Run(ctx context.Context) {
 }
 
 // noteFault keeps the outcome of Follow for the reports, and logs a new failure. Waiting for a leader is none.
-func (k *Keeper) noteFault(ctx context.Context, err error) {
+func (k *Reconciler) noteFault(ctx context.Context, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 

@@ -18,13 +18,13 @@ const proxyUser = 65530
 
 // newKeeper returns who runs this host's proxy for routes. It begins as soon as the host is restored, since the rest of the start
 // applies records, and so waits for it.
-func (d *daemon) newKeeper(allocator *portmap.Allocator) *supervisor.Keeper {
+func (d *daemon) newKeeper(allocator *portmap.Allocator) *supervisor.Supervisor {
 	cl, h := d.cluster, d.host
 	k := supervisor.New(supervisor.Config{
 		Log:      d.log.With("component", "edge"),
 		Root:     d.cfg.DataRoot,
 		ExecRoot: d.cfg.ExecRoot,
-		Store:    cl.Replica.Steady(),
+		Store:    cl.LocalStore.Steady(),
 		Self:     cl.View.Self,
 		Open:     cl.Secrets.OpenWithin,
 		Records:  h.Backends.EdgeRecords,

@@ -7,8 +7,8 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Terms are what a replica asks of its storage at a start. Other containers have the zero value.
-type Terms struct {
+// MountRequirements are what a replica asks of its storage at a start. Other containers have the zero value.
+type MountRequirements struct {
 	// Identities holds, by name, the identities of the volumes that the replica is bound to.
 	Identities map[string]string
 	// Overlaps is set if it may run beside an earlier container of the same replica.
