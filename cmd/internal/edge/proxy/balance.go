@@ -34,7 +34,7 @@ func (x *exchange) RoundTrip(out *http.Request) (*http.Response, error) {
 
 		r, others := route.choose(failed)
 		if r == nil {
-			if !t.Services[route.Service].Coming || !route.service.await(ctx, t, deadline, len(failed) > 0) {
+			if !t.Services[route.Service].UpstreamPending || !route.service.await(ctx, t, deadline, len(failed) > 0) {
 				break
 			}
 			failed = nil

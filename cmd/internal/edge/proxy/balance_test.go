@@ -210,7 +210,7 @@ func TestUpdatesLoseNothing(t *testing.T) {
 		if i%2 == 0 { // stop-first
 			table := tableOf()
 			coming := table.Services["id"]
-			coming.Coming = true
+			coming.UpstreamPending = true
 			table.Services["id"] = coming
 			r.Set(table)
 			eventually(t, "the drain", old.drained)

@@ -16,7 +16,7 @@ type counts struct {
 	sum      atomic.Int64
 }
 
-func newCounts() *counts { return &counts{latency: make([]atomic.Uint64, len(wire.Buckets)+1)} }
+func newCounts() *counts { return &counts{latency: make([]atomic.Uint64, len(wire.LatencyBuckets)+1)} }
 
 func (c *counts) add(status int, failed bool, took time.Duration) {
 	c.requests[status/100].Add(1)
@@ -24,7 +24,7 @@ func (c *counts) add(status int, failed bool, took time.Duration) {
 		c.errors.Add(1)
 	}
 
-	bucket, _ := slices.BinarySearch(wire.Buckets, took)
+	bucket, _ := slices.BinarySearch(wire.LatencyBuckets, took)
 	c.latency[bucket].Add(1)
 	c.sum.Add(int64(took))
 }

@@ -61,7 +61,7 @@ const visitor, flooder = "192.0.2.1", "198.51.100.1"
 
 var (
 	simulated = plainTableOf(netip.MustParseAddrPort("192.0.2.9:80"))
-	coming    = wire.Table{Routes: simulated.Routes, Services: map[string]wire.Service{"id": {Name: "web", Coming: true}}}
+	coming    = wire.Table{Routes: simulated.Routes, Services: map[string]wire.Service{"id": {Name: "web", UpstreamPending: true}}}
 )
 
 // sim is a proxy and a replica in virtual time.

@@ -97,7 +97,7 @@ func plainTableOf(replicas ...netip.AddrPort) wire.Table {
 func serviceOf(route string, replicas ...netip.AddrPort) wire.Service {
 	s := wire.Service{Name: "web"}
 	for _, r := range replicas {
-		s.Replicas = append(s.Replicas, wire.Replica{Addr: r.Addr(), Ports: map[string]uint16{route: r.Port()}})
+		s.Upstreams = append(s.Upstreams, wire.Upstream{Addr: r.Addr(), Ports: map[string]uint16{route: r.Port()}})
 	}
 	return s
 }

@@ -211,7 +211,7 @@ func TestForwardedHeaders(t *testing.T) {
 		t.Errorf("from a stranger: %v", got)
 	}
 
-	table = tableOf(netip.AddrPortFrom(table.Services["id"].Replicas[0].Addr, table.Services["id"].Replicas[0].Ports[site]))
+	table = tableOf(netip.AddrPortFrom(table.Services["id"].Upstreams[0].Addr, table.Services["id"].Upstreams[0].Ports[site]))
 	r.Set(table)
 	r.get(site, "/", claims...).want(t, http.StatusPermanentRedirect)
 	if got := resultOf(r.client(1).Get("https://" + site)).seen(t).Header.Get("X-Forwarded-Proto"); got != "https" {

@@ -99,7 +99,7 @@ func (t *table) add(from wire.Route, old *table, dial dialFunc) {
 	if r.Redirect != "" {
 		return
 	}
-	for _, each := range spec.Replicas {
+	for _, each := range spec.Upstreams {
 		key := replicaKey{r.Service, netip.AddrPortFrom(each.Addr, cmp.Or(each.Ports[r.key], r.Port))}
 		if t.replicas[key] = cmp.Or(t.replicas[key], old.replicas[key]); t.replicas[key] == nil {
 			t.replicas[key] = newReplica(key.addr, dial)

@@ -244,7 +244,7 @@ func TestAWithdrawalWaitsForTheProxy(t *testing.T) {
 	h.records = []cluster.Owned{{Alive: true, Record: cluster.Record{Address: netip.MustParseAddr("10.0.0.2"), Service: &cluster.Service{ID: "web"}}}}
 	h.boot("v1")
 	p := h.serving()
-	h.await("it has the replica", func(State) bool { return len(p.table.Services["web"].Replicas) == 1 })
+	h.await("it has the replica", func(State) bool { return len(p.table.Services["web"].Upstreams) == 1 })
 
 	h.mu.Lock()
 	h.records, p.gate = nil, make(chan struct{})
@@ -263,7 +263,7 @@ func TestAWithdrawalWaitsForTheProxy(t *testing.T) {
 	}
 
 	close(p.gate)
-	h.await("it has no replica", func(State) bool { return p.table != nil && len(p.table.Services["web"].Replicas) == 0 })
+	h.await("it has no replica", func(State) bool { return p.table != nil && len(p.table.Services["web"].Upstreams) == 0 })
 }
 
 func TestTakenPortsAreNamedAndLeftAlone(t *testing.T) {

@@ -43,13 +43,13 @@ func newFleet(tasks []*object.Task, records []cluster.Owned) fleet {
 }
 
 // replicas returns those of a service that are ready, by address. ports are those of its routes.
-func (f fleet) replicas(s *object.Service, ports map[string]uint16) (out []wire.Replica) {
+func (f fleet) replicas(s *object.Service, ports map[string]uint16) (out []wire.Upstream) {
 	for _, r := range f.serving[s.ID] {
-		out = append(out, wire.Replica{Addr: r.Address, Ports: otherPorts(f.taskOf(r), ports)})
+		out = append(out, wire.Upstream{Addr: r.Address, Ports: otherPorts(f.taskOf(r), ports)})
 	}
 
-	slices.SortStableFunc(out, func(a, b wire.Replica) int { return a.Addr.Compare(b.Addr) })
-	return slices.CompactFunc(out, func(a, b wire.Replica) bool { return a.Addr == b.Addr })
+	slices.SortStableFunc(out, func(a, b wire.Upstream) int { return a.Addr.Compare(b.Addr) })
+	return slices.CompactFunc(out, func(a, b wire.Upstream) bool { return a.Addr == b.Addr })
 }
 
 // taskOf returns the task behind a serving record, or nil if this host has not heard of it yet.

@@ -51,7 +51,7 @@ func Build(in Input) wire.Table {
 
 	f := newFleet(in.Tasks, in.Records)
 	for s, ports := range ports {
-		out.Services[s.ID] = wire.Service{Name: s.Spec.Name, Replicas: f.replicas(s, ports), Coming: f.coming(s)}
+		out.Services[s.ID] = wire.Service{Name: s.Spec.Name, Upstreams: f.replicas(s, ports), UpstreamPending: f.coming(s)}
 	}
 	return out
 }

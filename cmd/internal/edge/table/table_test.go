@@ -62,7 +62,7 @@ func TestBuild(t *testing.T) {
 		},
 		Services: map[string]wire.Service{
 			"api": {Name: "api"},
-			"web": {Name: "web", Replicas: []wire.Replica{
+			"web": {Name: "web", Upstreams: []wire.Upstream{
 				{Addr: netip.MustParseAddr("10.0.0.5"), Ports: map[string]uint16{"shop.example.com": 80}}, {Addr: netip.MustParseAddr("10.0.0.7")},
 			}},
 		},
@@ -142,7 +142,7 @@ func TestComing(t *testing.T) {
 			change(s, task)
 
 			in := Input{Services: []*object.Service{s}, Tasks: []*object.Task{task}, Records: []cluster.Owned{{Owner: "host3"}}}
-			if got := Build(in).Services["web"].Coming; got != want {
+			if got := Build(in).Services["web"].UpstreamPending; got != want {
 				t.Errorf("%s: coming is %v", name, got)
 			}
 		}

@@ -74,14 +74,14 @@ func applyMap[V any](from map[string]V, changed map[string]*V) map[string]V {
 }
 
 func (s Service) equal(o Service) bool {
-	same := func(a, b Replica) bool { return a.Addr == b.Addr && maps.Equal(a.Ports, b.Ports) }
-	return s.Name == o.Name && s.Coming == o.Coming && slices.EqualFunc(s.Replicas, o.Replicas, same)
+	same := func(a, b Upstream) bool { return a.Addr == b.Addr && maps.Equal(a.Ports, b.Ports) }
+	return s.Name == o.Name && s.UpstreamPending == o.UpstreamPending && slices.EqualFunc(s.Upstreams, o.Upstreams, same)
 }
 
 func (s Service) clone() Service {
-	s.Replicas = slices.Clone(s.Replicas)
-	for i := range s.Replicas {
-		s.Replicas[i].Ports = maps.Clone(s.Replicas[i].Ports)
+	s.Upstreams = slices.Clone(s.Upstreams)
+	for i := range s.Upstreams {
+		s.Upstreams[i].Ports = maps.Clone(s.Upstreams[i].Ports)
 	}
 	return s
 }

@@ -115,7 +115,7 @@ func (m *message) decode(r io.Reader, size, limit uint32) error {
 	if m.Plain > uint(len(m.files)) {
 		return errors.New("the message lacks its listeners")
 	}
-	if slices.ContainsFunc(m.Counts, func(c Counts) bool { return len(c.Latency) != len(Buckets)+1 }) {
+	if slices.ContainsFunc(m.Counts, func(c Counts) bool { return len(c.Latency) != len(LatencyBuckets)+1 }) {
 		return errors.New("the message counts by other buckets")
 	}
 	return nil

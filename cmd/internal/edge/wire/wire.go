@@ -33,14 +33,14 @@ type Route struct {
 
 // Service is where a route's requests can go.
 type Service struct {
-	Name     string
-	Replicas []Replica
-	// Coming is set while a replica is on its way. Requests then wait for it.
-	Coming bool `json:",omitempty"`
+	Name      string
+	Upstreams []Upstream `json:"Replicas"`
+	// UpstreamPending is set while a replica is on its way. Requests then wait for it.
+	UpstreamPending bool `json:"Coming,omitempty"`
 }
 
-// Replica is one that is ready.
-type Replica struct {
+// Upstream is one that is ready.
+type Upstream struct {
 	Addr netip.Addr
 	// Ports replaces routes' ports, by their Host+Path, for a replica from before the update that has changed them.
 	Ports map[string]uint16 `json:",omitempty"`
@@ -49,8 +49,8 @@ type Replica struct {
 // Certificate is a chain and its private key, in PEM.
 type Certificate struct{ Chain, Key []byte }
 
-// Buckets are the upper bounds of Counts.Latency.
-var Buckets = []time.Duration{
+// LatencyBuckets are the upper bounds of Counts.Latency.
+var LatencyBuckets = []time.Duration{
 	5 * time.Millisecond, 25 * time.Millisecond, 100 * time.Millisecond, 250 * time.Millisecond, time.Second, 5 * time.Second,
 }
 

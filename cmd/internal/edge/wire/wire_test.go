@@ -56,7 +56,7 @@ func tableOf(n int) Table {
 	for i := range n {
 		name := fmt.Sprintf("site%d.test", i)
 		t.Routes = append(t.Routes, Route{Host: name, Service: name, Port: 80})
-		t.Services[name] = Service{Name: name, Replicas: []Replica{{Addr: netip.MustParseAddr("192.0.2.1")}}}
+		t.Services[name] = Service{Name: name, Upstreams: []Upstream{{Addr: netip.MustParseAddr("192.0.2.1")}}}
 		t.Certificates[name] = Certificate{[]byte(name), []byte("key")}
 	}
 	return t
@@ -76,7 +76,7 @@ func TestTablesArriveWhole(t *testing.T) {
 	table := tableOf(2)
 	set(tableOf(3))
 	set(table)
-	table.Services["site0.test"].Replicas[0].Ports = map[string]uint16{"site0.test": 81} // in memory that Set has seen
+	table.Services["site0.test"].Upstreams[0].Ports = map[string]uint16{"site0.test": 81} // in memory that Set has seen
 	set(table)
 
 	if c.Listen(t.Context(), nil, nil) == nil {
@@ -87,7 +87,7 @@ func TestTablesArriveWhole(t *testing.T) {
 
 func TestChangeOfOneReplicaIsSmall(t *testing.T) {
 	next := tableOf(1000)
-	next.Services["site7.test"] = Service{Name: "site7.test", Coming: true}
+	next.Services["site7.test"] = Service{Name: "site7.test", UpstreamPending: true}
 	if text := must(json.Marshal(diff(tableOf(1000), next))); len(text) > 200 {
 		t.Errorf("it has %d bytes", len(text))
 	}
@@ -133,7 +133,7 @@ func FuzzMessage(f *testing.F) {
 			m.Change.apply(tableOf(2))
 		}
 		for _, c := range m.Counts {
-			if c.Route == "" || len(c.Latency) != len(Buckets)+1 {
+			if c.Route == "" || len(c.Latency) != len(LatencyBuckets)+1 {
 				t.Errorf("got %+v", c)
 			}
 		}

@@ -42,7 +42,7 @@ func (c collector) collectRequests(ctx context.Context, out chan<- prometheus.Me
 	seen := map[[2]string]bool{}
 	for _, n := range all {
 		key := [2]string{n.Route, n.Service}
-		if seen[key] || len(n.Latency) != len(wire.Buckets)+1 {
+		if seen[key] || len(n.Latency) != len(wire.LatencyBuckets)+1 {
 			continue
 		}
 		seen[key] = true
@@ -54,10 +54,10 @@ func (c collector) collectRequests(ctx context.Context, out chan<- prometheus.Me
 		send(prometheus.NewConstMetric(routeErrors, prometheus.CounterValue, float64(n.Errors), n.Route, n.Service))
 
 		buckets, total := map[float64]uint64{}, uint64(0)
-		for i, bound := range wire.Buckets {
+		for i, bound := range wire.LatencyBuckets {
 			total += n.Latency[i]
 			buckets[bound.Seconds()] = total
 		}
-		send(prometheus.NewConstHistogram(routeLatency, total+n.Latency[len(wire.Buckets)], n.Sum.Seconds(), buckets, n.Route, n.Service))
+		send(prometheus.NewConstHistogram(routeLatency, total+n.Latency[len(wire.LatencyBuckets)], n.Sum.Seconds(), buckets, n.Route, n.Service))
 	}
 }
