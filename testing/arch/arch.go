@@ -48,7 +48,7 @@ var layers = map[string][]string{
 	"cmd/internal": {
 		"pkg", "api", "cli", "services", "edge",
 		"host/config", "host/state", "host/quorum", "host/storage", "host/network", "host/engine", "host/members", "host/sysinfo", "host",
-		"monitor", "daemon",
+		"transfer", "monitor", "daemon",
 	},
 }
 

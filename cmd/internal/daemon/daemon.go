@@ -17,16 +17,16 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/host/config"
 	"github.com/minictl/minictl/cmd/internal/host/remote"
-	"github.com/minictl/minictl/cmd/internal/host/storage/copies"
 	"github.com/minictl/minictl/cmd/internal/host/storage/images"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
-	"github.com/minictl/minictl/cmd/internal/host/storage/volumes/move"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor/survey"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/imagegc"
 	"github.com/minictl/minictl/cmd/internal/services/inuse"
 	"github.com/minictl/minictl/cmd/internal/services/rejoin"
 	"github.com/minictl/minictl/cmd/internal/services/stack"
+	"github.com/minictl/minictl/cmd/internal/transfer/move"
+	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
 	"github.com/minictl/minictl/dnsd"
 	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/runtime/ctrd/buildkit"
@@ -127,8 +127,8 @@ type daemon struct {
 	inUse     *inuse.Asker
 	volumes   *volumes.Volumes
 	mover     *move.Mover
-	copies    *copies.Host
-	conductor *copies.Conductor
+	copies    *snapshot.Host
+	conductor *snapshot.Conductor
 	services  *control.Control
 	imageGC   *imagegc.Collector
 	dropped   *rejoin.Record

@@ -7,12 +7,12 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/host"
-	"github.com/minictl/minictl/cmd/internal/host/storage/copies"
 	"github.com/minictl/minictl/cmd/internal/host/storage/images"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
-	"github.com/minictl/minictl/cmd/internal/host/storage/volumes/move"
 	"github.com/minictl/minictl/cmd/internal/services/agent"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/transfer/move"
+	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
 )
 
 func (d *daemon) newMover() *move.Mover {
@@ -36,7 +36,7 @@ func (d *daemon) newMover() *move.Mover {
 // buildCopies prepares this host's parts in copies of volumes.
 func (d *daemon) buildCopies() (err error) {
 	d.conductor = newConductor(d.cluster, d.host, d.log)
-	d.copies, err = copies.NewHost(copies.HostConfig{
+	d.copies, err = snapshot.NewHost(snapshot.HostConfig{
 		Log:        d.log.With("component", "copies"),
 		Node:       func() string { return string(d.cluster.View.Self().ID) },
 		Peers:      d.cluster.Peers,
@@ -47,8 +47,8 @@ func (d *daemon) buildCopies() (err error) {
 	return err
 }
 
-func newConductor(cl *cluster.Cluster, h *host.Host, log *slog.Logger) *copies.Conductor {
-	return copies.NewConductor(copies.Config{
+func newConductor(cl *cluster.Cluster, h *host.Host, log *slog.Logger) *snapshot.Conductor {
+	return snapshot.NewConductor(snapshot.Config{
 		Log: log.With("component", "copies"), Cluster: cl.View, Store: cl.LocalStore.Store(), Peers: cl.Peers, Nodes: h.Members, Explain: h.Quorum.Explain,
 	})
 }

@@ -1,4 +1,4 @@
-// Package copies keeps dated copies of volumes on other hosts, and puts them back into service.
+// Package snapshot keeps dated copies of volumes on other hosts, and puts them back into service.
 //
 // A manager's Conductor decides, and each Host does as it is told. A host's part lasts as long as the conductor keeps a stream to
 // it open, so whatever fails, nothing is left to clean up. That stream is also what lets two hosts exchange data, if one is a worker.
@@ -16,4 +16,4 @@
 //  2. It reports its present volumes as being restored, which stops their replicas. They are copied as above.
 //  3. It swaps the volumes. The restored ones have a new generation, so no replica takes other data for them.
 //  4. The conductor binds the replicas to those. The leader retires earlier generations wherever they turn up.
-package copies
+package snapshot
