@@ -18,7 +18,7 @@ func (k *Stacks) seal(auth map[string]string) (sealed map[string][]byte, err err
 }
 
 // authFor returns those of a course's credentials that suit its way back. A registry must not get another's.
-func (c *course) authFor(back plan) map[string][]byte {
+func (c *rolloutPlan) authFor(back plan) map[string][]byte {
 	auth := map[string][]byte{}
 	for name, sealed := range c.Auth {
 		if from, to := c.Plan.step(name), back.step(name); from != nil && to != nil && sameRegistry(from.Spec, to.Spec) {

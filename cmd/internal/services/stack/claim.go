@@ -24,7 +24,7 @@ func (k *Stacks) StackClaim(ctx context.Context, name string, c api.StackClaim) 
 	}
 
 	err = k.update(ctx, "deploy "+name, func(ctx context.Context) (store.Txn, error) {
-		now, unchanged, err := k.claim(ctx, name)
+		now, unchanged, err := k.loadClaim(ctx, name)
 		if err == nil && unchanged.Rev == 0 {
 			now.Holder, err = k.lockHolder(ctx, name)
 		}
@@ -47,7 +47,7 @@ func (k *Stacks) StackClaim(ctx context.Context, name string, c api.StackClaim) 
 // StackUnclaim ends a claim, if it still holds.
 func (k *Stacks) StackUnclaim(ctx context.Context, name, token string) error {
 	return k.update(ctx, "deploy "+name, func(ctx context.Context) (store.Txn, error) {
-		now, unchanged, err := k.claim(ctx, name)
+		now, unchanged, err := k.loadClaim(ctx, name)
 		if err != nil || now.Token != token {
 			return store.Txn{}, err
 		}
@@ -55,8 +55,8 @@ func (k *Stacks) StackUnclaim(ctx context.Context, name, token string) error {
 	})
 }
 
-// claim returns a stack's claim, which is empty if there is none.
-func (k *Stacks) claim(ctx context.Context, name string) (c api.StackClaim, unchanged store.Cond, err error) {
+// loadClaim returns a stack's loadClaim, which is empty if there is none.
+func (k *Stacks) loadClaim(ctx context.Context, name string) (c api.StackClaim, unchanged store.Cond, err error) {
 	unchanged, err = store.GetJSON(ctx, k.store(), object.KeyClaim+name, true, &c)
 	return c, unchanged, err
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // conflicts lists the networks and other services that are in a release's way. unwanted are those that its plan removes.
-func conflicts(s *stack, r *api.ReleaseSpec, unwanted []string) (out []string) {
+func conflicts(s *clusterState, r *api.ReleaseSpec, unwanted []string) (out []string) {
 	for _, want := range r.Services {
 		for _, on := range want.Spec.TaskTemplate.Networks {
 			if n := s.network(on.Target); n != nil && n.Refusal(&want.Spec) != "" {
@@ -21,7 +21,7 @@ func conflicts(s *stack, r *api.ReleaseSpec, unwanted []string) (out []string) {
 
 		name, wants := want.Spec.Name, claimsOf(want.Spec)
 		for _, there := range s.services {
-			other, own, spec := there.Spec.Name, s.owns(there.Spec.Labels), s.byName(there.Spec)
+			other, own, spec := there.Spec.Name, s.owns(there.Spec.Labels), s.withNetworkNames(there.Spec)
 			switch {
 			case other == name && !own:
 				out = append(out, fmt.Sprintf("service %s exists, and is not of this stack: choose another name with -p", name))
@@ -66,7 +66,7 @@ func resourcesOf(spec swarm.ServiceSpec) (out []resource) {
 }
 
 // lacking lists what a release refers to and does not exist.
-func lacking(s *stack, r *api.ReleaseSpec) (out []string) {
+func lacking(s *clusterState, r *api.ReleaseSpec) (out []string) {
 	for _, v := range r.Services {
 		for _, need := range resourcesOf(v.Spec) {
 			exists := map[string]bool{

@@ -12,20 +12,20 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
-// holdings is where the cluster has data.
-type holdings struct {
-	site     api.StackSite // the stack's, also once it is removed
-	services []*object.Service
-	former   []api.ReleaseService // of the stack's kept releases, the latest first, and what a removal has left
-	nodes    []object.Node
-	bindings []*object.Binding
-	ranOn    map[string][]string // the IDs of the hosts on which each service's replicas last ran
+// dataInventory is where the cluster has data.
+type dataInventory struct {
+	site           api.StackSite // the stack's, also once it is removed
+	services       []*object.Service
+	formerServices []api.ReleaseService // of the stack's kept releases, the latest first, and what a removal has left
+	nodes          []object.Node
+	bindings       []*object.Binding
+	lastHosts      map[string][]string // the IDs of the hosts on which each service's replicas last ran
 }
 
 // dataCheck is the one place that guarantees that a path with data keeps it. It compares what each service has at each path, and on
 // which hosts, with what a plan would give it.
 type dataCheck struct {
-	holdings
+	dataInventory
 	api.StackData
 	stack string
 	home  string            // of the new release
@@ -37,17 +37,17 @@ type dataCheck struct {
 	notes    []string
 }
 
-// dataVerdict is what a plan does to data.
-type dataVerdict struct {
+// dataCheckResult is what a plan does to data.
+type dataCheckResult struct {
 	refusals []string
 	empty    []string // the volumes that start so
 	notes    []string
 }
 
 // checkData judges the plan that leads to a site.
-func checkData(name string, h holdings, site api.StackSite, p plan, req api.StackData) dataVerdict {
+func checkData(name string, h dataInventory, site api.StackSite, p plan, req api.StackData) dataCheckResult {
 	h.nodes = atRest(seeded(h.nodes, req.Seeds))
-	c := &dataCheck{holdings: h, StackData: req, stack: name, home: site.Home, after: outcome(h.services, p)}
+	c := &dataCheck{dataInventory: h, StackData: req, stack: name, home: site.Home, after: servicesAfter(h.services, p)}
 	before, after := c.placement(h.services), c.placement(c.after)
 
 	for _, st := range p {
@@ -55,7 +55,7 @@ func checkData(name string, h holdings, site api.StackSite, p plan, req api.Stac
 			continue
 		}
 
-		now, was := named(c.after, st.Spec.Name), c.past(st.Spec.Name)
+		now, was := serviceNamed(c.after, st.Spec.Name), c.past(st.Spec.Name)
 		fresh := c.volumes(now, after)
 		switch {
 		case volumebinding.Anywhere(&now.Spec): // the files say that its data does not matter
@@ -76,8 +76,8 @@ func checkData(name string, h holdings, site api.StackSite, p plan, req api.Stac
 	return c.verdict()
 }
 
-// outcome returns the services that a plan leaves.
-func outcome(all []*object.Service, p plan) []*object.Service {
+// servicesAfter returns the services that a plan leaves.
+func servicesAfter(all []*object.Service, p plan) []*object.Service {
 	out := slices.DeleteFunc(slices.Clone(all), func(s *object.Service) bool { return p.step(s.Spec.Name) != nil })
 	for _, st := range p {
 		if st.Action != remove {
@@ -95,10 +95,10 @@ func planned(spec swarm.ServiceSpec) *object.Service {
 
 // past returns a service as it is, or else as it was in the last release that had it, or nil.
 func (c *dataCheck) past(name string) *object.Service {
-	if s := named(c.services, name); s != nil {
+	if s := serviceNamed(c.services, name); s != nil {
 		return s
 	}
-	if v := find(c.former, func(v *api.ReleaseService) bool { return v.Spec.Name == name }); v != nil {
+	if v := find(c.formerServices, func(v *api.ReleaseService) bool { return v.Spec.Name == name }); v != nil {
 		return planned(v.Spec)
 	}
 	return nil
@@ -142,12 +142,12 @@ func (c *dataCheck) exists(s *object.Service, at storage) bool {
 	only := planned(swarm.ServiceSpec{Annotations: s.Spec.Annotations, TaskTemplate: swarm.TaskSpec{
 		ContainerSpec: &swarm.ContainerSpec{Mounts: layout{at.Mount}},
 	}})
-	return slices.ContainsFunc(c.copies(), func(v volumeCopy) bool { return volumebinding.Names(only, v.node, v.name) })
+	return slices.ContainsFunc(c.volumeInstances(), func(v volumeInstance) bool { return volumebinding.Names(only, v.node, v.name) })
 }
 
 // unkept finds the data that new replicas would not get from the old.
 func (c *dataCheck) unkept(st step) {
-	if !st.Renews && st.Action != restart {
+	if !st.ReplacesContainers && st.Action != restart {
 		return
 	}
 
@@ -163,10 +163,10 @@ func (c *dataCheck) unkept(st step) {
 
 // compareLeft finds the volumes that a service had when its stack was removed, and seems to get others for. Their paths are not known.
 func (c *dataCheck) compareLeft(now *object.Service, fresh []string) {
-	var unused []volumeCopy
+	var unused []volumeInstance
 	unsure := slices.Contains(c.Unsure, now.Spec.Name)
 	returns := unsure
-	for _, v := range c.copies() {
+	for _, v := range c.volumeInstances() {
 		switch uses := func(s *object.Service) bool { return volumebinding.Names(s, v.node, v.name) }; {
 		case v.service != now.Spec.Name:
 		case uses(now):
@@ -188,7 +188,7 @@ func (c *dataCheck) compareLeft(now *object.Service, fresh []string) {
 func (c *dataCheck) compareRenamed(now *object.Service, p plan) {
 	next := layoutOf(now, c.after)
 	for _, st := range p {
-		was := named(c.services, st.Spec.Name)
+		was := serviceNamed(c.services, st.Spec.Name)
 		if st.Action != remove || was == nil {
 			continue
 		}
@@ -211,7 +211,7 @@ func (c *dataCheck) compareSites(site api.StackSite, p plan) {
 	case c.Namesake:
 		c.switches = append(c.switches, fmt.Sprintf("%s is the project in %s, whose services and data this one would take over: "+
 			"choose another name with -p, or add -p %[1]s if it is the same project", c.stack, was.Source))
-	case was.Source != "" && site.Source != was.Source && p.changes():
+	case was.Source != "" && site.Source != was.Source && p.hasChanges():
 		c.notes = append(c.notes, c.stack+" was last deployed from "+was.Source+", and keeps that project's data")
 	}
 
@@ -237,9 +237,9 @@ func where(site api.StackSite) string {
 	return "in " + site.Folder + " on " + site.Home
 }
 
-func (c *dataCheck) verdict() dataVerdict {
+func (c *dataCheck) verdict() dataCheckResult {
 	tidy := func(all []string) []string { return slices.Compact(slices.Sorted(slices.Values(all))) }
-	v := dataVerdict{refusals: tidy(c.blocks), empty: tidy(c.empty), notes: tidy(c.notes)}
+	v := dataCheckResult{refusals: tidy(c.blocks), empty: tidy(c.empty), notes: tidy(c.notes)}
 
 	switch switches := tidy(c.switches); {
 	case c.SwitchStorage:

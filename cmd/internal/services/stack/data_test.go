@@ -112,8 +112,8 @@ func TestRenewAnonymousVolumes(t *testing.T) {
 	wantParts(t, w.deploy(strings.Replace(web, "data", "other", 1), renew).String(), "would get volume shop_other")
 	wantParts(t, w.deploy(web, renew).String(), "deployed; empty [shop_web_modules-")
 	wantParts(t, w.rollBack(false).String(), "at /modules; --switch-storage")
-	if a := w.deploy(web, command{}); a.plan.changes() {
-		t.Errorf("the next deploy does %v", a.plan.shown())
+	if a := w.deploy(web, command{}); a.plan.hasChanges() {
+		t.Errorf("the next deploy does %v", a.plan.toAPI())
 	}
 }
 

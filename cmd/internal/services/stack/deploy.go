@@ -16,12 +16,12 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// course is all that a leader needs for a rollout.
-type course struct {
-	Plan    plan
-	Earlier []string // the tasks that had ended before
-	// Back is nil in a stack's first deploy, whose services stay so that their logs can be read, and on the way back.
-	Back *wayBack
+// rolloutPlan is all that a leader needs for a rollout.
+type rolloutPlan struct {
+	Plan       plan
+	EndedTasks []string `json:"Earlier"` // the tasks that had ended before
+	// Rollback is nil in a stack's first deploy, whose services stay so that their logs can be read, and on the way back.
+	Rollback *rollbackPlan `json:"Back"`
 
 	Token         string            // of the claim under which it was made
 	Auth          map[string][]byte // sealed, by service
@@ -29,8 +29,8 @@ type course struct {
 	PruneNetworks bool
 }
 
-// intent is what a request amounts to.
-type intent struct {
+// deployTarget is what a request amounts to.
+type deployTarget struct {
 	spec     *api.ReleaseSpec // the whole release
 	applied  *api.ReleaseSpec // the part of it that is planned
 	unwanted []string
@@ -52,7 +52,7 @@ func (k *Stacks) StackDeploy(ctx context.Context, name string, req api.StackDepl
 
 	var refusal error
 	err = k.update(ctx, "deploy "+name, func(ctx context.Context) (txn store.Txn, err error) {
-		held, unchanged, err := k.claim(ctx, name)
+		held, unchanged, err := k.loadClaim(ctx, name)
 		if err != nil {
 			return txn, err
 		}
@@ -104,31 +104,31 @@ func checkRequest(name string, req api.StackDeploy) error {
 
 // prepare answers a request. It also returns the history with the rollout, or nil if there is nothing to store.
 func (k *Stacks) prepare(ctx context.Context, name string, req api.StackDeploy) (out api.StackPlan, _ *history, err error) {
-	h, err := k.read(ctx, name, false)
+	h, err := k.loadRecordOrLegacy(ctx, name, false)
 	if err == nil {
-		err = k.load(ctx, h)
+		err = k.loadSpecs(ctx, h)
 	}
 	if err != nil {
 		return out, nil, err
 	}
 
-	s, err := k.look(ctx, name)
+	s, err := k.loadState(ctx, name)
 	if err != nil {
 		return out, nil, err
 	}
-	in, err := intend(s, h, req)
+	in, err := resolveTarget(s, h, req)
 	if err != nil {
 		return out, nil, err
 	}
 
 	if !req.DryRun {
-		if in.tagged = k.dateImages(ctx, in.spec, h.proven()); req.Spec != nil {
+		if in.tagged = k.dateImages(ctx, in.spec, h.lastDeployedSpec()); req.Spec != nil {
 			labelImages(s, req.Spec, in.tagged) // in shares its labels
 		}
 	}
 
 	out.Refusals = conflicts(s, in.applied, in.unwanted)
-	if err := k.lookAtFiles(ctx, s); err != nil {
+	if err := k.loadSecretsAndConfigs(ctx, s); err != nil {
 		return out, nil, err
 	}
 	if !req.DryRun || req.Spec == nil { // a client creates them after its dry run
@@ -139,36 +139,36 @@ func (k *Stacks) prepare(ctx context.Context, name string, req api.StackDeploy) 
 	out.Refusals = slices.Compact(out.Refusals)
 
 	p := newPlan(s, in.applied, in.unwanted, req.Recreate...)
-	if !h.settled() {
-		p = p.inherit(s, h.proven())
+	if !h.isSettled() {
+		p = p.withInheritedServices(s, h.lastDeployedSpec())
 	}
 
 	data, err := k.judgeData(ctx, s, h, in.spec.StackSite, p, req.StackData)
 	if err != nil {
 		return out, nil, err
 	}
-	out.Steps, out.Empty, out.Notes = p.shown(), data.empty, slices.Concat(in.notes, data.notes)
+	out.Steps, out.Empty, out.Notes = p.toAPI(), data.empty, slices.Concat(in.notes, data.notes)
 	out.Refusals = append(out.Refusals, data.refusals...)
 
-	joins := h.active() && h.Rollout.State == api.ReleaseDeploying && req.Timeout == 0 && p.follows(h.Rollout) &&
-		same(in.spec, h.specs[h.Rollout.Release])
+	joins := h.hasActiveRollout() && h.Rollout.State == api.ReleaseDeploying && req.Timeout == 0 && p.follows(h.Rollout) &&
+		sameRelease(in.spec, h.specs[h.Rollout.Release])
 	switch {
 	case len(out.Refusals) > 0 && !req.DryRun:
 		return out, nil, apierror.Conflict("%s", api.Refused(name, out.Refusals))
 	case joins:
 		out.Rollout, out.Notes = h.Rollout, append(out.Notes, fmt.Sprintf("release %d is being rolled out already", h.Rollout.Release))
 		return out, nil, nil
-	case !h.active(), h.settled(): // a rollout that repeats the current release has no verdict to lose
+	case !h.hasActiveRollout(), h.isSettled(): // a rollout that repeats the current release has no verdict to lose
 	case h.Rollout.Ready:
 		out.Behind = h.Rollout
 	default:
 		out.Notes = append(out.Notes, fmt.Sprintf("release %d has not ended, and is given up", h.Rollout.Release))
 	}
-	if req.DryRun && p.changes() {
+	if req.DryRun && p.hasChanges() {
 		return out, nil, nil
 	}
 
-	changed, err := k.begin(s, h, in, p, req)
+	changed, err := k.startRollout(s, h, in, p, req)
 	if changed && req.DryRun || err != nil {
 		return out, nil, err
 	}
@@ -179,25 +179,25 @@ func (k *Stacks) prepare(ctx context.Context, name string, req api.StackDeploy) 
 }
 
 // judgeData reads where the cluster has data, and says what a plan does to it. That depends on where its images can run.
-func (k *Stacks) judgeData(ctx context.Context, s *stack, h *history, site api.StackSite, p plan, req api.StackData) (dataVerdict, error) {
+func (k *Stacks) judgeData(ctx context.Context, s *clusterState, h *history, site api.StackSite, p plan, req api.StackData) (dataCheckResult, error) {
 	state, err := k.Services.BindState(ctx, false)
 	if err != nil {
-		return dataVerdict{}, err
+		return dataCheckResult{}, err
 	}
 
-	has := holdings{site: h.StackSite, services: state.Services, nodes: state.Nodes, bindings: state.Bindings, ranOn: s.ranOn()}
+	has := dataInventory{site: h.StackSite, services: state.Services, nodes: state.Nodes, bindings: state.Bindings, lastHosts: s.ranOn()}
 	for _, r := range slices.Backward(h.Releases) {
 		if spec := h.specs[r.Number]; spec != nil && r.State == api.ReleaseDeployed {
-			has.former = append(has.former, spec.Services...)
+			has.formerServices = append(has.formerServices, spec.Services...)
 		}
 	}
 	for _, spec := range h.Left {
-		has.former = append(has.former, api.ReleaseService{Spec: spec})
+		has.formerServices = append(has.formerServices, api.ReleaseService{Spec: spec})
 	}
 
 	p, notes, refusals := k.withPlatforms(ctx, p, state.Services, s.nodes)
 	if len(refusals) > 0 {
-		return dataVerdict{refusals: refusals}, nil
+		return dataCheckResult{refusals: refusals}, nil
 	}
 
 	v := checkData(s.name, has, site, p, req)
@@ -213,7 +213,7 @@ func (k *Stacks) withPlatforms(ctx context.Context, p plan, services []*object.S
 			continue
 		}
 
-		switch r := k.Services.Foresee(ctx, &p[i].Spec, named(services, st.Spec.Name), nodes); {
+		switch r := k.Services.Foresee(ctx, &p[i].Spec, serviceNamed(services, st.Spec.Name), nodes); {
 		case r.Refusal != "":
 			refusals = append(refusals, r.Refusal)
 		case r.Note != "":
@@ -223,18 +223,18 @@ func (k *Stacks) withPlatforms(ctx context.Context, p plan, services []*object.S
 	return p, notes, refusals
 }
 
-// intend works out what a request wants to run.
-func intend(s *stack, h *history, req api.StackDeploy) (in intent, err error) {
+// resolveTarget works out what a request wants to run.
+func resolveTarget(s *clusterState, h *history, req api.StackDeploy) (in deployTarget, err error) {
 	if req.Spec != nil {
-		return intent{spec: withBystanders(s, *req.Spec, req.Remove, h.proven()), applied: req.Spec, unwanted: req.Remove}, nil
+		return deployTarget{spec: withUntouchedServices(s, *req.Spec, req.Remove, h.lastDeployedSpec()), applied: req.Spec, unwanted: req.Remove}, nil
 	}
 
-	to := h.previous()
+	to := h.rollbackTarget()
 	if req.To != 0 {
 		to = h.release(req.To)
 	}
 	switch {
-	case len(h.Releases) == 0 && len(s.own()) == 0:
+	case len(h.Releases) == 0 && len(s.ownServices()) == 0:
 		return in, apierror.Invalid("nothing found in stack: %s", s.name)
 	case len(h.Releases) == 0:
 		return in, apierror.Invalid("stack %s was not made by minictl deploy: roll its services back with minictl service rollback", s.name)
@@ -246,44 +246,44 @@ func intend(s *stack, h *history, req api.StackDeploy) (in intent, err error) {
 		return in, apierror.Invalid("release %d of %s has not succeeded: choose one that minictl stack history %[2]s lists as deployed", to.Number, s.name)
 	}
 
-	from := s.running()
-	if h.settled() {
-		from = h.proven() // services that no deploy has made stay
+	from := s.runningRelease()
+	if h.isSettled() {
+		from = h.lastDeployedSpec() // services that no deploy has made stay
 	}
 
-	in = intent{spec: h.specs[to.Number], from: to.Number}
-	in.unwanted = absent(from, in.spec)
+	in = deployTarget{spec: h.specs[to.Number], from: to.Number}
+	in.unwanted = missingServices(from, in.spec)
 
 	var left []string
-	in.applied, left = haltingOneShots(s, in.spec)
+	in.applied, left = withOneShotsStopped(s, in.spec)
 	for _, name := range left {
 		in.notes = append(in.notes, name+" is a one-shot service. It does not run again, and what it did is not undone.")
 	}
 	return in, nil
 }
 
-// begin adds a plan's rollout to a history, and reports whether that has to be stored.
-func (k *Stacks) begin(s *stack, h *history, in intent, p plan, req api.StackDeploy) (changed bool, err error) {
-	c := &course{Plan: p, Earlier: s.endedTasks(), Token: req.Token, Timeout: req.Timeout, PruneNetworks: req.PruneNetworks}
+// startRollout adds a plan's rollout to a history, and reports whether that has to be stored.
+func (k *Stacks) startRollout(s *clusterState, h *history, in deployTarget, p plan, req api.StackDeploy) (changed bool, err error) {
+	c := &rolloutPlan{Plan: p, EndedTasks: s.endedTasks(), Token: req.Token, Timeout: req.Timeout, PruneNetworks: req.PruneNetworks}
 	if c.Auth, err = k.seal(req.Auth); err != nil {
 		return false, err
 	}
 
 	now := time.Now().UTC()
-	if len(h.Releases) == 0 && len(s.own()) > 0 && p.changes() { // stack deploy has made it
-		h.add(api.Release{State: api.ReleaseDeployed, Time: now}, s.running())
+	if len(h.Releases) == 0 && len(s.ownServices()) > 0 && p.hasChanges() { // stack deploy has made it
+		h.add(api.Release{State: api.ReleaseDeployed, Time: now}, s.runningRelease())
 	}
 
-	if baseline := h.proven(); baseline != nil {
-		if h.settled() {
-			baseline = s.running()
+	if baseline := h.lastDeployedSpec(); baseline != nil {
+		if h.isSettled() {
+			baseline = s.runningRelease()
 		}
-		c.Back = new(newWayBack(s, p, baseline))
-		c.Back.Site = h.provenSite()
+		c.Rollback = new(newRollbackPlan(s, p, baseline))
+		c.Rollback.Site = h.provenSite()
 	}
 
-	changed = h.Rev == 0 || h.active() || req.PruneNetworks
-	if h.active() {
+	changed = h.Rev == 0 || h.hasActiveRollout() || req.PruneNetworks
+	if h.hasActiveRollout() {
 		h.setState(api.ReleaseSuperseded)
 	}
 
@@ -293,28 +293,28 @@ func (k *Stacks) begin(s *stack, h *history, in intent, p plan, req api.StackDep
 	}
 
 	h.Rollout = &api.StackRollout{ID: object.NewID(), State: api.ReleaseDeploying}
-	if in.spec = withImages(*in.spec, h.proven(), in.tagged); h.settled() && same(in.spec, h.proven()) {
+	if in.spec = withImages(*in.spec, h.lastDeployedSpec(), in.tagged); h.isSettled() && sameRelease(in.spec, h.lastDeployedSpec()) {
 		h.Rollout.Release, changed = h.Current().Number, h.noteImages(in.spec.Images) || changed
 	} else {
 		r := api.Release{State: api.ReleaseDeploying, Time: now, Author: req.Author, Commit: req.Commit, From: in.from}
-		if r.Routes = routeChanges(h.proven(), in.spec); in.from != 0 {
+		if r.Routes = routeChanges(h.lastDeployedSpec(), in.spec); in.from != 0 {
 			r.Commit = h.release(in.from).Commit
 		}
 		h.Rollout.Release, changed = h.add(r, in.spec), true
 	}
 
-	r := newRollout(p, c.Earlier)
+	r := newRollout(p, c.EndedTasks)
 	r.observe(s, now)
-	h.Rollout.Services = r.shown(nil)
-	if !changed && !p.changes() && len(r.unsettled()) == 0 && r.failures() == nil {
+	h.Rollout.Services = r.toAPI(nil)
+	if !changed && !p.hasChanges() && len(r.pending()) == 0 && r.failures() == nil {
 		h.Rollout.State, h.Rollout.Ready = api.ReleaseDeployed, true
 		return false, nil
 	}
 	return true, h.setCourse(c)
 }
 
-func (h *history) setCourse(c *course) error {
-	op, err := object.Pack(keyCourse+h.Name, c)
+func (h *history) setCourse(c *rolloutPlan) error {
+	op, err := object.Pack(keyRolloutPlan+h.Name, c)
 	h.ops = append(slices.DeleteFunc(h.ops, func(o store.Op) bool { return o.Key == op.Key }), op)
 	return err
 }

@@ -77,8 +77,8 @@ func releaseOf(services ...api.ReleaseService) *api.ReleaseSpec {
 }
 
 // stackOf returns the stack shop, where each of the services has one task in the given state.
-func stackOf(state swarm.TaskState, services ...api.ReleaseService) *stack {
-	s := &stack{name: "shop", nodes: []swarm.Node{host("host1", swarm.NodeStateReady), host("host2", swarm.NodeStateReady)}}
+func stackOf(state swarm.TaskState, services ...api.ReleaseService) *clusterState {
+	s := &clusterState{name: "shop", nodes: []swarm.Node{host("host1", swarm.NodeStateReady), host("host2", swarm.NodeStateReady)}}
 	for _, v := range services {
 		s.store(v)
 		s.addTask(v.Spec.Name, state)
@@ -87,7 +87,7 @@ func stackOf(state swarm.TaskState, services ...api.ReleaseService) *stack {
 }
 
 // store does what the daemon does with a spec.
-func (s *stack) store(v api.ReleaseService) {
+func (s *clusterState) store(v api.ReleaseService) {
 	if s.service(v.Spec.Name) == nil {
 		s.services = append(s.services, swarm.Service{ID: v.Spec.Name, Spec: v.Spec})
 	}
@@ -96,7 +96,7 @@ func (s *stack) store(v api.ReleaseService) {
 }
 
 // count does what the daemon does with the services and tasks that it has.
-func (s *stack) count() {
+func (s *clusterState) count() {
 	facts := servicestatus.Facts{Self: "elsewhere", Nodes: map[string]swarm.Node{}}
 	for _, n := range s.nodes {
 		facts.Nodes[n.ID] = n
@@ -114,7 +114,7 @@ func (s *stack) count() {
 		tasks = append(tasks, stored)
 	}
 
-	s.progress = map[string]api.ReplicaCount{}
+	s.replicaCounts = map[string]api.ReplicaCount{}
 	for _, v := range s.services {
 		stored := &object.Service{ID: v.ID, Spec: v.Spec}
 		switch mode, one := &stored.Spec.Mode, new(uint64(1)); {
@@ -123,15 +123,15 @@ func (s *stack) count() {
 		case *mode == swarm.ServiceMode{}:
 			mode.Replicated = &swarm.ReplicatedService{Replicas: one}
 		}
-		s.progress[v.ID] = facts.Progress([]*object.Service{stored}, tasks)[0]
+		s.replicaCounts[v.ID] = facts.Progress([]*object.Service{stored}, tasks)[0]
 	}
 }
 
 // addTask gives a service's one replica a new task, and ends the one before.
-func (s *stack) addTask(name string, state swarm.TaskState) *swarm.Task {
+func (s *clusterState) addTask(name string, state swarm.TaskState) *swarm.Task {
 	for i, t := range s.tasks {
 		if t.ServiceID == name {
-			if s.tasks[i].DesiredState = swarm.TaskStateShutdown; !ended(t) {
+			if s.tasks[i].DesiredState = swarm.TaskStateShutdown; !hasEnded(t) {
 				s.tasks[i].Status.State = swarm.TaskStateShutdown
 			}
 		}

@@ -31,17 +31,17 @@ func (h *history) last() api.Release {
 	return h.Releases[len(h.Releases)-1]
 }
 
-// proven returns what the last release that succeeded runs, or nil.
-func (h *history) proven() *api.ReleaseSpec {
+// lastDeployedSpec returns what the last release that succeeded runs, or nil.
+func (h *history) lastDeployedSpec() *api.ReleaseSpec {
 	if r := h.Current(); r != nil {
 		return h.specs[r.Number]
 	}
 	return nil
 }
 
-// settled reports whether the services run nothing of a release that has not succeeded. A rollback also undoes what the
+// isSettled reports whether the services run nothing of a release that has not succeeded. A rollback also undoes what the
 // releases before its own have left unfinished.
-func (h *history) settled() bool {
+func (h *history) isSettled() bool {
 	last := h.last()
 	return last.Number == 0 || last.State == api.ReleaseDeployed || last.State == api.ReleaseRolledBack
 }
@@ -49,7 +49,7 @@ func (h *history) settled() bool {
 // provenSite returns where the last release that succeeded has its files. The record knows more of that place, unless a later
 // release has left it.
 func (h *history) provenSite() api.StackSite {
-	if r := h.proven(); !h.settled() && r != nil && !h.isAt(r.StackSite) {
+	if r := h.lastDeployedSpec(); !h.isSettled() && r != nil && !h.isAt(r.StackSite) {
 		return r.StackSite
 	}
 	return h.StackSite
@@ -65,10 +65,10 @@ func (h *history) isAt(site api.StackSite) bool {
 	return site.Home == h.Home && site.Folder == h.Folder
 }
 
-// previous returns the release that a rollback goes to, or nil. One that has not succeeded is tried again.
-func (h *history) previous() *api.Release {
+// rollbackTarget returns the release that a rollback goes to, or nil. One that has not succeeded is tried again.
+func (h *history) rollbackTarget() *api.Release {
 	switch current := h.Current(); {
-	case h.settled() && current != nil:
+	case h.isSettled() && current != nil:
 		return api.Stack{Releases: h.Releases[:slices.Index(h.Releases, *current)]}.Current()
 	case h.last().From != 0:
 		return h.release(h.last().From)
@@ -77,8 +77,8 @@ func (h *history) previous() *api.Release {
 	}
 }
 
-// active reports whether a rollout is under way.
-func (h *history) active() bool { return h.Rollout != nil && !h.Rollout.State.Ended() }
+// hasActiveRollout reports whether a rollout is under way.
+func (h *history) hasActiveRollout() bool { return h.Rollout != nil && !h.Rollout.State.Ended() }
 
 // add appends a release, and returns its number.
 func (h *history) add(r api.Release, spec *api.ReleaseSpec) int {
@@ -100,7 +100,7 @@ func (h *history) setState(state api.ReleaseState) {
 		}
 	}
 	if state.Ended() {
-		h.ops = append(h.ops, store.Op{Key: keyCourse + h.Name, Delete: true})
+		h.ops = append(h.ops, store.Op{Key: keyRolloutPlan + h.Name, Delete: true})
 	}
 	h.trim()
 }
@@ -152,19 +152,19 @@ func (h *history) txn() (store.Txn, error) {
 // removal returns the transaction that ends a history. The site stays if data is there of which the cluster knows nothing else.
 func (h *history) removal(forgetSite bool) (txn store.Txn, err error) {
 	record := store.Op{Key: object.KeyStack + h.Name, Delete: true}
-	if left := leftBy(h.proven(), h.Left); (h.WritesHome || len(left) > 0) && !forgetSite {
+	if left := leftoverSpecs(h.lastDeployedSpec(), h.Left); (h.WritesHome || len(left) > 0) && !forgetSite {
 		record, err = object.Put(record.Key, api.Stack{Name: h.Name, StackSite: h.StackSite, Left: left})
 	}
 
-	txn = store.Txn{If: []store.Cond{h.unchanged()}, Then: []store.Op{record, {Key: keyCourse + h.Name, Delete: true}}}
+	txn = store.Txn{If: []store.Cond{h.unchanged()}, Then: []store.Op{record, {Key: keyRolloutPlan + h.Name, Delete: true}}}
 	for _, r := range h.Releases {
 		txn.Then = append(txn.Then, store.Op{Key: object.ReleaseKey(h.Name, r.Number), Delete: true})
 	}
 	return txn, err
 }
 
-// same reports whether two releases differ only in the order of their services, and in the machine that deployed them.
-func same(a, b *api.ReleaseSpec) bool {
+// sameRelease reports whether two releases differ only in the order of their services, and in the machine that deployed them.
+func sameRelease(a, b *api.ReleaseSpec) bool {
 	text := func(r api.ReleaseSpec) string {
 		r.StackSite = api.StackSite{Home: r.Home, Folder: r.Folder}
 		r.Images = nil // they follow from the services
@@ -175,11 +175,11 @@ func same(a, b *api.ReleaseSpec) bool {
 	return a != nil && b != nil && text(*a) == text(*b)
 }
 
-// withBystanders adds the stack's services that a release leaves out: orphans, and those that the command has not selected. They
+// withUntouchedServices adds the stack's services that a release leaves out: orphans, and those that the command has not selected. They
 // belong to it all the same, or going back to it would remove them. last is an earlier release, or nil.
-func withBystanders(s *stack, r api.ReleaseSpec, unwanted []string, last *api.ReleaseSpec) *api.ReleaseSpec {
+func withUntouchedServices(s *clusterState, r api.ReleaseSpec, unwanted []string, last *api.ReleaseSpec) *api.ReleaseSpec {
 	r.Services = slices.Clone(r.Services)
-	for _, v := range s.running().Services {
+	for _, v := range s.runningRelease().Services {
 		if r.Service(v.Spec.Name) != nil || slices.Contains(unwanted, v.Spec.Name) {
 			continue
 		}

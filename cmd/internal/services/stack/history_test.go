@@ -18,8 +18,8 @@ import (
 
 // recorded returns a stack whose history has a release for each "IMAGE STATE". Each release has a secret named after its image.
 // An image that an earlier release has is a rollback to that.
-func recorded(deploys ...string) (*stack, *history) {
-	s, h, numbers := &stack{name: "shop"}, &history{}, map[string]int{}
+func recorded(deploys ...string) (*clusterState, *history) {
+	s, h, numbers := &clusterState{name: "shop"}, &history{}, map[string]int{}
 	for _, d := range deploys {
 		ref, state, _ := strings.Cut(d, " ")
 		web := want("web", imageOf(ref))
@@ -49,7 +49,7 @@ func TestWhereARollbackGoes(t *testing.T) {
 	} {
 		_, h := recorded(strings.Split(deploys, ",")...)
 		to := ""
-		if r := h.previous(); r != nil {
+		if r := h.rollbackTarget(); r != nil {
 			to = h.specs[r.Number].Services[0].Spec.TaskTemplate.ContainerSpec.Image
 		}
 		if to != want {
@@ -80,7 +80,7 @@ func TestReleaseHasWhatItLeavesRunning(t *testing.T) {
 	with := releaseOf(want("debug", after("web", "service_started")), want("web"))
 	s := stackOf(swarm.TaskStateRunning, want("debug"), want("old"), want("web"))
 
-	if without := withBystanders(s, *releaseOf(want("web")), []string{"old"}, with); !same(with, without) {
+	if without := withUntouchedServices(s, *releaseOf(want("web")), []string{"old"}, with); !sameRelease(with, without) {
 		t.Errorf("the release has %+v", without.Services)
 	}
 }
@@ -90,8 +90,8 @@ func TestWayBackEndsAtASuccess(t *testing.T) {
 	proven := releaseOf(want("api"), want("gone"), want("web"))
 	s := stackOf(swarm.TaskStateRunning, want("api", imageOf("app:2")), want("new"), want("web"))
 
-	p := newPlan(s, releaseOf(want("web", imageOf("app:3"))), nil).inherit(s, proven)
-	back, r := newWayBack(s, p, proven), newRollout(p, nil)
+	p := newPlan(s, releaseOf(want("web", imageOf("app:3"))), nil).withInheritedServices(s, proven)
+	back, r := newRollbackPlan(s, p, proven), newRollout(p, nil)
 	r.progressOf("web").begun = true
 	s.store(p[0].ReleaseService)
 
@@ -106,9 +106,9 @@ func TestWayBackEndsAtASuccess(t *testing.T) {
 
 func TestRollbackSaysThatAOneShotIsNotRun(t *testing.T) {
 	s := stackOf(swarm.TaskStateComplete, want("migrate", noRestart, imageOf("app:2")))
-	r, _ := haltingOneShots(s, releaseOf(want("migrate", noRestart)))
+	r, _ := withOneShotsStopped(s, releaseOf(want("migrate", noRestart)))
 
-	why := newPlan(s, r, nil)[0].Why
+	why := newPlan(s, r, nil)[0].Reasons
 	if want := []string{"~ image: app:2 → app:1", "it is a one-shot service, and is not run"}; !slices.Equal(why, want) {
 		t.Errorf("the plan says %q", why)
 	}
@@ -136,7 +136,7 @@ func legacyRelease(number int, state, text string) *object.Config {
 func TestHistoryOf2bbf4e8(t *testing.T) {
 	const text = `{"format":1,"home":"host2","folder":"/srv/shop","services":[{"spec":{"Name":"shop_web","TaskTemplate":{"ContainerSpec":` +
 		`{"Image":"app:1"}}},"dependsOn":[{"Service":"shop_db","Condition":"service_healthy","Required":true,"Restart":false}]}]}`
-	all, err := historiesOf([]*object.Config{
+	all, err := legacyHistories([]*object.Config{
 		legacyRelease(10, "deploying", text), legacyRelease(9, "done", text), legacyConfig("own", ""),
 		legacyConfig("shop.home", "", "io.minictl.deploy=home", "io.minictl.deploy.home=host2", "io.minictl.deploy.folder=/srv/shop"),
 	}, "")
@@ -148,7 +148,7 @@ func TestHistoryOf2bbf4e8(t *testing.T) {
 	if want := (api.StackSite{Home: "host2", Folder: "/srv/shop", WritesHome: true}); h.StackSite != want {
 		t.Errorf("the site is %+v", h.StackSite)
 	}
-	if h.settled() || h.previous().Number != 9 || h.proven().Service("shop_web").DependsOn[0].Condition != api.ConditionHealthy {
+	if h.isSettled() || h.rollbackTarget().Number != 9 || h.lastDeployedSpec().Service("shop_web").DependsOn[0].Condition != api.ConditionHealthy {
 		t.Errorf("the releases are %+v", h.Releases)
 	}
 
@@ -174,12 +174,12 @@ func FuzzRelease(f *testing.F) {
 	f.Add(`{"services": [{"spec": {"Name": "web", "TaskTemplate": {"ContainerSpec": {"Configs": [null]}}}}]}`)
 
 	f.Fuzz(func(_ *testing.T, text string) {
-		if all, err := historiesOf([]*object.Config{legacyRelease(1, "done", text)}, "shop"); err == nil {
+		if all, err := legacyHistories([]*object.Config{legacyRelease(1, "done", text)}, "shop"); err == nil {
 			s, h := stackOf(swarm.TaskStateRunning, want("web")), all["shop"]
-			p := newPlan(s, h.proven(), nil)
+			p := newPlan(s, h.lastDeployedSpec(), nil)
 			r := newRollout(p, nil)
 			r.observe(s, time.Time{})
-			newWayBack(s, p, s.running()).plan(s, r)
+			newRollbackPlan(s, p, s.runningRelease()).plan(s, r)
 			garbageOf(s, h)
 		}
 	})

@@ -13,9 +13,9 @@ import (
 
 // StackBuilds returns the built images of a stack's kept releases and of the one under way, the latest release's first.
 func (k *Stacks) StackBuilds(ctx context.Context, name string) ([]api.ReleaseImage, error) {
-	h, err := k.record(ctx, name, false)
+	h, err := k.loadRecord(ctx, name, false)
 	if err == nil {
-		err = k.load(ctx, h)
+		err = k.loadSpecs(ctx, h)
 	}
 
 	out := []api.ReleaseImage{}
@@ -81,7 +81,7 @@ func (k *Stacks) dateImages(ctx context.Context, r, last *api.ReleaseSpec) time.
 }
 
 // labelImages dates the services that get an image which their deploy has brought.
-func labelImages(s *stack, r *api.ReleaseSpec, at time.Time) {
+func labelImages(s *clusterState, r *api.ReleaseSpec, at time.Time) {
 	for _, v := range r.Services {
 		there := s.service(v.Spec.Name)
 		if r.Image(v.Image()) != nil && (there == nil || there.Spec.TaskTemplate.ContainerSpec.Image != v.Image()) {
@@ -93,7 +93,7 @@ func labelImages(s *stack, r *api.ReleaseSpec, at time.Time) {
 // noteImages gives the current release the images of a deploy that runs the same services, and reports whether that is news. So
 // the next deploy knows of a build that has given the same image from other inputs.
 func (h *history) noteImages(images []api.ReleaseImage) bool {
-	number, spec := h.Current().Number, *h.proven()
+	number, spec := h.Current().Number, *h.lastDeployedSpec()
 	spec.Images = slices.Clone(spec.Images)
 
 	var news bool

@@ -16,12 +16,12 @@ func nightly(s *api.ReleaseService) {
 
 func TestScheduledJobGoesBack(t *testing.T) {
 	s := stackOf(swarm.TaskStateFailed, want("dump", nightly, imageOf("app:2")))
-	back, left := haltingOneShots(s, releaseOf(want("dump", nightly)))
+	back, left := withOneShotsStopped(s, releaseOf(want("dump", nightly)))
 	if len(back.Services) != 1 || len(left) > 0 || back.Services[0].Spec.Labels[api.LabelStopped] != "" {
 		t.Errorf("%+v go back, and %v are left", back.Services, left)
 	}
 
-	if st := newPlan(s, s.running(), nil)[0]; st.Action != keep {
+	if st := newPlan(s, s.runningRelease(), nil)[0]; st.Action != keep {
 		t.Errorf("a deploy would %s a job whose last run has failed", st.Action)
 	}
 }
@@ -42,7 +42,7 @@ func TestFailedMigrationGoesBackStopped(t *testing.T) {
 	s.addTask("web", swarm.TaskStateRunning)
 
 	p := newPlan(s, app("app:2"), nil)
-	back, r := newWayBack(s, p, s.running()), newRollout(p, s.endedTasks())
+	back, r := newRollbackPlan(s, p, s.runningRelease()), newRollout(p, s.endedTasks())
 	r.progressOf("migrate").begun = true
 	s.store(p[0].ReleaseService)
 
@@ -56,11 +56,11 @@ func TestFailedMigrationGoesBackStopped(t *testing.T) {
 	undo := back.plan(s, r)
 	wantStopped(undo)
 
-	earlier, _ := haltingOneShots(s, app("app:1")) // as stack rollback does
+	earlier, _ := withOneShotsStopped(s, app("app:1")) // as stack rollback does
 	wantStopped(newPlan(s, earlier, nil))
 
 	s.store(undo[0].ReleaseService)
-	if count := s.progress["migrate"]; !count.Whole() || count.Stopped {
+	if count := s.replicaCounts["migrate"]; !count.Whole() || count.Stopped {
 		t.Errorf("it still lacks something: %+v", count)
 	}
 	if st := newPlan(s, app("app:1"), nil)[0]; st.Action != update {

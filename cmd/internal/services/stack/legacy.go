@@ -39,10 +39,10 @@ func (k *Stacks) legacy(ctx context.Context, only string) (map[string]*history, 
 	if err != nil {
 		return nil, err
 	}
-	return historiesOf(configs, only)
+	return legacyHistories(configs, only)
 }
 
-func historiesOf(configs []*object.Config, only string) (map[string]*history, error) {
+func legacyHistories(configs []*object.Config, only string) (map[string]*history, error) {
 	number := func(c *object.Config) int {
 		n, _ := strconv.Atoi(c.Spec.Labels[labelNumber]) // a home has none, and so comes first
 		return n

@@ -23,46 +23,46 @@ const (
 type step struct {
 	Action api.Action
 	api.ReleaseService
-	ID  string   `json:",omitempty"` // of the service that is there
-	Why []string `json:"-"`
-	// Renews is set if the service gets other containers, rather than more, fewer or the same again.
-	Renews bool `json:"-"`
-	// Early is set for a removal that frees something for another service. Others wait until the deploy has succeeded.
-	Early bool `json:",omitempty"`
-	// Yields are the ports that the service gives up before all else, because another one takes them over.
-	Yields []swarm.PortConfig `json:",omitempty"`
-	// Cedes is set if the service has routes that are in the way of another. A new one gets their requests once it is ready, and
+	ID      string   `json:",omitempty"` // of the service that is there
+	Reasons []string `json:"-"`
+	// ReplacesContainers is set if the service gets other containers, rather than more, fewer or the same again.
+	ReplacesContainers bool `json:"-"`
+	// RemoveFirst is set for a removal that frees something for another service. Others wait until the deploy has succeeded.
+	RemoveFirst bool `json:"Early,omitempty"`
+	// FreedPorts are the ports that the service gives up before all else, because another one takes them over.
+	FreedPorts []swarm.PortConfig `json:"Yields,omitempty"`
+	// HandsOverRoutes is set if the service has routes that are in the way of another. A new one gets their requests once it is ready, and
 	// any other when its turn comes.
-	Cedes bool `json:",omitempty"`
-	// Unproven is set if the service runs what a release has brought that did not succeed. This one answers for it.
-	Unproven bool `json:",omitempty"`
+	HandsOverRoutes bool `json:"Cedes,omitempty"`
+	// Inherited is set if the service runs what a release has brought that did not succeed. This one answers for it.
+	Inherited bool `json:"Unproven,omitempty"`
 }
 
-// answers reports whether the failure of a step's service is the plan's.
-func (st step) answers() bool { return st.Action != keep || st.Unproven }
+// isResponsible reports whether the failure of a step's service is the plan's.
+func (st step) isResponsible() bool { return st.Action != keep || st.Inherited }
 
-func (st step) yields(p swarm.PortConfig) bool { return slices.Contains(st.Yields, p) }
+func (st step) yields(p swarm.PortConfig) bool { return slices.Contains(st.FreedPorts, p) }
 
 type plan []step
 
 // newPlan returns the steps from a stack to a release. Of the services that the release lacks, it removes those in unwanted.
 // The services in forced get new replicas in any case.
-func newPlan(s *stack, r *api.ReleaseSpec, unwanted []string, forced ...string) (p plan) {
-	var gained []claim
+func newPlan(s *clusterState, r *api.ReleaseSpec, unwanted []string, forced ...string) (p plan) {
+	var gained []exclusiveResource
 	for _, want := range r.Services {
 		p = append(p, p.stepFor(s, want, slices.Contains(forced, want.Spec.Name)))
 		gained = append(gained, s.gains(want.Spec)...)
 	}
 	p.repeatOneShots(s)
 
-	for _, v := range s.own() {
+	for _, v := range s.ownServices() {
 		gained := append(s.edgeGains(r, v.Spec.Name), gained...)
 		switch st := p.step(v.Spec.Name); {
 		case st != nil:
 			st.yield(v.Spec, gained)
 			st.warnOfGap(v.Spec)
 		case slices.Contains(unwanted, v.Spec.Name):
-			p = append(p, removal(s.byName(v.Spec), gained))
+			p = append(p, removal(s.withNetworkNames(v.Spec), gained))
 		default:
 			continue
 		}
@@ -76,10 +76,10 @@ func newPlan(s *stack, r *api.ReleaseSpec, unwanted []string, forced ...string) 
 
 // repeatOneShots runs again what a service waits for that gets other containers, as compose does. A migration's files may have changed
 // although its settings have not.
-func (p plan) repeatOneShots(s *stack) {
+func (p plan) repeatOneShots(s *clusterState) {
 	again := map[string]bool{}
 	for _, st := range slices.Backward(p) {
-		if !st.Renews && st.Action != create && !again[st.Spec.Name] {
+		if !st.ReplacesContainers && st.Action != create && !again[st.Spec.Name] {
 			continue
 		}
 
@@ -90,32 +90,32 @@ func (p plan) repeatOneShots(s *stack) {
 			}
 
 			there := s.service(d.Service)
-			if again[d.Service] = true; s.progress[there.ID].Whole() { // a run that is under way is left to end
-				on.Action, on.Spec, on.Why = restart, succeeding(there.Spec, on.Spec, true), []string{st.Spec.Name + " waits for it"}
+			if again[d.Service] = true; s.replicaCounts[there.ID].Whole() { // a run that is under way is left to end
+				on.Action, on.Spec, on.Reasons = restart, succeeding(there.Spec, on.Spec, true), []string{st.Spec.Name + " waits for it"}
 			}
 		}
 	}
 }
 
 // onlyStarts reports whether a step starts a stopped service with the containers that it had. That alone repeats no one-shot.
-func (s *stack) onlyStarts(st *step) bool {
-	return st.Action == update && !st.Renews && s.service(st.Spec.Name).Spec.Labels[api.LabelStopped] != ""
+func (s *clusterState) onlyStarts(st *step) bool {
+	return st.Action == update && !st.ReplacesContainers && s.service(st.Spec.Name).Spec.Labels[api.LabelStopped] != ""
 }
 
 // gains returns the claims that a spec has, and its service has not yet.
-func (s *stack) gains(spec swarm.ServiceSpec) []claim {
-	var has []claim
+func (s *clusterState) gains(spec swarm.ServiceSpec) []exclusiveResource {
+	var has []exclusiveResource
 	if there := s.service(spec.Name); there != nil {
 		has = claimsOf(there.Spec)
 	}
-	return slices.DeleteFunc(claimsOf(spec), func(c claim) bool { return c.among(has) })
+	return slices.DeleteFunc(claimsOf(spec), func(c exclusiveResource) bool { return c.among(has) })
 }
 
 // yield plans to free those ports of a service's present spec that others gain.
-func (st *step) yield(now swarm.ServiceSpec, gained []claim) {
+func (st *step) yield(now swarm.ServiceSpec, gained []exclusiveResource) {
 	for _, p := range portsOf(now) {
-		if name := portName(p); (claim{what: name}).among(gained) && !slices.Contains(portsOf(st.Spec), p) {
-			st.Yields, st.Why = append(st.Yields, p), append(st.Why, name+" is closed before all else, until another service has it")
+		if name := portName(p); (exclusiveResource{what: name}).among(gained) && !slices.Contains(portsOf(st.Spec), p) {
+			st.FreedPorts, st.Reasons = append(st.FreedPorts, p), append(st.Reasons, name+" is closed before all else, until another service has it")
 		}
 	}
 }
@@ -126,28 +126,28 @@ func (st *step) warnOfGap(now swarm.ServiceSpec) {
 	for _, p := range had {
 		renumbered := func(o swarm.PortConfig) bool { return o.TargetPort == p.TargetPort && !slices.Contains(had, o) }
 		if p.PublishedPort != 0 && !st.yields(p) && !slices.Contains(gets, p) && slices.ContainsFunc(gets, renumbered) {
-			st.Why = append(st.Why, portName(p)+" closes at once, and its successor opens only when a new replica has started")
+			st.Reasons = append(st.Reasons, portName(p)+" closes at once, and its successor opens only when a new replica has started")
 		}
 	}
 }
 
 // removal plans to remove a service: at once if another one takes something over, as after a change of its name.
-func removal(spec swarm.ServiceSpec, gained []claim) step {
+func removal(spec swarm.ServiceSpec, gained []exclusiveResource) step {
 	st := step{Action: remove, ReleaseService: api.ReleaseService{Spec: spec}}
-	if c := find(claimsOf(spec), func(c *claim) bool { return c.among(gained) }); c != nil {
-		st.Early, st.Why = true, []string{"before all else, because another service takes over " + c.what}
-	} else if slices.ContainsFunc(claimsOf(spec), claim.isData) && slices.ContainsFunc(gained, claim.isData) {
+	if c := find(claimsOf(spec), func(c *exclusiveResource) bool { return c.among(gained) }); c != nil {
+		st.RemoveFirst, st.Reasons = true, []string{"before all else, because another service takes over " + c.what}
+	} else if slices.ContainsFunc(claimsOf(spec), exclusiveResource.isData) && slices.ContainsFunc(gained, exclusiveResource.isData) {
 		// Only a host can tell whether two names lead to the same files, and it holds a replica back only for a removed one.
-		st.Early, st.Why = true, []string{"before all else, because another service may take over its data"}
+		st.RemoveFirst, st.Reasons = true, []string{"before all else, because another service may take over its data"}
 	}
 	return st
 }
 
 // stepFor plans one service. p has the steps of its dependencies.
-func (p plan) stepFor(s *stack, want api.ReleaseService, forced bool) step {
+func (p plan) stepFor(s *clusterState, want api.ReleaseService, forced bool) step {
 	there := s.service(want.Spec.Name)
 	if there == nil {
-		return step{Action: create, ReleaseService: want, Why: diffRoutes(swarm.ServiceSpec{}, want.Spec)}
+		return step{Action: create, ReleaseService: want, Reasons: diffRoutes(swarm.ServiceSpec{}, want.Spec)}
 	}
 
 	why := p.whyRestart(s, there, want)
@@ -156,25 +156,25 @@ func (p plan) stepFor(s *stack, want api.ReleaseService, forced bool) step {
 	}
 	want.Spec = succeeding(there.Spec, want.Spec, why != "")
 
-	switch changes := diff(s.byName(there.Spec), want.Spec); {
+	switch changes := diff(s.withNetworkNames(there.Spec), want.Spec); {
 	case modeOf(there.Spec) != modeOf(want.Spec):
-		return step{Action: replace, ReleaseService: want, Why: changes, Renews: true}
+		return step{Action: replace, ReleaseService: want, Reasons: changes, ReplacesContainers: true}
 	case len(changes) > 0:
-		return step{Action: update, ReleaseService: want, Why: changes, Renews: len(diff(s.containersOf(there.Spec), s.containersOf(want.Spec))) > 0}
+		return step{Action: update, ReleaseService: want, Reasons: changes, ReplacesContainers: len(diff(s.containersOf(there.Spec), s.containersOf(want.Spec))) > 0}
 	case why != "":
-		return step{Action: restart, ReleaseService: want, Why: []string{why}}
+		return step{Action: restart, ReleaseService: want, Reasons: []string{why}}
 	}
 	return step{Action: keep, ReleaseService: want}
 }
 
 // containersOf returns the part of a spec that its containers are made from.
-func (s *stack) containersOf(spec swarm.ServiceSpec) swarm.ServiceSpec {
-	return s.byName(swarm.ServiceSpec{TaskTemplate: spec.TaskTemplate, EndpointSpec: spec.EndpointSpec})
+func (s *clusterState) containersOf(spec swarm.ServiceSpec) swarm.ServiceSpec {
+	return s.withNetworkNames(swarm.ServiceSpec{TaskTemplate: spec.TaskTemplate, EndpointSpec: spec.EndpointSpec})
 }
 
 // whyRestart says why a service needs new replicas even if its containers' settings stay, or returns "".
-func (p plan) whyRestart(s *stack, there *swarm.Service, want api.ReleaseService) string {
-	if s.progress[there.ID].Stopped || paused(there) {
+func (p plan) whyRestart(s *clusterState, there *swarm.Service, want api.ReleaseService) string {
+	if s.replicaCounts[there.ID].Stopped || isPaused(there) {
 		return "it has failed or stopped"
 	}
 
@@ -192,7 +192,7 @@ func (p plan) whyRestart(s *stack, there *swarm.Service, want api.ReleaseService
 	}
 
 	for _, d := range want.DependsOn {
-		if on := p.step(d.Service); d.Restart && on != nil && on.Renews {
+		if on := p.step(d.Service); d.Restart && on != nil && on.ReplacesContainers {
 			return "it depends on " + d.Service
 		}
 	}
@@ -222,21 +222,21 @@ func restartsOf(spec swarm.ServiceSpec) int {
 	return n
 }
 
-// has reports whether a step's spec is the one that the daemon has. A user may have scaled it, as long as a replica is left to prove it.
-func (s *stack) has(st step) bool {
+// hasApplied reports whether a step's spec is the one that the daemon hasApplied. A user may have scaled it, as long as a replica is left to prove it.
+func (s *clusterState) hasApplied(st step) bool {
 	there := s.service(st.Spec.Name)
-	if modeOf(there.Spec) == modeOf(st.Spec) && replicasOf(there.Spec) > 0 && !rolledBack(there) {
+	if modeOf(there.Spec) == modeOf(st.Spec) && replicasOf(there.Spec) > 0 && !isRolledBack(there) {
 		st.Spec.Mode = there.Spec.Mode
 	}
-	return s.runs(st.Spec) && restartsOf(there.Spec) == restartsOf(st.Spec)
+	return s.hasSpec(st.Spec) && restartsOf(there.Spec) == restartsOf(st.Spec)
 }
 
 func (p plan) step(name string) *step {
 	return find(p, func(s *step) bool { return s.Spec.Name == name })
 }
 
-// changes reports whether the plan does anything.
-func (p plan) changes() bool {
+// hasChanges reports whether the plan does anything.
+func (p plan) hasChanges() bool {
 	return slices.ContainsFunc(p, func(s step) bool { return s.Action != keep })
 }
 
@@ -248,12 +248,12 @@ func (p plan) follows(r *api.StackRollout) bool {
 	})
 }
 
-// shown returns the plan as the API has it.
-func (p plan) shown() (out []api.PlanStep) {
+// toAPI returns the plan as the API has it.
+func (p plan) toAPI() (out []api.PlanStep) {
 	for _, st := range p {
 		out = append(out, api.PlanStep{
-			Service: st.Spec.Name, Action: st.Action, Image: st.Spec.TaskTemplate.ContainerSpec.Image, Why: st.Why,
-			Renews: st.Renews || st.Action == restart,
+			Service: st.Spec.Name, Action: st.Action, Image: st.Spec.TaskTemplate.ContainerSpec.Image, Why: st.Reasons,
+			Renews: st.ReplacesContainers || st.Action == restart,
 		})
 	}
 	return out

@@ -61,10 +61,10 @@ func TestPlanSaysThatAPortCloses(t *testing.T) {
 	renumbered := func(s *api.ReleaseService) { s.Spec.EndpointSpec.Ports[0].PublishedPort = 81 }
 	there := stackOf(swarm.TaskStateRunning, want("web", publishes(80)))
 
-	if why := newPlan(there, releaseOf(want("web", publishes(80), renumbered)), nil)[0].Why; !strings.Contains(fmt.Sprint(why), "80/tcp closes") {
+	if why := newPlan(there, releaseOf(want("web", publishes(80), renumbered)), nil)[0].Reasons; !strings.Contains(fmt.Sprint(why), "80/tcp closes") {
 		t.Errorf("a new number: %q", why)
 	}
-	if why := newPlan(there, releaseOf(want("web")), nil)[0].Why; len(why) != 1 {
+	if why := newPlan(there, releaseOf(want("web")), nil)[0].Reasons; len(why) != 1 {
 		t.Errorf("no port: %q", why)
 	}
 }
@@ -93,7 +93,7 @@ func TestPlan(t *testing.T) {
 	lost.count()
 
 	for name, c := range map[string]struct {
-		there    *stack
+		there    *clusterState
 		release  *api.ReleaseSpec
 		unwanted []string
 		steps    string
@@ -145,10 +145,10 @@ func TestPlan(t *testing.T) {
 		var steps []string
 		for _, st := range newPlan(c.there, c.release, c.unwanted) {
 			text := fmt.Sprint(st.Action, " ", st.Spec.Name)
-			if st.Early {
+			if st.RemoveFirst {
 				text += " early"
 			}
-			if st.Yields != nil {
+			if st.FreedPorts != nil {
 				text += " yields"
 			}
 			steps = append(steps, text)
@@ -164,7 +164,7 @@ func TestGoingBackRepeatsNoOneShot(t *testing.T) {
 	earlier := releaseOf(want("migrate", job), want("seed", noRestart), want("web", noRestart))
 
 	for range 2 { // the second time they are halted already
-		back, left := haltingOneShots(s, earlier)
+		back, left := withOneShotsStopped(s, earlier)
 		if len(back.Services) != 3 || !slices.Equal(left, []string{"migrate", "seed"}) {
 			t.Fatalf("%d services go back, and %v are left", len(back.Services), left)
 		}
@@ -181,7 +181,7 @@ func TestGoingBackRepeatsNoOneShot(t *testing.T) {
 func TestUndoRepeatsNothingThatHadFailed(t *testing.T) {
 	s := stackOf(swarm.TaskStateFailed, want("seed", noRestart), want("fix", noRestart), want("web"))
 	p := newPlan(s, releaseOf(want("seed", noRestart), want("fix", noRestart, imageOf("app:2")), want("web", imageOf("app:2"))), nil)
-	if back := newWayBack(s, p, s.running()).Restore; len(back) != 1 || back[0].Spec.Name != "web" {
+	if back := newRollbackPlan(s, p, s.runningRelease()).Restore; len(back) != 1 || back[0].Spec.Name != "web" {
 		t.Errorf("%+v go back", back)
 	}
 }
@@ -190,13 +190,13 @@ func TestUndoRepeatsNothingThatHadFailed(t *testing.T) {
 func TestRestartIsNoForcedUpdate(t *testing.T) {
 	s := stackOf(swarm.TaskStateFailed, want("web", noRestart))
 	again := newPlan(s, releaseOf(want("web", noRestart)), nil)[0]
-	if again.Spec.TaskTemplate.ForceUpdate != 0 || s.has(again) {
+	if again.Spec.TaskTemplate.ForceUpdate != 0 || s.hasApplied(again) {
 		t.Fatalf("the restart is %+v", again.Spec.TaskTemplate)
 	}
 
 	s.store(again.ReleaseService)
 	s.addTask("web", swarm.TaskStateRunning)
-	if next := newPlan(s, releaseOf(want("web", noRestart)), nil)[0]; next.Action != keep || !s.has(next) {
+	if next := newPlan(s, releaseOf(want("web", noRestart)), nil)[0]; next.Action != keep || !s.hasApplied(next) {
 		t.Errorf("the next deploy would %s the service", next.Action)
 	}
 }

@@ -19,8 +19,8 @@ const (
 	logTimeout = 3 * time.Second
 )
 
-// shown returns a rollout as the API has it. Failures that before has are taken from there.
-func (r *rollout) shown(before []api.ServiceProgress) (out []api.ServiceProgress) {
+// toAPI returns a rollout as the API has it. Failures that before has are taken from there.
+func (r *rollout) toAPI(before []api.ServiceProgress) (out []api.ServiceProgress) {
 	for _, p := range r.services {
 		v := api.ServiceProgress{Service: p.Spec.Name, Action: p.Action, Status: r.status(p), Begun: p.begun, Done: p.done}
 		if was := find(before, func(was *api.ServiceProgress) bool { return was.Service == v.Service }); was != nil && p.failed != nil {
@@ -32,24 +32,24 @@ func (r *rollout) shown(before []api.ServiceProgress) (out []api.ServiceProgress
 }
 
 // report brings a rollout's record up to date.
-func (p *pursuit) report(ctx context.Context, s *stack, record *api.StackRollout) {
+func (p *rolloutRunner) report(ctx context.Context, s *clusterState, record *api.StackRollout) {
 	r, lines := p.rollout, phase(record)
 
-	now := r.shown(*lines)
+	now := r.toAPI(*lines)
 	for i, st := range r.services {
 		if st.failed == nil {
 			continue
 		}
-		if r.optional(st) {
+		if r.isOptional(st) {
 			p.warnings = append(p.warnings, st.failed.Error())
 		}
 		if now[i].Failure == nil {
-			now[i].Failure = p.explain(ctx, s, st.failed)
+			now[i].Failure = p.describeFailure(ctx, s, st.failed)
 		}
 	}
 
 	var removed []api.ServiceProgress
-	for _, st := range p.course.Plan {
+	for _, st := range p.plan.Plan {
 		if st.Action == remove && s.service(st.Spec.Name) == nil {
 			removed = append(removed, api.ServiceProgress{Service: st.Spec.Name, Action: remove, Status: "removed", Begun: true, Done: true})
 		}
@@ -58,7 +58,7 @@ func (p *pursuit) report(ctx context.Context, s *stack, record *api.StackRollout
 
 	p.warnings = merged(nil, p.warnings)
 	record.Warnings = merged(record.Warnings, p.warnings)
-	record.Ready = record.State == api.ReleaseDeploying && r.ready()
+	record.Ready = record.State == api.ReleaseDeploying && r.isReady()
 }
 
 // merged appends the values that a list lacks.
@@ -71,8 +71,8 @@ func merged(list, more []string) []string {
 	return list
 }
 
-func (k *Stacks) explain(ctx context.Context, s *stack, e *serviceError) *api.ServiceFailure {
-	f := &api.ServiceFailure{Why: e.why}
+func (k *Stacks) describeFailure(ctx context.Context, s *clusterState, e *serviceError) *api.ServiceFailure {
+	f := &api.ServiceFailure{Why: e.reason}
 	if e.task != nil {
 		f.Host, f.Log = s.node(e.task.NodeID).Description.Hostname, k.lastWords(ctx, *e.task)
 	}

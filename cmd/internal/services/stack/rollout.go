@@ -27,9 +27,9 @@ const (
 
 // rollout follows a plan while it is applied. It decides what may begin and what has failed.
 type rollout struct {
-	services []*progress
-	// earlier holds the IDs of the tasks whose failure does not count.
-	earlier map[string]bool
+	services []*stepProgress
+	// ignoredTasks holds the IDs of the tasks whose failure does not count.
+	ignoredTasks map[string]bool
 	// observed is set after the first look. Of the failures that a new leader finds, it cannot tell which were excused.
 	observed bool
 	// orphans are the services that are removed last, once nothing can fail.
@@ -41,16 +41,16 @@ type rollout struct {
 	stopping string
 }
 
-// progress is how far one step has come.
-type progress struct {
+// stepProgress is how far one step has come.
+type stepProgress struct {
 	step
 	begun bool // the daemon has the spec
 	api.ReplicaCount
-	waiting *swarm.Task // the one that is Awaited
-	done    bool
-	runs    string // the last and the next of a scheduled job
-	failed  *serviceError
-	awaits  *api.Dependency // what holds it up, or would if it had to begin
+	waiting   *swarm.Task // the one that is Awaited
+	done      bool
+	runs      string // the last and the next of a scheduled job
+	failed    *serviceError
+	blockedBy *api.Dependency // what holds it up, or would if it had to begin
 
 	failures map[string]swarm.Task // by ID, since the daemon keeps only a few
 	unplaced time.Time             // since when; zero if it is not
@@ -64,38 +64,38 @@ type progress struct {
 // serviceError says why a service has failed.
 type serviceError struct {
 	service string
-	why     string
+	reason  string
 	task    *swarm.Task // whose log may tell more
 }
 
-func (e *serviceError) Error() string { return e.service + " has failed: " + e.why }
+func (e *serviceError) Error() string { return e.service + " has failed: " + e.reason }
 
 // newRollout follows a plan. earlier are the tasks that had ended when that was made.
 func newRollout(p plan, earlier []string) *rollout {
-	r := &rollout{earlier: map[string]bool{}, leaving: map[string]string{}}
+	r := &rollout{ignoredTasks: map[string]bool{}, leaving: map[string]string{}}
 	for _, st := range p {
 		if st.Action != remove {
-			r.services = append(r.services, &progress{step: st, begun: st.Action == keep, failures: map[string]swarm.Task{}})
-		} else if !st.Early {
+			r.services = append(r.services, &stepProgress{step: st, begun: st.Action == keep, failures: map[string]swarm.Task{}})
+		} else if !st.RemoveFirst {
 			r.orphans = append(r.orphans, st.Spec.Name)
 		}
 
 		overlaps := st.Spec.UpdateConfig != nil && st.Spec.UpdateConfig.Order == swarm.UpdateOrderStartFirst
-		if st.Early && !overlaps {
+		if st.RemoveFirst && !overlaps {
 			r.leaving[st.ID] = st.Spec.Name
 		}
 	}
 
 	for _, id := range earlier {
-		r.earlier[id] = true
+		r.ignoredTasks[id] = true
 	}
 	return r
 }
 
 // endedTasks returns the IDs of the tasks that have ended.
-func (s *stack) endedTasks() (ids []string) {
+func (s *clusterState) endedTasks() (ids []string) {
 	for _, t := range s.tasks {
-		if ended(t) {
+		if hasEnded(t) {
 			ids = append(ids, t.ID)
 		}
 	}
@@ -103,49 +103,51 @@ func (s *stack) endedTasks() (ids []string) {
 }
 
 // observe takes in the stack's state.
-func (r *rollout) observe(s *stack, now time.Time) {
+func (r *rollout) observe(s *clusterState, now time.Time) {
 	for _, p := range r.services {
 		if there := s.service(p.Spec.Name); p.begun && there != nil {
 			tasks := s.tasksOf(there)
-			p.ReplicaCount = s.progress[there.ID]
+			p.ReplicaCount = s.replicaCounts[there.ID]
 			p.waiting = find(tasks, func(t *swarm.Task) bool { return t.ID == p.Awaited })
 			if u := there.UpdateStatus; u != nil {
 				p.runs = u.Message
 			}
 			p.watch(s, now)
-			r.doubt(p, s, tasks, now)
+			r.recordFailures(p, s, tasks, now)
 
-			steady := !p.answers() || p.Running == 0 || p.doubted.IsZero() || now.Sub(p.doubted) >= steadyFor
-			p.done = p.Whole() && !updating(there) && steady
+			steady := !p.isResponsible() || p.Running == 0 || p.doubted.IsZero() || now.Sub(p.doubted) >= steadyFor
+			p.done = p.Whole() && !isUpdating(there) && steady
 		}
 	}
 
 	for _, p := range r.services {
 		if gone := s.service(p.Spec.Name) == nil && p.ID != "" && p.Action != replace; (p.begun || gone) && p.failed == nil {
-			p.failed = r.judge(p, s, now)
+			p.failed = r.evaluate(p, s, now)
 		}
 	}
 	for _, p := range r.services {
-		p.awaits = r.awaited(p)
+		p.blockedBy = r.blockingDependency(p)
 	}
 
 	r.stopping, r.observed = "", true
 	for _, t := range s.tasks {
-		if !ended(t) && !s.silent(t) {
+		if !hasEnded(t) && !s.isOnDownHost(t) {
 			r.stopping = cmp.Or(r.stopping, r.leaving[t.ServiceID])
 		}
 	}
 }
 
-// doubt notes the failures of a service's replicas. One whose daemon is down may have failed too, so that is waited for a while.
-func (r *rollout) doubt(p *progress, s *stack, tasks []swarm.Task, now time.Time) {
+// recordFailures notes the failures of a service's replicas. One whose daemon is down may have failed too, so that is waited for a while.
+func (r *rollout) recordFailures(p *stepProgress, s *clusterState, tasks []swarm.Task, now time.Time) {
 	for _, t := range tasks {
-		if _, known := p.failures[t.ID]; !known && api.TaskFailure(t, mayComplete(p.Spec)) != "" && !r.earlier[t.ID] {
-			p.failures[t.ID], p.doubted, r.earlier[t.ID] = t, now, !r.observed
+		if _, known := p.failures[t.ID]; !known && api.TaskFailure(t, mayComplete(p.Spec)) != "" && !r.ignoredTasks[t.ID] {
+			p.failures[t.ID], p.doubted, r.ignoredTasks[t.ID] = t, now, !r.observed
 		}
 	}
 
-	if !slices.ContainsFunc(tasks, func(t swarm.Task) bool { return !ended(t) && s.node(t.NodeID).Status.State == swarm.NodeStateUnknown }) {
+	if !slices.ContainsFunc(tasks, func(t swarm.Task) bool {
+		return !hasEnded(t) && s.node(t.NodeID).Status.State == swarm.NodeStateUnknown
+	}) {
 		p.unheard = time.Time{}
 	} else if p.unheard = cmp.Or(p.unheard, now); now.Sub(p.unheard) < unplacedFor {
 		p.doubted = now
@@ -153,7 +155,7 @@ func (r *rollout) doubt(p *progress, s *stack, tasks []swarm.Task, now time.Time
 }
 
 // watch notices a replica that stays in one state for long.
-func (p *progress) watch(s *stack, now time.Time) {
+func (p *stepProgress) watch(s *clusterState, now time.Time) {
 	t := p.waiting
 	if p.slow = ""; t == nil || t.NodeID == "" {
 		return
@@ -177,15 +179,15 @@ func (p *progress) watch(s *stack, now time.Time) {
 	}
 }
 
-// judge returns why a service that has begun has failed, or nil.
-func (r *rollout) judge(p *progress, s *stack, now time.Time) *serviceError {
+// evaluate returns why a service that has begun has failed, or nil.
+func (r *rollout) evaluate(p *stepProgress, s *clusterState, now time.Time) *serviceError {
 	there := s.service(p.Spec.Name)
 	switch {
 	case there == nil:
-		return &serviceError{service: p.Spec.Name, why: "it was removed meanwhile"}
-	case !s.has(p.step): // by a user, or the daemon has rolled it back
+		return &serviceError{service: p.Spec.Name, reason: "it was removed meanwhile"}
+	case !s.hasApplied(p.step): // by a user, or the daemon has rolled it back
 		return p.lastFailure("it was changed meanwhile")
-	case paused(there):
+	case isPaused(there):
 		return p.lastFailure(there.UpdateStatus.Message)
 	case p.Stopped:
 		return p.lastFailure("it has stopped")
@@ -196,7 +198,7 @@ func (r *rollout) judge(p *progress, s *stack, now time.Time) *serviceError {
 
 	if r.othersStarting(p) {
 		for id := range p.failures {
-			r.earlier[id] = true
+			r.ignoredTasks[id] = true
 		}
 	}
 	if r.countFailures(p) >= tolerated*max(p.Wanted-p.Running-p.Completed, 1) {
@@ -209,36 +211,36 @@ func (r *rollout) judge(p *progress, s *stack, now time.Time) *serviceError {
 	case p.unplaced.IsZero():
 		p.unplaced = now
 	case now.Sub(p.unplaced) >= unplacedFor:
-		return &serviceError{service: p.Spec.Name, why: why}
+		return &serviceError{service: p.Spec.Name, reason: why}
 	}
 	return nil
 }
 
 // stuck says why a service gets no further by itself, or returns "".
-func (p *progress) stuck(s *stack, there *swarm.Service) string {
-	stranded := func(t swarm.Task) bool { return !ended(t) && s.silent(t) }
+func (p *stepProgress) stuck(s *clusterState, there *swarm.Service) string {
+	stranded := func(t swarm.Task) bool { return !hasEnded(t) && s.isOnDownHost(t) }
 
 	switch t := p.waiting; {
 	case t != nil && t.Status.State == swarm.TaskStatePending:
 		return t.Status.Err
 	case t != nil && t.DesiredState == swarm.TaskStateReady && slices.ContainsFunc(s.tasks, stranded): // its predecessor may run on
 		return t.Status.Err
-	case t == nil && !updating(there) && !p.Whole():
+	case t == nil && !isUpdating(there) && !p.Whole():
 		return "it lacks replicas: see minictl service ps --no-trunc " + p.Spec.Name
 	}
 	return ""
 }
 
 // othersStarting reports whether a service but p is on its first attempt.
-func (r *rollout) othersStarting(p *progress) bool {
-	return slices.ContainsFunc(r.services, func(o *progress) bool {
+func (r *rollout) othersStarting(p *stepProgress) bool {
+	return slices.ContainsFunc(r.services, func(o *stepProgress) bool {
 		return o != p && o.begun && o.failed == nil && !o.Whole() && len(o.failures) == 0
 	})
 }
 
-func (r *rollout) countFailures(p *progress) (n int) {
+func (r *rollout) countFailures(p *stepProgress) (n int) {
 	for id := range p.failures {
-		if !r.earlier[id] {
+		if !r.ignoredTasks[id] {
 			n++
 		}
 	}
@@ -246,43 +248,43 @@ func (r *rollout) countFailures(p *progress) (n int) {
 }
 
 // lastFailure returns the error of the task that failed last, or otherwise if none has.
-func (p *progress) lastFailure(otherwise string) *serviceError {
+func (p *stepProgress) lastFailure(otherwise string) *serviceError {
 	if len(p.failures) == 0 {
-		return &serviceError{service: p.Spec.Name, why: otherwise}
+		return &serviceError{service: p.Spec.Name, reason: otherwise}
 	}
 
 	t := slices.MaxFunc(slices.Collect(maps.Values(p.failures)), func(a, b swarm.Task) int {
 		return cmp.Or(a.Status.Timestamp.Compare(b.Status.Timestamp), cmp.Compare(a.ID, b.ID))
 	})
-	return &serviceError{service: p.Spec.Name, why: api.TaskFailure(t, false), task: &t}
+	return &serviceError{service: p.Spec.Name, reason: api.TaskFailure(t, false), task: &t}
 }
 
-// due returns the steps that may begin now.
-func (r *rollout) due() (out []*progress) {
+// readySteps returns the steps that may begin now.
+func (r *rollout) readySteps() (out []*stepProgress) {
 	for _, p := range r.services {
-		if !p.begun && p.awaits == nil && r.stopping == "" {
+		if !p.begun && p.blockedBy == nil && r.stopping == "" {
 			out = append(out, p)
 		}
 	}
 	return out
 }
 
-// awaited returns a dependency that a step waits for, or nil. As in compose, an unchanged one passes on its own.
-func (r *rollout) awaited(p *progress) *api.Dependency {
+// blockingDependency returns a dependency that a step waits for, or nil. As in compose, an unchanged one passes on its own.
+func (r *rollout) blockingDependency(p *stepProgress) *api.Dependency {
 	for _, d := range p.DependsOn {
 		switch on := r.progressOf(d.Service); {
 		case on == nil, on.failed != nil && !d.Required:
 		case !on.begun, on.failed != nil, !on.meets(d.Condition):
 			return &d
-		case on.Action == keep && on.awaits != nil:
-			return on.awaits
+		case on.Action == keep && on.blockedBy != nil:
+			return on.blockedBy
 		}
 	}
 	return nil
 }
 
 // meets reports whether a service is as far as a condition of depends_on asks.
-func (p *progress) meets(condition api.Condition) bool {
+func (p *stepProgress) meets(condition api.Condition) bool {
 	switch condition {
 	case api.ConditionCompleted:
 		return p.Completed >= p.Wanted
@@ -292,30 +294,30 @@ func (p *progress) meets(condition api.Condition) bool {
 	return p.Started >= p.Wanted
 }
 
-func (r *rollout) progressOf(name string) *progress {
-	if i := slices.IndexFunc(r.services, func(p *progress) bool { return p.Spec.Name == name }); i >= 0 {
+func (r *rollout) progressOf(name string) *stepProgress {
+	if i := slices.IndexFunc(r.services, func(p *stepProgress) bool { return p.Spec.Name == name }); i >= 0 {
 		return r.services[i]
 	}
 	return nil
 }
 
-// fatal returns the failure that ends the rollout, or nil. A service that the plan does not touch ends it only by holding up
+// fatalError returns the failure that ends the rollout, or nil. A service that the plan does not touch ends it only by holding up
 // another: a fault that was there before must not undo an unrelated update. Nor does one that is marked as optional.
-func (r *rollout) fatal() *serviceError {
+func (r *rollout) fatalError() *serviceError {
 	for _, p := range r.services {
-		if p.failed != nil && p.answers() && !r.optional(p) {
+		if p.failed != nil && p.isResponsible() && !r.isOptional(p) {
 			return p.failed
 		}
 
-		if d := p.awaits; !p.begun && d != nil && r.progressOf(d.Service).failed != nil {
+		if d := p.blockedBy; !p.begun && d != nil && r.progressOf(d.Service).failed != nil {
 			return r.progressOf(d.Service).failed
 		}
 	}
 	return nil
 }
 
-// optional reports whether a service has dependents, and none requires it.
-func (r *rollout) optional(p *progress) bool {
+// isOptional reports whether a service has dependents, and none requires it.
+func (r *rollout) isOptional(p *stepProgress) bool {
 	required := map[bool]bool{}
 	for _, o := range r.services {
 		for _, d := range o.DependsOn {
@@ -327,25 +329,25 @@ func (r *rollout) optional(p *progress) bool {
 	return required[false] && !required[true]
 }
 
-// unsettled returns the services that have neither succeeded nor failed.
-func (r *rollout) unsettled() []*progress {
-	return slices.DeleteFunc(slices.Clone(r.services), func(p *progress) bool { return p.done || p.failed != nil })
+// pending returns the services that have neither succeeded nor failed.
+func (r *rollout) pending() []*stepProgress {
+	return slices.DeleteFunc(slices.Clone(r.services), func(p *stepProgress) bool { return p.done || p.failed != nil })
 }
 
-// ready reports whether all replicas are, although updates may still be verified.
-func (r *rollout) ready() bool {
-	return r.failures() == nil && !slices.ContainsFunc(r.unsettled(), func(p *progress) bool { return !p.begun || !p.Whole() })
+// isReady reports whether all replicas are, although updates may still be verified.
+func (r *rollout) isReady() bool {
+	return r.failures() == nil && !slices.ContainsFunc(r.pending(), func(p *stepProgress) bool { return !p.begun || !p.Whole() })
 }
 
 // status says in a few words where a step stands.
-func (r *rollout) status(p *progress) string {
+func (r *rollout) status(p *stepProgress) string {
 	switch {
 	case p.failed != nil:
 		return "failed"
 	case !p.begun && r.stopping != "":
 		return "waits for " + r.stopping + " to stop"
-	case !p.begun && p.awaits != nil:
-		return "waits for " + p.awaits.Service
+	case !p.begun && p.blockedBy != nil:
+		return "waits for " + p.blockedBy.Service
 	case !p.begun:
 		return ""
 	case p.done && api.Scheduled(&p.Spec):
@@ -363,7 +365,7 @@ func (r *rollout) status(p *progress) string {
 	case p.slow != "":
 		return p.slow
 	case len(p.failures) > 0:
-		return "restarting after: " + p.lastFailure("").why
+		return "restarting after: " + p.lastFailure("").reason
 	}
 	return fmt.Sprintf("starting (%d/%d)", p.Running+p.Completed, p.Wanted)
 }
@@ -372,7 +374,7 @@ func (r *rollout) status(p *progress) string {
 func (r *rollout) failures() error {
 	var all []error
 	for _, p := range r.services {
-		if p.failed != nil && !r.optional(p) {
+		if p.failed != nil && !r.isOptional(p) {
 			all = append(all, p.failed)
 		}
 	}

@@ -14,11 +14,11 @@ import (
 type rehearsal struct {
 	*rollout
 	t   *testing.T
-	s   *stack
+	s   *clusterState
 	now time.Time
 }
 
-func rehearse(t *testing.T, s *stack, services ...api.ReleaseService) *rehearsal {
+func rehearse(t *testing.T, s *clusterState, services ...api.ReleaseService) *rehearsal {
 	t.Helper()
 	return &rehearsal{rollout: newRollout(newPlan(s, releaseOf(services...), nil), s.endedTasks()), t: t, s: s, now: time.Unix(1, 0)}
 }
@@ -30,7 +30,7 @@ func (r *rehearsal) begins(names string) {
 	r.observe(r.s, r.now)
 
 	var got []string
-	for _, p := range r.due() {
+	for _, p := range r.readySteps() {
 		p.begun = true
 		r.s.store(p.ReleaseService)
 		got = append(got, p.Spec.Name)
@@ -47,7 +47,7 @@ func (r *rehearsal) ends(text string) {
 	r.observe(r.s, r.now)
 
 	got := ""
-	if err := r.fatal(); err != nil {
+	if err := r.fatalError(); err != nil {
 		got = err.Error()
 	}
 	if got != text {
@@ -74,7 +74,7 @@ func TestOrderOfStart(t *testing.T) {
 	r.s.addTask("log", swarm.TaskStateRunning)
 	r.s.addTask("web", swarm.TaskStateRunning)
 	r.ends("")
-	if left := r.unsettled(); len(left) > 0 {
+	if left := r.pending(); len(left) > 0 {
 		t.Errorf("%s is not done", left[0].Spec.Name)
 	}
 }
@@ -244,7 +244,7 @@ func TestScalingAStoppedServiceStartsIt(t *testing.T) {
 func TestEmptyFieldKeepsAReplica(t *testing.T) {
 	s := stackOf(swarm.TaskStateRunning, want("web"))
 	s.tasks[0].Spec.Resources = &swarm.ResourceRequirements{}
-	if s.count(); !s.progress["web"].Whole() {
+	if s.count(); !s.replicaCounts["web"].Whole() {
 		t.Error("the replica does not count, and the leader would not replace it")
 	}
 }
@@ -258,13 +258,13 @@ func TestGlobalServiceThatFailsOnOneHost(t *testing.T) {
 			s.nodes[1].Status.State = swarm.NodeStateDown
 		}
 
-		if s.count(); s.progress["agent"].Whole() != away {
+		if s.count(); s.replicaCounts["agent"].Whole() != away {
 			t.Errorf("the host is away: %t, and the service is whole: %t", away, !away)
 		}
 
 		agent := s.service("agent")
 		agent.Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.id!=host2"}}
-		if s.count(); !s.progress["agent"].Whole() {
+		if s.count(); !s.replicaCounts["agent"].Whole() {
 			t.Error("a host counts that the constraints now leave out")
 		}
 	}
@@ -335,13 +335,13 @@ func TestRenamedServiceWaitsForItsData(t *testing.T) {
 func TestRemovedServiceEndsARollout(t *testing.T) {
 	r := rehearse(t, stackOf(swarm.TaskStateRunning, want("db"), want("web")),
 		want("db", imageOf("db:2")), want("web", imageOf("app:2"), after("db", api.ConditionHealthy)))
-	back := newWayBack(r.s, plan{r.services[0].step, r.services[1].step}, r.s.running())
+	back := newRollbackPlan(r.s, plan{r.services[0].step, r.services[1].step}, r.s.runningRelease())
 
 	r.begins("db")
 	r.s.services = r.s.services[:1]
 	r.ends("web has failed: it was removed meanwhile")
 	if p := back.plan(r.s, r.rollout); len(p) != 1 || p[0].Spec.Name != "db" {
-		t.Errorf("the way back is %+v", p.shown())
+		t.Errorf("the way back is %+v", p.toAPI())
 	}
 }
 
@@ -351,14 +351,14 @@ func TestCrashLoopIsNeverDone(t *testing.T) {
 	for range tolerated - 1 {
 		r.s.addTask("web", swarm.TaskStateFailed)
 		r.s.addTask("web", swarm.TaskStateRunning)
-		if r.ends(""); len(r.unsettled()) == 0 || !r.ready() {
+		if r.ends(""); len(r.pending()) == 0 || !r.isReady() {
 			t.Fatalf("right after a crash, the status is %s", r.status(r.services[0]))
 		}
 		r.now = r.now.Add(steadyFor / 2)
 	}
 
 	r.now = r.now.Add(steadyFor)
-	if r.ends(""); len(r.unsettled()) > 0 {
+	if r.ends(""); len(r.pending()) > 0 {
 		t.Error("a service that has calmed down is not done")
 	}
 }

@@ -95,7 +95,7 @@ func inWords(r api.Route) string {
 }
 
 // routeConflicts lists what would be wrong with the routes once a release is there. unwanted are the services that its plan removes.
-func routeConflicts(s *stack, r *api.ReleaseSpec, unwanted []string) (out []string) {
+func routeConflicts(s *clusterState, r *api.ReleaseSpec, unwanted []string) (out []string) {
 	var beside []swarm.ServiceSpec
 	for _, v := range s.services {
 		if r.Service(v.Spec.Name) == nil && !slices.Contains(unwanted, v.Spec.Name) {
@@ -122,7 +122,7 @@ func routeConflicts(s *stack, r *api.ReleaseSpec, unwanted []string) (out []stri
 }
 
 // edgeGains returns the ports that routes need, if a release gives another service than the named one its first route.
-func (s *stack) edgeGains(r *api.ReleaseSpec, name string) (out []claim) {
+func (s *clusterState) edgeGains(r *api.ReleaseSpec, name string) (out []exclusiveResource) {
 	gains := func(want api.ReleaseService) bool {
 		there := s.service(want.Spec.Name)
 		return want.Spec.Name != name && want.Spec.Labels[api.LabelRoutes] != "" && (there == nil || there.Spec.Labels[api.LabelRoutes] == "")
@@ -132,7 +132,7 @@ func (s *stack) edgeGains(r *api.ReleaseSpec, name string) (out []claim) {
 	}
 
 	for _, port := range routing.Ports {
-		out = append(out, claim{what: portName(swarm.PortConfig{PublishedPort: port, Protocol: network.TCP})})
+		out = append(out, exclusiveResource{what: portName(swarm.PortConfig{PublishedPort: port, Protocol: network.TCP})})
 	}
 	return out
 }
@@ -149,10 +149,10 @@ func (st *step) cede(now swarm.ServiceSpec, r *api.ReleaseSpec) {
 			continue
 		}
 
-		st.Cedes = true
+		st.HandsOverRoutes = true
 		for _, taken := range routing.Of(want.Spec) {
 			if slices.ContainsFunc(had, func(o api.Route) bool { return o.Name() == taken.Name() }) {
-				st.Why = append(st.Why, "route "+taken.URL()+" passes to "+want.Spec.Name)
+				st.Reasons = append(st.Reasons, "route "+taken.URL()+" passes to "+want.Spec.Name)
 			}
 		}
 	}
@@ -160,19 +160,19 @@ func (st *step) cede(now swarm.ServiceSpec, r *api.ReleaseSpec) {
 
 // awaitHeirs lets a service keep the routes that it cedes, and its replicas, until their next service is ready. It does not wait for
 // one that cedes routes too, or needs it to go first.
-func (p plan) awaitHeirs(s *stack) {
+func (p plan) awaitHeirs(s *clusterState) {
 	for i := range p {
 		st := &p[i]
-		if !st.Cedes || st.Action == remove {
+		if !st.HandsOverRoutes || st.Action == remove {
 			continue
 		}
 
-		now := s.byName(s.service(st.Spec.Name).Spec)
+		now := s.withNetworkNames(s.service(st.Spec.Name).Spec)
 		for _, heir := range p {
-			if heir.Action == remove || heir.Cedes || slices.Equal(routing.Yield(now, heir.Spec), routing.Of(now)) {
+			if heir.Action == remove || heir.HandsOverRoutes || slices.Equal(routing.Yield(now, heir.Spec), routing.Of(now)) {
 				continue
 			}
-			if !p.dependsOn(heir.Spec.Name, now.Name, map[string]bool{}) && !removal(now, s.gains(heir.Spec)).Early {
+			if !p.dependsOn(heir.Spec.Name, now.Name, map[string]bool{}) && !removal(now, s.gains(heir.Spec)).RemoveFirst {
 				ready := api.Dependency{Service: heir.Spec.Name, Condition: api.ConditionHealthy, Required: true}
 				st.DependsOn = append(slices.Clip(st.DependsOn), ready)
 			}
@@ -191,8 +191,8 @@ func (p plan) dependsOn(name, on string, seen map[string]bool) bool {
 	return slices.ContainsFunc(st.DependsOn, func(d api.Dependency) bool { return p.dependsOn(d.Service, on, seen) })
 }
 
-// handOver returns the step, if any, that takes from a service which is to be removed the routes that a ready one has too.
-func (r *rollout) handOver(now swarm.ServiceSpec) []step {
+// routeHandoverSteps returns the step, if any, that takes from a service which is to be removed the routes that a ready one has too.
+func (r *rollout) routeHandoverSteps(now swarm.ServiceSpec) []step {
 	for _, heir := range r.services {
 		if kept := routing.Yield(now, heir.Spec); heir.done && !slices.Equal(kept, routing.Of(now)) {
 			return []step{{Action: update, ReleaseService: api.ReleaseService{Spec: routing.With(now, kept)}}}
@@ -201,10 +201,10 @@ func (r *rollout) handOver(now swarm.ServiceSpec) []step {
 	return nil
 }
 
-// ceding names the services whose routes others may take over.
-func (p plan) ceding() (names []string) {
+// routeDonors names the services whose routes others may take over.
+func (p plan) routeDonors() (names []string) {
 	for _, st := range p {
-		if st.Cedes {
+		if st.HandsOverRoutes {
 			names = append(names, st.Spec.Name)
 		}
 	}

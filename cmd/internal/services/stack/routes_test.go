@@ -29,8 +29,8 @@ func TestPlanShowsRoutes(t *testing.T) {
 		"same": nil,
 		"api":  {"+ route http://h.com/api to port 80, without /api"},
 	} {
-		if st := p.step(name); !slices.Equal(st.Why, why) || st.Renews || st.Cedes {
-			t.Errorf("%s: %q, renews: %v, cedes: %v", name, st.Why, st.Renews, st.Cedes)
+		if st := p.step(name); !slices.Equal(st.Reasons, why) || st.ReplacesContainers || st.HandsOverRoutes {
+			t.Errorf("%s: %q, renews: %v, cedes: %v", name, st.Reasons, st.ReplacesContainers, st.HandsOverRoutes)
 		}
 	}
 }
@@ -75,12 +75,12 @@ func TestRoutesPassOn(t *testing.T) {
 		s, r := stackOf(swarm.TaskStateRunning, c.has...), releaseOf(c.wants...)
 		var unwanted []string
 		if c.prune {
-			unwanted = absent(s.running(), r)
+			unwanted = missingServices(s.runningRelease(), r)
 		}
 
 		got := conflicts(s, r, unwanted)
 		for _, st := range newPlan(s, r, unwanted) {
-			for verb, does := range map[string]bool{"cedes": st.Cedes, "goes first": st.Early, "yields": st.Yields != nil} {
+			for verb, does := range map[string]bool{"cedes": st.HandsOverRoutes, "goes first": st.RemoveFirst, "yields": st.FreedPorts != nil} {
 				if does {
 					got = append(got, fmt.Sprint(st.Spec.Name, " ", verb))
 				}
@@ -111,7 +111,7 @@ func TestARouteStaysUntilItsHeirIsReady(t *testing.T) {
 		r.observe(s, time.Now())
 
 		var first []string
-		for _, p := range r.due() {
+		for _, p := range r.readySteps() {
 			first = append(first, p.Spec.Name)
 		}
 		if got := strings.Join(first, " "); got != c.first {
@@ -124,11 +124,11 @@ func TestWayBackReturnsARoute(t *testing.T) {
 	was := want("web", routed("a.com:80"))
 	s := stackOf(swarm.TaskStateRunning, was)
 	p := newPlan(s, releaseOf(want("api", routed("a.com:80")), want("web", after("api", api.ConditionHealthy))), nil)
-	back := newWayBack(s, p, s.running())
+	back := newRollbackPlan(s, p, s.runningRelease())
 
 	s.store(want("web")) // api has taken it, and web's own step has not begun
 	s.store(want("api", routed("a.com:80")))
-	if undo := back.plan(s, newRollout(p, nil)); undo.step("web") == nil || !slices.Equal(undo.ceding(), []string{"api"}) {
-		t.Errorf("%+v", undo.shown())
+	if undo := back.plan(s, newRollout(p, nil)); undo.step("web") == nil || !slices.Equal(undo.routeDonors(), []string{"api"}) {
+		t.Errorf("%+v", undo.toAPI())
 	}
 }

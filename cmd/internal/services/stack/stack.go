@@ -23,8 +23,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// keyCourse, followed by a stack's name, holds the course of its rollout until that has ended.
-const keyCourse = "stack-course/"
+// keyRolloutPlan, followed by a stack's name, holds the course of its rollout until that has ended.
+const keyRolloutPlan = "stack-course/"
 
 // Logs reads what a task has written.
 type Logs interface {
@@ -59,7 +59,7 @@ func Kinds(k *Stacks) kinds.Table {
 
 	stacks := kind(object.KeyStack, kinds.Saved)
 	stacks.Takeover, stacks.Merge = kinds.Merged, k.mergeSite
-	return kinds.Table{stacks, kind(object.KeyRelease, kinds.Saved), kind(keyCourse, kinds.Saved), kind(object.KeyClaim, kinds.Omitted)}
+	return kinds.Table{stacks, kind(object.KeyRelease, kinds.Saved), kind(keyRolloutPlan, kinds.Saved), kind(object.KeyClaim, kinds.Omitted)}
 }
 
 // mergeSite keeps where a stack is that only an abandoned partition knew. Its history could clash with the cluster's.
@@ -118,12 +118,12 @@ func (k *Stacks) StackList(ctx context.Context) ([]api.Stack, error) {
 
 // StackInspect returns a stack. One that was never deployed has only its name.
 func (k *Stacks) StackInspect(ctx context.Context, name string) (api.Stack, error) {
-	h, err := k.read(ctx, name, false)
+	h, err := k.loadRecordOrLegacy(ctx, name, false)
 	if err != nil {
 		return api.Stack{}, err
 	}
 
-	if k.Follow != nil && h.Current() != nil && !h.active() { // whoever sees a release succeed may go on to run its tags
+	if k.Follow != nil && h.Current() != nil && !h.hasActiveRollout() { // whoever sees a release succeed may go on to run its tags
 		k.Follow(ctx, h.Rev)
 	}
 	return h.Stack.Stack, nil
@@ -131,16 +131,16 @@ func (k *Stacks) StackInspect(ctx context.Context, name string) (api.Stack, erro
 
 // StackDependencies returns depends_on of the release that is under way, or else of the last that succeeded.
 func (k *Stacks) StackDependencies(ctx context.Context, name string) (map[string][]api.Dependency, error) {
-	h, err := k.read(ctx, name, false)
+	h, err := k.loadRecordOrLegacy(ctx, name, false)
 	if err == nil {
-		err = k.load(ctx, h)
+		err = k.loadSpecs(ctx, h)
 	}
 	if err != nil {
 		return nil, err
 	}
 
 	out := map[string][]api.Dependency{}
-	for _, v := range cmp.Or(h.specs[h.last().Number], h.proven(), &api.ReleaseSpec{}).Services {
+	for _, v := range cmp.Or(h.specs[h.last().Number], h.lastDeployedSpec(), &api.ReleaseSpec{}).Services {
 		out[v.Spec.Name] = v.DependsOn
 	}
 	return out, nil
@@ -149,11 +149,11 @@ func (k *Stacks) StackDependencies(ctx context.Context, name string) (map[string
 // StackRemove ends a stack's rollout and its history. The caller removes its services.
 func (k *Stacks) StackRemove(ctx context.Context, name string, forgetSite bool) error {
 	return k.update(ctx, "remove stack "+name, func(ctx context.Context) (store.Txn, error) {
-		h, err := k.record(ctx, name, true)
+		h, err := k.loadRecord(ctx, name, true)
 		if err != nil {
 			return store.Txn{}, err
 		}
-		_ = k.load(ctx, h) // a damaged release must not keep a stack from being removed
+		_ = k.loadSpecs(ctx, h) // a damaged release must not keep a stack from being removed
 
 		txn, err := h.removal(forgetSite)
 		if txn.Then = append(txn.Then, store.Op{Key: object.KeyClaim + name, Delete: true}); forgetSite && err == nil {
@@ -165,17 +165,17 @@ func (k *Stacks) StackRemove(ctx context.Context, name string, forgetSite bool) 
 	})
 }
 
-// record returns a stack's stored record, which is empty if there is none.
-func (k *Stacks) record(ctx context.Context, name string, fresh bool) (*history, error) {
+// loadRecord returns a stack's stored loadRecord, which is empty if there is none.
+func (k *Stacks) loadRecord(ctx context.Context, name string, fresh bool) (*history, error) {
 	h := &history{Stack: object.Stack{Stack: api.Stack{Name: name}}}
 	unchanged, err := store.GetJSON(ctx, k.store(), object.KeyStack+name, fresh, &h.Stack)
 	h.Rev = unchanged.Rev
 	return h, err
 }
 
-// read is record, except that it falls back on what 2bbf4e8 has left.
-func (k *Stacks) read(ctx context.Context, name string, fresh bool) (*history, error) {
-	h, err := k.record(ctx, name, fresh)
+// loadRecordOrLegacy is record, except that it falls back on what 2bbf4e8 has left.
+func (k *Stacks) loadRecordOrLegacy(ctx context.Context, name string, fresh bool) (*history, error) {
+	h, err := k.loadRecord(ctx, name, fresh)
 	if err != nil || h.Rev != 0 {
 		return h, err
 	}
@@ -187,8 +187,8 @@ func (k *Stacks) read(ctx context.Context, name string, fresh bool) (*history, e
 	return h, err
 }
 
-// load adds the specs of a history's releases.
-func (k *Stacks) load(ctx context.Context, h *history) error {
+// loadSpecs adds the specs of a history's releases.
+func (k *Stacks) loadSpecs(ctx context.Context, h *history) error {
 	if h.Rev == 0 {
 		return nil
 	}

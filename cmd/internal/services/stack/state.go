@@ -10,14 +10,14 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// stack is what the cluster holds at one moment, as far as one stack depends on it.
-type stack struct {
-	name     string
-	services []swarm.Service             // of all stacks, since names and ports are shared
-	progress map[string]api.ReplicaCount // of those, by ID
-	tasks    []swarm.Task                // of this stack
-	nodes    []swarm.Node
-	networks []object.Network
+// clusterState is what the cluster holds at one moment, as far as one clusterState depends on it.
+type clusterState struct {
+	name          string
+	services      []swarm.Service             // of all stacks, since names and ports are shared
+	replicaCounts map[string]api.ReplicaCount // of those, by ID
+	tasks         []swarm.Task                // of this stack
+	nodes         []swarm.Node
+	networks      []object.Network
 
 	secrets, configs []file // only after lookAtFiles
 }
@@ -28,9 +28,9 @@ type file struct {
 	swarm.Annotations
 }
 
-// look reads a stack's state. The tasks come last, so that they include the cause of what a service shows.
-func (k *Stacks) look(ctx context.Context, name string) (s *stack, err error) {
-	s = &stack{name: name, progress: map[string]api.ReplicaCount{}}
+// loadState reads a stack's state. The tasks come last, so that they include the cause of what a service shows.
+func (k *Stacks) loadState(ctx context.Context, name string) (s *clusterState, err error) {
+	s = &clusterState{name: name, replicaCounts: map[string]api.ReplicaCount{}}
 	if s.nodes, err = k.Services.Cluster.NodeList(ctx, nil); err != nil {
 		return nil, err
 	}
@@ -40,7 +40,7 @@ func (k *Stacks) look(ctx context.Context, name string) (s *stack, err error) {
 		return nil, err
 	}
 	for _, r := range rollouts {
-		s.services, s.progress[r.Service.ID] = append(s.services, r.Service), r.ReplicaCount
+		s.services, s.replicaCounts[r.Service.ID] = append(s.services, r.Service), r.ReplicaCount
 	}
 
 	if s.tasks, err = k.Services.TaskList(ctx, api.Filters{"label": {api.LabelStack + "=" + name: true}}); err != nil {
@@ -53,7 +53,7 @@ func (k *Stacks) look(ctx context.Context, name string) (s *stack, err error) {
 	})
 }
 
-func (k *Stacks) lookAtFiles(ctx context.Context, s *stack) error {
+func (k *Stacks) loadSecretsAndConfigs(ctx context.Context, s *clusterState) error {
 	secrets, err := k.Services.SecretList(ctx, nil)
 	if err != nil {
 		return err
@@ -73,51 +73,51 @@ func (k *Stacks) lookAtFiles(ctx context.Context, s *stack) error {
 	return nil
 }
 
-func (s *stack) owns(labels map[string]string) bool { return labels[api.LabelStack] == s.name }
+func (s *clusterState) owns(labels map[string]string) bool { return labels[api.LabelStack] == s.name }
 
-// own returns the stack's services.
-func (s *stack) own() []swarm.Service {
+// ownServices returns the stack's services.
+func (s *clusterState) ownServices() []swarm.Service {
 	return slices.DeleteFunc(slices.Clone(s.services), func(v swarm.Service) bool { return !s.owns(v.Spec.Labels) })
 }
 
-// running returns the release that the stack's services amount to.
-func (s *stack) running() *api.ReleaseSpec {
+// runningRelease returns the release that the stack's services amount to.
+func (s *clusterState) runningRelease() *api.ReleaseSpec {
 	r := &api.ReleaseSpec{}
-	for _, v := range s.own() {
-		r.Services = append(r.Services, api.ReleaseService{Spec: s.byName(v.Spec)})
+	for _, v := range s.ownServices() {
+		r.Services = append(r.Services, api.ReleaseService{Spec: s.withNetworkNames(v.Spec)})
 	}
 	return r
 }
 
-func (s *stack) service(name string) *swarm.Service {
+func (s *clusterState) service(name string) *swarm.Service {
 	return find(s.services, func(v *swarm.Service) bool { return v.Spec.Name == name })
 }
 
-func (s *stack) network(nameOrID string) *object.Network {
+func (s *clusterState) network(nameOrID string) *object.Network {
 	return find(s.networks, func(v *object.Network) bool { return v.Spec.Name == nameOrID || v.ID == nameOrID })
 }
 
 // node returns a host by its name or ID, or the zero Node.
-func (s *stack) node(ref string) swarm.Node {
+func (s *clusterState) node(ref string) swarm.Node {
 	if n := find(s.nodes, func(n *swarm.Node) bool { return n.ID == ref || n.Description.Hostname == ref }); n != nil {
 		return *n
 	}
 	return swarm.Node{}
 }
 
-// silent reports whether a task's host is down, or its daemon is.
-func (s *stack) silent(t swarm.Task) bool {
+// isOnDownHost reports whether a task's host is down, or its daemon is.
+func (s *clusterState) isOnDownHost(t swarm.Task) bool {
 	state := s.node(t.NodeID).Status.State
 	return state != "" && state != swarm.NodeStateReady
 }
 
 // tasksOf returns a service's tasks.
-func (s *stack) tasksOf(service *swarm.Service) []swarm.Task {
+func (s *clusterState) tasksOf(service *swarm.Service) []swarm.Task {
 	return slices.DeleteFunc(slices.Clone(s.tasks), func(t swarm.Task) bool { return t.ServiceID != service.ID })
 }
 
-// byName returns a service's spec with its networks named, as a release has them.
-func (s *stack) byName(spec swarm.ServiceSpec) swarm.ServiceSpec {
+// withNetworkNames returns a service's spec with its networks named, as a release has them.
+func (s *clusterState) withNetworkNames(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	spec.TaskTemplate.Networks = slices.Clone(spec.TaskTemplate.Networks)
 	for i, on := range spec.TaskTemplate.Networks {
 		if n := s.network(on.Target); n != nil {
@@ -128,7 +128,7 @@ func (s *stack) byName(spec swarm.ServiceSpec) swarm.ServiceSpec {
 }
 
 // withIDs returns a spec whose secrets and configs have their IDs, as the API wants them.
-func (s *stack) withIDs(spec swarm.ServiceSpec) swarm.ServiceSpec {
+func (s *clusterState) withIDs(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	spec = api.CloneSpec(spec)
 	for _, r := range spec.TaskTemplate.ContainerSpec.Secrets {
 		r.SecretID = idOf(s.secrets, r.SecretName)
@@ -156,7 +156,7 @@ func find[T any](all []T, is func(*T) bool) *T {
 	return nil
 }
 
-func ended(t swarm.Task) bool {
+func hasEnded(t swarm.Task) bool {
 	switch t.Status.State {
 	case swarm.TaskStateComplete, swarm.TaskStateFailed, swarm.TaskStateRejected, swarm.TaskStateShutdown, swarm.TaskStateOrphaned:
 		return true
@@ -180,15 +180,15 @@ func updateState(s *swarm.Service) swarm.UpdateState {
 	return s.UpdateStatus.State
 }
 
-func paused(s *swarm.Service) bool {
+func isPaused(s *swarm.Service) bool {
 	return updateState(s) == swarm.UpdateStatePaused || updateState(s) == swarm.UpdateStateRollbackPaused
 }
 
-func rolledBack(s *swarm.Service) bool {
+func isRolledBack(s *swarm.Service) bool {
 	state := updateState(s)
 	return state == swarm.UpdateStateRollbackStarted || state == swarm.UpdateStateRollbackPaused || state == swarm.UpdateStateRollbackCompleted
 }
 
-func updating(s *swarm.Service) bool {
+func isUpdating(s *swarm.Service) bool {
 	return updateState(s) == swarm.UpdateStateUpdating || updateState(s) == swarm.UpdateStateRollbackStarted
 }

@@ -40,7 +40,7 @@ func layoutOf(s *object.Service, all []*object.Service) (out layout) {
 	for chain, i := []*object.Service{s}, 0; i < len(chain); i++ {
 		out = slices.Concat(out, chain[i].Spec.TaskTemplate.ContainerSpec.Mounts, chain[i].Options.Binds)
 		for _, name := range slices.Backward(api.Lenders(chain[i].Spec)) {
-			if lender := named(all, name); lender != nil && !slices.Contains(chain, lender) {
+			if lender := serviceNamed(all, name); lender != nil && !slices.Contains(chain, lender) {
 				chain = append(chain, lender)
 			}
 		}
@@ -48,7 +48,7 @@ func layoutOf(s *object.Service, all []*object.Service) (out layout) {
 	return out
 }
 
-func named(all []*object.Service, name string) *object.Service {
+func serviceNamed(all []*object.Service, name string) *object.Service {
 	if i := slices.IndexFunc(all, func(s *object.Service) bool { return s.Spec.Name == name }); i >= 0 {
 		return all[i]
 	}

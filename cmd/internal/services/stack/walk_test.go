@@ -211,11 +211,11 @@ func (k *walk) step() bool {
 	k.file, k.rolledBack = next, false
 	releases := k.releases
 	again := k.deployProject(project, k.anywhere())
-	if k.releases = releases; len(again.refusals) > 0 || again.plan.changes() {
-		k.fail("the same files plan %v: %v", again.plan.shown(), again)
+	if k.releases = releases; len(again.refusals) > 0 || again.plan.hasChanges() {
+		k.fail("the same files plan %v: %v", again.plan.toAPI(), again)
 	}
 	for _, want := range again.spec.Services {
-		if got := named(k.services, want.Spec.Name); len(k.services) != len(again.spec.Services) || !sparse.Equal(got.Spec, want.Spec) {
+		if got := serviceNamed(k.services, want.Spec.Name); len(k.services) != len(again.spec.Services) || !sparse.Equal(got.Spec, want.Spec) {
 			k.fail("nothing is planned, but %s runs\n%+v, want\n%+v", want.Spec.Name, got.Spec, want.Spec)
 		}
 	}
@@ -226,7 +226,7 @@ func (k *walk) step() bool {
 func (w *world) findable(files map[string][]seen) map[string][]seen {
 	maps.DeleteFunc(files, func(at string, all []seen) bool {
 		name, _, _ := strings.Cut(at, ":")
-		return strings.Contains(all[0].place, ":/") && composefile.HostOf(named(w.services, name).Spec.TaskTemplate.Placement.Constraints) == ""
+		return strings.Contains(all[0].place, ":/") && composefile.HostOf(serviceNamed(w.services, name).Spec.TaskTemplate.Placement.Constraints) == ""
 	})
 	return files
 }

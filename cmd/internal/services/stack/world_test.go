@@ -27,7 +27,7 @@ import (
 type world struct {
 	t   *testing.T
 	dir string // the project's
-	holdings
+	dataInventory
 	releases []*api.ReleaseSpec
 	running  map[string][]*object.Task // by service
 	left     []swarm.ServiceSpec
@@ -45,7 +45,7 @@ type command struct {
 
 // answer is what a deploy has said.
 type answer struct {
-	dataVerdict
+	dataCheckResult
 	plan plan
 	spec *api.ReleaseSpec
 }
@@ -152,36 +152,36 @@ func (w *world) table() *volumebinding.Table {
 }
 
 func (w *world) release(spec *api.ReleaseSpec, data api.StackData, seeds []composefile.Volume) answer {
-	s := &stack{name: "shop"}
+	s := &clusterState{name: "shop"}
 	for _, v := range w.services {
 		s.services = append(s.services, swarm.Service{ID: v.ID, Spec: v.Spec})
 	}
 
-	a := answer{spec: spec, plan: newPlan(s, spec, absent(s.running(), spec))}
-	w.former, w.ranOn = nil, map[string][]string{}
+	a := answer{spec: spec, plan: newPlan(s, spec, missingServices(s.runningRelease(), spec))}
+	w.formerServices, w.lastHosts = nil, map[string][]string{}
 	for _, r := range slices.Backward(w.releases) {
-		w.former = append(w.former, r.Services...)
+		w.formerServices = append(w.formerServices, r.Services...)
 	}
 	for _, spec := range w.left {
-		w.former = append(w.former, api.ReleaseService{Spec: spec})
+		w.formerServices = append(w.formerServices, api.ReleaseService{Spec: spec})
 	}
 	for name, tasks := range w.running {
 		for _, t := range tasks {
-			w.ranOn[name] = append(w.ranOn[name], t.Node)
+			w.lastHosts[name] = append(w.lastHosts[name], t.Node)
 		}
 	}
 
 	data.Seeds = map[string]string{}
 	for _, v := range seeds {
-		if !slices.ContainsFunc(w.copies(), func(c volumeCopy) bool { return c.name == v.Name }) {
+		if !slices.ContainsFunc(w.volumeInstances(), func(c volumeInstance) bool { return c.name == v.Name }) {
 			data.Seeds[v.Name] = v.Host
 		}
 	}
-	if a.dataVerdict = checkData("shop", w.holdings, spec.StackSite, a.plan, data); len(a.refusals) > 0 {
+	if a.dataCheckResult = checkData("shop", w.dataInventory, spec.StackSite, a.plan, data); len(a.refusals) > 0 {
 		return a
 	}
 
-	filling := w.holdings // the hosts' reports may lag behind the client, which now fills the volumes and asks again
+	filling := w.dataInventory // the hosts' reports may lag behind the client, which now fills the volumes and asks again
 	filling.nodes = slices.Clone(w.nodes)
 	for i, n := range filling.nodes {
 		for name, host := range data.Seeds {
@@ -200,7 +200,7 @@ func (w *world) release(spec *api.ReleaseSpec, data api.StackData, seeds []compo
 
 	site := spec.StackSite
 	site.WritesHome = site.WritesHome || w.site.WritesHome && site.Home == w.site.Home && site.Folder == w.site.Folder
-	w.site, w.releases, w.services = site, append(w.releases, spec), outcome(w.services, a.plan)
+	w.site, w.releases, w.services = site, append(w.releases, spec), servicesAfter(w.services, a.plan)
 	for _, st := range a.plan {
 		w.start(st)
 	}
@@ -217,7 +217,7 @@ func (w *world) start(st step) {
 		return
 	}
 
-	s := named(w.services, name)
+	s := serviceNamed(w.services, name)
 	for _, t := range w.tasksOf(s) {
 		tb := w.table()
 		v := tb.Where(s, t, time.Hour)
@@ -229,7 +229,7 @@ func (w *world) start(st step) {
 		}
 
 		t.Node = fit[w.choose(len(fit))].ID
-		if i := slices.IndexFunc(old, func(o *object.Task) bool { return o.Slot == t.Slot && includes(fit, o.Node) }); i >= 0 {
+		if i := slices.IndexFunc(old, func(o *object.Task) bool { return o.Slot == t.Slot && containsHost(fit, o.Node) }); i >= 0 {
 			t.Node = old[i].Node // a replica prefers its last host
 		}
 		for _, name := range volumebinding.Local(t, *w.node(t.Node)) {
@@ -245,7 +245,7 @@ func (w *world) start(st step) {
 
 func (w *world) tasksOf(s *object.Service) (tasks []*object.Task) {
 	if !isGlobal(s.Spec) {
-		return replicas(s, w.table())
+		return exampleTasks(s, w.table())
 	}
 
 	for _, n := range w.nodes {
@@ -269,7 +269,7 @@ func (w *world) create(host, name string) {
 
 // removeStack is minictl stack rm.
 func (w *world) removeStack() {
-	w.left = leftBy(w.releases[len(w.releases)-1], w.left)
+	w.left = leftoverSpecs(w.releases[len(w.releases)-1], w.left)
 	w.services, w.releases, w.running = nil, nil, map[string][]*object.Task{}
 	if !w.site.WritesHome && len(w.left) == 0 {
 		w.site = api.StackSite{}

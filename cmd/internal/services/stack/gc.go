@@ -15,10 +15,10 @@ type garbage struct{ secrets, configs, networks []string }
 
 // garbageOf returns what deploys have made, and neither a service nor a kept release refers to. A service may be rolled back by
 // itself, so its previous spec counts.
-func garbageOf(s *stack, h *history) (g garbage) {
+func garbageOf(s *clusterState, h *history) (g garbage) {
 	needed := map[resource]bool{}
 	need := func(spec swarm.ServiceSpec) {
-		for _, r := range resourcesOf(s.byName(spec)) {
+		for _, r := range resourcesOf(s.withNetworkNames(spec)) {
 			needed[r] = true
 		}
 	}
@@ -54,14 +54,14 @@ func garbageOf(s *stack, h *history) (g garbage) {
 
 // collect removes a stack's garbage, unless another client has claimed it: what that one has created is in no release yet.
 // What a replica still uses is refused, and waits for the next rollout.
-func (p *pursuit) collect(ctx context.Context, s *stack, h *history) error {
-	if err := p.lookAtFiles(ctx, s); err != nil {
+func (p *rolloutRunner) collect(ctx context.Context, s *clusterState, h *history) error {
+	if err := p.loadSecretsAndConfigs(ctx, s); err != nil {
 		return err
 	}
 
 	undisturbed := func(ctx context.Context, _ bool) (store.Txn, error) {
-		c, unchanged, err := p.claim(ctx, p.name)
-		if err == nil && c.Token != "" && c.Token != p.course.Token {
+		c, unchanged, err := p.loadClaim(ctx, p.name)
+		if err == nil && c.Token != "" && c.Token != p.plan.Token {
 			err = errOvertaken
 		}
 		return store.Txn{If: []store.Cond{unchanged, h.unchanged()}}, err
@@ -76,7 +76,7 @@ func (p *pursuit) collect(ctx context.Context, s *stack, h *history) error {
 	}
 
 	for _, id := range g.networks {
-		if !p.course.PruneNetworks || h.Rollout.State != api.ReleaseDeployed {
+		if !p.plan.PruneNetworks || h.Rollout.State != api.ReleaseDeployed {
 			break
 		}
 		if _, err := undisturbed(ctx, true); err == nil {

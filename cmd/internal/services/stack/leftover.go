@@ -9,9 +9,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// leftBy returns what a stack's record keeps when the stack is removed: the mounts and the placement of the services that were
+// leftoverSpecs returns what a stack's record keeps when the stack is removed: the mounts and the placement of the services that were
 // constrained to hosts and wrote to their paths. Bindings say nothing of that data. earlier is what a former removal has kept.
-func leftBy(r *api.ReleaseSpec, earlier []swarm.ServiceSpec) []swarm.ServiceSpec {
+func leftoverSpecs(r *api.ReleaseSpec, earlier []swarm.ServiceSpec) []swarm.ServiceSpec {
 	left := slices.DeleteFunc(slices.Clone(earlier), func(s swarm.ServiceSpec) bool { return r.Service(s.Name) != nil })
 	if r == nil {
 		return left

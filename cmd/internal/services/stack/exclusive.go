@@ -13,8 +13,8 @@ import (
 	rules "github.com/minictl/minictl/runtime/container"
 )
 
-// claim is something that a service has, and that another cannot have at the same time.
-type claim struct {
+// exclusiveResource is something that a service has, and that another cannot have at the same time.
+type exclusiveResource struct {
 	what string // for messages
 	verb string // likewise: published, used or writtenTo
 	// global is set if the daemon refuses it to a second service. Otherwise two replicas merely cannot have it on one host.
@@ -24,13 +24,13 @@ type claim struct {
 // writtenTo is the verb of a claim to data.
 const writtenTo = "written to"
 
-func (c claim) isData() bool { return c.verb == writtenTo }
+func (c exclusiveResource) isData() bool { return c.verb == writtenTo }
 
 // claimsOf returns a service's ports, name, addresses and data.
-func claimsOf(spec swarm.ServiceSpec) (out []claim) {
+func claimsOf(spec swarm.ServiceSpec) (out []exclusiveResource) {
 	for _, p := range portsOf(spec) {
 		if p.PublishedPort != 0 {
-			out = append(out, claim{portName(p), "published", p.PublishMode == swarm.PortConfigPublishModeIngress})
+			out = append(out, exclusiveResource{portName(p), "published", p.PublishMode == swarm.PortConfigPublishModeIngress})
 		}
 	}
 
@@ -38,26 +38,26 @@ func claimsOf(spec swarm.ServiceSpec) (out []claim) {
 	for port, bindings := range run.HostConfig.PortBindings {
 		for _, b := range bindings {
 			if n, err := strconv.ParseUint(b.HostPort, 10, 16); err == nil && n != 0 {
-				out = append(out, claim{portName(swarm.PortConfig{PublishedPort: uint32(n), Protocol: port.Proto()}), "published", false})
+				out = append(out, exclusiveResource{portName(swarm.PortConfig{PublishedPort: uint32(n), Protocol: port.Proto()}), "published", false})
 			}
 		}
 	}
 	if run.Name != "" {
-		out = append(out, claim{"the container name " + run.Name, "used", true})
+		out = append(out, exclusiveResource{"the container name " + run.Name, "used", true})
 	}
 	for name, e := range run.Endpoints {
 		for _, a := range rules.StaticAddresses(e) {
-			out = append(out, claim{fmt.Sprintf("the address %s on %s", a, name), "used", true})
+			out = append(out, exclusiveResource{fmt.Sprintf("the address %s on %s", a, name), "used", true})
 		}
 	}
 
 	for _, n := range spec.TaskTemplate.Networks {
 		if n.Target == network.NetworkHost {
-			out = append(out, claim{"the host's network", "used", false})
+			out = append(out, exclusiveResource{"the host's network", "used", false})
 		}
 	}
 	for _, m := range mounts.Written(spec) {
-		out = append(out, claim{"the data in " + m.Source, writtenTo, false})
+		out = append(out, exclusiveResource{"the data in " + m.Source, writtenTo, false})
 	}
 	return out
 }
@@ -67,14 +67,14 @@ func portName(p swarm.PortConfig) string {
 }
 
 // among reports whether some claims have the same thing.
-func (c claim) among(all []claim) bool {
-	return slices.ContainsFunc(all, func(o claim) bool { return o.what == c.what })
+func (c exclusiveResource) among(all []exclusiveResource) bool {
+	return slices.ContainsFunc(all, func(o exclusiveResource) bool { return o.what == c.what })
 }
 
 // contested returns the claims that the daemon refuses to one service while another has its own.
-func contested(has, wants []claim) []claim {
-	return slices.DeleteFunc(slices.Clone(wants), func(c claim) bool {
-		return !slices.ContainsFunc(has, func(o claim) bool { return o.what == c.what && (o.global || c.global) })
+func contested(has, wants []exclusiveResource) []exclusiveResource {
+	return slices.DeleteFunc(slices.Clone(wants), func(c exclusiveResource) bool {
+		return !slices.ContainsFunc(has, func(o exclusiveResource) bool { return o.what == c.what && (o.global || c.global) })
 	})
 }
 

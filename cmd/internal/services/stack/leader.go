@@ -95,12 +95,12 @@ func (l *leader) tend(ctx context.Context) error {
 	for _, s := range stacks {
 		h := &history{Stack: *s}
 		switch {
-		case h.active():
+		case h.hasActiveRollout():
 			id := h.Rollout.ID
 			if l.pursuits[id] = was[id]; was[id] == nil {
 				ctx, cancel := context.WithCancel(ctx)
 				l.pursuits[id] = cancel
-				l.running.Go(func() { l.pursue(ctx, h.Name, id) })
+				l.running.Go(func() { l.runRollout(ctx, h.Name, id) })
 			}
 			delete(was, id)
 
@@ -122,7 +122,7 @@ func (l *leader) forget(ctx context.Context, h *history) error {
 		return err
 	}
 
-	_ = l.load(ctx, h) // as in StackRemove
+	_ = l.loadSpecs(ctx, h) // as in StackRemove
 	txn, err := h.removal(false)
 	if err == nil {
 		txn.If = append(txn.If, store.Cond{Key: object.KeyClaim + h.Name})

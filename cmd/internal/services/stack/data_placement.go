@@ -19,24 +19,24 @@ import (
 // slotsChecked bounds the work for one service. Further replicas are like the last.
 const slotsChecked = 100
 
-// volumeCopy is a volume on a host.
-type volumeCopy struct {
+// volumeInstance is a volume on a host.
+type volumeInstance struct {
 	name    string
 	node    object.Node
 	service string // that is bound to it; empty if only the host reports it
 }
 
-// copies returns the volumes that exist.
-func (h holdings) copies() (out []volumeCopy) {
+// volumeInstances returns the volumes that exist.
+func (h dataInventory) volumeInstances() (out []volumeInstance) {
 	for _, n := range h.nodes {
 		for _, v := range n.Volumes {
 			if v.MovedTo == "" {
-				out = append(out, volumeCopy{name: v.Name, node: n})
+				out = append(out, volumeInstance{name: v.Name, node: n})
 			}
 		}
 		for _, b := range h.bindings {
 			if b.Node == n.ID && b.RemovedFrom == "" && (b.ID != "" || !n.Identifies) {
-				out = append(out, volumeCopy{b.Volume, n, b.Service})
+				out = append(out, volumeInstance{b.Volume, n, b.Service})
 			}
 		}
 	}
@@ -44,9 +44,9 @@ func (h holdings) copies() (out []volumeCopy) {
 }
 
 // ranOn returns the IDs of the hosts on which each service's replicas last ran.
-func (s *stack) ranOn() map[string][]string {
+func (s *clusterState) ranOn() map[string][]string {
 	out := map[string][]string{}
-	for _, v := range s.own() {
+	for _, v := range s.ownServices() {
 		tasks, seen := s.tasksOf(&v), map[int]bool{}
 		slices.SortFunc(tasks, func(a, b swarm.Task) int { return b.CreatedAt.Compare(a.CreatedAt) })
 		for _, t := range tasks {
@@ -85,12 +85,12 @@ func atRest(nodes []object.Node) []object.Node {
 }
 
 // placement returns the table by which the leader would place some services.
-func (h holdings) placement(services []*object.Service) *volumebinding.Table {
+func (h dataInventory) placement(services []*object.Service) *volumebinding.Table {
 	return volumebinding.New(volumebinding.State{Services: services, Nodes: h.nodes, Bindings: h.bindings})
 }
 
-// replicas returns a task for each replica of a service, and for one if it is scaled to none. A global service has one for all hosts.
-func replicas(s *object.Service, tb *volumebinding.Table) (out []*object.Task) {
+// exampleTasks returns a task for each replica of a service, and for one if it is scaled to none. A global service has one for all hosts.
+func exampleTasks(s *object.Service, tb *volumebinding.Table) (out []*object.Task) {
 	n := 1
 	if !volumebinding.Single(&s.Spec) && !isGlobal(s.Spec) {
 		n = max(1, min(replicasOf(s.Spec), slotsChecked))
@@ -116,7 +116,7 @@ func (c *dataCheck) reach(s *object.Service, tb *volumebinding.Table) (hosts []o
 		return allowed, ""
 	}
 
-	for _, t := range replicas(s, tb) {
+	for _, t := range exampleTasks(s, tb) {
 		v := tb.Where(s, t, time.Hour)
 		if v.Wait != "" {
 			return nil, v.Wait
@@ -126,7 +126,7 @@ func (c *dataCheck) reach(s *object.Service, tb *volumebinding.Table) (hosts []o
 		if len(fit) == 0 {
 			return nil, v.Explain(func(node string) string { return c.exclusion(p.Constraints, node) })
 		}
-		hosts = append(hosts, slices.DeleteFunc(fit, func(n object.Node) bool { return includes(hosts, n.ID) })...)
+		hosts = append(hosts, slices.DeleteFunc(fit, func(n object.Node) bool { return containsHost(hosts, n.ID) })...)
 	}
 	return hosts, ""
 }
@@ -142,7 +142,7 @@ func (c *dataCheck) exclusion(constraints []string, node string) string {
 	return "the service has the constraints " + strings.Join(constraints, ", ")
 }
 
-func includes(hosts []object.Node, id string) bool {
+func containsHost(hosts []object.Node, id string) bool {
 	return slices.ContainsFunc(hosts, func(n object.Node) bool { return n.ID == id })
 }
 
@@ -161,14 +161,14 @@ func (c *dataCheck) volumes(s *object.Service, tb *volumebinding.Table) (fresh [
 		c.waits(s, wait)
 	}
 
-	copies := c.copies()
+	copies := c.volumeInstances()
 	for _, name := range volumesOf(s, tb, hosts) {
 		var near bool
 		var bound, reported []object.Node
 		for _, v := range copies {
 			switch {
 			case v.name != name:
-			case includes(hosts, v.node.ID):
+			case containsHost(hosts, v.node.ID):
 				near = true
 			case v.service != "":
 				bound = append(bound, v.node)
@@ -196,7 +196,7 @@ func (c *dataCheck) volumes(s *object.Service, tb *volumebinding.Table) (fresh [
 
 // volumesOf returns the names of the volumes that a service would keep in the data root of some hosts.
 func volumesOf(s *object.Service, tb *volumebinding.Table, hosts []object.Node) (names []string) {
-	for _, t := range replicas(s, tb) {
+	for _, t := range exampleTasks(s, tb) {
 		own := *t.Spec.ContainerSpec
 		own.Mounts = slices.DeleteFunc(slices.Clone(own.Mounts), func(m mount.Mount) bool { return len(storage{Mount: m}.options()) > 0 })
 		t.Spec.ContainerSpec = &own
@@ -214,7 +214,7 @@ func volumesOf(s *object.Service, tb *volumebinding.Table, hosts []object.Node) 
 // waits refuses what would leave a service waiting for its volumes. One that is new may have to exist before it can be bound.
 func (c *dataCheck) waits(s *object.Service, why string) {
 	text := s.Spec.Name + " could not start: " + strings.ReplaceAll(why, "`", "")
-	was := named(c.services, s.Spec.Name)
+	was := serviceNamed(c.services, s.Spec.Name)
 	if was == nil {
 		c.switches = append(c.switches, text)
 	} else if _, already := c.reach(was, c.placement(c.services)); already == "" {
@@ -231,12 +231,12 @@ func (c *dataCheck) compareHosts(was, now *object.Service, before, after *volume
 	}
 
 	ran := slices.DeleteFunc(slices.Clone(from), func(n object.Node) bool {
-		ids := c.ranOn[was.Spec.Name]
+		ids := c.lastHosts[was.Spec.Name]
 		return len(ids) > 0 && !slices.Contains(ids, n.ID)
 	})
 	spread, spreads := !volumebinding.Single(&was.Spec) && len(from) > 1, !volumebinding.Single(&now.Spec) && len(to) > 1
-	leaves := slices.ContainsFunc(ran, func(n object.Node) bool { return !includes(to, n.ID) })
-	strays := slices.ContainsFunc(to, func(n object.Node) bool { return !includes(from, n.ID) })
+	leaves := slices.ContainsFunc(ran, func(n object.Node) bool { return !containsHost(to, n.ID) })
+	strays := slices.ContainsFunc(to, func(n object.Node) bool { return !containsHost(from, n.ID) })
 
 	old, next := layoutOf(was, c.services), layoutOf(now, c.after)
 	for _, p := range paths(old) {

@@ -31,13 +31,13 @@ const (
 // errOvertaken ends a look at a stack whose record has changed meanwhile.
 var errOvertaken = errors.New("the stack has changed meanwhile")
 
-// pursuit is one leader's work on one rollout. What it remembers beyond the store only delays a verdict if it is lost.
-type pursuit struct {
+// rolloutRunner is one leader's work on one rollout. What it remembers beyond the store only delays a verdict if it is lost.
+type rolloutRunner struct {
 	*Stacks
 	name, id string
 
 	state    api.ReleaseState // that course and rollout belong to
-	course   *course
+	plan     *rolloutPlan
 	rollout  *rollout
 	began    time.Time
 	stalled  time.Time // since when steps fail for a reason that may pass
@@ -45,8 +45,8 @@ type pursuit struct {
 	warnings []string
 }
 
-// pursue works on a rollout until ctx ends.
-func (k *Stacks) pursue(ctx context.Context, name, id string) {
+// runRollout works on a rollout until ctx ends.
+func (k *Stacks) runRollout(ctx context.Context, name, id string) {
 	var running sync.WaitGroup
 	defer running.Wait()
 
@@ -55,7 +55,7 @@ func (k *Stacks) pursue(ctx context.Context, name, id string) {
 		k.Log.Warn("a rollout goes on slowly", "stack", name, "err", err)
 	}
 
-	p := &pursuit{Stacks: k, name: name, id: id}
+	p := &rolloutRunner{Stacks: k, name: name, id: id}
 	for {
 		if err := p.advance(ctx); err != nil && ctx.Err() == nil {
 			k.Log.Debug("cannot advance a rollout; will retry", "stack", name, "err", err)
@@ -74,16 +74,16 @@ func (k *Stacks) pursue(ctx context.Context, name, id string) {
 }
 
 // advance looks at the stack once, and does what is due.
-func (p *pursuit) advance(ctx context.Context) error {
-	h, err := p.record(ctx, p.name, false)
-	if err != nil || !h.active() || h.Rollout.ID != p.id {
+func (p *rolloutRunner) advance(ctx context.Context) error {
+	h, err := p.loadRecord(ctx, p.name, false)
+	if err != nil || !h.hasActiveRollout() || h.Rollout.ID != p.id {
 		return err
 	}
 	if err := p.resume(ctx, h); err != nil {
 		return err
 	}
 
-	s, err := p.look(ctx, p.name) // after the record, so that it has every service that has begun
+	s, err := p.loadState(ctx, p.name) // after the record, so that it has every service that has begun
 	if err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func (p *pursuit) advance(ctx context.Context) error {
 
 	p.report(ctx, s, h.Rollout)
 	switch {
-	case failure != nil || len(r.unsettled()) == 0:
+	case failure != nil || len(r.pending()) == 0:
 		if err := p.conclude(ctx, s, h, failure); err != nil {
 			return err
 		}
@@ -129,42 +129,42 @@ func phase(r *api.StackRollout) *[]api.ServiceProgress {
 }
 
 // resume reads the course, unless it is known.
-func (p *pursuit) resume(ctx context.Context, h *history) error {
+func (p *rolloutRunner) resume(ctx context.Context, h *history) error {
 	if p.state == h.Rollout.State {
 		return nil
 	}
 
-	pair, _, err := store.Get(ctx, p.store(), keyCourse+p.name, false)
+	pair, _, err := store.Get(ctx, p.store(), keyRolloutPlan+p.name, false)
 	if err != nil {
 		return err
 	}
-	if now, err := p.record(ctx, p.name, false); err != nil || now.Rev != h.Rev { // the course may be a later one's
+	if now, err := p.loadRecord(ctx, p.name, false); err != nil || now.Rev != h.Rev { // the course may be a later one's
 		return cmp.Or(err, errOvertaken)
 	}
 
-	c, err := object.Unpack[course](pair.Value)
+	c, err := object.Unpack[rolloutPlan](pair.Value)
 	if err != nil {
-		return fmt.Errorf("read %s: %w", keyCourse+p.name, err)
+		return fmt.Errorf("read %s: %w", keyRolloutPlan+p.name, err)
 	}
 
-	*p = pursuit{Stacks: p.Stacks, name: p.name, id: p.id, state: h.Rollout.State, course: c, rollout: newRollout(c.Plan, c.Earlier), began: time.Now()}
+	*p = rolloutRunner{Stacks: p.Stacks, name: p.name, id: p.id, state: h.Rollout.State, plan: c, rollout: newRollout(c.Plan, c.EndedTasks), began: time.Now()}
 	return nil
 }
 
 // failure returns what ends the course, or nil.
-func (p *pursuit) failure() error {
-	r, limit := p.rollout, p.course.Timeout
-	if err := r.fatal(); err != nil {
+func (p *rolloutRunner) failure() error {
+	r, limit := p.rollout, p.plan.Timeout
+	if err := r.fatalError(); err != nil {
 		return err
 	}
-	if left := r.unsettled(); len(left) > 0 && limit > 0 && time.Since(p.began) > limit {
+	if left := r.pending(); len(left) > 0 && limit > 0 && time.Since(p.began) > limit {
 		return fmt.Errorf("%s is not ready after %s: %s", left[0].Spec.Name, limit, r.status(left[0]))
 	}
 	return p.refused
 }
 
 // excuse returns an error that may pass, and otherwise makes it the course's failure.
-func (p *pursuit) excuse(err error) error {
+func (p *rolloutRunner) excuse(err error) error {
 	if err == nil || errors.Is(err, errOvertaken) || errors.Is(err, context.Canceled) {
 		p.stalled = time.Time{}
 		return err
@@ -179,25 +179,25 @@ func (p *pursuit) excuse(err error) error {
 
 // act writes the services that are due, and reports whether there were any. What passes from one service to another is freed
 // first, because the order of depends_on may be the wrong one for that.
-func (p *pursuit) act(ctx context.Context, s *stack) (acted bool, err error) {
+func (p *rolloutRunner) act(ctx context.Context, s *clusterState) (acted bool, err error) {
 	r := p.rollout
 	var due []step
-	for _, st := range p.course.Plan {
+	for _, st := range p.plan.Plan {
 		there := s.service(st.Spec.Name)
 		switch {
 		case there == nil, st.Action == remove && there.ID != st.ID:
-		case st.Action == remove && (st.Early || len(r.unsettled()) == 0):
+		case st.Action == remove && (st.RemoveFirst || len(r.pending()) == 0):
 			due = append(due, st)
-		case st.Action == remove && st.Cedes:
-			due = append(due, r.handOver(s.byName(there.Spec))...)
+		case st.Action == remove && st.HandsOverRoutes:
+			due = append(due, r.routeHandoverSteps(s.withNetworkNames(there.Spec))...)
 		case st.Action != remove && !r.progressOf(st.Spec.Name).begun && slices.ContainsFunc(portsOf(there.Spec), st.yields):
-			due = append(due, step{Action: update, ReleaseService: api.ReleaseService{Spec: withoutPorts(s.byName(there.Spec), st.Yields)}})
+			due = append(due, step{Action: update, ReleaseService: api.ReleaseService{Spec: withoutPorts(s.withNetworkNames(there.Spec), st.FreedPorts)}})
 		}
 	}
 
 	begins := len(due) == 0
 	if begins {
-		for _, next := range r.due() {
+		for _, next := range r.readySteps() {
 			due = append(due, next.step)
 		}
 	}
@@ -205,7 +205,7 @@ func (p *pursuit) act(ctx context.Context, s *stack) (acted bool, err error) {
 		return false, nil
 	}
 
-	if err := p.lookAtFiles(ctx, s); err != nil {
+	if err := p.loadSecretsAndConfigs(ctx, s); err != nil {
 		return true, err
 	}
 	for _, st := range due {
@@ -217,7 +217,7 @@ func (p *pursuit) act(ctx context.Context, s *stack) (acted bool, err error) {
 }
 
 // write carries a step out. If it begins the service's part of the plan, the record says so in the same transaction.
-func (p *pursuit) write(ctx context.Context, s *stack, st step, begins bool) error {
+func (p *rolloutRunner) write(ctx context.Context, s *clusterState, st step, begins bool) error {
 	there := s.service(st.Spec.Name)
 	if there != nil && st.Action == create && !s.owns(there.Spec.Labels) {
 		return apierror.Conflict("a service of that name has been created meanwhile, and is not of this stack")
@@ -235,7 +235,7 @@ func (p *pursuit) write(ctx context.Context, s *stack, st step, begins bool) err
 
 	// The release has chosen the order, the digest and the routes with more knowledge than a single update has.
 	o := api.ServiceOptions{Silence: []api.Code{api.CodeDowntime, api.CodeLocalImage, api.CodeRoutesLost}}
-	if sealed := p.course.Auth[st.Spec.Name]; sealed != nil {
+	if sealed := p.plan.Auth[st.Spec.Name]; sealed != nil {
 		plain, err := p.Services.Sealer.Open(sealed)
 		if err != nil {
 			return fmt.Errorf("open its registry credentials: %w", err)
@@ -247,11 +247,11 @@ func (p *pursuit) write(ctx context.Context, s *stack, st step, begins bool) err
 	if begins {
 		services = p.fenced(st.Spec.Name)
 	}
-	if p.state == api.ReleaseRollingBack || st.Unproven {
+	if p.state == api.ReleaseRollingBack || st.Inherited {
 		services = services.Undoing()
 	}
 	if begins {
-		services = services.Succeeding(p.course.Plan.ceding())
+		services = services.Succeeding(p.plan.Plan.routeDonors())
 	}
 
 	if there == nil {
@@ -271,10 +271,10 @@ func (p *pursuit) write(ctx context.Context, s *stack, st step, begins bool) err
 }
 
 // fenced returns a back end whose writes succeed only while this course is the stack's. They mark a service as begun, unless that is "".
-func (p *pursuit) fenced(begins string) *control.Control {
+func (p *rolloutRunner) fenced(begins string) *control.Control {
 	return p.Services.Within(func(ctx context.Context, fresh bool) (store.Txn, error) {
-		h, err := p.record(ctx, p.name, fresh)
-		if err != nil || !h.active() || h.Rollout.ID != p.id || h.Rollout.State != p.state {
+		h, err := p.loadRecord(ctx, p.name, fresh)
+		if err != nil || !h.hasActiveRollout() || h.Rollout.ID != p.id || h.Rollout.State != p.state {
 			return store.Txn{}, cmp.Or(err, errOvertaken)
 		}
 		if begins == "" {
@@ -291,12 +291,12 @@ func (p *pursuit) fenced(begins string) *control.Control {
 }
 
 // conclude ends a course: with the way back if it has failed and there is one, and otherwise for good.
-func (p *pursuit) conclude(ctx context.Context, s *stack, h *history, failure error) error {
-	if err := p.load(ctx, h); err != nil {
+func (p *rolloutRunner) conclude(ctx context.Context, s *clusterState, h *history, failure error) error {
+	if err := p.loadSpecs(ctx, h); err != nil {
 		return err
 	}
 
-	r, c := h.Rollout, p.course
+	r, c := h.Rollout, p.plan
 	var why string
 	if err := cmp.Or(failure, p.rollout.failures()); err != nil {
 		why = apierror.Sentence(err)
@@ -311,15 +311,15 @@ func (p *pursuit) conclude(ctx context.Context, s *stack, h *history, failure er
 	case failure == nil:
 		r.Error = why
 		h.setState(api.ReleaseDeployed)
-	case c.Back == nil:
+	case c.Rollback == nil:
 		r.Error = why
 		h.setState(api.ReleaseFailed)
 	default:
-		back := &course{Plan: c.Back.plan(s, p.rollout), Earlier: s.endedTasks(), Token: c.Token, Timeout: c.Timeout}
+		back := &rolloutPlan{Plan: c.Rollback.plan(s, p.rollout), EndedTasks: s.endedTasks(), Token: c.Token, Timeout: c.Timeout}
 		back.Auth = c.authFor(back.Plan)
-		r.Error, r.Ready, r.Undone = why, false, newRollout(back.Plan, nil).shown(nil)
-		if c.Back.Site.Home != "" {
-			h.moveTo(c.Back.Site)
+		r.Error, r.Ready, r.Undone = why, false, newRollout(back.Plan, nil).toAPI(nil)
+		if c.Rollback.Site.Home != "" {
+			h.moveTo(c.Rollback.Site)
 		}
 		h.setState(api.ReleaseRollingBack)
 		return h.setCourse(back)
