@@ -33,8 +33,8 @@ func (v *Volume) Identity() string {
 	return cmp.Or(v.ID, strconv.FormatInt(v.Created.UnixNano(), 36))
 }
 
-// Copy returns what other hosts need to know of the volume.
-func (v *Volume) Copy() Instance {
+// Instance returns what other hosts need to know of the volume.
+func (v *Volume) Instance() Instance {
 	return Instance{Name: v.Name, ID: v.Identity(), Portable: Portable(v.Options), Unmounted: v.Unmounted, MovedTo: v.MovedTo, Superseded: v.Superseded}
 }
 

@@ -79,7 +79,7 @@ func (d *daemon) build(ctx context.Context) error {
 	}
 	d.imageGC = d.newImageGC(rt.ImageStore())
 	d.mover = d.newMover()
-	if err := d.buildCopies(); err != nil {
+	if err := d.buildSnapshots(); err != nil {
 		return err
 	}
 	d.services = d.newServices()

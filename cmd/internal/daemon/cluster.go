@@ -42,7 +42,7 @@ func (d *daemon) handlers() cluster.Handlers {
 		UnsafeRunc: func(ctx context.Context) string { return d.host.System.UnsafeRunc(ctx).Version },
 	}
 	calls := slices.Concat(
-		d.images.Handlers(), d.mover.Handlers(), d.copies.Handlers(), d.survey.Handlers(), d.inUse.Handlers(),
+		d.images.Handlers(), d.mover.Handlers(), d.snapshotHost.Handlers(), d.survey.Handlers(), d.inUse.Handlers(),
 		rpc.Handlers{overview.Call.Handle(reporter.Serve), d.proxy.Handler(), d.imageGC.Handler()},
 		rpc.Handlers{logs.Serve(hostLogs{d.host.Engine, d.edge}), d.edge.Handler()},
 		d.oneOffs.host.Handlers(),

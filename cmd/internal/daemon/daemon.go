@@ -113,37 +113,37 @@ func unlessStopped(ctx context.Context, err error) error {
 
 // daemon holds the built parts, and the functions that close them.
 type daemon struct {
-	cfg       config.Config
-	log       *slog.Logger
-	reload    func() (config.Live, error)
-	hangup    <-chan os.Signal
-	live      atomic.Pointer[config.Live]
-	api       []net.Listener
-	cluster   *cluster.Cluster
-	host      *host.Host
-	images    *images.Images
-	builder   *buildkit.Builtin // nil with --buildkit
-	appArmor  string            // the profile of containers, if the kernel has AppArmor
-	inUse     *inuse.Asker
-	volumes   *volumes.Volumes
-	mover     *move.Mover
-	copies    *snapshot.Host
-	conductor *snapshot.Conductor
-	services  *control.Control
-	imageGC   *imagegc.Collector
-	dropped   *rejoin.Record
-	stacks    *stack.Stacks
-	edge      *supervisor.Supervisor
-	stopEdge  func() error
-	oneOffs   oneOffs
-	survey    *survey.Survey
-	proxy     *remote.Proxy
-	firewall  *firewall.Firewall
-	resolver  *dnsd.Server
-	members   wait.Wakeup // a host has joined, left or failed
-	seen      wait.Wakeup // the same, for the overview
-	stood     wait.Wakeup // the same, for whileHost
-	closer    []func() error
+	cfg                 config.Config
+	log                 *slog.Logger
+	reload              func() (config.Live, error)
+	hangup              <-chan os.Signal
+	live                atomic.Pointer[config.Live]
+	api                 []net.Listener
+	cluster             *cluster.Cluster
+	host                *host.Host
+	images              *images.Images
+	builder             *buildkit.Builtin // nil with --buildkit
+	appArmor            string            // the profile of containers, if the kernel has AppArmor
+	inUse               *inuse.Asker
+	volumes             *volumes.Volumes
+	mover               *move.Mover
+	snapshotHost        *snapshot.Host
+	snapshotCoordinator *snapshot.Coordinator
+	services            *control.Control
+	imageGC             *imagegc.Collector
+	dropped             *rejoin.Record
+	stacks              *stack.Stacks
+	edge                *supervisor.Supervisor
+	stopEdge            func() error
+	oneOffs             oneOffs
+	survey              *survey.Survey
+	proxy               *remote.Proxy
+	firewall            *firewall.Firewall
+	resolver            *dnsd.Server
+	members             wait.Wakeup // a host has joined, left or failed
+	seen                wait.Wakeup // the same, for the overview
+	stood               wait.Wakeup // the same, for whileHost
+	closer              []func() error
 	// halting: containers are restored only to be stopped.
 	halting bool
 }

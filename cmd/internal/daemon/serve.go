@@ -101,7 +101,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	g.Go(func() error { return keeper.Run(gctx) })
 	g.Go(func() error { d.dropped.Run(gctx, d.cluster.LocalStore.Store(), d.cluster.View.Epoch); return nil })
 	g.Go(func() error { return d.mover.Run(gctx) })
-	g.Go(func() error { return d.copies.Tidy(gctx) })
+	g.Go(func() error { return d.snapshotHost.CollectGarbage(gctx) })
 	notify(d.log, sd.SdNotifyReady)
 	context.AfterFunc(gctx, func() {
 		if halting(gctx) {
@@ -128,7 +128,7 @@ func (d *daemon) newAPI(o *overview.Overview, webPage http.Handler, keeper *cont
 	if d.builder != nil {
 		backends.Builder = d.builder
 	}
-	backends.Transfer, backends.Copies, backends.Stacks, backends.Joins = transferAPI{d.volumes, d.mover}, d.conductor, d.stacks, d.images
+	backends.Transfer, backends.Copies, backends.Stacks, backends.Joins = transferAPI{d.volumes, d.mover}, d.snapshotCoordinator, d.stacks, d.images
 	backends.Service, backends.Secret, backends.Configs, backends.Logs = d.reporter(), d.services, d.services, taskLogs(d.cluster)
 	backends.Contents, backends.OneOff, backends.Edge = d.services, d.oneOffs.manager, d.edgeStatus()
 	return server.New(backends)

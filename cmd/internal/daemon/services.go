@@ -32,7 +32,7 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 		Containers: containersWithEvents{h.Engine, h.Events},
 		Images:     images.ForServices{Images: d.images},
 		Volumes:    d.volumes,
-		Kept:       d.copies.Kept,
+		Snapshots:  d.snapshotHost.NewestSnapshots,
 		Balancer:   h.Backends,
 		Edge:       h.Endpoints,
 		Ports:      h.Ingress,

@@ -33,10 +33,10 @@ func (d *daemon) newMover() *move.Mover {
 	})
 }
 
-// buildCopies prepares this host's parts in copies of volumes.
-func (d *daemon) buildCopies() (err error) {
-	d.conductor = newConductor(d.cluster, d.host, d.log)
-	d.copies, err = snapshot.NewHost(snapshot.HostConfig{
+// buildSnapshots prepares this host's parts in copies of volumes.
+func (d *daemon) buildSnapshots() (err error) {
+	d.snapshotCoordinator = newSnapshotCoordinator(d.cluster, d.host, d.log)
+	d.snapshotHost, err = snapshot.NewHost(snapshot.HostConfig{
 		Log:        d.log.With("component", "copies"),
 		Node:       func() string { return string(d.cluster.View.Self().ID) },
 		Peers:      d.cluster.Peers,
@@ -47,8 +47,8 @@ func (d *daemon) buildCopies() (err error) {
 	return err
 }
 
-func newConductor(cl *cluster.Cluster, h *host.Host, log *slog.Logger) *snapshot.Conductor {
-	return snapshot.NewConductor(snapshot.Config{
+func newSnapshotCoordinator(cl *cluster.Cluster, h *host.Host, log *slog.Logger) *snapshot.Coordinator {
+	return snapshot.NewCoordinator(snapshot.Config{
 		Log: log.With("component", "copies"), Cluster: cl.View, Store: cl.LocalStore.Store(), Peers: cl.Peers, Nodes: h.Members, Explain: h.Quorum.Explain,
 	})
 }

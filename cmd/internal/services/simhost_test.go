@@ -262,7 +262,7 @@ func (h *host) ContainerCreate(_ context.Context, name string, _ api.CreateOptio
 
 func (h *host) ContainerStartOn(ctx context.Context, ref string, terms volume.MountRequirements) error {
 	for name, id := range terms.Identities {
-		c, _ := object.Node{Volumes: h.Copies()}.Volume(name)
+		c, _ := object.Node{Volumes: h.Instances()}.Volume(name)
 		if err := c.Check(id); err != nil {
 			return err
 		}
@@ -405,15 +405,15 @@ func (h *host) ContainerEnd(ref string) (stopped, interrupted bool) {
 	return false, err == nil && c.State.ExitCode == 137
 }
 
-func (h *host) Copy(name string) (volume.Instance, error) {
-	c, exists := object.Node{Volumes: h.Copies()}.Volume(name)
+func (h *host) Instance(name string) (volume.Instance, error) {
+	c, exists := object.Node{Volumes: h.Instances()}.Volume(name)
 	if !exists {
 		return c, errdefs.ErrNotFound
 	}
 	return c, nil
 }
 
-func (h *host) Copies() []volume.Instance {
+func (h *host) Instances() []volume.Instance {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return slices.Clone(h.volumes)

@@ -128,11 +128,11 @@ func TestLastReleaseIsANote(t *testing.T) {
 
 func TestVolumeElsewhere(t *testing.T) {
 	c := cluster{status: hosts("a", "b", "c!", "d"), storages: []*object.Storage{
-		{Node: "a", Copies: []volume.Instance{{Name: "data"}}},
-		{Node: "b", Copies: []volume.Instance{{Name: "data", MovedTo: "c"}}},
-		{Node: "c", Copies: []volume.Instance{{Name: "data"}}},
-		{Node: "d", Copies: []volume.Instance{{Name: "other"}}},
-		{Node: "removed", Copies: []volume.Instance{{Name: "data"}}},
+		{Node: "a", Instances: []volume.Instance{{Name: "data"}}},
+		{Node: "b", Instances: []volume.Instance{{Name: "data", MovedTo: "c"}}},
+		{Node: "c", Instances: []volume.Instance{{Name: "data"}}},
+		{Node: "d", Instances: []volume.Instance{{Name: "other"}}},
+		{Node: "removed", Instances: []volume.Instance{{Name: "data"}}},
 	}}
 	c.status.Self = "a"
 

@@ -48,7 +48,7 @@ func readVolumes(ctx context.Context, from Services, hosts []Host) ([]Volume, er
 		if !member {
 			continue
 		}
-		for _, c := range believed(s.Copies, h) {
+		for _, c := range believed(s.Instances, h) {
 			all[place{h.ID, c.Name}] = Volume{Instance: c, Host: h}
 		}
 	}
@@ -84,7 +84,7 @@ func (o *Overview) VolumeElsewhere(ctx context.Context, name string) (hosts []st
 	storages, _ := o.cfg.Services.Storages(ctx) // the error that this adds to is true without it
 	has := map[string]bool{}
 	for _, s := range storages {
-		if slices.ContainsFunc(s.Copies, func(c volume.Instance) bool { return c.Name == name && c.MovedTo == "" }) {
+		if slices.ContainsFunc(s.Instances, func(c volume.Instance) bool { return c.Name == name && c.MovedTo == "" }) {
 			has[s.Node] = true
 		}
 	}

@@ -16,10 +16,10 @@ func TestVolumes(t *testing.T) {
 		status: hosts("a", "b!", "c"),
 		report: map[string]Report{"a": {Containers: []Container{{Volumes: []string{"data", "anonymous"}}}}},
 		storages: []*object.Storage{
-			{Node: "b", Copies: []volume.Instance{{Name: "data", ID: "2"}}},
-			{Node: "a", Copies: []volume.Instance{{Name: "data", ID: "1"}, {Name: "logs", ID: "new"}}},
-			{Node: "c", Copies: []volume.Instance{{Name: "x\x1b; y"}}},
-			{Node: "gone", Copies: []volume.Instance{{Name: "stale"}}},
+			{Node: "b", Instances: []volume.Instance{{Name: "data", ID: "2"}}},
+			{Node: "a", Instances: []volume.Instance{{Name: "data", ID: "1"}, {Name: "logs", ID: "new"}}},
+			{Node: "c", Instances: []volume.Instance{{Name: "x\x1b; y"}}},
+			{Node: "gone", Instances: []volume.Instance{{Name: "stale"}}},
 		},
 		bindings: []api.Binding{
 			{Volume: "data", NodeID: "b", VolumeID: "2"}, {Volume: "logs", NodeID: "a", VolumeID: "old"},

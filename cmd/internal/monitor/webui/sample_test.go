@@ -179,7 +179,7 @@ func (c *cluster) lose(name string, state servicestatus.State, why string) {
 
 // volume adds a volume. The replica, if any, is tied to it.
 func (c *cluster) volume(name, host, replica string) {
-	c.storages = append(c.storages, &object.Storage{Node: "id-" + host, Copies: []storage.Instance{{Name: name, ID: "data"}}})
+	c.storages = append(c.storages, &object.Storage{Node: "id-" + host, Instances: []storage.Instance{{Name: name, ID: "data"}}})
 	if service, _, ok := strings.Cut(replica, "."); ok {
 		c.bindings = append(c.bindings, api.Binding{
 			Service: service, Replica: replica, Volume: name, VolumeID: "data", Node: host, NodeID: "id-" + host, Status: "bound",

@@ -71,7 +71,7 @@ type Config struct {
 	Containers Containers
 	Images     Images
 	Volumes    Volumes
-	Kept       func() []object.Snapshot // the dated copies on this host; optional
+	Snapshots  func() []object.Snapshot // the dated copies on this host; optional
 	Balancer   Balancer
 	Edge       Edge
 	Ports      Ports

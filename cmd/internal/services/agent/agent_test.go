@@ -110,7 +110,7 @@ func (h *host) ContainerInspect(_ context.Context, ref string, _ bool) (containe
 // admit plays the host's storage, as if all containers wrote to the volume data.
 func (h *host) admit(ctx context.Context, terms volume.MountRequirements) error {
 	for name, id := range terms.Identities {
-		c, _ := object.Node{Volumes: h.Copies()}.Volume(name)
+		c, _ := object.Node{Volumes: h.Instances()}.Volume(name)
 		if err := c.Check(id); err != nil {
 			return err
 		}
@@ -202,15 +202,15 @@ func (h *host) ContainerEnd(string) (stopped, interrupted bool) {
 	return h.stopped, false
 }
 
-func (h *host) Copy(name string) (volume.Instance, error) {
-	c, exists := object.Node{Volumes: h.Copies()}.Volume(name)
+func (h *host) Instance(name string) (volume.Instance, error) {
+	c, exists := object.Node{Volumes: h.Instances()}.Volume(name)
 	if !exists {
 		return c, errdefs.ErrNotFound
 	}
 	return c, nil
 }
 
-func (h *host) Copies() []volume.Instance {
+func (h *host) Instances() []volume.Instance {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.volumes

@@ -164,7 +164,7 @@ func TestReportsVolumesAgain(t *testing.T) {
 		synctest.Wait()
 		r.drop(object.KeyStorage + "host1")
 		r.pass(compareEvery)
-		if all, err := object.Storages(t.Context(), r.store, false); err != nil || len(all) != 1 || !slices.Equal(all[0].Copies, r.volumes) {
+		if all, err := object.Storages(t.Context(), r.store, false); err != nil || len(all) != 1 || !slices.Equal(all[0].Instances, r.volumes) {
 			t.Errorf("reported %v, %v", all, err)
 		}
 	})

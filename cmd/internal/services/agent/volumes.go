@@ -18,16 +18,16 @@ import (
 
 // Volumes lists this host's named volumes.
 type Volumes interface {
-	Copies() []volume.Instance
+	Instances() []volume.Instance
 	// Copy waits for the volume's disk, which Copies does not. It fails if there is no such volume, or with a *fstimeout.Error.
-	Copy(name string) (volume.Instance, error)
+	Instance(name string) (volume.Instance, error)
 }
 
 // CheckVolumes refuses to prepare a task whose volumes here are not those that it is bound to. The leader may have gone by an
 // old report. The engine would make an empty volume for a missing one, and the predecessor would be stopped in vain.
 func CheckVolumes(volumes Volumes, t *object.Task) error {
 	for name, id := range t.Volumes {
-		c, err := volumes.Copy(name)
+		c, err := volumes.Instance(name)
 		if fstimeout.Is(err) {
 			return err
 		}
@@ -54,7 +54,7 @@ func (a *Agent) followVolumes(ctx context.Context) {
 
 	r := removals{known: map[string][]volume.Instance{}}
 	for last := (events.Message{}); ; {
-		here := a.cfg.Volumes.Copies()
+		here := a.cfg.Volumes.Instances()
 		r.see(here, last)
 		if err := a.reportVolumes(ctx, here, r.gone); err != nil {
 			a.log.Debug("cannot report volumes; will retry", "err", err)
@@ -108,9 +108,9 @@ func (a *Agent) reportVolumes(ctx context.Context, here, removed []volume.Instan
 		return err
 	}
 
-	storage := object.Storage{Copies: here}
-	if a.cfg.Kept != nil {
-		storage.Kept = a.cfg.Kept()
+	storage := object.Storage{Instances: here}
+	if a.cfg.Snapshots != nil {
+		storage.Snapshots = a.cfg.Snapshots()
 	}
 
 	report, err := object.Put(object.KeyStorage+self, storage)

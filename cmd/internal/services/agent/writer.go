@@ -63,7 +63,7 @@ func (r *runner) awaitDisks(ctx context.Context, t *object.Task) error {
 // absentDisk says what the first of some volumes waits for, or returns "" if all are there.
 func (a *Agent) absentDisk(names []string) string {
 	for _, name := range names {
-		switch c, err := a.cfg.Volumes.Copy(name); {
+		switch c, err := a.cfg.Volumes.Instance(name); {
 		case fstimeout.Is(err):
 			return fmt.Sprintf("%v, and the replica starts", err)
 		case err == nil && c.Unmounted:

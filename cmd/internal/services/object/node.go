@@ -14,8 +14,8 @@ type Node struct {
 	swarm.Node
 	// Volumes are the host's named volumes.
 	Volumes []volume.Instance
-	// Kept has the newest of each volume's dated copies on the host.
-	Kept []Snapshot
+	// Snapshots has the newest of each volume's dated copies on the host.
+	Snapshots []Snapshot
 	// Identifies is set once the host has reported its Storage. Older releases report names only, and not of every volume.
 	Identifies bool
 	// Worker is set if the host's reports count only for replicas that may run there. Spec.Role does not tell: a learner from
@@ -49,7 +49,7 @@ func (v *View) Nodes(hosts []swarm.Node, workers func() []string) []Node {
 	for i, h := range hosts {
 		out[i].Node, out[i].Worker = h, slices.Contains(ids, h.ID)
 		if s := v.Storages[h.ID]; s != nil {
-			out[i].Volumes, out[i].Kept, out[i].Identifies = s.Copies, s.Kept, true
+			out[i].Volumes, out[i].Snapshots, out[i].Identifies = s.Instances, s.Snapshots, true
 			continue
 		}
 		for _, name := range v.Volumes[h.ID] {

@@ -13,8 +13,8 @@ const KeyStorage = keyspace.StoragePrefix
 
 // Storage is a host's report of its named volumes, and of the dated copies that it keeps.
 type Storage struct {
-	Copies []volume.Instance `json:"copies"`
-	Kept   []Snapshot        `json:"kept,omitempty"`
+	Instances []volume.Instance `json:"copies"`
+	Snapshots []Snapshot        `json:"kept,omitempty"`
 
 	Node string `json:"-"` // of the key
 }

@@ -233,8 +233,8 @@ func (tb *Table) lossHint(b *object.Binding) string {
 	for _, worker := range []bool{false, true} {
 		var newest object.Snapshot
 		for _, n := range tb.given.Nodes {
-			for _, k := range n.Kept {
-				theirs := k.Volume == b.Volume && volume.Lineage(k.Data) == volume.Lineage(b.ID)
+			for _, k := range n.Snapshots {
+				theirs := k.Volume == b.Volume && volume.Lineage(k.InstanceID) == volume.Lineage(b.ID)
 				newer := k.Number > newest.Number || k.Number == newest.Number && k.Time.After(newest.Time)
 				if k.Host = n.Name(); theirs && n.Worker == worker && n.Status.State == swarm.NodeStateReady && newer {
 					newest = k

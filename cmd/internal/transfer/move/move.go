@@ -215,7 +215,7 @@ func (m *Mover) refreshCopies(ctx context.Context, v *view, names []string) {
 
 func (m *Mover) copies(_ context.Context, r assignment) (f found, _ error) {
 	for _, name := range r.Names {
-		if c, err := m.cfg.Volumes.Copy(name); err == nil {
+		if c, err := m.cfg.Volumes.Instance(name); err == nil {
 			f.Copies = append(f.Copies, c)
 		}
 	}

@@ -172,7 +172,7 @@ func (w *world) report(ctx context.Context) {
 	_ = poll(ctx, time.Second, func() (bool, error) {
 		reports := map[string]any{}
 		for id, m := range w.movers {
-			reports[object.KeyStorage+string(id)] = object.Storage{Copies: m.cfg.Volumes.Copies()}
+			reports[object.KeyStorage+string(id)] = object.Storage{Instances: m.cfg.Volumes.Instances()}
 		}
 		return false, store.PutJSON(ctx, w.Store, nil, reports)
 	})
@@ -212,7 +212,7 @@ func newWorld(t *testing.T, workers string, f fault) *world {
 	_, err := v.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: "data"})
 	must(t, err, os.WriteFile(v.Path("data")+"/rows", []byte("1"), 0o600))
 
-	b := object.Binding{Replica: object.Replica{Service: "db", Slot: 1}, Volume: "data", Node: "a", ID: v.Copies()[0].ID}
+	b := object.Binding{Replica: object.Replica{Service: "db", Slot: 1}, Volume: "data", Node: "a", ID: v.Instances()[0].ID}
 	must(t, store.PutJSON(t.Context(), w.Store, nil, map[string]any{b.Key(): b}))
 	go w.report(t.Context())
 	return w
@@ -222,7 +222,7 @@ func newWorld(t *testing.T, workers string, f fault) *world {
 func (w *world) live(t *testing.T) (hosts string) {
 	t.Helper()
 	for id, m := range w.movers {
-		if c, err := m.cfg.Volumes.Copy("data"); err == nil && c.MovedTo == "" && !m.removed(t.Context(), string(id)) {
+		if c, err := m.cfg.Volumes.Instance("data"); err == nil && c.MovedTo == "" && !m.removed(t.Context(), string(id)) {
 			_, err := os.Stat(m.cfg.Volumes.Path("data") + "/rows")
 			must(t, err)
 			hosts += string(id)
@@ -273,8 +273,8 @@ func suffer(t *testing.T, workers string, f fault) (struck bool) {
 		t.Errorf("live on %q, bound to %s, after %v", live, bindings[0].Node, result)
 	}
 
-	own, _ := a.cfg.Volumes.Copy("data")
-	if twin, err := w.movers["b"].cfg.Volumes.Copy("data"); err == nil && own.MovedTo == "" && own.ID == twin.ID {
+	own, _ := a.cfg.Volumes.Instance("data")
+	if twin, err := w.movers["b"].cfg.Volumes.Instance("data"); err == nil && own.MovedTo == "" && own.ID == twin.ID {
 		t.Errorf("if b joins again, its copy passes for the data: %+v", twin)
 	}
 	return struck

@@ -62,7 +62,7 @@ func (m *Mover) readView(ctx context.Context, fresh bool) (v *view, err error) {
 
 	reports, err := object.Storages(ctx, st, fresh)
 	for _, r := range reports {
-		v.copies[r.Node] = r.Copies
+		v.copies[r.Node] = r.Instances
 	}
 	return v, err
 }

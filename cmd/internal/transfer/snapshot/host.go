@@ -50,27 +50,27 @@ type Host struct {
 
 // NewHost reads the records of the copies that this host keeps.
 func NewHost(cfg HostConfig) (*Host, error) {
-	s, err := openShelf(cfg.Dir, cfg.Log, cfg.Volumes.CopiesChanged)
+	s, err := openShelf(cfg.Dir, cfg.Log, cfg.Volumes.SnapshotsChanged)
 	return &Host{cfg: cfg, shelf: s, probe: cfg.Volumes.Probe}, err
 }
 
-// Tidy frees the space of copies that an earlier daemon did not finish.
-func (h *Host) Tidy(ctx context.Context) error {
+// CollectGarbage frees the space of copies that an earlier daemon did not finish.
+func (h *Host) CollectGarbage(ctx context.Context) error {
 	h.shelf.tidy(ctx)
 	return nil
 }
 
-// Kept returns the newest copy of each volume's lineage, for this host's report.
-func (h *Host) Kept() []object.Snapshot { return newest(h.shelf.list("")) }
+// NewestSnapshots returns the newest copy of each volume's lineage, for this host's report.
+func (h *Host) NewestSnapshots() []object.Snapshot { return newest(h.shelf.list("")) }
 
 // caller returns the ID of the host that a handler serves.
 func (h *Host) caller(ctx context.Context) string { return cmp.Or(string(rpc.Peer(ctx)), h.cfg.Node()) }
 
 // has returns all copies of a volume, and a report of the volumes that is up to date.
 func (h *Host) has(_ context.Context, name string) (object.Storage, error) {
-	s := object.Storage{Copies: h.cfg.Volumes.Copies(), Kept: h.shelf.list(name)}
-	if c, err := h.cfg.Volumes.Copy(name); err == nil && !slices.Contains(s.Copies, c) { // it is anonymous
-		s.Copies = append(s.Copies, c)
+	s := object.Storage{Instances: h.cfg.Volumes.Instances(), Snapshots: h.shelf.list(name)}
+	if c, err := h.cfg.Volumes.Instance(name); err == nil && !slices.Contains(s.Instances, c) { // it is anonymous
+		s.Instances = append(s.Instances, c)
 	}
 	return s, nil
 }

@@ -24,7 +24,7 @@ const (
 
 // leader is what the conductor remembers while its host leads.
 type leader struct {
-	*Conductor
+	*Coordinator
 	wg sync.WaitGroup
 
 	mu   sync.Mutex
@@ -34,8 +34,8 @@ type leader struct {
 }
 
 // Lead takes the scheduled copies and retires superseded volumes until ctx ends. It is a leadership.Loop.
-func (c *Conductor) Lead(ctx context.Context) error {
-	l := &leader{Conductor: c, busy: map[string]bool{}, next: map[data]time.Time{}, told: map[successor]string{}}
+func (c *Coordinator) Lead(ctx context.Context) error {
+	l := &leader{Coordinator: c, busy: map[string]bool{}, next: map[data]time.Time{}, told: map[successor]string{}}
 	defer l.wg.Wait()
 
 	for idleAt := store.Revision(0); wait.Sleep(ctx, lookEvery); {
@@ -71,7 +71,7 @@ func (l *leader) retire(ctx context.Context, v *view) (stale bool) {
 
 			l.told[s] = n.ID
 			l.wg.Go(func() {
-				if _, err := ask(ctx, l.Conductor, callSupersede, n, s); err != nil {
+				if _, err := ask(ctx, l.Coordinator, callSupersede, n, s); err != nil {
 					l.cfg.Log.Debug("cannot retire a superseded volume yet", "volume", s.Volume.Name, "node", n.ID, "err", err)
 				}
 
@@ -156,7 +156,7 @@ func (l *leader) copy(ctx context.Context, v *view, at site, s *object.Schedule)
 }
 
 // record sets a schedule's Failure, if there is one.
-func (c *Conductor) record(ctx context.Context, name, failure string) error {
+func (c *Coordinator) record(ctx context.Context, name, failure string) error {
 	_, err := store.Update(ctx, c.cfg.Store, func() (store.Txn, error) {
 		var s object.Schedule
 		cond, err := store.GetJSON(ctx, c.cfg.Store, object.KeySchedule+name, true, &s)

@@ -19,7 +19,7 @@ import (
 const lateAfter = time.Minute
 
 // VolumeCopyStatus sums up the copies of each volume. It asks no other host.
-func (c *Conductor) VolumeCopyStatus(ctx context.Context) ([]api.VolumeCopyStatus, error) {
+func (c *Coordinator) VolumeCopyStatus(ctx context.Context) ([]api.VolumeCopyStatus, error) {
 	v, err := c.look(ctx, false)
 	if err != nil {
 		return nil, err
@@ -74,7 +74,7 @@ func (v *view) status(now time.Time) []api.VolumeCopyStatus {
 }
 
 // VolumeCopyList returns all copies of the volumes of one name.
-func (c *Conductor) VolumeCopyList(ctx context.Context, name string) (api.VolumeCopyList, error) {
+func (c *Coordinator) VolumeCopyList(ctx context.Context, name string) (api.VolumeCopyList, error) {
 	v, err := c.survey(ctx, name, false)
 	if err != nil {
 		return api.VolumeCopyList{}, err
@@ -91,7 +91,7 @@ func plain(all []object.Snapshot) []api.VolumeCopy {
 }
 
 // find surveys the copies of a volume, and gives ref its host's ID.
-func (c *Conductor) find(ctx context.Context, ref *api.CopyRef, fresh bool) (*view, error) {
+func (c *Coordinator) find(ctx context.Context, ref *api.CopyRef, fresh bool) (*view, error) {
 	v, err := c.survey(ctx, ref.Volume, fresh)
 	if err != nil || ref.From == "" {
 		return v, err
@@ -142,7 +142,7 @@ func (v *view) choose(ref api.CopyRef) (object.Snapshot, error) {
 
 // VolumeCopyRemove deletes one copy if ref has a time or an ID, and otherwise all that it selects. The volumes that were copied with
 // it go too.
-func (c *Conductor) VolumeCopyRemove(ctx context.Context, ref api.CopyRef) ([]api.VolumeCopy, error) {
+func (c *Coordinator) VolumeCopyRemove(ctx context.Context, ref api.CopyRef) ([]api.VolumeCopy, error) {
 	v, err := c.find(ctx, &ref, false)
 	if err != nil {
 		return nil, err
@@ -170,8 +170,8 @@ func (c *Conductor) VolumeCopyRemove(ctx context.Context, ref api.CopyRef) ([]ap
 			return nil, fmt.Errorf("remove copies of %s on %s: %w", ref.Volume, n.Name(), contact(n, err))
 		}
 		c.awaitReport(ctx, n, func(s *object.Storage) bool {
-			return !slices.ContainsFunc(s.Kept, func(k object.Snapshot) bool {
-				return slices.Contains(r.Copies, k.ID) || k.Volume == ref.Volume && k.Count > len(n.Kept)-len(r.Copies)
+			return !slices.ContainsFunc(s.Snapshots, func(k object.Snapshot) bool {
+				return slices.Contains(r.Copies, k.ID) || k.Volume == ref.Volume && k.Count > len(n.Snapshots)-len(r.Copies)
 			})
 		})
 	}
@@ -179,7 +179,7 @@ func (c *Conductor) VolumeCopyRemove(ctx context.Context, ref api.CopyRef) ([]ap
 }
 
 // VolumeCopyExport writes a copy as a tar archive.
-func (c *Conductor) VolumeCopyExport(ctx context.Context, ref api.CopyRef, w io.Writer) error {
+func (c *Coordinator) VolumeCopyExport(ctx context.Context, ref api.CopyRef, w io.Writer) error {
 	v, err := c.find(ctx, &ref, false)
 	if err != nil {
 		return err

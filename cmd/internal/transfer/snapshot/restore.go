@@ -29,7 +29,7 @@ type restoration struct {
 }
 
 // VolumeRestorePlan says what a restore would do.
-func (c *Conductor) VolumeRestorePlan(ctx context.Context, req api.VolumeRestoreRequest) (api.VolumeRestorePlan, error) {
+func (c *Coordinator) VolumeRestorePlan(ctx context.Context, req api.VolumeRestoreRequest) (api.VolumeRestorePlan, error) {
 	v, r, err := c.planRestore(ctx, req)
 	if err != nil {
 		return api.VolumeRestorePlan{}, err
@@ -42,7 +42,7 @@ func (c *Conductor) VolumeRestorePlan(ctx context.Context, req api.VolumeRestore
 	return p, nil
 }
 
-func (c *Conductor) planRestore(ctx context.Context, req api.VolumeRestoreRequest) (v *view, r restoration, err error) {
+func (c *Coordinator) planRestore(ctx context.Context, req api.VolumeRestoreRequest) (v *view, r restoration, err error) {
 	if err := c.cfg.Cluster.Require(node.FeatureVolumeSnapshots, "a restore of a volume"); err != nil {
 		return nil, r, err
 	}
@@ -203,15 +203,15 @@ func (v *view) nextGeneration(r volume.Volume) string {
 	for _, n := range v.nodes {
 		c, _ := n.Volume(r.Name)
 		known = append(known, c.ID)
-		for _, k := range n.Kept {
-			known = append(known, k.Data)
+		for _, k := range n.Snapshots {
+			known = append(known, k.InstanceID)
 		}
 	}
 	return volume.NextGeneration(r.ID, known...)
 }
 
 // VolumeRestore puts a copy into service. If ctx ends before the volumes are swapped, nothing changes.
-func (c *Conductor) VolumeRestore(ctx context.Context, req api.VolumeRestoreRequest, p api.Progress) error {
+func (c *Coordinator) VolumeRestore(ctx context.Context, req api.VolumeRestoreRequest, p api.Progress) error {
 	v, r, err := c.planRestore(ctx, req)
 	if err != nil {
 		return err
@@ -284,7 +284,7 @@ func (s *session) prepare(v *view, r restoration, id string) ([]volume.Volume, e
 }
 
 // rebind points the replicas at the restored volumes.
-func (c *Conductor) rebind(ctx context.Context, r restoration, restored []volume.Volume) error {
+func (c *Coordinator) rebind(ctx context.Context, r restoration, restored []volume.Volume) error {
 	_, err := store.Update(ctx, c.cfg.Store, func() (t store.Txn, _ error) {
 		bindings, err := object.Bindings(ctx, c.cfg.Store, true)
 		if err != nil {

@@ -37,7 +37,7 @@ func checkSchedule(s api.CopySchedule) error {
 }
 
 // VolumeSchedule sets or ends a volume's schedule. Its copies stay.
-func (c *Conductor) VolumeSchedule(ctx context.Context, s api.CopySchedule) error {
+func (c *Coordinator) VolumeSchedule(ctx context.Context, s api.CopySchedule) error {
 	if err := checkSchedule(s); err != nil {
 		return err
 	}
@@ -57,19 +57,19 @@ func (c *Conductor) VolumeSchedule(ctx context.Context, s api.CopySchedule) erro
 		if err != nil {
 			return err
 		}
-		plan.Keeper, plan.To = keeper.ID, keeper.Name()
+		plan.BackupHost, plan.To = keeper.ID, keeper.Name()
 	}
 	if at, err := v.locate(s.Volume, ""); err == nil && s.Stack == "" {
-		plan.Lineage, plan.Node, plan.Local = at.data().lineage, at.node.ID, plan.Keeper == at.node.ID
+		plan.Lineage, plan.Node, plan.Local = at.data().lineage, at.node.ID, plan.BackupHost == at.node.ID
 	}
 
-	if old := v.schedules[s.Volume]; old != nil && old.CopySchedule == plan.CopySchedule && old.Keeper == plan.Keeper && s.Stack != "" {
+	if old := v.schedules[s.Volume]; old != nil && old.CopySchedule == plan.CopySchedule && old.BackupHost == plan.BackupHost && s.Stack != "" {
 		return nil // or each deploy would hide that it is late
 	}
 	return c.putSchedule(ctx, plan)
 }
 
-func (c *Conductor) putSchedule(ctx context.Context, s object.Schedule) error {
+func (c *Coordinator) putSchedule(ctx context.Context, s object.Schedule) error {
 	s.Since = time.Now().UTC()
 	op, err := object.Put(object.KeySchedule+s.Volume, s)
 	if err == nil {
@@ -78,7 +78,7 @@ func (c *Conductor) putSchedule(ctx context.Context, s object.Schedule) error {
 	return c.explain("set the schedule of volume "+s.Volume, err)
 }
 
-func (c *Conductor) explain(what string, err error) error {
+func (c *Coordinator) explain(what string, err error) error {
 	if err == nil {
 		return nil
 	}

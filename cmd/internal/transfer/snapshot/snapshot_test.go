@@ -60,7 +60,7 @@ func TestHostReturnsAfterARestore(t *testing.T) {
 		w.down.Delete("a")
 		w.pass(time.Minute)
 		w.wantRows("b 1 1")
-		for _, c := range w.volumes("a").Copies() {
+		for _, c := range w.volumes("a").Instances() {
 			if rows, _ := os.ReadFile(w.volumes("a").Path(c.Name) + "/rows"); !c.Superseded || c.MovedTo != "b" || string(rows) != "12" {
 				t.Errorf("the old volume is %+v, with %q", c, rows)
 			}
@@ -108,7 +108,7 @@ func TestFailureAtEachRequest(t *testing.T) {
 				}
 				for id := range w.hosts {
 					left, _ := filepath.Glob(w.volumes(id).Path(".incoming") + "/../*")
-					if c, _ := w.volumes(id).Copy("data"); len(left) > 0 || c.Restoring {
+					if c, _ := w.volumes(id).Instance("data"); len(left) > 0 || c.Restoring {
 						t.Errorf("%s, request %d: %s has %q, %+v", name, n, id, left, c)
 					}
 				}
@@ -148,7 +148,7 @@ func TestSchedule(t *testing.T) {
 
 		w.down.Clear()
 		w.pass(2 * time.Minute)
-		if s := w.status(); s.Late || s.Failure != "" || len(w.hosts["w"].Kept()) > 0 {
+		if s := w.status(); s.Late || s.Failure != "" || len(w.hosts["w"].NewestSnapshots()) > 0 {
 			t.Errorf("afterwards: %+v", s)
 		}
 	})
@@ -157,7 +157,7 @@ func TestSchedule(t *testing.T) {
 func TestWorkers(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.putService("node.hostname!=w")
-		if err := w.copy(api.CopyOptions{To: "w"}); !errdefs.IsPermissionDenied(err) || len(w.hosts["w"].Kept()) > 0 {
+		if err := w.copy(api.CopyOptions{To: "w"}); !errdefs.IsPermissionDenied(err) || len(w.hosts["w"].NewestSnapshots()) > 0 {
 			t.Errorf("a copy to a worker that the service avoids: %v", err)
 		}
 		must(t, w.copy(api.CopyOptions{}))
@@ -214,9 +214,9 @@ func TestCopiesSurviveTheDaemonAndFreeTheirSpace(t *testing.T) {
 		must(t, os.Mkdir(cfg.Dir+"/unfinished@1", 0o700))
 
 		again, err := NewHost(cfg)
-		must(t, err, again.Tidy(t.Context()))
-		if files, _ := os.ReadDir(cfg.Dir); len(files) != 3 || fmt.Sprint(again.Kept()) != fmt.Sprint(w.hosts["b"].Kept()) {
-			t.Errorf("after a restart: %v, %+v", files, again.Kept())
+		must(t, err, again.CollectGarbage(t.Context()))
+		if files, _ := os.ReadDir(cfg.Dir); len(files) != 3 || fmt.Sprint(again.NewestSnapshots()) != fmt.Sprint(w.hosts["b"].NewestSnapshots()) {
+			t.Errorf("after a restart: %v, %+v", files, again.NewestSnapshots())
 		}
 
 		var archive bytes.Buffer
@@ -301,12 +301,12 @@ func TestHungDiskEndsARestore(t *testing.T) {
 		// The keeper hangs while it takes the present data, for which the replicas have been stopped.
 		thawed := make(chan struct{})
 		w.hosts["b"].probe = func() error { <-thawed; return nil }
-		_, err := w.hosts["b"].shelf.lock(t.Context(), volume.Volume{Name: "data", ID: w.volumes("a").Copies()[0].ID})
+		_, err := w.hosts["b"].shelf.lock(t.Context(), volume.Volume{Name: "data", ID: w.volumes("a").Instances()[0].ID})
 		must(t, err)
 		err = w.restore(api.CopyRef{}, "")
 		w.pass(time.Second)
 
-		if c, _ := w.volumes("a").Copy("data"); err == nil || !strings.Contains(err.Error(), "the disk of b") || w.volumes("a").Copies()[0].Restoring {
+		if c, _ := w.volumes("a").Instance("data"); err == nil || !strings.Contains(err.Error(), "the disk of b") || w.volumes("a").Instances()[0].Restoring {
 			t.Errorf("%+v: %v", c, err)
 		}
 		close(thawed)

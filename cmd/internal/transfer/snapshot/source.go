@@ -97,7 +97,7 @@ func (h *Host) begin(ctx context.Context, o *offer) error {
 // together returns some volumes, and the other named ones that their writers write to, sorted.
 func (h *Host) together(ctx context.Context, names []string) ([]string, error) {
 	writers, err := h.writers(ctx, names)
-	here, all := h.cfg.Volumes.Copies(), slices.Clone(names)
+	here, all := h.cfg.Volumes.Instances(), slices.Clone(names)
 	for _, c := range writers {
 		for _, m := range c.Mounts {
 			covers := func(outer container.MountPoint) bool {

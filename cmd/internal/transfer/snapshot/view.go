@@ -26,7 +26,7 @@ type view struct {
 // data identifies a volume on all hosts and in all generations.
 type data struct{ name, lineage string }
 
-func dataOf(k object.Snapshot) data { return data{k.Volume, volume.Lineage(k.Data)} }
+func dataOf(k object.Snapshot) data { return data{k.Volume, volume.Lineage(k.InstanceID)} }
 
 // site is a volume on a host.
 type site struct {
@@ -182,7 +182,7 @@ func (v *view) keeper(s site) (object.Node, error) {
 
 	rank := func(n object.Node) []int64 {
 		var last, load, drained int64
-		for _, k := range n.Kept {
+		for _, k := range n.Snapshots {
 			if load += k.Size; dataOf(k) == s.data() {
 				last = 1 + int64(k.Number)
 			}
@@ -198,7 +198,7 @@ func (v *view) keeper(s site) (object.Node, error) {
 // kept returns the copies that pass a filter, the newest first, with their hosts' names.
 func (v *view) kept(keep func(object.Node, object.Snapshot) bool) (all []object.Snapshot) {
 	for _, n := range v.nodes {
-		for _, k := range n.Kept {
+		for _, k := range n.Snapshots {
 			if k.Host = n.Name(); keep(n, k) {
 				all = append(all, k)
 			}
@@ -228,7 +228,7 @@ func (v *view) nextNumber(names []string) int {
 func (v *view) vouched(n object.Node, k object.Snapshot) bool {
 	c, _ := n.Volume(k.Volume)
 	own, s := site{n, c}, v.schedules[k.Volume]
-	return !n.Worker || s != nil && s.Keeper == n.ID || own.data() == dataOf(k) && c.MovedTo == "" && v.believes(own)
+	return !n.Worker || s != nil && s.BackupHost == n.ID || own.data() == dataOf(k) && c.MovedTo == "" && v.believes(own)
 }
 
 // copiesOf returns the copies of some data, the newest first. Unless strict, a worker's word is enough if there are no others.

@@ -38,7 +38,7 @@ import (
 // Commands are given on c, which leads.
 type world struct {
 	*memstore.Store
-	*Conductor
+	*Coordinator
 	t     *testing.T
 	hosts map[string]*Host
 
@@ -71,7 +71,7 @@ func inWorld(t *testing.T, test func(*testing.T, *world)) {
 			})
 			must(t, err)
 		}
-		w.Conductor = NewConductor(Config{
+		w.Coordinator = NewCoordinator(Config{
 			Log: log, Cluster: member{w, "c"}, Store: w.Store, Peers: member{w, "c"}, Nodes: w, Explain: func(_ string, err error) error { return err },
 		})
 
@@ -114,7 +114,7 @@ func (w *world) volumes(host string) *volumes.Volumes { return w.hosts[host].cfg
 func (w *world) create(host, name string) volume.Instance {
 	w.pass(time.Millisecond) // the time identifies it
 	_, err := w.volumes(host).VolumeCreate(w.t.Context(), mobyvolume.CreateRequest{Name: name})
-	c, _ := w.volumes(host).Copy(name)
+	c, _ := w.volumes(host).Instance(name)
 	must(w.t, err)
 	return c
 }
@@ -133,7 +133,7 @@ func (w *world) rows() string {
 
 	found := []string{bindings[0].Node}
 	for _, b := range bindings {
-		if c, _ := w.volumes(b.Node).Copy(b.Volume); c.Check(b.ID) != nil || b.Node != found[0] {
+		if c, _ := w.volumes(b.Node).Instance(b.Volume); c.Check(b.ID) != nil || b.Node != found[0] {
 			return ""
 		}
 		rows, _ := os.ReadFile(w.volumes(b.Node).Path(b.Volume) + "/rows")
@@ -175,7 +175,7 @@ func (w *world) report(ctx context.Context) {
 	for wait.Sleep(ctx, 500*time.Millisecond) {
 		for id, h := range w.hosts {
 			if w.up(id) {
-				_ = store.PutJSON(ctx, w.Store, nil, map[string]any{object.KeyStorage + id: object.Storage{Copies: h.cfg.Volumes.Copies(), Kept: h.Kept()}})
+				_ = store.PutJSON(ctx, w.Store, nil, map[string]any{object.KeyStorage + id: object.Storage{Instances: h.cfg.Volumes.Instances(), Snapshots: h.NewestSnapshots()}})
 			}
 		}
 	}

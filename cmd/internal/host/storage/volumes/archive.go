@@ -53,7 +53,7 @@ func (v *Volumes) checkCurrent(ctx context.Context, r *volume.Volume, warn func(
 	host := r.MovedTo
 	if host == "" {
 		var err error
-		if host, err = v.cfg.Needs.Successor(ctx, r.Copy()); err != nil {
+		if host, err = v.cfg.Needs.Successor(ctx, r.Instance()); err != nil {
 			warn(fmt.Sprintf("cannot tell whether volume %s here is still the one in use: %v", r.Name, err))
 		}
 	}

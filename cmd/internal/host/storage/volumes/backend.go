@@ -192,5 +192,5 @@ func (v *Volumes) needed(ctx context.Context, e *entry) (bool, error) {
 	if e.record().MovedTo != "" { // the last copy, if its new host is lost
 		return true, nil
 	}
-	return v.cfg.Needs.Volume(ctx, e.record().Copy())
+	return v.cfg.Needs.Volume(ctx, e.record().Instance())
 }

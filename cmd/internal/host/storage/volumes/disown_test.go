@@ -18,15 +18,15 @@ func TestDisown(t *testing.T) {
 	must(t, os.Remove(v.Path("recreated")))
 	v = restart(t, v)
 
-	before := v.Copies()
+	before := v.Instances()
 	must(t, v.Disown())
-	after := v.Copies()
+	after := v.Instances()
 	for i, c := range after {
 		if c.ID == before[i].ID {
 			t.Errorf("volume %s keeps its identity", c.Name)
 		}
 	}
-	if later := restart(t, v).Copies(); len(later) != 2 || !slices.Equal(later, after) {
+	if later := restart(t, v).Instances(); len(later) != 2 || !slices.Equal(later, after) {
 		t.Errorf("%v becomes %v at a restart", after, later)
 	}
 }

@@ -50,7 +50,7 @@ func (v *Volumes) recognise(e *entry, id string) error {
 	if err := v.mark(e); err != nil || id == "" {
 		return err
 	}
-	return r.Copy().Check(id)
+	return r.Instance().Check(id)
 }
 
 // mark marks a mounted volume's data, if that is outside the data root and has no mark yet. e.op must be held.

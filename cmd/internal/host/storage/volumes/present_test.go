@@ -19,7 +19,7 @@ func withDevice(t *testing.T, dir string) (v *Volumes, id string) {
 	v = open(t, t.TempDir())
 	must(t, os.Mkdir(dir, 0o700))
 	createWith(t, v, "data", "none", dir, "bind")
-	return v, v.Copies()[0].ID
+	return v, v.Instances()[0].ID
 }
 
 // runOn runs a replica that is bound to an identity, or without one a plain container.
@@ -36,7 +36,7 @@ func TestDeviceOfAnEarlierRelease(t *testing.T) {
 
 	v = restart(t, v)
 	must(t, runOn(v, ""))
-	if c, _ := v.Copy("data"); !c.Unmounted {
+	if c, _ := v.Instance("data"); !c.Unmounted {
 		t.Errorf("without its disk: %+v", c)
 	}
 	wantConflict(t, "without its disk", runOn(v, id))
@@ -82,7 +82,7 @@ func TestAHungDiskHoldsUpNoReport(t *testing.T) {
 		e.lookout.look(func() sight { <-thaw; return sight{} })
 
 		for range 2 {
-			if c := v.Copies()[0]; c.ID != "last" || c.Unmounted {
+			if c := v.Instances()[0]; c.ID != "last" || c.Unmounted {
 				t.Errorf("%+v", c)
 			}
 		}

@@ -135,5 +135,5 @@ func (r *Reading) check() error {
 	return nil
 }
 
-// CopiesChanged publishes that this host has got or removed a copy of a volume, which may be another host's.
-func (v *Volumes) CopiesChanged(name string) { v.publish(name, events.ActionCopy, nil) }
+// SnapshotsChanged publishes that this host has got or removed a copy of a volume, which may be another host's.
+func (v *Volumes) SnapshotsChanged(name string) { v.publish(name, events.ActionCopy, nil) }

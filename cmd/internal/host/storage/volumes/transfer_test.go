@@ -85,13 +85,13 @@ func TestArrival(t *testing.T) {
 	wantConflict(t, "create while arriving", to.Take(user("c", false, "data"), &undo.Steps{}))
 	must(t, a.End())
 	wantConflict(t, "a late commit", a.Commit())
-	if len(to.Copies()) > 0 {
-		t.Errorf("without a commit: %v", to.Copies())
+	if len(to.Instances()) > 0 {
+		t.Errorf("without a commit: %v", to.Instances())
 	}
 
 	must(t, receive("m3").Commit())
-	if to = restart(t, to); !slices.Equal(to.Copies(), from.Copies()) {
-		t.Errorf("%v, want %v", to.Copies(), from.Copies())
+	if to = restart(t, to); !slices.Equal(to.Instances(), from.Instances()) {
+		t.Errorf("%v, want %v", to.Instances(), from.Instances())
 	}
 
 	must(t, to.VolumeRemove(t.Context(), "data", false))
@@ -104,18 +104,18 @@ func TestArrival(t *testing.T) {
 
 func TestLostDirectoryIsOtherData(t *testing.T) {
 	v := withData(t, t.TempDir())
-	before := v.Copies()
+	before := v.Instances()
 	disk := v.cfg.Dir + ".away"
 	must(t, os.Rename(v.cfg.Dir, disk))
 
 	v = restart(t, v)
-	after := v.Copies()
-	if v = restart(t, v); slices.Equal(before, after) || !slices.Equal(after, v.Copies()) {
+	after := v.Instances()
+	if v = restart(t, v); slices.Equal(before, after) || !slices.Equal(after, v.Instances()) {
 		t.Errorf("%v, then %v: want one change", before, after)
 	}
 
 	must(t, os.RemoveAll(v.cfg.Dir), os.Rename(disk, v.cfg.Dir))
-	if back := restart(t, v).Copies(); !slices.Equal(before, back) {
+	if back := restart(t, v).Instances(); !slices.Equal(before, back) {
 		t.Errorf("%v with the disk back, want %v", back, before)
 	}
 }
@@ -152,11 +152,11 @@ func TestUsedVolumeOutlivesItsCreator(t *testing.T) {
 
 func TestDirectoryLostUnderTheDaemon(t *testing.T) {
 	v := withData(t, t.TempDir())
-	before := v.Copies()
+	before := v.Instances()
 	must(t, os.Remove(v.Path("data")))
 
 	wantConflict(t, "mount", v.Mount(user("c", false, "data")))
-	if slices.Equal(before, v.Copies()) {
+	if slices.Equal(before, v.Instances()) {
 		t.Error("the empty directory passes for the data")
 	}
 }

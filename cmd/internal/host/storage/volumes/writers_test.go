@@ -129,7 +129,7 @@ func TestDeviceIsRecognised(t *testing.T) {
 	at, db, plain := dir+"/mnt", replica("db", "t", "data"), writer("plain", "data", nil)
 	must(t, os.Mkdir(at, 0o700))
 	createWith(t, v, "data", "none", at, "bind")
-	id := v.Copies()[0].ID
+	id := v.Instances()[0].ID
 
 	run := func(s *container.Spec, ids map[string]string) error {
 		defer v.Unmount(s)
@@ -137,7 +137,7 @@ func TestDeviceIsRecognised(t *testing.T) {
 	}
 	want := func(what string, unmounted, same bool) {
 		t.Helper()
-		if c, _ := v.Copy("data"); c.Unmounted != unmounted || (c.ID == id) != same {
+		if c, _ := v.Instance("data"); c.Unmounted != unmounted || (c.ID == id) != same {
 			t.Errorf("%s: %+v", what, c)
 		}
 		if err := run(db, map[string]string{"data": id}); (err == nil) != (same && !unmounted) {

@@ -40,7 +40,7 @@ type Nodes interface {
 	NodeInspect(ctx context.Context, ref string) (swarm.Node, error)
 }
 
-// Config holds the dependencies of a [Conductor].
+// Config holds the dependencies of a [Coordinator].
 type Config struct {
 	Log     *slog.Logger
 	Cluster Cluster
@@ -51,17 +51,17 @@ type Config struct {
 	Explain func(what string, err error) error
 }
 
-// Conductor is the API's back end for copies, and on the leader runs their schedules. It needs no volumes of its own.
-type Conductor struct {
+// Coordinator is the API's back end for copies, and on the leader runs their schedules. It needs no volumes of its own.
+type Coordinator struct {
 	cfg    Config
 	stored object.ServiceCache
 }
 
-// NewConductor returns a Conductor.
-func NewConductor(cfg Config) *Conductor { return &Conductor{cfg: cfg} }
+// NewCoordinator returns a Conductor.
+func NewCoordinator(cfg Config) *Coordinator { return &Coordinator{cfg: cfg} }
 
 // look reads this host's replica of the store, or asks the leader if fresh is set.
-func (c *Conductor) look(ctx context.Context, fresh bool) (*view, error) {
+func (c *Coordinator) look(ctx context.Context, fresh bool) (*view, error) {
 	if c.cfg.Cluster.Self().IsWorker() {
 		return nil, apierror.Forbidden("only a manager knows the copies of volumes: repeat the command on one")
 	}
@@ -76,7 +76,7 @@ func (c *Conductor) look(ctx context.Context, fresh bool) (*view, error) {
 	return v, nil
 }
 
-func (c *Conductor) readView(ctx context.Context, fresh bool) (*view, error) {
+func (c *Coordinator) readView(ctx context.Context, fresh bool) (*view, error) {
 	st := c.cfg.Store
 	bindings, err := object.Bindings(ctx, st, fresh)
 	if err != nil {
@@ -107,7 +107,7 @@ func (c *Conductor) readView(ctx context.Context, fresh bool) (*view, error) {
 
 		n := object.Node{Node: hosts[i], Worker: m.IsWorker()}
 		if i := slices.IndexFunc(reports, func(r *object.Storage) bool { return r.Node == n.ID }); i >= 0 {
-			n.Volumes, n.Kept = reports[i].Copies, reports[i].Kept
+			n.Volumes, n.Snapshots = reports[i].Instances, reports[i].Snapshots
 		}
 		v.nodes = append(v.nodes, n)
 	}
@@ -117,7 +117,7 @@ func (c *Conductor) readView(ctx context.Context, fresh bool) (*view, error) {
 
 // survey is look with what the hosts that answer have now, since their reports lag and have only the newest copies. The view has no
 // copies but the named volume's.
-func (c *Conductor) survey(ctx context.Context, name string, fresh bool) (*view, error) {
+func (c *Coordinator) survey(ctx context.Context, name string, fresh bool) (*view, error) {
 	v, err := c.look(ctx, fresh)
 	if err != nil {
 		return nil, err
@@ -130,7 +130,7 @@ func (c *Conductor) survey(ctx context.Context, name string, fresh bool) (*view,
 		wg.Go(func() {
 			if n := &v.nodes[i]; ready(*n) {
 				if s, err := ask(ctx, c, callHas, *n, name); err == nil {
-					n.Volumes, n.Kept, answered[i] = s.Copies, s.Kept, true
+					n.Volumes, n.Snapshots, answered[i] = s.Instances, s.Snapshots, true
 				}
 			}
 		})
@@ -139,15 +139,15 @@ func (c *Conductor) survey(ctx context.Context, name string, fresh bool) (*view,
 
 	for i := range v.nodes {
 		n := &v.nodes[i]
-		if n.Kept = filter(n.Kept, func(k object.Snapshot) bool { return k.Volume == name }); !answered[i] && len(n.Kept) > 0 {
-			v.silent, n.Kept = append(v.silent, n.Name()), nil
+		if n.Snapshots = filter(n.Snapshots, func(k object.Snapshot) bool { return k.Volume == name }); !answered[i] && len(n.Snapshots) > 0 {
+			v.silent, n.Snapshots = append(v.silent, n.Name()), nil
 		}
 	}
 	return v, nil
 }
 
 // resolve returns the node that a user has named.
-func (c *Conductor) resolve(ctx context.Context, v *view, ref string) (object.Node, error) {
+func (c *Coordinator) resolve(ctx context.Context, v *view, ref string) (object.Node, error) {
 	found, err := c.cfg.Nodes.NodeInspect(ctx, ref)
 	if err != nil {
 		return object.Node{}, err
@@ -161,7 +161,7 @@ func (c *Conductor) resolve(ctx context.Context, v *view, ref string) (object.No
 }
 
 // ask makes a call that is answered at once.
-func ask[Req, Resp any](ctx context.Context, c *Conductor, call rpc.Call[Req, Resp], n object.Node, req Req) (Resp, error) {
+func ask[Req, Resp any](ctx context.Context, c *Coordinator, call rpc.Call[Req, Resp], n object.Node, req Req) (Resp, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 
@@ -183,15 +183,15 @@ func contact(n object.Node, err error) error {
 // session is the orders of one copy or restore. They last until close, or until one of their hosts is down: a daemon that hangs
 // keeps its connections open.
 type session struct {
-	*Conductor
+	*Coordinator
 	progress api.Progress
 	life     context.Context
 	end      context.CancelCauseFunc
 	mu       sync.Mutex // see show
 }
 
-func (c *Conductor) newSession(ctx context.Context, p api.Progress) *session {
-	s := &session{Conductor: c, progress: p}
+func (c *Coordinator) newSession(ctx context.Context, p api.Progress) *session {
+	s := &session{Coordinator: c, progress: p}
 	s.life, s.end = context.WithCancelCause(ctx)
 	return s
 }

@@ -332,7 +332,7 @@ func (s *shelf) list(name string) (all []object.Snapshot) {
 					c.With = append(c.With, other.Name)
 				}
 			}
-			all = append(all, object.Snapshot{VolumeCopy: c, Data: p.ID, Count: 1, Number: r.Number})
+			all = append(all, object.Snapshot{VolumeCopy: c, InstanceID: p.ID, Count: 1, Number: r.Number})
 		}
 	}
 	return all

@@ -11,9 +11,9 @@ import (
 // importing is the claim of VolumeImport.
 const importing = "is being imported"
 
-// Copies returns the named volumes, sorted by name. Those that are being imported count, so that replicas wait for them.
+// Instances returns the named volumes, sorted by name. Those that are being imported count, so that replicas wait for them.
 // Of a disk that hangs it tells what was last seen.
-func (v *Volumes) Copies() []volume.Instance {
+func (v *Volumes) Instances() []volume.Instance {
 	v.survey()
 	return v.recorded()
 }
@@ -76,7 +76,7 @@ func (v *Volumes) recorded() []volume.Instance {
 				r.Substitute, r.Unmounted = seen.substitute, seen.unmounted
 			}
 
-			c := r.Copy()
+			c := r.Instance()
 			if claim := v.claims[name]; claim != nil {
 				c.Importing, c.Restoring = claim.why == importing, claim.why == restoring && claim.frozen
 			}
@@ -93,13 +93,13 @@ func (v *Volumes) recorded() []volume.Instance {
 	return out
 }
 
-// Copy returns one volume, which may be anonymous. It waits for its disk, and returns a *hang.Error if that does not answer.
-func (v *Volumes) Copy(name string) (volume.Instance, error) {
+// Instance returns one volume, which may be anonymous. It waits for its disk, and returns a *hang.Error if that does not answer.
+func (v *Volumes) Instance(name string) (volume.Instance, error) {
 	e := v.find(name)
 	if e == nil {
 		return volume.Instance{}, notFound(name)
 	}
 
 	r, err := v.look(e)
-	return r.Copy(), err
+	return r.Instance(), err
 }

@@ -39,7 +39,7 @@ type copied struct {
 }
 
 // VolumeCopy takes a copy now. With req.Every it then sets the schedule.
-func (c *Conductor) VolumeCopy(ctx context.Context, req api.VolumeCopyRequest, p api.Progress) error {
+func (c *Coordinator) VolumeCopy(ctx context.Context, req api.VolumeCopyRequest, p api.Progress) error {
 	asked := api.CopySchedule{Volume: req.Volume, Every: req.Every, CopyOptions: req.CopyOptions}
 	if err := cmp.Or(checkSchedule(asked), c.cfg.Cluster.Require(node.FeatureVolumeSnapshots, "a copy of a volume")); err != nil {
 		return err
@@ -89,7 +89,7 @@ func (c *Conductor) VolumeCopy(ctx context.Context, req api.VolumeCopyRequest, p
 }
 
 // planCopy returns the volume that a request means, and its schedule with the request's changes.
-func (c *Conductor) planCopy(ctx context.Context, v *view, req api.VolumeCopyRequest) (at site, s object.Schedule, err error) {
+func (c *Coordinator) planCopy(ctx context.Context, v *view, req api.VolumeCopyRequest) (at site, s object.Schedule, err error) {
 	var from, to object.Node
 	if req.From != "" {
 		if from, err = c.resolve(ctx, v, req.From); err != nil {
@@ -107,12 +107,12 @@ func (c *Conductor) planCopy(ctx context.Context, v *view, req api.VolumeCopyReq
 
 	s = object.Schedule{
 		CopySchedule: api.CopySchedule{Volume: req.Volume, Every: req.Every, CopyOptions: req.CopyOptions},
-		Lineage:      at.data().lineage, Node: at.node.ID, Keeper: to.ID, Local: to.ID == at.node.ID,
+		Lineage:      at.data().lineage, Node: at.node.ID, BackupHost: to.ID, Local: to.ID == at.node.ID,
 	}
 	s.To = to.Name()
 	if old := v.scheduleOf(at); old != nil {
 		if s.Keep, s.MaxPause = cmp.Or(s.Keep, old.Keep), cmp.Or(s.MaxPause, old.MaxPause); to.ID == "" {
-			s.Keeper, s.To, s.Local = old.Keeper, old.To, old.Local
+			s.BackupHost, s.To, s.Local = old.BackupHost, old.To, old.Local
 		}
 	}
 	return at, s, nil
@@ -122,12 +122,12 @@ func (c *Conductor) planCopy(ctx context.Context, v *view, req api.VolumeCopyReq
 func (v *view) job(at site, s *object.Schedule) (j job, err error) {
 	j = job{source: at.node, names: v.together(at)}
 	j.Keep, j.MaxPause = cmp.Or(s.Keep, api.DefaultCopiesKept), cmp.Or(s.MaxPause, api.DefaultMaxPause)
-	if s.Keeper == "" || s.Keeper == at.node.ID && !s.Local { // a move or a restore may bring a volume to its copies
+	if s.BackupHost == "" || s.BackupHost == at.node.ID && !s.Local { // a move or a restore may bring a volume to its copies
 		j.keeper, err = v.keeper(at)
 		return j, err
 	}
 
-	keeper, member := v.node(s.Keeper)
+	keeper, member := v.node(s.BackupHost)
 	if !member {
 		return j, apierror.NotFound("cannot copy %s: its schedule names %s, which has left the cluster; set it again", at.Name, s.To)
 	}
@@ -172,14 +172,14 @@ func (s *session) copy(v *view, j job) (done copied, err error) {
 	return done, err
 }
 
-func (c *Conductor) awaitCopy(ctx context.Context, keeper object.Node, id string) {
+func (c *Coordinator) awaitCopy(ctx context.Context, keeper object.Node, id string) {
 	c.awaitReport(ctx, keeper, func(r *object.Storage) bool {
-		return slices.ContainsFunc(r.Kept, func(k object.Snapshot) bool { return k.ID == id })
+		return slices.ContainsFunc(r.Snapshots, func(k object.Snapshot) bool { return k.ID == id })
 	})
 }
 
 // awaitReport gives a host's report some time to show a change.
-func (c *Conductor) awaitReport(ctx context.Context, n object.Node, shows func(*object.Storage) bool) {
+func (c *Coordinator) awaitReport(ctx context.Context, n object.Node, shows func(*object.Storage) bool) {
 	ctx, cancel := context.WithTimeout(ctx, reportPatience)
 	defer cancel()
 

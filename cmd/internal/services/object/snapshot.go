@@ -14,12 +14,12 @@ const KeySchedule = "copy-schedule/"
 // Schedule has a volume copied regularly: each of that name that a replica is bound to, and the one that it was set for.
 type Schedule struct {
 	api.CopySchedule
-	Lineage string    `json:"lineage,omitempty"`
-	Node    string    `json:"node,omitempty"`   // that had this one, in case it is made again
-	Keeper  string    `json:"keeper,omitempty"` // the node ID of To
-	Local   bool      `json:"local,omitempty"`  // To was chosen although it had the volume
-	Since   time.Time `json:"since"`
-	Failure string    `json:"failure,omitempty"` // of the last attempt
+	Lineage    string    `json:"lineage,omitempty"`
+	Node       string    `json:"node,omitempty"`   // that had this one, in case it is made again
+	BackupHost string    `json:"keeper,omitempty"` // the node ID of To
+	Local      bool      `json:"local,omitempty"`  // To was chosen although it had the volume
+	Since      time.Time `json:"since"`
+	Failure    string    `json:"failure,omitempty"` // of the last attempt
 
 	Rev store.Revision `json:"-"` // of the key
 }
@@ -32,8 +32,8 @@ func Schedules(ctx context.Context, s store.Store, fresh bool) ([]*Schedule, err
 // Snapshot is a dated copy that a host keeps of a volume. In a Storage, the newest stands for all of its lineage.
 type Snapshot struct {
 	api.VolumeCopy
-	Data  string `json:"data"` // the volume's identity
-	Count int    `json:"count,omitempty"`
+	InstanceID string `json:"data"` // the volume's identity
+	Count      int    `json:"count,omitempty"`
 	// Number orders the copies of a volume on all hosts, whatever the clocks say.
 	Number int `json:"number,omitempty"`
 }
