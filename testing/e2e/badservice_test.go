@@ -23,6 +23,7 @@ func serviceRoutes() []apiRoute {
 		{"GET", "/cluster/bindings", false, []string{"service"}, ""},
 		{"GET", "/cluster/jobs", false, nil, ""},
 		{"GET", "/cluster/rollouts", false, []string{"filters"}, ""},
+		{"POST", "/cluster/verdicts", true, nil, ""},
 		{"GET", "/cluster/logs?stdout=1&stack=nosuch", false, []string{"service", "slot", "node", "tail", "since"}, ""},
 		{"GET", "/cluster/routes", false, []string{"filters"}, ""},
 		{"GET", "/cluster/routes/logs?stdout=1", false, []string{"tail", "since"}, ""},

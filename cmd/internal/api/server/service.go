@@ -30,6 +30,7 @@ func (s *server) serviceRoutes() []route {
 		{"GET", "/cluster/bindings", s.inSwarm(s.bindingList)},
 		{"GET", "/cluster/jobs", s.inSwarm(s.jobList)},
 		{"GET", "/cluster/rollouts", s.inSwarm(s.rolloutList)},
+		{"POST", "/cluster/verdicts", s.inSwarm(s.verdicts)},
 		{"GET", "/cluster/logs", s.inSwarm(s.stackLogs)},
 		{"GET", "/services/{id}/logs", s.inSwarm(s.serviceLogs)},
 		{"GET", "/tasks", s.inSwarm(s.taskList)},
@@ -88,6 +89,19 @@ func (s *server) serviceList(w http.ResponseWriter, c *call) error {
 		return err
 	}
 	return writeJSON(w, http.StatusOK, orEmpty(list))
+}
+
+// verdicts is a minictl extension.
+func (s *server) verdicts(w http.ResponseWriter, c *call) error {
+	var request api.VerdictRequest
+	if err := c.body(w, &request); err != nil {
+		return err
+	}
+	response, err := s.Service.Verdicts(c.Context(), request)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusOK, response)
 }
 
 // rolloutList is a minictl extension.

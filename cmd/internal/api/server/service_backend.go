@@ -13,6 +13,7 @@ import (
 type ServiceBackend interface {
 	ServiceList(ctx context.Context, f api.Filters, status bool) ([]swarm.Service, error)
 	RolloutList(ctx context.Context, f api.Filters) ([]api.Rollout, error)
+	Verdicts(ctx context.Context, request api.VerdictRequest) (api.VerdictResponse, error)
 	// ServiceInspect fills in the spec's unset fields if defaults is true.
 	ServiceInspect(ctx context.Context, ref string, defaults bool) (swarm.Service, error)
 	ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o api.ServiceOptions) (swarm.ServiceCreateResponse, error)

@@ -17,6 +17,12 @@ func (c *Client) Rollouts(ctx context.Context, f client.Filters) (out []api.Roll
 	return out, err
 }
 
+// Verdicts says whether services are converging, ready or failed. A daemon that is too old for that answers "not found".
+func (c *Client) Verdicts(ctx context.Context, request api.VerdictRequest) (out api.VerdictResponse, err error) {
+	err = c.do(ctx, http.MethodPost, "/cluster/verdicts", nil, request, &out)
+	return out, err
+}
+
 func filtered(f client.Filters) url.Values {
 	q := url.Values{}
 	if len(f) > 0 {

@@ -1,0 +1,257 @@
+// Package verdict decides whether a service is converging, ready or failed after a change, and whether it meets a condition
+// of depends_on. A change is one operation on one or more services: a deploy, `compose start`, `service update` or
+// `secret update`.
+//
+// The package is pure. The leader uses a Tracker for deploys and for updates of secrets, and the daemon answers clients with
+// Respond. The package reads only API types, so that a client can call Respond itself if its daemon is too old to do so.
+package verdict
+
+import (
+	"slices"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+)
+
+const (
+	// MaxFailures is the number of failures of one replica at which its service has failed.
+	MaxFailures = 3
+	// StuckTimeout is how long a replica may find no host, or a service may lack a replica for which no task is under way.
+	StuckTimeout = 30 * time.Second
+	// StablePeriod is how long after a replica's failure its service is not ready. In a crash loop, all replicas run now and then.
+	StablePeriod = 5 * time.Second
+)
+
+// Change describes the operation that is waited for.
+type Change struct {
+	// Targets are the services on which the operation has begun.
+	Targets []Target
+	// EarlierTasks holds the IDs of tasks that had ended before the operation. They are ignored.
+	EarlierTasks []string
+	// Resumed is set in the first evaluation of a leader that may have taken the operation over. That leader cannot tell
+	// which of the existing failures were excused, so it excuses them all.
+	Resumed bool
+}
+
+// Target is one service of a Change.
+type Target struct {
+	api.WatchedService
+	// SpecLost is set if the service no longer has the spec that the change gave it.
+	SpecLost bool
+}
+
+// Tracker follows one change. It remembers what a single ClusterState cannot show: how often replicas have failed, and how
+// long they have waited. The zero value is ready for use.
+type Tracker struct {
+	histories map[string]*history // by Target.Service
+}
+
+// Evaluate records the cluster's present state, and returns the verdict on each target, by Target.Service. A failure is not
+// final: if a service recovers, a later verdict says so.
+func (t *Tracker) Evaluate(change Change, cluster ClusterState) map[string]api.Verdict {
+	earlierTasks := map[string]bool{}
+	for _, id := range change.EarlierTasks {
+		earlierTasks[id] = true
+	}
+
+	verdicts := map[string]api.Verdict{}
+	var services []*evaluation
+	for _, target := range change.Targets {
+		rollout := cluster.findService(target.Service)
+		if rollout == nil {
+			verdicts[target.Service] = failed(api.VerdictRemoved, "it was removed meanwhile")
+			continue
+		}
+
+		e := &evaluation{
+			target:   target,
+			service:  &rollout.Service,
+			replicas: rollout.ReplicaCount,
+			tasks:    cluster.tasksOf(rollout.Service.ID),
+			cluster:  cluster,
+			history:  t.historyOf(target.Service),
+		}
+		e.recordFailures(earlierTasks)
+		e.updateTimers()
+		services = append(services, e)
+	}
+
+	// Many programs exit until their database is up, so failures are excused while a service is on its first start. A service
+	// never excuses itself, because its first start ends with its first failure.
+	excuseFailures := change.Resumed || slices.ContainsFunc(services, (*evaluation).isOnFirstStart)
+
+	for _, e := range services {
+		if excuseFailures {
+			clear(e.history.FailureCounts)
+		}
+		verdict := e.decide()
+		e.addDetails(&verdict)
+		verdicts[e.target.Service] = verdict
+	}
+	return verdicts
+}
+
+func (t *Tracker) historyOf(service string) *history {
+	if t.histories == nil {
+		t.histories = map[string]*history{}
+	}
+	if t.histories[service] == nil {
+		t.histories[service] = &history{}
+	}
+	return t.histories[service]
+}
+
+// evaluation holds the inputs for one verdict on one service.
+type evaluation struct {
+	target      Target
+	service     *swarm.Service
+	replicas    api.ReplicaCount
+	tasks       []swarm.Task // of the service, newest first
+	newFailures []swarm.Task // the tasks that have failed since the previous evaluation
+	cluster     ClusterState
+	history     *history
+}
+
+// decide is the rule. The first case that applies wins.
+func (e *evaluation) decide() api.Verdict {
+	update := e.service.UpdateStatus
+	allReady := e.replicas.Whole()
+
+	switch {
+	case e.target.SpecLost && IsRolledBack(update):
+		return e.failedWithLastTask(api.VerdictRolledBack, "it was changed meanwhile")
+	case e.target.SpecLost:
+		return e.failedWithLastTask(api.VerdictSuperseded, "it was changed meanwhile")
+	case IsPaused(update) && !wasAbortedEarlier(update, e.target.EarlierUpdate):
+		return e.failedWithLastTask(api.VerdictPaused, update.Message)
+	case e.replicas.Stopped:
+		return e.failedWithLastTask(api.VerdictStopped, "it has stopped")
+
+	case allReady && e.isStable() && !IsUpdating(update):
+		return api.Verdict{State: api.VerdictReady}
+
+	case e.history.hasCrashLoop():
+		return e.failedWithLastTask(api.VerdictCrashLoop, "a replica keeps failing")
+	case e.hasTimedOut(e.history.StuckSince) && e.isUnschedulable():
+		return failed(api.VerdictUnschedulable, e.waitReason())
+	case e.hasTimedOut(e.history.StuckSince):
+		return failed(api.VerdictMissingReplicas, "it lacks replicas: see minictl service ps --no-trunc "+e.service.Spec.Name)
+
+	case allReady && e.isStable():
+		return e.converging(api.VerdictMonitoring, "")
+	case allReady:
+		return e.converging(api.VerdictUnstable, "")
+	case e.hasTimedOut(e.history.WaitingSince):
+		return e.converging(api.VerdictBlocked, e.waitReason())
+	}
+	return e.converging(api.VerdictStarting, "")
+}
+
+func failed(code api.VerdictCode, reason string) api.Verdict {
+	return api.Verdict{State: api.VerdictFailed, Code: code, Reason: reason}
+}
+
+// failedWithLastTask returns a failure whose reason is the error of the last failed task, or defaultReason if no task has failed.
+func (e *evaluation) failedWithLastTask(code api.VerdictCode, defaultReason string) api.Verdict {
+	verdict := failed(code, defaultReason)
+	if task := e.history.LastFailure; task != nil {
+		verdict.FailedTask = task
+		verdict.Reason = api.TaskFailure(*task, false)
+	}
+	return verdict
+}
+
+func (e *evaluation) converging(code api.VerdictCode, reason string) api.Verdict {
+	return api.Verdict{State: api.VerdictConverging, Code: code, Reason: reason, FailedTask: e.history.LastFailure}
+}
+
+// isOnFirstStart reports whether the service still lacks replicas, and nothing has gone wrong with it so far.
+func (e *evaluation) isOnFirstStart() bool {
+	return !e.replicas.Whole() && e.history.LastFailure == nil && e.decide().State != api.VerdictFailed
+}
+
+// isStable reports whether the running replicas can be trusted to keep running.
+func (e *evaluation) isStable() bool {
+	if e.target.Unchanged || e.replicas.Running == 0 || e.history.LastUnstable.IsZero() {
+		return true
+	}
+	return e.cluster.Now.Sub(e.history.LastUnstable) >= StablePeriod
+}
+
+// awaitedTask returns the task that the service is chiefly waiting for, or nil if no task is under way.
+func (e *evaluation) awaitedTask() *swarm.Task {
+	for i := range e.tasks {
+		if e.tasks[i].ID == e.replicas.Awaited {
+			return &e.tasks[i]
+		}
+	}
+	return nil
+}
+
+// waitReason returns the reason why the awaited task cannot start, or "".
+func (e *evaluation) waitReason() string {
+	if task := e.awaitedTask(); task != nil {
+		return task.Status.Err
+	}
+	return ""
+}
+
+// isUnschedulable reports whether the awaited task cannot start on the hosts as they are.
+func (e *evaluation) isUnschedulable() bool {
+	task := e.awaitedTask()
+	if task == nil || task.Status.Err == "" {
+		return false
+	}
+	if task.Status.State == swarm.TaskStatePending {
+		return true
+	}
+	// The leader holds a task at "ready" until its predecessor has stopped, which an unreachable host cannot confirm.
+	return task.DesiredState == swarm.TaskStateReady && e.cluster.hasUnreachableTask()
+}
+
+// lacksTasks reports whether replicas are missing although neither a task nor an update is under way.
+func (e *evaluation) lacksTasks() bool {
+	return !e.replicas.Whole() && e.awaitedTask() == nil && !IsUpdating(e.service.UpdateStatus)
+}
+
+// addDetails fills in the fields that a verdict has whatever its state.
+func (e *evaluation) addDetails(verdict *api.Verdict) {
+	verdict.Replicas = e.replicas
+	verdict.UpdateState = updateState(e.service.UpdateStatus)
+	verdict.NewFailures = e.newFailures
+	for _, task := range e.tasks {
+		if isWaiting(task) {
+			verdict.Waiting = append(verdict.Waiting, task)
+		}
+	}
+
+	replicated := e.service.Spec.Mode.Replicated
+	if replicated == nil || replicated.Replicas == nil {
+		return // only a replicated service can be scaled down
+	}
+	keptSlots := map[int]bool{}
+	for _, task := range e.tasks {
+		if task.Status.State != swarm.TaskStateStarting && task.Status.State != swarm.TaskStateRunning {
+			continue
+		}
+		if task.DesiredState == swarm.TaskStateRemove {
+			verdict.Removing = append(verdict.Removing, task)
+		} else {
+			keptSlots[task.Slot] = true
+		}
+	}
+	verdict.HasSurplus = uint64(len(keptSlots)) > *replicated.Replicas
+}
+
+// MeetsCondition reports whether a service with these replicas meets a condition of depends_on, so that its dependent may start.
+func MeetsCondition(replicas api.ReplicaCount, condition api.Condition) bool {
+	switch condition {
+	case api.ConditionCompleted:
+		return replicas.Completed >= replicas.Wanted
+	case api.ConditionHealthy:
+		return replicas.Whole()
+	}
+	return replicas.Started >= replicas.Wanted
+}
