@@ -30,9 +30,9 @@ const defaultGrace = 10 * time.Second
 
 // change is what a verb does to each of some services.
 type change struct {
-	doing, done string // for the progress
-	// ends is set if no replica is left. Then dependents go first, and otherwise last.
-	ends bool
+	startStatus, doneStatus string // for the progress
+	// stopsReplicas is set if no replica is left. Then dependents go first, and otherwise last.
+	stopsReplicas bool
 	// begin asks the daemon for the change.
 	begin func(context.Context, service) error
 	// timeout cuts the grace period of the replicas that end, in seconds.
@@ -54,8 +54,8 @@ type sight struct {
 	now   time.Time
 }
 
-// carryOut makes a change in the order of depends_on, and waits until it has had its effect.
-func (p *project) carryOut(ctx context.Context, services []service, order graph, c change) error {
+// applyChange makes a change in the order of depends_on, and waits until it has had its effect.
+func (p *project) applyChange(ctx context.Context, services []service, order graph, c change) error {
 	if err := checkTimeout(services, c.timeout); err != nil {
 		return err
 	}
@@ -112,23 +112,23 @@ func (p *project) advance(ctx context.Context, steps []*step, order graph, c cha
 		if !st.begun || st.done {
 			continue
 		}
-		if !c.ends && !p.dryRun {
+		if !c.stopsReplicas && !p.dryRun {
 			if err := p.checkStart(ctx, st, at); err != nil {
 				return err
 			}
 		}
 		if st.done = p.dryRun || st.arrived(c, at); st.done {
-			p.report("Service "+st.Service.Spec.Name, c.done)
+			p.report("Service "+st.Service.Spec.Name, c.doneStatus)
 			p.warnOfDown(hostsOf(st.leaving(c, at)), st.name+" may still run there, and stops when that host is back")
 		}
 	}
 
-	for _, st := range due(steps, order, c.ends) {
+	for _, st := range due(steps, order, c.stopsReplicas) {
 		for _, t := range at.tasks {
 			st.earlier[t.ID] = ended(t)
 		}
 
-		p.report("Service "+st.Service.Spec.Name, c.doing)
+		p.report("Service "+st.Service.Spec.Name, c.startStatus)
 		if st.begun = true; !p.dryRun {
 			if err := c.begin(ctx, st.service); err != nil {
 				return fmt.Errorf("service %s: %w", st.name, err)
@@ -161,13 +161,13 @@ func (st *step) arrived(c change, at sight) bool {
 	if slices.ContainsFunc(st.leaving(c, at), func(r replica) bool { return r.host.up || r.host.id == "" }) {
 		return false
 	}
-	return c.ends || st.Whole() && st.Running <= st.Wanted
+	return c.stopsReplicas || st.Whole() && st.Running <= st.Wanted
 }
 
 // leaving returns the service's replicas that have yet to end.
 func (st *step) leaving(c change, at sight) (out []replica) {
 	for _, t := range at.tasks {
-		if t.ServiceID == st.Service.ID && !ended(t) && (c.ends || !wanted(t) && hasProcess(t)) {
+		if t.ServiceID == st.Service.ID && !ended(t) && (c.stopsReplicas || !wanted(t) && hasProcess(t)) {
 			out = append(out, replica{service: st.service, task: t, host: hostOf(at.hosts, t)})
 		}
 	}

@@ -104,11 +104,11 @@ func (p *project) removeServices(ctx context.Context, services []service, all bo
 		return err
 	}
 
-	c := change{doing: "Removing", done: "Removed", ends: true, timeout: timeout, begin: func(ctx context.Context, s service) error {
+	c := change{startStatus: "Removing", doneStatus: "Removed", stopsReplicas: true, timeout: timeout, begin: func(ctx context.Context, s service) error {
 		_, err := p.cl.ServiceRemove(ctx, s.Service.ID, client.ServiceRemoveOptions{})
 		return unlessGone(err)
 	}}
-	if err := p.carryOut(ctx, services, order, c); err != nil {
+	if err := p.applyChange(ctx, services, order, c); err != nil {
 		return err
 	}
 

@@ -47,12 +47,12 @@ func (g *global) newStopCommand() *cobra.Command {
 
 	timeout := addTimeout(cmd)
 	return g.changing(cmd, func(ctx context.Context, p *project, chosen []service, order graph) error {
-		return p.carryOut(ctx, chosen, order, p.stopping(timeout()))
+		return p.applyChange(ctx, chosen, order, p.stopping(timeout()))
 	})
 }
 
 func (p *project) stopping(timeout *int) change {
-	return change{doing: "Stopping", done: "Stopped", ends: true, timeout: timeout, begin: func(ctx context.Context, s service) error {
+	return change{startStatus: "Stopping", doneStatus: "Stopped", stopsReplicas: true, timeout: timeout, begin: func(ctx context.Context, s service) error {
 		if s.isStopped() {
 			return nil
 		}
@@ -71,7 +71,7 @@ func (g *global) newStartCommand() *cobra.Command {
 
 	return g.changing(cmd, func(ctx context.Context, p *project, chosen []service, order graph) error {
 		all := closure(chosen, p.services, func(in, other service) bool { return order.edge(in, other) != nil })
-		return p.carryOut(ctx, all, order, change{doing: "Starting", done: "Started", begin: func(ctx context.Context, s service) error {
+		return p.applyChange(ctx, all, order, change{startStatus: "Starting", doneStatus: "Started", begin: func(ctx context.Context, s service) error {
 			again := s.Stopped || cmd.Flags().NArg() > 0 && s.among(chosen) && s.Completed > 0 && s.Running == 0
 			return p.start(ctx, s, again)
 		}})
@@ -131,8 +131,8 @@ func (p *project) restart(ctx context.Context, all, named []service, order graph
 
 	renews := func(s service) bool { return !s.isOneShot() || s.among(named) }
 	all = slices.DeleteFunc(slices.Clone(all), func(s service) bool { return !renews(s) && !s.isStopped() })
-	return p.carryOut(ctx, all, order, change{
-		doing: "Restarting", done: "Started", timeout: timeout,
+	return p.applyChange(ctx, all, order, change{
+		startStatus: "Restarting", doneStatus: "Started", timeout: timeout,
 		begin: func(ctx context.Context, s service) error { return p.start(ctx, s, renews(s)) },
 	})
 }

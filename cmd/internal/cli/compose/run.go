@@ -128,7 +128,7 @@ func (p *project) startDependencies(ctx context.Context, name string) error {
 
 	if stopped := slices.DeleteFunc(needed, func(s service) bool { return s.name == name || !s.isStopped() }); len(stopped) > 0 {
 		begin := func(ctx context.Context, s service) error { return p.start(ctx, s, false) }
-		if err := p.carryOut(ctx, stopped, order, change{doing: "Starting", done: "Started", begin: begin}); err != nil {
+		if err := p.applyChange(ctx, stopped, order, change{startStatus: "Starting", doneStatus: "Started", begin: begin}); err != nil {
 			return err
 		}
 	}

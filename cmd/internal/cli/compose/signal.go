@@ -27,8 +27,8 @@ func (g *global) newKillCommand() *cobra.Command {
 
 		if slices.Contains([]string{"KILL", "SIGKILL", "9"}, strings.ToUpper(*signal)) { // a killed replica would be replaced
 			c := p.stopping(new(0))
-			c.doing, c.done = "Killing", "Killed"
-			return p.carryOut(ctx, chosen, nil, c)
+			c.startStatus, c.doneStatus = "Killing", "Killed"
+			return p.applyChange(ctx, chosen, nil, c)
 		}
 		return p.eachContainer(ctx, chosen, "Signalled", func(cl *client.Client, id string) error {
 			_, err := cl.ContainerKill(ctx, id, client.ContainerKillOptions{Signal: *signal})

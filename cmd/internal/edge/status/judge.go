@@ -96,7 +96,7 @@ func (f facts) judge(r table.Route) api.RouteStatus {
 		Answering: []string{}, Silent: map[string]string{},
 	}
 	for _, replica := range count.Replicas {
-		if slices.Contains(replica.Closed, r.Port) {
+		if slices.Contains(replica.ClosedPorts, r.Port) {
 			out.Ready, out.Deaf = out.Ready-1, out.Deaf+1
 		}
 	}

@@ -117,7 +117,7 @@ func TestHostsOfARoute(t *testing.T) {
 func TestAReplicaThatDoesNotListenIsNotReady(t *testing.T) {
 	f := newFixture(t, "http://a.com:81 http://b.com:80")
 	f.Tally = func(context.Context) ([]servicestatus.Service, error) {
-		count := servicestatus.Count{Serving: 1, Wanted: 1, Replicas: []servicestatus.Replica{{Closed: []uint16{81}}}}
+		count := servicestatus.Count{Serving: 1, Wanted: 1, Replicas: []servicestatus.Replica{{ClosedPorts: []uint16{81}}}}
 		return []servicestatus.Service{{Service: f.web, Count: count}}, nil
 	}
 

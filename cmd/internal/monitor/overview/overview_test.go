@@ -227,10 +227,10 @@ func TestPollsOnlyNewcomers(t *testing.T) {
 // TestServices checks what is said of a service in each state.
 func TestServices(t *testing.T) {
 	var (
-		starting = servicestatus.Replica{State: servicestatus.Starting, Why: "not ready"}
-		failing  = servicestatus.Replica{State: servicestatus.Failing, Why: "exit 3", Task: "t1"}
-		looping  = servicestatus.Replica{State: servicestatus.Serving, Host: "a", Why: "out of memory", Looping: true}
-		outdated = servicestatus.Replica{State: servicestatus.Serving, Why: "no such image"}
+		starting = servicestatus.Replica{State: servicestatus.Starting, Reason: "not ready"}
+		failing  = servicestatus.Replica{State: servicestatus.Failing, Reason: "exit 3", Task: "t1"}
+		looping  = servicestatus.Replica{State: servicestatus.Serving, Host: "a", Reason: "out of memory", CrashLooping: true}
+		outdated = servicestatus.Replica{State: servicestatus.Serving, Reason: "no such image"}
 	)
 	of := func(serving uint64, replicas ...servicestatus.Replica) servicestatus.Count {
 		return servicestatus.Count{Serving: serving, Wanted: uint64(len(replicas)), Replicas: replicas}

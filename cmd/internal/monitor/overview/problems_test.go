@@ -25,7 +25,7 @@ func TestProblems(t *testing.T) {
 	}{
 		"a note":                 {cluster{status: hosts("a"), found: []api.Finding{{Severity: api.SeverityNote}}}, nil},
 		"a host and the witness": {cluster{status: hosts("a", "b!", "w!")}, []string{"unexplained", "unexplained"}},
-		"a replica that waits":   {cluster{status: hosts("a"), services: lacks(servicestatus.Replica{State: servicestatus.Waiting, Why: "no room"})}, []string{"replica-missing"}},
+		"a replica that waits":   {cluster{status: hosts("a"), services: lacks(servicestatus.Replica{State: servicestatus.Waiting, Reason: "no room"})}, []string{"replica-missing"}},
 		"one whose host is down": {cluster{status: hosts("a", "b!"), services: lacks(servicestatus.Replica{State: servicestatus.Down, Host: "b"})}, []string{"unexplained"}},
 		"an old runc":            {cluster{status: hosts("a"), report: map[string]Report{"a": {UnsafeRunc: "1.1.5"}}}, nil},
 		"a warning and a disk": {cluster{status: hosts("a"), report: map[string]Report{"a": {Warnings: []string{"WARNING: a port"}, Disk: Capacity{1, 1 << 40}}}},

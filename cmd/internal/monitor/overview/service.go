@@ -63,7 +63,7 @@ func (s Service) Places() []string {
 // Troubled returns the replicas that need attention.
 func (s Service) Troubled() []servicestatus.Replica {
 	return slices.DeleteFunc(slices.Clone(s.Replicas), func(r servicestatus.Replica) bool {
-		return r.Why == "" || !r.Missing() && !r.Looping && !r.Deaf && s.Update == ""
+		return r.Reason == "" || !r.Missing() && !r.CrashLooping && !r.NotListening && s.Update == ""
 	})
 }
 
@@ -79,7 +79,7 @@ func (s Service) fault() fault {
 	r := s.culprit()
 	report := func(k kind, severity, what string) fault {
 		return fault{kind: k, subject: s.ID, Finding: api.Finding{
-			Severity: severity, Cause: "Service " + s.Name + " " + what + because(untrusted.Clip(r.Why, maxWhy)),
+			Severity: severity, Cause: "Service " + s.Name + " " + what + because(untrusted.Clip(r.Reason, maxWhy)),
 			Cure: "minictl service ps --no-trunc " + s.Name, Task: r.Task,
 		}}
 	}
@@ -88,13 +88,13 @@ func (s Service) fault() fault {
 	case !s.Whole():
 		wanted := count(int(s.Wanted), "replica", "replicas") //nolint:gosec // a few thousand at most
 		return report(lacking, api.SeverityError, fmt.Sprintf("has %d of %s", s.Serving+s.Completed, wanted))
-	case r.Looping:
+	case r.CrashLooping:
 		return report(crashing, api.SeverityError, "keeps failing on "+r.Host)
-	case r.Deaf:
+	case r.NotListening:
 		return report(lacking, api.SeverityError, "does not answer all of its routes on "+r.Host)
 	case s.Paused:
 		return report(stalled, api.SeverityWarning, "has paused its update")
-	case r.Why != "":
+	case r.Reason != "":
 		return report(stalled, api.SeverityWarning, "cannot finish its update")
 	case s.Global && s.Wanted == 0 && !s.Stopped:
 		f := report(lacking, api.SeverityWarning, "runs nowhere: no active host meets its constraints")
@@ -117,7 +117,7 @@ func (s Service) culprit() servicestatus.Replica {
 			return 3
 		case r.Missing():
 			return 2
-		case r.Looping:
+		case r.CrashLooping:
 			return 1
 		}
 		return 0

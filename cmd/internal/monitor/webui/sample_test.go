@@ -165,7 +165,7 @@ func (c *cluster) lose(name string, state servicestatus.State, why string) {
 	for i, s := range c.services {
 		if j := slices.IndexFunc(s.Replicas, func(r servicestatus.Replica) bool { return r.Name == name }); j >= 0 {
 			s.Replicas, s.Serving = slices.Clone(s.Replicas), s.Serving-1
-			s.Replicas[j].State, s.Replicas[j].Why = state, why
+			s.Replicas[j].State, s.Replicas[j].Reason = state, why
 			switch state {
 			case servicestatus.Waiting:
 				s.Replicas[j].Host = ""
@@ -326,7 +326,7 @@ func degraded(c *cluster) {
 
 	grafana := &c.services[4]
 	grafana.Update = &swarm.UpdateStatus{State: swarm.UpdateStatePaused, Message: "update paused due to failure or early termination of task"}
-	grafana.Replicas[0].Why = "No such image: grafana/grafana:13@" + digits
+	grafana.Replicas[0].Reason = "No such image: grafana/grafana:13@" + digits
 	c.services[5].Update = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackCompleted}
 
 	c.release("watch", api.Release{

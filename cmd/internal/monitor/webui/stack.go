@@ -204,12 +204,12 @@ type setback struct {
 // Setbacks explains the service's state.
 func (s service) Setbacks() (out []setback) {
 	for _, r := range s.Troubled() {
-		t := setback{What: "not updated", Why: r.Why}
+		t := setback{What: "not updated", Why: r.Reason}
 		if r.Missing() {
 			t.What = string(r.State)
-		} else if r.Looping {
+		} else if r.CrashLooping {
 			t.What = "failing again and again"
-		} else if r.Deaf {
+		} else if r.NotListening {
 			t.What = "not answering a route"
 		}
 

@@ -67,7 +67,7 @@ func (k kind[T]) nameFree(ctx context.Context, c *Control, name string, fresh bo
 // create stores a secret or a config under a new name.
 func (k kind[T]) create(ctx context.Context, c *Control, spec swarm.ConfigSpec) (string, error) {
 	id := object.NewID()
-	ops, err := c.putEdition(k.noun, id, spec)
+	ops, err := c.putVersionOps(k.noun, id, spec)
 	if err != nil {
 		return "", err
 	}

@@ -24,7 +24,7 @@ func (c *Control) Replace(ctx context.Context, noun, ref string, data []byte) (a
 	)
 	id := object.NewID()
 	_, err := c.commit(ctx, "update "+noun+" "+ref, func(ctx context.Context, fresh bool) (store.Txn, error) {
-		was, r, err := c.currentEdition(ctx, noun, ref, fresh)
+		was, r, err := c.loadCurrentVersion(ctx, noun, ref, fresh)
 		if err != nil {
 			return store.Txn{}, err
 		}
@@ -38,12 +38,12 @@ func (c *Control) Replace(ctx context.Context, noun, ref string, data []byte) (a
 		}
 
 		txn := store.Txn{If: []store.Cond{{Key: r.Key(), Rev: r.Rev}}}
-		users := usersByName(r, services)
-		switch same := c.holds(noun, was, data); {
+		users := servicesUsing(r, services)
+		switch same := c.hasContent(noun, was, data); {
 		case same && r.State == swarm.UpdateStateUpdating: // the command is repeated
 			out = r.Replacement
 			return txn, nil
-		case same && !slices.ContainsFunc(users, func(s *object.Service) bool { return !hasCurrent(s, r) }):
+		case same && !slices.ContainsFunc(users, func(s *object.Service) bool { return !hasCurrentVersion(s, r) }):
 			out = api.Replacement{State: swarm.UpdateStateCompleted}
 			return txn, nil
 		case r.State != swarm.UpdateStateUpdating:
@@ -54,7 +54,7 @@ func (c *Control) Replace(ctx context.Context, noun, ref string, data []byte) (a
 		if spec.Data, spec.Labels = data, maps.Clone(spec.Labels); len(data) > 0 {
 			delete(spec.Labels, api.LabelEmpty)
 		}
-		ops, err := c.putEdition(noun, id, spec)
+		ops, err := c.putVersionOps(noun, id, spec)
 		if err != nil {
 			return store.Txn{}, err
 		}
@@ -72,25 +72,25 @@ func (c *Control) Replace(ctx context.Context, noun, ref string, data []byte) (a
 
 // Replacement returns how far the latest Replace of a secret or config has come.
 func (c *Control) Replacement(ctx context.Context, noun, ref string) (api.Replacement, error) {
-	_, r, err := c.currentEdition(ctx, noun, ref, false)
+	_, r, err := c.loadCurrentVersion(ctx, noun, ref, false)
 	if err != nil {
 		return api.Replacement{}, err
 	}
 	return r.Replacement, nil
 }
 
-// currentEdition finds a secret or config that may be replaced, with its record. If it has none, that is one of no change.
-func (c *Control) currentEdition(ctx context.Context, noun, ref string, fresh bool) (edition, *object.Replacement, error) {
-	all, err := c.editions(ctx, noun, fresh)
+// loadCurrentVersion finds a secret or config that may be replaced, with its record. If it has none, that is one of no change.
+func (c *Control) loadCurrentVersion(ctx context.Context, noun, ref string, fresh bool) (contentVersion, *object.Replacement, error) {
+	all, err := c.loadVersions(ctx, noun, fresh)
 	if err != nil {
-		return edition{}, nil, err
+		return contentVersion{}, nil, err
 	}
 
 	name := ref
-	if !slices.ContainsFunc(all, func(e edition) bool { return e.spec.Name == ref }) {
-		e, err := find(noun, all, ref, func(e edition) string { return e.id }, func(e edition) string { return e.spec.Name })
+	if !slices.ContainsFunc(all, func(e contentVersion) bool { return e.spec.Name == ref }) {
+		e, err := find(noun, all, ref, func(e contentVersion) string { return e.id }, func(e contentVersion) string { return e.spec.Name })
 		if err != nil {
-			return edition{}, nil, cmp.Or(fromFiles(noun, ref, all), err)
+			return contentVersion{}, nil, cmp.Or(checkNotFromDeploy(noun, ref, all), err)
 		}
 		name = e.spec.Name
 	}
@@ -98,20 +98,20 @@ func (c *Control) currentEdition(ctx context.Context, noun, ref string, fresh bo
 	r := &object.Replacement{Noun: noun, Name: name}
 	unchanged, err := store.GetJSON(ctx, c.Store, r.Key(), fresh, r)
 	if err != nil {
-		return edition{}, nil, c.Cluster.Explain("read "+noun+" "+name, err)
+		return contentVersion{}, nil, c.Cluster.Explain("read "+noun+" "+name, err)
 	}
 	r.Rev = unchanged.Rev
 
-	i := slices.IndexFunc(all, func(e edition) bool { return e.id == r.Current() })
+	i := slices.IndexFunc(all, func(e contentVersion) bool { return e.id == r.Current() })
 	if i < 0 {
-		i = slices.IndexFunc(all, func(e edition) bool { return e.spec.Name == name })
+		i = slices.IndexFunc(all, func(e contentVersion) bool { return e.spec.Name == name })
 		r.Replacement, r.Former = api.Replacement{ID: all[i].id, State: swarm.UpdateStateCompleted}, ""
 	}
-	return all[i], r, fromFiles(noun, name, all[i:i+1])
+	return all[i], r, checkNotFromDeploy(noun, name, all[i:i+1])
 }
 
-// fromFiles refuses what a deploy has made, which the next one would undo. A user may know it by its name in the files.
-func fromFiles(noun, ref string, all []edition) error {
+// checkNotFromDeploy refuses what a deploy has made, which the next one would undo. A user may know it by its name in the files.
+func checkNotFromDeploy(noun, ref string, all []contentVersion) error {
 	for _, e := range all {
 		stack, name := e.spec.Labels[api.LabelStack], e.spec.Name
 		declared := name[:max(0, strings.LastIndex(name, "."))] // without the hash of its content
@@ -122,17 +122,17 @@ func fromFiles(noun, ref string, all []edition) error {
 	return nil
 }
 
-// usersByName returns the services that have any edition of r's name, sorted.
-func usersByName(r *object.Replacement, all []*object.Service) []*object.Service {
+// servicesUsing returns the services that have any edition of r's name, sorted.
+func servicesUsing(r *object.Replacement, all []*object.Service) []*object.Service {
 	users := slices.DeleteFunc(slices.Clone(all), func(s *object.Service) bool {
-		return len(references(r.Noun, s.Spec.TaskTemplate.ContainerSpec)[r.Name]) == 0
+		return len(referencedIDs(r.Noun, s.Spec.TaskTemplate.ContainerSpec)[r.Name]) == 0
 	})
 	slices.SortFunc(users, func(a, b *object.Service) int { return cmp.Compare(a.Spec.Name, b.Spec.Name) })
 	return users
 }
 
-func hasCurrent(s *object.Service, r *object.Replacement) bool {
-	ids := references(r.Noun, s.Spec.TaskTemplate.ContainerSpec)[r.Name]
+func hasCurrentVersion(s *object.Service, r *object.Replacement) bool {
+	ids := referencedIDs(r.Noun, s.Spec.TaskTemplate.ContainerSpec)[r.Name]
 	return !slices.ContainsFunc(ids, func(id *string) bool { return *id != r.Current() })
 }
 

@@ -99,11 +99,11 @@ func rollTxn(r *object.Replacement, services []*object.Service) (store.Txn, erro
 // roll returns a record as it is next, and the service that gets the current edition with that. It is one at a time for the size of
 // a transaction; their updates run side by side, since a password may have to change at both ends.
 func roll(r object.Replacement, services []*object.Service, now time.Time) (_ *object.Replacement, updated *object.Service) {
-	users, back := usersByName(&r, services), r.State == swarm.UpdateStateRollbackStarted
+	users, back := servicesUsing(&r, services), r.State == swarm.UpdateStateRollbackStarted
 	r.Services, r.Pending = serviceNames(users), nil
 
 	for _, s := range users {
-		has, begun := hasCurrent(s, &r), slices.Contains(r.Begun, s.ID)
+		has, begun := hasCurrentVersion(s, &r), slices.Contains(r.Begun, s.ID)
 		switch {
 		case begun && (!has || isPaused(s)):
 			why := "service " + s.Spec.Name + ": " + cmp.Or(s.Update, &swarm.UpdateStatus{Message: "another update has undone this one"}).Message
@@ -144,12 +144,12 @@ func isUpdating(s *object.Service) bool { return unfinished(s.Update) && !isPaus
 // otherwiseBusy reports whether a service is in an update that changes more than r's edition. Another on top of it would take away the
 // spec that it may have to go back to.
 func otherwiseBusy(s *object.Service, r *object.Replacement) bool {
-	return isUpdating(s) && (s.Previous == nil || !sameJSON(withCurrent(*s.Previous, r), withCurrent(s.Spec, r)))
+	return isUpdating(s) && (s.Previous == nil || !sameJSON(withCurrentVersion(*s.Previous, r), withCurrentVersion(s.Spec, r)))
 }
 
 // giveCurrent returns a service with the current edition.
 func giveCurrent(s *object.Service, r *object.Replacement, now time.Time) *object.Service {
-	spec := withCurrent(s.Spec, r)
+	spec := withCurrentVersion(s.Spec, r)
 	if s.Job != nil { // its next run gets it; a new version would be one
 		next := *s
 		next.Spec, next.Updated, next.Since = spec, now, object.SpecRevision{}
@@ -167,12 +167,12 @@ func giveCurrent(s *object.Service, r *object.Replacement, now time.Time) *objec
 
 // dropUnneeded removes the earlier editions that no replica has, and that no `service rollback` leads to.
 func (c *Control) dropUnneeded(ctx context.Context, r *object.Replacement, services []*object.Service) (txn store.Txn, err error) {
-	all, err := c.editions(ctx, r.Noun, false)
-	if err != nil || !slices.ContainsFunc(all, func(e edition) bool { return e.id == r.Current() }) {
+	all, err := c.loadVersions(ctx, r.Noun, false)
+	if err != nil || !slices.ContainsFunc(all, func(e contentVersion) bool { return e.id == r.Current() }) {
 		return txn, err
 	}
 
-	unneeded := slices.DeleteFunc(all, func(e edition) bool {
+	unneeded := slices.DeleteFunc(all, func(e contentVersion) bool {
 		return e.spec.Name != r.Name || e.id == r.Current() || slices.ContainsFunc(services, func(s *object.Service) bool {
 			return refersTo(r.Noun, e.id, s.Spec.TaskTemplate.ContainerSpec) ||
 				s.Previous != nil && refersTo(r.Noun, e.id, s.Previous.TaskTemplate.ContainerSpec)
@@ -185,7 +185,7 @@ func (c *Control) dropUnneeded(ctx context.Context, r *object.Replacement, servi
 	tasks, err := object.Tasks(ctx, c.Store, false)
 	for _, e := range unneeded {
 		if len(usersOf(services, tasks, func(spec *swarm.ContainerSpec) bool { return refersTo(r.Noun, e.id, spec) })) == 0 {
-			txn.Then = append(txn.Then, dropEdition(r.Noun, e.id)...)
+			txn.Then = append(txn.Then, deleteVersionOps(r.Noun, e.id)...)
 		}
 	}
 	return txn, err

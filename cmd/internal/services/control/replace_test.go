@@ -101,12 +101,12 @@ func (r rotation) expect(state swarm.UpdateState, want string) api.Replacement {
 		r.must(r.c.rollReplacements(r.Context()))
 	}
 
-	all, err := r.c.editions(r.Context(), r.noun, false)
+	all, err := r.c.loadVersions(r.Context(), r.noun, false)
 	r.must(err)
 	content, stored := map[string]string{}, []string{}
 	for _, e := range all {
 		for _, data := range []string{"old", "new", "newer"} {
-			if r.c.holds(r.noun, e, []byte(data)) {
+			if r.c.hasContent(r.noun, e, []byte(data)) {
 				content[e.id], stored = data, append(stored, data)
 			}
 		}
@@ -123,7 +123,7 @@ func (r rotation) expect(state swarm.UpdateState, want string) api.Replacement {
 		got = append(got, content[v.ID]+":")
 	}
 	for _, name := range []string{"web", "api", "migrate"} {
-		got = append(got, content[*references(r.noun, r.service(name).Spec.TaskTemplate.ContainerSpec)["key"][0]])
+		got = append(got, content[*referencedIDs(r.noun, r.service(name).Spec.TaskTemplate.ContainerSpec)["key"][0]])
 	}
 
 	now, err := r.c.Replacement(r.Context(), r.noun, "key")

@@ -143,14 +143,14 @@ func (c *Control) removeUnused(ctx context.Context, noun, name string) error {
 		if err != nil {
 			return store.Txn{}, err
 		}
-		all, err := c.editions(ctx, noun, fresh)
+		all, err := c.loadVersions(ctx, noun, fresh)
 		if err != nil {
 			return store.Txn{}, err
 		}
 
-		all = slices.DeleteFunc(all, func(e edition) bool { return e.spec.Name != name })
+		all = slices.DeleteFunc(all, func(e contentVersion) bool { return e.spec.Name != name })
 		users := usersOf(services, tasks, func(spec *swarm.ContainerSpec) bool {
-			return slices.ContainsFunc(all, func(e edition) bool { return refersTo(noun, e.id, spec) })
+			return slices.ContainsFunc(all, func(e contentVersion) bool { return refersTo(noun, e.id, spec) })
 		})
 		if noun == nounSecret {
 			users = append(users, routedWith(name, services)...)
@@ -161,7 +161,7 @@ func (c *Control) removeUnused(ctx context.Context, noun, name string) error {
 
 		var txn store.Txn
 		for _, e := range all {
-			txn.Then = append(txn.Then, dropEdition(noun, e.id)...)
+			txn.Then = append(txn.Then, deleteVersionOps(noun, e.id)...)
 		}
 		record, replaced, err := store.Get(ctx, c.Store, (&object.Replacement{Noun: noun, Name: name}).Key(), fresh)
 		if replaced {
@@ -172,7 +172,7 @@ func (c *Control) removeUnused(ctx context.Context, noun, name string) error {
 	return err
 }
 
-func inUse(noun, name string, users []string, all []edition) error {
+func inUse(noun, name string, users []string, all []contentVersion) error {
 	services := "services"
 	if len(users) == 1 {
 		services = "service"
@@ -180,7 +180,7 @@ func inUse(noun, name string, users []string, all []edition) error {
 	slices.Sort(users)
 
 	advice := toReplace(noun, name)
-	if fromFiles(noun, name, all) != nil {
+	if checkNotFromDeploy(noun, name, all) != nil {
 		advice = "to change it, change its file or variable and run `minictl deploy`"
 	}
 	return rpcError(invalidArgument, "%s '%s' is in use by the following %s: %s; %s", noun, name, services, strings.Join(users, ", "), advice)

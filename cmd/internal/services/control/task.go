@@ -61,7 +61,7 @@ func (c Reporter) currentTasks(ctx context.Context) ([]*object.Task, taskDetails
 	}
 
 	details, err := c.details(ctx, tasks)
-	if err != nil || !slices.ContainsFunc(tasks, details.facts.Overtaken) {
+	if err != nil || !slices.ContainsFunc(tasks, details.facts.IsStale) {
 		return tasks, details, err
 	}
 

@@ -49,12 +49,12 @@ func Replacements(ctx context.Context, s store.Store, fresh bool) ([]*Replacemen
 
 // Secrets returns the current edition of each secret.
 func Secrets(ctx context.Context, s store.Store, fresh bool) ([]*Secret, error) {
-	return current(ctx, s, fresh, SecretEditions, func(v *Secret) (id, name string) { return v.ID, v.Spec.Name })
+	return current(ctx, s, fresh, SecretVersions, func(v *Secret) (id, name string) { return v.ID, v.Spec.Name })
 }
 
 // Configs returns the current edition of each config, with its data.
 func Configs(ctx context.Context, s store.Store, fresh bool) ([]*Config, error) {
-	return current(ctx, s, fresh, ConfigEditions, func(v *Config) (id, name string) { return v.ID, v.Spec.Name })
+	return current(ctx, s, fresh, ConfigVersions, func(v *Config) (id, name string) { return v.ID, v.Spec.Name })
 }
 
 func current[T any](

@@ -37,13 +37,13 @@ func Services(ctx context.Context, s store.Store, fresh bool) ([]*Service, error
 
 func placeService(v *Service, p store.Pair) { v.setRev(p.Rev) }
 
-// SecretEditions returns all secrets, also those whose content was replaced.
-func SecretEditions(ctx context.Context, s store.Store, fresh bool) ([]*Secret, error) {
+// SecretVersions returns all secrets, also those whose content was replaced.
+func SecretVersions(ctx context.Context, s store.Store, fresh bool) ([]*Secret, error) {
 	return list(ctx, s, KeySecret, fresh, func(v *Secret, p store.Pair) { v.Rev = p.Rev })
 }
 
-// ConfigEditions returns all configs with their data, also those whose content was replaced.
-func ConfigEditions(ctx context.Context, s store.Store, fresh bool) ([]*Config, error) {
+// ConfigVersions returns all configs with their data, also those whose content was replaced.
+func ConfigVersions(ctx context.Context, s store.Store, fresh bool) ([]*Config, error) {
 	configs, err := list(ctx, s, KeyConfig, fresh, func(v *Config, p store.Pair) { v.Rev = p.Rev })
 	if err != nil {
 		return nil, err

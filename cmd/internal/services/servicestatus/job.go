@@ -47,10 +47,10 @@ func (f Facts) countRun(s *object.Service, c Count) Count {
 	switch {
 	case i >= 0 && c.Replicas[i].State == Down:
 		r := c.Replicas[i]
-		j.Obstacle = r.Why + ", and a run may still be going on there; once that host is switched off, `minictl node rm " + r.Host +
+		j.Obstacle = r.Reason + ", and a run may still be going on there; once that host is switched off, `minictl node rm " + r.Host +
 			"` lets the next one start"
 	case i >= 0:
-		j.Obstacle = c.Replicas[i].Why
+		j.Obstacle = c.Replicas[i].Reason
 	case j.Paused() || f.Now.Sub(j.Next) < lateAfter:
 	case j.Current != nil:
 		j.Obstacle = "the run of " + api.ClockTime(j.Current.Began.In(j.Next.Location())) + " has not ended; `minictl service scale " +

@@ -66,7 +66,7 @@ func (f Facts) progress(s *object.Service, tasks []*object.Task) (p api.ReplicaC
 			if p.Restarts == nil {
 				p.Restarts = map[string]string{}
 			}
-			p.Restarts[r.tasks[0].ID] = r.Why
+			p.Restarts[r.tasks[0].ID] = r.Reason
 		}
 	}
 

@@ -35,14 +35,14 @@ const (
 type Replica struct {
 	Name, Host string
 	State      State
-	// Why says why the replica is missing. For one that serves, it says why it is Looping or Deaf, or else why its successor does
+	// Reason says why the replica is missing. For one that serves, it says why it is Looping or Deaf, or else why its successor does
 	// not take over.
-	Why     string
-	Task    string // ID of the task whose output may explain Why
-	Looping bool   // it serves at the moment, but keeps failing
-	Deaf    bool   // it serves, but not all of its routes
-	// Closed are the routed ports on which it does not listen, although it serves.
-	Closed []uint16
+	Reason       string
+	Task         string // ID of the task whose output may explain Why
+	CrashLooping bool   // it serves at the moment, but keeps failing
+	NotListening bool   // it serves, but not all of its routes
+	// ClosedPorts are the routed ports on which it does not listen, although it serves.
+	ClosedPorts []uint16
 
 	node  string // ID, in a global service
 	tasks []*object.Task
@@ -78,16 +78,16 @@ func (f Facts) resting(tasks []*object.Task) bool {
 // serving describes a replica whose task t serves.
 func (f Facts) serving(newer []*object.Task, t *object.Task, older []*object.Task) Replica {
 	r := f.at(t, Serving, "")
-	r.Closed = t.Status.Closed
+	r.ClosedPorts = t.Status.Closed
 
 	switch {
 	case f.looping(t, older):
-		r.Why, r.Task, r.Looping = older[0].Status.Err, older[0].ID, true
+		r.Reason, r.Task, r.CrashLooping = older[0].Status.Err, older[0].ID, true
 	case len(newer) > 0 && (newer[0].Node == "" || slices.ContainsFunc(newer, Exited)):
 		next := f.missing(newer[0], newer[1:])
-		r.Why, r.Task = next.Why, next.Task
+		r.Reason, r.Task = next.Reason, next.Task
 	case t.Status.Err != "":
-		r.Why, r.Deaf = t.Status.Err, true
+		r.Reason, r.NotListening = t.Status.Err, true
 	}
 	return r
 }
@@ -130,10 +130,10 @@ func (f Facts) missing(t *object.Task, older []*object.Task) Replica {
 
 	r := f.at(t, Starting, t.Status.Down)
 	if len(older) > 0 { // a reboot may have ended it
-		r.Why = cmp.Or(r.Why, older[0].Status.Err)
+		r.Reason = cmp.Or(r.Reason, older[0].Status.Err)
 	}
 	if t.State() == swarm.TaskStateStarting {
-		r.Why, r.Task = cmp.Or(r.Why, "its container has started, but is not ready yet"), t.ID
+		r.Reason, r.Task = cmp.Or(r.Reason, "its container has started, but is not ready yet"), t.ID
 	}
 	return r
 }
@@ -157,7 +157,7 @@ func (f Facts) exit(t *object.Task, state State) Replica {
 }
 
 func (f Facts) at(t *object.Task, state State, why string) Replica {
-	return Replica{Host: f.hostName(t.Host()), State: state, Why: why}
+	return Replica{Host: f.hostName(t.Host()), State: state, Reason: why}
 }
 
 // done reports whether a job's task has completed.

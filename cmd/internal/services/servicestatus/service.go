@@ -116,8 +116,8 @@ func (f Facts) perHost(s *object.Service, tasks []*object.Task) (out []Replica) 
 		host := f.hostName(id)
 		r := f.replica(s.Spec.Name+"."+host, on[id])
 		r.node = id
-		if r.Missing() && r.Why == "" && n.Status.State != swarm.NodeStateReady {
-			r.State, r.Why = Down, "host "+host+" is down"
+		if r.Missing() && r.Reason == "" && n.Status.State != swarm.NodeStateReady {
+			r.State, r.Reason = Down, "host "+host+" is down"
 		}
 		if !r.Missing() || belongsOn(s, n, on[id]) {
 			out = append(out, r)

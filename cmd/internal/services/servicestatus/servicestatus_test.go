@@ -80,11 +80,11 @@ func check(t *testing.T, f Facts, spec swarm.ServiceSpec, tasks, want string) {
 
 	got := []string{fmt.Sprintf("%d/%d", c.Serving+c.Completed, c.Wanted)}
 	for _, r := range c.Replicas {
-		if r.Looping {
+		if r.CrashLooping {
 			r.State = "looping"
 		}
-		if r.Why != "" {
-			got = append(got, fmt.Sprintf("%s: %s", r.State, r.Why))
+		if r.Reason != "" {
+			got = append(got, fmt.Sprintf("%s: %s", r.State, r.Reason))
 		}
 	}
 

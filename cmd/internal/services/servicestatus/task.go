@@ -83,8 +83,8 @@ func (f Facts) Addresses(t *object.Task, on object.Attached) []netip.Prefix {
 	return stored
 }
 
-// Overtaken reports whether a task was withdrawn after its record was read, so that the leader may know of a successor.
-func (f Facts) Overtaken(t *object.Task) bool {
+// IsStale reports whether a task was withdrawn after its record was read, so that the leader may know of a successor.
+func (f Facts) IsStale(t *object.Task) bool {
 	return !f.Leaderless && !f.hostDown(t) && t.Wanted() && t.State() == swarm.TaskStateRunning && t.Status.Down == "" && f.unrouted(t)
 }
 

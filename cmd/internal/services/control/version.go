@@ -19,25 +19,25 @@ const (
 	nounConfig = "config"
 )
 
-// edition is a secret or a config.
-type edition struct {
+// contentVersion is a secret or a config.
+type contentVersion struct {
 	id   string
 	spec swarm.ConfigSpec // a secret's Data is sealed
 }
 
-// editions returns all that are stored of one noun, including those whose content was replaced.
-func (c *Control) editions(ctx context.Context, noun string, fresh bool) (out []edition, err error) {
+// loadVersions returns all that are stored of one noun, including those whose content was replaced.
+func (c *Control) loadVersions(ctx context.Context, noun string, fresh bool) (out []contentVersion, err error) {
 	if noun == nounConfig {
 		var all []*object.Config
-		all, err = object.ConfigEditions(ctx, c.Store, fresh)
+		all, err = object.ConfigVersions(ctx, c.Store, fresh)
 		for _, v := range all {
-			out = append(out, edition{v.ID, v.Spec})
+			out = append(out, contentVersion{v.ID, v.Spec})
 		}
 	} else {
 		var all []*object.Secret
-		all, err = object.SecretEditions(ctx, c.Store, fresh)
+		all, err = object.SecretVersions(ctx, c.Store, fresh)
 		for _, v := range all {
-			out = append(out, edition{v.ID, swarm.ConfigSpec{Annotations: v.Spec.Annotations, Templating: v.Spec.Templating, Data: v.Sealed}})
+			out = append(out, contentVersion{v.ID, swarm.ConfigSpec{Annotations: v.Spec.Annotations, Templating: v.Spec.Templating, Data: v.Sealed}})
 		}
 	}
 
@@ -47,8 +47,8 @@ func (c *Control) editions(ctx context.Context, noun string, fresh bool) (out []
 	return out, nil
 }
 
-// holds reports whether an edition has that content. A secret whose key is lost has none.
-func (c *Control) holds(noun string, e edition, data []byte) bool {
+// hasContent reports whether an edition has that content. A secret whose key is lost has none.
+func (c *Control) hasContent(noun string, e contentVersion, data []byte) bool {
 	if noun == nounConfig {
 		return bytes.Equal(e.spec.Data, data)
 	}
@@ -56,8 +56,8 @@ func (c *Control) holds(noun string, e edition, data []byte) bool {
 	return err == nil && bytes.Equal(plain, data)
 }
 
-// putEdition returns the writes of a new secret or config, after checking it.
-func (c *Control) putEdition(noun, id string, spec swarm.ConfigSpec) ([]store.Op, error) {
+// putVersionOps returns the writes of a new secret or config, after checking it.
+func (c *Control) putVersionOps(noun, id string, spec swarm.ConfigSpec) ([]store.Op, error) {
 	now := time.Now().UTC()
 	if noun == nounConfig {
 		if err := c.checkConfig(spec); err != nil {
@@ -79,15 +79,15 @@ func (c *Control) putEdition(noun, id string, spec swarm.ConfigSpec) ([]store.Op
 	return []store.Op{op}, err
 }
 
-func dropEdition(noun, id string) []store.Op {
+func deleteVersionOps(noun, id string) []store.Op {
 	if noun == nounConfig {
 		return []store.Op{{Key: object.KeyConfig + id, Delete: true}, {Key: object.KeyConfigData + id, Delete: true}}
 	}
 	return []store.Op{{Key: object.KeySecret + id, Delete: true}}
 }
 
-// references returns the IDs in a spec's references to secrets or to configs, by name.
-func references(noun string, spec *swarm.ContainerSpec) map[string][]*string {
+// referencedIDs returns the IDs in a spec's referencedIDs to secrets or to configs, by name.
+func referencedIDs(noun string, spec *swarm.ContainerSpec) map[string][]*string {
 	out := map[string][]*string{}
 	switch {
 	case spec == nil:
@@ -105,15 +105,15 @@ func references(noun string, spec *swarm.ContainerSpec) map[string][]*string {
 
 // refersTo reports whether a spec has an edition.
 func refersTo(noun, id string, spec *swarm.ContainerSpec) bool {
-	all := slices.Concat(slices.Collect(maps.Values(references(noun, spec)))...)
+	all := slices.Concat(slices.Collect(maps.Values(referencedIDs(noun, spec)))...)
 	return slices.ContainsFunc(all, func(ref *string) bool { return *ref == id })
 }
 
-// withCurrent returns a copy of a spec that has the edition which r's name stands for.
-func withCurrent(spec swarm.ServiceSpec, r *object.Replacement) swarm.ServiceSpec {
+// withCurrentVersion returns a copy of a spec that has the edition which r's name stands for.
+func withCurrentVersion(spec swarm.ServiceSpec, r *object.Replacement) swarm.ServiceSpec {
 	c := *spec.TaskTemplate.ContainerSpec
 	c.Secrets, c.Configs = cloneEach(c.Secrets), cloneEach(c.Configs)
-	for _, id := range references(r.Noun, &c)[r.Name] {
+	for _, id := range referencedIDs(r.Noun, &c)[r.Name] {
 		*id = r.Current()
 	}
 
@@ -140,7 +140,7 @@ func (c *Control) checkReferences(ctx context.Context, spec *swarm.ContainerSpec
 	}
 
 	secret, config := secretKind, configKind
-	secret.read, config.read = object.SecretEditions, object.ConfigEditions // a rollback may need an earlier one
+	secret.read, config.read = object.SecretVersions, object.ConfigVersions // a rollback may need an earlier one
 	if err := secret.checkExist(ctx, c, secrets, fresh); err != nil {
 		return err
 	}
