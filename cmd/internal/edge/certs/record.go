@@ -29,8 +29,8 @@ type record struct {
 	Secret string `json:",omitempty"` // the name of the one that Chain is from
 	Window window `json:",omitzero"`
 
-	Streak streak `json:",omitzero"`
-	Ledger ledger `json:",omitzero"`
+	Streak streak `json:"Streak,omitzero"`
+	Ledger ledger `json:"Ledger,omitzero"`
 
 	leaf *x509.Certificate
 }
@@ -40,22 +40,22 @@ type window struct{ Start, End, Chosen time.Time }
 
 // streak is the attempts since the last success. It starts over when something else is wanted.
 type streak struct {
-	For  string    `json:",omitempty"` // want.id
+	For  string    `json:"For,omitempty"` // want.id
 	Last time.Time `json:",omitzero"`
 
 	// Failures counts the attempts since the CA last gave a verdict. One counts from the moment that it begins.
 	Failures int `json:",omitempty"`
 	// Refusals counts the verdicts. Invalid is the last one, if it was a failed validation.
 	Refusals int     `json:",omitempty"`
-	Invalid  verdict `json:",omitzero"`
+	Invalid  verdict `json:"Invalid,omitzero"`
 
 	// Doubted is when a probe has put the first attempt off.
-	Doubted time.Time `json:",omitzero"`
+	Doubted time.Time `json:"Doubted,omitzero"`
 	// Broken is set once the probe has failed, and Mended when it has passed after that. Hastened counts the attempts that were
 	// made early for that reason.
-	Broken   bool `json:",omitempty"`
-	Mended   bool `json:",omitempty"`
-	Hastened int  `json:",omitempty"`
+	Broken   bool `json:"Broken,omitempty"`
+	Mended   bool `json:"Mended,omitempty"`
+	Hastened int  `json:"Hastened,omitempty"`
 }
 
 // isWatched reports whether the next attempt comes earlier if the probe begins to pass.
@@ -68,13 +68,13 @@ type ledger struct {
 	Directory string `json:",omitempty"`
 
 	Ordered []time.Time `json:",omitempty"`
-	Invalid []time.Time `json:",omitempty"`
+	Invalid []time.Time `json:"Invalid,omitempty"`
 	Issued  []time.Time `json:",omitempty"`
-	Hold    time.Time   `json:",omitzero"` // the CA's Retry-After
+	Hold    time.Time   `json:"Hold,omitzero"` // the CA's Retry-After
 
 	// Order is the URL of the unfinished one, and Sealed the key that it is for.
-	Order  string `json:",omitempty"`
-	Sealed []byte `json:",omitempty"`
+	Order  string `json:"Order,omitempty"`
+	Sealed []byte `json:"Sealed,omitempty"`
 }
 
 // decode returns a name's record. One that is damaged starts over.
