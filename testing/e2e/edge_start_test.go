@@ -20,7 +20,7 @@ func TestProxyHoldsNothingUp(t *testing.T) {
 	pid := strings.TrimSpace(s.run(h, "inspect -f {{.State.Pid}} "+s.proxy(h)))
 	wantMatch(t, "the proxy's setting", h.MustRun("nsenter", "-t", pid, "-n", "cat", "/proc/sys/net/ipv4/tcp_tw_reuse"), `^1\b`)
 
-	// Without the timeout, a start that waits for the proxy before the keeper runs never ends.
+	// Without the timeout, a start that waits for the proxy before the supervisor runs never ends.
 	h.StopDaemon()
 	arm(t, h, "proxy-timeout")
 	h.RestartDaemon()

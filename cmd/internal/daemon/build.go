@@ -67,7 +67,7 @@ func (d *daemon) build(ctx context.Context) error {
 		return err
 	}
 	d.buildImages(rt)
-	if d.edge = d.newKeeper(ports); !d.halting {
+	if d.edge = d.startEdgeSupervisor(ports); !d.halting {
 		d.host.Edge = d.edge
 	}
 
@@ -224,7 +224,7 @@ func (d *daemon) addNetworking(cfg *host.Config, fw *firewall.Firewall) {
 	cfg.WireGuard = wireGuard(d.cfg, d.log)
 	cfg.Plugins = remote.New(remote.Config{Log: d.log, Sockets: remote.SocketDir, Specs: remote.SpecDirs(), Sandboxes: dir, Barred: d.barPlugins})
 
-	cfg.Routes, cfg.Addresses = routes, addresses
+	cfg.Routes, cfg.Addresses = routedPrefixes, interfaceAddresses
 	cfg.WatchRoutes, cfg.WatchLinks, cfg.WatchPolicy = nl.WatchRoutes, sandbox.WatchLinks, nl.WatchRules
 	cfg.WatchRules, cfg.WatchResolvers = firewall.Watch, dnsd.WatchHost
 }

@@ -93,7 +93,7 @@ func (c *cleaning) run(ctx context.Context, cfg config.Config, log *slog.Logger,
 // cleanKernel removes the daemon's kernel objects, and with --force its running containers.
 func (c *cleaning) cleanKernel(ctx context.Context, cfg config.Config, log *slog.Logger, out io.Writer) error {
 	rt := runtimeConfig(cfg)
-	proxies := supervisor.Proxies(cfg.ExecRoot) // the daemon's own, which no user can stop while it runs
+	proxies := supervisor.ProxyContainerIDs(cfg.ExecRoot) // the daemon's own, which no user can stop while it runs
 	running := slices.DeleteFunc(ctrd.Running(rt), func(id string) bool { return slices.Contains(proxies, id) })
 	if len(running) > 0 && !c.force {
 		return fmt.Errorf("%s: stop them first, or end them with --force", stillRun(running))

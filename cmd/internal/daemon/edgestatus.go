@@ -15,12 +15,12 @@ import (
 )
 
 // edgeStatus returns the API's back end for routes and their settings.
-func (d *daemon) edgeStatus() *status.Status {
+func (d *daemon) edgeStatus() *status.Backend {
 	cl := d.cluster
-	return &status.Status{
+	return &status.Backend{
 		Store: cl.LocalStore.Store(), Sealer: cl.Secrets, Quorum: viewOf(d.host), Members: cl.View.Members,
-		Tally: d.reporter().Tally, Logs: taskLogs(cl).WriteProxies,
-		Ask: func(ctx context.Context, node cluster.NodeID) (supervisor.State, error) {
+		ServiceStatuses: d.reporter().Tally, WriteProxyLogs: taskLogs(cl).WriteProxies,
+		ProxyState: func(ctx context.Context, node cluster.NodeID) (supervisor.State, error) {
 			return supervisor.CallState.Do(ctx, cl.Peers, node, struct{}{})
 		},
 	}
@@ -29,7 +29,7 @@ func (d *daemon) edgeStatus() *status.Status {
 // doctorEdge is what doctor knows of routes.
 type doctorEdge struct {
 	*supervisor.Supervisor
-	*status.Status
+	*status.Backend
 }
 
 // Settings implements survey.Edge.

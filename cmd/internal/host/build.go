@@ -288,7 +288,7 @@ func (h *Host) buildCommands() {
 
 		Disown:     func() error { return errors.Join(cfg.Volumes.Disown(), h.Networks.Disown()) },
 		SetLeaving: func(ctx context.Context, on bool) { cfg.Announcer.SetLeaving(ctx, on) },
-		EndProxy:   func(ctx context.Context) (func(), error) { return h.Edge.StayOff(ctx) },
+		EndProxy:   func(ctx context.Context) (func(), error) { return h.Edge.Suspend(ctx) },
 	})
 
 	h.System = sysinfo.New(sysinfo.Config{

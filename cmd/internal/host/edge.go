@@ -8,7 +8,7 @@ type Edge interface {
 	Restored()
 	MembersChanged()
 	RecordsChanged(ctx context.Context, networks []string) error
-	StayOff(ctx context.Context) (resume func(), err error)
+	Suspend(ctx context.Context) (resume func(), err error)
 	Warnings() []string
 }
 
@@ -19,5 +19,5 @@ func (noEdge) Restore(context.Context)                        {}
 func (noEdge) Restored()                                      {}
 func (noEdge) MembersChanged()                                {}
 func (noEdge) RecordsChanged(context.Context, []string) error { return nil }
-func (noEdge) StayOff(context.Context) (func(), error)        { return func() {}, nil }
+func (noEdge) Suspend(context.Context) (func(), error)        { return func() {}, nil }
 func (noEdge) Warnings() []string                             { return nil }

@@ -35,8 +35,8 @@ type account struct {
 	Known  string `json:",omitempty"` // the directory that has last accepted the key
 }
 
-// ca is the ACME server of some settings. All names share its session, so a CA that is down is asked by one of them.
-type ca struct {
+// acmeCA is the ACME server of some settings. All names share its session, so a CA that is down is asked by one of them.
+type acmeCA struct {
 	*Issuer
 	settings api.EdgeSettings
 	http     *http.Client
@@ -60,7 +60,7 @@ type session struct {
 	since      time.Time // when this leader first had that thumbprint
 }
 
-func (i *Issuer) newCA(s api.EdgeSettings) *ca {
+func (i *Issuer) newACMECA(s api.EdgeSettings) *acmeCA {
 	roots, err := x509.SystemCertPool()
 	if err != nil {
 		roots = x509.NewCertPool()
@@ -70,13 +70,13 @@ func (i *Issuer) newCA(s api.EdgeSettings) *ca {
 	way := i.Transport.Clone()
 	way.TLSClientConfig, way.MaxIdleConnsPerHost = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}, maxJobs
 
-	c := &ca{Issuer: i, settings: s, backoff: wait.Backoff{Min: time.Second, Max: 2 * time.Minute}}
+	c := &acmeCA{Issuer: i, settings: s, backoff: wait.Backoff{Min: time.Second, Max: 2 * time.Minute}}
 	c.http = &http.Client{Timeout: requestTimeout, Transport: &transport{clock: &c.clock, Transport: way}}
 	return c
 }
 
 // session returns the session, or why there is none and how long that answer stands.
-func (c *ca) session(ctx context.Context) (*session, time.Duration, error) {
+func (c *acmeCA) session(ctx context.Context) (*session, time.Duration, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
@@ -88,7 +88,7 @@ func (c *ca) session(ctx context.Context) (*session, time.Duration, error) {
 	}
 
 	ctx, hold := withRetryAfter(ctx)
-	s, err := c.open(ctx)
+	s, err := c.openSession(ctx)
 	if err != nil {
 		wait := max(c.backoff.Next(), *hold)
 		c.err, c.retry = errors.New(explain(Directory(c.settings), err)), time.Now().Add(wait)
@@ -105,10 +105,10 @@ func (c *ca) session(ctx context.Context) (*session, time.Duration, error) {
 	return s, 0, nil
 }
 
-// doubt has the next job open a new session.
-func (c *ca) doubt(s *session) { c.current.CompareAndSwap(s, nil) }
+// invalidateSession has the next job open a new session.
+func (c *acmeCA) invalidateSession(s *session) { c.current.CompareAndSwap(s, nil) }
 
-func (c *ca) open(ctx context.Context) (*session, error) {
+func (c *acmeCA) openSession(ctx context.Context) (*session, error) {
 	directory := Directory(c.settings)
 	client := &acme.Client{Directory: directory, HTTPClient: c.http, UserAgent: "minictl", PollTimeout: orderTimeout}
 	s := &session{Client: client, opened: time.Now()}
@@ -126,7 +126,7 @@ func (c *ca) open(ctx context.Context) (*session, error) {
 		return err
 	}
 
-	key, err := openKey(c.Sealer, stored.Sealed)
+	key, err := unsealKey(c.Sealer, stored.Sealed)
 	if err != nil { // there is none, or its sealing key is lost. Certificates do not depend on their account
 		if key, stored.Sealed, err = newKey(c.Sealer); err != nil {
 			return nil, err
@@ -149,7 +149,7 @@ func (c *ca) open(ctx context.Context) (*session, error) {
 		if err := keep(); err != nil {
 			return nil, err
 		}
-		return c.open(ctx)
+		return c.openSession(ctx)
 	case err == nil && stored.Known != directory:
 		stored.Known = directory
 		err = keep()
@@ -225,7 +225,7 @@ func (t *transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 
 	if hold, ok := req.Context().Value(retryAfterKey{}).(*time.Duration); ok {
-		switch asked := retryAfter(resp.Header.Get("Retry-After"), t.clock.now()); resp.StatusCode {
+		switch asked := parseRetryAfter(resp.Header.Get("Retry-After"), t.clock.now()); resp.StatusCode {
 		case http.StatusTooManyRequests:
 			*hold = cmp.Or(asked, time.Hour)
 		case http.StatusServiceUnavailable:
@@ -237,8 +237,8 @@ func (t *transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// retryAfter reads the header, which has seconds or a date.
-func retryAfter(header string, now time.Time) time.Duration {
+// parseRetryAfter reads the header, which has seconds or a date.
+func parseRetryAfter(header string, now time.Time) time.Duration {
 	if seconds, err := strconv.ParseUint(header, 10, 32); err == nil {
 		return min(time.Duration(seconds)*time.Second, week)
 	}

@@ -71,15 +71,15 @@ func (i *Issuer) commonTime(ctx context.Context) time.Time {
 	return times[(len(times)-1)/2]
 }
 
-// recent holds what many jobs ask for at once.
-type recent[T any] struct {
+// cached holds what many jobs ask for at once.
+type cached[T any] struct {
 	mu    sync.Mutex
 	value T
 	at    time.Time
 }
 
 // get returns the last value, or that of fetch if it is older than age.
-func (r *recent[T]) get(age time.Duration, fetch func() T) T {
+func (r *cached[T]) get(age time.Duration, fetch func() T) T {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 

@@ -14,11 +14,11 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 )
 
-// verdict is why the CA has failed a validation.
-type verdict struct{ Type, Detail string }
+// validationFailure is why the CA has failed a validation.
+type validationFailure struct{ Type, Detail string }
 
 // advice says what to do about it. What the probe has seen at an address is more precise than the CA's words.
-func (v verdict) advice(r Reach, hosts map[netip.Addr]string) string {
+func (v validationFailure) advice(r ProbeResult, hosts map[netip.Addr]string) string {
 	missing := r.Err == nil && len(r.Answers) == 0
 
 	var what string

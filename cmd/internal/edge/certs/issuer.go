@@ -45,43 +45,43 @@ type Issuer struct {
 	// Transport is the way to the CA. There is no default, so that no test gets to a public one.
 	Transport *http.Transport
 	Prober    Prober
-	// Patience is how long a name's first order waits for the last host. Optional.
-	Patience time.Duration
+	// ProxyTimeout is how long a name's first order waits for the last host. Optional.
+	ProxyTimeout time.Duration
 }
 
 // Run keeps the certificates until ctx ends. It is a leadership.Loop.
 func (i *Issuer) Run(ctx context.Context) error {
-	t := &term{
-		Issuer: i, services: map[string]routed{}, records: map[string]record{}, names: map[string]*progress{},
+	t := &reconciler{
+		Issuer: i, services: map[string]serviceRoutes{}, records: map[string]record{}, names: map[string]*nameState{},
 		lost: map[string]bool{}, done: make(chan job, lanes*maxJobs),
 	}
 	return t.run(ctx)
 }
 
-// term is one time as the leader. Nothing in it needs to outlast that.
-type term struct {
+// reconciler is one time as the leader. Nothing in it needs to outlast that.
+type reconciler struct {
 	*Issuer
 
 	// Jobs share these.
 	clock       clock
-	lastClock   recent[struct{}]
-	lastProxies recent[[]proxy]
+	lastClock   cached[struct{}]
+	lastProxies cached[[]proxy]
 	done        chan job
 	jobs        sync.WaitGroup
 
 	// These are the loop's. It replaces secrets, and never changes it.
-	services map[string]routed
+	services map[string]serviceRoutes
 	secrets  map[string]*object.Secret
 	records  map[string]record
-	wants    map[string]want
-	ca       *ca
-	names    map[string]*progress
+	specs    map[string]certSpec
+	ca       *acmeCA
+	names    map[string]*nameState
 	lost     map[string]bool // by sealing key
 	running  [lanes]int
 }
 
-// progress is what the loop remembers of a name.
-type progress struct {
+// nameState is what the loop remembers of a name.
+type nameState struct {
 	id     string    // of the want that the rest is for
 	since  time.Time // when that was first seen
 	paused [lanes]time.Time
@@ -89,7 +89,7 @@ type progress struct {
 	cancel context.CancelFunc // of its job, if one runs
 }
 
-func (t *term) run(ctx context.Context) error {
+func (t *reconciler) run(ctx context.Context) error {
 	defer t.jobs.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -135,18 +135,18 @@ func (t *term) run(ctx context.Context) error {
 }
 
 // apply follows the store.
-func (t *term) apply(ctx context.Context, batch []store.Event) error {
-	changed := t.wants == nil
+func (t *reconciler) apply(ctx context.Context, batch []store.Event) error {
+	changed := t.specs == nil
 	for _, ev := range batch {
 		switch kind := keyspace.Kind(ev.Pair.Key); kind {
 		case object.KeyCertificate:
 			name := strings.TrimPrefix(ev.Pair.Key, kind)
-			if t.records[name] = decode(name, ev.Pair); ev.Deleted {
+			if t.records[name] = decodeRecord(name, ev.Pair); ev.Deleted {
 				delete(t.records, name)
 			}
 
 		case object.KeyService:
-			var v routed
+			var v serviceRoutes
 			if !ev.Deleted && json.Unmarshal(ev.Pair.Value, &v.service) == nil && v.service != nil {
 				v.routes, _ = api.Routes(v.service.Spec.Labels)
 			}
@@ -177,16 +177,16 @@ func (t *term) apply(ctx context.Context, batch []store.Event) error {
 	for _, s := range secrets {
 		t.secrets[s.Spec.Name] = s
 	}
-	if t.ca == nil || accountID(t.ca.settings) != accountID(edge.EdgeSettings) {
-		t.ca = t.newCA(edge.EdgeSettings)
+	if t.ca == nil || acmeSettingsID(t.ca.settings) != acmeSettingsID(edge.EdgeSettings) {
+		t.ca = t.newACMECA(edge.EdgeSettings)
 	}
-	t.wants = wants(t.services, edge.EdgeSettings, t.secrets)
+	t.specs = desiredSpecs(t.services, edge.EdgeSettings, t.secrets)
 	return nil
 }
 
 // dispatch starts the jobs that are due, as far as their lanes have room.
-func (t *term) dispatch(ctx context.Context) {
-	for name := range t.wants {
+func (t *reconciler) dispatch(ctx context.Context) {
+	for name := range t.specs {
 		t.track(name)
 	}
 	for name := range t.records {
@@ -196,24 +196,24 @@ func (t *term) dispatch(ctx context.Context) {
 		return
 	}
 
-	t.setClock(ctx, 30*time.Second) // a clock that was wrong may have been set
+	t.syncClock(ctx, 30*time.Second) // a clock that was wrong may have been set
 
 	var room time.Time
 	if Directory(t.ca.settings) == LetsEncrypt {
-		room = accountRoom(t.records, t.ca.clock.now())
+		room = nextAccountOrder(t.records, t.ca.clock.now())
 	}
 
 	var due []job
 	for name, p := range t.names {
 		r, stored := t.records[name]
-		j := job{name: name, want: t.wants[name], secrets: t.secrets, ca: t.ca, room: room, since: p.since}
+		j := job{name: name, spec: t.specs[name], secrets: t.secrets, ca: t.ca, room: room, since: p.since}
 		if t.isLost(r.Sealed) {
 			j.lost = r.Sealed
 		}
 
 		switch r.Name = name; {
 		case p.cancel != nil:
-		case !stored && j.want.issuer == "":
+		case !stored && j.spec.issuer == "":
 			delete(t.names, name)
 		case t.choose(&j, r, p):
 			due = append(due, j)
@@ -230,7 +230,7 @@ func (t *term) dispatch(ctx context.Context) {
 }
 
 // isLost reports whether the sealing key is gone, as when an external store has outlived all hosts. It tries each of those once.
-func (t *term) isLost(sealed []byte) bool {
+func (t *reconciler) isLost(sealed []byte) bool {
 	id, err := keyring.KeyOf(sealed)
 	if _, tried := t.lost[id]; err == nil && !tried {
 		_, err = t.Sealer.Open(sealed)
@@ -240,10 +240,10 @@ func (t *term) isLost(sealed []byte) bool {
 }
 
 // track starts over with a name whose want has changed. An order goes on if only its route has gone.
-func (t *term) track(name string) {
-	p, id := t.names[name], t.wants[name].id
+func (t *reconciler) track(name string) {
+	p, id := t.names[name], t.specs[name].id
 	if p == nil {
-		t.names[name] = &progress{id: id, since: time.Now()}
+		t.names[name] = &nameState{id: id, since: time.Now()}
 		return
 	}
 
@@ -254,13 +254,13 @@ func (t *term) track(name string) {
 	}
 }
 
-func (t *term) start(ctx context.Context, j job) {
+func (t *reconciler) start(ctx context.Context, j job) {
 	ctx, t.names[j.name].cancel = context.WithCancel(ctx)
 	t.running[j.lane]++
 
 	t.jobs.Go(func() {
 		var err error
-		if j.pause, err = t.work(ctx, j); err != nil {
+		if j.pause, err = t.runJob(ctx, j); err != nil {
 			t.Log.Debug("cannot store a certificate's state; will retry", "name", j.name, "err", err)
 			j.pause = time.Second
 		}
@@ -268,19 +268,19 @@ func (t *term) start(ctx context.Context, j job) {
 	})
 }
 
-func (t *term) finish(j job) {
+func (t *reconciler) finish(j job) {
 	p := t.names[j.name]
 	p.cancel()
 	p.cancel = nil
 	t.running[j.lane]--
 
-	if p.id == j.want.id && p.since.Equal(j.since) {
+	if p.id == j.spec.id && p.since.Equal(j.since) {
 		p.paused[j.lane] = time.Now().Add(j.pause)
 	}
 }
 
-// setClock asks the other managers for the time, unless that was done within age.
-func (t *term) setClock(ctx context.Context, age time.Duration) {
+// syncClock asks the other managers for the time, unless that was done within age.
+func (t *reconciler) syncClock(ctx context.Context, age time.Duration) {
 	t.lastClock.get(age, func() struct{} {
 		t.clock.set(t.commonTime(context.WithoutCancel(ctx)))
 		return struct{}{}

@@ -69,9 +69,9 @@ func TestOneOrder(t *testing.T) {
 	}
 
 	w.route()
-	w.await(shop, "the route to go", func(r record) bool { return r.Streak.For == "" })
+	w.await(shop, "the route to go", func(r record) bool { return r.Attempts.SpecID == "" })
 	w.route(shop + ":80")
-	if r := w.await(shop, "the route", func(r record) bool { return r.Streak.For != "" }); !r.leaf.Equal(first.leaf) || r.Error != "" {
+	if r := w.await(shop, "the route", func(r record) bool { return r.Attempts.SpecID != "" }); !r.leaf.Equal(first.leaf) || r.Error != "" {
 		t.Errorf("after down and up: another certificate, or %q", r.Error)
 	}
 	p.ordered(1)
@@ -151,7 +151,7 @@ func TestWhatTheCAHasJustMadeIsNotFound(t *testing.T) {
 			w.route(shop + ":80")
 			w.lead()
 
-			if r := w.await(shop, "an outcome", func(r record) bool { return r.leaf != nil || r.Streak.Refusals > 0 }); r.leaf == nil {
+			if r := w.await(shop, "an outcome", func(r record) bool { return r.leaf != nil || r.Attempts.Refusals > 0 }); r.leaf == nil {
 				t.Errorf("the order is given up: %s", r.Error)
 			}
 			p.ordered(1)
@@ -179,7 +179,7 @@ func TestValidationThatHasBegun(t *testing.T) {
 	w.route(shop + ":80")
 	w.lead()
 
-	if r := w.await(shop, "an outcome", func(r record) bool { return r.leaf != nil || r.Streak.Refusals > 0 }); r.leaf == nil {
+	if r := w.await(shop, "an outcome", func(r record) bool { return r.leaf != nil || r.Attempts.Refusals > 0 }); r.leaf == nil {
 		t.Errorf("the order is given up: %s", r.Error)
 	}
 	p.ordered(1)
@@ -232,7 +232,7 @@ func TestDeactivatedAccount(t *testing.T) {
 	w.certified(shop, record{})
 
 	i := &Issuer{Store: w.store, Sealer: w.key, Transport: w.transport()}
-	s := must(i.newCA(p.settings()).open(t.Context()))
+	s := must(i.newACMECA(p.settings()).openSession(t.Context()))
 	s.account.Status = acme.StatusDeactivated
 	must(s.UpdateAccount(t.Context(), s.account))
 
@@ -240,17 +240,17 @@ func TestDeactivatedAccount(t *testing.T) {
 	w.certified("new.example.test", record{})
 }
 
-// sitOut has a leader put the first order off for a reason, and lets that time pass.
-func (w *world) sitOut(p *pebble, reason string) {
+// skipPostponement has a leader put the first order off for a reason, and lets that time pass.
+func (w *world) skipPostponement(p *pebble, reason string) {
 	w.t.Helper()
 	kill := w.lead()
 	r := w.fails(shop, reason)
 	kill()
 
-	if p.ordered(0); r.Next.Sub(r.Streak.Doubted) != doubt {
-		w.t.Errorf("it is put off from %s until %s", r.Streak.Doubted, r.Next)
+	if p.ordered(0); r.Next.Sub(r.Attempts.PostponedAt) != probePostponement {
+		w.t.Errorf("it is put off from %s until %s", r.Attempts.PostponedAt, r.Next)
 	}
-	r.Streak.Doubted = r.Streak.Doubted.Add(-doubt)
+	r.Attempts.PostponedAt = r.Attempts.PostponedAt.Add(-probePostponement)
 	w.put(object.KeyCertificate+shop, r)
 }
 
@@ -274,12 +274,12 @@ func TestProbeThatIsWrong(t *testing.T) {
 			p := w.newPebble()
 			w.answer.Store(&address)
 			if w.route(shop + ":80"); address == closed {
-				w.sitOut(p, "points to "+closed)
+				w.skipPostponement(p, "points to "+closed)
 			}
 
 			p.intercept(func(_ http.ResponseWriter, r *http.Request) bool {
 				stored, _, _ := store.Get(r.Context(), w.store, object.KeyCertificate+shop, false)
-				if address == silent && !decode(shop, stored).Streak.Doubted.IsZero() {
+				if address == silent && !decodeRecord(shop, stored).Attempts.PostponedAt.IsZero() {
 					t.Error("silence has put the order off")
 				}
 				return false
@@ -304,10 +304,10 @@ func TestNewAddressOrdersNothing(t *testing.T) {
 	w.route(shop+":80", "new.example.test:80")
 	w.certified("new.example.test", record{})
 
-	r := w.await(shop, "the settings", func(r record) bool { return r.Streak.For == accountID(settings) })
+	r := w.await(shop, "the settings", func(r record) bool { return r.Attempts.SpecID == acmeSettingsID(settings) })
 	var stored account
 	must(store.GetJSON(t.Context(), w.store, keyAccount, false, &stored))
-	known := must(p.db.GetAccountByKey(must(openKey(w.key, stored.Sealed)).Public()))
+	known := must(p.db.GetAccountByKey(must(unsealKey(w.key, stored.Sealed)).Public()))
 	if p.ordered(2); !r.leaf.Equal(first.leaf) || !slices.Equal(known.Contact, []string{"mailto:new@example.test"}) {
 		t.Errorf("another certificate, or the CA writes to %q", known.Contact)
 	}
@@ -344,7 +344,7 @@ func TestWrongRecordIsNamedAndFollowed(t *testing.T) {
 	w.noRecord.Store(true)
 	w.route(shop + ":80")
 
-	w.sitOut(p, "no A or AAAA record")
+	w.skipPostponement(p, "no A or AAAA record")
 
 	kill := w.lead()
 	r := w.fails(shop, "the CA says")
@@ -352,7 +352,7 @@ func TestWrongRecordIsNamedAndFollowed(t *testing.T) {
 		t.Errorf("the next attempt is at %s, after %q", r.Next, r.Error)
 	}
 
-	r.Streak.Refusals = 5 // only the probe can bring an attempt within this test
+	r.Attempts.Refusals = 5 // only the probe can bring an attempt within this test
 	w.put(object.KeyCertificate+shop, r)
 	w.noRecord.Store(false)
 	w.lead()
@@ -395,12 +395,12 @@ func TestRateLimited(t *testing.T) {
 
 	kill := w.lead()
 	r := w.fails(shop, "rate limit")
-	if kill(); r.Next.Sub(r.Streak.Last) != day || refused.Load() != 1 || strings.Contains(r.Error, "\x1b") {
-		t.Errorf("%d requests, the next after %s, and the error %q", refused.Load(), r.Next.Sub(r.Streak.Last), r.Error)
+	if kill(); r.Next.Sub(r.Attempts.Last) != day || refused.Load() != 1 || strings.Contains(r.Error, "\x1b") {
+		t.Errorf("%d requests, the next after %s, and the error %q", refused.Load(), r.Next.Sub(r.Attempts.Last), r.Error)
 	}
 
 	p.intercept(nil)
-	r.Ledger.Hold = r.Ledger.Hold.Add(-day)
+	r.Usage.RetryAfter = r.Usage.RetryAfter.Add(-day)
 	w.put(object.KeyCertificate+shop, r)
 	w.lead()
 	w.certified(shop, record{})
@@ -472,7 +472,7 @@ func TestManyNames(t *testing.T) {
 
 func TestClusterCA(t *testing.T) {
 	w := newWorld(t)
-	w.ahead.Store(int64(3 * leafLife)) // so the leader's clock is the wrong one
+	w.ahead.Store(int64(3 * leafLifetime)) // so the leader's clock is the wrong one
 	w.route("wiki.internal:80", "*.apps.internal:80", "192.0.2.7:80", "[2001:db8::7]:80")
 	w.lead()
 
@@ -483,7 +483,7 @@ func TestClusterCA(t *testing.T) {
 		"wiki.internal": "wiki.internal", "*.apps.internal": "a.apps.internal", "192.0.2.7": "192.0.2.7", "2001:db8::7": "2001:db8::7",
 	} {
 		leaf := w.certified(name, record{}).leaf
-		if _, err := leaf.Verify(x509.VerifyOptions{Roots: roots, DNSName: asked, CurrentTime: time.Now().Add(3 * leafLife)}); err != nil {
+		if _, err := leaf.Verify(x509.VerifyOptions{Roots: roots, DNSName: asked, CurrentTime: time.Now().Add(3 * leafLifetime)}); err != nil {
 			t.Error(err)
 		}
 		if life := leaf.NotAfter.Sub(leaf.NotBefore); life > 398*day {

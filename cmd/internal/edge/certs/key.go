@@ -27,7 +27,7 @@ func sealKey(s Sealer, key crypto.Signer) ([]byte, error) {
 	return s.Seal(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
 }
 
-func openKey(s Sealer, sealed []byte) (crypto.Signer, error) {
+func unsealKey(s Sealer, sealed []byte) (crypto.Signer, error) {
 	text, err := s.Open(sealed)
 	if err != nil {
 		return nil, err

@@ -25,16 +25,16 @@ const (
 // errGone is for an order that cannot be finished, through no fault of its name.
 var errGone = errors.New("the CA has given the order up")
 
-// order makes one attempt to get a certificate, and leaves its outcome in r. It fails only if the attempt cannot be stored.
-func (t *term) order(ctx context.Context, j job, s *session, r *record) error {
+// attemptOrder makes one attempt to get a certificate, and leaves its outcome in r. It fails only if the attempt cannot be stored.
+func (t *reconciler) attemptOrder(ctx context.Context, j job, s *session, r *record) error {
 	reach := t.Prober.Probe(ctx, j.name, s.thumbprint)
-	if r.putOff(reach, j.ca.clock.now()) {
-		t.advise(ctx, r, reach)
+	if r.postponeFirstAttempt(reach, j.ca.clock.now()) {
+		t.applyProbe(ctx, r, reach)
 		return nil
 	}
 
-	r.begin(j.ca.clock.now())
-	if err := save(ctx, t.Store, r); err != nil {
+	r.beginAttempt(j.ca.clock.now())
+	if err := saveRecord(ctx, t.Store, r); err != nil {
 		return err
 	}
 
@@ -42,32 +42,32 @@ func (t *term) order(ctx context.Context, j job, s *session, r *record) error {
 	defer cancel()
 
 	requests, hold := withRetryAfter(attempt)
-	chain, err := t.obtain(requests, s, r, j.want)
+	chain, err := t.obtain(requests, s, r, j.spec)
 
 	now, problem := j.ca.clock.now(), problemOf(err)
 	if err == nil {
-		r.adopt(j.want, r.Ledger.Sealed, chain...)
-		r.issued(now)
+		r.setCertificate(j.spec, r.Usage.OrderKey, chain...)
+		r.recordIssuance(now)
 		return nil
 	}
 
-	r.Error, r.Streak.Last = explain(s.Directory, err), now
+	r.Error, r.Attempts.Last = explain(s.Directory, err), now
 	switch _, invalid := problem.Resource.(acme.Authorization); {
 	case invalid:
-		r.refused(now, verdict{problem.Type, detail(problem)})
-		t.advise(ctx, r, reach)
+		r.recordRefusal(now, validationFailure{problem.Type, detail(problem)})
+		t.applyProbe(ctx, r, reach)
 	case *hold > 0:
-		r.Ledger.Hold = now.Add(*hold)
+		r.Usage.RetryAfter = now.Add(*hold)
 	case errors.Is(err, errGone):
-		r.Ledger.Order, r.Ledger.Sealed = "", nil
-	case problem.Status == http.StatusNotFound && r.Ledger.Order != "":
+		r.Usage.OrderURL, r.Usage.OrderKey = "", nil
+	case problem.Status == http.StatusNotFound && r.Usage.OrderURL != "":
 		// Let's Encrypt may not find what it has just made, even the certificate. The next attempt sees whether the order is gone.
 	case isTransient(problem):
-		j.ca.doubt(s)
-	case problem.Type == acme.ProblemTypeUnauthorized && r.Streak.Failures == 1: // the account may be deactivated
-		j.ca.doubt(s)
+		j.ca.invalidateSession(s)
+	case problem.Type == acme.ProblemTypeUnauthorized && r.Attempts.Failures == 1: // the account may be deactivated
+		j.ca.invalidateSession(s)
 	default:
-		r.refused(now, verdict{})
+		r.recordRefusal(now, validationFailure{})
 	}
 	return nil
 }
@@ -78,24 +78,24 @@ func isTransient(p acme.Problem) bool {
 		slices.Contains([]string{acme.ProblemTypeAccountDoesNotExist, acme.ProblemTypeBadNonce, acme.ProblemTypeOrderNotReady}, p.Type)
 }
 
-// advise notes a probe's result, and says why the last validation has failed, or why the first would.
-func (t *term) advise(ctx context.Context, r *record, reach Reach) {
+// applyProbe notes a probe's result, and says why the last validation has failed, or why the first would.
+func (t *reconciler) applyProbe(ctx context.Context, r *record, reach ProbeResult) {
 	hosts, _ := t.members(ctx)
 
-	switch r.probed(reach.Passed()); {
-	case r.Streak.Mended && r.Streak.isPutOff():
+	switch r.recordProbe(reach.Passed()); {
+	case r.Attempts.ProbeRecovered && r.Attempts.isPutOff():
 		r.Error = ""
-	case r.Streak.Mended:
+	case r.Attempts.ProbeRecovered:
 		r.Error = "the last validation has failed, and its cause seems to be gone"
-	case r.Streak.isPutOff():
+	case r.Attempts.isPutOff():
 		r.Error = reach.Problem(hosts) + " (the leader sees it so; the CA, which may see it otherwise, is asked within a minute)"
 	default:
-		r.Error = r.Streak.Invalid.advice(reach, hosts)
+		r.Error = r.Attempts.ValidationFailure.advice(reach, hosts)
 	}
 }
 
 // obtain takes r's order, or a new one, from where it stands to its certificate.
-func (t *term) obtain(ctx context.Context, s *session, r *record, w want) ([]*x509.Certificate, error) {
+func (t *reconciler) obtain(ctx context.Context, s *session, r *record, w certSpec) ([]*x509.Certificate, error) {
 	o, key, err := t.place(ctx, s, r, w)
 	for round := 0; err == nil && o.Status != acme.StatusValid; round++ {
 		switch o.Status {
@@ -127,7 +127,7 @@ func (t *term) obtain(ctx context.Context, s *session, r *record, w want) ([]*x5
 	b := bundle{keys: []crypto.Signer{key}}
 	if err = b.add(chains[0].ChainPEM); err == nil {
 		var chain []*x509.Certificate
-		if chain, _, err = b.pair(r.Name); err == nil {
+		if chain, _, err = b.chainFor(r.Name); err == nil {
 			return chain, nil
 		}
 	}
@@ -135,13 +135,13 @@ func (t *term) obtain(ctx context.Context, s *session, r *record, w want) ([]*x5
 }
 
 // place returns r's order and its key. If there is none, it places one and stores it.
-func (t *term) place(ctx context.Context, s *session, r *record, w want) (o acme.Order, key crypto.Signer, err error) {
-	if r.Ledger.Order != "" {
-		if key, err = openKey(t.Sealer, r.Ledger.Sealed); err != nil {
+func (t *reconciler) place(ctx context.Context, s *session, r *record, w certSpec) (o acme.Order, key crypto.Signer, err error) {
+	if r.Usage.OrderURL != "" {
+		if key, err = unsealKey(t.Sealer, r.Usage.OrderKey); err != nil {
 			return o, nil, errGone
 		}
 
-		o, err = s.GetOrder(ctx, s.account, acme.Order{Location: r.Ledger.Order})
+		o, err = s.GetOrder(ctx, s.account, acme.Order{Location: r.Usage.OrderURL})
 		if p := problemOf(err); !isTransient(p) && p.Type != acme.ProblemTypeRateLimited {
 			err = errGone
 		}
@@ -168,12 +168,12 @@ func (t *term) place(ctx context.Context, s *session, r *record, w want) (o acme
 		return o, nil, err
 	}
 
-	r.Ledger.Order, r.Ledger.Sealed = o.Location, sealed
-	return o, key, save(ctx, t.Store, r)
+	r.Usage.OrderURL, r.Usage.OrderKey = o.Location, sealed
+	return o, key, saveRecord(ctx, t.Store, r)
 }
 
 // isFrom reports whether r has a certificate of the ACME server that w wants.
-func (r record) isFrom(w want) bool {
+func (r record) isFrom(w certSpec) bool {
 	return r.leaf != nil && w.issuer == api.IssuerACME && r.Source == w.source
 }
 
@@ -242,7 +242,7 @@ func (s *session) inquire(ctx context.Context, r *record) time.Duration {
 	}
 
 	if w := info.SuggestedWindow; !w.Start.Equal(r.Window.Start) || !w.End.Equal(r.Window.End) {
-		r.Window = window{w.Start.UTC(), w.End.UTC(), info.SelectedTime}
+		r.Window = renewalWindow{w.Start.UTC(), w.End.UTC(), info.SelectedTime}
 	}
 	if info.RetryAfter == nil {
 		return sessionLife

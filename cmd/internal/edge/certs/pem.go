@@ -37,7 +37,7 @@ func Check(name string, files ...[]byte) error {
 		}
 	}
 
-	_, _, err := b.unexpired(name, time.Now())
+	_, _, err := b.unexpiredChainFor(name, time.Now())
 	return err
 }
 
@@ -78,17 +78,17 @@ func (b *bundle) add(file []byte) error {
 	return nil
 }
 
-// unexpired is pair for a certificate that is still of use.
-func (b *bundle) unexpired(name string, now time.Time) ([]*x509.Certificate, crypto.Signer, error) {
-	chain, key, err := b.pair(name)
+// unexpiredChainFor is pair for a certificate that is still of use.
+func (b *bundle) unexpiredChainFor(name string, now time.Time) ([]*x509.Certificate, crypto.Signer, error) {
+	chain, key, err := b.chainFor(name)
 	if err == nil && now.After(chain[0].NotAfter) {
 		return nil, nil, fmt.Errorf("the certificate has expired on %s", chain[0].NotAfter.Format(time.DateOnly))
 	}
 	return chain, key, err
 }
 
-// pair returns the chain for a name, from its leaf upwards and without the root, and the leaf's key.
-func (b *bundle) pair(name string) (chain []*x509.Certificate, key crypto.Signer, err error) {
+// chainFor returns the chain for a name, from its leaf upwards and without the root, and the leaf's key.
+func (b *bundle) chainFor(name string) (chain []*x509.Certificate, key crypto.Signer, err error) {
 	if len(b.certs) == 0 {
 		return nil, nil, errors.New("there is no certificate in it")
 	}

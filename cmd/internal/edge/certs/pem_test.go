@@ -56,7 +56,7 @@ func read(text, name string) ([]*x509.Certificate, error) {
 	if err := b.add([]byte(text)); err != nil {
 		return nil, err
 	}
-	chain, _, err := b.pair(name)
+	chain, _, err := b.chainFor(name)
 	return chain, err
 }
 

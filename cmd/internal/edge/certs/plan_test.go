@@ -13,26 +13,26 @@ import (
 
 var (
 	start   = time.Date(2027, 3, 1, 0, 0, 0, 0, time.UTC)
-	ordered = want{issuer: api.IssuerACME, source: "https://ca.test/dir", id: "a"}
-	private = want{issuer: api.IssuerCluster, source: "cluster", id: "cluster"}
+	ordered = certSpec{issuer: api.IssuerACME, source: "https://ca.test/dir", id: "a"}
+	private = certSpec{issuer: api.IssuerCluster, source: "cluster", id: "cluster"}
 )
 
-func holding(w want, from time.Time, life time.Duration) (r record) {
-	r = r.toward(w)
-	r.adopt(w, nil, &x509.Certificate{NotBefore: from, NotAfter: from.Add(life)})
+func recordWithCertificate(w certSpec, from time.Time, life time.Duration) (r record) {
+	r = r.withSpec(w)
+	r.setCertificate(w, nil, &x509.Certificate{NotBefore: from, NotAfter: from.Add(life)})
 	return r
 }
 
 // attempts follows a name's plan in virtual time, and returns when it has ordered. outcome ends each attempt.
 func attempts(r record, span time.Duration, outcome func(r *record, now time.Time)) (times []time.Time) {
 	for now := start; now.Before(start.Add(span)); {
-		s := plan(r, ordered, facts{now: now})
-		if r = s.record; !s.due(now) {
+		s := plan(r, ordered, planInput{now: now})
+		if r = s.record; !s.isDue(now) {
 			now = s.at
 			continue
 		}
 
-		r.begin(now)
+		r.beginAttempt(now)
 		outcome(&r, now)
 		times = append(times, now)
 	}
@@ -60,22 +60,22 @@ func TestRenewal(t *testing.T) {
 		{life: 90 * day, chosen: 5 * day, want: 5 * day},
 		{life: 90 * day, chosen: 400 * day, want: 75 * day},
 	} {
-		r := holding(ordered, start, c.life)
+		r := recordWithCertificate(ordered, start, c.life)
 		if c.chosen != 0 {
 			r.Window.Chosen = start.Add(c.chosen)
 		}
-		if s := plan(r, ordered, facts{now: start}); s.do != order || s.at.Sub(start) != c.want || s.record.Error != "" {
+		if s := plan(r, ordered, planInput{now: start}); s.action != actionOrder || s.at.Sub(start) != c.want || s.record.Error != "" {
 			t.Errorf("%+v: renewed after %s, with error %q", c, s.at.Sub(start), s.record.Error)
 		}
 	}
 }
 
 func TestLimitsHold(t *testing.T) {
-	invalid := func(r *record, now time.Time) { r.refused(now, verdict{Type: "dns"}) }
+	invalid := func(r *record, now time.Time) { r.recordRefusal(now, validationFailure{Type: "dns"}) }
 	issue := func(age, life time.Duration) func(*record, time.Time) {
 		return func(r *record, now time.Time) {
-			r.adopt(ordered, nil, &x509.Certificate{NotBefore: now.Add(-age), NotAfter: now.Add(life - age)})
-			r.issued(now)
+			r.setCertificate(ordered, nil, &x509.Certificate{NotBefore: now.Add(-age), NotAfter: now.Add(life - age)})
+			r.recordIssuance(now)
 		}
 	}
 
@@ -86,8 +86,8 @@ func TestLimitsHold(t *testing.T) {
 		"a wrong record": {invalid, 4, 400},
 		"a probe that flaps": {func(r *record, now time.Time) {
 			invalid(r, now)
-			r.probed(false)
-			r.probed(true)
+			r.recordProbe(false)
+			r.recordProbe(true)
 		}, 5, 1152 + 365},
 		"leaders that die":  {func(*record, time.Time) {}, 6, 365*24 + 6},
 		"certificates of 6": {issue(0, 6*day), 1, 122},
@@ -108,32 +108,32 @@ func TestLimitsHold(t *testing.T) {
 
 func TestRemovingARouteSpendsNothing(t *testing.T) {
 	times := attempts(record{}, day, func(r *record, now time.Time) {
-		r.refused(now, verdict{Type: "dns"})
-		s := plan(*r, want{}, facts{now: now})
-		if *r = s.record; s.due(now) {
+		r.recordRefusal(now, validationFailure{Type: "dns"})
+		s := plan(*r, certSpec{}, planInput{now: now})
+		if *r = s.record; s.isDue(now) {
 			t.Fatal("the attempt is forgotten")
 		}
 	})
-	if n := busiest(times, time.Hour); n >= maxInvalid {
+	if n := busiest(times, time.Hour); n >= maxFailedValidations {
 		t.Errorf("%d attempts in an hour", n)
 	}
 }
 
 func TestProbeHastens(t *testing.T) {
-	r := record{}.toward(ordered)
-	r.begin(start)
-	r.refused(start, verdict{Type: "connection"})
+	r := record{}.withSpec(ordered)
+	r.beginAttempt(start)
+	r.recordRefusal(start, validationFailure{Type: "connection"})
 	now := start.Add(time.Second)
 
 	for i, c := range []struct{ passed, due bool }{{true, false}, {false, false}, {true, true}, {false, false}} {
-		r.probed(c.passed)
-		if s := plan(r, ordered, facts{now: now}); s.due(now) != c.due || s.record.Next.IsZero() != c.due {
+		r.recordProbe(c.passed)
+		if s := plan(r, ordered, planInput{now: now}); s.isDue(now) != c.due || s.record.Next.IsZero() != c.due {
 			t.Errorf("probe %d: the attempt is at %s, and said to be at %s", i, s.at, s.record.Next)
 		}
 	}
 
-	r.probed(true)
-	if r.Ledger.Hold = now.Add(time.Hour); plan(r, ordered, facts{now: now}).due(now) {
+	r.recordProbe(true)
+	if r.Usage.RetryAfter = now.Add(time.Hour); plan(r, ordered, planInput{now: now}).isDue(now) {
 		t.Error("a probe overrides Retry-After")
 	}
 }
@@ -141,52 +141,52 @@ func TestProbeHastens(t *testing.T) {
 func TestWhatIsDue(t *testing.T) {
 	other, unset := ordered, ordered
 	other.source, other.id, unset.source, unset.id = "https://other.test/dir", "b", "", "c"
-	secret := want{issuer: api.IssuerSecret, cert: "tls", source: "secret 1", id: "secret 1"}
+	secret := certSpec{issuer: api.IssuerSecret, certSecret: "tls", source: "secret 1", id: "secret 1"}
 
-	good, own, copied := holding(ordered, start, 90*day), holding(private, start, leafLife), holding(secret, start, 90*day)
+	good, own, copied := recordWithCertificate(ordered, start, 90*day), recordWithCertificate(private, start, leafLifetime), recordWithCertificate(secret, start, 90*day)
 	for name, c := range map[string]struct {
 		r     record
-		w     want
+		w     certSpec
 		now   time.Time
 		do    action
 		error string
 	}{
-		"no address":               {record{}, unset, start, rest, routing.NoAccount},
-		"address removed":          {good, unset, start, rest, ""},
-		"address removed, and due": {good, unset, start.Add(61 * day), rest, routing.NoAccount},
-		"another directory":        {good, other, start, order, ""},
-		"another issuer":           {good, private, start, signLeaf, ""},
-		"no route":                 {good, want{}, start.Add(89 * day), rest, ""},
-		"no route, expired":        {good, want{}, start.Add(90 * day), forget, ""},
-		"no route, no secret":      {copied, want{}, start, forget, ""},
-		"secret expires":           {copied, secret, start.Add(91 * day), readSecret, ""},
-		"leaf is young":            {own, private, start.Add(200 * day), rest, ""},
-		"leaf is old":              {own, private, start.Add(250 * day), signLeaf, ""},
-		"leaf from the future":     {own, private, start.Add(-30 * day), signLeaf, ""},
-		"clock never set":          {own, private, time.Unix(0, 0), rest, ""},
+		"no address":               {record{}, unset, start, actionNone, routing.NoAccount},
+		"address removed":          {good, unset, start, actionNone, ""},
+		"address removed, and due": {good, unset, start.Add(61 * day), actionNone, routing.NoAccount},
+		"another directory":        {good, other, start, actionOrder, ""},
+		"another issuer":           {good, private, start, actionSignLeaf, ""},
+		"no route":                 {good, certSpec{}, start.Add(89 * day), actionNone, ""},
+		"no route, expired":        {good, certSpec{}, start.Add(90 * day), actionDelete, ""},
+		"no route, no secret":      {copied, certSpec{}, start, actionDelete, ""},
+		"secret expires":           {copied, secret, start.Add(91 * day), actionLoadSecret, ""},
+		"leaf is young":            {own, private, start.Add(200 * day), actionNone, ""},
+		"leaf is old":              {own, private, start.Add(250 * day), actionSignLeaf, ""},
+		"leaf from the future":     {own, private, start.Add(-30 * day), actionSignLeaf, ""},
+		"clock never set":          {own, private, time.Unix(0, 0), actionNone, ""},
 	} {
-		f := facts{now: c.now, isSecret: func(string) bool { return false }}
+		f := planInput{now: c.now, secretExists: func(string) bool { return false }}
 		s := plan(c.r, c.w, f)
 		if again := plan(s.record, c.w, f); !reflect.DeepEqual(again, s) {
 			t.Errorf("%s: the plan does not settle", name)
 		}
 
-		if !s.due(c.now) {
-			s.do = rest
+		if !s.isDue(c.now) {
+			s.action = actionNone
 		}
-		if s.do != c.do || s.record.Error != c.error || s.record.leaf != c.r.leaf {
-			t.Errorf("%s: action %d with error %q", name, s.do, s.record.Error)
+		if s.action != c.do || s.record.Error != c.error || s.record.leaf != c.r.leaf {
+			t.Errorf("%s: action %d with error %q", name, s.action, s.record.Error)
 		}
 	}
 }
 
 func TestTimesOfAWrongClockHoldNothingUp(t *testing.T) {
-	r, future := record{}.toward(ordered), start.Add(3650*day)
+	r, future := record{}.withSpec(ordered), start.Add(3650*day)
 	for range 4 {
-		r.begin(future)
-		r.refused(future, verdict{Type: "dns"})
+		r.beginAttempt(future)
+		r.recordRefusal(future, validationFailure{Type: "dns"})
 	}
-	r.Ledger.Hold = future
+	r.Usage.RetryAfter = future
 
 	if times := attempts(r, 2*time.Hour, func(*record, time.Time) {}); len(times) == 0 {
 		t.Error("no attempt within two hours")
@@ -194,19 +194,19 @@ func TestTimesOfAWrongClockHoldNothingUp(t *testing.T) {
 }
 
 func TestAThousandNamesTakeTurns(t *testing.T) {
-	w, records := want{issuer: api.IssuerACME, source: LetsEncrypt, id: "a"}, map[string]record{}
+	w, records := certSpec{issuer: api.IssuerACME, source: LetsEncrypt, id: "a"}, map[string]record{}
 
 	var times []time.Time
 	for now := start; len(times) < 1000; {
-		s := plan(record{}, w, facts{now: now, room: accountRoom(records, now)})
-		if !s.due(now) {
+		s := plan(record{}, w, planInput{now: now, accountReadyAt: nextAccountOrder(records, now)})
+		if !s.isDue(now) {
 			if now = s.at; s.record.Error == "" {
 				t.Fatal("a name waits without a word")
 			}
 			continue
 		}
 
-		s.record.begin(now)
+		s.record.beginAttempt(now)
 		records[fmt.Sprint(len(times))], times, now = s.record, append(times, now), now.Add(time.Second)
 	}
 
@@ -219,7 +219,7 @@ func FuzzRetryAfter(f *testing.F) {
 	f.Add("120")
 	f.Add("Mon, 01 Mar 2027 01:00:00 GMT")
 	f.Fuzz(func(t *testing.T, header string) {
-		if d := retryAfter(header, start); d < 0 || d > week {
+		if d := parseRetryAfter(header, start); d < 0 || d > week {
 			t.Error(d)
 		}
 	})

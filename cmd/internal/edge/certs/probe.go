@@ -29,8 +29,8 @@ type Prober struct {
 	Dial   func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// Reach is what a probe has found.
-type Reach struct {
+// ProbeResult is what a probe has found.
+type ProbeResult struct {
 	Name    string
 	Err     error    // of the look-up; nil if it has found that there is no record
 	Answers []Answer // for each A and AAAA record, in the order of the addresses
@@ -56,7 +56,7 @@ const (
 
 // Probe looks a name up, and asks each of its addresses. A proxy answers only for a route whose issuer is ACME, and once there is
 // an Edge.Thumbprint.
-func (p Prober) Probe(ctx context.Context, name, thumbprint string) Reach {
+func (p Prober) Probe(ctx context.Context, name, thumbprint string) ProbeResult {
 	if p.Lookup == nil {
 		p.Lookup = net.DefaultResolver.LookupNetIP
 	}
@@ -65,7 +65,7 @@ func (p Prober) Probe(ctx context.Context, name, thumbprint string) Reach {
 	}
 
 	addrs, err := p.addresses(ctx, name)
-	r := Reach{Name: name, Err: err, Answers: make([]Answer, len(addrs))}
+	r := ProbeResult{Name: name, Err: err, Answers: make([]Answer, len(addrs))}
 
 	var wg sync.WaitGroup
 	for i, addr := range addrs {
@@ -158,22 +158,22 @@ func outcomeOf(err error) Outcome {
 }
 
 // Passed reports whether the cluster answers at every address that this host can try.
-func (r Reach) Passed() bool {
+func (r ProbeResult) Passed() bool {
 	return r.has(Passed) && !r.has(Foreign) && !r.has(Refused) && !r.has(Silent)
 }
 
-// speaksAgainst reports whether a validation would probably fail. Silence does not, since that is what NAT without hairpin gives.
-func (r Reach) speaksAgainst() bool {
+// predictsFailure reports whether a validation would probably fail. Silence does not, since that is what NAT without hairpin gives.
+func (r ProbeResult) predictsFailure() bool {
 	return r.Err == nil && len(r.Answers) == 0 || r.has(Foreign) || r.has(Refused)
 }
 
-func (r Reach) has(o Outcome) bool {
+func (r ProbeResult) has(o Outcome) bool {
 	return slices.ContainsFunc(r.Answers, func(a Answer) bool { return a.Outcome == o })
 }
 
 // Problem says what is wrong and what to do, or returns "" if the probe has passed. hosts has the names of the cluster's hosts by
 // their known addresses, which behind NAT or a load balancer are not all.
-func (r Reach) Problem(hosts map[netip.Addr]string) string {
+func (r ProbeResult) Problem(hosts map[netip.Addr]string) string {
 	switch {
 	case r.Err != nil:
 		return fmt.Sprintf("%s cannot be looked up (%s): check its name servers", r.Name, r.Err)

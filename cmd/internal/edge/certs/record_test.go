@@ -20,7 +20,7 @@ func TestRecordKeepsItsJSONKeys(t *testing.T) {
 		"Ledger":{"Directory":"url","Ordered":[TIME],"Invalid":[TIME],"Issued":[TIME],"Hold":TIME,"Order":"url","Sealed":"AA=="}
 	}`)
 
-	rec := decode("a.test", store.Pair{Value: []byte(stored)})
+	rec := decodeRecord("a.test", store.Pair{Value: []byte(stored)})
 	if got := string(must(json.Marshal(rec))); got != stored {
 		t.Errorf("the record is written as\n%s\nwant\n%s", got, stored)
 	}

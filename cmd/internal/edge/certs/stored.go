@@ -39,14 +39,14 @@ func Kinds() kinds.Table {
 		kind(object.KeyEdgePrefix, "HTTPS setting", authz.Rule{Read: authz.Filtered}),
 		kind(keyIssuers, "certificate issuer", authz.Rule{Read: authz.Hidden}),
 		kind(object.KeyCertificate, "certificate", authz.Rule{
-			Read: authz.Filtered, Filter: share, Reads: []string{object.KeyEdge, object.KeyCertificate, keyspace.SpecPrefix},
+			Read: authz.Filtered, Filter: filterForWorker, Reads: []string{object.KeyEdge, object.KeyCertificate, keyspace.SpecPrefix},
 		}),
 	}
 }
 
-// share returns what a worker gets: the settings that a proxy needs and, while it has one, the certificates. What cannot be read
+// filterForWorker returns what a worker gets: the settings that a proxy needs and, while it has one, the certificates. What cannot be read
 // gives it no key.
-func share(v *authz.View) (out []store.Pair) {
+func filterForWorker(v *authz.View) (out []store.Pair) {
 	add := func(p store.Pair, value any) {
 		p.Value, _ = json.Marshal(value) // it was decoded
 		out = append(out, p)

@@ -47,7 +47,7 @@ func TestWorkersShare(t *testing.T) {
 			case bytes.Contains(p.Value, []byte(settings.ACMEEmail)), bytes.Contains(p.Value, []byte("Ledger")):
 				t.Errorf("%s: it sees %s", when, p.Value)
 			case p.Key == object.KeyEdge, p.Key == node.SpecKey("w"):
-			case isKeyOf(must(openKey(own, c.Sealed)), c.Leaf()):
+			case isKeyOf(must(unsealKey(own, c.Sealed)), c.Leaf()):
 				names = append(names, c.Name)
 			}
 		}

@@ -155,7 +155,7 @@ func (w *world) transport() *http.Transport {
 func (w *world) lead() (kill func()) { return w.leadOn(w.store) }
 
 func (w *world) leadOn(s store.Store) (kill func()) {
-	i := &Issuer{Log: slog.New(slog.NewTextHandler(w.t.Output(), nil)), Store: s, Sealer: w.key, Cluster: w, Peers: w, Patience: time.Nanosecond}
+	i := &Issuer{Log: slog.New(slog.NewTextHandler(w.t.Output(), nil)), Store: s, Sealer: w.key, Cluster: w, Peers: w, ProxyTimeout: time.Nanosecond}
 	i.Transport = w.transport()
 	i.Prober = Prober{
 		Lookup: func(context.Context, string, string) ([]netip.Addr, error) {
@@ -214,11 +214,11 @@ func (w *world) await(name, what string, fits func(record) bool) record {
 	var r record
 	for range must(w.store.Watch(ctx, object.KeyCertificate+name)) {
 		p, _, _ := store.Get(ctx, w.store, object.KeyCertificate+name, false)
-		if r = decode(name, p); fits(r) {
+		if r = decodeRecord(name, p); fits(r) {
 			return r
 		}
 	}
-	w.t.Fatalf("%s: waited in vain for %s; its error is %q, after %+v", name, what, r.Error, r.Streak)
+	w.t.Fatalf("%s: waited in vain for %s; its error is %q, after %+v", name, what, r.Error, r.Attempts)
 	return r
 }
 
@@ -226,7 +226,7 @@ func (w *world) await(name, what string, fits func(record) bool) record {
 func (w *world) certified(name string, was record) record {
 	w.t.Helper()
 	r := w.await(name, "a certificate", func(r record) bool { return r.leaf != nil && !bytes.Equal(r.Chain, was.Chain) })
-	if !isKeyOf(must(openKey(w.key, r.Sealed)), r.leaf) || r.leaf.VerifyHostname(name) != nil {
+	if !isKeyOf(must(unsealKey(w.key, r.Sealed)), r.leaf) || r.leaf.VerifyHostname(name) != nil {
 		w.t.Fatalf("%s has a certificate that is of no use", name)
 	}
 	return r

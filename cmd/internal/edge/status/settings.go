@@ -28,14 +28,14 @@ const (
 )
 
 // EdgeSettings returns the settings.
-func (s *Status) EdgeSettings(ctx context.Context) (api.EdgeSettings, error) {
+func (s *Backend) EdgeSettings(ctx context.Context) (api.EdgeSettings, error) {
 	e, err := object.ReadEdge(ctx, s.Store, false)
 	return e.EdgeSettings, err
 }
 
 // EdgeUpdate replaces the settings, unless they have changed since their Version.
-func (s *Status) EdgeUpdate(ctx context.Context, settings api.EdgeSettings) error {
-	next, err := normalise(settings)
+func (s *Backend) EdgeUpdate(ctx context.Context, settings api.EdgeSettings) error {
+	next, err := normalizeSettings(settings)
 	if err != nil {
 		return apierror.Invalid("%v", err)
 	}
@@ -63,16 +63,16 @@ func (s *Status) EdgeUpdate(ctx context.Context, settings api.EdgeSettings) erro
 	return s.Quorum.Synced(ctx)
 }
 
-// normalise returns settings as they are stored.
-func normalise(s api.EdgeSettings) (out api.EdgeSettings, err error) {
+// normalizeSettings returns settings as they are stored.
+func normalizeSettings(s api.EdgeSettings) (out api.EdgeSettings, err error) {
 	out.AccessLog, out.ManagersOnly = s.AccessLog, s.ManagersOnly
-	if out.ACMEEmail, err = address(s.ACMEEmail); err != nil {
+	if out.ACMEEmail, err = normalizeEmail(s.ACMEEmail); err != nil {
 		return out, err
 	}
-	if out.ACMEDirectory, err = directory(s.ACMEDirectory); err != nil {
+	if out.ACMEDirectory, err = normalizeDirectory(s.ACMEDirectory); err != nil {
 		return out, err
 	}
-	if out.ACMECA, err = roots(s.ACMECA); err != nil {
+	if out.ACMECA, err = normalizeRoots(s.ACMECA); err != nil {
 		return out, fmt.Errorf("invalid --acme-ca: %w", err)
 	}
 
@@ -91,7 +91,7 @@ func normalise(s api.EdgeSettings) (out api.EdgeSettings, err error) {
 	return out, nil
 }
 
-func address(text string) (string, error) {
+func normalizeEmail(text string) (string, error) {
 	if text = strings.TrimSpace(text); text == "" {
 		return "", nil
 	}
@@ -106,7 +106,7 @@ func address(text string) (string, error) {
 	return a.Address, nil
 }
 
-func directory(text string) (string, error) {
+func normalizeDirectory(text string) (string, error) {
 	if text = strings.TrimSpace(text); text == "" {
 		return "", nil
 	}
@@ -122,8 +122,8 @@ func directory(text string) (string, error) {
 	return text, nil
 }
 
-// roots returns the certificates in a text and nothing else, since all who may read the settings see them.
-func roots(text string) (string, error) {
+// normalizeRoots returns the certificates in a text and nothing else, since all who may read the settings see them.
+func normalizeRoots(text string) (string, error) {
 	if strings.TrimSpace(text) == "" {
 		return "", nil
 	}

@@ -19,8 +19,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
 
-// patience is how long a host may take to say what it serves.
-const patience = 3 * time.Second
+// hostTimeout is how long a host may take to say what it serves.
+const hostTimeout = 3 * time.Second
 
 // Quorum bounds and explains what needs a leader.
 type Quorum interface {
@@ -29,40 +29,40 @@ type Quorum interface {
 	Synced(ctx context.Context) error
 }
 
-// Status is the API's back end.
-type Status struct {
-	Store   store.Store
-	Sealer  certs.Sealer
-	Quorum  Quorum
-	Members func() []cluster.Member
-	Tally   func(ctx context.Context) ([]servicestatus.Service, error)
-	// Ask is supervisor.CallState.
-	Ask func(ctx context.Context, node cluster.NodeID) (supervisor.State, error)
-	// Logs writes those of some hosts' proxies.
-	Logs func(ctx context.Context, nodes []string, o api.LogsOptions, w io.Writer)
+// Backend is the API's back end.
+type Backend struct {
+	Store           store.Store
+	Sealer          certs.Sealer
+	Quorum          Quorum
+	Members         func() []cluster.Member
+	ServiceStatuses func(ctx context.Context) ([]servicestatus.Service, error)
+	// ProxyState is supervisor.CallState.
+	ProxyState func(ctx context.Context, node cluster.NodeID) (supervisor.State, error)
+	// WriteProxyLogs writes those of some hosts' proxies.
+	WriteProxyLogs func(ctx context.Context, nodes []string, o api.LogsOptions, w io.Writer)
 }
 
 // RouteList returns the routes that match f, by name. It needs no leader, and asks no host unless there is a route.
-func (s *Status) RouteList(ctx context.Context, f api.Filters) ([]api.RouteStatus, error) {
+func (s *Backend) RouteList(ctx context.Context, f api.Filters) ([]api.RouteStatus, error) {
 	if err := f.Only("name", "service", "stack"); err != nil {
 		return nil, err
 	}
-	return s.list(ctx, f, s.readStored, s.askHosts)
+	return s.list(ctx, f, s.loadStored, s.loadHosts)
 }
 
 // Routes returns all routes without their hosts, and so asks nobody.
-func (s *Status) Routes(ctx context.Context) ([]api.RouteStatus, error) {
-	return s.list(ctx, nil, s.readStored)
+func (s *Backend) Routes(ctx context.Context) ([]api.RouteStatus, error) {
+	return s.list(ctx, nil, s.loadStored)
 }
 
-func (s *Status) list(ctx context.Context, f api.Filters, sources ...func(context.Context, *facts) error) ([]api.RouteStatus, error) {
-	counted, err := s.Tally(ctx)
+func (s *Backend) list(ctx context.Context, f api.Filters, sources ...func(context.Context, *evaluator) error) ([]api.RouteStatus, error) {
+	counted, err := s.ServiceStatuses(ctx)
 	if err != nil {
 		return nil, err
 	}
 
 	var services []*object.Service
-	known := facts{counts: map[string]servicestatus.Count{}, certificates: map[string]*object.Certificate{}, now: time.Now()}
+	known := evaluator{counts: map[string]servicestatus.Count{}, certificates: map[string]*object.Certificate{}, now: time.Now()}
 	for _, v := range counted {
 		services, known.counts[v.ID] = append(services, v.Service), v.Count
 	}
@@ -85,13 +85,13 @@ func (s *Status) list(ctx context.Context, f api.Filters, sources ...func(contex
 
 	out := make([]api.RouteStatus, len(routes))
 	for i, r := range routes {
-		out[i] = known.judge(r)
+		out[i] = known.evaluate(r)
 	}
 	return out, nil
 }
 
 // RouteNames returns the names of all routes, in order.
-func (s *Status) RouteNames(ctx context.Context) (names []string, err error) {
+func (s *Backend) RouteNames(ctx context.Context) (names []string, err error) {
 	services, err := object.Services(ctx, s.Store, false)
 	for _, r := range table.Routes(services) {
 		names = append(names, r.Name())
@@ -104,8 +104,8 @@ func matches(f api.Filters, r table.Route) bool {
 	return f.Named("name", r.Name()) && f.Is("stack", spec.Labels[api.LabelStack]) && (f.Is("service", spec.Name) || f.Is("service", r.Service.ID))
 }
 
-// readStored adds the settings and the certificates.
-func (s *Status) readStored(ctx context.Context, known *facts) (err error) {
+// loadStored adds the settings and the certificates.
+func (s *Backend) loadStored(ctx context.Context, known *evaluator) (err error) {
 	if known.edge, err = object.ReadEdge(ctx, s.Store, false); err != nil {
 		return err
 	}
@@ -117,23 +117,23 @@ func (s *Status) readStored(ctx context.Context, known *facts) (err error) {
 	return err
 }
 
-// askHosts adds what the hosts say.
-func (s *Status) askHosts(ctx context.Context, known *facts) error {
-	members, err := s.serving(ctx, known.edge)
+// loadHosts adds what the hosts say.
+func (s *Backend) loadHosts(ctx context.Context, known *evaluator) error {
+	members, err := s.proxyHosts(ctx, known.edge)
 	if err != nil {
 		return err
 	}
 
-	asking, cancel := context.WithTimeout(ctx, patience)
+	asking, cancel := context.WithTimeout(ctx, hostTimeout)
 	defer cancel()
 
 	var wg sync.WaitGroup
-	known.hosts = make([]host, len(members))
+	known.hosts = make([]hostState, len(members))
 	for i, m := range members {
-		if known.hosts[i] = absent(m); m.Alive() {
+		if known.hosts[i] = downHost(m); m.Alive() {
 			wg.Go(func() {
-				state, err := s.Ask(asking, m.ID)
-				known.hosts[i] = heard(m.Name, state, err)
+				state, err := s.ProxyState(asking, m.ID)
+				known.hosts[i] = hostFromResponse(m.Name, state, err)
 			})
 		}
 	}
@@ -141,8 +141,8 @@ func (s *Status) askHosts(ctx context.Context, known *facts) error {
 	return nil
 }
 
-// serving returns the members that are to answer for routes.
-func (s *Status) serving(ctx context.Context, edge object.Edge) (out []cluster.Member, err error) {
+// proxyHosts returns the members that are to answer for routes.
+func (s *Backend) proxyHosts(ctx context.Context, edge object.Edge) (out []cluster.Member, err error) {
 	specs, err := cluster.NodeSpecs(ctx, s.Store)
 	for _, m := range s.Members() {
 		if !m.Witness && edge.Serves(m.IsWorker(), specs[m.ID].Labels) {
@@ -153,12 +153,12 @@ func (s *Status) serving(ctx context.Context, edge object.Edge) (out []cluster.M
 }
 
 // RouteLogs writes the access logs of all hosts as api.LogLines.
-func (s *Status) RouteLogs(ctx context.Context, o api.LogsOptions, w io.Writer) error {
+func (s *Backend) RouteLogs(ctx context.Context, o api.LogsOptions, w io.Writer) error {
 	edge, err := object.ReadEdge(ctx, s.Store, false)
 	if err != nil {
 		return err
 	}
-	members, err := s.serving(ctx, edge)
+	members, err := s.proxyHosts(ctx, edge)
 	if err != nil {
 		return err
 	}
@@ -167,12 +167,12 @@ func (s *Status) RouteLogs(ctx context.Context, o api.LogsOptions, w io.Writer) 
 	for i, m := range members {
 		nodes[i] = string(m.ID)
 	}
-	s.Logs(ctx, nodes, o, w)
+	s.WriteProxyLogs(ctx, nodes, o, w)
 	return nil
 }
 
 // EdgeRoot returns the root of the cluster's CA in PEM.
-func (s *Status) EdgeRoot(ctx context.Context) ([]byte, error) {
+func (s *Backend) EdgeRoot(ctx context.Context) ([]byte, error) {
 	root, err := certs.Root(ctx, s.Store, s.Sealer)
 	if err != nil {
 		return nil, s.Quorum.Explain("create the CA for private names", err)

@@ -36,7 +36,7 @@ func (alone) Open(b []byte) ([]byte, error)     { return b, nil }
 
 // fixture has the service web with a ready replica, on hosts that say what states holds.
 type fixture struct {
-	*Status
+	*Backend
 	t      *testing.T
 	web    *object.Service
 	states map[cluster.NodeID]supervisor.State
@@ -47,9 +47,9 @@ type fixture struct {
 func newFixture(t *testing.T, routes string) *fixture {
 	f := &fixture{t: t, web: &object.Service{ID: "w"}, states: map[cluster.NodeID]supervisor.State{}}
 	f.web.Spec.Name, f.web.Spec.Labels = "web", map[string]string{api.LabelRoutes: routes}
-	f.Status = &Status{
+	f.Backend = &Backend{
 		Store: memstore.New(), Sealer: alone{}, Quorum: alone{},
-		Tally: func(context.Context) ([]servicestatus.Service, error) {
+		ServiceStatuses: func(context.Context) ([]servicestatus.Service, error) {
 			return []servicestatus.Service{{Service: f.web, Count: servicestatus.Count{Serving: 1, Wanted: 2}}}, nil
 		},
 		Members: func() (all []cluster.Member) {
@@ -62,7 +62,7 @@ func newFixture(t *testing.T, routes string) *fixture {
 			}
 			return all
 		},
-		Ask: func(_ context.Context, id cluster.NodeID) (supervisor.State, error) { return f.states[id], nil },
+		ProxyState: func(_ context.Context, id cluster.NodeID) (supervisor.State, error) { return f.states[id], nil },
 	}
 
 	f.root, _ = f.EdgeRoot(t.Context())
@@ -116,7 +116,7 @@ func TestHostsOfARoute(t *testing.T) {
 
 func TestAReplicaThatDoesNotListenIsNotReady(t *testing.T) {
 	f := newFixture(t, "http://a.com:81 http://b.com:80")
-	f.Tally = func(context.Context) ([]servicestatus.Service, error) {
+	f.ServiceStatuses = func(context.Context) ([]servicestatus.Service, error) {
 		count := servicestatus.Count{Serving: 1, Wanted: 1, Replicas: []servicestatus.Replica{{ClosedPorts: []uint16{81}}}}
 		return []servicestatus.Service{{Service: f.web, Count: count}}, nil
 	}
@@ -138,7 +138,7 @@ func TestHostsAreAwaitedWithoutACertificate(t *testing.T) {
 func TestHostOfAnEarlierRelease(t *testing.T) {
 	f := newFixture(t, "http://a.com:80")
 	f.states["old"] = supervisor.State{}
-	f.Ask = func(context.Context, cluster.NodeID) (supervisor.State, error) {
+	f.ProxyState = func(context.Context, cluster.NodeID) (supervisor.State, error) {
 		return supervisor.State{}, errdefs.ErrNotImplemented
 	}
 
@@ -160,7 +160,7 @@ func TestAFirewallSilencesAHost(t *testing.T) {
 func TestRoutesAskNobody(t *testing.T) {
 	f := newFixture(t, "a.com:80")
 	f.certify(object.Certificate{Chain: f.root})
-	f.states["good"], f.Ask = supervisor.State{}, nil
+	f.states["good"], f.ProxyState = supervisor.State{}, nil
 
 	all, err := f.Routes(t.Context())
 	f.must(err)
@@ -228,8 +228,8 @@ func TestSettings(t *testing.T) {
 func FuzzSettings(f *testing.F) {
 	f.Add("Me <me@example.com>", "https://ca:14000/dir", "")
 	f.Fuzz(func(t *testing.T, email, directory, ca string) {
-		if first, err := normalise(api.EdgeSettings{ACMEEmail: email, ACMEDirectory: directory, ACMECA: ca}); err == nil {
-			if again, err := normalise(first); err != nil || !reflect.DeepEqual(first, again) {
+		if first, err := normalizeSettings(api.EdgeSettings{ACMEEmail: email, ACMEDirectory: directory, ACMECA: ca}); err == nil {
+			if again, err := normalizeSettings(first); err != nil || !reflect.DeepEqual(first, again) {
 				t.Fatalf("%+v becomes %+v: %v", first, again, err)
 			}
 		}

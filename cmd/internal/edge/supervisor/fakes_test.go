@@ -29,7 +29,7 @@ type machine struct {
 	containers []*process
 	images     map[string]bool
 	events     chan events.Message
-	story      []string // what the proxies were told
+	calls      []string // what the proxies were told
 
 	holder   string // of the ports
 	listener *net.TCPListener
@@ -192,11 +192,11 @@ func (m *machine) Release(who string) {
 	}
 }
 
-// tell notes a call, unless it repeats the last. m.mu must be held.
-func (p *process) tell(format string, args ...any) {
+// recordCall notes a call, unless it repeats the last. m.mu must be held.
+func (p *process) recordCall(format string, args ...any) {
 	line := p.Image + " " + fmt.Sprintf(format, args...)
-	if n := len(p.m.story); n == 0 || p.m.story[n-1] != line {
-		p.m.story = append(p.m.story, line)
+	if n := len(p.m.calls); n == 0 || p.m.calls[n-1] != line {
+		p.m.calls = append(p.m.calls, line)
 	}
 }
 
@@ -212,7 +212,7 @@ func (p *process) Set(t wire.Table) {
 	defer p.m.mu.Unlock()
 
 	if p.table == nil || len(p.table.Routes) != len(t.Routes) {
-		p.tell("has %d routes", len(t.Routes))
+		p.recordCall("has %d routes", len(t.Routes))
 	}
 	p.table = &t
 }
@@ -222,7 +222,7 @@ func (p *process) Listen(_, _ []*os.File) error {
 	defer p.m.mu.Unlock()
 
 	p.listens = true
-	p.tell("listens")
+	p.recordCall("listens")
 	return nil
 }
 
@@ -243,6 +243,6 @@ func (p *process) Retire() {
 	p.m.mu.Lock()
 	defer p.m.mu.Unlock()
 
-	p.tell("retires")
+	p.recordCall("retires")
 	p.m.exit(p)
 }

@@ -2,54 +2,54 @@ package supervisor
 
 import "github.com/moby/moby/api/types/container"
 
-// edition is what a proxy's container is made of. One of another edition is replaced.
-type edition struct{ image, network string }
+// proxyVersion is what a proxy's container is made of. One of another proxyVersion is replaced.
+type proxyVersion struct{ image, network string }
 
-// instance is a proxy's container.
-type instance struct {
+// proxyContainer is a proxy's container.
+type proxyContainer struct {
 	id, token string
-	edition   edition
+	version   proxyVersion
 	state     container.ContainerState
 
 	// restarting is left alone, so that the user's command succeeds. It ends by itself then, for it may not write its socket again.
 	restarting bool
 
-	stopped bool // by a user, though it may still run
-	listens bool // it has the listeners, and is not retired
-	lost    bool // it does not answer, has left its network, or has had its time to retire
+	stopped   bool // by a user, though it may still run
+	listening bool // it has the listeners, and is not retired
+	defunct   bool // it does not answer, has left its network, or has had its time to retire
 }
 
 // plan is a round's work, in order.
 type plan struct {
-	kill   []instance
+	kill   []proxyContainer
 	start  bool
-	revive *instance  // is started instead of a new container, so that its log goes on
-	retire []instance // unless the start has failed
-	remove []instance
+	reuse  *proxyContainer  // is started instead of a new container, so that its log goes on
+	retire []proxyContainer // unless the start has failed
+	remove []proxyContainer
 }
 
-// next plans the way to one proxy of an edition, or to none if that is nil.
-func next(want *edition, all []instance) plan {
+// planContainers plans the way to one proxy of an edition, or to none if that is nil.
+func planContainers(want *proxyVersion, all []proxyContainer) plan {
 	p := plan{start: want != nil}
 	for _, in := range all {
-		fits := want != nil && in.edition == *want && !in.stopped
+		fits := want != nil && in.version == *want && !in.stopped
 		switch {
 		case in.restarting:
-		case in.state == container.StateExited && fits && p.revive == nil:
-			p.revive = &in
-		case in.state == container.StatePaused, in.state == container.StateRunning && in.lost:
+		case in.state == container.StateExited && fits && p.reuse == nil:
+			p.reuse = &in
+		case in.state == container.StatePaused, in.state == container.StateRunning && in.defunct:
 			p.kill = append(p.kill, in)
 		case in.state != container.StateRunning:
 			p.remove = append(p.remove, in)
-		case in.listens && fits && p.start:
+		case in.listening && fits && p.start:
 			p.start = false
-		case in.listens:
+		case in.listening:
 			p.retire = append(p.retire, in)
 		}
 	}
 
-	if !p.start && p.revive != nil {
-		p.remove, p.revive = append(p.remove, *p.revive), nil
+	if !p.start && p.reuse != nil {
+		p.remove, p.reuse = append(p.remove, *p.reuse), nil
 	}
 	return p
 }

@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	plainPort, securePort uint16 = 80, 443
+	httpPort, httpsPort uint16 = 80, 443
 	// owner is whom the allocator names. No container can be called so.
 	owner = "minictl-edge (the proxy for routes)"
 
@@ -32,43 +32,43 @@ const (
 	queueTimeout = 10 * time.Second
 )
 
-// tenure says who has had the ports last while this host was to answer. It is stored, so that a reboot changes nothing.
-type tenure string
+// portHolder says who has had the ports last while this host was to answer. It is stored, so that a reboot changes nothing.
+type portHolder string
 
 const (
-	nobody tenure = ""
-	ours   tenure = "proxy"
-	theirs tenure = "other"
+	holderNone  portHolder = ""
+	holderProxy portHolder = "proxy"
+	holderOther portHolder = "other"
 )
 
-// ports are 80 and 443, in both families. The proxy has all or none.
-type ports struct {
-	cfg    *Config
-	held   bool
-	tenure tenure
+// webPorts are 80 and 443, in both families. The proxy has all or none.
+type webPorts struct {
+	cfg        *Config
+	held       bool
+	lastHolder portHolder
 
 	notBefore time.Time // the end of bootGrace
 	freeSince time.Time
 	idleSince time.Time // no proxy accepts
 }
 
-func (ps *ports) file() string { return filepath.Join(ps.cfg.Root, "edge-ports") }
+func (ps *webPorts) file() string { return filepath.Join(ps.cfg.DataRoot, "edge-ports") }
 
 // restore takes the ports again if the proxy has had them.
-func (ps *ports) restore(ctx context.Context) {
+func (ps *webPorts) restore(ctx context.Context) {
 	text, _ := os.ReadFile(ps.file())
-	switch ps.tenure = tenure(text); {
-	case ps.held, ps.tenure == ours && ps.reserve(ctx) == nil:
-		ps.hold()
-	case ps.tenure == theirs:
+	switch ps.lastHolder = portHolder(text); {
+	case ps.held, ps.lastHolder == holderProxy && ps.reserve(ctx) == nil:
+		ps.markHeld()
+	case ps.lastHolder == holderOther:
 		ps.notBefore = time.Now().Add(bootGrace)
 	}
 }
 
 // adopt takes the listeners of a running proxy.
-func (ps *ports) adopt(plain, secure []*os.File) error {
+func (ps *webPorts) adopt(plain, secure []*os.File) error {
 	var errs []error
-	for port, files := range map[uint16][]*os.File{plainPort: plain, securePort: secure} {
+	for port, files := range map[uint16][]*os.File{httpPort: plain, httpsPort: secure} {
 		if len(files) == 0 {
 			errs = append(errs, fmt.Errorf("it has no listener for port %d", port))
 		}
@@ -86,18 +86,18 @@ func (ps *ports) adopt(plain, secure []*os.File) error {
 
 var errJustFreed = errors.New("ports 80 and 443 are free, and are taken in a moment unless the program that had them comes back")
 
-// take reserves the ports, unless another has them or is about to get them back.
-func (ps *ports) take(ctx context.Context, f *facts) error {
+// acquire reserves the ports, unless another has them or is about to get them back.
+func (ps *webPorts) acquire(ctx context.Context, f *clusterState) error {
 	if ps.held {
 		return nil
 	}
 
-	err := cmp.Or(ps.rival(f, plainPort), ps.rival(f, securePort))
-	if err == nil || ps.tenure == ours {
+	err := cmp.Or(ps.checkNotPublished(f, httpPort), ps.checkNotPublished(f, httpsPort))
+	if err == nil || ps.lastHolder == holderProxy {
 		err = ps.reserve(ctx)
 	}
 	if err != nil {
-		ps.note(theirs)
+		ps.setLastHolder(holderOther)
 		ps.notBefore, ps.freeSince = time.Time{}, time.Time{}
 		return fmt.Errorf("%w; the proxy starts once ports 80 and 443 are free. To keep this host as it is: "+
 			"minictl node update --label-add %s=false %s", err, api.LabelEdge, ps.cfg.Self().Name)
@@ -106,17 +106,17 @@ func (ps *ports) take(ctx context.Context, f *facts) error {
 	if ps.freeSince.IsZero() {
 		ps.freeSince = time.Now()
 	}
-	if ps.tenure == theirs && (time.Since(ps.freeSince) < restartGrace || time.Now().Before(ps.notBefore)) {
+	if ps.lastHolder == holderOther && (time.Since(ps.freeSince) < restartGrace || time.Now().Before(ps.notBefore)) {
 		ps.cfg.Allocator.Release(owner)
 		return errJustFreed
 	}
 
-	ps.hold()
+	ps.markHeld()
 	return nil
 }
 
-// rival names a service or container that asks for a port on this host, whether or not it has it just now.
-func (ps *ports) rival(f *facts, port uint16) error {
+// checkNotPublished names a service or container that asks for a port on this host, whether or not it has it just now.
+func (ps *webPorts) checkNotPublished(f *clusterState, port uint16) error {
 	publishes := func(e swarm.Endpoint, onHost bool) bool {
 		return slices.ContainsFunc(e.Ports, func(p swarm.PortConfig) bool {
 			return p.PublishedPort == uint32(port) && cmp.Or(string(p.Protocol), "tcp") == "tcp" &&
@@ -138,7 +138,7 @@ func (ps *ports) rival(f *facts, port uint16) error {
 		}
 	}
 
-	if name := ps.cfg.Awaits(port); name != "" {
+	if name := ps.cfg.RestartingPublisher(port); name != "" {
 		names = append(names, "container "+name)
 	}
 	if len(names) == 0 {
@@ -148,10 +148,10 @@ func (ps *ports) rival(f *facts, port uint16) error {
 }
 
 // reserve binds each family apart, so that a program which has a port in only one is named too.
-func (ps *ports) reserve(ctx context.Context) error {
+func (ps *webPorts) reserve(ctx context.Context) error {
 	for _, ip := range []netip.Addr{netip.IPv4Unspecified(), netip.IPv6Unspecified()} {
 		_, err := ps.cfg.Allocator.Reserve(ctx, owner, []portmap.Request{
-			{Proto: "tcp", HostIP: ip, First: plainPort, Last: plainPort}, {Proto: "tcp", HostIP: ip, First: securePort, Last: securePort},
+			{Proto: "tcp", HostIP: ip, First: httpPort, Last: httpPort}, {Proto: "tcp", HostIP: ip, First: httpsPort, Last: httpsPort},
 		})
 		if err != nil && !errors.Is(err, syscall.EAFNOSUPPORT) { // a kernel without IPv6
 			ps.cfg.Allocator.Release(owner)
@@ -161,14 +161,14 @@ func (ps *ports) reserve(ctx context.Context) error {
 	return nil
 }
 
-func (ps *ports) hold() {
+func (ps *webPorts) markHeld() {
 	ps.held, ps.freeSince = true, time.Time{}
-	ps.note(ours)
-	ps.cfg.Holds([]uint16{plainPort, securePort})
+	ps.setLastHolder(holderProxy)
+	ps.cfg.OnPortsChanged([]uint16{httpPort, httpsPort})
 }
 
-func (ps *ports) release() {
-	ps.note(nobody)
+func (ps *webPorts) release() {
+	ps.setLastHolder(holderNone)
 	if !ps.held {
 		return
 	}
@@ -176,33 +176,33 @@ func (ps *ports) release() {
 	ps.refuse() // a proxy that hangs has the sockets still
 	ps.cfg.Allocator.Release(owner)
 	ps.held, ps.idleSince = false, time.Time{}
-	ps.cfg.Holds(nil)
+	ps.cfg.OnPortsChanged(nil)
 }
 
-func (ps *ports) note(t tenure) {
-	if t == ps.tenure {
+func (ps *webPorts) setLastHolder(t portHolder) {
+	if t == ps.lastHolder {
 		return
 	}
 
-	ps.tenure = t
+	ps.lastHolder = t
 	if err := atomicwriter.WriteFile(ps.file(), []byte(t), 0o600); err != nil {
 		ps.cfg.Log.Warn("note who has ports 80 and 443", "err", err)
 	}
 }
 
 // listen returns listeners for a proxy. The caller closes them, also after an error.
-func (ps *ports) listen() (plain, secure []*os.File, err error) {
-	if plain, err = ps.cfg.Allocator.Listen(owner, plainPort); err == nil {
-		secure, err = ps.cfg.Allocator.Listen(owner, securePort)
+func (ps *webPorts) listen() (plain, secure []*os.File, err error) {
+	if plain, err = ps.cfg.Allocator.Listen(owner, httpPort); err == nil {
+		secure, err = ps.cfg.Allocator.Listen(owner, httpsPort)
 	}
 	return plain, secure, err
 }
 
-// attended says that a proxy accepts.
-func (ps *ports) attended() { ps.idleSince = time.Time{} }
+// markAccepting says that a proxy accepts.
+func (ps *webPorts) markAccepting() { ps.idleSince = time.Time{} }
 
-// unattended says that none does, and that none could be started.
-func (ps *ports) unattended() {
+// markNotAccepting says that none does, and that none could be started.
+func (ps *webPorts) markNotAccepting() {
 	switch {
 	case !ps.held:
 	case ps.idleSince.IsZero():
@@ -212,8 +212,8 @@ func (ps *ports) unattended() {
 	}
 }
 
-func (ps *ports) refuse() {
-	if err := errors.Join(ps.cfg.Allocator.Refuse(owner, plainPort), ps.cfg.Allocator.Refuse(owner, securePort)); err != nil {
+func (ps *webPorts) refuse() {
+	if err := errors.Join(ps.cfg.Allocator.Refuse(owner, httpPort), ps.cfg.Allocator.Refuse(owner, httpsPort)); err != nil {
 		ps.cfg.Log.Warn("stop listening on ports 80 and 443", "err", err)
 	}
 }

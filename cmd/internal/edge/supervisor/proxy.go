@@ -19,40 +19,40 @@ const retireTimeout = 10 * time.Minute
 
 // proxy is a process that this daemon is connected to. Supervisor.mu guards what changes.
 type proxy struct {
-	container string
-	client    *wire.Client
+	containerID string
+	client      *wire.Client
 
-	listens bool
-	serves  State     // what it has confirmed
-	silent  time.Time // since when it has not answered, if so
-	retired time.Time
+	listening         bool
+	confirmed         State     // what it has confirmed
+	unresponsiveSince time.Time // since when it has not answered, if so
+	retiredAt         time.Time
 }
 
-func (k *Supervisor) all() []*proxy {
+func (k *Supervisor) connectedProxies() []*proxy {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return slices.Collect(maps.Values(k.proxies))
 }
 
-// listening returns a proxy that has the listeners, or nil.
-func (k *Supervisor) listening() *proxy {
+// activeProxy returns a proxy that has the listeners, or nil.
+func (k *Supervisor) activeProxy() *proxy {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 
 	var found *proxy
 	for _, p := range k.proxies {
-		if p.listens && (found == nil || p.serves.Running) {
+		if p.listening && (found == nil || p.confirmed.Running) {
 			found = p
 		}
 	}
 	return found
 }
 
-// start runs a container, gives it its table, and only then the listeners.
-func (k *Supervisor) start(ctx context.Context, in instance) error {
-	shared := k.shared(in.token)
+// startProxy runs a container, gives it its table, and only then the listeners.
+func (k *Supervisor) startProxy(ctx context.Context, in proxyContainer) error {
+	shared := k.socketDir(in.token)
 	err := errors.Join(os.MkdirAll(shared, 0o700), os.Chown(shared, k.cfg.Program.User, -1),
-		os.WriteFile(filepath.Join(k.folder(in.token), "id"), []byte(in.id), 0o600))
+		os.WriteFile(filepath.Join(k.proxyDir(in.token), "id"), []byte(in.id), 0o600))
 	if err != nil {
 		return err
 	}
@@ -75,22 +75,22 @@ func (k *Supervisor) start(ctx context.Context, in instance) error {
 	}
 
 	select {
-	case <-k.nextFeed():
+	case <-k.requestPush():
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	return k.handOver(ctx, p)
+	return k.passListeners(ctx, p)
 }
 
 // connect waits for the socket of a proxy that has just started.
-func (k *Supervisor) connect(ctx context.Context, in instance) (*proxy, error) {
+func (k *Supervisor) connect(ctx context.Context, in proxyContainer) (*proxy, error) {
 	for pause := (wait.Backoff{Min: time.Millisecond, Max: 20 * time.Millisecond}); ; {
 		p, err := k.dial(in.token, in.id)
 		if err == nil {
 			return p, nil
 		}
 
-		if ended := k.ended(ctx, in.id); ended != "" {
+		if ended := k.exitStatus(ctx, in.id); ended != "" {
 			return nil, fmt.Errorf("its container has ended at once: %s", ended)
 		}
 		if !pause.Sleep(ctx) {
@@ -101,7 +101,7 @@ func (k *Supervisor) connect(ctx context.Context, in instance) (*proxy, error) {
 
 // dial connects to a proxy, which is fed from then on.
 func (k *Supervisor) dial(token, container string) (*proxy, error) {
-	client, err := wire.Dial(filepath.Join(k.shared(token), socketName)) // follows no link
+	client, err := wire.Dial(filepath.Join(k.socketDir(token), socketName)) // follows no link
 	if err != nil {
 		return nil, err
 	}
@@ -109,13 +109,13 @@ func (k *Supervisor) dial(token, container string) (*proxy, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 
-	k.proxies[token] = &proxy{container: container, client: client}
+	k.proxies[token] = &proxy{containerID: container, client: client}
 	return k.proxies[token], nil
 }
 
-func (k *Supervisor) handOver(ctx context.Context, p *proxy) error {
+func (k *Supervisor) passListeners(ctx context.Context, p *proxy) error {
 	k.mu.Lock()
-	serves := p.serves
+	serves := p.confirmed
 	k.mu.Unlock()
 	if !serves.Running {
 		return errors.New(serves.Error)
@@ -129,12 +129,12 @@ func (k *Supervisor) handOver(ctx context.Context, p *proxy) error {
 	if err := p.client.Listen(ctx, plain, secure); err != nil {
 		return err
 	}
-	k.ports.attended()
+	k.ports.markAccepting()
 
 	k.mu.Lock()
 	defer k.mu.Unlock()
 
-	p.listens = true
+	p.listening = true
 	return nil
 }
 
@@ -143,7 +143,7 @@ func (k *Supervisor) adopt(ctx context.Context, token string) error {
 	ctx, cancel := context.WithTimeout(ctx, hangTimeout)
 	defer cancel()
 
-	id, _ := os.ReadFile(filepath.Join(k.folder(token), "id")) // without it there is no socket either
+	id, _ := os.ReadFile(filepath.Join(k.proxyDir(token), "id")) // without it there is no socket either
 	p, err := k.dial(token, string(id))
 	if err != nil {
 		return err
@@ -152,7 +152,7 @@ func (k *Supervisor) adopt(ctx context.Context, token string) error {
 	plain, secure, err := p.client.Listeners(ctx)
 	defer closeAll(plain, secure)
 	if err == nil && len(plain)+len(secure) == 0 { // it retires, or its start was interrupted
-		k.dismiss(ctx, p)
+		k.retire(ctx, p)
 		return nil
 	}
 
@@ -166,14 +166,14 @@ func (k *Supervisor) adopt(ctx context.Context, token string) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 
-	p.listens = true
+	p.listening = true
 	return nil
 }
 
-// dismiss tells a proxy to retire.
-func (k *Supervisor) dismiss(ctx context.Context, p *proxy) {
+// retire tells a proxy to retire.
+func (k *Supervisor) retire(ctx context.Context, p *proxy) {
 	k.mu.Lock()
-	p.listens, p.retired = false, time.Now()
+	p.listening, p.retiredAt = false, time.Now()
 	k.mu.Unlock()
 
 	ctx, cancel := context.WithTimeout(ctx, hangTimeout)
@@ -184,11 +184,11 @@ func (k *Supervisor) dismiss(ctx context.Context, p *proxy) {
 
 // forget drops a proxy's connection and folder.
 func (k *Supervisor) forget(token string) error {
-	k.hangUp(token)
-	return os.RemoveAll(k.folder(token)) // follows no link
+	k.disconnect(token)
+	return os.RemoveAll(k.proxyDir(token)) // follows no link
 }
 
-func (k *Supervisor) hangUp(token string) {
+func (k *Supervisor) disconnect(token string) {
 	k.mu.Lock()
 	p := k.proxies[token]
 	delete(k.proxies, token)

@@ -35,7 +35,7 @@ func (k *Supervisor) Handler() rpc.Handler {
 	return CallState.Handle(func(ctx context.Context, _ struct{}) (State, error) {
 		s := k.State()
 		if s.Running {
-			s.Blocked = k.cfg.Blocked(ctx)
+			s.Blocked = k.cfg.BlockedPorts(ctx)
 		}
 		return s, nil
 	})
@@ -43,25 +43,25 @@ func (k *Supervisor) Handler() rpc.Handler {
 
 // State returns what this host's proxy serves now. The caller must not change it.
 func (k *Supervisor) State() (s State) {
-	p := k.listening()
+	p := k.activeProxy()
 
 	k.mu.Lock()
 	defer k.mu.Unlock()
 
-	if k.facts == nil && p != nil {
+	if k.clusterState == nil && p != nil {
 		return State{Wanted: true, Starting: true, Error: "the daemon has restarted, and its copy of the cluster's state has not caught up yet"}
 	}
-	if k.facts == nil || !k.facts.wanted {
+	if k.clusterState == nil || !k.clusterState.proxyWanted {
 		return s
 	}
 
 	if p != nil {
-		s = p.serves
+		s = p.confirmed
 	}
 	if s.Wanted = true; s.Running {
-		s.Container = p.container
+		s.Container = p.containerID
 	} else {
-		s.Error, s.Starting = cmp.Or(k.trouble, s.Error, "the proxy is starting"), k.trouble == "" || k.passing
+		s.Error, s.Starting = cmp.Or(k.lastError, s.Error, "the proxy is starting"), k.lastError == "" || k.lastErrorIsTransient
 	}
 	return s
 }
@@ -74,17 +74,17 @@ func (k *Supervisor) Warnings() []string {
 	defer k.mu.Unlock()
 
 	switch {
-	case !s.Wanted || k.trouble == "":
+	case !s.Wanted || k.lastError == "":
 		return nil
 	case s.Running:
-		return []string{"WARNING: the proxy for routes answers, but could not be replaced or tidied up: " + k.trouble}
+		return []string{"WARNING: the proxy for routes answers, but could not be replaced or tidied up: " + k.lastError}
 	}
-	return []string{"WARNING: this host does not answer for the cluster's routes: " + k.trouble}
+	return []string{"WARNING: this host does not answer for the cluster's routes: " + k.lastError}
 }
 
 // Counts returns the requests that this host's proxy has answered, or nothing if none runs.
 func (k *Supervisor) Counts(ctx context.Context) ([]wire.Counts, error) {
-	p := k.listening()
+	p := k.activeProxy()
 	if p == nil {
 		return nil, nil
 	}

@@ -59,73 +59,73 @@ type Allocator interface {
 
 // Program is the proxy that this daemon carries.
 type Program struct {
-	Path    string // in its image
-	User    int
-	Version func() (string, error)
-	Write   func(tar io.Writer) error // its root file system
+	Path        string // in its image
+	User        int
+	Version     func() (string, error)
+	WriteRootFS func(tar io.Writer) error // its root file system
 }
 
 // Config is what a [Supervisor] is built from.
 type Config struct {
 	Log      *slog.Logger
-	Root     string // the data directory
+	DataRoot string // the data directory
 	ExecRoot string // a directory that a reboot empties
 
 	Store store.Store // must not be empty during a rejoin
 	Self  func() cluster.Node
-	// Open unseals a key. It needs ctx only to ask other hosts.
-	Open func(ctx context.Context, sealed []byte) ([]byte, error)
-	// Records returns those of the edge network, with this host's as they are about to be published.
-	Records func(networkID string) []cluster.Owned
+	// Unseal unseals a key. It needs ctx only to ask other hosts.
+	Unseal func(ctx context.Context, sealed []byte) ([]byte, error)
+	// EndpointRecords returns those of the edge network, with this host's as they are about to be published.
+	EndpointRecords func(networkID string) []cluster.Owned
 
 	Program    Program
 	Containers Containers
 	Images     Images
 	Allocator  Allocator
-	// Awaits names a container that is about to be restarted, and publishes a TCP port.
-	Awaits func(port uint16) string
-	// Restarting reports whether docker restart is at work on a container.
-	Restarting func(id string) bool
-	// Holds is told when the ports have been taken or given back.
-	Holds func(ports []uint16)
-	// Blocked says by port how the host's firewall keeps clients out, and what to type.
-	Blocked func(ctx context.Context) map[uint16]string
+	// RestartingPublisher names a container that is about to be restarted, and publishes a TCP port.
+	RestartingPublisher func(port uint16) string
+	// IsRestarting reports whether docker restart is at work on a container.
+	IsRestarting func(id string) bool
+	// OnPortsChanged is told when the ports have been taken or given back.
+	OnPortsChanged func(ports []uint16)
+	// BlockedPorts says by port how the host's firewall keeps clients out, and what to type.
+	BlockedPorts func(ctx context.Context) map[uint16]string
 }
 
 // Supervisor keeps the proxy of one host.
 type Supervisor struct {
-	cfg                      Config
-	toFollow, toFeed, toTend wait.Wakeup
-	restored                 chan struct{} // closed by Restored
-	away                     atomic.Int32  // calls of StayOff
-	adopted                  source        // of the table that an earlier daemon has left
+	cfg                                Config
+	wakeWatch, wakePush, wakeReconcile wait.Wakeup
+	restored                           chan struct{} // closed by Restored
+	suspensions                        atomic.Int32  // calls of Suspend
+	adoptedSource                      tableSource   // of the table that an earlier daemon has left
 
-	op     sync.Mutex // held during a round of tend, and guards the next two
-	ports  ports
-	images map[string]bool // to be removed once they are of no use
+	reconcileMu sync.Mutex // held during a round of tend, and guards the next two
+	ports       webPorts
+	images      map[string]bool // to be removed once they are of no use
 
-	mu      sync.Mutex        // guards the rest, and the proxies' fields
-	facts   *facts            // nil until the store is read
-	proxies map[string]*proxy // by token
-	fed     chan struct{}     // closed after the next round of feed
-	trouble string            // why the last round of tend has failed
-	passing bool              // that is only a wait
+	mu                   sync.Mutex        // guards the rest, and the proxies' fields
+	clusterState         *clusterState     // nil until the store is read
+	proxies              map[string]*proxy // by token
+	nextPushDone         chan struct{}     // closed after the next round of feed
+	lastError            string            // why the last round of tend has failed
+	lastErrorIsTransient bool              // that is only a wait
 }
 
 // New returns a Supervisor. Restore and Restored follow, and Run at any time.
 func New(cfg Config) *Supervisor {
 	k := &Supervisor{
-		cfg: cfg, toFollow: wait.NewWakeup(), toFeed: wait.NewWakeup(), toTend: wait.NewWakeup(),
-		images: map[string]bool{}, proxies: map[string]*proxy{}, fed: make(chan struct{}), restored: make(chan struct{}),
+		cfg: cfg, wakeWatch: wait.NewWakeup(), wakePush: wait.NewWakeup(), wakeReconcile: wait.NewWakeup(),
+		images: map[string]bool{}, proxies: map[string]*proxy{}, nextPushDone: make(chan struct{}), restored: make(chan struct{}),
 	}
-	k.adopted = readSource(k.sourceFile())
+	k.adoptedSource = readTableSource(k.sourceFile())
 	k.ports.cfg = &k.cfg
 	return k
 }
 
 // Restore takes over the proxies and ports of an earlier daemon. It precedes all others that ask for ports.
 func (k *Supervisor) Restore(ctx context.Context) {
-	for _, token := range tokens(k.cfg.ExecRoot) {
+	for _, token := range listTokens(k.cfg.ExecRoot) {
 		if err := k.adopt(ctx, token); err != nil {
 			k.cfg.Log.Warn("a proxy of the previous daemon does not answer, and will be replaced", "err", err)
 		}
@@ -146,7 +146,7 @@ func (k *Supervisor) isRestored() bool {
 }
 
 // MembersChanged is called when this host may have another identity or role.
-func (k *Supervisor) MembersChanged() { k.toFollow.Send() }
+func (k *Supervisor) MembersChanged() { k.wakeWatch.Send() }
 
 // Run keeps the proxy until ctx ends, and leaves it running for the next daemon.
 func (k *Supervisor) Run(ctx context.Context) error {
@@ -166,18 +166,18 @@ func (k *Supervisor) Run(ctx context.Context) error {
 	var loops sync.WaitGroup
 	loops.Go(func() {
 		for range happened {
-			k.toTend.Send()
+			k.wakeReconcile.Send()
 		}
 	})
 
-	k.catchUp(ctx)
-	k.follow(ctx, sync.OnceFunc(func() {
-		loops.Go(func() { k.feed(ctx) })
-		loops.Go(func() { k.tend(ctx) })
+	k.waitForLocalStore(ctx)
+	k.watchLoop(ctx, sync.OnceFunc(func() {
+		loops.Go(func() { k.pushLoop(ctx) })
+		loops.Go(func() { k.reconcileLoop(ctx) })
 	}))
 	loops.Wait()
 
-	for _, p := range k.all() {
+	for _, p := range k.connectedProxies() {
 		p.client.Close()
 	}
 	return nil

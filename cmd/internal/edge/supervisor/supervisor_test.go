@@ -37,8 +37,8 @@ type host struct {
 	store   store.Store
 	records []cluster.Owned
 
-	keeper *Supervisor
-	stop   func()
+	supervisor *Supervisor
+	stop       func()
 }
 
 func newHost(t *testing.T) *host {
@@ -48,7 +48,7 @@ func newHost(t *testing.T) *host {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir, err := os.MkdirTemp("", "keeper") // short enough for a socket
+	dir, err := os.MkdirTemp("", "edge") // short enough for a socket
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,25 +61,25 @@ func newHost(t *testing.T) *host {
 
 // boot starts a daemon that carries a version of the proxy.
 func (h *host) boot(version string) {
-	h.keeper = New(Config{
-		Log: slog.New(slog.DiscardHandler), Root: h.dir, ExecRoot: h.dir, Store: h.store,
+	h.supervisor = New(Config{
+		Log: slog.New(slog.DiscardHandler), DataRoot: h.dir, ExecRoot: h.dir, Store: h.store,
 		Self: func() cluster.Node { return cluster.Node{ID: "self", Name: "host1"} },
-		Records: func(string) []cluster.Owned {
+		EndpointRecords: func(string) []cluster.Owned {
 			h.mu.Lock()
 			defer h.mu.Unlock()
 			return h.records
 		},
-		Program:    Program{User: os.Getuid(), Version: func() (string, error) { return version, nil }, Write: func(io.Writer) error { return nil }},
+		Program:    Program{User: os.Getuid(), Version: func() (string, error) { return version, nil }, WriteRootFS: func(io.Writer) error { return nil }},
 		Containers: h.machine, Images: h.machine, Allocator: h.machine,
-		Awaits: func(uint16) string { return "" }, Restarting: func(string) bool { return false }, Holds: func([]uint16) {},
+		RestartingPublisher: func(uint16) string { return "" }, IsRestarting: func(string) bool { return false }, OnPortsChanged: func([]uint16) {},
 	})
 
 	ctx, cancel := context.WithCancel(h.t.Context())
-	h.keeper.Restore(ctx)
-	h.keeper.Restored()
+	h.supervisor.Restore(ctx)
+	h.supervisor.Restored()
 
 	var running sync.WaitGroup
-	k := h.keeper
+	k := h.supervisor
 	running.Go(func() { k.Run(ctx) })
 	h.stop = func() { cancel(); running.Wait() }
 	h.t.Cleanup(h.stop)
@@ -106,7 +106,7 @@ func (h *host) await(what string, done func(State) bool) {
 	defer cancel()
 
 	for range wait.Every(ctx, time.Millisecond) {
-		s := h.keeper.State()
+		s := h.supervisor.State()
 		h.mu.Lock()
 		ok := done(s)
 		h.mu.Unlock()
@@ -114,10 +114,10 @@ func (h *host) await(what string, done func(State) bool) {
 			return
 		}
 	}
-	h.t.Fatalf("not so: %s; %+v", what, h.keeper.State())
+	h.t.Fatalf("not so: %s; %+v", what, h.supervisor.State())
 }
 
-func (h *host) serving() *process {
+func (h *host) awaitProxy() *process {
 	h.t.Helper()
 	var p *process
 	h.await("one proxy runs", func(s State) bool {
@@ -127,20 +127,20 @@ func (h *host) serving() *process {
 	return p
 }
 
-func (h *host) nothingLeft() {
+func (h *host) awaitCleanup() {
 	h.t.Helper()
 	h.await("nothing is left", func(s State) bool { return !s.Running && len(h.containers)+len(h.images) == 0 && h.holder == "" })
 }
 
-func (h *host) told(want ...string) {
+func (h *host) expectCalls(want ...string) {
 	h.t.Helper()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 
-	if got := strings.ReplaceAll(strings.Join(h.story, ", "), imageName+":", ""); got != strings.Join(want, ", ") {
+	if got := strings.ReplaceAll(strings.Join(h.calls, ", "), imageName+":", ""); got != strings.Join(want, ", ") {
 		h.t.Errorf("the proxies were told %q, want %q", got, want)
 	}
-	h.story = nil
+	h.calls = nil
 }
 
 func TestFromTheFirstRouteToTheLast(t *testing.T) {
@@ -148,55 +148,55 @@ func TestFromTheFirstRouteToTheLast(t *testing.T) {
 	h.route("web", "no route")
 	h.boot("v1")
 	h.route("web", "http://a.test:80")
-	h.serving()
-	h.told("v1 has 1 routes", "v1 listens")
+	h.awaitProxy()
+	h.expectCalls("v1 has 1 routes", "v1 listens")
 
 	h.put(keyspace.SpecPrefix+"self", cluster.NodeSpec{Labels: map[string]string{api.LabelEdge: "false"}})
-	h.nothingLeft()
+	h.awaitCleanup()
 	h.put(keyspace.SpecPrefix+"self", cluster.NodeSpec{})
-	h.serving()
+	h.awaitProxy()
 
-	resume, err := h.keeper.StayOff(t.Context())
+	resume, err := h.supervisor.Suspend(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	h.nothingLeft()
+	h.awaitCleanup()
 	resume()
-	h.serving()
+	h.awaitProxy()
 
 	h.route("web", "")
-	h.nothingLeft()
+	h.awaitCleanup()
 }
 
 func TestRestartsAndUpgrades(t *testing.T) {
 	h := newHost(t)
 	h.route("web", "http://a.test:80")
 	h.boot("v1")
-	first := h.serving()
-	h.told("v1 has 1 routes", "v1 listens")
+	first := h.awaitProxy()
+	h.expectCalls("v1 has 1 routes", "v1 listens")
 
 	h.stop()
 	h.boot("v1")
-	if h.serving() != first {
+	if h.awaitProxy() != first {
 		t.Error("a restart has replaced the proxy")
 	}
-	h.told()
+	h.expectCalls()
 
 	h.stop()
 	h.boot("v2")
 	h.await("the upgrade", func(State) bool { return h.find(first.ID) == nil })
-	second := h.serving()
-	h.told("v2 has 1 routes", "v2 listens", "v1 retires")
+	second := h.awaitProxy()
+	h.expectCalls("v2 has 1 routes", "v2 listens", "v1 retires")
 
 	h.mu.Lock()
 	h.exit(second)
 	h.mu.Unlock()
-	if h.serving() != second {
+	if h.awaitProxy() != second {
 		t.Error("a crash has cost the proxy its container, and so its log")
 	}
 
 	h.ContainerRemove(t.Context(), second.ID, true, false)
-	h.serving()
+	h.awaitProxy()
 }
 
 // leaderless has only its own copy.
@@ -217,9 +217,9 @@ func TestAnOlderCopyOfTheStoreEmptiesNoTable(t *testing.T) {
 	h := newHost(t)
 	h.route("web", "http://a.test:80")
 	h.boot("v1")
-	h.serving()
+	h.awaitProxy()
 	h.stop()
-	h.told("v1 has 1 routes", "v1 listens")
+	h.expectCalls("v1 has 1 routes", "v1 listens")
 
 	older := leaderless{memstore.New(), wait.NewWakeup()}
 	h.store = older
@@ -228,14 +228,14 @@ func TestAnOlderCopyOfTheStoreEmptiesNoTable(t *testing.T) {
 
 	gaveUp, cancel := context.WithCancel(t.Context())
 	cancel()
-	if h.keeper.RecordsChanged(gaveUp, []string{"other"}) != nil || h.keeper.RecordsChanged(gaveUp, []string{"net"}) == nil {
+	if h.supervisor.RecordsChanged(gaveUp, []string{"other"}) != nil || h.supervisor.RecordsChanged(gaveUp, []string{"net"}) == nil {
 		t.Error("the edge network, and no other, should wait for the store")
 	}
 
 	h.put(keyspace.NetworkPrefix+"net", network{"net", api.EdgeNetwork})
 	h.route("web", "http://a.test:80")
-	h.serving()
-	h.told()
+	h.awaitProxy()
+	h.expectCalls()
 }
 
 func TestAWithdrawalWaitsForTheProxy(t *testing.T) {
@@ -243,7 +243,7 @@ func TestAWithdrawalWaitsForTheProxy(t *testing.T) {
 	h.route("web", "http://a.test:80")
 	h.records = []cluster.Owned{{Alive: true, Record: cluster.Record{Address: netip.MustParseAddr("10.0.0.2"), Service: &cluster.Service{ID: "web"}}}}
 	h.boot("v1")
-	p := h.serving()
+	p := h.awaitProxy()
 	h.await("it has the replica", func(State) bool { return len(p.table.Services["web"].Upstreams) == 1 })
 
 	h.mu.Lock()
@@ -252,13 +252,13 @@ func TestAWithdrawalWaitsForTheProxy(t *testing.T) {
 
 	gaveUp, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
-	if err := h.keeper.RecordsChanged(gaveUp, []string{"other"}); err != nil {
+	if err := h.supervisor.RecordsChanged(gaveUp, []string{"other"}); err != nil {
 		t.Errorf("another network has waited: %v", err)
 	}
-	if err := h.keeper.RecordsChanged(gaveUp, []string{"net"}); err == nil {
+	if err := h.supervisor.RecordsChanged(gaveUp, []string{"net"}); err == nil {
 		t.Error("confirmed before the proxy has")
 	}
-	if err := h.keeper.RecordsChanged(t.Context(), []string{"net"}); err != nil { // returns although the proxy hangs
+	if err := h.supervisor.RecordsChanged(t.Context(), []string{"net"}); err != nil { // returns although the proxy hangs
 		t.Error(err)
 	}
 
@@ -277,7 +277,7 @@ func TestTakenPortsAreNamedAndLeftAlone(t *testing.T) {
 		h.await(text, func(s State) bool { return s.Wanted && !s.Running && strings.Contains(s.Error, text) })
 	}
 	says("nginx (pid 7) holds it")
-	if w := h.keeper.Warnings(); len(w) != 1 || !strings.Contains(w[0], "--label-add io.minictl.edge=false host1") {
+	if w := h.supervisor.Warnings(); len(w) != 1 || !strings.Contains(w[0], "--label-add io.minictl.edge=false host1") {
 		t.Errorf("warnings %q", w)
 	}
 
@@ -287,28 +287,28 @@ func TestTakenPortsAreNamedAndLeftAlone(t *testing.T) {
 	h.put(object.KeyTask+"1", task)
 	says("port 443 is taken: service traefik publishes it")
 	h.Release("nginx (pid 7)")
-	h.told()
+	h.expectCalls()
 
 	task.Endpoint.Ports = nil
 	h.put(object.KeyTask+"1", task)
-	h.serving()
+	h.awaitProxy()
 }
 
 func TestPortsOfAnotherAreNotTakenAtOnce(t *testing.T) {
 	h := newHost(t)
 	h.holder = "nginx"
-	cfg := &Config{Root: h.dir, Allocator: h.machine, Self: func() cluster.Node { return cluster.Node{} }, Awaits: func(uint16) string { return "" }}
+	cfg := &Config{DataRoot: h.dir, Allocator: h.machine, Self: func() cluster.Node { return cluster.Node{} }, RestartingPublisher: func(uint16) string { return "" }}
 
-	before := ports{cfg: cfg}
-	if before.take(t.Context(), &facts{}) == nil {
+	before := webPorts{cfg: cfg}
+	if before.acquire(t.Context(), &clusterState{}) == nil {
 		t.Fatal("a taken port was taken")
 	}
 
 	h.holder = ""
-	rebooted := ports{cfg: cfg}
+	rebooted := webPorts{cfg: cfg}
 	rebooted.restore(t.Context())
-	for _, ps := range []*ports{&before, &rebooted} {
-		if ps.take(t.Context(), &facts{}) == nil || h.holder != "" {
+	for _, ps := range []*webPorts{&before, &rebooted} {
+		if ps.acquire(t.Context(), &clusterState{}) == nil || h.holder != "" {
 			t.Error("the ports were taken while their holder restarts")
 		}
 	}
@@ -329,7 +329,7 @@ func TestKeysAreUnsealedOnce(t *testing.T) {
 	}
 
 	var opened []string
-	keys := keyring{open: func(_ context.Context, sealed []byte) ([]byte, error) {
+	keys := certificateCache{unseal: func(_ context.Context, sealed []byte) ([]byte, error) {
 		if opened = append(opened, string(sealed)); string(sealed) == "lost" {
 			return nil, errors.New("no host has the key")
 		}

@@ -12,8 +12,8 @@ import (
 type Route struct {
 	api.Route
 	Service *object.Service
-	// Shadowed is the older service that has the same host and path, and gets the requests. It is nil for the winner.
-	Shadowed *object.Service
+	// ShadowedBy is the older service that has the same host and path, and gets the requests. It is nil for the winner.
+	ShadowedBy *object.Service
 }
 
 // Routes returns the routes of some services by host and path, each winner before those that it shadows. It leaves out what does not
@@ -31,7 +31,7 @@ func Routes(services []*object.Service) (all []Route) {
 	})
 	for i := 1; i < len(all); i++ {
 		if before := all[i-1]; before.Host == all[i].Host && before.Path == all[i].Path {
-			all[i].Shadowed = cmp.Or(before.Shadowed, before.Service)
+			all[i].ShadowedBy = cmp.Or(before.ShadowedBy, before.Service)
 		}
 	}
 	return all

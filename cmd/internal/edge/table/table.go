@@ -34,7 +34,7 @@ func Build(in Input) wire.Table {
 	}
 
 	ports := map[*object.Service]map[string]uint16{}
-	for _, r := range slices.DeleteFunc(Routes(in.Services), func(r Route) bool { return r.Shadowed != nil }) {
+	for _, r := range slices.DeleteFunc(Routes(in.Services), func(r Route) bool { return r.ShadowedBy != nil }) {
 		to := wire.Route{Host: r.Host, Path: r.Path, Plain: r.Plain, Strip: r.Strip, ACME: r.Issuer == api.IssuerACME, Redirect: r.Redirect}
 		if r.Port != 0 {
 			if ports[r.Service] == nil {
@@ -49,9 +49,9 @@ func Build(in Input) wire.Table {
 		}
 	}
 
-	f := newFleet(in.Tasks, in.Records)
+	f := newReplicaIndex(in.Tasks, in.Records)
 	for s, ports := range ports {
-		out.Services[s.ID] = wire.Service{Name: s.Spec.Name, Upstreams: f.replicas(s, ports), UpstreamPending: f.coming(s)}
+		out.Services[s.ID] = wire.Service{Name: s.Spec.Name, Upstreams: f.upstreams(s, ports), UpstreamPending: f.isUpstreamPending(s)}
 	}
 	return out
 }

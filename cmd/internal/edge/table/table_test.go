@@ -84,7 +84,7 @@ func TestTheOldestServiceWins(t *testing.T) {
 
 	var got [][2]*object.Service
 	for _, r := range Routes([]*object.Service{a, b, c}) {
-		got = append(got, [2]*object.Service{r.Service, r.Shadowed})
+		got = append(got, [2]*object.Service{r.Service, r.ShadowedBy})
 	}
 	if want := [][2]*object.Service{{b, nil}, {c, b}, {a, b}, {a, nil}}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
@@ -94,7 +94,7 @@ func TestTheOldestServiceWins(t *testing.T) {
 func TestTheFirstServiceWinsWhateverTheClocksSaid(t *testing.T) {
 	first, second := service("b", 9, "x.internal:1"), service("a", 1, "x.internal:1")
 	first.Serial, second.Serial = 1, 2
-	if all := Routes([]*object.Service{second, first}); all[0].Service != first || all[1].Shadowed != first {
+	if all := Routes([]*object.Service{second, first}); all[0].Service != first || all[1].ShadowedBy != first {
 		t.Errorf("%s has the route", all[0].Service.ID)
 	}
 }

@@ -25,7 +25,7 @@ type proxy struct {
 }
 
 // proxies asks the live hosts that should have one, or returns what they have just said.
-func (t *term) proxies(ctx context.Context) []proxy {
+func (t *reconciler) proxies(ctx context.Context) []proxy {
 	return t.lastProxies.get(pollHosts, func() (out []proxy) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout) // other jobs share the result
 		defer cancel()
@@ -46,7 +46,7 @@ func (t *term) proxies(ctx context.Context) []proxy {
 }
 
 // members returns the hosts' names by their addresses, and the live ones that should have a proxy.
-func (t *term) members(ctx context.Context) (names map[netip.Addr]string, serving []node.Node) {
+func (t *reconciler) members(ctx context.Context) (names map[netip.Addr]string, serving []node.Node) {
 	edge, _ := object.ReadEdge(ctx, t.Store, false) // the loop has read both
 	specs, _ := node.Specs(ctx, t.Store)
 
@@ -69,9 +69,9 @@ func (t *term) members(ctx context.Context) (names map[netip.Addr]string, servin
 	return names, serving
 }
 
-// awaitHosts returns once all proxies answer a name's challenges, or at the deadline. It fails if none does then, since the validation
+// waitForProxies returns once all proxies answer a name's challenges, or at the deadline. It fails if none does then, since the validation
 // could only fail.
-func (t *term) awaitHosts(ctx context.Context, name, thumbprint string, deadline time.Time) error {
+func (t *reconciler) waitForProxies(ctx context.Context, name, thumbprint string, deadline time.Time) error {
 	for {
 		proxies, ready := t.proxies(ctx), 0
 		why := errors.New("no host serves routes: see `minictl node ls`, the nodes' label io.minictl.edge and `cluster update --edge-hosts`")

@@ -22,11 +22,11 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// facts are what the store said at one moment. They never change.
-type facts struct {
-	wanted  bool           // there is a route, and this host is to answer
-	network string         // the edge network's ID, if it exists
-	rev     store.Revision // of the last change, but for those of tasks
+// clusterState are what the store said at one moment. They never change.
+type clusterState struct {
+	proxyWanted bool           // there is a route, and this host is to answer
+	networkID   string         // the edge network's ID, if it exists
+	rev         store.Revision // of the last change, but for those of tasks
 
 	services     []*object.Service
 	tasks        []*object.Task
@@ -35,8 +35,8 @@ type facts struct {
 	serials      map[string]string
 }
 
-// mirror is the decoded part of the store that facts are made of.
-type mirror struct {
+// storeCache is the decoded part of the store that facts are made of.
+type storeCache struct {
 	view         *object.View
 	edge         map[string]*object.Edge // all by their keys
 	certificates map[string]*object.Certificate
@@ -50,15 +50,15 @@ type network struct {
 	Name string `json:"name"`
 }
 
-func newMirror() *mirror {
-	return &mirror{
+func newStoreCache() *storeCache {
+	return &storeCache{
 		view: object.NewView(), edge: map[string]*object.Edge{}, certificates: map[string]*object.Certificate{},
 		nodes: map[string]*cluster.NodeSpec{}, networks: map[string]*network{},
 	}
 }
 
 // apply skips what it cannot read, so that one damaged value takes no other site down.
-func (m *mirror) apply(batch []store.Event) error {
+func (m *storeCache) apply(batch []store.Event) error {
 	var errs []error
 	for _, ev := range batch {
 		var err error
@@ -96,16 +96,16 @@ func decode[T any](all map[string]*T, ev store.Event) error {
 	return nil
 }
 
-// facts returns all but the certificates.
-func (m *mirror) facts(self cluster.Node) *facts {
-	f := &facts{rev: m.rev, services: slices.Collect(maps.Values(m.view.Services)), tasks: slices.Collect(maps.Values(m.view.Tasks))}
+// clusterState returns all but the certificates.
+func (m *storeCache) clusterState(self cluster.Node) *clusterState {
+	f := &clusterState{rev: m.rev, services: slices.Collect(maps.Values(m.view.Services)), tasks: slices.Collect(maps.Values(m.view.Tasks))}
 	if e := m.edge[object.KeyEdge]; e != nil {
 		f.edge = *e
 	}
 
 	for _, n := range m.networks {
 		if n.Name == api.EdgeNetwork {
-			f.network = n.ID
+			f.networkID = n.ID
 		}
 	}
 
@@ -113,7 +113,7 @@ func (m *mirror) facts(self cluster.Node) *facts {
 	if spec := m.nodes[keyspace.SpecPrefix+string(self.ID)]; spec != nil {
 		labels = spec.Labels
 	}
-	f.wanted = f.edge.Serves(self.IsWorker(), labels) && slices.ContainsFunc(f.services, hasRoute)
+	f.proxyWanted = f.edge.Serves(self.IsWorker(), labels) && slices.ContainsFunc(f.services, hasRoute)
 	return f
 }
 
@@ -123,9 +123,9 @@ func hasRoute(s *object.Service) bool {
 	return len(routes) > 0
 }
 
-// follow keeps the facts current until ctx ends, and calls known once there are any.
-func (k *Supervisor) follow(ctx context.Context, known func()) {
-	keys := keyring{open: k.cfg.Open}
+// watchLoop keeps the facts current until ctx ends, and calls known once there are any.
+func (k *Supervisor) watchLoop(ctx context.Context, known func()) {
+	keys := certificateCache{unseal: k.cfg.Unseal}
 	for withTasks := false; k.watch(ctx, withTasks, &keys, known); withTasks = !withTasks {
 	}
 }
@@ -134,7 +134,7 @@ func (k *Supervisor) follow(ctx context.Context, known func()) {
 const openAgain = 5 * time.Second
 
 // watch returns true when the tasks come to be needed, or no longer are. A host without a proxy is spared their decoding.
-func (k *Supervisor) watch(ctx context.Context, withTasks bool, keys *keyring, known func()) bool {
+func (k *Supervisor) watch(ctx context.Context, withTasks bool, keys *certificateCache, known func()) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
@@ -147,14 +147,14 @@ func (k *Supervisor) watch(ctx context.Context, withTasks bool, keys *keyring, k
 		return false // the cluster is closed
 	}
 
-	m := newMirror()
+	m := newStoreCache()
 	for batch, open := <-changes; open; {
 		if err := m.apply(batch); err != nil {
 			k.cfg.Log.Error("read routes", "err", err)
 		}
 
-		f := m.facts(k.cfg.Self())
-		if f.wanted != withTasks {
+		f := m.clusterState(k.cfg.Self())
+		if f.proxyWanted != withTasks {
 			return true
 		}
 
@@ -164,34 +164,34 @@ func (k *Supervisor) watch(ctx context.Context, withTasks bool, keys *keyring, k
 			again = time.After(openAgain)
 		}
 		f.certificates, f.serials = keys.certificates, keys.serials
-		k.publish(f)
+		k.setClusterState(f)
 		known()
 
 		batch = nil
 		select {
 		case batch, open = <-changes:
-		case <-k.toFollow:
+		case <-k.wakeWatch:
 		case <-again:
 		}
 	}
 	return false
 }
 
-func (k *Supervisor) publish(f *facts) {
+func (k *Supervisor) setClusterState(f *clusterState) {
 	k.mu.Lock()
-	was := k.facts
-	k.facts = f
+	was := k.clusterState
+	k.clusterState = f
 	k.mu.Unlock()
 
-	k.toFeed.Send()
-	if was == nil || was.wanted != f.wanted || was.network != f.network {
-		k.toTend.Send()
+	k.wakePush.Send()
+	if was == nil || was.proxyWanted != f.proxyWanted || was.networkID != f.networkID {
+		k.wakeReconcile.Send()
 	}
 }
 
-// keyring unseals each certificate's key once.
-type keyring struct {
-	open func(ctx context.Context, sealed []byte) ([]byte, error)
+// certificateCache unseals each certificate's key once.
+type certificateCache struct {
+	unseal func(ctx context.Context, sealed []byte) ([]byte, error)
 
 	// All by name. The last two are replaced, never changed.
 	from         map[string]*object.Certificate
@@ -203,11 +203,11 @@ type keyring struct {
 const openTimeout = 2 * time.Second
 
 // update keeps a name's previous certificate if the key of its new one cannot be unsealed.
-func (r *keyring) update(ctx context.Context, stored map[string]*object.Certificate) (failed error) {
+func (r *certificateCache) update(ctx context.Context, stored map[string]*object.Certificate) (failed error) {
 	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
 
-	next := keyring{r.open, map[string]*object.Certificate{}, map[string]wire.Certificate{}, map[string]string{}}
+	next := certificateCache{r.unseal, map[string]*object.Certificate{}, map[string]wire.Certificate{}, map[string]string{}}
 	for _, c := range stored {
 		was := r.from[c.Name]
 		if len(c.Sealed) == 0 {
@@ -230,30 +230,30 @@ func (r *keyring) update(ctx context.Context, stored map[string]*object.Certific
 	return failed
 }
 
-func (r *keyring) add(ctx context.Context, c *object.Certificate) error {
+func (r *certificateCache) add(ctx context.Context, c *object.Certificate) error {
 	leaf := c.Leaf()
 	if leaf == nil {
 		return errors.New("its chain cannot be read")
 	}
 
-	key, err := r.open(ctx, c.Sealed)
+	key, err := r.unseal(ctx, c.Sealed)
 	if err == nil {
 		r.from[c.Name], r.certificates[c.Name], r.serials[c.Name] = c, wire.Certificate{Chain: c.Chain, Key: key}, leaf.SerialNumber.Text(16)
 	}
 	return err
 }
 
-// source is what the proxies' table is made from. The next daemon reads it.
-type source struct {
+// tableSource is what the proxies' table is made from. The next daemon reads it.
+type tableSource struct {
 	Rev     store.Revision
 	Network string
 }
 
 func (k *Supervisor) sourceFile() string {
-	return filepath.Join(directory(k.cfg.ExecRoot), "source.json")
+	return filepath.Join(runtimeDir(k.cfg.ExecRoot), "source.json")
 }
 
-func (s source) write(file string) error {
+func (s tableSource) write(file string) error {
 	text, _ := json.Marshal(s) // cannot fail
 	if err := os.WriteFile(file+".new", text, 0o600); err != nil {
 		return err
@@ -261,19 +261,19 @@ func (s source) write(file string) error {
 	return os.Rename(file+".new", file)
 }
 
-// readSource returns the zero source if no proxy has had a table.
-func readSource(file string) (s source) {
+// readTableSource returns the zero source if no proxy has had a table.
+func readTableSource(file string) (s tableSource) {
 	text, _ := os.ReadFile(file)
 	_ = json.Unmarshal(text, &s)
 	return s
 }
 
-// catchUp waits until this host's copy of the store is as new as the table of the adopted proxy. A daemon that was killed begins with
+// waitForLocalStore waits until this host's copy of the store is as new as the table of the adopted proxy. A daemon that was killed begins with
 // an older one, which may lack routes and certificates.
-func (k *Supervisor) catchUp(ctx context.Context) {
-	for want, pause := k.adopted.Rev, (wait.Backoff{Min: 5 * time.Millisecond, Max: time.Second}); ; {
+func (k *Supervisor) waitForLocalStore(ctx context.Context) {
+	for want, pause := k.adoptedSource.Rev, (wait.Backoff{Min: 5 * time.Millisecond, Max: time.Second}); ; {
 		_, have, _ := k.cfg.Store.Range(ctx, object.KeyEdge, false)
-		if have >= want || !k.answers(ctx) || !pause.Sleep(ctx) {
+		if have >= want || !k.hasResponsiveProxy(ctx) || !pause.Sleep(ctx) {
 			return
 		}
 
@@ -286,8 +286,8 @@ func (k *Supervisor) catchUp(ctx context.Context) {
 	}
 }
 
-// answers reports whether a proxy listens, and is alive.
-func (k *Supervisor) answers(ctx context.Context) bool {
+// hasResponsiveProxy reports whether a proxy listens, and is alive.
+func (k *Supervisor) hasResponsiveProxy(ctx context.Context) bool {
 	_, err := k.Counts(ctx)
-	return err == nil && k.listening() != nil
+	return err == nil && k.activeProxy() != nil
 }

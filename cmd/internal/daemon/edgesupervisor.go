@@ -16,32 +16,32 @@ import (
 // proxyUser is in a range that distributions leave unused, so that no process of the host may trace the proxy.
 const proxyUser = 65530
 
-// newKeeper returns who runs this host's proxy for routes. It begins as soon as the host is restored, since the rest of the start
+// startEdgeSupervisor returns who runs this host's proxy for routes. It begins as soon as the host is restored, since the rest of the start
 // applies records, and so waits for it.
-func (d *daemon) newKeeper(allocator *portmap.Allocator) *supervisor.Supervisor {
+func (d *daemon) startEdgeSupervisor(allocator *portmap.Allocator) *supervisor.Supervisor {
 	cl, h := d.cluster, d.host
 	k := supervisor.New(supervisor.Config{
-		Log:      d.log.With("component", "edge"),
-		Root:     d.cfg.DataRoot,
-		ExecRoot: d.cfg.ExecRoot,
-		Store:    cl.LocalStore.Steady(),
-		Self:     cl.View.Self,
-		Open:     cl.Secrets.OpenWithin,
-		Records:  h.Backends.EdgeRecords,
+		Log:             d.log.With("component", "edge"),
+		DataRoot:        d.cfg.DataRoot,
+		ExecRoot:        d.cfg.ExecRoot,
+		Store:           cl.LocalStore.Steady(),
+		Self:            cl.View.Self,
+		Unseal:          cl.Secrets.OpenWithin,
+		EndpointRecords: h.Backends.EdgeRecords,
 
 		Program: supervisor.Program{
-			Path: "/" + embedded.EdgeProgram, User: proxyUser, Version: sync.OnceValues(embedded.EdgeVersion), Write: embedded.WriteEdge,
+			Path: "/" + embedded.EdgeProgram, User: proxyUser, Version: sync.OnceValues(embedded.EdgeVersion), WriteRootFS: embedded.WriteEdge,
 		},
-		Containers: containersWithEvents{h.Engine, h.Events},
-		Images:     d.images,
-		Allocator:  allocator,
-		Awaits:     d.restartingAt,
-		Restarting: func(id string) bool {
+		Containers:          containersWithEvents{h.Engine, h.Events},
+		Images:              d.images,
+		Allocator:           allocator,
+		RestartingPublisher: d.restartingPublisher,
+		IsRestarting: func(id string) bool {
 			c, err := h.Containers.Find(id)
 			return err == nil && c.Restarting()
 		},
-		Blocked: d.blockedWeb,
-		Holds: func(held []uint16) {
+		BlockedPorts: d.blockedWebPorts,
+		OnPortsChanged: func(held []uint16) {
 			d.firewall.ExpectWeb(held)
 			h.Ingress.Wake() // a service may be waiting for one
 		},
@@ -60,8 +60,8 @@ func (d *daemon) newKeeper(allocator *portmap.Allocator) *supervisor.Supervisor 
 	return k
 }
 
-// blockedWeb describes the rules of other programs that keep clients from the proxy's ports.
-func (d *daemon) blockedWeb(ctx context.Context) map[uint16]string {
+// blockedWebPorts describes the rules of other programs that keep clients from the proxy's ports.
+func (d *daemon) blockedWebPorts(ctx context.Context) map[uint16]string {
 	blocks, _ := d.firewall.Blocks(ctx) // the repairer logs a failure
 
 	why := map[uint16]string{}
@@ -73,8 +73,8 @@ func (d *daemon) blockedWeb(ctx context.Context) map[uint16]string {
 	return why
 }
 
-// restartingAt names a container that waits for its restart, and will then ask for a TCP port.
-func (d *daemon) restartingAt(port uint16) string {
+// restartingPublisher names a container that waits for its restart, and will then ask for a TCP port.
+func (d *daemon) restartingPublisher(port uint16) string {
 	for _, c := range d.host.Containers.All() {
 		if c.Status().State != container.StateRestarting {
 			continue

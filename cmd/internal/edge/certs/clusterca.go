@@ -18,13 +18,13 @@ const (
 
 	// A leaf is renewed with a third of its life left, so a cluster may be off for four months. Apple's clients accept 825 days from
 	// a root that the user has added, and 398 from any.
-	leafLife = 365 * day
+	leafLifetime = 365 * day
 	// backdate is for clients whose clocks are behind.
 	backdate = day
 )
 
-// authority is the cluster's CA for private names. It is not the one that certifies hosts, so that trusting it admits nobody.
-type authority struct {
+// clusterCA is the cluster's CA for private names. It is not the one that certifies hosts, so that trusting it admits nobody.
+type clusterCA struct {
 	Root   []byte // DER
 	Sealed []byte // its key
 }
@@ -38,7 +38,7 @@ func Root(ctx context.Context, s store.Store, sealer Sealer) ([]byte, error) {
 	return encodeChain(root), nil
 }
 
-func ensureAuthority(ctx context.Context, s store.Store, sealer Sealer) (a authority, root *x509.Certificate, err error) {
+func ensureAuthority(ctx context.Context, s store.Store, sealer Sealer) (a clusterCA, root *x509.Certificate, err error) {
 	if _, err = store.GetJSON(ctx, s, keyAuthority, false, &a); err == nil && a.Root == nil {
 		_, err = store.Update(ctx, s, func() (store.Txn, error) {
 			absent, err := store.GetJSON(ctx, s, keyAuthority, true, &a)
@@ -61,7 +61,7 @@ func ensureAuthority(ctx context.Context, s store.Store, sealer Sealer) (a autho
 
 // newAuthority takes no date from the clock. The root is installed by hand on clients, so it must not depend on what a host
 // without a battery believed at that moment.
-func newAuthority(sealer Sealer) (a authority, err error) {
+func newAuthority(sealer Sealer) (a clusterCA, err error) {
 	key, sealed, err := newKey(sealer)
 	if err != nil {
 		return a, err
@@ -73,14 +73,14 @@ func newAuthority(sealer Sealer) (a authority, err error) {
 		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 	}
 	der, err := x509.CreateCertificate(rand.Reader, root, root, key.Public(), key)
-	return authority{Root: der, Sealed: sealed}, err
+	return clusterCA{Root: der, Sealed: sealed}, err
 }
 
 // sign returns a leaf for a name or an address.
 func sign(root *x509.Certificate, rootKey crypto.Signer, name string, key crypto.PublicKey, now time.Time) (*x509.Certificate, error) {
 	leaf := &x509.Certificate{
 		Subject:   pkix.Name{Organization: []string{"minictl"}},
-		NotBefore: now.Add(-backdate), NotAfter: now.Add(leafLife), BasicConstraintsValid: true,
+		NotBefore: now.Add(-backdate), NotAfter: now.Add(leafLifetime), BasicConstraintsValid: true,
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}
 	if ip := net.ParseIP(name); ip != nil {

@@ -23,43 +23,43 @@ import (
 // soon is how far off the next attempt at a certificate may be for that to be on its way.
 const soon = 15 * time.Second
 
-// facts are what the status of routes is worked out from.
-type facts struct {
+// evaluator are what the status of routes is worked out from.
+type evaluator struct {
 	now          time.Time
 	edge         object.Edge
 	counts       map[string]servicestatus.Count // by service ID
 	certificates map[string]*object.Certificate // by name
-	hosts        []host
+	hosts        []hostState
 }
 
-// host is one that is to answer.
-type host struct {
+// hostState is one that is to answer.
+type hostState struct {
 	name    string
-	trouble string // why it answers for no route
+	problem string // why it answers for no route
 	pending bool   // that passes by itself
 	routes  map[wire.Route]bool
 	serials map[string]string
 	blocked map[uint16]string // why clients do not reach a port
 }
 
-// absent returns a member that cannot be asked.
-func absent(m cluster.Member) host {
+// downHost returns a member that cannot be asked.
+func downHost(m cluster.Member) hostState {
 	if m.State == cluster.DaemonDown {
-		return host{name: m.Name, trouble: "its daemon is down, so its proxy learns of no change"}
+		return hostState{name: m.Name, problem: "its daemon is down, so its proxy learns of no change"}
 	}
-	return host{name: m.Name, trouble: "it is down"}
+	return hostState{name: m.Name, problem: "it is down"}
 }
 
-// heard returns a host as it describes itself.
-func heard(name string, state supervisor.State, err error) host {
-	h := host{name: name, routes: map[wire.Route]bool{}, serials: state.Serials, blocked: state.Blocked}
+// hostFromResponse returns a host as it describes itself.
+func hostFromResponse(name string, state supervisor.State, err error) hostState {
+	h := hostState{name: name, routes: map[wire.Route]bool{}, serials: state.Serials, blocked: state.Blocked}
 	switch {
 	case errdefs.IsNotImplemented(err):
-		h.trouble = "its release has no routes, and keeps all hosts from answering: upgrade minictl there"
+		h.problem = "its release has no routes, and keeps all hosts from answering: upgrade minictl there"
 	case err != nil:
-		h.trouble, h.pending = "it cannot be asked: "+printable(err.Error()), true
+		h.problem, h.pending = "it cannot be asked: "+printable(err.Error()), true
 	case !state.Running:
-		h.trouble, h.pending = cmp.Or(printable(state.Error), "its proxy is starting"), !state.Wanted || state.Starting
+		h.problem, h.pending = cmp.Or(printable(state.Error), "its proxy is starting"), !state.Wanted || state.Starting
 	}
 
 	for _, r := range state.Routes {
@@ -68,8 +68,8 @@ func heard(name string, state supervisor.State, err error) host {
 	return h
 }
 
-// keptOut says how the host's firewall keeps clients from a route, if it does.
-func (h host) keptOut(r api.Route) string {
+// firewallProblem says how the host's firewall keeps clients from a route, if it does.
+func (h hostState) firewallProblem(r api.Route) string {
 	switch {
 	case r.Plain:
 		return printable(h.blocked[80])
@@ -89,7 +89,7 @@ func printable(text string) string {
 	}, fmt.Sprintf("%.500s", text))
 }
 
-func (f facts) judge(r table.Route) api.RouteStatus {
+func (f evaluator) evaluate(r table.Route) api.RouteStatus {
 	spec, count := r.Service.Spec, f.counts[r.Service.ID]
 	out := api.RouteStatus{
 		Route: r.Route, Service: spec.Name, Stack: spec.Labels[api.LabelStack], Ready: int(count.Serving), Wanted: int(count.Wanted), //nolint:gosec // at most 5,000
@@ -105,18 +105,18 @@ func (f facts) judge(r table.Route) api.RouteStatus {
 		out.Certificate, out.Pending = f.certificate(r.Route)
 	}
 	hopeless := !r.Plain && out.Certificate.Serial == "" && !out.Pending // whichever replica comes, no handshake will succeed
-	if r.Shadowed != nil {
-		out.Shadowed, out.Pending = r.Shadowed.Spec.Name, false
+	if r.ShadowedBy != nil {
+		out.Shadowed, out.Pending = r.ShadowedBy.Spec.Name, false
 		return out
 	}
 
 	out.Pending = out.Pending || !hopeless && r.Port != 0 && out.Ready == 0 && out.Wanted > out.Deaf
 	for _, h := range f.hosts {
 		switch c := out.Certificate; {
-		case h.trouble != "":
-			out.Silent[h.name], out.Pending = h.trouble, out.Pending || h.pending
-		case h.keptOut(r.Route) != "":
-			out.Silent[h.name] = h.keptOut(r.Route)
+		case h.problem != "":
+			out.Silent[h.name], out.Pending = h.problem, out.Pending || h.pending
+		case h.firewallProblem(r.Route) != "":
+			out.Silent[h.name] = h.firewallProblem(r.Route)
 		case !h.routes[served(r)]:
 			out.Silent[h.name], out.Pending = "its proxy does not have the route yet", true
 		case c != nil && c.Serial != "" && h.serials[r.Host] != c.Serial:
@@ -140,7 +140,7 @@ func served(r table.Route) wire.Route {
 }
 
 // certificate returns the state of a route's certificate, and whether a first one is on its way.
-func (f facts) certificate(r api.Route) (_ *api.CertificateStatus, pending bool) {
+func (f evaluator) certificate(r api.Route) (_ *api.CertificateStatus, pending bool) {
 	out, stored := &api.CertificateStatus{}, f.certificates[r.Host]
 	if stored != nil {
 		out.Error, out.Next = stored.Error, stored.Next

@@ -18,15 +18,15 @@ const (
 	longDelay = 20 * time.Second
 )
 
-// fleet is the replicas of all services.
-type fleet struct {
+// replicaIndex is the replicas of all services.
+type replicaIndex struct {
 	tasks   map[string][]*object.Task  // by service
 	serving map[string][]cluster.Owned // by service
 	down    map[string]bool            // by node
 }
 
-func newFleet(tasks []*object.Task, records []cluster.Owned) fleet {
-	f := fleet{tasks: map[string][]*object.Task{}, serving: map[string][]cluster.Owned{}, down: map[string]bool{}}
+func newReplicaIndex(tasks []*object.Task, records []cluster.Owned) replicaIndex {
+	f := replicaIndex{tasks: map[string][]*object.Task{}, serving: map[string][]cluster.Owned{}, down: map[string]bool{}}
 	for _, t := range tasks {
 		f.tasks[t.Service] = append(f.tasks[t.Service], t)
 	}
@@ -42,10 +42,10 @@ func newFleet(tasks []*object.Task, records []cluster.Owned) fleet {
 	return f
 }
 
-// replicas returns those of a service that are ready, by address. ports are those of its routes.
-func (f fleet) replicas(s *object.Service, ports map[string]uint16) (out []wire.Upstream) {
+// upstreams returns those of a service that are ready, by address. ports are those of its routes.
+func (f replicaIndex) upstreams(s *object.Service, ports map[string]uint16) (out []wire.Upstream) {
 	for _, r := range f.serving[s.ID] {
-		out = append(out, wire.Upstream{Addr: r.Address, Ports: otherPorts(f.taskOf(r), ports)})
+		out = append(out, wire.Upstream{Addr: r.Address, Ports: portOverrides(f.taskOf(r), ports)})
 	}
 
 	slices.SortStableFunc(out, func(a, b wire.Upstream) int { return a.Addr.Compare(b.Addr) })
@@ -53,7 +53,7 @@ func (f fleet) replicas(s *object.Service, ports map[string]uint16) (out []wire.
 }
 
 // taskOf returns the task behind a serving record, or nil if this host has not heard of it yet.
-func (f fleet) taskOf(r cluster.Owned) *object.Task {
+func (f replicaIndex) taskOf(r cluster.Owned) *object.Task {
 	for _, t := range f.tasks[r.Service.ID] {
 		if t.Node == string(r.Owner) && (t.Status.Container == r.Container || t.ContainerName() == r.Name) {
 			return t
@@ -62,8 +62,8 @@ func (f fleet) taskOf(r cluster.Owned) *object.Task {
 	return nil
 }
 
-// otherPorts returns the ports that a task has in place of its service's. t may be nil.
-func otherPorts(t *object.Task, ports map[string]uint16) (other map[string]uint16) {
+// portOverrides returns the ports that a task has in place of its service's. t may be nil.
+func portOverrides(t *object.Task, ports map[string]uint16) (other map[string]uint16) {
 	if t == nil {
 		return nil
 	}
@@ -79,11 +79,11 @@ func otherPorts(t *object.Task, ports map[string]uint16) (other map[string]uint1
 	return other
 }
 
-// coming reports whether a request that finds no replica should wait for one.
+// isUpstreamPending reports whether a request that finds no replica should wait for one.
 //
 // A task that is stored as running counts. If it is no target, it is just being connected, or its withdrawal has overtaken the news
 // of its successor.
-func (f fleet) coming(s *object.Service) bool {
+func (f replicaIndex) isUpstreamPending(s *object.Service) bool {
 	if r := s.Spec.Mode.Replicated; s.Stopped() || r != nil && r.Replicas != nil && *r.Replicas == 0 {
 		return false
 	}

@@ -16,7 +16,7 @@ import (
 // The certificates that take no order.
 
 // signLeaf gives a name a certificate of the cluster's CA.
-func (t *term) signLeaf(ctx context.Context, r *record, w want, now time.Time) error {
+func (t *reconciler) signLeaf(ctx context.Context, r *record, w certSpec, now time.Time) error {
 	if now.Before(earliest) {
 		return fmt.Errorf("the leader's clock says %s: set it, and enable NTP", now.Format(time.DateOnly))
 	}
@@ -25,7 +25,7 @@ func (t *term) signLeaf(ctx context.Context, r *record, w want, now time.Time) e
 	if err != nil {
 		return err
 	}
-	rootKey, err := openKey(t.Sealer, a.Sealed)
+	rootKey, err := unsealKey(t.Sealer, a.Sealed)
 	if err != nil {
 		return t.dropAuthority(ctx, a)
 	}
@@ -39,13 +39,13 @@ func (t *term) signLeaf(ctx context.Context, r *record, w want, now time.Time) e
 		return err
 	}
 
-	r.adopt(w, sealed, leaf)
+	r.setCertificate(w, sealed, leaf)
 	return nil
 }
 
 // dropAuthority makes way for a new CA, after the key of a has failed to open. Since clients trust its root, that waits for every manager
 // that may have the sealing key.
-func (t *term) dropAuthority(ctx context.Context, a authority) error {
+func (t *reconciler) dropAuthority(ctx context.Context, a clusterCA) error {
 	for _, m := range t.Cluster.Members() {
 		if !m.IsWorker() && !m.Alive() {
 			return fmt.Errorf("no live manager can open the key of the cluster's CA: start %s, or give it up with "+
@@ -53,7 +53,7 @@ func (t *term) dropAuthority(ctx context.Context, a authority) error {
 		}
 	}
 
-	var now authority
+	var now clusterCA
 	unchanged, err := store.GetJSON(ctx, t.Store, keyAuthority, true, &now)
 	if err == nil && bytes.Equal(now.Root, a.Root) {
 		if _, err = t.Store.Txn(ctx, store.Txn{If: []store.Cond{unchanged}, Then: []store.Op{{Key: keyAuthority, Delete: true}}}); err == nil {
@@ -64,9 +64,9 @@ func (t *term) dropAuthority(ctx context.Context, a authority) error {
 }
 
 // readSecret gives a name the certificate in its secrets, if that is good.
-func (t *term) readSecret(r *record, w want, secrets map[string]*object.Secret, now time.Time) error {
+func (t *reconciler) readSecret(r *record, w certSpec, secrets map[string]*object.Secret, now time.Time) error {
 	var b bundle
-	for _, name := range (api.Route{Cert: w.cert, Key: w.key}).Secrets() {
+	for _, name := range (api.Route{Cert: w.certSecret, Key: w.keySecret}).Secrets() {
 		if secrets[name] == nil {
 			return fmt.Errorf("secret %s does not exist: run `minictl secret create %[1]s FILE`", name)
 		}
@@ -80,21 +80,21 @@ func (t *term) readSecret(r *record, w want, secrets map[string]*object.Secret, 
 		}
 	}
 
-	chain, key, err := b.unexpired(r.Name, now)
+	chain, key, err := b.unexpiredChainFor(r.Name, now)
 	if err == nil && now.Before(chain[0].NotBefore) && r.leaf != nil && now.Before(r.leaf.NotAfter) {
 		from := chain[0].NotBefore.Format(time.RFC3339)
-		return fmt.Errorf("the certificate in secret %s is valid only from %s, and is used from then on", w.cert, from)
+		return fmt.Errorf("the certificate in secret %s is valid only from %s, and is used from then on", w.certSecret, from)
 	}
-	if err != nil && w.key != "" {
-		err = fmt.Errorf("with the key in %s, %w", w.key, err)
+	if err != nil && w.keySecret != "" {
+		err = fmt.Errorf("with the key in %s, %w", w.keySecret, err)
 	}
 	if err != nil {
-		return badSecret(secrets[w.cert], err)
+		return badSecret(secrets[w.certSecret], err)
 	}
 
 	sealed, err := sealKey(t.Sealer, key)
 	if err == nil {
-		r.adopt(w, sealed, chain...)
+		r.setCertificate(w, sealed, chain...)
 	}
 	return err
 }

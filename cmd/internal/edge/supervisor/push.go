@@ -22,9 +22,9 @@ const (
 // RecordsChanged returns when the proxies know the present records, if the edge network is among networks. It gives up on one that hangs.
 func (k *Supervisor) RecordsChanged(ctx context.Context, networks []string) error {
 	k.mu.Lock()
-	edge := k.adopted.Network
-	if k.facts != nil {
-		edge = k.facts.network
+	edge := k.adoptedSource.Network
+	if k.clusterState != nil {
+		edge = k.clusterState.networkID
 	}
 	concerned := len(k.proxies) > 0 && slices.Contains(networks, edge)
 	k.mu.Unlock()
@@ -38,7 +38,7 @@ func (k *Supervisor) RecordsChanged(ctx context.Context, networks []string) erro
 	}
 
 	select {
-	case <-k.nextFeed():
+	case <-k.requestPush():
 	case <-timeout:
 		k.cfg.Log.Warn("the proxy has not confirmed a change of replicas", "within", withdrawTimeout)
 	case <-ctx.Done():
@@ -47,29 +47,29 @@ func (k *Supervisor) RecordsChanged(ctx context.Context, networks []string) erro
 	return nil
 }
 
-// nextFeed returns a channel that is closed after a round of feed that has not begun yet.
-func (k *Supervisor) nextFeed() <-chan struct{} {
+// requestPush returns a channel that is closed after a round of feed that has not begun yet.
+func (k *Supervisor) requestPush() <-chan struct{} {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 
-	k.toFeed.Send()
-	return k.fed
+	k.wakePush.Send()
+	return k.nextPushDone
 }
 
-// feed gives the proxies their table until ctx ends. Those that retire need it too, for their last requests.
-func (k *Supervisor) feed(ctx context.Context) {
-	var noted source
+// pushLoop gives the proxies their table until ctx ends. Those that retire need it too, for their last requests.
+func (k *Supervisor) pushLoop(ctx context.Context) {
+	var noted tableSource
 	for {
 		k.mu.Lock()
-		f, done := k.facts, k.fed
-		k.fed = make(chan struct{})
+		f, done := k.clusterState, k.nextPushDone
+		k.nextPushDone = make(chan struct{})
 		k.mu.Unlock()
 
-		if proxies := k.all(); len(proxies) > 0 {
-			if now := (source{f.rev, f.network}); now != noted && now.write(k.sourceFile()) == nil {
+		if proxies := k.connectedProxies(); len(proxies) > 0 {
+			if now := (tableSource{f.rev, f.networkID}); now != noted && now.write(k.sourceFile()) == nil {
 				noted = now
 			}
-			k.set(ctx, f, proxies)
+			k.pushTable(ctx, f, proxies)
 		}
 		if ctx.Err() != nil {
 			return // nothing is confirmed
@@ -77,20 +77,20 @@ func (k *Supervisor) feed(ctx context.Context) {
 		close(done)
 
 		select {
-		case <-k.toFeed:
+		case <-k.wakePush:
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-func (k *Supervisor) set(ctx context.Context, f *facts, proxies []*proxy) {
+func (k *Supervisor) pushTable(ctx context.Context, f *clusterState, proxies []*proxy) {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, hangTimeout)
 	defer cancel()
 
 	t := table.Build(table.Input{
-		Services: f.services, Tasks: f.tasks, Records: k.cfg.Records(f.network), Edge: f.edge, Certificates: f.certificates,
+		Services: f.services, Tasks: f.tasks, Records: k.cfg.EndpointRecords(f.networkID), Edge: f.edge, Certificates: f.certificates,
 	})
 	serves := State{Running: true, Routes: t.Routes, Serials: map[string]string{}, Thumbprint: t.Thumbprint}
 	for name := range t.Certificates {
@@ -107,10 +107,10 @@ func (k *Supervisor) set(ctx context.Context, f *facts, proxies []*proxy) {
 
 			switch {
 			case err == nil:
-				p.serves, p.silent = serves, time.Time{}
-			case p.silent.IsZero():
-				p.serves, p.silent = State{Error: "the proxy does not answer, and is being replaced: " + err.Error()}, began
-				k.toTend.Send()
+				p.confirmed, p.unresponsiveSince = serves, time.Time{}
+			case p.unresponsiveSince.IsZero():
+				p.confirmed, p.unresponsiveSince = State{Error: "the proxy does not answer, and is being replaced: " + err.Error()}, began
+				k.wakeReconcile.Send()
 			}
 		})
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// routes returns the prefixes that this host has routes to, and its name servers, which may lie behind the default
+// routedPrefixes returns the prefixes that this host has routedPrefixes to, and its name servers, which may lie behind the default
 // route. The ingress network's are left out by their link: the host's LAN may have the same prefix.
-func routes() ([]netip.Prefix, error) {
+func routedPrefixes() ([]netip.Prefix, error) {
 	c, err := nl.Here()
 	if err != nil {
 		return nil, err
@@ -34,8 +34,8 @@ func routes() ([]netip.Prefix, error) {
 	return out, nil
 }
 
-// addresses returns this host's addresses by interface, without those on the ingress network.
-func addresses() (all map[string][]netip.Prefix, err error) {
+// interfaceAddresses returns this host's interfaceAddresses by interface, without those on the ingress network.
+func interfaceAddresses() (all map[string][]netip.Prefix, err error) {
 	err = nl.With(func(c *nl.Conn) error {
 		all, err = c.RoutableAddresses()
 		return err
