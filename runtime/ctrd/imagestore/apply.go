@@ -33,6 +33,11 @@ const (
 func (s *Store) apply(ctx context.Context, blob ocispec.Descriptor, diffs []digest.Digest) (repaired bool, err error) {
 	sn := s.client.SnapshotService(s.snapshotter)
 	name, top := chainID(diffs), len(diffs)-1
+
+	// An existing layer may belong only to an image that is being removed, so the layer is leased before it is checked.
+	if err := s.leaseLayer(ctx, name); err != nil {
+		return false, err
+	}
 	if intact(ctx, sn, name) {
 		return false, nil
 	}

@@ -15,6 +15,8 @@ func (s *Store) Client() *containerd.Client { return s.client }
 
 func (s *Store) WithNamespace(ctx context.Context) context.Context { return s.ctx(ctx) }
 
+func (s *Store) SetClient(client *containerd.Client) { s.client = client }
+
 func (s *Store) SetDisk(fs diskspace.FileSystem) { s.disk = fs }
 
 func (s *Store) WriteJSON(ctx context.Context, mediaType string, v any) (ocispec.Descriptor, error) {

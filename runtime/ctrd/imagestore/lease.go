@@ -1,6 +1,10 @@
 package imagestore
 
-import "context"
+import (
+	"context"
+
+	"github.com/containerd/containerd/v2/core/leases"
+)
 
 // lease keeps the garbage collector from all that is stored with the returned context, until release is called.
 func (s *Store) lease(ctx context.Context) (_ context.Context, release func(), _ error) {
@@ -13,4 +17,11 @@ func (s *Store) lease(ctx context.Context) (_ context.Context, release func(), _
 		_ = done(context.WithoutCancel(ctx)) // it expires in a day
 		s.released()
 	}, nil
+}
+
+// leaseLayer adds an unpacked layer to the lease that ctx must have. The layer need not exist yet.
+func (s *Store) leaseLayer(ctx context.Context, chainID string) error {
+	id, _ := leases.FromContext(ctx)
+	layer := leases.Resource{ID: chainID, Type: "snapshots/" + s.snapshotter}
+	return s.client.LeasesService().AddResource(ctx, leases.Lease{ID: id}, layer)
 }

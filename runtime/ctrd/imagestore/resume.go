@@ -2,6 +2,7 @@ package imagestore
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -57,17 +58,22 @@ func (u *activePulls) has(id string) bool {
 // leasePull creates a lease for a pull, and returns a function to call with the outcome. A failed pull that fetched
 // layers keeps its lease for the next attempt, as does a crash. A successful pull drops the leases of earlier attempts.
 func (s *Store) leasePull(ctx context.Context, name string) (context.Context, func(succeeded, fetched bool), error) {
+	// The lease counts as active before it exists. Otherwise a prune, or another pull of the image that ends just now, could
+	// take the new lease for that of a failed pull and delete it.
+	id := rand.Text()
+	s.pulls.begin(id)
+
 	ls := s.client.LeasesService()
-	l, err := ls.Create(ctx, leases.WithRandomID(), leases.WithExpiration(pullRetention),
+	l, err := ls.Create(ctx, leases.WithID(id), leases.WithExpiration(pullRetention),
 		leases.WithLabels(map[string]string{labelPull: name}))
 	if err != nil {
+		s.pulls.end(id)
 		return ctx, nil, err
 	}
 
-	s.pulls.begin(l.ID)
 	return leases.WithLease(ctx, l.ID), func(succeeded, fetched bool) {
 		ctx := context.WithoutCancel(ctx)
-		s.pulls.end(l.ID)
+		s.pulls.end(id)
 		defer s.released()
 
 		var err error
