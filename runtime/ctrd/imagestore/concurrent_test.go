@@ -4,10 +4,12 @@ import (
 	"context"
 	"runtime"
 	"testing"
+	"time"
 
 	containerd "github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/leases"
 	"github.com/containerd/containerd/v2/core/snapshots"
+	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/runtime/image"
 )
@@ -90,5 +92,36 @@ func TestPullKeepsSharedLayer(t *testing.T) {
 	}
 	if _, layers := stored(t, r); layers != 2 {
 		t.Errorf("%d layers are stored, want 2", layers)
+	}
+}
+
+// An image is not reported as present between the decision to drop it and its removal.
+func TestImageWaitsForDrop(t *testing.T) {
+	r := newHost(t).start(t)
+	ref := image.Pending("web", "token")
+	r.loadAsSource(t, ref, "one")
+	names, err := r.Names(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.loadAsSource(t, "other:1", "two")
+
+	for _, unused := range []bool{false, true} {
+		dropped, err := r.Drop(t.Context(), names[0], func() (bool, error) {
+			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+			defer cancel()
+			if _, err := r.Image(ctx, ref); err == nil {
+				t.Error("the image is found although it may be about to go")
+			}
+
+			_, err := r.Image(t.Context(), "other:1")
+			return unused, err
+		})
+		if err != nil || dropped != unused {
+			t.Fatalf("unused %t: dropped %t, %v", unused, dropped, err)
+		}
+		if _, err := r.Image(t.Context(), ref); errdefs.IsNotFound(err) != unused {
+			t.Errorf("unused %t: %v", unused, err)
+		}
 	}
 }

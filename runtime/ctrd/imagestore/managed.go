@@ -98,11 +98,35 @@ func (s *Store) Untag(ctx context.Context, n image.Name) error {
 	})
 }
 
-// Drop drops a managed name, and with an image's last name the image.
-func (s *Store) Drop(ctx context.Context, n image.Name) error {
-	return s.ifManaged(ctx, n, func(ctx context.Context, rec record) error {
-		return s.client.ImageService().Delete(ctx, rec.Name, images.SynchronousDelete())
+// pendingDrop is a call of Drop that has not returned.
+type pendingDrop struct {
+	imageID string
+	done    chan struct{}
+}
+
+// Drop drops a managed name, and with an image's last name the image, provided that isUnused returns true.
+//
+// From the call of isUnused until the name is gone, Image waits before it returns that image. So a deploy that reserves an image
+// and then finds it can rely on the image: either isUnused sees the reservation, or Image sees the removal.
+func (s *Store) Drop(ctx context.Context, n image.Name, isUnused func() (bool, error)) (dropped bool, err error) {
+	s.dropping.Lock()
+	defer s.dropping.Unlock()
+
+	drop := &pendingDrop{imageID: n.ID, done: make(chan struct{})}
+	s.pendingDrop.Store(drop)
+	defer close(drop.done)
+	defer s.pendingDrop.Store(nil)
+
+	if unused, err := isUnused(); err != nil || !unused {
+		return false, err
+	}
+
+	err = s.ifManaged(ctx, n, func(ctx context.Context, rec record) error {
+		err := s.client.ImageService().Delete(ctx, rec.Name, images.SynchronousDelete())
+		dropped = err == nil
+		return err
 	})
+	return dropped, err
 }
 
 // ifManaged calls do for a name's record, unless it is gone, or a user has taken it since n was read.

@@ -62,7 +62,8 @@ func TestManagedNames(t *testing.T) {
 	read := names()
 	must(r.Tag(ctx, "web", "web")) // the user takes the name
 	for _, n := range read {
-		must(r.Drop(ctx, n))
+		_, err := r.Drop(ctx, n, func() (bool, error) { return true, nil })
+		must(err)
 	}
 
 	got := shown(t, r)

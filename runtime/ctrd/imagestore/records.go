@@ -213,6 +213,24 @@ func newestFirst(byID map[string]image.Image) []image.Image {
 // Image finds an image by name, name:tag, name@digest, ID or ID prefix. For a missing image it returns
 // errdefs.ErrNotFound with docker's text.
 func (s *Store) Image(ctx context.Context, ref string) (image.Image, error) {
+	// This is read first, because a Drop that ends during the search may remove what the search has found.
+	drop := s.pendingDrop.Load()
+
+	img, err := s.findImage(ctx, ref)
+	if err != nil || drop == nil || drop.imageID != img.ID {
+		return img, err
+	}
+
+	// The Drop may have found the image unused before the caller reserved it.
+	select {
+	case <-drop.done:
+		return s.findImage(ctx, ref)
+	case <-ctx.Done():
+		return image.Image{}, ctx.Err()
+	}
+}
+
+func (s *Store) findImage(ctx context.Context, ref string) (image.Image, error) {
 	all, err := s.Images(ctx)
 	if err != nil {
 		return image.Image{}, err

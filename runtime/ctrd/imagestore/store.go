@@ -6,6 +6,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	containerd "github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/pkg/namespaces"
@@ -41,6 +42,9 @@ type Store struct {
 	pulls     activePulls
 	repairing sync.Mutex
 	naming    sync.Mutex // from reading whose a name is to changing it
+
+	dropping    sync.Mutex                  // lets one Drop run at a time
+	pendingDrop atomic.Pointer[pendingDrop] // nil unless a Drop runs
 }
 
 // New returns a Store.

@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -30,7 +31,7 @@ type Images interface {
 	Follow(ctx context.Context, t image.ReleaseTag) error
 	Assign(ctx context.Context, n image.Name, stack string) error
 	Untag(ctx context.Context, n image.Name) error
-	Drop(ctx context.Context, n image.Name) error
+	Drop(ctx context.Context, n image.Name, isUnused func() (bool, error)) (dropped bool, err error)
 }
 
 // Events is this host's feed.
@@ -136,9 +137,30 @@ func (k *Collector) round(ctx context.Context) (plan, error) {
 	k.mu.Unlock()
 
 	for _, n := range p.drop {
-		err = errors.Join(err, k.announce(k.cfg.Images.Drop(ctx, n), events.ActionUnTag, n.ID, n.Ref))
+		err = errors.Join(err, k.drop(ctx, n))
 	}
 	return p, err
+}
+
+// drop removes a name, unless its image has become needed since the plan was made.
+func (k *Collector) drop(ctx context.Context, name image.Name) error {
+	dropped, err := k.cfg.Images.Drop(ctx, name, func() (bool, error) {
+		names, err := k.cfg.Images.Names(ctx)
+		if err != nil {
+			return false, err
+		}
+		v, err := k.cfg.Judge(ctx, names)
+		p := newPlan(names, v, func(id string) bool { return len(k.cfg.Users(id)) > 0 })
+		unused := slices.ContainsFunc(p.drop, func(n image.Name) bool { return n.Ref == name.Ref && n.ID == name.ID })
+		if err == nil && !unused {
+			k.changed.Send()
+		}
+		return unused, err
+	})
+	if !dropped {
+		return err
+	}
+	return k.announce(err, events.ActionUnTag, name.ID, name.Ref)
 }
 
 // retag plans a round, and carries out all but the removals, which take long. It needs k.mu.

@@ -111,8 +111,9 @@ func TestPlan(t *testing.T) {
 // world is a manager, and a worker with one image that is needed while the manager's store has a release.
 type world struct {
 	Images
-	store  store.Store
-	worker *Collector
+	store      store.Store
+	worker     *Collector
+	beforeDrop func() // may be nil
 
 	mu        sync.Mutex
 	cut, gone bool
@@ -133,9 +134,15 @@ func (w *world) Names(context.Context) ([]image.Name, error) {
 	return []image.Name{name("web@ x")}, nil
 }
 
-func (w *world) Drop(context.Context, image.Name) error {
+func (w *world) Drop(_ context.Context, _ image.Name, isUnused func() (bool, error)) (bool, error) {
+	if w.beforeDrop != nil {
+		w.beforeDrop()
+	}
+	if unused, err := isUnused(); err != nil || !unused {
+		return false, err
+	}
 	w.locked(func() bool { w.gone = true; return true })
-	return nil
+	return true, nil
 }
 
 func (w *world) judge(ctx context.Context, _ []image.Name) (v inuse.Verdict, _ error) {
@@ -216,4 +223,25 @@ func TestWorkerThatWasCutOffCatchesUpAndRests(t *testing.T) {
 			t.Errorf("without the release: %v", got)
 		}
 	})
+}
+
+func TestImageThatIsNeededAfterThePlanStays(t *testing.T) {
+	w := &world{store: memstore.New()}
+	w.beforeDrop = func() {
+		release := store.Op{Key: object.ReleaseKey("shop", 1), Value: []byte("1")}
+		if _, err := w.store.Txn(t.Context(), store.Txn{Then: []store.Op{release}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	collector := New(Config{
+		Store: w.store, Cluster: host{ID: "m"}, Images: w, Events: w, Judge: w.judge, Users: func(string) []image.User { return nil },
+	})
+
+	p, err := collector.round(t.Context())
+	if err != nil || len(p.drop) != 1 {
+		t.Fatalf("the plan is %q, %v", p, err)
+	}
+	if w.gone {
+		t.Error("the new release has lost its image")
+	}
 }
