@@ -25,7 +25,6 @@ import (
 
 	"github.com/minictl/minictl/netdriver/nl"
 	"github.com/minictl/minictl/netdriver/wireguard/userspace"
-	"github.com/minictl/minictl/runtime/wait"
 )
 
 // Name is the name of the link, and of its namespace.
@@ -145,25 +144,10 @@ func (d *Device) setPort(ctx context.Context, link nl.Link, have *wgtypes.Device
 	return d.backend(link).Configure(ctx, wgtypes.Config{ListenPort: new(int(port))})
 }
 
-// drainTime is how long a peer's former entry outlasts the one with its new key. The packets that are still in its queues are lost
-// with it.
-const drainTime = 50 * time.Millisecond
-
 func (d *Device) setPeers(ctx context.Context, link nl.Link, have *wgtypes.Device, spec Spec) error {
 	d.memory.observe(have, time.Now())
-	change, removals := splitRemovals(plan(spec, have, d.memory.peers))
-	if size(change) > 0 {
-		if err := d.backend(link).Configure(ctx, change); err != nil {
-			return err
-		}
-		if size(removals) > 0 {
-			wait.Sleep(ctx, drainTime)
-		}
-	}
-	if size(removals) > 0 {
-		if err := d.backend(link).Configure(ctx, removals); err != nil {
-			return err
-		}
+	if err := configurePeers(ctx, d.backend(link), spec, have, d.memory.peers); err != nil {
+		return err
 	}
 
 	d.memory.keep(spec.Peers)

@@ -10,5 +10,5 @@
 // that has encrypted does so until it leaves, whatever an older copy of the store may say after a takeover or a restore.
 //
 // WireGuard has one private key at a time. A host that replaces its key therefore tells the others directly, and does not
-// wait for the store. WireGuard holds its packets for those two round trips.
+// wait for the store. WireGuard holds its packets for those two round trips, and while the others drain the old key's packets.
 package encryption
