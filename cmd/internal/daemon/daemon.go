@@ -124,7 +124,7 @@ type daemon struct {
 	images              *images.Images
 	builder             *buildkit.Builtin // nil with --buildkit
 	appArmor            string            // the profile of containers, if the kernel has AppArmor
-	inUse               *inuse.Asker
+	inUse               *inuse.Checker
 	volumes             *volumes.Volumes
 	mover               *move.Mover
 	snapshotHost        *snapshot.Host

@@ -58,9 +58,9 @@ func (d *daemon) networkName(ctx context.Context, id string) (string, error) {
 }
 
 // newInUse returns who says what a prune must spare. It works once the host is built.
-func (d *daemon) newInUse() *inuse.Asker {
+func (d *daemon) newInUse() *inuse.Checker {
 	cl := d.cluster
-	return &inuse.Asker{
+	return &inuse.Checker{
 		Store: cl.LocalStore.Store(), Cluster: cl.View, Peers: cl.Peers,
 		HasLeader: func() bool { return cl.View.Status().HasLeader },
 		Node:      func(ctx context.Context, id string) (swarm.Node, error) { return d.host.Members.NodeInspect(ctx, id) },

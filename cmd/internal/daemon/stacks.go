@@ -9,7 +9,7 @@ import (
 func (d *daemon) newStacks() *stack.Stacks {
 	return &stack.Stacks{
 		Log: d.log.With("component", "stacks"), Services: d.reporter(), Logs: taskLogs(d.cluster), Networks: d.host.Networks,
-		Follow: d.imageGC.Follow, LastDate: d.images.LastDate,
+		Follow: d.imageGC.SyncTags, LastDate: d.images.LastDate,
 	}
 }
 
@@ -17,6 +17,6 @@ func (d *daemon) newStacks() *stack.Stacks {
 func (d *daemon) newImageGC(local imagegc.Images) *imagegc.Collector {
 	return imagegc.New(imagegc.Config{
 		Log: d.log.With("component", "images"), Store: d.cluster.LocalStore.Store(), Cluster: d.cluster.View, Peers: d.cluster.Peers,
-		Images: local, Events: d.host.Events, Judge: d.inUse.Judge, Users: d.host.Containers.ImageUsers,
+		Images: local, Events: d.host.Events, Evaluate: d.inUse.Evaluate, Users: d.host.Containers.ImageUsers,
 	})
 }

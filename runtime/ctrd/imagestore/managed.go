@@ -46,8 +46,8 @@ func (s *Store) Names(ctx context.Context) (names []image.Name, _ error) {
 	return names, err
 }
 
-// Follow gives a release's image its tag, as a managed name.
-func (s *Store) Follow(ctx context.Context, t image.ReleaseTag) error {
+// SetReleaseTag gives a release's image its tag, as a managed name.
+func (s *Store) SetReleaseTag(ctx context.Context, t image.ReleaseTag) error {
 	ctx = image.Manage(s.ctx(ctx))
 	name, err := image.ParseName(image.TagOf(t.Ref))
 	if err != nil {
@@ -79,8 +79,8 @@ func (s *Store) Follow(ctx context.Context, t image.ReleaseTag) error {
 	return err
 }
 
-// Assign sets the Stack of a managed name.
-func (s *Store) Assign(ctx context.Context, n image.Name, stack string) error {
+// SetStack sets the Stack of a managed name.
+func (s *Store) SetStack(ctx context.Context, n image.Name, stack string) error {
 	return s.ifManaged(ctx, n, func(ctx context.Context, rec record) error {
 		rec.Labels[labelStack], rec.Labels[labelTagged] = stack, rec.tagged().Format(time.RFC3339Nano)
 		_, err := s.client.ImageService().Update(ctx, rec.Image, "labels")

@@ -30,7 +30,7 @@ func TestManagedNames(t *testing.T) {
 	}
 	follow := func(img image.Image) {
 		t.Helper()
-		must(r.Follow(ctx, image.ReleaseTag{Ref: "web:latest@" + img.Target.Digest.String(), Stack: "shop", Since: time.Unix(9, 0), Built: true}))
+		must(r.SetReleaseTag(ctx, image.ReleaseTag{Ref: "web:latest@" + img.Target.Digest.String(), Stack: "shop", Since: time.Unix(9, 0), Built: true}))
 		if o, err := r.Offer(ctx, "web"); err != nil || o.Root.Digest != img.Target.Digest || !o.Local || o.Tagged.Unix() != 9 {
 			t.Errorf("the tag is offered as %+v, %v", o, err)
 		}
@@ -89,7 +89,7 @@ func TestTagFollowsOneFromTheFuture(t *testing.T) {
 		return img
 	}
 
-	if err := r.Follow(ctx, image.ReleaseTag{Ref: "web:latest@" + load("old").Target.Digest.String(), Since: future, Built: true}); err != nil {
+	if err := r.SetReleaseTag(ctx, image.ReleaseTag{Ref: "web:latest@" + load("old").Target.Digest.String(), Since: future, Built: true}); err != nil {
 		t.Fatal(err)
 	}
 	img := load("new")

@@ -28,8 +28,8 @@ import (
 // Images is this host's image store.
 type Images interface {
 	Names(ctx context.Context) ([]image.Name, error)
-	Follow(ctx context.Context, t image.ReleaseTag) error
-	Assign(ctx context.Context, n image.Name, stack string) error
+	SetReleaseTag(ctx context.Context, t image.ReleaseTag) error
+	SetStack(ctx context.Context, n image.Name, stack string) error
 	Untag(ctx context.Context, n image.Name) error
 	Drop(ctx context.Context, n image.Name, isUnused func() (bool, error)) (dropped bool, err error)
 }
@@ -55,8 +55,8 @@ type Config struct {
 	Peers   rpc.Sender
 	Images  Images
 	Events  Events
-	// Judge asks a manager about this host's names.
-	Judge func(ctx context.Context, names []image.Name) (inuse.Verdict, error)
+	// Evaluate asks a manager about this host's names.
+	Evaluate func(ctx context.Context, names []image.Name) (inuse.Usage, error)
 	// Users returns the containers, running or not, made from an image.
 	Users func(id string) []image.User
 }
@@ -89,7 +89,7 @@ func (k *Collector) Run(ctx context.Context) error {
 	running.Go(func() { k.tellWorkers(ctx) })
 
 	for again := (wait.Backoff{Min: time.Second, Max: 5 * time.Minute}); ; {
-		p, err := k.round(ctx)
+		p, err := k.reconcile(ctx)
 		if err != nil && ctx.Err() == nil {
 			k.cfg.Log.Debug("cannot tend the images of stacks; will retry", "err", err)
 		}
@@ -118,8 +118,8 @@ func (k *Collector) Run(ctx context.Context) error {
 // followTimeout bounds Follow, which only serves a command's convenience.
 const followTimeout = 5 * time.Second
 
-// Follow returns once this host's tags are those of a revision, so that the command after a deploy finds them moved.
-func (k *Collector) Follow(ctx context.Context, rev store.Revision) {
+// SyncTags returns once this host's tags are those of a revision, so that the command after a deploy finds them moved.
+func (k *Collector) SyncTags(ctx context.Context, rev store.Revision) {
 	ctx, cancel := context.WithTimeout(ctx, followTimeout)
 	defer cancel()
 
@@ -131,7 +131,7 @@ func (k *Collector) Follow(ctx context.Context, rev store.Revision) {
 	}
 }
 
-func (k *Collector) round(ctx context.Context) (plan, error) {
+func (k *Collector) reconcile(ctx context.Context) (plan, error) {
 	k.mu.Lock()
 	p, err := k.retag(ctx)
 	k.mu.Unlock()
@@ -149,7 +149,7 @@ func (k *Collector) drop(ctx context.Context, name image.Name) error {
 		if err != nil {
 			return false, err
 		}
-		v, err := k.cfg.Judge(ctx, names)
+		v, err := k.cfg.Evaluate(ctx, names)
 		p := newPlan(names, v, func(id string) bool { return len(k.cfg.Users(id)) > 0 })
 		unused := slices.ContainsFunc(p.drop, func(n image.Name) bool { return n.Ref == name.Ref && n.ID == name.ID })
 		if err == nil && !unused {
@@ -172,17 +172,17 @@ func (k *Collector) retag(ctx context.Context) (p plan, err error) {
 
 	names, err := k.cfg.Images.Names(ctx)
 	if err == nil && len(names) > 0 {
-		var v inuse.Verdict
-		if v, err = k.cfg.Judge(ctx, names); err == nil {
+		var v inuse.Usage
+		if v, err = k.cfg.Evaluate(ctx, names); err == nil {
 			p = newPlan(names, v, func(id string) bool { return len(k.cfg.Users(id)) > 0 })
 		}
 	}
 
-	for _, t := range p.follow { // its event brings the round that judges the displaced image
-		err = errors.Join(err, k.announce(k.cfg.Images.Follow(ctx, t), events.ActionTag, idOf(names, t.Ref), image.TagOf(t.Ref)))
+	for _, t := range p.setTag { // its event brings the round that judges the displaced image
+		err = errors.Join(err, k.announce(k.cfg.Images.SetReleaseTag(ctx, t), events.ActionTag, idOf(names, t.Ref), image.TagOf(t.Ref)))
 	}
-	for _, n := range p.assign {
-		err = errors.Join(err, k.cfg.Images.Assign(ctx, n, n.Stack))
+	for _, n := range p.setStack {
+		err = errors.Join(err, k.cfg.Images.SetStack(ctx, n, n.Stack))
 	}
 	for _, n := range p.untag {
 		err = errors.Join(err, k.announce(k.cfg.Images.Untag(ctx, n), events.ActionUnTag, n.ID, n.Ref))

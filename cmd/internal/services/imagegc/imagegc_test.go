@@ -42,10 +42,10 @@ func name(text string) image.Name {
 
 func (p plan) String() string {
 	var out []string
-	for _, t := range p.follow {
+	for _, t := range p.setTag {
 		out = append(out, "follow "+t.Stack)
 	}
-	for _, n := range p.assign {
+	for _, n := range p.setStack {
 		out = append(out, "assign "+n.ID+" to "+n.Stack)
 	}
 	for _, n := range p.untag {
@@ -93,7 +93,7 @@ func TestPlan(t *testing.T) {
 		"a rejected build":             {names: pending + " x", want: "drop x"},
 		"a released build":             {names: pending + " new", want: "untag new"},
 	} {
-		v := inuse.Verdict{Images: map[string]inuse.Need{"old": inuse.Lasting, "new": inuse.Lasting}, Tags: c.tags, Deployed: []string{"shop"}}
+		v := inuse.Usage{Images: map[string]inuse.Need{"old": inuse.Lasting, "new": inuse.Lasting}, Tags: c.tags, Deployed: []string{"shop"}}
 		if c.claimed {
 			v.Claimed = []string{pending}
 		}
@@ -145,7 +145,7 @@ func (w *world) Drop(_ context.Context, _ image.Name, isUnused func() (bool, err
 	return true, nil
 }
 
-func (w *world) judge(ctx context.Context, _ []image.Name) (v inuse.Verdict, _ error) {
+func (w *world) evaluate(ctx context.Context, _ []image.Name) (v inuse.Usage, _ error) {
 	releases, _, err := w.store.Range(ctx, object.KeyRelease, true)
 	if len(releases) > 0 {
 		v.Images = map[string]inuse.Need{"x": inuse.Lasting}
@@ -194,7 +194,7 @@ func TestWorkerThatWasCutOffCatchesUpAndRests(t *testing.T) {
 		}
 		write(store.Op{Key: object.ReleaseKey("shop", 1), Value: []byte("1")})
 
-		cfg := Config{Log: slog.New(slog.DiscardHandler), Peers: w, Events: w, Judge: w.judge, Users: func(string) []image.User { return nil }}
+		cfg := Config{Log: slog.New(slog.DiscardHandler), Peers: w, Events: w, Evaluate: w.evaluate, Users: func(string) []image.User { return nil }}
 		cfg.Store, cfg.Cluster, cfg.Images = memstore.New(), host{ID: "w", Role: cluster.Worker}, w
 		w.worker = New(cfg)
 		cfg.Store, cfg.Cluster, cfg.Images = w.store, host{ID: "m"}, empty{}
@@ -234,10 +234,10 @@ func TestImageThatIsNeededAfterThePlanStays(t *testing.T) {
 		}
 	}
 	collector := New(Config{
-		Store: w.store, Cluster: host{ID: "m"}, Images: w, Events: w, Judge: w.judge, Users: func(string) []image.User { return nil },
+		Store: w.store, Cluster: host{ID: "m"}, Images: w, Events: w, Evaluate: w.evaluate, Users: func(string) []image.User { return nil },
 	})
 
-	p, err := collector.round(t.Context())
+	p, err := collector.reconcile(t.Context())
 	if err != nil || len(p.drop) != 1 {
 		t.Fatalf("the plan is %q, %v", p, err)
 	}

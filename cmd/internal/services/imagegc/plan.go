@@ -9,17 +9,17 @@ import (
 
 // plan is what a host does with its names.
 type plan struct {
-	follow []image.ReleaseTag
-	assign []image.Name // each with its new Stack
-	untag  []image.Name
-	drop   []image.Name
+	setTag   []image.ReleaseTag
+	setStack []image.Name // each with its new Stack
+	untag    []image.Name
+	drop     []image.Name
 
 	held    bool // a container alone keeps an image
 	passing bool // a task or a deploy alone keeps one
 }
 
 // newPlan compares a host's names with what the cluster says of them. used reports whether an image has containers.
-func newPlan(names []image.Name, v inuse.Verdict, used func(id string) bool) (p plan) {
+func newPlan(names []image.Name, v inuse.Usage, used func(id string) bool) (p plan) {
 	moved := p.moveTags(names, v.Tags)
 	for _, n := range names {
 		if !n.Managed || slices.Contains(moved, n.Ref) {
@@ -64,7 +64,7 @@ func (p *plan) moveTags(names []image.Name, tags []image.ReleaseTag) (moved []st
 		switch {
 		case has.Is(t.Ref), !t.Since.After(has.Tagged) && has.Stack != t.Stack:
 		case slices.ContainsFunc(names, func(n image.Name) bool { return n.Is(t.Ref) }):
-			p.follow, moved = append(p.follow, t), append(moved, tag)
+			p.setTag, moved = append(p.setTag, t), append(moved, tag)
 		case has.Stack != "": // without the tag, run takes the image from another host
 			p.untag, moved = append(p.untag, has), append(moved, tag)
 		}
@@ -85,13 +85,13 @@ func stackOf(n image.Name, tags []image.ReleaseTag) (stack string) {
 func (p *plan) own(n image.Name, stack string) {
 	if n.Stack != stack {
 		n.Stack = stack
-		p.assign = append(p.assign, n)
+		p.setStack = append(p.setStack, n)
 	}
 }
 
 // keeps reports whether an image stays, and notes what may yet free it.
 func (p *plan) keeps(need inuse.Need, used bool) bool {
-	p.passing = p.passing || need == inuse.Passing
-	p.held = p.held || need == inuse.None && used
-	return need != inuse.None || used
+	p.passing = p.passing || need == inuse.Temporary
+	p.held = p.held || need == inuse.NotNeeded && used
+	return need != inuse.NotNeeded || used
 }

@@ -24,17 +24,17 @@ import (
 
 // state is all that needs something, at one moment. Its methods are pure.
 type state struct {
-	specs     []*object.Service          // present and previous ones, and those of releases
-	deploys   map[string]api.DeployNeeds // by stack
-	releases  []*object.Release
-	current   []*object.Release // of the stacks that have one
-	tasks     []*object.Task    // that have not ended
-	bindings  []*object.Binding
-	schedules []*object.Schedule
+	specs           []*object.Service          // present and previous ones, and those of releases
+	deploys         map[string]api.DeployNeeds // by stack
+	releases        []*object.Release
+	currentReleases []*object.Release // of the stacks that have one
+	tasks           []*object.Task    // that have not ended
+	bindings        []*object.Binding
+	schedules       []*object.Schedule
 }
 
-// read follows the way that a deploy hands things on: from its claim to its release, and from that to the services.
-func read(ctx context.Context, st store.Store, fresh bool) (*state, error) {
+// loadState follows the way that a deploy hands things on: from its claim to its release, and from that to the services.
+func loadState(ctx context.Context, st store.Store, fresh bool) (*state, error) {
 	s := &state{deploys: map[string]api.DeployNeeds{}}
 
 	claims, err := object.Claims(ctx, st, fresh)
@@ -50,10 +50,10 @@ func read(ctx context.Context, st store.Store, fresh bool) (*state, error) {
 		return nil, err
 	}
 	for _, c := range configs {
-		s.addConfig(c.Spec)
+		s.addLegacyConfig(c.Spec)
 	}
 
-	if err := s.readReleases(ctx, st, fresh); err != nil {
+	if err := s.loadReleases(ctx, st, fresh); err != nil {
 		return nil, err
 	}
 
@@ -73,7 +73,7 @@ func read(ctx context.Context, st store.Store, fresh bool) (*state, error) {
 	return s, err
 }
 
-func (s *state) readReleases(ctx context.Context, st store.Store, fresh bool) error {
+func (s *state) loadReleases(ctx context.Context, st store.Store, fresh bool) error {
 	stacks, err := object.Stacks(ctx, st, fresh)
 	if err != nil {
 		return err
@@ -85,14 +85,14 @@ func (s *state) readReleases(ctx context.Context, st store.Store, fresh bool) er
 		if slices.ContainsFunc(stacks, func(v *object.Stack) bool {
 			return v.Name == r.Stack && v.Current() != nil && v.Current().Number == r.Number
 		}) {
-			s.current = append(s.current, r)
+			s.currentReleases = append(s.currentReleases, r)
 		}
 	}
 	return err
 }
 
-// addConfig adds what the client of 2bbf4e8 has stored. It skips what it cannot decode: nobody can roll back to that either.
-func (s *state) addConfig(c swarm.ConfigSpec) {
+// addLegacyConfig adds what the client of 2bbf4e8 has stored. It skips what it cannot decode: nobody can roll back to that either.
+func (s *state) addLegacyConfig(c swarm.ConfigSpec) {
 	switch c.Labels[api.LabelDeploy] {
 	case api.RoleLock:
 		var reserved api.DeployNeeds
@@ -121,13 +121,13 @@ func (s *state) addSpec(id string, spec swarm.ServiceSpec) {
 // needsVolume reports whether a volume of n is needed. Namesakes of a replica's data count: a user may yet have to choose one.
 func (s *state) needsVolume(n object.Node, c volume.Instance) bool {
 	return slices.ContainsFunc(s.specs, func(v *object.Service) bool { return volumebinding.Names(v, n, c.Name) }) ||
-		slices.ContainsFunc(s.bindings, func(b *object.Binding) bool { return binds(b, n.ID, c) && s.hasService(b.Service) }) ||
+		slices.ContainsFunc(s.bindings, func(b *object.Binding) bool { return isBoundTo(b, n.ID, c) && s.hasService(b.Service) }) ||
 		slices.ContainsFunc(s.schedules, func(v *object.Schedule) bool { return v.Volume == c.Name }) ||
-		s.deploying(c.Name)
+		s.isReservedByDeploy(c.Name)
 }
 
-// binds reports whether a binding is to a node's copy. One that has just moved there counts before the binding has followed.
-func binds(b *object.Binding, node string, c volume.Instance) bool {
+// isBoundTo reports whether a binding is to a node's copy. One that has just moved there counts before the binding has followed.
+func isBoundTo(b *object.Binding, node string, c volume.Instance) bool {
 	return b.Volume == c.Name && (b.Node == node || b.ID == c.ID)
 }
 
@@ -135,8 +135,8 @@ func (s *state) hasService(name string) bool {
 	return slices.ContainsFunc(s.specs, func(v *object.Service) bool { return v.Spec.Name == name })
 }
 
-// deploying also goes by the stack's prefix, because the names for an image's volumes are known only once that is built.
-func (s *state) deploying(volume string) bool {
+// isReservedByDeploy also goes by the stack's prefix, because the names for an image's volumes are known only once that is built.
+func (s *state) isReservedByDeploy(volume string) bool {
 	for stack, reserved := range s.deploys {
 		if strings.HasPrefix(volume, stack+"_") || slices.Contains(reserved.Volumes, volume) {
 			return true
@@ -159,8 +159,8 @@ func (s *state) successor(node string, c volume.Instance) (host string) {
 	return host
 }
 
-// images returns the needed references, each with one who needs it: "service web". They cover the spare copies.
-func (s *state) images() map[string]string {
+// neededImages returns the needed references, each with one who needs it: "service web". They cover the spare copies.
+func (s *state) neededImages() map[string]string {
 	needed := map[string]string{}
 	for stack, reserved := range s.deploys {
 		for _, ref := range reserved.Images {
@@ -171,12 +171,12 @@ func (s *state) images() map[string]string {
 	for _, t := range s.tasks {
 		addImage(needed, t.Name, t.Spec)
 	}
-	maps.Copy(needed, s.lasting())
+	maps.Copy(needed, s.lastingImages())
 	return needed
 }
 
-// lasting returns those of images that stay needed until a service or a stack changes.
-func (s *state) lasting() map[string]string {
+// lastingImages returns those of images that stay needed until a service or a stack changes.
+func (s *state) lastingImages() map[string]string {
 	needed := map[string]string{}
 	for _, r := range s.releases {
 		for _, img := range r.Images {
@@ -196,5 +196,5 @@ func addImage(needed map[string]string, service string, spec swarm.TaskSpec) {
 }
 
 func (s *state) needsImage(img image.Image) bool {
-	return slices.ContainsFunc(slices.Collect(maps.Keys(s.images())), img.Is)
+	return slices.ContainsFunc(slices.Collect(maps.Keys(s.neededImages())), img.Is)
 }

@@ -47,9 +47,9 @@ func example(t *testing.T) *state {
 		{Replica: object.Replica{Service: "removed"}, Volume: "orphan", Node: "a"},
 	}}
 	s.addSpec("1", spec("db", "db:1", "data", "pg17{{.Task.Slot}}", "{{.Service.Name}}-{{.Node.Hostname}}", "job-{{.Task.ID}}"))
-	s.addConfig(config(api.RoleRelease, "", release.Bytes()))
-	s.addConfig(config(api.RoleRelease, "", []byte("damaged")))
-	s.addConfig(config(api.RoleLock, `{"images": ["built"], "volumes": ["reserved"]}`, nil))
+	s.addLegacyConfig(config(api.RoleRelease, "", release.Bytes()))
+	s.addLegacyConfig(config(api.RoleRelease, "", []byte("damaged")))
+	s.addLegacyConfig(config(api.RoleLock, `{"images": ["built"], "volumes": ["reserved"]}`, nil))
 	return s
 }
 

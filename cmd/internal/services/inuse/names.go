@@ -14,7 +14,7 @@ import (
 
 // Workers may make these calls, so the answers are only about the images and tags that the caller names.
 var (
-	callNames  = rpc.Call[[]image.Name, Verdict]{Name: "needs/names", Callers: rpc.Members, Idempotent: true}
+	callNames  = rpc.Call[[]image.Name, Usage]{Name: "needs/names", Callers: rpc.Members, Idempotent: true}
 	callOrigin = rpc.Call[string, image.Origin]{Name: "needs/origin", Callers: rpc.Members, Idempotent: true, MaxResponse: 4 << 10}
 )
 
@@ -23,13 +23,13 @@ type Need string
 
 // The needs.
 const (
-	None    Need = ""
-	Passing Need = "passing" // until a task or a claim ends
-	Lasting Need = "lasting" // until a service or a stack changes
+	NotNeeded Need = ""
+	Temporary Need = "passing" // until a task or a claim ends
+	Lasting   Need = "lasting" // until a service or a stack changes
 )
 
-// Verdict is what the cluster says of a host's names.
-type Verdict struct {
+// Usage is what the cluster says of a host's names.
+type Usage struct {
 	Images  map[string]Need    `json:"images,omitempty"`  // by ID
 	Claimed []string           `json:"claimed,omitempty"` // the tags that a deploy under way has reserved
 	Tags    []image.ReleaseTag `json:"tags,omitempty"`    // those of which the host has the tag or the image
@@ -37,26 +37,26 @@ type Verdict struct {
 	Deployed []string `json:"deployed,omitempty"`
 }
 
-// Judge returns the leader's verdict on this host's names.
-func (a *Asker) Judge(ctx context.Context, names []image.Name) (Verdict, error) {
-	return askManagers(ctx, a, callNames, names, a.judge)
+// Evaluate returns the leader's verdict on this host's names.
+func (a *Checker) Evaluate(ctx context.Context, names []image.Name) (Usage, error) {
+	return askManagers(ctx, a, callNames, names, a.evaluateLocally)
 }
 
-func (a *Asker) judge(ctx context.Context, names []image.Name) (Verdict, error) {
-	s, err := read(ctx, a.Store, true)
+func (a *Checker) evaluateLocally(ctx context.Context, names []image.Name) (Usage, error) {
+	s, err := loadState(ctx, a.Store, true)
 	if err != nil {
-		return Verdict{}, err
+		return Usage{}, err
 	}
-	return s.judge(names), nil
+	return s.evaluate(names), nil
 }
 
-func (s *state) judge(names []image.Name) Verdict {
-	v := Verdict{Images: map[string]Need{}}
-	lasting := s.lasting()
-	for ref := range s.images() {
+func (s *state) evaluate(names []image.Name) Usage {
+	v := Usage{Images: map[string]Need{}}
+	lasting := s.lastingImages()
+	for ref := range s.neededImages() {
 		for _, n := range image.Meant(names, ref) {
 			if v.Images[n.ID] != Lasting {
-				v.Images[n.ID] = Passing
+				v.Images[n.ID] = Temporary
 			}
 			if lasting[ref] != "" {
 				v.Images[n.ID] = Lasting
@@ -72,7 +72,7 @@ func (s *state) judge(names []image.Name) Verdict {
 		}
 	}
 
-	for _, r := range s.current {
+	for _, r := range s.currentReleases {
 		if slices.ContainsFunc(names, func(n image.Name) bool { return n.Stack == r.Stack }) {
 			v.Deployed = append(v.Deployed, r.Stack)
 		}
@@ -99,18 +99,18 @@ func tagsOf(r *object.Release) (tags []image.ReleaseTag) {
 }
 
 // Origin says how a pinned image has come into the cluster. If no manager tells, it is not known to be a stack's.
-func (a *Asker) Origin(ctx context.Context, ref string) (o image.Origin) {
+func (a *Checker) Origin(ctx context.Context, ref string) (o image.Origin) {
 	switch {
 	case image.DigestOf(ref) == "":
 	case !a.Cluster.Self().IsWorker():
 		o, _ = originOf(ctx, a.Store, ref, false) // a release is stored before its tasks
 	case a.HasLeader():
-		o, _ = askManagers(ctx, a, callOrigin, ref, a.origin)
+		o, _ = askManagers(ctx, a, callOrigin, ref, a.originLocally)
 	}
 	return o
 }
 
-func (a *Asker) origin(ctx context.Context, ref string) (image.Origin, error) {
+func (a *Checker) originLocally(ctx context.Context, ref string) (image.Origin, error) {
 	return originOf(ctx, a.Store, ref, true)
 }
 

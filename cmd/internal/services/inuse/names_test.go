@@ -11,7 +11,7 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-func TestJudge(t *testing.T) {
+func TestEvaluate(t *testing.T) {
 	pin := func(tag, id string) string { return tag + "@" + digest.FromString(id).String() }
 	release := func(stack, ref string) *object.Release {
 		return &object.Release{Stack: stack, ReleaseSpec: api.ReleaseSpec{Images: []api.ReleaseImage{{Ref: ref}}}}
@@ -19,17 +19,17 @@ func TestJudge(t *testing.T) {
 	pending := image.Pending("web", "token")
 
 	s := &state{
-		deploys: map[string]api.DeployNeeds{"shop": {Images: []string{pending, image.Pending("other", "token"), pin("web:1", "current")}}},
-		current: []*object.Release{release("shop", pin("web:1", "current")), release("private", pin("private:1", "private"))},
-		tasks:   []*object.Task{{Spec: spec("web", pin("web:1", "ending")).TaskTemplate}},
+		deploys:         map[string]api.DeployNeeds{"shop": {Images: []string{pending, image.Pending("other", "token"), pin("web:1", "current")}}},
+		currentReleases: []*object.Release{release("shop", pin("web:1", "current")), release("private", pin("private:1", "private"))},
+		tasks:           []*object.Task{{Spec: spec("web", pin("web:1", "ending")).TaskTemplate}},
 	}
-	s.releases = append(s.current, release("shop", pin("web:1", "kept")))
+	s.releases = append(s.currentReleases, release("shop", pin("web:1", "kept")))
 
 	var names []image.Name
 	for _, id := range []string{"current", "kept", "ending", "old"} {
 		names = append(names, image.Name{Ref: pin("web", id), ID: id, Digests: []digest.Digest{digest.FromString(id)}, Stack: "shop"})
 	}
-	v := s.judge(append(names, image.Name{Ref: pending, ID: "built"}))
+	v := s.evaluate(append(names, image.Name{Ref: pending, ID: "built"}))
 
 	if got := fmt.Sprint(v.Images); got != "map[built:passing current:lasting ending:passing kept:lasting]" {
 		t.Errorf("the needs are %s", got)

@@ -12,7 +12,7 @@ import (
 
 // Tag returns the latest date that services and releases have for a tag, and the images that services have pinned it to. It goes by
 // this host's copy of the state and leaves out what it cannot read, since a tag can be set without a cluster.
-func (a *Asker) Tag(ctx context.Context, tag string) (last time.Time, pinned []string) {
+func (a *Checker) Tag(ctx context.Context, tag string) (last time.Time, pinned []string) {
 	services, _ := object.Services(ctx, a.Store, false)
 	releases, _ := object.Releases(ctx, a.Store, false)
 

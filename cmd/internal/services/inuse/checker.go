@@ -22,15 +22,15 @@ import (
 // askTimeout bounds one manager's answer.
 const askTimeout = 10 * time.Second
 
-// call asks a manager about one volume or image of the caller. The answer names no others, because a worker may ask.
-var call = rpc.Call[question, answer]{Name: "needs", Callers: rpc.Members, Idempotent: true, MaxResponse: 4 << 10}
+// callCheck asks a manager about one volume or image of the caller. The answer names no others, because a worker may ask.
+var callCheck = rpc.Call[checkRequest, checkResponse]{Name: "needs", Callers: rpc.Members, Idempotent: true, MaxResponse: 4 << 10}
 
-type question struct {
+type checkRequest struct {
 	Volume *volume.Instance `json:"volume,omitempty"`
 	Image  *image.Image     `json:"image,omitempty"` // only its names
 }
 
-type answer struct {
+type checkResponse struct {
 	Needed    bool   `json:"needed,omitempty"`
 	Successor string `json:"successor,omitempty"`
 }
@@ -41,8 +41,8 @@ type Cluster interface {
 	Members() []cluster.Member
 }
 
-// Asker gets this host its answers, and gives other hosts theirs.
-type Asker struct {
+// Checker gets this host its answers, and gives other hosts theirs.
+type Checker struct {
 	Store     store.Store
 	Cluster   Cluster
 	Peers     rpc.Sender
@@ -53,8 +53,8 @@ type Asker struct {
 }
 
 // Volume reports whether a volume of this host is needed, by the leader's state.
-func (a *Asker) Volume(ctx context.Context, c volume.Instance) (needed bool, err error) {
-	r, err := a.ask(ctx, question{Volume: &c})
+func (a *Checker) Volume(ctx context.Context, c volume.Instance) (needed bool, err error) {
+	r, err := a.checkWithManagers(ctx, checkRequest{Volume: &c})
 	if err != nil {
 		return true, fmt.Errorf("%w; so volume %s stays: if it is not needed, run minictl volume rm %[2]s", err, c.Name)
 	}
@@ -63,12 +63,12 @@ func (a *Asker) Volume(ctx context.Context, c volume.Instance) (needed bool, err
 
 // Image reports whether an image of this host is needed. A host that cannot ask goes by its own copy of the state, because
 // full disks may be what has cost the quorum.
-func (a *Asker) Image(ctx context.Context, img image.Image) (needed bool, err error) {
-	q := question{Image: &image.Image{
+func (a *Checker) Image(ctx context.Context, img image.Image) (needed bool, err error) {
+	q := checkRequest{Image: &image.Image{
 		ID: img.ID, RepoTags: img.RepoTags, RepoDigests: img.RepoDigests, Target: ocispec.Descriptor{Digest: img.Target.Digest},
 	}}
 
-	r, _, err := a.askOrRecall(ctx, q)
+	r, _, err := a.checkWithFallback(ctx, q)
 	if err != nil {
 		return true, fmt.Errorf("%w; so image %s stays: if it is not needed, run minictl rmi %[2]s", err, image.ShortID(img.ID))
 	}
@@ -77,8 +77,8 @@ func (a *Asker) Image(ctx context.Context, img image.Image) (needed bool, err er
 
 // Successor returns the host of the volume that service bind has chosen over this host's, or "". It fails if it knows of none, but
 // cannot be sure.
-func (a *Asker) Successor(ctx context.Context, c volume.Instance) (string, error) {
-	r, doubt, _ := a.askOrRecall(ctx, question{Volume: &c})
+func (a *Checker) Successor(ctx context.Context, c volume.Instance) (string, error) {
+	r, doubt, _ := a.checkWithFallback(ctx, checkRequest{Volume: &c})
 	if r.Successor != "" {
 		return r.Successor, nil
 	}
@@ -86,36 +86,36 @@ func (a *Asker) Successor(ctx context.Context, c volume.Instance) (string, error
 }
 
 // Images returns the needed references as far as this host knows them, each with one who needs it: "service web".
-func (a *Asker) Images(ctx context.Context) (map[string]string, error) {
-	s, err := read(ctx, a.Store, false)
+func (a *Checker) Images(ctx context.Context) (map[string]string, error) {
+	s, err := loadState(ctx, a.Store, false)
 	if err != nil {
 		return nil, err
 	}
-	return s.images(), nil
+	return s.neededImages(), nil
 }
 
-// askOrRecall is ask, except that it falls back on this host's own copy of the state, which on a worker is only its share. Then
+// checkWithFallback is ask, except that it falls back on this host's own copy of the state, which on a worker is only its share. Then
 // doubt says why.
-func (a *Asker) askOrRecall(ctx context.Context, q question) (r answer, doubt, err error) {
+func (a *Checker) checkWithFallback(ctx context.Context, q checkRequest) (r checkResponse, doubt, err error) {
 	doubt = apierror.Unavailable("the cluster has no leader")
 	if a.HasLeader() {
-		if r, doubt = a.ask(ctx, q); doubt == nil {
+		if r, doubt = a.checkWithManagers(ctx, q); doubt == nil {
 			return r, nil, nil
 		}
 	}
 
-	r, err = a.answer(ctx, a.Cluster.Self().ID, q, false)
+	r, err = a.checkLocally(ctx, a.Cluster.Self().ID, q, false)
 	return r, doubt, err
 }
 
-func (a *Asker) ask(ctx context.Context, q question) (answer, error) {
-	return askManagers(ctx, a, call, q, func(ctx context.Context, q question) (answer, error) {
-		return a.answer(ctx, a.Cluster.Self().ID, q, true)
+func (a *Checker) checkWithManagers(ctx context.Context, q checkRequest) (checkResponse, error) {
+	return askManagers(ctx, a, callCheck, q, func(ctx context.Context, q checkRequest) (checkResponse, error) {
+		return a.checkLocally(ctx, a.Cluster.Self().ID, q, true)
 	})
 }
 
 // askManagers returns the first answer of a manager. This host comes first, but cannot follow the leader if its disk is full.
-func askManagers[Q, A any](ctx context.Context, a *Asker, c rpc.Call[Q, A], q Q, own func(context.Context, Q) (A, error)) (r A, err error) {
+func askManagers[Q, A any](ctx context.Context, a *Checker, c rpc.Call[Q, A], q Q, own func(context.Context, Q) (A, error)) (r A, err error) {
 	self, managers := a.Cluster.Self(), []cluster.NodeID{}
 	if !self.IsWorker() {
 		managers = append(managers, self.ID)
@@ -146,12 +146,14 @@ func askManagers[Q, A any](ctx context.Context, a *Asker, c rpc.Call[Q, A], q Q,
 }
 
 // Handlers answer other hosts.
-func (a *Asker) Handlers() rpc.Handlers {
-	one := func(ctx context.Context, q question) (answer, error) { return a.answer(ctx, rpc.Peer(ctx), q, true) }
-	return rpc.Handlers{asManager(a, call, one), asManager(a, callNames, a.judge), asManager(a, callOrigin, a.origin)}
+func (a *Checker) Handlers() rpc.Handlers {
+	one := func(ctx context.Context, q checkRequest) (checkResponse, error) {
+		return a.checkLocally(ctx, rpc.Peer(ctx), q, true)
+	}
+	return rpc.Handlers{managerHandler(a, callCheck, one), managerHandler(a, callNames, a.evaluateLocally), managerHandler(a, callOrigin, a.originLocally)}
 }
 
-func asManager[Q, A any](a *Asker, c rpc.Call[Q, A], answer func(context.Context, Q) (A, error)) rpc.Handler {
+func managerHandler[Q, A any](a *Checker, c rpc.Call[Q, A], answer func(context.Context, Q) (A, error)) rpc.Handler {
 	return c.Handle(func(ctx context.Context, q Q) (none A, _ error) {
 		if a.Cluster.Self().IsWorker() { // the caller has not heard of the demotion
 			return none, apierror.Unavailable("%s is no longer a manager", a.Cluster.Self().Name)
@@ -160,17 +162,17 @@ func asManager[Q, A any](a *Asker, c rpc.Call[Q, A], answer func(context.Context
 	})
 }
 
-func (a *Asker) answer(ctx context.Context, asker cluster.NodeID, q question, fresh bool) (answer, error) {
-	s, err := read(ctx, a.Store, fresh)
+func (a *Checker) checkLocally(ctx context.Context, asker cluster.NodeID, q checkRequest, fresh bool) (checkResponse, error) {
+	s, err := loadState(ctx, a.Store, fresh)
 	switch {
 	case err != nil:
-		return answer{}, err
+		return checkResponse{}, err
 	case q.Image != nil:
-		return answer{Needed: s.needsImage(*q.Image)}, nil
+		return checkResponse{Needed: s.needsImage(*q.Image)}, nil
 	case q.Volume == nil || volume.CheckName(q.Volume.Name) != nil:
-		return answer{}, apierror.Invalid("the question names neither a volume nor an image")
+		return checkResponse{}, apierror.Invalid("the question names neither a volume nor an image")
 	}
 
 	n, err := a.Node(ctx, string(asker))
-	return answer{Needed: s.needsVolume(object.Node{Node: n}, *q.Volume), Successor: s.successor(n.ID, *q.Volume)}, err
+	return checkResponse{Needed: s.needsVolume(object.Node{Node: n}, *q.Volume), Successor: s.successor(n.ID, *q.Volume)}, err
 }

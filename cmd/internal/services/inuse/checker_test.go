@@ -28,7 +28,7 @@ func TestWorkerWithoutAnAnswer(t *testing.T) {
 	}
 
 	for _, led := range []bool{false, true} {
-		a := Asker{
+		a := Checker{
 			Store: st, Cluster: alone{}, HasLeader: func() bool { return led }, Explain: func(_ string, err error) error { return err },
 			Node: func(context.Context, string) (swarm.Node, error) { return swarm.Node{ID: "w"}, nil },
 		}
