@@ -70,7 +70,8 @@ func placed(dir string) bool {
 	return under(dir, parts...) || under(dir, "cmd", "testing")
 }
 
-// server is the HTTP server. Its clients and back ends need only the types in package api.
+// server is the HTTP server, with one router for each resource below it. Its
+// clients and back ends need only the types in package api.
 const server = "cmd/internal/api/server"
 
 // The packages that all parts share: each of them reads some file that a user has saved, and has loops that wait.
@@ -79,7 +80,8 @@ const (
 	wait     = "runtime/wait"
 )
 
-// maxMethods is how many methods an interface may declare. The API's back ends follow docker's routes and are exempt.
+// maxMethods is how many methods an interface may declare. The back ends of the server's routers follow
+// docker's routes and are exempt.
 const maxMethods = 10
 
 // vague are package names that say nothing about what is inside.
@@ -193,7 +195,7 @@ func imports(file string, f *ast.File) []string {
 				bad = append(bad, fmt.Sprintf("imports %s, which is not a layer below it; declare an interface", ours))
 			}
 		}
-		if ours == server && dir != "cmd/internal/daemon" && !isTest(file) {
+		if under(ours, server) && !under(dir, server) && dir != "cmd/internal/daemon" && !isTest(file) {
 			bad = append(bad, "imports the HTTP server: the types are in package api")
 		}
 		if under(ours, "testing") && !under(dir, "testing") && !isTest(file) {
@@ -225,7 +227,7 @@ func code(file File, f *ast.File) []string {
 			for _, m := range n.Methods.List {
 				methods += len(m.Names)
 			}
-			if methods > maxMethods && path.Dir(file.Path) != server {
+			if methods > maxMethods && path.Dir(path.Dir(file.Path)) != server {
 				bad = append(bad, fmt.Sprintf("has an interface of %d methods, more than %d", methods, maxMethods))
 			}
 		case *ast.SelectorExpr:

@@ -5,12 +5,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
-// OneOffPath is the route that creates a container for `minictl compose run`, from a OneOff. It upgrades the connection, and sends a
-// OneOffCreated. The client then starts the container through its host's API.
-//
-// If the connection ends before the client has sent a byte, a container with Remove is stopped and removed.
-const OneOffPath = "/cluster/oneoffs"
-
 // OneOff is a container like a service's replicas, that is none of them.
 type OneOff struct {
 	Stack   string

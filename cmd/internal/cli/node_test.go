@@ -13,6 +13,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/chunked"
+	"github.com/minictl/minictl/cmd/internal/api/endpoint"
 	"github.com/minictl/minictl/cmd/internal/cli/clitest"
 )
 
@@ -24,7 +25,7 @@ func manager(t *testing.T, nodes map[string]*clitest.Daemon) *clitest.Daemon {
 	t.Helper()
 	d := clitest.Start(t)
 
-	d.Handle("POST "+api.DialPath, func(w http.ResponseWriter, r *http.Request) {
+	d.Handle("POST "+endpoint.ClusterDial.Path, func(w http.ResponseWriter, r *http.Request) {
 		name := r.URL.Query().Get("node")
 		if nodes[name] == nil {
 			clitest.Fail(http.StatusNotFound, "node "+name+" not found")(w, r)
@@ -84,7 +85,7 @@ func shouting(t *testing.T, tail string) *clitest.Daemon {
 
 func onlyDialled(t *testing.T, d *clitest.Daemon) {
 	t.Helper()
-	if got := slices.DeleteFunc(d.Requests(), func(r string) bool { return r == "POST "+api.DialPath }); len(got) > 0 {
+	if got := slices.DeleteFunc(d.Requests(), func(r string) bool { return r == "POST "+endpoint.ClusterDial.Path }); len(got) > 0 {
 		t.Errorf("the local daemon was asked %q", got)
 	}
 }
@@ -130,8 +131,8 @@ func TestNodeThroughSSH(t *testing.T) {
 
 func TestNodeNeverFallsBackToThisHost(t *testing.T) {
 	old, agreeable, raw := clitest.Start(t), clitest.Start(t), clitest.Start(t)
-	agreeable.Handle("POST "+api.DialPath, clitest.Empty(200))
-	raw.Handle("POST "+api.DialPath, clitest.Hijack(func(net.Conn, io.Reader) {}))
+	agreeable.Handle("POST "+endpoint.ClusterDial.Path, clitest.Empty(200))
+	raw.Handle("POST "+endpoint.ClusterDial.Path, clitest.Hijack(func(net.Conn, io.Reader) {}))
 
 	const unable = "cannot reach node host2: this daemon passes no commands on: it is docker's, or its minictl needs an upgrade"
 	for d, want := range map[*clitest.Daemon]string{

@@ -1,5 +1,6 @@
-// Package input parses and checks what clients send to the API: JSON bodies, filters and names. Its errors have docker's wording,
-// and quote no more than the start of what they reject.
+// Package input parses and checks what clients send to the API: JSON bodies, query parameters, filters and image references.
+// The server's routers and the declarations in api/endpoint share it. Its errors have docker's wording, and quote only the
+// start of the rejected input.
 package input
 
 import (

@@ -14,7 +14,6 @@ import (
 	"testing"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/runtime/image"
 )
 
@@ -93,21 +92,4 @@ func TestBuildRefuses(t *testing.T) {
 	if w := post(t, "", http.Header{"X-Registry-Config": {"?"}}, never); w.Code != http.StatusBadRequest {
 		t.Errorf("credentials: %d %s", w.Code, w.Body)
 	}
-}
-
-// FuzzBuild sends a query to the build. Any input is accepted, or refused with a 400 or a 501.
-func FuzzBuild(f *testing.F) {
-	for _, s := range []string{"t=a&buildargs={}", "ulimits=[{}]", "extrahosts=a:b", "shmsize=1"} {
-		f.Add(s, "e30")
-	}
-	f.Fuzz(func(t *testing.T, query, auth string) {
-		q, err := url.ParseQuery(query)
-		if err != nil {
-			return
-		}
-		c := &call{Request: &http.Request{Header: http.Header{"X-Registry-Config": {auth}}}, query: q}
-		if _, err := buildOptions(c); err != nil && apierror.Status(err) != 400 && apierror.Status(err) != 501 {
-			t.Fatalf("%d: %v", apierror.Status(err), err)
-		}
-	})
 }

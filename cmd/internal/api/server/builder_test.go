@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"net/url"
 	"reflect"
 	"strings"
 	"testing"
@@ -18,7 +17,6 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/runtime/image"
 )
 
@@ -153,20 +151,4 @@ func TestBuildPrune(t *testing.T) {
 			t.Errorf("%s: %d %s %+v", query, w.Code, w.Body, f.pruned)
 		}
 	}
-}
-
-// FuzzBuildPrune sends a query to the prune. Any input is accepted, or refused with a 400.
-func FuzzBuildPrune(f *testing.F) {
-	for _, s := range []string{"keep-storage=-1", `filters={"until":["x"]}`, `filters={"id":["\"("]}`, `filters={"other":["1"]}`} {
-		f.Add(s)
-	}
-	f.Fuzz(func(t *testing.T, query string) {
-		q, err := url.ParseQuery(query)
-		if err != nil {
-			return
-		}
-		if _, _, err := pruneOptions(&call{query: q}); err != nil && apierror.Status(err) != 400 {
-			t.Fatalf("%d: %v", apierror.Status(err), err)
-		}
-	})
 }

@@ -10,10 +10,11 @@ import (
 	"testing"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/server/copyrouter"
 )
 
 type fakeCopies struct {
-	CopyBackend
+	copyrouter.Backend
 	removed []api.CopyRef
 }
 

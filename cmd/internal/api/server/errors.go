@@ -1,35 +1,83 @@
 package server
 
 import (
-	"encoding/json"
+	"context"
+	"errors"
 	"net/http"
-	"strings"
+	"runtime/debug"
 
 	"github.com/moby/moby/api/types/common"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/input"
+	"github.com/minictl/minictl/cmd/internal/api/server/router"
 )
 
-// maxMessage limits an error message, in bytes. It may quote arbitrarily long client input.
-const maxMessage = 4 << 10
+// respondWithError logs a handler's error, and sends it to the client.
+func (s *server) respondWithError(w *router.TrackingWriter, r *http.Request, err error) {
+	status := apierror.Status(err)
+	// 501 and 503 are no failures of the daemon, and the client is told the reason.
+	isExpected := status == http.StatusNotImplemented || status == http.StatusServiceUnavailable
+	if status >= http.StatusInternalServerError && !isExpected {
+		s.log.Error("request failed", "method", r.Method, "path", input.Clip(r.URL.Path), "status", status, "err", err)
+	} else {
+		s.log.Debug("request refused", "method", r.Method, "path", input.Clip(r.URL.Path), "status", status, "err", err)
+	}
+	if w.Begun {
+		// The status has been sent. Abort the connection, so that the client notices that the response is truncated.
+		panic(http.ErrAbortHandler)
+	}
 
-// message returns the text of err for the client.
-func message(err error) string {
-	text := apierror.Sentence(err)
-	if len(text) > maxMessage {
-		return strings.ToValidUTF8(text[:maxMessage], "") + "…"
+	err = s.locateMissingContainer(err)
+	detail := apierror.DetailOf(err)
+	for _, host := range detail.Hosts {
+		w.Header().Add(api.ElsewhereHeader, host)
+	}
+	if detail.Code != "" {
+		w.Header().Set(api.CodeHeader, string(detail.Code))
+	}
+	writeError(w, status, s.explainError(err))
+}
+
+// locateMissingContainer adds to a "no such container" error the other hosts that have the container. Names resolve
+// cluster-wide, but container commands work on one host.
+func (s *server) locateMissingContainer(err error) error {
+	ref := apierror.DetailOf(err).Missing
+	if s.overview == nil || ref == "" {
+		return err
+	}
+
+	ctx, cancel := context.WithTimeout(context.Background(), router.LocateTimeout)
+	defer cancel()
+	return router.WithOtherHosts(err, s.overview.Elsewhere(ctx, ref))
+}
+
+// explainError returns the text of err, followed by any advice from Config.Explain.
+func (s *server) explainError(err error) string {
+	text := router.ErrorText(err)
+	if s.explain != nil {
+		if advice := s.explain(err); advice != "" {
+			text += "; " + advice
+		}
 	}
 	return text
 }
 
-// writeJSON responds with v. Write errors are ignored: they mean that the client has disconnected.
-func writeJSON(w http.ResponseWriter, status int, v any) error {
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(status)
-	enc := json.NewEncoder(w)
-	enc.SetEscapeHTML(false)
-	_ = enc.Encode(v)
-	return nil
+// recoverPanic logs a handler's panic and turns it into a 500.
+func (s *server) recoverPanic(w *router.TrackingWriter, r *http.Request) {
+	p := recover()
+	if p == nil {
+		return
+	}
+	if err, ok := p.(error); ok && errors.Is(err, http.ErrAbortHandler) {
+		panic(p) // net/http's own way to drop a connection
+	}
+	s.log.Error("request panicked", "method", r.Method, "path", input.Clip(r.URL.Path), "err", p, "stack", string(debug.Stack()))
+	if w.Begun {
+		panic(http.ErrAbortHandler)
+	}
+	writeError(w, http.StatusInternalServerError, "internal error; the daemon's log has the details")
 }
 
 // writeError answers with docker's {"message": …}. 304 carries no body.
@@ -38,13 +86,5 @@ func writeError(w http.ResponseWriter, status int, text string) {
 		w.WriteHeader(status)
 		return
 	}
-	_ = writeJSON(w, status, common.ErrorResponse{Message: text})
-}
-
-// orEmpty makes a nil slice encode as [], as docker does. Some clients fail on null.
-func orEmpty[T any](list []T) []T {
-	if list == nil {
-		return []T{}
-	}
-	return list
+	_ = router.WriteJSON(w, status, common.ErrorResponse{Message: text})
 }

@@ -25,6 +25,10 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/compat"
+	"github.com/minictl/minictl/cmd/internal/api/server/containerrouter"
+	"github.com/minictl/minictl/cmd/internal/api/server/imagerouter"
+	"github.com/minictl/minictl/cmd/internal/api/server/networkrouter"
+	"github.com/minictl/minictl/cmd/internal/api/server/systemrouter"
 	"github.com/minictl/minictl/cmd/internal/api/streaming"
 	rules "github.com/minictl/minictl/runtime/image"
 )
@@ -33,7 +37,7 @@ import (
 // which the server must survive, and which a test sees as a 500.
 
 type fakeContainer struct {
-	ContainerBackend
+	containerrouter.Backend
 	create  func(name string, req container.CreateRequest) (container.CreateResponse, error)
 	options api.CreateOptions // of the last create
 	list    func(api.ListOptions) ([]container.Summary, error)
@@ -102,7 +106,7 @@ func (f *fakeContainer) ContainerAttach(ctx context.Context, ref string, o api.A
 }
 
 type fakeExec struct {
-	ExecBackend
+	containerrouter.ExecBackend
 	create  func(ref string, req container.ExecCreateRequest) (string, error)
 	start   func(id string, req container.ExecStartRequest) (api.Stream, error)
 	inspect func(id string) (container.ExecInspectResponse, error)
@@ -120,7 +124,7 @@ func (f *fakeExec) ExecInspect(_ context.Context, id string) (container.ExecInsp
 func (f *fakeExec) ExecResize(context.Context, string, uint32, uint32) error { return nil }
 
 type fakeNetwork struct {
-	NetworkBackend
+	networkrouter.Backend
 	list    func(api.Filters) ([]network.Summary, error)
 	inspect func(ref string) (network.Inspect, error)
 	create  func(network.CreateRequest) (network.CreateResponse, error)
@@ -152,7 +156,7 @@ func (f *fakeNetwork) NetworkPrune(_ context.Context, fl api.Filters) (network.P
 }
 
 type fakeImage struct {
-	ImageBackend
+	imagerouter.Backend
 	list    func(all bool, f api.Filters) ([]image.Summary, error)
 	inspect func(ref string) (image.InspectResponse, error)
 	pull    func(ctx context.Context, ref, platform, auth string, p api.Progress) error
@@ -191,7 +195,7 @@ func (f *fakeImage) ImageRemove(_ context.Context, ref string, force, prune bool
 }
 
 type fakeSystem struct {
-	SystemBackend
+	systemrouter.Backend
 	info   system.Info
 	state  string
 	events func(ctx context.Context, since, until string, f api.Filters) (<-chan events.Message, error)

@@ -11,11 +11,12 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/server/containerrouter"
 )
 
 // fakeFiles writes down what it was asked.
 type fakeFiles struct {
-	FileBackend
+	containerrouter.FileBackend
 	asked  string
 	commit api.CommitOptions
 	body   string

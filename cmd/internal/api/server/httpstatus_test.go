@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/server/router"
 )
 
 var errNotModified = errdefs.ErrNotModified
@@ -87,8 +88,8 @@ func TestMessage(t *testing.T) {
 	}
 
 	for _, tt := range tests {
-		if got := message(tt.err); got != tt.want {
-			t.Errorf("message(%v) = %q, want %q", tt.err, got, tt.want)
+		if got := router.ErrorText(tt.err); got != tt.want {
+			t.Errorf("router.ErrorText(%v) = %q, want %q", tt.err, got, tt.want)
 		}
 	}
 }

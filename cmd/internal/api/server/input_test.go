@@ -155,19 +155,6 @@ func TestNoNUL(t *testing.T) {
 	}
 }
 
-func TestGoodNames(t *testing.T) {
-	for _, name := range []string{"web", "/web", "a1", "0_.-", strings.Repeat("x", 255)} {
-		if err := input.CheckContainerName(name); err != nil {
-			t.Error(err)
-		}
-	}
-	for _, name := range []string{"a", "my net", "proj_default", "näme", strings.Repeat("x", 255)} {
-		if err := input.CheckNetworkName(name); err != nil {
-			t.Error(err)
-		}
-	}
-}
-
 func TestCreateBody(t *testing.T) {
 	const mac = "02:42:0a:00:00:09"
 	tests := map[string]struct{ body, network, want string }{

@@ -9,11 +9,13 @@ import (
 	"testing"
 
 	"github.com/moby/moby/api/types/container"
+
+	"github.com/minictl/minictl/cmd/internal/api/server/containerrouter"
 )
 
 // fakeLive answers what is asked of a running container.
 type fakeLive struct {
-	ContainerBackend
+	containerrouter.Backend
 	asked string
 	err   error
 }

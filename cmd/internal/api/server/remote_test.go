@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/endpoint"
+	"github.com/minictl/minictl/cmd/internal/api/server/router"
 )
 
 // fakeRemote dials by calling itself.
@@ -56,7 +58,7 @@ func TestDialPassesBytesUntilTheClientHangsUp(t *testing.T) {
 
 func TestDialNeedsANodeAndAnUpgrade(t *testing.T) {
 	for query, upgrade := range map[string]string{"?node=host2": "", "?node=": "tcp", "": "tcp"} {
-		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, api.DialPath+query, nil)
+		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, endpoint.ClusterDial.Path+query, nil)
 		r.Header.Set("Upgrade", upgrade)
 
 		if New((&fakes{}).config(t)).ServeHTTP(w, r); w.Code != http.StatusBadRequest {
@@ -65,14 +67,14 @@ func TestDialNeedsANodeAndAnUpgrade(t *testing.T) {
 	}
 }
 
-type remoteConn struct{}
+type remoteConn struct{ net.Conn }
 
 func (remoteConn) Caller() api.Caller { return api.Caller{Node: "host1", User: "uid 7"} }
 
 // askFromHost1 serves a request that has come through the cluster's port.
 func askFromHost1(t *testing.T, f *fakes, method, target string) *httptest.ResponseRecorder {
 	t.Helper()
-	ctx := context.WithValue(t.Context(), connKey{}, remoteConn{})
+	ctx := router.WithConn(t.Context(), remoteConn{})
 
 	w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, method, target, strings.NewReader("hush"))
 	r.Header.Set("X-Registry-Auth", "hush")
@@ -106,7 +108,7 @@ func TestRemoteRequestsCannotCutTheirConnection(t *testing.T) {
 
 func TestThePageDialsNoHost(t *testing.T) {
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
-		w, r := httptest.NewRecorder(), httptest.NewRequest(method, api.DialPath+"?node=host2", nil)
+		w, r := httptest.NewRecorder(), httptest.NewRequest(method, endpoint.ClusterDial.Path+"?node=host2", nil)
 		r.Header.Set("Upgrade", "tcp")
 
 		if WebPage(nil).ServeHTTP(w, r); w.Code < http.StatusBadRequest {

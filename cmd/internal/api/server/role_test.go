@@ -44,8 +44,8 @@ func TestEveryRouteOnAWorker(t *testing.T) {
 	}
 
 	wildcard := regexp.MustCompile(`\{.*?\}`)
-	for _, r := range (&server{}).table() {
-		method, path := strings.Replace(r.method, anyMethod, "GET", 1), wildcard.ReplaceAllString(r.pattern, "x")
+	for _, r := range (Config{}).routes(nil) {
+		method, path := strings.Replace(r.Method, anyMethod, "GET", 1), wildcard.ReplaceAllString(r.Pattern, "x")
 		works := slices.Contains(local, strings.Split(path, "/")[1]) != slices.Contains(exceptions, method+" "+path)
 
 		if refused := refusedAsWorker(t, "active/worker", method, "/v1.41"+path, ""); refused == works {

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/minictl/minictl/cmd/internal/api/pattern"
 )
 
 // engineRoutes are rows 1 to 78 of the list of what stock clients ask for, with the status of a bare request: 0 where
@@ -162,8 +160,8 @@ func TestMatch(t *testing.T) {
 	}
 
 	for _, tt := range tests {
-		_, segs := pattern.Split(tt.path)
-		if name, ok := pattern.Match(tt.pattern, segs); ok != tt.ok || ok && name != tt.name {
+		_, segs := splitPath(tt.path)
+		if name, ok := matchPattern(tt.pattern, segs); ok != tt.ok || ok && name != tt.name {
 			t.Errorf("match(%s, %s) = %q, %v", tt.pattern, tt.path, name, ok)
 		}
 	}

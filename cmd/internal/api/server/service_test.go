@@ -14,11 +14,12 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/server/servicerouter"
 )
 
 // fakeServices keeps the last spec and what came with it.
 type fakeServices struct {
-	ServiceBackend
+	servicerouter.Backend
 	spec    swarm.ServiceSpec
 	options api.ServiceOptions
 	version uint64

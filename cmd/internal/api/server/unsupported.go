@@ -1,40 +1,33 @@
 package server
 
 import (
-	"net/http"
-
-	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/server/router"
 )
 
-// unsupported returns the docker routes that minictl refuses, each with an explanation.
-func unsupported() []route {
-	rows := []struct{ method, pattern, text string }{
-		{anyMethod, "/containers/{id}/checkpoints", noCheckpoint},
-		{anyMethod, "/containers/{id}/checkpoints/{name...}", noCheckpoint},
-
-		{"POST", "/build/cancel", "cancelling a build by its ID is not supported; end the client that started it"},
-		{"GET", "/images/search", "searching a registry is not supported; use the registry's web page instead"},
-		{"GET", "/images/{name...}/attestations", "image attestations are not supported"},
-
-		{"PUT", "/volumes/{name}", "changing a volume is not supported; only cluster volumes can be changed, and there are none"},
-
-		{"GET", "/swarm/unlockkey", noLock},
-		{"POST", "/swarm/unlock", noLock},
-		{anyMethod, "/plugins/{name...}", noPlugin},
+// unsupportedRoutes returns the docker routes that minictl refuses, each with an explanation.
+func unsupportedRoutes() []router.Route {
+	const (
+		noCheckpoint = "checkpoints are not supported"
+		noLock       = "locking the cluster is not supported"
+	)
+	refuse := func(method, pattern string, access api.Access, explanation string) router.Route {
+		return router.NewRoute(method, pattern, access, router.Unsupported(explanation))
 	}
 
-	table := make([]route, 0, len(rows))
-	for _, row := range rows {
-		table = append(table, route{row.method, row.pattern, func(http.ResponseWriter, *call) error {
-			return apierror.Unsupported("%s", row.text)
-		}})
+	return []router.Route{
+		refuse(anyMethod, "/containers/{id}/checkpoints", api.AllowWorker, noCheckpoint),
+		refuse(anyMethod, "/containers/{id}/checkpoints/{name...}", api.AllowWorker, noCheckpoint),
+		refuse("POST", "/build/cancel", api.AllowWorker,
+			"cancelling a build by its ID is not supported; end the client that started it"),
+		refuse("GET", "/images/search", api.AllowWorker,
+			"searching a registry is not supported; use the registry's web page instead"),
+		refuse("GET", "/images/{name...}/attestations", api.AllowWorker, "image attestations are not supported"),
+		refuse("PUT", "/volumes/{name}", api.AllowWorker,
+			"changing a volume is not supported; only cluster volumes can be changed, and there are none"),
+		refuse("GET", "/swarm/unlockkey", api.AllowWitness, noLock),
+		refuse("POST", "/swarm/unlock", api.AllowWitness, noLock),
+		refuse(anyMethod, "/plugins/{name...}", api.AllowWorker,
+			"docker's managed plugins are not supported; a standalone plugin is found by its socket in /run/docker/plugins"),
 	}
-	return table
 }
-
-const (
-	noCheckpoint = "checkpoints are not supported"
-	noLock       = "locking the cluster is not supported"
-	noPlugin     = "docker's managed plugins are not supported; " +
-		"a standalone plugin is found by its socket in /run/docker/plugins"
-)

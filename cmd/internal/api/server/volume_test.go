@@ -13,10 +13,11 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/server/volumerouter"
 )
 
 type fakeVolume struct {
-	VolumeBackend
+	volumerouter.Backend
 	list    func(api.Filters) ([]volume.Volume, error)
 	inspect func(name string) (volume.Volume, error)
 	create  func(volume.CreateRequest) (volume.Volume, error)

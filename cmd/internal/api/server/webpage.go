@@ -4,7 +4,6 @@ import (
 	"net/http"
 
 	"github.com/minictl/minictl/cmd/internal/api/input"
-	"github.com/minictl/minictl/cmd/internal/api/rebinding"
 )
 
 // WebPage serves only the web page, for a TCP port that browsers can reach. On loopback it accepts only local host
@@ -12,7 +11,7 @@ import (
 func WebPage(page http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
-		case rebinding.Suspected(r):
+		case mayBeDNSRebinding(r):
 			http.Error(w, "this is not "+input.Quote(r.Host)+": open this page as 127.0.0.1 or localhost", http.StatusForbidden)
 		case r.Method != http.MethodGet && r.Method != http.MethodHead:
 			http.Error(w, "read only", http.StatusMethodNotAllowed)

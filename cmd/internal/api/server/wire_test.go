@@ -21,6 +21,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
+	"github.com/minictl/minictl/cmd/internal/api/server/router"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 )
 
@@ -73,7 +74,7 @@ func (s situation) serve(r *http.Request) (*httptest.ResponseRecorder, string) {
 	ctx, cancel := context.WithCancel(r.Context())
 	cancel()
 	if s.remote {
-		ctx = context.WithValue(ctx, connKey{}, remoteConn{})
+		ctx = router.WithConn(ctx, remoteConn{})
 	}
 
 	w := httptest.NewRecorder()
@@ -95,8 +96,8 @@ func (s situation) describe(request, body string) string {
 // allRoutes returns the method and the pattern of each route, sorted.
 func allRoutes() []string {
 	var routes []string
-	for _, r := range (&server{}).table() {
-		routes = append(routes, r.method+" "+r.pattern)
+	for _, r := range (Config{}).routes(nil) {
+		routes = append(routes, r.Method+" "+r.Pattern)
 	}
 	slices.Sort(routes)
 	return routes

@@ -6,40 +6,49 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
-	"strconv"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/endpoint"
 )
 
-// StackLogs calls each for the lines of a stack's replicas. A daemon that is too old for that answers "not found".
-func (c *Client) StackLogs(ctx context.Context, o api.StackLogsOptions, each func(api.LogLine) error) error {
-	q := url.Values{
-		"stack": {o.Stack}, "service": o.Services, "node": {o.Node}, "stdout": {"1"}, "stderr": {"1"},
-		"follow": {strconv.FormatBool(o.Follow)}, "since": {o.Since}, "until": {o.Until}, "tail": {o.Tail},
+// StackLogs calls handle for each line of a stack's replicas, from stdout and stderr. A daemon that is too old for that
+// answers "not found".
+func (c *Client) StackLogs(ctx context.Context, opts api.StackLogsOptions, handle func(api.LogLine) error) error {
+	opts.LogsOptions = api.LogsOptions{
+		Stdout: true, Stderr: true, Follow: opts.Follow, Since: opts.Since, Until: opts.Until, Tail: opts.Tail,
 	}
-	if o.Slot != nil {
-		q.Set("slot", strconv.Itoa(*o.Slot))
-	}
-	return c.logLines(ctx, "/cluster/logs", q, o.Stack, each)
-}
-
-func (c *Client) logLines(ctx context.Context, path string, q url.Values, whose string, each func(api.LogLine) error) error {
-	body, err := c.send(ctx, http.MethodGet, path, q, nil)
+	body, err := openStream(ctx, c, endpoint.StackLogs, noName, opts)
 	if err != nil {
 		return err
 	}
 	defer body.Close()
+	return readLogLines(body, opts.Stack, handle)
+}
 
-	for in := json.NewDecoder(body); ; {
+// RouteLogs calls handle for each line of the access logs of all hosts' HTTPS proxies.
+func (c *Client) RouteLogs(ctx context.Context, opts api.LogsOptions, handle func(api.LogLine) error) error {
+	req := api.LogsOptions{Stdout: true, Follow: opts.Follow, Since: opts.Since, Tail: opts.Tail}
+	body, err := openStream(ctx, c, endpoint.RouteLogs, noName, req)
+	if err != nil {
+		return explainOldDaemon(err)
+	}
+	defer body.Close()
+	return readLogLines(body, "the proxies", handle)
+}
+
+// readLogLines calls handle for each line of body. source names the logs in an error.
+func readLogLines(body io.Reader, source string, handle func(api.LogLine) error) error {
+	decoder := json.NewDecoder(body)
+	for {
 		var line api.LogLine
-		if err := in.Decode(&line); errors.Is(err, io.EOF) {
+		err := decoder.Decode(&line)
+		if errors.Is(err, io.EOF) {
 			return nil
-		} else if err != nil {
-			return fmt.Errorf("read the logs of %s: %w", whose, err)
 		}
-		if err := each(line); err != nil {
+		if err != nil {
+			return fmt.Errorf("read the logs of %s: %w", source, err)
+		}
+		if err := handle(line); err != nil {
 			return err
 		}
 	}

@@ -2,75 +2,60 @@ package clusterapi
 
 import (
 	"context"
-	"net/http"
-	"net/url"
-	"strconv"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/endpoint"
 )
 
-const stacks = "/cluster/stacks"
-
 // Stacks lists the stacks that minictl deploy has made. A daemon that is too old for that answers "not found".
-func (c *Client) Stacks(ctx context.Context) (out []api.Stack, err error) {
-	err = c.do(ctx, http.MethodGet, stacks, nil, nil, &out)
-	return out, err
+func (c *Client) Stacks(ctx context.Context) ([]api.Stack, error) {
+	return call(ctx, c, endpoint.StackList, noName, api.None{})
 }
 
 // Stack returns a stack, which has only its name if it was never deployed. A daemon that is too old answers "not found".
-func (c *Client) Stack(ctx context.Context, name string) (out api.Stack, err error) {
-	err = c.do(ctx, http.MethodGet, stacks+"/"+name, nil, nil, &out)
-	return out, err
+func (c *Client) Stack(ctx context.Context, name string) (api.Stack, error) {
+	return call(ctx, c, endpoint.StackInspect, name, api.None{})
 }
 
 // StackBuilds returns the images that deploys have built for a stack's kept releases.
-func (c *Client) StackBuilds(ctx context.Context, name string) (out []api.ReleaseImage, err error) {
-	err = c.do(ctx, http.MethodGet, stacks+"/"+name+"/builds", nil, nil, &out)
-	return out, err
+func (c *Client) StackBuilds(ctx context.Context, name string) ([]api.ReleaseImage, error) {
+	return call(ctx, c, endpoint.StackBuilds, name, api.None{})
 }
 
-// ImageJoin pins a tag that hosts of several processors have built or loaded. current is the image that its service has, if any.
-func (c *Client) ImageJoin(ctx context.Context, tag, current string, dryRun bool) (out api.JoinedImage, err error) {
-	q := url.Values{"tag": {tag}, "current": {current}, "dryRun": {strconv.FormatBool(dryRun)}}
-	err = c.do(ctx, http.MethodPost, "/cluster/images/join", q, nil, &out)
-	return out, err
+// ImageJoin pins a tag that hosts of several architectures have built or loaded. current is the image that the tag's
+// service runs now, if any.
+func (c *Client) ImageJoin(ctx context.Context, tag, current string, dryRun bool) (api.JoinedImage, error) {
+	return call(ctx, c, endpoint.ImageJoin, noName, endpoint.ImageJoinRequest{Tag: tag, Current: current, DryRun: dryRun})
 }
 
 // StackDependencies returns depends_on of a stack's services, by their full names.
-func (c *Client) StackDependencies(ctx context.Context, name string) (out map[string][]api.Dependency, err error) {
-	err = c.do(ctx, http.MethodGet, stacks+"/"+name+"/dependencies", nil, nil, &out)
-	return out, err
+func (c *Client) StackDependencies(ctx context.Context, name string) (map[string][]api.Dependency, error) {
+	return call(ctx, c, endpoint.StackDependencies, name, api.None{})
 }
 
 // StackRemove ends a stack's rollout and history. The caller removes its services. With forgetSite, the next deploy chooses a
-// new home.
+// new home host for the stack.
 func (c *Client) StackRemove(ctx context.Context, name string, forgetSite bool) error {
-	q := url.Values{}
-	if forgetSite {
-		q.Set("site", "1")
+	err := callNoResult(ctx, c, endpoint.StackRemove, name, forgetSite)
+	if errdefs.IsNotFound(err) {
+		return nil // an older daemon keeps no stacks, so it has nothing to end
 	}
-
-	if err := c.do(ctx, http.MethodDelete, stacks+"/"+name, q, nil, nil); !errdefs.IsNotFound(err) { // an older daemon has nothing to end
-		return err
-	}
-	return nil
+	return err
 }
 
-// StackClaim takes or renews a claim, or returns who has the stack.
-func (c *Client) StackClaim(ctx context.Context, name string, claim api.StackClaim) (out api.StackClaimResponse, err error) {
-	err = c.do(ctx, http.MethodPut, stacks+"/"+name+"/claim", nil, claim, &out)
-	return out, err
+// StackClaim takes or renews a claim, the lock that keeps other deploys off a stack, or returns who holds the claim.
+func (c *Client) StackClaim(ctx context.Context, name string, claim api.StackClaim) (api.StackClaimResponse, error) {
+	return call(ctx, c, endpoint.StackClaim, name, claim)
 }
 
 // StackUnclaim ends a claim.
 func (c *Client) StackUnclaim(ctx context.Context, name, token string) error {
-	return c.do(ctx, http.MethodDelete, stacks+"/"+name+"/claim", url.Values{"token": {token}}, nil, nil)
+	return callNoResult(ctx, c, endpoint.StackUnclaim, name, token)
 }
 
-// StackDeploy has a release planned, and rolled out unless that is a dry run.
-func (c *Client) StackDeploy(ctx context.Context, name string, req api.StackDeploy) (out api.StackPlan, err error) {
-	err = c.do(ctx, http.MethodPost, stacks+"/"+name+"/releases", nil, req, &out)
-	return out, err
+// StackDeploy plans a release, a new version of the stack's services, and rolls it out unless req is a dry run.
+func (c *Client) StackDeploy(ctx context.Context, name string, req api.StackDeploy) (api.StackPlan, error) {
+	return call(ctx, c, endpoint.StackDeploy, name, req)
 }

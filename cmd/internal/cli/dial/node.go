@@ -19,6 +19,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/chunked"
+	"github.com/minictl/minictl/cmd/internal/api/endpoint"
 )
 
 // nodeFlag is the value of --node.
@@ -90,9 +91,10 @@ func (d *nodeDialer) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 }
 
 func (d *nodeDialer) upgrade(conn net.Conn) (net.Conn, error) {
+	query := api.EncodeQuery(endpoint.ClusterDial.Query(&d.node))
 	req := &http.Request{
-		Method: http.MethodPost,
-		URL:    &url.URL{Host: client.DummyHost, Path: api.DialPath, RawQuery: url.Values{"node": {d.node}}.Encode()},
+		Method: endpoint.ClusterDial.Method,
+		URL:    &url.URL{Host: client.DummyHost, Path: endpoint.ClusterDial.Path, RawQuery: query.Encode()},
 		Header: http.Header{"Connection": {"Upgrade"}, "Upgrade": {"tcp"}},
 	}
 	if err := req.Write(conn); err != nil {

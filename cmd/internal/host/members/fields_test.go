@@ -20,6 +20,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/cmd/internal/api/server"
+	"github.com/minictl/minictl/cmd/internal/api/server/systemrouter"
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/host/hosttest"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -30,7 +31,7 @@ import (
 // swarmHost serves the swarm routes, and notes what they ask of package cluster.
 type swarmHost struct {
 	*lone
-	server.SystemBackend
+	systemrouter.Backend
 
 	t     *testing.T
 	host  *hosttest.Host

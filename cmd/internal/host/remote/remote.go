@@ -1,7 +1,7 @@
 // Package remote carries API connections between hosts, for `minictl --node`. It knows no routes: a manager passes a client's
 // bytes through the control port, and the target serves them like those of a local client.
 //
-//	client ── api.DialPath ── Dial ══ control port ══ Handler ──── socket pair ── the API's server
+//	client ── ClusterDial ─── Dial ══ control port ══ Handler ──── socket pair ── the API's server
 //	       └───────────────────── package chunked ─────────────┘
 package remote
 

@@ -23,15 +23,18 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/server"
+	"github.com/minictl/minictl/cmd/internal/api/server/imagerouter"
+	"github.com/minictl/minictl/cmd/internal/api/server/networkrouter"
+	"github.com/minictl/minictl/cmd/internal/api/server/systemrouter"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // The rest of a daemon, as far as docker's client asks for it beside services.
 type (
-	nets     struct{ server.NetworkBackend }
-	host     struct{ server.SystemBackend }
+	nets     struct{ networkrouter.Backend }
+	host     struct{ systemrouter.Backend }
 	members  struct{ server.ClusterBackend }
-	images   struct{ server.RegistryBackend }
+	images   struct{ imagerouter.RegistryBackend }
 	taskLogs struct{}
 )
 

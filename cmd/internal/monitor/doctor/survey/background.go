@@ -94,7 +94,7 @@ func (s *Survey) note(f doctor.Facts) {
 	}
 }
 
-// Findings implements server.DoctorBackend. It merges the background results of all live hosts and sends no probes.
+// Findings implements clusterrouter.DoctorBackend. It merges the background results of all live hosts and sends no probes.
 // A worker has only its own.
 func (s *Survey) Findings(ctx context.Context) []api.Finding {
 	if s.cluster.Status().Standing != machine.Host { // its probes fail for that reason alone

@@ -11,7 +11,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 )
 
-// Examine implements server.DoctorBackend.
+// Examine implements clusterrouter.DoctorBackend.
 func (s *Survey) Examine(ctx context.Context, req api.DoctorRequest) (api.DoctorReport, error) {
 	if req.Host != "" {
 		return s.preflight(ctx, req.Host, req.Encrypt || s.cluster.Self().Tunnel.Encrypted)

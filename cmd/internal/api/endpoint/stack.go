@@ -1,0 +1,93 @@
+package endpoint
+
+import (
+	"net/http"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+)
+
+// The endpoints of minictl deploy. A stack is an application, and a release is one version of its services. Docker has no
+// such routes: its stacks are only labels.
+var (
+	StackList = api.Endpoint[api.None, []api.Stack]{
+		Method:  http.MethodGet,
+		Path:    "/cluster/stacks",
+		Summary: "List the stacks.",
+		Access:  api.AllowWitness | api.RequireCluster,
+	}
+
+	StackInspect = api.Endpoint[api.None, api.Stack]{
+		Method:  http.MethodGet,
+		Path:    "/cluster/stacks/{id}",
+		Summary: "Return a stack, which has only its name if it was never deployed.",
+		Access:  api.AllowWitness | api.RequireCluster,
+	}
+
+	StackRemove = api.Endpoint[bool, api.None]{
+		Method:   http.MethodDelete,
+		Path:     StackInspect.Path,
+		Summary:  "End a stack's rollout and history. With site, also forget which host is its home.",
+		Access:   api.AllowWitness | api.RequireCluster,
+		Query:    func(forgetSite *bool) []api.Param { return []api.Param{flagParam("site", forgetSite)} },
+		Status:   http.StatusNoContent,
+		Detached: true,
+	}
+
+	StackBuilds = api.Endpoint[api.None, []api.ReleaseImage]{
+		Method:  http.MethodGet,
+		Path:    "/cluster/stacks/{id}/builds",
+		Summary: "List the images that were built for a stack's kept releases.",
+		Access:  api.AllowWitness | api.RequireCluster,
+	}
+
+	StackDependencies = api.Endpoint[api.None, map[string][]api.Dependency]{
+		Method:  http.MethodGet,
+		Path:    "/cluster/stacks/{id}/dependencies",
+		Summary: "Return depends_on of a stack's services, by their full names.",
+		Access:  api.AllowWitness | api.RequireCluster,
+	}
+
+	StackClaim = api.Endpoint[api.StackClaim, api.StackClaimResponse]{
+		Method:  http.MethodPut,
+		Path:    "/cluster/stacks/{id}/claim",
+		Summary: "Take or renew the lock that keeps other deploys off a stack, or return who holds it.",
+		Access:  api.AllowWitness | api.RequireCluster,
+	}
+
+	StackUnclaim = api.Endpoint[string, api.None]{
+		Method:   http.MethodDelete,
+		Path:     StackClaim.Path,
+		Summary:  "Release the lock on a stack.",
+		Access:   api.AllowWitness | api.RequireCluster,
+		Query:    func(token *string) []api.Param { return []api.Param{stringParam("token", token)} },
+		Status:   http.StatusNoContent,
+		Detached: true,
+	}
+
+	StackDeploy = api.Endpoint[api.StackDeploy, api.StackPlan]{
+		Method:   http.MethodPost,
+		Path:     "/cluster/stacks/{id}/releases",
+		Summary:  "Plan a release, and roll it out unless the request is a dry run.",
+		Access:   api.AllowWitness | api.RequireCluster,
+		Detached: true,
+	}
+
+	ImageJoin = api.Endpoint[ImageJoinRequest, api.JoinedImage]{
+		Method:  http.MethodPost,
+		Path:    "/cluster/images/join",
+		Summary: "Join the images that hosts of several architectures have under one tag, and pin the result.",
+		Access:  api.AllowWitness | api.RequireCluster,
+		Query:   imageJoinQuery,
+	}
+)
+
+// ImageJoinRequest is the request of ImageJoin.
+type ImageJoinRequest struct {
+	Tag     string
+	Current string // the image that the tag's service runs now, if any
+	DryRun  bool
+}
+
+func imageJoinQuery(req *ImageJoinRequest) []api.Param {
+	return []api.Param{stringParam("tag", &req.Tag), stringParam("current", &req.Current), boolParam("dryRun", &req.DryRun)}
+}

@@ -1,0 +1,90 @@
+// Package stackrouter serves the API routes for minictl deploy. A stack is an application, a release is one version of its
+// services, and a claim is the lock that keeps other deploys off a stack.
+package stackrouter
+
+import (
+	"context"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/endpoint"
+	"github.com/minictl/minictl/cmd/internal/api/server/router"
+)
+
+// Router holds the back ends that the handlers call.
+type Router struct {
+	Backend Backend     // optional
+	Images  JoinBackend // required if Backend is set
+}
+
+// Routes returns the routes with their handlers.
+func (rt *Router) Routes() []router.Route {
+	routes := []router.Route{
+		router.Handle(endpoint.StackList, rt.stackList),
+		router.Handle(endpoint.StackInspect, rt.stackInspect),
+		router.HandleNoResult(endpoint.StackRemove, rt.stackRemove),
+		router.Handle(endpoint.StackBuilds, rt.stackBuilds),
+		router.Handle(endpoint.StackDependencies, rt.stackDependencies),
+		router.Handle(endpoint.StackClaim, rt.stackClaim),
+		router.HandleNoResult(endpoint.StackUnclaim, rt.stackUnclaim),
+		router.Handle(endpoint.StackDeploy, rt.stackDeploy),
+		router.Handle(endpoint.ImageJoin, rt.imageJoin),
+	}
+	if rt.Backend == nil {
+		router.Disable(routes, "this host keeps no stacks: ask a manager")
+	}
+	return routes
+}
+
+// Backend keeps the applications that minictl deploy creates. Docker has no such routes: its stacks are only labels.
+type Backend interface {
+	StackList(ctx context.Context) ([]api.Stack, error)
+	StackInspect(ctx context.Context, name string) (api.Stack, error)
+	StackBuilds(ctx context.Context, name string) ([]api.ReleaseImage, error)
+	StackDependencies(ctx context.Context, name string) (map[string][]api.Dependency, error)
+	StackRemove(ctx context.Context, name string, forgetSite bool) error
+	StackClaim(ctx context.Context, name string, c api.StackClaim) (api.StackClaimResponse, error)
+	StackUnclaim(ctx context.Context, name, token string) error
+	StackDeploy(ctx context.Context, name string, req api.StackDeploy) (api.StackPlan, error)
+}
+
+// JoinBackend joins the images that hosts of several architectures have made under one tag.
+type JoinBackend interface {
+	ImageJoin(ctx context.Context, ref, current string, dryRun bool) (api.JoinedImage, error)
+}
+
+func (rt *Router) stackList(r *router.Request, _ api.None) ([]api.Stack, error) {
+	return rt.Backend.StackList(r.Context())
+}
+
+func (rt *Router) stackInspect(r *router.Request, _ api.None) (api.Stack, error) {
+	return rt.Backend.StackInspect(r.Context(), r.Name)
+}
+
+// stackRemove ends a stack's rollout and history. With forgetSite, the next deploy chooses a new home host for the stack.
+func (rt *Router) stackRemove(r *router.Request, forgetSite bool) error {
+	return rt.Backend.StackRemove(r.Context(), r.Name, forgetSite)
+}
+
+func (rt *Router) stackBuilds(r *router.Request, _ api.None) ([]api.ReleaseImage, error) {
+	return rt.Backend.StackBuilds(r.Context(), r.Name)
+}
+
+func (rt *Router) stackDependencies(r *router.Request, _ api.None) (map[string][]api.Dependency, error) {
+	return rt.Backend.StackDependencies(r.Context(), r.Name)
+}
+
+func (rt *Router) stackClaim(r *router.Request, claim api.StackClaim) (api.StackClaimResponse, error) {
+	return rt.Backend.StackClaim(r.Context(), r.Name, claim)
+}
+
+func (rt *Router) stackUnclaim(r *router.Request, token string) error {
+	return rt.Backend.StackUnclaim(r.Context(), r.Name, token)
+}
+
+func (rt *Router) stackDeploy(r *router.Request, req api.StackDeploy) (api.StackPlan, error) {
+	return rt.Backend.StackDeploy(r.Context(), r.Name, req)
+}
+
+func (rt *Router) imageJoin(r *router.Request, req endpoint.ImageJoinRequest) (api.JoinedImage, error) {
+	return rt.Images.ImageJoin(r.Context(), req.Tag, req.Current, req.DryRun)
+}
