@@ -67,7 +67,8 @@ func (d *daemon) build(ctx context.Context) error {
 		return err
 	}
 	d.buildImages(rt)
-	if d.edge = d.startEdgeSupervisor(ports); !d.halting {
+	d.edge = d.startEdgeSupervisor(ports)
+	if !d.halting {
 		d.host.Edge = d.edge
 	}
 

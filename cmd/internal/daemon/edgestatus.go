@@ -14,19 +14,23 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// edgeStatus returns the API's back end for routes and their settings.
+// edgeStatus returns the API's back end for the edge: the reverse proxies on all hosts, their routes and their settings.
 func (d *daemon) edgeStatus() *status.Backend {
 	cl := d.cluster
 	return &status.Backend{
-		Store: cl.LocalStore.Store(), Sealer: cl.Secrets, Quorum: viewOf(d.host), Members: cl.View.Members,
-		ServiceStatuses: d.reporter().Tally, WriteProxyLogs: taskLogs(cl).WriteProxies,
+		Store:           cl.LocalStore.Store(),
+		Sealer:          cl.Secrets,
+		Quorum:          viewOf(d.host),
+		Members:         cl.View.Members,
+		ServiceStatuses: d.reporter().Tally,
+		WriteProxyLogs:  taskLogs(cl).WriteProxies,
 		ProxyState: func(ctx context.Context, node cluster.NodeID) (supervisor.State, error) {
 			return supervisor.CallState.Do(ctx, cl.Peers, node, struct{}{})
 		},
 	}
 }
 
-// doctorEdge is what doctor knows of routes.
+// doctorEdge implements survey.Edge. It gives `minictl doctor` the state of this host's proxy and the cluster's routes.
 type doctorEdge struct {
 	*supervisor.Supervisor
 	*status.Backend
@@ -37,26 +41,27 @@ func (e doctorEdge) Settings(ctx context.Context) (object.Edge, error) {
 	return object.ReadEdge(ctx, e.Store, false)
 }
 
-// proxyReport tells the overview of this host's proxy.
+// proxyReport returns the state of this host's proxy for the cluster overview.
 func (d *daemon) proxyReport() overview.Proxy {
 	s := d.edge.State()
 	return overview.Proxy{Wanted: s.Wanted, Running: s.Running, Starting: s.Starting, Error: s.Error}
 }
 
-// hostLogs adds the proxy's log to those that managers may read here.
+// hostLogs serves the logs that managers may read on this host: the logs of its tasks, and the log of its proxy.
 type hostLogs struct {
 	engine *engine.Engine
 	edge   *supervisor.Supervisor
 }
 
-// TaskLogs implements logs.Host.
+// TaskLogs implements logs.Host. The special ID logs.Proxy selects the proxy's log.
 func (h hostLogs) TaskLogs(ctx context.Context, id string, o api.LogsOptions, w io.Writer) error {
 	if id != logs.Proxy {
 		return h.engine.TaskLogs(ctx, id, o, w)
 	}
 
-	if id = h.edge.State().Container; id == "" {
-		return nil
+	containerID := h.edge.State().Container
+	if containerID == "" {
+		return nil // no proxy is running
 	}
-	return h.engine.ContainerLogs(ctx, id, o, w)
+	return h.engine.ContainerLogs(ctx, containerID, o, w)
 }

@@ -9,37 +9,48 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// routedPrefixes returns the prefixes that this host has routedPrefixes to, and its name servers, which may lie behind the default
-// route. The ingress network's are left out by their link: the host's LAN may have the same prefix.
+// routedPrefixes returns the address ranges that the subnet of a new network must avoid: the prefixes in this host's
+// routing table, and the addresses of its name servers.
 func routedPrefixes() ([]netip.Prefix, error) {
-	c, err := nl.Here()
+	conn, err := nl.Here()
 	if err != nil {
 		return nil, err
 	}
-	defer c.Close()
-	out, err := c.Routes(ingress.Link)
+	defer conn.Close()
+
+	// Leave out the ingress network's routes by their link, not by their prefix: the host's LAN may have the same prefix.
+	prefixes, err := conn.Routes(ingress.Link)
 	if err != nil {
 		return nil, err
 	}
 
+	// A name server may lie behind the default route, where none of these prefixes covers it.
+	return append(prefixes, nameServerPrefixes()...), nil
+}
+
+// nameServerPrefixes returns a single-address prefix for each of this host's name servers, except for loopback and
+// link-local addresses.
+func nameServerPrefixes() []netip.Prefix {
+	var prefixes []netip.Prefix
 	for _, path := range []string{"/etc/resolv.conf", dnsd.ResolvedPath} {
-		conf, _ := os.ReadFile(path) // a host without one has no server to lose
+		conf, _ := os.ReadFile(path) // a missing file names no server
 		servers, _, _ := dnsd.ParseResolvConf(conf)
-		for _, s := range servers {
-			if a := s.Addr().Unmap(); !a.IsLoopback() && !a.IsLinkLocalUnicast() {
-				out = append(out, netip.PrefixFrom(a.WithZone(""), a.BitLen()))
+		for _, server := range servers {
+			addr := server.Addr().Unmap()
+			if !addr.IsLoopback() && !addr.IsLinkLocalUnicast() {
+				prefixes = append(prefixes, netip.PrefixFrom(addr.WithZone(""), addr.BitLen()))
 			}
 		}
 	}
-	return out, nil
+	return prefixes
 }
 
-// interfaceAddresses returns this host's interfaceAddresses by interface, without those on the ingress network.
-func interfaceAddresses() (all map[string][]netip.Prefix, err error) {
-	err = nl.With(func(c *nl.Conn) error {
-		all, err = c.RoutableAddresses()
+// interfaceAddresses returns this host's routable addresses by interface name, except for the ingress network's interface.
+func interfaceAddresses() (addrs map[string][]netip.Prefix, err error) {
+	err = nl.With(func(conn *nl.Conn) error {
+		addrs, err = conn.RoutableAddresses()
 		return err
 	})
-	delete(all, ingress.Link)
-	return all, err
+	delete(addrs, ingress.Link)
+	return addrs, err
 }

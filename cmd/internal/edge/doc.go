@@ -1,13 +1,18 @@
-// Package edge documents the packages that serve routes over HTTPS on every host. It has no code of its own.
+// Package edge documents the packages that serve the cluster's services over HTTPS on every host. It has no code of
+// its own.
 //
-//	proxy       the unprivileged process that faces the internet
-//	wire        what it and the daemon say to each other
-//	table       works out what a proxy serves; pure
-//	supervisor  runs this host's proxy, holds its ports and keeps its table current
-//	certs       gets and renews the certificates, on the leader
-//	status      answers the API: routes, their certificates and hosts, and the settings
+//	proxy       the reverse proxy, an unprivileged process that faces the internet
+//	wire        the control protocol between the daemon and the proxy
+//	table       builds the proxy's routing table, without I/O
+//	supervisor  runs this host's proxy, holds its ports and keeps its routing table current
+//	certs       obtains and renews the TLS certificates, on the cluster's leader
+//	status      the API's back end for the status of routes, the settings and the access logs
 //
-// A route is a label of its service. The replicas of such a service and the proxies meet on one internal overlay. A replica is a
-// proxy's target while its endpoint's record there says that it serves. A host acknowledges the withdrawal of that record only when
-// its proxy has, so a replica is stopped only after the last request was sent to it.
+// A route maps a domain name and path to a port of a service, and is declared in a label of that service. The
+// replicas of such services and all proxies are attached to one internal overlay, the edge network.
+//
+// Each host publishes a record for each of its endpoints on that network. A replica is an upstream of the proxies
+// while its record says that it is ready to serve. Before a replica is stopped, its host withdraws that statement and
+// waits for the other hosts. Each host acknowledges only after its proxy has dropped the upstream, so the replica
+// stops only after the last request was sent to it.
 package edge

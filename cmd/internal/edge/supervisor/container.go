@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,171 +17,163 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/filters"
-	"github.com/minictl/minictl/runtime/image"
 )
 
 const (
-	imageName = "minictl-edge"
-	// memory is well above what the proxy's own limits let it use.
-	memory = 4 << 30
-
-	socketName  = "control.sock"
-	socketMount = "/run/edge"
+	// memoryLimit is the memory limit of the proxy's container. The proxy's own limits keep it well below that.
+	memoryLimit = 4 << 30
+	// stopTimeoutSeconds is how long a proxy may finish its requests when its host leaves the cluster or shuts down.
+	stopTimeoutSeconds = 5
 )
 
-// runtimeDir has a folder for each proxy that has started since the boot, named by the token in its label. In that, "id" holds its
-// container's ID, and "run" is mounted into it.
-func runtimeDir(execRoot string) string { return filepath.Join(execRoot, "edge") }
-
-func (k *Supervisor) proxyDir(token string) string {
-	return filepath.Join(runtimeDir(k.cfg.ExecRoot), token)
-}
-
-func (k *Supervisor) socketDir(token string) string { return filepath.Join(k.proxyDir(token), "run") }
-
-func listTokens(execRoot string) (all []string) {
-	entries, _ := os.ReadDir(runtimeDir(execRoot)) // missing until the first route
-	for _, e := range entries {
-		if e.IsDir() {
-			all = append(all, e.Name())
-		}
+// createContainer creates a container for the reverse proxy, and its image if necessary.
+func (s *Supervisor) createContainer(ctx context.Context, version proxyVersion) (proxyContainer, error) {
+	if err := s.ensureImage(ctx, version.image); err != nil {
+		return proxyContainer{}, fmt.Errorf("make its image: %w", err)
 	}
-	return all
-}
 
-// ProxyContainerIDs returns the IDs of the containers that a daemon has started as proxies. It needs no daemon.
-func ProxyContainerIDs(execRoot string) (ids []string) {
-	for _, token := range listTokens(execRoot) {
-		if id, err := os.ReadFile(filepath.Join(runtimeDir(execRoot), token, "id")); err == nil {
-			ids = append(ids, string(id))
-		}
+	// The token is the proxy's random name. It links the container, by a label, to the proxy's runtime directory.
+	token := strings.ToLower(rand.Text()[:8])
+	if err := os.MkdirAll(s.socketDir(token), 0o700); err != nil {
+		return proxyContainer{}, err
 	}
-	return ids
+
+	created, err := s.cfg.Containers.ContainerCreate(ctx, imageName+"-"+token, api.CreateOptions{}, s.createRequest(version, token))
+	return proxyContainer{id: created.ID, token: token}, err
 }
 
-// createRequest describes a proxy's container. It leaves nothing to the daemon's defaults that the proxy depends on.
-func (k *Supervisor) createRequest(e proxyVersion, token string) container.CreateRequest {
+// createRequest returns the configuration of a proxy's container. It sets every option that the proxy depends on, so
+// that the daemon's defaults do not matter.
+func (s *Supervisor) createRequest(version proxyVersion, token string) container.CreateRequest {
 	return container.CreateRequest{
 		Config: &container.Config{
-			Image: e.image, Entrypoint: []string{k.cfg.Program.Path}, Cmd: []string{socketMount + "/" + socketName},
-			Env:  []string{"LD_LIBRARY_PATH=/lib"}, // for a plain go build
-			User: fmt.Sprintf("%d:%[1]d", k.cfg.Program.User), Labels: map[string]string{api.LabelEdgeProxy: token}, StopTimeout: new(stopTimeout),
+			Image:       version.image,
+			Entrypoint:  []string{s.cfg.Program.Path},
+			Cmd:         []string{socketMount + "/" + socketName},
+			Env:         []string{"LD_LIBRARY_PATH=/lib"}, // a plain `go build` links the program dynamically
+			User:        fmt.Sprintf("%d:%[1]d", s.cfg.Program.User),
+			Labels:      map[string]string{api.LabelEdgeProxy: token},
+			StopTimeout: new(stopTimeoutSeconds),
 		},
 		HostConfig: &container.HostConfig{
-			NetworkMode: container.NetworkMode(e.network), Init: new(false),
-			Mounts:  []mount.Mount{{Type: mount.TypeBind, Source: k.socketDir(token), Target: socketMount}},
-			CapDrop: []string{"ALL"}, SecurityOpt: []string{"no-new-privileges"}, ReadonlyRootfs: true,
-			// Else a replica that takes one request on a connection, as gunicorn does, uses up all ports at 470 requests a second.
+			NetworkMode:    container.NetworkMode(version.network),
+			Init:           new(false),
+			Mounts:         []mount.Mount{{Type: mount.TypeBind, Source: s.socketDir(token), Target: socketMount}},
+			CapDrop:        []string{"ALL"},
+			SecurityOpt:    []string{"no-new-privileges"},
+			ReadonlyRootfs: true,
+			// Without tcp_tw_reuse, an upstream that takes one request per connection, as gunicorn does, uses up the
+			// proxy's local ports at 470 requests a second.
 			Sysctls:   map[string]string{"net.ipv4.tcp_tw_reuse": "1"},
-			Resources: container.Resources{Memory: memory},
+			Resources: container.Resources{Memory: memoryLimit},
 			LogConfig: container.LogConfig{Type: "local", Config: map[string]string{"max-size": "20m", "max-file": "5"}},
 		},
 	}
 }
 
-// listContainers lists the proxies' containers, and forgets the proxies that have ended. k.op must be held.
-func (k *Supervisor) listContainers(ctx context.Context) (all []proxyContainer, err error) {
-	list, err := k.cfg.Containers.ContainerList(ctx, api.ListOptions{All: true, Filters: filters.Set{"label": {api.LabelEdgeProxy: true}}})
+// listContainers returns the proxies' containers. It also records their images for later removal, and forgets the
+// proxies that have exited. s.reconcileMu must be held.
+func (s *Supervisor) listContainers(ctx context.Context) ([]proxyContainer, error) {
+	opts := api.ListOptions{All: true, Filters: filters.Set{"label": {api.LabelEdgeProxy: true}}}
+	summaries, err := s.cfg.Containers.ContainerList(ctx, opts)
 	if err != nil {
 		return nil, err
 	}
 
-	for _, c := range list {
-		// A user's container may have the label, as from an image that was committed.
-		token := c.Labels[api.LabelEdgeProxy]
-		if filepath.Base(k.proxyDir(token)) == token && len(c.Mounts) == 1 && c.Mounts[0].Source == k.socketDir(token) {
-			all = append(all, k.describeContainer(c, token))
-			k.images[c.Image] = true
+	var containers []proxyContainer
+	for _, summary := range summaries {
+		// The label alone proves nothing: a user's container can inherit it from a committed image.
+		token := summary.Labels[api.LabelEdgeProxy]
+		isValidToken := filepath.Base(s.proxyDir(token)) == token
+		mountsSocketDir := len(summary.Mounts) == 1 && summary.Mounts[0].Source == s.socketDir(token)
+		if isValidToken && mountsSocketDir {
+			containers = append(containers, s.describeContainer(summary, token))
+			s.images[summary.Image] = true
 		}
 	}
-
-	for _, token := range listTokens(k.cfg.ExecRoot) {
-		switch i := slices.IndexFunc(all, func(in proxyContainer) bool { return in.token == token }); {
-		case i >= 0 && all[i].restarting:
-			k.disconnect(token)
-		case i < 0 || all[i].state == container.StateExited:
-			err = errors.Join(err, k.forget(token))
-		}
-	}
-	return all, err
+	return containers, s.forgetExitedProxies(containers)
 }
 
-func (k *Supervisor) describeContainer(c container.Summary, token string) proxyContainer {
-	in := proxyContainer{id: c.ID, token: token, version: proxyVersion{c.Image, c.HostConfig.NetworkMode}, state: c.State, defunct: true}
-	in.stopped, _ = k.cfg.Containers.ContainerEnd(c.ID)
-	in.restarting = k.cfg.IsRestarting(c.ID)
-
-	k.mu.Lock()
-	defer k.mu.Unlock()
-
-	p := k.proxies[token]
-	if p == nil {
-		return in
-	}
-	if p.listening && c.State == container.StateExited && !in.stopped {
-		k.cfg.Log.Warn("the proxy has ended by itself: see minictl route logs", "container", c.ID, "status", c.Status)
-	}
-
-	past := func(t time.Time, limit time.Duration) bool { return !t.IsZero() && time.Since(t) >= limit }
-	in.listening = p.listening
-	in.defunct = past(p.unresponsiveSince, hangTimeout) || past(p.retiredAt, retireTimeout) || len(c.NetworkSettings.Networks) == 0
-	return in
-}
-
-func (k *Supervisor) createContainer(ctx context.Context, e proxyVersion) (proxyContainer, error) {
-	if err := k.ensureImage(ctx, e.image); err != nil {
-		return proxyContainer{}, fmt.Errorf("make its image: %w", err)
-	}
-
-	token := strings.ToLower(rand.Text()[:8])
-	if err := os.MkdirAll(k.socketDir(token), 0o700); err != nil {
-		return proxyContainer{}, err
-	}
-
-	made, err := k.cfg.Containers.ContainerCreate(ctx, imageName+"-"+token, api.CreateOptions{}, k.createRequest(e, token))
-	return proxyContainer{id: made.ID, token: token}, err
-}
-
-func (k *Supervisor) ensureImage(ctx context.Context, name string) error {
-	if _, err := k.cfg.Images.ImageInspect(ctx, name); !errdefs.IsNotFound(err) {
-		return err
-	}
-
-	r, w := io.Pipe()
-	defer r.Close()
-	go func() { w.CloseWithError(k.cfg.Program.WriteRootFS(w)) }()
-
-	k.images[name] = true
-	return k.cfg.Images.ImageImport(ctx, r, name, nil, "minictl's proxy for routes", "", image.Quiet{})
-}
-
-// removeContainers removes containers, and kills those that run.
-func (k *Supervisor) removeContainers(ctx context.Context, all ...proxyContainer) error {
+// forgetExitedProxies drops the connection and the runtime directory of each proxy whose container has exited or is
+// missing from containers.
+func (s *Supervisor) forgetExitedProxies(containers []proxyContainer) error {
 	var errs []error
-	for _, in := range all {
-		if in.state == container.StateRunning && in.defunct {
-			k.cfg.Log.Warn("end a proxy that does not answer, has left its network or has had its time to retire", "container", in.id)
-		}
+	for _, token := range listTokens(s.cfg.ExecRoot) {
+		i := slices.IndexFunc(containers, func(c proxyContainer) bool { return c.token == token })
+		exists := i >= 0
 
-		if err := k.cfg.Containers.ContainerRemove(ctx, in.id, true, false); err != nil && !errdefs.IsNotFound(err) {
-			errs = append(errs, fmt.Errorf("remove a proxy: %w", err))
-			continue
+		switch {
+		case exists && containers[i].restarting:
+			// Keep the directory, which `docker restart` is about to mount again.
+			s.disconnect(token)
+		case !exists || containers[i].state == container.StateExited:
+			errs = append(errs, s.forget(token))
 		}
-		errs = append(errs, k.forget(in.token))
 	}
 	return errors.Join(errs...)
 }
 
-// exitStatus returns the status of a container that does not run.
-func (k *Supervisor) exitStatus(ctx context.Context, id string) string {
-	list, err := k.cfg.Containers.ContainerList(ctx, api.ListOptions{All: true, Filters: filters.Set{"id": {id: true}}})
+// describeContainer combines the engine's summary of a container with the state of the connection to its proxy.
+func (s *Supervisor) describeContainer(summary container.Summary, token string) proxyContainer {
+	stopped, _ := s.cfg.Containers.ContainerEnd(summary.ID)
+	c := proxyContainer{
+		id:         summary.ID,
+		token:      token,
+		version:    proxyVersion{image: summary.Image, network: summary.HostConfig.NetworkMode},
+		state:      summary.State,
+		stopped:    stopped,
+		restarting: s.cfg.IsRestarting(summary.ID),
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	p := s.proxies[token]
+	if p == nil {
+		// Without a connection, the daemon cannot control the proxy.
+		c.defunct = true
+		return c
+	}
+
+	hasCrashed := p.listening && c.state == container.StateExited && !c.stopped
+	if hasCrashed {
+		s.cfg.Log.Warn("the proxy has ended by itself: see minictl route logs", "container", c.id, "status", summary.Status)
+	}
+
+	isHung := !p.unresponsiveSince.IsZero() && time.Since(p.unresponsiveSince) >= responseTimeout
+	isLateToExit := !p.retiredAt.IsZero() && time.Since(p.retiredAt) >= retireTimeout
+	c.defunct = isHung || isLateToExit || len(summary.NetworkSettings.Networks) == 0
+	c.listening = p.listening
+	return c
+}
+
+// removeContainers removes containers by force, which kills the running ones. It continues after an error.
+func (s *Supervisor) removeContainers(ctx context.Context, containers ...proxyContainer) error {
+	var errs []error
+	for _, c := range containers {
+		if c.state == container.StateRunning && c.defunct {
+			s.cfg.Log.Warn("end a proxy that does not answer, has left its network or has had its time to retire", "container", c.id)
+		}
+
+		if err := s.cfg.Containers.ContainerRemove(ctx, c.id, true, false); err != nil && !errdefs.IsNotFound(err) {
+			errs = append(errs, fmt.Errorf("remove a proxy: %w", err))
+			continue
+		}
+		errs = append(errs, s.forget(c.token))
+	}
+	return errors.Join(errs...)
+}
+
+// exitStatus describes how a container has ended, for an error message. It returns "" if the container is running.
+func (s *Supervisor) exitStatus(ctx context.Context, id string) string {
+	summaries, err := s.cfg.Containers.ContainerList(ctx, api.ListOptions{All: true, Filters: filters.Set{"id": {id: true}}})
 	switch {
 	case err != nil:
 		return err.Error()
-	case len(list) == 0:
+	case len(summaries) == 0:
 		return "removed"
-	case list[0].State != container.StateRunning:
-		return list[0].Status
+	case summaries[0].State != container.StateRunning:
+		return summaries[0].Status
 	}
 	return ""
 }

@@ -29,7 +29,7 @@ type machine struct {
 	containers []*process
 	images     map[string]bool
 	events     chan events.Message
-	calls      []string // what the proxies were told
+	calls      []string // the calls that the proxies have received
 
 	holder   string // of the ports
 	listener *net.TCPListener

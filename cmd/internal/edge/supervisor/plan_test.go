@@ -34,7 +34,10 @@ func TestPlanContainers(t *testing.T) {
 		{"a reboot with another program", &old, []proxyContainer{crashed}, "start, remove crashed"},
 		{"a retired one has ended", &now, []proxyContainer{crashed, serving}, "remove crashed"},
 		{"one retires", &now, []proxyContainer{{id: "a", version: now, state: running}}, "start"},
-		{"docker stop has begun", &now, []proxyContainer{{id: "a", version: now, state: running, listening: true, stopped: true}}, "start, retire a"},
+		{
+			"docker stop has begun", &now,
+			[]proxyContainer{{id: "a", version: now, state: running, listening: true, stopped: true}}, "start, retire a",
+		},
 		{"docker rm is not undone", &now, []proxyContainer{{id: "a", version: now, state: exited, stopped: true}}, "start, remove a"},
 		{"docker restart", &now, []proxyContainer{{id: "a", version: now, state: exited, stopped: true, restarting: true}}, "start"},
 		{"docker pause", &now, []proxyContainer{{id: "a", version: now, state: container.StatePaused, listening: true}}, "kill a, start"},

@@ -1,7 +1,6 @@
 package supervisor
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,200 +19,247 @@ import (
 )
 
 const (
-	httpPort, httpsPort uint16 = 80, 443
-	// owner is whom the allocator names. No container can be called so.
-	owner = "minictl-edge (the proxy for routes)"
+	httpPort  uint16 = 80
+	httpsPort uint16 = 443
 
-	// Ports that another has had are taken only when they have been free for a while: a web server that restarts keeps them.
+	// portOwner is the proxy's name in the port allocator and in its errors. It is not a valid container name.
+	portOwner = "minictl-edge (the proxy for routes)"
+
+	// A web server must not lose its ports to the proxy while it restarts. So after another program has held the
+	// ports, the proxy waits until they have been free for restartGrace, and the daemon has run for bootGrace.
 	restartGrace = 3 * time.Second
 	bootGrace    = 15 * time.Second
 
-	// queueTimeout is how long connections wait for a proxy that does not start. Refused, their clients try another host.
+	// queueTimeout is how long connections may queue while no proxy can be started.
 	queueTimeout = 10 * time.Second
 )
 
-// portHolder says who has had the ports last while this host was to answer. It is stored, so that a reboot changes nothing.
+var errJustFreed = errors.New("ports 80 and 443 are free, and are taken in a moment unless the program that had them comes back")
+
+// portHolder says who last held ports 80 and 443 while this host should have run a proxy. It is saved on disk, so
+// that the ports do not change hands at a reboot.
 type portHolder string
 
 const (
 	holderNone  portHolder = ""
 	holderProxy portHolder = "proxy"
-	holderOther portHolder = "other"
+	holderOther portHolder = "other" // another program, container or service
 )
 
-// webPorts are 80 and 443, in both families. The proxy has all or none.
+// webPorts reserves ports 80 and 443, on IPv4 and IPv6, for the reverse proxy. It holds all of them or none.
 type webPorts struct {
 	cfg        *Config
 	held       bool
 	lastHolder portHolder
 
-	notBefore time.Time // the end of bootGrace
-	freeSince time.Time
-	idleSince time.Time // no proxy accepts
+	bootGraceEnd      time.Time
+	freeSince         time.Time // when acquire first found the ports free
+	notAcceptingSince time.Time // since when the ports are held although no proxy accepts connections
 }
 
-func (ps *webPorts) file() string { return filepath.Join(ps.cfg.DataRoot, "edge-ports") }
+func (p *webPorts) lastHolderFile() string { return filepath.Join(p.cfg.DataRoot, "edge-ports") }
 
-// restore takes the ports again if the proxy has had them.
-func (ps *webPorts) restore(ctx context.Context) {
-	text, _ := os.ReadFile(ps.file())
-	switch ps.lastHolder = portHolder(text); {
-	case ps.held, ps.lastHolder == holderProxy && ps.reserve(ctx) == nil:
-		ps.markHeld()
-	case ps.lastHolder == holderOther:
-		ps.notBefore = time.Now().Add(bootGrace)
+// restore runs when the daemon starts. It reserves the ports again if the proxy held them last.
+func (p *webPorts) restore(ctx context.Context) {
+	saved, _ := os.ReadFile(p.lastHolderFile())
+	p.lastHolder = portHolder(saved)
+
+	switch {
+	case p.held: // adopted from a running proxy
+		p.markHeld()
+	case p.lastHolder == holderProxy:
+		// If this fails, acquire tries again and reports the error.
+		if err := p.reserve(ctx); err == nil {
+			p.markHeld()
+		}
+	case p.lastHolder == holderOther:
+		p.bootGraceEnd = time.Now().Add(bootGrace)
 	}
 }
 
-// adopt takes the listeners of a running proxy.
-func (ps *webPorts) adopt(plain, secure []*os.File) error {
+// adopt registers the listening sockets of an already running proxy with the allocator.
+func (p *webPorts) adopt(httpSockets, httpsSockets []*os.File) error {
 	var errs []error
-	for port, files := range map[uint16][]*os.File{httpPort: plain, httpsPort: secure} {
-		if len(files) == 0 {
+	for port, sockets := range map[uint16][]*os.File{httpPort: httpSockets, httpsPort: httpsSockets} {
+		if len(sockets) == 0 {
 			errs = append(errs, fmt.Errorf("it has no listener for port %d", port))
 		}
-		for _, f := range files {
-			errs = append(errs, ps.cfg.Allocator.Adopt(owner, port, f))
+		for _, socket := range sockets {
+			errs = append(errs, p.cfg.Allocator.Adopt(portOwner, port, socket))
 		}
 	}
 
-	err := errors.Join(errs...)
-	if ps.held = ps.held || err == nil; !ps.held {
-		ps.cfg.Allocator.Release(owner)
+	if err := errors.Join(errs...); err != nil {
+		// Undo the partial adoption, unless the ports were already adopted from another proxy.
+		if !p.held {
+			p.cfg.Allocator.Release(portOwner)
+		}
+		return err
 	}
-	return err
-}
-
-var errJustFreed = errors.New("ports 80 and 443 are free, and are taken in a moment unless the program that had them comes back")
-
-// acquire reserves the ports, unless another has them or is about to get them back.
-func (ps *webPorts) acquire(ctx context.Context, f *clusterState) error {
-	if ps.held {
-		return nil
-	}
-
-	err := cmp.Or(ps.checkNotPublished(f, httpPort), ps.checkNotPublished(f, httpsPort))
-	if err == nil || ps.lastHolder == holderProxy {
-		err = ps.reserve(ctx)
-	}
-	if err != nil {
-		ps.setLastHolder(holderOther)
-		ps.notBefore, ps.freeSince = time.Time{}, time.Time{}
-		return fmt.Errorf("%w; the proxy starts once ports 80 and 443 are free. To keep this host as it is: "+
-			"minictl node update --label-add %s=false %s", err, api.LabelEdge, ps.cfg.Self().Name)
-	}
-
-	if ps.freeSince.IsZero() {
-		ps.freeSince = time.Now()
-	}
-	if ps.lastHolder == holderOther && (time.Since(ps.freeSince) < restartGrace || time.Now().Before(ps.notBefore)) {
-		ps.cfg.Allocator.Release(owner)
-		return errJustFreed
-	}
-
-	ps.markHeld()
+	p.held = true
 	return nil
 }
 
-// checkNotPublished names a service or container that asks for a port on this host, whether or not it has it just now.
-func (ps *webPorts) checkNotPublished(f *clusterState, port uint16) error {
-	publishes := func(e swarm.Endpoint, onHost bool) bool {
-		return slices.ContainsFunc(e.Ports, func(p swarm.PortConfig) bool {
-			return p.PublishedPort == uint32(port) && cmp.Or(string(p.Protocol), "tcp") == "tcp" &&
-				onHost == (p.PublishMode == swarm.PortConfigPublishModeHost)
-		})
-	}
-
-	var names []string
-	for _, s := range f.services {
-		if publishes(s.Endpoint, false) {
-			names = append(names, "service "+s.Spec.Name)
-		}
-	}
-
-	self := string(ps.cfg.Self().ID)
-	for _, t := range f.tasks {
-		if t.Host() == self && !t.Ended() && publishes(t.Endpoint, true) {
-			names = append(names, "service "+t.Name)
-		}
-	}
-
-	if name := ps.cfg.RestartingPublisher(port); name != "" {
-		names = append(names, "container "+name)
-	}
-	if len(names) == 0 {
+// acquire reserves the ports, unless something else holds them or is about to take them back.
+func (p *webPorts) acquire(ctx context.Context, state *clusterState) error {
+	if p.held {
 		return nil
 	}
-	return fmt.Errorf("port %d is taken: %s publishes it", port, slices.Min(names))
+
+	err := p.checkNotPublished(state, httpPort)
+	if err == nil {
+		err = p.checkNotPublished(state, httpsPort)
+	}
+	// If the proxy held the ports last, it goes before a service or container that only asks for them.
+	if err == nil || p.lastHolder == holderProxy {
+		err = p.reserve(ctx)
+	}
+	if err != nil {
+		p.setLastHolder(holderOther)
+		p.bootGraceEnd = time.Time{}
+		p.freeSince = time.Time{}
+		return fmt.Errorf("%w; the proxy starts once ports 80 and 443 are free. To keep this host as it is: "+
+			"minictl node update --label-add %s=false %s", err, api.LabelEdge, p.cfg.Self().Name)
+	}
+
+	if p.freeSince.IsZero() {
+		p.freeSince = time.Now()
+	}
+	inGracePeriod := time.Since(p.freeSince) < restartGrace || time.Now().Before(p.bootGraceEnd)
+	if p.lastHolder == holderOther && inGracePeriod {
+		// The other program may only be restarting. Leave the ports free for it.
+		p.cfg.Allocator.Release(portOwner)
+		return errJustFreed
+	}
+
+	p.markHeld()
+	return nil
 }
 
-// reserve binds each family apart, so that a program which has a port in only one is named too.
-func (ps *webPorts) reserve(ctx context.Context) error {
+// checkNotPublished returns an error if a service or a restarting container is configured to publish port on this
+// host, whether or not it has bound the port at this moment.
+func (p *webPorts) checkNotPublished(state *clusterState, port uint16) error {
+	isThisPort := func(config swarm.PortConfig) bool {
+		return config.PublishedPort == uint32(port) && (config.Protocol == "" || config.Protocol == "tcp")
+	}
+	inIngressMode := func(config swarm.PortConfig) bool {
+		return isThisPort(config) && config.PublishMode != swarm.PortConfigPublishModeHost
+	}
+	inHostMode := func(config swarm.PortConfig) bool {
+		return isThisPort(config) && config.PublishMode == swarm.PortConfigPublishModeHost
+	}
+
+	// A port in ingress mode is published on every host.
+	var publishers []string
+	for _, service := range state.services {
+		if slices.ContainsFunc(service.Endpoint.Ports, inIngressMode) {
+			publishers = append(publishers, "service "+service.Spec.Name)
+		}
+	}
+
+	// A port in host mode is published only where a task of the service runs.
+	self := string(p.cfg.Self().ID)
+	for _, task := range state.tasks {
+		runsHere := task.Host() == self && !task.Ended()
+		if runsHere && slices.ContainsFunc(task.Endpoint.Ports, inHostMode) {
+			publishers = append(publishers, "service "+task.Name)
+		}
+	}
+
+	if name := p.cfg.RestartingPublisher(port); name != "" {
+		publishers = append(publishers, "container "+name)
+	}
+	if len(publishers) == 0 {
+		return nil
+	}
+	return fmt.Errorf("port %d is taken: %s publishes it", port, slices.Min(publishers))
+}
+
+// reserve binds the ports. After an error, none of them is bound.
+func (p *webPorts) reserve(ctx context.Context) error {
+	// Bind IPv4 and IPv6 separately, so that the error also names a program that holds a port in only one family.
 	for _, ip := range []netip.Addr{netip.IPv4Unspecified(), netip.IPv6Unspecified()} {
-		_, err := ps.cfg.Allocator.Reserve(ctx, owner, []portmap.Request{
-			{Proto: "tcp", HostIP: ip, First: httpPort, Last: httpPort}, {Proto: "tcp", HostIP: ip, First: httpsPort, Last: httpsPort},
+		_, err := p.cfg.Allocator.Reserve(ctx, portOwner, []portmap.Request{
+			{Proto: "tcp", HostIP: ip, First: httpPort, Last: httpPort},
+			{Proto: "tcp", HostIP: ip, First: httpsPort, Last: httpsPort},
 		})
-		if err != nil && !errors.Is(err, syscall.EAFNOSUPPORT) { // a kernel without IPv6
-			ps.cfg.Allocator.Release(owner)
+		if errors.Is(err, syscall.EAFNOSUPPORT) {
+			continue // the kernel has no IPv6
+		}
+		if err != nil {
+			p.cfg.Allocator.Release(portOwner)
 			return err
 		}
 	}
 	return nil
 }
 
-func (ps *webPorts) markHeld() {
-	ps.held, ps.freeSince = true, time.Time{}
-	ps.setLastHolder(holderProxy)
-	ps.cfg.OnPortsChanged([]uint16{httpPort, httpsPort})
+// markHeld records and announces that the ports now belong to the proxy.
+func (p *webPorts) markHeld() {
+	p.held = true
+	p.freeSince = time.Time{}
+	p.setLastHolder(holderProxy)
+	p.cfg.OnPortsChanged([]uint16{httpPort, httpsPort})
 }
 
-func (ps *webPorts) release() {
-	ps.setLastHolder(holderNone)
-	if !ps.held {
+// release gives the ports up, when this host should no longer run a proxy.
+func (p *webPorts) release() {
+	p.setLastHolder(holderNone)
+	if !p.held {
 		return
 	}
 
-	ps.refuse() // a proxy that hangs has the sockets still
-	ps.cfg.Allocator.Release(owner)
-	ps.held, ps.idleSince = false, time.Time{}
-	ps.cfg.OnPortsChanged(nil)
+	// Closing the daemon's descriptors is not enough: a proxy that hangs still has the same sockets open.
+	p.refuseConnections()
+	p.cfg.Allocator.Release(portOwner)
+	p.held = false
+	p.notAcceptingSince = time.Time{}
+	p.cfg.OnPortsChanged(nil)
 }
 
-func (ps *webPorts) setLastHolder(t portHolder) {
-	if t == ps.lastHolder {
+func (p *webPorts) setLastHolder(holder portHolder) {
+	if holder == p.lastHolder {
 		return
 	}
 
-	ps.lastHolder = t
-	if err := atomicwriter.WriteFile(ps.file(), []byte(t), 0o600); err != nil {
-		ps.cfg.Log.Warn("note who has ports 80 and 443", "err", err)
+	p.lastHolder = holder
+	if err := atomicwriter.WriteFile(p.lastHolderFile(), []byte(holder), 0o600); err != nil {
+		p.cfg.Log.Warn("note who has ports 80 and 443", "err", err)
 	}
 }
 
-// listen returns listeners for a proxy. The caller closes them, also after an error.
-func (ps *webPorts) listen() (plain, secure []*os.File, err error) {
-	if plain, err = ps.cfg.Allocator.Listen(owner, httpPort); err == nil {
-		secure, err = ps.cfg.Allocator.Listen(owner, httpsPort)
+// listen returns listening sockets to pass to a proxy. The caller closes them, also after an error.
+func (p *webPorts) listen() (httpSockets, httpsSockets []*os.File, err error) {
+	httpSockets, err = p.cfg.Allocator.Listen(portOwner, httpPort)
+	if err != nil {
+		return httpSockets, nil, err
 	}
-	return plain, secure, err
+	httpsSockets, err = p.cfg.Allocator.Listen(portOwner, httpsPort)
+	return httpSockets, httpsSockets, err
 }
 
-// markAccepting says that a proxy accepts.
-func (ps *webPorts) markAccepting() { ps.idleSince = time.Time{} }
+// markAccepting records that a proxy accepts connections.
+func (p *webPorts) markAccepting() { p.notAcceptingSince = time.Time{} }
 
-// markNotAccepting says that none does, and that none could be started.
-func (ps *webPorts) markNotAccepting() {
-	switch {
-	case !ps.held:
-	case ps.idleSince.IsZero():
-		ps.idleSince = time.Now()
-	case time.Since(ps.idleSince) > queueTimeout:
-		ps.refuse()
+// markNotAccepting records that no proxy accepts connections, and that starting a proxy has failed.
+func (p *webPorts) markNotAccepting() {
+	if !p.held {
+		return
+	}
+
+	if p.notAcceptingSince.IsZero() {
+		p.notAcceptingSince = time.Now()
+	} else if time.Since(p.notAcceptingSince) > queueTimeout {
+		// Stop queueing: a client whose connection is refused tries another host.
+		p.refuseConnections()
 	}
 }
 
-func (ps *webPorts) refuse() {
-	if err := errors.Join(ps.cfg.Allocator.Refuse(owner, httpPort), ps.cfg.Allocator.Refuse(owner, httpsPort)); err != nil {
-		ps.cfg.Log.Warn("stop listening on ports 80 and 443", "err", err)
+// refuseConnections stops listening on the ports, which stay reserved.
+func (p *webPorts) refuseConnections() {
+	httpErr := p.cfg.Allocator.Refuse(portOwner, httpPort)
+	httpsErr := p.cfg.Allocator.Refuse(portOwner, httpsPort)
+	if err := errors.Join(httpErr, httpsErr); err != nil {
+		p.cfg.Log.Warn("stop listening on ports 80 and 443", "err", err)
 	}
 }

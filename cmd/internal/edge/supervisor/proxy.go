@@ -14,193 +14,186 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// retireTimeout is how long a retired proxy may go on with downloads and WebSockets.
-const retireTimeout = 10 * time.Minute
+const (
+	// responseTimeout limits a call on a proxy's control socket. A proxy that fails to respond for this long is replaced.
+	responseTimeout = 10 * time.Second
+	// startTimeout limits the time from the start of a proxy's container until the proxy accepts connections.
+	startTimeout = 3 * responseTimeout
+	// retireTimeout is how long a replaced proxy may continue to serve downloads and WebSockets.
+	retireTimeout = 10 * time.Minute
+)
 
-// proxy is a process that this daemon is connected to. Supervisor.mu guards what changes.
+// proxy is a running reverse proxy process whose control socket the daemon is connected to.
 type proxy struct {
 	containerID string
 	client      *wire.Client
 
-	listening         bool
-	confirmed         State     // what it has confirmed
-	unresponsiveSince time.Time // since when it has not answered, if so
-	retiredAt         time.Time
+	// Supervisor.mu guards these fields.
+	listening         bool      // the proxy has the listening sockets of ports 80 and 443
+	confirmed         State     // the routing table that the proxy last confirmed, or the error of sending it
+	unresponsiveSince time.Time // zero while the proxy responds
+	retiredAt         time.Time // zero until the proxy is told to shut down
 }
 
-func (k *Supervisor) connectedProxies() []*proxy {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return slices.Collect(maps.Values(k.proxies))
+// connectedProxies returns all proxies, including the ones that are starting or shutting down.
+func (s *Supervisor) connectedProxies() []*proxy {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Values(s.proxies))
 }
 
-// activeProxy returns a proxy that has the listeners, or nil.
-func (k *Supervisor) activeProxy() *proxy {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+// activeProxy returns the proxy that accepts connections, or nil.
+func (s *Supervisor) activeProxy() *proxy {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 
-	var found *proxy
-	for _, p := range k.proxies {
-		if p.listening && (found == nil || p.confirmed.Running) {
-			found = p
+	// During a replacement, two proxies listen. Prefer a proxy that has confirmed its routing table.
+	var active *proxy
+	for _, p := range s.proxies {
+		if p.listening && (active == nil || p.confirmed.Running) {
+			active = p
 		}
 	}
-	return found
+	return active
 }
 
-// startProxy runs a container, gives it its table, and only then the listeners.
-func (k *Supervisor) startProxy(ctx context.Context, in proxyContainer) error {
-	shared := k.socketDir(in.token)
-	err := errors.Join(os.MkdirAll(shared, 0o700), os.Chown(shared, k.cfg.Program.User, -1),
-		os.WriteFile(filepath.Join(k.proxyDir(in.token), "id"), []byte(in.id), 0o600))
+// startProxy starts a proxy's container, and returns when the proxy accepts connections.
+func (s *Supervisor) startProxy(ctx context.Context, c proxyContainer) error {
+	// The proxy creates its control socket in this directory, so it must own the directory at first.
+	socketDir := s.socketDir(c.token)
+	err := errors.Join(
+		os.MkdirAll(socketDir, 0o700),
+		os.Chown(socketDir, s.cfg.Program.User, -1),
+		os.WriteFile(containerIDFile(s.cfg.ExecRoot, c.token), []byte(c.id), 0o600),
+	)
 	if err != nil {
 		return err
 	}
 
-	if _, err := k.cfg.Containers.ContainerStart(ctx, in.id); err != nil {
+	if _, err := s.cfg.Containers.ContainerStart(ctx, c.id); err != nil {
 		return err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, 3*hangTimeout)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 
-	p, err := k.connect(ctx, in)
+	p, err := s.dialWhenReady(ctx, c)
 	if err != nil {
 		return err
 	}
 
-	// With that it can write nowhere on the host by the time that it reads a request.
-	if err := errors.Join(os.Chown(shared, os.Getuid(), -1), os.Chmod(shared, 0o711)); err != nil {
+	// Take the directory back, so that the proxy can write nowhere on the host by the time that it reads a request.
+	if err := errors.Join(os.Chown(socketDir, os.Getuid(), -1), os.Chmod(socketDir, 0o711)); err != nil {
 		return err
 	}
 
+	// The proxy must have its routing table before it accepts the first connection.
 	select {
-	case <-k.requestPush():
+	case <-s.requestPush():
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	return k.passListeners(ctx, p)
+	return s.passListeners(ctx, p)
 }
 
-// connect waits for the socket of a proxy that has just started.
-func (k *Supervisor) connect(ctx context.Context, in proxyContainer) (*proxy, error) {
-	for pause := (wait.Backoff{Min: time.Millisecond, Max: 20 * time.Millisecond}); ; {
-		p, err := k.dial(in.token, in.id)
+// dialWhenReady waits until a newly started proxy has opened its control socket, and connects to it.
+func (s *Supervisor) dialWhenReady(ctx context.Context, c proxyContainer) (*proxy, error) {
+	backoff := wait.Backoff{Min: time.Millisecond, Max: 20 * time.Millisecond}
+	for {
+		p, err := s.dial(c.token, c.id)
 		if err == nil {
 			return p, nil
 		}
 
-		if ended := k.exitStatus(ctx, in.id); ended != "" {
-			return nil, fmt.Errorf("its container has ended at once: %s", ended)
+		if status := s.exitStatus(ctx, c.id); status != "" {
+			return nil, fmt.Errorf("its container has ended at once: %s", status)
 		}
-		if !pause.Sleep(ctx) {
+		if !backoff.Sleep(ctx) {
 			return nil, errors.New("it has not opened its control socket")
 		}
 	}
 }
 
-// dial connects to a proxy, which is fed from then on.
-func (k *Supervisor) dial(token, container string) (*proxy, error) {
-	client, err := wire.Dial(filepath.Join(k.socketDir(token), socketName)) // follows no link
+// dial connects to a proxy's control socket and registers the proxy, which receives routing tables from then on.
+// token is the proxy's random name.
+func (s *Supervisor) dial(token, containerID string) (*proxy, error) {
+	// Dial does not follow a symbolic link, which the proxy could have put in place of its socket.
+	client, err := wire.Dial(filepath.Join(s.socketDir(token), socketName))
 	if err != nil {
 		return nil, err
 	}
 
-	k.mu.Lock()
-	defer k.mu.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 
-	k.proxies[token] = &proxy{containerID: container, client: client}
-	return k.proxies[token], nil
+	p := &proxy{containerID: containerID, client: client}
+	s.proxies[token] = p
+	return p, nil
 }
 
-func (k *Supervisor) passListeners(ctx context.Context, p *proxy) error {
-	k.mu.Lock()
-	serves := p.confirmed
-	k.mu.Unlock()
-	if !serves.Running {
-		return errors.New(serves.Error)
+// passListeners sends the listening sockets to a proxy. It fails if the proxy has not confirmed a routing table.
+func (s *Supervisor) passListeners(ctx context.Context, p *proxy) error {
+	s.mu.Lock()
+	confirmed := p.confirmed
+	s.mu.Unlock()
+	if !confirmed.Running {
+		return errors.New(confirmed.Error)
 	}
 
-	plain, secure, err := k.ports.listen()
-	defer closeAll(plain, secure)
+	httpSockets, httpsSockets, err := s.ports.listen()
+	defer closeSockets(httpSockets, httpsSockets)
 	if err != nil {
 		return err
 	}
-	if err := p.client.Listen(ctx, plain, secure); err != nil {
+	if err := p.client.Listen(ctx, httpSockets, httpsSockets); err != nil {
 		return err
 	}
-	k.ports.markAccepting()
 
-	k.mu.Lock()
-	defer k.mu.Unlock()
-
-	p.listening = true
+	s.ports.markAccepting()
+	s.markListening(p)
 	return nil
 }
 
-// adopt connects to a proxy of an earlier daemon, and gets the listeners back from it.
-func (k *Supervisor) adopt(ctx context.Context, token string) error {
-	ctx, cancel := context.WithTimeout(ctx, hangTimeout)
-	defer cancel()
-
-	id, _ := os.ReadFile(filepath.Join(k.proxyDir(token), "id")) // without it there is no socket either
-	p, err := k.dial(token, string(id))
-	if err != nil {
-		return err
-	}
-
-	plain, secure, err := p.client.Listeners(ctx)
-	defer closeAll(plain, secure)
-	if err == nil && len(plain)+len(secure) == 0 { // it retires, or its start was interrupted
-		k.retire(ctx, p)
-		return nil
-	}
-
-	if err == nil {
-		err = k.ports.adopt(plain, secure)
-	}
-	if err != nil {
-		return errors.Join(err, k.forget(token)) // tend kills it
-	}
-
-	k.mu.Lock()
-	defer k.mu.Unlock()
-
+func (s *Supervisor) markListening(p *proxy) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	p.listening = true
-	return nil
 }
 
-// retire tells a proxy to retire.
-func (k *Supervisor) retire(ctx context.Context, p *proxy) {
-	k.mu.Lock()
-	p.listening, p.retiredAt = false, time.Now()
-	k.mu.Unlock()
+// retire tells a proxy to stop accepting connections, finish its open requests and exit.
+func (s *Supervisor) retire(ctx context.Context, p *proxy) {
+	s.mu.Lock()
+	p.listening = false
+	p.retiredAt = time.Now()
+	s.mu.Unlock()
 
-	ctx, cancel := context.WithTimeout(ctx, hangTimeout)
+	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
 
-	_ = p.client.Retire(ctx) // it has ended already, or feed finds that it hangs
+	// If the call fails, the proxy has already exited, or it hangs and pushLoop will notice.
+	_ = p.client.Retire(ctx)
 }
 
-// forget drops a proxy's connection and folder.
-func (k *Supervisor) forget(token string) error {
-	k.disconnect(token)
-	return os.RemoveAll(k.proxyDir(token)) // follows no link
+// forget disconnects from a proxy and removes its runtime directory.
+func (s *Supervisor) forget(token string) error {
+	s.disconnect(token)
+	return os.RemoveAll(s.proxyDir(token)) // does not follow symbolic links that the proxy may have left
 }
 
-func (k *Supervisor) disconnect(token string) {
-	k.mu.Lock()
-	p := k.proxies[token]
-	delete(k.proxies, token)
-	k.mu.Unlock()
+// disconnect unregisters a proxy and closes the connection to its control socket.
+func (s *Supervisor) disconnect(token string) {
+	s.mu.Lock()
+	p := s.proxies[token]
+	delete(s.proxies, token)
+	s.mu.Unlock()
 
 	if p != nil {
 		p.client.Close()
 	}
 }
 
-func closeAll(plain, secure []*os.File) {
-	for _, f := range slices.Concat(plain, secure) {
-		f.Close()
+func closeSockets(httpSockets, httpsSockets []*os.File) {
+	for _, socket := range slices.Concat(httpSockets, httpsSockets) {
+		socket.Close()
 	}
 }

@@ -10,107 +10,127 @@ import (
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
 )
 
-const (
-	// withdrawTimeout bounds a withdrawal's wait for the proxies. It is less than other hosts wait for this one.
-	withdrawTimeout = 3 * time.Second
-	// hangTimeout is how long a proxy may fail to answer before it is replaced.
-	hangTimeout = 10 * time.Second
-	// checkEvery is how often a proxy is looked after although nothing has happened.
-	checkEvery = 5 * time.Second
-)
+// confirmTimeout limits how long RecordsChanged waits for the proxies. It is shorter than the time for which other
+// hosts wait for this host to acknowledge the change.
+const confirmTimeout = 3 * time.Second
 
-// RecordsChanged returns when the proxies know the present records, if the edge network is among networks. It gives up on one that hangs.
-func (k *Supervisor) RecordsChanged(ctx context.Context, networks []string) error {
-	k.mu.Lock()
-	edge := k.adoptedSource.Network
-	if k.clusterState != nil {
-		edge = k.clusterState.networkID
-	}
-	concerned := len(k.proxies) > 0 && slices.Contains(networks, edge)
-	k.mu.Unlock()
-	if !concerned || !k.isRestored() {
+// RecordsChanged tells the supervisor that endpoints have changed on the networks with the given IDs. If one of them
+// is the edge network, the overlay that connects proxies and replicas, RecordsChanged waits until the proxies have
+// the new routing table. A replica that has withdrawn its endpoint can then be stopped without losing requests.
+func (s *Supervisor) RecordsChanged(ctx context.Context, networks []string) error {
+	if !s.hasProxyOn(networks) || !s.isRestored() {
 		return nil
 	}
 
-	timeout := time.After(withdrawTimeout)
+	timeout := time.After(confirmTimeout)
 	if failpoint.Hit("proxy-timeout") != nil {
-		timeout = nil // so that a test can tell a wait that cannot end from a slow one
+		timeout = nil // lets a test tell a deadlock from a slow push
 	}
 
 	select {
-	case <-k.requestPush():
+	case <-s.requestPush():
 	case <-timeout:
-		k.cfg.Log.Warn("the proxy has not confirmed a change of replicas", "within", withdrawTimeout)
+		// Give up on a proxy that hangs, without failing the change.
+		s.cfg.Log.Warn("the proxy has not confirmed a change of replicas", "within", confirmTimeout)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 	return nil
 }
 
-// requestPush returns a channel that is closed after a round of feed that has not begun yet.
-func (k *Supervisor) requestPush() <-chan struct{} {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+// hasProxyOn reports whether this host has a proxy, and the edge network is one of networks.
+func (s *Supervisor) hasProxyOn(networks []string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 
-	k.wakePush.Send()
-	return k.nextPushDone
+	// Until the store has been read, use the ID that the previous daemon saved.
+	edgeNetworkID := s.adoptedSource.Network
+	if s.clusterState != nil {
+		edgeNetworkID = s.clusterState.networkID
+	}
+	return len(s.proxies) > 0 && slices.Contains(networks, edgeNetworkID)
 }
 
-// pushLoop gives the proxies their table until ctx ends. Those that retire need it too, for their last requests.
-func (k *Supervisor) pushLoop(ctx context.Context) {
-	var noted tableSource
-	for {
-		k.mu.Lock()
-		f, done := k.clusterState, k.nextPushDone
-		k.nextPushDone = make(chan struct{})
-		k.mu.Unlock()
+// requestPush wakes pushLoop. The returned channel is closed at the end of a push that begins after this call.
+func (s *Supervisor) requestPush() <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 
-		if proxies := k.connectedProxies(); len(proxies) > 0 {
-			if now := (tableSource{f.rev, f.networkID}); now != noted && now.write(k.sourceFile()) == nil {
-				noted = now
+	s.wakePush.Send()
+	return s.nextPushDone
+}
+
+// pushLoop sends the current routing table to the proxies each time that it is woken, until ctx ends.
+func (s *Supervisor) pushLoop(ctx context.Context) {
+	var savedSource tableSource
+	for {
+		s.mu.Lock()
+		state := s.clusterState
+		done := s.nextPushDone
+		s.nextPushDone = make(chan struct{})
+		s.mu.Unlock()
+
+		// This includes the proxies that are shutting down, which need the table for their last requests.
+		proxies := s.connectedProxies()
+		if len(proxies) > 0 {
+			// Tell the next daemon how new the table is. A failed write is repeated at the next push.
+			source := tableSource{Rev: state.rev, Network: state.networkID}
+			if source != savedSource {
+				if err := source.write(s.tableSourceFile()); err == nil {
+					savedSource = source
+				}
 			}
-			k.pushTable(ctx, f, proxies)
+			s.pushTable(ctx, state, proxies)
 		}
 		if ctx.Err() != nil {
-			return // nothing is confirmed
+			return // leave done open: the proxies may not have the table
 		}
 		close(done)
 
 		select {
-		case <-k.wakePush:
+		case <-s.wakePush:
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-func (k *Supervisor) pushTable(ctx context.Context, f *clusterState, proxies []*proxy) {
-	began := time.Now()
-	ctx, cancel := context.WithTimeout(ctx, hangTimeout)
+// pushTable builds the routing table, sends it to the proxies in parallel, and records which of them confirm it.
+func (s *Supervisor) pushTable(ctx context.Context, state *clusterState, proxies []*proxy) {
+	startedAt := time.Now()
+	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
 
-	t := table.Build(table.Input{
-		Services: f.services, Tasks: f.tasks, Records: k.cfg.EndpointRecords(f.networkID), Edge: f.edge, Certificates: f.certificates,
+	routingTable := table.Build(table.Input{
+		Services:     state.services,
+		Tasks:        state.tasks,
+		Records:      s.cfg.EndpointRecords(state.networkID),
+		Edge:         state.settings,
+		Certificates: state.certificates,
 	})
-	serves := State{Running: true, Routes: t.Routes, Serials: map[string]string{}, Thumbprint: t.Thumbprint}
-	for name := range t.Certificates {
-		serves.Serials[name] = f.serials[name]
+	serials := map[string]string{}
+	for name := range routingTable.Certificates {
+		serials[name] = state.serials[name]
 	}
+	confirmed := State{Running: true, Routes: routingTable.Routes, Serials: serials, Thumbprint: routingTable.Thumbprint}
 
 	var calls sync.WaitGroup
 	for _, p := range proxies {
 		calls.Go(func() {
-			err := p.client.Set(ctx, t)
+			err := p.client.Set(ctx, routingTable)
 
-			k.mu.Lock()
-			defer k.mu.Unlock()
+			s.mu.Lock()
+			defer s.mu.Unlock()
 
 			switch {
 			case err == nil:
-				p.confirmed, p.unresponsiveSince = serves, time.Time{}
+				p.confirmed = confirmed
+				p.unresponsiveSince = time.Time{}
 			case p.unresponsiveSince.IsZero():
-				p.confirmed, p.unresponsiveSince = State{Error: "the proxy does not answer, and is being replaced: " + err.Error()}, began
-				k.wakeReconcile.Send()
+				// This is the first failure. If the failures last for responseTimeout, reconcile replaces the proxy.
+				p.confirmed = State{Error: "the proxy does not answer, and is being replaced: " + err.Error()}
+				p.unresponsiveSince = startedAt
+				s.wakeReconcile.Send()
 			}
 		})
 	}

@@ -4,187 +4,197 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// reconcileLoop runs a round whenever something has changed, until ctx ends.
-func (k *Supervisor) reconcileLoop(ctx context.Context) {
-	pause := wait.Backoff{Min: 50 * time.Millisecond, Max: 2 * time.Second}
+// healthCheckInterval is how often a running proxy is checked when nothing else has happened.
+const healthCheckInterval = 5 * time.Second
+
+var errNoNetwork = errors.New("the leader has not created the network " + api.EdgeNetwork + " yet")
+
+// reconcileLoop calls reconcile after each change, and again after each failure, until ctx ends.
+func (s *Supervisor) reconcileLoop(ctx context.Context) {
+	backoff := wait.Backoff{Min: 50 * time.Millisecond, Max: 2 * time.Second}
 	for {
-		err := k.reconcile(ctx)
+		err := s.reconcile(ctx)
 		if ctx.Err() != nil {
 			return
 		}
 
-		if k.recordResult(err); err != nil {
-			pause.Sleep(ctx) // whatever the events, which a failed start has caused itself
+		s.recordResult(err)
+		if err != nil {
+			// Ignore wake-ups during the backoff: a failed start emits container events, which would cause a busy loop.
+			backoff.Sleep(ctx)
 			continue
 		}
-		pause.Reset()
+		backoff.Reset()
 
-		var check <-chan time.Time
-		if len(k.connectedProxies()) > 0 {
-			check = time.After(checkEvery)
+		var healthCheck <-chan time.Time
+		if len(s.connectedProxies()) > 0 {
+			healthCheck = time.After(healthCheckInterval)
 		}
 
 		select {
-		case <-k.wakeReconcile:
-		case <-check:
-			k.wakePush.Send()
+		case <-s.wakeReconcile:
+		case <-healthCheck:
+			// Pushing the routing table again shows whether the proxies still respond.
+			s.wakePush.Send()
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-var errNoNetwork = errors.New("the leader has not created the network " + api.EdgeNetwork + " yet")
+// recordResult saves the result of reconcile for State and Warnings. It logs an error only once while it repeats.
+func (s *Supervisor) recordResult(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 
-// recordResult keeps a round's error for State, and logs it once.
-func (k *Supervisor) recordResult(err error) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-
-	was := k.lastError
-	if k.lastError, k.lastErrorIsTransient = "", errors.Is(err, errNoNetwork) || errors.Is(err, errJustFreed); err != nil {
-		k.lastError = err.Error()
+	if err == nil {
+		s.lastError = ""
+		s.lastErrorIsTransient = false
+		return
 	}
-	if err != nil && k.lastError != was && !errors.Is(err, errNoNetwork) { // that is the normal way of the first route
-		k.cfg.Log.Warn("the proxy for routes is not as it should be, will retry", "err", err)
+
+	previous := s.lastError
+	s.lastError = err.Error()
+	s.lastErrorIsTransient = errors.Is(err, errNoNetwork) || errors.Is(err, errJustFreed)
+
+	// It is normal for the network to be missing just after the cluster's first route was created.
+	if s.lastError != previous && !errors.Is(err, errNoNetwork) {
+		s.cfg.Log.Warn("the proxy for routes is not as it should be, will retry", "err", err)
 	}
 }
 
-func (k *Supervisor) reconcile(ctx context.Context) error {
-	k.reconcileMu.Lock()
-	defer k.reconcileMu.Unlock()
+// reconcile starts and removes containers so that exactly one proxy of the desired version accepts connections, or
+// none if this host should not run a proxy.
+func (s *Supervisor) reconcile(ctx context.Context) error {
+	s.reconcileMu.Lock()
+	defer s.reconcileMu.Unlock()
 
-	k.mu.Lock()
-	f := k.clusterState
-	k.mu.Unlock()
+	s.mu.Lock()
+	state := s.clusterState
+	s.mu.Unlock()
 
-	var want *proxyVersion
-	if f.proxyWanted && k.suspensions.Load() == 0 {
-		version, err := k.cfg.Program.Version()
-		if err != nil {
-			return err
-		}
-		want = &proxyVersion{image: imageName + ":" + version, network: f.networkID}
-	}
-
-	all, err := k.listContainers(ctx)
+	desired, err := s.desiredVersion(state)
 	if err != nil {
 		return err
 	}
+	containers, err := s.listContainers(ctx)
+	if err != nil {
+		return err
+	}
+	plan := planContainers(desired, containers)
 
-	p := planContainers(want, all)
-	err = k.removeContainers(ctx, p.kill...)
-	if p.start {
-		if failed := k.startReplacement(ctx, f, *want, p.reuse); failed != nil {
-			if k.activeProxy() == nil {
-				k.ports.markNotAccepting()
+	killErr := s.removeContainers(ctx, plan.kill...)
+	if plan.start {
+		if startErr := s.startReplacement(ctx, state, *desired, plan.reuse); startErr != nil {
+			// Retire nothing: an outdated proxy keeps serving until its replacement works.
+			if s.activeProxy() == nil {
+				s.ports.markNotAccepting()
 			}
-			return errors.Join(failed, err, k.removeContainers(ctx, p.remove...))
+			removeErr := s.removeContainers(ctx, plan.remove...)
+			return errors.Join(startErr, killErr, removeErr)
 		}
 	}
 
-	k.retireAll(ctx, p.retire)
-	if want == nil {
-		k.ports.release()
+	s.retireAll(ctx, plan.retire)
+	if desired == nil {
+		s.ports.release()
 	}
-	return errors.Join(err, k.removeContainers(ctx, p.remove...), k.removeUnusedImages(ctx, want))
+	removeErr := s.removeContainers(ctx, plan.remove...)
+	imageErr := s.removeUnusedImages(ctx, desired)
+	return errors.Join(killErr, removeErr, imageErr)
 }
 
-// startReplacement starts a proxy, and lets it accept once it has its table.
-func (k *Supervisor) startReplacement(ctx context.Context, f *clusterState, e proxyVersion, revive *proxyContainer) error {
-	if err := k.ports.acquire(ctx, f); err != nil {
+// desiredVersion returns the version of the proxy that this host should run, or nil if it should run none.
+func (s *Supervisor) desiredVersion(state *clusterState) (*proxyVersion, error) {
+	if !state.proxyWanted || s.suspensions.Load() != 0 {
+		return nil, nil
+	}
+
+	tag, err := s.cfg.Program.Version()
+	if err != nil {
+		return nil, err
+	}
+	return &proxyVersion{image: imageName + ":" + tag, network: state.networkID}, nil
+}
+
+// startReplacement acquires ports 80 and 443 and starts a proxy on them. It restarts the exited container c, or
+// creates a container if c is nil.
+func (s *Supervisor) startReplacement(ctx context.Context, state *clusterState, version proxyVersion, c *proxyContainer) error {
+	if err := s.ports.acquire(ctx, state); err != nil {
 		return err
 	}
-	if e.network == "" {
+	if version.network == "" {
 		return errNoNetwork
 	}
 
-	if revive == nil {
-		in, err := k.createContainer(ctx, e)
+	if c == nil {
+		created, err := s.createContainer(ctx, version)
 		if err != nil {
 			return fmt.Errorf("create the proxy: %w", err)
 		}
-		revive = &in
+		c = &created
 	}
 
-	if err := k.startProxy(ctx, *revive); err != nil {
-		if ctx.Err() == nil { // else it may have the listeners, and the next daemon finds out
-			err = errors.Join(err, k.removeContainers(ctx, *revive))
+	if err := s.startProxy(ctx, *c); err != nil {
+		// If the daemon is shutting down, keep the container. The proxy may already have received the listening
+		// sockets, which the next daemon will find out.
+		if ctx.Err() == nil {
+			err = errors.Join(err, s.removeContainers(ctx, *c))
 		}
 		return fmt.Errorf("start the proxy: %w", err)
 	}
 
-	k.cfg.Log.Info("the proxy answers on ports 80 and 443", "container", revive.id, "image", e.image)
+	s.cfg.Log.Info("the proxy answers on ports 80 and 443", "container", c.id, "image", version.image)
 	return nil
 }
 
-// retireAll lets proxies finish their requests. One that does not obey is killed when its time is up.
-func (k *Supervisor) retireAll(ctx context.Context, all []proxyContainer) {
-	for _, in := range all {
-		k.mu.Lock()
-		p := k.proxies[in.token]
-		k.mu.Unlock()
+// retireAll tells the proxies in the containers to stop accepting connections, finish their requests and exit.
+// A later reconcile kills a proxy that still runs after retireTimeout.
+func (s *Supervisor) retireAll(ctx context.Context, containers []proxyContainer) {
+	for _, c := range containers {
+		s.mu.Lock()
+		p := s.proxies[c.token]
+		s.mu.Unlock()
 
 		if p != nil {
-			k.cfg.Log.Info("a proxy retires", "container", in.id)
-			k.retire(ctx, p)
+			s.cfg.Log.Info("a proxy retires", "container", c.id)
+			s.retire(ctx, p)
 		}
 	}
 }
 
-// stopTimeout is how many seconds a proxy has for its requests when its host leaves the cluster or shuts down.
-const stopTimeout = 5
+// Suspend stops and removes all proxies, for example before the host leaves its cluster. No proxy is started until
+// resume is called. The caller must call resume even if Suspend returns an error.
+func (s *Supervisor) Suspend(ctx context.Context) (resume func(), err error) {
+	s.suspensions.Add(1)
+	resume = func() {
+		s.suspensions.Add(-1)
+		s.wakeReconcile.Send()
+	}
 
-// Suspend ends the proxy, as before the host leaves its cluster, and starts none until resume is called. That must be done also after
-// an error.
-func (k *Supervisor) Suspend(ctx context.Context) (resume func(), err error) {
-	k.suspensions.Add(1)
-	resume = func() { k.suspensions.Add(-1); k.wakeReconcile.Send() }
+	s.reconcileMu.Lock()
+	defer s.reconcileMu.Unlock()
 
-	k.reconcileMu.Lock()
-	defer k.reconcileMu.Unlock()
-
-	all, err := k.listContainers(ctx)
+	containers, err := s.listContainers(ctx)
 	if err != nil {
 		return resume, err
 	}
 
-	k.retireAll(ctx, all)
-	k.ports.release()
-	for _, in := range all {
-		if in.state == container.StateRunning {
-			_ = k.cfg.Containers.ContainerStop(ctx, in.id, "", nil) // else its removal kills it
+	s.retireAll(ctx, containers)
+	s.ports.release()
+	for _, c := range containers {
+		if c.state == container.StateRunning {
+			// If the graceful stop fails, the removal below kills the container.
+			_ = s.cfg.Containers.ContainerStop(ctx, c.id, "", nil)
 		}
 	}
-	return resume, k.removeContainers(ctx, all...)
-}
-
-// removeUnusedImages removes the images that no proxy has, or is going to have.
-func (k *Supervisor) removeUnusedImages(ctx context.Context, want *proxyVersion) error {
-	all, err := k.listContainers(ctx)
-	if err != nil {
-		return err
-	}
-
-	for image := range k.images {
-		if want != nil && want.image == image || slices.ContainsFunc(all, func(in proxyContainer) bool { return in.version.image == image }) {
-			continue
-		}
-
-		delete(k.images, image)
-		if _, err := k.cfg.Images.ImageRemove(ctx, image, true, false); err != nil && !errdefs.IsNotFound(err) {
-			k.cfg.Log.Warn("remove the image of an earlier proxy", "image", image, "err", err)
-		}
-	}
-	return nil
+	return resume, s.removeContainers(ctx, containers...)
 }

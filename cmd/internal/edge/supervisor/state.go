@@ -8,89 +8,104 @@ import (
 	"github.com/minictl/minictl/cmd/internal/edge/wire"
 )
 
-// CallState asks a host what its proxy serves.
-var CallState = rpc.Call[struct{}, State]{Name: "stream/edge-state", Callers: rpc.Managers, Idempotent: true, MaxResponse: 8 << 20}
-
-// State is what a host's proxy serves now. That of a worker may be a lie.
-type State struct {
-	// Wanted is set if the cluster has a route and this host is to answer.
-	Wanted bool `json:",omitempty"`
-	// Running is set while the proxy has its table and both ports. Else, if it is wanted, Error says why not and what to do.
-	Running bool   `json:",omitempty"`
-	Error   string `json:",omitempty"`
-	// Starting is set if that passes by itself.
-	Starting bool `json:",omitempty"`
-	// Blocked says by port how the host's firewall keeps clients from a proxy that runs. Only CallState fills it.
-	Blocked map[uint16]string `json:",omitempty"`
-
-	// The rest is what the proxy has confirmed, and empty unless it runs.
-	Container  string            `json:",omitempty"` // ID
-	Routes     []wire.Route      `json:",omitempty"`
-	Serials    map[string]string `json:",omitempty"` // of the certificates, by name, as big.Int's Text(16)
-	Thumbprint string            `json:",omitempty"`
+// CallState is the RPC with which a manager asks a host for the State of its reverse proxy.
+var CallState = rpc.Call[struct{}, State]{
+	Name:        "stream/edge-state",
+	Callers:     rpc.Managers,
+	Idempotent:  true,
+	MaxResponse: 8 << 20,
 }
 
-// Handler answers CallState.
-func (k *Supervisor) Handler() rpc.Handler {
+// State describes a host's reverse proxy. Workers are not trusted, so a State from a worker may be false.
+type State struct {
+	// Wanted is true if the cluster has at least one route and this host should run a proxy.
+	Wanted bool `json:",omitempty"`
+	// Running is true while the proxy has its routing table and listens on ports 80 and 443.
+	Running bool `json:",omitempty"`
+	// Error says why a wanted proxy is not running, and what the operator can do.
+	Error string `json:",omitempty"`
+	// Starting is true if Error will go away without the operator's help.
+	Starting bool `json:",omitempty"`
+	// Blocked explains, by port, how the host's firewall keeps clients from a running proxy. Only CallState sets it.
+	Blocked map[uint16]string `json:",omitempty"`
+
+	// The remaining fields describe the running proxy and the table that it has confirmed. They are empty unless
+	// Running is true.
+	Container  string            `json:",omitempty"` // the ID of the proxy's container
+	Routes     []wire.Route      `json:",omitempty"`
+	Serials    map[string]string `json:",omitempty"` // certificate serial numbers by domain name, as big.Int's Text(16)
+	Thumbprint string            `json:",omitempty"` // of the ACME account key, with which the proxy answers challenges
+}
+
+// Handler returns the handler of CallState.
+func (s *Supervisor) Handler() rpc.Handler {
 	return CallState.Handle(func(ctx context.Context, _ struct{}) (State, error) {
-		s := k.State()
-		if s.Running {
-			s.Blocked = k.cfg.BlockedPorts(ctx)
+		state := s.State()
+		if state.Running {
+			state.Blocked = s.cfg.BlockedPorts(ctx)
 		}
-		return s, nil
+		return state, nil
 	})
 }
 
-// State returns what this host's proxy serves now. The caller must not change it.
-func (k *Supervisor) State() (s State) {
-	p := k.activeProxy()
+// State returns the current state of this host's proxy. The caller must not modify its maps and slices.
+func (s *Supervisor) State() State {
+	active := s.activeProxy()
 
-	k.mu.Lock()
-	defer k.mu.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 
-	if k.clusterState == nil && p != nil {
-		return State{Wanted: true, Starting: true, Error: "the daemon has restarted, and its copy of the cluster's state has not caught up yet"}
+	if s.clusterState == nil && active != nil {
+		return State{
+			Wanted:   true,
+			Starting: true,
+			Error:    "the daemon has restarted, and its copy of the cluster's state has not caught up yet",
+		}
 	}
-	if k.clusterState == nil || !k.clusterState.proxyWanted {
-		return s
+	if s.clusterState == nil || !s.clusterState.proxyWanted {
+		return State{}
 	}
 
-	if p != nil {
-		s = p.confirmed
+	var state State
+	if active != nil {
+		state = active.confirmed
 	}
-	if s.Wanted = true; s.Running {
-		s.Container = p.containerID
-	} else {
-		s.Error, s.Starting = cmp.Or(k.lastError, s.Error, "the proxy is starting"), k.lastError == "" || k.lastErrorIsTransient
+	state.Wanted = true
+	if state.Running {
+		state.Container = active.containerID
+		return state
 	}
-	return s
+
+	state.Error = cmp.Or(s.lastError, state.Error, "the proxy is starting")
+	state.Starting = s.lastError == "" || s.lastErrorIsTransient
+	return state
 }
 
-// Warnings says for docker info why this host does not answer, or runs an earlier proxy.
-func (k *Supervisor) Warnings() []string {
-	s := k.State()
+// Warnings returns the lines for `docker info` that say why this host runs no proxy, or still runs an outdated one.
+func (s *Supervisor) Warnings() []string {
+	state := s.State()
 
-	k.mu.Lock()
-	defer k.mu.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 
-	switch {
-	case !s.Wanted || k.lastError == "":
+	if !state.Wanted || s.lastError == "" {
 		return nil
-	case s.Running:
-		return []string{"WARNING: the proxy for routes answers, but could not be replaced or tidied up: " + k.lastError}
 	}
-	return []string{"WARNING: this host does not answer for the cluster's routes: " + k.lastError}
+	if state.Running {
+		return []string{"WARNING: the proxy for routes answers, but could not be replaced or tidied up: " + s.lastError}
+	}
+	return []string{"WARNING: this host does not answer for the cluster's routes: " + s.lastError}
 }
 
-// Counts returns the requests that this host's proxy has answered, or nothing if none runs.
-func (k *Supervisor) Counts(ctx context.Context) ([]wire.Counts, error) {
-	p := k.activeProxy()
-	if p == nil {
+// Counts returns the proxy's request counters for each route, or nil if no proxy is running.
+func (s *Supervisor) Counts(ctx context.Context) ([]wire.Counts, error) {
+	active := s.activeProxy()
+	if active == nil {
 		return nil, nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, hangTimeout)
+	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
 
-	return p.client.Counts(ctx)
+	return active.client.Counts(ctx)
 }

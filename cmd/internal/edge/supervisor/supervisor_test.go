@@ -69,9 +69,15 @@ func (h *host) boot(version string) {
 			defer h.mu.Unlock()
 			return h.records
 		},
-		Program:    Program{User: os.Getuid(), Version: func() (string, error) { return version, nil }, WriteRootFS: func(io.Writer) error { return nil }},
+		Program: Program{
+			User:        os.Getuid(),
+			Version:     func() (string, error) { return version, nil },
+			WriteRootFS: func(io.Writer) error { return nil },
+		},
 		Containers: h.machine, Images: h.machine, Allocator: h.machine,
-		RestartingPublisher: func(uint16) string { return "" }, IsRestarting: func(string) bool { return false }, OnPortsChanged: func([]uint16) {},
+		RestartingPublisher: func(uint16) string { return "" },
+		IsRestarting:        func(string) bool { return false },
+		OnPortsChanged:      func([]uint16) {},
 	})
 
 	ctx, cancel := context.WithCancel(h.t.Context())
@@ -79,8 +85,8 @@ func (h *host) boot(version string) {
 	h.supervisor.Restored()
 
 	var running sync.WaitGroup
-	k := h.supervisor
-	running.Go(func() { k.Run(ctx) })
+	s := h.supervisor
+	running.Go(func() { s.Run(ctx) })
 	h.stop = func() { cancel(); running.Wait() }
 	h.t.Cleanup(h.stop)
 }
@@ -297,7 +303,12 @@ func TestTakenPortsAreNamedAndLeftAlone(t *testing.T) {
 func TestPortsOfAnotherAreNotTakenAtOnce(t *testing.T) {
 	h := newHost(t)
 	h.holder = "nginx"
-	cfg := &Config{DataRoot: h.dir, Allocator: h.machine, Self: func() cluster.Node { return cluster.Node{} }, RestartingPublisher: func(uint16) string { return "" }}
+	cfg := &Config{
+		DataRoot:            h.dir,
+		Allocator:           h.machine,
+		Self:                func() cluster.Node { return cluster.Node{} },
+		RestartingPublisher: func(uint16) string { return "" },
+	}
 
 	before := webPorts{cfg: cfg}
 	if before.acquire(t.Context(), &clusterState{}) == nil {

@@ -1,0 +1,137 @@
+package supervisor
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/data/keyspace"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/edge/wire"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+// clusterState holds everything that the supervisor needs from the cluster's store, as of one moment. It is not
+// modified once the supervisor's loops share it.
+type clusterState struct {
+	proxyWanted bool           // some service has a route, and this host should run a proxy
+	networkID   string         // of the overlay that connects proxies and replicas; empty until that network exists
+	rev         store.Revision // of the last change, not counting changes of tasks
+
+	services     []*object.Service
+	tasks        []*object.Task
+	settings     object.Edge
+	certificates map[string]wire.Certificate // by domain name
+	serials      map[string]string           // the certificates' serial numbers, by domain name
+}
+
+// storeCache holds the decoded values of the watched part of the store. Its maps are indexed by store key.
+type storeCache struct {
+	view         *object.View // services and tasks
+	settings     map[string]*object.Edge
+	certificates map[string]*object.Certificate
+	nodes        map[string]*cluster.NodeSpec
+	networks     map[string]*network
+	rev          store.Revision // of the last change, not counting changes of tasks
+}
+
+// network holds the fields of a stored network that the supervisor reads.
+type network struct {
+	ID   string `json:"id"`
+	Name string `json:"name"`
+}
+
+func newStoreCache() *storeCache {
+	return &storeCache{
+		view:         object.NewView(),
+		settings:     map[string]*object.Edge{},
+		certificates: map[string]*object.Certificate{},
+		nodes:        map[string]*cluster.NodeSpec{},
+		networks:     map[string]*network{},
+	}
+}
+
+// apply updates the cache with a batch of watch events. It returns the errors of the values that it cannot decode.
+func (c *storeCache) apply(batch []store.Event) error {
+	var errs []error
+	for _, event := range batch {
+		key := event.Pair.Key
+
+		var err error
+		switch keyspace.Kind(key) {
+		case object.KeyEdgePrefix:
+			err = applyEvent(c.settings, event)
+		case object.KeyCertificate:
+			err = applyEvent(c.certificates, event)
+		case keyspace.SpecPrefix:
+			err = applyEvent(c.nodes, event)
+		case keyspace.NetworkPrefix:
+			err = applyEvent(c.networks, event)
+		default:
+			_, err = c.view.Apply([]store.Event{event})
+		}
+		if err != nil {
+			// Carry on, so that one damaged value does not take the other sites down.
+			errs = append(errs, err)
+		}
+
+		isTaskEvent := strings.HasPrefix(key, object.KeyTask) || strings.HasPrefix(key, object.KeyStatus)
+		if !isTaskEvent {
+			c.rev = event.Rev
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// applyEvent decodes the event's value into values, or deletes the event's key from values.
+func applyEvent[T any](values map[string]*T, event store.Event) error {
+	if event.Deleted {
+		delete(values, event.Pair.Key)
+		return nil
+	}
+
+	value := new(T)
+	if err := json.Unmarshal(event.Pair.Value, value); err != nil {
+		return fmt.Errorf("read %s: %w", event.Pair.Key, err)
+	}
+	values[event.Pair.Key] = value
+	return nil
+}
+
+// clusterState returns the cached state as it applies to the host self. The caller adds certificates and serials,
+// for which private keys have to be decrypted.
+func (c *storeCache) clusterState(self cluster.Node) *clusterState {
+	state := &clusterState{
+		rev:      c.rev,
+		services: slices.Collect(maps.Values(c.view.Services)),
+		tasks:    slices.Collect(maps.Values(c.view.Tasks)),
+	}
+	if settings := c.settings[object.KeyEdge]; settings != nil {
+		state.settings = *settings
+	}
+
+	for _, n := range c.networks {
+		if n.Name == api.EdgeNetwork {
+			state.networkID = n.ID
+		}
+	}
+
+	var nodeLabels map[string]string
+	if spec := c.nodes[keyspace.SpecPrefix+string(self.ID)]; spec != nil {
+		nodeLabels = spec.Labels
+	}
+	state.proxyWanted = state.settings.Serves(self.IsWorker(), nodeLabels) && slices.ContainsFunc(state.services, hasRoute)
+	return state
+}
+
+// hasRoute reports whether the service's labels declare a route: a domain name and path for the proxy to serve.
+func hasRoute(service *object.Service) bool {
+	// A manager of an older release may have stored a label that does not parse. It counts as no route.
+	routes, _ := api.Routes(service.Spec.Labels)
+	return len(routes) > 0
+}
