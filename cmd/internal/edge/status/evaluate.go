@@ -1,164 +1,131 @@
 package status
 
 import (
-	"cmp"
-	"fmt"
 	"slices"
-	"strings"
 	"time"
-	"unicode"
 
-	"github.com/containerd/errdefs"
-
-	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/routing"
-	"github.com/minictl/minictl/cmd/internal/edge/supervisor"
 	"github.com/minictl/minictl/cmd/internal/edge/table"
-	"github.com/minictl/minictl/cmd/internal/edge/wire"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
 
-// soon is how far off the next attempt at a certificate may be for that to be on its way.
-const soon = 15 * time.Second
+// pendingRetryWindow is how soon a failed certificate order must be retried for the certificate to count as pending.
+const pendingRetryWindow = 15 * time.Second
 
-// evaluator are what the status of routes is worked out from.
+// evaluator computes the status of routes from data that was loaded beforehand. A route is a domain name and path
+// that the hosts' reverse proxies forward to a service.
 type evaluator struct {
-	now          time.Time
-	edge         object.Edge
-	counts       map[string]servicestatus.Count // by service ID
-	certificates map[string]*object.Certificate // by name
-	hosts        []hostState
+	now           time.Time
+	settings      object.Edge
+	replicaCounts map[string]servicestatus.Count // by service ID
+	certificates  map[string]*object.Certificate // by domain name
+	hosts         []hostState                    // the hosts that should run a proxy
 }
 
-// hostState is one that is to answer.
-type hostState struct {
-	name    string
-	problem string // why it answers for no route
-	pending bool   // that passes by itself
-	routes  map[wire.Route]bool
-	serials map[string]string
-	blocked map[uint16]string // why clients do not reach a port
-}
-
-// downHost returns a member that cannot be asked.
-func downHost(m cluster.Member) hostState {
-	if m.State == cluster.DaemonDown {
-		return hostState{name: m.Name, problem: "its daemon is down, so its proxy learns of no change"}
-	}
-	return hostState{name: m.Name, problem: "it is down"}
-}
-
-// hostFromResponse returns a host as it describes itself.
-func hostFromResponse(name string, state supervisor.State, err error) hostState {
-	h := hostState{name: name, routes: map[wire.Route]bool{}, serials: state.Serials, blocked: state.Blocked}
-	switch {
-	case errdefs.IsNotImplemented(err):
-		h.problem = "its release has no routes, and keeps all hosts from answering: upgrade minictl there"
-	case err != nil:
-		h.problem, h.pending = "it cannot be asked: "+printable(err.Error()), true
-	case !state.Running:
-		h.problem, h.pending = cmp.Or(printable(state.Error), "its proxy is starting"), !state.Wanted || state.Starting
-	}
-
-	for _, r := range state.Routes {
-		h.routes[r] = true
-	}
-	return h
-}
-
-// firewallProblem says how the host's firewall keeps clients from a route, if it does.
-func (h hostState) firewallProblem(r api.Route) string {
-	switch {
-	case r.Plain:
-		return printable(h.blocked[80])
-	case h.blocked[443] != "" && h.blocked[80] != "": // the redirect and the CA need that too
-		return printable(h.blocked[443]) + "; and " + printable(h.blocked[80])
-	}
-	return printable(h.blocked[443])
-}
-
-// printable keeps what a worker says from steering a terminal.
-func printable(text string) string {
-	return strings.Map(func(c rune) rune {
-		if !unicode.IsPrint(c) {
-			return ' '
-		}
-		return c
-	}, fmt.Sprintf("%.500s", text))
-}
-
-func (f evaluator) evaluate(r table.Route) api.RouteStatus {
-	spec, count := r.Service.Spec, f.counts[r.Service.ID]
-	out := api.RouteStatus{
-		Route: r.Route, Service: spec.Name, Stack: spec.Labels[api.LabelStack], Ready: int(count.Serving), Wanted: int(count.Wanted), //nolint:gosec // at most 5,000
-		Answering: []string{}, Silent: map[string]string{},
+// evaluate returns the status of one route. The route is pending if it lacks something that should arrive without the
+// operator's help: its certificate, its first ready replica, or a host's proxy.
+func (e evaluator) evaluate(route table.Route) api.RouteStatus {
+	count := e.replicaCounts[route.Service.ID]
+	status := api.RouteStatus{
+		Route:     route.Route,
+		Service:   route.Service.Spec.Name,
+		Stack:     route.Service.Spec.Labels[api.LabelStack],
+		Ready:     int(count.Serving),
+		Wanted:    int(count.Wanted),
+		Answering: []string{},
+		Silent:    map[string]string{},
 	}
 	for _, replica := range count.Replicas {
-		if slices.Contains(replica.ClosedPorts, r.Port) {
-			out.Ready, out.Deaf = out.Ready-1, out.Deaf+1
+		if slices.Contains(replica.ClosedPorts, route.Port) {
+			// The replica runs, but does not listen on this route's port. The API calls that deaf.
+			status.Ready--
+			status.Deaf++
 		}
 	}
 
-	if !r.Plain {
-		out.Certificate, out.Pending = f.certificate(r.Route)
-	}
-	hopeless := !r.Plain && out.Certificate.Serial == "" && !out.Pending // whichever replica comes, no handshake will succeed
-	if r.ShadowedBy != nil {
-		out.Shadowed, out.Pending = r.ShadowedBy.Spec.Name, false
-		return out
+	usesTLS := !route.Plain
+	certPending := false
+	if usesTLS {
+		status.Certificate, certPending = e.evaluateCertificate(route.Route)
 	}
 
-	out.Pending = out.Pending || !hopeless && r.Port != 0 && out.Ready == 0 && out.Wanted > out.Deaf
-	for _, h := range f.hosts {
-		switch c := out.Certificate; {
-		case h.problem != "":
-			out.Silent[h.name], out.Pending = h.problem, out.Pending || h.pending
-		case h.firewallProblem(r.Route) != "":
-			out.Silent[h.name] = h.firewallProblem(r.Route)
-		case !h.routes[served(r)]:
-			out.Silent[h.name], out.Pending = "its proxy does not have the route yet", true
-		case c != nil && c.Serial != "" && h.serials[r.Host] != c.Serial:
-			out.Silent[h.name], out.Pending = "its proxy does not have the certificate yet", true
-		default:
-			out.Answering = append(out.Answering, h.name)
+	if route.ShadowedBy != nil {
+		// An older service has the same route and gets its requests, so there is nothing to wait for.
+		status.Shadowed = route.ShadowedBy.Spec.Name
+		return status
+	}
+
+	// If no certificate is coming, no TLS handshake will succeed, so a replica is not worth waiting for.
+	certFailed := usesTLS && status.Certificate.Serial == "" && !certPending
+	replicaPending := route.Port != 0 && status.Ready == 0 && status.Wanted > status.Deaf
+	status.Pending = certPending || (replicaPending && !certFailed)
+
+	for _, host := range e.hosts {
+		problem, isTransient := evaluateHost(host, route, status.Certificate)
+		if problem == "" {
+			status.Answering = append(status.Answering, host.name)
+			continue
+		}
+
+		status.Silent[host.name] = problem
+		if isTransient {
+			status.Pending = true
 		}
 	}
-
-	slices.Sort(out.Answering)
-	return out
+	slices.Sort(status.Answering)
+	return status
 }
 
-// served returns a route as a proxy has it.
-func served(r table.Route) wire.Route {
-	out := wire.Route{Host: r.Host, Path: r.Path, Plain: r.Plain, Strip: r.Strip, ACME: r.Issuer == api.IssuerACME, Redirect: r.Redirect}
-	if r.Port != 0 {
-		out.Service, out.Port = r.Service.ID, r.Port
+// evaluateHost returns why the host does not serve the route, or "" if it does. cert is nil for a route without TLS.
+func evaluateHost(host hostState, route table.Route, cert *api.CertificateStatus) (problem string, isTransient bool) {
+	if host.problem != "" {
+		return host.problem, host.problemIsTransient
 	}
-	return out
+	if problem := host.firewallProblem(route.Route); problem != "" {
+		return problem, false
+	}
+	if !host.routes[route.ToWire()] {
+		return "its proxy does not have the route yet", true
+	}
+
+	isIssued := cert != nil && cert.Serial != ""
+	if isIssued && host.serials[route.Host] != cert.Serial {
+		return "its proxy does not have the certificate yet", true
+	}
+	return "", false
 }
 
-// certificate returns the state of a route's certificate, and whether a first one is on its way.
-func (f evaluator) certificate(r api.Route) (_ *api.CertificateStatus, pending bool) {
-	out, stored := &api.CertificateStatus{}, f.certificates[r.Host]
+// evaluateCertificate returns the status of the route's certificate. pending is true if the route has no valid
+// certificate from the issuer that it asks for, but should get one soon.
+func (e evaluator) evaluateCertificate(route api.Route) (status *api.CertificateStatus, pending bool) {
+	status = &api.CertificateStatus{}
+	stored := e.certificates[route.Host]
 	if stored != nil {
-		out.Error, out.Next = stored.Error, stored.Next
+		status.Error = stored.Error
+		status.Next = stored.Next
 		if leaf := stored.Leaf(); leaf != nil {
-			out.Serial, out.Issuer = leaf.SerialNumber.Text(16), printable(leaf.Issuer.CommonName)
-			out.NotBefore, out.NotAfter = leaf.NotBefore, leaf.NotAfter
+			status.Serial = leaf.SerialNumber.Text(16)
+			status.Issuer = printable(leaf.Issuer.CommonName)
+			status.NotBefore = leaf.NotBefore
+			status.NotAfter = leaf.NotAfter
 		}
 	}
 
-	switch orders := routing.Orders(f.edge.EdgeSettings); {
-	case r.Issuer == api.IssuerACME && !orders:
-		out.Error, out.Next = routing.NoAccount, time.Time{}
-		return out, false
-	case out.Error == routing.NoAccount: // the leader has yet to see the change
-		out.Error = ""
+	usesACME := route.Issuer == api.IssuerACME
+	isACMEConfigured := routing.Orders(e.settings.EdgeSettings)
+	if usesACME && !isACMEConfigured {
+		status.Error = routing.NoAccount
+		status.Next = time.Time{}
+		return status, false
+	}
+	if status.Error == routing.NoAccount {
+		// The stored error is out of date: the leader has not seen the changed settings or route yet.
+		status.Error = ""
 	}
 
-	lacking := out.Serial == "" || stored.Issuer != r.Issuer || out.NotAfter.Before(f.now)
-	retried := r.Issuer == api.IssuerACME && out.Next.Before(f.now.Add(soon))
-	return out, lacking && (out.Error == "" || retried)
+	needsCertificate := status.Serial == "" || stored.Issuer != route.Issuer || status.NotAfter.Before(e.now)
+	retriesSoon := usesACME && status.Next.Before(e.now.Add(pendingRetryWindow))
+	return status, needsCertificate && (status.Error == "" || retriesSoon)
 }

@@ -21,130 +21,160 @@ import (
 
 // The limits of the settings.
 const (
-	maxAddress = 254
-	maxURL     = 2000
-	maxRoots   = 20
-	maxProxies = 1000
+	maxEmailLength    = 254
+	maxURLLength      = 2000
+	maxRoots          = 20
+	maxTrustedProxies = 1000
 )
 
-// EdgeSettings returns the settings.
-func (s *Backend) EdgeSettings(ctx context.Context) (api.EdgeSettings, error) {
-	e, err := object.ReadEdge(ctx, s.Store, false)
-	return e.EdgeSettings, err
+// EdgeSettings returns the cluster-wide settings for the reverse proxies and their certificates.
+func (b *Backend) EdgeSettings(ctx context.Context) (api.EdgeSettings, error) {
+	stored, err := object.ReadEdge(ctx, b.Store, false)
+	return stored.EdgeSettings, err
 }
 
-// EdgeUpdate replaces the settings, unless they have changed since their Version.
-func (s *Backend) EdgeUpdate(ctx context.Context, settings api.EdgeSettings) error {
-	next, err := normalizeSettings(settings)
+// EdgeUpdate validates and stores the settings. It returns a conflict if settings.Version is not the stored version.
+func (b *Backend) EdgeUpdate(ctx context.Context, settings api.EdgeSettings) error {
+	normalized, err := normalizeSettings(settings)
 	if err != nil {
 		return apierror.Invalid("%v", err)
 	}
 
-	ctx, cancel := s.Quorum.WithLeader(ctx)
+	ctx, cancel := b.Quorum.WithLeader(ctx)
 	defer cancel()
 
-	stale := false
-	_, err = store.Update(ctx, s.Store, func() (store.Txn, error) {
-		e, err := object.ReadEdge(ctx, s.Store, true)
-		if stale = e.Version != settings.Version; stale || err != nil {
+	isStale := false
+	_, err = store.Update(ctx, b.Store, func() (store.Txn, error) {
+		stored, err := object.ReadEdge(ctx, b.Store, true)
+		if err != nil {
 			return store.Txn{}, err
 		}
+		isStale = stored.Version != settings.Version
+		if isStale {
+			return store.Txn{}, nil // write nothing
+		}
 
-		e.EdgeSettings = next
-		return store.JSONTxn([]store.Cond{{Key: object.KeyEdge, Rev: e.Rev}}, map[string]any{object.KeyEdge: e})
+		// The stored value also holds the ACME account's thumbprint, which stays as it is.
+		stored.EdgeSettings = normalized
+		return store.JSONTxn([]store.Cond{{Key: object.KeyEdge, Rev: stored.Rev}}, map[string]any{object.KeyEdge: stored})
 	})
-
-	switch {
-	case err != nil:
-		return s.Quorum.Explain("change the settings for routes", err)
-	case stale:
+	if err != nil {
+		return b.Quorum.Explain("change the settings for routes", err)
+	}
+	if isStale {
 		return apierror.Conflict("update out of sequence: the settings for routes have changed since version %d", settings.Version)
 	}
-	return s.Quorum.Synced(ctx)
+	return b.Quorum.Synced(ctx)
 }
 
-// normalizeSettings returns settings as they are stored.
-func normalizeSettings(s api.EdgeSettings) (out api.EdgeSettings, err error) {
-	out.AccessLog, out.ManagersOnly = s.AccessLog, s.ManagersOnly
-	if out.ACMEEmail, err = normalizeEmail(s.ACMEEmail); err != nil {
+// normalizeSettings validates the settings, and returns them in the form in which they are stored.
+func normalizeSettings(in api.EdgeSettings) (api.EdgeSettings, error) {
+	out := api.EdgeSettings{AccessLog: in.AccessLog, ManagersOnly: in.ManagersOnly}
+
+	var err error
+	if out.ACMEEmail, err = normalizeEmail(in.ACMEEmail); err != nil {
 		return out, err
 	}
-	if out.ACMEDirectory, err = normalizeDirectory(s.ACMEDirectory); err != nil {
+	if out.ACMEDirectory, err = normalizeDirectory(in.ACMEDirectory); err != nil {
 		return out, err
 	}
-	if out.ACMECA, err = normalizeRoots(s.ACMECA); err != nil {
+	if out.ACMECA, err = normalizeRoots(in.ACMECA); err != nil {
 		return out, fmt.Errorf("invalid --acme-ca: %w", err)
 	}
-
-	if len(s.TrustedProxies) > maxProxies {
-		return out, fmt.Errorf("there can be %d trusted proxies at most, not %d: give prefixes", maxProxies, len(s.TrustedProxies))
-	}
-	for _, text := range s.TrustedProxies {
-		p, err := routing.ParseProxy(text)
-		if err != nil {
-			return out, err
-		}
-		if !slices.Contains(out.TrustedProxies, p) {
-			out.TrustedProxies = append(out.TrustedProxies, p)
-		}
-	}
-	return out, nil
+	out.TrustedProxies, err = normalizeTrustedProxies(in.TrustedProxies)
+	return out, err
 }
 
+// normalizeEmail returns the bare contact address for the ACME account. An empty text is valid.
 func normalizeEmail(text string) (string, error) {
-	if text = strings.TrimSpace(text); text == "" {
+	text = strings.TrimSpace(text)
+	if text == "" {
 		return "", nil
 	}
 
-	// A CA takes it as a mailto: URL in ASCII, without fields.
-	a, err := mail.ParseAddress(strings.TrimPrefix(text, "mailto:"))
-	odd := func(c rune) bool { return c <= ' ' || c > '~' || strings.ContainsRune(`?#%,"()<>[]\:;`, c) }
-	if err != nil || len(a.Address) > maxAddress || strings.ContainsFunc(a.Address, odd) || strings.Count(a.Address, "@") != 1 ||
-		!strings.Contains(a.Address[strings.Index(a.Address, "@"):], ".") {
+	parsed, err := mail.ParseAddress(strings.TrimPrefix(text, "mailto:"))
+	if err != nil || !isValidContact(parsed.Address) {
 		return "", fmt.Errorf("invalid --acme-email %.80q: want one address in ASCII, such as me@example.com", text)
 	}
-	return a.Address, nil
+	return parsed.Address, nil
 }
 
+// isValidContact reports whether a CA can take the address: as a mailto: URL in ASCII, without header fields.
+func isValidContact(address string) bool {
+	isForbidden := func(c rune) bool { return c <= ' ' || c > '~' || strings.ContainsRune(`?#%,"()<>[]\:;`, c) }
+	if len(address) > maxEmailLength || strings.ContainsFunc(address, isForbidden) {
+		return false
+	}
+
+	_, domain, _ := strings.Cut(address, "@")
+	return strings.Count(address, "@") == 1 && strings.Contains(domain, ".")
+}
+
+// normalizeDirectory validates the URL of an ACME server's directory. An empty text is valid.
 func normalizeDirectory(text string) (string, error) {
-	if text = strings.TrimSpace(text); text == "" {
+	text = strings.TrimSpace(text)
+	if text == "" {
 		return "", nil
 	}
 
-	u, err := url.Parse(text)
-	switch {
-	case err == nil && u.User != nil:
+	parsed, err := url.Parse(text)
+	if err == nil && parsed.User != nil {
 		return "", errors.New("invalid --acme-directory: ACME has no passwords, so leave out what stands before the @")
-	case err != nil || u.Scheme != "https" || u.Hostname() == "" || len(text) > maxURL:
+	}
+
+	isHTTPSURL := err == nil && parsed.Scheme == "https" && parsed.Hostname() != ""
+	if !isHTTPSURL || len(text) > maxURLLength {
 		return "", fmt.Errorf("invalid --acme-directory %.200q: want an https URL, such as %s",
 			text, "https://acme-staging-v02.api.letsencrypt.org/directory")
 	}
 	return text, nil
 }
 
-// normalizeRoots returns the certificates in a text and nothing else, since all who may read the settings see them.
+// normalizeRoots extracts the PEM certificates from text. They are the roots with which the ACME server's own TLS
+// certificate is verified. An empty text is valid.
 func normalizeRoots(text string) (string, error) {
 	if strings.TrimSpace(text) == "" {
 		return "", nil
 	}
-	rest, err := textfile.Decode([]byte(text))
+	data, err := textfile.Decode([]byte(text))
 	if err != nil {
 		return "", err
 	}
 
-	var all []string
-	for block, rest := pem.Decode(rest); block != nil; block, rest = pem.Decode(rest) {
+	var roots []string
+	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != "CERTIFICATE" {
+			// Drop private keys and the like: everyone who may read the settings would see them.
 			continue
 		}
 		if _, err := x509.ParseCertificate(block.Bytes); err != nil {
-			return "", fmt.Errorf("its certificate %d is damaged: %w", len(all)+1, err)
+			return "", fmt.Errorf("its certificate %d is damaged: %w", len(roots)+1, err)
 		}
-		all = append(all, string(pem.EncodeToMemory(&pem.Block{Type: block.Type, Bytes: block.Bytes})))
+		roots = append(roots, string(pem.EncodeToMemory(&pem.Block{Type: block.Type, Bytes: block.Bytes})))
 	}
 
-	if len(all) == 0 || len(all) > maxRoots {
-		return "", fmt.Errorf("it has %d certificates in PEM: want 1 to %d, the roots of the ACME server's own certificate", len(all), maxRoots)
+	if len(roots) == 0 || len(roots) > maxRoots {
+		return "", fmt.Errorf("it has %d certificates in PEM: want 1 to %d, the roots of the ACME server's own certificate",
+			len(roots), maxRoots)
 	}
-	return strings.Join(all, ""), nil
+	return strings.Join(roots, ""), nil
+}
+
+// normalizeTrustedProxies converts addresses and prefixes to prefixes in CIDR notation, without duplicates.
+func normalizeTrustedProxies(proxies []string) ([]string, error) {
+	if len(proxies) > maxTrustedProxies {
+		return nil, fmt.Errorf("there can be %d trusted proxies at most, not %d: give prefixes", maxTrustedProxies, len(proxies))
+	}
+
+	var prefixes []string
+	for _, text := range proxies {
+		prefix, err := routing.ParseProxy(text)
+		if err != nil {
+			return nil, err
+		}
+		if !slices.Contains(prefixes, prefix) {
+			prefixes = append(prefixes, prefix)
+		}
+	}
+	return prefixes, nil
 }

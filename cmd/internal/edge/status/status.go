@@ -1,12 +1,12 @@
-// Package status answers the API about the edge: the routes with their certificates and hosts, the settings, and the access logs.
-// It runs on managers.
+// Package status is the API's back end for the cluster's reverse proxies. It lists the routes (the domain names and
+// paths that lead to services) with their status, reads and changes the proxies' settings, and collects their access
+// logs. It runs on managers.
 package status
 
 import (
 	"context"
 	"io"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/minictl/minictl/cluster"
@@ -19,163 +19,152 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
 
-// hostTimeout is how long a host may take to say what it serves.
-const hostTimeout = 3 * time.Second
-
-// Quorum bounds and explains what needs a leader.
+// Quorum supports the operations that need the cluster to have a leader.
 type Quorum interface {
+	// WithLeader returns a context that ends once it is clear that there is no leader.
 	WithLeader(ctx context.Context) (context.Context, context.CancelFunc)
-	Explain(what string, err error) error
+	// Explain turns the error of an operation into a message for the user.
+	Explain(operation string, err error) error
+	// Synced waits briefly until the live hosts have applied the last write.
 	Synced(ctx context.Context) error
 }
 
-// Backend is the API's back end.
+// Backend implements the API's operations on routes and their settings.
 type Backend struct {
-	Store           store.Store
-	Sealer          certs.Sealer
-	Quorum          Quorum
-	Members         func() []cluster.Member
+	Store  store.Store
+	Sealer certs.Sealer
+	Quorum Quorum
+
+	// Members returns the cluster's hosts.
+	Members func() []cluster.Member
+	// ServiceStatuses returns all services with their replica counts.
 	ServiceStatuses func(ctx context.Context) ([]servicestatus.Service, error)
-	// ProxyState is supervisor.CallState.
+	// ProxyState asks a host for the state of its proxy, with supervisor.CallState.
 	ProxyState func(ctx context.Context, node cluster.NodeID) (supervisor.State, error)
-	// WriteProxyLogs writes those of some hosts' proxies.
-	WriteProxyLogs func(ctx context.Context, nodes []string, o api.LogsOptions, w io.Writer)
+	// WriteProxyLogs writes the logs of the given hosts' proxies to w.
+	WriteProxyLogs func(ctx context.Context, nodes []string, opts api.LogsOptions, w io.Writer)
 }
 
-// RouteList returns the routes that match f, by name. It needs no leader, and asks no host unless there is a route.
-func (s *Backend) RouteList(ctx context.Context, f api.Filters) ([]api.RouteStatus, error) {
-	if err := f.Only("name", "service", "stack"); err != nil {
+// RouteList returns the status of the routes that match filter, sorted by name. It asks each host which routes it
+// serves, and works without a leader.
+func (b *Backend) RouteList(ctx context.Context, filter api.Filters) ([]api.RouteStatus, error) {
+	if err := filter.Only("name", "service", "stack"); err != nil {
 		return nil, err
 	}
-	return s.list(ctx, f, s.loadStored, s.loadHosts)
+	return b.list(ctx, listOptions{filter: filter, queryHosts: true})
 }
 
-// Routes returns all routes without their hosts, and so asks nobody.
-func (s *Backend) Routes(ctx context.Context) ([]api.RouteStatus, error) {
-	return s.list(ctx, nil, s.loadStored)
+// Routes returns the status of all routes, but not which hosts serve them. It contacts no other host.
+func (b *Backend) Routes(ctx context.Context) ([]api.RouteStatus, error) {
+	return b.list(ctx, listOptions{})
 }
 
-func (s *Backend) list(ctx context.Context, f api.Filters, sources ...func(context.Context, *evaluator) error) ([]api.RouteStatus, error) {
-	counted, err := s.ServiceStatuses(ctx)
+type listOptions struct {
+	filter     api.Filters
+	queryHosts bool
+}
+
+func (b *Backend) list(ctx context.Context, opts listOptions) ([]api.RouteStatus, error) {
+	serviceStatuses, err := b.ServiceStatuses(ctx)
 	if err != nil {
 		return nil, err
 	}
 
 	var services []*object.Service
-	known := evaluator{counts: map[string]servicestatus.Count{}, certificates: map[string]*object.Certificate{}, now: time.Now()}
-	for _, v := range counted {
-		services, known.counts[v.ID] = append(services, v.Service), v.Count
+	eval := evaluator{now: time.Now(), replicaCounts: map[string]servicestatus.Count{}}
+	for _, status := range serviceStatuses {
+		services = append(services, status.Service)
+		eval.replicaCounts[status.ID] = status.Count
 	}
 
 	var routes []table.Route
-	for _, r := range table.Routes(services) {
-		if matches(f, r) {
-			routes = append(routes, r)
+	for _, route := range table.Routes(services) {
+		if matchesFilter(opts.filter, route) {
+			routes = append(routes, route)
 		}
 	}
 	if len(routes) == 0 {
-		return []api.RouteStatus{}, nil
+		return []api.RouteStatus{}, nil // no host needs to be asked
 	}
 
-	for _, add := range sources {
-		if err := add(ctx, &known); err != nil {
-			return nil, s.Quorum.Explain("list routes", err)
+	if err := b.loadStored(ctx, &eval); err != nil {
+		return nil, b.Quorum.Explain("list routes", err)
+	}
+	if opts.queryHosts {
+		eval.hosts, err = b.loadHosts(ctx, eval.settings)
+		if err != nil {
+			return nil, b.Quorum.Explain("list routes", err)
 		}
 	}
 
-	out := make([]api.RouteStatus, len(routes))
-	for i, r := range routes {
-		out[i] = known.evaluate(r)
+	statuses := make([]api.RouteStatus, len(routes))
+	for i, route := range routes {
+		statuses[i] = eval.evaluate(route)
 	}
-	return out, nil
+	return statuses, nil
 }
 
-// RouteNames returns the names of all routes, in order.
-func (s *Backend) RouteNames(ctx context.Context) (names []string, err error) {
-	services, err := object.Services(ctx, s.Store, false)
-	for _, r := range table.Routes(services) {
-		names = append(names, r.Name())
+func matchesFilter(filter api.Filters, route table.Route) bool {
+	spec := route.Service.Spec
+	matchesService := filter.Is("service", spec.Name) || filter.Is("service", route.Service.ID)
+	return matchesService && filter.Named("name", route.Name()) && filter.Is("stack", spec.Labels[api.LabelStack])
+}
+
+// loadStored reads the settings and the certificates from this host's copy of the store into eval.
+func (b *Backend) loadStored(ctx context.Context, eval *evaluator) error {
+	settings, err := object.ReadEdge(ctx, b.Store, false)
+	if err != nil {
+		return err
+	}
+	certificates, err := object.Certificates(ctx, b.Store, false)
+	if err != nil {
+		return err
+	}
+
+	eval.settings = settings
+	eval.certificates = map[string]*object.Certificate{}
+	for _, cert := range certificates {
+		eval.certificates[cert.Name] = cert
+	}
+	return nil
+}
+
+// RouteNames returns the names of all routes, sorted and without duplicates.
+func (b *Backend) RouteNames(ctx context.Context) ([]string, error) {
+	services, err := object.Services(ctx, b.Store, false)
+
+	var names []string
+	for _, route := range table.Routes(services) {
+		names = append(names, route.Name())
 	}
 	return slices.Compact(names), err
 }
 
-func matches(f api.Filters, r table.Route) bool {
-	spec := r.Service.Spec
-	return f.Named("name", r.Name()) && f.Is("stack", spec.Labels[api.LabelStack]) && (f.Is("service", spec.Name) || f.Is("service", r.Service.ID))
-}
-
-// loadStored adds the settings and the certificates.
-func (s *Backend) loadStored(ctx context.Context, known *evaluator) (err error) {
-	if known.edge, err = object.ReadEdge(ctx, s.Store, false); err != nil {
+// RouteLogs writes the access logs of all hosts' proxies to w, as api.LogLines.
+func (b *Backend) RouteLogs(ctx context.Context, opts api.LogsOptions, w io.Writer) error {
+	settings, err := object.ReadEdge(ctx, b.Store, false)
+	if err != nil {
 		return err
 	}
-
-	all, err := object.Certificates(ctx, s.Store, false)
-	for _, c := range all {
-		known.certificates[c.Name] = c
-	}
-	return err
-}
-
-// loadHosts adds what the hosts say.
-func (s *Backend) loadHosts(ctx context.Context, known *evaluator) error {
-	members, err := s.proxyHosts(ctx, known.edge)
+	members, err := b.proxyHosts(ctx, settings)
 	if err != nil {
 		return err
 	}
 
-	asking, cancel := context.WithTimeout(ctx, hostTimeout)
-	defer cancel()
-
-	var wg sync.WaitGroup
-	known.hosts = make([]hostState, len(members))
-	for i, m := range members {
-		if known.hosts[i] = downHost(m); m.Alive() {
-			wg.Go(func() {
-				state, err := s.ProxyState(asking, m.ID)
-				known.hosts[i] = hostFromResponse(m.Name, state, err)
-			})
-		}
+	nodeIDs := make([]string, len(members))
+	for i, member := range members {
+		nodeIDs[i] = string(member.ID)
 	}
-	wg.Wait()
+	b.WriteProxyLogs(ctx, nodeIDs, opts, w)
 	return nil
 }
 
-// proxyHosts returns the members that are to answer for routes.
-func (s *Backend) proxyHosts(ctx context.Context, edge object.Edge) (out []cluster.Member, err error) {
-	specs, err := cluster.NodeSpecs(ctx, s.Store)
-	for _, m := range s.Members() {
-		if !m.Witness && edge.Serves(m.IsWorker(), specs[m.ID].Labels) {
-			out = append(out, m)
-		}
-	}
-	return out, err
-}
-
-// RouteLogs writes the access logs of all hosts as api.LogLines.
-func (s *Backend) RouteLogs(ctx context.Context, o api.LogsOptions, w io.Writer) error {
-	edge, err := object.ReadEdge(ctx, s.Store, false)
+// EdgeRoot returns, in PEM, the root certificate of the cluster's CA for private domain names. It creates the CA if
+// there is none.
+func (b *Backend) EdgeRoot(ctx context.Context) ([]byte, error) {
+	root, err := certs.Root(ctx, b.Store, b.Sealer)
 	if err != nil {
-		return err
-	}
-	members, err := s.proxyHosts(ctx, edge)
-	if err != nil {
-		return err
-	}
-
-	nodes := make([]string, len(members))
-	for i, m := range members {
-		nodes[i] = string(m.ID)
-	}
-	s.WriteProxyLogs(ctx, nodes, o, w)
-	return nil
-}
-
-// EdgeRoot returns the root of the cluster's CA in PEM.
-func (s *Backend) EdgeRoot(ctx context.Context) ([]byte, error) {
-	root, err := certs.Root(ctx, s.Store, s.Sealer)
-	if err != nil {
-		return nil, s.Quorum.Explain("create the CA for private names", err)
+		return nil, b.Quorum.Explain("create the CA for private names", err)
 	}
 	return root, nil
 }

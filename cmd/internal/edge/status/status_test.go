@@ -157,7 +157,7 @@ func TestAFirewallSilencesAHost(t *testing.T) {
 	}
 }
 
-func TestRoutesAskNobody(t *testing.T) {
+func TestRoutesQueriesNoHost(t *testing.T) {
 	f := newFixture(t, "a.com:80")
 	f.certify(object.Certificate{Chain: f.root})
 	f.states["good"], f.ProxyState = supervisor.State{}, nil
@@ -203,10 +203,10 @@ func TestSettings(t *testing.T) {
 		t.Errorf("a stale version: %v", err)
 	}
 
-	was, _ := f.EdgeSettings(ctx)
+	previous, _ := f.EdgeSettings(ctx)
 	saved := "\ufeffsubject=x\r\n" + strings.ReplaceAll(string(f.root), "\n", "\r\n") + "-----BEGIN PRIVATE KEY-----\nAA==\n-----END PRIVATE KEY-----\n"
 	f.must(f.EdgeUpdate(ctx, api.EdgeSettings{
-		Version: was.Version, ACMEEmail: " mailto:me@example.com", ACMECA: saved, TrustedProxies: []string{"10.0.0.1", "10.0.0.1/32", "10.1.2.3/16"},
+		Version: previous.Version, ACMEEmail: " mailto:me@example.com", ACMECA: saved, TrustedProxies: []string{"10.0.0.1", "10.0.0.1/32", "10.1.2.3/16"},
 	}))
 
 	e, _ := object.ReadEdge(ctx, f.Store, true)

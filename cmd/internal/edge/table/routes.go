@@ -5,34 +5,57 @@ import (
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/edge/wire"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// Route is a route of a service.
+// Route is a host name and path that the reverse proxy serves, together with the service whose label declares it.
 type Route struct {
 	api.Route
 	Service *object.Service
-	// ShadowedBy is the older service that has the same host and path, and gets the requests. It is nil for the winner.
+	// ShadowedBy is set if several services declare the same host name and path. It points to the oldest of them,
+	// which gets the requests. It is nil in the route of that oldest service.
 	ShadowedBy *object.Service
 }
 
-// Routes returns the routes of some services by host and path, each winner before those that it shadows. It leaves out what does not
-// parse.
-func Routes(services []*object.Service) (all []Route) {
-	for _, s := range services {
-		routes, _ := api.Routes(s.Spec.Labels)
-		for _, r := range routes {
-			all = append(all, Route{Route: r, Service: s})
+// Routes returns the routes of the services, sorted by host name, then by path, then with the oldest service first.
+// It skips routes that do not parse.
+func Routes(services []*object.Service) []Route {
+	var routes []Route
+	for _, service := range services {
+		declared, _ := api.Routes(service.Spec.Labels)
+		for _, route := range declared {
+			routes = append(routes, Route{Route: route, Service: service})
 		}
 	}
 
-	slices.SortFunc(all, func(a, b Route) int {
+	slices.SortFunc(routes, func(a, b Route) int {
 		return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.Path, b.Path), object.Senior(a.Service, b.Service))
 	})
-	for i := 1; i < len(all); i++ {
-		if before := all[i-1]; before.Host == all[i].Host && before.Path == all[i].Path {
-			all[i].ShadowedBy = cmp.Or(before.ShadowedBy, before.Service)
+
+	// Duplicates are now adjacent, and the first of each group shadows the others.
+	for i := 1; i < len(routes); i++ {
+		previous := routes[i-1]
+		if previous.Host == routes[i].Host && previous.Path == routes[i].Path {
+			routes[i].ShadowedBy = cmp.Or(previous.ShadowedBy, previous.Service)
 		}
 	}
-	return all
+	return routes
+}
+
+// ToWire returns the route as it appears in a proxy's routing table.
+func (r Route) ToWire() wire.Route {
+	route := wire.Route{
+		Host:     r.Host,
+		Path:     r.Path,
+		Plain:    r.Plain,
+		Strip:    r.Strip,
+		ACME:     r.Issuer == api.IssuerACME,
+		Redirect: r.Redirect,
+	}
+	if r.Port != 0 { // a redirect has no port, and leads to no service
+		route.Service = r.Service.ID
+		route.Port = r.Port
+	}
+	return route
 }

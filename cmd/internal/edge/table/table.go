@@ -1,57 +1,71 @@
-// Package table works out what a proxy serves. It is pure, and needs no more of the store than a worker sees.
+// Package table builds the reverse proxy's routing table: the routes, their upstreams and their certificates. It does
+// no I/O, and needs only the part of the cluster's state that a worker can read.
 package table
 
 import (
 	"net/netip"
-	"slices"
 
 	"github.com/minictl/minictl/cluster"
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/edge/wire"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// Input is what one host knows. Build changes none of it.
+// Input is one host's view of the cluster. Build does not modify it.
 type Input struct {
 	Services []*object.Service
 	Tasks    []*object.Task // with their statuses
-	// Records are the edge network's, from backends.EdgeRecords. This host's published ones would lag behind a withdrawal.
-	Records      []cluster.Owned
-	Edge         object.Edge
-	Certificates map[string]wire.Certificate // unsealed, by name
+	// Records are the endpoints on the overlay that connects proxies and replicas. They must come from
+	// backends.EdgeRecords: the records that this host has published would still list a replica that is being withdrawn.
+	Records []cluster.Owned
+	// Edge holds the cluster-wide settings of the proxies.
+	Edge object.Edge
+	// Certificates holds the certificates with their decrypted keys, by domain name.
+	Certificates map[string]wire.Certificate
 }
 
-// Build returns the table. The same facts give the same table, in whatever order they come.
+// routePorts holds the container port of each route of one service, by the route's host name followed by its path.
+type routePorts map[string]uint16
+
+// Build returns the routing table. The result does not depend on the order of the services, tasks and records.
 func Build(in Input) wire.Table {
-	out := wire.Table{
-		Services: map[string]wire.Service{}, Certificates: map[string]wire.Certificate{},
-		Thumbprint: in.Edge.Thumbprint, AccessLog: in.Edge.AccessLog,
+	table := wire.Table{
+		Services:     map[string]wire.Service{},
+		Certificates: map[string]wire.Certificate{},
+		Thumbprint:   in.Edge.Thumbprint,
+		AccessLog:    in.Edge.AccessLog,
 	}
 	for _, text := range in.Edge.TrustedProxies {
-		if p, err := netip.ParsePrefix(text); err == nil { // the API refuses others
-			out.TrustedProxies = append(out.TrustedProxies, p)
+		if prefix, err := netip.ParsePrefix(text); err == nil { // the API stores only valid prefixes
+			table.TrustedProxies = append(table.TrustedProxies, prefix)
 		}
 	}
 
-	ports := map[*object.Service]map[string]uint16{}
-	for _, r := range slices.DeleteFunc(Routes(in.Services), func(r Route) bool { return r.ShadowedBy != nil }) {
-		to := wire.Route{Host: r.Host, Path: r.Path, Plain: r.Plain, Strip: r.Strip, ACME: r.Issuer == api.IssuerACME, Redirect: r.Redirect}
-		if r.Port != 0 {
-			if ports[r.Service] == nil {
-				ports[r.Service] = map[string]uint16{}
+	portsByService := map[*object.Service]routePorts{}
+	for _, route := range Routes(in.Services) {
+		if route.ShadowedBy != nil {
+			continue // an older service has the same host name and path
+		}
+		table.Routes = append(table.Routes, route.ToWire())
+
+		if route.Port != 0 { // a redirect has no port, and needs no upstreams
+			if portsByService[route.Service] == nil {
+				portsByService[route.Service] = routePorts{}
 			}
-			to.Service, to.Port, ports[r.Service][r.Host+r.Path] = r.Service.ID, r.Port, r.Port
+			portsByService[route.Service][route.Host+route.Path] = route.Port
 		}
-		out.Routes = append(out.Routes, to)
 
-		if c, issued := in.Certificates[r.Host]; issued && !r.Plain {
-			out.Certificates[r.Host] = c
+		if cert, isIssued := in.Certificates[route.Host]; isIssued && !route.Plain {
+			table.Certificates[route.Host] = cert
 		}
 	}
 
-	f := newReplicaIndex(in.Tasks, in.Records)
-	for s, ports := range ports {
-		out.Services[s.ID] = wire.Service{Name: s.Spec.Name, Upstreams: f.upstreams(s, ports), UpstreamPending: f.isUpstreamPending(s)}
+	replicas := newReplicaIndex(in.Tasks, in.Records)
+	for service, ports := range portsByService {
+		table.Services[service.ID] = wire.Service{
+			Name:            service.Spec.Name,
+			Upstreams:       replicas.upstreams(service, ports),
+			UpstreamPending: replicas.isUpstreamPending(service),
+		}
 	}
-	return out
+	return table
 }

@@ -99,7 +99,7 @@ func TestTheFirstServiceWinsWhateverTheClocksSaid(t *testing.T) {
 	}
 }
 
-func TestComing(t *testing.T) {
+func TestUpstreamPending(t *testing.T) {
 	type change = func(*object.Service, *object.Task)
 	running := object.Status{State: swarm.TaskStateRunning}
 	looping := map[string]int{"host1": 2, "host2": 1}

@@ -12,100 +12,130 @@ import (
 )
 
 const (
-	// crashLoop is the number of failures in a row after which requests no longer wait for a replica.
-	crashLoop = 3
-	// longDelay is a restart delay that no visitor sits out.
-	longDelay = 20 * time.Second
+	// crashLoopFailures is the number of consecutive failures after which requests no longer wait for a replica.
+	crashLoopFailures = 3
+	// longRestartDelay is a restart delay that is too long for a client to wait for.
+	longRestartDelay = 20 * time.Second
 )
 
-// replicaIndex is the replicas of all services.
+// replicaIndex finds the upstreams of a service: the replicas to which the proxy may send requests.
+//
+// It knows a replica from two sources, either of which may be ahead. The task comes from the cluster's store. The
+// endpoint record comes directly from the replica's host, and names the service while the replica is ready.
 type replicaIndex struct {
-	tasks   map[string][]*object.Task  // by service
-	serving map[string][]cluster.Owned // by service
-	down    map[string]bool            // by node
+	tasks          map[string][]*object.Task  // by service ID
+	readyEndpoints map[string][]cluster.Owned // by service ID
+	downNodes      map[string]bool            // by node ID
 }
 
-func newReplicaIndex(tasks []*object.Task, records []cluster.Owned) replicaIndex {
-	f := replicaIndex{tasks: map[string][]*object.Task{}, serving: map[string][]cluster.Owned{}, down: map[string]bool{}}
-	for _, t := range tasks {
-		f.tasks[t.Service] = append(f.tasks[t.Service], t)
+func newReplicaIndex(tasks []*object.Task, endpoints []cluster.Owned) replicaIndex {
+	index := replicaIndex{
+		tasks:          map[string][]*object.Task{},
+		readyEndpoints: map[string][]cluster.Owned{},
+		downNodes:      map[string]bool{},
+	}
+	for _, task := range tasks {
+		index.tasks[task.Service] = append(index.tasks[task.Service], task)
 	}
 
-	for _, r := range records {
+	for _, endpoint := range endpoints {
 		switch {
-		case !r.Alive:
-			f.down[string(r.Owner)] = true
-		case r.Service != nil && r.Address.IsValid():
-			f.serving[r.Service.ID] = append(f.serving[r.Service.ID], r)
+		case !endpoint.Alive:
+			index.downNodes[string(endpoint.Owner)] = true
+		case endpoint.Service != nil && endpoint.Address.IsValid():
+			serviceID := endpoint.Service.ID
+			index.readyEndpoints[serviceID] = append(index.readyEndpoints[serviceID], endpoint)
 		}
 	}
-	return f
+	return index
 }
 
-// upstreams returns those of a service that are ready, by address. ports are those of its routes.
-func (f replicaIndex) upstreams(s *object.Service, ports map[string]uint16) (out []wire.Upstream) {
-	for _, r := range f.serving[s.ID] {
-		out = append(out, wire.Upstream{Addr: r.Address, Ports: portOverrides(f.taskOf(r), ports)})
+// upstreams returns the service's ready replicas, sorted by address and without duplicates. ports holds the current
+// ports of the service's routes.
+func (index replicaIndex) upstreams(service *object.Service, ports routePorts) []wire.Upstream {
+	var upstreams []wire.Upstream
+	for _, endpoint := range index.readyEndpoints[service.ID] {
+		upstream := wire.Upstream{Addr: endpoint.Address}
+		if task := index.findTask(endpoint); task != nil {
+			upstream.Ports = portOverrides(task, ports)
+		}
+		upstreams = append(upstreams, upstream)
 	}
 
-	slices.SortStableFunc(out, func(a, b wire.Upstream) int { return a.Addr.Compare(b.Addr) })
-	return slices.CompactFunc(out, func(a, b wire.Upstream) bool { return a.Addr == b.Addr })
+	slices.SortStableFunc(upstreams, func(a, b wire.Upstream) int { return a.Addr.Compare(b.Addr) })
+	return slices.CompactFunc(upstreams, func(a, b wire.Upstream) bool { return a.Addr == b.Addr })
 }
 
-// taskOf returns the task behind a serving record, or nil if this host has not heard of it yet.
-func (f replicaIndex) taskOf(r cluster.Owned) *object.Task {
-	for _, t := range f.tasks[r.Service.ID] {
-		if t.Node == string(r.Owner) && (t.Status.Container == r.Container || t.ContainerName() == r.Name) {
-			return t
+// findTask returns the task that a ready endpoint belongs to, or nil if this host has not received the task yet.
+func (index replicaIndex) findTask(endpoint cluster.Owned) *object.Task {
+	for _, task := range index.tasks[endpoint.Service.ID] {
+		if task.Node != string(endpoint.Owner) {
+			continue
+		}
+		if task.Status.Container == endpoint.Container || task.ContainerName() == endpoint.Name {
+			return task
 		}
 	}
 	return nil
 }
 
-// portOverrides returns the ports that a task has in place of its service's. t may be nil.
-func portOverrides(t *object.Task, ports map[string]uint16) (other map[string]uint16) {
-	if t == nil {
-		return nil
-	}
-
-	for route, own := range t.Routed.Ports {
-		if port, served := ports[route]; served && port != own {
-			if other == nil {
-				other = map[string]uint16{}
-			}
-			other[route] = own
+// portOverrides returns the task's ports that differ from the service's current ports, or nil. They differ during an
+// update that changes a route's port: the old tasks still listen on the old port.
+func portOverrides(task *object.Task, current routePorts) routePorts {
+	var overrides routePorts
+	for route, taskPort := range task.Routed.Ports {
+		currentPort, isServed := current[route]
+		if !isServed || currentPort == taskPort {
+			continue
 		}
+
+		if overrides == nil {
+			overrides = routePorts{}
+		}
+		overrides[route] = taskPort
 	}
-	return other
+	return overrides
 }
 
-// isUpstreamPending reports whether a request that finds no replica should wait for one.
-//
-// A task that is stored as running counts. If it is no target, it is just being connected, or its withdrawal has overtaken the news
-// of its successor.
-func (f replicaIndex) isUpstreamPending(s *object.Service) bool {
-	if r := s.Spec.Mode.Replicated; s.Stopped() || r != nil && r.Replicas != nil && *r.Replicas == 0 {
+// isUpstreamPending reports whether a request that finds no upstream for the service should wait for one.
+func (index replicaIndex) isUpstreamPending(service *object.Service) bool {
+	replicated := service.Spec.Mode.Replicated
+	isScaledToZero := replicated != nil && replicated.Replicas != nil && *replicated.Replicas == 0
+	if service.Stopped() || isScaledToZero {
+		return false
+	}
+	return slices.ContainsFunc(index.tasks[service.ID], index.mayServeSoon)
+}
+
+// mayServeSoon reports whether the task, or its replacement, can be expected to become an upstream shortly.
+func (index replicaIndex) mayServeSoon(task *object.Task) bool {
+	switch {
+	case !task.Wanted() || index.downNodes[task.Node]:
+		return false
+
+	case task.Ended():
+		// Wait only while the leader has yet to decide on a replacement.
+		return task.Unreplaced()
+
+	case task.State() == swarm.TaskStateRunning:
+		// If a running task is not an upstream, it is just being connected, or the withdrawal of its endpoint has
+		// arrived before its replacement task. Wait, unless the task is down or listens on none of the routes' ports.
+		return task.Status.Down == "" && !task.Deaf()
+
+	case task.Desired == swarm.TaskStateReady && task.Delay >= longRestartDelay:
 		return false
 	}
 
-	return slices.ContainsFunc(f.tasks[s.ID], func(t *object.Task) bool {
-		switch {
-		case !t.Wanted() || f.down[t.Node]:
-			return false
-		case t.Ended():
-			return t.Unreplaced()
-		case t.State() == swarm.TaskStateRunning:
-			return t.Status.Down == "" && !t.Deaf()
-		case t.Desired == swarm.TaskStateReady && t.Delay >= longDelay:
-			return false
-		}
-		return (t.WaitsFor == "" || t.WaitsFor == object.WaitHold) && failures(t) < crashLoop
-	})
+	// The task has not started yet. WaitHold does not count as blocked: it ends with the move or restore of a volume.
+	isBlocked := task.WaitsFor != "" && task.WaitsFor != object.WaitHold
+	return !isBlocked && countFailures(task) < crashLoopFailures
 }
 
-func failures(t *object.Task) (n int) {
-	for _, onHost := range t.Failures {
-		n += onHost
+// countFailures returns how often the task's predecessors have failed in a row, on all hosts together.
+func countFailures(task *object.Task) int {
+	total := 0
+	for _, onHost := range task.Failures {
+		total += onHost
 	}
-	return n
+	return total
 }
