@@ -10,82 +10,99 @@ import (
 	"github.com/minictl/minictl/cluster/network/rpc"
 )
 
+const (
+	day  = 24 * time.Hour
+	week = 7 * day
+)
+
+// callTime is the RPC with which the leader asks another manager for its time.
 var callTime = rpc.Call[struct{}, time.Time]{Name: "edge/time", Callers: rpc.Managers, Idempotent: true, MaxResponse: 100}
 
-// Handler tells the leader this host's time.
+// Handler returns the RPC handler that tells the leader this host's time.
 func Handler() rpc.Handler {
 	return callTime.Handle(func(context.Context, struct{}) (time.Time, error) { return time.Now(), nil })
 }
 
-// clock tells another's time. Once it is set, no step of this host's clock moves it.
+// clock follows a remote time, either the ACME server's or the managers' median, so that certificates do not depend
+// on the leader's wall clock being right. Once set, a clock advances with the monotonic clock, and ignores jumps of
+// the wall clock. Until then it shows the local time.
 type clock struct {
-	mu       sync.Mutex
-	was      time.Time
-	readHere time.Time // for its monotonic part
+	mu    sync.Mutex
+	base  time.Time // the time that the clock was last set to
+	setAt time.Time // the local time of that moment, kept for its monotonic reading
 }
 
 func (c *clock) now() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	if c.readHere.IsZero() {
+	if c.setAt.IsZero() {
 		return time.Now().UTC()
 	}
-	return c.was.Add(time.Since(c.readHere))
+	return c.base.Add(time.Since(c.setAt))
 }
 
-// set prefers this host's time while that is close, since another's arrives late, and rounded.
-func (c *clock) set(t time.Time) {
+func (c *clock) set(remote time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	if c.readHere = time.Now(); t.Sub(c.readHere).Abs() < 30*time.Second {
-		t = c.readHere
+	c.setAt = time.Now()
+	if remote.Sub(c.setAt).Abs() < 30*time.Second {
+		// The clocks agree. Prefer the local time, because the remote time arrives late and rounded.
+		c.base = c.setAt.UTC()
+	} else {
+		c.base = remote.UTC()
 	}
-	c.was = t.UTC()
 }
 
-// commonTime returns the median of the live managers' clocks. Of two in the middle, the one nearer to this host's counts.
-func (i *Issuer) commonTime(ctx context.Context) time.Time {
-	var others []node.Node
-	for _, m := range i.Cluster.Members() {
-		if m.Alive() && !m.IsWorker() && m.ID != i.Cluster.Self().ID {
-			others = append(others, m.Node)
+// syncClock sets r.clusterClock to the managers' median time, unless that was done within maxAge.
+func (r *reconciler) syncClock(ctx context.Context, maxAge time.Duration) {
+	r.lastClockSync.get(maxAge, func() struct{} {
+		// All jobs share the result, so the cancellation of one job must not cut the query short.
+		r.clusterClock.set(r.medianManagerTime(context.WithoutCancel(ctx)))
+		return struct{}{}
+	})
+}
+
+// medianManagerTime returns the median of the times of this host and of the other managers that respond.
+func (i *Issuer) medianManagerTime(ctx context.Context) time.Time {
+	var otherManagers []node.Node
+	for _, member := range i.Cluster.Members() {
+		isLiveManager := member.Alive() && !member.IsWorker()
+		if isLiveManager && member.ID != i.Cluster.Self().ID {
+			otherManagers = append(otherManagers, member.Node)
 		}
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	answers, _ := callTime.DoAll(ctx, i.Peers, others, struct{}{})
+	responses, _ := callTime.DoAll(ctx, i.Peers, otherManagers, struct{}{})
 
-	own := time.Now().UTC()
-	times := []time.Time{own}
-	for _, t := range answers {
+	local := time.Now().UTC()
+	times := []time.Time{local}
+	for _, t := range responses {
 		times = append(times, t)
 	}
 	slices.SortFunc(times, time.Time.Compare)
 
-	if upper := times[len(times)/2]; !own.Before(upper) {
-		return upper
+	// An even number of times has two in the middle. Take the one that is nearer to the local time.
+	lower := times[(len(times)-1)/2]
+	upper := times[len(times)/2]
+	if local.Before(upper) {
+		return lower
 	}
-	return times[(len(times)-1)/2]
+	return upper
 }
 
-// cached holds what many jobs ask for at once.
-type cached[T any] struct {
-	mu    sync.Mutex
-	value T
-	at    time.Time
+// isClockSet reports whether now is plausible. A clock that shows a time before this code was written was never set.
+func isClockSet(now time.Time) bool {
+	return !now.Before(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC))
 }
 
-// get returns the last value, or that of fetch if it is older than age.
-func (r *cached[T]) get(age time.Duration, fetch func() T) T {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-
-	if time.Since(r.at) > age {
-		r.value = fetch()
-		r.at = time.Now()
+// later returns the later of two times.
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
 	}
-	return r.value
+	return a
 }

@@ -1,11 +1,13 @@
 package certs
 
 import (
+	"bytes"
 	"context"
 	"crypto"
 	"crypto/rand"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"errors"
 	"fmt"
 	"net"
 	"time"
@@ -14,82 +16,165 @@ import (
 )
 
 const (
-	day = 24 * time.Hour
-
-	// A leaf is renewed with a third of its life left, so a cluster may be off for four months. Apple's clients accept 825 days from
-	// a root that the user has added, and 398 from any.
+	// leafLifetime is the lifetime of the certificates that the cluster's CA signs. They are renewed with a third of
+	// it left, so a cluster may be switched off for four months. Apple's clients accept at most 825 days from a root
+	// that the user has added, and 398 days from any root.
 	leafLifetime = 365 * day
-	// backdate is for clients whose clocks are behind.
-	backdate = day
+	// leafBackdate makes a new certificate valid for clients whose clocks are behind.
+	leafBackdate = day
 )
 
-// clusterCA is the cluster's CA for private names. It is not the one that certifies hosts, so that trusting it admits nobody.
+// clusterCA is the cluster's own CA for private domain names, as the cluster's store holds it. It is separate from
+// the CA that certifies the cluster's hosts, so that trusting it admits nobody to the cluster.
 type clusterCA struct {
-	Root   []byte // DER
-	Sealed []byte // its key
+	Root   []byte // the root certificate, in DER
+	Sealed []byte // the root's encrypted private key
 }
 
-// Root returns the root of the cluster's CA in PEM, and creates that CA if there is none. It works on managers.
+// Root returns the root certificate of the cluster's CA in PEM. It creates the CA if there is none. It works on any
+// manager, not only on the leader.
 func Root(ctx context.Context, s store.Store, sealer Sealer) ([]byte, error) {
-	_, root, err := ensureAuthority(ctx, s, sealer)
+	_, root, err := ensureClusterCA(ctx, s, sealer)
 	if err != nil {
 		return nil, err
 	}
 	return encodeChain(root), nil
 }
 
-func ensureAuthority(ctx context.Context, s store.Store, sealer Sealer) (a clusterCA, root *x509.Certificate, err error) {
-	if _, err = store.GetJSON(ctx, s, keyAuthority, false, &a); err == nil && a.Root == nil {
-		_, err = store.Update(ctx, s, func() (store.Txn, error) {
-			absent, err := store.GetJSON(ctx, s, keyAuthority, true, &a)
-			if err != nil || absent.Rev != 0 {
-				return store.Txn{}, err
-			}
-			if a, err = newAuthority(sealer); err != nil {
-				return store.Txn{}, err
-			}
-			return store.JSONTxn([]store.Cond{absent}, map[string]any{keyAuthority: a})
-		})
+// ensureClusterCA returns the stored CA and its parsed root certificate. It creates the CA if there is none.
+func ensureClusterCA(ctx context.Context, s store.Store, sealer Sealer) (clusterCA, *x509.Certificate, error) {
+	var ca clusterCA
+	_, err := store.GetJSON(ctx, s, keyClusterCA, false, &ca)
+	if err == nil && ca.Root == nil {
+		ca, err = createClusterCA(ctx, s, sealer)
 	}
 	if err != nil {
-		return a, nil, fmt.Errorf("get the cluster's CA: %w", err)
+		return clusterCA{}, nil, fmt.Errorf("get the cluster's CA: %w", err)
 	}
 
-	root, err = x509.ParseCertificate(a.Root)
-	return a, root, err
+	root, err := x509.ParseCertificate(ca.Root)
+	return ca, root, err
 }
 
-// newAuthority takes no date from the clock. The root is installed by hand on clients, so it must not depend on what a host
-// without a battery believed at that moment.
-func newAuthority(sealer Sealer) (a clusterCA, err error) {
-	key, sealed, err := newKey(sealer)
+// createClusterCA generates and stores a CA. If another manager has stored one first, it returns that CA.
+func createClusterCA(ctx context.Context, s store.Store, sealer Sealer) (clusterCA, error) {
+	var ca clusterCA
+	_, err := store.Update(ctx, s, func() (store.Txn, error) {
+		unchanged, err := store.GetJSON(ctx, s, keyClusterCA, true, &ca)
+		if err != nil {
+			return store.Txn{}, err
+		}
+		if unchanged.Rev != 0 {
+			return store.Txn{}, nil // the CA exists
+		}
+
+		if ca, err = generateClusterCA(sealer); err != nil {
+			return store.Txn{}, err
+		}
+		return store.JSONTxn([]store.Cond{unchanged}, map[string]any{keyClusterCA: ca})
+	})
+	return ca, err
+}
+
+func generateClusterCA(sealer Sealer) (clusterCA, error) {
+	key, sealedKey, err := newKey(sealer)
 	if err != nil {
-		return a, err
+		return clusterCA{}, err
 	}
 
-	root := &x509.Certificate{
-		Subject:   pkix.Name{Organization: []string{"minictl"}, CommonName: "minictl cluster CA " + rand.Text()[:8]},
-		NotBefore: time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC), NotAfter: time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC),
-		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
+	template := &x509.Certificate{
+		Subject: pkix.Name{Organization: []string{"minictl"}, CommonName: "minictl cluster CA " + rand.Text()[:8]},
+
+		// The dates are fixed. Users install the root on their clients by hand, so it must be valid even if it was
+		// created on a host whose clock has no battery.
+		NotBefore: time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC),
+		NotAfter:  time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC),
+
+		IsCA:                  true,
+		BasicConstraintsValid: true,
+		MaxPathLenZero:        true,
+		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 	}
-	der, err := x509.CreateCertificate(rand.Reader, root, root, key.Public(), key)
-	return clusterCA{Root: der, Sealed: sealed}, err
+	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	return clusterCA{Root: der, Sealed: sealedKey}, err
 }
 
-// sign returns a leaf for a name or an address.
-func sign(root *x509.Certificate, rootKey crypto.Signer, name string, key crypto.PublicKey, now time.Time) (*x509.Certificate, error) {
-	leaf := &x509.Certificate{
-		Subject:   pkix.Name{Organization: []string{"minictl"}},
-		NotBefore: now.Add(-backdate), NotAfter: now.Add(leafLifetime), BasicConstraintsValid: true,
-		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+// issueFromClusterCA creates a private key and a certificate, and puts them into rec, the domain name's record.
+func (r *reconciler) issueFromClusterCA(ctx context.Context, rec *record, spec certSpec, now time.Time) error {
+	if !isClockSet(now) {
+		return fmt.Errorf("the leader's clock says %s: set it, and enable NTP", now.Format(time.DateOnly))
+	}
+
+	ca, root, err := ensureClusterCA(ctx, r.Store, r.Sealer)
+	if err != nil {
+		return err
+	}
+	rootKey, err := unsealKey(r.Sealer, ca.Sealed)
+	if err != nil {
+		if err := r.discardClusterCA(ctx, ca); err != nil {
+			return err
+		}
+		// The next attempt creates the new CA.
+		return errors.New("the key of the cluster's CA is lost, and a new CA is being made")
+	}
+
+	key, sealedKey, err := newKey(r.Sealer)
+	if err != nil {
+		return err
+	}
+	leaf, err := signLeaf(root, rootKey, rec.Name, key.Public(), now)
+	if err != nil {
+		return err
+	}
+
+	rec.setCertificate(spec, sealedKey, leaf)
+	return nil
+}
+
+// discardClusterCA deletes a CA whose private key cannot be decrypted.
+func (r *reconciler) discardClusterCA(ctx context.Context, unusable clusterCA) error {
+	// Clients trust this root. Keep it while a manager is down, because that manager may be able to decrypt the key.
+	for _, member := range r.Cluster.Members() {
+		if !member.IsWorker() && !member.Alive() {
+			return fmt.Errorf("no live manager can open the key of the cluster's CA: start %s, or give it up with "+
+				"`minictl node rm --force %[1]s`, after which clients need a new root", member.Name)
+		}
+	}
+
+	var current clusterCA
+	unchanged, err := store.GetJSON(ctx, r.Store, keyClusterCA, true, &current)
+	if err != nil {
+		return err
+	}
+	if !bytes.Equal(current.Root, unusable.Root) {
+		return nil // another job has already discarded the CA
+	}
+
+	txn := store.Txn{If: []store.Cond{unchanged}, Then: []store.Op{{Key: keyClusterCA, Delete: true}}}
+	if _, err := r.Store.Txn(ctx, txn); err != nil {
+		return err
+	}
+	r.Log.Warn("the key of the cluster's CA is lost, so clients need a new root from `minictl route ca`")
+	return nil
+}
+
+// signLeaf returns a server certificate for name, which is a domain name or an IP address.
+func signLeaf(root *x509.Certificate, rootKey crypto.Signer, name string, key crypto.PublicKey, now time.Time) (*x509.Certificate, error) {
+	template := &x509.Certificate{
+		Subject:               pkix.Name{Organization: []string{"minictl"}},
+		NotBefore:             now.Add(-leafBackdate),
+		NotAfter:              now.Add(leafLifetime),
+		BasicConstraintsValid: true,
+		KeyUsage:              x509.KeyUsageDigitalSignature,
+		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}
 	if ip := net.ParseIP(name); ip != nil {
-		leaf.IPAddresses = []net.IP{ip}
+		template.IPAddresses = []net.IP{ip}
 	} else {
-		leaf.DNSNames = []string{name}
+		template.DNSNames = []string{name}
 	}
 
-	der, err := x509.CreateCertificate(rand.Reader, leaf, root, key, rootKey)
+	der, err := x509.CreateCertificate(rand.Reader, template, root, key, rootKey)
 	if err != nil {
 		return nil, err
 	}

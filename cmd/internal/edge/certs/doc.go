@@ -1,10 +1,20 @@
-// Package certs gets and renews the certificates of all routes' names. It runs on the leader, and writes one record for each name,
-// whoever has issued its certificate: an ACME server, the cluster's own CA, or the CA of a certificate in a secret.
+// Package certs obtains and renews a TLS certificate for each domain name that the cluster's reverse proxies serve.
+// It runs on the cluster's leader. A certificate comes from one of three sources:
 //
-// plan says what is due for a name, and when. Issuer does that, for a few names at a time. All that plan must remember is in the
-// name's record, and each write is conditional on the record's revision. An attempt is stored before it is made, and an order with
-// its key before it is finalized. So a name has one order at a time, the next leader finishes it, and restarts spend no rate limit.
+//   - an ACME server such as Let's Encrypt (acme.go, account.go, attempt.go, order.go);
+//   - the cluster's own CA, for private names (clusterca.go);
+//   - a secret in which the user has stored it (secret.go).
 //
-// The proxies answer HTTP-01 challenges from the account's thumbprint alone, so nothing is sent to them for an order. The
-// leader asks for one itself before it orders. That probe can put an order off or bring it forward, but never prevent it.
+// Each name has one record in the cluster's store, which holds its certificate and the history of its attempts. The
+// pure function plan compares the record with the certSpec that the name's routes ask for, and returns the next action
+// and its time. The reconciler runs the actions that are due as jobs, a few at a time.
+//
+// Everything that plan must remember is in the record, and each write is conditional on the record's revision. An
+// attempt is stored before it is made, and an order is stored with its private key before it is finalized. So a name
+// has one order at a time, a new leader finishes its predecessor's order, and restarts use up none of the CA's rate
+// limits.
+//
+// The proxies answer HTTP-01 challenges from the account key's thumbprint alone, so an order sends them nothing.
+// Before it orders, the leader probes the name: it requests a challenge itself, as the CA would. A probe can postpone
+// an order or bring it forward, but never prevent it.
 package certs

@@ -14,81 +14,108 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 )
 
-// validationFailure is why the CA has failed a validation.
-type validationFailure struct{ Type, Detail string }
-
-// advice says what to do about it. What the probe has seen at an address is more precise than the CA's words.
-func (v validationFailure) advice(r ProbeResult, hosts map[netip.Addr]string) string {
-	missing := r.Err == nil && len(r.Answers) == 0
-
-	var what string
-	switch {
-	case v.Type == acme.ProblemTypeCAA:
-		what = fmt.Sprintf("a CAA record of %s or of a name above it forbids this CA: add one that names it", r.Name)
-	case len(r.Answers) > 0 && !r.Passed(), missing && v.Type == acme.ProblemTypeDNS:
-		what = r.Problem(hosts)
-	case v.Type == acme.ProblemTypeDNS:
-		what = fmt.Sprintf("the CA finds no A or AAAA record for %s: add one in the public DNS, with the address of a host of the cluster", r.Name)
-	case v.Type == acme.ProblemTypeConnection:
-		what = fmt.Sprintf("the CA cannot reach port 80 of %s: point all its A and AAAA records to hosts of the cluster, and open that port", r.Name)
-	default:
-		what = fmt.Sprintf("the CA has reached another server for %s: point all its A and AAAA records to hosts of the cluster", r.Name)
-	}
-
-	if missing && v.Type != acme.ProblemTypeDNS && v.Type != acme.ProblemTypeCAA {
-		what += "; the leader finds no A or AAAA record for it"
-	}
-	return fmt.Sprintf("%s (the CA says: %s)", what, v.Detail)
+// validationFailure is the ACME problem with which the CA has rejected the validation of a domain name.
+type validationFailure struct {
+	Type   string
+	Detail string
 }
 
-// explain says why a request to the CA has failed, in the same words each time.
-func explain(directory string, err error) string {
-	if p := problemOf(err); p.Type != "" {
-		return refusal(p)
+// explain tells the user why the validation has failed and what to do. probe is the result of the leader's own
+// request for a challenge. hostNames holds the names of the cluster's hosts by address.
+func (f validationFailure) explain(probe ProbeResult, hostNames map[netip.Addr]string) string {
+	probeFoundBadAddress := len(probe.Answers) > 0 && !probe.Passed()
+	bothFoundNoRecord := probe.hasNoDNSRecord() && f.Type == acme.ProblemTypeDNS
+
+	var advice string
+	switch {
+	case f.Type == acme.ProblemTypeCAA:
+		advice = fmt.Sprintf("a CAA record of %s or of a name above it forbids this CA: add one that names it", probe.Name)
+	case probeFoundBadAddress || bothFoundNoRecord:
+		// The probe's finding is more precise than the CA's message.
+		advice = probe.Problem(hostNames)
+	case f.Type == acme.ProblemTypeDNS:
+		advice = fmt.Sprintf("the CA finds no A or AAAA record for %s: "+
+			"add one in the public DNS, with the address of a host of the cluster", probe.Name)
+	case f.Type == acme.ProblemTypeConnection:
+		advice = fmt.Sprintf("the CA cannot reach port 80 of %s: "+
+			"point all its A and AAAA records to hosts of the cluster, and open that port", probe.Name)
+	default:
+		advice = fmt.Sprintf("the CA has reached another server for %s: "+
+			"point all its A and AAAA records to hosts of the cluster", probe.Name)
+	}
+
+	isAboutDNS := f.Type == acme.ProblemTypeDNS || f.Type == acme.ProblemTypeCAA
+	if probe.hasNoDNSRecord() && !isAboutDNS {
+		advice += "; the leader finds no A or AAAA record for it"
+	}
+	return fmt.Sprintf("%s (the CA says: %s)", advice, f.Detail)
+}
+
+// explainError tells the user why a request to the ACME server at directory has failed. The same cause gives the same
+// text each time, because each new text is stored and logged.
+func explainError(directory string, err error) string {
+	if problem := problemOf(err); problem.Type != "" {
+		return explainProblem(problem)
 	}
 
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
-		return fmt.Sprintf("the certificate of %s is of an unknown CA: run `minictl cluster update --acme-ca FILE` with its root", directory)
+		return fmt.Sprintf("the certificate of %s is of an unknown CA: "+
+			"run `minictl cluster update --acme-ca FILE` with its root", directory)
 	}
-	if e, ok := errors.AsType[x509.CertificateInvalidError](err); ok && e.Reason == x509.Expired {
+	if certErr, ok := errors.AsType[x509.CertificateInvalidError](err); ok && certErr.Reason == x509.Expired {
 		return fmt.Sprintf("the certificate of %s is not valid at the leader's time: check that host's clock", directory)
 	}
-
-	var cause error
-	if e, ok := errors.AsType[*net.DNSError](err); ok {
-		cause = errors.New("cannot look up " + e.Name)
-	} else if e, ok := errors.AsType[*net.OpError](err); ok {
-		cause = e.Err
-	} else if errors.Is(err, context.DeadlineExceeded) {
-		cause = errors.New("no answer in time")
-	} else if e, ok := errors.AsType[*url.Error](err); ok {
-		cause = e.Err
-	}
-	if cause != nil {
+	if cause := networkCause(err); cause != nil {
 		return fmt.Sprintf("the leader cannot reach the CA at %s (%v): check its way out, and --acme-directory", directory, cause)
 	}
 	return fmt.Sprintf("no certificate from %s: %.300s", directory, err)
 }
 
-func refusal(p acme.Problem) string {
-	what := map[string]string{
-		acme.ProblemTypeRateLimited:             "a rate limit of the CA is reached, and it is asked again when that has passed",
-		acme.ProblemTypeInvalidContact:          "the CA refuses the address: run `minictl cluster update --acme-email` with a real one",
-		acme.ProblemTypeRejectedIdentifier:      "the CA does not certify this name: correct it, or add ,issuer=cluster or ,cert=SECRET to the route",
-		acme.ProblemTypeExternalAccountRequired: "the CA wants an external account binding, which minictl does not support: set another --acme-directory",
-	}[p.Type]
-	return fmt.Sprintf("%s (it says: %s)", cmp.Or(what, "the CA has refused"), detail(p))
-}
-
-// problemOf returns what the CA has answered, or the zero Problem.
-func problemOf(err error) acme.Problem {
-	p, _ := errors.AsType[acme.Problem](err)
-	return p
-}
-
-func detail(p acme.Problem) string {
-	if len(p.Subproblems) > 0 {
-		p = p.Subproblems[0].Problem
+// networkCause returns the cause of a network error, without the addresses and URLs that vary between requests. It
+// returns nil for any other error.
+func networkCause(err error) error {
+	if dnsErr, ok := errors.AsType[*net.DNSError](err); ok {
+		return errors.New("cannot look up " + dnsErr.Name)
 	}
-	return fmt.Sprintf("%.400s", cmp.Or(p.Detail, strings.TrimPrefix(p.Type, acme.ProblemTypeNamespace), "nothing"))
+	if opErr, ok := errors.AsType[*net.OpError](err); ok {
+		return opErr.Err
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		return errors.New("no answer in time")
+	}
+	if urlErr, ok := errors.AsType[*url.Error](err); ok {
+		return urlErr.Err
+	}
+	return nil
+}
+
+// explainProblem words an error response of the CA for the user.
+func explainProblem(problem acme.Problem) string {
+	advice := "the CA has refused"
+	switch problem.Type {
+	case acme.ProblemTypeRateLimited:
+		advice = "a rate limit of the CA is reached, and it is asked again when that has passed"
+	case acme.ProblemTypeInvalidContact:
+		advice = "the CA refuses the address: run `minictl cluster update --acme-email` with a real one"
+	case acme.ProblemTypeRejectedIdentifier:
+		advice = "the CA does not certify this name: correct it, or add ,issuer=cluster or ,cert=SECRET to the route"
+	case acme.ProblemTypeExternalAccountRequired:
+		advice = "the CA wants an external account binding, which minictl does not support: set another --acme-directory"
+	}
+	return fmt.Sprintf("%s (it says: %s)", advice, problemDetail(problem))
+}
+
+// problemOf returns the CA's error response that err wraps, or the zero Problem if there is none.
+func problemOf(err error) acme.Problem {
+	problem, _ := errors.AsType[acme.Problem](err)
+	return problem
+}
+
+// problemDetail returns the CA's most specific description of a problem, truncated.
+func problemDetail(problem acme.Problem) string {
+	if len(problem.Subproblems) > 0 {
+		problem = problem.Subproblems[0].Problem
+	}
+	shortType := strings.TrimPrefix(problem.Type, acme.ProblemTypeNamespace)
+	return fmt.Sprintf("%.400s", cmp.Or(problem.Detail, shortType, "nothing"))
 }

@@ -240,7 +240,7 @@ func TestDeactivatedAccount(t *testing.T) {
 	w.certified("new.example.test", record{})
 }
 
-// skipPostponement has a leader put the first order off for a reason, and lets that time pass.
+// skipPostponement lets a leader postpone the first order for the given reason, and then ends the postponement.
 func (w *world) skipPostponement(p *pebble, reason string) {
 	w.t.Helper()
 	kill := w.lead()
@@ -248,7 +248,7 @@ func (w *world) skipPostponement(p *pebble, reason string) {
 	kill()
 
 	if p.ordered(0); r.Next.Sub(r.Attempts.PostponedAt) != probePostponement {
-		w.t.Errorf("it is put off from %s until %s", r.Attempts.PostponedAt, r.Next)
+		w.t.Errorf("it is postponed from %s until %s", r.Attempts.PostponedAt, r.Next)
 	}
 	r.Attempts.PostponedAt = r.Attempts.PostponedAt.Add(-probePostponement)
 	w.put(object.KeyCertificate+shop, r)
@@ -280,7 +280,7 @@ func TestProbeThatIsWrong(t *testing.T) {
 			p.intercept(func(_ http.ResponseWriter, r *http.Request) bool {
 				stored, _, _ := store.Get(r.Context(), w.store, object.KeyCertificate+shop, false)
 				if address == silent && !decodeRecord(shop, stored).Attempts.PostponedAt.IsZero() {
-					t.Error("silence has put the order off")
+					t.Error("silence has postponed the order")
 				}
 				return false
 			})
@@ -483,7 +483,8 @@ func TestClusterCA(t *testing.T) {
 		"wiki.internal": "wiki.internal", "*.apps.internal": "a.apps.internal", "192.0.2.7": "192.0.2.7", "2001:db8::7": "2001:db8::7",
 	} {
 		leaf := w.certified(name, record{}).leaf
-		if _, err := leaf.Verify(x509.VerifyOptions{Roots: roots, DNSName: asked, CurrentTime: time.Now().Add(3 * leafLifetime)}); err != nil {
+		opts := x509.VerifyOptions{Roots: roots, DNSName: asked, CurrentTime: time.Now().Add(3 * leafLifetime)}
+		if _, err := leaf.Verify(opts); err != nil {
 			t.Error(err)
 		}
 		if life := leaf.NotAfter.Sub(leaf.NotBefore); life > 398*day {

@@ -9,170 +9,176 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/sanitize"
 	"github.com/minictl/minictl/cluster/store"
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// jobKind is a kind of job. Each has its own limit, so that a slow CA, or a thousand names that do not answer, hold up no other kind.
+// jobKind classifies jobs. Each kind has its own concurrency limit, so that a slow CA, or probes of a thousand names
+// that do not answer, cannot hold up the other kinds.
 type jobKind int
 
 const (
-	localJob jobKind = iota // all that needs no CA
-	orderJob
-	renewalInfoJob
-	probeJob
+	localJob       jobKind = iota // any work that needs no ACME server
+	orderJob                      // orders a certificate from the ACME server
+	renewalInfoJob                // asks the ACME server when a certificate should be renewed
+	probeJob                      // checks whether a failing name now leads to this cluster
 
-	lanes = 4
+	numJobKinds = 4
 )
 
-// job is a name's turn. A name has one at a time.
-type job struct {
-	name    string
-	spec    certSpec
-	secrets map[string]*object.Secret
-	ca      *acmeCA
-	room    time.Time
-	since   time.Time // see progress
-	lost    []byte    // the name's sealed key, if no manager can open it
+// minIdleDelay is the least delay after a job that has changed nothing.
+const minIdleDelay = dispatchInterval / 10
 
-	lane  jobKind
-	rank  int
-	pause time.Duration // before the name's next job in that lane
+// job is one piece of work on the certificate of one domain name. It runs in its own goroutine, so it carries the
+// values that it needs from the reconciler's main loop.
+type job struct {
+	name string
+	kind jobKind
+	rank int // jobs with a lower rank start first
+
+	spec           certSpec                  // the certificate that the name should have
+	specSeenAt     time.Time                 // when the reconciler first saw spec
+	secrets        map[string]*object.Secret // by secret name
+	ca             *acmeCA
+	accountReadyAt time.Time // when the ACME account's rate limit allows another order
+	unreadableKey  []byte    // the certificate's encrypted private key, if no manager can decrypt it
 }
 
-func (j job) usesCA() bool { return j.spec.issuer == api.IssuerACME && j.spec.source != "" }
+type jobResult struct {
+	job   job
+	delay time.Duration // before the name's next job of the same kind
+}
 
-func (t *reconciler) plan(j job, r record) (s step, now time.Time) {
-	if j.lost != nil && bytes.Equal(r.Sealed, j.lost) {
-		r.Source = ""
+// planJob calls plan for the job's name. It also returns the time that the plan is based on.
+func (r *reconciler) planJob(j job, rec record) (next step, now time.Time) {
+	if j.unreadableKey != nil && bytes.Equal(rec.Sealed, j.unreadableKey) {
+		// A certificate is useless without its key. Clearing its source makes plan replace it.
+		rec.Source = ""
 	}
-	if now = t.clock.now(); j.usesCA() {
+
+	now = r.clusterClock.now()
+	if j.spec.usesACME() {
 		now = j.ca.clock.now()
 	}
-	return plan(r, j.spec, planInput{now, j.room, func(name string) bool { return j.secrets[name] != nil }}), now
+
+	in := planInput{
+		now:            now,
+		accountReadyAt: j.accountReadyAt,
+		secretExists:   func(name string) bool { return j.secrets[name] != nil },
+	}
+	return plan(rec, j.spec, in), now
 }
 
-// choose sets the job's lane and rank. It reports false if the name needs none now.
-func (t *reconciler) choose(j *job, r record, p *nameState) bool {
-	s, now := t.plan(*j, r)
-	switch {
-	case !j.usesCA():
-		j.lane = localJob
-		if !s.isDue(now) && reflect.DeepEqual(s.record, r) {
-			return false
-		}
-	case s.isDue(now) || !reflect.DeepEqual(s.record, r):
-		j.lane = orderJob
-	case r.Attempts.isWatched() && time.Now().After(p.paused[probeJob]):
-		j.lane = probeJob
-	case r.isFrom(j.spec):
-		j.lane = renewalInfoJob
-	default:
-		return false
-	}
-
-	switch j.rank = 2 + r.Attempts.Refusals; {
-	case r.Usage.OrderURL != "":
-		j.rank = 0
-	case r.leaf != nil && r.Attempts.Refusals == 0:
-		j.rank = 1
-	}
-	if j.lane == probeJob { // in turns
-		j.rank = int(max(time.Until(p.paused[probeJob]), -time.Hour) / time.Second)
-	}
-	return time.Now().After(p.paused[j.lane])
-}
-
-// runJob does a job. It plans again first: the loop's copy of the record may be behind, and its clock not yet set.
-func (t *reconciler) runJob(ctx context.Context, j job) (pause time.Duration, err error) {
-	p, _, err := store.Get(ctx, t.Store, object.KeyCertificate+j.name, false)
+// runJob loads the name's record, does the job, and stores the record if it has changed. It returns the delay before
+// the name's next job of this kind. A failure to get a certificate is not returned, but stored in the record's Error.
+func (r *reconciler) runJob(ctx context.Context, j job) (delay time.Duration, err error) {
+	// The job reads the record and plans again: the main loop's copy may be behind, and its clock not yet set.
+	pair, _, err := store.Get(ctx, r.Store, object.KeyCertificate+j.name, false)
 	if err != nil {
 		return 0, err
 	}
+	original := decodeRecord(j.name, pair)
 
-	was := decodeRecord(j.name, p)
-	r := was
-	if j.usesCA() {
-		pause, err = t.runACMEJob(ctx, j, &r)
+	rec := original
+	if j.spec.usesACME() {
+		delay, err = r.runACMEJob(ctx, j, &rec)
 	} else {
-		pause, err = t.runLocalJob(ctx, j, &r)
+		delay, err = r.runLocalJob(ctx, j, &rec)
 	}
-
-	if r.Error = sanitize.Line(r.Error); err != nil || ctx.Err() != nil || reflect.DeepEqual(r, was) {
-		return max(pause, tick/10), cmp.Or(err, ctx.Err())
+	if err != nil {
+		return 0, err
 	}
-	if err := saveRecord(ctx, t.Store, &r); err != nil {
+	if err := ctx.Err(); err != nil {
 		return 0, err
 	}
 
-	if r.leaf != was.leaf {
-		t.Log.Info("new certificate", "name", r.Name, "issuer", r.leaf.Issuer.CommonName, "expires", r.leaf.NotAfter)
-	} else if r.Error != was.Error && r.Error != "" {
-		t.Log.Warn("no new certificate", "name", r.Name, "reason", r.Error)
+	rec.Error = sanitize.Line(rec.Error) // the message may quote the CA, and is shown on terminals
+	if reflect.DeepEqual(rec, original) {
+		return max(delay, minIdleDelay), nil
 	}
-	return pause, nil
+	if err := saveRecord(ctx, r.Store, &rec); err != nil {
+		return 0, err
+	}
+
+	if rec.leaf != original.leaf {
+		r.Log.Info("new certificate", "name", rec.Name, "issuer", rec.leaf.Issuer.CommonName, "expires", rec.leaf.NotAfter)
+	} else if rec.Error != original.Error && rec.Error != "" {
+		r.Log.Warn("no new certificate", "name", rec.Name, "reason", rec.Error)
+	}
+	return delay, nil
 }
 
-func (t *reconciler) runLocalJob(ctx context.Context, j job, r *record) (pause time.Duration, err error) {
-	t.syncClock(ctx, 10*time.Second)
-	s, now := t.plan(j, *r)
+// runLocalJob deletes a record that is no longer needed, or gives rec a certificate from the cluster's CA or a secret.
+func (r *reconciler) runLocalJob(ctx context.Context, j job, rec *record) (delay time.Duration, err error) {
+	r.syncClock(ctx, 10*time.Second)
+	next, now := r.planJob(j, *rec)
 
-	if s.action == actionDelete && s.isDue(now) {
-		key := object.KeyCertificate + j.name
-		_, err = t.Store.Txn(ctx, store.Txn{If: []store.Cond{{Key: key, Rev: r.Rev}}, Then: []store.Op{{Key: key, Delete: true}}})
-		return 0, err
+	if next.action == actionDelete && next.isDue(now) {
+		// rec stays unchanged, so that runJob does not store it again.
+		return 0, deleteRecord(ctx, r.Store, rec)
 	}
 
-	switch *r = s.record; {
-	case !s.isDue(now):
-	case s.action == actionSignLeaf:
-		err, pause = t.signLeaf(ctx, r, j.spec, now), 5*time.Second
-	case s.action == actionLoadSecret:
-		err, pause = t.readSecret(r, j.spec, j.secrets, now), time.Minute
-	}
-	if err == nil {
+	*rec = next.record
+	if !next.isDue(now) {
 		return 0, nil
 	}
 
-	r.Error = err.Error()
-	return pause, nil
+	switch next.action {
+	case actionSignLeaf:
+		if err := r.issueFromClusterCA(ctx, rec, j.spec, now); err != nil {
+			rec.Error = err.Error()
+			return 5 * time.Second, nil
+		}
+	case actionLoadSecret:
+		if err := r.loadFromSecrets(rec, j.spec, j.secrets, now); err != nil {
+			rec.Error = err.Error()
+			return time.Minute, nil
+		}
+	}
+	return 0, nil
 }
 
-func (t *reconciler) runACMEJob(ctx context.Context, j job, r *record) (pause time.Duration, err error) {
-	session, pause, err := j.ca.session(ctx)
-	s, now := t.plan(j, *r)
-	if err != nil {
-		if s.isDue(now) { // the clock is not the CA's, so nothing else of the plan is kept
-			*r = r.withSpec(j.spec)
-			r.Error, r.Next = err.Error(), time.Time{}
+// runACMEJob does an orderJob, renewalInfoJob or probeJob, if the name still needs it, and leaves the outcome in rec.
+func (r *reconciler) runACMEJob(ctx context.Context, j job, rec *record) (delay time.Duration, err error) {
+	sess, retryDelay, sessionErr := j.ca.getSession(ctx)
+	next, now := r.planJob(j, *rec)
+	if sessionErr != nil {
+		// Without a session, the plan may not be based on the CA's time. Store the error, but not the plan's record.
+		if next.isDue(now) {
+			*rec = rec.withSpec(j.spec)
+			rec.Error = sessionErr.Error()
+			rec.Next = time.Time{}
 		}
-		return pause, nil
+		return retryDelay, nil
 	}
 
-	switch *r = s.record; {
-	case j.lane == renewalInfoJob && r.isFrom(j.spec):
-		pause = session.inquire(ctx, r)
+	*rec = next.record
+	switch {
+	case j.kind == renewalInfoJob && rec.hasACMECertificate(j.spec):
+		delay = sess.updateRenewalWindow(ctx, rec)
 
-	case j.lane == probeJob && r.Attempts.isWatched():
-		t.applyProbe(ctx, r, t.Prober.Probe(ctx, j.name, session.thumbprint))
-		pause = r.probeEvery(now)
+	case j.kind == probeJob && rec.Attempts.needsProbing():
+		probe := r.Prober.Probe(ctx, j.name, sess.thumbprint)
+		r.applyProbe(ctx, rec, probe)
+		delay = rec.probeInterval(now)
 
-	case j.lane == orderJob && s.isDue(now):
-		if err := publish(ctx, t.Store, session.thumbprint); err != nil {
+	case j.kind == orderJob && next.isDue(now):
+		// To answer the CA's challenge, the proxies need both the name's route and the account key's thumbprint.
+		if err := publishThumbprint(ctx, r.Store, sess.thumbprint); err != nil {
 			return 0, err
 		}
-
-		deadline := later(j.since, session.since).Add(cmp.Or(t.ProxyTimeout, hostPatience))
-		if err := t.waitForProxies(ctx, j.name, session.thumbprint, deadline); err != nil {
-			r.Error = err.Error()
+		deadline := later(j.specSeenAt, sess.thumbprintSeenAt).Add(cmp.Or(r.ProxyTimeout, defaultProxyTimeout))
+		if err := r.waitForProxies(ctx, j.name, sess.thumbprint, deadline); err != nil {
+			rec.Error = err.Error()
 			return 2 * time.Second, nil
 		}
-		if err := t.attemptOrder(ctx, j, session, r); err != nil {
+
+		if err := r.attemptOrder(ctx, j, sess, rec); err != nil {
 			return 0, err
 		}
 	}
 
-	s, _ = t.plan(j, *r)
-	*r = s.record
-	return pause, nil
+	// Plan once more, so that the stored record shows the time of the next attempt.
+	next, _ = r.planJob(j, *rec)
+	*rec = next.record
+	return delay, nil
 }

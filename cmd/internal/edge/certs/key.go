@@ -5,44 +5,54 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/rsa"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
 )
 
-// newKey returns a new private key, and that key for the store.
-func newKey(s Sealer) (key crypto.Signer, sealed []byte, err error) {
-	if key, err = ecdsa.GenerateKey(elliptic.P256(), rand.Reader); err != nil {
+var errUnknownKeyFormat = errors.New("it is no RSA, EC or PKCS 8 key")
+
+// Sealer encrypts (seals) and decrypts (opens) private keys, which the cluster's store never holds in the clear.
+type Sealer interface {
+	Seal(plain []byte) ([]byte, error)
+	Open(sealed []byte) ([]byte, error)
+}
+
+// newKey generates a private key. It returns the key, and its sealed form for the store.
+func newKey(sealer Sealer) (key crypto.Signer, sealed []byte, err error) {
+	key, err = ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
 		return nil, nil, err
 	}
-	sealed, err = sealKey(s, key)
+	sealed, err = sealKey(sealer, key)
 	return key, sealed, err
 }
 
-func sealKey(s Sealer, key crypto.Signer) ([]byte, error) {
+// sealKey encodes a private key in PEM, and encrypts it.
+func sealKey(sealer Sealer, key crypto.Signer) ([]byte, error) {
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
 		return nil, err
 	}
-	return s.Seal(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
+	return sealer.Seal(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
 }
 
-func unsealKey(s Sealer, sealed []byte) (crypto.Signer, error) {
-	text, err := s.Open(sealed)
+// unsealKey is the inverse of sealKey.
+func unsealKey(sealer Sealer, sealed []byte) (crypto.Signer, error) {
+	keyPEM, err := sealer.Open(sealed)
 	if err != nil {
 		return nil, err
 	}
 
-	block, _ := pem.Decode(text)
+	block, _ := pem.Decode(keyPEM)
 	if block == nil {
-		return nil, errNoKey
+		return nil, errUnknownKeyFormat
 	}
 	return parseKey(block.Bytes)
 }
 
-var errNoKey = errors.New("it is no RSA, EC or PKCS 8 key")
-
-// parseKey goes by the content, because programs label keys wrongly.
+// parseKey parses a private key. It tries each format, because some programs put the wrong type on a PEM block.
 func parseKey(der []byte) (crypto.Signer, error) {
 	if key, err := x509.ParsePKCS1PrivateKey(der); err == nil {
 		return key, nil
@@ -55,18 +65,22 @@ func parseKey(der []byte) (crypto.Signer, error) {
 	if signer, ok := key.(crypto.Signer); ok {
 		return signer, nil
 	}
-	return nil, errNoKey
+	return nil, errUnknownKeyFormat
 }
 
-// isKeyOf reports whether a certificate is for that key.
-func isKeyOf(key crypto.Signer, c *x509.Certificate) bool {
+// isKeyOf reports whether key is the private key of cert.
+func isKeyOf(key crypto.Signer, cert *x509.Certificate) bool {
 	public, ok := key.Public().(interface{ Equal(crypto.PublicKey) bool })
-	return ok && public.Equal(c.PublicKey)
+	return ok && public.Equal(cert.PublicKey)
 }
 
-func encodeChain(chain ...*x509.Certificate) (text []byte) {
-	for _, c := range chain {
-		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})...)
+// isWeakKey reports whether the key is too short for browsers.
+func isWeakKey(key crypto.Signer) bool {
+	switch key := key.(type) {
+	case *rsa.PrivateKey:
+		return key.N.BitLen() < 2048
+	case *ecdsa.PrivateKey:
+		return key.Params().BitSize < 256
 	}
-	return text
+	return false
 }

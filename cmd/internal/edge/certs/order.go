@@ -13,239 +13,208 @@ import (
 
 	"github.com/mholt/acmez/v3/acme"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-const (
-	orderTimeout = 3 * time.Minute // of an attempt; the next one goes on with the same order
-	pollOrder    = time.Second
-)
+// orderPollInterval is the delay between two requests for the status of an ACME order.
+const orderPollInterval = time.Second
 
-// errGone is for an order that cannot be finished, through no fault of its name.
-var errGone = errors.New("the CA has given the order up")
+// errOrderGone means that an order cannot be finished, although nothing is wrong with its domain name.
+var errOrderGone = errors.New("the CA has given the order up")
 
-// attemptOrder makes one attempt to get a certificate, and leaves its outcome in r. It fails only if the attempt cannot be stored.
-func (t *reconciler) attemptOrder(ctx context.Context, j job, s *session, r *record) error {
-	reach := t.Prober.Probe(ctx, j.name, s.thumbprint)
-	if r.postponeFirstAttempt(reach, j.ca.clock.now()) {
-		t.applyProbe(ctx, r, reach)
-		return nil
+// obtainCertificate takes an ACME order (RFC 8555) through to its certificate chain. It resumes the open order in
+// rec, the domain name's record, or places a new order if there is none.
+func (r *reconciler) obtainCertificate(ctx context.Context, sess *session, rec *record, spec certSpec) ([]*x509.Certificate, error) {
+	var (
+		order acme.Order
+		key   crypto.Signer
+		err   error
+	)
+	if rec.Usage.OrderURL != "" {
+		order, key, err = r.resumeOrder(ctx, sess, rec)
+	} else {
+		order, key, err = r.placeOrder(ctx, sess, rec, spec)
+	}
+	if err != nil {
+		return nil, err
 	}
 
-	r.beginAttempt(j.ca.clock.now())
-	if err := saveRecord(ctx, t.Store, r); err != nil {
-		return err
+	order, err = sess.completeOrder(ctx, order, rec.Name, key)
+	if err != nil {
+		return nil, err
 	}
-
-	attempt, cancel := context.WithTimeout(ctx, orderTimeout)
-	defer cancel()
-
-	requests, hold := withRetryAfter(attempt)
-	chain, err := t.obtain(requests, s, r, j.spec)
-
-	now, problem := j.ca.clock.now(), problemOf(err)
-	if err == nil {
-		r.setCertificate(j.spec, r.Usage.OrderKey, chain...)
-		r.recordIssuance(now)
-		return nil
-	}
-
-	r.Error, r.Attempts.Last = explain(s.Directory, err), now
-	switch _, invalid := problem.Resource.(acme.Authorization); {
-	case invalid:
-		r.recordRefusal(now, validationFailure{problem.Type, detail(problem)})
-		t.applyProbe(ctx, r, reach)
-	case *hold > 0:
-		r.Usage.RetryAfter = now.Add(*hold)
-	case errors.Is(err, errGone):
-		r.Usage.OrderURL, r.Usage.OrderKey = "", nil
-	case problem.Status == http.StatusNotFound && r.Usage.OrderURL != "":
-		// Let's Encrypt may not find what it has just made, even the certificate. The next attempt sees whether the order is gone.
-	case isTransient(problem):
-		j.ca.invalidateSession(s)
-	case problem.Type == acme.ProblemTypeUnauthorized && r.Attempts.Failures == 1: // the account may be deactivated
-		j.ca.invalidateSession(s)
-	default:
-		r.recordRefusal(now, validationFailure{})
-	}
-	return nil
+	return sess.downloadChain(ctx, order, rec.Name, key)
 }
 
-// isTransient reports whether the same request may succeed, at least in a new session.
-func isTransient(p acme.Problem) bool {
-	return p.Type == "" || p.Status >= http.StatusInternalServerError ||
-		slices.Contains([]string{acme.ProblemTypeAccountDoesNotExist, acme.ProblemTypeBadNonce, acme.ProblemTypeOrderNotReady}, p.Type)
-}
-
-// applyProbe notes a probe's result, and says why the last validation has failed, or why the first would.
-func (t *reconciler) applyProbe(ctx context.Context, r *record, reach ProbeResult) {
-	hosts, _ := t.members(ctx)
-
-	switch r.recordProbe(reach.Passed()); {
-	case r.Attempts.ProbeRecovered && r.Attempts.isPutOff():
-		r.Error = ""
-	case r.Attempts.ProbeRecovered:
-		r.Error = "the last validation has failed, and its cause seems to be gone"
-	case r.Attempts.isPutOff():
-		r.Error = reach.Problem(hosts) + " (the leader sees it so; the CA, which may see it otherwise, is asked within a minute)"
-	default:
-		r.Error = r.Attempts.ValidationFailure.advice(reach, hosts)
+// resumeOrder returns the current state of the open order in rec, and the private key for its certificate.
+func (r *reconciler) resumeOrder(ctx context.Context, sess *session, rec *record) (acme.Order, crypto.Signer, error) {
+	key, err := unsealKey(r.Sealer, rec.Usage.OrderKey)
+	if err != nil {
+		return acme.Order{}, nil, errOrderGone
 	}
+
+	order, err := sess.GetOrder(ctx, sess.account, acme.Order{Location: rec.Usage.OrderURL})
+	if err != nil {
+		problem := problemOf(err)
+		if isTransient(problem) || problem.Type == acme.ProblemTypeRateLimited {
+			return acme.Order{}, nil, err
+		}
+		return acme.Order{}, nil, errOrderGone
+	}
+	return order, key, nil
 }
 
-// obtain takes r's order, or a new one, from where it stands to its certificate.
-func (t *reconciler) obtain(ctx context.Context, s *session, r *record, w certSpec) ([]*x509.Certificate, error) {
-	o, key, err := t.place(ctx, s, r, w)
-	for round := 0; err == nil && o.Status != acme.StatusValid; round++ {
-		switch o.Status {
+// placeOrder creates an order and a private key. It stores both in rec, so that another leader can resume the order.
+func (r *reconciler) placeOrder(ctx context.Context, sess *session, rec *record, spec certSpec) (acme.Order, crypto.Signer, error) {
+	key, sealedKey, err := newKey(r.Sealer)
+	if err != nil {
+		return acme.Order{}, nil, err
+	}
+
+	// If the CA supports RFC 9773, a renewal names the certificate that it replaces.
+	request := acme.Order{Identifiers: []acme.Identifier{{Type: "dns", Value: rec.Name}}}
+	directory, _ := sess.GetDirectory(ctx)
+	if directory.RenewalInfo != "" && rec.hasACMECertificate(spec) {
+		request.Replaces, _ = acme.ARIUniqueIdentifier(rec.leaf)
+	}
+	order, err := sess.NewOrder(ctx, sess.account, request)
+
+	problem := problemOf(err)
+	isAskedToWait := problem.Type == acme.ProblemTypeRateLimited || problem.Status == http.StatusServiceUnavailable
+	isRefused := problem.Type != "" && !isAskedToWait
+	if request.Replaces != "" && isRefused {
+		// CAs differ in how they refuse to replace a certificate that they do not know, or have replaced before. So
+		// after any refusal, try an ordinary order.
+		order, err = sess.NewOrder(ctx, sess.account, acme.Order{Identifiers: request.Identifiers})
+	}
+	if err != nil {
+		return acme.Order{}, nil, err
+	}
+
+	rec.Usage.OrderURL = order.Location
+	rec.Usage.OrderKey = sealedKey
+	return order, key, saveRecord(ctx, r.Store, rec)
+}
+
+// completeOrder advances the order from its current status until the CA has issued the certificate.
+func (s *session) completeOrder(ctx context.Context, order acme.Order, name string, key crypto.Signer) (acme.Order, error) {
+	for round := 0; order.Status != acme.StatusValid; round++ {
+		switch order.Status {
 		case acme.StatusPending:
-			if err = s.authorize(ctx, o); err == nil && round > 0 {
-				wait.Sleep(ctx, pollOrder)
+			if err := s.authorize(ctx, order); err != nil {
+				return order, err
+			}
+			if round > 0 {
+				// The order is still pending although its name was validated. Do not poll in a tight loop.
+				wait.Sleep(ctx, orderPollInterval)
 			}
 		case acme.StatusReady:
-			err = s.finalize(ctx, o, r.Name, key)
+			if err := s.finalize(ctx, order, name, key); err != nil {
+				return order, err
+			}
 		case acme.StatusProcessing:
-			wait.Sleep(ctx, pollOrder)
+			wait.Sleep(ctx, orderPollInterval)
 		default:
-			return nil, s.failure(ctx, o)
+			return order, s.orderError(ctx, order)
 		}
 
-		if err == nil {
-			o, err = s.GetOrder(ctx, s.account, o)
+		var err error
+		order, err = s.GetOrder(ctx, s.account, order)
+		if err != nil {
+			return order, err
 		}
 	}
-	if err != nil {
-		return nil, err
-	}
-
-	chains, err := s.GetCertificateChain(ctx, s.account, o.Certificate)
-	if err != nil {
-		return nil, err
-	}
-
-	b := bundle{keys: []crypto.Signer{key}}
-	if err = b.add(chains[0].ChainPEM); err == nil {
-		var chain []*x509.Certificate
-		if chain, _, err = b.chainFor(r.Name); err == nil {
-			return chain, nil
-		}
-	}
-	return nil, acme.Problem{Type: acme.ProblemTypeMalformed, Detail: "its answer is of no use: " + err.Error()}
+	return order, nil
 }
 
-// place returns r's order and its key. If there is none, it places one and stores it.
-func (t *reconciler) place(ctx context.Context, s *session, r *record, w certSpec) (o acme.Order, key crypto.Signer, err error) {
-	if r.Usage.OrderURL != "" {
-		if key, err = unsealKey(t.Sealer, r.Usage.OrderKey); err != nil {
-			return o, nil, errGone
-		}
-
-		o, err = s.GetOrder(ctx, s.account, acme.Order{Location: r.Usage.OrderURL})
-		if p := problemOf(err); !isTransient(p) && p.Type != acme.ProblemTypeRateLimited {
-			err = errGone
-		}
-		return o, key, err
-	}
-
-	key, sealed, err := newKey(t.Sealer)
-	if err != nil {
-		return o, nil, err
-	}
-
-	request := acme.Order{Identifiers: []acme.Identifier{{Type: "dns", Value: r.Name}}}
-	if d, _ := s.GetDirectory(ctx); d.RenewalInfo != "" && r.isFrom(w) {
-		request.Replaces, _ = acme.ARIUniqueIdentifier(r.leaf)
-	}
-
-	// CAs differ in how they refuse to replace a certificate that they do not know, or have replaced before.
-	o, err = s.NewOrder(ctx, s.account, request)
-	p := problemOf(err)
-	if request.Replaces != "" && p.Type != "" && p.Type != acme.ProblemTypeRateLimited && p.Status != http.StatusServiceUnavailable {
-		o, err = s.NewOrder(ctx, s.account, acme.Order{Identifiers: request.Identifiers})
-	}
-	if err != nil {
-		return o, nil, err
-	}
-
-	r.Usage.OrderURL, r.Usage.OrderKey = o.Location, sealed
-	return o, key, saveRecord(ctx, t.Store, r)
-}
-
-// isFrom reports whether r has a certificate of the ACME server that w wants.
-func (r record) isFrom(w certSpec) bool {
-	return r.leaf != nil && w.issuer == api.IssuerACME && r.Source == w.source
-}
-
-// authorize has the CA validate an order's name, and waits for its verdict.
-func (s *session) authorize(ctx context.Context, o acme.Order) error {
-	for _, url := range o.Authorizations {
-		a, err := s.GetAuthorization(ctx, s.account, url)
+// authorize asks the CA to validate the order's domain name, and waits for the result.
+func (s *session) authorize(ctx context.Context, order acme.Order) error {
+	for _, authzURL := range order.Authorizations {
+		authz, err := s.GetAuthorization(ctx, s.account, authzURL)
 		if err != nil {
 			return err
 		}
 
-		if a.Status == acme.StatusPending {
-			i := slices.IndexFunc(a.Challenges, func(c acme.Challenge) bool { return c.Type == acme.ChallengeTypeHTTP01 })
-			if i < 0 {
-				return acme.Problem{Type: acme.ProblemTypeMalformed, Detail: "it offers no HTTP-01 challenge"}
-			}
-			if c := a.Challenges[i]; c.Status == acme.StatusPending {
-				// Let's Encrypt calls it pending while it validates, and answers a second request with a conflict.
-				if _, err := s.InitiateChallenge(ctx, s.account, c); err != nil && problemOf(err).Status != http.StatusConflict {
-					return err
-				}
+		if authz.Status == acme.StatusPending {
+			if err := s.startHTTPChallenge(ctx, authz); err != nil {
+				return err
 			}
 		}
-
-		if _, err := s.PollAuthorization(ctx, s.account, a); err != nil {
+		if _, err := s.PollAuthorization(ctx, s.account, authz); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *session) finalize(ctx context.Context, o acme.Order, name string, key crypto.Signer) error {
+// startHTTPChallenge tells the CA to begin the HTTP-01 challenge, unless it has already begun. Nothing needs to be
+// set up for that: the hosts' proxies can answer any challenge for this account.
+func (s *session) startHTTPChallenge(ctx context.Context, authz acme.Authorization) error {
+	i := slices.IndexFunc(authz.Challenges, func(c acme.Challenge) bool { return c.Type == acme.ChallengeTypeHTTP01 })
+	if i < 0 {
+		return acme.Problem{Type: acme.ProblemTypeMalformed, Detail: "it offers no HTTP-01 challenge"}
+	}
+	challenge := authz.Challenges[i]
+	if challenge.Status != acme.StatusPending {
+		return nil
+	}
+
+	_, err := s.InitiateChallenge(ctx, s.account, challenge)
+	if problemOf(err).Status == http.StatusConflict {
+		// Let's Encrypt shows a challenge as pending while it validates, and answers a second request with a conflict.
+		return nil
+	}
+	return err
+}
+
+// finalize sends the certificate signing request.
+func (s *session) finalize(ctx context.Context, order acme.Order, name string, key crypto.Signer) error {
 	csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: []string{name}}, key)
 	if err != nil {
 		return err
 	}
 
-	if o, err = s.FinalizeOrder(ctx, s.account, o, csr); o.Status == acme.StatusInvalid {
-		return s.failure(ctx, o)
+	order, err = s.FinalizeOrder(ctx, s.account, order, csr)
+	if order.Status == acme.StatusInvalid {
+		return s.orderError(ctx, order)
 	}
 	return err
 }
 
-// failure returns why an order is invalid.
-func (s *session) failure(ctx context.Context, o acme.Order) error {
-	for _, url := range o.Authorizations {
-		if a, err := s.GetAuthorization(ctx, s.account, url); err == nil && a.Status == acme.StatusInvalid {
-			_, err = s.PollAuthorization(ctx, s.account, a)
+// downloadChain fetches the certificate chain of a completed order, and checks that it fits the name and the key.
+func (s *session) downloadChain(ctx context.Context, order acme.Order, name string, key crypto.Signer) ([]*x509.Certificate, error) {
+	offered, err := s.GetCertificateChain(ctx, s.account, order.Certificate)
+	if err != nil {
+		return nil, err
+	}
+
+	unusable := func(err error) error {
+		return acme.Problem{Type: acme.ProblemTypeMalformed, Detail: "its answer is of no use: " + err.Error()}
+	}
+	b := bundle{keys: []crypto.Signer{key}}
+	if err := b.add(offered[0].ChainPEM); err != nil {
+		return nil, unusable(err)
+	}
+	chain, _, err := b.chainFor(name)
+	if err != nil {
+		return nil, unusable(err)
+	}
+	return chain, nil
+}
+
+// orderError finds out why an order is invalid.
+func (s *session) orderError(ctx context.Context, order acme.Order) error {
+	for _, authzURL := range order.Authorizations {
+		authz, err := s.GetAuthorization(ctx, s.account, authzURL)
+		if err == nil && authz.Status == acme.StatusInvalid {
+			// Polling an invalid authorization returns the problem of its failed challenge.
+			_, err = s.PollAuthorization(ctx, s.account, authz)
 			return err
 		}
 	}
 
-	if o.Error != nil && !isTransient(*o.Error) {
-		return *o.Error
+	if order.Error != nil && !isTransient(*order.Error) {
+		return *order.Error
 	}
-	return fmt.Errorf("%w as %s", errGone, o.Status)
-}
-
-// inquire asks the CA when r's certificate should be renewed. It returns when to ask again.
-func (s *session) inquire(ctx context.Context, r *record) time.Duration {
-	info, err := s.GetRenewalInfo(ctx, r.leaf)
-	if errors.Is(err, acme.ErrUnsupported) {
-		return sessionLife
-	} else if err != nil {
-		return time.Hour
-	}
-
-	if w := info.SuggestedWindow; !w.Start.Equal(r.Window.Start) || !w.End.Equal(r.Window.End) {
-		r.Window = renewalWindow{w.Start.UTC(), w.End.UTC(), info.SelectedTime}
-	}
-	if info.RetryAfter == nil {
-		return sessionLife
-	}
-	return min(max(time.Until(*info.RetryAfter), time.Minute), day)
+	return fmt.Errorf("%w as %s", errOrderGone, order.Status)
 }

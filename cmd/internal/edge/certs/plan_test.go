@@ -119,7 +119,7 @@ func TestRemovingARouteSpendsNothing(t *testing.T) {
 	}
 }
 
-func TestProbeHastens(t *testing.T) {
+func TestRecoveredProbeBringsTheRetryForward(t *testing.T) {
 	r := record{}.withSpec(ordered)
 	r.beginAttempt(start)
 	r.recordRefusal(start, validationFailure{Type: "connection"})
@@ -143,7 +143,9 @@ func TestWhatIsDue(t *testing.T) {
 	other.source, other.id, unset.source, unset.id = "https://other.test/dir", "b", "", "c"
 	secret := certSpec{issuer: api.IssuerSecret, certSecret: "tls", source: "secret 1", id: "secret 1"}
 
-	good, own, copied := recordWithCertificate(ordered, start, 90*day), recordWithCertificate(private, start, leafLifetime), recordWithCertificate(secret, start, 90*day)
+	good := recordWithCertificate(ordered, start, 90*day)
+	own := recordWithCertificate(private, start, leafLifetime)
+	copied := recordWithCertificate(secret, start, 90*day)
 	for name, c := range map[string]struct {
 		r     record
 		w     certSpec

@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -18,44 +17,22 @@ import (
 )
 
 const (
-	probeTimeout = 5 * time.Second // for the look-up, and again for the requests
-	maxProbed    = 64              // addresses of one name
+	probeTimeout   = 5 * time.Second // for the DNS lookup, and again for the HTTP requests
+	maxProbedAddrs = 64              // of one domain name
+	tokenLength    = 43              // the same as in Let's Encrypt's challenges
 )
 
-// Prober asks for a name's challenge as a CA would. Its result is only advice: a host behind NAT may not reach its own public
-// address, and the CA may see other DNS. The zero value uses this host's resolver and network.
+// Prober checks that a domain name leads to this cluster, by requesting an ACME HTTP-01 challenge as a CA would.
+// The result is only a hint: a host behind NAT may not reach its own public address, and the CA may see other DNS
+// records. The zero value uses this host's resolver and network.
 type Prober struct {
 	Lookup func(ctx context.Context, network, name string) ([]netip.Addr, error)
 	Dial   func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// ProbeResult is what a probe has found.
-type ProbeResult struct {
-	Name    string
-	Err     error    // of the look-up; nil if it has found that there is no record
-	Answers []Answer // for each A and AAAA record, in the order of the addresses
-}
-
-// Answer is what came from port 80 of one address.
-type Answer struct {
-	Addr    netip.Addr
-	Outcome Outcome
-}
-
-// Outcome classifies an Answer.
-type Outcome int
-
-// The outcomes.
-const (
-	Passed   Outcome = iota + 1 // a proxy of this cluster has answered
-	Foreign                     // something else has
-	Refused                     // nothing listens
-	Silent                      // no answer in time
-	Unrouted                    // this host cannot send there, as without IPv6, which says nothing of the CA
-)
-
-// Probe looks a name up, and asks each of its addresses. A proxy answers only for a route whose issuer is ACME, and once there is
-// an Edge.Thumbprint.
+// Probe resolves name, and requests a challenge from each of its addresses in parallel. thumbprint is the thumbprint
+// of the ACME account key. The cluster's proxies answer only for names whose issuer is ACME, and only once they have
+// received the thumbprint.
 func (p Prober) Probe(ctx context.Context, name, thumbprint string) ProbeResult {
 	if p.Lookup == nil {
 		p.Lookup = net.DefaultResolver.LookupNetIP
@@ -64,76 +41,83 @@ func (p Prober) Probe(ctx context.Context, name, thumbprint string) ProbeResult 
 		p.Dial = new(net.Dialer).DialContext
 	}
 
-	addrs, err := p.addresses(ctx, name)
-	r := ProbeResult{Name: name, Err: err, Answers: make([]Answer, len(addrs))}
+	addrs, err := p.resolve(ctx, name)
+	result := ProbeResult{Name: name, Err: err, Answers: make([]Answer, len(addrs))}
 
-	var wg sync.WaitGroup
+	var requests sync.WaitGroup
 	for i, addr := range addrs {
-		wg.Go(func() { r.Answers[i] = Answer{addr, p.ask(ctx, name, addr, thumbprint)} })
+		requests.Go(func() {
+			result.Answers[i] = Answer{Addr: addr, Outcome: p.requestChallenge(ctx, name, addr, thumbprint)}
+		})
 	}
-	wg.Wait()
-	return r
+	requests.Wait()
+	return result
 }
 
-func (p Prober) addresses(ctx context.Context, name string) ([]netip.Addr, error) {
+// resolve returns the name's addresses, sorted and without duplicates. A name that has no record is not an error.
+func (p Prober) resolve(ctx context.Context, name string) ([]netip.Addr, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 
 	addrs, err := p.Lookup(ctx, "ip", name)
-	switch e, _ := errors.AsType[*net.DNSError](err); { // its own text has ports, which differ each time
-	case e == nil:
-	case e.IsNotFound:
-		return nil, nil
-	case e.IsTimeout:
-		return nil, errors.New("no answer in time")
-	default:
-		return nil, errors.New("the resolver has failed")
+	if dnsErr, ok := errors.AsType[*net.DNSError](err); ok {
+		// Use fixed texts. The error's own text contains port numbers, which differ with each lookup.
+		switch {
+		case dnsErr.IsNotFound:
+			return nil, nil
+		case dnsErr.IsTimeout:
+			return nil, errors.New("no answer in time")
+		default:
+			return nil, errors.New("the resolver has failed")
+		}
 	}
 
 	addrs = slices.Clone(addrs)
-	for i, a := range addrs {
-		addrs[i] = a.Unmap()
+	for i, addr := range addrs {
+		addrs[i] = addr.Unmap()
 	}
 	slices.SortFunc(addrs, netip.Addr.Compare)
 	addrs = slices.Compact(addrs)
-	return addrs[:min(len(addrs), maxProbed)], err
+	return addrs[:min(len(addrs), maxProbedAddrs)], err
 }
 
-func (p Prober) ask(ctx context.Context, name string, addr netip.Addr, thumbprint string) Outcome {
+// requestChallenge requests a challenge with a random token from addr. A proxy of this cluster answers any token with
+// that token and the thumbprint.
+func (p Prober) requestChallenge(ctx context.Context, name string, addr netip.Addr, thumbprint string) Outcome {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 
-	// A CDN in front may redirect to HTTPS. A CA follows that, and checks no certificate. Only the same address is asked.
-	client := http.Client{Transport: &http.Transport{
-		DialContext: func(_ context.Context, network, address string) (net.Conn, error) {
-			_, port, _ := net.SplitHostPort(address)
-			return p.Dial(ctx, network, net.JoinHostPort(addr.String(), port))
-		},
-		TLSClientConfig:   &tls.Config{InsecureSkipVerify: true}, //nolint:gosec // the answer is the proof
-		DisableKeepAlives: true, MaxResponseHeaderBytes: 64 << 10,
-	}}
-	redirected := false
-	client.CheckRedirect = func(next *http.Request, before []*http.Request) error {
-		if redirected = true; len(before) > 1 || next.URL.String() != "https"+strings.TrimPrefix(before[0].URL.String(), "http") {
+	wasRedirected := false
+	client := http.Client{
+		Transport: p.transportTo(ctx, addr),
+		CheckRedirect: func(next *http.Request, via []*http.Request) error {
+			wasRedirected = true
+
+			// A CDN in front of the cluster may redirect to the same URL with HTTPS, which a CA follows.
+			httpsURL := "https" + strings.TrimPrefix(via[0].URL.String(), "http")
+			if len(via) == 1 && next.URL.String() == httpsURL {
+				return nil
+			}
 			return http.ErrUseLastResponse
-		}
-		return nil
+		},
 	}
 
-	host, token := name, (rand.Text() + rand.Text())[:43] // as long as Let's Encrypt's
-	if strings.Contains(host, ":") {
+	host := name
+	if strings.Contains(host, ":") { // an IPv6 address
 		host = "[" + host + "]"
 	}
+	token := (rand.Text() + rand.Text())[:tokenLength]
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+host+"/.well-known/acme-challenge/"+token, nil)
 	if err != nil {
 		return Unrouted
 	}
 
 	resp, err := client.Do(req)
-	if err != nil && redirected {
-		return Foreign
-	} else if err != nil {
-		return outcomeOf(err)
+	if err != nil {
+		if wasRedirected {
+			return Foreign // some server did answer on port 80
+		}
+		return classifyRequestError(err)
 	}
 	defer resp.Body.Close()
 
@@ -144,77 +128,32 @@ func (p Prober) ask(ctx context.Context, name string, addr netip.Addr, thumbprin
 	return Foreign
 }
 
-func outcomeOf(err error) Outcome {
-	op, _ := errors.AsType[*net.OpError](err)
+// transportTo returns a transport that connects only to addr, whatever host a URL names.
+func (p Prober) transportTo(ctx context.Context, addr netip.Addr) *http.Transport {
+	return &http.Transport{
+		DialContext: func(_ context.Context, network, address string) (net.Conn, error) {
+			_, port, _ := net.SplitHostPort(address)
+			return p.Dial(ctx, network, net.JoinHostPort(addr.String(), port))
+		},
+		// A CA does not verify the certificate either.
+		TLSClientConfig:        &tls.Config{InsecureSkipVerify: true}, //nolint:gosec // the response body is the proof
+		DisableKeepAlives:      true,
+		MaxResponseHeaderBytes: 64 << 10,
+	}
+}
+
+func classifyRequestError(err error) Outcome {
+	opErr, isOpErr := errors.AsType[*net.OpError](err)
+	isDialErr := isOpErr && opErr.Op == "dial"
+
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return Refused
 	case errors.Is(err, syscall.ENETUNREACH), errors.Is(err, syscall.EADDRNOTAVAIL), errors.Is(err, syscall.EAFNOSUPPORT):
 		return Unrouted
-	case errors.Is(err, context.DeadlineExceeded), op != nil && op.Op == "dial":
+	case errors.Is(err, context.DeadlineExceeded), isDialErr:
 		return Silent
+	default:
+		return Foreign // something accepted the connection, but sent no valid response
 	}
-	return Foreign
-}
-
-// Passed reports whether the cluster answers at every address that this host can try.
-func (r ProbeResult) Passed() bool {
-	return r.has(Passed) && !r.has(Foreign) && !r.has(Refused) && !r.has(Silent)
-}
-
-// predictsFailure reports whether a validation would probably fail. Silence does not, since that is what NAT without hairpin gives.
-func (r ProbeResult) predictsFailure() bool {
-	return r.Err == nil && len(r.Answers) == 0 || r.has(Foreign) || r.has(Refused)
-}
-
-func (r ProbeResult) has(o Outcome) bool {
-	return slices.ContainsFunc(r.Answers, func(a Answer) bool { return a.Outcome == o })
-}
-
-// Problem says what is wrong and what to do, or returns "" if the probe has passed. hosts has the names of the cluster's hosts by
-// their known addresses, which behind NAT or a load balancer are not all.
-func (r ProbeResult) Problem(hosts map[netip.Addr]string) string {
-	switch {
-	case r.Err != nil:
-		return fmt.Sprintf("%s cannot be looked up (%s): check its name servers", r.Name, r.Err)
-	case len(r.Answers) == 0:
-		return r.Name + " has no A or AAAA record: add one with the public address of a host of the cluster"
-	case r.Passed():
-		return ""
-	}
-
-	var all []string
-	tried := slices.ContainsFunc(r.Answers, func(a Answer) bool { return a.Outcome != Unrouted })
-	for _, a := range r.Answers {
-		if a.Outcome != Passed && (a.Outcome != Unrouted || !tried) {
-			all = append(all, a.Problem(r.Name, hosts))
-		}
-	}
-	if len(all) > 2 {
-		all = append(all[:2], fmt.Sprintf("%d more of its addresses fail", len(all)-2))
-	}
-	return strings.Join(all, "; ")
-}
-
-// Problem is Reach.Problem for one address.
-func (a Answer) Problem(name string, hosts map[netip.Addr]string) string {
-	kind := "A"
-	if a.Addr.Is6() {
-		kind = "AAAA"
-	}
-	record := fmt.Sprintf("the %s record of %s points to %s", kind, name, a.Addr)
-
-	host, ours := hosts[a.Addr]
-	switch {
-	case a.Outcome == Passed:
-		return ""
-	case ours && a.Outcome == Foreign:
-		return fmt.Sprintf("%s (%s), where another program answers on port 80: stop that, or move it to another port", record, host)
-	case ours:
-		return fmt.Sprintf("%s (%s), where port 80 is closed: open it in the firewall, and see `minictl doctor %s`", record, host, name)
-	case a.Outcome == Foreign:
-		return record + ", which is no host of the cluster, and another server answers there: correct or remove the record"
-	}
-	return record + ", which is no host of the cluster as far as it knows: correct or remove the record or, if a router has that " +
-		"address, forward its port 80"
 }

@@ -14,82 +14,107 @@ import (
 )
 
 const (
-	callTimeout = 2 * time.Second
-	pollHosts   = 250 * time.Millisecond
+	callTimeout         = 2 * time.Second // for an RPC to the other hosts
+	proxyPollInterval   = 250 * time.Millisecond
+	defaultProxyTimeout = 10 * time.Second // see Issuer.ProxyTimeout
 )
 
-// proxy is what one host would answer to a CA.
-type proxy struct {
-	host, err, thumbprint string
-	names                 map[string]bool
+// proxyState says which ACME challenges the reverse proxy of one host can answer.
+type proxyState struct {
+	hostName   string
+	problem    string          // why the proxy is not running, if the host has reported that
+	thumbprint string          // of the ACME account key that the proxy answers for
+	acmeNames  map[string]bool // the domain names that the proxy answers for
 }
 
-// proxies asks the live hosts that should have one, or returns what they have just said.
-func (t *reconciler) proxies(ctx context.Context) []proxy {
-	return t.lastProxies.get(pollHosts, func() (out []proxy) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout) // other jobs share the result
-		defer cancel()
-
-		_, serving := t.members(ctx)
-		states, _ := supervisor.CallState.DoAll(ctx, t.Peers, serving, struct{}{})
-
-		for _, n := range serving {
-			s := states[n.ID]
-			p := proxy{host: n.Name, err: s.Error, thumbprint: s.Thumbprint, names: map[string]bool{}}
-			for _, r := range s.Routes {
-				p.names[r.Host] = p.names[r.Host] || r.ACME
-			}
-			out = append(out, p)
-		}
-		return out
-	})
-}
-
-// members returns the hosts' names by their addresses, and the live ones that should have a proxy.
-func (t *reconciler) members(ctx context.Context) (names map[netip.Addr]string, serving []node.Node) {
-	edge, _ := object.ReadEdge(ctx, t.Store, false) // the loop has read both
-	specs, _ := node.Specs(ctx, t.Store)
-
-	names = map[netip.Addr]string{}
-	for _, m := range t.Cluster.Members() {
-		name := m.Name
-		switch {
-		case m.Witness || !edge.Serves(m.IsWorker(), specs[m.ID].Labels):
-			name += ", which serves no routes"
-		case !m.Alive():
-			name += ", which is down"
-		default:
-			serving = append(serving, m.Node)
-		}
-
-		for _, addr := range []netip.Addr{m.Addr.Addr(), m.Bind.Addr(), m.DataPath, m.DataPathBind} {
-			names[addr] = name
-		}
-	}
-	return names, serving
-}
-
-// waitForProxies returns once all proxies answer a name's challenges, or at the deadline. It fails if none does then, since the validation
-// could only fail.
-func (t *reconciler) waitForProxies(ctx context.Context, name, thumbprint string, deadline time.Time) error {
+// waitForProxies waits until the proxies of all live hosts can answer a challenge for the domain name, because the CA
+// may contact any of them. After the deadline, one ready proxy is enough.
+func (r *reconciler) waitForProxies(ctx context.Context, name, thumbprint string, deadline time.Time) error {
 	for {
-		proxies, ready := t.proxies(ctx), 0
-		why := errors.New("no host serves routes: see `minictl node ls`, the nodes' label io.minictl.edge and `cluster update --edge-hosts`")
-		for _, p := range proxies {
-			if p.thumbprint == thumbprint && p.names[name] {
+		proxies := r.proxyStates(ctx)
+		ready := 0
+		for _, proxy := range proxies {
+			if proxy.thumbprint == thumbprint && proxy.acmeNames[name] {
 				ready++
-			} else if why = fmt.Errorf("no host answers on port 80 yet: see `minictl doctor %s`", name); p.err != "" {
-				why = fmt.Errorf("no host answers on port 80; on %s: %s", p.host, p.err)
 			}
 		}
 
-		switch late := time.Now().After(deadline); {
-		case ready > 0 && (late || ready == len(proxies)):
+		isPastDeadline := time.Now().After(deadline)
+		if ready > 0 && (ready == len(proxies) || isPastDeadline) {
 			return nil
-		case late:
-			return why
-		case !wait.Sleep(ctx, pollHosts):
+		}
+		if isPastDeadline {
+			// With no proxy ready, the CA's validation could only fail.
+			return noProxyReadyError(name, proxies)
+		}
+		if !wait.Sleep(ctx, proxyPollInterval) {
 			return ctx.Err()
 		}
 	}
+}
+
+// noProxyReadyError tells the user why none of the proxies is ready, with the last host as the example.
+func noProxyReadyError(name string, proxies []proxyState) error {
+	if len(proxies) == 0 {
+		return errors.New("no host serves routes: " +
+			"see `minictl node ls`, the nodes' label io.minictl.edge and `cluster update --edge-hosts`")
+	}
+	if last := proxies[len(proxies)-1]; last.problem != "" {
+		return fmt.Errorf("no host answers on port 80; on %s: %s", last.hostName, last.problem)
+	}
+	return fmt.Errorf("no host answers on port 80 yet: see `minictl doctor %s`", name)
+}
+
+// proxyStates queries the live hosts that should run a proxy. The result is cached for proxyPollInterval.
+func (r *reconciler) proxyStates(ctx context.Context) []proxyState {
+	return r.lastProxyStates.get(proxyPollInterval, func() []proxyState {
+		// All jobs share the result, so the cancellation of one job must not cut the query short.
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
+		defer cancel()
+
+		_, hosts := r.listHosts(ctx)
+		responses, _ := supervisor.CallState.DoAll(ctx, r.Peers, hosts, struct{}{})
+
+		var proxies []proxyState
+		for _, host := range hosts {
+			state := responses[host.ID] // zero, and so not ready, if the host did not respond
+			proxy := proxyState{hostName: host.Name, problem: state.Error, thumbprint: state.Thumbprint, acmeNames: map[string]bool{}}
+			for _, route := range state.Routes {
+				if route.ACME {
+					proxy.acmeNames[route.Host] = true
+				}
+			}
+			proxies = append(proxies, proxy)
+		}
+		return proxies
+	})
+}
+
+// listHosts returns the names of all hosts by address, worded for error messages, and the live hosts that should run
+// a proxy.
+func (r *reconciler) listHosts(ctx context.Context) (hostNames map[netip.Addr]string, proxyHosts []node.Node) {
+	// Both reads go to the local copy of the store, which the main loop has already read successfully.
+	settings, _ := object.ReadEdge(ctx, r.Store, false)
+	nodeSpecs, _ := node.Specs(ctx, r.Store)
+
+	hostNames = map[netip.Addr]string{}
+	for _, member := range r.Cluster.Members() {
+		// A witness is a manager that only votes, and runs no containers.
+		shouldRunProxy := !member.Witness && settings.Serves(member.IsWorker(), nodeSpecs[member.ID].Labels)
+
+		name := member.Name
+		switch {
+		case !shouldRunProxy:
+			name += ", which serves no routes"
+		case !member.Alive():
+			name += ", which is down"
+		default:
+			proxyHosts = append(proxyHosts, member.Node)
+		}
+
+		for _, addr := range []netip.Addr{member.Addr.Addr(), member.Bind.Addr(), member.DataPath, member.DataPathBind} {
+			hostNames[addr] = name
+		}
+	}
+	return hostNames, proxyHosts
 }

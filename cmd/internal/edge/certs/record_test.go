@@ -25,3 +25,10 @@ func TestRecordKeepsItsJSONKeys(t *testing.T) {
 		t.Errorf("the record is written as\n%s\nwant\n%s", got, stored)
 	}
 }
+
+func TestAccountKeepsItsJSONKeys(t *testing.T) {
+	const want = `{"Sealed":"AA==","Known":"url"}`
+	if got := string(must(json.Marshal(account{Sealed: []byte{0}, AcceptedBy: "url"}))); got != want {
+		t.Errorf("the account is written as %s, want %s", got, want)
+	}
+}

@@ -1,7 +1,6 @@
 package certs
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"maps"
@@ -11,49 +10,82 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// certSpec is what a name's routes ask for. It is zero for a name without one.
+// certSpec describes the certificate that a domain name should have, according to its routes. A route is a domain
+// name and path that a service's label asks the reverse proxies to serve. The zero certSpec belongs to a name that
+// has no HTTPS route.
 type certSpec struct {
-	issuer                api.Issuer
-	certSecret, keySecret string // the secrets' names
+	issuer     api.Issuer
+	certSecret string // the name of the secret with the certificate, for api.IssuerSecret
+	keySecret  string // the name of the secret with the private key, if the key is not in certSecret
 
-	// source tells a certificate that will do from one that must be replaced: the directory's URL, or the secrets' editions.
+	// source identifies where the certificate must come from. A stored certificate with another source is replaced.
+	// For ACME it is the server's directory URL, or "" if none is configured. Otherwise it is the issuer, followed by
+	// the IDs of the secrets, which change with their content.
 	source string
-	// id also changes with each setting that may turn a failure into a success.
+	// id changes with source, and also with each setting that may turn a failure into a success. A new id resets the
+	// name's backoff.
 	id string
 }
 
-// serviceRoutes is a service's routes.
+func (spec certSpec) hasRoute() bool { return spec.issuer != "" }
+
+// usesACME reports whether the certificate must come from an ACME server, and the operator has configured one.
+func (spec certSpec) usesACME() bool { return spec.issuer == api.IssuerACME && spec.source != "" }
+
+// serviceRoutes is a service with the routes that were parsed from its labels.
 type serviceRoutes struct {
 	service *object.Service
 	routes  []api.Route
 }
 
-// desiredSpecs returns those of all names. If a name's routes disagree, a secret goes first, and then the oldest service.
-func desiredSpecs(services map[string]serviceRoutes, s api.EdgeSettings, secrets map[string]*object.Secret) map[string]certSpec {
-	oldest := func(a, b serviceRoutes) int { return object.Senior(a.service, b.service) }
-	account := acmeSettingsID(s)
+// desiredSpecs returns the certSpec of each domain name that has an HTTPS route. secrets is indexed by secret name.
+func desiredSpecs(services map[string]serviceRoutes, settings api.EdgeSettings, secrets map[string]*object.Secret) map[string]certSpec {
+	oldestFirst := func(a, b serviceRoutes) int { return object.Senior(a.service, b.service) }
+	settingsID := acmeSettingsID(settings)
 
-	out := map[string]certSpec{}
-	for _, v := range slices.SortedFunc(maps.Values(services), oldest) {
-		for _, r := range v.routes {
-			if other, taken := out[r.Host]; r.Plain || taken && (other.certSecret != "" || r.Cert == "") {
+	specs := map[string]certSpec{}
+	for _, service := range slices.SortedFunc(maps.Values(services), oldestFirst) {
+		for _, route := range service.routes {
+			if route.Plain {
+				continue // HTTP only
+			}
+
+			// If a name's routes disagree, a route that names a secret wins. Among equals, the oldest service wins.
+			existing, exists := specs[route.Host]
+			isFirstWithSecret := route.Cert != "" && existing.certSecret == ""
+			if exists && !isFirstWithSecret {
 				continue
 			}
 
-			w := certSpec{issuer: r.Issuer, certSecret: r.Cert, keySecret: r.Key, source: string(r.Issuer)}
-			for _, name := range r.Secrets() {
-				w.source += " " + cmp.Or(secrets[name], &object.Secret{ID: name}).ID
+			spec := certSpec{issuer: route.Issuer, certSecret: route.Cert, keySecret: route.Key}
+			if route.Issuer == api.IssuerACME {
+				spec.source = Directory(settings)
+				spec.id = settingsID
+			} else {
+				spec.source = localSource(route, secrets)
+				spec.id = spec.source
 			}
-			if w.id = w.source; r.Issuer == api.IssuerACME {
-				w.source, w.id = Directory(s), account
-			}
-			out[r.Host] = w
+			specs[route.Host] = spec
 		}
 	}
-	return out
+	return specs
 }
 
-// acmeSettingsID stands for the settings that concern the CA.
-func acmeSettingsID(s api.EdgeSettings) string {
-	return fmt.Sprintf("%.8x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q", Directory(s), s.ACMEEmail, s.ACMECA)))
+// localSource returns certSpec.source for a route that does not use ACME.
+func localSource(route api.Route, secrets map[string]*object.Secret) string {
+	source := string(route.Issuer)
+	for _, name := range route.Secrets() {
+		if secret := secrets[name]; secret != nil {
+			source += " " + secret.ID
+		} else {
+			source += " " + name
+		}
+	}
+	return source
+}
+
+// acmeSettingsID returns a short hash of the settings that concern the ACME server.
+func acmeSettingsID(settings api.EdgeSettings) string {
+	text := fmt.Appendf(nil, "%q %q %q", Directory(settings), settings.ACMEEmail, settings.ACMECA)
+	return fmt.Sprintf("%.8x", sha256.Sum256(text))
 }

@@ -12,70 +12,94 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// The keys of what signs. No worker sees them.
+// The store keys of the ACME account and of the cluster's own CA. Both hold signing keys, so no worker may read them.
 const (
 	keyIssuers   = "edge-issuer/"
 	keyAccount   = keyIssuers + "acme"
-	keyAuthority = keyIssuers + "cluster"
+	keyClusterCA = keyIssuers + "cluster"
 )
 
-// Sealer encrypts private keys for the store.
-type Sealer interface {
-	Seal(plain []byte) ([]byte, error)
-	Open(sealed []byte) ([]byte, error)
-}
-
-// Kinds declares what the edge keeps in the cluster's store.
+// Kinds declares the key prefixes that HTTPS uses in the cluster's store: who may read and write each, and how
+// backups and recovery treat it. Managers have the whole store. Workers are less trusted, and read a filtered view.
 func Kinds() kinds.Table {
-	kind := func(key, noun string, rule authz.Rule) kinds.Kind {
-		rule.Manager, rule.Worker = authz.Always, authz.Never
+	newKind := func(prefix, noun string, access authz.Rule) kinds.Kind {
+		// Only managers may write.
+		access.Manager = authz.Always
+		access.Worker = authz.Never
 		return kinds.Kind{
-			Key: key, Noun: noun, Access: rule,
-			Backup: kinds.Saved, Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent, Since: node.FeatureRoutes,
+			Key:      prefix,
+			Noun:     noun,
+			Access:   access,
+			Backup:   kinds.Saved,
+			Takeover: kinds.Dropped,
+			Leave:    kinds.Discarded,
+			Events:   kinds.Silent,
+			Since:    node.FeatureRoutes,
 		}
 	}
 
 	return kinds.Table{
-		kind(object.KeyEdgePrefix, "HTTPS setting", authz.Rule{Read: authz.Filtered}),
-		kind(keyIssuers, "certificate issuer", authz.Rule{Read: authz.Hidden}),
-		kind(object.KeyCertificate, "certificate", authz.Rule{
-			Read: authz.Filtered, Filter: filterForWorker, Reads: []string{object.KeyEdge, object.KeyCertificate, keyspace.SpecPrefix},
+		// The settings need no filter of their own: filterForWorker returns them together with the certificates.
+		newKind(object.KeyEdgePrefix, "HTTPS setting", authz.Rule{Read: authz.Filtered}),
+		newKind(keyIssuers, "certificate issuer", authz.Rule{Read: authz.Hidden}),
+		newKind(object.KeyCertificate, "certificate", authz.Rule{
+			Read:   authz.Filtered,
+			Filter: filterForWorker,
+			Reads:  []string{object.KeyEdge, object.KeyCertificate, keyspace.SpecPrefix},
 		}),
 	}
 }
 
-// filterForWorker returns what a worker gets: the settings that a proxy needs and, while it has one, the certificates. What cannot be read
-// gives it no key.
-func filterForWorker(v *authz.View) (out []store.Pair) {
-	add := func(p store.Pair, value any) {
-		p.Value, _ = json.Marshal(value) // it was decoded
-		out = append(out, p)
-	}
+// filterForWorker returns the values that one worker may read: the settings that a reverse proxy needs and, if the
+// worker should run a proxy, the certificates with their private keys.
+func filterForWorker(view *authz.View) []store.Pair {
+	var visible []store.Pair
 
-	var e object.Edge
-	for _, p := range v.Range(object.KeyEdge) {
-		if json.Unmarshal(p.Value, &e) != nil {
-			return nil
+	var settings object.Edge
+	for _, pair := range view.Range(object.KeyEdge) {
+		if err := json.Unmarshal(pair.Value, &settings); err != nil {
+			return nil // the settings might exclude workers, so hand out no private key
 		}
-		add(p, object.Edge{
-			EdgeSettings: api.EdgeSettings{TrustedProxies: e.TrustedProxies, AccessLog: e.AccessLog, ManagersOnly: e.ManagersOnly},
-			Thumbprint:   e.Thumbprint,
+		pair.Value, _ = json.Marshal(object.Edge{ // cannot fail
+			EdgeSettings: api.EdgeSettings{
+				TrustedProxies: settings.TrustedProxies,
+				AccessLog:      settings.AccessLog,
+				ManagersOnly:   settings.ManagersOnly,
+			},
+			Thumbprint: settings.Thumbprint,
 		})
+		visible = append(visible, pair)
 	}
 
-	var spec node.Spec
-	if p := v.Range(node.SpecKey(v.Worker)); len(p) == 1 && json.Unmarshal(p[0].Value, &spec) != nil || !e.Serves(true, spec.Labels) {
-		return out
+	if !shouldWorkerRunProxy(view, settings) {
+		return visible
 	}
 
-	for _, p := range v.Range(object.KeyCertificate) {
-		var c object.Certificate
-		if json.Unmarshal(p.Value, &c) != nil || len(c.Sealed) == 0 {
+	for _, pair := range view.Range(object.KeyCertificate) {
+		var cert object.Certificate
+		if err := json.Unmarshal(pair.Value, &cert); err != nil || len(cert.Sealed) == 0 {
+			continue // damaged, or not issued yet
+		}
+
+		// The private key is encrypted for the managers. Encrypt it for this worker instead.
+		sealedKey, ok := view.Reseal(cert.Sealed)
+		if !ok {
 			continue
 		}
-		if sealed, ok := v.Reseal(c.Sealed); ok {
-			add(p, object.Certificate{Name: c.Name, Issuer: c.Issuer, Chain: c.Chain, Sealed: sealed})
+		workerCert := object.Certificate{Name: cert.Name, Issuer: cert.Issuer, Chain: cert.Chain, Sealed: sealedKey}
+		pair.Value, _ = json.Marshal(workerCert) // cannot fail
+		visible = append(visible, pair)
+	}
+	return visible
+}
+
+// shouldWorkerRunProxy reports whether both the settings and the worker's node labels allow it to run a proxy.
+func shouldWorkerRunProxy(view *authz.View, settings object.Edge) bool {
+	var spec node.Spec
+	if pairs := view.Range(node.SpecKey(view.Worker)); len(pairs) == 1 {
+		if err := json.Unmarshal(pairs[0].Value, &spec); err != nil {
+			return false // a label might exclude this worker, so hand out no private key
 		}
 	}
-	return out
+	return settings.Serves(true, spec.Labels)
 }

@@ -20,7 +20,7 @@ type forWorker struct {
 
 func (w forWorker) Reseal(sealed []byte) ([]byte, error) { return w.Seal(must(w.cluster.Open(sealed))) }
 
-func TestWorkersShare(t *testing.T) {
+func TestFilterForWorker(t *testing.T) {
 	w := newWorld(t)
 	settings := w.newPebble().settings()
 	w.route(shop+":80", "wiki.internal:80")

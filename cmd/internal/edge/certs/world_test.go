@@ -155,7 +155,14 @@ func (w *world) transport() *http.Transport {
 func (w *world) lead() (kill func()) { return w.leadOn(w.store) }
 
 func (w *world) leadOn(s store.Store) (kill func()) {
-	i := &Issuer{Log: slog.New(slog.NewTextHandler(w.t.Output(), nil)), Store: s, Sealer: w.key, Cluster: w, Peers: w, ProxyTimeout: time.Nanosecond}
+	i := &Issuer{
+		Log:          slog.New(slog.NewTextHandler(w.t.Output(), nil)),
+		Store:        s,
+		Sealer:       w.key,
+		Cluster:      w,
+		Peers:        w,
+		ProxyTimeout: time.Nanosecond,
+	}
 	i.Transport = w.transport()
 	i.Prober = Prober{
 		Lookup: func(context.Context, string, string) ([]netip.Addr, error) {
@@ -222,10 +229,10 @@ func (w *world) await(name, what string, fits func(record) bool) record {
 	return r
 }
 
-// certified waits for a certificate other than was's.
-func (w *world) certified(name string, was record) record {
+// certified waits for a certificate other than the previous one.
+func (w *world) certified(name string, previous record) record {
 	w.t.Helper()
-	r := w.await(name, "a certificate", func(r record) bool { return r.leaf != nil && !bytes.Equal(r.Chain, was.Chain) })
+	r := w.await(name, "a certificate", func(r record) bool { return r.leaf != nil && !bytes.Equal(r.Chain, previous.Chain) })
 	if !isKeyOf(must(unsealKey(w.key, r.Sealed)), r.leaf) || r.leaf.VerifyHostname(name) != nil {
 		w.t.Fatalf("%s has a certificate that is of no use", name)
 	}
