@@ -1,8 +1,10 @@
-// Package imagegc makes a host's images follow the stacks' releases: tags name what the current release runs, and what a deploy has
-// brought goes when nothing needs it.
+// Package imagegc keeps a host's images in step with the stacks' releases. A release is one deployed version of a stack.
+// Tags are moved to the images that the current release runs, and an image that a deploy has built or pulled is removed
+// when nothing needs it any more.
 //
-// Every host runs a Collector, which changes only that host's managed names (see image.Name). It has no state but those, so one round
-// catches up with all that a host has missed. Rounds follow events, and an idle cluster has none.
+// Every host runs a Collector, which removes only that host's managed names: the tags and digest references that a deploy
+// has made, as opposed to a user (see image.Name). The names are the Collector's only state, so one reconciliation catches
+// up with every change that the host has missed. Events trigger reconciliations, and an idle cluster has none.
 package imagegc
 
 import (
@@ -27,14 +29,19 @@ import (
 
 // Images is this host's image store.
 type Images interface {
+	// Names returns the names of all images, or none if no name is managed.
 	Names(ctx context.Context) ([]image.Name, error)
-	SetReleaseTag(ctx context.Context, t image.ReleaseTag) error
-	SetStack(ctx context.Context, n image.Name, stack string) error
-	Untag(ctx context.Context, n image.Name) error
-	Drop(ctx context.Context, n image.Name, isUnused func() (bool, error)) (dropped bool, err error)
+	// SetReleaseTag points a tag at the image that a release runs.
+	SetReleaseTag(ctx context.Context, tag image.ReleaseTag) error
+	// SetStack records which stack's current release a managed tag belongs to.
+	SetStack(ctx context.Context, name image.Name, stack string) error
+	// Untag removes a managed tag, and keeps the image under its digest.
+	Untag(ctx context.Context, name image.Name) error
+	// Drop removes a managed name if isUnused returns true. An image is deleted with its last name.
+	Drop(ctx context.Context, name image.Name, isUnused func() (bool, error)) (dropped bool, err error)
 }
 
-// Events is this host's feed.
+// Events is this host's stream of Docker events.
 type Events interface {
 	Events(ctx context.Context, since, until string, want filters.Set) (<-chan events.Message, error)
 	Publish(m events.Message)
@@ -55,161 +62,202 @@ type Config struct {
 	Peers   rpc.Sender
 	Images  Images
 	Events  Events
-	// Evaluate asks a manager about this host's names.
+	// Evaluate asks a manager how the cluster uses this host's images.
 	Evaluate func(ctx context.Context, names []image.Name) (inuse.Usage, error)
 	// Users returns the containers, running or not, made from an image.
 	Users func(id string) []image.User
 }
 
-// Collector tends this host's managed names.
+// Collector reconciles this host's managed names with the stacks' releases.
 type Collector struct {
-	cfg     Config
-	changed wait.Wakeup // releases, services or this host's images have
-	freed   wait.Wakeup // a container or a claim has ended
-	news    wait.Wakeup // workers have to be told
+	cfg Config
 
-	mu       sync.Mutex     // held while tags move
-	followed store.Revision // the tags are those of this state, or a later one
+	changed         wait.Wakeup // a release, a service or one of this host's images has changed
+	userEnded       wait.Wakeup // a container was removed or a deploy has ended, which may leave an image unused
+	workersOutdated wait.Wakeup // the workers must be notified of a change
+
+	mu        sync.Mutex     // held while tags are updated
+	syncedRev store.Revision // the tags match this revision of the store, or a later one
 }
 
 // New returns a Collector.
 func New(cfg Config) *Collector {
-	return &Collector{cfg: cfg, changed: wait.NewWakeup(), freed: wait.NewWakeup(), news: wait.NewWakeup()}
+	return &Collector{cfg: cfg, changed: wait.NewWakeup(), userEnded: wait.NewWakeup(), workersOutdated: wait.NewWakeup()}
 }
 
-// Run makes rounds until ctx ends.
-func (k *Collector) Run(ctx context.Context) error {
-	var running sync.WaitGroup
-	defer running.Wait()
+// Run reconciles after every relevant change, until ctx ends.
+func (c *Collector) Run(ctx context.Context) error {
+	var wg sync.WaitGroup
+	defer wg.Wait()
 
 	for _, prefix := range []string{object.KeyStack, object.KeyRelease, object.KeyService, object.KeyClaim} {
-		running.Go(func() { k.watchStore(ctx, prefix) })
+		wg.Go(func() { c.watchStore(ctx, prefix) })
 	}
-	running.Go(func() { k.watchHost(ctx) })
-	running.Go(func() { k.tellWorkers(ctx) })
+	wg.Go(func() { c.watchEvents(ctx) })
+	wg.Go(func() { c.runNotifier(ctx) })
 
-	for again := (wait.Backoff{Min: time.Second, Max: 5 * time.Minute}); ; {
-		p, err := k.reconcile(ctx)
+	backoff := wait.Backoff{Min: time.Second, Max: 5 * time.Minute}
+	for {
+		p, err := c.reconcile(ctx)
 		if err != nil && ctx.Err() == nil {
-			k.cfg.Log.Debug("cannot tend the images of stacks; will retry", "err", err)
+			c.cfg.Log.Debug("cannot reconcile the images of stacks; will retry", "err", err)
 		}
 
 		// No event tells a host that the cluster has a leader again, or that another host's task has ended.
-		var due <-chan time.Time
-		if err != nil || p.passing {
-			due = time.After(again.Next())
+		var retry <-chan time.Time
+		if err != nil || p.keptTemporarily {
+			retry = time.After(backoff.Next())
 		}
-		var freed wait.Wakeup
-		if p.held || p.passing {
-			freed = k.freed
+
+		// The end of a container or a deploy matters only if an image was kept for one.
+		var userEnded wait.Wakeup
+		if p.keptForContainer || p.keptTemporarily {
+			userEnded = c.userEnded
 		}
 
 		select {
-		case <-due:
-		case <-freed:
-		case <-k.changed:
-			again.Reset()
+		case <-retry:
+		case <-userEnded:
+		case <-c.changed:
+			backoff.Reset()
 		case <-ctx.Done():
 			return nil
 		}
 	}
 }
 
-// followTimeout bounds Follow, which only serves a command's convenience.
-const followTimeout = 5 * time.Second
+// syncTimeout bounds SyncTags, which is only a convenience for the user's next command.
+const syncTimeout = 5 * time.Second
 
-// SyncTags returns once this host's tags are those of a revision, so that the command after a deploy finds them moved.
-func (k *Collector) SyncTags(ctx context.Context, rev store.Revision) {
-	ctx, cancel := context.WithTimeout(ctx, followTimeout)
+// SyncTags updates this host's tags to at least the given revision of the store, so that the command after a deploy
+// finds the new images under their tags.
+func (c *Collector) SyncTags(ctx context.Context, rev store.Revision) {
+	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
 
-	k.mu.Lock()
-	defer k.mu.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 
-	if k.followed < rev {
-		_, _ = k.retag(ctx) // Run tries again
+	if c.syncedRev < rev {
+		_, _ = c.updateTags(ctx) // Run tries again
 	}
 }
 
-func (k *Collector) reconcile(ctx context.Context) (plan, error) {
-	k.mu.Lock()
-	p, err := k.retag(ctx)
-	k.mu.Unlock()
+// reconcile makes a plan, carries it out and returns it.
+func (c *Collector) reconcile(ctx context.Context) (plan, error) {
+	c.mu.Lock()
+	p, err := c.updateTags(ctx)
+	c.mu.Unlock()
 
-	for _, n := range p.drop {
-		err = errors.Join(err, k.drop(ctx, n))
+	// Deleting images takes long, so it happens outside the lock that SyncTags waits for.
+	for _, name := range p.drop {
+		err = errors.Join(err, c.dropIfUnused(ctx, name))
 	}
 	return p, err
 }
 
-// drop removes a name, unless its image has become needed since the plan was made.
-func (k *Collector) drop(ctx context.Context, name image.Name) error {
-	dropped, err := k.cfg.Images.Drop(ctx, name, func() (bool, error) {
-		names, err := k.cfg.Images.Names(ctx)
-		if err != nil {
-			return false, err
-		}
-		v, err := k.cfg.Evaluate(ctx, names)
-		p := newPlan(names, v, func(id string) bool { return len(k.cfg.Users(id)) > 0 })
-		unused := slices.ContainsFunc(p.drop, func(n image.Name) bool { return n.Ref == name.Ref && n.ID == name.ID })
-		if err == nil && !unused {
-			k.changed.Send()
-		}
-		return unused, err
-	})
-	if !dropped {
-		return err
+// updateTags makes a plan, and carries out all of it except plan.drop. The caller holds c.mu.
+func (c *Collector) updateTags(ctx context.Context) (plan, error) {
+	_, rev, err := c.cfg.Store.Range(ctx, object.KeyClaim, false) // only for the store's revision
+	if err != nil {
+		return plan{}, err
 	}
-	return k.announce(err, events.ActionUnTag, name.ID, name.Ref)
-}
+	if !c.cfg.Cluster.Clustered() {
+		// A host that has left its cluster may be about to restore a backup, which needs the images.
+		return plan{}, nil
+	}
 
-// retag plans a round, and carries out all but the removals, which take long. It needs k.mu.
-func (k *Collector) retag(ctx context.Context) (p plan, err error) {
-	_, rev, err := k.cfg.Store.Range(ctx, object.KeyClaim, false)
-	if err != nil || !k.cfg.Cluster.Clustered() { // a host that has left may be about to restore a backup
+	p, names, err := c.loadPlan(ctx)
+	if err != nil {
+		return plan{}, err
+	}
+	if err := c.applyTags(ctx, p, names); err != nil {
 		return p, err
 	}
 
-	names, err := k.cfg.Images.Names(ctx)
-	if err == nil && len(names) > 0 {
-		var v inuse.Usage
-		if v, err = k.cfg.Evaluate(ctx, names); err == nil {
-			p = newPlan(names, v, func(id string) bool { return len(k.cfg.Users(id)) > 0 })
-		}
+	c.syncedRev = rev
+	if len(p.untag) > 0 {
+		// An untagged image is now named by its digest, and that name has yet to be evaluated.
+		c.changed.Send()
 	}
-
-	for _, t := range p.setTag { // its event brings the round that judges the displaced image
-		err = errors.Join(err, k.announce(k.cfg.Images.SetReleaseTag(ctx, t), events.ActionTag, idOf(names, t.Ref), image.TagOf(t.Ref)))
-	}
-	for _, n := range p.setStack {
-		err = errors.Join(err, k.cfg.Images.SetStack(ctx, n, n.Stack))
-	}
-	for _, n := range p.untag {
-		err = errors.Join(err, k.announce(k.cfg.Images.Untag(ctx, n), events.ActionUnTag, n.ID, n.Ref))
-	}
-
-	if err == nil {
-		if k.followed = rev; len(p.untag) > 0 {
-			k.changed.Send()
-		}
-	}
-	return p, err
+	return p, nil
 }
 
-func idOf(names []image.Name, ref string) string {
-	for _, n := range names {
-		if n.Is(ref) {
-			return n.ID
+// loadPlan returns a plan for the cluster's present state, and the names on this host that the plan is made from.
+func (c *Collector) loadPlan(ctx context.Context) (plan, []image.Name, error) {
+	names, err := c.cfg.Images.Names(ctx)
+	if err != nil || len(names) == 0 {
+		return plan{}, nil, err
+	}
+
+	usage, err := c.cfg.Evaluate(ctx, names)
+	if err != nil {
+		return plan{}, nil, err
+	}
+
+	hasContainers := func(id string) bool { return len(c.cfg.Users(id)) > 0 }
+	return newPlan(names, usage, hasContainers), names, nil
+}
+
+// applyTags carries out a plan's changes to tags. A change that fails does not stop the others.
+func (c *Collector) applyTags(ctx context.Context, p plan, names []image.Name) error {
+	var errs []error
+	for _, tag := range p.setTag {
+		if err := c.cfg.Images.SetReleaseTag(ctx, tag); err != nil {
+			errs = append(errs, err)
+			continue
+		}
+		// This event also wakes Run, which then evaluates the image that has lost the tag.
+		c.publish(events.ActionTag, imageID(names, tag.Ref), image.TagOf(tag.Ref))
+	}
+
+	for _, name := range p.setStack {
+		errs = append(errs, c.cfg.Images.SetStack(ctx, name, name.Stack))
+	}
+
+	for _, name := range p.untag {
+		if err := c.cfg.Images.Untag(ctx, name); err != nil {
+			errs = append(errs, err)
+			continue
+		}
+		c.publish(events.ActionUnTag, name.ID, name.Ref)
+	}
+	return errors.Join(errs...)
+}
+
+// dropIfUnused removes a name that a plan has found unused, if a new plan agrees: a deploy may have reserved the image since.
+func (c *Collector) dropIfUnused(ctx context.Context, name image.Name) error {
+	dropped, err := c.cfg.Images.Drop(ctx, name, func() (bool, error) {
+		latest, _, err := c.loadPlan(ctx)
+		if err != nil {
+			return false, err
+		}
+
+		unused := slices.ContainsFunc(latest.drop, func(n image.Name) bool { return n.Ref == name.Ref && n.ID == name.ID })
+		if !unused {
+			// Run has the outdated plan, and would not wait for the image's new user to end.
+			c.changed.Send()
+		}
+		return unused, nil
+	})
+	if dropped {
+		c.publish(events.ActionUnTag, name.ID, name.Ref)
+	}
+	return err
+}
+
+// imageID returns the ID of the image that a reference with a digest means, or "".
+func imageID(names []image.Name, ref string) string {
+	for _, name := range names {
+		if name.Is(ref) {
+			return name.ID
 		}
 	}
 	return ""
 }
 
-// announce publishes the event of a change that has succeeded.
-func (k *Collector) announce(err error, action events.Action, id, name string) error {
-	if err == nil {
-		actor := events.Actor{ID: id, Attributes: map[string]string{"name": name}}
-		k.cfg.Events.Publish(events.Message{Type: events.ImageEventType, Action: action, Actor: actor})
-	}
-	return err
+// publish publishes an image event.
+func (c *Collector) publish(action events.Action, id, name string) {
+	actor := events.Actor{ID: id, Attributes: map[string]string{"name": name}}
+	c.cfg.Events.Publish(events.Message{Type: events.ImageEventType, Action: action, Actor: actor})
 }

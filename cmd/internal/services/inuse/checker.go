@@ -19,20 +19,22 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// askTimeout bounds one manager's answer.
-const askTimeout = 10 * time.Second
+// managerTimeout bounds the wait for one manager's response.
+const managerTimeout = 10 * time.Second
 
-// callCheck asks a manager about one volume or image of the caller. The answer names no others, because a worker may ask.
+// callCheck asks a manager about one volume or image of the caller. The response names no other volumes or images,
+// because the caller may be a worker.
 var callCheck = rpc.Call[checkRequest, checkResponse]{Name: "needs", Callers: rpc.Members, Idempotent: true, MaxResponse: 4 << 10}
 
+// checkRequest has either a volume or an image.
 type checkRequest struct {
 	Volume *volume.Instance `json:"volume,omitempty"`
-	Image  *image.Image     `json:"image,omitempty"` // only its names
+	Image  *image.Image     `json:"image,omitempty"` // only its ID, names and digest
 }
 
 type checkResponse struct {
 	Needed    bool   `json:"needed,omitempty"`
-	Successor string `json:"successor,omitempty"`
+	Successor string `json:"successor,omitempty"` // see Checker.Successor
 }
 
 // Cluster knows this host and the other members.
@@ -41,138 +43,171 @@ type Cluster interface {
 	Members() []cluster.Member
 }
 
-// Checker gets this host its answers, and gives other hosts theirs.
+// Checker finds out whether the cluster needs this host's volumes and images. On a manager, it also answers the Checkers
+// of other hosts.
 type Checker struct {
 	Store     store.Store
 	Cluster   Cluster
 	Peers     rpc.Sender
 	HasLeader func() bool
 	Node      func(ctx context.Context, id string) (swarm.Node, error)
-	// Explain turns an error of the store into one for the user.
-	Explain func(what string, err error) error
+	// Explain turns an error of the store into an error for the user, which names the action that has failed.
+	Explain func(action string, err error) error
 }
 
-// Volume reports whether a volume of this host is needed, by the leader's state.
-func (a *Checker) Volume(ctx context.Context, c volume.Instance) (needed bool, err error) {
-	r, err := a.checkWithManagers(ctx, checkRequest{Volume: &c})
+// Volume reports whether a volume of this host is needed, according to the leader's state.
+func (c *Checker) Volume(ctx context.Context, instance volume.Instance) (needed bool, err error) {
+	resp, err := c.checkWithManagers(ctx, checkRequest{Volume: &instance})
 	if err != nil {
-		return true, fmt.Errorf("%w; so volume %s stays: if it is not needed, run minictl volume rm %[2]s", err, c.Name)
+		return true, fmt.Errorf("%w; so volume %s stays: if it is not needed, run minictl volume rm %[2]s", err, instance.Name)
 	}
-	return r.Needed, nil
+	return resp.Needed, nil
 }
 
-// Image reports whether an image of this host is needed. A host that cannot ask goes by its own copy of the state, because
-// full disks may be what has cost the quorum.
-func (a *Checker) Image(ctx context.Context, img image.Image) (needed bool, err error) {
-	q := checkRequest{Image: &image.Image{
-		ID: img.ID, RepoTags: img.RepoTags, RepoDigests: img.RepoDigests, Target: ocispec.Descriptor{Digest: img.Target.Digest},
+// Image reports whether an image of this host is needed.
+func (c *Checker) Image(ctx context.Context, img image.Image) (needed bool, err error) {
+	req := checkRequest{Image: &image.Image{
+		ID:          img.ID,
+		RepoTags:    img.RepoTags,
+		RepoDigests: img.RepoDigests,
+		Target:      ocispec.Descriptor{Digest: img.Target.Digest},
 	}}
 
-	r, _, err := a.checkWithFallback(ctx, q)
+	resp, err := c.checkIfLeaderExists(ctx, req)
+	if err != nil {
+		// Full disks may be the reason why the cluster has no quorum, so pruning images must work without one.
+		resp, err = c.checkWithoutLeader(ctx, req)
+	}
 	if err != nil {
 		return true, fmt.Errorf("%w; so image %s stays: if it is not needed, run minictl rmi %[2]s", err, image.ShortID(img.ID))
 	}
-	return r.Needed, nil
+	return resp.Needed, nil
 }
 
-// Successor returns the host of the volume that service bind has chosen over this host's, or "". It fails if it knows of none, but
-// cannot be sure.
-func (a *Checker) Successor(ctx context.Context, c volume.Instance) (string, error) {
-	r, doubt, _ := a.checkWithFallback(ctx, checkRequest{Volume: &c})
-	if r.Successor != "" {
-		return r.Successor, nil
+// Successor returns the name of the host whose volume a user has chosen, with `minictl service bind`, in place of this
+// host's volume of the same name. It returns "" if there is no such host.
+func (c *Checker) Successor(ctx context.Context, instance volume.Instance) (string, error) {
+	req := checkRequest{Volume: &instance}
+	resp, err := c.checkIfLeaderExists(ctx, req)
+	if err == nil {
+		return resp.Successor, nil
 	}
-	return "", doubt
+
+	// The local store can show that there is a successor, but not that there is none.
+	if local, _ := c.checkWithoutLeader(ctx, req); local.Successor != "" {
+		return local.Successor, nil
+	}
+	return "", err
 }
 
-// Images returns the needed references as far as this host knows them, each with one who needs it: "service web".
-func (a *Checker) Images(ctx context.Context) (map[string]string, error) {
-	s, err := loadState(ctx, a.Store, false)
+// Images maps each image reference that is needed, according to the local store, to one of its users: "service web".
+func (c *Checker) Images(ctx context.Context) (map[string]string, error) {
+	s, err := loadState(ctx, c.Store, false)
 	if err != nil {
 		return nil, err
 	}
 	return s.neededImages(), nil
 }
 
-// checkWithFallback is ask, except that it falls back on this host's own copy of the state, which on a worker is only its share. Then
-// doubt says why.
-func (a *Checker) checkWithFallback(ctx context.Context, q checkRequest) (r checkResponse, doubt, err error) {
-	doubt = apierror.Unavailable("the cluster has no leader")
-	if a.HasLeader() {
-		if r, doubt = a.checkWithManagers(ctx, q); doubt == nil {
-			return r, nil, nil
-		}
-	}
-
-	r, err = a.checkLocally(ctx, a.Cluster.Self().ID, q, false)
-	return r, doubt, err
-}
-
-func (a *Checker) checkWithManagers(ctx context.Context, q checkRequest) (checkResponse, error) {
-	return askManagers(ctx, a, callCheck, q, func(ctx context.Context, q checkRequest) (checkResponse, error) {
-		return a.checkLocally(ctx, a.Cluster.Self().ID, q, true)
+// checkWithManagers answers a request from the leader's state.
+func (c *Checker) checkWithManagers(ctx context.Context, req checkRequest) (checkResponse, error) {
+	return askManagers(ctx, c, callCheck, req, func(ctx context.Context, req checkRequest) (checkResponse, error) {
+		return c.checkLocally(ctx, c.Cluster.Self().ID, req, true)
 	})
 }
 
-// askManagers returns the first answer of a manager. This host comes first, but cannot follow the leader if its disk is full.
-func askManagers[Q, A any](ctx context.Context, a *Checker, c rpc.Call[Q, A], q Q, own func(context.Context, Q) (A, error)) (r A, err error) {
-	self, managers := a.Cluster.Self(), []cluster.NodeID{}
+// checkIfLeaderExists is like checkWithManagers, but fails at once if the cluster has no leader.
+func (c *Checker) checkIfLeaderExists(ctx context.Context, req checkRequest) (checkResponse, error) {
+	if !c.HasLeader() {
+		return checkResponse{}, apierror.Unavailable("the cluster has no leader")
+	}
+	return c.checkWithManagers(ctx, req)
+}
+
+// checkWithoutLeader answers a request from the local store, which may be behind, and on a worker is incomplete.
+func (c *Checker) checkWithoutLeader(ctx context.Context, req checkRequest) (checkResponse, error) {
+	return c.checkLocally(ctx, c.Cluster.Self().ID, req, false)
+}
+
+// checkLocally answers caller's request from this host's store. With fresh, the store first catches up with the leader.
+func (c *Checker) checkLocally(ctx context.Context, caller cluster.NodeID, req checkRequest, fresh bool) (checkResponse, error) {
+	s, err := loadState(ctx, c.Store, fresh)
+	if err != nil {
+		return checkResponse{}, err
+	}
+	if req.Image != nil {
+		return checkResponse{Needed: s.needsImage(*req.Image)}, nil
+	}
+	if req.Volume == nil || volume.CheckName(req.Volume.Name) != nil {
+		return checkResponse{}, apierror.Invalid("the question names neither a volume nor an image")
+	}
+
+	node, err := c.Node(ctx, string(caller))
+	return checkResponse{
+		Needed:    s.needsVolume(object.Node{Node: node}, *req.Volume),
+		Successor: s.successor(node.ID, *req.Volume),
+	}, err
+}
+
+// askManagers makes a call to one manager after the other, and returns the first successful response. If this host is a
+// manager, serveLocally takes the place of the call to itself.
+func askManagers[Req, Resp any](
+	ctx context.Context, c *Checker, call rpc.Call[Req, Resp], req Req, serveLocally func(context.Context, Req) (Resp, error),
+) (resp Resp, err error) {
+	self := c.Cluster.Self()
+
+	var managers []cluster.NodeID
 	if !self.IsWorker() {
 		managers = append(managers, self.ID)
 	}
-	for _, m := range a.Cluster.Members() {
-		if m.Alive() && !m.IsWorker() && !m.Witness && !slices.Contains(managers, m.ID) {
-			managers = append(managers, m.ID)
+	// Even a manager may need the others: with a full disk, its store cannot catch up with the leader.
+	for _, member := range c.Cluster.Members() {
+		canAnswer := member.Alive() && !member.IsWorker() && !member.Witness
+		if canAnswer && !slices.Contains(managers, member.ID) {
+			managers = append(managers, member.ID)
 		}
 	}
 
 	err = apierror.Unavailable("no manager is up")
 	for _, id := range managers {
-		attempt, cancel := context.WithTimeout(ctx, askTimeout)
+		attemptCtx, cancel := context.WithTimeout(ctx, managerTimeout)
 		if id == self.ID {
-			r, err = own(attempt, q)
+			resp, err = serveLocally(attemptCtx, req)
 		} else {
-			r, err = c.Do(attempt, a.Peers, id, q)
+			resp, err = call.Do(attemptCtx, c.Peers, id, req)
 		}
-		if cancel(); err == nil {
-			return r, nil
+		cancel()
+		if err == nil {
+			return resp, nil
 		}
 	}
 
 	if errdefs.IsNotImplemented(err) {
 		err = apierror.Unsupported("the managers' minictl is too old to tell: upgrade it")
 	}
-	return r, a.Explain("find out what services need", err)
+	return resp, c.Explain("find out what services need", err)
 }
 
-// Handlers answer other hosts.
-func (a *Checker) Handlers() rpc.Handlers {
-	one := func(ctx context.Context, q checkRequest) (checkResponse, error) {
-		return a.checkLocally(ctx, rpc.Peer(ctx), q, true)
+// Handlers returns the handlers for the calls of other hosts.
+func (c *Checker) Handlers() rpc.Handlers {
+	serveCheck := func(ctx context.Context, req checkRequest) (checkResponse, error) {
+		return c.checkLocally(ctx, rpc.Peer(ctx), req, true)
 	}
-	return rpc.Handlers{managerHandler(a, callCheck, one), managerHandler(a, callNames, a.evaluateLocally), managerHandler(a, callOrigin, a.originLocally)}
+	return rpc.Handlers{
+		managerHandler(c, callCheck, serveCheck),
+		managerHandler(c, callNames, c.evaluateLocally),
+		managerHandler(c, callOrigin, c.originLocally),
+	}
 }
 
-func managerHandler[Q, A any](a *Checker, c rpc.Call[Q, A], answer func(context.Context, Q) (A, error)) rpc.Handler {
-	return c.Handle(func(ctx context.Context, q Q) (none A, _ error) {
-		if a.Cluster.Self().IsWorker() { // the caller has not heard of the demotion
-			return none, apierror.Unavailable("%s is no longer a manager", a.Cluster.Self().Name)
+// managerHandler returns a handler that serves a call only while this host is a manager.
+func managerHandler[Req, Resp any](c *Checker, call rpc.Call[Req, Resp], serve func(context.Context, Req) (Resp, error)) rpc.Handler {
+	return call.Handle(func(ctx context.Context, req Req) (Resp, error) {
+		if self := c.Cluster.Self(); self.IsWorker() {
+			// The caller has not heard of this host's demotion yet.
+			var none Resp
+			return none, apierror.Unavailable("%s is no longer a manager", self.Name)
 		}
-		return answer(ctx, q)
+		return serve(ctx, req)
 	})
-}
-
-func (a *Checker) checkLocally(ctx context.Context, asker cluster.NodeID, q checkRequest, fresh bool) (checkResponse, error) {
-	s, err := loadState(ctx, a.Store, fresh)
-	switch {
-	case err != nil:
-		return checkResponse{}, err
-	case q.Image != nil:
-		return checkResponse{Needed: s.needsImage(*q.Image)}, nil
-	case q.Volume == nil || volume.CheckName(q.Volume.Name) != nil:
-		return checkResponse{}, apierror.Invalid("the question names neither a volume nor an image")
-	}
-
-	n, err := a.Node(ctx, string(asker))
-	return checkResponse{Needed: s.needsVolume(object.Node{Node: n}, *q.Volume), Successor: s.successor(n.ID, *q.Volume)}, err
 }

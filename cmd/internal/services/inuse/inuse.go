@@ -1,8 +1,11 @@
-// Package inuse answers "who needs this volume or image?" for a host that is about to remove one on its own accord.
+// Package inuse tells a host whether the cluster needs a volume or an image that the host is about to prune.
 //
-// A service needs what its spec names at any scale and on any host, and what it would roll back to. A stack needs what its
-// releases name, and what a deploy under way has reserved. A schedule of copies needs its volume. The host adds what only it knows,
-// such as its containers.
+//   - A service needs the image and the volumes in its spec, at any scale and on any host. The same goes for the previous
+//     spec, to which the service would roll back.
+//   - A stack needs the images and volumes of its releases (its deployed versions), and any that a running deploy has reserved.
+//   - A schedule of snapshots needs its volume.
+//
+// The caller checks the uses that only its own host knows of, such as containers.
 package inuse
 
 import (
@@ -22,18 +25,21 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// state is all that needs something, at one moment. Its methods are pure.
+// state holds every object in the cluster's store that can need a volume or an image.
 type state struct {
-	specs           []*object.Service          // present and previous ones, and those of releases
-	deploys         map[string]api.DeployNeeds // by stack
+	specs           []*object.Service          // the services' present and previous specs, and the specs in releases
+	deploys         map[string]api.DeployNeeds // the reservations of running deploys, by stack
 	releases        []*object.Release
-	currentReleases []*object.Release // of the stacks that have one
-	tasks           []*object.Task    // that have not ended
-	bindings        []*object.Binding
-	schedules       []*object.Schedule
+	currentReleases []*object.Release  // at most one for each stack
+	tasks           []*object.Task     // only tasks that have not ended
+	bindings        []*object.Binding  // each ties a replica to a volume on one host
+	schedules       []*object.Schedule // of volumes' snapshots
 }
 
-// loadState follows the way that a deploy hands things on: from its claim to its release, and from that to the services.
+// loadState reads the state. With fresh, the store first catches up with the leader.
+//
+// The reads are not atomic, so their order matters. A deploy names an image first in its claim (its lock on the stack),
+// then in its release, and then in the services. Reading in the same order finds the image in at least one of them.
 func loadState(ctx context.Context, st store.Store, fresh bool) (*state, error) {
 	s := &state{deploys: map[string]api.DeployNeeds{}}
 
@@ -41,34 +47,39 @@ func loadState(ctx context.Context, st store.Store, fresh bool) (*state, error) 
 	if err != nil {
 		return nil, err
 	}
-	for stack, c := range claims {
-		s.deploys[stack] = c.DeployNeeds
+	for stack, claim := range claims {
+		s.deploys[stack] = claim.DeployNeeds
 	}
 
 	configs, err := object.Configs(ctx, st, fresh)
 	if err != nil {
 		return nil, err
 	}
-	for _, c := range configs {
-		s.addLegacyConfig(c.Spec)
+	for _, config := range configs {
+		s.addLegacyConfig(config.Spec)
 	}
 
 	if err := s.loadReleases(ctx, st, fresh); err != nil {
 		return nil, err
 	}
 
-	v, err := object.ReadView(ctx, st, fresh)
+	view, err := object.ReadView(ctx, st, fresh)
 	if err != nil {
 		return nil, err
 	}
-	for _, service := range v.Services {
-		if s.specs = append(s.specs, service); service.Previous != nil {
+	for _, service := range view.Services {
+		s.specs = append(s.specs, service)
+		if service.Previous != nil {
 			s.addSpec(service.ID, *service.Previous)
 		}
 	}
+	for _, task := range view.Tasks {
+		if !task.Ended() {
+			s.tasks = append(s.tasks, task)
+		}
+	}
+	s.bindings = slices.Collect(maps.Values(view.Bindings))
 
-	s.tasks = slices.DeleteFunc(slices.Collect(maps.Values(v.Tasks)), (*object.Task).Ended)
-	s.bindings = slices.Collect(maps.Values(v.Bindings))
 	s.schedules, err = object.Schedules(ctx, st, fresh)
 	return s, err
 }
@@ -78,88 +89,117 @@ func (s *state) loadReleases(ctx context.Context, st store.Store, fresh bool) er
 	if err != nil {
 		return err
 	}
-
 	s.releases, err = object.Releases(ctx, st, fresh)
-	for _, r := range s.releases {
-		s.addRelease(&r.ReleaseSpec)
-		if slices.ContainsFunc(stacks, func(v *object.Stack) bool {
-			return v.Name == r.Stack && v.Current() != nil && v.Current().Number == r.Number
-		}) {
-			s.currentReleases = append(s.currentReleases, r)
+	if err != nil {
+		return err
+	}
+
+	for _, release := range s.releases {
+		s.addRelease(&release.ReleaseSpec)
+
+		isCurrent := slices.ContainsFunc(stacks, func(stack *object.Stack) bool {
+			return stack.Name == release.Stack && stack.Current() != nil && stack.Current().Number == release.Number
+		})
+		if isCurrent {
+			s.currentReleases = append(s.currentReleases, release)
 		}
 	}
-	return err
+	return nil
 }
 
-// addLegacyConfig adds what the client of 2bbf4e8 has stored. It skips what it cannot decode: nobody can roll back to that either.
-func (s *state) addLegacyConfig(c swarm.ConfigSpec) {
-	switch c.Labels[api.LabelDeploy] {
+// addLegacyConfig adds a claim or a release that a client of version 2bbf4e8 has stored as a config. It ignores other configs.
+func (s *state) addLegacyConfig(config swarm.ConfigSpec) {
+	switch config.Labels[api.LabelDeploy] {
 	case api.RoleLock:
 		var reserved api.DeployNeeds
-		_ = json.Unmarshal([]byte(c.Labels[api.LabelDeployNeeds]), &reserved)
-		s.deploys[c.Labels[api.LabelStack]] = reserved
+		_ = json.Unmarshal([]byte(config.Labels[api.LabelDeployNeeds]), &reserved)
+		s.deploys[config.Labels[api.LabelStack]] = reserved
 
 	case api.RoleRelease:
-		if r, err := object.Unpack[api.ReleaseSpec](c.Data); err == nil {
-			s.addRelease(r)
+		// A release that cannot be decoded needs nothing, because nobody can roll back to it.
+		if release, err := object.Unpack[api.ReleaseSpec](config.Data); err == nil {
+			s.addRelease(release)
 		}
 	}
 }
 
-func (s *state) addRelease(r *api.ReleaseSpec) {
-	for _, v := range r.Services {
-		s.addSpec("", v.Spec)
+func (s *state) addRelease(release *api.ReleaseSpec) {
+	for _, service := range release.Services {
+		s.addSpec("", service.Spec)
 	}
 }
 
-func (s *state) addSpec(id string, spec swarm.ServiceSpec) {
-	service := &object.Service{ID: id}
+func (s *state) addSpec(serviceID string, spec swarm.ServiceSpec) {
+	service := &object.Service{ID: serviceID}
 	service.SetSpec(spec)
 	s.specs = append(s.specs, service)
 }
 
-// needsVolume reports whether a volume of n is needed. Namesakes of a replica's data count: a user may yet have to choose one.
-func (s *state) needsVolume(n object.Node, c volume.Instance) bool {
-	return slices.ContainsFunc(s.specs, func(v *object.Service) bool { return volumebinding.Names(v, n, c.Name) }) ||
-		slices.ContainsFunc(s.bindings, func(b *object.Binding) bool { return isBoundTo(b, n.ID, c) && s.hasService(b.Service) }) ||
-		slices.ContainsFunc(s.schedules, func(v *object.Schedule) bool { return v.Volume == c.Name }) ||
-		s.isReservedByDeploy(c.Name)
+// needsVolume reports whether a volume on the given node is needed.
+func (s *state) needsVolume(node object.Node, instance volume.Instance) bool {
+	for _, service := range s.specs {
+		// The name is enough, even if the replica uses another host's volume: a user may yet have to choose between the two.
+		if volumebinding.Names(service, node, instance.Name) {
+			return true
+		}
+	}
+	for _, binding := range s.bindings {
+		if isBoundTo(binding, node.ID, instance) && s.hasService(binding.Service) {
+			return true
+		}
+	}
+	for _, schedule := range s.schedules {
+		if schedule.Volume == instance.Name {
+			return true
+		}
+	}
+	return s.isReservedByDeploy(instance.Name)
 }
 
-// isBoundTo reports whether a binding is to a node's copy. One that has just moved there counts before the binding has followed.
-func isBoundTo(b *object.Binding, node string, c volume.Instance) bool {
-	return b.Volume == c.Name && (b.Node == node || b.ID == c.ID)
+// isBoundTo reports whether a binding refers to a volume on the given node.
+func isBoundTo(binding *object.Binding, nodeID string, instance volume.Instance) bool {
+	// The ID matches a volume that has just moved to the node, while the binding still names the old node.
+	return binding.Volume == instance.Name && (binding.Node == nodeID || binding.ID == instance.ID)
 }
 
 func (s *state) hasService(name string) bool {
-	return slices.ContainsFunc(s.specs, func(v *object.Service) bool { return v.Spec.Name == name })
+	return slices.ContainsFunc(s.specs, func(service *object.Service) bool { return service.Spec.Name == name })
 }
 
-// isReservedByDeploy also goes by the stack's prefix, because the names for an image's volumes are known only once that is built.
-func (s *state) isReservedByDeploy(volume string) bool {
+// isReservedByDeploy reports whether a running deploy may be about to use a volume.
+func (s *state) isReservedByDeploy(volumeName string) bool {
 	for stack, reserved := range s.deploys {
-		if strings.HasPrefix(volume, stack+"_") || slices.Contains(reserved.Volumes, volume) {
+		// The stack's prefix counts too: the volumes that an image declares get their names only once the image is built.
+		if strings.HasPrefix(volumeName, stack+"_") || slices.Contains(reserved.Volumes, volumeName) {
 			return true
 		}
 	}
 	return false
 }
 
-// successor returns the host of the volume that a user has chosen over a node's copy, or "".
-func (s *state) successor(node string, c volume.Instance) (host string) {
-	for _, b := range s.bindings {
-		switch {
-		case b.Volume != c.Name || c.Portable:
-		case b.Node == node:
+// successor returns the name of the host whose volume a user has chosen in place of the given node's, or "".
+func (s *state) successor(nodeID string, instance volume.Instance) string {
+	if instance.Portable { // the contents are not on any host's disks
+		return ""
+	}
+
+	var host string
+	for _, binding := range s.bindings {
+		if binding.Volume != instance.Name {
+			continue
+		}
+		if binding.Node == nodeID { // a replica still uses this node's volume
 			return ""
-		case b.Chosen && b.Global == "":
-			host = max(host, b.Host)
+		}
+		if binding.Chosen && binding.Global == "" {
+			host = max(host, binding.Host) // the same result for any order of the bindings
 		}
 	}
 	return host
 }
 
-// neededImages returns the needed references, each with one who needs it: "service web". They cover the spare copies.
+// neededImages maps each needed image reference to one of its users: "service web". A reference is needed on every host,
+// which also protects the images that hosts have prefetched.
 func (s *state) neededImages() map[string]string {
 	needed := map[string]string{}
 	for stack, reserved := range s.deploys {
@@ -168,33 +208,38 @@ func (s *state) neededImages() map[string]string {
 		}
 	}
 
-	for _, t := range s.tasks {
-		addImage(needed, t.Name, t.Spec)
+	for _, task := range s.tasks {
+		addImage(needed, task.Name, task.Spec)
 	}
 	maps.Copy(needed, s.lastingImages())
 	return needed
 }
 
-// lastingImages returns those of images that stay needed until a service or a stack changes.
+// lastingImages returns the part of neededImages that stays needed until a service or a stack changes.
 func (s *state) lastingImages() map[string]string {
 	needed := map[string]string{}
-	for _, r := range s.releases {
-		for _, img := range r.Images {
-			needed[img.Ref] = "stack " + r.Stack
+	for _, release := range s.releases {
+		for _, img := range release.Images {
+			needed[img.Ref] = "stack " + release.Stack
 		}
 	}
-	for _, v := range s.specs {
-		addImage(needed, v.Spec.Name, v.Spec.TaskTemplate)
+	for _, service := range s.specs {
+		addImage(needed, service.Spec.Name, service.Spec.TaskTemplate)
 	}
 	return needed
 }
 
 func addImage(needed map[string]string, service string, spec swarm.TaskSpec) {
-	if c := spec.ContainerSpec; c != nil && c.Image != "" {
-		needed[c.Image] = "service " + service
+	if container := spec.ContainerSpec; container != nil && container.Image != "" {
+		needed[container.Image] = "service " + service
 	}
 }
 
 func (s *state) needsImage(img image.Image) bool {
-	return slices.ContainsFunc(slices.Collect(maps.Keys(s.neededImages())), img.Is)
+	for ref := range s.neededImages() {
+		if img.Is(ref) {
+			return true
+		}
+	}
+	return false
 }

@@ -7,43 +7,46 @@ import (
 
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// Workers may make these calls, so the answers are only about the images and tags that the caller names.
+// Workers may make these calls, so the responses are only about the images and tags that the caller names.
 var (
 	callNames  = rpc.Call[[]image.Name, Usage]{Name: "needs/names", Callers: rpc.Members, Idempotent: true}
 	callOrigin = rpc.Call[string, image.Origin]{Name: "needs/origin", Callers: rpc.Members, Idempotent: true, MaxResponse: 4 << 10}
 )
 
-// Need is how long an image is needed.
+// Need says for how long an image is needed.
 type Need string
 
-// The needs.
+// The values of Need.
 const (
 	NotNeeded Need = ""
-	Temporary Need = "passing" // until a task or a claim ends
+	Temporary Need = "passing" // until a task or a deploy ends
 	Lasting   Need = "lasting" // until a service or a stack changes
 )
 
-// Usage is what the cluster says of a host's names.
+// Usage says how the cluster uses the image names (tags and digest references) of one host.
 type Usage struct {
-	Images  map[string]Need    `json:"images,omitempty"`  // by ID
-	Claimed []string           `json:"claimed,omitempty"` // the tags that a deploy under way has reserved
-	Tags    []image.ReleaseTag `json:"tags,omitempty"`    // those of which the host has the tag or the image
-	// Deployed are the names' stacks that have a current release.
+	// Images has the host's needed images, by ID.
+	Images map[string]Need `json:"images,omitempty"`
+	// Claimed lists the host's temporary tags under which running deploys keep their builds.
+	Claimed []string `json:"claimed,omitempty"`
+	// Tags lists the tags of the stacks' current releases, if the host has either the tag or the image.
+	Tags []image.ReleaseTag `json:"tags,omitempty"`
+	// Deployed lists the stacks that own one of the host's names and have a current release.
 	Deployed []string `json:"deployed,omitempty"`
 }
 
-// Evaluate returns the leader's verdict on this host's names.
-func (a *Checker) Evaluate(ctx context.Context, names []image.Name) (Usage, error) {
-	return askManagers(ctx, a, callNames, names, a.evaluateLocally)
+// Evaluate returns the usage of this host's image names, according to the leader's state.
+func (c *Checker) Evaluate(ctx context.Context, names []image.Name) (Usage, error) {
+	return askManagers(ctx, c, callNames, names, c.evaluateLocally)
 }
 
-func (a *Checker) evaluateLocally(ctx context.Context, names []image.Name) (Usage, error) {
-	s, err := loadState(ctx, a.Store, true)
+// evaluateLocally serves callNames on a manager.
+func (c *Checker) evaluateLocally(ctx context.Context, names []image.Name) (Usage, error) {
+	s, err := loadState(ctx, c.Store, true)
 	if err != nil {
 		return Usage{}, err
 	}
@@ -51,76 +54,104 @@ func (a *Checker) evaluateLocally(ctx context.Context, names []image.Name) (Usag
 }
 
 func (s *state) evaluate(names []image.Name) Usage {
-	v := Usage{Images: map[string]Need{}}
-	lasting := s.lastingImages()
-	for ref := range s.neededImages() {
-		for _, n := range image.Meant(names, ref) {
-			if v.Images[n.ID] != Lasting {
-				v.Images[n.ID] = Temporary
-			}
-			if lasting[ref] != "" {
-				v.Images[n.ID] = Lasting
-			}
-		}
-	}
+	usage := Usage{Images: s.needsByImageID(names)}
+	hostHas := func(ref string) bool { return len(image.Meant(names, ref)) > 0 }
 
 	for _, reserved := range s.deploys {
 		for _, ref := range reserved.Images {
-			if image.IsPending(ref) && len(image.Meant(names, ref)) > 0 {
-				v.Claimed = append(v.Claimed, ref)
+			if image.IsPending(ref) && hostHas(ref) {
+				usage.Claimed = append(usage.Claimed, ref)
 			}
 		}
 	}
 
-	for _, r := range s.currentReleases {
-		if slices.ContainsFunc(names, func(n image.Name) bool { return n.Stack == r.Stack }) {
-			v.Deployed = append(v.Deployed, r.Stack)
+	for _, release := range s.currentReleases {
+		if slices.ContainsFunc(names, func(name image.Name) bool { return name.Stack == release.Stack }) {
+			usage.Deployed = append(usage.Deployed, release.Stack)
 		}
-		for _, t := range tagsOf(r) {
-			if len(image.Meant(names, t.Ref))+len(image.Meant(names, image.TagOf(t.Ref))) > 0 {
-				v.Tags = append(v.Tags, t)
+		for _, tag := range releaseTags(release) {
+			if hostHas(tag.Ref) || hostHas(image.TagOf(tag.Ref)) {
+				usage.Tags = append(usage.Tags, tag)
 			}
 		}
 	}
-	return v
+	return usage
 }
 
-// tagsOf returns what a release means by each tag that it has.
-func tagsOf(r *object.Release) (tags []image.ReleaseTag) {
-	for _, img := range r.Images {
-		tags = append(tags, image.ReleaseTag{Ref: img.Ref, Stack: r.Stack, Since: img.Since, Built: img.IsBuilt()})
+// needsByImageID returns the longest need of each needed image among names.
+func (s *state) needsByImageID(names []image.Name) map[string]Need {
+	needs := map[string]Need{}
+	lasting := s.lastingImages()
+	for ref := range s.neededImages() {
+		for _, name := range image.Meant(names, ref) {
+			if lasting[ref] != "" {
+				needs[name.ID] = Lasting
+			} else if needs[name.ID] == NotNeeded {
+				needs[name.ID] = Temporary
+			}
+		}
 	}
-	for _, v := range r.Services {
-		if ref := v.Image(); image.TagOf(ref) != "" && image.DigestOf(ref) != "" && r.Image(ref) == nil {
-			tags = append(tags, image.ReleaseTag{Ref: ref, Stack: r.Stack})
+	return needs
+}
+
+// releaseTags returns the tags that a release uses, each with the digest that the release has pinned it to.
+func releaseTags(release *object.Release) []image.ReleaseTag {
+	var tags []image.ReleaseTag
+	for _, img := range release.Images {
+		tags = append(tags, image.ReleaseTag{Ref: img.Ref, Stack: release.Stack, Since: img.Since, Built: img.IsBuilt()})
+	}
+
+	// release.Images has only the images that a deploy has built or pulled. The services' other tags get no date.
+	for _, service := range release.Services {
+		ref := service.Image()
+		isPinnedTag := image.TagOf(ref) != "" && image.DigestOf(ref) != ""
+		if isPinnedTag && release.Image(ref) == nil {
+			tags = append(tags, image.ReleaseTag{Ref: ref, Stack: release.Stack})
 		}
 	}
 	return tags
 }
 
-// Origin says how a pinned image has come into the cluster. If no manager tells, it is not known to be a stack's.
-func (a *Checker) Origin(ctx context.Context, ref string) (o image.Origin) {
-	switch {
-	case image.DigestOf(ref) == "":
-	case !a.Cluster.Self().IsWorker():
-		o, _ = originOf(ctx, a.Store, ref, false) // a release is stored before its tasks
-	case a.HasLeader():
-		o, _ = askManagers(ctx, a, callOrigin, ref, a.originLocally)
+// Origin says whether a reference with a digest is part of a stack's release, and whether a deploy has built the image.
+// It returns the zero value if that cannot be found out.
+func (c *Checker) Origin(ctx context.Context, ref string) image.Origin {
+	if image.DigestOf(ref) == "" {
+		return image.Origin{}
 	}
-	return o
+
+	var origin image.Origin
+	if !c.Cluster.Self().IsWorker() {
+		// A manager need not ask the leader: a release is stored before the tasks that pull its images.
+		origin, _ = loadOrigin(ctx, c.Store, ref, false)
+	} else if c.HasLeader() {
+		origin, _ = askManagers(ctx, c, callOrigin, ref, c.originLocally)
+	}
+	return origin
 }
 
-func (a *Checker) originLocally(ctx context.Context, ref string) (image.Origin, error) {
-	return originOf(ctx, a.Store, ref, true)
+// originLocally serves callOrigin on a manager.
+func (c *Checker) originLocally(ctx context.Context, ref string) (image.Origin, error) {
+	return loadOrigin(ctx, c.Store, ref, true)
 }
 
-func originOf(ctx context.Context, st store.Store, ref string, fresh bool) (o image.Origin, _ error) {
+// loadOrigin searches all releases for the digest of ref. With fresh, the store first catches up with the leader.
+func loadOrigin(ctx context.Context, st store.Store, ref string, fresh bool) (image.Origin, error) {
 	releases, err := object.Releases(ctx, st, fresh)
-	same := func(other string) bool { return strings.HasSuffix(other, "@"+image.DigestOf(ref).String()) }
+	digestSuffix := "@" + image.DigestOf(ref).String()
 
-	for _, r := range releases {
-		o.Built = o.Built || slices.ContainsFunc(r.Images, func(img api.ReleaseImage) bool { return img.IsBuilt() && same(img.Ref) })
-		o.Released = o.Released || o.Built || slices.ContainsFunc(r.Services, func(v api.ReleaseService) bool { return same(v.Image()) })
+	var origin image.Origin
+	for _, release := range releases {
+		for _, img := range release.Images {
+			if img.IsBuilt() && strings.HasSuffix(img.Ref, digestSuffix) {
+				origin.Built = true
+				origin.Released = true
+			}
+		}
+		for _, service := range release.Services {
+			if strings.HasSuffix(service.Image(), digestSuffix) {
+				origin.Released = true
+			}
+		}
 	}
-	return o, err
+	return origin, err
 }

@@ -10,32 +10,39 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// Tag returns the latest date that services and releases have for a tag, and the images that services have pinned it to. It goes by
-// this host's copy of the state and leaves out what it cannot read, since a tag can be set without a cluster.
-func (a *Checker) Tag(ctx context.Context, tag string) (last time.Time, pinned []string) {
-	services, _ := object.Services(ctx, a.Store, false)
-	releases, _ := object.Releases(ctx, a.Store, false)
+// Tag returns the latest date that the stacks' services and releases have recorded for an image tag, and the references
+// (TAG@DIGEST) to which services have pinned the tag. Hosts compare such dates to tell which image of a tag is the newest.
+func (c *Checker) Tag(ctx context.Context, tag string) (latest time.Time, pinned []string) {
+	// Tagging must work without a cluster, so only the local store is read, and errors are ignored.
+	services, _ := object.Services(ctx, c.Store, false)
+	releases, _ := object.Releases(ctx, c.Store, false)
 
 	tag = image.TagOf(tag)
-	dates := []time.Time{{}}
-	for _, s := range services {
-		c := s.Spec.TaskTemplate.ContainerSpec
-		if c == nil || image.TagOf(c.Image) != tag || image.DigestOf(c.Image) == "" {
+	var dates []time.Time
+	for _, service := range services {
+		container := service.Spec.TaskTemplate.ContainerSpec
+		pinsTag := container != nil && image.TagOf(container.Image) == tag && image.DigestOf(container.Image) != ""
+		if !pinsTag {
 			continue
 		}
-		if pinned = append(pinned, c.Image); s.Spec.Labels[api.LabelStack] != "" {
-			dates = append(dates, api.TaggedAt(s.Spec, s.Updated))
+
+		pinned = append(pinned, container.Image)
+		if service.Spec.Labels[api.LabelStack] != "" {
+			dates = append(dates, api.TaggedAt(service.Spec, service.Updated))
 		}
 	}
 
-	for _, r := range releases {
-		for _, img := range r.Images {
+	for _, release := range releases {
+		for _, img := range release.Images {
 			if image.TagOf(img.Ref) == tag {
 				dates = append(dates, img.Since, img.Built)
 			}
 		}
 	}
 
+	if len(dates) > 0 {
+		latest = slices.MaxFunc(dates, time.Time.Compare)
+	}
 	slices.Sort(pinned)
-	return slices.MaxFunc(dates, time.Time.Compare), slices.Compact(pinned)
+	return latest, slices.Compact(pinned)
 }
