@@ -66,7 +66,13 @@ func losesNothing(t *testing.T, l *lab.Lab, h *lab.Host, network, to, what strin
 	awaitMore()
 
 	if last := slices.Max(answered); len(answered) != last+1 {
-		t.Errorf("%s: %d of %d pings were answered", what, len(answered), last+1)
+		var lost []int
+		for seq := range last {
+			if !slices.Contains(answered, seq) {
+				lost = append(lost, seq)
+			}
+		}
+		t.Errorf("%s: %d of %d pings were answered; lost: %v", what, len(answered), last+1, lost)
 	}
 }
 
