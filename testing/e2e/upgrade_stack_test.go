@@ -41,8 +41,13 @@ func upgradeStack(t *testing.T) {
 		oneCluster(t, w.l, h1, h2)
 	}
 
+	storedAlready := hasStacks(h1)
 	upgrade(h1)
-	wantMatch(t, "beside an older host", p.run(h1, 1, "minictl deploy"), `upgrade.*host2|host2.*upgrade`)
+	if storedAlready {
+		wantMatch(t, "beside an older host", p.run(h1, 0, "minictl deploy"), `no changes`)
+	} else {
+		wantMatch(t, "beside an older host", p.run(h1, 1, "minictl deploy"), `upgrade.*host2|host2.*upgrade`)
+	}
 	upgrade(h2)
 	wantMatch(t, "the older client", p.run(h1, 0, w.old+" deploy"), `no changes`)
 
@@ -57,7 +62,11 @@ func upgradeStack(t *testing.T) {
 	}
 
 	wantMatch(t, "the configs", p.run(h1, 0, "minictl config ls --format '{{.Name}}'"), `^shop_\S+\n$`)
-	wantMatch(t, "the older client afterwards", p.run(h1, 1, w.old+" deploy"), `upgrade this client`)
+	if storedAlready {
+		wantMatch(t, "the older client afterwards", p.run(h1, 0, w.old+" deploy"), `no changes`)
+	} else {
+		wantMatch(t, "the older client afterwards", p.run(h1, 1, w.old+" deploy"), `upgrade this client`)
+	}
 
 	h2.MustMinictl("stack", "rollback", "--to", "1", "shop")
 	if got := fetch(t, h1, "http://"+h2.Addr().String()+":8080/"); got != "1 plain\n" {

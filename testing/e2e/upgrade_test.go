@@ -30,6 +30,14 @@ func TestUpgrade(t *testing.T) {
 		t.Parallel()
 		upgradeStack(t)
 	})
+	t.Run("features beside an older leader", func(t *testing.T) {
+		t.Parallel()
+		upgradeFeatures(t, false)
+	})
+	t.Run("features beside an older follower", func(t *testing.T) {
+		t.Parallel()
+		upgradeFeatures(t, true)
+	})
 	t.Run("command", func(t *testing.T) {
 		t.Parallel()
 		upgradeByCommand(t)
@@ -217,7 +225,7 @@ func (w *upgrade) all(t *testing.T, upgraded int) {
 	}
 }
 
-// hasRoles reports whether a host's release has roles, which came with node.OldestProtocol.
+// hasRoles reports whether a host's release has roles, which came with protocol 3.
 func hasRoles(h *lab.Host) bool {
 	return strings.Contains(h.MustMinictl("cluster", "token", "--help"), "--role")
 }
