@@ -1,7 +1,8 @@
 # make            build the binary and run what needs no root
 # make demo       two hosts on this machine, the tutorial walked, everything torn down again
 # make quick      compile, and test what you have changed
-# make test       everything, root tests included
+# make test       the unit and end-to-end tests, as root
+# make test-long  the emulator, the random walks and the race detector, as root
 # make help       every target
 
 SHELL       := /bin/bash
@@ -156,11 +157,14 @@ demo: deps build images ## two hosts, one overlay network, ping bbox1 across the
 	$(GO) build -o bin/demo ./testing/demo
 	bin/demo
 
+# How many tests of one package run at once. An end-to-end test mostly waits.
+PARALLEL := 8
+
 # $(gotest) runs each test once, and lists the durations in bin/test/TARGET.txt, longest first, also after a failure.
 # With CI set, a test that needs root fails without it. GOGC is for the linker alone, which it saves a fifth of its time.
 gotest = mkdir -p bin/test && : > bin/test/$@.cpu && time CI=true GOGC=400 $(NICE) $(GO) run gotest.tools/gotestsum@v1.13.0 \
   --format pkgname-and-test-fails --jsonfile bin/test/$@.json --post-run-command 'testing/durations.sh bin/test/$@' -- \
-  -exec 'env -u GOGC $(CURDIR)/testing/cputime.sh $(CURDIR)/bin/test/$@.cpu' -tags $(TAGS) -vet=off -count=1 -timeout 80m -parallel 5
+  -exec 'env -u GOGC $(CURDIR)/testing/cputime.sh $(CURDIR)/bin/test/$@.cpu' -tags $(TAGS) -vet=off -count=1 -timeout 80m -parallel $(PARALLEL)
 export TIMEFORMAT = make $@: %0R s; processor %0U s user, %0S s system
 
 # Arithmetic shares nothing, and the detector makes it many times slower.
@@ -171,28 +175,42 @@ RACE       := -race $(patsubst %,-gcflags=%=-race=false,$(ARITHMETIC))
 # (go.dev/issue/76691). Hence -cpu 1; the detector goes by the ordering of accesses, not by their overlap.
 racetest = export CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 && $(gotest) $(RACE) -cpu 1
 
-.PHONY: quick e2e e2e-programs real-time norace virtual-time-1 virtual-time-2 vet
+.PHONY: quick e2e e2e-programs e2e-fixtures e2e-binaries test-long real-time long virtual-time-1 virtual-time-2 vet
 SINCE := HEAD
 quick: ## compile all, then vet and test the packages changed SINCE a commit (HEAD); cached, no root
 	$(GO) list -tags $(TAGS) -export ./... >/dev/null
 	packages=$$(testing/changed.sh $(SINCE)) && $(GO) test -tags $(TAGS) -vet=all -short ./testing/arch $$packages
 
 e2e: e2e-programs ## build, then run end-to-end tests, as root: make e2e RUN=TestTutorial
-	CI=true $(GO) test -tags $(TAGS) -count=1 -timeout 45m -parallel 5 -v -run '$(value RUN)' ./testing/e2e
+	if grep -qE -- '$(value RUN)' <<<TestDataRaces; then $(MAKE) bin/minictl-race; fi
+	CI=true $(GO) test -tags $(TAGS) -count=1 -timeout 45m -parallel $(PARALLEL) -v -run '$(value RUN)' ./testing/e2e
 
-e2e-programs: test-deps build images server-images bin/images/shop.tar bin/minictl-failpoint bin/minictl-race bin/cli-plugins/docker-compose
+# The fixtures are mostly downloads, so they are fetched while the programs compile. Only one apt can run at a time.
+e2e-programs:
+	$(MAKE) -j2 e2e-fixtures e2e-binaries
+e2e-fixtures:
+	$(MAKE) -j1 test-deps images server-images bin/images/shop.tar bin/cli-plugins/docker-compose bin/nfpm
+e2e-binaries:
+	$(MAKE) -j1 build man completion bin/minictl-failpoint
 
-# Tests in real time take turns, or they would starve each other. What no clock hurries gets the processor while they wait.
-test: e2e-programs ## vet and all tests, as root; durations are left in bin/test
-	$(MAKE) -j3 --keep-going real-time virtual-time-1 virtual-time-2 vet
-virtual-time-1 virtual-time-2 vet: NICE := nice
+# The pattern of the tests that test leaves to test-long.
+LONG = ^($(shell awk '/^[a-z]/ { print $$2 }' testing/long.txt | paste -sd '|'))$$
+
+# The end-to-end tests take longest, so they begin first.
+test: e2e-programs ## all tests but the long ones, as root; durations are left in bin/test
+	$(gotest) -p $$(($$(nproc) + 1)) -skip '$(LONG)' ./testing/e2e ./...
+
+# Tests in real time take turns, or they would starve each other. Tests in virtual time get the processor while those wait.
+test-long: e2e-programs ## the tests in testing/long.txt, and the packages with locks under the race detector, as root
+	$(MAKE) bin/minictl-race
+	$(MAKE) -j3 --keep-going real-time virtual-time-1 virtual-time-2
+virtual-time-1 virtual-time-2: NICE := nice
 
 real-time:
-	$(MAKE) --assume-old=e2e-programs norace; failed=$$?; $(MAKE) race && exit $$failed
+	$(MAKE) long; failed=$$?; $(MAKE) race && exit $$failed
 
-# The longest packages begin first.
-norace: e2e-programs ## the end-to-end tests, and those of the packages without locks
-	packages=$$(GO=$(GO) testing/packages.sh norace -tags $(TAGS)) && $(gotest) $(addprefix ./testing/,e2e machine proof chaos) $$packages
+long:
+	packages=$$(GO=$(GO) testing/packages.sh long -tags $(TAGS)) && $(gotest) -run '$(LONG)' $$packages
 
 race: test-deps build images ## the tests in real time of the packages with locks, under the race detector
 	packages=$$(GO=$(GO) testing/packages.sh race -tags $(TAGS)) && $(racetest) -p $$(($$(nproc) + 1)) $$packages
@@ -204,8 +222,8 @@ virtual-time-2: HALF := -skip
 virtual-time-1 virtual-time-2:
 	$(racetest) -timeout 2h $(HALF) '^Test[A-R]' ./cluster ./cmd/internal/services
 
-vet:
-	time $(NICE) $(GO) vet -tags $(TAGS) ./...
+vet: ## go vet
+	$(GO) vet -tags $(TAGS) ./...
 
 bin/minictl-race: shim FORCE
 	CGO_ENABLED=1 $(BUILD) $(RACE) -o $@ ./cmd/minictl

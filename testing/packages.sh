@@ -1,29 +1,34 @@
 #!/usr/bin/env bash
-# Usage: packages.sh race|norace [build flags]
+# Usage: packages.sh race|long [build flags]
 #
-# Lists the packages whose tests run with the race detector, or those whose tests run without. A package gets the detector
-# if it or its tests import sync, or import a package that does and has no tests of its own.
+# Lists the packages of two parts of "make test-long":
+#   race  those that run under the race detector in real time. A package gets the detector if it or its tests import sync, or
+#         import a package that does and has no tests of its own.
+#   long  those that do not get the detector, and have a test in testing/long.txt.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 format='{{.ImportPath}} {{if or .TestGoFiles .XTestGoFiles}}tested{{else}}untested{{end}}'
 format+=' {{join .Imports " "}} {{join .TestImports " "}} {{join .XTestImports " "}}'
 
-"${GO:-go}" list "${@:2}" -f "$format" ./... | awk -v wanted="$1" '
+"${GO:-go}" list "${@:2}" -f "$format" ./... | awk -v wanted="$1" -v module="$("${GO:-go}" list -m)" '
   BEGIN { locks["sync"]; locks["sync/atomic"] }
+  FILENAME == "testing/long.txt" { has_long[module "/" $1]; next }
   $2 == "untested" && / sync[ \/]/ { locks[$1] }
   $2 == "tested" { tested[++n] = $0 }
   END {
     for (i = 1; i <= n; i++) {
       $0 = tested[i]
-      kind = "norace"
-      for (f = 3; f <= NF; f++) if ($f in locks) kind = "race"
+      race = 0
+      for (f = 3; f <= NF; f++) if ($f in locks) race = 1
 
       # These drive whole daemons, which TestDataRaces covers. The first also runs in containers, so it must be static.
-      if ($1 ~ /\/testing\/(e2e|chaos|proof)$/) kind = "norace"
+      if ($1 ~ /\/testing\/(e2e|chaos|proof|machine)$/) race = 0
 
-      # The Makefile runs these by themselves, since no clock hurries them.
-      if ($1 ~ /\/minictl\/(cluster|cmd\/internal\/services)$/) continue
-      if (kind == wanted) print $1
+      # The Makefile runs these under the detector by themselves, since they use virtual time.
+      if ($1 == module "/cluster" || $1 == module "/cmd/internal/services") continue
+
+      if (wanted == "race" && race) print $1
+      if (wanted == "long" && !race && ($1 in has_long)) print $1
     }
-  }'
+  }' testing/long.txt -
