@@ -1,227 +1,278 @@
 package compose
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"sync"
-	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
-	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/failure"
+	"github.com/minictl/minictl/cmd/internal/cli/servicewatch"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// As in a deploy, a service has failed if its replicas have done so maxFailures times, or one has waited for maxWait.
-const (
-	maxFailures = 3
-	maxWait     = 30 * time.Second
-)
-
-// defaultGrace is docker's time between the stop signal and SIGKILL.
-const defaultGrace = 10 * time.Second
-
-// change is what a verb does to each of some services.
+// change is what a command such as start, stop or scale does to each of its services.
 type change struct {
-	startStatus, doneStatus string // for the progress
-	// stopsReplicas is set if no replica is left. Then dependents go first, and otherwise last.
+	startStatus, doneStatus string // for the progress lines, such as "Starting" and "Started"
+	// stopsReplicas is set if the change leaves no replica running. Then dependents go before their dependencies.
 	stopsReplicas bool
-	// begin asks the daemon for the change.
+	// begin asks the daemon to change one service.
 	begin func(context.Context, service) error
-	// timeout cuts the grace period of the replicas that end, in seconds.
+	// timeout is --timeout: a shorter grace period for the replicas that stop, in seconds. It may be nil.
 	timeout *int
 }
 
-// step is how far a change has come with one service.
+// step is the progress of a change on one service.
 type step struct {
-	service     // as last seen
+	service                   // as last read
+	before      swarm.Service // as it was when the step began
+	verdict     api.Verdict   // the daemon's latest; zero in a dry run, and if the change stops the replicas
 	begun, done bool
-	earlier     map[string]bool // the tasks that had ended before
-	waiting     time.Time       // since when a replica has
 }
 
-// sight is one look at the cluster.
-type sight struct {
+// changeRunner applies one change to several services.
+type changeRunner struct {
+	project *project
+	change  change
+	order   graph
+	steps   []*step
+	poller  *servicewatch.Poller
+
+	// The cluster's hosts and the project's tasks, as last read.
 	hosts []host
 	tasks []swarm.Task
-	now   time.Time
 }
 
-// applyChange makes a change in the order of depends_on, and waits until it has had its effect.
+// applyChange changes the services in the order of depends_on, and waits until the change has had its effect.
 func (p *project) applyChange(ctx context.Context, services []service, order graph, c change) error {
 	if err := checkTimeout(services, c.timeout); err != nil {
 		return err
 	}
 
-	var steps []*step
+	r := &changeRunner{project: p, change: c, order: order, poller: servicewatch.NewPoller(p.cl, p.cluster)}
 	for _, s := range services {
-		steps = append(steps, &step{service: s, earlier: map[string]bool{}})
+		r.steps = append(r.steps, &step{service: s})
 	}
 
-	hurry := hurrier{project: p, timeout: c.timeout, told: map[string]bool{}}
-	defer hurry.wg.Wait()
+	stopper := containerStopper{console: p.c, requested: map[string]bool{}}
+	defer stopper.requests.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
 	for {
-		at, err := p.look(ctx, steps)
-		if err != nil {
+		if err := r.advance(ctx); err != nil {
 			return err
 		}
-		if err := p.advance(ctx, steps, order, c, at); err != nil {
-			return err
-		}
-
-		if !slices.ContainsFunc(steps, func(s *step) bool { return !s.done }) {
+		if !slices.ContainsFunc(r.steps, func(st *step) bool { return !st.done }) {
 			return nil
 		}
-		if hurry.stop(ctx, steps, at); !wait.Sleep(ctx, lookEvery) {
+		if c.timeout != nil && !p.dryRun {
+			stopper.stop(ctx, r.replicasToldToStop(), *c.timeout)
+		}
+		if !wait.Sleep(ctx, lookEvery) {
 			return ctx.Err()
 		}
 	}
 }
 
-// look reads the cluster. The tasks come last, so that they include the cause of what a service shows.
-func (p *project) look(ctx context.Context, steps []*step) (at sight, err error) {
-	if err := p.refresh(ctx); err != nil {
-		return at, err
+// advance reads the cluster once, finishes the steps that have had their effect, and begins the steps that are due.
+func (r *changeRunner) advance(ctx context.Context) error {
+	if err := r.loadServices(ctx); err != nil {
+		return err
 	}
-	for _, st := range steps {
-		if i := slices.IndexFunc(p.services, func(s service) bool { return s.Service.ID == st.Service.ID }); i >= 0 {
-			st.service = p.services[i]
+	if !r.change.stopsReplicas && !r.project.dryRun {
+		if err := r.checkVerdicts(ctx); err != nil {
+			return err
 		}
 	}
-
-	if at.hosts, err = p.hosts(ctx); err == nil {
-		at.tasks, err = p.tasks(ctx)
+	// The tasks come last, so that they show every old replica that a ready service has told to stop.
+	if err := r.loadHostsAndTasks(ctx); err != nil {
+		return err
 	}
-	at.now = time.Now()
-	return at, err
+
+	for _, st := range r.steps {
+		if st.begun && !st.done && r.hasTakenEffect(st) {
+			st.done = true
+			r.project.report("Service "+st.Service.Spec.Name, r.change.doneStatus)
+			r.project.warnOfDown(hostsOf(r.replicasYetToStop(st)), st.name+" may still run there, and stops when that host is back")
+		}
+	}
+	for _, st := range r.dueSteps() {
+		if err := r.beginStep(ctx, st); err != nil {
+			return fmt.Errorf("service %s: %w", st.name, err)
+		}
+	}
+	return nil
 }
 
-// advance ends the steps that have had their effect, and begins those whose turn it is.
-func (p *project) advance(ctx context.Context, steps []*step, order graph, c change, at sight) error {
-	for _, st := range steps {
-		if !st.begun || st.done {
-			continue
-		}
-		if !c.stopsReplicas && !p.dryRun {
-			if err := p.checkStart(ctx, st, at); err != nil {
-				return err
-			}
-		}
-		if st.done = p.dryRun || st.arrived(c, at); st.done {
-			p.report("Service "+st.Service.Spec.Name, c.doneStatus)
-			p.warnOfDown(hostsOf(st.leaving(c, at)), st.name+" may still run there, and stops when that host is back")
-		}
+// loadServices reads each step's service again. The step of a removed service keeps the last version.
+func (r *changeRunner) loadServices(ctx context.Context) error {
+	if err := r.project.refresh(ctx); err != nil {
+		return err
 	}
-
-	for _, st := range due(steps, order, c.stopsReplicas) {
-		for _, t := range at.tasks {
-			st.earlier[t.ID] = ended(t)
-		}
-
-		p.report("Service "+st.Service.Spec.Name, c.startStatus)
-		if st.begun = true; !p.dryRun {
-			if err := c.begin(ctx, st.service); err != nil {
-				return fmt.Errorf("service %s: %w", st.name, err)
+	for _, st := range r.steps {
+		for _, current := range r.project.services {
+			if current.Service.ID == st.Service.ID {
+				st.service = current
 			}
 		}
 	}
 	return nil
 }
 
-// due returns the steps that nothing holds up.
-func due(steps []*step, order graph, backward bool) (out []*step) {
-	for _, st := range steps {
-		holdsUp := func(o *step) bool {
-			if backward {
-				return !o.done && order.edge(o.service, st.service) != nil
-			}
-
-			d := order.edge(st.service, o.service)
-			return d != nil && !o.done && (d.Condition != api.ConditionStarted || !o.begun || o.Started < o.Wanted)
-		}
-		if !st.begun && !slices.ContainsFunc(steps, holdsUp) {
-			out = append(out, st)
-		}
+func (r *changeRunner) loadHostsAndTasks(ctx context.Context) (err error) {
+	r.hosts, err = r.project.hosts(ctx)
+	if err != nil {
+		return err
 	}
-	return out
-}
-
-// arrived reports whether the service is as the change wants it, as far as the hosts that are up go.
-func (st *step) arrived(c change, at sight) bool {
-	if slices.ContainsFunc(st.leaving(c, at), func(r replica) bool { return r.host.up || r.host.id == "" }) {
-		return false
-	}
-	return c.stopsReplicas || st.Whole() && st.Running <= st.Wanted
-}
-
-// leaving returns the service's replicas that have yet to end.
-func (st *step) leaving(c change, at sight) (out []replica) {
-	for _, t := range at.tasks {
-		if t.ServiceID == st.Service.ID && !ended(t) && (c.stopsReplicas || !wanted(t) && hasProcess(t)) {
-			out = append(out, replica{service: st.service, task: t, host: hostOf(at.hosts, t)})
-		}
-	}
-	return out
-}
-
-// checkStart returns an error if the service's replicas will not come, and prints the last words of one that has failed.
-func (p *project) checkStart(ctx context.Context, st *step, at sight) error {
-	if !st.among(p.services) {
-		return fmt.Errorf("service %s has been removed meanwhile", st.name)
-	}
-
-	failed, err := st.verdict(at)
-	if err != nil && failed != nil {
-		failure.Report(ctx, p.cl, p.c.Err, st.Service.Spec.Name, *failed)
-	}
+	r.tasks, err = r.project.tasks(ctx)
 	return err
 }
 
-// verdict returns the service's task that has failed last, and an error if there is no use in waiting.
-func (st *step) verdict(at sight) (last *swarm.Task, err error) {
-	failures, why := map[string]int{}, ""
-	for _, t := range at.tasks {
-		if t.ID == st.Awaited {
-			why = t.Status.Err
+// checkVerdicts fetches the verdicts on the steps that have begun. If one of them ends the command, checkVerdicts prints the
+// failed task's last log lines and returns the error.
+func (r *changeRunner) checkVerdicts(ctx context.Context) error {
+	var watched []api.WatchedService
+	for _, st := range r.steps {
+		// Finished steps stay in the list, because a dependent may be waiting for a running service to complete.
+		if st.begun {
+			watched = append(watched, api.WatchedService{
+				Service:       st.Service.ID,
+				EarlierUpdate: st.before.UpdateStatus,
+				Unchanged:     st.Service.Version == st.before.Version,
+			})
 		}
-		if t.ServiceID != st.Service.ID || st.earlier[t.ID] || api.TaskFailure(t, true) == "" {
-			continue
-		}
+	}
+	verdicts, err := r.poller.Poll(ctx, watched)
+	if err != nil {
+		return err
+	}
 
-		if failures[st.place(t.Slot, t.NodeID)]++; last == nil || t.CreatedAt.After(last.CreatedAt) {
-			last = &t
+	for _, st := range r.steps {
+		st.verdict = verdicts[st.Service.ID]
+		if err := st.verdictError(); err != nil {
+			if task := st.verdict.FailedTask; task != nil {
+				failure.Report(ctx, r.project.cl, r.project.c.Err, st.Service.Spec.Name, *task)
+			}
+			return err
 		}
 	}
-	if why == "" || st.waiting.IsZero() {
-		st.waiting = at.now
-	}
-
-	update := cmp.Or(st.Service.UpdateStatus, &swarm.UpdateStatus{State: swarm.UpdateStateCompleted})
-	aborted := last != nil && update.State != swarm.UpdateStateCompleted && update.State != swarm.UpdateStateUpdating
-	switch {
-	case aborted && update.State != swarm.UpdateStatePaused:
-		return last, fmt.Errorf("%s has failed, and its update is rolled back: %s", st.name, api.TaskFailure(*last, true))
-	case last != nil && (aborted || st.Stopped || failures[st.place(last.Slot, last.NodeID)] >= maxFailures):
-		return last, fmt.Errorf("%s has failed: %s", st.name, api.TaskFailure(*last, true))
-	case st.Stopped:
-		return nil, fmt.Errorf("%s has a replica that will not start again: see minictl service ps %s", st.name, st.Service.Spec.Name)
-	case at.now.Sub(st.waiting) > maxWait:
-		return nil, fmt.Errorf("a replica of %s waits, and starts as soon as it can: %s", st.name, why)
-	}
-	return last, nil
+	return nil
 }
 
-// update gives a service the spec that edit makes of its own.
+// verdictError words the step's verdict as the command's error. It returns nil if the command goes on.
+func (st *step) verdictError() error {
+	v := st.verdict
+	switch {
+	case v.Code == api.VerdictUnschedulable || v.Code == api.VerdictBlocked:
+		// A blocked service has not failed. But unlike a deploy, this command has no progress that would explain a long wait.
+		return fmt.Errorf("a replica of %s waits, and starts as soon as it can: %s", st.name, v.Reason)
+	case v.State != api.VerdictFailed:
+		return nil
+	case v.Code == api.VerdictRemoved:
+		return fmt.Errorf("service %s has been removed meanwhile", st.name)
+	case v.Code == api.VerdictRolledBack:
+		return fmt.Errorf("%s has failed, and its update is rolled back: %s", st.name, v.Reason)
+	case v.Code == api.VerdictStopped && v.FailedTask == nil:
+		return fmt.Errorf("%s has a replica that will not start again: see minictl service ps %s", st.name, st.Service.Spec.Name)
+	}
+	return fmt.Errorf("%s has failed: %s", st.name, v.Reason)
+}
+
+// hasTakenEffect reports whether a step that has begun is finished.
+func (r *changeRunner) hasTakenEffect(st *step) bool {
+	if r.project.dryRun {
+		return true
+	}
+	for _, stopping := range r.replicasYetToStop(st) {
+		// A host that is down cannot report the end of its replicas, so they are not waited for.
+		if stopping.host.up || stopping.host.id == "" {
+			return false
+		}
+	}
+	if r.change.stopsReplicas {
+		return true
+	}
+
+	// The command waits for ready replicas, and leaves the update's monitor period to the cluster.
+	replicasReady := st.verdict.State == api.VerdictReady || st.verdict.Code == api.VerdictMonitoring
+	return replicasReady && !st.verdict.HasSurplus
+}
+
+// dueSteps returns the steps that may begin now.
+func (r *changeRunner) dueSteps() (due []*step) {
+	for _, st := range r.steps {
+		if !st.begun && !slices.ContainsFunc(r.steps, func(other *step) bool { return r.mustWaitFor(st, other) }) {
+			due = append(due, st)
+		}
+	}
+	return due
+}
+
+// mustWaitFor reports whether depends_on keeps st from beginning until other has come further.
+func (r *changeRunner) mustWaitFor(st, other *step) bool {
+	if r.change.stopsReplicas {
+		isDependent := r.order.edge(other.service, st.service) != nil
+		return isDependent && !other.done
+	}
+
+	dependency := r.order.edge(st.service, other.service)
+	if dependency == nil {
+		return false
+	}
+	if r.project.dryRun {
+		return !other.done // nothing starts, so no condition would ever be met
+	}
+	return !other.begun || !verdict.MeetsCondition(other.verdict.Replicas, dependency.Condition)
+}
+
+func (r *changeRunner) beginStep(ctx context.Context, st *step) error {
+	st.begun = true
+	st.before = st.Service
+	r.poller.IgnoreFailures(r.tasksOf(st))
+
+	r.project.report("Service "+st.Service.Spec.Name, r.change.startStatus)
+	if r.project.dryRun {
+		return nil
+	}
+	return r.change.begin(ctx, st.service)
+}
+
+func (r *changeRunner) tasksOf(st *step) []swarm.Task {
+	return slices.DeleteFunc(slices.Clone(r.tasks), func(task swarm.Task) bool { return task.ServiceID != st.Service.ID })
+}
+
+// replicasYetToStop returns the replicas that must end before a step is finished.
+func (r *changeRunner) replicasYetToStop(st *step) (replicas []replica) {
+	for _, task := range r.tasksOf(st) {
+		if !ended(task) && (r.change.stopsReplicas || isToldToStop(task)) {
+			replicas = append(replicas, replica{service: st.service, task: task, host: hostOf(r.hosts, task)})
+		}
+	}
+	return replicas
+}
+
+// replicasToldToStop returns the replicas of all begun steps that are in their grace period.
+func (r *changeRunner) replicasToldToStop() (replicas []replica) {
+	for _, st := range r.steps {
+		for _, stopping := range r.replicasYetToStop(st) {
+			if st.begun && isToldToStop(stopping.task) {
+				replicas = append(replicas, stopping)
+			}
+		}
+	}
+	return replicas
+}
+
+// isToldToStop reports whether a task's container still runs although the leader no longer wants the task.
+func isToldToStop(task swarm.Task) bool { return !wanted(task) && hasProcess(task) }
+
+// update gives a service a copy of its spec, changed by edit.
 func (p *project) update(ctx context.Context, s service, edit func(*swarm.ServiceSpec)) error {
 	spec := api.CloneSpec(s.Service.Spec)
 	edit(&spec)
@@ -233,59 +284,11 @@ func (p *project) update(ctx context.Context, s service, edit func(*swarm.Servic
 }
 
 // report prints a line of progress, as docker compose does when it is piped.
-func (g *global) report(what, status string) {
+func (g *global) report(subject, status string) {
 	switch {
 	case g.dryRun:
-		fmt.Fprintf(g.c.Err, " DRY-RUN MODE -  %s  %s\n", what, status)
+		fmt.Fprintf(g.c.Err, " DRY-RUN MODE -  %s  %s\n", subject, status)
 	case g.progress != "quiet":
-		fmt.Fprintf(g.c.Err, " %s  %s\n", what, status)
-	}
-}
-
-// addTimeout adds -t, and returns the way to its value, which is nil if it is not given.
-func addTimeout(cmd *cobra.Command) func() *int {
-	seconds := cmd.Flags().IntP("timeout", "t", 0, "Kill what has not stopped after so many seconds (default: stop_grace_period)")
-	return func() *int {
-		if cmd.Flags().Changed("timeout") {
-			return seconds
-		}
-		return nil
-	}
-}
-
-// checkTimeout refuses a timeout that a service's host would cut short.
-func checkTimeout(services []service, seconds *int) (err error) {
-	for _, s := range services {
-		grace := *cmp.Or(s.Service.Spec.TaskTemplate.ContainerSpec.StopGracePeriod, new(defaultGrace))
-		if seconds != nil && (*seconds < 0 || float64(*seconds) > grace.Seconds()) {
-			err = errors.Join(err, fmt.Errorf("--timeout %d: a host waits %s for %s at most: raise its stop_grace_period, or leave the flag out",
-				*seconds, grace, s.name))
-		}
-	}
-	return err
-}
-
-// hurrier applies --timeout.
-type hurrier struct {
-	*project
-	timeout *int
-	told    map[string]bool // by task
-	wg      sync.WaitGroup
-}
-
-// stop stops the containers that are to end, without their host's patience.
-func (h *hurrier) stop(ctx context.Context, steps []*step, at sight) {
-	for _, st := range steps {
-		for _, r := range st.leaving(change{}, at) {
-			if h.timeout == nil || h.dryRun || !st.begun || !r.host.up || h.told[r.task.ID] {
-				continue
-			}
-
-			h.told[r.task.ID] = true
-			if cl, err := h.c.ClientOn(r.host.id); err == nil {
-				// If this fails, the host stops it all the same.
-				h.wg.Go(func() { _, _ = cl.ContainerStop(ctx, r.id(), client.ContainerStopOptions{Timeout: h.timeout}) })
-			}
-		}
+		fmt.Fprintf(g.c.Err, " %s  %s\n", subject, status)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
@@ -34,6 +35,7 @@ func TestOrder(t *testing.T) {
 
 	for backward, want := range map[bool]string{false: "[db] [] [web] [proxy]", true: "[proxy] [] [web] []"} {
 		steps := []*step{{service: named("db")}, {service: named("web")}, {service: named("proxy")}}
+		runner := changeRunner{project: &project{global: &global{}}, steps: steps, order: order, change: change{stopsReplicas: backward}}
 		var rounds []string
 		for round := range 4 {
 			var names []string
@@ -42,8 +44,12 @@ func TestOrder(t *testing.T) {
 				if st.begun {
 					st.Started = 1
 				}
+				if st.done {
+					st.Running = 1
+				}
+				st.verdict.Replicas = st.ReplicaCount
 			}
-			for _, st := range due(steps, order, backward) {
+			for _, st := range runner.dueSteps() {
 				st.begun, names = true, append(names, st.name)
 			}
 			rounds = append(rounds[:round], fmt.Sprint(names))
@@ -51,6 +57,20 @@ func TestOrder(t *testing.T) {
 
 		if got := strings.Join(rounds, " "); got != want {
 			t.Errorf("backward %v: got %s, want %s", backward, got, want)
+		}
+	}
+}
+
+func TestDependentWaitsForCompletion(t *testing.T) {
+	migrate := &step{service: named("migrate"), begun: true, done: true}
+	runner := changeRunner{
+		project: &project{global: &global{}}, steps: []*step{migrate, {service: named("web")}},
+		order: graph{"shop_web": {{Service: "shop_migrate", Condition: api.ConditionCompleted}}},
+	}
+	for completed := range 2 {
+		migrate.verdict.Replicas = api.ReplicaCount{Wanted: 1, Started: 1, Running: 1 - completed, Completed: completed}
+		if due := runner.dueSteps(); len(due) != completed {
+			t.Errorf("%d steps are due with %+v", len(due), migrate.verdict.Replicas)
 		}
 	}
 }
@@ -99,11 +119,22 @@ func TestWaitingEnds(t *testing.T) {
 		{failed("a"), swarm.UpdateStateRollbackStarted, "is rolled back"},
 		{[]swarm.Task{pending}, swarm.UpdateStateUpdating, "no suitable node"},
 	} {
-		st := &step{service: named("web"), earlier: map[string]bool{"0": true}}
+		st := &step{service: named("web")}
 		st.Awaited, st.Service.UpdateStatus = "p", &swarm.UpdateStatus{State: tt.update}
 
-		_, _ = st.verdict(sight{tasks: tt.tasks, now: time.Unix(1, 0)})
-		if _, err := st.verdict(sight{tasks: tt.tasks, now: time.Unix(60, 0)}); !strings.Contains(fmt.Sprint(err), tt.want) {
+		request := api.VerdictRequest{EarlierTasks: []string{"0"}, Services: []api.WatchedService{
+			{Service: "web", EarlierUpdate: &swarm.UpdateStatus{State: swarm.UpdateStateRollbackCompleted}},
+		}}
+		tasks := append(tt.tasks, task("p", 1, "up", swarm.TaskStateStarting)) // awaited, unless the row has a pending task
+		for _, now := range []int64{1, 60} {
+			response, err := verdict.Respond(request, verdict.ClusterState{Now: time.Unix(now, 0), Services: []api.Rollout{st.Rollout}, Tasks: tasks})
+			if err != nil {
+				t.Fatal(err)
+			}
+			request.History = response.History
+			st.verdict = response.Verdicts["web"]
+		}
+		if err := st.verdictError(); !strings.Contains(fmt.Sprint(err), tt.want) {
 			t.Errorf("%d tasks, %s: got %v, want %s", len(tt.tasks), tt.update, err, tt.want)
 		}
 	}

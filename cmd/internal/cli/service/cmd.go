@@ -116,7 +116,7 @@ func (s *dockerCLI) adapt(cmd *cobra.Command, path string) {
 				err = errors.Join(s.changeCopies(cmd.Context(), s.copies), s.showJobs(cmd.Context()))
 			}
 			if err == nil && s.watcher != nil && cmd.Context().Err() == nil {
-				err = s.watcher.awaitRemoved(cmd.Context())
+				err = s.watcher.awaitScaleDown(cmd.Context())
 			}
 			if err == nil {
 				err = s.showRoutes(cmd.Context(), path)

@@ -51,7 +51,7 @@ func replace(c *console.Console, noun string, rm *cobra.Command) *cobra.Command 
 	return cmd
 }
 
-// readContent reads no more than the daemon needs to see that it is too much.
+// readContent reads the new content. It stops at the size limit, which is enough for the daemon to refuse a larger file.
 func readContent(stdin io.Reader, file string) ([]byte, error) {
 	if file == "-" {
 		return io.ReadAll(io.LimitReader(stdin, api.MaxConfig))
@@ -73,13 +73,13 @@ type replacer struct {
 }
 
 func (r *replacer) run(ctx context.Context, data []byte, detach bool) error {
-	before, err := r.watcher.TaskList(ctx, client.TaskListOptions{})
-	if err != nil {
+	if err := r.watcher.ignorePastFailures(ctx, nil); err != nil {
 		return err
 	}
 
 	begun, err := r.watcher.cluster.Replace(ctx, r.noun, r.name, data)
-	switch r.c.Warn(begun.Warnings); {
+	r.c.Warn(begun.Warnings)
+	switch {
 	case errdefs.IsNotFound(err):
 		return r.explainMissing(ctx, err)
 	case err != nil:
@@ -95,16 +95,16 @@ func (r *replacer) run(ctx context.Context, data []byte, detach bool) error {
 	}
 
 	for _, name := range begun.Services {
-		r.watcher.watch(name, name, before.Items)
+		r.watcher.watch(name, name)
 	}
 	end, err := r.await(ctx, begun)
 	if err != nil {
 		return err
 	}
-	return r.conclude(end)
+	return r.reportResult(end)
 }
 
-// explainMissing tells a name that is not found from a route that is not.
+// explainMissing explains a "not found", which means either an unknown name or a daemon that lacks the route.
 func (r *replacer) explainMissing(ctx context.Context, cause error) (err error) {
 	if r.noun == "secret" {
 		_, err = r.watcher.SecretInspect(ctx, r.name, client.SecretInspectOptions{})
@@ -119,58 +119,58 @@ func (r *replacer) explainMissing(ctx context.Context, cause error) (err error) 
 }
 
 const (
-	askEvery = 200 * time.Millisecond
-	// outage is how long the command outlasts a daemon that does not answer.
-	outage = time.Minute
+	replacePollInterval = 200 * time.Millisecond
+	// daemonTimeout is how long the command keeps asking a daemon that does not answer.
+	daemonTimeout = time.Minute
 )
 
-// await follows a replacement to its end.
+// await polls the replacement, which the leader carries out, until it has completed or been rolled back.
 func (r *replacer) await(ctx context.Context, last api.Replacement) (api.Replacement, error) {
-	goesOn := fmt.Sprintf("The cluster goes on with the update of %s. Repeat the command to wait for it.", r.name)
-	for heard := time.Now(); !last.Ended(); {
-		if !wait.Sleep(ctx, askEvery) {
-			fmt.Fprintln(r.c.Err, goesOn)
+	resumeHint := fmt.Sprintf("The cluster goes on with the update of %s. Repeat the command to wait for it.", r.name)
+	lastAnswer := time.Now()
+	for !last.Ended() {
+		if !wait.Sleep(ctx, replacePollInterval) {
+			fmt.Fprintln(r.c.Err, resumeHint)
 			return last, ctx.Err()
 		}
 
-		now, err := r.watcher.cluster.Replacement(ctx, r.noun, r.name)
+		current, err := r.watcher.cluster.Replacement(ctx, r.noun, r.name)
 		switch {
 		case errdefs.IsNotFound(err):
 			return last, err
-		case err != nil && time.Since(heard) > outage:
-			return last, fmt.Errorf("%s\n%s", r.c.Explain(err), goesOn)
+		case err != nil && time.Since(lastAnswer) > daemonTimeout:
+			return last, fmt.Errorf("%s\n%s", r.c.Explain(err), resumeHint)
 		case err != nil:
 			continue
-		case now.ID != last.ID:
+		case current.ID != last.ID:
 			return last, fmt.Errorf("another update of %s has taken over", r.name)
 		}
 
-		r.show(ctx, last, now)
-		last, heard = now, time.Now()
+		r.printProgress(ctx, last, current)
+		last = current
+		lastAnswer = time.Now()
 	}
 	return last, nil
 }
 
-func (r *replacer) show(ctx context.Context, was, now api.Replacement) {
-	forward := now.State == swarm.UpdateStateUpdating || now.State == swarm.UpdateStateCompleted
-	turned := was.State == swarm.UpdateStateUpdating && !forward
-	if w := r.watcher; turned || time.Since(w.looked) >= lookEvery {
-		w.mu.Lock()
-		w.look(ctx, turned)
-		w.mu.Unlock()
-	}
-	if turned {
+// printProgress prints what has happened between two answers of the daemon.
+func (r *replacer) printProgress(ctx context.Context, previous, current api.Replacement) {
+	isRollback := current.State != swarm.UpdateStateUpdating && current.State != swarm.UpdateStateCompleted
+	rollbackBegins := isRollback && previous.State == swarm.UpdateStateUpdating
+	r.watcher.reportProgress(ctx, rollbackBegins) // the cause belongs above "Rolling back"
+	if rollbackBegins {
 		fmt.Fprintln(r.c.Out, "Rolling back")
 	}
 
-	for _, name := range was.Pending {
-		if forward && !slices.Contains(now.Pending, name) {
+	for _, name := range previous.Pending {
+		if !isRollback && !slices.Contains(current.Pending, name) {
 			fmt.Fprintf(r.c.Out, "%s: done\n", name)
 		}
 	}
 }
 
-func (r *replacer) conclude(end api.Replacement) error {
+// reportResult prints the success of a replacement that has ended, or returns its failure.
+func (r *replacer) reportResult(end api.Replacement) error {
 	failed := "the update of " + r.noun + " " + r.name + " has failed in " + end.Error
 	switch end.State {
 	case swarm.UpdateStateCompleted:

@@ -48,7 +48,7 @@ func trigger(c *console.Console) *cobra.Command {
 // awaitRun returns when a job's run of that number has ended, and says meanwhile what holds it up.
 func awaitRun(ctx context.Context, c *console.Console, cl *client.Client, name string, number uint64) error {
 	cluster, told := clusterapi.NewPoller(cl), ""
-	for range wait.Every(ctx, endPause) {
+	for range wait.Every(ctx, pollInterval) {
 		j, err := jobCalled(ctx, cluster, name)
 		switch {
 		case err != nil:

@@ -16,165 +16,201 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/failure"
+	"github.com/minictl/minictl/cmd/internal/cli/servicewatch"
 )
 
-// lookEvery is how often the command looks for reasons while it waits.
-const lookEvery = time.Second
+// reportInterval is how often a waiting command fetches the verdicts on its services.
+const reportInterval = time.Second
 
-// beforeStart are the states in which a task's error says what it waits for.
-var beforeStart = []swarm.TaskState{swarm.TaskStatePending, swarm.TaskStatePreparing, swarm.TaskStateStarting}
-
-// watcher is the client of a command that waits for services to converge. It says why replicas fail or wait: docker's
-// progress display follows a failed task's successor, and so never shows the reason.
+// watcher wraps the API client of a docker command that waits for services to converge. It fetches the daemon's verdicts on
+// the services, and prints why replicas fail or wait. Docker's progress display follows a failed task's successor, and so
+// never shows the reason.
 //
-// It watches every service that the command creates or updates, since a stack's first service may wait for its last.
+// The watcher only prints. As with Swarm, docker's command decides when to return and with which exit code, so it keeps
+// waiting through a crash loop.
+//
+// Every service that the command creates or updates is watched, since a stack's first service may wait for its last.
 type watcher struct {
 	client.APIClient
 	cluster *clusterapi.Client
 	out     io.Writer
-	// terminal is set if the progress display moves the cursor, and would overwrite a report. The reasons then appear in its
-	// rows, and the reports follow at the end.
-	terminal bool
+	// isTerminal is set if the progress display moves the cursor, and would overwrite a report. The reasons then appear in the
+	// display's rows, and the reports follow at the end.
+	isTerminal bool
 
-	mu       sync.Mutex
-	services map[string]string // names, by ID
-	earlier  map[string]bool   // IDs of the tasks that had failed before the command
-	pending  map[string]string // why tasks waited at the last look, by ID
-	failed   map[string]bool   // IDs of the services whose replicas have failed since
-	told     map[reason]bool
-	looked   time.Time
+	mu          sync.Mutex
+	poller      *servicewatch.Poller
+	names       map[string]string // of the watched services, by the ID or name under which the daemon is asked
+	waitReasons map[string]string // from the previous report, by task ID
+	printed     map[notice]bool
+	lastReport  time.Time
 }
 
-// reason is reported once, however many replicas share it and however often they are retried.
-type reason struct{ service, text string }
+// notice is a text about a service. It is printed once, however many replicas share it and however often they are retried.
+type notice struct{ service, text string }
 
-func newWatcher(cl client.APIClient, out io.Writer, terminal bool) *watcher {
+func newWatcher(cl client.APIClient, out io.Writer, isTerminal bool) *watcher {
+	cluster := clusterapi.NewPoller(cl)
 	return &watcher{
-		APIClient: cl, cluster: clusterapi.NewPoller(cl), out: out, terminal: terminal,
-		services: map[string]string{}, earlier: map[string]bool{}, pending: map[string]string{}, told: map[reason]bool{},
-		failed: map[string]bool{},
+		APIClient:   cl,
+		cluster:     cluster,
+		out:         out,
+		isTerminal:  isTerminal,
+		poller:      servicewatch.NewPoller(cl, cluster),
+		names:       map[string]string{},
+		waitReasons: map[string]string{},
+		printed:     map[notice]bool{},
 	}
 }
 
 // ServiceCreate creates a service and watches it.
-func (w *watcher) ServiceCreate(ctx context.Context, o client.ServiceCreateOptions) (client.ServiceCreateResult, error) {
-	r, err := w.APIClient.ServiceCreate(ctx, o)
+func (w *watcher) ServiceCreate(ctx context.Context, options client.ServiceCreateOptions) (client.ServiceCreateResult, error) {
+	result, err := w.APIClient.ServiceCreate(ctx, options)
 	if err == nil {
-		w.watch(r.ID, o.Spec.Name, nil)
+		w.watch(result.ID, options.Spec.Name)
 	}
-	return r, err
+	return result, err
 }
 
 // ServiceUpdate updates a service and watches it.
-func (w *watcher) ServiceUpdate(ctx context.Context, id string, o client.ServiceUpdateOptions) (client.ServiceUpdateResult, error) {
-	before := w.tasksOf(ctx, id)
-	r, err := w.APIClient.ServiceUpdate(ctx, id, o)
+func (w *watcher) ServiceUpdate(ctx context.Context, id string, options client.ServiceUpdateOptions) (client.ServiceUpdateResult, error) {
+	listCtx, cancel := context.WithTimeout(ctx, failure.Timeout)
+	defer cancel()
+	_ = w.ignorePastFailures(listCtx, client.Filters{}.Add("service", id)) // the update reports what is wrong with the daemon
+
+	result, err := w.APIClient.ServiceUpdate(ctx, id, options)
 	if err == nil {
-		w.watch(id, o.Spec.Name, before)
+		w.watch(id, options.Spec.Name)
 	}
-	return r, err
+	return result, err
 }
 
-func (w *watcher) watch(id, name string, before []swarm.Task) {
+// ignorePastFailures keeps the matching tasks that have already failed out of all reports.
+func (w *watcher) ignorePastFailures(ctx context.Context, filters client.Filters) error {
+	tasks, err := w.APIClient.TaskList(ctx, client.TaskListOptions{Filters: filters})
+	if err != nil {
+		return err
+	}
+
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.poller.IgnoreFailures(tasks.Items)
+	return nil
+}
+
+func (w *watcher) watch(id, name string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.names[id] = cmp.Or(name, id)
+}
+
+func (w *watcher) watchedIDs() []string { return slices.Sorted(maps.Keys(w.names)) }
+
+// TaskList answers the progress display. The display polls it for as long as the command waits, which drives the reports.
+func (w *watcher) TaskList(ctx context.Context, options client.TaskListOptions) (client.TaskListResult, error) {
+	if !w.isTerminal {
+		w.reportProgress(ctx, false)
+	}
+
+	result, err := w.APIClient.TaskList(ctx, options)
+	if w.isTerminal {
+		w.explainRestarts(ctx, result.Items)
+	}
+	return result, err
+}
+
+// reportProgress prints the new reasons if reportInterval has passed. With flush, it prints all of them at once.
+func (w *watcher) reportProgress(ctx context.Context, flush bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	w.services[id] = cmp.Or(name, id)
-	for _, t := range before {
-		w.earlier[t.ID] = api.TaskFailure(t, false) != ""
+	if flush || time.Since(w.lastReport) >= reportInterval {
+		w.report(ctx, flush)
 	}
 }
 
-// TaskList answers the progress display, which polls it for as long as the command waits.
-func (w *watcher) TaskList(ctx context.Context, o client.TaskListOptions) (client.TaskListResult, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-
-	if !w.terminal && time.Since(w.looked) >= lookEvery {
-		w.look(ctx, false)
-	}
-
-	r, err := w.APIClient.TaskList(ctx, o)
-	if w.terminal {
-		w.explainRestarts(ctx, r.Items)
-	}
-	return r, err
-}
-
-// finish reports what is left, also if the user has interrupted the command.
+// finish prints the remaining reasons when the command ends, also if the user has interrupted it.
 func (w *watcher) finish(ctx context.Context) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	ctx = context.WithoutCancel(ctx)
-	w.look(ctx, true)
-	for _, id := range slices.Sorted(maps.Keys(w.failed)) {
-		w.reportRollback(ctx, id)
+	verdicts := w.report(context.WithoutCancel(ctx), true)
+	for _, id := range w.watchedIDs() {
+		// The progress display misses a rollback between two of its requests. Without a failed task, the user has asked for it.
+		v := verdicts[id]
+		if v.UpdateState == swarm.UpdateStateRollbackCompleted && v.FailedTask != nil {
+			fmt.Fprintf(w.out, "The update of %s was rolled back.\n", w.names[id])
+		}
 	}
 }
 
-// reportRollback says so if a service was rolled back. The progress display misses a rollback between two of its requests.
-func (w *watcher) reportRollback(ctx context.Context, id string) {
-	ctx, cancel := context.WithTimeout(ctx, failure.Timeout)
+// report fetches the verdicts, prints their new reasons, and returns them. w.mu must be held.
+func (w *watcher) report(ctx context.Context, flush bool) map[string]api.Verdict {
+	pollCtx, cancel := context.WithTimeout(ctx, failure.Timeout)
 	defer cancel()
+	verdicts, _ := w.poll(pollCtx) // the command itself reports a daemon that does not answer
 
-	r, err := w.ServiceInspect(ctx, id, client.ServiceInspectOptions{})
-	if status := r.Service.UpdateStatus; err == nil && status != nil && status.State == swarm.UpdateStateRollbackCompleted {
-		fmt.Fprintf(w.out, "The update of %s was rolled back.\n", w.services[id])
-	}
-}
-
-// look reports the new reasons. Before the last look, a wait counts only if it is seen twice. w.mu must be held.
-func (w *watcher) look(ctx context.Context, last bool) {
-	for _, id := range slices.Sorted(maps.Keys(w.services)) {
-		name := w.services[id]
-		for _, t := range w.tasksOf(ctx, id) {
-			switch why := t.Status.Err; {
-			case api.TaskFailure(t, false) != "":
-				if !w.earlier[t.ID] && w.isNew(reason{id, why}) {
-					w.failed[id] = true
-					failure.Report(ctx, w, w.out, name, t)
-				}
-			case slices.Contains(beforeStart, t.Status.State) && why != "":
-				if (last || w.pending[t.ID] == why) && w.isNew(reason{id, why}) {
-					fmt.Fprintf(w.out, "A replica of %s waits: %s\n", name, why)
-				}
-				w.pending[t.ID] = why
+	for _, id := range w.watchedIDs() {
+		w.printFailures(ctx, id, verdicts[id])
+		for _, task := range verdicts[id].Waiting {
+			// A short wait is not worth a line, so a reason has to appear in two reports.
+			reason := task.Status.Err
+			seenBefore := w.waitReasons[task.ID] == reason
+			w.waitReasons[task.ID] = reason
+			if flush || seenBefore {
+				w.printOnce(id, fmt.Sprintf("A replica of %s waits: %s", w.names[id], reason))
 			}
 		}
 	}
-	w.looked = time.Now()
+	w.lastReport = time.Now()
+	return verdicts
 }
 
-func (w *watcher) isNew(r reason) bool {
-	told := w.told[r]
-	w.told[r] = true
-	return !told
+// poll fetches the verdicts on all watched services. Each failed task is delivered only once, so the caller must pass the
+// verdicts to printFailures. w.mu must be held.
+func (w *watcher) poll(ctx context.Context) (map[string]api.Verdict, error) {
+	var services []api.WatchedService
+	for _, id := range w.watchedIDs() {
+		services = append(services, api.WatchedService{Service: id})
+	}
+	return w.poller.Poll(ctx, services)
 }
 
-// tasksOf returns a service's tasks, newest first. It ignores errors, which the command itself reports.
-func (w *watcher) tasksOf(ctx context.Context, service string) []swarm.Task {
-	ctx, cancel := context.WithTimeout(ctx, failure.Timeout)
-	defer cancel()
-
-	r, _ := w.APIClient.TaskList(ctx, client.TaskListOptions{Filters: make(client.Filters).Add("service", service)})
-	slices.SortFunc(r.Items, func(a, b swarm.Task) int { return b.CreatedAt.Compare(a.CreatedAt) })
-	return r.Items
+// printFailures prints a verdict's newly failed tasks with their logs, one task for each distinct error. w.mu must be held.
+func (w *watcher) printFailures(ctx context.Context, id string, v api.Verdict) {
+	for _, task := range v.NewFailures {
+		key := notice{service: id, text: task.Status.Err}
+		if !w.printed[key] {
+			w.printed[key] = true
+			failure.Report(ctx, w, w.out, w.names[id], task)
+		}
+	}
 }
 
-// explainRestarts gives each task that waits for its restart the error of its predecessor. With a daemon that cannot tell, the
-// reports at the end have to do.
+// printOnce prints a line about a service, unless the line has been printed before. w.mu must be held.
+func (w *watcher) printOnce(id, line string) {
+	key := notice{service: id, text: line}
+	if !w.printed[key] {
+		w.printed[key] = true
+		fmt.Fprintln(w.out, line)
+	}
+}
+
+// explainRestarts gives each task that waits for its restart the error of its predecessor, for the progress display to show.
+// The tasks belong to one service.
 func (w *watcher) explainRestarts(ctx context.Context, tasks []swarm.Task) {
-	i := slices.IndexFunc(tasks, func(t swarm.Task) bool { return t.DesiredState == swarm.TaskStateReady })
-	if i < 0 {
+	awaitsStart := func(task swarm.Task) bool { return task.DesiredState == swarm.TaskStateReady }
+	first := slices.IndexFunc(tasks, awaitsStart)
+	if first < 0 {
 		return
 	}
 
-	rollouts, _ := w.cluster.Rollouts(ctx, make(client.Filters).Add("id", tasks[i].ServiceID))
-	for _, r := range rollouts {
-		for i, t := range tasks {
-			if why := r.Restarts[t.ID]; why != "" && t.DesiredState == swarm.TaskStateReady {
-				tasks[i].Status.Err = why
+	// If the daemon is too old for this request, the reports at the end have to do.
+	rollouts, _ := w.cluster.Rollouts(ctx, client.Filters{}.Add("id", tasks[first].ServiceID))
+	for _, rollout := range rollouts {
+		for i, task := range tasks {
+			if reason := rollout.Restarts[task.ID]; reason != "" && awaitsStart(task) {
+				tasks[i].Status.Err = reason
 			}
 		}
 	}

@@ -1,7 +1,6 @@
 package control
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,43 +10,48 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
 
-// rollEvery is how often RollReplacements looks although no service has changed: for tasks that have ended.
-const rollEvery = 2 * time.Second
+// replacementInterval is how often RollReplacements runs although no service has changed. It does not watch the tasks.
+const replacementInterval = 2 * time.Second
 
-// RollReplacements carries out what Replace has begun, and removes the editions that nothing needs, until ctx ends. It is a
-// leadership.Loop.
+// RollReplacements is the leader's loop for `secret update` and `config update`. Replace has stored the new content as a new
+// version, with an object.Replacement as the record of its progress. The loop gives that version to the services, rolls them
+// all back if one fails, and deletes the versions that nothing needs any more. It runs until ctx ends.
 func (c *Control) RollReplacements(ctx context.Context) error {
 	changes, err := store.Prefixes{object.KeyService, object.KeyReplacement}.Watch(ctx, c.Store)
 	if err != nil {
 		return fmt.Errorf("follow the updates of secrets: %w", err)
 	}
 
-	tick := time.NewTicker(rollEvery)
-	defer tick.Stop()
+	ticker := time.NewTicker(replacementInterval)
+	defer ticker.Stop()
 
+	trackers := replacementTrackers{}
 	for {
 		select {
 		case _, open := <-changes:
 			if !open {
 				return nil
 			}
-		case <-tick.C:
+		case <-ticker.C:
 		case <-ctx.Done():
 			return nil
 		}
 
-		if err := c.rollReplacements(ctx); err != nil && ctx.Err() == nil {
+		if err := c.reconcileReplacements(ctx, trackers); err != nil && ctx.Err() == nil {
 			c.Log.Debug("cannot go on with the update of a secret or config; will retry", "err", err)
 		}
 	}
 }
 
-// rollReplacements takes one step with each record.
-func (c *Control) rollReplacements(ctx context.Context) error {
-	names, _, err := store.Get(ctx, c.Store, object.KeyNames, false) // first: whatever a user changes from here on is a conflict
+// reconcileReplacements takes one step with each replacement.
+func (c *Control) reconcileReplacements(ctx context.Context, trackers replacementTrackers) error {
+	// The API's writes touch KeyNames. It is read first, so that whatever a user changes from here on fails the transactions below.
+	names, _, err := store.Get(ctx, c.Store, object.KeyNames, false)
 	if err != nil {
 		return err
 	}
@@ -61,132 +65,114 @@ func (c *Control) rollReplacements(ctx context.Context) error {
 	}
 
 	var errs error
-	for _, r := range records {
+	for _, record := range records {
 		var txn store.Txn
-		if r.Ended() {
-			txn, err = c.dropUnneeded(ctx, r, services)
+		if record.Ended() {
+			delete(trackers, record.Key())
+			txn, err = c.deleteUnusedVersionsTxn(ctx, record, services)
 		} else {
-			txn, err = rollTxn(r, services)
+			txn, err = c.nextStepTxn(ctx, record, servicesUsing(record, services), trackers.trackerFor(record))
 		}
-		if errs = errors.Join(errs, err); err != nil || len(txn.Then) == 0 {
+		if err != nil {
+			errs = errors.Join(errs, err)
+			continue
+		}
+		if len(txn.Then) == 0 {
 			continue
 		}
 
-		txn.If = append(txn.If, store.Cond{Key: object.KeyNames, Rev: names.Rev}, store.Cond{Key: r.Key(), Rev: r.Rev})
+		txn.If = append(txn.If, store.Cond{Key: object.KeyNames, Rev: names.Rev}, store.Cond{Key: record.Key(), Rev: record.Rev})
 		txn.Then = append(txn.Then, store.Op{Key: object.KeyNames, Value: []byte(time.Now().UTC().Format(time.RFC3339Nano))})
-		if names.Rev, err = c.Store.Txn(ctx, txn); err != nil {
+		names.Rev, err = c.Store.Txn(ctx, txn)
+		if err != nil {
 			return errors.Join(errs, err)
 		}
 	}
 	return errs
 }
 
-// rollTxn returns the writes of the next step, if there is one.
-func rollTxn(r *object.Replacement, services []*object.Service) (store.Txn, error) {
-	next, s := roll(*r, services, time.Now().UTC())
-	if s == nil && sameJSON(r, next) {
+// nextStepTxn returns the writes of a replacement's next step, which are none while it has to wait. users are the services
+// that use the secret or config.
+func (c *Control) nextStepTxn(
+	ctx context.Context, record *object.Replacement, users []*object.Service, tracker *replacementTracker,
+) (store.Txn, error) {
+	state, err := c.loadStoredState(ctx, users)
+	if err != nil {
+		return store.Txn{}, err
+	}
+	verdicts := tracker.evaluate(record, users, state)
+
+	next, updated := advanceReplacement(*record, users, verdicts, time.Now().UTC())
+	if updated == nil && sameJSON(record, next) {
 		return store.Txn{}, nil
 	}
-
-	record, err := object.Put(r.Key(), next)
-	if err != nil || s == nil {
-		return store.Txn{Then: []store.Op{record}}, err
+	putRecord, err := object.Put(record.Key(), next)
+	if err != nil || updated == nil {
+		return store.Txn{Then: []store.Op{putRecord}}, err
 	}
-	service, err := object.Put(object.KeyService+s.ID, s)
-	return store.Txn{If: []store.Cond{{Key: service.Key, Rev: s.Rev}}, Then: []store.Op{record, service}}, err
+	putService, err := object.Put(object.KeyService+updated.ID, updated)
+	return store.Txn{If: []store.Cond{{Key: putService.Key, Rev: updated.Rev}}, Then: []store.Op{putRecord, putService}}, err
 }
 
-// roll returns a record as it is next, and the service that gets the current edition with that. It is one at a time for the size of
-// a transaction; their updates run side by side, since a password may have to change at both ends.
-func roll(r object.Replacement, services []*object.Service, now time.Time) (_ *object.Replacement, updated *object.Service) {
-	users, back := servicesUsing(&r, services), r.State == swarm.UpdateStateRollbackStarted
-	r.Services, r.Pending = serviceNames(users), nil
-
-	for _, s := range users {
-		has, begun := hasCurrentVersion(s, &r), slices.Contains(r.Begun, s.ID)
-		switch {
-		case begun && (!has || isPaused(s)):
-			why := "service " + s.Spec.Name + ": " + cmp.Or(s.Update, &swarm.UpdateStatus{Message: "another update has undone this one"}).Message
-			if !back {
-				r.State, r.Error, r.Begun, r.Pending = swarm.UpdateStateRollbackStarted, why, nil, r.Services
-				return &r, nil
-			}
-			r.UndoError = cmp.Or(r.UndoError, why)
-			continue
-		case has && !isUpdating(s):
-			continue
-		case !has && updated == nil && !otherwiseBusy(s, &r):
-			updated = giveCurrent(s, &r, now)
-		}
-		r.Pending = append(r.Pending, s.Spec.Name)
+// loadStoredState reads the input for verdicts on the given services. It goes by the tasks' stored states and the hosts'
+// liveness alone. The leader may be a witness, which runs no containers and cannot see where connections are routed.
+func (c *Control) loadStoredState(ctx context.Context, services []*object.Service) (verdict.ClusterState, error) {
+	tasks, err := object.Tasks(ctx, c.Store, false)
+	if err != nil {
+		return verdict.ClusterState{}, err
+	}
+	nodes, err := c.Cluster.NodeList(ctx, nil)
+	if err != nil {
+		return verdict.ClusterState{}, err
 	}
 
-	switch {
-	case updated != nil:
-		r.Begun = append(slices.Clip(r.Begun), updated.ID)
-	case len(r.Pending) > 0:
-	case !back:
-		r.State = swarm.UpdateStateCompleted
-	case r.UndoError == "":
-		r.State = swarm.UpdateStateRollbackCompleted
-	default:
-		r.State = swarm.UpdateStateRollbackPaused
+	facts := servicestatus.Facts{Now: time.Now(), Nodes: map[string]swarm.Node{}}
+	for _, node := range nodes {
+		facts.Nodes[node.ID] = node
 	}
-	return &r, updated
+	return clusterState(services, tasks, taskDetails{facts: facts}), nil
 }
 
-func isPaused(s *object.Service) bool {
-	return s.Update != nil && (s.Update.State == swarm.UpdateStatePaused || s.Update.State == swarm.UpdateStateRollbackPaused)
-}
-
-func isUpdating(s *object.Service) bool { return unfinished(s.Update) && !isPaused(s) }
-
-// otherwiseBusy reports whether a service is in an update that changes more than r's edition. Another on top of it would take away the
-// spec that it may have to go back to.
-func otherwiseBusy(s *object.Service, r *object.Replacement) bool {
-	return isUpdating(s) && (s.Previous == nil || !sameJSON(withCurrentVersion(*s.Previous, r), withCurrentVersion(s.Spec, r)))
-}
-
-// giveCurrent returns a service with the current edition.
-func giveCurrent(s *object.Service, r *object.Replacement, now time.Time) *object.Service {
-	spec := withCurrentVersion(s.Spec, r)
-	if s.Job != nil { // its next run gets it; a new version would be one
-		next := *s
-		next.Spec, next.Updated, next.Since = spec, now, object.SpecRevision{}
-		return &next
-	}
-
-	back := r.State == swarm.UpdateStateRollbackStarted
-	next, _ := change{spec: spec, options: s.Options, auth: s.Auth, resolved: s.Resolved, inferred: s.Inferred, rollback: back}.apply(s, now)
-	if back { // as after a service's own rollback, nothing leads to what has failed
-		next.Previous, next.PreviousAuth, next.PreviousEndpoint = nil, "", nil
-		next.Update.Message = "update of " + r.Noun + " " + r.Name + " rolled back"
-	}
-	return next
-}
-
-// dropUnneeded removes the earlier editions that no replica has, and that no `service rollback` leads to.
-func (c *Control) dropUnneeded(ctx context.Context, r *object.Replacement, services []*object.Service) (txn store.Txn, err error) {
-	all, err := c.loadVersions(ctx, r.Noun, false)
-	if err != nil || !slices.ContainsFunc(all, func(e contentVersion) bool { return e.id == r.Current() }) {
+// deleteUnusedVersionsTxn returns the writes that delete the old versions of a secret or config. A version stays while a replica
+// has it, or while `service rollback` could go back to it.
+func (c *Control) deleteUnusedVersionsTxn(ctx context.Context, record *object.Replacement, services []*object.Service) (store.Txn, error) {
+	var txn store.Txn
+	versions, err := c.loadVersions(ctx, record.Noun, false)
+	if err != nil {
 		return txn, err
 	}
+	if !slices.ContainsFunc(versions, func(v contentVersion) bool { return v.id == record.Current() }) {
+		return txn, nil // the record does not describe these versions
+	}
 
-	unneeded := slices.DeleteFunc(all, func(e contentVersion) bool {
-		return e.spec.Name != r.Name || e.id == r.Current() || slices.ContainsFunc(services, func(s *object.Service) bool {
-			return refersTo(r.Noun, e.id, s.Spec.TaskTemplate.ContainerSpec) ||
-				s.Previous != nil && refersTo(r.Noun, e.id, s.Previous.TaskTemplate.ContainerSpec)
-		})
-	})
-	if len(unneeded) == 0 {
+	var candidates []string
+	for _, version := range versions {
+		isOld := version.spec.Name == record.Name && version.id != record.Current()
+		if isOld && !isInAnySpec(record.Noun, version.id, services) {
+			candidates = append(candidates, version.id)
+		}
+	}
+	if len(candidates) == 0 {
 		return txn, nil
 	}
 
 	tasks, err := object.Tasks(ctx, c.Store, false)
-	for _, e := range unneeded {
-		if len(usersOf(services, tasks, func(spec *swarm.ContainerSpec) bool { return refersTo(r.Noun, e.id, spec) })) == 0 {
-			txn.Then = append(txn.Then, deleteVersionOps(r.Noun, e.id)...)
+	if err != nil {
+		return txn, err
+	}
+	for _, id := range candidates {
+		users := usersOf(services, tasks, func(spec *swarm.ContainerSpec) bool { return refersTo(record.Noun, id, spec) })
+		if len(users) == 0 {
+			txn.Then = append(txn.Then, deleteVersionOps(record.Noun, id)...)
 		}
 	}
-	return txn, err
+	return txn, nil
+}
+
+// isInAnySpec reports whether the present or the previous spec of some service refers to a version.
+func isInAnySpec(noun, versionID string, services []*object.Service) bool {
+	return slices.ContainsFunc(services, func(s *object.Service) bool {
+		inPrevious := s.Previous != nil && refersTo(noun, versionID, s.Previous.TaskTemplate.ContainerSpec)
+		return inPrevious || refersTo(noun, versionID, s.Spec.TaskTemplate.ContainerSpec)
+	})
 }

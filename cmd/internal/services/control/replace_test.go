@@ -1,6 +1,7 @@
 package control
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -14,14 +15,15 @@ import (
 // rotation is a cluster in which the services web and api and the job migrate use key, a secret or a config. The test is its leader.
 type rotation struct {
 	*testing.T
-	c    *Control
-	noun string
+	c        *Control
+	noun     string
+	trackers replacementTrackers
 }
 
 func eachNoun(t *testing.T, test func(r rotation)) {
 	for _, noun := range []string{nounSecret, nounConfig} {
 		t.Run(noun, func(t *testing.T) {
-			r := rotation{t, newControl(t), noun}
+			r := rotation{t, newControl(t), noun, replacementTrackers{}}
 			id := r.create(swarm.Annotations{Name: "key"})
 
 			for _, name := range []string{"web", "api", "migrate"} {
@@ -83,7 +85,17 @@ func (r rotation) end(state swarm.UpdateState, names ...string) {
 		s := r.service(name)
 		s.Update = &swarm.UpdateStatus{State: state, Message: string(state)}
 		put(r.T, r.c, object.KeyService+s.ID, s)
+		r.putTask(s, name, 1, object.Status{State: swarm.TaskStateRunning})
 	}
+}
+
+// putTask stores a task of a service's present spec.
+func (r rotation) putTask(s *object.Service, id string, slot int, status object.Status) {
+	status.Node = "node1"
+	put(r.T, r.c, object.KeyTask+id, object.Task{
+		ID: id, Service: s.ID, Slot: slot, Node: status.Node, Version: s.Version, Spec: s.Spec.TaskTemplate, Desired: swarm.TaskStateRunning,
+	})
+	put(r.T, r.c, object.KeyStatus+id, status)
 }
 
 func (r rotation) update(name string, o api.ServiceOptions) {
@@ -98,7 +110,7 @@ func (r rotation) update(name string, o api.ServiceOptions) {
 func (r rotation) expect(state swarm.UpdateState, want string) api.Replacement {
 	r.Helper()
 	for range 10 {
-		r.must(r.c.rollReplacements(r.Context()))
+		r.must(r.c.reconcileReplacements(r.Context(), r.trackers))
 	}
 
 	all, err := r.c.loadVersions(r.Context(), r.noun, false)
@@ -202,6 +214,27 @@ func TestFailedReplaceGoesBackEverywhere(t *testing.T) {
 	})
 }
 
+// The update itself never pauses here, as with --update-failure-action continue.
+func TestReplaceWithFiveCrashingReplicas(t *testing.T) {
+	eachNoun(t, func(r rotation) {
+		s := r.service("web")
+		s.Spec.Mode.Replicated.Replicas = new(uint64(5))
+		put(r.T, r.c, object.KeyService+s.ID, s)
+		r.replace("new")
+
+		for i := range 15 + 11 { // 15 failures are excused; then each replica fails twice, and the first one again
+			r.expect("updating", "new: new new new | new old")
+			if i == 15 {
+				r.end("completed", "api")
+			}
+			r.putTask(r.service("web"), fmt.Sprint("crash", i), i%5+1, object.Status{State: swarm.TaskStateFailed, Err: "exit 3"})
+		}
+		if end := r.expect("rollback_started", "old: old old old | new old"); end.Error != "service web: exit 3" {
+			r.Error(end.Error)
+		}
+	})
+}
+
 func TestReplaceWaitsForAnotherUpdate(t *testing.T) {
 	eachNoun(t, func(r rotation) {
 		r.update("web", api.ServiceOptions{})
@@ -213,7 +246,7 @@ func TestReplaceWaitsForAnotherUpdate(t *testing.T) {
 	})
 }
 
-func TestRemovalTakesAllEditions(t *testing.T) {
+func TestRemovalTakesAllVersions(t *testing.T) {
 	eachNoun(t, func(r rotation) {
 		remove := map[string]func() error{
 			nounSecret: func() error { return r.c.SecretRemove(r.Context(), "key") },
@@ -222,7 +255,7 @@ func TestRemovalTakesAllEditions(t *testing.T) {
 
 		r.replace("new")
 		if err := remove(); err == nil || !strings.Contains(err.Error(), "minictl "+r.noun+" update key") {
-			r.Errorf("while services have the old edition: %v", err)
+			r.Errorf("while services have the old version: %v", err)
 		}
 
 		for _, name := range []string{"web", "api", "migrate"} {

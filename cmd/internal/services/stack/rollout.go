@@ -1,382 +1,317 @@
 package stack
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/verdict"
 )
 
-const (
-	// tolerated is how often a replica may fail before its service has. Many crash until their database is up, so failures
-	// count only while no other service is on its way.
-	tolerated = 3
-	// unplacedFor is how long a replica may find no host, or a service have no replica that could serve.
-	unplacedFor = 30 * time.Second
-	// steadyFor is how long a service must stay whole once there is doubt about it. One that keeps crashing is whole now and then.
-	steadyFor = 5 * time.Second
-	// slowAfter is how long a replica may stay in one state before the progress says where it is, and what to type.
-	slowAfter = 30 * time.Second
-)
+// slowAfter is how long a task may stay in one state before the progress names its host and a command that shows more.
+const slowAfter = 30 * time.Second
 
-// rollout follows a plan while it is applied. It decides what may begin and what has failed.
+// rollout tracks a deploy's plan while the leader applies it. A plan has one step for each service. Package verdict says whether
+// a service is ready or has failed. From that, the rollout decides which steps may begin, and which failure ends the deploy.
 type rollout struct {
-	services []*stepProgress
-	// ignoredTasks holds the IDs of the tasks whose failure does not count.
-	ignoredTasks map[string]bool
-	// observed is set after the first look. Of the failures that a new leader finds, it cannot tell which were excused.
-	observed bool
-	// orphans are the services that are removed last, once nothing can fail.
+	services []*stepProgress // all steps but removals
+	// orphans names the services that are removed last, once nothing can fail.
 	orphans []string
-	// leaving holds the services that are removed early, and whose replicas must have ended before anything begins, by ID.
-	// stopping names one that still has some. A host waits by itself for their data, but not for an address or a port of its own
-	// network, and none of protocol 3 does.
-	leaving  map[string]string
+
+	tracker      verdict.Tracker
+	earlierTasks []string // IDs of the tasks that had ended when the plan was made
+	hasObserved  bool     // observe has run on this leader
+
+	// mustStopFirst holds the names, by ID, of the removed services whose replicas must have ended before any step begins. A
+	// host makes a new replica wait for their data, but not for an address or a port on the host's own network. A host of
+	// protocol 3 does not wait at all.
+	mustStopFirst map[string]string
+	// stopping names a service in mustStopFirst that still has replicas, if there is one.
 	stopping string
 }
 
 // stepProgress is how far one step has come.
 type stepProgress struct {
 	step
-	begun bool // the daemon has the spec
-	api.ReplicaCount
-	waiting   *swarm.Task // the one that is Awaited
-	done      bool
-	runs      string // the last and the next of a scheduled job
-	failed    *serviceError
-	blockedBy *api.Dependency // what holds it up, or would if it had to begin
+	begun     bool            // the step's spec has been written to the store
+	verdict   api.Verdict     // the latest; zero until the step has begun
+	done      bool            // the latest verdict is "ready"
+	failed    *serviceError   // from the first verdict that was "failed"; it stays even if the service recovers
+	blockedBy *api.Dependency // the dependency that holds the step up, or would if the step had yet to begin
 
-	failures map[string]swarm.Task // by ID, since the daemon keeps only a few
-	unplaced time.Time             // since when; zero if it is not
-	doubted  time.Time             // when a replica last failed, or could have unseen
-	unheard  time.Time             // since when a replica's daemon is down; zero if none is
-	stage    string                // of the waiting task
-	entered  time.Time             // that stage
-	slow     string                // what it does, if that takes long
+	// These fields serve only the status text.
+	scheduleSummary string      // the last and the next run of a scheduled job
+	awaitedTask     *swarm.Task // the task that the service is chiefly waiting for
+	awaitedStage    taskStage   // of the last awaited task that had a host
+	stageSince      time.Time   // when awaitedStage last changed
+	slowHint        string      // set once the stage has lasted for slowAfter
+}
+
+// taskStage is one task in one state.
+type taskStage struct {
+	taskID string
+	state  swarm.TaskState
 }
 
 // serviceError says why a service has failed.
 type serviceError struct {
 	service string
 	reason  string
-	task    *swarm.Task // whose log may tell more
+	task    *swarm.Task // the failed task, if any; its log may tell more
 }
 
 func (e *serviceError) Error() string { return e.service + " has failed: " + e.reason }
 
-// newRollout follows a plan. earlier are the tasks that had ended when that was made.
-func newRollout(p plan, earlier []string) *rollout {
-	r := &rollout{ignoredTasks: map[string]bool{}, leaving: map[string]string{}}
-	for _, st := range p {
+// newRollout starts tracking a plan. earlierTasks are the IDs of the tasks that had ended when the plan was made.
+func newRollout(steps plan, earlierTasks []string) *rollout {
+	r := &rollout{earlierTasks: earlierTasks, mustStopFirst: map[string]string{}}
+	for _, st := range steps {
 		if st.Action != remove {
-			r.services = append(r.services, &stepProgress{step: st, begun: st.Action == keep, failures: map[string]swarm.Task{}})
+			r.services = append(r.services, &stepProgress{step: st, begun: st.Action == keep})
 		} else if !st.RemoveFirst {
 			r.orphans = append(r.orphans, st.Spec.Name)
 		}
 
-		overlaps := st.Spec.UpdateConfig != nil && st.Spec.UpdateConfig.Order == swarm.UpdateOrderStartFirst
-		if st.RemoveFirst && !overlaps {
-			r.leaving[st.ID] = st.Spec.Name
+		mayOverlap := st.Spec.UpdateConfig != nil && st.Spec.UpdateConfig.Order == swarm.UpdateOrderStartFirst
+		if st.RemoveFirst && !mayOverlap {
+			r.mustStopFirst[st.ID] = st.Spec.Name
 		}
-	}
-
-	for _, id := range earlier {
-		r.ignoredTasks[id] = true
 	}
 	return r
 }
 
-// endedTasks returns the IDs of the tasks that have ended.
+// endedTasks returns the IDs of the stack's tasks that have ended.
 func (s *clusterState) endedTasks() (ids []string) {
-	for _, t := range s.tasks {
-		if hasEnded(t) {
-			ids = append(ids, t.ID)
+	for _, task := range s.tasks {
+		if hasEnded(task) {
+			ids = append(ids, task.ID)
 		}
 	}
 	return ids
 }
 
-// observe takes in the stack's state.
-func (r *rollout) observe(s *clusterState, now time.Time) {
+// observe updates the progress of all steps from the cluster's state.
+func (r *rollout) observe(state *clusterState, now time.Time) {
+	verdicts := r.evaluate(state, now)
 	for _, p := range r.services {
-		if there := s.service(p.Spec.Name); p.begun && there != nil {
-			tasks := s.tasksOf(there)
-			p.ReplicaCount = s.replicaCounts[there.ID]
-			p.waiting = find(tasks, func(t *swarm.Task) bool { return t.ID == p.Awaited })
-			if u := there.UpdateStatus; u != nil {
-				p.runs = u.Message
-			}
-			p.watch(s, now)
-			r.recordFailures(p, s, tasks, now)
-
-			steady := !p.isResponsible() || p.Running == 0 || p.doubted.IsZero() || now.Sub(p.doubted) >= steadyFor
-			p.done = p.Whole() && !isUpdating(there) && steady
-		}
-	}
-
-	for _, p := range r.services {
-		if gone := s.service(p.Spec.Name) == nil && p.ID != "" && p.Action != replace; (p.begun || gone) && p.failed == nil {
-			p.failed = r.evaluate(p, s, now)
+		if v, evaluated := verdicts[p.Spec.Name]; evaluated {
+			p.recordVerdict(v)
+			p.updateStatusDetails(state, now)
 		}
 	}
 	for _, p := range r.services {
 		p.blockedBy = r.blockingDependency(p)
 	}
 
-	r.stopping, r.observed = "", true
-	for _, t := range s.tasks {
-		if !hasEnded(t) && !s.isOnDownHost(t) {
-			r.stopping = cmp.Or(r.stopping, r.leaving[t.ServiceID])
+	r.stopping = ""
+	for _, task := range state.tasks {
+		name, mustStop := r.mustStopFirst[task.ServiceID]
+		if mustStop && !hasEnded(task) && !state.isOnDownHost(task) {
+			r.stopping = name
+			break
 		}
 	}
 }
 
-// recordFailures notes the failures of a service's replicas. One whose daemon is down may have failed too, so that is waited for a while.
-func (r *rollout) recordFailures(p *stepProgress, s *clusterState, tasks []swarm.Task, now time.Time) {
-	for _, t := range tasks {
-		if _, known := p.failures[t.ID]; !known && api.TaskFailure(t, mayComplete(p.Spec)) != "" && !r.ignoredTasks[t.ID] {
-			p.failures[t.ID], p.doubted, r.ignoredTasks[t.ID] = t, now, !r.observed
-		}
-	}
+// evaluate returns the verdicts on the steps that have begun, by service name.
+func (r *rollout) evaluate(state *clusterState, now time.Time) map[string]api.Verdict {
+	change := verdict.Change{EarlierTasks: r.earlierTasks, Resumed: !r.hasObserved}
+	r.hasObserved = true
+	cluster := verdict.ClusterState{Now: now, Nodes: state.nodes, Tasks: state.tasks}
 
-	if !slices.ContainsFunc(tasks, func(t swarm.Task) bool {
-		return !hasEnded(t) && s.node(t.NodeID).Status.State == swarm.NodeStateUnknown
-	}) {
-		p.unheard = time.Time{}
-	} else if p.unheard = cmp.Or(p.unheard, now); now.Sub(p.unheard) < unplacedFor {
-		p.doubted = now
+	for _, p := range r.services {
+		service := state.service(p.Spec.Name)
+		// A step also fails before it begins if a user removes its service. A "replace" step removes the service itself.
+		removedByUser := service == nil && p.ID != "" && p.Action != replace
+		if !p.begun && !removedByUser {
+			continue
+		}
+
+		target := verdict.Target{WatchedService: api.WatchedService{Service: p.Spec.Name, Unchanged: !p.isResponsible()}}
+		if service != nil {
+			target.SpecLost = !state.hasApplied(p.step)
+			cluster.Services = append(cluster.Services, api.Rollout{Service: *service, ReplicaCount: state.replicaCounts[service.ID]})
+		}
+		change.Targets = append(change.Targets, target)
+	}
+	return r.tracker.Evaluate(change, cluster)
+}
+
+func (p *stepProgress) recordVerdict(v api.Verdict) {
+	p.verdict = v
+	p.done = v.State == api.VerdictReady
+	if v.State == api.VerdictFailed && p.failed == nil {
+		p.failed = &serviceError{service: p.Spec.Name, reason: v.Reason, task: v.FailedTask}
 	}
 }
 
-// watch notices a replica that stays in one state for long.
-func (p *stepProgress) watch(s *clusterState, now time.Time) {
-	t := p.waiting
-	if p.slow = ""; t == nil || t.NodeID == "" {
-		return
+// updateStatusDetails refreshes the fields that only the status text needs.
+func (p *stepProgress) updateStatusDetails(state *clusterState, now time.Time) {
+	if service := state.service(p.Spec.Name); service != nil && service.UpdateStatus != nil {
+		p.scheduleSummary = service.UpdateStatus.Message // the API describes a scheduled job's runs in this field
 	}
-	if stage := t.ID + " " + string(t.Status.State); stage != p.stage {
-		p.stage, p.entered = stage, now
-	}
-	if now.Sub(p.entered) < slowAfter {
+
+	task := find(state.tasks, func(t *swarm.Task) bool { return t.ID == p.verdict.Replicas.Awaited })
+	p.awaitedTask = task
+	p.slowHint = ""
+	if task == nil || task.NodeID == "" {
 		return
 	}
 
-	switch host := s.node(t.NodeID).Description.Hostname; t.Status.State {
+	stage := taskStage{taskID: task.ID, state: task.Status.State}
+	if stage != p.awaitedStage {
+		p.awaitedStage = stage
+		p.stageSince = now
+	}
+	if now.Sub(p.stageSince) >= slowAfter {
+		p.slowHint = describeSlowTask(task, p.Spec.Name, state.node(task.NodeID).Description.Hostname)
+	}
+}
+
+// describeSlowTask says what a task is doing, and which command shows more.
+func describeSlowTask(task *swarm.Task, service, host string) string {
+	switch task.Status.State {
 	case swarm.TaskStatePreparing:
-		p.slow = fmt.Sprintf("%s is still getting the image: minictl --node %[1]s pull %s shows how that goes", host, t.Spec.ContainerSpec.Image)
+		image := task.Spec.ContainerSpec.Image
+		return fmt.Sprintf("%s is still getting the image: minictl --node %s pull %s shows how that goes", host, host, image)
 	case swarm.TaskStateStarting:
-		p.slow = fmt.Sprintf("its replica on %s is not ready yet: see minictl service logs %s", host, p.Spec.Name)
+		return fmt.Sprintf("its replica on %s is not ready yet: see minictl service logs %s", host, service)
 	case swarm.TaskStateRunning:
-		p.slow = fmt.Sprintf("its replica on %s has not completed yet: see minictl service logs %s", host, p.Spec.Name)
-	default:
-		p.slow = fmt.Sprintf("its replica on %s has not started yet: see minictl service ps --no-trunc %s", host, p.Spec.Name)
+		return fmt.Sprintf("its replica on %s has not completed yet: see minictl service logs %s", host, service)
 	}
-}
-
-// evaluate returns why a service that has begun has failed, or nil.
-func (r *rollout) evaluate(p *stepProgress, s *clusterState, now time.Time) *serviceError {
-	there := s.service(p.Spec.Name)
-	switch {
-	case there == nil:
-		return &serviceError{service: p.Spec.Name, reason: "it was removed meanwhile"}
-	case !s.hasApplied(p.step): // by a user, or the daemon has rolled it back
-		return p.lastFailure("it was changed meanwhile")
-	case isPaused(there):
-		return p.lastFailure(there.UpdateStatus.Message)
-	case p.Stopped:
-		return p.lastFailure("it has stopped")
-	case p.done:
-		p.unplaced = time.Time{}
-		return nil
-	}
-
-	if r.othersStarting(p) {
-		for id := range p.failures {
-			r.ignoredTasks[id] = true
-		}
-	}
-	if r.countFailures(p) >= tolerated*max(p.Wanted-p.Running-p.Completed, 1) {
-		return p.lastFailure("")
-	}
-
-	switch why := p.stuck(s, there); {
-	case why == "":
-		p.unplaced = time.Time{}
-	case p.unplaced.IsZero():
-		p.unplaced = now
-	case now.Sub(p.unplaced) >= unplacedFor:
-		return &serviceError{service: p.Spec.Name, reason: why}
-	}
-	return nil
-}
-
-// stuck says why a service gets no further by itself, or returns "".
-func (p *stepProgress) stuck(s *clusterState, there *swarm.Service) string {
-	stranded := func(t swarm.Task) bool { return !hasEnded(t) && s.isOnDownHost(t) }
-
-	switch t := p.waiting; {
-	case t != nil && t.Status.State == swarm.TaskStatePending:
-		return t.Status.Err
-	case t != nil && t.DesiredState == swarm.TaskStateReady && slices.ContainsFunc(s.tasks, stranded): // its predecessor may run on
-		return t.Status.Err
-	case t == nil && !isUpdating(there) && !p.Whole():
-		return "it lacks replicas: see minictl service ps --no-trunc " + p.Spec.Name
-	}
-	return ""
-}
-
-// othersStarting reports whether a service but p is on its first attempt.
-func (r *rollout) othersStarting(p *stepProgress) bool {
-	return slices.ContainsFunc(r.services, func(o *stepProgress) bool {
-		return o != p && o.begun && o.failed == nil && !o.Whole() && len(o.failures) == 0
-	})
-}
-
-func (r *rollout) countFailures(p *stepProgress) (n int) {
-	for id := range p.failures {
-		if !r.ignoredTasks[id] {
-			n++
-		}
-	}
-	return n
-}
-
-// lastFailure returns the error of the task that failed last, or otherwise if none has.
-func (p *stepProgress) lastFailure(otherwise string) *serviceError {
-	if len(p.failures) == 0 {
-		return &serviceError{service: p.Spec.Name, reason: otherwise}
-	}
-
-	t := slices.MaxFunc(slices.Collect(maps.Values(p.failures)), func(a, b swarm.Task) int {
-		return cmp.Or(a.Status.Timestamp.Compare(b.Status.Timestamp), cmp.Compare(a.ID, b.ID))
-	})
-	return &serviceError{service: p.Spec.Name, reason: api.TaskFailure(t, false), task: &t}
+	return fmt.Sprintf("its replica on %s has not started yet: see minictl service ps --no-trunc %s", host, service)
 }
 
 // readySteps returns the steps that may begin now.
-func (r *rollout) readySteps() (out []*stepProgress) {
+func (r *rollout) readySteps() (ready []*stepProgress) {
 	for _, p := range r.services {
 		if !p.begun && p.blockedBy == nil && r.stopping == "" {
-			out = append(out, p)
+			ready = append(ready, p)
 		}
 	}
-	return out
+	return ready
 }
 
-// blockingDependency returns a dependency that a step waits for, or nil. As in compose, an unchanged one passes on its own.
+// blockingDependency returns an entry of depends_on that a step has to wait for, or nil.
 func (r *rollout) blockingDependency(p *stepProgress) *api.Dependency {
-	for _, d := range p.DependsOn {
-		switch on := r.progressOf(d.Service); {
-		case on == nil, on.failed != nil && !d.Required:
-		case !on.begun, on.failed != nil, !on.meets(d.Condition):
-			return &d
-		case on.Action == keep && on.blockedBy != nil:
-			return on.blockedBy
+	for _, dependency := range p.DependsOn {
+		other := r.progressOf(dependency.Service)
+		if other == nil || (other.failed != nil && !dependency.Required) {
+			continue
+		}
+		if !other.begun || other.failed != nil || !verdict.MeetsCondition(other.verdict.Replicas, dependency.Condition) {
+			return &dependency
+		}
+		if other.Action == keep && other.blockedBy != nil {
+			// As in compose, the order holds through an unchanged service: its dependents wait for its dependencies.
+			return other.blockedBy
 		}
 	}
 	return nil
 }
 
-// meets reports whether a service is as far as a condition of depends_on asks.
-func (p *stepProgress) meets(condition api.Condition) bool {
-	switch condition {
-	case api.ConditionCompleted:
-		return p.Completed >= p.Wanted
-	case api.ConditionHealthy:
-		return p.Whole()
-	}
-	return p.Started >= p.Wanted
-}
-
+// progressOf returns the progress of the named service, or nil if the plan lacks or removes the service.
 func (r *rollout) progressOf(name string) *stepProgress {
-	if i := slices.IndexFunc(r.services, func(p *stepProgress) bool { return p.Spec.Name == name }); i >= 0 {
-		return r.services[i]
+	for _, p := range r.services {
+		if p.Spec.Name == name {
+			return p
+		}
 	}
 	return nil
 }
 
-// fatalError returns the failure that ends the rollout, or nil. A service that the plan does not touch ends it only by holding up
-// another: a fault that was there before must not undo an unrelated update. Nor does one that is marked as optional.
+// fatalError returns the failure that ends the rollout, or nil.
 func (r *rollout) fatalError() *serviceError {
 	for _, p := range r.services {
+		// A service that the plan does not touch is left out: a fault that was there before must not undo an unrelated update.
 		if p.failed != nil && p.isResponsible() && !r.isOptional(p) {
 			return p.failed
 		}
 
-		if d := p.blockedBy; !p.begun && d != nil && r.progressOf(d.Service).failed != nil {
-			return r.progressOf(d.Service).failed
+		// But any failed service is fatal if another step cannot begin without it.
+		if !p.begun && p.blockedBy != nil {
+			if failure := r.progressOf(p.blockedBy.Service).failed; failure != nil {
+				return failure
+			}
 		}
 	}
 	return nil
 }
 
-// isOptional reports whether a service has dependents, and none requires it.
+// isOptional reports whether a service has dependents, and all of them say "required: false".
 func (r *rollout) isOptional(p *stepProgress) bool {
-	required := map[bool]bool{}
-	for _, o := range r.services {
-		for _, d := range o.DependsOn {
-			if d.Service == p.Spec.Name {
-				required[d.Required] = true
+	hasDependents := false
+	for _, other := range r.services {
+		for _, dependency := range other.DependsOn {
+			if dependency.Service != p.Spec.Name {
+				continue
 			}
+			if dependency.Required {
+				return false
+			}
+			hasDependents = true
 		}
 	}
-	return required[false] && !required[true]
+	return hasDependents
 }
 
-// pending returns the services that have neither succeeded nor failed.
+// pending returns the steps that have neither succeeded nor failed.
 func (r *rollout) pending() []*stepProgress {
 	return slices.DeleteFunc(slices.Clone(r.services), func(p *stepProgress) bool { return p.done || p.failed != nil })
 }
 
-// isReady reports whether all replicas are, although updates may still be verified.
+// isReady reports whether all replicas are ready. Updates may still be in their monitor period.
 func (r *rollout) isReady() bool {
-	return r.failures() == nil && !slices.ContainsFunc(r.pending(), func(p *stepProgress) bool { return !p.begun || !p.Whole() })
+	lacksReplicas := func(p *stepProgress) bool { return !p.begun || !p.verdict.Replicas.Whole() }
+	return r.failures() == nil && !slices.ContainsFunc(r.pending(), lacksReplicas)
 }
 
 // status says in a few words where a step stands.
 func (r *rollout) status(p *stepProgress) string {
+	replicas := p.verdict.Replicas
 	switch {
 	case p.failed != nil:
 		return "failed"
+
 	case !p.begun && r.stopping != "":
 		return "waits for " + r.stopping + " to stop"
 	case !p.begun && p.blockedBy != nil:
 		return "waits for " + p.blockedBy.Service
 	case !p.begun:
 		return ""
+
 	case p.done && api.Scheduled(&p.Spec):
-		return "scheduled, " + p.runs
+		return "scheduled, " + p.scheduleSummary
 	case p.done && p.Spec.Labels[api.LabelStopped] == "true":
 		return "stopped"
-	case p.done && p.Completed > 0 && p.Running == 0:
+	case p.done && replicas.Completed > 0 && replicas.Running == 0:
 		return "completed"
 	case p.done:
-		return fmt.Sprintf("running (%d/%d)", p.Running, p.Wanted)
-	case p.Whole():
+		return fmt.Sprintf("running (%d/%d)", replicas.Running, replicas.Wanted)
+
+	case replicas.Whole():
 		return "verifying the update"
-	case p.waiting != nil && p.waiting.Status.Err != "":
-		return "waits: " + p.waiting.Status.Err
-	case p.slow != "":
-		return p.slow
-	case len(p.failures) > 0:
-		return "restarting after: " + p.lastFailure("").reason
+	case p.awaitedTask != nil && p.awaitedTask.Status.Err != "":
+		return "waits: " + p.awaitedTask.Status.Err
+	case p.slowHint != "":
+		return p.slowHint
+	case p.verdict.FailedTask != nil:
+		return "restarting after: " + api.TaskFailure(*p.verdict.FailedTask, false)
 	}
-	return fmt.Sprintf("starting (%d/%d)", p.Running+p.Completed, p.Wanted)
+	return fmt.Sprintf("starting (%d/%d)", replicas.Running+replicas.Completed, replicas.Wanted)
 }
 
 // failures returns the errors of the services that have failed and are not optional.
 func (r *rollout) failures() error {
-	var all []error
+	var errs []error
 	for _, p := range r.services {
 		if p.failed != nil && !r.isOptional(p) {
-			all = append(all, p.failed)
+			errs = append(errs, p.failed)
 		}
 	}
-	return errors.Join(all...)
+	return errors.Join(errs...)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/verdict"
 )
 
 // rehearsal drives a rollout against a stack that the test changes.
@@ -97,11 +98,24 @@ func TestCrashesCountOnceTheOthersAreUp(t *testing.T) {
 	}
 
 	r.s.addTask("db", swarm.TaskStateRunning)
-	for range tolerated {
+	for range verdict.MaxFailures {
 		r.ends("")
 		r.s.addTask("web", swarm.TaskStateFailed)
 	}
 	r.ends("web has failed: exit 9")
+}
+
+func TestDeployWithFiveCrashingReplicas(t *testing.T) {
+	r := rehearse(t, stackOf(""), want("web", scaled(5)))
+	r.begins("web")
+	for i := range 11 { // each replica fails twice, and then the first one again
+		r.ends("")
+		r.s.addTask("web", swarm.TaskStateFailed).Slot = i%5 + 1
+		for j := range r.s.tasks {
+			r.s.tasks[j].DesiredState = swarm.TaskStateRunning // the leader has given up on none
+		}
+	}
+	r.ends("web has failed: exit 10")
 }
 
 func TestNewLeaderCountsCrashesAnew(t *testing.T) {
@@ -117,7 +131,7 @@ func TestNewLeaderCountsCrashesAnew(t *testing.T) {
 
 	r.rollout = newRollout(plan{r.services[0].step, r.services[1].step}, nil)
 	r.services[0].begun, r.services[1].begun = true, true
-	for range tolerated {
+	for range verdict.MaxFailures {
 		r.ends("")
 		r.s.addTask("web", swarm.TaskStateFailed)
 	}
@@ -182,7 +196,7 @@ func TestReplicaWithoutAHost(t *testing.T) {
 	r.begins("web")
 	r.s.addTask("web", swarm.TaskStatePending)
 	r.ends("")
-	r.now = r.now.Add(unplacedFor)
+	r.now = r.now.Add(verdict.StuckTimeout)
 	r.ends("web has failed: no suitable node")
 }
 
@@ -191,7 +205,7 @@ func TestEarlierFaultUndoesOnlyItsDependents(t *testing.T) {
 		s := stackOf(swarm.TaskStatePending, want("db"))
 		r := rehearse(t, s, want("db"), want("web", after(dependency, "service_healthy")))
 		r.ends("")
-		r.now = r.now.Add(unplacedFor)
+		r.now = r.now.Add(verdict.StuckTimeout)
 		r.ends(fatal)
 		if r.failures() == nil {
 			t.Error("the command succeeds although db does not run")
@@ -220,7 +234,7 @@ func TestConstraintThatNoHostMeets(t *testing.T) {
 	r.s.tasks[0] = old // it serves until its successor has a host
 
 	r.ends("")
-	r.now = r.now.Add(unplacedFor)
+	r.now = r.now.Add(verdict.StuckTimeout)
 	r.ends("web has failed: no suitable node")
 }
 
@@ -305,7 +319,7 @@ func TestPredecessorOnADeadHost(t *testing.T) {
 	for _, state := range []swarm.NodeState{swarm.NodeStateReady, swarm.NodeStateDown} {
 		r.s.nodes[0].Status.State = state
 		r.ends("")
-		r.now = r.now.Add(unplacedFor)
+		r.now = r.now.Add(verdict.StuckTimeout)
 	}
 	r.ends("db has failed: host1 may still write")
 }
@@ -348,16 +362,16 @@ func TestRemovedServiceEndsARollout(t *testing.T) {
 func TestCrashLoopIsNeverDone(t *testing.T) {
 	r := rehearse(t, stackOf(""), want("web"))
 	r.begins("web")
-	for range tolerated - 1 {
+	for range verdict.MaxFailures - 1 {
 		r.s.addTask("web", swarm.TaskStateFailed)
 		r.s.addTask("web", swarm.TaskStateRunning)
 		if r.ends(""); len(r.pending()) == 0 || !r.isReady() {
 			t.Fatalf("right after a crash, the status is %s", r.status(r.services[0]))
 		}
-		r.now = r.now.Add(steadyFor / 2)
+		r.now = r.now.Add(verdict.StablePeriod / 2)
 	}
 
-	r.now = r.now.Add(steadyFor)
+	r.now = r.now.Add(verdict.StablePeriod)
 	if r.ends(""); len(r.pending()) > 0 {
 		t.Error("a service that has calmed down is not done")
 	}
@@ -373,6 +387,6 @@ func TestReplicaWithoutADaemonIsAwaited(t *testing.T) {
 		if r.ends(""); r.services[0].done != done {
 			t.Errorf("it is done: %t", !done)
 		}
-		r.now = r.now.Add(unplacedFor)
+		r.now = r.now.Add(verdict.StuckTimeout)
 	}
 }

@@ -1,0 +1,70 @@
+package compose
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/moby/moby/client"
+	"github.com/spf13/cobra"
+
+	"github.com/minictl/minictl/cmd/internal/cli/console"
+)
+
+// defaultGrace is docker's time between the stop signal and SIGKILL.
+const defaultGrace = 10 * time.Second
+
+// addTimeout adds the flag --timeout. The returned function gives the flag's value, or nil if the user has not set it.
+func addTimeout(cmd *cobra.Command) func() *int {
+	seconds := cmd.Flags().IntP("timeout", "t", 0, "Kill what has not stopped after so many seconds (default: stop_grace_period)")
+	return func() *int {
+		if cmd.Flags().Changed("timeout") {
+			return seconds
+		}
+		return nil
+	}
+}
+
+// checkTimeout refuses a timeout above a service's grace period, after which the host kills the replica anyway.
+func checkTimeout(services []service, seconds *int) error {
+	if seconds == nil {
+		return nil
+	}
+
+	var errs []error
+	for _, s := range services {
+		grace := defaultGrace
+		if period := s.Service.Spec.TaskTemplate.ContainerSpec.StopGracePeriod; period != nil {
+			grace = *period
+		}
+		if *seconds < 0 || float64(*seconds) > grace.Seconds() { // a negative timeout means "wait for ever"
+			errs = append(errs, fmt.Errorf(
+				"--timeout %d: a host waits %s for %s at most: raise its stop_grace_period, or leave the flag out", *seconds, grace, s.name))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// containerStopper applies --timeout. A host gives a replica its whole grace period, so the client stops the container itself.
+type containerStopper struct {
+	console   *console.Console
+	requested map[string]bool // by task ID
+	requests  sync.WaitGroup
+}
+
+// stop sends each replica's host one request, in the background, to stop the container within the timeout.
+func (s *containerStopper) stop(ctx context.Context, replicas []replica, timeoutSeconds int) {
+	for _, r := range replicas {
+		if !r.host.up || s.requested[r.task.ID] {
+			continue
+		}
+		s.requested[r.task.ID] = true
+
+		// Errors are ignored: the host still stops the container, only later.
+		if cl, err := s.console.ClientOn(r.host.id); err == nil {
+			s.requests.Go(func() { _, _ = cl.ContainerStop(ctx, r.id(), client.ContainerStopOptions{Timeout: &timeoutSeconds}) })
+		}
+	}
+}
