@@ -15,16 +15,17 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// Replace gives a secret or a config new content, which RollReplacements brings to the services that use it. One that is under way is
-// superseded, and a failure goes back to the content before both.
+// Replace begins a `secret update` or `config update`; noun is "secret" or "config". It stores the new content as another
+// version under the same name, together with a record of the replacement. The leader's RollReplacements then updates the
+// services. A replacement that is still under way is superseded.
 func (c *Control) Replace(ctx context.Context, noun, ref string, data []byte) (api.Replacement, error) {
 	var (
-		out      api.Replacement
+		result   api.Replacement
 		warnings []string
 	)
 	id := object.NewID()
 	_, err := c.commit(ctx, "update "+noun+" "+ref, func(ctx context.Context, fresh bool) (store.Txn, error) {
-		was, r, err := c.loadCurrentVersion(ctx, noun, ref, fresh)
+		current, record, err := c.loadCurrentVersion(ctx, noun, ref, fresh)
 		if err != nil {
 			return store.Txn{}, err
 		}
@@ -34,24 +35,32 @@ func (c *Control) Replace(ctx context.Context, noun, ref string, data []byte) (a
 		}
 
 		if noun == nounSecret {
-			warnings = c.uncertified(ctx, r.Name, data, services)
+			warnings = c.uncertified(ctx, record.Name, data, services)
 		}
 
-		txn := store.Txn{If: []store.Cond{{Key: r.Key(), Rev: r.Rev}}}
-		users := servicesUsing(r, services)
-		switch same := c.hasContent(noun, was, data); {
-		case same && r.State == swarm.UpdateStateUpdating: // the command is repeated
-			out = r.Replacement
+		txn := store.Txn{If: []store.Cond{{Key: record.Key(), Rev: record.Rev}}}
+		users := servicesUsing(record, services)
+		sameContent := c.hasContent(noun, current, data)
+		someUserIsBehind := slices.ContainsFunc(users, func(s *object.Service) bool { return !hasCurrentVersion(s, record) })
+		switch {
+		case sameContent && record.State == swarm.UpdateStateUpdating:
+			// The user repeats the command to wait for the replacement that is under way.
+			result = record.Replacement
 			return txn, nil
-		case same && !slices.ContainsFunc(users, func(s *object.Service) bool { return !hasCurrentVersion(s, r) }):
-			out = api.Replacement{State: swarm.UpdateStateCompleted}
+		case sameContent && !someUserIsBehind:
+			// There is nothing to do, which the empty ID tells the client.
+			result = api.Replacement{State: swarm.UpdateStateCompleted}
 			return txn, nil
-		case r.State != swarm.UpdateStateUpdating:
-			r.Former = was.id
+		case record.State != swarm.UpdateStateUpdating:
+			// A replacement that supersedes an unfinished one leaves Former alone, so that a failure goes back to the
+			// content before both.
+			record.Former = current.id
 		}
 
-		spec := was.spec
-		if spec.Data, spec.Labels = data, maps.Clone(spec.Labels); len(data) > 0 {
+		spec := current.spec
+		spec.Data = data
+		spec.Labels = maps.Clone(spec.Labels)
+		if len(data) > 0 {
 			delete(spec.Labels, api.LabelEmpty)
 		}
 		ops, err := c.putVersionOps(noun, id, spec)
@@ -59,81 +68,110 @@ func (c *Control) Replace(ctx context.Context, noun, ref string, data []byte) (a
 			return store.Txn{}, err
 		}
 
-		out = api.Replacement{ID: id, State: swarm.UpdateStateUpdating, Services: serviceNames(users), Pending: serviceNames(users)}
-		r.Replacement, r.Begun = out, nil
-		op, err := object.Put(r.Key(), r)
+		result = api.Replacement{ID: id, State: swarm.UpdateStateUpdating, Services: serviceNames(users), Pending: serviceNames(users)}
+		record.Replacement = result
+		record.Begun = nil
+		op, err := object.Put(record.Key(), record)
 		txn.Then = append(ops, op)
 		return txn, err
 	})
 
-	out.Warnings = warnings
-	return out, err
+	result.Warnings = warnings
+	return result, err
 }
 
 // Replacement returns how far the latest Replace of a secret or config has come.
 func (c *Control) Replacement(ctx context.Context, noun, ref string) (api.Replacement, error) {
-	_, r, err := c.loadCurrentVersion(ctx, noun, ref, false)
+	_, record, err := c.loadCurrentVersion(ctx, noun, ref, false)
 	if err != nil {
 		return api.Replacement{}, err
 	}
-	return r.Replacement, nil
+	return record.Replacement, nil
 }
 
-// loadCurrentVersion finds a secret or config that may be replaced, with its record. If it has none, that is one of no change.
+// loadCurrentVersion returns the version that a secret's or config's name stands for, and the record of its latest
+// replacement. It fails if the content may not be replaced.
 func (c *Control) loadCurrentVersion(ctx context.Context, noun, ref string, fresh bool) (contentVersion, *object.Replacement, error) {
 	all, err := c.loadVersions(ctx, noun, fresh)
 	if err != nil {
 		return contentVersion{}, nil, err
 	}
 
-	name := ref
-	if !slices.ContainsFunc(all, func(e contentVersion) bool { return e.spec.Name == ref }) {
-		e, err := find(noun, all, ref, func(e contentVersion) string { return e.id }, func(e contentVersion) string { return e.spec.Name })
-		if err != nil {
-			return contentVersion{}, nil, cmp.Or(checkNotFromDeploy(noun, ref, all), err)
-		}
-		name = e.spec.Name
+	name, err := resolveContentName(noun, ref, all)
+	if err != nil {
+		return contentVersion{}, nil, err
 	}
 
-	r := &object.Replacement{Noun: noun, Name: name}
-	unchanged, err := store.GetJSON(ctx, c.Store, r.Key(), fresh, r)
+	record := &object.Replacement{Noun: noun, Name: name}
+	stored, err := store.GetJSON(ctx, c.Store, record.Key(), fresh, record)
 	if err != nil {
 		return contentVersion{}, nil, c.Cluster.Explain("read "+noun+" "+name, err)
 	}
-	r.Rev = unchanged.Rev
+	record.Rev = stored.Rev
 
-	i := slices.IndexFunc(all, func(e contentVersion) bool { return e.id == r.Current() })
+	i := slices.IndexFunc(all, func(v contentVersion) bool { return v.id == record.Current() })
 	if i < 0 {
-		i = slices.IndexFunc(all, func(e contentVersion) bool { return e.spec.Name == name })
-		r.Replacement, r.Former = api.Replacement{ID: all[i].id, State: swarm.UpdateStateCompleted}, ""
+		// The content has never been replaced. Describe its only version as a completed replacement.
+		i = slices.IndexFunc(all, func(v contentVersion) bool { return v.spec.Name == name })
+		record.Replacement = api.Replacement{ID: all[i].id, State: swarm.UpdateStateCompleted}
+		record.Former = ""
 	}
-	return all[i], r, checkNotFromDeploy(noun, name, all[i:i+1])
+	return all[i], record, checkNotFromDeploy(noun, name, all[i:i+1])
 }
 
-// checkNotFromDeploy refuses what a deploy has made, which the next one would undo. A user may know it by its name in the files.
-func checkNotFromDeploy(noun, ref string, all []contentVersion) error {
-	for _, e := range all {
-		stack, name := e.spec.Labels[api.LabelStack], e.spec.Name
-		declared := name[:max(0, strings.LastIndex(name, "."))] // without the hash of its content
-		if e.spec.Labels[api.LabelDeploy] != "" && slices.Contains([]string{name, declared, strings.TrimPrefix(declared, stack+"_")}, ref) {
-			return apierror.Conflict("%s %s comes from the files of %s: change its file or variable there, and run `minictl deploy`", noun, ref, stack)
+// resolveContentName returns the name of the secret or config that ref stands for. ref is a name, an ID or a prefix of an ID.
+func resolveContentName(noun, ref string, versions []contentVersion) (string, error) {
+	if slices.ContainsFunc(versions, func(v contentVersion) bool { return v.spec.Name == ref }) {
+		return ref, nil // several versions may share the name
+	}
+
+	idOf := func(v contentVersion) string { return v.id }
+	nameOf := func(v contentVersion) string { return v.spec.Name }
+	version, err := find(noun, versions, ref, idOf, nameOf)
+	if err != nil {
+		// The user may have typed the name from a compose file, for which "not found" would be misleading.
+		if refusal := checkNotFromDeploy(noun, ref, versions); refusal != nil {
+			return "", refusal
+		}
+		return "", err
+	}
+	return version.spec.Name, nil
+}
+
+// checkNotFromDeploy returns an error if ref names a secret or config that `minictl deploy` has created. The next deploy would
+// undo a change to its content.
+func checkNotFromDeploy(noun, ref string, versions []contentVersion) error {
+	for _, version := range versions {
+		if version.spec.Labels[api.LabelDeploy] == "" {
+			continue
+		}
+
+		// A deploy stores the compose file's NAME as STACK_NAME.HASH.
+		stack := version.spec.Labels[api.LabelStack]
+		fullName := version.spec.Name
+		withoutHash := fullName[:max(0, strings.LastIndex(fullName, "."))]
+		nameInFile := strings.TrimPrefix(withoutHash, stack+"_")
+		if ref == fullName || ref == withoutHash || ref == nameInFile {
+			return apierror.Conflict(
+				"%s %s comes from the files of %s: change its file or variable there, and run `minictl deploy`", noun, ref, stack)
 		}
 	}
 	return nil
 }
 
-// servicesUsing returns the services that have any edition of r's name, sorted.
-func servicesUsing(r *object.Replacement, all []*object.Service) []*object.Service {
+// servicesUsing returns the services that use any version of the record's secret or config, sorted by name.
+func servicesUsing(record *object.Replacement, all []*object.Service) []*object.Service {
 	users := slices.DeleteFunc(slices.Clone(all), func(s *object.Service) bool {
-		return len(referencedIDs(r.Noun, s.Spec.TaskTemplate.ContainerSpec)[r.Name]) == 0
+		return len(referencedIDs(record.Noun, s.Spec.TaskTemplate.ContainerSpec)[record.Name]) == 0
 	})
 	slices.SortFunc(users, func(a, b *object.Service) int { return cmp.Compare(a.Spec.Name, b.Spec.Name) })
 	return users
 }
 
-func hasCurrentVersion(s *object.Service, r *object.Replacement) bool {
-	ids := referencedIDs(r.Noun, s.Spec.TaskTemplate.ContainerSpec)[r.Name]
-	return !slices.ContainsFunc(ids, func(id *string) bool { return *id != r.Current() })
+// hasCurrentVersion reports whether a service's spec uses only the current version of the record's secret or config.
+func hasCurrentVersion(s *object.Service, record *object.Replacement) bool {
+	ids := referencedIDs(record.Noun, s.Spec.TaskTemplate.ContainerSpec)[record.Name]
+	return !slices.ContainsFunc(ids, func(id *string) bool { return *id != record.Current() })
 }
 
 func serviceNames(services []*object.Service) (names []string) {

@@ -132,7 +132,7 @@ func (c *Control) SecretRemove(ctx context.Context, ref string) error {
 	return c.removeUnused(ctx, nounSecret, s.Spec.Name)
 }
 
-// removeUnused removes a secret or config with all its editions, unless a service needs one.
+// removeUnused removes a secret or config with all its versions, unless a service needs one.
 func (c *Control) removeUnused(ctx context.Context, noun, name string) error {
 	_, err := c.commit(ctx, "remove "+noun+" "+name, func(ctx context.Context, fresh bool) (store.Txn, error) {
 		services, err := serviceKind.all(ctx, c, fresh)

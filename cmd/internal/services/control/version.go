@@ -13,19 +13,20 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// The nouns of what has editions; see object.Replacement.
+// Secrets and configs share their code. A "noun" says which of the two is meant, in messages and in store keys.
 const (
 	nounSecret = "secret"
 	nounConfig = "config"
 )
 
-// contentVersion is a secret or a config.
+// contentVersion is one stored secret or config. Its content never changes: `secret update` stores another version with
+// the same name and a new ID, and an object.Replacement records which version is the current one.
 type contentVersion struct {
 	id   string
-	spec swarm.ConfigSpec // a secret's Data is sealed
+	spec swarm.ConfigSpec // a secret's Data is encrypted
 }
 
-// loadVersions returns all that are stored of one noun, including those whose content was replaced.
+// loadVersions returns all versions of all secrets, or of all configs.
 func (c *Control) loadVersions(ctx context.Context, noun string, fresh bool) (out []contentVersion, err error) {
 	if noun == nounConfig {
 		var all []*object.Config
@@ -37,7 +38,8 @@ func (c *Control) loadVersions(ctx context.Context, noun string, fresh bool) (ou
 		var all []*object.Secret
 		all, err = object.SecretVersions(ctx, c.Store, fresh)
 		for _, v := range all {
-			out = append(out, contentVersion{v.ID, swarm.ConfigSpec{Annotations: v.Spec.Annotations, Templating: v.Spec.Templating, Data: v.Sealed}})
+			spec := swarm.ConfigSpec{Annotations: v.Spec.Annotations, Templating: v.Spec.Templating, Data: v.Sealed}
+			out = append(out, contentVersion{v.ID, spec})
 		}
 	}
 
@@ -47,16 +49,16 @@ func (c *Control) loadVersions(ctx context.Context, noun string, fresh bool) (ou
 	return out, nil
 }
 
-// hasContent reports whether an edition has that content. A secret whose key is lost has none.
-func (c *Control) hasContent(noun string, e contentVersion, data []byte) bool {
+// hasContent reports whether a version's content equals data. It is false for a secret that can no longer be decrypted.
+func (c *Control) hasContent(noun string, version contentVersion, data []byte) bool {
 	if noun == nounConfig {
-		return bytes.Equal(e.spec.Data, data)
+		return bytes.Equal(version.spec.Data, data)
 	}
-	plain, err := c.Sealer.Open(e.spec.Data)
+	plain, err := c.Sealer.Open(version.spec.Data)
 	return err == nil && bytes.Equal(plain, data)
 }
 
-// putVersionOps returns the writes of a new secret or config, after checking it.
+// putVersionOps validates a new secret or config, and returns the writes that store it. spec.Data is plain text.
 func (c *Control) putVersionOps(noun, id string, spec swarm.ConfigSpec) ([]store.Op, error) {
 	now := time.Now().UTC()
 	if noun == nounConfig {
@@ -79,6 +81,7 @@ func (c *Control) putVersionOps(noun, id string, spec swarm.ConfigSpec) ([]store
 	return []store.Op{op}, err
 }
 
+// deleteVersionOps returns the writes that delete a version. A config's data has a key of its own.
 func deleteVersionOps(noun, id string) []store.Op {
 	if noun == nounConfig {
 		return []store.Op{{Key: object.KeyConfig + id, Delete: true}, {Key: object.KeyConfigData + id, Delete: true}}
@@ -86,41 +89,44 @@ func deleteVersionOps(noun, id string) []store.Op {
 	return []store.Op{{Key: object.KeySecret + id, Delete: true}}
 }
 
-// referencedIDs returns the IDs in a spec's referencedIDs to secrets or to configs, by name.
+// referencedIDs returns the version IDs that a spec refers to, by the secret's or config's name. The pointers lead into
+// the spec, so that the caller can change the IDs.
 func referencedIDs(noun string, spec *swarm.ContainerSpec) map[string][]*string {
 	out := map[string][]*string{}
 	switch {
 	case spec == nil:
 	case noun == nounConfig:
-		for _, r := range spec.Configs {
-			out[r.ConfigName] = append(out[r.ConfigName], &r.ConfigID)
+		for _, ref := range spec.Configs {
+			out[ref.ConfigName] = append(out[ref.ConfigName], &ref.ConfigID)
 		}
 	default:
-		for _, r := range spec.Secrets {
-			out[r.SecretName] = append(out[r.SecretName], &r.SecretID)
+		for _, ref := range spec.Secrets {
+			out[ref.SecretName] = append(out[ref.SecretName], &ref.SecretID)
 		}
 	}
 	return out
 }
 
-// refersTo reports whether a spec has an edition.
+// refersTo reports whether a spec uses the version with the given ID.
 func refersTo(noun, id string, spec *swarm.ContainerSpec) bool {
 	all := slices.Concat(slices.Collect(maps.Values(referencedIDs(noun, spec)))...)
 	return slices.ContainsFunc(all, func(ref *string) bool { return *ref == id })
 }
 
-// withCurrentVersion returns a copy of a spec that has the edition which r's name stands for.
-func withCurrentVersion(spec swarm.ServiceSpec, r *object.Replacement) swarm.ServiceSpec {
-	c := *spec.TaskTemplate.ContainerSpec
-	c.Secrets, c.Configs = cloneEach(c.Secrets), cloneEach(c.Configs)
-	for _, id := range referencedIDs(r.Noun, &c)[r.Name] {
-		*id = r.Current()
+// withCurrentVersion returns a copy of a spec that uses the current version of the record's secret or config.
+func withCurrentVersion(spec swarm.ServiceSpec, record *object.Replacement) swarm.ServiceSpec {
+	container := *spec.TaskTemplate.ContainerSpec
+	container.Secrets = cloneEach(container.Secrets)
+	container.Configs = cloneEach(container.Configs)
+	for _, id := range referencedIDs(record.Noun, &container)[record.Name] {
+		*id = record.Current()
 	}
 
-	spec.TaskTemplate.ContainerSpec = &c
+	spec.TaskTemplate.ContainerSpec = &container
 	return spec
 }
 
+// cloneEach copies a slice and the values that it points to.
 func cloneEach[T any](all []*T) []*T {
 	all = slices.Clone(all)
 	for i, v := range all {
@@ -132,15 +138,19 @@ func cloneEach[T any](all []*T) []*T {
 // checkReferences rejects references to missing secrets and configs.
 func (c *Control) checkReferences(ctx context.Context, spec *swarm.ContainerSpec, fresh bool) error {
 	var secrets, configs []objectRef
-	for _, r := range spec.Secrets {
-		secrets = append(secrets, objectRef{r.SecretID, r.SecretName})
+	for _, ref := range spec.Secrets {
+		secrets = append(secrets, objectRef{ref.SecretID, ref.SecretName})
 	}
-	for _, r := range spec.Configs {
-		configs = append(configs, objectRef{r.ConfigID, r.ConfigName})
+	for _, ref := range spec.Configs {
+		configs = append(configs, objectRef{ref.ConfigID, ref.ConfigName})
 	}
 
-	secret, config := secretKind, configKind
-	secret.read, config.read = object.SecretVersions, object.ConfigVersions // a rollback may need an earlier one
+	// Old versions are accepted too, because a rollback may need one.
+	secret := secretKind
+	secret.read = object.SecretVersions
+	config := configKind
+	config.read = object.ConfigVersions
+
 	if err := secret.checkExist(ctx, c, secrets, fresh); err != nil {
 		return err
 	}

@@ -13,19 +13,19 @@ import (
 // KeyReplacement, followed by "secret/" or "config/" and a name, holds a Replacement. Only managers see it.
 const KeyReplacement = "replacement/"
 
-// Replacement is the latest change of a secret's or a config's content.
+// Replacement records the latest `secret update` or `config update` of one name.
 //
-// An object's content never changes, because a replica must find its own again after a reboot. So new content is another object of
-// the same name, an edition, and this record says which one the name stands for. The API writes it with the new edition, and the
-// leader from then on.
+// A stored secret or config never changes, because a replica must find the same content again after a reboot. So new content
+// is stored as another object with the same name and a new ID, called a version. This record says which version the name stands
+// for. The API writes the record together with the new version, and the leader updates it from then on.
 type Replacement struct {
 	api.Replacement
 
 	Noun string // secret or config
 	Name string
-	// Former is the edition that a failure goes back to.
+	// Former is the ID of the version that a rollback restores.
 	Former string
-	// Begun holds the IDs of the services that were given the Current edition.
+	// Begun holds the IDs of the services that were given the Current version.
 	Begun []string `json:",omitempty"`
 
 	Rev store.Revision `json:"-"` // of the key
@@ -34,7 +34,7 @@ type Replacement struct {
 // Key returns the record's key.
 func (r *Replacement) Key() string { return KeyReplacement + r.Noun + "/" + r.Name }
 
-// Current returns the ID of the edition that the name stands for.
+// Current returns the ID of the version that the name stands for: the new version, unless a rollback has begun.
 func (r *Replacement) Current() string {
 	if r.State == swarm.UpdateStateUpdating || r.State == swarm.UpdateStateCompleted {
 		return r.ID
@@ -47,41 +47,50 @@ func Replacements(ctx context.Context, s store.Store, fresh bool) ([]*Replacemen
 	return list(ctx, s, KeyReplacement, fresh, func(v *Replacement, p store.Pair) { v.Rev = p.Rev })
 }
 
-// Secrets returns the current edition of each secret.
+// Secrets returns the current version of each secret.
 func Secrets(ctx context.Context, s store.Store, fresh bool) ([]*Secret, error) {
-	return current(ctx, s, fresh, SecretVersions, func(v *Secret) (id, name string) { return v.ID, v.Spec.Name })
+	return listCurrentVersions(ctx, s, fresh, SecretVersions, func(v *Secret) (id, name string) { return v.ID, v.Spec.Name })
 }
 
-// Configs returns the current edition of each config, with its data.
+// Configs returns the current version of each config, with its data.
 func Configs(ctx context.Context, s store.Store, fresh bool) ([]*Config, error) {
-	return current(ctx, s, fresh, ConfigVersions, func(v *Config) (id, name string) { return v.ID, v.Spec.Name })
+	return listCurrentVersions(ctx, s, fresh, ConfigVersions, func(v *Config) (id, name string) { return v.ID, v.Spec.Name })
 }
 
-func current[T any](
+// listCurrentVersions lists all versions of the secrets or of the configs, and keeps the current version of each name.
+func listCurrentVersions[T any](
 	ctx context.Context, s store.Store, fresh bool,
-	read func(context.Context, store.Store, bool) ([]*T, error), of func(*T) (id, name string),
+	listVersions func(context.Context, store.Store, bool) ([]*T, error), identify func(*T) (id, name string),
 ) ([]*T, error) {
-	all, err := read(ctx, s, fresh)
+	versions, err := listVersions(ctx, s, fresh)
 	if err != nil {
 		return nil, err
 	}
 
-	names, taken := map[string]string{}, map[string]bool{}
-	for _, v := range all {
-		id, name := of(v)
-		names[id], taken[name] = name, true
+	nameByID := map[string]string{}
+	distinctNames := map[string]bool{}
+	for _, version := range versions {
+		id, name := identify(version)
+		nameByID[id] = name
+		distinctNames[name] = true
 	}
-	if len(taken) == len(all) {
-		return all, nil
+	if len(distinctNames) == len(versions) {
+		return versions, nil // no name has several versions, so the records are not needed
 	}
 
 	records, err := Replacements(ctx, s, fresh)
-	for _, r := range records {
-		keep := r.Current()
-		if names[keep] == "" { // it was made after the first read
-			keep = r.Former
+	for _, record := range records {
+		currentID := record.Current()
+		if nameByID[currentID] == "" {
+			currentID = record.Former // the new version was stored after the versions were listed
 		}
-		all = slices.DeleteFunc(all, func(v *T) bool { id, name := of(v); return name == names[keep] && name != "" && id != keep })
+		if nameByID[currentID] == "" {
+			continue // the record is about none of these versions, such as a config's record in a list of secrets
+		}
+		versions = slices.DeleteFunc(versions, func(version *T) bool {
+			id, name := identify(version)
+			return name == nameByID[currentID] && id != currentID
+		})
 	}
-	return all, err
+	return versions, err
 }

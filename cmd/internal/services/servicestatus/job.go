@@ -9,54 +9,71 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// lateAfter is how long a job's time may be past before that is a problem.
+// lateAfter is how long a scheduled run may be overdue before that is reported as a problem.
 const lateAfter = 5 * time.Minute
 
-// Job describes a scheduled job as far as its own record tells. It returns nil for other services.
-func Job(s *object.Service, now time.Time) *api.ScheduledJob {
-	if !s.Scheduled() {
+// Job describes a scheduled job from its stored record alone, without its tasks. It returns nil for other services.
+func Job(service *object.Service, now time.Time) *api.ScheduledJob {
+	if !service.Scheduled() {
 		return nil
 	}
 
-	r := s.Runs
-	j := &api.ScheduledJob{Service: s.Spec.Name, Schedule: s.Spec.Labels[api.LabelSchedule], Last: r.Last, Succeeded: r.Succeeded}
-	if r.Active {
-		j.Current = &api.JobRun{Number: s.Job.JobIteration.Index, Began: s.Job.LastExecution}
+	runs := service.Runs
+	job := &api.ScheduledJob{
+		Service:   service.Spec.Name,
+		Schedule:  service.Spec.Labels[api.LabelSchedule],
+		Last:      runs.Last,
+		Succeeded: runs.Succeeded,
+	}
+	if runs.Active {
+		job.Current = &api.JobRun{Number: service.Job.JobIteration.Index, Began: service.Job.LastExecution}
 	}
 
-	when, err := cron.Parse(j.Schedule)
-	if err == nil && r.Timer.Schedule != j.Schedule { // the leader is about to set it
-		r.Timer, _ = when.Advance(r.Timer, now)
+	schedule, err := cron.Parse(job.Schedule)
+	if err == nil && runs.Timer.Schedule != job.Schedule {
+		// The schedule is new. Compute the timer that the leader is about to store.
+		runs.Timer, _ = schedule.Advance(runs.Timer, now)
 	}
-	if !s.Paused() {
-		j.Next = r.Timer.Next.In(when.Zone())
+	if !service.Paused() {
+		job.Next = runs.Timer.Next.In(schedule.Zone())
 	}
-	return j
+	return job
 }
 
-// countRun adapts the count of a scheduled job. Between two runs it wants no replica.
-func (f Facts) countRun(s *object.Service, c Count) Count {
-	c.Schedule = Job(s, f.Now)
-	j := c.Schedule
-	c.Replicas = slices.DeleteFunc(c.Replicas, func(r Replica) bool { return r.Missing() && (j.Current == nil || len(r.tasks) == 0) })
-	c.Wanted = uint64(len(c.Replicas))
+// countScheduledJob corrects the count of a scheduled job, and adds the job's schedule.
+func (f Facts) countScheduledJob(service *object.Service, count Count) Count {
+	job := Job(service, f.Now)
+	count.Schedule = job
 
-	i := slices.IndexFunc(c.Replicas, func(r Replica) bool {
-		return r.State == Waiting || r.State == Failing || r.State == Down && f.hostDown(r.tasks[0])
+	// A replica can be missing only during a run, and only if that run has a task for it.
+	count.Replicas = slices.DeleteFunc(count.Replicas, func(r Replica) bool {
+		return r.Missing() && (job.Current == nil || len(r.tasks) == 0)
 	})
-	switch {
-	case i >= 0 && c.Replicas[i].State == Down:
-		r := c.Replicas[i]
-		j.Obstacle = r.Reason + ", and a run may still be going on there; once that host is switched off, `minictl node rm " + r.Host +
-			"` lets the next one start"
-	case i >= 0:
-		j.Obstacle = c.Replicas[i].Reason
-	case j.Paused() || f.Now.Sub(j.Next) < lateAfter:
-	case j.Current != nil:
-		j.Obstacle = "the run of " + api.ClockTime(j.Current.Began.In(j.Next.Location())) + " has not ended; `minictl service scale " +
-			j.Service + "=0` stops it"
-	default:
-		j.Obstacle = "no leader has begun the run of " + api.ClockTime(j.Next)
+	count.Wanted = uint64(len(count.Replicas))
+
+	job.Obstacle = f.jobObstacle(job, count.Replicas)
+	return count
+}
+
+// jobObstacle says what holds up a scheduled job's present or next run. It returns "" if nothing does.
+func (f Facts) jobObstacle(job *api.ScheduledJob, replicas []Replica) string {
+	for _, r := range replicas {
+		if r.State == Waiting || r.State == Failing {
+			return r.Reason
+		}
+		if r.State == Down && f.isHostDown(r.tasks[0]) {
+			return r.Reason + ", and a run may still be going on there; once that host is switched off, `minictl node rm " + r.Host +
+				"` lets the next one start"
+		}
 	}
-	return c
+
+	isOverdue := !job.Paused() && f.Now.Sub(job.Next) >= lateAfter
+	if !isOverdue {
+		return ""
+	}
+	if job.Current != nil {
+		began := api.ClockTime(job.Current.Began.In(job.Next.Location()))
+		return "the run of " + began + " has not ended; `minictl service scale " + job.Service + "=0` stops it"
+	}
+	return "no leader has begun the run of " + api.ClockTime(job.Next)
 }

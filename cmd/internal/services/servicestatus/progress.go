@@ -12,107 +12,135 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 )
 
-// Progress counts, for each service, the replicas that the leader has no reason to update.
+// Progress counts, for each service, the replicas that already have the service's present spec. Package verdict decides from
+// these counts whether a change to the service has succeeded.
 func (f Facts) Progress(services []*object.Service, tasks []*object.Task) []api.ReplicaCount {
 	nodes := map[string]object.Node{}
-	for id, n := range f.Nodes {
-		nodes[id] = object.Node{Node: n}
+	for id, node := range f.Nodes {
+		nodes[id] = object.Node{Node: node}
 	}
 
-	of, compared := byService(tasks), orchestrate.Comparisons{}
-	out := make([]api.ReplicaCount, len(services))
-	for i, s := range services {
-		updated := map[string]bool{} // by replica: what ended before that belongs to an earlier time with the present spec
-		out[i] = f.progress(s, slices.DeleteFunc(of[s.ID], func(t *object.Task) bool {
-			outdated := compared.Outdated(s, t, nodes)
-			updated[t.Place()] = updated[t.Place()] || outdated
-			return outdated || updated[t.Place()] && t.Ended()
-		}))
+	tasksByService := groupByService(tasks)
+	comparisons := orchestrate.Comparisons{}
+	counts := make([]api.ReplicaCount, len(services))
+	for i, service := range services {
+		var upToDate []*object.Task
+		// By replica. The tasks are ordered newest first.
+		hasNewerOutdatedTask := map[string]bool{}
+		for _, task := range tasksByService[service.ID] {
+			switch {
+			case comparisons.Outdated(service, task, nodes):
+				hasNewerOutdatedTask[task.Place()] = true
+			case hasNewerOutdatedTask[task.Place()] && task.Ended():
+				// The service has returned to an earlier spec. This task is from the first time with that spec.
+			default:
+				upToDate = append(upToDate, task)
+			}
+		}
+		counts[i] = f.serviceProgress(service, upToDate)
 	}
-	return out
+	return counts
 }
 
-func (f Facts) progress(s *object.Service, tasks []*object.Task) (p api.ReplicaCount) {
-	if s.Scheduled() {
-		return p
+// serviceProgress counts one service's replicas, given the tasks of its present spec.
+func (f Facts) serviceProgress(service *object.Service, tasks []*object.Task) (progress api.ReplicaCount) {
+	if service.Scheduled() {
+		return progress // nobody waits for a scheduled job's runs
 	}
 
-	mode, c := s.Spec.Mode, f.count(s, tasks)
-	global := mode.Global != nil || mode.GlobalJob != nil
+	mode := service.Spec.Mode
+	isGlobal := mode.Global != nil || mode.GlobalJob != nil
+	isJob := mode.ReplicatedJob != nil || mode.GlobalJob != nil
+	count := f.count(service, tasks)
 
-	var awaited []*object.Task
-	for _, r := range c.Replicas {
-		if global && r.Missing() && !schedule.Available(object.Node{Node: f.Nodes[r.node]}) { // no task will come there
-			continue
+	var unfinished []*object.Task
+	for _, r := range count.Replicas {
+		if isGlobal && r.Missing() && !schedule.Available(object.Node{Node: f.Nodes[r.nodeID]}) {
+			continue // the host takes no new tasks, so there is nothing to wait for
 		}
 
-		p.Wanted++
-		if slices.ContainsFunc(r.tasks, f.started) {
-			p.Started++
+		progress.Wanted++
+		if slices.ContainsFunc(r.tasks, f.hasStarted) {
+			progress.Started++
 		}
 
 		switch {
 		case r.State == Completed:
-			p.Completed++
-		case r.State == Serving && mode.ReplicatedJob == nil && mode.GlobalJob == nil:
-			p.Running++
-		case slices.ContainsFunc(r.tasks, f.underway):
-			awaited = append(awaited, r.tasks...)
-		case f.givenUp(r.tasks):
-			p.Stopped = true
+			progress.Completed++
+		case r.State == Serving && !isJob:
+			progress.Running++
+		case slices.ContainsFunc(r.tasks, f.isUnderWay):
+			unfinished = append(unfinished, r.tasks...)
+		case f.hasStoppedForGood(r.tasks):
+			progress.Stopped = true
 		}
 
 		if r.State == Failing {
-			if p.Restarts == nil {
-				p.Restarts = map[string]string{}
+			if progress.Restarts == nil {
+				progress.Restarts = map[string]string{}
 			}
-			p.Restarts[r.tasks[0].ID] = r.Reason
+			progress.Restarts[r.tasks[0].ID] = r.Reason
 		}
 	}
 
-	switch job := mode.ReplicatedJob; {
-	case s.Stopped():
-	case global:
-		p.Wanted = max(p.Wanted, 1)
-	case job != nil:
-		p.Wanted = int(*cmp.Or(job.TotalCompletions, job.MaxConcurrent))
+	// So far, Wanted counts only the replicas that exist.
+	switch {
+	case service.Stopped(): // it wants no others
+	case isGlobal:
+		progress.Wanted = max(progress.Wanted, 1) // a service that no host can take must not be ready with 0 of 0
+	case isJob:
+		progress.Wanted = int(*cmp.Or(mode.ReplicatedJob.TotalCompletions, mode.ReplicatedJob.MaxConcurrent))
 	default:
-		p.Wanted = int(c.Wanted)
+		progress.Wanted = int(count.Wanted)
 	}
 
-	p.Awaited = f.mostTelling(awaited)
-	return p
+	progress.Awaited = f.awaitedTaskID(unfinished)
+	return progress
 }
 
-// mostTelling returns the ID of a task that finds no host, or else of the oldest that is under way.
-func (f Facts) mostTelling(tasks []*object.Task) string {
-	tasks = slices.DeleteFunc(tasks, func(t *object.Task) bool { return !f.underway(t) })
+// awaitedTaskID picks the task that best explains a wait: a task that finds no host, or else the oldest task that is under way.
+// It returns "" if no task is under way.
+func (f Facts) awaitedTaskID(tasks []*object.Task) string {
+	tasks = slices.DeleteFunc(tasks, func(task *object.Task) bool { return !f.isUnderWay(task) })
 	if len(tasks) == 0 {
 		return ""
 	}
 
 	slices.SortFunc(tasks, object.Older)
-	return tasks[max(0, slices.IndexFunc(tasks, func(t *object.Task) bool { return t.Node == "" && t.Waiting != "" }))].ID
+	for _, task := range tasks {
+		if task.Node == "" && task.Waiting != "" {
+			return task.ID
+		}
+	}
+	return tasks[0].ID
 }
 
-// underway reports whether a task may yet serve or complete.
-func (f Facts) underway(t *object.Task) bool { return t.Wanted() && !t.Ended() && f.Outage(t) == "" }
-
-// givenUp reports whether a replica's last task is over or lost with its host, and gets no successor.
-func (f Facts) givenUp(tasks []*object.Task) bool {
-	return len(tasks) > 0 && (tasks[0].Ended() || f.hostDown(tasks[0])) &&
-		orchestrate.Finished(slices.SortedFunc(slices.Values(tasks), object.Older))
+// isUnderWay reports whether a task may yet serve or complete.
+func (f Facts) isUnderWay(task *object.Task) bool {
+	return task.Wanted() && !task.Ended() && f.Outage(task) == ""
 }
 
-// started includes a container that has crashed since, as in compose: it may be waiting for its dependent.
-func (f Facts) started(t *object.Task) bool {
-	switch t.State() {
+// hasStoppedForGood reports whether a replica's newest task has ended or is lost with its host, and the restart policy gives
+// that task no successor.
+func (f Facts) hasStoppedForGood(tasks []*object.Task) bool {
+	if len(tasks) == 0 {
+		return false
+	}
+	isGone := tasks[0].Ended() || f.isHostDown(tasks[0])
+	return isGone && orchestrate.Finished(slices.SortedFunc(slices.Values(tasks), object.Older))
+}
+
+// hasStarted reports whether a task meets the condition service_started of depends_on.
+func (f Facts) hasStarted(task *object.Task) bool {
+	switch task.State() {
 	case swarm.TaskStateComplete:
 		return true
 	case swarm.TaskStateFailed:
-		return t.Status.Container != ""
-	case swarm.TaskStateStarting: // it begins before the container does
-		return f.underway(t) && t.Status.PID > 0
+		// As in compose, a container that has crashed counts: it may crash until its dependent is up.
+		return task.Status.Container != ""
+	case swarm.TaskStateStarting:
+		// A task enters this state before its container has a process.
+		return f.isUnderWay(task) && task.Status.PID > 0
 	}
-	return f.Serves(t)
+	return f.Serves(task)
 }

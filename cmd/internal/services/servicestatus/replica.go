@@ -24,141 +24,171 @@ const (
 	Down      State = "down"    // its host is gone, or could not report its end
 )
 
-// A replica is in a crash loop if it failed loopFailures times within loopWindow, and last within loopCalm.
+// The status shows a serving replica as crash looping if it has failed crashLoopFailures times within crashLoopWindow, and
+// the last time within crashLoopQuietPeriod.
 const (
-	loopFailures = 3
-	loopWindow   = 15 * time.Minute
-	loopCalm     = 2 * time.Minute
+	crashLoopFailures    = 3
+	crashLoopWindow      = 15 * time.Minute
+	crashLoopQuietPeriod = 2 * time.Minute
 )
 
-// Replica is one slot of a service, or one host of a global service.
+// Replica is one slot of a service, or one host of a global service. Each restart or update gives it a new task.
 type Replica struct {
 	Name, Host string
 	State      State
-	// Reason says why the replica is missing. For one that serves, it says why it is Looping or Deaf, or else why its successor does
-	// not take over.
+	// Reason says why the replica is missing. For a serving replica, it explains CrashLooping or NotListening, or else why
+	// the replica's next task does not take over.
 	Reason       string
-	Task         string // ID of the task whose output may explain Why
-	CrashLooping bool   // it serves at the moment, but keeps failing
-	NotListening bool   // it serves, but not all of its routes
-	// ClosedPorts are the routed ports on which it does not listen, although it serves.
+	Task         string // ID of the task whose output may explain Reason
+	CrashLooping bool   // the replica serves at the moment, but keeps failing
+	NotListening bool   // the replica serves, but not all of the service's HTTP routes
+	// ClosedPorts are the routes' ports on which a serving replica does not listen.
 	ClosedPorts []uint16
 
-	node  string // ID, in a global service
-	tasks []*object.Task
+	nodeID string         // only in a global service
+	tasks  []*object.Task // newest first
 }
 
 // Missing reports whether the replica neither serves nor has completed.
 func (r Replica) Missing() bool { return r.State != Serving && r.State != Completed }
 
-// replica describes a replica by its tasks.
-func (f Facts) replica(name string, tasks []*object.Task) Replica {
-	r := Replica{State: Starting}
-	if i := slices.IndexFunc(tasks, done); i >= 0 {
-		r = f.at(tasks[i], Completed, "")
-	} else if i := slices.IndexFunc(tasks, f.Serves); i >= 0 {
-		r = f.serving(tasks[:i], tasks[i], tasks[i+1:])
-	} else if len(tasks) > 0 && (tasks[0].Finished() || f.resting(tasks)) {
-		r = f.at(tasks[0], Completed, "")
-	} else if len(tasks) > 0 {
-		r = f.missing(tasks[0], tasks[1:])
-	}
+// describeReplica derives a replica's state from its tasks, which are ordered newest first.
+func (f Facts) describeReplica(name string, tasks []*object.Task) Replica {
+	completed := slices.IndexFunc(tasks, isCompletedJobTask)
+	serving := slices.IndexFunc(tasks, f.Serves)
 
-	r.Name, r.tasks = name, tasks
-	return r
-}
-
-// resting reports whether a replica has done its work, and only waits for its restart delay.
-func (f Facts) resting(tasks []*object.Task) bool {
-	t := tasks[0]
-	return t.Rests() || len(tasks) > 1 && tasks[1].Rests() &&
-		t.Delay > 0 && t.Desired == swarm.TaskStateReady && t.Waiting == "" && t.Status.Err == "" && f.underway(t)
-}
-
-// serving describes a replica whose task t serves.
-func (f Facts) serving(newer []*object.Task, t *object.Task, older []*object.Task) Replica {
-	r := f.at(t, Serving, "")
-	r.ClosedPorts = t.Status.Closed
-
+	var r Replica
 	switch {
-	case f.looping(t, older):
-		r.Reason, r.Task, r.CrashLooping = older[0].Status.Err, older[0].ID, true
-	case len(newer) > 0 && (newer[0].Node == "" || slices.ContainsFunc(newer, Exited)):
-		next := f.missing(newer[0], newer[1:])
-		r.Reason, r.Task = next.Reason, next.Task
-	case t.Status.Err != "":
-		r.Reason, r.NotListening = t.Status.Err, true
+	case len(tasks) == 0:
+		r.State = Starting
+	case completed >= 0:
+		r = f.newReplica(tasks[completed], Completed, "")
+	case serving >= 0:
+		r = f.describeServing(tasks[:serving], tasks[serving], tasks[serving+1:])
+	case tasks[0].Finished() || f.isBetweenRuns(tasks):
+		r = f.newReplica(tasks[0], Completed, "")
+	default:
+		r = f.describeMissing(tasks[0], tasks[1:])
+	}
+
+	r.Name = name
+	r.tasks = tasks
+	return r
+}
+
+// isBetweenRuns reports whether a periodic replica, which uses a long restart delay as a timer, has exited with 0 and only
+// waits for that delay.
+func (f Facts) isBetweenRuns(tasks []*object.Task) bool {
+	newest := tasks[0]
+	if newest.Rests() {
+		return true // the leader has yet to create the next run's task
+	}
+
+	followsCompletedRun := len(tasks) > 1 && tasks[1].Rests()
+	awaitsDelay := newest.Delay > 0 && newest.Desired == swarm.TaskStateReady
+	hasObstacle := newest.Waiting != "" || newest.Status.Err != ""
+	return followsCompletedRun && awaitsDelay && !hasObstacle && f.isUnderWay(newest)
+}
+
+// describeServing describes a replica that has a serving task. newer and older are the replica's other tasks.
+func (f Facts) describeServing(newer []*object.Task, serving *object.Task, older []*object.Task) Replica {
+	r := f.newReplica(serving, Serving, "")
+	r.ClosedPorts = serving.Status.Closed
+
+	successorIsStuck := len(newer) > 0 && (newer[0].Node == "" || slices.ContainsFunc(newer, Exited))
+	switch {
+	case f.isCrashLooping(serving, older):
+		r.CrashLooping = true
+		r.Reason = older[0].Status.Err
+		r.Task = older[0].ID
+	case successorIsStuck:
+		successor := f.describeMissing(newer[0], newer[1:])
+		r.Reason = successor.Reason
+		r.Task = successor.Task
+	case serving.Status.Err != "":
+		r.NotListening = true
+		r.Reason = serving.Status.Err
 	}
 	return r
 }
 
-// looping reports whether t follows a run of recent failures. Those of an earlier spec do not count, since the update may
-// have cured them.
-func (f Facts) looping(t *object.Task, older []*object.Task) bool {
-	if len(older) < loopFailures || f.Now.Sub(older[0].Status.Time).Abs() > loopCalm {
+// isCrashLooping reports whether a serving task follows a series of recent failures.
+func (f Facts) isCrashLooping(serving *object.Task, older []*object.Task) bool {
+	if len(older) < crashLoopFailures || f.Now.Sub(older[0].Status.Time).Abs() > crashLoopQuietPeriod {
 		return false
 	}
-	return !slices.ContainsFunc(older[:loopFailures], func(o *object.Task) bool {
-		return o.State() != swarm.TaskStateFailed || o.Version != t.Version || f.Now.Sub(o.Status.Time).Abs() > loopWindow
-	})
+	for _, task := range older[:crashLoopFailures] {
+		if task.Version != serving.Version {
+			return false // the update may have cured the failures of an earlier spec
+		}
+		if task.State() != swarm.TaskStateFailed || f.Now.Sub(task.Status.Time).Abs() > crashLoopWindow {
+			return false
+		}
+	}
+	return true
 }
 
-// missing describes a replica without a serving task. t is its newest.
-func (f Facts) missing(t *object.Task, older []*object.Task) Replica {
+// describeMissing describes a replica that has no serving task.
+func (f Facts) describeMissing(newest *object.Task, older []*object.Task) Replica {
+	followsCrash := len(older) > 0 && Exited(older[0]) && !older[0].Rests()
 	switch {
-	case Exited(t):
-		return f.exit(t, Stopped)
-	case f.Outage(t) != "":
-		r := f.at(t, Down, f.Outage(t))
-		if !f.hostDown(t) {
-			r.Task = t.ID
+	case Exited(newest):
+		return f.describeExit(newest, Stopped)
+	case f.Outage(newest) != "":
+		r := f.newReplica(newest, Down, f.Outage(newest))
+		if !f.isHostDown(newest) { // otherwise the task's output is out of reach
+			r.Task = newest.ID
 		}
 		return r
-	case t.Ended() || !t.Wanted():
-		return f.at(t, Stopped, cmp.Or(t.Status.Err, t.Why))
-	case f.daemonDown(t):
-		return f.at(t, Waiting, "the daemon on "+f.hostName(t.Node)+" is down")
-	case t.Status.Err != "": // its host's storage does not admit it yet
-		return f.at(t, Waiting, t.Status.Err)
+	case newest.Ended() || !newest.Wanted():
+		return f.newReplica(newest, Stopped, cmp.Or(newest.Status.Err, newest.Why))
+	case f.isDaemonDown(newest):
+		return f.newReplica(newest, Waiting, "the daemon on "+f.hostName(newest.Node)+" is down")
+	case newest.Status.Err != "": // the host's storage does not admit the task yet
+		return f.newReplica(newest, Waiting, newest.Status.Err)
 	case len(older) > 0 && f.Outage(older[0]) != "":
-		return f.afterOutage(t, older[0])
-	case len(older) > 0 && Exited(older[0]) && !older[0].Rests() && t.Node != "":
-		return f.exit(older[0], Failing)
-	case t.Waiting != "":
-		return f.at(t, Waiting, t.Waiting)
+		return f.describeAfterOutage(newest, older[0])
+	case followsCrash && newest.Node != "":
+		return f.describeExit(older[0], Failing)
+	case newest.Waiting != "":
+		return f.newReplica(newest, Waiting, newest.Waiting)
 	}
 
-	r := f.at(t, Starting, t.Status.Down)
-	if len(older) > 0 { // a reboot may have ended it
+	r := f.newReplica(newest, Starting, newest.Status.Down)
+	if len(older) > 0 { // a reboot may have ended the previous task
 		r.Reason = cmp.Or(r.Reason, older[0].Status.Err)
 	}
-	if t.State() == swarm.TaskStateStarting {
-		r.Reason, r.Task = cmp.Or(r.Reason, "its container has started, but is not ready yet"), t.ID
+	if newest.State() == swarm.TaskStateStarting {
+		r.Reason = cmp.Or(r.Reason, "its container has started, but is not ready yet")
+		r.Task = newest.ID
 	}
 	return r
 }
 
-// afterOutage describes a replica whose task t is to replace one that went out of service.
-func (f Facts) afterOutage(t, before *object.Task) Replica {
-	switch {
-	case t.Waiting == "":
-		return f.at(t, Starting, f.Outage(before))
-	case t.WaitsFor == object.WaitData, t.WaitsFor == object.WaitHold, t.WaitsFor == object.WaitPredecessor:
-		return f.at(t, Waiting, t.Waiting) // the leader's reason names the host that matters
+// describeAfterOutage describes a replica whose newest task is to replace a task that went out of service, as on a dead host.
+func (f Facts) describeAfterOutage(newest, lost *object.Task) Replica {
+	if newest.Waiting == "" {
+		return f.newReplica(newest, Starting, f.Outage(lost))
 	}
-	return f.at(t, Waiting, f.Outage(before)+"; "+t.Waiting)
+	switch newest.WaitsFor {
+	case object.WaitData, object.WaitHold, object.WaitPredecessor:
+		return f.newReplica(newest, Waiting, newest.Waiting) // the leader's reason already names the host that matters
+	}
+	return f.newReplica(newest, Waiting, f.Outage(lost)+"; "+newest.Waiting)
 }
 
-// exit describes a replica by a task that has exited.
-func (f Facts) exit(t *object.Task, state State) Replica {
-	r := f.at(t, state, cmp.Or(t.Status.Err, "its program exited with code 0"))
-	r.Task = t.ID
+// describeExit describes a replica by a task that has exited.
+func (f Facts) describeExit(task *object.Task, state State) Replica {
+	r := f.newReplica(task, state, cmp.Or(task.Status.Err, "its program exited with code 0"))
+	r.Task = task.ID
 	return r
 }
 
-func (f Facts) at(t *object.Task, state State, why string) Replica {
-	return Replica{Host: f.hostName(t.Host()), State: state, Reason: why}
+// newReplica returns a replica on the task's host.
+func (f Facts) newReplica(task *object.Task, state State, reason string) Replica {
+	return Replica{Host: f.hostName(task.Host()), State: state, Reason: reason}
 }
 
-// done reports whether a job's task has completed.
-func done(t *object.Task) bool { return t.Iteration != nil && t.State() == swarm.TaskStateComplete }
+func isCompletedJobTask(task *object.Task) bool {
+	return task.Iteration != nil && task.State() == swarm.TaskStateComplete
+}

@@ -18,15 +18,15 @@ import (
 type Count struct {
 	Serving   uint64
 	Completed uint64 // of a job, or of a service whose replicas are not restarted
-	Wanted    uint64 // for a job: those that should serve or have completed by now
+	Wanted    uint64 // for a job: the replicas that should serve or have completed by now
 	Replicas  []Replica
 	Schedule  *api.ScheduledJob // nil without a schedule
 }
 
 // Whole reports whether no replica is missing.
-func (c Count) Whole() bool { return c.Serving+c.Completed >= c.Wanted }
+func (count Count) Whole() bool { return count.Serving+count.Completed >= count.Wanted }
 
-// Service is a service with its count.
+// Service is a stored service with the state of its replicas.
 type Service struct {
 	*object.Service
 	Count
@@ -34,92 +34,94 @@ type Service struct {
 
 // Services counts the replicas of each service.
 func (f Facts) Services(services []*object.Service, tasks []*object.Task) []Service {
-	of := byService(tasks)
+	tasksByService := groupByService(tasks)
 	out := make([]Service, len(services))
-	for i, s := range services {
-		out[i] = Service{s, f.count(s, of[s.ID])}
+	for i, service := range services {
+		out[i] = Service{service, f.count(service, tasksByService[service.ID])}
 	}
 	return out
 }
 
-// byService groups tasks by their service's ID. There and below, they are ordered newest first.
-func byService(tasks []*object.Task) map[string][]*object.Task {
-	of := map[string][]*object.Task{}
-	for _, t := range slices.Backward(slices.SortedFunc(slices.Values(tasks), object.Older)) {
-		of[t.Service] = append(of[t.Service], t)
+// groupByService groups tasks by their service's ID. Each group is ordered newest first, which the whole package relies on.
+func groupByService(tasks []*object.Task) map[string][]*object.Task {
+	tasksByService := map[string][]*object.Task{}
+	for _, task := range slices.Backward(slices.SortedFunc(slices.Values(tasks), object.Older)) {
+		tasksByService[task.Service] = append(tasksByService[task.Service], task)
 	}
-	return of
+	return tasksByService
 }
 
-// count counts one service.
-func (f Facts) count(s *object.Service, tasks []*object.Task) (c Count) {
-	tasks = slices.DeleteFunc(tasks, func(t *object.Task) bool {
-		earlierRun := s.Job != nil && (t.Iteration == nil || *t.Iteration != s.Job.JobIteration)
-		return earlierRun || t.Desired == swarm.TaskStateRemove
+// count counts one service's replicas. It ignores the tasks of a job's earlier runs and of replicas that were scaled away.
+func (f Facts) count(service *object.Service, tasks []*object.Task) (count Count) {
+	tasks = slices.DeleteFunc(tasks, func(task *object.Task) bool {
+		earlierRun := service.Job != nil && (task.Iteration == nil || *task.Iteration != service.Job.JobIteration)
+		return earlierRun || task.Desired == swarm.TaskStateRemove
 	})
 
-	mode := s.Spec.Mode
+	mode := service.Spec.Mode
 	if mode.Global != nil || mode.GlobalJob != nil {
-		c.Replicas = f.perHost(s, tasks)
+		count.Replicas = f.replicasByHost(service, tasks)
 	} else {
-		c.Replicas = f.perSlot(s, tasks)
+		count.Replicas = f.replicasBySlot(service, tasks)
 	}
 
-	for _, r := range c.Replicas {
+	for _, r := range count.Replicas {
 		switch r.State {
 		case Serving:
-			c.Serving++
+			count.Serving++
 		case Completed:
-			c.Completed++
+			count.Completed++
 		}
 	}
 
 	switch {
-	case s.Stopped(): // nothing is missing
-		c.Wanted, c.Replicas = c.Serving+c.Completed, slices.DeleteFunc(c.Replicas, Replica.Missing)
+	case service.Stopped(): // the user has stopped the service, so no replica is missing
+		count.Wanted = count.Serving + count.Completed
+		count.Replicas = slices.DeleteFunc(count.Replicas, Replica.Missing)
 	case mode.Replicated != nil:
-		c.Wanted = *mode.Replicated.Replicas
+		count.Wanted = *mode.Replicated.Replicas
 	case mode.ReplicatedJob != nil:
 		job := mode.ReplicatedJob
-		c.Wanted = min(c.Completed+*job.MaxConcurrent, *cmp.Or(job.TotalCompletions, job.MaxConcurrent))
+		count.Wanted = min(count.Completed+*job.MaxConcurrent, *cmp.Or(job.TotalCompletions, job.MaxConcurrent))
 	default:
-		c.Wanted = uint64(len(c.Replicas))
+		count.Wanted = uint64(len(count.Replicas))
 	}
 
-	if s.Scheduled() {
-		return f.countRun(s, c)
+	if service.Scheduled() {
+		return f.countScheduledJob(service, count)
 	}
-	return c
+	return count
 }
 
-// perSlot returns the replicas of a replicated service, by number.
-func (f Facts) perSlot(s *object.Service, tasks []*object.Task) (out []Replica) {
-	in := map[int][]*object.Task{}
-	for _, t := range tasks {
-		in[t.Slot] = append(in[t.Slot], t)
+// replicasBySlot returns the replicas of a replicated service, sorted by slot.
+func (f Facts) replicasBySlot(service *object.Service, tasks []*object.Task) (out []Replica) {
+	tasksBySlot := map[int][]*object.Task{}
+	for _, task := range tasks {
+		tasksBySlot[task.Slot] = append(tasksBySlot[task.Slot], task)
 	}
 
-	for _, slot := range slices.Sorted(maps.Keys(in)) {
-		out = append(out, f.replica(s.Spec.Name+"."+strconv.Itoa(slot), in[slot]))
+	for _, slot := range slices.Sorted(maps.Keys(tasksBySlot)) {
+		out = append(out, f.describeReplica(service.Spec.Name+"."+strconv.Itoa(slot), tasksBySlot[slot]))
 	}
 	return out
 }
 
-// perHost returns the replicas of a global service, by name.
-func (f Facts) perHost(s *object.Service, tasks []*object.Task) (out []Replica) {
-	on := map[string][]*object.Task{}
-	for _, t := range tasks {
-		on[t.Host()] = append(on[t.Host()], t)
+// replicasByHost returns the replicas of a global service, sorted by name.
+func (f Facts) replicasByHost(service *object.Service, tasks []*object.Task) (out []Replica) {
+	tasksByHost := map[string][]*object.Task{}
+	for _, task := range tasks {
+		tasksByHost[task.Host()] = append(tasksByHost[task.Host()], task)
 	}
 
-	for id, n := range f.Nodes {
+	for id, node := range f.Nodes {
 		host := f.hostName(id)
-		r := f.replica(s.Spec.Name+"."+host, on[id])
-		r.node = id
-		if r.Missing() && r.Reason == "" && n.Status.State != swarm.NodeStateReady {
-			r.State, r.Reason = Down, "host "+host+" is down"
+		r := f.describeReplica(service.Spec.Name+"."+host, tasksByHost[id])
+		r.nodeID = id
+		if r.Missing() && r.Reason == "" && node.Status.State != swarm.NodeStateReady {
+			r.State = Down
+			r.Reason = "host " + host + " is down"
 		}
-		if !r.Missing() || belongsOn(s, n, on[id]) {
+		if !r.Missing() || belongsOn(service, node, tasksByHost[id]) {
 			out = append(out, r)
 		}
 	}
@@ -130,15 +132,15 @@ func (f Facts) perHost(s *object.Service, tasks []*object.Task) (out []Replica) 
 
 // belongsOn reports whether a global service should have a replica on a node, where it has the given tasks. A host that is
 // down counts: otherwise a service whose only host died would be whole, with 0 of 0.
-func belongsOn(s *object.Service, n swarm.Node, tasks []*object.Task) bool {
-	if !schedule.Allows(s.Spec.TaskTemplate.Placement, object.Node{Node: n}) {
+func belongsOn(service *object.Service, node swarm.Node, tasks []*object.Task) bool {
+	if !schedule.Allows(service.Spec.TaskTemplate.Placement, object.Node{Node: node}) {
 		return false
 	}
 
-	switch n.Spec.Availability {
+	switch node.Spec.Availability {
 	case swarm.NodeAvailabilityDrain:
 		return false
-	case swarm.NodeAvailabilityPause: // it keeps its replica, but gets no new one
+	case swarm.NodeAvailabilityPause: // the host keeps its replica, but gets no new one
 		return len(tasks) > 0 && (tasks[0].Wanted() || Exited(tasks[0]))
 	}
 	return true

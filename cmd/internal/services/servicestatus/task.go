@@ -3,6 +3,8 @@
 //
 // The store alone cannot tell. A dead host never reports that its tasks have ended, and without a leader no host can. So a
 // stored status is checked against the hosts' liveness and against where connections are routed, which need no leader.
+//
+// Package api/verdict builds on these counts to decide whether a change to a service has succeeded or failed.
 package servicestatus
 
 import (
@@ -25,7 +27,7 @@ type Facts struct {
 	Leaderless bool
 
 	// Routed holds the containers that receive their service's connections. It covers this host's containers,
-	// and those on Networks.
+	// and the containers on Networks.
 	Routed   map[Container]bool
 	Networks map[string]bool // IDs of the cluster-wide networks
 	// Announced returns a container's present addresses on one of Networks.
@@ -35,47 +37,49 @@ type Facts struct {
 // Container identifies a container. The ID alone would let one host speak for another's.
 type Container struct{ Node, ID string }
 
-func containerOf(t *object.Task) Container { return Container{Node: t.Node, ID: t.Status.Container} }
-
-// Serves reports whether a task does its service's work.
-func (f Facts) Serves(t *object.Task) bool {
-	switch {
-	case f.hostDown(t):
-		return false
-	case f.Leaderless && f.Routed[containerOf(t)]: // its host may have started it since the last report
-		return true
-	case t.State() != swarm.TaskStateRunning, t.Status.Down != "", f.unrouted(t):
-		return false
-	}
-	return t.Wanted() || f.daemonDown(t) // without a daemon, nothing stops it
+func containerOf(task *object.Task) Container {
+	return Container{Node: task.Node, ID: task.Status.Container}
 }
 
-// Outage says why a task is not what its stored state claims. It returns "" if that state holds.
-func (f Facts) Outage(t *object.Task) string {
+// Serves reports whether a task runs and receives its service's connections, as far as this host can tell.
+func (f Facts) Serves(task *object.Task) bool {
 	switch {
-	case t.Ended() || f.Serves(t):
+	case f.isHostDown(task):
+		return false
+	case f.Leaderless && f.Routed[containerOf(task)]: // the task may have started since its host could last report
+		return true
+	case task.State() != swarm.TaskStateRunning, task.Status.Down != "", f.isUnrouted(task):
+		return false
+	}
+	return task.Wanted() || f.isDaemonDown(task) // without a daemon, nothing stops an unwanted task
+}
+
+// Outage says why a task is out of service although the store does not show it as ended. It returns "" for all other tasks.
+func (f Facts) Outage(task *object.Task) string {
+	switch {
+	case task.Ended() || f.Serves(task):
 		return ""
-	case f.hostDown(t) && f.Leaderless: // this host may be the one that is cut off
-		return "host " + f.hostName(t.Node) + " cannot be reached from " + f.hostName(f.Self)
-	case f.hostDown(t):
-		return "host " + f.hostName(t.Node) + " is down"
-	case t.State() == swarm.TaskStateRunning && t.Wanted():
-		return cmp.Or(t.Status.Down, "its container on "+f.hostName(t.Node)+" has stopped serving")
+	case f.isHostDown(task) && f.Leaderless: // this host may be the one that is cut off
+		return "host " + f.hostName(task.Node) + " cannot be reached from " + f.hostName(f.Self)
+	case f.isHostDown(task):
+		return "host " + f.hostName(task.Node) + " is down"
+	case task.State() == swarm.TaskStateRunning && task.Wanted():
+		return cmp.Or(task.Status.Down, "its container on "+f.hostName(task.Node)+" has stopped serving")
 	}
 	return ""
 }
 
 // Addresses returns where a task is reached on one of its networks. A container that was restarted without a leader may
 // have new addresses, which its host cannot store.
-func (f Facts) Addresses(t *object.Task, on object.Attached) []netip.Prefix {
-	if f.Leaderless && f.Routed[containerOf(t)] {
-		if present := f.Announced(on.Network, containerOf(t)); len(present) > 0 {
+func (f Facts) Addresses(task *object.Task, attachment object.Attached) []netip.Prefix {
+	if f.Leaderless && f.Routed[containerOf(task)] {
+		if present := f.Announced(attachment.Network, containerOf(task)); len(present) > 0 {
 			return present
 		}
 	}
 
 	var stored []netip.Prefix
-	for _, text := range on.Addresses {
+	for _, text := range attachment.Addresses {
 		if p, err := netip.ParsePrefix(text); err == nil { // an invalid entry would make clients reject a whole list of tasks
 			stored = append(stored, p)
 		}
@@ -83,28 +87,32 @@ func (f Facts) Addresses(t *object.Task, on object.Attached) []netip.Prefix {
 	return stored
 }
 
-// IsStale reports whether a task was withdrawn after its record was read, so that the leader may know of a successor.
-func (f Facts) IsStale(t *object.Task) bool {
-	return !f.Leaderless && !f.hostDown(t) && t.Wanted() && t.State() == swarm.TaskStateRunning && t.Status.Down == "" && f.unrouted(t)
+// IsStale reports whether a task has stopped receiving connections since its record was read. The leader may then
+// know of a successor that this host's copy of the store lacks.
+func (f Facts) IsStale(task *object.Task) bool {
+	storedAsServing := task.Wanted() && task.State() == swarm.TaskStateRunning && task.Status.Down == ""
+	return storedAsServing && !f.Leaderless && !f.isHostDown(task) && f.isUnrouted(task)
 }
 
-// hostDown reports whether the task's host is dead, cut off or removed.
-func (f Facts) hostDown(t *object.Task) bool {
-	n, member := f.Nodes[t.Node]
-	return t.Node != "" && (!member || n.Status.State == swarm.NodeStateDown)
+// isHostDown reports whether the task's host is dead, cut off or removed.
+func (f Facts) isHostDown(task *object.Task) bool {
+	node, isMember := f.Nodes[task.Node]
+	return task.Node != "" && (!isMember || node.Status.State == swarm.NodeStateDown)
 }
 
-func (f Facts) daemonDown(t *object.Task) bool {
-	return f.Nodes[t.Node].Status.State == swarm.NodeStateUnknown
+// isDaemonDown reports whether the task's host is up without its daemon. The host's containers keep running.
+func (f Facts) isDaemonDown(task *object.Task) bool {
+	return f.Nodes[task.Node].Status.State == swarm.NodeStateUnknown
 }
 
-// unrouted reports whether the task is known to receive no connections.
-func (f Facts) unrouted(t *object.Task) bool {
-	covered := t.Node == f.Self
-	for _, a := range t.Status.Networks {
-		covered = covered || f.Networks[a.Network] && len(a.Addresses) > 0
+// isUnrouted reports whether the task is known to receive no connections.
+func (f Facts) isUnrouted(task *object.Task) bool {
+	// Absence from Routed proves something only for the containers that Routed covers.
+	covered := task.Node == f.Self
+	for _, attachment := range task.Status.Networks {
+		covered = covered || (f.Networks[attachment.Network] && len(attachment.Addresses) > 0)
 	}
-	return covered && !f.Routed[containerOf(t)]
+	return covered && !f.Routed[containerOf(task)]
 }
 
 // hostName returns a node's name, or its short ID once it has left.
@@ -113,7 +121,7 @@ func (f Facts) hostName(id string) string {
 }
 
 // Exited reports whether a task ended without being told to, even with exit code 0.
-func Exited(t *object.Task) bool {
-	state := t.State()
+func Exited(task *object.Task) bool {
+	state := task.State()
 	return state == swarm.TaskStateComplete || state == swarm.TaskStateFailed || state == swarm.TaskStateRejected
 }
