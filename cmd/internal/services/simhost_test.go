@@ -464,6 +464,8 @@ func (h *host) NodeList(ctx context.Context, _ api.Filters) ([]swarm.Node, error
 	return h.nodes(ctx)
 }
 
+func (h *host) ServiceNodes(ctx context.Context) ([]swarm.Node, error) { return h.nodes(ctx) }
+
 func (h *host) NodeInspect(context.Context, string) (swarm.Node, error) {
 	return swarm.Node{}, errdefs.ErrNotFound
 }

@@ -25,6 +25,8 @@ type Cluster interface {
 	// data.
 	ServiceNetworks(ctx context.Context, look func(all []object.Network) error) error
 	NodeList(ctx context.Context, f api.Filters) ([]swarm.Node, error)
+	// ServiceNodes lists the nodes as the scheduler sees them: a host that lacks only its daemon is unknown rather than down.
+	ServiceNodes(ctx context.Context) ([]swarm.Node, error)
 	// NodeInspect finds a host by ID, name or start of its ID.
 	NodeInspect(ctx context.Context, ref string) (swarm.Node, error)
 	// WithLeader returns a context that is cancelled once the cluster is known to have no leader.

@@ -50,7 +50,8 @@ func (c *Control) RollReplacements(ctx context.Context) error {
 
 // reconcileReplacements takes one step with each replacement.
 func (c *Control) reconcileReplacements(ctx context.Context, trackers replacementTrackers) error {
-	// The API's writes touch KeyNames. It is read first, so that whatever a user changes from here on fails the transactions below.
+	// KeyNames guards the names of services, secrets and configs. It is read first, so that a user's change from here on fails
+	// the transactions below.
 	names, _, err := store.Get(ctx, c.Store, object.KeyNames, false)
 	if err != nil {
 		return err
@@ -121,7 +122,7 @@ func (c *Control) loadStoredState(ctx context.Context, services []*object.Servic
 	if err != nil {
 		return verdict.ClusterState{}, err
 	}
-	nodes, err := c.Cluster.NodeList(ctx, nil)
+	nodes, err := c.Cluster.ServiceNodes(ctx)
 	if err != nil {
 		return verdict.ClusterState{}, err
 	}
