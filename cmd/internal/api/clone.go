@@ -8,16 +8,16 @@ import (
 // KindClone is the Finding.Kind of a machine that has another's node key.
 const KindClone = "duplicate-node"
 
-// The values of ClusterStatus.Standing.
+// The values of ClusterStatus.Standing, for a machine that was started from a copy of a member's disk.
 const (
-	StandingWaiting = "waiting"
-	StandingCopy    = "copy"
+	StandingWaiting = "waiting" // the machine may be a clone, and waits to learn whether the member still runs
+	StandingCopy    = "copy"    // the machine is a clone
 )
 
 // Clone is a running copy of a member's disk.
 type Clone struct {
 	Of   string `json:"Of"`   // the member's name
-	Addr string `json:"Addr"` // that it calls from
+	Addr string `json:"Addr"` // the address that the clone connects from
 }
 
 // SelfName returns the name of the host that answers.
@@ -28,7 +28,8 @@ func (s ClusterStatus) SelfName() string {
 	return s.Self
 }
 
-// StandingFinding is the one problem of a machine that is not the member with that name. It knows nothing else of the cluster.
+// StandingFinding returns the finding of a machine that is, or may be, a clone of the member called name. It is the
+// machine's only finding, because the machine knows nothing else of the cluster.
 func StandingFinding(standing, name string) Finding {
 	if standing == StandingWaiting {
 		return Finding{

@@ -29,7 +29,7 @@ type ClusterInitRequest struct {
 type ClusterUpdateRequest struct {
 	Encrypt    *bool `json:"Encrypt,omitempty"` // false calls off a switch that is still being prepared
 	RotateKeys bool  `json:"RotateKeys,omitempty"`
-	// DataPathMTU is the largest IP packet that passes between the hosts, in bytes. 0 means what their interfaces say.
+	// DataPathMTU is the largest IP packet that passes between the hosts, in bytes. 0 means their interfaces' MTU.
 	DataPathMTU *int `json:"DataPathMTU,omitempty"`
 }
 
@@ -75,8 +75,9 @@ type ClusterJoinResponse struct {
 
 // ClusterToken is what a host needs to join.
 type ClusterToken struct {
-	Token       string         `json:"Token"`
-	Role        swarm.NodeRole `json:"Role,omitempty"` // of the hosts that join by it; an older daemon has only managers' tokens, and sends none
+	Token string `json:"Token"`
+	// Role is given to the hosts that join with the token. An older daemon has only managers' tokens, and sends no role.
+	Role        swarm.NodeRole `json:"Role,omitempty"`
 	Expires     time.Time      `json:"Expires"`
 	JoinCommand string         `json:"JoinCommand,omitempty"` // complete, to be pasted on another host
 }
@@ -104,20 +105,20 @@ type ClusterStatus struct {
 	// Verdict summarizes the cluster's health in one line. Findings are the problems behind it, worst first.
 	Verdict  string    `json:"Verdict,omitempty"`
 	Findings []Finding `json:"Findings,omitempty"`
-	// Clocks are the wrong ones, among this host's and those of the members that it hears.
+	// Clocks lists the wrong clocks of this host and of the members that this host hears from.
 	Clocks []WrongClock `json:"Clocks,omitempty"`
-	// Copies has each named volume's newest copy. A worker knows of none.
+	// Copies has each named volume's newest snapshot. It is empty on a worker.
 	Copies []VolumeCopyStatus `json:"Copies,omitempty"`
-	// Jobs are the scheduled ones. A worker knows of none.
+	// Jobs lists the scheduled jobs. It is empty on a worker.
 	Jobs []ScheduledJob `json:"Jobs,omitempty"`
-	// Routes has their names, and Edge their settings. A worker knows of neither.
+	// Routes lists the names that the HTTPS proxies serve, and Edge has the proxies' settings. Both are empty on a worker.
 	Routes []string     `json:"Routes,omitempty"`
 	Edge   EdgeSettings `json:"Edge,omitzero"`
 }
 
 // ClusterFork says that members have applied changes which the leader, or the external store, lacks.
 type ClusterFork struct {
-	Hosts  []string `json:"Hosts"`  // those members
+	Hosts  []string `json:"Hosts"`  // the members that have the changes
 	Halted bool     `json:"Halted"` // nothing changes until a history is chosen
 	Cause  string   `json:"Cause"`
 	Advice string   `json:"Advice"`
@@ -139,14 +140,14 @@ type ClusterNodeStatus struct {
 	// Behind is how many log entries the node's replica lags, or nil if unknown.
 	Behind  *uint64 `json:"Behind,omitempty"`
 	Version string  `json:"Version,omitempty"`
-	// Outdated means that its release is too old to work beside this one; see Upgrade.
+	// Outdated means that the node's release is too old to work beside this one; see Upgrade.
 	Outdated bool `json:"Outdated,omitempty"`
 
-	DialOut bool  `json:"DialOut,omitempty"` // it is behind a router that forwards no port
+	DialOut bool  `json:"DialOut,omitempty"` // the node is behind a router that forwards no port
 	Path    *Path `json:"Path,omitempty"`    // from the host that answers; nil for that host itself, and for a witness
 
-	NAT    bool        `json:"NAT,omitempty"`    // the others see it at an address that is not its own
-	Tunnel *NodeTunnel `json:"Tunnel,omitempty"` // nil until it has a key
+	NAT    bool        `json:"NAT,omitempty"`    // other hosts see the node at an address that is not its own
+	Tunnel *NodeTunnel `json:"Tunnel,omitempty"` // nil until the node has a WireGuard key
 }
 
 // Upgrade returns what users are told of an Outdated host.
@@ -158,7 +159,7 @@ func (n ClusterNodeStatus) Upgrade() string {
 type Path struct {
 	Encrypted bool          `json:"Encrypted"`
 	Down      bool          `json:"Down,omitempty"`      // the last probes were not answered
-	Relay     string        `json:"Relay,omitempty"`     // name of the manager that forwards them; empty: they go directly
+	Relay     string        `json:"Relay,omitempty"`     // name of the manager that forwards the packets; empty for a direct path
 	RoundTrip time.Duration `json:"RoundTrip,omitempty"` // the median of recent probes, in nanoseconds; 0: none was answered
 	Loss      float64       `json:"Loss"`                // the share of recent probes that was not answered, 0 to 1
 }
@@ -216,7 +217,7 @@ type ClusterRecoverResponse struct {
 	NodeID  string   `json:"NodeID,omitempty"` // empty: it was a dry run
 	Epoch   string   `json:"Epoch"`
 	Summary []string `json:"Summary"`
-	Fork    bool     `json:"Fork,omitempty"` // it chooses one of two histories, and Summary lists what differs
+	Fork    bool     `json:"Fork,omitempty"` // the recovery chooses one of two histories, and Summary lists what differs
 }
 
 // ClusterRestoreRequest is the query of POST /cluster/restore, whose body is the output of GET /cluster/backup. Empty
@@ -257,5 +258,5 @@ type ClusterFindResponse struct {
 // ClusterFindRequest is the body of POST /cluster/find.
 type ClusterFindRequest struct {
 	Node string `json:"Node"` // name or ID
-	Addr string `json:"Addr"` // its new address, with an optional port
+	Addr string `json:"Addr"` // the node's new address, with an optional port
 }

@@ -23,7 +23,7 @@ const (
 	ElsewhereHeader = "Minictl-Elsewhere"
 	// SilenceHeader of a request lists the codes of the warnings that its client does not want, separated by spaces.
 	SilenceHeader = "Minictl-Silence"
-	// ManagedHeader on a pull or a tag says that a deploy asks, so that the name goes when no release needs it.
+	// ManagedHeader on a pull or a tag marks the request as a deploy's. The tag is removed once no release needs it.
 	ManagedHeader = "Minictl-Managed"
 	// BasesHeader on a build lists image.Build's Bases, separated by spaces.
 	BasesHeader = "Minictl-Bases"

@@ -2,6 +2,8 @@ package api
 
 import "time"
 
+// In the API and the commands, a copy is a dated snapshot of a volume, stored on one of the cluster's hosts.
+
 // Defaults of CopyOptions.
 const (
 	DefaultCopiesKept = 8
@@ -17,14 +19,14 @@ const (
 // MinCopyInterval is the shortest CopySchedule.Every.
 const MinCopyInterval = 10 * time.Second
 
-// CopyOptions say how a volume is copied. What is left out comes from the volume's schedule, or is the default.
+// CopyOptions say how a volume is copied. An unset field comes from the volume's schedule, or is the default.
 type CopyOptions struct {
 	To       string        `json:",omitempty"` // the host that keeps the copies; by default minictl chooses one
 	Keep     int           `json:",omitempty"`
-	MaxPause time.Duration `json:",omitempty"` // of the containers that write to it
+	MaxPause time.Duration `json:",omitempty"` // how long the containers that write to the volume may be paused
 }
 
-// VolumeCopyRequest asks for a copy of a volume, and of the others that its writers have.
+// VolumeCopyRequest asks for a copy of a volume, and of the other volumes of the containers that write to it.
 type VolumeCopyRequest struct {
 	Volume string
 	From   string `json:",omitempty"` // needed only if several hosts qualify
@@ -38,48 +40,48 @@ type CopySchedule struct {
 	Volume string
 	Every  time.Duration // 0 ends the schedule
 	CopyOptions
-	Stack string `json:",omitempty"` // whose file has it
+	Stack string `json:",omitempty"` // the stack whose file declares the schedule
 }
 
 // VolumeCopy is the state of a volume at one instant.
 type VolumeCopy struct {
 	ID       string // the same for the volumes that were copied together
 	Volume   string
-	With     []string `json:",omitempty"` // the others of those
+	With     []string `json:",omitempty"` // the other volumes that were copied together with this one
 	Time     time.Time
 	Source   string // the host that had the volume
 	Host     string // the host that keeps the copy
-	Size     int64  // of its files, in bytes
-	Added    int64  // how much of that it does not share with the copy before
-	Replaced bool   `json:",omitempty"` // it is what a restore replaced, and stays until it is removed
+	Size     int64  // of the copy's files, in bytes
+	Added    int64  // the part of Size that is not shared with the previous copy
+	Replaced bool   `json:",omitempty"` // the copy holds data that a restore replaced, and stays until it is removed
 }
 
 // VolumeCopyList is all copies of a volume, the newest first.
 type VolumeCopyList struct {
 	Copies []VolumeCopy
-	Silent []string `json:",omitempty"` // hosts that keep some, and did not answer
+	Silent []string `json:",omitempty"` // hosts that keep copies, and did not answer
 }
 
 // VolumeCopyStatus sums up the copies of a named volume.
 type VolumeCopyStatus struct {
 	Volume   string
-	Host     string        // that has the volume; empty if only copies or a schedule are left
+	Host     string        // the host that has the volume; empty if only copies or a schedule are left
 	Newest   *VolumeCopy   `json:",omitempty"`
-	Count    int           // of its copies on all hosts
+	Count    int           // the number of copies on all hosts
 	Schedule *CopySchedule `json:",omitempty"`
-	Late     bool          `json:",omitempty"` // by its schedule
-	Failure  string        `json:",omitempty"` // of the last scheduled attempt
+	Late     bool          `json:",omitempty"` // a scheduled copy is overdue
+	Failure  string        `json:",omitempty"` // the error of the last scheduled attempt
 }
 
-// CopyRef selects copies of a volume. Where one is needed, it is the newest of those.
+// CopyRef selects copies of a volume. An operation that needs a single copy takes the newest selected one.
 type CopyRef struct {
 	Volume string
-	From   string    `json:",omitempty"` // the host that keeps it
+	From   string    `json:",omitempty"` // the host that keeps the copy
 	At     time.Time `json:",omitzero"`  // taken no later than this second
 	ID     string    `json:",omitempty"` // or a prefix
 }
 
-// VolumeRestoreRequest asks to put a copy into service.
+// VolumeRestoreRequest asks to restore a volume from a copy.
 type VolumeRestoreRequest struct {
 	CopyRef
 	To string `json:",omitempty"` // by default the volume's host if that is up, or else the copy's
@@ -92,7 +94,8 @@ type VolumeRestorePlan struct {
 	Copy     VolumeCopy
 	To       string
 	Lost     time.Duration // the age of the copy
-	Replicas []string      `json:",omitempty"` // that start on the restored data
-	// Home is the host with the present data, if any. If it is To, that data is kept as a copy. Otherwise it stays there, superseded.
+	Replicas []string      `json:",omitempty"` // the replicas that will start on the restored data
+	// Home is the host with the present data, if any. If Home equals To, the present data is kept as a copy.
+	// Otherwise the data stays on Home, marked as superseded.
 	Home string `json:",omitempty"`
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/docker/go-units"
 )
 
-// NoCopy stands for the newest copy of a volume that has none.
+// NoCopy is shown in place of the newest copy, or dated snapshot, of a volume that has none.
 const NoCopy = "none"
 
 // Age says how old the copy is: "12 minutes ago".
@@ -15,7 +15,8 @@ func (c VolumeCopy) Age(now time.Time) string {
 	return strings.ToLower(units.HumanDuration(now.Sub(c.Time))) + " ago"
 }
 
-// CopyStatusOf returns the status of a host's volume. If the host no longer has it, that is the one of the copies that are left.
+// CopyStatusOf returns the status of a host's volume. If the host no longer has the volume, CopyStatusOf returns the
+// status of the copies that are left.
 func CopyStatusOf(all []VolumeCopyStatus, volume, host string) (found VolumeCopyStatus) {
 	for _, s := range all {
 		switch {

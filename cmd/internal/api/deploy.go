@@ -16,18 +16,20 @@ const RoleFile = "file"
 // advance when another host deploys or pulls.
 const LabelTagged = "io.minictl.deploy.tagged"
 
-// LabelPlatform on a service is the platform that its compose file names. Of an image's several, the service runs only on that one.
+// LabelPlatform on a service is the platform that its compose file names. The service runs only on that
+// platform, even if its image has several.
 const LabelPlatform = "io.minictl.platform"
 
-// JoinedImage is the answer of POST /cluster/images/join: the images that hosts of several processors have made under one tag. It is empty
-// for any other tag.
+// JoinedImage is the response of POST /cluster/images/join. It describes an index of the images that hosts of several
+// architectures have built or loaded under one tag. It is empty for any other tag.
 type JoinedImage struct {
-	Ref    string    `json:",omitempty"` // with the digest of their index
-	Tagged time.Time `json:",omitzero"`  // when the last of them got the tag
-	Note   string    `json:",omitempty"` // whose they are
+	Ref    string    `json:",omitempty"` // with the digest of the index
+	Tagged time.Time `json:",omitzero"`  // when the last of the images got the tag
+	Note   string    `json:",omitempty"` // tells the user which hosts the images come from
 }
 
-// TaggedAt returns the date in a service's LabelTagged. One that stack deploy has made goes by its last update.
+// TaggedAt returns the date in a service's LabelTagged. A service made by stack deploy lacks the label, so the time
+// of its last update counts.
 func TaggedAt(spec swarm.ServiceSpec, updated time.Time) time.Time {
 	if t, err := time.Parse(time.RFC3339Nano, spec.Labels[LabelTagged]); err == nil {
 		return t
@@ -47,7 +49,7 @@ const MaxRelease = 64 << 20
 // LabelDeployNeeds on a lock holds DeployNeeds as JSON.
 const LabelDeployNeeds = "io.minictl.deploy.needs"
 
-// DeployNeeds is what a deploy is about to use, while no release or service names it yet.
+// DeployNeeds lists the images and volumes that a deploy is about to use, and that no release or service names yet.
 type DeployNeeds struct {
 	Images  []string `json:"images,omitempty"`
 	Volumes []string `json:"volumes,omitempty"`

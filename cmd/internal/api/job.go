@@ -20,25 +20,26 @@ const ScheduleMisplaced = "the service would run at once: write " + KeySchedule 
 // Scheduled reports whether a service has LabelSchedule.
 func Scheduled(spec *swarm.ServiceSpec) bool { return spec.Labels[LabelSchedule] != "" }
 
-// minRest is a restart delay that nobody would give a server.
-const minRest = time.Minute
+// minPeriodicDelay is a restart delay that nobody would give a server.
+const minPeriodicDelay = time.Minute
 
 // Periodic reports whether a task's restart policy stands in for a schedule, so that its exit with code 0 is no failure.
 func Periodic(spec swarm.TaskSpec) bool {
 	p := spec.RestartPolicy
-	return p != nil && p.Condition == swarm.RestartPolicyConditionAny && p.Delay != nil && *p.Delay >= minRest
+	return p != nil && p.Condition == swarm.RestartPolicyConditionAny && p.Delay != nil && *p.Delay >= minPeriodicDelay
 }
 
 // ScheduledJob is the state of a service with LabelSchedule, and an element of the response of GET /cluster/jobs.
 type ScheduledJob struct {
 	Service  string // name
 	Schedule string
-	// Next is in the schedule's zone. It is zero while the job is stopped or scaled to 0, and in the past while a run holds the next one up.
+	// Next is in the schedule's zone. It is zero while the job is stopped or scaled to 0, and in the past while
+	// the current run delays the next.
 	Next      time.Time `json:",omitzero"`
 	Current   *JobRun   `json:",omitempty"`
-	Last      *JobRun   `json:",omitempty"` // that has ended
-	Succeeded time.Time `json:",omitzero"`  // when a run last did
-	// Obstacle says why the current run does not get on, or the next does not begin.
+	Last      *JobRun   `json:",omitempty"` // the last run that has ended
+	Succeeded time.Time `json:",omitzero"`  // when a run last succeeded
+	// Obstacle says why the current run makes no progress, or why the next run does not begin.
 	Obstacle string `json:",omitempty"`
 }
 
@@ -48,18 +49,18 @@ type JobRun struct {
 	Began  time.Time
 	Ended  time.Time `json:",omitzero"`
 	Error  string    `json:",omitempty"`
-	Task   string    `json:",omitempty"` // ID of the one that has failed
+	Task   string    `json:",omitempty"` // ID of the task that has failed
 }
 
 // JobTriggerResponse is the response of POST /services/{id}/trigger.
 type JobTriggerResponse struct {
-	Run uint64 // the Number that it will have
+	Run uint64 // the JobRun.Number that the triggered run will have
 }
 
 // Paused reports whether the job is stopped or scaled to 0.
 func (j ScheduledJob) Paused() bool { return j.Next.IsZero() }
 
-// Failed reports whether the last run has, and the job is meant to go on.
+// Failed reports whether the last run has failed, and the job is not paused.
 func (j ScheduledJob) Failed() bool { return !j.Paused() && j.Last != nil && j.Last.Error != "" }
 
 // State says in a word or two what the job does now.
@@ -83,7 +84,7 @@ func (j ScheduledJob) LastRun(now time.Time) string {
 	return j.Last.Result() + " " + strings.ToLower(units.HumanDuration(now.Sub(j.Last.Ended))) + " ago"
 }
 
-// NextRun returns the next time, or what stands in its place.
+// NextRun returns the time of the next run, or a few words if there is no such time.
 func (j ScheduledJob) NextRun(now time.Time) string {
 	switch {
 	case j.Paused():

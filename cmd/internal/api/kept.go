@@ -1,6 +1,6 @@
 package api
 
-// The labels of an anonymous volume that was kept for its data when its task went.
+// The labels of an anonymous volume that was kept for its data when its task was removed.
 const (
 	LabelKeptService = "io.minictl.kept.service"
 	LabelKeptPath    = "io.minictl.kept.path"    // where it was mounted

@@ -33,7 +33,8 @@ type NetworkUpdateResponse struct {
 // LabelWorkers, if false, closes an overlay to the containers that workers start by themselves. Tasks may still use it there.
 const LabelWorkers = "io.minictl.workers"
 
-// ClosedToWorkers reports whether a network with this driver and these labels takes no containers of workers but tasks.
+// ClosedToWorkers reports whether a network with this driver and these labels refuses the containers that workers
+// start by themselves.
 func ClosedToWorkers(driver string, labels map[string]string) bool {
 	open, err := strconv.ParseBool(labels[LabelWorkers])
 	return err == nil && !open && driver == "overlay"

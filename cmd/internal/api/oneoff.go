@@ -5,10 +5,10 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
-// OneOff is a container like a service's replicas, that is none of them.
+// OneOff asks for a container of compose run. The container is configured like a service's replicas, but is not a replica.
 type OneOff struct {
 	Stack   string
-	Service string // its full name
+	Service string // the service's full name
 	// Files describes a service that the cluster does not have.
 	Files *OneOffFiles `json:",omitempty"`
 
@@ -27,7 +27,7 @@ type OneOff struct {
 	CapDrop    []string          `json:",omitempty"`
 	Binds      []string          `json:",omitempty"` // as for docker run -v
 
-	// Ports open on the container's host, and with ServicePorts those of the service do.
+	// Ports are published on the container's host. ServicePorts publishes the service's ports there.
 	Ports        network.PortMap `json:",omitempty"`
 	ServicePorts bool            `json:",omitempty"`
 
@@ -38,7 +38,7 @@ type OneOff struct {
 // OneOffFiles is a service as a project's files have it.
 type OneOffFiles struct {
 	Spec swarm.ServiceSpec // as in a ReleaseService
-	// Secrets and Configs are those that the files bring. They are not stored.
+	// Secrets and Configs are defined by the project's files. The cluster does not store them.
 	Secrets []swarm.SecretSpec `json:",omitempty"`
 	Configs []swarm.ConfigSpec `json:",omitempty"`
 }

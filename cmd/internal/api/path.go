@@ -9,12 +9,13 @@ import (
 
 // NodeTunnel is a node's end of the WireGuard tunnels.
 type NodeTunnel struct {
-	Encrypted bool `json:"Encrypted"`           // it sends nothing in clear any more
-	Userspace bool `json:"Userspace,omitempty"` // its kernel lacks WireGuard
-	Silent    bool `json:"Silent,omitempty"`    // it does not answer the host that was asked through the tunnel
+	Encrypted bool `json:"Encrypted"`           // the node no longer sends anything unencrypted
+	Userspace bool `json:"Userspace,omitempty"` // the node's kernel lacks WireGuard
+	Silent    bool `json:"Silent,omitempty"`    // the host that was asked gets no answer from the node through the tunnel
 }
 
-// MinWorkerMTU is the least that a worker's word may impose on the whole cluster. It is that of IPv6, and of Tailscale.
+// MinWorkerMTU is the lowest MTU that a worker's report may impose on the whole cluster. It is IPv6's minimum, and the
+// MTU of Tailscale.
 const MinWorkerMTU = 1280
 
 // NoRelay returns the cause and the advice of the finding that hosts, such as "a and b", have no relay.

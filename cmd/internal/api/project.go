@@ -22,6 +22,6 @@ type LogLine struct {
 	Text []byte `json:",omitempty"` // a long line comes in parts, and only the last ends in a newline
 	// Exited is the container's exit code, which a follower gets after its last line.
 	Exited *int `json:",omitempty"`
-	// Missing says whose lines are not to be had at present. Nothing else is set then.
+	// Missing is a message about logs that cannot be read at present. Nothing else is set then.
 	Missing string `json:",omitempty"`
 }

@@ -1,6 +1,7 @@
 package api
 
 // ClusterRejoinRequest is the body of POST /cluster/rejoin, and of POST /cluster/rejoin/plan, which changes nothing.
+// A partition is a group of hosts that went on separately. To rejoin is to abandon this host's partition for the other.
 type ClusterRejoinRequest struct {
 	// Remote is the name or ID of a manager in the other partition, and optional if there is only one. With Token it is an address.
 	Remote string `json:"Remote,omitempty"`
@@ -10,8 +11,8 @@ type ClusterRejoinRequest struct {
 
 // ClusterRejoinPlan is the response of POST /cluster/rejoin/plan.
 type ClusterRejoinPlan struct {
-	Manager  string           `json:"Manager"`  // the name of the one that was asked
-	NodeRole NodeRole         `json:"NodeRole"` // that this host will have
+	Manager  string           `json:"Manager"`  // the name of the manager that was asked
+	NodeRole NodeRole         `json:"NodeRole"` // the role that this host will have
 	Stops    []StoppedReplica `json:"Stops"`
 	Summary  []string         `json:"Summary"` // all consequences, as lines of text
 }
@@ -24,10 +25,10 @@ type StoppedReplica struct {
 	Fate    ReplicaFate `json:"Fate"`
 }
 
-// ReplicaFate says what follows a StoppedReplica.
+// ReplicaFate says what happens to the service of a StoppedReplica.
 type ReplicaFate string
 
-// The fates.
+// The values of ReplicaFate.
 const (
 	ReplicaReplaced ReplicaFate = "replaced" // the cluster runs its own version of the service
 	ReplicaCarried  ReplicaFate = "carried"  // the service is carried over, and gets new replicas

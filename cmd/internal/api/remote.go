@@ -3,8 +3,8 @@ package api
 // NodeHeader names the node in the response of endpoint.ClusterDial.
 const NodeHeader = "Minictl-Node"
 
-// Caller is who sends requests from another host.
+// Caller identifies the sender of requests that another host relays.
 type Caller struct {
-	Node string // its name, which the cluster's TLS vouches for
-	User string // its client, as that host says
+	Node string // the relaying host's name, which the cluster's TLS vouches for
+	User string // the client, as the relaying host describes it
 }

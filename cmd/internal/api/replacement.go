@@ -14,16 +14,16 @@ type Replacement struct {
 	// State is updating, completed, rollback_started, rollback_completed, or rollback_paused if going back has failed too.
 	State swarm.UpdateState
 
-	Services []string `json:",omitempty"` // the names of those that use it
-	Pending  []string `json:",omitempty"` // those of them that are not done
+	Services []string `json:",omitempty"` // the names of the services that use the secret or config
+	Pending  []string `json:",omitempty"` // the services whose update has not ended
 
 	Error     string `json:",omitempty"`
 	UndoError string `json:",omitempty"`
 
-	Warnings []string `json:",omitempty"` // only in the response that begins it
+	Warnings []string `json:",omitempty"` // only in the response that starts the replacement
 }
 
-// Ended reports whether the cluster has stopped working on it.
+// Ended reports whether the cluster has stopped working on the replacement.
 func (r Replacement) Ended() bool {
 	return r.State != swarm.UpdateStateUpdating && r.State != swarm.UpdateStateRollbackStarted
 }

@@ -5,18 +5,18 @@ import (
 	"time"
 )
 
-// StackClaim is the body of PUT /cluster/stacks/NAME/claim. It keeps two deploys of a stack apart, and what one is about to use from
-// being pruned. It ends when it is not sent again for ClaimLasts.
+// StackClaim is the body of PUT /cluster/stacks/NAME/claim. A claim is a lock: it keeps two deploys of a stack apart, and
+// protects the images and volumes that a deploy is about to use from pruning. It expires unless renewed within ClaimLasts.
 type StackClaim struct {
 	Token  string // chosen by the client
-	Holder string // who, for those who wait
+	Holder string // describes the client to other clients that wait for the claim
 	Renew  bool   `json:",omitempty"` // fail unless the claim still holds
 	DeployNeeds
 }
 
 // StackClaimResponse is the response to a StackClaim.
 type StackClaimResponse struct {
-	Holder string `json:",omitempty"` // who has the stack instead
+	Holder string `json:",omitempty"` // the other client that holds the claim; empty if the claim was granted
 }
 
 // ClaimLasts is how long a claim outlives a client that was killed.
@@ -40,7 +40,7 @@ type StackDeploy struct {
 	Commit string `json:",omitempty"`
 
 	DryRun        bool          `json:",omitempty"`
-	PruneNetworks bool          `json:",omitempty"` // remove those that no kept release needs
+	PruneNetworks bool          `json:",omitempty"` // remove the networks that no kept release needs
 	Timeout       time.Duration `json:",omitempty"`
 	// Auth holds the X-Registry-Auth values, by service.
 	Auth map[string]string `json:",omitempty"`
@@ -49,14 +49,14 @@ type StackDeploy struct {
 // StackPlan is the response to a StackDeploy.
 type StackPlan struct {
 	Steps []PlanStep
-	Empty []string `json:",omitempty"` // the volumes that start so
+	Empty []string `json:",omitempty"` // the volumes that will start empty
 	Notes []string `json:",omitempty"`
-	// Refusals list all that keeps the release from being deployed. Without DryRun they are an error.
+	// Refusals are the reasons why the release cannot be deployed. Without DryRun they are an error.
 	Refusals []string `json:",omitempty"`
-	// Behind is a rollout that only has to be verified. It would be given up, so a client lets it end first.
+	// Behind is an earlier rollout that only has to be verified. This deploy would supersede it, so a client lets it end first.
 	Behind *StackRollout `json:",omitempty"`
-	// Rollout is the one that brings the release. After a dry run there is one only if that is under way already, or if
-	// there is nothing to do: then it has ended.
+	// Rollout deploys the release. After a dry run it is set only if the rollout is already under way, or if there is
+	// nothing to do, in which case the rollout has ended.
 	Rollout *StackRollout `json:",omitempty"`
 }
 
@@ -87,15 +87,16 @@ const (
 	ActionRemove  Action = "remove"
 )
 
-// StackRollout is how far the leader has come with a plan.
+// StackRollout is the progress of a rollout, in which the leader changes a stack's services to match a release.
 type StackRollout struct {
 	ID      string
-	Release int // its number
+	Release int // the release's number
 	State   ReleaseState
 
 	Services []ServiceProgress `json:",omitempty"`
-	Undone   []ServiceProgress `json:",omitempty"` // on the way back
-	// Ready is set once all replicas are. The rollout goes on while updates are verified, and may still be rolled back.
+	Undone   []ServiceProgress `json:",omitempty"` // the progress of the rollback
+	// Ready is set once all replicas are ready. The rollout goes on while updates are verified,
+	// and may still be rolled back.
 	Ready bool `json:",omitempty"`
 
 	Warnings  []string `json:",omitempty"`

@@ -64,7 +64,8 @@ type RouteStatus struct {
 	Deaf          int                `json:",omitempty"` // further replicas, which run but do not listen on the route's port
 	Certificate   *CertificateStatus `json:",omitempty"` // nil for a plain route
 
-	// Answering names the hosts that serve the route as it is now. Silent says why each other that should does not.
+	// Answering names the hosts that serve the route as it is now. Silent gives, by host name, the reason
+	// why each other host that should serve the route does not.
 	Answering []string
 	Silent    map[string]string `json:",omitempty"`
 	// Pending is set while a host, the certificate or the first replica is on its way, as opposed to waiting for the operator.
@@ -80,7 +81,7 @@ type CertificateStatus struct {
 	NotBefore time.Time `json:",omitzero"`
 	NotAfter  time.Time `json:",omitzero"`
 
-	// Error is why the last attempt to get or renew it has failed, or why none is made. It says what to do.
+	// Error is why the last attempt to get or renew the certificate has failed, or why no attempt is made. It says what to do.
 	Error string    `json:",omitempty"`
-	Next  time.Time `json:",omitzero"` // attempt; zero while one is under way, and while it waits for the operator
+	Next  time.Time `json:",omitzero"` // of the next attempt; zero during an attempt, and while waiting for the operator
 }

@@ -27,8 +27,8 @@ var (
 	secretName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]*$`)
 )
 
-// Routes reads a service's routes from its labels. With an error it still returns those that are good, since a host of an earlier
-// release stores any label.
+// Routes reads a service's routes from its labels. With an error it still returns the valid routes, since a host of
+// an earlier release stores any label.
 func Routes(labels map[string]string) ([]Route, error) {
 	texts := strings.Fields(labels[LabelRoutes])
 
@@ -37,7 +37,8 @@ func Routes(labels map[string]string) ([]Route, error) {
 		first  error
 	)
 	if len(texts) > MaxRoutes {
-		texts, first = texts[:MaxRoutes], fmt.Errorf("a service has at most %d routes, not %d", MaxRoutes, len(texts))
+		first = fmt.Errorf("a service has at most %d routes, not %d", MaxRoutes, len(texts))
+		texts = texts[:MaxRoutes]
 	}
 
 	seen := map[string]Route{}
@@ -49,7 +50,7 @@ func Routes(labels map[string]string) ([]Route, error) {
 		case err == nil && !twice:
 			seen[r.Name()] = r
 			routes = append(routes, r)
-		case first != nil:
+		case first != nil: // only the first error is reported
 		case err != nil:
 			first = err
 		case other != r:
@@ -91,7 +92,8 @@ func ParseRouteName(text string) (string, error) {
 
 func parseRoute(text string) (Route, error) {
 	if strings.ContainsFunc(text, unicode.IsSpace) {
-		return Route{}, errors.New("it has a space: give each route by itself, and its options after commas, as in example.com/api:8000,strip")
+		return Route{}, errors.New("it has a space: " +
+			"give each route by itself, and its options after commas, as in example.com/api:8000,strip")
 	}
 
 	var r Route
@@ -103,7 +105,8 @@ func parseRoute(text string) (Route, error) {
 	seen := map[string]bool{}
 	for _, option := range parts[1:] {
 		key, value, _ := strings.Cut(option, "=")
-		if key = strings.ToLower(key); seen[key] {
+		key = strings.ToLower(key)
+		if seen[key] {
 			return r, fmt.Errorf("it has %s twice: keep one", key)
 		}
 
@@ -116,15 +119,17 @@ func parseRoute(text string) (Route, error) {
 	if err := r.checkTarget(); err != nil {
 		return r, err
 	}
-	err := r.settleIssuer()
+	err := r.resolveIssuer()
 	return r, err
 }
 
 // setAddress reads [SCHEME://]HOST[/PATH][:PORT].
 func (r *Route) setAddress(text string) error {
 	if scheme, rest, ok := strings.Cut(text, "://"); ok {
-		if r.Plain = strings.EqualFold(scheme, "http"); !r.Plain && !strings.EqualFold(scheme, "https") {
-			return errors.New("routes carry HTTP, which includes WebSockets and gRPC: write HOST:PORT, or publish a port for other protocols")
+		r.Plain = strings.EqualFold(scheme, "http")
+		if !r.Plain && !strings.EqualFold(scheme, "https") {
+			return errors.New("routes carry HTTP, which includes WebSockets and gRPC: " +
+				"write HOST:PORT, or publish a port for other protocols")
 		}
 		text = rest
 	}
@@ -134,9 +139,10 @@ func (r *Route) setAddress(text string) error {
 		return errors.New("an IPv6 address stands in brackets, as in [2001:db8::1]:8000")
 	}
 
+	// The port belongs after the path. A port after the host, as in a URL, is recognized for the sake of the error message.
 	end := strings.LastIndexByte(authority, ']') + 1
-	host, port, early := strings.Cut(authority[end:], ":")
-	path, latePort, late := strings.Cut(path, ":")
+	host, port, hasPortAfterHost := strings.Cut(authority[end:], ":")
+	path, portAfterPath, hasPortAfterPath := strings.Cut(path, ":")
 
 	var err error
 	if r.Host, err = parseHost(authority[:end] + host); err != nil {
@@ -146,13 +152,14 @@ func (r *Route) setAddress(text string) error {
 		return err
 	}
 
-	if !early && !late {
+	if !hasPortAfterHost && !hasPortAfterPath {
 		return nil
 	}
-	if late {
-		port = latePort
+	if hasPortAfterPath {
+		port = portAfterPath
 	}
-	return r.setPort(port, early && (late || r.Path != ""))
+	misplaced := hasPortAfterHost && (hasPortAfterPath || r.Path != "")
+	return r.setPort(port, misplaced)
 }
 
 func (r *Route) setPort(text string, misplaced bool) error {
@@ -161,11 +168,12 @@ func (r *Route) setPort(text string, misplaced bool) error {
 
 	switch {
 	case err != nil || port == 0:
-		return fmt.Errorf("%.20q is no port: end with the one that the container listens on, from 1 to 65535, as in %s:8000", last, r.start())
+		return fmt.Errorf("%.20q is no port: end with the one that the container listens on, from 1 to 65535, as in %s:8000",
+			last, r.textBeforePort())
 	case last != text:
-		return fmt.Errorf("the hosts answer on 80 and 443, so name only the container's port: write %s:%d", r.start(), port)
+		return fmt.Errorf("the hosts answer on 80 and 443, so name only the container's port: write %s:%d", r.textBeforePort(), port)
 	case misplaced:
-		return fmt.Errorf("the container's port comes last, after the path: write %s:%d", r.start(), port)
+		return fmt.Errorf("the container's port comes last, after the path: write %s:%d", r.textBeforePort(), port)
 	}
 
 	r.Port = uint16(port)
@@ -182,7 +190,8 @@ func parseHost(text string) (string, error) {
 		literal = text[1 : len(text)-1]
 	}
 	if addr, err := netip.ParseAddr(literal); err == nil {
-		if addr = addr.Unmap(); addr.IsUnspecified() || addr.IsMulticast() || addr.Zone() != "" {
+		addr = addr.Unmap()
+		if addr.IsUnspecified() || addr.IsMulticast() || addr.Zone() != "" {
 			return "", fmt.Errorf("visitors cannot ask for %s: give the name or address that they type, as in shop.example.com:8000", text)
 		}
 		return addr.String(), nil
@@ -202,8 +211,10 @@ func parseHost(text string) (string, error) {
 	if wild {
 		name, again = "*."+name, "*."+again
 	}
-	if err != nil || errAgain != nil || again != name || len(name) > 253 || slices.ContainsFunc(labels, malformed) {
-		return "", fmt.Errorf("%.80q is no host name: that has letters, digits and inner hyphens, at most 63 between dots and 253 in all", text)
+	isStable := err == nil && errAgain == nil && again == name
+	if !isStable || len(name) > 253 || slices.ContainsFunc(labels, malformed) {
+		return "", fmt.Errorf("%.80q is no host name: "+
+			"that has letters, digits and inner hyphens, at most 63 between dots and 253 in all", text)
 	}
 	if strings.Trim(labels[len(labels)-1], "0123456789") == "" {
 		return "", fmt.Errorf("%.80q is neither an IP address nor a host name", text)
@@ -214,7 +225,8 @@ func parseHost(text string) (string, error) {
 
 // parsePath reads what follows the host's slash.
 func parsePath(text string) (string, error) {
-	if text = strings.TrimSuffix(text, "/"); text == "" {
+	text = strings.TrimSuffix(text, "/")
+	if text == "" {
 		return "", nil
 	}
 	if len(text) >= MaxRoutePath {
@@ -242,12 +254,14 @@ func parsePath(text string) (string, error) {
 func (r *Route) setOption(key, value string) (err error) {
 	switch key {
 	case "strip":
-		if r.Strip = value != "false"; value != "" && value != "true" && value != "false" {
+		r.Strip = value != "false"
+		if value != "" && value != "true" && value != "false" {
 			return errors.New("strip removes the route's whole path, and takes no value")
 		}
 
 	case "issuer":
-		if r.Issuer = Issuer(strings.ToLower(value)); r.Issuer != IssuerACME && r.Issuer != IssuerCluster {
+		r.Issuer = Issuer(strings.ToLower(value))
+		if r.Issuer != IssuerACME && r.Issuer != IssuerCluster {
 			return errors.New("the issuer is acme or cluster; for a certificate of your own write cert=SECRET")
 		}
 
@@ -263,7 +277,9 @@ func (r *Route) setOption(key, value string) (err error) {
 
 	case "redirect":
 		var to Route
-		if err = to.setAddress(value); err != nil || to.Path != "" || to.Port != 0 || strings.HasPrefix(to.Host, "*") {
+		err = to.setAddress(value)
+		isBareName := to.Path == "" && to.Port == 0 && !strings.HasPrefix(to.Host, "*")
+		if err != nil || !isBareName {
 			return errors.New("redirect= takes one name, without path or port, as in www.example.com,redirect=example.com")
 		}
 		r.Redirect = to.Host
@@ -278,25 +294,26 @@ func (r *Route) setOption(key, value string) (err error) {
 	return nil
 }
 
-// checkTarget refuses a route that leads nowhere, or two ways.
+// checkTarget refuses a route that has neither a port nor a redirect, or whose options contradict each other.
 func (r Route) checkTarget() error {
 	switch {
 	case r.Redirect == "" && r.Port == 0:
-		return fmt.Errorf("it lacks the port that the container listens on: write %s:PORT", r.start())
+		return fmt.Errorf("it lacks the port that the container listens on: write %s:PORT", r.textBeforePort())
 	case r.Redirect == r.Host:
 		return errors.New("it redirects to itself; a route without http:// already leads from HTTP to HTTPS")
 	case r.Redirect != "" && r.Port != 0:
-		return fmt.Errorf("a redirect reaches no container, so it has no port: write %s,redirect=%s", r.start(), bracketed(r.Redirect))
+		return fmt.Errorf("a redirect reaches no container, so it has no port: write %s,redirect=%s",
+			r.textBeforePort(), bracketed(r.Redirect))
 	case r.Strip && r.Redirect != "":
 		return errors.New("a redirect keeps the path: leave out strip")
 	case r.Strip && r.Path == "":
-		return fmt.Errorf("it has no path to strip: leave out strip, or write %s/PATH:%d,strip", r.start(), r.Port)
+		return fmt.Errorf("it has no path to strip: leave out strip, or write %s/PATH:%d,strip", r.textBeforePort(), r.Port)
 	}
 	return nil
 }
 
-// settleIssuer fills in where the certificate comes from, and refuses one that cannot come.
-func (r *Route) settleIssuer() error {
+// resolveIssuer fills in where the certificate comes from, and refuses a route that could never get its certificate.
+func (r *Route) resolveIssuer() error {
 	switch {
 	case r.Plain && (r.Issuer != "" || r.Cert != "" || r.Key != ""):
 		return errors.New("with http:// there is no certificate: leave out either that, or issuer=, cert= and key=")
@@ -321,9 +338,11 @@ func (r *Route) settleIssuer() error {
 	case wild && !strings.Contains(parent, "."):
 		return fmt.Errorf("browsers accept no certificate for all of .%s: write *.NAME.%[1]s", parent)
 	case wild && r.Issuer == IssuerACME:
-		return errors.New("a CA certifies a wildcard only through DNS: add ,cert=SECRET with your own certificate, or list the names one by one")
+		return errors.New("a CA certifies a wildcard only through DNS: " +
+			"add ,cert=SECRET with your own certificate, or list the names one by one")
 	case isAddress(r.Host) && r.Issuer == IssuerACME:
-		return errors.New("no certificate is ordered for an IP address: use a name, or leave out issuer=acme to get one from the cluster's CA")
+		return errors.New("no certificate is ordered for an IP address: " +
+			"use a name, or leave out issuer=acme to get one from the cluster's CA")
 	}
 	return nil
 }
@@ -359,12 +378,12 @@ func (r Route) URL() string {
 	return "https://" + r.Name()
 }
 
-// start is the route's text before its port.
-func (r Route) start() string { return strings.TrimPrefix(r.URL(), "https://") }
+// textBeforePort returns the route's text before its port.
+func (r Route) textBeforePort() string { return strings.TrimPrefix(r.URL(), "https://") }
 
 // String is the shortest text that ParseRoute reads as r.
 func (r Route) String() string {
-	text := r.start()
+	text := r.textBeforePort()
 	if r.Port != 0 {
 		text += ":" + strconv.Itoa(int(r.Port))
 	}
@@ -387,7 +406,7 @@ func (r Route) String() string {
 	return text
 }
 
-// Secrets names those that hold the route's certificate and key.
+// Secrets names the secrets that hold the route's certificate and key.
 func (r Route) Secrets() []string {
 	return slices.DeleteFunc([]string{r.Cert, r.Key}, func(name string) bool { return name == "" })
 }

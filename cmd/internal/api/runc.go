@@ -1,6 +1,6 @@
 package api
 
-// ReplaceRunc is the way out of a runc with known escapes. A distribution may ship no update for years. systemd's PATH has
+// ReplaceRunc is the advice for a runc with known container escapes. A distribution may ship no update for years. systemd's PATH has
 // /usr/local/sbin first, and runc is looked up for each use.
 const ReplaceRunc = "If the distribution has no update, get runc.amd64 or runc.arm64 from " +
 	"https://github.com/opencontainers/runc/releases, and run `install runc.amd64 /usr/local/sbin/runc`. Nothing needs a restart."

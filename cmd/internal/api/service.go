@@ -12,7 +12,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
-// Binding says which copy of a local volume a replica runs on. It is a minictl extension.
+// Binding says which host's instance of a local volume a replica runs on. It is a minictl extension.
 type Binding struct {
 	Service  string // name
 	Replica  string // db.1
@@ -37,14 +37,14 @@ type Rollout struct {
 // A scheduled job wants none at all, because nobody waits for its runs.
 type ReplicaCount struct {
 	Wanted    int
-	Started   int // their containers have, at some time
-	Running   int // and serve; a job's do not count
+	Started   int // replicas whose container has started at some time
+	Running   int // replicas that run and serve; a job's replicas do not count
 	Completed int
 	// Stopped is set if a replica has ended without completing, and nothing will start it again.
 	Stopped bool
 	// Awaited is the ID of a task that is on its way, if any: one that finds no host, or else the oldest.
 	Awaited string
-	// Restarts says why tasks are needed that replace one that has exited, by their ID.
+	// Restarts maps the ID of each task that replaces an exited task to the reason for the restart.
 	Restarts map[string]string
 }
 
@@ -131,7 +131,8 @@ func RunOptionsOf(spec swarm.TaskSpec) (o RunOptions, err error) {
 		}
 	}
 
-	o.Config, o.HostConfig = cmp.Or(o.Config, &container.Config{}), cmp.Or(o.HostConfig, &container.HostConfig{})
+	o.Config = cmp.Or(o.Config, &container.Config{})
+	o.HostConfig = cmp.Or(o.HostConfig, &container.HostConfig{})
 	return o, err
 }
 

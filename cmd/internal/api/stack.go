@@ -17,7 +17,7 @@ const MaxStackName = 48
 // LabelRestarts is a container label that counts up to get new replicas. A forced update would also move the image with its tag.
 const LabelRestarts = "io.minictl.deploy.restarts"
 
-// Stack is an application that minictl deploy has brought to the cluster. It is the response of GET /cluster/stacks/NAME.
+// Stack is an application that minictl deploy has deployed. It is the response of GET /cluster/stacks/NAME.
 type Stack struct {
 	Name string
 	StackSite
@@ -37,12 +37,14 @@ func (s Stack) Current() *Release {
 	return nil
 }
 
-// StackSite is where a stack is, and where it came from.
+// StackSite says which host is a stack's home, and from where the stack was deployed.
 type StackSite struct {
-	// Home is the host that stands in for compose's one machine, and Folder the project's folder there, if relative mounts are its files.
+	// Home is the host that stands in for compose's one machine, and Folder the project's folder there,
+	// if relative mounts are its files.
 	Home   string `json:",omitempty"`
 	Folder string `json:",omitempty"`
-	// WritesHome is set if a service writes to a path of Home. The cluster knows nothing else of that data, so the site outlasts the stack.
+	// WritesHome is set if a service writes to a path of Home. The cluster knows nothing else of that data,
+	// so the site outlasts the stack.
 	WritesHome bool `json:",omitempty"`
 	// Source is the project's folder on the machine that deployed it, as MACHINE:PATH.
 	Source string `json:",omitempty"`
@@ -56,14 +58,14 @@ type Release struct {
 	Author string `json:",omitempty"`
 	Commit string `json:",omitempty"` // of git, with "-dirty" if files differed from it
 	From   int    `json:",omitempty"` // the release that a rollback has repeated
-	Routes string `json:",omitempty"` // those that it adds (+), changes (~) and removes (-), in a few words
+	Routes string `json:",omitempty"` // the routes that the release adds (+), changes (~) and removes (-), in a few words
 	Error  string `json:",omitempty"`
 }
 
 // ReleaseState is how far a release has come.
 type ReleaseState string
 
-// The states of a release. Only the first two pass.
+// The states of a release. All but the first two are final.
 const (
 	ReleaseDeploying   ReleaseState = "deploying"
 	ReleaseRollingBack ReleaseState = "rolling back"
@@ -79,18 +81,18 @@ func (s ReleaseState) Ended() bool { return s != ReleaseDeploying && s != Releas
 // ReleaseSpec is what a release runs. It holds no secret's content.
 type ReleaseSpec struct {
 	StackSite
-	Services []ReleaseService // each after those that it depends on
-	// Images are those that deploys have built or pulled anew. They get their tags while the release is the current one.
+	Services []ReleaseService // each after the services that it depends on
+	// Images were built or newly pulled by deploys. They get their tags while the release is the current one.
 	Images []ReleaseImage `json:",omitempty"`
 }
 
-// ReleaseImage is what a tag means in a release.
+// ReleaseImage records which image a tag refers to in a release.
 type ReleaseImage struct {
 	Ref   string    // NAME:TAG@DIGEST
-	Since time.Time `json:",omitzero"` // when the tag came to mean it; the daemon sets that
+	Since time.Time `json:",omitzero"` // when the tag was moved to this image; set by the daemon
 
 	Built time.Time `json:",omitzero"` // zero if it was pulled
-	// Inputs is a digest of what the build has read, if that is known, and Bases has the IDs of the images among it.
+	// Inputs is a digest of what the build has read, if that is known, and Bases has the IDs of the images that it has read.
 	Inputs digest.Digest `json:",omitempty"`
 	Bases  []string      `json:",omitempty"`
 }
@@ -115,7 +117,10 @@ func (r *ReleaseSpec) Image(ref string) *ReleaseImage {
 
 // Service returns the service of a name, or nil. r may be nil.
 func (r *ReleaseSpec) Service(name string) *ReleaseService {
-	for i := 0; r != nil && i < len(r.Services); i++ {
+	if r == nil {
+		return nil
+	}
+	for i := range r.Services {
 		if r.Services[i].Spec.Name == name {
 			return &r.Services[i]
 		}

@@ -16,11 +16,11 @@ type StackData struct {
 
 	// Namesake is set if the stack's Source is another project, whose folder merely has the same name.
 	Namesake bool `json:",omitempty"`
-	// Unkept are the paths, by service, where the running replicas have a volume that goes with them.
+	// Unkept are the paths, by service, where the running replicas have a volume that is removed together with them.
 	Unkept map[string][]string `json:",omitempty"`
 	// Replaced are the directories of hosts, by service, that were replaced after the running replicas had mounted them for writing.
 	Replaced map[string][]string `json:",omitempty"`
-	// Unsure names the services whose image is not at hand, so that its volumes are not known.
+	// Unsure names the services whose image is not available, so that its volumes are not known.
 	Unsure []string `json:",omitempty"`
 	// Seeds has the host of each volume that the client is going to fill.
 	Seeds map[string]string `json:",omitempty"`
@@ -30,7 +30,8 @@ type StackData struct {
 	Remains map[string]Remains `json:",omitempty"`
 }
 
-// Remains is what docker compose has left of a project on a host. GET /system/docker/PROJECT answers with the part of Docker's engine.
+// Remains is what docker compose has left of a project on a host. GET /system/docker/PROJECT returns the part
+// that is in Docker's own engine.
 type Remains struct {
 	Containers []ComposeContainer `json:",omitempty"`
 	// Volumes are the directories of Docker's named volumes that have files, by name.
@@ -42,16 +43,16 @@ type ComposeContainer struct {
 	Name      string
 	Service   string // as in the files
 	Number    int
-	Docker    bool              `json:",omitempty"` // it is not minictl's
+	Docker    bool              `json:",omitempty"` // the container is in Docker's engine, and not in minictl
 	Anonymous []AnonymousVolume `json:",omitempty"`
 }
 
-// Of reports whether a service is what the container was.
+// Of reports whether the container was made for the same compose service as spec.
 func (c ComposeContainer) Of(spec swarm.ServiceSpec) bool {
 	return c.Service == spec.TaskTemplate.ContainerSpec.Labels[LabelComposeService]
 }
 
-// AnonymousVolume is one that a container has at Target. Dir is set for Docker's.
+// AnonymousVolume is an unnamed volume that a container mounts at Target. Dir is its directory, if Docker's engine has it.
 type AnonymousVolume struct {
 	Target, Name string
 	Dir          string `json:",omitempty"`
@@ -63,7 +64,8 @@ const (
 	LabelComposeNumber = "com.docker.compose.container-number"
 )
 
-// Composed returns a container, and reports whether docker compose up has made it for a project. It takes the anonymous ones of volumes.
+// Composed describes a container, and reports whether docker compose up has made it for project. The description keeps
+// only the anonymous volumes.
 func Composed(project, name string, labels map[string]string, volumes []AnonymousVolume) (ComposeContainer, bool) {
 	number, _ := strconv.Atoi(labels[LabelComposeNumber])
 	c := ComposeContainer{Name: strings.TrimPrefix(name, "/"), Service: labels[LabelComposeService], Number: max(number, 1)}
@@ -72,10 +74,12 @@ func Composed(project, name string, labels map[string]string, volumes []Anonymou
 			c.Anonymous = append(c.Anonymous, v)
 		}
 	}
-	return c, labels[LabelComposeProject] == project && labels[LabelComposeHash] != "" && labels[LabelComposeOneOff] != "True"
+	isFromComposeUp := labels[LabelComposeHash] != "" && labels[LabelComposeOneOff] != "True"
+	return c, isFromComposeUp && labels[LabelComposeProject] == project
 }
 
-// RandomName reports whether an engine has chosen a volume's name. Nothing else tells, once compose has passed it on to a new container.
+// RandomName reports whether an engine has chosen a volume's name. Only the name shows that a volume is anonymous,
+// once compose has passed the volume on to a new container.
 func RandomName(volume string) bool {
 	return len(volume) == 64 && strings.Trim(volume, "0123456789abcdef") == ""
 }
@@ -92,7 +96,7 @@ func ImportCommand(from AnonymousVolume, into string) string {
 // rename its data.
 const PerSlot = ".{{.Task.Slot}}"
 
-// AnonymousOf reports whether a volume has a name that deploy gives to those of a service.
+// AnonymousOf reports whether a volume has a name that deploy gives to the anonymous volumes of a service.
 func AnonymousOf(service, volume string) bool {
 	return strings.HasPrefix(volume, service+"_") && anonymousEnd.MatchString(volume)
 }

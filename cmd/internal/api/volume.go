@@ -3,7 +3,7 @@ package api
 // VolumeMovedTo is the key in a volume's Status that names the host to which it has moved.
 const VolumeMovedTo = "MovedTo"
 
-// VolumeSuperseded is a key beside it, if that host has a later generation of the data and not a moved one.
+// VolumeSuperseded is set beside VolumeMovedTo if the other host has a later generation of the data, and not the moved data.
 const VolumeSuperseded = "Superseded"
 
 // VolumeMoveRequest is the body of POST /volumes/move.

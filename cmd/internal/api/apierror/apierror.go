@@ -7,21 +7,21 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// classed is an error whose class does not appear in its text, because clients match on the text.
-type classed struct {
+// classifiedError is an error whose class does not appear in its text, because clients match on the text.
+type classifiedError struct {
 	text  string
 	class error
 }
 
 // Error returns the text alone.
-func (e *classed) Error() string { return e.text }
+func (e *classifiedError) Error() string { return e.text }
 
 // Unwrap returns the class.
-func (e *classed) Unwrap() error { return e.class }
+func (e *classifiedError) Unwrap() error { return e.class }
 
 // New returns an error with the class of another error, usually one of errdefs' own.
 func New(class error, format string, a ...any) error {
-	return &classed{fmt.Sprintf(format, a...), class}
+	return &classifiedError{fmt.Sprintf(format, a...), class}
 }
 
 // NotFound returns an error of the class [errdefs.ErrNotFound].

@@ -2,14 +2,14 @@ package apierror
 
 import "errors"
 
-// Code tells programs what a message means. Its text is for people, and may change.
+// Code tells programs what a message means. The message's text is for people, and may change.
 type Code string
 
 // Detail is what programs may know of an error, besides its class.
 type Detail struct {
 	Code    Code
 	Missing string   // the container that this host does not have
-	Hosts   []string // those that have the container
+	Hosts   []string // the other hosts that have the container
 }
 
 type detailed struct {

@@ -47,7 +47,8 @@ func causes(err error) []error {
 
 // isClass reports whether err is an errdefs class itself. Context errors do not count: their text is informative.
 func isClass(err error) bool {
-	return errdefs.Resolve(err) == err && err != context.Canceled && err != context.DeadlineExceeded //nolint:errorlint // not one that wraps it
+	//nolint:errorlint // an error that only wraps a class must not match
+	return errdefs.Resolve(err) == err && err != context.Canceled && err != context.DeadlineExceeded
 }
 
 // withoutWord removes the suffix ": word". Other occurrences stay, since they may come from runc.

@@ -31,8 +31,8 @@ func (c *Conn) Write(b []byte) (int, error) { return c.stream.Write(b) }
 // CloseWrite ends this direction. The other stays open.
 func (c *Conn) CloseWrite() error { return c.stream.CloseWrite() }
 
-// Stream is both directions. Read returns io.EOF only after the other end's CloseWrite. A Read that has failed, even by its
-// deadline, fails for good.
+// Stream frames both directions of a connection. Read returns io.EOF only after the other end's CloseWrite.
+// Once a Read has failed, even by its deadline, all later ones fail too.
 type Stream struct {
 	in io.Reader
 
@@ -44,7 +44,7 @@ type Stream struct {
 // bufferSize holds what io.Copy writes at a time, in two frames.
 const bufferSize = 32<<10 + 32
 
-// NewStream frames out and in. If in is a *bufio.Reader, what follows the stream's end stays in it.
+// NewStream frames out and in. If in is a *bufio.Reader, the bytes after the stream's end stay in its buffer.
 func NewStream(out io.Writer, in io.Reader) *Stream {
 	buf := bufio.NewWriterSize(out, bufferSize)
 

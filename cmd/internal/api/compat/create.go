@@ -42,7 +42,7 @@ func (b *CreateBody) Request() (req container.CreateRequest, err error) {
 		req.NetworkingConfig.EndpointsConfig = map[string]*network.EndpointSettings{}
 	}
 
-	if req.ExposedPorts, err = singlePorts(b.ExposedPorts); err != nil {
+	if req.ExposedPorts, err = expandPortRanges(b.ExposedPorts); err != nil {
 		return req, err
 	}
 	return req, moveMAC(b.MacAddress, req.HostConfig.NetworkMode, req.NetworkingConfig.EndpointsConfig)
@@ -51,18 +51,21 @@ func (b *CreateBody) Request() (req container.CreateRequest, err error) {
 // maxExposed is every port of TCP, UDP and SCTP. It bounds the work that a small request can cause.
 const maxExposed = 3 * (math.MaxUint16 + 1)
 
-func singlePorts(ranges map[network.PortRange]struct{}) (network.PortSet, error) {
+// expandPortRanges expands port ranges, which moby's current types no longer accept.
+func expandPortRanges(ranges map[network.PortRange]struct{}) (network.PortSet, error) {
 	if ranges == nil {
 		return nil, nil
 	}
 
-	ports, count := network.PortSet{}, 0
+	ports := network.PortSet{}
+	count := 0
 	for r := range ranges {
 		if !r.IsValid() {
 			return nil, apierror.Invalid("invalid ExposedPorts: a port is empty")
 		}
 		for p := range r.All() {
-			if count++; count > maxExposed {
+			count++
+			if count > maxExposed {
 				return nil, apierror.Invalid("invalid ExposedPorts: more than %d ports", maxExposed)
 			}
 			ports[p] = struct{}{}
@@ -72,22 +75,24 @@ func singlePorts(ranges map[network.PortRange]struct{}) (network.PortSet, error)
 }
 
 // moveMAC puts a container-wide MAC address on the only endpoint, or on the network mode's, unless that has one of its own.
-func moveMAC(mac network.HardwareAddr, mode container.NetworkMode, ends map[string]*network.EndpointSettings) error {
+func moveMAC(mac network.HardwareAddr, mode container.NetworkMode, endpoints map[string]*network.EndpointSettings) error {
 	if len(mac) == 0 {
 		return nil
 	}
 
 	mode = cmp.Or(mode, network.NetworkDefault)
-	if len(ends) == 0 {
-		ends[string(mode)] = nil
+	if len(endpoints) == 0 {
+		endpoints[string(mode)] = nil
 	}
 
-	bridge := func(m container.NetworkMode) bool { return m == network.NetworkDefault || m == network.NetworkBridge }
-	for key, set := range ends {
-		if on := container.NetworkMode(key); len(ends) == 1 || on == mode || bridge(on) && bridge(mode) {
-			ends[key] = cmp.Or(set, &network.EndpointSettings{})
-			if len(ends[key].MacAddress) == 0 {
-				ends[key].MacAddress = mac
+	isBridge := func(m container.NetworkMode) bool { return m == network.NetworkDefault || m == network.NetworkBridge }
+	for key, set := range endpoints {
+		name := container.NetworkMode(key)
+		matchesMode := name == mode || (isBridge(name) && isBridge(mode))
+		if len(endpoints) == 1 || matchesMode {
+			endpoints[key] = cmp.Or(set, &network.EndpointSettings{})
+			if len(endpoints[key].MacAddress) == 0 {
+				endpoints[key].MacAddress = mac
 			}
 			return nil
 		}

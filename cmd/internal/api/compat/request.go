@@ -89,7 +89,8 @@ func (v Version) DowngradeService(s *swarm.ServiceSpec) {
 	t := &s.TaskTemplate
 	if r := t.Resources; r != nil {
 		if !v.Since(51) { // added in API 1.52, but minictl's own client has the flags
-			r.SwapBytes, r.MemorySwappiness = nil, nil
+			r.SwapBytes = nil
+			r.MemorySwappiness = nil
 		}
 		if r.Limits != nil && !v.Since(41) {
 			r.Limits.Pids = 0
@@ -100,7 +101,8 @@ func (v Version) DowngradeService(s *swarm.ServiceSpec) {
 	}
 
 	if !v.Since(41) {
-		s.Mode.ReplicatedJob, s.Mode.GlobalJob = nil, nil
+		s.Mode.ReplicatedJob = nil
+		s.Mode.GlobalJob = nil
 	}
 	if t.ContainerSpec != nil {
 		v.downgradeTask(t.ContainerSpec)
@@ -119,7 +121,9 @@ func (v Version) downgradeTask(s *swarm.ContainerSpec) {
 
 	if !v.Since(44) {
 		if p := s.Privileges; p != nil {
-			p.Seccomp, p.AppArmor, p.NoNewPrivileges = nil, nil, false
+			p.Seccomp = nil
+			p.AppArmor = nil
+			p.NoNewPrivileges = false
 		}
 		if s.Healthcheck != nil {
 			s.Healthcheck.StartInterval = 0
@@ -127,7 +131,9 @@ func (v Version) downgradeTask(s *swarm.ContainerSpec) {
 	}
 
 	if !v.Since(41) {
-		s.CapabilityAdd, s.CapabilityDrop, s.Ulimits = nil, nil, nil
+		s.CapabilityAdd = nil
+		s.CapabilityDrop = nil
+		s.Ulimits = nil
 	}
 
 	if !v.Since(40) {

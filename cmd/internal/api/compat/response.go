@@ -91,9 +91,14 @@ func (v Version) Container(info container.InspectResponse, requestedMAC network.
 	}
 	set := &legacyNetworkSettings{NetworkSettings: info.NetworkSettings}
 	if e := info.NetworkSettings.Networks[network.NetworkBridge]; e != nil {
-		set.EndpointID, set.MacAddress = e.EndpointID, e.MacAddress
-		set.Gateway, set.IPAddress, set.IPPrefixLen = e.Gateway, e.IPAddress, e.IPPrefixLen
-		set.IPv6Gateway, set.GlobalIPv6Address, set.GlobalIPv6PrefixLen = e.IPv6Gateway, e.GlobalIPv6Address, e.GlobalIPv6PrefixLen
+		set.EndpointID = e.EndpointID
+		set.MacAddress = e.MacAddress
+		set.Gateway = e.Gateway
+		set.IPAddress = e.IPAddress
+		set.IPPrefixLen = e.IPPrefixLen
+		set.IPv6Gateway = e.IPv6Gateway
+		set.GlobalIPv6Address = e.GlobalIPv6Address
+		set.GlobalIPv6PrefixLen = e.GlobalIPv6PrefixLen
 	}
 	out.NetworkSettings = set
 	return out
@@ -112,9 +117,12 @@ func NewEvent(m events.Message) Event {
 	e := Event{Message: m}
 	switch m.Type {
 	case events.ContainerEventType:
-		e.Status, e.ID, e.From = string(m.Action), m.Actor.ID, m.Actor.Attributes["image"]
+		e.Status = string(m.Action)
+		e.ID = m.Actor.ID
+		e.From = m.Actor.Attributes["image"]
 	case events.ImageEventType:
-		e.Status, e.ID = string(m.Action), m.Actor.ID
+		e.Status = string(m.Action)
+		e.ID = m.Actor.ID
 	}
 	return e
 }
@@ -141,7 +149,13 @@ type Image struct {
 
 // Image adds the legacy fields that v has to an image's inspect response.
 func (v Version) Image(info image.InspectResponse, parent string) (Image, error) {
-	out := Image{InspectResponse: info, Parent: parent, Comment: info.Comment, Author: info.Author, GraphDriver: graphDriver{Name: "overlayfs"}}
+	out := Image{
+		InspectResponse: info,
+		Parent:          parent,
+		Comment:         info.Comment,
+		Author:          info.Author,
+		GraphDriver:     graphDriver{Name: "overlayfs"},
+	}
 	if !v.Since(44) {
 		out.VirtualSize = info.Size
 		out.Created = cmp.Or(info.Created, time.Time{}.Format(time.RFC3339Nano))
@@ -153,7 +167,8 @@ func (v Version) Image(info image.InspectResponse, parent string) (Image, error)
 	}
 	if !v.Since(45) {
 		// docker-compose 1 reads this to find the volumes that a recreated container inherits.
-		out.Container, out.ContainerConfig = new(string), out.Config
+		out.Container = new(string)
+		out.ContainerConfig = out.Config
 	}
 	return out, nil
 }
@@ -197,7 +212,8 @@ func (v Version) Images(list []image.Summary, manifests bool) []ImageSummary {
 		if !v.Since(47) || !manifests {
 			i.Manifests = nil
 		}
-		i.RepoTags, i.RepoDigests = append([]string{}, i.RepoTags...), append([]string{}, i.RepoDigests...) // never null
+		i.RepoTags = append([]string{}, i.RepoTags...)
+		i.RepoDigests = append([]string{}, i.RepoDigests...) // never null
 		one := ImageSummary{Summary: i}
 		if !v.Since(44) {
 			one.VirtualSize = i.Size
@@ -229,9 +245,12 @@ func (v Version) Info(info system.Info) Info {
 	}
 
 	out := Info{Info: info}
-	out.ContainerdCommit, out.RuncCommit, out.InitCommit = show(info.ContainerdCommit), show(info.RuncCommit), show(info.InitCommit)
+	out.ContainerdCommit = show(info.ContainerdCommit)
+	out.RuncCommit = show(info.RuncCommit)
+	out.InitCommit = show(info.InitCommit)
 	if !v.Since(50) {
-		out.BridgeNfIptables, out.BridgeNfIp6tables = new(false), new(false)
+		out.BridgeNfIptables = new(false)
+		out.BridgeNfIp6tables = new(false)
 	}
 	return out
 }

@@ -52,7 +52,7 @@ func (v Version) Since(minor int) bool { return !v.less(Version{1, minor}) }
 func (v Version) String() string { return fmt.Sprintf("%d.%d", v.major, v.minor) }
 
 func (v Version) less(o Version) bool {
-	return v.major < o.major || v.major == o.major && v.minor < o.minor
+	return v.major < o.major || (v.major == o.major && v.minor < o.minor)
 }
 
 func parse(s string) (Version, error) {

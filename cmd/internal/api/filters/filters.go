@@ -54,7 +54,7 @@ func (f Set) Named(key string, names ...string) bool {
 	return f.Any(key, func(v string) bool {
 		re, err := regexp.Compile(v)
 		return slices.ContainsFunc(names, func(name string) bool {
-			return strings.Contains(name, v) || err == nil && re.MatchString(name)
+			return strings.Contains(name, v) || (err == nil && re.MatchString(name))
 		})
 	})
 }
@@ -81,7 +81,9 @@ func (f Set) Bool(key string) (*bool, error) {
 	var out *bool
 	for s := range f[key] {
 		v := s == "1" || s == "true"
-		if !v && s != "0" && s != "false" || out != nil && *out != v {
+		isValid := v || s == "0" || s == "false"
+		contradictsEarlier := out != nil && *out != v
+		if !isValid || contradictsEarlier {
 			return nil, errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf("invalid filter '%s=%s'", key, s))
 		}
 		out = &v

@@ -1,8 +1,8 @@
-// Package forward carries the TCP connections of `minictl port-forward` to one container, all on one connection to the API. Over ssh,
-// each further one would cost a session.
+// Package forward carries the TCP connections of `minictl port-forward` to one container, all on one connection to the API.
+// Over ssh, each further API connection would cost a session.
 //
-// Each is a stream of yamux. The client sends the port in two bytes. The daemon answers with one byte, followed by the connection's
-// data or by the text of an error.
+// Each TCP connection is a stream of yamux. The client sends the port in two bytes. The daemon answers with one byte,
+// followed by the connection's data or by the text of an error.
 package forward
 
 import (
@@ -20,7 +20,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 )
 
-// The daemon's answers.
+// The first byte of the daemon's response on a stream.
 const (
 	connected byte = iota
 	refused
@@ -38,13 +38,16 @@ const (
 
 func config(incoming uint32) *yamux.Config {
 	c := yamux.DefaultConfig()
-	c.LogOutput, c.ConnectionWriteTimeout, c.MeasureRTTInterval = io.Discard, 30*time.Second, time.Hour
-	c.MaxIncomingStreams, c.MaxStreamWindowSize = incoming, window
+	c.LogOutput = io.Discard
+	c.ConnectionWriteTimeout = 30 * time.Second
+	c.MeasureRTTInterval = time.Hour
+	c.MaxIncomingStreams = incoming
+	c.MaxStreamWindowSize = window
 	return c
 }
 
-// Serve connects the client's streams to what dial returns, until the client hangs up or ctx ends. It reads from in, which is conn or
-// a buffer of it, and closes conn.
+// Serve connects the client's streams to the ports that dial reaches, until the client hangs up or ctx ends. It reads from
+// in, which is conn or a buffer of it, and closes conn.
 func Serve(ctx context.Context, conn net.Conn, in io.Reader, dial func(ctx context.Context, port uint16) (*net.TCPConn, error)) error {
 	session, err := yamux.Server(buffered{conn, in}, config(maxStreams), nil)
 	if err != nil {
@@ -116,7 +119,9 @@ func (t *Tunnel) Dial(ctx context.Context, port uint16) (Stream, error) {
 	}
 
 	stop := context.AfterFunc(ctx, func() { _ = s.Reset() })
-	if err = ask(s, port); !stop() {
+	err = requestPort(s, port)
+	if !stop() {
+		// The context has ended and reset the stream, whatever the daemon has answered.
 		err = ctx.Err()
 	}
 	if err != nil {
@@ -126,7 +131,8 @@ func (t *Tunnel) Dial(ctx context.Context, port uint16) (Stream, error) {
 	return Stream{s}, nil
 }
 
-func ask(s io.ReadWriter, port uint16) error {
+// requestPort sends the port, and returns the daemon's error if the daemon could not connect to it.
+func requestPort(s io.ReadWriter, port uint16) error {
 	if err := binary.Write(s, binary.BigEndian, port); err != nil {
 		return err
 	}
@@ -153,24 +159,28 @@ func (t *Tunnel) Broken() bool { return t.session.IsClosed() }
 func (t *Tunnel) Close() error { return t.session.Close() }
 
 // Stream is one connection in a tunnel.
-type Stream struct{ s *yamux.Stream }
+type Stream struct{ mux *yamux.Stream }
 
-// lastWords is how long the other end gets to take what a program has sent before it closed its connection.
-const lastWords = 5 * time.Second
+// drainTimeout is how long the other end gets to take what a program has sent before it closed its connection.
+const drainTimeout = 5 * time.Second
 
 // Join copies between the stream and tcp until both directions or ctx have ended, and closes both. A half-close passes as such, and a
 // connection that breaks is reset, so that nobody takes half an answer for a whole one.
 func (s Stream) Join(ctx context.Context, tcp *net.TCPConn) {
 	defer tcp.Close()
-	defer s.s.Reset() //nolint:errcheck // it does nothing once both directions have ended
+	defer s.mux.Reset() //nolint:errcheck // it does nothing once both directions have ended
 
-	abort := func() { _, _, _ = tcp.SetLinger(0), tcp.Close(), s.s.Reset() }
+	abort := func() {
+		_ = tcp.SetLinger(0) // makes Close send a reset
+		_ = tcp.Close()
+		_ = s.mux.Reset()
+	}
 	defer context.AfterFunc(ctx, abort)()
 
 	var up sync.WaitGroup
-	up.Go(func() { _ = pass(s.s, tcp, abort) })
-	if pass(tcp, s.s, abort) != nil {
-		_ = s.s.SetWriteDeadline(time.Now().Add(lastWords))
+	up.Go(func() { _ = copyOneWay(s.mux, tcp, abort) })
+	if copyOneWay(tcp, s.mux, abort) != nil {
+		_ = s.mux.SetWriteDeadline(time.Now().Add(drainTimeout))
 	}
 	up.Wait()
 }
@@ -180,11 +190,13 @@ type halfCloser interface {
 	CloseWrite() error
 }
 
-// pass copies one direction, and calls abort if from breaks. It returns the error of to, whose own data may still be on its way.
-func pass(to halfCloser, from io.Reader, abort func()) error {
+// copyOneWay copies one direction, and calls abort if reading fails. A write error is only returned, because the
+// destination's own data may still be on its way.
+func copyOneWay(to halfCloser, from io.Reader, abort func()) error {
 	buf := make([]byte, 32<<10)
 	for {
-		switch n, err := from.Read(buf); {
+		n, err := from.Read(buf)
+		switch {
 		case n > 0: // an error that comes with data comes again
 			if _, err := to.Write(buf[:n]); err != nil {
 				return err

@@ -146,7 +146,7 @@ func FuzzAnswer(f *testing.F) {
 	f.Add([]byte{connected})
 	f.Add([]byte("\x01no"))
 	f.Fuzz(func(t *testing.T, answer []byte) {
-		err := ask(struct {
+		err := requestPort(struct {
 			io.Reader
 			io.Writer
 		}{bytes.NewReader(answer), io.Discard}, 80)

@@ -13,9 +13,9 @@ import (
 // maxHops is how many redirects a browser follows.
 const maxHops = 20
 
-// Conflict is a reason why a service cannot stand beside another.
+// Conflict is a reason why a service cannot have its routes or ports while another service has its own.
 type Conflict struct {
-	Other string // the service in the way, which may be the same
+	Other string // the conflicting service, which may be the service itself
 	Text  string // says what to do
 	Taken string // the name of the route, if both have it
 }
@@ -29,76 +29,82 @@ func (c Conflict) InOneFile(service string) string {
 		c.Other, service, c.Taken, Key)
 }
 
-// use is a route of a service.
-type use struct {
+// serviceRoute is a route of a service.
+type serviceRoute struct {
 	api.Route
 	service string
 }
 
-// table has the routes of several services by host.
-type table map[string][]use
+// routeTable has the routes of several services by host.
+type routeTable map[string][]serviceRoute
 
-func (t table) add(specs ...swarm.ServiceSpec) table {
+func (t routeTable) add(specs ...swarm.ServiceSpec) routeTable {
 	for _, spec := range specs {
 		for _, r := range Of(spec) {
-			t[r.Host] = append(t[r.Host], use{r, spec.Name})
+			t[r.Host] = append(t[r.Host], serviceRoute{r, spec.Name})
 		}
 	}
 	return t
 }
 
-// match returns the route that gets a request, or the zero use.
-func (t table) match(host, path string) (best use) {
-	for _, u := range t[host] {
-		if strings.HasPrefix(path+"/", u.Path+"/") && (best.Host == "" || len(u.Path) > len(best.Path)) {
-			best = u
+// match returns the route that gets a request, or the zero value.
+func (t routeTable) match(host, path string) (best serviceRoute) {
+	for _, entry := range t[host] {
+		if strings.HasPrefix(path+"/", entry.Path+"/") && (best.Host == "" || len(entry.Path) > len(best.Path)) {
+			best = entry
 		}
 	}
 
-	if first, parent, _ := strings.Cut(host, "."); best.Host == "" && first != "*" {
+	// Fall back to the routes of the wildcard name.
+	first, parent, _ := strings.Cut(host, ".")
+	if best.Host == "" && first != "*" {
 		return t.match("*."+parent, path)
 	}
 	return best
 }
 
 // loop returns the redirects that a request for a route would follow without end, or nil.
-func (t table) loop(from use) []use {
-	var way []use
-	for u := from; u.Redirect != ""; u = t.match(u.Redirect, from.Path) {
-		if slices.Contains(way, u) || len(way) == maxHops {
-			return way
+func (t routeTable) loop(from serviceRoute) []serviceRoute {
+	var chain []serviceRoute
+	for entry := from; entry.Redirect != ""; entry = t.match(entry.Redirect, from.Path) {
+		if slices.Contains(chain, entry) || len(chain) == maxHops {
+			return chain
 		}
-		way = append(way, u)
+		chain = append(chain, entry)
 	}
 	return nil
 }
 
-// loops returns those that a service has a part in, the same one from each of its starts.
-func (t table) loops(service string) (all [][]use) {
+// loops returns the redirect loops that involve a service. A loop is listed once for each route that leads into it.
+func (t routeTable) loops(service string) (all [][]serviceRoute) {
 	for _, uses := range t {
-		for _, u := range uses {
-			if way := t.loop(u); slices.ContainsFunc(way, func(u use) bool { return u.service == service }) {
-				all = append(all, way)
+		for _, entry := range uses {
+			chain := t.loop(entry)
+			if slices.ContainsFunc(chain, func(entry serviceRoute) bool { return entry.service == service }) {
+				all = append(all, chain)
 			}
 		}
 	}
 
-	slices.SortFunc(all, func(a, b []use) int { return strings.Compare(a[0].Name(), b[0].Name()) })
+	slices.SortFunc(all, func(a, b []serviceRoute) int { return strings.Compare(a[0].Name(), b[0].Name()) })
 	return all
 }
 
-// Conflicts lists what keeps a service from having its routes and ports beside others.
+// Conflicts lists the conflicts of a service's routes and published ports with the other services, and with themselves.
 func Conflicts(spec swarm.ServiceSpec, others []swarm.ServiceSpec) (out []Conflict) {
 	routes := Of(spec)
 	for _, other := range append(slices.Clip(others), spec) {
 		if port := EdgePort(other, swarm.PortConfigPublishModeIngress); port != 0 && len(routes) > 0 {
-			out = append(out, Conflict{Other: other.Name, Text: portTaken(other.Name, port, use{routes[0], spec.Name})})
+			out = append(out, Conflict{Other: other.Name, Text: portTakenText(other.Name, port, serviceRoute{routes[0], spec.Name})})
 		}
 	}
 	if port := EdgePort(spec, swarm.PortConfigPublishModeIngress); port != 0 && len(routes) == 0 {
 		for _, other := range others {
 			if theirs := Of(other); len(theirs) > 0 {
-				out = append(out, Conflict{Other: other.Name, Text: portTaken(spec.Name, port, use{theirs[0], other.Name})})
+				out = append(out, Conflict{
+					Other: other.Name,
+					Text:  portTakenText(spec.Name, port, serviceRoute{theirs[0], other.Name}),
+				})
 			}
 		}
 	}
@@ -106,86 +112,102 @@ func Conflicts(spec swarm.ServiceSpec, others []swarm.ServiceSpec) (out []Confli
 		return out
 	}
 
-	t := table{}.add(others...)
+	t := routeTable{}.add(others...)
 	for _, r := range routes {
-		own, beside := use{r, spec.Name}, t[r.Host]
-		if i := slices.IndexFunc(beside, func(u use) bool { return u.Path == r.Path }); i >= 0 {
-			out = append(out, Conflict{Other: beside[i].service, Text: nameTaken(own, beside[i]), Taken: r.Name()})
-		} else if i := slices.IndexFunc(beside, func(u use) bool { return securedAs(u.Route, r) != u.Route }); i >= 0 {
-			out = append(out, Conflict{Other: beside[i].service, Text: disagree(own, beside[i])})
+		own := serviceRoute{r, spec.Name}
+		sameHost := t[r.Host]
+		hasSamePath := func(entry serviceRoute) bool { return entry.Path == r.Path }
+		hasOtherCertificate := func(entry serviceRoute) bool { return withCertificateOf(entry.Route, r) != entry.Route }
+		if i := slices.IndexFunc(sameHost, hasSamePath); i >= 0 {
+			out = append(out, Conflict{Other: sameHost[i].service, Text: nameTakenText(own, sameHost[i]), Taken: r.Name()})
+		} else if i := slices.IndexFunc(sameHost, hasOtherCertificate); i >= 0 {
+			out = append(out, Conflict{Other: sameHost[i].service, Text: certificateMismatchText(own, sameHost[i])})
 		}
-		t[r.Host] = append(beside, own)
+		t[r.Host] = append(sameHost, own)
 	}
 
 	if loops := t.loops(spec.Name); len(loops) > 0 {
-		out = append(out, circle(spec.Name, loops[0]))
+		out = append(out, redirectLoopConflict(spec.Name, loops[0]))
 	}
 	return out
 }
 
-// Yield returns the routes that a service keeps if it gives way to another. Those under one of the other's names get its certificate.
+// Yield returns the routes that a service keeps if its conflicts with another service are resolved in favour of that
+// service. A kept route that shares a host name with the other service takes over that service's certificate.
 func Yield(spec, to swarm.ServiceSpec) (kept []api.Route) {
 	if EdgePort(to, swarm.PortConfigPublishModeIngress) != 0 {
 		return nil
 	}
 
-	theirs := table{}.add(to)
+	theirs := routeTable{}.add(to)
 	for _, r := range Of(spec) {
-		switch beside := theirs[r.Host]; {
-		case len(beside) == 0:
+		switch sameHost := theirs[r.Host]; {
+		case len(sameHost) == 0:
 			kept = append(kept, r)
-		case !slices.ContainsFunc(beside, func(u use) bool { return u.Path == r.Path }):
-			kept = append(kept, securedAs(r, beside[0].Route))
+		case !slices.ContainsFunc(sameHost, func(entry serviceRoute) bool { return entry.Path == r.Path }):
+			kept = append(kept, withCertificateOf(r, sameHost[0].Route))
 		}
 	}
 
-	for _, way := range theirs.add(With(spec, kept)).loops(to.Name) {
-		kept = slices.DeleteFunc(kept, func(r api.Route) bool { return slices.Contains(way, use{r, spec.Name}) })
+	for _, chain := range theirs.add(With(spec, kept)).loops(to.Name) {
+		kept = slices.DeleteFunc(kept, func(r api.Route) bool { return slices.Contains(chain, serviceRoute{r, spec.Name}) })
 	}
 	return kept
 }
 
-// StandsIn reports whether a service can go on serving the routes that it would yield to another, while that has them too.
+// StandsIn reports whether a service can go on serving the routes that it would yield to another, while the other
+// service has those routes too.
 func StandsIn(spec, to swarm.ServiceSpec) bool {
-	kept, theirs := Yield(spec, to), table{}.add(to)
+	kept := Yield(spec, to)
+	theirs := routeTable{}.add(to)
 	for _, r := range Of(spec) {
-		alike := func(u use) bool { return u.Path == r.Path && u.Redirect == r.Redirect && securedAs(r, u.Route) == r }
-		if !slices.ContainsFunc(theirs[r.Host], alike) && !slices.Contains(kept, r) {
+		isEquivalent := func(entry serviceRoute) bool {
+			return entry.Path == r.Path && entry.Redirect == r.Redirect && withCertificateOf(r, entry.Route) == r
+		}
+		if !slices.ContainsFunc(theirs[r.Host], isEquivalent) && !slices.Contains(kept, r) {
 			return false
 		}
 	}
 	return true
 }
 
-// securedAs returns a route with the certificate of another, or with none if that is plain.
-func securedAs(r, o api.Route) api.Route {
-	r.Plain, r.Issuer, r.Cert, r.Key = o.Plain, o.Issuer, o.Cert, o.Key
+// withCertificateOf returns a route with the certificate of another, or with none if that is plain.
+func withCertificateOf(r, o api.Route) api.Route {
+	r.Plain = o.Plain
+	r.Issuer = o.Issuer
+	r.Cert = o.Cert
+	r.Key = o.Key
 	return r
 }
 
-func portTaken(publisher string, port uint32, u use) string {
-	return fmt.Sprintf("service %s publishes port %d on all hosts, which need it for the route %s of %s: remove the port, or opt hosts out "+
-		"with \"minictl node update --label-add %s=false NODE\" and publish it there in host mode", publisher, port, u.Name(), u.service, api.LabelEdge)
+func portTakenText(publisher string, port uint32, entry serviceRoute) string {
+	return fmt.Sprintf("service %s publishes port %d on all hosts, which need it for the route %s of %s: "+
+		"remove the port, or opt hosts out "+
+		"with \"minictl node update --label-add %s=false NODE\" and publish it there in host mode",
+		publisher, port, entry.Name(), entry.service, api.LabelEdge)
 }
 
-func nameTaken(own, other use) string {
+func nameTakenText(own, other serviceRoute) string {
 	return fmt.Sprintf("the route %s of %s is already in use by service %s: choose another name or path, or remove it there first with "+
-		"\"minictl service update --route-rm %s %[3]s\"", own.Name(), own.service, other.service, quoted(own.Name()))
+		"\"minictl service update --route-rm %s %[3]s\"", own.Name(), own.service, other.service, shellQuote(own.Name()))
 }
 
-func disagree(own, other use) string {
-	what := "has one certificate: give both the same issuer= or cert="
+func certificateMismatchText(own, other serviceRoute) string {
+	advice := "has one certificate: give both the same issuer= or cert="
 	if own.Plain != other.Plain {
-		what = "is served either over HTTPS or not: write http:// in both, or in neither"
+		advice = "is served either over HTTPS or not: write http:// in both, or in neither"
 	}
-	return fmt.Sprintf("the routes %s of %s and %s of %s differ, but %s %s", own.Route, own.service, other.Route, other.service, own.Host, what)
+	return fmt.Sprintf("the routes %s of %s and %s of %s differ, but %s %s",
+		own.Route, own.service, other.Route, other.service, own.Host, advice)
 }
 
-func circle(service string, way []use) Conflict {
-	c, steps := Conflict{Other: service}, make([]string, len(way))
-	for i, u := range way {
-		if steps[i] = fmt.Sprintf("%s of %s", u.Route, u.service); u.service != service {
-			c.Other = u.service
+func redirectLoopConflict(service string, chain []serviceRoute) Conflict {
+	c := Conflict{Other: service}
+	steps := make([]string, len(chain))
+	for i, entry := range chain {
+		steps[i] = fmt.Sprintf("%s of %s", entry.Route, entry.service)
+		if entry.service != service {
+			c.Other = entry.service
 		}
 	}
 
@@ -193,8 +215,8 @@ func circle(service string, way []use) Conflict {
 	return c
 }
 
-// quoted keeps a shell from expanding a name.
-func quoted(name string) string {
+// shellQuote keeps a shell from expanding a name.
+func shellQuote(name string) string {
 	if strings.ContainsAny(name, "*[") {
 		return "'" + name + "'"
 	}

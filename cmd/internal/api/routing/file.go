@@ -18,11 +18,14 @@ const Misplaced = "routes are the key x-routes of a service, as in x-routes: [sh
 
 // Resembles reports whether a key of a file is Key, or seems to be meant as that.
 func Resembles(key string) bool {
-	return typo.Nearest(key, []string{Key}) != "" && strings.HasPrefix(strings.ToLower(key[min(2, len(key)):]), "ro") &&
-		!slices.Contains([]string{"x-roles", "x-roots", "x-router", "x-routers"}, key)
+	isSimilar := typo.Nearest(key, []string{Key}) != ""
+	afterPrefix := strings.ToLower(key[min(len("x-"), len(key)):])
+	isOtherWord := slices.Contains([]string{"x-roles", "x-roots", "x-router", "x-routers"}, key)
+	return isSimilar && strings.HasPrefix(afterPrefix, "ro") && !isOtherWord
 }
 
-// Read returns the routes of a service in a file. value is that of Key as YAML has it, and label that of api.LabelRoutes.
+// Read returns the routes of a service in a file. value is the decoded YAML under Key, and label is the value of
+// api.LabelRoutes.
 func Read(value any, label string) ([]api.Route, error) {
 	items, listed := value.([]any)
 	if !listed {
@@ -35,7 +38,8 @@ func Read(value any, label string) ([]api.Route, error) {
 		case nil:
 			continue
 		case []any, map[string]any:
-			return nil, errors.New("a route is one word, such as shop.example.com:8000: write no space after its colon, and quote one with [ or *")
+			return nil, errors.New("a route is one word, such as shop.example.com:8000: " +
+				"write no space after its colon, and quote one with [ or *")
 		}
 
 		for text := range strings.FieldsSeq(fmt.Sprint(item)) {
@@ -55,11 +59,11 @@ func Read(value any, label string) ([]api.Route, error) {
 
 func isOption(text string) bool {
 	first, _, _ := strings.Cut(text, ",")
-	key, _, valued := strings.Cut(first, "=")
-	return key == "strip" || valued && !strings.ContainsAny(key, ".:/")
+	key, _, hasValue := strings.Cut(first, "=")
+	return key == "strip" || (hasValue && !strings.ContainsAny(key, ".:/"))
 }
 
-// RenameSecrets gives routes the cluster's names for the secrets that they have by a file's.
+// RenameSecrets replaces the file's names for the routes' secrets with the names that the secrets have in the cluster.
 func RenameSecrets(routes []api.Route, inCluster func(key string) string) {
 	for i, r := range routes {
 		if r.Cert != "" {

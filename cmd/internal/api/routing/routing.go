@@ -1,5 +1,5 @@
-// Package routing holds the rules for routes that daemon and client share: how files write them, which cannot stand beside each other,
-// and how one gives way.
+// Package routing holds the rules for routes that daemon and client share: how files write routes, which routes
+// conflict, and how a conflict is resolved. A route is a host name and path that the HTTPS proxies lead to a service.
 package routing
 
 import (
@@ -14,24 +14,25 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// Ports are those on which the hosts answer for routes.
+// Ports are the ports on which the hosts answer for routes.
 var Ports = []uint32{80, 443}
 
-// LabelFrom in a request names, separated by spaces, the services that give up the routes that are in the way of the one that is
-// written. It is not stored.
+// LabelFrom in a request names, separated by spaces, the services that give up any routes that conflict with the
+// service being written. The label is not stored.
 const LabelFrom = api.LabelRoutes + "-from"
 
 // Of returns a service's valid routes.
 func Of(spec swarm.ServiceSpec) []api.Route {
-	routes, _ := api.Routes(spec.Labels) // Check tells
+	routes, _ := api.Routes(spec.Labels) // Check reports the error
 	return routes
 }
 
-// With returns a spec with other routes. It shares all but its labels with the first.
+// With returns a spec with other routes. The result shares everything but its labels with the argument.
 func With(spec swarm.ServiceSpec, routes []api.Route) swarm.ServiceSpec {
 	labels := map[string]string{}
 	maps.Copy(labels, spec.Labels)
-	if labels[api.LabelRoutes] = api.RoutesLabel(routes); len(routes) == 0 {
+	labels[api.LabelRoutes] = api.RoutesLabel(routes)
+	if len(routes) == 0 {
 		delete(labels, api.LabelRoutes)
 	}
 
@@ -39,7 +40,7 @@ func With(spec swarm.ServiceSpec, routes []api.Route) swarm.ServiceSpec {
 	return spec
 }
 
-// Secrets names those that a service's routes take their certificates from.
+// Secrets names the secrets that a service's routes take their certificates from.
 func Secrets(spec swarm.ServiceSpec) (names []string) {
 	for _, r := range Of(spec) {
 		names = append(names, r.Secrets()...)
@@ -65,7 +66,7 @@ func Check(spec swarm.ServiceSpec) error {
 	onHost := func(n swarm.NetworkAttachmentConfig) bool { return n.Target == network.NetworkHost }
 
 	switch {
-	case i < 0:
+	case i < 0: // all routes are redirects, which reach no replica
 	case mode == network.NetworkHost || slices.ContainsFunc(spec.TaskTemplate.Networks, onHost):
 		return fmt.Errorf("the route %s cannot reach a replica on its host's own network: take the service off that, or remove the route",
 			routes[i])
@@ -84,7 +85,7 @@ func EdgePort(spec swarm.ServiceSpec, mode swarm.PortConfigPublishMode) uint32 {
 	}
 
 	for _, p := range spec.EndpointSpec.Ports {
-		inMode := p.PublishMode == mode || p.PublishMode == "" && mode == swarm.PortConfigPublishModeIngress
+		inMode := p.PublishMode == mode || (p.PublishMode == "" && mode == swarm.PortConfigPublishModeIngress)
 		if inMode && (p.Protocol == "" || p.Protocol == network.TCP) && slices.Contains(Ports, p.PublishedPort) {
 			return p.PublishedPort
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// NoAccount is why no certificate is ordered unless Orders says so.
+// NoAccount tells the user why no certificate is ordered while Orders is false.
 const NoAccount = "no CA is asked before you give your address, and so accept its terms: run `minictl cluster update --acme-email ADDRESS`"
 
 // Orders reports whether the operator has asked for certificates from an ACME server.
@@ -18,12 +18,13 @@ func Orders(s api.EdgeSettings) bool { return s.ACMEEmail != "" || s.ACMEDirecto
 func ParseProxy(text string) (string, error) {
 	text = strings.TrimSpace(text)
 	p, err := netip.ParsePrefix(text)
-	if a, notOne := netip.ParseAddr(text); notOne == nil && a.Zone() == "" {
+	if a, addrErr := netip.ParseAddr(text); addrErr == nil && a.Zone() == "" {
 		p, err = a.Unmap().Prefix(a.Unmap().BitLen())
 	}
 
 	if err != nil || p.Addr().Is4In6() {
-		return "", fmt.Errorf("invalid trusted proxy %.60q: want an IP address or a prefix, such as 192.0.2.7, 10.0.0.0/8 or 2001:db8::/32", text)
+		return "", fmt.Errorf("invalid trusted proxy %.60q: "+
+			"want an IP address or a prefix, such as 192.0.2.7, 10.0.0.0/8 or 2001:db8::/32", text)
 	}
 	return p.Masked().String(), nil
 }

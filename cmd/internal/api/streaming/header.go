@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// writeHeader sends an answer's header so that the read which gets it gets nothing else. docker-py reads the header through a
-// buffer and the stream past that, and so loses the output that came along.
+// writeHeader sends a response's header so that the client's read returns the header alone. docker-py reads the header
+// through a buffer, but the stream directly from the socket, and so loses any output that arrived with the header.
 //
 // With TLS, a read ends with the record. On a unix socket it ends with the bytes that carry a descriptor (unix(7), "barrier"), which
 // the kernel drops for a reader that asks for none. Plain TCP has no such mark.

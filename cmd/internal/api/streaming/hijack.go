@@ -70,7 +70,10 @@ const hangupCheck = time.Second
 // A half-close by the client closes only stdin.
 func (h *Conn) Pump(ctx context.Context, s api.Stream, stdin bool) {
 	closeStream := sync.OnceFunc(func() { _ = s.Close() })
-	stop := context.AfterFunc(ctx, func() { closeStream(); _ = h.Close() })
+	stop := context.AfterFunc(ctx, func() {
+		closeStream()
+		_ = h.Close()
+	})
 	defer stop()
 
 	done := make(chan struct{})

@@ -36,7 +36,8 @@ func Line(s string) string { return Clip(s, maxLine) }
 
 // Quote returns a Line in quotation marks that it cannot close, so that it does not pass for minictl's words. "" stays empty.
 func Quote(s string) string {
-	if s = Line(s); s == "" {
+	s = Line(s)
+	if s == "" {
 		return ""
 	}
 	return `"` + strings.ReplaceAll(s, `"`, "'") + `"`
@@ -46,17 +47,20 @@ func Quote(s string) string {
 func Word(s string) string {
 	word := []byte(s[:min(len(s), maxWord)])
 	for i, c := range word {
-		plain := 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
-		if !plain && (i == 0 || c != '.' && c != '-') {
+		isAlphanumeric := ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9')
+		isInnerPunctuation := i > 0 && (c == '.' || c == '-')
+		if !isAlphanumeric && !isInnerPunctuation {
 			word[i] = '_'
 		}
 	}
 	return string(word)
 }
 
-// Path returns a path whose figures are possible and whose relay is a Word.
+// Path returns a path between hosts whose measurements are clamped to possible values, and whose relay is a Word.
 func Path(p api.Path) api.Path {
-	p.Relay, p.RoundTrip, p.Loss = Word(p.Relay), min(max(p.RoundTrip, 0), time.Minute), min(max(p.Loss, 0), 1)
+	p.Relay = Word(p.Relay)
+	p.RoundTrip = min(max(p.RoundTrip, 0), time.Minute)
+	p.Loss = min(max(p.Loss, 0), 1)
 
 	return p
 }
