@@ -10,6 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/data/fence"
+	"github.com/minictl/minictl/cluster/feature/backup"
 )
 
 // backedUp is what a host's cluster backup holds after it was written down and read.
@@ -23,7 +24,7 @@ func backedUp(t *testing.T, h *host) Backup {
 	if err := b.Write(&file); err != nil {
 		t.Fatal(err)
 	}
-	if b, err = ReadBackup(&file); err != nil {
+	if b, err = backup.Read(&file); err != nil {
 		t.Fatal(err)
 	}
 	return b

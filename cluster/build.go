@@ -4,6 +4,13 @@ import (
 	"context"
 	"log/slog"
 
+	"github.com/minictl/minictl/cluster/component/core"
+	"github.com/minictl/minictl/cluster/component/credentials"
+	"github.com/minictl/minictl/cluster/component/lifecycle"
+	"github.com/minictl/minictl/cluster/component/partitions"
+	"github.com/minictl/minictl/cluster/component/roles"
+	"github.com/minictl/minictl/cluster/component/roster"
+	"github.com/minictl/minictl/cluster/component/view"
 	"github.com/minictl/minictl/cluster/data/keyring"
 	"github.com/minictl/minictl/cluster/data/local"
 	"github.com/minictl/minictl/cluster/data/statedir"
@@ -16,14 +23,14 @@ import (
 	"github.com/minictl/minictl/cluster/feature/sealing"
 	"github.com/minictl/minictl/cluster/feature/takeover"
 	"github.com/minictl/minictl/cluster/feature/trust"
+	"github.com/minictl/minictl/cluster/membership"
 	"github.com/minictl/minictl/cluster/network/liveness"
 	"github.com/minictl/minictl/cluster/network/peers"
+	"github.com/minictl/minictl/cluster/recovery"
 	"github.com/minictl/minictl/cluster/replica"
-	"github.com/minictl/minictl/cluster/store"
-	"github.com/minictl/minictl/runtime/wait"
 )
 
-// build opens the state and the replica, and assembles the objects on top of them.
+// build loads this host's state, opens its local store, and constructs the other objects on top of them, lowest layer first.
 func build(ctx context.Context, cfg *Config) (*Cluster, error) {
 	log := cfg.Log.With("component", "cluster")
 	host, err := local.Load(statedir.Dir(cfg.Dir), Node{Name: cfg.Name, Version: cfg.Version, Witness: cfg.Witness}, log)
@@ -31,108 +38,161 @@ func build(ctx context.Context, cfg *Config) (*Cluster, error) {
 		return nil, err
 	}
 
-	others := peers.New(host, peers.Config{Network: cfg.Network, Log: cfg.Log})
-	storage := replica.Config{Log: cfg.Log, Kinds: cfg.Kinds}
-	if x := cfg.External; x != nil {
-		storage.External = &replica.External{Name: x.Name, Dial: x.Dial}
+	members := peers.New(host, peers.Config{Network: cfg.Network, Log: cfg.Log})
+	storeConfig := replica.Config{Log: cfg.Log, Kinds: cfg.Kinds}
+	if cfg.External != nil {
+		storeConfig.External = &replica.External{Name: cfg.External.Name, Dial: cfg.External.Dial}
 	}
-	rep, err := replica.Open(ctx, host, others, storage)
+	localStore, err := replica.Open(ctx, host, members, storeConfig)
 	if err != nil {
 		return nil, err
 	}
 
-	c := &Cluster{Peers: others, LocalStore: rep, local: host, ops: newOperations()}
-	c.assemble(cfg, log)
+	c := &Cluster{Peers: members, LocalStore: localStore, local: host, ops: core.NewOperations()}
+	c.buildFeatures(cfg, log)
+	env := &core.Env{
+		Config:     cfg,
+		Log:        log,
+		Ops:        c.ops,
+		Local:      c.local,
+		Peers:      c.Peers,
+		LocalStore: c.LocalStore,
+		Store:      c.LocalStore.Store(),
+		Endpoints:  c.Endpoints,
+		Clocks:     c.clocks,
+		Clones:     c.Clones,
+	}
+	c.buildComponents(env)
+	c.buildCommands(env)
 	return c, nil
 }
 
-// assemble builds each object from those before it.
-func (c *Cluster) assemble(cfg *Config, log *slog.Logger) {
-	dir, st, host := c.local.Dir(), c.LocalStore.Store(), connectedHost{c.local, c.Peers}
+// buildFeatures constructs the objects of the packages in cluster/feature.
+func (c *Cluster) buildFeatures(cfg *Config, log *slog.Logger) {
+	dir := c.local.Dir()
+	clusterStore := c.LocalStore.Store()
+	host := hostWithPeers{c.local, c.Peers}
+
 	ring, err := keyring.Load(dir.Keyring())
 	if err != nil {
 		log.Error("cannot read the sealing keys; will fetch them from other members", "err", err)
 	}
+	c.keyring = ring
+	c.sealer = sealing.New(ring, clusterStore, host, log)
+	c.authority = trust.New(clusterStore, host, cfg.Now, log)
+	c.stash = takeover.NewStash(dir.Stash())
+	c.ledger = takeover.NewLedger(clusterStore, c.stash, hostWithStore{c.local, c.LocalStore}, log)
 
-	sealer := sealing.New(ring, st, host, log)
-	authority := trust.New(st, host, cfg.Now, log)
-	stash := takeover.NewStash(dir.Stash())
-	ledger := takeover.NewLedger(st, stash, replicatingHost{c.local, c.LocalStore}, log)
 	c.Endpoints = endpointsync.New(host, endpointsync.Config{Dir: dir, Incarnation: c.local.State().Incarnation, Log: log})
 	c.Peers.Liveness.Notify(func(change liveness.Change) {
 		if change.Now.Alive() && !change.Was.Alive() {
-			c.Peers.ForgetSighting(change.ID)
+			c.Peers.ForgetSighting(change.ID) // the member is no longer in another part of a split cluster
 		}
 		c.Endpoints.StateChanged(change)
 	})
 
 	c.Clones = clones.New(clones.Config{
-		Local: c.local, Peers: c.Peers, Network: cfg.Network, Log: log, Marks: cfg.Machine, Has: cfg.hasAddress, Become: c.become,
+		Local:   c.local,
+		Peers:   c.Peers,
+		Network: cfg.Network,
+		Log:     log,
+		Marks:   cfg.Machine,
+		Has:     cfg.HasAddress,
+		Become:  c.applyStanding,
 	})
-
-	l := &layers{cfg: cfg, log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.LocalStore, store: st, presence: c.Endpoints}
-	l.clocks = clocks.New(clocks.Config{Host: host, Now: cfg.Now, Earliest: cfg.Earliest, File: dir.Clock(), Synced: clocks.Synced, Log: log})
-	l.clones = c.Clones
-	c.View = &View{layers: l, ledger: ledger}
-	c.Announcer = &Announcer{layers: l, due: wait.NewWakeup()}
-	c.Secrets = &Secrets{ops: c.ops, sealer: sealer}
-	c.Encryption = encryption.New(encryption.Config{Host: host, Store: st, Log: log, Leads: c.LocalStore.Leads})
-	c.Partitions = &Partitions{layers: l, ledger: ledger}
-	c.Trust = &Trust{layers: l, authority: authority, partitions: c.Partitions}
-	c.roster = &roster{layers: l}
-
-	own := &ownRole{layers: l, ring: ring, sealer: sealer, roster: c.roster, trust: c.Trust}
-	c.Roles = &Roles{layers: l, roster: c.roster, own: own, turn: make(chan struct{}, 1)}
-	desk := readmit.New(readmit.Config{
-		Log: log, Local: c.local, Store: st, Ledger: ledger, Authority: authority, Accepted: c.Partitions.checkAccepted,
-		AddPast: c.Peers.AddPast, Lacking: cfg.Lacking,
+	c.clocks = clocks.New(clocks.Config{
+		Host:     host,
+		Now:      cfg.Now,
+		Earliest: cfg.Earliest,
+		File:     dir.Clock(),
+		Synced:   clocks.Synced,
+		Log:      log,
 	})
-	admitter := &admission{layers: l, ring: ring, authority: authority, ledger: ledger, desk: desk}
-	dialer := reach.New(reach.Config{
-		Network: cfg.Network, Log: log, Local: c.local, Peers: c.Peers, Leader: c.LocalStore.Leader, CheckToken: authority.CheckToken,
+	c.Encryption = encryption.New(encryption.Config{Host: host, Store: clusterStore, Log: log, Leads: c.LocalStore.Leads})
+	c.reach = reach.New(reach.Config{
+		Network:    cfg.Network,
+		Log:        log,
+		Local:      c.local,
+		Peers:      c.Peers,
+		Leader:     c.LocalStore.Leader,
+		CheckToken: c.authority.CheckToken,
 	})
-	srv := &server{
-		layers: l, sealer: sealer, authority: authority, trust: c.Trust, roster: c.roster, roles: c.Roles, admission: admitter,
-		reach: dialer, encryption: c.Encryption,
-	}
-	c.lifecycle = &lifecycle{layers: l, ring: ring, announcer: c.Announcer, partitions: c.Partitions, roster: c.roster, server: srv}
-	c.addresses = &addressWatcher{layers: l, lifecycle: c.lifecycle, reach: dialer}
-	c.enlister = &enlister{layers: l, authority: authority, announcer: c.Announcer, admission: admitter, server: srv}
-
-	c.Membership = &Membership{
-		layers: l, ring: ring, authority: authority, view: c.View, partitions: c.Partitions, server: srv,
-		lifecycle: c.lifecycle, addresses: c.addresses,
-	}
-	c.Recovery = &Recovery{
-		layers: l, ring: ring, stash: stash, ledger: ledger, view: c.View, partitions: c.Partitions, server: srv, lifecycle: c.lifecycle,
-		membership: c.Membership,
-	}
 }
 
-// layers is what the objects of this package stand on. What one needs of another it names in its own fields.
-type layers struct {
-	cfg      *Config
-	log      *slog.Logger
-	ops      *operations
-	local    *local.Host
-	peers    *peers.Peers
-	replica  *replica.LocalStore
-	store    store.Store
-	presence *endpointsync.Replicator
-	clocks   *clocks.Watch
-	clones   *clones.Guard
+// buildComponents constructs the objects of the packages in cluster/component.
+func (c *Cluster) buildComponents(env *core.Env) {
+	c.View = view.New(env, c.ledger)
+	c.Partitions = partitions.NewTracker(env, c.ledger)
+	c.Secrets = credentials.NewSecrets(c.ops, c.sealer)
+	c.Trust = credentials.NewTrust(env, c.authority, c.Partitions)
+	c.roster = roster.New(env)
+	c.Announcer = roster.NewAnnouncer(env)
+	c.roleReconciler = roles.NewReconciler(env, c.keyring, c.sealer, c.roster, c.Trust)
+	c.Roles = roles.NewChanger(env, c.roster, c.roleReconciler)
+
+	c.port = lifecycle.NewPort(env, c.Trust, c.portServices)
+	c.lifecycle = lifecycle.New(env, lifecycle.Config{
+		Keyring:    c.keyring,
+		Announcer:  c.Announcer,
+		Roster:     c.roster,
+		Partitions: c.Partitions,
+		Port:       c.port,
+	})
+	c.addresses = lifecycle.NewAddressWatcher(env, c.port, c.lifecycle, c.reach)
 }
 
-// connectedHost implements endpointsync.Host, clocks.Host, sealing.Members, trust.Host and encryption.Host.
-type connectedHost struct {
+// buildCommands constructs the objects of the packages membership and recovery.
+func (c *Cluster) buildCommands(env *core.Env) {
+	readmission := readmit.New(readmit.Config{
+		Log:       env.Log,
+		Local:     c.local,
+		Store:     env.Store,
+		Ledger:    c.ledger,
+		Authority: c.authority,
+		Accepted:  c.Partitions.CheckAccepted,
+		AddPast:   c.Peers.AddPast,
+		Lacking:   env.Config.Lacking,
+	})
+	c.admitter = membership.NewAdmitter(env, c.keyring, c.authority, c.ledger, readmission)
+
+	joinClient := membership.NewJoinClient(env, c.roster)
+	membershipConfig := membership.Config{
+		Keyring:    c.keyring,
+		Authority:  c.authority,
+		View:       c.View,
+		Partitions: c.Partitions,
+		Roster:     c.roster,
+		Announcer:  c.Announcer,
+		Port:       c.port,
+		Lifecycle:  c.lifecycle,
+		Addresses:  c.addresses,
+		JoinClient: joinClient,
+	}
+	c.Membership = membership.New(env, membershipConfig)
+	c.externalJoiner = membership.NewExternalJoiner(env, membershipConfig, c.admitter)
+
+	c.Recovery = recovery.New(env, recovery.Config{
+		Keyring:    c.keyring,
+		Stash:      c.stash,
+		Ledger:     c.ledger,
+		View:       c.View,
+		Partitions: c.Partitions,
+		Port:       c.port,
+		Lifecycle:  c.lifecycle,
+		JoinClient: joinClient,
+	})
+}
+
+// hostWithPeers implements endpointsync.Host, clocks.Host, sealing.Members, trust.Host and encryption.Host.
+type hostWithPeers struct {
 	*local.Host
 	*peers.Peers
 }
 
-// replicatingHost implements takeover.Host.
-type replicatingHost struct {
+// hostWithStore implements takeover.Host.
+type hostWithStore struct {
 	*local.Host
-	replica *replica.LocalStore
+	localStore *replica.LocalStore
 }
 
-func (h replicatingHost) Replica() takeover.Replica { return h.replica.Backend() }
+func (h hostWithStore) Replica() takeover.Replica { return h.localStore.Backend() }

@@ -17,18 +17,18 @@ func TestNewerFieldsSurvive(t *testing.T) {
 		id := b.View.Self().ID
 		put(t, a, node.SpecKey(id), `{"labels":{"rack":"1"},"taints":["x"]}`)
 		put(t, a, keyspace.Takeover, `{"epoch":"0.x","node":"gone","at":"2026-11-24T12:00:00Z","missing":["`+string(id)+`"],"witness":"w"}`)
-		specs, err := NodeSpecs(t.Context(), a.LocalStore.Store())
+		specs, err := node.Specs(t.Context(), a.LocalStore.Store())
 		if err != nil || specs[id].Labels["rack"] != "1" {
 			t.Fatalf("%v, %v", specs, err)
 		}
 
-		if err := PutNodeSpec(t.Context(), b.LocalStore.Store(), id, NodeSpec{Labels: map[string]string{"rack": "2"}, Rev: specs[id].Rev}); err != nil {
+		if err := node.PutSpec(t.Context(), b.LocalStore.Store(), id, NodeSpec{Labels: map[string]string{"rack": "2"}, Rev: specs[id].Rev}); err != nil {
 			t.Fatal(err)
 		}
 
 		theirs := a.local.State().Fence()
 		theirs.Epoch = "0.y"
-		if _, err := a.Recovery.ledger.Readmit(t.Context(), id, append(theirs.Past, theirs.Epoch)); err != nil {
+		if _, err := a.ledger.Readmit(t.Context(), id, append(theirs.Past, theirs.Epoch)); err != nil {
 			t.Fatal(err)
 		}
 

@@ -1,44 +1,39 @@
 // Package cluster joins hosts into a cluster. It provides membership, liveness, a replicated store, and the location of
-// every endpoint on a global network.
+// every container's endpoint on a network that spans hosts.
 //
-// A new host is a cluster of one: its store works at once and nothing listens on the network. Init opens port 7946 to
-// other hosts, Join trades the cluster of one for another host's cluster, and Leave goes back. After the quorum is lost,
-// Recover or Restore start a new epoch, and the other hosts rejoin it.
+// A new host is standalone, a cluster of one: its store works at once and nothing listens on the network. Init opens port
+// 7946 to other hosts, Join enters another host's cluster, and Leave makes the host standalone again. After the quorum is
+// lost, Recover (a takeover) or Restore starts a new generation of the store, called an epoch, and the other hosts rejoin.
 //
-// A manager has the whole store and the cluster's keys. A worker has a filtered feed of the store, and nobody takes its word
-// for anything but its own affairs.
+// A manager has the whole store and the cluster's keys. A worker has a filtered feed of the store, and may write only the
+// records that concern the worker itself.
 //
 // With Config.External, an external store replaces raft. There is no Init then: managers find the cluster in that store,
 // or create it there, and register themselves. Anyone who can read that store is fully trusted, because it holds the CA's
 // key. Workers Join through a manager as usual.
 //
-// # Objects
-//
-// Open returns a Cluster, which only assembles, starts and closes these objects. Each uses only those above it.
-//
-//	local.Host           this host's key, cluster.json and the node table
-//	peers.Peers          the control port: who is alive or in another epoch, calls and streams
-//	replica.Replica      this host's copy of the store, its leader and its voters
-//	endpointsync.Replicator  the endpoint records
-//	clones.Guard         whether this machine is the host, or a copy of it
-//	View                 the members and the status, read only
-//	Announcer            writes this host's node record
-//	Secrets              seals and opens secrets
-//	encryption.Keeper    whether containers' packets are encrypted, and the hosts' keys for that
-//	Partitions           what remains to be merged after a takeover
-//	Trust                join tokens, the CA and this host's certificate
-//	roster, admission    who is a member; letting hosts in
-//	ownRole, Roles       what this host holds for its role; promotion and demotion
-//	server, lifecycle    what the port serves; reopening the port and the replica
-//	Membership           Init, Join, Advertise, Leave and Remove
-//	Recovery             Recover, Rejoin, Return, Backup and Restore
-//
-// A daemon builds itself on them, and then passes its Handlers to Start.
+// This package only assembles, starts and closes the objects of the packages below it. A daemon calls Open, builds itself
+// on the fields of Cluster, and then passes its Handlers to Start.
 //
 // # Layers
 //
-// The objects are made of the packages in five folders. Each folder imports only those below it here. The channels between hosts
-// are listed in docs/design/channels.md.
+// Each layer imports only the layers that follow it here, which testing/arch enforces. The channels between hosts are listed
+// in docs/design/channels.md.
+//
+// The commands, each package a layer:
+//
+//	recovery      recover from a lost quorum, rejoin, back up and restore
+//	membership    init, join, advertise, leave and remove; admitting other hosts; joining through an external store
+//
+// component, the long-lived parts of a member, each package a layer:
+//
+//	lifecycle     opens and reopens the control port and the local store, and follows changes of address
+//	roles         promotion and demotion
+//	roster        the table of members, and this host's own record
+//	credentials   keeps this host's certificate and keys current
+//	partitions    what remains to be merged after a takeover
+//	view          the members and the status, read only
+//	core          the configuration, the operation lock, and the Env that all components share
 //
 // feature, what members do together:
 //
@@ -53,7 +48,7 @@
 //	clones        keeps a copy of a host's disk out, and lets a new machine replace a dead one
 //	backup        the backup file
 //
-// replica, this host's copy of the store:
+// replica, the LocalStore, which is this host's copy of the store:
 //
 //	feed          the Store of a worker
 //	voters        chooses raft's voters and hands leadership over
@@ -78,7 +73,7 @@
 //	node          a host's record, its state and the version gate
 //	records       endpoint records and their merge rules
 //	statedir      the files in Config.Dir, and the content of cluster.json
-//	machine       the marks that tell a machine from its disk, and its standing
+//	machine       the identifiers that tell a machine from its clones
 //	fence         a cluster's epochs
 //	identity      node keys, certificates and the token format
 //	keyring       the file of sealing keys
@@ -89,10 +84,10 @@
 //	raft          the Store that managers replicate among themselves
 //	journal       the Store in etcd, Consul or ZooKeeper
 //	history       whether two replicas have applied the same transactions
-//	memstore      the Store in memory, on which both rest
+//	memstore      the Store in memory, on which raft and journal build
 //
 // # Locks
 //
-// The lock in operations is held for a whole operation, including its network calls, and is taken first. Each object
-// guards its own state with its own mutex. That of Peers may be taken under that of local.Host, never the reverse.
+// The lock in core.Operations is held for a whole operation, including its network calls, and is taken first. Each object
+// guards its own state with its own mutex. The mutex of Peers may be taken under the mutex of local.Host, never the reverse.
 package cluster

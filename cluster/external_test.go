@@ -12,6 +12,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/membership"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/external"
 	"github.com/minictl/minictl/cluster/store/journal"
@@ -206,7 +207,7 @@ func TestExternalCloseWhileComingIn(t *testing.T) {
 				close(trying)
 			}
 			if calls > 1 { // the next try is due before the end can be seen
-				<-time.After(enlistPause + enlistPause/2)
+				<-time.After(membership.ExternalJoinInterval + membership.ExternalJoinInterval/2)
 			}
 			return InitOptions{}, errdefs.ErrUnavailable
 		}
@@ -405,6 +406,11 @@ func TestExternalChange(t *testing.T) {
 
 // An older release needs the identity at the top of its record. This one reads every form that a release has written.
 func TestExternalKeepsOldReleasesOut(t *testing.T) {
+	type clusterRecord struct { // as an older release declares it
+		Cluster string `json:"cluster"`
+		Epoch   string `json:"epoch"`
+	}
+
 	bubble(t, func(t *testing.T) {
 		a, _, r := externalPair(t)
 		nested := func() bool {
@@ -431,22 +437,13 @@ func TestExternalKeepsOldReleasesOut(t *testing.T) {
 	})
 }
 
-func FuzzDecodeClusterRecord(f *testing.F) {
-	f.Add([]byte(`{"cluster":"c","epoch":"1.a"}`))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		if x, err := decodeClusterRecord(b); err == nil && (x.Cluster == "" || x.Epoch == "") {
-			t.Errorf("%+v was accepted", x)
-		}
-	})
-}
-
-// TestExternalNeedsNoRaftPeer: an address change runs ensureMember, which must not wait for a raft that does not exist.
+// TestExternalNeedsNoRaftPeer: an address change runs EnsureRaftPeer, which must not wait for a raft that does not exist.
 func TestExternalNeedsNoRaftPeer(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, _, _ := externalPair(t)
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
-		if a.roster.ensureMember(ctx); ctx.Err() != nil {
+		if a.roster.EnsureRaftPeer(ctx); ctx.Err() != nil {
 			t.Error("still asking to become a raft peer")
 		}
 	})

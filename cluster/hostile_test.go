@@ -20,6 +20,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/records"
 	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/feature/readmit"
+	"github.com/minictl/minictl/cluster/membership"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/network/transport"
 	"github.com/minictl/minictl/cluster/store"
@@ -31,7 +32,7 @@ import (
 func call[Req any](t *testing.T, h, to *host, name string, req Req) (json.RawMessage, error) {
 	t.Helper()
 	protocol := map[string]transport.Protocol{
-		callRejoin.Name: transport.Rejoin, readmit.CallPreview.Name: transport.Rejoin, "renew": transport.Renew,
+		membership.CallRejoin.Name: transport.Rejoin, readmit.CallPreview.Name: transport.Rejoin, "renew": transport.Renew,
 	}[name]
 	if protocol == "" {
 		protocol = transport.RPC
@@ -299,7 +300,7 @@ func TestWorkerRejoinsFromNowhere(t *testing.T) {
 		a := managers(t, 1)[0]
 		w := newWorker(t, "w", a)
 
-		_, err := call(t, w, a, callRejoin.Name, readmit.Request{Fence: fence.Fence{Cluster: a.local.State().Cluster, Epoch: "x"}, Discard: true})
+		_, err := call(t, w, a, membership.CallRejoin.Name, readmit.Request{Fence: fence.Fence{Cluster: a.local.State().Cluster, Epoch: "x"}, Discard: true})
 		if err != nil || has(t, a, keyspace.Takeover, true) || has(t, a, keyspace.Epochs, true) {
 			t.Errorf("the cluster has recorded a takeover, or: %v", err)
 		}

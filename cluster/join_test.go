@@ -15,6 +15,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/identity"
 	"github.com/minictl/minictl/cluster/data/keyspace"
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/feature/trust"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/testing/memnet"
@@ -254,7 +255,7 @@ func TestJoinDrained(t *testing.T) {
 
 		id := b.View.Self().ID
 		record, _, err := store.Get(t.Context(), a.LocalStore.Store(), keyspace.NodePrefix+string(id), true)
-		specs, err2 := NodeSpecs(t.Context(), a.LocalStore.Store())
+		specs, err2 := node.Specs(t.Context(), a.LocalStore.Store())
 		if spec := specs[id]; spec.Availability != "drain" || spec.Rev > record.Rev {
 			t.Errorf("spec %+v, record of revision %d: %v", spec, record.Rev, errors.Join(err, err2))
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/replica/voters"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/testing/memnet"
@@ -30,7 +31,7 @@ func TestLeaderDoesNotConfirmItsOwnLeave(t *testing.T) {
 		s.crash(s.hosts[1])
 		eventually(t, "the other is down", func() bool { return len(c.Peers.Live()) == 0 })
 
-		if err := c.Membership.askForget(t.Context(), c.Peers, c.View.Self().ID); !errdefs.IsUnavailable(err) {
+		if err := c.roster.RequestRemoval(t.Context(), c.Peers, c.View.Self().ID); !errdefs.IsUnavailable(err) {
 			t.Errorf("asked to be forgotten: %v", err)
 		}
 	})
@@ -54,7 +55,7 @@ func TestLearnerLeaves(t *testing.T) {
 		old := b.View.Self().ID
 		put(t, a, "address/n/10.0.0.2", `{"node":"`+string(a.View.Self().ID)+`"}`)
 		put(t, b, "address/n/10.0.0.3", `{"node":"`+string(old)+`"}`)
-		if err := PutNodeSpec(t.Context(), a.LocalStore.Store(), old, NodeSpec{Labels: map[string]string{"a": "b"}}); err != nil {
+		if err := node.PutSpec(t.Context(), a.LocalStore.Store(), old, NodeSpec{Labels: map[string]string{"a": "b"}}); err != nil {
 			t.Fatal(err)
 		}
 
@@ -161,7 +162,7 @@ func TestLastMembersInterruptedLeaveIsFinished(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a := newHost(t, "a")
 		a.init(t)
-		if err := errors.Join(a.Membership.setLeaving(true), a.Close()); err != nil {
+		if err := errors.Join(a.markLeaving(), a.Close()); err != nil {
 			t.Fatal(err)
 		}
 		a.open(t)
@@ -234,4 +235,9 @@ func TestLeaveOnAFullDisk(t *testing.T) {
 		b.join(t, a)
 		agree(t, a, b)
 	})
+}
+
+// markLeaving saves the state of a daemon that has begun to leave.
+func (h *host) markLeaving() error {
+	return h.local.Update(func(state *statedir.State) { state.Leaving = true })
 }

@@ -343,7 +343,7 @@ func TestCertificateIsRenewed(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		ca, err := a.Trust.authority.Authority(t.Context())
+		ca, err := a.authority.Authority(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -370,7 +370,7 @@ func TestCertificateIsRenewed(t *testing.T) {
 		b.open(t)
 		eventually(t, "b is back", func() bool { return a.alive() == "a b" && b.alive() == "a b" })
 		before := a.Peers.Session().Transport.Credentials()
-		if err := a.Trust.renewRunning(time.Now().Add(80 * 24 * time.Hour)); err != nil {
+		if err := a.Trust.RenewLocally(time.Now().Add(80 * 24 * time.Hour)); err != nil {
 			t.Fatal(err)
 		}
 

@@ -1,18 +1,9 @@
 package cluster
 
 import (
-	"context"
-	"net/netip"
 	"slices"
-	"time"
 
 	"github.com/minictl/minictl/cluster/data/node"
-)
-
-// Default ports: control plane (TCP and UDP) and VXLAN (UDP, RFC 7348).
-const (
-	ControlPort  = 7946
-	DataPathPort = 4789
 )
 
 // NodeID identifies a node.
@@ -20,6 +11,9 @@ type NodeID = node.ID
 
 // Node is a host's record in the cluster.
 type Node = node.Node
+
+// NodeSpec holds the settings that users give a node.
+type NodeSpec = node.Spec
 
 // Role says how far a node is trusted.
 type Role = node.Role
@@ -45,7 +39,7 @@ const (
 	Up         = node.Up
 )
 
-// StateOf returns the state of the member with an ID; Down if there is no such member.
+// StateOf returns the state of the member with the given ID, or Down if there is no such member.
 func StateOf(members []Member, id string) State {
 	for _, m := range members {
 		if string(m.ID) == id {
@@ -55,7 +49,7 @@ func StateOf(members []Member, id string) State {
 	return Down
 }
 
-// NameOf returns the name of the member with an ID; the ID itself if there is no such member.
+// NameOf returns the name of the member with the given ID, or the ID itself if there is no such member.
 func NameOf(members []Member, id string) string {
 	for _, m := range members {
 		if string(m.ID) == id {
@@ -65,41 +59,7 @@ func NameOf(members []Member, id string) string {
 	return id
 }
 
-// Hosts returns the members that run containers.
+// Hosts returns the members that run containers: all except the witnesses, which only vote.
 func Hosts(members []Member) []Member {
 	return slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return m.Witness })
-}
-
-// InitOptions are a node's addresses. Advertise is where the others reach it; port 0 means ControlPort.
-// DataPath defaults to that address and DataPathPort to 4789.
-type InitOptions struct {
-	Advertise    netip.AddrPort
-	DataPath     netip.Addr
-	DataPathPort uint16
-	MTU          int
-	Encrypt      bool // for Init only
-
-	// Bind and DataPathBind are the local addresses to use, if they differ. See Node for these and DialOut.
-	Bind         netip.AddrPort
-	DataPathBind netip.Addr
-	DialOut      bool
-
-	// Prepare, if set, is called by Init once the addresses are in effect. If it fails, Init is undone and the store is kept.
-	Prepare func(context.Context) error
-}
-
-func (o InitOptions) node(self Node) Node {
-	if o.Advertise.Port() == 0 {
-		o.Advertise = netip.AddrPortFrom(o.Advertise.Addr(), ControlPort)
-	}
-	if !o.DataPath.IsValid() {
-		o.DataPath, o.DataPathBind = o.Advertise.Addr(), o.Bind.Addr()
-	}
-	if o.DataPathPort == 0 {
-		o.DataPathPort = DataPathPort
-	}
-	self.Addr, self.DataPath, self.DataPathPort, self.MTU = o.Advertise, o.DataPath, o.DataPathPort, o.MTU
-	self.Bind, self.DataPathBind, self.DialOut = o.Bind, o.DataPathBind, o.DialOut
-	self.Joined = time.Now().UTC().Truncate(time.Second)
-	return self
 }

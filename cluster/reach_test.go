@@ -79,7 +79,7 @@ func wantRefusedJoin(t *testing.T, h, manager *host, o JoinOptions, words ...str
 func rewriteSelf(t *testing.T, h *host, change func(*Node)) {
 	t.Helper()
 	h.local.SetSelf(change)
-	h.Announcer.due.Send()
+	h.Announcer.Announce()
 	pass(time.Second)
 }
 

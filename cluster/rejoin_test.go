@@ -111,10 +111,10 @@ func TestTrafficOutlivesATakeover(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		if !stuck.ops.tryLock() { // keeps it from rejoining
+		if !stuck.ops.TryLock() { // keeps it from rejoining
 			t.Fatal("an operation is under way")
 		}
-		defer stuck.ops.unlock()
+		defer stuck.ops.Unlock()
 
 		a.close(t)
 		b.recover(t)

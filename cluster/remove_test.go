@@ -81,7 +81,7 @@ func TestRemovedWhileAway(t *testing.T) {
 		if err := c.Partitions.Settled(t.Context(), c.View.Epoch()); err != nil {
 			t.Fatal(err)
 		}
-		if list, err := c.Recovery.stash.Load(); err != nil || len(list) > 0 {
+		if list, err := c.stash.Load(); err != nil || len(list) > 0 {
 			t.Errorf("left: %v, %v", list, err)
 		}
 		if len(b.View.Members()) != 3 || len(b.View.Status().Missing) != 1 {
@@ -112,7 +112,7 @@ func removedOnTheOtherSide(t *testing.T, leaves bool) {
 	eventually(t, "those who are there have all", func() bool { return a.LocalStore.Synced(t.Context()) == nil })
 	eventually(t, "three vote", func() bool { return a.LocalStore.IsVoter(c.View.Self().ID) && a.LocalStore.IsVoter(d.View.Self().ID) })
 	c.close(t)
-	if err := a.Recovery.ledger.StashEpoch(t.Context(), a.LocalStore.Kinds(), math.MaxUint64); err != nil { // as a daemon does that dies before it has given its side up
+	if err := a.ledger.StashEpoch(t.Context(), a.LocalStore.Kinds(), math.MaxUint64); err != nil { // as a daemon does that dies before it has given its side up
 		t.Fatal(err)
 	}
 

@@ -86,7 +86,7 @@ func TestDemote(t *testing.T) {
 				h, other := all[c.of], all[(c.of+1)%c.hosts]
 				put(t, other, "network/n1", "{}")
 				giveSecret(t, other, "own", "password")
-				secrets, oldKey := managersOnly(t, other), other.Membership.ring.Keys()[0]
+				secrets, oldKey := managersOnly(t, other), other.keyring.Keys()[0]
 				neverLoses(t, h, "network/n1")
 
 				setRole(t, all[c.by], h, Worker)

@@ -135,13 +135,13 @@ func TestWorkerRejoinsDuringARotation(t *testing.T) {
 		b.recover(t)
 		eventually(t, "v is in the new epoch", func() bool { return v.View.Epoch() == b.View.Epoch() && b.alive() == "b v" })
 
-		v.ops.lock() // v cannot renew, which holds the rotation at its first step
+		v.ops.Lock() // v cannot renew, which holds the rotation at its first step
 		if err := b.Trust.RotateAuthority(t.Context()); err != nil {
 			t.Error(err)
 		}
 		w.open(t)
 		pass(30 * time.Second)
-		v.ops.unlock()
+		v.ops.Unlock()
 
 		if got := b.alive(); got != "b v w" {
 			t.Fatalf("alive: %s", got)

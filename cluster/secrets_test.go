@@ -29,7 +29,7 @@ func opens(t *testing.T, h *host, sealed []byte, want string) {
 // forgetful is a host as one is whose minictl was older when the others made the keys.
 func forgetful(t *testing.T, h *host) {
 	t.Helper()
-	if err := h.Recovery.ring.Forget(); err != nil {
+	if err := h.keyring.Forget(); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -60,7 +60,7 @@ func TestSecretsOfAllMembers(t *testing.T) {
 		}
 
 		for _, p := range pairs {
-			for _, k := range a.Recovery.ring.Keys() {
+			for _, k := range a.keyring.Keys() {
 				if strings.Contains(string(p.Value), string(k)) {
 					t.Errorf("%s has the key", p.Key)
 				}
@@ -103,7 +103,7 @@ func TestMissedKeyIsFetched(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "b has the key", func() bool { _, ok := b.Recovery.ring.Key(id); return ok })
+		eventually(t, "b has the key", func() bool { _, ok := b.keyring.Key(id); return ok })
 	})
 }
 

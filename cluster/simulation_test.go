@@ -500,7 +500,7 @@ func (s *simulation) forgive(lost *simHost) {
 			continue
 		}
 		pairs, _, _ := c.LocalStore.Store().Range(s.t.Context(), keyspace.NetworkPrefix, false)
-		before, _ := c.Recovery.stash.Load()
+		before, _ := c.stash.Load()
 		for _, p := range pairs {
 			known[p.Key] = true
 		}

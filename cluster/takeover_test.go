@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -139,17 +138,13 @@ func TestLeavingDuringATakeover(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		if err := a.Membership.setLeaving(true); err != nil {
+		if err := a.markLeaving(); err != nil {
 			t.Fatal(err)
 		}
 
 		a.close(t)
 		b.recover(t)
 		a.open(t)
-		if hasForgotten(fmt.Errorf("dial b: %w: %w", transport.ErrFenced, errdefs.ErrPermissionDenied)) || !hasForgotten(errdefs.ErrPermissionDenied) {
-			t.Error("who waits for a after a takeover is taken for one that does not know it")
-		}
-
 		eventually(t, "a has left", func() bool { return !a.View.Clustered() })
 		eventually(t, "b has heard of it", func() bool { return len(b.View.Members()) == 1 && len(b.View.Status().Missing) == 0 })
 	})
@@ -244,7 +239,7 @@ func TestTakeover(t *testing.T) {
 		a.open(t)
 		agree(t, a, b)
 		later := Leftover{Pair: store.Pair{Key: "network/again", Value: []byte("{}")}} // of another takeover, while the daemon looked at the first's
-		if err := errors.Join(a.Recovery.stash.Update(func(list []Leftover) []Leftover { return append(list, later) }), a.Partitions.ForgetBefore(t.Context(), pairs)); err != nil {
+		if err := errors.Join(a.stash.Update(func(list []Leftover) []Leftover { return append(list, later) }), a.Partitions.ForgetBefore(t.Context(), pairs)); err != nil {
 			t.Fatal(err)
 		}
 

@@ -162,7 +162,7 @@ func TestFinishRotation(t *testing.T) {
 		a, b := pair(t)
 		was := b.Peers.Session().Transport.Credentials().CA
 
-		b.ops.lock() // it does not get to it
+		b.ops.Lock() // it does not get to it
 		if err := a.Trust.RotateAuthority(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -177,7 +177,7 @@ func TestFinishRotation(t *testing.T) {
 		}
 
 		settled(t, a)
-		b.ops.unlock()
+		b.ops.Unlock()
 
 		eventually(t, "b follows", func() bool { return !b.Peers.Session().Transport.Credentials().CA.Equal(was) })
 		eventually(t, "they talk", func() bool {
@@ -196,13 +196,13 @@ func TestRenewIsForOneself(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		if _, err := a.Trust.serveRenew(t.Context(), trust.RenewRequest{Request: csr, Generation: 0}); !errdefs.IsFailedPrecondition(err) {
+		if _, err := a.Trust.ServeRenew(t.Context(), trust.RenewRequest{Request: csr, Generation: 0}); !errdefs.IsFailedPrecondition(err) {
 			t.Errorf("no newer authority: %v", err)
 		}
 		if err := a.Trust.RotateAuthority(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := a.Trust.serveRenew(t.Context(), trust.RenewRequest{Request: csr, Generation: 0}); !errdefs.IsPermissionDenied(err) {
+		if _, err := a.Trust.ServeRenew(t.Context(), trust.RenewRequest{Request: csr, Generation: 0}); !errdefs.IsPermissionDenied(err) {
 			t.Errorf("somebody else's certificate: %v", err)
 		}
 

@@ -91,7 +91,7 @@ func managersOnly(t *testing.T, h *host) map[string][]byte {
 	if h.cfg.External == nil {
 		out["the managers' token"] = []byte(strings.Split(h.token(t), "-")[2])
 	}
-	for _, k := range h.Membership.ring.Keys() {
+	for _, k := range h.keyring.Keys() {
 		out["sealing key "+k.ID()] = k
 	}
 	return out
@@ -356,7 +356,7 @@ func TestWorkerFollowsATakeover(t *testing.T) {
 		if err := w.Partitions.Settled(t.Context(), w.View.Epoch()); err != nil {
 			t.Fatal(err)
 		}
-		if last, _ := b.View.ledger.Last(t.Context()); slices.Contains(slices.Concat(last.Settling, last.Missing), w.id()) {
+		if last, _ := b.ledger.Last(t.Context()); slices.Contains(slices.Concat(last.Settling, last.Missing), w.id()) {
 			t.Errorf("the worker is still awaited: %+v", last)
 		}
 		if found := onDisk(t, w, managersOnly(t, b)); found != nil || !w.View.Self().IsWorker() {

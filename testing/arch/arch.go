@@ -44,7 +44,11 @@ var only = map[string][]string{
 // layers are the folders of two trees, lowest first. Each imports only those before it, and a tree's own package is above them
 // all. Tests are exempt.
 var layers = map[string][]string{
-	"cluster": {"store", "data", "network", "replica", "feature"},
+	"cluster": {
+		"store", "data", "network", "replica", "feature",
+		"component/core", "component/view", "component/partitions", "component/credentials", "component/roster", "component/roles",
+		"component/lifecycle", "membership", "recovery",
+	},
 	"cmd/internal": {
 		"pkg", "api", "cli", "services", "edge",
 		"host/config", "host/state", "host/quorum", "host/storage", "host/network", "host/engine", "host/members", "host/sysinfo", "host",

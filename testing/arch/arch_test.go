@@ -45,6 +45,8 @@ func TestRulesCanFail(t *testing.T) {
 		{"netdriver/nl/a.go", imp("github.com/vishvananda/netlink", "github.com/vishvananda/netns"), ""},
 		{"cluster/a.go", imp("github.com/hashicorp/memberlist"), "which only cluster/network/gossip"},
 		{"cluster/network/gossip/a.go", imp("github.com/hashicorp/memberlist"), ""},
+		{"cluster/membership/a.go", imp(Module + "/cluster/recovery"), "not a layer below it"},
+		{"cluster/component/roster/a.go", imp(Module + "/cluster/component/lifecycle"), "not a layer below it"},
 		{"cluster/a.go", imp("github.com/hashicorp/raft"), "which only cluster/store/raft"},
 		{"cluster/store/journal/a.go", imp("go.etcd.io/etcd/client/v3"), "which only cluster/store/etcd"},
 		{"cluster/store/zk/a.go", imp("github.com/hashicorp/consul/api"), "which only cluster/store/consul"},

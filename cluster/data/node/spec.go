@@ -39,7 +39,8 @@ func Specs(ctx context.Context, s store.Store) (map[ID]Spec, error) {
 	return out, nil
 }
 
-// Count returns the number of nodes in the local replica.
+// Count returns the number of nodes in the local store. A host's list of members can lag behind: while the store replays its
+// log, that list may have nodes that were removed since.
 func Count(ctx context.Context, s store.Store) (int, error) {
 	pairs, _, err := s.Range(ctx, keyspace.NodePrefix, false)
 	if err != nil {

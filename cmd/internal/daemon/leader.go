@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/edge/certs"
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/services/control"
@@ -22,7 +23,7 @@ import (
 func runLeaderLoops(
 	ctx context.Context, g *errgroup.Group, runner leadership.Runner, cl *cluster.Cluster, h *host.Host, nodesChanged wait.Wakeup,
 ) error {
-	nodes, err := cluster.WatchNodes(ctx, cl.LocalStore.Store())
+	nodes, err := node.Watch(ctx, cl.LocalStore.Store())
 	if err != nil {
 		return err
 	}

@@ -20,6 +20,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/kinds"
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/agent"
@@ -144,7 +145,7 @@ func (h *host) boot() {
 	})
 
 	run(func(ctx context.Context) error {
-		specs, err := cluster.WatchNodes(ctx, c.LocalStore.Store())
+		specs, err := node.Watch(ctx, c.LocalStore.Store())
 		for range specs {
 			wake()
 		}
@@ -423,7 +424,7 @@ func (h *host) Instances() []volume.Instance {
 
 // nodes are the hosts as the scheduler is told of them.
 func (h *host) nodes(ctx context.Context) ([]swarm.Node, error) {
-	specs, err := cluster.NodeSpecs(ctx, h.cluster.LocalStore.Store())
+	specs, err := node.Specs(ctx, h.cluster.LocalStore.Store())
 	if err != nil {
 		return nil, err
 	}

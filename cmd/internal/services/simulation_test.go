@@ -21,6 +21,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/fence"
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -308,7 +309,7 @@ func (s *simulation) use() {
 
 // drain takes a host out of service, or back if it is. There is one at most.
 func (s *simulation) drain(ctx context.Context, manager, h *host) {
-	specs, err := cluster.NodeSpecs(ctx, manager.cluster.LocalStore.Store())
+	specs, err := node.Specs(ctx, manager.cluster.LocalStore.Store())
 	if err != nil {
 		s.t.Error(err)
 	}
@@ -326,7 +327,7 @@ func (s *simulation) drain(ctx context.Context, manager, h *host) {
 	} else {
 		spec.Availability = drained
 	}
-	if cluster.PutNodeSpec(ctx, manager.cluster.LocalStore.Store(), id, spec) == nil {
+	if node.PutSpec(ctx, manager.cluster.LocalStore.Store(), id, spec) == nil {
 		s.note("drained or back", h)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/edge/supervisor"
 	"github.com/minictl/minictl/cmd/internal/edge/wire"
@@ -34,7 +35,7 @@ type hostState struct {
 
 // proxyHosts returns the members of the cluster that should run a proxy, including the ones that are down.
 func (b *Backend) proxyHosts(ctx context.Context, settings object.Edge) ([]cluster.Member, error) {
-	specs, err := cluster.NodeSpecs(ctx, b.Store)
+	specs, err := node.Specs(ctx, b.Store)
 	if err != nil {
 		return nil, err
 	}

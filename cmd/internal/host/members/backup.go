@@ -9,6 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/feature/backup"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/network/advertise"
 )
@@ -26,8 +27,8 @@ func (ms *Members) ClusterBackup(ctx context.Context, w io.Writer) error {
 }
 
 // ClusterRestore makes this host the one that wrote the backup.
-func (ms *Members) ClusterRestore(ctx context.Context, req api.ClusterRestoreRequest, backup io.Reader) (r api.ClusterRestoreResponse, err error) {
-	b, err := cluster.ReadBackup(backup)
+func (ms *Members) ClusterRestore(ctx context.Context, req api.ClusterRestoreRequest, file io.Reader) (r api.ClusterRestoreResponse, err error) {
+	b, err := backup.Read(file)
 	if err != nil {
 		return r, err
 	}

@@ -8,13 +8,13 @@ import (
 	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 )
 
 // Run publishes node events until ctx ends. The nodes found at the start cause none.
 func (ms *Members) Run(ctx context.Context) {
-	changes, err := cluster.WatchNodes(ctx, ms.cfg.Replica.Store())
+	changes, err := node.Watch(ctx, ms.cfg.Replica.Store())
 	if err != nil {
 		return // the cluster is closed
 	}

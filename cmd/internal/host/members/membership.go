@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/feature/encryption"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -139,7 +140,7 @@ func joinNotice(self cluster.Node) string {
 // joined describes the cluster that this host has joined.
 // Nodes are counted in the store, because a new member lists long-removed ones while it replays the log.
 func (ms *Members) joined(ctx context.Context) api.ClusterJoinResponse {
-	nodes, err := cluster.CountNodes(ctx, ms.cfg.Replica.Store())
+	nodes, err := node.Count(ctx, ms.cfg.Replica.Store())
 	if err != nil {
 		nodes = len(ms.cfg.Cluster.Members())
 	}

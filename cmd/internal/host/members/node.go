@@ -13,6 +13,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/keyspace"
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -118,7 +119,7 @@ func (ms *Members) NodeUpdate(ctx context.Context, ref string, version uint64, s
 		return err
 	}
 
-	err = cluster.PutNodeSpec(ctx, ms.cfg.Replica.Store(), id, cluster.NodeSpec{
+	err = node.PutSpec(ctx, ms.cfg.Replica.Store(), id, cluster.NodeSpec{
 		Labels: spec.Labels, Availability: string(spec.Availability), Rev: store.Revision(max(version, 1) - 1),
 	})
 	if errdefs.IsConflict(err) {
@@ -167,7 +168,7 @@ func (ms *Members) checkNodeSpec(now swarm.Node, spec swarm.NodeSpec) error {
 
 // swarmNodes returns members in docker's form.
 func (ms *Members) swarmNodes(ctx context.Context, members []cluster.Member, tls swarm.TLSInfo) ([]swarm.Node, error) {
-	specs, err := cluster.NodeSpecs(ctx, ms.cfg.Replica.Store())
+	specs, err := node.Specs(ctx, ms.cfg.Replica.Store())
 	if err != nil {
 		return nil, err
 	}

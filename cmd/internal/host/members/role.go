@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/component/roles"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/quorum/summary"
@@ -33,7 +34,7 @@ func (ms *Members) explainRole(name string, err error) error {
 	switch {
 	case errdefs.IsUnavailable(err):
 		return ms.cfg.Quorum.Explain("change the role of "+name, err)
-	case errors.Is(err, cluster.ErrLastManager): // in docker's form
+	case errors.Is(err, roles.ErrLastManager): // in docker's form
 		return apierror.Invalid("rpc error: code = FailedPrecondition desc = %s", apierror.Sentence(err))
 	}
 	return err

@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/component/roles"
 	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
@@ -19,23 +20,23 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/hosttest"
 )
 
-// roles notes the changes that are asked for.
-type roles struct {
+// fakeRoles notes the changes that are asked for.
+type fakeRoles struct {
 	refusal error
 	set     []string
 }
 
-func (r *roles) Check(cluster.NodeID, cluster.Role) error { return r.refusal }
+func (r *fakeRoles) Check(cluster.NodeID, cluster.Role) error { return r.refusal }
 
-func (r *roles) Set(_ context.Context, id cluster.NodeID, role cluster.Role) (bool, error) {
+func (r *fakeRoles) Set(_ context.Context, id cluster.NodeID, role cluster.Role) (bool, error) {
 	r.set = append(r.set, fmt.Sprint(id, " ", role))
 	return true, r.refusal
 }
 
 // mixedCluster returns the named host of a cluster that has every kind of member. Only the voter is down.
-func mixedCluster(t *testing.T, self string) (*hosttest.Host, *roles) {
+func mixedCluster(t *testing.T, self string) (*hosttest.Host, *fakeRoles) {
 	t.Helper()
-	h, r := hosttest.New(t, memstore.New(), self), &roles{}
+	h, r := hosttest.New(t, memstore.New(), self), &fakeRoles{}
 	h.Reconfigure(t, func(cfg *host.Config) { cfg.Trust, cfg.Roles = noAuthority{}, r })
 
 	for _, n := range []cluster.Node{
@@ -120,7 +121,7 @@ func TestNodeUpdateChangesTheRole(t *testing.T) {
 		t.Errorf("a promotion: %v, roles %v", err, r.set)
 	}
 
-	r.refusal = cluster.ErrLastManager
+	r.refusal = roles.ErrLastManager
 	err := update("voter", 1, "worker")
 	if !errdefs.IsInvalidArgument(err) || err.Error() != "rpc error: code = FailedPrecondition desc = "+r.refusal.Error() {
 		t.Errorf("the last manager: %v", err)

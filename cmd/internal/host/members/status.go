@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/network/networks"
@@ -88,7 +89,7 @@ func (ms *Members) figures(ctx context.Context, v summary.View) api.ClusterStatu
 		s.Leader = string(id)
 	}
 
-	specs, _ := cluster.NodeSpecs(ctx, ms.cfg.Replica.Store()) // the status is needed most when the store fails
+	specs, _ := node.Specs(ctx, ms.cfg.Replica.Store()) // the status is needed most when the store fails
 	votes := slices.ContainsFunc(v.Members, func(m cluster.Member) bool { return m.Voter })
 	for _, m := range v.Members {
 		n := nodeStatus(m, ms.roleOf(m), specs[m.ID], v.Lags)

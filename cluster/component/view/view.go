@@ -1,0 +1,155 @@
+// Package view reports the cluster's members and status as this host sees them.
+package view
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/minictl/minictl/cluster/component/core"
+	"github.com/minictl/minictl/cluster/data/machine"
+	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/feature/clocks"
+	"github.com/minictl/minictl/cluster/feature/clones"
+	"github.com/minictl/minictl/cluster/feature/takeover"
+	"github.com/minictl/minictl/cluster/network/gossip"
+	"github.com/minictl/minictl/cluster/network/peers"
+	"github.com/minictl/minictl/cluster/replica"
+)
+
+// View is the cluster as this host sees it. It changes nothing and contacts nobody.
+type View struct {
+	env    *core.Env
+	ledger *takeover.Ledger
+}
+
+// New returns a View.
+func New(env *core.Env, ledger *takeover.Ledger) *View {
+	return &View{env: env, ledger: ledger}
+}
+
+// ID returns the cluster's UUID.
+func (v *View) ID() string { return v.env.Local.State().Cluster }
+
+// Epoch returns the current epoch, "<counter>.<random>". A new epoch starts with each takeover, in which one host
+// continues the cluster after the quorum was lost.
+func (v *View) Epoch() string { return v.env.Local.State().Epoch }
+
+// Clustered reports whether this host is in a cluster that others can join, as opposed to being standalone.
+func (v *View) Clustered() bool { return v.env.Local.Clustered() }
+
+// ExternalStore returns the address of the external store, or "" if the cluster uses raft or this host is a worker.
+func (v *View) ExternalStore() string { return v.env.Local.State().Store }
+
+// Standing says whether this machine is the real member, or may be a clone started from a copy of the member's disk.
+func (v *View) Standing() machine.Standing { return v.env.Local.State().Standing }
+
+// Self returns this host's node record. The record of a standalone host has no addresses.
+func (v *View) Self() node.Node { return v.env.Local.Self() }
+
+// Node returns a member's record. Unlike Members, it costs the same in a cluster of any size.
+func (v *View) Node(id node.ID) (node.Node, bool) { return v.env.Local.Node(id) }
+
+// Members returns all nodes, including this host, sorted by name.
+func (v *View) Members() []node.Member {
+	isVoter := map[node.ID]bool{}
+	for _, peer := range v.env.LocalStore.Configuration() {
+		isVoter[node.ID(peer.ID)] = peer.Voter
+	}
+
+	leader, hasLeader := v.env.LocalStore.Leader()
+	hasRaftLeader := hasLeader && len(isVoter) > 0 // an external store has neither voters nor a leader
+	usesExternalStore := v.env.UsesExternalStore()
+
+	self := v.env.Local.Self()
+	nodes := v.env.Local.Known()
+	nodes[self.ID] = self
+
+	members := make([]node.Member, 0, len(nodes))
+	for id, record := range nodes {
+		if record.Role == "" && usesExternalStore { // an earlier release recorded no role
+			record.Role = node.Manager
+		}
+		members = append(members, node.Member{
+			Node:      record,
+			Voter:     isVoter[id],
+			Leader:    hasRaftLeader && leader == id,
+			State:     v.env.Peers.StateOf(id),
+			Endpoints: v.env.Endpoints.Count(id),
+		})
+	}
+
+	slices.SortFunc(members, func(a, b node.Member) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
+	})
+	return members
+}
+
+// Echo returns the round-trip time and the packet loss that gossip's probes have measured on the path to a member.
+func (v *View) Echo(id node.ID) gossip.Echo {
+	session := v.env.Peers.Session()
+	if session == nil {
+		return gossip.Echo{}
+	}
+	return session.Gossip.Echo(string(id))
+}
+
+// Patience takes the timeout that a call to members needs on a LAN, and lengthens it if some members are far away.
+func (v *View) Patience(onLAN time.Duration) time.Duration { return v.env.Peers.Patience(onLAN) }
+
+// Require returns an error unless every member supports the feature; see node.Require.
+func (v *View) Require(feature node.Feature, subject string) error {
+	return v.env.Local.Require(feature, subject)
+}
+
+// Status says whether the cluster can commit writes, as far as this host knows, and what stands in the way.
+type Status struct {
+	// HasLeader means that requests to the store can be expected to succeed.
+	HasLeader bool
+	// Heard is the time of the last contact with another leader, or when this host stepped down. It is zero if neither
+	// has happened since the daemon started.
+	Heard time.Time
+	// Led is the last known leader. It is empty if there has been none since the daemon started.
+	Led node.ID
+	// Since is the later of Heard and the time when the local store was opened.
+	Since time.Time
+	// Missing lists the hosts that have not rejoined since the last takeover. They keep their addresses until they are removed.
+	Missing []node.ID
+	// OtherEpochs lists the members that are reachable but in another epoch.
+	OtherEpochs []peers.OtherEpoch
+	// Refused is the reason why the other members reject this host, or empty if they accept it.
+	Refused string
+	// Clocks lists the faults of the members' clocks.
+	Clocks []clocks.Fault
+	// Fork is nil unless the cluster's state has gone back in time: members have applied writes that the leader lacks.
+	Fork *replica.Fork
+	// Standing is the result of View.Standing.
+	Standing machine.Standing
+	// Copies lists the known clones of members.
+	Copies []clones.Clone
+}
+
+// Status returns the current Status.
+func (v *View) Status() Status {
+	status := Status{
+		HasLeader:   v.env.LocalStore.HasLeader(),
+		Since:       v.env.LocalStore.OpenedAt(),
+		OtherEpochs: v.env.Peers.OtherEpochs(),
+		Refused:     v.env.Peers.Refused(),
+		Clocks:      v.env.Clocks.Faults(),
+		Fork:        v.env.LocalStore.Fork(),
+		Standing:    v.Standing(),
+		Copies:      v.env.Clones.Copies(),
+	}
+	if quorum, ok := v.env.LocalStore.Backend().(replica.Quorum); ok {
+		status.Heard = quorum.LastContact()
+		status.Led = node.ID(quorum.LastLeader())
+	}
+	if status.Heard.After(status.Since) {
+		status.Since = status.Heard
+	}
+	if lastTakeover, ok := v.ledger.Last(v.env.Ops.Context()); ok {
+		status.Missing = v.env.Local.StillMembers(lastTakeover.Missing)
+	}
+	return status
+}

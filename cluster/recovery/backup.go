@@ -1,0 +1,163 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/component/core"
+	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/data/statedir"
+	"github.com/minictl/minictl/cluster/feature/backup"
+	"github.com/minictl/minictl/cluster/feature/trust"
+)
+
+// Backup returns the content of the cluster's store, with this host's identity and the keys for secrets. It needs a leader.
+func (r *Recovery) Backup(ctx context.Context) (backup.Backup, error) {
+	// Test the store and not the role: a host that is being promoted still has a worker's store.
+	if r.env.UsesFeed() {
+		return backup.Backup{}, fmt.Errorf("back up cluster: this host has only a worker's share of the state: run this on a manager: %w",
+			errdefs.ErrFailedPrecondition)
+	}
+	if err := r.env.RequireRaft("back up"); err != nil {
+		return backup.Backup{}, err
+	}
+	if !r.env.Local.Clustered() {
+		return backup.Backup{}, fmt.Errorf("back up cluster: this host is a cluster of its own: run `minictl cluster init` first: %w",
+			errdefs.ErrFailedPrecondition)
+	}
+
+	pairs, _, err := r.env.Store.Range(ctx, "", true)
+	if err != nil {
+		return backup.Backup{}, fmt.Errorf("back up cluster: %w", err)
+	}
+	state := r.env.Local.State()
+	privateKey, err := r.env.Local.Key().Key()
+	if err != nil {
+		return backup.Backup{}, fmt.Errorf("back up cluster: %w", err)
+	}
+
+	saved := backup.New(state, privateKey, pairs, r.env.Config.Kinds)
+	saved.Made = r.env.Config.Now().UTC().Truncate(time.Second)
+	saved.By = r.env.Config.Version
+	saved.Sealing = r.cfg.Keyring.Keys()
+	return saved, nil
+}
+
+// Restore turns an empty standalone host into the manager that made the backup, at the addresses in opts. The host becomes
+// raft's only voter, with a new gossip key. The other members count as missing, and may rejoin after Accept.
+//
+// The restored cluster starts a new epoch (a generation of the store), which does not supersede the backup's epoch. Members
+// that carried on in the meantime therefore lose nothing, unless an operator calls Rejoin on them.
+func (r *Recovery) Restore(ctx context.Context, saved backup.Backup, opts core.InitOptions) error {
+	if err := r.env.Ops.Begin("restore"); err != nil {
+		return err
+	}
+	defer r.env.Ops.Unlock()
+
+	if err := r.env.RequireRaft("restore"); err != nil {
+		return err
+	}
+	if err := r.env.RequireStandalone("restore"); err != nil {
+		return err
+	}
+	if err := r.env.Config.Kinds.CheckEmpty(ctx, r.env.Store); err != nil {
+		return fmt.Errorf("restore cluster: %w", err)
+	}
+	if err := saved.Check(); err != nil {
+		return fmt.Errorf("restore cluster: %w: %w", err, errdefs.ErrInvalidArgument)
+	}
+
+	opts.DataPathPort = saved.Self.DataPathPort // the other members still send to this port
+	self := opts.ApplyTo(saved.Self)
+	self.Joined = saved.Self.Joined
+	self.Version = r.env.Config.Version
+	if err := self.Check(); err != nil {
+		return fmt.Errorf("restore cluster: %w", err)
+	}
+
+	if err := r.installBackup(ctx, saved, node.Describe(self)); err != nil {
+		r.env.Peers.StopSession()
+		closeErr := r.env.LocalStore.CloseBackend()
+		resetErr := r.cfg.Lifecycle.ResetToStandalone()
+		return errors.Join(fmt.Errorf("restore cluster: %w", err), closeErr, resetErr)
+	}
+
+	r.env.Log.Warn("restored the cluster from a backup", "made", saved.Made, "before", saved.Epoch, "epoch", r.env.Local.State().Epoch)
+	return nil
+}
+
+// installBackup replaces this host's identity, state and local store with the backup's.
+func (r *Recovery) installBackup(ctx context.Context, saved backup.Backup, self node.Node) error {
+	state := statedir.State{
+		Version:     statedir.Version,
+		Cluster:     saved.Cluster,
+		Epoch:       statedir.EpochAfter(saved.Epoch),
+		Past:        saved.Past,
+		Clustered:   true,
+		Incarnation: statedir.NextIncarnation(0, r.env.Config.Now()),
+		Self:        self,
+		Nodes:       saved.Nodes(self),
+		Keys:        [][]byte{trust.NewGossipKey()}, // hosts that were removed since the backup know the old key
+	}
+
+	// The mark stays until Save below, so a crash leaves a standalone host that can be restored again.
+	dir := r.env.Local.Dir()
+	if err := dir.MarkReset(); err != nil {
+		return err
+	}
+	err := errors.Join(
+		r.env.LocalStore.CloseBackend(),
+		os.RemoveAll(dir.Raft()),
+		statedir.RemoveFile(dir.OwnRecords()),
+		r.cfg.Keyring.Forget(),
+	)
+	if err != nil {
+		return err
+	}
+
+	if err := r.cfg.Keyring.Add(saved.Sealing...); err != nil {
+		return err
+	}
+	key, creds, err := saved.SaveIdentity(dir.Identity(), r.env.Config.Now())
+	if err != nil {
+		return err
+	}
+	r.env.Local.SetIdentity(key, state)
+	r.env.Endpoints.Reset(state.Incarnation)
+
+	const bootstrap = true
+	if err := r.env.LocalStore.Reopen(ctx, bootstrap); err != nil {
+		return err
+	}
+	// Listen before writing to the store, because the address may be wrong.
+	if err := r.cfg.Port.ListenWith(creds); err != nil {
+		return err
+	}
+
+	// Write to the backend directly, which does not check keys against Config.Kinds. That also restores the keys of a newer
+	// release, and the keys for which a listed member is too old.
+	if err := saved.Fill(ctx, r.env.LocalStore.Backend(), state, r.env.Config.Now()); err != nil {
+		return err
+	}
+	if err := r.env.Local.Save(); err != nil {
+		return err
+	}
+
+	r.env.Peers.Liveness.GiveUp() // the other members count as down until they are heard
+	return nil
+}
+
+// Accept allows a member of a restored backup to rejoin. Only an operator knows whether the member was removed after the
+// backup was made.
+func (r *Recovery) Accept(ctx context.Context, nameOrID string) error {
+	id := r.env.Local.Resolve(nameOrID)
+	if id == "" || id == r.env.Local.Self().ID {
+		return fmt.Errorf("accept %s: no other node of this cluster has that name or ID (minictl node ls): %w", nameOrID, errdefs.ErrNotFound)
+	}
+	return r.cfg.Ledger.Accept(ctx, id)
+}
