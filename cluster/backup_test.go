@@ -115,7 +115,7 @@ func TestRestore(t *testing.T) {
 			return b.View.Epoch() == restored.View.Epoch() && b.alive() == "a b" && restored.alive() == "a b"
 		})
 		put(t, b, "x", "1")
-		pairs, err := b.Partitions.Before(t.Context())
+		pairs, err := b.Partitions.UnmergedNetworks(t.Context())
 		if err != nil || len(pairs) != 1 || pairs[0].Key != "network/later" {
 			t.Errorf("before: %v, %v", pairs, err)
 		}

@@ -195,4 +195,4 @@ type hostWithStore struct {
 	localStore *replica.LocalStore
 }
 
-func (h hostWithStore) Replica() takeover.Replica { return h.localStore.Backend() }
+func (h hostWithStore) Backend() takeover.Backend { return h.localStore.Backend() }

@@ -117,7 +117,7 @@ func TestPatienceFollowsDistance(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		all := managers(t, 2)
 		a := all[0]
-		if got := a.View.Patience(time.Second); got != time.Second {
+		if got := a.View.ScaleTimeout(time.Second); got != time.Second {
 			t.Errorf("on a LAN: %v", got)
 		}
 
@@ -129,6 +129,6 @@ func TestPatienceFollowsDistance(t *testing.T) {
 		}
 
 		all[1].close(t)
-		eventually(t, "a dead host does not count", func() bool { return a.View.Patience(time.Second) == time.Second })
+		eventually(t, "a dead host does not count", func() bool { return a.View.ScaleTimeout(time.Second) == time.Second })
 	})
 }

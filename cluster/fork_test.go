@@ -107,7 +107,7 @@ func (h *host) leftovers(t *testing.T) string {
 	t.Helper()
 	var out []string
 	eventually(t, "leftovers", func() bool {
-		list, err := h.Partitions.ObjectsBefore(t.Context())
+		list, err := h.Partitions.UnmergedObjects(t.Context())
 		for _, p := range list {
 			out = append(out, p.Key)
 		}

@@ -64,7 +64,7 @@ func TestMadeWhileJoiningAgain(t *testing.T) {
 		}
 
 		kept := map[string]bool{}
-		pairs, err := a.Partitions.Before(t.Context())
+		pairs, err := a.Partitions.UnmergedNetworks(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -158,7 +158,7 @@ func TestJoiningAgainFails(t *testing.T) {
 					t.Error("nothing has failed")
 				}
 
-				pairs, err := a.Partitions.Before(t.Context())
+				pairs, err := a.Partitions.UnmergedNetworks(t.Context())
 				if err != nil || len(pairs) != 1 || pairs[0].Key != "network/solo" {
 					t.Errorf("before: %v, %v", pairs, err)
 				}
@@ -192,7 +192,7 @@ func TestNoRoomToJoinAgain(t *testing.T) {
 		}
 
 		agree(t, a, b)
-		pairs, err := a.Partitions.Before(t.Context())
+		pairs, err := a.Partitions.UnmergedNetworks(t.Context())
 		if err != nil || len(pairs) != 1 || pairs[0].Key != "network/solo" {
 			t.Errorf("before: %v, %v", pairs, err)
 		}

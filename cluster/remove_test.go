@@ -73,7 +73,7 @@ func TestRemovedWhileAway(t *testing.T) {
 		b.recover(t)
 		c.open(t)
 		agree(t, b, c)
-		pairs, err := c.Partitions.Before(t.Context())
+		pairs, err := c.Partitions.UnmergedNetworks(t.Context())
 		if err != nil || len(pairs) > 0 {
 			t.Errorf("before: %v, %v", pairs, err)
 		}
@@ -131,7 +131,7 @@ func removedOnTheOtherSide(t *testing.T, leaves bool) {
 
 	settle := func(h *host) {
 		t.Helper()
-		if pairs, err := h.Partitions.Before(t.Context()); err != nil || len(pairs) > 0 {
+		if pairs, err := h.Partitions.UnmergedNetworks(t.Context()); err != nil || len(pairs) > 0 {
 			t.Errorf("%s: before: %v, %v", h.cfg.Name, pairs, err)
 		}
 		if err := h.Partitions.Settled(t.Context(), "1.earlier"); !errdefs.IsUnavailable(err) {

@@ -108,8 +108,8 @@ func TestDemotedHostCapturesNoWorker(t *testing.T) {
 			t.Fatal("the worker has followed")
 		}
 
-		wantError(t, w.Recovery.Return(t.Context(), b.token(t), b.addr.String()), "--role worker")
-		must(t, w.Recovery.Return(t.Context(), b.workerToken(t), b.addr.String()))
+		wantError(t, w.Recovery.RejoinWithToken(t.Context(), b.token(t), b.addr.String()), "--role worker")
+		must(t, w.Recovery.RejoinWithToken(t.Context(), b.workerToken(t), b.addr.String()))
 		agree(t, b, w)
 	})
 }
@@ -130,13 +130,13 @@ func TestReturnOfLaterHosts(t *testing.T) {
 
 		a = restoredElsewhere(t, backup)
 		at := a.addr.String()
-		wantError(t, w.Recovery.Return(t.Context(), old, at), "not valid any more")
-		wantError(t, w.Recovery.Return(t.Context(), "nonsense", at), "not a join token")
-		wantError(t, w.Recovery.Return(t.Context(), stranger.workerToken(t), stranger.addr.String()), "of another cluster")
-		wantError(t, newHost(t, "new").Recovery.Return(t.Context(), a.workerToken(t), at), "minictl cluster join")
+		wantError(t, w.Recovery.RejoinWithToken(t.Context(), old, at), "not valid any more")
+		wantError(t, w.Recovery.RejoinWithToken(t.Context(), "nonsense", at), "not a join token")
+		wantError(t, w.Recovery.RejoinWithToken(t.Context(), stranger.workerToken(t), stranger.addr.String()), "of another cluster")
+		wantError(t, newHost(t, "new").Recovery.RejoinWithToken(t.Context(), a.workerToken(t), at), "minictl cluster join")
 
 		twin := newWorker(t, "w", a)
-		wantError(t, w.Recovery.Return(t.Context(), a.workerToken(t), at), "a node named w is in the cluster already")
+		wantError(t, w.Recovery.RejoinWithToken(t.Context(), a.workerToken(t), at), "a node named w is in the cluster already")
 		must(t, twin.Membership.Leave(t.Context(), false))
 
 		p, err := w.Recovery.Preview(t.Context(), a.workerToken(t), at, readmit.Work{})
@@ -144,18 +144,18 @@ func TestReturnOfLaterHosts(t *testing.T) {
 			t.Fatalf("after the refusals and a preview: %+v, %v, epoch %s", p, err, w.View.Epoch())
 		}
 
-		must(t, w.Recovery.Return(t.Context(), a.workerToken(t), at))
-		must(t, m.Recovery.Return(t.Context(), a.token(t), at))
+		must(t, w.Recovery.RejoinWithToken(t.Context(), a.workerToken(t), at))
+		must(t, m.Recovery.RejoinWithToken(t.Context(), a.token(t), at))
 		agree(t, a, m, w)
 		eventually(t, "their endpoints are known", func() bool { return len(a.Endpoints.Records("n")) == 2 })
 
 		if got := a.roles(); got != "a:manager m:manager w:worker" || w.id() != id || onDisk(t, w, managersOnly(t, a)) != nil {
 			t.Errorf("members %s; the worker was %s and is %s", got, id, w.id())
 		}
-		if left, err := m.Partitions.Before(t.Context()); err != nil || len(left) != 1 {
+		if left, err := m.Partitions.UnmergedNetworks(t.Context()); err != nil || len(left) != 1 {
 			t.Errorf("the manager brings %v, %v", left, err)
 		}
-		wantError(t, m.Recovery.Return(t.Context(), a.token(t), at), "manager of this very partition")
+		wantError(t, m.Recovery.RejoinWithToken(t.Context(), a.token(t), at), "manager of this very partition")
 	})
 }
 
@@ -174,7 +174,7 @@ func TestEncryptedWorkerWaitsForTheSwitch(t *testing.T) {
 
 		a = restoredElsewhere(t, backup, "w")
 		rejoin := func() error { return w.Recovery.Rejoin(t.Context(), "") }
-		comeBack := func() error { return late.Recovery.Return(t.Context(), a.workerToken(t), a.addr.String()) }
+		comeBack := func() error { return late.Recovery.RejoinWithToken(t.Context(), a.workerToken(t), a.addr.String()) }
 		wantError(t, rejoin(), "cluster update --encrypt")
 		wantError(t, comeBack(), "cluster update --encrypt")
 		if phase := a.Encryption.Phase(t.Context()); phase != encryption.Off {

@@ -605,7 +605,7 @@ func (h *simHost) reconciled(ctx context.Context, c *Cluster) bool {
 
 // bringNetworks merges the networks that this host brought from another partition.
 func (h *simHost) bringNetworks(ctx context.Context, c *Cluster) bool {
-	pairs, err := c.Partitions.Before(ctx)
+	pairs, err := c.Partitions.UnmergedNetworks(ctx)
 	if err != nil {
 		return false
 	}
@@ -615,5 +615,5 @@ func (h *simHost) bringNetworks(ctx context.Context, c *Cluster) bool {
 			return false
 		}
 	}
-	return c.Partitions.ForgetBefore(ctx, pairs) == nil
+	return c.Partitions.MarkMerged(ctx, pairs) == nil
 }

@@ -213,7 +213,7 @@ func TestTakeover(t *testing.T) {
 			t.Error("what a decided alone was merged")
 		}
 
-		pairs, err := a.Partitions.Before(t.Context())
+		pairs, err := a.Partitions.UnmergedNetworks(t.Context())
 		if err != nil || len(pairs) != 1 || pairs[0].Key != "network/solo" {
 			t.Errorf("before: %v, %v", pairs, err)
 		}
@@ -239,17 +239,17 @@ func TestTakeover(t *testing.T) {
 		a.open(t)
 		agree(t, a, b)
 		later := Leftover{Pair: store.Pair{Key: "network/again", Value: []byte("{}")}} // of another takeover, while the daemon looked at the first's
-		if err := errors.Join(a.stash.Update(func(list []Leftover) []Leftover { return append(list, later) }), a.Partitions.ForgetBefore(t.Context(), pairs)); err != nil {
+		if err := errors.Join(a.stash.Update(func(list []Leftover) []Leftover { return append(list, later) }), a.Partitions.MarkMerged(t.Context(), pairs)); err != nil {
 			t.Fatal(err)
 		}
 
-		if pairs, err = a.Partitions.Before(t.Context()); err != nil || len(pairs) != 1 || pairs[0].Key != later.Key {
+		if pairs, err = a.Partitions.UnmergedNetworks(t.Context()); err != nil || len(pairs) != 1 || pairs[0].Key != later.Key {
 			t.Errorf("one forgotten, one new: %v, %v", pairs, err)
 		}
-		if err := a.Partitions.ForgetBefore(t.Context(), pairs); err != nil {
+		if err := a.Partitions.MarkMerged(t.Context(), pairs); err != nil {
 			t.Fatal(err)
 		}
-		if pairs, err := a.Partitions.Before(t.Context()); err != nil || len(pairs) > 0 {
+		if pairs, err := a.Partitions.UnmergedNetworks(t.Context()); err != nil || len(pairs) > 0 {
 			t.Errorf("forgotten: %v, %v", pairs, err)
 		}
 	})
@@ -309,7 +309,7 @@ func TestBothRecovered(t *testing.T) {
 
 		agree(t, a, b, c)
 		eventually(t, "c follows b", func() bool { return has(t, c, "network/b", false) && !has(t, c, "network/c", false) })
-		pairs, err := c.Partitions.Before(t.Context())
+		pairs, err := c.Partitions.UnmergedNetworks(t.Context())
 		if err != nil || len(pairs) != 1 || pairs[0].Key != "network/c" {
 			t.Errorf("before: %v, %v", pairs, err)
 		}
@@ -513,13 +513,13 @@ func TestJoinedWhileAway(t *testing.T) {
 			t.Errorf("a has given up %v", st.Abandoned)
 		}
 
-		pairs, err := a.Partitions.Before(t.Context())
+		pairs, err := a.Partitions.UnmergedNetworks(t.Context())
 		if err != nil || len(pairs) != 1 || pairs[0].Key != "network/made" {
 			t.Fatalf("before: %v, %v", pairs, err)
 		}
 
 		put(t, a, pairs[0].Key, string(pairs[0].Value))
-		if err := a.Partitions.ForgetBefore(t.Context(), pairs); err != nil {
+		if err := a.Partitions.MarkMerged(t.Context(), pairs); err != nil {
 			t.Fatal(err)
 		}
 		if err := a.Partitions.Settled(t.Context(), a.View.Epoch()); err != nil || len(a.local.State().Abandoned) > 0 {
@@ -540,7 +540,7 @@ func TestJoinedWhileAway(t *testing.T) {
 		if err := errors.Join(c.Partitions.Settled(t.Context(), c.View.Epoch()), e.Partitions.Settled(t.Context(), e.View.Epoch())); err != nil {
 			t.Fatal(err)
 		}
-		if pairs, err := e.Partitions.Before(t.Context()); err != nil || len(pairs) > 0 {
+		if pairs, err := e.Partitions.UnmergedNetworks(t.Context()); err != nil || len(pairs) > 0 {
 			t.Errorf("what was removed comes again: %v, %v", pairs, err)
 		}
 

@@ -22,14 +22,14 @@ func TestStatusOfFormerLeader(t *testing.T) {
 
 		a := s.hosts[0]
 		pass(time.Minute)
-		if st := a.up().View.Status(); !st.HasLeader || st.Led != a.up().View.Self().ID {
+		if st := a.up().View.Status(); !st.HasLeader || st.LastLeader != a.up().View.Self().ID {
 			t.Fatalf("it leads: %+v", st)
 		}
 
 		s.cutOff(a, true)
 		pass(10 * time.Second)
 		st := a.up().View.Status()
-		if silent := time.Since(st.Since); st.HasLeader || st.Led != a.up().View.Self().ID || silent < 5*time.Second || silent > 10*time.Second {
+		if silent := time.Since(st.Since); st.HasLeader || st.LastLeader != a.up().View.Self().ID || silent < 5*time.Second || silent > 10*time.Second {
 			t.Errorf("it has led, silent for %v: %+v", silent, st)
 		}
 	})

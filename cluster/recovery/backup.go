@@ -157,7 +157,8 @@ func (r *Recovery) installBackup(ctx context.Context, saved backup.Backup, self 
 func (r *Recovery) Accept(ctx context.Context, nameOrID string) error {
 	id := r.env.Local.Resolve(nameOrID)
 	if id == "" || id == r.env.Local.Self().ID {
-		return fmt.Errorf("accept %s: no other node of this cluster has that name or ID (minictl node ls): %w", nameOrID, errdefs.ErrNotFound)
+		return fmt.Errorf("accept %s: no other node of this cluster has that name or ID (minictl node ls): %w",
+			nameOrID, errdefs.ErrNotFound)
 	}
 	return r.cfg.Ledger.Accept(ctx, id)
 }

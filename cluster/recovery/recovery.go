@@ -42,7 +42,7 @@ func New(env *core.Env, cfg Config) *Recovery { return &Recovery{env: env, cfg: 
 func (r *Recovery) closePort() []node.Node {
 	liveMembers := r.env.Peers.Live()
 	r.env.Peers.StopSession()
-	// Only the other members count as down. Containers' traffic to the live members goes on during the change.
+	// Containers' traffic to the live members goes on during the change. The remaining members count as down.
 	r.env.Peers.Liveness.GiveUp(liveMembers...)
 	return liveMembers
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/minictl/minictl/cluster/membership"
 )
 
-// Return is like Rejoin, for a host that the cluster does not list, or that knows none of the cluster's managers. The
+// RejoinWithToken is like Rejoin, for a host that the cluster does not list, or that knows none of the cluster's managers. The
 // join token shows that the manager at addr is the operator's choice. Unlike in a join, the host keeps its key and its
 // containers.
-func (r *Recovery) Return(ctx context.Context, token, addr string) error {
+func (r *Recovery) RejoinWithToken(ctx context.Context, token, addr string) error {
 	// An older manager would take this host for a new one. The preview fails with such a manager.
 	if _, err := r.Preview(ctx, token, addr, readmit.Work{}); err != nil {
 		return fmt.Errorf("rejoin cluster: %w", err)

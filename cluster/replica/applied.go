@@ -21,7 +21,7 @@ const lagWait = 300 * time.Millisecond
 func (rep *LocalStore) Lags(ctx context.Context) map[node.ID]uint64 {
 	most := rep.Backend().AppliedIndex()
 	have := map[node.ID]uint64{rep.local.Self().ID: most}
-	for id, r := range rep.askLive(ctx, rep.Patience(lagWait)) {
+	for id, r := range rep.askLive(ctx, rep.ScaleTimeout(lagWait)) {
 		have[id] = r.Index
 		if rep.local.IsManager(id) {
 			most = max(most, r.Index)

@@ -21,7 +21,7 @@ import (
 	"github.com/minictl/minictl/cluster/store/raft"
 )
 
-// Backend is this host's replica of the store, fed by raft, by an external store or by a manager.
+// Backend is this host's copy of the store, fed by raft, by an external store or by a manager.
 type Backend interface {
 	store.Store
 	AppliedIndex() uint64
@@ -97,7 +97,7 @@ func peersOf(b Backend) []raft.Peer {
 	return nil
 }
 
-// streams connects raft to other hosts. It exists in a cluster of one too, so that Init need not reopen the replica.
+// streams connects raft to other hosts. It exists in a cluster of one too, so that Init need not reopen the local store.
 type streams struct {
 	local    *local.Host
 	peers    *peers.Peers

@@ -77,7 +77,7 @@ func AskForget(ctx context.Context, client rpc.Sender, via, self node.ID) error 
 // Nodes is the node records of one revision.
 type Nodes rangeReply
 
-// Nodes returns the node records in the local replica, or in the leader's if fresh is set.
+// Nodes returns the node records in the local store, or in the leader's if fresh is set.
 func (rep *LocalStore) Nodes(ctx context.Context, fresh bool) (Nodes, error) {
 	pairs, rev, err := rep.store.Range(ctx, keyspace.NodePrefix, fresh)
 	return Nodes{Pairs: pairs, Rev: rev}, err
@@ -87,7 +87,7 @@ type nodesRequest struct {
 	Have store.Revision `json:"have,omitempty"`
 }
 
-// AskNodes returns the node records in a member's replica. They may be left out unless their revision is above have: without a
+// AskNodes returns the node records in a member's local store. They may be left out unless their revision is above have: without a
 // leader, all hosts keep asking.
 func AskNodes(ctx context.Context, client rpc.Sender, member node.ID, have store.Revision) (Nodes, error) {
 	return callMembers.Do(ctx, client, member, nodesRequest{have})

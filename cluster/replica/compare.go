@@ -30,7 +30,7 @@ const (
 	askPause     = 20 * time.Millisecond
 )
 
-// History returns how this manager's replica has come to its state. A worker's is empty.
+// History returns how this manager's local store has come to its state. A worker's is empty.
 func (rep *LocalStore) History() history.History { return historyOf(rep.Backend()) }
 
 func historyOf(b Backend) history.History {
@@ -178,7 +178,7 @@ func (rep *LocalStore) compare(ctx context.Context, c *comparison, id node.ID) e
 		return err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, rep.peers.PatienceWith(id, callTimeout))
+	ctx, cancel := context.WithTimeout(ctx, rep.peers.ScaleTimeoutFor(id, callTimeout))
 	defer cancel()
 
 	term := termOf(c.backend)
@@ -193,7 +193,7 @@ func (rep *LocalStore) compare(ctx context.Context, c *comparison, id node.ID) e
 	return apartError{rep.local.NameOf(id)}
 }
 
-// AdmitWorker returns an error unless the calling worker, which has that index and position, may be fed from this replica.
+// AdmitWorker returns an error unless the calling worker, which has that index and position, may be fed from this local store.
 func (rep *LocalStore) AdmitWorker(ctx context.Context, index uint64, at history.Position) error {
 	c := rep.comparison()
 	return rep.judge(ctx, c, rpc.Peer(ctx), termOf(c.backend), appliedBody{Index: index, At: at})

@@ -21,14 +21,14 @@ import (
 
 var callObjects = rpc.Call[struct{}, map[string]object]{Name: "objects", Callers: rpc.Managers, Idempotent: true}
 
-// object is what a replica has under one key of a kind that users know.
+// object is what a local store has under one key of a kind that users know.
 type object struct {
 	Name string         `json:"name"`
 	Rev  store.Revision `json:"rev"`
 	Sum  string         `json:"sum,omitempty"` // of the value; a worker has its own form of that, and sends none
 }
 
-// Change is how another member's replica differs from this host's in one object.
+// Change is how another member's local store differs from this host's in one object.
 type Change int
 
 // The changes.
@@ -38,21 +38,21 @@ const (
 	OnlyHere
 )
 
-// Difference is one object in which other members' replicas differ from this host's.
+// Difference is one object in which other members' local stores differ from this host's.
 type Difference struct {
 	Change     Change
 	Noun, Name string
 	Members    []node.ID // sorted
 }
 
-// Differences compares the objects in the members' replicas with this host's. silent lists the members that have not told theirs.
+// Differences compares the objects in the members' local stores with this host's. silent lists the members that have not told theirs.
 func (rep *LocalStore) Differences(ctx context.Context) (found []Difference, silent []node.ID, err error) {
 	own, err := rep.serveObjects(ctx, struct{}{})
 	if err != nil {
 		return nil, nil, err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, rep.Patience(2*callTimeout))
+	ctx, cancel := context.WithTimeout(ctx, rep.ScaleTimeout(2*callTimeout))
 	defer cancel()
 	answers, _ := callObjects.DoAll(ctx, rep.peers, rep.peers.Live(), struct{}{})
 
@@ -82,7 +82,7 @@ func compareDifferences(a, b Difference) int {
 	return cmp.Or(cmp.Compare(a.Change, b.Change), cmp.Compare(a.Noun, b.Noun), cmp.Compare(a.Name, b.Name))
 }
 
-// differences compares two replicas. Unless theirs is whole, what it lacks says nothing.
+// differences compares two local stores. Unless theirs is whole, what it lacks says nothing.
 func (rep *LocalStore) differences(own, theirs map[string]object, whole bool) (out []Difference) {
 	add := func(c Change, key string, o object) {
 		if noun := rep.nounOf(key); noun != "" {
@@ -139,7 +139,7 @@ func (rep *LocalStore) serveObjects(ctx context.Context, _ struct{}) (map[string
 	return out, err
 }
 
-// ReplaceStore makes this host's replica the content of the external store.
+// ReplaceStore makes this host's local store the content of the external store.
 func (rep *LocalStore) ReplaceStore(ctx context.Context) error {
 	e, ok := rep.Backend().(*externalBackend)
 	if !ok {

@@ -30,7 +30,7 @@ func (rep *LocalStore) StoreError() error {
 	return nil
 }
 
-// externalBackend is a replica of an external store. It has no quorum.
+// externalBackend is a copy of an external store. It has no quorum.
 type externalBackend struct {
 	*journal.Store
 	remote external.Remote

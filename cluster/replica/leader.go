@@ -31,8 +31,10 @@ func (rep *LocalStore) HasLeader() bool {
 	return leaderState(rep.Backend()) == raft.LeaderReachable && rep.halted() == nil
 }
 
-// Patience lengthens the timeout of a store request if some members are far away.
-func (rep *LocalStore) Patience(onLAN time.Duration) time.Duration { return rep.peers.Patience(onLAN) }
+// ScaleTimeout lengthens the timeout of a store request if some members are far away.
+func (rep *LocalStore) ScaleTimeout(onLAN time.Duration) time.Duration {
+	return rep.peers.ScaleTimeout(onLAN)
+}
 
 // leaderCheck is how often WithLeader checks the leader.
 const leaderCheck = 50 * time.Millisecond
@@ -97,8 +99,8 @@ func (rep *LocalStore) outlook() raft.LeaderState {
 // Term returns the current raft term, or 0 with an external store.
 func (rep *LocalStore) Term() uint64 { return termOf(rep.Backend()) }
 
-// Stopped returns the error that halted this host's replica, or nil. A replica halts at an entry from a newer release
-// that it cannot apply, because skipping it would make the replicas diverge.
+// Stopped returns the error that halted this host's local store, or nil. A local store halts at an entry from a newer release
+// that it cannot apply, because skipping it would make the local stores diverge.
 func (rep *LocalStore) Stopped() error {
 	if q, ok := rep.Backend().(Quorum); ok {
 		return q.Err()

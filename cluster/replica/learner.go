@@ -20,7 +20,7 @@ const (
 
 // awaitLearner waits until the live learner of a two-host cluster has applied rev. A commit then survives the loss of
 // the only voter, and a takeover loses only what was committed while the two were disconnected. The learner's own
-// transactions already wait for its replica.
+// transactions already wait for its local store.
 func (rep *LocalStore) awaitLearner(ctx context.Context, rev store.Revision) {
 	b, s := rep.Backend(), rep.peers.Session()
 	if s == nil || !leads(b) || rep.skipLearner.Lasts() {
@@ -30,7 +30,7 @@ func (rep *LocalStore) awaitLearner(ctx context.Context, rev store.Revision) {
 	if other == "" || !s.Alive(other) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, rep.Patience(learnerWait))
+	ctx, cancel := context.WithTimeout(ctx, rep.ScaleTimeout(learnerWait))
 	defer cancel()
 	if _, err := callApplied.Do(ctx, s, node.ID(other), appliedBody{Index: uint64(rev)}); err != nil {
 		rep.skipLearner.Begin(learnerPause)

@@ -25,7 +25,7 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// Config configures a Replica.
+// Config configures a LocalStore.
 type Config struct {
 	Log      *slog.Logger
 	External *External // nil for raft
@@ -158,14 +158,14 @@ func (rep *LocalStore) Reopen(ctx context.Context, bootstrap bool) error {
 	return nil
 }
 
-// Close closes the replica for good, and ends all watches.
+// Close closes the local store for good, and ends all watches.
 func (rep *LocalStore) Close() error {
 	rep.store.Close()
 	rep.steady.close()
 	return rep.CloseBackend()
 }
 
-// OpenedAt returns when the replica was opened, the earliest time a leader could have been heard.
+// OpenedAt returns when the local store was opened, the earliest time a leader could have been heard.
 func (rep *LocalStore) OpenedAt() time.Time {
 	rep.mu.Lock()
 	defer rep.mu.Unlock()
@@ -177,23 +177,23 @@ func (rep *LocalStore) finishEpoch(ctx context.Context) error {
 	st := rep.local.State()
 	switch {
 	case st.Rejoining:
-		return rep.dropReplica()
+		return rep.dropRaft()
 	case st.Recovering:
-		return rep.recoverReplica(ctx)
+		return rep.recoverRaft(ctx)
 	}
 	return nil
 }
 
-func (rep *LocalStore) dropReplica() error {
+func (rep *LocalStore) dropRaft() error {
 	if err := errors.Join(os.RemoveAll(rep.local.Dir().Raft()), statedir.RemoveFile(rep.local.Dir().Feed())); err != nil {
 		return err
 	}
-	// If this fails, the replica is dropped again next time. That is harmless, because it is still empty.
+	// If this fails, the local store is dropped again next time. That is harmless, because it is still empty.
 	return rep.local.ChangeState(func(st *statedir.State) { st.Rejoining = false })
 }
 
-// recoverReplica rewrites the closed replica so that this host is the only voter.
-func (rep *LocalStore) recoverReplica(ctx context.Context) error {
+// recoverRaft rewrites the closed local store so that this host is the only voter.
+func (rep *LocalStore) recoverRaft(ctx context.Context) error {
 	self := rep.local.Self().ID
 	if err := raft.Recover(ctx, raft.Config{Dir: rep.local.Dir().Raft(), NodeID: string(self), Log: rep.cfg.Log}); err != nil {
 		return err

@@ -185,7 +185,7 @@ const pingTimeout = time.Second
 
 // ping reports whether a member responds within pingTimeout.
 func (rep *LocalStore) ping(ctx context.Context, client rpc.Sender, id string) bool {
-	ctx, cancel := context.WithTimeout(ctx, rep.peers.PatienceWith(node.ID(id), pingTimeout))
+	ctx, cancel := context.WithTimeout(ctx, rep.peers.ScaleTimeoutFor(node.ID(id), pingTimeout))
 	defer cancel()
 	_, err := callApplied.Do(ctx, client, node.ID(id), appliedBody{})
 	return err == nil

@@ -27,14 +27,14 @@ func (rep *LocalStore) openFeed() (Backend, error) {
 	}
 
 	return feed.Open(feed.Config{
-		File:     rep.local.Dir().Feed(),
-		Key:      key,
-		Log:      rep.cfg.Log.With("component", "feed"),
-		Managers: func() []node.ID { return rep.local.Managers() },
-		Members:  func() int { return len(rep.local.Known()) },
-		Client:   rep.sender,
-		Patience: rep.peers.PatienceWith,
-		Commit:   forwarder{rep.peers}.Txn,
+		File:         rep.local.Dir().Feed(),
+		Key:          key,
+		Log:          rep.cfg.Log.With("component", "feed"),
+		Managers:     func() []node.ID { return rep.local.Managers() },
+		Members:      func() int { return len(rep.local.Known()) },
+		Client:       rep.sender,
+		ScaleTimeout: rep.peers.ScaleTimeoutFor,
+		Commit:       forwarder{rep.peers}.Txn,
 	}), nil
 }
 
@@ -83,7 +83,7 @@ func (o *externalBackend) LocalRange(ctx context.Context, prefix string) ([]stor
 	return o.Range(ctx, prefix, true)
 }
 
-// Switch replaces a raft replica with a worker's feed, or the reverse. The old backend serves until catchUp has filled the
+// Switch replaces a raft backend with a worker's feed, or the reverse. The old backend serves until catchUp has filled the
 // new one, so that the daemon never sees an empty store. After an error it goes on serving.
 func (rep *LocalStore) Switch(ctx context.Context, toFeed bool, catchUp func(Backend) error) error {
 	next, s, err := rep.openBackend(ctx, toFeed, false)

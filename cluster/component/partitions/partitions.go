@@ -31,20 +31,20 @@ func NewTracker(env *core.Env, ledger *takeover.Ledger) *Tracker {
 	return &Tracker{env: env, ledger: ledger}
 }
 
-// Before returns the networks from abandoned partitions that the current partition has never seen. The daemon
-// merges or drops them, and then calls ForgetBefore.
-func (t *Tracker) Before(ctx context.Context) ([]takeover.Leftover, error) {
+// UnmergedNetworks returns the networks from abandoned partitions that the current partition has never seen. The daemon
+// merges or drops them, and then calls MarkMerged.
+func (t *Tracker) UnmergedNetworks(ctx context.Context) ([]takeover.Leftover, error) {
 	return t.ledger.Unmerged(ctx, keyspace.NetworkPrefix)
 }
 
-// ObjectsBefore returns the new and the changed objects from abandoned partitions, such as services and secrets. It
+// UnmergedObjects returns the new and the changed objects from abandoned partitions, such as services and secrets. It
 // covers the kinds that are declared as kinds.Merged, in the order of their declaration.
-func (t *Tracker) ObjectsBefore(ctx context.Context) ([]takeover.Leftover, error) {
+func (t *Tracker) UnmergedObjects(ctx context.Context) ([]takeover.Leftover, error) {
 	return t.ledger.Unmerged(ctx, t.env.LocalStore.Kinds().MergedPrefixes()...)
 }
 
-// ForgetBefore marks leftover networks or objects as handled, for the whole cluster.
-func (t *Tracker) ForgetBefore(ctx context.Context, handled []takeover.Leftover) error {
+// MarkMerged marks leftover networks or objects as handled, for the whole cluster.
+func (t *Tracker) MarkMerged(ctx context.Context, handled []takeover.Leftover) error {
 	return t.ledger.MarkMerged(ctx, handled)
 }
 

@@ -94,8 +94,10 @@ func (v *View) Echo(id node.ID) gossip.Echo {
 	return session.Gossip.Echo(string(id))
 }
 
-// Patience takes the timeout that a call to members needs on a LAN, and lengthens it if some members are far away.
-func (v *View) Patience(onLAN time.Duration) time.Duration { return v.env.Peers.Patience(onLAN) }
+// ScaleTimeout takes the timeout that a call to members needs on a LAN, and lengthens it if some members are far away.
+func (v *View) ScaleTimeout(onLAN time.Duration) time.Duration {
+	return v.env.Peers.ScaleTimeout(onLAN)
+}
 
 // Require returns an error unless every member supports the feature; see node.Require.
 func (v *View) Require(feature node.Feature, subject string) error {
@@ -106,12 +108,12 @@ func (v *View) Require(feature node.Feature, subject string) error {
 type Status struct {
 	// HasLeader means that requests to the store can be expected to succeed.
 	HasLeader bool
-	// Heard is the time of the last contact with another leader, or when this host stepped down. It is zero if neither
+	// LastContact is the time of the last contact with another leader, or when this host stepped down. It is zero if neither
 	// has happened since the daemon started.
-	Heard time.Time
-	// Led is the last known leader. It is empty if there has been none since the daemon started.
-	Led node.ID
-	// Since is the later of Heard and the time when the local store was opened.
+	LastContact time.Time
+	// LastLeader is the last known leader. It is empty if there has been none since the daemon started.
+	LastLeader node.ID
+	// Since is the later of LastContact and the time when the local store was opened.
 	Since time.Time
 	// Missing lists the hosts that have not rejoined since the last takeover. They keep their addresses until they are removed.
 	Missing []node.ID
@@ -142,11 +144,11 @@ func (v *View) Status() Status {
 		Copies:      v.env.Clones.Copies(),
 	}
 	if quorum, ok := v.env.LocalStore.Backend().(replica.Quorum); ok {
-		status.Heard = quorum.LastContact()
-		status.Led = node.ID(quorum.LastLeader())
+		status.LastContact = quorum.LastContact()
+		status.LastLeader = node.ID(quorum.LastLeader())
 	}
-	if status.Heard.After(status.Since) {
-		status.Since = status.Heard
+	if status.LastContact.After(status.Since) {
+		status.Since = status.LastContact
 	}
 	if lastTakeover, ok := v.ledger.Last(v.env.Ops.Context()); ok {
 		status.Missing = v.env.Local.StillMembers(lastTakeover.Missing)

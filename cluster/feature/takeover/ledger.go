@@ -23,12 +23,12 @@ type Host interface {
 	State() statedir.State
 	// ChangeState changes cluster.json durably.
 	ChangeState(change func(*statedir.State)) error
-	// Replica returns the local replica of the current epoch.
-	Replica() Replica
+	// Backend returns the local store of the current epoch.
+	Backend() Backend
 }
 
-// Replica is a host's copy of the store in one epoch. Revisions of different epochs cannot be compared.
-type Replica interface {
+// Backend is a host's copy of the store in one epoch. Revisions of different epochs cannot be compared.
+type Backend interface {
 	Range(ctx context.Context, prefix string, fresh bool) ([]store.Pair, store.Revision, error)
 	WaitApplied(ctx context.Context, index uint64) error
 }
@@ -178,7 +178,7 @@ func (l *Ledger) StopAwaiting(ctx context.Context, id node.ID, txn *store.Txn) e
 // change may add to the transaction and reports whether there is anything to write. It is called again after a
 // conflict.
 func (l *Ledger) update(ctx context.Context, epoch string, change func(*Record, *store.Txn) (bool, error)) error {
-	b := l.host.Replica()
+	b := l.host.Backend()
 	var last store.Cond
 	rev, err := store.Update(ctx, l.store, func() (_ store.Txn, err error) {
 		var t Record

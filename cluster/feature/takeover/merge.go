@@ -19,7 +19,7 @@ import (
 // StashEpoch stashes the current epoch's keys, except for those that a takeover drops. The other partition numbers its revisions
 // as this one does up to shared.
 func (l *Ledger) StashEpoch(ctx context.Context, table kinds.Table, shared store.Revision) error {
-	all, _, err := l.host.Replica().Range(ctx, "", false)
+	all, _, err := l.host.Backend().Range(ctx, "", false)
 	if err != nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func (l *Ledger) Unmerged(ctx context.Context, prefixes ...string) ([]Leftover, 
 		return nil, err
 	}
 
-	b := l.host.Replica()
+	b := l.host.Backend()
 	var t Record
 	last, err := store.GetJSON(ctx, l.store, keyspace.Takeover, true, &t)
 	if err != nil {

@@ -35,8 +35,8 @@ type Network interface {
 	Exchange(ctx context.Context, id node.ID) error
 	// Detour returns what links and tunnels say of a dial-out member.
 	Detour(id node.ID) Detour
-	// PatienceWith lengthens a timeout by the distance to a member.
-	PatienceWith(id node.ID, onLAN time.Duration) time.Duration
+	// ScaleTimeoutFor lengthens a timeout by the distance to a member.
+	ScaleTimeoutFor(id node.ID, onLAN time.Duration) time.Duration
 	// Drop closes all connections with a member, so that calls to it fail instead of timing out.
 	Drop(id node.ID)
 }

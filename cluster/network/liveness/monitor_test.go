@@ -126,9 +126,9 @@ func (p *pair) Exchange(context.Context, node.ID) error {
 	return nil
 }
 
-func (*pair) Detour(node.ID) Detour                                 { return Detour{} }
-func (*pair) PatienceWith(_ node.ID, d time.Duration) time.Duration { return d }
-func (p *pair) Drop(node.ID)                                        { p.locked(func() { p.drops++ }) }
+func (*pair) Detour(node.ID) Detour                                    { return Detour{} }
+func (*pair) ScaleTimeoutFor(_ node.ID, d time.Duration) time.Duration { return d }
+func (p *pair) Drop(node.ID)                                           { p.locked(func() { p.drops++ }) }
 
 func TestRumorCostsNoConnection(t *testing.T) {
 	watch(t, func(t *testing.T, p *pair) {

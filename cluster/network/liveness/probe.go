@@ -93,7 +93,7 @@ func (m *Monitor) reach(ctx context.Context, id node.ID, first bool) answer {
 
 	a, late := silence, ping.Err() != nil
 	if !late || !m.net.Heard(id).After(began) {
-		a = answerOf(m.net.Probe(ctx, id, m.net.PatienceWith(id, kernelPatience), daemonPatience))
+		a = answerOf(m.net.Probe(ctx, id, m.net.ScaleTimeoutFor(id, kernelPatience), daemonPatience))
 	}
 	if late && m.net.Heard(id).After(began) {
 		a = daemon

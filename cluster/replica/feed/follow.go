@@ -62,7 +62,7 @@ func (f *Follower) watch(ctx context.Context, client rpc.Sender, source node.ID,
 	for {
 		select {
 		case <-heard:
-		case <-time.After(f.cfg.Patience(source, deadAfter+f.Slack())):
+		case <-time.After(f.cfg.ScaleTimeout(source, deadAfter+f.Slack())):
 			if f.loseLeader(); !f.resumes(ctx, client, source, heard) {
 				return
 			}

@@ -32,8 +32,8 @@ type Config struct {
 	Members func() int
 	// Client returns what calls in the current session, or nil while this host is not listening.
 	Client func() rpc.Sender
-	// Patience lengthens a timeout if a manager is far away.
-	Patience func(id node.ID, onLAN time.Duration) time.Duration
+	// ScaleTimeout lengthens a timeout if a manager is far away.
+	ScaleTimeout func(id node.ID, onLAN time.Duration) time.Duration
 	// Commit has the leader apply a transaction.
 	Commit func(ctx context.Context, leader string, t store.Txn) (store.Revision, error)
 }

@@ -84,7 +84,7 @@ func (f *Follower) Leader() (id string, ok bool) {
 
 // LeaderState estimates whether a request would be answered now.
 func (f *Follower) LeaderState() raft.LeaderState {
-	l, patience := &f.leader, f.cfg.Patience(node.ID(f.LastLeader()), silence+f.Slack())
+	l, patience := &f.leader, f.cfg.ScaleTimeout(node.ID(f.LastLeader()), silence+f.Slack())
 	l.mu.Lock()
 	defer l.mu.Unlock()
 

@@ -18,7 +18,7 @@ import (
 
 // withCluster adds the cluster's objects to cfg.
 func withCluster(cl *cluster.Cluster, cfg host.Config) host.Config {
-	cfg.View, cfg.Replica, cfg.Records, cfg.Announcer = cl.View, cl.LocalStore, cl.Endpoints, cl.Announcer
+	cfg.View, cfg.LocalStore, cfg.Records, cfg.Announcer = cl.View, cl.LocalStore, cl.Endpoints, cl.Announcer
 	cfg.Partitions, cfg.Membership, cfg.Recovery, cfg.Trust = cl.Partitions, cl.Membership, cl.Recovery, cl.Trust
 	cfg.Roles, cfg.Encryption, cfg.Clones = cl.Roles, cl.Encryption, cl.Clones
 	return cfg

@@ -23,7 +23,7 @@ import (
 func (d *daemon) newOverview() *overview.Overview {
 	return overview.New(overview.Config{
 		Cluster: viewOf(d.host), Services: d.reporter(), Tail: taskLogs(d.cluster).Tail, Found: d.survey.Findings, Changed: d.seen,
-		Patience: d.cluster.View.Patience, Copies: d.snapshotCoordinator.VolumeCopyStatus, Routes: d.edgeStatus().Routes,
+		ScaleTimeout: d.cluster.View.ScaleTimeout, Copies: d.snapshotCoordinator.VolumeCopyStatus, Routes: d.edgeStatus().Routes,
 		Stacks: func(ctx context.Context) ([]*object.Stack, error) { return object.Stacks(ctx, d.services.Store, false) },
 		Workers: func() (ids []string) {
 			for _, m := range d.cluster.View.Members() {

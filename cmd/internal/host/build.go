@@ -31,15 +31,15 @@ import (
 func (h *Host) buildRecords() (err error) {
 	cfg := &h.cfg
 	h.Containers = inventory.New(inventory.Config{Log: h.log("inventory"), State: cfg.State, Root: cfg.Root})
-	h.Quorum = quorum.New(h.log("quorum"), cfg.View, cfg.Replica)
-	h.Catalog = catalog.New(catalog.Config{State: cfg.State, Replica: cfg.Replica, Explain: h.Quorum.Explain})
+	h.Quorum = quorum.New(h.log("quorum"), cfg.View, cfg.LocalStore)
+	h.Catalog = catalog.New(catalog.Config{State: cfg.State, LocalStore: cfg.LocalStore, Explain: h.Quorum.Explain})
 	h.Directory = &directory.Directory{}
 
 	h.Admission = admission.New(admission.Config{
 		Log:      h.log("vet"),
 		Cluster:  cfg.View,
 		Records:  cfg.Records,
-		Store:    cfg.Replica.Store(),
+		Store:    cfg.LocalStore.Store(),
 		Takeover: cfg.Partitions,
 		Firewall: cfg.Firewall,
 		CatchUp:  h.Catalog.Refresh,
@@ -52,7 +52,7 @@ func (h *Host) buildRecords() (err error) {
 		State:      cfg.State,
 		Networks:   h.Catalog,
 		Cluster:    cfg.View,
-		Replica:    cfg.Replica,
+		LocalStore: cfg.LocalStore,
 		Records:    cfg.Records,
 		Takeover:   cfg.Partitions,
 		Containers: h.Containers,
@@ -90,7 +90,7 @@ func (h *Host) buildNetworks() {
 		Quorum:     h.Quorum,
 		Cluster:    cfg.View,
 		Records:    cfg.Records,
-		Store:      cfg.Replica.Store(),
+		Store:      cfg.LocalStore.Store(),
 		Recovery:   cfg.Partitions,
 		Tunnel:     h.Tunnel,
 		CutOff:     h.Admission.CutOff,
@@ -152,7 +152,7 @@ func (h *Host) buildEndpoints() {
 		Announcer:  h.Announcer,
 		Cluster:    cfg.View,
 		Records:    cfg.Records,
-		Store:      cfg.Replica.Steady(),
+		Store:      cfg.LocalStore.Steady(),
 		Mesh:       cfg.Mesh,
 		Allocator:  cfg.Ports,
 		Relayed:    cfg.Relayed,
@@ -266,7 +266,7 @@ func (h *Host) buildCommands() {
 	h.Members = members.New(members.Config{
 		Witness:    cfg.Witness,
 		Cluster:    cfg.View,
-		Replica:    cfg.Replica,
+		LocalStore: cfg.LocalStore,
 		Membership: cfg.Membership,
 		Recovery:   cfg.Recovery,
 		Dropped:    cfg.Dropped,
@@ -304,7 +304,7 @@ func (h *Host) buildCommands() {
 		Images:     cfg.Images,
 		Volumes:    cfg.Volumes,
 		Cluster:    cfg.View,
-		Replica:    cfg.Replica,
+		LocalStore: cfg.LocalStore,
 		Resolver:   cfg.Resolver,
 		Containers: h.Containers,
 		Networks:   h.Networks,

@@ -55,7 +55,7 @@ type Config struct {
 
 	// The objects of package cluster.
 	View       View
-	Replica    Replica
+	LocalStore LocalStore
 	Records    Records
 	Announcer  Announcer
 	Partitions Partitions
@@ -102,18 +102,18 @@ type Config struct {
 
 // These interfaces only collect what several packages ask of one part. Each package is handed its own share.
 type (
-	// View is cluster.View.
+	// View is *view.View.
 	View interface {
 		members.Cluster
 		networks.Cluster
 		announce.Cluster
 	}
 
-	// Replica is cluster/replica.
-	Replica interface {
-		leases.Replica
-		members.Replica
-		quorum.Replica
+	// LocalStore is *replica.LocalStore.
+	LocalStore interface {
+		leases.LocalStore
+		members.LocalStore
+		quorum.LocalStore
 
 		// Steady is Store without the empty moment of a rejoin.
 		Steady() store.Store
@@ -126,7 +126,7 @@ type (
 		admission.Records
 	}
 
-	// Partitions is *cluster.Partitions.
+	// Partitions is *partitions.Tracker.
 	Partitions interface {
 		leases.Takeover
 		networks.Recovery

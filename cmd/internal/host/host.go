@@ -113,7 +113,7 @@ func (h *Host) Restore(ctx context.Context) error {
 	h.background.Loop(h.cfg.Volumes.Watch)
 	h.background.Loop(func(ctx context.Context) { h.Admission.Run(ctx, h.DataPath.RecordsChanged) })
 	h.background.Loop(func(ctx context.Context) {
-		h.Directory.Follow(ctx, h.log("directory"), h.cfg.Replica.Steady(), h.Backends.UpdateNetworks)
+		h.Directory.Follow(ctx, h.log("directory"), h.cfg.LocalStore.Steady(), h.Backends.UpdateNetworks)
 	})
 
 	h.Networks.Restored()
@@ -131,7 +131,7 @@ func (h *Host) load(ctx context.Context) error {
 		return err
 	}
 
-	h.Directory.Load(ctx, h.log("directory"), h.cfg.Replica.Steady())
+	h.Directory.Load(ctx, h.log("directory"), h.cfg.LocalStore.Steady())
 	h.cfg.Resolver.Hold()
 	h.cfg.Firewall.Hold() // the old rules keep serving until every port is restored
 

@@ -574,7 +574,7 @@ func (s *simulation) settled() error {
 		}
 
 		errs = append(errs, h.counts())
-		left, err := h.cluster.Partitions.ObjectsBefore(ctx)
+		left, err := h.cluster.Partitions.UnmergedObjects(ctx)
 		if len(left) > 0 {
 			err = fmt.Errorf("%s has yet to look at %d services of a side that it has given up", h.cfg.Name, len(left))
 		}

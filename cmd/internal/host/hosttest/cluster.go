@@ -22,7 +22,7 @@ import (
 
 // Cluster is one host's view of a cluster. Its methods answer from its fields; those that no test needs panic.
 type Cluster struct {
-	host.Replica
+	host.LocalStore
 	members.Membership
 	members.Trust
 
@@ -86,7 +86,7 @@ func (c *Cluster) Status() cluster.Status {
 	return cluster.Status{HasLeader: !c.NoLeader, Since: time.Now()}
 }
 
-func (c *Cluster) Patience(onLAN time.Duration) time.Duration { return onLAN }
+func (c *Cluster) ScaleTimeout(onLAN time.Duration) time.Duration { return onLAN }
 
 func (c *Cluster) WithLeader(ctx context.Context, _ time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -108,9 +108,11 @@ func (c *Cluster) Publish(_ context.Context, put []cluster.Record, del []string)
 	return nil, nil
 }
 
-func (c *Cluster) Before(context.Context) ([]cluster.Leftover, error) { return c.Unmerged, nil }
+func (c *Cluster) UnmergedNetworks(context.Context) ([]cluster.Leftover, error) {
+	return c.Unmerged, nil
+}
 
-func (c *Cluster) ForgetBefore(context.Context, []cluster.Leftover) error {
+func (c *Cluster) MarkMerged(context.Context, []cluster.Leftover) error {
 	c.Unmerged = nil
 	return nil
 }

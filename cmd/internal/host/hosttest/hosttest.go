@@ -33,12 +33,12 @@ import (
 // Host is a host with its fakes.
 type Host struct {
 	*host.Host
-	Cluster  *Cluster
-	Replica  *Replica // set by NewCluster
-	Mesh     *Mesh
-	Balancer *Balancer
-	State    *state.DB
-	Live     config.Live
+	Cluster    *Cluster
+	LocalStore *LocalStore // set by NewCluster
+	Mesh       *Mesh
+	Balancer   *Balancer
+	State      *state.DB
+	Live       config.Live
 
 	cfg host.Config
 }
@@ -74,7 +74,7 @@ func New(t *testing.T, st store.Store, name string) *Host {
 			State:      db,
 			Volumes:    volumes.New(volumes.Config{Log: log, Events: eventlog.New(), State: db, Dir: filepath.Join(dir, "volumes")}),
 			View:       h.Cluster,
-			Replica:    h.Cluster,
+			LocalStore: h.Cluster,
 			Records:    h.Cluster,
 			Announcer:  h.Cluster,
 			Partitions: h.Cluster,
@@ -125,9 +125,9 @@ func NewCluster(t *testing.T, n int) (hosts []*Host, network string) {
 
 	st := memstore.New()
 	for _, m := range all {
-		replica := &Replica{Store: st}
-		h := New(t, replica, m.Name)
-		h.Replica, h.Cluster.Hosts = replica, all
+		localStore := &LocalStore{Store: st}
+		h := New(t, localStore, m.Name)
+		h.LocalStore, h.Cluster.Hosts = localStore, all
 		hosts = append(hosts, h)
 	}
 

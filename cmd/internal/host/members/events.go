@@ -14,7 +14,7 @@ import (
 
 // Run publishes node events until ctx ends. The nodes found at the start cause none.
 func (ms *Members) Run(ctx context.Context) {
-	changes, err := node.Watch(ctx, ms.cfg.Replica.Store())
+	changes, err := node.Watch(ctx, ms.cfg.LocalStore.Store())
 	if err != nil {
 		return // the cluster is closed
 	}

@@ -129,7 +129,7 @@ func TestNewKindOnOneHost(t *testing.T) {
 			t.Errorf("the event: %+v", m)
 		}
 
-		ms := members.New(members.Config{Cluster: a.View, Replica: a.LocalStore})
+		ms := members.New(members.Config{Cluster: a.View, LocalStore: a.LocalStore})
 		a.refuses(ms.ClusterLeave(t.Context(), false), "routes would be lost: run `minictl route rm shop`")
 
 		backup, err := a.Recovery.Backup(t.Context())

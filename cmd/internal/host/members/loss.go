@@ -19,7 +19,7 @@ func (ms *Members) checkLastHost(ctx context.Context) error {
 		return nil
 	}
 
-	objects, err := ms.cfg.Replica.Kinds().Contents(ctx, ms.cfg.Replica.Store())
+	objects, err := ms.cfg.LocalStore.Kinds().Contents(ctx, ms.cfg.LocalStore.Store())
 	objects = slices.DeleteFunc(objects, func(o kinds.Object) bool { return o.Ingress })
 	if err != nil || len(objects) == 0 {
 		return err
@@ -33,12 +33,12 @@ func (ms *Members) checkLastHost(ctx context.Context) error {
 // checkNoData refuses to part with a host whose volumes replicas are bound to, since they could run nowhere else. A global
 // service's replica goes with its host.
 func (ms *Members) checkNoData(ctx context.Context, n cluster.Node) error {
-	bindings, err := object.Bindings(ctx, ms.cfg.Replica.Store(), false)
+	bindings, err := object.Bindings(ctx, ms.cfg.LocalStore.Store(), false)
 	if err != nil {
 		return err
 	}
 
-	services, err := object.Services(ctx, ms.cfg.Replica.Store(), false)
+	services, err := object.Services(ctx, ms.cfg.LocalStore.Store(), false)
 	if err != nil {
 		return err
 	}

@@ -50,8 +50,8 @@ type Membership interface {
 	Remove(ctx context.Context, node string, force bool) error
 }
 
-// Replica is this host's copy of the store. It reports who leads the cluster, or why no host does.
-type Replica interface {
+// LocalStore is this host's copy of the store. It reports who leads the cluster, or why no host does.
+type LocalStore interface {
 	Store() store.Store
 	Kinds() kinds.Table
 	Leader() (cluster.NodeID, bool)
@@ -66,7 +66,7 @@ type Recovery interface {
 	Recover(ctx context.Context) error
 	Preview(ctx context.Context, token, via string, work readmit.Work) (readmit.Preview, error)
 	Rejoin(ctx context.Context, via string) error
-	Return(ctx context.Context, token, addr string) error
+	RejoinWithToken(ctx context.Context, token, addr string) error
 	Accept(ctx context.Context, node string) error
 	Find(ctx context.Context, node, addr string) error
 	Backup(ctx context.Context) (cluster.Backup, error)
@@ -95,7 +95,7 @@ type Config struct {
 
 	Cluster    Cluster
 	Membership Membership
-	Replica    Replica
+	LocalStore LocalStore
 	Recovery   Recovery
 	Trust      Trust
 	Roles      Roles

@@ -140,7 +140,7 @@ func joinNotice(self cluster.Node) string {
 // joined describes the cluster that this host has joined.
 // Nodes are counted in the store, because a new member lists long-removed ones while it replays the log.
 func (ms *Members) joined(ctx context.Context) api.ClusterJoinResponse {
-	nodes, err := node.Count(ctx, ms.cfg.Replica.Store())
+	nodes, err := node.Count(ctx, ms.cfg.LocalStore.Store())
 	if err != nil {
 		nodes = len(ms.cfg.Cluster.Members())
 	}

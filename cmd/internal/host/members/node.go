@@ -119,7 +119,7 @@ func (ms *Members) NodeUpdate(ctx context.Context, ref string, version uint64, s
 		return err
 	}
 
-	err = node.PutSpec(ctx, ms.cfg.Replica.Store(), id, cluster.NodeSpec{
+	err = node.PutSpec(ctx, ms.cfg.LocalStore.Store(), id, cluster.NodeSpec{
 		Labels: spec.Labels, Availability: string(spec.Availability), Rev: store.Revision(max(version, 1) - 1),
 	})
 	if errdefs.IsConflict(err) {
@@ -168,7 +168,7 @@ func (ms *Members) checkNodeSpec(now swarm.Node, spec swarm.NodeSpec) error {
 
 // swarmNodes returns members in docker's form.
 func (ms *Members) swarmNodes(ctx context.Context, members []cluster.Member, tls swarm.TLSInfo) ([]swarm.Node, error) {
-	specs, err := node.Specs(ctx, ms.cfg.Replica.Store())
+	specs, err := node.Specs(ctx, ms.cfg.LocalStore.Store())
 	if err != nil {
 		return nil, err
 	}
@@ -192,7 +192,7 @@ type storedNode struct {
 }
 
 func (ms *Members) stored(ctx context.Context, id string) (n storedNode) {
-	_, _ = store.GetJSON(ctx, ms.cfg.Replica.Store(), keyspace.NodePrefix+id, false, &n) // the member's record will do
+	_, _ = store.GetJSON(ctx, ms.cfg.LocalStore.Store(), keyspace.NodePrefix+id, false, &n) // the member's record will do
 	return n
 }
 

@@ -17,7 +17,7 @@ func (ms *Members) ClusterRejoinPlan(ctx context.Context, req api.ClusterRejoinR
 	}
 
 	here := rejoin.Partition{Self: string(ms.cfg.Cluster.Self().ID), HostName: ms.nodeName}
-	if here.Tasks, err = rejoin.Running(ctx, ms.cfg.Replica.Store(), false); err != nil {
+	if here.Tasks, err = rejoin.Running(ctx, ms.cfg.LocalStore.Store(), false); err != nil {
 		return plan, err
 	}
 	for _, c := range ms.cfg.Containers.All() {
@@ -41,7 +41,7 @@ func (ms *Members) ClusterRejoin(ctx context.Context, req api.ClusterRejoinReque
 	switch {
 	case err != nil:
 	case req.Token != "":
-		err = ms.cfg.Recovery.Return(ctx, req.Token, req.Remote)
+		err = ms.cfg.Recovery.RejoinWithToken(ctx, req.Token, req.Remote)
 	default:
 		err = ms.cfg.Recovery.Rejoin(ctx, req.Remote)
 	}

@@ -30,7 +30,7 @@ func (ms *Members) SwarmUpdate(ctx context.Context, version uint64, spec swarm.S
 	ctx, cancel := ms.cfg.Quorum.WithLeader(ctx)
 	defer cancel()
 
-	was, err := object.ReadSettings(ctx, ms.cfg.Replica.Store(), true)
+	was, err := object.ReadSettings(ctx, ms.cfg.LocalStore.Store(), true)
 	if err != nil {
 		return ms.cfg.Quorum.Explain(what, err)
 	}
@@ -62,7 +62,7 @@ func errSettingsChanged() error {
 
 // initSettings stores the settings of a cluster that was just opened.
 func (ms *Members) initSettings(ctx context.Context, spec swarm.Spec) error {
-	was, err := object.ReadSettings(ctx, ms.cfg.Replica.Store(), true)
+	was, err := object.ReadSettings(ctx, ms.cfg.LocalStore.Store(), true)
 	if err == nil {
 		err = ms.putSettings(ctx, was, spec)
 	}
@@ -75,7 +75,7 @@ func (ms *Members) initSettings(ctx context.Context, spec swarm.Spec) error {
 func (ms *Members) putSettings(ctx context.Context, was object.Settings, spec swarm.Spec) error {
 	now := object.Settings{Spec: spec, Created: ms.metaOf(was).CreatedAt, Updated: time.Now().UTC()}
 	unchanged := []store.Cond{{Key: object.KeySettings, Rev: was.Rev}}
-	return store.PutJSON(ctx, ms.cfg.Replica.Store(), unchanged, map[string]any{object.KeySettings: now})
+	return store.PutJSON(ctx, ms.cfg.LocalStore.Store(), unchanged, map[string]any{object.KeySettings: now})
 }
 
 // metaOf returns the version and dates of the settings. If they were never written, they are as old as the oldest member.
@@ -96,7 +96,7 @@ func (ms *Members) metaOf(s object.Settings) swarm.Meta {
 
 // showSettings adds the cluster's settings to its description.
 func (ms *Members) showSettings(ctx context.Context, info *swarm.Info) {
-	s, err := object.ReadSettings(ctx, ms.cfg.Replica.Store(), false)
+	s, err := object.ReadSettings(ctx, ms.cfg.LocalStore.Store(), false)
 	if err != nil {
 		info.Error = err.Error()
 	}

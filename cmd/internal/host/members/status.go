@@ -20,7 +20,7 @@ import (
 // ClusterStatus describes the state of the cluster, in figures and in sentences.
 func (ms *Members) ClusterStatus(ctx context.Context) (api.ClusterStatus, error) {
 	v := ms.cfg.Quorum.View()
-	v.Lags, v.Stopped = ms.cfg.Replica.Lags(ctx), ms.cfg.Replica.Stopped()
+	v.Lags, v.Stopped = ms.cfg.LocalStore.Lags(ctx), ms.cfg.LocalStore.Stopped()
 	if v.Clustered && !v.Status.HasLeader {
 		v.Reserves = ms.cfg.Leases.Left(ctx)
 	}
@@ -50,7 +50,7 @@ func (ms *Members) ClusterStatus(ctx context.Context) (api.ClusterStatus, error)
 
 // Warnings returns the problems of the status that only this host knows of. As warnings of info they reach the managers, and doctor.
 func (ms *Members) Warnings(ctx context.Context) (out []string) {
-	for _, w := range append(summary.Stopped(ms.cfg.Replica.Stopped()), ms.cfg.Leases.Conflicts(ctx)...) {
+	for _, w := range append(summary.Stopped(ms.cfg.LocalStore.Stopped()), ms.cfg.Leases.Conflicts(ctx)...) {
 		out = append(out, "WARNING: "+w)
 	}
 	return out
@@ -73,7 +73,7 @@ func (ms *Members) figures(ctx context.Context, v summary.View) api.ClusterStatu
 		Clocks:    wrongClocks(v.Status.Clocks),
 	}
 	if v.Clustered {
-		s.State, s.LastContact = "cluster", v.Status.Heard
+		s.State, s.LastContact = "cluster", v.Status.LastContact
 		s.Encryption = string(ms.cfg.Encryption.Phase(ctx))
 	}
 
@@ -85,11 +85,11 @@ func (ms *Members) figures(ctx context.Context, v summary.View) api.ClusterStatu
 		}
 	}
 
-	if id, ok := ms.cfg.Replica.Leader(); ok {
+	if id, ok := ms.cfg.LocalStore.Leader(); ok {
 		s.Leader = string(id)
 	}
 
-	specs, _ := node.Specs(ctx, ms.cfg.Replica.Store()) // the status is needed most when the store fails
+	specs, _ := node.Specs(ctx, ms.cfg.LocalStore.Store()) // the status is needed most when the store fails
 	votes := slices.ContainsFunc(v.Members, func(m cluster.Member) bool { return m.Voter })
 	for _, m := range v.Members {
 		n := nodeStatus(m, ms.roleOf(m), specs[m.ID], v.Lags)
@@ -158,7 +158,7 @@ func (ms *Members) showStore(s *api.ClusterStatus) {
 	if s.Fork != nil && s.Fork.Halted {
 		return // the summary says that
 	}
-	s.Summary = summary.Store(s.Store, hosts, ms.cfg.Replica.StoreError(), summary.Down(ms.cfg.Cluster.Members()))
+	s.Summary = summary.Store(s.Store, hosts, ms.cfg.LocalStore.StoreError(), summary.Down(ms.cfg.Cluster.Members()))
 }
 
 // SwarmInfo describes the cluster where docker info has its swarm.
@@ -185,7 +185,7 @@ func (ms *Members) SwarmInfo(ctx context.Context) swarm.Info {
 
 	s.ControlAvailable, s.Nodes, s.Managers = true, len(members), len(s.RemoteManagers)
 	s.Cluster = &swarm.ClusterInfo{ID: ms.cfg.Cluster.ID(), TLSInfo: ms.tlsInfo(ctx), DataPathPort: uint32(self.DataPathPort)}
-	if p, ok, err := networks.ChosenPools(ctx, ms.cfg.Replica.Store(), false); err == nil && ok {
+	if p, ok, err := networks.ChosenPools(ctx, ms.cfg.LocalStore.Store(), false); err == nil && ok {
 		s.Cluster.DefaultAddrPool, s.Cluster.SubnetSize = p.Bases, uint32(p.Bits)
 	} else {
 		for _, b := range ipam.DefaultOverlay() {

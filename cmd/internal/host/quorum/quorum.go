@@ -22,23 +22,23 @@ type Cluster interface {
 	Status() cluster.Status
 }
 
-// Replica is this host's copy of the cluster's store.
-type Replica interface {
+// LocalStore is this host's copy of the cluster's store.
+type LocalStore interface {
 	WithLeader(ctx context.Context, doubt time.Duration) (context.Context, context.CancelFunc)
 	Synced(ctx context.Context) error
-	Patience(onLAN time.Duration) time.Duration
+	ScaleTimeout(onLAN time.Duration) time.Duration
 }
 
 // Quorum answers for one cluster.
 type Quorum struct {
-	log     *slog.Logger
-	cluster Cluster
-	replica Replica
+	log        *slog.Logger
+	cluster    Cluster
+	localStore LocalStore
 }
 
 // New returns the Quorum of a cluster.
-func New(log *slog.Logger, c Cluster, r Replica) *Quorum {
-	return &Quorum{log: log, cluster: c, replica: r}
+func New(log *slog.Logger, c Cluster, r LocalStore) *Quorum {
+	return &Quorum{log: log, cluster: c, localStore: r}
 }
 
 // View returns what this host currently knows of its cluster.
@@ -56,7 +56,7 @@ func (q *Quorum) View() summary.View {
 
 // WithLeader returns a context for requests to the store. It ends once it is clear that there is no leader.
 func (q *Quorum) WithLeader(ctx context.Context) (context.Context, context.CancelFunc) {
-	return q.replica.WithLeader(ctx, cluster.LongLeaderWait)
+	return q.localStore.WithLeader(ctx, cluster.LongLeaderWait)
 }
 
 // Explain turns an error of the store into one for the user: which hosts are missing, and what to do.
@@ -64,10 +64,10 @@ func (q *Quorum) Explain(what string, err error) error { return q.View().Explain
 
 // Synced waits briefly until the live hosts have applied the last write. A lagging host catches up later, which is no error.
 func (q *Quorum) Synced(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, q.replica.Patience(syncTimeout))
+	ctx, cancel := context.WithTimeout(ctx, q.localStore.ScaleTimeout(syncTimeout))
 	defer cancel()
 
-	if err := q.replica.Synced(ctx); err != nil {
+	if err := q.localStore.Synced(ctx); err != nil {
 		q.log.Warn("some hosts have not seen the change yet", "err", err)
 	}
 	return nil

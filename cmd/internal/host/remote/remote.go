@@ -38,7 +38,7 @@ type Members interface {
 // Peers opens streams on members, this host among them.
 type Peers interface {
 	rpc.Sender
-	PatienceWith(id cluster.NodeID, onLAN time.Duration) time.Duration
+	ScaleTimeoutFor(id cluster.NodeID, onLAN time.Duration) time.Duration
 }
 
 // Proxy is both ends of such connections.
@@ -69,7 +69,7 @@ func (p *Proxy) Dial(ctx context.Context, ref, user string) (io.ReadWriteCloser,
 		return nil, "", apierror.Unavailable("node %s or its daemon is down: see `minictl cluster status`", m.Name)
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, p.peers.PatienceWith(m.ID, dialTimeout))
+	ctx, cancel := context.WithTimeout(ctx, p.peers.ScaleTimeoutFor(m.ID, dialTimeout))
 	defer cancel()
 
 	conn, err := stream.Dial(ctx, p.peers, m.ID, request{User: user})

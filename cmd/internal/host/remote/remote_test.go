@@ -42,7 +42,7 @@ func (h *oneHost) Member(ref string) (cluster.Member, error) {
 	return cluster.Member{Node: cluster.Node{ID: "id1", Name: "host1"}, State: map[bool]cluster.State{true: cluster.Up}[!h.down]}, nil
 }
 
-func (h *oneHost) PatienceWith(cluster.NodeID, time.Duration) time.Duration { return time.Hour }
+func (h *oneHost) ScaleTimeoutFor(cluster.NodeID, time.Duration) time.Duration { return time.Hour }
 
 func (h *oneHost) Send(ctx context.Context, to cluster.NodeID, r rpc.Request) (io.ReadCloser, error) {
 	if h.fails != nil {

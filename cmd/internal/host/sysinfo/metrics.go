@@ -23,7 +23,7 @@ func (sys *System) Metrics() []api.Metric {
 		}
 	}
 
-	if _, ok := sys.cfg.Replica.Leader(); ok {
+	if _, ok := sys.cfg.LocalStore.Leader(); ok {
 		known = 1
 	}
 

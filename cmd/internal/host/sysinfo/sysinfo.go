@@ -37,8 +37,8 @@ type Cluster interface {
 	Members() []cluster.Member
 }
 
-// Replica is this host's copy of the cluster's store.
-type Replica interface {
+// LocalStore is this host's copy of the cluster's store.
+type LocalStore interface {
 	Leader() (cluster.NodeID, bool)
 }
 
@@ -56,7 +56,7 @@ type Config struct {
 	Runtime    Runtime
 	Images     Images
 	Cluster    Cluster
-	Replica    Replica
+	LocalStore LocalStore
 	Resolver   *dnsd.Server
 	Containers *inventory.Inventory
 	Networks   *networks.Networks

@@ -211,8 +211,8 @@ type Config struct {
 	DaemonDown func(node string) bool
 	// Ask fetches the Report of a member, which may be this host. It is nil on a witness.
 	Ask func(ctx context.Context, node string, r Request) (Report, error)
-	// Patience lengthens a timeout if some members are far away. It may be nil.
-	Patience func(onLAN time.Duration) time.Duration
+	// ScaleTimeout lengthens a timeout if some members are far away. It may be nil.
+	ScaleTimeout func(onLAN time.Duration) time.Duration
 	// Tail fetches the last n lines of a task's output from its host.
 	Tail func(ctx context.Context, task string, n int) string
 	// Changed receives a value when a host joins, leaves or dies.
@@ -421,10 +421,10 @@ func failure(err error) []api.Finding {
 }
 
 func (o *Overview) askTime() time.Duration {
-	if o.cfg.Patience == nil {
+	if o.cfg.ScaleTimeout == nil {
 		return askTimeout
 	}
-	return o.cfg.Patience(askTimeout)
+	return o.cfg.ScaleTimeout(askTimeout)
 }
 
 // patience is how long the hosts may take for their reports.

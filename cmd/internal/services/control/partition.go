@@ -26,8 +26,8 @@ const (
 
 // Partitions holds the objects that this host knew in partitions that it abandoned when it rejoined the cluster.
 type Partitions interface {
-	ObjectsBefore(ctx context.Context) ([]cluster.Leftover, error)
-	ForgetBefore(ctx context.Context, seen []cluster.Leftover) error
+	UnmergedObjects(ctx context.Context) ([]cluster.Leftover, error)
+	MarkMerged(ctx context.Context, seen []cluster.Leftover) error
 }
 
 // PartitionMerger carries the objects of the kinds.Merged kinds from an abandoned partition over into the cluster, unless they
@@ -57,7 +57,7 @@ func (k *PartitionMerger) Lost() []string {
 func (k *PartitionMerger) Run(ctx context.Context) error {
 	var since time.Time // when the current services first appeared
 	for range wait.Every(ctx, salvageEvery) {
-		pairs, err := k.partitions.ObjectsBefore(ctx)
+		pairs, err := k.partitions.UnmergedObjects(ctx)
 		if err != nil || len(pairs) == 0 {
 			since = time.Time{}
 			continue
@@ -92,7 +92,7 @@ func (k *PartitionMerger) keep(ctx context.Context, pairs []cluster.Leftover, aw
 		if awaitNetworks && errors.Is(err, errNetworks) {
 			continue
 		}
-		if errdefs.IsUnavailable(err) || errdefs.IsDeadlineExceeded(err) || k.partitions.ForgetBefore(ctx, []cluster.Leftover{p}) != nil {
+		if errdefs.IsUnavailable(err) || errdefs.IsDeadlineExceeded(err) || k.partitions.MarkMerged(ctx, []cluster.Leftover{p}) != nil {
 			return
 		}
 		if err != nil {

@@ -24,7 +24,7 @@ type Cluster interface {
 	Epoch() string
 	Self() cluster.Node
 	Members() []cluster.Member
-	Patience(onLAN time.Duration) time.Duration
+	ScaleTimeout(onLAN time.Duration) time.Duration
 }
 
 // Records holds the endpoint records of all hosts, as their owners have published them.

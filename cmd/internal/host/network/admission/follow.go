@@ -40,7 +40,7 @@ func (v *Validator) Await(ctx context.Context, from cluster.NodeID, networks []s
 			return
 		}
 
-		left := time.Until(doubted.Add(v.cfg.Cluster.Patience(storeLag)))
+		left := time.Until(doubted.Add(v.cfg.Cluster.ScaleTimeout(storeLag)))
 		if left <= 0 {
 			return
 		}

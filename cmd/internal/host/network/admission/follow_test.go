@@ -98,7 +98,7 @@ func (p *pair) must(err error) {
 
 func (p *pair) write(ops ...store.Op) {
 	p.t.Helper()
-	_, err := p.worker.Replica.Txn(p.t.Context(), store.Txn{Then: ops})
+	_, err := p.worker.LocalStore.Txn(p.t.Context(), store.Txn{Then: ops})
 	p.must(err)
 }
 
@@ -203,13 +203,13 @@ func TestRejoinKeepsTrafficUntilCaughtUp(t *testing.T) {
 		p.expect("before", true)
 
 		p.manager.Cluster.InEpoch = "2"
-		p.manager.Replica.Cut(t)
-		p.manager.Replica.Stale = []store.Pair{}
+		p.manager.LocalStore.Cut(t)
+		p.manager.LocalStore.Stale = []store.Pair{}
 		p.write(store.Op{Key: keyspace.TaskPrefix + p.task.ID, Delete: true})
 		p.push("host2")
 		p.expect("with an empty replica", true)
 
-		p.manager.Replica.Mend()
+		p.manager.LocalStore.Mend()
 		<-time.After(time.Minute)
 		p.expect("caught up with a partition that lacks the task", false)
 	})

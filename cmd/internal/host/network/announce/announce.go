@@ -25,7 +25,7 @@ const publishTimeout = 1500 * time.Millisecond
 type Cluster interface {
 	Self() cluster.Node
 	Members() []cluster.Member
-	Patience(onLAN time.Duration) time.Duration
+	ScaleTimeout(onLAN time.Duration) time.Duration
 }
 
 // Records holds the endpoint records of all hosts.
@@ -103,7 +103,7 @@ func (an *Announcer) Publish(ctx context.Context, put []cluster.Record, del []st
 		return nil
 	}
 
-	patience := an.cfg.Cluster.Patience(publishTimeout)
+	patience := an.cfg.Cluster.ScaleTimeout(publishTimeout)
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 

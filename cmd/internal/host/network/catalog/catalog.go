@@ -27,19 +27,19 @@ const (
 	KeyNetworks = keyspace.Networks
 )
 
-// Replica is this host's copy of the cluster's store.
-type Replica interface {
+// LocalStore is this host's copy of the cluster's store.
+type LocalStore interface {
 	Store() store.Store
 	// WithLeader returns a context for requests to the store. It ends once it is clear that there is no leader.
 	WithLeader(ctx context.Context, doubt time.Duration) (context.Context, context.CancelFunc)
-	// Patience lengthens a timeout if some members are far away.
-	Patience(onLAN time.Duration) time.Duration
+	// ScaleTimeout lengthens a timeout if some members are far away.
+	ScaleTimeout(onLAN time.Duration) time.Duration
 }
 
 // Config is what a [Catalog] is built of.
 type Config struct {
-	State   *state.DB
-	Replica Replica
+	State      *state.DB
+	LocalStore LocalStore
 	// Explain turns an error of the store into one for the user: which hosts are missing, and what to do.
 	Explain func(what string, err error) error
 }
@@ -103,9 +103,9 @@ func (c *Catalog) LocalByID(id string) *Network {
 }
 
 // Global returns the cluster's networks and the store's revision: from the leader if fresh, else from this host's
-// replica.
+// local store.
 func (c *Catalog) Global(ctx context.Context, fresh bool) ([]*Network, store.Revision, error) {
-	return Read(ctx, c.cfg.Replica.Store(), KeyNetwork, fresh)
+	return Read(ctx, c.cfg.LocalStore.Store(), KeyNetwork, fresh)
 }
 
 // Read returns the networks that a store has below a prefix, and its revision.
@@ -152,7 +152,7 @@ func (c *Catalog) All(ctx context.Context) ([]*Network, error) {
 
 // Generation returns the condition that no global network has been made or removed since now.
 func (c *Catalog) Generation(ctx context.Context) (store.Cond, error) {
-	p, _, err := store.Get(ctx, c.cfg.Replica.Store(), KeyNetworks, true)
+	p, _, err := store.Get(ctx, c.cfg.LocalStore.Store(), KeyNetworks, true)
 	return store.Cond{Key: KeyNetworks, Rev: p.Rev}, err
 }
 

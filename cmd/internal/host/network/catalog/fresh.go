@@ -12,13 +12,13 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// freshTimeout bounds how long a look-up waits for this host's replica to catch up.
+// freshTimeout bounds how long a look-up waits for this host's local store to catch up.
 const freshTimeout = time.Second
 
-// freshPoll is how often the replica is checked meanwhile.
+// freshPoll is how often the local store is checked meanwhile.
 const freshPoll = 5 * time.Millisecond
 
-// Look calls look with all networks. If that returns a not-found error, it is called again once the replica has caught
+// Look calls look with all networks. If that returns a not-found error, it is called again once the local store has caught
 // up.
 // A daemon that has just started may lag even behind its own last writes.
 func (c *Catalog) Look(ctx context.Context, look func(all []*Network) error) error {
@@ -51,11 +51,11 @@ func (u *Unconfirmed) Error() string { return u.Cause.Error() }
 // Unwrap returns the class: as far as this host knows, there is no such network.
 func (u *Unconfirmed) Unwrap() error { return errdefs.ErrNotFound }
 
-// Refresh waits until this host's replica has all committed networks. It fails if no leader answers in time.
+// Refresh waits until this host's local store has all committed networks. It fails if no leader answers in time.
 func (c *Catalog) Refresh(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.Replica.Patience(freshTimeout))
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.LocalStore.ScaleTimeout(freshTimeout))
 	defer cancel()
-	ctx, stop := c.cfg.Replica.WithLeader(ctx, cluster.LongLeaderWait)
+	ctx, stop := c.cfg.LocalStore.WithLeader(ctx, cluster.LongLeaderWait)
 	defer stop()
 
 	_, rev, err := c.Global(ctx, true)

@@ -32,7 +32,7 @@ func (n *Network) MakeTemplate(req network.CreateRequest) {
 
 // PerHost returns the cluster's templates of per-host networks.
 func (c *Catalog) PerHost(ctx context.Context, fresh bool) ([]*Network, error) {
-	all, _, err := Read(ctx, c.cfg.Replica.Store(), KeyPerHost, fresh)
+	all, _, err := Read(ctx, c.cfg.LocalStore.Store(), KeyPerHost, fresh)
 	return all, err
 }
 

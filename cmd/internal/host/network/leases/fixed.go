@@ -21,7 +21,7 @@ import (
 // fixed returns the addresses that services have fixed on a network.
 func (l *Leases) fixed(ctx context.Context, n *catalog.Network) map[netip.Addr]bool {
 	out := map[netip.Addr]bool{}
-	pairs, _, _ := l.cfg.Replica.Store().Range(ctx, object.KeyService, false) // this host's copy always answers
+	pairs, _, _ := l.cfg.LocalStore.Store().Range(ctx, object.KeyService, false) // this host's copy always answers
 	for _, p := range pairs {
 		var s object.Service
 		if !bytes.Contains(p.Value, []byte("IPAMConfig")) || json.Unmarshal(p.Value, &s) != nil { // every start comes through here
@@ -54,7 +54,7 @@ func (l *Leases) spared(ctx context.Context, n *catalog.Network) map[netip.Addr]
 // CheckFixed refuses an address that a service's replica could not take on a network. own tells its containers by their names.
 // One that another container has chosen passes, since that may be the replica of a service that was just removed.
 func (l *Leases) CheckFixed(ctx context.Context, network string, a netip.Addr, own func(name string) bool) error {
-	ctx, cancel := l.cfg.Replica.WithLeader(ctx, cluster.LongLeaderWait)
+	ctx, cancel := l.cfg.LocalStore.WithLeader(ctx, cluster.LongLeaderWait)
 	defer cancel()
 
 	all, _, err := l.cfg.Networks.Global(ctx, true)
@@ -102,7 +102,7 @@ func (l *Leases) Reassign(ctx context.Context, t *object.Task, earlier func(cont
 
 			key := addressKey(n.ID, a)
 			txn := store.Txn{If: []store.Cond{{Key: key, Rev: h.rev}}, Then: []store.Op{{Key: key, Value: value}}}
-			if _, err := l.cfg.Replica.Store().Txn(ctx, txn); err != nil {
+			if _, err := l.cfg.LocalStore.Store().Txn(ctx, txn); err != nil {
 				return fmt.Errorf("take the address %s on network %s from %s: %w", a, n.Name, l.nodeName(h.Node), err)
 			}
 		}

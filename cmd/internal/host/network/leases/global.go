@@ -24,7 +24,7 @@ import (
 // this host's reserve.
 func (l *Leases) takeGlobal(ctx context.Context, n *catalog.Network, pool ipam.Pool, asked netip.Addr, want lease) (netip.Addr, error) {
 	// Not cancelled with the request: a lease committed after the client has left would never be released.
-	decided, cancel := l.cfg.Replica.WithLeader(context.WithoutCancel(ctx), cluster.ShortLeaderWait)
+	decided, cancel := l.cfg.LocalStore.WithLeader(context.WithoutCancel(ctx), cluster.ShortLeaderWait)
 	defer cancel()
 	a, err := l.takeFromStore(decided, n, pool, asked, want)
 	if ctx.Err() != nil || !errdefs.IsUnavailable(err) && !errdefs.IsResourceExhausted(err) {
@@ -119,7 +119,7 @@ func (l *Leases) claim(ctx context.Context, n *catalog.Network, a netip.Addr, wa
 		},
 	}
 	if present == 0 || old.Node == want.Node {
-		if _, err = l.cfg.Replica.Store().Txn(ctx, txn); err != nil {
+		if _, err = l.cfg.LocalStore.Store().Txn(ctx, txn); err != nil {
 			err = fmt.Errorf("take an address of network %s: %w", n.Name, err)
 		}
 		return err
@@ -130,7 +130,7 @@ func (l *Leases) claim(ctx context.Context, n *catalog.Network, a netip.Addr, wa
 	if old.Node == l.self() { // to a service
 		_, err = l.Yield(ctx, txn)
 	} else {
-		_, err = l.cfg.Replica.Yield(ctx, cluster.NodeID(old.Node), txn)
+		_, err = l.cfg.LocalStore.Yield(ctx, cluster.NodeID(old.Node), txn)
 	}
 	if err != nil && !errdefs.IsConflict(err) {
 		l.cfg.Log.Info("another host refuses to yield an address", "network", n.Name, "address", a, "node", old.Node, "err", err)
@@ -207,7 +207,7 @@ func (l *Leases) Partition() string {
 func (l *Leases) giveBack(ctx context.Context, networkID string, a netip.Addr, end func(lease) (lease, bool)) {
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongLeaderWait)
 	defer cancel()
-	ctx, done := l.cfg.Replica.WithLeader(ctx, cluster.ShortLeaderWait)
+	ctx, done := l.cfg.LocalStore.WithLeader(ctx, cluster.ShortLeaderWait)
 	defer done()
 
 	if l.returnReserved(ctx, networkID, a, ctx.Err() != nil, end) {
@@ -231,13 +231,13 @@ func endpointEnds(endpoint string) func(lease) (lease, bool) {
 // change replaces an address's lease by what fn makes of it; fn reports whether the lease is concerned at all. A lease that is
 // neither used nor requested is deleted, or passes to a container that requests the address.
 func (l *Leases) change(ctx context.Context, networkID string, a netip.Addr, fn func(lease) (lease, bool)) error {
-	_, err := store.Update(ctx, l.cfg.Replica.Store(), func() (store.Txn, error) { return l.planChange(ctx, networkID, a, fn) })
+	_, err := store.Update(ctx, l.cfg.LocalStore.Store(), func() (store.Txn, error) { return l.planChange(ctx, networkID, a, fn) })
 	return err
 }
 
 // planChange returns the transaction for change.
 func (l *Leases) planChange(ctx context.Context, networkID string, a netip.Addr, fn func(lease) (lease, bool)) (store.Txn, error) {
-	p, there, err := store.Get(ctx, l.cfg.Replica.Store(), addressKey(networkID, a), true)
+	p, there, err := store.Get(ctx, l.cfg.LocalStore.Store(), addressKey(networkID, a), true)
 	if err != nil || !there {
 		return store.Txn{}, err
 	}
@@ -268,7 +268,7 @@ func (l *Leases) planChange(ctx context.Context, networkID string, a netip.Addr,
 // Clear returns the transaction that removes all leases of a network, on the condition that no address is taken meanwhile. users
 // are the containers that have one: with any, the transaction would take their addresses away.
 func (l *Leases) Clear(ctx context.Context, n *catalog.Network) (txn store.Txn, users []Holder, err error) {
-	use, _, err := store.Get(ctx, l.cfg.Replica.Store(), keyUse+n.ID, true)
+	use, _, err := store.Get(ctx, l.cfg.LocalStore.Store(), keyUse+n.ID, true)
 	if err != nil {
 		return txn, nil, err
 	}

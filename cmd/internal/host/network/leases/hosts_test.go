@@ -123,7 +123,7 @@ func (c *fakeCluster) Yield(ctx context.Context, owner cluster.NodeID, t store.T
 	}
 	return c.yield(ctx, owner, t)
 }
-func (c *fakeCluster) Patience(onLAN time.Duration) time.Duration { return onLAN }
+func (c *fakeCluster) ScaleTimeout(onLAN time.Duration) time.Duration { return onLAN }
 
 func (c *fakeCluster) WithLeader(ctx context.Context, _ time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -239,10 +239,10 @@ func newHost(t *testing.T, l *link, name string) *host {
 
 	h := &host{containers: map[string]*fakeContainer{}, fake: &fakeCluster{link: l, self: cluster.Node{ID: cluster.NodeID(name), Name: name}, leader: true}}
 	noLeader := func(what string, err error) error { return fmt.Errorf("%s: %w", what, err) }
-	networks := catalog.New(catalog.Config{State: own, Replica: h.fake, Explain: noLeader})
+	networks := catalog.New(catalog.Config{State: own, LocalStore: h.fake, Explain: noLeader})
 	h.Leases, err = New(Config{
 		Log: slog.New(slog.DiscardHandler), NodeName: name, State: own, Networks: networks,
-		Cluster: h.fake, Replica: h.fake, Records: h.fake, Takeover: h.fake, Containers: h, Explain: noLeader,
+		Cluster: h.fake, LocalStore: h.fake, Records: h.fake, Takeover: h.fake, Containers: h, Explain: noLeader,
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -125,13 +125,13 @@ func (l *Leases) committed(ctx context.Context, networkID string) (map[netip.Add
 	return l.read(ctx, networkID, true)
 }
 
-// known returns them from this host's replica, which may lag.
+// known returns them from this host's local store, which may lag.
 func (l *Leases) known(ctx context.Context, networkID string) (map[netip.Addr]lease, error) {
 	return l.read(ctx, networkID, false)
 }
 
 func (l *Leases) read(ctx context.Context, networkID string, fresh bool) (map[netip.Addr]lease, error) {
-	pairs, _, err := l.cfg.Replica.Store().Range(ctx, keyAddress+networkID+"/", fresh)
+	pairs, _, err := l.cfg.LocalStore.Store().Range(ctx, keyAddress+networkID+"/", fresh)
 	if err != nil {
 		return nil, err
 	}
@@ -147,7 +147,7 @@ func (l *Leases) read(ctx context.Context, networkID string, fresh bool) (map[ne
 
 // knownAt returns the lease of one address of a global network, as far as this host knows.
 func (l *Leases) knownAt(ctx context.Context, networkID string, a netip.Addr) (lease, bool) {
-	p, ok, err := store.Get(ctx, l.cfg.Replica.Store(), addressKey(networkID, a), false)
+	p, ok, err := store.Get(ctx, l.cfg.LocalStore.Store(), addressKey(networkID, a), false)
 	if err != nil || !ok {
 		return lease{}, false
 	}

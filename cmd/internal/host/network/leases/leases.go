@@ -44,8 +44,8 @@ type Cluster interface {
 	Members() []cluster.Member
 }
 
-// Replica is this host's copy of the cluster's store.
-type Replica interface {
+// LocalStore is this host's copy of the cluster's store.
+type LocalStore interface {
 	Store() store.Store
 	// WithLeader returns a context for requests to the store. It ends once it is clear that there is no leader.
 	WithLeader(ctx context.Context, doubt time.Duration) (context.Context, context.CancelFunc)
@@ -78,7 +78,7 @@ type Config struct {
 	State      *state.DB
 	Networks   *catalog.Catalog
 	Cluster    Cluster
-	Replica    Replica
+	LocalStore LocalStore
 	Records    Records
 	Takeover   Takeover
 	Containers Containers

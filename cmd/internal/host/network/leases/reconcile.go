@@ -99,11 +99,11 @@ func (l *Leases) resized(ctx context.Context, was, now int) bool {
 
 // Run keeps the cluster's leases in step with this host's containers, until ctx ends.
 func (r *Reconciler) Run(ctx context.Context) {
-	networks, err := r.leases.cfg.Replica.Store().Watch(ctx, catalog.KeyNetwork)
+	networks, err := r.leases.cfg.LocalStore.Store().Watch(ctx, catalog.KeyNetwork)
 	if err != nil {
 		return // the cluster is closed
 	}
-	addresses, err := r.leases.cfg.Replica.Store().Watch(ctx, keyAddress)
+	addresses, err := r.leases.cfg.LocalStore.Store().Watch(ctx, keyAddress)
 	if err != nil {
 		return
 	}
@@ -172,10 +172,10 @@ func (l *Leases) concernsRequest(ev store.Event) bool {
 // Reconcile makes the cluster's leases match this host's containers, and brings its reserves to size.
 // It returns errBusy if some containers had to be skipped.
 func (r *Reconciler) Reconcile(ctx context.Context) error {
-	ctx, cancel := r.leases.cfg.Replica.WithLeader(ctx, cluster.LongLeaderWait)
+	ctx, cancel := r.leases.cfg.LocalStore.WithLeader(ctx, cluster.LongLeaderWait)
 	defer cancel()
 	epoch := r.leases.cfg.Cluster.Epoch()
-	pairs, _, err := r.leases.cfg.Replica.Store().Range(ctx, keyAddress, true) // a replica may not have caught up yet
+	pairs, _, err := r.leases.cfg.LocalStore.Store().Range(ctx, keyAddress, true) // the local store may not have caught up yet
 	if err != nil {
 		return err
 	}
@@ -352,7 +352,7 @@ func (l *Leases) commit(ctx context.Context, n *catalog.Network, steps []step, v
 		t.Then = append(t.Then, store.Op{Key: keyUse + n.ID, Value: []byte(put.Endpoint)})
 	}
 
-	if _, err := l.cfg.Replica.Store().Txn(ctx, t); err != nil {
+	if _, err := l.cfg.LocalStore.Store().Txn(ctx, t); err != nil {
 		return err
 	}
 	for _, s := range steps {

@@ -143,7 +143,7 @@ func (l *Leases) successor(ctx context.Context, networkID string, a netip.Addr, 
 
 // queue makes a container of this host the heir of an address that another host has, unless there is an heir.
 func (l *Leases) queue(ctx context.Context, networkID string, a netip.Addr, want lease) {
-	ctx, done := l.cfg.Replica.WithLeader(ctx, cluster.ShortLeaderWait)
+	ctx, done := l.cfg.LocalStore.WithLeader(ctx, cluster.ShortLeaderWait)
 	defer done()
 	err := l.change(ctx, networkID, a, func(old lease) (lease, bool) {
 		free := old.Node != want.Node && !old.reserved() && old.Heir == heir{}

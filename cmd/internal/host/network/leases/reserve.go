@@ -33,7 +33,7 @@ type reserveNet struct {
 }
 
 // openReserve reads the lists. A damaged one counts as empty, and Reconcile fills it again. It must not count as missing, or
-// adoptReserve would believe a replica that lags.
+// adoptReserve would believe a local store that lags.
 func openReserve(cfg Config) (*reserve, error) {
 	r := &reserve{state: cfg.State, nets: map[string]*reserveNet{}}
 	err := cfg.State.EachKey(state.Reserves, func(id string, b []byte) error {
@@ -288,7 +288,7 @@ func (l *Leases) Yield(ctx context.Context, t store.Txn) (store.Revision, error)
 		}
 	}
 
-	return l.cfg.Replica.Store().Txn(ctx, t)
+	return l.cfg.LocalStore.Store().Txn(ctx, t)
 }
 
 // noteAsked updates the list after the store has granted a static address.
@@ -316,7 +316,7 @@ func (l *Leases) holds(ctx context.Context, networkID string, a netip.Addr, want
 }
 
 // adoptReserve builds the list from the store, the first time that this host sees a network.
-// Only then can it trust its replica, because it has not yet given any reserved address back.
+// Only then can it trust its local store, because it has not yet given any reserved address back.
 func (l *Leases) adoptReserve(ctx context.Context, networkID, node string) {
 	if _, known := l.reserve.list(node, networkID); known {
 		return

@@ -35,7 +35,7 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID string, s *obje
 		return nil, take, apierror.Invalid("an address for no service")
 	}
 
-	ctx, cancel := l.cfg.Replica.WithLeader(ctx, cluster.LongLeaderWait)
+	ctx, cancel := l.cfg.LocalStore.WithLeader(ctx, cluster.LongLeaderWait)
 	defer cancel()
 
 	all, _, err := l.cfg.Networks.Global(ctx, true)
@@ -134,10 +134,10 @@ func addressOf(held map[netip.Addr]lease, pool ipam.Pool, serviceID string) (net
 // FreeServiceAddresses frees the virtual IPs that services no longer use. They can be reassigned at once.
 // uses is called after the leases are read, so its answer is the newer one.
 func (l *Leases) FreeServiceAddresses(ctx context.Context, uses func(networkID, serviceID string) bool) error {
-	ctx, cancel := l.cfg.Replica.WithLeader(ctx, cluster.LongLeaderWait)
+	ctx, cancel := l.cfg.LocalStore.WithLeader(ctx, cluster.LongLeaderWait)
 	defer cancel()
 
-	pairs, _, err := l.cfg.Replica.Store().Range(ctx, keyAddress, false)
+	pairs, _, err := l.cfg.LocalStore.Store().Range(ctx, keyAddress, false)
 	if err != nil {
 		return err
 	}

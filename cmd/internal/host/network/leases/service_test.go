@@ -20,7 +20,7 @@ func (h *host) serviceTakes(ctx context.Context, networkID, serviceID, name stri
 	for {
 		addrs, take, err := h.ServiceAddresses(ctx, networkID, s)
 		if err == nil {
-			_, err = h.cfg.Replica.Store().Txn(ctx, take)
+			_, err = h.cfg.LocalStore.Store().Txn(ctx, take)
 		}
 		if !errdefs.IsConflict(err) {
 			return addrs, err

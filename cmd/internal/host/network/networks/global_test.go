@@ -131,7 +131,7 @@ func TestRemovedOnce(t *testing.T) {
 // TestPruneGoesOn: a network that another host has removed meanwhile, and one that cannot be removed, keep none of the others.
 func TestPruneGoesOn(t *testing.T) {
 	st := memstore.New()
-	l := &hosttest.Replica{Store: st}
+	l := &hosttest.LocalStore{Store: st}
 	h1, h2 := hosttest.New(t, st, "h1"), hosttest.New(t, l, "h2")
 	ids := map[string]string{}
 	for _, name := range []string{"a", "b", "c", "d"} {
@@ -164,7 +164,7 @@ func TestPruneGoesOn(t *testing.T) {
 
 // Prune needs no leader to skip a network that a local container uses.
 func TestPruneLeavesWhatIsUsedHere(t *testing.T) {
-	l := &hosttest.Replica{Store: memstore.New()}
+	l := &hosttest.LocalStore{Store: memstore.New()}
 	h := hosttest.New(t, l, "a")
 	n := &catalog.Network{ID: state.NewID(), Name: "used", Driver: "overlay", Scope: catalog.ScopeGlobal, Created: time.Now()}
 	if err := h.Networks.CreateGlobal(t.Context(), n); err != nil {

@@ -49,8 +49,8 @@ type Records interface {
 
 // Recovery holds the networks that this host created while the cluster recovered without it.
 type Recovery interface {
-	Before(ctx context.Context) ([]cluster.Leftover, error)
-	ForgetBefore(ctx context.Context, seen []cluster.Leftover) error
+	UnmergedNetworks(ctx context.Context) ([]cluster.Leftover, error)
+	MarkMerged(ctx context.Context, seen []cluster.Leftover) error
 }
 
 // Overlay is the overlay driver.

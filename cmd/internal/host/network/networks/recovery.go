@@ -16,7 +16,7 @@ import (
 // MergeOwn adds the networks that this host created while the cluster recovered without it: a user was told that they exist.
 // A network that conflicts with one of the cluster's is logged and left out. Its containers keep running, isolated.
 func (ns *Networks) MergeOwn(ctx context.Context) error {
-	pairs, err := ns.cfg.Recovery.Before(ctx)
+	pairs, err := ns.cfg.Recovery.UnmergedNetworks(ctx)
 	if err != nil || len(pairs) == 0 {
 		return err
 	}
@@ -37,7 +37,7 @@ func (ns *Networks) MergeOwn(ctx context.Context) error {
 		}
 		ns.cfg.Log.Info("added a network created during a partition to the cluster", "network", n.Name, "id", n.ID)
 	}
-	return ns.cfg.Recovery.ForgetBefore(ctx, pairs)
+	return ns.cfg.Recovery.MarkMerged(ctx, pairs)
 }
 
 // merge adds a network to the cluster unchanged, because its VNI and subnets are in the kernel already.

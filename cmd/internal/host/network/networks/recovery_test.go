@@ -57,7 +57,7 @@ func TestUnheard(t *testing.T) {
 		t.Errorf("when the other is asked: %v", err)
 	}
 
-	h2.Replica.Cut(t)
+	h2.LocalStore.Cut(t)
 	h2.Cluster.NoLeader = true
 	h2.Cluster.Hosts = []cluster.Member{{Node: cluster.Node{ID: "host1", Name: "host1", Addr: netip.MustParseAddrPort("192.0.2.1:7946")}, Voter: true}}
 	if err := h1.Networks.CreateGlobal(ctx, &catalog.Network{ID: state.NewID(), Name: "new", Driver: netdriver.TypeOverlay, Scope: catalog.ScopeGlobal}); err != nil {

@@ -128,7 +128,7 @@ func (v View) cutOff(others, up []cluster.Member, st cluster.Status, now time.Ti
 
 // led returns the member that led last, if it is on the list.
 func led(list []cluster.Member, st cluster.Status) []cluster.Member {
-	return slices.DeleteFunc(slices.Clone(list), func(m cluster.Member) bool { return m.ID != st.Led })
+	return slices.DeleteFunc(slices.Clone(list), func(m cluster.Member) bool { return m.ID != st.LastLeader })
 }
 
 // leaderWords name the last leader, if it is known and another host.

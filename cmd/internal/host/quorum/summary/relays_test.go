@@ -11,7 +11,7 @@ import (
 // TestRelays: x, y and z only dial out.
 func TestRelays(t *testing.T) {
 	now := time.Now()
-	led, lost := cluster.Status{HasLeader: true}, cluster.Status{Led: "y", Since: now.Add(-time.Minute)}
+	led, lost := cluster.Status{HasLeader: true}, cluster.Status{LastLeader: "y", Since: now.Add(-time.Minute)}
 	for _, c := range []struct {
 		hosts, self string
 		st          cluster.Status

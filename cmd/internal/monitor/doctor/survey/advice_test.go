@@ -65,8 +65,8 @@ func (s site) Self() cluster.Node {
 	return s.Members()[slices.IndexFunc(s.Members(), func(m cluster.Member) bool { return m.Name == s.name })].Node
 }
 
-func (s site) Status() cluster.Status                   { return cluster.Status{HasLeader: s.led} }
-func (site) Patience(onLAN time.Duration) time.Duration { return onLAN }
+func (s site) Status() cluster.Status                       { return cluster.Status{HasLeader: s.led} }
+func (site) ScaleTimeout(onLAN time.Duration) time.Duration { return onLAN }
 
 func (site) Echo(cluster.NodeID) cluster.Echo { return cluster.Echo{} }
 

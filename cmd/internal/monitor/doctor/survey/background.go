@@ -105,7 +105,7 @@ func (s *Survey) Findings(ctx context.Context) []api.Finding {
 	own := s.found.snapshot()
 	surveys, since := map[cluster.NodeID]doctor.Facts{self: own.Facts}, own.Since
 	claimed := map[string]time.Time{} // by workers; it dates only what no manager has found
-	ctx, cancel := context.WithTimeout(ctx, s.cluster.Patience(findingsTimeout))
+	ctx, cancel := context.WithTimeout(ctx, s.cluster.ScaleTimeout(findingsTimeout))
 	defer cancel()
 
 	var mu sync.Mutex

@@ -34,9 +34,9 @@ type alone struct {
 	s *Survey
 }
 
-func (a alone) Self() cluster.Node                     { return cluster.Node{ID: "id1", Name: "host1"} }
-func (a alone) Status() cluster.Status                 { return cluster.Status{} }
-func (a alone) Patience(d time.Duration) time.Duration { return d }
+func (a alone) Self() cluster.Node                         { return cluster.Node{ID: "id1", Name: "host1"} }
+func (a alone) Status() cluster.Status                     { return cluster.Status{} }
+func (a alone) ScaleTimeout(d time.Duration) time.Duration { return d }
 func (a alone) Members() []cluster.Member {
 	return []cluster.Member{{Node: a.Self(), State: cluster.Up}}
 }

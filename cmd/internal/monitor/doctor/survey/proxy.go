@@ -108,7 +108,7 @@ func (s *Survey) proxies(ctx context.Context, req proxyRequest) []doctor.Proxy {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Name, b.Name))
 	})
 
-	ctx, cancel := context.WithTimeout(ctx, s.cluster.Patience(proxyTime))
+	ctx, cancel := context.WithTimeout(ctx, s.cluster.ScaleTimeout(proxyTime))
 	defer cancel()
 
 	out := make([]doctor.Proxy, len(members))

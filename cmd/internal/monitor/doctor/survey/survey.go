@@ -30,7 +30,7 @@ import (
 type Cluster interface {
 	Self() cluster.Node
 	Members() []cluster.Member
-	Patience(onLAN time.Duration) time.Duration
+	ScaleTimeout(onLAN time.Duration) time.Duration
 	Status() cluster.Status
 	Echo(id cluster.NodeID) cluster.Echo
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// Replica is one host's access to a shared store. It can lag, refuse a key, and be cut off.
-type Replica struct {
+// LocalStore is one host's access to a shared store. It can lag, refuse a key, and be cut off.
+type LocalStore struct {
 	store.Store
 	Stale  []store.Pair // if not nil, what reads return that do not ask for fresh data
 	Refuse string       // a key that can be neither written nor deleted
@@ -24,7 +24,7 @@ type Replica struct {
 }
 
 // Cut freezes the replica. Writes and fresh reads fail from now on.
-func (r *Replica) Cut(t *testing.T) {
+func (r *LocalStore) Cut(t *testing.T) {
 	t.Helper()
 	pairs, _, err := r.Store.Range(t.Context(), "", false)
 	if err != nil {
@@ -34,22 +34,22 @@ func (r *Replica) Cut(t *testing.T) {
 }
 
 // Mend undoes Cut.
-func (r *Replica) Mend() { r.set(nil, false) }
+func (r *LocalStore) Mend() { r.set(nil, false) }
 
-func (r *Replica) set(stale []store.Pair, cut bool) {
+func (r *LocalStore) set(stale []store.Pair, cut bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.Stale, r.cut = stale, cut
 }
 
-func (r *Replica) get() (stale []store.Pair, cut bool) {
+func (r *LocalStore) get() (stale []store.Pair, cut bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.Stale, r.cut
 }
 
 // Range implements store.Store.
-func (r *Replica) Range(ctx context.Context, prefix string, fresh bool) ([]store.Pair, store.Revision, error) {
+func (r *LocalStore) Range(ctx context.Context, prefix string, fresh bool) ([]store.Pair, store.Revision, error) {
 	stale, cut := r.get()
 	if fresh && cut {
 		return nil, 0, errdefs.ErrUnavailable
@@ -61,7 +61,7 @@ func (r *Replica) Range(ctx context.Context, prefix string, fresh bool) ([]store
 }
 
 // Txn implements store.Store.
-func (r *Replica) Txn(ctx context.Context, t store.Txn) (store.Revision, error) {
+func (r *LocalStore) Txn(ctx context.Context, t store.Txn) (store.Revision, error) {
 	if _, cut := r.get(); cut {
 		return 0, errdefs.ErrUnavailable
 	}

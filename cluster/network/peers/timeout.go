@@ -13,9 +13,9 @@ const (
 	callTrips = 6
 )
 
-// PatienceWith lengthens the timeout of a call by what the distance to a member needs. Gossip measures no round trip above
+// ScaleTimeoutFor lengthens the timeout of a call by what the distance to a member needs. Gossip measures no round trip above
 // 250 ms, which bounds what a member gains by answering slowly.
-func (ps *Peers) PatienceWith(id node.ID, onLAN time.Duration) time.Duration {
+func (ps *Peers) ScaleTimeoutFor(id node.ID, onLAN time.Duration) time.Duration {
 	s := ps.Session()
 	if s == nil {
 		return onLAN
@@ -28,11 +28,11 @@ func (ps *Peers) PatienceWith(id node.ID, onLAN time.Duration) time.Duration {
 	return onLAN + callTrips*roundTrip.Round(nearby)
 }
 
-// Patience is PatienceWith the most distant live member.
-func (ps *Peers) Patience(onLAN time.Duration) time.Duration {
+// ScaleTimeout is ScaleTimeoutFor the most distant live member.
+func (ps *Peers) ScaleTimeout(onLAN time.Duration) time.Duration {
 	longest := onLAN
 	for _, n := range ps.Live() {
-		longest = max(longest, ps.PatienceWith(n.ID, onLAN))
+		longest = max(longest, ps.ScaleTimeoutFor(n.ID, onLAN))
 	}
 	return longest
 }
