@@ -7,30 +7,38 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-func (k *Stacks) seal(auth map[string]string) (sealed map[string][]byte, err error) {
-	sealed = map[string][]byte{}
-	for service, plain := range auth {
-		if sealed[service], err = k.Services.Sealer.Seal([]byte(plain)); err != nil {
-			return nil, k.Services.Cluster.Explain("seal the registry credentials of service "+service, err)
+// sealRegistryAuth encrypts the registry credentials of a deploy, so that they can be stored with the rollout's plan.
+// Both maps are keyed by service name.
+func (s *Stacks) sealRegistryAuth(auth map[string]string) (map[string][]byte, error) {
+	sealed := map[string][]byte{}
+	for service, plaintext := range auth {
+		ciphertext, err := s.Services.Sealer.Seal([]byte(plaintext))
+		if err != nil {
+			return nil, s.Services.Cluster.Explain("seal the registry credentials of service "+service, err)
 		}
+		sealed[service] = ciphertext
 	}
 	return sealed, nil
 }
 
-// authFor returns those of a course's credentials that suit its way back. A registry must not get another's.
-func (c *rolloutPlan) authFor(back plan) map[string][]byte {
+// authForRollback returns the registry credentials of a failed rollout that its rollback may reuse, by service name.
+func (p *rolloutPlan) authForRollback(rollbackSteps plan) map[string][]byte {
 	auth := map[string][]byte{}
-	for name, sealed := range c.Auth {
-		if from, to := c.Plan.step(name), back.step(name); from != nil && to != nil && sameRegistry(from.Spec, to.Spec) {
-			auth[name] = sealed
+	for service, sealed := range p.Auth {
+		forward := p.Steps.step(service)
+		backward := rollbackSteps.step(service)
+		// The earlier image may come from another registry, which must not be sent these credentials.
+		if forward != nil && backward != nil && sameRegistry(forward.Spec, backward.Spec) {
+			auth[service] = sealed
 		}
 	}
 	return auth
 }
 
+// sameRegistry reports whether the images of two specs come from the same registry.
 func sameRegistry(a, b swarm.ServiceSpec) bool { return registryOf(a) == registryOf(b) }
 
-// registryOf returns "" for an image that is given by its ID.
+// registryOf returns the domain of the registry of a service's image, or "" if the image is given by its ID.
 func registryOf(spec swarm.ServiceSpec) string {
 	name, err := image.ParseName(spec.TaskTemplate.ContainerSpec.Image)
 	if err != nil {

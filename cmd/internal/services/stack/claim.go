@@ -11,52 +11,66 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
+// A claim is a lease on a stack that lets one client at a time prepare a deploy. The client identifies its claim by a
+// token of its own choice, and renews the claim while it works. The leader deletes claims that are not renewed.
+
+// errClaimLost is the answer to a client that relies on a claim which it no longer holds.
 var errClaimLost = errdefs.ErrConflict.WithMessage("the stack was removed meanwhile, or this command was out of touch for so long " +
 	"that another deploy may have come between: repeat it")
 
-// StackClaim takes or renews a claim. If another deploy has the stack, it returns who runs that.
-func (k *Stacks) StackClaim(ctx context.Context, name string, c api.StackClaim) (out api.StackClaimResponse, err error) {
-	if err := checkName(name); err != nil {
-		return out, err
+// StackClaim takes or renews the claim on a stack. If another client holds the claim, the response names that client.
+func (s *Stacks) StackClaim(ctx context.Context, name string, req api.StackClaim) (api.StackClaimResponse, error) {
+	var response api.StackClaimResponse
+	if err := validateStackName(name); err != nil {
+		return response, err
 	}
-	if c.Token == "" || c.Holder == "" {
-		return out, apierror.Invalid("a claim needs a token and a holder")
+	if req.Token == "" || req.Holder == "" {
+		return response, apierror.Invalid("a claim needs a token and a holder")
 	}
 
-	err = k.update(ctx, "deploy "+name, func(ctx context.Context) (store.Txn, error) {
-		now, unchanged, err := k.loadClaim(ctx, name)
-		if err == nil && unchanged.Rev == 0 {
-			now.Holder, err = k.lockHolder(ctx, name)
-		}
-
-		switch {
-		case err != nil:
+	err := s.updateStore(ctx, "deploy "+name, func(ctx context.Context) (store.Txn, error) {
+		current, unchanged, err := s.loadClaim(ctx, name)
+		if err != nil {
 			return store.Txn{}, err
-		case now.Token == c.Token:
-		case c.Renew:
-			return store.Txn{}, errClaimLost
-		case now.Holder != "":
-			out.Holder = now.Holder
-			return store.Txn{}, nil
 		}
-		return store.JSONTxn([]store.Cond{unchanged}, map[string]any{unchanged.Key: c})
+		if unchanged.Rev == 0 {
+			// There is no claim, but an old client may have locked the stack with a config.
+			current.Holder, err = s.legacyLockHolder(ctx, name)
+			if err != nil {
+				return store.Txn{}, err
+			}
+		}
+
+		if current.Token != req.Token {
+			if req.Renew {
+				// Even if the stack is free now, another deploy may have run since this client's claim ended.
+				return store.Txn{}, errClaimLost
+			}
+			if current.Holder != "" {
+				response.Holder = current.Holder
+				return store.Txn{}, nil
+			}
+		}
+		// Writing an existing claim again gives its key a new revision, which the leader takes as the renewal.
+		return store.JSONTxn([]store.Cond{unchanged}, map[string]any{unchanged.Key: req})
 	})
-	return out, err
+	return response, err
 }
 
-// StackUnclaim ends a claim, if it still holds.
-func (k *Stacks) StackUnclaim(ctx context.Context, name, token string) error {
-	return k.update(ctx, "deploy "+name, func(ctx context.Context) (store.Txn, error) {
-		now, unchanged, err := k.loadClaim(ctx, name)
-		if err != nil || now.Token != token {
+// StackUnclaim deletes the claim on a stack, if the claim still has the given token.
+func (s *Stacks) StackUnclaim(ctx context.Context, name, token string) error {
+	return s.updateStore(ctx, "deploy "+name, func(ctx context.Context) (store.Txn, error) {
+		current, unchanged, err := s.loadClaim(ctx, name)
+		if err != nil || current.Token != token {
 			return store.Txn{}, err
 		}
 		return store.Txn{If: []store.Cond{unchanged}, Then: []store.Op{{Key: unchanged.Key, Delete: true}}}, nil
 	})
 }
 
-// loadClaim returns a stack's loadClaim, which is empty if there is none.
-func (k *Stacks) loadClaim(ctx context.Context, name string) (c api.StackClaim, unchanged store.Cond, err error) {
-	unchanged, err = store.GetJSON(ctx, k.store(), object.KeyClaim+name, true, &c)
-	return c, unchanged, err
+// loadClaim reads the claim on a stack, which is empty if there is none. The returned condition holds for as long as
+// nobody takes, renews or deletes the claim.
+func (s *Stacks) loadClaim(ctx context.Context, name string) (claim api.StackClaim, unchanged store.Cond, err error) {
+	unchanged, err = store.GetJSON(ctx, s.store(), object.KeyClaim+name, true, &claim)
+	return claim, unchanged, err
 }

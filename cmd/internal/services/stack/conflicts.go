@@ -10,72 +10,97 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/routing"
 )
 
-// conflicts lists the networks and other services that are in a release's way. unwanted are those that its plan removes.
-func conflicts(s *clusterState, r *api.ReleaseSpec, unwanted []string) (out []string) {
-	for _, want := range r.Services {
-		for _, on := range want.Spec.TaskTemplate.Networks {
-			if n := s.network(on.Target); n != nil && n.Refusal(&want.Spec) != "" {
-				out = append(out, n.Refusal(&want.Spec))
+// conflicts returns a message for each clash between a release (the services that a deploy wants) and the cluster's
+// networks and other services. toRemove names the services that the deploy removes, which are therefore not in the way.
+func conflicts(state *clusterState, release *api.ReleaseSpec, toRemove []string) []string {
+	var messages []string
+	for _, desired := range release.Services {
+		messages = append(messages, networkConflicts(state, desired.Spec)...)
+		messages = append(messages, serviceConflicts(state, desired.Spec, release, toRemove)...)
+	}
+	return append(messages, routeConflicts(state, release, toRemove)...)
+}
+
+// networkConflicts returns a message for each existing network that a service wants, but cannot be attached to.
+func networkConflicts(state *clusterState, desired swarm.ServiceSpec) []string {
+	var messages []string
+	for _, attachment := range desired.TaskTemplate.Networks {
+		n := state.network(attachment.Target)
+		if n == nil {
+			continue
+		}
+		if refusal := n.Refusal(&desired); refusal != "" {
+			messages = append(messages, refusal)
+		}
+	}
+	return messages
+}
+
+// serviceConflicts returns a message for each name, port or address that one service of a release wants, and that
+// another service has.
+func serviceConflicts(state *clusterState, desired swarm.ServiceSpec, release *api.ReleaseSpec, toRemove []string) []string {
+	var messages []string
+	wanted := exclusiveResourcesOf(desired)
+	for _, service := range state.services {
+		other := state.withNetworkNames(service.Spec)
+		isInStack := state.owns(other.Labels)
+
+		if other.Name == desired.Name {
+			if !isInStack {
+				messages = append(messages,
+					fmt.Sprintf("service %s exists, and is not of this stack: choose another name with -p", desired.Name))
 			}
+			continue
+		}
+		if slices.Contains(toRemove, other.Name) {
+			continue
+		}
+		if release.Service(other.Name) != nil {
+			// A port can move between two services of the release, because the rollout frees the port first.
+			other = withoutPorts(other, portsOf(other))
 		}
 
-		name, wants := want.Spec.Name, claimsOf(want.Spec)
-		for _, there := range s.services {
-			other, own, spec := there.Spec.Name, s.owns(there.Spec.Labels), s.withNetworkNames(there.Spec)
+		format := "%s of %s is %s by the service %s"
+		if isInStack {
+			format = "%s of %s is still %s by %s: add --prune if that service is to go, or else deploy once with neither having it"
+		}
+		for _, resource := range conflictingResources(exclusiveResourcesOf(other), wanted) {
+			messages = append(messages, fmt.Sprintf(format, resource.name, desired.Name, resource.usage, other.Name))
+		}
+	}
+	return messages
+}
+
+// routeConflicts returns a message for each route of a release that is invalid, or that would clash with another service
+// after the deploy. A route is a host name and path that the cluster's HTTP proxy forwards to a service.
+func routeConflicts(state *clusterState, release *api.ReleaseSpec, toRemove []string) []string {
+	// Start with the services that the deploy leaves as they are. Each service of the release is added after its own
+	// check, so that a clash within the release is reported once.
+	var others []swarm.ServiceSpec
+	for _, service := range state.services {
+		if release.Service(service.Spec.Name) == nil && !slices.Contains(toRemove, service.Spec.Name) {
+			others = append(others, service.Spec)
+		}
+	}
+
+	var messages []string
+	for _, desired := range release.Services {
+		if err := routing.Check(desired.Spec); err != nil {
+			messages = append(messages, fmt.Sprintf("service %s: %v", desired.Spec.Name, err))
+		}
+
+		for _, conflict := range routing.Conflicts(desired.Spec, others) {
 			switch {
-			case other == name && !own:
-				out = append(out, fmt.Sprintf("service %s exists, and is not of this stack: choose another name with -p", name))
-				continue
-			case other == name, slices.Contains(unwanted, other):
-				continue
-			case r.Service(other) != nil:
-				spec = withoutPorts(spec, portsOf(spec)) // the plan frees them
-			}
-
-			for _, c := range contested(claimsOf(spec), wants) {
-				text := fmt.Sprintf("%s of %s is %s by the service %s", c.what, name, c.verb, other)
-				if own {
-					text = fmt.Sprintf("%s of %s is still %s by %s: add --prune if that service is to go, or else deploy once with neither having it",
-						c.what, name, c.verb, other)
-				}
-				out = append(out, text)
+			case release.Service(conflict.Other) != nil:
+				messages = append(messages, conflict.InOneFile(desired.Spec.Name))
+			case state.owns(state.service(conflict.Other).Spec.Labels):
+				// The other service is in the stack but not in the release, as after a rename.
+				messages = append(messages, conflict.Text+"; if "+conflict.Other+" is to go, add --prune instead")
+			default:
+				messages = append(messages, conflict.Text)
 			}
 		}
+		others = append(others, desired.Spec)
 	}
-	return append(out, routeConflicts(s, r, unwanted)...)
-}
-
-// resource is a network, a secret or a config.
-type resource struct{ kind, name string }
-
-// resourcesOf returns what a spec refers to by name.
-func resourcesOf(spec swarm.ServiceSpec) (out []resource) {
-	for _, n := range spec.TaskTemplate.Networks {
-		out = append(out, resource{"network", n.Target})
-	}
-	for _, r := range spec.TaskTemplate.ContainerSpec.Secrets {
-		out = append(out, resource{"secret", r.SecretName})
-	}
-	for _, name := range routing.Secrets(spec) {
-		out = append(out, resource{"secret", name})
-	}
-	for _, r := range spec.TaskTemplate.ContainerSpec.Configs {
-		out = append(out, resource{"config", r.ConfigName})
-	}
-	return out
-}
-
-// lacking lists what a release refers to and does not exist.
-func lacking(s *clusterState, r *api.ReleaseSpec) (out []string) {
-	for _, v := range r.Services {
-		for _, need := range resourcesOf(v.Spec) {
-			exists := map[string]bool{
-				"network": s.network(need.name) != nil, "secret": idOf(s.secrets, need.name) != "", "config": idOf(s.configs, need.name) != "",
-			}
-			if !exists[need.kind] {
-				out = append(out, fmt.Sprintf("%s %s of %s has been removed: create it again, or deploy the files", need.kind, need.name, v.Spec.Name))
-			}
-		}
-	}
-	return out
+	return messages
 }

@@ -1,7 +1,6 @@
 package stack
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -11,45 +10,63 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// checkRemains finds what docker compose has left of a service that is to be created. fresh are its volumes that would start empty.
-func (c *dataCheck) checkRemains(s *object.Service, fresh []string) {
-	for _, host := range slices.Sorted(maps.Keys(c.Remains)) {
-		for _, name := range fresh {
-			if dir := c.Remains[host].Volumes[name]; dir != "" {
-				c.switches = append(c.switches, fmt.Sprintf("volume %s would start empty, and Docker has one with data on %s. "+
-					"There, after docker compose stop:\n    %s", name, host, api.ImportCommand(api.AnonymousVolume{Dir: dir}, name)))
+// The checks in this file protect a user who moves a project from `docker compose up` to minictl deploy. The client
+// lists the containers and volumes that compose has left on each host. Data that the new services would not get is
+// reported as a storage switch, which refuses the deploy unless the user passes --switch-storage.
+
+// checkComposeLeftovers checks a service that is to be created against the containers and volumes that compose has left.
+// newVolumes names the service's volumes that do not exist in the cluster yet.
+func (c *dataCheck) checkComposeLeftovers(service *object.Service, newVolumes []string) {
+	for _, host := range slices.Sorted(maps.Keys(c.request.Remains)) {
+		leftovers := c.request.Remains[host]
+
+		// minictl does not use Docker's volumes, so a volume with the same name has to be imported.
+		for _, name := range newVolumes {
+			if dockerDir := leftovers.Volumes[name]; dockerDir != "" {
+				command := api.ImportCommand(api.AnonymousVolume{Dir: dockerDir}, name)
+				c.addSwitch("volume %s would start empty, and Docker has one with data on %s. "+
+					"There, after docker compose stop:\n    %s", name, host, command)
 			}
 		}
 
-		for _, old := range c.Remains[host].Containers {
-			if old.Of(s.Spec) {
-				c.succeed(old, host, s, fresh)
+		for _, oldContainer := range leftovers.Containers {
+			if oldContainer.Of(service.Spec) {
+				c.checkComposeAnonymousVolumes(oldContainer, host, service, newVolumes)
+				c.refuseComposeContainer(oldContainer, host)
 			}
-		}
-	}
-
-	for _, m := range layoutOf(s, nil) {
-		if at := (storage{Mount: m}); at.anonymous() && c.exists(s, at) {
-			c.notes = append(c.notes, fmt.Sprintf("%s gets %s at %s as it was left: -V gives it an empty one", s.Spec.Name, at, m.Target))
 		}
 	}
 }
 
-// succeed refuses a service while compose has a container for it, which could run beside it. Only that container knows its
-// anonymous volumes, so their data comes first.
-func (c *dataCheck) succeed(old api.ComposeContainer, host string, s *object.Service, fresh []string) {
-	advice := "run docker compose down there, without -v"
-	if old.Docker {
-		advice = "run docker compose down there, against Docker and without -v"
+// checkComposeAnonymousVolumes reports each anonymous volume of a compose container for which the service would get an
+// empty volume. Only the container records which volumes those are, so the user must copy them before removing it.
+func (c *dataCheck) checkComposeAnonymousVolumes(old api.ComposeContainer, host string, service *object.Service, newVolumes []string) {
+	if c.request.RenewAnonymous {
+		// The user has asked for new anonymous volumes.
+		return
 	}
 
-	for _, v := range old.Anonymous {
-		at := layoutOf(s, nil).at(v.Target)
-		into := strings.Replace(at.Source, api.PerSlot, "."+strconv.Itoa(old.Number), 1)
-		if at.below == "" && slices.Contains(fresh, into) && !c.RenewAnonymous {
-			c.switches = append(c.switches, fmt.Sprintf("%s would start empty at %s, where %s on %s has an anonymous volume. "+
-				"There, after docker compose stop and BEFORE down:\n    %s", s.Spec.Name, v.Target, old.Name, host, api.ImportCommand(v, into)))
+	newMounts := mountsOf(service, nil)
+	for _, oldVolume := range old.Anonymous {
+		newStorage := newMounts.storageAt(oldVolume.Target)
+		hasSameTarget := newStorage.relativePath == ""
+
+		// Compose's container number N corresponds to the service's replica N.
+		newVolume := strings.Replace(newStorage.Source, api.PerSlot, "."+strconv.Itoa(old.Number), 1)
+		if hasSameTarget && slices.Contains(newVolumes, newVolume) {
+			c.addSwitch("%s would start empty at %s, where %s on %s has an anonymous volume. "+
+				"There, after docker compose stop and BEFORE down:\n    %s",
+				service.Spec.Name, oldVolume.Target, old.Name, host, api.ImportCommand(oldVolume, newVolume))
 		}
 	}
-	c.blocks = append(c.blocks, "docker compose still has containers of "+c.stack+" on "+host+": "+advice)
+}
+
+// refuseComposeContainer refuses the deploy whatever its flags, because compose's container could run beside the service.
+func (c *dataCheck) refuseComposeContainer(old api.ComposeContainer, host string) {
+	advice := "run docker compose down there, without -v"
+	if old.Docker {
+		// The container belongs to Docker's engine, not to minictl's.
+		advice = "run docker compose down there, against Docker and without -v"
+	}
+	c.addRefusal("docker compose still has containers of %s on %s: %s", c.stackName, host, advice)
 }

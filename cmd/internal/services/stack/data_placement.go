@@ -13,241 +13,255 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
-	"github.com/minictl/minictl/runtime/volume"
 )
 
-// slotsChecked bounds the work for one service. Further replicas are like the last.
-const slotsChecked = 100
+// Most data is on one host, so a service can lose its data without any change to its mounts: by running on another host.
+// The checks in this file predict where the scheduler could place a service's replicas after a deploy, and compare those
+// hosts with the hosts that have the data. A mismatch is a storage switch, which needs the flag --switch-storage.
+//
+// A binding is the cluster's record that a replica has its volume on a certain host. The scheduler keeps the replica there.
 
-// volumeInstance is a volume on a host.
-type volumeInstance struct {
-	name    string
-	node    object.Node
-	service string // that is bound to it; empty if only the host reports it
-}
+// maxReplicasChecked bounds the work for one service. Further replicas are assumed to be placed like the last one checked.
+const maxReplicasChecked = 100
 
-// volumeInstances returns the volumes that exist.
-func (h dataInventory) volumeInstances() (out []volumeInstance) {
-	for _, n := range h.nodes {
-		for _, v := range n.Volumes {
-			if v.MovedTo == "" {
-				out = append(out, volumeInstance{name: v.Name, node: n})
-			}
-		}
-		for _, b := range h.bindings {
-			if b.Node == n.ID && b.RemovedFrom == "" && (b.ID != "" || !n.Identifies) {
-				out = append(out, volumeInstance{b.Volume, n, b.Service})
-			}
-		}
+// checkVolumeAccess reports a service that could not run on the hosts that have its volumes. It returns the names of the
+// service's volumes that the deploy would create.
+func (c *dataCheck) checkVolumeAccess(service *object.Service, bindings *volumebinding.Table) (newVolumes []string) {
+	hosts, blockedReason := c.eligibleHosts(service, bindings)
+	if blockedReason != "" {
+		c.reportUnschedulable(service, blockedReason)
 	}
-	return out
-}
 
-// ranOn returns the IDs of the hosts on which each service's replicas last ran.
-func (s *clusterState) ranOn() map[string][]string {
-	out := map[string][]string{}
-	for _, v := range s.ownServices() {
-		tasks, seen := s.tasksOf(&v), map[int]bool{}
-		slices.SortFunc(tasks, func(a, b swarm.Task) int { return b.CreatedAt.Compare(a.CreatedAt) })
-		for _, t := range tasks {
-			if t.Status.ContainerStatus != nil && (!seen[t.Slot] || isGlobal(v.Spec)) {
-				seen[t.Slot], out[v.Spec.Name] = true, append(out[v.Spec.Name], t.NodeID)
-			}
+	allInstances := c.volumeInstances()
+	for _, name := range plainVolumeNames(service, bindings, hosts) {
+		instances := filter(allInstances, func(instance volumeInstance) bool { return instance.name == name })
+		isReachable := slices.ContainsFunc(instances, func(instance volumeInstance) bool {
+			return containsHost(hosts, instance.node.ID)
+		})
+
+		switch {
+		case !isReachable:
+			newVolumes = append(newVolumes, name)
+			c.emptyVolumes = append(c.emptyVolumes, name)
+			c.reportUnreachableVolume(service, hosts, name, instances)
+		case c.request.Seeds[name] != "":
+			// The client is going to create and fill this volume, so the volume is new but not empty.
+			newVolumes = append(newVolumes, name)
 		}
 	}
-	return out
+	return newVolumes
 }
 
-// seeded returns the hosts as they are once some volumes are filled.
-func seeded(nodes []object.Node, seeds map[string]string) []object.Node {
-	nodes = slices.Clone(nodes)
-	for i, n := range nodes {
-		for name, host := range seeds {
-			if _, there := n.Volume(name); host == n.Name() && !there {
-				nodes[i].Volumes = append(slices.Clip(nodes[i].Volumes), volume.Instance{Name: name})
-			}
+// reportUnreachableVolume reports the instances of the named volume, if there are any. All of them are on other hosts
+// than the eligible ones, on which the service can run.
+func (c *dataCheck) reportUnreachableVolume(service *object.Service, eligible []object.Node, name string, instances []volumeInstance) {
+	var boundHosts, reportingHosts []object.Node
+	for _, instance := range instances {
+		if instance.boundService != "" {
+			boundHosts = append(boundHosts, instance.node)
+		} else {
+			reportingHosts = append(reportingHosts, instance.node)
 		}
 	}
-	return nodes
+
+	isDisposable := volumebinding.Anywhere(&service.Spec)
+	switch {
+	case len(boundHosts) > 0 && !isDisposable:
+		c.addSwitch("%s would get an empty volume %s on %s, and the data is on %s",
+			service.Spec.Name, name, hostNames(eligible), hostNames(boundHosts))
+	case len(reportingHosts) > 0:
+		// This is only a note, because a worker must not be able to stop a deploy by reporting a volume.
+		c.addNote("volume %s on %s is not used: %s cannot run there", name, hostNames(reportingHosts), service.Spec.Name)
+	}
 }
 
-// atRest returns the hosts as they are once imports and restores have ended and disks are back.
-func atRest(nodes []object.Node) []object.Node {
-	nodes = slices.Clone(nodes)
-	for i := range nodes {
-		nodes[i].Volumes = slices.Clone(nodes[i].Volumes)
-		for j := range nodes[i].Volumes {
-			v := &nodes[i].Volumes[j]
-			v.Importing, v.Restoring, v.Unmounted = false, false, false
+// reportUnschedulable reports a service that would wait for its volumes after the deploy, instead of starting.
+func (c *dataCheck) reportUnschedulable(service *object.Service, reason string) {
+	const message = "%s could not start: %s"
+	reason = strings.ReplaceAll(reason, "`", "")
+
+	current := serviceNamed(c.services, service.Spec.Name)
+	if current == nil {
+		// Let the user override this: a new service may have to exist before it can be bound to a host.
+		c.addSwitch(message, service.Spec.Name, reason)
+		return
+	}
+
+	// If the service is already waiting, the deploy makes nothing worse.
+	if _, currentReason := c.eligibleHosts(current, c.bindingTable(c.services)); currentReason == "" {
+		c.addRefusal(message, service.Spec.Name, reason)
+	}
+}
+
+// checkHostChanges reports each path at which a service keeps its mount, but would see the files of another host, or of
+// several hosts.
+func (c *dataCheck) checkHostChanges(oldService, newService *object.Service, oldBindings, newBindings *volumebinding.Table) {
+	oldHosts, _ := c.eligibleHosts(oldService, oldBindings)
+	newHosts, _ := c.eligibleHosts(newService, newBindings)
+	if len(oldHosts) == 0 || len(newHosts) == 0 {
+		return
+	}
+
+	// The data is where the replicas last ran. If that is not known, the data may be on any host that was eligible.
+	dataHosts := oldHosts
+	if ids := c.lastHosts[oldService.Spec.Name]; len(ids) > 0 {
+		dataHosts = filter(oldHosts, func(node object.Node) bool { return slices.Contains(ids, node.ID) })
+	}
+
+	losesDataHost := !containsAllHosts(newHosts, dataHosts)
+	gainsHost := !containsAllHosts(oldHosts, newHosts)
+	wasMultiHost := !volumebinding.Single(&oldService.Spec) && len(oldHosts) > 1
+	isMultiHost := !volumebinding.Single(&newService.Spec) && len(newHosts) > 1
+
+	oldMounts := mountsOf(oldService, c.services)
+	newMounts := mountsOf(newService, c.plannedServices)
+	for _, target := range mountTargets(oldMounts) {
+		oldStorage := oldMounts.storageAt(target)
+		newStorage := newMounts.storageAt(target)
+		keepsLocalMount := oldStorage.isHostLocal() && oldStorage.hasSameFiles(newStorage)
+		if !keepsLocalMount || !c.hasData(oldService, oldStorage) {
+			continue
+		}
+
+		splitsData := isMultiHost && !wasMultiHost
+		if newStorage.isAnonymous() {
+			// Each replica has its own anonymous volume anyway. But a global service names those volumes by host, and a
+			// replicated service by replica number.
+			splitsData = isGlobal(newService.Spec) != isGlobal(oldService.Spec)
+		}
+
+		// Nothing keeps a replica with a host directory, so one more eligible host is enough for the replica to move.
+		leavesData := losesDataHost || (gainsHost && !wasMultiHost)
+		if oldStorage.isVolume() && newStorage.isVolume() {
+			// Bindings keep replicas with their volumes, except for the replicas of a global service.
+			leavesData = losesDataHost && isGlobal(oldService.Spec)
+		}
+
+		subject := fmt.Sprintf("%s has its data at %s in %s on %s", newService.Spec.Name, target, oldStorage, hostNames(dataHosts))
+		switch {
+		case splitsData:
+			c.addSwitch("%s, and its replicas would each have their own, on %s", subject, hostNames(newHosts))
+		case leavesData:
+			c.addSwitch("%s, and would run with the files of %s", subject, strings.ReplaceAll(hostNames(newHosts), ",", " or"))
 		}
 	}
-	return nodes
 }
 
-// placement returns the table by which the leader would place some services.
-func (h dataInventory) placement(services []*object.Service) *volumebinding.Table {
-	return volumebinding.New(volumebinding.State{Services: services, Nodes: h.nodes, Bindings: h.bindings})
-}
-
-// exampleTasks returns a task for each replica of a service, and for one if it is scaled to none. A global service has one for all hosts.
-func exampleTasks(s *object.Service, tb *volumebinding.Table) (out []*object.Task) {
-	n := 1
-	if !volumebinding.Single(&s.Spec) && !isGlobal(s.Spec) {
-		n = max(1, min(replicasOf(s.Spec), slotsChecked))
-	}
-
-	slots := slices.Clone(tb.Slots(s))
-	for slot := 1; len(slots) < n; slot++ {
-		if !slices.Contains(slots, slot) {
-			slots = append(slots, slot)
-		}
-	}
-	for _, slot := range slots[:n] {
-		out = append(out, volumebinding.Example(s, slot))
-	}
-	return out
-}
-
-// reach returns the hosts on which a service's replicas could run, or why one would wait for its volumes.
-func (c *dataCheck) reach(s *object.Service, tb *volumebinding.Table) (hosts []object.Node, wait string) {
-	p := cmp.Or(s.Spec.TaskTemplate.Placement, &swarm.Placement{})
-	allowed := slices.DeleteFunc(slices.Clone(c.nodes), func(n object.Node) bool { return !schedule.Allows(p, n) })
-	if isGlobal(s.Spec) {
+// eligibleHosts returns the hosts on which a service's replicas could run, given its placement and its volumes. If a
+// replica would have to wait for its volumes, eligibleHosts returns no hosts, and the reason.
+func (c *dataCheck) eligibleHosts(service *object.Service, bindings *volumebinding.Table) (hosts []object.Node, blockedReason string) {
+	placement := cmp.Or(service.Spec.TaskTemplate.Placement, &swarm.Placement{})
+	allowed := filter(c.nodes, func(node object.Node) bool { return schedule.Allows(placement, node) })
+	if isGlobal(service.Spec) {
 		return allowed, ""
 	}
 
-	for _, t := range exampleTasks(s, tb) {
-		v := tb.Where(s, t, time.Hour)
-		if v.Wait != "" {
-			return nil, v.Wait
+	// Ask about a task that has already waited for long, to get the lasting answer.
+	const taskAge = time.Hour
+	for _, task := range exampleTasks(service, bindings) {
+		verdict := bindings.Where(service, task, taskAge)
+		if verdict.Wait != "" {
+			return nil, verdict.Wait
 		}
 
-		fit := slices.DeleteFunc(slices.Clone(allowed), func(n object.Node) bool { return v.Allow != nil && !v.Allow(n) })
-		if len(fit) == 0 {
-			return nil, v.Explain(func(node string) string { return c.exclusion(p.Constraints, node) })
+		candidates := allowed
+		if verdict.Allow != nil {
+			candidates = filter(allowed, verdict.Allow)
 		}
-		hosts = append(hosts, slices.DeleteFunc(fit, func(n object.Node) bool { return containsHost(hosts, n.ID) })...)
+		if len(candidates) == 0 {
+			return nil, verdict.Explain(func(nodeID string) string { return c.exclusionReason(placement.Constraints, nodeID) })
+		}
+
+		for _, node := range candidates {
+			if !containsHost(hosts, node.ID) {
+				hosts = append(hosts, node)
+			}
+		}
 	}
 	return hosts, ""
 }
 
-// exclusion says what keeps a service off the host of its volume.
-func (c *dataCheck) exclusion(constraints []string, node string) string {
-	if slices.ContainsFunc(c.nodes, func(n object.Node) bool { return n.ID == node && schedule.Meets(constraints, n) }) {
+// exclusionReason says why a service with the given constraints cannot run on the host that has its volume.
+func (c *dataCheck) exclusionReason(constraints []string, nodeID string) string {
+	meetsConstraints := slices.ContainsFunc(c.nodes, func(node object.Node) bool {
+		return node.ID == nodeID && schedule.Meets(constraints, node)
+	})
+	if meetsConstraints {
+		// The only other part of a placement that excludes hosts is the list of platforms.
 		return "its image is not for that host's processor, as one would be that is built there"
 	}
-	if slices.Equal(constraints, []string{"node.hostname==" + c.home}) {
-		return "the service belongs on " + c.home + ", the stack's home, which --home changes"
+
+	// The client adds this constraint to keep a service on the stack's home, the host with the project's files.
+	if slices.Equal(constraints, []string{"node.hostname==" + c.newSite.Home}) {
+		return "the service belongs on " + c.newSite.Home + ", the stack's home, which --home changes"
 	}
 	return "the service has the constraints " + strings.Join(constraints, ", ")
 }
 
-func containsHost(hosts []object.Node, id string) bool {
-	return slices.ContainsFunc(hosts, func(n object.Node) bool { return n.ID == id })
+// exampleTasks returns a hypothetical task for each replica of a service. It returns one task for a service that is scaled
+// to zero, and one task that stands for all hosts for a global service.
+func exampleTasks(service *object.Service, bindings *volumebinding.Table) []*object.Task {
+	count := 1
+	if !volumebinding.Single(&service.Spec) && !isGlobal(service.Spec) {
+		count = max(1, min(replicasOf(service.Spec), maxReplicasChecked))
+	}
+
+	// A slot is a replica's number. As in scaling, the slots that have data come first, and then the lowest free slots.
+	slots := slices.Clone(bindings.Slots(service))
+	for slot := 1; len(slots) < count; slot++ {
+		if !slices.Contains(slots, slot) {
+			slots = append(slots, slot)
+		}
+	}
+
+	var tasks []*object.Task
+	for _, slot := range slots[:count] {
+		tasks = append(tasks, volumebinding.Example(service, slot))
+	}
+	return tasks
 }
 
+// plainVolumeNames returns the names of the volumes that a service's replicas would have in the data roots of the hosts.
+func plainVolumeNames(service *object.Service, bindings *volumebinding.Table, hosts []object.Node) []string {
+	var names []string
+	for _, task := range exampleTasks(service, bindings) {
+		// Leave out the volumes with driver options, which have their files elsewhere.
+		containerSpec := *task.Spec.ContainerSpec
+		containerSpec.Mounts = filter(containerSpec.Mounts, func(m mount.Mount) bool {
+			return len(storage{Mount: m}.driverOptions()) == 0
+		})
+		task.Spec.ContainerSpec = &containerSpec
+
+		// A volume's name can be a template, which depends on the task and on the host.
+		for _, node := range hosts {
+			if isGlobal(service.Spec) {
+				task.Slot = 0
+				task.For = node.ID
+			}
+			names = append(names, volumebinding.Local(task, node)...)
+		}
+	}
+	return sortedUnique(names)
+}
+
+func containsHost(hosts []object.Node, id string) bool {
+	return slices.ContainsFunc(hosts, func(node object.Node) bool { return node.ID == id })
+}
+
+func containsAllHosts(hosts, subset []object.Node) bool {
+	for _, node := range subset {
+		if !containsHost(hosts, node.ID) {
+			return false
+		}
+	}
+	return true
+}
+
+// hostNames returns the hosts' distinct names, sorted and separated by commas.
 func hostNames(hosts []object.Node) string {
 	var names []string
-	for _, n := range hosts {
-		names = append(names, n.Name())
+	for _, node := range hosts {
+		names = append(names, node.Name())
 	}
-	return strings.Join(slices.Compact(slices.Sorted(slices.Values(names))), ", ")
-}
-
-// volumes finds a service that could not get to its volumes. It returns those that are new.
-func (c *dataCheck) volumes(s *object.Service, tb *volumebinding.Table) (fresh []string) {
-	hosts, wait := c.reach(s, tb)
-	if wait != "" {
-		c.waits(s, wait)
-	}
-
-	copies := c.volumeInstances()
-	for _, name := range volumesOf(s, tb, hosts) {
-		var near bool
-		var bound, reported []object.Node
-		for _, v := range copies {
-			switch {
-			case v.name != name:
-			case containsHost(hosts, v.node.ID):
-				near = true
-			case v.service != "":
-				bound = append(bound, v.node)
-			default:
-				reported = append(reported, v.node)
-			}
-		}
-
-		const apart = "%s would get an empty volume %s on %s, and the data is on %s"
-		switch {
-		case near && c.Seeds[name] != "":
-			fresh = append(fresh, name)
-			continue
-		case near:
-			continue
-		case len(bound) > 0 && !volumebinding.Anywhere(&s.Spec):
-			c.switches = append(c.switches, fmt.Sprintf(apart, s.Spec.Name, name, hostNames(hosts), hostNames(bound)))
-		case len(reported) > 0: // a worker's word must not stop a deploy
-			c.notes = append(c.notes, fmt.Sprintf("volume %s on %s is not used: %s cannot run there", name, hostNames(reported), s.Spec.Name))
-		}
-		fresh, c.empty = append(fresh, name), append(c.empty, name)
-	}
-	return fresh
-}
-
-// volumesOf returns the names of the volumes that a service would keep in the data root of some hosts.
-func volumesOf(s *object.Service, tb *volumebinding.Table, hosts []object.Node) (names []string) {
-	for _, t := range exampleTasks(s, tb) {
-		own := *t.Spec.ContainerSpec
-		own.Mounts = slices.DeleteFunc(slices.Clone(own.Mounts), func(m mount.Mount) bool { return len(storage{Mount: m}.options()) > 0 })
-		t.Spec.ContainerSpec = &own
-
-		for _, n := range hosts {
-			if isGlobal(s.Spec) {
-				t.Slot, t.For = 0, n.ID
-			}
-			names = append(names, volumebinding.Local(t, n)...)
-		}
-	}
-	return slices.Compact(slices.Sorted(slices.Values(names)))
-}
-
-// waits refuses what would leave a service waiting for its volumes. One that is new may have to exist before it can be bound.
-func (c *dataCheck) waits(s *object.Service, why string) {
-	text := s.Spec.Name + " could not start: " + strings.ReplaceAll(why, "`", "")
-	was := serviceNamed(c.services, s.Spec.Name)
-	if was == nil {
-		c.switches = append(c.switches, text)
-	} else if _, already := c.reach(was, c.placement(c.services)); already == "" {
-		c.blocks = append(c.blocks, text)
-	}
-}
-
-// compareHosts finds the paths that keep their mount, but would have it on another host, or on more.
-func (c *dataCheck) compareHosts(was, now *object.Service, before, after *volumebinding.Table) {
-	from, _ := c.reach(was, before)
-	to, _ := c.reach(now, after)
-	if len(from) == 0 || len(to) == 0 {
-		return
-	}
-
-	ran := slices.DeleteFunc(slices.Clone(from), func(n object.Node) bool {
-		ids := c.lastHosts[was.Spec.Name]
-		return len(ids) > 0 && !slices.Contains(ids, n.ID)
-	})
-	spread, spreads := !volumebinding.Single(&was.Spec) && len(from) > 1, !volumebinding.Single(&now.Spec) && len(to) > 1
-	leaves := slices.ContainsFunc(ran, func(n object.Node) bool { return !containsHost(to, n.ID) })
-	strays := slices.ContainsFunc(to, func(n object.Node) bool { return !containsHost(from, n.ID) })
-
-	old, next := layoutOf(was, c.services), layoutOf(now, c.after)
-	for _, p := range paths(old) {
-		a, b := old.at(p), next.at(p)
-		text := fmt.Sprintf("%s has its data at %s in %s on %s, and ", now.Spec.Name, p, a, hostNames(ran))
-		switch bound := a.isVolume() && b.isVolume(); {
-		case !c.hasData(was, a) || !a.same(b) || !a.local():
-		case spreads && !spread && !b.anonymous(), isGlobal(now.Spec) != isGlobal(was.Spec) && b.anonymous():
-			c.switches = append(c.switches, text+"its replicas would each have their own, on "+hostNames(to))
-		case leaves && (!bound || isGlobal(was.Spec)), strays && !bound && !spread:
-			c.switches = append(c.switches, text+"would run with the files of "+strings.ReplaceAll(hostNames(to), ",", " or"))
-		}
-	}
+	return strings.Join(sortedUnique(names), ", ")
 }

@@ -126,7 +126,7 @@ func TestUnkeptVolume(t *testing.T) {
 	wantParts(t, w.deploy("db: {image: app, user: x}", unkept).String(), "at /d in a volume that goes with its replica")
 }
 
-func TestRemainsOfCompose(t *testing.T) {
+func TestComposeLeftovers(t *testing.T) {
 	const db = "db: {image: postgres, volumes: [data:/named]}"
 	from := func(r api.Remains, consent bool) command {
 		return command{StackData: api.StackData{SwitchStorage: consent, Remains: map[string]api.Remains{"host1": r}}}

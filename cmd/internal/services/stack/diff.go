@@ -4,62 +4,68 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
-	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/sparse"
 )
 
-// diff names what differs between two specs. It shows no value but the image, the number of replicas and the routes, since any
-// other may be a secret.
-func diff(was, now swarm.ServiceSpec) (out []string) {
-	a, b := settingsOf(was), settingsOf(now)
-	all := maps.Clone(a)
-	maps.Copy(all, b)
+// diff compares two specs of a service, and returns one line for each setting that is added (+), changed (~) or removed
+// (-). No lines mean that the specs are equivalent. The lines show values only for the image, the number of replicas
+// and the HTTP routes, because any other value may be a secret.
+func diff(oldSpec, newSpec swarm.ServiceSpec) []string {
+	oldSettings := settingsOf(oldSpec)
+	newSettings := settingsOf(newSpec)
 
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		before, had := a[name]
-		after, has := b[name]
+	var lines []string
+	for _, name := range sortedKeysOfBoth(oldSettings, newSettings) {
+		oldValue, inOld := oldSettings[name]
+		newValue, inNew := newSettings[name]
+		if inOld == inNew && oldValue == newValue {
+			continue
+		}
+
 		switch {
-		case had == has && before == after:
-		case name == "service label "+api.LabelStackImage && a["image"] != b["image"]: // it would say the same again
-		case name == "service label "+api.LabelStopped && !has:
-			out = append(out, "it is stopped, and starts")
-		case name == "service label "+api.LabelStopped && !had: // see halt
-			out = append(out, "it is a one-shot service, and is not run")
-		case !had:
-			out = append(out, "+ "+name)
-		case !has:
-			out = append(out, "- "+name)
+		case name == "service label "+api.LabelStackImage && oldSettings["image"] != newSettings["image"]:
+			// This label repeats the image, which gets a line of its own.
+		case name == "service label "+api.LabelStopped && !inNew:
+			lines = append(lines, "it is stopped, and starts")
+		case name == "service label "+api.LabelStopped && !inOld:
+			// A rollback adds this label to a service that must not run again, such as a migration; see asStopped.
+			lines = append(lines, "it is a one-shot service, and is not run")
+		case !inOld:
+			lines = append(lines, "+ "+name)
+		case !inNew:
+			lines = append(lines, "- "+name)
 		case name == "image":
-			out = append(out, fmt.Sprintf("~ image: %s → %s", api.ShortImage(before), api.ShortImage(after)))
+			lines = append(lines, fmt.Sprintf("~ image: %s → %s", api.ShortImage(oldValue), api.ShortImage(newValue)))
 		case name == "replicas":
-			out = append(out, fmt.Sprintf("~ replicas: %s → %s", before, after))
+			lines = append(lines, fmt.Sprintf("~ replicas: %s → %s", oldValue, newValue))
 		default:
-			out = append(out, "~ "+name)
+			lines = append(lines, "~ "+name)
 		}
 	}
-	return append(out, diffRoutes(was, now)...)
+	return append(lines, diffRoutes(oldSpec, newSpec)...)
 }
 
-// settings are a spec's values by the names that a plan shows. What is empty or a default is absent, so that a spec has the same
-// settings before and after the daemon has stored it.
+// settings is a service spec flattened for comparison. The keys are the names that diff shows, such as "mount /data".
+// Empty values and defaults are normalized, so that a spec has the same settings before and after the daemon stores it.
 type settings map[string]string
 
+// settingsOf flattens a spec.
 func settingsOf(spec swarm.ServiceSpec) settings {
-	s, spec := settings{}, api.CloneSpec(spec)
-	s.takeContainer(spec.TaskTemplate.ContainerSpec)
-	s.takeTask(spec.TaskTemplate)
+	spec = api.CloneSpec(spec) // The add methods modify their arguments.
 
-	delete(spec.Labels, api.LabelTagged)
-	delete(spec.Labels, api.LabelRoutes)
+	s := settings{}
+	s.addContainerSpec(spec.TaskTemplate.ContainerSpec)
+	s.addTaskSpec(spec.TaskTemplate)
+
+	delete(spec.Labels, api.LabelTagged) // This label is a timestamp that the deploy adds.
+	delete(spec.Labels, api.LabelRoutes) // diffRoutes compares the routes.
 	for key, value := range spec.Labels {
 		s["service label "+key] = value
 	}
@@ -68,168 +74,163 @@ func settingsOf(spec swarm.ServiceSpec) settings {
 	if !isGlobal(spec) {
 		s["replicas"] = fmt.Sprint(replicasOf(spec))
 	}
-	if j := spec.Mode.ReplicatedJob; j != nil {
-		s.set("max concurrent", cmp.Or(j.MaxConcurrent, new(uint64(1))))
+	if job := spec.Mode.ReplicatedJob; job != nil {
+		s.add("max concurrent", cmp.Or(job.MaxConcurrent, new(uint64(1))))
 	}
 
-	for name, u := range map[string]*swarm.UpdateConfig{"update config": spec.UpdateConfig, "rollback config": spec.RollbackConfig} {
-		if u != nil {
-			u.FailureAction, u.Order = cmp.Or(u.FailureAction, swarm.UpdateFailureActionPause), cmp.Or(u.Order, swarm.UpdateOrderStopFirst)
-			s.set(name, u)
-		}
-	}
+	s.addUpdateConfig("update config", spec.UpdateConfig)
+	s.addUpdateConfig("rollback config", spec.RollbackConfig)
 
-	if e := spec.EndpointSpec; e != nil {
-		s.set("endpoint mode", unless(e.Mode, swarm.ResolutionModeVIP))
-		s.set("ports", portsOf(spec))
+	if endpoint := spec.EndpointSpec; endpoint != nil {
+		s.add("endpoint mode", zeroIfDefault(endpoint.Mode, swarm.ResolutionModeVIP))
+		s.add("ports", portsOf(spec))
 	}
 	return s
 }
 
-func (s settings) takeContainer(c *swarm.ContainerSpec) {
-	s["image"] = c.Image
+func (s settings) addUpdateConfig(name string, config *swarm.UpdateConfig) {
+	if config == nil {
+		return
+	}
+	config.FailureAction = cmp.Or(config.FailureAction, swarm.UpdateFailureActionPause)
+	config.Order = cmp.Or(config.Order, swarm.UpdateOrderStopFirst)
+	s.add(name, config)
+}
 
-	for _, kv := range c.Env {
-		key, _, _ := strings.Cut(kv, "=")
-		s["environment "+key] = kv
+func (s settings) addContainerSpec(spec *swarm.ContainerSpec) {
+	// Each field that gets special treatment is cleared, so that addFields at the end adds only the other fields.
+	s["image"] = spec.Image
+	spec.Image = ""
+
+	for _, variable := range spec.Env {
+		name, _, _ := strings.Cut(variable, "=")
+		s["environment "+name] = variable
+	}
+	spec.Env = nil
+
+	s.addContainerLabels(spec.Labels)
+	spec.Labels = nil
+
+	for _, m := range spec.Mounts {
+		m.Type = cmp.Or(m.Type, mount.TypeBind)
+		s.add("mount "+m.Target, m)
+	}
+	spec.Mounts = nil
+
+	// Secrets and configs are compared without their IDs, because the specs in a release have only their names.
+	for _, ref := range spec.Secrets {
+		ref.SecretID = ""
+		if ref.File != nil {
+			s.add("secret "+ref.File.Name, ref)
+		}
+	}
+	spec.Secrets = nil
+
+	for _, ref := range spec.Configs {
+		ref.ConfigID = ""
+		if ref.File != nil {
+			s.add("file "+ref.File.Name, ref)
+		}
+	}
+	spec.Configs = nil
+
+	spec.Isolation = zeroIfDefault(spec.Isolation, container.IsolationDefault)
+	s.addFields(spec)
+}
+
+func (s settings) addContainerLabels(labels map[string]string) {
+	// One label holds, as JSON, the options of `docker run` for which a Swarm spec has no field. Compare them one by one.
+	var runOptions map[string]json.RawMessage
+	if err := json.Unmarshal([]byte(labels[api.LabelRunOptions]), &runOptions); err == nil {
+		delete(labels, api.LabelRunOptions)
+		for field, value := range runOptions {
+			if field == "Config" || field == "HostConfig" {
+				s.addFields(value)
+			} else {
+				s.add(composeName(field), value)
+			}
+		}
 	}
 
-	var options map[string]json.RawMessage
-	if json.Unmarshal([]byte(c.Labels[api.LabelRunOptions]), &options) == nil {
-		delete(c.Labels, api.LabelRunOptions)
-		s.takeRunOptions(options)
-	}
-
-	delete(c.Labels, api.LabelRestarts)
-	for key, value := range c.Labels {
+	delete(labels, api.LabelRestarts) // This label is a counter that forces a restart, not a setting.
+	for key, value := range labels {
 		s["label "+key] = value
 	}
-
-	for _, m := range c.Mounts {
-		m.Type = cmp.Or(m.Type, mount.TypeBind)
-		s.set("mount "+m.Target, m)
-	}
-	for _, r := range c.Secrets {
-		if r.SecretID = ""; r.File != nil {
-			s.set("secret "+r.File.Name, r)
-		}
-	}
-	for _, r := range c.Configs {
-		if r.ConfigID = ""; r.File != nil {
-			s.set("file "+r.File.Name, r)
-		}
-	}
-
-	c.Isolation = unless(c.Isolation, container.IsolationDefault)
-	c.Image, c.Env, c.Labels, c.Mounts, c.Secrets, c.Configs = "", nil, nil, nil, nil, nil
-	s.takeFields(c)
 }
 
-func (s settings) takeRunOptions(options map[string]json.RawMessage) {
-	for name, value := range options {
-		if name == "Config" || name == "HostConfig" {
-			s.takeFields(value)
-		} else {
-			s.set(nameOf(name), value)
-		}
+// addTaskSpec adds the settings of a task, except for its ContainerSpec.
+func (s settings) addTaskSpec(task swarm.TaskSpec) {
+	for _, attachment := range task.Networks {
+		s.add("network "+attachment.Target, attachment)
 	}
+	task.Networks = nil
+
+	if policy := task.RestartPolicy; policy != nil {
+		policy.Condition = zeroIfDefault(policy.Condition, swarm.RestartPolicyConditionAny)
+		policy.MaxAttempts = cmp.Or(policy.MaxAttempts, new(uint64))
+	}
+	if task.Placement != nil {
+		task.Placement.Platforms = nil // The platforms follow from the image.
+	}
+
+	task.ContainerSpec = nil
+	task.Runtime = ""
+	task.ForceUpdate = 0
+	s.addFields(task)
 }
 
-func (s settings) takeTask(t swarm.TaskSpec) {
-	for _, n := range t.Networks {
-		s.set("network "+n.Target, n)
-	}
-
-	if r := t.RestartPolicy; r != nil {
-		r.Condition = unless(r.Condition, swarm.RestartPolicyConditionAny)
-		r.MaxAttempts = cmp.Or(r.MaxAttempts, new(uint64))
-	}
-	if p := t.Placement; p != nil {
-		p.Platforms = nil // they follow from the image
-	}
-
-	t.ContainerSpec, t.Networks, t.Runtime, t.ForceUpdate = nil, nil, "", 0
-	s.takeFields(t)
-}
-
-// takeFields adds each field of a JSON object, so that a field which the API gains is compared too.
-func (s settings) takeFields(object any) {
+// addFields adds each field of a value that encodes as a JSON object. Going through JSON means that fields which the API
+// gains later are compared too.
+func (s settings) addFields(value any) {
 	var fields map[string]json.RawMessage
-	b, _ := json.Marshal(object) // API types
-	_ = json.Unmarshal(b, &fields)
-	for name, value := range fields {
-		s.set(nameOf(name), value)
+	encoded, _ := json.Marshal(value) // API types always encode.
+	_ = json.Unmarshal(encoded, &fields)
+	for field, fieldValue := range fields {
+		s.add(composeName(field), fieldValue)
 	}
 }
 
-// set adds a value unless it is empty. Values under one name add up.
-func (s settings) set(name string, value any) {
+// add adds a setting, unless its value is empty. Several values under one name are concatenated.
+func (s settings) add(name string, value any) {
 	if text := sparse.JSON(value); text != "" {
 		s[name] += text
 	}
 }
 
-// nameOf returns compose's name for a field of the API, such as shm_size for ShmSize.
-func nameOf(field string) string {
-	if name, differs := map[string]string{
-		"Command": "entrypoint", "Args": "command", "Cmd": "command", "Dir": "working_dir", "Hosts": "extra_hosts", "Name": "container_name",
-		"PortBindings": "ports on one address", "Endpoints": "addresses", "DNSConfig": "dns", "LogDriver": "logging",
-	}[field]; differs {
+// composeName returns the name by which a user of compose knows a field of the API, such as shm_size for ShmSize.
+func composeName(field string) string {
+	irregular := map[string]string{
+		"Args":         "command",
+		"Cmd":          "command",
+		"Command":      "entrypoint",
+		"Dir":          "working_dir",
+		"DNSConfig":    "dns",
+		"Endpoints":    "addresses",
+		"Hosts":        "extra_hosts",
+		"LogDriver":    "logging",
+		"Name":         "container_name",
+		"PortBindings": "ports on one address",
+	}
+	if name, ok := irregular[field]; ok {
 		return name
 	}
 
-	var b strings.Builder
-	for i, r := range field {
-		if i > 0 && r <= 'Z' && field[i-1] > 'Z' {
-			b.WriteByte('_')
+	var snakeCase strings.Builder
+	for i, char := range field {
+		startsWord := i > 0 && char <= 'Z' && field[i-1] > 'Z' // a capital or a digit after a lower-case letter
+		if startsWord {
+			snakeCase.WriteByte('_')
 		}
-		b.WriteRune(r)
+		snakeCase.WriteRune(char)
 	}
-	return strings.ToLower(b.String())
+	return strings.ToLower(snakeCase.String())
 }
 
-// portsOf returns a spec's ports in order, with their defaults.
-func portsOf(spec swarm.ServiceSpec) (ports []swarm.PortConfig) {
-	if spec.EndpointSpec == nil {
-		return nil
-	}
-
-	for _, p := range spec.EndpointSpec.Ports {
-		p.Protocol, p.PublishMode = cmp.Or(p.Protocol, network.TCP), cmp.Or(p.PublishMode, swarm.PortConfigPublishModeIngress)
-		ports = append(ports, p)
-	}
-	slices.SortFunc(ports, swarm.PortConfig.Compare)
-	return ports
-}
-
-func modeOf(spec swarm.ServiceSpec) string {
-	switch m := spec.Mode; {
-	case m.Global != nil:
-		return "global"
-	case m.GlobalJob != nil:
-		return "global-job"
-	case m.ReplicatedJob != nil:
-		return "replicated-job"
-	}
-	return "replicated"
-}
-
-// replicasOf returns how many replicas must run or complete. It does not apply to the global modes.
-func replicasOf(spec swarm.ServiceSpec) int {
-	n := new(uint64(1))
-	if r := spec.Mode.Replicated; r != nil {
-		n = cmp.Or(r.Replicas, n)
-	}
-	if j := spec.Mode.ReplicatedJob; j != nil {
-		n = cmp.Or(j.TotalCompletions, j.MaxConcurrent, n)
-	}
-	return int(*n)
-}
-
-// unless returns v, or the zero value if v is the default.
-func unless[T comparable](v, byDefault T) (zero T) {
-	if v == byDefault {
+// zeroIfDefault returns the zero value if value equals defaultValue, and otherwise value.
+func zeroIfDefault[T comparable](value, defaultValue T) T {
+	if value == defaultValue {
+		var zero T
 		return zero
 	}
-	return v
+	return value
 }

@@ -1,17 +1,41 @@
-// Package stack keeps applications and their releases, and rolls those out.
+// Package stack is the daemon's half of minictl deploy. It stores the releases of applications, rolls them out, and
+// rolls them back if they fail.
 //
-//	claim    lets one client at a time prepare a release
-//	deploy   checks and plans a release on any manager, and stores it with its course
-//	plan     compares the release that is wanted with the stack that is there; pure, with diff, claims, routes and conflicts
-//	data     refuses a plan that takes a path's data away; pure, with storage, whereabouts and remains
-//	back     chooses what to restore if a plan fails; pure
-//	history  numbers the releases, and says which are kept; pure
-//	legacy   reads the history that 2bbf4e8 kept in configs
-//	lead     has the leader pursue each course, and end claims and stacks that nobody needs
-//	pursue   carries a course out in the order of depends_on, guided by rollout, which is pure
-//	collect  removes the secrets, configs and networks that no kept release needs
+// # Terms
 //
-// A service is written in the same transaction that marks its step as begun, and only while the stack's record names that rollout.
-// So any leader can go on where another has stopped, and one that was deposed changes nothing. The orchestrator then replaces the
-// service's replicas as in any update.
+// A stack is an application: the services that share the label api.LabelStack, usually those of one compose project.
+// The stack's record in the cluster's store lists its releases and shows the progress of its latest rollout.
+//
+// A release is one numbered version of a stack: the spec of every service, with pinned images and depends_on. The last
+// api.ReleasesKept successful releases are kept, so that a user can roll back to them.
+//
+// A plan is the difference between a release and the services that exist. It has one step for each service: keep,
+// create, update, restart, replace or remove.
+//
+// A rollout is the execution of a plan by the cluster's leader, in the order of depends_on. The rollout only writes
+// service specs and watches the result. The orchestrator replaces the replicas, as in any service update. If the rollout
+// fails, the leader executes a second plan, which restores the earlier specs.
+//
+// A claim is a lease on a stack that lets one client at a time prepare a release. It expires unless the client renews it.
+//
+// A stack's home is the host that stands in for compose's single machine. Services that need that machine's files run
+// there. The stack's site (api.StackSite) is its home together with the project's folder.
+//
+// # A deploy, step by step
+//
+//  1. The client claims the stack (claim.go) and sends a release to any manager (deploy.go, target.go).
+//  2. The manager reads the cluster (state.go) and computes the plan (plan*.go, diff*.go).
+//  3. The manager refuses the plan if it clashes with other services (conflicts.go), or if a service would lose access
+//     to its data (data*.go).
+//  4. The manager stores the release and the plan in one transaction (start.go, history.go). From here on, the rollout
+//     does not need the client.
+//  5. The leader notices the rollout (leader.go) and executes it (runner*.go). rollout.go decides which steps may begin
+//     and whether the rollout has failed. rollback.go decides which services to restore after a failure.
+//  6. The leader removes the secrets, configs and networks that no kept release needs (gc.go).
+//
+// # Changes of leader
+//
+// A service is written in the same transaction that marks its step as begun, and only while the stack's record still
+// names that rollout. So a new leader can continue where the last one stopped, and a former leader can neither repeat a
+// step nor continue a rollout that has ended.
 package stack

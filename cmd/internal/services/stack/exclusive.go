@@ -10,78 +10,113 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/mounts"
-	rules "github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/container"
 )
 
-// exclusiveResource is something that a service has, and that another cannot have at the same time.
+// exclusiveResource is something that two services cannot have at the same time: a published port, a container name, a
+// static address, the host's network, or data that a service writes to.
 type exclusiveResource struct {
-	what string // for messages
-	verb string // likewise: published, used or writtenTo
-	// global is set if the daemon refuses it to a second service. Otherwise two replicas merely cannot have it on one host.
-	global bool
+	// name identifies the resource, and is shown in messages. An example is "port 80/tcp".
+	name  string
+	usage resourceUsage
+	// clusterWide is set if the daemon refuses the resource to a second service. Otherwise, two replicas merely cannot
+	// have the resource on the same host.
+	clusterWide bool
 }
 
-// writtenTo is the verb of a claim to data.
-const writtenTo = "written to"
+// resourceUsage says how a service uses a resource. It is the verb in messages like "port 80/tcp is published by web".
+type resourceUsage string
 
-func (c exclusiveResource) isData() bool { return c.verb == writtenTo }
+const (
+	usagePublished resourceUsage = "published"
+	usageUsed      resourceUsage = "used"
+	usageWritten   resourceUsage = "written to"
+)
 
-// claimsOf returns a service's ports, name, addresses and data.
-func claimsOf(spec swarm.ServiceSpec) (out []exclusiveResource) {
-	for _, p := range portsOf(spec) {
-		if p.PublishedPort != 0 {
-			out = append(out, exclusiveResource{portName(p), "published", p.PublishMode == swarm.PortConfigPublishModeIngress})
+// isData reports whether the resource is a volume or a host path that the service writes to.
+func (r exclusiveResource) isData() bool { return r.usage == usageWritten }
+
+// exclusiveResourcesOf returns the exclusive resources that a service needs.
+func exclusiveResourcesOf(spec swarm.ServiceSpec) []exclusiveResource {
+	var resources []exclusiveResource
+	for _, port := range portsOf(spec) {
+		if port.PublishedPort != 0 {
+			isIngress := port.PublishMode == swarm.PortConfigPublishModeIngress
+			resources = append(resources, exclusiveResource{name: portName(port), usage: usagePublished, clusterWide: isIngress})
 		}
 	}
 
-	run, _ := api.RunOptionsOf(spec.TaskTemplate) // invalid ones mean nothing
-	for port, bindings := range run.HostConfig.PortBindings {
-		for _, b := range bindings {
-			if n, err := strconv.ParseUint(b.HostPort, 10, 16); err == nil && n != 0 {
-				out = append(out, exclusiveResource{portName(swarm.PortConfig{PublishedPort: uint32(n), Protocol: port.Proto()}), "published", false})
-			}
-		}
-	}
-	if run.Name != "" {
-		out = append(out, exclusiveResource{"the container name " + run.Name, "used", true})
-	}
-	for name, e := range run.Endpoints {
-		for _, a := range rules.StaticAddresses(e) {
-			out = append(out, exclusiveResource{fmt.Sprintf("the address %s on %s", a, name), "used", true})
-		}
-	}
+	resources = append(resources, exclusiveResourcesOfRunOptions(spec.TaskTemplate)...)
 
-	for _, n := range spec.TaskTemplate.Networks {
-		if n.Target == network.NetworkHost {
-			out = append(out, exclusiveResource{"the host's network", "used", false})
+	for _, attachment := range spec.TaskTemplate.Networks {
+		if attachment.Target == network.NetworkHost {
+			resources = append(resources, exclusiveResource{name: "the host's network", usage: usageUsed})
 		}
 	}
 	for _, m := range mounts.Written(spec) {
-		out = append(out, exclusiveResource{"the data in " + m.Source, writtenTo, false})
+		resources = append(resources, exclusiveResource{name: "the data in " + m.Source, usage: usageWritten})
 	}
-	return out
+	return resources
 }
 
-func portName(p swarm.PortConfig) string {
-	return fmt.Sprintf("port %d/%s", p.PublishedPort, p.Protocol)
+// exclusiveResourcesOfRunOptions returns the exclusive resources in a task's run options. Run options are the settings
+// of `docker run` for which a Swarm spec has no field.
+func exclusiveResourcesOfRunOptions(task swarm.TaskSpec) []exclusiveResource {
+	options, _ := api.RunOptionsOf(task) // Invalid options have no effect.
+
+	var resources []exclusiveResource
+	for containerPort, bindings := range options.HostConfig.PortBindings {
+		for _, binding := range bindings {
+			hostPort, err := strconv.ParseUint(binding.HostPort, 10, 16)
+			if err != nil || hostPort == 0 {
+				// The binding names no single, fixed port.
+				continue
+			}
+			name := portName(swarm.PortConfig{PublishedPort: uint32(hostPort), Protocol: containerPort.Proto()})
+			resources = append(resources, exclusiveResource{name: name, usage: usagePublished})
+		}
+	}
+
+	if options.Name != "" {
+		name := "the container name " + options.Name
+		resources = append(resources, exclusiveResource{name: name, usage: usageUsed, clusterWide: true})
+	}
+
+	for networkName, endpoint := range options.Endpoints {
+		for _, address := range container.StaticAddresses(endpoint) {
+			name := fmt.Sprintf("the address %s on %s", address, networkName)
+			resources = append(resources, exclusiveResource{name: name, usage: usageUsed, clusterWide: true})
+		}
+	}
+	return resources
 }
 
-// among reports whether some claims have the same thing.
-func (c exclusiveResource) among(all []exclusiveResource) bool {
-	return slices.ContainsFunc(all, func(o exclusiveResource) bool { return o.what == c.what })
+// portName returns the name of a published port as an exclusiveResource.
+func portName(port swarm.PortConfig) string {
+	return fmt.Sprintf("port %d/%s", port.PublishedPort, port.Protocol)
 }
 
-// contested returns the claims that the daemon refuses to one service while another has its own.
-func contested(has, wants []exclusiveResource) []exclusiveResource {
-	return slices.DeleteFunc(slices.Clone(wants), func(c exclusiveResource) bool {
-		return !slices.ContainsFunc(has, func(o exclusiveResource) bool { return o.what == c.what && (o.global || c.global) })
+// containsResource reports whether one of the resources has the given name.
+func containsResource(resources []exclusiveResource, name string) bool {
+	return slices.ContainsFunc(resources, func(resource exclusiveResource) bool { return resource.name == name })
+}
+
+// conflictingResources returns the wanted resources that the daemon would refuse while another service has the held ones.
+func conflictingResources(held, wanted []exclusiveResource) []exclusiveResource {
+	return filter(wanted, func(resource exclusiveResource) bool {
+		return slices.ContainsFunc(held, func(other exclusiveResource) bool {
+			return other.name == resource.name && (other.clusterWide || resource.clusterWide)
+		})
 	})
 }
 
-// withoutPorts returns a spec without some of its ports.
-func withoutPorts(spec swarm.ServiceSpec, ports []swarm.PortConfig) swarm.ServiceSpec {
-	if spec = api.CloneSpec(spec); spec.EndpointSpec != nil {
-		spec.EndpointSpec.Ports = slices.DeleteFunc(portsOf(spec), func(p swarm.PortConfig) bool { return slices.Contains(ports, p) })
+// acquiredResources returns the exclusive resources that a service needs with a new spec, and does not have yet.
+func (s *clusterState) acquiredResources(newSpec swarm.ServiceSpec) []exclusiveResource {
+	var held []exclusiveResource
+	if current := s.service(newSpec.Name); current != nil {
+		held = exclusiveResourcesOf(current.Spec)
 	}
-	return spec
+	return filter(exclusiveResourcesOf(newSpec), func(resource exclusiveResource) bool {
+		return !containsResource(held, resource.name)
+	})
 }

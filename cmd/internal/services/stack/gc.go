@@ -2,7 +2,6 @@ package stack
 
 import (
 	"context"
-	"maps"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -10,77 +9,91 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// garbage is what a stack no longer needs, by ID.
+// garbage holds the IDs of the secrets, configs and networks that a stack no longer needs.
 type garbage struct{ secrets, configs, networks []string }
 
-// garbageOf returns what deploys have made, and neither a service nor a kept release refers to. A service may be rolled back by
-// itself, so its previous spec counts.
-func garbageOf(s *clusterState, h *history) (g garbage) {
-	needed := map[resource]bool{}
-	need := func(spec swarm.ServiceSpec) {
-		for _, r := range resourcesOf(s.withNetworkNames(spec)) {
-			needed[r] = true
-		}
-	}
+// findGarbage returns the objects that deploys have created for the stack, and that neither a service nor a release in
+// the stack's history refers to.
+func findGarbage(state *clusterState, h *history) garbage {
+	inUse := referencesInUse(state, h)
 
-	for _, v := range s.services {
-		if need(v.Spec); v.PreviousSpec != nil {
-			need(*v.PreviousSpec)
-		}
-	}
-	for r := range maps.Values(h.specs) {
-		for _, v := range r.Services {
-			need(v.Spec)
-		}
-	}
-
-	spare := func(kind string, files []file) (ids []string) {
-		for _, f := range files {
-			if s.owns(f.Labels) && f.Labels[api.LabelDeploy] == api.RoleFile && !needed[resource{kind, f.Name}] {
-				ids = append(ids, f.id)
+	unusedIDs := func(kind objectKind, candidates []secretOrConfig) []string {
+		var ids []string
+		for _, candidate := range candidates {
+			// A secret or config that a user has created is never garbage, even if it has the stack's label.
+			createdByDeploy := state.owns(candidate.Labels) && candidate.Labels[api.LabelDeploy] == api.RoleFile
+			if createdByDeploy && !inUse[objectRef{kind, candidate.Name}] {
+				ids = append(ids, candidate.id)
 			}
 		}
 		return ids
 	}
-	g.secrets, g.configs = spare("secret", s.secrets), spare("config", s.configs)
+	unused := garbage{secrets: unusedIDs(kindSecret, state.secrets), configs: unusedIDs(kindConfig, state.configs)}
 
-	for _, n := range s.networks {
-		if s.owns(n.Spec.Labels) && !needed[resource{"network", n.Spec.Name}] {
-			g.networks = append(g.networks, n.ID)
+	for _, n := range state.networks {
+		if state.owns(n.Spec.Labels) && !inUse[objectRef{kindNetwork, n.Spec.Name}] {
+			unused.networks = append(unused.networks, n.ID)
 		}
 	}
-	return g
+	return unused
 }
 
-// collect removes a stack's garbage, unless another client has claimed it: what that one has created is in no release yet.
-// What a replica still uses is refused, and waits for the next rollout.
-func (p *rolloutRunner) collect(ctx context.Context, s *clusterState, h *history) error {
-	if err := p.loadSecretsAndConfigs(ctx, s); err != nil {
+// referencesInUse returns the set of objects that any service in the cluster, or any release in h, refers to.
+func referencesInUse(state *clusterState, h *history) map[objectRef]bool {
+	inUse := map[objectRef]bool{}
+	mark := func(spec swarm.ServiceSpec) {
+		for _, ref := range referencesOf(state.withNetworkNames(spec)) {
+			inUse[ref] = true
+		}
+	}
+
+	for _, service := range state.services {
+		mark(service.Spec)
+		if service.PreviousSpec != nil {
+			// A single service can be rolled back to its previous spec.
+			mark(*service.PreviousSpec)
+		}
+	}
+	for _, release := range h.specs {
+		for _, service := range release.Services {
+			mark(service.Spec)
+		}
+	}
+	return inUse
+}
+
+// collectGarbage removes the stack's unused secrets, configs and networks at the end of a rollout.
+func (r *rolloutRunner) collectGarbage(ctx context.Context, state *clusterState, h *history) error {
+	if err := r.loadSecretsAndConfigs(ctx, state); err != nil {
 		return err
 	}
+	unused := findGarbage(state, h)
 
-	undisturbed := func(ctx context.Context, _ bool) (store.Txn, error) {
-		c, unchanged, err := p.loadClaim(ctx, p.name)
-		if err == nil && c.Token != "" && c.Token != p.plan.Token {
-			err = errOvertaken
+	// Remove nothing once another client has claimed (locked) the stack for the next deploy. The objects which that
+	// client creates are in no release yet, so they look like garbage.
+	requireNoOtherDeploy := func(ctx context.Context, _ bool) (store.Txn, error) {
+		claim, claimUnchanged, err := r.loadClaim(ctx, r.stackName)
+		if err == nil && claim.Token != "" && claim.Token != r.plan.ClaimToken {
+			err = errStackChanged
 		}
-		return store.Txn{If: []store.Cond{unchanged, h.unchanged()}}, err
+		return store.Txn{If: []store.Cond{claimUnchanged, h.ifUnchanged()}}, err
 	}
 
-	g, services := garbageOf(s, h), p.Services.Within(undisturbed)
-	for _, id := range g.secrets {
-		_ = services.SecretRemove(ctx, id)
+	// Errors are ignored. The daemon refuses to remove an object that a replica still uses, and the next rollout tries again.
+	guarded := r.Services.Within(requireNoOtherDeploy)
+	for _, id := range unused.secrets {
+		_ = guarded.SecretRemove(ctx, id)
 	}
-	for _, id := range g.configs {
-		_ = services.ConfigRemove(ctx, id)
+	for _, id := range unused.configs {
+		_ = guarded.ConfigRemove(ctx, id)
 	}
 
-	for _, id := range g.networks {
-		if !p.plan.PruneNetworks || h.Rollout.State != api.ReleaseDeployed {
-			break
-		}
-		if _, err := undisturbed(ctx, true); err == nil {
-			_ = p.Networks.NetworkRemove(ctx, id)
+	if r.plan.PruneNetworks && h.Rollout.State == api.ReleaseDeployed {
+		for _, id := range unused.networks {
+			// NetworkRemove takes no conditions, so check the claim just before each call.
+			if _, err := requireNoOtherDeploy(ctx, true); err == nil {
+				_ = r.Networks.NetworkRemove(ctx, id)
+			}
 		}
 	}
 	return nil

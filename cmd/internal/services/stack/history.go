@@ -1,8 +1,6 @@
 package stack
 
 import (
-	"cmp"
-	"encoding/json"
 	"slices"
 
 	"github.com/minictl/minictl/cluster/store"
@@ -10,212 +8,172 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// history is a stack's record, and the changes to it that are not stored yet.
+// history is an in-memory copy of a stack's record: its releases (the numbered versions of the stack, oldest first) and
+// its latest rollout. The methods change only the copy. saveTxn turns the changes into a transaction.
 type history struct {
 	object.Stack
-	specs map[int]*api.ReleaseSpec // of the releases that have one, by number; see load
+	// specs holds the releases' specs by release number, once loadSpecs has read them. A release that has ended without
+	// success has no spec.
+	specs map[int]*api.ReleaseSpec
 
-	added []int      // specs to be written
-	ops   []store.Op // more to be written
+	unsavedSpecs []int      // numbers of the releases whose specs saveTxn must write
+	pendingOps   []store.Op // further operations that saveTxn must include
 }
 
+// newHistory returns the history of a stack that was never deployed.
+func newHistory(name string) *history {
+	return &history{Stack: object.Stack{Stack: api.Stack{Name: name}}}
+}
+
+// release returns the release with the given number, or nil.
 func (h *history) release(number int) *api.Release {
-	return find(h.Releases, func(r *api.Release) bool { return r.Number == number })
+	return find(h.Releases, func(release *api.Release) bool { return release.Number == number })
 }
 
-// last returns the latest release, or the zero one.
-func (h *history) last() api.Release {
+// latestRelease returns the newest release in any state, or the zero Release if there is none.
+func (h *history) latestRelease() api.Release {
 	if len(h.Releases) == 0 {
 		return api.Release{}
 	}
 	return h.Releases[len(h.Releases)-1]
 }
 
-// lastDeployedSpec returns what the last release that succeeded runs, or nil.
+// lastDeployedSpec returns the spec of the last successful release, or nil.
 func (h *history) lastDeployedSpec() *api.ReleaseSpec {
-	if r := h.Current(); r != nil {
-		return h.specs[r.Number]
+	if current := h.Current(); current != nil {
+		return h.specs[current.Number]
 	}
 	return nil
 }
 
-// isSettled reports whether the services run nothing of a release that has not succeeded. A rollback also undoes what the
-// releases before its own have left unfinished.
+// hasActiveRollout reports whether a rollout is in progress.
+func (h *history) hasActiveRollout() bool { return h.Rollout != nil && !h.Rollout.State.Ended() }
+
+// isSettled reports whether the stack's services are free of changes from unfinished or failed releases.
 func (h *history) isSettled() bool {
-	last := h.last()
-	return last.Number == 0 || last.State == api.ReleaseDeployed || last.State == api.ReleaseRolledBack
+	// Only the latest release matters: rolling it back also undoes the changes of unfinished releases before it.
+	latest := h.latestRelease()
+	return latest.Number == 0 || latest.State == api.ReleaseDeployed || latest.State == api.ReleaseRolledBack
 }
 
-// provenSite returns where the last release that succeeded has its files. The record knows more of that place, unless a later
-// release has left it.
-func (h *history) provenSite() api.StackSite {
-	if r := h.lastDeployedSpec(); !h.isSettled() && r != nil && !h.isAt(r.StackSite) {
-		return r.StackSite
+// lastDeployedSite returns the site of the last successful release. A site is the host (the stack's "home") and the
+// folder that hold the project's files.
+func (h *history) lastDeployedSite() api.StackSite {
+	deployed := h.lastDeployedSpec()
+	if !h.isSettled() && deployed != nil && !h.isAtSite(deployed.StackSite) {
+		// A later release, which has not succeeded, has moved the stack.
+		return deployed.StackSite
 	}
+	// The record knows more than the release's spec does, such as whether earlier releases wrote to the site.
 	return h.StackSite
 }
 
-// moveTo gives the stack a site. What it has written in the same place is still there.
-func (h *history) moveTo(site api.StackSite) {
-	site.WritesHome = site.WritesHome || h.WritesHome && h.isAt(site)
+// setSite changes the stack's site.
+func (h *history) setSite(site api.StackSite) {
+	if h.WritesHome && h.isAtSite(site) {
+		// The files that earlier releases wrote are still there, even if the new release writes none.
+		site.WritesHome = true
+	}
 	h.StackSite = site
 }
 
-func (h *history) isAt(site api.StackSite) bool {
+// isAtSite reports whether the stack has the same host and folder as site.
+func (h *history) isAtSite(site api.StackSite) bool {
 	return site.Home == h.Home && site.Folder == h.Folder
 }
 
-// rollbackTarget returns the release that a rollback goes to, or nil. One that has not succeeded is tried again.
+// rollbackTarget returns the release that `stack rollback` returns to by default, or nil if there is none.
 func (h *history) rollbackTarget() *api.Release {
-	switch current := h.Current(); {
-	case h.isSettled() && current != nil:
-		return api.Stack{Releases: h.Releases[:slices.Index(h.Releases, *current)]}.Current()
-	case h.last().From != 0:
-		return h.release(h.last().From)
-	default:
-		return current
+	current := h.Current()
+	if h.isSettled() && current != nil {
+		// The usual case: return to the successful release before the current one.
+		older := h.Releases[:slices.Index(h.Releases, *current)]
+		return api.Stack{Releases: older}.Current()
 	}
+	if target := h.latestRelease().From; target != 0 {
+		// The latest release is itself a rollback, and has not succeeded. Try that rollback again.
+		return h.release(target)
+	}
+	// The latest release has not succeeded, so return to the last release that has.
+	return current
 }
 
-// hasActiveRollout reports whether a rollout is under way.
-func (h *history) hasActiveRollout() bool { return h.Rollout != nil && !h.Rollout.State.Ended() }
+// addRelease appends a release under the next number, and returns that number.
+func (h *history) addRelease(release api.Release, spec *api.ReleaseSpec) int {
+	release.Number = h.latestRelease().Number + 1
+	h.Releases = append(h.Releases, release)
+	h.setSpec(release.Number, spec)
+	return release.Number
+}
 
-// add appends a release, and returns its number.
-func (h *history) add(r api.Release, spec *api.ReleaseSpec) int {
+// setSpec sets a release's spec, and marks the spec as unsaved.
+func (h *history) setSpec(number int, spec *api.ReleaseSpec) {
 	if h.specs == nil {
 		h.specs = map[int]*api.ReleaseSpec{}
 	}
-
-	r.Number = h.last().Number + 1
-	h.Releases, h.specs[r.Number], h.added = append(h.Releases, r), spec, append(h.added, r.Number)
-	return r.Number
+	h.specs[number] = spec
+	if !slices.Contains(h.unsavedSpecs, number) {
+		h.unsavedSpecs = append(h.unsavedSpecs, number)
+	}
 }
 
-// setState gives the rollout a state, and its release too unless that has succeeded before.
-func (h *history) setState(state api.ReleaseState) {
+// setRolloutPlan sets the plan that the leader is to execute.
+func (h *history) setRolloutPlan(p *rolloutPlan) error {
+	put, err := object.Pack(keyRolloutPlan+h.Name, p)
+	if err != nil {
+		return err
+	}
+
+	// If this rollout supersedes another, setRolloutState has queued a deletion of the same key.
+	h.pendingOps = slices.DeleteFunc(h.pendingOps, func(op store.Op) bool { return op.Key == put.Key })
+	h.pendingOps = append(h.pendingOps, put)
+	return nil
+}
+
+// setRolloutState sets the state of the rollout and of the release that it rolls out, and prunes old releases.
+func (h *history) setRolloutState(state api.ReleaseState) {
 	h.Rollout.State = state
-	if r := h.release(h.Rollout.Release); r != nil && !r.State.Ended() {
-		if r.State = state; state != api.ReleaseDeployed {
-			r.Error = h.Rollout.Error
+
+	// A rollout may repeat a release that has already succeeded. Such a release keeps its state.
+	if release := h.release(h.Rollout.Release); release != nil && !release.State.Ended() {
+		release.State = state
+		if state != api.ReleaseDeployed {
+			release.Error = h.Rollout.Error
 		}
 	}
+
 	if state.Ended() {
-		h.ops = append(h.ops, store.Op{Key: keyRolloutPlan + h.Name, Delete: true})
+		h.pendingOps = append(h.pendingOps, store.Op{Key: keyRolloutPlan + h.Name, Delete: true})
 	}
-	h.trim()
+	h.pruneReleases()
 }
 
-// trim keeps the last successful releases, and of as many others only their entries. So failures never crowd out a way back.
-func (h *history) trim() {
+// pruneReleases keeps the last api.ReleasesKept successful releases, and at most as many other releases. The two groups
+// are counted separately, so that failures never push out a release that a user could roll back to.
+func (h *history) pruneReleases() {
 	var kept []api.Release
-	count := map[bool]int{}
-	for _, r := range slices.Backward(h.Releases) {
-		good := r.State == api.ReleaseDeployed
-		count[good]++
-
-		listed := count[good] <= api.ReleasesKept && count[true] <= api.ReleasesKept
-		if listed {
-			kept = append(kept, r)
+	var successes, others int
+	for _, release := range slices.Backward(h.Releases) {
+		succeeded := release.State == api.ReleaseDeployed
+		if succeeded {
+			successes++
+		} else {
+			others++
 		}
-		if h.specs[r.Number] != nil && (!listed || r.State.Ended() && !good) {
-			delete(h.specs, r.Number)
-			h.ops = append(h.ops, store.Op{Key: object.ReleaseKey(h.Name, r.Number), Delete: true})
+
+		keepEntry := successes <= api.ReleasesKept && (succeeded || others <= api.ReleasesKept)
+		if keepEntry {
+			kept = append(kept, release)
+		}
+
+		// Nobody can roll back to a release that has ended without success, so its spec is not needed.
+		keepSpec := keepEntry && (succeeded || !release.State.Ended())
+		if !keepSpec && h.specs[release.Number] != nil {
+			delete(h.specs, release.Number)
+			h.pendingOps = append(h.pendingOps, store.Op{Key: object.ReleaseKey(h.Name, release.Number), Delete: true})
 		}
 	}
 
 	slices.Reverse(kept)
 	h.Releases = kept
-}
-
-func (h *history) unchanged() store.Cond {
-	return store.Cond{Key: object.KeyStack + h.Name, Rev: h.Rev}
-}
-
-// txn returns the transaction that stores a history, unless it has changed since it was read.
-func (h *history) txn() (store.Txn, error) {
-	txn := store.Txn{If: []store.Cond{h.unchanged()}, Then: slices.Clone(h.ops)}
-	for _, number := range h.added {
-		if spec := h.specs[number]; spec != nil {
-			op, err := object.Pack(object.ReleaseKey(h.Name, number), &object.Release{Stack: h.Name, Number: number, ReleaseSpec: *spec})
-			if err != nil {
-				return txn, err
-			}
-			txn.Then = append(txn.Then, op)
-		}
-	}
-
-	op, err := object.Put(object.KeyStack+h.Name, h.Stack)
-	txn.Then = append(txn.Then, op)
-	return txn, err
-}
-
-// removal returns the transaction that ends a history. The site stays if data is there of which the cluster knows nothing else.
-func (h *history) removal(forgetSite bool) (txn store.Txn, err error) {
-	record := store.Op{Key: object.KeyStack + h.Name, Delete: true}
-	if left := leftoverSpecs(h.lastDeployedSpec(), h.Left); (h.WritesHome || len(left) > 0) && !forgetSite {
-		record, err = object.Put(record.Key, api.Stack{Name: h.Name, StackSite: h.StackSite, Left: left})
-	}
-
-	txn = store.Txn{If: []store.Cond{h.unchanged()}, Then: []store.Op{record, {Key: keyRolloutPlan + h.Name, Delete: true}}}
-	for _, r := range h.Releases {
-		txn.Then = append(txn.Then, store.Op{Key: object.ReleaseKey(h.Name, r.Number), Delete: true})
-	}
-	return txn, err
-}
-
-// sameRelease reports whether two releases differ only in the order of their services, and in the machine that deployed them.
-func sameRelease(a, b *api.ReleaseSpec) bool {
-	text := func(r api.ReleaseSpec) string {
-		r.StackSite = api.StackSite{Home: r.Home, Folder: r.Folder}
-		r.Images = nil // they follow from the services
-		r.Services = slices.SortedFunc(slices.Values(r.Services), func(a, b api.ReleaseService) int { return cmp.Compare(a.Spec.Name, b.Spec.Name) })
-		encoded, _ := json.Marshal(r) // API types
-		return string(encoded)
-	}
-	return a != nil && b != nil && text(*a) == text(*b)
-}
-
-// withUntouchedServices adds the stack's services that a release leaves out: orphans, and those that the command has not selected. They
-// belong to it all the same, or going back to it would remove them. last is an earlier release, or nil.
-func withUntouchedServices(s *clusterState, r api.ReleaseSpec, unwanted []string, last *api.ReleaseSpec) *api.ReleaseSpec {
-	r.Services = slices.Clone(r.Services)
-	for _, v := range s.runningRelease().Services {
-		if r.Service(v.Spec.Name) != nil || slices.Contains(unwanted, v.Spec.Name) {
-			continue
-		}
-
-		v.Spec = api.CloneSpec(v.Spec)
-		delete(v.Spec.Labels, api.LabelStopped) // going back to the release must not stop it again
-
-		if was := last.Service(v.Spec.Name); was != nil && len(diff(v.Spec, was.Spec)) == 0 {
-			v = *was
-		} else if was != nil {
-			v.DependsOn = was.DependsOn
-		}
-		r.Services = append(r.Services, v)
-	}
-
-	r.Services = ordered(&r)
-	return &r
-}
-
-// ordered returns a release's services, each after those that it depends on.
-func ordered(r *api.ReleaseSpec) (out []api.ReleaseService) {
-	seen := map[string]bool{}
-
-	var visit func(name string)
-	visit = func(name string) {
-		if v := r.Service(name); v != nil && !seen[name] {
-			seen[name] = true
-			for _, d := range v.DependsOn {
-				visit(d.Service)
-			}
-			out = append(out, *v)
-		}
-	}
-
-	for _, v := range r.Services {
-		visit(v.Spec.Name)
-	}
-	return out
 }

@@ -25,11 +25,11 @@ func recorded(deploys ...string) (*clusterState, *history) {
 		web := want("web", imageOf(ref))
 		web.Spec.TaskTemplate.ContainerSpec.Secrets = []*swarm.SecretReference{{SecretName: ref}}
 		labels := map[string]string{api.LabelStack: "shop", api.LabelDeploy: api.RoleFile}
-		s.secrets = append(s.secrets, file{ref, swarm.Annotations{Name: ref, Labels: labels}})
+		s.secrets = append(s.secrets, secretOrConfig{ref, swarm.Annotations{Name: ref, Labels: labels}})
 
-		numbers[ref] = h.add(api.Release{State: api.ReleaseDeploying, From: numbers[ref]}, releaseOf(web))
+		numbers[ref] = h.addRelease(api.Release{State: api.ReleaseDeploying, From: numbers[ref]}, releaseOf(web))
 		h.Rollout = &api.StackRollout{Release: numbers[ref]}
-		h.setState(api.ReleaseState(state))
+		h.setRolloutState(api.ReleaseState(state))
 	}
 	return s, h
 }
@@ -65,12 +65,12 @@ func TestFailuresCrowdOutNoRelease(t *testing.T) {
 	}
 
 	s, h := recorded(deploys...)
-	if len(h.Releases) != 2*api.ReleasesKept || len(h.specs) != api.ReleasesKept || h.Releases[0].Number != 3 || h.last().Number != 40 {
+	if len(h.Releases) != 2*api.ReleasesKept || len(h.specs) != api.ReleasesKept || h.Releases[0].Number != 3 || h.latestRelease().Number != 40 {
 		t.Errorf("%d specs of %+v", len(h.specs), h.Releases)
 	}
 
-	s.secrets = append(s.secrets, file{"the user's", want("own").Spec.Annotations})
-	if g := garbageOf(s, h).secrets; len(g) != 30 || !slices.Equal(g[:3], []string{"0", "1", "12"}) {
+	s.secrets = append(s.secrets, secretOrConfig{"the user's", want("own").Spec.Annotations})
+	if g := findGarbage(s, h).secrets; len(g) != 30 || !slices.Equal(g[:3], []string{"0", "1", "12"}) {
 		t.Errorf("the garbage is %v", g)
 	}
 }
@@ -86,21 +86,21 @@ func TestReleaseHasWhatItLeavesRunning(t *testing.T) {
 }
 
 // What a superseded release has brought is undone with the next, which has not touched it.
-func TestWayBackEndsAtASuccess(t *testing.T) {
-	proven := releaseOf(want("api"), want("gone"), want("web"))
+func TestRollbackReturnsToLastSuccessfulRelease(t *testing.T) {
+	lastDeployed := releaseOf(want("api"), want("gone"), want("web"))
 	s := stackOf(swarm.TaskStateRunning, want("api", imageOf("app:2")), want("new"), want("web"))
 
-	p := newPlan(s, releaseOf(want("web", imageOf("app:3"))), nil).withInheritedServices(s, proven)
-	back, r := newRollbackPlan(s, p, proven), newRollout(p, nil)
+	p := newPlan(s, releaseOf(want("web", imageOf("app:3"))), nil).withInheritedServices(s, lastDeployed)
+	back, r := newRollbackPlan(s, p, lastDeployed), newRollout(p, nil)
 	r.progressOf("web").begun = true
 	s.store(p[0].ReleaseService)
 
 	var got []string
-	for _, st := range back.plan(s, r) {
+	for _, st := range back.steps(s, r) {
 		got = append(got, fmt.Sprint(st.Action, " ", st.Spec.Name, " ", st.Spec.TaskTemplate.ContainerSpec.Image))
 	}
 	if want := "update api app:1, create gone app:1, update web app:1, remove new app:1"; strings.Join(got, ", ") != want {
-		t.Errorf("the way back is %q, want %s", got, want)
+		t.Errorf("the rollback is %q, want %s", got, want)
 	}
 }
 
@@ -153,7 +153,7 @@ func TestHistoryOf2bbf4e8(t *testing.T) {
 	}
 
 	var got []string
-	txn, err := h.txn()
+	txn, err := h.saveTxn()
 	for _, op := range txn.Then {
 		if !op.Delete {
 			got = append(got, op.Key)
@@ -179,8 +179,8 @@ func FuzzRelease(f *testing.F) {
 			p := newPlan(s, h.lastDeployedSpec(), nil)
 			r := newRollout(p, nil)
 			r.observe(s, time.Time{})
-			newRollbackPlan(s, p, s.runningRelease()).plan(s, r)
-			garbageOf(s, h)
+			newRollbackPlan(s, p, s.runningRelease()).steps(s, r)
+			findGarbage(s, h)
 		}
 	})
 }

@@ -11,102 +11,139 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// StackBuilds returns the built images of a stack's kept releases and of the one under way, the latest release's first.
-func (k *Stacks) StackBuilds(ctx context.Context, name string) ([]api.ReleaseImage, error) {
-	h, err := k.loadRecord(ctx, name, false)
-	if err == nil {
-		err = k.loadSpecs(ctx, h)
+// A release (one version of a stack) lists the images that deploys have built or pulled for it, as NAME:TAG@DIGEST.
+// While the release is the stack's current one, the hosts point each of these tags to its digest. Each entry also has a
+// tag time, Since, which tells whether the entry is newer than another assignment of the same tag. This file maintains
+// that list.
+
+// StackBuilds returns the images that were built for a stack's stored releases, including a release that is being rolled
+// out. The images of the newest release come first.
+func (s *Stacks) StackBuilds(ctx context.Context, name string) ([]api.ReleaseImage, error) {
+	h, err := s.loadRecord(ctx, name, false)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.loadSpecs(ctx, h); err != nil {
+		return nil, err
 	}
 
-	out := []api.ReleaseImage{}
-	for _, number := range slices.Backward(slices.Sorted(maps.Keys(h.specs))) {
+	builds := []api.ReleaseImage{}
+	numbers := slices.Sorted(maps.Keys(h.specs))
+	for _, number := range slices.Backward(numbers) {
 		for _, img := range h.specs[number].Images {
-			if img.IsBuilt() && !slices.ContainsFunc(out, img.Equal) {
-				out = append(out, img)
+			if img.IsBuilt() && !slices.ContainsFunc(builds, img.Equal) {
+				builds = append(builds, img)
 			}
 		}
 	}
-	return out, err
+	return builds, nil
 }
 
-// withImages completes the images of a release that is to follow last, which may be nil. A tag that a deploy has once brought goes on
-// following the services, also back to a release that knows nothing of it. Each says since when it has its image.
-func withImages(r api.ReleaseSpec, last *api.ReleaseSpec, now time.Time) *api.ReleaseSpec {
-	if last == nil {
-		last = &api.ReleaseSpec{}
+// withImageTags returns a copy of release with a complete list of images. An image that the previous release lists keeps
+// its tag time, and any other image gets tagTime. previous may be nil.
+func withImageTags(release api.ReleaseSpec, previous *api.ReleaseSpec, tagTime time.Time) *api.ReleaseSpec {
+	if previous == nil {
+		previous = &api.ReleaseSpec{}
 	}
 
-	r.Images = slices.Clone(r.Images)
-	for _, was := range last.Images {
-		tag := image.TagOf(was.Ref)
-		runs := find(r.Services, func(v *api.ReleaseService) bool {
-			return image.TagOf(v.Image()) == tag && image.DigestOf(v.Image()) != ""
-		})
+	// Carry over the previous release's tags, so that each tag keeps pointing to the image that its service runs. That
+	// includes a rollback to a release which does not list the tag.
+	release.Images = slices.Clone(release.Images)
+	for _, oldImage := range previous.Images {
+		tag := image.TagOf(oldImage.Ref)
+		ref := pinnedImageWithTag(release.Services, tag)
+		if ref == "" || slices.ContainsFunc(release.Images, hasTag(tag)) {
+			// No service uses the tag any more, or the release lists the tag itself.
+			continue
+		}
 
-		switch {
-		case runs == nil, slices.ContainsFunc(r.Images, func(img api.ReleaseImage) bool { return image.TagOf(img.Ref) == tag }):
-		case runs.Image() == was.Ref:
-			r.Images = append(r.Images, was)
-		default:
-			r.Images = append(r.Images, api.ReleaseImage{Ref: runs.Image(), Built: was.Built})
+		if ref == oldImage.Ref {
+			release.Images = append(release.Images, oldImage)
+		} else {
+			release.Images = append(release.Images, api.ReleaseImage{Ref: ref, Built: oldImage.Built})
 		}
 	}
 
-	for _, was := range last.Images {
-		now = image.After(now, was.Since)
+	// New tag times must be later than the old ones, even if the clock has gone back.
+	for _, oldImage := range previous.Images {
+		tagTime = image.After(tagTime, oldImage.Since)
 	}
 
-	for i, img := range r.Images {
-		if r.Images[i].Since = now; last.Image(img.Ref) != nil {
-			r.Images[i].Since = last.Image(img.Ref).Since
+	for i, img := range release.Images {
+		if unchanged := previous.Image(img.Ref); unchanged != nil {
+			release.Images[i].Since = unchanged.Since
+		} else {
+			release.Images[i].Since = tagTime
 		}
 	}
-	return &r
+	return &release
 }
 
-// dateImages returns the date at which the new images of a release get their tags: after all that the cluster knows for those tags.
-func (k *Stacks) dateImages(ctx context.Context, r, last *api.ReleaseSpec) time.Time {
-	images := withImages(*r, last, time.Now()).Images
-	dates := make([]time.Time, len(images))
+// pinnedImageWithTag returns the first of the services' image references that has the given tag and a digest, or "".
+func pinnedImageWithTag(services []api.ReleaseService, tag string) string {
+	for _, service := range services {
+		if ref := service.Image(); image.TagOf(ref) == tag && image.DigestOf(ref) != "" {
+			return ref
+		}
+	}
+	return ""
+}
 
-	var asking sync.WaitGroup
+// hasTag returns a predicate that matches the images with the given tag.
+func hasTag(tag string) func(api.ReleaseImage) bool {
+	return func(img api.ReleaseImage) bool { return image.TagOf(img.Ref) == tag }
+}
+
+// chooseTagTime returns the tag time for a release's new images. That is the current time, moved forward if necessary to
+// come after every time that the cluster has recorded for those tags. previous may be nil.
+func (s *Stacks) chooseTagTime(ctx context.Context, release, previous *api.ReleaseSpec) time.Time {
+	images := withImageTags(*release, previous, time.Now()).Images
+	knownTimes := make([]time.Time, len(images))
+
+	var lookups sync.WaitGroup
 	for i, img := range images {
-		if dates[i] = img.Since; k.LastDate != nil && (last == nil || last.Image(img.Ref) == nil) {
-			asking.Go(func() { dates[i] = k.LastDate(ctx, image.TagOf(img.Ref), img.IsBuilt()) })
+		isNew := previous == nil || previous.Image(img.Ref) == nil
+		if isNew && s.LatestTagTime != nil {
+			lookups.Go(func() { knownTimes[i] = s.LatestTagTime(ctx, image.TagOf(img.Ref), img.IsBuilt()) })
+		} else {
+			knownTimes[i] = img.Since
 		}
 	}
+	lookups.Wait()
 
-	asking.Wait()
-	return image.After(time.Now(), dates...).UTC()
+	return image.After(time.Now(), knownTimes...).UTC()
 }
 
-// labelImages dates the services that get an image which their deploy has brought.
-func labelImages(s *clusterState, r *api.ReleaseSpec, at time.Time) {
-	for _, v := range r.Services {
-		there := s.service(v.Spec.Name)
-		if r.Image(v.Image()) != nil && (there == nil || there.Spec.TaskTemplate.ContainerSpec.Image != v.Image()) {
-			v.Spec.Labels[api.LabelTagged] = at.Format(time.RFC3339Nano)
+// setTagTimeLabels sets api.LabelTagged on each service of release that changes to an image which this deploy has built
+// or pulled. The label keeps a host's older image with the same tag from replacing the service's image later.
+func setTagTimeLabels(state *clusterState, release *api.ReleaseSpec, tagTime time.Time) {
+	for _, service := range release.Services {
+		current := state.service(service.Spec.Name)
+		imageChanges := current == nil || current.Spec.TaskTemplate.ContainerSpec.Image != service.Image()
+		if imageChanges && release.Image(service.Image()) != nil {
+			service.Spec.Labels[api.LabelTagged] = tagTime.Format(time.RFC3339Nano)
 		}
 	}
 }
 
-// noteImages gives the current release the images of a deploy that runs the same services, and reports whether that is news. So
-// the next deploy knows of a build that has given the same image from other inputs.
-func (h *history) noteImages(images []api.ReleaseImage) bool {
-	number, spec := h.Current().Number, *h.lastDeployedSpec()
+// updateCurrentImages merges images into the current release's list, and reports whether the list has changed. It is for
+// a deploy that adds no release: a build may produce the same image from different inputs, and the next deploy needs to
+// know those inputs.
+func (h *history) updateCurrentImages(images []api.ReleaseImage) (changed bool) {
+	spec := *h.lastDeployedSpec()
 	spec.Images = slices.Clone(spec.Images)
 
-	var news bool
 	for _, img := range images {
-		if !slices.ContainsFunc(spec.Images, img.Equal) {
-			spec.Images = slices.DeleteFunc(spec.Images, func(o api.ReleaseImage) bool { return image.TagOf(o.Ref) == image.TagOf(img.Ref) })
-			spec.Images, news = append(spec.Images, img), true
+		if slices.ContainsFunc(spec.Images, img.Equal) {
+			continue
 		}
+		spec.Images = slices.DeleteFunc(spec.Images, hasTag(image.TagOf(img.Ref)))
+		spec.Images = append(spec.Images, img)
+		changed = true
 	}
 
-	if news && !slices.Contains(h.added, number) {
-		h.added = append(h.added, number)
+	if changed {
+		h.setSpec(h.Current().Number, &spec)
 	}
-	h.specs[number] = &spec
-	return news
+	return changed
 }

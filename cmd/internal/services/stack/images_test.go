@@ -11,7 +11,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-func TestTagsGoOnFollowing(t *testing.T) {
+func TestImageTagsCarryOver(t *testing.T) {
 	ref := func(tag, id string) string { return tag + "@" + digest.FromString(id).String() }
 	then, now := time.Unix(1, 0), time.Unix(2, 0)
 	last := &api.ReleaseSpec{Images: []api.ReleaseImage{
@@ -29,12 +29,12 @@ func TestTagsGoOnFollowing(t *testing.T) {
 	}
 
 	want := []api.ReleaseImage{{Ref: ref("rebuilt:1", "b"), Since: now, Built: now}, last.Images[0], {Ref: ref("back:1", "a"), Since: now}}
-	got := withImages(r, last, now).Images
+	got := withImageTags(r, last, now).Images
 	if !slices.EqualFunc(got, want, func(a, b api.ReleaseImage) bool { return a.Equal(b) && a.Since.Equal(b.Since) }) {
 		t.Errorf("the images are\n%v, want\n%v", got, want)
 	}
 
-	if since := withImages(r, last, time.Unix(0, 0)).Images[0].Since; !since.After(then) {
+	if since := withImageTags(r, last, time.Unix(0, 0)).Images[0].Since; !since.After(then) {
 		t.Errorf("with a clock that went back, the new image has its tag since %v", since)
 	}
 }

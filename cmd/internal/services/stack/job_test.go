@@ -14,7 +14,7 @@ func nightly(s *api.ReleaseService) {
 	s.Spec.Labels[api.LabelSchedule] = "@daily"
 }
 
-func TestScheduledJobGoesBack(t *testing.T) {
+func TestRollbackRestoresScheduledJob(t *testing.T) {
 	s := stackOf(swarm.TaskStateFailed, want("dump", nightly, imageOf("app:2")))
 	back, left := withOneShotsStopped(s, releaseOf(want("dump", nightly)))
 	if len(back.Services) != 1 || len(left) > 0 || back.Services[0].Spec.Labels[api.LabelStopped] != "" {
@@ -26,14 +26,14 @@ func TestScheduledJobGoesBack(t *testing.T) {
 	}
 }
 
-func TestFailedMigrationGoesBackStopped(t *testing.T) {
+func TestRollbackStopsFailedMigration(t *testing.T) {
 	app := func(image string) *api.ReleaseSpec {
 		return releaseOf(want("migrate", job, imageOf(image)), want("web", imageOf(image), after("migrate", api.ConditionCompleted)))
 	}
 	wantStopped := func(p plan) {
 		t.Helper()
 		if st := p.step("migrate"); st == nil || st.Spec.TaskTemplate.ContainerSpec.Image != "app:1" || st.Spec.Labels[api.LabelStopped] != "true" {
-			t.Fatalf("the way back is %+v", p)
+			t.Fatalf("the rollback is %+v", p)
 		}
 	}
 
@@ -47,13 +47,13 @@ func TestFailedMigrationGoesBackStopped(t *testing.T) {
 	s.store(p[0].ReleaseService)
 
 	s.addTask("migrate", swarm.TaskStateRunning)
-	if r.observe(s, time.Time{}); len(back.plan(s, r)) > 0 {
+	if r.observe(s, time.Time{}); len(back.steps(s, r)) > 0 {
 		t.Error("a migration is stopped halfway")
 	}
 
 	s.addTask("migrate", swarm.TaskStateFailed)
 	r.observe(s, time.Time{})
-	undo := back.plan(s, r)
+	undo := back.steps(s, r)
 	wantStopped(undo)
 
 	earlier, _ := withOneShotsStopped(s, app("app:1")) // as stack rollback does

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -16,153 +15,211 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// tick is how often the leader looks at what only time changes.
-const tick = 500 * time.Millisecond
+// pollInterval is how often the leader checks timeouts and retries failed work while the store does not change.
+const pollInterval = 500 * time.Millisecond
 
-// leader is one host's term.
+// leader does the background work for all stacks, during one term of this host as the cluster's leader.
 type leader struct {
 	*Stacks
-	running sync.WaitGroup
-	stored  object.ServiceCache
+	goroutines   sync.WaitGroup
+	serviceCache object.ServiceCache
 
-	pursuits map[string]context.CancelFunc // by the ID of their rollout
-	// seen says since when a claim has not been renewed. No clocks are compared, and a new leader starts over.
-	seen map[store.Cond]time.Time
+	// runners holds the function that stops the goroutine of each active rollout, by rollout ID.
+	runners map[string]context.CancelFunc
+	// claimsSeenAt holds the time at which this leader first saw each claim, by the claim's key and revision. Renewing a
+	// claim gives it a new revision. Only the local clock is used, so a new leader starts all timeouts over.
+	claimsSeenAt map[store.Cond]time.Time
 }
 
-// Lead runs the rollouts and expires claims until ctx ends. It is a leadership.Loop. Two hosts that run it at once do no harm.
-func (k *Stacks) Lead(ctx context.Context) error {
-	l := &leader{Stacks: k}
+// Lead executes the stacks' rollouts and expires claims (the leases that deploying clients hold on stacks) until ctx
+// ends. It is the Run function of a leadership.Loop. No harm is done if two hosts run it at once.
+func (s *Stacks) Lead(ctx context.Context) error {
+	l := &leader{Stacks: s, runners: map[string]context.CancelFunc{}}
 	ctx, cancel := context.WithCancel(ctx)
-	defer l.running.Wait()
+	defer l.goroutines.Wait()
 	defer cancel()
 
-	changed, err := l.wakeOn(ctx, &l.running, object.KeyStack, object.KeyClaim, object.KeyService, object.KeyConfig)
+	changed, err := l.watchPrefixes(ctx, &l.goroutines, object.KeyStack, object.KeyClaim, object.KeyService, object.KeyConfig)
 	if err != nil {
 		return err
 	}
 
-	ticks := time.NewTicker(tick)
-	defer ticks.Stop()
+	ticker := time.NewTicker(pollInterval)
+	defer ticker.Stop()
+
+	var lastErr error
 	for {
 		select {
 		case <-changed:
-		case <-ticks.C:
-			if err == nil && len(l.seen) == 0 {
+		case <-ticker.C:
+			if lastErr == nil && len(l.claimsSeenAt) == 0 {
+				// There is nothing to retry, and no claim can expire.
 				continue
 			}
 		case <-ctx.Done():
 			return nil
 		}
 
-		if err = errors.Join(l.tend(ctx), l.expire(ctx)); err != nil {
-			l.Log.Debug("cannot tend the stacks; will retry", "err", err)
+		reconcileErr := l.reconcile(ctx)
+		expireErr := l.expireClaims(ctx)
+		lastErr = errors.Join(reconcileErr, expireErr)
+		if lastErr != nil {
+			l.Log.Debug("cannot reconcile the stacks; will retry", "err", lastErr)
 		}
 	}
 }
 
-// wakeOn returns a wake-up that is sent now, and whenever a key with one of the prefixes changes.
-func (k *Stacks) wakeOn(ctx context.Context, running *sync.WaitGroup, prefixes ...string) (wait.Wakeup, error) {
-	wake := wait.NewWakeup()
+// watchPrefixes returns a channel that receives once at the start, and then whenever a store key with one of the
+// prefixes changes. The goroutines that it starts end with ctx.
+func (s *Stacks) watchPrefixes(ctx context.Context, goroutines *sync.WaitGroup, prefixes ...string) (wait.Wakeup, error) {
+	changed := wait.NewWakeup()
 	for _, prefix := range prefixes {
-		events, err := k.store().Watch(ctx, prefix)
+		events, err := s.store().Watch(ctx, prefix)
 		if err != nil {
 			return nil, fmt.Errorf("follow %s: %w", prefix, err)
 		}
-		running.Go(func() {
+		goroutines.Go(func() {
 			for range events {
-				wake.Send()
+				changed.Send()
 			}
 		})
 	}
-	return wake, nil
+	return changed, nil
 }
 
-// tend pursues the rollouts that are under way, and ends the history of stacks whose services have been removed: docker's
-// stack rm knows nothing else.
-func (l *leader) tend(ctx context.Context) error {
-	stacks, err := object.Stacks(ctx, l.store(), false)
-	if err != nil || len(stacks)+len(l.pursuits) == 0 {
+// reconcile keeps one goroutine running for each active rollout, and deletes the history of stacks without services.
+func (l *leader) reconcile(ctx context.Context) error {
+	records, err := object.Stacks(ctx, l.store(), false)
+	if err != nil {
 		return err
 	}
-	services, err := l.stored.Services(ctx, l.store(), false)
+	if len(records) == 0 && len(l.runners) == 0 {
+		return nil
+	}
+	services, err := l.serviceCache.Services(ctx, l.store(), false)
 	if err != nil {
 		return err
 	}
 
-	was := l.pursuits
-	l.pursuits = map[string]context.CancelFunc{}
-	for _, s := range stacks {
-		h := &history{Stack: *s}
-		switch {
-		case h.hasActiveRollout():
-			id := h.Rollout.ID
-			if l.pursuits[id] = was[id]; was[id] == nil {
-				ctx, cancel := context.WithCancel(ctx)
-				l.pursuits[id] = cancel
-				l.running.Go(func() { l.runRollout(ctx, h.Name, id) })
-			}
-			delete(was, id)
+	var errs []error
+	activeRollouts := map[string]bool{}
+	for _, record := range records {
+		h := &history{Stack: *record}
+		if h.hasActiveRollout() {
+			activeRollouts[h.Rollout.ID] = true
+			l.ensureRunner(ctx, h.Name, h.Rollout.ID)
+			continue
+		}
 
-		case slices.ContainsFunc(services, func(v *object.Service) bool { return v.Spec.Labels[api.LabelStack] == h.Name }):
-		case h.Rollout != nil || !h.WritesHome && len(h.Left) == 0:
-			err = errors.Join(err, l.forget(ctx, h))
+		// A removed stack may keep a record that only says where the stack has left data on hosts. Such a record stays.
+		onlyLocatesData := h.Rollout == nil && (h.WritesHome || len(h.Left) > 0)
+		if !onlyLocatesData && !hasServiceOfStack(services, h.Name) {
+			// `docker stack rm` removes the services, but does not know that the stack has a history.
+			errs = append(errs, l.deleteHistory(ctx, h))
 		}
 	}
 
-	for cancel := range maps.Values(was) {
-		cancel()
+	for rolloutID, stop := range l.runners {
+		if !activeRollouts[rolloutID] {
+			stop()
+			delete(l.runners, rolloutID)
+		}
 	}
-	return err
+	return errors.Join(errs...)
 }
 
-// forget leaves a stack alone while it is claimed, so that its client learns how the rollout has ended.
-func (l *leader) forget(ctx context.Context, h *history) error {
-	if _, claimed, err := store.Get(ctx, l.store(), object.KeyClaim+h.Name, false); claimed || err != nil {
-		return err
-	}
-
-	_ = l.loadSpecs(ctx, h) // as in StackRemove
-	txn, err := h.removal(false)
-	if err == nil {
-		txn.If = append(txn.If, store.Cond{Key: object.KeyClaim + h.Name})
-		_, err = l.store().Txn(ctx, txn)
-	}
-	return err
+// hasServiceOfStack reports whether one of the services belongs to the named stack.
+func hasServiceOfStack(services []*object.Service, stackName string) bool {
+	return slices.ContainsFunc(services, func(service *object.Service) bool {
+		return service.Spec.Labels[api.LabelStack] == stackName
+	})
 }
 
-// expire ends the claims, and the locks of 2bbf4e8, whose clients have fallen silent.
-func (l *leader) expire(ctx context.Context) error {
-	claims, _, err := l.store().Range(ctx, object.KeyClaim, false)
+// ensureRunner starts the goroutine that executes a rollout, unless it is already running.
+func (l *leader) ensureRunner(ctx context.Context, stackName, rolloutID string) {
+	if l.runners[rolloutID] != nil {
+		return
+	}
+
+	ctx, cancel := context.WithCancel(ctx)
+	l.runners[rolloutID] = cancel
+	l.goroutines.Go(func() { l.runRollout(ctx, stackName, rolloutID) })
+}
+
+// deleteHistory deletes a stack's history, unless a client has claimed the stack.
+func (l *leader) deleteHistory(ctx context.Context, h *history) error {
+	claimKey := object.KeyClaim + h.Name
+	_, claimed, err := store.Get(ctx, l.store(), claimKey, false)
 	if err != nil {
 		return err
+	}
+	if claimed {
+		// The client still has to read how its rollout has ended.
+		return nil
+	}
+
+	_ = l.loadSpecs(ctx, h) // A damaged release must not prevent the deletion.
+	txn, err := h.removalTxn(false)
+	if err != nil {
+		return err
+	}
+
+	stillUnclaimed := store.Cond{Key: claimKey}
+	txn.If = append(txn.If, stillUnclaimed)
+	_, err = l.store().Txn(ctx, txn)
+	return err
+}
+
+// expireClaims deletes the claims that have not been renewed for api.ClaimLasts.
+func (l *leader) expireClaims(ctx context.Context) error {
+	deletions, err := l.claimDeletions(ctx)
+	if err != nil {
+		return err
+	}
+
+	// Build the map anew, so that it drops the claims that were renewed or released.
+	previous := l.claimsSeenAt
+	l.claimsSeenAt = map[store.Cond]time.Time{}
+
+	var errs []error
+	for notRenewed, deleteOps := range deletions {
+		seenAt, known := previous[notRenewed]
+		if !known {
+			seenAt = time.Now()
+		}
+		l.claimsSeenAt[notRenewed] = seenAt
+
+		if time.Since(seenAt) >= api.ClaimLasts {
+			_, err := l.store().Txn(ctx, store.Txn{If: []store.Cond{notRenewed}, Then: deleteOps})
+			errs = append(errs, err)
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// claimDeletions returns the operations that would delete each existing claim, by the claim's key and revision.
+func (l *leader) claimDeletions(ctx context.Context) (map[store.Cond][]store.Op, error) {
+	claims, _, err := l.store().Range(ctx, object.KeyClaim, false)
+	if err != nil {
+		return nil, err
 	}
 	configs, _, err := l.store().Range(ctx, object.KeyConfig, false)
 	if err != nil {
-		return err
+		return nil, err
 	}
 
-	ends := map[store.Cond][]store.Op{}
-	for _, p := range claims {
-		ends[store.Cond{Key: p.Key, Rev: p.Rev}] = []store.Op{{Key: p.Key, Delete: true}}
-	}
-	for _, p := range configs {
-		if c := new(object.Config); json.Unmarshal(p.Value, c) == nil && c.Spec.Labels[api.LabelDeploy] == api.RoleLock {
-			ends[store.Cond{Key: p.Key, Rev: p.Rev}] = dropConfig(c)
-		}
+	deletions := map[store.Cond][]store.Op{}
+	for _, pair := range claims {
+		deletions[store.Cond{Key: pair.Key, Rev: pair.Rev}] = []store.Op{{Key: pair.Key, Delete: true}}
 	}
 
-	was := l.seen
-	l.seen = map[store.Cond]time.Time{}
-	for unchanged, ops := range ends {
-		since, known := was[unchanged]
-		if !known {
-			since = time.Now()
-		}
-		if l.seen[unchanged] = since; time.Since(since) >= api.ClaimLasts {
-			_, failed := l.store().Txn(ctx, store.Txn{If: []store.Cond{unchanged}, Then: ops})
-			err = errors.Join(err, failed)
+	// An old client locks a stack with a config instead (see legacy.go). Such a lock expires like a claim.
+	for _, pair := range configs {
+		var config object.Config
+		err := json.Unmarshal(pair.Value, &config)
+		if err == nil && config.Spec.Labels[api.LabelDeploy] == api.RoleLock {
+			deletions[store.Cond{Key: pair.Key, Rev: pair.Rev}] = deleteConfigOps(&config)
 		}
 	}
-	return err
+	return deletions, nil
 }

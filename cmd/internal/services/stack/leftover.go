@@ -9,25 +9,42 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// leftoverSpecs returns what a stack's record keeps when the stack is removed: the mounts and the placement of the services that were
-// constrained to hosts and wrote to their paths. Bindings say nothing of that data. earlier is what a former removal has kept.
-func leftoverSpecs(r *api.ReleaseSpec, earlier []swarm.ServiceSpec) []swarm.ServiceSpec {
-	left := slices.DeleteFunc(slices.Clone(earlier), func(s swarm.ServiceSpec) bool { return r.Service(s.Name) != nil })
-	if r == nil {
-		return left
+// leftoverSpecs returns the specs that a stack's record keeps after the stack is removed, so that a later deploy can
+// find the data that the services have left in host directories. The cluster tracks where volumes are, but has no other
+// record of such directories. The specs are cut down to names, labels, mode, placement and mounts.
+//
+// release is the stack's last successful release, or nil. earlier holds the specs that an earlier removal has kept.
+func leftoverSpecs(release *api.ReleaseSpec, earlier []swarm.ServiceSpec) []swarm.ServiceSpec {
+	// An earlier spec is outdated if its service has been deployed again since.
+	specs := filter(earlier, func(spec swarm.ServiceSpec) bool { return release.Service(spec.Name) == nil })
+	if release == nil {
+		return specs
 	}
 
-	for _, v := range r.Services {
-		t := v.Spec.TaskTemplate
-		writes := slices.ContainsFunc(t.ContainerSpec.Mounts, func(m mount.Mount) bool {
-			at := storage{Mount: m}
-			return !m.ReadOnly && at.lasts() && at.local() && (!at.isVolume() || len(at.options()) > 0)
-		})
-		if writes && t.Placement != nil && len(t.Placement.Constraints) > 0 {
-			left = append(left, swarm.ServiceSpec{Annotations: v.Spec.Annotations, Mode: v.Spec.Mode, TaskTemplate: swarm.TaskSpec{
-				Placement: t.Placement, ContainerSpec: &swarm.ContainerSpec{Mounts: t.ContainerSpec.Mounts},
-			}})
+	for _, service := range release.Services {
+		task := service.Spec.TaskTemplate
+
+		// Without placement constraints, the spec would not say which hosts have the data.
+		isConstrained := task.Placement != nil && len(task.Placement.Constraints) > 0
+		if !isConstrained || !slices.ContainsFunc(task.ContainerSpec.Mounts, writesToHostPath) {
+			continue
 		}
+
+		specs = append(specs, swarm.ServiceSpec{
+			Annotations: service.Spec.Annotations,
+			Mode:        service.Spec.Mode,
+			TaskTemplate: swarm.TaskSpec{
+				Placement:     task.Placement,
+				ContainerSpec: &swarm.ContainerSpec{Mounts: task.ContainerSpec.Mounts},
+			},
+		})
 	}
-	return left
+	return specs
+}
+
+// writesToHostPath reports whether a mount stores data in a directory or on a device of its host: either as a bind mount,
+// or as a volume with driver options that point there.
+func writesToHostPath(m mount.Mount) bool {
+	s := storage{Mount: m}
+	return !s.ReadOnly && s.isPersistent() && s.isHostLocal() && !s.isPlainVolume()
 }

@@ -13,107 +13,134 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// The client of 2bbf4e8 kept a stack's releases, lock and home in configs. They stay as they are, so that it goes on working, until
-// a newer one deploys or rolls back that stack. The transaction that does so moves them.
-const (
-	roleHome = "home"
+// The client of minictl version 2bbf4e8 keeps a stack's state in Swarm configs: one for each release, one as a lock, and
+// one for the stack's home, the host with the project's files. The label api.LabelDeploy gives each config's role.
+//
+// This file reads those configs. They stay as they are, so that the old client keeps working, until a newer client
+// deploys or rolls back the stack. The transaction that stores the new release also moves the history out of the configs.
 
-	labelNumber = "io.minictl.deploy.release"
-	labelState  = "io.minictl.deploy.state"
-	labelHolder = "io.minictl.deploy.holder"
-	labelHome   = "io.minictl.deploy.home"
-	labelFolder = "io.minictl.deploy.folder"
+// roleHome is the role of the config that records a stack's home.
+const roleHome = "home"
+
+// The labels of the old client's configs.
+const (
+	labelNumber = "io.minictl.deploy.release" // a release's number
+	labelState  = "io.minictl.deploy.state"   // "done" if a release has succeeded
+	labelHolder = "io.minictl.deploy.holder"  // who holds the lock
+	labelHome   = "io.minictl.deploy.home"    // the home's host name
+	labelFolder = "io.minictl.deploy.folder"  // the project's folder on the home
 )
 
-// roleOf returns the stack that a config serves, and as what.
-func roleOf(c *object.Config) (stack, role string) {
-	if role = c.Spec.Labels[api.LabelDeploy]; role == roleHome { // it lacks the stack's label, to outlast stack rm
-		return strings.TrimSuffix(c.Spec.Name, ".home"), role
+// allStacks, in place of a stack's name, selects every stack.
+const allStacks = ""
+
+// legacyRole returns the stack that a config belongs to, and the config's role.
+func legacyRole(config *object.Config) (stackName, role string) {
+	role = config.Spec.Labels[api.LabelDeploy]
+	if role == roleHome {
+		// This config lacks the stack's label, so that `stack rm` does not remove it.
+		return strings.TrimSuffix(config.Spec.Name, ".home"), role
 	}
-	return c.Spec.Labels[api.LabelStack], role
+	return config.Spec.Labels[api.LabelStack], role
 }
 
-// legacy returns the histories that configs hold, by their stack's name: of one, or of all for "".
-func (k *Stacks) legacy(ctx context.Context, only string) (map[string]*history, error) {
-	configs, err := object.Configs(ctx, k.store(), false)
+// legacyReleaseNumber returns the number of the release in a config, or 0 if the config holds no release.
+func legacyReleaseNumber(config *object.Config) int {
+	number, _ := strconv.Atoi(config.Spec.Labels[labelNumber])
+	return number
+}
+
+// loadLegacyHistories reads the cluster's configs, and converts them with legacyHistories.
+func (s *Stacks) loadLegacyHistories(ctx context.Context, stackName string) (map[string]*history, error) {
+	configs, err := object.Configs(ctx, s.store(), false)
 	if err != nil {
 		return nil, err
 	}
-	return legacyHistories(configs, only)
+	return legacyHistories(configs, stackName)
 }
 
-func legacyHistories(configs []*object.Config, only string) (map[string]*history, error) {
-	number := func(c *object.Config) int {
-		n, _ := strconv.Atoi(c.Spec.Labels[labelNumber]) // a home has none, and so comes first
-		return n
-	}
-	slices.SortFunc(configs, func(a, b *object.Config) int { return cmp.Compare(number(a), number(b)) })
+// legacyHistories converts the configs of the named stack, or of allStacks, to histories by stack name. Saving such a
+// history deletes the configs that it was made from.
+func legacyHistories(configs []*object.Config, stackName string) (map[string]*history, error) {
+	// The home's config has no number, and so comes before the releases, which may override it.
+	slices.SortFunc(configs, func(a, b *object.Config) int { return cmp.Compare(legacyReleaseNumber(a), legacyReleaseNumber(b)) })
 
-	all := map[string]*history{}
-	for _, c := range configs {
-		name, role := roleOf(c)
-		if role != roleHome && role != api.RoleRelease || only != "" && name != only {
+	histories := map[string]*history{}
+	for _, config := range configs {
+		owner, role := legacyRole(config)
+		isHistory := role == roleHome || role == api.RoleRelease
+		isSelected := stackName == allStacks || owner == stackName
+		if !isHistory || !isSelected {
 			continue
 		}
 
-		h := cmp.Or(all[name], &history{Stack: object.Stack{Stack: api.Stack{Name: name}}, specs: map[int]*api.ReleaseSpec{}})
-		all[name], h.ops = h, append(h.ops, dropConfig(c)...)
+		if histories[owner] == nil {
+			histories[owner] = newHistory(owner)
+		}
+		h := histories[owner]
+		h.pendingOps = append(h.pendingOps, deleteConfigOps(config)...)
+
 		if role == roleHome {
-			h.StackSite = api.StackSite{Home: c.Spec.Labels[labelHome], Folder: c.Spec.Labels[labelFolder], WritesHome: true}
+			labels := config.Spec.Labels
+			h.StackSite = api.StackSite{Home: labels[labelHome], Folder: labels[labelFolder], WritesHome: true}
 			continue
 		}
 
-		spec, err := object.Unpack[api.ReleaseSpec](c.Spec.Data)
-		if err != nil || slices.ContainsFunc(spec.Services, damaged) {
-			if only == "" {
-				continue
-			}
-			return nil, fmt.Errorf("read config %s: it is damaged: remove it with minictl config rm", c.Spec.Name)
-		}
-
-		r := api.Release{Number: max(number(c), h.last().Number+1), State: api.ReleaseSuperseded, Time: c.Created}
-		if c.Spec.Labels[labelState] == "done" {
-			r.State, h.specs[r.Number], h.added = api.ReleaseDeployed, spec, append(h.added, r.Number)
-		}
-		if h.Releases = append(h.Releases, r); spec.Home != "" {
-			h.Home, h.Folder = spec.Home, spec.Folder
+		// One damaged release must not break the list of all stacks.
+		if err := h.addLegacyRelease(config); err != nil && stackName != allStacks {
+			return nil, err
 		}
 	}
-	return all, nil
+	return histories, nil
 }
 
-// damaged reports whether a service has a null where the API has none.
-func damaged(s api.ReleaseService) bool {
-	c := s.Spec.TaskTemplate.ContainerSpec
-	return c == nil || slices.Contains(c.Secrets, nil) || slices.Contains(c.Configs, nil)
-}
-
-func dropConfig(c *object.Config) []store.Op {
-	return []store.Op{{Key: object.KeyConfig + c.ID, Delete: true}, {Key: object.KeyConfigData + c.ID, Delete: true}}
-}
-
-// configsAs returns the configs that have a role: of one stack, or of all for "".
-func (k *Stacks) configsAs(ctx context.Context, stack, role string) ([]*object.Config, error) {
-	configs, err := object.Configs(ctx, k.store(), false)
-	return slices.DeleteFunc(configs, func(c *object.Config) bool {
-		name, has := roleOf(c)
-		return has != role || stack != "" && name != stack
-	}), err
-}
-
-func (k *Stacks) dropConfigs(ctx context.Context, stack, role string) (ops []store.Op, err error) {
-	configs, err := k.configsAs(ctx, stack, role)
-	for _, c := range configs {
-		ops = append(ops, dropConfig(c)...)
+// addLegacyRelease decodes the release in a config, and appends it to the history.
+func (h *history) addLegacyRelease(config *object.Config) error {
+	spec, err := object.Unpack[api.ReleaseSpec](config.Spec.Data)
+	if err != nil || slices.ContainsFunc(spec.Services, isMalformed) {
+		return fmt.Errorf("read config %s: it is damaged: remove it with minictl config rm", config.Spec.Name)
 	}
-	return ops, err
+
+	number := max(legacyReleaseNumber(config), h.latestRelease().Number+1)
+	release := api.Release{Number: number, State: api.ReleaseSuperseded, Time: config.Created}
+	if config.Spec.Labels[labelState] == "done" {
+		release.State = api.ReleaseDeployed
+		h.setSpec(number, spec)
+	}
+	h.Releases = append(h.Releases, release)
+
+	if spec.Home != "" {
+		h.Home = spec.Home
+		h.Folder = spec.Folder
+	}
+	return nil
 }
 
-// lockHolder returns who deploys a stack with the client of 2bbf4e8, or "".
-func (k *Stacks) lockHolder(ctx context.Context, stack string) (string, error) {
-	locks, err := k.configsAs(ctx, stack, api.RoleLock)
-	if len(locks) == 0 {
+// deleteConfigOps returns the store operations that delete a config and its content.
+func deleteConfigOps(config *object.Config) []store.Op {
+	return []store.Op{
+		{Key: object.KeyConfig + config.ID, Delete: true},
+		{Key: object.KeyConfigData + config.ID, Delete: true},
+	}
+}
+
+// loadLegacyConfigs returns the configs that have the given role in the named stack, or in allStacks.
+func (s *Stacks) loadLegacyConfigs(ctx context.Context, stackName, role string) ([]*object.Config, error) {
+	configs, err := object.Configs(ctx, s.store(), false)
+	if err != nil {
+		return nil, err
+	}
+	return filter(configs, func(config *object.Config) bool {
+		owner, configRole := legacyRole(config)
+		return configRole == role && (stackName == allStacks || owner == stackName)
+	}), nil
+}
+
+// legacyLockHolder returns who is deploying a stack with the old client, or "" if nobody is.
+func (s *Stacks) legacyLockHolder(ctx context.Context, stackName string) (string, error) {
+	locks, err := s.loadLegacyConfigs(ctx, stackName, api.RoleLock)
+	if err != nil || len(locks) == 0 {
 		return "", err
 	}
-	return cmp.Or(locks[0].Spec.Labels[labelHolder], "an older minictl"), err
+	return cmp.Or(locks[0].Spec.Labels[labelHolder], "an older minictl"), nil
 }

@@ -10,251 +10,224 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
+// The actions that a step can take on its service.
 const (
-	keep    = api.ActionKeep
-	create  = api.ActionCreate
-	update  = api.ActionUpdate
-	restart = api.ActionRestart
-	replace = api.ActionReplace
-	remove  = api.ActionRemove
+	keep    = api.ActionKeep    // leave the service as it is
+	create  = api.ActionCreate  // create a service that does not exist yet
+	update  = api.ActionUpdate  // change the service's spec
+	restart = api.ActionRestart // replace the replicas, although the spec stays the same
+	replace = api.ActionReplace // remove the service and create it again, because its mode changes
+	remove  = api.ActionRemove  // remove the service
 )
 
-// step is the plan for one service.
+// plan lists the steps that take a stack from its current services to a release, which is the desired version of those
+// services. There is at most one step for each service.
+type plan []step
+
+// step is the part of a plan that concerns one service. Steps are stored, so their JSON keys must not change.
 type step struct {
 	Action api.Action
+	// ReleaseService is the desired spec with its depends_on. In a removal, it is the current spec.
 	api.ReleaseService
-	ID      string   `json:",omitempty"` // of the service that is there
+	// ID is the ID of the service that existed when the plan was made, if any.
+	ID string `json:",omitempty"`
+	// Reasons explain the step to the user.
 	Reasons []string `json:"-"`
-	// ReplacesContainers is set if the service gets other containers, rather than more, fewer or the same again.
+	// ReplacesContainers is set if the containers' settings change. Scaling and restarting do not set it.
 	ReplacesContainers bool `json:"-"`
-	// RemoveFirst is set for a removal that frees something for another service. Others wait until the deploy has succeeded.
+	// RemoveFirst is set for a removal that frees a resource for another service, and so comes before the other steps.
+	// Other removals wait until the rest of the plan has succeeded.
 	RemoveFirst bool `json:"Early,omitempty"`
-	// FreedPorts are the ports that the service gives up before all else, because another one takes them over.
+	// FreedPorts are the ports that the service closes before any step begins, because another service takes them over.
 	FreedPorts []swarm.PortConfig `json:"Yields,omitempty"`
-	// HandsOverRoutes is set if the service has routes that are in the way of another. A new one gets their requests once it is ready, and
-	// any other when its turn comes.
+	// HandsOverRoutes is set if the service has HTTP routes that are in the way of another service. If that other service
+	// is new, it gets the requests once it is ready. Otherwise it gets them when its own step begins.
 	HandsOverRoutes bool `json:"Cedes,omitempty"`
-	// Inherited is set if the service runs what a release has brought that did not succeed. This one answers for it.
+	// Inherited is set if the service has its current spec from a release that did not succeed.
 	Inherited bool `json:"Unproven,omitempty"`
 }
 
-// isResponsible reports whether the failure of a step's service is the plan's.
+// isResponsible reports whether the plan is responsible for the step's service. If so, a failure of the service is a
+// failure of the plan, and a rollback restores the service.
 func (st step) isResponsible() bool { return st.Action != keep || st.Inherited }
 
-func (st step) yields(p swarm.PortConfig) bool { return slices.Contains(st.FreedPorts, p) }
-
-type plan []step
-
-// newPlan returns the steps from a stack to a release. Of the services that the release lacks, it removes those in unwanted.
-// The services in forced get new replicas in any case.
-func newPlan(s *clusterState, r *api.ReleaseSpec, unwanted []string, forced ...string) (p plan) {
-	var gained []exclusiveResource
-	for _, want := range r.Services {
-		p = append(p, p.stepFor(s, want, slices.Contains(forced, want.Spec.Name)))
-		gained = append(gained, s.gains(want.Spec)...)
+// newPlan returns the steps from the stack's current services to a release. A service that is not in the release is
+// removed only if toRemove names it. The services in toRecreate get new replicas even if they are unchanged.
+func newPlan(state *clusterState, release *api.ReleaseSpec, toRemove []string, toRecreate ...string) plan {
+	// First plan the release's services, and collect the ports and other exclusive resources that they newly need.
+	var p plan
+	var acquiredByServices []exclusiveResource
+	for _, desired := range release.Services {
+		p = append(p, p.stepFor(state, desired, slices.Contains(toRecreate, desired.Spec.Name)))
+		acquiredByServices = append(acquiredByServices, state.acquiredResources(desired.Spec)...)
 	}
-	p.repeatOneShots(s)
+	p.rerunOneShots(state)
 
-	for _, v := range s.ownServices() {
-		gained := append(s.edgeGains(r, v.Spec.Name), gained...)
-		switch st := p.step(v.Spec.Name); {
+	// Then plan the removals, and how the current services give up those resources and their routes.
+	for _, current := range state.ownServices() {
+		name := current.Spec.Name
+		acquired := slices.Concat(state.portsAcquiredByProxy(release, name), acquiredByServices)
+
+		st := p.step(name)
+		switch {
 		case st != nil:
-			st.yield(v.Spec, gained)
-			st.warnOfGap(v.Spec)
-		case slices.Contains(unwanted, v.Spec.Name):
-			p = append(p, removal(s.withNetworkNames(v.Spec), gained))
+			st.planFreedPorts(current.Spec, acquired)
+			st.warnOfPortDowntime(current.Spec)
+		case slices.Contains(toRemove, name):
+			p = append(p, removalStep(state.withNetworkNames(current.Spec), acquired))
+			st = p.step(name)
 		default:
+			// The deploy does not concern this service.
 			continue
 		}
-		p.step(v.Spec.Name).ID = v.ID
-		p.step(v.Spec.Name).cede(v.Spec, r)
+		st.ID = current.ID
+		st.planRouteHandover(current.Spec, release)
 	}
 
-	p.awaitHeirs(s)
+	p.addRouteHandoverDependencies(state)
 	return p
 }
 
-// repeatOneShots runs again what a service waits for that gets other containers, as compose does. A migration's files may have changed
-// although its settings have not.
-func (p plan) repeatOneShots(s *clusterState) {
-	again := map[string]bool{}
-	for _, st := range slices.Backward(p) {
-		if !st.ReplacesContainers && st.Action != create && !again[st.Spec.Name] {
-			continue
-		}
-
-		for _, d := range st.DependsOn {
-			on := p.step(d.Service)
-			if on == nil || d.Condition != api.ConditionCompleted || on.Action != keep && !s.onlyStarts(on) {
-				continue
-			}
-
-			there := s.service(d.Service)
-			if again[d.Service] = true; s.replicaCounts[there.ID].Whole() { // a run that is under way is left to end
-				on.Action, on.Spec, on.Reasons = restart, succeeding(there.Spec, on.Spec, true), []string{st.Spec.Name + " waits for it"}
-			}
-		}
-	}
-}
-
-// onlyStarts reports whether a step starts a stopped service with the containers that it had. That alone repeats no one-shot.
-func (s *clusterState) onlyStarts(st *step) bool {
-	return st.Action == update && !st.ReplacesContainers && s.service(st.Spec.Name).Spec.Labels[api.LabelStopped] != ""
-}
-
-// gains returns the claims that a spec has, and its service has not yet.
-func (s *clusterState) gains(spec swarm.ServiceSpec) []exclusiveResource {
-	var has []exclusiveResource
-	if there := s.service(spec.Name); there != nil {
-		has = claimsOf(there.Spec)
-	}
-	return slices.DeleteFunc(claimsOf(spec), func(c exclusiveResource) bool { return c.among(has) })
-}
-
-// yield plans to free those ports of a service's present spec that others gain.
-func (st *step) yield(now swarm.ServiceSpec, gained []exclusiveResource) {
-	for _, p := range portsOf(now) {
-		if name := portName(p); (exclusiveResource{what: name}).among(gained) && !slices.Contains(portsOf(st.Spec), p) {
-			st.FreedPorts, st.Reasons = append(st.FreedPorts, p), append(st.Reasons, name+" is closed before all else, until another service has it")
-		}
-	}
-}
-
-// warnOfGap says that a changed port is closed for a while, whatever the update's order.
-func (st *step) warnOfGap(now swarm.ServiceSpec) {
-	had, gets := portsOf(now), portsOf(st.Spec)
-	for _, p := range had {
-		renumbered := func(o swarm.PortConfig) bool { return o.TargetPort == p.TargetPort && !slices.Contains(had, o) }
-		if p.PublishedPort != 0 && !st.yields(p) && !slices.Contains(gets, p) && slices.ContainsFunc(gets, renumbered) {
-			st.Reasons = append(st.Reasons, portName(p)+" closes at once, and its successor opens only when a new replica has started")
-		}
-	}
-}
-
-// removal plans to remove a service: at once if another one takes something over, as after a change of its name.
-func removal(spec swarm.ServiceSpec, gained []exclusiveResource) step {
-	st := step{Action: remove, ReleaseService: api.ReleaseService{Spec: spec}}
-	if c := find(claimsOf(spec), func(c *exclusiveResource) bool { return c.among(gained) }); c != nil {
-		st.RemoveFirst, st.Reasons = true, []string{"before all else, because another service takes over " + c.what}
-	} else if slices.ContainsFunc(claimsOf(spec), exclusiveResource.isData) && slices.ContainsFunc(gained, exclusiveResource.isData) {
-		// Only a host can tell whether two names lead to the same files, and it holds a replica back only for a removed one.
-		st.RemoveFirst, st.Reasons = true, []string{"before all else, because another service may take over its data"}
-	}
-	return st
-}
-
-// stepFor plans one service. p has the steps of its dependencies.
-func (p plan) stepFor(s *clusterState, want api.ReleaseService, forced bool) step {
-	there := s.service(want.Spec.Name)
-	if there == nil {
-		return step{Action: create, ReleaseService: want, Reasons: diffRoutes(swarm.ServiceSpec{}, want.Spec)}
+// stepFor returns the step for one service of a release. p must already have the steps of the service's dependencies.
+func (p plan) stepFor(state *clusterState, desired api.ReleaseService, recreate bool) step {
+	current := state.service(desired.Spec.Name)
+	if current == nil {
+		return step{Action: create, ReleaseService: desired, Reasons: diffRoutes(swarm.ServiceSpec{}, desired.Spec)}
 	}
 
-	why := p.whyRestart(s, there, want)
-	if forced {
-		why = "the command asks for it"
+	restartReason := p.restartReason(state, current, desired)
+	if recreate {
+		restartReason = "the command asks for it"
 	}
-	want.Spec = succeeding(there.Spec, want.Spec, why != "")
+	desired.Spec = withRestartCounters(current.Spec, desired.Spec, restartReason != "")
 
-	switch changes := diff(s.withNetworkNames(there.Spec), want.Spec); {
-	case modeOf(there.Spec) != modeOf(want.Spec):
-		return step{Action: replace, ReleaseService: want, Reasons: changes, ReplacesContainers: true}
+	changes := diff(state.withNetworkNames(current.Spec), desired.Spec)
+	switch {
+	case modeOf(current.Spec) != modeOf(desired.Spec):
+		// An update cannot change a service's mode.
+		return step{Action: replace, ReleaseService: desired, Reasons: changes, ReplacesContainers: true}
 	case len(changes) > 0:
-		return step{Action: update, ReleaseService: want, Reasons: changes, ReplacesContainers: len(diff(s.containersOf(there.Spec), s.containersOf(want.Spec))) > 0}
-	case why != "":
-		return step{Action: restart, ReleaseService: want, Reasons: []string{why}}
+		containerChanges := diff(state.containerSettings(current.Spec), state.containerSettings(desired.Spec))
+		return step{Action: update, ReleaseService: desired, Reasons: changes, ReplacesContainers: len(containerChanges) > 0}
+	case restartReason != "":
+		return step{Action: restart, ReleaseService: desired, Reasons: []string{restartReason}}
 	}
-	return step{Action: keep, ReleaseService: want}
+	return step{Action: keep, ReleaseService: desired}
 }
 
-// containersOf returns the part of a spec that its containers are made from.
-func (s *clusterState) containersOf(spec swarm.ServiceSpec) swarm.ServiceSpec {
+// containerSettings returns the part of a spec that the service's containers are created from.
+func (s *clusterState) containerSettings(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	return s.withNetworkNames(swarm.ServiceSpec{TaskTemplate: spec.TaskTemplate, EndpointSpec: spec.EndpointSpec})
 }
 
-// whyRestart says why a service needs new replicas even if its containers' settings stay, or returns "".
-func (p plan) whyRestart(s *clusterState, there *swarm.Service, want api.ReleaseService) string {
-	if s.replicaCounts[there.ID].Stopped || isPaused(there) {
+// restartReason says why a service needs new replicas even if its spec stays the same. It returns "" if it needs none.
+func (p plan) restartReason(state *clusterState, current *swarm.Service, desired api.ReleaseService) string {
+	if state.replicaCounts[current.ID].Stopped || isPaused(current) {
 		return "it has failed or stopped"
 	}
 
-	// Specs are compared by their files' names, and secret update gives a name other content.
-	c := there.Spec.TaskTemplate.ContainerSpec
-	for _, r := range c.Secrets {
-		if id := idOf(s.secrets, r.SecretName); id != "" && id != r.SecretID {
-			return "secret " + r.SecretName + " has newer content"
+	// diff compares secrets and configs by name, but `secret update` gives a name new content under a new ID.
+	containerSpec := current.Spec.TaskTemplate.ContainerSpec
+	for _, ref := range containerSpec.Secrets {
+		if id := idByName(state.secrets, ref.SecretName); id != "" && id != ref.SecretID {
+			return "secret " + ref.SecretName + " has newer content"
 		}
 	}
-	for _, r := range c.Configs {
-		if id := idOf(s.configs, r.ConfigName); id != "" && id != r.ConfigID {
-			return "config " + r.ConfigName + " has newer content"
+	for _, ref := range containerSpec.Configs {
+		if id := idByName(state.configs, ref.ConfigName); id != "" && id != ref.ConfigID {
+			return "config " + ref.ConfigName + " has newer content"
 		}
 	}
 
-	for _, d := range want.DependsOn {
-		if on := p.step(d.Service); d.Restart && on != nil && on.ReplacesContainers {
-			return "it depends on " + d.Service
+	// With `restart: true` in depends_on, a service restarts when its dependency is updated.
+	for _, dependency := range desired.DependsOn {
+		dependencyStep := p.step(dependency.Service)
+		if dependency.Restart && dependencyStep != nil && dependencyStep.ReplacesContainers {
+			return "it depends on " + dependency.Service
 		}
 	}
 	return ""
 }
 
-// succeeding returns a spec with the counters of the one before it, so that they replace the replicas only in a restart.
-func succeeding(was, spec swarm.ServiceSpec, restart bool) swarm.ServiceSpec {
-	n := restartsOf(was)
-	if restart {
-		n++
+// withRestartCounters returns a copy of desired with the two counters of the current spec: ForceUpdate and the label
+// api.LabelRestarts. Any change of a counter replaces the replicas, so the label counts up only if forceRestart is set.
+func withRestartCounters(current, desired swarm.ServiceSpec, forceRestart bool) swarm.ServiceSpec {
+	count := restartCount(current)
+	if forceRestart {
+		count++
 	}
 
-	spec = api.CloneSpec(spec)
-	c, labels := spec.TaskTemplate.ContainerSpec, map[string]string{}
-	maps.Copy(labels, c.Labels)
-	if labels[api.LabelRestarts] = strconv.Itoa(n); n == 0 {
+	labels := map[string]string{}
+	maps.Copy(labels, desired.TaskTemplate.ContainerSpec.Labels)
+	if count == 0 {
 		delete(labels, api.LabelRestarts)
+	} else {
+		labels[api.LabelRestarts] = strconv.Itoa(count)
 	}
 
-	c.Labels, spec.TaskTemplate.ForceUpdate = labels, was.TaskTemplate.ForceUpdate
-	return spec
+	desired = api.CloneSpec(desired)
+	desired.TaskTemplate.ContainerSpec.Labels = labels
+	desired.TaskTemplate.ForceUpdate = current.TaskTemplate.ForceUpdate
+	return desired
 }
 
-func restartsOf(spec swarm.ServiceSpec) int {
-	n, _ := strconv.Atoi(spec.TaskTemplate.ContainerSpec.Labels[api.LabelRestarts]) // most have none
-	return n
+// restartCount returns the value of the label api.LabelRestarts.
+func restartCount(spec swarm.ServiceSpec) int {
+	count, _ := strconv.Atoi(spec.TaskTemplate.ContainerSpec.Labels[api.LabelRestarts]) // Most services lack the label.
+	return count
 }
 
-// hasApplied reports whether a step's spec is the one that the daemon hasApplied. A user may have scaled it, as long as a replica is left to prove it.
-func (s *clusterState) hasApplied(st step) bool {
-	there := s.service(st.Spec.Name)
-	if modeOf(there.Spec) == modeOf(st.Spec) && replicasOf(there.Spec) > 0 && !isRolledBack(there) {
-		st.Spec.Mode = there.Spec.Mode
+// withInheritedServices makes the plan responsible for the services that a failed or superseded release has changed.
+// These are the services that differ from the last successful release, lastDeployed, which may be nil.
+func (p plan) withInheritedServices(state *clusterState, lastDeployed *api.ReleaseSpec) plan {
+	for _, current := range state.ownServices() {
+		spec := state.withNetworkNames(current.Spec)
+		if deployed := lastDeployed.Service(spec.Name); deployed != nil && state.hasSpec(deployed.Spec) {
+			continue
+		}
+
+		if p.step(spec.Name) == nil {
+			p = append(p, step{Action: keep, ReleaseService: api.ReleaseService{Spec: spec}, ID: current.ID})
+		}
+		p.step(spec.Name).Inherited = true
 	}
-	return s.hasSpec(st.Spec) && restartsOf(there.Spec) == restartsOf(st.Spec)
+	return p
 }
 
+// step returns the step for the named service, or nil.
 func (p plan) step(name string) *step {
-	return find(p, func(s *step) bool { return s.Spec.Name == name })
+	return find(p, func(st *step) bool { return st.Spec.Name == name })
 }
 
-// hasChanges reports whether the plan does anything.
+// hasChanges reports whether the plan changes any service.
 func (p plan) hasChanges() bool {
-	return slices.ContainsFunc(p, func(s step) bool { return s.Action != keep })
+	return slices.ContainsFunc(p, func(st step) bool { return st.Action != keep })
 }
 
-// follows reports whether all that a plan changes is still ahead of a rollout.
-func (p plan) follows(r *api.StackRollout) bool {
-	return !slices.ContainsFunc(p, func(st step) bool {
-		v := find(r.Services, func(v *api.ServiceProgress) bool { return v.Service == st.Spec.Name })
-		return st.Action != keep && st.Action != remove && (v == nil || v.Begun)
-	})
-}
-
-// toAPI returns the plan as the API has it.
-func (p plan) toAPI() (out []api.PlanStep) {
+// isCoveredBy reports whether an active rollout has yet to write every service that the plan would create or change.
+func (p plan) isCoveredBy(active *api.StackRollout) bool {
 	for _, st := range p {
-		out = append(out, api.PlanStep{
-			Service: st.Spec.Name, Action: st.Action, Image: st.Spec.TaskTemplate.ContainerSpec.Image, Why: st.Reasons,
-			Renews: st.ReplacesContainers || st.Action == restart,
+		if st.Action == keep || st.Action == remove {
+			continue
+		}
+		if progress := findProgress(active.Services, st.Spec.Name); progress == nil || progress.Begun {
+			return false
+		}
+	}
+	return true
+}
+
+// toAPI converts the plan to the form that clients get.
+func (p plan) toAPI() []api.PlanStep {
+	var steps []api.PlanStep
+	for _, st := range p {
+		steps = append(steps, api.PlanStep{
+			Service: st.Spec.Name,
+			Action:  st.Action,
+			Image:   st.Image(),
+			Why:     st.Reasons,
+			Renews:  st.ReplacesContainers || st.Action == restart,
 		})
 	}
-	return out
+	return steps
 }

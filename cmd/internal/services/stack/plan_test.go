@@ -86,7 +86,7 @@ func TestPlan(t *testing.T) {
 		s.Spec.TaskTemplate.ContainerSpec.Secrets = []*swarm.SecretReference{{SecretName: "key", SecretID: "old"}}
 	})
 	rekeyed := stackOf(running, keyed)
-	rekeyed.secrets = []file{{"new", swarm.Annotations{Name: "key"}}}
+	rekeyed.secrets = []secretOrConfig{{"new", swarm.Annotations{Name: "key"}}}
 
 	lost := stackOf(running, want("web", noRestart))
 	lost.nodes[0].Status.State, lost.tasks[0].DesiredState = swarm.NodeStateDown, swarm.TaskStateShutdown
@@ -122,7 +122,7 @@ func TestPlan(t *testing.T) {
 		},
 		"swapped ports": {
 			stackOf(running, want("a", publishes(1)), want("b", publishes(2))), releaseOf(want("a", publishes(2)), want("b", publishes(1))), nil,
-			"update a yields, update b yields",
+			"update a frees a port, update b frees a port",
 		},
 		"a dependency is scaled": {
 			stackOf(running, want("db"), want("web")), releaseOf(want("db", scaled(2)), want("web", follows)), nil, "update db, keep web",
@@ -149,7 +149,7 @@ func TestPlan(t *testing.T) {
 				text += " early"
 			}
 			if st.FreedPorts != nil {
-				text += " yields"
+				text += " frees a port"
 			}
 			steps = append(steps, text)
 		}
@@ -159,7 +159,7 @@ func TestPlan(t *testing.T) {
 	}
 }
 
-func TestGoingBackRepeatsNoOneShot(t *testing.T) {
+func TestRollbackRepeatsNoOneShot(t *testing.T) {
 	s := stackOf(swarm.TaskStateComplete, want("migrate", job, imageOf("app:2")), want("seed", noRestart, imageOf("app:2")))
 	earlier := releaseOf(want("migrate", job), want("seed", noRestart), want("web", noRestart))
 
@@ -178,7 +178,7 @@ func TestGoingBackRepeatsNoOneShot(t *testing.T) {
 	}
 }
 
-func TestUndoRepeatsNothingThatHadFailed(t *testing.T) {
+func TestRollbackRepeatsNothingThatHadFailed(t *testing.T) {
 	s := stackOf(swarm.TaskStateFailed, want("seed", noRestart), want("fix", noRestart), want("web"))
 	p := newPlan(s, releaseOf(want("seed", noRestart), want("fix", noRestart, imageOf("app:2")), want("web", imageOf("app:2"))), nil)
 	if back := newRollbackPlan(s, p, s.runningRelease()).Restore; len(back) != 1 || back[0].Spec.Name != "web" {

@@ -354,7 +354,7 @@ func TestRemovedServiceEndsARollout(t *testing.T) {
 	r.begins("db")
 	r.s.services = r.s.services[:1]
 	r.ends("web has failed: it was removed meanwhile")
-	if p := back.plan(r.s, r.rollout); len(p) != 1 || p[0].Spec.Name != "db" {
+	if p := back.steps(r.s, r.rollout); len(p) != 1 || p[0].Spec.Name != "db" {
 		t.Errorf("the way back is %+v", p.toAPI())
 	}
 }

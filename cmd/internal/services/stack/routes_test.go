@@ -30,7 +30,7 @@ func TestPlanShowsRoutes(t *testing.T) {
 		"api":  {"+ route http://h.com/api to port 80, without /api"},
 	} {
 		if st := p.step(name); !slices.Equal(st.Reasons, why) || st.ReplacesContainers || st.HandsOverRoutes {
-			t.Errorf("%s: %q, renews: %v, cedes: %v", name, st.Reasons, st.ReplacesContainers, st.HandsOverRoutes)
+			t.Errorf("%s: %q, replaces containers: %v, hands over routes: %v", name, st.Reasons, st.ReplacesContainers, st.HandsOverRoutes)
 		}
 	}
 }
@@ -39,13 +39,13 @@ func TestHistoryNotesRoutes(t *testing.T) {
 	first := releaseOf(want("web", routed("a.com:80 b.com:80 c.com:80 d.com:80 e.com:80")))
 	next := releaseOf(want("web", routed("a.com:80 b.com:81 e.com:80 f.com:80")), want("api", routed("c.com:80")))
 
-	got := []string{routeChanges(nil, first), routeChanges(first, next), routeChanges(next, next)}
+	got := []string{summarizeRouteChanges(nil, first), summarizeRouteChanges(first, next), summarizeRouteChanges(next, next)}
 	if !slices.Equal(got, []string{"+a.com +b.com +c.com and 2 more", "~b.com ~c.com -d.com +f.com", ""}) {
 		t.Errorf("%q", got)
 	}
 }
 
-func TestRoutesPassOn(t *testing.T) {
+func TestRouteHandover(t *testing.T) {
 	web, caddy := want("web", routed("a.com:80")), want("caddy", publishes(80))
 	foreign := want("foreign", routed("a.com:80"), func(s *api.ReleaseService) { s.Spec.Labels[api.LabelStack] = "other" })
 	type services = []api.ReleaseService
@@ -55,21 +55,21 @@ func TestRoutesPassOn(t *testing.T) {
 		prune      bool
 		want       string
 	}{
-		"moved":            {services{web}, services{want("api", routed("a.com:80")), want("web")}, false, "web cedes"},
-		"renamed":          {services{web}, services{want("site", routed("a.com:80"))}, true, "web cedes"},
+		"moved":            {services{web}, services{want("api", routed("a.com:80")), want("web")}, false, "web hands over routes"},
+		"renamed":          {services{web}, services{want("site", routed("a.com:80"))}, true, "web hands over routes"},
 		"renamed, kept":    {services{web}, services{want("site", routed("a.com:80"))}, false, "add --prune"},
 		"another goes":     {services{web}, services{want("site", routed("b.com:80"))}, true, ""},
 		"twice":            {nil, services{web, want("api", routed("a.com:81"))}, false, "web and api both have the route a.com"},
 		"another stack's":  {services{foreign}, services{web}, false, "in use by service foreign"},
 		"a job":            {nil, services{want("dump", job, routed("a.com:80"))}, false, "a job"},
 		"for Caddy":        {services{caddy, want("web")}, services{web}, true, "caddy goes first"},
-		"for Caddy's port": {services{caddy}, services{web, want("caddy")}, false, "caddy yields"},
+		"for Caddy's port": {services{caddy}, services{web, want("caddy")}, false, "caddy frees a port"},
 		"for its own port": {services{caddy}, services{want("caddy", routed("a.com:80"))}, false, ""},
 		"beside Caddy":     {services{caddy}, services{web}, false, "add --prune"},
-		"back to Caddy":    {services{web}, services{caddy, want("web")}, false, "web cedes"},
+		"back to Caddy":    {services{web}, services{caddy, want("web")}, false, "web hands over routes"},
 		"new certificate": {
 			services{want("web", routed("a.com:80,cert=one")), want("api", routed("a.com/api:80,cert=one"))},
-			services{want("web", routed("a.com:80,cert=two")), want("api", routed("a.com/api:80,cert=two"))}, false, "web cedes, api cedes",
+			services{want("web", routed("a.com:80,cert=two")), want("api", routed("a.com/api:80,cert=two"))}, false, "web hands over routes, api hands over routes",
 		},
 	} {
 		s, r := stackOf(swarm.TaskStateRunning, c.has...), releaseOf(c.wants...)
@@ -80,7 +80,7 @@ func TestRoutesPassOn(t *testing.T) {
 
 		got := conflicts(s, r, unwanted)
 		for _, st := range newPlan(s, r, unwanted) {
-			for verb, does := range map[string]bool{"cedes": st.HandsOverRoutes, "goes first": st.RemoveFirst, "yields": st.FreedPorts != nil} {
+			for verb, does := range map[string]bool{"hands over routes": st.HandsOverRoutes, "goes first": st.RemoveFirst, "frees a port": st.FreedPorts != nil} {
 				if does {
 					got = append(got, fmt.Sprint(st.Spec.Name, " ", verb))
 				}
@@ -92,7 +92,7 @@ func TestRoutesPassOn(t *testing.T) {
 	}
 }
 
-func TestARouteStaysUntilItsHeirIsReady(t *testing.T) {
+func TestRouteStaysUntilItsRecipientIsReady(t *testing.T) {
 	a, b := routed("a.com:80"), routed("b.com:80")
 	type services = []api.ReleaseService
 
@@ -120,7 +120,7 @@ func TestARouteStaysUntilItsHeirIsReady(t *testing.T) {
 	}
 }
 
-func TestWayBackReturnsARoute(t *testing.T) {
+func TestRollbackReturnsARoute(t *testing.T) {
 	was := want("web", routed("a.com:80"))
 	s := stackOf(swarm.TaskStateRunning, was)
 	p := newPlan(s, releaseOf(want("api", routed("a.com:80")), want("web", after("api", api.ConditionHealthy))), nil)
@@ -128,7 +128,7 @@ func TestWayBackReturnsARoute(t *testing.T) {
 
 	s.store(want("web")) // api has taken it, and web's own step has not begun
 	s.store(want("api", routed("a.com:80")))
-	if undo := back.plan(s, newRollout(p, nil)); undo.step("web") == nil || !slices.Equal(undo.routeDonors(), []string{"api"}) {
+	if undo := back.steps(s, newRollout(p, nil)); undo.step("web") == nil || !slices.Equal(undo.routeDonors(), []string{"api"}) {
 		t.Errorf("%+v", undo.toAPI())
 	}
 }

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"maps"
@@ -23,184 +21,159 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// keyRolloutPlan, followed by a stack's name, holds the course of its rollout until that has ended.
+// keyRolloutPlan, followed by a stack's name, is the store key of the stack's rolloutPlan. The key exists only while a
+// rollout is in progress.
 const keyRolloutPlan = "stack-course/"
 
-// Logs reads what a task has written.
+// Logs gives access to the logs of tasks.
 type Logs interface {
+	// Write copies the log of a service or of a task to w.
 	Write(ctx context.Context, service, task string, o api.LogsOptions, raw bool, w io.Writer) error
 }
 
-// Networks removes a network, unless it is in use.
+// Networks removes the networks that a stack no longer needs.
 type Networks interface {
+	// NetworkRemove removes a network, unless the network is in use.
 	NetworkRemove(ctx context.Context, ref string) error
 }
 
-// Stacks is the API's back end for stacks, and their leader.
+// Stacks serves the API for stacks on every manager. On the cluster's leader, it also executes the rollouts; see Lead.
 type Stacks struct {
 	Log      *slog.Logger
 	Services control.Reporter
 	Logs     Logs
 	Networks Networks
-	// Follow returns once this host's tags are those of a revision. It may be nil.
-	Follow func(ctx context.Context, rev store.Revision)
-	// LastDate returns the latest date that the cluster knows for a tag; made is set for an image that was built. It may be nil.
-	LastDate func(ctx context.Context, tag string, made bool) time.Time
+	// WaitForTags blocks until this host's image tags reflect the given revision of the store. It may be nil.
+	WaitForTags func(ctx context.Context, rev store.Revision)
+	// LatestTagTime returns the latest time that the cluster has recorded for an image tag. built says whether the image
+	// was built rather than pulled. It may be nil.
+	LatestTagTime func(ctx context.Context, tag string, built bool) time.Time
 }
 
-// Kinds declares what stacks keep in the cluster's store. k may be nil; see control.Kinds.
-func Kinds(k *Stacks) kinds.Table {
-	kind := func(key string, backup kinds.Backup) kinds.Kind {
+// Kinds declares the kinds of records that this package keeps in the cluster's store. s may be nil; see control.Kinds.
+func Kinds(s *Stacks) kinds.Table {
+	newKind := func(key string, backup kinds.Backup) kinds.Kind {
 		return kinds.Kind{
-			Key: key, Noun: "stack", Access: authz.Rule{Manager: authz.Always, Worker: authz.Never, Read: authz.Hidden},
-			Backup: backup, Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent, Since: node.FeatureStacks,
+			Key:      key,
+			Noun:     "stack",
+			Access:   authz.Rule{Manager: authz.Always, Worker: authz.Never, Read: authz.Hidden},
+			Backup:   backup,
+			Takeover: kinds.Dropped,
+			Leave:    kinds.Discarded,
+			Events:   kinds.Silent,
+			Since:    node.FeatureStacks,
 		}
 	}
 
-	stacks := kind(object.KeyStack, kinds.Saved)
-	stacks.Takeover, stacks.Merge = kinds.Merged, k.mergeSite
-	return kinds.Table{stacks, kind(object.KeyRelease, kinds.Saved), kind(keyRolloutPlan, kinds.Saved), kind(object.KeyClaim, kinds.Omitted)}
+	records := newKind(object.KeyStack, kinds.Saved)
+	records.Takeover = kinds.Merged
+	records.Merge = s.mergeRecord
+
+	return kinds.Table{
+		records,
+		newKind(object.KeyRelease, kinds.Saved),
+		newKind(keyRolloutPlan, kinds.Saved),
+		newKind(object.KeyClaim, kinds.Omitted),
+	}
 }
 
-// mergeSite keeps where a stack is that only an abandoned partition knew. Its history could clash with the cluster's.
-func (k *Stacks) mergeSite(ctx context.Context, key string, left map[string][]byte) (string, error) {
-	var was api.Stack
-	if err := json.Unmarshal(left[key], &was); err != nil {
+// mergeRecord imports a stack's record from the store of an abandoned partition: hosts that went on separately after
+// `cluster recover`, and now rejoin the cluster. It returns a name for the record, for use in messages.
+func (s *Stacks) mergeRecord(ctx context.Context, key string, abandoned map[string][]byte) (string, error) {
+	var record api.Stack
+	if err := json.Unmarshal(abandoned[key], &record); err != nil {
 		return key, err
 	}
 
-	site := api.Stack{Name: was.Name, StackSite: was.StackSite, Left: was.Left}
-	err := store.PutJSON(ctx, k.store(), []store.Cond{{Key: key}}, map[string]any{key: site})
+	// Import only the location of the stack's data. The partition's releases could clash with the cluster's.
+	imported := api.Stack{Name: record.Name, StackSite: record.StackSite, Left: record.Left}
+	ifAbsent := []store.Cond{{Key: key}}
+	err := store.PutJSON(ctx, s.store(), ifAbsent, map[string]any{key: imported})
 	if errdefs.IsConflict(err) {
+		// The cluster has its own record of this stack, which wins.
 		err = nil
 	}
-	return "stack " + was.Name, err
+	return "stack " + record.Name, err
 }
 
-func (k *Stacks) store() store.Store { return k.Services.Store }
-
-// update commits what plan returns, and waits until other managers show it. Errors of the store say what to do about them.
-func (k *Stacks) update(ctx context.Context, what string, plan func(ctx context.Context) (store.Txn, error)) error {
-	cluster := k.Services.Cluster
-	ctx, cancel := cluster.WithLeader(ctx)
-	defer cancel()
-
-	rev, err := store.Update(ctx, k.store(), func() (store.Txn, error) { return plan(ctx) })
-	switch {
-	case errors.Is(err, errClaimLost):
-		return err
-	case err != nil:
-		return cluster.Explain(what, err)
-	case rev == 0:
-		return nil
-	}
-	return cluster.Synced(ctx)
-}
-
-// StackList returns the stacks that minictl deploy has made, by name.
-func (k *Stacks) StackList(ctx context.Context) ([]api.Stack, error) {
-	all, err := k.legacy(ctx, "")
+// StackList returns the stacks that minictl deploy has made, sorted by name.
+func (s *Stacks) StackList(ctx context.Context) ([]api.Stack, error) {
+	histories, err := s.loadLegacyHistories(ctx, allStacks)
 	if err != nil {
 		return nil, err
 	}
 
-	stored, err := object.Stacks(ctx, k.store(), false)
-	for _, s := range stored {
-		all[s.Name] = &history{Stack: *s}
+	// A stack's record takes precedence over the configs in which an old client kept its history.
+	records, err := object.Stacks(ctx, s.store(), false)
+	for _, record := range records {
+		histories[record.Name] = &history{Stack: *record}
 	}
 
-	out := []api.Stack{}
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		out = append(out, all[name].Stack.Stack)
+	stacks := []api.Stack{}
+	for _, name := range slices.Sorted(maps.Keys(histories)) {
+		stacks = append(stacks, histories[name].Stack.Stack)
 	}
-	return out, err
+	return stacks, err
 }
 
-// StackInspect returns a stack. One that was never deployed has only its name.
-func (k *Stacks) StackInspect(ctx context.Context, name string) (api.Stack, error) {
-	h, err := k.loadRecordOrLegacy(ctx, name, false)
+// StackInspect returns a stack. For a stack that was never deployed, only the name is set.
+func (s *Stacks) StackInspect(ctx context.Context, name string) (api.Stack, error) {
+	h, err := s.loadRecordOrLegacy(ctx, name)
 	if err != nil {
 		return api.Stack{}, err
 	}
 
-	if k.Follow != nil && h.Current() != nil && !h.hasActiveRollout() { // whoever sees a release succeed may go on to run its tags
-		k.Follow(ctx, h.Rev)
+	if s.WaitForTags != nil && h.Current() != nil && !h.hasActiveRollout() {
+		// A client that sees a release succeed may go on to run one of the release's images by its tag.
+		s.WaitForTags(ctx, h.Rev)
 	}
 	return h.Stack.Stack, nil
 }
 
-// StackDependencies returns depends_on of the release that is under way, or else of the last that succeeded.
-func (k *Stacks) StackDependencies(ctx context.Context, name string) (map[string][]api.Dependency, error) {
-	h, err := k.loadRecordOrLegacy(ctx, name, false)
-	if err == nil {
-		err = k.loadSpecs(ctx, h)
-	}
+// StackDependencies returns each service's depends_on, by service name. It reads the release that is being rolled out,
+// or else the last successful release.
+func (s *Stacks) StackDependencies(ctx context.Context, name string) (map[string][]api.Dependency, error) {
+	h, err := s.loadHistory(ctx, name)
 	if err != nil {
 		return nil, err
 	}
 
-	out := map[string][]api.Dependency{}
-	for _, v := range cmp.Or(h.specs[h.last().Number], h.lastDeployedSpec(), &api.ReleaseSpec{}).Services {
-		out[v.Spec.Name] = v.DependsOn
+	// The latest release has no spec if it has failed.
+	release := cmp.Or(h.specs[h.latestRelease().Number], h.lastDeployedSpec(), &api.ReleaseSpec{})
+
+	dependencies := map[string][]api.Dependency{}
+	for _, service := range release.Services {
+		dependencies[service.Spec.Name] = service.DependsOn
 	}
-	return out, nil
+	return dependencies, nil
 }
 
-// StackRemove ends a stack's rollout and its history. The caller removes its services.
-func (k *Stacks) StackRemove(ctx context.Context, name string, forgetSite bool) error {
-	return k.update(ctx, "remove stack "+name, func(ctx context.Context) (store.Txn, error) {
-		h, err := k.loadRecord(ctx, name, true)
+// StackRemove ends a stack's rollout and deletes its releases. The caller removes the services. Unless forgetSite is set,
+// the cluster remembers where the stack wrote to host directories, so that a later deploy finds that data.
+func (s *Stacks) StackRemove(ctx context.Context, name string, forgetSite bool) error {
+	return s.updateStore(ctx, "remove stack "+name, func(ctx context.Context) (store.Txn, error) {
+		h, err := s.loadRecord(ctx, name, true)
 		if err != nil {
 			return store.Txn{}, err
 		}
-		_ = k.loadSpecs(ctx, h) // a damaged release must not keep a stack from being removed
+		_ = s.loadSpecs(ctx, h) // A damaged release must not prevent the stack's removal.
 
-		txn, err := h.removal(forgetSite)
-		if txn.Then = append(txn.Then, store.Op{Key: object.KeyClaim + name, Delete: true}); forgetSite && err == nil {
-			var ops []store.Op
-			ops, err = k.dropConfigs(ctx, name, roleHome)
-			txn.Then = append(txn.Then, ops...)
-		}
-		return txn, err
-	})
-}
-
-// loadRecord returns a stack's stored loadRecord, which is empty if there is none.
-func (k *Stacks) loadRecord(ctx context.Context, name string, fresh bool) (*history, error) {
-	h := &history{Stack: object.Stack{Stack: api.Stack{Name: name}}}
-	unchanged, err := store.GetJSON(ctx, k.store(), object.KeyStack+name, fresh, &h.Stack)
-	h.Rev = unchanged.Rev
-	return h, err
-}
-
-// loadRecordOrLegacy is record, except that it falls back on what 2bbf4e8 has left.
-func (k *Stacks) loadRecordOrLegacy(ctx context.Context, name string, fresh bool) (*history, error) {
-	h, err := k.loadRecord(ctx, name, fresh)
-	if err != nil || h.Rev != 0 {
-		return h, err
-	}
-
-	old, err := k.legacy(ctx, name)
-	if old[name] != nil {
-		h = old[name]
-	}
-	return h, err
-}
-
-// loadSpecs adds the specs of a history's releases.
-func (k *Stacks) loadSpecs(ctx context.Context, h *history) error {
-	if h.Rev == 0 {
-		return nil
-	}
-
-	pairs, _, err := k.store().Range(ctx, object.KeyRelease+h.Name+"/", false)
-	h.specs = map[int]*api.ReleaseSpec{}
-	for _, p := range pairs {
-		r, err := object.Unpack[object.Release](p.Value)
+		txn, err := h.removalTxn(forgetSite)
 		if err != nil {
-			return fmt.Errorf("read %s: %w", p.Key, err)
+			return store.Txn{}, err
 		}
-		h.specs[r.Number] = &r.ReleaseSpec
-	}
-	return err
+		txn.Then = append(txn.Then, store.Op{Key: object.KeyClaim + name, Delete: true})
+
+		if forgetSite {
+			// An old client has recorded the location of the data in a config.
+			configs, err := s.loadLegacyConfigs(ctx, name, roleHome)
+			if err != nil {
+				return store.Txn{}, err
+			}
+			for _, config := range configs {
+				txn.Then = append(txn.Then, deleteConfigOps(config)...)
+			}
+		}
+		return txn, nil
+	})
 }

@@ -10,185 +10,175 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// clusterState is what the cluster holds at one moment, as far as one clusterState depends on it.
+// clusterState is what the cluster holds at one moment, as far as it matters for planning or rolling out one stack.
 type clusterState struct {
-	name          string
-	services      []swarm.Service             // of all stacks, since names and ports are shared
-	replicaCounts map[string]api.ReplicaCount // of those, by ID
-	tasks         []swarm.Task                // of this stack
+	name string // the stack's name
+	// services holds the services of all stacks, because service names and ports are shared by the whole cluster.
+	services      []swarm.Service
+	replicaCounts map[string]api.ReplicaCount // by service ID
+	tasks         []swarm.Task                // only this stack's tasks
 	nodes         []swarm.Node
 	networks      []object.Network
 
-	secrets, configs []file // only after lookAtFiles
+	// secrets and configs are empty until loadSecretsAndConfigs is called.
+	secrets, configs []secretOrConfig
 }
 
-// file is a secret or a config.
-type file struct {
+// secretOrConfig is the ID, name and labels of a secret or a config.
+type secretOrConfig struct {
 	id string
 	swarm.Annotations
 }
 
-// loadState reads a stack's state. The tasks come last, so that they include the cause of what a service shows.
-func (k *Stacks) loadState(ctx context.Context, name string) (s *clusterState, err error) {
-	s = &clusterState{name: name, replicaCounts: map[string]api.ReplicaCount{}}
-	if s.nodes, err = k.Services.Cluster.NodeList(ctx, nil); err != nil {
-		return nil, err
-	}
-
-	rollouts, err := k.Services.RolloutList(ctx, nil)
+// loadState reads the cluster's state for the named stack, except for the secrets and configs.
+func (s *Stacks) loadState(ctx context.Context, name string) (*clusterState, error) {
+	nodes, err := s.Services.Cluster.NodeList(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
-	for _, r := range rollouts {
-		s.services, s.replicaCounts[r.Service.ID] = append(s.services, r.Service), r.ReplicaCount
+	state := &clusterState{name: name, nodes: nodes, replicaCounts: map[string]api.ReplicaCount{}}
+
+	statuses, err := s.Services.RolloutList(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	for _, status := range statuses {
+		state.services = append(state.services, status.Service)
+		state.replicaCounts[status.Service.ID] = status.ReplicaCount
 	}
 
-	if s.tasks, err = k.Services.TaskList(ctx, api.Filters{"label": {api.LabelStack + "=" + name: true}}); err != nil {
+	// Read the tasks after the services. If a service shows a failure, the task that caused it is then in the list.
+	state.tasks, err = s.Services.TaskList(ctx, api.Filters{"label": {api.LabelStack + "=" + name: true}})
+	if err != nil {
 		return nil, err
 	}
 
-	return s, k.Services.Cluster.ServiceNetworks(ctx, func(all []object.Network) error {
-		s.networks = all
+	err = s.Services.Cluster.ServiceNetworks(ctx, func(networks []object.Network) error {
+		state.networks = networks
 		return nil
 	})
+	return state, err
 }
 
-func (k *Stacks) loadSecretsAndConfigs(ctx context.Context, s *clusterState) error {
-	secrets, err := k.Services.SecretList(ctx, nil)
+// loadSecretsAndConfigs reads the cluster's secrets and configs into state.
+func (s *Stacks) loadSecretsAndConfigs(ctx context.Context, state *clusterState) error {
+	secrets, err := s.Services.SecretList(ctx, nil)
 	if err != nil {
 		return err
 	}
-	configs, err := k.Services.ConfigList(ctx, nil)
+	configs, err := s.Services.ConfigList(ctx, nil)
 	if err != nil {
 		return err
 	}
 
-	s.secrets, s.configs = nil, nil
-	for _, v := range secrets {
-		s.secrets = append(s.secrets, file{v.ID, v.Spec.Annotations})
+	state.secrets = nil
+	for _, secret := range secrets {
+		state.secrets = append(state.secrets, secretOrConfig{secret.ID, secret.Spec.Annotations})
 	}
-	for _, v := range configs {
-		s.configs = append(s.configs, file{v.ID, v.Spec.Annotations})
+	state.configs = nil
+	for _, config := range configs {
+		state.configs = append(state.configs, secretOrConfig{config.ID, config.Spec.Annotations})
 	}
 	return nil
 }
 
+// owns reports whether an object with the given labels belongs to the stack.
 func (s *clusterState) owns(labels map[string]string) bool { return labels[api.LabelStack] == s.name }
 
-// ownServices returns the stack's services.
+// ownServices returns the services that belong to the stack.
 func (s *clusterState) ownServices() []swarm.Service {
-	return slices.DeleteFunc(slices.Clone(s.services), func(v swarm.Service) bool { return !s.owns(v.Spec.Labels) })
+	return filter(s.services, func(service swarm.Service) bool { return s.owns(service.Spec.Labels) })
 }
 
-// runningRelease returns the release that the stack's services amount to.
+// runningRelease describes the stack's current services in the form of a release, without depends_on.
 func (s *clusterState) runningRelease() *api.ReleaseSpec {
-	r := &api.ReleaseSpec{}
-	for _, v := range s.ownServices() {
-		r.Services = append(r.Services, api.ReleaseService{Spec: s.withNetworkNames(v.Spec)})
+	release := &api.ReleaseSpec{}
+	for _, service := range s.ownServices() {
+		release.Services = append(release.Services, api.ReleaseService{Spec: s.withNetworkNames(service.Spec)})
 	}
-	return r
+	return release
 }
 
+// service returns the service with the given name, of any stack, or nil.
 func (s *clusterState) service(name string) *swarm.Service {
-	return find(s.services, func(v *swarm.Service) bool { return v.Spec.Name == name })
+	return find(s.services, func(service *swarm.Service) bool { return service.Spec.Name == name })
 }
 
+// network returns the network with the given name or ID, or nil.
 func (s *clusterState) network(nameOrID string) *object.Network {
-	return find(s.networks, func(v *object.Network) bool { return v.Spec.Name == nameOrID || v.ID == nameOrID })
+	return find(s.networks, func(n *object.Network) bool { return n.Spec.Name == nameOrID || n.ID == nameOrID })
 }
 
-// node returns a host by its name or ID, or the zero Node.
-func (s *clusterState) node(ref string) swarm.Node {
-	if n := find(s.nodes, func(n *swarm.Node) bool { return n.ID == ref || n.Description.Hostname == ref }); n != nil {
-		return *n
+// node returns the host with the given name or ID, or the zero Node.
+func (s *clusterState) node(nameOrID string) swarm.Node {
+	for _, node := range s.nodes {
+		if node.ID == nameOrID || node.Description.Hostname == nameOrID {
+			return node
+		}
 	}
 	return swarm.Node{}
 }
 
-// isOnDownHost reports whether a task's host is down, or its daemon is.
-func (s *clusterState) isOnDownHost(t swarm.Task) bool {
-	state := s.node(t.NodeID).Status.State
+// isOnDownHost reports whether a task's host, or the daemon on that host, is down.
+func (s *clusterState) isOnDownHost(task swarm.Task) bool {
+	state := s.node(task.NodeID).Status.State
 	return state != "" && state != swarm.NodeStateReady
 }
 
 // tasksOf returns a service's tasks.
 func (s *clusterState) tasksOf(service *swarm.Service) []swarm.Task {
-	return slices.DeleteFunc(slices.Clone(s.tasks), func(t swarm.Task) bool { return t.ServiceID != service.ID })
+	return filter(s.tasks, func(task swarm.Task) bool { return task.ServiceID == service.ID })
 }
 
-// withNetworkNames returns a service's spec with its networks named, as a release has them.
+// hasSpec reports whether the service that spec names exists, and has an equivalent spec.
+func (s *clusterState) hasSpec(spec swarm.ServiceSpec) bool {
+	current := s.service(spec.Name)
+	return current != nil && len(diff(s.withNetworkNames(current.Spec), spec)) == 0
+}
+
+// hasApplied reports whether a step's service, which must exist, has the spec that the step asks for.
+func (s *clusterState) hasApplied(st step) bool {
+	current := s.service(st.Spec.Name)
+
+	// A user may scale the service during the rollout, as long as one replica is left to show that the spec works. A
+	// rollback by the daemon does not count as scaling.
+	ignoreScale := modeOf(current.Spec) == modeOf(st.Spec) && replicasOf(current.Spec) > 0 && !isRolledBack(current)
+	if ignoreScale {
+		st.Spec.Mode = current.Spec.Mode
+	}
+	return s.hasSpec(st.Spec) && restartCount(current.Spec) == restartCount(st.Spec)
+}
+
+// withNetworkNames returns a copy of spec that refers to its networks by name, as a release does, instead of by ID.
 func (s *clusterState) withNetworkNames(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	spec.TaskTemplate.Networks = slices.Clone(spec.TaskTemplate.Networks)
-	for i, on := range spec.TaskTemplate.Networks {
-		if n := s.network(on.Target); n != nil {
+	for i, attachment := range spec.TaskTemplate.Networks {
+		if n := s.network(attachment.Target); n != nil {
 			spec.TaskTemplate.Networks[i].Target = n.Spec.Name
 		}
 	}
 	return spec
 }
 
-// withIDs returns a spec whose secrets and configs have their IDs, as the API wants them.
-func (s *clusterState) withIDs(spec swarm.ServiceSpec) swarm.ServiceSpec {
+// withSecretAndConfigIDs returns a copy of spec with the IDs of its secrets and configs filled in. A release has only
+// their names, but the service API requires the IDs.
+func (s *clusterState) withSecretAndConfigIDs(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	spec = api.CloneSpec(spec)
-	for _, r := range spec.TaskTemplate.ContainerSpec.Secrets {
-		r.SecretID = idOf(s.secrets, r.SecretName)
+	for _, ref := range spec.TaskTemplate.ContainerSpec.Secrets {
+		ref.SecretID = idByName(s.secrets, ref.SecretName)
 	}
-	for _, r := range spec.TaskTemplate.ContainerSpec.Configs {
-		r.ConfigID = idOf(s.configs, r.ConfigName)
+	for _, ref := range spec.TaskTemplate.ContainerSpec.Configs {
+		ref.ConfigID = idByName(s.configs, ref.ConfigName)
 	}
 	return spec
 }
 
-// idOf returns the ID of the file with a name, or "".
-func idOf(files []file, name string) string {
-	if f := find(files, func(f *file) bool { return f.Name == name }); f != nil {
-		return f.id
-	}
-	return ""
-}
-
-func find[T any](all []T, is func(*T) bool) *T {
-	for i := range all {
-		if is(&all[i]) {
-			return &all[i]
+// idByName returns the ID of the secret or config with the given name, or "".
+func idByName(candidates []secretOrConfig, name string) string {
+	for _, candidate := range candidates {
+		if candidate.Name == name {
+			return candidate.id
 		}
 	}
-	return nil
-}
-
-func hasEnded(t swarm.Task) bool {
-	switch t.Status.State {
-	case swarm.TaskStateComplete, swarm.TaskStateFailed, swarm.TaskStateRejected, swarm.TaskStateShutdown, swarm.TaskStateOrphaned:
-		return true
-	}
-	return false
-}
-
-func isGlobal(spec swarm.ServiceSpec) bool {
-	return spec.Mode.Global != nil || spec.Mode.GlobalJob != nil
-}
-
-// mayComplete reports whether a replica that exits with 0 has done its work.
-func mayComplete(spec swarm.ServiceSpec) bool {
-	return api.IsJob(spec) || spec.TaskTemplate.ContainerSpec.Labels[api.LabelMayComplete] == "true"
-}
-
-func updateState(s *swarm.Service) swarm.UpdateState {
-	if s.UpdateStatus == nil {
-		return ""
-	}
-	return s.UpdateStatus.State
-}
-
-func isPaused(s *swarm.Service) bool {
-	return updateState(s) == swarm.UpdateStatePaused || updateState(s) == swarm.UpdateStateRollbackPaused
-}
-
-func isRolledBack(s *swarm.Service) bool {
-	state := updateState(s)
-	return state == swarm.UpdateStateRollbackStarted || state == swarm.UpdateStateRollbackPaused || state == swarm.UpdateStateRollbackCompleted
-}
-
-func isUpdating(s *swarm.Service) bool {
-	return updateState(s) == swarm.UpdateStateUpdating || updateState(s) == swarm.UpdateStateRollbackStarted
+	return ""
 }

@@ -14,135 +14,181 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// storage is what a container has at a path: a mount, and the way from its target to the path. The zero value is the container's own files.
-type storage struct {
-	mount.Mount
-	below string
-}
+// This file works out where the files at a path in a container are really stored. A deploy compares the answers for a
+// service's old and new spec, to find out whether the service would still see its data.
 
-// layout is the mounts of a container. Of two at one target, the first counts.
-type layout []mount.Mount
+// mountTable lists the mounts of a container. If two mounts have the same target, the first one counts.
+type mountTable []mount.Mount
 
-// layoutOf returns a service's mounts, with those that volumes_from brings. A secret or a config is a read-only one without a source.
-func layoutOf(s *object.Service, all []*object.Service) (out layout) {
-	c := s.Spec.TaskTemplate.ContainerSpec
-	for _, r := range c.Configs {
-		if r.File != nil {
-			out = append(out, mount.Mount{Target: r.File.Name, ReadOnly: true})
+// mountsOf returns all mounts of a service's containers. That includes the mounts which the service inherits through
+// volumes_from, as far as their owners are among others.
+func mountsOf(service *object.Service, others []*object.Service) mountTable {
+	var table mountTable
+
+	// A config or a secret is represented by a read-only mount without a source.
+	containerSpec := service.Spec.TaskTemplate.ContainerSpec
+	for _, ref := range containerSpec.Configs {
+		if ref.File != nil {
+			table = append(table, mount.Mount{Target: ref.File.Name, ReadOnly: true})
 		}
 	}
-	for _, r := range c.Secrets {
-		if r.File != nil {
-			out = append(out, mount.Mount{Target: r.File.Name, ReadOnly: true})
+	for _, ref := range containerSpec.Secrets {
+		if ref.File != nil {
+			table = append(table, mount.Mount{Target: ref.File.Name, ReadOnly: true})
 		}
 	}
 
-	for chain, i := []*object.Service{s}, 0; i < len(chain); i++ {
-		out = slices.Concat(out, chain[i].Spec.TaskTemplate.ContainerSpec.Mounts, chain[i].Options.Binds)
-		for _, name := range slices.Backward(api.Lenders(chain[i].Spec)) {
-			if lender := serviceNamed(all, name); lender != nil && !slices.Contains(chain, lender) {
-				chain = append(chain, lender)
+	// Follow volumes_from breadth-first. The service's own mounts take precedence, and then later entries of volumes_from.
+	queue := []*object.Service{service}
+	for i := 0; i < len(queue); i++ {
+		owner := queue[i]
+		table = slices.Concat(table, owner.Spec.TaskTemplate.ContainerSpec.Mounts, owner.Options.Binds)
+
+		volumesFrom := api.Lenders(owner.Spec)
+		for _, name := range slices.Backward(volumesFrom) {
+			if next := serviceNamed(others, name); next != nil && !slices.Contains(queue, next) {
+				queue = append(queue, next)
 			}
 		}
 	}
-	return out
+	return table
 }
 
-func serviceNamed(all []*object.Service, name string) *object.Service {
-	if i := slices.IndexFunc(all, func(s *object.Service) bool { return s.Spec.Name == name }); i >= 0 {
-		return all[i]
-	}
-	return nil
-}
-
-// at returns the storage at a path.
-func (l layout) at(p string) (out storage) {
-	for _, m := range l {
-		if below, inside := cutDir(p, m.Target); inside && (out.Target == "" || len(below) < len(out.below)) {
-			out = storage{m, below}
+// serviceNamed returns the service with the given name, or nil.
+func serviceNamed(services []*object.Service, name string) *object.Service {
+	for _, service := range services {
+		if service.Spec.Name == name {
+			return service
 		}
 	}
-	return out
-}
-
-// cutDir returns the way from dir to p, and reports whether that leads down.
-func cutDir(p, dir string) (string, bool) {
-	return strings.CutPrefix(path.Clean(p)+"/", strings.TrimSuffix(path.Clean(dir), "/")+"/")
-}
-
-// paths returns the targets of some layouts, sorted.
-func paths(all ...layout) (out []string) {
-	for _, m := range slices.Concat(all...) {
-		out = append(out, path.Clean(m.Target))
-	}
-	return slices.Compact(slices.Sorted(slices.Values(out)))
-}
-
-func (s storage) options() map[string]string {
-	if o := s.VolumeOptions; o != nil && o.DriverConfig != nil {
-		return o.DriverConfig.Options
-	}
 	return nil
+}
+
+// storageAt returns the storage behind a path in the container, which comes from the innermost mount that covers the path.
+func (t mountTable) storageAt(containerPath string) storage {
+	var innermost storage
+	for _, m := range t {
+		relative, covers := cutDir(containerPath, m.Target)
+		isDeeper := innermost.Target == "" || len(relative) < len(innermost.relativePath)
+		if covers && isDeeper {
+			innermost = storage{Mount: m, relativePath: relative}
+		}
+	}
+	return innermost
+}
+
+// mountTargets returns the distinct targets of the tables' mounts, sorted.
+func mountTargets(tables ...mountTable) []string {
+	var targets []string
+	for _, m := range slices.Concat(tables...) {
+		targets = append(targets, path.Clean(m.Target))
+	}
+	return sortedUnique(targets)
+}
+
+// cutDir reports whether fullPath is dir or lies below dir. If so, relative is the rest of fullPath with a trailing
+// slash, or "" for dir itself.
+func cutDir(fullPath, dir string) (relative string, inside bool) {
+	prefix := strings.TrimSuffix(path.Clean(dir), "/") + "/"
+	return strings.CutPrefix(path.Clean(fullPath)+"/", prefix)
+}
+
+// storage says where the files at one path in a container are stored. The zero value stands for the container's own
+// file system.
+type storage struct {
+	// Mount is the mount that covers the path.
+	mount.Mount
+	// relativePath leads from the mount's target to the path. It is "" if the path is the target itself.
+	relativePath string
+}
+
+// driverOptions returns the options for a volume's driver, such as "device".
+func (s storage) driverOptions() map[string]string {
+	if s.VolumeOptions == nil || s.VolumeOptions.DriverConfig == nil {
+		return nil
+	}
+	return s.VolumeOptions.DriverConfig.Options
 }
 
 func (s storage) isVolume() bool { return s.Type == mount.TypeVolume }
 
-// lasts reports whether what is written there outlives the container.
-func (s storage) lasts() bool {
-	return s.Source != "" && !container.Plumbing(s.Source) && !strings.HasPrefix(s.Source, "/dev/") && (s.local() || volume.Shared(s.options()))
+// isPlainVolume reports whether the storage is a volume without driver options, which lives in a host's data root.
+func (s storage) isPlainVolume() bool { return s.isVolume() && len(s.driverOptions()) == 0 }
+
+// isAnonymous reports whether the storage is an anonymous volume. A deploy gives such a volume a name that ends in a
+// template for the replica's number, so that each replica has its own.
+func (s storage) isAnonymous() bool { return strings.HasSuffix(s.Source, api.PerSlot) }
+
+// isHostLocal reports whether the files depend on the host. The files on a file server or in a new tmpfs do not.
+func (s storage) isHostLocal() bool { return !volume.Portable(s.driverOptions()) }
+
+// isPersistent reports whether the storage holds data that outlives the container.
+func (s storage) isPersistent() bool {
+	isSystemPath := container.Plumbing(s.Source) || strings.HasPrefix(s.Source, "/dev/")
+	if s.Source == "" || isSystemPath {
+		return false
+	}
+	isOnFileServer := volume.Shared(s.driverOptions())
+	return s.isHostLocal() || isOnFileServer
 }
 
-// local reports whether each host has its own.
-func (s storage) local() bool { return !volume.Portable(s.options()) }
-
-func (s storage) anonymous() bool { return strings.HasSuffix(s.Source, api.PerSlot) }
-
-// inside returns the path below the mount's source.
-func (s storage) inside() string {
+// pathInSource returns the path of the files relative to the mount's source.
+func (s storage) pathInSource() string {
 	if s.VolumeOptions == nil {
-		return s.below
+		return s.relativePath
 	}
-	return path.Join(s.VolumeOptions.Subpath, s.below)
+	return path.Join(s.VolumeOptions.Subpath, s.relativePath)
 }
 
-// origin returns the path on a host or a server, or else that below the volume's name.
-func (s storage) origin() string {
-	return path.Join(cmp.Or(s.options()["device"], s.Source), s.inside())
+// location returns the path of the files on the host or file server. For a volume without a device, the path begins with
+// the volume's name instead.
+func (s storage) location() string {
+	root := cmp.Or(s.driverOptions()["device"], s.Source)
+	return path.Join(root, s.pathInSource())
 }
 
-// same reports whether two lead to the same files on one host. A local volume keeps the options that it was created with.
-func (s storage) same(o storage) bool {
-	return s.origin() == o.origin() || s.Source == o.Source && path.Clean(s.inside()) == path.Clean(o.inside()) && (s.local() || o.local())
+// hasSameFiles reports whether s and other lead to the same files, when both are mounted on the same host.
+func (s storage) hasSameFiles(other storage) bool {
+	if s.location() == other.location() {
+		return true
+	}
+
+	// A host-local volume keeps the options that it was created with, so a different device in the spec has no effect.
+	sameSource := s.Source == other.Source && path.Clean(s.pathInSource()) == path.Clean(other.pathInSource())
+	return sameSource && (s.isHostLocal() || other.isHostLocal())
 }
 
-// overlaps reports whether one is within the other.
-func (s storage) overlaps(o storage) bool {
-	_, down := cutDir(s.origin(), o.origin())
-	_, up := cutDir(o.origin(), s.origin())
-	return down || up
+// overlapsMount reports whether the storage lies within the source of m, or contains that source.
+func (s storage) overlapsMount(m mount.Mount) bool {
+	if m.Source == "" {
+		return false
+	}
+
+	other := storage{Mount: m}
+	_, isWithin := cutDir(s.location(), other.location())
+	_, contains := cutDir(other.location(), s.location())
+	return isWithin || contains
 }
 
+// String describes the storage in messages to the user.
 func (s storage) String() string {
-	name, inside := strings.TrimSuffix(s.Source, api.PerSlot), strings.TrimSuffix(s.inside(), "/")
-	if s.anonymous() {
-		name += ".*"
+	volumeName := s.Source
+	if s.isAnonymous() {
+		volumeName = strings.TrimSuffix(s.Source, api.PerSlot) + ".*"
 	}
+	subpath := strings.TrimSuffix(s.pathInSource(), "/")
 
 	switch {
-	case s.Source == "" && s.ReadOnly:
+	case s.Source == "" && s.ReadOnly: // a config or a secret
 		return "a copy of your files"
-	case !s.lasts():
+	case !s.isPersistent():
 		return "nothing that lasts"
 	case !s.isVolume():
-		return s.origin()
-	case !s.local():
-		return "volume " + name + " (" + s.origin() + ")"
-	case inside != "":
-		return inside + " of volume " + name
+		return s.location()
+	case !s.isHostLocal():
+		return "volume " + volumeName + " (" + s.location() + ")"
+	case subpath != "":
+		return subpath + " of volume " + volumeName
 	}
-	return "volume " + name
-}
-
-func (s storage) overlapsMount(m mount.Mount) bool {
-	return m.Source != "" && s.overlaps(storage{Mount: m})
+	return "volume " + volumeName
 }

@@ -196,7 +196,7 @@ func (k *walk) step() bool {
 			a := k.rollBack(c.SwitchStorage)
 			k.rolledBack = true
 			k.steps = append(k.steps, fmt.Sprintf("rollback, consent %t: %q", c.SwitchStorage, a.refusals))
-			return k.judge(a, command{StackData: api.StackData{SwitchStorage: c.SwitchStorage}}, before, waiting)
+			return k.evaluate(a, command{StackData: api.StackData{SwitchStorage: c.SwitchStorage}}, before, waiting)
 		}
 	}
 
@@ -204,7 +204,7 @@ func (k *walk) step() bool {
 	a := k.deployProject(project, c)
 	k.steps = append(k.steps, fmt.Sprintf("%v\n  through %s%s, on it: %t, home %q, consent %t, -V %t: %q",
 		next, c.on, c.through, c.on != "", c.home, c.SwitchStorage, c.RenewAnonymous, a.refusals))
-	if !k.judge(a, c, before, waiting) {
+	if !k.evaluate(a, c, before, waiting) {
 		return false
 	}
 
@@ -241,8 +241,8 @@ func (w *world) waiting() (names []string) {
 	return names
 }
 
-// judge holds an answer to the guarantee, and reports whether the release was accepted.
-func (k *walk) judge(a answer, c command, before map[string][]seen, waiting []string) bool {
+// evaluate holds an answer to the guarantee, and reports whether the release was accepted.
+func (k *walk) evaluate(a answer, c command, before map[string][]seen, waiting []string) bool {
 	if len(a.refusals) > 0 {
 		if text := a.String(); !strings.Contains(text, "--switch-storage") && !strings.Contains(text, "minictl ") {
 			k.fail("the refusal names no way out")

@@ -54,7 +54,7 @@ func (a answer) String() string {
 	if len(a.refusals) > 0 {
 		return "refused:\n" + strings.Join(a.refusals, "\n")
 	}
-	return fmt.Sprintf("deployed, empty %v\n%s", a.empty, strings.Join(a.notes, "\n"))
+	return fmt.Sprintf("deployed, empty %v\n%s", a.emptyVolumes, strings.Join(a.notes, "\n"))
 }
 
 func newWorld(t *testing.T) *world {
@@ -110,14 +110,14 @@ func (w *world) deployProject(p *composefile.Project, c command) answer {
 	app, err := p.Application(site)
 	w.must(err)
 
-	keeper := composefile.VolumeNamer{Running: site.Had.Running(), Bound: site.Had.Bound, Switch: c.SwitchStorage}
+	namer := composefile.VolumeNamer{Running: site.Had.Running(), Bound: site.Had.Bound, Switch: c.SwitchStorage}
 	if w.clock++; c.RenewAnonymous {
-		keeper.Renewal = uint64(w.clock)
+		namer.Renewal = uint64(w.clock)
 	}
 
 	spec := &api.ReleaseSpec{StackSite: api.StackSite{Home: site.Home, Folder: site.Folder, WritesHome: app.WritesHome, Source: "laptop:" + p.Dir}}
 	for _, s := range app.Services {
-		keeper.Keep(&s.Spec, map[string][]string{"postgres": {"/d"}}[s.Spec.TaskTemplate.ContainerSpec.Image], true)
+		namer.Keep(&s.Spec, map[string][]string{"postgres": {"/d"}}[s.Spec.TaskTemplate.ContainerSpec.Image], true)
 		spec.Services = append(spec.Services, api.ReleaseService{Spec: s.Spec})
 	}
 

@@ -1,0 +1,119 @@
+package stack
+
+import (
+	"slices"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+)
+
+// A one-shot service runs once to completion, as a database migration does. Two rules apply to such services. A deploy
+// runs them again when a service that waits for them gets new containers. A rollback never runs them, because an old
+// migration must not be repeated.
+
+// isOneShot reports whether a service runs once to completion.
+func (s *clusterState) isOneShot(service api.ReleaseService) bool {
+	if api.Scheduled(&service.Spec) {
+		return false
+	}
+	if api.IsJob(service.Spec) {
+		return true
+	}
+
+	// The spec of any other service does not say so. Infer it from a completed task, or from the stopped label.
+	current := s.service(service.Spec.Name)
+	if current == nil || api.Periodic(service.Spec.TaskTemplate) {
+		return false
+	}
+	hasCompleted := s.replicaCounts[current.ID].Completed > 0
+	isStopped := current.Spec.Labels[api.LabelStopped] == "true"
+	return hasCompleted || (isStopped && mayComplete(service.Spec))
+}
+
+// rerunOneShots changes the plan to restart each one-shot service that a service with new containers waits for, as
+// compose does. A migration's files may have changed although its spec has not.
+func (p plan) rerunOneShots(state *clusterState) {
+	reruns := map[string]bool{}
+
+	// A step comes after its dependencies, so going backward also covers a one-shot service that waits for another.
+	for _, dependent := range slices.Backward(p) {
+		getsNewContainers := dependent.ReplacesContainers || dependent.Action == create || reruns[dependent.Spec.Name]
+		if !getsNewContainers {
+			continue
+		}
+
+		for _, dependency := range dependent.DependsOn {
+			oneShot := p.step(dependency.Service)
+			if oneShot == nil || dependency.Condition != api.ConditionCompleted {
+				continue
+			}
+			if oneShot.Action != keep && !state.onlyStartsStoppedService(oneShot) {
+				// The plan changes this service anyway.
+				continue
+			}
+			reruns[dependency.Service] = true
+
+			current := state.service(dependency.Service)
+			if !state.replicaCounts[current.ID].Whole() {
+				// A run is in progress. Let it finish.
+				continue
+			}
+			oneShot.Action = restart
+			oneShot.Spec = withRestartCounters(current.Spec, oneShot.Spec, true)
+			oneShot.Reasons = []string{dependent.Spec.Name + " waits for it"}
+		}
+	}
+}
+
+// onlyStartsStoppedService reports whether a step starts a stopped service without changing its containers. Such a step
+// is not enough to make a one-shot service run again.
+func (s *clusterState) onlyStartsStoppedService(st *step) bool {
+	return st.Action == update && !st.ReplacesContainers && s.service(st.Spec.Name).Spec.Labels[api.LabelStopped] != ""
+}
+
+// withOneShotsStopped prepares an earlier release for `stack rollback`. It returns a copy of the release in which each
+// one-shot service is either stopped or left out. notRun names the one-shot services that differ from the current ones.
+func withOneShotsStopped(state *clusterState, release *api.ReleaseSpec) (_ *api.ReleaseSpec, notRun []string) {
+	result := *release
+	result.Services = nil
+	for _, service := range release.Services {
+		if !state.isOneShot(service) {
+			result.Services = append(result.Services, service)
+			continue
+		}
+
+		if state.shouldRestoreOneShot(service, false) {
+			result.Services = append(result.Services, asStopped(service))
+		}
+		if !state.hasSpec(service.Spec) {
+			notRun = append(notRun, service.Spec.Name)
+		}
+	}
+	return &result, notRun
+}
+
+// shouldRestoreOneShot reports whether a rollback gives a one-shot service its earlier spec. The point of doing so is
+// that nothing can start the later spec afterwards. hasFailed says whether the service failed in the undone rollout.
+func (s *clusterState) shouldRestoreOneShot(earlier api.ReleaseService, hasFailed bool) bool {
+	current := s.service(earlier.Spec.Name)
+	if current == nil {
+		return false
+	}
+	if hasFailed {
+		return true
+	}
+
+	count := s.replicaCounts[current.ID]
+	isRunning := !count.Whole() && !count.Stopped && len(count.Restarts) == 0
+	if isRunning {
+		// Changing the spec would stop a migration halfway.
+		return false
+	}
+	return !s.hasSpec(earlier.Spec)
+}
+
+// asStopped returns a copy of a service that starts no replicas and waits for no dependencies.
+func asStopped(service api.ReleaseService) api.ReleaseService {
+	spec := api.CloneSpec(service.Spec)
+	spec.Labels[api.LabelStopped] = "true"
+	return api.ReleaseService{Spec: spec}
+}

@@ -1,0 +1,128 @@
+package stack
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+)
+
+// This file turns the leader's view of a rollout into the api.StackRollout in the stack's record. Clients read that
+// record to show each service's progress, and the end of the log of a replica that has failed.
+
+const (
+	// logTailLines and logTailBytes limit how much of a failed replica's log is stored.
+	logTailLines = "20"
+	logTailBytes = 4 << 10
+	// logTimeout limits the wait for that log, because the replica's host may just have died.
+	logTimeout = 3 * time.Second
+)
+
+// phaseProgress returns the services' progress in a rollout's current phase. Deploying and rolling back each have a list.
+func phaseProgress(record *api.StackRollout) []api.ServiceProgress {
+	if record.State == api.ReleaseRollingBack {
+		return record.Undone
+	}
+	return record.Services
+}
+
+// setPhaseProgress replaces the list that phaseProgress returns.
+func setPhaseProgress(record *api.StackRollout, entries []api.ServiceProgress) {
+	if record.State == api.ReleaseRollingBack {
+		record.Undone = entries
+	} else {
+		record.Services = entries
+	}
+}
+
+// findProgress returns the entry for the named service, or nil.
+func findProgress(entries []api.ServiceProgress, service string) *api.ServiceProgress {
+	return find(entries, func(entry *api.ServiceProgress) bool { return entry.Service == service })
+}
+
+// toAPI returns one entry for each element of r.services, in the same order. recorded holds the entries stored so far.
+func (r *rollout) toAPI(recorded []api.ServiceProgress) []api.ServiceProgress {
+	var entries []api.ServiceProgress
+	for _, progress := range r.services {
+		entry := api.ServiceProgress{
+			Service: progress.Spec.Name,
+			Action:  progress.Action,
+			Status:  r.status(progress),
+			Begun:   progress.begun,
+			Done:    progress.done,
+		}
+		if oldEntry := findProgress(recorded, entry.Service); oldEntry != nil && progress.failed != nil {
+			// Keep the description of the failure, so that the replica's log is fetched only once.
+			entry.Failure = oldEntry.Failure
+		}
+		entries = append(entries, entry)
+	}
+	return entries
+}
+
+// updateProgress brings the progress, the warnings and the readiness in record up to date. It does not store the record.
+func (r *rolloutRunner) updateProgress(ctx context.Context, state *clusterState, record *api.StackRollout) {
+	entries := r.rollout.toAPI(phaseProgress(record))
+	for i, progress := range r.rollout.services {
+		if progress.failed == nil {
+			continue
+		}
+		if r.rollout.isOptional(progress) {
+			// The failure of a dependency with `required: false` does not fail the rollout.
+			r.warnings = append(r.warnings, progress.failed.Error())
+		}
+		if entries[i].Failure == nil {
+			entries[i].Failure = r.describeFailure(ctx, state, progress.failed)
+		}
+	}
+
+	// r.rollout does not track removals. A service that the plan removes is listed once it is gone.
+	var removed []api.ServiceProgress
+	for _, st := range r.plan.Steps {
+		if st.Action == remove && state.service(st.Spec.Name) == nil {
+			entry := api.ServiceProgress{Service: st.Spec.Name, Action: remove, Status: "removed", Begun: true, Done: true}
+			removed = append(removed, entry)
+		}
+	}
+	setPhaseProgress(record, slices.Concat(removed, entries))
+
+	r.warnings = appendUnique(nil, r.warnings) // Every pass adds the same warnings again.
+	record.Warnings = appendUnique(record.Warnings, r.warnings)
+	record.Ready = record.State == api.ReleaseDeploying && r.rollout.isReady()
+}
+
+// describeFailure returns the reason for a service's failure, with the host and the log of the failed task, if any.
+func (s *Stacks) describeFailure(ctx context.Context, state *clusterState, cause *serviceError) *api.ServiceFailure {
+	failure := &api.ServiceFailure{Why: cause.reason}
+	if cause.task != nil {
+		failure.Host = state.node(cause.task.NodeID).Description.Hostname
+		failure.Log = s.readLogTail(ctx, cause.task.ID)
+	}
+	return failure
+}
+
+// readLogTail returns the end of a task's log, as far as the log can be read.
+func (s *Stacks) readLogTail(ctx context.Context, taskID string) string {
+	ctx, cancel := context.WithTimeout(ctx, logTimeout)
+	defer cancel()
+
+	var tail tailBuffer
+	options := api.LogsOptions{Stdout: true, Stderr: true, Tail: logTailLines}
+	_ = s.Logs.Write(ctx, "", taskID, options, true, &tail) // A task that never started has no log.
+	return strings.ToValidUTF8(string(tail.data), "\uFFFD")
+}
+
+// tailBuffer keeps the last logTailBytes bytes that are written to it.
+type tailBuffer struct{ data []byte }
+
+// Write implements io.Writer.
+func (b *tailBuffer) Write(p []byte) (int, error) {
+	b.data = append(b.data, p...)
+	if excess := len(b.data) - logTailBytes; excess > 0 {
+		b.data = bytes.Clone(b.data[excess:])
+	}
+	return len(p), nil
+}

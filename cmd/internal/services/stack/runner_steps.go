@@ -1,0 +1,198 @@
+package stack
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/services/control"
+)
+
+// This file is the part of the rolloutRunner that creates, updates and removes services. A step of the plan has "begun"
+// once its service has the new spec. The stack's record marks the steps that have begun, so that no leader repeats one.
+
+// nextSteps returns the steps to apply now. markBegun is set if they are steps that give services their new specs.
+func (r *rolloutRunner) nextSteps(state *clusterState) (steps []step, markBegun bool) {
+	// Free ports, routes and data first. In the order of depends_on, the service that takes them over might come before
+	// the service that gives them up.
+	if freeing := r.freeingSteps(state); len(freeing) > 0 {
+		return freeing, false
+	}
+
+	for _, progress := range r.rollout.readySteps() {
+		steps = append(steps, progress.step)
+	}
+	return steps, true
+}
+
+// freeingSteps returns the removals that are due, and extra updates that only take ports or routes away from a service.
+func (r *rolloutRunner) freeingSteps(state *clusterState) []step {
+	var steps []step
+	for _, st := range r.plan.Steps {
+		current := state.service(st.Spec.Name)
+		if current == nil {
+			continue
+		}
+
+		if st.Action != remove {
+			hasPortsToFree := slices.ContainsFunc(portsOf(current.Spec), st.freesPort)
+			if hasPortsToFree && !r.rollout.progressOf(st.Spec.Name).begun {
+				spec := withoutPorts(state.withNetworkNames(current.Spec), st.FreedPorts)
+				steps = append(steps, step{Action: update, ReleaseService: api.ReleaseService{Spec: spec}})
+			}
+			continue
+		}
+
+		switch {
+		case current.ID != st.ID:
+			// This is a new service with the same name, not the service that the plan removes.
+		case st.RemoveFirst || len(r.rollout.pending()) == 0:
+			// A removal that frees nothing comes last, when no other step can fail any more.
+			steps = append(steps, st)
+		case st.HandsOverRoutes:
+			steps = append(steps, r.rollout.routeHandoverSteps(state.withNetworkNames(current.Spec))...)
+		}
+	}
+	return steps
+}
+
+// applySteps applies steps in order, and stops at the first error.
+func (r *rolloutRunner) applySteps(ctx context.Context, state *clusterState, steps []step, markBegun bool) error {
+	if err := r.loadSecretsAndConfigs(ctx, state); err != nil {
+		return err
+	}
+	for _, st := range steps {
+		if err := r.applyStep(ctx, state, st, markBegun); err != nil {
+			return fmt.Errorf("%s %s: %w", st.Action, st.Spec.Name, err)
+		}
+	}
+	return nil
+}
+
+// applyStep creates, updates or removes a step's service. It does not wait for the replicas.
+func (r *rolloutRunner) applyStep(ctx context.Context, state *clusterState, st step, markBegun bool) error {
+	current := state.service(st.Spec.Name)
+	if current != nil && st.Action == create && !state.owns(current.Spec.Labels) {
+		return apierror.Conflict("a service of that name has been created meanwhile, and is not of this stack")
+	}
+
+	if current != nil && (st.Action == remove || st.Action == replace) {
+		err := r.Services.Within(r.phaseGuard).ServiceRemove(ctx, current.ID)
+		if err != nil && !errdefs.IsNotFound(err) {
+			return err
+		}
+		if st.Action == remove {
+			return nil
+		}
+		current = nil // A replaced service is created again below.
+	}
+
+	options, err := r.serviceOptions(st, current)
+	if err != nil {
+		return err
+	}
+	writer := r.serviceWriter(st, markBegun)
+	spec := state.withSecretAndConfigIDs(st.Spec)
+
+	if current == nil {
+		response, err := writer.ServiceCreate(ctx, spec, options)
+		r.warnings = append(r.warnings, response.Warnings...)
+		return err
+	}
+	response, err := writer.ServiceUpdate(ctx, current.ID, current.Version.Index, spec, options)
+	r.warnings = append(r.warnings, response.Warnings...)
+	return err
+}
+
+// serviceOptions returns the options for writing a step's spec. current is nil if the service is to be created.
+func (r *rolloutRunner) serviceOptions(st step, current *swarm.Service) (api.ServiceOptions, error) {
+	// These warnings are meant for an update of a single service. The deploy has chosen the update order, the image's
+	// digest and the routes with knowledge of the whole stack.
+	options := api.ServiceOptions{Silence: []api.Code{api.CodeDowntime, api.CodeLocalImage, api.CodeRoutesLost}}
+
+	if sealed := r.plan.Auth[st.Spec.Name]; sealed != nil {
+		plaintext, err := r.Services.Sealer.Open(sealed)
+		if err != nil {
+			return options, fmt.Errorf("open its registry credentials: %w", err)
+		}
+		options.RegistryAuth = string(plaintext)
+	}
+
+	if r.phase == api.ReleaseRollingBack && current != nil && current.PreviousSpec != nil {
+		returnsToPreviousRegistry := sameRegistry(*current.PreviousSpec, st.Spec) && !sameRegistry(current.Spec, st.Spec)
+		if returnsToPreviousRegistry {
+			// The service's current credentials are for the failed release's registry.
+			options.RegistryAuthFrom = string(swarm.RegistryAuthFromPreviousSpec)
+		}
+	}
+	return options, nil
+}
+
+// serviceWriter returns the service API through which a step's spec is written. Each write through it commits in one
+// transaction with the conditions and changes of a guard.
+func (r *rolloutRunner) serviceWriter(st step, markBegun bool) *control.Control {
+	guard := control.Guard(r.phaseGuard)
+	if markBegun {
+		guard = r.beginStepGuard(st.Spec.Name)
+	}
+	writer := r.Services.Within(guard)
+
+	if r.phase == api.ReleaseRollingBack || st.Inherited {
+		// The spec that is replaced comes from a release that did not succeed. Do not keep it as the service's previous
+		// spec, or a rollback of the service would run it again.
+		writer = writer.Undoing()
+	}
+	if markBegun {
+		// Allow the service to take over routes from the services that the plan takes them from.
+		writer = writer.Succeeding(r.plan.Steps.routeDonors())
+	}
+	return writer
+}
+
+// phaseGuard is a control.Guard that lets a write succeed only while the stack is in this runner's rollout and phase.
+// It stops the runner of a superseded rollout, and a former leader that has fallen behind.
+func (r *rolloutRunner) phaseGuard(ctx context.Context, fresh bool) (store.Txn, error) {
+	h, err := r.loadRecordInPhase(ctx, fresh)
+	if err != nil {
+		return store.Txn{}, err
+	}
+	return store.Txn{If: []store.Cond{h.ifUnchanged()}}, nil
+}
+
+// beginStepGuard returns a guard like phaseGuard that also marks the named service's step as begun.
+func (r *rolloutRunner) beginStepGuard(service string) control.Guard {
+	return func(ctx context.Context, fresh bool) (store.Txn, error) {
+		h, err := r.loadRecordInPhase(ctx, fresh)
+		if err != nil {
+			return store.Txn{}, err
+		}
+
+		progress := findProgress(phaseProgress(h.Rollout), service)
+		if progress == nil || progress.Begun {
+			// This pass has read an outdated record. A step must not be applied twice.
+			return store.Txn{}, errStackChanged
+		}
+		progress.Begun = true
+		progress.Status = ""
+		return h.saveTxn()
+	}
+}
+
+// loadRecordInPhase reads the stack's record. It returns errStackChanged if the stack has left this runner's rollout or
+// its phase (deploying or rolling back).
+func (r *rolloutRunner) loadRecordInPhase(ctx context.Context, fresh bool) (*history, error) {
+	h, err := r.loadRecord(ctx, r.stackName, fresh)
+	if err != nil {
+		return nil, err
+	}
+	if !r.isActiveIn(h) || h.Rollout.State != r.phase {
+		return nil, errStackChanged
+	}
+	return h, nil
+}
