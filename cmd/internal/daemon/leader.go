@@ -120,5 +120,5 @@ func newLeaderRunner(ctx context.Context, g *errgroup.Group, cl *cluster.Cluster
 		election.Run(ctx)
 		return nil
 	})
-	return leadership.Runner{Log: log, IsLeader: func() bool { return election.Leads(ctx) }}
+	return leadership.Runner{Log: log, IsLeader: func() bool { return election.IsLeader(ctx) }}
 }

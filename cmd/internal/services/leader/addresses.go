@@ -4,103 +4,125 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// freeEvery is how often unused virtual IPs are collected.
-const freeEvery = 5 * time.Second
-
-// Addresses manages the virtual IPs of services, and the fixed addresses of their replicas.
+// Addresses manages the virtual IPs (VIPs) of services, and the fixed IP addresses of their replicas.
 type Addresses interface {
-	// FreeServiceAddresses releases the addresses for which uses returns false.
-	FreeServiceAddresses(ctx context.Context, uses func(networkID, serviceID string) bool) error
-	// Reassign gives a task its fixed addresses if a host that is down holds them for an earlier container.
-	Reassign(ctx context.Context, t *object.Task, earlier func(container, name string) bool) error
+	// FreeServiceAddresses releases each virtual IP for which keep returns false.
+	FreeServiceAddresses(ctx context.Context, keep func(networkID, serviceID string) bool) error
+	// Reassign gives a task its fixed addresses, if a host that is down still holds them for a predecessor's container.
+	Reassign(ctx context.Context, task *object.Task, isPredecessor func(containerID, containerName string) bool) error
 }
 
-// reassign gives the tasks that a plan starts their fixed addresses. Only a manager may take one from another host.
-func (l *orchestrator) reassign(ctx context.Context, tasks []*object.Task) (err error) {
-	for _, t := range tasks {
-		was := l.view.Tasks[t.ID]
-		if was == nil || !was.Gated || t.Gated || len(t.Options.Addresses) == 0 {
+// reassignFixedAddresses moves fixed addresses to the tasks that a plan allows to start. The leader does this for the
+// tasks' hosts, because only a manager may take an address from another host.
+func (o *orchestrator) reassignFixedAddresses(ctx context.Context, plannedTasks []*object.Task) error {
+	var errs []error
+	for _, task := range plannedTasks {
+		// A gated task waits for the leader's permission to start.
+		stored := o.view.Tasks[task.ID]
+		startsNow := stored != nil && stored.Gated && !task.Gated
+		if !startsNow || len(task.Options.Addresses) == 0 {
 			continue
 		}
 
-		// Its task may have left the history, and the service may have had another name.
-		earlier := func(container, name string) bool {
-			for _, o := range l.view.Tasks {
-				if o.Status.Container == container && container != "" {
-					return o.Name == t.Name || !o.Wanted()
-				}
-			}
-			return object.TaskOf(name) != "" || t.Called(name)
-		}
-		err = errors.Join(err, l.cfg.Addresses.Reassign(ctx, t, earlier))
+		err := o.cfg.Addresses.Reassign(ctx, task, func(containerID, containerName string) bool {
+			return o.isPredecessor(task, containerID, containerName)
+		})
+		errs = append(errs, err)
 	}
-	return err
+	return errors.Join(errs...)
 }
 
-// attachment identifies a service on a network.
-type attachment struct{ network, service string }
+// isPredecessor reports whether task replaces the given container, and so may take the container's addresses.
+func (o *orchestrator) isPredecessor(task *object.Task, containerID, containerName string) bool {
+	for _, other := range o.view.Tasks {
+		if containerID != "" && other.Status.Container == containerID {
+			// The service may have had another name, so any task that is no longer meant to run counts too.
+			return other.Name == task.Name || !other.Wanted()
+		}
+	}
 
-// freeAddresses releases a service's virtual IP on a network that it has left, once its last task there has ended. An
-// address must be unused twice in a row, because it is claimed shortly before the service is stored.
-func (l *orchestrator) freeAddresses(ctx context.Context) {
-	before := l.unused
-	l.unused = map[attachment]bool{}
-	var used map[attachment]bool
-	err := l.cfg.Addresses.FreeServiceAddresses(ctx, func(networkID, serviceID string) bool {
-		if used == nil {
-			var err error
-			if used, err = l.attachments(ctx); err != nil {
+	// The container's task may have been pruned from the task history. Then only its name shows that it was a replica.
+	isNamedLikeTask := object.TaskOf(containerName) != ""
+	return isNamedLikeTask || task.Called(containerName)
+}
+
+// attachment identifies a service's virtual IP on one network.
+type attachment struct{ networkID, serviceID string }
+
+// releaseUnusedVIPs releases a service's virtual IP on a network once the service has left the network, and the service's
+// last task on that network has ended.
+func (o *orchestrator) releaseUnusedVIPs(ctx context.Context) {
+	previouslyUnused := o.unusedVIPs
+	o.unusedVIPs = map[attachment]bool{}
+
+	var inUse map[attachment]bool // loaded by the first call of keep
+	keep := func(networkID, serviceID string) bool {
+		if inUse == nil {
+			loaded, err := o.loadVIPsInUse(ctx)
+			if err != nil {
+				// The address may be in use.
 				return true
 			}
+			inUse = loaded
 		}
-		at := attachment{networkID, serviceID}
-		if !used[at] && before[at] {
-			return false
+
+		vip := attachment{networkID, serviceID}
+		if inUse[vip] {
+			return true
 		}
-		l.unused[at] = !used[at]
-		return true
-	})
-	if err != nil && ctx.Err() == nil {
-		l.log.Warn("cannot release unused service addresses; will retry", "err", err)
+		if !previouslyUnused[vip] {
+			// An address is allocated shortly before its service is stored, so it must be found unused twice in a row.
+			o.unusedVIPs[vip] = true
+			return true
+		}
+		return false
+	}
+
+	if err := o.cfg.Addresses.FreeServiceAddresses(ctx, keep); err != nil && ctx.Err() == nil {
+		o.log.Warn("cannot release unused service addresses; will retry", "err", err)
 	}
 }
 
-// attachments returns the attachments of all services, and of all tasks that have not ended.
-func (l *orchestrator) attachments(ctx context.Context) (map[attachment]bool, error) {
-	services, err := l.stored.Services(ctx, l.cfg.Store, false)
+// loadVIPsInUse returns the virtual IPs of all services, and of all tasks that have not ended.
+func (o *orchestrator) loadVIPsInUse(ctx context.Context) (map[attachment]bool, error) {
+	services, err := o.serviceCache.Services(ctx, o.cfg.Store, false)
 	if err != nil {
 		return nil, err
 	}
-	tasks, err := object.Tasks(ctx, l.cfg.Store, false)
+	tasks, err := object.Tasks(ctx, o.cfg.Store, false)
 	if err != nil {
 		return nil, err
 	}
 
-	used := map[attachment]bool{}
-	for _, s := range services {
-		for _, a := range addresses(s) {
-			used[attachment{a.NetworkID, s.ID}] = true
+	inUse := map[attachment]bool{}
+	for _, service := range services {
+		for _, vip := range neededVIPs(service) {
+			inUse[attachment{vip.NetworkID, service.ID}] = true
 		}
 	}
-	for _, t := range slices.DeleteFunc(tasks, (*object.Task).Ended) {
-		for _, a := range t.Endpoint.VirtualIPs {
-			used[attachment{a.NetworkID, t.Service}] = true
+	for _, task := range tasks {
+		if task.Ended() {
+			continue
+		}
+		for _, vip := range task.Endpoint.VirtualIPs {
+			inUse[attachment{vip.NetworkID, task.Service}] = true
 		}
 	}
-	return used, nil
+	return inUse, nil
 }
 
-// addresses returns a service's virtual IPs, and those that a failing update would roll back to.
-func addresses(s *object.Service) []swarm.EndpointVirtualIP {
-	if s.PreviousEndpoint == nil || s.Update == nil || s.Update.State != swarm.UpdateStateUpdating {
-		return s.Endpoint.VirtualIPs
+// neededVIPs returns the virtual IPs that a service must keep.
+func neededVIPs(service *object.Service) []swarm.EndpointVirtualIP {
+	isUpdating := service.Update != nil && service.Update.State == swarm.UpdateStateUpdating
+	if isUpdating && service.PreviousEndpoint != nil {
+		// If the update fails, the service rolls back to its previous addresses.
+		return slices.Concat(service.Endpoint.VirtualIPs, service.PreviousEndpoint.VirtualIPs)
 	}
-	return slices.Concat(s.Endpoint.VirtualIPs, s.PreviousEndpoint.VirtualIPs)
+	return service.Endpoint.VirtualIPs
 }

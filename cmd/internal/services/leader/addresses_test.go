@@ -20,7 +20,7 @@ func TestAddressesOfServicesThatGo(t *testing.T) {
 		w := newWorld(t, "a", "b")
 		holds := func(want ...attachment) {
 			t.Helper()
-			time.Sleep(2*freeEvery + time.Second) //nolint:forbidigo // virtual time
+			time.Sleep(2*cleanupInterval + time.Second) //nolint:forbidigo // virtual time
 			synctest.Wait()
 			w.mu.Lock()
 			defer w.mu.Unlock()
@@ -58,7 +58,7 @@ func TestAddressesOfServicesThatGo(t *testing.T) {
 		w.mu.Lock()
 		w.held[shop] = true
 		w.mu.Unlock()
-		time.Sleep(freeEvery) //nolint:forbidigo // virtual time
+		time.Sleep(cleanupInterval) //nolint:forbidigo // virtual time
 		w.put(object.KeyService+"web", object.Service{ID: "web", Endpoint: at("shop")})
 		holds(shop, other)
 	})

@@ -7,50 +7,58 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// Edge keeps the network between the proxies and the replicas.
+// Edge manages the edge network, over which the cluster's HTTP proxies reach the replicas of services. The network is
+// needed only while some service has a route: a host name and path that the proxies forward to the service.
 type Edge interface {
-	// EnsureEdge returns its ID, and creates it if need be.
+	// EnsureEdge creates the edge network if it does not exist, and returns the network's ID.
 	EnsureEdge(ctx context.Context) (id string, err error)
-	// RemoveEdge removes it, unless it is gone or still has endpoints.
+	// RemoveEdge removes the edge network, unless the network is already gone or still has endpoints.
 	RemoveEdge(ctx context.Context) error
 }
 
-// edgeState is what a leader remembers of that network.
+// edgeState is the orchestrator's memory of the edge network.
 type edgeState struct {
-	failed bool // to create it; the next attempt follows removeUnusedEdge
-	unused bool // at the last call of removeUnusedEdge
+	// createFailed is set if the network could not be created. It suspends further attempts until the next periodic cleanup.
+	createFailed bool
+	// unused is set if the last cleanup found no routes.
+	unused bool
 }
 
-// edgeNetwork returns the edge network's ID, or "" if no route needs one or it cannot be made. Replicas then run without it.
-func (l *orchestrator) edgeNetwork(ctx context.Context) string {
-	if l.cfg.Edge == nil || l.edge.failed || !l.hasRoutes() {
+// ensureEdgeNetwork returns the edge network's ID, and creates the network if necessary. It returns "" if no service has
+// a route, or if the network cannot be created. Replicas then run without the network.
+func (o *orchestrator) ensureEdgeNetwork(ctx context.Context) string {
+	if o.cfg.Edge == nil || o.edge.createFailed || !o.hasRoutes() {
 		return ""
 	}
 
-	id, err := l.cfg.Edge.EnsureEdge(ctx)
-	l.edge = edgeState{failed: err != nil}
+	id, err := o.cfg.Edge.EnsureEdge(ctx)
+	o.edge.unused = false
+	o.edge.createFailed = err != nil
 	if err != nil && ctx.Err() == nil {
-		l.log.Error("create the network for routes; will retry", "err", err)
+		o.log.Error("create the network for routes; will retry", "err", err)
 	}
 	return id
 }
 
-// removeUnusedEdge removes the edge network once it has been unneeded twice in a row. It reports whether to try again to create it.
-func (l *orchestrator) removeUnusedEdge(ctx context.Context) (retry bool) {
-	before := l.edge
-	l.edge = edgeState{unused: l.cfg.Edge != nil && !l.hasRoutes()}
+// removeUnusedEdgeNetwork removes the edge network once two cleanups in a row have found no routes.
+func (o *orchestrator) removeUnusedEdgeNetwork(ctx context.Context) {
+	if o.cfg.Edge == nil {
+		return
+	}
 
-	if before.unused && l.edge.unused {
-		if err := l.cfg.Edge.RemoveEdge(ctx); err != nil && ctx.Err() == nil {
-			l.log.Warn("cannot remove the network for routes; will retry", "err", err)
+	previouslyUnused := o.edge.unused
+	o.edge.unused = !o.hasRoutes()
+	if previouslyUnused && o.edge.unused {
+		if err := o.cfg.Edge.RemoveEdge(ctx); err != nil && ctx.Err() == nil {
+			o.log.Warn("cannot remove the network for routes; will retry", "err", err)
 		}
 	}
-	return before.failed
 }
 
-func (l *orchestrator) hasRoutes() bool {
-	for _, s := range l.view.Services {
-		if strings.TrimSpace(s.Spec.Labels[api.LabelRoutes]) != "" {
+// hasRoutes reports whether any service has a route.
+func (o *orchestrator) hasRoutes() bool {
+	for _, service := range o.view.Services {
+		if strings.TrimSpace(service.Spec.Labels[api.LabelRoutes]) != "" {
 			return true
 		}
 	}

@@ -47,7 +47,7 @@ func TestEdgeNetworkFollowsTheRoutes(t *testing.T) {
 		}
 		settles := func(network string, noRoom bool) {
 			t.Helper()
-			time.Sleep(3 * freeEvery) //nolint:forbidigo // virtual time
+			time.Sleep(3 * cleanupInterval) //nolint:forbidigo // virtual time
 			synctest.Wait()
 
 			tasks, err := object.Tasks(t.Context(), w.store, false)

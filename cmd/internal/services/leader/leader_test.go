@@ -85,7 +85,7 @@ func (w *world) nodes(context.Context) ([]swarm.Node, error) {
 func (w *world) FreeServiceAddresses(_ context.Context, uses func(networkID, serviceID string) bool) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	maps.DeleteFunc(w.held, func(p attachment, _ bool) bool { return !uses(p.network, p.service) })
+	maps.DeleteFunc(w.held, func(p attachment, _ bool) bool { return !uses(p.networkID, p.serviceID) })
 	return nil
 }
 

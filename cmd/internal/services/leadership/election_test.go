@@ -32,20 +32,20 @@ func TestElection(t *testing.T) {
 
 		_, before, _ := shared.Range(t.Context(), "", true)
 		pass(time.Minute)
-		if _, now, _ := shared.Range(t.Context(), "", true); now != before || !a.Leads(t.Context()) {
-			t.Errorf("while all is well, the revision goes from %d to %d, and a leads: %v", before, now, a.Leads(t.Context()))
+		if _, now, _ := shared.Range(t.Context(), "", true); now != before || !a.IsLeader(t.Context()) {
+			t.Errorf("while all is well, the revision goes from %d to %d, and a leads: %v", before, now, a.IsLeader(t.Context()))
 		}
 
 		hears.Store(false)
 		for range 600 {
-			if pass(100 * time.Millisecond); !a.Leads(t.Context()) || b.Leads(t.Context()) {
+			if pass(100 * time.Millisecond); !a.IsLeader(t.Context()) || b.IsLeader(t.Context()) {
 				t.Fatal("the lead changes hands although its holder reaches the store")
 			}
 		}
 
 		stopA()
-		pass(2*answerWithin + time.Second)
-		if !b.Leads(t.Context()) || a.Leads(t.Context()) || worker.Leads(t.Context()) {
+		pass(2*challengeTimeout + time.Second)
+		if !b.IsLeader(t.Context()) || a.IsLeader(t.Context()) || worker.IsLeader(t.Context()) {
 			t.Error("b has not succeeded the dead leader")
 		}
 	})

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+	"strings"
 
 	"github.com/containerd/errdefs"
 
@@ -15,81 +16,94 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// The keys of stacks, each followed by the stack's name. Only managers see them.
+// The prefixes of the store keys for stacks. Each prefix is followed by the stack's name. Only managers can read these keys.
 const (
-	KeyStack   = "stack/"
-	KeyClaim   = "stack-claim/"   // an api.StackClaim
-	KeyRelease = "stack-release/" // and then a slash and the number
+	// KeyStack holds a Stack.
+	KeyStack = "stack/"
+	// KeyClaim holds an api.StackClaim: the lease that lets one client at a time deploy the stack.
+	KeyClaim = "stack-claim/"
+	// KeyRelease holds a compressed Release. The key ends with the release's number; see ReleaseKey.
+	KeyRelease = "stack-release/"
 )
 
-// Stack is an application with its history. The API writes it when a rollout begins, and the leader from then on.
+// Stack is the stored record of an application: the list of its releases, and the progress of its latest rollout. The
+// manager that accepts a deploy writes the record to start a rollout. From then on, the cluster's leader updates it.
 type Stack struct {
 	api.Stack
 
-	Rev store.Revision `json:"-"` // of the key
+	// Rev is the revision of the record's key when the record was read.
+	Rev store.Revision `json:"-"`
 }
 
-// Release is what a release of a stack runs. It exists while that is rolled out, and while a rollback can go to it.
+// Release holds the service specs of one numbered version of a stack. It is stored while the release is being rolled out,
+// and for as long as a rollback can return to the release.
 type Release struct {
 	Stack  string
 	Number int
 	api.ReleaseSpec
 }
 
-// ReleaseKey returns the key of a release.
+// ReleaseKey returns the store key of a release.
 func ReleaseKey(stack string, number int) string {
 	return KeyRelease + stack + "/" + strconv.Itoa(number)
 }
 
-// Stacks returns all stacks.
+// Stacks reads the records of all stacks. Unless fresh is set, the result may lag behind the latest write.
 func Stacks(ctx context.Context, s store.Store, fresh bool) ([]*Stack, error) {
-	return list(ctx, s, KeyStack, fresh, func(v *Stack, p store.Pair) { v.Rev = p.Rev })
+	return list(ctx, s, KeyStack, fresh, func(stack *Stack, pair store.Pair) { stack.Rev = pair.Rev })
 }
 
-// Releases returns the releases of all stacks.
+// Releases reads the stored releases of all stacks.
 func Releases(ctx context.Context, s store.Store, fresh bool) ([]*Release, error) {
 	pairs, _, err := s.Range(ctx, KeyRelease, fresh)
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", KeyRelease, err)
 	}
 
-	out := make([]*Release, len(pairs))
-	for i, p := range pairs {
-		if out[i], err = Unpack[Release](p.Value); err != nil {
-			return nil, fmt.Errorf("read %s: %w", p.Key, err)
+	releases := make([]*Release, len(pairs))
+	for i, pair := range pairs {
+		releases[i], err = Unpack[Release](pair.Value)
+		if err != nil {
+			return nil, fmt.Errorf("read %s: %w", pair.Key, err)
 		}
 	}
-	return out, nil
+	return releases, nil
 }
 
-// Claims returns the claims on stacks, by the stack's name.
+// Claims reads the claims on all stacks, by stack name.
 func Claims(ctx context.Context, s store.Store, fresh bool) (map[string]api.StackClaim, error) {
-	all := map[string]api.StackClaim{}
-	_, err := list(ctx, s, KeyClaim, fresh, func(v *api.StackClaim, p store.Pair) { all[p.Key[len(KeyClaim):]] = *v })
-	return all, err
+	claims := map[string]api.StackClaim{}
+	_, err := list(ctx, s, KeyClaim, fresh, func(claim *api.StackClaim, pair store.Pair) {
+		stackName := strings.TrimPrefix(pair.Key, KeyClaim)
+		claims[stackName] = *claim
+	})
+	return claims, err
 }
 
-// Pack is Put for a value with many specs, which would not fit into a transaction uncompressed.
-func Pack[T any](key string, v *T) (store.Op, error) {
-	var b bytes.Buffer
-	z := gzip.NewWriter(&b)
-	if err := json.NewEncoder(z).Encode(v); err != nil {
+// Pack returns the operation that stores value under key as gzipped JSON. It is for values with many service specs, which
+// would not fit into a transaction uncompressed.
+func Pack[T any](key string, value *T) (store.Op, error) {
+	var compressed bytes.Buffer
+	writer := gzip.NewWriter(&compressed)
+	if err := json.NewEncoder(writer).Encode(value); err != nil {
 		return store.Op{}, fmt.Errorf("encode %s: %w", key, err)
 	}
 
-	err := z.Close()
-	return store.Op{Key: key, Value: b.Bytes()}, err
+	err := writer.Close()
+	return store.Op{Key: key, Value: compressed.Bytes()}, err
 }
 
-// Unpack decodes a value of Pack.
+// Unpack decodes a value that Pack has encoded. It returns errdefs.ErrDataLoss if the data is damaged, or if the value
+// is larger than api.MaxRelease once decompressed.
 func Unpack[T any](data []byte) (*T, error) {
-	v := new(T)
-	z, err := gzip.NewReader(bytes.NewReader(data))
-	if err == nil {
-		err = json.NewDecoder(io.LimitReader(z, api.MaxRelease)).Decode(v)
-	}
+	reader, err := gzip.NewReader(bytes.NewReader(data))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", err, errdefs.ErrDataLoss)
 	}
-	return v, nil
+
+	value := new(T)
+	if err := json.NewDecoder(io.LimitReader(reader, api.MaxRelease)).Decode(value); err != nil {
+		return nil, fmt.Errorf("%w: %w", err, errdefs.ErrDataLoss)
+	}
+	return value, nil
 }
