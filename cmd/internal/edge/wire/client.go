@@ -11,13 +11,13 @@ import (
 
 // Client is the daemon's end of a proxy's control socket. Its calls take turns. After one has failed, the next connects again.
 type Client struct {
-	path   string
-	closed context.Context
-	close  context.CancelFunc
+	path       string
+	closed     context.Context
+	markClosed context.CancelFunc
 
-	turn chan struct{} // holds a token during a call, and guards what follows
-	conn *net.UnixConn // nil after a failure
-	sent Table         // what conn has carried
+	callLock  chan struct{} // holds a token during a call, and guards what follows
+	conn      *net.UnixConn // nil after a failure
+	sentTable Table         // what conn has carried
 }
 
 // Dial connects to the proxy that has made the socket at path.
@@ -27,8 +27,8 @@ func Dial(path string) (*Client, error) {
 		return nil, err
 	}
 
-	c := &Client{path: path, conn: conn, turn: make(chan struct{}, 1)}
-	c.closed, c.close = context.WithCancel(context.Background())
+	c := &Client{path: path, conn: conn, callLock: make(chan struct{}, 1)}
+	c.closed, c.markClosed = context.WithCancel(context.Background())
 	return c, nil
 }
 
@@ -51,8 +51,8 @@ func connect(path string) (*net.UnixConn, error) {
 // The idle connections to it are closed, and the others will be when their requests end.
 func (c *Client) Set(ctx context.Context, t Table) error {
 	_, err := c.call(ctx, callSet, func(m *message) {
-		m.Change = diff(c.sent, t)
-		c.sent = m.Change.apply(c.sent)
+		m.Change = diffTables(c.sentTable, t)
+		c.sentTable = m.Change.apply(c.sentTable)
 	})
 	return err
 }
@@ -92,19 +92,19 @@ func (c *Client) Retire(ctx context.Context) error {
 
 // Close ends the calls that are under way. The proxy goes on.
 func (c *Client) Close() error {
-	c.close()
+	c.markClosed()
 
-	c.turn <- struct{}{}
-	defer func() { <-c.turn }()
-	c.hangUp()
+	c.callLock <- struct{}{}
+	defer func() { <-c.callLock }()
+	c.disconnect()
 	return nil
 }
 
-func (c *Client) hangUp() {
+func (c *Client) disconnect() {
 	if c.conn != nil {
 		c.conn.Close()
 	}
-	c.conn, c.sent = nil, Table{}
+	c.conn, c.sentTable = nil, Table{}
 }
 
 // call lets fill complete the message, when it has its turn.
@@ -114,8 +114,8 @@ func (c *Client) call(ctx context.Context, name string, fill func(*message)) (*m
 	defer context.AfterFunc(c.closed, cancel)()
 
 	select {
-	case c.turn <- struct{}{}:
-		defer func() { <-c.turn }()
+	case c.callLock <- struct{}{}:
+		defer func() { <-c.callLock }()
 	case <-ctx.Done():
 		return nil, fmt.Errorf("proxy: %s: %w", name, ctx.Err())
 	}
@@ -127,15 +127,15 @@ func (c *Client) call(ctx context.Context, name string, fill func(*message)) (*m
 	if fill != nil {
 		fill(m)
 	}
-	answer, err := c.exchange(ctx, m)
+	answer, err := c.roundTrip(ctx, m)
 	if err != nil {
-		c.hangUp()
+		c.disconnect()
 		return nil, fmt.Errorf("proxy: %s: %w", name, err)
 	}
 	return answer, nil
 }
 
-func (c *Client) exchange(ctx context.Context, m *message) (answer *message, err error) {
+func (c *Client) roundTrip(ctx context.Context, m *message) (answer *message, err error) {
 	if c.conn == nil {
 		if c.conn, err = connect(c.path); err != nil {
 			return nil, err
@@ -145,7 +145,7 @@ func (c *Client) exchange(ctx context.Context, m *message) (answer *message, err
 	conn := c.conn
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	if err = m.write(conn); err == nil {
-		answer, err = read(conn, maxAnswer)
+		answer, err = readMessage(conn, maxResponseBytes)
 	}
 
 	switch {

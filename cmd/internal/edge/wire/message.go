@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	maxCall   = 128 << 20 // bytes: the certificates of tens of thousands of names
-	maxAnswer = 8 << 20   // the counts of as many routes
-	maxFiles  = 16
+	maxRequestBytes  = 128 << 20 // bytes: the certificates of tens of thousands of names
+	maxResponseBytes = 8 << 20   // the counts of as many routes
+	maxFiles         = 16
 )
 
 // The calls.
@@ -30,11 +30,11 @@ const (
 
 // message is a call or its answer. It travels as a length in four bytes, which carry its files, and that much JSON.
 type message struct {
-	Call   string   `json:",omitempty"`
-	Error  string   `json:",omitempty"`
-	Change *change  `json:",omitempty"`
-	Counts []Counts `json:",omitempty"`
-	Plain  uint     `json:",omitempty"` // so many of the files are plain listeners, and the others secure ones
+	Call   string     `json:",omitempty"`
+	Error  string     `json:",omitempty"`
+	Change *tableDiff `json:",omitempty"`
+	Counts []Counts   `json:",omitempty"`
+	Plain  uint       `json:",omitempty"` // so many of the files are plain listeners, and the others secure ones
 
 	files []*os.File
 }
@@ -62,7 +62,7 @@ func (m *message) write(conn *net.UnixConn) error {
 	var fds []int
 	for _, f := range m.files {
 		// File.Fd would make the socket block, also in the processes that accept on it.
-		if err := control(f, func(fd int) { fds = append(fds, fd) }); err != nil {
+		if err := withFD(f, func(fd int) { fds = append(fds, fd) }); err != nil {
 			return err
 		}
 	}
@@ -78,16 +78,16 @@ func (m *message) write(conn *net.UnixConn) error {
 	return err
 }
 
-// read returns the next message, if it has at most limit bytes and all its files are listeners. The caller closes those.
-func read(conn *net.UnixConn, limit uint32) (*message, error) {
+// readMessage returns the next message, if it has at most limit bytes and all its files are listeners. The caller closes those.
+func readMessage(conn *net.UnixConn, limit uint32) (*message, error) {
 	head, rights := make([]byte, 4), make([]byte, unix.CmsgSpace(4*maxFiles))
 	n, rightsLen, flags, _, err := conn.ReadMsgUnix(head, rights)
 	if err != nil {
 		return nil, err
 	}
 
-	m := &message{files: filesOf(rights[:rightsLen])}
-	if flags&unix.MSG_CTRUNC != 0 || slices.ContainsFunc(m.files, func(f *os.File) bool { return !listens(f) }) {
+	m := &message{files: parseFiles(rights[:rightsLen])}
+	if flags&unix.MSG_CTRUNC != 0 || slices.ContainsFunc(m.files, func(f *os.File) bool { return !isTCPListener(f) }) {
 		err = errors.New("the message carries other files than a few TCP listeners")
 	} else if _, err = io.ReadFull(conn, head[n:]); err == nil {
 		err = m.decode(conn, binary.BigEndian.Uint32(head), limit)
@@ -133,7 +133,7 @@ func (c *Counts) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-func filesOf(rights []byte) []*os.File {
+func parseFiles(rights []byte) []*os.File {
 	var files []*os.File
 	messages, _ := unix.ParseSocketControlMessage(rights) // the kernel has written them
 	for _, m := range messages {
@@ -145,8 +145,8 @@ func filesOf(rights []byte) []*os.File {
 	return files
 }
 
-func listens(f *os.File) (ok bool) {
-	_ = control(f, func(fd int) {
+func isTCPListener(f *os.File) (ok bool) {
+	_ = withFD(f, func(fd int) {
 		accepts, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_ACCEPTCONN)
 		protocol, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PROTOCOL)
 		ok = accepts == 1 && (protocol == unix.IPPROTO_TCP || protocol == unix.IPPROTO_MPTCP)
@@ -154,7 +154,7 @@ func listens(f *os.File) (ok bool) {
 	return ok
 }
 
-func control(f *os.File, use func(fd int)) error {
+func withFD(f *os.File, use func(fd int)) error {
 	raw, err := f.SyscallConn()
 	if err != nil {
 		return err

@@ -30,15 +30,15 @@ func Serve(l *net.UnixListener, p Proxy) error {
 			defer s.mu.Unlock()
 			return err
 		}
-		go s.serve(&session{conn: conn, serial: serial})
+		go s.serveSession(&session{conn: conn, serial: serial})
 	}
 }
 
 type server struct {
 	proxy Proxy
 
-	mu     sync.Mutex // held from a call to its answer
-	setter int        // the serial of the session that has set the table
+	mu          sync.Mutex // held from a call to its answer
+	tableSerial int        // the serial of the session that has set the table
 }
 
 // session is one client's connection.
@@ -48,23 +48,23 @@ type session struct {
 	table  Table
 }
 
-func (s *server) serve(from *session) {
+func (s *server) serveSession(from *session) {
 	defer from.conn.Close()
 	for {
-		m, err := read(from.conn, maxCall)
-		if err != nil || s.answer(from, m) != nil {
+		m, err := readMessage(from.conn, maxRequestBytes)
+		if err != nil || s.respond(from, m) != nil {
 			return
 		}
 	}
 }
 
-func (s *server) answer(from *session, m *message) error {
+func (s *server) respond(from *session, m *message) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
 	answer := &message{}
 	defer answer.closeFiles()
-	if err := s.do(from, m, answer); err != nil {
+	if err := s.dispatch(from, m, answer); err != nil {
 		answer.Error = err.Error()
 	}
 	m.closeFiles()
@@ -74,14 +74,14 @@ func (s *server) answer(from *session, m *message) error {
 	return answer.write(from.conn)
 }
 
-func (s *server) do(from *session, m, answer *message) error {
+func (s *server) dispatch(from *session, m, answer *message) error {
 	switch {
 	case m.Call == callSet && m.Change != nil:
 		// A call that its client has given up may arrive after the one that replaces it.
-		if from.serial < s.setter {
+		if from.serial < s.tableSerial {
 			return errors.New("a later connection has set the table")
 		}
-		s.setter, from.table = from.serial, m.Change.apply(from.table)
+		s.tableSerial, from.table = from.serial, m.Change.apply(from.table)
 		s.proxy.Set(from.table)
 	case m.Call == callListen:
 		return s.proxy.Listen(m.listeners())

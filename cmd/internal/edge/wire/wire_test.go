@@ -19,18 +19,18 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// fake answers what it is given.
-type fake struct {
+// fakeProxy answers what it is given.
+type fakeProxy struct {
 	tables chan Table
 	files  []*os.File
 	counts []Counts
 }
 
-func (f fake) Set(t Table)                                      { f.tables <- t }
-func (f fake) Listen(_, _ []*os.File) error                     { return net.ErrClosed }
-func (f fake) Listeners() (plain, secure []*os.File, err error) { return f.files, nil, nil }
-func (f fake) Counts() []Counts                                 { return f.counts }
-func (f fake) Retire()                                          {}
+func (f fakeProxy) Set(t Table)                                      { f.tables <- t }
+func (f fakeProxy) Listen(_, _ []*os.File) error                     { return net.ErrClosed }
+func (f fakeProxy) Listeners() (plain, secure []*os.File, err error) { return f.files, nil, nil }
+func (f fakeProxy) Counts() []Counts                                 { return f.counts }
+func (f fakeProxy) Retire()                                          {}
 
 func serve(t *testing.T, p Proxy) (path string) {
 	t.Helper()
@@ -63,7 +63,7 @@ func tableOf(n int) Table {
 }
 
 func TestTablesArriveWhole(t *testing.T) {
-	p := fake{tables: make(chan Table, 1)}
+	p := fakeProxy{tables: make(chan Table, 1)}
 	c := dial(t, serve(t, p))
 	set := func(want Table) {
 		t.Helper()
@@ -88,13 +88,13 @@ func TestTablesArriveWhole(t *testing.T) {
 func TestChangeOfOneReplicaIsSmall(t *testing.T) {
 	next := tableOf(1000)
 	next.Services["site7.test"] = Service{Name: "site7.test", UpstreamPending: true}
-	if text := must(json.Marshal(diff(tableOf(1000), next))); len(text) > 200 {
+	if text := must(json.Marshal(diffTables(tableOf(1000), next))); len(text) > 200 {
 		t.Errorf("it has %d bytes", len(text))
 	}
 }
 
 func TestEarlierConnectionCannotSet(t *testing.T) {
-	path := serve(t, fake{tables: make(chan Table, 2)})
+	path := serve(t, fakeProxy{tables: make(chan Table, 2)})
 	earlier, later := dial(t, path), dial(t, path)
 	must(0, later.Set(t.Context(), tableOf(1)))
 	if earlier.Set(t.Context(), tableOf(2)) == nil {
@@ -103,7 +103,7 @@ func TestEarlierConnectionCannotSet(t *testing.T) {
 }
 
 func TestProxyIsNotBelieved(t *testing.T) {
-	path := serve(t, fake{files: []*os.File{must(os.Open(os.DevNull))}, counts: []Counts{{Route: "a", Latency: []uint64{1}}}})
+	path := serve(t, fakeProxy{files: []*os.File{must(os.Open(os.DevNull))}, counts: []Counts{{Route: "a", Latency: []uint64{1}}}})
 	c := dial(t, path)
 	if plain, _, err := c.Listeners(t.Context()); err == nil {
 		t.Errorf("got the listeners %v", plain)
@@ -119,12 +119,12 @@ func TestProxyIsNotBelieved(t *testing.T) {
 }
 
 func FuzzMessage(f *testing.F) {
-	f.Add(must(json.Marshal(message{Call: callSet, Change: diff(tableOf(2), tableOf(1))})))
+	f.Add(must(json.Marshal(message{Call: callSet, Change: diffTables(tableOf(2), tableOf(1))})))
 	f.Add([]byte(`{"Counts":[{"Route":"a","Requests":{"2":1},"Latency":[0,0,0,0,0,0,1]}]}`))
 	f.Add([]byte(`{"Plain":1,"Counts":[null]}`))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		m := &message{}
-		if m.decode(bytes.NewReader(text), uint32(len(text)), maxAnswer) != nil {
+		if m.decode(bytes.NewReader(text), uint32(len(text)), maxResponseBytes) != nil {
 			return
 		}
 

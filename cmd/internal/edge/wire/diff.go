@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// change leads from the table that a connection has carried last, or from the empty one, to the next.
-type change struct {
+// tableDiff leads from the table that a connection has carried last, or from the empty one, to the next.
+type tableDiff struct {
 	Routes       *[]Route                `json:",omitempty"` // nil if they stay
 	Services     map[string]*Service     `json:",omitempty"` // nil for one that goes
 	Certificates map[string]*Certificate `json:",omitempty"` // likewise
@@ -18,9 +18,9 @@ type change struct {
 	AccessLog      bool           `json:",omitempty"`
 }
 
-// diff returns the change from one table to another. It shares no memory with them.
-func diff(from, to Table) *change {
-	c := &change{
+// diffTables returns the change from one table to another. It shares no memory with them.
+func diffTables(from, to Table) *tableDiff {
+	c := &tableDiff{
 		Services:     diffMap(from.Services, to.Services, Service.equal, Service.clone),
 		Certificates: diffMap(from.Certificates, to.Certificates, Certificate.Equal, Certificate.clone),
 		Thumbprint:   to.Thumbprint, TrustedProxies: slices.Clone(to.TrustedProxies), AccessLog: to.AccessLog,
@@ -32,7 +32,7 @@ func diff(from, to Table) *change {
 }
 
 // apply returns the changed table, and leaves t as it is.
-func (c *change) apply(t Table) Table {
+func (c *tableDiff) apply(t Table) Table {
 	if c.Routes != nil {
 		t.Routes = *c.Routes
 	}
