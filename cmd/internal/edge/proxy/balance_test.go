@@ -31,7 +31,7 @@ func deadAddr(t *testing.T) netip.AddrPort {
 
 func TestRefusedDialGoesElsewhere(t *testing.T) {
 	a, dead := newApp(t, mirror("a")), deadAddr(t)
-	for _, body := range []string{"short", strings.Repeat("long", maxHeld)} {
+	for _, body := range []string{"short", strings.Repeat("long", maxBufferedBody)} {
 		c := newRig(t, tableOf(dead, a.addr)).client(1)
 		for range 2 {
 			if got := post(c, "https://"+site, body).seen(t); got.Body != body {
@@ -56,7 +56,7 @@ func TestSentPOSTIsNeverRepeated(t *testing.T) {
 	for _, c := range []struct {
 		method, body string
 		want         int32
-	}{{"POST", "", 1}, {"POST", "short", 1}, {"POST", strings.Repeat("long", maxHeld), 1}, {"DELETE", "", 1}, {"GET", "", maxSends}} {
+	}{{"POST", "", 1}, {"POST", "short", 1}, {"POST", strings.Repeat("long", maxBufferedBody), 1}, {"DELETE", "", 1}, {"GET", "", maxSends}} {
 		for _, kept := range []int{0, 4} {
 			r := newRig(t, table)
 			for range kept {
@@ -83,9 +83,9 @@ func (c hookedConn) Write(b []byte) (int, error) {
 	return c.TCPConn.Write(b)
 }
 
-func TestPOSTThatMeetsTheReplicasClose(t *testing.T) {
+func TestPOSTThatMeetsTheUpstreamsClose(t *testing.T) {
 	meetClose(t, "one write")
-	meetClose(t, strings.Repeat("x", maxHeld)) // the second write finds the connection reset
+	meetClose(t, strings.Repeat("x", maxBufferedBody)) // the second write finds the connection reset
 }
 
 func meetClose(t *testing.T, body string) {
@@ -103,9 +103,9 @@ func meetClose(t *testing.T, body string) {
 		}
 	})
 
-	for _, each := range r.table.Load().replicas { // however late the second request is, it takes the first one's connection
+	for _, each := range r.table.Load().upstreams { // however late the second request is, it takes the first one's connection
 		each.mu.Lock()
-		each.fresh = keptTimeout
+		each.safeIdleTime = idleConnTimeout
 		each.mu.Unlock()
 	}
 
@@ -121,7 +121,7 @@ func meetClose(t *testing.T, body string) {
 	}
 }
 
-func TestKeptConnectionToADeadHost(t *testing.T) {
+func TestIdleConnectionToADeadHost(t *testing.T) {
 	t.Parallel()
 	a, b := newApp(t, mirror("a")), newApp(t, mirror("b"))
 	r := newRig(t, plainTableOf(a.addr))
@@ -131,19 +131,19 @@ func TestKeptConnectionToADeadHost(t *testing.T) {
 	a.mu.Lock()
 	for conn := range a.open {
 		dropAll := &unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
-		control(conn.(syscall.Conn), func(fd int) { must(0, unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, dropAll)) })
+		withFD(conn.(syscall.Conn), func(fd int) { must(0, unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, dropAll)) })
 	}
 	a.mu.Unlock()
 
 	r.Set(plainTableOf(a.addr, b.addr))
 	for range 3 {
-		if got := resultOf(c.Get("http://" + site)).seen(t); got.Replica != "b" {
+		if got := resultOf(c.Get("http://" + site)).seen(t); got.Upstream != "b" {
 			t.Errorf("got %+v", got)
 		}
 	}
 }
 
-func TestWithdrawalClosesConnections(t *testing.T) {
+func TestRemovalClosesConnections(t *testing.T) {
 	arrived, finish := make(chan struct{}), make(chan struct{})
 	a := newApp(t, func(_ http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/slow" {

@@ -12,29 +12,29 @@ import (
 type exchange struct {
 	proxy  *Proxy
 	table  *table
-	conn   *conn
+	conn   *clientConn
 	w      http.ResponseWriter
-	in     *http.Request
-	body   body
+	req    *http.Request
+	body   requestBody
 	origin origin
 	start  time.Time
 
-	route   *route
-	path    string   // escaped, for the replica
-	replica *replica // the last that was tried
-	release func()   // ends the use of the connection to it
-	stream  bool     // it counts among the gate's
+	route           *route
+	upstreamPath    string    // escaped, for the replica
+	upstream        *upstream // the last that was tried
+	releaseUpstream func()    // ends the use of the connection to it
+	isStream        bool      // it counts among the gate's
 
-	status          int
-	length, written int64 // of the answer's body; the first is 0 if it is not known
-	failure         error // why the proxy has answered itself
+	status                 int
+	contentLength, written int64 // of the answer's body; the first is 0 if it is not known
+	proxyErr               error // why the proxy has answered itself
 }
 
 func (x *exchange) Header() http.Header { return x.w.Header() }
 
 func (x *exchange) WriteHeader(status int) {
 	if status < http.StatusOK {
-		if x.in.ProtoAtLeast(1, 1) {
+		if x.req.ProtoAtLeast(1, 1) {
 			x.w.WriteHeader(status)
 		}
 		return
@@ -45,60 +45,60 @@ func (x *exchange) WriteHeader(status int) {
 		h["Content-Type"] = nil // or net/http would guess one
 	}
 	if length := h["Content-Length"]; len(length) > 0 {
-		x.length, _ = strconv.ParseInt(length[0], 10, 64)
+		x.contentLength, _ = strconv.ParseInt(length[0], 10, 64)
 	}
 
 	// With HTTP/1, what is left of the request's body must not be taken for the next request. With HTTP/2 this is a GOAWAY.
-	if x.proxy.retiring.Load() || x.in.ProtoMajor == 1 && x.body.unread() {
+	if x.proxy.retiring.Load() || x.req.ProtoMajor == 1 && x.body.hasUnreadData() {
 		h.Set("Connection", "close")
 	}
-	x.record(status)
+	x.recordStatus(status)
 	x.w.WriteHeader(status)
 }
 
-func (x *exchange) record(status int) {
+func (x *exchange) recordStatus(status int) {
 	x.status = status
 	if x.route != nil {
-		x.route.counts.add(status, x.failure != nil, time.Since(x.start))
+		x.route.counts.add(status, x.proxyErr != nil, time.Since(x.start))
 	}
 }
 
 // Write holds nothing back while the replica takes its time over the rest.
 func (x *exchange) Write(b []byte) (int, error) {
 	x.written += int64(len(b))
-	x.await()
+	x.beginWrite()
 	n, err := x.w.Write(b)
-	if x.written == x.length { // net/http sends it when the handler returns, and the deadline is still for that
-		x.conn.work()
+	if x.written == x.contentLength { // net/http sends it when the handler returns, and the deadline is still for that
+		x.conn.markActive()
 		return n, err
 	}
 
 	if err == nil {
 		err = http.NewResponseController(x.w).Flush()
 	}
-	x.resume()
+	x.endWrite()
 	return n, err
 }
 
 // FlushError has only the header to send. It is for http.ResponseController.
 func (x *exchange) FlushError() error {
-	if x.written > 0 && x.written != x.length {
+	if x.written > 0 && x.written != x.contentLength {
 		return nil
 	}
 	return http.NewResponseController(x.w).Flush()
 }
 
-// await and resume enclose a write. The connection's own deadline does not see a stream of HTTP/2 that its client has stopped.
-func (x *exchange) await() {
-	x.conn.wait()
-	if x.in.ProtoMajor == 2 {
+// beginWrite and resume enclose a write. The connection's own deadline does not see a stream of HTTP/2 that its client has stopped.
+func (x *exchange) beginWrite() {
+	x.conn.markWaiting()
+	if x.req.ProtoMajor == 2 {
 		_ = http.NewResponseController(x.w).SetWriteDeadline(time.Now().Add(stallTimeout))
 	}
 }
 
-func (x *exchange) resume() {
-	x.conn.work()
-	if x.in.ProtoMajor == 2 {
+func (x *exchange) endWrite() {
+	x.conn.markActive()
+	if x.req.ProtoMajor == 2 {
 		_ = http.NewResponseController(x.w).SetWriteDeadline(time.Time{})
 	}
 }
@@ -107,20 +107,20 @@ func (x *exchange) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	x.body.stop()
 	conn, rw, err := http.NewResponseController(x.w).Hijack()
 	if err == nil {
-		x.record(http.StatusSwitchingProtocols)
+		x.recordStatus(http.StatusSwitchingProtocols)
 	}
 	return conn, rw, err
 }
 
 func (x *exchange) finish() {
-	if x.release != nil {
-		x.release()
+	if x.releaseUpstream != nil {
+		x.releaseUpstream()
 	}
-	if x.stream {
-		x.proxy.gate.streams.Add(-1)
+	if x.isStream {
+		x.proxy.limiter.streams.Add(-1)
 	}
 	x.body.stop()
 	if x.table.AccessLog {
-		x.log()
+		x.logAccess()
 	}
 }

@@ -10,17 +10,17 @@ import (
 // origin is where a request comes from, as far as that can be believed.
 type origin struct {
 	peer, client netip.Addr
-	trusted      bool // the peer
+	peerTrusted  bool // the peer
 	secure       bool // the client uses HTTPS
 }
 
 func (t *table) originOf(r *http.Request, peer netip.Addr) origin {
-	o := origin{peer: peer, client: peer, trusted: t.trusts(peer), secure: r.TLS != nil}
-	if !o.trusted {
+	o := origin{peer: peer, client: peer, peerTrusted: t.isTrustedProxy(peer), secure: r.TLS != nil}
+	if !o.peerTrusted {
 		return o
 	}
 
-	if proto := claimedProto(r.Header); proto != "" {
+	if proto := forwardedProto(r.Header); proto != "" {
 		o.secure = proto == "https" || proto == "wss"
 	}
 
@@ -34,7 +34,7 @@ func (t *table) originOf(r *http.Request, peer netip.Addr) origin {
 		if !ok {
 			break
 		}
-		if o.client = addr; !t.trusts(addr) {
+		if o.client = addr; !t.isTrustedProxy(addr) {
 			break
 		}
 	}
@@ -50,8 +50,8 @@ func parseHop(text string) (netip.Addr, bool) {
 	return addr.Unmap().WithZone(""), addr.IsValid()
 }
 
-// claimedProto returns the scheme that the first proxy has seen, or "".
-func claimedProto(h http.Header) string {
+// forwardedProto returns the scheme that the first proxy has seen, or "".
+func forwardedProto(h http.Header) string {
 	proto, _, _ := strings.Cut(h.Get("X-Forwarded-Proto"), ",")
 	if proto == "" {
 		first, _, _ := strings.Cut(h.Get("Forwarded"), ",")
@@ -61,11 +61,11 @@ func claimedProto(h http.Header) string {
 	return strings.ToLower(strings.Trim(proto, " \t\""))
 }
 
-// tell writes the origin into the header of the request for the replica.
-func (o origin) tell(out http.Header, in *http.Request) {
+// setForwardedHeaders writes the origin into the header of the request for the replica.
+func (o origin) setForwardedHeaders(out http.Header, in *http.Request) {
 	for key := range out {
 		// CGI, WSGI and PHP take an underscore for a dash. A trusted proxy passes that spelling on, but does not write it.
-		if claimsOrigin(key) && (!o.trusted || strings.Contains(key, "_")) {
+		if isForwardedHeader(key) && (!o.peerTrusted || strings.Contains(key, "_")) {
 			delete(out, key)
 		}
 	}
@@ -75,7 +75,7 @@ func (o origin) tell(out http.Header, in *http.Request) {
 	if o.secure {
 		proto = "https"
 	}
-	if o.trusted {
+	if o.peerTrusted {
 		client = o.client.String()
 		if before := in.Header["X-Forwarded-For"]; len(before) > 0 {
 			chain = strings.Join(before, ", ") + ", " + peer
@@ -96,7 +96,7 @@ func (o origin) tell(out http.Header, in *http.Request) {
 	}
 }
 
-func claimsOrigin(key string) bool {
+func isForwardedHeader(key string) bool {
 	if key == "" || key[0] != 'X' && key[0] != 'F' { // HTTP/2 lets a trailer have no name
 		return false
 	}

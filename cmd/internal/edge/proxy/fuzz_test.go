@@ -16,11 +16,11 @@ func FuzzName(f *testing.F) {
 		f.Add(host)
 	}
 	f.Fuzz(func(t *testing.T, host string) {
-		name := nameOf(host)
+		name := normalizeHost(host)
 		if name == "" {
 			return
 		}
-		if u, err := url.Parse("https://" + hostOf(name) + "/"); err != nil || u.Hostname() != name || nameOf(hostOf(name)) != name {
+		if u, err := url.Parse("https://" + urlHost(name) + "/"); err != nil || u.Hostname() != name || normalizeHost(urlHost(name)) != name {
 			t.Errorf("%q is %q, which is no URL's host: %v", host, name, err)
 		}
 	})
@@ -33,7 +33,7 @@ func FuzzPath(f *testing.F) {
 	}
 	routes := (&table{}).next(wire.Table{Routes: []wire.Route{
 		{Host: site}, {Host: site, Path: "/a"}, {Host: site, Path: "/a/b"}, {Host: site, Path: "/s", Strip: true},
-	}}, nil, nil).candidates(site)
+	}}, nil, nil).routesFor(site)
 	owner := func(p string) string {
 		for _, r := range routes {
 			if strings.HasPrefix(p+"/", r.Path+"/") {
@@ -45,10 +45,10 @@ func FuzzPath(f *testing.F) {
 
 	f.Fuzz(func(t *testing.T, target string) {
 		u, err := url.ParseRequestURI(target)
-		if err != nil || !strings.HasPrefix(pathOf(u), "/") {
+		if err != nil || !strings.HasPrefix(escapedPath(u), "/") {
 			return
 		}
-		r, sent, err := match(routes, pathOf(u))
+		r, sent, err := matchRoute(routes, escapedPath(u))
 		if err != nil {
 			return
 		}
@@ -81,7 +81,7 @@ func FuzzOrigin(f *testing.F) {
 	f.Fuzz(func(t *testing.T, chain, proto, forwarded string) {
 		r := &http.Request{Header: http.Header{"X-Forwarded-For": {chain}, "X-Forwarded-Proto": {proto}, "Forwarded": {forwarded}}}
 		out := r.Header.Clone()
-		tab.originOf(r, stranger).tell(out, r)
+		tab.originOf(r, stranger).setForwardedHeaders(out, r)
 		if out.Get("X-Forwarded-For") != stranger.String() || out.Get("X-Forwarded-Proto") != "http" || out["Forwarded"] != nil {
 			t.Errorf("a stranger is believed: %v", out)
 		}

@@ -19,34 +19,34 @@ func isGRPC(r *http.Request) bool {
 	return ok && (rest == "" || rest[0] == '+' || rest[0] == ';')
 }
 
-func (x *exchange) sendGRPC(r *replica, out *http.Request, patience time.Duration) (*http.Response, error) {
-	conn, err := r.reserve(out.Context(), patience)
+func (x *exchange) sendGRPC(r *upstream, out *http.Request, patience time.Duration) (*http.Response, error) {
+	conn, err := r.reserveStream(out.Context(), patience)
 	if err != nil {
-		return nil, unsent(err)
+		return nil, markNotSent(err)
 	}
 
 	answer, err := conn.RoundTrip(out)
 	if err != nil {
-		r.hangUp()
+		r.releaseStream()
 		return nil, err
 	}
-	x.release = r.hangUp
+	x.releaseUpstream = r.releaseStream
 	return answer, nil
 }
 
-// reserve returns a connection with room for a call, after which the caller hangs up.
-func (r *replica) reserve(ctx context.Context, patience time.Duration) (*http.ClientConn, error) {
-	if conn := r.reserveShared(nil); conn != nil {
+// reserveStream returns a connection with room for a call, after which the caller hangs up.
+func (r *upstream) reserveStream(ctx context.Context, patience time.Duration) (*http.ClientConn, error) {
+	if conn := r.reservePooledStream(nil); conn != nil {
 		return conn, nil
 	}
 
 	transport := &http.Transport{
-		Protocols: &http.Protocols{}, DisableCompression: true, IdleConnTimeout: keptTimeout, MaxResponseHeaderBytes: maxAnswerHeader,
-		HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: maxUnread / 2},
+		Protocols: &http.Protocols{}, DisableCompression: true, IdleConnTimeout: idleConnTimeout, MaxResponseHeaderBytes: maxResponseHeaderBytes,
+		HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: maxUnreadBytes / 2},
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			conn, err := r.dial(ctx, patience)
 			if socket, ok := conn.(syscall.Conn); ok {
-				limitDeafness(socket)
+				setAckTimeout(socket)
 			}
 			return conn, err
 		},
@@ -57,7 +57,7 @@ func (r *replica) reserve(ctx context.Context, patience time.Duration) (*http.Cl
 		return nil, err
 	}
 
-	conn := r.reserveShared(added)
+	conn := r.reservePooledStream(added)
 	if conn != added {
 		added.Close()
 	}
@@ -67,19 +67,19 @@ func (r *replica) reserve(ctx context.Context, patience time.Duration) (*http.Cl
 	return conn, nil
 }
 
-// reserveShared adds a connection only if the others are full: a burst of calls dials many at once.
-func (r *replica) reserveShared(added *http.ClientConn) *http.ClientConn {
+// reservePooledStream adds a connection only if the others are full: a burst of calls dials many at once.
+func (r *upstream) reservePooledStream(added *http.ClientConn) *http.ClientConn {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	if r.listed.Err() != nil {
+	if r.inTable.Err() != nil {
 		return nil
 	}
 
-	r.shared = slices.DeleteFunc(r.shared, func(c *http.ClientConn) bool { return c.Err() != nil })
-	for _, conn := range r.shared {
+	r.http2Conns = slices.DeleteFunc(r.http2Conns, func(c *http.ClientConn) bool { return c.Err() != nil })
+	for _, conn := range r.http2Conns {
 		if conn.Reserve() == nil {
-			r.calls++
+			r.http2Streams++
 			return conn
 		}
 	}
@@ -87,22 +87,22 @@ func (r *replica) reserveShared(added *http.ClientConn) *http.ClientConn {
 	if added == nil || added.Reserve() != nil {
 		return nil
 	}
-	r.shared, r.calls = append(r.shared, added), r.calls+1
+	r.http2Conns, r.http2Streams = append(r.http2Conns, added), r.http2Streams+1
 	return added
 }
 
-func (r *replica) hangUp() {
+func (r *upstream) releaseStream() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	r.calls--
-	r.closeShared()
+	r.http2Streams--
+	r.closeHTTP2IfDrainedLocked()
 }
 
-// closeShared follows the last call to a replica that is withdrawn. It needs mu.
-func (r *replica) closeShared() {
-	if r.calls == 0 && r.listed.Err() != nil {
-		closeAll(r.shared)
-		r.shared = nil
+// closeHTTP2IfDrainedLocked follows the last call to a replica that is withdrawn. It needs mu.
+func (r *upstream) closeHTTP2IfDrainedLocked() {
+	if r.http2Streams == 0 && r.inTable.Err() != nil {
+		closeAll(r.http2Conns)
+		r.http2Conns = nil
 	}
 }

@@ -18,128 +18,128 @@ import (
 	"time"
 )
 
-// link is a connection of HTTP/1.1 to a replica. net/http writes its requests and parses its answers, but neither of that package's
+// upstreamConn is a connection of HTTP/1.1 to a replica. net/http writes its requests and parses its answers, but neither of that package's
 // clients would do. http.Transport repeats a POST that has an Idempotency-Key. It and http.ClientConn close the socket at the first
 // error: that loses an answer such as 413 which came during an upload, and the kernel's word on whether the request has arrived.
 // Their two goroutines a connection also cost an eighth of a request's processor time.
-type link struct {
+type upstreamConn struct {
 	net.Conn
-	socket syscall.Conn
-	limit  io.LimitedReader // below r, for the header
-	r      *bufio.Reader
-	w      *bufio.Writer
+	socket      syscall.Conn
+	headerLimit io.LimitedReader // below r, for the header
+	r           *bufio.Reader
+	w           *bufio.Writer
 
-	written  atomic.Int64 // of this request
-	answered time.Time    // when the last header came; the replica's idle time has not begun before. Zero for a new connection.
+	written      atomic.Int64 // of this request
+	lastResponse time.Time    // when the last header came; the replica's idle time has not begun before. Zero for a new connection.
 }
 
-func newLink(conn net.Conn) *link {
-	l := &link{Conn: conn, limit: io.LimitedReader{R: conn}}
+func newUpstreamConn(conn net.Conn) *upstreamConn {
+	l := &upstreamConn{Conn: conn, headerLimit: io.LimitedReader{R: conn}}
 	l.socket, _ = conn.(syscall.Conn)
-	l.r, l.w = bufio.NewReader(&l.limit), bufio.NewWriter(l)
+	l.r, l.w = bufio.NewReader(&l.headerLimit), bufio.NewWriter(l)
 	return l
 }
 
-func (l *link) Write(b []byte) (int, error) {
+func (l *upstreamConn) Write(b []byte) (int, error) {
 	n, err := l.Conn.Write(b)
 	l.written.Add(int64(n))
 	return n, err
 }
 
-// call is the use of a link for one request. It is the body of the answer.
-type call struct {
-	*link
-	replica *replica
-	detach  func() bool // from the request's context, which closes the link
-	sent    atomic.Bool // all of the request
+// http1Call is the use of a link for one request. It is the body of the answer.
+type http1Call struct {
+	*upstreamConn
+	upstream    *upstream
+	detach      func() bool // from the request's context, which closes the link
+	requestSent atomic.Bool // all of the request
 
 	body     io.Reader
 	reusable bool // if the body is read to its end
 	ended    bool
 }
 
-func (x *exchange) sendHTTP1(r *replica, out *http.Request, patience time.Duration) (*http.Response, error) {
-	l := r.take(!x.repeatable())
+func (x *exchange) sendHTTP1(r *upstream, out *http.Request, patience time.Duration) (*http.Response, error) {
+	l := r.takeIdle(!x.isRetryable())
 	if l == nil {
 		conn, err := r.dial(out.Context(), patience)
 		if err != nil {
-			return nil, unsent(err)
+			return nil, markNotSent(err)
 		}
-		l = newLink(conn)
+		l = newUpstreamConn(conn)
 	}
 
-	c := &call{link: l, replica: r, detach: context.AfterFunc(out.Context(), func() { l.Close() })}
+	c := &http1Call{upstreamConn: l, upstream: r, detach: context.AfterFunc(out.Context(), func() { l.Close() })}
 	l.written.Store(0)
-	l.limit.N = maxAnswerHeader
+	l.headerLimit.N = maxResponseHeaderBytes
 
 	var err error
-	if x.body.streamed() {
-		go c.stream(out, &x.body)
+	if x.body.isStreamed() {
+		go c.sendStreamed(out, &x.body)
 	} else {
 		err = c.send(out, l.w)
 	}
 	if err == nil {
-		err = c.await(x.repeatable())
+		err = c.waitForResponse(x.isRetryable())
 	}
 	if err != nil {
 		defer c.Close()
-		return nil, c.explain(err, x.body.streamed())
+		return nil, c.classifyError(err, x.body.isStreamed())
 	}
 
-	answer, err := c.readHeader(out)
+	answer, err := c.readResponse(out)
 	if err != nil {
 		c.Close()
 		return nil, err
 	}
-	x.release = func() { c.Close() }
+	x.releaseUpstream = func() { c.Close() }
 	return answer, nil
 }
 
-func (c *call) send(out *http.Request, w io.Writer) error {
+func (c *http1Call) send(out *http.Request, w io.Writer) error {
 	if err := out.Write(w); err != nil {
 		_, cause := c.w.Write(nil) // net/http hides the socket's error during a body, and the buffer keeps it
 		return cmp.Or(cause, err)
 	}
 
 	err := c.w.Flush()
-	c.sent.Store(err == nil)
+	c.requestSent.Store(err == nil)
 	return err
 }
 
-// stream sends a request while its answer is awaited, which may come before the end of the body.
-func (c *call) stream(out *http.Request, b *body) {
+// sendStreamed sends a request while its answer is awaited, which may come before the end of the body.
+func (c *http1Call) sendStreamed(out *http.Request, b *requestBody) {
 	if out.ContentLength < 0 {
 		out.TransferEncoding = []string{"chunked"} // or Write would try the body in yet another goroutine
 	}
-	out.Body = io.NopCloser(flushing{b, c.w})
+	out.Body = io.NopCloser(flushingReader{b, c.w})
 
 	// Without its ReadFrom, during which it cannot be flushed.
 	w := struct {
 		io.Writer
 		io.ByteWriter
 	}{c.w, c.w}
-	if c.send(out, w) != nil && b.broken() != nil {
-		c.link.Close()
+	if c.send(out, w) != nil && b.readError() != nil {
+		c.upstreamConn.Close()
 	}
 }
 
-// flushing passes on what has come before it waits for more.
-type flushing struct {
+// flushingReader passes on what has come before it waits for more.
+type flushingReader struct {
 	body io.Reader
 	w    *bufio.Writer
 }
 
-func (f flushing) Read(p []byte) (int, error) {
+func (f flushingReader) Read(p []byte) (int, error) {
 	if err := f.w.Flush(); err != nil {
 		return 0, err
 	}
 	return f.body.Read(p)
 }
 
-var errDeaf = errors.New("the replica's host does not acknowledge the request")
+var errNoAck = errors.New("the replica's host does not acknowledge the request")
 
-// await waits for the answer's first byte for as long as the replica's host lives. TCP would take a quarter of an hour to doubt that.
-func (c *call) await(repeatable bool) error {
+// waitForResponse waits for the answer's first byte for as long as the replica's host lives. TCP would take a quarter of an hour to doubt that.
+func (c *http1Call) waitForResponse(repeatable bool) error {
 	for deaf := time.Duration(0); ; {
 		_ = c.SetReadDeadline(time.Now().Add(time.Second))
 		if _, err := c.r.Peek(1); !errors.Is(err, os.ErrDeadlineExceeded) {
@@ -151,33 +151,33 @@ func (c *call) await(repeatable bool) error {
 			deaf = 0
 			continue
 		}
-		if deaf += time.Second; repeatable || deaf >= deafTimeout {
-			return errDeaf
+		if deaf += time.Second; repeatable || deaf >= ackTimeout {
+			return errNoAck
 		}
-		c.replica.avoid()
+		c.upstream.markFailed()
 	}
 }
 
-// explain marks the error of a request that has got no byte of an answer.
-func (c *call) explain(err error, streamed bool) error {
+// classifyError marks the error of a request that has got no byte of an answer.
+func (c *http1Call) classifyError(err error, streamed bool) error {
 	// The replica's FIN confirms all that it had got when it closed. To a write, the reset that follows a FIN is EPIPE.
 	written, fin := c.written.Load(), errors.Is(err, io.EOF) || errors.Is(err, syscall.EPIPE)
-	missed := !streamed && (written == 0 || fin && int64(unacknowledged(c.socket)) >= written)
+	missed := !streamed && (written == 0 || fin && int64(unackedBytes(c.socket)) >= written)
 
-	if (fin || errors.Is(err, syscall.ECONNRESET)) && !c.answered.IsZero() {
-		c.replica.lost(c.link)
-		err = fmt.Errorf("%w: %w", errStale, err)
+	if (fin || errors.Is(err, syscall.ECONNRESET)) && !c.lastResponse.IsZero() {
+		c.upstream.recordIdleClose(c.upstreamConn)
+		err = fmt.Errorf("%w: %w", errStaleConn, err)
 	}
 	if missed {
-		return unsent(err)
+		return markNotSent(err)
 	}
 	return err
 }
 
-// readHeader passes on informational answers, and returns the final one.
-func (c *call) readHeader(out *http.Request) (*http.Response, error) {
+// readResponse passes on informational answers, and returns the final one.
+func (c *http1Call) readResponse(out *http.Request) (*http.Response, error) {
 	for {
-		c.answered = time.Now()
+		c.lastResponse = time.Now()
 		answer, err := http.ReadResponse(c.r, out)
 		if err != nil {
 			return nil, err
@@ -185,15 +185,15 @@ func (c *call) readHeader(out *http.Request) (*http.Response, error) {
 
 		switch status := answer.StatusCode; {
 		case status >= http.StatusOK:
-			c.limit.N = math.MaxInt64
+			c.headerLimit.N = math.MaxInt64
 			c.body, c.reusable, answer.Body = answer.Body, !answer.Close, c
 			if c.body == http.NoBody {
 				c.end(true)
 			}
 			return answer, nil
 		case status == http.StatusSwitchingProtocols && out.Header["Upgrade"] != nil:
-			c.limit.N = math.MaxInt64
-			answer.Body = tunnel{c.link}
+			c.headerLimit.N = math.MaxInt64
+			answer.Body = tunnel{c.upstreamConn}
 			return answer, nil
 		case status == http.StatusSwitchingProtocols || status < http.StatusContinue:
 			return nil, fmt.Errorf("unexpected status %d", status)
@@ -205,7 +205,7 @@ func (c *call) readHeader(out *http.Request) (*http.Response, error) {
 	}
 }
 
-func (c *call) Read(p []byte) (int, error) {
+func (c *http1Call) Read(p []byte) (int, error) {
 	n, err := c.body.Read(p)
 	if err != nil {
 		c.end(errors.Is(err, io.EOF))
@@ -213,41 +213,41 @@ func (c *call) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (c *call) Close() error {
+func (c *http1Call) Close() error {
 	c.end(false)
 	return nil
 }
 
-func (c *call) end(complete bool) {
+func (c *http1Call) end(complete bool) {
 	if c.ended {
 		return
 	}
 	c.ended = true
 
-	if c.detach() && complete && c.reusable && c.sent.Load() && c.r.Buffered() == 0 {
-		c.replica.keep(c.link)
+	if c.detach() && complete && c.reusable && c.requestSent.Load() && c.r.Buffered() == 0 {
+		c.upstream.putIdle(c.upstreamConn)
 	} else {
-		c.link.Close()
+		c.upstreamConn.Close()
 	}
 }
 
 // tunnel is a link after an upgrade. It copies through smaller buffers than io.Copy's, since most WebSockets are idle.
-type tunnel struct{ link *link }
+type tunnel struct{ conn *upstreamConn }
 
 const tunnelBuffer = 8 << 10
 
-func (t tunnel) Read(p []byte) (int, error)  { return t.link.r.Read(p) }
-func (t tunnel) Write(p []byte) (int, error) { return t.link.Write(p) }
-func (t tunnel) Close() error                { return t.link.Close() }
+func (t tunnel) Read(p []byte) (int, error)  { return t.conn.r.Read(p) }
+func (t tunnel) Write(p []byte) (int, error) { return t.conn.Write(p) }
+func (t tunnel) Close() error                { return t.conn.Close() }
 
 // CloseWrite passes on the client's end, which the replica has some time to follow.
 func (t tunnel) CloseWrite() error {
-	_ = t.link.SetReadDeadline(time.Now().Add(stallTimeout))
-	return closeWrite(t.link.Conn)
+	_ = t.conn.SetReadDeadline(time.Now().Add(stallTimeout))
+	return closeWrite(t.conn.Conn)
 }
 
 func (t tunnel) ReadFrom(client io.Reader) (int64, error) {
-	return io.CopyBuffer(t.link, client, make([]byte, tunnelBuffer))
+	return io.CopyBuffer(t.conn, client, make([]byte, tunnelBuffer))
 }
 
 // WriteTo fails even at the replica's end, or ReverseProxy would wait for the client's.

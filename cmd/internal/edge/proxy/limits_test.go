@@ -60,8 +60,8 @@ func (l *pipes) dial(from string) net.Conn {
 const visitor, flooder = "192.0.2.1", "198.51.100.1"
 
 var (
-	simulated = plainTableOf(netip.MustParseAddrPort("192.0.2.9:80"))
-	coming    = wire.Table{Routes: simulated.Routes, Services: map[string]wire.Service{"id": {Name: "web", UpstreamPending: true}}}
+	simulated    = plainTableOf(netip.MustParseAddrPort("192.0.2.9:80"))
+	pendingTable = wire.Table{Routes: simulated.Routes, Services: map[string]wire.Service{"id": {Name: "web", UpstreamPending: true}}}
 )
 
 // sim is a proxy and a replica in virtual time.
@@ -167,7 +167,7 @@ func TestSlowClientsAreClosed(t *testing.T) {
 
 func TestStalledBodyIsAnswered(t *testing.T) {
 	simulate(t, func(t *testing.T, s sim) {
-		for _, size := range []int{maxHeld, 2 * maxHeld} {
+		for _, size := range []int{maxBufferedBody, 2 * maxBufferedBody} {
 			c := s.send(visitor, putOf(size)+"first")
 			answerOn(c).want(t, http.StatusRequestTimeout)
 			if pass(lingerTimeout + time.Second); open(c) {
@@ -191,12 +191,12 @@ func TestStreamThatIsNotReadEnds(t *testing.T) {
 	})
 }
 
-func TestSteadyClientsAndSlowReplicasHaveTime(t *testing.T) {
+func TestSteadyClientsAndSlowUpstreamsHaveTime(t *testing.T) {
 	simulate(t, func(t *testing.T, s sim) {
-		c := s.send(visitor, putOf(2*maxHeld))
+		c := s.send(visitor, putOf(2*maxBufferedBody))
 		for range 32 {
 			pass(stallTimeout - time.Second)
-			fmt.Fprint(c, strings.Repeat("x", maxHeld/16))
+			fmt.Fprint(c, strings.Repeat("x", maxBufferedBody/16))
 		}
 		answerOn(c).want(t, http.StatusOK)
 
@@ -212,15 +212,15 @@ func TestSteadyClientsAndSlowReplicasHaveTime(t *testing.T) {
 	})
 }
 
-func TestRequestsWaitForAComingReplica(t *testing.T) {
+func TestRequestsWaitForAPendingUpstream(t *testing.T) {
 	simulate(t, func(t *testing.T, s sim) {
 		for _, c := range []struct {
 			then wire.Table
 			want int
-		}{{simulated, http.StatusOK}, {plainTableOf(), http.StatusServiceUnavailable}, {coming, http.StatusServiceUnavailable}} {
-			s.Set(coming)
+		}{{simulated, http.StatusOK}, {plainTableOf(), http.StatusServiceUnavailable}, {pendingTable, http.StatusServiceUnavailable}} {
+			s.Set(pendingTable)
 			get, put := s.send(visitor, getOf("/")), s.send(visitor, putOf(4)+"body")
-			pass(comingTimeout - time.Second)
+			pass(upstreamWaitTimeout - time.Second)
 			s.Set(c.then)
 			answerOn(get).want(t, c.want)
 			answerOn(put).want(t, c.want)
@@ -231,16 +231,16 @@ func TestRequestsWaitForAComingReplica(t *testing.T) {
 func TestFloodLeavesVisitorsAlone(t *testing.T) {
 	const limit = 32
 	for name, c := range map[string]struct {
-		lower func(*gate)
+		lower func(*connLimiter)
 		text  string
 	}{
-		"unknown":     {func(g *gate) { g.maxUnknown = limit }, "GET"},
-		"connections": {func(g *gate) { g.maxConns = limit }, putOf(9)},
-		"requests":    {func(g *gate) { g.maxRequests = limit }, getOf("/hour")},
+		"unknown":     {func(g *connLimiter) { g.maxNewConns = limit }, "GET"},
+		"connections": {func(g *connLimiter) { g.maxConns = limit }, putOf(9)},
+		"requests":    {func(g *connLimiter) { g.maxRequests = limit }, getOf("/hour")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T, s sim) {
-				c.lower(s.gate)
+				c.lower(s.limiter)
 				waiting := s.send(visitor, getOf("/hour"))
 
 				var flood []net.Conn
@@ -264,9 +264,9 @@ func TestFloodLeavesVisitorsAlone(t *testing.T) {
 	}
 }
 
-func TestSpareConnectionsAreClosed(t *testing.T) {
+func TestWaitingConnectionsAreClosed(t *testing.T) {
 	simulate(t, func(t *testing.T, s sim) {
-		s.gate.maxSpare = 4
+		s.limiter.maxWaitingConns = 4
 		var idle, busy []net.Conn
 		for range 10 {
 			c := s.send(visitor, getOf("/"))
@@ -274,7 +274,7 @@ func TestSpareConnectionsAreClosed(t *testing.T) {
 			idle, busy = append(idle, c), append(busy, s.send(visitor, getOf("/hour")))
 		}
 
-		if pass(2 * spareAfter); countOpen(idle) != 4 || countOpen(busy) != 10 {
+		if pass(2 * waitingThreshold); countOpen(idle) != 4 || countOpen(busy) != 10 {
 			t.Errorf("%d idle and %d busy ones are open", countOpen(idle), countOpen(busy))
 		}
 	})

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// entry is a line of the access log. It has no query, which often holds secrets.
-type entry struct {
+// accessLogEntry is a line of the access log. It has no query, which often holds secrets.
+type accessLogEntry struct {
 	Time     time.Time  `json:"time"`
 	Client   netip.Addr `json:"client"`
 	Method   string     `json:"method"`
@@ -25,45 +25,45 @@ type entry struct {
 	Seconds  float64    `json:"seconds"`
 	Route    string     `json:"route,omitempty"`
 	Service  string     `json:"service,omitempty"`
-	Replica  string     `json:"replica,omitempty"`
+	Upstream string     `json:"replica,omitempty"`
 	Error    string     `json:"error,omitempty"`
 	Agent    string     `json:"agent,omitempty"`
 	Dropped  uint64     `json:"dropped,omitempty"` // lines before this one
 }
 
-func (x *exchange) log() {
-	e := entry{
-		Time: x.start.UTC(), Client: x.origin.client, Method: clip(x.in.Method), Host: clip(x.in.Host), Path: clip(pathOf(x.in.URL)),
-		Protocol: x.in.Proto, Secure: x.origin.secure, Status: x.status, Bytes: x.written,
-		Seconds: float64(time.Since(x.start).Microseconds()) / 1e6, Agent: clip(x.in.UserAgent()), Dropped: x.proxy.access.dropped.Swap(0),
+func (x *exchange) logAccess() {
+	e := accessLogEntry{
+		Time: x.start.UTC(), Client: x.origin.client, Method: truncate(x.req.Method), Host: truncate(x.req.Host), Path: truncate(escapedPath(x.req.URL)),
+		Protocol: x.req.Proto, Secure: x.origin.secure, Status: x.status, Bytes: x.written,
+		Seconds: float64(time.Since(x.start).Microseconds()) / 1e6, Agent: truncate(x.req.UserAgent()), Dropped: x.proxy.accessWriter.dropped.Swap(0),
 	}
 	if x.route != nil {
 		e.Route, e.Service = x.route.key, x.route.service.name
 	}
-	if x.replica != nil {
-		e.Replica = x.replica.addr.String()
+	if x.upstream != nil {
+		e.Upstream = x.upstream.addr.String()
 	}
-	if x.failure != nil {
-		e.Error = clip(x.failure.Error())
+	if x.proxyErr != nil {
+		e.Error = truncate(x.proxyErr.Error())
 	}
 
 	line, _ := json.Marshal(e)
-	if !x.proxy.access.add(append(line, '\n')) {
-		x.proxy.access.dropped.Add(e.Dropped + 1)
+	if !x.proxy.accessWriter.add(append(line, '\n')) {
+		x.proxy.accessWriter.dropped.Add(e.Dropped + 1)
 	}
 }
 
-func clip(text string) string { return text[:min(len(text), 1024)] }
+func truncate(text string) string { return text[:min(len(text), 1024)] }
 
-// backlog writes lines in the background, so that no request waits for a log.
-type backlog struct {
+// asyncWriter writes lines in the background, so that no request waits for a log.
+type asyncWriter struct {
 	lines   chan []byte // nil ends the writing
 	written chan struct{}
 	dropped atomic.Uint64
 }
 
-func newBacklog(w io.Writer) *backlog {
-	b := &backlog{lines: make(chan []byte, maxLogBacklog), written: make(chan struct{})}
+func newAsyncWriter(w io.Writer) *asyncWriter {
+	b := &asyncWriter{lines: make(chan []byte, maxLogBacklog), written: make(chan struct{})}
 	go func() {
 		defer close(b.written)
 		for line := <-b.lines; line != nil; line = <-b.lines {
@@ -73,7 +73,7 @@ func newBacklog(w io.Writer) *backlog {
 	return b
 }
 
-func (b *backlog) add(line []byte) bool {
+func (b *asyncWriter) add(line []byte) bool {
 	select {
 	case b.lines <- line:
 		return true
@@ -82,7 +82,7 @@ func (b *backlog) add(line []byte) bool {
 	}
 }
 
-func (b *backlog) close() {
+func (b *asyncWriter) close() {
 	b.add(nil)
 	select {
 	case <-b.written:
@@ -90,18 +90,20 @@ func (b *backlog) close() {
 	}
 }
 
-// throttle passes maxComplaints lines a minute.
-type throttle struct {
-	to *backlog
+// rateLimitedWriter passes maxComplaints lines a minute.
+type rateLimitedWriter struct {
+	to *asyncWriter
 
 	mu              sync.Mutex
 	minute          time.Time // its start
 	passed, skipped int
 }
 
-func throttled(to *backlog) *log.Logger { return log.New(&throttle{to: to}, "", 0) }
+func newRateLimitedLogger(to *asyncWriter) *log.Logger {
+	return log.New(&rateLimitedWriter{to: to}, "", 0)
+}
 
-func (t *throttle) Write(line []byte) (int, error) {
+func (t *rateLimitedWriter) Write(line []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
@@ -112,7 +114,7 @@ func (t *throttle) Write(line []byte) (int, error) {
 		t.minute, t.passed, t.skipped = time.Now(), 0, 0
 	}
 
-	if t.passed == maxComplaints {
+	if t.passed == maxErrorsPerMinute {
 		t.skipped++
 	} else {
 		t.passed++

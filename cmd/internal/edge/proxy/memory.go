@@ -11,20 +11,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// governor looks at the memory after each collection. No count of connections can bound it, since a client can make one cost a
+// memoryLimiter looks at the memory after each collection. No count of connections can bound it, since a client can make one cost a
 // megabyte. Only the streams that replicas have accepted raise its limit, so a flood of anything else does not.
-type governor struct {
-	gate        *gate
-	problems    *log.Logger
-	least, most uint64 // bytes
-	streams     uint64 // that there is room for
+type memoryLimiter struct {
+	limiter             *connLimiter
+	errorLog            *log.Logger
+	baseLimit, maxLimit uint64 // bytes
+	streams             uint64 // that there is room for
 
-	last    time.Time   // of the collection before
-	cycles  uint64      // how many the program has needed; release's do not count
-	release *time.Timer // gives memory back when they have ceased, or many clients have left
+	lastGC       time.Time   // of the collection before
+	cycles       uint64      // how many the program has needed; release's do not count
+	releaseTimer *time.Timer // gives memory back when they have ceased, or many clients have left
 }
 
-func governMemory(gate *gate, problems *log.Logger) {
+func startMemoryLimiter(gate *connLimiter, problems *log.Logger) {
 	if debug.SetMemoryLimit(-1) == math.MaxInt64 {
 		debug.SetMemoryLimit(defaultMemory)
 	}
@@ -33,21 +33,21 @@ func governMemory(gate *gate, problems *log.Logger) {
 	_ = unix.Sysinfo(&host)                            // else streams get no more
 	total := uint64(host.Totalram) * uint64(host.Unit) //nolint:unconvert // it has 32 bits on some machines
 
-	g := &governor{gate: gate, problems: problems, least: uint64(debug.SetMemoryLimit(-1)), most: total / hostShare}
-	g.release = time.AfterFunc(math.MaxInt64, func() {
+	g := &memoryLimiter{limiter: gate, errorLog: problems, baseLimit: uint64(debug.SetMemoryLimit(-1)), maxLimit: total / hostMemoryDivisor}
+	g.releaseTimer = time.AfterFunc(math.MaxInt64, func() {
 		runtime.GC() // a sync.Pool lasts for two
 		debug.FreeOSMemory()
 	})
-	gate.ebbed = g.releaseSoon
-	g.await()
+	gate.onConnsHalved = g.scheduleRelease
+	g.watchNextGC()
 }
 
-func (g *governor) releaseSoon() { g.release.Reset(5 * time.Second) }
+func (g *memoryLimiter) scheduleRelease() { g.releaseTimer.Reset(5 * time.Second) }
 
-func (g *governor) await() { runtime.AddCleanup(new(*byte), (*governor).collected, g) }
+func (g *memoryLimiter) watchNextGC() { runtime.AddCleanup(new(*byte), (*memoryLimiter).afterGC, g) }
 
-func (g *governor) collected() {
-	defer g.await()
+func (g *memoryLimiter) afterGC() {
+	defer g.watchNextGC()
 
 	samples := []metrics.Sample{
 		{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"}, {Name: "/gc/cycles/automatic:gc-cycles"},
@@ -59,24 +59,24 @@ func (g *governor) collected() {
 	percent := uint64(100)
 	if cycles != g.cycles {
 		// A small heap under load would be collected all the time.
-		if time.Since(g.last) < time.Second {
+		if time.Since(g.lastGC) < time.Second {
 			percent = min(max(100*(32<<20)/used, 100), 600)
 		}
-		g.last, g.cycles = time.Now(), cycles
-		g.releaseSoon()
+		g.lastGC, g.cycles = time.Now(), cycles
+		g.scheduleRelease()
 	}
 	debug.SetGCPercent(int(percent))
 }
 
 // enforce closes connections if they use too much, and returns the limit of the process.
-func (g *governor) enforce(used uint64) (limit uint64) {
+func (g *memoryLimiter) enforce(used uint64) (limit uint64) {
 	// The buffers of streams that have ended last for two more collections.
-	g.streams = max(uint64(g.gate.streams.Load()), g.streams*3/4)
-	limit = max(g.least, min(g.least+g.streams*streamMemory, g.most))
+	g.streams = max(uint64(g.limiter.streams.Load()), g.streams*3/4)
+	limit = max(g.baseLimit, min(g.baseLimit+g.streams*streamMemory, g.maxLimit))
 
 	if budget := limit / 3 * 2; used > budget {
-		g.problems.Printf("connections take more than %d MB, so some are closed", budget>>20)
-		g.gate.shrink(0.9 * float64(budget) / float64(used))
+		g.errorLog.Printf("connections take more than %d MB, so some are closed", budget>>20)
+		g.limiter.shrink(0.9 * float64(budget) / float64(used))
 	}
 	return limit
 }

@@ -9,15 +9,15 @@ import (
 )
 
 var (
-	errNoRoute   = errors.New("no route")
-	errAmbiguous = errors.New("the path can be read in two ways")
+	errNoRoute       = errors.New("no route")
+	errAmbiguousPath = errors.New("the path can be read in two ways")
 )
 
-// match returns the first route that has an escaped path, and the path for its replica.
+// matchRoute returns the first route that has an escaped path, and the path for its replica.
 //
 // Applications differ in what they take for a segment: some decode %2F, some know the backslash, some drop ";parameters". Where the
 // path decides, it must therefore lead to one route by the strictest reading and by the loosest, and have no dot segment in either.
-func match(routes []*route, path string) (*route, string, error) {
+func matchRoute(routes []*route, path string) (*route, string, error) {
 	if len(routes) == 0 {
 		return nil, "", errNoRoute
 	}
@@ -27,7 +27,7 @@ func match(routes []*route, path string) (*route, string, error) {
 
 	loose := looseSegments(path)
 	if slices.Contains(loose, ".") || slices.Contains(loose, "..") {
-		return nil, "", errAmbiguous
+		return nil, "", errAmbiguousPath
 	}
 
 	for _, r := range routes {
@@ -42,7 +42,7 @@ func match(routes []*route, path string) (*route, string, error) {
 		case ok:
 			return r, path, nil
 		case len(loose) >= len(r.segments) && slices.Equal(loose[:len(r.segments)], r.segments):
-			return nil, "", errAmbiguous
+			return nil, "", errAmbiguousPath
 		}
 	}
 	return nil, "", errNoRoute
@@ -93,8 +93,8 @@ const (
 	queryBytes = pathBytes + "?\"<>\\^`{|}"
 )
 
-// pathOf returns a URL's path with the client's own escapes.
-func pathOf(u *url.URL) string {
+// escapedPath returns a URL's path with the client's own escapes.
+func escapedPath(u *url.URL) string {
 	switch {
 	case u.RawPath != "":
 		return escape(u.RawPath, pathBytes)

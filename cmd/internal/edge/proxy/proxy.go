@@ -24,20 +24,20 @@ import (
 
 // Proxy serves a table on the listeners that it is given. It is a wire.Proxy.
 type Proxy struct {
-	table  atomic.Pointer[table]
-	gate   *gate
-	server *http.Server
-	http2  *http.Server // has no listener: see newServers
-	tls    *tls.Config
-	dial   dialFunc
+	table       atomic.Pointer[table]
+	limiter     *connLimiter
+	server      *http.Server
+	http2Server *http.Server // has no listener: see newServers
+	tlsConfig   *tls.Config
+	dial        dialFunc
 
-	access, problems *backlog
-	replicaLog       *log.Logger
+	accessWriter, errorWriter *asyncWriter
+	upstreamLog               *log.Logger
 
 	retiring  atomic.Bool
 	accepting sync.WaitGroup
 	done      context.Context
-	finish    context.CancelFunc
+	markDone  context.CancelFunc
 
 	mu            sync.Mutex // guards the listeners, and makes changes of the table take turns
 	plain, secure []net.Listener
@@ -47,52 +47,54 @@ type dialFunc func(context.Context, netip.AddrPort) (net.Conn, error)
 
 // New returns a proxy without routes and listeners. It writes its access log to one stream and its problems to the other.
 func New(access, problems io.Writer) *Proxy {
-	p := &Proxy{gate: newGate(), dial: dialTCP, access: newBacklog(access), problems: newBacklog(problems)}
-	p.done, p.finish = context.WithCancel(context.Background())
-	p.replicaLog = throttled(p.problems)
+	p := &Proxy{limiter: newConnLimiter(), dial: dialTCP, accessWriter: newAsyncWriter(access), errorWriter: newAsyncWriter(problems)}
+	p.done, p.markDone = context.WithCancel(context.Background())
+	p.upstreamLog = newRateLimitedLogger(p.errorWriter)
 	p.table.Store(&table{replaced: make(chan struct{})})
-	p.tls = &tls.Config{
+	p.tlsConfig = &tls.Config{
 		NextProtos: []string{"h2", "http/1.1"},
 		CipherSuites: []uint16{ // of TLS 1.2: only those with forward secrecy, and no CBC
 			tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
 			tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384, tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
 			tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256, tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
 		},
-		GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) { return p.table.Load().greet(hello), nil },
+		GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+			return p.table.Load().certificateForHello(hello), nil
+		},
 	}
-	p.newServers()
+	p.initServers()
 	return p
 }
 
-// newServers makes a second server that only lends its HTTP/2 to the first. Shutting that one down tells HTTP/2's clients to go away
+// initServers makes a second server that only lends its HTTP/2 to the first. Shutting that one down tells HTTP/2's clients to go away
 // and leaves HTTP/1 alone, whose connections Shutdown would close under a request that is on its way.
-func (p *Proxy) newServers() {
+func (p *Proxy) initServers() {
 	protocols := &http.Protocols{}
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
 
-	p.http2 = &http.Server{Protocols: protocols, IdleTimeout: idleTimeout}
-	_ = p.http2.Serve(noListener{}) // sets TLSNextProto
+	p.http2Server = &http.Server{Protocols: protocols, IdleTimeout: idleTimeout}
+	_ = p.http2Server.Serve(closedListener{}) // sets TLSNextProto
 
 	p.server = &http.Server{
 		Handler: http.HandlerFunc(p.serveHTTP), DisableGeneralOptionsHandler: true,
-		Protocols: protocols, TLSNextProto: p.http2.TLSNextProto,
-		ConnContext: connContext, ErrorLog: throttled(p.problems),
-		MaxHeaderBytes: maxHeader, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout,
+		Protocols: protocols, TLSNextProto: p.http2Server.TLSNextProto,
+		ConnContext: connContext, ErrorLog: newRateLimitedLogger(p.errorWriter),
+		MaxHeaderBytes: maxHeaderBytes, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout,
 		HTTP2: &http.HTTP2Config{
-			MaxConcurrentStreams: maxStreams, MaxReadFrameSize: maxFrame,
+			MaxConcurrentStreams: maxStreams, MaxReadFrameSize: maxFrameBytes,
 			// A stream whose replica does not read leaves room for the others.
-			MaxReceiveBufferPerConnection: maxUnread, MaxReceiveBufferPerStream: maxUnread / 2,
+			MaxReceiveBufferPerConnection: maxUnreadBytes, MaxReceiveBufferPerStream: maxUnreadBytes / 2,
 		},
 	}
 }
 
-type noListener struct{}
+type closedListener struct{}
 
-func (noListener) Accept() (net.Conn, error) { return nil, net.ErrClosed }
-func (noListener) Close() error              { return nil }
-func (noListener) Addr() net.Addr            { return nil }
+func (closedListener) Accept() (net.Conn, error) { return nil, net.ErrClosed }
+func (closedListener) Close() error              { return nil }
+func (closedListener) Addr() net.Addr            { return nil }
 
 // Set replaces the table. When it returns, the replicas that t lacks are withdrawn.
 func (p *Proxy) Set(t wire.Table) {
@@ -100,11 +102,11 @@ func (p *Proxy) Set(t wire.Table) {
 	defer p.mu.Unlock()
 
 	old := p.table.Load()
-	next := old.next(t, p.dial, p.replicaLog)
+	next := old.next(t, p.dial, p.upstreamLog)
 	p.table.Store(next)
-	for key, r := range old.replicas {
-		if next.replicas[key] == nil {
-			r.withdraw()
+	for key, r := range old.upstreams {
+		if next.upstreams[key] == nil {
+			r.remove()
 		}
 	}
 	close(old.replaced)
@@ -146,10 +148,10 @@ func (p *Proxy) listen(plain, secure []net.Listener) error {
 	p.plain, p.secure = plain, secure
 
 	for _, l := range plain {
-		p.accepting.Go(func() { _ = p.server.Serve(gated{l, p.gate}) })
+		p.accepting.Go(func() { _ = p.server.Serve(limitedListener{l, p.limiter}) })
 	}
 	for _, l := range secure {
-		p.accepting.Go(func() { _ = p.server.Serve(tls.NewListener(gated{l, p.gate}, p.tls)) })
+		p.accepting.Go(func() { _ = p.server.Serve(tls.NewListener(limitedListener{l, p.limiter}, p.tlsConfig)) })
 	}
 	return nil
 }
@@ -182,14 +184,14 @@ func (p *Proxy) retire(silence, timeout time.Duration) {
 	closeAll(slices.Concat(p.plain, p.secure))
 	p.plain, p.secure = nil, nil
 	p.accepting.Wait()
-	_ = p.http2.Shutdown(p.done)
+	_ = p.http2Server.Shutdown(p.done)
 
 	go func() {
-		defer p.finish()
+		defer p.markDone()
 		ctx, cancel := context.WithTimeout(p.done, timeout)
 		defer cancel()
 
-		for p.gate.closeSilent(silence) > 0 {
+		for p.limiter.closeSilent(silence) > 0 {
 			select {
 			case <-time.After(100 * time.Millisecond):
 			case <-ctx.Done():
@@ -205,10 +207,10 @@ func (p *Proxy) Done() <-chan struct{} { return p.done.Done() }
 // Close ends all connections, and writes the rest of the logs.
 func (p *Proxy) Close() {
 	p.retire(0, 0)
-	p.gate.shrink(0)
+	p.limiter.shrink(0)
 	p.Set(wire.Table{})
-	p.access.close()
-	p.problems.close()
+	p.accessWriter.close()
+	p.errorWriter.close()
 }
 
 func closeAll[C io.Closer](all []C) {

@@ -127,7 +127,7 @@ func newPorts(t *testing.T) *ports {
 type rig struct {
 	*Proxy
 	*ports
-	accessLog, problemLog syncBuffer
+	accessLog, errorLog syncBuffer
 }
 
 func newRig(t *testing.T, table wire.Table, prepare ...func(*Proxy)) *rig {
@@ -137,7 +137,7 @@ func newRig(t *testing.T, table wire.Table, prepare ...func(*Proxy)) *rig {
 
 func (p *ports) start(table wire.Table, prepare ...func(*Proxy)) *rig {
 	r := &rig{ports: p}
-	r.Proxy = New(&r.accessLog, &r.problemLog)
+	r.Proxy = New(&r.accessLog, &r.errorLog)
 	p.t.Cleanup(r.Close)
 	for _, f := range prepare {
 		f(r.Proxy)
@@ -204,8 +204,8 @@ func (r result) want(t *testing.T, status int) result {
 
 // seen is what mirror has got.
 type seen struct {
-	Replica, Host, Target, Body string
-	Header, Trailer             http.Header
+	Upstream, Host, Target, Body string
+	Header, Trailer              http.Header
 }
 
 func (r result) seen(t *testing.T) (s seen) {

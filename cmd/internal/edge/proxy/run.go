@@ -23,9 +23,9 @@ func Run(path string) error {
 	var files syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) == nil {
 		room := int(min(files.Cur, 1<<30) * 2 / 5)
-		p.gate.maxConns, p.gate.maxRequests = min(maxConns, room), min(maxRequests, room)
+		p.limiter.maxConns, p.limiter.maxRequests = min(maxConns, room), min(maxRequests, room)
 	}
-	governMemory(p.gate, throttled(p.problems))
+	startMemoryLimiter(p.limiter, newRateLimitedLogger(p.errorWriter))
 
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err

@@ -25,7 +25,7 @@ func TestRequestArrivesAsSent(t *testing.T) {
 		c := newRig(t, tableOf(a.addr)).client(major)
 
 		const target = "/a%2Fb//c/../d;e?x=1;y=%zz&b=|"
-		for _, body := range []string{"", "short", strings.Repeat("long", maxHeld)} {
+		for _, body := range []string{"", "short", strings.Repeat("long", maxBufferedBody)} {
 			answer, err := c.Post("https://"+site+target, "text/plain", strings.NewReader(body))
 			got := resultOf(answer, err).seen(t)
 			if answer.ProtoMajor != major || got.Host != site || got.Target != target || got.Body != body {
@@ -35,7 +35,7 @@ func TestRequestArrivesAsSent(t *testing.T) {
 	})
 }
 
-func TestAnswerArrivesAsSent(t *testing.T) {
+func TestResponseArrivesAsSent(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, major int) {
 		a := newApp(t, func(w http.ResponseWriter, r *http.Request) {
 			_, _ = io.Copy(io.Discard, r.Body)
@@ -64,7 +64,7 @@ func TestAnswerArrivesAsSent(t *testing.T) {
 	})
 }
 
-func TestAnswersWithoutBodyKeepTheConnection(t *testing.T) {
+func TestResponsesWithoutBodyKeepTheConnection(t *testing.T) {
 	a := newApp(t, func(w http.ResponseWriter, r *http.Request) {
 		if w.Header().Set("Content-Length", "5"); r.Method == http.MethodGet {
 			w.WriteHeader(http.StatusNotModified)
@@ -111,7 +111,7 @@ func TestRouting(t *testing.T) {
 		answer := r.get(c[0], c[1])
 		got := fmt.Sprint(answer.status)
 		if answer.status == http.StatusOK {
-			got = answer.seen(t).Replica + " " + answer.seen(t).Target
+			got = answer.seen(t).Upstream + " " + answer.seen(t).Target
 		}
 		if got != c[2] {
 			t.Errorf("%s %s: got %s, want %s", c[0], c[1], got, c[2])
@@ -190,7 +190,7 @@ func TestHostDecidesOnASharedConnection(t *testing.T) {
 
 	r := must(http.NewRequest(http.MethodGet, "https://"+site, nil))
 	r.Host = "b.test"
-	if got := resultOf(newRig(t, table).client(2).Do(r)).seen(t); got.Replica != "b" || got.Host != "b.test" {
+	if got := resultOf(newRig(t, table).client(2).Do(r)).seen(t); got.Upstream != "b" || got.Host != "b.test" {
 		t.Errorf("got %+v", got)
 	}
 }
@@ -266,14 +266,14 @@ func TestNoWayPastTheProxy(t *testing.T) {
 	}
 
 	r.raw("POST / HTTP/1.1\r\nHost: shop.test\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n").want(t, http.StatusBadRequest)
-	r.get(site, "/", "Cookie: "+strings.Repeat("a", maxHeader-1024)).want(t, http.StatusOK)
-	r.get(site, "/", "Cookie: "+strings.Repeat("a", maxHeader+8192)).want(t, http.StatusRequestHeaderFieldsTooLarge)
+	r.get(site, "/", "Cookie: "+strings.Repeat("a", maxHeaderBytes-1024)).want(t, http.StatusOK)
+	r.get(site, "/", "Cookie: "+strings.Repeat("a", maxHeaderBytes+8192)).want(t, http.StatusRequestHeaderFieldsTooLarge)
 }
 
-func TestBadAnswers(t *testing.T) {
+func TestBadResponses(t *testing.T) {
 	for _, answer := range []string{
 		"nonsense\r\n\r\n", "HTTP/1.1 099 Odd\r\n\r\n", "HTTP/1.1 101 Switching Protocols\r\n\r\n",
-		"HTTP/1.1 200 OK\r\nA: " + strings.Repeat("a", maxAnswerHeader) + "\r\n\r\n",
+		"HTTP/1.1 200 OK\r\nA: " + strings.Repeat("a", maxResponseHeaderBytes) + "\r\n\r\n",
 	} {
 		a := newApp(t, func(w http.ResponseWriter, _ *http.Request) {
 			conn, _, _ := http.NewResponseController(w).Hijack()
@@ -284,7 +284,7 @@ func TestBadAnswers(t *testing.T) {
 	}
 }
 
-func TestCutAnswerIsNotComplete(t *testing.T) {
+func TestCutResponseIsNotComplete(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, major int) {
 		a := newApp(t, func(w http.ResponseWriter, _ *http.Request) {
 			fmt.Fprint(w, "half")
@@ -308,11 +308,11 @@ func TestCountsAndAccessLog(t *testing.T) {
 	r.get(site, "/a?secret", "User-Agent: \"é\"").want(t, http.StatusServiceUnavailable)
 	eventually(t, "a line", func() bool { return r.accessLog.String() != "" })
 
-	var got entry
+	var got accessLogEntry
 	if err := json.Unmarshal([]byte(r.accessLog.String()), &got); err != nil {
 		t.Fatal(err)
 	}
-	want := entry{
+	want := accessLogEntry{
 		Time: got.Time, Client: netip.MustParseAddr("127.0.0.1"), Method: "GET", Host: site, Path: "/a", Protocol: "HTTP/1.1", Status: 503,
 		Bytes: got.Bytes, Seconds: got.Seconds, Route: site, Service: "web", Error: "no replica is ready", Agent: `"é"`,
 	}
@@ -329,7 +329,7 @@ func TestCountsAndAccessLog(t *testing.T) {
 
 func TestBadHandshakesDoNotFillTheLog(t *testing.T) {
 	r := newRig(t, tableOf())
-	for range 20 * maxComplaints {
+	for range 20 * maxErrorsPerMinute {
 		conn := must(net.Dial("tcp", r.ports.secure))
 		fmt.Fprint(conn, "nonsense")
 		_, _ = bufio.NewReader(conn).ReadByte()
@@ -337,7 +337,7 @@ func TestBadHandshakesDoNotFillTheLog(t *testing.T) {
 	}
 
 	r.Close()
-	if lines := strings.Count(r.problemLog.String(), "\n"); lines == 0 || lines > 5*maxComplaints {
+	if lines := strings.Count(r.errorLog.String(), "\n"); lines == 0 || lines > 5*maxErrorsPerMinute {
 		t.Errorf("the log has %d lines", lines)
 	}
 }

@@ -35,19 +35,19 @@ func closeWrite(c net.Conn) error {
 
 // limitUnsent is inherited by the listener's connections. It also makes a write return as soon as a slow client has taken a little.
 func limitUnsent(l net.Listener) {
-	control(l.(syscall.Conn), func(fd int) { _ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, maxUnsent) })
+	withFD(l.(syscall.Conn), func(fd int) { _ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, maxUnsentBytes) })
 }
 
-// limitDeafness ends a connection whose peer acknowledges nothing. It would also end one whose peer does not read, but HTTP/2 always does.
-func limitDeafness(c syscall.Conn) {
-	control(c, func(fd int) {
-		_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(deafTimeout.Milliseconds()))
+// setAckTimeout ends a connection whose peer acknowledges nothing. It would also end one whose peer does not read, but HTTP/2 always does.
+func setAckTimeout(c syscall.Conn) {
+	withFD(c, func(fd int) {
+		_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(ackTimeout.Milliseconds()))
 	})
 }
 
-// spoken reports whether the peer has sent anything, be it the end.
-func spoken(c syscall.Conn) (yes bool) {
-	control(c, func(fd int) {
+// isReadable reports whether the peer has sent anything, be it the end.
+func isReadable(c syscall.Conn) (yes bool) {
+	withFD(c, func(fd int) {
 		var b [1]byte
 		_, _, err := unix.Recvfrom(fd, b[:], unix.MSG_PEEK|unix.MSG_DONTWAIT)
 		yes = !errors.Is(err, unix.EAGAIN)
@@ -55,15 +55,15 @@ func spoken(c syscall.Conn) (yes bool) {
 	return yes
 }
 
-// unacknowledged returns how many of the written bytes the peer's kernel has not confirmed.
-func unacknowledged(c syscall.Conn) (bytes int) {
-	control(c, func(fd int) { bytes, _ = unix.IoctlGetInt(fd, unix.SIOCOUTQ) })
+// unackedBytes returns how many of the written bytes the peer's kernel has not confirmed.
+func unackedBytes(c syscall.Conn) (bytes int) {
+	withFD(c, func(fd int) { bytes, _ = unix.IoctlGetInt(fd, unix.SIOCOUTQ) })
 	return bytes
 }
 
 // retransmissions returns how often in a row the kernel has sent the same bytes in vain. The pauses double, from 0.2 s.
 func retransmissions(c syscall.Conn) (n int) {
-	control(c, func(fd int) {
+	withFD(c, func(fd int) {
 		if info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
 			n = int(info.Retransmits)
 		}
@@ -71,8 +71,8 @@ func retransmissions(c syscall.Conn) (n int) {
 	return n
 }
 
-// control does nothing for a connection that is closed, or no socket.
-func control(c syscall.Conn, use func(fd int)) {
+// withFD does nothing for a connection that is closed, or no socket.
+func withFD(c syscall.Conn, use func(fd int)) {
 	if c == nil {
 		return
 	}

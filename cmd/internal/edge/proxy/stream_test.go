@@ -94,13 +94,13 @@ func TestLargeBodies(t *testing.T) {
 	})
 }
 
-func TestAnswerBeforeTheBodyEnds(t *testing.T) {
+func TestResponseBeforeTheBodyEnds(t *testing.T) {
 	a := newApp(t, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "no", http.StatusRequestEntityTooLarge) })
 	newRig(t, plainTableOf(a.addr)).raw("PUT / HTTP/1.1\r\nHost: shop.test\r\nContent-Length: 9000000\r\n\r\nfirst").
 		want(t, http.StatusRequestEntityTooLarge)
 }
 
-func TestAnswerOfAReplicaThatCutsTheUpload(t *testing.T) {
+func TestResponseOfAnUpstreamThatCutsTheUpload(t *testing.T) {
 	a := newApp(t, func(w http.ResponseWriter, _ *http.Request) {
 		conn, _, _ := http.NewResponseController(w).Hijack()
 		defer conn.Close()
@@ -136,7 +136,7 @@ func TestEventsArriveAtOnce(t *testing.T) {
 	})
 }
 
-func TestLeavingEndsTheReplicasRequest(t *testing.T) {
+func TestLeavingEndsTheUpstreamsRequest(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, major int) {
 		ctx, leave := context.WithCancel(t.Context())
 		a := newApp(t, func(_ http.ResponseWriter, r *http.Request) {
@@ -174,7 +174,7 @@ func echoes(t *testing.T, c io.ReadWriter) {
 	}
 }
 
-func TestWebSocketOutlastsWithdrawalAndRetirement(t *testing.T) {
+func TestWebSocketOutlastsRemovalAndRetirement(t *testing.T) {
 	r := newRig(t, tableOf(newApp(t, echoSocket).addr))
 	socket := r.openSocket()
 	echoes(t, socket)

@@ -12,8 +12,8 @@ const (
 
 func consistsOf(text, ascii string) bool { return strings.TrimLeft(text, ascii) == "" }
 
-// nameOf returns a Host header's name as a route spells it, or "" if it has none.
-func nameOf(host string) string {
+// normalizeHost returns a Host header's name as a route spells it, or "" if it has none.
+func normalizeHost(host string) string {
 	if i := strings.LastIndexByte(host, ':'); i >= 0 && consistsOf(host[i+1:], digits) {
 		host = host[:i]
 	}
@@ -33,8 +33,8 @@ func nameOf(host string) string {
 	return strings.ToLower(strings.TrimSuffix(host, "."))
 }
 
-// hostOf returns a name as a URL spells it.
-func hostOf(name string) string {
+// urlHost returns a name as a URL spells it.
+func urlHost(name string) string {
 	if strings.Contains(name, ":") {
 		return "[" + name + "]"
 	}
@@ -49,7 +49,7 @@ func wildcardOf(name string) string {
 	return ""
 }
 
-func isAddress(name string) bool {
+func isIPAddress(name string) bool {
 	_, err := netip.ParseAddr(name)
 	return err == nil
 }
