@@ -9,23 +9,23 @@ import (
 	"strings"
 )
 
-// whoAmI returns USER@MACHINE. Under sudo it is the user who typed the command.
-func whoAmI() string {
+// currentAuthor returns USER@MACHINE. Under sudo it is the user who typed the command.
+func currentAuthor() string {
 	name := os.Getenv("SUDO_USER")
 	if u, err := user.Current(); name == "" && err == nil {
 		name = u.Username
 	}
-	return strings.TrimPrefix(name+"@"+machine(), "@")
+	return strings.TrimPrefix(name+"@"+clientHostname(), "@")
 }
 
-func machine() string {
+func clientHostname() string {
 	name, _ := os.Hostname() // only for people to read
 	return name
 }
 
-// commitOf returns the git commit that a folder has checked out, with "-dirty" if tracked files differ from it, or "".
+// gitCommit returns the git commit that a folder has checked out, with "-dirty" if tracked files differ from it, or "".
 // Unlike git describe it leaves .git as it is, which a service may mount.
-func commitOf(ctx context.Context, dir string) (commit string) {
+func gitCommit(ctx context.Context, dir string) (commit string) {
 	git := exec.CommandContext(ctx, "git", "--no-optional-locks", "status", "--porcelain=v2", "--branch", "--no-ahead-behind", "-uno")
 	git.Dir = dir
 	out, _ := git.Output() // many folders are no repository

@@ -23,7 +23,7 @@ func TestCommitLeavesGitAlone(t *testing.T) {
 	}
 	want := func(commit string) {
 		t.Helper()
-		if got := commitOf(t.Context(), dir); got != commit {
+		if got := gitCommit(t.Context(), dir); got != commit {
 			t.Errorf("the commit is %q, want %q", got, commit)
 		}
 	}

@@ -15,20 +15,20 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// job is one build, for all services that differ only in the names of its image.
-type job struct {
+// buildJob is one build, for all services that differ only in the names of its image.
+type buildJob struct {
 	*build.Job
 	composefile.Build // of the first
 
-	begun bool
+	started bool
 }
 
 // buildAll gives the tags of an application's builds their images.
-func (i *images) buildAll(ctx context.Context, app *composefile.Application) (err error) {
+func (i *imageResolver) buildAll(ctx context.Context, app *composefile.Application) (err error) {
 	if len(app.Builds) == 0 || i.noBuild {
 		return nil
 	}
-	if i.earlier, err = i.cluster.StackBuilds(ctx, i.stack.name); err != nil {
+	if i.previousBuilds, err = i.cluster.StackBuilds(ctx, i.stack.name); err != nil {
 		return err
 	}
 
@@ -38,23 +38,23 @@ func (i *images) buildAll(ctx context.Context, app *composefile.Application) (er
 		}
 	}
 	for _, j := range i.jobs {
-		if err := i.provide(ctx, j); err != nil {
+		if err := i.resolveJob(ctx, j); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (i *images) addJob(ctx context.Context, app *composefile.Application, b composefile.Build) error {
+func (i *imageResolver) addJob(ctx context.Context, app *composefile.Application, b composefile.Build) error {
 	if i.jobFor(b.Image) != nil {
 		return nil
 	}
 
 	if s := find(app.Services, func(s *composefile.Service) bool { return s.Spec.Name == b.Service }); s != nil {
-		published, err := i.published(ctx, *s)
+		published, err := i.usesPublishedImage(ctx, *s)
 		if published {
 			app.Notes = append(app.Notes, fmt.Sprintf("%s is not built, because its pull policy is %s and %s exists: --build builds it",
-				b.Service, i.policy(*s), b.Image))
+				b.Service, i.pullPolicy(*s), b.Image))
 		}
 		if published || err != nil {
 			return err
@@ -65,16 +65,16 @@ func (i *images) addJob(ctx context.Context, app *composefile.Application, b com
 	if err != nil {
 		return err
 	}
-	if same := find(i.jobs, func(j **job) bool { return (*j).Key == next.Key }); same != nil {
+	if same := find(i.jobs, func(j **buildJob) bool { return (*j).Key == next.Key }); same != nil {
 		(*same).Tags = append((*same).Tags, next.Tags...)
 	} else {
-		i.jobs = append(i.jobs, &job{Job: next, Build: b})
+		i.jobs = append(i.jobs, &buildJob{Job: next, Build: b})
 	}
 	return nil
 }
 
 // jobFor returns the job that makes a tag, or nil.
-func (i *images) jobFor(ref string) *job {
+func (i *imageResolver) jobFor(ref string) *buildJob {
 	for _, j := range i.jobs {
 		if slices.ContainsFunc(j.Tags, func(tag string) bool { return fullRef(tag) == fullRef(ref) }) {
 			return j
@@ -83,30 +83,30 @@ func (i *images) jobFor(ref string) *job {
 	return nil
 }
 
-// provide takes a job's image from an earlier build of the same inputs, or else builds it.
-func (i *images) provide(ctx context.Context, j *job) error {
-	if j.begun {
+// resolveJob takes a job's image from an earlier build of the same inputs, or else builds it.
+func (i *imageResolver) resolveJob(ctx context.Context, j *buildJob) error {
+	if j.started {
 		return nil
 	}
-	j.begun = true
+	j.started = true
 
 	in := j.Inputs(ctx)
 	own := map[string]string{} // bases that this deploy makes, whose tags have not moved yet
 	for _, name := range slices.Sorted(maps.Keys(in.Images)) {
 		if base := i.jobFor(in.Images[name]); base != nil {
-			if err := i.provide(ctx, base); err != nil {
+			if err := i.resolveJob(ctx, base); err != nil {
 				return err
 			}
 		}
-		if b, made := i.fresh[fullRef(in.Images[name])]; made {
+		if b, made := i.resolved[fullRef(in.Images[name])]; made {
 			own[name] = b.Ref
 		}
 	}
 
-	sum := i.digestOf(ctx, j, in, own)
-	b, err := i.reuse(ctx, sum, in, own)
-	if b.Ref != "" && err == nil && i.builtSince(ctx, j, b) {
-		b = brought{}
+	sum := i.cacheKey(ctx, j, in, own)
+	b, err := i.findCachedBuild(ctx, sum, in, own)
+	if b.Ref != "" && err == nil && i.isRetaggedSince(ctx, j, b) {
+		b = resolvedImage{}
 	}
 	if b.Ref == "" && err == nil {
 		builds, refusal := i.announce("build", j.Tags...)
@@ -125,13 +125,13 @@ func (i *images) provide(ctx context.Context, j *job) error {
 		if b.Ref != "" {
 			b.Ref = image.TagOf(tag) + "@" + image.DigestOf(b.Ref).String()
 		}
-		i.fresh[fullRef(tag)] = b
+		i.resolved[fullRef(tag)] = b
 	}
 	return nil
 }
 
-// digestOf adds to the digest of a job's inputs the bases that are the same through every host. It returns "" if there is none.
-func (i *images) digestOf(ctx context.Context, j *job, in build.Inputs, own map[string]string) digest.Digest {
+// cacheKey adds to the digest of a job's inputs the bases that are the same through every host. It returns "" if there is none.
+func (i *imageResolver) cacheKey(ctx context.Context, j *buildJob, in build.Inputs, own map[string]string) digest.Digest {
 	if in.Digest == "" {
 		return ""
 	}
@@ -139,7 +139,7 @@ func (i *images) digestOf(ctx context.Context, j *job, in build.Inputs, own map[
 	bases := maps.Clone(own)
 	for name, ref := range in.Images {
 		if _, isOwn := own[name]; j.Pull && !isOwn {
-			bases[name], _ = i.resolve(ctx, ref) // the builder says what is wrong
+			bases[name], _ = i.resolveInRegistry(ctx, ref) // the builder says what is wrong
 		}
 	}
 
@@ -149,70 +149,70 @@ func (i *images) digestOf(ctx context.Context, j *job, in build.Inputs, own map[
 	return digest.FromString(fmt.Sprintf("%s %q", in.Digest, bases))
 }
 
-// reuse returns the latest image that was built from the same inputs, unless this host has got another base image since, or no
+// findCachedBuild returns the latest image that was built from the same inputs, unless this host has got another base image since, or no
 // host has it any more.
-func (i *images) reuse(ctx context.Context, sum digest.Digest, in build.Inputs, own map[string]string) (b brought, err error) {
-	for _, e := range i.earlier {
+func (i *imageResolver) findCachedBuild(ctx context.Context, sum digest.Digest, in build.Inputs, own map[string]string) (b resolvedImage, err error) {
+	for _, e := range i.previousBuilds {
 		if e.Inputs == sum && e.Built.After(b.Built) {
 			b.ReleaseImage = e
 		}
 	}
 	if sum == "" || b.Ref == "" || i.forceBuild {
-		return brought{}, nil
+		return resolvedImage{}, nil
 	}
 
 	for name, ref := range in.Images {
 		base, err := i.inspect(ctx, ref)
 		if err != nil {
-			return brought{}, err
+			return resolvedImage{}, err
 		}
 
 		other := own[name] == "" && base != nil && !slices.Contains(b.Bases, base.ID)
 		if other && (base.Metadata.LastTagTime.After(b.Built) || b.Built.After(time.Now())) { // a date that is ahead tells nothing
-			return brought{}, nil
+			return resolvedImage{}, nil
 		}
 	}
 
 	if err := i.reserve(ctx, b.Ref); err != nil {
 		return b, err
 	}
-	if b.img, err = i.inspect(ctx, b.Ref); b.img != nil || err != nil || i.dryRun {
+	if b.local, err = i.inspect(ctx, b.Ref); b.local != nil || err != nil || i.dryRun {
 		return b, err
 	}
 
-	if b.img, err = i.download(ctx, b.Ref, "", true); err != nil {
-		return brought{}, ctx.Err()
+	if b.local, err = i.download(ctx, b.Ref, "", true); err != nil {
+		return resolvedImage{}, ctx.Err()
 	}
 	return b, nil
 }
 
-// builtSince reports whether a user has given a job's tag another image after b was built, as compose build --no-cache does. The
+// isRetaggedSince reports whether a user has given a job's tag another image after b was built, as compose build --no-cache does. The
 // builder's cache then has what that user expects to run.
-func (i *images) builtSince(ctx context.Context, j *job, b brought) bool {
+func (i *imageResolver) isRetaggedSince(ctx context.Context, j *buildJob, b resolvedImage) bool {
 	img, _ := i.inspect(ctx, j.Image) // else the earlier build will do
-	if img == nil || i.wasBuilt(pinned(j.Image, img)) {
+	if img == nil || i.wasBuilt(pinnedRef(j.Image, img)) {
 		return false
 	}
 	return img.Metadata.LastTagTime.After(b.Built)
 }
 
 // build runs the builder. The image gets a name that nothing follows.
-func (i *images) build(ctx context.Context, j *job, sum digest.Digest, in build.Inputs, own map[string]string) (b brought, err error) {
-	pending := image.Pending(j.Image, i.claim.sent.Token)
+func (i *imageResolver) build(ctx context.Context, j *buildJob, sum digest.Digest, in build.Inputs, own map[string]string) (b resolvedImage, err error) {
+	pending := image.Pending(j.Image, i.claim.request.Token)
 	if err := i.reserve(ctx, pending); err != nil {
 		return b, err
 	}
-	if err := j.Run(ctx, i.cl, *i.c, []string{pending}, own); err != nil {
+	if err := j.Run(ctx, i.client, *i.console, []string{pending}, own); err != nil {
 		return b, err
 	}
-	if b.img, err = i.mustInspect(ctx, pending); err != nil {
+	if b.local, err = i.inspectNew(ctx, pending); err != nil {
 		return b, err
 	}
 
-	b.Ref, b.Built = image.TagOf(j.Image)+"@"+digestOf(b.img, pending), i.dateOfBuild(ctx, j, sum, b.img.Metadata.LastTagTime)
+	b.Ref, b.Built = image.TagOf(j.Image)+"@"+digestOf(b.local, pending), i.buildTime(ctx, j, sum, b.local.Metadata.LastTagTime)
 	known := sum != "" && j.Inputs(ctx).Digest == in.Digest // else a file was saved meanwhile, and the image may have either version
 	for _, name := range slices.Sorted(maps.Keys(in.Images)) {
-		base := i.fresh[fullRef(in.Images[name])].img
+		base := i.resolved[fullRef(in.Images[name])].local
 		if base == nil {
 			if base, err = i.inspect(ctx, in.Images[name]); err != nil {
 				return b, err
@@ -233,9 +233,9 @@ func (i *images) build(ctx context.Context, j *job, sum digest.Digest, in build.
 	return b, nil
 }
 
-// dateOfBuild returns the date of a build that has ended now. It follows those that reuse and builtSince will compare it with.
-func (i *images) dateOfBuild(ctx context.Context, j *job, sum digest.Digest, now time.Time) time.Time {
-	for _, e := range i.earlier {
+// buildTime returns the date of a build that has ended now. It follows those that reuse and builtSince will compare it with.
+func (i *imageResolver) buildTime(ctx context.Context, j *buildJob, sum digest.Digest, now time.Time) time.Time {
+	for _, e := range i.previousBuilds {
 		if sum != "" && e.Inputs == sum {
 			now = image.After(now, e.Built)
 		}
@@ -247,12 +247,12 @@ func (i *images) dateOfBuild(ctx context.Context, j *job, sum digest.Digest, now
 }
 
 // wouldBuild reports whether a dry run has left out the build of a reference's tag.
-func (i *images) wouldBuild(ref string) bool {
-	b, made := i.fresh[image.TagOf(ref)]
+func (i *imageResolver) wouldBuild(ref string) bool {
+	b, made := i.resolved[image.TagOf(ref)]
 	return made && b.Ref == ""
 }
 
 // wasBuilt reports whether a deploy of this stack has built a pinned image.
-func (i *images) wasBuilt(ref string) bool {
-	return slices.ContainsFunc(i.earlier, func(e api.ReleaseImage) bool { return image.DigestOf(e.Ref) == image.DigestOf(ref) })
+func (i *imageResolver) wasBuilt(ref string) bool {
+	return slices.ContainsFunc(i.previousBuilds, func(e api.ReleaseImage) bool { return image.DigestOf(e.Ref) == image.DigestOf(ref) })
 }

@@ -16,36 +16,36 @@ import (
 )
 
 const (
-	renewEvery = api.ClaimLasts / 5
-	claimPoll  = 250 * time.Millisecond
+	claimRenewInterval = api.ClaimLasts / 5
+	claimPollInterval  = 250 * time.Millisecond
 )
 
 // claim keeps two deploys of a stack apart. One that loses it is refused when it submits its release.
 type claim struct {
 	*deployer
-	stack string
-	end   func() // of its renewals
+	stack        string
+	stopRenewing func() // of its renewals
 
-	mu   sync.Mutex // guards sent, and orders the requests
-	sent api.StackClaim
+	mu      sync.Mutex // guards sent, and orders the requests
+	request api.StackClaim
 }
 
-// errStale ends an attempt that has read the stack before another deploy changed it.
-var errStale = errors.New("the stack has changed")
+// errStaleState ends an attempt that has read the stack before another deploy changed it.
+var errStaleState = errors.New("the stack has changed")
 
-// onStack runs do on a stack's state. do calls hold before its first effect, and is run again if it has come too late for that state.
+// withStack runs do on a stack's state. do calls hold before its first effect, and is run again if it has come too late for that state.
 // So a deploy that has nothing to do writes nothing.
-func (d *deployer) onStack(ctx context.Context, name string, do func(context.Context, *stack) error) error {
-	d.claim = &claim{deployer: d, stack: name, sent: api.StackClaim{Token: rand.Text(), Holder: whoAmI()}}
+func (d *deployer) withStack(ctx context.Context, name string, do func(context.Context, *stackState) error) error {
+	d.claim = &claim{deployer: d, stack: name, request: api.StackClaim{Token: rand.Text(), Holder: currentAuthor()}}
 	defer d.showRoutes(ctx) // after the release: the next deploy need not wait for a CA
 	defer d.claim.release(ctx)
 
 	for {
-		s, err := d.nextRead(ctx, name)
+		s, err := d.prefetchedOrLoadStack(ctx, name)
 		if err != nil {
 			return err
 		}
-		if err := do(ctx, s); !errors.Is(err, errStale) {
+		if err := do(ctx, s); !errors.Is(err, errStaleState) {
 			return err
 		}
 	}
@@ -53,58 +53,58 @@ func (d *deployer) onStack(ctx context.Context, name string, do func(context.Con
 
 // hold makes sure that no other deploy works on a stack, which is as it was read, and keeps prunes off what this one is about to use.
 // A dry run needs neither.
-func (c *claim) hold(ctx context.Context, s *stack, n api.DeployNeeds) error {
+func (c *claim) hold(ctx context.Context, s *stackState, n api.DeployNeeds) error {
 	if c.dryRun {
 		return nil
 	}
 
 	c.mu.Lock()
-	c.sent.Images, c.sent.Volumes = append(c.sent.Images, n.Images...), append(c.sent.Volumes, n.Volumes...)
+	c.request.Images, c.request.Volumes = append(c.request.Images, n.Images...), append(c.request.Volumes, n.Volumes...)
 	c.mu.Unlock()
 
-	if c.end != nil {
+	if c.stopRenewing != nil {
 		return c.renew(ctx)
 	}
 
 	renewing, cancel := context.WithCancel(ctx)
 	var keeper sync.WaitGroup
-	c.end = func() { cancel(); keeper.Wait() }
+	c.stopRenewing = func() { cancel(); keeper.Wait() }
 
-	waited, err := c.take(ctx)
+	waited, err := c.acquire(ctx)
 	if err != nil {
 		return err
 	}
-	keeper.Go(func() { c.keep(renewing) })
+	keeper.Go(func() { c.renewLoop(renewing) })
 
 	now, err := c.cluster.Stack(ctx, c.stack)
 	if err == nil && (waited || !slices.Equal(now.Releases, s.Releases)) {
-		err = errStale
+		err = errStaleState
 	}
 	return err
 }
 
-func (c *claim) take(ctx context.Context) (waited bool, err error) {
+func (c *claim) acquire(ctx context.Context) (waited bool, err error) {
 	for named := ""; ; {
-		r, err := c.cluster.StackClaim(ctx, c.stack, c.sent)
+		r, err := c.cluster.StackClaim(ctx, c.stack, c.request)
 		if err != nil || r.Holder == "" {
-			c.sent.Renew = true
+			c.request.Renew = true
 			return named != "", err
 		}
 
 		if r.Holder != named {
 			named = r.Holder
-			fmt.Fprintf(c.c.Err, "Waiting for the deploy of %s by %s\n", c.stack, named)
+			fmt.Fprintf(c.console.Err, "Waiting for the deploy of %s by %s\n", c.stack, named)
 		}
-		if !wait.Sleep(ctx, claimPoll) {
+		if !wait.Sleep(ctx, claimPollInterval) {
 			return true, ctx.Err()
 		}
 	}
 }
 
-// keep renews the claim until ctx ends, or it is lost.
-func (c *claim) keep(ctx context.Context) {
-	for range wait.Every(ctx, renewEvery) {
-		attempt, cancel := context.WithTimeout(ctx, 2*renewEvery)
+// renewLoop renews the claim until ctx ends, or it is lost.
+func (c *claim) renewLoop(ctx context.Context) {
+	for range wait.Every(ctx, claimRenewInterval) {
+		attempt, cancel := context.WithTimeout(ctx, 2*claimRenewInterval)
 		err := c.renew(attempt)
 		if cancel(); errdefs.IsConflict(err) {
 			return
@@ -116,18 +116,18 @@ func (c *claim) renew(ctx context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	_, err := c.cluster.StackClaim(ctx, c.stack, c.sent)
+	_, err := c.cluster.StackClaim(ctx, c.stack, c.request)
 	return err
 }
 
 // release ends the claim, also after an interrupt, and if only the answer to taking it was lost. If that fails, the claim expires.
 func (c *claim) release(ctx context.Context) {
-	if c.end == nil {
+	if c.stopRenewing == nil {
 		return
 	}
-	c.end()
+	c.stopRenewing()
 
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), renewEvery)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), claimRenewInterval)
 	defer cancel()
-	_ = c.cluster.StackUnclaim(ctx, c.stack, c.sent.Token)
+	_ = c.cluster.StackUnclaim(ctx, c.stack, c.request.Token)
 }

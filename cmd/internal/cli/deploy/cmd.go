@@ -45,7 +45,7 @@ func NewCommand(c *console.Console) *cobra.Command {
 
 	// Fingers remember these from docker compose up.
 	fs.BoolVar(&o.prune, "remove-orphans", false, "")
-	acceptFlags(fs, "remove-orphans", "detach", "wait")
+	addHiddenFlags(fs, "remove-orphans", "detach", "wait")
 	completeProject(c, cmd, &files)
 	return cmd
 }
@@ -82,8 +82,8 @@ func addTimeoutFlag(fs *pflag.FlagSet, o *options) {
 	fs.DurationVar(&o.timeout, "timeout", 0, "Fail if the services are not ready after this time, such as 5m")
 }
 
-// acceptFlags hides some of docker compose's flags from the help, and adds those that are missing as switches.
-func acceptFlags(fs *pflag.FlagSet, names ...string) {
+// addHiddenFlags hides some of docker compose's flags from the help, and adds those that are missing as switches.
+func addHiddenFlags(fs *pflag.FlagSet, names ...string) {
 	for _, name := range names {
 		if fs.Lookup(name) == nil {
 			fs.BoolP(name, map[string]string{"detach": "d", "watch": "w", "yes": "y"}[name], false, "")
@@ -117,7 +117,7 @@ func runDeploy(ctx context.Context, c *console.Console, files composefile.Option
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if c.Local() { // a login may ask for a password, which a mistake in the files is not worth
-		files.Likely = func(name string) { d.readAhead(ctx, name) }
+		files.Likely = func(name string) { d.prefetchStack(ctx, name) }
 	}
 
 	project, err := composefile.Load(ctx, files)
@@ -130,7 +130,7 @@ func runDeploy(ctx context.Context, c *console.Console, files composefile.Option
 	}
 
 	d.prune = d.prune || project.RemoveOrphans
-	return project, d.onStack(ctx, project.Name, func(ctx context.Context, s *stack) error { return d.deploy(ctx, project, s) })
+	return project, d.withStack(ctx, project.Name, func(ctx context.Context, s *stackState) error { return d.deploy(ctx, project, s) })
 }
 
 // NewRollbackCommand returns minictl stack rollback.
@@ -156,7 +156,7 @@ func NewRollbackCommand(c *console.Console) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return d.onStack(cmd.Context(), args[0], func(ctx context.Context, s *stack) error { return d.rollback(ctx, s, to) })
+			return d.withStack(cmd.Context(), args[0], func(ctx context.Context, s *stackState) error { return d.rollback(ctx, s, to) })
 		},
 	}
 

@@ -17,7 +17,7 @@ import (
 
 // describeData returns what the daemon needs to know from the client to judge what a release does to data. volumes are those that exist.
 func (d *deployer) describeData(
-	ctx context.Context, project *composefile.Project, s *stack, app *composefile.Application, site api.StackSite, volumes map[string]bool,
+	ctx context.Context, project *composefile.Project, s *stackState, app *composefile.Application, site api.StackSite, volumes map[string]bool,
 ) (data api.StackData, err error) {
 	data = api.StackData{
 		SwitchStorage: d.switchStorage, RenewAnonymous: d.renewAnonymous, Namesake: project.Namesake(s.Source, site.Source),
@@ -29,7 +29,7 @@ func (d *deployer) describeData(
 		}
 	}
 
-	for _, host := range s.hostsOfNew(app, s.node(s.self).Description.Hostname, site.Home) {
+	for _, host := range s.hostsOfNewServices(app, s.node(s.localNodeID).Description.Hostname, site.Home) {
 		if data.Remains[host], err = d.remainsOn(ctx, s, app, host); err != nil {
 			return data, fmt.Errorf("look for what docker compose has left on %s: %w", host, err)
 		}
@@ -37,8 +37,8 @@ func (d *deployer) describeData(
 	return data, nil
 }
 
-// hostsOfNew returns the hosts where docker compose may have run the services that are not in the cluster yet.
-func (s *stack) hostsOfNew(app *composefile.Application, likely ...string) (hosts []string) {
+// hostsOfNewServices returns the hosts where docker compose may have run the services that are not in the cluster yet.
+func (s *stackState) hostsOfNewServices(app *composefile.Application, likely ...string) (hosts []string) {
 	for _, v := range app.Services {
 		if s.service(v.Spec.Name) == nil {
 			hosts = append(append(hosts, likely...), composefile.HostOf(v.Spec.TaskTemplate.Placement.Constraints))
@@ -50,7 +50,7 @@ func (s *stack) hostsOfNew(app *composefile.Application, likely ...string) (host
 }
 
 // remainsOn returns what docker compose has left of an application's new services on a host, with either engine.
-func (d *deployer) remainsOn(ctx context.Context, s *stack, app *composefile.Application, host string) (api.Remains, error) {
+func (d *deployer) remainsOn(ctx context.Context, s *stackState, app *composefile.Application, host string) (api.Remains, error) {
 	cl, err := d.clientOn(s, host)
 	if err != nil {
 		return api.Remains{}, err
@@ -80,10 +80,10 @@ func (d *deployer) remainsOn(ctx context.Context, s *stack, app *composefile.App
 	return r, err
 }
 
-// keepVolumes names the anonymous volumes of some services. targets has those of each one's image, if that is at hand.
-func (d *deployer) keepVolumes(s *stack, services []api.ReleaseService, targets map[string][]string) *composefile.VolumeNamer {
-	k := &composefile.VolumeNamer{Running: map[string]swarm.ServiceSpec{}, Bound: d.bound, Switch: d.switchStorage}
-	for _, v := range s.own() {
+// nameAnonymousVolumes names the anonymous volumes of some services. targets has those of each one's image, if that is at hand.
+func (d *deployer) nameAnonymousVolumes(s *stackState, services []api.ReleaseService, targets map[string][]string) *composefile.VolumeNamer {
+	k := &composefile.VolumeNamer{Running: map[string]swarm.ServiceSpec{}, Bound: d.boundVolumes, Switch: d.switchStorage}
+	for _, v := range s.ownServices() {
 		k.Running[v.Spec.Name] = v.Spec
 	}
 	if d.renewAnonymous {
@@ -96,15 +96,15 @@ func (d *deployer) keepVolumes(s *stack, services []api.ReleaseService, targets 
 
 		paths, known := targets[spec.Name]
 		if !known {
-			paths = heldPaths(d.remains, *spec)
+			paths = composeVolumePaths(d.remains, *spec)
 		}
 		k.Keep(spec, paths, known)
 	}
 	return k
 }
 
-// heldPaths returns where compose's containers for a service have anonymous volumes.
-func heldPaths(remains map[string]api.Remains, spec swarm.ServiceSpec) (paths []string) {
+// composeVolumePaths returns where compose's containers for a service have anonymous volumes.
+func composeVolumePaths(remains map[string]api.Remains, spec swarm.ServiceSpec) (paths []string) {
 	for _, r := range remains {
 		for _, c := range r.Containers {
 			for _, v := range c.Anonymous {

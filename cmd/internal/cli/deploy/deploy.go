@@ -34,25 +34,25 @@ type options struct {
 	services, scale                []string // as typed
 	noDeps, recreate, recreateDeps bool
 
-	early bool // return once the replicas are ready
-	plain bool // no live lines
+	returnWhenReady bool // return once the replicas are ready
+	plainProgress   bool // no live lines
 }
 
 // deployer is one run of deploy or stack rollback.
 type deployer struct {
 	options
-	c       *console.Console
-	cl      *client.Client
-	cluster *clusterapi.Client
-	ahead   map[string]func() (*stack, error) // the reads that have begun before the files were loaded, by stack
+	console    *console.Console
+	client     *client.Client
+	cluster    *clusterapi.Client
+	prefetched map[string]func() (*stackState, error) // the reads that have begun before the files were loaded, by stack
 
-	bound   []composefile.Bound
-	remains map[string]api.Remains // by host
-	copies  []xcopies.Change       // a rollback has none
-	claim   *claim
+	boundVolumes    []composefile.Bound
+	remains         map[string]api.Remains // by host
+	scheduleChanges []xcopies.Change       // a rollback has none
+	claim           *claim
 
-	unapplied int                 // how many warnings have said what stays different from the files
-	deployed  []swarm.ServiceSpec // once the stack runs
+	unappliedCount int                 // how many warnings have said what stays different from the files
+	deployed       []swarm.ServiceSpec // once the stack runs
 }
 
 func newDeployer(c *console.Console, o options) (*deployer, error) {
@@ -60,12 +60,12 @@ func newDeployer(c *console.Console, o options) (*deployer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &deployer{options: o, c: c, cl: cl, cluster: clusterapi.NewPoller(cl)}, nil
+	return &deployer{options: o, console: c, client: cl, cluster: clusterapi.NewPoller(cl)}, nil
 }
 
 // deploy makes a stack what a project says.
-func (d *deployer) deploy(ctx context.Context, project *composefile.Project, s *stack) error {
-	site, err := d.site(project, s)
+func (d *deployer) deploy(ctx context.Context, project *composefile.Project, s *stackState) error {
+	site, err := d.resolveSite(project, s)
 	if err != nil {
 		return err
 	}
@@ -76,13 +76,13 @@ func (d *deployer) deploy(ctx context.Context, project *composefile.Project, s *
 	if len(d.services) > 0 {
 		app = project.Select(app, d.services, d.noDeps)
 	}
-	if len(s.Releases) == 0 && d.home == "" && site.Home != s.node(s.self).Description.Hostname {
+	if len(s.Releases) == 0 && d.home == "" && site.Home != s.node(s.localNodeID).Description.Hostname {
 		app.Notes = append(app.Notes, "its home is "+site.Home+", where it has data from before: --home chooses another host")
 	}
 
-	orphans := orphansOf(s, app)
-	req := api.StackDeploy{Spec: draftOf(s, app), Recreate: d.recreated(project, app), PruneNetworks: d.prune}
-	req.Spec.StackSite = api.StackSite{Home: site.Home, Folder: site.Folder, WritesHome: app.WritesHome, Source: machine() + ":" + project.Dir}
+	orphans := orphanedServices(s, app)
+	req := api.StackDeploy{Spec: draftRelease(s, app), Recreate: d.servicesToRecreate(project, app), PruneNetworks: d.prune}
+	req.Spec.StackSite = api.StackSite{Home: site.Home, Folder: site.Folder, WritesHome: app.WritesHome, Source: clientHostname() + ":" + project.Dir}
 	if d.prune {
 		req.Remove, orphans = orphans, nil
 	}
@@ -95,14 +95,14 @@ func (d *deployer) deploy(ctx context.Context, project *composefile.Project, s *
 	if req.StackData, err = d.describeData(ctx, project, s, app, req.Spec.StackSite, volumes); err != nil {
 		return err
 	}
-	d.bound, d.remains = site.Had.Bound, req.Remains
-	req.Unsure = d.keepVolumes(s, req.Spec.Services, nil).Unsure
+	d.boundVolumes, d.remains = site.Had.Bound, req.Remains
+	req.Unsure = d.nameAnonymousVolumes(s, req.Spec.Services, nil).Unsure
 
-	found := conflicts(s, app, volumes, req.Remains)
+	found := findConflicts(s, app, volumes, req.Remains)
 	if !project.IgnoreOrphans { // else other files may have them
-		found = append(found, renames(s, app, orphans)...)
+		found = append(found, renameConflicts(s, app, orphans)...)
 	}
-	unencrypted, err := d.unencrypted(ctx, s, app)
+	unencrypted, err := d.encryptionConflicts(ctx, s, app)
 	if err != nil {
 		return err
 	}
@@ -110,44 +110,44 @@ func (d *deployer) deploy(ctx context.Context, project *composefile.Project, s *
 	draft := req
 	draft.Spec = new(*req.Spec)
 	if found = append(found, unencrypted...); len(found) > 0 {
-		return d.check(ctx, s.name, draft, found)
+		return d.checkDraft(ctx, s.name, draft, found)
 	}
 	hold := sync.OnceValue(func() error { return d.claim.hold(ctx, s, needsOf(app)) })
 
-	if d.copies, err = xcopies.Plan(ctx, s.copies, s.name, project.Copies, s.nodes); err != nil {
+	if d.scheduleChanges, err = xcopies.Plan(ctx, s.copies, s.name, project.Copies, s.nodes); err != nil {
 		return err
 	}
 
-	images := newImages(d, s)
-	images.first = sync.OnceValue(func() error {
+	images := newImageResolver(d, s)
+	images.preflight = sync.OnceValue(func() error {
 		if err := hold(); err != nil {
 			return err
 		}
-		return d.check(ctx, s.name, draft, nil) // a build may take minutes
+		return d.checkDraft(ctx, s.name, draft, nil) // a build may take minutes
 	})
 	if err := images.pinAll(ctx, app, req.Spec); err != nil {
-		return cmp.Or(images.first(), err) // a refusal concerns no one service, and comes before their errors
+		return cmp.Or(images.preflight(), err) // a refusal concerns no one service, and comes before their errors
 	}
-	images.explain(app)
+	images.addNotes(app)
 
-	surveys := d.survey(ctx, s, app)
-	req.Unsure, req.Unkept, req.Replaced = images.kept.Unsure, images.kept.Unkept, heldData(surveys)
+	surveys := d.inspectHosts(ctx, s, app)
+	req.Unsure, req.Unkept, req.Replaced = images.volumeNamer.Unsure, images.volumeNamer.Unkept, replacedDataDirs(surveys)
 
 	plan, err := d.plan(ctx, s.name, req)
 	if err != nil {
 		return err
 	}
 
-	if err := d.compareLeftOut(ctx, project, site, s, app); err != nil {
+	if err := d.reportExcludedServices(ctx, project, site, s, app); err != nil {
 		app.Omit("cannot tell whether the services that this deploy leaves out are as in the files: %s", apierror.Sentence(err))
 	}
 	if len(orphans) > 0 && !project.IgnoreOrphans {
 		app.Omit("the files no longer have %s: --prune removes them", strings.Join(orphans, ", "))
 	}
-	compare(s, app, plan, surveys)
+	reportUnapplied(s, app, plan, surveys)
 
-	resources := d.missing(s, app, volumes)
-	idle := plan.Rollout != nil && plan.Rollout.State.Ended() && len(resources)+len(d.copies) == 0
+	resources := d.missingResources(s, app, volumes)
+	idle := plan.Rollout != nil && plan.Rollout.State.Ended() && len(resources)+len(d.scheduleChanges) == 0
 	if !idle {
 		if err := hold(); err != nil {
 			return err
@@ -155,16 +155,16 @@ func (d *deployer) deploy(ctx context.Context, project *composefile.Project, s *
 	}
 
 	if project.IgnoreOrphans {
-		d.c.Warn(renames(s, app, orphans))
+		d.console.Warn(renameConflicts(s, app, orphans))
 	}
-	d.showPlan(s.name, plan, images.skipped, resources, app.NotesOn(append(news(s, req.Spec, plan), images.newlyChecked...)))
-	d.c.Warn(app.Unapplied)
-	d.unapplied = len(app.Unapplied)
+	d.showPlan(s.name, plan, images.skipped, resources, app.NotesOn(append(changedNoteSubjects(s, req.Spec, plan), images.withNewHealthcheck...)))
+	d.console.Warn(app.Unapplied)
+	d.unappliedCount = len(app.Unapplied)
 	if d.dryRun {
 		return nil
 	}
 	if idle {
-		return d.conclude(ctx, s, plan.Rollout, false)
+		return d.showResult(ctx, s, plan.Rollout, false)
 	}
 
 	if err := d.changeCopies(ctx, false); err != nil {
@@ -176,21 +176,21 @@ func (d *deployer) deploy(ctx context.Context, project *composefile.Project, s *
 		}
 	}
 
-	req.Commit = commitOf(ctx, project.Dir)
-	return d.release(ctx, s, req, plan)
+	req.Commit = gitCommit(ctx, project.Dir)
+	return d.submitRelease(ctx, s, req, plan)
 }
 
-// draftOf returns an application's release before its images are known.
-func draftOf(s *stack, app *composefile.Application) *api.ReleaseSpec {
+// draftRelease returns an application's release before its images are known.
+func draftRelease(s *stackState, app *composefile.Application) *api.ReleaseSpec {
 	r := &api.ReleaseSpec{}
 	for _, v := range app.Services {
-		r.Services = append(r.Services, api.ReleaseService{Spec: s.byName(v.Spec), DependsOn: v.DependsOn})
+		r.Services = append(r.Services, api.ReleaseService{Spec: s.withNetworkNames(v.Spec), DependsOn: v.DependsOn})
 	}
 	return r
 }
 
-// recreated returns the services that get new replicas because the flags say so.
-func (o options) recreated(project *composefile.Project, app *composefile.Application) (names []string) {
+// servicesToRecreate returns the services that get new replicas because the flags say so.
+func (o options) servicesToRecreate(project *composefile.Project, app *composefile.Application) (names []string) {
 	for _, v := range app.Services {
 		named := len(o.services) == 0 || slices.ContainsFunc(o.services, func(name string) bool { return project.FullName(name) == v.Spec.Name })
 		if named && o.recreate || !named && o.recreateDeps {
@@ -218,8 +218,8 @@ func needsOf(app *composefile.Application) (n api.DeployNeeds) {
 	return n
 }
 
-// check lists all that keeps a release from being deployed whose images are not known yet. found is what the client knows.
-func (d *deployer) check(ctx context.Context, stack string, req api.StackDeploy, found []string) error {
+// checkDraft lists all that keeps a release from being deployed whose images are not known yet. found is what the client knows.
+func (d *deployer) checkDraft(ctx context.Context, stack string, req api.StackDeploy, found []string) error {
 	req.DryRun = true
 	plan, err := d.cluster.StackDeploy(ctx, stack, req)
 	if found = append(found, plan.Refusals...); err == nil && len(found) > 0 {
@@ -228,8 +228,8 @@ func (d *deployer) check(ctx context.Context, stack string, req api.StackDeploy,
 	return err
 }
 
-// unencrypted refuses the networks that ask for encryption in a cluster that has none.
-func (d *deployer) unencrypted(ctx context.Context, s *stack, app *composefile.Application) ([]string, error) {
+// encryptionConflicts refuses the networks that ask for encryption in a cluster that has none.
+func (d *deployer) encryptionConflicts(ctx context.Context, s *stackState, app *composefile.Application) ([]string, error) {
 	names := encryptedNetworks(s, app)
 	if len(names) == 0 {
 		return nil, nil
@@ -242,9 +242,9 @@ func (d *deployer) unencrypted(ctx context.Context, s *stack, app *composefile.A
 	return []string{"the cluster is not encrypted, as " + strings.Join(names, ", ") + " must be: minictl cluster update --encrypt"}, nil
 }
 
-// orphansOf returns the names of the stack's services that an application does not know.
-func orphansOf(s *stack, app *composefile.Application) (names []string) {
-	for _, v := range s.own() {
+// orphanedServices returns the names of the stack's services that an application does not know.
+func orphanedServices(s *stackState, app *composefile.Application) (names []string) {
+	for _, v := range s.ownServices() {
 		known := slices.ContainsFunc(app.Services, func(want composefile.Service) bool { return want.Spec.Name == v.Spec.Name })
 		if !known && !slices.Contains(app.Inactive, v.Spec.Name) {
 			names = append(names, v.Spec.Name)
@@ -255,7 +255,7 @@ func orphansOf(s *stack, app *composefile.Application) (names []string) {
 }
 
 // rollback takes a stack back to a release, or for 0 to the one before its last.
-func (d *deployer) rollback(ctx context.Context, s *stack, to int) error {
+func (d *deployer) rollback(ctx context.Context, s *stackState, to int) error {
 	if err := d.claim.hold(ctx, s, api.DeployNeeds{}); err != nil {
 		return err
 	}
@@ -269,7 +269,7 @@ func (d *deployer) rollback(ctx context.Context, s *stack, to int) error {
 	if d.showPlan(s.name, plan, nil, nil, nil); d.dryRun {
 		return nil
 	}
-	return d.release(ctx, s, req, plan)
+	return d.submitRelease(ctx, s, req, plan)
 }
 
 // plan returns what the daemon would do with a request, or its refusal. It lets a rollout end that is about to.
@@ -286,17 +286,17 @@ func (d *deployer) plan(ctx context.Context, stack string, req api.StackDeploy) 
 			return plan, nil
 		}
 
-		fmt.Fprintf(d.c.Err, "Waiting until release %d of %s is verified\n", plan.Behind.Release, stack)
-		if _, err := d.follow(ctx, stack, plan.Behind, func(r *api.StackRollout) bool { return r.State.Ended() || !r.Ready }); err != nil {
+		fmt.Fprintf(d.console.Err, "Waiting until release %d of %s is verified\n", plan.Behind.Release, stack)
+		if _, err := d.pollRollout(ctx, stack, plan.Behind, func(r *api.StackRollout) bool { return r.State.Ended() || !r.Ready }); err != nil {
 			return plan, err
 		}
 	}
 }
 
-// release hands a release to the cluster, and watches its rollout.
-func (d *deployer) release(ctx context.Context, s *stack, req api.StackDeploy, planned api.StackPlan) (err error) {
-	req.Token, req.Author, req.Timeout = d.claim.sent.Token, whoAmI(), d.timeout
-	if req.Auth, err = d.credentials(planned); err != nil {
+// submitRelease hands a submitRelease to the cluster, and watches its rollout.
+func (d *deployer) submitRelease(ctx context.Context, s *stackState, req api.StackDeploy, planned api.StackPlan) (err error) {
+	req.Token, req.Author, req.Timeout = d.claim.request.Token, currentAuthor(), d.timeout
+	if req.Auth, err = d.registryAuth(planned); err != nil {
 		return err
 	}
 
@@ -304,7 +304,7 @@ func (d *deployer) release(ctx context.Context, s *stack, req api.StackDeploy, p
 	if err != nil {
 		return err
 	}
-	r, err := d.watch(ctx, s.name, plan.Rollout)
+	r, err := d.watchRollout(ctx, s.name, plan.Rollout)
 	if err != nil {
 		return err
 	}
@@ -315,17 +315,17 @@ func (d *deployer) release(ctx context.Context, s *stack, req api.StackDeploy, p
 	if r.Error != "" {
 		return errors.New(r.Error + "\nthis command has not touched what failed, so nothing was rolled back")
 	}
-	return d.conclude(ctx, s, r, changes(plan) || len(d.copies) > 0 || s.Rollout != nil && !s.Rollout.State.Ended())
+	return d.showResult(ctx, s, r, hasChanges(plan) || len(d.scheduleChanges) > 0 || s.Rollout != nil && !s.Rollout.State.Ended())
 }
 
-// credentials returns those for the images of a plan, if the hosts are to have them.
-func (d *deployer) credentials(plan api.StackPlan) (auth map[string]string, err error) {
+// registryAuth returns those for the images of a plan, if the hosts are to have them.
+func (d *deployer) registryAuth(plan api.StackPlan) (auth map[string]string, err error) {
 	auth = map[string]string{}
 	for _, st := range plan.Steps {
 		if !d.withAuth || st.Action == api.ActionKeep || st.Action == api.ActionRemove {
 			continue
 		}
-		if auth[st.Service], err = command.RetrieveAuthTokenFromImage(d.c.Usable(), st.Image); err != nil {
+		if auth[st.Service], err = command.RetrieveAuthTokenFromImage(d.console.Usable(), st.Image); err != nil {
 			return nil, err
 		}
 	}
@@ -334,7 +334,7 @@ func (d *deployer) credentials(plan api.StackPlan) (auth map[string]string, err 
 
 // changeCopies sets the schedules of copies, or ends them. Ending waits for success, because a deploy that fails is rolled back.
 func (d *deployer) changeCopies(ctx context.Context, ending bool) error {
-	for _, c := range d.copies {
+	for _, c := range d.scheduleChanges {
 		if c.Ends() != ending {
 			continue
 		}
@@ -345,22 +345,22 @@ func (d *deployer) changeCopies(ctx context.Context, ending bool) error {
 	return nil
 }
 
-// conclude says that the stack runs, and where it answers.
-func (d *deployer) conclude(ctx context.Context, s *stack, r *api.StackRollout, changed bool) error {
+// showResult says that the stack runs, and where it answers.
+func (d *deployer) showResult(ctx context.Context, s *stackState, r *api.StackRollout, changed bool) error {
 	if was := s.Current(); r.State.Ended() || was != nil && was.Number == r.Release { // one that is repeated has succeeded before
-		fmt.Fprintln(d.c.Out, outcome(s.name, changed, d.unapplied))
+		fmt.Fprintln(d.console.Out, resultMessage(s.name, changed, d.unappliedCount))
 	} else {
-		fmt.Fprintf(d.c.Out, "%s is running. The cluster is still verifying release %d, and rolls it back if a replica fails.%s\n",
-			s.name, r.Release, reminder(d.unapplied))
+		fmt.Fprintf(d.console.Out, "%s is running. The cluster is still verifying release %d, and rolls it back if a replica fails.%s\n",
+			s.name, r.Release, unappliedReminder(d.unappliedCount))
 	}
 
 	if changed && d.refresh(ctx, s) != nil {
 		return nil // the deploy has succeeded all the same
 	}
-	for _, v := range s.own() {
+	for _, v := range s.ownServices() {
 		d.deployed = append(d.deployed, v.Spec)
 	}
 	d.showAddresses(s)
-	d.c.Warn(complaints(s))
+	d.console.Warn(taskWarnings(s))
 	return nil
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// want returns a service of the stack shop, with changes.
-func want(name string, changes ...func(*api.ReleaseService)) api.ReleaseService {
+// serviceOf returns a service of the stack shop, with changes.
+func serviceOf(name string, changes ...func(*api.ReleaseService)) api.ReleaseService {
 	s := api.ReleaseService{Spec: swarm.ServiceSpec{
 		Annotations:  swarm.Annotations{Name: name, Labels: map[string]string{api.LabelStack: "shop"}},
 		TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: "app:1"}},
@@ -24,8 +24,8 @@ func mounting(m mount.Mount) func(*api.ReleaseService) {
 }
 
 // stackOf returns the stack shop on two hosts.
-func stackOf(services ...api.ReleaseService) *stack {
-	s := &stack{name: "shop"}
+func stackOf(services ...api.ReleaseService) *stackState {
+	s := &stackState{name: "shop"}
 	for _, name := range []string{"host1", "host2"} {
 		s.nodes = append(s.nodes, swarm.Node{ID: name, Description: swarm.NodeDescription{Hostname: name}})
 	}

@@ -76,7 +76,7 @@ func listReleases(c *console.Console, s api.Stack, o console.ListOptions) error 
 			}
 			return &releaseRow{
 				Release: strconv.Itoa(r.Number), Time: r.Time.Format(time.RFC3339), Created: units.HumanDuration(time.Since(r.Time)) + " ago",
-				State: string(r.State), Author: r.Author, Commit: r.Commit, Note: noteOf(r, current),
+				State: string(r.State), Author: r.Author, Commit: r.Commit, Note: releaseNote(r, current),
 			}
 		})
 	}, "COMMIT", "AUTHOR")
@@ -87,18 +87,18 @@ func listReleases(c *console.Console, s api.Stack, o console.ListOptions) error 
 	gap := "\n"
 	for _, r := range releases {
 		if r.Error != "" {
-			c.Say(fmt.Sprintf("%sRelease %d: %s", gap, r.Number, reasonOf(r)))
+			c.Say(fmt.Sprintf("%sRelease %d: %s", gap, r.Number, failureReason(r)))
 			gap = ""
 		}
 	}
 	return nil
 }
 
-func reasonOf(r api.Release) string {
+func failureReason(r api.Release) string {
 	return strings.Join(strings.Fields(console.Printable(r.Error)), " ")
 }
 
-func noteOf(r api.Release, current *api.Release) string {
+func releaseNote(r api.Release, current *api.Release) string {
 	var notes []string
 	if current != nil && r.Number == current.Number {
 		notes = append(notes, "current")
@@ -110,7 +110,7 @@ func noteOf(r api.Release, current *api.Release) string {
 		notes = append(notes, "routes "+r.Routes)
 	}
 	if r.Error != "" {
-		notes = append(notes, reasonOf(r))
+		notes = append(notes, failureReason(r))
 	}
 	return strings.Join(notes, ", ")
 }

@@ -20,70 +20,70 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// images gets the images of one deploy onto the host that it talks to. The other hosts copy them from there. It moves no tag: the
+// imageResolver gets the imageResolver of one deploy onto the host that it talks to. The other hosts copy them from there. It moves no tag: the
 // hosts do that once the release has succeeded.
-type images struct {
+type imageResolver struct {
 	*deployer
-	stack   *stack
-	first   func() error       // is called before anything is built, pulled or reserved
-	earlier []api.ReleaseImage // the builds of the stack's releases
-	jobs    []*job
+	stack          *stackState
+	preflight      func() error       // is called before anything is built, pulled or reserved
+	previousBuilds []api.ReleaseImage // the builds of the stack's releases
+	jobs           []*buildJob
 
-	fresh map[string]brought // what tags mean in this deploy, by fullRef
-	asked map[string]bool    // the tags that a registry was asked for, or would be in a dry run
+	resolved        map[string]resolvedImage // what tags mean in this deploy, by fullRef
+	registryQueried map[string]bool          // the tags that a registry was asked for, or would be in a dry run
 	// joined has, by service, the images of tags that hosts of several processors have made.
-	joined  map[string]api.JoinedImage
-	answers map[joinQuestion]api.JoinedImage
+	joined    map[string]api.JoinedImage
+	joinCache map[joinKey]api.JoinedImage
 	// skipped says what a dry run would have done.
-	skipped []string
-	volumes map[string][]string      // of each service's image, if that is at hand
-	kept    *composefile.VolumeNamer // has named those
-	checked []string                 // the services whose image has a health check
+	skipped         []string
+	imageVolumes    map[string][]string      // of each service's image, if that is at hand
+	volumeNamer     *composefile.VolumeNamer // has named those
+	withHealthcheck []string                 // the services whose image has a health check
 
-	newlyChecked []string // those of them whose former image had none
+	withNewHealthcheck []string // those of them whose former image had none
 }
 
-func newImages(d *deployer, s *stack) *images {
-	return &images{
-		deployer: d, stack: s, first: func() error { return nil },
-		fresh: map[string]brought{}, asked: map[string]bool{},
-		joined: map[string]api.JoinedImage{}, answers: map[joinQuestion]api.JoinedImage{},
+func newImageResolver(d *deployer, s *stackState) *imageResolver {
+	return &imageResolver{
+		deployer: d, stack: s, preflight: func() error { return nil },
+		resolved: map[string]resolvedImage{}, registryQueried: map[string]bool{},
+		joined: map[string]api.JoinedImage{}, joinCache: map[joinKey]api.JoinedImage{},
 	}
 }
 
-// brought is an image that a deploy has built or pulled. A dry run has no Ref for one that it would build, and may lack img.
-type brought struct {
+// resolvedImage is an image that a deploy has built or pulled. A dry run has no Ref for one that it would build, and may lack img.
+type resolvedImage struct {
 	api.ReleaseImage
-	img *mobyimage.InspectResponse
+	local *mobyimage.InspectResponse
 }
 
 // pinAll gives a release an application's services with their images pinned. All builds come first, since a service may run another
 // one's.
-func (i *images) pinAll(ctx context.Context, app *composefile.Application, r *api.ReleaseSpec) error {
+func (i *imageResolver) pinAll(ctx context.Context, app *composefile.Application, r *api.ReleaseSpec) error {
 	if err := i.buildAll(ctx, app); err != nil {
 		return err
 	}
 
 	i.inspectAll(ctx, needsOf(app).Images, i.stack.images)
 	for _, v := range app.Services {
-		if err := i.renew(ctx, v); err != nil {
+		if err := i.pullIfDue(ctx, v); err != nil {
 			return fmt.Errorf("service %s: %w", v.Spec.Name, err)
 		}
 	}
 
-	r.Services, i.volumes = nil, map[string][]string{}
+	r.Services, i.imageVolumes = nil, map[string][]string{}
 	for _, v := range app.Services {
 		spec, err := i.pin(ctx, v)
 		if err != nil {
 			return fmt.Errorf("service %s: %w", v.Spec.Name, err)
 		}
-		r.Services = append(r.Services, api.ReleaseService{Spec: i.stack.byName(spec), DependsOn: v.DependsOn}) // the files may have a network's ID
+		r.Services = append(r.Services, api.ReleaseService{Spec: i.stack.withNetworkNames(spec), DependsOn: v.DependsOn}) // the files may have a network's ID
 	}
 
-	i.kept = i.keepVolumes(i.stack, r.Services, i.volumes)
+	i.volumeNamer = i.nameAnonymousVolumes(i.stack, r.Services, i.imageVolumes)
 
-	for _, tag := range slices.Sorted(maps.Keys(i.fresh)) {
-		if b := i.fresh[tag]; b.Ref != "" {
+	for _, tag := range slices.Sorted(maps.Keys(i.resolved)) {
+		if b := i.resolved[tag]; b.Ref != "" {
 			r.Images = append(r.Images, b.ReleaseImage)
 		}
 	}
@@ -99,16 +99,16 @@ func fullRef(ref string) string {
 }
 
 // pin returns a service's spec with the digest of its image.
-func (i *images) pin(ctx context.Context, s composefile.Service) (swarm.ServiceSpec, error) {
+func (i *imageResolver) pin(ctx context.Context, s composefile.Service) (swarm.ServiceSpec, error) {
 	spec := api.CloneSpec(s.Spec)
-	i.stack.dropIdlePlatform(&spec)
+	i.stack.dropUnneededPlatform(&spec)
 
-	ref, img, err := i.choose(ctx, s)
-	if err == nil && (img == nil || !i.suits(img, ref, s.Platform)) {
-		img, err = i.obtain(ctx, s, ref)
+	ref, img, err := i.selectImage(ctx, s)
+	if err == nil && (img == nil || !i.matchesPlatform(img, ref, s.Platform)) {
+		img, err = i.pullIfMissing(ctx, s, ref)
 	}
 
-	ref = pinned(ref, img)
+	ref = pinnedRef(ref, img)
 	if spec.TaskTemplate.ContainerSpec.Image = ref; img == nil { // a dry run on a host that lacks it
 		return spec, err
 	}
@@ -122,47 +122,47 @@ func (i *images) pin(ctx context.Context, s composefile.Service) (swarm.ServiceS
 	}
 	spec.Labels[api.LabelTagged] = tagged.UTC().Format(time.RFC3339Nano)
 
-	if i.volumes[spec.Name] = nil; img.Config != nil {
-		i.volumes[spec.Name] = slices.Sorted(maps.Keys(img.Config.Volumes))
+	if i.imageVolumes[spec.Name] = nil; img.Config != nil {
+		i.imageVolumes[spec.Name] = slices.Sorted(maps.Keys(img.Config.Volumes))
 	}
-	if checks(img) {
-		i.checked = append(i.checked, spec.Name)
+	if hasHealthcheck(img) {
+		i.withHealthcheck = append(i.withHealthcheck, spec.Name)
 		if there := i.stack.service(spec.Name); there != nil && there.Spec.TaskTemplate.ContainerSpec.Image != ref {
-			if former, _ := i.inspect(ctx, there.Spec.TaskTemplate.ContainerSpec.Image); !checks(former) { // at worst a note is repeated
-				i.newlyChecked = append(i.newlyChecked, spec.Name)
+			if former, _ := i.inspect(ctx, there.Spec.TaskTemplate.ContainerSpec.Image); !hasHealthcheck(former) { // at worst a note is repeated
+				i.withNewHealthcheck = append(i.withNewHealthcheck, spec.Name)
 			}
 		}
 	}
 	return spec, nil
 }
 
-// checks reports whether an image has a health check. img may be nil.
-func checks(img *mobyimage.InspectResponse) bool {
+// hasHealthcheck reports whether an image has a health check. img may be nil.
+func hasHealthcheck(img *mobyimage.InspectResponse) bool {
 	return img != nil && img.Config != nil && img.Config.Healthcheck != nil && len(img.Config.Healthcheck.Test) > 1 // NONE is alone
 }
 
-// explain adds notes on what the images mean for an application's services.
-func (i *images) explain(app *composefile.Application) {
+// addNotes adds notes on what the images mean for an application's services.
+func (i *imageResolver) addNotes(app *composefile.Application) {
 	for _, v := range app.Services {
-		for _, note := range i.kept.Notes[v.Spec.Name] {
+		for _, note := range i.volumeNamer.Notes[v.Spec.Name] {
 			app.Note(v.Spec.Name, note)
 		}
 		if note := i.joined[v.Spec.Name].Note; note != "" && !slices.Contains(app.Notes, note) {
 			app.Notes = append(app.Notes, note)
 		}
 	}
-	app.NoteImageChecks(i.checked)
+	app.NoteImageChecks(i.withHealthcheck)
 }
 
-// choose returns the image that a service is to run, which is nil if this host lacks it: the one that this deploy has brought, or
+// selectImage returns the image that a service is to run, which is nil if this host lacks it: the one that this deploy has brought, or
 // the one that the service has unless the tag was set later, or the tag's.
-func (i *images) choose(ctx context.Context, s composefile.Service) (ref string, img *mobyimage.InspectResponse, err error) {
+func (i *imageResolver) selectImage(ctx context.Context, s composefile.Service) (ref string, img *mobyimage.InspectResponse, err error) {
 	ref = s.Spec.TaskTemplate.ContainerSpec.Image
-	if b := i.fresh[fullRef(ref)]; b.Ref != "" {
-		return b.Ref, b.img, nil
+	if b := i.resolved[fullRef(ref)]; b.Ref != "" {
+		return b.Ref, b.local, nil
 	}
 
-	if j, err := i.join(ctx, s); err != nil || j.Ref != "" {
+	if j, err := i.joinPlatforms(ctx, s); err != nil || j.Ref != "" {
 		if i.dryRun { // no host has the index yet, and this one's part tells as much
 			img, _ = i.inspect(ctx, ref)
 		}
@@ -170,7 +170,7 @@ func (i *images) choose(ctx context.Context, s composefile.Service) (ref string,
 	}
 
 	img, err = i.inspect(ctx, ref)
-	if there := i.stack.service(s.Spec.Name); runs(there, ref) && (img == nil || !img.Metadata.LastTagTime.After(taggedAt(there))) {
+	if there := i.stack.service(s.Spec.Name); isPinnedFromTag(there, ref) && (img == nil || !img.Metadata.LastTagTime.After(taggedAt(there))) {
 		if ref = there.Spec.TaskTemplate.ContainerSpec.Image; img != nil && digestOf(img, ref) != image.DigestOf(ref).String() {
 			img = nil
 		}
@@ -178,8 +178,8 @@ func (i *images) choose(ctx context.Context, s composefile.Service) (ref string,
 	return ref, img, err
 }
 
-// pinned adds an image's digest to a tag. img may be nil.
-func pinned(ref string, img *mobyimage.InspectResponse) string {
+// pinnedRef adds an image's digest to a tag. img may be nil.
+func pinnedRef(ref string, img *mobyimage.InspectResponse) string {
 	if img == nil || image.DigestOf(ref) != "" || image.IsID(ref) {
 		return ref
 	}
@@ -187,12 +187,12 @@ func pinned(ref string, img *mobyimage.InspectResponse) string {
 }
 
 // inspect returns this host's image, or nil.
-func (i *images) inspect(ctx context.Context, ref string) (*mobyimage.InspectResponse, error) {
+func (i *imageResolver) inspect(ctx context.Context, ref string) (*mobyimage.InspectResponse, error) {
 	if img := i.stack.images[fullRef(ref)]; img != nil {
 		return img, nil
 	}
 
-	r, err := i.cl.ImageInspect(ctx, ref, client.ImageInspectWithManifests(true))
+	r, err := i.client.ImageInspect(ctx, ref, client.ImageInspectWithManifests(true))
 	if errdefs.IsNotFound(err) {
 		return nil, nil
 	}
@@ -212,7 +212,7 @@ func (d *deployer) inspectAll(ctx context.Context, refs []string, seen map[strin
 		if ref := fullRef(ref); ref != "" && seen[ref] == nil && found[ref] == nil {
 			r := new(client.ImageInspectResult)
 			found[ref] = r
-			asking.Go(func() { *r, _ = d.cl.ImageInspect(ctx, ref, client.ImageInspectWithManifests(true)) })
+			asking.Go(func() { *r, _ = d.client.ImageInspect(ctx, ref, client.ImageInspectWithManifests(true)) })
 		}
 	}
 
@@ -224,8 +224,8 @@ func (d *deployer) inspectAll(ctx context.Context, refs []string, seen map[strin
 	}
 }
 
-// mustInspect returns an image that has just arrived.
-func (i *images) mustInspect(ctx context.Context, ref string) (*mobyimage.InspectResponse, error) {
+// inspectNew returns an image that has just arrived.
+func (i *imageResolver) inspectNew(ctx context.Context, ref string) (*mobyimage.InspectResponse, error) {
 	clear(i.stack.images)
 	img, err := i.inspect(ctx, ref)
 	if err == nil && img == nil {
@@ -235,18 +235,18 @@ func (i *images) mustInspect(ctx context.Context, ref string) (*mobyimage.Inspec
 }
 
 // reserve keeps an image from being removed until the release has it. One that a service runs is safe already.
-func (i *images) reserve(ctx context.Context, ref string) error {
-	if i.dryRun || slices.ContainsFunc(i.stack.own(), func(s swarm.Service) bool { return s.Spec.TaskTemplate.ContainerSpec.Image == ref }) {
+func (i *imageResolver) reserve(ctx context.Context, ref string) error {
+	if i.dryRun || slices.ContainsFunc(i.stack.ownServices(), func(s swarm.Service) bool { return s.Spec.TaskTemplate.ContainerSpec.Image == ref }) {
 		return nil
 	}
-	if err := i.first(); err != nil {
+	if err := i.preflight(); err != nil {
 		return err
 	}
 	return i.claim.hold(ctx, i.stack, api.DeployNeeds{Images: []string{ref}})
 }
 
 // announce says that an image with some names is about to be built or pulled, and reports whether that is to happen.
-func (i *images) announce(verb string, refs ...string) (bool, error) {
+func (i *imageResolver) announce(verb string, refs ...string) (bool, error) {
 	var names []string
 	for _, ref := range refs {
 		names = append(names, api.ShortImage(ref))
@@ -258,16 +258,16 @@ func (i *images) announce(verb string, refs ...string) (bool, error) {
 		}
 		return false, nil
 	}
-	if err := i.first(); err != nil {
+	if err := i.preflight(); err != nil {
 		return false, err
 	}
 
-	fmt.Fprintf(i.c.Out, "%s%sing %s\n", strings.ToUpper(verb[:1]), verb[1:], strings.Join(names, ", "))
+	fmt.Fprintf(i.console.Out, "%s%sing %s\n", strings.ToUpper(verb[:1]), verb[1:], strings.Join(names, ", "))
 	return true, nil
 }
 
-// runs reports whether a service exists, and has an image that was pinned from the tag ref.
-func runs(s *swarm.Service, ref string) bool {
+// isPinnedFromTag reports whether a service exists, and has an image that was pinned from the tag ref.
+func isPinnedFromTag(s *swarm.Service, ref string) bool {
 	if s == nil || image.DigestOf(ref) != "" {
 		return false
 	}

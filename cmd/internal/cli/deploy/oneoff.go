@@ -12,7 +12,7 @@ import (
 
 // Only deploys some services and touches no other, as compose up -d --no-deps does.
 func Only(ctx context.Context, c *console.Console, files composefile.Options, services []string) error {
-	_, err := runDeploy(ctx, c, files, options{services: services, noDeps: true, early: true})
+	_, err := runDeploy(ctx, c, files, options{services: services, noDeps: true, returnWhenReady: true})
 	return err
 }
 
@@ -31,8 +31,8 @@ func (o OneOff) Prepare(ctx context.Context, c *console.Console, use func(*api.O
 		return err
 	}
 
-	return d.onStack(ctx, o.Project.Name, func(ctx context.Context, s *stack) error {
-		files, err := d.oneOff(ctx, o.Project, s, o.Service)
+	return d.withStack(ctx, o.Project.Name, func(ctx context.Context, s *stackState) error {
+		files, err := d.prepareOneOff(ctx, o.Project, s, o.Service)
 		if err != nil {
 			return err
 		}
@@ -40,8 +40,8 @@ func (o OneOff) Prepare(ctx context.Context, c *console.Console, use func(*api.O
 	})
 }
 
-func (d *deployer) oneOff(ctx context.Context, project *composefile.Project, s *stack, service string) (*api.OneOffFiles, error) {
-	site, err := d.site(project, s)
+func (d *deployer) prepareOneOff(ctx context.Context, project *composefile.Project, s *stackState, service string) (*api.OneOffFiles, error) {
+	site, err := d.resolveSite(project, s)
 	if err != nil {
 		return nil, err
 	}
@@ -72,21 +72,21 @@ func (d *deployer) oneOff(ctx context.Context, project *composefile.Project, s *
 	if err := d.claim.hold(ctx, s, needsOf(app)); err != nil {
 		return nil, err
 	}
-	if err := newImages(d, s).pinAll(ctx, app, &pinned); err != nil {
+	if err := newImageResolver(d, s).pinAll(ctx, app, &pinned); err != nil {
 		return nil, err
 	}
 
 	files := &api.OneOffFiles{Spec: pinned.Services[0].Spec, Secrets: app.Secrets, Configs: app.Configs}
 	app.Secrets, app.Configs = nil, nil // they travel with the request, and so leave nothing behind
-	for _, r := range d.missing(s, app, volumes) {
-		fmt.Fprintln(d.c.Out, "Creating", r.what)
+	for _, r := range d.missingResources(s, app, volumes) {
+		fmt.Fprintln(d.console.Out, "Creating", r.description)
 		if err := r.create(ctx); err != nil {
 			return nil, err
 		}
 	}
 
 	for _, note := range app.NotesOn([]string{files.Spec.Name}) {
-		fmt.Fprintln(d.c.Out, "Note:", note)
+		fmt.Fprintln(d.console.Out, "Note:", note)
 	}
 	return files, nil
 }

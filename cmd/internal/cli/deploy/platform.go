@@ -15,8 +15,8 @@ import (
 
 // otherPlatforms returns those of the hosts that have another processor than the one which the deploy talks to. Drained hosts, such
 // as witnesses, run nothing.
-func (s *stack) otherPlatforms() (out []string) {
-	own := s.node(s.self).Description.Platform
+func (s *stackState) otherPlatforms() (out []string) {
+	own := s.node(s.localNodeID).Description.Platform
 	for _, n := range s.nodes {
 		if p := n.Description.Platform; p != own && p.Architecture != "" && n.Spec.Availability != swarm.NodeAvailabilityDrain {
 			out = append(out, platforms.Format(platforms.Normalize(platforms.Platform{OS: p.OS, Architecture: p.Architecture})))
@@ -27,9 +27,9 @@ func (s *stack) otherPlatforms() (out []string) {
 	return slices.Compact(out)
 }
 
-// dropIdlePlatform removes a service's platform if it has no hosts to choose between. A new label would be an update, which runs a job
+// dropUnneededPlatform removes a service's platform if it has no hosts to choose between. A new label would be an update, which runs a job
 // again. A service that has it keeps it, since its hosts may only be drained.
-func (s *stack) dropIdlePlatform(spec *swarm.ServiceSpec) {
+func (s *stackState) dropUnneededPlatform(spec *swarm.ServiceSpec) {
 	there := s.service(spec.Name)
 	has := there != nil && there.Spec.Labels[api.LabelPlatform] == spec.Labels[api.LabelPlatform]
 	if !has && len(s.otherPlatforms()) == 0 {
@@ -37,12 +37,12 @@ func (s *stack) dropIdlePlatform(spec *swarm.ServiceSpec) {
 	}
 }
 
-// joinQuestion is what services with one image have in common, so that the hosts are asked once.
-type joinQuestion struct{ ref, current string }
+// joinKey is what services with one image have in common, so that the hosts are asked once.
+type joinKey struct{ ref, current string }
 
-// join returns the image that a service gets if hosts of several processors have each built its tag, or else nothing. As with any tag, a
+// joinPlatforms returns the image that a service gets if hosts of several processors have each built its tag, or else nothing. As with any tag, a
 // service keeps its image unless that was set later.
-func (i *images) join(ctx context.Context, s composefile.Service) (api.JoinedImage, error) {
+func (i *imageResolver) joinPlatforms(ctx context.Context, s composefile.Service) (api.JoinedImage, error) {
 	ref := s.Spec.TaskTemplate.ContainerSpec.Image
 	if image.DigestOf(ref) != "" || image.IsID(ref) || len(i.stack.otherPlatforms()) == 0 {
 		return api.JoinedImage{}, nil
@@ -52,18 +52,18 @@ func (i *images) join(ctx context.Context, s composefile.Service) (api.JoinedIma
 	}
 
 	there, current := i.stack.service(s.Spec.Name), ""
-	if runs(there, ref) {
+	if isPinnedFromTag(there, ref) {
 		current = there.Spec.TaskTemplate.ContainerSpec.Image
 	}
 
-	question := joinQuestion{ref, current}
-	j, asked := i.answers[question]
+	question := joinKey{ref, current}
+	j, asked := i.joinCache[question]
 	if !asked {
 		var err error
 		if j, err = i.cluster.ImageJoin(ctx, ref, current, i.dryRun); err != nil {
 			return j, err
 		}
-		i.answers[question] = j
+		i.joinCache[question] = j
 	}
 
 	if j.Ref != "" && current != "" && !j.Tagged.After(taggedAt(there)) {
@@ -73,28 +73,28 @@ func (i *images) join(ctx context.Context, s composefile.Service) (api.JoinedIma
 	return j, nil
 }
 
-// suits reports whether this host's image of ref will do for the platform that a service names, if it names one. Where that is only other
+// matchesPlatform reports whether this host's image of ref will do for the platform that a service names, if it names one. Where that is only other
 // hosts', any part of an index does: they take their own.
-func (i *images) suits(img *mobyimage.InspectResponse, ref, platform string) bool {
+func (i *imageResolver) matchesPlatform(img *mobyimage.InspectResponse, ref, platform string) bool {
 	want, err := platforms.Parse(platform)
 	if err != nil || platforms.Only(want).Match(platforms.Platform{OS: img.Os, Architecture: img.Architecture, Variant: img.Variant}) {
 		return true
 	}
 
-	index := image.DigestOf(pinned(ref, img))
+	index := image.DigestOf(pinnedRef(ref, img))
 	isPart := index != "" && len(img.Manifests) > 0 && img.Manifests[0].ID != index.String()
 	return isPart && slices.Contains(i.stack.otherPlatforms(), want.OS+"/"+image.Processor(want))
 }
 
-// downloadForeign fetches an image that only other hosts can run, and returns its pinned reference, or "". The deploy has to see it to
+// downloadForOtherPlatform fetches an image that only other hosts can run, and returns its pinned reference, or "". The deploy has to see it to
 // know its volumes. It goes by the digest, so that no tag here names what cannot run here.
-func (i *images) downloadForeign(ctx context.Context, ref string) string {
+func (i *imageResolver) downloadForOtherPlatform(ctx context.Context, ref string) string {
 	others := i.stack.otherPlatforms()
 	if len(others) == 0 {
 		return ""
 	}
 
-	ref, err := i.resolve(ctx, ref)
+	ref, err := i.resolveInRegistry(ctx, ref)
 	if err == nil {
 		err = i.reserve(ctx, ref)
 	}

@@ -26,11 +26,11 @@ func TestPlatformIsALabelOnlyAmongSeveralProcessors(t *testing.T) {
 		"two processors":       {other: host("x86_64", swarm.NodeAvailabilityActive), kept: true},
 		"its host is drained":  {other: host("x86_64", swarm.NodeAvailabilityDrain), there: []swarm.Service{{Spec: job()}}, kept: true},
 	} {
-		s := &stack{nodes: []swarm.Node{host("aarch64", swarm.NodeAvailabilityActive), c.other}, services: c.there}
-		s.self, s.nodes[0].ID = "self", "self"
+		s := &stackState{nodes: []swarm.Node{host("aarch64", swarm.NodeAvailabilityActive), c.other}, services: c.there}
+		s.localNodeID, s.nodes[0].ID = "self", "self"
 
 		spec := job()
-		s.dropIdlePlatform(&spec)
+		s.dropUnneededPlatform(&spec)
 		if _, kept := spec.Labels[api.LabelPlatform]; kept != c.kept {
 			t.Errorf("%s: the labels are %v", name, spec.Labels)
 		}

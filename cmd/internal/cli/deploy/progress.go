@@ -19,18 +19,18 @@ type progress struct {
 	paint    func(color, text string) string
 	size     func() (height, width uint) // nil for plain lines
 
-	lines   []*line
-	drawn   []string // the live lines that are on the screen
-	warned  int
-	undoing bool
+	lines         []*progressLine
+	drawn         []string // the live lines that are on the screen
+	warningsShown int
+	rollingBack   bool
 }
 
-// line is one service in one direction of a rollout.
-type line struct {
+// progressLine is one service in one direction of a rollout.
+type progressLine struct {
 	api.ServiceProgress
-	began    time.Time
-	elapsed  time.Duration
-	reported bool // its failure
+	began        time.Time
+	elapsed      time.Duration
+	failureShown bool // its failure
 }
 
 func newProgress(c *console.Console, plain bool) *progress {
@@ -42,31 +42,31 @@ func newProgress(c *console.Console, plain bool) *progress {
 }
 
 func (p *progress) show(r *api.StackRollout, now time.Time) {
-	if !p.undoing {
+	if !p.rollingBack {
 		p.update(r.Services, now)
 	}
 
-	for ; p.warned < len(r.Warnings); p.warned++ {
-		p.above(func() { fmt.Fprintln(p.err, "WARNING:", console.Printable(r.Warnings[p.warned])) })
+	for ; p.warningsShown < len(r.Warnings); p.warningsShown++ {
+		p.printAbove(func() { fmt.Fprintln(p.err, "WARNING:", console.Printable(r.Warnings[p.warningsShown])) })
 	}
 
-	if back := r.State == api.ReleaseRollingBack || r.State == api.ReleaseRolledBack || r.UndoError != ""; back && !p.undoing {
-		p.undoing, p.lines, p.drawn = true, nil, nil
+	if back := r.State == api.ReleaseRollingBack || r.State == api.ReleaseRolledBack || r.UndoError != ""; back && !p.rollingBack {
+		p.rollingBack, p.lines, p.drawn = true, nil, nil
 		fmt.Fprintln(p.out, "Rolling back")
 	}
-	if p.undoing {
+	if p.rollingBack {
 		p.update(r.Undone, now)
 	}
 }
 
 func (p *progress) update(services []api.ServiceProgress, now time.Time) {
 	for _, v := range services {
-		i := slices.IndexFunc(p.lines, func(l *line) bool { return l.Service == v.Service })
+		i := slices.IndexFunc(p.lines, func(l *progressLine) bool { return l.Service == v.Service })
 		if i < 0 && v.Action == api.ActionKeep && (v.Done || v.Status == "") {
 			continue
 		}
 		if i < 0 {
-			i, p.lines = len(p.lines), append(p.lines, &line{})
+			i, p.lines = len(p.lines), append(p.lines, &progressLine{})
 		}
 
 		l := p.lines[i]
@@ -74,11 +74,11 @@ func (p *progress) update(services []api.ServiceProgress, now time.Time) {
 		if p.size == nil && v.Status != l.Status && v.Status != "" {
 			fmt.Fprintf(p.out, "%s: %s\n", v.Service, v.Status)
 		}
-		l.take(v, now)
+		l.update(v, now)
 
-		if f := v.Failure; f != nil && f.Host != "" && !l.reported {
-			l.reported = true
-			p.above(func() {
+		if f := v.Failure; f != nil && f.Host != "" && !l.failureShown {
+			l.failureShown = true
+			p.printAbove(func() {
 				fmt.Fprintf(p.err, "A replica of %s failed on %s: %s\n%s", v.Service, f.Host, console.Printable(f.Why), failure.Log(f.Log))
 			})
 		}
@@ -86,8 +86,8 @@ func (p *progress) update(services []api.ServiceProgress, now time.Time) {
 	p.draw()
 }
 
-// take notes a service's state. Its time runs from its turn until it is done.
-func (l *line) take(v api.ServiceProgress, now time.Time) {
+// update notes a service's state. Its time runs from its turn until it is done.
+func (l *progressLine) update(v api.ServiceProgress, now time.Time) {
 	if v.Begun && l.began.IsZero() {
 		l.began = now
 	}
@@ -97,16 +97,16 @@ func (l *line) take(v api.ServiceProgress, now time.Time) {
 	l.ServiceProgress = v
 }
 
-// above prints text that stays, in the place of the live lines.
-func (p *progress) above(write func()) {
-	fmt.Fprint(p.out, erase(len(p.drawn)))
+// printAbove prints text that stays, in the place of the live lines.
+func (p *progress) printAbove(write func()) {
+	fmt.Fprint(p.out, eraseLines(len(p.drawn)))
 	p.drawn = nil
 	write()
 	p.draw()
 }
 
-// erase returns the sequence that clears the last lines.
-func erase(lines int) string {
+// eraseLines returns the sequence that clears the last lines.
+func eraseLines(lines int) string {
 	if lines == 0 {
 		return ""
 	}
@@ -121,7 +121,7 @@ func (p *progress) draw() {
 
 	height, width := p.size()
 	if next := p.render(int(height), int(width)); !slices.Equal(next, p.drawn) {
-		fmt.Fprint(p.out, erase(len(p.drawn))+strings.Join(next, ""))
+		fmt.Fprint(p.out, eraseLines(len(p.drawn))+strings.Join(next, ""))
 		p.drawn = next
 	}
 }
@@ -131,7 +131,7 @@ func (p *progress) draw() {
 func (p *progress) render(height, width int) (out []string) {
 	shown, names := slices.Clone(p.lines), 0
 	for len(shown) >= max(height, 2) {
-		i := max(slices.IndexFunc(shown, func(l *line) bool { return l.Done }), 0)
+		i := max(slices.IndexFunc(shown, func(l *progressLine) bool { return l.Done }), 0)
 		shown = slices.Delete(shown, i, i+1)
 	}
 	for _, l := range shown {

@@ -5,8 +5,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/pkg/mounts"
 )
 
-// renames lists the services that would run beside their former selves.
-func renames(s *stack, app *composefile.Application, orphans []string) (out []string) {
+// renameConflicts lists the services that would run beside their former selves.
+func renameConflicts(s *stackState, app *composefile.Application, orphans []string) (out []string) {
 	for _, want := range app.Services {
 		for _, name := range orphans {
 			if err := mounts.CheckRename(s.service(name).Spec, want.Spec); err != nil && s.service(want.Spec.Name) == nil {

@@ -20,10 +20,10 @@ func TestRenameNeedsPrune(t *testing.T) {
 		{mount.Mount{Source: "/srv/pg", Target: "/d"}, mount.Mount{Source: "pg", Target: "/d", VolumeOptions: onDevice}, 1},
 		{data, mount.Mount{Source: "data", Target: "/backup"}, 0}, {data, mount.Mount{Source: "data", Target: "/d", ReadOnly: true}, 0},
 	} {
-		s := stackOf(want("db", mounting(c.old)))
-		app := &composefile.Application{Services: []composefile.Service{{Spec: want("postgres", mounting(c.next)).Spec}}}
+		s := stackOf(serviceOf("db", mounting(c.old)))
+		app := &composefile.Application{Services: []composefile.Service{{Spec: serviceOf("postgres", mounting(c.next)).Spec}}}
 		app.Services[0].Spec.TaskTemplate.ContainerSpec.Image = "shop-postgres" // what is built has its service's name
-		if got := renames(s, app, orphansOf(s, app)); len(got) != c.refused {
+		if got := renameConflicts(s, app, orphanedServices(s, app)); len(got) != c.refused {
 			t.Errorf("%+v: %q", c, got)
 		}
 	}

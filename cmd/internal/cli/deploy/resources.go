@@ -18,7 +18,7 @@ import (
 )
 
 // existingVolumes returns which of the volumes exist. It asks other hosts only for those that no replica is bound to.
-func (d *deployer) existingVolumes(ctx context.Context, s *stack, volumes []composefile.Volume) (map[string]bool, error) {
+func (d *deployer) existingVolumes(ctx context.Context, s *stackState, volumes []composefile.Volume) (map[string]bool, error) {
 	exists := map[string]bool{}
 	for _, b := range s.bindings {
 		exists[b.Volume] = true
@@ -27,7 +27,7 @@ func (d *deployer) existingVolumes(ctx context.Context, s *stack, volumes []comp
 		return exists, nil
 	}
 
-	here, err := d.cl.VolumeList(ctx, client.VolumeListOptions{})
+	here, err := d.client.VolumeList(ctx, client.VolumeListOptions{})
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +39,7 @@ func (d *deployer) existingVolumes(ctx context.Context, s *stack, volumes []comp
 		for _, n := range s.nodes {
 			host := n.Description.Hostname
 			fills := v.Host == host // an interrupted deploy may have done so
-			if exists[v.Name] || n.ID == s.self || !fills && (!v.External || n.Status.State != swarm.NodeStateReady) {
+			if exists[v.Name] || n.ID == s.localNodeID || !fills && (!v.External || n.Status.State != swarm.NodeStateReady) {
 				continue
 			}
 
@@ -55,21 +55,21 @@ func (d *deployer) existingVolumes(ctx context.Context, s *stack, volumes []comp
 	return exists, nil
 }
 
-func (d *deployer) clientOn(s *stack, host string) (*client.Client, error) {
-	if s.node(host).ID == s.self {
-		return d.cl, nil
+func (d *deployer) clientOn(s *stackState, host string) (*client.Client, error) {
+	if s.node(host).ID == s.localNodeID {
+		return d.client, nil
 	}
-	return d.c.ClientOn(host)
+	return d.console.ClientOn(host)
 }
 
 // resource is something that a deploy creates before its services.
 type resource struct {
-	what   string // for the plan; empty if the services' changes say it all
-	create func(context.Context) error
+	description string // for the plan; empty if the services' changes say it all
+	create      func(context.Context) error
 }
 
-// missing returns what an application needs and the stack lacks. Creating a resource adds it to the stack.
-func (d *deployer) missing(s *stack, app *composefile.Application, volumes map[string]bool) (out []resource) {
+// missingResources returns what an application needs and the stack lacks. Creating a resource adds it to the stack.
+func (d *deployer) missingResources(s *stackState, app *composefile.Application, volumes map[string]bool) (out []resource) {
 	for _, n := range app.Networks {
 		if s.network(n.Name) == nil {
 			out = append(out, resource{"network " + n.Name, func(ctx context.Context) error { return d.createNetwork(ctx, s, n) }})
@@ -78,7 +78,7 @@ func (d *deployer) missing(s *stack, app *composefile.Application, volumes map[s
 
 	for _, v := range app.Volumes {
 		if v.Seed != nil && !volumes[v.Name] {
-			out = append(out, resource{"volume " + v.Name + " from " + v.Path, func(ctx context.Context) error { return d.seed(ctx, s, v) }})
+			out = append(out, resource{"volume " + v.Name + " from " + v.Path, func(ctx context.Context) error { return d.seedVolume(ctx, s, v) }})
 		}
 	}
 
@@ -96,19 +96,19 @@ func (d *deployer) missing(s *stack, app *composefile.Application, volumes map[s
 	return out
 }
 
-func (d *deployer) createNetwork(ctx context.Context, s *stack, n composefile.Network) error {
-	r, err := d.cl.NetworkCreate(ctx, n.Name, n.Options)
+func (d *deployer) createNetwork(ctx context.Context, s *stackState, n composefile.Network) error {
+	r, err := d.client.NetworkCreate(ctx, n.Name, n.Options)
 	if err != nil {
 		return fmt.Errorf("create network %s: %w", n.Name, err)
 	}
 
-	d.c.Warn(r.Warning)
+	d.console.Warn(r.Warning)
 	s.networks = append(s.networks, network.Summary{Network: network.Network{ID: r.ID, Name: n.Name, Labels: n.Options.Labels}})
 	return nil
 }
 
-// seed fills a new volume. An import that fails leaves none, so the next deploy starts over.
-func (d *deployer) seed(ctx context.Context, s *stack, v composefile.Volume) error {
+// seedVolume fills a new volume. An import that fails leaves none, so the next deploy starts over.
+func (d *deployer) seedVolume(ctx context.Context, s *stackState, v composefile.Volume) error {
 	cl, err := d.clientOn(s, v.Host)
 	if err != nil {
 		return err
@@ -118,15 +118,15 @@ func (d *deployer) seed(ctx context.Context, s *stack, v composefile.Volume) err
 	defer r.Close()
 	go func() { w.CloseWithError(v.Seed(w)) }()
 
-	if err := clusterapi.New(cl).VolumeImport(ctx, v.Name, v.Labels(), d.c.WithProgress(r)); err != nil {
+	if err := clusterapi.New(cl).VolumeImport(ctx, v.Name, v.Labels(), d.console.WithProgress(r)); err != nil {
 		return fmt.Errorf("copy %s to volume %s: %w", v.Path, v.Name, err)
 	}
 	return nil
 }
 
-func (d *deployer) createSecret(ctx context.Context, s *stack, spec swarm.SecretSpec) error {
-	spec.Labels = asFile(spec.Labels)
-	r, err := d.cl.SecretCreate(ctx, client.SecretCreateOptions{Spec: spec})
+func (d *deployer) createSecret(ctx context.Context, s *stackState, spec swarm.SecretSpec) error {
+	spec.Labels = withFileRole(spec.Labels)
+	r, err := d.client.SecretCreate(ctx, client.SecretCreateOptions{Spec: spec})
 	if err != nil {
 		return fmt.Errorf("create secret %s: %w", spec.Name, err)
 	}
@@ -135,9 +135,9 @@ func (d *deployer) createSecret(ctx context.Context, s *stack, spec swarm.Secret
 	return nil
 }
 
-func (d *deployer) createConfig(ctx context.Context, s *stack, spec swarm.ConfigSpec) error {
-	spec.Labels = asFile(spec.Labels)
-	r, err := d.cl.ConfigCreate(ctx, client.ConfigCreateOptions{Spec: spec})
+func (d *deployer) createConfig(ctx context.Context, s *stackState, spec swarm.ConfigSpec) error {
+	spec.Labels = withFileRole(spec.Labels)
+	r, err := d.client.ConfigCreate(ctx, client.ConfigCreateOptions{Spec: spec})
 	if err != nil {
 		return fmt.Errorf("create config %s: %w", spec.Name, err)
 	}
@@ -146,7 +146,7 @@ func (d *deployer) createConfig(ctx context.Context, s *stack, spec swarm.Config
 	return nil
 }
 
-func asFile(labels map[string]string) map[string]string {
+func withFileRole(labels map[string]string) map[string]string {
 	out := map[string]string{api.LabelDeploy: api.RoleFile}
 	maps.Copy(out, labels)
 	return out

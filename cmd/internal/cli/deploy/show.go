@@ -19,8 +19,8 @@ import (
 
 // showPlan prints what a deploy will do. skipped are the builds and pulls that a dry run has left out.
 func (d *deployer) showPlan(stack string, p api.StackPlan, skipped []string, resources []resource, notes []string) {
-	out := d.c.Out
-	if !changes(p) && len(skipped) == 0 && len(d.copies) == 0 {
+	out := d.console.Out
+	if !hasChanges(p) && len(skipped) == 0 && len(d.scheduleChanges) == 0 {
 		fmt.Fprintf(out, "Plan for %s: no changes\n", stack)
 	} else {
 		fmt.Fprintf(out, "Plan for %s:\n", stack)
@@ -33,21 +33,21 @@ func (d *deployer) showPlan(stack string, p api.StackPlan, skipped []string, res
 }
 
 func (d *deployer) showSteps(p api.StackPlan, skipped []string, resources []resource) {
-	out := d.c.Out
+	out := d.console.Out
 	for _, what := range skipped {
 		verb, ref, _ := strings.Cut(what, " ")
 		fmt.Fprintf(out, "  %-8s image %s, and update its services if it changes\n", verb, ref)
 	}
 	for _, r := range resources {
-		if r.what != "" {
-			fmt.Fprintf(out, "  %-8s %s\n", api.ActionCreate, r.what)
+		if r.description != "" {
+			fmt.Fprintf(out, "  %-8s %s\n", api.ActionCreate, r.description)
 		}
 	}
 	for _, name := range p.Empty {
 		fmt.Fprintf(out, "  %-8s volume %s (empty)\n", api.ActionCreate, name)
 	}
 
-	for _, c := range d.copies {
+	for _, c := range d.scheduleChanges {
 		verb := api.ActionCreate
 		if c.Ends() {
 			verb = api.ActionRemove
@@ -66,14 +66,14 @@ func (d *deployer) showSteps(p api.StackPlan, skipped []string, resources []reso
 }
 
 // showAddresses prints where the stack's services answer.
-func (d *deployer) showAddresses(s *stack) {
-	services := s.own()
+func (d *deployer) showAddresses(s *stackState) {
+	services := s.ownServices()
 	slices.SortFunc(services, func(a, b swarm.Service) int { return cmp.Compare(a.Spec.Name, b.Spec.Name) })
 
-	w := tabwriter.NewWriter(d.c.Out, 0, 0, 3, ' ', 0)
+	w := tabwriter.NewWriter(d.console.Out, 0, 0, 3, ' ', 0)
 	for _, v := range services {
 		for _, a := range s.addressesOf(&v) {
-			fmt.Fprintf(w, "  %s\t%s\t%s\n", v.Spec.Name, a, a.where)
+			fmt.Fprintf(w, "  %s\t%s\t%s\n", v.Spec.Name, a, a.hosts)
 		}
 	}
 	w.Flush()
@@ -82,21 +82,21 @@ func (d *deployer) showAddresses(s *stack) {
 // showRoutes prints the addresses of the stack's routes, once they answer.
 func (d *deployer) showRoutes(ctx context.Context) {
 	patience := route.Patience
-	if d.early {
+	if d.returnWhenReady {
 		patience = route.Haste
 	}
-	route.Await(ctx, d.cluster, d.c.Out, d.c.Err, d.deployed, patience)
+	route.Await(ctx, d.cluster, d.console.Out, d.console.Err, d.deployed, patience)
 }
 
-func wanted(t swarm.Task) bool {
+func isDesired(t swarm.Task) bool {
 	return t.DesiredState != swarm.TaskStateShutdown && t.DesiredState != swarm.TaskStateRemove
 }
 
-// complaints returns what is wrong with replicas that run, such as a port that some host could not open.
-func complaints(s *stack) (out []string) {
-	for _, v := range s.own() {
+// taskWarnings returns what is wrong with replicas that run, such as a port that some host could not open.
+func taskWarnings(s *stackState) (out []string) {
+	for _, v := range s.ownServices() {
 		for _, t := range s.tasksOf(&v) {
-			if t.Status.State == swarm.TaskStateRunning && wanted(t) && t.Status.Err != "" {
+			if t.Status.State == swarm.TaskStateRunning && isDesired(t) && t.Status.Err != "" {
 				out = append(out, v.Spec.Name+": "+t.Status.Err)
 			}
 		}
@@ -111,7 +111,7 @@ type address struct {
 	ip          string
 	first, last uint32
 	protocol    network.IPProtocol
-	where       string
+	hosts       string
 }
 
 func (a address) String() string {
@@ -126,31 +126,31 @@ func (a address) String() string {
 }
 
 // addressesOf returns where a service answers. The host that was asked stands for all.
-func (s *stack) addressesOf(v *swarm.Service) []address {
+func (s *stackState) addressesOf(v *swarm.Service) []address {
 	var all []address
 	for _, p := range v.Endpoint.Ports {
 		if p.PublishMode != swarm.PortConfigPublishModeHost {
-			all = append(all, address{s.node(s.self).Status.Addr, p.PublishedPort, p.PublishedPort, p.Protocol, "and on every other host"})
+			all = append(all, address{s.node(s.localNodeID).Status.Addr, p.PublishedPort, p.PublishedPort, p.Protocol, "and on every other host"})
 		}
 	}
 
 	for _, t := range s.tasksOf(v) {
-		if t.Status.State != swarm.TaskStateRunning || !wanted(t) {
+		if t.Status.State != swarm.TaskStateRunning || !isDesired(t) {
 			continue
 		}
 
 		host := s.node(t.NodeID)
 		for _, p := range t.Status.PortStatus.Ports {
-			if p.PublishMode == swarm.PortConfigPublishModeHost && opensOnAll(v, p) {
+			if p.PublishMode == swarm.PortConfigPublishModeHost && isOpenOnAllAddresses(v, p) {
 				all = append(all, address{host.Status.Addr, p.PublishedPort, p.PublishedPort, p.Protocol, "on " + host.Description.Hostname})
 			}
 		}
 		all = append(all, boundPorts(t, host.Description.Hostname)...)
 	}
-	return merged(all)
+	return mergePortRanges(all)
 }
 
-func opensOnAll(s *swarm.Service, open swarm.PortConfig) bool {
+func isOpenOnAllAddresses(s *swarm.Service, open swarm.PortConfig) bool {
 	return slices.ContainsFunc(s.Endpoint.Spec.Ports, func(p swarm.PortConfig) bool {
 		return p.PublishMode == open.PublishMode && p.TargetPort == open.TargetPort && cmp.Or(p.Protocol, network.TCP) == open.Protocol
 	})
@@ -175,14 +175,14 @@ func boundPorts(t swarm.Task, host string) (out []address) {
 	return out
 }
 
-// merged sorts addresses, and joins neighbouring ports into ranges.
-func merged(all []address) (out []address) {
+// mergePortRanges sorts addresses, and joins neighbouring ports into ranges.
+func mergePortRanges(all []address) (out []address) {
 	slices.SortFunc(all, func(a, b address) int {
-		return cmp.Or(cmp.Compare(a.where, b.where), cmp.Compare(a.ip, b.ip), cmp.Compare(a.protocol, b.protocol), cmp.Compare(a.first, b.first))
+		return cmp.Or(cmp.Compare(a.hosts, b.hosts), cmp.Compare(a.ip, b.ip), cmp.Compare(a.protocol, b.protocol), cmp.Compare(a.first, b.first))
 	})
 
 	for _, a := range all {
-		if n := len(out) - 1; n >= 0 && out[n].ip == a.ip && out[n].protocol == a.protocol && out[n].where == a.where && out[n].last+1 >= a.first {
+		if n := len(out) - 1; n >= 0 && out[n].ip == a.ip && out[n].protocol == a.protocol && out[n].hosts == a.hosts && out[n].last+1 >= a.first {
 			out[n].last = a.last
 		} else {
 			out = append(out, a)

@@ -16,13 +16,13 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 )
 
-// compare adds what a plan leaves different from the files to an application's list. What cannot be found out is on it too.
-func compare(s *stack, app *composefile.Application, p api.StackPlan, surveys []*survey) {
+// reportUnapplied adds what a plan leaves different from the files to an application's list. What cannot be found out is on it too.
+func reportUnapplied(s *stackState, app *composefile.Application, p api.StackPlan, surveys []*hostInspection) {
 	for _, n := range s.networks {
 		app.CompareNetwork(n.Network)
 	}
 	for _, v := range surveys {
-		v.report(app, p)
+		v.reportUnapplied(app, p)
 	}
 
 	for _, v := range app.Services {
@@ -33,9 +33,9 @@ func compare(s *stack, app *composefile.Application, p api.StackPlan, surveys []
 }
 
 // completedAt returns when a one-shot service has last completed, or the zero time if it runs, or will by its schedule.
-func (s *stack) completedAt(name string) (last time.Time) {
+func (s *stackState) completedAt(name string) (last time.Time) {
 	there := s.service(name)
-	if there == nil || api.Scheduled(&there.Spec) || slices.ContainsFunc(s.tasksOf(there), runsNow) {
+	if there == nil || api.Scheduled(&there.Spec) || slices.ContainsFunc(s.tasksOf(there), isRunning) {
 		return last
 	}
 
@@ -47,8 +47,8 @@ func (s *stack) completedAt(name string) (last time.Time) {
 	return last
 }
 
-// compareLeftOut plans the services that exist under a profile that is off, and those that the command does not name.
-func (d *deployer) compareLeftOut(ctx context.Context, project *composefile.Project, site composefile.Site, s *stack, app *composefile.Application) error {
+// reportExcludedServices plans the services that exist under a profile that is off, and those that the command does not name.
+func (d *deployer) reportExcludedServices(ctx context.Context, project *composefile.Project, site composefile.Site, s *stackState, app *composefile.Application) error {
 	var names []string
 	for _, name := range slices.Sorted(maps.Keys(project.Model().AllServices())) {
 		full := project.FullName(name)
@@ -73,7 +73,7 @@ func (d *deployer) compareLeftOut(ctx context.Context, project *composefile.Proj
 	dry.dryRun, dry.pull, dry.forceBuild = true, "", false
 	dry.renewAnonymous, dry.switchStorage = false, false
 	req := api.StackDeploy{Spec: &api.ReleaseSpec{}, DryRun: true}
-	images := newImages(&dry, s)
+	images := newImageResolver(&dry, s)
 	if err := images.pinAll(ctx, whole.Select(all, names, true), req.Spec); err != nil {
 		return err
 	}
@@ -105,8 +105,8 @@ func stepOf(p api.StackPlan, service string) api.PlanStep {
 	return api.PlanStep{Action: api.ActionKeep}
 }
 
-// report adds to what is not applied.
-func (v *survey) report(app *composefile.Application, p api.StackPlan) {
+// reportUnapplied adds to what is not applied.
+func (v *hostInspection) reportUnapplied(app *composefile.Application, p api.StackPlan) {
 	if v.err != nil {
 		app.Omit("cannot tell whether the volumes and mounts on %s are as in the files: %s", v.host, apierror.Sentence(v.err))
 	}
@@ -120,8 +120,8 @@ func (v *survey) report(app *composefile.Application, p api.StackPlan) {
 	}
 }
 
-// outcome returns a deploy's last sentence, which does not hide what it has left different from the files.
-func outcome(stack string, changed bool, unapplied int) string {
+// resultMessage returns a deploy's last sentence, which does not hide what it has left different from the files.
+func resultMessage(stack string, changed bool, unapplied int) string {
 	state := "is deployed"
 	switch {
 	case changed:
@@ -130,10 +130,10 @@ func outcome(stack string, changed bool, unapplied int) string {
 	default:
 		state = "is unchanged"
 	}
-	return stack + " " + state + "." + reminder(unapplied)
+	return stack + " " + state + "." + unappliedReminder(unapplied)
 }
 
-func reminder(unapplied int) string {
+func unappliedReminder(unapplied int) string {
 	switch unapplied {
 	case 0:
 		return ""

@@ -56,10 +56,10 @@ func NewUpCommand(c *console.Console, files *composefile.Options, follow Follow)
 				return errors.New("--wait-timeout cannot be negative")
 			}
 			if progress := cmd.Parent().Flags().Lookup("progress"); progress != nil {
-				o.plain = slices.Contains([]string{"plain", "quiet"}, progress.Value.String())
+				o.plainProgress = slices.Contains([]string{"plain", "quiet"}, progress.Value.String())
 			}
 
-			o.services, o.early, o.timeout = services, !wait, time.Duration(seconds)*time.Second
+			o.services, o.returnWhenReady, o.timeout = services, !wait, time.Duration(seconds)*time.Second
 			project, err := runDeploy(cmd.Context(), c, *files, o)
 			if err != nil || detach || wait || o.dryRun {
 				return err
@@ -72,7 +72,7 @@ func NewUpCommand(c *console.Console, files *composefile.Options, follow Follow)
 				}
 				services = selected.ServiceNames()
 			}
-			if services = followed(project.ServiceNames(), services, attach, detached); len(services) == 0 && len(detached) > 0 {
+			if services = servicesToFollow(project.ServiceNames(), services, attach, detached); len(services) == 0 && len(detached) > 0 {
 				return nil
 			}
 			return follow(cmd.Context(), project, services)
@@ -93,14 +93,14 @@ func NewUpCommand(c *console.Console, files *composefile.Options, follow Follow)
 
 	fs.StringP("timeout", "t", "", "")
 	fs.String("exit-code-from", "", "")
-	acceptFlags(fs, slices.Collect(maps.Keys(unsupportedUpFlags()))...)
-	acceptFlags(fs, "quiet-pull", "quiet-build", "menu", "yes")
+	addHiddenFlags(fs, slices.Collect(maps.Keys(unsupportedUpFlags()))...)
+	addHiddenFlags(fs, "quiet-pull", "quiet-build", "menu", "yes")
 	_ = cmd.RegisterFlagCompletionFunc("home", complete.Hosts(c))
 	return cmd
 }
 
-// followed returns the services whose logs compose up prints. Without any of the lists it returns nil, for all.
-func followed(all, named, attach, detached []string) []string {
+// servicesToFollow returns the services whose logs compose up prints. Without any of the lists it returns nil, for all.
+func servicesToFollow(all, named, attach, detached []string) []string {
 	if len(attach) > 0 {
 		named = attach
 	}

@@ -12,25 +12,25 @@ import (
 )
 
 const (
-	// lookEvery is how often a deploy asks how its rollout is doing.
-	lookEvery = 50 * time.Millisecond
-	// patience is how long it goes without an answer, as during a daemon's restart.
-	patience = time.Minute
+	// rolloutPollInterval is how often a deploy asks how its rollout is doing.
+	rolloutPollInterval = 50 * time.Millisecond
+	// unreachableTimeout is how long it goes without an answer, as during a daemon's restart.
+	unreachableTimeout = time.Minute
 )
 
-// follow calls until with each state of a rollout, and returns the one for which that reports true.
-func (d *deployer) follow(ctx context.Context, stack string, r *api.StackRollout, until func(*api.StackRollout) bool) (*api.StackRollout, error) {
+// pollRollout calls until with each state of a rollout, and returns the one for which that reports true.
+func (d *deployer) pollRollout(ctx context.Context, stack string, r *api.StackRollout, until func(*api.StackRollout) bool) (*api.StackRollout, error) {
 	for answered := time.Now(); !until(r); {
-		if !wait.Sleep(ctx, lookEvery) {
+		if !wait.Sleep(ctx, rolloutPollInterval) {
 			return nil, ctx.Err()
 		}
 
-		attempt, cancel := context.WithTimeout(ctx, patience)
+		attempt, cancel := context.WithTimeout(ctx, unreachableTimeout)
 		s, err := d.cluster.Stack(attempt, stack)
 		cancel()
 
 		switch {
-		case err != nil && time.Since(answered) > patience:
+		case err != nil && time.Since(answered) > unreachableTimeout:
 			return nil, fmt.Errorf("%w\nThe cluster goes on with release %d: minictl stack history %s says how that has ended", err, r.Release, stack)
 		case err != nil:
 			continue
@@ -44,25 +44,25 @@ func (d *deployer) follow(ctx context.Context, stack string, r *api.StackRollout
 	return r, nil
 }
 
-// watch shows a rollout until it has ended, or until its replicas are ready if the command is not to wait. It returns why that has failed.
-func (d *deployer) watch(ctx context.Context, stack string, begun *api.StackRollout) (*api.StackRollout, error) {
-	p := newProgress(d.c, d.plain)
-	r, err := d.follow(ctx, stack, begun, func(r *api.StackRollout) bool {
+// watchRollout shows a rollout until it has ended, or until its replicas are ready if the command is not to wait. It returns why that has failed.
+func (d *deployer) watchRollout(ctx context.Context, stack string, begun *api.StackRollout) (*api.StackRollout, error) {
+	p := newProgress(d.console, d.plainProgress)
+	r, err := d.pollRollout(ctx, stack, begun, func(r *api.StackRollout) bool {
 		p.show(r, time.Now())
-		return r.State.Ended() || r.Ready && d.early
+		return r.State.Ended() || r.Ready && d.returnWhenReady
 	})
 	if ctx.Err() != nil {
-		fmt.Fprintf(d.c.Err, "Interrupted. The cluster goes on with release %d: repeat the command to watch it, or run minictl stack rollback %s\n",
+		fmt.Fprintf(d.console.Err, "Interrupted. The cluster goes on with release %d: repeat the command to watch it, or run minictl stack rollback %s\n",
 			begun.Release, stack)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return r, verdict(stack, r)
+	return r, rolloutError(stack, r)
 }
 
-// verdict returns the error of a rollout that has not succeeded.
-func verdict(stack string, r *api.StackRollout) error {
+// rolloutError returns the error of a rollout that has not succeeded.
+func rolloutError(stack string, r *api.StackRollout) error {
 	switch {
 	case r.State == api.ReleaseRolledBack:
 		return errors.New(r.Error + "\nThe stack was rolled back")
@@ -75,7 +75,7 @@ func verdict(stack string, r *api.StackRollout) error {
 	return nil
 }
 
-// changes reports whether a plan does anything.
-func changes(p api.StackPlan) bool {
+// hasChanges reports whether a plan does anything.
+func hasChanges(p api.StackPlan) bool {
 	return slices.ContainsFunc(p.Steps, func(s api.PlanStep) bool { return s.Action != api.ActionKeep })
 }

@@ -18,7 +18,7 @@ func TestAWitnessHasNoVolumes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := (&survey{names: []string{"shop_data"}}).fill(t.Context(), cl); err != nil {
+	if err := (&hostInspection{volumeNames: []string{"shop_data"}}).load(t.Context(), cl); err != nil {
 		t.Error(err)
 	}
 }

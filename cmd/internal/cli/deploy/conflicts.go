@@ -13,9 +13,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 )
 
-// conflicts lists what in the cluster is in an application's way, or missing. volumes are the names of those that exist.
+// findConflicts lists what in the cluster is in an application's way, or missing. volumes are the names of those that exist.
 // The daemon adds the services that are, and what concerns data.
-func conflicts(s *stack, app *composefile.Application, volumes map[string]bool, remains map[string]api.Remains) (out []string) {
+func findConflicts(s *stackState, app *composefile.Application, volumes map[string]bool, remains map[string]api.Remains) (out []string) {
 	left := slices.Collect(maps.Values(remains))
 	// While compose has containers the daemon advises docker compose down, after what must be saved first.
 	composed := slices.ContainsFunc(left, func(r api.Remains) bool { return len(r.Containers) > 0 })
@@ -36,14 +36,14 @@ func conflicts(s *stack, app *composefile.Application, volumes map[string]bool, 
 	}
 
 	for _, want := range app.Services {
-		out = append(out, missingFiles(s, app, want)...)
+		out = append(out, missingSecretsAndConfigs(s, app, want)...)
 	}
 
 	slices.Sort(out)
 	return slices.Compact(out)
 }
 
-func networkConflict(s *stack, n composefile.Network) string {
+func networkConflict(s *stackState, n composefile.Network) string {
 	there := s.network(n.Name)
 	switch {
 	case there == nil && n.External:
@@ -77,7 +77,7 @@ func networkConflict(s *stack, n composefile.Network) string {
 }
 
 // encryptedNetworks returns the new networks that ask for encryption. As in docker, the option needs no value.
-func encryptedNetworks(s *stack, app *composefile.Application) (names []string) {
+func encryptedNetworks(s *stackState, app *composefile.Application) (names []string) {
 	for _, n := range app.Networks {
 		text, given := n.Options.Options["encrypted"]
 		if on, err := strconv.ParseBool(text); given && (on || err != nil) && s.network(n.Name) == nil {
@@ -93,8 +93,8 @@ func hasSubnets(has network.IPAM, wanted []network.IPAMConfig) bool {
 	})
 }
 
-// missingFiles lists the external secrets and configs of a service that do not exist.
-func missingFiles(s *stack, app *composefile.Application, want composefile.Service) (out []string) {
+// missingSecretsAndConfigs lists the external secrets and configs of a service that do not exist.
+func missingSecretsAndConfigs(s *stackState, app *composefile.Application, want composefile.Service) (out []string) {
 	own := map[string]bool{}
 	for _, v := range app.Secrets {
 		own["secret "+v.Name] = true

@@ -13,13 +13,13 @@ import (
 	"github.com/minictl/minictl/cmd/internal/pkg/sparse"
 )
 
-// news returns the services whose notes may have changed with a release: not those that get only new replicas, code, variables or secrets.
-func news(s *stack, r *api.ReleaseSpec, p api.StackPlan) (names []string) {
+// changedNoteSubjects returns the services whose notes may have changed with a release: not those that get only new replicas, code, variables or secrets.
+func changedNoteSubjects(s *stackState, r *api.ReleaseSpec, p api.StackPlan) (names []string) {
 	for _, v := range r.Services {
 		name, there := v.Spec.Name, s.service(v.Spec.Name)
 		switch action := stepOf(p, name).Action; {
 		case action == api.ActionKeep, action == api.ActionRestart:
-		case there == nil || settingsOf(s.byName(there.Spec)) != settingsOf(v.Spec):
+		case there == nil || settingsFingerprint(s.withNetworkNames(there.Spec)) != settingsFingerprint(v.Spec):
 			names = append(names, name)
 		default:
 			names = append(names, composefile.BuildOf(name))
@@ -28,8 +28,8 @@ func news(s *stack, r *api.ReleaseSpec, p api.StackPlan) (names []string) {
 	return names
 }
 
-// settingsOf returns a text for the parts of a spec that notes are about. It leaves out the defaults that the daemon fills in.
-func settingsOf(spec swarm.ServiceSpec) string {
+// settingsFingerprint returns a text for the parts of a spec that notes are about. It leaves out the defaults that the daemon fills in.
+func settingsFingerprint(spec swarm.ServiceSpec) string {
 	t, c := spec.TaskTemplate, spec.TaskTemplate.ContainerSpec
 	parts := []string{
 		sparse.JSON(c.Mounts), sparse.JSON(c.Healthcheck), sparse.JSON(t.Networks), sparse.JSON(spec.Mode.Replicated),

@@ -17,8 +17,8 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// stack is what the cluster holds, as far as one stack depends on it.
-type stack struct {
+// stackState is what the cluster holds, as far as one stackState depends on it.
+type stackState struct {
 	api.Stack
 	name     string
 	services []swarm.Service // of all stacks, since names and ports are shared
@@ -31,7 +31,7 @@ type stack struct {
 	copies   copyStatus
 	images   map[string]*mobyimage.InspectResponse // of this host, as far as they have been seen since the last has arrived, by fullRef
 
-	self string // the ID of the host that has told all this
+	localNodeID string // the ID of the host that has told all this
 }
 
 // copyStatus is the daemon's answer about copies of volumes.
@@ -45,42 +45,42 @@ func (c copyStatus) VolumeCopyStatus(context.Context) ([]api.VolumeCopyStatus, e
 	return c.all, c.err
 }
 
-// readAhead begins to read a stack and its services' tags, so that the daemon works while the files are checked.
-func (d *deployer) readAhead(ctx context.Context, name string) {
-	read := sync.OnceValues(func() (*stack, error) {
-		s, err := d.readStack(ctx, name)
+// prefetchStack begins to read a stack and its services' tags, so that the daemon works while the files are checked.
+func (d *deployer) prefetchStack(ctx context.Context, name string) {
+	read := sync.OnceValues(func() (*stackState, error) {
+		s, err := d.loadStack(ctx, name)
 		if err != nil {
 			return nil, err
 		}
 
 		var tags []string
-		for _, v := range s.own() {
+		for _, v := range s.ownServices() {
 			tags = append(tags, image.TagOf(v.Spec.TaskTemplate.ContainerSpec.Image))
 		}
 		d.inspectAll(ctx, tags, s.images)
 		return s, nil
 	})
 
-	d.ahead = map[string]func() (*stack, error){name: read}
+	d.prefetched = map[string]func() (*stackState, error){name: read}
 	go read() //nolint:errcheck // nextRead gets it
 }
 
-// nextRead returns a stack's state as readAhead has found it, and from then on as it is.
-func (d *deployer) nextRead(ctx context.Context, name string) (*stack, error) {
-	if read := d.ahead[name]; read != nil {
-		d.ahead = nil
+// prefetchedOrLoadStack returns a stack's state as readAhead has found it, and from then on as it is.
+func (d *deployer) prefetchedOrLoadStack(ctx context.Context, name string) (*stackState, error) {
+	if read := d.prefetched[name]; read != nil {
+		d.prefetched = nil
 		return read()
 	}
-	return d.readStack(ctx, name)
+	return d.loadStack(ctx, name)
 }
 
-// readStack reads a stack's state. The releases come before the rest: if hold finds them the same, no deploy has changed that.
-func (d *deployer) readStack(ctx context.Context, name string) (*stack, error) {
-	s := &stack{name: name, images: map[string]*mobyimage.InspectResponse{}}
+// loadStack reads a stack's state. The releases come before the rest: if hold finds them the same, no deploy has changed that.
+func (d *deployer) loadStack(ctx context.Context, name string) (*stackState, error) {
+	s := &stackState{name: name, images: map[string]*mobyimage.InspectResponse{}}
 	var info client.SystemInfoResult
 	var g errgroup.Group
 
-	g.Go(func() (err error) { info, err = d.cl.Info(ctx, client.InfoOptions{}); return err })
+	g.Go(func() (err error) { info, err = d.client.Info(ctx, client.InfoOptions{}); return err })
 	stored, err := d.cluster.Stack(ctx, name)
 	if err := g.Wait(); err != nil {
 		return nil, err
@@ -92,20 +92,20 @@ func (d *deployer) readStack(ctx context.Context, name string) (*stack, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.Stack, s.self = stored, info.Info.Swarm.NodeID
+	s.Stack, s.localNodeID = stored, info.Info.Swarm.NodeID
 
 	g.Go(func() error {
-		r, err := d.cl.NetworkList(ctx, client.NetworkListOptions{})
+		r, err := d.client.NetworkList(ctx, client.NetworkListOptions{})
 		s.networks = r.Items
 		return err
 	})
 	g.Go(func() error {
-		r, err := d.cl.SecretList(ctx, client.SecretListOptions{})
+		r, err := d.client.SecretList(ctx, client.SecretListOptions{})
 		s.secrets = r.Items
 		return err
 	})
 	g.Go(func() error {
-		r, err := d.cl.ConfigList(ctx, client.ConfigListOptions{})
+		r, err := d.client.ConfigList(ctx, client.ConfigListOptions{})
 		s.configs = r.Items
 		return err
 	})
@@ -116,45 +116,49 @@ func (d *deployer) readStack(ctx context.Context, name string) (*stack, error) {
 }
 
 // refresh reads the hosts, services and tasks again.
-func (d *deployer) refresh(ctx context.Context, s *stack) error {
+func (d *deployer) refresh(ctx context.Context, s *stackState) error {
 	own := client.TaskListOptions{Filters: make(client.Filters).Add("label", api.LabelStack+"="+s.name)}
 
 	var g errgroup.Group
-	g.Go(func() error { r, err := d.cl.NodeList(ctx, client.NodeListOptions{}); s.nodes = r.Items; return err })
 	g.Go(func() error {
-		r, err := d.cl.ServiceList(ctx, client.ServiceListOptions{})
+		r, err := d.client.NodeList(ctx, client.NodeListOptions{})
+		s.nodes = r.Items
+		return err
+	})
+	g.Go(func() error {
+		r, err := d.client.ServiceList(ctx, client.ServiceListOptions{})
 		s.services = r.Items
 		return err
 	})
-	g.Go(func() error { r, err := d.cl.TaskList(ctx, own); s.tasks = r.Items; return err })
+	g.Go(func() error { r, err := d.client.TaskList(ctx, own); s.tasks = r.Items; return err })
 	return g.Wait()
 }
 
-func (s *stack) owns(labels map[string]string) bool { return labels[api.LabelStack] == s.name }
+func (s *stackState) owns(labels map[string]string) bool { return labels[api.LabelStack] == s.name }
 
-// own returns the stack's services.
-func (s *stack) own() []swarm.Service {
+// ownServices returns the stack's services.
+func (s *stackState) ownServices() []swarm.Service {
 	return slices.DeleteFunc(slices.Clone(s.services), func(v swarm.Service) bool { return !s.owns(v.Spec.Labels) })
 }
 
-func (s *stack) service(name string) *swarm.Service {
+func (s *stackState) service(name string) *swarm.Service {
 	return find(s.services, func(v *swarm.Service) bool { return v.Spec.Name == name })
 }
 
-func (s *stack) secret(name string) *swarm.Secret {
+func (s *stackState) secret(name string) *swarm.Secret {
 	return find(s.secrets, func(v *swarm.Secret) bool { return v.Spec.Name == name })
 }
 
-func (s *stack) config(name string) *swarm.Config {
+func (s *stackState) config(name string) *swarm.Config {
 	return find(s.configs, func(v *swarm.Config) bool { return v.Spec.Name == name })
 }
 
-func (s *stack) network(nameOrID string) *network.Summary {
+func (s *stackState) network(nameOrID string) *network.Summary {
 	return find(s.networks, func(v *network.Summary) bool { return v.Name == nameOrID || v.ID == nameOrID })
 }
 
 // node returns a host by its name or ID, or the zero Node.
-func (s *stack) node(ref string) swarm.Node {
+func (s *stackState) node(ref string) swarm.Node {
 	if n := find(s.nodes, func(n *swarm.Node) bool { return n.ID == ref || n.Description.Hostname == ref }); n != nil {
 		return *n
 	}
@@ -162,12 +166,12 @@ func (s *stack) node(ref string) swarm.Node {
 }
 
 // tasksOf returns a service's tasks.
-func (s *stack) tasksOf(service *swarm.Service) []swarm.Task {
+func (s *stackState) tasksOf(service *swarm.Service) []swarm.Task {
 	return slices.DeleteFunc(slices.Clone(s.tasks), func(t swarm.Task) bool { return t.ServiceID != service.ID })
 }
 
-// byName returns a service's spec with its networks named, as a release has them.
-func (s *stack) byName(spec swarm.ServiceSpec) swarm.ServiceSpec {
+// withNetworkNames returns a service's spec with its networks named, as a release has them.
+func (s *stackState) withNetworkNames(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	spec.TaskTemplate.Networks = slices.Clone(spec.TaskTemplate.Networks)
 	for i, on := range spec.TaskTemplate.Networks {
 		if n := s.network(on.Target); n != nil {

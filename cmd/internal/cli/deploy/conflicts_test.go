@@ -20,7 +20,7 @@ func TestConflictsComeAllAtOnce(t *testing.T) {
 		{Network: network.Network{Name: "lan", Scope: "swarm", Options: map[string]string{"parent": "eth0"}}},
 	}
 
-	web := want("web").Spec
+	web := serviceOf("web").Spec
 	web.TaskTemplate.ContainerSpec.Secrets = []*swarm.SecretReference{{SecretName: "key"}, {SecretName: "own"}}
 	app := &composefile.Application{
 		Services: []composefile.Service{{Spec: web}},
@@ -32,7 +32,7 @@ func TestConflictsComeAllAtOnce(t *testing.T) {
 		Secrets: []swarm.SecretSpec{{Annotations: swarm.Annotations{Name: "own"}}},
 	}
 
-	got := conflicts(s, app, map[string]bool{"there": true}, nil)
+	got := findConflicts(s, app, map[string]bool{"there": true}, nil)
 	begin := []string{
 		"network gone", "network lan has another parent", "network local", "network open has internal", "secret key", "volume media",
 	}
@@ -43,7 +43,7 @@ func TestConflictsComeAllAtOnce(t *testing.T) {
 
 func TestBuiltImageIsNeverPulled(t *testing.T) {
 	o := options{pull: "always"}
-	if built, named := o.policy(composefile.Service{Pull: "build"}), o.policy(composefile.Service{Pull: "never"}); built != "never" || named != "always" {
+	if built, named := o.pullPolicy(composefile.Service{Pull: "build"}), o.pullPolicy(composefile.Service{Pull: "never"}); built != "never" || named != "always" {
 		t.Errorf("the policies are %s and %s", built, named)
 	}
 }

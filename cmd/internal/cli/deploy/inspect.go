@@ -21,40 +21,40 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 )
 
-// surveyTimeout bounds the wait for a host that has just died, or whose file server has.
-const surveyTimeout = 20 * time.Second
+// inspectTimeout bounds the wait for a host that has just died, or whose file server has.
+const inspectTimeout = 20 * time.Second
 
-// survey is what only one host knows: its volumes, and the files that its replicas hold.
-type survey struct {
-	host     string
-	names    []string // of the volumes to ask for
-	replicas []replica
+// hostInspection is what only one host knows: its volumes, and the files that its replicas hold.
+type hostInspection struct {
+	host        string
+	volumeNames []string // of the volumes to ask for
+	replicas    []replicaMounts
 
 	volumes []volume.Volume
 	err     error
 }
 
-// replica is a running container that mounts paths of its host.
-type replica struct {
+// replicaMounts is a running container that mounts paths of its host.
+type replicaMounts struct {
 	service   composefile.Service
 	container string
 	mounts    []mount.Mount
 
-	replaced []string // the sources that are other files by now
-	held     []string // the directories among those that it writes to
+	replaced         []string // the sources that are other files by now
+	replacedDataDirs []string // the directories among those that it writes to
 }
 
-// surveysOf returns what to ask of which host, in the order of their names.
-func surveysOf(s *stack, app *composefile.Application, bound []composefile.Bound) []*survey {
-	named, byHost := namedVolumes(app), map[string]*survey{}
-	on := func(node string) *survey {
+// planInspections returns what to ask of which host, in the order of their names.
+func planInspections(s *stackState, app *composefile.Application, bound []composefile.Bound) []*hostInspection {
+	named, byHost := namedVolumes(app), map[string]*hostInspection{}
+	on := func(node string) *hostInspection {
 		host := s.node(node).Description.Hostname
-		byHost[host] = cmp.Or(byHost[host], &survey{host: host})
+		byHost[host] = cmp.Or(byHost[host], &hostInspection{host: host})
 		return byHost[host]
 	}
 	has := func(node, name string) {
 		if slices.Contains(named, name) {
-			on(node).names = append(on(node).names, name)
+			on(node).volumeNames = append(on(node).volumeNames, name)
 		}
 	}
 
@@ -62,8 +62,8 @@ func surveysOf(s *stack, app *composefile.Application, bound []composefile.Bound
 		has(b.Host, b.Volume)
 	}
 	for _, n := range s.nodes {
-		if len(named) > 0 && len(s.own()) == 0 && n.Status.State == swarm.NodeStateReady { // stack rm or compose may have left some
-			on(n.ID).names = named
+		if len(named) > 0 && len(s.ownServices()) == 0 && n.Status.State == swarm.NodeStateReady { // stack rm or compose may have left some
+			on(n.ID).volumeNames = named
 		}
 	}
 
@@ -74,24 +74,24 @@ func surveysOf(s *stack, app *composefile.Application, bound []composefile.Bound
 		}
 
 		for _, t := range s.tasksOf(there) {
-			if !runsNow(t) {
+			if !isRunning(t) {
 				continue
 			}
 			for _, m := range t.Spec.ContainerSpec.Mounts {
 				has(t.NodeID, m.Source)
 			}
 			if v.MountsPaths() && t.Status.ContainerStatus != nil {
-				r := replica{service: v, container: t.Status.ContainerStatus.ContainerID, mounts: t.Spec.ContainerSpec.Mounts}
+				r := replicaMounts{service: v, container: t.Status.ContainerStatus.ContainerID, mounts: t.Spec.ContainerSpec.Mounts}
 				on(t.NodeID).replicas = append(on(t.NodeID).replicas, r)
 			}
 		}
 	}
 
 	delete(byHost, "") // it has left the cluster
-	return slices.SortedFunc(maps.Values(byHost), func(a, b *survey) int { return cmp.Compare(a.host, b.host) })
+	return slices.SortedFunc(maps.Values(byHost), func(a, b *hostInspection) int { return cmp.Compare(a.host, b.host) })
 }
 
-func runsNow(t swarm.Task) bool { return wanted(t) && t.Status.State == swarm.TaskStateRunning }
+func isRunning(t swarm.Task) bool { return isDesired(t) && t.Status.State == swarm.TaskStateRunning }
 
 // namedVolumes returns the volumes that the files declare or fill.
 func namedVolumes(app *composefile.Application) (names []string) {
@@ -105,12 +105,12 @@ func namedVolumes(app *composefile.Application) (names []string) {
 	return names
 }
 
-// survey asks the hosts that have something of an application, all at once.
-func (d *deployer) survey(ctx context.Context, s *stack, app *composefile.Application) []*survey {
-	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
+// inspectHosts asks the hosts that have something of an application, all at once.
+func (d *deployer) inspectHosts(ctx context.Context, s *stackState, app *composefile.Application) []*hostInspection {
+	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 
-	surveys := surveysOf(s, app, d.bound)
+	surveys := planInspections(s, app, d.boundVolumes)
 	var asking sync.WaitGroup
 	for _, v := range surveys {
 		cl, err := d.clientOn(s, v.host)
@@ -118,16 +118,16 @@ func (d *deployer) survey(ctx context.Context, s *stack, app *composefile.Applic
 			err = fmt.Errorf("%s is down", v.host)
 		}
 		if v.err = err; err == nil {
-			asking.Go(func() { v.err = v.fill(ctx, cl) })
+			asking.Go(func() { v.err = v.load(ctx, cl) })
 		}
 	}
 	asking.Wait()
 	return surveys
 }
 
-func (v *survey) fill(ctx context.Context, cl *client.Client) error {
-	if len(v.names) > 0 {
-		all, err := cl.VolumeList(ctx, client.VolumeListOptions{Filters: make(client.Filters).Add("name", v.names...)})
+func (v *hostInspection) load(ctx context.Context, cl *client.Client) error {
+	if len(v.volumeNames) > 0 {
+		all, err := cl.VolumeList(ctx, client.VolumeListOptions{Filters: make(client.Filters).Add("name", v.volumeNames...)})
 		if errdefs.IsNotImplemented(err) { // a witness
 			return nil
 		}
@@ -138,14 +138,14 @@ func (v *survey) fill(ctx context.Context, cl *client.Client) error {
 	}
 
 	for i := range v.replicas {
-		if err := v.replicas[i].fill(ctx, cl); err != nil && !errdefs.IsNotFound(err) { // it has gone, or its host is yet to be upgraded
+		if err := v.replicas[i].load(ctx, cl); err != nil && !errdefs.IsNotFound(err) { // it has gone, or its host is yet to be upgraded
 			return err
 		}
 	}
 	return nil
 }
 
-func (r *replica) fill(ctx context.Context, cl *client.Client) (err error) {
+func (r *replicaMounts) load(ctx context.Context, cl *client.Client) (err error) {
 	if r.replaced, err = clusterapi.New(cl).Replaced(ctx, r.container); err != nil {
 		return err
 	}
@@ -160,18 +160,18 @@ func (r *replica) fill(ctx context.Context, cl *client.Client) (err error) {
 			return err
 		}
 		if found.Stat.Mode.IsDir() { // a file is replaced by every editor
-			r.held = append(r.held, m.Source)
+			r.replacedDataDirs = append(r.replacedDataDirs, m.Source)
 		}
 	}
 	return nil
 }
 
-// heldData returns the directories, by service, that replicas write to and their successors would not get.
-func heldData(surveys []*survey) map[string][]string {
+// replacedDataDirs returns the directories, by service, that replicas write to and their successors would not get.
+func replacedDataDirs(surveys []*hostInspection) map[string][]string {
 	held := map[string][]string{}
 	for _, v := range surveys {
 		for _, r := range v.replicas {
-			held[r.service.Spec.Name] = append(held[r.service.Spec.Name], r.held...)
+			held[r.service.Spec.Name] = append(held[r.service.Spec.Name], r.replacedDataDirs...)
 		}
 	}
 	return held
