@@ -19,24 +19,24 @@ import (
 type VolumeNamer struct {
 	Running map[string]swarm.ServiceSpec // the stack's services, by name
 	Bound   []Bound
-	// Renewal is set for new, empty volumes. It is the least number that they get: the time, so that no forgotten volume has it.
-	Renewal uint64
-	// Switch is set if the user consents to other storage.
-	Switch bool
+	// NewGeneration is set for new, empty volumes. It is the least number that they get: the time, so that no forgotten volume has it.
+	NewGeneration uint64
+	// SwitchStorage is set if the user consents to other storage.
+	SwitchStorage bool
 
 	// The rest are results; see api.StackData.
-	Unsure []string
-	Unkept map[string][]string
-	Notes  map[string][]string // by service
+	UnknownImage []string
+	Unnamed      map[string][]string
+	Notes        map[string][]string // by service
 
 	kept map[string]swarm.ServiceSpec
 }
 
-// Keep names a service's volumes, after those of its lenders. targets are its image's. If that is not at hand, the volumes stay as they are.
-func (k *VolumeNamer) Keep(spec *swarm.ServiceSpec, targets []string, known bool) {
+// AssignNames names a service's volumes, after those of its lenders. targets are its image's. If that is not at hand, the volumes stay as they are.
+func (k *VolumeNamer) AssignNames(spec *swarm.ServiceSpec, targets []string, known bool) {
 	c, was := spec.TaskTemplate.ContainerSpec, k.Running[spec.Name]
 	if !known {
-		k.Unsure = append(k.Unsure, spec.Name)
+		k.UnknownImage = append(k.UnknownImage, spec.Name)
 		for _, m := range value(was.TaskTemplate.ContainerSpec).Mounts {
 			if strings.HasSuffix(m.Source, api.PerSlot) {
 				targets = append(targets, m.Target)
@@ -49,12 +49,12 @@ func (k *VolumeNamer) Keep(spec *swarm.ServiceSpec, targets []string, known bool
 	for _, target := range targets {
 		switch target = path.Join("/", target); {
 		case k.has(*spec, target, k.kept):
-		case len(api.Lenders(was)) > 0 && !k.has(was, target, nil) && !k.Switch && k.Renewal == 0:
+		case len(api.Lenders(was)) > 0 && !k.has(was, target, nil) && !k.SwitchStorage && k.NewGeneration == 0:
 			// Release 2bbf4e8 named none beside volumes_from. A name would replace the replica, and its data would go with it.
-			if k.Unkept == nil {
-				k.Unkept = map[string][]string{}
+			if k.Unnamed == nil {
+				k.Unnamed = map[string][]string{}
 			}
-			k.Unkept[spec.Name] = append(k.Unkept[spec.Name], target)
+			k.Unnamed[spec.Name] = append(k.Unnamed[spec.Name], target)
 		default:
 			k.add(spec, target, tied)
 		}
@@ -103,7 +103,7 @@ func (k *VolumeNamer) has(spec swarm.ServiceSpec, target string, next map[string
 func (k *VolumeNamer) add(spec *swarm.ServiceSpec, target string, tied bool) {
 	c := spec.TaskTemplate.ContainerSpec
 	c.Mounts = append(c.Mounts, mount.Mount{
-		Type: mount.TypeVolume, Source: keptName(spec.Name, target), Target: escape(target),
+		Type: mount.TypeVolume, Source: anonymousVolumeName(spec.Name, target), Target: escape(target),
 		VolumeOptions: &mount.VolumeOptions{Labels: map[string]string{api.LabelStack: spec.Labels[api.LabelStack]}},
 	})
 
@@ -138,14 +138,14 @@ func (k *VolumeNamer) current(base string, was swarm.ServiceSpec) string {
 	}
 
 	for _, m := range value(was.TaskTemplate.ContainerSpec).Mounts {
-		if k.Renewal == 0 && strings.HasPrefix(m.Source, base+".") {
+		if k.NewGeneration == 0 && strings.HasPrefix(m.Source, base+".") {
 			return strings.TrimSuffix(m.Source, api.PerSlot)
 		}
 		last = max(last, renewalOf(base, m.Source))
 	}
 
-	if k.Renewal != 0 {
-		last = max(last+1, k.Renewal) // a clock may be wrong, or have been
+	if k.NewGeneration != 0 {
+		last = max(last+1, k.NewGeneration) // a clock may be wrong, or have been
 	}
 	if last == 0 {
 		return base

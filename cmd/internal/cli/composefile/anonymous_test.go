@@ -10,13 +10,13 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// keep returns the specs of some services, all of whose images have the same volumes, and what each has mounted.
-func keep(t *testing.T, k *VolumeNamer, services string, targets ...string) (map[string]swarm.ServiceSpec, string) {
+// assignNames returns the specs of some services, all of whose images have the same volumes, and what each has mounted.
+func assignNames(t *testing.T, namer *VolumeNamer, services string, targets ...string) (map[string]swarm.ServiceSpec, string) {
 	t.Helper()
 	specs := map[string]swarm.ServiceSpec{}
 	var mounts []string
 	for _, s := range mustTranslate(t, files{"compose.yaml": "services: {" + services + "}"}.write(t), afar).Services {
-		k.Keep(&s.Spec, targets, targets != nil)
+		namer.AssignNames(&s.Spec, targets, targets != nil)
 		specs[s.Spec.Name] = s.Spec
 		for _, m := range s.Spec.TaskTemplate.ContainerSpec.Mounts {
 			mounts = append(mounts, strings.TrimSuffix(m.Source, api.PerSlot))
@@ -34,19 +34,19 @@ func TestImageVolumes(t *testing.T) {
 		"tmpfs: [/var/lib/data/]":             "",
 		"volumes_from: ['container:someone']": "",
 	} {
-		if _, got := keep(t, &VolumeNamer{}, "web: {image: a, "+keys+"}", "/var/lib/data/"); got != want {
+		if _, got := assignNames(t, &VolumeNamer{}, "web: {image: a, "+keys+"}", "/var/lib/data/"); got != want {
 			t.Errorf("%s: got %q, want %q", keys, got, want)
 		}
 	}
 
-	k := &VolumeNamer{}
-	specs, _ := keep(t, k, "web: {image: a, restart: always}", "/tmp")
+	namer := &VolumeNamer{}
+	specs, _ := assignNames(t, namer, "web: {image: a, restart: always}", "/tmp")
 	if spec := specs["shop_web"]; spec.UpdateConfig.Order != swarm.UpdateOrderStopFirst || spec.RollbackConfig.Order != swarm.UpdateOrderStopFirst {
 		t.Errorf("updates are %s", spec.UpdateConfig.Order)
 	}
-	wantText(t, "notes", k.Notes, "web keeps /tmp", "waits for its host", "stops before its update", "tmpfs: [/tmp]")
+	wantText(t, "notes", namer.Notes, "web keeps /tmp", "waits for its host", "stops before its update", "tmpfs: [/tmp]")
 
-	if _, got := keep(t, &VolumeNamer{Running: specs}, "web: {image: a}"); !strings.HasPrefix(got, "shop_web_tmp-") {
+	if _, got := assignNames(t, &VolumeNamer{Running: specs}, "web: {image: a}"); !strings.HasPrefix(got, "shop_web_tmp-") {
 		t.Errorf("without the image at hand: %q", got)
 	}
 }
@@ -54,29 +54,29 @@ func TestImageVolumes(t *testing.T) {
 func TestImageVolumesBesideVolumesFrom(t *testing.T) {
 	const services = "conf: {image: a, volumes: [/conf], tmpfs: [/d]}, mid: {image: a, volumes_from: [conf], tmpfs: [/d]}, " +
 		"db: {image: a, volumes_from: [mid]}"
-	_, got := keep(t, &VolumeNamer{}, services, "/conf", "/d")
+	_, got := assignNames(t, &VolumeNamer{}, services, "/conf", "/d")
 	if names := strings.Fields(got); len(names) != 2 || !strings.HasPrefix(names[1], "shop_db_d-") {
 		t.Errorf("the volumes are %s", got)
 	}
 
-	before, unnamed := keep(t, &VolumeNamer{}, services)
-	k := &VolumeNamer{Running: before}
-	if _, now := keep(t, k, services, "/conf", "/d"); now != unnamed || fmt.Sprint(k.Unkept) != "map[shop_db:[/d]]" {
-		t.Errorf("a replica without the name gets %s, and lacks %v", now, k.Unkept)
+	before, unnamed := assignNames(t, &VolumeNamer{}, services)
+	namer := &VolumeNamer{Running: before}
+	if _, now := assignNames(t, namer, services, "/conf", "/d"); now != unnamed || fmt.Sprint(namer.Unnamed) != "map[shop_db:[/d]]" {
+		t.Errorf("a replica without the name gets %s, and lacks %v", now, namer.Unnamed)
 	}
-	if _, now := keep(t, &VolumeNamer{Running: before, Switch: true}, services, "/conf", "/d"); now != got {
+	if _, now := assignNames(t, &VolumeNamer{Running: before, SwitchStorage: true}, services, "/conf", "/d"); now != got {
 		t.Errorf("with consent it gets %s", now)
 	}
 }
 
 func TestRenewalLasts(t *testing.T) {
 	const web = "web: {image: a, volumes: [/modules]}"
-	_, first := keep(t, &VolumeNamer{}, web)
-	running, renewed := keep(t, &VolumeNamer{Renewal: 1000}, web)
+	_, first := assignNames(t, &VolumeNamer{}, web)
+	running, renewed := assignNames(t, &VolumeNamer{NewGeneration: 1000}, web)
 	left := []Bound{{Volume: first + ".1"}, {Volume: renewed + ".1"}, {Volume: first + ".r1.1"}}
 
-	for name, k := range map[string]*VolumeNamer{"running": {Running: running}, "removed": {Bound: left}} {
-		if _, got := keep(t, k, web); got != renewed || got == first || !api.AnonymousOf("shop_web", got+".1") {
+	for name, namer := range map[string]*VolumeNamer{"running": {Running: running}, "removed": {Bound: left}} {
+		if _, got := assignNames(t, namer, web); got != renewed || got == first || !api.AnonymousOf("shop_web", got+".1") {
 			t.Errorf("%s: %s became %s, and then %s", name, first, renewed, got)
 		}
 	}
@@ -84,13 +84,13 @@ func TestRenewalLasts(t *testing.T) {
 
 func TestLastRenewalWinsWhateverTheClocksSaid(t *testing.T) {
 	const web = "web: {image: a, volumes: [/modules]}"
-	k := &VolumeNamer{}
+	namer := &VolumeNamer{}
 	for _, clock := range []uint64{35, 36, 1 << 41, 1 << 40, 35} {
-		k.Renewal = clock
-		running, renewed := keep(t, k, web)
-		k = &VolumeNamer{Running: running, Bound: append(k.Bound, Bound{Volume: renewed + ".1"})}
+		namer.NewGeneration = clock
+		running, renewed := assignNames(t, namer, web)
+		namer = &VolumeNamer{Running: running, Bound: append(namer.Bound, Bound{Volume: renewed + ".1"})}
 
-		if _, got := keep(t, &VolumeNamer{Bound: k.Bound}, web); got != renewed {
+		if _, got := assignNames(t, &VolumeNamer{Bound: namer.Bound}, web); got != renewed {
 			t.Errorf("renewed at %d as %s, but a service that comes back gets %s", clock, renewed, got)
 		}
 	}

@@ -106,7 +106,7 @@ func (s *service) mountVolume(v types.ServiceVolumeConfig) {
 	o := &mount.VolumeOptions{NoCopy: given.NoCopy, Subpath: given.Subpath, Labels: s.t.labels(escapeValues(given.Labels))}
 	s.exclusive = s.exclusive || !v.ReadOnly
 	if v.Source == "" {
-		s.mount(v, mount.Mount{Type: mount.TypeVolume, Source: keptName(s.spec.Name, v.Target), VolumeOptions: o})
+		s.mount(v, mount.Mount{Type: mount.TypeVolume, Source: anonymousVolumeName(s.spec.Name, v.Target), VolumeOptions: o})
 		return
 	}
 
@@ -185,5 +185,7 @@ func mounted(c *swarm.ContainerSpec, tmpfs map[string]string, target string) boo
 		slices.ContainsFunc(slices.Collect(maps.Keys(tmpfs)), func(at string) bool { return path.Clean(at) == target })
 }
 
-// keptName names an anonymous volume.
-func keptName(service, target string) string { return nameAfter(service, target) + api.PerSlot }
+// anonymousVolumeName names an anonymous volume.
+func anonymousVolumeName(service, target string) string {
+	return nameAfter(service, target) + api.PerSlot
+}

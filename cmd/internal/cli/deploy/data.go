@@ -82,12 +82,12 @@ func (d *deployer) remainsOn(ctx context.Context, s *stackState, app *composefil
 
 // nameAnonymousVolumes names the anonymous volumes of some services. targets has those of each one's image, if that is at hand.
 func (d *deployer) nameAnonymousVolumes(s *stackState, services []api.ReleaseService, targets map[string][]string) *composefile.VolumeNamer {
-	k := &composefile.VolumeNamer{Running: map[string]swarm.ServiceSpec{}, Bound: d.boundVolumes, Switch: d.switchStorage}
+	k := &composefile.VolumeNamer{Running: map[string]swarm.ServiceSpec{}, Bound: d.boundVolumes, SwitchStorage: d.switchStorage}
 	for _, v := range s.ownServices() {
 		k.Running[v.Spec.Name] = v.Spec
 	}
 	if d.renewAnonymous {
-		k.Renewal = uint64(max(time.Now().UnixMilli(), 1))
+		k.NewGeneration = uint64(max(time.Now().UnixMilli(), 1))
 	}
 
 	for i := range services {
@@ -98,7 +98,7 @@ func (d *deployer) nameAnonymousVolumes(s *stackState, services []api.ReleaseSer
 		if !known {
 			paths = composeVolumePaths(d.remains, *spec)
 		}
-		k.Keep(spec, paths, known)
+		k.AssignNames(spec, paths, known)
 	}
 	return k
 }

@@ -96,7 +96,7 @@ func (d *deployer) deploy(ctx context.Context, project *composefile.Project, s *
 		return err
 	}
 	d.boundVolumes, d.remains = site.Had.Bound, req.Remains
-	req.Unsure = d.nameAnonymousVolumes(s, req.Spec.Services, nil).Unsure
+	req.Unsure = d.nameAnonymousVolumes(s, req.Spec.Services, nil).UnknownImage
 
 	found := findConflicts(s, app, volumes, req.Remains)
 	if !project.IgnoreOrphans { // else other files may have them
@@ -131,7 +131,7 @@ func (d *deployer) deploy(ctx context.Context, project *composefile.Project, s *
 	images.addNotes(app)
 
 	surveys := d.inspectHosts(ctx, s, app)
-	req.Unsure, req.Unkept, req.Replaced = images.volumeNamer.Unsure, images.volumeNamer.Unkept, replacedDataDirs(surveys)
+	req.Unsure, req.Unkept, req.Replaced = images.volumeNamer.UnknownImage, images.volumeNamer.Unnamed, replacedDataDirs(surveys)
 
 	plan, err := d.plan(ctx, s.name, req)
 	if err != nil {

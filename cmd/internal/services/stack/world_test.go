@@ -110,14 +110,14 @@ func (w *world) deployProject(p *composefile.Project, c command) answer {
 	app, err := p.Application(site)
 	w.must(err)
 
-	namer := composefile.VolumeNamer{Running: site.Had.Running(), Bound: site.Had.Bound, Switch: c.SwitchStorage}
+	namer := composefile.VolumeNamer{Running: site.Had.Running(), Bound: site.Had.Bound, SwitchStorage: c.SwitchStorage}
 	if w.clock++; c.RenewAnonymous {
-		namer.Renewal = uint64(w.clock)
+		namer.NewGeneration = uint64(w.clock)
 	}
 
 	spec := &api.ReleaseSpec{StackSite: api.StackSite{Home: site.Home, Folder: site.Folder, WritesHome: app.WritesHome, Source: "laptop:" + p.Dir}}
 	for _, s := range app.Services {
-		namer.Keep(&s.Spec, map[string][]string{"postgres": {"/d"}}[s.Spec.TaskTemplate.ContainerSpec.Image], true)
+		namer.AssignNames(&s.Spec, map[string][]string{"postgres": {"/d"}}[s.Spec.TaskTemplate.ContainerSpec.Image], true)
 		spec.Services = append(spec.Services, api.ReleaseService{Spec: s.Spec})
 	}
 
