@@ -15,151 +15,203 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// VolumeNamer gives anonymous volumes and images' VOLUMEs the names under which they outlive their containers, as they do in compose.
+// VolumeNamer assigns stable names to anonymous volumes, including the volumes that images declare with VOLUME. The data
+// then survives the replacement of a container, as it does with docker compose.
+//
+// A name has the form BASE.SLOT or BASE.GENERATION.SLOT. BASE is derived from the service and the mount path, and SLOT
+// identifies the replica. --renew-anon-volumes starts a new GENERATION, and so gives the replicas empty volumes.
 type VolumeNamer struct {
-	Running map[string]swarm.ServiceSpec // the stack's services, by name
-	Bound   []Bound
-	// NewGeneration is set for new, empty volumes. It is the least number that they get: the time, so that no forgotten volume has it.
+	Running map[string]swarm.ServiceSpec // the stack's deployed services, by name
+	Bound   []Bound                      // the stack's volumes that are bound to a host
+	// NewGeneration, unless 0, requests new volumes with at least this generation. Callers pass the current time, so
+	// that a new name cannot match an old volume that the cluster has forgotten.
 	NewGeneration uint64
-	// SwitchStorage is set if the user consents to other storage.
+	// SwitchStorage is set if the user allows a path that has data to get different storage.
 	SwitchStorage bool
 
-	// The rest are results; see api.StackData.
-	UnknownImage []string
-	Unnamed      map[string][]string
-	Notes        map[string][]string // by service
+	// The results of AssignNames.
+	UnknownImage []string            // the services whose image was not available, for api.StackData.Unsure
+	Unnamed      map[string][]string // by service, the paths whose volumes got no name, for api.StackData.Unkept
+	Notes        map[string][]string // by service, hints for the user
 
-	kept map[string]swarm.ServiceSpec
+	assigned map[string]swarm.ServiceSpec // the specs that AssignNames has processed, by name
 }
 
-// AssignNames names a service's volumes, after those of its lenders. targets are its image's. If that is not at hand, the volumes stay as they are.
-func (k *VolumeNamer) AssignNames(spec *swarm.ServiceSpec, targets []string, known bool) {
-	c, was := spec.TaskTemplate.ContainerSpec, k.Running[spec.Name]
-	if !known {
-		k.UnknownImage = append(k.UnknownImage, spec.Name)
-		for _, m := range value(was.TaskTemplate.ContainerSpec).Mounts {
+// AssignNames names the anonymous volumes in spec, and adds a volume for each of imagePaths, the image's VOLUME paths,
+// at which nothing is mounted yet.
+//
+// Call it for a service's lenders first: the services whose volumes the service mounts through volumes_from.
+func (n *VolumeNamer) AssignNames(spec *swarm.ServiceSpec, imagePaths []string, isImageKnown bool) {
+	running := n.Running[spec.Name]
+	if !isImageKnown {
+		// Without the image, assume that the service keeps the anonymous volumes that it has now.
+		n.UnknownImage = append(n.UnknownImage, spec.Name)
+		for _, m := range value(running.TaskTemplate.ContainerSpec).Mounts {
 			if strings.HasSuffix(m.Source, api.PerSlot) {
-				targets = append(targets, m.Target)
+				imagePaths = append(imagePaths, m.Target)
 			}
 		}
 	}
+	n.addImageVolumes(spec, imagePaths)
 
-	tied := slices.ContainsFunc(c.Mounts, func(m mount.Mount) bool { return m.Type == mount.TypeVolume }) ||
-		HostOf(value(spec.TaskTemplate.Placement).Constraints) != "" || len(api.Lenders(*spec)) > 0
-	for _, target := range targets {
-		switch target = path.Join("/", target); {
-		case k.has(*spec, target, k.kept):
-		case len(api.Lenders(was)) > 0 && !k.has(was, target, nil) && !k.SwitchStorage && k.NewGeneration == 0:
-			// Release 2bbf4e8 named none beside volumes_from. A name would replace the replica, and its data would go with it.
-			if k.Unnamed == nil {
-				k.Unnamed = map[string][]string{}
-			}
-			k.Unnamed[spec.Name] = append(k.Unnamed[spec.Name], target)
-		default:
-			k.add(spec, target, tied)
+	container := spec.TaskTemplate.ContainerSpec
+	for i, m := range container.Mounts {
+		if base, isAnonymous := strings.CutSuffix(m.Source, api.PerSlot); isAnonymous {
+			container.Mounts[i].Source = n.withGeneration(base, running) + api.PerSlot
 		}
 	}
 
-	for i, m := range c.Mounts {
-		if base, anonymous := strings.CutSuffix(m.Source, api.PerSlot); anonymous {
-			c.Mounts[i].Source = k.current(base, was) + api.PerSlot
-		}
+	if n.assigned == nil {
+		n.assigned = map[string]swarm.ServiceSpec{}
 	}
-
-	if k.kept == nil {
-		k.kept = map[string]swarm.ServiceSpec{}
-	}
-	k.kept[spec.Name] = *spec
+	n.assigned[spec.Name] = *spec
 }
 
-// has reports whether a service has something at target, or may get it through volumes_from. Lenders that next lacks are as they run.
-func (k *VolumeNamer) has(spec swarm.ServiceSpec, target string, next map[string]swarm.ServiceSpec) bool {
-	run, _ := api.RunOptionsOf(spec.TaskTemplate) // the translation has written them
-	if mounted(spec.TaskTemplate.ContainerSpec, run.HostConfig.Tmpfs, target) {
+// addImageVolumes mounts a named volume at each of the image's VOLUME paths that needs one.
+func (n *VolumeNamer) addImageVolumes(spec *swarm.ServiceSpec, imagePaths []string) {
+	running := n.Running[spec.Name]
+	wasTiedToHost := isTiedToHost(*spec)
+	mayChangeStorage := n.SwitchStorage || n.NewGeneration != 0
+
+	for _, target := range imagePaths {
+		target = path.Join("/", target)
+		if n.hasMountAt(*spec, target, n.assigned) {
+			continue
+		}
+
+		// minictl 2bbf4e8 did not name the image volumes of a service with volumes_from. Adding a name now would
+		// replace the running replica, and the data in its unnamed volume would be lost.
+		runsWithUnnamedVolume := len(api.Lenders(running)) > 0 && !n.hasMountAt(running, target, nil)
+		if runsWithUnnamedVolume && !mayChangeStorage {
+			if n.Unnamed == nil {
+				n.Unnamed = map[string][]string{}
+			}
+			n.Unnamed[spec.Name] = append(n.Unnamed[spec.Name], target)
+			continue
+		}
+
+		n.noteDrawbacks(*spec, target, wasTiedToHost) // reads the update order, which mountImageVolume changes
+		mountImageVolume(spec, target)
+	}
+}
+
+// isTiedToHost reports whether a volume, a constraint or volumes_from keeps a service's replicas on their hosts.
+func isTiedToHost(spec swarm.ServiceSpec) bool {
+	hasVolume := slices.ContainsFunc(spec.TaskTemplate.ContainerSpec.Mounts, func(m mount.Mount) bool {
+		return m.Type == mount.TypeVolume
+	})
+	hasHostConstraint := HostOf(value(spec.TaskTemplate.Placement).Constraints) != ""
+	return hasVolume || hasHostConstraint || len(api.Lenders(spec)) > 0
+}
+
+// hasMountAt reports whether a service has a mount at target, or may inherit one through volumes_from. The specs of
+// lenders are taken from updated, or else from n.Running.
+func (n *VolumeNamer) hasMountAt(spec swarm.ServiceSpec, target string, updated map[string]swarm.ServiceSpec) bool {
+	runOptions, _ := api.RunOptionsOf(spec.TaskTemplate) // this package wrote the options, so they are valid
+	if mounted(spec.TaskTemplate.ContainerSpec, runOptions.HostConfig.Tmpfs, target) {
 		return true
 	}
 
-	all := map[string]swarm.ServiceSpec{}
-	maps.Copy(all, k.Running)
-	maps.Copy(all, next)
+	specs := map[string]swarm.ServiceSpec{}
+	maps.Copy(specs, n.Running)
+	maps.Copy(specs, updated)
+	specs[spec.Name] = spec
 
-	for chain, i := []string{spec.Name}, 0; i < len(chain); i++ {
-		if i > 0 {
-			spec = all[chain[i]]
-		}
-		run, _ = api.RunOptionsOf(spec.TaskTemplate)
-		lent := slices.ContainsFunc(value(spec.TaskTemplate.ContainerSpec).Mounts, func(m mount.Mount) bool {
+	// Visit the service, its lenders, their lenders and so on, each once.
+	queue := []string{spec.Name}
+	for i := 0; i < len(queue); i++ {
+		current := specs[queue[i]]
+		hasMount := slices.ContainsFunc(value(current.TaskTemplate.ContainerSpec).Mounts, func(m mount.Mount) bool {
 			return m.Type != mount.TypeTmpfs && m.Target == escape(target)
 		})
-		if lent || len(run.HostConfig.VolumesFrom) > len(api.Lenders(spec)) { // what a stranger lends is not known
+
+		// volumes_from can also name a container outside the stack, whose mounts are unknown.
+		lenders := api.Lenders(current)
+		runOptions, _ = api.RunOptionsOf(current.TaskTemplate)
+		hasUnknownMounts := len(runOptions.HostConfig.VolumesFrom) > len(lenders)
+		if hasMount || hasUnknownMounts {
 			return true
 		}
-		chain = appendNew(chain, api.Lenders(spec)...)
+		queue = appendNew(queue, lenders...)
 	}
 	return false
 }
 
-// add gives a service a volume for its image, and says what that costs one that nothing else ties to a host.
-func (k *VolumeNamer) add(spec *swarm.ServiceSpec, target string, tied bool) {
-	c := spec.TaskTemplate.ContainerSpec
-	c.Mounts = append(c.Mounts, mount.Mount{
-		Type: mount.TypeVolume, Source: anonymousVolumeName(spec.Name, target), Target: escape(target),
+// mountImageVolume mounts a volume for each replica at target, and makes an old replica stop before its successor starts.
+func mountImageVolume(spec *swarm.ServiceSpec, target string) {
+	container := spec.TaskTemplate.ContainerSpec
+	container.Mounts = append(container.Mounts, mount.Mount{
+		Type:          mount.TypeVolume,
+		Source:        anonymousVolumeName(spec.Name, target),
+		Target:        escape(target),
 		VolumeOptions: &mount.VolumeOptions{Labels: map[string]string{api.LabelStack: spec.Labels[api.LabelStack]}},
 	})
 
-	var costs []string
-	if !tied && spec.Mode.Replicated != nil && spec.Labels["io.minictl.volumes"] != "anywhere" {
-		costs = append(costs, "waits for its host if that fails")
+	for _, config := range []*swarm.UpdateConfig{spec.UpdateConfig, spec.RollbackConfig} {
+		if config != nil {
+			config.Order = swarm.UpdateOrderStopFirst
+		}
+	}
+}
+
+// noteDrawbacks tells the user if a volume at target takes failover or start-first updates away from a service.
+func (n *VolumeNamer) noteDrawbacks(spec swarm.ServiceSpec, target string, wasTiedToHost bool) {
+	var drawbacks []string
+	losesFailover := !wasTiedToHost && spec.Mode.Replicated != nil && spec.Labels["io.minictl.volumes"] != "anywhere"
+	if losesFailover {
+		drawbacks = append(drawbacks, "waits for its host if that fails")
 	}
 	if value(spec.UpdateConfig).Order == swarm.UpdateOrderStartFirst {
-		costs = append(costs, "stops before its update starts")
+		drawbacks = append(drawbacks, "stops before its update starts")
 	}
-	if len(costs) > 0 {
-		note := fmt.Sprintf("%s keeps %s, a VOLUME of its image, so each replica %s: if nothing there must last, add tmpfs: [%[2]s]",
-			cmp.Or(c.Labels[api.LabelComposeService], spec.Name), target, strings.Join(costs, ", and "))
-		if k.Notes == nil {
-			k.Notes = map[string][]string{}
-		}
-		k.Notes[spec.Name] = append(k.Notes[spec.Name], note)
+	if len(drawbacks) == 0 {
+		return
 	}
 
-	for _, u := range []*swarm.UpdateConfig{spec.UpdateConfig, spec.RollbackConfig} {
-		if u != nil {
-			u.Order = swarm.UpdateOrderStopFirst
-		}
+	name := cmp.Or(spec.TaskTemplate.ContainerSpec.Labels[api.LabelComposeService], spec.Name)
+	note := fmt.Sprintf("%s keeps %s, a VOLUME of its image, so each replica %s: if nothing there must last, add tmpfs: [%[2]s]",
+		name, target, strings.Join(drawbacks, ", and "))
+	if n.Notes == nil {
+		n.Notes = map[string][]string{}
 	}
+	n.Notes[spec.Name] = append(n.Notes[spec.Name], note)
 }
 
-// current returns an anonymous volume's name with the mark of its renewal: a new one, the one in use, or the last that was used.
-func (k *VolumeNamer) current(base string, was swarm.ServiceSpec) string {
-	var last uint64
-	for _, b := range k.Bound {
-		last = max(last, renewalOf(base, b.Volume))
+// withGeneration appends the generation to a volume's base name. That is a new generation if one is requested, or else
+// the generation that the running service mounts, or else the latest generation among the bound volumes.
+func (n *VolumeNamer) withGeneration(base string, running swarm.ServiceSpec) string {
+	var generation uint64
+	for _, bound := range n.Bound {
+		generation = max(generation, generationOf(base, bound.Volume))
 	}
 
-	for _, m := range value(was.TaskTemplate.ContainerSpec).Mounts {
-		if k.NewGeneration == 0 && strings.HasPrefix(m.Source, base+".") {
+	for _, m := range value(running.TaskTemplate.ContainerSpec).Mounts {
+		if n.NewGeneration == 0 && strings.HasPrefix(m.Source, base+".") {
 			return strings.TrimSuffix(m.Source, api.PerSlot)
 		}
-		last = max(last, renewalOf(base, m.Source))
+		generation = max(generation, generationOf(base, m.Source))
 	}
 
-	if k.NewGeneration != 0 {
-		last = max(last+1, k.NewGeneration) // a clock may be wrong, or have been
+	if n.NewGeneration != 0 {
+		// The generation must grow even if the clock is wrong now, or was wrong last time.
+		generation = max(generation+1, n.NewGeneration)
 	}
-	if last == 0 {
+	if generation == 0 {
 		return base
 	}
-	return base + "." + strconv.FormatUint(last, 36)
+	return base + "." + strconv.FormatUint(generation, 36)
 }
 
-// renewalOf returns the number in a name of the form BASE.MARK.SLOT, or 0.
-func renewalOf(base, volume string) uint64 {
-	rest, ours := strings.CutPrefix(volume, base+".")
-	mark, _, marked := strings.Cut(rest, ".")
-	n, err := strconv.ParseUint(mark, 36, 63)
-	if !ours || !marked || err != nil {
+// generationOf returns the generation in a volume name of the form base.GENERATION.SLOT, or 0 for any other name.
+func generationOf(base, volume string) uint64 {
+	rest, hasBase := strings.CutPrefix(volume, base+".")
+	text, _, hasGeneration := strings.Cut(rest, ".")
+	if !hasBase || !hasGeneration {
 		return 0
 	}
-	return n
+	generation, err := strconv.ParseUint(text, 36, 63)
+	if err != nil {
+		return 0
+	}
+	return generation
 }
