@@ -14,7 +14,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/cli/composefile/tarball"
 )
 
 // content is what a secret or a config holds, with the owner and the mode that its file has by default.
@@ -33,8 +32,8 @@ func textContent(data []byte) content {
 }
 
 // readContent reads a file, or packs a directory. Its errors complete the sentence "it cannot travel, because".
-func readContent(source tarball.Tree, limit int) (content, error) {
-	info, err := os.Stat(source.Root)
+func readContent(source fileTree, limit int) (content, error) {
+	info, err := os.Stat(source.root)
 	if err != nil {
 		return content{}, err
 	}
@@ -49,14 +48,14 @@ func readContent(source tarball.Tree, limit int) (content, error) {
 		err = fmt.Errorf("it is larger than %d KiB", limit>>10)
 	default:
 		var data []byte
-		data, err = os.ReadFile(source.Root)
+		data, err = os.ReadFile(source.root)
 		c = textContent(data)
 	}
 	if err != nil {
 		return content{}, err
 	}
 
-	h, err := tarball.Header(info, "")
+	h, err := tarHeader(info, "")
 	if err != nil {
 		return content{}, err
 	}
@@ -64,13 +63,13 @@ func readContent(source tarball.Tree, limit int) (content, error) {
 	return c, nil
 }
 
-func packContent(source tarball.Tree, limit int) (content, error) {
+func packContent(source fileTree, limit int) (content, error) {
 	var packed bytes.Buffer
 	sum := sha256.New()
 	zip := gzip.NewWriter(&bounded{&packed, limit, fmt.Errorf("it is larger than %d KiB when compressed", limit>>10)})
 	plain := &bounded{io.MultiWriter(zip, sum), api.MaxArchiveSize, fmt.Errorf("it is larger than %d MiB", api.MaxArchiveSize>>20)}
 
-	if err := source.Pack(plain, tarball.Timeless); err != nil {
+	if err := source.pack(plain, packReproducible); err != nil {
 		return content{}, err
 	}
 	if err := zip.Close(); err != nil {

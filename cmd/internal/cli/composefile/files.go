@@ -13,7 +13,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/cli/composefile/tarball"
 )
 
 // The two kinds of files that a service can be given, by their keys.
@@ -130,7 +129,7 @@ func (t *translation) read(r fileReference) content {
 		refuse("content", "it is larger than %d KiB: put it into the image or a volume", limit>>10)
 	case d.File == "/dev/null": // a way to make a secret optional
 	case d.File != "":
-		switch read, err := readContent(tarball.Tree{Root: d.File}, limit); {
+		switch read, err := readContent(fileTree{root: d.File}, limit); {
 		case errors.Is(err, fs.ErrNotExist):
 			refuse("file", "%s does not exist: create it", t.shown(d.File))
 		case err != nil:

@@ -17,7 +17,6 @@ import (
 	"github.com/moby/moby/api/types/mount"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/cli/composefile/tarball"
 )
 
 // folder decides what becomes of relative mounts: read-only ones travel with their service, and all others stay on one host.
@@ -27,8 +26,8 @@ type folder struct {
 	// live are the paths that some service writes, or that overlap those. Inactive services count, so that a profile does not
 	// change which volume a path is in.
 	live  []string
-	seeds map[string]*tarball.Tree // by topmost path
-	hosts map[string]string        // where each is filled, by its volume's name
+	seeds map[string]*fileTree // by topmost path
+	hosts map[string]string    // where each is filled, by its volume's name
 
 	stay      map[string]*use // the paths that do not travel, by reason
 	travel    use
@@ -36,7 +35,7 @@ type folder struct {
 }
 
 func newFolder(t *translation) *folder {
-	f := &folder{t: t, seeds: map[string]*tarball.Tree{}, hosts: map[string]string{}, stay: map[string]*use{}}
+	f := &folder{t: t, seeds: map[string]*fileTree{}, hosts: map[string]string{}, stay: map[string]*use{}}
 	var written, read []string
 	for _, s := range t.model.AllServices() {
 		for _, v := range s.Volumes {
@@ -108,9 +107,9 @@ func below(dir, p string) string {
 
 func (s *service) mountRelative(v types.ServiceVolumeConfig) {
 	f := s.t.folder
-	source := tarball.Tree{Root: f.local(v.Source), Points: s.mountPoints(v.Target)}
-	info, err := os.Stat(source.Root)
-	missing, live := errors.Is(err, fs.ErrNotExist), slices.Contains(f.live, source.Root)
+	source := fileTree{root: f.local(v.Source), mountPoints: s.mountPoints(v.Target)}
+	info, err := os.Stat(source.root)
+	missing, live := errors.Is(err, fs.ErrNotExist), slices.Contains(f.live, source.root)
 
 	var why string
 	switch propagation := value(v.Bind).Propagation; {
@@ -132,19 +131,19 @@ func (s *service) mountRelative(v types.ServiceVolumeConfig) {
 	}
 
 	f.stay[why] = cmp.Or(f.stay[why], &use{})
-	f.stay[why].add(s, f.written(source.Root))
+	f.stay[why].add(s, f.written(source.root))
 	s.usesFolder, s.exclusive = true, s.exclusive || !v.ReadOnly
 	if s.t.site.Folder != "" {
-		s.usePath(v, path.Join(s.t.site.Folder, v.Source), "it mounts "+f.written(source.Root))
+		s.usePath(v, path.Join(s.t.site.Folder, v.Source), "it mounts "+f.written(source.root))
 		s.bindMount(v, path.Join(s.t.site.Folder, v.Source))
 		return
 	}
 
 	switch {
 	case missing && !creates(v):
-		s.refuse("volumes", "%s does not exist: create it, or leave out create_host_path: false", f.written(source.Root))
+		s.refuse("volumes", "%s does not exist: create it, or leave out create_host_path: false", f.written(source.root))
 	case info != nil && !info.IsDir() && !info.Mode().IsRegular():
-		s.refuse("volumes", "%s is neither a file nor a directory, so no host can get a copy: deploy on the host that has it", f.written(source.Root))
+		s.refuse("volumes", "%s is neither a file nor a directory, so no host can get a copy: deploy on the host that has it", f.written(source.root))
 	}
 	s.mountCopy(source, v)
 }
@@ -177,7 +176,7 @@ func (s *service) mountPoints(dir string) map[string]bool {
 }
 
 // travel mounts a file or a directory as a config. Its error says why it cannot.
-func (s *service) travel(source tarball.Tree, v types.ServiceVolumeConfig) error {
+func (s *service) travel(source fileTree, v types.ServiceVolumeConfig) error {
 	c, err := readContent(source, api.MaxConfig)
 	if err != nil {
 		return err
@@ -185,25 +184,25 @@ func (s *service) travel(source tarball.Tree, v types.ServiceVolumeConfig) error
 
 	name := s.t.addConfig(s.t.Name+"_"+slug(v.Source, api.MaxObjectName), c)
 	s.addConfigReference(name, c.target(v.Target))
-	s.t.folder.travels(s, source.Root)
+	s.t.folder.travels(s, source.root)
 	return nil
 }
 
 // mountCopy mounts a path from the volume that it is in. What is below it in other volumes is mounted on top.
-func (s *service) mountCopy(source tarball.Tree, v types.ServiceVolumeConfig) {
+func (s *service) mountCopy(source fileTree, v types.ServiceVolumeConfig) {
 	f := s.t.folder
-	for _, top := range f.topsBelow(source.Root) {
-		inner, rel := v, below(source.Root, top)
+	for _, top := range f.topsBelow(source.root) {
+		inner, rel := v, below(source.root, top)
 		inner.Target = path.Join(v.Target, rel)
 		if s.covers(v.Target, inner.Target) {
 			continue
 		}
 
 		info, err := os.Stat(top)
-		source.Points[rel] = err != nil || info.IsDir()
-		s.mountFrom(top, tarball.Tree{Root: top, Points: s.mountPoints(inner.Target)}, inner)
+		source.mountPoints[rel] = err != nil || info.IsDir()
+		s.mountFrom(top, fileTree{root: top, mountPoints: s.mountPoints(inner.Target)}, inner)
 	}
-	s.mountFrom(f.top(source.Root), source, v)
+	s.mountFrom(f.top(source.root), source, v)
 }
 
 // covers reports whether the files mount something below dir that hides a target.
@@ -255,19 +254,19 @@ func (f *folder) topsBelow(dir string) (tops []string) {
 }
 
 // mountFrom mounts a path from the volume that starts as a copy of top.
-func (s *service) mountFrom(top string, source tarball.Tree, v types.ServiceVolumeConfig) {
+func (s *service) mountFrom(top string, source fileTree, v types.ServiceVolumeConfig) {
 	f := s.t.folder
 	if f.seeds[top] == nil {
-		f.seeds[top] = &tarball.Tree{Root: top, Points: map[string]bool{}}
+		f.seeds[top] = &fileTree{root: top, mountPoints: map[string]bool{}}
 	}
 
-	subpath := below(top, source.Root)
+	subpath := below(top, source.root)
 	if info, err := os.Stat(top); err == nil && !info.IsDir() {
 		subpath = filepath.Base(top)
 	} else {
-		f.seeds[top].Points[subpath] = true
-		for point, isDir := range source.Points {
-			f.seeds[top].Points[path.Join(subpath, point)] = isDir
+		f.seeds[top].mountPoints[subpath] = true
+		for point, isDir := range source.mountPoints {
+			f.seeds[top].mountPoints[path.Join(subpath, point)] = isDir
 		}
 	}
 	if subpath == "." {
@@ -275,7 +274,7 @@ func (s *service) mountFrom(top string, source tarball.Tree, v types.ServiceVolu
 	}
 
 	name := f.volumeName(top)
-	s.noteSubpath(name, subpath, source.Root)
+	s.noteSubpath(name, subpath, source.root)
 	s.ties = appendNew(s.ties, tie{kind: copied, name: name})
 	s.mount(v, mount.Mount{
 		Type: mount.TypeVolume, Source: name, VolumeOptions: &mount.VolumeOptions{NoCopy: true, Subpath: subpath, Labels: s.t.labels(nil)},
@@ -290,7 +289,7 @@ func (f *folder) volumes() (out []Volume) {
 		name := f.volumeName(top)
 		v := Volume{Name: name, Path: f.written(top), Host: f.hosts[name], source: &origin{top, f.advice(top)}}
 		v.Seed = func(w io.Writer) error {
-			if err := f.seeds[top].Pack(w, tarball.Wholly); err != nil {
+			if err := f.seeds[top].pack(w, packWithTimes); err != nil {
 				return fmt.Errorf("read %s: %w", f.written(top), err)
 			}
 			return nil

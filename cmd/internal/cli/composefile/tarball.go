@@ -1,0 +1,164 @@
+package composefile
+
+import (
+	"archive/tar"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+)
+
+// fileTree is a file or a directory on the client's machine, which a container gets a copy of. It need not exist.
+type fileTree struct {
+	root string
+	// mountPoints are paths below root that must exist, with true for directories: nothing can be created in a read-only mount.
+	mountPoints map[string]bool
+}
+
+// packMode says how much of a tree an archive keeps.
+type packMode int
+
+// The ways to pack.
+const (
+	packWithTimes    packMode = iota // keep modification times, and skip special files such as sockets and devices
+	packReproducible                 // produce the same bytes for the same files, and fail on a special file
+)
+
+// pack writes the tree as a tar archive. A file is the archive's only entry.
+func (t fileTree) pack(w io.Writer, mode packMode) error {
+	p := packer{tar.NewWriter(w), mode, map[string]bool{}}
+	root, err := filepath.EvalSymlinks(t.root)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		err = p.addMountPoint(".", true)
+	case err == nil:
+		err = filepath.WalkDir(root, func(localPath string, d fs.DirEntry, err error) error {
+			if err != nil {
+				return err
+			}
+			if localPath == root && !d.IsDir() {
+				return p.add(localPath, filepath.Base(t.root), d)
+			}
+			rel, _ := filepath.Rel(root, localPath) // WalkDir stays below root
+			return p.add(localPath, filepath.ToSlash(rel), d)
+		})
+	}
+	if err != nil {
+		return err
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(t.mountPoints)) {
+		if err := p.addMountPoint(name, t.mountPoints[name]); err != nil {
+			return err
+		}
+	}
+	return p.Close()
+}
+
+type packer struct {
+	*tar.Writer
+	mode    packMode
+	written map[string]bool // the names in the archive, with true for directories
+}
+
+func (p packer) add(localPath, name string, d fs.DirEntry) error {
+	info, err := d.Info()
+	if err != nil {
+		return err
+	}
+
+	var link string
+	switch kind := info.Mode().Type(); {
+	case kind == fs.ModeSymlink:
+		if link, err = os.Readlink(localPath); err != nil {
+			return err
+		}
+	case kind == 0, kind == fs.ModeDir:
+	case p.mode == packWithTimes:
+		return nil
+	default:
+		return fmt.Errorf("%s in it is neither a file nor a directory", name)
+	}
+
+	h, err := tarHeader(info, filepath.ToSlash(link))
+	if err != nil {
+		return err
+	}
+	if p.mode == packReproducible {
+		h.ModTime = time.Time{}
+	}
+	if err := p.addHeader(name, h); err != nil || h.Typeflag != tar.TypeReg {
+		return err
+	}
+
+	f, err := os.Open(localPath)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	_, err = io.CopyN(p, f, h.Size)
+	return err
+}
+
+// addMountPoint adds an empty directory or file and its parents, unless the archive has the path or leaves it through a link.
+func (p packer) addMountPoint(name string, isDir bool) error {
+	if _, ok := p.written[name]; ok {
+		return nil
+	}
+	if name != "." {
+		if err := p.addMountPoint(path.Dir(name), true); err != nil || !p.written[path.Dir(name)] {
+			return err
+		}
+	}
+
+	if isDir {
+		return p.addHeader(name, &tar.Header{Typeflag: tar.TypeDir, Mode: 0o755})
+	}
+	return p.addHeader(name, &tar.Header{Typeflag: tar.TypeReg, Mode: 0o644})
+}
+
+func (p packer) addHeader(name string, h *tar.Header) error {
+	if p.mode == packReproducible && len(p.written) == api.MaxArchiveEntries {
+		return fmt.Errorf("it has more than %d files", api.MaxArchiveEntries)
+	}
+
+	h.Name = name
+	p.written[name] = h.Typeflag == tar.TypeDir
+	if p.written[name] {
+		h.Name = strings.TrimSuffix(name, "/") + "/"
+	}
+	return p.WriteHeader(h)
+}
+
+// tarHeader describes a file as a bind mount would show it to a container.
+func tarHeader(info fs.FileInfo, link string) (*tar.Header, error) {
+	h, err := tar.FileInfoHeader(ownerlessInfo{info}, link)
+	if err != nil {
+		return nil, err
+	}
+
+	h.AccessTime, h.ChangeTime = time.Time{}, time.Time{}
+	if runtime.GOOS == "windows" { // Windows has no file modes, and scripts must run
+		h.Mode = 0o755
+	}
+	return h, nil
+}
+
+// ownerlessInfo keeps package tar from looking up the names of a file's owners, which mean nothing in a container.
+type ownerlessInfo struct{ fs.FileInfo }
+
+// Uname implements tar.FileInfoNames.
+func (ownerlessInfo) Uname() (string, error) { return "", nil }
+
+// Gname implements tar.FileInfoNames.
+func (ownerlessInfo) Gname() (string, error) { return "", nil }
