@@ -9,18 +9,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Client is the daemon's end of a proxy's control socket. Its calls take turns. After one has failed, the next connects again.
+// Client is the daemon's end of a proxy's control socket. It is safe for concurrent use, and makes one call at a time.
+// After a call has failed, the next call reconnects.
 type Client struct {
 	path       string
-	closed     context.Context
+	closed     context.Context // canceled by Close
 	markClosed context.CancelFunc
 
-	callLock  chan struct{} // holds a token during a call, and guards what follows
+	// callLock is held during a call, and guards the fields below. It is a channel so that waiting can be canceled.
+	callLock  chan struct{}
 	conn      *net.UnixConn // nil after a failure
-	sentTable Table         // what conn has carried
+	sentTable Table         // the last table sent on conn, and so the base of the next diff
 }
 
-// Dial connects to the proxy that has made the socket at path.
+// Dial connects to the proxy's control socket at path.
 func Dial(path string) (*Client, error) {
 	conn, err := connect(path)
 	if err != nil {
@@ -32,14 +34,15 @@ func Dial(path string) (*Client, error) {
 	return c, nil
 }
 
-// connect follows no link at path, which the proxy may have put there, and takes a path of any length.
 func connect(path string) (*net.UnixConn, error) {
+	// The proxy is not trusted, and could have put a symlink at path.
 	fd, err := unix.Open(path, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, &os.PathError{Op: "connect to", Path: path, Err: err}
 	}
 	defer unix.Close(fd)
 
+	// Dialing through the descriptor also avoids the limit on the length of a socket's path.
 	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: fmt.Sprintf("/proc/self/fd/%d", fd)})
 	if err != nil {
 		return nil, &os.PathError{Op: "connect to", Path: path, Err: err}
@@ -47,50 +50,51 @@ func connect(path string) (*net.UnixConn, error) {
 	return conn, nil
 }
 
-// Set replaces the proxy's table, and sends only what has changed. When it returns, no new request goes to a replica that t lacks.
-// The idle connections to it are closed, and the others will be when their requests end.
+// Set replaces the proxy's table, sending only the difference. Once Set returns, no new request goes to an upstream
+// that t lacks. Idle connections to such an upstream are closed, and busy connections close when their requests end.
 func (c *Client) Set(ctx context.Context, t Table) error {
-	_, err := c.call(ctx, callSet, func(m *message) {
-		m.Change = diffTables(c.sentTable, t)
-		c.sentTable = m.Change.apply(c.sentTable)
+	_, err := c.call(ctx, callSet, func(req *message) {
+		req.Change = diffTables(c.sentTable, t)
+		c.sentTable = req.Change.apply(c.sentTable)
 	})
 	return err
 }
 
-// Listen makes the proxy accept on these TCP listeners, instead of those that it has. The caller still closes the files.
+// Listen replaces the proxy's TCP listeners: plain for HTTP, and secure for HTTPS. The caller must still close the files.
 func (c *Client) Listen(ctx context.Context, plain, secure []*os.File) error {
-	_, err := c.call(ctx, callListen, func(m *message) { m.setListeners(plain, secure) })
+	_, err := c.call(ctx, callListen, func(req *message) { req.setListeners(plain, secure) })
 	return err
 }
 
-// Listeners returns what the proxy accepts on: nothing before Listen and after Retire. They are TCP listeners, whose addresses the caller
-// checks, and which it closes.
+// Listeners returns the proxy's listeners. There are none before Listen or after Retire. The files are verified to be
+// TCP listeners, but the caller must check their addresses, and close them.
 func (c *Client) Listeners(ctx context.Context) (plain, secure []*os.File, err error) {
-	answer, err := c.call(ctx, callListeners, nil)
+	resp, err := c.call(ctx, callListeners, nil)
 	if err != nil {
 		return nil, nil, err
 	}
 
-	plain, secure = answer.listeners()
+	plain, secure = resp.listeners()
 	return plain, secure, nil
 }
 
-// Counts returns those of the routes that the proxy has now. Each has a Latency for all Buckets and beyond.
+// Counts returns the metrics of the proxy's current routes. Each Latency has len(LatencyBuckets)+1 elements.
 func (c *Client) Counts(ctx context.Context) ([]Counts, error) {
-	answer, err := c.call(ctx, callCounts, nil)
+	resp, err := c.call(ctx, callCounts, nil)
 	if err != nil {
 		return nil, err
 	}
-	return answer.Counts, nil
+	return resp.Counts, nil
 }
 
-// Retire returns when the proxy has closed its listeners. It finishes what it has, and exits. Until then it still needs Set.
+// Retire starts a graceful shutdown, and returns once the proxy has closed its listeners. The proxy exits when its
+// remaining connections have ended. Until then, the caller must keep the proxy's table current with Set.
 func (c *Client) Retire(ctx context.Context) error {
 	_, err := c.call(ctx, callRetire, nil)
 	return err
 }
 
-// Close ends the calls that are under way. The proxy goes on.
+// Close cancels the calls in progress and disconnects. The proxy keeps running.
 func (c *Client) Close() error {
 	c.markClosed()
 
@@ -100,18 +104,21 @@ func (c *Client) Close() error {
 	return nil
 }
 
+// disconnect closes the connection. The caller must hold callLock.
 func (c *Client) disconnect() {
 	if c.conn != nil {
 		c.conn.Close()
 	}
-	c.conn, c.sentTable = nil, Table{}
+	c.conn = nil
+	c.sentTable = Table{} // a new connection starts from the empty table
 }
 
-// call lets fill complete the message, when it has its turn.
-func (c *Client) call(ctx context.Context, name string, fill func(*message)) (*message, error) {
+// call makes the named call and returns the response. setArgs, if not nil, completes the request under callLock.
+func (c *Client) call(ctx context.Context, name string, setArgs func(*message)) (*message, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(c.closed, cancel)()
+	stop := context.AfterFunc(c.closed, cancel)
+	defer stop()
 
 	select {
 	case c.callLock <- struct{}{}:
@@ -123,39 +130,45 @@ func (c *Client) call(ctx context.Context, name string, fill func(*message)) (*m
 		return nil, fmt.Errorf("proxy: %s: %w", name, net.ErrClosed)
 	}
 
-	m := &message{Call: name}
-	if fill != nil {
-		fill(m)
+	req := &message{Call: name}
+	if setArgs != nil {
+		setArgs(req)
 	}
-	answer, err := c.roundTrip(ctx, m)
+	resp, err := c.roundTrip(ctx, req)
 	if err != nil {
 		c.disconnect()
 		return nil, fmt.Errorf("proxy: %s: %w", name, err)
 	}
-	return answer, nil
+	return resp, nil
 }
 
-func (c *Client) roundTrip(ctx context.Context, m *message) (answer *message, err error) {
+// roundTrip connects if necessary, writes req and reads the response. The caller must hold callLock.
+func (c *Client) roundTrip(ctx context.Context, req *message) (resp *message, err error) {
 	if c.conn == nil {
 		if c.conn, err = connect(c.path); err != nil {
 			return nil, err
 		}
 	}
 
+	// Closing the connection interrupts a blocked read or write.
 	conn := c.conn
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
-	if err = m.write(conn); err == nil {
-		answer, err = readMessage(conn, maxResponseBytes)
+	err = req.write(conn)
+	if err == nil {
+		resp, err = readMessage(conn, maxResponseBytes)
 	}
+	canceled := !stop()
 
 	switch {
-	case !stop():
+	case canceled:
 		err = ctx.Err()
-	case err == nil && answer.Error != "":
-		err = fmt.Errorf("it answers %.200q", answer.Error)
+	case err == nil && resp.Error != "":
+		err = fmt.Errorf("it answers %.200q", resp.Error)
 	}
-	if answer != nil && (err != nil || m.Call != callListeners) {
-		answer.closeFiles()
+
+	callerTakesFiles := err == nil && req.Call == callListeners
+	if resp != nil && !callerTakesFiles {
+		resp.closeFiles()
 	}
-	return answer, err
+	return resp, err
 }

@@ -7,40 +7,50 @@ import (
 	"slices"
 )
 
-// tableDiff leads from the table that a connection has carried last, or from the empty one, to the next.
+// tableDiff is the difference between the last table sent on a connection and the next table. The first diff on a
+// connection is relative to the empty table.
 type tableDiff struct {
-	Routes       *[]Route                `json:",omitempty"` // nil if they stay
-	Services     map[string]*Service     `json:",omitempty"` // nil for one that goes
-	Certificates map[string]*Certificate `json:",omitempty"` // likewise
+	Routes       *[]Route                `json:",omitempty"` // all routes, or nil if none has changed
+	Services     map[string]*Service     `json:",omitempty"` // changed entries; a nil value deletes the entry
+	Certificates map[string]*Certificate `json:",omitempty"` // changed entries; a nil value deletes the entry
 
+	// These settings are sent every time, changed or not.
 	Thumbprint     string         `json:",omitempty"`
 	TrustedProxies []netip.Prefix `json:",omitempty"`
 	AccessLog      bool           `json:",omitempty"`
 }
 
-// diffTables returns the change from one table to another. It shares no memory with them.
+// diffTables returns the diff that turns one table into another. The diff shares no memory with either table.
 func diffTables(from, to Table) *tableDiff {
-	c := &tableDiff{
-		Services:     diffMap(from.Services, to.Services, Service.equal, Service.clone),
-		Certificates: diffMap(from.Certificates, to.Certificates, Certificate.Equal, Certificate.clone),
-		Thumbprint:   to.Thumbprint, TrustedProxies: slices.Clone(to.TrustedProxies), AccessLog: to.AccessLog,
+	diff := &tableDiff{
+		Services:       diffMap(from.Services, to.Services, Service.equal, Service.clone),
+		Certificates:   diffMap(from.Certificates, to.Certificates, Certificate.Equal, Certificate.clone),
+		Thumbprint:     to.Thumbprint,
+		TrustedProxies: slices.Clone(to.TrustedProxies),
+		AccessLog:      to.AccessLog,
 	}
 	if !slices.Equal(from.Routes, to.Routes) {
-		c.Routes = new(append([]Route{}, to.Routes...))
+		// The copy must not be nil: a JSON null would be read as "unchanged".
+		routes := append([]Route{}, to.Routes...)
+		diff.Routes = &routes
 	}
-	return c
+	return diff
 }
 
-// apply returns the changed table, and leaves t as it is.
-func (c *tableDiff) apply(t Table) Table {
-	if c.Routes != nil {
-		t.Routes = *c.Routes
+// apply returns t with the diff applied. The caller's table is not modified.
+func (d *tableDiff) apply(t Table) Table {
+	if d.Routes != nil {
+		t.Routes = *d.Routes
 	}
-	t.Services, t.Certificates = applyMap(t.Services, c.Services), applyMap(t.Certificates, c.Certificates)
-	t.Thumbprint, t.TrustedProxies, t.AccessLog = c.Thumbprint, c.TrustedProxies, c.AccessLog
+	t.Services = applyMap(t.Services, d.Services)
+	t.Certificates = applyMap(t.Certificates, d.Certificates)
+	t.Thumbprint = d.Thumbprint
+	t.TrustedProxies = d.TrustedProxies
+	t.AccessLog = d.AccessLog
 	return t
 }
 
+// diffMap returns a clone of each new or changed value, and nil for each deleted key.
 func diffMap[V any](from, to map[string]V, equal func(a, b V) bool, clone func(V) V) map[string]*V {
 	changed := map[string]*V{}
 	for key := range from {
@@ -56,6 +66,7 @@ func diffMap[V any](from, to map[string]V, equal func(a, b V) bool, clone func(V
 	return changed
 }
 
+// applyMap applies a result of diffMap, without modifying from.
 func applyMap[V any](from map[string]V, changed map[string]*V) map[string]V {
 	if len(changed) == 0 {
 		return from
@@ -73,9 +84,14 @@ func applyMap[V any](from map[string]V, changed map[string]*V) map[string]V {
 	return to
 }
 
-func (s Service) equal(o Service) bool {
-	same := func(a, b Upstream) bool { return a.Addr == b.Addr && maps.Equal(a.Ports, b.Ports) }
-	return s.Name == o.Name && s.UpstreamPending == o.UpstreamPending && slices.EqualFunc(s.Upstreams, o.Upstreams, same)
+func (s Service) equal(other Service) bool {
+	return s.Name == other.Name &&
+		s.UpstreamPending == other.UpstreamPending &&
+		slices.EqualFunc(s.Upstreams, other.Upstreams, Upstream.equal)
+}
+
+func (u Upstream) equal(other Upstream) bool {
+	return u.Addr == other.Addr && maps.Equal(u.Ports, other.Ports)
 }
 
 func (s Service) clone() Service {
@@ -86,7 +102,7 @@ func (s Service) clone() Service {
 	return s
 }
 
-// Equal reports whether both have the same chain and key.
+// Equal reports whether both certificates have the same chain and key.
 func (c Certificate) Equal(o Certificate) bool {
 	return bytes.Equal(c.Chain, o.Chain) && bytes.Equal(c.Key, o.Key)
 }

@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	maxRequestBytes  = 128 << 20 // bytes: the certificates of tens of thousands of names
-	maxResponseBytes = 8 << 20   // the counts of as many routes
-	maxFiles         = 16
+	maxRequestBytes  = 128 << 20 // enough for the certificates of tens of thousands of host names
+	maxResponseBytes = 8 << 20   // enough for the counts of as many routes
+	maxFiles         = 16        // file descriptors in one message
 )
 
-// The calls.
+// The values of message.Call, one for each method of Proxy.
 const (
 	callSet       = "set"
 	callListen    = "listen"
@@ -28,19 +28,21 @@ const (
 	callRetire    = "retire"
 )
 
-// message is a call or its answer. It travels as a length in four bytes, which carry its files, and that much JSON.
+// message is a request or a response on the control socket. It is encoded as a four-byte big-endian length, followed
+// by that many bytes of JSON. File descriptors are attached to the length as SCM_RIGHTS.
 type message struct {
-	Call   string     `json:",omitempty"`
-	Error  string     `json:",omitempty"`
-	Change *tableDiff `json:",omitempty"`
-	Counts []Counts   `json:",omitempty"`
-	Plain  uint       `json:",omitempty"` // so many of the files are plain listeners, and the others secure ones
+	Call   string     `json:",omitempty"` // set in a request
+	Error  string     `json:",omitempty"` // set in the response to a failed call
+	Change *tableDiff `json:",omitempty"` // the argument of callSet
+	Counts []Counts   `json:",omitempty"` // the result of callCounts
+	Plain  uint       `json:",omitempty"` // the number of HTTP listeners in files
 
-	files []*os.File
+	files []*os.File // the HTTP listeners, followed by the HTTPS listeners
 }
 
 func (m *message) setListeners(plain, secure []*os.File) {
-	m.Plain, m.files = uint(len(plain)), slices.Concat(plain, secure)
+	m.Plain = uint(len(plain))
+	m.files = slices.Concat(plain, secure)
 }
 
 func (m *message) listeners() (plain, secure []*os.File) {
@@ -61,7 +63,7 @@ func (m *message) write(conn *net.UnixConn) error {
 
 	var fds []int
 	for _, f := range m.files {
-		// File.Fd would make the socket block, also in the processes that accept on it.
+		// File.Fd would put the socket into blocking mode, also for the other processes that accept on it.
 		if err := withFD(f, func(fd int) { fds = append(fds, fd) }); err != nil {
 			return err
 		}
@@ -71,34 +73,47 @@ func (m *message) write(conn *net.UnixConn) error {
 	if len(fds) > 0 {
 		rights = unix.UnixRights(fds...)
 	}
-	if _, _, err := conn.WriteMsgUnix(binary.BigEndian.AppendUint32(nil, uint32(len(body))), rights, nil); err != nil {
+	header := binary.BigEndian.AppendUint32(nil, uint32(len(body)))
+	if _, _, err := conn.WriteMsgUnix(header, rights, nil); err != nil {
 		return err
 	}
 	_, err = conn.Write(body)
 	return err
 }
 
-// readMessage returns the next message, if it has at most limit bytes and all its files are listeners. The caller closes those.
-func readMessage(conn *net.UnixConn, limit uint32) (*message, error) {
-	head, rights := make([]byte, 4), make([]byte, unix.CmsgSpace(4*maxFiles))
-	n, rightsLen, flags, _, err := conn.ReadMsgUnix(head, rights)
+// readMessage reads the next message. It rejects a message that has more than limit bytes, or carries a file that is
+// not a TCP listener. The caller must close the message's files.
+func readMessage(conn *net.UnixConn, limit uint32) (_ *message, err error) {
+	header := make([]byte, 4)
+	rights := make([]byte, unix.CmsgSpace(4*maxFiles))
+	n, rightsLen, flags, _, err := conn.ReadMsgUnix(header, rights)
 	if err != nil {
 		return nil, err
 	}
 
 	m := &message{files: parseFiles(rights[:rightsLen])}
-	if flags&unix.MSG_CTRUNC != 0 || slices.ContainsFunc(m.files, func(f *os.File) bool { return !isTCPListener(f) }) {
-		err = errors.New("the message carries other files than a few TCP listeners")
-	} else if _, err = io.ReadFull(conn, head[n:]); err == nil {
-		err = m.decode(conn, binary.BigEndian.Uint32(head), limit)
+	defer func() {
+		if err != nil {
+			m.closeFiles()
+		}
+	}()
+
+	hasTooManyFiles := flags&unix.MSG_CTRUNC != 0
+	hasOtherFile := slices.ContainsFunc(m.files, func(f *os.File) bool { return !isTCPListener(f) })
+	if hasTooManyFiles || hasOtherFile {
+		return nil, errors.New("the message carries other files than a few TCP listeners")
 	}
-	if err != nil {
-		m.closeFiles()
+	// The first read may have returned only part of the header.
+	if _, err := io.ReadFull(conn, header[n:]); err != nil {
+		return nil, err
+	}
+	if err := m.decode(conn, binary.BigEndian.Uint32(header), limit); err != nil {
 		return nil, err
 	}
 	return m, nil
 }
 
+// decode reads size bytes of JSON into m, and validates the lengths that the receiver will rely on.
 func (m *message) decode(r io.Reader, size, limit uint32) error {
 	if size > limit {
 		return fmt.Errorf("the message has %d bytes, more than %d", size, limit)
@@ -121,9 +136,10 @@ func (m *message) decode(r io.Reader, size, limit uint32) error {
 	return nil
 }
 
-// UnmarshalJSON bounds the memory that a list of Counts takes by the size of its text: each must at least name its route.
+// UnmarshalJSON rejects counts without a route. Otherwise a short text such as [{},{},...] would decode into many times
+// its size, and the limit on a message's bytes would not limit the daemon's memory.
 func (c *Counts) UnmarshalJSON(text []byte) error {
-	type fields Counts
+	type fields Counts // without this method
 	if err := json.Unmarshal(text, (*fields)(c)); err != nil {
 		return err
 	}
@@ -133,9 +149,10 @@ func (c *Counts) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
+// parseFiles returns the files in SCM_RIGHTS control messages.
 func parseFiles(rights []byte) []*os.File {
 	var files []*os.File
-	messages, _ := unix.ParseSocketControlMessage(rights) // the kernel has written them
+	messages, _ := unix.ParseSocketControlMessage(rights) // the kernel wrote the messages, so they are well-formed
 	for _, m := range messages {
 		fds, _ := unix.ParseUnixRights(&m)
 		for _, fd := range fds {
@@ -154,6 +171,7 @@ func isTCPListener(f *os.File) (ok bool) {
 	return ok
 }
 
+// withFD calls use with the file's descriptor.
 func withFD(f *os.File, use func(fd int)) error {
 	raw, err := f.SyscallConn()
 	if err != nil {

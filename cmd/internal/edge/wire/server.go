@@ -9,23 +9,25 @@ import (
 	"time"
 )
 
-// Proxy is what a Client's calls reach, one at a time. Those say what each does.
+// Proxy handles the calls of a Client, one call at a time. See Client for the meaning of each method.
 type Proxy interface {
-	// Set may keep the table, and must not change it.
+	// Set may keep the table, but must not modify it.
 	Set(Table)
-	// Listen must not keep the files, and the result of Listeners is closed for it.
+	// Listen must not keep the files, which Serve closes.
 	Listen(plain, secure []*os.File) error
+	// Listeners returns files that Serve closes after sending them.
 	Listeners() (plain, secure []*os.File, err error)
 	Counts() []Counts
 	Retire()
 }
 
-// Serve answers the clients of l until it is closed, and the call that is under way then.
+// Serve accepts clients on l and passes their calls to p, until l is closed.
 func Serve(l *net.UnixListener, p Proxy) error {
 	s := &server{proxy: p}
 	for serial := 1; ; serial++ {
 		conn, err := l.AcceptUnix()
 		if err != nil {
+			// Wait until the call in progress has sent its response.
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			return err
@@ -37,64 +39,70 @@ func Serve(l *net.UnixListener, p Proxy) error {
 type server struct {
 	proxy Proxy
 
-	mu          sync.Mutex // held from a call to its answer
-	tableSerial int        // the serial of the session that has set the table
+	mu          sync.Mutex // held from the start of a call until its response is written
+	tableSerial int        // the serial of the session that last set the table
 }
 
 // session is one client's connection.
 type session struct {
 	conn   *net.UnixConn
-	serial int
-	table  Table
+	serial int   // higher for later connections
+	table  Table // the last table received on conn, and so the base of the next diff
 }
 
-func (s *server) serveSession(from *session) {
-	defer from.conn.Close()
+func (s *server) serveSession(sess *session) {
+	defer sess.conn.Close()
 	for {
-		m, err := readMessage(from.conn, maxRequestBytes)
-		if err != nil || s.respond(from, m) != nil {
+		req, err := readMessage(sess.conn, maxRequestBytes)
+		if err != nil {
+			return
+		}
+		if err := s.respond(sess, req); err != nil {
 			return
 		}
 	}
 }
 
-func (s *server) respond(from *session, m *message) error {
+// respond executes a request and writes the response. It returns an error only if the write fails.
+func (s *server) respond(sess *session, req *message) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	answer := &message{}
-	defer answer.closeFiles()
-	if err := s.dispatch(from, m, answer); err != nil {
-		answer.Error = err.Error()
+	resp := &message{}
+	defer resp.closeFiles()
+	if err := s.dispatch(sess, req, resp); err != nil {
+		resp.Error = err.Error()
 	}
-	m.closeFiles()
+	req.closeFiles()
 
-	// A daemon that has stopped reading must not keep out the next.
-	_ = from.conn.SetWriteDeadline(time.Now().Add(5 * time.Second))
-	return answer.write(from.conn)
+	// A daemon that has stopped reading must not hold s.mu forever, and so lock out the next daemon.
+	_ = sess.conn.SetWriteDeadline(time.Now().Add(5 * time.Second))
+	return resp.write(sess.conn)
 }
 
-func (s *server) dispatch(from *session, m, answer *message) error {
+// dispatch calls the Proxy method that req names, and stores the result in resp.
+func (s *server) dispatch(sess *session, req, resp *message) error {
 	switch {
-	case m.Call == callSet && m.Change != nil:
-		// A call that its client has given up may arrive after the one that replaces it.
-		if from.serial < s.tableSerial {
+	case req.Call == callSet && req.Change != nil:
+		// A client that gives up on a call reconnects and sends a newer table. The abandoned call may arrive after that.
+		if sess.serial < s.tableSerial {
 			return errors.New("a later connection has set the table")
 		}
-		s.tableSerial, from.table = from.serial, m.Change.apply(from.table)
-		s.proxy.Set(from.table)
-	case m.Call == callListen:
-		return s.proxy.Listen(m.listeners())
-	case m.Call == callListeners:
+		s.tableSerial = sess.serial
+		sess.table = req.Change.apply(sess.table)
+		s.proxy.Set(sess.table)
+	case req.Call == callListen:
+		return s.proxy.Listen(req.listeners())
+	case req.Call == callListeners:
 		plain, secure, err := s.proxy.Listeners()
-		answer.setListeners(plain, secure)
+		resp.setListeners(plain, secure)
 		return err
-	case m.Call == callCounts:
-		answer.Counts = s.proxy.Counts()
-	case m.Call == callRetire:
+	case req.Call == callCounts:
+		resp.Counts = s.proxy.Counts()
+	case req.Call == callRetire:
 		s.proxy.Retire()
 	default:
-		return fmt.Errorf("unknown call %q", m.Call)
+		return fmt.Errorf("unknown call %q", req.Call)
 	}
 	return nil
 }

@@ -1,5 +1,8 @@
-// Package wire is what a daemon and its host's proxy say to each other. A daemon must understand the proxies of earlier releases, which
-// outlive it: fields are only added.
+// Package wire is the protocol by which a daemon controls the reverse proxy on its host, over a Unix socket. The daemon
+// uses a [Client] to send the routing [Table] and the listening sockets, and the proxy responds through [Serve].
+//
+// A proxy keeps running when its daemon is upgraded, so a daemon must understand the proxies of earlier releases.
+// JSON keys may be added, but never renamed or removed.
 package wire
 
 import (
@@ -7,60 +10,70 @@ import (
 	"time"
 )
 
-// Table is all that a proxy serves.
+// Table is a proxy's complete configuration.
 type Table struct {
 	Routes       []Route
-	Services     map[string]Service     // by ID
-	Certificates map[string]Certificate // by name, which may be a wildcard
+	Services     map[string]Service     // by service ID
+	Certificates map[string]Certificate // by host name, which may be a wildcard
 
-	Thumbprint     string `json:",omitempty"` // of the ACME account's key, which is all that it takes to answer a challenge
+	// Thumbprint identifies the key of the ACME account. The proxy needs nothing else to answer an HTTP-01 challenge.
+	Thumbprint string `json:",omitempty"`
+	// TrustedProxies are the peers that may set X-Forwarded-For and similar headers.
 	TrustedProxies []netip.Prefix
 	AccessLog      bool `json:",omitempty"`
 }
 
-// Route leads the requests for a name and path to a service, or redirects them.
+// Route forwards the requests for a host name and path prefix to a service, or redirects them.
 type Route struct {
 	Host  string
 	Path  string `json:",omitempty"`
-	Plain bool   `json:",omitempty"`
-	Strip bool   `json:",omitempty"`
-	ACME  bool   `json:",omitempty"` // the proxy answers the name's challenges
+	Plain bool   `json:",omitempty"` // serve plain HTTP instead of redirecting to HTTPS
+	Strip bool   `json:",omitempty"` // remove Path from the forwarded request
+	ACME  bool   `json:",omitempty"` // answer the ACME challenges for Host
 
-	Redirect string `json:",omitempty"`
+	Redirect string `json:",omitempty"` // the host name to redirect to
 	Service  string `json:",omitempty"` // a key of Table.Services
-	Port     uint16 `json:",omitempty"`
+	Port     uint16 `json:",omitempty"` // the port of the service's upstreams
 }
 
-// Service is where a route's requests can go.
+// Service is the set of upstreams among which a route's requests are balanced.
 type Service struct {
 	Name      string
 	Upstreams []Upstream `json:"Replicas"`
-	// UpstreamPending is set while a replica is on its way. Requests then wait for it.
+	// UpstreamPending is set while a replica is expected to become ready. A request that finds no upstream then waits
+	// instead of failing.
 	UpstreamPending bool `json:"Coming,omitempty"`
 }
 
-// Upstream is one that is ready.
+// Upstream is the address of a replica that is ready for requests.
 type Upstream struct {
 	Addr netip.Addr
-	// Ports replaces routes' ports, by their Host+Path, for a replica from before the update that has changed them.
+	// Ports overrides Route.Port, keyed by the route's Host+Path. During an update that changes a route's port, the old
+	// replicas still listen on the old port.
 	Ports map[string]uint16 `json:",omitempty"`
 }
 
-// Certificate is a chain and its private key, in PEM.
+// Certificate is a certificate chain and its private key, both in PEM.
 type Certificate struct{ Chain, Key []byte }
 
-// LatencyBuckets are the upper bounds of Counts.Latency.
+// LatencyBuckets are the upper bounds of the histogram in Counts.Latency.
 var LatencyBuckets = []time.Duration{
-	5 * time.Millisecond, 25 * time.Millisecond, 100 * time.Millisecond, 250 * time.Millisecond, time.Second, 5 * time.Second,
+	5 * time.Millisecond, 25 * time.Millisecond, 100 * time.Millisecond, 250 * time.Millisecond,
+	time.Second, 5 * time.Second,
 }
 
-// Counts are a route's requests since the proxy has started.
+// Counts are the request metrics of one route since the proxy started.
 type Counts struct {
-	Route   string // Host+Path
-	Service string // name
+	Route   string // the route's Host+Path
+	Service string // the service's name
 
-	Requests map[int]uint64 // by the hundreds of their status
-	Errors   uint64         // those that the proxy has answered itself, for want of a replica or of its answer
-	Latency  []uint64       // until the response's header, for each of Buckets and beyond; not cumulative
-	Sum      time.Duration
+	// Requests counts responses by status class: 2 for 2xx, and so on.
+	Requests map[int]uint64
+	// Errors counts the requests that the proxy failed itself, such as when no upstream was ready or responded.
+	Errors uint64
+	// Latency is a histogram of the time until the response header. It has an element for each of LatencyBuckets and a
+	// last element for slower requests, and is not cumulative.
+	Latency []uint64
+	// Sum is the total of all latencies.
+	Sum time.Duration
 }

@@ -19,7 +19,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// fakeProxy answers what it is given.
+// fakeProxy returns the files and counts that the test gives it.
 type fakeProxy struct {
 	tables chan Table
 	files  []*os.File
@@ -85,7 +85,7 @@ func TestTablesArriveWhole(t *testing.T) {
 	set(table) // on a new connection
 }
 
-func TestChangeOfOneReplicaIsSmall(t *testing.T) {
+func TestDiffOfOneUpstreamIsSmall(t *testing.T) {
 	next := tableOf(1000)
 	next.Services["site7.test"] = Service{Name: "site7.test", UpstreamPending: true}
 	if text := must(json.Marshal(diffTables(tableOf(1000), next))); len(text) > 200 {
@@ -102,7 +102,7 @@ func TestEarlierConnectionCannotSet(t *testing.T) {
 	}
 }
 
-func TestProxyIsNotBelieved(t *testing.T) {
+func TestProxyIsNotTrusted(t *testing.T) {
 	path := serve(t, fakeProxy{files: []*os.File{must(os.Open(os.DevNull))}, counts: []Counts{{Route: "a", Latency: []uint64{1}}}})
 	c := dial(t, path)
 	if plain, _, err := c.Listeners(t.Context()); err == nil {
@@ -138,4 +138,13 @@ func FuzzMessage(f *testing.F) {
 			}
 		}
 	})
+}
+
+// Proxies of earlier releases read these keys, which differ from the names of the fields.
+func TestServiceKeepsItsJSONKeys(t *testing.T) {
+	service := Service{Name: "web", Upstreams: []Upstream{{Addr: netip.MustParseAddr("192.0.2.1")}}, UpstreamPending: true}
+	const want = `{"Name":"web","Replicas":[{"Addr":"192.0.2.1"}],"Coming":true}`
+	if got := string(must(json.Marshal(service))); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
 }
