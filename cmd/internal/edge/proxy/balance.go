@@ -12,50 +12,75 @@ import (
 
 var (
 	errNoUpstream = errors.New("no replica is ready")
-	// errNotSent marks a failure after which the replica certainly knows nothing of the request.
+	// errNotSent marks a failure after which the upstream has certainly not received the request.
 	errNotSent = errors.New("not sent")
-	// errStaleConn marks the failure of a kept connection, which says nothing about the replica.
+	// errStaleConn marks the failure of a reused connection, which says nothing about the upstream's health.
 	errStaleConn = errors.New("the replica has closed a kept connection")
 )
 
-// RoundTrip tries the route's replicas until one answers. It alone decides whether a request is sent again.
-func (x *exchange) RoundTrip(out *http.Request) (*http.Response, error) {
-	ctx, deadline := out.Context(), time.Now().Add(upstreamWaitTimeout)
-	t, route := x.table, x.route
+func markNotSent(err error) error { return fmt.Errorf("%w: %w", errNotSent, err) }
 
-	var failed []*upstream
-	var last error // of a replica that has got the request
-	for sends := 0; ctx.Err() == nil && time.Now().Before(deadline); {
-		if now := x.proxy.table.Load(); now != t {
-			if t, route = now, now.routes[route.key]; route == nil {
+// RoundTrip implements http.RoundTripper. It tries the route's upstreams until one responds. No other code retries a
+// request.
+func (x *exchange) RoundTrip(out *http.Request) (*http.Response, error) {
+	ctx := out.Context()
+	deadline := time.Now().Add(upstreamWaitTimeout)
+	table := x.table
+	route := x.route
+
+	var (
+		failed      []*upstream // the upstreams that have failed this request
+		sends       int         // the attempts that may have reached an upstream
+		lastSendErr error       // the error of the last such attempt
+	)
+	for ctx.Err() == nil && time.Now().Before(deadline) {
+		// The daemon may have replaced the routing table since the last attempt.
+		if current := x.proxy.table.Load(); current != table {
+			table = current
+			route = current.routes[route.key]
+			if route == nil {
 				break
 			}
 		}
 
-		r, others := route.selectUpstream(failed)
-		if r == nil {
-			if !t.Services[route.Service].UpstreamPending || !route.service.waitForUpstream(ctx, t, deadline, len(failed) > 0) {
+		u, hasFallback := route.selectUpstream(failed)
+		if u == nil {
+			// Waiting is worthwhile only if the daemon expects a replica to become ready.
+			if !table.Services[route.Service].UpstreamPending {
+				break
+			}
+			waited := route.service.waitForUpstream(ctx, table, deadline, len(failed) > 0)
+			if !waited {
 				break
 			}
 			failed = nil
 			continue
 		}
 
-		answer, err := x.tryUpstream(r, out, others)
-		if err == nil || ctx.Err() != nil || x.body.readError() != nil {
-			return answer, err
+		resp, err := x.tryUpstream(u, out, hasFallback)
+		if err == nil {
+			return resp, nil
+		}
+		if ctx.Err() != nil || x.body.readError() != nil {
+			// The client has left, or failed to deliver its body. The upstream is not at fault.
+			return nil, err
 		}
 
 		if errors.Is(err, errStaleConn) {
-			r.closeIdle()
+			// The same upstream may be tried again, on a new connection.
+			u.closeIdle()
 		} else {
-			failed = append(failed, r)
-			if r.markFailed() {
-				x.proxy.upstreamLog.Printf("%s: replica %s of %s: %v", route.key, r.addr, route.service.name, err)
+			failed = append(failed, u)
+			if isNewFailure := u.markFailed(); isNewFailure {
+				x.proxy.upstreamLog.Printf("%s: replica %s of %s: %v", route.key, u.addr, route.service.name, err)
 			}
 		}
+
 		if !errors.Is(err, errNotSent) {
-			if sends, last = sends+1, err; sends == maxSends || !x.isRetryable() {
+			// The upstream may have acted on the request, so only a request without side effects can be sent again.
+			sends++
+			lastSendErr = err
+			if sends == maxSends || !x.isRetryable() {
 				return nil, err
 			}
 		}
@@ -64,79 +89,92 @@ func (x *exchange) RoundTrip(out *http.Request) (*http.Response, error) {
 		}
 	}
 
-	if last != nil {
-		return nil, last
+	if lastSendErr != nil {
+		return nil, lastSendErr
 	}
 	return nil, errNoUpstream
 }
 
-// isRetryable reports whether a replica may get the request twice. No header makes a POST so.
+// isRetryable reports whether it is safe for upstreams to receive the request twice. No header, not even
+// Idempotency-Key, makes a POST retryable.
 func (x *exchange) isRetryable() bool {
-	method := x.req.Method
-	return (method == http.MethodGet || method == http.MethodHead || method == http.MethodOptions) && !x.body.isStreamed()
+	switch x.req.Method {
+	case http.MethodGet, http.MethodHead, http.MethodOptions:
+		return !x.body.isStreamed()
+	}
+	return false
 }
 
-func (x *exchange) tryUpstream(r *upstream, shared *http.Request, others bool) (answer *http.Response, err error) {
-	x.upstream = r
-	r.pending.Add(1)
-	defer r.pending.Add(-1)
+// tryUpstream sends a copy of req to u, once. With hasFallback it gives up sooner on a dial, since another upstream is left.
+func (x *exchange) tryUpstream(u *upstream, req *http.Request, hasFallback bool) (resp *http.Response, err error) {
+	x.upstream = u
+	u.pending.Add(1)
+	defer u.pending.Add(-1)
 
-	patience := lastDialTimeout
-	if others {
-		patience = dialTimeout
+	timeout := lastDialTimeout
+	if hasFallback {
+		timeout = dialTimeout
 	}
 
-	out := *shared
+	out := *req
 	out.Body = x.body.open()
 	if isGRPC(x.req) {
-		answer, err = x.sendGRPC(r, &out, patience)
+		resp, err = x.sendGRPC(u, &out, timeout)
 	} else {
-		answer, err = x.sendHTTP1(r, &out, patience)
+		resp, err = x.sendHTTP1(u, &out, timeout)
 	}
 	if err != nil {
 		return nil, err
 	}
 
-	r.markHealthy()
-	if x.isStream = isGRPC(x.req) || isStreamResponse(answer); x.isStream {
+	u.markHealthy()
+	x.isStream = isGRPC(x.req) || isStreamResponse(resp)
+	if x.isStream {
 		x.proxy.limiter.streams.Add(1)
 	}
-	return answer, nil
+	return resp, nil
 }
 
-func isStreamResponse(answer *http.Response) bool {
-	return answer.StatusCode == http.StatusSwitchingProtocols || strings.HasPrefix(answer.Header.Get("Content-Type"), "text/event-stream")
+// isStreamResponse reports whether resp starts a long-lived stream, such as a WebSocket or server-sent events.
+func isStreamResponse(resp *http.Response) bool {
+	return resp.StatusCode == http.StatusSwitchingProtocols ||
+		strings.HasPrefix(resp.Header.Get("Content-Type"), "text/event-stream")
 }
 
-func markNotSent(err error) error { return fmt.Errorf("%w: %w", errNotSent, err) }
+// selectUpstream returns the upstream with the fewest pending requests, or nil if all upstreams are excluded. Ties are
+// broken round-robin. hasFallback reports whether there was more than one candidate.
+func (r *route) selectUpstream(excluded []*upstream) (best *upstream, hasFallback bool) {
+	// The penalty exceeds any number of pending requests, so an unhealthy upstream is only a last resort.
+	const unhealthyPenalty = 1 << 32
 
-// selectUpstream returns the replica that owes the fewest answers, by turns among equals, and one that is avoided only for want of any other.
-// It also reports whether there are others to try.
-func (r *route) selectUpstream(failed []*upstream) (best *upstream, others bool) {
-	var least int64
-	turn := int(r.roundRobin.Add(1) % (1 << 30))
+	var lowestCost int64
+	start := int(r.roundRobin.Add(1) % (1 << 30))
 	for i := range r.upstreams {
-		each := r.upstreams[(turn+i)%len(r.upstreams)]
-		if slices.Contains(failed, each) {
+		u := r.upstreams[(start+i)%len(r.upstreams)]
+		if slices.Contains(excluded, u) {
 			continue
 		}
 
-		others = best != nil
-		cost := int64(each.pending.Load())
-		if each.isUnhealthy() {
-			cost += 1 << 32
+		hasFallback = best != nil
+		cost := int64(u.pending.Load())
+		if u.isUnhealthy() {
+			cost += unhealthyPenalty
 		}
-		if best == nil || cost < least {
-			best, least = each, cost
+		if best == nil || cost < lowestCost {
+			best = u
+			lowestCost = cost
 		}
 	}
-	return best, others
+	return best, hasFallback
 }
 
-// waitForUpstream reports whether it is worth looking for a replica again: when t is replaced, or soon if some have failed.
+// waitForUpstream blocks until the table t is replaced, the deadline passes or ctx ends. With redial it waits at most
+// redialInterval, so that the caller can try failed upstreams again. It returns false at once if too many requests are
+// already waiting for the service.
 func (s *service) waitForUpstream(ctx context.Context, t *table, deadline time.Time, redial bool) bool {
+	waiting := s.waiting.Add(1)
 	defer s.waiting.Add(-1)
-	if s.waiting.Add(1) > maxQueuedRequests {
+	if waiting > maxQueuedRequests {
 		return false
 	}
 

@@ -57,9 +57,9 @@ func TestSentPOSTIsNeverRepeated(t *testing.T) {
 		method, body string
 		want         int32
 	}{{"POST", "", 1}, {"POST", "short", 1}, {"POST", strings.Repeat("long", maxBufferedBody), 1}, {"DELETE", "", 1}, {"GET", "", maxSends}} {
-		for _, kept := range []int{0, 4} {
+		for _, idle := range []int{0, 4} {
 			r := newRig(t, table)
-			for range kept {
+			for range idle {
 				r.get(site, "/").want(t, http.StatusOK)
 			}
 
@@ -67,7 +67,7 @@ func TestSentPOSTIsNeverRepeated(t *testing.T) {
 			r.raw(fmt.Sprintf("%s /crash HTTP/1.1\r\nHost: shop.test\r\nIdempotency-Key: 1\r\nContent-Length: %d\r\n\r\n%s",
 				c.method, len(c.body), c.body)).want(t, http.StatusBadGateway)
 			if got.Load() != c.want {
-				t.Errorf("%s of %d bytes with %d kept connections was sent %d times", c.method, len(c.body), kept, got.Load())
+				t.Errorf("%s of %d bytes with %d kept connections was sent %d times", c.method, len(c.body), idle, got.Load())
 			}
 		}
 	}
@@ -209,9 +209,9 @@ func TestUpdatesLoseNothing(t *testing.T) {
 		next := newApp(t, count)
 		if i%2 == 0 { // stop-first
 			table := tableOf()
-			coming := table.Services["id"]
-			coming.UpstreamPending = true
-			table.Services["id"] = coming
+			pending := table.Services["id"]
+			pending.UpstreamPending = true
+			table.Services["id"] = pending
 			r.Set(table)
 			eventually(t, "the drain", old.drained)
 		}

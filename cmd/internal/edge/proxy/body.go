@@ -9,32 +9,34 @@ import (
 	"time"
 )
 
-// requestBody is a request's. A short one is held, so that it can be sent again and a slow client occupies no replica. Any other is read by
-// the goroutine that sends it, which may outlast the exchange.
+// requestBody reads the body of a client's request, in one of two ways.
+//
+// A small body is buffered before an upstream is selected, so that the body can be sent again and a slow client does
+// not occupy an upstream. Any other body is streamed by a separate goroutine, which may outlive the request's handler.
 type requestBody struct {
 	exchange *exchange
-	buffered []byte
-	trailer  http.Header // of the request for the replica
+	buffered []byte      // nil if the body is empty or streamed
+	trailer  http.Header // the upstream request's trailer, which Read fills in at EOF
 
-	mu      sync.Mutex
-	reading sync.WaitGroup
-	started bool
-	stopped bool
-	err     error // of the last read
+	mu      sync.Mutex     // guards the fields below
+	reading sync.WaitGroup // the read from the client that is in progress
+	started bool           // Read has been called
+	stopped bool           // stop has been called
+	err     error          // the result of the last read
 }
 
 var errStopped = errors.New("the request has ended")
 
-// bufferIfSmall reads a short body.
+// bufferIfSmall reads the whole body into memory if its length is known and at most maxBufferedBody.
 func (b *requestBody) bufferIfSmall() error {
 	size := b.exchange.req.ContentLength
 	if size <= 0 || size > maxBufferedBody {
 		return nil
 	}
 
-	held := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead))
-	_, err := held.ReadFrom(b)
-	b.buffered = held.Bytes()
+	buf := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead))
+	_, err := buf.ReadFrom(b)
+	b.buffered = buf.Bytes()
 	return err
 }
 
@@ -42,7 +44,7 @@ func (b *requestBody) isStreamed() bool {
 	return b.exchange.req.ContentLength != 0 && b.buffered == nil
 }
 
-// open returns the body for an attempt.
+// open returns the body for one attempt to send the request, or nil if the request has no body.
 func (b *requestBody) open() io.ReadCloser {
 	switch {
 	case b.buffered != nil:
@@ -53,20 +55,21 @@ func (b *requestBody) open() io.ReadCloser {
 	return nil
 }
 
-// isReplayable reports whether open would return all of it.
+// isReplayable reports whether open would still return the body from its start.
 func (b *requestBody) isReplayable() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return !b.isStreamed() || !b.started
 }
 
+// hasUnreadData reports whether there is a body that has not been read to EOF.
 func (b *requestBody) hasUnreadData() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.exchange.req.ContentLength != 0 && !errors.Is(b.err, io.EOF)
 }
 
-// readError returns why the client has not delivered it.
+// readError returns the error, other than EOF, with which reading from the client has failed.
 func (b *requestBody) readError() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -77,6 +80,7 @@ func (b *requestBody) readError() error {
 	return b.err
 }
 
+// Read reads from the client, and fails if the client sends nothing for stallTimeout.
 func (b *requestBody) Read(p []byte) (n int, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -88,18 +92,19 @@ func (b *requestBody) Read(p []byte) (n int, err error) {
 		return 0, b.err
 	}
 
-	// A stream of gRPC may be silent for as long as it likes.
-	timed := !isGRPC(b.exchange.req)
-	if timed {
+	req := b.exchange.req
+	hasDeadline := !isGRPC(req) // a gRPC stream may be silent for any length of time
+	if hasDeadline {
 		b.setDeadline(time.Now().Add(stallTimeout))
 		b.exchange.conn.markWaiting()
 		defer b.exchange.conn.markActive()
 	}
 
+	// Release the lock while the read blocks, so that stop can interrupt the read.
 	b.started = true
 	b.reading.Add(1)
 	b.mu.Unlock()
-	n, err = b.exchange.req.Body.Read(p)
+	n, err = req.Body.Read(p)
 	b.reading.Done()
 	b.mu.Lock()
 
@@ -107,28 +112,33 @@ func (b *requestBody) Read(p []byte) (n int, err error) {
 	if b.stopped {
 		return n, errStopped
 	}
-	if timed && b.exchange.req.ProtoMajor == 2 { // whose deadline also passes between reads; HTTP/1 lifts its own at the end of the body
+	if hasDeadline && req.ProtoMajor == 2 {
+		// An HTTP/2 deadline also fires between reads. For HTTP/1, net/http clears the deadline at the end of the body.
 		b.setDeadline(time.Time{})
 	}
 	if errors.Is(err, io.EOF) {
 		for key := range b.trailer {
-			b.trailer[key] = b.exchange.req.Trailer[key]
+			b.trailer[key] = req.Trailer[key]
 		}
 	}
 	return n, err
 }
 
-// stop ends the reading.
+// stop makes the current and all later calls of Read fail.
 func (b *requestBody) stop() {
+	req := b.exchange.req
+
 	b.mu.Lock()
-	left := !b.stopped && b.exchange.req.ContentLength != 0 && !errors.Is(b.err, io.EOF)
+	isUnfinished := !b.stopped && req.ContentLength != 0 && !errors.Is(b.err, io.EOF)
 	b.stopped = true
 	b.mu.Unlock()
 
-	// HTTP/2 resets the stream. HTTP/1 reads on for a while, so that closing does not destroy the answer.
-	if left && b.exchange.req.ProtoMajor == 1 {
-		b.setDeadline(time.Unix(1, 0))
+	// HTTP/2 needs no more than that, because net/http resets the stream.
+	if isUnfinished && req.ProtoMajor == 1 {
+		b.setDeadline(time.Unix(1, 0)) // a deadline in the past interrupts the read
 		b.reading.Wait()
+		// Let net/http discard the rest of the body for a while. Closing a socket with unread data resets the
+		// connection, which could destroy the response.
 		b.setDeadline(time.Now().Add(lingerTimeout))
 	}
 }

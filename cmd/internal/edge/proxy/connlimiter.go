@@ -2,8 +2,6 @@ package proxy
 
 import (
 	"cmp"
-	"context"
-	"crypto/tls"
 	"net"
 	"net/netip"
 	"slices"
@@ -12,34 +10,46 @@ import (
 	"time"
 )
 
-// connLimiter knows the clients' connections, and keeps their number and that of their requests within the limits. If it refused the newest,
-// a flood would lock everybody out. So it closes those that have kept the proxy waiting longest, and whose sources take the most.
+// connLimiter tracks the client connections, and keeps the numbers of connections and requests within limits.
+//
+// It never refuses a connection, because a flood would then lock out all other clients. Instead it evicts existing
+// connections, preferring clients that have kept the proxy waiting for long and that hold many connections.
 type connLimiter struct {
-	maxConns, maxRequests, maxNewConns, maxWaitingConns int
+	maxConns        int
+	maxRequests     int
+	maxNewConns     int // connections that have not sent a request yet
+	maxWaitingConns int // connections that have kept the proxy waiting for waitingThreshold
 
 	start         time.Time
-	onConnsHalved func() // is told when half of many connections have gone
+	onConnsHalved func() // called when a large number of connections has fallen by half
 
-	streams atomic.Int64 // WebSockets, event streams and calls of gRPC that a replica has answered
+	// streams counts the WebSockets, event streams and gRPC calls that upstreams have accepted, for memoryLimiter.
+	streams atomic.Int64
 
-	mu            sync.Mutex
-	conns         map[*clientConn]int // and the requests of each
-	requests      int
-	newConns      int  // connections
-	peakConns     int  // the most of them since the last ebb
-	trimScheduled bool // a timer will call trim
+	mu            sync.Mutex          // guards the fields below; methods named ...Locked require it
+	conns         map[*clientConn]int // the open connections, each with its number of requests in progress
+	requests      int                 // the sum of the values in conns
+	newConns      int                 // connections that have not sent a request yet
+	peakConns     int                 // the largest len(conns) since the last call of onConnsHalved
+	trimScheduled bool                // a timer will call trimWaiting
 }
 
 func newConnLimiter() *connLimiter {
 	return &connLimiter{
-		maxConns: maxConns, maxRequests: maxRequests, maxNewConns: maxNewConns, maxWaitingConns: maxWaitingConns,
-		start: time.Now(), onConnsHalved: func() {}, conns: map[*clientConn]int{},
+		maxConns:        maxConns,
+		maxRequests:     maxRequests,
+		maxNewConns:     maxNewConns,
+		maxWaitingConns: maxWaitingConns,
+		start:           time.Now(),
+		onConnsHalved:   func() {},
+		conns:           map[*clientConn]int{},
 	}
 }
 
-// now is a time that fits an atomic.
-func (g *connLimiter) now() int64 { return int64(time.Since(g.start)) }
+// now returns the nanoseconds since the limiter was created: a timestamp that fits into an atomic.Int64.
+func (l *connLimiter) now() int64 { return int64(time.Since(l.start)) }
 
+// limitedListener registers each accepted connection with a connLimiter.
 type limitedListener struct {
 	net.Listener
 	limiter *connLimiter
@@ -53,234 +63,175 @@ func (l limitedListener) Accept() (net.Conn, error) {
 	return l.limiter.admit(raw), nil
 }
 
-func (g *connLimiter) admit(raw net.Conn) *clientConn {
-	c := &clientConn{Conn: raw, limiter: g, peer: addrOf(raw.RemoteAddr())}
-	c.waitingSince.Store(g.now())
-	c.lastTraffic.Store(g.now())
+// admit starts tracking a connection. At a limit, it first evicts a batch of other connections.
+func (l *connLimiter) admit(raw net.Conn) *clientConn {
+	c := &clientConn{Conn: raw, limiter: l, peer: addrOf(raw.RemoteAddr())}
+	c.waitingSince.Store(l.now())
+	c.lastTraffic.Store(l.now())
 
-	g.mu.Lock()
-	defer g.mu.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
 
-	if g.newConns >= g.maxNewConns {
-		g.evictNewLocked(g.maxNewConns * 7 / 8)
+	if l.newConns >= l.maxNewConns {
+		l.evictNewLocked(l.maxNewConns * 7 / 8)
 	}
-	if len(g.conns) >= g.maxConns {
-		g.evictLocked(g.maxConns*31/32, g.maxRequests)
+	if len(l.conns) >= l.maxConns {
+		l.evictLocked(l.maxConns*31/32, l.maxRequests)
 	}
-	g.conns[c] = 0
-	g.newConns, g.peakConns = g.newConns+1, max(g.peakConns, len(g.conns))
-	g.scheduleTrimLocked()
+	l.conns[c] = 0
+	l.newConns++
+	l.peakConns = max(l.peakConns, len(l.conns))
+	l.scheduleTrimLocked()
 	return c
 }
 
-// beginRequest and end enclose a request.
-func (g *connLimiter) beginRequest(c *clientConn) {
+// beginRequest counts a request on c, until endRequest is called.
+func (l *connLimiter) beginRequest(c *clientConn) {
 	c.markActive()
-	g.addRequests(c, +1)
+	l.addRequests(c, +1)
 }
 
-func (g *connLimiter) endRequest(c *clientConn) {
+func (l *connLimiter) endRequest(c *clientConn) {
 	c.markWaiting()
-	g.addRequests(c, -1)
+	l.addRequests(c, -1)
 }
 
-func (g *connLimiter) addRequests(c *clientConn, change int) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+func (l *connLimiter) addRequests(c *clientConn, delta int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 
-	if n, ok := g.conns[c]; ok {
-		g.conns[c], g.requests = n+change, g.requests+change
-		g.clearNewLocked(c)
+	if n, isOpen := l.conns[c]; isOpen {
+		l.conns[c] = n + delta
+		l.requests += delta
+		l.clearNewLocked(c)
 	}
-	if g.requests > g.maxRequests {
-		g.evictLocked(g.maxConns, g.maxRequests*31/32)
+	if l.requests > l.maxRequests {
+		l.evictLocked(l.maxConns, l.maxRequests*31/32)
 	}
 }
 
-// clearNewLocked takes a connection from the unknown ones. It needs mu.
-func (g *connLimiter) clearNewLocked(c *clientConn) {
+// clearNewLocked stops counting c as a new connection.
+func (l *connLimiter) clearNewLocked(c *clientConn) {
 	if !c.established {
 		c.established = true
-		g.newConns--
+		l.newConns--
 	}
 }
 
-// shrink keeps that share of the connections and of the requests.
-func (g *connLimiter) shrink(share float64) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.evictLocked(int(share*float64(len(g.conns))), int(share*float64(g.requests)))
+// shrink evicts connections until at most the given share, from 0 to 1, of the connections and of the requests is left.
+func (l *connLimiter) shrink(share float64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.evictLocked(int(share*float64(len(l.conns))), int(share*float64(l.requests)))
 }
 
-// evictLocked closes connections until no more than so many of them and of requests are left. It needs mu.
-func (g *connLimiter) evictLocked(conns, requests int) {
-	for _, r := range g.evictionOrderLocked() {
-		if len(g.conns) > conns || g.requests > requests && g.conns[r.conn] > 0 {
-			g.closeLocked(r.conn)
+// evictLocked closes connections until at most keepConns connections and keepRequests requests are left.
+func (l *connLimiter) evictLocked(keepConns, keepRequests int) {
+	for _, candidate := range l.evictionOrderLocked() {
+		hasExcessConns := len(l.conns) > keepConns
+		endsExcessRequests := l.requests > keepRequests && l.conns[candidate.conn] > 0
+		if hasExcessConns || endsExcessRequests {
+			l.closeLocked(candidate.conn)
 		}
 	}
 }
 
-// evictNewLocked leaves so many of those. It needs mu.
-func (g *connLimiter) evictNewLocked(left int) {
-	for _, r := range g.evictionOrderLocked() {
-		if g.newConns > left && !r.conn.established {
-			g.closeLocked(r.conn)
+// evictNewLocked closes connections that have not sent a request yet, until at most keep such connections are left.
+func (l *connLimiter) evictNewLocked(keep int) {
+	for _, candidate := range l.evictionOrderLocked() {
+		if l.newConns > keep && !candidate.conn.established {
+			l.closeLocked(candidate.conn)
 		}
 	}
 }
 
-// scheduleTrimLocked needs mu.
-func (g *connLimiter) scheduleTrimLocked() {
-	if len(g.conns) > g.maxWaitingConns && !g.trimScheduled {
-		g.trimScheduled = true
-		time.AfterFunc(waitingThreshold/2, g.trimWaiting)
+// scheduleTrimLocked schedules trimWaiting if there are enough connections to exceed maxWaitingConns.
+func (l *connLimiter) scheduleTrimLocked() {
+	if len(l.conns) > l.maxWaitingConns && !l.trimScheduled {
+		l.trimScheduled = true
+		time.AfterFunc(waitingThreshold/2, l.trimWaiting)
 	}
 }
 
-func (g *connLimiter) trimWaiting() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+// trimWaiting enforces maxWaitingConns.
+func (l *connLimiter) trimWaiting() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 
-	spare := slices.DeleteFunc(g.evictionOrderLocked(), func(r evictionCandidate) bool { return r.waited < waitingThreshold })
-	for _, r := range spare[:max(len(spare)-g.maxWaitingConns, 0)] {
-		g.closeLocked(r.conn)
+	waiting := slices.DeleteFunc(l.evictionOrderLocked(), func(c evictionCandidate) bool { return c.waited < waitingThreshold })
+	excess := max(len(waiting)-l.maxWaitingConns, 0)
+	for _, candidate := range waiting[:excess] {
+		l.closeLocked(candidate.conn)
 	}
-	g.trimScheduled = false
-	g.scheduleTrimLocked()
+	l.trimScheduled = false
+	l.scheduleTrimLocked()
 }
 
 type evictionCandidate struct {
 	conn   *clientConn
-	waited time.Duration // for the client; 0 while the proxy or a replica has work to do
-	score  float64
+	waited time.Duration // how long the proxy has waited for the client; 0 while the proxy or an upstream is working
+	score  float64       // the highest score is evicted first
 }
 
-// evictionOrderLocked returns the connections, the first to close first. It needs mu.
-func (g *connLimiter) evictionOrderLocked() []evictionCandidate {
-	taken := map[netip.Prefix]int{}
-	for c, requests := range g.conns {
-		taken[c.sourcePrefix()] += 1 + requests
+// evictionOrderLocked returns all connections, in the order in which they should be evicted.
+func (l *connLimiter) evictionOrderLocked() []evictionCandidate {
+	usageBySource := map[netip.Prefix]int{} // connections plus requests
+	for c, requests := range l.conns {
+		usageBySource[c.sourcePrefix()] += 1 + requests
 	}
 
-	all, now := make([]evictionCandidate, 0, len(g.conns)), g.now()
-	for c, requests := range g.conns {
-		r := evictionCandidate{conn: c}
+	now := l.now()
+	candidates := make([]evictionCandidate, 0, len(l.conns))
+	for c, requests := range l.conns {
+		var waited time.Duration
 		if c.activeRequests.Load() <= 0 {
-			r.waited = time.Duration(max(now-c.waitingSince.Load(), 0))
+			waited = time.Duration(max(now-c.waitingSince.Load(), 0))
 		}
 
-		weight := taken[c.sourcePrefix()]
-		if c.trusted.Load() { // it speaks for many
-			weight = 1
+		weight := usageBySource[c.sourcePrefix()]
+		if c.trusted.Load() {
+			weight = 1 // a trusted proxy carries the traffic of many clients, so high usage is normal
 		}
-		r.score = float64(weight) * float64(r.waited+time.Duration(1+requests)*time.Millisecond)
-		all = append(all, r)
+		// The added milliseconds also rank the connections for which the proxy is not waiting.
+		score := float64(weight) * float64(waited+time.Duration(1+requests)*time.Millisecond)
+		candidates = append(candidates, evictionCandidate{conn: c, waited: waited, score: score})
 	}
-	slices.SortFunc(all, func(a, b evictionCandidate) int { return cmp.Compare(b.score, a.score) })
-	return all
+	slices.SortFunc(candidates, func(a, b evictionCandidate) int { return cmp.Compare(b.score, a.score) })
+	return candidates
 }
 
-// closeSilent closes the connections without a request that have carried nothing for that long, and returns how many are left.
-func (g *connLimiter) closeSilent(silence time.Duration) int {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+// closeSilent closes the connections that have had neither a request nor traffic for the given time. It returns the
+// number of connections left.
+func (l *connLimiter) closeSilent(silence time.Duration) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 
-	for c, requests := range g.conns {
-		if requests == 0 && g.now()-max(c.lastTraffic.Load(), c.waitingSince.Load()) >= int64(silence) {
-			g.closeLocked(c)
+	for c, requests := range l.conns {
+		lastActivity := max(c.lastTraffic.Load(), c.waitingSince.Load())
+		if requests == 0 && time.Duration(l.now()-lastActivity) >= silence {
+			l.closeLocked(c)
 		}
 	}
-	return len(g.conns)
+	return len(l.conns)
 }
 
-// closeLocked closes a connection and ends its requests. It needs mu.
-func (g *connLimiter) closeLocked(c *clientConn) {
-	g.removeLocked(c)
+// closeLocked closes a connection and cancels its requests.
+func (l *connLimiter) closeLocked(c *clientConn) {
+	l.removeLocked(c)
 	c.Conn.Close()
 	if cancel := c.cancel.Load(); cancel != nil {
 		(*cancel)()
 	}
 }
 
-func (g *connLimiter) removeLocked(c *clientConn) {
-	g.requests -= g.conns[c]
-	delete(g.conns, c)
-	g.clearNewLocked(c)
+// removeLocked stops tracking a connection. It may be called more than once.
+func (l *connLimiter) removeLocked(c *clientConn) {
+	l.requests -= l.conns[c]
+	delete(l.conns, c)
+	l.clearNewLocked(c)
 
-	if g.peakConns >= 100 && len(g.conns) <= g.peakConns/2 {
-		g.peakConns = len(g.conns)
-		g.onConnsHalved()
+	if l.peakConns >= 100 && len(l.conns) <= l.peakConns/2 {
+		l.peakConns = len(l.conns)
+		l.onConnsHalved()
 	}
-}
-
-// clientConn is a client's connection, below TLS.
-type clientConn struct {
-	net.Conn
-	limiter *connLimiter
-	peer    netip.Addr
-
-	established    bool                               // it has made a request; under gate.mu
-	cancel         atomic.Pointer[context.CancelFunc] // of its requests
-	trusted        atomic.Bool
-	activeRequests atomic.Int32 // requests that do not wait for the client
-	waitingSince   atomic.Int64 // when the last of them began to
-	lastTraffic    atomic.Int64 // when it has last carried something
-}
-
-type connKey struct{}
-
-func connContext(ctx context.Context, raw net.Conn) context.Context {
-	if secure, ok := raw.(*tls.Conn); ok {
-		raw = secure.NetConn()
-	}
-
-	c := raw.(*clientConn)
-	ctx, cancel := context.WithCancel(context.WithValue(ctx, connKey{}, c))
-	c.cancel.Store(&cancel)
-	return ctx
-}
-
-// markWaiting and work enclose the time for which a request waits for the client.
-func (c *clientConn) markWaiting() {
-	c.waitingSince.Store(c.limiter.now())
-	c.activeRequests.Add(-1)
-}
-
-func (c *clientConn) markActive() { c.activeRequests.Add(1) }
-
-// sourcePrefix is what one client is likely to have to itself.
-func (c *clientConn) sourcePrefix() netip.Prefix {
-	source, _ := c.peer.Prefix(min(c.peer.BitLen(), 64))
-	return source
-}
-
-func (c *clientConn) Read(b []byte) (int, error) {
-	n, err := c.Conn.Read(b)
-	if n > 0 {
-		c.lastTraffic.Store(c.limiter.now())
-	}
-	return n, err
-}
-
-// Write gives up on a client that takes nothing, whatever the protocol.
-func (c *clientConn) Write(b []byte) (int, error) {
-	c.lastTraffic.Store(c.limiter.now() + int64(stallTimeout)) // not silent meanwhile
-	_ = c.Conn.SetWriteDeadline(time.Now().Add(stallTimeout))
-	n, err := c.Conn.Write(b)
-	c.lastTraffic.Store(c.limiter.now())
-	if err != nil {
-		c.Close() // or TLS would wait as long again to say goodbye
-	}
-	return n, err
-}
-
-// CloseWrite lets net/http deliver its answer to a client that is still sending.
-func (c *clientConn) CloseWrite() error { return closeWrite(c.Conn) }
-
-func (c *clientConn) Close() error {
-	c.limiter.mu.Lock()
-	c.limiter.removeLocked(c)
-	c.limiter.mu.Unlock()
-	return c.Conn.Close()
 }

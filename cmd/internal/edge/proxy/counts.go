@@ -8,16 +8,18 @@ import (
 	"github.com/minictl/minictl/cmd/internal/edge/wire"
 )
 
-// counts are a route's. A request is counted with its answer's header, so that a stream does not wait for its end.
+// counts holds the request metrics of one route. A request is counted when its response header is written, so that a
+// long-lived stream shows up before it ends.
 type counts struct {
-	requests [10]atomic.Uint64
-	errors   atomic.Uint64
-	latency  []atomic.Uint64
-	sum      atomic.Int64
+	requests [10]atomic.Uint64 // by status class: 2 for 2xx, and so on
+	errors   atomic.Uint64     // requests that the proxy failed itself
+	latency  []atomic.Uint64   // a counter for each of wire.LatencyBuckets, and one for slower requests
+	sum      atomic.Int64      // the total latency, in nanoseconds
 }
 
 func newCounts() *counts { return &counts{latency: make([]atomic.Uint64, len(wire.LatencyBuckets)+1)} }
 
+// add records one request.
 func (c *counts) add(status int, failed bool, took time.Duration) {
 	c.requests[status/100].Add(1)
 	if failed {
@@ -29,8 +31,15 @@ func (c *counts) add(status int, failed bool, took time.Duration) {
 	c.sum.Add(int64(took))
 }
 
+// read returns the current values, labeled with a route and a service name.
 func (c *counts) read(route, service string) wire.Counts {
-	out := wire.Counts{Route: route, Service: service, Requests: map[int]uint64{}, Errors: c.errors.Load(), Sum: time.Duration(c.sum.Load())}
+	out := wire.Counts{
+		Route:    route,
+		Service:  service,
+		Requests: map[int]uint64{},
+		Errors:   c.errors.Load(),
+		Sum:      time.Duration(c.sum.Load()),
+	}
 	for class := range c.requests {
 		if n := c.requests[class].Load(); n > 0 {
 			out.Requests[class] = n

@@ -8,33 +8,35 @@ import (
 	"time"
 )
 
-// exchange is a request and its answer. To ReverseProxy it is both the ResponseWriter and the RoundTripper.
+// exchange is the state of one request and its response. For httputil.ReverseProxy it is both the ResponseWriter (this
+// file) and the RoundTripper (balance.go).
 type exchange struct {
 	proxy  *Proxy
-	table  *table
+	table  *table // the routing table when the request arrived
 	conn   *clientConn
 	w      http.ResponseWriter
-	req    *http.Request
+	req    *http.Request // as received from the client
 	body   requestBody
 	origin origin
 	start  time.Time
 
-	route           *route
-	upstreamPath    string    // escaped, for the replica
-	upstream        *upstream // the last that was tried
-	releaseUpstream func()    // ends the use of the connection to it
-	isStream        bool      // it counts among the gate's
+	route           *route    // nil if no route matches
+	upstreamPath    string    // the escaped path to send to the upstream
+	upstream        *upstream // the upstream of the latest attempt
+	releaseUpstream func()    // releases the upstream connection; nil until an upstream has responded
+	isStream        bool      // the exchange is counted in connLimiter.streams
 
-	status                 int
-	contentLength, written int64 // of the answer's body; the first is 0 if it is not known
-	proxyErr               error // why the proxy has answered itself
+	status        int   // 0 until the response header is written
+	contentLength int64 // of the response; 0 if unknown
+	written       int64 // the bytes of the response body so far
+	proxyErr      error // set if the proxy has failed the request itself
 }
 
 func (x *exchange) Header() http.Header { return x.w.Header() }
 
 func (x *exchange) WriteHeader(status int) {
 	if status < http.StatusOK {
-		if x.req.ProtoAtLeast(1, 1) {
+		if x.req.ProtoAtLeast(1, 1) { // HTTP/1.0 has no informational responses
 			x.w.WriteHeader(status)
 		}
 		return
@@ -42,20 +44,29 @@ func (x *exchange) WriteHeader(status int) {
 
 	h := x.Header()
 	if _, ok := h["Content-Type"]; !ok {
-		h["Content-Type"] = nil // or net/http would guess one
+		h["Content-Type"] = nil // keeps net/http from guessing a type
 	}
 	if length := h["Content-Length"]; len(length) > 0 {
 		x.contentLength, _ = strconv.ParseInt(length[0], 10, 64)
 	}
 
-	// With HTTP/1, what is left of the request's body must not be taken for the next request. With HTTP/2 this is a GOAWAY.
-	if x.proxy.retiring.Load() || x.req.ProtoMajor == 1 && x.body.hasUnreadData() {
-		h.Set("Connection", "close")
+	if x.mustCloseConn() {
+		h.Set("Connection", "close") // for HTTP/2, net/http turns this header into a GOAWAY
 	}
 	x.recordStatus(status)
 	x.w.WriteHeader(status)
 }
 
+// mustCloseConn reports whether the client's connection must not be reused after this response.
+func (x *exchange) mustCloseConn() bool {
+	if x.proxy.retiring.Load() {
+		return true // the proxy is shutting down
+	}
+	// With HTTP/1, the rest of the request body could be mistaken for the next request.
+	return x.req.ProtoMajor == 1 && x.body.hasUnreadData()
+}
+
+// recordStatus records the response status for the access log and the route's metrics.
 func (x *exchange) recordStatus(status int) {
 	x.status = status
 	if x.route != nil {
@@ -63,12 +74,13 @@ func (x *exchange) recordStatus(status int) {
 	}
 }
 
-// Write holds nothing back while the replica takes its time over the rest.
+// Write sends a part of the response body. It flushes at once, because the upstream may take long to send the next part.
 func (x *exchange) Write(b []byte) (int, error) {
 	x.written += int64(len(b))
 	x.beginWrite()
 	n, err := x.w.Write(b)
-	if x.written == x.contentLength { // net/http sends it when the handler returns, and the deadline is still for that
+	if x.written == x.contentLength {
+		// net/http flushes the last part when the handler returns. Leave the write deadline in place for that flush.
 		x.conn.markActive()
 		return n, err
 	}
@@ -80,22 +92,25 @@ func (x *exchange) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// FlushError has only the header to send. It is for http.ResponseController.
+// FlushError is called by http.ResponseController, in practice to send the header ahead of the body.
 func (x *exchange) FlushError() error {
-	if x.written > 0 && x.written != x.contentLength {
+	flushedByWrite := x.written > 0 && x.written != x.contentLength
+	if flushedByWrite {
 		return nil
 	}
 	return http.NewResponseController(x.w).Flush()
 }
 
-// beginWrite and resume enclose a write. The connection's own deadline does not see a stream of HTTP/2 that its client has stopped.
+// beginWrite marks the request as waiting for the client, and limits that wait.
 func (x *exchange) beginWrite() {
 	x.conn.markWaiting()
 	if x.req.ProtoMajor == 2 {
+		// An HTTP/2 client can stall a single stream, which the socket's write deadline does not detect.
 		_ = http.NewResponseController(x.w).SetWriteDeadline(time.Now().Add(stallTimeout))
 	}
 }
 
+// endWrite undoes beginWrite.
 func (x *exchange) endWrite() {
 	x.conn.markActive()
 	if x.req.ProtoMajor == 2 {
@@ -103,6 +118,7 @@ func (x *exchange) endWrite() {
 	}
 }
 
+// Hijack implements http.Hijacker, for protocol upgrades such as WebSocket.
 func (x *exchange) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	x.body.stop()
 	conn, rw, err := http.NewResponseController(x.w).Hijack()
@@ -112,6 +128,7 @@ func (x *exchange) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return conn, rw, err
 }
 
+// finish releases the resources of the exchange, and writes the access log entry.
 func (x *exchange) finish() {
 	if x.releaseUpstream != nil {
 		x.releaseUpstream()

@@ -7,13 +7,15 @@ import (
 	"strings"
 )
 
-// origin is where a request comes from, as far as that can be believed.
+// origin says who sent a request. Headers such as X-Forwarded-For count only if the peer is a trusted proxy.
 type origin struct {
-	peer, client netip.Addr
-	peerTrusted  bool // the peer
-	secure       bool // the client uses HTTPS
+	peer        netip.Addr // the other end of the TCP connection
+	client      netip.Addr // the peer, or the client that trusted proxies have named
+	peerTrusted bool       // the peer is among the table's TrustedProxies
+	secure      bool       // the client uses HTTPS
 }
 
+// originOf determines the origin of a request that was received from peer.
 func (t *table) originOf(r *http.Request, peer netip.Addr) origin {
 	o := origin{peer: peer, client: peer, peerTrusted: t.isTrustedProxy(peer), secure: r.TLS != nil}
 	if !o.peerTrusted {
@@ -24,23 +26,25 @@ func (t *table) originOf(r *http.Request, peer netip.Addr) origin {
 		o.secure = proto == "https" || proto == "wss"
 	}
 
-	// Each proxy has added its own peer. What stands before the first stranger is that stranger's word.
 	chain := r.Header["X-Forwarded-For"]
 	if len(chain) == 0 {
 		chain = r.Header["X-Real-Ip"]
 	}
+	// Each proxy appends its own peer to the chain, so walk the chain from the right.
 	for _, hop := range slices.Backward(strings.Split(strings.Join(chain, ","), ",")) {
 		addr, ok := parseHop(strings.TrimSpace(hop))
 		if !ok {
 			break
 		}
-		if o.client = addr; !t.isTrustedProxy(addr) {
-			break
+		o.client = addr
+		if !t.isTrustedProxy(addr) {
+			break // an untrusted sender may have forged everything further left
 		}
 	}
 	return o
 }
 
+// parseHop parses an element of X-Forwarded-For: an IP address with an optional port.
 func parseHop(text string) (netip.Addr, bool) {
 	addr, err := netip.ParseAddr(text)
 	if err != nil {
@@ -50,7 +54,7 @@ func parseHop(text string) (netip.Addr, bool) {
 	return addr.Unmap().WithZone(""), addr.IsValid()
 }
 
-// forwardedProto returns the scheme that the first proxy has seen, or "".
+// forwardedProto returns the scheme that the outermost proxy reports in X-Forwarded-Proto or Forwarded, or "".
 func forwardedProto(h http.Header) string {
 	proto, _, _ := strings.Cut(h.Get("X-Forwarded-Proto"), ",")
 	if proto == "" {
@@ -61,43 +65,53 @@ func forwardedProto(h http.Header) string {
 	return strings.ToLower(strings.Trim(proto, " \t\""))
 }
 
-// setForwardedHeaders writes the origin into the header of the request for the replica.
+// setForwardedHeaders writes the origin of the incoming request into out, the header of the upstream request. It removes
+// the forwarding headers that the client may have forged.
 func (o origin) setForwardedHeaders(out http.Header, in *http.Request) {
 	for key := range out {
-		// CGI, WSGI and PHP take an underscore for a dash. A trusted proxy passes that spelling on, but does not write it.
+		// CGI, WSGI and PHP read X_Forwarded_For as X-Forwarded-For. A trusted proxy never writes the spelling with
+		// underscores, but may pass it on from a client.
 		if isForwardedHeader(key) && (!o.peerTrusted || strings.Contains(key, "_")) {
 			delete(out, key)
 		}
 	}
 
 	peer := o.peer.String()
-	chain, client, host, proto := peer, peer, in.Host, "http"
+	chain := peer
+	client := peer
+	host := in.Host
+	proto := "http"
 	if o.secure {
 		proto = "https"
 	}
 	if o.peerTrusted {
 		client = o.client.String()
-		if before := in.Header["X-Forwarded-For"]; len(before) > 0 {
-			chain = strings.Join(before, ", ") + ", " + peer
-		} else if o.client != o.peer {
+		if prior := in.Header["X-Forwarded-For"]; len(prior) > 0 {
+			chain = strings.Join(prior, ", ") + ", " + peer
+		} else if o.client != o.peer { // the client was named in X-Real-Ip
 			chain = client + ", " + peer
 		}
-		if first := in.Header.Get("X-Forwarded-Host"); first != "" {
-			host = first
+		if originalHost := in.Header.Get("X-Forwarded-Host"); originalHost != "" {
+			host = originalHost
 		}
-		if all := in.Header["Forwarded"]; all != nil {
-			out["Forwarded"] = all
+		if forwarded := in.Header["Forwarded"]; forwarded != nil {
+			out["Forwarded"] = forwarded
 		}
 	}
 
+	// The four header values share one allocation.
 	values := []string{chain, client, host, proto}
 	for i, key := range [...]string{"X-Forwarded-For", "X-Real-Ip", "X-Forwarded-Host", "X-Forwarded-Proto"} {
 		out[key] = values[i : i+1 : i+1]
 	}
 }
 
+// isForwardedHeader reports whether a canonical header key is one by which proxies describe a request's origin.
 func isForwardedHeader(key string) bool {
-	if key == "" || key[0] != 'X' && key[0] != 'F' { // HTTP/2 lets a trailer have no name
+	if key == "" { // HTTP/2 allows a trailer without a name
+		return false
+	}
+	if key[0] != 'X' && key[0] != 'F' {
 		return false
 	}
 	key = strings.ToLower(strings.ReplaceAll(key, "_", "-"))

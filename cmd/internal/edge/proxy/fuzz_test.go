@@ -31,9 +31,9 @@ func FuzzPath(f *testing.F) {
 	for _, target := range []string{"/a/b/c", "/a/../s", "/%61/%2e%2e/x", "//a;x/b", `/a\b`, "/s/%2F?q=é", "/a/%25%32%46", "/a/b%00", "/s#"} {
 		f.Add(target)
 	}
-	routes := (&table{}).next(wire.Table{Routes: []wire.Route{
+	routes := newTable(wire.Table{Routes: []wire.Route{
 		{Host: site}, {Host: site, Path: "/a"}, {Host: site, Path: "/a/b"}, {Host: site, Path: "/s", Strip: true},
-	}}, nil, nil).routesFor(site)
+	}}, &table{}, nil, nil).routesFor(site)
 	owner := func(p string) string {
 		for _, r := range routes {
 			if strings.HasPrefix(p+"/", r.Path+"/") {

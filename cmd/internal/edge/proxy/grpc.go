@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// isGRPC reports whether a request needs HTTP/2 all the way. gRPC-Web does not.
+// isGRPC reports whether a request is gRPC, and so needs HTTP/2 to the upstream too. gRPC-Web does not count.
 func isGRPC(r *http.Request) bool {
 	if r.ProtoMajor != 2 {
 		return false
@@ -19,47 +19,38 @@ func isGRPC(r *http.Request) bool {
 	return ok && (rest == "" || rest[0] == '+' || rest[0] == ';')
 }
 
-func (x *exchange) sendGRPC(r *upstream, out *http.Request, patience time.Duration) (*http.Response, error) {
-	conn, err := r.reserveStream(out.Context(), patience)
+// sendGRPC sends a request to an upstream over unencrypted HTTP/2.
+func (x *exchange) sendGRPC(u *upstream, out *http.Request, connectTimeout time.Duration) (*http.Response, error) {
+	conn, err := u.reserveStream(out.Context(), connectTimeout)
 	if err != nil {
 		return nil, markNotSent(err)
 	}
 
-	answer, err := conn.RoundTrip(out)
+	resp, err := conn.RoundTrip(out)
 	if err != nil {
-		r.releaseStream()
+		u.releaseStream()
 		return nil, err
 	}
-	x.releaseUpstream = r.releaseStream
-	return answer, nil
+	x.releaseUpstream = u.releaseStream
+	return resp, nil
 }
 
-// reserveStream returns a connection with room for a call, after which the caller hangs up.
-func (r *upstream) reserveStream(ctx context.Context, patience time.Duration) (*http.ClientConn, error) {
-	if conn := r.reservePooledStream(nil); conn != nil {
+// reserveStream returns an HTTP/2 connection on which one stream is reserved, and dials if no pooled connection has
+// room. The caller must call releaseStream when the stream has ended.
+func (u *upstream) reserveStream(ctx context.Context, connectTimeout time.Duration) (*http.ClientConn, error) {
+	if conn := u.reservePooledStream(nil); conn != nil {
 		return conn, nil
 	}
 
-	transport := &http.Transport{
-		Protocols: &http.Protocols{}, DisableCompression: true, IdleConnTimeout: idleConnTimeout, MaxResponseHeaderBytes: maxResponseHeaderBytes,
-		HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: maxUnreadBytes / 2},
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			conn, err := r.dial(ctx, patience)
-			if socket, ok := conn.(syscall.Conn); ok {
-				setAckTimeout(socket)
-			}
-			return conn, err
-		},
-	}
-	transport.Protocols.SetUnencryptedHTTP2(true)
-	added, err := transport.NewClientConn(ctx, "http", r.addr.String())
+	dialed, err := u.dialHTTP2(ctx, connectTimeout)
 	if err != nil {
 		return nil, err
 	}
 
-	conn := r.reservePooledStream(added)
-	if conn != added {
-		added.Close()
+	// A burst of calls dials many connections at once. Keep this connection only if the pool still has no room.
+	conn := u.reservePooledStream(dialed)
+	if conn != dialed {
+		dialed.Close()
 	}
 	if conn == nil {
 		return nil, net.ErrClosed
@@ -67,42 +58,67 @@ func (r *upstream) reserveStream(ctx context.Context, patience time.Duration) (*
 	return conn, nil
 }
 
-// reservePooledStream adds a connection only if the others are full: a burst of calls dials many at once.
-func (r *upstream) reservePooledStream(added *http.ClientConn) *http.ClientConn {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (u *upstream) dialHTTP2(ctx context.Context, timeout time.Duration) (*http.ClientConn, error) {
+	transport := &http.Transport{
+		Protocols:              &http.Protocols{},
+		DisableCompression:     true,
+		IdleConnTimeout:        idleConnTimeout,
+		MaxResponseHeaderBytes: maxResponseHeaderBytes,
+		HTTP2:                  &http.HTTP2Config{MaxReceiveBufferPerStream: maxUnreadBytes / 2},
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			conn, err := u.dial(ctx, timeout)
+			if socket, ok := conn.(syscall.Conn); ok {
+				setAckTimeout(socket)
+			}
+			return conn, err
+		},
+	}
+	transport.Protocols.SetUnencryptedHTTP2(true)
+	return transport.NewClientConn(ctx, "http", u.addr.String())
+}
 
-	if r.inTable.Err() != nil {
+// reservePooledStream reserves a stream on a pooled connection, and returns that connection or nil. If all pooled
+// connections are full and fallback is not nil, it adds fallback to the pool and reserves the stream there.
+func (u *upstream) reservePooledStream(fallback *http.ClientConn) *http.ClientConn {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+
+	if u.isRemoved() {
 		return nil
 	}
 
-	r.http2Conns = slices.DeleteFunc(r.http2Conns, func(c *http.ClientConn) bool { return c.Err() != nil })
-	for _, conn := range r.http2Conns {
-		if conn.Reserve() == nil {
-			r.http2Streams++
+	u.http2Conns = slices.DeleteFunc(u.http2Conns, func(c *http.ClientConn) bool { return c.Err() != nil })
+	for _, conn := range u.http2Conns {
+		if err := conn.Reserve(); err == nil {
+			u.http2Streams++
 			return conn
 		}
 	}
 
-	if added == nil || added.Reserve() != nil {
+	if fallback == nil {
 		return nil
 	}
-	r.http2Conns, r.http2Streams = append(r.http2Conns, added), r.http2Streams+1
-	return added
+	if err := fallback.Reserve(); err != nil {
+		return nil
+	}
+	u.http2Conns = append(u.http2Conns, fallback)
+	u.http2Streams++
+	return fallback
 }
 
-func (r *upstream) releaseStream() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (u *upstream) releaseStream() {
+	u.mu.Lock()
+	defer u.mu.Unlock()
 
-	r.http2Streams--
-	r.closeHTTP2IfDrainedLocked()
+	u.http2Streams--
+	u.closeHTTP2IfDrainedLocked()
 }
 
-// closeHTTP2IfDrainedLocked follows the last call to a replica that is withdrawn. It needs mu.
-func (r *upstream) closeHTTP2IfDrainedLocked() {
-	if r.http2Streams == 0 && r.inTable.Err() != nil {
-		closeAll(r.http2Conns)
-		r.http2Conns = nil
+// closeHTTP2IfDrainedLocked closes the HTTP/2 connections once the upstream has left the routing table and its last
+// stream has ended. The caller must hold u.mu.
+func (u *upstream) closeHTTP2IfDrainedLocked() {
+	if u.http2Streams == 0 && u.isRemoved() {
+		closeAll(u.http2Conns)
+		u.http2Conns = nil
 	}
 }

@@ -10,30 +10,37 @@ const (
 	digits  = "0123456789"
 )
 
+// consistsOf reports whether text has only characters from the set ascii.
 func consistsOf(text, ascii string) bool { return strings.TrimLeft(text, ascii) == "" }
 
-// normalizeHost returns a Host header's name as a route spells it, or "" if it has none.
+// normalizeHost converts a Host header to the form that routes use: lower case, and without a port, IPv6 brackets or a
+// trailing dot. It returns "" for an invalid host.
 func normalizeHost(host string) string {
 	if i := strings.LastIndexByte(host, ':'); i >= 0 && consistsOf(host[i+1:], digits) {
 		host = host[:i]
 	}
 
-	if inner, ok := strings.CutPrefix(host, "["); ok {
-		inner, closed := strings.CutSuffix(inner, "]")
-		addr, err := netip.ParseAddr(inner)
-		if !closed || err != nil || !addr.Is6() || addr.Zone() != "" {
+	if literal, ok := strings.CutPrefix(host, "["); ok {
+		literal, hasClosingBracket := strings.CutSuffix(literal, "]")
+		addr, err := netip.ParseAddr(literal)
+		isPlainIPv6 := err == nil && addr.Is6() && addr.Zone() == ""
+		if !hasClosingBracket || !isPlainIPv6 {
 			return ""
 		}
 		return addr.String()
 	}
 
-	if len(host) > 254 || !consistsOf(host, letters+digits+"-_.") || strings.HasPrefix(host, ".") || strings.Contains(host, "..") {
+	if len(host) > 254 || !consistsOf(host, letters+digits+"-_.") {
+		return ""
+	}
+	hasEmptyLabel := strings.HasPrefix(host, ".") || strings.Contains(host, "..")
+	if hasEmptyLabel {
 		return ""
 	}
 	return strings.ToLower(strings.TrimSuffix(host, "."))
 }
 
-// urlHost returns a name as a URL spells it.
+// urlHost formats a normalized host name for a URL, which needs brackets around an IPv6 address.
 func urlHost(name string) string {
 	if strings.Contains(name, ":") {
 		return "[" + name + "]"
@@ -41,7 +48,7 @@ func urlHost(name string) string {
 	return name
 }
 
-// wildcardOf returns the wildcard that covers a name, or "".
+// wildcardOf returns the wildcard that covers a host name, such as *.example.com for www.example.com, or "".
 func wildcardOf(name string) string {
 	if i := strings.IndexByte(name, '.'); i > 0 {
 		return "*" + name[i:]

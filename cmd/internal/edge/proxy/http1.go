@@ -18,112 +18,131 @@ import (
 	"time"
 )
 
-// upstreamConn is a connection of HTTP/1.1 to a replica. net/http writes its requests and parses its answers, but neither of that package's
-// clients would do. http.Transport repeats a POST that has an Idempotency-Key. It and http.ClientConn close the socket at the first
-// error: that loses an answer such as 413 which came during an upload, and the kernel's word on whether the request has arrived.
-// Their two goroutines a connection also cost an eighth of a request's processor time.
+// This file is the proxy's HTTP/1.1 client. net/http writes the requests and parses the responses, but neither of that
+// package's clients is suitable:
+//
+//   - http.Transport retries a POST that has an Idempotency-Key.
+//   - http.Transport and http.ClientConn close the socket at the first error. That loses a response, such as 413, that
+//     arrived during an upload. It also loses the kernel's record of whether the request was delivered.
+//   - Their two goroutines per connection cost an eighth of a request's CPU time.
+
+// upstreamConn is an HTTP/1.1 connection to an upstream.
 type upstreamConn struct {
 	net.Conn
-	socket      syscall.Conn
-	headerLimit io.LimitedReader // below r, for the header
+	socket      syscall.Conn     // nil if Conn is not a socket
+	headerLimit io.LimitedReader // between Conn and r; limits the size of a response header
 	r           *bufio.Reader
 	w           *bufio.Writer
 
-	written      atomic.Int64 // of this request
-	lastResponse time.Time    // when the last header came; the replica's idle time has not begun before. Zero for a new connection.
+	written atomic.Int64 // the bytes of the current request that the socket has accepted
+	// lastResponse is when the last response header arrived, or zero on a new connection. The upstream's idle timeout
+	// cannot have started earlier.
+	lastResponse time.Time
 }
 
-func newUpstreamConn(conn net.Conn) *upstreamConn {
-	l := &upstreamConn{Conn: conn, headerLimit: io.LimitedReader{R: conn}}
-	l.socket, _ = conn.(syscall.Conn)
-	l.r, l.w = bufio.NewReader(&l.headerLimit), bufio.NewWriter(l)
-	return l
+func newUpstreamConn(raw net.Conn) *upstreamConn {
+	c := &upstreamConn{Conn: raw, headerLimit: io.LimitedReader{R: raw}}
+	c.socket, _ = raw.(syscall.Conn)
+	c.r = bufio.NewReader(&c.headerLimit)
+	c.w = bufio.NewWriter(c)
+	return c
 }
 
-func (l *upstreamConn) Write(b []byte) (int, error) {
-	n, err := l.Conn.Write(b)
-	l.written.Add(int64(n))
+func (c *upstreamConn) Write(b []byte) (int, error) {
+	n, err := c.Conn.Write(b)
+	c.written.Add(int64(n))
 	return n, err
 }
 
-// http1Call is the use of a link for one request. It is the body of the answer.
+// http1Call is one request and response on an upstreamConn. It also serves as the response's Body, so that it can
+// return the connection to the pool at EOF.
 type http1Call struct {
-	*upstreamConn
-	upstream    *upstream
-	detach      func() bool // from the request's context, which closes the link
-	requestSent atomic.Bool // all of the request
+	conn     *upstreamConn
+	upstream *upstream
+	// detach keeps a cancellation of the request from closing conn. It returns false if that has already happened.
+	detach      func() bool
+	requestSent atomic.Bool // the whole request has been written
 
-	body     io.Reader
-	reusable bool // if the body is read to its end
+	body     io.Reader // the response body
+	reusable bool      // the response allows keep-alive
 	ended    bool
 }
 
-func (x *exchange) sendHTTP1(r *upstream, out *http.Request, patience time.Duration) (*http.Response, error) {
-	l := r.takeIdle(!x.isRetryable())
-	if l == nil {
-		conn, err := r.dial(out.Context(), patience)
+// sendHTTP1 sends a request on a pooled or new connection, and returns once the response header has arrived.
+func (x *exchange) sendHTTP1(u *upstream, out *http.Request, connectTimeout time.Duration) (*http.Response, error) {
+	conn := u.takeIdle(!x.isRetryable())
+	if conn == nil {
+		raw, err := u.dial(out.Context(), connectTimeout)
 		if err != nil {
 			return nil, markNotSent(err)
 		}
-		l = newUpstreamConn(conn)
+		conn = newUpstreamConn(raw)
 	}
 
-	c := &http1Call{upstreamConn: l, upstream: r, detach: context.AfterFunc(out.Context(), func() { l.Close() })}
-	l.written.Store(0)
-	l.headerLimit.N = maxResponseHeaderBytes
+	call := &http1Call{conn: conn, upstream: u}
+	call.detach = context.AfterFunc(out.Context(), func() { conn.Close() })
+	conn.written.Store(0)
+	conn.headerLimit.N = maxResponseHeaderBytes
 
 	var err error
 	if x.body.isStreamed() {
-		go c.sendStreamed(out, &x.body)
+		// The upstream may respond before the body ends, so send and receive concurrently.
+		go call.sendStreamed(out, &x.body)
 	} else {
-		err = c.send(out, l.w)
+		err = call.send(out, conn.w)
 	}
 	if err == nil {
-		err = c.waitForResponse(x.isRetryable())
+		err = call.waitForResponse(x.isRetryable())
 	}
 	if err != nil {
-		defer c.Close()
-		return nil, c.classifyError(err, x.body.isStreamed())
-	}
-
-	answer, err := c.readResponse(out)
-	if err != nil {
-		c.Close()
+		err = call.classifyError(err, x.body.isStreamed()) // needs the socket to be still open
+		call.Close()
 		return nil, err
 	}
-	x.releaseUpstream = func() { c.Close() }
-	return answer, nil
+
+	resp, err := call.readResponse(out)
+	if err != nil {
+		call.Close()
+		return nil, err
+	}
+	x.releaseUpstream = func() { call.Close() }
+	return resp, nil
 }
 
+// send writes the whole request to w, which is c.conn.w or a wrapper of it.
 func (c *http1Call) send(out *http.Request, w io.Writer) error {
 	if err := out.Write(w); err != nil {
-		_, cause := c.w.Write(nil) // net/http hides the socket's error during a body, and the buffer keeps it
-		return cmp.Or(cause, err)
+		// net/http hides a socket error that occurs during the body, but the bufio.Writer remembers that error.
+		_, socketErr := c.conn.w.Write(nil)
+		return cmp.Or(socketErr, err)
 	}
 
-	err := c.w.Flush()
+	err := c.conn.w.Flush()
 	c.requestSent.Store(err == nil)
 	return err
 }
 
-// sendStreamed sends a request while its answer is awaited, which may come before the end of the body.
-func (c *http1Call) sendStreamed(out *http.Request, b *requestBody) {
+// sendStreamed writes a request while its body is still arriving from the client.
+func (c *http1Call) sendStreamed(out *http.Request, body *requestBody) {
 	if out.ContentLength < 0 {
-		out.TransferEncoding = []string{"chunked"} // or Write would try the body in yet another goroutine
+		// Otherwise Request.Write would probe the body in yet another goroutine.
+		out.TransferEncoding = []string{"chunked"}
 	}
-	out.Body = io.NopCloser(flushingReader{b, c.w})
+	out.Body = io.NopCloser(flushingReader{body: body, w: c.conn.w})
 
-	// Without its ReadFrom, during which it cannot be flushed.
+	// Hide the bufio.Writer's ReadFrom method, during which flushingReader could not flush.
 	w := struct {
 		io.Writer
 		io.ByteWriter
-	}{c.w, c.w}
-	if c.send(out, w) != nil && b.readError() != nil {
-		c.upstreamConn.Close()
+	}{c.conn.w, c.conn.w}
+	err := c.send(out, w)
+	// Close only if the client has failed. If the upstream has stopped reading, its response may still be readable.
+	if err != nil && body.readError() != nil {
+		c.conn.Close()
 	}
 }
 
-// flushingReader passes on what has come before it waits for more.
+// flushingReader flushes w before each read, so that the upstream has all earlier data while the proxy waits for more.
 type flushingReader struct {
 	body io.Reader
 	w    *bufio.Writer
@@ -138,73 +157,94 @@ func (f flushingReader) Read(p []byte) (int, error) {
 
 var errNoAck = errors.New("the replica's host does not acknowledge the request")
 
-// waitForResponse waits for the answer's first byte for as long as the replica's host lives. TCP would take a quarter of an hour to doubt that.
-func (c *http1Call) waitForResponse(repeatable bool) error {
-	for deaf := time.Duration(0); ; {
-		_ = c.SetReadDeadline(time.Now().Add(time.Second))
-		if _, err := c.r.Peek(1); !errors.Is(err, os.ErrDeadlineExceeded) {
-			_ = c.SetReadDeadline(time.Time{})
+// waitForResponse waits for the first byte of the response, for as long as the upstream's host is alive. TCP takes a
+// quarter of an hour to give up on a dead host, so the kernel's retransmissions are checked every second.
+func (c *http1Call) waitForResponse(retryable bool) error {
+	var unackedFor time.Duration
+	for {
+		_ = c.conn.SetReadDeadline(time.Now().Add(time.Second))
+		if _, err := c.conn.r.Peek(1); !errors.Is(err, os.ErrDeadlineExceeded) {
+			_ = c.conn.SetReadDeadline(time.Time{})
 			return err
 		}
 
-		if retransmissions(c.socket) < 3 {
-			deaf = 0
+		if retransmissions(c.conn.socket) < 3 {
+			unackedFor = 0
 			continue
 		}
-		if deaf += time.Second; repeatable || deaf >= ackTimeout {
+		unackedFor += time.Second
+		if retryable || unackedFor >= ackTimeout {
 			return errNoAck
 		}
+		// This request cannot go elsewhere and keeps waiting, but other requests should avoid the upstream.
 		c.upstream.markFailed()
 	}
 }
 
-// classifyError marks the error of a request that has got no byte of an answer.
+// classifyError wraps err in errStaleConn and errNotSent where they apply. It is for a call that has failed before the
+// first byte of a response.
 func (c *http1Call) classifyError(err error, streamed bool) error {
-	// The replica's FIN confirms all that it had got when it closed. To a write, the reset that follows a FIN is EPIPE.
-	written, fin := c.written.Load(), errors.Is(err, io.EOF) || errors.Is(err, syscall.EPIPE)
-	missed := !streamed && (written == 0 || fin && int64(unackedBytes(c.socket)) >= written)
+	written := c.conn.written.Load()
+	// A read sees the upstream's FIN as EOF. A write sees the reset that follows a FIN as EPIPE.
+	gotFIN := errors.Is(err, io.EOF) || errors.Is(err, syscall.EPIPE)
 
-	if (fin || errors.Is(err, syscall.ECONNRESET)) && !c.lastResponse.IsZero() {
-		c.upstream.recordIdleClose(c.upstreamConn)
+	notSent := false
+	if !streamed {
+		// A FIN acknowledges all that the upstream had received when it closed. If every written byte is still
+		// unacknowledged, the upstream has not seen the request.
+		notSent = written == 0 || (gotFIN && int64(unackedBytes(c.conn.socket)) >= written)
+	}
+
+	closedByUpstream := gotFIN || errors.Is(err, syscall.ECONNRESET)
+	isReused := !c.conn.lastResponse.IsZero()
+	if closedByUpstream && isReused {
+		c.upstream.recordIdleClose(c.conn)
 		err = fmt.Errorf("%w: %w", errStaleConn, err)
 	}
-	if missed {
+	if notSent {
 		return markNotSent(err)
 	}
 	return err
 }
 
-// readResponse passes on informational answers, and returns the final one.
+// readResponse forwards informational (1xx) responses to the client, and returns the final response.
 func (c *http1Call) readResponse(out *http.Request) (*http.Response, error) {
 	for {
-		c.lastResponse = time.Now()
-		answer, err := http.ReadResponse(c.r, out)
+		c.conn.lastResponse = time.Now()
+		resp, err := http.ReadResponse(c.conn.r, out)
 		if err != nil {
 			return nil, err
 		}
 
-		switch status := answer.StatusCode; {
+		switch status := resp.StatusCode; {
 		case status >= http.StatusOK:
-			c.headerLimit.N = math.MaxInt64
-			c.body, c.reusable, answer.Body = answer.Body, !answer.Close, c
+			c.conn.headerLimit.N = math.MaxInt64
+			c.reusable = !resp.Close
+			c.body = resp.Body
+			resp.Body = c
 			if c.body == http.NoBody {
 				c.end(true)
 			}
-			return answer, nil
+			return resp, nil
 		case status == http.StatusSwitchingProtocols && out.Header["Upgrade"] != nil:
-			c.headerLimit.N = math.MaxInt64
-			answer.Body = tunnel{c.upstreamConn}
-			return answer, nil
+			c.conn.headerLimit.N = math.MaxInt64
+			resp.Body = tunnel{c.conn}
+			return resp, nil
 		case status == http.StatusSwitchingProtocols || status < http.StatusContinue:
 			return nil, fmt.Errorf("unexpected status %d", status)
-		case status != http.StatusContinue:
-			if err := httptrace.ContextClientTrace(out.Context()).Got1xxResponse(status, textproto.MIMEHeader(answer.Header)); err != nil {
+		case status == http.StatusContinue:
+		// Not forwarded: net/http sends the client its own 100 Continue.
+		default:
+			// ReverseProxy has installed this hook, which writes the response to the client.
+			trace := httptrace.ContextClientTrace(out.Context())
+			if err := trace.Got1xxResponse(status, textproto.MIMEHeader(resp.Header)); err != nil {
 				return nil, err
 			}
 		}
 	}
 }
 
+// Read reads the response body.
 func (c *http1Call) Read(p []byte) (int, error) {
 	n, err := c.body.Read(p)
 	if err != nil {
@@ -218,40 +258,19 @@ func (c *http1Call) Close() error {
 	return nil
 }
 
-func (c *http1Call) end(complete bool) {
+// end returns the connection to the pool if it can carry another request, and otherwise closes the connection.
+func (c *http1Call) end(responseComplete bool) {
 	if c.ended {
 		return
 	}
 	c.ended = true
 
-	if c.detach() && complete && c.reusable && c.requestSent.Load() && c.r.Buffered() == 0 {
-		c.upstream.putIdle(c.upstreamConn)
+	isOpen := c.detach()
+	isComplete := responseComplete && c.requestSent.Load()
+	// Bytes left in the read buffer would be mistaken for the next response.
+	if isOpen && isComplete && c.reusable && c.conn.r.Buffered() == 0 {
+		c.upstream.putIdle(c.conn)
 	} else {
-		c.upstreamConn.Close()
+		c.conn.Close()
 	}
-}
-
-// tunnel is a link after an upgrade. It copies through smaller buffers than io.Copy's, since most WebSockets are idle.
-type tunnel struct{ conn *upstreamConn }
-
-const tunnelBuffer = 8 << 10
-
-func (t tunnel) Read(p []byte) (int, error)  { return t.conn.r.Read(p) }
-func (t tunnel) Write(p []byte) (int, error) { return t.conn.Write(p) }
-func (t tunnel) Close() error                { return t.conn.Close() }
-
-// CloseWrite passes on the client's end, which the replica has some time to follow.
-func (t tunnel) CloseWrite() error {
-	_ = t.conn.SetReadDeadline(time.Now().Add(stallTimeout))
-	return closeWrite(t.conn.Conn)
-}
-
-func (t tunnel) ReadFrom(client io.Reader) (int64, error) {
-	return io.CopyBuffer(t.conn, client, make([]byte, tunnelBuffer))
-}
-
-// WriteTo fails even at the replica's end, or ReverseProxy would wait for the client's.
-func (t tunnel) WriteTo(client io.Writer) (int64, error) {
-	n, err := io.CopyBuffer(client, struct{ io.Reader }{t}, make([]byte, tunnelBuffer))
-	return n, errors.Join(err, io.EOF)
 }

@@ -2,60 +2,72 @@ package proxy
 
 import "time"
 
-// The limits on clients. A body has none on its size or its total time, nor has the wait for a replica's answer.
+// Limits on one client connection. There is no limit on a body's size or total duration, nor on the time that an
+// upstream takes to respond.
 const (
-	maxHeaderBytes = 64 << 10         // bytes of a request's line and header
-	headerTimeout  = 15 * time.Second // for the handshake, and again for a request's header
+	maxHeaderBytes = 64 << 10         // the request line and header
+	headerTimeout  = 15 * time.Second // for the TLS handshake, and again for each request header
 	idleTimeout    = 5 * time.Minute  // between requests
-	stallTimeout   = time.Minute      // for a client that sends no more of its body, unless that is gRPC, or takes no more of an answer
-	lingerTimeout  = 5 * time.Second  // for the rest of a body that nobody wants
-	maxUnsentBytes = 128 << 10        // bytes that the kernel keeps for a client, beside those on their way
+	stallTimeout   = time.Minute      // for a client that stops sending its body (except gRPC) or reading the response
+	lingerTimeout  = 5 * time.Second  // for discarding the unread rest of a request body
+	maxUnsentBytes = 128 << 10        // queued in the kernel for a client, not counting bytes in flight
 
-	maxStreams     = 250     // of an HTTP/2 connection
-	maxUnreadBytes = 1 << 20 // bytes of bodies that such a connection may send ahead
-	maxFrameBytes  = 16 << 10
+	maxStreams     = 250      // concurrent streams on an HTTP/2 connection
+	maxUnreadBytes = 1 << 20  // request body bytes that an HTTP/2 connection may send before the proxy reads them
+	maxFrameBytes  = 16 << 10 // one HTTP/2 frame
+)
 
-	// Nobody is refused at these limits. The connections that deserve it least are closed: see gate.
+// Limits on all clients together. At these limits connLimiter evicts existing connections; no client is refused.
+const (
 	maxConns         = 20_000
 	maxRequests      = 20_000
-	maxNewConns      = 4096 // connections before their first request
-	maxWaitingConns  = 4096 // connections that have kept the proxy waiting for longer than spareAfter
+	maxNewConns      = 4096 // connections that have not sent a request yet
+	maxWaitingConns  = 4096 // connections that have kept the proxy waiting for waitingThreshold
 	waitingThreshold = 2 * time.Second
 )
 
-// The limits on the way to a replica.
+// Limits on reaching an upstream.
 const (
-	upstreamWaitTimeout = time.Minute // for a replica that is on its way
-	maxQueuedRequests   = 5000        // requests that wait for those of one service
-	redialInterval      = 250 * time.Millisecond
+	upstreamWaitTimeout = time.Minute            // how long a request waits for a replica that is about to be ready
+	maxQueuedRequests   = 5000                   // requests that wait like that, per service
+	redialInterval      = 250 * time.Millisecond // how often a waiting request tries failed upstreams again
 
-	dialTimeout       = 1500 * time.Millisecond // which allows for one lost SYN
-	lastDialTimeout   = 10 * time.Second        // if no other replica is left to try
-	unhealthyDuration = 10 * time.Second        // a replica that has failed
-	ackTimeout        = 25 * time.Second        // for a host that acknowledges nothing
-	maxSends          = 3                       // of a request that changes nothing
+	dialTimeout       = 1500 * time.Millisecond // allows for one lost SYN
+	lastDialTimeout   = 10 * time.Second        // applies instead if no other upstream is left to try
+	unhealthyDuration = 10 * time.Second        // how long an upstream is avoided after a failure
+	ackTimeout        = 25 * time.Second        // for an upstream's host that acknowledges no TCP segment
+	maxSends          = 3                       // how often a request without side effects may be sent
 
-	maxBufferedBody        = 16 << 10  // bytes of a body that is read before a replica is chosen; a longer one is streamed
-	maxResponseHeaderBytes = 256 << 10 // bytes
+	maxBufferedBody        = 16 << 10 // bytes read before an upstream is selected; a longer body is streamed
+	maxResponseHeaderBytes = 256 << 10
 
-	maxIdleConns    = 1024 // idle connections to a replica
+	maxIdleConns    = 1024 // per upstream
 	idleConnTimeout = 30 * time.Second
-	// A request that cannot be repeated takes only a connection that the replica is not about to close: see replica.fresh.
+
+	// The bounds of upstream.safeIdleTime. A request that cannot be retried does not reuse a connection that has been
+	// idle for longer, because the upstream may be about to close that connection.
 	maxSafeIdleTime = time.Second
 	minSafeIdleTime = 5 * time.Millisecond
 )
 
-// The limits of a proxy that retires. It closes a connection when that has been silent for the first time, and ends after the second.
+// Limits on a graceful shutdown, which the daemon (retire) or SIGTERM (stop) starts. An idle connection is closed after
+// the silence, and the proxy exits after the timeout even if connections remain.
 const (
-	retireSilence, retireTimeout = 10 * time.Second, 10 * time.Minute
-	stopSilence, stopTimeout     = 2 * time.Second, 5 * time.Second // after SIGTERM
+	retireSilence = 10 * time.Second
+	retireTimeout = 10 * time.Minute
+	stopSilence   = 2 * time.Second
+	stopTimeout   = 5 * time.Second
 )
 
-// The limits of the process.
+// Limits on the process.
 const (
-	defaultMemory      = 384 << 20 // bytes, unless GOMEMLIMIT is set. From two thirds of it on, connections are closed.
-	streamMemory       = 120 << 10 // more for each stream, which takes 75 KB,
-	hostMemoryDivisor  = 4         // up to this part of the host's memory
-	maxErrorsPerMinute = 10        // lines a minute about clients, and as many about replicas
-	maxLogBacklog      = 1024      // lines that wait for the log's reader; more are dropped
+	// defaultMemory is the memory limit in bytes, unless GOMEMLIMIT is set. Eviction starts at two thirds of the limit.
+	defaultMemory = 384 << 20
+	// streamMemory is added to the memory limit for each long-lived stream, such as a WebSocket. A stream uses 75 KB.
+	streamMemory = 120 << 10
+	// hostMemoryDivisor caps that growth at a fraction of the host's memory.
+	hostMemoryDivisor = 4
+
+	maxErrorsPerMinute = 10   // log lines about clients, and as many again about upstreams
+	maxLogBacklog      = 1024 // lines queued for a slow log reader; further lines are dropped
 )

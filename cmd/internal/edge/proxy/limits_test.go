@@ -64,7 +64,7 @@ var (
 	pendingTable = wire.Table{Routes: simulated.Routes, Services: map[string]wire.Service{"id": {Name: "web", UpstreamPending: true}}}
 )
 
-// sim is a proxy and a replica in virtual time.
+// sim is a proxy and an upstream in virtual time.
 type sim struct {
 	*Proxy
 	plain, secure *pipes
@@ -73,13 +73,13 @@ type sim struct {
 func simulate(t *testing.T, test func(*testing.T, sim)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		s, replica := sim{New(io.Discard, io.Discard), newPipes(), newPipes()}, newPipes()
+		s, upstream := sim{New(io.Discard, io.Discard), newPipes(), newPipes()}, newPipes()
 		server := &http.Server{Handler: http.HandlerFunc(simulatedApp)}
-		go func() { _ = server.Serve(replica) }()
+		go func() { _ = server.Serve(upstream) }()
 		defer server.Close()
 		defer s.Close()
 
-		s.dial = func(context.Context, netip.AddrPort) (net.Conn, error) { return replica.dial(visitor), nil }
+		s.dial = func(context.Context, netip.AddrPort) (net.Conn, error) { return upstream.dial(visitor), nil }
 		s.Set(simulated)
 		must(0, s.listen([]net.Listener{s.plain}, []net.Listener{s.secure}))
 		test(t, s)
@@ -120,7 +120,7 @@ func putOf(size int) string {
 	return fmt.Sprintf("PUT / HTTP/1.1\r\nHost: shop.test\r\nContent-Length: %d\r\n\r\n", size)
 }
 
-func answerOn(c net.Conn) result { return resultOf(http.ReadResponse(bufio.NewReader(c), nil)) }
+func responseOn(c net.Conn) result { return resultOf(http.ReadResponse(bufio.NewReader(c), nil)) }
 
 func (s sim) http2() *http.Client {
 	return &http.Client{Transport: &http.Transport{
@@ -147,7 +147,7 @@ func TestSlowClientsAreClosed(t *testing.T) {
 		"no reading":    {func(s sim) net.Conn { return s.send(visitor, getOf("/endless")) }, stallTimeout},
 		"idle": {func(s sim) net.Conn {
 			c := s.send(visitor, getOf("/"))
-			answerOn(c)
+			responseOn(c)
 			return c
 		}, idleTimeout},
 	} {
@@ -169,7 +169,7 @@ func TestStalledBodyIsAnswered(t *testing.T) {
 	simulate(t, func(t *testing.T, s sim) {
 		for _, size := range []int{maxBufferedBody, 2 * maxBufferedBody} {
 			c := s.send(visitor, putOf(size)+"first")
-			answerOn(c).want(t, http.StatusRequestTimeout)
+			responseOn(c).want(t, http.StatusRequestTimeout)
 			if pass(lingerTimeout + time.Second); open(c) {
 				t.Errorf("with %d bytes it is still open", size)
 			}
@@ -183,9 +183,9 @@ func TestStalledBodyIsAnswered(t *testing.T) {
 
 func TestStreamThatIsNotReadEnds(t *testing.T) {
 	simulate(t, func(t *testing.T, s sim) {
-		answer := must(s.http2().Get("https://" + site + "/endless"))
+		resp := must(s.http2().Get("https://" + site + "/endless"))
 		pass(stallTimeout + time.Second)
-		if n, err := io.CopyN(io.Discard, answer.Body, 64<<20); err == nil {
+		if n, err := io.CopyN(io.Discard, resp.Body, 64<<20); err == nil {
 			t.Errorf("got %d bytes more", n)
 		}
 	})
@@ -198,7 +198,7 @@ func TestSteadyClientsAndSlowUpstreamsHaveTime(t *testing.T) {
 			pass(stallTimeout - time.Second)
 			fmt.Fprint(c, strings.Repeat("x", maxBufferedBody/16))
 		}
-		answerOn(c).want(t, http.StatusOK)
+		responseOn(c).want(t, http.StatusOK)
 
 		c = s.send(visitor, getOf("/endless"))
 		for range 32 {
@@ -207,7 +207,7 @@ func TestSteadyClientsAndSlowUpstreamsHaveTime(t *testing.T) {
 		}
 		c.Close()
 
-		answerOn(s.send(visitor, getOf("/hour"))).want(t, http.StatusOK)
+		responseOn(s.send(visitor, getOf("/hour"))).want(t, http.StatusOK)
 		post(s.http2(), "https://"+site+"/hour", "body").want(t, http.StatusOK)
 	})
 }
@@ -222,8 +222,8 @@ func TestRequestsWaitForAPendingUpstream(t *testing.T) {
 			get, put := s.send(visitor, getOf("/")), s.send(visitor, putOf(4)+"body")
 			pass(upstreamWaitTimeout - time.Second)
 			s.Set(c.then)
-			answerOn(get).want(t, c.want)
-			answerOn(put).want(t, c.want)
+			responseOn(get).want(t, c.want)
+			responseOn(put).want(t, c.want)
 		}
 	})
 }
@@ -250,7 +250,7 @@ func TestFloodLeavesVisitorsAlone(t *testing.T) {
 					pass(time.Millisecond)
 
 					fmt.Fprint(newcomer, getOf("/"))
-					answerOn(newcomer).want(t, http.StatusOK)
+					responseOn(newcomer).want(t, http.StatusOK)
 					newcomer.Close()
 					synctest.Wait()
 				}
@@ -258,7 +258,7 @@ func TestFloodLeavesVisitorsAlone(t *testing.T) {
 				if n := countOpen(flood); n > limit {
 					t.Errorf("%d are open", n)
 				}
-				answerOn(waiting).want(t, http.StatusOK)
+				responseOn(waiting).want(t, http.StatusOK)
 			})
 		})
 	}
@@ -270,7 +270,7 @@ func TestWaitingConnectionsAreClosed(t *testing.T) {
 		var idle, busy []net.Conn
 		for range 10 {
 			c := s.send(visitor, getOf("/"))
-			answerOn(c)
+			responseOn(c)
 			idle, busy = append(idle, c), append(busy, s.send(visitor, getOf("/hour")))
 		}
 
@@ -287,7 +287,7 @@ func TestRetirementEnds(t *testing.T) {
 
 		pass(retireSilence / 2)
 		fmt.Fprint(late, getOf("/"))
-		answerOn(late).want(t, http.StatusOK)
+		responseOn(late).want(t, http.StatusOK)
 		if synctest.Wait(); open(late) || !open(silent) {
 			t.Errorf("open: the one that is answered %t, the silent one %t", open(late), open(silent))
 		}

@@ -13,15 +13,18 @@ var (
 	errAmbiguousPath = errors.New("the path can be read in two ways")
 )
 
-// matchRoute returns the first route that has an escaped path, and the path for its replica.
+// matchRoute returns the first of the routes that matches an escaped request path, and the path to send to the
+// upstream. The routes are in order of precedence.
 //
-// Applications differ in what they take for a segment: some decode %2F, some know the backslash, some drop ";parameters". Where the
-// path decides, it must therefore lead to one route by the strictest reading and by the loosest, and have no dot segment in either.
+// Applications split a path into segments in different ways: some decode %2F, some treat a backslash as a slash, and
+// some drop ";parameters". So where the path selects the route, the strictest and the loosest reading must select the
+// same route, and neither may contain "." or "..". Otherwise matchRoute returns errAmbiguousPath.
 func matchRoute(routes []*route, path string) (*route, string, error) {
 	if len(routes) == 0 {
 		return nil, "", errNoRoute
 	}
 	if len(routes[0].segments) == 0 {
+		// The first route matches every path, however the path is read.
 		return routes[0], path, nil
 	}
 
@@ -31,21 +34,27 @@ func matchRoute(routes []*route, path string) (*route, string, error) {
 	}
 
 	for _, r := range routes {
-		rest, ok := cutSegments(path, r.segments)
-		switch {
-		case ok && r.Strip && rest == "":
-			return r, "/", nil
-		case ok && r.Strip:
-			return r, rest, nil
-		case ok && len(r.segments) > 0: // in the route's spelling: "//api/x" would be taken for a host and "/x"
-			return r, escape(r.Path, pathBytes) + rest, nil
-		case ok:
-			return r, path, nil
-		case len(loose) >= len(r.segments) && slices.Equal(loose[:len(r.segments)], r.segments):
+		if rest, matchesStrictly := cutSegments(path, r.segments); matchesStrictly {
+			return r, r.upstreamPath(rest), nil
+		}
+		matchesLoosely := len(loose) >= len(r.segments) && slices.Equal(loose[:len(r.segments)], r.segments)
+		if matchesLoosely {
 			return nil, "", errAmbiguousPath
 		}
 	}
 	return nil, "", errNoRoute
+}
+
+// upstreamPath returns the path to send to the upstream, given the rest of the request path after the route's prefix.
+func (r *route) upstreamPath(rest string) string {
+	switch {
+	case r.Strip && rest == "":
+		return "/"
+	case r.Strip || len(r.segments) == 0:
+		return rest
+	}
+	// Use the route's spelling of the prefix: an application could read the client's "//api/x" as host "api" and path "/x".
+	return escape(r.Path, pathBytes) + rest
 }
 
 // segmentsOf returns the decoded segments of a route's path.
@@ -57,7 +66,8 @@ func segmentsOf(path string) []string {
 	return segments
 }
 
-// cutSegments returns what follows the segments in an escaped path, if that begins with them.
+// cutSegments removes the given leading segments from an escaped path, and reports whether the path began with them.
+// This is the strict reading, in which only a literal slash separates segments.
 func cutSegments(path string, segments []string) (rest string, ok bool) {
 	for _, want := range segments {
 		path = strings.TrimLeft(path, "/")
@@ -70,6 +80,7 @@ func cutSegments(path string, segments []string) (rest string, ok bool) {
 	return path, true
 }
 
+// looseSegments splits an escaped path by the loosest reading: decoded first, also at backslashes, and without ";parameters".
 func looseSegments(path string) []string {
 	var segments []string
 	for s := range strings.FieldsFuncSeq(unescape(path), func(r rune) bool { return r == '/' || r == '\\' }) {
@@ -80,6 +91,7 @@ func looseSegments(path string) []string {
 	return segments
 }
 
+// unescape decodes percent escapes. It returns malformed text unchanged.
 func unescape(text string) string {
 	if plain, err := url.PathUnescape(text); err == nil {
 		return plain
@@ -87,13 +99,14 @@ func unescape(text string) string {
 	return text
 }
 
-// What may stand for itself. With any other byte in a path, net/url would escape that anew, and turn %2F into a slash.
+// The bytes that may appear unescaped. If a path contained any other byte, net/url would encode the whole path anew,
+// which turns %2F into a slash.
 const (
 	pathBytes  = letters + digits + "/%-._~!$&'()*+,;=:@[]"
 	queryBytes = pathBytes + "?\"<>\\^`{|}"
 )
 
-// escapedPath returns a URL's path with the client's own escapes.
+// escapedPath returns a URL's path, and preserves the escapes that the client chose.
 func escapedPath(u *url.URL) string {
 	switch {
 	case u.RawPath != "":
@@ -104,6 +117,7 @@ func escapedPath(u *url.URL) string {
 	return u.EscapedPath()
 }
 
+// escape percent-encodes every byte of text that is not in allowed.
 func escape(text, allowed string) string {
 	if consistsOf(text, allowed) {
 		return text

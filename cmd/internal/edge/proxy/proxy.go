@@ -1,7 +1,17 @@
-// Package proxy is the process that faces the internet. It ends TLS, finds a request's route, and passes the request to a replica.
+// Package proxy is the reverse proxy that faces the internet. It terminates TLS, finds each request's route, and
+// forwards the request to an upstream: one port of a service's replica. The proxy is a process of its own, which the
+// daemon configures through package wire.
 //
-// A connection comes through the gate, and each of its requests is an exchange. That finds its route in the table, and lets
-// httputil.ReverseProxy do the copying, over a link to one of the route's replicas. limits.go has every limit.
+// A request passes through these files:
+//
+//	connlimiter.go  tracks client connections, and evicts some under overload
+//	serve.go        finds the route in the table, and redirects, rejects or forwards the request
+//	rewrite.go      prepares the upstream request for httputil.ReverseProxy
+//	balance.go      selects an upstream, and retries where that is safe
+//	http1.go        sends the request; grpc.go does so for gRPC
+//	exchange.go     writes the response to the client
+//
+// The limits and timeouts are in limits.go.
 package proxy
 
 import (
@@ -22,38 +32,46 @@ import (
 	"github.com/minictl/minictl/cmd/internal/edge/wire"
 )
 
-// Proxy serves a table on the listeners that it is given. It is a wire.Proxy.
+// Proxy serves a routing table on the listeners that it is given. It implements wire.Proxy.
 type Proxy struct {
 	table       atomic.Pointer[table]
 	limiter     *connLimiter
 	server      *http.Server
-	http2Server *http.Server // has no listener: see newServers
+	http2Server *http.Server // has no listener: see initServers
 	tlsConfig   *tls.Config
 	dial        dialFunc
 
-	accessWriter, errorWriter *asyncWriter
-	upstreamLog               *log.Logger
+	accessWriter *asyncWriter
+	errorWriter  *asyncWriter
+	upstreamLog  *log.Logger // writes to errorWriter, with a rate limit separate from that of client errors
 
-	retiring  atomic.Bool
-	accepting sync.WaitGroup
-	done      context.Context
+	retiring  atomic.Bool     // a graceful shutdown has begun
+	accepting sync.WaitGroup  // the accept loops
+	done      context.Context // canceled when the graceful shutdown is over
 	markDone  context.CancelFunc
 
-	mu            sync.Mutex // guards the listeners, and makes changes of the table take turns
-	plain, secure []net.Listener
+	mu            sync.Mutex     // guards the listeners, and serializes table updates
+	plain, secure []net.Listener // for HTTP and HTTPS
 }
 
+// dialFunc connects to an upstream.
 type dialFunc func(context.Context, netip.AddrPort) (net.Conn, error)
 
-// New returns a proxy without routes and listeners. It writes its access log to one stream and its problems to the other.
-func New(access, problems io.Writer) *Proxy {
-	p := &Proxy{limiter: newConnLimiter(), dial: dialTCP, accessWriter: newAsyncWriter(access), errorWriter: newAsyncWriter(problems)}
+// New returns a proxy without routes or listeners.
+func New(accessLog, errorLog io.Writer) *Proxy {
+	p := &Proxy{
+		limiter:      newConnLimiter(),
+		dial:         dialTCP,
+		accessWriter: newAsyncWriter(accessLog),
+		errorWriter:  newAsyncWriter(errorLog),
+	}
 	p.done, p.markDone = context.WithCancel(context.Background())
 	p.upstreamLog = newRateLimitedLogger(p.errorWriter)
 	p.table.Store(&table{replaced: make(chan struct{})})
 	p.tlsConfig = &tls.Config{
 		NextProtos: []string{"h2", "http/1.1"},
-		CipherSuites: []uint16{ // of TLS 1.2: only those with forward secrecy, and no CBC
+		// For TLS 1.2, allow only suites with forward secrecy and without CBC.
+		CipherSuites: []uint16{
 			tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
 			tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384, tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
 			tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256, tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
@@ -66,8 +84,11 @@ func New(access, problems io.Writer) *Proxy {
 	return p
 }
 
-// initServers makes a second server that only lends its HTTP/2 to the first. Shutting that one down tells HTTP/2's clients to go away
-// and leaves HTTP/1 alone, whose connections Shutdown would close under a request that is on its way.
+// initServers creates p.server, which serves all connections, and p.http2Server, which only supplies the HTTP/2
+// implementation for p.server.
+//
+// The split lets a retiring proxy send GOAWAY to its HTTP/2 clients by shutting down p.http2Server alone. Shutting down
+// p.server would also close idle HTTP/1 connections, and lose any request that a client has just sent on one.
 func (p *Proxy) initServers() {
 	protocols := &http.Protocols{}
 	protocols.SetHTTP1(true)
@@ -75,17 +96,24 @@ func (p *Proxy) initServers() {
 	protocols.SetUnencryptedHTTP2(true)
 
 	p.http2Server = &http.Server{Protocols: protocols, IdleTimeout: idleTimeout}
-	_ = p.http2Server.Serve(closedListener{}) // sets TLSNextProto
+	_ = p.http2Server.Serve(closedListener{}) // fills in TLSNextProto, and returns at once
 
 	p.server = &http.Server{
-		Handler: http.HandlerFunc(p.serveHTTP), DisableGeneralOptionsHandler: true,
-		Protocols: protocols, TLSNextProto: p.http2Server.TLSNextProto,
-		ConnContext: connContext, ErrorLog: newRateLimitedLogger(p.errorWriter),
-		MaxHeaderBytes: maxHeaderBytes, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout,
+		Handler:                      http.HandlerFunc(p.serveHTTP),
+		DisableGeneralOptionsHandler: true,
+		Protocols:                    protocols,
+		TLSNextProto:                 p.http2Server.TLSNextProto,
+		ConnContext:                  connContext,
+		ErrorLog:                     newRateLimitedLogger(p.errorWriter),
+		MaxHeaderBytes:               maxHeaderBytes,
+		ReadHeaderTimeout:            headerTimeout,
+		IdleTimeout:                  idleTimeout,
 		HTTP2: &http.HTTP2Config{
-			MaxConcurrentStreams: maxStreams, MaxReadFrameSize: maxFrameBytes,
-			// A stream whose replica does not read leaves room for the others.
-			MaxReceiveBufferPerConnection: maxUnreadBytes, MaxReceiveBufferPerStream: maxUnreadBytes / 2,
+			MaxConcurrentStreams:          maxStreams,
+			MaxReadFrameSize:              maxFrameBytes,
+			MaxReceiveBufferPerConnection: maxUnreadBytes,
+			// If one stream's upstream stops reading, half of the buffer remains for the other streams.
+			MaxReceiveBufferPerStream: maxUnreadBytes / 2,
 		},
 	}
 }
@@ -96,23 +124,23 @@ func (closedListener) Accept() (net.Conn, error) { return nil, net.ErrClosed }
 func (closedListener) Close() error              { return nil }
 func (closedListener) Addr() net.Addr            { return nil }
 
-// Set replaces the table. When it returns, the replicas that t lacks are withdrawn.
-func (p *Proxy) Set(t wire.Table) {
+// Set replaces the routing table. Once Set returns, no new request goes to an upstream that config lacks.
+func (p *Proxy) Set(config wire.Table) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
 	old := p.table.Load()
-	next := old.next(t, p.dial, p.upstreamLog)
+	next := newTable(config, old, p.dial, p.upstreamLog)
 	p.table.Store(next)
-	for key, r := range old.upstreams {
+	for key, u := range old.upstreams {
 		if next.upstreams[key] == nil {
-			r.remove()
+			u.remove()
 		}
 	}
-	close(old.replaced)
+	close(old.replaced) // wakes the requests that wait for an upstream
 }
 
-// Counts returns those of the table's routes.
+// Counts returns the metrics of the current routes.
 func (p *Proxy) Counts() []wire.Counts {
 	var all []wire.Counts
 	for key, r := range p.table.Load().routes {
@@ -121,7 +149,7 @@ func (p *Proxy) Counts() []wire.Counts {
 	return all
 }
 
-// Listen accepts on copies of these listeners, instead of those that it has.
+// Listen replaces the proxy's listeners with duplicates of these files.
 func (p *Proxy) Listen(plain, secure []*os.File) error {
 	var all []net.Listener
 	for _, f := range slices.Concat(plain, secure) {
@@ -136,6 +164,7 @@ func (p *Proxy) Listen(plain, secure []*os.File) error {
 	return p.listen(all[:len(plain)], all[len(plain):])
 }
 
+// listen closes the current listeners, and takes ownership of the new listeners.
 func (p *Proxy) listen(plain, secure []net.Listener) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -145,7 +174,8 @@ func (p *Proxy) listen(plain, secure []net.Listener) error {
 		return errors.New("the proxy is retiring")
 	}
 	closeAll(slices.Concat(p.plain, p.secure))
-	p.plain, p.secure = plain, secure
+	p.plain = plain
+	p.secure = secure
 
 	for _, l := range plain {
 		p.accepting.Go(func() { _ = p.server.Serve(limitedListener{l, p.limiter}) })
@@ -156,7 +186,7 @@ func (p *Proxy) listen(plain, secure []net.Listener) error {
 	return nil
 }
 
-// Listeners returns copies of those that it accepts on.
+// Listeners returns duplicates of the proxy's listeners, which the caller must close.
 func (p *Proxy) Listeners() (plain, secure []*os.File, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -173,9 +203,12 @@ func (p *Proxy) Listeners() (plain, secure []*os.File, err error) {
 	return all[:len(p.plain)], all[len(p.plain):], nil
 }
 
-// Retire closes the listeners. From now on each answer tells its client not to use the connection again, and Done follows the last.
+// Retire starts a graceful shutdown. It closes the listeners, and from then on every response tells the client not to
+// reuse the connection. Done is closed when the last connection has ended.
 func (p *Proxy) Retire() { p.retire(retireSilence, retireTimeout) }
 
+// retire closes the listeners and drains the connections in the background. An idle connection is closed once it has
+// had no traffic for silence. After timeout, the proxy is done even if connections remain.
 func (p *Proxy) retire(silence, timeout time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -184,7 +217,7 @@ func (p *Proxy) retire(silence, timeout time.Duration) {
 	closeAll(slices.Concat(p.plain, p.secure))
 	p.plain, p.secure = nil, nil
 	p.accepting.Wait()
-	_ = p.http2Server.Shutdown(p.done)
+	_ = p.http2Server.Shutdown(p.done) // sends GOAWAY: see initServers
 
 	go func() {
 		defer p.markDone()
@@ -201,10 +234,10 @@ func (p *Proxy) retire(silence, timeout time.Duration) {
 	}()
 }
 
-// Done is closed when the proxy has retired.
+// Done is closed when the graceful shutdown is over.
 func (p *Proxy) Done() <-chan struct{} { return p.done.Done() }
 
-// Close ends all connections, and writes the rest of the logs.
+// Close closes all connections at once, and flushes the logs.
 func (p *Proxy) Close() {
 	p.retire(0, 0)
 	p.limiter.shrink(0)

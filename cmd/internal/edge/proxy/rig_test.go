@@ -79,24 +79,24 @@ func certify(name string) wire.Certificate {
 
 var siteCertificate = certify(site)
 
-// tableOf has one route, site, to these replicas.
-func tableOf(replicas ...netip.AddrPort) wire.Table {
+// tableOf has one route, site, to these upstreams.
+func tableOf(upstreams ...netip.AddrPort) wire.Table {
 	return wire.Table{
 		Routes:       []wire.Route{{Host: site, Service: "id", Port: 1}},
-		Services:     map[string]wire.Service{"id": serviceOf(site, replicas...)},
+		Services:     map[string]wire.Service{"id": serviceOf(site, upstreams...)},
 		Certificates: map[string]wire.Certificate{site: siteCertificate},
 	}
 }
 
-func plainTableOf(replicas ...netip.AddrPort) wire.Table {
-	table := tableOf(replicas...)
+func plainTableOf(upstreams ...netip.AddrPort) wire.Table {
+	table := tableOf(upstreams...)
 	table.Routes[0].Plain = true
 	return table
 }
 
-func serviceOf(route string, replicas ...netip.AddrPort) wire.Service {
+func serviceOf(route string, upstreams ...netip.AddrPort) wire.Service {
 	s := wire.Service{Name: "web"}
-	for _, r := range replicas {
+	for _, r := range upstreams {
 		s.Upstreams = append(s.Upstreams, wire.Upstream{Addr: r.Addr(), Ports: map[string]uint16{route: r.Port()}})
 	}
 	return s
@@ -185,13 +185,13 @@ type result struct {
 	err    error
 }
 
-func resultOf(answer *http.Response, err error) result {
+func resultOf(resp *http.Response, err error) result {
 	if err != nil {
 		return result{err: err}
 	}
-	defer answer.Body.Close()
-	body, err := io.ReadAll(answer.Body)
-	return result{answer.StatusCode, string(body), answer.Header, err}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	return result{resp.StatusCode, string(body), resp.Header, err}
 }
 
 func (r result) want(t *testing.T, status int) result {
@@ -223,7 +223,7 @@ func mirror(name string) http.HandlerFunc {
 	}
 }
 
-// app is a replica.
+// app is an upstream.
 type app struct {
 	*httptest.Server
 	addr netip.AddrPort

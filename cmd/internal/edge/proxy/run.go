@@ -10,44 +10,54 @@ import (
 	"github.com/minictl/minictl/cmd/internal/edge/wire"
 )
 
-// Run is the whole program: it makes the control socket at path, and serves until it has retired.
-func Run(path string) error {
+// Run is the main function of the proxy process. It listens for the daemon on the control socket at socketPath, and
+// returns after a graceful shutdown, which the daemon or a signal starts.
+func Run(socketPath string) error {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
-	signal.Ignore(syscall.SIGPIPE) // the site does not end with the reader of its log
+	signal.Ignore(syscall.SIGPIPE) // keep serving if the reader of the logs exits
 
 	p := New(os.Stdout, os.Stderr)
 	defer p.Close()
 
-	// A request takes a client's connection and a replica's, and others are kept.
-	var files syscall.Rlimit
-	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) == nil {
-		room := int(min(files.Cur, 1<<30) * 2 / 5)
-		p.limiter.maxConns, p.limiter.maxRequests = min(maxConns, room), min(maxRequests, room)
-	}
+	applyFileLimit(p.limiter)
 	startMemoryLimiter(p.limiter, newRateLimitedLogger(p.errorWriter))
 
-	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := os.Remove(socketPath); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	control, err := net.ListenUnix("unix", &net.UnixAddr{Name: path})
+	control, err := net.ListenUnix("unix", &net.UnixAddr{Name: socketPath})
 	if err != nil {
 		return err
 	}
-	control.SetUnlinkOnClose(false) // the path may be a successor's by then
+	control.SetUnlinkOnClose(false) // when this proxy exits, the path may already belong to its successor
 
-	served := make(chan error, 1)
-	go func() { served <- wire.Serve(control, p) }()
+	serveErr := make(chan error, 1)
+	go func() { serveErr <- wire.Serve(control, p) }()
 	for {
 		select {
 		case <-signals:
 			p.retire(stopSilence, stopTimeout)
-		case err := <-served:
+		case err := <-serveErr:
 			return err
 		case <-p.Done():
 			control.Close()
-			<-served
+			<-serveErr
 			return nil
 		}
 	}
+}
+
+// applyFileLimit lowers the limits on connections and requests to fit the process's limit on open files.
+func applyFileLimit(limiter *connLimiter) {
+	var files syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files); err != nil {
+		return
+	}
+
+	// A request needs a client connection and an upstream connection. Each kind gets two fifths of the descriptors,
+	// which leaves some for idle upstream connections.
+	limit := int(min(files.Cur, 1<<30) * 2 / 5)
+	limiter.maxConns = min(maxConns, limit)
+	limiter.maxRequests = min(maxRequests, limit)
 }

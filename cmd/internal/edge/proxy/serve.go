@@ -6,7 +6,6 @@ import (
 	"log"
 	"net/http"
 	"net/http/httputil"
-	"net/url"
 	"os"
 	"strconv"
 	"strings"
@@ -14,70 +13,88 @@ import (
 	"time"
 )
 
-// statusClientGone is nginx's status for a request that its client has given up.
-const statusClientGone = 499
+const (
+	// statusClientGone is nginx's status for a request that the client has abandoned. It is recorded, but never sent.
+	statusClientGone = 499
+	// methodBytes are the bytes that a request method may contain.
+	methodBytes = letters + digits + "!#$%&'*+-.^_`|~"
+)
 
+var errNoCertificate = errors.New("the name has no certificate")
+
+// serveHTTP is the handler of all requests. Each request gets an exchange, which holds its state.
 func (p *Proxy) serveHTTP(w http.ResponseWriter, r *http.Request) {
-	t, c := p.table.Load(), r.Context().Value(connKey{}).(*clientConn)
-	x := &exchange{proxy: p, table: t, conn: c, w: w, req: r, origin: t.originOf(r, c.peer), start: time.Now()}
+	table := p.table.Load()
+	conn := r.Context().Value(connKey{}).(*clientConn)
+	x := &exchange{proxy: p, table: table, conn: conn, w: w, req: r, origin: table.originOf(r, conn.peer), start: time.Now()}
 	x.body.exchange = x
-	c.trusted.Store(x.origin.peerTrusted)
+	conn.trusted.Store(x.origin.peerTrusted)
 
-	p.limiter.beginRequest(c)
-	defer p.limiter.endRequest(c)
+	p.limiter.beginRequest(conn)
+	defer p.limiter.endRequest(conn)
 	defer x.finish()
 	x.serve()
 }
 
+// serve validates and routes the request, and then rejects, redirects or forwards it.
 func (x *exchange) serve() {
-	name, path := normalizeHost(x.req.Host), escapedPath(x.req.URL)
-	switch {
-	case x.req.Method == http.MethodConnect:
+	host := normalizeHost(x.req.Host)
+	path := escapedPath(x.req.URL)
+	if x.req.Method == http.MethodConnect {
 		x.writeErrorPage(http.StatusMethodNotAllowed, "This is no forward proxy.")
 		return
-	case !strings.HasPrefix(path, "/") || !consistsOf(x.req.Method, letters+digits+"!#$%&'*+-.^_`|~"): // HTTP/2 lets any method pass
+	}
+	// net/http does not validate the method of an HTTP/2 request.
+	if !strings.HasPrefix(path, "/") || !consistsOf(x.req.Method, methodBytes) {
 		x.writeErrorPage(http.StatusBadRequest, "The request has no valid method and path.")
 		return
 	}
 
-	if answer := x.table.acmeResponse(name, path); answer != "" {
-		x.writeText(http.StatusOK, answer)
+	if text := x.table.acmeResponse(host, path); text != "" {
+		x.writeText(http.StatusOK, text)
 		return
 	}
 
 	var err error
-	x.route, x.upstreamPath, err = matchRoute(x.table.routesFor(name), path)
-	switch {
-	case errors.Is(err, errAmbiguousPath):
+	x.route, x.upstreamPath, err = matchRoute(x.table.routesFor(host), path)
+	if errors.Is(err, errAmbiguousPath) {
 		x.writeErrorPage(http.StatusBadRequest, "The path has dot segments or disguised separators.")
-	case err != nil:
+		return
+	}
+	if err != nil {
 		x.writeErrorPage(http.StatusNotFound, "No route has this name and path.")
-	case !x.route.Plain && !x.origin.secure && x.table.certificateFor(name) == nil:
+		return
+	}
+
+	needsHTTPS := !x.route.Plain && !x.origin.secure
+	switch {
+	case needsHTTPS && x.table.certificateFor(host) == nil:
+		// A redirect to HTTPS would only end in a failed handshake.
 		x.proxyErr = errNoCertificate
-		x.writeErrorPage(http.StatusServiceUnavailable, name+" has no certificate yet.")
+		x.writeErrorPage(http.StatusServiceUnavailable, host+" has no certificate yet.")
 	case x.route.Redirect != "":
 		x.redirect(x.route.Redirect, path)
-	case !x.route.Plain && !x.origin.secure:
-		x.redirect(name, path)
+	case needsHTTPS:
+		x.redirect(host, path)
 	default:
 		x.forward()
 	}
 }
 
-var errNoCertificate = errors.New("the name has no certificate")
-
-// redirect sends the client to a name, in the scheme of that name's route if there is one.
-func (x *exchange) redirect(name, path string) {
-	secure := !x.route.Plain || x.origin.secure
-	if to, _, err := matchRoute(x.table.routesFor(name), path); err == nil {
-		secure = !to.Plain || x.origin.secure && x.req.TLS == nil
+// redirect sends the client to the same path and query on host.
+func (x *exchange) redirect(host, path string) {
+	useHTTPS := !x.route.Plain || x.origin.secure
+	// If this proxy also serves the target, the target's route decides the scheme.
+	if target, _, err := matchRoute(x.table.routesFor(host), path); err == nil {
+		isBehindTLSProxy := x.origin.secure && x.req.TLS == nil
+		useHTTPS = !target.Plain || isBehindTLSProxy
 	}
 
 	location := "http://"
-	if secure {
+	if useHTTPS {
 		location = "https://"
 	}
-	location += urlHost(name) + path
+	location += urlHost(host) + path
 	if query := x.req.URL.RawQuery; query != "" {
 		location += "?" + escape(query, queryBytes)
 	}
@@ -85,71 +102,38 @@ func (x *exchange) redirect(name, path string) {
 	x.writeText(http.StatusPermanentRedirect, "")
 }
 
+// forward sends the request to an upstream, and copies the response to the client.
 func (x *exchange) forward() {
 	if err := x.body.bufferIfSmall(); err != nil {
 		x.handleError(nil, nil, err)
 		return
 	}
 
-	reverse := httputil.ReverseProxy{Rewrite: x.rewrite, Transport: x, ErrorHandler: x.handleError, BufferPool: copyBufferPool{}, ErrorLog: discardLog}
+	reverse := httputil.ReverseProxy{
+		Rewrite:      x.rewrite,
+		Transport:    x,
+		ErrorHandler: x.handleError,
+		BufferPool:   copyBufferPool{},
+		ErrorLog:     discardLog,
+	}
 	reverse.ServeHTTP(x, x.req)
 }
 
-// discardLog takes ReverseProxy's complaints about broken bodies, most of which a client has given up.
+// discardLog drops ReverseProxy's messages about interrupted bodies. Most of them only mean that a client has left.
 var discardLog = log.New(io.Discard, "", 0)
 
-func (x *exchange) rewrite(r *httputil.ProxyRequest) {
-	out := r.Out
-	// The query is the application's business: ReverseProxy has dropped what net/url does not parse.
-	*out.URL = url.URL{
-		Scheme: "http", Host: x.req.Host, Path: unescape(x.upstreamPath), RawPath: x.upstreamPath,
-		RawQuery: escape(x.req.URL.RawQuery, queryBytes), ForceQuery: x.req.URL.ForceQuery,
-	}
-
-	x.origin.setForwardedHeaders(out.Header, x.req)
-	if x.route.Strip && x.route.Path != "" {
-		out.Header.Set("X-Forwarded-Prefix", x.route.Path)
-	}
-
-	delete(out.Header, "Expect") // net/http answers it when the body is read
-	// After that upgrade the client could send the replica any path and any header.
-	if upgrade := out.Header["Upgrade"]; upgrade != nil && strings.Contains(strings.ToLower(upgrade[0]), "h2") {
-		delete(out.Header, "Upgrade")
-		delete(out.Header, "Connection")
-	}
-
-	if out.Header["Upgrade"] != nil {
-		restoreWebSocketHeaderCase(out.Header)
-	}
-
-	for key := range out.Trailer {
-		if isForwardedHeader(key) {
-			delete(out.Trailer, key)
-		}
-	}
-	x.body.trailer = out.Trailer
-}
-
-// restoreWebSocketHeaderCase undoes net/http's Sec-Websocket-Key and the like, which some servers do not recognize.
-func restoreWebSocketHeaderCase(h http.Header) {
-	for key, values := range h {
-		if rest, ok := strings.CutPrefix(key, "Sec-Websocket-"); ok {
-			delete(h, key)
-			h["Sec-WebSocket-"+rest] = values
-		}
-	}
-}
-
-// handleError answers a request that has no answer of a replica.
+// handleError is ReverseProxy's ErrorHandler. It responds to a request for which no upstream has delivered a response.
 func (x *exchange) handleError(_ http.ResponseWriter, _ *http.Request, err error) {
-	switch broken := x.body.readError(); {
-	case x.status != 0: // an upgrade has failed halfway
-	case errors.Is(broken, os.ErrDeadlineExceeded):
+	bodyErr := x.body.readError()
+	switch {
+	case x.status != 0:
+	// A protocol upgrade has failed halfway, so it is too late for an error page.
+	case errors.Is(bodyErr, os.ErrDeadlineExceeded):
 		x.writeErrorPage(http.StatusRequestTimeout, "The request's body has stalled.")
 	case x.req.Context().Err() != nil:
 		x.recordStatus(statusClientGone)
-		panic(http.ErrAbortHandler)
-	case broken != nil:
+		panic(http.ErrAbortHandler) // makes net/http abort the request without a response
+	case bodyErr != nil:
 		x.writeErrorPage(http.StatusBadRequest, "The request's body is broken.")
 	case errors.Is(err, errNoUpstream):
 		x.proxyErr = err
@@ -175,7 +159,7 @@ func (x *exchange) writeText(status int, text string) {
 	_, _ = io.WriteString(x, text)
 }
 
-// copyBufferPool are those that answers are copied through.
+// copyBufferPool is the httputil.BufferPool for copying response bodies.
 type copyBufferPool struct{}
 
 type buffer [32 << 10]byte

@@ -26,10 +26,10 @@ func TestRequestArrivesAsSent(t *testing.T) {
 
 		const target = "/a%2Fb//c/../d;e?x=1;y=%zz&b=|"
 		for _, body := range []string{"", "short", strings.Repeat("long", maxBufferedBody)} {
-			answer, err := c.Post("https://"+site+target, "text/plain", strings.NewReader(body))
-			got := resultOf(answer, err).seen(t)
-			if answer.ProtoMajor != major || got.Host != site || got.Target != target || got.Body != body {
-				t.Errorf("%s: %s %s with %d bytes", answer.Proto, got.Host, got.Target, len(got.Body))
+			resp, err := c.Post("https://"+site+target, "text/plain", strings.NewReader(body))
+			got := resultOf(resp, err).seen(t)
+			if resp.ProtoMajor != major || got.Host != site || got.Target != target || got.Body != body {
+				t.Errorf("%s: %s %s with %d bytes", resp.Proto, got.Host, got.Target, len(got.Body))
 			}
 		}
 	})
@@ -56,10 +56,10 @@ func TestResponseArrivesAsSent(t *testing.T) {
 		r := must(http.NewRequestWithContext(ctx, http.MethodPut, "https://"+site, io.MultiReader(strings.NewReader("body"))))
 		r.Trailer = http.Header{"Sum": {"7"}, "X-Real-Ip": {"192.0.2.1"}}
 
-		answer, err := newRig(t, tableOf(a.addr)).client(major).Do(r)
-		got := resultOf(answer, err).want(t, http.StatusTeapot)
-		if got.body != "<html>" || got.header["Content-Type"] != nil || answer.Trailer.Get("Sum") != "7" || fmt.Sprint(hints) != "[103]" {
-			t.Errorf("got %+v, trailer %v, hints %v", got, answer.Trailer, hints)
+		resp, err := newRig(t, tableOf(a.addr)).client(major).Do(r)
+		got := resultOf(resp, err).want(t, http.StatusTeapot)
+		if got.body != "<html>" || got.header["Content-Type"] != nil || resp.Trailer.Get("Sum") != "7" || fmt.Sprint(hints) != "[103]" {
+			t.Errorf("got %+v, trailer %v, hints %v", got, resp.Trailer, hints)
 		}
 	})
 }
@@ -108,10 +108,10 @@ func TestRouting(t *testing.T) {
 		{site, "/./api", "400"}, {site, "/api%2Fv2", "400"}, {site, "/api;x/v2", "400"}, {site, "/%5Capi", "400"},
 		{"only.test", "/public/..#", "only /public/..%23"}, {site, "*", "400"}, {site, "http:opaque", "400"},
 	} {
-		answer := r.get(c[0], c[1])
-		got := fmt.Sprint(answer.status)
-		if answer.status == http.StatusOK {
-			got = answer.seen(t).Upstream + " " + answer.seen(t).Target
+		resp := r.get(c[0], c[1])
+		got := fmt.Sprint(resp.status)
+		if resp.status == http.StatusOK {
+			got = resp.seen(t).Upstream + " " + resp.seen(t).Target
 		}
 		if got != c[2] {
 			t.Errorf("%s %s: got %s, want %s", c[0], c[1], got, c[2])
@@ -271,14 +271,14 @@ func TestNoWayPastTheProxy(t *testing.T) {
 }
 
 func TestBadResponses(t *testing.T) {
-	for _, answer := range []string{
+	for _, resp := range []string{
 		"nonsense\r\n\r\n", "HTTP/1.1 099 Odd\r\n\r\n", "HTTP/1.1 101 Switching Protocols\r\n\r\n",
 		"HTTP/1.1 200 OK\r\nA: " + strings.Repeat("a", maxResponseHeaderBytes) + "\r\n\r\n",
 	} {
 		a := newApp(t, func(w http.ResponseWriter, _ *http.Request) {
 			conn, _, _ := http.NewResponseController(w).Hijack()
 			defer conn.Close()
-			fmt.Fprint(conn, answer)
+			fmt.Fprint(conn, resp)
 		})
 		newRig(t, plainTableOf(a.addr)).get(site, "/").want(t, http.StatusBadGateway)
 	}

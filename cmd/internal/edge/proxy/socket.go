@@ -11,16 +11,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// dialTCP connects to a replica. The probes end the wait for an answer from a host that has died.
-func dialTCP(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
-	d := net.Dialer{KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 10 * time.Second, Interval: 3 * time.Second, Count: 5}}
-	conn, err := d.DialTCP(ctx, "tcp", netip.AddrPort{}, to)
+// dialTCP connects to an upstream.
+func dialTCP(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
+	// Keep-alive probes end the wait for a response from a host that has died.
+	keepAlive := net.KeepAliveConfig{Enable: true, Idle: 10 * time.Second, Interval: 3 * time.Second, Count: 5}
+	dialer := net.Dialer{KeepAliveConfig: keepAlive}
+	conn, err := dialer.DialTCP(ctx, "tcp", netip.AddrPort{}, addr)
 	if err != nil {
 		return nil, err
 	}
 	return conn, nil
 }
 
+// addrOf returns the IP address of a TCP endpoint, without a zone or an IPv4-in-IPv6 mapping.
 func addrOf(a net.Addr) netip.Addr {
 	tcp, _ := a.(*net.TCPAddr)
 	return tcp.AddrPort().Addr().Unmap().WithZone("")
@@ -33,35 +36,40 @@ func closeWrite(c net.Conn) error {
 	return errors.ErrUnsupported
 }
 
-// limitUnsent is inherited by the listener's connections. It also makes a write return as soon as a slow client has taken a little.
+// limitUnsent limits the unsent bytes that the kernel queues for each connection accepted from l. As a result, a
+// blocked write also returns as soon as a slow client has read a little.
 func limitUnsent(l net.Listener) {
-	withFD(l.(syscall.Conn), func(fd int) { _ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, maxUnsentBytes) })
+	withFD(l.(syscall.Conn), func(fd int) {
+		_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, maxUnsentBytes)
+	})
 }
 
-// setAckTimeout ends a connection whose peer acknowledges nothing. It would also end one whose peer does not read, but HTTP/2 always does.
+// setAckTimeout makes the kernel close the connection if the peer acknowledges nothing for ackTimeout. The option also
+// hits a live peer that does not read, so it suits only HTTP/2, where the peer always reads.
 func setAckTimeout(c syscall.Conn) {
 	withFD(c, func(fd int) {
 		_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(ackTimeout.Milliseconds()))
 	})
 }
 
-// isReadable reports whether the peer has sent anything, be it the end.
-func isReadable(c syscall.Conn) (yes bool) {
+// isReadable reports whether a read would return at once, with data, EOF or an error. It consumes no data.
+func isReadable(c syscall.Conn) (readable bool) {
 	withFD(c, func(fd int) {
 		var b [1]byte
 		_, _, err := unix.Recvfrom(fd, b[:], unix.MSG_PEEK|unix.MSG_DONTWAIT)
-		yes = !errors.Is(err, unix.EAGAIN)
+		readable = !errors.Is(err, unix.EAGAIN)
 	})
-	return yes
+	return readable
 }
 
-// unackedBytes returns how many of the written bytes the peer's kernel has not confirmed.
+// unackedBytes returns the number of written bytes that the peer's kernel has not acknowledged.
 func unackedBytes(c syscall.Conn) (bytes int) {
 	withFD(c, func(fd int) { bytes, _ = unix.IoctlGetInt(fd, unix.SIOCOUTQ) })
 	return bytes
 }
 
-// retransmissions returns how often in a row the kernel has sent the same bytes in vain. The pauses double, from 0.2 s.
+// retransmissions returns how many times in a row the kernel has resent the same bytes without an acknowledgment.
+// The interval starts at 0.2 s and doubles each time.
 func retransmissions(c syscall.Conn) (n int) {
 	withFD(c, func(fd int) {
 		if info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
@@ -71,7 +79,7 @@ func retransmissions(c syscall.Conn) (n int) {
 	return n
 }
 
-// withFD does nothing for a connection that is closed, or no socket.
+// withFD calls use with the socket's file descriptor. It does nothing if c is nil or closed.
 func withFD(c syscall.Conn, use func(fd int)) {
 	if c == nil {
 		return

@@ -44,8 +44,8 @@ func TestBodiesStreamBothWays(t *testing.T) {
 
 		from, to := io.Pipe()
 		go fmt.Fprint(to, line)
-		answer := must(c.Post("https://"+site, "text/plain", from))
-		lines := bufio.NewReader(answer.Body)
+		resp := must(c.Post("https://"+site, "text/plain", from))
+		lines := bufio.NewReader(resp.Body)
 		for range 3 {
 			if got := must(lines.ReadString('\n')); got != line {
 				t.Fatalf("got %q", got)
@@ -53,7 +53,7 @@ func TestBodiesStreamBothWays(t *testing.T) {
 			fmt.Fprint(to, line)
 		}
 		to.Close()
-		if got := resultOf(answer, nil).want(t, http.StatusOK); got.body != line {
+		if got := resultOf(resp, nil).want(t, http.StatusOK); got.body != line {
 			t.Errorf("got %q", got.body)
 		}
 	})
@@ -86,9 +86,9 @@ func TestLargeBodies(t *testing.T) {
 
 		r := must(http.NewRequest(http.MethodPut, "https://"+site, io.LimitReader(zeros{}, size)))
 		r.ContentLength, r.Header["Expect"] = size, []string{"100-continue"}
-		answer := must(newRig(t, tableOf(a.addr)).client(major).Do(r))
-		defer answer.Body.Close()
-		if n, err := io.Copy(io.Discard, answer.Body); n != size || err != nil {
+		resp := must(newRig(t, tableOf(a.addr)).client(major).Do(r))
+		defer resp.Body.Close()
+		if n, err := io.Copy(io.Discard, resp.Body); n != size || err != nil {
 			t.Errorf("got %d bytes, %v", n, err)
 		}
 	})
@@ -125,9 +125,9 @@ func TestEventsArriveAtOnce(t *testing.T) {
 			}
 		})
 
-		answer := must(newRig(t, tableOf(a.addr)).client(major).Get("https://" + site))
-		defer answer.Body.Close()
-		lines := bufio.NewReader(answer.Body)
+		resp := must(newRig(t, tableOf(a.addr)).client(major).Get("https://" + site))
+		defer resp.Body.Close()
+		lines := bufio.NewReader(resp.Body)
 		for _, e := range []string{"data: 1\n", "data: 2\n"} {
 			if events <- e; must(lines.ReadString('\n')) != e {
 				t.Errorf("%q has not come", e)
@@ -195,10 +195,10 @@ func TestWebSocketHeadersKeepTheirSpelling(t *testing.T) {
 
 	const key = "Sec-WebSocket-Key: abc"
 	fmt.Fprint(client, "GET / HTTP/1.1\r\nHost: shop.test\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"+key+"\r\n\r\n")
-	replica := must(l.Accept())
-	defer replica.Close()
+	upstream := must(l.Accept())
+	defer upstream.Close()
 
-	for lines := bufio.NewScanner(replica); lines.Scan() && lines.Text() != ""; {
+	for lines := bufio.NewScanner(upstream); lines.Scan() && lines.Text() != ""; {
 		if lines.Text() == key {
 			return
 		}
