@@ -20,80 +20,96 @@ const (
 	claimPollInterval  = 250 * time.Millisecond
 )
 
-// claim keeps two deploys of a stack apart. One that loses it is refused when it submits its release.
+// claim is a lease on a stack, which the daemon grants to one deploy at a time. It also protects the images and volumes
+// that the deploy is about to use from being pruned. The daemon refuses a release from a deploy that has lost its claim.
 type claim struct {
 	*deployer
-	stack        string
-	stopRenewing func() // of its renewals
+	stackName    string
+	stopRenewing func() // nil until hold first tries to acquire the claim
 
-	mu      sync.Mutex // guards sent, and orders the requests
+	mu      sync.Mutex // guards request, and keeps renewals in order
 	request api.StackClaim
 }
 
-// errStaleState ends an attempt that has read the stack before another deploy changed it.
+// errStaleState means that another deploy may have changed the stack since this deploy loaded the stack's state.
 var errStaleState = errors.New("the stack has changed")
 
-// withStack runs do on a stack's state. do calls hold before its first effect, and is run again if it has come too late for that state.
-// So a deploy that has nothing to do writes nothing.
-func (d *deployer) withStack(ctx context.Context, name string, do func(context.Context, *stackState) error) error {
-	d.claim = &claim{deployer: d, stack: name, request: api.StackClaim{Token: rand.Text(), Holder: currentAuthor()}}
-	defer d.showRoutes(ctx) // after the release: the next deploy need not wait for a CA
-	defer d.claim.release(ctx)
+// withStack loads a stack's state and calls attempt, again and again for as long as attempt returns errStaleState.
+//
+// attempt must call d.claim.hold before its first change to the cluster. The claim is taken that late so that a deploy
+// with nothing to do writes nothing.
+func (d *deployer) withStack(ctx context.Context, name string, attempt func(context.Context, *stackState) error) error {
+	d.claim = &claim{deployer: d, stackName: name, request: api.StackClaim{Token: rand.Text(), Holder: currentAuthor()}}
+	defer func() {
+		// showRoutes may wait for a certificate authority. Release the claim first, so that the next deploy need not wait too.
+		d.claim.release(ctx)
+		d.showRoutes(ctx)
+	}()
 
 	for {
-		s, err := d.prefetchedOrLoadStack(ctx, name)
+		stack, err := d.prefetchedOrLoadStack(ctx, name)
 		if err != nil {
 			return err
 		}
-		if err := do(ctx, s); !errors.Is(err, errStaleState) {
+		if err := attempt(ctx, stack); !errors.Is(err, errStaleState) {
 			return err
 		}
 	}
 }
 
-// hold makes sure that no other deploy works on a stack, which is as it was read, and keeps prunes off what this one is about to use.
-// A dry run needs neither.
-func (c *claim) hold(ctx context.Context, s *stackState, n api.DeployNeeds) error {
+// hold acquires the claim if necessary, and extends its protection to needs. It returns errStaleState, with the claim
+// held, if the caller must load the stack again. In a dry run it does nothing.
+func (c *claim) hold(ctx context.Context, stack *stackState, needs api.DeployNeeds) error {
 	if c.dryRun {
 		return nil
 	}
 
 	c.mu.Lock()
-	c.request.Images, c.request.Volumes = append(c.request.Images, n.Images...), append(c.request.Volumes, n.Volumes...)
+	c.request.Images = append(c.request.Images, needs.Images...)
+	c.request.Volumes = append(c.request.Volumes, needs.Volumes...)
 	c.mu.Unlock()
 
 	if c.stopRenewing != nil {
-		return c.renew(ctx)
+		return c.renew(ctx) // the claim is already held, so only send the new needs
 	}
 
-	renewing, cancel := context.WithCancel(ctx)
-	var keeper sync.WaitGroup
-	c.stopRenewing = func() { cancel(); keeper.Wait() }
+	// Set stopRenewing before acquiring. If only the daemon's response is lost, release must still give the claim back.
+	renewCtx, cancel := context.WithCancel(ctx)
+	var renewer sync.WaitGroup
+	c.stopRenewing = func() {
+		cancel()
+		renewer.Wait()
+	}
 
 	waited, err := c.acquire(ctx)
 	if err != nil {
 		return err
 	}
-	keeper.Go(func() { c.renewLoop(renewing) })
+	renewer.Go(func() { c.renewLoop(renewCtx) })
 
-	now, err := c.cluster.Stack(ctx, c.stack)
-	if err == nil && (waited || !slices.Equal(now.Releases, s.Releases)) {
-		err = errStaleState
+	current, err := c.cluster.Stack(ctx, c.stackName)
+	if err != nil {
+		return err
 	}
-	return err
+	if waited || !slices.Equal(current.Releases, stack.Releases) {
+		return errStaleState
+	}
+	return nil
 }
 
+// acquire polls until the daemon grants the claim. It reports whether it had to wait for another deploy.
 func (c *claim) acquire(ctx context.Context) (waited bool, err error) {
-	for named := ""; ; {
-		r, err := c.cluster.StackClaim(ctx, c.stack, c.request)
-		if err != nil || r.Holder == "" {
-			c.request.Renew = true
-			return named != "", err
+	var otherHolder string
+	for {
+		resp, err := c.cluster.StackClaim(ctx, c.stackName, c.request)
+		if err != nil || resp.Holder == "" {
+			c.request.Renew = true // from now on, a request fails if the claim was lost
+			return otherHolder != "", err
 		}
 
-		if r.Holder != named {
-			named = r.Holder
-			fmt.Fprintf(c.console.Err, "Waiting for the deploy of %s by %s\n", c.stack, named)
+		if resp.Holder != otherHolder {
+			otherHolder = resp.Holder
+			fmt.Fprintf(c.console.Err, "Waiting for the deploy of %s by %s\n", c.stackName, otherHolder)
 		}
 		if !wait.Sleep(ctx, claimPollInterval) {
 			return true, ctx.Err()
@@ -101,12 +117,13 @@ func (c *claim) acquire(ctx context.Context) (waited bool, err error) {
 	}
 }
 
-// renewLoop renews the claim until ctx ends, or it is lost.
+// renewLoop renews the claim until ctx ends or the claim is lost.
 func (c *claim) renewLoop(ctx context.Context) {
 	for range wait.Every(ctx, claimRenewInterval) {
-		attempt, cancel := context.WithTimeout(ctx, 2*claimRenewInterval)
-		err := c.renew(attempt)
-		if cancel(); errdefs.IsConflict(err) {
+		requestCtx, cancel := context.WithTimeout(ctx, 2*claimRenewInterval)
+		err := c.renew(requestCtx)
+		cancel()
+		if errdefs.IsConflict(err) {
 			return
 		}
 	}
@@ -116,11 +133,11 @@ func (c *claim) renew(ctx context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	_, err := c.cluster.StackClaim(ctx, c.stack, c.request)
+	_, err := c.cluster.StackClaim(ctx, c.stackName, c.request)
 	return err
 }
 
-// release ends the claim, also after an interrupt, and if only the answer to taking it was lost. If that fails, the claim expires.
+// release gives the claim back, even if an interrupt has canceled ctx.
 func (c *claim) release(ctx context.Context) {
 	if c.stopRenewing == nil {
 		return
@@ -129,5 +146,5 @@ func (c *claim) release(ctx context.Context) {
 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), claimRenewInterval)
 	defer cancel()
-	_ = c.cluster.StackUnclaim(ctx, c.stack, c.request.Token)
+	_ = c.cluster.StackUnclaim(ctx, c.stackName, c.request.Token) // after an error, the claim expires by itself
 }

@@ -19,7 +19,7 @@ import (
 // NewCommand returns minictl deploy.
 func NewCommand(c *console.Console) *cobra.Command {
 	var files composefile.Options
-	var o options
+	var opts options
 	cmd := &cobra.Command{
 		Use:   "deploy [OPTIONS] [SERVICE...]",
 		Short: "Build and run a compose project on the cluster",
@@ -30,21 +30,23 @@ func NewCommand(c *console.Console) *cobra.Command {
   minictl -H ssh://root@host1 deploy`,
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, services []string) error {
-			files.Stdin, files.Proxy, o.services = c.In, c.Config().ParseProxyConfig(c.Host(), nil), services
-			_, err := runDeploy(cmd.Context(), c, files, o)
+			files.Stdin = c.In
+			files.Proxy = c.Config().ParseProxyConfig(c.Host(), nil)
+			opts.services = services
+			_, err := runDeploy(cmd.Context(), c, files, opts)
 			return err
 		},
 	}
 
 	fs := cmd.Flags()
 	AddFileFlags(fs, &files)
-	fs.BoolVar(&o.prune, "prune", false, "Remove the services and networks that the files no longer have")
-	addProjectFlags(fs, &o)
-	addSharedFlags(fs, &o)
-	addTimeoutFlag(fs, &o)
+	fs.BoolVar(&opts.prune, "prune", false, "Remove the services and networks that the files no longer have")
+	addProjectFlags(fs, &opts)
+	addSharedFlags(fs, &opts)
+	addTimeoutFlag(fs, &opts)
 
-	// Fingers remember these from docker compose up.
-	fs.BoolVar(&o.prune, "remove-orphans", false, "")
+	// Accept the flags that users of docker compose up type out of habit. --detach and --wait have no effect.
+	fs.BoolVar(&opts.prune, "remove-orphans", false, "")
 	addHiddenFlags(fs, "remove-orphans", "detach", "wait")
 	completeProject(c, cmd, &files)
 	return cmd
@@ -71,7 +73,7 @@ func addProjectFlags(fs *pflag.FlagSet, o *options) {
 	fs.BoolVarP(&o.renewAnonymous, "renew-anon-volumes", "V", false, "Give the services new, empty anonymous volumes")
 }
 
-// addSharedFlags adds the flags of all commands that make a release.
+// addSharedFlags adds the flags of deploy, compose up and stack rollback.
 func addSharedFlags(fs *pflag.FlagSet, o *options) {
 	fs.BoolVar(&o.dryRun, "dry-run", false, "Print the plan, and change nothing")
 	fs.BoolVar(&o.switchStorage, "switch-storage", false, "Let paths that have data get other storage. Nothing is copied or removed")
@@ -82,41 +84,45 @@ func addTimeoutFlag(fs *pflag.FlagSet, o *options) {
 	fs.DurationVar(&o.timeout, "timeout", 0, "Fail if the services are not ready after this time, such as 5m")
 }
 
-// addHiddenFlags hides some of docker compose's flags from the help, and adds those that are missing as switches.
+// addHiddenFlags hides flags of docker compose from the help. A flag that fs lacks is first added as a boolean.
 func addHiddenFlags(fs *pflag.FlagSet, names ...string) {
+	shorthands := map[string]string{"detach": "d", "watch": "w", "yes": "y"}
 	for _, name := range names {
 		if fs.Lookup(name) == nil {
-			fs.BoolP(name, map[string]string{"detach": "d", "watch": "w", "yes": "y"}[name], false, "")
+			fs.BoolP(name, shorthands[name], false, "")
 		}
 		_ = fs.MarkHidden(name)
 	}
 }
 
-func runDeploy(ctx context.Context, c *console.Console, files composefile.Options, o options) (_ *composefile.Project, err error) {
-	if o.pull == "policy" { // compose's word for the default
-		o.pull = ""
+// runDeploy validates the options, loads the compose files and deploys the project. It returns the loaded project.
+func runDeploy(ctx context.Context, c *console.Console, files composefile.Options, opts options) (_ *composefile.Project, err error) {
+	if opts.pull == "policy" { // compose's word for the default
+		opts.pull = ""
 	}
-	if !slices.Contains([]string{"", types.PullPolicyAlways, types.PullPolicyMissing, types.PullPolicyNever}, o.pull) {
-		return nil, fmt.Errorf("invalid --pull option %q: use always, missing or never", o.pull)
+	if !slices.Contains([]string{"", types.PullPolicyAlways, types.PullPolicyMissing, types.PullPolicyNever}, opts.pull) {
+		return nil, fmt.Errorf("invalid --pull option %q: use always, missing or never", opts.pull)
 	}
 
-	if o.forceBuild && o.noBuild {
+	if opts.forceBuild && opts.noBuild {
 		return nil, errors.New("--build and --no-build are incompatible")
 	}
 
-	files.Services = o.services
-	if files.Scale, err = parseScale(o.scale); err != nil {
+	files.Services = opts.services
+	if files.Scale, err = parseScale(opts.scale); err != nil {
 		return nil, err
 	}
 
-	d, err := newDeployer(c, o)
+	d, err := newDeployer(c, opts)
 	if err != nil {
 		return nil, err
 	}
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if c.Local() { // a login may ask for a password, which a mistake in the files is not worth
+	// Start loading the stack as soon as the loader can guess its name. Skip that for a remote daemon: the login may ask
+	// for a password, which is wasted if the files turn out to be invalid.
+	if c.Local() {
 		files.Likely = func(name string) { d.prefetchStack(ctx, name) }
 	}
 
@@ -126,16 +132,20 @@ func runDeploy(ctx context.Context, c *console.Console, files composefile.Option
 	}
 	c.Warn(project.Warnings)
 	if len(project.Name) > api.MaxStackName {
-		return nil, fmt.Errorf("the project name %s has more than %d characters: choose a shorter one with -p", project.Name, api.MaxStackName)
+		return nil, fmt.Errorf("the project name %s has more than %d characters: choose a shorter one with -p",
+			project.Name, api.MaxStackName)
 	}
 
 	d.prune = d.prune || project.RemoveOrphans
-	return project, d.withStack(ctx, project.Name, func(ctx context.Context, s *stackState) error { return d.deploy(ctx, project, s) })
+	err = d.withStack(ctx, project.Name, func(ctx context.Context, stack *stackState) error {
+		return d.deploy(ctx, project, stack)
+	})
+	return project, err
 }
 
 // NewRollbackCommand returns minictl stack rollback.
 func NewRollbackCommand(c *console.Console) *cobra.Command {
-	var o options
+	var opts options
 	var to int
 	cmd := &cobra.Command{
 		Use:   "rollback [OPTIONS] STACK",
@@ -152,17 +162,19 @@ func NewRollbackCommand(c *console.Console) *cobra.Command {
 				return fmt.Errorf("invalid --to option %d: minictl stack history %s lists the releases", to, args[0])
 			}
 
-			d, err := newDeployer(c, o)
+			d, err := newDeployer(c, opts)
 			if err != nil {
 				return err
 			}
-			return d.withStack(cmd.Context(), args[0], func(ctx context.Context, s *stackState) error { return d.rollback(ctx, s, to) })
+			return d.withStack(cmd.Context(), args[0], func(ctx context.Context, stack *stackState) error {
+				return d.rollback(ctx, stack, to)
+			})
 		},
 	}
 
 	cmd.Flags().IntVar(&to, "to", 0, "Number of the release, from minictl stack history")
 	_ = cmd.RegisterFlagCompletionFunc("to", complete.Releases(c))
-	addSharedFlags(cmd.Flags(), &o)
-	addTimeoutFlag(cmd.Flags(), &o)
+	addSharedFlags(cmd.Flags(), &opts)
+	addTimeoutFlag(cmd.Flags(), &opts)
 	return cmd
 }

@@ -62,7 +62,7 @@ func TestUnchangedDeployAsksOnceAndSideBySide(t *testing.T) {
 	}
 }
 
-func TestNameThatWasNotLikely(t *testing.T) {
+func TestPrefetchOfAnotherStackIsIgnored(t *testing.T) {
 	d := cluster(t, map[string]string{"compose.yaml": "name: ${NO_SUCH_VARIABLE:-shop}\nservices: {a: {image: one}}"}, "", func() {})
 	if r := clitest.Run(t, d, "deploy"); !strings.Contains(r.Out, "shop is up to date") || !slices.Contains(d.Requests(), "GET /cluster/stacks/shop") {
 		t.Errorf("%+v after %q", r, d.Requests())
@@ -90,7 +90,7 @@ func TestInputsAreRecordedOnlyIfKnown(t *testing.T) {
 	}
 }
 
-func TestNotesAreNews(t *testing.T) {
+func TestNotesAreShownOnlyAfterAChange(t *testing.T) {
 	const file = "name: shop\nservices: {a: {image: one, environment: [A=1], expose: [80]}, b: {restart: always, build: {cache_to: [type=gha]}}}"
 	first := cluster(t, map[string]string{"compose.yaml": file}, `{"Service": "shop_a", "Action": "create"}`, func() {})
 	if r := clitest.Run(t, first, "deploy", "--no-build"); !strings.Contains(r.Out, "Note: a will not come back") {

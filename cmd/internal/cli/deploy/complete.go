@@ -12,12 +12,12 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
-// completeProject lets the shell complete the services of the files, and --home.
+// completeProject registers shell completion for --home, and for the service names in the compose files.
 func completeProject(c *console.Console, cmd *cobra.Command, files *composefile.Options) {
 	_ = cmd.RegisterFlagCompletionFunc("home", complete.Hosts(c))
 
 	cmd.ValidArgsFunction = func(cmd *cobra.Command, typed []string, prefix string) ([]string, cobra.ShellCompDirective) {
-		files.Stdin = strings.NewReader("") // for -f -, which must not take the terminal
+		files.Stdin = strings.NewReader("") // with "-f -", completion must not read from the terminal
 		project, err := composefile.Load(cmd.Context(), *files)
 		if err != nil {
 			return complete.None(cmd, typed, prefix)

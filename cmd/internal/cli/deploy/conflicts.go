@@ -1,10 +1,13 @@
 package deploy
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/moby/moby/api/types/network"
 
@@ -13,109 +16,174 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 )
 
-// findConflicts lists what in the cluster is in an application's way, or missing. volumes are the names of those that exist.
-// The daemon adds the services that are, and what concerns data.
-func findConflicts(s *stackState, app *composefile.Application, volumes map[string]bool, remains map[string]api.Remains) (out []string) {
-	left := slices.Collect(maps.Values(remains))
-	// While compose has containers the daemon advises docker compose down, after what must be saved first.
-	composed := slices.ContainsFunc(left, func(r api.Remains) bool { return len(r.Containers) > 0 })
+// checkConflicts fails if the client can see that the cluster is unable to run the application.
+func (a *deployAttempt) checkConflicts(ctx context.Context) error {
+	conflicts := findConflicts(a.stack, a.app, a.volumeExists, a.remains)
+	// With IgnoreOrphans, a service that these compose files lack may be defined in other files, and not renamed.
+	if !a.project.IgnoreOrphans {
+		conflicts = append(conflicts, renameConflicts(a.stack, a.app, a.orphans)...)
+	}
+	unencrypted, err := a.encryptionConflicts(ctx, a.stack, a.app)
+	if err != nil {
+		return err
+	}
+	conflicts = append(conflicts, unencrypted...)
+
+	if len(conflicts) == 0 {
+		return nil
+	}
+	// Ask the daemon too, so that the user sees all problems at once.
+	return a.checkDraft(ctx, a.stack.name, a.request, conflicts)
+}
+
+// checkDraft asks the daemon whether it would refuse a request whose images are not pinned yet. The error lists the
+// conflicts that the client has found, followed by the daemon's refusals.
+func (d *deployer) checkDraft(ctx context.Context, stackName string, draft api.StackDeploy, conflicts []string) error {
+	draft.DryRun = true
+	plan, err := d.cluster.StackDeploy(ctx, stackName, draft)
+	if err != nil {
+		return err
+	}
+	if all := slices.Concat(conflicts, plan.Refusals); len(all) > 0 {
+		return errors.New(api.Refused(stackName, all))
+	}
+	return nil
+}
+
+// findConflicts returns a message for each incompatible network, and for each external network, volume, secret or
+// config that is missing. The daemon checks services and data. remains holds the leftovers of docker compose, by host.
+func findConflicts(
+	stack *stackState, app *composefile.Application, volumeExists map[string]bool, remains map[string]api.Remains,
+) (conflicts []string) {
+	leftovers := slices.Collect(maps.Values(remains))
+	hasComposeContainers := slices.ContainsFunc(leftovers, func(r api.Remains) bool { return len(r.Containers) > 0 })
 	for _, n := range app.Networks {
-		if why := networkConflict(s, n); why != "" && (!composed || n.External) {
-			out = append(out, "network "+n.Name+" "+why)
+		if hasComposeContainers && !n.External {
+			// Leave the advice to run docker compose down to the daemon, which first says which data must be saved.
+			continue
+		}
+		if reason := networkConflict(stack, n); reason != "" {
+			conflicts = append(conflicts, "network "+n.Name+" "+reason)
 		}
 	}
 
 	for _, v := range app.Volumes {
-		switch {
-		case !v.External || volumes[v.Name]:
-		case slices.ContainsFunc(left, func(r api.Remains) bool { return r.Volumes[v.Name] != "" }):
-			out = append(out, "volume "+v.Name+" is external, and only Docker has it")
-		default:
-			out = append(out, fmt.Sprintf("volume %s is external, and on no host: minictl volume create %[1]s", v.Name))
+		if !v.External || volumeExists[v.Name] {
+			continue
+		}
+		if slices.ContainsFunc(leftovers, func(r api.Remains) bool { return r.Volumes[v.Name] != "" }) {
+			conflicts = append(conflicts, "volume "+v.Name+" is external, and only Docker has it")
+		} else {
+			conflicts = append(conflicts, fmt.Sprintf("volume %s is external, and on no host: minictl volume create %[1]s", v.Name))
 		}
 	}
 
-	for _, want := range app.Services {
-		out = append(out, missingSecretsAndConfigs(s, app, want)...)
+	for _, service := range app.Services {
+		conflicts = append(conflicts, missingSecretsAndConfigs(stack, app, service)...)
 	}
 
-	slices.Sort(out)
-	return slices.Compact(out)
+	slices.Sort(conflicts)
+	return slices.Compact(conflicts)
 }
 
-func networkConflict(s *stackState, n composefile.Network) string {
-	there := s.network(n.Name)
+// networkConflict returns why the cluster cannot provide a network, as the rest of the sentence "network NAME ...", or "".
+func networkConflict(stack *stackState, n composefile.Network) string {
+	existing := stack.network(n.Name)
 	switch {
-	case there == nil && n.External:
+	case existing == nil && n.External:
 		return "is external, and does not exist: minictl network create -d overlay " + n.Name
-	case there == nil:
+	case existing == nil:
 		return ""
-	case there.Scope == "local":
+	case existing.Scope == "local":
 		return "exists only on this host. If docker compose has made it, run docker compose down; otherwise create it again with -d overlay"
 	case n.External:
 		return ""
 	}
 
-	const fix = ", which cannot change: give it another name, or first run minictl stack rm "
-	switch o := n.Options; {
-	case o.Driver != "" && o.Driver != there.Driver:
-		return "has the driver " + there.Driver + fix + s.name
-	case o.Internal != there.Internal:
-		return fmt.Sprintf("has internal: %t%s%s", there.Internal, fix, s.name)
-	case o.EnableIPv6 != nil && *o.EnableIPv6 != there.EnableIPv6:
-		return fmt.Sprintf("has enable_ipv6: %t%s%s", there.EnableIPv6, fix, s.name)
-	case o.IPAM != nil && !hasSubnets(there.IPAM, o.IPAM.Config):
-		return "has other subnets" + fix + s.name
+	const advice = ", which cannot change: give it another name, or first run minictl stack rm "
+	switch wanted := n.Options; {
+	case wanted.Driver != "" && wanted.Driver != existing.Driver:
+		return "has the driver " + existing.Driver + advice + stack.name
+	case wanted.Internal != existing.Internal:
+		return fmt.Sprintf("has internal: %t%s%s", existing.Internal, advice, stack.name)
+	case wanted.EnableIPv6 != nil && *wanted.EnableIPv6 != existing.EnableIPv6:
+		return fmt.Sprintf("has enable_ipv6: %t%s%s", existing.EnableIPv6, advice, stack.name)
+	case wanted.IPAM != nil && !hasSubnets(existing.IPAM, wanted.IPAM.Config):
+		return "has other subnets" + advice + stack.name
 	}
 
 	for _, key := range slices.Sorted(maps.Keys(n.Options.Options)) {
-		if there.Options[key] != n.Options.Options[key] {
-			return "has another " + key + fix + s.name
+		if existing.Options[key] != n.Options.Options[key] {
+			return "has another " + key + advice + stack.name
 		}
 	}
 	return ""
 }
 
-// encryptedNetworks returns the new networks that ask for encryption. As in docker, the option needs no value.
-func encryptedNetworks(s *stackState, app *composefile.Application) (names []string) {
+// hasSubnets reports whether a network has all the wanted subnets.
+func hasSubnets(existing network.IPAM, wanted []network.IPAMConfig) bool {
+	for _, want := range wanted {
+		found := slices.ContainsFunc(existing.Config, func(c network.IPAMConfig) bool { return c.Subnet == want.Subnet.Masked() })
+		if want.Subnet.IsValid() && !found {
+			return false
+		}
+	}
+	return true
+}
+
+// encryptionConflicts returns a message if new networks ask for encryption and the cluster is not encrypted.
+func (d *deployer) encryptionConflicts(ctx context.Context, stack *stackState, app *composefile.Application) ([]string, error) {
+	names := encryptedNetworks(stack, app)
+	if len(names) == 0 {
+		return nil, nil
+	}
+
+	status, err := d.cluster.Status(ctx)
+	if err != nil || status.Encryption == "on" {
+		return nil, err
+	}
+	return []string{"the cluster is not encrypted, as " + strings.Join(names, ", ") + " must be: minictl cluster update --encrypt"}, nil
+}
+
+// encryptedNetworks returns "network NAME" for each new network that asks for encryption.
+func encryptedNetworks(stack *stackState, app *composefile.Application) (names []string) {
 	for _, n := range app.Networks {
-		text, given := n.Options.Options["encrypted"]
-		if on, err := strconv.ParseBool(text); given && (on || err != nil) && s.network(n.Name) == nil {
+		value, hasOption := n.Options.Options["encrypted"]
+		if !hasOption || stack.network(n.Name) != nil {
+			continue
+		}
+		// As in Docker, the option needs no value. Only an explicit false turns it off.
+		if enabled, err := strconv.ParseBool(value); enabled || err != nil {
 			names = append(names, "network "+n.Name)
 		}
 	}
 	return names
 }
 
-func hasSubnets(has network.IPAM, wanted []network.IPAMConfig) bool {
-	return !slices.ContainsFunc(wanted, func(w network.IPAMConfig) bool {
-		return w.Subnet.IsValid() && !slices.ContainsFunc(has.Config, func(c network.IPAMConfig) bool { return c.Subnet == w.Subnet.Masked() })
-	})
-}
-
-// missingSecretsAndConfigs lists the external secrets and configs of a service that do not exist.
-func missingSecretsAndConfigs(s *stackState, app *composefile.Application, want composefile.Service) (out []string) {
-	own := map[string]bool{}
-	for _, v := range app.Secrets {
-		own["secret "+v.Name] = true
+// missingSecretsAndConfigs returns a message for each secret or config that a service uses, but that neither exists nor
+// will be created by the deploy.
+func missingSecretsAndConfigs(stack *stackState, app *composefile.Application, service composefile.Service) (conflicts []string) {
+	willCreate := map[string]bool{}
+	for _, spec := range app.Secrets {
+		willCreate["secret "+spec.Name] = true
 	}
-	for _, v := range app.Configs {
-		own["config "+v.Name] = true
+	for _, spec := range app.Configs {
+		willCreate["config "+spec.Name] = true
 	}
 
 	check := func(kind, name string, exists bool) {
-		if !exists && !own[kind+" "+name] {
-			out = append(out, fmt.Sprintf("%s %s is external, and does not exist: minictl %[1]s create %[2]s FILE", kind, name))
+		if !exists && !willCreate[kind+" "+name] {
+			conflicts = append(conflicts, fmt.Sprintf("%s %s is external, and does not exist: minictl %[1]s create %[2]s FILE", kind, name))
 		}
 	}
-	for _, r := range want.Spec.TaskTemplate.ContainerSpec.Secrets {
-		check("secret", r.SecretName, s.secret(r.SecretName) != nil)
+	for _, ref := range service.Spec.TaskTemplate.ContainerSpec.Secrets {
+		check("secret", ref.SecretName, stack.secret(ref.SecretName) != nil)
 	}
-	for _, name := range routing.Secrets(want.Spec) {
-		check("secret", name, s.secret(name) != nil)
+	for _, name := range routing.Secrets(service.Spec) {
+		check("secret", name, stack.secret(name) != nil)
 	}
-	for _, r := range want.Spec.TaskTemplate.ContainerSpec.Configs {
-		check("config", r.ConfigName, s.config(r.ConfigName) != nil)
+	for _, ref := range service.Spec.TaskTemplate.ContainerSpec.Configs {
+		check("config", ref.ConfigName, stack.config(ref.ConfigName) != nil)
 	}
-	return out
+	return conflicts
 }

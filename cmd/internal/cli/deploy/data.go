@@ -15,95 +15,116 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 )
 
-// describeData returns what the daemon needs to know from the client to judge what a release does to data. volumes are those that exist.
-func (d *deployer) describeData(
-	ctx context.Context, project *composefile.Project, s *stackState, app *composefile.Application, site api.StackSite, volumes map[string]bool,
-) (data api.StackData, err error) {
-	data = api.StackData{
-		SwitchStorage: d.switchStorage, RenewAnonymous: d.renewAnonymous, Namesake: project.Namesake(s.Source, site.Source),
-		Files: app.Files(), Seeds: map[string]string{}, Remains: map[string]api.Remains{},
+// describeData collects the facts that only the client knows, and that the daemon needs to decide whether the deploy
+// would separate a service from its data.
+func (a *deployAttempt) describeData(ctx context.Context) (api.StackData, error) {
+	data := api.StackData{
+		SwitchStorage:  a.switchStorage,
+		RenewAnonymous: a.renewAnonymous,
+		// A namesake is a different project whose folder merely has the same name.
+		Namesake: a.project.Namesake(a.stack.Source, a.request.Spec.Source),
+		Files:    a.app.Files(),
+		Seeds:    map[string]string{},
+		Remains:  map[string]api.Remains{},
 	}
-	for _, v := range app.Volumes {
-		if v.Seed != nil && !volumes[v.Name] {
+	for _, v := range a.app.Volumes {
+		if v.Seed != nil && !a.volumeExists[v.Name] { // the client will fill this volume from the project's files
 			data.Seeds[v.Name] = v.Host
 		}
 	}
 
-	for _, host := range s.hostsOfNewServices(app, s.node(s.localNodeID).Description.Hostname, site.Home) {
-		if data.Remains[host], err = d.remainsOn(ctx, s, app, host); err != nil {
+	for _, host := range a.stack.hostsOfNewServices(a.app, a.stack.localHostname(), a.site.Home) {
+		remains, err := a.findComposeRemains(ctx, host)
+		if err != nil {
 			return data, fmt.Errorf("look for what docker compose has left on %s: %w", host, err)
 		}
+		data.Remains[host] = remains
 	}
 	return data, nil
 }
 
-// hostsOfNewServices returns the hosts where docker compose may have run the services that are not in the cluster yet.
+// hostsOfNewServices returns the ready hosts on which docker compose may have run the services that are new to the
+// cluster: the likely hosts, and any host that a placement constraint names.
 func (s *stackState) hostsOfNewServices(app *composefile.Application, likely ...string) (hosts []string) {
-	for _, v := range app.Services {
-		if s.service(v.Spec.Name) == nil {
-			hosts = append(append(hosts, likely...), composefile.HostOf(v.Spec.TaskTemplate.Placement.Constraints))
+	for _, service := range app.Services {
+		if s.service(service.Spec.Name) == nil {
+			hosts = append(hosts, likely...)
+			hosts = append(hosts, composefile.HostOf(service.Spec.TaskTemplate.Placement.Constraints))
 		}
 	}
 
 	slices.Sort(hosts)
-	return slices.DeleteFunc(slices.Compact(hosts), func(host string) bool { return s.node(host).Status.State != swarm.NodeStateReady })
+	hosts = slices.Compact(hosts)
+	return slices.DeleteFunc(hosts, func(host string) bool { return s.node(host).Status.State != swarm.NodeStateReady })
 }
 
-// remainsOn returns what docker compose has left of an application's new services on a host, with either engine.
-func (d *deployer) remainsOn(ctx context.Context, s *stackState, app *composefile.Application, host string) (api.Remains, error) {
-	cl, err := d.clientOn(s, host)
+// findComposeRemains returns the containers and volumes that docker compose has left on a host for the application's
+// new services. Compose may have used Docker's engine or minictl's.
+func (a *deployAttempt) findComposeRemains(ctx context.Context, host string) (api.Remains, error) {
+	hostClient, err := a.clientOn(a.stack, host)
 	if err != nil {
 		return api.Remains{}, err
 	}
 
-	r, err := clusterapi.New(cl).DockerRemains(ctx, s.name)
-	if err != nil && !errdefs.IsNotFound(err) { // an earlier release cannot tell
-		return r, err
+	remains, err := clusterapi.New(hostClient).DockerRemains(ctx, a.stack.name)
+	if err != nil && !errdefs.IsNotFound(err) { // an older daemon lacks this endpoint
+		return api.Remains{}, err
 	}
 
-	own, err := cl.ContainerList(ctx, client.ContainerListOptions{
-		All: true, Filters: make(client.Filters).Add("label", api.LabelComposeProject+"="+s.name),
+	// Add the containers on minictl's engine.
+	containers, err := hostClient.ContainerList(ctx, client.ContainerListOptions{
+		All:     true,
+		Filters: make(client.Filters).Add("label", api.LabelComposeProject+"="+a.stack.name),
 	})
-	for _, c := range own.Items {
-		var held []api.AnonymousVolume
+	if err != nil {
+		return api.Remains{}, err
+	}
+	for _, c := range containers.Items {
+		var volumes []api.AnonymousVolume
 		for _, m := range c.Mounts {
-			held = append(held, api.AnonymousVolume{Target: m.Destination, Name: m.Name})
+			volumes = append(volumes, api.AnonymousVolume{Target: m.Destination, Name: m.Name})
 		}
-		if old, ok := api.Composed(s.name, c.Names[0], c.Labels, held); ok {
-			r.Containers = append(r.Containers, old)
+		if container, isFromCompose := api.Composed(a.stack.name, c.Names[0], c.Labels, volumes); isFromCompose {
+			remains.Containers = append(remains.Containers, container)
 		}
 	}
 
-	r.Containers = slices.DeleteFunc(r.Containers, func(c api.ComposeContainer) bool {
-		return !slices.ContainsFunc(app.Services, func(v composefile.Service) bool { return c.Of(v.Spec) && s.service(v.Spec.Name) == nil })
+	remains.Containers = slices.DeleteFunc(remains.Containers, func(c api.ComposeContainer) bool {
+		belongsToNewService := slices.ContainsFunc(a.app.Services, func(service composefile.Service) bool {
+			return c.Of(service.Spec) && a.stack.service(service.Spec.Name) == nil
+		})
+		return !belongsToNewService
 	})
-	return r, err
+	return remains, nil
 }
 
-// nameAnonymousVolumes names the anonymous volumes of some services. targets has those of each one's image, if that is at hand.
-func (d *deployer) nameAnonymousVolumes(s *stackState, services []api.ReleaseService, targets map[string][]string) *composefile.VolumeNamer {
-	k := &composefile.VolumeNamer{Running: map[string]swarm.ServiceSpec{}, Bound: d.boundVolumes, SwitchStorage: d.switchStorage}
-	for _, v := range s.ownServices() {
-		k.Running[v.Spec.Name] = v.Spec
+// nameAnonymousVolumes rewrites the services' specs so that their anonymous volumes have stable names, and returns the
+// namer with its findings. imageVolumes holds the VOLUME paths of each service whose image is available.
+func (d *deployer) nameAnonymousVolumes(
+	stack *stackState, services []api.ReleaseService, imageVolumes map[string][]string,
+) *composefile.VolumeNamer {
+	namer := &composefile.VolumeNamer{Running: map[string]swarm.ServiceSpec{}, Bound: d.boundVolumes, SwitchStorage: d.switchStorage}
+	for _, service := range stack.ownServices() {
+		namer.Running[service.Spec.Name] = service.Spec
 	}
 	if d.renewAnonymous {
-		k.NewGeneration = uint64(max(time.Now().UnixMilli(), 1))
+		namer.NewGeneration = uint64(max(time.Now().UnixMilli(), 1))
 	}
 
 	for i := range services {
 		spec := &services[i].Spec
 		*spec = api.CloneSpec(*spec)
 
-		paths, known := targets[spec.Name]
-		if !known {
+		paths, isImageKnown := imageVolumes[spec.Name]
+		if !isImageKnown {
 			paths = composeVolumePaths(d.remains, *spec)
 		}
-		k.AssignNames(spec, paths, known)
+		namer.AssignNames(spec, paths, isImageKnown)
 	}
-	return k
+	return namer
 }
 
-// composeVolumePaths returns where compose's containers for a service have anonymous volumes.
+// composeVolumePaths returns the paths at which docker compose's old containers for a service have anonymous volumes.
 func composeVolumePaths(remains map[string]api.Remains, spec swarm.ServiceSpec) (paths []string) {
 	for _, r := range remains {
 		for _, c := range r.Containers {

@@ -1,58 +1,60 @@
 package deploy
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
-	"github.com/docker/cli/cli/command"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 )
 
-// options are the flags that do not concern the files.
+// options are the command-line options, except for the options that select the compose files.
 type options struct {
-	dryRun, prune, noBuild, withAuth bool
-	forceBuild                       bool
-	switchStorage, renewAnonymous    bool
-	pull, home                       string
-	timeout                          time.Duration
+	services []string // the arguments, without the stack's prefix; empty for all services
+	scale    []string // the values of --scale
+	pull     string
+	home     string
+	timeout  time.Duration
 
-	services, scale                []string // as typed
-	noDeps, recreate, recreateDeps bool
+	dryRun         bool
+	prune          bool
+	noBuild        bool
+	forceBuild     bool // --build
+	withAuth       bool // --with-registry-auth
+	switchStorage  bool
+	renewAnonymous bool // --renew-anon-volumes
+	noDeps         bool
+	recreate       bool // --force-recreate
+	recreateDeps   bool // --always-recreate-deps
 
-	returnWhenReady bool // return once the replicas are ready
-	plainProgress   bool // no live lines
+	returnWhenReady bool // return once the replicas are ready, while the cluster still verifies the release
+	plainProgress   bool // print a line for each change, even on a terminal
 }
 
-// deployer is one run of deploy or stack rollback.
+// deployer holds the state of one run of deploy or stack rollback.
 type deployer struct {
 	options
-	console    *console.Console
-	client     *client.Client
-	cluster    *clusterapi.Client
-	prefetched map[string]func() (*stackState, error) // the reads that have begun before the files were loaded, by stack
+	console *console.Console
+	client  *client.Client     // the Docker API
+	cluster *clusterapi.Client // minictl's own API, on the same daemon
+	claim   *claim             // the lock on the stack
 
-	boundVolumes    []composefile.Bound
-	remains         map[string]api.Remains // by host
-	scheduleChanges []xcopies.Change       // a rollback has none
-	claim           *claim
+	prefetched      map[string]func() (*stackState, error) // by stack name: see prefetchStack
+	boundVolumes    []composefile.Bound                    // the stack's volumes that are bound to a host
+	remains         map[string]api.Remains                 // containers and volumes left by docker compose, by host name
+	scheduleChanges []xcopies.Change                       // changes to the x-copies snapshot schedules; none in a rollback
 
-	unappliedCount int                 // how many warnings have said what stays different from the files
-	deployed       []swarm.ServiceSpec // once the stack runs
+	unappliedCount int                 // the number of warnings about parts of the compose files that are not applied
+	deployed       []swarm.ServiceSpec // the stack's services, once the deploy has succeeded
 }
 
 func newDeployer(c *console.Console, o options) (*deployer, error) {
@@ -63,304 +65,239 @@ func newDeployer(c *console.Console, o options) (*deployer, error) {
 	return &deployer{options: o, console: c, client: cl, cluster: clusterapi.NewPoller(cl)}, nil
 }
 
-// deploy makes a stack what a project says.
-func (d *deployer) deploy(ctx context.Context, project *composefile.Project, s *stackState) error {
-	site, err := d.resolveSite(project, s)
+// deployAttempt is one attempt to deploy a project, based on one reading of the cluster's state. If another deploy
+// makes that state stale, withStack starts a new attempt.
+type deployAttempt struct {
+	*deployer
+	project *composefile.Project
+	stack   *stackState
+
+	site         composefile.Site
+	app          *composefile.Application // the project, translated into specs of services and other objects
+	orphans      []string                 // the stack's services that the files no longer have, unless they are being pruned
+	volumeExists map[string]bool
+	request      api.StackDeploy
+
+	// holdClaim locks the stack on its first call. It must precede every change to the cluster.
+	holdClaim func() error
+}
+
+// deploy makes a stack match a compose project.
+func (d *deployer) deploy(ctx context.Context, project *composefile.Project, stack *stackState) error {
+	a := &deployAttempt{deployer: d, project: project, stack: stack}
+	if err := a.translateProject(); err != nil {
+		return err
+	}
+	a.holdClaim = sync.OnceValue(func() error { return d.claim.hold(ctx, stack, needsOf(a.app)) })
+
+	if err := a.draftRequest(ctx); err != nil {
+		return err
+	}
+	if err := a.checkConflicts(ctx); err != nil {
+		return err
+	}
+
+	var err error
+	d.scheduleChanges, err = xcopies.Plan(ctx, stack.copies, stack.name, project.Copies, stack.nodes)
 	if err != nil {
 		return err
 	}
-	app, err := project.Application(site)
-	if err != nil {
-		return err
-	}
-	if len(d.services) > 0 {
-		app = project.Select(app, d.services, d.noDeps)
-	}
-	if len(s.Releases) == 0 && d.home == "" && site.Home != s.node(s.localNodeID).Description.Hostname {
-		app.Notes = append(app.Notes, "its home is "+site.Home+", where it has data from before: --home chooses another host")
-	}
-
-	orphans := orphanedServices(s, app)
-	req := api.StackDeploy{Spec: draftRelease(s, app), Recreate: d.servicesToRecreate(project, app), PruneNetworks: d.prune}
-	req.Spec.StackSite = api.StackSite{Home: site.Home, Folder: site.Folder, WritesHome: app.WritesHome, Source: clientHostname() + ":" + project.Dir}
-	if d.prune {
-		req.Remove, orphans = orphans, nil
-	}
-
-	volumes, err := d.existingVolumes(ctx, s, app.Volumes)
+	images, err := a.pinImages(ctx)
 	if err != nil {
 		return err
 	}
 
-	if req.StackData, err = d.describeData(ctx, project, s, app, req.Spec.StackSite, volumes); err != nil {
-		return err
-	}
-	d.boundVolumes, d.remains = site.Had.Bound, req.Remains
-	req.Unsure = d.nameAnonymousVolumes(s, req.Spec.Services, nil).UnknownImage
-
-	found := findConflicts(s, app, volumes, req.Remains)
-	if !project.IgnoreOrphans { // else other files may have them
-		found = append(found, renameConflicts(s, app, orphans)...)
-	}
-	unencrypted, err := d.encryptionConflicts(ctx, s, app)
+	inspections := d.inspectHosts(ctx, stack, a.app)
+	a.request.Replaced = replacedDataDirs(inspections)
+	plan, err := d.plan(ctx, stack.name, a.request)
 	if err != nil {
 		return err
 	}
 
-	draft := req
-	draft.Spec = new(*req.Spec)
-	if found = append(found, unencrypted...); len(found) > 0 {
-		return d.checkDraft(ctx, s.name, draft, found)
-	}
-	hold := sync.OnceValue(func() error { return d.claim.hold(ctx, s, needsOf(app)) })
+	a.reportSkippedServices(ctx)
+	reportUnapplied(stack, a.app, plan, inspections)
+	return a.execute(ctx, plan, images)
+}
 
-	if d.scheduleChanges, err = xcopies.Plan(ctx, s.copies, s.name, project.Copies, s.nodes); err != nil {
+// translateProject sets a.site and a.app, limited to the services that the command selects.
+func (a *deployAttempt) translateProject() (err error) {
+	a.site, err = a.resolveSite(a.project, a.stack)
+	if err != nil {
+		return err
+	}
+	a.app, err = a.project.Application(a.site)
+	if err != nil {
+		return err
+	}
+	if len(a.services) > 0 {
+		a.app = a.project.Select(a.app, a.services, a.noDeps)
+	}
+
+	// The home is the host for services that need the project's local data. A new stack's home is normally the local host.
+	isFirstDeploy := len(a.stack.Releases) == 0
+	hasUnexpectedHome := a.home == "" && a.site.Home != a.stack.localHostname()
+	if isFirstDeploy && hasUnexpectedHome {
+		note := "its home is " + a.site.Home + ", where it has data from before: --home chooses another host"
+		a.app.Notes = append(a.app.Notes, note)
+	}
+	return nil
+}
+
+// draftRequest fills in a.request as far as possible without the images.
+func (a *deployAttempt) draftRequest(ctx context.Context) (err error) {
+	release := draftRelease(a.stack, a.app)
+	release.StackSite = api.StackSite{
+		Home:       a.site.Home,
+		Folder:     a.site.Folder,
+		WritesHome: a.app.WritesHome,
+		Source:     clientHostname() + ":" + a.project.Dir,
+	}
+	a.request = api.StackDeploy{Spec: release, Recreate: a.servicesToRecreate(a.project, a.app), PruneNetworks: a.prune}
+
+	orphans := orphanedServices(a.stack, a.app)
+	if a.prune {
+		a.request.Remove = orphans
+	} else {
+		a.orphans = orphans
+	}
+
+	a.volumeExists, err = a.existingVolumes(ctx, a.stack, a.app.Volumes)
+	if err != nil {
+		return err
+	}
+	a.request.StackData, err = a.describeData(ctx)
+	if err != nil {
 		return err
 	}
 
-	images := newImageResolver(d, s)
+	a.boundVolumes = a.site.Had.Bound
+	a.remains = a.request.Remains
+	namer := a.nameAnonymousVolumes(a.stack, release.Services, nil)
+	a.request.Unsure = namer.UnknownImage
+	return nil
+}
+
+// pinImages builds or pulls the images, and pins the services in a.request to their digests.
+func (a *deployAttempt) pinImages(ctx context.Context) (*imageResolver, error) {
+	// Keep a copy of the draft, because preflight runs while pinAll rewrites the spec.
+	draft := a.request
+	draft.Spec = new(*a.request.Spec)
+
+	images := newImageResolver(a.deployer, a.stack)
 	images.preflight = sync.OnceValue(func() error {
-		if err := hold(); err != nil {
+		if err := a.holdClaim(); err != nil {
 			return err
 		}
-		return d.checkDraft(ctx, s.name, draft, nil) // a build may take minutes
+		// A build can take minutes, so first find out whether the daemon would refuse the release anyway.
+		return a.checkDraft(ctx, a.stack.name, draft, nil)
 	})
-	if err := images.pinAll(ctx, app, req.Spec); err != nil {
-		return cmp.Or(images.preflight(), err) // a refusal concerns no one service, and comes before their errors
-	}
-	images.addNotes(app)
 
-	surveys := d.inspectHosts(ctx, s, app)
-	req.Unsure, req.Unkept, req.Replaced = images.volumeNamer.UnknownImage, images.volumeNamer.Unnamed, replacedDataDirs(surveys)
-
-	plan, err := d.plan(ctx, s.name, req)
-	if err != nil {
-		return err
+	if err := images.pinAll(ctx, a.app, a.request.Spec); err != nil {
+		// A refusal concerns the whole stack, and takes precedence over the error of one service.
+		if refusal := images.preflight(); refusal != nil {
+			return nil, refusal
+		}
+		return nil, err
 	}
 
-	if err := d.reportExcludedServices(ctx, project, site, s, app); err != nil {
-		app.Omit("cannot tell whether the services that this deploy leaves out are as in the files: %s", apierror.Sentence(err))
-	}
-	if len(orphans) > 0 && !project.IgnoreOrphans {
-		app.Omit("the files no longer have %s: --prune removes them", strings.Join(orphans, ", "))
-	}
-	reportUnapplied(s, app, plan, surveys)
+	images.addNotes(a.app)
+	a.request.Unsure = images.volumeNamer.UnknownImage
+	a.request.Unkept = images.volumeNamer.Unnamed
+	return images, nil
+}
 
-	resources := d.missingResources(s, app, volumes)
-	idle := plan.Rollout != nil && plan.Rollout.State.Ended() && len(resources)+len(d.scheduleChanges) == 0
-	if !idle {
-		if err := hold(); err != nil {
+// execute prints the plan and, unless this is a dry run, carries it out.
+func (a *deployAttempt) execute(ctx context.Context, plan api.StackPlan, images *imageResolver) error {
+	resources := a.missingResources(a.stack, a.app, a.volumeExists)
+	// The daemon returns a rollout that has ended if it has nothing to do.
+	servicesUpToDate := plan.Rollout != nil && plan.Rollout.State.Ended()
+	nothingToDo := servicesUpToDate && len(resources) == 0 && len(a.scheduleChanges) == 0
+	if !nothingToDo {
+		if err := a.holdClaim(); err != nil {
 			return err
 		}
 	}
 
-	if project.IgnoreOrphans {
-		d.console.Warn(renameConflicts(s, app, orphans))
+	if a.project.IgnoreOrphans { // otherwise checkConflicts has made these conflicts an error
+		a.console.Warn(renameConflicts(a.stack, a.app, a.orphans))
 	}
-	d.showPlan(s.name, plan, images.skipped, resources, app.NotesOn(append(changedNoteSubjects(s, req.Spec, plan), images.withNewHealthcheck...)))
-	d.console.Warn(app.Unapplied)
-	d.unappliedCount = len(app.Unapplied)
-	if d.dryRun {
+	noteSubjects := append(changedNoteSubjects(a.stack, a.request.Spec, plan), images.withNewHealthcheck...)
+	a.showPlan(a.stack.name, plan, images.skipped, resources, a.app.NotesOn(noteSubjects))
+	a.console.Warn(a.app.Unapplied)
+	a.unappliedCount = len(a.app.Unapplied)
+	if a.dryRun {
 		return nil
 	}
-	if idle {
-		return d.showResult(ctx, s, plan.Rollout, false)
+	if nothingToDo {
+		a.showResult(ctx, a.stack, plan.Rollout, false)
+		return nil
 	}
 
-	if err := d.changeCopies(ctx, false); err != nil {
+	if err := a.setSchedules(ctx); err != nil {
 		return err
 	}
-	for _, r := range resources {
-		if err := r.create(ctx); err != nil {
+	for _, resource := range resources {
+		if err := resource.create(ctx); err != nil {
 			return err
 		}
 	}
 
-	req.Commit = gitCommit(ctx, project.Dir)
-	return d.submitRelease(ctx, s, req, plan)
+	a.request.Commit = gitCommit(ctx, a.project.Dir)
+	return a.submitRelease(ctx, a.stack, a.request, plan)
 }
 
-// draftRelease returns an application's release before its images are known.
-func draftRelease(s *stackState, app *composefile.Application) *api.ReleaseSpec {
-	r := &api.ReleaseSpec{}
-	for _, v := range app.Services {
-		r.Services = append(r.Services, api.ReleaseService{Spec: s.withNetworkNames(v.Spec), DependsOn: v.DependsOn})
+// draftRelease returns a release with the application's services, whose images are not pinned yet.
+func draftRelease(stack *stackState, app *composefile.Application) *api.ReleaseSpec {
+	release := &api.ReleaseSpec{}
+	for _, service := range app.Services {
+		spec := stack.withNetworkNames(service.Spec)
+		release.Services = append(release.Services, api.ReleaseService{Spec: spec, DependsOn: service.DependsOn})
 	}
-	return r
+	return release
 }
 
-// servicesToRecreate returns the services that get new replicas because the flags say so.
+// servicesToRecreate returns the services that --force-recreate and --always-recreate-deps apply to.
 func (o options) servicesToRecreate(project *composefile.Project, app *composefile.Application) (names []string) {
-	for _, v := range app.Services {
-		named := len(o.services) == 0 || slices.ContainsFunc(o.services, func(name string) bool { return project.FullName(name) == v.Spec.Name })
-		if named && o.recreate || !named && o.recreateDeps {
-			names = append(names, v.Spec.Name)
+	for _, service := range app.Services {
+		isNamed := slices.ContainsFunc(o.services, func(arg string) bool { return project.FullName(arg) == service.Spec.Name })
+		recreate := o.recreateDeps
+		if isNamed || len(o.services) == 0 {
+			recreate = o.recreate
+		}
+		if recreate {
+			names = append(names, service.Spec.Name)
 		}
 	}
 	return names
 }
 
-// needsOf returns the images and volumes that an application names.
-func needsOf(app *composefile.Application) (n api.DeployNeeds) {
+// needsOf returns the images and volumes that an application uses, which must not be pruned during the deploy.
+func needsOf(app *composefile.Application) (needs api.DeployNeeds) {
 	for _, b := range app.Builds {
-		n.Images = append(n.Images, b.Image)
+		needs.Images = append(needs.Images, b.Image)
 	}
 
-	for _, v := range app.Services {
-		c := v.Spec.TaskTemplate.ContainerSpec
-		n.Images = append(n.Images, c.Image)
-		for _, m := range c.Mounts {
+	for _, service := range app.Services {
+		container := service.Spec.TaskTemplate.ContainerSpec
+		needs.Images = append(needs.Images, container.Image)
+		for _, m := range container.Mounts {
 			if m.Type == mount.TypeVolume {
-				n.Volumes = append(n.Volumes, m.Source)
+				needs.Volumes = append(needs.Volumes, m.Source)
 			}
 		}
 	}
-	return n
+	return needs
 }
 
-// checkDraft lists all that keeps a release from being deployed whose images are not known yet. found is what the client knows.
-func (d *deployer) checkDraft(ctx context.Context, stack string, req api.StackDeploy, found []string) error {
-	req.DryRun = true
-	plan, err := d.cluster.StackDeploy(ctx, stack, req)
-	if found = append(found, plan.Refusals...); err == nil && len(found) > 0 {
-		err = errors.New(api.Refused(stack, found))
-	}
-	return err
-}
-
-// encryptionConflicts refuses the networks that ask for encryption in a cluster that has none.
-func (d *deployer) encryptionConflicts(ctx context.Context, s *stackState, app *composefile.Application) ([]string, error) {
-	names := encryptedNetworks(s, app)
-	if len(names) == 0 {
-		return nil, nil
-	}
-
-	status, err := d.cluster.Status(ctx)
-	if err != nil || status.Encryption == "on" {
-		return nil, err
-	}
-	return []string{"the cluster is not encrypted, as " + strings.Join(names, ", ") + " must be: minictl cluster update --encrypt"}, nil
-}
-
-// orphanedServices returns the names of the stack's services that an application does not know.
-func orphanedServices(s *stackState, app *composefile.Application) (names []string) {
-	for _, v := range s.ownServices() {
-		known := slices.ContainsFunc(app.Services, func(want composefile.Service) bool { return want.Spec.Name == v.Spec.Name })
-		if !known && !slices.Contains(app.Inactive, v.Spec.Name) {
-			names = append(names, v.Spec.Name)
+// orphanedServices returns the sorted names of the stack's services that the compose files no longer define.
+func orphanedServices(stack *stackState, app *composefile.Application) (names []string) {
+	for _, service := range stack.ownServices() {
+		name := service.Spec.Name
+		isSelected := slices.ContainsFunc(app.Services, func(s composefile.Service) bool { return s.Spec.Name == name })
+		if !isSelected && !slices.Contains(app.Inactive, name) {
+			names = append(names, name)
 		}
 	}
 	slices.Sort(names)
 	return names
-}
-
-// rollback takes a stack back to a release, or for 0 to the one before its last.
-func (d *deployer) rollback(ctx context.Context, s *stackState, to int) error {
-	if err := d.claim.hold(ctx, s, api.DeployNeeds{}); err != nil {
-		return err
-	}
-
-	req := api.StackDeploy{To: to, StackData: api.StackData{SwitchStorage: d.switchStorage}}
-	plan, err := d.plan(ctx, s.name, req)
-	if err != nil {
-		return err
-	}
-
-	if d.showPlan(s.name, plan, nil, nil, nil); d.dryRun {
-		return nil
-	}
-	return d.submitRelease(ctx, s, req, plan)
-}
-
-// plan returns what the daemon would do with a request, or its refusal. It lets a rollout end that is about to.
-func (d *deployer) plan(ctx context.Context, stack string, req api.StackDeploy) (api.StackPlan, error) {
-	req.DryRun, req.Timeout = true, d.timeout
-	for {
-		plan, err := d.cluster.StackDeploy(ctx, stack, req)
-		switch {
-		case err != nil:
-			return plan, err
-		case len(plan.Refusals) > 0:
-			return plan, errors.New(api.Refused(stack, plan.Refusals))
-		case plan.Behind == nil || d.dryRun:
-			return plan, nil
-		}
-
-		fmt.Fprintf(d.console.Err, "Waiting until release %d of %s is verified\n", plan.Behind.Release, stack)
-		if _, err := d.pollRollout(ctx, stack, plan.Behind, func(r *api.StackRollout) bool { return r.State.Ended() || !r.Ready }); err != nil {
-			return plan, err
-		}
-	}
-}
-
-// submitRelease hands a submitRelease to the cluster, and watches its rollout.
-func (d *deployer) submitRelease(ctx context.Context, s *stackState, req api.StackDeploy, planned api.StackPlan) (err error) {
-	req.Token, req.Author, req.Timeout = d.claim.request.Token, currentAuthor(), d.timeout
-	if req.Auth, err = d.registryAuth(planned); err != nil {
-		return err
-	}
-
-	plan, err := d.cluster.StackDeploy(ctx, s.name, req)
-	if err != nil {
-		return err
-	}
-	r, err := d.watchRollout(ctx, s.name, plan.Rollout)
-	if err != nil {
-		return err
-	}
-
-	if err := d.changeCopies(ctx, true); err != nil {
-		return err
-	}
-	if r.Error != "" {
-		return errors.New(r.Error + "\nthis command has not touched what failed, so nothing was rolled back")
-	}
-	return d.showResult(ctx, s, r, hasChanges(plan) || len(d.scheduleChanges) > 0 || s.Rollout != nil && !s.Rollout.State.Ended())
-}
-
-// registryAuth returns those for the images of a plan, if the hosts are to have them.
-func (d *deployer) registryAuth(plan api.StackPlan) (auth map[string]string, err error) {
-	auth = map[string]string{}
-	for _, st := range plan.Steps {
-		if !d.withAuth || st.Action == api.ActionKeep || st.Action == api.ActionRemove {
-			continue
-		}
-		if auth[st.Service], err = command.RetrieveAuthTokenFromImage(d.console.Usable(), st.Image); err != nil {
-			return nil, err
-		}
-	}
-	return auth, nil
-}
-
-// changeCopies sets the schedules of copies, or ends them. Ending waits for success, because a deploy that fails is rolled back.
-func (d *deployer) changeCopies(ctx context.Context, ending bool) error {
-	for _, c := range d.scheduleChanges {
-		if c.Ends() != ending {
-			continue
-		}
-		if err := c.Apply(ctx, d.cluster); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// showResult says that the stack runs, and where it answers.
-func (d *deployer) showResult(ctx context.Context, s *stackState, r *api.StackRollout, changed bool) error {
-	if was := s.Current(); r.State.Ended() || was != nil && was.Number == r.Release { // one that is repeated has succeeded before
-		fmt.Fprintln(d.console.Out, resultMessage(s.name, changed, d.unappliedCount))
-	} else {
-		fmt.Fprintf(d.console.Out, "%s is running. The cluster is still verifying release %d, and rolls it back if a replica fails.%s\n",
-			s.name, r.Release, unappliedReminder(d.unappliedCount))
-	}
-
-	if changed && d.refresh(ctx, s) != nil {
-		return nil // the deploy has succeeded all the same
-	}
-	for _, v := range s.ownServices() {
-		d.deployed = append(d.deployed, v.Spec)
-	}
-	d.showAddresses(s)
-	d.console.Warn(taskWarnings(s))
-	return nil
 }

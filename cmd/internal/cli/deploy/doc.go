@@ -1,13 +1,19 @@
-// Package deploy is minictl deploy, compose up, stack rollback and stack history. It turns a compose project into a release, and
-// hands that to the cluster:
+// Package deploy implements minictl deploy, compose up, stack rollback and stack history. It turns a compose project
+// into a release, which is one version of a stack's services with their images pinned to digests, and submits the
+// release to the cluster.
 //
-//	claim      keeps other deploys of the stack out from its first effect on, and prunes off what this one is about to use
-//	site       finds the stack's home, where its data is
-//	check      lists what the files ask and the cluster lacks
-//	image      builds or pulls each service's image, and pins it
-//	resources  creates the networks, volumes, secrets and configs that the release names
-//	watch      follows the rollout, with progress on the terminal
+// deploy.go has the sequence of a deploy. The steps are in these files:
 //
-// The daemon plans the release, and the leader rolls it out; see package stack. So whenever the command ends, either no service has
-// changed, or the release goes on to succeed or to be rolled back.
+//	state.go      loads the cluster's current state
+//	site.go       finds the stack's home: the host that has the project's data
+//	conflicts.go  lists the reasons why the cluster cannot run the project
+//	claim.go      locks the stack against other deploys, before the first change
+//	image.go      pins each service's image, which build.go builds or pull.go pulls
+//	unapplied.go  warns about differences from the compose files that the deploy will leave
+//	resources.go  creates networks, volumes, secrets and configs
+//	release.go    asks the daemon for a plan, and submits the release
+//	watch.go      polls the rollout, which progress.go displays
+//
+// The daemon plans the release and the cluster's leader rolls it out; see package stack. So whenever the command exits,
+// either no service has changed, or the release continues until it succeeds or is rolled back.
 package deploy

@@ -20,9 +20,10 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
-// NewHistoryCommand returns minictl stack history.
+// NewHistoryCommand returns minictl stack history, which lists a stack's releases: the versions that deploys and
+// rollbacks have made.
 func NewHistoryCommand(c *console.Console) *cobra.Command {
-	var o console.ListOptions
+	var opts console.ListOptions
 	cmd := &cobra.Command{
 		Use:   "history [OPTIONS] STACK",
 		Short: "List a stack's releases, newest first",
@@ -32,72 +33,93 @@ func NewHistoryCommand(c *console.Console) *cobra.Command {
 		ValidArgsFunction:     complete.Each(complete.Stacks(c)),
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, args []string) error {
-			s, err := clusterapi.New(cl).Stack(ctx, args[0])
+			stack, err := clusterapi.New(cl).Stack(ctx, args[0])
 			if err != nil {
 				return err
 			}
-			if len(s.Releases) == 0 {
+			if len(stack.Releases) == 0 {
 				return fmt.Errorf("stack %s has no releases: minictl deploy makes them, and minictl stack ls lists the stacks", args[0])
 			}
-			return listReleases(c, s, o)
+			return listReleases(c, stack, opts)
 		}),
 	}
 
-	cmd.Flags().StringVar(&o.Format, "format", "", `Format the output: "table", "json" or a Go template`)
-	cmd.Flags().BoolVar(&o.NoTrunc, "no-trunc", false, "Do not narrow the table, and say in it why a release has failed")
+	cmd.Flags().StringVar(&opts.Format, "format", "", `Format the output: "table", "json" or a Go template`)
+	cmd.Flags().BoolVar(&opts.NoTrunc, "no-trunc", false, "Do not narrow the table, and say in it why a release has failed")
 	return cmd
 }
 
-// releaseRow is a row of stack history.
+// releaseRow is a row of stack history. Users' --format templates depend on the names of the fields.
 type releaseRow struct {
 	formatter.HeaderContext `json:"-"`
 
 	Release, Time, Created, State, Author, Commit, Note string
 }
 
-func listReleases(c *console.Console, s api.Stack, o console.ListOptions) error {
-	current, releases := s.Current(), slices.Clone(s.Releases)
+// listReleases prints a stack's releases, newest first.
+func listReleases(c *console.Console, stack api.Stack, opts console.ListOptions) error {
+	releases := slices.Clone(stack.Releases)
 	slices.Reverse(releases)
 
 	header := &releaseRow{}
 	header.Header = formatter.SubHeaderContext{
-		"Release": "RELEASE", "Time": "TIME", "Created": "CREATED", "State": "STATE", "Author": "AUTHOR", "Commit": "COMMIT", "Note": "NOTE",
+		"Release": "RELEASE", "Time": "TIME", "Created": "CREATED", "State": "STATE",
+		"Author": "AUTHOR", "Commit": "COMMIT", "Note": "NOTE",
 	}
 
-	below := !o.NoTrunc && (o.Format == "" || o.Format == formatter.TableFormatKey) // no column has room for a failure's reason
-	err := c.List(o, "", func(out io.Writer, format string) error {
+	// No column of the default table has room for the reason of a failure.
+	errorsBelowTable := !opts.NoTrunc && (opts.Format == "" || opts.Format == formatter.TableFormatKey)
+	toRow := func(release api.Release) *releaseRow {
+		if errorsBelowTable {
+			release.Error = ""
+		}
+		return newReleaseRow(release, stack.Current())
+	}
+	writeRows := func(out io.Writer, format string) error {
 		if format == formatter.TableFormatKey {
 			format = "table {{.Release}}\t{{.Created}}\t{{.State}}\t{{.Author}}\t{{.Commit}}\t{{.Note}}"
 		}
-
-		return console.WriteRows(formatter.Context{Output: out, Format: formatter.Format(format)}, header, releases, func(r api.Release) *releaseRow {
-			if below {
-				r.Error = ""
-			}
-			return &releaseRow{
-				Release: strconv.Itoa(r.Number), Time: r.Time.Format(time.RFC3339), Created: units.HumanDuration(time.Since(r.Time)) + " ago",
-				State: string(r.State), Author: r.Author, Commit: r.Commit, Note: releaseNote(r, current),
-			}
-		})
-	}, "COMMIT", "AUTHOR")
-	if err != nil || !below {
-		return err
+		return console.WriteRows(formatter.Context{Output: out, Format: formatter.Format(format)}, header, releases, toRow)
 	}
 
-	gap := "\n"
-	for _, r := range releases {
-		if r.Error != "" {
-			c.Say(fmt.Sprintf("%sRelease %d: %s", gap, r.Number, failureReason(r)))
-			gap = ""
-		}
+	if err := c.List(opts, "", writeRows, "COMMIT", "AUTHOR"); err != nil {
+		return err
+	}
+	if errorsBelowTable {
+		showFailures(c, releases)
 	}
 	return nil
 }
 
+func newReleaseRow(release api.Release, current *api.Release) *releaseRow {
+	return &releaseRow{
+		Release: strconv.Itoa(release.Number),
+		Time:    release.Time.Format(time.RFC3339),
+		Created: units.HumanDuration(time.Since(release.Time)) + " ago",
+		State:   string(release.State),
+		Author:  release.Author,
+		Commit:  release.Commit,
+		Note:    releaseNote(release, current),
+	}
+}
+
+// showFailures prints the error of each failed release, with an empty line before the first.
+func showFailures(c *console.Console, releases []api.Release) {
+	separator := "\n"
+	for _, release := range releases {
+		if release.Error != "" {
+			c.Say(fmt.Sprintf("%sRelease %d: %s", separator, release.Number, failureReason(release)))
+			separator = ""
+		}
+	}
+}
+
+// failureReason returns a release's error on one line, without control characters.
 func failureReason(r api.Release) string {
 	return strings.Join(strings.Fields(console.Printable(r.Error)), " ")
 }
 
+// releaseNote returns the text of the NOTE column. current is the last successful release, or nil.
 func releaseNote(r api.Release, current *api.Release) string {
 	var notes []string
 	if current != nil && r.Number == current.Number {

@@ -21,82 +21,117 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 )
 
-// inspectTimeout bounds the wait for a host that has just died, or whose file server has.
+// inspectTimeout limits the wait for a host that has just died, or whose file server has.
 const inspectTimeout = 20 * time.Second
 
-// hostInspection is what only one host knows: its volumes, and the files that its replicas hold.
+// hostInspection collects facts that only one host knows: how its volumes are configured, and whether its replicas'
+// bind mounts are stale. A deploy uses the facts to warn about differences from the compose files, and to protect data.
 type hostInspection struct {
 	host        string
-	volumeNames []string // of the volumes to ask for
-	replicas    []replicaMounts
+	volumeNames []string        // the volumes to ask for
+	replicas    []replicaMounts // the containers to ask about
 
+	// The results of load.
 	volumes []volume.Volume
 	err     error
 }
 
-// replicaMounts is a running container that mounts paths of its host.
+// replicaMounts describes a running container that bind-mounts paths of its host.
 type replicaMounts struct {
 	service   composefile.Service
 	container string
 	mounts    []mount.Mount
 
-	replaced         []string // the sources that are other files by now
-	replacedDataDirs []string // the directories among those that it writes to
+	// The results of load. A mount's source is replaced if its path on the host now leads to a different file or
+	// directory, while the container still sees the old one.
+	replaced         []string
+	replacedDataDirs []string // the replaced sources that are writable directories
 }
 
-// planInspections returns what to ask of which host, in the order of their names.
-func planInspections(s *stackState, app *composefile.Application, bound []composefile.Bound) []*hostInspection {
-	named, byHost := namedVolumes(app), map[string]*hostInspection{}
-	on := func(node string) *hostInspection {
-		host := s.node(node).Description.Hostname
-		byHost[host] = cmp.Or(byHost[host], &hostInspection{host: host})
+// inspectHosts concurrently inspects the hosts that have volumes or bind mounts of the application.
+func (d *deployer) inspectHosts(ctx context.Context, stack *stackState, app *composefile.Application) []*hostInspection {
+	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
+	defer cancel()
+
+	inspections := planInspections(stack, app, d.boundVolumes)
+	var wg sync.WaitGroup
+	for _, inspection := range inspections {
+		hostClient, err := d.clientOn(stack, inspection.host)
+		switch {
+		case stack.node(inspection.host).Status.State != swarm.NodeStateReady:
+			inspection.err = fmt.Errorf("%s is down", inspection.host)
+		case err != nil:
+			inspection.err = err
+		default:
+			wg.Go(func() { inspection.err = inspection.load(ctx, hostClient) })
+		}
+	}
+	wg.Wait()
+	return inspections
+}
+
+// planInspections decides which volumes and containers to ask each host about. The result is sorted by host name.
+func planInspections(stack *stackState, app *composefile.Application, bound []composefile.Bound) []*hostInspection {
+	appVolumes := namedVolumes(app)
+	byHost := map[string]*hostInspection{}
+	inspectionOf := func(node string) *hostInspection {
+		host := stack.node(node).Description.Hostname
+		if byHost[host] == nil {
+			byHost[host] = &hostInspection{host: host}
+		}
 		return byHost[host]
 	}
-	has := func(node, name string) {
-		if slices.Contains(named, name) {
-			on(node).volumeNames = append(on(node).volumeNames, name)
+	addVolume := func(node, name string) {
+		if slices.Contains(appVolumes, name) {
+			inspection := inspectionOf(node)
+			inspection.volumeNames = append(inspection.volumeNames, name)
 		}
 	}
 
-	for _, b := range bound {
-		has(b.Host, b.Volume)
+	for _, binding := range bound {
+		addVolume(binding.Host, binding.Volume)
 	}
-	for _, n := range s.nodes {
-		if len(named) > 0 && len(s.ownServices()) == 0 && n.Status.State == swarm.NodeStateReady { // stack rm or compose may have left some
-			on(n.ID).volumeNames = named
+	if len(appVolumes) > 0 && len(stack.ownServices()) == 0 {
+		// The stack has no services yet, but stack rm or docker compose may have left volumes on any host.
+		for _, node := range stack.nodes {
+			if node.Status.State == swarm.NodeStateReady {
+				inspectionOf(node.ID).volumeNames = appVolumes
+			}
 		}
 	}
 
-	for _, v := range app.Services {
-		there := s.service(v.Spec.Name)
-		if there == nil {
+	for _, service := range app.Services {
+		existing := stack.service(service.Spec.Name)
+		if existing == nil {
 			continue
 		}
 
-		for _, t := range s.tasksOf(there) {
-			if !isRunning(t) {
+		for _, task := range stack.tasksOf(existing) {
+			if !isRunning(task) {
 				continue
 			}
-			for _, m := range t.Spec.ContainerSpec.Mounts {
-				has(t.NodeID, m.Source)
+			for _, m := range task.Spec.ContainerSpec.Mounts {
+				addVolume(task.NodeID, m.Source)
 			}
-			if v.MountsPaths() && t.Status.ContainerStatus != nil {
-				r := replicaMounts{service: v, container: t.Status.ContainerStatus.ContainerID, mounts: t.Spec.ContainerSpec.Mounts}
-				on(t.NodeID).replicas = append(on(t.NodeID).replicas, r)
+			if service.MountsPaths() && task.Status.ContainerStatus != nil {
+				inspection := inspectionOf(task.NodeID)
+				inspection.replicas = append(inspection.replicas, replicaMounts{
+					service:   service,
+					container: task.Status.ContainerStatus.ContainerID,
+					mounts:    task.Spec.ContainerSpec.Mounts,
+				})
 			}
 		}
 	}
 
-	delete(byHost, "") // it has left the cluster
+	delete(byHost, "") // a host that has left the cluster has no name
 	return slices.SortedFunc(maps.Values(byHost), func(a, b *hostInspection) int { return cmp.Compare(a.host, b.host) })
 }
 
-func isRunning(t swarm.Task) bool { return isDesired(t) && t.Status.State == swarm.TaskStateRunning }
-
-// namedVolumes returns the volumes that the files declare or fill.
+// namedVolumes returns the volumes that the application mounts, except for anonymous volumes.
 func namedVolumes(app *composefile.Application) (names []string) {
-	for _, v := range app.Services {
-		for _, m := range v.Spec.TaskTemplate.ContainerSpec.Mounts {
+	for _, service := range app.Services {
+		for _, m := range service.Spec.TaskTemplate.ContainerSpec.Mounts {
 			if m.Type == mount.TypeVolume && !strings.HasSuffix(m.Source, api.PerSlot) {
 				names = append(names, m.Source)
 			}
@@ -105,48 +140,31 @@ func namedVolumes(app *composefile.Application) (names []string) {
 	return names
 }
 
-// inspectHosts asks the hosts that have something of an application, all at once.
-func (d *deployer) inspectHosts(ctx context.Context, s *stackState, app *composefile.Application) []*hostInspection {
-	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
-	defer cancel()
-
-	surveys := planInspections(s, app, d.boundVolumes)
-	var asking sync.WaitGroup
-	for _, v := range surveys {
-		cl, err := d.clientOn(s, v.host)
-		if s.node(v.host).Status.State != swarm.NodeStateReady {
-			err = fmt.Errorf("%s is down", v.host)
-		}
-		if v.err = err; err == nil {
-			asking.Go(func() { v.err = v.load(ctx, cl) })
-		}
-	}
-	asking.Wait()
-	return surveys
-}
-
-func (v *hostInspection) load(ctx context.Context, cl *client.Client) error {
-	if len(v.volumeNames) > 0 {
-		all, err := cl.VolumeList(ctx, client.VolumeListOptions{Filters: make(client.Filters).Add("name", v.volumeNames...)})
-		if errdefs.IsNotImplemented(err) { // a witness
-			return nil
+// load queries the host and stores the results.
+func (h *hostInspection) load(ctx context.Context, hostClient *client.Client) error {
+	if len(h.volumeNames) > 0 {
+		list, err := hostClient.VolumeList(ctx, client.VolumeListOptions{Filters: make(client.Filters).Add("name", h.volumeNames...)})
+		if errdefs.IsNotImplemented(err) {
+			return nil // the host is a witness, which only votes and has no volumes or containers
 		}
 		if err != nil {
 			return err
 		}
-		v.volumes = slices.DeleteFunc(all.Items, func(there volume.Volume) bool { return there.Status[api.VolumeMovedTo] != nil })
+		h.volumes = slices.DeleteFunc(list.Items, func(v volume.Volume) bool { return v.Status[api.VolumeMovedTo] != nil })
 	}
 
-	for i := range v.replicas {
-		if err := v.replicas[i].load(ctx, cl); err != nil && !errdefs.IsNotFound(err) { // it has gone, or its host is yet to be upgraded
+	for i := range h.replicas {
+		// NotFound means that the container is gone, or that the host's daemon is too old to have the endpoint.
+		if err := h.replicas[i].load(ctx, hostClient); err != nil && !errdefs.IsNotFound(err) {
 			return err
 		}
 	}
 	return nil
 }
 
-func (r *replicaMounts) load(ctx context.Context, cl *client.Client) (err error) {
-	if r.replaced, err = clusterapi.New(cl).Replaced(ctx, r.container); err != nil {
+// load asks the host which of the container's mount sources were replaced.
+func (r *replicaMounts) load(ctx context.Context, hostClient *client.Client) (err error) {
+	if r.replaced, err = clusterapi.New(hostClient).Replaced(ctx, r.container); err != nil {
 		return err
 	}
 
@@ -155,24 +173,26 @@ func (r *replicaMounts) load(ctx context.Context, cl *client.Client) (err error)
 			continue
 		}
 
-		found, err := cl.ContainerStatPath(ctx, r.container, client.ContainerStatPathOptions{Path: m.Target})
+		found, err := hostClient.ContainerStatPath(ctx, r.container, client.ContainerStatPathOptions{Path: m.Target})
 		if err != nil {
 			return err
 		}
-		if found.Stat.Mode.IsDir() { // a file is replaced by every editor
+		if found.Stat.Mode.IsDir() { // a replaced file is normal: editors save that way
 			r.replacedDataDirs = append(r.replacedDataDirs, m.Source)
 		}
 	}
 	return nil
 }
 
-// replacedDataDirs returns the directories, by service, that replicas write to and their successors would not get.
-func replacedDataDirs(surveys []*hostInspection) map[string][]string {
-	held := map[string][]string{}
-	for _, v := range surveys {
-		for _, r := range v.replicas {
-			held[r.service.Spec.Name] = append(held[r.service.Spec.Name], r.replacedDataDirs...)
+// replacedDataDirs returns, by service, the replaced directories that running replicas still write to. New replicas
+// would not see that data.
+func replacedDataDirs(inspections []*hostInspection) map[string][]string {
+	dirs := map[string][]string{}
+	for _, inspection := range inspections {
+		for _, replica := range inspection.replicas {
+			name := replica.service.Spec.Name
+			dirs[name] = append(dirs[name], replica.replacedDataDirs...)
 		}
 	}
-	return held
+	return dirs
 }

@@ -10,29 +10,30 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
-// Only deploys some services and touches no other, as compose up -d --no-deps does.
+// Only deploys the given services and no others, like compose up -d --no-deps.
 func Only(ctx context.Context, c *console.Console, files composefile.Options, services []string) error {
 	_, err := runDeploy(ctx, c, files, options{services: services, noDeps: true, returnWhenReady: true})
 	return err
 }
 
-// OneOff is a service of the files that compose run needs without a deploy.
+// OneOff describes a service that compose run starts as a one-off container, without deploying the service.
 type OneOff struct {
 	Project *composefile.Project
 	Service string
-	Build   bool // as --build
-	Pull    string
+	Build   bool   // --build
+	Pull    string // --pull
 }
 
-// Prepare gets the service's image, its networks, and the volumes that stand for its folders. They are safe from removal while use runs.
+// Prepare builds or pulls the service's image, creates its networks and the volumes that hold copies of project folders,
+// and then calls use with the service's spec. These objects are protected from pruning until use returns.
 func (o OneOff) Prepare(ctx context.Context, c *console.Console, use func(*api.OneOffFiles) error) error {
 	d, err := newDeployer(c, options{pull: o.Pull, forceBuild: o.Build})
 	if err != nil {
 		return err
 	}
 
-	return d.withStack(ctx, o.Project.Name, func(ctx context.Context, s *stackState) error {
-		files, err := d.prepareOneOff(ctx, o.Project, s, o.Service)
+	return d.withStack(ctx, o.Project.Name, func(ctx context.Context, stack *stackState) error {
+		files, err := d.prepareOneOff(ctx, o.Project, stack, o.Service)
 		if err != nil {
 			return err
 		}
@@ -40,8 +41,10 @@ func (o OneOff) Prepare(ctx context.Context, c *console.Console, use func(*api.O
 	})
 }
 
-func (d *deployer) prepareOneOff(ctx context.Context, project *composefile.Project, s *stackState, service string) (*api.OneOffFiles, error) {
-	site, err := d.resolveSite(project, s)
+func (d *deployer) prepareOneOff(
+	ctx context.Context, project *composefile.Project, stack *stackState, service string,
+) (*api.OneOffFiles, error) {
+	site, err := d.resolveSite(project, stack)
 	if err != nil {
 		return nil, err
 	}
@@ -49,38 +52,38 @@ func (d *deployer) prepareOneOff(ctx context.Context, project *composefile.Proje
 	if err != nil {
 		return nil, err
 	}
-	app = project.Select(app, []string{service}, true)
+	app = project.Select(app, []string{service}, true) // without dependencies
 
-	volumes, err := d.existingVolumes(ctx, s, app.Volumes)
+	volumeExists, err := d.existingVolumes(ctx, stack, app.Volumes)
 	if err != nil {
 		return nil, err
 	}
-	if i := slices.IndexFunc(app.Volumes, func(v composefile.Volume) bool { return v.External && !volumes[v.Name] }); i >= 0 {
-		return nil, fmt.Errorf("the external volume %s is on no host: create it with minictl volume create %[1]s", app.Volumes[i].Name)
-	}
-	if i := slices.IndexFunc(app.Networks, func(n composefile.Network) bool { return n.External && s.network(n.Name) == nil }); i >= 0 {
-		return nil, fmt.Errorf("the external network %s does not exist: minictl network create -d overlay %[1]s", app.Networks[i].Name)
+	if err := checkExternalResources(stack, app, volumeExists); err != nil {
+		return nil, err
 	}
 
-	// The image of a service that is deployed is its release's, whatever the folder holds by now.
-	builds := slices.ContainsFunc(app.Builds, func(b composefile.Build) bool { return b.Service == app.Services[0].Spec.Name })
-	if !builds && !d.forceBuild {
-		app.Builds = slices.DeleteFunc(app.Builds, func(b composefile.Build) bool { return s.service(b.Service) != nil })
+	hasOwnBuild := slices.ContainsFunc(app.Builds, func(b composefile.Build) bool { return b.Service == app.Services[0].Spec.Name })
+	if !hasOwnBuild && !d.forceBuild {
+		// The image may be one that another service builds. If that service is deployed, use the deployed image,
+		// whatever the project's folder holds by now.
+		app.Builds = slices.DeleteFunc(app.Builds, func(b composefile.Build) bool { return stack.service(b.Service) != nil })
 	}
 
+	if err := d.claim.hold(ctx, stack, needsOf(app)); err != nil {
+		return nil, err
+	}
 	var pinned api.ReleaseSpec
-	if err := d.claim.hold(ctx, s, needsOf(app)); err != nil {
-		return nil, err
-	}
-	if err := newImageResolver(d, s).pinAll(ctx, app, &pinned); err != nil {
+	if err := newImageResolver(d, stack).pinAll(ctx, app, &pinned); err != nil {
 		return nil, err
 	}
 
+	// Secrets and configs are sent with the request instead of being created, so that the run leaves none behind.
 	files := &api.OneOffFiles{Spec: pinned.Services[0].Spec, Secrets: app.Secrets, Configs: app.Configs}
-	app.Secrets, app.Configs = nil, nil // they travel with the request, and so leave nothing behind
-	for _, r := range d.missingResources(s, app, volumes) {
-		fmt.Fprintln(d.console.Out, "Creating", r.description)
-		if err := r.create(ctx); err != nil {
+	app.Secrets = nil
+	app.Configs = nil
+	for _, resource := range d.missingResources(stack, app, volumeExists) {
+		fmt.Fprintln(d.console.Out, "Creating", resource.description)
+		if err := resource.create(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -89,4 +92,19 @@ func (d *deployer) prepareOneOff(ctx context.Context, project *composefile.Proje
 		fmt.Fprintln(d.console.Out, "Note:", note)
 	}
 	return files, nil
+}
+
+// checkExternalResources returns an error for the first external volume or network that does not exist.
+func checkExternalResources(stack *stackState, app *composefile.Application, volumeExists map[string]bool) error {
+	for _, v := range app.Volumes {
+		if v.External && !volumeExists[v.Name] {
+			return fmt.Errorf("the external volume %s is on no host: create it with minictl volume create %[1]s", v.Name)
+		}
+	}
+	for _, n := range app.Networks {
+		if n.External && stack.network(n.Name) == nil {
+			return fmt.Errorf("the external network %s does not exist: minictl network create -d overlay %[1]s", n.Name)
+		}
+	}
+	return nil
 }

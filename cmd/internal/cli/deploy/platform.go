@@ -13,93 +13,114 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// otherPlatforms returns those of the hosts that have another processor than the one which the deploy talks to. Drained hosts, such
-// as witnesses, run nothing.
-func (s *stackState) otherPlatforms() (out []string) {
-	own := s.node(s.localNodeID).Description.Platform
-	for _, n := range s.nodes {
-		if p := n.Description.Platform; p != own && p.Architecture != "" && n.Spec.Availability != swarm.NodeAvailabilityDrain {
-			out = append(out, platforms.Format(platforms.Normalize(platforms.Platform{OS: p.OS, Architecture: p.Architecture})))
+// otherPlatforms returns the cluster's platforms, such as linux/arm64, except for the platform of the local host: the
+// host that the client talks to.
+func (s *stackState) otherPlatforms() (names []string) {
+	local := s.node(s.localNodeID).Description.Platform
+	for _, node := range s.nodes {
+		if node.Spec.Availability == swarm.NodeAvailabilityDrain {
+			continue // a drained host runs nothing; that includes a witness, which only votes
+		}
+		if p := node.Description.Platform; p != local && p.Architecture != "" {
+			normalized := platforms.Normalize(platforms.Platform{OS: p.OS, Architecture: p.Architecture})
+			names = append(names, platforms.Format(normalized))
 		}
 	}
 
-	slices.Sort(out)
-	return slices.Compact(out)
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
-// dropUnneededPlatform removes a service's platform if it has no hosts to choose between. A new label would be an update, which runs a job
-// again. A service that has it keeps it, since its hosts may only be drained.
+// dropUnneededPlatform removes the platform label from a spec if all hosts have the same platform. The label would not
+// affect placement there, but adding it would count as an update, which runs a completed job again.
 func (s *stackState) dropUnneededPlatform(spec *swarm.ServiceSpec) {
-	there := s.service(spec.Name)
-	has := there != nil && there.Spec.Labels[api.LabelPlatform] == spec.Labels[api.LabelPlatform]
-	if !has && len(s.otherPlatforms()) == 0 {
+	existing := s.service(spec.Name)
+	if existing != nil && existing.Spec.Labels[api.LabelPlatform] == spec.Labels[api.LabelPlatform] {
+		return // keep a label that the service already has: the hosts of its platform may only be drained
+	}
+	if len(s.otherPlatforms()) == 0 {
 		delete(spec.Labels, api.LabelPlatform)
 	}
 }
 
-// joinKey is what services with one image have in common, so that the hosts are asked once.
-type joinKey struct{ ref, current string }
-
-// joinPlatforms returns the image that a service gets if hosts of several processors have each built its tag, or else nothing. As with any tag, a
-// service keeps its image unless that was set later.
-func (i *imageResolver) joinPlatforms(ctx context.Context, s composefile.Service) (api.JoinedImage, error) {
-	ref := s.Spec.TaskTemplate.ContainerSpec.Image
-	if image.DigestOf(ref) != "" || image.IsID(ref) || len(i.stack.otherPlatforms()) == 0 {
-		return api.JoinedImage{}, nil
-	}
-	if j, asked := i.joined[s.Spec.Name]; asked {
-		return j, nil
-	}
-
-	there, current := i.stack.service(s.Spec.Name), ""
-	if isPinnedFromTag(there, ref) {
-		current = there.Spec.TaskTemplate.ContainerSpec.Image
-	}
-
-	question := joinKey{ref, current}
-	j, asked := i.joinCache[question]
-	if !asked {
-		var err error
-		if j, err = i.cluster.ImageJoin(ctx, ref, current, i.dryRun); err != nil {
-			return j, err
-		}
-		i.joinCache[question] = j
-	}
-
-	if j.Ref != "" && current != "" && !j.Tagged.After(taggedAt(there)) {
-		j = api.JoinedImage{Ref: current, Tagged: taggedAt(there)}
-	}
-	i.joined[s.Spec.Name] = j
-	return j, nil
+// joinKey holds the arguments of an ImageJoin request, so that services with the same image share one request.
+type joinKey struct {
+	tag     string
+	current string // the image that the service runs, if that was pinned from tag
 }
 
-// matchesPlatform reports whether this host's image of ref will do for the platform that a service names, if it names one. Where that is only other
-// hosts', any part of an index does: they take their own.
-func (i *imageResolver) matchesPlatform(img *mobyimage.InspectResponse, ref, platform string) bool {
-	want, err := platforms.Parse(platform)
-	if err != nil || platforms.Only(want).Match(platforms.Platform{OS: img.Os, Architecture: img.Architecture, Variant: img.Variant}) {
+// joinPlatforms handles a tag that hosts of different architectures have each built. The daemon joins their images
+// into one multi-platform index for the service to run. For any other image, the result has no Ref.
+func (r *imageResolver) joinPlatforms(ctx context.Context, service composefile.Service) (api.JoinedImage, error) {
+	ref := imageOf(service.Spec)
+	if isPinned(ref) || len(r.stack.otherPlatforms()) == 0 {
+		return api.JoinedImage{}, nil
+	}
+	if joined, ok := r.joined[service.Spec.Name]; ok {
+		return joined, nil
+	}
+
+	key := joinKey{tag: ref}
+	existing := r.stack.service(service.Spec.Name)
+	if isPinnedFromTag(existing, ref) {
+		key.current = imageOf(existing.Spec)
+	}
+
+	joined, isCached := r.joinCache[key]
+	if !isCached {
+		var err error
+		if joined, err = r.cluster.ImageJoin(ctx, key.tag, key.current, r.dryRun); err != nil {
+			return joined, err
+		}
+		r.joinCache[key] = joined
+	}
+
+	// As with any tag, a service keeps its current image unless the tag was set later.
+	keepsCurrent := key.current != "" && !joined.Tagged.After(taggedAt(existing))
+	if joined.Ref != "" && keepsCurrent {
+		joined = api.JoinedImage{Ref: key.current, Tagged: taggedAt(existing)}
+	}
+	r.joined[service.Spec.Name] = joined
+	return joined, nil
+}
+
+// matchesPlatform reports whether img, the local host's image of ref, can be pinned for a service that asks for platform.
+func (r *imageResolver) matchesPlatform(img *mobyimage.InspectResponse, ref, platform string) bool {
+	wanted, err := platforms.Parse(platform)
+	if err != nil {
+		return true // the service names no platform
+	}
+	if platforms.Only(wanted).Match(platforms.Platform{OS: img.Os, Architecture: img.Architecture, Variant: img.Variant}) {
 		return true
 	}
 
-	index := image.DigestOf(pinnedRef(ref, img))
-	isPart := index != "" && len(img.Manifests) > 0 && img.Manifests[0].ID != index.String()
-	return isPart && slices.Contains(i.stack.otherPlatforms(), want.OS+"/"+image.Processor(want))
+	// If the platform belongs to other hosts, any image of a multi-platform index is enough. The service is pinned to
+	// the index, and each host pulls its own image from the index.
+	pinnedDigest := image.DigestOf(pinnedRef(ref, img))
+	isPartOfIndex := pinnedDigest != "" && len(img.Manifests) > 0 && img.Manifests[0].ID != pinnedDigest.String()
+	return isPartOfIndex && slices.Contains(r.stack.otherPlatforms(), wanted.OS+"/"+image.Processor(wanted))
 }
 
-// downloadForOtherPlatform fetches an image that only other hosts can run, and returns its pinned reference, or "". The deploy has to see it to
-// know its volumes. It goes by the digest, so that no tag here names what cannot run here.
-func (i *imageResolver) downloadForOtherPlatform(ctx context.Context, ref string) string {
-	others := i.stack.otherPlatforms()
+// downloadForOtherPlatform pulls an image that only other hosts can run, because the deploy must read the image's VOLUME
+// paths. It returns the pinned reference, or "" after any failure.
+func (r *imageResolver) downloadForOtherPlatform(ctx context.Context, ref string) string {
+	others := r.stack.otherPlatforms()
 	if len(others) == 0 {
 		return ""
 	}
 
-	ref, err := i.resolveInRegistry(ctx, ref)
-	if err == nil {
-		err = i.reserve(ctx, ref)
-	}
-	if err != nil || !slices.ContainsFunc(others, func(p string) bool { return i.pull(ctx, ref, p, true) == nil }) {
+	// Pull by digest, so that no tag on the local host names an image that cannot run there.
+	pinned, err := r.resolveInRegistry(ctx, ref)
+	if err != nil {
 		return ""
 	}
-	return ref
+	if err := r.reserve(ctx, pinned); err != nil {
+		return ""
+	}
+	for _, platform := range others {
+		if err := r.pull(ctx, pinned, platform, true); err == nil {
+			return pinned
+		}
+	}
+	return ""
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-func TestPlatformIsALabelOnlyAmongSeveralProcessors(t *testing.T) {
+func TestPlatformIsALabelOnlyAmongSeveralArchitectures(t *testing.T) {
 	host := func(arch string, a swarm.NodeAvailability) swarm.Node {
 		return swarm.Node{Spec: swarm.NodeSpec{Availability: a}, Description: swarm.NodeDescription{Platform: swarm.Platform{OS: "linux", Architecture: arch}}}
 	}
@@ -17,16 +17,16 @@ func TestPlatformIsALabelOnlyAmongSeveralProcessors(t *testing.T) {
 	}
 
 	for name, c := range map[string]struct {
-		other swarm.Node
-		there []swarm.Service
-		kept  bool
+		other    swarm.Node
+		existing []swarm.Service
+		kept     bool
 	}{
-		"one processor":        {other: host("aarch64", swarm.NodeAvailabilityActive)},
+		"one architecture":     {other: host("aarch64", swarm.NodeAvailabilityActive)},
 		"a witness of another": {other: host("x86_64", swarm.NodeAvailabilityDrain)},
-		"two processors":       {other: host("x86_64", swarm.NodeAvailabilityActive), kept: true},
-		"its host is drained":  {other: host("x86_64", swarm.NodeAvailabilityDrain), there: []swarm.Service{{Spec: job()}}, kept: true},
+		"two architectures":    {other: host("x86_64", swarm.NodeAvailabilityActive), kept: true},
+		"its host is drained":  {other: host("x86_64", swarm.NodeAvailabilityDrain), existing: []swarm.Service{{Spec: job()}}, kept: true},
 	} {
-		s := &stackState{nodes: []swarm.Node{host("aarch64", swarm.NodeAvailabilityActive), c.other}, services: c.there}
+		s := &stackState{nodes: []swarm.Node{host("aarch64", swarm.NodeAvailabilityActive), c.other}, services: c.existing}
 		s.localNodeID, s.nodes[0].ID = "self", "self"
 
 		spec := job()

@@ -13,11 +13,12 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/failure"
 )
 
-// progress shows a rollout: on a terminal as one live line for each service, and otherwise as a line for each change.
+// progress displays a rollout. On a terminal each service has a live line, which is redrawn in place. Otherwise each
+// change of a service's status is printed as a new line.
 type progress struct {
 	out, err io.Writer
 	paint    func(color, text string) string
-	size     func() (height, width uint) // nil for plain lines
+	size     func() (height, width uint) // the terminal's size; nil if there are no live lines
 
 	lines         []*progressLine
 	drawn         []string // the live lines that are on the screen
@@ -25,87 +26,108 @@ type progress struct {
 	rollingBack   bool
 }
 
-// progressLine is one service in one direction of a rollout.
+// progressLine is the state of one service, during either the rollout or its rollback.
 type progressLine struct {
 	api.ServiceProgress
 	began        time.Time
 	elapsed      time.Duration
-	failureShown bool // its failure
+	failureShown bool
 }
 
 func newProgress(c *console.Console, plain bool) *progress {
 	p := &progress{out: c.Out, err: c.Err, paint: c.Paint}
-	if _, width := c.Out.GetTtySize(); !plain && width > 0 && os.Getenv("TERM") != "dumb" {
+	_, width := c.Out.GetTtySize()
+	canRedraw := width > 0 && os.Getenv("TERM") != "dumb"
+	if canRedraw && !plain {
 		p.size = c.Out.GetTtySize
 	}
 	return p
 }
 
-func (p *progress) show(r *api.StackRollout, now time.Time) {
+// show displays the latest state of a rollout.
+func (p *progress) show(rollout *api.StackRollout, now time.Time) {
 	if !p.rollingBack {
-		p.update(r.Services, now)
+		p.update(rollout.Services, now)
 	}
 
-	for ; p.warningsShown < len(r.Warnings); p.warningsShown++ {
-		p.printAbove(func() { fmt.Fprintln(p.err, "WARNING:", console.Printable(r.Warnings[p.warningsShown])) })
+	for p.warningsShown < len(rollout.Warnings) {
+		p.printAbove("WARNING: " + console.Printable(rollout.Warnings[p.warningsShown]) + "\n")
+		p.warningsShown++
 	}
 
-	if back := r.State == api.ReleaseRollingBack || r.State == api.ReleaseRolledBack || r.UndoError != ""; back && !p.rollingBack {
-		p.rollingBack, p.lines, p.drawn = true, nil, nil
+	hasRollback := rollout.State == api.ReleaseRollingBack || rollout.State == api.ReleaseRolledBack || rollout.UndoError != ""
+	if hasRollback && !p.rollingBack {
+		// Leave the rollout's lines on the screen, and start new lines below them.
+		p.rollingBack = true
+		p.lines = nil
+		p.drawn = nil
 		fmt.Fprintln(p.out, "Rolling back")
 	}
 	if p.rollingBack {
-		p.update(r.Undone, now)
+		p.update(rollout.Undone, now)
 	}
 }
 
 func (p *progress) update(services []api.ServiceProgress, now time.Time) {
-	for _, v := range services {
-		i := slices.IndexFunc(p.lines, func(l *progressLine) bool { return l.Service == v.Service })
-		if i < 0 && v.Action == api.ActionKeep && (v.Done || v.Status == "") {
+	for _, state := range services {
+		line := p.lineFor(state)
+		if line == nil {
 			continue
 		}
-		if i < 0 {
-			i, p.lines = len(p.lines), append(p.lines, &progressLine{})
-		}
 
-		l := p.lines[i]
-		v.Status = console.Printable(v.Status) // it may quote a health check
-		if p.size == nil && v.Status != l.Status && v.Status != "" {
-			fmt.Fprintf(p.out, "%s: %s\n", v.Service, v.Status)
+		state.Status = console.Printable(state.Status) // the status may quote the output of a health check
+		hasNewStatus := state.Status != line.Status && state.Status != ""
+		if p.size == nil && hasNewStatus {
+			fmt.Fprintf(p.out, "%s: %s\n", state.Service, state.Status)
 		}
-		l.update(v, now)
+		line.update(state, now)
 
-		if f := v.Failure; f != nil && f.Host != "" && !l.failureShown {
-			l.failureShown = true
-			p.printAbove(func() {
-				fmt.Fprintf(p.err, "A replica of %s failed on %s: %s\n%s", v.Service, f.Host, console.Printable(f.Why), failure.Log(f.Log))
-			})
+		hasFailedReplica := state.Failure != nil && state.Failure.Host != ""
+		if hasFailedReplica && !line.failureShown {
+			line.failureShown = true
+			p.printAbove(fmt.Sprintf("A replica of %s failed on %s: %s\n%s",
+				state.Service, state.Failure.Host, console.Printable(state.Failure.Why), failure.Log(state.Failure.Log)))
 		}
 	}
 	p.draw()
 }
 
-// update notes a service's state. Its time runs from its turn until it is done.
-func (l *progressLine) update(v api.ServiceProgress, now time.Time) {
-	if v.Begun && l.began.IsZero() {
+// lineFor finds or adds a service's line. It returns nil for an unchanged service that has had nothing to report.
+func (p *progress) lineFor(state api.ServiceProgress) *progressLine {
+	for _, line := range p.lines {
+		if line.Service == state.Service {
+			return line
+		}
+	}
+	if state.Action == api.ActionKeep && (state.Done || state.Status == "") {
+		return nil
+	}
+
+	line := &progressLine{}
+	p.lines = append(p.lines, line)
+	return line
+}
+
+// update stores a service's state. The elapsed time runs from the start of the service's step until it is done or fails.
+func (l *progressLine) update(state api.ServiceProgress, now time.Time) {
+	if state.Begun && l.began.IsZero() {
 		l.began = now
 	}
-	if v.Begun && !l.Done && l.Failure == nil {
+	if state.Begun && !l.Done && l.Failure == nil {
 		l.elapsed = now.Sub(l.began)
 	}
-	l.ServiceProgress = v
+	l.ServiceProgress = state
 }
 
-// printAbove prints text that stays, in the place of the live lines.
-func (p *progress) printAbove(write func()) {
+// printAbove prints permanent text to p.err, and redraws the live lines below the text.
+func (p *progress) printAbove(text string) {
 	fmt.Fprint(p.out, eraseLines(len(p.drawn)))
 	p.drawn = nil
-	write()
+	fmt.Fprint(p.err, text)
 	p.draw()
 }
 
-// eraseLines returns the sequence that clears the last lines.
+// eraseLines returns the ANSI sequence that moves the cursor up by some lines and clears the screen from there.
 func eraseLines(lines int) string {
 	if lines == 0 {
 		return ""
@@ -113,7 +135,7 @@ func eraseLines(lines int) string {
 	return fmt.Sprintf("\x1b[%dF\x1b[J", lines)
 }
 
-// draw writes the live lines anew, if they have changed.
+// draw redraws the live lines if they have changed.
 func (p *progress) draw() {
 	if p.size == nil {
 		return
@@ -126,34 +148,41 @@ func (p *progress) draw() {
 	}
 }
 
-// render returns the live lines. The cursor cannot go back to one that has wrapped or left the screen, so they are cut, and
-// those that are done make room.
-func (p *progress) render(height, width int) (out []string) {
-	shown, names := slices.Clone(p.lines), 0
-	for len(shown) >= max(height, 2) {
-		i := max(slices.IndexFunc(shown, func(l *progressLine) bool { return l.Done }), 0)
-		shown = slices.Delete(shown, i, i+1)
-	}
-	for _, l := range shown {
-		names = max(names, len(l.Service))
+// render formats the live lines so that they fit the terminal. A line that wraps or scrolls away could not be redrawn.
+func (p *progress) render(height, width int) (rendered []string) {
+	visible := slices.Clone(p.lines)
+	for len(visible) >= max(height, 2) {
+		// Hide the first finished service, or else the first service.
+		i := max(slices.IndexFunc(visible, func(l *progressLine) bool { return l.Done }), 0)
+		visible = slices.Delete(visible, i, i+1)
 	}
 
-	for _, l := range shown {
-		mark, elapsed := " ", ""
-		if l.Failure != nil {
-			mark = p.paint(console.Red, "✘")
-		} else if l.Done {
-			mark = p.paint(console.Green, "✔")
-		}
-		if l.Begun {
-			elapsed = fmt.Sprintf("%.1fs", l.elapsed.Seconds())
-		}
-
-		text := []rune(fmt.Sprintf("%-*s %7s  %s", names, l.Service, elapsed, strings.Join(strings.Fields(l.Status), " ")))
-		if room := max(width-4, 1); len(text) > room {
-			text = append(text[:room-1], '…')
-		}
-		out = append(out, " "+mark+" "+strings.TrimRight(string(text), " ")+"\n")
+	nameWidth := 0
+	for _, line := range visible {
+		nameWidth = max(nameWidth, len(line.Service))
 	}
-	return out
+	for _, line := range visible {
+		rendered = append(rendered, p.renderLine(line, nameWidth, width))
+	}
+	return rendered
+}
+
+func (p *progress) renderLine(line *progressLine, nameWidth, width int) string {
+	mark := " "
+	if line.Failure != nil {
+		mark = p.paint(console.Red, "✘")
+	} else if line.Done {
+		mark = p.paint(console.Green, "✔")
+	}
+	elapsed := ""
+	if line.Begun {
+		elapsed = fmt.Sprintf("%.1fs", line.elapsed.Seconds())
+	}
+
+	status := strings.Join(strings.Fields(line.Status), " ")
+	text := []rune(fmt.Sprintf("%-*s %7s  %s", nameWidth, line.Service, elapsed, status))
+	if maxLen := max(width-4, 1); len(text) > maxLen {
+		text = append(text[:maxLen-1], '…')
+	}
+	return " " + mark + " " + strings.TrimRight(string(text), " ") + "\n"
 }

@@ -18,145 +18,192 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// pullPolicy returns when a service's image is pulled. The flag does not apply to one that only a build can make.
-func (o options) pullPolicy(s composefile.Service) string {
-	if s.Pull == types.PullPolicyBuild {
-		return types.PullPolicyNever
+// pullPolicy returns a service's effective pull policy: the value of --pull, or else the policy in the compose files.
+func (o options) pullPolicy(service composefile.Service) string {
+	if service.Pull == types.PullPolicyBuild {
+		return types.PullPolicyNever // only a build can produce the image, so --pull does not apply
 	}
-	return cmp.Or(o.pull, s.Pull)
+	return cmp.Or(o.pull, service.Pull)
 }
 
-// usesPublishedImage reports whether a service that could be built runs an image from elsewhere. As with compose, a pull policy puts such
-// an image first, and a pull that fails is no error. A deploy's own build is never left out of date, though.
-func (i *imageResolver) usesPublishedImage(ctx context.Context, s composefile.Service) (bool, error) {
-	if i.forceBuild || s.Pull == types.PullPolicyBuild || i.pullPolicy(s) == "" {
+// usesPublishedImage reports whether a service with a build section should run an existing image instead, and pulls that
+// image if necessary. As in docker compose, an explicit pull policy gives such an image precedence over the build.
+func (r *imageResolver) usesPublishedImage(ctx context.Context, service composefile.Service) (bool, error) {
+	policy := r.pullPolicy(service)
+	mustBuild := r.forceBuild || service.Pull == types.PullPolicyBuild
+	if mustBuild || policy == "" {
 		return false, nil
 	}
 
-	failed := i.pullIfDue(ctx, s)
-	ref, img, err := i.selectImage(ctx, s)
+	pullErr := r.pullIfDue(ctx, service)
+	ref, img, err := r.selectImage(ctx, service)
 	if err != nil {
 		return false, err
 	}
-	if failed == nil && img == nil && image.DigestOf(ref) == "" && i.pullPolicy(s) != types.PullPolicyNever {
-		if img, failed = i.pullIfMissing(ctx, s, ref); i.dryRun {
+	isMissing := img == nil && image.DigestOf(ref) == ""
+	if pullErr == nil && isMissing && policy != types.PullPolicyNever {
+		img, pullErr = r.pullIfMissing(ctx, service, ref)
+		if r.dryRun {
 			return false, nil
 		}
 	}
-	if failed != nil {
-		if err := i.preflight(); err != nil { // it is not the pull that has failed
+	if pullErr != nil {
+		// The error may come from the preflight check rather than from the pull, and then stops the deploy.
+		if err := r.preflight(); err != nil {
 			return false, err
 		}
-		i.console.Warn([]string{failed.Error()})
+		// As in docker compose, a failed pull is only a warning, because the image can still be built.
+		r.console.Warn([]string{pullErr.Error()})
 	}
 
+	// An image that an earlier deploy has built does not count, or it would never be rebuilt after an edit.
 	ref = pinnedRef(ref, img)
-	return image.DigestOf(ref) != "" && !i.wasBuilt(ref), ctx.Err()
+	return image.DigestOf(ref) != "" && !r.wasBuilt(ref), ctx.Err()
 }
 
-// pullIfDue brings the registry's current image, if a service's policy wants that. It goes by the digest, so the tag stays until the
-// release has succeeded.
-func (i *imageResolver) pullIfDue(ctx context.Context, s composefile.Service) error {
-	tag := fullRef(s.Spec.TaskTemplate.ContainerSpec.Image)
-	if _, has := i.resolved[tag]; has || i.registryQueried[tag] || image.DigestOf(tag) != "" || image.IsID(tag) {
+// pullIfDue fetches the registry's current image for a service's tag, if the pull policy calls for a refresh. It records
+// the image in r.resolved.
+func (r *imageResolver) pullIfDue(ctx context.Context, service composefile.Service) error {
+	tag := fullRef(imageOf(service.Spec))
+	if isPinned(tag) || r.isHandled(tag) {
 		return nil
 	}
 
-	old, err := i.inspect(ctx, tag)
-	if err != nil || !isPullDue(i.pullPolicy(s), old) {
+	img, err := r.inspect(ctx, tag)
+	if err != nil {
 		return err
 	}
-	i.registryQueried[tag] = true
-	if pulls, err := i.announce("pull", s.Spec.TaskTemplate.ContainerSpec.Image); !pulls {
+	if !isPullDue(r.pullPolicy(service), img) {
+		return nil
+	}
+	r.registryQueried[tag] = true
+	if err := r.announce("pull", imageOf(service.Spec)); err != nil {
 		return err
 	}
+	if r.dryRun {
+		return nil
+	}
 
-	var b resolvedImage
-	if b.Ref, err = i.resolveInRegistry(ctx, tag); err != nil || i.wasBuilt(b.Ref) { // a host's image stands in for a registry that lacks it
+	latest, err := r.resolveInRegistry(ctx, tag)
+	if err != nil {
 		return err
 	}
-
-	if b.local = old; old != nil && pinnedRef(tag, old) == b.Ref && i.matchesPlatform(old, tag, s.Platform) {
-		_, err = i.client.ImageTag(withManagedHeader(ctx), client.ImageTagOptions{Source: tag, Target: tag}) // which begins the next interval
-	} else if err = i.reserve(ctx, b.Ref); err == nil {
-		b.local, err = i.download(ctx, b.Ref, s.Platform, false)
+	if r.wasBuilt(latest) {
+		// If the registry lacks a tag, the daemon responds with a host's image. Here that is the stack's own build.
+		return nil
 	}
 
-	if err == nil {
-		i.resolved[tag] = b
+	isUpToDate := img != nil && pinnedRef(tag, img) == latest && r.matchesPlatform(img, tag, service.Platform)
+	if isUpToDate {
+		// Tagging the image again updates its LastTagTime, which starts the policy's next interval.
+		if _, err := r.client.ImageTag(withManagedHeader(ctx), client.ImageTagOptions{Source: tag, Target: tag}); err != nil {
+			return err
+		}
+	} else {
+		// Pull by digest, so that the tag does not move until the release has succeeded.
+		if err := r.reserve(ctx, latest); err != nil {
+			return err
+		}
+		if img, err = r.download(ctx, latest, service.Platform, false); err != nil {
+			return err
+		}
 	}
-	return err
+
+	r.resolved[tag] = resolvedImage{ReleaseImage: api.ReleaseImage{Ref: latest}, local: img}
+	return nil
 }
 
-// isPullDue reports whether a pull policy wants another look at the registry. img is nil if this host lacks the tag.
+// isHandled reports whether this deploy has already built a tag or looked it up in the registry, or would have without
+// --dry-run.
+func (r *imageResolver) isHandled(tag string) bool {
+	_, isResolved := r.resolved[tag]
+	return isResolved || r.registryQueried[tag]
+}
+
+// isPullDue reports whether a pull policy is "always", or is an interval such as "daily" that has passed since img was
+// tagged. img is nil if the daemon lacks the tag.
 func isPullDue(policy string, img *mobyimage.InspectResponse) bool {
+	if policy == types.PullPolicyAlways {
+		return true
+	}
+
 	var config types.ServiceConfig
 	config.PullPolicy = policy
-	_, interval, _ := config.GetPullPolicy() // the files' schema has checked it
-
-	return policy == types.PullPolicyAlways || interval > 0 && img != nil && time.Since(img.Metadata.LastTagTime).Abs() > interval
+	_, interval, _ := config.GetPullPolicy() // the compose schema has already validated the policy
+	return interval > 0 && img != nil && time.Since(img.Metadata.LastTagTime).Abs() > interval
 }
 
-// resolveInRegistry pins a tag to the registry's image.
-func (i *imageResolver) resolveInRegistry(ctx context.Context, ref string) (string, error) {
+// resolveInRegistry returns ref with the digest that its tag has in the registry. It pulls nothing.
+func (r *imageResolver) resolveInRegistry(ctx context.Context, ref string) (string, error) {
 	if image.DigestOf(ref) != "" {
 		return ref, nil
 	}
 
-	auth, err := command.RetrieveAuthTokenFromImage(i.console.Usable(), ref)
+	auth, err := command.RetrieveAuthTokenFromImage(r.console.Usable(), ref)
 	if err != nil {
 		return "", err
 	}
-	r, err := i.client.DistributionInspect(ctx, image.TagOf(ref), client.DistributionInspectOptions{EncodedRegistryAuth: auth})
+	resp, err := r.client.DistributionInspect(ctx, image.TagOf(ref), client.DistributionInspectOptions{EncodedRegistryAuth: auth})
 	if err != nil {
 		return "", fmt.Errorf("pull %s: %w", ref, err)
 	}
-	return image.TagOf(ref) + "@" + r.Descriptor.Digest.String(), nil
+	return image.TagOf(ref) + "@" + resp.Descriptor.Digest.String(), nil
 }
 
-// pullIfMissing returns an image, and pulls it if it is not here. In a dry run it may return nil.
-func (i *imageResolver) pullIfMissing(ctx context.Context, s composefile.Service, ref string) (*mobyimage.InspectResponse, error) {
-	named := s.Spec.TaskTemplate.ContainerSpec.Image
-	_, fresh := i.resolved[fullRef(named)]
-
-	img, err := i.inspect(ctx, ref)
-	if err != nil || img != nil && i.matchesPlatform(img, ref, s.Platform) || i.dryRun && (fresh || i.registryQueried[fullRef(named)]) {
-		return img, err
-	}
-
-	if i.pullPolicy(s) == types.PullPolicyNever && ref == named {
-		return nil, fmt.Errorf("image %s is not on this host, and is not to be pulled: build, load or pull it first", ref)
-	}
-	if pulls, err := i.announce("pull", ref); !pulls {
+// pullIfMissing returns the image ref, and pulls it if the daemon lacks it for the service's platform. In a dry run the
+// result may be nil.
+func (r *imageResolver) pullIfMissing(ctx context.Context, service composefile.Service, ref string) (*mobyimage.InspectResponse, error) {
+	img, err := r.inspect(ctx, ref)
+	if err != nil {
 		return nil, err
 	}
-	return i.download(ctx, fullRef(ref), s.Platform, false)
+	if img != nil && r.matchesPlatform(img, ref, service.Platform) {
+		return img, nil
+	}
+
+	refInFiles := imageOf(service.Spec)
+	if r.dryRun && r.isHandled(fullRef(refInFiles)) {
+		return img, nil // a real run would have the image by now
+	}
+	if r.pullPolicy(service) == types.PullPolicyNever && ref == refInFiles {
+		return nil, fmt.Errorf("image %s is not on this host, and is not to be pulled: build, load or pull it first", ref)
+	}
+
+	if err := r.announce("pull", ref); err != nil {
+		return nil, err
+	}
+	if r.dryRun {
+		return nil, nil
+	}
+	return r.download(ctx, fullRef(ref), service.Platform, false)
 }
 
-// download fetches an image and returns it. Without a platform, that is this host's if the image has it, or else another host's.
-func (i *imageResolver) download(ctx context.Context, ref, platform string, quiet bool) (*mobyimage.InspectResponse, error) {
-	err := i.pull(ctx, ref, platform, quiet)
+// download pulls and inspects an image. If platform is empty, it tries the daemon's own platform first, and then the
+// platforms of the other hosts.
+func (r *imageResolver) download(ctx context.Context, ref, platform string, quiet bool) (*mobyimage.InspectResponse, error) {
+	err := r.pull(ctx, ref, platform, quiet)
 	if err == nil {
-		return i.inspectNew(ctx, ref)
+		return r.inspectNew(ctx, ref)
 	}
 
 	if platform == "" {
-		if foreign := i.downloadForOtherPlatform(ctx, ref); foreign != "" {
-			return i.inspectNew(ctx, foreign)
+		if pinned := r.downloadForOtherPlatform(ctx, ref); pinned != "" {
+			return r.inspectNew(ctx, pinned)
 		}
 	}
 	return nil, err
 }
 
-func (i *imageResolver) pull(ctx context.Context, ref, platform string, quiet bool) error {
-	o := imagecli.PullOptions{Platform: platform, Out: i.console.Out, Quiet: quiet || !i.console.Out.IsTerminal()}
-	if err := imagecli.Pull(withManagedHeader(ctx), i.client, i.console, ref, o); err != nil {
+func (r *imageResolver) pull(ctx context.Context, ref, platform string, quiet bool) error {
+	opts := imagecli.PullOptions{Platform: platform, Out: r.console.Out, Quiet: quiet || !r.console.Out.IsTerminal()}
+	if err := imagecli.Pull(withManagedHeader(ctx), r.client, r.console, ref, opts); err != nil {
 		return fmt.Errorf("pull %s: %w", api.ShortImage(ref), err)
 	}
 	return nil
 }
 
-// withManagedHeader returns the context for a request whose image is the deploy's, and goes when no release needs it.
+// withManagedHeader marks the image of a pull or tag request as managed: the daemon removes the image once no release
+// needs it.
 func withManagedHeader(ctx context.Context) context.Context {
 	return console.WithHeader(ctx, api.ManagedHeader, "1")
 }

@@ -17,99 +17,125 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 )
 
-// existingVolumes returns which of the volumes exist. It asks other hosts only for those that no replica is bound to.
-func (d *deployer) existingVolumes(ctx context.Context, s *stackState, volumes []composefile.Volume) (map[string]bool, error) {
+// existingVolumes returns a set of names that includes each of the volumes that exists in the cluster. It asks hosts only
+// about volumes without a binding, which is the cluster's record of the host that has a replica's volume.
+func (d *deployer) existingVolumes(ctx context.Context, stack *stackState, volumes []composefile.Volume) (map[string]bool, error) {
 	exists := map[string]bool{}
-	for _, b := range s.bindings {
-		exists[b.Volume] = true
+	for _, binding := range stack.bindings {
+		exists[binding.Volume] = true
 	}
-	if !slices.ContainsFunc(volumes, func(v composefile.Volume) bool { return !exists[v.Name] }) {
+	hasUnbound := slices.ContainsFunc(volumes, func(v composefile.Volume) bool { return !exists[v.Name] })
+	if !hasUnbound {
 		return exists, nil
 	}
 
-	here, err := d.client.VolumeList(ctx, client.VolumeListOptions{})
+	local, err := d.client.VolumeList(ctx, client.VolumeListOptions{})
 	if err != nil {
 		return nil, err
 	}
-	for _, v := range here.Items {
+	for _, v := range local.Items {
 		exists[v.Name] = true
 	}
 
 	for _, v := range volumes {
-		for _, n := range s.nodes {
-			host := n.Description.Hostname
-			fills := v.Host == host // an interrupted deploy may have done so
-			if exists[v.Name] || n.ID == s.localNodeID || !fills && (!v.External || n.Status.State != swarm.NodeStateReady) {
-				continue
-			}
-
-			cl, err := d.clientOn(s, host)
-			if err == nil {
-				_, err = cl.VolumeInspect(ctx, v.Name, client.VolumeInspectOptions{})
-			}
-			if exists[v.Name] = err == nil; fills && err != nil && !errdefs.IsNotFound(err) {
-				return nil, fmt.Errorf("look for volume %s on %s: %w", v.Name, host, err)
-			}
+		if exists[v.Name] {
+			continue
+		}
+		exists[v.Name], err = d.existsOnOtherHost(ctx, stack, v)
+		if err != nil {
+			return nil, err
 		}
 	}
 	return exists, nil
 }
 
-func (d *deployer) clientOn(s *stackState, host string) (*client.Client, error) {
-	if s.node(host).ID == s.localNodeID {
+// existsOnOtherHost looks for a volume on the hosts that the client is not connected to.
+func (d *deployer) existsOnOtherHost(ctx context.Context, stack *stackState, v composefile.Volume) (bool, error) {
+	for _, node := range stack.nodes {
+		host := node.Description.Hostname
+		// An interrupted deploy may have seeded the volume on v.Host. An external volume may be on any host.
+		isSeedHost := v.Host == host
+		mayHaveVolume := isSeedHost || (v.External && node.Status.State == swarm.NodeStateReady)
+		if node.ID == stack.localNodeID || !mayHaveVolume {
+			continue
+		}
+
+		hostClient, err := d.clientOn(stack, host)
+		if err == nil {
+			_, err = hostClient.VolumeInspect(ctx, v.Name, client.VolumeInspectOptions{})
+		}
+		if err == nil {
+			return true, nil
+		}
+		if isSeedHost && !errdefs.IsNotFound(err) {
+			return false, fmt.Errorf("look for volume %s on %s: %w", v.Name, host, err)
+		}
+	}
+	return false, nil
+}
+
+// clientOn returns a client for the daemon on the named host.
+func (d *deployer) clientOn(stack *stackState, host string) (*client.Client, error) {
+	if stack.node(host).ID == stack.localNodeID {
 		return d.client, nil
 	}
 	return d.console.ClientOn(host)
 }
 
-// resource is something that a deploy creates before its services.
+// resource is a network, volume, secret or config that a deploy must create before the services.
 type resource struct {
-	description string // for the plan; empty if the services' changes say it all
+	// description is shown in the plan. It is empty for secrets and configs, which show up as changes of services.
+	description string
 	create      func(context.Context) error
 }
 
-// missingResources returns what an application needs and the stack lacks. Creating a resource adds it to the stack.
-func (d *deployer) missingResources(s *stackState, app *composefile.Application, volumes map[string]bool) (out []resource) {
+// missingResources returns the resources that the application needs and the cluster lacks. Creating a network, secret
+// or config also adds it to stack.
+func (d *deployer) missingResources(stack *stackState, app *composefile.Application, volumeExists map[string]bool) []resource {
+	var missing []resource
+	add := func(description string, create func(context.Context) error) {
+		missing = append(missing, resource{description: description, create: create})
+	}
+
 	for _, n := range app.Networks {
-		if s.network(n.Name) == nil {
-			out = append(out, resource{"network " + n.Name, func(ctx context.Context) error { return d.createNetwork(ctx, s, n) }})
+		if stack.network(n.Name) == nil {
+			add("network "+n.Name, func(ctx context.Context) error { return d.createNetwork(ctx, stack, n) })
 		}
 	}
-
 	for _, v := range app.Volumes {
-		if v.Seed != nil && !volumes[v.Name] {
-			out = append(out, resource{"volume " + v.Name + " from " + v.Path, func(ctx context.Context) error { return d.seedVolume(ctx, s, v) }})
+		if v.Seed != nil && !volumeExists[v.Name] {
+			add("volume "+v.Name+" from "+v.Path, func(ctx context.Context) error { return d.seedVolume(ctx, stack, v) })
 		}
 	}
-
 	for _, spec := range app.Secrets {
-		if s.secret(spec.Name) == nil {
-			out = append(out, resource{create: func(ctx context.Context) error { return d.createSecret(ctx, s, spec) }})
+		if stack.secret(spec.Name) == nil {
+			add("", func(ctx context.Context) error { return d.createSecret(ctx, stack, spec) })
 		}
 	}
-
 	for _, spec := range app.Configs {
-		if s.config(spec.Name) == nil {
-			out = append(out, resource{create: func(ctx context.Context) error { return d.createConfig(ctx, s, spec) }})
+		if stack.config(spec.Name) == nil {
+			add("", func(ctx context.Context) error { return d.createConfig(ctx, stack, spec) })
 		}
 	}
-	return out
+	return missing
 }
 
-func (d *deployer) createNetwork(ctx context.Context, s *stackState, n composefile.Network) error {
-	r, err := d.client.NetworkCreate(ctx, n.Name, n.Options)
+func (d *deployer) createNetwork(ctx context.Context, stack *stackState, n composefile.Network) error {
+	resp, err := d.client.NetworkCreate(ctx, n.Name, n.Options)
 	if err != nil {
 		return fmt.Errorf("create network %s: %w", n.Name, err)
 	}
 
-	d.console.Warn(r.Warning)
-	s.networks = append(s.networks, network.Summary{Network: network.Network{ID: r.ID, Name: n.Name, Labels: n.Options.Labels}})
+	d.console.Warn(resp.Warning)
+	created := network.Network{ID: resp.ID, Name: n.Name, Labels: n.Options.Labels}
+	stack.networks = append(stack.networks, network.Summary{Network: created})
 	return nil
 }
 
-// seedVolume fills a new volume. An import that fails leaves none, so the next deploy starts over.
-func (d *deployer) seedVolume(ctx context.Context, s *stackState, v composefile.Volume) error {
-	cl, err := d.clientOn(s, v.Host)
+// seedVolume creates a volume with a copy of the project's files at v.Path. A failed import leaves no volume behind, so
+// the next deploy starts over.
+func (d *deployer) seedVolume(ctx context.Context, stack *stackState, v composefile.Volume) error {
+	hostClient, err := d.clientOn(stack, v.Host)
 	if err != nil {
 		return err
 	}
@@ -118,34 +144,35 @@ func (d *deployer) seedVolume(ctx context.Context, s *stackState, v composefile.
 	defer r.Close()
 	go func() { w.CloseWithError(v.Seed(w)) }()
 
-	if err := clusterapi.New(cl).VolumeImport(ctx, v.Name, v.Labels(), d.console.WithProgress(r)); err != nil {
+	if err := clusterapi.New(hostClient).VolumeImport(ctx, v.Name, v.Labels(), d.console.WithProgress(r)); err != nil {
 		return fmt.Errorf("copy %s to volume %s: %w", v.Path, v.Name, err)
 	}
 	return nil
 }
 
-func (d *deployer) createSecret(ctx context.Context, s *stackState, spec swarm.SecretSpec) error {
+func (d *deployer) createSecret(ctx context.Context, stack *stackState, spec swarm.SecretSpec) error {
 	spec.Labels = withFileRole(spec.Labels)
-	r, err := d.client.SecretCreate(ctx, client.SecretCreateOptions{Spec: spec})
+	resp, err := d.client.SecretCreate(ctx, client.SecretCreateOptions{Spec: spec})
 	if err != nil {
 		return fmt.Errorf("create secret %s: %w", spec.Name, err)
 	}
 
-	s.secrets = append(s.secrets, swarm.Secret{ID: r.ID, Spec: spec})
+	stack.secrets = append(stack.secrets, swarm.Secret{ID: resp.ID, Spec: spec})
 	return nil
 }
 
-func (d *deployer) createConfig(ctx context.Context, s *stackState, spec swarm.ConfigSpec) error {
+func (d *deployer) createConfig(ctx context.Context, stack *stackState, spec swarm.ConfigSpec) error {
 	spec.Labels = withFileRole(spec.Labels)
-	r, err := d.client.ConfigCreate(ctx, client.ConfigCreateOptions{Spec: spec})
+	resp, err := d.client.ConfigCreate(ctx, client.ConfigCreateOptions{Spec: spec})
 	if err != nil {
 		return fmt.Errorf("create config %s: %w", spec.Name, err)
 	}
 
-	s.configs = append(s.configs, swarm.Config{ID: r.ID, Spec: spec})
+	stack.configs = append(stack.configs, swarm.Config{ID: resp.ID, Spec: spec})
 	return nil
 }
 
+// withFileRole returns a copy of labels that marks a secret or config as created by a deploy from a project's file.
 func withFileRole(labels map[string]string) map[string]string {
 	out := map[string]string{api.LabelDeploy: api.RoleFile}
 	maps.Copy(out, labels)

@@ -4,189 +4,147 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net"
 	"slices"
-	"strconv"
 	"strings"
 	"text/tabwriter"
 
-	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/route"
 )
 
-// showPlan prints what a deploy will do. skipped are the builds and pulls that a dry run has left out.
-func (d *deployer) showPlan(stack string, p api.StackPlan, skipped []string, resources []resource, notes []string) {
+// showPlan prints the changes that a deploy will make. skipped lists the builds and pulls that a dry run has skipped.
+func (d *deployer) showPlan(stackName string, plan api.StackPlan, skipped []string, resources []resource, notes []string) {
 	out := d.console.Out
-	if !hasChanges(p) && len(skipped) == 0 && len(d.scheduleChanges) == 0 {
-		fmt.Fprintf(out, "Plan for %s: no changes\n", stack)
+	if !hasChanges(plan) && len(skipped) == 0 && len(d.scheduleChanges) == 0 {
+		fmt.Fprintf(out, "Plan for %s: no changes\n", stackName)
 	} else {
-		fmt.Fprintf(out, "Plan for %s:\n", stack)
-		d.showSteps(p, skipped, resources)
+		fmt.Fprintf(out, "Plan for %s:\n", stackName)
+		d.showSteps(plan, skipped, resources)
 	}
 
-	for _, note := range slices.Concat(notes, p.Notes) {
+	for _, note := range slices.Concat(notes, plan.Notes) {
 		fmt.Fprintln(out, "Note:", note)
 	}
 }
 
-func (d *deployer) showSteps(p api.StackPlan, skipped []string, resources []resource) {
+// showSteps prints a line for each image, resource, snapshot schedule and service of a plan.
+func (d *deployer) showSteps(plan api.StackPlan, skipped []string, resources []resource) {
 	out := d.console.Out
-	for _, what := range skipped {
-		verb, ref, _ := strings.Cut(what, " ")
+	for _, work := range skipped {
+		verb, ref, _ := strings.Cut(work, " ")
 		fmt.Fprintf(out, "  %-8s image %s, and update its services if it changes\n", verb, ref)
 	}
-	for _, r := range resources {
-		if r.description != "" {
-			fmt.Fprintf(out, "  %-8s %s\n", api.ActionCreate, r.description)
+	for _, resource := range resources {
+		if resource.description != "" {
+			fmt.Fprintf(out, "  %-8s %s\n", api.ActionCreate, resource.description)
 		}
 	}
-	for _, name := range p.Empty {
+	for _, name := range plan.Empty {
 		fmt.Fprintf(out, "  %-8s volume %s (empty)\n", api.ActionCreate, name)
 	}
 
-	for _, c := range d.scheduleChanges {
+	for _, change := range d.scheduleChanges {
 		verb := api.ActionCreate
-		if c.Ends() {
+		if change.Ends() {
 			verb = api.ActionRemove
-		} else if c.Replaces {
+		} else if change.Replaces {
 			verb = api.ActionUpdate
 		}
-		fmt.Fprintf(out, "  %-8s %s\n", verb, c)
+		fmt.Fprintf(out, "  %-8s %s\n", verb, change)
 	}
 
-	for _, st := range p.Steps {
-		fmt.Fprintf(out, "  %-8s service %s\n", st.Action, st.Service)
-		for _, why := range st.Why {
-			fmt.Fprintf(out, "             %s\n", why)
+	for _, step := range plan.Steps {
+		fmt.Fprintf(out, "  %-8s service %s\n", step.Action, step.Service)
+		for _, reason := range step.Why {
+			fmt.Fprintf(out, "             %s\n", reason)
 		}
 	}
 }
 
-// showAddresses prints where the stack's services answer.
-func (d *deployer) showAddresses(s *stackState) {
-	services := s.ownServices()
+// showResult prints the summary of a successful deploy: the stack's state, its published ports, and warnings.
+func (d *deployer) showResult(ctx context.Context, stack *stackState, rollout *api.StackRollout, changed bool) {
+	// A rollout that repeats the current release has succeeded before.
+	current := stack.Current()
+	repeatsCurrent := current != nil && current.Number == rollout.Release
+	if rollout.State.Ended() || repeatsCurrent {
+		fmt.Fprintln(d.console.Out, resultMessage(stack.name, changed, d.unappliedCount))
+	} else {
+		fmt.Fprintf(d.console.Out, "%s is running. The cluster is still verifying release %d, and rolls it back if a replica fails.%s\n",
+			stack.name, rollout.Release, unappliedReminder(d.unappliedCount))
+	}
+
+	if changed {
+		if err := d.refresh(ctx, stack); err != nil {
+			return // the deploy has succeeded all the same
+		}
+	}
+	for _, service := range stack.ownServices() {
+		d.deployed = append(d.deployed, service.Spec) // for showRoutes
+	}
+	d.showAddresses(stack)
+	d.console.Warn(taskWarnings(stack))
+}
+
+// resultMessage returns a deploy's closing sentence. unapplied is the number of warnings about parts of the compose
+// files that are not in effect. With such warnings the stack is never called up to date.
+func resultMessage(stackName string, changed bool, unapplied int) string {
+	var state string
+	switch {
+	case changed:
+		state = "is deployed"
+	case unapplied == 0:
+		state = "is up to date"
+	default:
+		state = "is unchanged"
+	}
+	return stackName + " " + state + "." + unappliedReminder(unapplied)
+}
+
+func unappliedReminder(unapplied int) string {
+	switch unapplied {
+	case 0:
+		return ""
+	case 1:
+		return " Not all in its files is applied: see the warning above."
+	}
+	return fmt.Sprintf(" Not all in its files is applied: see the %d warnings above.", unapplied)
+}
+
+// showAddresses prints a table of the services' published ports.
+func (d *deployer) showAddresses(stack *stackState) {
+	services := stack.ownServices()
 	slices.SortFunc(services, func(a, b swarm.Service) int { return cmp.Compare(a.Spec.Name, b.Spec.Name) })
 
 	w := tabwriter.NewWriter(d.console.Out, 0, 0, 3, ' ', 0)
-	for _, v := range services {
-		for _, a := range s.addressesOf(&v) {
-			fmt.Fprintf(w, "  %s\t%s\t%s\n", v.Spec.Name, a, a.hosts)
+	for _, service := range services {
+		for _, a := range stack.addressesOf(&service) {
+			fmt.Fprintf(w, "  %s\t%s\t%s\n", service.Spec.Name, a, a.hosts)
 		}
 	}
 	w.Flush()
 }
 
-// showRoutes prints the addresses of the stack's routes, once they answer.
+// showRoutes waits until the HTTP routes of the deployed services respond, and prints their URLs.
 func (d *deployer) showRoutes(ctx context.Context) {
-	patience := route.Patience
+	timeout := route.Patience
 	if d.returnWhenReady {
-		patience = route.Haste
+		timeout = route.Haste
 	}
-	route.Await(ctx, d.cluster, d.console.Out, d.console.Err, d.deployed, patience)
+	route.Await(ctx, d.cluster, d.console.Out, d.console.Err, d.deployed, timeout)
 }
 
-func isDesired(t swarm.Task) bool {
-	return t.DesiredState != swarm.TaskStateShutdown && t.DesiredState != swarm.TaskStateRemove
-}
-
-// taskWarnings returns what is wrong with replicas that run, such as a port that some host could not open.
-func taskWarnings(s *stackState) (out []string) {
-	for _, v := range s.ownServices() {
-		for _, t := range s.tasksOf(&v) {
-			if t.Status.State == swarm.TaskStateRunning && isDesired(t) && t.Status.Err != "" {
-				out = append(out, v.Spec.Name+": "+t.Status.Err)
+// taskWarnings returns the errors of tasks that run nonetheless, such as a port that some host could not open.
+func taskWarnings(stack *stackState) (warnings []string) {
+	for _, service := range stack.ownServices() {
+		for _, task := range stack.tasksOf(&service) {
+			if isRunning(task) && task.Status.Err != "" {
+				warnings = append(warnings, service.Spec.Name+": "+task.Status.Err)
 			}
 		}
 	}
 
-	slices.Sort(out)
-	return slices.Compact(out)
-}
-
-// address is a run of ports on which a service answers.
-type address struct {
-	ip          string
-	first, last uint32
-	protocol    network.IPProtocol
-	hosts       string
-}
-
-func (a address) String() string {
-	ports := strconv.Itoa(int(a.first))
-	if a.last > a.first {
-		ports += "-" + strconv.Itoa(int(a.last))
-	}
-	if a.protocol != network.TCP {
-		ports += "/" + string(a.protocol)
-	}
-	return net.JoinHostPort(a.ip, ports)
-}
-
-// addressesOf returns where a service answers. The host that was asked stands for all.
-func (s *stackState) addressesOf(v *swarm.Service) []address {
-	var all []address
-	for _, p := range v.Endpoint.Ports {
-		if p.PublishMode != swarm.PortConfigPublishModeHost {
-			all = append(all, address{s.node(s.localNodeID).Status.Addr, p.PublishedPort, p.PublishedPort, p.Protocol, "and on every other host"})
-		}
-	}
-
-	for _, t := range s.tasksOf(v) {
-		if t.Status.State != swarm.TaskStateRunning || !isDesired(t) {
-			continue
-		}
-
-		host := s.node(t.NodeID)
-		for _, p := range t.Status.PortStatus.Ports {
-			if p.PublishMode == swarm.PortConfigPublishModeHost && isOpenOnAllAddresses(v, p) {
-				all = append(all, address{host.Status.Addr, p.PublishedPort, p.PublishedPort, p.Protocol, "on " + host.Description.Hostname})
-			}
-		}
-		all = append(all, boundPorts(t, host.Description.Hostname)...)
-	}
-	return mergePortRanges(all)
-}
-
-func isOpenOnAllAddresses(s *swarm.Service, open swarm.PortConfig) bool {
-	return slices.ContainsFunc(s.Endpoint.Spec.Ports, func(p swarm.PortConfig) bool {
-		return p.PublishMode == open.PublishMode && p.TargetPort == open.TargetPort && cmp.Or(p.Protocol, network.TCP) == open.Protocol
-	})
-}
-
-// boundPorts returns a task's ports that are open on one address.
-func boundPorts(t swarm.Task, host string) (out []address) {
-	o, _ := api.RunOptionsOf(t.Spec) // the daemon has accepted them
-	for port, bindings := range o.HostConfig.PortBindings {
-		for _, b := range bindings {
-			n, err := strconv.ParseUint(b.HostPort, 10, 16)
-			if err != nil || n == 0 { // the host has chosen
-				chosen := find(t.Status.PortStatus.Ports, func(p *swarm.PortConfig) bool { return p.TargetPort == uint32(port.Num()) })
-				if chosen == nil {
-					continue
-				}
-				n = uint64(chosen.PublishedPort)
-			}
-			out = append(out, address{b.HostIP.String(), uint32(n), uint32(n), port.Proto(), "on " + host + " only"})
-		}
-	}
-	return out
-}
-
-// mergePortRanges sorts addresses, and joins neighbouring ports into ranges.
-func mergePortRanges(all []address) (out []address) {
-	slices.SortFunc(all, func(a, b address) int {
-		return cmp.Or(cmp.Compare(a.hosts, b.hosts), cmp.Compare(a.ip, b.ip), cmp.Compare(a.protocol, b.protocol), cmp.Compare(a.first, b.first))
-	})
-
-	for _, a := range all {
-		if n := len(out) - 1; n >= 0 && out[n].ip == a.ip && out[n].protocol == a.protocol && out[n].hosts == a.hosts && out[n].last+1 >= a.first {
-			out[n].last = a.last
-		} else {
-			out = append(out, a)
-		}
-	}
-	return out
+	slices.Sort(warnings)
+	return slices.Compact(warnings)
 }

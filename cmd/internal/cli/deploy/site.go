@@ -7,21 +7,25 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 )
 
-// resolveSite returns where a project's stack is.
-func (d *deployer) resolveSite(project *composefile.Project, s *stackState) (site composefile.Site, err error) {
-	from := composefile.Caller{Host: s.node(s.localNodeID).Description.Hostname, Local: d.console.Local()}
+// resolveSite determines a stack's site: its home host, and the project's folder on that host. A compose file assumes a
+// single machine, and the home stands in for that machine, for example for bind mounts. This function gathers the facts
+// from which Project.Site decides.
+func (d *deployer) resolveSite(project *composefile.Project, stack *stackState) (composefile.Site, error) {
+	caller := composefile.Caller{Host: stack.localHostname(), Local: d.console.Local()}
 	if d.home != "" {
-		if from.Chosen = s.node(d.home).Description.Hostname; from.Chosen == "" {
-			return site, fmt.Errorf("--home: the cluster has no host %s: see minictl node ls", d.home)
+		caller.Chosen = stack.node(d.home).Description.Hostname
+		if caller.Chosen == "" {
+			return composefile.Site{}, fmt.Errorf("--home: the cluster has no host %s: see minictl node ls", d.home)
 		}
 	}
 
-	c := composefile.Cluster{Stack: s.Stack, Bindings: s.bindings}
-	for _, n := range s.nodes {
-		c.Hosts = append(c.Hosts, n.Description.Hostname)
+	cluster := composefile.Cluster{Stack: stack.Stack, Bindings: stack.bindings}
+	for _, node := range stack.nodes {
+		cluster.Hosts = append(cluster.Hosts, node.Description.Hostname)
 	}
-	for _, v := range s.ownServices() {
-		c.Services = append(c.Services, composefile.Deployed{Spec: v.Spec, Runs: slices.ContainsFunc(s.tasksOf(&v), isRunning)})
+	for _, service := range stack.ownServices() {
+		hasRunningTask := slices.ContainsFunc(stack.tasksOf(&service), isRunning)
+		cluster.Services = append(cluster.Services, composefile.Deployed{Spec: service.Spec, Runs: hasRunningTask})
 	}
-	return project.Site(c, from), nil
+	return project.Site(cluster, caller), nil
 }

@@ -17,24 +17,27 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// stackState is what the cluster holds, as far as one stackState depends on it.
+// stackState is the client's view of one stack, and of the cluster's objects that a deploy of the stack depends on.
 type stackState struct {
 	api.Stack
-	name     string
-	services []swarm.Service // of all stacks, since names and ports are shared
-	tasks    []swarm.Task    // of this stack
+	name        string
+	localNodeID string // the local host: the host of the daemon that the client talks to
+
+	services []swarm.Service // of all stacks, because names and ports are shared
+	tasks    []swarm.Task    // of this stack only
 	nodes    []swarm.Node
 	networks []network.Summary
 	secrets  []swarm.Secret
 	configs  []swarm.Config
-	bindings []api.Binding
+	bindings []api.Binding // say which host has each replica's volumes
 	copies   copyStatus
-	images   map[string]*mobyimage.InspectResponse // of this host, as far as they have been seen since the last has arrived, by fullRef
 
-	localNodeID string // the ID of the host that has told all this
+	// images caches inspections of the local host's images, by fullRef. Each build or pull empties the cache.
+	images map[string]*mobyimage.InspectResponse
 }
 
-// copyStatus is the daemon's answer about copies of volumes.
+// copyStatus is the daemon's stored response about the volumes' snapshot schedules. xcopies.Plan decides whether an
+// error matters.
 type copyStatus struct {
 	all []api.VolumeCopyStatus
 	err error
@@ -45,100 +48,128 @@ func (c copyStatus) VolumeCopyStatus(context.Context) ([]api.VolumeCopyStatus, e
 	return c.all, c.err
 }
 
-// prefetchStack begins to read a stack and its services' tags, so that the daemon works while the files are checked.
+// prefetchStack starts loading a stack and its services' images in the background, so that the daemon works while the
+// client validates the compose files.
 func (d *deployer) prefetchStack(ctx context.Context, name string) {
-	read := sync.OnceValues(func() (*stackState, error) {
-		s, err := d.loadStack(ctx, name)
+	load := sync.OnceValues(func() (*stackState, error) {
+		stack, err := d.loadStack(ctx, name)
 		if err != nil {
 			return nil, err
 		}
 
 		var tags []string
-		for _, v := range s.ownServices() {
-			tags = append(tags, image.TagOf(v.Spec.TaskTemplate.ContainerSpec.Image))
+		for _, service := range stack.ownServices() {
+			tags = append(tags, image.TagOf(imageOf(service.Spec)))
 		}
-		d.inspectAll(ctx, tags, s.images)
-		return s, nil
+		d.inspectAll(ctx, tags, stack.images)
+		return stack, nil
 	})
 
-	d.prefetched = map[string]func() (*stackState, error){name: read}
-	go read() //nolint:errcheck // nextRead gets it
+	d.prefetched = map[string]func() (*stackState, error){name: load}
+	go load() //nolint:errcheck // prefetchedOrLoadStack returns the error
 }
 
-// prefetchedOrLoadStack returns a stack's state as readAhead has found it, and from then on as it is.
+// prefetchedOrLoadStack returns the prefetched state at most once. Otherwise it loads the current state.
 func (d *deployer) prefetchedOrLoadStack(ctx context.Context, name string) (*stackState, error) {
-	if read := d.prefetched[name]; read != nil {
+	if load := d.prefetched[name]; load != nil {
 		d.prefetched = nil
-		return read()
+		return load()
 	}
 	return d.loadStack(ctx, name)
 }
 
-// loadStack reads a stack's state. The releases come before the rest: if hold finds them the same, no deploy has changed that.
+// loadStack loads a stack's state from the daemon.
 func (d *deployer) loadStack(ctx context.Context, name string) (*stackState, error) {
-	s := &stackState{name: name, images: map[string]*mobyimage.InspectResponse{}}
-	var info client.SystemInfoResult
-	var g errgroup.Group
-
-	g.Go(func() (err error) { info, err = d.client.Info(ctx, client.InfoOptions{}); return err })
-	stored, err := d.cluster.Stack(ctx, name)
-	if err := g.Wait(); err != nil {
+	// Load the releases before the other objects. If claim.hold later finds the same releases, no deploy can have
+	// changed those objects in between.
+	stack, err := d.loadReleases(ctx, name)
+	if err != nil {
 		return nil, err
 	}
-	if errdefs.IsNotFound(err) {
-		err = fmt.Errorf("the daemon on %s is too old to keep stacks: upgrade minictl on all hosts, or use the client of its release",
+
+	var g errgroup.Group
+	g.Go(func() error {
+		list, err := d.client.NetworkList(ctx, client.NetworkListOptions{})
+		stack.networks = list.Items
+		return err
+	})
+	g.Go(func() error {
+		list, err := d.client.SecretList(ctx, client.SecretListOptions{})
+		stack.secrets = list.Items
+		return err
+	})
+	g.Go(func() error {
+		list, err := d.client.ConfigList(ctx, client.ConfigListOptions{})
+		stack.configs = list.Items
+		return err
+	})
+	g.Go(func() (err error) {
+		stack.bindings, err = d.cluster.Bindings(ctx, nil)
+		return err
+	})
+	g.Go(func() error {
+		stack.copies.all, stack.copies.err = d.cluster.VolumeCopyStatus(ctx)
+		return nil
+	})
+	g.Go(func() error { return d.refresh(ctx, stack) })
+	return stack, g.Wait()
+}
+
+// loadReleases returns a state that has only the stack's own record, with its releases, and the local host's ID.
+func (d *deployer) loadReleases(ctx context.Context, name string) (*stackState, error) {
+	var info client.SystemInfoResult
+	var g errgroup.Group
+	g.Go(func() (err error) {
+		info, err = d.client.Info(ctx, client.InfoOptions{})
+		return err
+	})
+	record, err := d.cluster.Stack(ctx, name)
+	if infoErr := g.Wait(); infoErr != nil {
+		return nil, infoErr
+	}
+
+	if errdefs.IsNotFound(err) { // the endpoint is missing; an unknown stack would have an empty record
+		return nil, fmt.Errorf("the daemon on %s is too old to keep stacks: upgrade minictl on all hosts, or use the client of its release",
 			info.Info.Name)
 	}
 	if err != nil {
 		return nil, err
 	}
-	s.Stack, s.localNodeID = stored, info.Info.Swarm.NodeID
-
-	g.Go(func() error {
-		r, err := d.client.NetworkList(ctx, client.NetworkListOptions{})
-		s.networks = r.Items
-		return err
-	})
-	g.Go(func() error {
-		r, err := d.client.SecretList(ctx, client.SecretListOptions{})
-		s.secrets = r.Items
-		return err
-	})
-	g.Go(func() error {
-		r, err := d.client.ConfigList(ctx, client.ConfigListOptions{})
-		s.configs = r.Items
-		return err
-	})
-	g.Go(func() (err error) { s.bindings, err = d.cluster.Bindings(ctx, nil); return err })
-	g.Go(func() error { s.copies.all, s.copies.err = d.cluster.VolumeCopyStatus(ctx); return nil })
-	g.Go(func() error { return d.refresh(ctx, s) })
-	return s, g.Wait()
+	return &stackState{
+		Stack:       record,
+		name:        name,
+		localNodeID: info.Info.Swarm.NodeID,
+		images:      map[string]*mobyimage.InspectResponse{},
+	}, nil
 }
 
-// refresh reads the hosts, services and tasks again.
-func (d *deployer) refresh(ctx context.Context, s *stackState) error {
-	own := client.TaskListOptions{Filters: make(client.Filters).Add("label", api.LabelStack+"="+s.name)}
-
+// refresh loads the current nodes, services and tasks into stack.
+func (d *deployer) refresh(ctx context.Context, stack *stackState) error {
 	var g errgroup.Group
 	g.Go(func() error {
-		r, err := d.client.NodeList(ctx, client.NodeListOptions{})
-		s.nodes = r.Items
+		list, err := d.client.NodeList(ctx, client.NodeListOptions{})
+		stack.nodes = list.Items
 		return err
 	})
 	g.Go(func() error {
-		r, err := d.client.ServiceList(ctx, client.ServiceListOptions{})
-		s.services = r.Items
+		list, err := d.client.ServiceList(ctx, client.ServiceListOptions{})
+		stack.services = list.Items
 		return err
 	})
-	g.Go(func() error { r, err := d.client.TaskList(ctx, own); s.tasks = r.Items; return err })
+	g.Go(func() error {
+		filters := make(client.Filters).Add("label", api.LabelStack+"="+stack.name)
+		list, err := d.client.TaskList(ctx, client.TaskListOptions{Filters: filters})
+		stack.tasks = list.Items
+		return err
+	})
 	return g.Wait()
 }
 
-func (s *stackState) owns(labels map[string]string) bool { return labels[api.LabelStack] == s.name }
-
-// ownServices returns the stack's services.
+// ownServices returns the services that belong to this stack.
 func (s *stackState) ownServices() []swarm.Service {
-	return slices.DeleteFunc(slices.Clone(s.services), func(v swarm.Service) bool { return !s.owns(v.Spec.Labels) })
+	return slices.DeleteFunc(slices.Clone(s.services), func(service swarm.Service) bool {
+		return service.Spec.Labels[api.LabelStack] != s.name
+	})
 }
 
 func (s *stackState) service(name string) *swarm.Service {
@@ -157,7 +188,7 @@ func (s *stackState) network(nameOrID string) *network.Summary {
 	return find(s.networks, func(v *network.Summary) bool { return v.Name == nameOrID || v.ID == nameOrID })
 }
 
-// node returns a host by its name or ID, or the zero Node.
+// node returns the node with a host name or ID, or the zero Node.
 func (s *stackState) node(ref string) swarm.Node {
 	if n := find(s.nodes, func(n *swarm.Node) bool { return n.ID == ref || n.Description.Hostname == ref }); n != nil {
 		return *n
@@ -165,22 +196,30 @@ func (s *stackState) node(ref string) swarm.Node {
 	return swarm.Node{}
 }
 
-// tasksOf returns a service's tasks.
+func (s *stackState) localHostname() string { return s.node(s.localNodeID).Description.Hostname }
+
 func (s *stackState) tasksOf(service *swarm.Service) []swarm.Task {
 	return slices.DeleteFunc(slices.Clone(s.tasks), func(t swarm.Task) bool { return t.ServiceID != service.ID })
 }
 
-// withNetworkNames returns a service's spec with its networks named, as a release has them.
+// isRunning reports whether a task runs and is not being stopped.
+func isRunning(task swarm.Task) bool {
+	isStopping := task.DesiredState == swarm.TaskStateShutdown || task.DesiredState == swarm.TaskStateRemove
+	return task.Status.State == swarm.TaskStateRunning && !isStopping
+}
+
+// withNetworkNames returns spec with network names in place of network IDs, which is the form that a release stores.
 func (s *stackState) withNetworkNames(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	spec.TaskTemplate.Networks = slices.Clone(spec.TaskTemplate.Networks)
-	for i, on := range spec.TaskTemplate.Networks {
-		if n := s.network(on.Target); n != nil {
+	for i, attachment := range spec.TaskTemplate.Networks {
+		if n := s.network(attachment.Target); n != nil {
 			spec.TaskTemplate.Networks[i].Target = n.Name
 		}
 	}
 	return spec
 }
 
+// find returns a pointer to the first element that matches, or nil.
 func find[T any](all []T, is func(*T) bool) *T {
 	for i := range all {
 		if is(&all[i]) {

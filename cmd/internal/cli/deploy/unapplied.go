@@ -3,7 +3,6 @@ package deploy
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -16,129 +15,139 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 )
 
-// reportUnapplied adds what a plan leaves different from the files to an application's list. What cannot be found out is on it too.
-func reportUnapplied(s *stackState, app *composefile.Application, p api.StackPlan, surveys []*hostInspection) {
-	for _, n := range s.networks {
+// A deploy does not apply everything in the compose files. For example, it cannot change an existing volume's options,
+// and it skips services that the command does not select. This file finds such differences. Application.Omit and the
+// Application.Compare methods add them to Application.Unapplied, which the deploy prints as warnings.
+
+// reportUnapplied reports the networks, volumes, mounts and jobs that will still differ from the files after the plan.
+func reportUnapplied(stack *stackState, app *composefile.Application, plan api.StackPlan, inspections []*hostInspection) {
+	for _, n := range stack.networks {
 		app.CompareNetwork(n.Network)
 	}
-	for _, v := range surveys {
-		v.reportUnapplied(app, p)
+	for _, inspection := range inspections {
+		inspection.reportUnapplied(app, plan)
 	}
 
-	for _, v := range app.Services {
-		if ended := s.completedAt(v.Spec.Name); !ended.IsZero() && stepOf(p, v.Spec.Name).Action == api.ActionKeep {
-			app.CompareRun(v, ended)
+	for _, service := range app.Services {
+		// A completed job that the plan keeps does not run again, even if files that it mounts have changed since.
+		completed := stack.completedAt(service.Spec.Name)
+		if !completed.IsZero() && stepOf(plan, service.Spec.Name).Action == api.ActionKeep {
+			app.CompareRun(service, completed)
 		}
 	}
 }
 
-// completedAt returns when a one-shot service has last completed, or the zero time if it runs, or will by its schedule.
+// reportUnapplied reports the differences on one host, or that the host could not be inspected.
+func (h *hostInspection) reportUnapplied(app *composefile.Application, plan api.StackPlan) {
+	if h.err != nil {
+		app.Omit("cannot tell whether the volumes and mounts on %s are as in the files: %s", h.host, apierror.Sentence(h.err))
+	}
+	for _, existing := range h.volumes {
+		app.CompareVolume(h.host, existing)
+	}
+	for _, replica := range h.replicas {
+		// A stale bind mount remains only if the plan does not replace the replica.
+		if !stepOf(plan, replica.service.Spec.Name).Renews {
+			app.CompareMounts(replica.service, h.host, replica.replaced)
+		}
+	}
+}
+
+// completedAt returns when a job last completed. It returns the zero time if the service is running or has a schedule.
 func (s *stackState) completedAt(name string) (last time.Time) {
-	there := s.service(name)
-	if there == nil || api.Scheduled(&there.Spec) || slices.ContainsFunc(s.tasksOf(there), isRunning) {
+	service := s.service(name)
+	if service == nil || api.Scheduled(&service.Spec) || slices.ContainsFunc(s.tasksOf(service), isRunning) {
 		return last
 	}
 
-	for _, t := range s.tasksOf(there) {
-		if t.Status.State == swarm.TaskStateComplete && t.Status.Timestamp.After(last) {
-			last = t.Status.Timestamp
+	for _, task := range s.tasksOf(service) {
+		if task.Status.State == swarm.TaskStateComplete && task.Status.Timestamp.After(last) {
+			last = task.Status.Timestamp
 		}
 	}
 	return last
 }
 
-// reportExcludedServices plans the services that exist under a profile that is off, and those that the command does not name.
-func (d *deployer) reportExcludedServices(ctx context.Context, project *composefile.Project, site composefile.Site, s *stackState, app *composefile.Application) error {
-	var names []string
-	for _, name := range slices.Sorted(maps.Keys(project.Model().AllServices())) {
-		full := project.FullName(name)
-		if slices.Contains(app.Inactive, full) && (s.service(full) != nil || slices.Contains(project.ServiceNames(), name)) {
-			names = append(names, name)
-		}
+// reportSkippedServices reports the services that the deploy leaves alone although they differ from the files.
+func (a *deployAttempt) reportSkippedServices(ctx context.Context) {
+	if err := a.reportExcludedServices(ctx); err != nil {
+		a.app.Omit("cannot tell whether the services that this deploy leaves out are as in the files: %s", apierror.Sentence(err))
 	}
+	if len(a.orphans) > 0 && !a.project.IgnoreOrphans {
+		a.app.Omit("the files no longer have %s: --prune removes them", strings.Join(a.orphans, ", "))
+	}
+}
+
+// reportExcludedServices reports each of the excludedServices that would change if it were deployed.
+func (a *deployAttempt) reportExcludedServices(ctx context.Context) error {
+	names := a.excludedServices()
 	if len(names) == 0 {
 		return nil
 	}
-
-	whole, err := project.With(ctx, names)
-	if err != nil {
-		return err
-	}
-	all, err := whole.Application(site)
-	if err != nil {
-		return err
-	}
-
-	dry := *d
-	dry.dryRun, dry.pull, dry.forceBuild = true, "", false
-	dry.renewAnonymous, dry.switchStorage = false, false
-	req := api.StackDeploy{Spec: &api.ReleaseSpec{}, DryRun: true}
-	images := newImageResolver(&dry, s)
-	if err := images.pinAll(ctx, whole.Select(all, names, true), req.Spec); err != nil {
-		return err
-	}
-	plan, err := d.cluster.StackDeploy(ctx, s.name, req)
+	plan, images, err := a.planDryRun(ctx, names)
 	if err != nil {
 		return err
 	}
 
 	for _, name := range names {
-		v, full := project.Model().AllServices()[name], project.FullName(name)
-		how := "name it too, or no service"
-		if !slices.Contains(project.ServiceNames(), name) {
-			how = "add --profile " + v.Profiles[0]
+		config := a.project.Model().AllServices()[name]
+		advice := "name it too, or no service"
+		if !slices.Contains(a.project.ServiceNames(), name) {
+			advice = "add --profile " + config.Profiles[0]
 		}
 
-		if st := stepOf(plan, full); st.Action != api.ActionKeep && st.Action != api.ActionRestart {
-			app.Omit("%s is left out, and differs from the files (%s): %s", full, cmp.Or(strings.Join(st.Why, ", "), "it does not exist"), how)
-		} else if v.Build != nil && (d.noBuild || images.wouldBuild(st.Image)) {
-			app.Omit("%s is left out, so its image is not built and may differ from the files: %s", full, how)
+		fullName := a.project.FullName(name)
+		step := stepOf(plan, fullName)
+		switch {
+		case step.Action != api.ActionKeep && step.Action != api.ActionRestart:
+			difference := cmp.Or(strings.Join(step.Why, ", "), "it does not exist")
+			a.app.Omit("%s is left out, and differs from the files (%s): %s", fullName, difference, advice)
+		case config.Build != nil && (a.noBuild || images.wouldBuild(step.Image)):
+			a.app.Omit("%s is left out, so its image is not built and may differ from the files: %s", fullName, advice)
 		}
 	}
 	return nil
 }
 
-func stepOf(p api.StackPlan, service string) api.PlanStep {
-	if st := find(p.Steps, func(st *api.PlanStep) bool { return st.Service == service }); st != nil {
-		return *st
-	}
-	return api.PlanStep{Action: api.ActionKeep}
-}
-
-// reportUnapplied adds to what is not applied.
-func (v *hostInspection) reportUnapplied(app *composefile.Application, p api.StackPlan) {
-	if v.err != nil {
-		app.Omit("cannot tell whether the volumes and mounts on %s are as in the files: %s", v.host, apierror.Sentence(v.err))
-	}
-	for _, there := range v.volumes {
-		app.CompareVolume(v.host, there)
-	}
-	for _, r := range v.replicas {
-		if !stepOf(p, r.service.Spec.Name).Renews {
-			app.CompareMounts(r.service, v.host, r.replaced)
+// excludedServices returns the enabled services that the command does not select, and the deployed services whose
+// profile is off.
+func (a *deployAttempt) excludedServices() (names []string) {
+	for _, name := range slices.Sorted(maps.Keys(a.project.Model().AllServices())) {
+		fullName := a.project.FullName(name)
+		isDeployed := a.stack.service(fullName) != nil
+		isEnabled := slices.Contains(a.project.ServiceNames(), name)
+		if slices.Contains(a.app.Inactive, fullName) && (isDeployed || isEnabled) {
+			names = append(names, name)
 		}
 	}
+	return names
 }
 
-// resultMessage returns a deploy's last sentence, which does not hide what it has left different from the files.
-func resultMessage(stack string, changed bool, unapplied int) string {
-	state := "is deployed"
-	switch {
-	case changed:
-	case unapplied == 0:
-		state = "is up to date"
-	default:
-		state = "is unchanged"
+// planDryRun asks the daemon how it would deploy only the named services. Nothing is built, pulled or changed.
+func (a *deployAttempt) planDryRun(ctx context.Context, names []string) (api.StackPlan, *imageResolver, error) {
+	project, err := a.project.With(ctx, names)
+	if err != nil {
+		return api.StackPlan{}, nil, err
 	}
-	return stack + " " + state + "." + unappliedReminder(unapplied)
-}
+	app, err := project.Application(a.site)
+	if err != nil {
+		return api.StackPlan{}, nil, err
+	}
+	app = project.Select(app, names, true) // without dependencies
 
-func unappliedReminder(unapplied int) string {
-	switch unapplied {
-	case 0:
-		return ""
-	case 1:
-		return " Not all in its files is applied: see the warning above."
+	// Clear the flags that force changes, so that the plan shows only differences from the files.
+	dry := *a.deployer
+	dry.dryRun = true
+	dry.pull = ""
+	dry.forceBuild = false
+	dry.renewAnonymous = false
+	dry.switchStorage = false
+
+	req := api.StackDeploy{Spec: &api.ReleaseSpec{}, DryRun: true}
+	images := newImageResolver(&dry, a.stack)
+	if err := images.pinAll(ctx, app, req.Spec); err != nil {
+		return api.StackPlan{}, nil, err
 	}
-	return fmt.Sprintf(" Not all in its files is applied: see the %d warnings above.", unapplied)
+	plan, err := a.cluster.StackDeploy(ctx, a.stack.name, req)
+	return plan, images, err
 }

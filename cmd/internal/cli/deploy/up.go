@@ -17,14 +17,25 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
-// Follow prints the logs of a project's services, or of all if none is named, until ctx ends.
+// Follow prints the logs of the named services, or of all the project's services if none is named, until ctx ends.
 type Follow func(ctx context.Context, project *composefile.Project, services []string) error
 
-// unsupportedUpFlags returns the flags of docker compose up that cannot be had, with what to do instead.
+// upOptions are the options of compose up: the options of deploy, and options for waiting and following logs.
+type upOptions struct {
+	options
+	detach             bool
+	wait               bool
+	waitSeconds        int
+	attach             []string
+	noAttach           []string
+	attachDependencies bool
+}
+
+// unsupportedUpFlags maps each unsupported flag of docker compose up to advice for the user.
 func unsupportedUpFlags() map[string]string {
-	const goesOn = "the cluster keeps services running: for a command whose exit code counts, use minictl compose run --rm SERVICE"
+	const useRun = "the cluster keeps services running: for a command whose exit code counts, use minictl compose run --rm SERVICE"
 	return map[string]string{
-		"abort-on-container-exit": goesOn, "abort-on-container-failure": goesOn, "exit-code-from": goesOn,
+		"abort-on-container-exit": useRun, "abort-on-container-failure": useRun, "exit-code-from": useRun,
 		"no-start":    "a service that exists runs: minictl compose build makes the images alone",
 		"no-recreate": "name the services that are to be deployed, with --no-deps",
 		"watch":       "run the command again after an edit",
@@ -32,12 +43,9 @@ func unsupportedUpFlags() map[string]string {
 	}
 }
 
-// NewUpCommand returns minictl compose up. files are filled in when it runs.
+// NewUpCommand returns minictl compose up. The parent command fills in files before this command runs.
 func NewUpCommand(c *console.Console, files *composefile.Options, follow Follow) *cobra.Command {
-	var o options
-	var detach, wait, withDeps bool
-	var seconds int
-	var attach, detached []string
+	var opts upOptions
 	cmd := &cobra.Command{
 		Use:   "up [OPTIONS] [SERVICE...]",
 		Short: "Build and deploy the project, or some services with those that they depend on",
@@ -47,70 +55,90 @@ func NewUpCommand(c *console.Console, files *composefile.Options, follow Follow)
   minictl compose up -d web
   minictl compose up --wait`,
 		RunE: func(cmd *cobra.Command, services []string) error {
-			for _, name := range slices.Sorted(maps.Keys(unsupportedUpFlags())) {
-				if cmd.Flags().Changed(name) {
-					return fmt.Errorf("compose up does not support --%s: %s", name, unsupportedUpFlags()[name])
-				}
-			}
-			if seconds < 0 {
-				return errors.New("--wait-timeout cannot be negative")
-			}
-			if progress := cmd.Parent().Flags().Lookup("progress"); progress != nil {
-				o.plainProgress = slices.Contains([]string{"plain", "quiet"}, progress.Value.String())
-			}
-
-			o.services, o.returnWhenReady, o.timeout = services, !wait, time.Duration(seconds)*time.Second
-			project, err := runDeploy(cmd.Context(), c, *files, o)
-			if err != nil || detach || wait || o.dryRun {
+			if err := opts.parse(cmd, services); err != nil {
 				return err
 			}
-
-			if withDeps && len(services) > 0 && !o.noDeps {
-				selected, err := project.Model().WithSelectedServices(services)
-				if err != nil {
-					return err
-				}
-				services = selected.ServiceNames()
+			project, err := runDeploy(cmd.Context(), c, *files, opts.options)
+			if err != nil {
+				return err
 			}
-			if services = servicesToFollow(project.ServiceNames(), services, attach, detached); len(services) == 0 && len(detached) > 0 {
+			if opts.detach || opts.wait || opts.dryRun {
 				return nil
 			}
-			return follow(cmd.Context(), project, services)
+			return opts.followLogs(cmd.Context(), project, follow)
 		},
 	}
 
 	fs := cmd.Flags()
-	fs.BoolVarP(&detach, "detach", "d", false, "Return once the replicas are ready, and follow no logs")
-	fs.BoolVar(&wait, "wait", false, "Stay until the release has succeeded or is rolled back, and follow no logs")
-	fs.IntVar(&seconds, "wait-timeout", 0, "Roll back if the services are not ready after this many seconds")
-	fs.BoolVar(&o.prune, "remove-orphans", false, "Remove the services and networks that the files no longer have")
-	fs.StringArrayVar(&o.scale, "scale", nil, "Run SERVICE=NUM replicas, whatever the files say")
-	fs.StringArrayVar(&attach, "attach", nil, "Follow the logs of only these services")
-	fs.StringArrayVar(&detached, "no-attach", nil, "Do not follow the logs of these services")
-	fs.BoolVar(&withDeps, "attach-dependencies", false, "Also follow the logs of the services that the named ones depend on")
-	addProjectFlags(fs, &o)
-	addSharedFlags(fs, &o)
+	fs.BoolVarP(&opts.detach, "detach", "d", false, "Return once the replicas are ready, and follow no logs")
+	fs.BoolVar(&opts.wait, "wait", false, "Stay until the release has succeeded or is rolled back, and follow no logs")
+	fs.IntVar(&opts.waitSeconds, "wait-timeout", 0, "Roll back if the services are not ready after this many seconds")
+	fs.BoolVar(&opts.prune, "remove-orphans", false, "Remove the services and networks that the files no longer have")
+	fs.StringArrayVar(&opts.scale, "scale", nil, "Run SERVICE=NUM replicas, whatever the files say")
+	fs.StringArrayVar(&opts.attach, "attach", nil, "Follow the logs of only these services")
+	fs.StringArrayVar(&opts.noAttach, "no-attach", nil, "Do not follow the logs of these services")
+	fs.BoolVar(&opts.attachDependencies, "attach-dependencies", false, "Also follow the logs of the services that the named ones depend on")
+	addProjectFlags(fs, &opts.options)
+	addSharedFlags(fs, &opts.options)
 
+	// The unsupported flags are declared so that the error can give advice. Two of them take a value.
 	fs.StringP("timeout", "t", "", "")
 	fs.String("exit-code-from", "", "")
 	addHiddenFlags(fs, slices.Collect(maps.Keys(unsupportedUpFlags()))...)
+	// These flags are accepted and ignored.
 	addHiddenFlags(fs, "quiet-pull", "quiet-build", "menu", "yes")
 	_ = cmd.RegisterFlagCompletionFunc("home", complete.Hosts(c))
 	return cmd
 }
 
-// servicesToFollow returns the services whose logs compose up prints. Without any of the lists it returns nil, for all.
-func servicesToFollow(all, named, attach, detached []string) []string {
-	if len(attach) > 0 {
-		named = attach
+// parse validates the command line, and derives the options of the deploy from it.
+func (o *upOptions) parse(cmd *cobra.Command, services []string) error {
+	unsupported := unsupportedUpFlags()
+	for _, name := range slices.Sorted(maps.Keys(unsupported)) {
+		if cmd.Flags().Changed(name) {
+			return fmt.Errorf("compose up does not support --%s: %s", name, unsupported[name])
+		}
 	}
-	if len(named) == 0 && len(detached) > 0 {
-		named = all
+	if o.waitSeconds < 0 {
+		return errors.New("--wait-timeout cannot be negative")
 	}
-	return slices.DeleteFunc(slices.Clone(named), func(name string) bool { return slices.Contains(detached, name) })
+
+	if flag := cmd.Parent().Flags().Lookup("progress"); flag != nil {
+		o.plainProgress = slices.Contains([]string{"plain", "quiet"}, flag.Value.String())
+	}
+	o.services = services
+	o.returnWhenReady = !o.wait
+	o.timeout = time.Duration(o.waitSeconds) * time.Second
+	return nil
 }
 
-// parseScale reads the values of --scale.
+// followLogs follows the logs of the services that the arguments and the attach flags select.
+func (o *upOptions) followLogs(ctx context.Context, project *composefile.Project, follow Follow) error {
+	services := o.services // empty means all services
+	if o.attachDependencies && len(services) > 0 && !o.noDeps {
+		withDependencies, err := project.Model().WithSelectedServices(services)
+		if err != nil {
+			return err
+		}
+		services = withDependencies.ServiceNames()
+	}
+	if len(o.attach) > 0 {
+		services = o.attach
+	}
+
+	if len(o.noAttach) > 0 {
+		if len(services) == 0 {
+			services = project.ServiceNames()
+		}
+		services = slices.DeleteFunc(slices.Clone(services), func(name string) bool { return slices.Contains(o.noAttach, name) })
+		if len(services) == 0 {
+			return nil // follow would take the empty list for all services
+		}
+	}
+	return follow(ctx, project, services)
+}
+
+// parseScale parses the SERVICE=NUM values of --scale.
 func parseScale(values []string) (map[string]int, error) {
 	scale := map[string]int{}
 	for _, v := range values {

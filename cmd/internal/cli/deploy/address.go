@@ -1,0 +1,118 @@
+package deploy
+
+import (
+	"cmp"
+	"net"
+	"slices"
+	"strconv"
+
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+)
+
+// address is an IP address and a range of published ports at which a service can be reached.
+type address struct {
+	ip          string
+	first, last uint32 // the ports, inclusive
+	protocol    network.IPProtocol
+	hosts       string // tells the user where the ports are open, such as "on host1"
+}
+
+func newAddress(ip string, port uint32, protocol network.IPProtocol, hosts string) address {
+	return address{ip: ip, first: port, last: port, protocol: protocol, hosts: hosts}
+}
+
+func (a address) String() string {
+	ports := strconv.Itoa(int(a.first))
+	if a.last > a.first {
+		ports += "-" + strconv.Itoa(int(a.last))
+	}
+	if a.protocol != network.TCP {
+		ports += "/" + string(a.protocol)
+	}
+	return net.JoinHostPort(a.ip, ports)
+}
+
+// addressesOf returns the addresses of a service's published ports.
+func (s *stackState) addressesOf(service *swarm.Service) []address {
+	var all []address
+
+	// An ingress port is open on every host. Show the host that the client talks to as the example.
+	localIP := s.node(s.localNodeID).Status.Addr
+	for _, port := range service.Endpoint.Ports {
+		if port.PublishMode != swarm.PortConfigPublishModeHost {
+			all = append(all, newAddress(localIP, port.PublishedPort, port.Protocol, "and on every other host"))
+		}
+	}
+
+	// Any other port is open only where a task runs.
+	for _, task := range s.tasksOf(service) {
+		if !isRunning(task) {
+			continue
+		}
+
+		node := s.node(task.NodeID)
+		for _, port := range task.Status.PortStatus.Ports {
+			if port.PublishMode == swarm.PortConfigPublishModeHost && isOpenOnAllAddresses(service, port) {
+				all = append(all, newAddress(node.Status.Addr, port.PublishedPort, port.Protocol, "on "+node.Description.Hostname))
+			}
+		}
+		all = append(all, boundPorts(task, node.Description.Hostname)...)
+	}
+	return mergePortRanges(all)
+}
+
+// isOpenOnAllAddresses reports whether a task's port comes from the service's endpoint spec, which cannot name an IP address.
+func isOpenOnAllAddresses(s *swarm.Service, open swarm.PortConfig) bool {
+	return slices.ContainsFunc(s.Endpoint.Spec.Ports, func(p swarm.PortConfig) bool {
+		return p.PublishMode == open.PublishMode && p.TargetPort == open.TargetPort && cmp.Or(p.Protocol, network.TCP) == open.Protocol
+	})
+}
+
+// boundPorts returns a task's ports that are bound to a single IP address, as in "127.0.0.1:8080:80".
+func boundPorts(task swarm.Task, hostname string) (addresses []address) {
+	runOptions, _ := api.RunOptionsOf(task.Spec) // the daemon has already validated the options
+	for port, bindings := range runOptions.HostConfig.PortBindings {
+		for _, binding := range bindings {
+			hostPort, err := strconv.ParseUint(binding.HostPort, 10, 16)
+			if err != nil || hostPort == 0 {
+				// The host has chosen the port, and reports it in the task's status.
+				chosen := find(task.Status.PortStatus.Ports, func(p *swarm.PortConfig) bool { return p.TargetPort == uint32(port.Num()) })
+				if chosen == nil {
+					continue
+				}
+				hostPort = uint64(chosen.PublishedPort)
+			}
+			addresses = append(addresses, newAddress(binding.HostIP.String(), uint32(hostPort), port.Proto(), "on "+hostname+" only"))
+		}
+	}
+	return addresses
+}
+
+// mergePortRanges sorts addresses, and joins consecutive ports into ranges.
+func mergePortRanges(all []address) (merged []address) {
+	slices.SortFunc(all, func(a, b address) int {
+		return cmp.Or(
+			cmp.Compare(a.hosts, b.hosts),
+			cmp.Compare(a.ip, b.ip),
+			cmp.Compare(a.protocol, b.protocol),
+			cmp.Compare(a.first, b.first),
+		)
+	})
+
+	for _, next := range all {
+		if i := len(merged) - 1; i >= 0 && merged[i].isContinuedBy(next) {
+			merged[i].last = next.last
+		} else {
+			merged = append(merged, next)
+		}
+	}
+	return merged
+}
+
+func (a address) isContinuedBy(next address) bool {
+	differsOnlyInPorts := a.ip == next.ip && a.protocol == next.protocol && a.hosts == next.hosts
+	return differsOnlyInPorts && next.first <= a.last+1
+}

@@ -1,0 +1,130 @@
+package deploy
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/opencontainers/go-digest"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/runtime/image"
+)
+
+// A stack's releases record a cache key for each image that a deploy has built. If a later deploy computes the same key,
+// it reuses the image and does not run the builder at all.
+
+// cacheKey returns a digest of a job's files and base images, or "" if some input is unknown.
+//
+// The key must be the same through every host. So it covers only the bases that this deploy produces or that the job
+// always pulls. hasNewerBase checks the other bases.
+func (r *imageResolver) cacheKey(ctx context.Context, job *buildJob, inputs buildInputs) digest.Digest {
+	if inputs.Digest == "" {
+		return ""
+	}
+
+	bases := maps.Clone(inputs.pinnedBases)
+	for name, ref := range inputs.Images {
+		if _, isPinned := inputs.pinnedBases[name]; job.Pull && !isPinned {
+			// After an error there is no key, so the builder runs and reports the problem.
+			bases[name], _ = r.resolveInRegistry(ctx, ref)
+		}
+	}
+
+	for _, ref := range bases {
+		if ref == "" {
+			return ""
+		}
+	}
+	return digest.FromString(fmt.Sprintf("%s %q", inputs.Digest, bases))
+}
+
+// findCachedBuild returns the latest image that was built from the same inputs, and fetches it to the daemon's host if
+// necessary. The result has no Ref if the image must be built.
+func (r *imageResolver) findCachedBuild(ctx context.Context, inputs buildInputs) (resolvedImage, error) {
+	if inputs.cacheKey == "" || r.forceBuild {
+		return resolvedImage{}, nil
+	}
+
+	var latest api.ReleaseImage
+	for _, previous := range r.previousBuilds {
+		if previous.Inputs == inputs.cacheKey && previous.Built.After(latest.Built) {
+			latest = previous
+		}
+	}
+	if latest.Ref == "" {
+		return resolvedImage{}, nil
+	}
+	if isOutdated, err := r.hasNewerBase(ctx, inputs, latest); err != nil || isOutdated {
+		return resolvedImage{}, err
+	}
+
+	if err := r.reserve(ctx, latest.Ref); err != nil {
+		return resolvedImage{}, err
+	}
+	img, err := r.inspect(ctx, latest.Ref)
+	if err != nil {
+		return resolvedImage{}, err
+	}
+	if img == nil && !r.dryRun {
+		img, err = r.download(ctx, latest.Ref, "", true)
+		if err != nil {
+			// No host has the image any more. That is only a cache miss, unless the command was interrupted.
+			return resolvedImage{}, ctx.Err()
+		}
+	}
+	return resolvedImage{ReleaseImage: latest, local: img}, nil
+}
+
+// hasNewerBase reports whether the daemon's host has received a different base image since a previous build.
+func (r *imageResolver) hasNewerBase(ctx context.Context, inputs buildInputs, previous api.ReleaseImage) (bool, error) {
+	for name, ref := range inputs.Images {
+		base, err := r.inspect(ctx, ref)
+		if err != nil {
+			return false, err
+		}
+
+		isDifferent := inputs.pinnedBases[name] == "" && base != nil && !slices.Contains(previous.Bases, base.ID)
+		if !isDifferent {
+			continue
+		}
+		// A build time in the future cannot show which came first, so assume that the base is newer.
+		if base.Metadata.LastTagTime.After(previous.Built) || previous.Built.After(time.Now()) {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// isRetaggedSince reports whether a user has pointed the job's tag at another image since builtAt, for example with
+// compose build --no-cache. The builder must then run, because its cache holds the image that the user expects.
+func (r *imageResolver) isRetaggedSince(ctx context.Context, job *buildJob, builtAt time.Time) bool {
+	img, _ := r.inspect(ctx, job.Image) // after an error, the cached build is good enough
+	if img == nil || r.wasBuilt(pinnedRef(job.Image, img)) {
+		return false
+	}
+	return img.Metadata.LastTagTime.After(builtAt)
+}
+
+// buildTime returns the time to record for a build that has finished now. Even if a clock is wrong, the result is later
+// than the times that findCachedBuild and isRetaggedSince will compare it with.
+func (r *imageResolver) buildTime(ctx context.Context, job *buildJob, cacheKey digest.Digest, now time.Time) time.Time {
+	for _, previous := range r.previousBuilds {
+		if cacheKey != "" && previous.Inputs == cacheKey {
+			now = image.After(now, previous.Built)
+		}
+	}
+	if img, _ := r.inspect(ctx, job.Image); img != nil { // after an error, at worst the next deploy builds again
+		now = image.After(now, img.Metadata.LastTagTime)
+	}
+	return now.UTC()
+}
+
+// wasBuilt reports whether an earlier deploy of the stack has built the image with ref's digest.
+func (r *imageResolver) wasBuilt(ref string) bool {
+	return slices.ContainsFunc(r.previousBuilds, func(previous api.ReleaseImage) bool {
+		return image.DigestOf(previous.Ref) == image.DigestOf(ref)
+	})
+}

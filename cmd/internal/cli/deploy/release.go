@@ -1,0 +1,146 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/docker/cli/cli/command"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
+)
+
+// rollback returns a stack to an earlier release, which is a numbered version of the stack's services. The number 0
+// selects the last successful release before the latest.
+func (d *deployer) rollback(ctx context.Context, stack *stackState, number int) error {
+	if err := d.claim.hold(ctx, stack, api.DeployNeeds{}); err != nil {
+		return err
+	}
+
+	req := api.StackDeploy{To: number, StackData: api.StackData{SwitchStorage: d.switchStorage}}
+	plan, err := d.plan(ctx, stack.name, req)
+	if err != nil {
+		return err
+	}
+
+	d.showPlan(stack.name, plan, nil, nil, nil)
+	if d.dryRun {
+		return nil
+	}
+	return d.submitRelease(ctx, stack, req, plan)
+}
+
+// plan sends req as a dry run, and returns the daemon's plan. A refusal is returned as an error.
+func (d *deployer) plan(ctx context.Context, stackName string, req api.StackDeploy) (api.StackPlan, error) {
+	req.DryRun = true
+	req.Timeout = d.timeout
+	for {
+		plan, err := d.cluster.StackDeploy(ctx, stackName, req)
+		switch {
+		case err != nil:
+			return plan, err
+		case len(plan.Refusals) > 0:
+			return plan, errors.New(api.Refused(stackName, plan.Refusals))
+		case plan.Behind == nil || d.dryRun:
+			return plan, nil
+		}
+
+		// The previous rollout is ready, and only being verified. A new release would supersede that rollout, so let
+		// it finish, and then plan again.
+		fmt.Fprintf(d.console.Err, "Waiting until release %d of %s is verified\n", plan.Behind.Release, stackName)
+		isVerificationOver := func(r *api.StackRollout) bool { return r.State.Ended() || !r.Ready }
+		if _, err := d.pollRollout(ctx, stackName, plan.Behind, isVerificationOver); err != nil {
+			return plan, err
+		}
+	}
+}
+
+// submitRelease submits a release, watches its rollout and prints the result. preview is the result of plan for req.
+func (d *deployer) submitRelease(ctx context.Context, stack *stackState, req api.StackDeploy, preview api.StackPlan) error {
+	auth, err := d.registryAuth(preview)
+	if err != nil {
+		return err
+	}
+	req.Auth = auth
+	req.Token = d.claim.request.Token
+	req.Author = currentAuthor()
+	req.Timeout = d.timeout
+
+	plan, err := d.cluster.StackDeploy(ctx, stack.name, req)
+	if err != nil {
+		return err
+	}
+	rollout, err := d.watchRollout(ctx, stack.name, plan.Rollout)
+	if err != nil {
+		return err
+	}
+
+	// Remove schedules only now, because a failed deploy is rolled back and still needs them.
+	if err := d.removeSchedules(ctx); err != nil {
+		return err
+	}
+	if rollout.Error != "" { // the release has succeeded, but a service that it did not change is failing
+		return errors.New(rollout.Error + "\nthis command has not touched what failed, so nothing was rolled back")
+	}
+
+	wasRollingOut := stack.Rollout != nil && !stack.Rollout.State.Ended()
+	changed := hasChanges(plan) || len(d.scheduleChanges) > 0 || wasRollingOut
+	d.showResult(ctx, stack, rollout, changed)
+	return nil
+}
+
+// registryAuth returns the registry credentials, by service, that --with-registry-auth sends to the hosts.
+func (d *deployer) registryAuth(plan api.StackPlan) (map[string]string, error) {
+	auth := map[string]string{}
+	if !d.withAuth {
+		return auth, nil
+	}
+	for _, step := range plan.Steps {
+		if step.Action == api.ActionKeep || step.Action == api.ActionRemove {
+			continue
+		}
+		token, err := command.RetrieveAuthTokenFromImage(d.console.Usable(), step.Image)
+		if err != nil {
+			return nil, err
+		}
+		auth[step.Service] = token
+	}
+	return auth, nil
+}
+
+// setSchedules creates and updates the volume snapshot schedules that the compose files declare with x-copies.
+func (d *deployer) setSchedules(ctx context.Context) error {
+	return d.applyScheduleChanges(ctx, func(change xcopies.Change) bool { return !change.Ends() })
+}
+
+// removeSchedules removes the snapshot schedules that the compose files no longer declare.
+func (d *deployer) removeSchedules(ctx context.Context) error {
+	return d.applyScheduleChanges(ctx, xcopies.Change.Ends)
+}
+
+func (d *deployer) applyScheduleChanges(ctx context.Context, include func(xcopies.Change) bool) error {
+	for _, change := range d.scheduleChanges {
+		if !include(change) {
+			continue
+		}
+		if err := change.Apply(ctx, d.cluster); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// hasChanges reports whether a plan changes any service.
+func hasChanges(plan api.StackPlan) bool {
+	return slices.ContainsFunc(plan.Steps, func(s api.PlanStep) bool { return s.Action != api.ActionKeep })
+}
+
+// stepOf returns a plan's step for a service. A service that the plan does not mention is kept.
+func stepOf(plan api.StackPlan, service string) api.PlanStep {
+	if step := find(plan.Steps, func(step *api.PlanStep) bool { return step.Service == service }); step != nil {
+		return *step
+	}
+	return api.PlanStep{Action: api.ActionKeep}
+}
