@@ -41,7 +41,8 @@ func checkTimeout(services []service, seconds *int) error {
 		}
 		if *seconds < 0 || float64(*seconds) > grace.Seconds() { // a negative timeout means "wait for ever"
 			errs = append(errs, fmt.Errorf(
-				"--timeout %d: a host waits %s for %s at most: raise its stop_grace_period, or leave the flag out", *seconds, grace, s.name))
+				"--timeout %d: a host waits %s for %s at most: raise its stop_grace_period, or leave the flag out",
+				*seconds, grace, s.name))
 		}
 	}
 	return errors.Join(errs...)

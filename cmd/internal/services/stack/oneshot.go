@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/verdict"
 )
 
 // A one-shot service runs once to completion, as a database migration does. Two rules apply to such services. A deploy
@@ -26,7 +27,7 @@ func (s *clusterState) isOneShot(service api.ReleaseService) bool {
 	}
 	hasCompleted := s.replicaCounts[current.ID].Completed > 0
 	isStopped := current.Spec.Labels[api.LabelStopped] == "true"
-	return hasCompleted || (isStopped && mayComplete(service.Spec))
+	return hasCompleted || (isStopped && verdict.MayComplete(service.Spec))
 }
 
 // rerunOneShots changes the plan to restart each one-shot service that a service with new containers waits for, as

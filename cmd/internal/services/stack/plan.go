@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/verdict"
 )
 
 // The actions that a step can take on its service.
@@ -122,7 +123,7 @@ func (s *clusterState) containerSettings(spec swarm.ServiceSpec) swarm.ServiceSp
 
 // restartReason says why a service needs new replicas even if its spec stays the same. It returns "" if it needs none.
 func (p plan) restartReason(state *clusterState, current *swarm.Service, desired api.ReleaseService) string {
-	if state.replicaCounts[current.ID].Stopped || isPaused(current) {
+	if state.replicaCounts[current.ID].Stopped || verdict.IsPaused(current.UpdateStatus) {
 		return "it has failed or stopped"
 	}
 

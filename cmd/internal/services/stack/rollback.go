@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/verdict"
 )
 
 // rollbackPlan records how to undo a rollout. It is computed and stored before the rollout changes any service. If the
@@ -35,7 +36,7 @@ func newRollbackPlan(state *clusterState, p plan, baseline *api.ReleaseSpec) rol
 		// A one-shot service that has never completed cannot be recognized as one. So if a service had already failed with
 		// its baseline spec and might be a one-shot service, do not run it: it would only fail again.
 		hadFailed := current != nil && !st.Inherited && state.replicaCounts[current.ID].Stopped
-		mayBeFailedOneShot := hadFailed && (st.Action == restart || mayComplete(service.Spec))
+		mayBeFailedOneShot := hadFailed && (st.Action == restart || verdict.MayComplete(service.Spec))
 		if state.isOneShot(service) || mayBeFailedOneShot {
 			rollback.OneShots = append(rollback.OneShots, service)
 		} else {

@@ -42,11 +42,6 @@ func replicasOf(spec swarm.ServiceSpec) int {
 	return int(*count)
 }
 
-// mayComplete reports whether a replica that exits with code 0 has done its work, rather than failed.
-func mayComplete(spec swarm.ServiceSpec) bool {
-	return api.IsJob(spec) || spec.TaskTemplate.ContainerSpec.Labels[api.LabelMayComplete] == "true"
-}
-
 // portsOf returns a sorted copy of a service's ports, with the defaults filled in.
 func portsOf(spec swarm.ServiceSpec) []swarm.PortConfig {
 	if spec.EndpointSpec == nil {
@@ -70,35 +65,6 @@ func withoutPorts(spec swarm.ServiceSpec, ports []swarm.PortConfig) swarm.Servic
 		spec.EndpointSpec.Ports = filter(portsOf(spec), func(port swarm.PortConfig) bool { return !slices.Contains(ports, port) })
 	}
 	return spec
-}
-
-// updateState returns the state of a service's latest rolling update, or "" if the service has had none.
-func updateState(service *swarm.Service) swarm.UpdateState {
-	if service.UpdateStatus == nil {
-		return ""
-	}
-	return service.UpdateStatus.State
-}
-
-// isUpdating reports whether a service's rolling update, or the rollback of that update, is in progress.
-func isUpdating(service *swarm.Service) bool {
-	state := updateState(service)
-	return state == swarm.UpdateStateUpdating || state == swarm.UpdateStateRollbackStarted
-}
-
-// isPaused reports whether a service's rolling update, or the rollback of that update, is paused.
-func isPaused(service *swarm.Service) bool {
-	state := updateState(service)
-	return state == swarm.UpdateStatePaused || state == swarm.UpdateStateRollbackPaused
-}
-
-// isRolledBack reports whether a service has returned to its previous spec, even if its replicas have not yet.
-func isRolledBack(service *swarm.Service) bool {
-	switch updateState(service) {
-	case swarm.UpdateStateRollbackStarted, swarm.UpdateStateRollbackPaused, swarm.UpdateStateRollbackCompleted:
-		return true
-	}
-	return false
 }
 
 // hasEnded reports whether a task is in a final state.

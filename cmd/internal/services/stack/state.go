@@ -7,6 +7,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -142,7 +143,7 @@ func (s *clusterState) hasApplied(st step) bool {
 
 	// A user may scale the service during the rollout, as long as one replica is left to show that the spec works. A
 	// rollback by the daemon does not count as scaling.
-	ignoreScale := modeOf(current.Spec) == modeOf(st.Spec) && replicasOf(current.Spec) > 0 && !isRolledBack(current)
+	ignoreScale := modeOf(current.Spec) == modeOf(st.Spec) && replicasOf(current.Spec) > 0 && !verdict.IsRolledBack(current.UpdateStatus)
 	if ignoreScale {
 		st.Spec.Mode = current.Spec.Mode
 	}
