@@ -16,7 +16,7 @@ var (
 		Method:      http.MethodGet,
 		Path:        "/cluster/logs",
 		Summary:     "Stream the logs of a stack's replicas.",
-		Access:      api.AllowWitness | api.RequireCluster,
+		Access:      api.RequireCluster,
 		Query:       stackLogsQuery,
 		ContentType: "application/x-ndjson",
 	}

@@ -34,7 +34,7 @@ var (
 		Method:  http.MethodGet,
 		Path:    "/cluster/bindings",
 		Summary: "List the volumes that the replicas of the given services, or of all services, are bound to.",
-		Access:  api.AllowWitness | api.RequireCluster,
+		Access:  api.RequireCluster,
 		Query:   func(services *[]string) []api.Param { return []api.Param{listParam("service", services)} },
 	}
 
@@ -42,14 +42,14 @@ var (
 		Method:  http.MethodGet,
 		Path:    "/cluster/jobs",
 		Summary: "List the scheduled jobs.",
-		Access:  api.AllowWitness | api.RequireCluster,
+		Access:  api.RequireCluster,
 	}
 
 	RolloutList = api.Endpoint[api.Filters, []api.Rollout]{
 		Method:  http.MethodGet,
 		Path:    "/cluster/rollouts",
 		Summary: "List services with the progress of their updates.",
-		Access:  api.AllowWitness | api.RequireCluster,
+		Access:  api.RequireCluster,
 		Query:   FiltersQuery,
 	}
 
@@ -57,7 +57,7 @@ var (
 		Method:  http.MethodPost,
 		Path:    "/cluster/verdicts",
 		Summary: "Say whether services are converging, ready or failed, and why.",
-		Access:  api.AllowWitness | api.RequireCluster,
+		Access:  api.RequireCluster,
 	}
 
 	// OneOffCreate upgrades the connection, and sends an api.OneOffCreated. The client then starts the container through
