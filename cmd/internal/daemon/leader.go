@@ -52,7 +52,7 @@ func runLeaderLoops(
 		runner.Run(ctx,
 			leader.Loop(orchestrator),
 			leadership.Loop{Name: "secret updates", Run: services.RollReplacements},
-			leadership.Loop{Name: "scheduled copies", Run: newSnapshotCoordinator(cl, h, runner.Log).Lead},
+			leadership.Loop{Name: "scheduled copies", Run: newSnapshotCoordinator(cl, guarded, h, runner.Log).Lead},
 		)
 		return nil
 	})

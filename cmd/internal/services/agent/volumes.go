@@ -19,7 +19,7 @@ import (
 // Volumes lists this host's named volumes.
 type Volumes interface {
 	Instances() []volume.Instance
-	// Copy waits for the volume's disk, which Copies does not. It fails if there is no such volume, or with a *fstimeout.Error.
+	// Instance waits for the volume's disk, unlike Instances. It fails if there is no such volume, or with a *fstimeout.Error.
 	Instance(name string) (volume.Instance, error)
 }
 

@@ -14,7 +14,7 @@ type Node struct {
 	swarm.Node
 	// Volumes are the host's named volumes.
 	Volumes []volume.Instance
-	// Snapshots has the newest of each volume's dated copies on the host.
+	// Snapshots has the newest snapshot that the host stores of each volume.
 	Snapshots []Snapshot
 	// Identifies is set once the host has reported its Storage. Older releases report names only, and not of every volume.
 	Identifies bool

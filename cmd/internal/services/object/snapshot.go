@@ -11,15 +11,20 @@ import (
 // KeySchedule, followed by a volume's name, holds its Schedule.
 const KeySchedule = "copy-schedule/"
 
-// Schedule has a volume copied regularly: each of that name that a replica is bound to, and the one that it was set for.
+// Schedule makes the leader take snapshots of a volume regularly. Several hosts can have a volume of that name. The schedule applies to
+// each one that a replica is bound to, and to the one for which a user has set it.
 type Schedule struct {
 	api.CopySchedule
-	Lineage    string    `json:"lineage,omitempty"`
-	Node       string    `json:"node,omitempty"`   // that had this one, in case it is made again
-	BackupHost string    `json:"keeper,omitempty"` // the node ID of To
-	Local      bool      `json:"local,omitempty"`  // To was chosen although it had the volume
-	Since      time.Time `json:"since"`
-	Failure    string    `json:"failure,omitempty"` // of the last attempt
+	// Lineage identifies the volume for which a user has set the schedule, through its moves and restores.
+	Lineage string `json:"lineage,omitempty"`
+	// Node is the ID of the host that had that volume. The schedule goes on if the volume is removed and created again there.
+	Node string `json:"node,omitempty"`
+	// BackupHost is the ID of the host named by To, which stores the snapshots. If it is empty, the leader chooses a host.
+	BackupHost string `json:"keeper,omitempty"`
+	// Local is set if the user chose the volume's own host as BackupHost.
+	Local   bool      `json:"local,omitempty"`
+	Since   time.Time `json:"since"`             // when the schedule was set
+	Failure string    `json:"failure,omitempty"` // the error of the last attempt
 
 	Rev store.Revision `json:"-"` // of the key
 }
@@ -29,11 +34,13 @@ func Schedules(ctx context.Context, s store.Store, fresh bool) ([]*Schedule, err
 	return list(ctx, s, KeySchedule, fresh, func(v *Schedule, p store.Pair) { v.Rev = p.Rev })
 }
 
-// Snapshot is a dated copy that a host keeps of a volume. In a Storage, the newest stands for all of its lineage.
+// Snapshot describes a volume's data as it was at one instant, which some host stores. Commands and the API call it a copy.
 type Snapshot struct {
 	api.VolumeCopy
-	InstanceID string `json:"data"` // the volume's identity
-	Count      int    `json:"count,omitempty"`
-	// Number orders the copies of a volume on all hosts, whatever the clocks say.
+	// InstanceID is the ID of the live volume of which the snapshot was taken.
+	InstanceID string `json:"data"`
+	// Count is how many snapshots this one stands for. A host's Storage lists only the newest of each volume.
+	Count int `json:"count,omitempty"`
+	// Number orders the snapshots of a volume on all hosts, whatever the clocks say.
 	Number int `json:"number,omitempty"`
 }

@@ -11,7 +11,7 @@ import (
 // KeyStorage, followed by a node ID, holds that node's Storage.
 const KeyStorage = keyspace.StoragePrefix
 
-// Storage is a host's report of its named volumes, and of the dated copies that it keeps.
+// Storage is a host's report of its named volumes, and of the snapshots that it stores.
 type Storage struct {
 	Instances []volume.Instance `json:"copies"`
 	Snapshots []Snapshot        `json:"kept,omitempty"`

@@ -6,147 +6,168 @@ import (
 	"errors"
 	"io"
 
-	"github.com/minictl/minictl/cluster/network/rpc"
-
 	"github.com/containerd/errdefs"
 	"github.com/containerd/errdefs/pkg/errhttp"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// maxAnswer bounds an answer or a line, in bytes.
-const maxAnswer = 1 << 20
-
-// prefix begins the names of the calls.
-const prefix = "volume-move/"
-
-// Handlers that are open to all members check that the caller has that part in the move.
-var (
-	// To any host: which of the volumes it has.
-	callCopies = rpc.Call[assignment, found]{Name: prefix + "copies", Callers: rpc.Managers, Idempotent: true, MaxResponse: maxAnswer}
-	// To the manager that took the command: plan the move.
-	callCheck = rpc.Call[usage, verdict]{Name: prefix + "check", Callers: rpc.Members, Idempotent: true, MaxResponse: maxAnswer}
-
-	// To the source: move the volumes, and stream lines; stream a pass.
-	streamMove = rpc.Stream[assignment]{Name: prefix + "move", Callers: rpc.Managers}
-	streamRead = rpc.Stream[step]{Name: prefix + "read", Callers: rpc.Members, Bulk: true}
-
-	// To the target: get what a replica needs.
-	callReady = rpc.Call[needs, readiness]{Name: prefix + "ready", Callers: rpc.Managers, Idempotent: true, MaxResponse: maxAnswer}
-	// To the target, for as long as the stream is open: accept the volumes from a worker; be ready for them.
-	streamAllow  = rpc.Stream[assignment]{Name: prefix + "allow", Callers: rpc.Managers}
-	streamExpect = rpc.Stream[shipment]{Name: prefix + "expect", Callers: rpc.Members}
-	// To the target: read and apply a pass; take the volumes; tell whether they were taken, and if not, never take them.
-	callFetch   = rpc.Call[step, struct{}]{Name: prefix + "fetch", Callers: rpc.Members, Idempotent: true, MaxResponse: maxAnswer}
-	callCommit  = rpc.Call[step, struct{}]{Name: prefix + "commit", Callers: rpc.Members, Idempotent: true, MaxResponse: maxAnswer}
-	callOutcome = rpc.Call[step, decision]{Name: prefix + "outcome", Callers: rpc.Members, Idempotent: true, MaxResponse: maxAnswer}
+const (
+	// callPrefix begins the names of all rpc calls of a move.
+	callPrefix = "volume-move/"
+	// maxResponse bounds a response, or one message of a stream, in bytes.
+	maxResponse = 1 << 20
 )
 
-type assignment struct {
-	Move  string   `json:"move,omitempty"`
-	Names []string `json:"names"`
-	Node  string   `json:"node,omitempty"` // the move's other host
+// The calls from the coordinator, which is the manager that took the user's command.
+var (
+	// callInstances asks any host which of the named volumes it has.
+	callInstances = newCall[moveRequest, instancesResponse]("copies", rpc.Managers)
+	// streamMove tells the source to move the volumes. The stream carries one message on each line.
+	streamMove = rpc.Stream[moveRequest]{Name: callPrefix + "move", Callers: rpc.Managers}
+	// streamAllow tells the target to accept the volumes from a worker, for as long as the stream is open.
+	streamAllow = rpc.Stream[moveRequest]{Name: callPrefix + "allow", Callers: rpc.Managers}
+)
+
+// The calls from the source and the target. Either may be a worker, so these calls are open to all members, and each handler checks
+// that the caller has that role in the move.
+var (
+	// callCheck asks the coordinator to plan the move.
+	callCheck = newCall[checkRequest, checkResponse]("check", rpc.Members)
+	// streamExpect tells the target to be ready for the volumes, for as long as the stream is open.
+	streamExpect = rpc.Stream[expectRequest]{Name: callPrefix + "expect", Callers: rpc.Members}
+	// callFetch tells the target to read and apply one pass: the changes of a volume since the previous pass.
+	callFetch = newCall[stepRequest, struct{}]("fetch", rpc.Members)
+	// streamRead is how the target reads that pass from the source.
+	streamRead = rpc.Stream[stepRequest]{Name: callPrefix + "read", Callers: rpc.Members, Bulk: true}
+	// callCommit tells the target to take the volumes over.
+	callCommit = newCall[stepRequest, struct{}]("commit", rpc.Members)
+	// callOutcome asks the target whether it has committed. After answering no, the target never commits.
+	callOutcome = newCall[stepRequest, outcomeResponse]("outcome", rpc.Members)
+)
+
+// newCall declares an idempotent call.
+func newCall[Req, Resp any](name string, callers rpc.Callers) rpc.Call[Req, Resp] {
+	return rpc.Call[Req, Resp]{Name: callPrefix + name, Callers: callers, Idempotent: true, MaxResponse: maxResponse}
 }
 
-type shipment struct {
-	Move    string          `json:"move"`
-	Node    string          `json:"node"` // the source
-	Records []volume.Volume `json:"records"`
-	Size    int64           `json:"size"` // in bytes
+type moveRequest struct {
+	MoveID string   `json:"move,omitempty"`
+	Names  []string `json:"names"`
+	PeerID string   `json:"node,omitempty"` // the target in a request to the source, and the source in a request to the target
 }
 
-type step struct {
-	Move   string `json:"move"`
-	Volume string `json:"volume,omitempty"` // of a pass
+type expectRequest struct {
+	MoveID   string          `json:"move"`
+	SourceID string          `json:"node"`
+	Volumes  []volume.Volume `json:"records"`
+	Size     int64           `json:"size"` // of all volumes, in bytes
 }
 
-type usage struct {
-	Move  string `json:"move"`
-	Users []user `json:"users"`
+type stepRequest struct {
+	MoveID string `json:"move"`
+	Volume string `json:"volume,omitempty"` // set for a pass
 }
 
-type found struct {
-	Copies []volume.Instance `json:"copies"`
+type checkRequest struct {
+	MoveID string       `json:"move"`
+	Users  []volumeUser `json:"users"`
 }
 
-type verdict struct {
-	Plan    plan `json:"plan"`
-	Refusal line `json:"refusal"` // instead of Plan
+type checkResponse struct {
+	Plan   plan    `json:"plan"`
+	Result message `json:"refusal"` // if it carries an error, Plan is not valid
 }
 
-type decision struct {
-	Taken bool `json:"taken"`
+type instancesResponse struct {
+	Instances []volume.Instance `json:"copies"`
 }
 
-// line is a message for the user, a volume's progress, or the move's result.
-type line struct {
-	Text    string `json:"text,omitempty"`
-	Volume  string `json:"volume,omitempty"`
-	Current int64  `json:"current,omitempty"`
-	Total   int64  `json:"total,omitempty"`
-	Done    bool   `json:"done,omitempty"`
-	Status  int    `json:"status,omitempty"` // an error's class, as in HTTP
+type outcomeResponse struct {
+	Committed bool `json:"taken"`
 }
 
-func result(err error) line {
-	if err == nil {
-		return line{Done: true}
+// message is the move's result if Done is set, a volume's progress if Volume is set, and otherwise a line of text for the user.
+type message struct {
+	transfer.Progress
+	Done   bool `json:"done,omitempty"`
+	Status int  `json:"status,omitempty"` // the class of the error in Text, as an HTTP status; 0 for success
+}
+
+// resultMessage encodes a result, which message.err decodes.
+func resultMessage(err error) message {
+	msg := message{Done: true}
+	if err != nil {
+		msg.Text = err.Error()
+		msg.Status = errhttp.ToHTTP(err)
 	}
-	return line{Done: true, Text: err.Error(), Status: errhttp.ToHTTP(err)}
+	return msg
 }
 
-func (l line) err() error {
-	if l.Status == 0 {
+func (m message) err() error {
+	if m.Status == 0 {
 		return nil
 	}
-	return apierror.New(errhttp.ToNative(l.Status), "%s", l.Text)
+	return apierror.New(errhttp.ToNative(m.Status), "%s", m.Text)
 }
 
 var errUnknownMove = apierror.Conflict("the move was given up")
 
-// Handlers returns what members can ask.
+// Handlers returns the handlers of the calls that other hosts make to this one.
 func (m *Mover) Handlers() rpc.Handlers {
-	all := rpc.Handlers{
-		callCopies.Handle(m.copies), callCheck.Handle(m.checkFor), streamMove.Handle(m.lead), streamRead.Handle(m.read),
-		callReady.Handle(m.getReady), streamAllow.Handle(m.allow), streamExpect.Handle(m.expect),
-		callFetch.Handle(m.fetch), callCommit.Handle(m.commit), callOutcome.Handle(m.serveOutcome),
+	handlers := rpc.Handlers{
+		callInstances.Handle(m.serveInstances),
+		callCheck.Handle(m.serveCheck),
+		streamMove.Handle(m.serveMove),
+		streamRead.Handle(m.serveRead),
+		transfer.PrepareHandler(m.cfg.Volumes, m.cfg.Fetch),
+		streamAllow.Handle(m.serveAllow),
+		streamExpect.Handle(m.serveExpect),
+		callFetch.Handle(m.serveFetch),
+		callCommit.Handle(m.serveCommit),
+		callOutcome.Handle(m.serveOutcome),
 	}
-	return append(all, serveLegacy(all))
+	return append(handlers, legacyHandler(handlers))
 }
 
-// caller returns the ID of the host that a handler serves.
-func (m *Mover) caller(ctx context.Context) string { return cmp.Or(string(rpc.Peer(ctx)), m.self()) }
+// callerID returns the ID of the host whose call a handler is serving, which may be this host.
+func (m *Mover) callerID(ctx context.Context) string {
+	return cmp.Or(string(rpc.Peer(ctx)), m.selfID())
+}
 
-// Send implements rpc.Sender, with errors for the user.
-func (m *Mover) Send(ctx context.Context, to cluster.NodeID, r rpc.Request) (io.ReadCloser, error) {
-	answer, err := m.cfg.Peers.Send(ctx, to, r)
+// Send implements rpc.Sender. It words the transport's errors for the user.
+func (m *Mover) Send(ctx context.Context, to cluster.NodeID, req rpc.Request) (io.ReadCloser, error) {
+	resp, err := m.cfg.Peers.Send(ctx, to, req)
 	if errdefs.IsNotImplemented(err) {
-		answer, err = m.cfg.Peers.Send(ctx, to, toLegacy(r))
+		// A host of protocol 3 knows the call under another name.
+		resp, err = m.cfg.Peers.Send(ctx, to, toLegacyRequest(req))
 	}
 
 	switch {
 	case errdefs.IsNotImplemented(err):
-		return nil, apierror.Unsupported("the minictl on %s cannot move volumes: upgrade it", m.nameOf(ctx, string(to)))
+		return nil, apierror.Unsupported("the minictl on %s cannot move volumes: upgrade it", m.nodeName(ctx, string(to)))
 	case errdefs.IsUnavailable(err) || errors.Is(err, context.DeadlineExceeded):
 		m.cfg.Log.Debug("a request about volumes failed", "node", to, "err", err)
-		return nil, apierror.Unavailable("lost contact with %s", m.nameOf(ctx, string(to)))
+		return nil, apierror.Unavailable("lost contact with %s", m.nodeName(ctx, string(to)))
 	}
-	return answer, err
+	return resp, err
 }
 
-// ask makes a call that is answered at once.
-func ask[Req, Resp any](ctx context.Context, m *Mover, call rpc.Call[Req, Resp], node string, req Req) (Resp, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-
-	return call.Do(ctx, m, cluster.NodeID(node), req)
+// inspectNode looks a host up by its name or ID. The result lists no volumes.
+func (m *Mover) inspectNode(ctx context.Context, ref string) (object.Node, error) {
+	found, err := m.cfg.Nodes.NodeInspect(ctx, ref)
+	return object.Node{Node: found}, err
 }
 
-func (m *Mover) nameOf(ctx context.Context, node string) string {
-	if n, err := m.cfg.Nodes.NodeInspect(ctx, node); err == nil {
-		return hostname(n)
+// nodeName returns a host's name for messages, or its ID if the host is unknown.
+func (m *Mover) nodeName(ctx context.Context, nodeID string) string {
+	if node, err := m.inspectNode(ctx, nodeID); err == nil {
+		return node.Name()
 	}
-	return node
+	return nodeID
 }

@@ -10,88 +10,102 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// hold is an object.Hold with what either host needs to end it.
+// hold is a record in the cluster's store that makes the leader stop the replicas on one volume of the source, and keep them stopped.
+// The leader reads only the object.Hold. The other fields let either host end the hold after an interruption.
 type hold struct {
 	object.Hold
-	To volume.Handover `json:"to"`
-	ID string          `json:"id"` // the volume's identity
+	Handover   volume.Handover `json:"to"` // the IDs of the move and of its target
+	InstanceID string          `json:"id"` // the volume's identity, which stays the same on the target
 
-	rev store.Revision
+	revision store.Revision
 }
 
-// hold keeps replicas off the volumes.
-func (s *source) hold(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+// writeHolds puts a hold on each volume of the move.
+func (o *outgoingMove) writeHolds(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, transfer.CallTimeout)
 	defer cancel()
 
 	values := map[string]any{}
-	for name, d := range s.departures {
-		h := object.Hold{Volume: name, Node: s.self(), Why: fmt.Sprintf("volume %s is moving to %s", name, s.to)}
-		values[h.Key()] = hold{Hold: h, To: s.Handover, ID: d.Record().ID}
+	for name, departure := range o.departures {
+		h := object.Hold{Volume: name, Node: o.selfID(), Why: fmt.Sprintf("volume %s is moving to %s", name, o.targetName)}
+		values[h.Key()] = hold{Hold: h, Handover: o.handover(), InstanceID: departure.Record().ID}
 	}
 
-	if err := store.PutJSON(ctx, s.cfg.Store, nil, values); err != nil {
-		return s.cfg.Explain("stop the replicas", err)
+	if err := store.PutJSON(ctx, o.cfg.Store, nil, values); err != nil {
+		return o.cfg.Explain("stop the replicas", err)
 	}
 	return nil
 }
 
-// holds returns all holds, by move.
-func (m *Mover) holds(ctx context.Context, fresh bool) (map[string][]hold, error) {
+// loadHolds returns all holds, by move ID. It reads from the leader if fresh is set.
+func (m *Mover) loadHolds(ctx context.Context, fresh bool) (map[string][]hold, error) {
 	pairs, _, err := m.cfg.Store.Range(ctx, object.KeyHold, fresh)
 	if err != nil {
 		return nil, err
 	}
 
-	all := map[string][]hold{}
-	for _, p := range pairs {
-		h := hold{rev: p.Rev}
-		if err := json.Unmarshal(p.Value, &h); err != nil {
-			return nil, fmt.Errorf("read %s: %w", p.Key, err)
+	byMove := map[string][]hold{}
+	for _, pair := range pairs {
+		h := hold{revision: pair.Rev}
+		if err := json.Unmarshal(pair.Value, &h); err != nil {
+			return nil, fmt.Errorf("read %s: %w", pair.Key, err)
 		}
-		all[h.To.Move] = append(all[h.To.Move], h)
+		byMove[h.Handover.Move] = append(byMove[h.Handover.Move], h)
 	}
-	return all, nil
+	return byMove, nil
 }
 
-// deletion returns a transaction that deletes holds, unless a later move has rewritten them.
-func deletion(holds []hold) (t store.Txn) {
+// deleteHoldsTxn returns a transaction that deletes holds, unless a later move has rewritten them.
+func deleteHoldsTxn(holds []hold) store.Txn {
+	var txn store.Txn
 	for _, h := range holds {
-		t.If = append(t.If, store.Cond{Key: h.Key(), Rev: h.rev})
-		t.Then = append(t.Then, store.Op{Key: h.Key(), Delete: true})
+		txn.If = append(txn.If, store.Cond{Key: h.Key(), Rev: h.revision})
+		txn.Then = append(txn.Then, store.Op{Key: h.Key(), Delete: true})
 	}
-	return t
+	return txn
 }
 
-// release deletes the holds of a move that did not take place.
-func (m *Mover) release(ctx context.Context, move string) error {
-	holds, err := m.holds(ctx, true)
-	if err != nil || len(holds[move]) == 0 {
+// releaseHolds deletes the holds of a move that was not committed. The replicas then start on the source again.
+func (m *Mover) releaseHolds(ctx context.Context, moveID string) error {
+	holds, err := m.loadHolds(ctx, true)
+	if err != nil || len(holds[moveID]) == 0 {
 		return err
 	}
-	_, err = m.cfg.Store.Txn(ctx, deletion(holds[move]))
+	_, err = m.cfg.Store.Txn(ctx, deleteHoldsTxn(holds[moveID]))
 	return err
 }
 
-// rebind points the replicas of a move that took place at the target, and deletes the holds.
-func (m *Mover) rebind(ctx context.Context, move string) error {
-	return poll(ctx, downtimePoll, func() (bool, error) {
-		holds, err := m.holds(ctx, true)
-		if err != nil || len(holds[move]) == 0 {
-			return true, err
-		}
-		v, err := m.look(ctx, false)
-		if err != nil || slices.ContainsFunc(holds[move], v.lags) {
+// rebindReplicas binds the replicas of a committed move to the target, and deletes the holds in the same transaction.
+func (m *Mover) rebindReplicas(ctx context.Context, moveID string) error {
+	return transfer.Poll(ctx, transfer.DowntimePollInterval, func() (done bool, err error) {
+		byMove, err := m.loadHolds(ctx, true)
+		if err != nil {
 			return false, err
 		}
-
-		t, err := v.rebinding(holds[move])
-		if err == nil {
-			_, err = m.cfg.Store.Txn(ctx, t)
+		holds := byMove[moveID]
+		if len(holds) == 0 {
+			// The move's other host, or an earlier attempt, has done the work.
+			return true, nil
 		}
+
+		v, err := m.loadView(ctx, false)
+		if err != nil {
+			return false, err
+		}
+		if slices.ContainsFunc(holds, v.isReportedOnSourceOnly) {
+			// Wait for the reports. The leader goes by them, and would bind the replicas back to the source.
+			return false, nil
+		}
+
+		txn, err := v.rebindTxn(holds)
+		if err != nil {
+			return false, err
+		}
+		_, err = m.cfg.Store.Txn(ctx, txn)
 		if errdefs.IsConflict(err) {
 			return false, nil
 		}
@@ -99,28 +113,35 @@ func (m *Mover) rebind(ctx context.Context, move string) error {
 	})
 }
 
-// lags reports whether the hosts' reports still show a moved volume on its source alone. The leader would bind it back.
-// A worker that is the target cannot see the source's report, and assumes the worst.
-func (v *view) lags(h hold) bool {
-	return (v.has(h.Node, h.Volume) || v.worker == h.To.Node) && !v.has(h.To.Node, h.Volume)
+// isReportedOnSourceOnly reports whether the hosts' lists of volumes in the store still show a moved volume on its source alone.
+func (v *view) isReportedOnSourceOnly(h hold) bool {
+	targetID := h.Handover.Node
+	if transfer.HasLiveVolume(v.Node(targetID), h.Volume) {
+		return false
+	}
+	if v.workerID == targetID {
+		// A target that is a worker cannot see the source's report, and assumes the worst.
+		return true
+	}
+	return transfer.HasLiveVolume(v.Node(h.Node), h.Volume)
 }
 
-func (v *view) rebinding(holds []hold) (store.Txn, error) {
-	t := deletion(holds)
+// rebindTxn returns a transaction that deletes the holds, and points the bindings of their volumes at the target.
+func (v *view) rebindTxn(holds []hold) (store.Txn, error) {
+	txn := deleteHoldsTxn(holds)
 	for _, h := range holds {
-		for _, b := range v.bindings {
-			if b.Node != h.Node || b.Volume != h.Volume || b.Global != "" || h.ID == "" || b.ID != "" && b.ID != h.ID {
+		for _, binding := range v.Bindings {
+			isOnHeldVolume := binding.Node == h.Node && binding.Volume == h.Volume
+			// A binding has no ID until its host has reported the volume.
+			isSameData := h.InstanceID != "" && (binding.ID == "" || binding.ID == h.InstanceID)
+			if !isOnHeldVolume || !isSameData || binding.Global != "" {
 				continue
 			}
 
-			moved := *b
-			moved.Node, moved.Host, moved.ID = h.To.Node, hostname(v.node(h.To.Node)), h.ID
-			op, err := object.Put(b.Key(), moved)
-			if err != nil {
-				return t, err
+			if err := transfer.Rebind(&txn, *binding, v.Node(h.Handover.Node), h.InstanceID); err != nil {
+				return store.Txn{}, err
 			}
-			t.If, t.Then = append(t.If, store.Cond{Key: b.Key(), Rev: b.Rev}), append(t.Then, op)
 		}
 	}
-	return t, nil
+	return txn, nil
 }

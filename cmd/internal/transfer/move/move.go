@@ -1,21 +1,21 @@
-// Package move moves volumes between hosts, together with the replicas that are bound to them.
+// Package move moves volumes between hosts, together with the service replicas that are bound to them.
 //
-// The host that has the volumes, the source, leads:
+// The coordinator is the manager that takes the user's command. It finds the source, the host that has the volumes. The source then
+// drives the move to the target:
 //
-//  1. It copies them to the target while they are in use, until little is left. Before and after that, a manager makes sure that the
-//     replicas can start there.
-//  2. It writes holds, which stop the replicas, and freezes the volumes.
-//  3. It copies the rest. The target verifies it and writes it to disk.
-//  4. It retires its copies, on disk.
-//  5. The target commits its copies, on disk. This decides the move.
-//  6. Either host rebinds the replicas and deletes the holds, in one transaction.
+//  1. The source copies the volumes to the target while they are in use, in passes, until few changes are left. Before and after
+//     that, a manager checks that the replicas can start on the target.
+//  2. The source writes holds to the cluster's store, which make the leader stop the replicas. It refuses new mounts of the volumes.
+//  3. The source copies the remaining changes. The target verifies them and writes them to disk.
+//  4. The source retires its volumes: it marks them on disk as moved and read-only.
+//  5. The target commits its volumes, on disk. This decides the move.
+//  6. Either host binds the replicas to the target and deletes the holds, in one transaction.
 //
-// Before step 4, a failure or a restart of either daemon ends the move, and the target can no longer commit. From then on
-// the source asks the target for the outcome until it gets one, and takes its copies back if step 5 did not happen. So
-// two copies are never writable at once. The decision is not kept in the cluster's store, which a recovery can set back.
+// Before step 4, a failure or a restart of either daemon ends the move, and the target can no longer commit. From step 4 on, the
+// source asks the target for the outcome until it gets one, and takes its volumes back if step 5 did not happen. So a volume is never
+// writable on both hosts. The decision is not kept in the cluster's store, because a recovery of the cluster can set the store back.
 //
-// Only a manager starts a move. If the source is a worker, that manager also vouches for it with the target, and does its
-// checks; see order.go.
+// If the source is a worker, the coordinator authorizes it with the target, and does the checks for it; see order.go.
 package move
 
 import (
@@ -25,41 +25,19 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
-	"time"
-
-	"github.com/minictl/minictl/cluster/network/rpc"
-
-	"github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/transfer"
 )
-
-// callTimeout bounds a request that copies no data.
-const callTimeout = 15 * time.Second
-
-// Cluster knows this host and the other members.
-type Cluster interface {
-	Self() cluster.Node
-	Members() []cluster.Member
-}
-
-// Nodes describes the cluster's hosts.
-type Nodes interface {
-	NodeList(ctx context.Context, f api.Filters) ([]swarm.Node, error)
-	NodeInspect(ctx context.Context, ref string) (swarm.Node, error)
-}
-
-// Containers are this host's containers.
-type Containers interface {
-	ContainerList(ctx context.Context, o api.ListOptions) ([]container.Summary, error)
-}
 
 // Images knows which hosts have an image.
 type Images interface {
@@ -69,35 +47,39 @@ type Images interface {
 // Config holds the dependencies of a [Mover].
 type Config struct {
 	Log        *slog.Logger
-	Cluster    Cluster
+	Cluster    transfer.Cluster
 	Store      store.Store
 	Peers      rpc.Sender
-	Nodes      Nodes
-	Containers Containers
+	Nodes      transfer.Nodes
+	Containers transfer.ContainerLister
 	Volumes    *volumes.Volumes
 	Images     Images
-	// Fetch gets an image as for a task, unless this host has it. auth is as the store has it.
+	// Fetch pulls an image as for a task, unless this host has it. auth is the service's registry credentials, as they are stored.
 	Fetch func(ctx context.Context, ref, auth string) error
-	// Explain turns an error of the store into one for the user.
-	Explain func(what string, err error) error
+	// Explain turns an error of the store into an error for the user.
+	Explain func(action string, err error) error
 }
 
-// Mover plays this host's part in moves. Call Run, so that interrupted ones are resolved.
+// Mover acts for this host as the coordinator, the source or the target of moves. Call Run, so that interrupted moves are resolved.
 type Mover struct {
-	cfg        Config
-	orders     table[order]
-	allowances table[allowance]
-	outgoing   table[source]
-	incoming   table[target]
+	cfg   Config
+	views transfer.ViewLoader
+
+	orders   transfer.Registry[order]        // as the coordinator
+	outgoing transfer.Registry[outgoingMove] // as the source
+	grants   transfer.Registry[grant]        // as the target
+	incoming transfer.Registry[incomingMove] // as the target
 }
 
 // New returns a Mover.
-func New(cfg Config) *Mover { return &Mover{cfg: cfg} }
+func New(cfg Config) *Mover {
+	return &Mover{cfg: cfg, views: transfer.ViewLoader{Cluster: cfg.Cluster, Store: cfg.Store, Nodes: cfg.Nodes}}
+}
 
-func (m *Mover) self() string { return string(m.cfg.Cluster.Self().ID) }
+func (m *Mover) selfID() string { return string(m.cfg.Cluster.Self().ID) }
 
-// VolumeMove finds the host that has the volumes, and has it move them. If ctx ends before the handover, they stay.
-func (m *Mover) VolumeMove(ctx context.Context, req api.VolumeMoveRequest, p api.Progress) error {
+// VolumeMove finds the host that has the volumes, and tells it to move them. If ctx ends before the handover, the volumes stay there.
+func (m *Mover) VolumeMove(ctx context.Context, req api.VolumeMoveRequest, progress api.Progress) error {
 	names := slices.Compact(slices.Sorted(slices.Values(req.Volumes)))
 	if len(names) == 0 || req.To == "" {
 		return apierror.Invalid("a move needs at least one volume and a host")
@@ -106,131 +88,141 @@ func (m *Mover) VolumeMove(ctx context.Context, req api.VolumeMoveRequest, p api
 		return errNotManager
 	}
 
-	to, err := m.cfg.Nodes.NodeInspect(ctx, req.To)
+	target, err := m.inspectNode(ctx, req.To)
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(m.cfg.Cluster.Members(), func(n cluster.Member) bool { return string(n.ID) == to.ID && n.Witness }) {
-		return apierror.Invalid("%s is a witness, which has no volumes", hostname(to))
+	isWitness := slices.ContainsFunc(m.cfg.Cluster.Members(), func(member cluster.Member) bool {
+		return string(member.ID) == target.ID && member.Witness
+	})
+	if isWitness {
+		return apierror.Invalid("%s is a witness, which has no volumes", target.Name())
 	}
 
-	from, err := m.locate(ctx, names, req.From, to)
+	source, err := m.locateVolumes(ctx, names, req.From, target)
 	if err != nil {
 		return err
 	}
-	if from.ID == to.ID {
-		p.Stream(fmt.Sprintf("%s already has %s.\n", hostname(to), list(names)))
+	if source.ID == target.ID {
+		progress.Stream(fmt.Sprintf("%s already has %s.\n", target.Name(), commaList(names)))
 		return nil
 	}
 
-	return m.command(ctx, order{names: names, from: from.ID, to: to.ID}, p)
+	return m.coordinate(ctx, order{names: names, sourceID: source.ID, targetID: target.ID}, progress)
 }
 
-// command has the source carry out an order, and shows its progress.
-func (m *Mover) command(ctx context.Context, o order, p api.Progress) error {
-	id := state.NewID()
-	m.orders.put(id, &o)
-	defer m.orders.delete(id)
+// coordinate tells the source to carry out a move, and relays the source's messages to the user.
+func (m *Mover) coordinate(ctx context.Context, o order, progress api.Progress) error {
+	moveID := state.NewID()
+	m.orders.Put(moveID, &o)
+	defer m.orders.Delete(moveID)
 
-	if !m.isManager(o.from) {
-		allowance, err := m.vouch(ctx, id, o)
+	if !m.isManager(o.sourceID) {
+		authorization, err := m.authorizeWorker(ctx, moveID, o)
 		if err != nil {
-			return fmt.Errorf("cannot move %s to %s: %w", list(o.names), m.nameOf(ctx, o.to), err)
+			return fmt.Errorf("cannot move %s to %s: %w", commaList(o.names), m.nodeName(ctx, o.targetID), err)
 		}
-		defer allowance.Close()
+		defer authorization.Close()
 	}
 
-	stream, err := streamMove.Open(ctx, m, cluster.NodeID(o.from), assignment{Move: id, Names: o.names, Node: o.to})
+	stream, err := streamMove.Open(ctx, m, cluster.NodeID(o.sourceID), moveRequest{MoveID: moveID, Names: o.names, PeerID: o.targetID})
 	if err != nil {
 		return err
 	}
 	defer stream.Close()
 
-	lines := bufio.NewScanner(stream)
-	for lines.Buffer(nil, maxAnswer); ; {
-		var l line
+	scanner := bufio.NewScanner(stream)
+	scanner.Buffer(nil, maxResponse)
+	for scanner.Scan() {
+		var msg message
+		if err := json.Unmarshal(scanner.Bytes(), &msg); err != nil {
+			break
+		}
+
 		switch {
-		case !lines.Scan() || json.Unmarshal(lines.Bytes(), &l) != nil:
-			return apierror.Unavailable("lost contact with %s, which completes or undoes the move by itself; "+
-				"repeat the command when it is back", m.nameOf(ctx, o.from))
-		case l.Done:
-			return l.err()
-		case l.Volume != "":
-			p.Status(l.Text, l.Volume, l.Current, l.Total)
+		case msg.Done:
+			return msg.err()
+		case msg.Volume != "":
+			msg.Show(progress)
 		default:
-			p.Stream(l.Text + "\n")
+			progress.Stream(msg.Text + "\n")
 		}
 	}
+	return apierror.Unavailable("lost contact with %s, which completes or undoes the move by itself; "+
+		"repeat the command when it is back", m.nodeName(ctx, o.sourceID))
 }
 
-// locate returns the one host that has all the volumes.
-func (m *Mover) locate(ctx context.Context, names []string, from string, to swarm.Node) (source swarm.Node, err error) {
-	v, err := m.look(ctx, true)
+// locateVolumes returns the one host that has all the named volumes. from is the user's --from, and may be empty.
+func (m *Mover) locateVolumes(ctx context.Context, names []string, from string, target object.Node) (object.Node, error) {
+	v, err := m.loadView(ctx, true)
 	if err != nil {
-		return source, err
+		return object.Node{}, err
 	}
-	m.refreshCopies(ctx, v, names)
+	m.refreshInstances(ctx, v, names)
 
-	home := v.home
+	locate := v.findSource
 	if from != "" {
-		chosen, err := m.cfg.Nodes.NodeInspect(ctx, from)
+		named, err := m.inspectNode(ctx, from)
 		if err != nil {
-			return source, err
+			return object.Node{}, err
 		}
-		home = func(name string) (swarm.Node, error) { return v.chosen(name, chosen, to) }
+		locate = func(name string) (object.Node, error) { return v.checkNamedSource(name, named, target) }
 	}
 
+	var source object.Node
 	for i, name := range names {
-		n, err := home(name)
+		host, err := locate(name)
 		if err != nil {
-			return source, err
+			return object.Node{}, err
 		}
-		if i > 0 && n.ID != source.ID {
-			return source, apierror.Invalid("volume %s is on %s, but %s is on %s: move them separately",
-				names[0], hostname(source), name, hostname(n))
+		if i > 0 && host.ID != source.ID {
+			return object.Node{}, apierror.Invalid("volume %s is on %s, but %s is on %s: move them separately",
+				names[0], source.Name(), name, host.Name())
 		}
-		source = n
+		source = host
 	}
 	return source, nil
 }
 
-// refreshCopies replaces the reports of the hosts that answer, because a report lags behind a volume's creation.
-func (m *Mover) refreshCopies(ctx context.Context, v *view, names []string) {
-	var mu sync.Mutex
+// refreshInstances asks each host which of the named volumes it has, because its report in the store lags behind a volume's creation.
+// The answers replace the hosts' volumes in the view. A host that does not answer keeps its reported volumes.
+func (m *Mover) refreshInstances(ctx context.Context, v *view, names []string) {
 	var wg sync.WaitGroup
-	for _, n := range v.nodes {
+	for i, node := range v.Nodes {
+		if !transfer.IsUp(node) {
+			continue
+		}
 		wg.Go(func() {
-			if !ready(n) {
-				return
-			}
-			if a, err := ask(ctx, m, callCopies, n.ID, assignment{Names: names}); err == nil {
-				mu.Lock()
-				defer mu.Unlock()
-				v.copies[n.ID] = a.Copies
+			if resp, err := transfer.Call(ctx, m, callInstances, node.ID, moveRequest{Names: names}); err == nil {
+				v.Nodes[i].Volumes = resp.Instances
 			}
 		})
 	}
 	wg.Wait()
 }
 
-func (m *Mover) copies(_ context.Context, r assignment) (f found, _ error) {
-	for _, name := range r.Names {
-		if c, err := m.cfg.Volumes.Instance(name); err == nil {
-			f.Copies = append(f.Copies, c)
+// serveInstances tells the coordinator which of the named volumes this host has.
+func (m *Mover) serveInstances(_ context.Context, req moveRequest) (instancesResponse, error) {
+	var resp instancesResponse
+	for _, name := range req.Names {
+		if instance, err := m.cfg.Volumes.Instance(name); err == nil {
+			resp.Instances = append(resp.Instances, instance)
 		}
 	}
-	return f, nil
+	return resp, nil
 }
 
 // NodeVolumes returns the volumes that tie replicas to a host.
 func (m *Mover) NodeVolumes(ctx context.Context, ref string) ([]api.BoundVolumes, error) {
-	n, err := m.cfg.Nodes.NodeInspect(ctx, ref)
+	node, err := m.inspectNode(ctx, ref)
 	if err != nil {
 		return nil, err
 	}
-	v, err := m.look(ctx, false)
+	v, err := m.loadView(ctx, false)
 	if err != nil {
 		return nil, err
 	}
-	return v.groups(n.ID), nil
+	return v.boundVolumeGroups(node.ID), nil
 }
+
+func commaList(names []string) string { return strings.Join(names, ", ") }

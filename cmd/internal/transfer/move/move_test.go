@@ -32,6 +32,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/transfer"
 )
 
 // world is the hosts a, b and c and their store. A fault strikes at one of the requests between them.
@@ -82,7 +83,7 @@ func (h host) Send(ctx context.Context, to cluster.NodeID, r rpc.Request) (strea
 		return nil, errdefs.ErrNotImplemented
 	}
 
-	if holds, _ := w.movers["c"].holds(ctx, true); w.stalls && len(holds) > 0 && r.Name == callFetch.Name {
+	if holds, _ := w.movers["c"].loadHolds(ctx, true); w.stalls && len(holds) > 0 && r.Name == callFetch.Name {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
@@ -169,7 +170,7 @@ func (h host) Txn(ctx context.Context, t store.Txn) (store.Revision, error) {
 
 // report plays the agents, which report their hosts' volumes.
 func (w *world) report(ctx context.Context) {
-	_ = poll(ctx, time.Second, func() (bool, error) {
+	_ = transfer.Poll(ctx, time.Second, func() (bool, error) {
 		reports := map[string]any{}
 		for id, m := range w.movers {
 			reports[object.KeyStorage+string(id)] = object.Storage{Instances: m.cfg.Volumes.Instances()}
@@ -222,7 +223,7 @@ func newWorld(t *testing.T, workers string, f fault) *world {
 func (w *world) live(t *testing.T) (hosts string) {
 	t.Helper()
 	for id, m := range w.movers {
-		if c, err := m.cfg.Volumes.Instance("data"); err == nil && c.MovedTo == "" && !m.removed(t.Context(), string(id)) {
+		if c, err := m.cfg.Volumes.Instance("data"); err == nil && c.MovedTo == "" && !m.hasLeftCluster(t.Context(), string(id)) {
 			_, err := os.Stat(m.cfg.Volumes.Path("data") + "/rows")
 			must(t, err)
 			hosts += string(id)
@@ -258,7 +259,7 @@ func suffer(t *testing.T, workers string, f fault) (struck bool) {
 	<-time.After(time.Minute)
 
 	a := w.movers["a"]
-	holds, err := w.movers["c"].holds(t.Context(), true)
+	holds, err := w.movers["c"].loadHolds(t.Context(), true)
 	if must(t, err); len(holds)+len(a.cfg.Volumes.Unresolved()) > 0 {
 		t.Errorf("left: %v, %v", holds, a.cfg.Volumes.Unresolved())
 	}

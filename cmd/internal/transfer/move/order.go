@@ -6,24 +6,28 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/minictl/minictl/cluster/network/rpc"
-
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/network/rpc"
 )
 
-// order is a move as the manager that took the command sees it.
+// This file lets a worker be the source of a move. Workers are not trusted, so a worker can send only the volumes that a manager has
+// ordered it to send. That manager, which took the user's command, is the move's coordinator.
+
+// order is the coordinator's record of a move.
 type order struct {
-	names    []string // sorted
-	from, to string   // node IDs
+	names    []string // of the volumes, sorted
+	sourceID string
+	targetID string
 }
 
-// allowance is a manager's word to the target that a worker may send it volumes, once.
-type allowance struct {
-	order
-	ended <-chan struct{}
-	used  atomic.Bool
+// grant is the target's record that the coordinator lets a worker send it certain volumes, once.
+type grant struct {
+	names    []string // of the volumes, sorted
+	sourceID string
+	revoked  <-chan struct{} // closed when the coordinator hangs up
+	used     atomic.Bool
 }
 
 var (
@@ -32,71 +36,65 @@ var (
 )
 
 // isManager reports whether a node is a member with a manager's rights.
-func (m *Mover) isManager(node string) bool {
-	return slices.ContainsFunc(m.cfg.Cluster.Members(), func(n cluster.Member) bool { return string(n.ID) == node && !n.IsWorker() })
+func (m *Mover) isManager(nodeID string) bool {
+	return slices.ContainsFunc(m.cfg.Cluster.Members(), func(member cluster.Member) bool {
+		return string(member.ID) == nodeID && !member.IsWorker()
+	})
 }
 
-// vouch has the target accept an order's volumes from a worker, until the result is closed. It does not rely on the worker's checks.
-func (m *Mover) vouch(ctx context.Context, move string, o order) (io.Closer, error) {
-	v, err := m.look(ctx, true)
+// authorizeWorker runs on the coordinator. It tells the target to accept the order's volumes from a worker, until the result is closed.
+func (m *Mover) authorizeWorker(ctx context.Context, moveID string, o order) (io.Closer, error) {
+	v, err := m.loadView(ctx, true)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := v.plan(o.names, o.from, o.to, nil); err != nil {
+	// Do not rely on the worker to ask for this check, or to obey it.
+	if _, err := v.planMove(o.names, o.sourceID, o.targetID, nil); err != nil {
 		return nil, err
 	}
-	return streamAllow.Open(ctx, m, cluster.NodeID(o.to), assignment{Move: move, Names: o.names, Node: o.from})
+	return streamAllow.Open(ctx, m, cluster.NodeID(o.targetID), moveRequest{MoveID: moveID, Names: o.names, PeerID: o.sourceID})
 }
 
-// allow lets a worker send volumes for as long as its stream, which carries nothing, is open.
-func (m *Mover) allow(ctx context.Context, r assignment) (io.ReadCloser, error) {
-	m.allowances.put(r.Move, &allowance{order: order{names: r.Names, from: r.Node}, ended: ctx.Done()})
+// serveAllow runs on the target. It keeps a grant for as long as the returned stream, which carries no data, is open.
+func (m *Mover) serveAllow(ctx context.Context, req moveRequest) (io.ReadCloser, error) {
+	m.grants.Put(req.MoveID, &grant{names: req.Names, sourceID: req.PeerID, revoked: ctx.Done()})
 
 	return rpc.Produce(ctx, func(ctx context.Context, _ io.Writer) error {
 		<-ctx.Done()
-		m.allowances.delete(r.Move)
+		m.grants.Delete(req.MoveID)
 		return nil
 	}), nil
 }
 
-// allowed admits a shipment, and returns what tells the end of its allowance. A manager needs none.
-func (m *Mover) allowed(r shipment) (ended <-chan struct{}, err error) {
-	if m.isManager(r.Node) {
+// useGrant runs on the target. It returns an error unless the source may send the volumes. The channel is closed when that right ends.
+func (m *Mover) useGrant(req expectRequest) (revoked <-chan struct{}, err error) {
+	if m.isManager(req.SourceID) {
+		// A manager needs no grant.
 		return nil, nil
 	}
 
 	var names []string
-	for _, v := range r.Records {
+	for _, v := range req.Volumes {
 		names = append(names, v.Name)
 	}
 
-	a := m.allowances.get(r.Move)
-	if a == nil || a.from != r.Node || !slices.Equal(a.names, names) || a.used.Swap(true) {
+	g := m.grants.Get(req.MoveID)
+	if g == nil || g.sourceID != req.SourceID || !slices.Equal(g.names, names) {
 		return nil, errNotOrdered
 	}
-	return a.ended, nil
+	if alreadyUsed := g.used.Swap(true); alreadyUsed {
+		return nil, errNotOrdered
+	}
+	return g.revoked, nil
 }
 
-// checkFor plans a move for its source, which as a worker sees too little of services and nodes.
-func (m *Mover) checkFor(ctx context.Context, r usage) (verdict, error) {
-	o := m.orders.get(r.Move)
-	if o == nil || o.from != m.caller(ctx) {
-		return verdict{}, errUnknownMove
+// serveCheck runs on the coordinator. It plans a move for a source that, as a worker, sees too little of the services and nodes.
+func (m *Mover) serveCheck(ctx context.Context, req checkRequest) (checkResponse, error) {
+	o := m.orders.Get(req.MoveID)
+	if o == nil || o.sourceID != m.callerID(ctx) {
+		return checkResponse{}, errUnknownMove
 	}
 
-	p, err := m.makePlan(ctx, *o, r.Users)
-	return verdict{Plan: p, Refusal: result(err)}, nil
-}
-
-func (m *Mover) makePlan(ctx context.Context, o order, users []user) (plan, error) {
-	v, err := m.look(ctx, true)
-	if err != nil {
-		return plan{}, err
-	}
-
-	p, err := v.plan(o.names, o.from, o.to, users)
-	if err == nil {
-		err = m.readyTarget(ctx, v, &p, o.to)
-	}
-	return p, err
+	p, err := m.planAndPrepare(ctx, *o, req.Users)
+	return checkResponse{Plan: p, Result: resultMessage(err)}, nil
 }

@@ -116,11 +116,11 @@ func TestAThirdHostHasNoPartInAMove(t *testing.T) {
 		ctx, c := t.Context(), w.movers["c"]
 		must(t, w.send(ctx, "c", "c", request{Op: "allow", Move: "in", Names: []string{"data"}, Node: "a"}))
 		must(t, w.send(ctx, "a", "c", expecting("in", "a", "data")))
-		c.orders.put("in", &order{names: []string{"data"}, from: "a", to: "c"})
+		c.orders.Put("in", &order{names: []string{"data"}, sourceID: "a", targetID: "c"})
 
-		out := &source{Handover: volume.Handover{Node: "a"}, passes: make(chan io.ReadCloser, 1)}
-		out.passes <- io.NopCloser(strings.NewReader("rows"))
-		c.outgoing.put("out", out)
+		out := &outgoingMove{targetID: "a", pendingPass: make(chan io.ReadCloser, 1)}
+		out.pendingPass <- io.NopCloser(strings.NewReader("rows"))
+		c.outgoing.Put("out", out)
 
 		requests := []request{{Op: "read", Move: "out"}, {Op: "check", Move: "in"}, {Op: "commit", Move: "in"}, {Op: "outcome", Move: "in"}}
 		for _, r := range append(requests, request{Op: "fetch", Move: "in", Volume: "data"}) {
@@ -184,12 +184,12 @@ func (l *lines) Stream(text string) { l.WriteString(text) }
 func TestAWorkerTakesNoStaleCopyBack(t *testing.T) {
 	withWorkers(t, func(t *testing.T, w *world) {
 		to := volume.Handover{Move: "m1", Node: "b"}
-		h := hold{Hold: object.Hold{Node: "a", Volume: "data"}, To: to, ID: "1"}
+		h := hold{Hold: object.Hold{Node: "a", Volume: "data"}, Handover: to, InstanceID: "1"}
 		b := object.Binding{Replica: object.Replica{Service: "db", Slot: 1}, Volume: "data", Node: "b", ID: "1"}
 		must(t, store.PutJSON(t.Context(), w.Store, nil, map[string]any{h.Key(): h, b.Key(): b}))
 
 		w.removed.Store(true)
-		if taken, err := w.movers["a"].wasUsed(t.Context(), to); err != nil || !taken {
+		if taken, err := w.movers["a"].wereReplicasRebound(t.Context(), to); err != nil || !taken {
 			t.Errorf("taken: %v, %v", taken, err)
 		}
 	})

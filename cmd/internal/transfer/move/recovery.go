@@ -9,122 +9,161 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/volume"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
-// resolveInterval is how often a host looks for interrupted moves, which takes no request to another.
-const resolveInterval = time.Second
+// An interrupted move can leave two things behind:
+//
+//   - An unresolved handover, on the source's disk. The source has retired its volumes (made them read-only), and does not know whether
+//     the target has committed.
+//   - Holds, in the cluster's store. They keep the volumes' replicas stopped.
+
+// recoveryInterval is how often a host checks for interrupted moves. The check itself needs no request to another host.
+const recoveryInterval = time.Second
 
 // Run completes or undoes interrupted moves until ctx ends.
 func (m *Mover) Run(ctx context.Context) error {
-	_ = poll(ctx, resolveInterval, func() (bool, error) {
-		if err := errors.Join(m.endHandovers(ctx), m.endHolds(ctx)); err != nil {
+	for {
+		handoverErr := m.recoverHandovers(ctx)
+		holdErr := m.recoverHolds(ctx)
+		if err := errors.Join(handoverErr, holdErr); err != nil {
 			m.cfg.Log.Debug("an interrupted move is not resolved yet", "err", err)
 		}
-		return false, nil
-	})
-	return nil
+
+		if !wait.Sleep(ctx, recoveryInterval) {
+			return nil
+		}
+	}
 }
 
-func (m *Mover) endHandovers(ctx context.Context) (errs error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+func (m *Mover) recoverHandovers(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, transfer.CallTimeout)
 	defer cancel()
 
-	for h := range m.cfg.Volumes.Unresolved() {
-		if m.outgoing.get(h.Move) != nil {
+	var errs []error
+	for handover := range m.cfg.Volumes.Unresolved() {
+		if m.outgoing.Get(handover.Move) != nil {
+			// The move is still in progress, and resolves its own handover.
 			continue
 		}
 
-		taken, err := m.resolve(ctx, h)
-		if err == nil {
-			m.cfg.Log.Info("resolved an interrupted move of volumes", "node", h.Node, "moved", taken)
+		committed, err := m.resolveHandover(ctx, handover)
+		if err != nil {
+			errs = append(errs, err)
+			continue
 		}
-		errs = errors.Join(errs, err)
+		m.cfg.Log.Info("resolved an interrupted move of volumes", "node", handover.Node, "moved", committed)
 	}
-	return errs
+	return errors.Join(errs...)
 }
 
-// resolve finds out whether the target has taken the volumes that this host retired, and acts on that.
-func (m *Mover) resolve(ctx context.Context, h volume.Handover) (taken bool, err error) {
-	outcome, find := volumes.Declined, m.taken
-	if m.removed(ctx, h.Node) {
-		outcome, find = volumes.Unknown, m.wasUsed
+// resolveHandover runs on the source. If the target has committed, it binds the replicas to the target. Otherwise it makes the retired
+// volumes writable again, and lets the replicas start on them.
+func (m *Mover) resolveHandover(ctx context.Context, handover volume.Handover) (committed bool, err error) {
+	rollbackOutcome := volumes.Declined
+	if m.hasLeftCluster(ctx, handover.Node) {
+		// The target cannot be asked any more. The source's data is still current unless replicas were sent to the target.
+		rollbackOutcome = volumes.Unknown
+		committed, err = m.wereReplicasRebound(ctx, handover)
+	} else {
+		committed, err = m.askOutcome(ctx, handover)
 	}
-	if taken, err = find(ctx, h); err != nil {
+	if err != nil {
 		return false, err
 	}
 
-	if !taken {
-		if err := m.cfg.Volumes.Resolve(h, outcome); err != nil {
+	if !committed {
+		if err := m.cfg.Volumes.Resolve(handover, rollbackOutcome); err != nil {
 			return false, err
 		}
-		return false, m.release(ctx, h.Move)
+		return false, m.releaseHolds(ctx, handover.Move)
 	}
 
-	if err := m.rebind(ctx, h.Move); err != nil {
+	if err := m.rebindReplicas(ctx, handover.Move); err != nil {
 		return true, err
 	}
 	failpoint.Reach("move-rebound")
-	return true, m.cfg.Volumes.Resolve(h, volumes.Taken)
+	return true, m.cfg.Volumes.Resolve(handover, volumes.Taken)
 }
 
-func (m *Mover) taken(ctx context.Context, h volume.Handover) (bool, error) {
-	a, err := ask(ctx, m, callOutcome, h.Node, step{Move: h.Move})
-	return a.Taken, err
+func (m *Mover) askOutcome(ctx context.Context, handover volume.Handover) (committed bool, err error) {
+	resp, err := transfer.Call(ctx, m, callOutcome, handover.Node, stepRequest{MoveID: handover.Move})
+	return resp.Committed, err
 }
 
-// wasUsed stands in for the answer of a target that has left. The copies here are current unless replicas were sent there.
-func (m *Mover) wasUsed(ctx context.Context, h volume.Handover) (bool, error) {
-	holds, err := m.holds(ctx, true)
+// wereReplicasRebound reports whether the store shows that a move's replicas were bound to the target.
+func (m *Mover) wereReplicasRebound(ctx context.Context, handover volume.Handover) (bool, error) {
+	byMove, err := m.loadHolds(ctx, true)
 	if err != nil {
 		return false, err
 	}
-	v, err := m.look(ctx, false)
+	v, err := m.loadView(ctx, false)
 	if err != nil {
 		return false, err
 	}
 
-	for _, held := range holds[h.Move] {
-		for _, b := range v.bindings {
-			if b.ID == held.ID && b.Node != held.Node {
+	holds := byMove[handover.Move]
+	if len(holds) == 0 {
+		// The transaction that rebinds the replicas also deletes the holds.
+		return true, nil
+	}
+
+	// The leader also moves a binding by itself, once the target reports the volume. That leaves the holds in place.
+	for _, h := range holds {
+		for _, binding := range v.Bindings {
+			if binding.ID == h.InstanceID && binding.Node != h.Node {
 				return true, nil
 			}
 		}
 	}
-	return len(holds[h.Move]) == 0, nil
+	return false, nil
 }
 
-func (m *Mover) removed(ctx context.Context, node string) bool {
-	_, err := m.cfg.Nodes.NodeInspect(ctx, node)
+func (m *Mover) hasLeftCluster(ctx context.Context, nodeID string) bool {
+	_, err := m.cfg.Nodes.NodeInspect(ctx, nodeID)
 	return errdefs.IsNotFound(err)
 }
 
-// endHolds ends the holds that no move in progress will.
-func (m *Mover) endHolds(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+// recoverHolds ends the holds that interrupted moves have left.
+func (m *Mover) recoverHolds(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, transfer.CallTimeout)
 	defer cancel()
 
-	all, err := m.holds(ctx, false)
-	for _, holds := range all {
-		err = errors.Join(err, m.endHold(ctx, holds[0]))
+	byMove, err := m.loadHolds(ctx, false)
+	if err != nil {
+		return err
 	}
-	return err
+
+	var errs []error
+	for _, holds := range byMove {
+		// All holds of a move have the same source and handover.
+		errs = append(errs, m.recoverHoldsOfMove(ctx, holds[0].Node, holds[0].Handover))
+	}
+	return errors.Join(errs...)
 }
 
-func (m *Mover) endHold(ctx context.Context, h hold) error {
-	move := h.To.Move
-	arrived, err := m.cfg.Volumes.Arrived(move)
+func (m *Mover) recoverHoldsOfMove(ctx context.Context, sourceID string, handover volume.Handover) error {
+	moveID := handover.Move
+	committedHere, err := m.cfg.Volumes.Arrived(moveID)
+	if err != nil {
+		return err
+	}
 
 	switch {
-	case err != nil || m.outgoing.get(move) != nil || m.cfg.Volumes.Unresolved()[h.To]:
-		return err
-	case arrived: // the replicas need not wait for a source that has died
-		if _, err := m.outcome(move); err != nil {
+	case m.outgoing.Get(moveID) != nil || m.cfg.Volumes.Unresolved()[handover]:
+		// This host is the source. The move in progress, or recoverHandovers, ends the holds.
+		return nil
+	case committedHere:
+		// This host is the target. The replicas need not wait for a source that may have died.
+		if _, err := m.finalizeOutcome(moveID); err != nil {
 			return err
 		}
-		return m.rebind(ctx, move)
-	case h.Node == m.self() || m.removed(ctx, h.Node):
-		return m.release(ctx, move)
+		return m.rebindReplicas(ctx, moveID)
+	case sourceID == m.selfID() || m.hasLeftCluster(ctx, sourceID):
+		// The move has ended without a handover, or its source is gone for good.
+		return m.releaseHolds(ctx, moveID)
 	}
 	return nil
 }

@@ -4,332 +4,265 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
-	"math"
+	"strings"
 	"time"
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/network/rpc"
-
-	"github.com/docker/go-units"
-	"golang.org/x/sync/errgroup"
-
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/volume"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
-const (
-	// The replicas are stopped after a pass of less than smallPass bytes, or one that was not half of the one before.
-	smallPass = 8 << 20
+// messageBacklog is how many messages can wait for a slow client.
+const messageBacklog = 256
 
-	// stallLimit is how long the replicas wait for a last pass that makes no progress.
-	stallLimit = 20 * time.Second
-	// slowDisk is how many bytes of that pass the target has to verify and sync in a second. The source sees no progress meanwhile.
-	slowDisk = 5_000_000
-
-	progressInterval = 200 * time.Millisecond
-	// backlog is how many lines wait for a slow client. More are dropped, so that it cannot prolong the downtime.
-	backlog = 256
-)
-
-// source is a move as the host that has the volumes sees it.
-type source struct {
+// outgoingMove is the state of a move on its source, the host that has the volumes and drives the steps in the package doc.
+type outgoingMove struct {
 	*Mover
-	volume.Handover
-	names    []string
-	from, to string // the hosts' names
-	manager  string // the ID of the node that took the command
+	id            string
+	names         []string // of the volumes
+	sourceName    string
+	targetName    string
+	targetID      string
+	coordinatorID string // the manager that took the user's command
 
-	departures map[string]*volumes.Departure
-	sizes      map[string]int64
-	passes     chan io.ReadCloser // the pass that the target is about to read
-	lines      chan line
+	departures    map[string]*volumes.Departure // by name: the handles through which the volumes are read, frozen and retired
+	firstPassSize map[string]int64              // by name, in bytes; deleted once a volume has been copied for the first time
+	pendingPass   chan io.ReadCloser            // the data that the target is about to read
+	messages      chan message                  // for the coordinator
 
-	plan    plan
-	stopped time.Time
+	plan          plan
+	downtimeStart time.Time // when the replicas were told to stop; zero before that
 }
 
-// lead carries out a move, and streams its progress and result.
-func (m *Mover) lead(ctx context.Context, r assignment) (io.ReadCloser, error) {
-	s := &source{
-		Mover: m, Handover: volume.Handover{Move: r.Move, Node: r.Node}, manager: m.caller(ctx),
-		names: r.Names, from: m.cfg.Cluster.Self().Name, to: m.nameOf(ctx, r.Node),
-		departures: map[string]*volumes.Departure{}, sizes: map[string]int64{},
-		passes: make(chan io.ReadCloser, 1), lines: make(chan line, backlog),
+// serveMove carries out a move from this host, and streams its progress and its result to the coordinator.
+func (m *Mover) serveMove(ctx context.Context, req moveRequest) (io.ReadCloser, error) {
+	o := &outgoingMove{
+		Mover:         m,
+		id:            req.MoveID,
+		names:         req.Names,
+		sourceName:    m.cfg.Cluster.Self().Name,
+		targetName:    m.nodeName(ctx, req.PeerID),
+		targetID:      req.PeerID,
+		coordinatorID: m.callerID(ctx),
+		departures:    map[string]*volumes.Departure{},
+		firstPassSize: map[string]int64{},
+		pendingPass:   make(chan io.ReadCloser, 1),
+		messages:      make(chan message, messageBacklog),
 	}
 
 	go func() {
-		defer close(s.lines)
-		s.lines <- result(s.run(ctx))
+		defer close(o.messages)
+		o.messages <- resultMessage(o.run(ctx))
 	}()
 
 	return rpc.Produce(ctx, func(_ context.Context, w io.Writer) (err error) {
-		for l := range s.lines {
-			err = json.NewEncoder(w).Encode(l)
+		// Drain the channel even after a failed write, or the goroutine above could block on its result.
+		for msg := range o.messages {
+			err = json.NewEncoder(w).Encode(msg)
 		}
 		return err
 	}), nil
 }
 
-func (s *source) show(l line) {
+// handover identifies the move in the records on disk and in the store.
+func (o *outgoingMove) handover() volume.Handover {
+	return volume.Handover{Move: o.id, Node: o.targetID}
+}
+
+func (o *outgoingMove) sendProgress(progress transfer.Progress) {
 	select {
-	case s.lines <- l:
+	case o.messages <- message{Progress: progress}:
 	default:
+		// Drop the message, so that a slow client cannot prolong the replicas' downtime.
 	}
 }
 
-func (s *source) say(format string, a ...any) { s.show(line{Text: fmt.Sprintf(format, a...)}) }
+// printf shows the user a line of text.
+func (o *outgoingMove) printf(format string, args ...any) {
+	o.sendProgress(transfer.Progress{Text: fmt.Sprintf(format, args...)})
+}
 
-func (s *source) run(ctx context.Context) error {
-	if err := s.move(ctx); err != nil {
+func (o *outgoingMove) run(ctx context.Context) error {
+	if err := o.moveVolumes(ctx); err != nil {
 		return err
 	}
-	s.cfg.Log.Info("moved volumes", "volume", list(s.names), "node", s.Node)
+	o.cfg.Log.Info("moved volumes", "volume", commaList(o.names), "node", o.targetID)
 
-	s.awaitReplicas(ctx)
-	s.say("Moved %s to %s. The old copy stays on %s until you run there: minictl volume rm %s", list(s.names), s.to, s.from, words(s.names))
+	o.awaitReplicas(ctx)
+	o.printf("Moved %s to %s. The old copy stays on %s until you run there: minictl volume rm %s",
+		commaList(o.names), o.targetName, o.sourceName, strings.Join(o.names, " "))
 	return nil
 }
 
-func (s *source) move(ctx context.Context) error {
-	s.outgoing.put(s.Move, s)
-	defer s.outgoing.delete(s.Move)
+func (o *outgoingMove) moveVolumes(ctx context.Context) error {
+	o.outgoing.Put(o.id, o)
+	defer o.outgoing.Delete(o.id)
 
-	session, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
+	moveCtx, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
 
-	if err := s.prepare(session, cancel); err != nil {
-		s.thaw()
-		return fmt.Errorf("cannot move %s to %s: %w", list(s.names), s.to, err)
+	if err := o.prepare(moveCtx, abort); err != nil {
+		o.closeDepartures()
+		return fmt.Errorf("cannot move %s to %s: %w", commaList(o.names), o.targetName, err)
 	}
 
-	failed := s.transfer(session)
-	failed = cmp.Or(context.Cause(session), failed)
-	s.thaw()
+	moveErr := o.copyAndCommit(moveCtx)
+	moveErr = cmp.Or(context.Cause(moveCtx), moveErr)
+	o.closeDepartures()
 
-	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), 2*callTimeout)
-	defer stop()
-	return s.conclude(ctx, failed)
+	// The replicas must start again even if the client has gone.
+	finishCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*transfer.CallTimeout)
+	defer cancel()
+	return o.finish(finishCtx, moveErr)
 }
 
-// prepare checks the move on both hosts. From then on, lost is called if the target fails.
-func (s *source) prepare(ctx context.Context, lost context.CancelCauseFunc) error {
-	expect := shipment{Move: s.Move, Node: s.self()}
-	for _, name := range s.names {
-		d, err := s.cfg.Volumes.Depart(name, s.to)
+// prepare opens the volumes, checks the move, and tells the target to expect it. From then on, abort is called if the target fails.
+func (o *outgoingMove) prepare(ctx context.Context, abort context.CancelCauseFunc) error {
+	req := expectRequest{MoveID: o.id, SourceID: o.selfID()}
+	for _, name := range o.names {
+		departure, err := o.cfg.Volumes.Depart(name, o.targetName)
 		if err != nil {
 			return err
 		}
-		s.departures[name] = d
+		o.departures[name] = departure
 
-		if s.sizes[name], err = d.Size(); err != nil {
+		size, err := departure.Size()
+		if err != nil {
 			return err
 		}
-		expect.Records, expect.Size = append(expect.Records, d.Record()), expect.Size+s.sizes[name]
+		o.firstPassSize[name] = size
+		req.Volumes = append(req.Volumes, departure.Record())
+		req.Size += size
 	}
 
-	go s.watchTarget(ctx, lost)
-	if err := s.check(ctx); err != nil {
+	go o.watchTarget(ctx, abort)
+	if err := o.updatePlan(ctx); err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
 
-	session, err := streamExpect.Open(ctx, s, cluster.NodeID(s.Node), expect)
+	stream, err := streamExpect.Open(ctx, o, cluster.NodeID(o.targetID), req)
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
 
 	go func() {
-		defer session.Close()
-		_, _ = io.Copy(io.Discard, session)
-		lost(apierror.Unavailable("lost contact with %s", s.to))
+		defer stream.Close()
+		// The stream carries no data. It ends when the target gives the move up or dies.
+		_, _ = io.Copy(io.Discard, stream)
+		abort(apierror.Unavailable("lost contact with %s", o.targetName))
 	}()
 	return nil
 }
 
-// watchTarget notices a daemon that hangs, whose connections stay open.
-func (s *source) watchTarget(ctx context.Context, lost context.CancelCauseFunc) {
-	lost(poll(ctx, time.Second, func() (bool, error) {
-		if n, err := s.cfg.Nodes.NodeInspect(ctx, s.Node); err != nil || !ready(n) {
-			return false, apierror.Unavailable("%s is down", s.to)
+// watchTarget aborts the move when the cluster sees the target as down. That detects a hung daemon, whose connections stay open.
+func (o *outgoingMove) watchTarget(ctx context.Context, abort context.CancelCauseFunc) {
+	for {
+		if target, err := o.inspectNode(ctx, o.targetID); err != nil || !transfer.IsUp(target) {
+			abort(apierror.Unavailable("%s is down", o.targetName))
+			return
 		}
-		return false, nil
-	}))
+		if !wait.Sleep(ctx, time.Second) {
+			return
+		}
+	}
 }
 
-func (s *source) check(ctx context.Context) error {
-	users, err := s.users(ctx, s.names...)
+// updatePlan sets o.plan. It returns an error if something that uses the volumes could not follow them.
+func (o *outgoingMove) updatePlan(ctx context.Context) error {
+	users, err := o.listVolumeUsers(ctx)
 	if err != nil {
 		return err
 	}
 
-	if !s.cfg.Cluster.Self().IsWorker() {
-		s.plan, err = s.makePlan(ctx, order{names: s.names, from: s.self(), to: s.Node}, users)
+	if !o.cfg.Cluster.Self().IsWorker() {
+		o.plan, err = o.planAndPrepare(ctx, order{names: o.names, sourceID: o.selfID(), targetID: o.targetID}, users)
 		return err
 	}
 
-	a, err := callCheck.Do(ctx, s, cluster.NodeID(s.manager), usage{Move: s.Move, Users: users})
-	s.plan = a.Plan
-	return cmp.Or(err, a.Refusal.err())
+	// A worker sees too little of the cluster to make the plan itself.
+	resp, err := callCheck.Do(ctx, o, cluster.NodeID(o.coordinatorID), checkRequest{MoveID: o.id, Users: users})
+	if err != nil {
+		return err
+	}
+	o.plan = resp.Plan
+	return resp.Result.err()
 }
 
-func (s *source) thaw() {
-	for _, d := range s.departures {
-		d.Close()
+// closeDepartures lets containers use the volumes again, unless the volumes have been retired.
+func (o *outgoingMove) closeDepartures() {
+	for _, departure := range o.departures {
+		departure.Close()
 	}
 }
 
-// transfer takes the move as far as the target's commit.
-func (s *source) transfer(ctx context.Context) error {
-	for _, warning := range s.plan.Warnings {
-		s.say("Warning: %s.", warning)
+// copyAndCommit takes the move as far as the target's commit.
+func (o *outgoingMove) copyAndCommit(ctx context.Context) error {
+	for _, warning := range o.plan.Warnings {
+		o.printf("Warning: %s.", warning)
 	}
-
-	if err := s.warnOfAnonymous(ctx); err != nil {
+	if err := o.warnOfAnonymousVolumes(ctx); err != nil {
 		return err
 	}
 
-	s.say("Copying %s from %s to %s", list(s.names), s.from, s.to)
-	for before := int64(math.MaxInt64); ; {
-		sent, err := s.pass(ctx)
-		if err != nil {
-			return err
-		}
-		if sent < smallPass || sent > before/2 {
-			break
-		}
-		before = sent
-	}
-
-	if err := s.check(ctx); err != nil { // hours may have passed
+	o.printf("Copying %s from %s to %s", commaList(o.names), o.sourceName, o.targetName)
+	if err := o.sendLivePasses(ctx); err != nil {
 		return err
 	}
-	if err := s.stopReplicas(ctx); err != nil {
+
+	// Check again, because the copying may have taken hours.
+	if err := o.updatePlan(ctx); err != nil {
+		return err
+	}
+	if err := o.stopReplicas(ctx); err != nil {
 		return err
 	}
 
 	failpoint.Reach("move-frozen")
-	if _, err := s.pass(ctx); err != nil {
+	if _, err := o.sendPass(ctx); err != nil {
 		return err
 	}
 
-	for _, d := range s.departures {
-		if err := d.Retire(s.to, s.Handover); err != nil {
+	// Give the volumes up on disk before the target takes them, so that they are never writable on both hosts.
+	for _, departure := range o.departures {
+		if err := departure.Retire(o.targetName, o.handover()); err != nil {
 			return err
 		}
 		failpoint.Reach("move-retired")
 	}
 
-	_, err := ask(ctx, s.Mover, callCommit, s.Node, step{Move: s.Move})
+	_, err := transfer.Call(ctx, o, callCommit, o.targetID, stepRequest{MoveID: o.id})
 	failpoint.Reach("move-handed")
 	return err
 }
 
-// conclude lets the replicas start on whichever host has the volumes now. What it cannot do is left to Run.
-func (s *source) conclude(ctx context.Context, failed error) error {
-	stays := fmt.Errorf("move %s to %s: %w; the data stays on %s", list(s.names), s.to, failed, s.from)
-	if !s.cfg.Volumes.Unresolved()[s.Handover] {
-		_ = s.release(ctx, s.Move)
-		return stays
+// finish lets the replicas start on whichever host has the volumes now, and returns the move's result. moveErr is the error of
+// copyAndCommit. Mover.Run retries any step that fails here.
+func (o *outgoingMove) finish(ctx context.Context, moveErr error) error {
+	names := commaList(o.names)
+	errNotMoved := fmt.Errorf("move %s to %s: %w; the data stays on %s", names, o.targetName, moveErr, o.sourceName)
+
+	if hasRetired := o.cfg.Volumes.Unresolved()[o.handover()]; !hasRetired {
+		_ = o.releaseHolds(ctx, o.id)
+		return errNotMoved
 	}
 
-	switch taken, err := s.resolve(ctx, s.Handover); {
-	case taken && err != nil:
-		return apierror.Unavailable("%s has taken %s, and replicas follow once the cluster can record that: %v", s.to, list(s.names), err)
+	// moveErr does not tell the outcome: the target may have committed, and only its answer been lost.
+	committed, err := o.resolveHandover(ctx, o.handover())
+	switch {
+	case committed && err != nil:
+		return apierror.Unavailable("%s has taken %s, and replicas follow once the cluster can record that: %v", o.targetName, names, err)
 	case err != nil:
 		return apierror.Unavailable("the handover of %s was interrupted: %v. It is completed or undone when %s answers; "+
-			"if that host is lost, minictl node rm %[3]s returns the data to %s", list(s.names), err, s.to, s.from)
-	case !taken:
-		return stays
+			"if that host is lost, minictl node rm %[3]s returns the data to %s", names, err, o.targetName, o.sourceName)
+	case !committed:
+		return errNotMoved
 	}
 	return nil
-}
-
-// pass brings the target's copies up to date, and returns how many bytes that took.
-func (s *source) pass(ctx context.Context) (total int64, err error) {
-	for _, name := range s.names {
-		sent, err := s.send(ctx, name)
-		if err != nil {
-			return 0, err
-		}
-		total += sent
-
-		what := "Copied and verified " + units.HumanSize(float64(sent))
-		if _, first := s.sizes[name]; !first {
-			what += " of changes"
-		}
-		s.show(line{Volume: name, Text: what})
-		delete(s.sizes, name) // the size of later passes is unknown
-	}
-	return total, nil
-}
-
-// send has the target fetch one pass, because streams carry data only towards the caller.
-func (s *source) send(ctx context.Context, name string) (sent int64, err error) {
-	var shown time.Time
-	count := func(bytes int) {
-		if sent += int64(bytes); time.Since(shown) >= progressInterval {
-			shown = time.Now()
-			s.show(line{Volume: name, Text: "Copying", Current: sent, Total: s.sizes[name]})
-		}
-	}
-
-	ctx, cancel := context.WithCancelCause(ctx)
-	r, w := io.Pipe()
-	s.passes <- r
-
-	var out io.Writer = w
-	settle := func(int64) {}
-	if !s.stopped.IsZero() {
-		deadline := time.AfterFunc(stallLimit, func() {
-			cancel(apierror.Unavailable("the last pass has stalled: check the disk of %s and the way there", s.to))
-		})
-		defer deadline.Stop()
-		watch := watched{w, deadline}
-		out, settle = watch, watch.settle
-	}
-
-	var g errgroup.Group
-	g.Go(func() error {
-		err := s.departures[name].Send(ctx, out, count)
-		settle(sent)
-		return errors.Join(err, w.CloseWithError(err))
-	})
-
-	_, err = callFetch.Do(ctx, s, cluster.NodeID(s.Node), step{Move: s.Move, Volume: name})
-	err = cmp.Or(context.Cause(ctx), err)
-	cancel(nil)
-	err = cmp.Or(err, r.Close(), g.Wait())
-	return sent, err
-}
-
-// watched puts a deadline off with each write.
-type watched struct {
-	io.Writer
-	deadline *time.Timer
-}
-
-func (w watched) Write(p []byte) (int, error) {
-	defer w.deadline.Reset(stallLimit)
-	return w.Writer.Write(p)
-}
-
-// settle gives the target time to bring what has been sent to its disk.
-func (w watched) settle(sent int64) {
-	w.deadline.Reset(stallLimit + time.Duration(sent/slowDisk)*time.Second)
-}
-
-// read hands the target the pass that it was told to fetch.
-func (m *Mover) read(ctx context.Context, r step) (io.ReadCloser, error) {
-	if s := m.outgoing.get(r.Move); s != nil && s.Node == m.caller(ctx) {
-		select {
-		case pass := <-s.passes:
-			return pass, nil
-		default:
-		}
-	}
-	return nil, errUnknownMove
 }

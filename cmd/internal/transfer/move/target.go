@@ -6,109 +6,114 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/network/rpc"
-
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
 )
 
-// target is a move as the receiving host sees it.
-type target struct {
-	*volumes.Arrival
-	from string          // node ID
-	over <-chan struct{} // closed when the source or its allowance has gone
+// incomingMove is the state of a move on its target, the host that receives the volumes.
+type incomingMove struct {
+	arrival  *volumes.Arrival // stages the received data, which containers cannot see until it is committed
+	sourceID string
+	ended    <-chan struct{} // closed when the source hangs up, or loses the right to send
 }
 
-// expect prepares for a move. Its stream carries nothing, but tells each host when the other is gone.
-func (m *Mover) expect(ctx context.Context, r shipment) (io.ReadCloser, error) {
-	if r.Node != m.caller(ctx) {
+// serveExpect prepares this host to receive volumes. The returned stream carries no data; its end tells each host that the other is gone.
+func (m *Mover) serveExpect(ctx context.Context, req expectRequest) (io.ReadCloser, error) {
+	if req.SourceID != m.callerID(ctx) {
 		return nil, errUnknownMove
 	}
-
-	disallowed, err := m.allowed(r)
+	revoked, err := m.useGrant(req)
 	if err != nil {
 		return nil, err
 	}
 
-	a, err := m.cfg.Volumes.Expect(r.Move, m.nameOf(ctx, r.Node), r.Records, r.Size)
+	arrival, err := m.cfg.Volumes.Expect(req.MoveID, m.nodeName(ctx, req.SourceID), req.Volumes, req.Size)
 	if err != nil {
 		return nil, err
 	}
 
-	ctx, cancel := until(ctx, disallowed)
-	m.incoming.put(r.Move, &target{a, r.Node, ctx.Done()})
+	ctx, cancel := withCancelOnClose(ctx, revoked)
+	m.incoming.Put(req.MoveID, &incomingMove{arrival: arrival, sourceID: req.SourceID, ended: ctx.Done()})
 
 	return rpc.Produce(ctx, func(ctx context.Context, _ io.Writer) error {
 		defer cancel()
 		<-ctx.Done()
 
-		if err := a.Close(); err != nil {
-			m.cfg.Log.Error("end the arrival of volumes", "node", r.Node, "err", err)
-			return err // outcome tries again
+		if err := arrival.Close(); err != nil {
+			// The move stays registered, so that finalizeOutcome tries again.
+			m.cfg.Log.Error("end the arrival of volumes", "node", req.SourceID, "err", err)
+			return err
 		}
-		m.incoming.delete(r.Move)
+		m.incoming.Delete(req.MoveID)
 		return nil
 	}), nil
 }
 
-func (m *Mover) fetch(ctx context.Context, r step) (struct{}, error) {
-	t := m.incoming.get(r.Move)
-	if t == nil || t.from != m.caller(ctx) {
+// serveFetch reads one pass, the latest changes of a volume, from the source, and applies it to the staged data.
+func (m *Mover) serveFetch(ctx context.Context, req stepRequest) (struct{}, error) {
+	move := m.incoming.Get(req.MoveID)
+	if move == nil || move.sourceID != m.callerID(ctx) {
 		return struct{}{}, errUnknownMove
 	}
 
-	ctx, cancel := until(ctx, t.over) // a source that stalls must not keep the arrival from ending
+	// A source that stalls must not keep the arrival from being closed.
+	ctx, cancel := withCancelOnClose(ctx, move.ended)
 	defer cancel()
 
 	defer failpoint.Reach("move-received")
-	err := t.Receive(ctx, r.Volume, func(ctx context.Context) (io.ReadCloser, error) {
-		return streamRead.Open(ctx, m, cluster.NodeID(t.from), r)
+	err := move.arrival.Receive(ctx, req.Volume, func(ctx context.Context) (io.ReadCloser, error) {
+		return streamRead.Open(ctx, m, cluster.NodeID(move.sourceID), req)
 	})
 	if err != nil {
 		return struct{}{}, err
 	}
 
-	// A pass without changes writes nothing. A disk that hangs must show now, while the source can still go on.
+	// A pass without changes writes nothing, so test the disk. A hung disk must show now, while the source can still keep the volumes.
 	return struct{}{}, m.cfg.Volumes.Probe()
 }
 
-func (m *Mover) commit(ctx context.Context, r step) (struct{}, error) {
-	t := m.incoming.get(r.Move)
-	if t == nil || t.from != m.caller(ctx) {
+// serveCommit takes the staged volumes over. This decides the move.
+func (m *Mover) serveCommit(ctx context.Context, req stepRequest) (struct{}, error) {
+	move := m.incoming.Get(req.MoveID)
+	if move == nil || move.sourceID != m.callerID(ctx) {
 		return struct{}{}, errUnknownMove
 	}
 
 	if err := failpoint.Step("move-commit"); err != nil {
 		return struct{}{}, err
 	}
-	return struct{}{}, t.Commit()
+	return struct{}{}, move.arrival.Commit()
 }
 
-// serveOutcome answers anybody once the move is over: asking changes nothing then, and only the move's hosts know its ID.
-func (m *Mover) serveOutcome(ctx context.Context, r step) (d decision, err error) {
-	if t := m.incoming.get(r.Move); t != nil && t.from != m.caller(ctx) {
-		return d, errUnknownMove
+// serveOutcome tells the source whether this host has committed a move.
+func (m *Mover) serveOutcome(ctx context.Context, req stepRequest) (outcomeResponse, error) {
+	// Asking ends a move in progress, so only the source may. Once the move is over anybody may ask: that changes nothing, and only the
+	// move's hosts know its ID.
+	if move := m.incoming.Get(req.MoveID); move != nil && move.sourceID != m.callerID(ctx) {
+		return outcomeResponse{}, errUnknownMove
 	}
 
-	d.Taken, err = m.outcome(r.Move)
-	return d, err
+	committed, err := m.finalizeOutcome(req.MoveID)
+	return outcomeResponse{Committed: committed}, err
 }
 
-// outcome reports whether this host has taken a move's volumes. The answer is final.
-func (m *Mover) outcome(move string) (taken bool, err error) {
-	if t := m.incoming.get(move); t != nil {
-		if err := t.End(); err != nil {
+// finalizeOutcome reports whether this host has committed a move. To make the answer final, it first completes a commit that has
+// begun, or else rules a later commit out.
+func (m *Mover) finalizeOutcome(moveID string) (committed bool, err error) {
+	if move := m.incoming.Get(moveID); move != nil {
+		if err := move.arrival.End(); err != nil {
 			return false, err
 		}
 	}
-	return m.cfg.Volumes.Arrived(move)
+	return m.cfg.Volumes.Arrived(moveID)
 }
 
-// until returns a context that also ends when end is closed.
-func until(ctx context.Context, end <-chan struct{}) (context.Context, context.CancelFunc) {
+// withCancelOnClose returns a context that also ends when done is closed. done may be nil.
+func withCancelOnClose(ctx context.Context, done <-chan struct{}) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
 		select {
-		case <-end:
+		case <-done:
 			cancel()
 		case <-ctx.Done():
 		}

@@ -1,96 +1,159 @@
 package move
 
 import (
-	"cmp"
 	"context"
 	"slices"
-	"strings"
 
-	"github.com/moby/moby/api/types/swarm"
-
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// view is the cluster at one moment. Its methods are pure.
+// view adds the questions that a move asks to the shared view of the cluster. Its methods do no I/O.
 type view struct {
-	nodes    []swarm.Node               // sorted by name
-	services map[string]*object.Service // by name
-	tasks    []*object.Task
-	bindings []*object.Binding
-	copies   map[string][]volume.Instance // by node ID
-	worker   string                       // this host, if it sees only its own share
+	transfer.View
+	// workerID is this host's ID if it is a worker. A worker sees only the part of the store that concerns it.
+	workerID string
 }
 
-// look reads this host's replica of the store, or asks the leader if fresh is set.
-func (m *Mover) look(ctx context.Context, fresh bool) (*view, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+// loadView reads from the leader if fresh is set, and otherwise from this host's local store.
+func (m *Mover) loadView(ctx context.Context, fresh bool) (*view, error) {
+	ctx, cancel := context.WithTimeout(ctx, transfer.CallTimeout)
 	defer cancel()
 
-	v, err := m.readView(ctx, fresh)
+	shared, err := m.views.Load(ctx, fresh)
+	if err == nil {
+		err = m.views.LoadTasks(ctx, &shared)
+	}
 	if err != nil {
 		return nil, m.cfg.Explain("find the replicas that use volumes", err)
+	}
+
+	v := &view{View: shared}
+	if m.cfg.Cluster.Self().IsWorker() {
+		v.workerID = m.selfID()
 	}
 	return v, nil
 }
 
-func (m *Mover) readView(ctx context.Context, fresh bool) (v *view, err error) {
-	v = &view{services: map[string]*object.Service{}, copies: map[string][]volume.Instance{}}
-	st := m.cfg.Store
-	if m.cfg.Cluster.Self().IsWorker() {
-		v.worker = m.self()
+// findSource returns the host of the volume that a user means by a name: the only host with such a volume, or else the only one
+// where replicas are bound to it.
+func (v *view) findSource(name string) (object.Node, error) {
+	var candidates, withReplicas []object.Node
+	var hostnames []string
+	for _, node := range v.Nodes {
+		if !transfer.HasLiveVolume(node, name) {
+			continue
+		}
+		candidates = append(candidates, node)
+		hostnames = append(hostnames, node.Name())
+		if len(v.BoundReplicas(node.ID, []string{name})) > 0 {
+			withReplicas = append(withReplicas, node)
+		}
+	}
+	if len(withReplicas) == 1 {
+		candidates = withReplicas
 	}
 
-	if v.bindings, err = object.Bindings(ctx, st, fresh); err != nil {
-		return nil, err
+	if len(candidates) == 0 {
+		return object.Node{}, apierror.NotFound("no host reports a current copy of volume %s: "+
+			"check the name, and that its host is up and upgraded", name)
 	}
-	if v.tasks, err = object.Tasks(ctx, st, false); err != nil {
-		return nil, err
+	if len(candidates) > 1 {
+		return object.Node{}, apierror.Conflict("%s each have a volume %s: choose one with --from HOST", commaList(hostnames), name)
 	}
-	if v.nodes, err = m.cfg.Nodes.NodeList(ctx, nil); err != nil {
-		return nil, err
+	source := candidates[0]
+	if !transfer.IsUp(source) {
+		return object.Node{}, apierror.Unavailable("volume %s is on %s, which is down: a move needs both hosts", name, source.Name())
 	}
-	slices.SortFunc(v.nodes, func(a, b swarm.Node) int { return cmp.Compare(hostname(a), hostname(b)) })
-
-	services, err := object.Services(ctx, st, fresh)
-	if err != nil {
-		return nil, err
-	}
-	for _, s := range services {
-		v.services[s.Spec.Name] = s
+	if len(withReplicas) > 0 {
+		return source, nil
 	}
 
-	reports, err := object.Storages(ctx, st, fresh)
-	for _, r := range reports {
-		v.copies[r.Node] = r.Instances
+	// A replica's own volume may be lost, or in the middle of a handover. An unrelated volume of the same name must not be taken for it.
+	instance, _ := source.Volume(name)
+	for _, binding := range v.Bindings {
+		if binding.Volume == name && v.Services[binding.Service] != nil && binding.ID != instance.ID {
+			return object.Node{}, apierror.Conflict("the volume %s that %s is bound to is not available: see minictl service volumes, "+
+				"or move the other one of that name with --from %s", name, binding.Replica, source.Name())
+		}
 	}
-	return v, err
+	return source, nil
 }
 
-// node returns a node by its ID. One that has left the cluster is not ready.
-func (v *view) node(id string) swarm.Node {
-	if i := slices.IndexFunc(v.nodes, func(n swarm.Node) bool { return n.ID == id }); i >= 0 {
-		return v.nodes[i]
+// checkNamedSource returns the host that has a volume, for a user who has named the source with --from.
+func (v *view) checkNamedSource(name string, source, target object.Node) (object.Node, error) {
+	onSource, _ := v.Node(source.ID).Volume(name)
+	isOnTarget := slices.Contains(v.Node(target.ID).Volumes, volume.Instance{Name: name, ID: onSource.ID})
+
+	switch {
+	case onSource.MovedTo != "" && isOnTarget:
+		// The volume has made this move already, and the user repeats the command.
+		return target, nil
+	case !transfer.IsUp(source):
+		return source, apierror.Unavailable("%s is down: a move needs both hosts", source.Name())
+	case source.ID == target.ID:
+		return source, apierror.Invalid("%s is both the source and the target", target.Name())
 	}
-	return swarm.Node{ID: id}
+	return source, nil
 }
 
-// has reports whether a node has a volume that is not retired.
-func (v *view) has(node, name string) bool {
-	return slices.ContainsFunc(v.copies[node], func(c volume.Instance) bool { return c.Name == name && c.MovedTo == "" })
-}
-
-func ready(n swarm.Node) bool { return n.Status.State == swarm.NodeStateReady }
-
-func hostname(n swarm.Node) string { return cmp.Or(n.Description.Hostname, n.ID) }
-
-func replicaNames(replicas []object.Replica) (names []string) {
-	for _, r := range replicas {
-		names = append(names, r.String())
+// volumeGroup returns, sorted, the named volumes of a node and all others that must move with them because they share a replica.
+func (v *view) volumeGroup(nodeID string, names []string) []string {
+	group := slices.Clone(names)
+	replicas := v.BoundReplicas(nodeID, names)
+	for _, binding := range v.Bindings {
+		sharesReplica := slices.Contains(replicas, binding.Replica) && v.PinsToNode(binding, nodeID)
+		if sharesReplica && !slices.Contains(group, binding.Volume) {
+			group = append(group, binding.Volume)
+		}
 	}
-	return names
+
+	if len(group) > len(names) {
+		// Further replicas may be bound to the added volumes.
+		return v.volumeGroup(nodeID, group)
+	}
+	slices.Sort(group)
+	return group
 }
 
-// list joins names for a sentence, and words for a command.
-func list(names []string) string  { return strings.Join(names, ", ") }
-func words(names []string) string { return strings.Join(names, " ") }
+// boundVolumeGroups returns the volumes that tie replicas of existing services to a node. Each group takes one move.
+func (v *view) boundVolumeGroups(nodeID string) []api.BoundVolumes {
+	var groups []api.BoundVolumes
+	var seen []string
+	for _, binding := range v.Bindings {
+		isMovable := v.PinsToNode(binding, nodeID) && binding.Global == "" && v.Services[binding.Service] != nil
+		if !isMovable || slices.Contains(seen, binding.Volume) {
+			continue
+		}
+
+		names := v.volumeGroup(nodeID, []string{binding.Volume})
+		seen = append(seen, names...)
+
+		replicas := slices.DeleteFunc(v.BoundReplicas(nodeID, names), func(r object.Replica) bool { return v.Services[r.Service] == nil })
+		groups = append(groups, api.BoundVolumes{
+			Host:     v.Node(nodeID).Name(),
+			Volumes:  names,
+			Replicas: transfer.ReplicaNames(replicas),
+			Targets:  v.possibleTargets(nodeID, names),
+		})
+	}
+	return groups
+}
+
+// possibleTargets returns the names of the hosts to which the named volumes could move.
+func (v *view) possibleTargets(sourceID string, names []string) []string {
+	var hostnames []string
+	for _, node := range v.Nodes {
+		hasNameConflict := slices.ContainsFunc(names, func(name string) bool { return transfer.HasLiveVolume(node, name) })
+		if node.ID == sourceID || hasNameConflict {
+			continue
+		}
+		if v.CheckPlacement(transfer.Placement{Volumes: names, From: sourceID, Target: node}) == nil {
+			hostnames = append(hostnames, node.Name())
+		}
+	}
+	return hostnames
+}

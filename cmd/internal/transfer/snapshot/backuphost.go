@@ -16,141 +16,157 @@ import (
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/diskspace"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-const (
-	// After a pass that took longer than this, another one shortens the pause, as long as each is half of the one before. After a
-	// short one it would only send the busiest blocks a third time.
-	longPass = 30 * time.Second
+// This file is the side of the backup host, which stores snapshots. It fetches each volume from the source in passes. A pass has the
+// blocks that changed since the pass before, and becomes a new version in the volume's repository. The snapshot refers to the last one.
 
-	// verifyEvery is how often all blocks of a volume's last copy are read again. The later copies share them.
-	verifyEvery = 24 * time.Hour
+const (
+	// longPassDuration is how long a pass must have taken for another one to be worthwhile before the containers are frozen.
+	longPassDuration = 30 * time.Second
+	// verifyInterval is how often all blocks of a volume's last snapshot are checked for damage, which later snapshots would inherit.
+	verifyInterval = 24 * time.Hour
 )
 
-// intake is a copy as the host that keeps it sees it.
-type intake struct {
-	keepOrder
-	bases map[string]base // by volume
-	parts []part
-	sent  int64
-	show  func(line)
+// incomingSnapshot is the state of a snapshot while this host fetches it.
+type incomingSnapshot struct {
+	storeOrder
+	bases         map[string]baseVersion // by volume name
+	stored        []storedVolume         // each with the version that its latest pass has added
+	bytesReceived int64
+	report        progressFunc
 }
 
-// base is the version that a volume's first pass follows.
-type base struct {
-	*repository
-	version int
-	damaged map[string]bool
+// baseVersion is the stored version of a volume on which the first pass builds.
+type baseVersion struct {
+	repo         *repository
+	version      int             // 0 if there is none
+	damagedFiles map[string]bool // the source has to send these again; nil if the version was not verified
 }
 
-// keep takes a copy from its source.
-func (h *Host) keep(ctx context.Context, r keepOrder) (io.ReadCloser, error) {
-	if err := volume.CheckName(r.ID); err != nil { // it names a file
+// serveStore fetches volumes from their source, and stores them as a snapshot.
+func (h *Host) serveStore(ctx context.Context, req storeOrder) (io.ReadCloser, error) {
+	// The ID and the volumes' names become file names.
+	if err := volume.CheckName(req.ID); err != nil {
 		return nil, err
 	}
-	for i, v := range r.Volumes {
-		if err := volume.CheckName(v.Name); err != nil || i > 0 && v.Name <= r.Volumes[i-1].Name {
-			return nil, apierror.Invalid("%s offers volumes with invalid names", r.Source)
+	for i, vol := range req.Volumes {
+		// The repositories are locked in this order, so a repeated or unsorted name could deadlock.
+		isInOrder := i == 0 || req.Volumes[i-1].Name < vol.Name
+		if volume.CheckName(vol.Name) != nil || !isInOrder {
+			return nil, apierror.Invalid("%s offers volumes with invalid names", req.SourceName)
 		}
 	}
 
-	return h.lines(ctx, false, func() { h.intakes.delete(r.order) }, func(ctx context.Context, show func(line)) (line, error) {
-		in := &intake{keepOrder: r, bases: map[string]base{}, show: show}
-		for _, v := range r.Volumes {
-			repo, err := h.shelf.lock(ctx, v)
-			if err != nil {
-				return line{}, err
-			}
-			defer h.shelf.unlock(context.WithoutCancel(ctx), repo)
-
-			if in.bases[v.Name], err = h.base(ctx, repo, r.Verify); err != nil {
-				return line{}, err
-			}
-			in.parts = append(in.parts, part{Volume: v, Version: in.bases[v.Name].version})
-		}
-
-		h.intakes.put(r.order, in)
-		return h.take(ctx, in)
+	return h.runOrder(ctx, orderSteps{
+		run: func(ctx context.Context, report progressFunc) (message, error) {
+			return h.receiveSnapshot(ctx, req, report)
+		},
+		cleanup: func() { h.incoming.Delete(req.ID) },
 	}), nil
 }
 
-// base returns a repository's last version, or none if its list is damaged.
-func (h *Host) base(ctx context.Context, repo *repository, verify bool) (b base, err error) {
-	b = base{repository: repo, version: h.shelf.lastVersion(repo)}
-	if verify || time.Since(repo.verified) > verifyEvery {
-		b.damaged, err = repo.Verify(ctx, b.version)
-	} else {
-		_, _, err = repo.Size(ctx, b.version, 0)
-	}
+func (h *Host) receiveSnapshot(ctx context.Context, req storeOrder, report progressFunc) (message, error) {
+	in := &incomingSnapshot{storeOrder: req, bases: map[string]baseVersion{}, report: report}
+	for _, vol := range req.Volumes {
+		repo, err := h.snapshots.lockRepository(ctx, vol)
+		if err != nil {
+			return message{}, err
+		}
+		// The space of a cancelled snapshot must be freed too.
+		defer h.snapshots.sweepAndUnlock(context.WithoutCancel(ctx), repo)
 
-	if errdefs.IsDataLoss(err) || len(b.damaged) > 0 {
-		h.cfg.Log.Error("the last copy of a volume is damaged, and older ones may be; the next is whole", "path", repo.Repository, "files", len(b.damaged), "err", err)
+		base, err := h.findBaseVersion(ctx, repo, req.Verify)
+		if err != nil {
+			return message{}, err
+		}
+		in.bases[vol.Name] = base
+		in.stored = append(in.stored, storedVolume{Volume: vol, Version: base.version})
 	}
-	if errdefs.IsDataLoss(err) {
-		return base{repository: repo}, nil
-	}
-	return b, err
-}
+	h.incoming.Put(req.ID, in)
 
-func (h *Host) take(ctx context.Context, in *intake) (line, error) {
-	if !slices.ContainsFunc(in.parts, func(p part) bool { return p.Version != 0 }) {
+	// Only for a full transfer is the needed space known in advance.
+	isIncremental := slices.ContainsFunc(in.stored, func(vol storedVolume) bool { return vol.Version != 0 })
+	if !isIncremental {
 		if err := diskspace.Fits(diskspace.At(h.cfg.Dir), in.Size); err != nil {
-			return line{}, apierror.Conflict("%v", err)
+			return message{}, apierror.Conflict("%v", err)
 		}
 	}
 
-	for before := time.Duration(math.MaxInt64); ; {
-		began := time.Now()
-		if err := h.fetchPass(ctx, in); err != nil {
-			return line{}, err
-		}
-
-		took := time.Since(began)
-		if took < longPass || took > before/2 {
-			break
-		}
-		before = took
+	if err := h.fetchLivePasses(ctx, in); err != nil {
+		return message{}, err
 	}
-
-	at, err := callCapture.Do(ctx, h.cfg.Peers, cluster.NodeID(in.Peer), step{ID: in.ID})
-	if err == nil {
-		err = h.fetchPass(ctx, in)
-	}
+	// The source freezes its containers for a moment and saves the last changes, which one more pass fetches.
+	captured, err := callCapture.Do(ctx, h.cfg.Peers, cluster.NodeID(in.PeerID), stepRequest{ID: in.ID})
 	if err != nil {
-		return line{}, err
+		return message{}, err
+	}
+	if err := h.fetchPass(ctx, in); err != nil {
+		return message{}, err
 	}
 
-	for i := range in.parts {
-		p, b := &in.parts[i], in.bases[in.parts[i].Name]
-		if p.Size, p.Added, err = b.Size(ctx, p.Version, b.version); err != nil {
-			return line{}, err
-		}
-		if b.damaged != nil {
-			b.verified = time.Now()
-		}
-	}
-
-	failpoint.Reach("copy-fetched")
-	err = h.shelf.add(&record{ID: in.ID, Number: in.Number, Time: at.Time, Source: in.Source, Replaced: in.Replaced, Parts: in.parts}, in.Keep)
-	return line{Sent: in.sent, instant: at}, err
+	err = h.commitSnapshot(ctx, in, captured.Time)
+	return message{BytesSent: in.bytesReceived, captureResult: captured}, err
 }
 
-// fetchPass adds a version of each volume. It stops before the disk is full.
-func (h *Host) fetchPass(ctx context.Context, in *intake) error {
-	for i := range in.parts {
-		p := &in.parts[i]
+// findBaseVersion returns the version of a repository's newest snapshot, after checking it for damage.
+func (h *Host) findBaseVersion(ctx context.Context, repo *repository, forceVerify bool) (base baseVersion, err error) {
+	base = baseVersion{repo: repo, version: h.snapshots.newestVersion(repo)}
+	if forceVerify || time.Since(repo.lastVerified) > verifyInterval {
+		base.damagedFiles, err = repo.Verify(ctx, base.version)
+	} else {
+		// This reads only the version's list of files, and not their blocks.
+		_, _, err = repo.Size(ctx, base.version, 0)
+	}
+
+	isListDamaged := errdefs.IsDataLoss(err)
+	if isListDamaged || len(base.damagedFiles) > 0 {
+		h.cfg.Log.Error("the last copy of a volume is damaged, and older ones may be; the next is whole",
+			"path", repo.Repository, "files", len(base.damagedFiles), "err", err)
+	}
+	if isListDamaged {
+		// Without a base, the source sends everything.
+		return baseVersion{repo: repo}, nil
+	}
+	return base, err
+}
+
+// fetchLivePasses fetches passes while the volumes are in use.
+func (h *Host) fetchLivePasses(ctx context.Context, in *incomingSnapshot) error {
+	previous := time.Duration(math.MaxInt64)
+	for {
+		start := time.Now()
+		if err := h.fetchPass(ctx, in); err != nil {
+			return err
+		}
+
+		// After a long pass, another one shortens the freeze, as long as each takes at most half as long as the one before. After a
+		// short pass, another one would only send the busiest blocks once more.
+		elapsed := time.Since(start)
+		if elapsed < longPassDuration || elapsed > previous/2 {
+			return nil
+		}
+		previous = elapsed
+	}
+}
+
+// fetchPass adds a version of each volume to its repository. It fails rather than fill the disk.
+func (h *Host) fetchPass(ctx context.Context, in *incomingSnapshot) error {
+	for i := range in.stored {
+		vol := &in.stored[i]
 		err := diskspace.Keep(ctx, diskspace.At(h.cfg.Dir), func(ctx context.Context) error {
-			pass, err := streamPass.Open(ctx, h.cfg.Peers, cluster.NodeID(in.Peer), step{ID: in.ID, Volume: p.Name})
+			pass, err := streamPass.Open(ctx, h.cfg.Peers, cluster.NodeID(in.PeerID), stepRequest{ID: in.ID, Volume: vol.Name})
 			if err != nil {
 				return err
 			}
 			defer pass.Close()
 
-			m := &meter{ReadCloser: pass, line: line{Volume: p.Name, Text: "Copying"}, show: in.show}
-			p.Version, err = in.bases[p.Name].Add(m, p.Version)
-			in.sent += m.Current
+			reader := &progressReader{ReadCloser: pass, progress: transfer.Progress{Volume: vol.Name, Text: "Copying"}, report: in.report}
+			vol.Version, err = in.bases[vol.Name].repo.Add(reader, vol.Version)
+			in.bytesReceived += reader.progress.Current
 			return err
 		})
 
@@ -158,74 +174,111 @@ func (h *Host) fetchPass(ctx context.Context, in *intake) error {
 			return apierror.Conflict("%v; or keep fewer copies, or choose another host", err)
 		}
 		if err != nil {
-			return fmt.Errorf("volume %s: %w", p.Name, err)
+			return fmt.Errorf("volume %s: %w", vol.Name, err)
 		}
 	}
 	return nil
 }
 
-// index tells the source what the keeper has of a volume.
-func (h *Host) index(ctx context.Context, r step) (io.ReadCloser, error) {
-	in, err := h.intakes.get(r.ID, h.caller(ctx))
-	if err != nil {
-		return nil, err
+// commitSnapshot measures the fetched volumes, and writes the snapshot's record.
+func (h *Host) commitSnapshot(ctx context.Context, in *incomingSnapshot, capturedAt time.Time) (err error) {
+	for i := range in.stored {
+		vol := &in.stored[i]
+		base := in.bases[vol.Name]
+		vol.Size, vol.Added, err = base.repo.Size(ctx, vol.Version, base.version)
+		if err != nil {
+			return err
+		}
+		if base.damagedFiles != nil {
+			// The base was verified, and by now any damaged files have been sent again.
+			base.repo.lastVerified = time.Now()
+		}
 	}
-	b, ok := in.bases[r.Volume]
+
+	failpoint.Reach("copy-fetched")
+	rec := &record{ID: in.ID, Number: in.MinNumber, Time: capturedAt, Source: in.SourceName, Replaced: in.Replaced, Volumes: in.stored}
+	return h.snapshots.add(rec, in.Keep)
+}
+
+// serveIndex tells the source which blocks of a volume this host has already.
+func (h *Host) serveIndex(ctx context.Context, req stepRequest) (io.ReadCloser, error) {
+	in := h.incoming.Get(req.ID)
+	if in == nil || in.PeerID != h.callerID(ctx) {
+		return nil, errUnknownOrder
+	}
+	base, ok := in.bases[req.Volume]
 	if !ok {
 		return nil, errUnknownOrder
 	}
-	return rpc.Produce(ctx, func(ctx context.Context, w io.Writer) error { return b.Index(ctx, w, b.version, b.damaged) }), nil
-}
 
-// lend lets the target of a restore fetch a copy. Its result describes the volumes.
-func (h *Host) lend(ctx context.Context, r lendOrder) (io.ReadCloser, error) {
-	rec, giveBack, err := h.shelf.borrow(ctx, r.Copy)
-	if err != nil {
-		return nil, err
-	}
-	h.loans.put(r.order, rec)
-
-	end := func() {
-		h.loans.delete(r.order)
-		giveBack()
-	}
-	return h.lines(ctx, true, end, func(context.Context, func(line)) (l line, _ error) {
-		for _, p := range rec.Parts {
-			l.Volumes, l.Size = append(l.Volumes, p.Volume), l.Size+p.Size
-		}
-		return l, nil
+	return rpc.Produce(ctx, func(ctx context.Context, w io.Writer) error {
+		return base.repo.Index(ctx, w, base.version, base.damagedFiles)
 	}), nil
 }
 
-// fetch streams one volume of a copy that is lent, as a pass.
-func (h *Host) fetch(ctx context.Context, r step) (io.ReadCloser, error) {
-	rec, err := h.loans.get(r.ID, h.caller(ctx))
+// sharedSnapshot is a stored snapshot that the target of a restore may fetch.
+type sharedSnapshot struct {
+	record   *record
+	targetID string
+}
+
+// serveShare lets the target of a restore fetch a snapshot, until the coordinator closes the stream. The result describes the volumes.
+func (h *Host) serveShare(ctx context.Context, req shareOrder) (io.ReadCloser, error) {
+	rec, unpin, err := h.snapshots.pin(ctx, req.SnapshotID)
 	if err != nil {
 		return nil, err
 	}
-	p := rec.part(r.Volume)
-	if p == nil {
-		return nil, errUnknownOrder
-	}
-	return rpc.Produce(ctx, func(ctx context.Context, w io.Writer) error { return h.shelf.path(p.Volume).Send(ctx, w, p.Version) }), nil
+	h.shared.Put(req.ID, &sharedSnapshot{record: rec, targetID: req.PeerID})
+
+	return h.runOrder(ctx, orderSteps{
+		run: func(context.Context, progressFunc) (message, error) {
+			var result message
+			for _, vol := range rec.Volumes {
+				result.Volumes = append(result.Volumes, vol.Volume)
+				result.Size += vol.Size
+			}
+			return result, nil
+		},
+		keepOpen: true,
+		cleanup: func() {
+			h.shared.Delete(req.ID)
+			unpin()
+		},
+	}), nil
 }
 
-// archive streams one volume of a copy, as a tar.
-func (h *Host) archive(ctx context.Context, r step) (io.ReadCloser, error) {
-	rec, giveBack, err := h.shelf.borrow(ctx, r.ID)
+// serveFetch streams one volume of a shared snapshot to the target, as a single pass.
+func (h *Host) serveFetch(ctx context.Context, req stepRequest) (io.ReadCloser, error) {
+	shared := h.shared.Get(req.ID)
+	if shared == nil || shared.targetID != h.callerID(ctx) {
+		return nil, errUnknownOrder
+	}
+	vol := shared.record.findVolume(req.Volume)
+	if vol == nil {
+		return nil, errUnknownOrder
+	}
+
+	return rpc.Produce(ctx, func(ctx context.Context, w io.Writer) error {
+		return h.snapshots.repositoryOf(vol.Volume).Send(ctx, w, vol.Version)
+	}), nil
+}
+
+// serveArchive streams one volume of a snapshot as a tar archive.
+func (h *Host) serveArchive(ctx context.Context, req stepRequest) (io.ReadCloser, error) {
+	rec, unpin, err := h.snapshots.pin(ctx, req.ID)
 	if err != nil {
 		return nil, err
 	}
 
 	return rpc.Produce(ctx, func(ctx context.Context, w io.Writer) error {
-		defer giveBack()
-		p := rec.part(r.Volume)
-		if p == nil {
+		defer unpin()
+		vol := rec.findVolume(req.Volume)
+		if vol == nil {
 			return errUnknownOrder
 		}
 
 		out := bufio.NewWriterSize(w, 64<<10)
-		if err := h.shelf.path(p.Volume).Archive(ctx, out, p.Version); err != nil {
+		if err := h.snapshots.repositoryOf(vol.Volume).Archive(ctx, out, vol.Version); err != nil {
 			return err
 		}
 		return out.Flush()

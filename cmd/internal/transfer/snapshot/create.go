@@ -8,185 +8,248 @@ import (
 	"time"
 
 	"github.com/docker/go-units"
+	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/data/node"
-	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/volume"
-	"github.com/minictl/minictl/runtime/wait"
 )
 
-// reportPatience is how long a command waits for a host's report, so that the next command sees what it has done.
-const reportPatience = 5 * time.Second
+// maxSnapshotNumber is more snapshots than a cluster ever takes.
+const maxSnapshotNumber = 1 << 30
 
-// job is a copy to be taken.
-type job struct {
-	source, keeper object.Node
-	names          []string
-	restore        string // instead of names: the restore whose present volumes are copied
-	api.CopyOptions
-	verify bool
+// snapshotJob describes a snapshot to be taken.
+type snapshotJob struct {
+	source     object.Node   // has the volumes
+	backupHost object.Node   // will store the snapshot
+	names      []string      // of the volumes; the first is the one that was asked for
+	restoreID  string        // set to save the volumes that this restore is about to replace
+	keep       int           // how many snapshots the backup host retains
+	maxPause   time.Duration // how long the volumes' containers may be frozen
+	verify     bool          // check the previous snapshot for damage, even if that was done recently
 }
 
-// copied is the result of a job.
-type copied struct {
-	id    string
-	names []string // none if there was nothing to copy
-	line
+// snapshotResult describes a snapshot that was taken.
+type snapshotResult struct {
+	id        string
+	names     []string // of its volumes; empty if there was nothing to save
+	bytesSent int64
+	capture   captureResult
 }
 
-// VolumeCopy takes a copy now. With req.Every it then sets the schedule.
-func (c *Coordinator) VolumeCopy(ctx context.Context, req api.VolumeCopyRequest, p api.Progress) error {
-	asked := api.CopySchedule{Volume: req.Volume, Every: req.Every, CopyOptions: req.CopyOptions}
-	if err := cmp.Or(checkSchedule(asked), c.cfg.Cluster.Require(node.FeatureVolumeSnapshots, "a copy of a volume")); err != nil {
+// VolumeCopy takes a snapshot now. If req.Every is set, it then saves the request as the volume's schedule.
+func (c *Coordinator) VolumeCopy(ctx context.Context, req api.VolumeCopyRequest, progress api.Progress) error {
+	requested := api.CopySchedule{Volume: req.Volume, Every: req.Every, CopyOptions: req.CopyOptions}
+	if err := validateSchedule(requested); err != nil {
+		return err
+	}
+	if err := c.cfg.Cluster.Require(node.FeatureVolumeSnapshots, "a copy of a volume"); err != nil {
 		return err
 	}
 
-	v, err := c.survey(ctx, req.Volume, false)
+	v, err := c.loadLiveView(ctx, req.Volume, false)
 	if err != nil {
 		return err
 	}
-	at, plan, err := c.planCopy(ctx, v, req)
+	namedSource, err := c.resolveNode(ctx, v, req.From)
 	if err != nil {
 		return err
 	}
-	j, err := v.job(at, &plan)
-	if j.verify = true; err != nil {
-		return err
-	}
-
-	s := c.newSession(ctx, p)
-	defer s.close()
-
-	s.say("Copying %s from %s to %s", list(j.names), j.source.Name(), j.keeper.Name())
-	done, err := s.copy(v, j)
+	namedBackupHost, err := c.resolveNode(ctx, v, req.To)
 	if err != nil {
 		return err
 	}
-	s.close()
-
-	s.say("Copied %s to %s as of %s: sent %s, paused the writers for %s. The copy's ID is %.12s.", list(done.names), j.keeper.Name(),
-		done.Time.Format(time.RFC3339), units.HumanSize(float64(done.Sent)), done.Pause.Round(time.Millisecond), done.id)
-	if j.keeper.ID == j.source.ID {
-		s.say("It is on the same host as the volume, so it does not outlive that host's disk.")
+	inst, err := v.findInstance(req.Volume, namedSource.ID)
+	if err != nil {
+		return err
 	}
-	c.awaitCopy(ctx, j.keeper, done.id)
+
+	sched := v.mergeSchedule(inst, requested, namedBackupHost)
+	job, err := v.planSnapshot(inst, &sched)
+	if err != nil {
+		return err
+	}
+	job.verify = true
+	if err := c.runJob(ctx, v, job, progress); err != nil {
+		return err
+	}
 
 	if req.Every == 0 {
-		if old := v.scheduleOf(at); old != nil && old.Failure != "" {
-			_ = c.record(ctx, req.Volume, "") // or else the next scheduled copy does
+		if old := v.scheduleOf(inst); old != nil && old.Failure != "" {
+			_ = c.setScheduleFailure(ctx, req.Volume, "") // if this fails, the next scheduled snapshot clears the failure
 		}
 		return nil
 	}
-	if err := c.putSchedule(ctx, plan); err != nil {
+	if err := c.saveSchedule(ctx, sched); err != nil {
 		return err
 	}
-	s.say("From now on it is copied every %s, and the last %d copies are kept.", api.CopySchedule{Every: req.Every}.Interval(), j.Keep)
+	progress.Stream(fmt.Sprintf("From now on it is copied every %s, and the last %d copies are kept.\n",
+		api.CopySchedule{Every: req.Every}.Interval(), job.keep))
 	return nil
 }
 
-// planCopy returns the volume that a request means, and its schedule with the request's changes.
-func (c *Coordinator) planCopy(ctx context.Context, v *view, req api.VolumeCopyRequest) (at site, s object.Schedule, err error) {
-	var from, to object.Node
-	if req.From != "" {
-		if from, err = c.resolve(ctx, v, req.From); err != nil {
-			return at, s, err
-		}
-	}
-	if req.To != "" {
-		if to, err = c.resolve(ctx, v, req.To); err != nil {
-			return at, s, err
-		}
-	}
-	if at, err = v.locate(req.Volume, from.ID); err != nil {
-		return at, s, err
-	}
+// mergeSchedule returns the requested options as a schedule for a volume. Options that the user has left out are taken from the
+// volume's present schedule. backupHost is zero if the user has named none.
+func (v *view) mergeSchedule(inst instance, requested api.CopySchedule, backupHost object.Node) object.Schedule {
+	sched := object.Schedule{CopySchedule: requested, BackupHost: backupHost.ID}
+	sched.To = backupHost.Name()
+	attachSchedule(&sched, inst)
 
-	s = object.Schedule{
-		CopySchedule: api.CopySchedule{Volume: req.Volume, Every: req.Every, CopyOptions: req.CopyOptions},
-		Lineage:      at.data().lineage, Node: at.node.ID, BackupHost: to.ID, Local: to.ID == at.node.ID,
+	old := v.scheduleOf(inst)
+	if old == nil {
+		return sched
 	}
-	s.To = to.Name()
-	if old := v.scheduleOf(at); old != nil {
-		if s.Keep, s.MaxPause = cmp.Or(s.Keep, old.Keep), cmp.Or(s.MaxPause, old.MaxPause); to.ID == "" {
-			s.BackupHost, s.To, s.Local = old.BackupHost, old.To, old.Local
-		}
+	sched.Keep = cmp.Or(sched.Keep, old.Keep)
+	sched.MaxPause = cmp.Or(sched.MaxPause, old.MaxPause)
+	if backupHost.ID == "" {
+		sched.BackupHost = old.BackupHost
+		sched.To = old.To
+		sched.Local = old.Local
 	}
-	return at, s, nil
+	return sched
 }
 
-// job plans a volume's copy with the options of a schedule.
-func (v *view) job(at site, s *object.Schedule) (j job, err error) {
-	j = job{source: at.node, names: v.together(at)}
-	j.Keep, j.MaxPause = cmp.Or(s.Keep, api.DefaultCopiesKept), cmp.Or(s.MaxPause, api.DefaultMaxPause)
-	if s.BackupHost == "" || s.BackupHost == at.node.ID && !s.Local { // a move or a restore may bring a volume to its copies
-		j.keeper, err = v.keeper(at)
-		return j, err
+// planSnapshot returns the job for a volume's next snapshot, with the options of a schedule.
+func (v *view) planSnapshot(inst instance, sched *object.Schedule) (job snapshotJob, err error) {
+	job = snapshotJob{
+		source:   inst.node,
+		names:    v.volumeGroup(inst),
+		keep:     cmp.Or(sched.Keep, api.DefaultCopiesKept),
+		maxPause: cmp.Or(sched.MaxPause, api.DefaultMaxPause),
 	}
 
-	keeper, member := v.node(s.BackupHost)
-	if !member {
-		return j, apierror.NotFound("cannot copy %s: its schedule names %s, which has left the cluster; set it again", at.Name, s.To)
+	// A move or a restore may have brought the volume to its backup host. The snapshots must then go elsewhere.
+	hasMovedToBackupHost := sched.BackupHost == inst.node.ID && !sched.Local
+	if sched.BackupHost == "" || hasMovedToBackupHost {
+		job.backupHost, err = v.chooseBackupHost(inst)
+		return job, err
 	}
-	j.keeper = keeper
-	return j, nil
+
+	if !v.HasNode(sched.BackupHost) {
+		return job, apierror.NotFound("cannot copy %s: its schedule names %s, which has left the cluster; set it again",
+			inst.Name, sched.To)
+	}
+	job.backupHost = v.Node(sched.BackupHost)
+	return job, nil
 }
 
-// copy has the hosts carry out a job.
-func (s *session) copy(v *view, j job) (done copied, err error) {
+// chooseBackupHost picks another manager to store a volume's next snapshot, or the volume's own host if the cluster has none.
+func (v *view) chooseBackupHost(inst instance) (object.Node, error) {
+	managers := filter(v.Nodes, func(host object.Node) bool { return !host.Worker && host.ID != inst.node.ID })
+	if len(managers) == 0 {
+		return inst.node, nil
+	}
+	managers = filter(managers, transfer.IsUp)
+	if len(managers) == 0 {
+		// Do not fall back to the volume's own host: the status would show the data as safer than it is.
+		return object.Node{}, apierror.Unavailable("cannot copy %s: all other managers are down; name %s as the host to keep a copy there",
+			inst.Name, inst.node.Name())
+	}
+
+	// The lowest key wins: a host that is not drained; then the host with the volume's latest snapshot, because only changes have to be
+	// sent there; then the host that stores the least.
+	sortKey := func(host object.Node) []int64 {
+		var drained, latest, storedBytes int64
+		if host.Spec.Availability == swarm.NodeAvailabilityDrain {
+			drained = 1
+		}
+		for _, snap := range host.Snapshots {
+			storedBytes += snap.Size
+			if lineageOf(snap) == inst.lineage() {
+				latest = 1 + int64(snap.Number)
+			}
+		}
+		return []int64{drained, -latest, storedBytes}
+	}
+	return slices.MinFunc(managers, func(a, b object.Node) int { return slices.Compare(sortKey(a), sortKey(b)) }), nil
+}
+
+// runJob takes a snapshot in a session of its own, and waits until the backup host reports it.
+func (c *Coordinator) runJob(ctx context.Context, v *view, job snapshotJob, progress api.Progress) error {
+	s := c.newSession(ctx, progress)
+	s.printf("Copying %s from %s to %s", commaList(job.names), job.source.Name(), job.backupHost.Name())
+	result, err := s.takeSnapshot(v, job)
+	s.close()
+	if err != nil {
+		return err
+	}
+
+	s.printf("Copied %s to %s as of %s: sent %s, paused the writers for %s. The copy's ID is %.12s.",
+		commaList(result.names), job.backupHost.Name(), result.capture.Time.Format(time.RFC3339),
+		units.HumanSize(float64(result.bytesSent)), result.capture.Pause.Round(time.Millisecond), result.id)
+	if job.backupHost.ID == job.source.ID {
+		s.printf("It is on the same host as the volume, so it does not outlive that host's disk.")
+	}
+
+	// The user's next command must see the snapshot. So must the leader, because the snapshot may cover another volume that is due.
+	c.awaitReport(ctx, job.backupHost, func(report object.Storage) bool {
+		return slices.ContainsFunc(report.Snapshots, func(snap object.Snapshot) bool { return snap.ID == result.id })
+	})
+	return nil
+}
+
+// takeSnapshot orders the source to offer the volumes, and the backup host to fetch and store them.
+func (s *session) takeSnapshot(v *view, job snapshotJob) (_ snapshotResult, err error) {
 	defer func() {
 		if err != nil {
-			err = fmt.Errorf("cannot copy %s from %s to %s: %w", list(j.names), j.source.Name(), j.keeper.Name(), err)
+			err = fmt.Errorf("cannot copy %s from %s to %s: %w", commaList(job.names), job.source.Name(), job.backupHost.Name(), err)
 		}
 	}()
 
-	done.id = state.NewID()
-	offered, err := give(s, streamOffer, j.source, offerOrder{
-		order: order{done.id, j.keeper.ID}, Names: j.names, Restore: j.restore, MaxPause: j.MaxPause,
+	id := state.NewID()
+	isForRestore := job.restoreID != ""
+	offered, err := sendOrder(s, streamOffer, job.source, offerOrder{
+		order:     order{ID: id, PeerID: job.backupHost.ID},
+		Names:     job.names,
+		RestoreID: job.restoreID,
+		MaxPause:  job.maxPause,
 	})
-	if done.names = namesOf(offered.Volumes); err != nil || len(offered.Volumes) == 0 {
-		return done, err
+	if err != nil || len(offered.Volumes) == 0 {
+		return snapshotResult{}, err
 	}
 
-	keep := j.Keep
-	for _, r := range offered.Volumes { // the source has added those of its containers
-		at := site{j.source, volume.Instance{Name: r.Name, ID: r.ID}}
-		if j.restore == "" && !v.believes(at) {
-			return done, apierror.Conflict("the volume %s that is in service is on another host", r.Name)
+	// Check the offered volumes rather than job.names: the source adds the other volumes that the same containers write to.
+	keep := job.keep
+	for _, vol := range offered.Volumes {
+		inst := instance{node: job.source, Instance: volume.Instance{Name: vol.Name, ID: vol.ID}}
+		if !isForRestore && !v.isTrustedInstance(inst) {
+			return snapshotResult{}, apierror.Conflict("the volume %s that is in service is on another host", vol.Name)
 		}
-		if err := v.mayKeep(j.keeper, at); err != nil {
-			return done, err
+		if err := v.checkBackupHost(job.backupHost, inst); err != nil {
+			return snapshotResult{}, err
 		}
-		if other := v.scheduleOf(at); other != nil && r.Name != j.names[0] {
+		if other := v.scheduleOf(inst); other != nil && vol.Name != job.names[0] {
+			// The volumes share their snapshots, so the longest retention applies.
 			keep = max(keep, cmp.Or(other.Keep, api.DefaultCopiesKept))
 		}
 	}
 
-	done.line, err = give(s, streamKeep, j.keeper, keepOrder{
-		order: order{done.id, j.source.ID}, Source: j.source.Name(), Volumes: offered.Volumes, Size: offered.Size,
-		Keep: keep, Number: v.nextNumber(done.names), Replaced: j.restore != "", Verify: j.verify,
+	names := volumeNames(offered.Volumes)
+	stored, err := sendOrder(s, streamStore, job.backupHost, storeOrder{
+		order:      order{ID: id, PeerID: job.source.ID},
+		SourceName: job.source.Name(),
+		Volumes:    offered.Volumes,
+		Size:       offered.Size,
+		Keep:       keep,
+		MinNumber:  v.nextSnapshotNumber(names),
+		Replaced:   isForRestore,
+		Verify:     job.verify,
 	})
-	return done, err
+	return snapshotResult{id: id, names: names, bytesSent: stored.BytesSent, capture: stored.captureResult}, err
 }
 
-func (c *Coordinator) awaitCopy(ctx context.Context, keeper object.Node, id string) {
-	c.awaitReport(ctx, keeper, func(r *object.Storage) bool {
-		return slices.ContainsFunc(r.Snapshots, func(k object.Snapshot) bool { return k.ID == id })
-	})
-}
-
-// awaitReport gives a host's report some time to show a change.
-func (c *Coordinator) awaitReport(ctx context.Context, n object.Node, shows func(*object.Storage) bool) {
-	ctx, cancel := context.WithTimeout(ctx, reportPatience)
-	defer cancel()
-
-	for {
-		var r object.Storage
-		if _, err := store.GetJSON(ctx, c.cfg.Store, object.KeyStorage+n.ID, false, &r); err != nil || shows(&r) || !wait.Sleep(ctx, downtimePoll) {
-			return
+// nextSnapshotNumber returns a sequence number above those of the named volumes' snapshots, even on hosts that are down.
+func (v *view) nextSnapshotNumber(names []string) int {
+	var highest int
+	for _, snap := range slices.Concat(v.reportedSnapshots, v.snapshotsWhere(v.isTrustedSnapshot)) {
+		// Ignore an absurd number, with which a worker could make the next one overflow.
+		if slices.Contains(names, snap.Volume) && snap.Number < maxSnapshotNumber {
+			highest = max(highest, snap.Number)
 		}
 	}
+	return highest + 1
 }

@@ -1,19 +1,24 @@
-// Package snapshot keeps dated copies of volumes on other hosts, and puts them back into service.
+// Package snapshot takes snapshots of volumes, stores them on other hosts, and restores them. A snapshot has all volumes of a replica as
+// they were at one instant. Commands, messages and the API call it a copy.
 //
-// A manager's Conductor decides, and each Host does as it is told. A host's part lasts as long as the conductor keeps a stream to
-// it open, so whatever fails, nothing is left to clean up. That stream is also what lets two hosts exchange data, if one is a worker.
+// A manager's [Coordinator] decides, and sends orders to the [Host] of each machine that takes part. The source has the volumes, the
+// backup host stores their snapshots, and the target receives a restore. An order lasts as long as the coordinator keeps its stream
+// open, so nothing is left to clean up after a failure. The order also authorizes two hosts to exchange data, even if one is a worker.
 //
-// A copy:
+// To take a snapshot:
 //
-//  1. The source offers the volumes, and reads the index of their last copy from the keeper.
-//  2. The keeper fetches what has changed, while the volumes are in use.
-//  3. The source freezes their writers, captures the remaining changes on its own disk, and thaws the writers.
-//  4. The keeper fetches those, and writes the copy's record. Only then does it drop old copies.
+//  1. The source opens the volumes, and reads the index of their last snapshot from the backup host.
+//  2. The backup host fetches the changed blocks, while the volumes are in use.
+//  3. The source freezes the containers that write to the volumes, captures the remaining changes on its own disk, and thaws them.
+//  4. The backup host fetches the captured changes, and writes the snapshot's record. Only then does it delete old snapshots.
 //
-// A restore:
+// To restore a snapshot:
 //
-//  1. The target fetches the copy from the keeper, out of sight.
-//  2. It reports its present volumes as being restored, which stops their replicas. They are copied as above.
-//  3. It swaps the volumes. The restored ones have a new generation, so no replica takes other data for them.
-//  4. The conductor binds the replicas to those. The leader retires earlier generations wherever they turn up.
+//  1. The target fetches the snapshot from the backup host into a staging directory.
+//  2. The target reports its present volumes as being restored, which stops their replicas. These volumes are saved as a snapshot too.
+//  3. The target swaps the volumes.
+//  4. The coordinator binds the replicas to the restored volumes.
+//
+// A volume's ID consists of a lineage, which stays the same through moves and restores, and a generation. A restore raises the
+// generation, so that no replica takes the old data for the restored data. The leader retires earlier generations wherever they turn up.
 package snapshot

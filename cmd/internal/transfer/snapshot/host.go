@@ -6,115 +6,114 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 
 	"github.com/minictl/minictl/cluster/network/rpc"
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/transfer"
 )
 
 // Containers are this host's containers.
 type Containers interface {
-	ContainerList(ctx context.Context, o api.ListOptions) ([]container.Summary, error)
+	transfer.ContainerLister
 	ContainerStop(ctx context.Context, ref, signal string, timeout *int) error
-	// Freeze calls fn while the containers, which are sorted, do not run. It thaws them after limit.
+	// Freeze calls fn while the containers are frozen, and returns for how long they were. It thaws them when fn returns, when ctx
+	// ends, or after limit. ids must be sorted.
 	Freeze(ctx context.Context, ids []string, limit time.Duration, fn func(context.Context) error) (time.Duration, error)
 }
 
 // HostConfig holds the dependencies of a [Host].
 type HostConfig struct {
 	Log        *slog.Logger
-	Node       func() string // this host's ID
+	Node       func() string // returns this host's ID
 	Peers      rpc.Sender
 	Containers Containers
 	Volumes    *volumes.Volumes
-	Dir        string // for the copies that this host keeps
+	Dir        string // for the snapshots that this host stores
 }
 
-// Host plays this host's parts: the source of a copy, its keeper, and the target of a restore.
+// Host carries out a [Coordinator]'s orders on this machine. It can be the source of a snapshot (source.go), the backup host that
+// stores snapshots (backuphost.go), and the target of a restore (target.go).
 type Host struct {
-	cfg   HostConfig
-	shelf *shelf
-	probe func() error // returns once the disk has taken a write
+	cfg       HostConfig
+	snapshots *snapshotStore
+	probeDisk func() error // returns once the disk has accepted or refused a write
 
-	offers   orders[offer]
-	intakes  orders[intake]
-	loans    orders[record]
-	restores orders[volumes.Arrival]
+	// The orders in progress, by their IDs.
+	offers   transfer.Registry[offer]            // as the source
+	incoming transfer.Registry[incomingSnapshot] // as the backup host
+	shared   transfer.Registry[sharedSnapshot]   // as the backup host, during a restore
+	restores transfer.Registry[volumes.Arrival]  // as the target
 }
 
-// NewHost reads the records of the copies that this host keeps.
+// NewHost reads the records of the snapshots that this host stores.
 func NewHost(cfg HostConfig) (*Host, error) {
-	s, err := openShelf(cfg.Dir, cfg.Log, cfg.Volumes.SnapshotsChanged)
-	return &Host{cfg: cfg, shelf: s, probe: cfg.Volumes.Probe}, err
+	snapshots, err := openSnapshotStore(cfg.Dir, cfg.Log, cfg.Volumes.SnapshotsChanged)
+	if err != nil {
+		return nil, err
+	}
+	return &Host{cfg: cfg, snapshots: snapshots, probeDisk: cfg.Volumes.Probe}, nil
 }
 
-// CollectGarbage frees the space of copies that an earlier daemon did not finish.
+// CollectGarbage frees the space of the snapshots that an earlier run of the daemon did not finish.
 func (h *Host) CollectGarbage(ctx context.Context) error {
-	h.shelf.tidy(ctx)
+	h.snapshots.sweepAll(ctx)
 	return nil
 }
 
-// NewestSnapshots returns the newest copy of each volume's lineage, for this host's report.
-func (h *Host) NewestSnapshots() []object.Snapshot { return newest(h.shelf.list("")) }
+// NewestSnapshots returns the newest snapshot that this host stores of each volume, for the host's report to the cluster.
+func (h *Host) NewestSnapshots() []object.Snapshot { return newestPerLineage(h.snapshots.list("")) }
 
-// caller returns the ID of the host that a handler serves.
-func (h *Host) caller(ctx context.Context) string { return cmp.Or(string(rpc.Peer(ctx)), h.cfg.Node()) }
-
-// has returns all copies of a volume, and a report of the volumes that is up to date.
-func (h *Host) has(_ context.Context, name string) (object.Storage, error) {
-	s := object.Storage{Instances: h.cfg.Volumes.Instances(), Snapshots: h.shelf.list(name)}
-	if c, err := h.cfg.Volumes.Instance(name); err == nil && !slices.Contains(s.Instances, c) { // it is anonymous
-		s.Instances = append(s.Instances, c)
-	}
-	return s, nil
+// callerID returns the ID of the host whose call a handler is serving, which may be this host.
+func (h *Host) callerID(ctx context.Context) string {
+	return cmp.Or(string(rpc.Peer(ctx)), h.cfg.Node())
 }
 
-func (h *Host) remove(ctx context.Context, r removal) (struct{}, error) {
-	return struct{}{}, h.shelf.remove(ctx, r.Copies)
+// serveList returns this host's volumes, and all its snapshots of the named volume.
+func (h *Host) serveList(_ context.Context, name string) (object.Storage, error) {
+	storage := object.Storage{Instances: h.cfg.Volumes.Instances(), Snapshots: h.snapshots.list(name)}
+	// Instances leaves out anonymous volumes, but the user may have asked for one.
+	if inst, err := h.cfg.Volumes.Instance(name); err == nil && !slices.Contains(storage.Instances, inst) {
+		storage.Instances = append(storage.Instances, inst)
+	}
+	return storage, nil
 }
 
-// supersede retires a volume, and stops what writes to it: that would be lost to everybody.
-func (h *Host) supersede(ctx context.Context, r successor) (none struct{}, err error) {
-	if done, err := h.cfg.Volumes.Supersede(r.Volume.Name, r.Volume.ID, r.Host); !done || err != nil {
-		return none, err
-	}
-	h.cfg.Log.Warn("a volume is superseded by a later generation; it stays, read-only", "volume", r.Volume.Name, "host", r.Host)
+func (h *Host) serveRemove(ctx context.Context, req removeRequest) (struct{}, error) {
+	return struct{}{}, h.snapshots.remove(ctx, req.SnapshotIDs)
+}
 
-	ctx = context.WithoutCancel(ctx) // nobody will ask again
-	all, err := h.writers(ctx, []string{r.Volume.Name})
-	for _, c := range all {
-		if stopped := h.cfg.Containers.ContainerStop(ctx, c.ID, "", nil); !errdefs.IsNotModified(stopped) {
-			err = errors.Join(err, stopped)
+// serveSupersede makes a volume read-only, because a restore on another host has replaced it. It also stops the containers that write
+// to the volume, since nobody would ever see their writes.
+func (h *Host) serveSupersede(ctx context.Context, req supersedeRequest) (struct{}, error) {
+	name := req.Volume.Name
+	retired, err := h.cfg.Volumes.Supersede(name, req.Volume.ID, req.SuccessorHost)
+	if err != nil || !retired {
+		return struct{}{}, err
+	}
+	h.cfg.Log.Warn("a volume is superseded by a later generation; it stays, read-only", "volume", name, "host", req.SuccessorHost)
+
+	// Finish even if the caller hangs up. Now that the volume is retired, the leader will not ask again.
+	ctx = context.WithoutCancel(ctx)
+	writers, err := h.listWriters(ctx, []string{name})
+	for _, writer := range writers {
+		if stopErr := h.cfg.Containers.ContainerStop(ctx, writer.ID, "", nil); !errdefs.IsNotModified(stopErr) {
+			err = errors.Join(err, stopErr)
 		}
 	}
-	return none, err
+	return struct{}{}, err
 }
 
-// users returns the containers that have some volumes, whether they run or not.
-func (h *Host) users(ctx context.Context, names []string) ([]container.Summary, error) {
-	f := api.Filters{"volume": {}}
-	for _, name := range names {
-		f["volume"][name] = true
-	}
-	return h.cfg.Containers.ContainerList(ctx, api.ListOptions{All: true, Filters: f})
+// listWriters returns the running containers that can write to any of the named volumes.
+func (h *Host) listWriters(ctx context.Context, names []string) ([]container.Summary, error) {
+	containers, err := transfer.ContainersUsing(ctx, h.cfg.Containers, names)
+	isWritableMount := func(m container.MountPoint) bool { return m.RW && slices.Contains(names, m.Name) }
+	writers := filter(containers, func(c container.Summary) bool {
+		return transfer.IsRunning(c) && slices.ContainsFunc(c.Mounts, isWritableMount)
+	})
+	return writers, err
 }
-
-// writers returns the users that run, and can write to one of the volumes.
-func (h *Host) writers(ctx context.Context, names []string) ([]container.Summary, error) {
-	all, err := h.users(ctx, names)
-	return slices.DeleteFunc(all, func(c container.Summary) bool {
-		return !runs(c) || !slices.ContainsFunc(c.Mounts, func(m container.MountPoint) bool { return m.RW && slices.Contains(names, m.Name) })
-	}), err
-}
-
-func runs(c container.Summary) bool {
-	return c.State == container.StateRunning || c.State == container.StatePaused || c.State == container.StateRestarting
-}
-
-func nameOf(c container.Summary) string { return strings.TrimPrefix(c.Names[0], "/") }

@@ -10,169 +10,193 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/transfer"
+	"github.com/minictl/minictl/runtime/volume"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
 const (
-	// lookEvery is how often the leader looks for work. That costs one read while nothing changes and there is no schedule.
-	lookEvery = 2 * time.Second
-	// retryAfter is the longest wait after a scheduled copy has failed.
-	retryAfter = 5 * time.Minute
-	// maxFailure is how many characters of an error a schedule keeps.
-	maxFailure = 500
+	// reconcileInterval is how often the leader checks for work.
+	reconcileInterval = 2 * time.Second
+	// maxRetryDelay is the longest wait after a scheduled snapshot has failed.
+	maxRetryDelay = 5 * time.Minute
+	// maxFailureLength is how many characters of an error are stored in a schedule.
+	maxFailureLength = 500
 )
 
-// leader is what the conductor remembers while its host leads.
-type leader struct {
+// leaderLoop is the coordinator's state for one term of its host as the cluster's leader.
+type leaderLoop struct {
 	*Coordinator
-	wg sync.WaitGroup
+	running sync.WaitGroup
 
-	mu   sync.Mutex
-	busy map[string]bool      // by the source's ID: its writers are frozen for one copy at a time
-	next map[data]time.Time   // by this host's clock, whatever the sources' say
-	told map[successor]string // the node that is being told
+	mu          sync.Mutex
+	busySources map[string]bool             // by node ID: a host's containers are frozen for only one snapshot at a time
+	nextAttempt map[lineage]time.Time       // for each volume; by this host's clock, because the source's clock may be wrong
+	retiring    map[supersedeRequest]string // the requests in flight, each with the ID of the node that it went to
 }
 
-// Lead takes the scheduled copies and retires superseded volumes until ctx ends. It is a leadership.Loop.
+// Lead takes the scheduled snapshots, and retires the volumes that restores have superseded. It is a leadership.Loop: ctx ends with
+// this host's leadership, which cancels the snapshots in progress.
 func (c *Coordinator) Lead(ctx context.Context) error {
-	l := &leader{Coordinator: c, busy: map[string]bool{}, next: map[data]time.Time{}, told: map[successor]string{}}
-	defer l.wg.Wait()
+	l := &leaderLoop{
+		Coordinator: c,
+		busySources: map[string]bool{},
+		nextAttempt: map[lineage]time.Time{},
+		retiring:    map[supersedeRequest]string{},
+	}
+	defer l.running.Wait()
 
-	for idleAt := store.Revision(0); wait.Sleep(ctx, lookEvery); {
-		_, rev, err := c.cfg.Store.Range(ctx, object.KeySchedule, false)
-		if err != nil || rev == idleAt {
+	var idleRevision store.Revision
+	for wait.Sleep(ctx, reconcileInterval) {
+		// While there is no work and the store does not change, a round costs only this read.
+		_, revision, err := c.cfg.Store.Range(ctx, object.KeySchedule, false)
+		if err != nil || revision == idleRevision {
 			continue
 		}
 
-		v, err := c.look(ctx, false)
+		v, err := c.loadView(ctx, false)
 		if err != nil {
 			c.cfg.Log.Debug("cannot look for due copies", "err", err)
 			continue
 		}
 
-		l.copyDue(ctx, v)
-		if stale := l.retire(ctx, v); !stale && len(v.schedules) == 0 {
-			idleAt = rev
+		l.startDueSnapshots(ctx, v)
+		hasSuperseded := l.retireSupersededVolumes(ctx, v)
+		if !hasSuperseded && len(v.schedules) == 0 {
+			idleRevision = revision
 		}
 	}
 	return nil
 }
 
-// retire tells hosts of their superseded volumes, and reports whether there are any.
-func (l *leader) retire(ctx context.Context, v *view) (stale bool) {
+// startDueSnapshots starts the snapshots that are due in the background, the most overdue first.
+func (l *leaderLoop) startDueSnapshots(ctx context.Context, v *view) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	for _, n := range v.nodes {
-		for _, s := range v.superseded(n) {
-			if stale = true; !ready(n) || l.told[s] == n.ID {
-				continue
-			}
+	instances := v.instances()
+	slices.SortStableFunc(instances, func(a, b instance) int { return l.nextAttempt[a.lineage()].Compare(l.nextAttempt[b.lineage()]) })
 
-			l.told[s] = n.ID
-			l.wg.Go(func() {
-				if _, err := ask(ctx, l.Coordinator, callSupersede, n, s); err != nil {
-					l.cfg.Log.Debug("cannot retire a superseded volume yet", "volume", s.Volume.Name, "node", n.ID, "err", err)
-				}
-
-				l.mu.Lock()
-				defer l.mu.Unlock()
-				delete(l.told, s)
-			})
-		}
-	}
-	return stale
-}
-
-// copyDue begins the copies that are due, the longest due first.
-func (l *leader) copyDue(ctx context.Context, v *view) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-
-	all := v.sites()
-	slices.SortStableFunc(all, func(a, b site) int { return l.next[a.data()].Compare(l.next[b.data()]) })
-
-	for _, at := range all {
-		s, began := v.scheduleOf(at), time.Now()
-		if s == nil || l.busy[at.node.ID] || !ready(at.node) || at.Restoring || !v.due(at, s, l.next[at.data()], began) {
+	for _, inst := range instances {
+		sched := v.scheduleOf(inst)
+		now := time.Now()
+		canStart := transfer.IsUp(inst.node) && !l.busySources[inst.node.ID] && !inst.Restoring
+		if sched == nil || !canStart || !v.isDue(inst, sched, l.nextAttempt[inst.lineage()], now) {
 			continue
 		}
 
-		l.busy[at.node.ID] = true
-		l.wg.Go(func() {
-			next := began.Add(s.Every)
-			if err := l.copy(ctx, v, at, s); err != nil {
-				next = time.Now().Add(min(s.Every, retryAfter))
+		l.busySources[inst.node.ID] = true
+		l.running.Go(func() {
+			next := now.Add(sched.Every)
+			if err := l.takeScheduledSnapshot(ctx, v, inst, sched); err != nil {
+				next = time.Now().Add(min(sched.Every, maxRetryDelay))
 			}
 
 			l.mu.Lock()
 			defer l.mu.Unlock()
-			delete(l.busy, at.node.ID)
-			l.next[at.data()] = next
+			delete(l.busySources, inst.node.ID)
+			l.nextAttempt[inst.lineage()] = next
 		})
 	}
 }
 
-// due reports whether a volume is to be copied now. next is when this leader meant to, if it has tried before.
-func (v *view) due(at site, s *object.Schedule, next, now time.Time) bool {
-	if wait := next.Sub(now); wait > 0 && wait <= s.Every { // or else the schedule has changed
+// isDue reports whether a volume needs a snapshot now. nextAttempt is zero unless this leader has tried before.
+func (v *view) isDue(inst instance, sched *object.Schedule, nextAttempt, now time.Time) bool {
+	// A wait of more than one interval is void: the schedule has been shortened since.
+	if remaining := nextAttempt.Sub(now); remaining > 0 && remaining <= sched.Every {
 		return false
 	}
 
-	last := v.copiesOf(at.data(), true)
-	if len(last) == 0 {
+	snapshots := v.trustedSnapshotsOf(inst.lineage())
+	if len(snapshots) == 0 {
 		return true
 	}
-	age := now.Sub(last[0].Time)
-	return age < -s.Every || age >= s.Every // one from the future says nothing
+	age := now.Sub(snapshots[0].Time)
+	isFromFuture := age < -sched.Every // a clock was wrong, so the real age is unknown
+	return isFromFuture || age >= sched.Every
 }
 
-// copy takes a scheduled copy, and records how that went.
-func (l *leader) copy(ctx context.Context, v *view, at site, s *object.Schedule) error {
-	j, err := v.job(at, s)
+// takeScheduledSnapshot takes a snapshot, and records the outcome in the schedule.
+func (l *leaderLoop) takeScheduledSnapshot(ctx context.Context, v *view, inst instance, sched *object.Schedule) error {
+	job, err := v.planSnapshot(inst, sched)
 	if err == nil {
-		session := l.newSession(ctx, quiet{})
-		defer session.close()
-
-		var done copied
-		if done, err = session.copy(v, j); err == nil {
-			session.close()
-			l.awaitCopy(ctx, j.keeper, done.id) // it may be another due volume's too
-		}
+		err = l.runJob(ctx, v, job, discardProgress{})
 	}
 	if ctx.Err() != nil {
+		// This host no longer leads. That is no failure of the schedule: the next leader takes the snapshot.
 		return err
 	}
 
 	var failure string
 	if err != nil {
-		l.cfg.Log.Warn("a scheduled copy has failed", "volume", at.Name, "err", err)
-		failure = untrusted.Clip(apierror.Sentence(err), maxFailure)
+		l.cfg.Log.Warn("a scheduled copy has failed", "volume", inst.Name, "err", err)
+		failure = untrusted.Clip(apierror.Sentence(err), maxFailureLength)
 	}
-	if err := l.record(ctx, s.Volume, failure); err != nil {
-		l.cfg.Log.Debug("cannot record how a copy went", "volume", at.Name, "err", err)
+	if err := l.setScheduleFailure(ctx, sched.Volume, failure); err != nil {
+		l.cfg.Log.Debug("cannot record how a copy went", "volume", inst.Name, "err", err)
 	}
 	return err
 }
 
-// record sets a schedule's Failure, if there is one.
-func (c *Coordinator) record(ctx context.Context, name, failure string) error {
-	_, err := store.Update(ctx, c.cfg.Store, func() (store.Txn, error) {
-		var s object.Schedule
-		cond, err := store.GetJSON(ctx, c.cfg.Store, object.KeySchedule+name, true, &s)
-		if err != nil || s.Volume == "" || s.Failure == failure {
-			return store.Txn{}, err
+// retireSupersededVolumes tells hosts, in the background, to make their superseded volumes read-only. It reports whether any host has
+// such a volume.
+func (l *leaderLoop) retireSupersededVolumes(ctx context.Context, v *view) (found bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	for _, node := range v.Nodes {
+		for _, req := range v.supersededVolumes(node) {
+			found = true
+			if !transfer.IsUp(node) || l.retiring[req] == node.ID {
+				continue
+			}
+
+			l.retiring[req] = node.ID
+			l.running.Go(func() {
+				if _, err := callHost(ctx, l.Coordinator, callSupersede, node, req); err != nil {
+					l.cfg.Log.Debug("cannot retire a superseded volume yet", "volume", req.Volume.Name, "node", node.ID, "err", err)
+				}
+
+				l.mu.Lock()
+				defer l.mu.Unlock()
+				delete(l.retiring, req)
+			})
 		}
-
-		s.Failure = failure
-		op, err := object.Put(cond.Key, s)
-		return store.Txn{If: []store.Cond{cond}, Then: []store.Op{op}}, err
-	})
-	return err
+	}
+	return found
 }
 
-// quiet is the progress of a copy that nobody watches.
-type quiet struct{}
+// supersededVolumes returns a node's writable volumes that have a successor on another host, as when the node returns after its volume
+// was restored elsewhere.
+func (v *view) supersededVolumes(node object.Node) []supersedeRequest {
+	var requests []supersedeRequest
+	for _, reported := range node.Volumes {
+		inst := instance{node: node, Instance: reported}
+		// A volume that a replica is bound to stays in service, whatever other hosts have.
+		if !inst.isInService() || v.isBound(inst) {
+			continue
+		}
+		if hostname := v.findSuccessor(inst); hostname != "" {
+			requests = append(requests, supersedeRequest{Volume: reported, SuccessorHost: hostname})
+		}
+	}
+	return requests
+}
 
-func (quiet) Status(string, string, int64, int64) {}
-func (quiet) Stream(string)                       {}
+// findSuccessor returns the name of a host with a later generation of a volume, or "". Each restore makes a new generation.
+func (v *view) findSuccessor(inst instance) (hostname string) {
+	for _, node := range v.Nodes {
+		// A worker's report alone is not trusted.
+		if !node.Worker && volume.Supersedes(instanceOn(node, inst.Name).ID, inst.ID) {
+			hostname = node.Name()
+		}
+	}
+	for _, binding := range v.bindingsOf(inst.lineage()) {
+		// Two hosts can each have made a generation of the same number. The generation with the replica wins.
+		isOtherInstance := binding.Node != inst.node.ID && binding.ID != inst.ID
+		if isOtherInstance && volume.CompareGenerations(binding.ID, inst.ID) >= 0 {
+			hostname = binding.Host
+		}
+	}
+	return hostname
+}

@@ -1,7 +1,6 @@
 package snapshot
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -15,192 +14,175 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// lateAfter is how much longer than two intervals a volume may be without a new copy.
-const lateAfter = time.Minute
-
-// VolumeCopyStatus sums up the copies of each volume. It asks no other host.
-func (c *Coordinator) VolumeCopyStatus(ctx context.Context) ([]api.VolumeCopyStatus, error) {
-	v, err := c.look(ctx, false)
-	if err != nil {
-		return nil, err
-	}
-	return v.status(time.Now()), nil
-}
-
-func (v *view) status(now time.Time) []api.VolumeCopyStatus {
-	all, listed, scheduled := []api.VolumeCopyStatus{}, map[data]bool{}, map[string]bool{}
-	add := func(d data, host string, s *object.Schedule) {
-		st := api.VolumeCopyStatus{Volume: d.name, Host: host}
-		var last time.Time
-		if kept := newest(v.copiesOf(d, s != nil)); len(kept) > 0 {
-			st.Newest, st.Count, last = &kept[0].VolumeCopy, kept[0].Count, kept[0].Time
-		}
-
-		if listed[d] = true; s != nil {
-			st.Schedule, st.Failure, scheduled[d.name] = &s.CopySchedule, s.Failure, true
-			st.Late = min(now.Sub(last), now.Sub(s.Since).Abs()) > 2*s.Every+lateAfter
-		}
-		all = append(all, st)
-	}
-
-	for _, at := range v.sites() {
-		add(at.data(), at.node.Name(), v.scheduleOf(at))
-	}
-	for _, k := range v.kept(func(object.Node, object.Snapshot) bool { return true }) {
-		if listed[dataOf(k)] {
-			continue
-		}
-		if scheduled[k.Volume] {
-			add(dataOf(k), "", nil)
-		} else {
-			add(dataOf(k), "", v.schedules[k.Volume])
-		}
-	}
-	for name, s := range v.schedules {
-		if scheduled[name] {
-			continue
-		}
-
-		var host string // no replica is bound to the volume yet
-		if i := slices.IndexFunc(all, func(st api.VolumeCopyStatus) bool { return st.Volume == name && st.Newest == nil }); i >= 0 {
-			host = all[i].Host
-			all = slices.Delete(all, i, i+1)
-		}
-		add(data{name: name}, host, s)
-	}
-
-	slices.SortStableFunc(all, func(a, b api.VolumeCopyStatus) int { return cmp.Compare(a.Volume, b.Volume) })
-	return all
-}
-
-// VolumeCopyList returns all copies of the volumes of one name.
+// VolumeCopyList returns all snapshots of the volumes of one name, from all hosts.
 func (c *Coordinator) VolumeCopyList(ctx context.Context, name string) (api.VolumeCopyList, error) {
-	v, err := c.survey(ctx, name, false)
+	v, err := c.loadLiveView(ctx, name, false)
 	if err != nil {
 		return api.VolumeCopyList{}, err
 	}
-	return api.VolumeCopyList{Copies: plain(v.matching(api.CopyRef{})), Silent: v.silent}, nil
+	return api.VolumeCopyList{Copies: toAPI(v.allSnapshots()), Silent: v.unreachableHosts}, nil
 }
 
-func plain(all []object.Snapshot) []api.VolumeCopy {
+func toAPI(snapshots []object.Snapshot) []api.VolumeCopy {
 	out := []api.VolumeCopy{}
-	for _, k := range all {
-		out = append(out, k.VolumeCopy)
+	for _, snap := range snapshots {
+		out = append(out, snap.VolumeCopy)
 	}
 	return out
 }
 
-// find surveys the copies of a volume, and gives ref its host's ID.
-func (c *Coordinator) find(ctx context.Context, ref *api.CopyRef, fresh bool) (*view, error) {
-	v, err := c.survey(ctx, ref.Volume, fresh)
+// loadViewForRef returns a view with all snapshots of ref.Volume and no others. It replaces a hostname in ref.From by the node's ID.
+func (c *Coordinator) loadViewForRef(ctx context.Context, ref *api.CopyRef, fresh bool) (*view, error) {
+	v, err := c.loadLiveView(ctx, ref.Volume, fresh)
 	if err != nil || ref.From == "" {
 		return v, err
 	}
 
-	n, err := c.resolve(ctx, v, ref.From)
-	if ref.From = n.ID; err == nil && slices.Contains(v.silent, n.Name()) {
-		err = apierror.Unavailable("%s keeps copies of %s, but does not answer", n.Name(), ref.Volume)
+	backupHost, err := c.resolveNode(ctx, v, ref.From)
+	if err != nil {
+		return nil, err
 	}
-	return v, err
+	if slices.Contains(v.unreachableHosts, backupHost.Name()) {
+		return nil, apierror.Unavailable("%s keeps copies of %s, but does not answer", backupHost.Name(), ref.Volume)
+	}
+	ref.From = backupHost.ID
+	return v, nil
 }
 
-// matching returns the copies of a survey that ref selects.
-func (v *view) matching(ref api.CopyRef) []object.Snapshot {
-	return v.kept(func(n object.Node, k object.Snapshot) bool {
-		return (ref.From == "" || ref.From == n.ID) && strings.HasPrefix(k.ID, ref.ID) && (ref.At.IsZero() || k.Time.Unix() <= ref.At.Unix())
+// matchingSnapshots returns the snapshots that ref selects, the newest first. The view and ref must come from loadViewForRef.
+func (v *view) matchingSnapshots(ref api.CopyRef) []object.Snapshot {
+	return v.snapshotsWhere(func(backupHost object.Node, snap object.Snapshot) bool {
+		matchesHost := ref.From == "" || ref.From == backupHost.ID
+		matchesTime := ref.At.IsZero() || snap.Time.Unix() <= ref.At.Unix()
+		return matchesHost && matchesTime && strings.HasPrefix(snap.ID, ref.ID)
 	})
 }
 
-// choose returns the one copy that a user means.
-func (v *view) choose(ref api.CopyRef) (object.Snapshot, error) {
-	all := v.matching(ref)
-	prefer := func(better func(object.Snapshot) bool) {
-		if some := filter(all, better); len(some) > 0 && ref.ID == "" {
-			all = some
+// chooseSnapshot returns the one snapshot that a user means by ref.
+func (v *view) chooseSnapshot(ref api.CopyRef) (object.Snapshot, error) {
+	candidates := v.matchingSnapshots(ref)
+	hasID := ref.ID != ""
+	if !hasID {
+		candidates = v.preferredSnapshots(candidates, ref.At)
+	}
+
+	isFoundByID := hasID && len(candidates) > 0
+	if len(v.unreachableHosts) > 0 && ref.From == "" && !isFoundByID {
+		// The right snapshot may be on the host that does not answer.
+		return object.Snapshot{}, apierror.Unavailable("%s keeps copies of %s, and does not answer: "+
+			"bring it back, or choose another host's with --from", commaList(v.unreachableHosts), ref.Volume)
+	}
+	if len(candidates) == 0 {
+		return object.Snapshot{}, apierror.NotFound("there is no such copy of volume %s: minictl volume copies %[1]s lists them",
+			ref.Volume)
+	}
+
+	newest := candidates[0]
+	for _, other := range candidates {
+		isOtherVolume := lineageOf(other) != lineageOf(newest)
+		isAmbiguousID := hasID && other.ID != newest.ID
+		if isOtherVolume || isAmbiguousID {
+			return object.Snapshot{}, apierror.Conflict("that fits copies of different data: "+
+				"choose one with --at ID, from minictl volume copies %s", ref.Volume)
+		}
+	}
+	return newest, nil
+}
+
+// preferredSnapshots narrows the candidates by one preference after the other. A preference that no candidate meets is skipped.
+func (v *view) preferredSnapshots(candidates []object.Snapshot, requestedTime time.Time) []object.Snapshot {
+	prefer := func(isBetter func(object.Snapshot) bool) {
+		if better := filter(candidates, isBetter); len(better) > 0 {
+			candidates = better
 		}
 	}
 
-	prefer(func(k object.Snapshot) bool { n, _ := v.node(k.Host); return v.vouched(n, k) })
-	prefer(func(k object.Snapshot) bool { return !k.Replaced || k.Time.Unix() == ref.At.Unix() }) // its very time names it
-	prefer(func(k object.Snapshot) bool { return len(v.boundTo(dataOf(k))) > 0 })
-	prefer(func(k object.Snapshot) bool {
-		return slices.ContainsFunc(v.sites(), func(s site) bool { return s.data() == dataOf(k) })
+	prefer(func(snap object.Snapshot) bool { return v.isTrustedSnapshot(v.nodeByName(snap.Host), snap) })
+	// The user means the data that a restore has replaced only if they give its exact time.
+	prefer(func(snap object.Snapshot) bool { return !snap.Replaced || snap.Time.Unix() == requestedTime.Unix() })
+	// Among unrelated volumes of one name, prefer the volume that has replicas, and then a volume that still exists.
+	prefer(func(snap object.Snapshot) bool { return len(v.bindingsOf(lineageOf(snap))) > 0 })
+	prefer(func(snap object.Snapshot) bool {
+		return slices.ContainsFunc(v.instances(), func(inst instance) bool { return inst.lineage() == lineageOf(snap) })
 	})
-
-	other := func(k object.Snapshot) bool { return dataOf(k) != dataOf(all[0]) || ref.ID != "" && k.ID != all[0].ID }
-	switch {
-	case len(v.silent) > 0 && ref.From == "" && (ref.ID == "" || len(all) == 0):
-		return object.Snapshot{}, apierror.Unavailable("%s keeps copies of %s, and does not answer: bring it back, or choose another host's with --from",
-			list(v.silent), ref.Volume)
-	case len(all) == 0:
-		return object.Snapshot{}, apierror.NotFound("there is no such copy of volume %s: minictl volume copies %[1]s lists them", ref.Volume)
-	case slices.ContainsFunc(all, other):
-		return object.Snapshot{}, apierror.Conflict("that fits copies of different data: choose one with --at ID, from minictl volume copies %s", ref.Volume)
-	}
-	return all[0], nil
+	return candidates
 }
 
-// VolumeCopyRemove deletes one copy if ref has a time or an ID, and otherwise all that it selects. The volumes that were copied with
-// it go too.
+// VolumeCopyRemove deletes one snapshot if ref has a time or an ID, and otherwise all that ref selects. A snapshot is deleted as a
+// whole, with the other volumes in it.
 func (c *Coordinator) VolumeCopyRemove(ctx context.Context, ref api.CopyRef) ([]api.VolumeCopy, error) {
-	v, err := c.find(ctx, &ref, false)
+	v, err := c.loadViewForRef(ctx, &ref, false)
 	if err != nil {
 		return nil, err
 	}
 
-	all := v.matching(ref)
-	if ref.ID != "" || !ref.At.IsZero() || len(all) == 0 {
-		one, err := v.choose(ref)
+	selected := v.matchingSnapshots(ref)
+	meansOne := ref.ID != "" || !ref.At.IsZero()
+	if meansOne || len(selected) == 0 {
+		// If nothing matches, chooseSnapshot returns the error that says why.
+		snap, err := v.chooseSnapshot(ref)
 		if err != nil {
 			return nil, err
 		}
-		all = []object.Snapshot{one}
+		selected = []object.Snapshot{snap}
 	}
 
-	for _, n := range v.nodes {
-		var r removal
-		for _, k := range filter(all, func(k object.Snapshot) bool { return k.Host == n.Name() }) {
-			r.Copies = append(r.Copies, k.ID)
+	for _, backupHost := range v.Nodes {
+		var ids []string
+		for _, snap := range selected {
+			if snap.Host == backupHost.Name() {
+				ids = append(ids, snap.ID)
+			}
 		}
-		if len(r.Copies) == 0 {
+		if len(ids) == 0 {
 			continue
 		}
-
-		if _, err := callRemove.Do(ctx, c.cfg.Peers, cluster.NodeID(n.ID), r); err != nil {
-			return nil, fmt.Errorf("remove copies of %s on %s: %w", ref.Volume, n.Name(), contact(n, err))
+		if err := c.removeSnapshots(ctx, backupHost, ref.Volume, ids); err != nil {
+			return nil, err
 		}
-		c.awaitReport(ctx, n, func(s *object.Storage) bool {
-			return !slices.ContainsFunc(s.Snapshots, func(k object.Snapshot) bool {
-				return slices.Contains(r.Copies, k.ID) || k.Volume == ref.Volume && k.Count > len(n.Snapshots)-len(r.Copies)
-			})
-		})
 	}
-	return plain(all), nil
+	return toAPI(selected), nil
 }
 
-// VolumeCopyExport writes a copy as a tar archive.
+// removeSnapshots deletes snapshots of the named volume on one host, and waits until the host's report shows that.
+func (c *Coordinator) removeSnapshots(ctx context.Context, backupHost object.Node, name string, ids []string) error {
+	if _, err := callRemove.Do(ctx, c.cfg.Peers, cluster.NodeID(backupHost.ID), removeRequest{SnapshotIDs: ids}); err != nil {
+		return fmt.Errorf("remove copies of %s on %s: %w", name, backupHost.Name(), explainCallError(backupHost, err))
+	}
+
+	// A report lists only a volume's newest snapshot. The removal of an older one shows in the count.
+	remaining := len(backupHost.Snapshots) - len(ids)
+	isOutdated := func(snap object.Snapshot) bool {
+		return slices.Contains(ids, snap.ID) || (snap.Volume == name && snap.Count > remaining)
+	}
+	c.awaitReport(ctx, backupHost, func(report object.Storage) bool { return !slices.ContainsFunc(report.Snapshots, isOutdated) })
+	return nil
+}
+
+// VolumeCopyExport writes one volume of a snapshot as a tar archive.
 func (c *Coordinator) VolumeCopyExport(ctx context.Context, ref api.CopyRef, w io.Writer) error {
-	v, err := c.find(ctx, &ref, false)
+	v, err := c.loadViewForRef(ctx, &ref, false)
 	if err != nil {
 		return err
 	}
-	k, err := v.choose(ref)
+	snap, err := v.chooseSnapshot(ref)
 	if err != nil {
 		return err
 	}
 
-	s := c.newSession(ctx, quiet{})
+	// The session only serves to cancel the stream if the host that stores the snapshot goes down.
+	s := c.newSession(ctx, discardProgress{})
 	defer s.close()
+	backupHost := v.nodeByName(snap.Host)
+	go s.watchHost(backupHost)
 
-	keeper, _ := v.node(k.Host)
-	go s.watch(keeper)
-	archive, err := streamArchive.Open(s.life, c.cfg.Peers, cluster.NodeID(keeper.ID), step{ID: k.ID, Volume: k.Volume})
+	archive, err := streamArchive.Open(s.ctx, c.cfg.Peers, cluster.NodeID(backupHost.ID), stepRequest{ID: snap.ID, Volume: snap.Volume})
 	if err == nil {
 		defer archive.Close()
 		_, err = io.Copy(w, archive)
 	}
 	if err != nil {
-		return fmt.Errorf("export the copy of %s on %s: %w", k.Volume, k.Host, cmp.Or(context.Cause(s.life), contact(keeper, err)))
+		return fmt.Errorf("export the copy of %s on %s: %w", snap.Volume, snap.Host, s.explainError(backupHost, err))
 	}
 	return nil
 }

@@ -15,16 +15,22 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// Kinds declares the schedules.
+// Kinds declares how the cluster's store treats the keys of snapshot schedules.
 func Kinds() kinds.Table {
 	return kinds.Table{{
-		Key: object.KeySchedule, Noun: "copy schedule", Access: authz.Rule{Manager: authz.Always, Worker: authz.Never, Read: authz.Hidden},
-		Backup: kinds.Saved, Takeover: kinds.Merged, Leave: kinds.Kept, Events: kinds.Silent, Since: node.FeatureVolumeSnapshots,
-		Removal: "minictl volume copy %s --every 0",
+		Key:      object.KeySchedule,
+		Noun:     "copy schedule",
+		Access:   authz.Rule{Manager: authz.Always, Worker: authz.Never, Read: authz.Hidden},
+		Backup:   kinds.Saved,
+		Takeover: kinds.Merged,
+		Leave:    kinds.Kept,
+		Events:   kinds.Silent,
+		Since:    node.FeatureVolumeSnapshots,
+		Removal:  "minictl volume copy %s --every 0",
 	}}
 }
 
-func checkSchedule(s api.CopySchedule) error {
+func validateSchedule(s api.CopySchedule) error {
 	switch {
 	case s.Every != 0 && s.Every < api.MinCopyInterval:
 		return apierror.Invalid("cannot copy a volume every %s: the shortest interval is %s", s.Every, api.MinCopyInterval)
@@ -36,62 +42,91 @@ func checkSchedule(s api.CopySchedule) error {
 	return volume.CheckName(s.Volume)
 }
 
-// VolumeSchedule sets or ends a volume's schedule. Its copies stay.
-func (c *Coordinator) VolumeSchedule(ctx context.Context, s api.CopySchedule) error {
-	if err := checkSchedule(s); err != nil {
+// VolumeSchedule sets a volume's snapshot schedule, or deletes the schedule if req.Every is 0. Existing snapshots stay.
+func (c *Coordinator) VolumeSchedule(ctx context.Context, req api.CopySchedule) error {
+	if err := validateSchedule(req); err != nil {
 		return err
 	}
-	v, err := c.look(ctx, true)
+	v, err := c.loadView(ctx, true)
 	if err != nil {
 		return err
 	}
 
-	if s.Every == 0 {
-		_, err := c.cfg.Store.Txn(ctx, store.Txn{Then: []store.Op{{Key: object.KeySchedule + s.Volume, Delete: true}}})
-		return c.explain("end the schedule of volume "+s.Volume, err)
+	if req.Every == 0 {
+		_, err := c.cfg.Store.Txn(ctx, store.Txn{Then: []store.Op{{Key: object.KeySchedule + req.Volume, Delete: true}}})
+		return c.explainStoreError("end the schedule of volume "+req.Volume, err)
 	}
 
-	plan := object.Schedule{CopySchedule: s}
-	if s.To != "" {
-		keeper, err := c.resolve(ctx, v, s.To)
-		if err != nil {
-			return err
-		}
-		plan.BackupHost, plan.To = keeper.ID, keeper.Name()
+	backupHost, err := c.resolveNode(ctx, v, req.To)
+	if err != nil {
+		return err
 	}
-	if at, err := v.locate(s.Volume, ""); err == nil && s.Stack == "" {
-		plan.Lineage, plan.Node, plan.Local = at.data().lineage, at.node.ID, plan.BackupHost == at.node.ID
+	sched := object.Schedule{CopySchedule: req, BackupHost: backupHost.ID}
+	sched.To = backupHost.Name()
+
+	// A stack's schedule applies only to volumes with replicas. A schedule that is set by command also remembers its volume.
+	isFromStack := req.Stack != ""
+	if inst, err := v.findInstance(req.Volume, ""); err == nil && !isFromStack {
+		attachSchedule(&sched, inst)
 	}
 
-	if old := v.schedules[s.Volume]; old != nil && old.CopySchedule == plan.CopySchedule && old.BackupHost == plan.BackupHost && s.Stack != "" {
-		return nil // or each deploy would hide that it is late
-	}
-	return c.putSchedule(ctx, plan)
-}
-
-func (c *Coordinator) putSchedule(ctx context.Context, s object.Schedule) error {
-	s.Since = time.Now().UTC()
-	op, err := object.Put(object.KeySchedule+s.Volume, s)
-	if err == nil {
-		_, err = c.cfg.Store.Txn(ctx, store.Txn{Then: []store.Op{op}})
-	}
-	return c.explain("set the schedule of volume "+s.Volume, err)
-}
-
-func (c *Coordinator) explain(what string, err error) error {
-	if err == nil {
+	old := v.schedules[req.Volume]
+	isUnchanged := old != nil && old.CopySchedule == sched.CopySchedule && old.BackupHost == sched.BackupHost
+	if isFromStack && isUnchanged {
+		// Saving resets Since, so each deploy would hide that the snapshots are late.
 		return nil
 	}
-	return c.cfg.Explain(what, err)
+	return c.saveSchedule(ctx, sched)
 }
 
-// scheduleOf returns the schedule that applies to a volume, or nil. A twin of one that has a replica is idle, and its copies would
-// push out the good ones.
-func (v *view) scheduleOf(at site) *object.Schedule {
-	s := v.schedules[at.Name]
-	twin := slices.ContainsFunc(v.boundTo(at.data()), func(b *object.Binding) bool { return b.Node != at.node.ID })
-	if s != nil && (v.bound(at) || (s.Lineage == at.data().lineage || s.Node == at.node.ID) && !twin) {
-		return s
+// attachSchedule makes a schedule apply to a particular volume, even while no replica is bound to that volume.
+func attachSchedule(sched *object.Schedule, inst instance) {
+	sched.Lineage = inst.lineage().id
+	sched.Node = inst.node.ID
+	sched.Local = sched.BackupHost == inst.node.ID
+}
+
+func (c *Coordinator) saveSchedule(ctx context.Context, sched object.Schedule) error {
+	sched.Since = time.Now().UTC()
+	put, err := object.Put(object.KeySchedule+sched.Volume, sched)
+	if err == nil {
+		_, err = c.cfg.Store.Txn(ctx, store.Txn{Then: []store.Op{put}})
+	}
+	return c.explainStoreError("set the schedule of volume "+sched.Volume, err)
+}
+
+// setScheduleFailure records why a volume's last snapshot failed, or clears that with "". Without a schedule it does nothing.
+func (c *Coordinator) setScheduleFailure(ctx context.Context, name, failure string) error {
+	_, err := store.Update(ctx, c.cfg.Store, func() (store.Txn, error) {
+		var sched object.Schedule
+		unchanged, err := store.GetJSON(ctx, c.cfg.Store, object.KeySchedule+name, true, &sched)
+		if err != nil || sched.Volume == "" || sched.Failure == failure {
+			return store.Txn{}, err
+		}
+
+		sched.Failure = failure
+		put, err := object.Put(unchanged.Key, sched)
+		return store.Txn{If: []store.Cond{unchanged}, Then: []store.Op{put}}, err
+	})
+	return err
+}
+
+// scheduleOf returns the schedule that applies to a volume on a particular host, or nil. Schedules are stored by volume name, and
+// several hosts can have a volume of that name.
+func (v *view) scheduleOf(inst instance) *object.Schedule {
+	sched := v.schedules[inst.Name]
+	if sched == nil || v.isBound(inst) {
+		return sched
+	}
+
+	isBoundElsewhere := slices.ContainsFunc(v.bindingsOf(inst.lineage()), func(b *object.Binding) bool { return b.Node != inst.node.ID })
+	if isBoundElsewhere {
+		// This is an idle duplicate of the volume that the replica uses. Its snapshots would push out the good ones.
+		return nil
+	}
+	if sched.Lineage == inst.lineage().id || sched.Node == inst.node.ID {
+		// The schedule was set for this volume, or for an earlier one of that name on this host.
+		return sched
 	}
 	return nil
 }

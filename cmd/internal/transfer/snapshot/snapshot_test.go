@@ -13,6 +13,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/volume"
 	"github.com/minictl/minictl/testing/disk"
 )
@@ -137,7 +138,7 @@ func TestSchedule(t *testing.T) {
 		w.down.Store("b", true)
 		w.pass(time.Minute)
 		if s := w.status(); s.Newest.Host != "c" || s.Count != 4 {
-			t.Errorf("without its keeper: %+v", s)
+			t.Errorf("without its backup host: %+v", s)
 		}
 
 		w.down.Store("c", true)
@@ -167,8 +168,8 @@ func TestWorkers(t *testing.T) {
 
 		// It cannot take part in another host's copy.
 		w.onFreeze = func() {
-			for id := range w.hosts["a"].offers.byID.Range {
-				r := step{ID: id.(string), Volume: "data"}
+			for o := range w.hosts["a"].offers.All() {
+				r := stepRequest{ID: o.ID, Volume: "data"}
 				_, read := streamPass.Open(t.Context(), member{w, "w"}, "a", r)
 				_, listed := streamIndex.Open(t.Context(), member{w, "w"}, "b", r)
 				if read == nil || listed == nil {
@@ -200,9 +201,9 @@ func TestWorkersClaims(t *testing.T) {
 	manager.ID = "a"
 
 	for _, id := range []string{"x", "x+9"} {
-		v := view{nodes: []object.Node{manager, claim(id)}}
-		if s := v.sites(); len(s) != 1 || s[0].node.ID != "a" || len(v.superseded(manager)) > 0 {
-			t.Errorf("a worker claims %s: sites %+v, superseded %+v", id, s, v.superseded(manager))
+		v := view{View: transfer.View{Nodes: []object.Node{manager, claim(id)}}}
+		if s := v.instances(); len(s) != 1 || s[0].node.ID != "a" || len(v.supersededVolumes(manager)) > 0 {
+			t.Errorf("a worker claims %s: sites %+v, superseded %+v", id, s, v.supersededVolumes(manager))
 		}
 	}
 }
@@ -237,7 +238,7 @@ func TestFullDiskKeepsTheLastCopy(t *testing.T) {
 	disk.Small(t, small, "size=1m")
 
 	inWorld(t, func(t *testing.T, w *world) {
-		w.hosts["b"].cfg.Dir, w.hosts["b"].shelf.dir = small, small
+		w.hosts["b"].cfg.Dir, w.hosts["b"].snapshots.dir = small, small
 		must(t, w.copy(api.CopyOptions{To: "b"}))
 		w.write("a", strings.Repeat("2", 2<<20))
 		if err := w.copy(api.CopyOptions{To: "b", Keep: 1}); err == nil {
@@ -256,7 +257,7 @@ func TestChangeOfScheduleKeepsItsOptions(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		for _, req := range []api.VolumeCopyRequest{{Every: time.Hour, CopyOptions: api.CopyOptions{To: "c", Keep: 12}}, {Every: time.Minute}} {
 			req.Volume = "data"
-			must(t, w.VolumeCopy(t.Context(), req, quiet{}))
+			must(t, w.VolumeCopy(t.Context(), req, discardProgress{}))
 		}
 		w.pass(20 * time.Minute)
 		if s := w.status(); s.Count != 12 || s.Newest.Host != "c" {
@@ -282,13 +283,17 @@ func TestTwinIsRetiredAndNotCopied(t *testing.T) {
 	}
 	live, twin := host("a"), host("b")
 	v := view{
-		nodes: []object.Node{live, twin}, services: map[string]*object.Service{"db": {}}, schedules: map[string]*object.Schedule{"data": {Lineage: "x"}},
-		bindings: []*object.Binding{{Replica: object.Replica{Service: "db"}, Volume: "data", Node: "a", Host: "a", ID: live.Volumes[0].ID}},
+		schedules: map[string]*object.Schedule{"data": {Lineage: "x"}},
+		View: transfer.View{
+			Nodes:    []object.Node{live, twin},
+			Services: map[string]*object.Service{"db": {}},
+			Bindings: []*object.Binding{{Replica: object.Replica{Service: "db"}, Volume: "data", Node: "a", Host: "a", ID: live.Volumes[0].ID}},
+		},
 	}
 
-	for _, at := range v.sites() {
-		if isTwin := at.node.ID == "b"; (v.scheduleOf(at) == nil) != isTwin || (len(v.superseded(at.node)) > 0) != isTwin {
-			t.Errorf("%s has the schedule %v, and is superseded by %v", at.node.ID, v.scheduleOf(at), v.superseded(at.node))
+	for _, at := range v.instances() {
+		if isTwin := at.node.ID == "b"; (v.scheduleOf(at) == nil) != isTwin || (len(v.supersededVolumes(at.node)) > 0) != isTwin {
+			t.Errorf("%s has the schedule %v, and is superseded by %v", at.node.ID, v.scheduleOf(at), v.supersededVolumes(at.node))
 		}
 	}
 }
@@ -298,10 +303,10 @@ func TestHungDiskEndsARestore(t *testing.T) {
 		must(t, w.copy(api.CopyOptions{}))
 		w.write("a", "12")
 
-		// The keeper hangs while it takes the present data, for which the replicas have been stopped.
+		// The backup host hangs while it takes the present data, for which the replicas have been stopped.
 		thawed := make(chan struct{})
-		w.hosts["b"].probe = func() error { <-thawed; return nil }
-		_, err := w.hosts["b"].shelf.lock(t.Context(), volume.Volume{Name: "data", ID: w.volumes("a").Instances()[0].ID})
+		w.hosts["b"].probeDisk = func() error { <-thawed; return nil }
+		_, err := w.hosts["b"].snapshots.lockRepository(t.Context(), volume.Volume{Name: "data", ID: w.volumes("a").Instances()[0].ID})
 		must(t, err)
 		err = w.restore(api.CopyRef{}, "")
 		w.pass(time.Second)
@@ -331,7 +336,7 @@ func TestRestoreOfAReplicaThatIsTiedToItsLostHost(t *testing.T) {
 func TestScheduleOutlivesItsVolume(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.create("c", "plain")
-		must(t, w.VolumeCopy(t.Context(), api.VolumeCopyRequest{Volume: "plain", Every: time.Minute, CopyOptions: api.CopyOptions{Keep: 1}}, quiet{}))
+		must(t, w.VolumeCopy(t.Context(), api.VolumeCopyRequest{Volume: "plain", Every: time.Minute, CopyOptions: api.CopyOptions{Keep: 1}}, discardProgress{}))
 		w.pass(time.Second)
 		must(t, w.volumes("c").VolumeRemove(t.Context(), "plain", false))
 		w.create("c", "plain")
@@ -351,10 +356,10 @@ func TestCopyFromTheFutureIsNotTheNewest(t *testing.T) {
 		for range 2 {
 			must(t, w.copy(api.CopyOptions{To: "b"}))
 		}
-		shelf := w.hosts["b"].shelf
-		shelf.mu.Lock()
-		shelf.records[0].Time = time.Now().AddDate(5, 0, 0)
-		shelf.mu.Unlock()
+		snapshots := w.hosts["b"].snapshots
+		snapshots.mu.Lock()
+		snapshots.records[0].Time = time.Now().AddDate(5, 0, 0)
+		snapshots.mu.Unlock()
 		w.pass(time.Second)
 
 		w.write("a", "2")
@@ -365,7 +370,7 @@ func TestCopyFromTheFutureIsNotTheNewest(t *testing.T) {
 	})
 }
 
-func TestCopyWhileTheKeeperIsDownIsTheNewest(t *testing.T) {
+func TestCopyWhileTheBackupHostIsDownIsTheNewest(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		for range 2 {
 			must(t, w.copy(api.CopyOptions{To: "b"}))

@@ -17,6 +17,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/cgroup"
 	"github.com/minictl/minictl/runtime/diskspace"
 	"github.com/minictl/minictl/runtime/mirror"
@@ -24,221 +25,261 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// A capture waits for writers that it cannot freeze, such as a running cp.
+// A capture is retried while a volume is mounted by something that cannot be frozen, such as a running `minictl cp`.
 const (
-	mountAttempts = 20
-	mountPause    = time.Second
+	captureAttempts   = 20
+	captureRetryDelay = time.Second
 )
 
-// offer is a copy as the host that has the volumes sees it.
+// offer is the state of a snapshot on its source, the host that has the volumes.
+//
+// The backup host, which stores the snapshot, drives the steps. It reads passes of changed blocks while the volumes are in use. Then
+// it asks for the capture: the source freezes the containers, and saves the last changes on its own disk, so that the pause does not
+// depend on the network. A last pass sends these changes.
 type offer struct {
 	offerOrder
-	names []string // of all its volumes
-	life  context.Context
-	end   context.CancelFunc
+	allNames []string        // of the volumes asked for, and of the others that their containers write to
+	ctx      context.Context // ends with the offer
+	cancel   context.CancelFunc
 
-	mu       sync.Mutex         // held for each whole step
-	readings []*volumes.Reading // sorted by name; none once it has ended
-	resumed  map[string]bool
-	captures map[string]*mirror.Capture // nil before the capture
+	mu       sync.Mutex                 // held for the whole of each step
+	readers  []*volumes.Reading         // sorted by volume name; nil once the offer has ended
+	hasIndex map[string]bool            // by volume name: the backup host has said which blocks it has already
+	captures map[string]*mirror.Capture // by volume name; nil before the capture
 }
 
-// offer lets a keeper copy volumes. Its result describes them.
-func (h *Host) offer(ctx context.Context, r offerOrder) (io.ReadCloser, error) {
-	o := &offer{offerOrder: r, resumed: map[string]bool{}}
-	o.life, o.end = context.WithCancel(ctx)
+// serveOffer lets the backup host read volumes, until the coordinator closes the stream. The result describes the volumes.
+func (h *Host) serveOffer(ctx context.Context, req offerOrder) (io.ReadCloser, error) {
+	o := &offer{offerOrder: req, hasIndex: map[string]bool{}}
+	o.ctx, o.cancel = context.WithCancel(ctx)
 
-	end := func() {
-		h.offers.delete(r.order)
-		o.close()
-	}
-	return h.lines(o.life, true, end, func(ctx context.Context, _ func(line)) (l line, err error) {
-		if err := h.begin(ctx, o); err != nil {
-			return l, err
-		}
-
-		for _, reading := range o.readings {
-			size, err := reading.Size()
-			if err != nil {
-				return l, err
-			}
-			l.Volumes, l.Size = append(l.Volumes, reading.Record()), l.Size+size
-		}
-		o.names = namesOf(l.Volumes)
-		h.offers.put(r.order, o)
-		return l, nil
+	return h.runOrder(o.ctx, orderSteps{
+		run:      func(ctx context.Context, _ progressFunc) (message, error) { return h.startOffer(ctx, o) },
+		keepOpen: true,
+		cleanup: func() {
+			h.offers.Delete(req.ID)
+			o.close()
+		},
 	}), nil
 }
 
-// begin opens the volumes.
-func (h *Host) begin(ctx context.Context, o *offer) error {
-	if o.Restore != "" {
-		a, err := h.restores.get(o.Restore, "")
-		if err == nil {
-			o.readings = a.Present()
-		}
-		return err
+func (h *Host) startOffer(ctx context.Context, o *offer) (message, error) {
+	if err := h.openVolumes(ctx, o); err != nil {
+		return message{}, err
 	}
 
-	names, err := h.together(ctx, o.Names)
+	var result message
+	for _, reader := range o.readers {
+		size, err := reader.Size()
+		if err != nil {
+			return message{}, err
+		}
+		result.Volumes = append(result.Volumes, reader.Record())
+		result.Size += size
+	}
+	o.allNames = volumeNames(result.Volumes)
+	h.offers.Put(o.ID, o)
+	return result, nil
+}
+
+// openVolumes sets o.readers.
+func (h *Host) openVolumes(ctx context.Context, o *offer) error {
+	if o.RestoreID != "" {
+		// The snapshot saves the volumes that a restore on this host is about to replace.
+		arrival := h.restores.Get(o.RestoreID)
+		if arrival == nil {
+			return errUnknownOrder
+		}
+		o.readers = arrival.Present()
+		return nil
+	}
+
+	names, err := h.withRelatedVolumes(ctx, o.Names)
 	if err != nil {
 		return err
 	}
 	for _, name := range names {
-		reading, err := h.cfg.Volumes.Read(name)
+		reader, err := h.cfg.Volumes.Read(name)
 		if err != nil {
 			return err
 		}
-		o.readings = append(o.readings, reading)
+		o.readers = append(o.readers, reader)
 	}
 	return nil
 }
 
-// together returns some volumes, and the other named ones that their writers write to, sorted.
-func (h *Host) together(ctx context.Context, names []string) ([]string, error) {
-	writers, err := h.writers(ctx, names)
-	here, all := h.cfg.Volumes.Instances(), slices.Clone(names)
-	for _, c := range writers {
-		for _, m := range c.Mounts {
-			covers := func(outer container.MountPoint) bool {
+// withRelatedVolumes returns, sorted, the given volumes and the other named local volumes that their containers write to.
+func (h *Host) withRelatedVolumes(ctx context.Context, names []string) ([]string, error) {
+	writers, err := h.listWriters(ctx, names)
+	if err != nil {
+		return nil, err
+	}
+
+	instances := h.cfg.Volumes.Instances()
+	all := slices.Clone(names)
+	for _, writer := range writers {
+		for _, m := range writer.Mounts {
+			isNested := slices.ContainsFunc(writer.Mounts, func(outer container.MountPoint) bool {
 				return slices.Contains(names, outer.Name) && strings.HasPrefix(m.Destination, outer.Destination+"/")
-			}
-			if !slices.Contains(names, m.Name) && slices.ContainsFunc(c.Mounts, covers) && h.cfg.Volumes.AnonymousData(m.Name) {
+			})
+			if isNested && !slices.Contains(names, m.Name) && h.cfg.Volumes.AnonymousData(m.Name) {
 				return nil, apierror.Conflict("container %s has its files at %s in an anonymous volume, so the copy would lack them: "+
-					"export that volume, %s, import it under a name, and mount it there", nameOf(c), m.Destination, m.Name)
+					"export that volume, %s, import it under a name, and mount it there",
+					transfer.ContainerName(writer), m.Destination, m.Name)
 			}
-			if m.RW && slices.ContainsFunc(here, func(v volume.Instance) bool { return v.Name == m.Name && !v.Portable }) {
+
+			isLocal := slices.ContainsFunc(instances, func(inst volume.Instance) bool { return inst.Name == m.Name && !inst.Portable })
+			if m.RW && isLocal {
 				all = append(all, m.Name)
 			}
 		}
 	}
 
 	slices.Sort(all)
-	return slices.Compact(all), err
+	return slices.Compact(all), nil
 }
 
+// close cancels the step in progress, waits for it, and releases the volumes.
 func (o *offer) close() {
-	o.end()
+	o.cancel()
 	o.mu.Lock()
 	defer o.mu.Unlock()
 
-	for _, c := range o.captures {
-		c.Close()
+	for _, capture := range o.captures {
+		capture.Close()
 	}
-	for _, r := range o.readings {
-		r.Close()
+	for _, reader := range o.readers {
+		reader.Close()
 	}
-	o.readings, o.captures = nil, nil
+	o.readers = nil
+	o.captures = nil
 }
 
-// step runs fn by itself. Its context also ends with the offer.
-func (o *offer) step(ctx context.Context, fn func(context.Context) error) error {
+// runStep calls step with o.mu held, and with a context that also ends with the offer.
+func (o *offer) runStep(ctx context.Context, step func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(o.life, cancel)()
+	stop := context.AfterFunc(o.ctx, cancel)
+	defer stop()
 
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.life.Err() != nil {
+	if o.ctx.Err() != nil {
 		return errUnknownOrder
 	}
-	return fn(ctx)
+	return step(ctx)
 }
 
-// pass streams a volume's changes: as they are now, or after the capture as they were then.
-func (h *Host) pass(ctx context.Context, r step) (io.ReadCloser, error) {
-	o, err := h.offers.get(r.ID, h.caller(ctx))
-	if err != nil {
-		return nil, err
+// servePass streams a volume's changes to the backup host.
+func (h *Host) servePass(ctx context.Context, req stepRequest) (io.ReadCloser, error) {
+	o := h.offers.Get(req.ID)
+	if o == nil || o.PeerID != h.callerID(ctx) {
+		return nil, errUnknownOrder
 	}
 
-	out := rpc.Produce(ctx, func(ctx context.Context, w io.Writer) error {
-		return o.step(ctx, func(ctx context.Context) error {
-			i := slices.IndexFunc(o.readings, func(v *volumes.Reading) bool { return v.Record().Name == r.Volume })
-			if i < 0 {
-				return errUnknownOrder
-			}
-			if c := o.captures[r.Volume]; c != nil {
-				return c.Send(ctx, w)
-			}
-
-			if !o.resumed[r.Volume] {
-				if err := h.resume(ctx, o, o.readings[i]); err != nil {
-					return err
-				}
-			}
-			return o.readings[i].Send(ctx, w, func(int) {})
-		})
+	stream := rpc.Produce(ctx, func(ctx context.Context, w io.Writer) error {
+		return o.runStep(ctx, func(ctx context.Context) error { return h.writePass(ctx, o, req.Volume, w) })
 	})
-	context.AfterFunc(o.life, func() { out.Close() }) // a keeper that has stopped reading must not keep the offer from ending
-	return out, nil
+	// A backup host that has stopped reading must not keep the offer from ending.
+	context.AfterFunc(o.ctx, func() { stream.Close() })
+	return stream, nil
 }
 
-func (h *Host) resume(ctx context.Context, o *offer, r *volumes.Reading) error {
-	name := r.Record().Name
-	index, err := streamIndex.Open(ctx, h.cfg.Peers, cluster.NodeID(o.Peer), step{ID: o.ID, Volume: name})
+func (h *Host) writePass(ctx context.Context, o *offer, name string, w io.Writer) error {
+	i := slices.IndexFunc(o.readers, func(reader *volumes.Reading) bool { return reader.Record().Name == name })
+	if i < 0 {
+		return errUnknownOrder
+	}
+	if capture := o.captures[name]; capture != nil {
+		// This is the last pass. It has the volume as it was at the capture, not as it is now.
+		return capture.Send(ctx, w)
+	}
+
+	if !o.hasIndex[name] {
+		if err := h.loadIndex(ctx, o, o.readers[i]); err != nil {
+			return err
+		}
+	}
+	return o.readers[i].Send(ctx, w, func(int) {})
+}
+
+// loadIndex asks the backup host which blocks of a volume it has from the previous snapshot, so that the first pass can skip them.
+func (h *Host) loadIndex(ctx context.Context, o *offer, reader *volumes.Reading) error {
+	name := reader.Record().Name
+	index, err := streamIndex.Open(ctx, h.cfg.Peers, cluster.NodeID(o.PeerID), stepRequest{ID: o.ID, Volume: name})
 	if err != nil {
 		return err
 	}
 	defer index.Close()
 
-	o.resumed[name] = true
+	o.hasIndex[name] = true
+	// Keep cancels ctx before the disk is full. Resume takes no context, so closing its input stops it.
 	return diskspace.Keep(ctx, h.cfg.Volumes.Disk(), func(ctx context.Context) error {
-		defer context.AfterFunc(ctx, func() { index.Close() })()
-		return r.Resume(index)
+		stop := context.AfterFunc(ctx, func() { index.Close() })
+		defer stop()
+		return reader.Resume(index)
 	})
 }
 
-// capture takes the last pass of all volumes at one instant. A keeper gets one, so that it cannot keep the writers frozen.
-func (h *Host) capture(ctx context.Context, r step) (at instant, err error) {
-	o, err := h.offers.get(r.ID, h.caller(ctx))
-	if err != nil {
-		return at, err
+// serveCapture saves the last changes of all offered volumes at one instant.
+func (h *Host) serveCapture(ctx context.Context, req stepRequest) (captureResult, error) {
+	o := h.offers.Get(req.ID)
+	if o == nil || o.PeerID != h.callerID(ctx) {
+		return captureResult{}, errUnknownOrder
 	}
 
-	err = o.step(ctx, func(ctx context.Context) error {
-		if o.captures != nil {
-			return errUnknownOrder
-		}
-
-		o.captures = map[string]*mirror.Capture{}
-		for _, reading := range o.readings {
-			c, err := reading.NewCapture(ctx)
-			if err != nil {
-				return err
-			}
-			o.captures[reading.Record().Name] = c
-		}
-
-		for range mountAttempts {
-			if at, err = h.freeze(ctx, o); !errors.Is(err, volumes.ErrMounted) || !wait.Sleep(ctx, mountPause) {
-				break
-			}
-		}
+	var result captureResult
+	err := o.runStep(ctx, func(ctx context.Context) (err error) {
+		result, err = h.capture(ctx, o)
 		return err
 	})
-
 	if errors.Is(err, cgroup.ErrThawed) {
 		err = apierror.Unavailable("its containers were thawed after %s, before the last changes were captured: "+
 			"try again when less is written, or with a longer --max-pause", o.MaxPause)
 	}
-	return at, err
+	return result, err
 }
 
-func (h *Host) freeze(ctx context.Context, o *offer) (instant, error) {
-	writers := h.cfg.Volumes.Writers(o.readings)
-	began := time.Now().UTC() // whatever was acknowledged by now is in the copy
+func (h *Host) capture(ctx context.Context, o *offer) (result captureResult, err error) {
+	if o.captures != nil {
+		// The backup host gets only one capture, so that it cannot keep the containers frozen.
+		return result, errUnknownOrder
+	}
 
-	pause, err := h.cfg.Containers.Freeze(ctx, writers, o.MaxPause, func(ctx context.Context) error {
+	o.captures = map[string]*mirror.Capture{}
+	for _, reader := range o.readers {
+		capture, err := reader.NewCapture(ctx)
+		if err != nil {
+			return result, err
+		}
+		o.captures[reader.Record().Name] = capture
+	}
+
+	for range captureAttempts {
+		result, err = h.freezeAndCapture(ctx, o)
+		if !errors.Is(err, volumes.ErrMounted) || !wait.Sleep(ctx, captureRetryDelay) {
+			break
+		}
+	}
+	return result, err
+}
+
+func (h *Host) freezeAndCapture(ctx context.Context, o *offer) (captureResult, error) {
+	writerIDs := h.cfg.Volumes.Writers(o.readers)
+	// Take the time before the freeze: every write that was acknowledged by then is in the snapshot.
+	start := time.Now().UTC()
+
+	pause, err := h.cfg.Containers.Freeze(ctx, writerIDs, o.MaxPause, func(ctx context.Context) error {
 		failpoint.Reach("copy-frozen")
-		return h.cfg.Volumes.AtRest(o.readings, writers, func() error { return h.takeCaptures(ctx, o) })
+		// AtRest fails with ErrMounted if anything but the frozen containers can write to the volumes.
+		return h.cfg.Volumes.AtRest(o.readers, writerIDs, func() error { return h.saveLastChanges(ctx, o) })
 	})
-	return instant{Time: began, Pause: pause}, err
+	return captureResult{Time: start, Pause: pause}, err
 }
 
-func (h *Host) takeCaptures(ctx context.Context, o *offer) error {
+func (h *Host) saveLastChanges(ctx context.Context, o *offer) error {
 	return diskspace.Keep(ctx, h.cfg.Volumes.Disk(), func(ctx context.Context) error {
-		for _, name := range o.names {
+		for _, name := range o.allNames {
 			if err := o.captures[name].Take(ctx); err != nil {
 				return fmt.Errorf("capture the last changes of %s: %w", name, err)
 			}

@@ -24,335 +24,377 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// format is the version of a record, and of the repositories that it refers to.
-const format = 1
+const (
+	// recordFormat is the version of the format of a record, and of the repositories that it refers to.
+	recordFormat = 1
+	recordExt    = ".json"
+)
 
-const recordExt = ".json"
-
-// record is a copy. Writing it is the commit point.
+// record describes a snapshot on disk. The snapshot exists from the moment that its record is written.
 type record struct {
-	Format   int       `json:"format"`
-	ID       string    `json:"id"`
-	Number   int       `json:"number"` // see object.Kept
-	Time     time.Time `json:"time"`
-	Source   string    `json:"source"`
-	Replaced bool      `json:"replaced,omitempty"`
-	Parts    []part    `json:"volumes"`
+	Format   int            `json:"format"`
+	ID       string         `json:"id"`
+	Number   int            `json:"number"` // orders snapshots, whatever the clocks say
+	Time     time.Time      `json:"time"`
+	Source   string         `json:"source"`             // the name of the host that had the volumes
+	Replaced bool           `json:"replaced,omitempty"` // the snapshot saves the data that a restore has replaced
+	Volumes  []storedVolume `json:"volumes"`
 }
 
-// part is one volume of a copy.
-type part struct {
+// storedVolume is one volume of a snapshot.
+type storedVolume struct {
 	volume.Volume
-	Version int   `json:"version"` // in its repository
-	Size    int64 `json:"size"`
-	Added   int64 `json:"added"`
+	Version int   `json:"version"` // in the volume's repository
+	Size    int64 `json:"size"`    // of its files, in bytes
+	Added   int64 `json:"added"`   // the bytes that it does not share with the previous snapshot
 }
 
-func (r *record) part(name string) *part {
-	if i := slices.IndexFunc(r.Parts, func(p part) bool { return p.Name == name }); i >= 0 {
-		return &r.Parts[i]
+// findVolume returns nil if the snapshot has no volume of that name.
+func (r *record) findVolume(name string) *storedVolume {
+	if i := slices.IndexFunc(r.Volumes, func(vol storedVolume) bool { return vol.Name == name }); i >= 0 {
+		return &r.Volumes[i]
 	}
 	return nil
 }
 
-// shelf is the directory of the copies that a host keeps: a record for each, and a repository for each volume's lineage.
-type shelf struct {
-	dir     string
-	log     *slog.Logger
-	changed func(volume string)
-	unread  error // of a record, which may need any version: nothing is swept, and so nothing added
+// snapshotStore is the directory with the snapshots that a host stores:
+//
+//	ID.json       a record for each snapshot, which names one version of each of its volumes
+//	VOLUME@HASH/  a repository for each volume: numbered versions of its files, which share their unchanged blocks
+//
+// To sweep a repository is to delete the versions and blocks that no snapshot needs.
+type snapshotStore struct {
+	dir      string
+	log      *slog.Logger
+	onChange func(volumeName string)
+	// loadErr is set if a record could not be read. That record may need any version, so nothing is swept. Nothing is added either,
+	// because its space could never be freed.
+	loadErr error
 
-	mu       sync.Mutex
-	records  []*record // the newest first
-	borrowed map[*record]int
-	repos    map[mirror.Repository]*repository
+	mu      sync.Mutex
+	records []*record       // the newest first
+	pins    map[*record]int // the number of readers of each snapshot
+	repos   map[mirror.Repository]*repository
 }
 
+// repository adds a lock to a mirror.Repository, which is only a path.
 type repository struct {
 	mirror.Repository
-	turn     chan struct{} // full while a version is added or swept
-	verified time.Time     // guarded by turn
+	lock         chan struct{} // full while versions are added or swept; a channel, so that waiting can be cancelled
+	lastVerified time.Time     // guarded by lock
 }
 
-func openShelf(dir string, log *slog.Logger, changed func(volume string)) (*shelf, error) {
-	s := &shelf{dir: dir, log: log, changed: changed, borrowed: map[*record]int{}, repos: map[mirror.Repository]*repository{}}
+func openSnapshotStore(dir string, log *slog.Logger, onChange func(volumeName string)) (*snapshotStore, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	files, err := os.ReadDir(dir)
+	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, err
 	}
 
-	for _, f := range files {
-		if f.IsDir() || !strings.HasSuffix(f.Name(), recordExt) {
+	s := &snapshotStore{dir: dir, log: log, onChange: onChange, pins: map[*record]int{}, repos: map[mirror.Repository]*repository{}}
+	for _, entry := range entries {
+		if entry.IsDir() || !strings.HasSuffix(entry.Name(), recordExt) {
 			continue
 		}
 
-		path := filepath.Join(dir, f.Name())
-		r, err := readRecord(path)
+		path := filepath.Join(dir, entry.Name())
+		rec, err := readRecord(path)
 		if err != nil {
-			s.unread = fmt.Errorf("cannot read the record of a copy, %s: %w; remove that file there, and restart the daemon", path, err)
-			log.Error("this host takes no more copies", "err", s.unread)
+			s.loadErr = fmt.Errorf("cannot read the record of a copy, %s: %w; remove that file there, and restart the daemon", path, err)
+			log.Error("this host takes no more copies", "err", s.loadErr)
 			continue
 		}
-		s.records = append(s.records, r)
+		s.records = append(s.records, rec)
 	}
 	slices.SortFunc(s.records, func(a, b *record) int { return cmp.Compare(b.Number, a.Number) })
 	return s, nil
 }
 
 func readRecord(path string) (*record, error) {
-	r := new(record)
-	b, err := os.ReadFile(path)
-	if err == nil {
-		err = json.Unmarshal(b, r)
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
 	}
-	if err == nil && r.Format != format {
-		err = fmt.Errorf("it has format %d, and this release knows only %d", r.Format, format)
+
+	var rec record
+	if err := json.Unmarshal(data, &rec); err != nil {
+		return nil, err
 	}
-	return r, err
+	if rec.Format != recordFormat {
+		return nil, fmt.Errorf("it has format %d, and this release knows only %d", rec.Format, recordFormat)
+	}
+	return &rec, nil
 }
 
-// path returns a volume's repository. Its name begins with the volume's, for people.
-func (s *shelf) path(v volume.Volume) mirror.Repository {
-	sum := sha256.Sum256([]byte(v.Name + "/" + volume.Lineage(v.ID)))
-	return mirror.Repository(filepath.Join(s.dir, fmt.Sprintf("%.200s@%x", v.Name, sum[:12])))
+// repositoryOf returns the path of a volume's repository. The hash tells unrelated volumes of one name apart, and stays the same
+// through moves and restores. The name before it is only for people.
+func (s *snapshotStore) repositoryOf(vol volume.Volume) mirror.Repository {
+	sum := sha256.Sum256([]byte(vol.Name + "/" + volume.Lineage(vol.ID)))
+	return mirror.Repository(filepath.Join(s.dir, fmt.Sprintf("%.200s@%x", vol.Name, sum[:12])))
 }
 
-func (s *shelf) recordPath(r *record) string { return filepath.Join(s.dir, r.ID+recordExt) }
+func (s *snapshotStore) recordPath(rec *record) string { return filepath.Join(s.dir, rec.ID+recordExt) }
 
-// lock waits for the turn at a volume's repository. Lock several in the order of their names.
-func (s *shelf) lock(ctx context.Context, v volume.Volume) (*repository, error) {
-	if s.unread != nil {
-		return nil, s.unread
+// lockRepository locks a volume's repository, so that versions can be added. Lock several in the order of the volumes' names.
+func (s *snapshotStore) lockRepository(ctx context.Context, vol volume.Volume) (*repository, error) {
+	if s.loadErr != nil {
+		return nil, s.loadErr
 	}
-	return s.lockPath(ctx, s.path(v))
+	return s.lockPath(ctx, s.repositoryOf(vol))
 }
 
-func (s *shelf) lockPath(ctx context.Context, path mirror.Repository) (*repository, error) {
+func (s *snapshotStore) lockPath(ctx context.Context, path mirror.Repository) (*repository, error) {
 	s.mu.Lock()
-	repo := cmp.Or(s.repos[path], &repository{Repository: path, turn: make(chan struct{}, 1)})
-	s.repos[path] = repo
+	repo := s.repos[path]
+	if repo == nil {
+		repo = &repository{Repository: path, lock: make(chan struct{}, 1)}
+		s.repos[path] = repo
+	}
 	s.mu.Unlock()
 
 	select {
-	case repo.turn <- struct{}{}:
+	case repo.lock <- struct{}{}:
 		return repo, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 }
 
-// unlock frees what no copy needs, and ends the turn.
-func (s *shelf) unlock(ctx context.Context, repo *repository) {
-	defer func() { <-repo.turn }()
-	if s.unread != nil {
+func (s *snapshotStore) sweepAndUnlock(ctx context.Context, repo *repository) {
+	defer func() { <-repo.lock }()
+	if s.loadErr != nil {
 		return
 	}
 
 	s.mu.Lock()
-	keep := s.versions(repo, slices.AppendSeq(slices.Clone(s.records), maps.Keys(s.borrowed)))
+	// A pinned snapshot may have been deleted, but is still being read.
+	inUse := slices.AppendSeq(slices.Clone(s.records), maps.Keys(s.pins))
+	needed := s.versionsIn(repo, inUse)
 	s.mu.Unlock()
 
-	if err := repo.Sweep(ctx, keep); err != nil && ctx.Err() == nil {
+	if err := repo.Sweep(ctx, needed); err != nil && ctx.Err() == nil {
 		s.log.Error("free the space of old copies", "path", repo.Repository, "err", err)
 	}
 }
 
-func (s *shelf) versions(repo *repository, of []*record) (all []int) {
-	for _, r := range of {
-		for _, p := range r.Parts {
-			if s.path(p.Volume) == repo.Repository {
-				all = append(all, p.Version)
+// versionsIn returns the versions of a repository to which the records refer, in the records' order.
+func (s *snapshotStore) versionsIn(repo *repository, records []*record) []int {
+	var versions []int
+	for _, rec := range records {
+		for _, vol := range rec.Volumes {
+			if s.repositoryOf(vol.Volume) == repo.Repository {
+				versions = append(versions, vol.Version)
 			}
 		}
 	}
-	return all
+	return versions
 }
 
-// lastVersion returns that of a repository's newest copy, or 0.
-func (s *shelf) lastVersion(repo *repository) int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return cmp.Or(s.versions(repo, s.records)...)
-}
-
-// tidy sweeps all repositories.
-func (s *shelf) tidy(ctx context.Context) {
-	files, _ := os.ReadDir(s.dir) // it has just been read
-	for _, f := range files {
-		if f.IsDir() && strings.Contains(f.Name(), "@") {
-			s.sweep(ctx, mirror.Repository(filepath.Join(s.dir, f.Name())))
-		}
-	}
-}
-
-func (s *shelf) sweep(ctx context.Context, path mirror.Repository) {
-	if repo, err := s.lockPath(ctx, path); err == nil {
-		s.unlock(ctx, repo)
-	}
-}
-
-// add commits a copy, whose repositories are locked. Its number is raised above this host's others. Then add drops the copies
-// of which each volume has keep newer ones.
-func (s *shelf) add(r *record, keep int) error {
-	defer s.announce(r.Parts)
+// newestVersion returns the version of a repository's newest snapshot, or 0.
+func (s *snapshotStore) newestVersion(repo *repository) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	if r.Format = format; len(s.records) > 0 {
-		r.Number = max(r.Number, s.records[0].Number+1)
+	if versions := s.versionsIn(repo, s.records); len(versions) > 0 {
+		return versions[0]
 	}
-	b, err := json.Marshal(r)
-	if err == nil {
-		err = atomicfile.Write(s.recordPath(r), b)
-	}
-	if err != nil {
-		return err
-	}
+	return 0
+}
 
-	s.records = slices.Insert(s.records, 0, r)
-	if r.Replaced {
-		return nil
-	}
-
-	newer := map[mirror.Repository]int{}
-	for _, p := range r.Parts {
-		newer[s.path(p.Volume)] = 0
-	}
-	return s.drop(func(old *record) bool {
-		expired := !old.Replaced
-		for _, p := range old.Parts {
-			n, covered := newer[s.path(p.Volume)]
-			if expired = expired && covered && n >= keep; covered && !old.Replaced {
-				newer[s.path(p.Volume)]++
-			}
+func (s *snapshotStore) sweepAll(ctx context.Context) {
+	entries, _ := os.ReadDir(s.dir) // openSnapshotStore has just read the directory
+	for _, entry := range entries {
+		if entry.IsDir() && strings.Contains(entry.Name(), "@") {
+			s.sweep(ctx, mirror.Repository(filepath.Join(s.dir, entry.Name())))
 		}
-		return expired
-	})
-}
-
-// drop deletes records, for good: one that came back after a power cut would lack its blocks. s.mu must be held.
-func (s *shelf) drop(which func(*record) bool) (err error) {
-	before := len(s.records)
-	s.records = slices.DeleteFunc(s.records, func(r *record) bool {
-		if !which(r) {
-			return false
-		}
-		failed := os.Remove(s.recordPath(r))
-		err = errors.Join(err, failed)
-		return failed == nil
-	})
-	if len(s.records) == before {
-		return err
-	}
-
-	dir, opened := os.Open(s.dir)
-	if opened != nil {
-		return errors.Join(err, opened)
-	}
-	return errors.Join(err, dir.Sync(), dir.Close())
-}
-
-// remove deletes copies, and frees their space.
-func (s *shelf) remove(ctx context.Context, ids []string) error {
-	var parts []part
-	s.mu.Lock()
-	err := s.drop(func(r *record) bool {
-		if !slices.Contains(ids, r.ID) {
-			return false
-		}
-		parts = append(parts, r.Parts...)
-		return true
-	})
-	s.mu.Unlock()
-
-	s.announce(parts)
-	s.sweepParts(ctx, parts)
-	return err
-}
-
-func (s *shelf) announce(parts []part) {
-	for _, p := range parts {
-		s.changed(p.Name)
 	}
 }
 
-func (s *shelf) sweepParts(ctx context.Context, parts []part) {
+func (s *snapshotStore) sweepVolumes(ctx context.Context, vols []storedVolume) {
 	swept := map[mirror.Repository]bool{}
-	for _, p := range parts {
-		if path := s.path(p.Volume); !swept[path] {
+	for _, vol := range vols {
+		if path := s.repositoryOf(vol.Volume); !swept[path] {
 			swept[path] = true
 			s.sweep(ctx, path)
 		}
 	}
 }
 
-// borrow returns a copy, whose data stays until giveBack is called.
-func (s *shelf) borrow(ctx context.Context, id string) (r *record, giveBack func(), err error) {
+func (s *snapshotStore) sweep(ctx context.Context, path mirror.Repository) {
+	if repo, err := s.lockPath(ctx, path); err == nil {
+		s.sweepAndUnlock(ctx, repo)
+	}
+}
+
+// add commits a snapshot, whose repositories must be locked. Then it deletes old snapshots, so that keep remain of each volume.
+func (s *snapshotStore) add(rec *record, keep int) error {
+	defer s.notify(rec.Volumes)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	i := slices.IndexFunc(s.records, func(r *record) bool { return r.ID == id })
+	rec.Format = recordFormat
+	if len(s.records) > 0 {
+		// The new snapshot must sort as the newest on this host.
+		rec.Number = max(rec.Number, s.records[0].Number+1)
+	}
+	data, err := json.Marshal(rec)
+	if err != nil {
+		return err
+	}
+	if err := atomicfile.Write(s.recordPath(rec), data); err != nil {
+		return err
+	}
+	s.records = slices.Insert(s.records, 0, rec)
+
+	if rec.Replaced {
+		// A restore deletes no snapshots.
+		return nil
+	}
+	return s.deleteRecords(s.expiredRecords(rec, keep))
+}
+
+// expiredRecords returns the snapshots that an added one makes obsolete: each of their volumes is in the added snapshot, and has at
+// least keep newer snapshots. s.mu must be held.
+func (s *snapshotStore) expiredRecords(added *record, keep int) []*record {
+	newerCount := map[mirror.Repository]int{}
+	for _, vol := range added.Volumes {
+		newerCount[s.repositoryOf(vol.Volume)] = 0
+	}
+
+	var expired []*record
+	for _, rec := range s.records {
+		if rec.Replaced {
+			// The data that a restore has replaced stays until the user removes it, and does not count towards keep.
+			continue
+		}
+
+		isNeeded := false
+		for _, vol := range rec.Volumes {
+			path := s.repositoryOf(vol.Volume)
+			count, isInAdded := newerCount[path]
+			if !isInAdded || count < keep {
+				isNeeded = true
+			}
+			if isInAdded {
+				newerCount[path]++
+			}
+		}
+		if !isNeeded {
+			expired = append(expired, rec)
+		}
+	}
+	return expired
+}
+
+// deleteRecords deletes records from the disk and from s.records. s.mu must be held.
+func (s *snapshotStore) deleteRecords(records []*record) error {
+	var removeErr error
+	hasDeleted := false
+	for _, rec := range records {
+		if err := os.Remove(s.recordPath(rec)); err != nil {
+			removeErr = errors.Join(removeErr, err)
+			continue
+		}
+		s.records = slices.DeleteFunc(s.records, func(other *record) bool { return other == rec })
+		hasDeleted = true
+	}
+	if !hasDeleted {
+		return removeErr
+	}
+
+	// Sync before the blocks are swept: a record that came back after a power cut would lack them.
+	dir, err := os.Open(s.dir)
+	if err != nil {
+		return errors.Join(removeErr, err)
+	}
+	syncErr := dir.Sync()
+	return errors.Join(removeErr, syncErr, dir.Close())
+}
+
+// remove deletes snapshots, and frees their space.
+func (s *snapshotStore) remove(ctx context.Context, ids []string) error {
+	s.mu.Lock()
+	records := filter(s.records, func(rec *record) bool { return slices.Contains(ids, rec.ID) })
+	err := s.deleteRecords(records)
+	s.mu.Unlock()
+
+	var vols []storedVolume
+	for _, rec := range records {
+		vols = append(vols, rec.Volumes...)
+	}
+	s.notify(vols)
+	s.sweepVolumes(ctx, vols)
+	return err
+}
+
+func (s *snapshotStore) notify(changed []storedVolume) {
+	for _, vol := range changed {
+		s.onChange(vol.Name)
+	}
+}
+
+// pin returns a snapshot's record. The snapshot's data stays on disk until unpin is called, even if the snapshot is deleted.
+func (s *snapshotStore) pin(ctx context.Context, id string) (rec *record, unpin func(), err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	i := slices.IndexFunc(s.records, func(rec *record) bool { return rec.ID == id })
 	if i < 0 {
 		return nil, nil, apierror.NotFound("that copy has just been removed")
 	}
 
-	r = s.records[i]
-	s.borrowed[r]++
-	return r, func() {
-		s.mu.Lock()
-		if s.borrowed[r]--; s.borrowed[r] == 0 {
-			delete(s.borrowed, r)
-		}
-		dropped := !slices.Contains(s.records, r)
-		s.mu.Unlock()
-
-		if dropped {
-			s.sweepParts(context.WithoutCancel(ctx), r.Parts)
-		}
-	}, nil
+	rec = s.records[i]
+	s.pins[rec]++
+	return rec, func() { s.unpin(context.WithoutCancel(ctx), rec) }, nil
 }
 
-// list returns the copies of the named volume, or of all, the newest first.
-func (s *shelf) list(name string) (all []object.Snapshot) {
+func (s *snapshotStore) unpin(ctx context.Context, rec *record) {
+	s.mu.Lock()
+	s.pins[rec]--
+	if s.pins[rec] == 0 {
+		delete(s.pins, rec)
+	}
+	isDeleted := !slices.Contains(s.records, rec)
+	s.mu.Unlock()
+
+	if isDeleted {
+		s.sweepVolumes(ctx, rec.Volumes)
+	}
+}
+
+// list returns the snapshots of the named volume, the newest first. With an empty name, it lists each snapshot once for each volume.
+func (s *snapshotStore) list(name string) []object.Snapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	for _, r := range s.records {
-		for _, p := range r.Parts {
-			if name != "" && p.Name != name {
-				continue
+	var snapshots []object.Snapshot
+	for _, rec := range s.records {
+		for _, vol := range rec.Volumes {
+			if name == "" || vol.Name == name {
+				snapshots = append(snapshots, rec.describe(vol))
 			}
-
-			c := api.VolumeCopy{ID: r.ID, Volume: p.Name, Time: r.Time, Source: r.Source, Size: p.Size, Added: p.Added, Replaced: r.Replaced}
-			for _, other := range r.Parts {
-				if other.Name != p.Name {
-					c.With = append(c.With, other.Name)
-				}
-			}
-			all = append(all, object.Snapshot{VolumeCopy: c, InstanceID: p.ID, Count: 1, Number: r.Number})
 		}
 	}
-	return all
+	return snapshots
 }
 
-// newest sums up copies, which are sorted, by lineage. What a restore has replaced stands for them only if there is nothing else.
-func newest(all []object.Snapshot) (out []object.Snapshot) {
-	at := map[data]int{}
-	for _, k := range all {
-		i, seen := at[dataOf(k)]
-		if !seen {
-			at[dataOf(k)], out = len(out), append(out, k)
-			continue
-		}
-
-		count := out[i].Count + k.Count
-		if out[i].Replaced && !k.Replaced {
-			out[i] = k
-		}
-		out[i].Count = count
+// describe returns one volume of the snapshot in the form that other hosts get.
+func (r *record) describe(vol storedVolume) object.Snapshot {
+	info := api.VolumeCopy{
+		ID:       r.ID,
+		Volume:   vol.Name,
+		Time:     r.Time,
+		Source:   r.Source,
+		Size:     vol.Size,
+		Added:    vol.Added,
+		Replaced: r.Replaced,
 	}
-	return out
+	for _, other := range r.Volumes {
+		if other.Name != vol.Name {
+			info.With = append(info.With, other.Name)
+		}
+	}
+	return object.Snapshot{VolumeCopy: info, InstanceID: vol.ID, Count: 1, Number: r.Number}
 }

@@ -13,98 +13,121 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-const (
-	// patience is how long replicas get to start, and to stop beyond their grace periods.
-	patience = time.Minute
-	// downtimePoll is the interval of checks that replicas wait for.
-	downtimePoll = 20 * time.Millisecond
-)
-
-// restore fetches a copy, and has the replicas leave the volumes that it replaces. Its result means that swap may follow.
-func (h *Host) restore(ctx context.Context, r restoreOrder) (io.ReadCloser, error) {
-	names := namesOf(r.Volumes)
-	a, err := h.cfg.Volumes.Revert(r.ID, r.Volumes, r.Size)
+// serveRestore runs on the target, the host that gets the restored volumes. It fetches a snapshot into a staging directory, and waits
+// until the volumes to be replaced are unmounted. Its result tells the coordinator that it may call serveSwap. If the stream is closed
+// before that call, the staged data is discarded and the present volumes are used again.
+func (h *Host) serveRestore(ctx context.Context, req restoreOrder) (io.ReadCloser, error) {
+	names := volumeNames(req.Volumes)
+	arrival, err := h.cfg.Volumes.Revert(req.ID, req.Volumes, req.Size)
 	if err != nil {
 		return nil, err
 	}
 
-	end := func() {
-		h.restores.delete(r.order)
-		if err := a.Close(); err != nil {
-			h.cfg.Log.Error("end a restore", "volume", list(names), "err", err)
-		}
-	}
-	return h.lines(ctx, true, end, func(ctx context.Context, show func(line)) (line, error) {
-		for _, name := range names {
-			err := a.Receive(ctx, name, func(ctx context.Context) (io.ReadCloser, error) {
-				pass, err := streamFetch.Open(ctx, h.cfg.Peers, cluster.NodeID(r.Peer), step{ID: r.ID, Volume: name})
-				return &meter{ReadCloser: pass, line: line{Volume: name, Text: "Fetching", Total: r.Size}, show: show}, err
-			})
-			if err != nil {
-				return line{}, fmt.Errorf("volume %s: %w", name, err)
+	return h.runOrder(ctx, orderSteps{
+		run: func(ctx context.Context, report progressFunc) (message, error) {
+			if err := h.fetchSnapshot(ctx, req, arrival, report); err != nil {
+				return message{}, err
 			}
-			show(line{Volume: name, Text: "Fetched and verified"})
-		}
-
-		if err := h.vacate(ctx, a, names, 2*r.Grace+patience); err != nil { // one period for connections, and one for the process
-			return line{}, err
-		}
-		h.restores.put(r.order, a)
-		return line{}, nil
+			// The coordinator has checked this already, but the fetching may have taken hours.
+			if err := h.checkNoStandaloneContainers(ctx, names); err != nil {
+				return message{}, err
+			}
+			if err := h.stopReplicas(ctx, arrival, transfer.StopTimeout(req.GracePeriod)); err != nil {
+				return message{}, err
+			}
+			h.restores.Put(req.ID, arrival)
+			return message{}, nil
+		},
+		keepOpen: true,
+		cleanup: func() {
+			h.restores.Delete(req.ID)
+			if err := arrival.Close(); err != nil {
+				h.cfg.Log.Error("end a restore", "volume", commaList(names), "err", err)
+			}
+		},
 	}), nil
 }
 
-// checkUsers refuses containers that nobody would stop, and start again.
-func (h *Host) checkUsers(ctx context.Context, names []string) (none struct{}, _ error) {
-	all, err := h.users(ctx, names)
-	var running []string
-	for _, c := range all {
-		if runs(c) && !object.IsTaskContainer(nameOf(c), c.Labels) {
-			running = append(running, nameOf(c))
+// fetchSnapshot reads each volume from the host that stores the snapshot into the arrival's staging directory.
+func (h *Host) fetchSnapshot(ctx context.Context, req restoreOrder, arrival *volumes.Arrival, report progressFunc) error {
+	for _, name := range volumeNames(req.Volumes) {
+		err := arrival.Receive(ctx, name, func(ctx context.Context) (io.ReadCloser, error) {
+			stream, err := streamFetch.Open(ctx, h.cfg.Peers, cluster.NodeID(req.PeerID), stepRequest{ID: req.ID, Volume: name})
+			if err != nil {
+				return nil, err
+			}
+			progress := transfer.Progress{Volume: name, Text: "Fetching", Total: req.Size}
+			return &progressReader{ReadCloser: stream, progress: progress, report: report}, nil
+		})
+		if err != nil {
+			return fmt.Errorf("volume %s: %w", name, err)
 		}
+		report(transfer.Progress{Volume: name, Text: "Fetched and verified"})
 	}
-
-	if len(running) > 0 {
-		return none, apierror.Conflict("containers outside services use it; first run there: minictl stop %s", strings.Join(running, " "))
-	}
-	return none, err
+	return nil
 }
 
-// vacate returns when nothing has the volumes mounted, or can mount them.
-func (h *Host) vacate(ctx context.Context, a *volumes.Arrival, names []string, limit time.Duration) error {
-	if _, err := h.checkUsers(ctx, names); err != nil { // hours may have passed
+func (h *Host) serveCheckContainers(ctx context.Context, names []string) (struct{}, error) {
+	return struct{}{}, h.checkNoStandaloneContainers(ctx, names)
+}
+
+// checkNoStandaloneContainers returns an error if containers outside services run on the named volumes. No orchestrator would stop
+// such containers for a restore, and start them again.
+func (h *Host) checkNoStandaloneContainers(ctx context.Context, names []string) error {
+	containers, err := transfer.ContainersUsing(ctx, h.cfg.Containers, names)
+	if err != nil {
 		return err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	var mustStop []string
+	for _, c := range containers {
+		name := transfer.ContainerName(c)
+		if transfer.IsRunning(c) && !object.IsTaskContainer(name, c.Labels) {
+			mustStop = append(mustStop, name)
+		}
+	}
+	if len(mustStop) > 0 {
+		return apierror.Conflict("containers outside services use it; first run there: minictl stop %s", strings.Join(mustStop, " "))
+	}
+	return nil
+}
+
+// stopReplicas returns when nothing has the volumes to be replaced mounted, or can mount them.
+func (h *Host) stopReplicas(ctx context.Context, arrival *volumes.Arrival, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+
 	for {
-		mounted := a.Vacate()
-		if mounted == "" {
+		// Vacate refuses new mounts and reports the volumes as being restored, upon which the leader stops their replicas.
+		stillMounted := arrival.Vacate()
+		if stillMounted == "" {
 			return nil
 		}
 
-		h.offers.each(func(o *offer) { // a copy that is under way would be of the data that goes
-			if slices.Contains(o.names, mounted) {
-				o.end()
+		// A snapshot in progress also keeps the volume in use. Cancel it: it would only show the data that is being replaced.
+		for o := range h.offers.All() {
+			if slices.Contains(o.allNames, stillMounted) {
+				o.cancel()
 			}
-		})
-		if !wait.Sleep(ctx, downtimePoll) {
-			return apierror.Conflict("volume %s is still in use after %s: see minictl ps --filter volume=%[1]s there", mounted, limit)
+		}
+		if !wait.Sleep(ctx, transfer.DowntimePollInterval) {
+			return apierror.Conflict("volume %s is still in use after %s: see minictl ps --filter volume=%[1]s there",
+				stillMounted, timeout)
 		}
 	}
 }
 
-// swap puts the fetched volumes in place of the present ones.
-func (h *Host) swap(_ context.Context, r step) (struct{}, error) {
-	a, err := h.restores.get(r.ID, "")
-	if err != nil {
-		return struct{}{}, err
+// serveSwap puts the staged volumes in place of the present ones. This decides the restore.
+func (h *Host) serveSwap(_ context.Context, req stepRequest) (struct{}, error) {
+	arrival := h.restores.Get(req.ID)
+	if arrival == nil {
+		return struct{}{}, errUnknownOrder
 	}
 
 	failpoint.Reach("restore-vacated")
-	return struct{}{}, a.Commit()
+	return struct{}{}, arrival.Commit()
 }

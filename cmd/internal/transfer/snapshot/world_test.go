@@ -17,6 +17,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 	mobyvolume "github.com/moby/moby/api/types/volume"
 
@@ -30,6 +31,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/volume"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -46,7 +48,16 @@ type world struct {
 	requests atomic.Int64
 	failAt   atomic.Int64 // the request from which on all fail, if not 0
 	onFreeze func()
+
+	nodeEdits     sync.Map    // by host: a func(*swarm.Node) that changes its description
+	captureHangs  atomic.Bool // the writers stay frozen until the snapshot is cancelled
+	frozen        atomic.Bool
+	endLeadership context.CancelFunc
+	// prepareOnA, if set, answers transfer.CallPrepare for the host a.
+	prepareOnA func(context.Context, transfer.Requirements) (transfer.PrepareResult, error)
 }
+
+const hostMemory = 1 << 30
 
 func must(t *testing.T, errs ...error) {
 	t.Helper()
@@ -72,7 +83,8 @@ func inWorld(t *testing.T, test func(*testing.T, *world)) {
 			must(t, err)
 		}
 		w.Coordinator = NewCoordinator(Config{
-			Log: log, Cluster: member{w, "c"}, Store: w.Store, Peers: member{w, "c"}, Nodes: w, Explain: func(_ string, err error) error { return err },
+			Log: log, Cluster: member{w, "c"}, Store: uncancellableStore{w.Store}, Peers: member{w, "c"}, Nodes: w,
+			Explain: func(_ string, err error) error { return err },
 		})
 
 		w.putService()
@@ -85,7 +97,9 @@ func inWorld(t *testing.T, test func(*testing.T, *world)) {
 		var wg sync.WaitGroup
 		ctx, cancel := context.WithCancel(t.Context())
 		wg.Go(func() { w.report(ctx) })
-		wg.Go(func() { _ = w.Lead(ctx) })
+		term, endTerm := context.WithCancel(ctx)
+		w.endLeadership = endTerm
+		wg.Go(func() { _ = w.Lead(term) })
 		defer wg.Wait()
 		defer cancel()
 
@@ -103,10 +117,19 @@ func (w *world) put(key string, v any) {
 	must(w.t, store.PutJSON(w.t.Context(), w.Store, nil, map[string]any{key: v}))
 }
 
-func (w *world) putService(constraints ...string) {
+func newDB(constraints ...string) object.Service {
 	s := object.Service{ID: "db"}
-	s.Spec.Name, s.Spec.TaskTemplate = "db", swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{}, Placement: &swarm.Placement{Constraints: constraints}}
-	w.put(object.KeyService+s.ID, s)
+	s.Spec.Name = "db"
+	s.Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: constraints}
+	s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
+		Image:  "postgres",
+		Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "data"}, {Type: mount.TypeVolume, Source: "wal"}},
+	}
+	return s
+}
+
+func (w *world) putService(constraints ...string) {
+	w.put(object.KeyService+"db", newDB(constraints...))
 }
 
 func (w *world) volumes(host string) *volumes.Volumes { return w.hosts[host].cfg.Volumes }
@@ -150,12 +173,12 @@ func (w *world) wantRows(want string) {
 }
 
 func (w *world) copy(o api.CopyOptions) error {
-	return w.VolumeCopy(w.t.Context(), api.VolumeCopyRequest{Volume: "data", CopyOptions: o}, quiet{})
+	return w.VolumeCopy(w.t.Context(), api.VolumeCopyRequest{Volume: "data", CopyOptions: o}, discardProgress{})
 }
 
 func (w *world) restore(ref api.CopyRef, to string) error {
 	ref.Volume = "data"
-	return w.VolumeRestore(w.t.Context(), api.VolumeRestoreRequest{CopyRef: ref, To: to}, quiet{})
+	return w.VolumeRestore(w.t.Context(), api.VolumeRestoreRequest{CopyRef: ref, To: to}, discardProgress{})
 }
 
 func (w *world) copies() []api.VolumeCopy {
@@ -196,6 +219,11 @@ func (w *world) NodeList(ctx context.Context, _ api.Filters) (all []swarm.Node, 
 
 func (w *world) NodeInspect(_ context.Context, id string) (swarm.Node, error) {
 	n := swarm.Node{ID: id, Description: swarm.NodeDescription{Hostname: id}}
+	n.Description.Platform.Architecture = "amd64"
+	n.Description.Resources.MemoryBytes = hostMemory
+	if edit, ok := w.nodeEdits.Load(id); ok {
+		edit.(func(*swarm.Node))(&n)
+	}
 	if w.up(id) {
 		n.Status.State = swarm.NodeStateReady
 	}
@@ -208,8 +236,27 @@ func (*world) ContainerList(context.Context, api.ListOptions) ([]container.Summa
 func (*world) ContainerStop(context.Context, string, string, *int) error { return nil }
 
 func (w *world) Freeze(ctx context.Context, _ []string, _ time.Duration, fn func(context.Context) error) (time.Duration, error) {
+	w.frozen.Store(true)
+	defer w.frozen.Store(false)
+
 	w.onFreeze()
+	if w.captureHangs.Load() {
+		<-ctx.Done()
+		return 0, ctx.Err()
+	}
 	return 0, fn(ctx)
+}
+
+// handlers adds to a host's handlers the one that a daemon gets from package move.
+func (w *world) handlers(host string) rpc.Handlers {
+	prepare := transfer.PrepareHandler(w.volumes(host), func(_ context.Context, ref, _ string) error {
+		w.t.Errorf("%s pulls the image %q", host, ref)
+		return nil
+	})
+	if host == "a" && w.prepareOnA != nil {
+		prepare = transfer.CallPrepare.Handle(w.prepareOnA)
+	}
+	return append(w.hosts[host].Handlers(), prepare)
 }
 
 // member is the world as one host sees it.
@@ -245,7 +292,7 @@ func (m member) Send(ctx context.Context, to cluster.NodeID, r rpc.Request) (io.
 		return nil, errdefs.ErrUnavailable
 	}
 
-	handler, err := m.w.hosts[string(to)].Handlers().Find(r.Name)
+	handler, err := m.w.handlers(string(to)).Find(r.Name)
 	if err != nil {
 		return nil, err
 	}

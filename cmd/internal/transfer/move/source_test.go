@@ -33,6 +33,7 @@ func TestTheSourceKeepsWhatTheTargetCannotTake(t *testing.T) {
 
 			s, c := object.Service{ID: "db"}, &swarm.ContainerSpec{Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "data"}}}
 			s.Spec.Name, s.Spec.TaskTemplate.ContainerSpec = "db", c
+			c.Image = "postgres"
 			change(w, c)
 			must(t, store.PutJSON(t.Context(), w.Store, nil, map[string]any{
 				object.KeyService + "db": s,
@@ -40,7 +41,7 @@ func TestTheSourceKeepsWhatTheTargetCannotTake(t *testing.T) {
 			}))
 
 			err := w.movers["c"].VolumeMove(t.Context(), api.VolumeMoveRequest{Volumes: []string{"data"}, From: "a", To: "b"}, silent{})
-			holds, _ := w.movers["c"].holds(t.Context(), true)
+			holds, _ := w.movers["c"].loadHolds(t.Context(), true)
 			if !strings.Contains(fmt.Sprint(err), want) || w.live(t) != "a" || len(holds) > 0 {
 				t.Errorf("%v, want %q; live on %q, with holds %v", err, want, w.live(t), holds)
 			}
@@ -50,9 +51,9 @@ func TestTheSourceKeepsWhatTheTargetCannotTake(t *testing.T) {
 
 func TestALargeLastPassHasTimeToSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		began, w := time.Now(), watched{deadline: time.NewTimer(stallLimit)}
-		w.settle(3e9)
-		if got := (<-w.deadline.C).Sub(began); got != stallLimit+10*time.Minute {
+		began, w := time.Now(), watchdogWriter{timer: time.NewTimer(stallTimeout)}
+		w.extendForSync(3e9)
+		if got := (<-w.timer.C).Sub(began); got != stallTimeout+10*time.Minute {
 			t.Errorf("3 GB get %s", got)
 		}
 	})

@@ -1,0 +1,114 @@
+package transfer
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/wait"
+)
+
+const (
+	// DowntimePollInterval is the interval of the checks that run while replicas are stopped, and so add to their downtime.
+	DowntimePollInterval = 10 * time.Millisecond
+
+	// startTimeout is how long a command waits for all its replicas to start on the target.
+	startTimeout      = time.Minute
+	startPollInterval = 50 * time.Millisecond
+)
+
+// StopTimeout returns how long to wait for replicas to stop, given the longest of their stop grace periods.
+func StopTimeout(gracePeriod time.Duration) time.Duration {
+	// A task gets one period to drain its connections, and another for its process to exit.
+	return 2*gracePeriod + time.Minute
+}
+
+// Rebind adds to txn a write that points a replica's binding at the volume with instanceID on target. The scheduler then starts the
+// replica there. The transaction fails with a conflict if the binding has changed since it was read.
+func Rebind(txn *store.Txn, binding object.Binding, target object.Node, instanceID string) error {
+	binding.Node = target.ID
+	binding.Host = target.Name()
+	binding.ID = instanceID
+
+	put, err := object.Put(binding.Key(), binding)
+	if err != nil {
+		return err
+	}
+	txn.If = append(txn.If, store.Cond{Key: binding.Key(), Rev: binding.Rev})
+	txn.Then = append(txn.Then, put)
+	return nil
+}
+
+// ReplicaWaiter waits for replicas to start after they were rebound.
+type ReplicaWaiter struct {
+	Store store.Store
+	// UsesNewVolumes tells a task on the transferred volumes from its predecessor, which may still be listed as running.
+	UsesNewVolumes func(*object.Task) bool
+	// SkipStopped silently passes over a replica none of whose tasks is meant to run, as in a service that is scaled to zero.
+	SkipStopped bool
+
+	// OnStarted is called when a replica runs, or has completed as a job.
+	OnStarted func(replica object.Replica)
+	// OnTimeout is called for a replica that has not started in time. status is its newest task's error or state.
+	OnTimeout func(replica object.Replica, status string)
+}
+
+// Wait waits for the replicas one after the other, for at most startTimeout in all.
+func (w ReplicaWaiter) Wait(ctx context.Context, replicas []object.Replica) {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+
+	for _, replica := range replicas {
+		w.waitFor(ctx, replica)
+	}
+}
+
+func (w ReplicaWaiter) waitFor(ctx context.Context, replica object.Replica) {
+	var status string
+	for {
+		task, err := w.newestTask(ctx, replica)
+		if task == nil && w.SkipStopped {
+			return
+		}
+
+		if task != nil {
+			hasStarted := task.State() == swarm.TaskStateRunning || task.State() == swarm.TaskStateComplete
+			if hasStarted && task.Wanted() && w.UsesNewVolumes(task) {
+				w.OnStarted(replica)
+				return
+			}
+			status = cmp.Or(task.Status.Err, task.Waiting, string(task.State()))
+		}
+
+		if err != nil || !wait.Sleep(ctx, startPollInterval) {
+			w.OnTimeout(replica, status)
+			return
+		}
+	}
+}
+
+// newestTask returns nil if the replica has no task to wait for.
+func (w ReplicaWaiter) newestTask(ctx context.Context, replica object.Replica) (*object.Task, error) {
+	tasks, err := object.Tasks(ctx, w.Store, false)
+	tasks = slices.DeleteFunc(tasks, func(task *object.Task) bool {
+		return !isTaskOf(task, replica) || (w.SkipStopped && !isActive(task))
+	})
+	if err != nil || len(tasks) == 0 {
+		return nil, err
+	}
+	return slices.MaxFunc(tasks, object.Older), nil
+}
+
+// ReplicaNames returns the names that users know replicas by, such as db.1.
+func ReplicaNames(replicas []object.Replica) []string {
+	var names []string
+	for _, replica := range replicas {
+		names = append(names, replica.String())
+	}
+	return names
+}

@@ -1,0 +1,149 @@
+package transfer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/network"
+
+	"github.com/minictl/minictl/cluster/network/rpc"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/schedule"
+	"github.com/minictl/minictl/runtime/fstimeout"
+)
+
+// CallPrepare asks the target of a move or a restore to check a replica's requirements, and to pull its image if one is named.
+// Restores use the call under this name too, so that hosts of earlier releases can answer.
+var CallPrepare = rpc.Call[Requirements, PrepareResult]{
+	Name: "volume-move/ready", Callers: rpc.Managers, Idempotent: true, MaxResponse: 1 << 20,
+}
+
+// Requirements are the things that a replica needs on a host, and that only the host itself can check.
+type Requirements struct {
+	Replica     string            `json:"replica"`
+	Image       string            `json:"image"`          // empty to pull nothing
+	Auth        string            `json:"auth,omitempty"` // the registry credentials, in the form in which the store has them
+	Ports       []object.HostPort `json:"ports,omitempty"`
+	BindSources []string          `json:"paths,omitempty"`
+}
+
+// PrepareResult is the answer to [CallPrepare]. The zero value means that the replica can start.
+type PrepareResult struct {
+	// PullError says why the host cannot get the image. Ignore it if no image was named: earlier releases set it then.
+	PullError string `json:"noImage,omitempty"`
+	// Refusal says which bind source or port is not available.
+	Refusal string `json:"refusal,omitempty"`
+}
+
+// RefusalError returns the refusal as an error for the user, or nil if there is none.
+func (r PrepareResult) RefusalError(replica object.Replica) error {
+	if r.Refusal == "" {
+		return nil
+	}
+	return apierror.Conflict("%s could not start there: %s", replica, r.Refusal)
+}
+
+// Requirements returns the ports and bind sources that a target host has to check for a replica, whose service must exist. The
+// result names no image, so the check changes nothing on the target.
+func (v *View) Requirements(replica object.Replica, targetID string) Requirements {
+	service := v.Services[replica.Service]
+	required := Requirements{Replica: replica.String()}
+
+	// If the service is on the target already, as for a restore in place, its own task would make the ports look taken.
+	// CheckPlacement finds the conflicts between tasks.
+	isOnTarget := slices.ContainsFunc(v.Tasks, func(task *object.Task) bool {
+		return task.Name == replica.Service && task.Node == targetID && !task.Ended()
+	})
+	if !isOnTarget {
+		required.Ports = schedule.HostPorts(v.nextTask(service, replica))
+	}
+
+	for _, m := range service.Spec.TaskTemplate.ContainerSpec.Mounts {
+		isCreatedOnDemand := m.BindOptions != nil && m.BindOptions.CreateMountpoint
+		isTemplate := strings.Contains(m.Source, "{{")
+		isSocket := strings.HasSuffix(m.Source, ".sock")
+		if m.Type == mount.TypeBind && !isCreatedOnDemand && !isTemplate && !isSocket {
+			required.BindSources = append(required.BindSources, m.Source)
+		}
+	}
+	return required
+}
+
+// PrepareHandler serves [CallPrepare] on this host. fetchImage pulls an image unless the host has it.
+func PrepareHandler(local *volumes.Volumes, fetchImage func(ctx context.Context, ref, auth string) error) rpc.Handler {
+	return CallPrepare.Handle(func(ctx context.Context, required Requirements) (PrepareResult, error) {
+		result := PrepareResult{Refusal: findUnmetRequirement(ctx, local, required)}
+		if result.Refusal != "" || required.Image == "" {
+			return result, nil
+		}
+
+		if err := fetchImage(ctx, required.Image, required.Auth); err != nil {
+			result.PullError = apierror.Sentence(err)
+		}
+		return result, nil
+	})
+}
+
+// findUnmetRequirement describes the first bind source or port that is not available on this host, or returns "".
+func findUnmetRequirement(ctx context.Context, local *volumes.Volumes, required Requirements) string {
+	for _, path := range required.BindSources {
+		// Touch gives up if the path's file system hangs.
+		err := local.Touch(path, func() error {
+			_, err := os.Stat(path)
+			return err
+		})
+		if fstimeout.Is(err) {
+			return err.Error()
+		}
+		if errors.Is(err, fs.ErrNotExist) {
+			return "it mounts " + path + ", which does not exist there: create that first"
+		}
+	}
+
+	for _, port := range required.Ports {
+		if isPortInUse(ctx, port) {
+			return fmt.Sprintf("its port %d is in use by a container or another program: free that, or choose another host",
+				port.PublishedPort)
+		}
+	}
+	return ""
+}
+
+// isPortInUse tries to listen on a port of this host. That also detects containers' ports, because the daemon holds a socket for each
+// port that it publishes.
+func isPortInUse(ctx context.Context, port object.HostPort) bool {
+	host := ""
+	if port.Addr.IsValid() {
+		host = port.Addr.String()
+	}
+	address := net.JoinHostPort(host, strconv.Itoa(int(port.PublishedPort)))
+
+	var config net.ListenConfig
+	var socket io.Closer
+	var err error
+	switch port.Protocol {
+	case network.UDP:
+		socket, err = config.ListenPacket(ctx, "udp", address)
+	case network.TCP, "":
+		socket, err = config.Listen(ctx, "tcp", address)
+	default:
+		return false
+	}
+
+	if err == nil {
+		_ = socket.Close()
+	}
+	return errors.Is(err, syscall.EADDRINUSE)
+}

@@ -1,0 +1,144 @@
+package snapshot
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/transfer"
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+// restorePlan says which snapshot is restored on which host.
+type restorePlan struct {
+	snapshot   object.Snapshot
+	names      []string    // of all volumes in the snapshot, sorted
+	backupHost object.Node // stores the snapshot
+	// currentHost has the data that the restore replaces. It may be down or have left the cluster. It is zero if there is no such data.
+	currentHost object.Node
+	target      object.Node // gets the restored volumes
+}
+
+func (p restorePlan) isInPlace() bool { return p.target.ID == p.currentHost.ID }
+
+// affectedBindings selects the bindings that tie replicas to the volumes which the restore replaces.
+func (p restorePlan) affectedBindings(all []*object.Binding) []*object.Binding {
+	return filter(all, func(b *object.Binding) bool { return b.Node == p.currentHost.ID && slices.Contains(p.names, b.Volume) })
+}
+
+// affectedReplicas returns the replicas of existing services that a restore rebinds.
+func (v *view) affectedReplicas(plan restorePlan) []object.Replica {
+	var replicas []object.Replica
+	for _, binding := range plan.affectedBindings(v.Bindings) {
+		if v.Services[binding.Service] != nil && !slices.Contains(replicas, binding.Replica) {
+			replicas = append(replicas, binding.Replica)
+		}
+	}
+	return replicas
+}
+
+// VolumeRestorePlan says what a restore would do, so that the user can confirm it. It changes nothing.
+func (c *Coordinator) VolumeRestorePlan(ctx context.Context, req api.VolumeRestoreRequest) (api.VolumeRestorePlan, error) {
+	v, plan, err := c.planRestore(ctx, req)
+	if err != nil {
+		return api.VolumeRestorePlan{}, err
+	}
+
+	return api.VolumeRestorePlan{
+		Copy:     plan.snapshot.VolumeCopy,
+		To:       plan.target.Name(),
+		Home:     plan.currentHost.Name(),
+		Lost:     max(0, time.Since(plan.snapshot.Time)),
+		Replicas: transfer.ReplicaNames(v.affectedReplicas(plan)),
+	}, nil
+}
+
+// planRestore chooses the snapshot and the target, and returns an error if the restore must not begin.
+func (c *Coordinator) planRestore(ctx context.Context, req api.VolumeRestoreRequest) (*view, restorePlan, error) {
+	var plan restorePlan
+	if err := c.cfg.Cluster.Require(node.FeatureVolumeSnapshots, "a restore of a volume"); err != nil {
+		return nil, plan, err
+	}
+	v, err := c.loadViewForRef(ctx, &req.CopyRef, true)
+	if err != nil {
+		return nil, plan, err
+	}
+	if err := c.views.LoadTasks(ctx, &v.View); err != nil {
+		return nil, plan, c.cfg.Explain("find the replicas that use volumes", err)
+	}
+	namedTarget, err := c.resolveNode(ctx, v, req.To)
+	if err != nil {
+		return nil, plan, err
+	}
+
+	plan.snapshot, err = v.chooseSnapshot(req.CopyRef)
+	if err != nil {
+		return nil, plan, err
+	}
+	plan.names = append([]string{plan.snapshot.Volume}, plan.snapshot.With...)
+	slices.Sort(plan.names)
+	plan.backupHost = v.nodeByName(plan.snapshot.Host)
+	plan.currentHost = v.findCurrentHost(plan.snapshot)
+
+	candidates := []object.Node{namedTarget}
+	if req.To == "" {
+		candidates = v.targetCandidates(plan)
+	}
+	plan.target, err = c.chooseTarget(ctx, v, plan, candidates)
+	if err != nil {
+		return nil, plan, err
+	}
+
+	if req.With != nil && !slices.Equal(req.With, plan.snapshot.With) {
+		return nil, plan, apierror.Conflict("the copy on %s now has other volumes than those that were confirmed", plan.backupHost.Name())
+	}
+	if transfer.IsUp(plan.currentHost) {
+		if _, err := callHost(ctx, c, callCheckContainers, plan.currentHost, plan.names); err != nil {
+			return nil, plan, fmt.Errorf("cannot replace %s on %s: %w", commaList(plan.names), plan.currentHost.Name(), err)
+		}
+	}
+	return v, plan, nil
+}
+
+// findCurrentHost returns the host of the data that a snapshot would replace, or the zero Node.
+func (v *view) findCurrentHost(snap object.Snapshot) object.Node {
+	// Usually a replica is bound to the volume of which the snapshot was taken.
+	if bindings := v.bindingsOf(lineageOf(snap)); len(bindings) > 0 {
+		return v.hostOfBinding(bindings[0])
+	}
+
+	// Replicas may be bound to another volume of that name, which has taken its place. That counts only if all are on one host.
+	sameName := filter(v.Bindings, func(b *object.Binding) bool { return b.Volume == snap.Volume && v.Services[b.Service] != nil })
+	isAmbiguous := slices.ContainsFunc(sameName, func(b *object.Binding) bool { return b.Node != sameName[0].Node })
+	if len(sameName) > 0 && !isAmbiguous {
+		return v.hostOfBinding(sameName[0])
+	}
+
+	// The volume may exist without replicas. Earlier restores may have left several generations of it: take the latest.
+	generations := filter(v.instances(), func(inst instance) bool { return inst.lineage() == lineageOf(snap) })
+	if len(generations) > 0 {
+		return slices.MaxFunc(generations, func(a, b instance) int { return volume.CompareGenerations(a.ID, b.ID) }).node
+	}
+
+	// The volume may have been removed and created again on the host where the snapshot was taken.
+	for _, inst := range v.instances() {
+		if inst.Name == snap.Volume && inst.node.Name() == snap.Source {
+			return inst.node
+		}
+	}
+	return object.Node{}
+}
+
+func (v *view) hostOfBinding(binding *object.Binding) object.Node {
+	host := v.Node(binding.Node)
+	if !v.HasNode(binding.Node) {
+		// The host has left the cluster, but the binding remembers its name.
+		host.Description.Hostname = binding.Host
+	}
+	return host
+}

@@ -1,0 +1,207 @@
+package snapshot
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/schedule"
+	"github.com/minictl/minictl/cmd/internal/transfer"
+)
+
+// This file chooses and checks the target of a restore: the host that gets the restored volumes, and then runs their replicas.
+
+// targetCandidates returns the hosts to try if the user has named no target, the best first.
+func (v *view) targetCandidates(plan restorePlan) []object.Node {
+	var candidates []object.Node
+	add := func(node object.Node) {
+		if !slices.ContainsFunc(candidates, func(other object.Node) bool { return other.ID == node.ID }) {
+			candidates = append(candidates, node)
+		}
+	}
+
+	if transfer.IsUp(plan.currentHost) {
+		add(plan.currentHost)
+	}
+	source := v.nodeByName(plan.snapshot.Source)
+	if plan.currentHost.ID == "" && transfer.IsUp(source) && !source.Worker {
+		// The volume no longer exists. Put it back where the snapshot was taken.
+		add(source)
+	}
+	add(plan.backupHost)
+
+	for _, node := range v.Nodes {
+		// A worker that has neither the volume nor the snapshot gets the data only if the user names it.
+		if transfer.IsUp(node) && !node.Worker {
+			add(node)
+		}
+	}
+	return candidates
+}
+
+// chooseTarget returns the first candidate that passes all checks. If there is none, the error says why the first one fails.
+func (c *Coordinator) chooseTarget(ctx context.Context, v *view, plan restorePlan, candidates []object.Node) (object.Node, error) {
+	var firstRefusal error
+	for _, candidate := range candidates {
+		plan.target = candidate
+		err := c.checkTarget(ctx, v, plan)
+		if err == nil {
+			return candidate, nil
+		}
+
+		err = fmt.Errorf("cannot restore %s to %s: %w", commaList(plan.names), candidate.Name(), err)
+		if !errdefs.IsConflict(err) {
+			// Only a conflict shows that the host is unsuitable. A lost request must not send the data to another host.
+			return object.Node{}, err
+		}
+		firstRefusal = cmp.Or(firstRefusal, err)
+	}
+	return object.Node{}, firstRefusal
+}
+
+// checkTarget returns an error unless the plan's target can take the volumes and start their replicas. It changes nothing.
+func (c *Coordinator) checkTarget(ctx context.Context, v *view, plan restorePlan) error {
+	if !transfer.IsUp(plan.target) {
+		return apierror.Unavailable("it is down: choose another host with --to")
+	}
+	if err := v.checkSnapshotOrigin(plan); err != nil {
+		return err
+	}
+	placement, err := v.restorePlacement(plan)
+	if err != nil {
+		return err
+	}
+	if !plan.isInPlace() {
+		if err := v.checkChangeOfHost(plan); err != nil {
+			return err
+		}
+	}
+
+	replicas := v.BoundReplicas(plan.currentHost.ID, plan.names)
+	replicas = filter(replicas, func(r object.Replica) bool { return v.Services[r.Service] != nil })
+	if len(replicas) == 0 {
+		// Nothing has to start, so even a drained host can take the volumes.
+		return nil
+	}
+	if err := v.CheckPlacement(placement); err != nil {
+		return err
+	}
+	return c.checkRequirements(ctx, v, replicas, plan.target)
+}
+
+// checkSnapshotOrigin refuses a snapshot from a worker that could not have written to the volume itself.
+func (v *view) checkSnapshotOrigin(plan restorePlan) error {
+	if !plan.backupHost.Worker || plan.backupHost.ID == plan.currentHost.ID {
+		return nil
+	}
+	if service := v.serviceExcludedFrom(plan.backupHost, plan.affectedBindings(v.Bindings)); service != nil {
+		return apierror.Forbidden("the copy is on a worker that the constraints of service %s exclude, so its files cannot be trusted: "+
+			"check them with minictl volume export --copy", service.Spec.Name)
+	}
+	return nil
+}
+
+// restorePlacement returns the input of the placement check.
+//
+// A service's constraints, or its image's architecture, may fit only a host that is lost. The check then has to ignore them: the user
+// changes them with a deploy, and a deploy needs the data to be restored first. If they do fit another host that is up, the error
+// tells the user to choose that.
+func (v *view) restorePlacement(plan restorePlan) (transfer.Placement, error) {
+	bindings := plan.affectedBindings(v.Bindings)
+	placement := transfer.Placement{
+		Volumes: plan.names,
+		From:    plan.currentHost.ID,
+		Target:  plan.target,
+		// A replica's volumes may be in separate snapshots. One of them has to be restored first.
+		IgnoreOtherVolumes: true,
+	}
+
+	allowedHosts := filter(v.Nodes, func(node object.Node) bool {
+		return transfer.IsUp(node) && v.serviceExcludedFrom(node, bindings) == nil
+	})
+	if service := v.serviceExcludedFrom(plan.target, bindings); service != nil {
+		// Constraints also keep a service's data away from workers, so they are never ignored for a worker that lacks the data.
+		exposesData := plan.target.Worker && !plan.isInPlace()
+		if exposesData || len(allowedHosts) > 0 {
+			return placement, apierror.Conflict("a constraint of service %s excludes it: choose another host with --to, or first run %s",
+				service.Spec.Name, removeConstraintsCommand(service, plan.target))
+		}
+		placement.IgnoreConstraints = true
+		allowedHosts = filter(v.Nodes, func(node object.Node) bool { return transfer.IsUp(node) && !node.Worker })
+	}
+
+	if service := v.serviceWithoutImageFor(plan.target, bindings); service != nil {
+		canRunImages := func(node object.Node) bool { return v.serviceWithoutImageFor(node, bindings) == nil }
+		if slices.ContainsFunc(allowedHosts, canRunImages) {
+			return placement, apierror.Conflict("the image of service %s is not for its processor: choose another host with --to",
+				service.Spec.Name)
+		}
+		placement.IgnorePlatform = true
+	}
+	return placement, nil
+}
+
+// serviceWithoutImageFor returns the first of the bindings' services whose image is not built for a node's architecture, or nil.
+func (v *view) serviceWithoutImageFor(node object.Node, bindings []*object.Binding) *object.Service {
+	for _, binding := range bindings {
+		if service := v.Services[binding.Service]; service != nil && schedule.Foreign(service.Spec.TaskTemplate.Placement, node) {
+			return service
+		}
+	}
+	return nil
+}
+
+// removeConstraintsCommand returns the command that lets a service run on a node.
+func removeConstraintsCommand(service *object.Service, node object.Node) string {
+	words := []string{"minictl service update"}
+	for _, constraint := range transfer.UnmetConstraints(service.Spec.TaskTemplate.Placement, node) {
+		words = append(words, "--constraint-rm '"+constraint+"'")
+	}
+	return strings.Join(append(words, service.Spec.Name), " ")
+}
+
+// checkChangeOfHost has the checks for a target that is not the volumes' current host.
+func (v *view) checkChangeOfHost(plan restorePlan) error {
+	for _, binding := range plan.affectedBindings(v.Bindings) {
+		if binding.Global != "" {
+			return apierror.Conflict("service %s is global, and has a volume of its own on each host: use minictl volume export --copy",
+				binding.Service)
+		}
+	}
+
+	if instanceOn(plan.target, plan.snapshot.Volume).lineage() == lineageOf(plan.snapshot) {
+		// The target has this very volume already, as after a restore that was interrupted at its end.
+		return nil
+	}
+	for _, name := range plan.names {
+		if transfer.HasLiveVolume(plan.target, name) {
+			return apierror.Conflict("it has another volume named %s: remove that, or choose another host with --to", name)
+		}
+	}
+	return nil
+}
+
+// checkRequirements asks the target whether the replicas' bind sources exist there, and whether their ports are free.
+func (c *Coordinator) checkRequirements(ctx context.Context, v *view, replicas []object.Replica, target object.Node) error {
+	for _, replica := range replicas {
+		required := v.Requirements(replica, target.ID)
+		if len(required.BindSources) == 0 && len(required.Ports) == 0 {
+			continue
+		}
+
+		result, err := callHost(ctx, c, transfer.CallPrepare, target, required)
+		if err != nil {
+			return err
+		}
+		if err := result.RefusalError(replica); err != nil {
+			return err
+		}
+	}
+	return nil
+}

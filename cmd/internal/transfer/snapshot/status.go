@@ -1,0 +1,121 @@
+package snapshot
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+// lateMargin is how much longer than two intervals a scheduled volume may go without a snapshot before it is reported as late.
+const lateMargin = time.Minute
+
+// VolumeCopyStatus returns each volume's newest snapshot and its schedule. It reads only the local store, and asks no other host.
+func (c *Coordinator) VolumeCopyStatus(ctx context.Context) ([]api.VolumeCopyStatus, error) {
+	v, err := c.loadView(ctx, false)
+	if err != nil {
+		return nil, err
+	}
+	return v.statusRows(time.Now()), nil
+}
+
+// statusRows returns a row for each lineage, that is, for each volume as opposed to unrelated volumes of the same name.
+func (v *view) statusRows(now time.Time) []api.VolumeCopyStatus {
+	rows := []api.VolumeCopyStatus{}
+	listedLineages := map[lineage]bool{}
+	listedSchedules := map[string]bool{} // by volume name
+	addRow := func(l lineage, hostname string, sched *object.Schedule) {
+		rows = append(rows, v.statusRow(l, hostname, sched, now))
+		listedLineages[l] = true
+		if sched != nil {
+			listedSchedules[l.name] = true
+		}
+	}
+
+	// The volumes that exist.
+	for _, inst := range v.instances() {
+		addRow(inst.lineage(), inst.node.Name(), v.scheduleOf(inst))
+	}
+
+	// The volumes of which only snapshots are left.
+	for _, snap := range v.allSnapshots() {
+		if listedLineages[lineageOf(snap)] {
+			continue
+		}
+		var sched *object.Schedule
+		if !listedSchedules[snap.Volume] {
+			sched = v.schedules[snap.Volume]
+		}
+		addRow(lineageOf(snap), "", sched)
+	}
+
+	// The schedules that apply to no volume yet.
+	for name, sched := range v.schedules {
+		if listedSchedules[name] {
+			continue
+		}
+
+		// The volume may exist, with no replica bound to it yet. The schedule's row then replaces the volume's.
+		var hostname string
+		if i := slices.IndexFunc(rows, func(row api.VolumeCopyStatus) bool { return row.Volume == name && row.Newest == nil }); i >= 0 {
+			hostname = rows[i].Host
+			rows = slices.Delete(rows, i, i+1)
+		}
+		addRow(lineage{name: name}, hostname, sched)
+	}
+
+	slices.SortStableFunc(rows, func(a, b api.VolumeCopyStatus) int { return cmp.Compare(a.Volume, b.Volume) })
+	return rows
+}
+
+// statusRow describes one volume. sched is nil if the volume has no schedule.
+func (v *view) statusRow(l lineage, hostname string, sched *object.Schedule, now time.Time) api.VolumeCopyStatus {
+	snapshots := v.trustedSnapshotsOf(l)
+	if len(snapshots) == 0 && sched == nil {
+		// Fall back on the snapshots that workers claim to have. With a schedule, such a claim could hide that it is late.
+		snapshots = v.snapshotsWhere(func(_ object.Node, snap object.Snapshot) bool { return lineageOf(snap) == l })
+	}
+
+	row := api.VolumeCopyStatus{Volume: l.name, Host: hostname}
+	var newestTime time.Time
+	if len(snapshots) > 0 {
+		newest := newestPerLineage(snapshots)[0]
+		row.Newest = &newest.VolumeCopy
+		row.Count = newest.Count
+		newestTime = newest.Time
+	}
+
+	if sched != nil {
+		row.Schedule = &sched.CopySchedule
+		row.Failure = sched.Failure
+		// A schedule that was set only recently is not late, however old the newest snapshot is.
+		waited := min(now.Sub(newestTime), now.Sub(sched.Since).Abs())
+		row.Late = waited > 2*sched.Every+lateMargin
+	}
+	return row
+}
+
+// newestPerLineage reduces snapshots, which must be sorted newest first, to one for each volume. Its Count is the sum of all.
+func newestPerLineage(snapshots []object.Snapshot) []object.Snapshot {
+	var newest []object.Snapshot
+	indexOf := map[lineage]int{}
+	for _, snap := range snapshots {
+		i, seen := indexOf[lineageOf(snap)]
+		if !seen {
+			indexOf[lineageOf(snap)] = len(newest)
+			newest = append(newest, snap)
+			continue
+		}
+
+		count := newest[i].Count + snap.Count
+		if newest[i].Replaced && !snap.Replaced {
+			// The data that a restore has replaced represents the volume only if there is no regular snapshot.
+			newest[i] = snap
+		}
+		newest[i].Count = count
+	}
+	return newest
+}

@@ -1,0 +1,76 @@
+package snapshot
+
+import (
+	"slices"
+
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/transfer"
+)
+
+// Managers are trusted, but workers are not. A worker may lie about the volumes and snapshots that it has, and must not get data
+// that it could not get by running a replica. This file has the rules that follow from that.
+
+// isTrustedInstance reports whether to believe a host's claim that it has a volume. A worker knows the ID of each volume that it once
+// had. It could offer other data under that ID, whose snapshots would then push out the good ones.
+func (v *view) isTrustedInstance(inst instance) bool {
+	if !inst.node.Worker {
+		return true
+	}
+	if bindings := v.bindingsOf(inst.lineage()); len(bindings) > 0 {
+		// The volume is where its replicas are bound.
+		return bindings[0].Node == inst.node.ID
+	}
+
+	isOnManager := slices.ContainsFunc(v.Nodes, func(node object.Node) bool {
+		other := instanceOn(node, inst.Name)
+		return !node.Worker && other.MovedTo == "" && other.lineage() == inst.lineage()
+	})
+	return !isOnManager
+}
+
+// isTrustedSnapshot reports whether to believe a host's claim that it stores a snapshot. With an invented snapshot, a worker could
+// keep a schedule from ever being due, or have its own files restored.
+func (v *view) isTrustedSnapshot(backupHost object.Node, snap object.Snapshot) bool {
+	if !backupHost.Worker {
+		return true
+	}
+	if sched := v.schedules[snap.Volume]; sched != nil && sched.BackupHost == backupHost.ID {
+		// The user has chosen this worker to store the snapshots.
+		return true
+	}
+
+	// A worker that has the live volume controls the data anyway.
+	own := instanceOn(backupHost, snap.Volume)
+	return own.lineage() == lineageOf(snap) && own.MovedTo == "" && v.isTrustedInstance(own)
+}
+
+// trustedSnapshotsOf returns a volume's trusted snapshots, the newest first.
+func (v *view) trustedSnapshotsOf(l lineage) []object.Snapshot {
+	return v.snapshotsWhere(func(backupHost object.Node, snap object.Snapshot) bool {
+		return lineageOf(snap) == l && v.isTrustedSnapshot(backupHost, snap)
+	})
+}
+
+// checkBackupHost returns an error if a snapshot would bring a volume's data to a worker on which its services must not run.
+func (v *view) checkBackupHost(backupHost object.Node, inst instance) error {
+	if !backupHost.Worker || backupHost.ID == inst.node.ID {
+		return nil
+	}
+	if service := v.serviceExcludedFrom(backupHost, v.bindingsOf(inst.lineage())); service != nil {
+		return apierror.Forbidden("it is a worker, and the constraints of service %s keep volume %s from it: choose another host",
+			service.Spec.Name, inst.Name)
+	}
+	return nil
+}
+
+// serviceExcludedFrom returns the first of the bindings' services whose placement constraints exclude a node, or nil.
+func (v *view) serviceExcludedFrom(node object.Node, bindings []*object.Binding) *object.Service {
+	for _, binding := range bindings {
+		service := v.Services[binding.Service]
+		if service != nil && len(transfer.UnmetConstraints(service.Spec.TaskTemplate.Placement, node)) > 0 {
+			return service
+		}
+	}
+	return nil
+}
