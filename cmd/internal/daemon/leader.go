@@ -34,10 +34,9 @@ func runLeaderLoops(
 		return nil
 	})
 
-	guarded := runner.GuardWrites(cl.LocalStore.Store())
 	orchestrator := leader.Config{
 		Log:          runner.Log,
-		Store:        guarded,
+		Store:        cl.LocalStore.Store(),
 		Node:         func() string { return string(cl.View.Self().ID) },
 		Nodes:        h.Members.ServiceNodes,
 		NodesChanged: nodesChanged,
@@ -46,13 +45,13 @@ func runLeaderLoops(
 		Addresses:    h.Leases,
 		Edge:         h.Networks,
 	}
-	services := control.New(control.Config{Log: runner.Log, Store: guarded, Cluster: viewOf(h)})
+	services := control.New(control.Config{Log: runner.Log, Store: cl.LocalStore.Store(), Cluster: viewOf(h)})
 
 	g.Go(func() error {
 		runner.Run(ctx,
 			leader.Loop(orchestrator),
 			leadership.Loop{Name: "secret updates", Run: services.RollReplacements},
-			leadership.Loop{Name: "scheduled copies", Run: newSnapshotCoordinator(cl, guarded, h, runner.Log).Lead},
+			leadership.Loop{Name: "scheduled copies", Run: newSnapshotCoordinator(cl, h, runner.Log).Lead},
 		)
 		return nil
 	})
@@ -65,7 +64,7 @@ func (d *daemon) runApplicationLoops(ctx context.Context, isLeader func() bool) 
 	runner := leadership.Runner{Log: d.log, IsLeader: func() bool { return isLeader() || d.standsInForWitness() }}
 	issuer := &certs.Issuer{
 		Log:       d.log.With("component", "certificates"),
-		Store:     runner.GuardWrites(d.cluster.LocalStore.Store()),
+		Store:     d.cluster.LocalStore.Store(),
 		Sealer:    d.cluster.Secrets,
 		Cluster:   d.cluster.View,
 		Peers:     d.cluster.Peers,

@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 
 	"github.com/minictl/minictl/cluster"
-	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/host/storage/images"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
@@ -36,7 +35,7 @@ func (d *daemon) newMover() *move.Mover {
 
 // buildSnapshots prepares this host to take, store and restore snapshots of volumes.
 func (d *daemon) buildSnapshots() (err error) {
-	d.snapshotCoordinator = newSnapshotCoordinator(d.cluster, d.cluster.LocalStore.Store(), d.host, d.log)
+	d.snapshotCoordinator = newSnapshotCoordinator(d.cluster, d.host, d.log)
 	d.snapshotHost, err = snapshot.NewHost(snapshot.HostConfig{
 		Log:        d.log.With("component", "copies"),
 		Node:       func() string { return string(d.cluster.View.Self().ID) },
@@ -48,11 +47,11 @@ func (d *daemon) buildSnapshots() (err error) {
 	return err
 }
 
-func newSnapshotCoordinator(cl *cluster.Cluster, st store.Store, h *host.Host, log *slog.Logger) *snapshot.Coordinator {
+func newSnapshotCoordinator(cl *cluster.Cluster, h *host.Host, log *slog.Logger) *snapshot.Coordinator {
 	return snapshot.NewCoordinator(snapshot.Config{
 		Log:     log.With("component", "copies"),
 		Cluster: cl.View,
-		Store:   st,
+		Store:   cl.LocalStore.Store(),
 		Peers:   cl.Peers,
 		Nodes:   h.Members,
 		Explain: h.Quorum.Explain,

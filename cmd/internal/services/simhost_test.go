@@ -121,7 +121,7 @@ func (h *host) boot() {
 	self := func() string { return string(c.View.Self().ID) }
 	runner := leadership.Runner{Log: h.cfg.Log, IsLeader: h.leads}
 	orchestrator := leader.Loop(leader.Config{
-		Log: h.cfg.Log, Store: runner.GuardWrites(c.LocalStore.Store()), Node: self, Nodes: h.nodes, NodesChanged: members, Addresses: h, Now: h.now,
+		Log: h.cfg.Log, Store: c.LocalStore.Store(), Node: self, Nodes: h.nodes, NodesChanged: members, Addresses: h, Now: h.now,
 	})
 	wg.Go(func() { runner.Run(ctx, orchestrator, leadership.Loop{Name: "rollouts", Run: h.stacks.Lead}) })
 

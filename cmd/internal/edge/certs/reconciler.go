@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/leadership"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -91,6 +92,9 @@ func (r *reconciler) run(ctx context.Context) error {
 			dispatchSoon()
 
 		case <-timer.C:
+			if !leadership.Confirm(ctx) {
+				return nil
+			}
 			r.dispatch(ctx)
 			timer.Reset(dispatchInterval)
 			isDebouncing = false

@@ -26,7 +26,8 @@ const (
 	portOwner = "minictl-edge (the proxy for routes)"
 
 	// A web server must not lose its ports to the proxy while it restarts. So after another program has held the
-	// ports, the proxy waits until they have been free for restartGrace, and the daemon has run for bootGrace.
+	// ports, the proxy waits until they have been free for restartGrace. After a start of the daemon, it also waits
+	// up to bootGrace for the program that held the ports before.
 	restartGrace = 3 * time.Second
 	bootGrace    = 15 * time.Second
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api/verdict"
+	"github.com/minictl/minictl/cmd/internal/services/leadership"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
@@ -42,6 +43,9 @@ func (c *Control) RollReplacements(ctx context.Context) error {
 			return nil
 		}
 
+		if !leadership.Confirm(ctx) {
+			return nil
+		}
 		if err := c.reconcileReplacements(ctx, trackers); err != nil && ctx.Err() == nil {
 			c.Log.Debug("cannot go on with the update of a secret or config; will retry", "err", err)
 		}

@@ -141,6 +141,9 @@ func (o *orchestrator) run(ctx context.Context) error {
 		case <-o.cfg.NodesChanged:
 		case <-reconcileTimer.C:
 		case <-cleanupTicker.C:
+			if !leadership.Confirm(ctx) {
+				return nil
+			}
 			o.releaseUnusedVIPs(ctx)
 			o.removeUnusedEdgeNetwork(ctx)
 			if !o.edge.createFailed {
@@ -152,6 +155,9 @@ func (o *orchestrator) run(ctx context.Context) error {
 			return nil
 		}
 
+		if !leadership.Confirm(ctx) {
+			return nil
+		}
 		if delay := o.reconcile(ctx); delay > 0 {
 			reconcileTimer.Reset(delay)
 		}

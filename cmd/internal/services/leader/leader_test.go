@@ -56,7 +56,7 @@ func newWorldOn(t *testing.T, s closingStore, hosts ...string) *world {
 			return w.leads[h]
 		}}
 		loop := Loop(Config{
-			Log: runner.Log, Store: runner.GuardWrites(s), Node: func() string { return h }, Nodes: w.nodes, NodesChanged: changed,
+			Log: runner.Log, Store: s, Node: func() string { return h }, Nodes: w.nodes, NodesChanged: changed,
 			Addresses: w, Edge: w,
 		})
 		wg.Go(func() { runner.Run(ctx, loop) })

@@ -6,14 +6,10 @@ package leadership
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"sync"
 	"time"
 
-	"github.com/containerd/errdefs"
-
-	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
@@ -51,16 +47,17 @@ func (r Runner) Run(ctx context.Context, loops ...Loop) {
 	}
 
 	for r.awaitLeadership(ctx, true) {
-		term, endTerm := context.WithCancel(ctx)
+		termCtx, endTerm := context.WithCancel(ctx)
+		termCtx = context.WithValue(termCtx, termKey{}, term{isLeader: r.IsLeader, end: endTerm})
 		for i, loop := range loops {
 			running.Go(func() {
 				slots[i] <- struct{}{}
-				r.keepRunning(term, loop)
+				r.keepRunning(termCtx, loop)
 				<-slots[i]
 			})
 		}
 
-		r.awaitLeadership(ctx, false)
+		r.awaitLeadership(termCtx, false)
 		endTerm()
 	}
 }
@@ -92,23 +89,23 @@ func (r Runner) keepRunning(ctx context.Context, loop Loop) {
 	}
 }
 
-// GuardWrites returns a store for the loops, which refuses transactions unless this host is the leader.
-//
-// A loop's context ends up to pollInterval after the leadership. Until then the store would forward the loop's writes to the new
-// leader. A host that has just joined a cluster, for example, would orchestrate it without knowing yet which members are alive.
-func (r Runner) GuardWrites(s store.Store) store.Store {
-	return guardedStore{Store: s, isLeader: r.IsLeader}
-}
-
-type guardedStore struct {
-	store.Store
+// term is one period of leadership. The context of a Loop carries it under termKey.
+type term struct {
 	isLeader func() bool
+	end      context.CancelFunc
 }
 
-// Txn implements store.Store.
-func (s guardedStore) Txn(ctx context.Context, txn store.Txn) (store.Revision, error) {
-	if !s.isLeader() {
-		return 0, fmt.Errorf("this host is no longer the leader: %w", errdefs.ErrUnavailable)
+type termKey struct{}
+
+// Confirm reports whether the term of a Loop's context still lasts, and ends that context at once if the host no longer leads.
+// A loop calls it before each round of work.
+//
+// By itself, the context ends up to pollInterval after the leadership, and until then the store would forward the loop's writes
+// to the new leader. A host that has just joined a cluster, for example, would orchestrate that cluster without knowing yet which
+// members are alive.
+func Confirm(ctx context.Context) bool {
+	if current, ok := ctx.Value(termKey{}).(term); ok && !current.isLeader() {
+		current.end()
 	}
-	return s.Store.Txn(ctx, txn)
+	return ctx.Err() == nil
 }

@@ -9,10 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/containerd/errdefs"
-
-	"github.com/minictl/minictl/cluster/store"
-	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
@@ -93,14 +89,29 @@ func TestFailedLoopRestartsWithBackoff(t *testing.T) {
 	})
 }
 
-func TestFormerLeaderWritesNothing(t *testing.T) {
-	shared := memstore.New()
-	for _, isLeader := range []bool{false, true} {
-		guarded := Runner{IsLeader: func() bool { return isLeader }}.GuardWrites(shared)
-		_, err := guarded.Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "key", Value: []byte("value")}}})
-		_, written, _ := store.Get(t.Context(), shared, "key", true)
-		if written != isLeader || errdefs.IsUnavailable(err) == isLeader {
-			t.Errorf("leader %v: written %v, error %v", isLeader, written, err)
+func TestConfirmEndsTheTermBeforeTheNextPoll(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var isLeader atomic.Bool
+		isLeader.Store(true)
+
+		terms := make(chan context.Context)
+		go Runner{IsLeader: isLeader.Load}.Run(t.Context(), Loop{Run: func(ctx context.Context) error {
+			terms <- ctx
+			<-ctx.Done()
+			return nil
+		}})
+
+		first := <-terms
+		synctest.Wait()
+		isLeader.Store(false)
+		if Confirm(first) || first.Err() == nil {
+			t.Fatal("the term of a former leader goes on")
 		}
-	}
+
+		isLeader.Store(true)
+		second := <-terms
+		if Confirm(first) || !Confirm(second) {
+			t.Errorf("after a re-election, the first term lasts: %v, and the second: %v", Confirm(first), Confirm(second))
+		}
+	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/leadership"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -60,6 +61,9 @@ func (s *Stacks) Lead(ctx context.Context) error {
 			return nil
 		}
 
+		if !leadership.Confirm(ctx) {
+			return nil
+		}
 		reconcileErr := l.reconcile(ctx)
 		expireErr := l.expireClaims(ctx)
 		lastErr = errors.Join(reconcileErr, expireErr)

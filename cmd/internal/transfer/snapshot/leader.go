@@ -9,6 +9,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
+	"github.com/minictl/minictl/cmd/internal/services/leadership"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/volume"
@@ -60,6 +61,9 @@ func (c *Coordinator) Lead(ctx context.Context) error {
 			continue
 		}
 
+		if !leadership.Confirm(ctx) {
+			return nil
+		}
 		l.startDueSnapshots(ctx, v)
 		hasSuperseded := l.retireSupersededVolumes(ctx, v)
 		if !hasSuperseded && len(v.schedules) == 0 {
