@@ -115,7 +115,8 @@ func simpleName(b []byte, from int) (name string, end int, ok bool) {
 	n, at := 0, from
 	for at < len(b) && b[at] != 0 {
 		l := int(b[at])
-		if at++; l > maxLabel || at+l > len(b) || at+l-from >= maxNameLen {
+		at++
+		if l > maxLabel || at+l > len(b) || at+l-from >= maxNameLen {
 			return "", 0, false
 		}
 		for _, c := range b[at : at+l] {

@@ -94,7 +94,8 @@ func (f *forwarder) exchange(ctx context.Context, req *dns.Msg, upstreams []neti
 				return v.raw, nil
 			}
 			if v.err == nil {
-				if refusal = v.raw; len(todo) == 0 {
+				refusal = v.raw
+				if len(todo) == 0 {
 					return refusal, nil
 				}
 			}

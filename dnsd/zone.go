@@ -147,7 +147,8 @@ func reverseAddr(name string) (netip.Addr, bool) {
 		if !isHex(s[i]) || i > 0 && s[i-1] != '.' {
 			return netip.Addr{}, false
 		}
-		if text = append(text, s[i]); i%8 == 0 && i > 0 {
+		text = append(text, s[i])
+		if i%8 == 0 && i > 0 {
 			text = append(text, ':')
 		}
 	}

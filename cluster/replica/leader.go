@@ -84,7 +84,8 @@ func (rep *LocalStore) outlook() raft.LeaderState {
 	voters, up := 0, 0
 	for _, p := range q.Configuration() {
 		if id := node.ID(p.ID); p.Voter {
-			if voters++; id == rep.local.Self().ID || rep.peers.Alive(id) {
+			voters++
+			if id == rep.local.Self().ID || rep.peers.Alive(id) {
 				up++
 			}
 		}

@@ -59,7 +59,8 @@ func count(ns string, now map[port]uint64) (err error) {
 
 	for index, n := range dropped {
 		name, ferr := c.Filter(index, nl.GuardFilter)
-		if err = errors.Join(err, ferr); name != "" {
+		err = errors.Join(err, ferr)
+		if name != "" {
 			now[port{ns, index}] = n
 		}
 	}

@@ -80,7 +80,8 @@ func (f *Firewall) SetMesh(ctx context.Context, m Mesh) error {
 	err := f.change(ctx, "spread ports over the hosts", func(sp *spec) error {
 		before = sp.mesh
 		delete(sp.bridges, before.Interface)
-		if sp.mesh = m; m.Interface != "" {
+		sp.mesh = m
+		if m.Interface != "" {
 			sp.bridges[m.Interface] = Bridge{Interface: m.Interface, Subnets: m.Subnets}
 		}
 		return nil

@@ -323,7 +323,8 @@ func sandboxGone(t *testing.T, b *fixture) {
 		<-tick.C
 	}
 
-	if same(t, b.listing(t), want); text == Listing(t, b.sandboxes[0].Path) {
+	same(t, b.listing(t), want)
+	if text == Listing(t, b.sandboxes[0].Path) {
 		t.Error("the joined sandbox looks like a fresh one")
 	}
 }

@@ -68,7 +68,8 @@ func WatchLinks(ctx context.Context, matters func(l Link, gone bool) bool, chang
 			return false
 		}
 
-		if last[l.Index] = l; gone {
+		last[l.Index] = l
+		if gone {
 			delete(last, l.Index)
 		}
 		return matters(l, gone)

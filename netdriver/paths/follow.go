@@ -78,7 +78,8 @@ func (p *Paths) noteAnswer(from netip.Addr, seq uint16) {
 
 	h, now := p.history(from), time.Now()
 	worked := h.works(now)
-	if h.answer(seq, now); worked {
+	h.answer(seq, now)
+	if worked {
 		return
 	}
 
@@ -101,7 +102,8 @@ func (p *Paths) nextEndpoints() map[string]netip.AddrPort {
 		}
 
 		n := p.silent[peer.ID] + 1
-		if silent[peer.ID] = n; n%tryFor == 0 {
+		silent[peer.ID] = n
+		if n%tryFor == 0 {
 			next[peer.ID] = peer.endpoint(n / tryFor)
 		}
 	}

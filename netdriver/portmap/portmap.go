@@ -225,7 +225,8 @@ func (a *Allocator) drop(s slot, match func(claim) bool) {
 			keep = append(keep, c)
 		}
 	}
-	if a.held[s] = keep; len(keep) == 0 {
+	a.held[s] = keep
+	if len(keep) == 0 {
 		delete(a.held, s)
 	}
 }

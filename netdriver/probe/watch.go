@@ -100,7 +100,8 @@ func (p *Port) acquire(at netip.AddrPort) (path string, err error) {
 func (p *Port) release() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.users--; p.users > 0 {
+	p.users--
+	if p.users > 0 {
 		return nil
 	}
 	err := errors.Join(removeDevice(pathOf(p.ns)), p.ns.Close())

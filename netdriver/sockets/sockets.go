@@ -53,7 +53,8 @@ func Each(pid int, proto string, visit func(Socket)) error {
 		}
 
 		err = read(f, visit)
-		if f.Close(); err != nil {
+		f.Close()
+		if err != nil {
 			return err
 		}
 	}

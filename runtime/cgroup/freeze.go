@@ -62,7 +62,8 @@ func Frozen(ctx context.Context, dirs []string, limit time.Duration, fn func(con
 		thawed <- pause
 	}()
 
-	if err = ctx.Err(); frozen {
+	err = ctx.Err()
+	if frozen {
 		err = cmp.Or(fn(ctx), ctx.Err()) // once ctx has ended, they may have run
 	}
 	cancel()

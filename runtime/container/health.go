@@ -91,7 +91,8 @@ func (k *Check) Apply(h container.Health, r container.HealthcheckResult, started
 		h.Status, h.FailingStreak = container.Healthy, 0
 	case h.Status == container.Starting && k.starting(r.Start.Sub(started)):
 	default:
-		if h.FailingStreak++; h.FailingStreak >= k.Retries {
+		h.FailingStreak++
+		if h.FailingStreak >= k.Retries {
 			h.Status = container.Unhealthy
 		}
 	}

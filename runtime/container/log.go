@@ -293,7 +293,8 @@ func validateLog(c *container.LogConfig) error {
 // CheckLog validates a log configuration independently of any container.
 func CheckLog(c container.LogConfig) error {
 	var unknown names
-	if unknown.log(&c); len(unknown) > 0 {
+	unknown.log(&c)
+	if len(unknown) > 0 {
 		return fmt.Errorf("no log driver named %q: there are %s: %w", c.Type, strings.Join(LogDrivers(), ", "), errdefs.ErrInvalidArgument)
 	}
 	if err := validateLog(&c); err != nil {

@@ -59,7 +59,8 @@ func readServed(f io.ReadSeeker) map[string]string {
 
 	devices := map[string]string{}
 	for _, m := range all {
-		if delete(devices, m.Mountpoint); hasServer(m.FSType) { // a later mount covers an earlier one
+		delete(devices, m.Mountpoint)
+		if hasServer(m.FSType) { // a later mount covers an earlier one
 			devices[m.Mountpoint] = fmt.Sprint(m.Major, ":", m.Minor)
 		}
 	}
@@ -88,7 +89,8 @@ func deviceOf(served map[string]string, path string) (device string) {
 			if to, err := os.Readlink(next); err == nil {
 				links++
 				rest = append(strings.Split(to, "/"), rest...)
-				if next = at; filepath.IsAbs(to) {
+				next = at
+				if filepath.IsAbs(to) {
 					next = "/"
 				}
 			}

@@ -156,7 +156,8 @@ func expose(c *ocispec.ImageConfig, text string) error {
 
 	for p := range strings.FieldsSeq(text) {
 		ports, proto, ok := strings.Cut(p, "/")
-		if proto = strings.ToLower(proto); !ok {
+		proto = strings.ToLower(proto)
+		if !ok {
 			proto = "tcp"
 		}
 		if proto != "tcp" && proto != "udp" && proto != "sctp" {

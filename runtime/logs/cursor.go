@@ -90,7 +90,8 @@ func (c *cursor) next() ([]byte, error) {
 		if !errors.Is(err, io.EOF) {
 			return nil, err
 		}
-		if seen = 0; !c.noteEnd() {
+		seen = 0
+		if !c.noteEnd() {
 			return nil, nil
 		}
 	}

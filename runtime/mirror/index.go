@@ -118,7 +118,8 @@ func readRows(r io.Reader) rows {
 func (x *rows) pop() *row {
 	r, next := x.head, new(row)
 	if err := x.dec.Decode(next); err != nil {
-		if next = nil; !errors.Is(err, io.EOF) {
+		next = nil
+		if !errors.Is(err, io.EOF) {
 			x.failed = err
 		}
 	}

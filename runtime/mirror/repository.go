@@ -123,7 +123,8 @@ func (r Repository) read(b *row, buf *[blockSize]byte) ([]byte, error) {
 // Size returns the bytes in a version's files, and how many of them came after another version.
 func (r Repository) Size(ctx context.Context, n, after int) (size, added int64, err error) {
 	err = r.each(ctx, n, func(b *row) error {
-		if size += int64(b.Len); b.Pack > after {
+		size += int64(b.Len)
+		if b.Pack > after {
 			added += int64(b.Len)
 		}
 		return nil

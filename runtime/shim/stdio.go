@@ -249,7 +249,10 @@ func (s *stdio) drain(room int) {
 		now := s.moved.Load()
 		if now != moved {
 			idle = 0
-		} else if idle++; idle == 1 {
+		} else {
+			idle++
+		}
+		if idle == 1 {
 			s.hub.unblock()
 		}
 		moved = now

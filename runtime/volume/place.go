@@ -41,7 +41,8 @@ func placeOf(name string) (p Place) {
 		if st := (unix.Stat_t{}); unix.Stat(name, &st) == nil { // a directory may be mounted under several paths
 			key = fmt.Sprint(st.Dev, ":", st.Ino)
 		}
-		if p = append(p, key); name == filepath.Dir(name) {
+		p = append(p, key)
+		if name == filepath.Dir(name) {
 			return p
 		}
 		name = filepath.Dir(name)

@@ -198,7 +198,8 @@ func (l *Local) Allocated(name string, each func()) (int64, error) {
 func (l *Local) sum(name string, each func(), measure func(*syscall.Stat_t) int64) (size int64, err error) {
 	seen := map[inode]bool{}
 	err = filepath.WalkDir(l.Path(name), func(_ string, d fs.DirEntry, err error) error {
-		if each(); err != nil || d.IsDir() {
+		each()
+		if err != nil || d.IsDir() {
 			return ignoreGone(err)
 		}
 

@@ -138,7 +138,10 @@ func Check(files []File) []string {
 			bad = append(bad, fmt.Sprintf("%s: does not parse: %v", f.Path, err))
 			continue
 		}
-		for _, w := range slices.Concat(imports(f.Path, parsed), code(f, parsed), textLogic(f.Path, parsed), mentions(f.Text)) {
+		violations := slices.Concat(
+			imports(f.Path, parsed), code(f, parsed), textLogic(f.Path, parsed), hiddenStatements(fset, f.Path, parsed), mentions(f.Text),
+		)
+		for _, w := range violations {
 			bad = append(bad, f.Path+": "+w)
 		}
 		if !isTest(f.Path) {

@@ -42,7 +42,8 @@ func textLogic(file string, f *ast.File) (bad []string) {
 	for _, decl := range f.Decls {
 		held := messages{}
 		ast.Inspect(decl, func(n ast.Node) bool {
-			if held.follow(n); held.readBy(n) {
+			held.follow(n)
+			if held.readBy(n) {
 				bad = append(bad, "decides by the text of a message: give that a code")
 			}
 			return true

@@ -151,7 +151,8 @@ func (b *bench) editedDeploy(dir string) error {
 		began, ended := time.Now(), make(chan error, 1)
 		go func() {
 			c, err := e.up(dir)
-			if returned.add(e, ms(c.wall)); err != nil {
+			returned.add(e, ms(c.wall))
+			if err != nil {
 				cancel()
 			}
 			ended <- err

@@ -376,7 +376,8 @@ func (s *site) visit() (float64, error) {
 	defer h.Halt()
 
 	c, err := s.join(h)
-	if s.hosts = s.hosts[:len(s.hosts)-1]; err != nil {
+	s.hosts = s.hosts[:len(s.hosts)-1]
+	if err != nil {
 		return 0, err
 	}
 

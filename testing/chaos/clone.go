@@ -34,7 +34,8 @@ func (w *world) clone(ctx context.Context, a accident) error {
 			return err
 		}
 	}
-	if w.settle(ctx); len(w.violations) > 0 {
+	w.settle(ctx)
+	if len(w.violations) > 0 {
 		return errViolated
 	}
 	if err := aloof(); err != nil {

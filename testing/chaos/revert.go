@@ -119,7 +119,8 @@ func (w *world) agreedConfigs(ctx context.Context) (first []string, err error) {
 		for _, c := range list {
 			names = append(names, c.Spec.Name)
 		}
-		if slices.Sort(names); n == 0 {
+		slices.Sort(names)
+		if n == 0 {
 			first = names
 		}
 		if !slices.Equal(names, first) {

@@ -176,7 +176,8 @@ func (w *world) join(ctx context.Context, host, via int) error {
 // episode runs the rounds, heals and checks the cluster, and applies the changes of membership and role, and the accident.
 func (w *world) episode(ctx context.Context, e episode) {
 	w.recovered = false
-	if w.play(ctx, e.rounds); ctx.Err() != nil {
+	w.play(ctx, e.rounds)
+	if ctx.Err() != nil {
 		return
 	}
 
@@ -196,7 +197,8 @@ func (w *world) episode(ctx context.Context, e episode) {
 
 	if e.accident != nil && len(w.violations) == 0 {
 		w.log(strings.ToUpper(e.accident.String()))
-		if w.suffer(ctx, *e.accident); len(w.violations) == 0 {
+		w.suffer(ctx, *e.accident)
+		if len(w.violations) == 0 {
 			w.settle(ctx)
 		}
 	}

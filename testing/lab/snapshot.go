@@ -234,7 +234,8 @@ func compare(a, b []string) (onlyA, onlyB []string) {
 	}
 
 	for _, l := range a {
-		if count[l]--; count[l] < 0 {
+		count[l]--
+		if count[l] < 0 {
 			onlyA = append(onlyA, l)
 		}
 	}

@@ -22,7 +22,8 @@ func scan(hosts []*host) (out []history.Replica) {
 	for _, h := range hosts {
 		for _, dir := range processes(h) {
 			r, ok := replicaOf(dir)
-			if r.Host = h.Name(); ok && !slices.Contains(out, r) {
+			r.Host = h.Name()
+			if ok && !slices.Contains(out, r) {
 				out = append(out, r)
 			}
 		}

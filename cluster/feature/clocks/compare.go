@@ -51,7 +51,8 @@ func compare(hosts []host, earliest time.Time) (faults []Fault) {
 	var right group
 	for len(hosts) > 0 {
 		var g group
-		if g, hosts = strongest(hosts); right == nil {
+		g, hosts = strongest(hosts)
+		if right == nil {
 			right = g
 			continue
 		}

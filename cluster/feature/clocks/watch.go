@@ -130,7 +130,8 @@ func (w *Watch) due() (ids []node.ID) {
 		}
 
 		s := w.others[n.ID]
-		if s.name = n.Name; time.Since(s.asked) >= wait.Stretch(askEvery, len(live)) {
+		s.name = n.Name
+		if time.Since(s.asked) >= wait.Stretch(askEvery, len(live)) {
 			s.asked, ids = time.Now(), append(ids, n.ID)
 		}
 		others[n.ID] = s
@@ -150,7 +151,8 @@ func (w *Watch) ask(ctx context.Context, id node.ID) {
 	defer w.mu.Unlock()
 
 	if s, live := w.others[id]; live {
-		if s.clock, s.doubtful = runFrom(r.Time.Add(time.Since(began)/2)), r.Doubtful; err != nil {
+		s.clock, s.doubtful = runFrom(r.Time.Add(time.Since(began)/2)), r.Doubtful
+		if err != nil {
 			s.clock = running{} // its clock may have been set since the last answer
 		}
 		w.others[id] = s

@@ -166,7 +166,8 @@ func (g *Guard) doubt(ctx context.Context, st statedir.State, by node.ID) error 
 	}
 
 	// The only manager has nobody but workers to tell it, whose word must not stop it.
-	if g.noteChange(); g.findSuccessor(ctx, st, by) {
+	g.noteChange()
+	if g.findSuccessor(ctx, st, by) {
 		return g.become(ctx, st, machine.Copy)
 	}
 	return nil

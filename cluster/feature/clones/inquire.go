@@ -76,7 +76,8 @@ func (g *Guard) inquire(ctx context.Context, st statedir.State, why machine.Purp
 			defer mu.Unlock()
 
 			// A closed port counts, or hosts that have all got new machines would wait for each other.
-			if reached = reached || err == nil || errors.Is(err, syscall.ECONNREFUSED); err != nil {
+			reached = reached || err == nil || errors.Is(err, syscall.ECONNREFUSED)
+			if err != nil {
 				return
 			}
 			if n.IsWorker() && (!q.Foreign || why == machine.Claim) { // its word may only add to a doubt that the marks have raised

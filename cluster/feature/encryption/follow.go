@@ -39,7 +39,8 @@ func (k *Reconciler) Follow(ctx context.Context) error {
 		return err
 	}
 
-	if set = set.given(k.nodes()); st.Self.Tunnel.Encrypted {
+	set = set.given(k.nodes())
+	if st.Self.Tunnel.Encrypted {
 		set.Phase = On
 	}
 
@@ -110,7 +111,8 @@ func (k *Reconciler) followPhase(ctx context.Context, tunnel Tunnel, set Setting
 
 	was := k.cfg.Host.State()
 	now := was
-	if follow(&now); now.PathMTU == was.PathMTU && reflect.DeepEqual(now.Self.Tunnel, was.Self.Tunnel) {
+	follow(&now)
+	if now.PathMTU == was.PathMTU && reflect.DeepEqual(now.Self.Tunnel, was.Self.Tunnel) {
 		return nil
 	}
 

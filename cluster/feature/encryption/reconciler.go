@@ -200,7 +200,8 @@ func (k *Reconciler) Run(ctx context.Context) {
 		}
 
 		err := k.Follow(ctx)
-		if k.noteFault(ctx, err); err == nil && k.cfg.Leads() {
+		k.noteFault(ctx, err)
+		if err == nil && k.cfg.Leads() {
 			if err := k.advance(ctx); err != nil {
 				k.cfg.Log.Debug("cannot switch encryption on yet", "err", err)
 			}

@@ -44,7 +44,8 @@ func (ls *lags) endPush(id node.ID, v records.Version, acknowledged bool) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 
-	if ls.pushes[id]--; ls.pushes[id] == 0 {
+	ls.pushes[id]--
+	if ls.pushes[id] == 0 {
 		delete(ls.pushes, id)
 	}
 

@@ -41,7 +41,8 @@ func summarize(all []time.Duration) Echo {
 
 	answered := slices.DeleteFunc(slices.Clone(all), func(d time.Duration) bool { return d == lost })
 	e := Echo{Loss: float64(len(all)-len(answered)) / float64(len(all))}
-	if slices.Sort(answered); len(answered) > 0 {
+	slices.Sort(answered)
+	if len(answered) > 0 {
 		e.RoundTrip = answered[len(answered)/2]
 	}
 	return e

@@ -162,7 +162,8 @@ func (m *Monitor) Refresh() {
 
 		addr, is := listed[string(id)]
 		changed := !known || is != en.listed || m.offline && en.state.Alive()
-		if en.node, en.listed = n, is; is {
+		en.node, en.listed = n, is
+		if is {
 			m.follow(en, addr)
 		}
 		if changed {
@@ -175,7 +176,8 @@ func (m *Monitor) Refresh() {
 // follow closes the connections to a member's old address, if it has come back at another before they were closed. The caller holds m.mu.
 func (m *Monitor) follow(en *entry, addr netip.AddrPort) {
 	moved := addr != en.addr && en.addr.IsValid() && (en.state.Alive() || !en.lost.IsZero())
-	if en.addr = addr; !moved || m.life.Err() != nil {
+	en.addr = addr
+	if !moved || m.life.Err() != nil {
 		return
 	}
 
@@ -216,7 +218,8 @@ func (m *Monitor) GiveUp(expected ...node.Node) {
 
 // startProbes replaces a member's probes by new ones, if it needs any. The caller holds m.mu.
 func (m *Monitor) startProbes(en *entry, after time.Duration) {
-	if en.stop(); en.listed || m.life.Err() != nil {
+	en.stop()
+	if en.listed || m.life.Err() != nil {
 		return
 	}
 
@@ -263,7 +266,8 @@ func (m *Monitor) judge(en *entry, e evidence) {
 // set puts a verdict into effect. The caller holds m.mu.
 func (m *Monitor) set(en *entry, v verdict) {
 	was := en.verdict
-	if en.verdict = v; v.state == was.state && v.final == was.final {
+	en.verdict = v
+	if v.state == was.state && v.final == was.final {
 		return
 	}
 

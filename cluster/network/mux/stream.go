@@ -29,7 +29,8 @@ func (s *Stream) Write(b []byte) (written int, err error) {
 	for piece := range slices.Chunk(b, turn) {
 		n, err := s.Stream.Write(piece)
 		s.backlog.add(n, giveUp)
-		if written += n; err != nil {
+		written += n
+		if err != nil {
 			return written, err
 		}
 	}

@@ -71,7 +71,8 @@ func (e evidence) Detour(id node.ID) (d liveness.Detour) {
 	s, ask := e.sess, e.hostAnswers
 	e.mu.Unlock()
 
-	if d.TooEarly = s == nil || s.Links.Starting(); s != nil {
+	d.TooEarly = s == nil || s.Links.Starting()
+	if s != nil {
 		d.HungUp = s.Links.HungUp(id)
 	}
 	if ask != nil {

@@ -301,7 +301,8 @@ func (t *Transport) admit(ctx context.Context, c *Conn, p Protocol) error {
 		t.met(c.Peer, theirs)
 	}
 
-	if err = errors.Join(err, writeFrame(c, a)); a.Terse {
+	err = errors.Join(err, writeFrame(c, a))
+	if a.Terse {
 		c.Conn = &terse{Conn: c.Conn}
 	}
 	return err

@@ -40,7 +40,8 @@ func (f *Follower) follow() {
 			f.cfg.Log.Debug("a feed has ended", "node", source, "err", err)
 		}
 
-		if f.loseLeader(); f.LastContact() != before {
+		f.loseLeader()
+		if f.LastContact() != before {
 			backoff.Reset()
 		}
 
@@ -63,7 +64,8 @@ func (f *Follower) watch(ctx context.Context, client rpc.Sender, source node.ID,
 		select {
 		case <-heard:
 		case <-time.After(f.cfg.ScaleTimeout(source, deadAfter+f.Slack())):
-			if f.loseLeader(); !f.resumes(ctx, client, source, heard) {
+			f.loseLeader()
+			if !f.resumes(ctx, client, source, heard) {
 				return
 			}
 		case <-ctx.Done():

@@ -188,7 +188,8 @@ func (f *Follower) ask(ctx context.Context, what string, do func(ctx context.Con
 			final := err == nil || !errdefs.IsUnavailable(err) && call.Err() == nil
 
 			stop()
-			if cancel(); final {
+			cancel()
+			if final {
 				return err
 			}
 		} else if time.Now().After(giveUp) {

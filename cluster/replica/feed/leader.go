@@ -51,7 +51,8 @@ func (l *leadership) hear(from string, st Status) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	if l.status = st; !st.Leads {
+	l.status = st
+	if !st.Leads {
 		return false
 	}
 	l.last, l.heard = from, time.Now()

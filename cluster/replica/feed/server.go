@@ -130,7 +130,8 @@ func (f *feed) next() error {
 		wait, cancel := context.WithTimeout(f.ctx, f.beat)
 		err := f.src.WaitApplied(wait, f.last.Index+1)
 		broken := err != nil && wait.Err() == nil
-		if cancel(); broken {
+		cancel()
+		if broken {
 			return err
 		}
 	}

@@ -61,7 +61,8 @@ func (h History) Choose() store.Txn {
 
 // add returns the writes of a new timeline. Each has a key of its own, because a second write would move its beginning.
 func (h History) add(name string, t timeline) []store.Op {
-	if t.After = h.Rev; len(t.Secret) == 0 {
+	t.After = h.Rev
+	if len(t.Secret) == 0 {
 		t.Secret = []byte(rand.Text())
 	}
 

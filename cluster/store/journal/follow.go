@@ -317,7 +317,8 @@ func (s *Store) unreachable(ctx context.Context, err error) error {
 
 	s.mu.Lock()
 	first := s.away == nil
-	if s.away = err; first {
+	s.away = err
+	if first {
 		s.since, s.tenure = time.Now(), newTenure()
 	}
 

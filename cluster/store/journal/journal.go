@@ -207,7 +207,8 @@ func (s *Store) txn(ctx context.Context, t store.Txn) (store.Revision, error) {
 			if !errdefs.IsConflict(err) || base == lost {
 				failures++
 			}
-			if lost = base; failures > 1 || ctx.Err() != nil {
+			lost = base
+			if failures > 1 || ctx.Err() != nil {
 				return 0, s.unreachable(ctx, err)
 			}
 		} else if fresh {

@@ -151,7 +151,8 @@ func (s *Store) do(op store.Op, rev store.Revision, before map[string]*store.Pai
 	if !op.Prefix {
 		// A key sorts before all keys that it is a prefix of.
 		found := from < to && s.pairs[from].Key == op.Key
-		if to = from; found {
+		to = from
+		if found {
 			to++
 		}
 	}

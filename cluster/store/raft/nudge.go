@@ -55,7 +55,8 @@ func (n *nudger) broadcast() {
 			x = &nudge{}
 			n.peers[p.ID] = x
 		}
-		if x.again = x.busy; !x.busy {
+		x.again = x.busy
+		if !x.busy {
 			x.busy = true
 			n.b.running.Go(func() { n.send(p.ID, x) })
 		}

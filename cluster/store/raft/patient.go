@@ -44,7 +44,8 @@ func withPatience(ctx context.Context, network hedged, c Config) *patient {
 // AppendEntries implements raft.Transport.
 func (t *patient) AppendEntries(id hraft.ServerID, to hraft.ServerAddress, req *hraft.AppendEntriesRequest, resp *hraft.AppendEntriesResponse) error {
 	if isHeartbeat(req) {
-		if t.beats.await(id, t.beatOf(id), t.closed); !t.leads(id, req.Term) {
+		t.beats.await(id, t.beatOf(id), t.closed)
+		if !t.leads(id, req.Term) {
 			return hraft.ErrLeadershipLost
 		}
 

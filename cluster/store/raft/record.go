@@ -81,7 +81,8 @@ func decodeEntry(key, rec []byte, e *hraft.Log) error {
 	if at := int64(binary.BigEndian.Uint64(b[9:])); at != 0 {
 		e.AppendedAt = time.Unix(0, at)
 	}
-	if b = b[entryHead:]; n > 0 {
+	b = b[entryHead:]
+	if n > 0 {
 		e.Data = slices.Clone(b[:n])
 	}
 	if len(b) > int(n) {

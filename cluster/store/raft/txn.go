@@ -284,7 +284,8 @@ func (b *Backend) ask(ctx context.Context, what string, here func() error, there
 			}
 		}
 
-		if b.pause(ctx, until, changed); ctx.Err() != nil {
+		b.pause(ctx, until, changed)
+		if ctx.Err() != nil {
 			return b.timeout(ctx, what, last)
 		}
 	}

@@ -139,7 +139,8 @@ func (s *Store) follow(ctx context.Context, prefix string, in <-chan []store.Eve
 			if gone != nil {
 				batch = append(vanished(gone, batch), batch...)
 				clear(known)
-				if gone = nil; len(batch) == 0 && begun {
+				gone = nil
+				if len(batch) == 0 && begun {
 					continue // both backends are empty
 				}
 			}

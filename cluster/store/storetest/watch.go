@@ -109,7 +109,8 @@ func checkWatch(t *testing.T, h *hosts) {
 		rev := h.put(prefix + "b=2")
 		empty.until(rev)
 		full := h.watch(s, prefix)
-		if full.batch(); full.rev != rev {
+		full.batch()
+		if full.rev != rev {
 			t.Fatalf("the first batch ends at revision %d, want %d", full.rev, rev)
 		}
 		full.want(prefix + "a=1 " + prefix + "b=2")

@@ -50,7 +50,8 @@ func (d *deadline) allow(limit time.Duration) {
 	if d.over || due.Before(d.due) {
 		return
 	}
-	if d.due = due; d.timer != nil {
+	d.due = due
+	if d.timer != nil {
 		d.timer.Stop()
 	}
 	d.timer = time.AfterFunc(limit, func() {
@@ -65,7 +66,8 @@ func (d *deadline) lift() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
-	if d.over = true; d.timer != nil {
+	d.over = true
+	if d.timer != nil {
 		d.timer.Stop()
 	}
 }

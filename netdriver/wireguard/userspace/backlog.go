@@ -50,7 +50,8 @@ func (b *backlog) end(packets int) {
 
 // set changes the count. Callers hold mu.
 func (b *backlog) set(packets int) {
-	if b.packets = packets; packets <= maxBacklog/2 && b.room != nil {
+	b.packets = packets
+	if packets <= maxBacklog/2 && b.room != nil {
 		close(b.room)
 		b.room = nil
 	}

@@ -78,7 +78,8 @@ func (s *socket) receive(bufs [][]byte, sizes []int, from []conn.Endpoint) (n in
 			if errors.Is(err, unix.EAGAIN) {
 				return n > 0
 			}
-			if failed = err; err != nil {
+			failed = err
+			if err != nil {
 				break
 			}
 
@@ -108,7 +109,8 @@ func parseControl(control []byte) (own netip.Addr, each int) {
 			break
 		}
 
-		switch control = rest; {
+		control = rest
+		switch {
 		case header.Level == unix.IPPROTO_IP && header.Type == unix.IP_PKTINFO:
 			own = netip.AddrFrom4([4]byte(data[unsafe.Offsetof(unix.Inet4Pktinfo{}.Spec_dst):]))
 		case header.Level == unix.IPPROTO_IPV6 && header.Type == unix.IPV6_PKTINFO:

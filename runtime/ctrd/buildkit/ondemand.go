@@ -87,7 +87,8 @@ func (d *onDemand) release() {
 	d.lock()
 	defer d.unlock()
 
-	if d.open--; d.open > 0 || d.closed {
+	d.open--
+	if d.open > 0 || d.closed {
 		return
 	}
 	if d.timer != nil {

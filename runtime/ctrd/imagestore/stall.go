@@ -32,7 +32,8 @@ func (t impatient) RoundTrip(r *http.Request) (*http.Response, error) {
 
 	resp, err := t.RoundTripper.RoundTrip(r)
 	if err != nil {
-		if cancel(nil); errors.Is(context.Cause(ctx), deaf) {
+		cancel(nil)
+		if errors.Is(context.Cause(ctx), deaf) {
 			err = deaf
 		}
 		return nil, err

@@ -70,7 +70,8 @@ func tagsAt(ctx context.Context, h docker.RegistryHost, name reference.Named) ([
 		if err != nil {
 			return nil, err
 		}
-		if all = append(all, page...); len(page) == 0 {
+		all = append(all, page...)
+		if len(page) == 0 {
 			break
 		}
 		at = next

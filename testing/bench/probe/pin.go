@@ -37,7 +37,8 @@ func pinProcess(cpu int) error {
 // pinThread keeps a thread on one processor; 0 is the caller's.
 func pinThread(tid, cpu int) error {
 	var set unix.CPUSet
-	if set.Set(max(cpu, 0)); cpu == everyCPU {
+	set.Set(max(cpu, 0))
+	if cpu == everyCPU {
 		set.Fill()
 	}
 	if err := unix.SchedSetaffinity(tid, &set); err != nil {

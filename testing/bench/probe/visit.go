@@ -115,7 +115,8 @@ func visit(perSecond, seconds string, names []string) error {
 		if _, err := Ask(context.Background(), new(net.Dialer).DialContext, addr); err != nil {
 			mu.Lock()
 			defer mu.Unlock()
-			if v.Failed++; len(v.Reasons) < mostReasons {
+			v.Failed++
+			if len(v.Reasons) < mostReasons {
 				v.Reasons = append(v.Reasons, fmt.Sprintf("asked at %s: %v", begin.Format("15:04:05.000"), err))
 			}
 		}

@@ -42,7 +42,8 @@ type source struct {
 // sources lists what a build of a folder reads. If the Dockerfile does not tell, it lists the folder. inline is for -f -.
 func (o *options) sources(ctx context.Context, where, inline string) (s sources, err error) {
 	file := cmp.Or(o.file, filepath.Join(where, "Dockerfile"))
-	if s.dockerfile = []byte(inline); file != "-" {
+	s.dockerfile = []byte(inline)
+	if file != "-" {
 		if s.dockerfile, err = os.ReadFile(file); errors.Is(err, fs.ErrNotExist) && filepath.Base(file) == "Dockerfile" {
 			s.dockerfile, err = os.ReadFile(filepath.Join(filepath.Dir(file), "dockerfile"))
 		}

@@ -91,7 +91,8 @@ func (f *edgeFlags) apply(s *api.EdgeSettings, roots string) error {
 		s.ACMEEmail = f.email
 	}
 	if f.given("acme-directory") {
-		if s.ACMEDirectory = f.directory; f.directory == "" {
+		s.ACMEDirectory = f.directory
+		if f.directory == "" {
 			s.ACMECA = "" // it belonged to that
 		}
 	}

@@ -72,7 +72,8 @@ func (g *global) openNamed(ctx context.Context, name string, files *composefile.
 	}
 
 	p := &project{global: g, name: name, model: files, cl: cl, cluster: clusterapi.NewPoller(cl)}
-	if err = p.refresh(ctx); len(p.services) == 0 && slices.Contains(composeProjects(ctx, cl), name) {
+	err = p.refresh(ctx)
+	if len(p.services) == 0 && slices.Contains(composeProjects(ctx, cl), name) {
 		return nil, fmt.Errorf("docker compose runs project %s on this host, outside the cluster: go on with docker compose, "+
 			"or move it to the cluster: docker compose down, and then minictl compose up -d", name)
 	}

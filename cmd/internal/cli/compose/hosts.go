@@ -57,7 +57,8 @@ func (p *project) onHosts(hosts []host, do func(h host, cl *client.Client) error
 		}
 
 		cl, err := p.c.ClientOn(h.id)
-		if errs[i] = err; err == nil {
+		errs[i] = err
+		if err == nil {
 			wg.Go(func() {
 				if err := do(h, cl); err != nil {
 					errs[i] = fmt.Errorf("on %s: %w", h.name, err)

@@ -85,7 +85,8 @@ func (p *project) start(ctx context.Context, s service, renew bool) error {
 	}
 
 	return p.update(ctx, s, func(spec *swarm.ServiceSpec) {
-		if delete(spec.Labels, api.LabelStopped); !renew {
+		delete(spec.Labels, api.LabelStopped)
+		if !renew {
 			return
 		}
 

@@ -129,7 +129,8 @@ func (p *project) logsRequest(ctx context.Context, names []string, o logsOptions
 
 	replicas, err := p.replicasAt(ctx, names[0], o.index)
 	if err == nil {
-		if req.Slot = &replicas[0].task.Slot; replicas[0].service.isGlobal() {
+		req.Slot = &replicas[0].task.Slot
+		if replicas[0].service.isGlobal() {
 			req.Node = replicas[0].host.id
 		}
 	}

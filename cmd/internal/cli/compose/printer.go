@@ -45,7 +45,8 @@ func (p *printer) print(name string, line api.LogLine) error {
 	if first, ok := p.begun[name]; ok {
 		line.Time, line.Text = first.Time, append(first.Text, line.Text...)
 	}
-	if p.begun[name] = line; !bytes.HasSuffix(line.Text, []byte("\n")) && len(line.Text) < maxLine {
+	p.begun[name] = line
+	if !bytes.HasSuffix(line.Text, []byte("\n")) && len(line.Text) < maxLine {
 		return nil
 	}
 	return p.end(name)
@@ -60,7 +61,8 @@ func (p *printer) end(name string) error {
 	delete(p.begun, name)
 
 	var prefix string
-	if p.makeRoom(name); !p.o.noPrefix {
+	p.makeRoom(name)
+	if !p.o.noPrefix {
 		prefix = p.paint(name, fmt.Sprintf("%-*s | ", p.width, name))
 	}
 	if p.o.timestamps {

@@ -97,7 +97,8 @@ func (p *project) ps(ctx context.Context, names []string, o psOptions) error {
 	var scheduled []string
 	var specs []swarm.ServiceSpec
 	for _, s := range services {
-		if specs = append(specs, s.Service.Spec); api.Scheduled(&s.Service.Spec) {
+		specs = append(specs, s.Service.Spec)
+		if api.Scheduled(&s.Service.Spec) {
 			scheduled = append(scheduled, s.Service.Spec.Name)
 		}
 	}

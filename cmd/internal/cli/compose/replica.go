@@ -63,7 +63,8 @@ func replicasOf(services []service, tasks []swarm.Task, hosts []host) (out []rep
 				slot = slot[:1]
 			}
 			for _, r := range slot {
-				if r.index = s.index(r.task.Slot); s.isGlobal() {
+				r.index = s.index(r.task.Slot)
+				if s.isGlobal() {
 					r.index = nth
 				}
 				out = append(out, r)

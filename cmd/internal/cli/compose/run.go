@@ -53,7 +53,8 @@ func (g *global) newRunCommand() *cobra.Command {
 // aside returns the project with standard error for its output, or none. Standard output is the one-off's.
 func (p *project) aside(quiet bool) *project {
 	out, g, c := *p, *p.global, *p.c
-	if out.global, g.c, c.Out = &g, &c, c.Err; quiet || p.progress == "quiet" {
+	out.global, g.c, c.Out = &g, &c, c.Err
+	if quiet || p.progress == "quiet" {
 		c.Out = streams.NewOut(io.Discard)
 	}
 	return &out
@@ -144,7 +145,8 @@ func (p *project) startDependencies(ctx context.Context, name string) error {
 // runOneOff starts the container, and stays with it.
 func (p *project) runOneOff(ctx context.Context, req api.OneOff, created *clusterapi.OneOff, quiet bool) error {
 	c := *p.c
-	if c.Warn(created.Warnings); quiet {
+	c.Warn(created.Warnings)
+	if quiet {
 		c.Out = streams.NewOut(io.Discard)
 	}
 	if !quiet && (!req.Remove || req.Detach || req.ServicePorts || len(req.Ports) > 0) {

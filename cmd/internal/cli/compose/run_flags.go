@@ -109,7 +109,8 @@ func (o *runOptions) request(fs *pflag.FlagSet, p *project, command []string) (r
 	req.Labels = map[string]string{}
 	for _, label := range o.labels {
 		key, value, ok := strings.Cut(label, "=")
-		if req.Labels[key] = value; !ok {
+		req.Labels[key] = value
+		if !ok {
 			return req, fmt.Errorf("invalid --label %q: want KEY=VALUE", label)
 		}
 	}

@@ -48,7 +48,8 @@ func (g *global) newScaleCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if counts[s.name] = n; !s.among(chosen) {
+			counts[s.name] = n
+			if !s.among(chosen) {
 				chosen = append(chosen, s)
 			}
 		}

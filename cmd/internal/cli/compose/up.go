@@ -40,7 +40,8 @@ func (p *project) followSince(ctx context.Context, began time.Time, names []stri
 
 	o.since = formatTime(now.Add(-time.Since(began)))
 	fmt.Fprintln(p.c.Err, "Following the logs. Ctrl-C stops nothing.")
-	if err = p.logs(ctx, names, o); ctx.Err() != nil {
+	err = p.logs(ctx, names, o)
+	if ctx.Err() != nil {
 		fmt.Fprintf(p.c.Err, "\n%s runs on. To stop it: %s stop\n", p.name, p.command())
 	}
 	return err

@@ -74,7 +74,8 @@ func (g *global) newEventsCommand() *cobra.Command {
 					if errors.Is(err, io.EOF) {
 						return nil
 					}
-					if mu.Lock(); ctx.Err() == nil { // the other hosts go on
+					mu.Lock()
+					if ctx.Err() == nil { // the other hosts go on
 						p.c.Warn([]string{"no more events come from " + h.name})
 					}
 					mu.Unlock()

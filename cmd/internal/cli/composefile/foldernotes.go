@@ -60,7 +60,8 @@ func (f *folder) explain() {
 		}
 	}
 
-	if slices.Sort(foreign); len(foreign) > 0 {
+	slices.Sort(foreign)
+	if len(foreign) > 0 {
 		f.t.app.Omit("the mounts of %s are those of %s on %s, which gets nothing from this folder: change them there, "+
 			"or add :ro to what should travel", strings.Join(slices.Compact(foreign), ", "), site.Folder, site.Home)
 	}

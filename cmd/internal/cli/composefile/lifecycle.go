@@ -104,7 +104,8 @@ func (s *service) setUpdates() {
 	}
 	if !s.serves() && s.spec.TaskTemplate.RestartPolicy.Condition != swarm.RestartPolicyConditionAny {
 		// It may be a one-shot, whose old version must not run again. A route rules that out, but must not change the containers.
-		if s.container().Labels[api.LabelMayComplete] = "true"; s.spec.Labels[api.LabelRoutes] == "" {
+		s.container().Labels[api.LabelMayComplete] = "true"
+		if s.spec.Labels[api.LabelRoutes] == "" {
 			update.FailureAction = swarm.UpdateFailureActionContinue
 		}
 	}

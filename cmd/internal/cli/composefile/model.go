@@ -83,7 +83,8 @@ func (p *Project) Builds(services []types.ServiceConfig) ([]Build, error) {
 		chosen = append(chosen, &service{ServiceConfig: s, t: t})
 	}
 
-	if t.addBuilds(chosen); len(t.problems) > 0 {
+	t.addBuilds(chosen)
+	if len(t.problems) > 0 {
 		return nil, p.refusal(t.problems)
 	}
 	return t.app.Builds, nil

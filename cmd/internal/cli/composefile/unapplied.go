@@ -102,7 +102,8 @@ func (a *Application) CompareMounts(s Service, host string, replaced []string) {
 			slices.ContainsFunc(s.Spec.TaskTemplate.ContainerSpec.Mounts, func(m mount.Mount) bool { return m.Source == escape(source) })
 	})
 
-	if slices.Sort(replaced); len(replaced) > 0 {
+	slices.Sort(replaced)
+	if len(replaced) > 0 {
 		a.Omit("%s still has the former %s, which %s has replaced since: move any data over, then run minictl service restart %[1]s",
 			s.Spec.Name, strings.Join(slices.Compact(replaced), ", "), host)
 	}

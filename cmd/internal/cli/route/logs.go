@@ -55,7 +55,8 @@ func runLogs(ctx context.Context, c *console.Console, cl *clusterapi.Client, o a
 	if err != nil {
 		return err
 	}
-	if o.Since = ""; !since.IsZero() {
+	o.Since = ""
+	if !since.IsZero() {
 		o.Since = since.UTC().Format(time.RFC3339Nano)
 	}
 

@@ -134,7 +134,8 @@ func edited(spec swarm.ServiceSpec, add, rm []string) ([]api.Route, error) {
 		if err != nil {
 			return nil, err
 		}
-		if gone[name] = true; !slices.ContainsFunc(had, func(r api.Route) bool { return r.Name() == name }) {
+		gone[name] = true
+		if !slices.ContainsFunc(had, func(r api.Route) bool { return r.Name() == name }) {
 			return nil, fmt.Errorf("service %s has no route %s: it has %s", spec.Name, name, cmp.Or(api.RoutesLabel(had), "none"))
 		}
 	}

@@ -27,7 +27,8 @@ func (s *dockerCLI) planRoutes(cmd *cobra.Command, stack string, files *stackfil
 
 	wanted := files.Edges(stack)
 	for name, spec := range wanted {
-		if wanted[name] = routing.With(spec, s.routes.ofFiles[name]); s.schedules[name] != "" {
+		wanted[name] = routing.With(spec, s.routes.ofFiles[name])
+		if s.schedules[name] != "" {
 			wanted[name].Labels[api.LabelSchedule] = s.schedules[name]
 		}
 	}
@@ -59,7 +60,8 @@ func (s *dockerCLI) planRoutes(cmd *cobra.Command, stack string, files *stackfil
 			return errors.New(api.Refused(stack, []string{why}))
 		}
 
-		if checked = append(checked, spec); len(routing.Conflicts(spec, beside)) > 0 {
+		checked = append(checked, spec)
+		if len(routing.Conflicts(spec, beside)) > 0 {
 			s.routes.movers = names
 		}
 	}

@@ -309,7 +309,8 @@ func (u *upgrade) replace(ctx context.Context, s plan.Step, sum string, before a
 			well = 0
 			return err
 		}
-		if well++; well < wellFor {
+		well++
+		if well < wellFor {
 			return errors.New("it has been well only for moments")
 		}
 		return nil

@@ -27,7 +27,8 @@ func (a *addition) judge(ctx context.Context) error {
 	}
 
 	fmt.Fprintln(a.c.Out)
-	if report.Self = ""; len(report.Steps)+len(report.Findings) == 0 { // doctor would advise on joining by hand
+	report.Self = ""
+	if len(report.Steps)+len(report.Findings) == 0 { // doctor would advise on joining by hand
 		say(a.c, "Nothing is wrong.")
 	} else { // without Self, no cure is to be typed "here"
 		doctor.Write(a.c, report, api.DoctorRequest{})

@@ -27,7 +27,8 @@ func (s *Stack) Copies(stack string) (wishes []xcopies.Wish, err error) {
 		}
 
 		for _, n := range f.expanded.find("volumes.*." + xcopies.Key) {
-			if keys[n.parent.key] = n; versions.LessThan(schema.Version(top), "3.7") {
+			keys[n.parent.key] = n
+			if versions.LessThan(schema.Version(top), "3.7") {
 				return nil, fmt.Errorf("%s: %s needs version 3.7 or later: remove the file's version line", f.name, n.path)
 			}
 		}

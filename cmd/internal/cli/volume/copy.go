@@ -40,7 +40,8 @@ func newCopyCommand(c *console.Console) *cobra.Command {
 	_ = cmd.RegisterFlagCompletionFunc("from", complete.NodeFlag(c))
 
 	cmd.RunE = c.WithClient(func(ctx context.Context, cl *client.Client, args []string) error {
-		if req.Volume = args[0]; len(args) > 1 {
+		req.Volume = args[0]
+		if len(args) > 1 {
 			req.To = args[1]
 		}
 		if err := checkCopyFlags(fs, req); err != nil {

@@ -261,7 +261,8 @@ func bottleneck(paths []Path, hosts map[string]Host, size int) string {
 	}
 	names := slices.Sorted(maps.Keys(n))
 	for _, name := range names {
-		if n[name] *= 2; hosts[name].Worker {
+		n[name] *= 2
+		if hosts[name].Worker {
 			n[name]++
 		}
 	}

@@ -55,7 +55,8 @@ func (p Proxy) Check() (out []api.Finding) {
 
 	if !p.Running {
 		f := api.Finding{Kind: KindProxyDown, Severity: api.SeverityError, Hosts: []string{p.Host}}
-		if f.Cause = p.Host + " does not answer on ports 80 and 443" + reasonOr(p.Error, "its proxy does not run"); p.Starting {
+		f.Cause = p.Host + " does not answer on ports 80 and 443" + reasonOr(p.Error, "its proxy does not run")
+		if p.Starting {
 			f.Severity = api.SeverityWarning
 		}
 		out = append(out, f)

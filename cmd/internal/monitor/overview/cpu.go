@@ -58,7 +58,8 @@ func ticks(fields []string) (busy, total uint64) {
 	const idle, ioWait = 3, 4
 	for i, field := range fields {
 		n, _ := strconv.ParseUint(field, 10, 64)
-		if total += n; i != idle && i != ioWait {
+		total += n
+		if i != idle && i != ioWait {
 			busy += n
 		}
 	}

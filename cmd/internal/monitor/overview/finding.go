@@ -212,7 +212,8 @@ func hostFaults(h Host, now time.Time, add func(kind, string, api.Finding)) {
 		if c.Health != "unhealthy" && !c.looping(now) {
 			continue
 		}
-		if listed++; h.Worker && listed > maxFaults {
+		listed++
+		if h.Worker && listed > maxFaults {
 			break
 		}
 

@@ -31,7 +31,8 @@ func (o *Overview) Problems(ctx context.Context) []api.Finding {
 // problems returns the findings that count in doctor's verdict.
 func (v View) problems() (out []api.Finding) {
 	for _, f := range v.faults {
-		if f.Kind = cmp.Or(f.Kind, f.kind.name()); !v.followsFromHosts(f) {
+		f.Kind = cmp.Or(f.Kind, f.kind.name())
+		if !v.followsFromHosts(f) {
 			out = append(out, f.Finding)
 		}
 	}

@@ -31,7 +31,8 @@ func rows(v overview.View) (out []row) {
 		for _, c := range h.Containers() {
 			r := row{Container: c, Short: shortName(c, h), Host: h, Off: !h.Up() || stopped(c)}
 			r.Service, _ = c.Replica()
-			if r.Label = state(c, v); h.Up() || stopped(c) {
+			r.Label = state(c, v)
+			if h.Up() || stopped(c) {
 				r.Age = ago(v.At, c.Since)
 			} else {
 				r.Label, r.Why = outage(h), ""

@@ -261,7 +261,8 @@ func counted(members []member) []stopOn {
 	var out []stopOn
 	for _, m := range members {
 		key := strings.Join(m.nets, " ")
-		if n[key]++; n[key] == 1 {
+		n[key]++
+		if n[key] == 1 {
 			out = append(out, stopOn{stop{Kind: "box", Text: key}, m.nets})
 		}
 	}

@@ -69,7 +69,8 @@ func (rs *Rounds) run(key string, r, previous *round, apply func() error) error 
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 
-	if r.ok = err == nil; rs.last[key] == r {
+	r.ok = err == nil
+	if rs.last[key] == r {
 		delete(rs.last, key)
 	}
 	return err

@@ -109,11 +109,13 @@ func (f *filter) showTasks(v *authz.View) (out []store.Pair, n needs) {
 		switch {
 		case now.Node == string(v.Worker):
 			n.add(&now)
-			if out = append(out, t.Pair); st != nil {
+			out = append(out, t.Pair)
+			if st != nil {
 				out = append(out, st.Pair)
 			}
 		case !now.Ended(), now.Unreplaced() && now.Routed.Network != "": // requests wait for its successor
-			if others = append(others, t); st != nil {
+			others = append(others, t)
+			if st != nil {
 				out = append(out, st.outlined(false, statusOutline))
 			}
 		}
@@ -133,7 +135,8 @@ func (n needs) add(t *object.Task) {
 		return
 	}
 
-	if n.images[c.Image] = true; !t.Wanted() {
+	n.images[c.Image] = true
+	if !t.Wanted() {
 		return
 	}
 

@@ -144,7 +144,8 @@ func (r *runner) follow(ctx context.Context, t *object.Task, o observed) (again 
 		return true
 	}
 
-	if r.reportWait(trouble, closed...); trouble != "" {
+	r.reportWait(trouble, closed...)
+	if trouble != "" {
 		r.rest(ctx, compareEvery)
 	}
 	return trouble != ""

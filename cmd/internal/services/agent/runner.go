@@ -133,7 +133,8 @@ func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
 
 	r.report(t, o, st)
 	r.reportDown(t, o, down(action, o, r.reported.Down))
-	if now.Status = r.reported; now.Ended() && !o.alive() {
+	now.Status = r.reported
+	if now.Ended() && !o.alive() {
 		r.a.removeFiles(r.id) // the exited container is kept, but no longer needs its secrets
 	}
 

@@ -41,7 +41,8 @@ func (c *Control) follow(ctx context.Context, k kinds.Kind, publish func(events.
 			member := c.Cluster.Clustered()
 			for _, ev := range batch {
 				old, existed := known[ev.Pair.Key]
-				if known[ev.Pair.Key] = ev.Pair; ev.Deleted {
+				known[ev.Pair.Key] = ev.Pair
+				if ev.Deleted {
 					delete(known, ev.Pair.Key)
 				}
 

@@ -86,7 +86,8 @@ func (c *Control) identify(ctx context.Context, spec *swarm.ContainerSpec, given
 	}
 
 	for _, r := range spec.Secrets {
-		if r.SecretID = r.SecretName; !slices.ContainsFunc(given.Secrets, func(v swarm.SecretSpec) bool { return v.Name == r.SecretName }) {
+		r.SecretID = r.SecretName
+		if !slices.ContainsFunc(given.Secrets, func(v swarm.SecretSpec) bool { return v.Name == r.SecretName }) {
 			s, err := secretKind.one(ctx, c, r.SecretName)
 			if err != nil {
 				return err
@@ -96,7 +97,8 @@ func (c *Control) identify(ctx context.Context, spec *swarm.ContainerSpec, given
 	}
 
 	for _, r := range spec.Configs {
-		if r.ConfigID = r.ConfigName; !slices.ContainsFunc(given.Configs, func(v swarm.ConfigSpec) bool { return v.Name == r.ConfigName }) {
+		r.ConfigID = r.ConfigName
+		if !slices.ContainsFunc(given.Configs, func(v swarm.ConfigSpec) bool { return v.Name == r.ConfigName }) {
 			s, err := configKind.one(ctx, c, r.ConfigName)
 			if err != nil {
 				return err

@@ -239,7 +239,8 @@ func platformNames(all []swarm.Platform) string {
 func someOf(hosts []string) string {
 	const shown = 4
 
-	if slices.Sort(hosts); len(hosts) > shown {
+	slices.Sort(hosts)
+	if len(hosts) > shown {
 		return fmt.Sprintf("%s and %d more hosts", strings.Join(hosts[:shown-1], ", "), len(hosts)-shown+1)
 	}
 	return strings.Join(hosts, ", ")

@@ -168,7 +168,8 @@ func (c *Control) ServiceUpdate(
 			}
 		}
 
-		if next, replaces = requested.apply(was, time.Now().UTC()); c.undoing {
+		next, replaces = requested.apply(was, time.Now().UTC())
+		if c.undoing {
 			next.Previous, next.PreviousAuth = nil, ""
 		}
 		if err := c.fits(ctx, next, was, others, fresh); err != nil {

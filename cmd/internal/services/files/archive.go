@@ -89,7 +89,8 @@ func (c *contents) add(h *tar.Header) error {
 		c.kinds[dir] = tar.TypeDir
 	}
 
-	if c.entries++; h.Size > api.MaxArchiveSize-c.size || max(c.entries, len(c.kinds)) > api.MaxArchiveEntries {
+	c.entries++
+	if h.Size > api.MaxArchiveSize-c.size || max(c.entries, len(c.kinds)) > api.MaxArchiveEntries {
 		return errTooLarge
 	}
 	c.size += max(h.Size, 0)

@@ -62,7 +62,8 @@ func (l *Logs) Write(ctx context.Context, service, task string, o api.LogsOption
 		q.begin(ctx, mine, tail)
 		tail = "all" // every line of a later task is new
 
-		if q.see(view); !o.Follow || l.over(ctx, mine, service) {
+		q.see(view)
+		if !o.Follow || l.over(ctx, mine, service) {
 			break
 		}
 	}
@@ -176,7 +177,8 @@ func (q *query) fetch(ctx context.Context, t *object.Task, tail string, now *ato
 			q.miss(q.why(t, err))
 			return
 		case q.out.labelled != nil:
-			if q.miss(q.why(t, err)); last { // nothing says that its host will be back
+			q.miss(q.why(t, err))
+			if last { // nothing says that its host will be back
 				return
 			}
 		}

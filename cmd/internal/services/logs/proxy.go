@@ -30,7 +30,8 @@ func (l *Logs) WriteProxies(ctx context.Context, nodes []string, o api.LogsOptio
 		return encode(api.LogLine{Host: l.Name(s.task.Node), Time: s.last, Text: s.line})
 	}}
 	q := &query{Logs: l, o: o, out: out, begun: map[string]*atomic.Pointer[object.Task]{}}
-	if q.writePast(ctx, proxies); o.Follow {
+	q.writePast(ctx, proxies)
+	if o.Follow {
 		q.begin(ctx, proxies, o.Tail)
 		q.wg.Wait()
 	}

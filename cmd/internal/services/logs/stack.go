@@ -42,14 +42,16 @@ func (l *Logs) WriteStack(ctx context.Context, o api.StackLogsOptions, w io.Writ
 
 		mine := ofStack(view, o)
 		if first {
-			if q.writePast(ctx, mine); !o.Follow {
+			q.writePast(ctx, mine)
+			if !o.Follow {
 				break
 			}
 		}
 		q.begin(ctx, mine, tail)
 		tail, first = "all", false
 
-		if q.see(view); len(mine) == 0 && l.removed(ctx, o.Stack) {
+		q.see(view)
+		if len(mine) == 0 && l.removed(ctx, o.Stack) {
 			break
 		}
 	}

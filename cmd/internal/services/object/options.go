@@ -112,7 +112,8 @@ func digest(run api.RunOptions) Options {
 	for _, from := range h.VolumesFrom {
 		rest, service := CutService(from)
 		name, readOnly, _ := container.VolumesFrom(rest)
-		if o.SharesData = o.SharesData || !readOnly; service {
+		o.SharesData = o.SharesData || !readOnly
+		if service {
 			o.join(Join{Service: name})
 		}
 	}

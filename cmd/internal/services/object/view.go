@@ -110,14 +110,16 @@ func (v *View) Apply(batch []store.Event) (tasks []string, err error) {
 }
 
 func (v *View) applySettings(_ string, ev store.Event) (err error) {
-	if v.Settings = (Settings{}); !ev.Deleted {
+	v.Settings = (Settings{})
+	if !ev.Deleted {
 		v.Settings, err = decodeSettings(ev.Pair)
 	}
 	return err
 }
 
 func (v *View) applyPorts(node string, ev store.Event) error {
-	if v.Ports[node] = true; ev.Deleted {
+	v.Ports[node] = true
+	if ev.Deleted {
 		delete(v.Ports, node)
 	}
 	return nil

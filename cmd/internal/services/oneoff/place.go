@@ -120,7 +120,8 @@ func (p *placing) byPreference(self string) func(a, b object.Node) int {
 	ofHost := volumebinding.MountsHostPath(volumebinding.Example(p.service, 1)) || p.service.Options.OfHost
 	rank := func(n object.Node) (r int) {
 		for _, worse := range []bool{!schedule.Available(n), ofHost && !had[n.ID], n.Worker, !had[n.ID], n.ID != self} {
-			if r *= 2; worse {
+			r *= 2
+			if worse {
 				r++
 			}
 		}
@@ -149,7 +150,8 @@ func (p *placing) assign(t *object.Task, n object.Node) (why string) {
 		if why := p.held(n, name); why != "" {
 			return why
 		}
-		if hasData = true; copies[i].ID != "" {
+		hasData = true
+		if copies[i].ID != "" {
 			t.Volumes[name] = copies[i].ID
 		}
 	}

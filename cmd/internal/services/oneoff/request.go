@@ -63,7 +63,8 @@ func override(req mobycontainer.CreateRequest, o api.OneOff) error {
 		c.Cmd = o.Command
 	}
 	if o.Entrypoint != nil {
-		if c.Entrypoint = o.Entrypoint; len(o.Entrypoint) == 0 {
+		c.Entrypoint = o.Entrypoint
+		if len(o.Entrypoint) == 0 {
 			c.Entrypoint = []string{""}
 		}
 	}

@@ -27,7 +27,8 @@ func (p *plan) place(s *object.Service, t, before *object.Task, startFirst bool)
 		p.hosts.Take(before)
 	}
 
-	if p.wait(t, code, waiting); node == "" {
+	p.wait(t, code, waiting)
+	if node == "" {
 		return
 	}
 

@@ -66,7 +66,8 @@ func (h hosts) needOf(s *object.Service) *need {
 
 		switch m, suits := h.member(node.ID), schedule.Suits(object.Node{Node: node}, s.Spec.TaskTemplate.Placement); {
 		case suits && m.IsWorker():
-			if forWorkers = true; slices.ContainsFunc(h.tasks, runs) {
+			forWorkers = true
+			if slices.ContainsFunc(h.tasks, runs) {
 				n.workers = append(n.workers, node.ID)
 			}
 		case suits:

@@ -92,7 +92,8 @@ func (p Partition) Plan(answer readmit.Preview) api.ClusterRejoinPlan {
 
 		fate := api.ReplicaReplaced
 		if slices.Contains(answer.Lacking.Services, t.Name) {
-			if fate = api.ReplicaCarried; !answer.Merges {
+			fate = api.ReplicaCarried
+			if !answer.Merges {
 				fate = api.ReplicaDropped
 			}
 		}

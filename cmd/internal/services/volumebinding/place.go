@@ -52,7 +52,8 @@ func (tb *Table) Where(s *object.Service, t *object.Task, age time.Duration) Ver
 			return v
 		}
 		v.lossHint = cmp.Or(v.lossHint, tb.lossHint(b))
-		if v.narrow([]site{{tb.node(b), b.Volume}}); v.Wait != "" {
+		v.narrow([]site{{tb.node(b), b.Volume}})
+		if v.Wait != "" {
 			return v
 		}
 	}
@@ -236,7 +237,8 @@ func (tb *Table) lossHint(b *object.Binding) string {
 			for _, k := range n.Snapshots {
 				theirs := k.Volume == b.Volume && volume.Lineage(k.InstanceID) == volume.Lineage(b.ID)
 				newer := k.Number > newest.Number || k.Number == newest.Number && k.Time.After(newest.Time)
-				if k.Host = n.Name(); theirs && n.Worker == worker && n.Status.State == swarm.NodeStateReady && newer {
+				k.Host = n.Name()
+				if theirs && n.Worker == worker && n.Status.State == swarm.NodeStateReady && newer {
 					newest = k
 				}
 			}

@@ -97,7 +97,8 @@ func outdated(builds []deployed, records []*client.UsageInfo) (left []deployed, 
 			left = append(left, b)
 			continue
 		}
-		if count++; count <= buildsCached {
+		count++
+		if count <= buildsCached {
 			left, since = append(left, b), b.From
 			continue
 		}

@@ -61,7 +61,8 @@ func (u *unsynced) end() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 
-	if u.builds--; u.builds == 0 && u.flush(unix.Syncfs) == nil && os.Remove(u.onDisk) == nil {
+	u.builds--
+	if u.builds == 0 && u.flush(unix.Syncfs) == nil && os.Remove(u.onDisk) == nil {
 		_ = u.flush(unix.Fsync)
 	}
 }

@@ -131,7 +131,8 @@ func stay(h Host, c *Cluster, src *source.Source, req Request) (Addition, error)
 		a.warn("%s goes on advertising %s. `minictl cluster advertise`, on that host, changes it.", self.Name, self.Addr)
 	}
 
-	if a.Advertise = self.Addr; req.OpenFirewall != nil && *req.OpenFirewall {
+	a.Advertise = self.Addr
+	if req.OpenFirewall != nil && *req.OpenFirewall {
 		a.Firewall = a.openFirewall(h)
 	}
 

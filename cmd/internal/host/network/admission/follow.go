@@ -186,7 +186,8 @@ func (v *Validator) logDoubts() (done bool) {
 			}
 
 			r.doubts[o] = doubt{since: d.since, logged: true}
-			if logged++; logged <= maxLogged {
+			logged++
+			if logged <= maxLogged {
 				v.cfg.Log.Warn("ignoring what a worker says of an endpoint",
 					"node", o.owner, "network", network, "endpoint", o.record, "container", o.name, "reason", o.why)
 			}

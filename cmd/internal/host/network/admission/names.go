@@ -24,7 +24,8 @@ func fold(name string) string { return strings.TrimRight(strings.ToLower(name), 
 func (f *facts) spellings(names []string, network string) (plain, qualified []string) {
 	n := f.networks.get(network)
 	for _, name := range slices.Concat(names, directory.TaskNames(names)) {
-		if plain = append(plain, fold(name)); n != nil {
+		plain = append(plain, fold(name))
+		if n != nil {
 			qualified = append(qualified, fold(fold(name)+"."+n.Name))
 		}
 	}

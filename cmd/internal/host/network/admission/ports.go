@@ -35,7 +35,8 @@ func budgetsOf(tasks []*object.Task) portBudgets {
 
 			key := port{strings.ToLower(cmp.Or(string(p.Protocol), "tcp")), uint16(p.PublishedPort)}
 			b := out[key]
-			if b.tasks++; t.Wanted() {
+			b.tasks++
+			if t.Wanted() {
 				b.four, b.six = b.four+1, b.six+1
 			}
 			out[key] = b

@@ -33,7 +33,8 @@ func (dp *DataPath) FollowTunnel(ctx context.Context) {
 	})
 
 	for range wait.Every(ctx, tunnelCheck) {
-		if t.repair(ctx); dp.behind() {
+		t.repair(ctx)
+		if dp.behind() {
 			dp.failed(ctx, dp.Apply(ctx))
 		}
 	}

@@ -87,7 +87,8 @@ func (t *Tunnel) apply(ctx context.Context) tunnelState {
 	mtu := cmp.Or(pathMTU(self.MTU, members), defaultMTU)
 	mtu = min(mtu, cmp.Or(keys.MTU, mtu))
 
-	if t.spec = nil; keys.Ready {
+	t.spec = nil
+	if keys.Ready {
 		t.spec = new(tunnelSpec(self, members, keys, mtu))
 	}
 

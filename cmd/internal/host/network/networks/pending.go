@@ -96,7 +96,8 @@ func (d *pendingDeletes) failed(id string, why error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if p, ok := d.list[id]; ok {
-		if p.why = why; p.cni() {
+		p.why = why
+		if p.cni() {
 			p.turn++
 		}
 		d.list[id] = p

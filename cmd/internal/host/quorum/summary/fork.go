@@ -39,7 +39,8 @@ func (v View) Fork() (cause, advice string) {
 
 	where := v.nameOf(string(f.By)) + " to go on with the older state"
 	if i := slices.IndexFunc(f.Members, v.isManager); i >= 0 {
-		if where = v.nameOf(string(f.Members[i])) + " to keep the newer state"; !f.Store {
+		where = v.nameOf(string(f.Members[i])) + " to keep the newer state"
+		if !f.Store {
 			where += ", or on " + back + " to keep the older one"
 		}
 	}

@@ -25,7 +25,8 @@ func (c *Container) Wait(ctx context.Context, condition mobycontainer.WaitCondit
 		answer <- exitAnswer(&c.status)
 		return answer
 	}
-	if c.waits = append(c.waits, waiter{condition, answer}); c.removed {
+	c.waits = append(c.waits, waiter{condition, answer})
+	if c.removed {
 		c.answerWaits(true)
 	}
 	context.AfterFunc(ctx, func() { // abandoned waits would pile up on a long-running container

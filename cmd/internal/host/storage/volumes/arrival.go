@@ -173,7 +173,8 @@ func (a *Arrival) end() error {
 		if a.committed {
 			a.v.reveal(r)
 		} else {
-			if a.v.unclaim(r.Name); a.vacated {
+			a.v.unclaim(r.Name)
+			if a.vacated {
 				a.v.publish(r.Name, events.ActionUpdate, nil)
 			}
 		}

@@ -114,7 +114,8 @@ func (v *Volumes) Resolve(h volume.Handover, o Outcome) (err error) {
 			continue
 		}
 		err = errors.Join(err, v.amend(e, func(r *volume.Volume) {
-			if r.Handover = (volume.Handover{}); o != Taken {
+			r.Handover = (volume.Handover{})
+			if o != Taken {
 				r.MovedTo = ""
 			}
 			if o == Unknown {

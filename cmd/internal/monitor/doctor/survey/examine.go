@@ -46,8 +46,11 @@ func (s *Survey) Examine(ctx context.Context, req api.DoctorRequest) (api.Doctor
 	if s.cluster.Self().IsWorker() {
 		t.report.Steps = doctor.StepsOf(facts, t.report.Self)
 		t.skip("other hosts", s.askManager())
-	} else if t.report.Steps = doctor.Steps(facts); len(broken(facts)) == 0 {
-		t.checkMesh(ctx)
+	} else {
+		t.report.Steps = doctor.Steps(facts)
+		if len(broken(facts)) == 0 {
+			t.checkMesh(ctx)
+		}
 	}
 	t.report.Findings = append(t.report.Findings, doctor.Diagnose(facts)...)
 	t.checkProxies(<-proxies)

@@ -191,7 +191,8 @@ func (t *prober) run(ctx context.Context) {
 		t.alive()
 	}
 
-	if t.peer = *hello.Host; t.to.IsWorker() {
+	t.peer = *hello.Host
+	if t.to.IsWorker() {
 		t.peer, hello.WatchError = t.peer.FromWorker(identity(t.to.Node)), untrusted.Quote(hello.WatchError)
 	}
 	t.peer.Responded = true

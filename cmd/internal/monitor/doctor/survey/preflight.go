@@ -79,7 +79,8 @@ func (s *Survey) preflight(ctx context.Context, host string, encrypt bool) (api.
 // one that carries containers' traffic, in the place of VXLAN's.
 func candidate(name string, at netip.Addr, encrypt bool) cluster.Node {
 	n := cluster.Node{Name: name, Addr: netip.AddrPortFrom(at, cluster.ControlPort), DataPath: at, DataPathPort: cluster.DataPathPort}
-	if n.Tunnel.Encrypted = encrypt; encrypt {
+	n.Tunnel.Encrypted = encrypt
+	if encrypt {
 		n.DataPathPort = n.TunnelAddr().Port()
 	}
 	return n

@@ -149,7 +149,8 @@ func (t *tracer) checkProxies(all []doctor.Proxy) {
 	var findings []api.Finding
 	wanted := 0
 	for _, p := range all {
-		if findings = append(findings, p.Check()...); p.Wanted {
+		findings = append(findings, p.Check()...)
+		if p.Wanted {
 			wanted++
 		}
 	}

@@ -129,7 +129,8 @@ func toUnderlay(w *doctor.Path, six bool) {
 		overhead = paths.Overhead
 	}
 
-	if w.MTU += paths.Overhead; w.PathMTU > 0 {
+	w.MTU += paths.Overhead
+	if w.PathMTU > 0 {
 		w.PathMTU += overhead
 	}
 }

@@ -167,7 +167,8 @@ func (s *Survey) enter(worker cluster.NodeID) error {
 func (s *Survey) leave(worker cluster.NodeID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.watches[worker]--; s.watches[worker] == 0 {
+	s.watches[worker]--
+	if s.watches[worker] == 0 {
 		delete(s.watches, worker)
 	}
 }
