@@ -28,6 +28,9 @@ type Placement struct {
 	IgnoreConstraints  bool
 	IgnorePlatform     bool // the architectures for which the image was built
 	IgnoreOtherVolumes bool // the volumes that the replicas mount besides Volumes
+
+	// IgnoreStopped leaves out the replicas that are not meant to run, as in a service that is scaled to zero.
+	IgnoreStopped bool
 }
 
 // CheckPlacement returns an error unless the scheduler would start the replicas on the target, once the volumes are there. The error
@@ -48,6 +51,9 @@ func (v *View) CheckPlacement(p Placement) error {
 	bindings := volumebinding.New(future)
 	// The replicas' present tasks stop before the new ones start, so their reservations and ports do not count.
 	scheduler := schedule.New(future.Nodes, v.tasksExcept(replicas))
+	if p.IgnoreStopped {
+		replicas = slices.DeleteFunc(replicas, func(r object.Replica) bool { return !v.ShouldRun(r) })
+	}
 
 	placedServices := map[string]bool{}
 	for _, replica := range v.withJoinedReplicas(replicas, target.ID) {

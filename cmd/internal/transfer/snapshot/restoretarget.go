@@ -28,6 +28,10 @@ func (v *view) targetCandidates(plan restorePlan) []object.Node {
 
 	if transfer.IsUp(plan.currentHost) {
 		add(plan.currentHost)
+		if v.hasVolumesOutsideSnapshot(plan) {
+			// Another target would spread a replica's volumes over two hosts, and the replica could start on neither.
+			return candidates
+		}
 	}
 	source := v.nodeByName(plan.snapshot.Source)
 	if plan.currentHost.ID == "" && transfer.IsUp(source) && !source.Worker {
@@ -43,6 +47,14 @@ func (v *view) targetCandidates(plan restorePlan) []object.Node {
 		}
 	}
 	return candidates
+}
+
+// hasVolumesOutsideSnapshot reports whether the replicas are also bound, on their current host, to volumes that the snapshot lacks.
+func (v *view) hasVolumesOutsideSnapshot(plan restorePlan) bool {
+	replicas := v.affectedReplicas(plan)
+	return slices.ContainsFunc(v.Bindings, func(b *object.Binding) bool {
+		return slices.Contains(replicas, b.Replica) && v.PinsToNode(b, plan.currentHost.ID) && !slices.Contains(plan.names, b.Volume)
+	})
 }
 
 // chooseTarget returns the first candidate that passes all checks. If there is none, the error says why the first one fails.
@@ -73,6 +85,14 @@ func (c *Coordinator) checkTarget(ctx context.Context, v *view, plan restorePlan
 	if err := v.checkSnapshotOrigin(plan); err != nil {
 		return err
 	}
+
+	bound := v.BoundReplicas(plan.currentHost.ID, plan.names)
+	mustStart := filter(bound, func(r object.Replica) bool { return v.Services[r.Service] != nil && v.ShouldRun(r) })
+	if len(mustStart) == 0 && plan.isInPlace() {
+		// The data stays on its host and nothing has to start, so the services' constraints and images do not matter.
+		return nil
+	}
+
 	placement, err := v.restorePlacement(plan)
 	if err != nil {
 		return err
@@ -83,16 +103,14 @@ func (c *Coordinator) checkTarget(ctx context.Context, v *view, plan restorePlan
 		}
 	}
 
-	replicas := v.BoundReplicas(plan.currentHost.ID, plan.names)
-	replicas = filter(replicas, func(r object.Replica) bool { return v.Services[r.Service] != nil })
-	if len(replicas) == 0 {
+	if len(mustStart) == 0 {
 		// Nothing has to start, so even a drained host can take the volumes.
 		return nil
 	}
 	if err := v.CheckPlacement(placement); err != nil {
 		return err
 	}
-	return c.checkRequirements(ctx, v, replicas, plan.target)
+	return c.checkRequirements(ctx, v, mustStart, plan.target)
 }
 
 // checkSnapshotOrigin refuses a snapshot from a worker that could not have written to the volume itself.
@@ -120,6 +138,8 @@ func (v *view) restorePlacement(plan restorePlan) (transfer.Placement, error) {
 		Target:  plan.target,
 		// A replica's volumes may be in separate snapshots. One of them has to be restored first.
 		IgnoreOtherVolumes: true,
+		// A service that does not run must not keep the user from getting the data back.
+		IgnoreStopped: true,
 	}
 
 	allowedHosts := filter(v.Nodes, func(node object.Node) bool {

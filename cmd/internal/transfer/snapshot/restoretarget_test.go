@@ -31,6 +31,10 @@ func (w *world) putTask(service object.Service, host string) {
 	task := volumebinding.Example(&service, 1)
 	task.ID = service.ID + "-" + host
 	task.Node = host
+	if service.Spec.Mode.Global != nil {
+		task.Slot = 0
+		task.For = host
+	}
 	task.Endpoint = service.Endpoint
 	task.Desired = swarm.TaskStateRunning
 	w.put(object.KeyTask+task.ID, task)
@@ -51,6 +55,14 @@ func (w *world) setAvailability(host string, availability swarm.NodeAvailability
 func (w *world) makeARM(db *object.Service, host string) {
 	db.Spec.TaskTemplate.Placement.Platforms = []swarm.Platform{{Architecture: "amd64"}}
 	w.nodeEdits.Store(host, func(n *swarm.Node) { n.Description.Platform.Architecture = "arm64" })
+}
+
+// addLogsVolume binds db to a volume on a that is in no snapshot.
+func (w *world) addLogsVolume(db *object.Service) {
+	spec := db.Spec.TaskTemplate.ContainerSpec
+	spec.Mounts = append(spec.Mounts, mount.Mount{Type: mount.TypeVolume, Source: "logs"})
+	b := object.Binding{Replica: object.Replica{Service: "db", Slot: 1}, Volume: "logs", Node: "a"}
+	w.put(b.Key(), b)
 }
 
 func reserveAllMemory(db *object.Service) {
@@ -135,6 +147,25 @@ func TestRestoreRefusesAHostWhereTheReplicaCannotStart(t *testing.T) {
 	}
 }
 
+func TestStoppedServiceDoesNotHinderARestore(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		must(t, w.copy(api.CopyOptions{To: "b"}))
+		w.write("a", "12")
+		db := newDB("node.hostname!=a")
+		addBindMount(&db, t.TempDir()+"/missing")
+		w.put(object.KeyService+db.ID, db)
+		w.setAvailability("a", swarm.NodeAvailabilityDrain)
+		w.setAvailability("b", swarm.NodeAvailabilityDrain)
+
+		must(t, w.restore(api.CopyRef{}, ""))
+		w.wantRows("a 1 1")
+
+		w.down.Store("a", true)
+		must(t, w.restore(api.CopyRef{}, ""))
+		w.wantRows("b 1 1")
+	})
+}
+
 func TestChoiceOfRestoreTarget(t *testing.T) {
 	for _, tc := range []struct {
 		name, want string // want is empty if the restore is refused
@@ -179,11 +210,23 @@ func TestChoiceOfRestoreTarget(t *testing.T) {
 			}
 		}},
 		{"another volume of the replica is still on the lost host", "b", func(w *world, db *object.Service) {
-			spec := db.Spec.TaskTemplate.ContainerSpec
-			spec.Mounts = append(spec.Mounts, mount.Mount{Type: mount.TypeVolume, Source: "logs"})
-			b := object.Binding{Replica: object.Replica{Service: "db", Slot: 1}, Volume: "logs", Node: "a"}
-			w.put(b.Key(), b)
+			w.addLogsVolume(db)
 			w.down.Store("a", true)
+		}},
+		{"a replica is not parted from a volume on its paused host", "", func(w *world, db *object.Service) {
+			w.addLogsVolume(db)
+			w.setAvailability("a", swarm.NodeAvailabilityPause)
+		}},
+		{"a stopped service on the same volume needs no room", "a", func(w *world, db *object.Service) {
+			reserveAllMemory(db)
+			tool := newDB()
+			tool.ID = "tool"
+			tool.Spec.Name = "tool"
+			reserveAllMemory(&tool)
+			addBindMount(&tool, w.t.TempDir()+"/missing")
+			w.put(object.KeyService+tool.ID, tool)
+			b := object.Binding{Replica: object.Replica{Service: "tool", Slot: 1}, Volume: "data", Node: "a"}
+			w.put(b.Key(), b)
 		}},
 		{"no image is pulled", "a", func(w *world, db *object.Service) { addBindMount(db, w.t.TempDir()) }},
 		{"an earlier release fails to pull the unnamed image", "a", func(w *world, db *object.Service) {
