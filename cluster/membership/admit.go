@@ -25,6 +25,9 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
+// An epoch is a generation of the cluster's store. A new one starts when a host takes the cluster over after a lost
+// quorum, or restores a backup. A member from another epoch is rejected until it rejoins.
+
 // Admitter is the manager's side of a join. It admits new hosts by their join token, and takes members back that were left
 // in another epoch by a recovery from a lost quorum. Any manager can admit, because the CA is in the store.
 type Admitter struct {
@@ -142,7 +145,7 @@ func (a *Admitter) checkWorker(ctx context.Context, record node.Node) error {
 			errdefs.ErrInvalidArgument)
 	}
 
-	pairs, _, err := a.env.Store.Range(ctx, keyspace.NodePrefix, true)
+	pairs, _, err := a.env.Store.Range(ctx, keyspace.NodePrefix, store.ReadFromLeader)
 	if err != nil {
 		return err
 	}
@@ -219,7 +222,7 @@ func (a *Admitter) nameTakenError(name string, holder node.ID) error {
 
 // buildReply returns the reply for an admitted host, without Certificate and Authority.
 func (a *Admitter) buildReply(ctx context.Context, admitted node.ID) (AdmitReply, error) {
-	pairs, revision, err := a.env.Store.Range(ctx, keyspace.NodePrefix, true)
+	pairs, revision, err := a.env.Store.Range(ctx, keyspace.NodePrefix, store.ReadFromLeader)
 	if err != nil {
 		return AdmitReply{}, err
 	}

@@ -17,6 +17,9 @@ import (
 	"github.com/minictl/minictl/cluster/replica"
 )
 
+// The responder is the manager that has admitted this host. Endpoint records are the names and addresses of containers on
+// the cluster's networks, which the hosts share with each other.
+
 // directContactTimeout bounds a new member's attempt to contact all live members directly.
 const directContactTimeout = time.Second
 
@@ -29,7 +32,7 @@ type PendingJoin struct {
 	backend replica.Backend // the local store that is to be filled
 }
 
-// NewPendingJoin binds an admission to this host's current control port and local store. The caller holds the operation
+// NewPendingJoin combines an admission with this host's current control port and local store. The caller holds the operation
 // lock, but may release it before CatchUp.
 func (c *JoinClient) NewPendingJoin(reply AdmitReply) *PendingJoin {
 	return &PendingJoin{

@@ -48,7 +48,8 @@ type JoinRequest struct {
 // dialedManager stands for the manager's node ID in calls. A joining host knows only the manager's address.
 const dialedManager node.ID = "member"
 
-// RequestAdmission asks a manager to admit this host. The credentials are nil if the reply says KeyInUse.
+// RequestAdmission asks a manager to admit this host. The credentials are nil if the reply says KeyInUse:
+// this host's key collides with a member's, and the host was not admitted.
 func (c *JoinClient) RequestAdmission(ctx context.Context, request JoinRequest) (reply AdmitReply, creds *identity.Credentials, err error) {
 	// The longer timeout is for a manager that stalls. The shorter one ends the retries, but lets the last attempt finish.
 	ctx, cancel := c.env.Ops.WithTimeout(ctx, joinTimeout)

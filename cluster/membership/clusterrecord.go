@@ -16,7 +16,7 @@ import (
 // clusterRecord identifies the cluster that lives in an external store such as etcd. Its key is keyspace.Cluster.
 type clusterRecord struct {
 	Cluster string `json:"cluster"`
-	Epoch   string `json:"epoch"`
+	Epoch   string `json:"epoch"` // the generation of the store
 }
 
 // nestedRecord is the stored form of a clusterRecord. The nesting keeps out releases before node.OldestProtocol. No member
@@ -49,7 +49,7 @@ func migrateClusterRecord(ctx context.Context, s store.Store) error {
 	defer cancel()
 
 	var flat clusterRecord
-	ifUnchanged, err := store.GetJSON(ctx, s, keyspace.Cluster, true, &flat)
+	ifUnchanged, err := store.GetJSON(ctx, s, keyspace.Cluster, store.ReadFromLeader, &flat)
 	if err != nil {
 		return err
 	}

@@ -81,7 +81,7 @@ func (j *ExternalJoiner) migrateOnceJoined(ctx context.Context) {
 func (j *ExternalJoiner) warnIfRemoved(ctx context.Context) {
 	core.EverySecond(ctx, func() (done bool) {
 		state := j.env.Local.State()
-		_, hasRecord, err := store.Get(ctx, j.env.Store, node.Key(state.Self.ID), true)
+		_, hasRecord, err := store.Get(ctx, j.env.Store, node.Key(state.Self.ID), store.ReadFromLeader)
 		if err != nil {
 			return false
 		}
@@ -197,7 +197,7 @@ func (j *ExternalJoiner) join(ctx context.Context) error {
 // loadOrCreateCluster returns the cluster's identity. If the store has no cluster, it creates one first.
 func (j *ExternalJoiner) loadOrCreateCluster(ctx context.Context) (clusterRecord, error) {
 	for {
-		pair, found, err := store.Get(ctx, j.env.Store, keyspace.Cluster, true)
+		pair, found, err := store.Get(ctx, j.env.Store, keyspace.Cluster, store.ReadFromLeader)
 		if err != nil {
 			return clusterRecord{}, err
 		}
@@ -234,7 +234,7 @@ func (j *ExternalJoiner) saveMembership(ctx context.Context, record clusterRecor
 	if err != nil {
 		return fmt.Errorf("read gossip keys: %w: %w", err, errdefs.ErrDataLoss)
 	}
-	pairs, _, err := j.env.Store.Range(ctx, keyspace.NodePrefix, false)
+	pairs, _, err := j.env.Store.Range(ctx, keyspace.NodePrefix, store.ReadLocal)
 	if err != nil {
 		return err
 	}
@@ -252,7 +252,7 @@ func (j *ExternalJoiner) saveMembership(ctx context.Context, record clusterRecor
 var errNoGossipKeys = errors.New("nothing is there")
 
 func (j *ExternalJoiner) loadGossipKeys(ctx context.Context) ([][]byte, error) {
-	pair, found, err := store.Get(ctx, j.env.Store, keyspace.GossipKeys, false)
+	pair, found, err := store.Get(ctx, j.env.Store, keyspace.GossipKeys, store.ReadLocal)
 	if err == nil && !found {
 		err = errNoGossipKeys
 	}

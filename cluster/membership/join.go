@@ -19,6 +19,9 @@ import (
 	"github.com/minictl/minictl/cluster/replica"
 )
 
+// A standalone host is in no cluster with others, and has a store of its own. Endpoint records are the names and addresses
+// of containers on the cluster's networks, which the hosts share with each other.
+
 // joinTimeout bounds each half of a join: the admission, and catching up afterwards. Hosts that join together change raft's
 // voters, and on busy machines each change may cost an election.
 const joinTimeout = time.Minute
@@ -124,6 +127,7 @@ func (m *Membership) closeEmptyStore(ctx context.Context) error {
 
 // enterCluster replaces this host's own store with the store of the cluster that has admitted it.
 func (m *Membership) enterCluster(ctx context.Context, reply AdmitReply, creds *identity.Credentials) error {
+	const bootstrap = false // the new store is filled by the cluster, and does not start one of its own
 	dir := m.env.Local.Dir()
 	steps := []struct {
 		name string // tests inject a failure by this name
@@ -134,7 +138,7 @@ func (m *Membership) enterCluster(ctx context.Context, reply AdmitReply, creds *
 		{"join-drop", func() error { return os.RemoveAll(dir.Raft()) }},
 		{"join-adopt", func() error { return m.saveMembership(reply) }},
 		{"join-listen", func() error { return m.cfg.Port.ListenWith(creds) }},
-		{"join-replica", func() error { return m.env.LocalStore.Reopen(ctx, false) }},
+		{"join-replica", func() error { return m.env.LocalStore.Reopen(ctx, bootstrap) }},
 		{"join-settle", func() error { return m.cfg.JoinClient.NewPendingJoin(reply).CatchUp(ctx) }},
 	}
 	for _, step := range steps {

@@ -18,7 +18,8 @@ import (
 var (
 	// callAdmit asks a manager to add the caller to the cluster. Anyone may call, because the request carries a join token.
 	callAdmit = rpc.Call[admitRequest, AdmitReply]{Name: "admit", Callers: rpc.Anyone}
-	// CallRejoin asks a manager to take back a member from another epoch. An epoch starts with each recovery from a lost quorum.
+	// CallRejoin asks a manager to take back a member from another epoch. An epoch is a generation of the cluster's store,
+	// and a new one starts with each recovery from a lost quorum.
 	CallRejoin = rpc.Call[readmit.Request, AdmitReply]{Name: "rejoin", Callers: rpc.Members, Idempotent: true}
 )
 

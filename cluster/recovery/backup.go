@@ -14,6 +14,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/feature/backup"
 	"github.com/minictl/minictl/cluster/feature/trust"
+	"github.com/minictl/minictl/cluster/store"
 )
 
 // Backup returns the content of the cluster's store, with this host's identity and the keys for secrets. It needs a leader.
@@ -31,7 +32,7 @@ func (r *Recovery) Backup(ctx context.Context) (backup.Backup, error) {
 			errdefs.ErrFailedPrecondition)
 	}
 
-	pairs, _, err := r.env.Store.Range(ctx, "", true)
+	pairs, _, err := r.env.Store.Range(ctx, "", store.ReadFromLeader)
 	if err != nil {
 		return backup.Backup{}, fmt.Errorf("back up cluster: %w", err)
 	}

@@ -36,8 +36,8 @@ func (r *Recovery) Find(ctx context.Context, nameOrID, address string) error {
 
 	start := time.Now()
 	if err := session.Meet(ctx, id, addr); err != nil {
-		// A member in another epoch, after a recovery from a lost quorum, rejects the connection. It has been found all the
-		// same, so only wait until the cluster's status lists it.
+		// A member in another epoch (a generation of the store, started by a recovery from a lost quorum) rejects the
+		// connection. It has been found all the same, so only wait until the cluster's status lists it.
 		if inOtherEpoch := r.env.Peers.SightedSince(id, start); inOtherEpoch {
 			r.env.Peers.AwaitSightings(ctx, start)
 			return nil

@@ -19,7 +19,7 @@ func (r *Recovery) Preview(ctx context.Context, token, via string, work readmit.
 	ctx, cancel := r.env.Ops.WithTimeout(ctx, core.OperationTimeout)
 	defer cancel()
 
-	const discard = true
+	const discard = true // ask as a host whose operator has chosen to give up its store
 	question := readmit.Question{Request: r.newRejoinRequest(discard), Work: work}
 	if token == "" {
 		preview, err = r.previewAsMember(ctx, via, question)
@@ -28,7 +28,7 @@ func (r *Recovery) Preview(ctx context.Context, token, via string, work readmit.
 	}
 
 	// A worker has no objects to merge into the other store, whichever role it gets there.
-	if r.env.UsesFeed() {
+	if hasWorkerStore := r.env.UsesFeed(); hasWorkerStore {
 		preview.Merges = false
 	}
 	return preview, err

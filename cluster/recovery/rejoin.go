@@ -19,6 +19,9 @@ import (
 
 // Each takeover (`cluster recover`) starts a new epoch, and the hosts that share an epoch are a partition. This file decides
 // which other partition this host rejoins, and asks a manager there for admission. switch.go then replaces the local store.
+//
+// An epoch is a generation of the cluster's store. A fence is a host's cluster ID with its current and past epochs.
+// Comparing two fences shows whether the other host is ahead, behind, or of a foreign cluster.
 
 // FollowTakeovers rejoins whenever a member is seen in a later epoch, until ctx ends. That needs no confirmation, because
 // an operator has ordered the takeover.

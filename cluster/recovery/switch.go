@@ -15,6 +15,9 @@ import (
 // This file is the second half of a rejoin. The cluster was split into partitions, each with its own epoch and store, and a
 // manager of another partition has admitted this host. The host now replaces its local store. Its identity, endpoint records
 // and containers are unaffected. The old store's objects go to a file, the stash, until the daemon has merged them.
+//
+// An epoch is a generation of the cluster's store. A new one starts when a host takes the cluster over after a lost
+// quorum, or restores a backup. A feed is the filtered part of the store that a worker has in place of raft.
 
 // prepareSwitch saves the data that the switch would lose, so that a full disk fails a rejoin before the store is closed.
 func (r *Recovery) prepareSwitch(ctx context.Context, reply membership.AdmitReply) error {

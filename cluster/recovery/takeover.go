@@ -17,6 +17,9 @@ import (
 	"github.com/minictl/minictl/cluster/store/raft"
 )
 
+// An epoch is a generation of the cluster's store. Hosts in different epochs reject each other's ordinary traffic. The
+// ledger is the store's record of takeovers.
+
 // Plan describes the consequences of calling Recover on this host.
 type Plan struct {
 	takeover.Recovery

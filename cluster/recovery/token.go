@@ -11,6 +11,9 @@ import (
 	"github.com/minictl/minictl/cluster/membership"
 )
 
+// After a split, each part of a cluster (a partition) has a store of its own. To rejoin, a host gives up its store, and
+// fetches that of another partition.
+
 // RejoinWithToken is like Rejoin, for a host that the cluster does not list, or that knows none of the cluster's managers. The
 // join token shows that the manager at addr is the operator's choice. Unlike in a join, the host keeps its key and its
 // containers.

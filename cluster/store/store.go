@@ -48,6 +48,12 @@ type Event struct {
 	Rev     Revision // of the transaction that made the change
 }
 
+// The values for the parameter fresh of Store.Range, and of the functions that pass it on.
+const (
+	ReadFromLeader = true  // the result includes every transaction that was answered before
+	ReadLocal      = false // the result comes from this host's replica at once, and may lag
+)
+
 // Store is a map from keys to values that all hosts of a cluster share. All
 // methods may be called from any number of goroutines.
 //

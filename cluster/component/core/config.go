@@ -45,7 +45,8 @@ type Config struct {
 	// Lacking, if set, is given the workload of a host that is about to rejoin, and returns the part that the store lacks.
 	Lacking func(context.Context, store.Store, readmit.Work) (readmit.Work, error)
 	// BeforeRejoin, if set, is called on a host that is or becomes a worker, before the host discards its store to rejoin the
-	// cluster. It receives that store and its epoch. An error aborts the rejoin.
+	// cluster. It receives that store and its epoch, the generation of the store that each recovery from a lost quorum
+	// starts anew. An error aborts the rejoin.
 	BeforeRejoin func(ctx context.Context, s store.Store, self node.ID, epoch string) error
 }
 

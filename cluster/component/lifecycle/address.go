@@ -14,6 +14,10 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
+// The control port carries the calls, raft and gossip between members. A session is one opening of that port. The data
+// path is the address for containers' traffic. A Bind address is the local address to listen on, if that differs from the
+// advertised one, as behind NAT.
+
 // addressCheckInterval is the interval between checks of this host's addresses.
 const addressCheckInterval = time.Second
 

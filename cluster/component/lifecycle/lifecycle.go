@@ -13,6 +13,10 @@ import (
 	"github.com/minictl/minictl/cluster/replica"
 )
 
+// The control port carries the calls, raft and gossip between members. A session is one opening of that port. The local
+// store is this host's copy of the cluster's store. A standalone host is in no cluster with others, and has a store of its
+// own.
+
 // Config holds the components that a Lifecycle uses.
 type Config struct {
 	Keyring    *keyring.Ring
@@ -36,6 +40,7 @@ func New(env *core.Env, cfg Config) *Lifecycle { return &Lifecycle{env: env, cfg
 func (l *Lifecycle) Resume() {
 	l.cfg.Port.ListenOrRetry()
 	l.cfg.Announcer.Refresh()
+	// These two write to the store what a `cluster recover` or a rejoin on this host has left unrecorded.
 	l.env.Ops.Go(l.cfg.Partitions.RetryRecordTakeover)
 	l.env.Ops.Go(l.cfg.Partitions.RegisterAbandonedNodes)
 	l.env.Ops.Go(func(ctx context.Context) {
@@ -117,7 +122,7 @@ func (l *Lifecycle) finishInterruptedLeave(ctx context.Context) {
 func (l *Lifecycle) LeaveLocally() error {
 	l.env.Peers.StopSession()
 	l.CloseStore()
-	_ = l.env.Config.Step("leave-closed")
+	_ = l.env.Config.Step("leave-closed") // a hook for tests
 	return l.ResetToStandalone()
 }
 
@@ -141,7 +146,7 @@ func (l *Lifecycle) eraseAndOpen() error {
 		return err
 	}
 
-	_ = l.env.Config.Step("leave-afresh")
+	_ = l.env.Config.Step("leave-afresh") // a hook for tests
 	affectedNetworks := l.env.Endpoints.Reset(l.env.Local.State().Incarnation)
 	if err := l.OpenStore(); err != nil {
 		return err

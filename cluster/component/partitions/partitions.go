@@ -1,8 +1,9 @@
 // Package partitions tracks what remains to be merged after a cluster was split.
 //
-// In a takeover (`cluster recover`), one host continues a cluster that has lost its quorum, and starts a new epoch. Hosts
-// that carry on in different epochs are partitions. A host that rejoins abandons its partition, and the objects that users
-// created there are left over until the daemon merges them into the current store.
+// In a takeover (`cluster recover`), one host continues a cluster that has lost its quorum, and starts a new epoch: a
+// generation of the cluster's store. Hosts that carry on in different epochs are partitions. A host that rejoins abandons
+// its partition, and the objects that users created there are left over until the daemon merges them into the current
+// store.
 package partitions
 
 import (

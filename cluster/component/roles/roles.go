@@ -18,7 +18,12 @@ import (
 	"github.com/minictl/minictl/cluster/feature/trust"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/replica"
+	"github.com/minictl/minictl/cluster/store"
 )
+
+// The node table is each host's copy of all members' records. Its revisions are comparable only within one epoch. An epoch
+// is a generation of the cluster's store. A new one starts when a host takes the cluster over after a lost quorum, or
+// restores a backup.
 
 // confirmTimeout bounds the wait for a node to apply its new role.
 const confirmTimeout = 10 * time.Second
@@ -133,7 +138,7 @@ func (c *Changer) serveSetRole(ctx context.Context, request setRoleRequest) (rep
 	// Read the table again after a commit or a conflict, until the table shows the new role.
 	for c.env.LocalStore.Leads() {
 		epoch := c.env.Local.State().Epoch
-		table, err := c.env.LocalStore.Nodes(ctx, true)
+		table, err := c.env.LocalStore.Nodes(ctx, store.ReadFromLeader)
 		if err != nil {
 			return table, err
 		}

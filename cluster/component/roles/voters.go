@@ -30,6 +30,7 @@ func (c *Changer) recordMissingRoles(ctx context.Context) {
 		if record.Role != "" || !c.env.LocalStore.IsPeer(id) {
 			continue
 		}
+		// Inherited is the role that the member is treated as having until now.
 		member := node.Member{Node: record, Voter: c.env.LocalStore.IsVoter(id)}
 		if err := c.setRoleIfMissing(ctx, id, member.Inherited()); err != nil {
 			c.env.Log.Debug("cannot record a node's role yet", "node", id, "err", err)
@@ -43,7 +44,7 @@ func (c *Changer) setRoleIfMissing(ctx context.Context, id node.ID, role node.Ro
 	defer cancel()
 
 	var stored node.Node
-	ifUnchanged, err := store.GetJSON(ctx, c.env.Store, node.Key(id), true, &stored)
+	ifUnchanged, err := store.GetJSON(ctx, c.env.Store, node.Key(id), store.ReadFromLeader, &stored)
 	if err != nil {
 		return err
 	}

@@ -78,7 +78,7 @@ func isRemovalConfirmed(err error) bool {
 	if err == nil {
 		return true
 	}
-	// The manager is in another epoch, after a recovery from a lost quorum, and still expects this host.
+	// The manager is on another generation of the store, after a recovery from a lost quorum, and still expects this host.
 	if errors.Is(err, transport.ErrFenced) {
 		return false
 	}

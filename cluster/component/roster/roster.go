@@ -25,6 +25,12 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
+// An epoch is a generation of the cluster's store. A new one starts when a host takes the cluster over after a lost
+// quorum, or restores a backup. Revisions are comparable only within one epoch.
+//
+// The control port carries the calls, raft and gossip between members. A session is one opening of that port. Endpoint
+// records are the names and addresses of containers on the cluster's networks, which the hosts share with each other.
+
 const (
 	// disconnectDelay is how long the connections of a removed node stay open.
 	disconnectDelay = time.Second
@@ -59,7 +65,7 @@ func (r *Roster) WatchNodes(batches <-chan []store.Event) {
 		backend := r.env.LocalStore.Backend()
 
 		// The table is small, so reread it rather than track changes.
-		pairs, revision, err := backend.Range(r.env.Ops.Context(), keyspace.NodePrefix, false)
+		pairs, revision, err := backend.Range(r.env.Ops.Context(), keyspace.NodePrefix, store.ReadLocal)
 		if err != nil {
 			continue
 		}

@@ -59,7 +59,7 @@ func (s *stackState) addressesOf(service *swarm.Service) []address {
 				all = append(all, newAddress(node.Status.Addr, port.PublishedPort, port.Protocol, "on "+node.Description.Hostname))
 			}
 		}
-		all = append(all, boundPorts(task, node.Description.Hostname)...)
+		all = append(all, singleAddressPorts(task, node.Description.Hostname)...)
 	}
 	return mergePortRanges(all)
 }
@@ -71,8 +71,8 @@ func isOpenOnAllAddresses(s *swarm.Service, open swarm.PortConfig) bool {
 	})
 }
 
-// boundPorts returns a task's ports that are bound to a single IP address, as in "127.0.0.1:8080:80".
-func boundPorts(task swarm.Task, hostname string) (addresses []address) {
+// singleAddressPorts returns a task's ports that are published on a single IP address, as in "127.0.0.1:8080:80".
+func singleAddressPorts(task swarm.Task, hostname string) (addresses []address) {
 	runOptions, _ := api.RunOptionsOf(task.Spec) // the daemon has already validated the options
 	for port, bindings := range runOptions.HostConfig.PortBindings {
 		for _, binding := range bindings {

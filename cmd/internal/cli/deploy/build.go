@@ -13,6 +13,9 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
+// This file builds the images of a deploy. The deploy then submits a release, a new version of the stack's services, which
+// refers to each image by its digest.
+
 // buildJob is one run of the builder. Services whose builds differ only in the image's tags share a job.
 type buildJob struct {
 	*build.Job

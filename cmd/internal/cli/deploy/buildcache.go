@@ -13,8 +13,8 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// A stack's releases record a cache key for each image that a deploy has built. If a later deploy computes the same key,
-// it reuses the image and does not run the builder at all.
+// A stack's releases (its numbered versions) record a cache key for each image that a deploy has built. If a later deploy
+// computes the same key, it reuses the image and does not run the builder at all.
 
 // cacheKey returns a digest of a job's files and base images, or "" if some input is unknown.
 //
@@ -69,7 +69,8 @@ func (r *imageResolver) findCachedBuild(ctx context.Context, inputs buildInputs)
 		return resolvedImage{}, err
 	}
 	if img == nil && !r.dryRun {
-		img, err = r.download(ctx, latest.Ref, "", true)
+		const quiet = true
+		img, err = r.download(ctx, latest.Ref, "", quiet)
 		if err != nil {
 			// No host has the image any more. That is only a cache miss, unless the command was interrupted.
 			return resolvedImage{}, ctx.Err()

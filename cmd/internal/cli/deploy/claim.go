@@ -21,7 +21,8 @@ const (
 )
 
 // claim is a lease on a stack, which the daemon grants to one deploy at a time. It also protects the images and volumes
-// that the deploy is about to use from being pruned. The daemon refuses a release from a deploy that has lost its claim.
+// that the deploy is about to use from being pruned. A deploy that has lost its claim cannot submit its release,
+// the new version of the stack's services.
 type claim struct {
 	*deployer
 	stackName    string

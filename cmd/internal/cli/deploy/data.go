@@ -15,13 +15,20 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 )
 
+// This file is the client's part in protecting a stack's data. A storage switch is a change after which a path that has
+// data would show other files. The daemon refuses such a deploy unless the user passes --switch-storage. The daemon makes
+// that check, from facts that the client gathers here.
+//
+// An anonymous volume would be lost with its replica. So a deploy gives each such volume a stable name, by which the next
+// replica finds it again.
+
 // describeData collects the facts that only the client knows, and that the daemon needs to decide whether the deploy
 // would separate a service from its data.
 func (a *deployAttempt) describeData(ctx context.Context) (api.StackData, error) {
 	data := api.StackData{
 		SwitchStorage:  a.switchStorage,
 		RenewAnonymous: a.renewAnonymous,
-		// A namesake is a different project whose folder merely has the same name.
+		// The stack may belong to a different project, whose folder merely has the same name.
 		Namesake: a.project.Namesake(a.stack.Source, a.request.Spec.Source),
 		Files:    a.app.Files(),
 		Seeds:    map[string]string{},
@@ -33,6 +40,8 @@ func (a *deployAttempt) describeData(ctx context.Context) (api.StackData, error)
 		}
 	}
 
+	// The project may have run under docker compose before: most likely on the host that the client talks to, or on the
+	// stack's home, the host that stands in for compose's single machine.
 	for _, host := range a.stack.hostsOfNewServices(a.app, a.stack.localHostname(), a.site.Home) {
 		remains, err := a.findComposeRemains(ctx, host)
 		if err != nil {
@@ -103,11 +112,14 @@ func (a *deployAttempt) findComposeRemains(ctx context.Context, host string) (ap
 func (d *deployer) nameAnonymousVolumes(
 	stack *stackState, services []api.ReleaseService, imageVolumes map[string][]string,
 ) *composefile.VolumeNamer {
+	// The namer finds earlier names in the running services' specs and in the bindings, the cluster's records that tie
+	// a replica to one host's volume.
 	namer := &composefile.VolumeNamer{Running: map[string]swarm.ServiceSpec{}, Bound: d.boundVolumes, SwitchStorage: d.switchStorage}
 	for _, service := range stack.ownServices() {
 		namer.Running[service.Spec.Name] = service.Spec
 	}
 	if d.renewAnonymous {
+		// The generation is part of the names, so a new generation gives the services new, empty volumes.
 		namer.NewGeneration = uint64(max(time.Now().UnixMilli(), 1))
 	}
 
@@ -117,6 +129,7 @@ func (d *deployer) nameAnonymousVolumes(
 
 		paths, isImageKnown := imageVolumes[spec.Name]
 		if !isImageKnown {
+			// The image is yet to be built or pulled. Until then, go by the containers that compose has left.
 			paths = composeVolumePaths(d.remains, *spec)
 		}
 		namer.AssignNames(spec, paths, isImageKnown)

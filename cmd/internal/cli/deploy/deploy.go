@@ -17,12 +17,19 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 )
 
+// This file has the main steps of a deploy. The client translates the compose files into a release, asks the daemon for a
+// plan (what would happen to each service), prints the plan, and submits the release.
+//
+// A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
+// release. A stack's home is the host that stands in for compose's single machine. Its site is the home and the project's
+// folder there.
+
 // options are the command-line options, except for the options that select the compose files.
 type options struct {
 	services []string // the arguments, without the stack's prefix; empty for all services
 	scale    []string // the values of --scale
 	pull     string
-	home     string
+	home     string // --home: the host to use as the stack's home
 	timeout  time.Duration
 
 	dryRun         bool
@@ -30,7 +37,7 @@ type options struct {
 	noBuild        bool
 	forceBuild     bool // --build
 	withAuth       bool // --with-registry-auth
-	switchStorage  bool
+	switchStorage  bool // --switch-storage: a path that has data may get another volume or directory
 	renewAnonymous bool // --renew-anon-volumes
 	noDeps         bool
 	recreate       bool // --force-recreate
@@ -46,12 +53,12 @@ type deployer struct {
 	console *console.Console
 	client  *client.Client     // the Docker API
 	cluster *clusterapi.Client // minictl's own API, on the same daemon
-	claim   *claim             // the lock on the stack
+	claim   *claim             // the lease that keeps other deploys of the stack out
 
 	prefetched      map[string]func() (*stackState, error) // by stack name: see prefetchStack
-	boundVolumes    []composefile.Bound                    // the stack's volumes that are bound to a host
+	boundVolumes    []composefile.Bound                    // the records that tie the stack's replicas to hosts' volumes
 	remains         map[string]api.Remains                 // containers and volumes left by docker compose, by host name
-	scheduleChanges []xcopies.Change                       // changes to the x-copies snapshot schedules; none in a rollback
+	scheduleChanges []xcopies.Change                       // to the volumes' snapshot schedules (x-copies); none in a rollback
 
 	unappliedCount int                 // the number of warnings about parts of the compose files that are not applied
 	deployed       []swarm.ServiceSpec // the stack's services, once the deploy has succeeded
@@ -107,6 +114,7 @@ func (d *deployer) deploy(ctx context.Context, project *composefile.Project, sta
 		return err
 	}
 
+	// Ask the hosts about existing volumes, and about bind-mounted directories that were replaced under running replicas.
 	inspections := d.inspectHosts(ctx, stack, a.app)
 	a.request.Replaced = replacedDataDirs(inspections)
 	plan, err := d.plan(ctx, stack.name, a.request)
@@ -133,7 +141,7 @@ func (a *deployAttempt) translateProject() (err error) {
 		a.app = a.project.Select(a.app, a.services, a.noDeps)
 	}
 
-	// The home is the host for services that need the project's local data. A new stack's home is normally the local host.
+	// A new stack's home is normally the host that the client talks to. Tell the user if it is another.
 	isFirstDeploy := len(a.stack.Releases) == 0
 	hasUnexpectedHome := a.home == "" && a.site.Home != a.stack.localHostname()
 	if isFirstDeploy && hasUnexpectedHome {
@@ -172,6 +180,8 @@ func (a *deployAttempt) draftRequest(ctx context.Context) (err error) {
 
 	a.boundVolumes = a.site.Had.Bound
 	a.remains = a.request.Remains
+
+	// No image has been inspected yet, so the images' VOLUME paths are unknown. pinImages names the volumes again.
 	namer := a.nameAnonymousVolumes(a.stack, release.Services, nil)
 	a.request.Unsure = namer.UnknownImage
 	return nil
@@ -201,6 +211,9 @@ func (a *deployAttempt) pinImages(ctx context.Context) (*imageResolver, error) {
 	}
 
 	images.addNotes(a.app)
+
+	// For its check that no data is lost, tell the daemon which images are still unavailable, and where running replicas
+	// have unnamed volumes, which are removed together with them.
 	a.request.Unsure = images.volumeNamer.UnknownImage
 	a.request.Unkept = images.volumeNamer.Unnamed
 	return images, nil
@@ -221,6 +234,7 @@ func (a *deployAttempt) execute(ctx context.Context, plan api.StackPlan, images 
 	if a.project.IgnoreOrphans { // otherwise checkConflicts has made these conflicts an error
 		a.console.Warn(renameConflicts(a.stack, a.app, a.orphans))
 	}
+	// Notes are hints about the compose files. They are printed only for the services that have changed.
 	noteSubjects := append(changedNoteSubjects(a.stack, a.request.Spec, plan), images.withNewHealthcheck...)
 	a.showPlan(a.stack.name, plan, images.skipped, resources, a.app.NotesOn(noteSubjects))
 	a.console.Warn(a.app.Unapplied)
@@ -229,7 +243,8 @@ func (a *deployAttempt) execute(ctx context.Context, plan api.StackPlan, images 
 		return nil
 	}
 	if nothingToDo {
-		a.showResult(ctx, a.stack, plan.Rollout, false)
+		const changed = false
+		a.showResult(ctx, a.stack, plan.Rollout, changed)
 		return nil
 	}
 

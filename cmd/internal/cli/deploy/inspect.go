@@ -25,7 +25,8 @@ import (
 const inspectTimeout = 20 * time.Second
 
 // hostInspection collects facts that only one host knows: how its volumes are configured, and whether its replicas'
-// bind mounts are stale. A deploy uses the facts to warn about differences from the compose files, and to protect data.
+// bind mounts are stale, because the mounted file or directory was replaced on the host after the container started.
+// A deploy uses the facts to warn about differences from the compose files, and to protect data.
 type hostInspection struct {
 	host        string
 	volumeNames []string        // the volumes to ask for
@@ -71,7 +72,8 @@ func (d *deployer) inspectHosts(ctx context.Context, stack *stackState, app *com
 }
 
 // planInspections decides which volumes and containers to ask each host about. The result is sorted by host name.
-func planInspections(stack *stackState, app *composefile.Application, bound []composefile.Bound) []*hostInspection {
+// A binding is the cluster's record that ties a replica to one host's volume. It has nothing to do with a bind mount.
+func planInspections(stack *stackState, app *composefile.Application, bindings []composefile.Bound) []*hostInspection {
 	appVolumes := namedVolumes(app)
 	byHost := map[string]*hostInspection{}
 	inspectionOf := func(node string) *hostInspection {
@@ -88,7 +90,7 @@ func planInspections(stack *stackState, app *composefile.Application, bound []co
 		}
 	}
 
-	for _, binding := range bound {
+	for _, binding := range bindings {
 		addVolume(binding.Host, binding.Volume)
 	}
 	if len(appVolumes) > 0 && len(stack.ownServices()) == 0 {
@@ -128,7 +130,8 @@ func planInspections(stack *stackState, app *composefile.Application, bound []co
 	return slices.SortedFunc(maps.Values(byHost), func(a, b *hostInspection) int { return cmp.Compare(a.host, b.host) })
 }
 
-// namedVolumes returns the volumes that the application mounts, except for anonymous volumes.
+// namedVolumes returns the volumes that the application mounts, except for anonymous volumes. A deploy names those
+// too, but with a suffix that stands for the replica's number.
 func namedVolumes(app *composefile.Application) (names []string) {
 	for _, service := range app.Services {
 		for _, m := range service.Spec.TaskTemplate.ContainerSpec.Mounts {
@@ -150,6 +153,7 @@ func (h *hostInspection) load(ctx context.Context, hostClient *client.Client) er
 		if err != nil {
 			return err
 		}
+		// Leave out the outdated volumes that stay behind when a volume moves to another host.
 		h.volumes = slices.DeleteFunc(list.Items, func(v volume.Volume) bool { return v.Status[api.VolumeMovedTo] != nil })
 	}
 

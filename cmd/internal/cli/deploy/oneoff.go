@@ -44,6 +44,7 @@ func (o OneOff) Prepare(ctx context.Context, c *console.Console, use func(*api.O
 func (d *deployer) prepareOneOff(
 	ctx context.Context, project *composefile.Project, stack *stackState, service string,
 ) (*api.OneOffFiles, error) {
+	// The site is the host that stands in for compose's single machine, and the project's folder on that host.
 	site, err := d.resolveSite(project, stack)
 	if err != nil {
 		return nil, err
@@ -52,7 +53,8 @@ func (d *deployer) prepareOneOff(
 	if err != nil {
 		return nil, err
 	}
-	app = project.Select(app, []string{service}, true) // without dependencies
+	const withoutDependencies = true
+	app = project.Select(app, []string{service}, withoutDependencies)
 
 	volumeExists, err := d.existingVolumes(ctx, stack, app.Volumes)
 	if err != nil {
@@ -69,6 +71,7 @@ func (d *deployer) prepareOneOff(
 		app.Builds = slices.DeleteFunc(app.Builds, func(b composefile.Build) bool { return stack.service(b.Service) != nil })
 	}
 
+	// The claim is a lease on the stack. It keeps deploys out, and protects the images and volumes from pruning.
 	if err := d.claim.hold(ctx, stack, needsOf(app)); err != nil {
 		return nil, err
 	}

@@ -13,6 +13,9 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
+// This file deals with clusters whose hosts have different architectures. An image reference is pinned if it includes a
+// digest, and so always means the same image.
+
 // otherPlatforms returns the cluster's platforms, such as linux/arm64, except for the platform of the local host: the
 // host that the client talks to.
 func (s *stackState) otherPlatforms() (names []string) {
@@ -118,7 +121,8 @@ func (r *imageResolver) downloadForOtherPlatform(ctx context.Context, ref string
 		return ""
 	}
 	for _, platform := range others {
-		if err := r.pull(ctx, pinned, platform, true); err == nil {
+		const quiet = true
+		if err := r.pull(ctx, pinned, platform, quiet); err == nil {
 			return pinned
 		}
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/failure"
 )
 
-// progress displays a rollout. On a terminal each service has a live line, which is redrawn in place. Otherwise each
-// change of a service's status is printed as a new line.
+// progress displays a rollout, in which the cluster applies a deploy service by service. On a terminal each service has
+// a live line, which is redrawn in place. Otherwise each change of a service's status is printed as a new line.
 type progress struct {
 	out, err io.Writer
 	paint    func(color, text string) string

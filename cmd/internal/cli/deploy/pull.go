@@ -18,6 +18,9 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
+// This file pulls the images for a release, the new version of a stack's services that a deploy submits. An image
+// reference is pinned if it includes a digest, and so always means the same image.
+
 // pullPolicy returns a service's effective pull policy: the value of --pull, or else the policy in the compose files.
 func (o options) pullPolicy(service composefile.Service) string {
 	if service.Pull == types.PullPolicyBuild {
@@ -104,7 +107,8 @@ func (r *imageResolver) pullIfDue(ctx context.Context, service composefile.Servi
 		if err := r.reserve(ctx, latest); err != nil {
 			return err
 		}
-		if img, err = r.download(ctx, latest, service.Platform, false); err != nil {
+		const quiet = false
+		if img, err = r.download(ctx, latest, service.Platform, quiet); err != nil {
 			return err
 		}
 	}
@@ -175,7 +179,8 @@ func (r *imageResolver) pullIfMissing(ctx context.Context, service composefile.S
 	if r.dryRun {
 		return nil, nil
 	}
-	return r.download(ctx, fullRef(ref), service.Platform, false)
+	const quiet = false
+	return r.download(ctx, fullRef(ref), service.Platform, quiet)
 }
 
 // download pulls and inspects an image. If platform is empty, it tries the daemon's own platform first, and then the

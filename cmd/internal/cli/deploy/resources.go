@@ -18,7 +18,7 @@ import (
 )
 
 // existingVolumes returns a set of names that includes each of the volumes that exists in the cluster. It asks hosts only
-// about volumes without a binding, which is the cluster's record of the host that has a replica's volume.
+// about volumes without a binding, which is the cluster's record that ties a replica to one host's volume.
 func (d *deployer) existingVolumes(ctx context.Context, stack *stackState, volumes []composefile.Volume) (map[string]bool, error) {
 	exists := map[string]bool{}
 	for _, binding := range stack.bindings {
@@ -53,7 +53,8 @@ func (d *deployer) existingVolumes(ctx context.Context, stack *stackState, volum
 func (d *deployer) existsOnOtherHost(ctx context.Context, stack *stackState, v composefile.Volume) (bool, error) {
 	for _, node := range stack.nodes {
 		host := node.Description.Hostname
-		// An interrupted deploy may have seeded the volume on v.Host. An external volume may be on any host.
+		// An interrupted deploy may have seeded the volume (filled it with the project's files) on v.Host.
+		// An external volume may be on any host.
 		isSeedHost := v.Host == host
 		mayHaveVolume := isSeedHost || (v.External && node.Status.State == swarm.NodeStateReady)
 		if node.ID == stack.localNodeID || !mayHaveVolume {

@@ -19,7 +19,7 @@ import (
 
 // stackState is the client's view of one stack, and of the cluster's objects that a deploy of the stack depends on.
 type stackState struct {
-	api.Stack
+	api.Stack   // the stack's record, with its releases: the numbered versions of its services
 	name        string
 	localNodeID string // the local host: the host of the daemon that the client talks to
 
@@ -29,7 +29,7 @@ type stackState struct {
 	networks []network.Summary
 	secrets  []swarm.Secret
 	configs  []swarm.Config
-	bindings []api.Binding // say which host has each replica's volumes
+	bindings []api.Binding // each ties a replica to one host's volume
 	copies   copyStatus
 
 	// images caches inspections of the local host's images, by fullRef. Each build or pull empties the cache.

@@ -133,7 +133,8 @@ func (a *deployAttempt) planDryRun(ctx context.Context, names []string) (api.Sta
 	if err != nil {
 		return api.StackPlan{}, nil, err
 	}
-	app = project.Select(app, names, true) // without dependencies
+	const withoutDependencies = true
+	app = project.Select(app, names, withoutDependencies)
 
 	// Clear the flags that force changes, so that the plan shows only differences from the files.
 	dry := *a.deployer

@@ -10,6 +10,9 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
+// A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
+// release. The client only watches: the rollout goes on without it.
+
 const (
 	rolloutPollInterval = 50 * time.Millisecond
 	// unreachableTimeout is how long polling continues without a response, for example while the daemon restarts.

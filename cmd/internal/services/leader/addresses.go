@@ -7,6 +7,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -91,11 +92,11 @@ func (o *orchestrator) releaseUnusedVIPs(ctx context.Context) {
 
 // loadVIPsInUse returns the virtual IPs of all services, and of all tasks that have not ended.
 func (o *orchestrator) loadVIPsInUse(ctx context.Context) (map[attachment]bool, error) {
-	services, err := o.serviceCache.Services(ctx, o.cfg.Store, false)
+	services, err := o.serviceCache.Services(ctx, o.cfg.Store, store.ReadLocal)
 	if err != nil {
 		return nil, err
 	}
-	tasks, err := object.Tasks(ctx, o.cfg.Store, false)
+	tasks, err := object.Tasks(ctx, o.cfg.Store, store.ReadLocal)
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/orchestrate"
 )
 
+// A term is one host's period as the leader. Each new leader writes keyTerm, so a transaction that is conditional on that
+// key's revision fails for a former leader.
+
 // commit writes the planner's changes to the store, and to the view (the orchestrator's in-memory copy of the store).
 // Hundreds of new tasks take several transactions. If only some of the transactions commit, the next plan does the rest.
 func (o *orchestrator) commit(ctx context.Context, changes orchestrate.Changes, nodes []object.Node) error {
@@ -48,7 +51,7 @@ func (o *orchestrator) addChanges(batch *txnBatch, changes orchestrate.Changes) 
 		}
 	}
 
-	// A binding ties a replica to the host that has its volume.
+	// A binding is the record that ties a replica to one host's volume.
 	for _, binding := range changes.Bind {
 		if err := batch.put(binding.Key(), binding.Rev, binding); err != nil {
 			return err

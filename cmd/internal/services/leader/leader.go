@@ -224,8 +224,8 @@ func (o *orchestrator) planAndCommit(ctx context.Context) (time.Duration, error)
 		Services:    slices.Collect(maps.Values(o.view.Services)),
 		Tasks:       slices.Collect(maps.Values(o.view.Tasks)),
 		Nodes:       nodes,
-		Bindings:    slices.Collect(maps.Values(o.view.Bindings)),
-		Holds:       slices.Collect(maps.Values(o.view.Holds)),
+		Bindings:    slices.Collect(maps.Values(o.view.Bindings)), // each ties a replica to one host's volume
+		Holds:       slices.Collect(maps.Values(o.view.Holds)),    // each keeps replicas stopped while their volume moves
 		Settings:    o.view.Settings,
 		Now:         o.cfg.Now().UTC(),
 		Since:       func(id string) time.Duration { return now.Sub(o.observations[id].since) },
@@ -252,7 +252,7 @@ func (o *orchestrator) beginTerm(ctx context.Context) error {
 	}
 
 	// The watches may not have delivered the previous leader's last writes yet.
-	view, err := object.ReadView(ctx, o.cfg.Store, true)
+	view, err := object.ReadView(ctx, o.cfg.Store, store.ReadFromLeader)
 	if err != nil {
 		return err
 	}

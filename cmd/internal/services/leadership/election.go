@@ -43,7 +43,7 @@ type electionRecord struct {
 // IsLeader reports whether this host is the leader. The answer may lag behind the store.
 func (e Election) IsLeader(ctx context.Context) bool {
 	var record electionRecord
-	_, err := store.GetJSON(ctx, e.Store, keyspace.ServiceElection, false, &record)
+	_, err := store.GetJSON(ctx, e.Store, keyspace.ServiceElection, store.ReadLocal, &record)
 	return err == nil && record.Leader != "" && record.Leader == e.Node()
 }
 
@@ -53,7 +53,7 @@ func (e Election) Run(ctx context.Context) {
 	var changedAt time.Time    // when this host saw the record change
 	for range wait.Every(ctx, electionPollInterval) {
 		var record electionRecord
-		version, err := store.GetJSON(ctx, e.Store, keyspace.ServiceElection, false, &record)
+		version, err := store.GetJSON(ctx, e.Store, keyspace.ServiceElection, store.ReadLocal, &record)
 
 		// The record that the first poll finds counts as old, so a dead leader can be challenged at once. But if that record
 		// has a challenge, the leader gets the full time to answer.
