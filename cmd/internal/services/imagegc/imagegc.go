@@ -10,6 +10,7 @@ package imagegc
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -151,7 +152,12 @@ func (c *Collector) reconcile(ctx context.Context) (plan, error) {
 
 	// Deleting images takes long, so it happens outside the lock that SyncTags waits for.
 	for _, name := range p.drop {
-		err = errors.Join(err, c.dropIfUnused(ctx, name))
+		dropErr := c.dropIfUnused(ctx, name)
+		err = errors.Join(err, dropErr)
+		if errors.Is(dropErr, errRecheck) {
+			// The cluster does not answer, so each further image would be blocked in vain. Run tries again.
+			break
+		}
 	}
 	return p, err
 }
@@ -225,12 +231,20 @@ func (c *Collector) applyTags(ctx context.Context, p plan, names []image.Name) e
 	return errors.Join(errs...)
 }
 
+// recheckTimeout bounds the last check before a name is dropped. Every command that needs the image waits meanwhile.
+const recheckTimeout = 3 * time.Second
+
+var errRecheck = errors.New("cannot confirm that the image is unused")
+
 // dropIfUnused removes a name that a plan has found unused, if a new plan agrees: a deploy may have reserved the image since.
 func (c *Collector) dropIfUnused(ctx context.Context, name image.Name) error {
 	dropped, err := c.cfg.Images.Drop(ctx, name, func() (bool, error) {
+		ctx, cancel := context.WithTimeout(ctx, recheckTimeout)
+		defer cancel()
+
 		latest, _, err := c.loadPlan(ctx)
 		if err != nil {
-			return false, err
+			return false, fmt.Errorf("%w: %w", errRecheck, err)
 		}
 
 		unused := slices.ContainsFunc(latest.drop, func(n image.Name) bool { return n.Ref == name.Ref && n.ID == name.ID })
