@@ -28,7 +28,8 @@ const (
 func configurePeers(ctx context.Context, device backend, spec Spec, have *wgtypes.Device, known map[string]record) error {
 	// The news of a key can overtake the packets that the peer has sent before it. Once the new entry exists, WireGuard drops
 	// such data for its source address. And a handshake that arrives late crosses this host's own, so that both fail.
-	if err := drainInbound(ctx, device, have, replacedKeys(spec, have, known)); err != nil {
+	have, err := drainInbound(ctx, device, have, replacedKeys(spec, have, known))
+	if err != nil {
 		return err
 	}
 
@@ -62,18 +63,20 @@ func replacedKeys(spec Spec, have *wgtypes.Device, known map[string]record) []Ke
 	return keys
 }
 
-// drainInbound waits until the entries with the given keys have stopped receiving.
-func drainInbound(ctx context.Context, device backend, have *wgtypes.Device, keys []Key) error {
+// drainInbound waits until the entries with the given keys have stopped receiving. It returns the device's latest state, in which
+// a peer may have a new endpoint.
+func drainInbound(ctx context.Context, device backend, state *wgtypes.Device, keys []Key) (*wgtypes.Device, error) {
 	if len(keys) == 0 {
-		return nil
+		return state, nil
 	}
 
-	before := byKey(have)
 	for range maxInboundChecks {
+		before := byKey(state)
 		wait.Sleep(ctx, inboundQuietTime)
-		state, err := device.Device(ctx)
-		if err != nil {
-			return err
+
+		var err error
+		if state, err = device.Device(ctx); err != nil {
+			return nil, err
 		}
 
 		after := byKey(state)
@@ -81,7 +84,6 @@ func drainInbound(ctx context.Context, device backend, have *wgtypes.Device, key
 		if !slices.ContainsFunc(keys, hasReceived) {
 			break
 		}
-		before = after
 	}
-	return nil
+	return state, nil
 }

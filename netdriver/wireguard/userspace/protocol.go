@@ -104,13 +104,13 @@ func format(change wgtypes.Config) string {
 		if p.PersistentKeepaliveInterval != nil {
 			fmt.Fprintf(&b, "persistent_keepalive_interval=%d\n", *p.PersistentKeepaliveInterval/time.Second)
 		}
-		if p.ReplaceAllowedIPs {
-			b.WriteString("replace_allowed_ips=true\n")
-		}
 		if len(p.AllowedIPs) > 0 {
 			// wireguard-go routes to a new peer as soon as it reads an address, but drops the peer's packets until it has
 			// started the peer, at the end of the peer's section. So the addresses get a second section.
 			fmt.Fprintf(&b, "public_key=%x\n", p.PublicKey[:])
+		}
+		if p.ReplaceAllowedIPs {
+			b.WriteString("replace_allowed_ips=true\n")
 		}
 		for _, n := range p.AllowedIPs {
 			fmt.Fprintf(&b, "allowed_ip=%s\n", &n)
