@@ -80,6 +80,9 @@ func expandPath(pattern, name string) string {
 		return pattern
 	}
 	_, suffix, _ := strings.Cut(rest, "}")
+
+	name = strings.Trim(name, "/") // a shell completes a stack's name as its folder, "shop/"
+
 	// The server splits the path after unescaping it, so a slash in the name would select another route.
 	return prefix + strings.ReplaceAll(name, "/", "%2F") + suffix
 }
