@@ -182,7 +182,7 @@ func (v *View) nextTask(service *object.Service, replica object.Replica) *object
 	next.Endpoint = service.Endpoint
 	next.Desired = swarm.TaskStateRunning
 	for _, task := range v.Tasks {
-		if isTaskOf(task, replica) && task.Wanted() {
+		if isTaskOf(task, service, replica) && task.Wanted() {
 			next.Remote = task.Remote
 		}
 	}

@@ -94,9 +94,15 @@ func (w ReplicaWaiter) waitFor(ctx context.Context, replica object.Replica) {
 
 // newestTask returns nil if the replica has no task to wait for.
 func (w ReplicaWaiter) newestTask(ctx context.Context, replica object.Replica) (*object.Task, error) {
+	services, err := object.Services(ctx, w.Store, false)
+	i := slices.IndexFunc(services, func(service *object.Service) bool { return service.Spec.Name == replica.Service })
+	if err != nil || i < 0 {
+		return nil, err
+	}
+
 	tasks, err := object.Tasks(ctx, w.Store, false)
 	tasks = slices.DeleteFunc(tasks, func(task *object.Task) bool {
-		return !isTaskOf(task, replica) || (w.SkipStopped && !isActive(task))
+		return !isTaskOf(task, services[i], replica) || (w.SkipStopped && !isActive(task))
 	})
 	if err != nil || len(tasks) == 0 {
 		return nil, err

@@ -26,9 +26,16 @@ func TestReplicaWaiter(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			st := memstore.New()
+			service := object.Service{ID: "s", Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "db"}}}
+			slot := 1
+			if isJob := tc.desired == swarm.TaskStateComplete; isJob {
+				service.Spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{}
+				slot = 0 // a job's tasks count from 0, and its replicas from 1
+			}
 			err := store.PutJSON(t.Context(), st, nil, map[string]any{
-				object.KeyTask + "t":   object.Task{ID: "t", Name: "db", Slot: 1, Node: tc.node, Desired: tc.desired},
-				object.KeyStatus + "t": object.Status{Node: tc.node, State: tc.state},
+				object.KeyService + "s": service,
+				object.KeyTask + "t":    object.Task{ID: "t", Name: "db", Slot: slot, Node: tc.node, Desired: tc.desired},
+				object.KeyStatus + "t":  object.Status{Node: tc.node, State: tc.state},
 			})
 			if err != nil {
 				t.Fatal(err)

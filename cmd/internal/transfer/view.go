@@ -11,8 +11,8 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/store"
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -24,7 +24,8 @@ type Cluster interface {
 
 // Nodes describes the cluster's hosts.
 type Nodes interface {
-	NodeList(ctx context.Context, f api.Filters) ([]swarm.Node, error)
+	// ServiceNodes lists the hosts as the scheduler sees them: a host that is leaving the cluster is paused.
+	ServiceNodes(ctx context.Context) ([]swarm.Node, error)
 	NodeInspect(ctx context.Context, ref string) (swarm.Node, error)
 }
 
@@ -84,7 +85,7 @@ func (l *ViewLoader) loadNodes(ctx context.Context, fresh bool) ([]object.Node, 
 	if err != nil {
 		return nil, err
 	}
-	hosts, err := l.Nodes.NodeList(ctx, nil)
+	hosts, err := l.Nodes.ServiceNodes(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -167,14 +168,13 @@ func (v *View) BoundReplicas(nodeID string, names []string) []object.Replica {
 
 // ShouldRun reports whether a replica has a task that runs or is about to.
 func (v *View) ShouldRun(replica object.Replica) bool {
-	return slices.ContainsFunc(v.Tasks, func(task *object.Task) bool { return isTaskOf(task, replica) && isActive(task) })
+	service := v.Services[replica.Service]
+	return slices.ContainsFunc(v.Tasks, func(task *object.Task) bool { return isTaskOf(task, service, replica) && isActive(task) })
 }
 
-func isTaskOf(task *object.Task, replica object.Replica) bool {
-	if replica.Global != "" && task.For != replica.Global {
-		return false
-	}
-	return task.Name == replica.Service && task.Slot == replica.Slot
+// isTaskOf reports whether a task belongs to a replica of service. The service is nil if it has been removed.
+func isTaskOf(task *object.Task, service *object.Service, replica object.Replica) bool {
+	return service != nil && task.Name == replica.Service && volumebinding.ReplicaOf(service, task) == replica
 }
 
 func isActive(task *object.Task) bool { return task.Wanted() && !task.Ended() }

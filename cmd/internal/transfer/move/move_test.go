@@ -110,7 +110,7 @@ func (h host) Send(ctx context.Context, to cluster.NodeID, r rpc.Request) (strea
 	return stream, nil
 }
 
-func (w *world) NodeList(context.Context, api.Filters) ([]swarm.Node, error) {
+func (w *world) ServiceNodes(context.Context) ([]swarm.Node, error) {
 	return []swarm.Node{node("a"), node("b"), node("c")}, nil
 }
 

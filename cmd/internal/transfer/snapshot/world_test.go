@@ -209,7 +209,7 @@ func (w *world) up(id string) bool {
 	return !down
 }
 
-func (w *world) NodeList(ctx context.Context, _ api.Filters) (all []swarm.Node, _ error) {
+func (w *world) ServiceNodes(ctx context.Context) (all []swarm.Node, _ error) {
 	for id := range w.hosts {
 		n, _ := w.NodeInspect(ctx, id)
 		all = append(all, n)
