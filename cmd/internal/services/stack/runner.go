@@ -27,6 +27,9 @@ const (
 // errStackChanged aborts a pass over a rollout, because somebody else has changed the stack since the pass read it.
 var errStackChanged = errors.New("the stack has changed meanwhile")
 
+// errPlanUnreadable ends a rollout, because no retry can bring its plan back.
+var errPlanUnreadable = errors.New("the rollout's plan in the cluster's store is missing or damaged")
+
 // rolloutRunner executes one rollout on the cluster's leader. It applies the steps of the stored plan to the stack's
 // services, and writes their progress to the stack's record.
 //
@@ -88,7 +91,11 @@ func (r *rolloutRunner) reconcile(ctx context.Context) error {
 		return nil
 	}
 	if r.phase != h.Rollout.State {
-		if err := r.loadPhase(ctx, h); err != nil {
+		err := r.loadPhase(ctx, h)
+		if errors.Is(err, errPlanUnreadable) {
+			return r.failWithoutPlan(ctx, h, err)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -141,7 +148,7 @@ func (r *rolloutRunner) loadPhase(ctx context.Context, h *history) error {
 
 	storedPlan, err := object.Unpack[rolloutPlan](pair.Value)
 	if err != nil {
-		return fmt.Errorf("read %s: %w", key, err)
+		return fmt.Errorf("%w: read %s: %w", errPlanUnreadable, key, err)
 	}
 
 	*r = rolloutRunner{
@@ -153,6 +160,28 @@ func (r *rolloutRunner) loadPhase(ctx context.Context, h *history) error {
 		rollout:   newRollout(storedPlan.Steps, storedPlan.EndedTasks),
 		startedAt: time.Now(),
 	}
+	return nil
+}
+
+// failWithoutPlan ends the rollout as failed. The services stay as they are, because the rollback was part of the lost plan.
+func (r *rolloutRunner) failWithoutPlan(ctx context.Context, h *history, cause error) error {
+	if h.Rollout.State == api.ReleaseRollingBack {
+		h.Rollout.UndoError = errPlanUnreadable.Error()
+	} else {
+		h.Rollout.Error = errPlanUnreadable.Error()
+	}
+	h.Rollout.Ready = false
+	_ = r.loadSpecs(ctx, h) // The specs are needed only for pruning. A damaged release must not keep the rollout active.
+	h.setRolloutState(api.ReleaseFailed)
+
+	txn, err := h.saveTxn()
+	if err != nil {
+		return err
+	}
+	if _, err := r.store().Txn(ctx, txn); err != nil {
+		return err
+	}
+	r.Log.Warn("a rollout has failed", "stack", r.stackName, "release", h.Rollout.Release, "err", cause)
 	return nil
 }
 

@@ -33,7 +33,8 @@ type secretOrConfig struct {
 
 // loadState reads the cluster's state for the named stack, except for the secrets and configs.
 func (s *Stacks) loadState(ctx context.Context, name string) (*clusterState, error) {
-	nodes, err := s.Services.Cluster.NodeList(ctx, nil)
+	// Unlike NodeList, ServiceNodes tells a stopped daemon from a dead host. The verdicts on services depend on that.
+	nodes, err := s.Services.Cluster.ServiceNodes(ctx)
 	if err != nil {
 		return nil, err
 	}
