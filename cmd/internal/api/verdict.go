@@ -56,6 +56,8 @@ type Verdict struct {
 	HasSurplus bool `json:",omitempty"`
 	// Removing are the tasks of removed replicas that have not stopped yet.
 	Removing []swarm.Task `json:",omitempty"`
+	// NodesWithoutDaemon holds the IDs of the hosts of Removing that are up without their daemon. GET /nodes shows them as down.
+	NodesWithoutDaemon []string `json:",omitempty"`
 }
 
 // VerdictState is the outcome of a change to a service so far.

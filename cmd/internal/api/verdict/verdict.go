@@ -236,9 +236,17 @@ func (e *evaluation) addDetails(verdict *api.Verdict) {
 		if task.Status.State != swarm.TaskStateStarting && task.Status.State != swarm.TaskStateRunning {
 			continue
 		}
-		if task.DesiredState == swarm.TaskStateRemove {
+
+		nodeState := e.cluster.nodeState(task.NodeID)
+		switch {
+		case task.DesiredState == swarm.TaskStateRemove:
 			verdict.Removing = append(verdict.Removing, task)
-		} else {
+			if nodeState == swarm.NodeStateUnknown && !slices.Contains(verdict.NodesWithoutDaemon, task.NodeID) {
+				verdict.NodesWithoutDaemon = append(verdict.NodesWithoutDaemon, task.NodeID)
+			}
+		case task.DesiredState == swarm.TaskStateShutdown && nodeState == swarm.NodeStateDown:
+			// The task only seems to run, because a dead host cannot report its end.
+		default:
 			keptSlots[task.Slot] = true
 		}
 	}

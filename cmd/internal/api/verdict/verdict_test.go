@@ -152,6 +152,27 @@ func TestScalingDown(t *testing.T) {
 	}
 }
 
+func TestScalingDownOnUnreachableHost(t *testing.T) {
+	p := newPoller(t)
+	p.web.Service.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(0))}
+	p.web.Wanted = 0
+	p.cluster.Nodes = []swarm.Node{{ID: "node1", Status: swarm.NodeStatus{State: swarm.NodeStateDown}}}
+	task := p.addTask(1, swarm.TaskStateRunning)
+	task.NodeID = "node1"
+	task.DesiredState = swarm.TaskStateShutdown
+	if v := p.expect(api.VerdictReady, ""); v.HasSurplus {
+		t.Error("a task on a dead host is waited for")
+	}
+
+	task.DesiredState = swarm.TaskStateRemove
+	for state, want := range map[swarm.NodeState]int{swarm.NodeStateDown: 0, swarm.NodeStateUnknown: 1} {
+		p.cluster.Nodes[0].Status.State = state
+		if v := p.expect(api.VerdictReady, ""); len(v.NodesWithoutDaemon) != want {
+			t.Errorf("%s: %v", state, v.NodesWithoutDaemon)
+		}
+	}
+}
+
 func TestOddHistory(t *testing.T) {
 	p := newPoller(t)
 	p.addTask(1, swarm.TaskStateFailed)

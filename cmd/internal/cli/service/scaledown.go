@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -52,6 +53,10 @@ func (w *watcher) checkScaleDown(ctx context.Context) (done bool, err error) {
 		for _, task := range verdicts[id].Removing {
 			// The request fails for a host that has left the cluster. Its tasks are about to be orphaned, which ends the wait.
 			host, _ := w.NodeInspect(ctx, task.NodeID, client.NodeInspectOptions{})
+			if slices.Contains(verdicts[id].NodesWithoutDaemon, task.NodeID) {
+				// NodeInspect calls this host down, but its containers keep running.
+				host.Node.Status.State = swarm.NodeStateUnknown
+			}
 			w.printOnce(id, describeRemoval(fmt.Sprintf("%s.%d", w.names[id], task.Slot), host.Node))
 			if host.Node.Status.State != swarm.NodeStateDown { // a host that is down cannot report the task's end
 				done = false
