@@ -76,6 +76,9 @@ func advanceReplacement(
 		begun := slices.Contains(record.Begun, service.ID)
 		isPending := false
 		switch {
+		case begun && !mayBeCausedByContent(v):
+			// A rollback would not bring back a replica that lacks a host, and might bring back a revoked password.
+			isPending = verdict.IsUpdating(service.Update)
 		case begun && v.State == api.VerdictFailed && !isRollback:
 			record.State = swarm.UpdateStateRollbackStarted
 			record.Error = describeServiceFailure(service, v)
@@ -113,6 +116,16 @@ func advanceReplacement(
 		record.State = swarm.UpdateStateRollbackPaused
 	}
 	return &record, updated
+}
+
+// mayBeCausedByContent reports whether a verdict shows a fault for which a secret's or config's content may be to blame: the
+// service's update was aborted, or a task has failed other than by exiting with 0.
+func mayBeCausedByContent(v api.Verdict) bool {
+	switch v.Code {
+	case api.VerdictPaused, api.VerdictRolledBack, api.VerdictSuperseded:
+		return true
+	}
+	return v.FailedTask != nil && v.FailedTask.Status.State != swarm.TaskStateComplete
 }
 
 // describeServiceFailure words a failed verdict for the replacement's record.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -233,6 +234,26 @@ func TestReplaceWithFiveCrashingReplicas(t *testing.T) {
 			r.Error(end.Error)
 		}
 	})
+}
+
+func TestReplaceIsNotRolledBackForUnrelatedFaults(t *testing.T) {
+	for _, v := range []api.Verdict{
+		{State: api.VerdictFailed, Code: api.VerdictMissingReplicas},
+		{State: api.VerdictFailed, Code: api.VerdictUnschedulable},
+		{State: api.VerdictFailed, Code: api.VerdictStopped, FailedTask: &swarm.Task{Status: swarm.TaskStatus{State: swarm.TaskStateComplete}}},
+		{State: api.VerdictConverging, Code: api.VerdictBlocked},
+	} {
+		for _, state := range []swarm.UpdateState{swarm.UpdateStateUpdating, swarm.UpdateStateCompleted} {
+			record := object.Replacement{Begun: []string{"web"}}
+			record.State = swarm.UpdateStateUpdating
+			users := []*object.Service{{ID: "web", Spec: web(), Update: &swarm.UpdateStatus{State: state}}}
+
+			next, _ := advanceReplacement(record, users, map[string]api.Verdict{"web": v}, time.Time{})
+			if next.State != state {
+				t.Errorf("%s, and the service's update is %s: the replacement is %s", v.Code, state, next.State)
+			}
+		}
+	}
 }
 
 func TestReplaceWaitsForAnotherUpdate(t *testing.T) {
