@@ -155,6 +155,9 @@ func (r *changeRunner) checkVerdicts(ctx context.Context) error {
 
 	for _, st := range r.steps {
 		st.verdict = verdicts[st.Service.ID]
+		if !r.isAwaited(st) {
+			continue // as in compose, a service that exits after it has started does not keep the others from starting
+		}
 		if err := st.verdictError(); err != nil {
 			if task := st.verdict.FailedTask; task != nil {
 				failure.Report(ctx, r.project.cl, r.project.c.Err, st.Service.Spec.Name, *task)
@@ -163,6 +166,12 @@ func (r *changeRunner) checkVerdicts(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// isAwaited reports whether a step is unfinished, or keeps a dependent from beginning.
+func (r *changeRunner) isAwaited(st *step) bool {
+	isHeldUp := func(dependent *step) bool { return !dependent.begun && r.mustWaitFor(dependent, st) }
+	return !st.done || slices.ContainsFunc(r.steps, isHeldUp)
 }
 
 // verdictError words the step's verdict as the command's error. It returns nil if the command goes on.
@@ -227,6 +236,9 @@ func (r *changeRunner) mustWaitFor(st, other *step) bool {
 	}
 	if r.project.dryRun {
 		return !other.done // nothing starts, so no condition would ever be met
+	}
+	if dependency.Condition != api.ConditionStarted && !other.done {
+		return true // the dependency's new replicas may be ready while its old ones still run
 	}
 	return !other.begun || !verdict.MeetsCondition(other.verdict.Replicas, dependency.Condition)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/servicewatch"
 )
 
 func named(name string, mounts ...mount.Mount) service {
@@ -71,6 +72,41 @@ func TestDependentWaitsForCompletion(t *testing.T) {
 		migrate.verdict.Replicas = api.ReplicaCount{Wanted: 1, Started: 1, Running: 1 - completed, Completed: completed}
 		if due := runner.dueSteps(); len(due) != completed {
 			t.Errorf("%d steps are due with %+v", len(due), migrate.verdict.Replicas)
+		}
+	}
+}
+
+func TestDependentWaitsForOldReplicasToStop(t *testing.T) {
+	db := &step{service: named("db"), begun: true}
+	db.verdict.Replicas = api.ReplicaCount{Wanted: 1, Started: 1, Running: 1}
+	runner := changeRunner{
+		project: &project{global: &global{}}, steps: []*step{db, {service: named("web")}},
+		order: graph{"shop_web": {{Service: "shop_db", Condition: api.ConditionHealthy}}},
+	}
+	if len(runner.dueSteps()) > 0 {
+		t.Error("web begins before db is done")
+	}
+}
+
+func TestLateFailureMattersOnlyToWaitingDependents(t *testing.T) {
+	daemon := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `{"Verdicts": {"seed": {"State": "failed", "Code": "stopped", "Replicas": {"Wanted": 1, "Started": 1}}}}`)
+	}))
+	defer daemon.Close()
+	cl, err := client.New(client.WithHost("tcp://" + daemon.Listener.Addr().String()))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for condition, wantErr := range map[api.Condition]bool{api.ConditionStarted: false, api.ConditionCompleted: true} {
+		runner := changeRunner{
+			project: &project{global: &global{}},
+			poller:  servicewatch.NewPoller(cl, clusterapi.New(cl)),
+			steps:   []*step{{service: named("seed"), begun: true, done: true}, {service: named("web")}},
+			order:   graph{"shop_web": {{Service: "shop_seed", Condition: condition}}},
+		}
+		if err := runner.checkVerdicts(t.Context()); (err != nil) != wantErr {
+			t.Errorf("%s: %v", condition, err)
 		}
 	}
 }
