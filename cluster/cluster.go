@@ -126,7 +126,7 @@ func (c *Cluster) Start(h Handlers) {
 func (c *Cluster) startComponents() error {
 	// Members count as down until they are heard, except the members whose saved endpoint records are back in effect.
 	expectedMembers := c.Endpoints.Resume()
-	c.Peers.Liveness.GiveUp(expectedMembers...)
+	c.Peers.Liveness.MarkAbsentDown(expectedMembers...)
 	c.ops.Go(c.Peers.Liveness.Run)
 
 	changedAddresses := c.addresses.ScanInterfaces()
@@ -204,7 +204,7 @@ func (c *Cluster) applyStanding(ctx context.Context, id NodeID, update func(*sta
 	if c.local.State().Standing != machine.Host {
 		// With its port and its store closed, a clone neither votes nor writes nor announces.
 		c.Peers.StopSession()
-		c.Peers.Liveness.GiveUp()
+		c.Peers.Liveness.MarkAbsentDown()
 		return errors.Join(saveErr, c.LocalStore.CloseBackend())
 	}
 

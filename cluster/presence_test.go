@@ -207,7 +207,7 @@ func TestFasterThanTheSession(t *testing.T) {
 
 		s := b.Peers.SetSession(nil)
 
-		b.Peers.Liveness.GiveUp()
+		b.Peers.Liveness.MarkAbsentDown()
 		b.Peers.Liveness.Answered(a.id())
 
 		// Wait until the event is handled. One signal may be buffered, and another may come from a batch in progress.

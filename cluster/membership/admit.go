@@ -35,12 +35,12 @@ type Admitter struct {
 	keyring     *keyring.Ring
 	authority   *trust.Manager
 	ledger      *takeover.Ledger // lists the hosts that have been missing since a recovery
-	readmission *readmit.Desk    // decides whether a former member may come back
+	readmission *readmit.Server  // decides whether a former member may come back
 }
 
 // NewAdmitter returns an Admitter.
-func NewAdmitter(env *core.Env, ring *keyring.Ring, authority *trust.Manager, ledger *takeover.Ledger, desk *readmit.Desk) *Admitter {
-	return &Admitter{env: env, keyring: ring, authority: authority, ledger: ledger, readmission: desk}
+func NewAdmitter(env *core.Env, ring *keyring.Ring, authority *trust.Manager, ledger *takeover.Ledger, server *readmit.Server) *Admitter {
+	return &Admitter{env: env, keyring: ring, authority: authority, ledger: ledger, readmission: server}
 }
 
 // JoinHandlers returns the calls for hosts that present a join token.
@@ -173,7 +173,7 @@ func checkWorkerRecord(record node.Node, source netip.Addr, nodes map[node.ID]no
 
 // isKeyInUse reports whether the joining host's key, from which its ID is derived, collides with a member's.
 func (a *Admitter) isKeyInUse(ctx context.Context, record node.Node) bool {
-	return a.env.Peers.IsCopy(record.ID, record.Addr) || // a member with this ID is up at another address
+	return a.env.Peers.IsClone(record.ID, record.Addr) || // a member with this ID is up at another address
 		a.env.Peers.IsLinked(ctx, record.ID) || // a member with this ID is connected from behind NAT
 		encryption.NumberTaken(record.ID, a.env.Local.Known()) // another ID has the same number in the WireGuard tunnel
 }

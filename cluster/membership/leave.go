@@ -35,7 +35,7 @@ func (m *Membership) Leave(ctx context.Context, force bool) error {
 	}
 	if !force && !state.Leaving {
 		// Hosts behind NAT may need this host to relay their traffic.
-		if err := m.env.Peers.CheckSpare(state.Self.ID); err != nil {
+		if err := m.env.Peers.CheckNotNeededAsRelay(state.Self.ID); err != nil {
 			return fmt.Errorf("leave cluster: %w; to leave anyway, use --force", err)
 		}
 	}

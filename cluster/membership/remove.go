@@ -96,7 +96,7 @@ func (m *Membership) checkRemovable(target node.Member, members []node.Member, f
 
 func (m *Membership) checkLiveNodeRemovable(target node.Member, members []node.Member, force bool) error {
 	// Hosts behind NAT may need the target to relay their traffic.
-	if relayErr := m.env.Peers.CheckSpare(target.ID); relayErr != nil {
+	if relayErr := m.env.Peers.CheckNotNeededAsRelay(target.ID); relayErr != nil {
 		if !m.env.Peers.VotersMeetWithout(target.ID, members) {
 			// Refuse even with force: there would be no quorum to replace the credentials that the target knows.
 			return fmt.Errorf("%w; --force does not help, since the voters would lose each other too: "+

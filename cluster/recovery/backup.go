@@ -149,7 +149,7 @@ func (r *Recovery) installBackup(ctx context.Context, saved backup.Backup, self 
 		return err
 	}
 
-	r.env.Peers.Liveness.GiveUp() // the other members count as down until they are heard
+	r.env.Peers.Liveness.MarkAbsentDown() // the other members count as down until they are heard
 	return nil
 }
 

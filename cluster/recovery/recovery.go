@@ -43,6 +43,6 @@ func (r *Recovery) closePort() []node.Node {
 	liveMembers := r.env.Peers.Live()
 	r.env.Peers.StopSession()
 	// Containers' traffic to the live members goes on during the change. The remaining members count as down.
-	r.env.Peers.Liveness.GiveUp(liveMembers...)
+	r.env.Peers.Liveness.MarkAbsentDown(liveMembers...)
 	return liveMembers
 }

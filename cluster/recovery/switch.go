@@ -60,7 +60,7 @@ func (r *Recovery) replaceStore(ctx context.Context, reply membership.AdmitReply
 	if err == nil {
 		err = r.env.Config.RunStep("rejoin-adopt", func() error { return r.saveNewEpoch(reply) })
 		// The new node table may have more members. They count as down until they are heard.
-		r.env.Peers.Liveness.GiveUp(liveMembers...)
+		r.env.Peers.Liveness.MarkAbsentDown(liveMembers...)
 	}
 	if err != nil {
 		// This host stays in its epoch and keeps its store, so take that epoch's objects out of the stash again.

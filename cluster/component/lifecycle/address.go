@@ -132,7 +132,7 @@ func (w *AddressWatcher) tryMove(ctx context.Context, replacements map[netip.Add
 func (w *AddressWatcher) Move(setAddresses func(*statedir.State)) {
 	w.port.LeaveGossip()
 	w.env.Peers.StopSession()
-	w.env.Peers.Liveness.GiveUp() // the members count as down until they are heard again
+	w.env.Peers.Liveness.MarkAbsentDown() // the members count as down until they are heard again
 
 	oldAddr := w.env.Local.Self().Addr
 	err := w.env.Local.Update(setAddresses)

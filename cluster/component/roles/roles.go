@@ -108,7 +108,7 @@ func (c *Changer) Check(id node.ID, role node.Role) error {
 	}
 	if role == node.Worker {
 		// Only managers relay traffic between hosts behind NAT, and such hosts may depend on this node.
-		return c.env.Peers.CheckSpare(id)
+		return c.env.Peers.CheckNotNeededAsRelay(id)
 	}
 	return nil
 }
@@ -203,7 +203,7 @@ func (c *Changer) checkRemainingManagers(target node.Node) error {
 	if !slices.ContainsFunc(otherManagers(c.env.Local.Known(), target.ID), isUp) {
 		return refuse("%s is the only manager that is up: start or promote another one first", target.Name)
 	}
-	return c.env.Peers.CheckSpare(target.ID)
+	return c.env.Peers.CheckNotNeededAsRelay(target.ID)
 }
 
 // notifyNode sends a node the table with its new role, and waits until the node has applied the role.

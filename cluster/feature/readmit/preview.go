@@ -39,30 +39,30 @@ type Preview struct {
 }
 
 // ServePreview handles CallPreview.
-func (d *Desk) ServePreview(ctx context.Context, q Question) (Preview, error) {
+func (srv *Server) ServePreview(ctx context.Context, q Question) (Preview, error) {
 	id := rpc.Peer(ctx)
-	if err := d.checkMember(ctx, id, q.Request); err != nil {
+	if err := srv.checkMember(ctx, id, q.Request); err != nil {
 		return Preview{}, err
 	}
-	return d.preview(ctx, d.cfg.Local.IsWorker(id), q)
+	return srv.preview(ctx, srv.cfg.Local.IsWorker(id), q)
 }
 
 // ServePreviewByToken handles CallPreviewByToken.
-func (d *Desk) ServePreviewByToken(ctx context.Context, q Question) (Preview, error) {
-	role, err := d.cfg.Authority.CheckToken(ctx, q.Secret)
+func (srv *Server) ServePreviewByToken(ctx context.Context, q Question) (Preview, error) {
+	role, err := srv.cfg.Authority.CheckToken(ctx, q.Secret)
 	if err == nil {
-		err = d.CheckToken(ctx, q.Node, role, q.Request)
+		err = srv.CheckToken(ctx, q.Node, role, q.Request)
 	}
 	if err != nil {
 		return Preview{}, err
 	}
-	return d.preview(ctx, role == node.Worker, q)
+	return srv.preview(ctx, role == node.Worker, q)
 }
 
-func (d *Desk) preview(ctx context.Context, worker bool, q Question) (p Preview, err error) {
-	p = Preview{Manager: d.cfg.Local.Self().Name, Worker: worker, Merges: !worker && q.Fence.Epoch != d.cfg.Local.State().Epoch}
-	if d.cfg.Lacking != nil {
-		p.Lacking, err = d.cfg.Lacking(ctx, d.cfg.Store, q.Work)
+func (srv *Server) preview(ctx context.Context, worker bool, q Question) (p Preview, err error) {
+	p = Preview{Manager: srv.cfg.Local.Self().Name, Worker: worker, Merges: !worker && q.Fence.Epoch != srv.cfg.Local.State().Epoch}
+	if srv.cfg.Lacking != nil {
+		p.Lacking, err = srv.cfg.Lacking(ctx, srv.cfg.Store, q.Work)
 	}
 	return p, err
 }

@@ -28,7 +28,7 @@ type Request struct {
 	Signing   []byte      `json:"request,omitempty"`   // certificate request, PKCS #10; protocol 3 sends none
 }
 
-// Config is what a Desk is built from.
+// Config is what a Server is built from.
 type Config struct {
 	Log       *slog.Logger
 	Local     *local.Host
@@ -44,39 +44,39 @@ type Config struct {
 	Lacking func(context.Context, store.Store, Work) (Work, error)
 }
 
-// Desk serves the hosts that come back. Any manager's can, as long as there is a leader.
-type Desk struct{ cfg Config }
+// Server serves the hosts that come back. Any manager's can, as long as there is a leader.
+type Server struct{ cfg Config }
 
-// New returns a Desk.
-func New(cfg Config) *Desk { return &Desk{cfg} }
+// New returns a Server.
+func New(cfg Config) *Server { return &Server{cfg} }
 
 // Member readmits a member that has shown its key. It returns its new credentials, if it has asked for some.
-func (d *Desk) Member(ctx context.Context, id node.ID, r Request) (cred trust.RenewReply, err error) {
-	if err := d.checkMember(ctx, id, r); err != nil {
+func (srv *Server) Member(ctx context.Context, id node.ID, r Request) (cred trust.RenewReply, err error) {
+	if err := srv.checkMember(ctx, id, r); err != nil {
 		return cred, err
 	}
 
 	if r.Signing != nil { // of any generation: those of two epochs cannot be compared
-		if cred, err = d.cfg.Authority.ServeRenew(ctx, trust.RenewRequest{Request: r.Signing, Due: true}); err != nil {
+		if cred, err = srv.cfg.Authority.ServeRenew(ctx, trust.RenewRequest{Request: r.Signing, Due: true}); err != nil {
 			return cred, err
 		}
 	}
 
-	if d.cfg.Local.IsWorker(id) {
-		return cred, d.recorded(id, d.cfg.Ledger.ReadmitWorker(ctx, id))
+	if srv.cfg.Local.IsWorker(id) {
+		return cred, srv.recorded(id, srv.cfg.Ledger.ReadmitWorker(ctx, id))
 	}
-	return cred, d.supersede(ctx, id, append(r.Fence.Past, r.Fence.Epoch))
+	return cred, srv.supersede(ctx, id, append(r.Fence.Past, r.Fence.Epoch))
 }
 
-func (d *Desk) checkMember(ctx context.Context, id node.ID, r Request) error {
-	if err := d.checkSelf(); err != nil {
+func (srv *Server) checkMember(ctx context.Context, id node.ID, r Request) error {
+	if err := srv.checkSelf(); err != nil {
 		return err
 	}
-	if err := d.cfg.Accepted(id); err != nil {
+	if err := srv.cfg.Accepted(id); err != nil {
 		return err
 	}
 
-	own, worker := d.cfg.Local.State().Fence(), d.cfg.Local.IsWorker(id)
+	own, worker := srv.cfg.Local.State().Fence(), srv.cfg.Local.IsWorker(id)
 	switch how := own.Compare(r.Fence); {
 	case how == fence.Behind:
 	case how == fence.Split, how == fence.Ahead && worker:
@@ -88,20 +88,20 @@ func (d *Desk) checkMember(ctx context.Context, id node.ID, r Request) error {
 	}
 
 	if worker && r.Discard {
-		return d.checkEncryption(ctx, r)
+		return srv.checkEncryption(ctx, r)
 	}
 	return nil
 }
 
 // CheckToken returns an error unless a host may come back with a token for that role.
-func (d *Desk) CheckToken(ctx context.Context, id node.ID, role node.Role, r Request) error {
-	if err := d.checkSelf(); err != nil {
+func (srv *Server) CheckToken(ctx context.Context, id node.ID, role node.Role, r Request) error {
+	if err := srv.checkSelf(); err != nil {
 		return err
 	}
 
-	self := d.cfg.Local.Self().Name
-	was, member := d.cfg.Local.Node(id)
-	switch how := d.cfg.Local.State().Fence().Compare(r.Fence); {
+	self := srv.cfg.Local.Self().Name
+	was, member := srv.cfg.Local.Node(id)
+	switch how := srv.cfg.Local.State().Fence().Compare(r.Fence); {
 	case how == fence.Foreign:
 		return fmt.Errorf("%s is of another cluster than this host: to move there, run `minictl cluster leave` and `minictl cluster join`: %w",
 			self, errdefs.ErrFailedPrecondition)
@@ -115,26 +115,26 @@ func (d *Desk) CheckToken(ctx context.Context, id node.ID, role node.Role, r Req
 		return fmt.Errorf("%s is a manager of this very partition. If it cannot find the others, run `minictl node rm %[1]s` on %s first: %w",
 			was.Name, self, errdefs.ErrFailedPrecondition)
 	case role == node.Worker:
-		return d.checkEncryption(ctx, r)
+		return srv.checkEncryption(ctx, r)
 	}
 	return nil
 }
 
 // Admitted records the return of a host that has passed CheckToken and is registered.
-func (d *Desk) Admitted(ctx context.Context, n node.Node, r Request) error {
-	how := d.cfg.Local.State().Fence().Compare(r.Fence)
+func (srv *Server) Admitted(ctx context.Context, n node.Node, r Request) error {
+	how := srv.cfg.Local.State().Fence().Compare(r.Fence)
 	if how != fence.Behind && how != fence.Split {
 		return nil
 	}
 
 	if n.IsWorker() { // its word on epochs counts for nothing
-		return d.supersede(ctx, n.ID, nil)
+		return srv.supersede(ctx, n.ID, nil)
 	}
-	return d.supersede(ctx, n.ID, append(r.Fence.Past, r.Fence.Epoch))
+	return srv.supersede(ctx, n.ID, append(r.Fence.Past, r.Fence.Epoch))
 }
 
-func (d *Desk) checkSelf() error {
-	switch st := d.cfg.Local.State(); {
+func (srv *Server) checkSelf() error {
+	switch st := srv.cfg.Local.State(); {
 	case st.Feed || st.Self.IsWorker():
 		return fmt.Errorf("%s is a worker, and lets no host rejoin: name a manager: %w", st.Self.Name, errdefs.ErrFailedPrecondition)
 	case st.Unrecorded:
@@ -144,32 +144,32 @@ func (d *Desk) checkSelf() error {
 }
 
 // checkEncryption keeps out a worker whose containers would reach nobody. A manager that encrypts switches the cluster instead.
-func (d *Desk) checkEncryption(ctx context.Context, r Request) error {
+func (srv *Server) checkEncryption(ctx context.Context, r Request) error {
 	if !r.Encrypted {
 		return nil
 	}
 
-	if begun, err := encryption.Begun(ctx, d.cfg.Store, d.cfg.Local.Known()); err != nil || begun {
+	if begun, err := encryption.Begun(ctx, srv.cfg.Store, srv.cfg.Local.Known()); err != nil || begun {
 		return err
 	}
 	return fmt.Errorf("this host encrypts its containers' packets, and the cluster's state is from before that: "+
-		"run `minictl cluster update --encrypt --detach` on %s first: %w", d.cfg.Local.Self().Name, errdefs.ErrFailedPrecondition)
+		"run `minictl cluster update --encrypt --detach` on %s first: %w", srv.cfg.Local.Self().Name, errdefs.ErrFailedPrecondition)
 }
 
 // supersede records a host's return, after which those still in the epochs that it has left follow by themselves.
-func (d *Desk) supersede(ctx context.Context, id node.ID, left []string) error {
-	past, err := d.cfg.Ledger.Readmit(ctx, id, left)
+func (srv *Server) supersede(ctx context.Context, id node.ID, left []string) error {
+	past, err := srv.cfg.Ledger.Readmit(ctx, id, left)
 	if err == nil {
-		d.cfg.AddPast(past)
+		srv.cfg.AddPast(past)
 	}
-	return d.recorded(id, err)
+	return srv.recorded(id, err)
 }
 
-func (d *Desk) recorded(id node.ID, err error) error {
+func (srv *Server) recorded(id node.ID, err error) error {
 	if err != nil {
-		return fmt.Errorf("let node %s join again: %w", d.cfg.Local.NameOf(id), err)
+		return fmt.Errorf("let node %s join again: %w", srv.cfg.Local.NameOf(id), err)
 	}
 
-	d.cfg.Log.Info("readmitted a member from an earlier epoch", "node", id, "name", d.cfg.Local.NameOf(id))
+	srv.cfg.Log.Info("readmitted a member from an earlier epoch", "node", id, "name", srv.cfg.Local.NameOf(id))
 	return nil
 }

@@ -201,9 +201,9 @@ func (m *Monitor) Answered(id node.ID) {
 	}
 }
 
-// GiveUp takes the members that are not alive for down, except those that are expected. It is for a host that has been away, and
+// MarkAbsentDown takes the members that are not alive for down, except those that are expected. It is for a host that has been away, and
 // cannot know whether they have rebooted.
-func (m *Monitor) GiveUp(expected ...node.Node) {
+func (m *Monitor) MarkAbsentDown(expected ...node.Node) {
 	m.Refresh()
 
 	m.mu.Lock()

@@ -30,8 +30,8 @@ func (ps *Peers) dialsOut(id node.ID) bool {
 	return n.DialOut
 }
 
-// CheckSpare returns an error if members that only dial out would lose each other without a member as their relay.
-func (ps *Peers) CheckSpare(id node.ID) error {
+// CheckNotNeededAsRelay returns an error if members that only dial out would lose each other without a member as their relay.
+func (ps *Peers) CheckNotNeededAsRelay(id node.ID) error {
 	var members []node.Member
 	for _, n := range ps.local.Known() {
 		members = append(members, node.Member{Node: n, State: ps.StateOf(n.ID)})

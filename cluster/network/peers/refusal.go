@@ -66,9 +66,9 @@ func (ps *Peers) Refused() string {
 	return strings.ReplaceAll(reason, "` on it", "` here")
 }
 
-// IsCopy reports whether the host at addr has the key of a member that is up elsewhere. Gossip says where it is up,
+// IsClone reports whether the host at addr has the key of a member that is up elsewhere. Gossip says where it is up,
 // and any member can gossip, so the host at the recorded address is never the copy.
-func (ps *Peers) IsCopy(id node.ID, addr netip.AddrPort) bool {
+func (ps *Peers) IsClone(id node.ID, addr netip.AddrPort) bool {
 	s := ps.Session()
 	if s == nil {
 		return false

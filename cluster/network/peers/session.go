@@ -179,7 +179,7 @@ func (d directory) Authorize(ctx context.Context, id string, addr netip.AddrPort
 	if d.peers.dialsOut(node.ID(id)) && node.ID(id) != d.peers.local.Self().ID {
 		return nil // its address proves nothing; see detour.CheckRun
 	}
-	if addr.IsValid() && d.peers.IsCopy(node.ID(id), addr) {
+	if addr.IsValid() && d.peers.IsClone(node.ID(id), addr) {
 		return d.peers.errCopy(node.ID(id))
 	}
 	return nil

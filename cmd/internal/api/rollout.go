@@ -67,11 +67,11 @@ func Refused(stack string, refusals []string) string {
 
 // PlanStep is what a rollout does with one service.
 type PlanStep struct {
-	Service string
-	Action  Action
-	Image   string
-	Why     []string `json:",omitempty"`
-	Renews  bool     `json:",omitempty"` // the replicas are replaced, and not only more or fewer
+	Service          string
+	Action           Action
+	Image            string
+	Why              []string `json:",omitempty"`
+	ReplacesReplicas bool     `json:"Renews,omitempty"` // the replicas are replaced, and not only more or fewer
 }
 
 // Action is the verb of a PlanStep.

@@ -48,8 +48,8 @@ type ReplicaCount struct {
 	Restarts map[string]string
 }
 
-// Whole reports whether every replica serves or has done its work.
-func (c ReplicaCount) Whole() bool { return c.Running+c.Completed >= c.Wanted }
+// HasAllReplicas reports whether every replica serves or has done its work.
+func (c ReplicaCount) HasAllReplicas() bool { return c.Running+c.Completed >= c.Wanted }
 
 // BindRequest is the body of POST /services/{id}/bind.
 type BindRequest struct {

@@ -43,9 +43,9 @@ type StackSite struct {
 	// if relative mounts are its files.
 	Home   string `json:",omitempty"`
 	Folder string `json:",omitempty"`
-	// WritesHome is set if a service writes to a path of Home. The cluster knows nothing else of that data,
+	// WritesHostPaths is set if a service writes to a path of Home. The cluster knows nothing else of that data,
 	// so the site outlasts the stack.
-	WritesHome bool `json:",omitempty"`
+	WritesHostPaths bool `json:"WritesHome,omitempty"`
 	// Source is the project's folder on the machine that deployed it, as MACHINE:PATH.
 	Source string `json:",omitempty"`
 }

@@ -14,18 +14,18 @@ type StackData struct {
 	SwitchStorage  bool `json:",omitempty"`
 	RenewAnonymous bool `json:",omitempty"`
 
-	// Namesake is set if the stack's Source is another project, whose folder merely has the same name.
-	Namesake bool `json:",omitempty"`
-	// Unkept are the paths, by service, where the running replicas have a volume that is removed together with them.
-	Unkept map[string][]string `json:",omitempty"`
+	// IsOtherProject is set if the stack's Source is another project, whose folder merely has the same name.
+	IsOtherProject bool `json:"Namesake,omitempty"`
+	// EphemeralVolumePaths are the paths, by service, where the running replicas have a volume that is removed together with them.
+	EphemeralVolumePaths map[string][]string `json:"Unkept,omitempty"`
 	// Replaced are the directories of hosts, by service, that were replaced after the running replicas had mounted them for writing.
 	Replaced map[string][]string `json:",omitempty"`
-	// Unsure names the services whose image is not available, so that its volumes are not known.
-	Unsure []string `json:",omitempty"`
+	// UnknownImageServices names the services whose image is not available, so that its volumes are not known.
+	UnknownImageServices []string `json:"Unsure,omitempty"`
 	// Seeds has the host of each volume that the client is going to fill.
 	Seeds map[string]string `json:",omitempty"`
-	// Files are the paths, by service, that get a single file of the project rather than a directory.
-	Files map[string][]string `json:",omitempty"`
+	// SingleFileMounts are the paths, by service, that get a single file of the project rather than a directory.
+	SingleFileMounts map[string][]string `json:"Files,omitempty"`
 	// Remains has what docker compose has left, by host.
 	Remains map[string]Remains `json:",omitempty"`
 }
@@ -64,9 +64,9 @@ const (
 	LabelComposeNumber = "com.docker.compose.container-number"
 )
 
-// Composed describes a container, and reports whether docker compose up has made it for project. The description keeps
+// ParseComposeContainer describes a container, and reports whether docker compose up has made it for project. The description keeps
 // only the anonymous volumes.
-func Composed(project, name string, labels map[string]string, volumes []AnonymousVolume) (ComposeContainer, bool) {
+func ParseComposeContainer(project, name string, labels map[string]string, volumes []AnonymousVolume) (ComposeContainer, bool) {
 	number, _ := strconv.Atoi(labels[LabelComposeNumber])
 	c := ComposeContainer{Name: strings.TrimPrefix(name, "/"), Service: labels[LabelComposeService], Number: max(number, 1)}
 	for _, v := range volumes {
@@ -92,20 +92,20 @@ func ImportCommand(from AnonymousVolume, into string) string {
 	return "tar -c --sparse --xattrs --xattrs-include='*' --numeric-owner -C " + from.Dir + " . | minictl volume import " + into
 }
 
-// PerSlot ends the name that deploy gives to an anonymous volume. Each replica has its own, also the only one: scaling must not
+// AnonymousVolumeSuffix ends the name that deploy gives to an anonymous volume. Each replica has its own, also the only one: scaling must not
 // rename its data.
-const PerSlot = ".{{.Task.Slot}}"
+const AnonymousVolumeSuffix = ".{{.Task.Slot}}"
 
-// AnonymousOf reports whether a volume has a name that deploy gives to the anonymous volumes of a service.
-func AnonymousOf(service, volume string) bool {
+// IsAnonymousVolumeOf reports whether a volume has a name that deploy gives to the anonymous volumes of a service.
+func IsAnonymousVolumeOf(service, volume string) bool {
 	return strings.HasPrefix(volume, service+"_") && anonymousEnd.MatchString(volume)
 }
 
 // anonymousEnd matches the hash of a path, the mark of a renewal, and a slot or a host's ID.
 var anonymousEnd = regexp.MustCompile(`[_-][0-9a-f]{6}(\.\w+){1,2}$`)
 
-// Lenders returns the services whose volumes a service mounts through volumes_from.
-func Lenders(spec swarm.ServiceSpec) (names []string) {
+// VolumesFromServices returns the services whose volumes a service mounts through volumes_from.
+func VolumesFromServices(spec swarm.ServiceSpec) (names []string) {
 	run, _ := RunOptionsOf(spec.TaskTemplate) // invalid ones mean nothing
 	for _, from := range run.HostConfig.VolumesFrom {
 		if rest, ok := strings.CutPrefix(from, "service:"); ok {

@@ -24,10 +24,10 @@ import (
 func (d *daemon) serve(ctx context.Context) error {
 	h, o := d.host, d.newOverview()
 	d.survey.SetStatus(o)
-	keeper := control.NewPartitionMerger(d.services, append(kinds.Base(), storedKinds(d.services, d.stacks)...), d.cluster.Partitions)
+	partitionMerger := control.NewPartitionMerger(d.services, append(kinds.Base(), storedKinds(d.services, d.stacks)...), d.cluster.Partitions)
 	webPage := webui.New(d.page(o))
 
-	handler := d.newAPI(o, webPage, keeper)
+	handler := d.newAPI(o, webPage, partitionMerger)
 
 	web := d.serveWeb(webPage)
 	if web != nil {
@@ -98,7 +98,7 @@ func (d *daemon) serve(ctx context.Context) error {
 		return nil
 	})
 
-	g.Go(func() error { return keeper.Run(gctx) })
+	g.Go(func() error { return partitionMerger.Run(gctx) })
 	g.Go(func() error { d.dropped.Run(gctx, d.cluster.LocalStore.Store(), d.cluster.View.Epoch); return nil })
 	g.Go(func() error { return d.mover.Run(gctx) })
 	g.Go(func() error { return d.snapshotHost.CollectGarbage(gctx) })
@@ -121,9 +121,9 @@ func (d *daemon) serve(ctx context.Context) error {
 	return errors.Join(err, removePidfile(d.cfg.Pidfile))
 }
 
-func (d *daemon) newAPI(o *overview.Overview, webPage http.Handler, keeper *control.PartitionMerger) http.Handler {
+func (d *daemon) newAPI(o *overview.Overview, webPage http.Handler, partitionMerger *control.PartitionMerger) http.Handler {
 	backends := apiOf(d.host, d.survey, d.proxy, d.log)
-	backends.Page, backends.Overview, backends.Cluster = webPage, o, clusterAPI{d.host.Members, keeper}
+	backends.Page, backends.Overview, backends.Cluster = webPage, o, clusterAPI{d.host.Members, partitionMerger}
 	backends.Image, backends.Registry, backends.Build, backends.Volume = d.images, d.images, d.images, d.volumes
 	if d.builder != nil {
 		backends.Builder = d.builder

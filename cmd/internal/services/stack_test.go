@@ -209,7 +209,7 @@ func TestStackGoesBackToItsSite(t *testing.T) {
 	t.Parallel()
 	simulateApplication(t, func(t *testing.T, a *application) {
 		good, moved := appRelease("1"), appRelease("2-unmigrated")
-		good.StackSite = api.StackSite{Home: "host1", Folder: "/srv/app", WritesHome: true}
+		good.StackSite = api.StackSite{Home: "host1", Folder: "/srv/app", WritesHostPaths: true}
 		moved.StackSite = api.StackSite{Home: "host2", Folder: "/opt/app"}
 
 		a.ends(a.submit(api.StackDeploy{Spec: good}), api.ReleaseDeployed, "1")

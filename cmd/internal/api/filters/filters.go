@@ -91,8 +91,8 @@ func (f Set) Bool(key string) (*bool, error) {
 	return out, nil
 }
 
-// Truth is like Bool, but returns otherwise if key is absent.
-func (f Set) Truth(key string, otherwise bool) (bool, error) {
+// BoolOr is like Bool, but returns otherwise if key is absent.
+func (f Set) BoolOr(key string, otherwise bool) (bool, error) {
 	v, err := f.Bool(key)
 	if v == nil {
 		return otherwise, err

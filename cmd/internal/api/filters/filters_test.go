@@ -43,12 +43,12 @@ func TestWhatFits(t *testing.T) {
 
 func TestBool(t *testing.T) {
 	for v, want := range map[string]bool{"1": true, "true": true, "0": false, "false": false} {
-		if got, err := (Set{"key": {v: true}}).Truth("key", !want); err != nil || got != want {
+		if got, err := (Set{"key": {v: true}}).BoolOr("key", !want); err != nil || got != want {
 			t.Errorf("%s: %v, %v", v, got, err)
 		}
 	}
 
-	if got, err := (Set{}).Truth("key", true); err != nil || !got {
+	if got, err := (Set{}).BoolOr("key", true); err != nil || !got {
 		t.Errorf("not asked for: %v, %v", got, err)
 	}
 

@@ -132,9 +132,9 @@ func Conflicts(spec swarm.ServiceSpec, others []swarm.ServiceSpec) (out []Confli
 	return out
 }
 
-// Yield returns the routes that a service keeps if its conflicts with another service are resolved in favour of that
+// RoutesKept returns the routes that a service keeps if its conflicts with another service are resolved in favour of that
 // service. A kept route that shares a host name with the other service takes over that service's certificate.
-func Yield(spec, to swarm.ServiceSpec) (kept []api.Route) {
+func RoutesKept(spec, to swarm.ServiceSpec) (kept []api.Route) {
 	if EdgePort(to, swarm.PortConfigPublishModeIngress) != 0 {
 		return nil
 	}
@@ -155,10 +155,10 @@ func Yield(spec, to swarm.ServiceSpec) (kept []api.Route) {
 	return kept
 }
 
-// StandsIn reports whether a service can go on serving the routes that it would yield to another, while the other
+// CanServeDuringHandover reports whether a service can go on serving the routes that it would yield to another, while the other
 // service has those routes too.
-func StandsIn(spec, to swarm.ServiceSpec) bool {
-	kept := Yield(spec, to)
+func CanServeDuringHandover(spec, to swarm.ServiceSpec) bool {
+	kept := RoutesKept(spec, to)
 	theirs := routeTable{}.add(to)
 	for _, r := range Of(spec) {
 		isEquivalent := func(entry serviceRoute) bool {

@@ -36,7 +36,7 @@ func TestConflictsAndTheWayOut(t *testing.T) {
 			t.Errorf("%s beside %s: %v", c.now, c.old, got)
 		}
 
-		kept := Yield(old, now)
+		kept := RoutesKept(old, now)
 		if api.RoutesLabel(kept) != c.kept || Conflicts(now, []swarm.ServiceSpec{With(old, kept)}) != nil {
 			t.Errorf("%s keeps %v beside %s", c.old, kept, c.now)
 		}
@@ -63,8 +63,8 @@ func TestPortsBesideRoutes(t *testing.T) {
 				t.Errorf("%+v: %v", port, got)
 			}
 		}
-		if (Yield(web, caddy) == nil) != refused {
-			t.Errorf("%+v leaves %v", port, Yield(web, caddy))
+		if (RoutesKept(web, caddy) == nil) != refused {
+			t.Errorf("%+v leaves %v", port, RoutesKept(web, caddy))
 		}
 	}
 }

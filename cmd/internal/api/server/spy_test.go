@@ -338,8 +338,8 @@ func (s *spyBackend) Events(ctx context.Context, since, until string, f api.Filt
 	return nil, nil
 }
 
-func (s *spyBackend) Judge(ctx context.Context) (string, []api.Finding) {
-	s.record(ctx, "Judge")
+func (s *spyBackend) Health(ctx context.Context) (string, []api.Finding) {
+	s.record(ctx, "Health")
 	return "", nil
 }
 

@@ -49,7 +49,7 @@ func TestWebPage(t *testing.T) {
 
 type fakeOverview struct{}
 
-func (fakeOverview) Judge(context.Context) (string, []api.Finding) {
+func (fakeOverview) Health(context.Context) (string, []api.Finding) {
 	return "1 of 2 hosts down", []api.Finding{{Severity: api.SeverityError, Cause: "Host h2 is down."}}
 }
 

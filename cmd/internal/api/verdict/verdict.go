@@ -117,7 +117,7 @@ type evaluation struct {
 // decide is the rule. The first case that applies wins.
 func (e *evaluation) decide() api.Verdict {
 	update := e.service.UpdateStatus
-	allReady := e.replicas.Whole()
+	allReady := e.replicas.HasAllReplicas()
 
 	switch {
 	case e.target.SpecLost && IsRolledBack(update):
@@ -169,7 +169,7 @@ func (e *evaluation) converging(code api.VerdictCode, reason string) api.Verdict
 
 // isOnFirstStart reports whether the service still lacks replicas, and nothing has gone wrong with it so far.
 func (e *evaluation) isOnFirstStart() bool {
-	return !e.replicas.Whole() && e.history.LastFailure == nil && e.decide().State != api.VerdictFailed
+	return !e.replicas.HasAllReplicas() && e.history.LastFailure == nil && e.decide().State != api.VerdictFailed
 }
 
 // isStable reports whether the running replicas can be trusted to keep running.
@@ -213,7 +213,7 @@ func (e *evaluation) isUnschedulable() bool {
 
 // lacksTasks reports whether replicas are missing although neither a task nor an update is under way.
 func (e *evaluation) lacksTasks() bool {
-	return !e.replicas.Whole() && e.awaitedTask() == nil && !IsUpdating(e.service.UpdateStatus)
+	return !e.replicas.HasAllReplicas() && e.awaitedTask() == nil && !IsUpdating(e.service.UpdateStatus)
 }
 
 // addDetails fills in the fields that a verdict has whatever its state.
@@ -259,7 +259,7 @@ func MeetsCondition(replicas api.ReplicaCount, condition api.Condition) bool {
 	case api.ConditionCompleted:
 		return replicas.Completed >= replicas.Wanted
 	case api.ConditionHealthy:
-		return replicas.Whole()
+		return replicas.HasAllReplicas()
 	}
 	return replicas.Started >= replicas.Wanted
 }

@@ -270,7 +270,7 @@ volumes: {data: {}, unused: {}, tools: {}}`
 		return mount.Mount{Type: mount.TypeVolume, Source: source, VolumeOptions: own}
 	}
 	going := []service{
-		named("db", mounts("shop_former"), mounts("shop_db_tmp-0a1b2c"+api.PerSlot)), named("orphan", mounts("shop_orphan_x-0a1b2c"+api.PerSlot)),
+		named("db", mounts("shop_former"), mounts("shop_db_tmp-0a1b2c"+api.AnonymousVolumeSuffix)), named("orphan", mounts("shop_orphan_x-0a1b2c"+api.AnonymousVolumeSuffix)),
 	}
 
 	p := &project{global: &global{}, name: "shop", model: files, cluster: clusterapi.New(cl)}

@@ -38,7 +38,7 @@ func (p *project) claimOf(services []service, all bool) claim {
 	c := claim{stack: p.name, labelled: all}
 	for _, s := range services {
 		for _, m := range volumeMounts(s.Service.Spec) {
-			switch base, anonymous := strings.CutSuffix(m.Source, api.PerSlot); {
+			switch base, anonymous := strings.CutSuffix(m.Source, api.AnonymousVolumeSuffix); {
 			case m.VolumeOptions == nil || m.VolumeOptions.Labels[api.LabelStack] != p.name:
 				c.external = append(c.external, m.Source)
 			case anonymous:
@@ -85,7 +85,7 @@ func (p *project) inFiles(ctx context.Context, going []service) (*claim, error) 
 
 	bindings, err := p.cluster.Bindings(ctx, nil) // an earlier down may have removed the services
 	for _, b := range bindings {
-		if slices.ContainsFunc(all, func(name string) bool { return p.model.FullName(name) == b.Service }) && api.AnonymousOf(b.Service, b.Volume) {
+		if slices.ContainsFunc(all, func(name string) bool { return p.model.FullName(name) == b.Service }) && api.IsAnonymousVolumeOf(b.Service, b.Volume) {
 			c.names = append(c.names, b.Volume)
 		}
 	}

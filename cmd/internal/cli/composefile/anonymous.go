@@ -21,8 +21,8 @@ import (
 // A name has the form BASE.SLOT or BASE.GENERATION.SLOT. BASE is derived from the service and the mount path, and SLOT
 // identifies the replica. --renew-anon-volumes starts a new GENERATION, and so gives the replicas empty volumes.
 type VolumeNamer struct {
-	Running map[string]swarm.ServiceSpec // the stack's deployed services, by name
-	Bound   []Bound                      // the stack's volumes that are bound to a host
+	Running        map[string]swarm.ServiceSpec // the stack's deployed services, by name
+	VolumeBindings []VolumeBinding              // the stack's volumes that are bound to a host
 	// NewGeneration, unless 0, requests new volumes with at least this generation. Callers pass the current time, so
 	// that a new name cannot match an old volume that the cluster has forgotten.
 	NewGeneration uint64
@@ -47,7 +47,7 @@ func (n *VolumeNamer) AssignNames(spec *swarm.ServiceSpec, imagePaths []string, 
 		// Without the image, assume that the service keeps the anonymous volumes that it has now.
 		n.UnknownImage = append(n.UnknownImage, spec.Name)
 		for _, m := range value(running.TaskTemplate.ContainerSpec).Mounts {
-			if strings.HasSuffix(m.Source, api.PerSlot) {
+			if strings.HasSuffix(m.Source, api.AnonymousVolumeSuffix) {
 				imagePaths = append(imagePaths, m.Target)
 			}
 		}
@@ -56,8 +56,8 @@ func (n *VolumeNamer) AssignNames(spec *swarm.ServiceSpec, imagePaths []string, 
 
 	container := spec.TaskTemplate.ContainerSpec
 	for i, m := range container.Mounts {
-		if base, isAnonymous := strings.CutSuffix(m.Source, api.PerSlot); isAnonymous {
-			container.Mounts[i].Source = n.withGeneration(base, running) + api.PerSlot
+		if base, isAnonymous := strings.CutSuffix(m.Source, api.AnonymousVolumeSuffix); isAnonymous {
+			container.Mounts[i].Source = n.withGeneration(base, running) + api.AnonymousVolumeSuffix
 		}
 	}
 
@@ -81,7 +81,7 @@ func (n *VolumeNamer) addImageVolumes(spec *swarm.ServiceSpec, imagePaths []stri
 
 		// minictl 2bbf4e8 did not name the image volumes of a service with volumes_from. Adding a name now would
 		// replace the running replica, and the data in its unnamed volume would be lost.
-		runsWithUnnamedVolume := len(api.Lenders(running)) > 0 && !n.hasMountAt(running, target, nil)
+		runsWithUnnamedVolume := len(api.VolumesFromServices(running)) > 0 && !n.hasMountAt(running, target, nil)
 		if runsWithUnnamedVolume && !mayChangeStorage {
 			if n.Unnamed == nil {
 				n.Unnamed = map[string][]string{}
@@ -101,7 +101,7 @@ func isTiedToHost(spec swarm.ServiceSpec) bool {
 		return m.Type == mount.TypeVolume
 	})
 	hasHostConstraint := HostOf(value(spec.TaskTemplate.Placement).Constraints) != ""
-	return hasVolume || hasHostConstraint || len(api.Lenders(spec)) > 0
+	return hasVolume || hasHostConstraint || len(api.VolumesFromServices(spec)) > 0
 }
 
 // hasMountAt reports whether a service has a mount at target, or may inherit one through volumes_from. The specs of
@@ -126,7 +126,7 @@ func (n *VolumeNamer) hasMountAt(spec swarm.ServiceSpec, target string, updated 
 		})
 
 		// volumes_from can also name a container outside the stack, whose mounts are unknown.
-		lenders := api.Lenders(current)
+		lenders := api.VolumesFromServices(current)
 		runOptions, _ = api.RunOptionsOf(current.TaskTemplate)
 		hasUnknownMounts := len(runOptions.HostConfig.VolumesFrom) > len(lenders)
 		if hasMount || hasUnknownMounts {
@@ -181,13 +181,13 @@ func (n *VolumeNamer) noteDrawbacks(spec swarm.ServiceSpec, target string, wasTi
 // the generation that the running service mounts, or else the latest generation among the bound volumes.
 func (n *VolumeNamer) withGeneration(base string, running swarm.ServiceSpec) string {
 	var generation uint64
-	for _, bound := range n.Bound {
+	for _, bound := range n.VolumeBindings {
 		generation = max(generation, generationOf(base, bound.Volume))
 	}
 
 	for _, m := range value(running.TaskTemplate.ContainerSpec).Mounts {
 		if n.NewGeneration == 0 && strings.HasPrefix(m.Source, base+".") {
-			return strings.TrimSuffix(m.Source, api.PerSlot)
+			return strings.TrimSuffix(m.Source, api.AnonymousVolumeSuffix)
 		}
 		generation = max(generation, generationOf(base, m.Source))
 	}

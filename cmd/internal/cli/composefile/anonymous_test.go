@@ -19,7 +19,7 @@ func assignNames(t *testing.T, namer *VolumeNamer, services string, targets ...s
 		namer.AssignNames(&s.Spec, targets, targets != nil)
 		specs[s.Spec.Name] = s.Spec
 		for _, m := range s.Spec.TaskTemplate.ContainerSpec.Mounts {
-			mounts = append(mounts, strings.TrimSuffix(m.Source, api.PerSlot))
+			mounts = append(mounts, strings.TrimSuffix(m.Source, api.AnonymousVolumeSuffix))
 		}
 	}
 	return specs, strings.Join(mounts, " ")
@@ -73,10 +73,10 @@ func TestRenewalLasts(t *testing.T) {
 	const web = "web: {image: a, volumes: [/modules]}"
 	_, first := assignNames(t, &VolumeNamer{}, web)
 	running, renewed := assignNames(t, &VolumeNamer{NewGeneration: 1000}, web)
-	left := []Bound{{Volume: first + ".1"}, {Volume: renewed + ".1"}, {Volume: first + ".r1.1"}}
+	left := []VolumeBinding{{Volume: first + ".1"}, {Volume: renewed + ".1"}, {Volume: first + ".r1.1"}}
 
-	for name, namer := range map[string]*VolumeNamer{"running": {Running: running}, "removed": {Bound: left}} {
-		if _, got := assignNames(t, namer, web); got != renewed || got == first || !api.AnonymousOf("shop_web", got+".1") {
+	for name, namer := range map[string]*VolumeNamer{"running": {Running: running}, "removed": {VolumeBindings: left}} {
+		if _, got := assignNames(t, namer, web); got != renewed || got == first || !api.IsAnonymousVolumeOf("shop_web", got+".1") {
 			t.Errorf("%s: %s became %s, and then %s", name, first, renewed, got)
 		}
 	}
@@ -88,9 +88,9 @@ func TestLastRenewalWinsWhateverTheClocksSaid(t *testing.T) {
 	for _, clock := range []uint64{35, 36, 1 << 41, 1 << 40, 35} {
 		namer.NewGeneration = clock
 		running, renewed := assignNames(t, namer, web)
-		namer = &VolumeNamer{Running: running, Bound: append(namer.Bound, Bound{Volume: renewed + ".1"})}
+		namer = &VolumeNamer{Running: running, VolumeBindings: append(namer.VolumeBindings, VolumeBinding{Volume: renewed + ".1"})}
 
-		if _, got := assignNames(t, &VolumeNamer{Bound: namer.Bound}, web); got != renewed {
+		if _, got := assignNames(t, &VolumeNamer{VolumeBindings: namer.VolumeBindings}, web); got != renewed {
 			t.Errorf("renewed at %d as %s, but a service that comes back gets %s", clock, renewed, got)
 		}
 	}

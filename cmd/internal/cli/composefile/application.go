@@ -22,8 +22,8 @@ type Application struct {
 	Secrets []swarm.SecretSpec
 	Configs []swarm.ConfigSpec
 
-	// WritesHome is set if a service writes to a path of the Site's Home. Unlike a volume, the cluster knows nothing of that data.
-	WritesHome bool
+	// WritesHostPaths is set if a service writes to a path of the Site's Home. Unlike a volume, the cluster knows nothing of that data.
+	WritesHostPaths bool
 	// Inactive are the services that the files define under a profile that is off. They are no orphans.
 	Inactive []string
 	// Notes tell the user what was decided for them, such as why a service stays on one host.
@@ -34,8 +34,8 @@ type Application struct {
 	subjects map[string][]string // the services that a note is about
 }
 
-// Files returns the paths, by service, that get a single file rather than a directory.
-func (a *Application) Files() map[string][]string {
+// SingleFileMounts returns the paths, by service, that get a single file rather than a directory.
+func (a *Application) SingleFileMounts() map[string][]string {
 	out := map[string][]string{}
 	for _, s := range a.Services {
 		for _, r := range s.Spec.TaskTemplate.ContainerSpec.Configs {
@@ -100,15 +100,15 @@ type Site struct {
 	Folder string
 	// Here is set if this command runs on Home.
 	Here bool
-	// Had tells which volumes stand for relative mounts already, and where the data is. Optional.
-	Had *Had
+	// ExistingData tells which volumes stand for relative mounts already, and where the data is. Optional.
+	ExistingData *ExistingData
 }
 
-// Had names the volumes in which a stack has data.
-type Had struct {
-	Mounted []string            // by its services
-	Left    map[string][]string // by services that were removed, under their full names
-	Bound   []Bound
+// ExistingData names the volumes in which a stack has data.
+type ExistingData struct {
+	Mounted        []string            // by its services
+	Left           map[string][]string // by services that were removed, under their full names
+	VolumeBindings []VolumeBinding
 	// KeptOn is the host that each service is constrained to, by its full name. It is nil if the user chooses the home.
 	KeptOn map[string]string
 
@@ -121,8 +121,8 @@ type Deployed struct {
 	Runs bool // a replica does
 }
 
-// Bound says where a service has a volume.
-type Bound struct {
+// VolumeBinding says where a service has a volume.
+type VolumeBinding struct {
 	Service, Volume, Host string
 	Anonymous             bool // and not one that the service has given up
 }

@@ -76,7 +76,7 @@ func (a *Application) compareContent(v Volume, host string, there mobyvolume.Vol
 	}
 
 	if len(changed) > 0 {
-		a.Omit("the changes to %s do not arrive, as the volume %s on %s was filled only once: %s",
+		a.AddUnapplied("the changes to %s do not arrive, as the volume %s on %s was filled only once: %s",
 			someBelow(v.Path, changed), v.Name, host, v.source.advice)
 	}
 }

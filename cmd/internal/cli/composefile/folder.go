@@ -77,7 +77,7 @@ func (f *folder) stayed(source string) (stayed bool) {
 	}
 
 	source = escape(path.Join(f.t.site.Folder, source))
-	for _, r := range value(f.t.site.Had).Services {
+	for _, r := range value(f.t.site.ExistingData).Services {
 		for _, m := range r.Spec.TaskTemplate.ContainerSpec.Mounts {
 			if m.Type == mount.TypeBind && !m.ReadOnly && f.reaches(m.Source) && (within(m.Source, source) || within(source, m.Source)) {
 				return false
@@ -222,7 +222,7 @@ func (f *folder) top(p string) string {
 		return p
 	}
 
-	had, left := value(f.t.site.Had), []string{}
+	had, left := value(f.t.site.ExistingData), []string{}
 	for name := range f.t.model.AllServices() {
 		left = append(left, had.Left[f.t.fullName(name)]...)
 	}

@@ -95,9 +95,9 @@ func TestDataStaysInItsVolume(t *testing.T) {
 			t.Errorf("with %q: got %s, want %s", services, got, want)
 		}
 
-		site.Had = &Had{}
+		site.ExistingData = &ExistingData{}
 		for _, v := range app.Volumes {
-			site.Had.Mounted = append(site.Had.Mounted, v.Name)
+			site.ExistingData.Mounted = append(site.ExistingData.Mounted, v.Name)
 		}
 	}
 	const backup, apart = "backup: {image: a, volumes: ['./data:/all:ro']}", "/d=copy(./data/db) /all/db=copy(./data/db) /all=copy(./data)"
@@ -105,11 +105,11 @@ func TestDataStaysInItsVolume(t *testing.T) {
 	deploy("", "/d=copy(./data/db)")
 	deploy(backup, apart)
 	deploy(backup, apart)
-	site.Had = &Had{Left: map[string][]string{"shop_db": site.Had.Mounted}} // stack rm
+	site.ExistingData = &ExistingData{Left: map[string][]string{"shop_db": site.ExistingData.Mounted}} // stack rm
 	deploy(backup, apart)
 	deploy("backup: {image: a, volumes: ['./data:/all:ro', '/srv:/all/db']}", "/d=copy(./data/db) /all=copy(./data) /all/db=/srv")
 
-	site.Had = nil
+	site.ExistingData = nil
 	deploy(backup, "/d=copy(./data)db /all=copy(./data)")
 	deploy("", "/d=copy(./data)db")
 }
@@ -247,8 +247,8 @@ func TestWritesHome(t *testing.T) {
 	for volume, want := range map[string]bool{
 		"./data:/d": true, "/srv:/d": true, "'/srv:/d:ro'": false, "/var/run/docker.sock:/d": false, "/d": false,
 	} {
-		if app := mustTranslate(t, web("volumes: ["+volume+"]").write(t), onHome); app.WritesHome != want {
-			t.Errorf("%s: %t", volume, app.WritesHome)
+		if app := mustTranslate(t, web("volumes: ["+volume+"]").write(t), onHome); app.WritesHostPaths != want {
+			t.Errorf("%s: %t", volume, app.WritesHostPaths)
 		}
 	}
 }

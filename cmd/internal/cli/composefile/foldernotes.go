@@ -62,7 +62,7 @@ func (f *folder) explain() {
 
 	slices.Sort(foreign)
 	if len(foreign) > 0 {
-		f.t.app.Omit("the mounts of %s are those of %s on %s, which gets nothing from this folder: change them there, "+
+		f.t.app.AddUnapplied("the mounts of %s are those of %s on %s, which gets nothing from this folder: change them there, "+
 			"or add :ro to what should travel", strings.Join(slices.Compact(foreign), ", "), site.Folder, site.Home)
 	}
 }
@@ -91,7 +91,7 @@ func (f *folder) advice(top string) string {
 // noteSubpath says that a path which is mounted for the first time is not added to a volume that is filled already.
 func (s *service) noteSubpath(volume, subpath, local string) {
 	var filled, known bool
-	for _, r := range value(s.t.site.Had).Services {
+	for _, r := range value(s.t.site.ExistingData).Services {
 		for _, m := range r.Spec.TaskTemplate.ContainerSpec.Mounts {
 			filled = filled || m.Source == volume
 			known = known || m.Source == volume && within(value(m.VolumeOptions).Subpath, subpath)

@@ -123,7 +123,7 @@ func (s *service) serves() bool {
 		return true
 	}
 
-	return (len(s.Expose) > 0 || s.HealthCheck != nil) && slices.ContainsFunc(value(s.t.site.Had).Services, func(d Deployed) bool {
+	return (len(s.Expose) > 0 || s.HealthCheck != nil) && slices.ContainsFunc(value(s.t.site.ExistingData).Services, func(d Deployed) bool {
 		return d.Spec.Name == s.spec.Name && d.Runs && d.Spec.TaskTemplate.ContainerSpec.Labels[api.LabelMayComplete] == ""
 	})
 }

@@ -23,7 +23,7 @@ func (t *translation) machines(all []*service) map[*service]string {
 	out := map[*service]string{}
 	for _, group := range groups(free, func(a, b *service) bool { return a.tiedTo(b) || a.meets(b) }) {
 		host := t.site.Home
-		if hosts := value(t.site.Had).hostsOf(group); len(hosts) == 1 && !needsHome(group) {
+		if hosts := value(t.site.ExistingData).hostsOf(group); len(hosts) == 1 && !needsHome(group) {
 			host = hosts[0]
 		}
 		for _, s := range group {
@@ -70,7 +70,7 @@ func (s *service) hasAddress() bool {
 }
 
 // hostsOf returns where a group is: each service on the host of its volumes, or else on the one that it is kept on.
-func (h Had) hostsOf(group []*service) (hosts []string) {
+func (h ExistingData) hostsOf(group []*service) (hosts []string) {
 	for _, s := range group {
 		found := h.volumeHosts(s)
 		if kept := h.KeptOn[s.spec.Name]; len(found) == 0 && kept != "" {
@@ -82,10 +82,10 @@ func (h Had) hostsOf(group []*service) (hosts []string) {
 }
 
 // volumeHosts returns the hosts of a service's volumes. Where it has not used one yet, it would join those who have.
-func (h Had) volumeHosts(s *service) (hosts []string) {
+func (h ExistingData) volumeHosts(s *service) (hosts []string) {
 	for _, m := range s.container().Mounts {
-		users := slices.DeleteFunc(slices.Clone(h.Bound), func(b Bound) bool { return b.Volume != m.Source })
-		own := slices.ContainsFunc(users, func(b Bound) bool { return b.Service == s.spec.Name })
+		users := slices.DeleteFunc(slices.Clone(h.VolumeBindings), func(b VolumeBinding) bool { return b.Volume != m.Source })
+		own := slices.ContainsFunc(users, func(b VolumeBinding) bool { return b.Service == s.spec.Name })
 		for _, b := range users {
 			if !own || b.Service == s.spec.Name {
 				hosts = appendNew(hosts, b.Host)
@@ -93,7 +93,7 @@ func (h Had) volumeHosts(s *service) (hosts []string) {
 		}
 	}
 
-	for _, b := range h.Bound {
+	for _, b := range h.VolumeBindings {
 		if b.Service == s.spec.Name && b.Anonymous {
 			hosts = appendNew(hosts, b.Host)
 		}

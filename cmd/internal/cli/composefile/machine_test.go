@@ -25,7 +25,7 @@ func TestPlacementFollowsTheData(t *testing.T) {
 		"data on two hosts":       {backup, "volumes: [log:/v, /backup:/b]", "host1 host1"},
 		"one's own certificate":   {"volumes: ['/etc/ssl/certs/site.crt:/c:ro']", "volumes: ['/etc/ssl/certs/ca-certificates.crt:/c:ro']", "host1 -"},
 	} {
-		site := Site{Home: "host1", Had: &Had{Bound: []Bound{
+		site := Site{Home: "host1", ExistingData: &ExistingData{VolumeBindings: []VolumeBinding{
 			{Service: "shop_a", Volume: "shop_db", Host: "host3"}, {Service: "shop_b", Volume: "shop_log", Host: "host2"},
 		}}}
 		app := mustTranslate(t, files{

@@ -187,5 +187,5 @@ func mounted(c *swarm.ContainerSpec, tmpfs map[string]string, target string) boo
 
 // anonymousVolumeName names an anonymous volume.
 func anonymousVolumeName(service, target string) string {
-	return nameAfter(service, target) + api.PerSlot
+	return nameAfter(service, target) + api.AnonymousVolumeSuffix
 }

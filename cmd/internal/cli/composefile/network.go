@@ -211,7 +211,7 @@ func (t *translation) networkOptions(key string, n types.NetworkConfig, fixed []
 		}
 	}
 	if len(dropped) > 0 {
-		t.app.Omit("network %s spans all hosts, so it goes without what only a bridge has: leave out %s", key, strings.Join(dropped, ", "))
+		t.app.AddUnapplied("network %s spans all hosts, so it goes without what only a bridge has: leave out %s", key, strings.Join(dropped, ", "))
 	}
 	return o
 }

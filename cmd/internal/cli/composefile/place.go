@@ -62,7 +62,7 @@ func (s *service) keepOn(host, reason string) {
 		return
 	}
 
-	t.app.WritesHome = t.app.WritesHome || slices.ContainsFunc(s.paths, func(p hostPath) bool { return p.written })
+	t.app.WritesHostPaths = t.app.WritesHostPaths || slices.ContainsFunc(s.paths, func(p hostPath) bool { return p.written })
 	s.note("%s runs on %s, because %s", s.Name, host, reason)
 }
 

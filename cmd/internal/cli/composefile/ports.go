@@ -88,7 +88,7 @@ func (s *service) publish(p types.ServicePortConfig) {
 	}
 
 	if address.IsValid() && p.HostIP != "" && !s.publishesBothFamilies(p) {
-		s.t.app.Omit("port %s of %s is open over IPv4 and IPv6, not on %s alone: leave out the address, or give one of the host's own",
+		s.t.app.AddUnapplied("port %s of %s is open over IPv4 and IPv6, not on %s alone: leave out the address, or give one of the host's own",
 			cmp.Or(p.Published, target.String()), s.Name, address)
 	}
 	if published.Start() != published.End() {

@@ -50,10 +50,10 @@ func (s *service) needProxysHost() {
 
 // noteLosses says that requests through the service's proxy will fail while the replicas that run are replaced.
 func (s *service) noteLosses() {
-	if s.t.site.Had == nil || s.proxy() == "" || s.job() {
+	if s.t.site.ExistingData == nil || s.proxy() == "" || s.job() {
 		return
 	}
-	was, runs := s.t.site.Had.Running()[s.spec.Name]
+	was, runs := s.t.site.ExistingData.Running()[s.spec.Name]
 	if !runs {
 		return
 	}

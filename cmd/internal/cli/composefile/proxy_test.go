@@ -17,7 +17,7 @@ func TestLossesBehindAProxyAreSaid(t *testing.T) {
 		{rule, "labels: [traefik.enable=false], deploy: {update_config: {order: stop-first}}", ""},
 	} {
 		old := serviceOf(t, mustTranslate(t, web(c.was).write(t), afar), "web").Spec
-		site := Site{Home: "host1", Had: &Had{Services: []Deployed{{Spec: old, Runs: true}}}}
+		site := Site{Home: "host1", ExistingData: &ExistingData{Services: []Deployed{{Spec: old, Runs: true}}}}
 
 		notes := strings.Join(mustTranslate(t, web(c.is).write(t), site).NotesOn([]string{BuildOf("shop_web")}), "\n")
 		if strings.Contains(notes, "can fail") != (c.want != "") || !strings.Contains(notes, c.want) {

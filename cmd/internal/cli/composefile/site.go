@@ -39,14 +39,14 @@ func (p *Project) Site(c Cluster, from Caller) Site {
 	}
 
 	if was := c.Stack; len(was.Releases) > 0 && was.Home != "" {
-		return p.nextSite(Site{Home: was.Home, Folder: was.Folder, Had: had}, from)
+		return p.nextSite(Site{Home: was.Home, Folder: was.Folder, ExistingData: had}, from)
 	}
 	return p.firstSite(c, had, from)
 }
 
 // had returns the volumes in which the stack has data, and where.
-func (c Cluster) had() *Had {
-	had := &Had{Left: map[string][]string{}, KeptOn: map[string]string{}, Services: c.Services}
+func (c Cluster) had() *ExistingData {
+	had := &ExistingData{Left: map[string][]string{}, KeptOn: map[string]string{}, Services: c.Services}
 	running := had.Running()
 	for _, spec := range running {
 		for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {
@@ -76,15 +76,15 @@ func (c Cluster) had() *Had {
 			return o.Service == b.Service && o.Volume == b.Volume && o.Status == api.Bound
 		})
 		if slices.Contains(c.Hosts, b.Node) && !scaledAway {
-			anonymous := api.AnonymousOf(b.Service, b.Volume) && (!runs || b.Status == api.Bound)
-			had.Bound = append(had.Bound, Bound{b.Service, b.Volume, b.Node, anonymous})
+			anonymous := api.IsAnonymousVolumeOf(b.Service, b.Volume) && (!runs || b.Status == api.Bound)
+			had.VolumeBindings = append(had.VolumeBindings, VolumeBinding{b.Service, b.Volume, b.Node, anonymous})
 		}
 	}
 	return had
 }
 
 // Running returns the specs of the stack's services, by name.
-func (h *Had) Running() map[string]swarm.ServiceSpec {
+func (h *ExistingData) Running() map[string]swarm.ServiceSpec {
 	specs := map[string]swarm.ServiceSpec{}
 	for _, r := range h.Services {
 		specs[r.Spec.Name] = r.Spec
@@ -104,14 +104,14 @@ func (p *Project) nextSite(site Site, from Caller) Site {
 }
 
 // firstSite returns the site of a stack that is new, or was removed and has left data.
-func (p *Project) firstSite(c Cluster, had *Had, from Caller) Site {
-	app, err := p.Application(Site{Home: from.Host, Had: had})
+func (p *Project) firstSite(c Cluster, had *ExistingData, from Caller) Site {
+	app, err := p.Application(Site{Home: from.Host, ExistingData: had})
 	if err != nil { // it cannot do without its folder, or is about to be refused
 		app = &Application{}
 	}
 
 	var homes, copies []string // the hosts with volumes of the services at home, and with those that stand for the folder
-	for _, b := range had.Bound {
+	for _, b := range had.VolumeBindings {
 		if slices.ContainsFunc(app.Services, func(v Service) bool { return v.AtHome && v.Spec.Name == b.Service }) {
 			homes = append(homes, b.Host)
 		}
@@ -124,11 +124,11 @@ func (p *Project) firstSite(c Cluster, had *Had, from Caller) Site {
 	}
 
 	var was api.StackSite
-	if c.Stack.WritesHome && slices.Contains(c.Hosts, c.Stack.Home) {
+	if c.Stack.WritesHostPaths && slices.Contains(c.Hosts, c.Stack.Home) {
 		was = c.Stack.StackSite
 	}
 
-	site := Site{Home: cmp.Or(slices.Concat([]string{from.Chosen, was.Home}, homes, copies, []string{from.Host})...), Had: had}
+	site := Site{Home: cmp.Or(slices.Concat([]string{from.Chosen, was.Home}, homes, copies, []string{from.Host})...), ExistingData: had}
 	switch site.Here = from.on(site.Home); {
 	case len(copies) > 0:
 	case site.Here:

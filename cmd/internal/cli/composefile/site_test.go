@@ -43,7 +43,7 @@ func TestFirstSiteIsWhereTheDataIs(t *testing.T) {
 		"volumes apart":             {away, "", "db/a/host2 db/b/host1", "host1  false"},
 	} {
 		cluster := Cluster{Hosts: []string{"host1", "host2"}}
-		cluster.Stack.StackSite = api.StackSite{Home: c.former, Folder: "/old", WritesHome: true}
+		cluster.Stack.StackSite = api.StackSite{Home: c.former, Folder: "/old", WritesHostPaths: true}
 		for b := range strings.FieldsSeq(strings.ReplaceAll(c.bindings, "copy", nameAfter("shop", "data"))) {
 			part := strings.Split(b, "/")
 			cluster.Bindings = append(cluster.Bindings, api.Binding{Service: "shop_" + part[0], Volume: part[1], Node: part[2]})

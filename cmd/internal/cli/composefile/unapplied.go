@@ -13,8 +13,8 @@ import (
 	mobyvolume "github.com/moby/moby/api/types/volume"
 )
 
-// Omit adds to what is not applied.
-func (a *Application) Omit(format string, args ...any) {
+// AddUnapplied adds to what is not applied.
+func (a *Application) AddUnapplied(format string, args ...any) {
 	a.Unapplied = appendNew(a.Unapplied, fmt.Sprintf(format, args...))
 }
 
@@ -42,7 +42,7 @@ func (a *Application) CompareVolume(host string, there mobyvolume.Volume) {
 	keys := slices.Concat(differing("driver_opts", escapeValues(there.Options), value(wanted.DriverConfig).Options),
 		differing("labels", usersOwn(escapeValues(there.Labels)), usersOwn(labels)))
 	if len(keys) > 0 {
-		a.Omit("volume %s on %s differs from the files in %s, and cannot change: give it another name, or change the files back",
+		a.AddUnapplied("volume %s on %s differs from the files in %s, and cannot change: give it another name, or change the files back",
 			there.Name, host, strings.Join(keys, ", "))
 	}
 }
@@ -77,7 +77,7 @@ func (a *Application) CompareNetwork(there network.Network) {
 	}
 
 	if len(keys) > 0 {
-		a.Omit("network %s differs from the files in %s, and cannot change: give it another name, or change the files back",
+		a.AddUnapplied("network %s differs from the files in %s, and cannot change: give it another name, or change the files back",
 			n.Name, strings.Join(keys, ", "))
 	}
 }
@@ -104,7 +104,7 @@ func (a *Application) CompareMounts(s Service, host string, replaced []string) {
 
 	slices.Sort(replaced)
 	if len(replaced) > 0 {
-		a.Omit("%s still has the former %s, which %s has replaced since: move any data over, then run minictl service restart %[1]s",
+		a.AddUnapplied("%s still has the former %s, which %s has replaced since: move any data over, then run minictl service restart %[1]s",
 			s.Spec.Name, strings.Join(slices.Compact(replaced), ", "), host)
 	}
 }
@@ -129,7 +129,7 @@ func (s *service) inputs() (out []string) {
 func (a *Application) CompareRun(s Service, ended time.Time) {
 	for _, root := range s.inputs {
 		if changed := newer(filesIn(root), ended); len(changed) > 0 {
-			a.Omit("%s has not run since the changes to %s: minictl service restart %[1]s runs it again", s.Spec.Name, someBelow(root, changed))
+			a.AddUnapplied("%s has not run since the changes to %s: minictl service restart %[1]s runs it again", s.Spec.Name, someBelow(root, changed))
 		}
 	}
 }

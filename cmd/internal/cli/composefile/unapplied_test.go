@@ -24,9 +24,9 @@ func wantUnapplied(t *testing.T, what string, app *Application, want string) {
 
 // running returns a site on which an application runs.
 func running(site Site, app *Application) Site {
-	site.Had = &Had{}
+	site.ExistingData = &ExistingData{}
 	for _, s := range app.Services {
-		site.Had.Services = append(site.Had.Services, Deployed{s.Spec, true})
+		site.ExistingData.Services = append(site.ExistingData.Services, Deployed{s.Spec, true})
 	}
 	return site
 }
@@ -242,7 +242,7 @@ func TestOneShotsThatInheritKeys(t *testing.T) {
 		if mayComplete(site) {
 			t.Errorf("with %s, an upgrade replaces its replicas", keys)
 		}
-		if site.Had.Services[0].Runs = false; !mayComplete(site) {
+		if site.ExistingData.Services[0].Runs = false; !mayComplete(site) {
 			t.Errorf("with %s, it fails again", keys)
 		}
 	}

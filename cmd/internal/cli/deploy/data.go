@@ -29,10 +29,10 @@ func (a *deployAttempt) describeData(ctx context.Context) (api.StackData, error)
 		SwitchStorage:  a.switchStorage,
 		RenewAnonymous: a.renewAnonymous,
 		// The stack may belong to a different project, whose folder merely has the same name.
-		Namesake: a.project.Namesake(a.stack.Source, a.request.Spec.Source),
-		Files:    a.app.Files(),
-		Seeds:    map[string]string{},
-		Remains:  map[string]api.Remains{},
+		IsOtherProject:   a.project.Namesake(a.stack.Source, a.request.Spec.Source),
+		SingleFileMounts: a.app.SingleFileMounts(),
+		Seeds:            map[string]string{},
+		Remains:          map[string]api.Remains{},
 	}
 	for _, v := range a.app.Volumes {
 		if v.Seed != nil && !a.volumeExists[v.Name] { // the client will fill this volume from the project's files
@@ -93,7 +93,7 @@ func (a *deployAttempt) findComposeRemains(ctx context.Context, host string) (ap
 		for _, m := range c.Mounts {
 			volumes = append(volumes, api.AnonymousVolume{Target: m.Destination, Name: m.Name})
 		}
-		if container, isFromCompose := api.Composed(a.stack.name, c.Names[0], c.Labels, volumes); isFromCompose {
+		if container, isFromCompose := api.ParseComposeContainer(a.stack.name, c.Names[0], c.Labels, volumes); isFromCompose {
 			remains.Containers = append(remains.Containers, container)
 		}
 	}
@@ -114,7 +114,7 @@ func (d *deployer) nameAnonymousVolumes(
 ) *composefile.VolumeNamer {
 	// The namer finds earlier names in the running services' specs and in the bindings, the cluster's records that tie
 	// a replica to one host's volume.
-	namer := &composefile.VolumeNamer{Running: map[string]swarm.ServiceSpec{}, Bound: d.boundVolumes, SwitchStorage: d.switchStorage}
+	namer := &composefile.VolumeNamer{Running: map[string]swarm.ServiceSpec{}, VolumeBindings: d.volumeBindings, SwitchStorage: d.switchStorage}
 	for _, service := range stack.ownServices() {
 		namer.Running[service.Spec.Name] = service.Spec
 	}

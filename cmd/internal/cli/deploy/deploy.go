@@ -56,7 +56,7 @@ type deployer struct {
 	claim   *claim             // the lease that keeps other deploys of the stack out
 
 	prefetched      map[string]func() (*stackState, error) // by stack name: see prefetchStack
-	boundVolumes    []composefile.Bound                    // the records that tie the stack's replicas to hosts' volumes
+	volumeBindings  []composefile.VolumeBinding            // the records that tie the stack's replicas to hosts' volumes
 	remains         map[string]api.Remains                 // containers and volumes left by docker compose, by host name
 	scheduleChanges []xcopies.Change                       // to the volumes' snapshot schedules (x-copies); none in a rollback
 
@@ -155,10 +155,10 @@ func (a *deployAttempt) translateProject() (err error) {
 func (a *deployAttempt) draftRequest(ctx context.Context) (err error) {
 	release := draftRelease(a.stack, a.app)
 	release.StackSite = api.StackSite{
-		Home:       a.site.Home,
-		Folder:     a.site.Folder,
-		WritesHome: a.app.WritesHome,
-		Source:     clientHostname() + ":" + a.project.Dir,
+		Home:            a.site.Home,
+		Folder:          a.site.Folder,
+		WritesHostPaths: a.app.WritesHostPaths,
+		Source:          clientHostname() + ":" + a.project.Dir,
 	}
 	a.request = api.StackDeploy{Spec: release, Recreate: a.servicesToRecreate(a.project, a.app), PruneNetworks: a.prune}
 
@@ -178,12 +178,12 @@ func (a *deployAttempt) draftRequest(ctx context.Context) (err error) {
 		return err
 	}
 
-	a.boundVolumes = a.site.Had.Bound
+	a.volumeBindings = a.site.ExistingData.VolumeBindings
 	a.remains = a.request.Remains
 
 	// No image has been inspected yet, so the images' VOLUME paths are unknown. pinImages names the volumes again.
 	namer := a.nameAnonymousVolumes(a.stack, release.Services, nil)
-	a.request.Unsure = namer.UnknownImage
+	a.request.UnknownImageServices = namer.UnknownImage
 	return nil
 }
 
@@ -214,8 +214,8 @@ func (a *deployAttempt) pinImages(ctx context.Context) (*imageResolver, error) {
 
 	// For its check that no data is lost, tell the daemon which images are still unavailable, and where running replicas
 	// have unnamed volumes, which are removed together with them.
-	a.request.Unsure = images.volumeNamer.UnknownImage
-	a.request.Unkept = images.volumeNamer.Unnamed
+	a.request.UnknownImageServices = images.volumeNamer.UnknownImage
+	a.request.EphemeralVolumePaths = images.volumeNamer.Unnamed
 	return images, nil
 }
 

@@ -54,7 +54,7 @@ func (d *deployer) inspectHosts(ctx context.Context, stack *stackState, app *com
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 
-	inspections := planInspections(stack, app, d.boundVolumes)
+	inspections := planInspections(stack, app, d.volumeBindings)
 	var wg sync.WaitGroup
 	for _, inspection := range inspections {
 		hostClient, err := d.clientOn(stack, inspection.host)
@@ -73,7 +73,7 @@ func (d *deployer) inspectHosts(ctx context.Context, stack *stackState, app *com
 
 // planInspections decides which volumes and containers to ask each host about. The result is sorted by host name.
 // A binding is the cluster's record that ties a replica to one host's volume. It has nothing to do with a bind mount.
-func planInspections(stack *stackState, app *composefile.Application, bindings []composefile.Bound) []*hostInspection {
+func planInspections(stack *stackState, app *composefile.Application, bindings []composefile.VolumeBinding) []*hostInspection {
 	appVolumes := namedVolumes(app)
 	byHost := map[string]*hostInspection{}
 	inspectionOf := func(node string) *hostInspection {
@@ -135,7 +135,7 @@ func planInspections(stack *stackState, app *composefile.Application, bindings [
 func namedVolumes(app *composefile.Application) (names []string) {
 	for _, service := range app.Services {
 		for _, m := range service.Spec.TaskTemplate.ContainerSpec.Mounts {
-			if m.Type == mount.TypeVolume && !strings.HasSuffix(m.Source, api.PerSlot) {
+			if m.Type == mount.TypeVolume && !strings.HasSuffix(m.Source, api.AnonymousVolumeSuffix) {
 				names = append(names, m.Source)
 			}
 		}

@@ -15,7 +15,7 @@ import (
 func TestAHostThatIsDownIsNotTakenForUpToDate(t *testing.T) {
 	host := swarm.Node{ID: "n2", Description: swarm.NodeDescription{Hostname: "host2"}, Status: swarm.NodeStatus{State: swarm.NodeStateDown}}
 	s := &stackState{name: "shop", localNodeID: "n2", nodes: []swarm.Node{host}}
-	d := &deployer{client: &client.Client{}, boundVolumes: []composefile.Bound{{Volume: "shop_data", Host: "host2"}}}
+	d := &deployer{client: &client.Client{}, volumeBindings: []composefile.VolumeBinding{{Volume: "shop_data", Host: "host2"}}}
 
 	var db composefile.Service
 	db.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "shop_data"}}}

@@ -131,9 +131,9 @@ func (d *deployer) showAddresses(stack *stackState) {
 
 // showRoutes waits until the HTTP routes of the deployed services respond, and prints their URLs.
 func (d *deployer) showRoutes(ctx context.Context) {
-	timeout := route.Patience
+	timeout := route.DefaultTimeout
 	if d.returnWhenReady {
-		timeout = route.Haste
+		timeout = route.ShortTimeout
 	}
 	route.Await(ctx, d.cluster, d.console.Out, d.console.Err, d.deployed, timeout)
 }

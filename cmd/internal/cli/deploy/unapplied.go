@@ -16,7 +16,7 @@ import (
 )
 
 // A deploy does not apply everything in the compose files. For example, it cannot change an existing volume's options,
-// and it skips services that the command does not select. This file finds such differences. Application.Omit and the
+// and it skips services that the command does not select. This file finds such differences. Application.AddUnapplied and the
 // Application.Compare methods add them to Application.Unapplied, which the deploy prints as warnings.
 
 // reportUnapplied reports the networks, volumes, mounts and jobs that will still differ from the files after the plan.
@@ -40,14 +40,14 @@ func reportUnapplied(stack *stackState, app *composefile.Application, plan api.S
 // reportUnapplied reports the differences on one host, or that the host could not be inspected.
 func (h *hostInspection) reportUnapplied(app *composefile.Application, plan api.StackPlan) {
 	if h.err != nil {
-		app.Omit("cannot tell whether the volumes and mounts on %s are as in the files: %s", h.host, apierror.Sentence(h.err))
+		app.AddUnapplied("cannot tell whether the volumes and mounts on %s are as in the files: %s", h.host, apierror.Sentence(h.err))
 	}
 	for _, existing := range h.volumes {
 		app.CompareVolume(h.host, existing)
 	}
 	for _, replica := range h.replicas {
 		// A stale bind mount remains only if the plan does not replace the replica.
-		if !stepOf(plan, replica.service.Spec.Name).Renews {
+		if !stepOf(plan, replica.service.Spec.Name).ReplacesReplicas {
 			app.CompareMounts(replica.service, h.host, replica.replaced)
 		}
 	}
@@ -71,10 +71,10 @@ func (s *stackState) completedAt(name string) (last time.Time) {
 // reportSkippedServices reports the services that the deploy leaves alone although they differ from the files.
 func (a *deployAttempt) reportSkippedServices(ctx context.Context) {
 	if err := a.reportExcludedServices(ctx); err != nil {
-		a.app.Omit("cannot tell whether the services that this deploy leaves out are as in the files: %s", apierror.Sentence(err))
+		a.app.AddUnapplied("cannot tell whether the services that this deploy leaves out are as in the files: %s", apierror.Sentence(err))
 	}
 	if len(a.orphans) > 0 && !a.project.IgnoreOrphans {
-		a.app.Omit("the files no longer have %s: --prune removes them", strings.Join(a.orphans, ", "))
+		a.app.AddUnapplied("the files no longer have %s: --prune removes them", strings.Join(a.orphans, ", "))
 	}
 }
 
@@ -101,9 +101,9 @@ func (a *deployAttempt) reportExcludedServices(ctx context.Context) error {
 		switch {
 		case step.Action != api.ActionKeep && step.Action != api.ActionRestart:
 			difference := cmp.Or(strings.Join(step.Why, ", "), "it does not exist")
-			a.app.Omit("%s is left out, and differs from the files (%s): %s", fullName, difference, advice)
+			a.app.AddUnapplied("%s is left out, and differs from the files (%s): %s", fullName, difference, advice)
 		case config.Build != nil && (a.noBuild || images.wouldBuild(step.Image)):
-			a.app.Omit("%s is left out, so its image is not built and may differ from the files: %s", fullName, advice)
+			a.app.AddUnapplied("%s is left out, so its image is not built and may differ from the files: %s", fullName, advice)
 		}
 	}
 	return nil

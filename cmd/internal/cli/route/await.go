@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	// Patience is how long a command waits for routes. A public CA takes seconds.
-	Patience = 45 * time.Second
-	// Haste is how long one waits that is meant to return soon.
-	Haste = 8 * time.Second
+	// DefaultTimeout is how long a command waits for routes. A public CA takes seconds.
+	DefaultTimeout = 45 * time.Second
+	// ShortTimeout is how long one waits that is meant to return soon.
+	ShortTimeout = 8 * time.Second
 
 	// grace is for trouble that the command itself may just have ended, such as a port that another service had.
 	grace     = 3 * time.Second

@@ -29,7 +29,7 @@ func TestAwait(t *testing.T) {
 	}{
 		"ready":   {ordering, 0, 0, "  web   https://a.com   answers on 2 hosts\n"},
 		"ordered": {ordering, 5 * time.Second, 5 * time.Second, "answers on 2 hosts\n"},
-		"slow CA": {ordering, time.Hour, Haste, "does not answer yet\nNo certificate yet for a.com: "},
+		"slow CA": {ordering, time.Hour, ShortTimeout, "does not answer yet\nNo certificate yet for a.com: "},
 		"no account": {
 			func(r *api.RouteStatus) { r.Certificate = &api.CertificateStatus{Error: routing.NoAccount} }, time.Hour, 0, "cluster update --acme-email",
 		},
@@ -57,14 +57,14 @@ func TestAwait(t *testing.T) {
 			}
 
 			web := swarm.ServiceSpec{Annotations: swarm.Annotations{Labels: map[string]string{api.LabelRoutes: "a.com:80"}}}
-			Await(t.Context(), lister(status), out, &strings.Builder{}, []swarm.ServiceSpec{web}, Haste)
+			Await(t.Context(), lister(status), out, &strings.Builder{}, []swarm.ServiceSpec{web}, ShortTimeout)
 			if time.Since(began) != c.takes || !strings.Contains(out.String(), c.want) {
 				t.Errorf("%s: after %s:\n%s", name, time.Since(began), out)
 			}
 		})
 	}
 
-	Await(t.Context(), nil, nil, nil, []swarm.ServiceSpec{{}}, Patience) // without routes it asks and says nothing
+	Await(t.Context(), nil, nil, nil, []swarm.ServiceSpec{{}}, DefaultTimeout) // without routes it asks and says nothing
 }
 
 func FuzzLogLine(f *testing.F) {

@@ -189,7 +189,7 @@ func (s *dockerCLI) showRoutes(ctx context.Context, path string) error {
 	case !slices.Contains([]string{"service create", "service update", "service rollback", "stack deploy"}, path):
 		return route.Show(ctx, s.c, s.Client(), known.shown)
 	case !detached:
-		route.Await(ctx, clusterapi.NewPoller(s.Client()), out, s.c.Err, known.written, route.Patience)
+		route.Await(ctx, clusterapi.NewPoller(s.Client()), out, s.c.Err, known.written, route.DefaultTimeout)
 	case slices.ContainsFunc(known.written, ordered):
 		if settings, err := clusterapi.New(s.Client()).EdgeSettings(ctx); err == nil && !routing.Orders(settings) {
 			s.c.Warn([]string{"a route gets no certificate yet, because " + routing.NoAccount})

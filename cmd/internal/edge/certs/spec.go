@@ -40,7 +40,7 @@ type serviceRoutes struct {
 
 // desiredSpecs returns the certSpec of each domain name that has an HTTPS route. secrets is indexed by secret name.
 func desiredSpecs(services map[string]serviceRoutes, settings api.EdgeSettings, secrets map[string]*object.Secret) map[string]certSpec {
-	oldestFirst := func(a, b serviceRoutes) int { return object.Senior(a.service, b.service) }
+	oldestFirst := func(a, b serviceRoutes) int { return object.CompareByCreation(a.service, b.service) }
 	settingsID := acmeSettingsID(settings)
 
 	specs := map[string]certSpec{}

@@ -30,7 +30,7 @@ func Routes(services []*object.Service) []Route {
 	}
 
 	slices.SortFunc(routes, func(a, b Route) int {
-		return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.Path, b.Path), object.Senior(a.Service, b.Service))
+		return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.Path, b.Path), object.CompareByCreation(a.Service, b.Service))
 	})
 
 	// Duplicates are now adjacent, and the first of each group shadows the others.

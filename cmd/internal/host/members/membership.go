@@ -207,7 +207,7 @@ func (ms *Members) ClusterLeave(ctx context.Context, force bool) error {
 		return err
 	}
 
-	resume := ms.cfg.Ingress.StayOff()
+	resume := ms.cfg.Ingress.Suspend()
 	defer resume()
 	if err := ms.cfg.Ingress.Leave(ctx); err != nil {
 		return err

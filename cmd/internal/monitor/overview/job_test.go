@@ -30,7 +30,7 @@ func TestScheduledJobs(t *testing.T) {
 		o := (&cluster{status: hosts("a"), services: []servicestatus.Service{{Service: s, Count: servicestatus.Count{Wanted: 1, Schedule: &tt.job}}}}).overview()
 		o.cfg.Tail = func(_ context.Context, task string, _ int) string { return task + " says\n" }
 
-		got, findings := o.Judge(t.Context())
+		got, findings := o.Health(t.Context())
 		for _, f := range findings {
 			got = strings.Join(append([]string{got, f.Cause}, f.Log...), "|")
 		}

@@ -307,8 +307,8 @@ func (o *Overview) Watch(ctx context.Context) View {
 	return o.look(context.WithoutCancel(ctx), Request{Usage: true})
 }
 
-// Judge implements server.OverviewBackend.
-func (o *Overview) Judge(ctx context.Context) (string, []api.Finding) {
+// Health implements server.OverviewBackend.
+func (o *Overview) Health(ctx context.Context) (string, []api.Finding) {
 	v := o.Look(ctx)
 	return v.Verdict, o.withLogs(ctx, v.Findings)
 }

@@ -253,7 +253,7 @@ func TestServices(t *testing.T) {
 		o := (&cluster{status: hosts("a"), services: []servicestatus.Service{{Service: s, Count: tt.count}}}).overview()
 		o.cfg.Tail = func(_ context.Context, task string, _ int) string { return task + " says\n\x1b[2J no\n" }
 
-		got, findings := o.Judge(t.Context())
+		got, findings := o.Health(t.Context())
 		for _, f := range findings {
 			got = strings.Join(append([]string{got, f.Cause}, f.Log...), "|")
 		}

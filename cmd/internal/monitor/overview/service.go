@@ -39,7 +39,7 @@ type Service struct {
 }
 
 // Done reports whether all replicas have done their work.
-func (s Service) Done() bool { return s.Completed > 0 && s.Serving == 0 && s.Whole() }
+func (s Service) Done() bool { return s.Completed > 0 && s.Serving == 0 && s.HasAllReplicas() }
 
 // Places returns the hosts on which replicas serve or, once it is Done, ran, each with a count if it has several.
 func (s Service) Places() []string {
@@ -85,7 +85,7 @@ func (s Service) fault() fault {
 	}
 
 	switch {
-	case !s.Whole():
+	case !s.HasAllReplicas():
 		wanted := count(int(s.Wanted), "replica", "replicas") //nolint:gosec // a few thousand at most
 		return report(lacking, api.SeverityError, fmt.Sprintf("has %d of %s", s.Serving+s.Completed, wanted))
 	case r.CrashLooping:

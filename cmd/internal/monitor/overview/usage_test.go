@@ -111,7 +111,7 @@ func TestLastReleaseIsANote(t *testing.T) {
 		return all, nil
 	}
 
-	verdict, found := o.Judge(t.Context())
+	verdict, found := o.Health(t.Context())
 	var got []string
 	for _, f := range found {
 		got = append(got, f.Severity+" "+f.Cause)

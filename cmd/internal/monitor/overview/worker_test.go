@@ -59,7 +59,7 @@ func TestWorkersReport(t *testing.T) {
 	o.cfg.Workers = func() []string { return []string{"b"} }
 	o.cfg.Tail = func(context.Context, string, int) string { return strings.Repeat(bad, 100) }
 
-	_, found := o.Judge(t.Context())
+	_, found := o.Health(t.Context())
 	if len(found) != maxFaults+2 {
 		t.Errorf("%d findings", len(found))
 	}

@@ -105,7 +105,7 @@ func (r *runner) run(ctx context.Context) {
 
 // step takes one action. It reports whether to step again without waiting for a change.
 func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
-	r.disposable = !t.Wanted() && !t.Lost && volumebinding.Anywhere(&swarm.ServiceSpec{Annotations: swarm.Annotations{Labels: t.Labels}})
+	r.disposable = !t.Wanted() && !t.Lost && volumebinding.HasDisposableData(&swarm.ServiceSpec{Annotations: swarm.Annotations{Labels: t.Labels}})
 	now := *t
 	now.Status = r.reported
 	o, err := r.observe(ctx)

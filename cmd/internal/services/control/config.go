@@ -54,7 +54,7 @@ func (c *Control) ConfigCreate(ctx context.Context, spec swarm.ConfigSpec) (id s
 		return "", err
 	}
 	if spec.Labels[api.LabelDeploy] == api.RoleLock {
-		c = c.Within(c.notKept(spec.Labels[api.LabelStack]))
+		c = c.WithGuard(c.notKept(spec.Labels[api.LabelStack]))
 	}
 	return configKind.create(ctx, c, spec)
 }

@@ -103,11 +103,11 @@ func New(cfg Config) *Control {
 // Guard returns more conditions and changes for a transaction, or refuses it.
 type Guard func(ctx context.Context, fresh bool) (store.Txn, error)
 
-// Within returns a Control whose writes are each one transaction with a guard's.
-func (c *Control) Within(g Guard) *Control { return &Control{Config: c.Config, within: g} }
+// WithGuard returns a Control whose writes are each one transaction with a guard's.
+func (c *Control) WithGuard(g Guard) *Control { return &Control{Config: c.Config, within: g} }
 
-// Undoing returns a Control whose updates leave no previous spec, because they replace one that must not run again.
-func (c *Control) Undoing() *Control {
+// WithoutPreviousSpec returns a Control whose updates leave no previous spec, because they replace one that must not run again.
+func (c *Control) WithoutPreviousSpec() *Control {
 	return &Control{Config: c.Config, within: c.within, undoing: true}
 }
 

@@ -71,7 +71,7 @@ func TestSaysWhereAServiceRuns(t *testing.T) {
 
 		// A deploy's plan and the write must agree.
 		nodes, _ := control.Cluster.NodeList(t.Context(), nil)
-		planned := control.Foresee(t.Context(), new(api.CloneSpec(s)), nil, nodes)
+		planned := control.PredictPlatforms(t.Context(), new(api.CloneSpec(s)), nil, nodes)
 		r, err := control.ServiceCreate(t.Context(), s, api.ServiceOptions{})
 
 		got := Reach{Note: strings.Join(r.Warnings, "\n")}
@@ -182,7 +182,7 @@ func TestPlatformsOfAUserSurviveARollback(t *testing.T) {
 }
 
 func TestPlatformsAreLeftToADeploysPlan(t *testing.T) {
-	c := newMixed(t).Within(func(context.Context, bool) (store.Txn, error) { return store.Txn{}, nil })
+	c := newMixed(t).WithGuard(func(context.Context, bool) (store.Txn, error) { return store.Txn{}, nil })
 	if r, err := c.ServiceCreate(t.Context(), webFor("amd64"), api.ServiceOptions{}); err != nil || len(r.Warnings) > 0 {
 		t.Error(r.Warnings, err)
 	}

@@ -21,18 +21,18 @@ import (
 // would not answer for them.
 const keyRouted = "routed-service/"
 
-// Taking returns a Control whose writes take from the named services the routes that are in their way. That is one transaction, so
+// WithRoutesTakenFrom returns a Control whose writes take from the named services the routes that are in their way. That is one transaction, so
 // that no request finds a name without a route.
-func (c *Control) Taking(from []string) *Control {
+func (c *Control) WithRoutesTakenFrom(from []string) *Control {
 	taking := *c
 	taking.takesFrom = from
 	return &taking
 }
 
-// Succeeding is like Taking, but leaves the named services the routes that a new service can have beside them. As the older ones they
+// WithRouteHandoverFrom is like WithRoutesTakenFrom, but leaves the named services the routes that a new service can have beside them. As the older ones they
 // get the requests, until the caller removes those routes.
-func (c *Control) Succeeding(from []string) *Control {
-	taking := c.Taking(from)
+func (c *Control) WithRouteHandoverFrom(from []string) *Control {
+	taking := c.WithRoutesTakenFrom(from)
 	taking.succeeds = true
 	return taking
 }
@@ -46,7 +46,7 @@ func (c *Control) takingAsAsked(spec *swarm.ServiceSpec) *Control {
 
 	spec.Labels = maps.Clone(spec.Labels)
 	delete(spec.Labels, routing.LabelFrom)
-	return c.Taking(strings.Fields(from))
+	return c.WithRoutesTakenFrom(strings.Fields(from))
 }
 
 // claimRoutes refuses a service's routes, or its ports beside those of others. Otherwise it returns the writes that they need besides
@@ -74,8 +74,8 @@ func (c *Control) claimRoutes(ctx context.Context, s, was *object.Service, other
 		switch {
 		case !slices.Contains(c.takesFrom, other.Spec.Name):
 			beside = append(beside, other.Spec)
-		case c.succeeds && was == nil && routing.StandsIn(other.Spec, s.Spec):
-			beside = append(beside, routing.With(other.Spec, routing.Yield(other.Spec, s.Spec)))
+		case c.succeeds && was == nil && routing.CanServeDuringHandover(other.Spec, s.Spec):
+			beside = append(beside, routing.With(other.Spec, routing.RoutesKept(other.Spec, s.Spec)))
 		default:
 			if other, err = yield(&txn, other, s); err != nil {
 				return txn, err
@@ -106,7 +106,7 @@ func claimsMore(was, s *object.Service) bool {
 
 // yield returns a service without the routes that are in another's way, and adds that change to a transaction.
 func yield(txn *store.Txn, s, to *object.Service) (*object.Service, error) {
-	kept := routing.Yield(s.Spec, to.Spec)
+	kept := routing.RoutesKept(s.Spec, to.Spec)
 	if slices.Equal(kept, routing.Of(s.Spec)) {
 		return s, nil
 	}

@@ -68,7 +68,7 @@ func TestServiceFollowsOneFromTheFuture(t *testing.T) {
 	put(t, c, object.KeyService+first.ID, first)
 
 	mustApply(t, c, withRoutes("web", ""), withRoutes("web", "a.com:80"))
-	if object.Senior(first, storedWeb(t, c)) >= 0 {
+	if object.CompareByCreation(first, storedWeb(t, c)) >= 0 {
 		t.Error("the second service passes for the first")
 	}
 }
@@ -165,7 +165,7 @@ func TestRoutesAndOlderHosts(t *testing.T) {
 func TestTakingARoute(t *testing.T) {
 	c := newControl(t)
 	mustApply(t, c, withRoutes("old", "a.com:80 a.com/api:80 b.com:80"), withRoutes("other", "c.com:80"))
-	taking := c.Taking([]string{"old"})
+	taking := c.WithRoutesTakenFrom([]string{"old"})
 
 	for _, step := range [][2]string{
 		{"a.com:80 c.com:80", "a.com:80 a.com/api:80 b.com:80"}, // refused as a whole
@@ -212,7 +212,7 @@ func TestANewServiceSucceedsAnother(t *testing.T) {
 	} {
 		c := newControl(t)
 		mustApply(t, c, withRoutes("old", "a.com:80 b.com:80"))
-		mustApply(t, c.Succeeding([]string{"old"}), withRoutes("new", routes))
+		mustApply(t, c.WithRouteHandoverFrom([]string{"old"}), withRoutes("new", routes))
 
 		if s, _ := c.ServiceInspect(t.Context(), "old", false); s.Spec.Labels[api.LabelRoutes] != left {
 			t.Errorf("beside %s: %v", routes, s.Spec.Labels)

@@ -11,8 +11,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// Senior orders services as they were created. The clocks decide only between those that have no serial, or the same.
-func Senior(a, b *Service) int {
+// CompareByCreation orders services as they were created. The clocks decide only between those that have no serial, or the same.
+func CompareByCreation(a, b *Service) int {
 	return cmp.Or(cmp.Compare(a.Serial, b.Serial), a.Created.Compare(b.Created), cmp.Compare(a.ID, b.ID))
 }
 

@@ -80,7 +80,7 @@ func TestPlace(t *testing.T) {
 		}, "m1 map[own:1]"},
 		"here without any": {func(w *world) { w.of = service("shop_web", "new") }, "m2 map[]"},
 		"with anonymous ones new": {func(w *world) {
-			w.of = service("a", "a_d-0123ab"+api.PerSlot)
+			w.of = service("a", "a_d-0123ab"+api.AnonymousVolumeSuffix)
 			w.bind("a", 1, "a_d-0123ab.1", "w", "1")
 		}, "m2 map[]"},
 		"within its constraints": {func(w *world) {

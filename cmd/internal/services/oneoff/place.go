@@ -66,7 +66,7 @@ func (p *placing) example(o api.OneOff) *object.Task {
 	spec := *t.Spec.ContainerSpec
 	spec.Mounts, t.Spec.ContainerSpec = slices.Clone(spec.Mounts), &spec
 	for i, m := range spec.Mounts {
-		if m.Type == mount.TypeVolume && api.AnonymousOf(s.Spec.Name, strings.Replace(m.Source, api.PerSlot, ".1", 1)) {
+		if m.Type == mount.TypeVolume && api.IsAnonymousVolumeOf(s.Spec.Name, strings.Replace(m.Source, api.AnonymousVolumeSuffix, ".1", 1)) {
 			spec.Mounts[i].Source = ""
 		}
 	}
@@ -139,7 +139,7 @@ func (p *placing) assign(t *object.Task, n object.Node) (why string) {
 	hasData := false
 	for _, name := range volumebinding.Local(p.task, n) {
 		copies := p.copies(name)
-		if len(copies) == 0 || volumebinding.Anywhere(&p.service.Spec) {
+		if len(copies) == 0 || volumebinding.HasDisposableData(&p.service.Spec) {
 			continue
 		}
 

@@ -61,7 +61,7 @@ func (w *sim) alive(t *object.Task) bool {
 
 // starts checks that a replica with local volumes has the data that it had before, and has it to itself.
 func (w *sim) starts(t *object.Task) {
-	if s := w.services[t.Name]; s != nil && volumebinding.Anywhere(&s.Spec) {
+	if s := w.services[t.Name]; s != nil && volumebinding.HasDisposableData(&s.Spec) {
 		return
 	}
 

@@ -60,7 +60,7 @@ func (p *plan) formerWriter(s *object.Service, t *object.Task) *object.Task {
 			continue
 		}
 		shares := slices.ContainsFunc(volumebinding.Remote(o, p.nodes[o.Node]), func(name string) bool { return slices.Contains(remote, name) })
-		if shares && (!p.unreachable(o) || volumebinding.Single(&s.Spec) && !volumebinding.Anywhere(&s.Spec) && !p.exists(o.Service)) {
+		if shares && (!p.unreachable(o) || volumebinding.Single(&s.Spec) && !volumebinding.HasDisposableData(&s.Spec) && !p.exists(o.Service)) {
 			return o
 		}
 	}
@@ -106,7 +106,7 @@ func (p *plan) writesBeside(s *object.Service, t, o *object.Task) bool {
 		return false
 	case !p.unreachable(o):
 		return true
-	case volumebinding.Anywhere(&s.Spec) || !volumebinding.Single(&s.Spec) && !volumebinding.PerSlot(t): // replicas that share data expect other writers
+	case volumebinding.HasDisposableData(&s.Spec) || !volumebinding.Single(&s.Spec) && !volumebinding.PerSlot(t): // replicas that share data expect other writers
 		return false
 	}
 

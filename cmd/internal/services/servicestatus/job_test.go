@@ -46,10 +46,10 @@ func TestScheduledJob(t *testing.T) {
 			}
 
 			c := f.Services(all, tasks)[0]
-			if got := c.Schedule.Obstacle; !strings.Contains(got, tt.obstacle) || tt.obstacle == "" && got != "" || !tt.active && !c.Whole() {
+			if got := c.Schedule.Obstacle; !strings.Contains(got, tt.obstacle) || tt.obstacle == "" && got != "" || !tt.active && !c.HasAllReplicas() {
 				t.Errorf("%+v: got %q, %+v", tt, got, c.Count)
 			}
-			if p := f.Progress(all, tasks)[0]; !p.Whole() || p.Stopped {
+			if p := f.Progress(all, tasks)[0]; !p.HasAllReplicas() || p.Stopped {
 				t.Errorf("%+v: a deploy would wait for %+v", tt, p)
 			}
 		}

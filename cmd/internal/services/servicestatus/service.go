@@ -23,8 +23,8 @@ type Count struct {
 	Schedule  *api.ScheduledJob // nil without a schedule
 }
 
-// Whole reports whether no replica is missing.
-func (count Count) Whole() bool { return count.Serving+count.Completed >= count.Wanted }
+// HasAllReplicas reports whether no replica is missing.
+func (count Count) HasAllReplicas() bool { return count.Serving+count.Completed >= count.Wanted }
 
 // Service is a stored service with the state of its replicas.
 type Service struct {

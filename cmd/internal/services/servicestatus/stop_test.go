@@ -15,7 +15,7 @@ func TestStoppedLacksNothing(t *testing.T) {
 		f, services := facts(), []*object.Service{{Spec: spec}}
 		tasks := parse(f, "1 up shutdown shutdown, 2 dead shutdown running")
 
-		if c, p := f.Services(services, tasks)[0], f.Progress(services, tasks)[0]; !c.Whole() || len(c.Replicas) > 0 || !p.Whole() || p.Stopped {
+		if c, p := f.Services(services, tasks)[0], f.Progress(services, tasks)[0]; !c.HasAllReplicas() || len(c.Replicas) > 0 || !p.HasAllReplicas() || p.Stopped {
 			t.Errorf("%+v, %+v", c.Count, p)
 		}
 	}

@@ -68,7 +68,7 @@ func checkData(stackName string, inventory dataInventory, newSite api.StackSite,
 		newVolumes := c.checkVolumeAccess(newService, newBindings)
 
 		switch {
-		case volumebinding.Anywhere(&newService.Spec):
+		case volumebinding.HasDisposableData(&newService.Spec):
 			// A label in the compose file says that this service's data does not matter.
 		case oldService != nil:
 			c.checkMountChanges(oldService, newService)
@@ -113,7 +113,7 @@ func serviceFromSpec(spec swarm.ServiceSpec) *object.Service {
 func (c *dataCheck) checkProjectSource(p plan) {
 	oldSource := c.site.Source
 	switch {
-	case c.request.Namesake:
+	case c.request.IsOtherProject:
 		// The client has found that this is a different project, in a folder that merely has the same name.
 		c.addSwitch("%s is the project in %s, whose services and data this one would take over: "+
 			"choose another name with -p, or add -p %[1]s if it is the same project", c.stackName, oldSource)

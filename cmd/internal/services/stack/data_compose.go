@@ -52,7 +52,7 @@ func (c *dataCheck) checkComposeAnonymousVolumes(old api.ComposeContainer, host 
 		hasSameTarget := newStorage.relativePath == ""
 
 		// Compose's container number N corresponds to the service's replica N.
-		newVolume := strings.Replace(newStorage.Source, api.PerSlot, "."+strconv.Itoa(old.Number), 1)
+		newVolume := strings.Replace(newStorage.Source, api.AnonymousVolumeSuffix, "."+strconv.Itoa(old.Number), 1)
 		if hasSameTarget && slices.Contains(newVolumes, newVolume) {
 			c.addSwitch("%s would start empty at %s, where %s on %s has an anonymous volume. "+
 				"There, after docker compose stop and BEFORE down:\n    %s",

@@ -27,7 +27,7 @@ func (c *dataCheck) checkMountChanges(oldService, newService *object.Service) {
 			continue
 		}
 
-		getsSingleFile := slices.Contains(c.request.Files[name], target)
+		getsSingleFile := slices.Contains(c.request.SingleFileMounts[name], target)
 		wasWholeVolume := oldStorage.isVolume() && oldStorage.pathInSource() == ""
 		if getsSingleFile && !wasWholeVolume {
 			// The user has added :ro to the mount of one of the project's files, as the client advises. Do not refuse that.
@@ -67,12 +67,12 @@ func (c *dataCheck) isStorageSwitch(service string, oldStorage, newStorage stora
 // hasUnknownImageVolumes reports whether the client could not read the VOLUME declarations of a service's new image,
 // because the image is not available yet.
 func (c *dataCheck) hasUnknownImageVolumes(service string) bool {
-	return slices.Contains(c.request.Unsure, service)
+	return slices.Contains(c.request.UnknownImageServices, service)
 }
 
 // hasData reports whether some storage of a service may hold data that the stack has written, and that matters.
 func (c *dataCheck) hasData(service *object.Service, s storage) bool {
-	isDisposable := volumebinding.Anywhere(&service.Spec)
+	isDisposable := volumebinding.HasDisposableData(&service.Spec)
 	if !s.isPersistent() || isDisposable || !c.mayExist(service, s) {
 		return false
 	}
@@ -100,7 +100,7 @@ func (c *dataCheck) checkDataTiedToReplicas(st step) {
 
 	name := st.Spec.Name
 	// At these paths, a container has a volume that is removed together with the container.
-	for _, target := range c.request.Unkept[name] {
+	for _, target := range c.request.EphemeralVolumePaths[name] {
 		c.addSwitch("%s has its data at %s in a volume that goes with its replica: "+
 			"save it with minictl compose cp, and copy it back afterwards", name, target)
 	}

@@ -64,7 +64,7 @@ func (c *dataCheck) reportUnreachableVolume(service *object.Service, eligible []
 		}
 	}
 
-	isDisposable := volumebinding.Anywhere(&service.Spec)
+	isDisposable := volumebinding.HasDisposableData(&service.Spec)
 	switch {
 	case len(boundHosts) > 0 && !isDisposable:
 		c.addSwitch("%s would get an empty volume %s on %s, and the data is on %s",

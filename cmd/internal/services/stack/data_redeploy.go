@@ -30,7 +30,7 @@ func (c *dataCheck) checkLeftoverVolumes(service *object.Service, newVolumes []s
 			reusesVolume = true
 		case slices.ContainsFunc(c.plannedServices, instance.isMountedBy):
 			// Another service takes the volume over.
-		case api.AnonymousOf(name, instance.name) && (c.request.RenewAnonymous || imageVolumesUnknown):
+		case api.IsAnonymousVolumeOf(name, instance.name) && (c.request.RenewAnonymous || imageVolumesUnknown):
 			// Either the user has asked for new anonymous volumes, or the image may turn out to declare this volume.
 		default:
 			abandoned = append(abandoned, instance)
@@ -67,7 +67,7 @@ func (c *dataCheck) checkLeftoverFiles(p plan) {
 
 	oldSite := c.site
 	oldHomeExists := slices.ContainsFunc(c.nodes, func(node object.Node) bool { return node.Name() == oldSite.Home })
-	if !oldSite.WritesHome || !oldHomeExists {
+	if !oldSite.WritesHostPaths || !oldHomeExists {
 		return
 	}
 

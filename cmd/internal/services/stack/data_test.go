@@ -93,7 +93,7 @@ func TestDataOfTheSite(t *testing.T) {
 
 	first := w.dir
 	w.newFolder()
-	wantParts(t, w.deploy(db, command{on: "host1", StackData: api.StackData{Namesake: true}}).String(), first+"; another name with -p")
+	wantParts(t, w.deploy(db, command{on: "host1", StackData: api.StackData{IsOtherProject: true}}).String(), first+"; another name with -p")
 	w.removeFolder(first)
 	wantParts(t, w.deploy(db, command{on: "host1"}).String(), "in "+first+"/data, and would get "+w.dir+"/data")
 
@@ -121,7 +121,7 @@ func TestUnkeptVolume(t *testing.T) {
 	w := newWorld(t)
 	w.mustDeploy("db: {image: app}", command{})
 
-	unkept := command{StackData: api.StackData{Unkept: map[string][]string{"shop_db": {"/d"}}}}
+	unkept := command{StackData: api.StackData{EphemeralVolumePaths: map[string][]string{"shop_db": {"/d"}}}}
 	w.mustDeploy("db: {image: app}", unkept)
 	wantParts(t, w.deploy("db: {image: app, user: x}", unkept).String(), "at /d in a volume that goes with its replica")
 }

@@ -224,8 +224,8 @@ func (s *Stacks) checkPlatformsAndData(ctx context.Context, d *deployment) (data
 			continue
 		}
 
-		// Foresee writes the image's platforms into the spec.
-		platforms := s.Services.Foresee(ctx, &steps[i].Spec, serviceNamed(inventory.services, st.Spec.Name), d.state.nodes)
+		// PredictPlatforms writes the image's platforms into the spec.
+		platforms := s.Services.PredictPlatforms(ctx, &steps[i].Spec, serviceNamed(inventory.services, st.Spec.Name), d.state.nodes)
 		if platforms.Refusal != "" {
 			refusals = append(refusals, platforms.Refusal)
 		} else if platforms.Note != "" {

@@ -70,9 +70,9 @@ func (h *history) lastDeployedSite() api.StackSite {
 
 // setSite changes the stack's site.
 func (h *history) setSite(site api.StackSite) {
-	if h.WritesHome && h.isAtSite(site) {
+	if h.WritesHostPaths && h.isAtSite(site) {
 		// The files that earlier releases wrote are still there, even if the new release writes none.
-		site.WritesHome = true
+		site.WritesHostPaths = true
 	}
 	h.StackSite = site
 }

@@ -145,7 +145,7 @@ func TestHistoryOf2bbf4e8(t *testing.T) {
 	}
 
 	h := all["shop"]
-	if want := (api.StackSite{Home: "host2", Folder: "/srv/shop", WritesHome: true}); h.StackSite != want {
+	if want := (api.StackSite{Home: "host2", Folder: "/srv/shop", WritesHostPaths: true}); h.StackSite != want {
 		t.Errorf("the site is %+v", h.StackSite)
 	}
 	if h.isSettled() || h.rollbackTarget().Number != 9 || h.lastDeployedSpec().Service("shop_web").DependsOn[0].Condition != api.ConditionHealthy {

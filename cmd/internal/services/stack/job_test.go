@@ -60,7 +60,7 @@ func TestRollbackStopsFailedMigration(t *testing.T) {
 	wantStopped(newPlan(s, earlier, nil))
 
 	s.store(undo[0].ReleaseService)
-	if count := s.replicaCounts["migrate"]; !count.Whole() || count.Stopped {
+	if count := s.replicaCounts["migrate"]; !count.HasAllReplicas() || count.Stopped {
 		t.Errorf("it still lacks something: %+v", count)
 	}
 	if st := newPlan(s, app("app:1"), nil)[0]; st.Action != update {

@@ -116,7 +116,7 @@ func (l *leader) reconcile(ctx context.Context) error {
 		}
 
 		// A removed stack may keep a record that only says where the stack has left data on hosts. Such a record stays.
-		onlyLocatesData := h.Rollout == nil && (h.WritesHome || len(h.Left) > 0)
+		onlyLocatesData := h.Rollout == nil && (h.WritesHostPaths || len(h.Left) > 0)
 		if !onlyLocatesData && !hasServiceOfStack(services, h.Name) {
 			// `docker stack rm` removes the services, but does not know that the stack has a history.
 			errs = append(errs, l.deleteHistory(ctx, h))

@@ -82,7 +82,7 @@ func legacyHistories(configs []*object.Config, stackName string) (map[string]*hi
 
 		if role == roleHome {
 			labels := config.Spec.Labels
-			h.StackSite = api.StackSite{Home: labels[labelHome], Folder: labels[labelFolder], WritesHome: true}
+			h.StackSite = api.StackSite{Home: labels[labelHome], Folder: labels[labelFolder], WritesHostPaths: true}
 			continue
 		}
 

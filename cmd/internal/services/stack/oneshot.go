@@ -54,7 +54,7 @@ func (p plan) rerunOneShots(state *clusterState) {
 			reruns[dependency.Service] = true
 
 			current := state.service(dependency.Service)
-			if !state.replicaCounts[current.ID].Whole() {
+			if !state.replicaCounts[current.ID].HasAllReplicas() {
 				// A run is in progress. Let it finish.
 				continue
 			}
@@ -104,7 +104,7 @@ func (s *clusterState) shouldRestoreOneShot(earlier api.ReleaseService, hasFaile
 	}
 
 	count := s.replicaCounts[current.ID]
-	isRunning := !count.Whole() && !count.Stopped && len(count.Restarts) == 0
+	isRunning := !count.HasAllReplicas() && !count.Stopped && len(count.Restarts) == 0
 	if isRunning {
 		// Changing the spec would stop a migration halfway.
 		return false

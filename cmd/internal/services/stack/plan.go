@@ -223,11 +223,11 @@ func (p plan) toAPI() []api.PlanStep {
 	var steps []api.PlanStep
 	for _, st := range p {
 		steps = append(steps, api.PlanStep{
-			Service: st.Spec.Name,
-			Action:  st.Action,
-			Image:   st.Image(),
-			Why:     st.Reasons,
-			Renews:  st.ReplacesContainers || st.Action == restart,
+			Service:          st.Spec.Name,
+			Action:           st.Action,
+			Image:            st.Image(),
+			Why:              st.Reasons,
+			ReplacesReplicas: st.ReplacesContainers || st.Action == restart,
 		})
 	}
 	return steps

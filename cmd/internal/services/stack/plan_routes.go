@@ -19,7 +19,7 @@ func hasRoutes(spec swarm.ServiceSpec) bool { return spec.Labels[api.LabelRoutes
 
 // losesRoutesTo reports whether donor must give up or change some of its routes to make way for recipient.
 func losesRoutesTo(donor, recipient swarm.ServiceSpec) bool {
-	keptRoutes := routing.Yield(donor, recipient)
+	keptRoutes := routing.RoutesKept(donor, recipient)
 	return !slices.Equal(keptRoutes, routing.Of(donor))
 }
 
@@ -113,7 +113,7 @@ func (p plan) dependsOn(service, target string, visited map[string]bool) bool {
 func (r *rollout) routeHandoverSteps(donor swarm.ServiceSpec) []step {
 	for _, recipient := range r.services {
 		if recipient.done && losesRoutesTo(donor, recipient.Spec) {
-			keptRoutes := routing.Yield(donor, recipient.Spec)
+			keptRoutes := routing.RoutesKept(donor, recipient.Spec)
 			return []step{{Action: update, ReleaseService: api.ReleaseService{Spec: routing.With(donor, keptRoutes)}}}
 		}
 	}

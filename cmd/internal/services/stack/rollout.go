@@ -266,7 +266,7 @@ func (r *rollout) pending() []*stepProgress {
 
 // isReady reports whether all replicas are ready. Updates may still be in their monitor period.
 func (r *rollout) isReady() bool {
-	lacksReplicas := func(p *stepProgress) bool { return !p.begun || !p.verdict.Replicas.Whole() }
+	lacksReplicas := func(p *stepProgress) bool { return !p.begun || !p.verdict.Replicas.HasAllReplicas() }
 	return r.failures() == nil && !slices.ContainsFunc(r.pending(), lacksReplicas)
 }
 
@@ -293,7 +293,7 @@ func (r *rollout) status(p *stepProgress) string {
 	case p.done:
 		return fmt.Sprintf("running (%d/%d)", replicas.Running, replicas.Wanted)
 
-	case replicas.Whole():
+	case replicas.HasAllReplicas():
 		return "verifying the update"
 	case p.awaitedTask != nil && p.awaitedTask.Status.Err != "":
 		return "waits: " + p.awaitedTask.Status.Err

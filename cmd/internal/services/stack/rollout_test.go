@@ -258,7 +258,7 @@ func TestScalingAStoppedServiceStartsIt(t *testing.T) {
 func TestEmptyFieldKeepsAReplica(t *testing.T) {
 	s := stackOf(swarm.TaskStateRunning, want("web"))
 	s.tasks[0].Spec.Resources = &swarm.ResourceRequirements{}
-	if s.count(); !s.replicaCounts["web"].Whole() {
+	if s.count(); !s.replicaCounts["web"].HasAllReplicas() {
 		t.Error("the replica does not count, and the leader would not replace it")
 	}
 }
@@ -272,13 +272,13 @@ func TestGlobalServiceThatFailsOnOneHost(t *testing.T) {
 			s.nodes[1].Status.State = swarm.NodeStateDown
 		}
 
-		if s.count(); s.replicaCounts["agent"].Whole() != away {
+		if s.count(); s.replicaCounts["agent"].HasAllReplicas() != away {
 			t.Errorf("the host is away: %t, and the service is whole: %t", away, !away)
 		}
 
 		agent := s.service("agent")
 		agent.Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.id!=host2"}}
-		if s.count(); !s.replicaCounts["agent"].Whole() {
+		if s.count(); !s.replicaCounts["agent"].HasAllReplicas() {
 			t.Error("a host counts that the constraints now leave out")
 		}
 	}

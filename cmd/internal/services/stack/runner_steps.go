@@ -83,7 +83,7 @@ func (r *rolloutRunner) applyStep(ctx context.Context, state *clusterState, st s
 	}
 
 	if current != nil && (st.Action == remove || st.Action == replace) {
-		err := r.Services.Within(r.phaseGuard).ServiceRemove(ctx, current.ID)
+		err := r.Services.WithGuard(r.phaseGuard).ServiceRemove(ctx, current.ID)
 		if err != nil && !errdefs.IsNotFound(err) {
 			return err
 		}
@@ -141,16 +141,16 @@ func (r *rolloutRunner) serviceWriter(st step, markBegun bool) *control.Control 
 	if markBegun {
 		guard = r.beginStepGuard(st.Spec.Name)
 	}
-	writer := r.Services.Within(guard)
+	writer := r.Services.WithGuard(guard)
 
 	if r.phase == api.ReleaseRollingBack || st.Inherited {
 		// The spec that is replaced comes from a release that did not succeed. Do not keep it as the service's previous
 		// spec, or a rollback of the service would run it again.
-		writer = writer.Undoing()
+		writer = writer.WithoutPreviousSpec()
 	}
 	if markBegun {
 		// Allow the service to take over routes from the services that the plan takes them from.
-		writer = writer.Succeeding(r.plan.Steps.routeDonors())
+		writer = writer.WithRouteHandoverFrom(r.plan.Steps.routeDonors())
 	}
 	return writer
 }

@@ -44,7 +44,7 @@ func mountsOf(service *object.Service, others []*object.Service) mountTable {
 		owner := queue[i]
 		table = slices.Concat(table, owner.Spec.TaskTemplate.ContainerSpec.Mounts, owner.Options.Binds)
 
-		volumesFrom := api.Lenders(owner.Spec)
+		volumesFrom := api.VolumesFromServices(owner.Spec)
 		for _, name := range slices.Backward(volumesFrom) {
 			if next := serviceNamed(others, name); next != nil && !slices.Contains(queue, next) {
 				queue = append(queue, next)
@@ -117,7 +117,7 @@ func (s storage) isPlainVolume() bool { return s.isVolume() && len(s.driverOptio
 
 // isAnonymous reports whether the storage is an anonymous volume. A deploy gives such a volume a name that ends in a
 // template for the replica's number, so that each replica has its own.
-func (s storage) isAnonymous() bool { return strings.HasSuffix(s.Source, api.PerSlot) }
+func (s storage) isAnonymous() bool { return strings.HasSuffix(s.Source, api.AnonymousVolumeSuffix) }
 
 // isHostLocal reports whether the files depend on the host. The files on a file server or in a new tmpfs do not.
 func (s storage) isHostLocal() bool { return !volume.Portable(s.driverOptions()) }
@@ -174,7 +174,7 @@ func (s storage) overlapsMount(m mount.Mount) bool {
 func (s storage) String() string {
 	volumeName := s.Source
 	if s.isAnonymous() {
-		volumeName = strings.TrimSuffix(s.Source, api.PerSlot) + ".*"
+		volumeName = strings.TrimSuffix(s.Source, api.AnonymousVolumeSuffix) + ".*"
 	}
 	subpath := strings.TrimSuffix(s.pathInSource(), "/")
 

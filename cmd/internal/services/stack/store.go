@@ -125,7 +125,7 @@ func (h *history) removalTxn(forgetSite bool) (store.Txn, error) {
 	recordOp := store.Op{Key: object.KeyStack + h.Name, Delete: true}
 
 	leftovers := leftoverSpecs(h.lastDeployedSpec(), h.Left)
-	leavesDataOnHosts := h.WritesHome || len(leftovers) > 0
+	leavesDataOnHosts := h.WritesHostPaths || len(leftovers) > 0
 	if leavesDataOnHosts && !forgetSite {
 		// Nothing else in the cluster knows of data in host directories, so keep a record that has only its location.
 		var err error

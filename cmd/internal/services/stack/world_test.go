@@ -110,18 +110,18 @@ func (w *world) deployProject(p *composefile.Project, c command) answer {
 	app, err := p.Application(site)
 	w.must(err)
 
-	namer := composefile.VolumeNamer{Running: site.Had.Running(), Bound: site.Had.Bound, SwitchStorage: c.SwitchStorage}
+	namer := composefile.VolumeNamer{Running: site.ExistingData.Running(), VolumeBindings: site.ExistingData.VolumeBindings, SwitchStorage: c.SwitchStorage}
 	if w.clock++; c.RenewAnonymous {
 		namer.NewGeneration = uint64(w.clock)
 	}
 
-	spec := &api.ReleaseSpec{StackSite: api.StackSite{Home: site.Home, Folder: site.Folder, WritesHome: app.WritesHome, Source: "laptop:" + p.Dir}}
+	spec := &api.ReleaseSpec{StackSite: api.StackSite{Home: site.Home, Folder: site.Folder, WritesHostPaths: app.WritesHostPaths, Source: "laptop:" + p.Dir}}
 	for _, s := range app.Services {
 		namer.AssignNames(&s.Spec, map[string][]string{"postgres": {"/d"}}[s.Spec.TaskTemplate.ContainerSpec.Image], true)
 		spec.Services = append(spec.Services, api.ReleaseService{Spec: s.Spec})
 	}
 
-	c.Files = app.Files()
+	c.SingleFileMounts = app.SingleFileMounts()
 	a := w.release(spec, c.StackData, app.Volumes)
 	a.notes = append(a.notes, app.Notes...)
 	return a
@@ -199,7 +199,7 @@ func (w *world) release(spec *api.ReleaseSpec, data api.StackData, seeds []compo
 	}
 
 	site := spec.StackSite
-	site.WritesHome = site.WritesHome || w.site.WritesHome && site.Home == w.site.Home && site.Folder == w.site.Folder
+	site.WritesHostPaths = site.WritesHostPaths || w.site.WritesHostPaths && site.Home == w.site.Home && site.Folder == w.site.Folder
 	w.site, w.releases, w.services = site, append(w.releases, spec), servicesAfter(w.services, a.plan)
 	for _, st := range a.plan {
 		w.start(st)
@@ -271,7 +271,7 @@ func (w *world) create(host, name string) {
 func (w *world) removeStack() {
 	w.left = leftoverSpecs(w.releases[len(w.releases)-1], w.left)
 	w.services, w.releases, w.running = nil, nil, map[string][]*object.Task{}
-	if !w.site.WritesHome && len(w.left) == 0 {
+	if !w.site.WritesHostPaths && len(w.left) == 0 {
 		w.site = api.StackSite{}
 	}
 }

@@ -15,7 +15,7 @@ import (
 
 // Advice returns what a user should know about the data of a service's new tasks.
 func (tb *Table) Advice(s *object.Service) (out []string) {
-	if Anywhere(&s.Spec) || s.Spec.Mode.Global != nil || s.Spec.Mode.GlobalJob != nil {
+	if HasDisposableData(&s.Spec) || s.Spec.Mode.Global != nil || s.Spec.Mode.GlobalJob != nil {
 		return nil
 	}
 
@@ -85,7 +85,7 @@ func (tb *Table) ScalingAdvice(s *object.Service) []string {
 
 // AnonymousAdvice warns of the paths at which each task of a service gets a new volume. declared are its image's.
 func AnonymousAdvice(s *object.Service, declared []string) (out []string) {
-	if Anywhere(&s.Spec) {
+	if HasDisposableData(&s.Spec) {
 		return nil
 	}
 

@@ -178,7 +178,7 @@ func (tb *Table) companions(s *object.Service) []*object.Service {
 	for i := 0; i < len(group); i++ {
 		names := volumes(group[i])
 		for _, o := range tb.given.Services {
-			if Single(&o.Spec) && !Anywhere(&o.Spec) && !slices.Contains(group, o) &&
+			if Single(&o.Spec) && !HasDisposableData(&o.Spec) && !slices.Contains(group, o) &&
 				slices.ContainsFunc(volumes(o), func(name string) bool { return slices.Contains(names, name) }) {
 				group = append(group, o)
 			}

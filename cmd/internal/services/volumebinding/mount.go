@@ -18,8 +18,8 @@ const AnywhereLabel = anywhereKey + "=" + anywhereValue
 
 const anywhereKey, anywhereValue = "io.minictl.volumes", "anywhere"
 
-// Anywhere reports whether the service has AnywhereLabel.
-func Anywhere(s *swarm.ServiceSpec) bool { return s.Labels[anywhereKey] == anywhereValue }
+// HasDisposableData reports whether the service has AnywhereLabel.
+func HasDisposableData(s *swarm.ServiceSpec) bool { return s.Labels[anywhereKey] == anywhereValue }
 
 // Single reports whether the service runs one task at a time at most.
 func Single(s *swarm.ServiceSpec) bool {

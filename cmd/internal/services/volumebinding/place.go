@@ -58,7 +58,7 @@ func (tb *Table) Where(s *object.Service, t *object.Task, age time.Duration) Ver
 		}
 	}
 
-	if t.For == "" && !Anywhere(&s.Spec) {
+	if t.For == "" && !HasDisposableData(&s.Spec) {
 		tb.first(&v, s, t, bound, age)
 	}
 

@@ -83,7 +83,7 @@ func (tb *Table) checkRebind(s *object.Service, t *object.Task, n object.Node, e
 	switch {
 	case len(volumes) == 0:
 		return apierror.Invalid("service %s has no local volume; a --constraint keeps it on a host", name)
-	case Anywhere(&s.Spec):
+	case HasDisposableData(&s.Spec):
 		return apierror.Conflict("service %s has the label %s: remove it with `minictl service update --label-rm %s %[1]s`",
 			name, AnywhereLabel, anywhereKey)
 	case !meets(t.Spec, n):

@@ -178,7 +178,7 @@ func (tb *Table) Slots(s *object.Service) []int {
 // Bind binds the volumes of an assigned task to its node, unless they are bound.
 func (tb *Table) Bind(s *object.Service, t *object.Task) {
 	n, member := tb.members[t.Node]
-	if !member || Anywhere(&s.Spec) || tb.Displaced(s, t) != "" {
+	if !member || HasDisposableData(&s.Spec) || tb.Displaced(s, t) != "" {
 		return
 	}
 
@@ -277,7 +277,7 @@ func (tb *Table) Reconcile(tasks []*object.Task) {
 		s := tb.services[b.Service]
 		_, member := tb.members[b.Node]
 		switch {
-		case s != nil && Anywhere(&s.Spec), b.Global != "" && !member:
+		case s != nil && HasDisposableData(&s.Spec), b.Global != "" && !member:
 			tb.drop(b)
 		case b.RemovedFrom != "":
 			tb.awaitRestore(s, b)

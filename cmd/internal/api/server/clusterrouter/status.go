@@ -35,8 +35,8 @@ type DoctorBackend interface {
 
 // OverviewBackend reports on all hosts at once.
 type OverviewBackend interface {
-	// Judge returns a one-line summary of the cluster's health, and the problems behind it.
-	Judge(ctx context.Context) (verdict string, findings []api.Finding)
+	// Health returns a one-line summary of the cluster's health, and the problems behind it.
+	Health(ctx context.Context) (verdict string, findings []api.Finding)
 	// Everywhere returns the containers of all hosts.
 	Everywhere(ctx context.Context) []api.ClusterContainer
 }
@@ -87,7 +87,7 @@ func (rt *StatusRouter) clusterStatus(r *router.Request, _ api.None) (api.Cluste
 
 	switch {
 	case rt.Overview != nil:
-		status.Verdict, status.Findings = rt.Overview.Judge(ctx)
+		status.Verdict, status.Findings = rt.Overview.Health(ctx)
 	case rt.Doctor != nil:
 		status.Findings = rt.Doctor.Findings(ctx)
 	}

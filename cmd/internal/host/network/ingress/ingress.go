@@ -81,7 +81,7 @@ type Ingress struct {
 	endpoint atomic.Pointer[state.Endpoint] // the host's own, or nil
 	hidden   atomic.Pointer[netip.Prefix]   // see Hidden
 	joining  atomic.Bool                    // the endpoint is being created or removed
-	away     atomic.Int32                   // calls of StayOff that have not been resumed
+	away     atomic.Int32                   // calls of Suspend that have not been resumed
 	wake     wait.Wakeup
 	rerouted wait.Wakeup // see RoutesChanged
 	services object.ServiceCache
@@ -131,9 +131,9 @@ func (in *Ingress) Leave(ctx context.Context) error {
 	return in.leave(ctx)
 }
 
-// StayOff keeps this host from joining the ingress network until resume is called. A host that is leaving its cluster
+// Suspend keeps this host from joining the ingress network until resume is called. A host that is leaving its cluster
 // still sees the services' ports, and would join again.
-func (in *Ingress) StayOff() (resume func()) {
+func (in *Ingress) Suspend() (resume func()) {
 	in.away.Add(1)
 	return func() {
 		in.away.Add(-1)

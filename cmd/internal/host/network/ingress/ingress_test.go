@@ -162,7 +162,7 @@ func TestStayOff(t *testing.T) {
 	h := hosttest.New(t, st, "a")
 	publishService(t, st, "web", 80)
 
-	resume := h.Ingress.StayOff()
+	resume := h.Ingress.Suspend()
 	if err := h.Ingress.Sync(t.Context()); err != nil || h.Ingress.Endpoint() != nil {
 		t.Errorf("while it leaves: endpoint %v, %v", h.Ingress.Endpoint(), err)
 	}

@@ -99,7 +99,7 @@ func (i *Images) ImagesPrune(ctx context.Context, f filters.Set) (mobyimage.Prun
 		return report, err
 	}
 
-	unnamed, err := f.Truth("dangling", true)
+	unnamed, err := f.BoolOr("dangling", true)
 	if err != nil {
 		return report, err
 	}

@@ -149,7 +149,7 @@ func (v *Volumes) VolumePrune(ctx context.Context, f filters.Set) (mobyvolume.Pr
 	if err := f.Only("all", "label", "label!"); err != nil {
 		return r, err
 	}
-	all, err := f.Truth("all", false)
+	all, err := f.BoolOr("all", false)
 	if err != nil {
 		return r, err
 	}

@@ -55,7 +55,7 @@ func remainsIn(root fs.FS, project string) api.Remains {
 		}
 		slices.SortFunc(held, func(a, b api.AnonymousVolume) int { return cmp.Compare(a.Target, b.Target) })
 
-		if c, ok := api.Composed(project, stored.Name, stored.Config.Labels, held); ok {
+		if c, ok := api.ParseComposeContainer(project, stored.Name, stored.Config.Labels, held); ok {
 			c.Docker = true
 			r.Containers = append(r.Containers, c)
 		}
