@@ -92,8 +92,8 @@ func ImportCommand(from AnonymousVolume, into string) string {
 	return "tar -c --sparse --xattrs --xattrs-include='*' --numeric-owner -C " + from.Dir + " . | minictl volume import " + into
 }
 
-// AnonymousVolumeSuffix ends the name that deploy gives to an anonymous volume. Each replica has its own, also the only one: scaling must not
-// rename its data.
+// AnonymousVolumeSuffix ends the name that deploy gives to an anonymous volume. Each replica has its own, also the only
+// one: scaling must not rename its data.
 const AnonymousVolumeSuffix = ".{{.Task.Slot}}"
 
 // IsAnonymousVolumeOf reports whether a volume has a name that deploy gives to the anonymous volumes of a service.

@@ -13,6 +13,10 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
+// A binding is the cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only
+// on that host. A move or a restore of a volume stops the bound replicas, points their bindings at the new volume, and
+// waits for them to start.
+
 const (
 	// DowntimePollInterval is the interval of the checks that run while replicas are stopped, and so add to their downtime.
 	DowntimePollInterval = 10 * time.Millisecond
@@ -100,7 +104,7 @@ func (w ReplicaWaiter) newestTask(ctx context.Context, replica object.Replica) (
 		return nil, err
 	}
 
-	tasks, err := object.Tasks(ctx, w.Store, false)
+	tasks, err := object.Tasks(ctx, w.Store, store.ReadLocal)
 	tasks = slices.DeleteFunc(tasks, func(task *object.Task) bool {
 		return !isTaskOf(task, services[i], replica) || (w.SkipStopped && !isActive(task))
 	})

@@ -24,6 +24,9 @@ import (
 	"github.com/minictl/minictl/runtime/fstimeout"
 )
 
+// A move or a restore puts volumes on a target host, where their replicas then have to start. This file checks beforehand
+// that they can. A bind source is the host path of a bind mount.
+
 // CallPrepare asks the target of a move or a restore to check a replica's requirements, and to pull its image if one is named.
 // Restores use the call under this name too, so that hosts of earlier releases can answer.
 var CallPrepare = rpc.Call[Requirements, PrepareResult]{

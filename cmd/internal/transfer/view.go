@@ -16,6 +16,9 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
+// A binding is the cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only
+// on that host. A binding's Global is set if the replica belongs to a global service.
+
 // Cluster knows this host and the other members.
 type Cluster interface {
 	Self() cluster.Node
@@ -76,7 +79,7 @@ func (l *ViewLoader) Load(ctx context.Context, fresh bool) (View, error) {
 // LoadTasks adds the tasks in the local store to a view. A placement check needs them. It is a separate step because the loops that
 // load a view every few seconds do not.
 func (l *ViewLoader) LoadTasks(ctx context.Context, view *View) (err error) {
-	view.Tasks, err = object.Tasks(ctx, l.Store, false)
+	view.Tasks, err = object.Tasks(ctx, l.Store, store.ReadLocal)
 	return err
 }
 

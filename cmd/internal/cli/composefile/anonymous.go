@@ -22,7 +22,7 @@ import (
 // identifies the replica. --renew-anon-volumes starts a new GENERATION, and so gives the replicas empty volumes.
 type VolumeNamer struct {
 	Running        map[string]swarm.ServiceSpec // the stack's deployed services, by name
-	VolumeBindings []VolumeBinding              // the stack's volumes that are bound to a host
+	VolumeBindings []VolumeBinding              // each ties a replica of the stack to one host's volume
 	// NewGeneration, unless 0, requests new volumes with at least this generation. Callers pass the current time, so
 	// that a new name cannot match an old volume that the cluster has forgotten.
 	NewGeneration uint64

@@ -121,7 +121,7 @@ type Deployed struct {
 	Runs bool // a replica does
 }
 
-// VolumeBinding says where a service has a volume.
+// VolumeBinding is the cluster's record that ties a service's replica to one host's volume.
 type VolumeBinding struct {
 	Service, Volume, Host string
 	Anonymous             bool // and not one that the service has given up

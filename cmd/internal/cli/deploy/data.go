@@ -114,7 +114,11 @@ func (d *deployer) nameAnonymousVolumes(
 ) *composefile.VolumeNamer {
 	// The namer finds earlier names in the running services' specs and in the bindings, the cluster's records that tie
 	// a replica to one host's volume.
-	namer := &composefile.VolumeNamer{Running: map[string]swarm.ServiceSpec{}, VolumeBindings: d.volumeBindings, SwitchStorage: d.switchStorage}
+	namer := &composefile.VolumeNamer{
+		Running:        map[string]swarm.ServiceSpec{},
+		VolumeBindings: d.volumeBindings,
+		SwitchStorage:  d.switchStorage,
+	}
 	for _, service := range stack.ownServices() {
 		namer.Running[service.Spec.Name] = service.Spec
 	}

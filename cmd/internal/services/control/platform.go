@@ -123,8 +123,8 @@ type Reach struct {
 	Refusal string // if that is nowhere, and the request is what makes it so
 }
 
-// PredictPlatforms gives a spec the platforms that it would get in place of was, which may be nil, and says what they mean for its replicas.
-// An image without a digest is yet to be built or pulled, and is taken to be like the present one.
+// PredictPlatforms gives a spec the platforms that it would get in place of was, which may be nil, and says what they mean
+// for its replicas. An image without a digest is yet to be built or pulled, and is taken to be like the present one.
 func (c *Control) PredictPlatforms(ctx context.Context, spec *swarm.ServiceSpec, was *object.Service, nodes []swarm.Node) Reach {
 	if image.DigestOf(spec.TaskTemplate.ContainerSpec.Image) != "" {
 		if err := c.setPlatforms(ctx, spec, was, nil, ""); err != nil {

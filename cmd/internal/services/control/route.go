@@ -21,16 +21,16 @@ import (
 // would not answer for them.
 const keyRouted = "routed-service/"
 
-// WithRoutesTakenFrom returns a Control whose writes take from the named services the routes that are in their way. That is one transaction, so
-// that no request finds a name without a route.
+// WithRoutesTakenFrom returns a Control whose writes take from the named services the routes that are in their way. That
+// is one transaction, so that no request finds a name without a route.
 func (c *Control) WithRoutesTakenFrom(from []string) *Control {
 	taking := *c
 	taking.takesFrom = from
 	return &taking
 }
 
-// WithRouteHandoverFrom is like WithRoutesTakenFrom, but leaves the named services the routes that a new service can have beside them. As the older ones they
-// get the requests, until the caller removes those routes.
+// WithRouteHandoverFrom is like WithRoutesTakenFrom, but leaves the named services the routes that a new service can have
+// beside them. As the older ones they get the requests, until the caller removes those routes.
 func (c *Control) WithRouteHandoverFrom(from []string) *Control {
 	taking := c.WithRoutesTakenFrom(from)
 	taking.succeeds = true

@@ -7,6 +7,8 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
+// A rollout is the work of the cluster's leader to apply a deploy. If the rollout fails, a rollback restores the services.
+
 // sealRegistryAuth encrypts the registry credentials of a deploy, so that they can be stored with the rollout's plan.
 // Both maps are keyed by service name.
 func (s *Stacks) sealRegistryAuth(auth map[string]string) (map[string][]byte, error) {

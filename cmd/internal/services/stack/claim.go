@@ -71,6 +71,6 @@ func (s *Stacks) StackUnclaim(ctx context.Context, name, token string) error {
 // loadClaim reads the claim on a stack, which is empty if there is none. The returned condition holds for as long as
 // nobody takes, renews or deletes the claim.
 func (s *Stacks) loadClaim(ctx context.Context, name string) (claim api.StackClaim, unchanged store.Cond, err error) {
-	unchanged, err = store.GetJSON(ctx, s.store(), object.KeyClaim+name, true, &claim)
+	unchanged, err = store.GetJSON(ctx, s.store(), object.KeyClaim+name, store.ReadFromLeader, &claim)
 	return claim, unchanged, err
 }

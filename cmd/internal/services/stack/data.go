@@ -55,6 +55,7 @@ func checkData(stackName string, inventory dataInventory, newSite api.StackSite,
 		newSite:         newSite,
 		plannedServices: servicesAfter(inventory.services, p),
 	}
+	// A binding is the cluster's record that ties a replica to one host's volume.
 	oldBindings := c.bindingTable(c.services)
 	newBindings := c.bindingTable(c.plannedServices)
 

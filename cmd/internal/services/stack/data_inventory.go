@@ -6,11 +6,15 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/runtime/volume"
 )
+
+// A binding is the cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only
+// on that host. A release is one numbered version of a stack's services.
 
 // dataInventory is what the cluster knows about the location of data before a deploy. It is the input of checkData,
 // which refuses a deploy that would separate a service from its data.
@@ -32,7 +36,7 @@ type dataInventory struct {
 
 // loadDataInventory reads the inventory for one stack.
 func (s *Stacks) loadDataInventory(ctx context.Context, state *clusterState, h *history) (dataInventory, error) {
-	bindState, err := s.Services.BindState(ctx, false)
+	bindState, err := s.Services.BindState(ctx, store.ReadLocal)
 	if err != nil {
 		return dataInventory{}, err
 	}

@@ -19,7 +19,8 @@ import (
 // The checks in this file predict where the scheduler could place a service's replicas after a deploy, and compare those
 // hosts with the hosts that have the data. A mismatch is a storage switch, which needs the flag --switch-storage.
 //
-// A binding is the cluster's record that a replica has its volume on a certain host. The scheduler keeps the replica there.
+// A binding is the cluster's record that ties a replica to one host's volume. The scheduler keeps the replica there.
+// An instance is a volume on one particular host. Hosts can have unrelated instances of the same name.
 
 // maxReplicasChecked bounds the work for one service. Further replicas are assumed to be placed like the last one checked.
 const maxReplicasChecked = 100

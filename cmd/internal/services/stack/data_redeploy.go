@@ -9,8 +9,12 @@ import (
 )
 
 // Removing a stack leaves its volumes and its files on the hosts. The checks in this file apply when such a stack is
-// deployed again. If it would start without that data, they report a storage switch, which refuses the deploy unless the
-// user passes --switch-storage.
+// deployed again. If it would start without that data, they report a storage switch (addSwitch): a path that had
+// data would show other files. That refuses the deploy unless the user passes --switch-storage.
+//
+// An instance is a volume on one particular host. Hosts can have unrelated instances of the same name. A binding is the
+// cluster's record that ties a replica to one host's volume. Bindings outlive their service, so an instance's boundService
+// tells which removed service has used it.
 
 // checkLeftoverVolumes reports the volumes that a removed service has left, and that the new service of the same name
 // seems to replace with other volumes. newVolumes names the new service's volumes that do not exist yet.
@@ -68,6 +72,7 @@ func (c *dataCheck) checkLeftoverFiles(p plan) {
 	oldSite := c.site
 	oldHomeExists := slices.ContainsFunc(c.nodes, func(node object.Node) bool { return node.Name() == oldSite.Home })
 	if !oldSite.WritesHostPaths || !oldHomeExists {
+		// No service wrote to a directory of the old home, or that host has left the cluster with its files.
 		return
 	}
 

@@ -13,6 +13,9 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
+// A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
+// release. A stack's history lists its releases. The history is settled if no release is half applied.
+
 // StackDeploy serves both deploys and rollbacks. It computes the plan that takes a stack to the requested release (a
 // version of the stack's services). Unless the request is a dry run, it stores the release and the plan. It does not
 // wait for the rollout, in which the cluster's leader executes the stored plan.

@@ -9,6 +9,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
+// A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
+// release. The stack's history keeps earlier releases for rollbacks, so their objects must stay.
+
 // garbage holds the IDs of the secrets, configs and networks that a stack no longer needs.
 type garbage struct{ secrets, configs, networks []string }
 
@@ -91,7 +94,7 @@ func (r *rolloutRunner) collectGarbage(ctx context.Context, state *clusterState,
 	if r.plan.PruneNetworks && h.Rollout.State == api.ReleaseDeployed {
 		for _, id := range unused.networks {
 			// NetworkRemove takes no conditions, so check the claim just before each call.
-			if _, err := requireNoOtherDeploy(ctx, true); err == nil {
+			if _, err := requireNoOtherDeploy(ctx, store.ReadFromLeader); err == nil {
 				_ = r.Networks.NetworkRemove(ctx, id)
 			}
 		}

@@ -8,6 +8,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
+// A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
+// release. A release's spec holds the specs of its services. The current release is the last that has succeeded.
+
 // history is an in-memory copy of a stack's record: its releases (the numbered versions of the stack, oldest first) and
 // its latest rollout. The methods change only the copy. saveTxn turns the changes into a transaction.
 type history struct {

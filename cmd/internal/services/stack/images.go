@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/runtime/image"
 )
@@ -19,7 +20,7 @@ import (
 // StackBuilds returns the images that were built for a stack's stored releases, including a release that is being rolled
 // out. The images of the newest release come first.
 func (s *Stacks) StackBuilds(ctx context.Context, name string) ([]api.ReleaseImage, error) {
-	h, err := s.loadRecord(ctx, name, false)
+	h, err := s.loadRecord(ctx, name, store.ReadLocal)
 	if err != nil {
 		return nil, err
 	}

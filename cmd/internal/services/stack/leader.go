@@ -16,6 +16,9 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
+// A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
+// release. A stack's history is its record in the store, with its releases and its latest rollout.
+
 // pollInterval is how often the leader checks timeouts and retries failed work while the store does not change.
 const pollInterval = 500 * time.Millisecond
 
@@ -93,14 +96,14 @@ func (s *Stacks) watchPrefixes(ctx context.Context, goroutines *sync.WaitGroup, 
 
 // reconcile keeps one goroutine running for each active rollout, and deletes the history of stacks without services.
 func (l *leader) reconcile(ctx context.Context) error {
-	records, err := object.Stacks(ctx, l.store(), false)
+	records, err := object.Stacks(ctx, l.store(), store.ReadLocal)
 	if err != nil {
 		return err
 	}
 	if len(records) == 0 && len(l.runners) == 0 {
 		return nil
 	}
-	services, err := l.serviceCache.Services(ctx, l.store(), false)
+	services, err := l.serviceCache.Services(ctx, l.store(), store.ReadLocal)
 	if err != nil {
 		return err
 	}
@@ -153,7 +156,7 @@ func (l *leader) ensureRunner(ctx context.Context, stackName, rolloutID string) 
 // deleteHistory deletes a stack's history, unless a client has claimed the stack.
 func (l *leader) deleteHistory(ctx context.Context, h *history) error {
 	claimKey := object.KeyClaim + h.Name
-	_, claimed, err := store.Get(ctx, l.store(), claimKey, false)
+	_, claimed, err := store.Get(ctx, l.store(), claimKey, store.ReadLocal)
 	if err != nil {
 		return err
 	}
@@ -163,7 +166,8 @@ func (l *leader) deleteHistory(ctx context.Context, h *history) error {
 	}
 
 	_ = l.loadSpecs(ctx, h) // A damaged release must not prevent the deletion.
-	txn, err := h.removalTxn(false)
+	const forgetSite = false
+	txn, err := h.removalTxn(forgetSite)
 	if err != nil {
 		return err
 	}
@@ -203,11 +207,11 @@ func (l *leader) expireClaims(ctx context.Context) error {
 
 // claimDeletions returns the operations that would delete each existing claim, by the claim's key and revision.
 func (l *leader) claimDeletions(ctx context.Context) (map[store.Cond][]store.Op, error) {
-	claims, _, err := l.store().Range(ctx, object.KeyClaim, false)
+	claims, _, err := l.store().Range(ctx, object.KeyClaim, store.ReadLocal)
 	if err != nil {
 		return nil, err
 	}
-	configs, _, err := l.store().Range(ctx, object.KeyConfig, false)
+	configs, _, err := l.store().Range(ctx, object.KeyConfig, store.ReadLocal)
 	if err != nil {
 		return nil, err
 	}

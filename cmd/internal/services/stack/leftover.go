@@ -13,7 +13,7 @@ import (
 // find the data that the services have left in host directories. The cluster tracks where volumes are, but has no other
 // record of such directories. The specs are cut down to names, labels, mode, placement and mounts.
 //
-// release is the stack's last successful release, or nil. earlier holds the specs that an earlier removal has kept.
+// release is the stack's last successfully deployed version, or nil. earlier holds the specs that an earlier removal has kept.
 func leftoverSpecs(release *api.ReleaseSpec, earlier []swarm.ServiceSpec) []swarm.ServiceSpec {
 	// An earlier spec is outdated if its service has been deployed again since.
 	specs := filter(earlier, func(spec swarm.ServiceSpec) bool { return release.Service(spec.Name) == nil })

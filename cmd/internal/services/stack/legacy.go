@@ -18,6 +18,8 @@ import (
 //
 // This file reads those configs. They stay as they are, so that the old client keeps working, until a newer client
 // deploys or rolls back the stack. The transaction that stores the new release also moves the history out of the configs.
+//
+// A release is one numbered version of a stack's services. A stack's history lists its releases.
 
 // roleHome is the role of the config that records a stack's home.
 const roleHome = "home"
@@ -52,7 +54,7 @@ func legacyReleaseNumber(config *object.Config) int {
 
 // loadLegacyHistories reads the cluster's configs, and converts them with legacyHistories.
 func (s *Stacks) loadLegacyHistories(ctx context.Context, stackName string) (map[string]*history, error) {
-	configs, err := object.Configs(ctx, s.store(), false)
+	configs, err := object.Configs(ctx, s.store(), store.ReadLocal)
 	if err != nil {
 		return nil, err
 	}
@@ -126,7 +128,7 @@ func deleteConfigOps(config *object.Config) []store.Op {
 
 // loadLegacyConfigs returns the configs that have the given role in the named stack, or in allStacks.
 func (s *Stacks) loadLegacyConfigs(ctx context.Context, stackName, role string) ([]*object.Config, error) {
-	configs, err := object.Configs(ctx, s.store(), false)
+	configs, err := object.Configs(ctx, s.store(), store.ReadLocal)
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,9 @@ import (
 // A one-shot service runs once to completion, as a database migration does. Two rules apply to such services. A deploy
 // runs them again when a service that waits for them gets new containers. A rollback never runs them, because an old
 // migration must not be repeated.
+//
+// A deploy's plan has one step for each service, such as to create, update or remove it. A release is one numbered version
+// of a stack's services.
 
 // isOneShot reports whether a service runs once to completion.
 func (s *clusterState) isOneShot(service api.ReleaseService) bool {
@@ -59,7 +62,8 @@ func (p plan) rerunOneShots(state *clusterState) {
 				continue
 			}
 			oneShot.Action = restart
-			oneShot.Spec = withRestartCounters(current.Spec, oneShot.Spec, true)
+			const forceRestart = true
+			oneShot.Spec = withRestartCounters(current.Spec, oneShot.Spec, forceRestart)
 			oneShot.Reasons = []string{dependent.Spec.Name + " waits for it"}
 		}
 	}
@@ -82,7 +86,8 @@ func withOneShotsStopped(state *clusterState, release *api.ReleaseSpec) (_ *api.
 			continue
 		}
 
-		if state.shouldRestoreOneShot(service, false) {
+		const hasFailed = false
+		if state.shouldRestoreOneShot(service, hasFailed) {
 			result.Services = append(result.Services, asStopped(service))
 		}
 		if !state.hasSpec(service.Spec) {

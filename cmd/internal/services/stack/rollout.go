@@ -300,7 +300,8 @@ func (r *rollout) status(p *stepProgress) string {
 	case p.slowHint != "":
 		return p.slowHint
 	case p.verdict.FailedTask != nil:
-		return "restarting after: " + api.TaskFailure(*p.verdict.FailedTask, false)
+		const mayComplete = false
+		return "restarting after: " + api.TaskFailure(*p.verdict.FailedTask, mayComplete)
 	}
 	return fmt.Sprintf("starting (%d/%d)", replicas.Running+replicas.Completed, replicas.Wanted)
 }

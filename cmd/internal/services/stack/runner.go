@@ -17,6 +17,10 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
+// A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
+// release. The rollout's plan has one step for each service. The stack's record, of type history, lists the releases and
+// holds the rollout's progress.
+
 const (
 	// minReconcileInterval is the shortest pause between two passes over a rollout, however fast its tasks change.
 	minReconcileInterval = 20 * time.Millisecond
@@ -83,7 +87,7 @@ func (s *Stacks) runRollout(ctx context.Context, stackName, rolloutID string) {
 // reconcile makes one pass over the rollout. It reads the cluster's state, and then either applies the next steps or
 // stores the progress, which may end the phase.
 func (r *rolloutRunner) reconcile(ctx context.Context) error {
-	h, err := r.loadRecord(ctx, r.stackName, false)
+	h, err := r.loadRecord(ctx, r.stackName, store.ReadLocal)
 	if err != nil {
 		return err
 	}
@@ -132,12 +136,12 @@ func (r *rolloutRunner) isActiveIn(h *history) bool {
 // loadPhase reads the plan for the phase that the record h is in, and resets the runner for that phase.
 func (r *rolloutRunner) loadPhase(ctx context.Context, h *history) error {
 	key := keyRolloutPlan + r.stackName
-	pair, _, err := store.Get(ctx, r.store(), key, false)
+	pair, _, err := store.Get(ctx, r.store(), key, store.ReadLocal)
 	if err != nil {
 		return err
 	}
 
-	latest, err := r.loadRecord(ctx, r.stackName, false)
+	latest, err := r.loadRecord(ctx, r.stackName, store.ReadLocal)
 	if err != nil {
 		return err
 	}

@@ -12,6 +12,8 @@ import (
 
 // This file turns the leader's view of a rollout into the api.StackRollout in the stack's record. Clients read that
 // record to show each service's progress, and the end of the log of a replica that has failed.
+//
+// A rollout is the leader's work to apply a deploy, with one step for each service.
 
 const (
 	// logTailLines and logTailBytes limit how much of a failed replica's log is stored.
@@ -111,7 +113,8 @@ func (s *Stacks) readLogTail(ctx context.Context, taskID string) string {
 
 	var tail tailBuffer
 	options := api.LogsOptions{Stdout: true, Stderr: true, Tail: logTailLines}
-	_ = s.Logs.Write(ctx, "", taskID, options, true, &tail) // A task that never started has no log.
+	const raw = true
+	_ = s.Logs.Write(ctx, "", taskID, options, raw, &tail) // A task that never started has no log.
 	return strings.ToValidUTF8(string(tail.data), "\uFFFD")
 }
 

@@ -16,6 +16,9 @@ import (
 
 // This file is the part of the rolloutRunner that creates, updates and removes services. A step of the plan has "begun"
 // once its service has the new spec. The stack's record marks the steps that have begun, so that no leader repeats one.
+//
+// A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
+// release.
 
 // nextSteps returns the steps to apply now. markBegun is set if they are steps that give services their new specs.
 func (r *rolloutRunner) nextSteps(state *clusterState) (steps []step, markBegun bool) {

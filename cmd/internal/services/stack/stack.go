@@ -21,6 +21,10 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
+// A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
+// release. A stack's home is the host that stands in for compose's single machine. Its site is the home and the project's
+// folder there.
+
 // keyRolloutPlan, followed by a stack's name, is the store key of the stack's rolloutPlan. The key exists only while a
 // rollout is in progress.
 const keyRolloutPlan = "stack-course/"
@@ -104,7 +108,7 @@ func (s *Stacks) StackList(ctx context.Context) ([]api.Stack, error) {
 	}
 
 	// A stack's record takes precedence over the configs in which an old client kept its history.
-	records, err := object.Stacks(ctx, s.store(), false)
+	records, err := object.Stacks(ctx, s.store(), store.ReadLocal)
 	for _, record := range records {
 		histories[record.Name] = &history{Stack: *record}
 	}
@@ -152,7 +156,7 @@ func (s *Stacks) StackDependencies(ctx context.Context, name string) (map[string
 // the cluster remembers where the stack wrote to host directories, so that a later deploy finds that data.
 func (s *Stacks) StackRemove(ctx context.Context, name string, forgetSite bool) error {
 	return s.updateStore(ctx, "remove stack "+name, func(ctx context.Context) (store.Txn, error) {
-		h, err := s.loadRecord(ctx, name, true)
+		h, err := s.loadRecord(ctx, name, store.ReadFromLeader)
 		if err != nil {
 			return store.Txn{}, err
 		}

@@ -7,6 +7,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
+// A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
+// release. A stack's history is its record in the store, with its releases and its latest rollout.
+
 // rolloutPlan is everything that the cluster's leader needs to roll out a release. The manager that accepts a deploy
 // stores the rolloutPlan, and a leader of another minictl version may read it, so the JSON keys must not change.
 type rolloutPlan struct {

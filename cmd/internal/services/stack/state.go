@@ -11,6 +11,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
+// A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
+// release.
+
 // clusterState is what the cluster holds at one moment, as far as it matters for planning or rolling out one stack.
 type clusterState struct {
 	name string // the stack's name

@@ -13,6 +13,9 @@ import (
 
 // This file reads and writes a stack's history in the cluster's store. The history consists of the stack's record,
 // which lists the releases, and of one more key for the spec of each release.
+//
+// A release is one numbered version of a stack's services. A stack's home is the host that stands in for compose's single
+// machine. Its site is the home and the project's folder there.
 
 func (s *Stacks) store() store.Store { return s.Services.Store }
 
@@ -48,7 +51,7 @@ func (s *Stacks) loadRecord(ctx context.Context, name string, fresh bool) (*hist
 
 // loadRecordOrLegacy is like loadRecord, but falls back on the history that an old client has kept in configs.
 func (s *Stacks) loadRecordOrLegacy(ctx context.Context, name string) (*history, error) {
-	h, err := s.loadRecord(ctx, name, false)
+	h, err := s.loadRecord(ctx, name, store.ReadLocal)
 	if err != nil || h.Rev != 0 {
 		return h, err
 	}
@@ -76,7 +79,7 @@ func (s *Stacks) loadSpecs(ctx context.Context, h *history) error {
 		return nil
 	}
 
-	pairs, _, err := s.store().Range(ctx, object.KeyRelease+h.Name+"/", false)
+	pairs, _, err := s.store().Range(ctx, object.KeyRelease+h.Name+"/", store.ReadLocal)
 	h.specs = map[int]*api.ReleaseSpec{}
 	for _, pair := range pairs {
 		release, err := object.Unpack[object.Release](pair.Value)

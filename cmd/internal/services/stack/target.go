@@ -5,6 +5,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 )
 
+// A release is one numbered version of a stack's services. A stack's history lists its releases.
+
 // deployTarget is the state that a request to deploy or roll back wants a stack to reach.
 type deployTarget struct {
 	// release has all of the stack's services. It is recorded in the stack's history.

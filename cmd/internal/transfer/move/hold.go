@@ -14,6 +14,12 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
+// A move takes volumes from one host, the source, to another, the target. The move is committed once the target has taken
+// the volumes over.
+//
+// A binding is the cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only
+// on that host. A volume is live unless it is the outdated, read-only one that a move or a restore has left behind.
+
 // hold is a record in the cluster's store that makes the leader stop the replicas on one volume of the source, and keep them stopped.
 // The leader reads only the object.Hold. The other fields let either host end the hold after an interruption.
 type hold struct {
@@ -71,7 +77,7 @@ func deleteHoldsTxn(holds []hold) store.Txn {
 
 // releaseHolds deletes the holds of a move that was not committed. The replicas then start on the source again.
 func (m *Mover) releaseHolds(ctx context.Context, moveID string) error {
-	holds, err := m.loadHolds(ctx, true)
+	holds, err := m.loadHolds(ctx, store.ReadFromLeader)
 	if err != nil || len(holds[moveID]) == 0 {
 		return err
 	}
@@ -82,7 +88,7 @@ func (m *Mover) releaseHolds(ctx context.Context, moveID string) error {
 // rebindReplicas binds the replicas of a committed move to the target, and deletes the holds in the same transaction.
 func (m *Mover) rebindReplicas(ctx context.Context, moveID string) error {
 	return transfer.Poll(ctx, transfer.DowntimePollInterval, func() (done bool, err error) {
-		byMove, err := m.loadHolds(ctx, true)
+		byMove, err := m.loadHolds(ctx, store.ReadFromLeader)
 		if err != nil {
 			return false, err
 		}
@@ -92,7 +98,7 @@ func (m *Mover) rebindReplicas(ctx context.Context, moveID string) error {
 			return true, nil
 		}
 
-		v, err := m.loadView(ctx, false)
+		v, err := m.loadView(ctx, store.ReadLocal)
 		if err != nil {
 			return false, err
 		}

@@ -39,6 +39,10 @@ import (
 	"github.com/minictl/minictl/cmd/internal/transfer"
 )
 
+// A binding is the cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only
+// on that host. An instance is a volume on one particular host. Hosts can have unrelated instances of the same name. The
+// handover is steps 4 and 5 of a move.
+
 // Images knows which hosts have an image.
 type Images interface {
 	Holders(ctx context.Context, ref string) []string
@@ -154,7 +158,7 @@ func (m *Mover) coordinate(ctx context.Context, o order, progress api.Progress) 
 
 // locateVolumes returns the one host that has all the named volumes. from is the user's --from, and may be empty.
 func (m *Mover) locateVolumes(ctx context.Context, names []string, from string, target object.Node) (object.Node, error) {
-	v, err := m.loadView(ctx, true)
+	v, err := m.loadView(ctx, store.ReadFromLeader)
 	if err != nil {
 		return object.Node{}, err
 	}
@@ -218,7 +222,7 @@ func (m *Mover) NodeVolumes(ctx context.Context, ref string) ([]api.BoundVolumes
 	if err != nil {
 		return nil, err
 	}
-	v, err := m.loadView(ctx, false)
+	v, err := m.loadView(ctx, store.ReadLocal)
 	if err != nil {
 		return nil, err
 	}

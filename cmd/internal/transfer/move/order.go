@@ -10,6 +10,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/network/rpc"
+	"github.com/minictl/minictl/cluster/store"
 )
 
 // This file lets a worker be the source of a move. Workers are not trusted, so a worker can send only the volumes that a manager has
@@ -44,7 +45,7 @@ func (m *Mover) isManager(nodeID string) bool {
 
 // authorizeWorker runs on the coordinator. It tells the target to accept the order's volumes from a worker, until the result is closed.
 func (m *Mover) authorizeWorker(ctx context.Context, moveID string, o order) (io.Closer, error) {
-	v, err := m.loadView(ctx, true)
+	v, err := m.loadView(ctx, store.ReadFromLeader)
 	if err != nil {
 		return nil, err
 	}

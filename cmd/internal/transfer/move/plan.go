@@ -11,10 +11,15 @@ import (
 	"github.com/moby/moby/api/types/mount"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 )
+
+// A move takes volumes from one host, the source, to another, the target. A binding is the cluster's record that ties a
+// replica to one host's volume. The replica is then "bound", and runs only on that host. Bindings have nothing to do with
+// bind mounts.
 
 // plan says how a move affects the services and containers that use the volumes.
 type plan struct {
@@ -26,7 +31,7 @@ type plan struct {
 // planAndPrepare checks a move against the cluster's current state, and prepares the target for the replicas. It runs on a manager.
 // users are the source's containers that mount the volumes.
 func (m *Mover) planAndPrepare(ctx context.Context, o order, users []volumeUser) (plan, error) {
-	v, err := m.loadView(ctx, true)
+	v, err := m.loadView(ctx, store.ReadFromLeader)
 	if err != nil {
 		return plan{}, err
 	}
@@ -146,7 +151,7 @@ func (m *Mover) ImagesFor(ctx context.Context, nodeID string) []string {
 			continue
 		}
 
-		tasks, _ := object.Tasks(ctx, m.cfg.Store, false) // after an error, the worker just gets the images later
+		tasks, _ := object.Tasks(ctx, m.cfg.Store, store.ReadLocal) // after an error, the worker just gets the images later
 		for _, task := range tasks {
 			usesVolumes := slices.ContainsFunc(move.names, func(name string) bool { return task.Volumes[name] != "" })
 			if task.Node == m.selfID() && usesVolumes {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
 	"github.com/minictl/minictl/cmd/internal/transfer"
@@ -19,6 +20,10 @@ import (
 //   - An unresolved handover, on the source's disk. The source has retired its volumes (made them read-only), and does not know whether
 //     the target has committed.
 //   - Holds, in the cluster's store. They keep the volumes' replicas stopped.
+//
+// A move takes volumes from one host, the source, to another, the target. The handover is the end of a move, in which the
+// source gives its volumes up and the target takes them over. The target's part of that is its commit. A binding is the
+// cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only on that host.
 
 // recoveryInterval is how often a host checks for interrupted moves. The check itself needs no request to another host.
 const recoveryInterval = time.Second
@@ -95,11 +100,11 @@ func (m *Mover) askOutcome(ctx context.Context, handover volume.Handover) (commi
 
 // wereReplicasRebound reports whether the store shows that a move's replicas were bound to the target.
 func (m *Mover) wereReplicasRebound(ctx context.Context, handover volume.Handover) (bool, error) {
-	byMove, err := m.loadHolds(ctx, true)
+	byMove, err := m.loadHolds(ctx, store.ReadFromLeader)
 	if err != nil {
 		return false, err
 	}
-	v, err := m.loadView(ctx, false)
+	v, err := m.loadView(ctx, store.ReadLocal)
 	if err != nil {
 		return false, err
 	}
@@ -131,7 +136,7 @@ func (m *Mover) recoverHolds(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, transfer.CallTimeout)
 	defer cancel()
 
-	byMove, err := m.loadHolds(ctx, false)
+	byMove, err := m.loadHolds(ctx, store.ReadLocal)
 	if err != nil {
 		return err
 	}

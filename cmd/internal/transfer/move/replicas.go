@@ -11,6 +11,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/transfer"
 )
 
+// A move takes volumes from one host, the source, to another, the target. This file runs on the source. A hold is a record
+// in the store that keeps a volume's replicas stopped, and a departure is the source's handle on a volume that is moving.
+
 // volumeUser is a container on the source that mounts one of the volumes to be moved.
 type volumeUser struct {
 	Name    string `json:"name"`

@@ -11,6 +11,14 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
+// A move takes volumes from one host, the source, to another, the target. This file finds the source, the volumes that
+// must move together, and the possible targets.
+//
+// A binding is the cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only
+// on that host. An instance is a volume on one particular host. Hosts can have unrelated instances of the same name. An
+// instance's ID identifies its data, and stays the same in a move. A volume is live unless it is the outdated, read-only
+// one that a move or a restore has left behind.
+
 // view adds the questions that a move asks to the shared view of the cluster. Its methods do no I/O.
 type view struct {
 	transfer.View
@@ -72,7 +80,8 @@ func (v *view) findSource(name string) (object.Node, error) {
 		return source, nil
 	}
 
-	// A replica's own volume may be lost, or in the middle of a handover. An unrelated volume of the same name must not be taken for it.
+	// A replica's own volume may be lost, or given up by the source of a move and not yet taken over by the target.
+	// An unrelated volume of the same name must not be taken for it.
 	instance, _ := source.Volume(name)
 	for _, binding := range v.Bindings {
 		if binding.Volume == name && v.Services[binding.Service] != nil && binding.ID != instance.ID {
@@ -124,6 +133,7 @@ func (v *view) boundVolumeGroups(nodeID string) []api.BoundVolumes {
 	var groups []api.BoundVolumes
 	var seen []string
 	for _, binding := range v.Bindings {
+		// Global is set for a global service, which has a volume of its own on each host. Such a volume cannot move.
 		isMovable := v.PinsToNode(binding, nodeID) && binding.Global == "" && v.Services[binding.Service] != nil
 		if !isMovable || slices.Contains(seen, binding.Volume) {
 			continue

@@ -18,6 +18,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/transfer"
 )
 
+// A snapshot, which the API calls a copy, is a dated copy of a volume. A view is the cluster's hosts, volumes, snapshots
+// and schedules at one moment.
+
 const (
 	// reportTimeout is how long a command waits for a host's storage report to show a change.
 	reportTimeout      = 5 * time.Second
@@ -140,7 +143,7 @@ func (c *Coordinator) awaitReport(ctx context.Context, host object.Node, showsCh
 
 	_ = transfer.Poll(ctx, reportPollInterval, func() (bool, error) {
 		var report object.Storage
-		if _, err := store.GetJSON(ctx, c.cfg.Store, object.KeyStorage+host.ID, false, &report); err != nil {
+		if _, err := store.GetJSON(ctx, c.cfg.Store, object.KeyStorage+host.ID, store.ReadLocal, &report); err != nil {
 			return false, err
 		}
 		return showsChange(report), nil

@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/state"
@@ -18,6 +19,10 @@ import (
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/volume"
 )
+
+// A snapshot, which the API calls a copy, is a dated copy of a volume. The backup host is the host that stores it. An
+// instance is a volume on one particular host. Hosts can have unrelated instances of the same name. A lineage identifies a
+// volume through all its moves and restores.
 
 // maxSnapshotNumber is more snapshots than a cluster ever takes.
 const maxSnapshotNumber = 1 << 30
@@ -51,7 +56,7 @@ func (c *Coordinator) VolumeCopy(ctx context.Context, req api.VolumeCopyRequest,
 		return err
 	}
 
-	v, err := c.loadLiveView(ctx, req.Volume, false)
+	v, err := c.loadLiveView(ctx, req.Volume, store.ReadLocal)
 	if err != nil {
 		return err
 	}

@@ -16,6 +16,13 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
+// A snapshot is a dated copy of a volume. An instance is a volume on one particular host. Hosts can have unrelated
+// instances of the same name. A lineage identifies a volume through all its moves and restores. Each restore makes a new
+// generation of the lineage, which supersedes the earlier ones.
+//
+// A binding is the cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only
+// on that host.
+
 const (
 	// reconcileInterval is how often the leader checks for work.
 	reconcileInterval = 2 * time.Second
@@ -50,12 +57,12 @@ func (c *Coordinator) Lead(ctx context.Context) error {
 	var idleRevision store.Revision
 	for wait.Sleep(ctx, reconcileInterval) {
 		// While there is no work and the store does not change, a round costs only this read.
-		_, revision, err := c.cfg.Store.Range(ctx, object.KeySchedule, false)
+		_, revision, err := c.cfg.Store.Range(ctx, object.KeySchedule, store.ReadLocal)
 		if err != nil || revision == idleRevision {
 			continue
 		}
 
-		v, err := c.loadView(ctx, false)
+		v, err := c.loadView(ctx, store.ReadLocal)
 		if err != nil {
 			c.cfg.Log.Debug("cannot look for due copies", "err", err)
 			continue

@@ -9,14 +9,19 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
+// A snapshot, which the API calls a copy, is a dated copy of a volume. The backup host is the host that stores it. A
+// lineage identifies a volume through all its moves and restores. A binding is the cluster's record that ties a replica to
+// one host's volume.
+
 // VolumeCopyList returns all snapshots of the volumes of one name, from all hosts.
 func (c *Coordinator) VolumeCopyList(ctx context.Context, name string) (api.VolumeCopyList, error) {
-	v, err := c.loadLiveView(ctx, name, false)
+	v, err := c.loadLiveView(ctx, name, store.ReadLocal)
 	if err != nil {
 		return api.VolumeCopyList{}, err
 	}
@@ -111,7 +116,7 @@ func (v *view) preferredSnapshots(candidates []object.Snapshot, requestedTime ti
 // VolumeCopyRemove deletes one snapshot if ref has a time or an ID, and otherwise all that ref selects. A snapshot is deleted as a
 // whole, with the other volumes in it.
 func (c *Coordinator) VolumeCopyRemove(ctx context.Context, ref api.CopyRef) ([]api.VolumeCopy, error) {
-	v, err := c.loadViewForRef(ctx, &ref, false)
+	v, err := c.loadViewForRef(ctx, &ref, store.ReadLocal)
 	if err != nil {
 		return nil, err
 	}
@@ -161,7 +166,7 @@ func (c *Coordinator) removeSnapshots(ctx context.Context, backupHost object.Nod
 
 // VolumeCopyExport writes one volume of a snapshot as a tar archive.
 func (c *Coordinator) VolumeCopyExport(ctx context.Context, ref api.CopyRef, w io.Writer) error {
-	v, err := c.loadViewForRef(ctx, &ref, false)
+	v, err := c.loadViewForRef(ctx, &ref, store.ReadLocal)
 	if err != nil {
 		return err
 	}

@@ -16,6 +16,13 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
+// A snapshot, which the API calls a copy, is a dated copy of a volume. The backup host is the host that stores it. In a
+// restore, the target host fetches a snapshot, and swaps it in for the present volumes. An order is a request by which the
+// coordinator, the manager that runs the command or the schedule, gives a host its role.
+//
+// A binding is the cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only
+// on that host.
+
 // VolumeRestore puts a snapshot into service. If ctx ends before the target swaps the volumes, nothing changes.
 func (c *Coordinator) VolumeRestore(ctx context.Context, req api.VolumeRestoreRequest, progress api.Progress) error {
 	v, plan, err := c.planRestore(ctx, req)
@@ -144,7 +151,7 @@ func (c *Coordinator) commitRestore(ctx context.Context, plan restorePlan, resto
 	failpoint.Reach("restore-swapped")
 
 	_, err := store.Update(ctx, c.cfg.Store, func() (store.Txn, error) {
-		bindings, err := object.Bindings(ctx, c.cfg.Store, true)
+		bindings, err := object.Bindings(ctx, c.cfg.Store, store.ReadFromLeader)
 		if err != nil {
 			return store.Txn{}, err
 		}

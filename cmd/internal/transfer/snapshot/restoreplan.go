@@ -7,12 +7,20 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/volume"
 )
+
+// A snapshot, which the API calls a copy, is a dated copy of a volume. The backup host is the host that stores it. An
+// instance is a volume on one particular host. Hosts can have unrelated instances of the same name. A lineage identifies a
+// volume through all its moves and restores.
+//
+// A binding is the cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only
+// on that host.
 
 // restorePlan says which snapshot is restored on which host.
 type restorePlan struct {
@@ -64,7 +72,7 @@ func (c *Coordinator) planRestore(ctx context.Context, req api.VolumeRestoreRequ
 	if err := c.cfg.Cluster.Require(node.FeatureVolumeSnapshots, "a restore of a volume"); err != nil {
 		return nil, plan, err
 	}
-	v, err := c.loadViewForRef(ctx, &req.CopyRef, true)
+	v, err := c.loadViewForRef(ctx, &req.CopyRef, store.ReadFromLeader)
 	if err != nil {
 		return nil, plan, err
 	}

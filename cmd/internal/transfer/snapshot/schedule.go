@@ -15,6 +15,13 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
+// A snapshot, which the API calls a copy, is a dated copy of a volume. The backup host is the host that stores it. An
+// instance is a volume on one particular host. Hosts can have unrelated instances of the same name. A lineage identifies a
+// volume through all its moves and restores.
+//
+// A binding is the cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only
+// on that host.
+
 // Kinds declares how the cluster's store treats the keys of snapshot schedules.
 func Kinds() kinds.Table {
 	return kinds.Table{{
@@ -47,7 +54,7 @@ func (c *Coordinator) VolumeSchedule(ctx context.Context, req api.CopySchedule) 
 	if err := validateSchedule(req); err != nil {
 		return err
 	}
-	v, err := c.loadView(ctx, true)
+	v, err := c.loadView(ctx, store.ReadFromLeader)
 	if err != nil {
 		return err
 	}
@@ -99,7 +106,7 @@ func (c *Coordinator) saveSchedule(ctx context.Context, sched object.Schedule) e
 func (c *Coordinator) setScheduleFailure(ctx context.Context, name, failure string) error {
 	_, err := store.Update(ctx, c.cfg.Store, func() (store.Txn, error) {
 		var sched object.Schedule
-		unchanged, err := store.GetJSON(ctx, c.cfg.Store, object.KeySchedule+name, true, &sched)
+		unchanged, err := store.GetJSON(ctx, c.cfg.Store, object.KeySchedule+name, store.ReadFromLeader, &sched)
 		if err != nil || sched.Volume == "" || sched.Failure == failure {
 			return store.Txn{}, err
 		}

@@ -6,16 +6,20 @@ import (
 	"slices"
 	"time"
 
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
+
+// A snapshot, which the API calls a copy, is a dated copy of a volume. An instance is a volume on one particular host.
+// Hosts can have unrelated instances of the same name. A lineage identifies a volume through all its moves and restores.
 
 // lateMargin is how much longer than two intervals a scheduled volume may go without a snapshot before it is reported as late.
 const lateMargin = time.Minute
 
 // VolumeCopyStatus returns each volume's newest snapshot and its schedule. It reads only the local store, and asks no other host.
 func (c *Coordinator) VolumeCopyStatus(ctx context.Context) ([]api.VolumeCopyStatus, error) {
-	v, err := c.loadView(ctx, false)
+	v, err := c.loadView(ctx, store.ReadLocal)
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,10 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
+// A snapshot, which the API calls a copy, is a dated copy of a volume. The backup host is the host that stores it. A
+// binding is the cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only on
+// that host.
+
 // view adds schedules, and the questions that snapshots raise, to the shared view of the cluster. Its methods do no I/O.
 type view struct {
 	transfer.View
@@ -30,7 +34,7 @@ func newLineage(name, instanceID string) lineage {
 
 func lineageOf(snap object.Snapshot) lineage { return newLineage(snap.Volume, snap.InstanceID) }
 
-// instance is a live volume together with its host.
+// instance is a volume on one particular host, as opposed to a snapshot of it.
 type instance struct {
 	node object.Node
 	volume.Instance
