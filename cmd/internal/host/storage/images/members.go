@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -31,6 +30,14 @@ type offer struct {
 	parts []offer // if Root is an index that joins them; see meaning
 }
 
+// missingAnswers describes the hosts that have not said whether they have an image.
+type missingAnswers struct {
+	hostDown bool    // some host is down, and was not asked
+	errs     []error // one for each live host whose call has failed
+}
+
+func (m missingAnswers) isEmpty() bool { return !m.hostDown && len(m.errs) == 0 }
+
 // offers asks all live members, including this host, for an image. This host's offer comes first, and those of workers
 // last, because they could stall a pull. Otherwise they are shuffled to spread the load.
 func (i *Images) offers(ctx context.Context, ref string) []offer {
@@ -38,9 +45,9 @@ func (i *Images) offers(ctx context.Context, ref string) []offer {
 	return all
 }
 
-// survey is offers, and also reports whether every host has answered.
-func (i *Images) survey(ctx context.Context, ref string) (out []offer, complete bool) {
-	all, complete := i.ask(ctx, ref)
+// survey is offers, and also reports which answers are missing.
+func (i *Images) survey(ctx context.Context, ref string) (out []offer, missing missingAnswers) {
+	all, missing := i.ask(ctx, ref)
 	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 
 	var own, workers []offer
@@ -55,23 +62,22 @@ func (i *Images) survey(ctx context.Context, ref string) (out []offer, complete 
 			out = append(out, o)
 		}
 	}
-	return slices.Concat(own, out, workers), complete
+	return slices.Concat(own, out, workers), missing
 }
 
-// ask returns the offers as the hosts have made them, and whether every host has answered.
-func (i *Images) ask(ctx context.Context, ref string) (out []offer, complete bool) {
+// ask returns the offers as the hosts have made them, and which answers are missing.
+func (i *Images) ask(ctx context.Context, ref string) (out []offer, missing missingAnswers) {
 	ctx, cancel := context.WithTimeout(ctx, offerTimeout)
 	defer cancel()
 
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	var unknown atomic.Bool
 	for _, m := range i.cfg.Members.Members() {
 		if m.Witness {
 			continue
 		}
 		if !m.Alive() {
-			unknown.Store(true)
+			missing.hostDown = true
 			continue
 		}
 
@@ -80,18 +86,20 @@ func (i *Images) ask(ctx context.Context, ref string) (out []offer, complete boo
 			if errdefs.IsNotFound(err) {
 				return
 			}
+
+			mu.Lock()
+			defer mu.Unlock()
 			if err != nil {
-				unknown.Store(true)
+				// The cause is not wrapped, because its class must not become the HTTP status of a failed pull.
+				missing.errs = append(missing.errs, fmt.Errorf("cannot ask %s for the image: %s", m.Name, err.Error()))
 				i.cfg.Log.Debug("a member offers no image", "node", m.ID, "image", ref, "err", err)
 				return
 			}
-			mu.Lock()
-			defer mu.Unlock()
 			out = append(out, offer{Offer: o, node: m.Node})
 		})
 	}
 	wg.Wait()
-	return out, !unknown.Load()
+	return out, missing
 }
 
 // latest returns the most recently tagged offer.
@@ -112,7 +120,7 @@ func (i *Images) Holders(ctx context.Context, ref string) []string {
 }
 
 // PullFromMembers fetches the missing layers of an image from a member, and reports whether it succeeded. The error is
-// nil if no member has the image.
+// nil if every live member has answered that it lacks the image.
 func (i *Images) PullFromMembers(ctx context.Context, ref string, p api.Progress) (found bool, err error) {
 	return i.pullFromMembers(ctx, ref, "", p)
 }
@@ -124,7 +132,7 @@ func (i *Images) pullFromMembers(ctx context.Context, ref, platform string, p ap
 		arch = image.Processor(want)
 	}
 
-	all := i.offers(ctx, ref)
+	all, missing := i.survey(ctx, ref)
 	if fit := slices.DeleteFunc(slices.Clone(all), func(o offer) bool { return !o.isFor(arch) }); len(fit) > 0 { // else the pull says why not
 		all = fit
 	}
@@ -144,6 +152,7 @@ func (i *Images) pullFromMembers(ctx context.Context, ref, platform string, p ap
 			break
 		}
 	}
+	errs = append(errs, missing.errs...)
 	return false, errors.Join(errs...)
 }
 
@@ -157,14 +166,26 @@ func (i *Images) source(o offer, platform string) image.Source {
 	}
 }
 
-// fallBackToMembers tries the members after a registry pull has failed. It never replaces a local image.
-func (i *Images) fallBackToMembers(ctx context.Context, ref, platform string, failed error, p api.Progress) error {
-	if _, err := i.cfg.Store.Image(ctx, ref); !errdefs.IsNotFound(err) || ctx.Err() != nil {
-		return failed
+// fallBackToMembers tries the members, including this host, after a registry pull has failed. It never moves a local tag.
+func (i *Images) fallBackToMembers(ctx context.Context, ref, platform string, registryErr error, p api.Progress) error {
+	if ctx.Err() != nil {
+		return registryErr
 	}
-	found, err := i.pullFromMembers(ctx, ref, platform, p)
+
+	// Only the registry can tell whether a local tag is up to date. A digest cannot be outdated, so its pull goes on even if
+	// this host has the image: the prefetch or a task may have stored the image since the caller found it missing.
+	if image.DigestOf(ref) == "" {
+		if _, err := i.cfg.Store.Image(ctx, ref); !errdefs.IsNotFound(err) {
+			return registryErr
+		}
+	}
+
+	found, membersErr := i.pullFromMembers(ctx, ref, platform, p)
 	if found {
 		return nil
 	}
-	return errors.Join(failed, err)
+	if down := i.down(); down != "" {
+		membersErr = errors.Join(membersErr, fmt.Errorf("cannot ask every host for the image%s", down))
+	}
+	return errors.Join(registryErr, membersErr)
 }

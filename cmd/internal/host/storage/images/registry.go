@@ -11,8 +11,8 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// ImagePull fetches an image from its registry; a name without tag or digest means all tags. If that fails and the
-// image is not present locally, it falls back to the cluster's members. An image that a deploy has built is sought there first.
+// ImagePull fetches an image from its registry; a name without tag or digest means all tags. If that fails, it falls back
+// to the cluster's members, unless ref is a tag that this host has. An image that a deploy has built is sought there first.
 func (i *Images) ImagePull(ctx context.Context, ref, platform, registryAuth string, p api.Progress) error {
 	auth, err := image.ParseAuth(registryAuth)
 	if err != nil {

@@ -157,9 +157,9 @@ func (i *Images) supersedes(ctx context.Context, o offer, pinned string) bool {
 	}
 
 	// If no host has the pinned image, its age is unknown. It may be a newer one on a host that is down.
-	copies, complete := i.survey(ctx, pinned)
+	copies, missing := i.survey(ctx, pinned)
 	if len(copies) == 0 {
-		return complete
+		return missing.isEmpty()
 	}
 
 	first := firstStored(copies)
