@@ -30,7 +30,8 @@ type Client interface {
 
 // Report prints a failed task's host, its reason and its last log lines.
 func Report(ctx context.Context, cl Client, out io.Writer, service string, t swarm.Task) {
-	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	// A failure is reported only once. A user who presses Ctrl-C because of it must still get to see its log.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), Timeout)
 	defer cancel()
 
 	host := t.NodeID
