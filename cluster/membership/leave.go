@@ -70,7 +70,8 @@ func (m *Membership) Leave(ctx context.Context, force bool) error {
 	return m.cfg.Lifecycle.LeaveLocally()
 }
 
-// flushPartitions hands the cluster the unmerged data that only this host may have from a time when the cluster was split.
+// flushPartitions records the nodes and epochs that only this host may know from a time when the cluster was split. It fails
+// while networks from that time are unmerged.
 func (m *Membership) flushPartitions(ctx context.Context) error {
 	ctx, cancel := m.env.Ops.WithTimeout(ctx, leaveTimeout)
 	defer cancel()

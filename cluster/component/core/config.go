@@ -32,7 +32,7 @@ type Config struct {
 	// Earliest is a time that is known to have passed. A clock that shows an earlier time was never set.
 	Earliest time.Time
 	// Step lets tests inject failures. If set, it is called at each named step of an init, join, rejoin, leave or admission.
-	// An error fails the step.
+	// An error fails the step, except in a leave that the other members already know of.
 	Step func(name string) error
 	// Witness makes this host vote but run no containers.
 	Witness bool

@@ -121,7 +121,7 @@ func (t *Tracker) RegisterAbandonedNodes(ctx context.Context) {
 	})
 }
 
-// Flush writes this host's data about abandoned partitions to the store, since no other host may have that data.
+// Flush writes the nodes and epochs of abandoned partitions to the store, since no other host may know them.
 func (t *Tracker) Flush(ctx context.Context) error {
 	isOnlyMember := len(t.env.Local.Known()) <= 1
 	if isOnlyMember || t.env.UsesExternalStore() {

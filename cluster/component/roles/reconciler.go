@@ -20,7 +20,7 @@ import (
 )
 
 // maxRefreshInterval is the longest that a host without a leader waits before it asks the managers for the node table
-// again. The host backs off because the managers need their time to elect a leader.
+// again, with up to ten members. The host backs off because the managers need their time to elect a leader.
 const maxRefreshInterval = 2 * time.Second
 
 // Reconciler makes this host's data match its role. A manager holds the whole store, replicated by raft, and the keys that
