@@ -81,13 +81,15 @@ func TestServiceUpdateFails(t *testing.T) {
 	})
 
 	d.Handle("GET /tasks", func(w http.ResponseWriter, r *http.Request) {
-		tasks := `[{"ID":"t1","NodeID":"n1","Status":{"State":"failed","Err":"long ago"}}`
+		tasks := `[{"ID":"t1","ServiceID":"s1","NodeID":"n1","Status":{"State":"failed","Err":"long ago"}}`
 		if updated.Load() {
-			tasks += `,{"ID":"t2","NodeID":"n1","Status":{"State":"failed","Err":"task: non-zero exit (3)"}}`
+			tasks += `,{"ID":"t2","ServiceID":"s1","NodeID":"n1","Status":{"State":"failed","Err":"task: non-zero exit (3)"}}`
 		}
 		clitest.JSON(200, tasks+"]")(w, r)
 	})
 
+	d.Handle("GET /nodes", clitest.JSON(200, `[]`))
+	d.Handle("GET /cluster/rollouts", clitest.JSON(200, `[{"Service":{"ID":"s1"}}]`))
 	d.Handle("GET /nodes/n1", clitest.JSON(200, `{"ID":"n1","Description":{"Hostname":"host1"}}`))
 	d.Handle("GET /tasks/t2/logs", func(w http.ResponseWriter, _ *http.Request) {
 		io.WriteString(w, "\x02\x00\x00\x00\x00\x00\x00\x08no file\n")
@@ -117,11 +119,12 @@ func TestServiceCreateSaysWhy(t *testing.T) {
 	})
 
 	d.Handle("GET /nodes", clitest.JSON(200, `[]`))
+	d.Handle("GET /cluster/rollouts", clitest.JSON(200, `[{"Service":{"ID":"s1"}}]`))
 	d.Handle("GET /nodes/n1", clitest.JSON(200, `{"ID":"n1","Description":{"Hostname":"host1"}}`))
 	d.Handle("GET /tasks", clitest.JSON(200, `[
-		{"ID":"t1","NodeID":"n1","Status":{"State":"failed","Err":"out of memory"}},
-		{"ID":"t2","NodeID":"n1","Status":{"State":"failed","Err":"out of memory"}},
-		{"ID":"t3","Status":{"State":"pending","Err":"no suitable node"}}]`))
+		{"ID":"t1","ServiceID":"s1","NodeID":"n1","Status":{"State":"failed","Err":"out of memory"}},
+		{"ID":"t2","ServiceID":"s1","NodeID":"n1","Status":{"State":"failed","Err":"out of memory"}},
+		{"ID":"t3","ServiceID":"s1","Status":{"State":"pending","Err":"no suitable node"}}]`))
 	d.Handle("GET /tasks/t1/logs", func(http.ResponseWriter, *http.Request) { reported.Store(true) })
 
 	r := clitest.Run(t, d, "service", "create", "--no-resolve-image", "--name", "web", "shop:1")
