@@ -157,8 +157,8 @@ demo: deps build images ## two hosts, one overlay network, ping bbox1 across the
 	$(GO) build -o bin/demo ./testing/demo
 	bin/demo
 
-# How many tests of one package run at once. An end-to-end test mostly waits.
-PARALLEL := 8
+# How many tests of one package run at once. More end-to-end tests than these only make each slower on two processors.
+PARALLEL := 6
 
 # $(gotest) runs each test once, and lists the durations in bin/test/TARGET.txt, longest first, also after a failure.
 # With CI set, a test that needs root fails without it. GOGC is for the linker alone, which it saves a fifth of its time.
@@ -175,7 +175,8 @@ RACE       := -race $(patsubst %,-gcflags=%=-race=false,$(ARITHMETIC))
 # (go.dev/issue/76691). Hence -cpu 1; the detector goes by the ordering of accesses, not by their overlap.
 racetest = export CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 && $(gotest) $(RACE) -cpu 1
 
-.PHONY: quick e2e e2e-programs e2e-fixtures e2e-binaries test-long real-time long virtual-time-1 virtual-time-2 vet
+.PHONY: quick e2e e2e-programs e2e-fixtures e2e-binaries packages end-to-end test-long
+.PHONY: real-time long-packages long-end-to-end virtual-time-1 virtual-time-2 vet
 SINCE := HEAD
 quick: ## compile all, then vet and test the packages changed SINCE a commit (HEAD); cached, no root
 	$(GO) list -tags $(TAGS) -export ./... >/dev/null
@@ -193,12 +194,20 @@ e2e-fixtures:
 e2e-binaries:
 	$(MAKE) -j1 build man completion bin/minictl-failpoint
 
-# The pattern of the tests that test leaves to test-long.
-LONG = ^($(shell awk '/^[a-z]/ { print $$2 }' testing/long.txt | paste -sd '|'))$$
+# $(call pattern,FILTER) matches the tests in those lines of testing/long.txt that grep FILTER selects.
+pattern   = '^($(shell grep '^[a-z]' testing/long.txt | grep $(1) | cut -d' ' -f2 | paste -sd '|'))$$'
+LONG_E2E  = $(call pattern,'^testing/e2e ')
+LONG_REST = $(call pattern,-v '^testing/e2e ')
 
-# The end-to-end tests take longest, so they begin first.
+# The two parts take turns. Each host of a lab gets as much of the processors as all of go test, which would starve beside them.
 test: e2e-programs ## all tests but the long ones, as root; durations are left in bin/test
-	$(gotest) -p $$(($$(nproc) + 1)) -skip '$(LONG)' ./testing/e2e ./...
+	$(MAKE) -j1 --keep-going packages end-to-end
+
+packages:
+	$(gotest) -p $$(($$(nproc) + 3)) -skip $(LONG_REST) $$($(GO) list -tags $(TAGS) ./... | grep -v /testing/e2e)
+
+end-to-end:
+	$(gotest) -skip $(LONG_E2E) ./testing/e2e
 
 # Tests in real time take turns, or they would starve each other. Tests in virtual time get the processor while those wait.
 test-long: e2e-programs ## the tests in testing/long.txt, and the packages with locks under the race detector, as root
@@ -207,12 +216,15 @@ test-long: e2e-programs ## the tests in testing/long.txt, and the packages with 
 virtual-time-1 virtual-time-2: NICE := nice
 
 real-time:
-	$(MAKE) long; failed=$$?; $(MAKE) race && exit $$failed
+	$(MAKE) -j1 --keep-going long-packages long-end-to-end race
 
-long:
-	packages=$$(GO=$(GO) testing/packages.sh long -tags $(TAGS)) && $(gotest) -run '$(LONG)' $$packages
+long-packages:
+	packages=$$(GO=$(GO) testing/packages.sh long -tags $(TAGS)) && $(gotest) -run $(LONG_REST) $$packages
 
-race: test-deps build images ## the tests in real time of the packages with locks, under the race detector
+long-end-to-end:
+	$(gotest) -run $(LONG_E2E) ./testing/e2e
+
+race:
 	packages=$$(GO=$(GO) testing/packages.sh race -tags $(TAGS)) && $(racetest) -p $$(($$(nproc) + 1)) $$packages
 
 # The packages that run in virtual time alone, in two halves since a process has one thread. They yield to the other

@@ -22,11 +22,11 @@ format+=' {{join .Imports " "}} {{join .TestImports " "}} {{join .XTestImports "
       race = 0
       for (f = 3; f <= NF; f++) if ($f in locks) race = 1
 
-      # These drive whole daemons, which TestDataRaces covers. The first also runs in containers, so it must be static.
-      if ($1 ~ /\/testing\/(e2e|chaos|proof|machine)$/) race = 0
+      # These drive whole daemons, which TestDataRaces covers.
+      if ($1 ~ /\/testing\/(chaos|proof|machine)$/) race = 0
 
-      # The Makefile runs these under the detector by themselves, since they use virtual time.
-      if ($1 == module "/cluster" || $1 == module "/cmd/internal/services") continue
+      # The Makefile runs these by themselves: the two in virtual time, and the end-to-end tests.
+      if ($1 == module "/cluster" || $1 == module "/cmd/internal/services" || $1 == module "/testing/e2e") continue
 
       if (wanted == "race" && race) print $1
       if (wanted == "long" && !race && ($1 in has_long)) print $1

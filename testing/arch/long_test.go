@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// "make test" leaves the long tests out by name alone, so a test of the same name in an unlisted package would never run.
+// "make test" leaves the long tests out by name alone, so a test of the same name in an unlisted package would never run. The
+// end-to-end tests have a run of their own, so their names cannot clash with other packages'.
 func TestLongTestsAreListedWithTheirPackages(t *testing.T) {
 	list, err := os.ReadFile("../long.txt")
 	if err != nil {
@@ -26,10 +27,12 @@ func TestLongTestsAreListedWithTheirPackages(t *testing.T) {
 		}
 	}
 
+	const e2e = "testing/e2e"
 	for name, dirs := range listed {
 		var declared []string
 		for _, f := range files {
-			if isTest(f.Path) && strings.Contains(f.Text, "\nfunc "+name+"(") {
+			inSameRun := (path.Dir(f.Path) == e2e) == slices.Contains(dirs, e2e)
+			if inSameRun && isTest(f.Path) && strings.Contains(f.Text, "\nfunc "+name+"(") {
 				declared = append(declared, path.Dir(f.Path))
 			}
 		}
