@@ -42,7 +42,12 @@ type Config struct {
 	Network transport.Network
 	// Kinds declares the keys that the daemon stores, in addition to kinds.Base. No other key can be written.
 	Kinds kinds.Table
-	// Lacking, if set, is given the workload of a host that is about to rejoin, and returns the part that the store lacks.
+
+	// The last two fields concern a rejoin. After `cluster recover` has split a cluster, a host rejoins by giving up its own
+	// store for that of the other part.
+
+	// Lacking, if set, is called on a manager of that other part. It receives the rejoining host's tasks, services and networks, and
+	// returns the ones that the manager's store does not know, so that the user can be told what the rejoin will stop.
 	Lacking func(context.Context, store.Store, readmit.Work) (readmit.Work, error)
 	// BeforeRejoin, if set, is called on a host that is or becomes a worker, before the host discards its store to rejoin the
 	// cluster. It receives that store and its epoch, the generation of the store that each recovery from a lost quorum

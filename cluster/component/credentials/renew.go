@@ -25,6 +25,9 @@ import (
 
 // This file renews this host's TLS certificate. A manager has the CA's key in its local store, and signs its own
 // certificate. A worker has only a feed, a filtered part of the store without that key, and asks a manager to sign.
+//
+// A certificate is due when its dates call for a renewal. It is outdated when the CA or the host's role has changed since it
+// was signed. The functions of a manager replace it in both cases.
 
 // expiryCheckInterval is the interval between checks of the certificates' dates. It is short, because no timer fires when
 // the wall clock jumps.
