@@ -7,6 +7,7 @@ import (
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor/survey"
+	"github.com/minictl/minictl/cmd/internal/transfer/move"
 )
 
 // Whoever opens a call to workers must have its handler keep them to their own affairs, and say so here.
@@ -19,7 +20,7 @@ func TestWhatWorkersMayCall(t *testing.T) {
 		"needs/names", "needs/origin", // likewise, of images and tags
 	}
 
-	calls := (&daemon{host: &host.Host{}, survey: &survey.Survey{}}).handlers().Calls
+	calls := (&daemon{host: &host.Host{}, survey: &survey.Survey{}, mover: &move.Mover{}}).handlers().Calls
 	for i, h := range calls {
 		want := rpc.Managers
 		if slices.Contains(open, h.Name) {
