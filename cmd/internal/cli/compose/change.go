@@ -100,6 +100,7 @@ func (r *changeRunner) advance(ctx context.Context) error {
 			st.done = true
 			r.project.report("Service "+st.Service.Spec.Name, r.change.doneStatus)
 			r.project.warnOfDown(hostsOf(r.replicasYetToStop(st)), st.name+" may still run there, and stops when that host is back")
+			r.project.warnOfDown(hostsOf(r.replicasThatStay(st)), "the replicas of "+st.name+" there do not change until its daemon is back")
 		}
 	}
 	for _, st := range r.dueSteps() {
@@ -263,6 +264,17 @@ func (r *changeRunner) tasksOf(st *step) []swarm.Task {
 func (r *changeRunner) replicasYetToStop(st *step) (replicas []replica) {
 	for _, task := range r.tasksOf(st) {
 		if !ended(task) && (r.change.stopsReplicas || isToldToStop(task)) {
+			replicas = append(replicas, replica{service: st.service, task: task, host: hostOf(r.hosts, task)})
+		}
+	}
+	return replicas
+}
+
+// replicasThatStay returns the running replicas that a step leaves running. That includes any on a host whose daemon is down: the
+// leader does not replace them, because they still serve.
+func (r *changeRunner) replicasThatStay(st *step) (replicas []replica) {
+	for _, task := range r.tasksOf(st) {
+		if !r.change.stopsReplicas && wanted(task) && hasProcess(task) {
 			replicas = append(replicas, replica{service: st.service, task: task, host: hostOf(r.hosts, task)})
 		}
 	}

@@ -62,7 +62,7 @@ func (c *Coordinator) VolumeRestorePlan(ctx context.Context, req api.VolumeResto
 		To:       plan.target.Name(),
 		Home:     plan.currentHost.Name(),
 		Lost:     max(0, time.Since(plan.snapshot.Time)),
-		Replicas: transfer.ReplicaNames(v.affectedReplicas(plan)),
+		Replicas: transfer.ReplicaNames(filter(v.affectedReplicas(plan), v.ShouldRun)),
 	}, nil
 }
 
