@@ -98,6 +98,16 @@ func upgradeFeatures(t *testing.T, upgradeLeader bool) {
 			run("compose exec -T db rm /data/row")
 			run("volume restore -f shop_data --to " + backupHost)
 			wantMatch(t, "the restored row", run("compose exec -T db cat /data/row"), `^`+version+`\n$`)
+
+			// The superseded volume would be in the way of the next move.
+			w.l.Eventually(patient, func() error {
+				former := withoutDatabase()
+				former.Minictl("container", "prune", "-f")
+				if _, errOut, code := former.Minictl("volume", "rm", "shop_data"); code != 0 {
+					return errf("%s: %s", former.Name(), errOut)
+				}
+				return nil
+			})
 		}
 	}
 }
