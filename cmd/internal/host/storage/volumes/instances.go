@@ -93,7 +93,7 @@ func (v *Volumes) recorded() []volume.Instance {
 	return out
 }
 
-// Instance returns one volume, which may be anonymous. It waits for its disk, and returns a *hang.Error if that does not answer.
+// Instance returns one volume, which may be anonymous. It waits for its disk, and returns a *fstimeout.Error if that does not answer.
 func (v *Volumes) Instance(name string) (volume.Instance, error) {
 	e := v.find(name)
 	if e == nil {
