@@ -10,7 +10,7 @@ import (
 // The values of Node.Protocol that move from release to release. They are typed so that neither can be used as a Feature: raising
 // it would then switch a released feature off during an upgrade.
 const (
-	Protocol       int = 4 // of this release
+	Protocol       int = 5 // of this release
 	OldestProtocol int = 3 // of the oldest release that works beside this one
 )
 
@@ -40,6 +40,11 @@ const (
 	FeatureClockCheck       Feature = 4 // the call that reads a host's clock
 	FeatureSharedConnection Feature = 4 // see transport.Shared
 	FeatureRaftWaits        Feature = 4 // see raft.Config.Waits
+)
+
+// The features of protocol 5.
+const (
+	FeatureAlerts Feature = 5
 )
 
 // Supports reports whether the node's release has a feature.
