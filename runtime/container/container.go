@@ -66,6 +66,8 @@ type Status struct {
 	Health *container.Health `json:"health,omitempty"`
 	// NeverHealthy is set from the first start of a container with a health check until that passes.
 	NeverHealthy bool `json:"neverHealthy,omitempty"`
+	// InheritedLayer is the inode number of the writable layer that a replica's container takes over from its predecessor.
+	InheritedLayer uint64 `json:"inheritedLayer,omitempty"`
 	// SandboxPath is the file of the container's own network namespace, while that exists.
 	SandboxPath string `json:"sandboxPath,omitempty"`
 }

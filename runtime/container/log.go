@@ -2,6 +2,7 @@ package container
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
@@ -316,6 +317,15 @@ func DefaultLog(c *container.LogConfig, def container.LogConfig) {
 		maps.Copy(c.Config, def.Config)
 	}
 	maps.Copy(c.Config, own)
+}
+
+// RotateByDefault limits a log that would grow without end. c must be the result of DefaultLog.
+func RotateByDefault(c *container.LogConfig) {
+	if c.Type != LogJSON || c.Config["max-size"] != "" { // the other drivers have limits of their own
+		return
+	}
+	c.Config["max-size"] = "10m"
+	c.Config["max-file"] = cmp.Or(c.Config["max-file"], "5")
 }
 
 func orJSON(driver string) string {

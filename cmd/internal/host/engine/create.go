@@ -134,6 +134,10 @@ func (e *Engine) newSpec(name string, o api.CreateOptions, req mobycontainer.Cre
 		return nil, nil, err
 	}
 
+	if o.RotateLog {
+		container.RotateByDefault(&h.LogConfig)
+	}
+
 	s := &container.Spec{
 		ID: state.NewID(), Name: strings.TrimPrefix(name, "/"), Created: time.Now().UTC(), Image: c.Image, ImageID: img.ID,
 		Platform: "linux", Config: c, HostConfig: h,

@@ -25,6 +25,9 @@ func (e *Engine) ContainersPrune(ctx context.Context, f api.Filters) (mobycontai
 		if !prunable(st.State) || !p.Takes(spec.Config.Labels, spec.Created) {
 			continue
 		}
+		if st.State == mobycontainer.StateCreated && st.InheritedLayer != 0 {
+			continue // a replica between two runs, which docker would show as restarting
+		}
 		size, _ := e.cfg.Files.Usage(ctx, c.ID) // a half-removed container has no size
 		switch err := e.ContainerRemove(ctx, c.ID, false, false); {
 		case errdefs.IsNotFound(err), errdefs.IsConflict(err): // removed or started meanwhile

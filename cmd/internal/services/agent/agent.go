@@ -41,6 +41,8 @@ type Containers interface {
 	ContainerStop(ctx context.Context, ref string, signal string, timeout *int) error
 	// ContainerEnd reports whether a container was told to stop, and whether its host went down under it.
 	ContainerEnd(id string) (stopped, interrupted bool)
+	// InheritFiles gives a new container the writable layer of one of its predecessors, which are ordered newest first.
+	InheritFiles(ctx context.Context, id string, predecessors []string) error
 	ContainerRename(ctx context.Context, ref, name string) error
 	ContainerRemove(ctx context.Context, ref string, force, volumes bool) error
 	Events(ctx context.Context, since, until string, f api.Filters) (<-chan events.Message, error)

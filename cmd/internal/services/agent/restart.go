@@ -27,6 +27,9 @@ func (r *runner) restartLocally(ctx context.Context, t *object.Task, o observed,
 	r.reportDown(t, o, cmp.Or(end.Err, "its container has exited"))
 
 	pause := delay(t.Spec.RestartPolicy)
+	if t.FromCompose() {
+		pause = max(pause, r.nextBackoff())
+	}
 	if o.interrupted { // not the program's doing; this is for finding a leader, which may have replaced the task
 		pause = object.DefaultDelay
 	}
@@ -53,6 +56,16 @@ func (r *runner) restartLocally(ctx context.Context, t *object.Task, o observed,
 		wait.Sleep(ctx, object.DefaultDelay)
 	}
 	return true
+}
+
+// nextBackoff counts the run that has just ended, and returns the least delay before the next.
+func (r *runner) nextBackoff() time.Duration {
+	if time.Since(r.startedAt) < object.StableRun {
+		r.shortRuns++
+	} else {
+		r.shortRuns = 0
+	}
+	return object.Backoff(r.shortRuns)
 }
 
 // leaderResponds reports whether a leader answers a read. A newly partitioned host still believes that it has one.

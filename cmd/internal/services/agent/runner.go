@@ -35,6 +35,9 @@ type runner struct {
 	cancel func()       // aborts the current step when the task is no longer wanted
 
 	// Only run uses what follows.
+	startedAt time.Time // of the container, if this runner has started it
+	shortRuns int       // in a row, of restarts without a leader
+
 	container  string        // ID
 	reported   object.Status // the last status passed to the reporter
 	disposable bool          // the leader has ended the task, and its service says that its volumes do not matter

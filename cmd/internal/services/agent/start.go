@@ -31,13 +31,14 @@ func (r *runner) prepare(ctx context.Context, t *object.Task) error {
 	var c container.CreateResponse
 	req, err := r.a.request(ctx, filled)
 	if err == nil {
-		c, err = r.a.cfg.Containers.ContainerCreate(ctx, t.ContainerName(), api.CreateOptions{}, req)
+		c, err = r.a.cfg.Containers.ContainerCreate(ctx, t.ContainerName(), api.CreateOptions{RotateLog: t.FromCompose()}, req)
 	}
 	if err != nil {
 		r.a.removeFiles(t.ID)
 		return err
 	}
 	r.container, r.filled = c.ID, true
+	r.inheritFiles(ctx, t) // now, so that compose cp finds them during the restart delay
 	return nil
 }
 
@@ -53,6 +54,8 @@ func (a *Agent) withDefaults(t *object.Task) *object.Task {
 
 // start starts the container, once it has its data to itself.
 func (r *runner) start(ctx context.Context, t *object.Task) error {
+	r.inheritFiles(ctx, t) // the predecessor may still have run when the container was created
+
 	if !r.filled { // secrets are in memory, and the container may be from before a reboot
 		if _, err := r.a.cfg.Files.Fill(ctx, t); err != nil {
 			return err
@@ -69,6 +72,7 @@ func (r *runner) start(ctx context.Context, t *object.Task) error {
 	}
 
 	r.served, r.why, r.awaited = false, "", time.Time{}
+	r.startedAt = time.Now()
 	r.a.cfg.Balancer.List(r.container, t)
 	if err := r.startOnStorage(ctx, t); err != nil {
 		return fmt.Errorf("starting container failed: %w", err)

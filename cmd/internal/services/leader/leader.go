@@ -20,6 +20,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/leadership"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/orchestrate"
@@ -230,6 +231,7 @@ func (o *orchestrator) planAndCommit(ctx context.Context) (time.Duration, error)
 		Now:         o.cfg.Now().UTC(),
 		Since:       func(id string) time.Duration { return now.Sub(o.observations[id].since) },
 		NewID:       object.NewID,
+		Stack:       func(name string) api.Stack { return object.LocalStack(ctx, o.cfg.Store, name) },
 		EdgeNetwork: o.ensureEdgeNetwork(ctx),
 	})
 

@@ -156,6 +156,8 @@ type Task struct {
 	Gated      bool `json:"gated,omitempty"`
 	// Failures counts by node how the slot's tasks have failed since one last ran well.
 	Failures map[string]int `json:"failures,omitempty"`
+	// ShortRuns counts the runs in a row before this task that ended within StableRun. Only a compose service's tasks have it.
+	ShortRuns int `json:"shortRuns,omitempty"`
 
 	// Iteration is the run of a job that it belongs to.
 	Iteration *swarm.Version `json:"iteration,omitempty"`

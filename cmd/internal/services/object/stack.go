@@ -53,6 +53,19 @@ func Stacks(ctx context.Context, s store.Store, fresh bool) ([]*Stack, error) {
 	return list(ctx, s, KeyStack, fresh, func(stack *Stack, pair store.Pair) { stack.Rev = pair.Rev })
 }
 
+// LocalStack returns a stack's record from this host's copy of the store. It is empty if the record is missing or unreadable.
+func LocalStack(ctx context.Context, s store.Store, name string) api.Stack {
+	var stack api.Stack
+	pair, exists, err := store.Get(ctx, s, KeyStack+name, store.ReadLocal)
+	if err != nil || !exists {
+		return api.Stack{}
+	}
+	if err := json.Unmarshal(pair.Value, &stack); err != nil {
+		return api.Stack{}
+	}
+	return stack
+}
+
 // Releases reads the stored releases of all stacks.
 func Releases(ctx context.Context, s store.Store, fresh bool) ([]*Release, error) {
 	pairs, _, err := s.Range(ctx, KeyRelease, fresh)

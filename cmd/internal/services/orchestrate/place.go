@@ -77,6 +77,9 @@ func (p *plan) pick(s *object.Service, t *object.Task) (node string, code object
 	}
 
 	if v.Rank == nil {
+		if node = p.placeWithFiles(s, t, within(v.Limits, tied)); node != "" {
+			return node, "", ""
+		}
 		v.Rank = p.stay(s, t)
 	}
 	if node, waiting = p.hosts.Place(t, within(v.Limits, tied)); node != "" {

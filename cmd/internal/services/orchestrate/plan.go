@@ -9,6 +9,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
@@ -27,6 +28,8 @@ type State struct {
 	Now   time.Time
 	// EdgeNetwork is the ID of the network that proxies reach tasks by, or "" while there is none.
 	EdgeNetwork string
+	// Stack returns a stack's record, which is empty if there is none. It may be nil.
+	Stack func(name string) api.Stack
 
 	// Since returns how long this leader has seen a task in its current state. It restarts at 0 for a new leader, and
 	// when the task's host goes down or returns, because the status may then be stale.
@@ -81,6 +84,7 @@ type plan struct {
 	nodes    map[string]object.Node
 
 	compared    Comparisons
+	stacks      map[string]api.Stack         // the results of State.Stack
 	ports       map[string]map[string]uint16 // those of routes, by the label's text
 	hosts       *schedule.Scheduler
 	data        *volumebinding.Table
@@ -96,7 +100,7 @@ type plan struct {
 func newPlan(s State) *plan {
 	p := &plan{
 		State: s, tasks: map[string]*object.Task{}, given: map[string]*object.Task{}, nodes: map[string]object.Node{},
-		compared: Comparisons{}, ports: map[string]map[string]uint16{},
+		compared: Comparisons{}, ports: map[string]map[string]uint16{}, stacks: map[string]api.Stack{},
 	}
 	for _, v := range s.Services {
 		c := *v

@@ -63,7 +63,7 @@ func (p *plan) tooSoon(s *object.Service, sl *slot) bool {
 	if last == nil || !failed(last) || p.outdated(s, last) {
 		return false
 	}
-	wait := last.Delay - p.age(last)
+	wait := policyDelay(last) - p.age(last)
 	p.replanAfter(wait)
 	return wait > 0
 }
@@ -106,8 +106,10 @@ func (p *plan) pruneHistory(s *object.Service, sl *slot) {
 		}
 	}
 
+	holder := p.filesHolder(s, sl.tasks)
 	for _, t := range sl.tasks {
-		if p.tasks[t.ID] != nil && t.Ended() && t != sl.newest() && !done(t) && (left > limit || p.data.LeftBehind(s, t)) {
+		isSurplus := left > limit && t != holder
+		if p.tasks[t.ID] != nil && t.Ended() && t != sl.newest() && !done(t) && (isSurplus || p.data.LeftBehind(s, t)) {
 			p.forget(t)
 			left--
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -25,6 +26,7 @@ type testingT interface {
 // says, one step a second.
 type sim struct {
 	settings object.Settings
+	stack    api.Stack
 
 	testingT
 	now      time.Time
@@ -146,7 +148,7 @@ func (w *sim) state() State {
 	return State{
 		Services: slices.SortedFunc(maps.Values(w.services), func(a, b *object.Service) int { return cmp.Compare(a.ID, b.ID) }),
 		Tasks:    w.sorted(), Nodes: w.nodes, Now: w.now, Bindings: slices.Collect(maps.Values(w.bindings)), Holds: w.holds,
-		Settings: w.settings, EdgeNetwork: "edge",
+		Settings: w.settings, EdgeNetwork: "edge", Stack: func(string) api.Stack { return w.stack },
 		Since: func(id string) time.Duration { return w.now.Sub(w.seen[id].since) },
 		NewID: func() string { w.ids++; return fmt.Sprintf("t%03d", w.ids) },
 	}

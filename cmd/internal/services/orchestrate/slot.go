@@ -163,7 +163,7 @@ func (p *plan) start(s *object.Service, head *object.Task) {
 	if head.Desired != swarm.TaskStateReady {
 		return
 	}
-	if wait := head.Delay - p.age(head); wait > 0 {
+	if wait := p.startWait(s, head); wait > 0 {
 		p.replanAfter(wait)
 		return
 	}
@@ -209,6 +209,7 @@ func (p *plan) fill(s *object.Service, sl *slot) {
 	t.Replaces = last.ID
 	if failed(last) {
 		t.Delay = restartDelay(last.Spec)
+		p.backOff(s, t, last)
 	}
 	if t.Delay > 0 || !last.Ended() {
 		t.Desired = swarm.TaskStateReady

@@ -1,0 +1,105 @@
+package orchestrate
+
+import (
+	"slices"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/schedule"
+)
+
+// A replica of a compose service restarts as a new task, like any other, so all rules for data and failures apply. This file
+// has what differs: the delay grows, and the task stays on the host where the agent can hand it the replica's files.
+
+// deployPoll is how often a task that backs off looks whether a deploy has begun.
+const deployPoll = 2 * time.Second
+
+// stackOf returns the record of a service's stack, which is empty if there is none.
+func (p *plan) stackOf(s *object.Service) api.Stack {
+	name := s.Spec.Labels[api.LabelStack]
+	stack, known := p.stacks[name]
+	if !known && p.Stack != nil {
+		stack = p.Stack(name)
+		p.stacks[name] = stack
+	}
+	return stack
+}
+
+// backOff lengthens the delay of t, which follows last, if the replica keeps exiting.
+func (p *plan) backOff(s *object.Service, t, last *object.Task) {
+	if t.FromCompose() && last.RanShort() && !p.outdated(s, last) {
+		t.ShortRuns = last.ShortRuns + 1
+		t.Delay = max(t.Delay, object.Backoff(t.ShortRuns))
+	}
+}
+
+// policyDelay returns a task's delay without the back-off.
+func policyDelay(t *object.Task) time.Duration {
+	if t.ShortRuns > 0 {
+		return restartDelay(t.Spec)
+	}
+	return t.Delay
+}
+
+// startWait returns how long to wait before asking again whether a task may start. It is 0 or less once the task may.
+func (p *plan) startWait(s *object.Service, t *object.Task) time.Duration {
+	if wait := policyDelay(t) - p.age(t); wait > 0 || t.ShortRuns == 0 {
+		return wait
+	}
+	if rollout := p.stackOf(s).Rollout; rollout != nil && !rollout.State.Ended() {
+		// The deploy may have cured the cause, as in another service, and it waits for this replica's outcome.
+		return 0
+	}
+	return min(t.Delay-p.age(t), deployPoll)
+}
+
+// filesHolder returns the task whose container has the files of a compose service's replica, or nil. tasks are the
+// replica's, oldest first.
+func (p *plan) filesHolder(s *object.Service, tasks []*object.Task) *object.Task {
+	for _, t := range slices.Backward(tasks) {
+		if t.FromCompose() && t.Status.Container != "" && !p.outdated(s, t) {
+			return t
+		}
+	}
+	return nil
+}
+
+// placeWithFiles places t on the host that has its replica's files, if the limits allow that. It returns that node, or "".
+func (p *plan) placeWithFiles(s *object.Service, t *object.Task, limits schedule.Limits) string {
+	host := p.restartHost(s, t)
+	if host == "" {
+		return ""
+	}
+	node, _ := p.hosts.Place(t, within(limits, []string{host}))
+	return node
+}
+
+// restartHost returns the node on which t would find its replica's files, or "" if t is free to go anywhere.
+func (p *plan) restartHost(s *object.Service, t *object.Task) string {
+	if !t.FromCompose() || s == p.rebalancing {
+		return ""
+	}
+
+	var earlier []*object.Task
+	for _, other := range p.tasks {
+		if other != t && other.SameReplica(t) && !p.outdated(s, other) {
+			earlier = append(earlier, other)
+		}
+	}
+	slices.SortFunc(earlier, object.Older)
+
+	holder := p.filesHolder(s, earlier)
+	if holder == nil || failedToStart(earlier[len(earlier)-1]) { // that may be the host's fault
+		return ""
+	}
+	return holder.Node
+}
+
+// failedToStart reports whether a task has failed without a sign that its program has run.
+func failedToStart(t *object.Task) bool {
+	hasRun := t.Status.ExitCode != 0 || !t.Status.Started.IsZero()
+	return t.State() == swarm.TaskStateRejected || t.State() == swarm.TaskStateFailed && !hasRun
+}

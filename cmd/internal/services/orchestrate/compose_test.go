@@ -1,0 +1,66 @@
+package orchestrate
+
+import (
+	"testing"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+func fromCompose(s *swarm.ServiceSpec) {
+	s.TaskTemplate.ContainerSpec.Labels = map[string]string{api.LabelOwnNames: "true"}
+	s.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Delay: new(time.Second)}
+}
+
+func (w *sim) newest() *object.Task { return w.sorted()[len(w.tasks)-1] }
+
+func TestComposeReplicaBacksOff(t *testing.T) {
+	w := newSim(t, 1)
+	w.create("web", 1, fromCompose)
+	w.breaks = running
+	w.run(10 * time.Minute)
+	if w.ids > 20 || w.newest().Delay != time.Minute {
+		t.Fatalf("%d tasks in ten minutes, the last with a delay of %s", w.ids, w.newest().Delay)
+	}
+
+	// A deploy does not wait for the back-off.
+	for before := w.ids; w.ids == before; {
+		w.step()
+	}
+	w.run(5 * time.Second)
+	w.breaks = never
+	w.stack.Rollout = &api.StackRollout{State: api.ReleaseDeploying}
+	for range 5 {
+		w.step()
+	}
+	wantLive(t, w, "web", "1:n1:v1:running")
+
+	w.run(object.StableRun)
+	w.breaks = running
+	w.step()
+	if got := w.newest().Delay; got != time.Second {
+		t.Errorf("the delay after a stable run is %s", got)
+	}
+}
+
+func TestComposeReplicaStaysWithItsFiles(t *testing.T) {
+	w := newSim(t, 3)
+	w.settings.Spec.Orchestration.TaskHistoryRetentionLimit = new(int64(1))
+	w.create("web", 1, fromCompose)
+	w.breaks = running
+	w.run(5 * time.Second)
+	for range 120 {
+		w.step()
+		if w.newest().Node != "n1" || w.sorted()[0].Status.Container == "" {
+			t.Fatalf("the replica has lost its files:\n%s", w)
+		}
+	}
+
+	// It does leave a host that cannot start it.
+	w.breaks = func(task *object.Task) bool { return task.Node == "n1" }
+	w.run(2 * time.Minute)
+	wantLive(t, w, "web", "1:n2:v1:running")
+}
