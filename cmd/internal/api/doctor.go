@@ -17,23 +17,38 @@ const (
 const NeedsLeader = "the replicas of a lost host are not replaced, scheduled jobs and copies wait, certificates are not renewed, " +
 	"and services, stacks and networks cannot be changed"
 
-// Finding is a problem and its remedy.
+// Finding is a problem and its remedy. Package problem declares the problems, and makes their findings.
 type Finding struct {
+	// Code and Subject identify the finding, on every host and for as long as it lasts. Older daemons send none of these four.
+	Code        string `json:"Code,omitempty"`        // listed in docs/reference/problems.md
+	Subject     string `json:"Subject,omitempty"`     // such as a host's name; empty for the whole cluster
+	Headline    string `json:"Headline,omitempty"`    // one line, which never holds a container's output
+	ExplainedBy string `json:"ExplainedBy,omitempty"` // the Key of the finding that this one follows from
+
 	Severity string    `json:"Severity"`
 	Cause    string    `json:"Cause"`          // a sentence
 	Cure     string    `json:"Cure,omitempty"` // a command that fixes the problem or shows details
 	Since    time.Time `json:"Since,omitzero"`
 	Hosts    []string  `json:"Hosts,omitempty"` // names
 
+	Service   string   `json:"Service,omitempty"` // name
+	Stack     string   `json:"Stack,omitempty"`
+	DownHosts []string `json:"-"` // names of the hosts whose absence alone accounts for the finding
+
 	Task string   `json:"Task,omitempty"` // ID of the task behind a service's problem
 	Log  []string `json:"Log,omitempty"`  // that task's last output
 
-	// The remaining fields are set by minictl doctor.
-	Kind   string `json:"Kind,omitempty"`   // machine-readable category, listed in docs/doctor.md
+	Kind   string `json:"Kind,omitempty"`   // a category, for some problems coarser than Code
 	On     string `json:"On,omitempty"`     // the host to run Cure on; empty for any
 	Undo   string `json:"Undo,omitempty"`   // the command that reverts Cure
 	Advice string `json:"Advice,omitempty"` // what to do if no command helps
 }
+
+// Key identifies the finding, as in "host-down/h3".
+func (f Finding) Key() string { return f.Code + "/" + f.Subject }
+
+// IsProblem reports whether the finding is more than a note.
+func (f Finding) IsProblem() bool { return f.Severity != SeverityNote }
 
 // DoctorRequest is the body of POST /cluster/doctor. An empty request checks all hosts and the paths between them.
 type DoctorRequest struct {

@@ -5,15 +5,8 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/api/routing"
-)
-
-// Kinds of findings about a name's certificate.
-const (
-	KindNoCertificate = "no-certificate"
-	KindNoACME        = "no-acme-address"
-	KindExpiring      = "certificate-expires"
-	KindRenewal       = "renewal-failed"
 )
 
 const (
@@ -40,12 +33,13 @@ func Expiring(r api.RouteStatus, now time.Time) bool {
 // CheckCertificate returns a finding if the route's name lacks a certificate, or soon will.
 func CheckCertificate(r api.RouteStatus, now time.Time) []api.Finding {
 	c := r.Certificate
-	f := api.Finding{Kind: KindExpiring, Severity: api.SeverityError}
+	f := problem.CertificateExpires.New(r.Host, api.Finding{})
 	switch {
 	case c == nil:
 		return nil
 	case c.Serial == "":
-		f.Kind, f.Cause = KindNoCertificate, r.Host+" has no certificate"+reasonOr(c.Error, "it is being made")
+		f = problem.NoCertificate.New(r.Host, api.Finding{})
+		f.Cause = r.Host + " has no certificate" + reasonOr(c.Error, "it is being made")
 		if c.Error == "" {
 			f.Severity = api.SeverityWarning
 		}
@@ -58,7 +52,7 @@ func CheckCertificate(r api.RouteStatus, now time.Time) []api.Finding {
 		return nil
 	}
 
-	if r.Issuer == api.IssuerSecret && f.Kind == KindExpiring {
+	if r.Issuer == api.IssuerSecret && problem.CertificateExpires.Is(f) {
 		f.Advice = fmt.Sprintf("Put a new one into the secret with `minictl secret update %s FILE`.", r.Cert)
 		if r.Stack != "" {
 			f.Advice += " If a compose file declares that secret, replace its file and deploy instead."
@@ -76,10 +70,10 @@ func CheckRenewal(r api.RouteStatus) []api.Finding {
 		return nil
 	}
 
-	return []api.Finding{{
-		Kind: KindRenewal, Severity: api.SeverityWarning, Advice: nextAttempt(c),
-		Cause: fmt.Sprintf("The certificate of %s is good until %s%s", r.Host, minute(c.NotAfter), unrenewed(r)),
-	}}
+	return []api.Finding{problem.RenewalFailed.New(r.Host, api.Finding{
+		Advice: nextAttempt(c),
+		Cause:  fmt.Sprintf("The certificate of %s is good until %s%s", r.Host, minute(c.NotAfter), unrenewed(r)),
+	})}
 }
 
 // CheckACME returns a finding if the route needs a CA that the cluster may not contact.
@@ -88,10 +82,9 @@ func CheckACME(r api.RouteStatus, s api.EdgeSettings) []api.Finding {
 		return nil
 	}
 
-	return []api.Finding{{
-		Kind: KindNoACME, Severity: api.SeverityError, Cure: "minictl cluster update --acme-email YOU@EXAMPLE.COM",
+	return []api.Finding{problem.NoACMEAddress.New(r.Host, api.Finding{
 		Cause: fmt.Sprintf("No certificate is ordered for %s until the cluster has an e-mail address for Let's Encrypt.", r.Host),
-	}}
+	})}
 }
 
 // unrenewed ends a sentence with why there is no newer certificate.

@@ -6,14 +6,7 @@ import (
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-)
-
-// Kinds of findings about a name's DNS records.
-const (
-	KindNoRecord    = "no-record"
-	KindWrongRecord = "wrong-record"
-	KindOptedOut    = "host-opted-out"
-	KindIntercepted = "port-intercepted"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 )
 
 // Site is a route, and the hosts that should serve it.
@@ -54,10 +47,10 @@ func (s Site) Owner(a netip.Addr) (Proxy, bool) {
 
 // NoRecord is the finding for a name without an address. failure is why the look-up has failed, if it has.
 func (s Site) NoRecord(failure error) []api.Finding {
-	f := api.Finding{
-		Kind: KindNoRecord, Severity: api.SeverityError, Cause: fmt.Sprintf("%s has no A or AAAA record, as %s sees it.", s.Name, s.Self),
+	f := problem.NoRecord.New(s.Name, api.Finding{
+		Cause:  fmt.Sprintf("%s has no A or AAAA record, as %s sees it.", s.Name, s.Self),
 		Advice: "Add one for each host that is to get visitors, with its public address.",
-	}
+	})
 	if failure != nil {
 		f.Cause = fmt.Sprintf("%s cannot look up %s: %v.", s.Self, s.Name, failure)
 		f.Advice = fmt.Sprintf("Check the name servers of the domain, and /etc/resolv.conf on %s.", s.Self)
@@ -72,7 +65,7 @@ func (s Site) NoRecord(failure error) []api.Finding {
 func (s Site) CheckRecord(r Record) (verdict string, out []api.Finding) {
 	host, known := s.Owner(r.Addr)
 	what := fmt.Sprintf("The %s record of %s points to %s", r.Type(), s.Name, r.Addr)
-	f := api.Finding{Severity: api.SeverityError}
+	var f api.Finding
 
 	if known {
 		verdict, f.Hosts = host.Host, []string{host.Host}
@@ -84,7 +77,7 @@ func (s Site) CheckRecord(r Record) (verdict string, out []api.Finding) {
 		}
 	}
 
-	if f.Kind == "" {
+	if f.Code == "" {
 		return verdict, nil
 	}
 	return "", []api.Finding{f}
@@ -113,22 +106,26 @@ func (s Site) explainHost(f *api.Finding, r Record, host Proxy, what string) {
 	closed := s.closed(r)
 	switch {
 	case !host.Heard && closed != "":
-		f.Kind, f.Cause = KindDown, what+", which is down: some visitors wait or fail."
+		*f = problem.HostDown.New(host.Host, *f)
+		f.Cause = what + ", which is down: some visitors wait or fail."
 		f.Advice, f.Cure = "Start it, or remove the record.", "minictl doctor"
 	case !host.Heard, !host.Wanted && s.ours(r) && closed == "": // its proxy outlives its daemon; or it has a load balancer
 	case !host.Wanted:
-		f.Kind, f.Cause = KindOptedOut, what+", which has no proxy."
+		*f = problem.HostOptedOut.New(host.Host, *f)
+		f.Cause = what + ", which has no proxy."
 		f.Advice = fmt.Sprintf("Point it to another host, or have %s answer: a witness never does, a worker needs "+
 			"`minictl cluster update --edge-hosts all`, and `minictl node update --label-rm %s %[1]s` undoes an opt-out.", host.Host, api.LabelEdge)
 	case len(host.Check()) > 0, r.Plain == Unreachable && r.Addr.Is6():
 	case closed != "":
-		f.Kind, f.Cause = KindPortBlocked, fmt.Sprintf("%s, whose proxy runs, but %s cannot connect to its %s.", what, s.Self, closed)
+		*f = problem.PortBlocked.New(host.Host, *f)
+		f.Cause = fmt.Sprintf("%s, whose proxy runs, but %s cannot connect to its %s.", what, s.Self, closed)
 		f.Advice = fmt.Sprintf("Open TCP %s in the provider's firewall, or forward them on the router.", closed)
 		if host.Host == s.Self {
 			f.Severity, f.Advice = api.SeverityWarning, f.Advice+hairpin
 		}
 	case r.Asked && !r.Passed && host.Routed, r.Serial != "" && !s.ours(r) && r.Serial != host.Serial:
-		f.Kind, f.Cause = KindIntercepted, what+", but something other than its proxy answers there."
+		*f = problem.PortIntercepted.New(host.Host, *f)
+		f.Cause = what + ", but something other than its proxy answers there."
 		f.On, f.Cure = host.Host, "nft list ruleset | grep -E 'dnat|redirect'"
 		f.Advice = "Look for a container that publishes port 80 or 443, or a router that forwards them elsewhere."
 	}
@@ -142,11 +139,13 @@ func (s Site) explainStranger(f *api.Finding, r Record, what string) {
 	f.Advice = "Correct or remove the record."
 	switch {
 	case s.ours(r) && closed != "":
-		f.Kind, f.Cause = KindPortBlocked, fmt.Sprintf("%s, which leads to the cluster, but not on %s.", what, closed)
+		*f = problem.PortBlocked.New(r.Addr.String(), *f)
+		f.Cause = fmt.Sprintf("%s, which leads to the cluster, but not on %s.", what, closed)
 		f.Advice = fmt.Sprintf("Forward TCP %s as well, on the router or load balancer that has this address.", closed)
 	case s.ours(r):
 	case r.Plain != Answered && r.Secure != Answered:
-		f.Kind, f.Cause = KindWrongRecord, fmt.Sprintf("%s, which is no host's address, and %s gets no answer there.", what, s.Self)
+		*f = problem.WrongRecord.New(s.Name, *f)
+		f.Cause = fmt.Sprintf("%s, which is no host's address, and %s gets no answer there.", what, s.Self)
 		f.Advice += " If a router or load balancer has that address, forward TCP ports 80 and 443."
 		if r.Plain == Unreachable {
 			f.Severity, f.Cause = api.SeverityWarning, fmt.Sprintf("%s, which is no host's address, and %s has no route there.", what, s.Self)
@@ -154,10 +153,12 @@ func (s Site) explainStranger(f *api.Finding, r Record, what string) {
 			f.Severity, f.Advice = api.SeverityWarning, f.Advice+hairpin
 		}
 	case r.Asked && r.Plain == Answered:
-		f.Kind, f.Cause = KindWrongRecord, what+", which is no host's address, and another server answers there."
+		*f = problem.WrongRecord.New(s.Name, *f)
+		f.Cause = what + ", which is no host's address, and another server answers there."
 		f.Advice += " If that is a CDN or a load balancer, have it pass /.well-known/acme-challenge/ on to port 80."
 	case r.Serial != "" && !s.Fronted:
-		f.Kind, f.Severity = KindWrongRecord, api.SeverityWarning
+		*f = problem.WrongRecord.New(s.Name, *f)
+		f.Severity = api.SeverityWarning
 		f.Cause = what + ", which is no host's address, and has a certificate that is not the cluster's."
 		f.Advice += " If that is a CDN or a load balancer, name it with `minictl cluster update --trusted-proxy-add`."
 	}

@@ -7,31 +7,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-)
-
-// Kinds of findings about hosts. Programs match on these values; docs/doctor.md explains them.
-const (
-	KindStopped      = "daemon-stopped"
-	KindDown         = "host-down"
-	KindCut          = "hosts-cut"
-	KindControl      = "control-port"
-	KindRefused      = "member-refused"
-	KindOld          = "old-version"
-	KindGossip       = "gossip-port"
-	KindTunnel       = "tunnel-port"
-	KindTranslated   = "address-translated"
-	KindReversePath  = "reverse-path"
-	KindPathMTU      = "path-mtu"
-	KindClock        = "clock"
-	KindForwarding   = "forwarding"
-	KindFirewall     = "firewall"
-	KindOverlap      = "subnet-overlap"
-	KindNoLeader     = "undecided"
-	KindChecksum     = "checksum-offload"
-	KindSegmentation = "segmentation-offload"
-	KindPortInUse    = "tunnel-port-in-use"
-	KindModule       = "kernel-module"
-	KindClone        = api.KindClone
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 )
 
 // maxSkew is the largest tolerated clock difference. The status has the same.
@@ -39,7 +15,7 @@ const maxSkew = 30 * time.Second
 
 // fault is one cause, found on one or more paths.
 type fault struct {
-	kind     string
+	kind     *problem.Problem
 	at       string // the host at fault; empty if between is set
 	between  bool   // neither host's firewall is known to be the cause
 	outbound bool   // the sender's firewall drops the packets
@@ -79,22 +55,15 @@ func Diagnose(f Facts) []api.Finding {
 	}
 
 	out = append(out, clocks(f.Hosts)...)
-	Sort(out)
+	problem.Sort(out)
 	return out
 }
 
 // cuts reports whether a kind of fault keeps two daemons from talking.
-func cuts(kind string) bool {
-	return slices.Contains([]string{KindStopped, KindDown, KindCut, KindControl, KindRefused, KindClone}, kind)
-}
-
-// Sort puts the worst findings first.
-func Sort(all []api.Finding) {
-	slices.SortStableFunc(all, func(a, b api.Finding) int { return cmp.Compare(rank(a), rank(b)) })
-}
-
-func rank(f api.Finding) int {
-	return slices.Index([]string{api.SeverityError, api.SeverityWarning, api.SeverityNote}, f.Severity)
+func cuts(kind *problem.Problem) bool {
+	return slices.Contains([]*problem.Problem{
+		problem.DaemonStopped, problem.HostDown, problem.HostsCut, problem.ControlPort, problem.MemberRefused, problem.Clone,
+	}, kind)
 }
 
 // merge classifies each path and combines the faults that have the same cause.
@@ -105,7 +74,7 @@ func merge(paths []Path, hosts map[string]Host) []fault {
 		if !bad || x.effect {
 			continue
 		}
-		if x.kind == KindPathMTU {
+		if x.kind == problem.PathMTU {
 			x.at = bottleneck(paths, hosts, w.PathMTU)
 			x.narrow = onlyNarrow(x.at, paths, w.PathMTU)
 		}
@@ -131,7 +100,7 @@ func merge(paths []Path, hosts map[string]Host) []fault {
 
 // same reports whether two faults have the same cause.
 func (x fault) same(o fault) bool {
-	if x.kind == KindPathMTU {
+	if x.kind == problem.PathMTU {
 		return o.kind == x.kind && o.path.PathMTU == x.path.PathMTU && o.path.Inside == x.path.Inside
 	}
 	return o.kind == x.kind && o.at == x.at && o.outbound == x.outbound && o.wireGuard == x.wireGuard
@@ -151,36 +120,36 @@ func classify(w Path, hosts map[string]Host, all []Path) (x fault, bad bool) {
 	case w.Control != Answered && hosts[w.To].DialOut:
 		return classifySilence(w, heard, hosts, all), true
 	case w.Control == Closed && !heard:
-		x.kind = KindStopped
+		x.kind = problem.DaemonStopped
 	case w.Control != Answered && (w.Pings || w.Control == Closed || hosts[w.To].Refuses(Port{"tcp", hosts[w.To].Addr.Port()}, false)):
-		x.kind = KindControl
+		x.kind = problem.ControlPort
 	case w.Control != Answered && heard:
-		x.kind = KindCut
+		x.kind = problem.HostsCut
 	case w.Control != Answered:
-		x.kind = KindDown
+		x.kind = problem.HostDown
 	case w.Old:
-		x.kind = KindOld
+		x.kind = problem.NotProbed
 	case w.Clone:
-		x.kind, x.at = KindClone, w.From
+		x.kind, x.at = problem.Clone, w.From
 	case w.Refused != "":
-		x.kind = KindRefused
+		x.kind = problem.MemberRefused
 	case w.Gossip.lost():
-		x.kind, x.outbound = KindGossip, w.Gossip.BlockedOut
+		x.kind, x.outbound = problem.GossipPort, w.Gossip.BlockedOut
 	case w.Tunnel.lost() && !w.Inside:
-		x.kind, x.outbound = KindTunnel, w.Tunnel.BlockedOut
+		x.kind, x.outbound = problem.TunnelPort, w.Tunnel.BlockedOut
 		if own := hosts[w.From].DataPath.Addr(); w.Tunnel.Arrived && own.IsValid() && w.Tunnel.Source != own {
-			x.kind, x.at = KindTranslated, w.From
+			x.kind, x.at = problem.AddressTranslated, w.From
 		} else if w.Tunnel.RPFiltered {
-			x.kind = KindReversePath
+			x.kind = problem.ReversePath
 		}
 	case w.Troubled(hosts[w.From], hosts[w.To]):
 		x = classifyWireGuard(w, hosts, all)
 	case w.PathMTU > 0 && w.PathMTU < w.MTU:
-		x.kind = KindPathMTU
+		x.kind = problem.PathMTU
 	case w.BadChecksum:
-		x.kind, x.at = KindChecksum, w.From
+		x.kind, x.at = problem.ChecksumOffload, w.From
 	case w.BadSegmentation:
-		x.kind, x.at = KindSegmentation, w.From
+		x.kind, x.at = problem.SegmentationOffload, w.From
 	default:
 		return x, false
 	}
@@ -189,7 +158,7 @@ func classify(w Path, hosts map[string]Host, all []Path) (x fault, bad bool) {
 		x.at = w.From
 	}
 
-	arrived := x.kind == KindTunnel && (x.wireGuard && w.Knock.Arrived || !x.wireGuard && w.Tunnel.Arrived)
+	arrived := x.kind == problem.TunnelPort && (x.wireGuard && w.Knock.Arrived || !x.wireGuard && w.Tunnel.Arrived)
 	if p, is := x.port(hosts); is && !x.outbound && !arrived && !hosts[x.at].Refuses(p, false) {
 		x.between, x.at = true, ""
 	}
@@ -201,14 +170,14 @@ func classify(w Path, hosts map[string]Host, all []Path) (x fault, bad bool) {
 func classifySilence(w Path, heard bool, hosts map[string]Host, all []Path) fault {
 	switch {
 	case w.NoRelay: // it may well be running. On one LAN containers need no relay, and the relay's own fault is all there is to say.
-		return fault{kind: KindNoRelay, between: true, wireGuard: true, path: w, effect: w.Pings}
+		return fault{kind: problem.NoRelay, between: true, wireGuard: true, path: w, effect: w.Pings}
 	case !heard && slices.ContainsFunc(all, func(o Path) bool { return o.To == w.To && o.Pings && !hosts[o.From].Worker }):
-		return fault{kind: KindStopped, at: w.To, path: w}
+		return fault{kind: problem.DaemonStopped, at: w.To, path: w}
 	case !heard:
-		return fault{kind: KindDown, at: w.To, path: w}
+		return fault{kind: problem.HostDown, at: w.To, path: w}
 	}
 
-	return fault{kind: KindCut, at: w.To, path: w, effect: slices.ContainsFunc(all, func(o Path) bool {
+	return fault{kind: problem.HostsCut, at: w.To, path: w, effect: slices.ContainsFunc(all, func(o Path) bool {
 		needed := o.From == w.To && o.To == w.From || hosts[w.From].DialOut && (o.From == w.From || o.From == w.To)
 		return needed && o.Control != Answered && !hosts[o.To].DialOut
 	})}
@@ -218,11 +187,11 @@ func classifySilence(w Path, heard bool, hosts map[string]Host, all []Path) faul
 func (x fault) port(hosts map[string]Host) (p Port, is bool) {
 	to := hosts[x.path.To]
 	switch x.kind {
-	case KindControl:
+	case problem.ControlPort:
 		return Port{"tcp", to.Addr.Port()}, true
-	case KindGossip:
+	case problem.GossipPort:
 		return Port{"udp", to.Addr.Port()}, true
-	case KindTunnel:
+	case problem.TunnelPort:
 		if x.wireGuard {
 			return Port{"udp", to.WireGuard.Port()}, true
 		}

@@ -9,16 +9,17 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 )
 
 // finding describes a fault and its cure.
 func (x fault) finding(hosts map[string]Host) api.Finding {
 	at := hosts[x.at]
-	f := api.Finding{Kind: x.kind, Severity: api.SeverityError, On: x.at, Hosts: concerned(x.at, x.from, x.to)}
+	f := x.kind.New(x.at, api.Finding{On: x.at, Hosts: concerned(x.at, x.from, x.to)})
 	from := list(x.from)
 
 	switch x.kind {
-	case KindStopped:
+	case problem.DaemonStopped:
 		f.Cause = fmt.Sprintf("The minictl daemon on %s is not running: port %d refuses connections. "+
 			"Its containers keep running but cannot be managed.", x.at, at.Addr.Port())
 		f.Cure = "systemctl start minictl"
@@ -27,7 +28,7 @@ func (x fault) finding(hosts map[string]Host) api.Finding {
 			f.Cause = fmt.Sprintf("%s answers through the tunnel, but its daemon has not connected. Its containers cannot be managed.", x.at)
 			f.Advice = "If the daemon is running, minictl doctor there says why it cannot connect."
 		}
-	case KindDown:
+	case problem.HostDown:
 		f.Cause = fmt.Sprintf("%s (%s) does not respond: it is powered off or disconnected.", x.at, at.Addr.Addr())
 		f.On = ""
 		f.Advice = fmt.Sprintf("Start it, or check its link and address. If it is gone for good, run `minictl node rm %s` on a manager.", x.at)
@@ -35,7 +36,7 @@ func (x fault) finding(hosts map[string]Host) api.Finding {
 			f.Cause = fmt.Sprintf("%s only dials out, and has no connection to the cluster: it is powered off or disconnected.", x.at)
 			f.Advice = fmt.Sprintf("Start it, or run minictl doctor there. If it is gone for good, run `minictl node rm %s` on a manager.", x.at)
 		}
-	case KindCut:
+	case problem.HostsCut:
 		f.Cause = fmt.Sprintf("%s cannot reach %s (%s), although other hosts can.", from, x.at, at.Addr.Addr())
 		f.On = ""
 		f.Advice = fmt.Sprintf("Check the link between them, and the output of `ip route get %s` on %s.", at.Addr.Addr(), from)
@@ -43,25 +44,25 @@ func (x fault) finding(hosts map[string]Host) api.Finding {
 			f.Cause = fmt.Sprintf("%s only dials out, and has no connection to %s, although it has to other hosts.", x.at, from)
 			f.Advice = fmt.Sprintf("Run minictl doctor on %s.", x.at)
 		}
-	case KindRefused:
+	case problem.MemberRefused:
 		f.Cause = fmt.Sprintf("%s rejects connections from %s: %s.", x.at, from, strings.TrimSuffix(x.path.Refused, "."))
 		f.On = ""
-	case KindClone:
+	case problem.Clone:
+		f.Severity = api.SeverityError // the copy is not kept out yet
 		f.Cause = fmt.Sprintf("The host at %s has the same node key as the running member %s: "+
 			"it was cloned from that machine or restored from its backup.", at.Addr.Addr(), x.at)
 		f.Advice = "If its address has just changed, this passes within seconds. Otherwise its status says what to do."
 		f.Cure = "minictl cluster status"
-	case KindOld:
-		f.Severity = api.SeverityNote
+	case problem.NotProbed:
 		f.Cause = fmt.Sprintf("%s runs an older minictl that does not answer probes, so the path to it was not checked.", x.at)
 		f.Advice = fmt.Sprintf("Upgrade minictl on %s.", x.at)
-	case KindControl, KindGossip, KindTunnel:
+	case problem.ControlPort, problem.GossipPort, problem.TunnelPort:
 		if x.between {
 			x.explainNetworkBlock(&f, hosts)
 		} else {
 			x.explainHostBlock(&f, hosts)
 		}
-	case KindTunnelDown, KindNoRelay:
+	case problem.TunnelDown, problem.NoRelay:
 		x.explainWireGuard(&f)
 	default:
 		x.explainDataPath(&f, at)
@@ -72,17 +73,17 @@ func (x fault) finding(hosts map[string]Host) api.Finding {
 // explainDataPath describes a fault that loses container traffic although the ports are open.
 func (x fault) explainDataPath(f *api.Finding, at Host) {
 	switch x.kind {
-	case KindTranslated:
+	case problem.AddressTranslated:
 		f.Cause = fmt.Sprintf("%s drops container traffic from %s because it arrives from %s instead of %s: there is NAT between the hosts.",
 			x.path.To, x.at, x.path.Tunnel.Source, at.DataPath.Addr())
 		f.Advice = fmt.Sprintf("Have %s leave the cluster and rejoin with --data-path-addr set to the address that the others see. "+
 			"Behind a router that forwards no port, it needs an encrypted cluster.", x.at)
-	case KindReversePath:
+	case problem.ReversePath:
 		f.Cause = fmt.Sprintf("%s drops container traffic from %s because its route back uses another interface (rp_filter).",
 			x.at, list(x.from))
 		key := "net.ipv4.conf." + strings.ReplaceAll(at.Device, ".", "/") + ".rp_filter" // sysctl(8) spells eth0.10 as eth0/10
 		f.Cure, f.Undo = "sysctl -w "+key+"=2", "sysctl -w "+key+"=1"
-	case KindPathMTU:
+	case problem.PathMTU:
 		if x.path.Inside {
 			x.explainTunnelMTU(f)
 			return
@@ -92,11 +93,11 @@ func (x fault) explainDataPath(f *api.Finding, at Host) {
 			list(f.Hosts), x.path.PathMTU, x.path.MTU)
 		link := "ip link set dev " + at.Device + " mtu "
 		f.Cure, f.Undo = link+fmt.Sprint(x.path.PathMTU), link+fmt.Sprint(at.MTU)
-	case KindChecksum:
+	case problem.ChecksumOffload:
 		f.Cause = fmt.Sprintf("Checksum offload on %s of %s corrupts container traffic to %s: pings work, but TCP and UDP do not.",
 			at.Device, x.at, list(x.to))
 		f.Cure, f.Undo = disableFeatures(at.Device, "tx")
-	case KindSegmentation:
+	case problem.SegmentationOffload:
 		f.Cause = fmt.Sprintf("Segmentation offload on %s of %s corrupts container traffic to %s: connections open, but transfers stall.",
 			at.Device, x.at, list(x.to))
 		f.Cure, f.Undo = disableFeatures(at.Device, "tx-udp_tnl-segmentation", "tx-udp_tnl-csum-segmentation")
@@ -105,7 +106,11 @@ func (x fault) explainDataPath(f *api.Finding, at Host) {
 
 // traffic names what a blocked port is used for.
 func (x fault) traffic() string {
-	return map[string]string{KindControl: "control connections", KindGossip: "gossip", KindTunnel: "container traffic"}[x.kind]
+	return map[*problem.Problem]string{
+		problem.ControlPort: "control connections",
+		problem.GossipPort:  "gossip",
+		problem.TunnelPort:  "container traffic",
+	}[x.kind]
 }
 
 // direction names the ends of the fault's paths.
@@ -127,13 +132,13 @@ func (x fault) explainNetworkBlock(f *api.Finding, hosts map[string]Host) {
 	}
 
 	ports := []string{p.String()}
-	if x.kind == KindControl { // the other ports would be the next findings
+	if x.kind == problem.ControlPort { // the other ports would be the next findings
 		for _, next := range append([]Port{{"udp", p.Number}}, hosts[x.path.To].dataPorts()...) {
 			ports = append(ports, next.String())
 		}
 	}
 	f.Advice += fmt.Sprintf("Open %s %s in the cloud's security group or the network's firewall.", list(ports), direction)
-	if x.kind == KindTunnel && !x.wireGuard && !hosts[x.path.To].Encrypted {
+	if x.kind == problem.TunnelPort && !x.wireGuard && !hosts[x.path.To].Encrypted {
 		f.Advice += " If the network uses that port itself, as VMware NSX does, create the cluster with another --data-path-port."
 	}
 }
@@ -173,46 +178,40 @@ func (r Refusal) String() string {
 func (h Host) findings(reportLeader bool) []api.Finding {
 	var out []api.Finding
 	add := func(f api.Finding) {
-		f.Severity, f.Hosts, f.On = cmp.Or(f.Severity, api.SeverityError), []string{h.Name}, h.Name
+		f.Hosts, f.On = []string{h.Name}, h.Name
 		out = append(out, f)
 	}
 
 	switch port := h.DataPath.Port(); h.NoTunnel {
-	case KindModule:
-		add(api.Finding{
-			Kind:   KindModule,
+	case problem.KernelModule.Code:
+		add(problem.KernelModule.New(h.Name, api.Finding{
 			Cause:  fmt.Sprintf("The kernel of %s cannot load the vxlan module, so overlay networks do not work there.", h.Name),
 			Advice: "Reboot if the kernel was upgraded. Otherwise install its extra modules, such as linux-modules-extra-raspi.",
-			Cure:   "modprobe vxlan",
-		})
-	case KindPortInUse:
-		add(api.Finding{
-			Kind:  KindPortInUse,
+		}))
+	case problem.TunnelPortInUse.Code:
+		add(problem.TunnelPortInUse.New(h.Name, api.Finding{
 			Cause: fmt.Sprintf("Another program or VXLAN device holds UDP port %d on %s, so overlay networks do not work there.", port, h.Name),
 			Advice: fmt.Sprintf("Find it with `ss -ulpn sport = :%d` or `ip -d link show type vxlan` and remove it, "+
 				"or create the cluster with another --data-path-port.", port),
-		})
+		}))
 	}
 
 	if h.Fault != "" {
-		add(api.Finding{
-			Kind:   KindTunnelDown,
+		add(problem.TunnelDown.New(h.Name, api.Finding{
 			Cause:  fmt.Sprintf("%s has no WireGuard tunnel: %s.", h.Name, h.Fault),
 			Advice: fmt.Sprintf("The daemon keeps trying. `ss -ulpn sport = :%d` shows whether another program has the port.", h.Addr.Port()+1),
-		})
+		}))
 	}
 
 	if h.NoForward {
-		add(api.Finding{
-			Kind:  KindForwarding,
+		add(problem.ForwardingOff.New(h.Name, api.Finding{
 			Cause: fmt.Sprintf("IP forwarding is off on %s: its containers cannot reach the outside, and published ports do not work.", h.Name),
-			Cure:  "sysctl -w net.ipv4.ip_forward=1",
 			Undo:  "sysctl -w net.ipv4.ip_forward=0",
-		})
+		}))
 	}
 
 	for _, o := range h.Obstacles {
-		add(api.Finding{Kind: KindFirewall, Cause: sentence(o.Cause), Cure: o.Cure, Undo: undo(o.Cure)})
+		add(problem.Firewall.New(h.Name, api.Finding{Cause: sentence(o.Cause), Cure: o.Cure, Undo: undo(o.Cure)}))
 	}
 
 	for _, o := range h.Overlaps {
@@ -223,11 +222,9 @@ func (h Host) findings(reportLeader bool) []api.Finding {
 	}
 
 	if h.NoLeader && reportLeader {
-		add(api.Finding{
-			Kind:  KindNoLeader,
+		add(problem.NoLeader.New(h.Name, api.Finding{
 			Cause: fmt.Sprintf("%s has no contact with a leader: containers keep running, but %s.", h.Name, api.NeedsLeader),
-			Cure:  "minictl cluster status",
-		})
+		}))
 	}
 	return out
 }
@@ -247,12 +244,12 @@ func clocks(hosts []Host) []api.Finding {
 		if off.Abs() <= maxSkew {
 			continue
 		}
-		f := api.Finding{
-			Kind: KindClock, Severity: api.SeverityError, Hosts: []string{h.Name, middle.Name}, On: h.Name,
+		f := problem.WrongClock.New(h.Name, api.Finding{
+			Hosts: []string{h.Name, middle.Name}, On: h.Name,
 			Cause: fmt.Sprintf("The clocks of %s and %s are %s apart, so schedules, join tokens and the dates in logs go wrong.",
 				h.Name, middle.Name, off.Abs().Round(time.Second)),
-			Cure: "timedatectl set-ntp true", Undo: "timedatectl set-ntp false",
-		}
+			Undo: "timedatectl set-ntp false",
+		})
 		if len(hosts) == 2 {
 			f.On, f.Advice = "", "Either clock may be wrong, so enable NTP on both hosts."
 		}
@@ -287,7 +284,7 @@ func sentence(s string) string {
 
 // WithoutLeader adapts a finding to a host that has no leader, so that no member can be removed.
 func WithoutLeader(f api.Finding) api.Finding {
-	if f.Kind == KindDown {
+	if problem.HostDown.Is(f) {
 		f.Advice = "Start it, or check its link and address. If it is gone for good, `minictl cluster status` says what to do."
 	}
 	return f

@@ -4,10 +4,11 @@ import (
 	"fmt"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 )
 
 func (o Overlap) finding(host string) api.Finding {
-	f := api.Finding{Kind: KindOverlap, Severity: api.SeverityWarning, Hosts: []string{host}, On: host}
+	f := problem.SubnetOverlap.New(o.Network+" on "+host, api.Finding{Hosts: []string{host}, On: host})
 	effect := "its containers cannot reach the machines there"
 
 	switch o.Network {

@@ -5,21 +5,16 @@ import (
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-)
-
-// Kinds of findings about the networks of CNI and Docker plugins.
-const (
-	KindPluginDown = "plugin-down"
-	KindPluginPath = "plugin-path"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 )
 
 // pluginDown is the finding for a network in h.Plugins. It is a warning, since many plugins are not in the packets' way.
 func (h Host) pluginDown(network string) api.Finding {
-	return api.Finding{
-		Kind: KindPluginDown, Severity: api.SeverityWarning, Hosts: []string{h.Name}, On: h.Name,
+	return problem.PluginDown.New(network+" on "+h.Name, api.Finding{
+		Hosts: []string{h.Name}, On: h.Name,
 		Cause:  fmt.Sprintf("On %s, network %s waits for its plugin: %s.", h.Name, network, h.Plugins[network]),
 		Advice: "Start or repair the plugin there. Until then no container can start on the network, so leave those that run alone.",
-	}
+	})
 }
 
 // Describe names the network of a trace's destination, and says where doctor's sight ends.
@@ -35,7 +30,7 @@ func (e Endpoint) Describe() string {
 
 // explainPluginLoss describes packets that vanish where doctor cannot look.
 func (tr Trace) explainPluginLoss(f *api.Finding, dst Endpoint) {
-	f.Kind = KindPluginPath
+	*f = problem.PluginPath.New(dst.Network, *f)
 	f.Cause = fmt.Sprintf("%s gets no reply from %s (%s on %s). The plugin %s carries the packets between their interfaces, "+
 		"and doctor cannot follow them there.", tr.From.Name, tr.To.Name, dst.Addr, dst.Network, dst.Plugin)
 	f.Advice = fmt.Sprintf("Check the plugin's daemon, routes and policy on %s.", list(f.Hosts))
@@ -60,6 +55,6 @@ func (tr Trace) CheckPluginHosts(facts Facts) (out []api.Finding) {
 		out = append(out, Host{Name: h.Name, NoForward: h.NoForward}.findings(false)...)
 	}
 
-	parting := slices.DeleteFunc(Diagnose(facts.Between(tr.From.Host, tr.To.Host)), func(f api.Finding) bool { return !cuts(f.Kind) })
+	parting := slices.DeleteFunc(Diagnose(facts.Between(tr.From.Host, tr.To.Host)), func(f api.Finding) bool { return !cuts(problem.Of(f)) })
 	return append(parting, out...)
 }

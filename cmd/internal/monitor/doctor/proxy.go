@@ -6,15 +6,8 @@ import (
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
-)
-
-// Kinds of findings about the hosts' proxies.
-const (
-	KindProxyDown     = "proxy-down"
-	KindProxyFirewall = "proxy-firewall"
-	KindProxyStale    = "proxy-stale"
-	KindNoProxy       = "no-proxy"
 )
 
 // Proxy is a host's report about ports 80 and 443.
@@ -54,7 +47,7 @@ func (p Proxy) Check() (out []api.Finding) {
 	}
 
 	if !p.Running {
-		f := api.Finding{Kind: KindProxyDown, Severity: api.SeverityError, Hosts: []string{p.Host}}
+		f := problem.ProxyDown.New(p.Host, api.Finding{Hosts: []string{p.Host}})
 		f.Cause = p.Host + " does not answer on ports 80 and 443" + reasonOr(p.Error, "its proxy does not run")
 		if p.Starting {
 			f.Severity = api.SeverityWarning
@@ -68,7 +61,7 @@ func (p Proxy) Check() (out []api.Finding) {
 			ports = append(ports, r.Port.String())
 		}
 
-		f := api.Finding{Kind: KindProxyFirewall, Severity: api.SeverityError, Hosts: []string{p.Host}, On: p.Host}
+		f := problem.ProxyFirewall.New(p.Host, api.Finding{Hosts: []string{p.Host}, On: p.Host})
 		f.Advice = fmt.Sprintf("If %s is not meant to answer, run `minictl node update --label-add %s=false %[1]s`.", p.Host, api.LabelEdge)
 		ports = sorted(ports)
 		slices.Reverse(ports)
@@ -81,10 +74,10 @@ func (p Proxy) Check() (out []api.Finding) {
 
 // CheckTable returns a finding if a proxy that runs lacks the route, or the certificate that is stored for it.
 func (p Proxy) CheckTable(r api.RouteStatus) []api.Finding {
-	f := api.Finding{
-		Kind: KindProxyStale, Severity: api.SeverityWarning, Hosts: []string{p.Host}, On: p.Host, Cure: "minictl cluster status",
+	f := problem.ProxyStale.New(p.Host, api.Finding{
+		Hosts: []string{p.Host}, On: p.Host, Cure: "minictl cluster status",
 		Advice: "A change takes a moment to arrive. If it stays so, the host has lost contact with the leader.",
-	}
+	})
 
 	switch c := r.Certificate; {
 	case !p.Running:
@@ -105,8 +98,8 @@ func CheckAnyProxy(all []Proxy) []api.Finding {
 		return nil
 	}
 
-	return []api.Finding{{
-		Kind: KindNoProxy, Severity: api.SeverityError, Cause: "No host answers on ports 80 and 443: all are opted out.",
-		Cure: "minictl node update --label-rm " + api.LabelEdge + " HOST",
-	}}
+	return []api.Finding{problem.NoProxy.New("", api.Finding{
+		Cause: "No host answers on ports 80 and 443: all are opted out.",
+		Cure:  "minictl node update --label-rm " + api.LabelEdge + " HOST",
+	})}
 }

@@ -8,13 +8,8 @@ import (
 	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/pkg/typo"
-)
-
-// Kinds of findings about a route.
-const (
-	KindNoRoute  = "no-route"
-	KindShadowed = "route-shadowed"
 )
 
 // Address is what a visitor types.
@@ -64,11 +59,11 @@ func RouteOf(a Address, routes []api.RouteStatus) (best api.RouteStatus, found b
 
 // NoRoute is the finding for an address that no service has.
 func NoRoute(a Address, routes []api.RouteStatus) []api.Finding {
-	f := api.Finding{
-		Kind: KindNoRoute, Severity: api.SeverityError, Cause: fmt.Sprintf("No service has a route for %s.", a),
+	f := problem.NoRoute.New(a.String(), api.Finding{
+		Cause: fmt.Sprintf("No service has a route for %s.", a),
 		Advice: fmt.Sprintf("To add one, write x-routes: [%s:PORT] in the compose file, with the container's port, "+
 			"or run `minictl service update --route-add %[1]s:PORT SERVICE`.", a),
-	}
+	})
 
 	if near, ok := nearestRoute(a.Host, routes); ok {
 		f.Cause += fmt.Sprintf(" The nearest is %s, of %s.", near.Name(), near.Service)
@@ -103,11 +98,11 @@ func CheckShadow(r api.RouteStatus) []api.Finding {
 		return nil
 	}
 
-	return []api.Finding{{
-		Kind: KindShadowed, Severity: api.SeverityWarning, Cure: "minictl service update --route-rm " + argument(r.Name()) + " " + r.Service,
+	return []api.Finding{problem.RouteShadowed.New(r.Name()+" of "+r.Service, api.Finding{
+		Cure:   "minictl service update --route-rm " + problem.Argument(r.Name()) + " " + r.Service,
 		Cause:  fmt.Sprintf("%s and %s both have the route %s, and only %[1]s gets its requests.", r.Shadowed, r.Service, r.Name()),
 		Advice: inFiles(r),
-	}}
+	})}
 }
 
 // CheckListener returns a finding unless a replica takes connections on the route's port.
@@ -116,10 +111,9 @@ func CheckListener(r api.RouteStatus, replica Container) []api.Finding {
 		return nil
 	}
 
-	f := api.Finding{Severity: api.SeverityError, Hosts: []string{replica.Host}}
 	replica.Name = r.Service // all its replicas have one finding
-	f.Kind, f.Cause, f.Advice = Trace{From: Container{Name: "the proxy"}, To: replica, Port: r.Port}.explainRefusal()
-	if f.Kind == KindLoopback {
+	f := Trace{From: Container{Name: "the proxy"}, To: replica, Port: r.Port}.explainRefusal([]string{replica.Host})
+	if problem.ListensOnLoopback.Is(f) {
 		return []api.Finding{f}
 	}
 
@@ -135,7 +129,7 @@ func CheckListener(r api.RouteStatus, replica Container) []api.Finding {
 		right := r.Route
 		right.Port = open[0]
 		f.Advice = inFiles(r)
-		f.Cure = fmt.Sprintf("minictl service update --route-add %s %s", argument(right.String()), r.Service)
+		f.Cure = fmt.Sprintf("minictl service update --route-add %s %s", problem.Argument(right.String()), r.Service)
 	}
 	return []api.Finding{f}
 }
@@ -148,18 +142,10 @@ func inFiles(r api.RouteStatus) string {
 	return fmt.Sprintf("Change x-routes in the files of %s as well, or its next deploy undoes this.", r.Stack)
 }
 
-// argument quotes a text if a shell would not take it as it is.
-func argument(text string) string {
-	if !strings.ContainsAny(text, "*?#[]$&'();!~") {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
-}
-
 // reasonOr ends a sentence with a reason, or with what stands in for none.
 func reasonOr(why, otherwise string) string {
 	return ": " + strings.TrimSuffix(cmp.Or(why, otherwise), ".") + "."
 }
 
 // Command is the one that examines a route.
-func Command(r api.Route) string { return "minictl doctor " + argument(r.Name()) }
+func Command(r api.Route) string { return "minictl doctor " + problem.Argument(r.Name()) }

@@ -5,18 +5,7 @@ import (
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-)
-
-// Kinds of findings about a service.
-const (
-	KindNoService      = "no-service"
-	KindNoReplica      = "no-replica"
-	KindServiceAddress = "service-address"
-	KindNotPublished   = "not-published"
-	KindPortClosed     = "port-closed"
-	KindPortBlocked    = "port-blocked"
-	KindPortForwarding = "port-forwarding"
-	KindReturnPath     = "return-path"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 )
 
 // Service is a service as its clients see it.
@@ -54,10 +43,9 @@ func (s Service) Publishes(port uint16) bool {
 
 // NoService is the finding for a name that is no service's.
 func NoService(name string) []api.Finding {
-	return []api.Finding{{
-		Kind: KindNoService, Severity: api.SeverityError, Cure: "minictl service ls",
+	return []api.Finding{problem.NoService.New(name, api.Finding{
 		Cause: fmt.Sprintf("There is no service named %s.", name), Advice: "To trace from a container, name a second container or a service.",
-	}}
+	})}
 }
 
 // CheckReplicas returns a finding unless a replica runs.
@@ -66,8 +54,7 @@ func (s Service) CheckReplicas() []api.Finding {
 		return nil
 	}
 
-	f := api.Finding{Kind: KindNoReplica, Severity: api.SeverityError}
-	f.Cause, f.Cure = fmt.Sprintf("No replica of %s is ready.", s.Name), "minictl service ps --no-trunc "+s.Name
+	f := problem.NoReplica.New(s.Name, api.Finding{})
 	if s.Idle {
 		f.Cause, f.Cure = s.Name+" is scaled to 0.", "minictl service scale "+s.Name+"=1"
 	} else if s.Stopped != "" {
@@ -80,7 +67,7 @@ func (s Service) CheckReplicas() []api.Finding {
 // Port 0 is any.
 func (s Service) CheckPublished(port uint16) (out []api.Finding) {
 	if port != 0 && !s.Publishes(port) {
-		f := api.Finding{Kind: KindNotPublished, Severity: api.SeverityError}
+		f := problem.NotPublished.New(s.Name, api.Finding{})
 		f.Cause, f.Cure = fmt.Sprintf("%s does not publish TCP port %d.", s.Name, port), "minictl service inspect --pretty "+s.Name
 		if i := slices.IndexFunc(s.Ports, func(p PublishedPort) bool { return p.Target == port }); i >= 0 {
 			f.Cause = fmt.Sprintf("%s publishes its port %d as %d.", s.Name, port, s.Ports[i].Published)
@@ -91,9 +78,9 @@ func (s Service) CheckPublished(port uint16) (out []api.Finding) {
 
 	for _, r := range s.Replicas {
 		if r.Problem != "" {
-			out = append(out, api.Finding{
-				Kind: KindPortClosed, Severity: api.SeverityError, Cause: sentence(r.Problem), Advice: "Free the port there, or publish another.",
-			})
+			out = append(out, problem.PortClosed.New(s.Name, api.Finding{
+				Cause: sentence(r.Problem), Advice: "Free the port there, or publish another.",
+			}))
 		}
 	}
 	return out
@@ -103,16 +90,16 @@ func (s Service) CheckPublished(port uint16) (out []api.Finding) {
 // reaches every replica.
 func (tr Trace) CheckAddress() []api.Finding {
 	vip, _ := tr.Destination()
-	f := api.Finding{Severity: api.SeverityError, Hosts: []string{tr.From.Host}}
+	f := api.Finding{Hosts: []string{tr.From.Host}}
 	switch a := tr.Attempt; {
 	case !slices.Contains(a.Found, vip.Addr):
-		f.Kind = KindNoName
+		f = problem.NoName.New(tr.To.Name, f)
 		f.Cause = fmt.Sprintf("%s does not resolve %s to the service's address, %s.", tr.From.Name, tr.To.Name, vip.Addr)
 		f.Advice = "Look for a container or an alias of that name on its networks."
 	case tr.Port == 0 && a.Pings, a.Contact == Answered:
 		return nil
 	default:
-		f.Kind = KindServiceAddress
+		f = problem.ServiceAddress.New(tr.To.Name, f)
 		f.Cause = fmt.Sprintf("%s reaches the replicas of %s, but not the service's address, %s.", tr.From.Name, tr.To.Name, vip.Addr)
 		f.Advice = fmt.Sprintf("The nftables table minictl_services in %s translates that address. "+
 			"Look there for a firewall or a VPN client that removes the table or drops the packets.", tr.From.Name)
@@ -140,24 +127,26 @@ func (tr PortTrace) Check() []api.Finding {
 
 	name, last := tr.Service.Name, tr.Replica.Host
 	where := fmt.Sprintf("port %d of %s", tr.Port.Published, tr.Entry)
-	f := api.Finding{Severity: api.SeverityError, Hosts: concerned(tr.Entry, tr.Passed)}
+	f := api.Finding{Hosts: concerned(tr.Entry, tr.Passed)}
 	switch {
 	case len(tr.Passed) == 0 && last == "":
-		f.Kind = KindPortBlocked
+		f = problem.PortBlocked.New(tr.Entry, f)
 		f.Cause = fmt.Sprintf("%s cannot connect to %s: the connection is stopped before %s sends it on to %s.", tr.Client, where, tr.Entry, name)
 		f.Advice = fmt.Sprintf("Open TCP port %d in the provider's firewall, and in the FORWARD rules of %s.", tr.Port.Published, tr.Entry)
 	case last == "":
-		f.Kind = KindPortForwarding
+		f = problem.PortForwarding.New(name, f)
 		f.Cause = fmt.Sprintf("Connections to %s are forwarded, but reach no replica of %s.", where, name)
 		f.Advice = "On the replicas' hosts, allow forwarding from the interface mc-ingress."
 	case tr.Contact == Closed:
-		f.Kind, f.Cause, f.Advice = Trace{From: Container{Name: "a client"}, To: tr.Replica, Port: tr.Port.Target}.explainRefusal()
+		f = Trace{From: Container{Name: "a client"}, To: tr.Replica, Port: tr.Port.Target}.explainRefusal(f.Hosts)
 	case last == tr.Entry:
-		f.Kind, f.On, f.Cure = KindInside, last, "minictl logs "+tr.Replica.Name
+		f = problem.FirewallInside.New(tr.Replica.Name, f)
+		f.On, f.Cure = last, "minictl logs "+tr.Replica.Name
 		f.Cause = fmt.Sprintf("Connections to %s reach %s, but no reply comes back: the program is not accepting connections, "+
 			"or a firewall or a VPN takes the replies.", where, tr.Replica.Name)
 	default:
-		f.Kind, f.On, f.Cure = KindReturnPath, last, "ip rule; nft list ruleset | grep mark"
+		f = problem.ReturnPath.New(name, f)
+		f.On, f.Cure = last, "ip rule; nft list ruleset | grep mark"
 		f.Cause = fmt.Sprintf("Connections to %s reach %s on %s, but the replies do not return through %s.", where, name, last, tr.Entry)
 		f.Advice = "Replies are routed by a packet mark. Look for a VPN or a firewall that changes marks, or whose routing rule comes first."
 	}

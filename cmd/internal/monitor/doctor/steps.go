@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 )
 
 // Steps reports for each pair of hosts whether they reach each other in both directions.
@@ -49,9 +50,9 @@ func pair(a, b string, paths []Path, hosts map[string]Host) api.DoctorStep {
 
 		switch x, bad := classify(w, hosts, paths); {
 		case bad && x.effect:
-			failure = x.kind // unless the other direction has the cause
-		case bad && x.kind != KindOld:
-			return api.DoctorStep{What: step.What, Result: api.StepFailed, Detail: x.kind}
+			failure = x.kind.Code // unless the other direction has the cause
+		case bad && x.kind != problem.NotProbed:
+			return api.DoctorStep{What: step.What, Result: api.StepFailed, Detail: x.kind.Code}
 		case bad:
 			return api.DoctorStep{What: step.What, Result: api.StepSkipped, Detail: w.To + " has an older minictl"}
 		case w.WatchError != "":

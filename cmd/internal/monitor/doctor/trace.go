@@ -7,24 +7,7 @@ import (
 	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-)
-
-// Kinds of findings about one container that cannot reach another.
-const (
-	KindNoContainer  = "no-container"
-	KindNotRunning   = "not-running"
-	KindNoNetwork    = "no-common-network"
-	KindNoName       = "no-name"
-	KindRows         = "rows"
-	KindLost         = "packets-lost"
-	KindLoopback     = "listens-on-loopback"
-	KindNoListener   = "no-listener"
-	KindInside       = "firewall-inside"
-	KindResolvConf   = "resolv-conf"
-	KindICC          = "icc-disabled"
-	KindBridgeFilter = "bridge-netfilter"
-	KindPromiscuous  = "promiscuous-mode"
-	KindClosed       = "network-closed"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 )
 
 // Container is a container as its host describes it.
@@ -115,7 +98,7 @@ func (tr Trace) CheckSetup() []api.Finding {
 	for _, b := range []Container{tr.From, tr.To} {
 		switch {
 		case b.Host == "":
-			f := api.Finding{Kind: KindNoContainer, Severity: api.SeverityError, Cure: "minictl ps -a"}
+			f := problem.NoContainer.New(b.Name, api.Finding{})
 			f.Cause = fmt.Sprintf("No host has a container named %s.", b.Name)
 			if len(tr.Unanswered) > 0 {
 				f.Cause = fmt.Sprintf("No container named %s was found, but %s did not respond.", b.Name, list(tr.Unanswered))
@@ -123,10 +106,10 @@ func (tr Trace) CheckSetup() []api.Finding {
 			}
 			return []api.Finding{f}
 		case !b.Running:
-			return []api.Finding{{
-				Kind: KindNotRunning, Severity: api.SeverityError, Hosts: []string{b.Host}, On: b.Host,
-				Cause: fmt.Sprintf("%s is not running.", b.Name), Cure: "minictl start " + b.Name, Undo: "minictl stop " + b.Name,
-			}}
+			return []api.Finding{problem.NotRunning.New(b.Name, api.Finding{
+				Hosts: []string{b.Host}, On: b.Host,
+				Undo: "minictl stop " + b.Name,
+			})}
 		}
 	}
 
@@ -134,11 +117,11 @@ func (tr Trace) CheckSetup() []api.Finding {
 		return nil
 	}
 
-	f := api.Finding{
-		Kind: KindNoNetwork, Severity: api.SeverityError, Hosts: concerned(tr.From.Host, []string{tr.To.Host}),
+	f := problem.NoCommonNetwork.New(tr.To.Name, api.Finding{
+		Hosts: concerned(tr.From.Host, []string{tr.To.Host}),
 		Cause: fmt.Sprintf("%s and %s share no user-defined network: %s is on %s, and %s is on %s.",
 			tr.From.Name, tr.To.Name, tr.From.Name, networks(tr.From), tr.To.Name, networks(tr.To)),
-	}
+	})
 
 	same := tr.From.Host == tr.To.Host
 	for _, order := range [][2]Container{{tr.To, tr.From}, {tr.From, tr.To}} {
@@ -171,15 +154,16 @@ func networks(b Container) string {
 func (tr Trace) CheckDelivery() []api.Finding {
 	dst, _ := tr.Destination()
 	a := tr.Attempt
-	f := api.Finding{Severity: api.SeverityError, Hosts: concerned(tr.To.Host, []string{tr.From.Host}), On: tr.To.Host}
+	f := api.Finding{Hosts: concerned(tr.To.Host, []string{tr.From.Host}), On: tr.To.Host}
 
 	switch {
 	case a.Twin:
-		f.Kind = KindNoNetwork
+		f = problem.NoCommonNetwork.New(tr.To.Name, f)
 		f.Cause = fmt.Sprintf("%s and %s each have their own network %s, and both have given out %s.", tr.From.Host, tr.To.Host, dst.Network, dst.Addr)
 		f.Advice = "Give each host its own range of addresses, or connect both containers to an overlay network."
 	case !dst.Unnamed && !slices.Contains(a.Found, dst.Addr):
-		f.Kind, f.On = KindNoName, tr.From.Host
+		f = problem.NoName.New(tr.To.Name, f)
+		f.On = tr.From.Host
 		f.Cause = fmt.Sprintf("%s cannot resolve the name %s.", tr.From.Name, tr.To.Name)
 		if len(a.Found) > 0 {
 			f.Cause = fmt.Sprintf("%s resolves %s to %s, but the container on %s has %s.", tr.From.Name, tr.To.Name, a.Found[0], tr.To.Host, dst.Addr)
@@ -189,15 +173,16 @@ func (tr Trace) CheckDelivery() []api.Finding {
 		if dst.Unnamed || !tr.From.Nameserver.IsValid() {
 			return nil
 		}
-		f.Kind, f.On = KindResolvConf, tr.From.Host
+		f = problem.ResolvConf.New(tr.From.Name, f)
+		f.On = tr.From.Host
 		f.Cause = fmt.Sprintf("%s reaches %s by address, but its /etc/resolv.conf names %s instead of 127.0.0.11, "+
 			"which resolves container names.", tr.From.Name, tr.To.Name, tr.From.Nameserver)
 		f.Advice = "Use --dns to choose upstream servers. If the file is mounted into the container, remove the mount instead of editing it."
 		f.Cure = "minictl exec -u 0 " + tr.From.Name + " sh -c 'echo nameserver 127.0.0.11 >/etc/resolv.conf'"
 	case a.Contact == Closed:
-		f.Kind, f.Cause, f.Advice = tr.explainRefusal()
+		f = tr.explainRefusal(f.Hosts)
 	case a.Pings:
-		f.Kind = KindInside
+		f = problem.FirewallInside.New(tr.To.Name, f)
 		f.Cause = fmt.Sprintf("%s answers pings from %s, but port %d times out: a firewall inside the container blocks it, "+
 			"or the program is not accepting connections.", tr.To.Name, tr.From.Name, tr.Port)
 		f.Cure = "minictl logs " + tr.To.Name
@@ -217,7 +202,7 @@ func (tr Trace) CheckDelivery() []api.Finding {
 // explainLoss describes why the destination does not even answer pings.
 func (tr Trace) explainLoss(f *api.Finding, dst Endpoint) {
 	staleRow := func(from, to Container, row string) {
-		f.Kind, f.Severity = KindRows, api.SeverityWarning
+		*f = problem.StaleRows.New(from.Host, *f)
 		f.Cause = fmt.Sprintf("%s cannot forward packets to %s: %s.", from.Host, to.Name, row)
 		f.Advice = "Another program changed it. minictl repairs it within 30 seconds, and minictl info then lists the repair."
 	}
@@ -228,24 +213,24 @@ func (tr Trace) explainLoss(f *api.Finding, dst Endpoint) {
 	case tr.ReturnRow != "":
 		staleRow(tr.To, tr.From, tr.ReturnRow)
 	case dst.NoICC:
-		f.Kind = KindICC
+		*f = problem.ICCDisabled.New(dst.Network, *f)
 		f.Cause = fmt.Sprintf("Network %s was created with enable_icc=false, which blocks traffic between its containers.", dst.Network)
 		f.Advice = "Connect both containers to another network instead, or publish the port."
 	case a.Bridged.Cause != "":
-		f.Kind = KindBridgeFilter
+		*f = problem.BridgeNetfilter.New(dst.Network, *f)
 		f.Cause = fmt.Sprintf("On %s, br_netfilter sends traffic within network %s through the firewall, where %s drops it.",
 			tr.To.Host, dst.Network, a.Bridged.Cause)
 		f.Cure, f.Undo = a.Bridged.Cure, undo(a.Bridged.Cure)
 	case dst.Plugin != "":
 		tr.explainPluginLoss(f, dst)
 	case dst.LAN.IsValid() && tr.From.Host != tr.To.Host:
-		f.Kind = KindPromiscuous
+		*f = problem.PromiscuousMode.New(dst.Network, *f)
 		f.Cause = fmt.Sprintf("%s and %s reach each other, but their containers on the macvlan subnet %s do not: "+
 			"most likely a hypervisor or switch drops frames with the containers' MAC addresses.", tr.From.Host, tr.To.Host, dst.LAN)
 		f.Advice = "Check that both parent interfaces are on the same LAN, and allow promiscuous mode on them " +
 			"(VirtualBox: `VBoxManage modifyvm NAME --nicpromisc2 allow-all`). Overlay and ipvlan networks do not need it."
 	default:
-		f.Kind = KindLost
+		*f = problem.PacketsLost.New(tr.To.Name, *f)
 		f.Cause = fmt.Sprintf("%s gets no reply from %s (%s on %s), although their hosts reach each other.",
 			tr.From.Name, tr.To.Name, dst.Addr, dst.Network)
 		f.Cure = "minictl restart " + tr.To.Name
@@ -254,24 +239,34 @@ func (tr Trace) explainLoss(f *api.Finding, dst Endpoint) {
 }
 
 // explainRefusal describes why the destination refused the connection.
-func (tr Trace) explainRefusal() (kind, cause, advice string) {
+func (tr Trace) explainRefusal(hosts []string) api.Finding {
 	if tr.To.Unseen {
-		return KindNoListener, fmt.Sprintf("%s refuses connections to port %d.", tr.To.Name, tr.Port),
-			fmt.Sprintf("The same command on %s shows where its program listens.", tr.To.Host)
+		return problem.NoListener.New(tr.To.Name, api.Finding{
+			Hosts:  hosts,
+			Cause:  fmt.Sprintf("%s refuses connections to port %d.", tr.To.Name, tr.Port),
+			Advice: fmt.Sprintf("The same command on %s shows where its program listens.", tr.To.Host),
+		})
 	}
 
 	var others []string
 	for _, l := range tr.To.Listens {
 		if l.Port() == tr.Port {
-			return KindLoopback, fmt.Sprintf("The program in %s listens only on %s, which %s cannot reach.", tr.To.Name, l, tr.From.Name),
-				fmt.Sprintf("Have it listen on 0.0.0.0:%d or [::]:%[1]d. The setting is often called bind or listen.", tr.Port)
+			return problem.ListensOnLoopback.New(tr.To.Name, api.Finding{
+				Hosts:  hosts,
+				Cause:  fmt.Sprintf("The program in %s listens only on %s, which %s cannot reach.", tr.To.Name, l, tr.From.Name),
+				Advice: fmt.Sprintf("Have it listen on 0.0.0.0:%d or [::]:%[1]d. The setting is often called bind or listen.", tr.Port),
+			})
 		}
 		others = append(others, fmt.Sprint(l.Port()))
 	}
 
-	cause = fmt.Sprintf("Nothing in %s listens on port %d", tr.To.Name, tr.Port)
+	cause := fmt.Sprintf("Nothing in %s listens on port %d", tr.To.Name, tr.Port)
 	if len(others) > 0 {
 		cause += "; it listens on " + list(sorted(others))
 	}
-	return KindNoListener, cause + ".", fmt.Sprintf("Check `minictl logs %s` on %s.", tr.To.Name, tr.To.Host)
+	return problem.NoListener.New(tr.To.Name, api.Finding{
+		Hosts:  hosts,
+		Cause:  cause + ".",
+		Advice: fmt.Sprintf("Check `minictl logs %s` on %s.", tr.To.Name, tr.To.Host),
+	})
 }

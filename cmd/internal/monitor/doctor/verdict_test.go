@@ -6,14 +6,15 @@ import (
 	"testing"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 )
 
 // TestConclude checks that no problem of the status is lost, and none is said twice.
 func TestConclude(t *testing.T) {
-	problem := func(kind string, hosts ...string) api.Finding {
-		return api.Finding{Kind: kind, Severity: api.SeverityError, Hosts: hosts, Cause: "It is broken.", Cure: "minictl doctor"}
+	seen := func(p *problem.Problem, hosts ...string) api.Finding {
+		return p.New("", api.Finding{Hosts: hosts, Cause: "It is broken.", Cure: "minictl doctor"})
 	}
-	hostDown, noLeader := problem(KindUnexplained, "host2"), problem(KindNoLeader)
+	hostDown, noLeader := seen(problem.HostDown, "host2"), seen(problem.NoLeader)
 	unanswered := func(f Facts) {
 		f.Hosts[1].Responded = false
 		f.each("", "host2", func(w *Path) {
@@ -29,22 +30,22 @@ func TestConclude(t *testing.T) {
 		says     string
 	}{
 		{"health", func(Facts) {}, nil, nil, ""},
-		{"a member that takes connections and is down", unanswered, []api.Finding{hostDown}, []string{KindUnexplained},
+		{"a member that takes connections and is down", unanswered, []api.Finding{hostDown}, []string{"unexplained"},
 			"has not found the cause. host2 accepts connections, but did not answer host1: tls: unknown authority. Read the daemon's log on host2"},
-		{"the status knows why", unanswered, []api.Finding{hostDown, problem(KindClock, "host2")}, []string{KindClock}, ""},
+		{"the status knows why", unanswered, []api.Finding{hostDown, seen(problem.WrongClock, "host2")}, []string{"clock"}, ""},
 		{"probes know why", func(f Facts) {
 			f.Hosts[1].Responded = false
 			f.each("", "host2", silent)
-		}, []api.Finding{noLeader, hostDown}, []string{KindDown}, ""},
+		}, []api.Finding{noLeader, hostDown}, []string{"host-down"}, ""},
 		{"a finding that is not the cause", func(f Facts) { f.Hosts[1].NoForward = true },
-			[]api.Finding{hostDown}, []string{KindForwarding, KindUnexplained}, ""},
-		{"another host's cause", func(f Facts) { f.each("host1", "host3", lost) }, []api.Finding{hostDown}, []string{KindTunnel, KindUnexplained}, ""},
-		{"a silent tunnel whose probes pass", func(Facts) {}, []api.Finding{problem(KindUnexplained, "host1", "host3")},
-			[]string{KindUnexplained}, "has not found the cause. Read the daemon's log on host1 and host3"},
-		{"a replica that waits", func(Facts) {}, []api.Finding{problem(KindReplicaMissing)}, []string{KindReplicaMissing}, ""},
-		{"both miss the leader", func(f Facts) { f.Hosts[0].NoLeader = true }, []api.Finding{noLeader}, []string{KindNoLeader}, ""},
+			[]api.Finding{hostDown}, []string{"forwarding", "unexplained"}, ""},
+		{"another host's cause", func(f Facts) { f.each("host1", "host3", lost) }, []api.Finding{hostDown}, []string{"tunnel-port", "unexplained"}, ""},
+		{"a silent tunnel whose probes pass", func(Facts) {}, []api.Finding{seen(problem.NoPath, "host1", "host3")},
+			[]string{"unexplained"}, "has not found the cause. Read the daemon's log on host1 and host3"},
+		{"a replica that waits", func(Facts) {}, []api.Finding{seen(problem.ReplicaMissing)}, []string{"replica-missing"}, ""},
+		{"both miss the leader", func(f Facts) { f.Hosts[0].NoLeader = true }, []api.Finding{noLeader}, []string{"undecided"}, ""},
 		{"info knows of a firewall too", func(f Facts) { f.each("host1", "host2", dropped) },
-			[]api.Finding{problem(KindHostWarning, "host2"), problem(KindHostWarning, "host3")}, []string{KindTunnel, KindHostWarning}, ""},
+			[]api.Finding{seen(problem.HostWarning, "host2"), seen(problem.HostWarning, "host3")}, []string{"tunnel-port", "host-warning"}, ""},
 	} {
 		f := healthy(3)
 		c.breaks(f)

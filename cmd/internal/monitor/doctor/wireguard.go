@@ -6,13 +6,7 @@ import (
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-)
-
-// Kinds of findings about WireGuard's tunnels and NAT. A blocked port is KindTunnel, as it is for VXLAN.
-const (
-	KindTunnelDown = "tunnel-down"
-	KindNoRelay    = "no-relay"
-	KindBehindNAT  = "behind-nat"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 )
 
 // Troubled reports whether WireGuard's tunnel on a path is not all it should be. A relay between two hosts that only dial out is.
@@ -27,16 +21,16 @@ func (w Path) cutOff() bool { return w.Inside && (w.Measured.Down || w.Tunnel.lo
 func classifyWireGuard(w Path, hosts map[string]Host, all []Path) fault {
 	x := fault{at: w.To, path: w, wireGuard: true, limps: !w.cutOff()}
 	if w.Knock.lost() {
-		x.kind, x.outbound = KindTunnel, w.Knock.BlockedOut
+		x.kind, x.outbound = problem.TunnelPort, w.Knock.BlockedOut
 		if w.Knock.RPFiltered {
-			x.kind = KindReversePath
+			x.kind = problem.ReversePath
 		}
 		return x
 	}
 
-	x.kind, x.between, x.at = KindTunnelDown, true, ""
+	x.kind, x.between, x.at = problem.TunnelDown, true, ""
 	if w.NoRelay {
-		x.kind = KindNoRelay
+		x.kind = problem.NoRelay
 	}
 
 	// A tunnel needs both directions, and a relayed one needs both ends' tunnels to the relay.
@@ -50,7 +44,7 @@ func classifyWireGuard(w Path, hosts map[string]Host, all []Path) fault {
 
 // explainWireGuard describes a tunnel that fails although no port is known to be blocked.
 func (x fault) explainWireGuard(f *api.Finding) {
-	if x.kind == KindNoRelay {
+	if x.kind == problem.NoRelay {
 		f.Cause, f.Advice = api.NoRelay(list(f.Hosts))
 		return
 	}
@@ -84,10 +78,10 @@ func (x fault) explainTunnelMTU(f *api.Finding) {
 
 // BehindNAT is the note for a host that would join a host on the internet from a private address.
 func BehindNAT(name string, from, to netip.Addr) api.Finding {
-	return api.Finding{
-		Kind: KindBehindNAT, Severity: api.SeverityNote, Hosts: []string{name},
+	return problem.BehindNAT.New(name, api.Finding{
+		Hosts: []string{name},
 		Cause: fmt.Sprintf("%s reaches %s from the private address %s, so it is probably behind NAT.", name, to, from),
 		Advice: "If a public address leads to this host, as in a cloud, give that as --advertise-addr. " +
 			"Otherwise the host can only dial out: it needs an encrypted cluster, and no open port of its own.",
-	}
+	})
 }

@@ -8,11 +8,9 @@ import (
 	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 )
-
-// KindAskManager is the kind of finding for a question that a worker cannot answer.
-const KindAskManager = "ask-manager"
 
 // Limits on the lists in a worker's reports.
 const (
@@ -35,7 +33,7 @@ func (h Host) FromWorker(known Host) Host {
 	out.Worker, out.Responded, out.NoForward, out.NoLeader = true, h.Responded, h.NoForward, h.NoLeader
 	out.Encrypted, out.Fault = h.Encrypted, untrusted.Quote(h.Fault)
 	out.MTU, out.Device = min(max(h.MTU, 0), 1<<16), untrusted.Word(h.Device)
-	if h.NoTunnel == KindPortInUse || h.NoTunnel == KindModule {
+	if h.NoTunnel == problem.TunnelPortInUse.Code || h.NoTunnel == problem.KernelModule.Code {
 		out.NoTunnel = h.NoTunnel
 	}
 
@@ -113,7 +111,7 @@ func (a Attempt) FromWorker() Attempt {
 
 // hearsay reports whether only a worker's word speaks against the host that a fault of one path blames.
 func (x fault) hearsay(hosts map[string]Host) bool {
-	if x.kind == KindPathMTU && x.path.Inside { // the cure changes every host
+	if x.kind == problem.PathMTU && x.path.Inside { // the cure changes every host
 		return x.path.PathMTU < api.MinWorkerMTU && (hosts[x.path.From].Worker || hosts[x.path.To].Worker)
 	}
 
@@ -129,34 +127,34 @@ func (x fault) hearsay(hosts map[string]Host) bool {
 
 // attribute takes the cure out of a finding that rests on workers' word, with which they could have another host changed.
 func (x fault) attribute(f *api.Finding, hosts map[string]Host) {
-	if x.kind == KindPathMTU && x.path.Inside {
+	if x.kind == problem.PathMTU && x.path.Inside {
 		x.at = "the cluster"
 	}
 
 	workers := slices.DeleteFunc(sorted(slices.Concat(x.from, x.to)), func(name string) bool { return name == x.at || !hosts[name].Worker })
 	f.On, f.Cure, f.Undo = "", "", ""
 	f.Advice = fmt.Sprintf("Only workers say so (%s), so doctor prints no command for %s. The manual lists the cure for %s.",
-		strings.Join(workers, ", "), x.at, x.kind)
+		strings.Join(workers, ", "), x.at, x.kind.Code)
 }
 
 // AskManager is the finding for a request that needs more than a worker knows. why is a sentence.
 func AskManager(req api.DoctorRequest, why, manager string) api.Finding {
-	return api.Finding{
-		Kind: KindAskManager, Severity: api.SeverityWarning, Cause: why + " This host is a worker and cannot look into the others.",
-		On: manager, Cure: strings.Join(strings.Fields("minictl doctor "+req.From+" "+argument(req.To)), " "),
-	}
+	return problem.AskManager.New("", api.Finding{
+		Cause: why + " This host is a worker and cannot look into the others.",
+		On:    manager, Cure: strings.Join(strings.Fields("minictl doctor "+req.From+" "+problem.Argument(req.To)), " "),
+	})
 }
 
 // ClosedNetwork is the finding for a worker's own container on a network that is closed to those. It has no Undo, so that
 // --fix does not open the network.
 func ClosedNetwork(network string, c Container, manager string) []api.Finding {
-	return []api.Finding{{
-		Kind: KindClosed, Severity: api.SeverityError, Hosts: []string{c.Host},
+	return []api.Finding{problem.NetworkClosed.New(network, api.Finding{
+		Hosts: []string{c.Host},
 		Cause: fmt.Sprintf("Network %s is closed to workers' own containers, so %s on the worker %s is cut off from the other hosts.",
 			network, c.Name, c.Host),
 		Advice: fmt.Sprintf("Run %s on a manager or as a service, or open the network to all workers.", c.Name),
 		On:     manager, Cure: "minictl network update --workers=true " + network,
-	}}
+	})}
 }
 
 // OnWorker adapts a finding to a reader on a worker, which refuses the managers' commands, and whose state ages without a leader.
@@ -165,7 +163,7 @@ func OnWorker(f api.Finding, manager string, hasLeader bool) api.Finding {
 		f.On = manager
 	}
 
-	if !hasLeader && (f.Kind == KindNoReplica || f.Kind == KindNoService) {
+	if !hasLeader && (problem.NoReplica.Is(f) || problem.NoService.Is(f)) {
 		f.Cause += " But this worker has lost contact with the leader: replicas started since are unknown here until it reaches a manager."
 	}
 	return f

@@ -21,11 +21,11 @@ func TestWorkerBlamesAManager(t *testing.T) {
 	astray.RPFiltered = true
 
 	for kind, w := range map[string]Path{
-		KindTunnel:      {From: "host3", To: "host1", Tunnel: lost},
-		KindReversePath: {From: "host3", To: "host1", Tunnel: astray},
-		KindPathMTU:     {From: "host3", To: "host1", Tunnel: arrives, MTU: 1500, PathMTU: 68},
-		KindChecksum:    {From: "host1", To: "host3", BadChecksum: true}, // the worker says which probes arrive
-		KindClone:       {From: "host1", To: "host3", Clone: true},
+		"tunnel-port":      {From: "host3", To: "host1", Tunnel: lost},
+		"reverse-path":     {From: "host3", To: "host1", Tunnel: astray},
+		"path-mtu":         {From: "host3", To: "host1", Tunnel: arrives, MTU: 1500, PathMTU: 68},
+		"checksum-offload": {From: "host1", To: "host3", BadChecksum: true}, // the worker says which probes arrive
+		"duplicate-node":   {From: "host1", To: "host3", Clone: true},
 	} {
 		w.Control = Answered
 		for _, worker := range []bool{false, true} {
@@ -51,7 +51,7 @@ func TestWorkerVouchesForADeadHost(t *testing.T) {
 	dead.Responded, worker.Worker = false, true
 
 	paths := []Path{{From: "host1", To: "host2", Control: Silent}, {From: "host3", To: "host2", Control: Answered}}
-	if found := Diagnose(Facts{Hosts: []Host{known("host1"), dead, worker}, Paths: paths}); len(found) != 1 || found[0].Kind != KindDown {
+	if found := Diagnose(Facts{Hosts: []Host{known("host1"), dead, worker}, Paths: paths}); len(found) != 1 || found[0].Kind != "host-down" {
 		t.Errorf("%+v", found)
 	}
 }

@@ -9,21 +9,21 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 )
 
-func findClockFaults(v View, add func(kind, string, api.Finding)) {
+func findClockFaults(v View, add func(api.Finding)) {
 	for _, c := range v.Status.Clocks {
-		add(wrongClock, strings.Join(c.Hosts, " "), clockFinding(c))
+		add(clockFinding(c))
 	}
 }
 
 func clockFinding(c api.WrongClock) api.Finding {
 	const harm = " Schedules, join tokens and the dates in logs go wrong with it."
-	f := api.Finding{
-		Kind: doctor.KindClock, Severity: api.SeverityError, Hosts: c.Hosts, On: c.Hosts[0],
-		Cure: "timedatectl set-ntp true", Undo: "timedatectl set-ntp false",
-	}
+	f := problem.WrongClock.New(strings.Join(c.Hosts, ", "), api.Finding{
+		Hosts: c.Hosts, On: c.Hosts[0],
+		Undo: "timedatectl set-ntp false",
+	})
 	if len(c.Hosts) > 1 {
 		f.On, f.Advice = "", "Run that on each of them."
 	}
@@ -39,6 +39,7 @@ func clockFinding(c api.WrongClock) api.Finding {
 		f.Cause = fmt.Sprintf("%s is not set: it shows %s.%s", clock, shows, harm)
 	case api.ClockStepped:
 		f.Severity = api.SeverityNote
+		f.Headline = clock + " has jumped"
 		f.Cause = fmt.Sprintf("%s has jumped %s %s, and shows %s. No time service confirms that.", clock, span(c.Ahead), jump, shows)
 		f.Advice = "If the time is right, this note ends by itself within a day."
 	default:
@@ -47,6 +48,10 @@ func clockFinding(c api.WrongClock) api.Finding {
 
 	if c.Evidence == api.ClockDisputed {
 		f.Hosts, f.On, f.Advice = slices.Concat(c.Hosts, c.Others), "", "Either may be wrong, so run that on each of them."
+		// Each side blames the other, and both must report the same finding.
+		sides := slices.Sorted(slices.Values(f.Hosts))
+		f.Subject = strings.Join(sides, ", ")
+		f.Headline = "The clocks on " + list(sides) + " differ"
 	}
 	return f
 }

@@ -5,16 +5,17 @@ import (
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 )
 
 // findClones names the running copies of members.
-func findClones(v View, add func(kind, string, api.Finding)) {
+func findClones(v View, add func(api.Finding)) {
 	for _, c := range v.Status.Clones {
-		add(cloned, c.Of+" "+c.Addr, api.Finding{
-			Severity: api.SeverityWarning, Kind: api.KindClone, On: c.Addr, Cure: "minictl cluster leave",
+		add(problem.Clone.New(c.Of+" at "+c.Addr, api.Finding{
+			On: c.Addr, Cure: "minictl cluster leave",
 			Cause: fmt.Sprintf("The machine at %s is a copy of %s, and is kept out. Make it a host of its own, there, or switch it off.%s",
 				c.Addr, c.Of, ifGone(v, c.Of)),
-		})
+		}))
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 )
 
@@ -27,7 +28,7 @@ func (o *Overview) readCopies(ctx context.Context) (out []api.VolumeCopyStatus, 
 }
 
 // findCopyFaults finds the volumes whose schedule of copies is not kept.
-func findCopyFaults(v View, add func(kind, string, api.Finding)) {
+func findCopyFaults(v View, add func(api.Finding)) {
 	seen := map[string]bool{}
 	for _, s := range v.Copies {
 		if s.Trouble() == "" || seen[s.Volume] {
@@ -45,10 +46,10 @@ func findCopyFaults(v View, add func(kind, string, api.Finding)) {
 			newest = fmt.Sprintf(" Its newest copy, on %s, is from %s.", s.Newest.Host, s.Newest.Age(v.At))
 		}
 
-		f := api.Finding{Severity: api.SeverityWarning, Cause: cause + newest, Cure: "minictl volume copy " + s.Volume}
+		f := api.Finding{Cause: cause + newest, DownHosts: v.downHostsOfCopy(s)}
 		if s.Host == "" || slices.ContainsFunc(v.Hosts, func(h Host) bool { return h.Name == s.Host && !h.Up() }) {
 			f.Cause, f.Cure = f.Cause+" No host that is up has the volume.", "minictl volume copies "+s.Volume
 		}
-		add(uncopied, s.Volume, f)
+		add(problem.CopyLate.New(s.Volume, f))
 	}
 }

@@ -5,11 +5,12 @@ import (
 	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 )
 
 // findDropped names the services that workers ran until they rejoined, once each.
-func findDropped(hosts []Host, add func(kind, string, api.Finding)) {
+func findDropped(hosts []Host, add func(api.Finding)) {
 	var services []api.DroppedService
 	on := map[string][]string{}
 	for _, h := range hosts {
@@ -30,11 +31,11 @@ func findDropped(hosts []Host, add func(kind, string, api.Finding)) {
 			left = " Its volumes stay: " + strings.Join(s.Volumes, ", ") + "."
 		}
 
-		add(dropped, s.Name, api.Finding{
-			Kind: "service-dropped", Severity: api.SeverityWarning, Hosts: on[s.Name],
+		add(problem.ServiceDropped.New(s.Name, api.Finding{
+			Hosts:  on[s.Name],
 			Cause:  fmt.Sprintf("A rejoin has stopped service %s (%s) on %s, because the cluster lacks it.%s", s.Name, s.Image, where, left),
 			Advice: fmt.Sprintf("Create or deploy it again. If it is not needed, run minictl cluster rejoin --dismiss on %s.", where),
-		})
+		}))
 	}
 }
 

@@ -10,7 +10,6 @@ package overview
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
@@ -23,6 +22,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
@@ -154,9 +154,7 @@ type View struct {
 	Findings []api.Finding          // the worst first
 	Verdict  string                 // one line
 
-	measured bool          // the services have their Load
-	faults   []fault       // the Findings of this package
-	others   []api.Finding // and the rest
+	measured bool // the services have their Load
 }
 
 // Self returns the name of the host that took the snapshot.
@@ -172,7 +170,7 @@ func (v View) Self() string {
 // Worst returns the highest severity among the findings, or "" if there are only notes.
 func (v View) Worst() string {
 	for _, f := range v.Findings {
-		if f.Severity != api.SeverityNote {
+		if f.IsProblem() {
 			return f.Severity
 		}
 	}
@@ -378,11 +376,10 @@ func (o *Overview) judge(ctx context.Context, r Request, found func(context.Cont
 
 	faults := findFaults(v)
 	o.date(faults, v.At)
-	problems = explain(faults, problems)
-	v.Verdict = verdict(v, faults, problems)
-	v.Findings = findings(faults, problems)
+	v.Findings = combine(faults, problems)
+	v.Verdict = verdict(v)
 
-	v.At, v.faults, v.others = time.Now(), faults, problems
+	v.At = time.Now()
 	return v
 }
 
@@ -417,7 +414,7 @@ func failure(err error) []api.Finding {
 	if err == nil || errdefs.IsUnavailable(err) {
 		return nil
 	}
-	return []api.Finding{{Severity: api.SeverityError, Cause: sentence(apierror.Sentence(err))}}
+	return []api.Finding{problem.StatusIncomplete.New("", api.Finding{Cause: sentence(apierror.Sentence(err))})}
 }
 
 func (o *Overview) askTime() time.Duration {
@@ -509,12 +506,12 @@ func idsOf(members func() []string) []string {
 }
 
 // date sets each fault's Since to the earliest known time, and forgets the faults that have ended.
-func (o *Overview) date(faults []fault, now time.Time) {
+func (o *Overview) date(faults []api.Finding, now time.Time) {
 	first := o.since == nil
 	before := o.since
 	o.since = map[string]time.Time{}
 	for i, f := range faults {
-		key := fmt.Sprint(f.kind, " ", f.subject)
+		key := f.Key()
 		at, known := before[key]
 		switch {
 		case !known && first: // its start is unknown

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/host/quorum/summary"
 )
 
@@ -52,7 +53,7 @@ func (v View) path(from, to Host) (p api.Path, ok bool) {
 }
 
 // findPathFaults adds what is wrong with the paths between the hosts, and with their encryption.
-func findPathFaults(v View, add func(kind, string, api.Finding)) {
+func findPathFaults(v View, add func(api.Finding)) {
 	if v.Status.State != "cluster" {
 		return
 	}
@@ -62,19 +63,19 @@ func findPathFaults(v View, add func(kind, string, api.Finding)) {
 		return api.Public(addr)
 	})
 	if len(public) > 0 && v.Status.Encryption == "" {
-		add(inClear, "", summary.UnencryptedAt(public))
+		add(summary.UnencryptedAt(public))
 	}
 
 	if slow := names(v.Hosts, func(h Host) bool { return h.encrypts() && h.Tunnel.Userspace }); len(slow) > 0 {
-		add(userspace, "", api.Finding{
-			Severity: api.SeverityNote, Hosts: slow,
+		add(problem.UserspaceWireGuard.New("", api.Finding{
+			Hosts: slow,
 			Cause: fmt.Sprintf("%s with wireguard-go, which is several times slower than the WireGuard in Linux 5.6 and later.",
 				subject(slow, "encrypts", "encrypt")),
-		})
+		}))
 	}
 
 	if f, ok := unfinished(v); ok {
-		add(switching, "", f)
+		add(f)
 	}
 	findBrokenPairs(v, add)
 }
@@ -86,7 +87,7 @@ func unfinished(v View) (api.Finding, bool) {
 		return api.Finding{}, false
 	}
 
-	f := api.Finding{Severity: api.SeverityWarning, Cure: "minictl doctor"}
+	f := problem.EncryptionUnfinished.New("", api.Finding{})
 	if slices.ContainsFunc(v.Hosts, Host.encrypts) {
 		f.Hosts = lagging
 		f.Cause = fmt.Sprintf("The switch to encryption waits for %s, whose containers are cut off from the other hosts until then.", list(lagging))
@@ -111,7 +112,7 @@ func unfinished(v View) (api.Finding, bool) {
 }
 
 // findBrokenPairs adds the pairs of live hosts whose tunnel does not work. A host that has lost many gets one finding.
-func findBrokenPairs(v View, add func(kind, string, api.Finding)) {
+func findBrokenPairs(v View, add func(api.Finding)) {
 	relays := names(v.Hosts, func(h Host) bool { return h.Up() && h.Relays })
 
 	lost, stranded := map[string][]string{}, map[string]bool{}
@@ -127,16 +128,16 @@ func findBrokenPairs(v View, add func(kind, string, api.Finding)) {
 
 	if hosts := slices.Sorted(maps.Keys(stranded)); len(hosts) > 0 {
 		cause, advice := api.NoRelay(list(hosts))
-		add(noPath, "", api.Finding{Severity: api.SeverityError, Hosts: hosts, Cause: cause, Advice: advice})
+		add(problem.RelayLost.New("", api.Finding{Hosts: hosts, DownHosts: v.downManagers(), Cause: cause, Advice: advice}))
 	}
 
 	for len(lost) > 0 {
 		worst := slices.MaxFunc(slices.Sorted(maps.Keys(lost)), func(a, b string) int { return len(lost[a]) - len(lost[b]) })
 		others := lost[worst]
-		add(noPath, worst, api.Finding{
-			Severity: api.SeverityError, Hosts: append([]string{worst}, others...), Cure: "minictl doctor",
+		add(problem.NoPath.New(worst, api.Finding{
+			Hosts: append([]string{worst}, others...),
 			Cause: fmt.Sprintf("Containers on %s cannot reach those on %s: no path through the tunnel works.", worst, list(others)),
-		})
+		}))
 
 		delete(lost, worst)
 		for _, name := range others {

@@ -21,15 +21,15 @@ func TestProblems(t *testing.T) {
 
 	for name, tt := range map[string]struct {
 		c     cluster
-		kinds []string
+		codes []string
 	}{
 		"a note":                 {cluster{status: hosts("a"), found: []api.Finding{{Severity: api.SeverityNote}}}, nil},
-		"a host and the witness": {cluster{status: hosts("a", "b!", "w!")}, []string{"unexplained", "unexplained"}},
+		"a host and the witness": {cluster{status: hosts("a", "b!", "w!")}, []string{"host-down", "witness-down"}},
 		"a replica that waits":   {cluster{status: hosts("a"), services: lacks(servicestatus.Replica{State: servicestatus.Waiting, Reason: "no room"})}, []string{"replica-missing"}},
-		"one whose host is down": {cluster{status: hosts("a", "b!"), services: lacks(servicestatus.Replica{State: servicestatus.Down, Host: "b"})}, []string{"unexplained"}},
+		"one whose host is down": {cluster{status: hosts("a", "b!"), services: lacks(servicestatus.Replica{State: servicestatus.Down, Host: "b"})}, []string{"host-down"}},
 		"an old runc":            {cluster{status: hosts("a"), report: map[string]Report{"a": {UnsafeRunc: "1.1.5"}}}, nil},
 		"a warning and a disk": {cluster{status: hosts("a"), report: map[string]Report{"a": {Warnings: []string{"WARNING: a port"}, Disk: Capacity{1, 1 << 40}}}},
-			[]string{"status", "host-warning"}},
+			[]string{"disk-full", "host-warning"}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := cluster{status: hosts("a")}
@@ -37,12 +37,12 @@ func TestProblems(t *testing.T) {
 			o.Look(t.Context())
 			c = tt.c
 
-			var kinds []string
+			var codes []string
 			for _, f := range o.Problems(t.Context()) {
-				kinds = append(kinds, f.Kind)
+				codes = append(codes, f.Code)
 			}
-			if n := o.CountProblems(t.Context()); !slices.Equal(kinds, tt.kinds) || n != len(kinds) {
-				t.Errorf("%s: %v and %d, want %v", name, kinds, n, tt.kinds)
+			if n := o.CountProblems(t.Context()); !slices.Equal(codes, tt.codes) || n != len(codes) {
+				t.Errorf("%s: %v and %d, want %v", name, codes, n, tt.codes)
 			}
 		})
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 )
 
@@ -28,7 +29,7 @@ func (o *Overview) readReleases(ctx context.Context) (map[string]api.Release, er
 
 // findReleaseFaults notes the deploys that have not arrived, of which a client that left early knows nothing. What they have
 // broken has its own findings.
-func findReleaseFaults(v View, add func(kind, string, api.Finding)) {
+func findReleaseFaults(v View, add func(api.Finding)) {
 	for _, stack := range slices.Sorted(maps.Keys(v.Releases)) {
 		r := v.Releases[stack]
 		what := map[api.ReleaseState]string{api.ReleaseFailed: "has failed", api.ReleaseRolledBack: "was rolled back"}[r.State]
@@ -36,9 +37,9 @@ func findReleaseFaults(v View, add func(kind, string, api.Finding)) {
 			continue
 		}
 
-		add(undeployed, fmt.Sprint(stack, " ", r.Number), api.Finding{
-			Severity: api.SeverityNote, Since: r.Time, Cure: "minictl stack history " + stack,
+		add(problem.ReleaseFailed.New(stack, api.Finding{
+			Since: r.Time, Stack: stack,
 			Cause: fmt.Sprintf("Release %d of stack %s, its last, %s%s", r.Number, stack, what, because(untrusted.Clip(r.Error, maxWhy))),
-		})
+		}))
 	}
 }

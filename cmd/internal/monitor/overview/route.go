@@ -28,7 +28,7 @@ func (v View) Names() (out []api.RouteStatus) {
 }
 
 // findRouteFaults finds what keeps visitors from the routes, or soon will. Their services have their own findings.
-func findRouteFaults(v View, add func(kind, string, api.Finding)) {
+func findRouteFaults(v View, add func(api.Finding)) {
 	for _, h := range v.Hosts {
 		if !h.Up() || h.Report == nil {
 			continue
@@ -36,7 +36,7 @@ func findRouteFaults(v View, add func(kind, string, api.Finding)) {
 
 		p := h.Report.Proxy
 		for _, f := range (doctor.Proxy{Host: h.Name, Wanted: p.Wanted, Running: p.Running, Starting: p.Starting, Error: p.Error}).Check() {
-			add(proxyDown, h.ID, f)
+			add(f)
 		}
 	}
 
@@ -45,18 +45,13 @@ func findRouteFaults(v View, add func(kind, string, api.Finding)) {
 			if r.Issuer == api.IssuerACME {
 				f.Cure = doctor.Command(r.Route)
 			}
-
-			k := expiring
-			if f.Kind == doctor.KindNoCertificate {
-				k = uncertified
-			}
-			add(k, r.Host, f)
+			add(f)
 		}
 	}
 
 	for _, r := range v.Routes {
 		for _, f := range doctor.CheckShadow(r) {
-			add(shadowed, r.Name()+" "+r.Service, f)
+			add(f)
 		}
 	}
 }

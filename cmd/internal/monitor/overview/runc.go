@@ -7,11 +7,12 @@ import (
 	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 )
 
 // findUnsafeRunc adds one note for all hosts whose runc has known escapes. It is no problem: all works, and on a distribution
 // without an update the verdict would say nothing for years.
-func findUnsafeRunc(hosts []Host, add func(kind, string, api.Finding)) {
+func findUnsafeRunc(hosts []Host, add func(api.Finding)) {
 	var all []string
 	byRelease := map[string][]string{}
 	for _, h := range hosts {
@@ -29,10 +30,10 @@ func findUnsafeRunc(hosts []Host, add func(kind, string, api.Finding)) {
 		where = append(where, release+" on "+list(byRelease[release]))
 	}
 
-	add(unsafeRunc, "", api.Finding{
-		Severity: api.SeverityNote, Hosts: all, Advice: api.ReplaceRunc,
+	add(problem.UnsafeRunc.New("", api.Finding{
+		Hosts: all, Advice: api.ReplaceRunc,
 		Cause: "A malicious image or container could break out of runc " + strings.Join(where, ", and ") + ".",
-	})
+	}))
 }
 
 // releaseOf returns the three numbers at the start of a version such as 1.1.5+ds1, or "". They are safe to show.

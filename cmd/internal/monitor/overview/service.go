@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
@@ -71,37 +72,38 @@ func (s Service) Troubled() []servicestatus.Replica {
 func (s Service) Severity() string { return s.fault().Severity }
 
 // fault returns the worst that is wrong with the service. It has no severity if all is well.
-func (s Service) fault() fault {
+func (s Service) fault() api.Finding {
 	if s.Schedule != nil {
 		return s.jobFault()
 	}
 
 	r := s.culprit()
-	report := func(k kind, severity, what string) fault {
-		return fault{kind: k, subject: s.ID, Finding: api.Finding{
-			Severity: severity, Cause: "Service " + s.Name + " " + what + because(untrusted.Clip(r.Reason, maxWhy)),
-			Cure: "minictl service ps --no-trunc " + s.Name, Task: r.Task,
-		}}
+	report := func(p *problem.Problem, what string) api.Finding {
+		return p.New(s.Name, api.Finding{
+			Cause:   "Service " + s.Name + " " + what + because(untrusted.Clip(r.Reason, maxWhy)),
+			Service: s.Name, Stack: s.Stack, Task: r.Task,
+		})
 	}
 
 	switch {
 	case !s.HasAllReplicas():
 		wanted := count(int(s.Wanted), "replica", "replicas") //nolint:gosec // a few thousand at most
-		return report(lacking, api.SeverityError, fmt.Sprintf("has %d of %s", s.Serving+s.Completed, wanted))
+		return report(problem.ReplicaMissing, fmt.Sprintf("has %d of %s", s.Serving+s.Completed, wanted))
 	case r.CrashLooping:
-		return report(crashing, api.SeverityError, "keeps failing on "+r.Host)
+		return report(problem.CrashLoop, "keeps failing on "+r.Host)
 	case r.NotListening:
-		return report(lacking, api.SeverityError, "does not answer all of its routes on "+r.Host)
+		return report(problem.RouteUnanswered, "does not answer all of its routes on "+r.Host)
 	case s.Paused:
-		return report(stalled, api.SeverityWarning, "has paused its update")
+		return report(problem.UpdateStalled, "has paused its update")
 	case r.Reason != "":
-		return report(stalled, api.SeverityWarning, "cannot finish its update")
+		return report(problem.UpdateStalled, "cannot finish its update")
 	case s.Global && s.Wanted == 0 && !s.Stopped:
-		f := report(lacking, api.SeverityWarning, "runs nowhere: no active host meets its constraints")
+		f := report(problem.ReplicaMissing, "runs nowhere: no active host meets its constraints")
+		f.Severity = api.SeverityWarning
 		f.Cure = "minictl service inspect --pretty " + s.Name
 		return f
 	}
-	return fault{}
+	return api.Finding{}
 }
 
 // culprit returns the replica that best explains the service's state, if any.

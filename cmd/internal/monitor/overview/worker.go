@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 )
 
@@ -77,8 +78,7 @@ func seeManagers(hosts []Host) api.Finding {
 		}
 	}
 
-	return api.Finding{
-		Severity: api.SeverityNote,
-		Cause:    fmt.Sprintf("This host is a worker. Services and other hosts' containers are shown on the managers: %s.", strings.Join(managers, ", ")),
-	}
+	return problem.WorkerView.New("", api.Finding{
+		Cause: fmt.Sprintf("This host is a worker. Services and other hosts' containers are shown on the managers: %s.", strings.Join(managers, ", ")),
+	})
 }

@@ -235,7 +235,12 @@ func broken(st api.ClusterStatus, n api.ClusterNodeStatus, before *api.ClusterSt
 		}
 
 		found = slices.DeleteFunc(found, func(f api.Finding) bool { // a cause has counters in it
-			return slices.ContainsFunc(before.Findings, func(old api.Finding) bool { return old.Kind == f.Kind && old.Cure == f.Cure })
+			return slices.ContainsFunc(before.Findings, func(old api.Finding) bool {
+				if old.Code == "" && old.Kind == "" { // an earlier release, which gave most findings no kind
+					return old.Cure == f.Cure
+				}
+				return old.Kind == f.Kind && old.Cure == f.Cure
+			})
 		})
 	}
 

@@ -7,10 +7,8 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 )
-
-// KindUnencrypted is a note, since encryption is the user's choice.
-const KindUnencrypted = "in-clear"
 
 // Unencrypted returns the note that hosts with public addresses send containers' traffic in clear, if members do.
 func Unencrypted(members []cluster.Member) (note api.Finding, found bool) {
@@ -42,8 +40,8 @@ func UnencryptedAt(public []string) api.Finding {
 		who = strings.Join(public[:last], ", ") + " and " + public[last] + " have addresses"
 	}
 
-	return api.Finding{
-		Kind: KindUnencrypted, Severity: api.SeverityNote, Hosts: public, Cure: "minictl cluster update --encrypt",
+	return problem.Unencrypted.New("", api.Finding{
+		Hosts: public,
 		Cause: "Containers' traffic between hosts is not encrypted, and " + who + " on the internet: others may read and forge it.",
-	}
+	})
 }

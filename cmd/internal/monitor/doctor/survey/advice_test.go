@@ -98,7 +98,7 @@ func TestClosedNetwork(t *testing.T) {
 		}
 
 		f := r.Findings[0]
-		if f.Kind != doctor.KindClosed || !strings.Contains(f.Cause, "ww on the worker w1") ||
+		if f.Kind != "network-closed" || !strings.Contains(f.Cause, "ww on the worker w1") ||
 			f.On != "m1" || f.Cure != "minictl network update --workers=true ov" || f.Undo != "" {
 			t.Errorf("%v: %+v", c, f)
 		}
@@ -135,12 +135,12 @@ func TestNameComesBeforeAnID(t *testing.T) {
 // The service web and the manager's container mm come before a container whose ID begins with their names.
 func TestOtherNamesComeBeforeAnID(t *testing.T) {
 	for _, c := range []struct{ on, prefix, from, to, want string }{
-		{"m1", "web", "web", "mm", doctor.KindNoReplica},
-		{"w1", "web", "web", "ww", doctor.KindNoReplica},
-		{"w1", "mm", "ww", "mm", doctor.KindClosed},
-		{"m1", "ab", "ab", "mm", doctor.KindNoNetwork}, // without such a name, the ID counts
-		{"w1", "ab", "ab", "ww", doctor.KindNoNetwork},
-		{"w1", "ab", "ww", "ab", doctor.KindNoNetwork},
+		{"m1", "web", "web", "mm", "no-replica"},
+		{"w1", "web", "web", "ww", "no-replica"},
+		{"w1", "mm", "ww", "mm", "network-closed"},
+		{"m1", "ab", "ab", "mm", "no-common-network"}, // without such a name, the ID counts
+		{"w1", "ab", "ab", "ww", "no-common-network"},
+		{"w1", "ab", "ww", "ab", "no-common-network"},
 	} {
 		s := newSites(true, "false")[c.on]
 		s.containers.(site).fakeContainers[c.prefix] = &container.InspectResponse{

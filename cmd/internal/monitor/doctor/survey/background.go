@@ -13,6 +13,7 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -139,7 +140,7 @@ func (s *Survey) Findings(ctx context.Context) []api.Finding {
 
 	// Surveys are minutes apart, so one from before a host went down would make it look merely cut off from some.
 	out := slices.DeleteFunc(lasting(join(self, surveys)), func(f api.Finding) bool {
-		return f.Kind == doctor.KindCut && slices.ContainsFunc(f.Hosts, func(name string) bool { return !s.member(name).Alive() })
+		return problem.HostsCut.Is(f) && slices.ContainsFunc(f.Hosts, func(name string) bool { return !s.member(name).Alive() })
 	})
 	for i := range out {
 		out[i].Since = cmp.Or(since[keyOf(out[i])], claimed[keyOf(out[i])])
@@ -223,13 +224,13 @@ func (l *tracker) snapshot() confirmed {
 	return confirmed{l.Facts, since}
 }
 
-// keyOf identifies a finding across surveys.
+// keyOf identifies a finding across surveys. Hosts of all releases exchange these keys.
 func keyOf(f api.Finding) string { return f.Kind + " " + f.On }
 
 // lasting returns the findings to track. It omits those that the daemon reports without probes, such as a host that is
 // down.
 func lasting(f doctor.Facts) []api.Finding {
 	return slices.DeleteFunc(doctor.Diagnose(f), func(x api.Finding) bool {
-		return slices.Contains([]string{doctor.KindDown, doctor.KindNoLeader, doctor.KindOld, doctor.KindPluginDown}, x.Kind)
+		return problem.IsAny(x, problem.HostDown, problem.NoLeader, problem.NotProbed, problem.PluginDown)
 	})
 }

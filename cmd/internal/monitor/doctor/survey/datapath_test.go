@@ -6,7 +6,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 	"github.com/minictl/minictl/testing/lab"
 )
 
@@ -34,9 +33,9 @@ func TestDataPath(t *testing.T) {
 	}
 
 	cureAll(t, l, h1, []cause{
-		{"segmentation offload", drop("ip length > 1500"), h2, doctor.KindSegmentation, h1, nil, restore},
-		{"checksum offload", drop(unfinished), h1, doctor.KindChecksum, h1, nil, restore},
-		{"another VXLAN device", hold, h1, doctor.KindPortInUse, h2, sh(h2, "ip link del other"), nil},
+		{"segmentation offload", drop("ip length > 1500"), h2, "segmentation-offload", h1, nil, restore},
+		{"checksum offload", drop(unfinished), h1, "checksum-offload", h1, nil, restore},
+		{"another VXLAN device", hold, h1, "tunnel-port-in-use", h2, sh(h2, "ip link del other"), nil},
 	})
 }
 
@@ -51,14 +50,14 @@ func TestPartition(t *testing.T) {
 
 	l.Partition(hosts[1].Host, hosts[2].Host)
 	r := hosts[0].examine(l)
-	if len(r.Findings) != 2 || r.Findings[0].Kind != doctor.KindCut || r.Findings[1].Kind != doctor.KindCut {
+	if len(r.Findings) != 2 || r.Findings[0].Kind != "hosts-cut" || r.Findings[1].Kind != "hosts-cut" {
 		t.Errorf("want one cut for each direction: %s", text(r))
 	}
 }
 
 // TestMissingModule covers the one step that the lab cannot, since all its hosts share a kernel.
 func TestMissingModule(t *testing.T) {
-	if got := tunnelFailure(fmt.Errorf("add vxlan: %w", unix.EOPNOTSUPP)); got != doctor.KindModule {
+	if got := tunnelFailure(fmt.Errorf("add vxlan: %w", unix.EOPNOTSUPP)); got != "kernel-module" {
 		t.Errorf("kind %q", got)
 	}
 }

@@ -18,7 +18,7 @@ func (s *Survey) Examine(ctx context.Context, req api.DoctorRequest) (api.Doctor
 	}
 
 	if self, standing := s.cluster.Self().Name, s.cluster.Status().Standing; standing != machine.Host { // it can probe nothing
-		return api.DoctorReport{At: time.Now(), Self: self, Findings: []api.Finding{api.StandingFinding(string(standing), self)}}, nil
+		return api.DoctorReport{At: time.Now(), Self: self, Findings: []api.Finding{doctor.StandingFinding(string(standing), self)}}, nil
 	}
 
 	t := &tracer{s: s, req: req, report: api.DoctorReport{At: time.Now(), Self: s.cluster.Self().Name}}

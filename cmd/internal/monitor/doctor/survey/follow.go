@@ -10,6 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 )
 
@@ -118,7 +119,7 @@ func (t *tracer) overPlugin(ctx context.Context, tr doctor.Trace, dst doctor.End
 	}
 
 	found := tr.CheckDelivery()
-	if len(found) > 0 && (found[0].Kind == doctor.KindPluginPath || found[0].Kind == doctor.KindNoName) {
+	if len(found) > 0 && (problem.PluginPath.Is(found[0]) || problem.NoName.Is(found[0])) {
 		facts, err := t.hosts()
 		if err != nil {
 			return err

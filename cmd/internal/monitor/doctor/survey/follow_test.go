@@ -20,7 +20,6 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 	"github.com/minictl/minictl/dnsd"
 	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/netdriver/netdrivertest"
@@ -120,11 +119,11 @@ func TestFollow(t *testing.T) {
 	for _, c := range []struct{ from, to, want string }{
 		{"bbox2", "bbox1", ""},
 		{"bbox2", "bbox1:80", ""},
-		{"bbox2", "bbox1:5432", doctor.KindLoopback},
-		{"bbox2", "bbox1:81", doctor.KindNoListener},
-		{"bbox2", "bbox1:82", doctor.KindInside},
-		{"bbox2", "bbox3", doctor.KindNoContainer},
-		{"bbox1", "bbox2", doctor.KindNoName},
+		{"bbox2", "bbox1:5432", "listens-on-loopback"},
+		{"bbox2", "bbox1:81", "no-listener"},
+		{"bbox2", "bbox1:82", "firewall-inside"},
+		{"bbox2", "bbox3", "no-container"},
+		{"bbox1", "bbox2", "no-name"},
 	} {
 		t.Run(c.from+" "+c.to, func(t *testing.T) {
 			// A program that has just been started listens a little later.

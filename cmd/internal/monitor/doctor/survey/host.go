@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/firewall"
@@ -72,9 +73,9 @@ func (s *Survey) hostAmong(ctx context.Context, self cluster.Node, others []neti
 func tunnelFailure(err error) string {
 	switch {
 	case errors.Is(err, unix.EADDRINUSE):
-		return doctor.KindPortInUse
+		return problem.TunnelPortInUse.Code
 	case errors.Is(err, unix.EOPNOTSUPP):
-		return doctor.KindModule
+		return problem.KernelModule.Code
 	}
 	return ""
 }

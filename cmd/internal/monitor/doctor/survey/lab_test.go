@@ -17,7 +17,6 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/server"
-	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/testing/lab"
 )
@@ -243,16 +242,16 @@ func TestPorts(t *testing.T) {
 	hosts := members(t, l, 2)
 	h1, h2 := hosts[0], hosts[1]
 	cureAll(t, l, h1, []cause{
-		{"tunnels' port, iptables", sh(h2, "iptables -A INPUT -p udp --dport 4789 -j DROP"), h1, doctor.KindTunnel, h2, nil, sh(h2, "iptables -F")},
-		{"tunnels' port, asked at the other end", sh(h2, "iptables -A INPUT -p udp --dport 4789 -j DROP"), h2, doctor.KindTunnel, h2, nil, sh(h2, "iptables -F")},
-		{"tunnels' port, nft", sh(h2, "nft add table inet mine; nft add chain inet mine in '{ type filter hook input priority 0; }'; nft add rule inet mine in udp dport 4789 drop"), h1, doctor.KindTunnel, h2, nil, sh(h2, "nft delete table inet mine")},
-		{"tunnels' port, the sender's rules", sh(h1, "iptables -A OUTPUT -p udp --dport 4789 -j DROP"), h2, doctor.KindTunnel, h1, nil, sh(h1, "iptables -F")},
-		{"tunnels' port, between the hosts", func() { l.Drop(h2.Host, "udp", 4789) }, h1, doctor.KindTunnel, nil, l.HealAll, nil},
-		{"gossip's port", sh(h2, "iptables -A INPUT -p udp --dport 7946 -j DROP"), h1, doctor.KindGossip, h2, nil, sh(h2, "iptables -F")},
-		{"gossip's port, between the hosts", func() { l.Drop(h2.Host, "udp", 7946) }, h1, doctor.KindGossip, nil, l.HealAll, nil},
-		{"control port", sh(h2, "iptables -A INPUT -p tcp --dport 7946 -m conntrack --ctstate NEW -j DROP"), h2, doctor.KindControl, h2, nil, sh(h2, "iptables -F")},
+		{"tunnels' port, iptables", sh(h2, "iptables -A INPUT -p udp --dport 4789 -j DROP"), h1, "tunnel-port", h2, nil, sh(h2, "iptables -F")},
+		{"tunnels' port, asked at the other end", sh(h2, "iptables -A INPUT -p udp --dport 4789 -j DROP"), h2, "tunnel-port", h2, nil, sh(h2, "iptables -F")},
+		{"tunnels' port, nft", sh(h2, "nft add table inet mine; nft add chain inet mine in '{ type filter hook input priority 0; }'; nft add rule inet mine in udp dport 4789 drop"), h1, "tunnel-port", h2, nil, sh(h2, "nft delete table inet mine")},
+		{"tunnels' port, the sender's rules", sh(h1, "iptables -A OUTPUT -p udp --dport 4789 -j DROP"), h2, "tunnel-port", h1, nil, sh(h1, "iptables -F")},
+		{"tunnels' port, between the hosts", func() { l.Drop(h2.Host, "udp", 4789) }, h1, "tunnel-port", nil, l.HealAll, nil},
+		{"gossip's port", sh(h2, "iptables -A INPUT -p udp --dport 7946 -j DROP"), h1, "gossip-port", h2, nil, sh(h2, "iptables -F")},
+		{"gossip's port, between the hosts", func() { l.Drop(h2.Host, "udp", 7946) }, h1, "gossip-port", nil, l.HealAll, nil},
+		{"control port", sh(h2, "iptables -A INPUT -p tcp --dport 7946 -m conntrack --ctstate NEW -j DROP"), h2, "control-port", h2, nil, sh(h2, "iptables -F")},
 		{"all ports", sh(h2, "iptables -A INPUT -i lo -j ACCEPT; iptables -A INPUT -p icmp -j ACCEPT; iptables -A INPUT -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT; iptables -P INPUT DROP"),
-			h2, doctor.KindControl, h2, nil, sh(h2, "iptables -P INPUT ACCEPT; iptables -F")},
+			h2, "control-port", h2, nil, sh(h2, "iptables -P INPUT ACCEPT; iptables -F")},
 	})
 }
 
@@ -267,17 +266,17 @@ func TestCauses(t *testing.T) {
 	h1.MustRun("ethtool", "-K", "eth0", "tx", "off")
 	const narrow = "nft add table netdev way; nft add chain netdev way in '{ type filter hook ingress device eth0 priority 0; }'; nft add rule netdev way in ip length '>' 1437 drop"
 	cureAll(t, l, h1, []cause{
-		{"path MTU", sh(h2, narrow), h1, doctor.KindPathMTU, h1, nil, sh(h2, "nft delete table netdev way; ip link set dev eth0 mtu 1500")},
+		{"path MTU", sh(h2, narrow), h1, "path-mtu", h1, nil, sh(h2, "nft delete table netdev way; ip link set dev eth0 mtu 1500")},
 		{"a translated address", sh(h1, "nft add table ip way; nft add chain ip way out '{ type filter hook postrouting priority 0; }'; nft add rule ip way out udp dport 4789 ip saddr set 192.168.66.99"),
-			h2, doctor.KindTranslated, h1, sh(h1, "nft delete table ip way"), nil},
+			h2, "address-translated", h1, sh(h1, "nft delete table ip way"), nil},
 		{"an asymmetric route", sh(h2, "ip link add other type bridge; ip link set other up; ip route add 192.168.66.11 dev other table 77; ip rule add pref 10 ipproto udp sport 4789 lookup 77; sysctl -qw net.ipv4.conf.eth0.rp_filter=1"),
-			h1, doctor.KindReversePath, h2, nil, sh(h2, "ip rule del pref 10; ip link del other")},
-		{"forwarding", sh(h1, "sysctl -qw net.ipv4.ip_forward=0"), h2, doctor.KindForwarding, h1, nil, nil},
-		{"others' rules for containers", sh(h1, "iptables -P FORWARD DROP"), h2, doctor.KindFirewall, h1, nil, sh(h1, "iptables -P FORWARD ACCEPT; iptables -F")},
-		{"clock", sh(h2, "touch "+lateFile), h1, doctor.KindClock, nil, sh(h2, "rm "+lateFile), nil},
-		{"no daemon", func() { _ = h2.proc.Kill() }, h1, doctor.KindStopped, h2, h2.start, nil},
-		{"no leader", func() { _ = h1.proc.Kill() }, h2, doctor.KindStopped, h1, h1.start, nil},
-		{"no cable", func() { l.Unplug(h2.Host) }, h1, doctor.KindDown, nil, func() { l.Plug(h2.Host) }, nil},
+			h1, "reverse-path", h2, nil, sh(h2, "ip rule del pref 10; ip link del other")},
+		{"forwarding", sh(h1, "sysctl -qw net.ipv4.ip_forward=0"), h2, "forwarding", h1, nil, nil},
+		{"others' rules for containers", sh(h1, "iptables -P FORWARD DROP"), h2, "firewall", h1, nil, sh(h1, "iptables -P FORWARD ACCEPT; iptables -F")},
+		{"clock", sh(h2, "touch "+lateFile), h1, "clock", nil, sh(h2, "rm "+lateFile), nil},
+		{"no daemon", func() { _ = h2.proc.Kill() }, h1, "daemon-stopped", h2, h2.start, nil},
+		{"no leader", func() { _ = h1.proc.Kill() }, h2, "daemon-stopped", h1, h1.start, nil},
+		{"no cable", func() { l.Unplug(h2.Host) }, h1, "host-down", nil, func() { l.Plug(h2.Host) }, nil},
 	})
 }
 
@@ -330,7 +329,7 @@ func TestBackground(t *testing.T) {
 	for _, h := range hosts {
 		l.Eventually(time.Minute, func() error { // the findings of a host that answers late are left out
 			f := h.findings(l)
-			if len(f) != 1 || f[0].Kind != doctor.KindTunnel || f[0].On != "host2" || f[0].Since.IsZero() || len(f[0].Hosts) != 3 {
+			if len(f) != 1 || f[0].Kind != "tunnel-port" || f[0].On != "host2" || f[0].Since.IsZero() || len(f[0].Hosts) != 3 {
 				return fmt.Errorf("%s tells %s", h.Name(), text(f))
 			}
 			return nil
@@ -361,12 +360,12 @@ func TestPreflight(t *testing.T) {
 		encrypt      bool
 	}{
 		{h2, "", "", false},
-		{h1.Host, "iptables -A INPUT -p udp --dport 4789 -j DROP", doctor.KindTunnel + " host1", false},
-		{h1.Host, "iptables -A INPUT -p udp --dport 7947 -j DROP", doctor.KindTunnel + " host1", true},
-		{h2, "iptables -A INPUT -p udp --dport 4789 -j DROP", doctor.KindTunnel + " ", false},
+		{h1.Host, "iptables -A INPUT -p udp --dport 4789 -j DROP", "tunnel-port host1", false},
+		{h1.Host, "iptables -A INPUT -p udp --dport 7947 -j DROP", "tunnel-port host1", true},
+		{h2, "iptables -A INPUT -p udp --dport 4789 -j DROP", "tunnel-port ", false},
 		{h2, "", "", true},
-		{h2, "iptables -A INPUT -p udp --dport 7946 -j DROP", doctor.KindGossip + " ", false},
-		{h2, "iptables -A INPUT -p tcp --dport 7946 -j DROP", doctor.KindControl + " ", false},
+		{h2, "iptables -A INPUT -p udp --dport 7946 -j DROP", "gossip-port ", false},
+		{h2, "iptables -A INPUT -p tcp --dport 7946 -j DROP", "control-port ", false},
 	} {
 		h1.MustRun("iptables", "-F")
 		c.at.MustRun("sh", "-c", c.breaks)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 )
 
@@ -63,7 +64,7 @@ func (s *Survey) preflight(ctx context.Context, host string, encrypt bool) (api.
 	facts := doctor.Facts{Hosts: []doctor.Host{self, peer}, Paths: []doctor.Path{w, expected(peer, self)}}
 	report.Steps, report.Findings = doctor.Steps(facts), doctor.Diagnose(facts)
 	for i, f := range report.Findings {
-		if f.Kind == doctor.KindTunnel && !encrypt {
+		if problem.TunnelPort.Is(f) && !encrypt {
 			report.Findings[i].Advice = strings.TrimSpace(f.Advice + " An encrypted cluster uses another port, which --encrypt checks.")
 		}
 	}

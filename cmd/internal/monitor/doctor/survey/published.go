@@ -15,6 +15,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 	"github.com/minictl/minictl/netdriver/nl"
 )
@@ -111,7 +112,7 @@ func (t *tracer) checkMesh(ctx context.Context) {
 		return
 	}
 	t.step(what, "", slices.DeleteFunc(findings, func(f api.Finding) bool {
-		return f.Kind != doctor.KindPortForwarding && f.Kind != doctor.KindReturnPath
+		return !problem.PortForwarding.Is(f) && !problem.ReturnPath.Is(f)
 	}))
 }
 

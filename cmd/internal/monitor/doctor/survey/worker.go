@@ -11,6 +11,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 	"github.com/minictl/minictl/netdriver/probe"
@@ -94,7 +95,7 @@ func (t *tracer) refer(err error) error {
 // finish returns the report with its verdict, the worst finding first, and advice that works on this host.
 func (t *tracer) finish(ctx context.Context) api.DoctorReport {
 	t.conclude(ctx)
-	doctor.Sort(t.report.Findings)
+	problem.Sort(t.report.Findings)
 
 	hasLeader := t.s.cluster.Status().HasLeader
 	for i, f := range t.report.Findings {
@@ -189,7 +190,7 @@ func (t *tracer) fromHere(ctx context.Context, traces []doctor.PortTrace) (err e
 		case tr.Contact == doctor.Answered:
 			t.step(what, "", nil)
 		default:
-			t.report.Steps = append(t.report.Steps, api.DoctorStep{What: what, Result: api.StepFailed, Detail: doctor.KindAskManager})
+			t.report.Steps = append(t.report.Steps, api.DoctorStep{What: what, Result: api.StepFailed, Detail: problem.AskManager.Code})
 			err = unseenError(fmt.Sprintf("%s cannot connect to port %d of %s.", tr.Client, tr.Port.Published, tr.Entry))
 		}
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 	"github.com/minictl/minictl/testing/lab"
 )
 
@@ -72,7 +71,7 @@ func workersStreams(t *testing.T, l *lab.Lab, manager, worker *host) {
 	}
 
 	manager.MustRun("iptables", "-P", "FORWARD", "DROP")
-	if r := manager.examine(l); !slices.ContainsFunc(r.Findings, func(f api.Finding) bool { return f.Kind == doctor.KindFirewall }) {
+	if r := manager.examine(l); !slices.ContainsFunc(r.Findings, func(f api.Finding) bool { return f.Kind == "firewall" }) {
 		t.Fatalf("the manager has nothing to hide: %s", text(r))
 	}
 

@@ -1,0 +1,117 @@
+package problem
+
+import "github.com/minictl/minictl/cmd/internal/api"
+
+// Problems of one host.
+var (
+	WrongClock = declare(Hosts, Problem{
+		Code:     "clock",
+		Severity: api.SeverityError,
+		Headline: "The clock on {host} is wrong",
+		Meaning:  "It is not set, or is over 30 s from the others. A mere jump is a note.",
+		Cure:     "timedatectl set-ntp true",
+		One:      "a clock is wrong",
+	})
+
+	DiskFull = declare(Hosts, Problem{
+		Code:     "disk-full",
+		Kind:     "status",
+		Severity: api.SeverityWarning,
+		Headline: "The disk of {host} is nearly full",
+		Meaning:  "Less than 5 % and 10 GiB are free. Below 512 MiB this is an error.",
+		Cure:     "minictl system df",
+		One:      "1 disk nearly full",
+		Many:     "%d disks nearly full",
+	})
+
+	MemoryLow = declare(Hosts, Problem{
+		Code:     "memory-low",
+		Kind:     "status",
+		Severity: api.SeverityWarning,
+		Headline: "{host} is low on memory",
+		Meaning:  "Less than 5 % is available.",
+		Cure:     "minictl stats",
+		One:      "1 host short of memory",
+		Many:     "%d hosts short of memory",
+	})
+
+	HostOutdated = declare(Hosts, Problem{
+		Code:     "host-outdated",
+		Kind:     "status",
+		Severity: api.SeverityWarning,
+		Headline: "{host} runs a minictl that is too old for this cluster",
+		Remedy:   "Upgrade minictl there.",
+		One:      "1 host needs an upgrade",
+		Many:     "%d hosts need an upgrade",
+	})
+
+	ForwardingOff = declare(Hosts, Problem{
+		Code:     "forwarding",
+		Severity: api.SeverityError,
+		Headline: "IP forwarding is off on {host}",
+		Cure:     "sysctl -w net.ipv4.ip_forward=1",
+	})
+
+	Firewall = declare(Hosts, Problem{
+		Code:     "firewall",
+		Severity: api.SeverityError,
+		Headline: "The firewall of {host} drops container traffic",
+		Meaning:  "Docker and ufw set such a FORWARD policy.",
+		Remedy:   "Accept the bridge's packets.",
+	})
+
+	TunnelPortInUse = declare(Hosts, Problem{
+		Code:     "tunnel-port-in-use",
+		Severity: api.SeverityError,
+		Headline: "Another program holds the VXLAN port on {host}",
+		Remedy:   "Remove it, or choose another `--data-path-port`.",
+	})
+
+	KernelModule = declare(Hosts, Problem{
+		Code:     "kernel-module",
+		Severity: api.SeverityError,
+		Headline: "{host} cannot load the vxlan module",
+		Cure:     "modprobe vxlan",
+		Remedy:   "Install the kernel's extra modules.",
+	})
+
+	PluginDown = declare(Hosts, Problem{
+		Code:     "plugin-down",
+		Severity: api.SeverityWarning,
+		Headline: "The plugin of network {network} does not answer",
+		Remedy:   "Start the plugin.",
+	})
+
+	SubnetOverlap = declare(Hosts, Problem{
+		Code:     "subnet-overlap",
+		Severity: api.SeverityWarning,
+		Headline: "Network {network} hides a route",
+		Meaning:  "Its subnet overlaps a LAN or a VPN.",
+		Remedy:   "Recreate the network with another `--subnet`.",
+	})
+
+	HostWarning = declare(Hosts, Problem{
+		Code:     "host-warning",
+		Severity: api.SeverityWarning,
+		Headline: "A host warns of something",
+		Meaning:  "Examples are a hung mount, and a port that is taken.",
+		Remedy:   "Run `minictl info` on that host.",
+		Diagnoses: []*Problem{
+			Firewall, ForwardingOff, ControlPort, GossipPort, TunnelPort, TunnelDown, TunnelPortInUse, SubnetOverlap, PluginDown,
+		},
+	})
+
+	UnsafeRunc = declare(Hosts, Problem{
+		Code:     "unsafe-runc",
+		Severity: api.SeverityNote,
+		Headline: "Some hosts have a runc with known escapes",
+		Remedy:   "Install a newer runc.",
+	})
+
+	MixedVersions = declare(Hosts, Problem{
+		Code:     "mixed-versions",
+		Severity: api.SeverityNote,
+		Headline: "Hosts have different versions",
+		Remedy:   "Finish the upgrade.",
+	})
+)

@@ -1,0 +1,129 @@
+package problem
+
+import "github.com/minictl/minictl/cmd/internal/api"
+
+// Problems of services, jobs and stacks.
+var (
+	ServiceLost = declare(Services, Problem{
+		Code:        "service-lost",
+		Kind:        "replica-missing",
+		Severity:    api.SeverityError,
+		Headline:    "Service {service} has stopped with its host",
+		Meaning:     "All of its replicas were on hosts that are down.",
+		Cure:        "minictl service ps --no-trunc {service}",
+		Remedy:      "Bring the host back. If it is gone for good, restore the service's volumes on another.",
+		One:         "1 service lacks replicas",
+		Many:        "%d services lack replicas",
+		ExplainedBy: []Cause{{HostDown, DownHost}},
+	})
+
+	ReplicaLost = declare(Services, Problem{
+		Code:        "replica-lost",
+		Kind:        "replica-missing",
+		Severity:    api.SeverityError,
+		Headline:    "Service {service} has lost replicas with a host",
+		Meaning:     "Its other replicas serve.",
+		Cure:        "minictl service ps --no-trunc {service}",
+		One:         "1 service lacks replicas",
+		Many:        "%d services lack replicas",
+		ExplainedBy: []Cause{{HostDown, DownHost}},
+	})
+
+	ReplicaMissing = declare(Services, Problem{
+		Code:        "replica-missing",
+		Severity:    api.SeverityError,
+		Headline:    "Service {service} lacks replicas",
+		Meaning:     "A replica has failed, finds no host, or is not ready yet.",
+		Cure:        "minictl service ps --no-trunc {service}",
+		One:         "1 service lacks replicas",
+		Many:        "%d services lack replicas",
+		ExplainedBy: lostDependency,
+	})
+
+	RouteUnanswered = declare(Services, Problem{
+		Code:        "route-unanswered",
+		Kind:        "replica-missing",
+		Severity:    api.SeverityError,
+		Headline:    "Service {service} does not answer all of its routes",
+		Meaning:     "A replica does not listen on a route's port.",
+		Cure:        "minictl service ps --no-trunc {service}",
+		One:         "1 service lacks replicas",
+		Many:        "%d services lack replicas",
+		ExplainedBy: lostDependency,
+	})
+
+	ServiceDropped = declare(Services, Problem{
+		Code:     "service-dropped",
+		Severity: api.SeverityWarning,
+		Headline: "A rejoin has stopped service {service}",
+		Meaning:  "A worker ran it, and the cluster lacks it.",
+		Remedy:   "Deploy it again, or run `minictl cluster rejoin --dismiss` on that worker.",
+		One:      "1 service was stopped by a rejoin",
+		Many:     "%d services were stopped by a rejoin",
+	})
+
+	CrashLoop = declare(Services, Problem{
+		Code:        "crash-loop",
+		Kind:        "replica-missing",
+		Severity:    api.SeverityError,
+		Headline:    "Service {service} keeps failing",
+		Cure:        "minictl service ps --no-trunc {service}",
+		One:         "1 service keeps failing",
+		Many:        "%d services keep failing",
+		ExplainedBy: lostDependency,
+	})
+
+	UpdateStalled = declare(Services, Problem{
+		Code:        "update-stalled",
+		Kind:        "replica-missing",
+		Severity:    api.SeverityWarning,
+		Headline:    "The update of service {service} has stalled",
+		Cure:        "minictl service ps --no-trunc {service}",
+		One:         "1 update stalled",
+		Many:        "%d updates stalled",
+		ExplainedBy: lostDependency,
+	})
+
+	JobFailed = declare(Services, Problem{
+		Code:        "job-failed",
+		Kind:        "status",
+		Severity:    api.SeverityError,
+		Headline:    "The last run of job {service} has failed",
+		Cure:        "minictl service trigger {service}",
+		One:         "1 job has failed",
+		Many:        "%d jobs have failed",
+		ExplainedBy: lostDependency,
+	})
+
+	JobLate = declare(Services, Problem{
+		Code:        "job-held-up",
+		Kind:        "status",
+		Severity:    api.SeverityError,
+		Headline:    "Job {service} is held up",
+		Meaning:     "Its run does not begin, or does not end.",
+		Cure:        "minictl service ps --no-trunc {service}",
+		One:         "1 job is held up",
+		Many:        "%d jobs are held up",
+		ExplainedBy: LostHostOrLeader,
+	})
+
+	ReleaseFailed = declare(Services, Problem{
+		Code:     "release-failed",
+		Severity: api.SeverityNote,
+		Headline: "The last release of stack {stack} has failed",
+		Meaning:  "What it has broken is reported by itself.",
+		Cure:     "minictl stack history {stack}",
+	})
+)
+
+// lostDependency explains a service that fails while another of its stack, such as its database, is down with a host.
+var lostDependency = []Cause{{ServiceLost, SameStack}}
+
+// ServiceFailures explains the errors that an application's visitors get.
+var ServiceFailures = []Cause{
+	{ServiceLost, SameStack},
+	{CrashLoop, SameStack},
+	{ReplicaMissing, SameStack},
+	{ReplicaLost, SameService},
+	{RouteUnanswered, SameService},
+}

@@ -1,0 +1,18 @@
+package problem
+
+import "github.com/minictl/minictl/cmd/internal/api"
+
+// Problems of volumes.
+var (
+	CopyLate = declare(Data, Problem{
+		Code:        "copy-late",
+		Kind:        "status",
+		Severity:    api.SeverityWarning,
+		Headline:    "Volume {volume} is not copied on schedule",
+		Meaning:     "Its copy is late, or has failed.",
+		Cure:        "minictl volume copy {volume}",
+		One:         "1 volume not copied on schedule",
+		Many:        "%d volumes not copied on schedule",
+		ExplainedBy: LostHostOrLeader,
+	})
+)
