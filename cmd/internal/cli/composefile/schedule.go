@@ -12,7 +12,7 @@ import (
 func (s *service) setSchedule() bool {
 	key := "deploy.labels"
 	if value, has := s.Extensions[api.KeySchedule]; has {
-		key, s.spec.Labels[api.LabelSchedule] = api.KeySchedule, fmt.Sprint(value)
+		key, s.spec.Labels[api.LabelSchedule] = api.KeySchedule, cron.DaysToHours(fmt.Sprint(value))
 	}
 
 	text, has := s.spec.Labels[api.LabelSchedule]

@@ -16,6 +16,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/jobs"
+	"github.com/minictl/minictl/cmd/internal/pkg/cron"
 )
 
 const flagSchedule = "schedule"
@@ -62,7 +63,7 @@ func (c scheduleClient) ServiceUpdate(
 func (c scheduleClient) schedule(ctx context.Context, spec *swarm.ServiceSpec) error {
 	text, set := c.s.schedules[spec.Name]
 	if f := c.s.cmd.Flags().Lookup(flagSchedule); f != nil && f.Changed {
-		text, set = f.Value.String(), true
+		text, set = cron.DaysToHours(f.Value.String()), true
 	}
 
 	switch {

@@ -12,7 +12,7 @@ import (
 func (s *Stack) Schedules(stack string) (map[string]string, error) {
 	out := map[string]string{}
 	for _, n := range s.find("services.*." + api.KeySchedule) {
-		text := fmt.Sprint(n.value)
+		text := cron.DaysToHours(fmt.Sprint(n.value))
 		if _, err := cron.Parse(text); err != nil {
 			return nil, fmt.Errorf("%s: %w", n.path, err)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/pkg/duration"
 )
 
 func newCopyCommand(c *console.Console) *cobra.Command {
@@ -33,7 +34,7 @@ func newCopyCommand(c *console.Console) *cobra.Command {
 
 	fs := cmd.Flags()
 	fs.StringVar(&req.From, "from", "", "Host to copy from, if several have a volume of that name")
-	fs.DurationVar(&req.Every, "every", 0, "Copy now and then at this interval, such as 15m or 24h; 0 ends the schedule")
+	fs.Var((*duration.Flag)(&req.Every), "every", "Copy now and then at this interval, such as 15m or 1d; 0 ends the schedule")
 	fs.IntVar(&req.Keep, "keep", 0, fmt.Sprintf("Number of copies to keep (default: the schedule's, or %d)", api.DefaultCopiesKept))
 	fs.DurationVar(&req.MaxPause, "max-pause", 0,
 		fmt.Sprintf("Fail rather than pause the containers for longer (default: the schedule's, or %s)", api.DefaultMaxPause))

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/duration"
 	"github.com/minictl/minictl/cmd/internal/pkg/typo"
 )
 
@@ -86,16 +87,19 @@ func (w *Wish) set(key string, value any) (err error) {
 
 	switch key {
 	case "every":
-		if w.Every, err = time.ParseDuration(text); err != nil || w.Every < api.MinCopyInterval {
-			return fmt.Errorf("%q is no interval of at least %s: write one such as 15m or 24h, or remove %s", text, api.MinCopyInterval, Key)
+		if w.Every, err = duration.Parse(text); err != nil {
+			return fmt.Errorf("invalid interval %q: %w", text, err)
+		}
+		if w.Every < api.MinCopyInterval {
+			return fmt.Errorf("invalid interval %q: use %s or more, or remove %s", text, api.MinCopyInterval, Key)
 		}
 	case "keep":
 		if w.Keep, err = strconv.Atoi(text); err != nil || w.Keep < 1 || w.Keep > api.MaxCopiesKept {
-			return fmt.Errorf("%q is no number of copies: write 1 to %d", text, api.MaxCopiesKept)
+			return fmt.Errorf("invalid number of copies %q: use 1 to %d", text, api.MaxCopiesKept)
 		}
 	case "max-pause":
 		if w.MaxPause, err = time.ParseDuration(text); err != nil || w.MaxPause <= 0 || w.MaxPause > api.LongestPause {
-			return fmt.Errorf("%q is no pause of up to %s: write one such as 500ms or 10s", text, api.LongestPause)
+			return fmt.Errorf("invalid pause %q: use a duration of up to %s, such as 500ms or 10s", text, api.LongestPause)
 		}
 	case "host":
 		w.To = text

@@ -5,11 +5,14 @@ package cron
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 	_ "time/tzdata" // any manager may lead, also one without zone files
 
 	gocron "github.com/netresearch/go-cron"
+
+	"github.com/minictl/minictl/cmd/internal/pkg/duration"
 )
 
 const (
@@ -32,16 +35,47 @@ type Schedule struct {
 func Parse(text string) (Schedule, error) {
 	s, err := parse(text)
 	if err != nil {
-		return s, fmt.Errorf(`invalid schedule %q: %w; write minute, hour, day, month and weekday, as in "0 3 * * *" or `+
-			`"CRON_TZ=Europe/Berlin 0 3 * * *", or else "@daily" or "@every 15m"`, text, err)
+		return s, fmt.Errorf(`invalid schedule %q: %w; use one such as "0 3 * * *", "@daily" or "@every 15m"`, text, err)
 	}
 	return s, nil
+}
+
+// DaysToHours rewrites "@every 1d" as "@every 24h", and leaves any other text as it is. Clients apply it to what users type,
+// because a stored schedule must be readable by a leader of any release.
+func DaysToHours(text string) string {
+	words := strings.Fields(text)
+	last := len(words) - 1
+	if last < 1 || words[last-1] != "@every" || !strings.Contains(words[last], "d") {
+		return text
+	}
+
+	every, err := duration.Parse(words[last])
+	if err != nil {
+		return text
+	}
+	words[last] = strings.Replace(every.String(), "h0m0s", "h", 1)
+	return strings.Join(words, " ")
+}
+
+// findExtension returns the first use of Quartz's L, W and #, or of Jenkins's H. The library would refuse these by the names
+// of its own options.
+func findExtension(text string) string {
+	extension := regexp.MustCompile(`(?i)^(\d*[LW]|LW|L-\d+|\w+#\w+|H([(/].*)?)$`)
+	for item := range strings.FieldsSeq(strings.ReplaceAll(text, ",", " ")) {
+		if extension.MatchString(item) {
+			return item
+		}
+	}
+	return ""
 }
 
 func parse(text string) (Schedule, error) {
 	s := Schedule{text: text}
 	parsed, err := gocron.MustNewParser(syntax).WithMaxSearchYears(searchYears).Parse(strings.Join(strings.Fields(text), " "))
 	if err != nil {
+		if extension := findExtension(text); extension != "" {
+			err = fmt.Errorf("%q is not supported", extension)
+		}
 		return s, err
 	}
 

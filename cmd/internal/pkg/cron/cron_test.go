@@ -58,6 +58,10 @@ func TestRefusals(t *testing.T) {
 		", * * * *":                 "never",
 		"@reboot":                   "@reboot",
 		"@manual":                   "not supported",
+		"0 0 1,L * *":               `"L" is not supported`,
+		"0 0 15W * *":               `"15W" is not supported`,
+		"0 0 * * FRI#2":             `"FRI#2" is not supported`,
+		"H/5 * * * *":               `"H/5" is not supported`,
 		"@every 0s":                 "at least 1s",
 		"TZ=Europe/Atlantis @daily": "unknown time zone",
 		"TZ=Local @daily":           "own time zone",
@@ -118,4 +122,15 @@ func FuzzParse(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestDaysToHours(t *testing.T) {
+	for text, want := range map[string]string{
+		"@every 1d": "@every 24h", "@every 1d30m": "@every 24h30m0s", "@every  90m": "@every  90m", "@every day": "@every day",
+		"0 3 * * wed": "0 3 * * wed", "": "",
+	} {
+		if got := DaysToHours(text); got != want {
+			t.Errorf("%q: %q, want %q", text, got, want)
+		}
+	}
 }
