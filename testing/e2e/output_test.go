@@ -43,6 +43,8 @@ func TestOutputIsDockers(t *testing.T) {
 var age = regexp.MustCompile(`(Less than a second|\d+ seconds?|About a minute|\d+ minutes?)( ago)?`)
 
 func likeness(args []string, out string) string {
+	out, _, _ = strings.Cut(out, "\nLogs space usage:") // docker's df does not count logs
+
 	if args[0] == "images" { // docker's client lists the names of one image in no order
 		l := strings.SplitAfter(out, "\n")
 		slices.Sort(l)

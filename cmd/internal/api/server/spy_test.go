@@ -97,6 +97,11 @@ func (s *spyBackend) ContainerRemove(ctx context.Context, ref string, force, vol
 	return nil
 }
 
+func (s *spyBackend) LogUsage(ctx context.Context) []api.LogUsage {
+	s.record(ctx, "LogUsage")
+	return nil
+}
+
 func (s *spyBackend) ContainersPrune(ctx context.Context, f api.Filters) (container.PruneReport, error) {
 	s.record(ctx, "ContainersPrune", f)
 	return container.PruneReport{}, nil

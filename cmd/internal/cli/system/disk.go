@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/container"
@@ -35,8 +36,13 @@ func newDfCommand(c *console.Console) *cobra.Command {
 		ValidArgsFunction:     complete.None,
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, _ []string) error {
+			var logs []api.LogUsage
+			if format == "" || format == formatter.TableFormatKey { // scripts that choose a format get Docker's four rows
+				logs, _ = clusterapi.New(cl).LogUsage(ctx) // Docker and older daemons do not measure logs
+			}
+
 			var header http.Header
-			err := runDf(console.KeepHeader(ctx, &header), cl, c.Out, format, verbose)
+			err := runDf(console.KeepHeader(ctx, &header), cl, c.Out, logs, format, verbose)
 			if why := header.Get(api.HeaderBuilderError); why != "" {
 				c.Warn([]string{"the build cache is not counted: " + why})
 			}
@@ -53,7 +59,8 @@ type dfClient interface {
 	DiskUsage(ctx context.Context, o client.DiskUsageOptions) (client.DiskUsageResult, error)
 }
 
-func runDf(ctx context.Context, cl dfClient, out io.Writer, format string, verbose bool) error {
+// runDf prints Docker's tables, and the logs unless they are nil.
+func runDf(ctx context.Context, cl dfClient, out io.Writer, logs []api.LogUsage, format string, verbose bool) error {
 	du, err := cl.DiskUsage(ctx, client.DiskUsageOptions{Verbose: verbose})
 	if err != nil {
 		return err
@@ -70,7 +77,13 @@ func runDf(ctx context.Context, cl dfClient, out io.Writer, format string, verbo
 		Context: formatter.Context{Output: out, Format: formatter.NewDiskUsageFormat(format, verbose)}, Verbose: verbose,
 		ImageDiskUsage: du.Images, ContainerDiskUsage: du.Containers, VolumeDiskUsage: du.Volumes, BuildCacheDiskUsage: du.BuildCache,
 	}
-	return dc.Write()
+	switch {
+	case logs == nil:
+		return dc.Write()
+	case verbose:
+		return writeDetailsWithLogs(dc, logs)
+	}
+	return writeSummaryWithLogs(dc, logs)
 }
 
 type pruneOptions struct {

@@ -29,13 +29,14 @@ func (e *Engine) ContainersPrune(ctx context.Context, f api.Filters) (mobycontai
 			continue // a replica between two runs, which docker would show as restarting
 		}
 		size, _ := e.cfg.Files.Usage(ctx, c.ID) // a half-removed container has no size
+		size = max(size, 0) + e.logSize(c.ID)
 		switch err := e.ContainerRemove(ctx, c.ID, false, false); {
 		case errdefs.IsNotFound(err), errdefs.IsConflict(err): // removed or started meanwhile
 		case err != nil:
 			return report, err
 		default:
 			report.ContainersDeleted = append(report.ContainersDeleted, c.ID)
-			report.SpaceReclaimed += uint64(max(size, 0))
+			report.SpaceReclaimed += uint64(size)
 		}
 	}
 

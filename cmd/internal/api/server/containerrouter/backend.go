@@ -29,6 +29,8 @@ type Backend interface {
 	ContainerKill(ctx context.Context, ref string, signal string) error
 	ContainerRemove(ctx context.Context, ref string, force, volumes bool) error
 	ContainersPrune(ctx context.Context, f api.Filters) (container.PruneReport, error)
+	// LogUsage lists the logs that are not empty, the largest first.
+	LogUsage(ctx context.Context) []api.LogUsage
 	ContainerRename(ctx context.Context, ref, name string) error
 	// ContainerUnlink removes the legacy link with a name such as web/db.
 	ContainerUnlink(ctx context.Context, name string) error

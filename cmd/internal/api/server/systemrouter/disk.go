@@ -20,6 +20,7 @@ import (
 // ContainerUsage lists containers with their sizes.
 type ContainerUsage interface {
 	ContainerList(ctx context.Context, opts api.ListOptions) ([]container.Summary, error)
+	LogUsage(ctx context.Context) []api.LogUsage
 }
 
 // ImageUsage lists images with their sizes.
@@ -117,4 +118,8 @@ func (rt *Router) buildCache(w http.ResponseWriter, r *router.Request) []build.C
 		w.Header().Set(api.HeaderBuilderError, r.ExplainError(err))
 	}
 	return router.OrEmpty(records)
+}
+
+func (rt *Router) logUsage(r *router.Request, _ api.None) ([]api.LogUsage, error) {
+	return router.OrEmpty(rt.Containers.LogUsage(r.Context())), nil
 }

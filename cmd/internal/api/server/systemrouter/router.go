@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/system"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/endpoint"
 	"github.com/minictl/minictl/cmd/internal/api/server/router"
 )
 
@@ -39,6 +40,7 @@ func (rt *Router) Routes() []router.Route {
 		router.NewRoute("GET", "/events", api.AllowAnyRole, rt.events),
 		router.NewRoute("GET", "/plugins", api.AllowWorker, rt.plugins),
 		router.NewRoute("GET", "/system/df", api.AllowWorker, rt.systemDisk),
+		router.Handle(endpoint.LogUsage, rt.logUsage),
 	}
 }
 

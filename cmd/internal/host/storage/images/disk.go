@@ -104,7 +104,7 @@ func (i *Images) ImagesPrune(ctx context.Context, f filters.Set) (mobyimage.Prun
 		return report, err
 	}
 
-	before, err := i.cfg.Store.LayersSize(ctx)
+	before, err := i.cfg.Store.TotalSize(ctx)
 	if err != nil {
 		return report, err
 	}
@@ -129,7 +129,7 @@ func (i *Images) ImagesPrune(ctx context.Context, f filters.Set) (mobyimage.Prun
 		return report, err
 	}
 
-	after, err := i.cfg.Store.LayersSize(ctx)
+	after, err := i.cfg.Store.TotalSize(ctx)
 	if err != nil {
 		return report, err
 	}

@@ -28,6 +28,7 @@ type Store interface {
 	RemoveImage(ctx context.Context, ref string, force bool, inUse func(id string) []image.User) ([]image.Removed, error)
 	Layers(ctx context.Context, img image.Image) ([]image.Layer, error)
 	LayersSize(ctx context.Context) (int64, error)
+	TotalSize(ctx context.Context) (int64, error)
 }
 
 // Archives reads and writes images as files.
