@@ -117,14 +117,23 @@ func findOCI(name string) (string, error) {
 		}
 	}
 
-	osRelease, _ := os.ReadFile("/etc/os-release") // without it the advice is less precise
+	advice := ""
+	if command := InstallCommand(name); command != "" {
+		advice = fmt.Sprintf(", with %q", command)
+	}
 	return "", fmt.Errorf("%s is not installed on this host: install it%s, and try again: %w",
-		strings.Join(asked, " or "), installAdvice(string(osRelease), name), errdefs.ErrUnavailable)
+		strings.Join(asked, " or "), advice, errdefs.ErrUnavailable)
 }
 
-// installAdvice returns the command that installs the named OCI runtime, or the distribution's usual one, given the
-// contents of os-release(5).
-func installAdvice(osRelease, name string) string {
+// InstallCommand returns the command that installs the named OCI runtime, or for "" the distribution's usual one. It is empty on
+// an unknown distribution.
+func InstallCommand(name string) string {
+	osRelease, _ := os.ReadFile("/etc/os-release")
+	return installCommand(string(osRelease), name)
+}
+
+// installCommand is InstallCommand for the given contents of os-release(5).
+func installCommand(osRelease, name string) string {
 	fields := map[string]string{}
 	for line := range strings.Lines(osRelease) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
@@ -151,7 +160,7 @@ func installAdvice(osRelease, name string) string {
 		if name == "" {
 			name = usual
 		}
-		return fmt.Sprintf(", with %q", command+" "+name)
+		return command + " " + name
 	}
 	return ""
 }

@@ -54,19 +54,19 @@ func TestOCIRuntimes(t *testing.T) {
 	}
 }
 
-func TestInstallAdvice(t *testing.T) {
+func TestInstallCommand(t *testing.T) {
 	for _, c := range []struct{ osRelease, name, want string }{
-		{"PRETTY_NAME=\"Debian GNU/Linux 12 (bookworm)\"\nID=debian\n", "", `, with "apt-get install runc"`},
-		{"ID=linuxmint\nID_LIKE=\"ubuntu debian\"\n", crun, `, with "apt-get install crun"`},
-		{"ID=\"rhel\"\nID_LIKE=\"centos fedora\"\nVERSION_ID=\"10.0\"\n", "", `, with "dnf install crun"`},
-		{"ID=\"almalinux\"\nID_LIKE=\"rhel centos fedora\"\n", "", `, with "dnf install crun"`},
-		{"ID=\"opensuse-leap\"\nID_LIKE=\"suse opensuse\"\n", "", `, with "zypper install runc"`},
-		{"ID=alpine\n", "", `, with "apk add runc"`},
-		{"ID=manjaro\nID_LIKE=arch\n", "", `, with "pacman -S runc"`},
+		{"PRETTY_NAME=\"Debian GNU/Linux 12 (bookworm)\"\nID=debian\n", "", "apt-get install runc"},
+		{"ID=linuxmint\nID_LIKE=\"ubuntu debian\"\n", crun, "apt-get install crun"},
+		{"ID=\"rhel\"\nID_LIKE=\"centos fedora\"\nVERSION_ID=\"10.0\"\n", "", "dnf install crun"},
+		{"ID=\"almalinux\"\nID_LIKE=\"rhel centos fedora\"\n", "", "dnf install crun"},
+		{"ID=\"opensuse-leap\"\nID_LIKE=\"suse opensuse\"\n", "", "zypper install runc"},
+		{"ID=alpine\n", "", "apk add runc"},
+		{"ID=manjaro\nID_LIKE=arch\n", "", "pacman -S runc"},
 		{"ID=nixos\n", "", ""},
 		{"", "", ""},
 	} {
-		if got := installAdvice(c.osRelease, c.name); got != c.want {
+		if got := installCommand(c.osRelease, c.name); got != c.want {
 			t.Errorf("%q, %q: %q, want %q", c.osRelease, c.name, got, c.want)
 		}
 	}

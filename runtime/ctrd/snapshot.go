@@ -36,15 +36,11 @@ func (r *Runtime) Create(ctx context.Context, id, imageID string, labels map[str
 		return fmt.Errorf("create container: read image %s: %w", img.Name(), err)
 	}
 
-	spec, err := typeurl.MarshalAny(&specs.Spec{})
+	rec, err := r.newRecord(id, img.Name(), labels)
 	if err != nil {
-		return fmt.Errorf("create container: encode spec: %w", err)
+		return err
 	}
 
-	rec := containers.Container{
-		ID: id, Labels: labels, Image: img.Name(), Spec: spec, Runtime: containers.RuntimeInfo{Name: r.shim},
-		Snapshotter: r.snapshotter, SnapshotKey: id,
-	}
 	create := func(ctx context.Context) error { return r.create(ctx, rec, identity.ChainID(layers).String()) }
 	if err = r.together(ctx, create); errdefs.IsNotFound(err) {
 		// Pulled or imported, never unpacked.
@@ -57,6 +53,27 @@ func (r *Runtime) Create(ctx context.Context, id, imageID string, labels map[str
 		return fmt.Errorf("create container: %w", err)
 	}
 	return nil
+}
+
+// CreateEmpty is Create without an image: the container's root has no files.
+func (r *Runtime) CreateEmpty(ctx context.Context, id string) error {
+	rec, err := r.newRecord(id, "", nil)
+	if err != nil {
+		return err
+	}
+	return r.together(r.ctx(ctx), func(ctx context.Context) error { return r.create(ctx, rec, "") })
+}
+
+func (r *Runtime) newRecord(id, image string, labels map[string]string) (containers.Container, error) {
+	spec, err := typeurl.MarshalAny(&specs.Spec{})
+	if err != nil {
+		return containers.Container{}, fmt.Errorf("create container: encode spec: %w", err)
+	}
+
+	return containers.Container{
+		ID: id, Labels: labels, Image: image, Spec: spec, Runtime: containers.RuntimeInfo{Name: r.shim},
+		Snapshotter: r.snapshotter, SnapshotKey: id,
+	}, nil
 }
 
 // together runs fn in one transaction of an embedded containerd's metadata, where each of its changes would take two syncs.
@@ -76,7 +93,7 @@ func (r *Runtime) create(ctx context.Context, rec containers.Container, parent s
 		"containerd.io/gc.root": time.Now().UTC().Format(time.RFC3339),
 		labelContainer:          rec.ID,
 	}))
-	if err == nil && upperDir(mounts) == "" { // it is a copy of the image, which revive could not make again
+	if err == nil && parent != "" && upperDir(mounts) == "" { // it is a copy of the image, which revive could not make again
 		err = syncFS(mounts[0].Source)
 	}
 	if err != nil {

@@ -80,7 +80,7 @@ func Build(in Input) (s *specs.Spec, warnings []string, err error) {
 	}
 
 	if in.Init != "" {
-		args = append([]string{initPath, "--"}, args...)
+		args = append([]string{InitPath, "--"}, args...)
 	}
 
 	sec, err := container.NewSecurity(h.SecurityOpt)
@@ -133,7 +133,7 @@ func Build(in Input) (s *specs.Spec, warnings []string, err error) {
 	s.Mounts = append(defaultMounts(h, sec, in.ShmDir), in.Mounts...)
 	s.Linux.RootfsPropagation = rootPropagation(in.Mounts)
 	if in.Init != "" {
-		s.Mounts = append(s.Mounts, specs.Mount{Destination: initPath, Type: "bind", Source: in.Init, Options: []string{"bind", "ro"}})
+		s.Mounts = append(s.Mounts, specs.Mount{Destination: InitPath, Type: "bind", Source: in.Init, Options: []string{"bind", "ro"}})
 	}
 	if err := security(s, h, sec, in.Host); err != nil {
 		return nil, nil, err
@@ -196,8 +196,8 @@ func namespaces(h *mobycontainer.HostConfig, in *Input) []specs.LinuxNamespace {
 	return ns
 }
 
-// initPath is where docker's containers have their init, and tools look for it.
-const initPath = "/sbin/docker-init"
+// InitPath is where docker's containers have their init, and tools look for it.
+const InitPath = "/sbin/docker-init"
 
 func defaultMounts(h *mobycontainer.HostConfig, sec container.Security, shmDir string) []specs.Mount {
 	ro := "ro"

@@ -19,8 +19,14 @@ const (
 	notFound  = 127
 )
 
+// CheckFlag makes Main exit at once with 0, so that the init can be the program of a container that has no image.
+const CheckFlag = "--check"
+
 // Main runs args, after an optional "--", and returns the program's exit code, or 128 plus the signal that killed it.
 func Main(args []string) int {
+	if len(args) == 1 && args[0] == CheckFlag {
+		return 0
+	}
 	if len(args) > 0 && args[0] == "--" {
 		args = args[1:]
 	}

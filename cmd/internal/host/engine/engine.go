@@ -37,6 +37,7 @@ import (
 // Runtime creates containers and their processes.
 type Runtime interface {
 	Create(ctx context.Context, id, imageID string, labels map[string]string) error
+	CreateEmpty(ctx context.Context, id string) error
 	Remove(ctx context.Context, id string) error
 	Containers(ctx context.Context) ([]string, error)
 	NewTask(ctx context.Context, id string, o ctrd.TaskOptions) (*ctrd.Task, error)
@@ -101,8 +102,9 @@ type Engine struct {
 	booting  []<-chan struct{} // the starts of StartAtBoot, which alone writes it
 	halting  atomic.Bool       // see Halt
 
-	mu    sync.RWMutex // guards execs
+	mu    sync.RWMutex // guards execs and trial
 	execs map[string]*execution
+	trial *trial // nil unless one is under way
 }
 
 // New returns an engine. Restore must run before it serves requests.

@@ -130,7 +130,7 @@ func (e *Engine) start(ctx context.Context, c *inventory.Container, terms volume
 	// runc and the network take about equally long, so they are prepared in parallel.
 	var g errgroup.Group
 	var netUndo undo.Steps
-	g.Go(func() error { return r.makeTask(ctx) })
+	g.Go(func() error { return r.makeTask(ctx, r.network.Netns()) })
 	g.Go(func() error { return r.network.Join(ctx, &netUndo) })
 	err = g.Wait()
 	r.undo.Append(netUndo)
@@ -151,13 +151,13 @@ func (e *Engine) start(ctx context.Context, c *inventory.Container, terms volume
 	return r.warnings, nil
 }
 
-func (r *run) makeTask(ctx context.Context) error {
+func (r *run) makeTask(ctx context.Context, netns string) error {
 	if r.spec.HostConfig.IpcMode.IsShareable() {
-		r.undo.Add(func(context.Context) { r.e.removeShm(r.c.ID) })
+		r.undo.Add(func(context.Context) { r.e.removeShm(r.spec.ID) })
 	}
 
-	defer r.e.unpinSubpaths(r.c.ID)
-	spec, warnings, err := r.e.ociSpec(ctx, &r.spec, r.network.Netns())
+	defer r.e.unpinSubpaths(r.spec.ID)
+	spec, warnings, err := r.e.ociSpec(ctx, &r.spec, netns)
 	if err != nil {
 		return err
 	}
@@ -173,7 +173,7 @@ func (r *run) makeTask(ctx context.Context) error {
 		return err
 	}
 	if !log.None {
-		log.Dir = r.e.logDir(r.c.ID)
+		log.Dir = r.e.logDir(r.spec.ID)
 	}
 
 	c := r.spec.Config
@@ -184,13 +184,13 @@ func (r *run) makeTask(ctx context.Context) error {
 		TTY:       c.Tty,
 		OpenStdin: c.OpenStdin,
 		StdinOnce: c.StdinOnce,
-		Netns:     r.network.Netns(),
+		Netns:     netns,
 	}
 	if err := failpoint.Step("task"); err != nil {
 		return err
 	}
 
-	task, err := r.e.cfg.Runtime.NewTask(ctx, r.c.ID, o)
+	task, err := r.e.cfg.Runtime.NewTask(ctx, r.spec.ID, o)
 	if err != nil {
 		return startError(err)
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // ForBuild creates a sandbox on the default bridge for one step of a build, and returns its path and its resolv.conf. u removes
-// it, also after an error. Nothing is saved: after a crash, SweepSandboxes finds a sandbox that no container has.
+// it, also after an error.
 func (e *Endpoints) ForBuild(ctx context.Context, u *undo.Steps) (path string, resolvConf []byte, err error) {
 	spec := &container.Spec{
 		ID:           state.NewID(),
@@ -22,26 +22,35 @@ func (e *Endpoints) ForBuild(ctx context.Context, u *undo.Steps) (path string, r
 		HostConfig:   &mobycontainer.HostConfig{NetworkMode: network.NetworkBridge},
 	}
 
-	plans, err := e.plan(ctx, spec, nil)
+	status, err := e.AttachUnlisted(ctx, spec, u)
 	if err != nil {
 		return "", nil, err
 	}
+	resolvConf, err = e.cfg.Names.ForBuild(ctx, spec, status, u)
+	return status.SandboxPath, resolvConf, err
+}
+
+// AttachUnlisted creates the sandbox and the only endpoint of a container that is not in the inventory. u removes them, also
+// after an error. Nothing is saved: after a crash, SweepSandboxes finds a sandbox that no container has.
+func (e *Endpoints) AttachUnlisted(ctx context.Context, spec *container.Spec, u *undo.Steps) (status state.Status, err error) {
+	plans, err := e.plan(ctx, spec, nil)
+	if err != nil {
+		return status, err
+	}
 	sb, err := e.sandboxFor(ctx, spec, u)
 	if err != nil {
-		return "", nil, err
+		return status, err
 	}
 
 	// Not create, whose event would name a container that nobody can inspect.
 	ep, err := e.allocate(ctx, spec, plans[0], u)
 	if err != nil {
-		return "", nil, err
+		return status, err
 	}
 	if err := e.join(ctx, plans[0].network, &ep, sb, u); err != nil {
-		return "", nil, err
+		return status, err
 	}
 
-	var status state.Status
 	status.SandboxPath, status.Endpoints = sb.Path, []state.Endpoint{ep}
-	resolvConf, err = e.cfg.Names.ForBuild(ctx, spec, status, u)
-	return sb.Path, resolvConf, err
+	return status, nil
 }
