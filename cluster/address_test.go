@@ -219,7 +219,7 @@ func TestAllAddressesChange(t *testing.T) {
 		}{
 			{"d", b.addr.String(), errdefs.IsNotFound}, {"a", b.addr.String(), errdefs.IsNotFound}, {"b", "b", errdefs.IsInvalidArgument},
 			{"b", b.addr.Addr().String() + ":99999", func(err error) bool {
-				return errdefs.IsInvalidArgument(err) && strings.Contains(err.Error(), `"99999" is no port`)
+				return errdefs.IsInvalidArgument(err) && strings.Contains(err.Error(), `"99999" is not a port`)
 			}},
 			{"b", freeAddr().String(), errdefs.IsUnavailable}, {"b", c.addr.String(), errdefs.IsUnavailable},
 		} {

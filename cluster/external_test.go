@@ -364,7 +364,7 @@ func TestExternalChange(t *testing.T) {
 			store *External
 			want  string // of the error; empty: it starts
 		}{
-			{"from raft", raft, raft.external(storeName, r), "without --cluster-store, run `minictl cluster leave`"},
+			{"from raft", raft, raft.external(storeName, r), "Start the daemon without --cluster-store. To move the host"},
 			{"from a cluster of one with networks", networks, networks.external(storeName, r), "minictl network rm n1"},
 			{"from a cluster of one", alone, alone.external(storeName, r), ""},
 			{"to raft", member, nil, "start the daemon with --cluster-store"},

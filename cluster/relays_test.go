@@ -34,7 +34,7 @@ func TestLastRelayStays(t *testing.T) {
 		refused("without it, x, y, which only dial out")
 
 		eventually(t, "all vote", func() bool { return x.voters() == "axy" })
-		if err := x.Membership.Remove(t.Context(), "a", true); err == nil || !strings.Contains(err.Error(), "the voters would lose each other") {
+		if err := x.Membership.Remove(t.Context(), "a", true); err == nil || !strings.Contains(err.Error(), "the managers would lose each other") {
 			t.Fatalf("force parts the voters: %v", err)
 		}
 

@@ -215,8 +215,9 @@ func (a *Admitter) nameTakenError(name string, holder node.ID) error {
 	if record, ok := a.env.Local.Known()[holder]; ok {
 		location = " at " + record.Addr.Addr().String()
 	}
-	return fmt.Errorf("a node named %s is in the cluster already (%s%s): start this host's daemon with another name, "+
-		"`minictl daemon --node-name NAME`, or, if that node is gone for good, run `minictl node rm` for it on a manager: %w",
+	return fmt.Errorf("a node named %s is in the cluster already (%s%s).\n"+
+		"Give this host another name:\n    minictl daemon --node-name NAME\n"+
+		"Or, if that node is gone for good, run on a manager:\n    minictl node rm %[1]s: %[4]w",
 		name, holder, location, errdefs.ErrAlreadyExists)
 }
 

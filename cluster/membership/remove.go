@@ -99,7 +99,7 @@ func (m *Membership) checkLiveNodeRemovable(target node.Member, members []node.M
 	if relayErr := m.env.Peers.CheckNotNeededAsRelay(target.ID); relayErr != nil {
 		if !m.env.Peers.VotersMeetWithout(target.ID, members) {
 			// Refuse even with force: there would be no quorum to replace the credentials that the target knows.
-			return fmt.Errorf("%w; --force does not help, since the voters would lose each other too: "+
+			return fmt.Errorf("%w; --force does not help, since the managers would lose each other too: "+
 				"if it is compromised, switch it off, and run `minictl cluster recover` here", relayErr)
 		}
 		if !force {
@@ -114,7 +114,7 @@ func (m *Membership) checkLiveNodeRemovable(target node.Member, members []node.M
 
 	isOtherVoter := func(member node.Member) bool { return member.Voter && member.ID != target.ID }
 	if target.Voter && !slices.ContainsFunc(members, isOtherVoter) {
-		return fmt.Errorf("it is alive and the only voter: switch it off, and run `minictl cluster recover` here first: %w",
+		return fmt.Errorf("it is alive and the only voting manager: switch it off, and run `minictl cluster recover` here first: %w",
 			errdefs.ErrFailedPrecondition)
 	}
 	return nil

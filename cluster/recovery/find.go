@@ -60,8 +60,8 @@ func (r *Recovery) parseFindAddress(nameOrID, address string, defaultPort uint16
 	}
 
 	if host, port, err := net.SplitHostPort(address); err == nil && net.ParseIP(host) != nil {
-		return netip.AddrPort{}, fmt.Errorf("find %s at %s: %q is no port: %w", nameOrID, host, port, errdefs.ErrInvalidArgument)
+		return netip.AddrPort{}, fmt.Errorf("find %s at %s: %q is not a port: %w", nameOrID, host, port, errdefs.ErrInvalidArgument)
 	}
 	example := r.env.Local.Self().Addr.Addr()
-	return netip.AddrPort{}, fmt.Errorf("find %s: %q is no address, such as %s: %w", nameOrID, address, example, errdefs.ErrInvalidArgument)
+	return netip.AddrPort{}, fmt.Errorf("find %s: %q is not an address, such as %s: %w", nameOrID, address, example, errdefs.ErrInvalidArgument)
 }

@@ -143,9 +143,9 @@ func (r *Recovery) noPartitionError(via string) error {
 	if via != "" {
 		return fmt.Errorf("%s has not been seen in another partition of this cluster: %w", via, errdefs.ErrFailedPrecondition)
 	}
-	return fmt.Errorf("no host has been seen in another partition of this cluster: there is nothing to join again; "+
-		"if one has another address now, run `minictl cluster find NODE ADDRESS` first; "+
-		"if it is new to this host, or this host to it, run `minictl cluster rejoin --token TOKEN ADDRESS`: %w",
+	return fmt.Errorf("no host has been seen in another partition of this cluster: there is nothing to join again.\n"+
+		"If a host has a new address, first run:\n    minictl cluster find NODE ADDRESS\n"+
+		"If the two hosts do not know each other:\n    minictl cluster rejoin --token TOKEN ADDRESS: %w",
 		errdefs.ErrFailedPrecondition)
 }
 

@@ -67,13 +67,9 @@ func (rep *LocalStore) chooseStore(ctx context.Context) error {
 			return err
 		}
 	case rep.local.State().Feed:
-		return fmt.Errorf("this host is a worker, which does not use %s itself: start the daemon without --cluster-store; "+
-			"to make it a manager, run `minictl cluster leave` then, and start it with --cluster-store again: %w",
-			x.Name, errdefs.ErrFailedPrecondition)
+		return errOtherStore("this host is a worker, which does not use "+x.Name+" itself", "without --cluster-store")
 	case rep.local.Clustered():
-		return fmt.Errorf("the state of this host's cluster is kept by its own hosts, not by %s: to move this host, "+
-			"start the daemon without --cluster-store, run `minictl cluster leave`, and start it with --cluster-store again: %w",
-			x.Name, errdefs.ErrFailedPrecondition)
+		return errOtherStore("the state of this host's cluster is kept by its own hosts, not by "+x.Name, "without --cluster-store")
 	case was == "":
 		if err := rep.dropClusterOfOne(ctx); err != nil {
 			return err
@@ -102,10 +98,16 @@ func (rep *LocalStore) sameJournal(ctx context.Context) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("the state of this host's cluster is kept by %s, and it is not certain that %s is the same store: "+
-		"start the daemon with --cluster-store and the former address; to move this host, run `minictl cluster leave` then, "+
-		"and start it with the new one: %w (%w)",
-		rep.local.State().Store, rep.cfg.External.Name, err, errdefs.ErrFailedPrecondition)
+
+	headline := fmt.Sprintf("this host's cluster is kept by %s, and it is not certain that %s is the same store (%v)",
+		rep.local.State().Store, rep.cfg.External.Name, err)
+	return errOtherStore(headline, "with the former --cluster-store")
+}
+
+// errOtherStore refuses a --cluster-store that is not the cluster's. asBefore says how the daemon must be started instead.
+func errOtherStore(headline, asBefore string) error {
+	return errdefs.ErrFailedPrecondition.WithMessage(headline + ".\nStart the daemon " + asBefore + ". " +
+		"To move the host to the new store, run this before you change the flag again:\n    minictl cluster leave")
 }
 
 // dropClusterOfOne deletes the raft store of a cluster of one. It fails if that holds users' objects.

@@ -76,9 +76,10 @@ func checkDatabases(root string, check func(path string) error) error {
 }
 
 func damaged(root, file string, cause error) error {
-	return fmt.Errorf("the file %s is damaged (%w). It says what images and layers there are: put it back from a backup. "+
-		"Or start without: minictl daemon --cleanup --force && mv %[3]s %[3]s.damaged; this kills running containers. "+
-		"All containers stay listed but must be recreated, and images must be pulled or loaded again. "+
-		"The containers' files remain below %[3]s.damaged/%[4]s/snapshots: %[5]w",
-		file, cause, root, layersOverlay, errdefs.ErrDataLoss)
+	return errdefs.ErrDataLoss.WithMessage(fmt.Sprintf("the file %s is damaged (%v).\n"+
+		"It lists this host's images and layers. Restore it from a backup, or start without it:\n"+
+		"    minictl daemon --cleanup --force && mv %[3]s %[3]s.damaged\n"+
+		"This kills running containers. You must then pull or load the images again, and recreate all containers.\n"+
+		"The containers' files remain below %[3]s.damaged/%[4]s/snapshots",
+		file, cause, root, layersOverlay))
 }

@@ -30,7 +30,12 @@ const (
 )
 
 // ErrFull means that only the reserve is left.
-var ErrFull = errors.New("no space left on device but what is kept free")
+var ErrFull = errors.New("no space left on device")
+
+// errFull returns ErrFull with the figures, and the command that helps on a line of its own.
+func errFull(format string, a ...any) error {
+	return fmt.Errorf("%w: %s. To remove unused data:\n    minictl system prune", ErrFull, fmt.Sprintf(format, a...))
+}
 
 // FileSystem returns the current usage of a file system.
 type FileSystem func() (unix.Statfs_t, error)
@@ -146,12 +151,10 @@ func check(st unix.Statfs_t, more uint64) error {
 		return nil
 	}
 	if free < keep+more {
-		return fmt.Errorf("%w: %s are free, %s must stay free: prune what is not needed (system prune)",
-			ErrFull, units.BytesSize(float64(free)), units.BytesSize(float64(keep)))
+		return errFull("the last %s are reserved for the system", units.BytesSize(float64(keep)))
 	}
 	if keep := min(st.Files/share, maxFiles); st.Ffree < keep {
-		return fmt.Errorf("%w: %d files more can be made, %d must stay free: prune what is not needed (system prune)",
-			ErrFull, st.Ffree, keep)
+		return errFull("the last %d inodes are reserved for the system", keep)
 	}
 	return nil
 }

@@ -20,10 +20,10 @@ func TestCheck(t *testing.T) {
 		want string
 	}{
 		"a large disk":            {unix.Statfs_t{Blocks: 1000 * gib, Bavail: gib, Files: 1e6, Ffree: 1e5}, ""},
-		"a large disk, full":      {unix.Statfs_t{Blocks: 1000 * gib, Bavail: gib/4 - 1, Files: 1e6, Ffree: 1e5}, "256MiB are free, 256MiB must stay free"},
+		"a large disk, full":      {unix.Statfs_t{Blocks: 1000 * gib, Bavail: gib/4 - 1, Files: 1e6, Ffree: 1e5}, "the last 256MiB are reserved"},
 		"a small disk":            {unix.Statfs_t{Blocks: gib, Bavail: gib/50 + 1}, ""},
-		"a small disk, full":      {unix.Statfs_t{Blocks: gib, Bavail: gib/50 - 1}, "20.48MiB must stay free"},
-		"no more files":           {unix.Statfs_t{Blocks: gib, Bavail: gib, Files: 1e6, Ffree: 9999}, "9999 files more"},
+		"a small disk, full":      {unix.Statfs_t{Blocks: gib, Bavail: gib/50 - 1}, "20.48MiB are reserved"},
+		"no more files":           {unix.Statfs_t{Blocks: gib, Bavail: gib, Files: 1e6, Ffree: 9999}, "10000 inodes are reserved"},
 		"memory, full":            {unix.Statfs_t{Type: unix.TMPFS_MAGIC, Blocks: gib}, ""},
 		"no count of files, full": {unix.Statfs_t{Blocks: gib}, "0B are free"},
 	} {

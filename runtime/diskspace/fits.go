@@ -1,10 +1,6 @@
 package diskspace
 
-import (
-	"fmt"
-
-	"github.com/docker/go-units"
-)
+import "github.com/docker/go-units"
 
 // Fits returns ErrFull if size more bytes would touch the reserve. If statfs fails, there is no limit.
 func Fits(fs FileSystem, size int64) error {
@@ -14,8 +10,7 @@ func Fits(fs FileSystem, size int64) error {
 	}
 
 	if free, keep := space(st); free < keep+uint64(size) {
-		return fmt.Errorf("%w: %s are needed, %s are available: prune what is not needed (system prune)",
-			ErrFull, units.BytesSize(float64(size)), units.BytesSize(float64(free-min(free, keep))))
+		return errFull("%s are needed, %s are available", units.BytesSize(float64(size)), units.BytesSize(float64(free-min(free, keep))))
 	}
 	return nil
 }

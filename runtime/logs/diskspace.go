@@ -23,7 +23,7 @@ func (w *Writer) mayGrow() error {
 		return nil
 	}
 	if err := diskspace.Grow(w.disk); err != nil {
-		return err
+		return diskspace.ErrFull // without the advice: the notice in the log is one line
 	}
 	w.nextCheck = w.size + checkEvery
 	return nil

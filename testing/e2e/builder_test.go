@@ -186,7 +186,7 @@ func TestBuildFillsDisk(t *testing.T) {
 
 	// The step takes all that is free, but not the blocks that ext4 keeps for root. So nothing depends on how soon it is ended.
 	b := minictlBuilder(t, h)
-	b.fails("no space left on device but what is kept free", "FROM busybox\nRUN fallocate -l $(df -k / | awk 'NR==2 {print $4}')K /much; sleep 601\n", "-")
+	b.fails("no space left on device: the last", "FROM busybox\nRUN fallocate -l $(df -k / | awk 'NR==2 {print $4}')K /much; sleep 601\n", "-")
 
 	l.Eventually(patient, func() error {
 		if cache := lines(h.MustMinictl("system", "df", "--format", "{{.TotalCount}}"))[3]; cache != "0" {

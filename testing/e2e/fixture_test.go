@@ -205,8 +205,9 @@ func fails(t *testing.T, h *lab.Host, code int, pattern string, args ...string) 
 		t.Errorf("%v: code %d, want %d: %s%s", args, got, code, out, errOut)
 	}
 	wantMatch(t, strings.Join(args, " "), errOut, pattern)
-	if n := len(lines(errOut)); n != 1 {
-		t.Errorf("%v: %d lines of error, want one: %s", args, n, errOut)
+	hasCommand := strings.Contains(errOut, ":\n    ")
+	if n := len(lines(errOut)); n != 1 && !hasCommand {
+		t.Errorf("%v: %d lines of error, want one, or a headline and a command: %s", args, n, errOut)
 	}
 }
 

@@ -54,10 +54,9 @@ func (e *Env) RequireRaft(verb string) error {
 	if e.Config.External == nil {
 		return nil
 	}
-	return fmt.Errorf("%s cluster: this host's daemon was started with --cluster-store %s: "+
-		"hosts join that cluster by starting with this flag, without init, join or token, "+
-		"and workers by `minictl cluster token --role worker`. "+
-		"For a cluster without that store start the daemon without the flag: %w",
+	return fmt.Errorf("%s cluster: this host's daemon was started with --cluster-store %s.\n"+
+		"Managers join by starting with that flag. For a cluster without that store, start the daemon without the flag.\n"+
+		"To add a worker:\n    minictl cluster token --role worker: %w",
 		verb, e.Config.External.Name, errdefs.ErrFailedPrecondition)
 }
 

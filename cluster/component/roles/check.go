@@ -44,9 +44,9 @@ func checkPromotion(target node.Node, state statedir.State) error {
 
 func checkDemotion(nodes map[node.ID]node.Node, target node.Node, state statedir.State) error {
 	if externalStore := state.Store; externalStore != "" {
-		return refuse("%s has the store's credentials, which only you can take away: run `minictl cluster leave` on it, "+
-			"start its daemon without --cluster-store, change the credentials, "+
-			"and join it by `minictl cluster token --role worker`", target.Name)
+		return refuse("%s has the store's credentials, which only you can take away.\n"+
+			"Run this on it, start its daemon without --cluster-store, and change the credentials:\n    minictl cluster leave\n"+
+			"Then join it with the command that this prints:\n    minictl cluster token --role worker", target.Name)
 	}
 	if target.Witness {
 		return refuse("%s is a witness, which does nothing but vote: to be rid of it, run `minictl cluster leave` on it", target.Name)

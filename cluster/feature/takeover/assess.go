@@ -54,9 +54,9 @@ func Assess(o Observed, now time.Time) (Recovery, error) {
 	again := fmt.Sprintf("try again in %s", (minLeaderSilence - silent + time.Second).Truncate(time.Second))
 	switch {
 	case voters == 1 && up == 1 && !o.Voter && silent < minLeaderSilence:
-		return Recovery{}, fmt.Errorf("%s: the only voter may be restarting; %s", heard, again)
+		return Recovery{}, fmt.Errorf("%s: the only voting manager may be restarting; %s", heard, again)
 	case up > voters/2 && silent < 2*minLeaderSilence:
-		return Recovery{}, fmt.Errorf("%d of the %d voters are up and will agree on a leader in a few seconds", up, voters)
+		return Recovery{}, fmt.Errorf("%d of the %d voting managers are up and will agree on a leader in a few seconds", up, voters)
 	case silent < minLeaderSilence:
 		return Recovery{}, fmt.Errorf("%s: the others may be about to answer; %s", heard, again)
 	}

@@ -163,7 +163,7 @@ func TestOnlyVoterDies(t *testing.T) {
 			// It may still hope shortly after it was opened; the promise is about later.
 			learner.opened = learner.opened.Add(-contactGrace)
 		}
-		unavailableAtOnce(t, learner, "host n1, the only voter, does not answer")
+		unavailableAtOnce(t, learner, "host n1, the only voting manager, does not answer")
 
 		// Restarted without anybody to ask, it knows what it had applied.
 		f.stop("n2")
@@ -330,7 +330,7 @@ func TestVotersStayPatientThenSayNo(t *testing.T) {
 		last.leader.mu.Lock()
 		last.leader.since = last.leader.since.Add(-electionGrace)
 		last.leader.mu.Unlock()
-		unavailableAtOnce(t, last, "no majority of the voters")
+		unavailableAtOnce(t, last, "no majority of the managers")
 	})
 }
 

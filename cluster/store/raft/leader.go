@@ -173,15 +173,15 @@ func (b *Backend) expected() (until time.Time, why string) {
 	case len(voters) == 0:
 		return b.opened.Add(contactGrace), "this host is not part of a cluster yet"
 	case len(voters) > 1:
-		return since.Add(electionGrace), "no majority of the voters " + list(voters) + " can be reached"
+		return since.Add(electionGrace), "no majority of the managers " + list(voters) + " can be reached"
 	case voters[0] == b.node:
-		why := "this host is the only voter and cannot elect itself"
+		why := "this host is the only voting manager and cannot elect itself"
 		if err := b.logs.room(); err != nil {
 			why += ": " + err.Error()
 		}
 		return since.Add(electionGrace), why
 	default:
-		return b.opened.Add(contactGrace), "host " + voters[0] + ", the only voter, does not answer"
+		return b.opened.Add(contactGrace), "host " + voters[0] + ", the only voting manager, does not answer"
 	}
 }
 

@@ -168,7 +168,7 @@ func (r *Route) setPort(text string, misplaced bool) error {
 
 	switch {
 	case err != nil || port == 0:
-		return fmt.Errorf("%.20q is no port: end with the one that the container listens on, from 1 to 65535, as in %s:8000",
+		return fmt.Errorf("%.20q is not a port: end with the one that the container listens on, from 1 to 65535, as in %s:8000",
 			last, r.textBeforePort())
 	case last != text:
 		return fmt.Errorf("the hosts answer on 80 and 443, so name only the container's port: write %s:%d", r.textBeforePort(), port)
@@ -213,7 +213,7 @@ func parseHost(text string) (string, error) {
 	}
 	isStable := err == nil && errAgain == nil && again == name
 	if !isStable || len(name) > 253 || slices.ContainsFunc(labels, malformed) {
-		return "", fmt.Errorf("%.80q is no host name: "+
+		return "", fmt.Errorf("%.80q is not a host name: "+
 			"that has letters, digits and inner hyphens, at most 63 between dots and 253 in all", text)
 	}
 	if strings.Trim(labels[len(labels)-1], "0123456789") == "" {

@@ -63,7 +63,7 @@ func WitnessCommand(version string) *cobra.Command {
 				return err
 			}
 			if cfg.ClusterStore != "" {
-				return errors.New("with --cluster-store there are no voters, so a witness has no use")
+				return errors.New("with --cluster-store managers do not vote, so a witness has no use")
 			}
 
 			if (join.Remote == "") != (join.Token == "") {

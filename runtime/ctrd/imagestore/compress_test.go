@@ -85,7 +85,7 @@ func TestBombs(t *testing.T) {
 			return err
 		},
 	} {
-		if err := do(t.Context()); !errors.Is(err, diskspace.ErrFull) || !strings.Contains(err.Error(), "must stay free: prune") {
+		if err := do(t.Context()); !errors.Is(err, diskspace.ErrFull) || !strings.Contains(err.Error(), "\n    minictl system prune") {
 			t.Errorf("%s: %v", name, err)
 		}
 		if n := used(); n > before+size<<20/2 {

@@ -29,7 +29,7 @@ func (s *Store) Login(ctx context.Context, auth image.Auth) (token string, err e
 		return "", err
 	}
 	if h.Authorizer == nil {
-		return "", errdefs.ErrInvalidArgument.WithMessage("a registry token is no login: give a user name and a password")
+		return "", errdefs.ErrInvalidArgument.WithMessage("a registry token is not a login: give a user name and a password")
 	}
 
 	// The first request fetches the challenge, and the second answers it.

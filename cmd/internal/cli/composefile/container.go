@@ -54,7 +54,7 @@ func (s *service) setProcess() {
 	if s.ContainerName != "" {
 		s.exclusive = true
 		if !rules.ValidName(s.ContainerName) {
-			s.refuse("container_name", "%q is no name for a container: use letters, digits and _.-", s.ContainerName)
+			s.refuse("container_name", "%q is not a valid name for a container: use letters, digits and _.-", s.ContainerName)
 		}
 		if s.global() {
 			s.refuse("container_name", "a global service has a container on each host, and they cannot share a name: leave it out")
@@ -163,7 +163,7 @@ func (s *service) setPrivileges() {
 
 	for _, d := range s.Devices {
 		if !absolute(d.Source) {
-			s.refuse("devices", "%s is no path, and CDI devices are not supported: list the device's files, such as /dev/dri", d.Source)
+			s.refuse("devices", "%s is not a path, and CDI devices are not supported: list the device's files, such as /dev/dri", d.Source)
 		}
 		s.need(true, "it uses the device "+d.Source)
 		h.Devices = append(h.Devices, container.DeviceMapping{

@@ -102,7 +102,7 @@ func (s *service) file(r fileReference, c content) swarm.ConfigReferenceFileTarg
 
 	for _, id := range []string{file.UID, file.GID} {
 		if _, err := strconv.ParseUint(id, 10, 32); err != nil {
-			s.refuse(r.kind, "the owner %q of %s is no number: give the uid and gid that the name has in the image", id, r.Source)
+			s.refuse(r.kind, "the owner %q of %s is not a number: give the uid and gid that the name has in the image", id, r.Source)
 		}
 	}
 	return file

@@ -63,7 +63,7 @@ func (f *folder) explain() {
 	slices.Sort(foreign)
 	if len(foreign) > 0 {
 		f.t.app.AddUnapplied("the mounts of %s are those of %s on %s, which gets nothing from this folder: change them there, "+
-			"or add :ro to what should travel", strings.Join(slices.Compact(foreign), ", "), site.Folder, site.Home)
+			"or add :ro to a mount to upload it with each deploy", strings.Join(slices.Compact(foreign), ", "), site.Folder, site.Home)
 	}
 }
 

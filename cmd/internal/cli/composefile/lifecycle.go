@@ -142,7 +142,7 @@ func (s *service) override(key string, u swarm.UpdateConfig, given *types.Update
 		s.refuse(key+".failure_action", "%q is unknown: choose pause, continue or rollback", given.FailureAction)
 	}
 	if u.MaxFailureRatio < 0 || u.MaxFailureRatio > 1 {
-		s.refuse(key+".max_failure_ratio", "%v is no fraction: choose one from 0 to 1", u.MaxFailureRatio)
+		s.refuse(key+".max_failure_ratio", "%v is not a fraction: choose one from 0 to 1", u.MaxFailureRatio)
 	}
 	return &u
 }

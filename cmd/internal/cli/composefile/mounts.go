@@ -112,7 +112,7 @@ func (s *service) mountVolume(v types.ServiceVolumeConfig) {
 
 	declared := s.t.model.Volumes[v.Source]
 	if !rules.ValidName(declared.Name) {
-		s.t.refuse([]string{"volumes", v.Source, "name"}, "%q is no name for a volume: use letters, digits and _.-", declared.Name)
+		s.t.refuse([]string{"volumes", v.Source, "name"}, "%q is not a valid name for a volume: use letters, digits and _.-", declared.Name)
 	}
 	if declared.External {
 		o.Labels = nil

@@ -275,7 +275,7 @@ func (t *translation) address(key []string, text string) netip.Addr {
 func (t *translation) prefix(key []string, text string) netip.Prefix {
 	p, err := netip.ParsePrefix(text)
 	if err != nil && text != "" {
-		t.refuse(key, "%q is no subnet such as 10.5.0.0/24", text)
+		t.refuse(key, "%q is not a subnet such as 10.5.0.0/24", text)
 	}
 	return p.Masked()
 }

@@ -70,7 +70,7 @@ func (t *translation) noteTraps(all []*service) {
 		has  func(*service) bool
 		text string
 	}{
-		{(*service).staysDown, "%s will not come back after an exit, a reboot or the loss of a host: add restart: unless-stopped to what should"},
+		{(*service).staysDown, "%s will not come back after an exit, a reboot or the loss of a host: to keep a service running, set restart: unless-stopped"},
 		{(*service).checked, stopsUnhealthy},
 		{(*service).splitsVolume, "the replicas of %s share a volume only within a host: each host has its own, with other data"},
 		{(*service).nameless, "the names of %s do not resolve on a macvlan or ipvlan network: use addresses, or add a network without a driver"},

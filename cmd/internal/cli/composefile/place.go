@@ -163,7 +163,7 @@ func (s *service) placement() *swarm.Placement {
 
 	for _, c := range given.Constraints {
 		if !strings.Contains(c, "==") && !strings.Contains(c, "!=") {
-			s.refuse("deploy.placement.constraints", "%q is no constraint: write KEY==VALUE or KEY!=VALUE", c)
+			s.refuse("deploy.placement.constraints", "%q is not a constraint: write KEY==VALUE or KEY!=VALUE", c)
 		}
 	}
 	return out

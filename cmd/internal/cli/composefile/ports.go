@@ -23,7 +23,7 @@ func (s *service) setPorts() {
 	for _, text := range s.Expose {
 		ports, err := network.ParsePortRange(text)
 		if err != nil {
-			s.refuse("expose", "%q is no port such as 80, 53/udp or 8000-8010", text)
+			s.refuse("expose", "%q is not a port such as 80, 53/udp or 8000-8010", text)
 			continue
 		}
 		for p := range ports.All() {

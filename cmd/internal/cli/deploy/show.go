@@ -110,9 +110,9 @@ func unappliedReminder(unapplied int) string {
 	case 0:
 		return ""
 	case 1:
-		return " Not all in its files is applied: see the warning above."
+		return " Some settings were not applied: see the warning above."
 	}
-	return fmt.Sprintf(" Not all in its files is applied: see the %d warnings above.", unapplied)
+	return fmt.Sprintf(" Some settings were not applied: see the %d warnings above.", unapplied)
 }
 
 // showAddresses prints a table of the services' published ports.

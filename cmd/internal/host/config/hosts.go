@@ -157,7 +157,6 @@ func (t TLS) Protects(addr string) error {
 	case t.On:
 		return errors.New("whoever reaches it is root on this host: add --tlsverify, or say --tlsverify=false if that is meant")
 	}
-	return errors.New("whoever reaches it is root on this host: add --tlsverify with --tlscacert, --tlscert and --tlskey; " +
-		"bind it to 127.0.0.1 and come in by ssh (minictl -H ssh://USER@HOST needs no --host here at all); " +
-		"or say --tls=false if that is meant")
+	return errors.New("whoever reaches it is root on this host: add --tlsverify with --tlscacert, --tlscert and --tlskey, " +
+		"or --tls=false to accept that.\nClients need no TCP port if they use ssh:\n    minictl -H ssh://USER@HOST ps")
 }

@@ -167,7 +167,7 @@ func parseCPUList(text string) ([]int, error) {
 			}
 		}
 		if first < 0 || last < first || last > maxCPU {
-			return nil, fmt.Errorf("%q is no range of CPUs", part)
+			return nil, fmt.Errorf("%q is not a range of CPUs", part)
 		}
 
 		for c := first; c <= last; c++ {

@@ -76,7 +76,7 @@ func readUserFiles(dir string) (userFiles, error) {
 		}
 		defer f.Close()
 		if fi, err := f.Stat(); err != nil || !fi.Mode().IsRegular() {
-			return nil, errors.Join(err, apierror.Invalid("the container's /%s is no regular file", name))
+			return nil, errors.Join(err, apierror.Invalid("the container's /%s is not a regular file", name))
 		}
 		return io.ReadAll(io.LimitReader(f, maxUserFile))
 	}

@@ -130,7 +130,8 @@ func TestNewKindOnOneHost(t *testing.T) {
 		}
 
 		ms := members.New(members.Config{Cluster: a.View, LocalStore: a.LocalStore})
-		a.refuses(ms.ClusterLeave(t.Context(), false), "routes would be lost: run `minictl route rm shop`")
+		a.refuses(ms.ClusterLeave(t.Context(), false), "routes would be lost.\n"+
+			"Add --force to remove them and stop their containers, or remove them first:\n    minictl route rm shop")
 
 		backup, err := a.Recovery.Backup(t.Context())
 		a.must(err)

@@ -26,8 +26,8 @@ func (ms *Members) checkLastHost(ctx context.Context) error {
 	}
 
 	what, commands := kinds.Describe(objects)
-	return apierror.New(errdefs.ErrFailedPrecondition, "this host is the last one of its cluster, whose %s would be lost: "+
-		"run `%s` first, or leave with --force, which removes them and stops their containers", what, commands)
+	return apierror.New(errdefs.ErrFailedPrecondition, "this host is the last one of its cluster, whose %s would be lost.\n"+
+		"Add --force to remove them and stop their containers, or remove them first:\n    %s", what, commands)
 }
 
 // checkNoData refuses to part with a host whose volumes replicas are bound to, since they could run nowhere else. A global
@@ -51,17 +51,26 @@ func (ms *Members) checkNoData(ctx context.Context, n cluster.Node) error {
 		return nil
 	}
 
-	var stranded []string
+	return errHasData(n.Name, bindings, ms.cfg.Cluster.Self().IsWorker())
+}
+
+// errHasData names each replica and each volume once. One command moves all volumes, since a replica's must move together.
+func errHasData(host string, bindings []*object.Binding, onWorker bool) error {
+	var replicas, volumes []string
 	for _, b := range bindings {
-		stranded = append(stranded, b.String()+" (volume "+b.Volume+")")
+		replicas = append(replicas, b.String())
+		volumes = append(volumes, b.Volume)
 	}
+	slices.Sort(replicas)
+	slices.Sort(volumes)
 
 	where := ""
-	if ms.cfg.Cluster.Self().IsWorker() {
-		where = " on a manager"
+	if onWorker {
+		where = ", from a manager"
 	}
-	return apierror.New(errdefs.ErrFailedPrecondition, "%s has the data of %s: move it with `minictl volume move %s HOST`%s "+
-		"while that host is up, or use --force, after which these replicas wait for `minictl service bind`, or for "+
-		"`minictl volume restore %[3]s` if it has a copy",
-		n.Name, strings.Join(stranded, ", "), bindings[0].Volume, where)
+	return apierror.New(errdefs.ErrFailedPrecondition, "%s has the data of %s.\nIf the host is up, move the data first%s:\n"+
+		"    minictl volume move --from %[1]s %[4]s HOST\n"+
+		"If it is gone for good, add --force. The replicas then wait for one of these:\n"+
+		"    minictl volume restore VOLUME\n    minictl service bind SERVICE HOST",
+		host, strings.Join(slices.Compact(replicas), ", "), where, strings.Join(slices.Compact(volumes), " "))
 }

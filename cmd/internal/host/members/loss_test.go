@@ -54,20 +54,24 @@ func TestLastHostKeepsServices(t *testing.T) {
 		object.KeyConfig + "1":  object.Config{Spec: swarm.ConfigSpec{Annotations: db}},
 	})
 
-	needsForce(t, "services, secrets and configs would be lost: run `minictl service rm db; minictl secret rm db; minictl config rm db`",
+	needsForce(t, "services, secrets and configs would be lost.\nAdd --force to remove them and stop their containers, or remove them first:\n"+
+		"    minictl service rm db; minictl secret rm db; minictl config rm db",
 		ms.ClusterLeave)
 }
 
 func TestHostWithDataStays(t *testing.T) {
 	objects := map[string]any{object.KeyService + "1": object.Service{Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "db"}}}}
 	for node, r := range map[string]object.Replica{"a": {Service: "db", Slot: 1}, "b": {Service: "db", Slot: 2}, "c": {Service: "removed"}} {
-		b := object.Binding{Replica: r, Volume: "pg", Node: node, ID: "1"}
-		objects[b.Key()] = b
+		for _, volume := range []string{"pg", "wal"} {
+			b := object.Binding{Replica: r, Volume: volume, Node: node, ID: "1"}
+			objects[b.Key()] = b
+		}
 	}
 	ms := holding(t, objects, cluster.Member{Node: cluster.Node{ID: "b"}}, cluster.Member{Node: cluster.Node{ID: "c"}})
 
-	needsForce(t, "of db.1 (volume pg): move it with `minictl volume move pg HOST`", ms.ClusterLeave)
-	needsForce(t, "of db.2 (volume pg):", func(ctx context.Context, force bool) error { return ms.NodeRemove(ctx, "b", force) })
+	needsForce(t, "of db.1.\nIf the host is up, move the data first:\n    minictl volume move --from ", ms.ClusterLeave)
+	needsForce(t, " pg wal HOST\n", ms.ClusterLeave)
+	needsForce(t, "of db.2.\n", func(ctx context.Context, force bool) error { return ms.NodeRemove(ctx, "b", force) })
 	if err := ms.NodeRemove(t.Context(), "c", false); !errors.Is(err, errFirm{}) {
 		t.Errorf("with the data of a removed service: %v", err)
 	}

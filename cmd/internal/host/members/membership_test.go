@@ -200,7 +200,7 @@ func TestLeaveStopsAtOnce(t *testing.T) {
 type mute struct{ *hosttest.Cluster }
 
 func (mute) Token(context.Context, cluster.Role, bool) (string, time.Time, error) {
-	return "", time.Time{}, fmt.Errorf("read token/: no leader: no majority of the voters 15ew2geu: %w", errdefs.ErrUnavailable)
+	return "", time.Time{}, fmt.Errorf("read token/: no leader: no majority of the managers 15ew2geu: %w", errdefs.ErrUnavailable)
 }
 
 // Without a leader, the error for a token names the missing voter, and not by its ID.

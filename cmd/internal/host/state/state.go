@@ -160,9 +160,10 @@ func prepare(db *bolt.DB) error {
 // damaged says what the user can do about a file that cannot be trusted.
 func damaged(path string, cause error) error {
 	dir := filepath.Dir(path)
-	return fmt.Errorf("the file is damaged (%w). It holds this host's containers, local networks and volumes' names: put it back from a backup. "+
-		"Or start without: mkdir %[2]s/damaged && mv %[3]s %[2]s/containers %[2]s/damaged; this host's containers are lost then, while images, "+
-		"the cluster's networks and volumes' content below %[2]s/volumes stay: %[4]w", cause, dir, path, errdefs.ErrDataLoss)
+	return errdefs.ErrDataLoss.WithMessage(fmt.Sprintf("the file is damaged (%v).\n"+
+		"It lists this host's containers, local networks and volumes. Restore it from a backup, or start without it:\n"+
+		"    mkdir %[2]s/damaged && mv %[3]s %[2]s/containers %[2]s/damaged\n"+
+		"This loses the host's containers. It keeps images, the cluster's networks, and the data below %[2]s/volumes", cause, dir, path))
 }
 
 // notLost refuses to create a new file where containers' directories exist.

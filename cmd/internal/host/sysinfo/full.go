@@ -7,11 +7,17 @@ import (
 
 	"github.com/docker/go-units"
 	"golang.org/x/sys/unix"
+
+	"github.com/minictl/minictl/runtime/diskspace"
 )
 
 // Explain returns advice for a "no space left" error, or "".
 // It also matches the text, which is all that remains of errors from containerd and other programs.
 func (sys *System) Explain(err error) string {
+	if errors.Is(err, diskspace.ErrFull) { // it has its own advice
+		return ""
+	}
+
 	full := func(no unix.Errno) bool { return errors.Is(err, no) || strings.Contains(err.Error(), no.Error()) }
 	if !full(unix.ENOSPC) && !full(unix.EDQUOT) {
 		return ""
@@ -41,6 +47,6 @@ func describeFull(root string, st unix.Statfs_t) string {
 	default:
 		return ""
 	}
-	return fmt.Sprintf("the file system of %s is full (%s); make room there: \"minictl system df\" tells what takes it, \"minictl system prune\" "+
-		"removes what is unused. Containers keep running, and nothing needs a restart", root, what)
+	return fmt.Sprintf("the file system of %s is full (%s). Containers keep running.\n"+
+		"See what takes the space, and remove unused data:\n    minictl system df\n    minictl system prune", root, what)
 }

@@ -247,7 +247,7 @@ func sameJSON(a, b any) bool {
 // sameKind rejects changes of a service's mode or name.
 func sameKind(was, now *swarm.ServiceSpec) error {
 	if api.Scheduled(now) && !isJob(was) {
-		return invalid("service %s is no job, and a service's mode cannot change: `minictl service rm %[1]s`, and create it with the schedule",
+		return invalid("service %s is not a job, and a service's mode cannot change: `minictl service rm %[1]s`, and create it with the schedule",
 			was.Name)
 	}
 	if mode(was) != mode(now) {

@@ -112,7 +112,7 @@ func (s Source) add(
 	}
 
 	if at = path.Clean(at); at == "/" || at == secretsDir {
-		return nil, fmt.Errorf("%q is no name of a file: %w", r.Name, errdefs.ErrInvalidArgument)
+		return nil, fmt.Errorf("%q is not a file name: %w", r.Name, errdefs.ErrInvalidArgument)
 	}
 
 	content, err := s.expand(ctx, content, templating, t, c)

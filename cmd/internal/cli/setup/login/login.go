@@ -46,7 +46,7 @@ func parse(address string) (*ssh.Spec, error) {
 	spec, err := ssh.ParseURL(address)
 	switch {
 	case !strings.Contains(address, "://"):
-		return nil, fmt.Errorf("%q is no ssh address: try ssh://%s", address, address)
+		return nil, fmt.Errorf("%q is not an ssh address: try ssh://%s", address, address)
 	case err != nil: // the address may have a password in it
 		return nil, fmt.Errorf("%w: want ssh://USER@HOST[:PORT]", err)
 	case strings.Trim(spec.Path, "/") != "":

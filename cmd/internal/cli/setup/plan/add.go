@@ -154,7 +154,7 @@ func (a *Addition) chooseName(h Host, wanted string, no *Refusal) {
 		err = textfile.JSON(text, &settings)
 	}
 	if err != nil || settings == nil {
-		no.add("its /etc/minictl/daemon.json is no JSON object: mend or remove it")
+		no.add("its /etc/minictl/daemon.json is not a JSON object: mend or remove it")
 		return
 	}
 

@@ -93,7 +93,7 @@ func Upgrade(st api.ClusterStatus, members []Member, src *source.Source) ([]Step
 func CheckTurn(st api.ClusterStatus, s Step) error {
 	for _, n := range st.Nodes {
 		if votes(n) && !Up(n) && votes(s.Node) && Up(s.Node) {
-			return fmt.Errorf("the voter %s is down, so restarting another may cost the quorum: start it, or run `minictl node rm %[1]s`", n.Name)
+			return fmt.Errorf("the manager %s is down, so restarting another may cost the quorum: start it, or run `minictl node rm %[1]s`", n.Name)
 		}
 	}
 	return nil

@@ -64,7 +64,7 @@ func TestUpgrade(t *testing.T) {
 		"an upgraded host is still not well": {func(c *upgradeCase) {
 			c.members[3].Host.Version, c.members[3].Node.Version, c.members[3].Node.Path = "1.1.0", "1.1.0", &api.Path{Down: true}
 		}, `^no: w runs 1.1.0 and is not well: its containers`},
-		"a voter is down and left out":  {func(c *upgradeCase) { c.down(2); c.members = c.members[:2] }, `^no: the voter c is down`},
+		"a voter is down and left out":  {func(c *upgradeCase) { c.down(2); c.members = c.members[:2] }, `^no: the manager c is down`},
 		"a worker is down and left out": {func(c *upgradeCase) { c.down(3); c.members = c.members[:3] }, `^b `},
 		"cut off":                       {func(c *upgradeCase) { c.members[1].Node.Status = "Down" }, `^no: b: its daemon runs, but`},
 		"another member":                {func(c *upgradeCase) { c.members[1].Host = c.members[2].Host }, `^no: b: \S+ leads to another host.*--ssh b=`},

@@ -43,8 +43,8 @@ func (v *Validator) Admit(ctx context.Context, n *catalog.Network, container str
 	}) {
 		return nil
 	}
-	return apierror.Forbidden("network %[1]s is closed to workers' own containers, and %[2]s is a worker: run the container on a manager "+
-		"or as a service, or open the network on a manager with: minictl network update --workers=true %[1]s", n.Name, self.Name)
+	return apierror.Forbidden("network %[1]s is closed to workers' own containers, and %[2]s is a worker.\n"+
+		"Run the container on a manager or as a service, or open the network from a manager:\n    minictl network update --workers=true %[1]s", n.Name, self.Name)
 }
 
 // CutOff returns the workers' own containers on a network, as "NAME on HOST". They lose it when it is closed.
