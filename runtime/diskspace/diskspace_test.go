@@ -25,7 +25,7 @@ func TestCheck(t *testing.T) {
 		"a small disk, full":      {unix.Statfs_t{Blocks: gib, Bavail: gib/50 - 1}, "20.48MiB are reserved"},
 		"no more files":           {unix.Statfs_t{Blocks: gib, Bavail: gib, Files: 1e6, Ffree: 9999}, "10000 inodes are reserved"},
 		"memory, full":            {unix.Statfs_t{Type: unix.TMPFS_MAGIC, Blocks: gib}, ""},
-		"no count of files, full": {unix.Statfs_t{Blocks: gib}, "0B are free"},
+		"no count of files, full": {unix.Statfs_t{Blocks: gib}, "20.48MiB are reserved"},
 	} {
 		c.st.Bsize = 4096
 		switch err := check(c.st, 0); {

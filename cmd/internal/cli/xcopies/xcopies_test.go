@@ -15,6 +15,7 @@ import (
 func TestRead(t *testing.T) {
 	for text, want := range map[string]string{
 		`{every: 15m}`: "",
+		`{every: 1d}`:  "",
 		`{every: "1h30m ", keep: "3", max-pause: 500ms, host: 7}`: "",
 		`{every: 15m, keep: 3.0, host: }`:                         "",
 
@@ -24,7 +25,7 @@ func TestRead(t *testing.T) {
 		`{every:15m}`:                            "x-copies x-copies.every:15m",
 		`{every: 900}`:                           "x-copies.every",
 		`{every: 0}`:                             "x-copies.every",
-		`{every: 1d, keep: 0}`:                   "x-copies.every x-copies.keep",
+		`{every: 1x, keep: 0}`:                   "x-copies.every x-copies.keep",
 		`{every: 9s, keep: 1.5}`:                 "x-copies.every x-copies.keep",
 		`{every: 1m, max_pause: 1s}`:             "x-copies.max_pause",
 		`{every: 1m, max-pause: -1s}`:            "x-copies.max-pause",
