@@ -88,7 +88,7 @@ func TestHostsAnywhere(t *testing.T) {
 		t.Errorf("%d of %d requests were not answered:\n%s", len(failures), asked, strings.Join(failures, "\n"))
 	}
 
-	wantMatch(t, "doctor", cloud.MustMinictl("doctor"), `(?s)far - home1 +ok: [^\n]*encrypted, via (cloud|public).*forwarded ports +ok\n\nNothing is wrong`)
+	wantMatch(t, "doctor", cloud.MustMinictl("doctor"), `(?s)far - home1 +ok: [^\n]*encrypted, via (cloud|public).*forwarded ports +ok\ncontainers +ok[^\n]*\n\nNothing is wrong`)
 	wantMatch(t, "doctor between containers", home1.MustMinictl("doctor", "on-home1", "on-far:80"), `\n\nNothing is wrong`)
 	wantMatch(t, "doctor on a service", cloud.MustMinictl("doctor", "web"), `\n\nNothing is wrong`)
 

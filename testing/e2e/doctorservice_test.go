@@ -77,7 +77,7 @@ func doctorWithWorker(t *testing.T, l *lab.Lab, manager, worker *lab.Host) {
 		{manager, "doctor web:8080", `(?s)to host4:8080 +ok.*Nothing is wrong`},
 		{manager, "cluster ps", `guest +host4`},
 
-		{worker, "doctor", `^(host\d - host4 +ok.*\n){3}other hosts +skipped: .*run minictl doctor on host1\n\nNo problem`},
+		{worker, "doctor", `^(host\d - host4 +ok.*\n){3}other hosts +skipped: .*run minictl doctor on host1\ncontainers +ok: started one on host4\n\nNo problem`},
 		{worker, "doctor guest client", `(?s)from host4 to host2 +ok.*from guest to client +ok.*Nothing is wrong`},
 		{worker, "doctor edge www:80", `(?s)from edge to web\.1\.\w+ +ok.*from edge to www:80 +ok.*Nothing is wrong`},
 		{worker, "doctor guest web:81", `(?s)refuses connections to port 81.*same command on host1`},

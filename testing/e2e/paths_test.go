@@ -36,7 +36,7 @@ func TestPathsAreVisible(t *testing.T) {
 
 	join := joinLine(t, public.MustMinictl("cluster", "init"))
 	cloud.MustMinictl(append(join, "--advertise-addr", cloud.PublicAddr().String())...)
-	says(cloud, "doctor", 0, `^cloud - public  ok: packets of 1500 bytes, not encrypted, direct, [\d.]+ ms, \d+% loss\n\n`+
+	says(cloud, "doctor", 0, `^cloud - public  ok: packets of 1500 bytes, not encrypted, direct, [\d.]+ ms, \d+% loss\ncontainers +ok: .*\n\n`+
 		`Nothing is wrong\.\n\nNote: .* not encrypted, and cloud and public have `)
 	says(cloud, "cluster status", 0, `not encrypted, and cloud and public have .*\n +minictl cluster update --encrypt\n`)
 
@@ -49,10 +49,10 @@ func TestPathsAreVisible(t *testing.T) {
 	cure := says(public, "doctor", 1, `\n\ncloud drops container traffic from home: UDP port 7947 is blocked by chain INPUT .* `+
 		`a detour through public\.\nType on cloud:\n\n +(.*)\n$`)
 	cloud.MustRun("sh", "-c", cure[1])
-	says(public, "doctor", 0, `^(.* ok: packets of 1500 bytes, encrypted, direct, .*\n){3}\nNothing is wrong`)
+	says(public, "doctor", 0, `^(.* ok: packets of 1500 bytes, encrypted, direct, .*\n){3}containers +ok: .*\n\nNothing is wrong`)
 
 	l.PathMTU(flat, 1400)
 	cure = says(home, "doctor", 2, `\n\nThe path between home, .* larger than about 13\d\d bytes.*\nType on \w+:\n\n +minictl (cluster update .*)\n$`)
 	public.MustMinictl(strings.Fields(cure[1])...)
-	says(cloud, "doctor", 0, `^(.* ok: packets of 13\d\d bytes, encrypted, direct, .*\n){3}\nNothing is wrong`)
+	says(cloud, "doctor", 0, `^(.* ok: packets of 13\d\d bytes, encrypted, direct, .*\n){3}containers +ok: .*\n\nNothing is wrong`)
 }

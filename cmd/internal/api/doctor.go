@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -90,4 +91,12 @@ func (f Finding) String() string {
 		return fmt.Sprintf("%s Type: %s", f.Cause, f.Cure)
 	}
 	return strings.TrimSpace(f.Cause + " " + f.Advice)
+}
+
+// StepTrial is the What of the DoctorStep that starts a container on each host.
+const StepTrial = "containers"
+
+// IsSingleHost reports whether a report has no checks between hosts.
+func (r DoctorReport) IsSingleHost() bool {
+	return !slices.ContainsFunc(r.Steps, func(s DoctorStep) bool { return s.What != StepTrial })
 }

@@ -44,6 +44,7 @@ Given a route's name or URL, it follows a visitor: DNS, ports 80 and 443, the
 certificate and the replicas. Whatever cluster status calls a problem counts
 too, even if doctor cannot find its cause.
 
+Without arguments, each host also starts and removes one trial container.
 Nothing is changed without --fix. The exit status is 0 if nothing is wrong,
 1 if there are warnings, and 2 if something is broken.`,
 		Example: `  minictl doctor
@@ -203,7 +204,7 @@ func allClear(report api.DoctorReport, req api.DoctorRequest) string {
 	case req.Host != "":
 		return fmt.Sprintf("Nothing blocks the path from here to %s. "+
 			"To check the other direction, run minictl doctor --host there with this host's address.", req.Host)
-	case req.To == "" && len(report.Steps) == 0:
+	case req.To == "" && report.IsSingleHost():
 		return "Nothing is wrong with this host. To check whether it could form a cluster with another, run minictl doctor --host ADDRESS."
 	}
 	return "Nothing is wrong."

@@ -163,6 +163,10 @@ func (a *addition) prepare(ctx context.Context) error {
 			return err
 		}
 	}
+
+	if err := a.checkContainersStart(ctx); err != nil {
+		return err
+	}
 	return a.admitUser(ctx)
 }
 

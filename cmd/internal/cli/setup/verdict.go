@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/doctor"
 	"github.com/minictl/minictl/cmd/internal/cli/setup/plan"
@@ -14,6 +16,26 @@ import (
 
 // settleLimit is how long a member that has just joined or started may take to get its vote, and to be reached by all.
 const settleLimit = 30 * time.Second
+
+// checkContainersStart keeps a host out of the cluster if doctor's trial container does not start there. As a member it would be
+// given replicas, and fail them all.
+func (a *addition) checkContainersStart(ctx context.Context) error {
+	if a.plan.Entry == plan.Stay || a.host.Witness {
+		return nil
+	}
+
+	report, err := a.host.cluster.Doctor(ctx, api.DoctorRequest{})
+	if err != nil {
+		return fmt.Errorf("start a trial container: %w", err)
+	}
+
+	i := slices.IndexFunc(report.Findings, problem.IsTrialFailure)
+	if i < 0 {
+		return nil
+	}
+	doctor.Write(a.c, api.DoctorReport{Findings: report.Findings[i : i+1]}, api.DoctorRequest{})
+	return errors.New("containers do not start there")
+}
 
 // judge ends node add with doctor's verdict and the cluster's layout. It fails if something on the new host does not work.
 func (a *addition) judge(ctx context.Context) error {
@@ -28,7 +50,7 @@ func (a *addition) judge(ctx context.Context) error {
 
 	fmt.Fprintln(a.c.Out)
 	report.Self = ""
-	if len(report.Steps)+len(report.Findings) == 0 { // doctor would advise on joining by hand
+	if report.IsSingleHost() && len(report.Findings) == 0 { // doctor would advise on joining by hand
 		say(a.c, "Nothing is wrong.")
 	} else { // without Self, no cure is to be typed "here"
 		doctor.Write(a.c, report, api.DoctorRequest{})

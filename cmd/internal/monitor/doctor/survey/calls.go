@@ -23,6 +23,7 @@ var (
 	callAttempt   = newCall[attemptRequest, doctor.Attempt]("attempt", rpc.Managers)       // probe from one to another
 	callConnect   = newCall[connectRequest, connection]("connect", rpc.Managers)           // connect to a published port
 	callPassed    = newCall[connection, bool]("passed", rpc.Managers)                      // whether that came through
+	callTrial     = newCall[struct{}, doctor.Trial]("trial", rpc.Managers)                 // start and remove a container
 	callProxy     = newCall[proxyRequest, doctor.Proxy]("proxy", rpc.Managers)             // describe ports 80 and 443
 )
 
@@ -37,7 +38,7 @@ func newCall[Req, Resp any](name string, callers rpc.Callers) rpc.Call[Req, Resp
 func (s *Survey) Handlers() rpc.Handlers {
 	return rpc.Handlers{
 		streamWatch.Handle(s.serveWatch), callSurvey.Handle(s.serveSurvey), callFound.Handle(s.serveFound), callProblems.Handle(s.serveProblems),
-		callContainer.Handle(s.serveContainer), callAttempt.Handle(s.serveAttempt),
+		callContainer.Handle(s.serveContainer), callAttempt.Handle(s.serveAttempt), callTrial.Handle(s.serveTrial),
 		callConnect.Handle(s.serveConnect), callPassed.Handle(s.servePassed), callProxy.Handle(s.serveProxy),
 	}
 }

@@ -59,6 +59,7 @@ type Survey struct {
 	services   Services
 	tunnels    Tunnels
 	edge       Edge                   // nil on a witness
+	trial      TrialFunc              // nil on a witness
 	status     atomic.Pointer[Status] // set after the members may have begun to call
 
 	port, tunnelPort probe.Port // in the host's namespace, and in the tunnel's

@@ -1,0 +1,33 @@
+package daemon
+
+import (
+	"context"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/sys/userns"
+
+	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
+	"github.com/minictl/minictl/cmd/internal/monitor/doctor/survey"
+	"github.com/minictl/minictl/runtime/ctrd"
+)
+
+// newTrial runs the engine's trial container for doctor, and collects what may explain a failure.
+func (d *daemon) newTrial(rt *ctrd.Runtime) survey.TrialFunc {
+	return func(ctx context.Context) (doctor.Trial, error) {
+		err := d.host.Engine.RunTrialContainer(ctx)
+		lacksInit := errdefs.IsNotImplemented(err) // a plain go build with cgo
+		if err == nil || lacksInit || ctx.Err() != nil {
+			return doctor.Trial{}, err
+		}
+
+		trial := doctor.Trial{Error: err.Error(), UserNamespace: userns.RunningInUserNS()}
+		switch runtime := d.host.Engine.DefaultRuntime(rt.OCIRuntimes(ctx)); {
+		case runtime.Name == "":
+			trial.NoRuntime = true
+			trial.Install = ctrd.InstallCommand("")
+		case runtime.Version == "":
+			trial.BrokenRuntime = runtime.Path
+		}
+		return trial, nil
+	}
+}
