@@ -189,15 +189,8 @@ func hostFaults(v View, h Host, add func(api.Finding)) {
 		}
 	}
 
-	if d := h.Report.Disk; d.Size > 0 && d.Free < littleDisk && d.Free < d.Size/littleShare {
-		f := api.Finding{
-			Hosts: on, On: h.Name,
-			Cause: fmt.Sprintf("The disk of %s is nearly full: %s of %s are free.", h.Name, bytes(d.Free), bytes(d.Size)),
-		}
-		if d.Free < noDisk {
-			f.Severity = api.SeverityError
-		}
-		add(problem.DiskFull.New(h.Name, f))
+	if isNearlyFull(h.Report.Disk) {
+		add(fullDisk(h))
 	}
 
 	if m := h.Report.Memory; m.Size > 0 && m.Free < m.Size/littleShare {

@@ -39,6 +39,8 @@ type Report struct {
 	Containers []Container `json:"containers,omitempty"`
 	Proxy      Proxy       `json:"proxy,omitzero"`
 
+	LargestLog api.LogUsage `json:"largestLog,omitzero"` // only while the disk is nearly full
+
 	Dropped []api.DroppedService `json:"dropped,omitempty"`
 
 	Paths map[string]api.Path `json:"paths,omitempty"` // to the other hosts, by node ID

@@ -43,7 +43,8 @@ type Reporter struct {
 	UnsafeRunc func(ctx context.Context) string // see Report; may be nil
 	Recheck    func(ctx context.Context)        // brings the Engine's Problems up to date; may be nil
 
-	Dropped func() []api.DroppedService // may be nil
+	Logs    func(ctx context.Context) []api.LogUsage // the largest first; may be nil
+	Dropped func() []api.DroppedService              // may be nil
 
 	mu     sync.Mutex // guards the cached report, which concurrent callers share
 	at     time.Time
@@ -109,6 +110,7 @@ func (t *Reporter) report(ctx context.Context) (Report, error) {
 	}
 
 	f := Report{Disk: disk(t.Root), Memory: memory(), CPU: t.cpu.read(), Warnings: warnings, Paths: t.Paths()}
+	f.LargestLog = t.largestLog(ctx, f.Disk)
 	if t.UnsafeRunc != nil {
 		f.UnsafeRunc = t.UnsafeRunc(ctx)
 	}

@@ -31,6 +31,8 @@ func (f Report) fromWorker(nodes []api.ClusterNodeStatus) Report {
 		}
 	}
 
+	out.LargestLog = f.LargestLog
+	out.LargestLog.Container = untrusted.Word(f.LargestLog.Container)
 	out.UnsafeRunc = releaseOf(f.UnsafeRunc)
 	for _, w := range untrusted.First(f.Warnings, maxWarnings) {
 		out.Warnings = append(out.Warnings, "the worker reports "+untrusted.Quote(strings.TrimPrefix(w, "WARNING: ")))
