@@ -1,0 +1,146 @@
+package channel
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"html"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+)
+
+// maxText is the length of a chat message in bytes. Discord has the lowest limit: 2,000 characters, including the markup.
+const maxText = 1900
+
+func (c Channel) sendHTTP(ctx context.Context, m api.AlertMessage) error {
+	req, err := c.newRequest(m)
+	if err != nil {
+		return errors.New("no request can be made from the URL")
+	}
+	req.Header.Set("User-Agent", "minictl")
+
+	client := http.Client{
+		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true},
+		// A redirect would turn the POST into a GET, perhaps of a login page, whose 200 would pass for a delivery.
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+	resp, err := client.Do(req.WithContext(ctx))
+	if err != nil {
+		return connectionError(err, "the server gave no valid HTTP answer")
+	}
+	defer resp.Body.Close()
+
+	if resp.StatusCode/100 != 2 {
+		return fmt.Errorf("the server answered %d %s%s", resp.StatusCode, http.StatusText(resp.StatusCode), c.statusHint(resp.StatusCode))
+	}
+	return nil
+}
+
+func (c Channel) statusHint(status int) string {
+	switch {
+	case status/100 == 3:
+		return "; use the URL that it redirects to"
+	case c.Type == api.AlertTelegram && (status == http.StatusBadRequest || status == http.StatusForbidden):
+		return "; check chat_id, and that the bot is in that chat"
+	}
+	return ""
+}
+
+func (c Channel) newRequest(m api.AlertMessage) (*http.Request, error) {
+	switch c.Type {
+	case api.AlertHeartbeat:
+		return http.NewRequest(http.MethodGet, c.url.String(), nil)
+	case api.AlertSlack:
+		return slackRequest(*c.url, m)
+	case api.AlertDiscord:
+		return discordRequest(*c.url, m)
+	case api.AlertNtfy:
+		return ntfyRequest(*c.url, m)
+	case api.AlertTelegram:
+		return telegramRequest(*c.url, m)
+	}
+	return postJSON(*c.url, m)
+}
+
+func slackRequest(u url.URL, m api.AlertMessage) (*http.Request, error) {
+	var body struct {
+		Text string `json:"text"`
+	}
+	// Slack reads <!channel> and links even in a code block. It decodes only these three entities.
+	body.Text = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace(codeBlock(m.Text))
+	return postJSON(u, body)
+}
+
+func discordRequest(u url.URL, m api.AlertMessage) (*http.Request, error) {
+	var body struct {
+		Content         string `json:"content"`
+		AllowedMentions struct {
+			Parse []string `json:"parse"`
+		} `json:"allowed_mentions"`
+	}
+	body.Content = codeBlock(m.Text)
+	body.AllowedMentions.Parse = []string{}
+
+	query := u.Query()
+	query.Set("wait", "true") // otherwise Discord reports success for a message that it then drops
+	u.RawQuery = query.Encode()
+	return postJSON(u, body)
+}
+
+func ntfyRequest(u url.URL, m api.AlertMessage) (*http.Request, error) {
+	query := u.Query()
+	query.Set("title", m.Title)
+	hasError := slices.ContainsFunc(m.Started, func(p api.ProblemRecord) bool { return p.Severity == api.SeverityError })
+	if hasError && !query.Has("priority") {
+		query.Set("priority", "high")
+	}
+	u.RawQuery = query.Encode()
+	return post(u, "text/plain; charset=utf-8", []byte(shorten(m.Text)))
+}
+
+func telegramRequest(u url.URL, m api.AlertMessage) (*http.Request, error) {
+	form := u.Query()
+	u.RawQuery = ""
+	// Outside <pre>, Telegram would turn @names into mentions and /paths into commands.
+	form.Set("text", "<pre>"+html.EscapeString(shorten(m.Text))+"</pre>")
+	form.Set("parse_mode", "HTML")
+	return post(u, "application/x-www-form-urlencoded", []byte(form.Encode()))
+}
+
+// codeBlock puts text into a Markdown code block that the text cannot close.
+func codeBlock(text string) string {
+	return "```\n" + strings.ReplaceAll(shorten(text), "``", "''") + "\n```"
+}
+
+// shorten cuts text to maxText. It keeps whole lines, because half of a command may do something else.
+func shorten(text string) string {
+	const rest = "For the rest:\n    minictl cluster status"
+	if len(text) <= maxText {
+		return text
+	}
+	lastNewline := strings.LastIndexByte(text[:maxText-len(rest)], '\n')
+	return text[:lastNewline+1] + rest
+}
+
+func postJSON[T any](u url.URL, value T) (*http.Request, error) {
+	body, err := json.Marshal(value)
+	if err != nil {
+		return nil, err
+	}
+	return post(u, "application/json", body)
+}
+
+func post(u url.URL, contentType string, body []byte) (*http.Request, error) {
+	req, err := http.NewRequest(http.MethodPost, u.String(), bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	req.Header.Set("Content-Type", contentType)
+	return req, nil
+}
