@@ -7,6 +7,7 @@
 # With the word test also clients and servers that nobody here wrote, which the tests drive:
 #   docker          the stock CLI, unpacked beside the build: no daemon is installed or started
 #   python3-docker  Docker's SDK for Python
+#   python3-aiosmtpd   a mail server that receives alerts
 #   sshd            OpenSSH's server, unpacked: a test starts it in a host of its own
 #   etcd, consul, zookeeper   the servers of external cluster stores, unpacked likewise: tests start and end them by themselves
 #   qemu, linux-image   an emulated machine on the kernel of Debian 11, which is unpacked likewise
@@ -40,6 +41,7 @@ need xz xz-utils
 [ -x /bin/busybox ] && file -L /bin/busybox 2>/dev/null | grep -q 'statically' || dpkg -s busybox-static >/dev/null 2>&1 || missing+=(busybox-static)
 if [ "${1:-}" = test ]; then
   /usr/bin/python3 -c 'import docker' 2>/dev/null || missing+=(python3-docker)
+  /usr/bin/python3 -c 'import aiosmtpd' 2>/dev/null || missing+=(python3-aiosmtpd)
   [ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || missing+=(debian-archive-keyring)
   need java default-jre-headless
   need ssh openssh-client

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/minictl/minictl/cmd/internal/cli/alert"
 	"github.com/minictl/minictl/cmd/internal/cli/cluster"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
@@ -90,7 +91,7 @@ func newRoot(c *console.Console, services func(*console.Console) []*cobra.Comman
 		&cobra.Group{ID: groupNouns, Title: "Management Commands:"},
 		&cobra.Group{ID: groupRest, Title: "Commands:"})
 
-	addGroup(root, groupNouns, cluster.NewCommand(c), node.NewCommand(c), network.NewCommand(c), route.NewCommand(c),
+	addGroup(root, groupNouns, cluster.NewCommand(c), node.NewCommand(c), network.NewCommand(c), route.NewCommand(c), alert.NewCommand(c),
 		volume.NewCommand(c), container.NewCommand(c), image.NewCommand(c), system.NewCommand(c), contexts.NewCommand(c))
 	addServices(root, setup.Commands(c))
 	_ = root.RegisterFlagCompletionFunc("context", contexts.Complete())

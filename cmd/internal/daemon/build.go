@@ -91,6 +91,7 @@ func (d *daemon) build(ctx context.Context) error {
 	d.survey.SetTrial(d.newTrial(rt))
 	d.survey.SetEdge(doctorEdge{d.edge, d.edgeStatus()})
 
+	d.alerts = d.newAlerts()
 	d.proxy = d.newProxy()
 	d.cluster.Start(d.handlers())
 	d.host.Names.Release()

@@ -47,6 +47,7 @@ func (d *daemon) handlers() cluster.Handlers {
 		rpc.Handlers{overview.Call.Handle(reporter.Serve), d.proxy.Handler(), d.imageGC.Handler()},
 		rpc.Handlers{logs.Serve(hostLogs{d.host.Engine, d.edge}), d.edge.Handler()},
 		d.oneOffs.host.Handlers(),
+		d.alertHandlers(),
 		rpc.Handlers{certs.Handler()},
 	)
 

@@ -19,7 +19,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/remote"
 	"github.com/minictl/minictl/cmd/internal/host/storage/images"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
+	"github.com/minictl/minictl/cmd/internal/monitor/alert"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor/survey"
+	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/imagegc"
 	"github.com/minictl/minictl/cmd/internal/services/inuse"
@@ -137,6 +139,8 @@ type daemon struct {
 	stopEdge            func() error
 	oneOffs             oneOffs
 	survey              *survey.Survey
+	alerts              *alert.Alerts
+	follower            overview.Follower
 	proxy               *remote.Proxy
 	firewall            *firewall.Firewall
 	resolver            *dnsd.Server

@@ -5,6 +5,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/kinds"
 	"github.com/minictl/minictl/cmd/internal/edge/certs"
+	"github.com/minictl/minictl/cmd/internal/monitor/alert"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/stack"
 	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
@@ -17,5 +18,6 @@ func storedKinds(services *control.Control, stacks *stack.Stacks) kinds.Table {
 		snapshot.Kinds(),
 		stack.Kinds(stacks),
 		certs.Kinds(),
+		alert.Kinds(),
 	)
 }

@@ -40,6 +40,7 @@ func (d *daemon) newOverview() *overview.Overview {
 			return ids
 		},
 		DaemonDown: daemonDown(d.cluster),
+		Alerts:     d.alerts.Findings,
 		Ask: func(ctx context.Context, id string, request overview.Request) (overview.Report, error) {
 			return overview.Call.Do(ctx, d.cluster.Peers, cluster.NodeID(id), request)
 		},

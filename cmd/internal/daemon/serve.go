@@ -74,6 +74,7 @@ func (d *daemon) serve(ctx context.Context) error {
 		o.Run(gctx)
 		return nil
 	})
+	d.runAlerts(gctx, g, o)
 
 	runner := newLeaderRunner(gctx, g, d.cluster, d.log)
 	if err := runLeaderLoops(gctx, g, runner, d.cluster, h, d.members); err != nil {
@@ -131,6 +132,7 @@ func (d *daemon) newAPI(o *overview.Overview, webPage http.Handler, partitionMer
 	backends.Transfer, backends.Copies, backends.Stacks, backends.Joins = transferAPI{d.volumes, d.mover}, d.snapshotCoordinator, d.stacks, d.images
 	backends.Service, backends.Secret, backends.Configs, backends.Logs = d.reporter(), d.services, d.services, taskLogs(d.cluster)
 	backends.Contents, backends.OneOff, backends.Edge = d.services, d.oneOffs.manager, d.edgeStatus()
+	backends.Alerts = d.alerts
 	return server.New(backends)
 }
 

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/server/alertrouter"
 	"github.com/minictl/minictl/cmd/internal/api/server/buildrouter"
 	"github.com/minictl/minictl/cmd/internal/api/server/clusterrouter"
 	"github.com/minictl/minictl/cmd/internal/api/server/containerrouter"
@@ -52,6 +53,8 @@ type Config struct {
 	Joins stackrouter.JoinBackend
 	// Edge reports on the HTTPS proxies, and keeps their settings. Optional.
 	Edge edgerouter.Backend
+	// Alerts keeps the alerts and the history of problems. Optional.
+	Alerts alertrouter.Backend
 	// OneOff serves compose run. A witness has none.
 	OneOff servicerouter.OneOffBackend
 	// Doctor diagnoses connectivity. Optional.
@@ -105,6 +108,7 @@ func (cfg Config) routes(membership router.Membership) []router.Route {
 		&secretrouter.Router{Secrets: cfg.Secret, Configs: cfg.Configs, Contents: cfg.Contents},
 		&stackrouter.Router{Backend: cfg.Stacks, Images: cfg.Joins},
 		&edgerouter.Router{Backend: cfg.Edge},
+		&alertrouter.Router{Backend: cfg.Alerts},
 	}
 
 	// The first match wins. The unsupported routes come first, because the routes of legacy links, such as

@@ -17,6 +17,7 @@
 //	secretrouter     secrets and configs
 //	stackrouter      applications and their releases
 //	edgerouter       the HTTPS proxies' routes and settings
+//	alertrouter      alerts and the history of problems
 //
 // Package router has what the handlers share. minictl's own routes are declared in api/endpoint, and the differences
 // between API versions are in api/compat. The tests here cover the routers too, through HTTP.

@@ -312,6 +312,7 @@ type statusClient interface {
 }
 
 func newStatusCommand(c *console.Console) *cobra.Command {
+	var history bool
 	var o console.ListOptions
 	cmd := &cobra.Command{
 		Use:                   "status [OPTIONS]",
@@ -321,10 +322,14 @@ func newStatusCommand(c *console.Console) *cobra.Command {
 		ValidArgsFunction:     complete.None,
 		DisableFlagsInUseLine: true,
 		RunE: withClient(c, func(ctx context.Context, cl *clusterapi.Client, _ []string) error {
+			if history {
+				return runHistory(ctx, cl, c, o)
+			}
 			return runStatus(ctx, cl, c, o)
 		}),
 	}
 	cmd.Flags().StringVarP(&o.Format, "format", "f", "", "Format output: 'json' or a Go template such as '{{.ClusterID}}'")
+	cmd.Flags().BoolVar(&history, "history", false, "List the last week's problems, with their start and end")
 	o.AddNoTrunc(cmd.Flags())
 	return cmd
 }

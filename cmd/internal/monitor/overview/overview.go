@@ -217,6 +217,8 @@ type Config struct {
 	Tail func(ctx context.Context, task string, n int) string
 	// Changed receives a value when a host joins, leaves or dies.
 	Changed <-chan struct{}
+	// Alerts returns the findings about alerts, and contacts nobody. It may be nil.
+	Alerts func(ctx context.Context) []api.Finding
 	// Found returns findings from other sources. It may be nil.
 	Found func(ctx context.Context) []api.Finding
 }
@@ -372,7 +374,12 @@ func (o *Overview) judge(ctx context.Context, r Request, found func(context.Cont
 	if found != nil {
 		problems = append(problems, found(ctx)...)
 	}
-	if status.Standing != "" { // a copy can read nothing, and each failure would say so again
+	return o.conclude(v, problems)
+}
+
+// conclude gives a view its findings and its verdict. problems are those that the view itself does not show. o.mu must be held.
+func (o *Overview) conclude(v View, problems []api.Finding) View {
+	if v.Status.Standing != "" { // a copy can read nothing, and each failure would say so again
 		problems = nil
 	}
 
@@ -404,6 +411,10 @@ func (o *Overview) gather(ctx context.Context, status api.ClusterStatus, r Reque
 		problems = append(problems, failure(err)...)
 		v.Releases, err = o.readReleases(ctx)
 		problems = append(problems, failure(err)...)
+	}
+
+	if o.cfg.Alerts != nil {
+		problems = append(problems, o.cfg.Alerts(ctx)...)
 	}
 
 	v.Networks, err = o.cfg.Cluster.NetworkList(ctx, nil)

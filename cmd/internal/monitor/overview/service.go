@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -37,6 +38,8 @@ type Service struct {
 	RolledBack      bool   // the last update was undone
 	Load            Load   // only in a View from Watch
 	servicestatus.Count
+
+	Updated time.Time // when a user last changed it
 }
 
 // Done reports whether all replicas have done their work.
@@ -189,6 +192,7 @@ func describeService(s servicestatus.Service) Service {
 	}
 
 	row.Stopped = s.Stopped()
+	row.Updated = s.Updated
 	row.RolledBack = s.Update != nil && s.Update.State == swarm.UpdateStateRollbackCompleted
 	if u := s.Update; u != nil && u.State != swarm.UpdateStateCompleted && u.State != swarm.UpdateStateRollbackCompleted {
 		row.Update, row.Paused = u.Message, u.State == swarm.UpdateStatePaused || u.State == swarm.UpdateStateRollbackPaused

@@ -1,0 +1,192 @@
+package alert
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
+	"github.com/minictl/minictl/cmd/internal/monitor/alert/channel"
+	"github.com/minictl/minictl/cmd/internal/monitor/alert/journal"
+	"github.com/minictl/minictl/cmd/internal/monitor/alert/plan"
+)
+
+// commandTimeout bounds a command's wait for the leader, together with its test message.
+const commandTimeout = 2 * channel.Timeout
+
+// AlertAdd stores an alert, once its URL has accepted a test message.
+func (a *Alerts) AlertAdd(ctx context.Context, spec api.AlertSpec) (api.Alert, error) {
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+
+	alert, err := a.prepare(ctx, spec)
+	if err != nil {
+		return api.Alert{}, err
+	}
+	if !spec.NoTest {
+		if err := a.deliver(ctx, alert, a.testMessage(alert)); err != nil {
+			return api.Alert{}, apierror.Unavailable("alert %s was not added, because its test from %s failed: %v (--no-test adds it anyway)",
+				alert.Name, a.cfg.Cluster.Self().Name, err)
+		}
+	}
+
+	key := keyPrefix + alert.Name
+	err = store.PutJSON(ctx, a.cfg.Store, []store.Cond{{Key: key}}, map[string]any{key: alert})
+	if errdefs.IsConflict(err) {
+		return api.Alert{}, nameTaken(alert.Name)
+	}
+	if err != nil {
+		return api.Alert{}, a.cfg.Explain("add alert "+alert.Name, err)
+	}
+
+	if !spec.NoTest {
+		a.recordTest(ctx, alert, nil)
+	}
+	return a.describe(alert), nil
+}
+
+// prepare checks the request for a new alert, and returns the record to store.
+func (a *Alerts) prepare(ctx context.Context, spec api.AlertSpec) (storedAlert, error) {
+	if err := api.CheckAlertName(spec.Name); err != nil {
+		return storedAlert{}, err
+	}
+	target, err := channel.Parse(spec.URL, spec.Type)
+	if err != nil {
+		return storedAlert{}, err
+	}
+	if err := a.cfg.Cluster.Require(node.FeatureAlerts, "an alert"); err != nil {
+		return storedAlert{}, err
+	}
+
+	existing, err := a.list(ctx, store.ReadFromLeader)
+	switch {
+	case err != nil:
+		return storedAlert{}, a.cfg.Explain("add alert "+spec.Name, err)
+	case slices.ContainsFunc(existing, func(other storedAlert) bool { return other.Name == spec.Name }):
+		return storedAlert{}, nameTaken(spec.Name)
+	case len(existing) >= api.MaxAlerts:
+		return storedAlert{}, apierror.Invalid("cannot add alert %s: a cluster has at most %d alerts", spec.Name, api.MaxAlerts)
+	}
+
+	sealed, err := a.cfg.Sealer.Seal([]byte(spec.URL))
+	if err != nil {
+		return storedAlert{}, a.cfg.Explain("add alert "+spec.Name, err)
+	}
+	alert := plan.Alert{ID: rand.Text()[:12], Name: spec.Name, Type: target.Type}
+	return storedAlert{Alert: alert, Created: time.Now().UTC(), SealedURL: sealed}, nil
+}
+
+func nameTaken(name string) error {
+	return apierror.Conflict("alert %s already exists. To replace it, first run:\n    minictl alert rm %[1]s", name)
+}
+
+// AlertRemove removes an alert.
+func (a *Alerts) AlertRemove(ctx context.Context, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+
+	if _, err := a.find(ctx, name); err != nil {
+		return err
+	}
+	if _, err := a.cfg.Store.Txn(ctx, store.Txn{Then: []store.Op{{Key: keyPrefix + name, Delete: true}}}); err != nil {
+		return a.cfg.Explain("remove alert "+name, err)
+	}
+	return nil
+}
+
+// AlertList lists the alerts.
+func (a *Alerts) AlertList(ctx context.Context) (list []api.Alert, err error) {
+	alerts, err := a.listLatest(ctx)
+	for _, alert := range alerts {
+		list = append(list, a.describe(alert))
+	}
+	return list, err
+}
+
+func (a *Alerts) describe(alert storedAlert) api.Alert {
+	j := a.journal.current()
+	delivery := j.Deliveries[alert.ID]
+	described := api.Alert{Name: alert.Name, Type: alert.Type, Created: alert.Created, LastSent: delivery.LastSent, Error: delivery.Error}
+	if j.IsSilenced(time.Now()) {
+		described.SilencedUntil = j.Silence.Until
+	}
+	return described
+}
+
+// AlertTest delivers a test message from this host, even during a silence.
+func (a *Alerts) AlertTest(ctx context.Context, name string) error {
+	alert, err := a.find(ctx, name)
+	if err != nil {
+		return err
+	}
+
+	err = a.deliver(ctx, alert, a.testMessage(alert))
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	a.recordTest(ctx, alert, err)
+	if err != nil {
+		return apierror.Unavailable("the test of alert %s from %s failed: %v", name, a.cfg.Cluster.Self().Name, err)
+	}
+	return nil
+}
+
+func (a *Alerts) testMessage(alert storedAlert) api.AlertMessage {
+	return plan.TestMessage(time.Now(), a.cfg.Cluster.Self().Name, alert.Alert)
+}
+
+func (a *Alerts) recordTest(ctx context.Context, alert storedAlert, outcome error) {
+	a.journal.merge(plan.RecordDelivery(time.Now(), a.journal.current(), alert.Alert, outcome))
+	a.journal.sync(ctx, a.managers())
+}
+
+// AlertSilence holds back all messages for d from now. It needs no leader.
+func (a *Alerts) AlertSilence(ctx context.Context, d time.Duration) error {
+	if d < 0 || d > api.MaxAlertSilence {
+		return apierror.Invalid("invalid silence of %s: use up to 7 days, or 0 to end a silence", d)
+	}
+
+	a.journal.sync(ctx, a.managers()) // the new version must be above theirs
+	silence := journal.Silence{Version: a.journal.current().Silence.Version + 1}
+	if d > 0 {
+		silence.Until = time.Now().Add(d).UTC()
+	}
+	a.journal.merge(journal.Journal{Silence: silence})
+
+	if failed := a.journal.sync(ctx, a.managers()); slices.Contains(failed, a.Sender()) {
+		return apierror.Unavailable("the manager that sends the alerts has not confirmed the change yet: repeat this command")
+	}
+	return nil
+}
+
+// ProblemHistory lists the last week's problems.
+func (a *Alerts) ProblemHistory(ctx context.Context) []api.ProblemRecord {
+	a.journal.sync(ctx, a.syncPartners()) // this host may have just come back
+	return a.journal.current().History(time.Now())
+}
+
+// Findings returns the alerts that cannot be delivered, and a note during a silence. It asks no other host.
+func (a *Alerts) Findings(ctx context.Context) (findings []api.Finding) {
+	alerts, _ := a.list(ctx, store.ReadLocal) // the status reports an unreadable store by itself
+	j := a.journal.current()
+	for _, alert := range alerts {
+		if why := j.Deliveries[alert.ID].Error; why != "" {
+			cause := fmt.Sprintf("Alert %s cannot be delivered: %s.", alert.Name, why)
+			findings = append(findings, problem.AlertFailing.New(alert.Name, api.Finding{Cause: cause}))
+		}
+	}
+
+	if len(alerts) > 0 && j.IsSilenced(time.Now()) {
+		cause := "Alerts are silenced until " + j.Silence.Until.Format("2006-01-02 15:04 MST") + "."
+		findings = append(findings, problem.AlertsSilenced.New("", api.Finding{Cause: cause}))
+	}
+	return findings
+}

@@ -1,0 +1,104 @@
+package alert
+
+import (
+	"slices"
+	"time"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
+	"github.com/minictl/minictl/cmd/internal/monitor/alert/plan"
+	"github.com/minictl/minictl/cmd/internal/monitor/overview"
+	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
+)
+
+// The graces of the problems that a good upgrade or deploy brings with it.
+const (
+	restartGrace = 40 * time.Second // a daemon restarts, or a replica waits for its restarted database
+	startGrace   = 10 * time.Minute // an image is pulled, a program starts, a first certificate is ordered
+)
+
+// Observe reduces a view to what the planner needs. onlyProbed is the second result of overview.Follower.Look.
+func Observe(v overview.View, onlyProbed map[string]bool) plan.Observation {
+	o := plan.Observation{
+		Observer:   v.Self(),
+		Leaderless: slices.ContainsFunc(v.Findings, problem.NoLeader.Is),
+		Partial:    slices.ContainsFunc(v.Findings, problem.StatusIncomplete.Is),
+	}
+	for _, h := range v.Hosts {
+		if !h.IsHeard() {
+			o.Unheard = append(o.Unheard, h.Name)
+		}
+	}
+
+	identities := map[string]string{}
+	for _, f := range v.Findings {
+		identities[f.Key()] = identity(f)
+	}
+	for _, f := range v.Findings {
+		if !f.IsProblem() {
+			continue
+		}
+
+		p := plan.Problem{Finding: f, Identity: identity(f), Grace: grace(v, f), Probed: onlyProbed[f.Key()]}
+		p.ExplainedBy = identities[f.ExplainedBy]
+		if p.ExplainedBy == p.Identity {
+			continue
+		}
+		if p.Probed {
+			p.Grace = restartGrace // a probe's finding outlives its cause until the next survey
+		}
+		o.Problems = append(o.Problems, p)
+	}
+	return o
+}
+
+// identity is the finding's key, except that all troubles of one service's replicas are one problem. A replica that keeps crashing
+// would otherwise be reported as missing and as failing, by turns.
+func identity(f api.Finding) string {
+	if isOfReplicas(f) {
+		return "replicas/" + f.Service
+	}
+	return f.Key()
+}
+
+func isOfReplicas(f api.Finding) bool {
+	return f.Service != "" && f.Kind == problem.ReplicaMissing.Code
+}
+
+// grace returns how long a problem may last, if ordinary work can account for it. Otherwise it returns 0.
+func grace(v overview.View, f api.Finding) time.Duration {
+	isDaemonOnly := func(h overview.Host) bool { return h.OnlyDaemon && h.Name == f.Subject }
+	service := slices.IndexFunc(v.Services, func(s overview.Service) bool { return s.Name == f.Service })
+
+	switch {
+	case problem.IsAny(f, problem.HostDown, problem.WitnessDown) && slices.ContainsFunc(v.Hosts, isDaemonOnly):
+		return restartGrace
+	case problem.NoCertificate.Is(f) && f.Severity == api.SeverityWarning: // the first order has not failed
+		return startGrace
+	case service >= 0 && len(f.DownHosts) == 0:
+		return serviceGrace(v, v.Services[service], f)
+	}
+	return 0
+}
+
+func serviceGrace(v overview.View, s overview.Service, f api.Finding) time.Duration {
+	release := v.Releases[s.Stack]
+	isDeploying := release.State == api.ReleaseDeploying
+	isChanging := isDeploying || s.Update != "" || v.At.Sub(s.Updated).Abs() < startGrace
+	hasFailed := s.Paused || release.State == api.ReleaseRollingBack
+	hasSetback := slices.ContainsFunc(s.Replicas, func(r servicestatus.Replica) bool { return r.Missing() && !r.OnItsWay() })
+
+	switch {
+	case !isChanging || hasFailed:
+		return 0
+	case isDeploying && release.Number == 1: // nothing has served yet
+		return startGrace
+	case problem.ReplicaMissing.Is(f) && !s.HasAllReplicas() && !hasSetback:
+		return startGrace
+	case problem.CrashLoop.Is(f) && s.HasAllReplicas(): // it has crashed until its database was up, and serves now
+		return startGrace
+	case isDeploying:
+		return restartGrace
+	}
+	return 0
+}

@@ -1,0 +1,57 @@
+package alert
+
+import (
+	"testing"
+	"time"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
+	"github.com/minictl/minictl/cmd/internal/monitor/overview"
+	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
+)
+
+func TestGraceOfAService(t *testing.T) {
+	now := time.Now()
+	for name, tt := range map[string]struct {
+		release api.Release
+		updated time.Time
+		replica servicestatus.State
+		want    time.Duration
+	}{
+		"starts in a deploy":        {api.Release{Number: 2, State: api.ReleaseDeploying}, time.Time{}, servicestatus.Starting, startGrace},
+		"crashes in a deploy":       {api.Release{Number: 2, State: api.ReleaseDeploying}, now, servicestatus.Failing, restartGrace},
+		"crashes in a first deploy": {api.Release{Number: 1, State: api.ReleaseDeploying}, now, servicestatus.Failing, startGrace},
+		"crashes after a deploy":    {api.Release{Number: 1, State: api.ReleaseDeployed}, now, servicestatus.Failing, 0},
+		"starts in a rollback":      {api.Release{Number: 2, State: api.ReleaseRollingBack}, now, servicestatus.Starting, 0},
+		"was just scaled":           {api.Release{}, now, servicestatus.Starting, startGrace},
+		"finds no host":             {api.Release{}, now, servicestatus.Waiting, 0},
+		"starts unasked":            {api.Release{}, now.Add(-time.Hour), servicestatus.Starting, 0},
+	} {
+		count := servicestatus.Count{Wanted: 1, Replicas: []servicestatus.Replica{{State: tt.replica}}}
+		o := Observe(overview.View{
+			At:       now,
+			Services: []overview.Service{{Name: "web", Stack: "shop", Updated: tt.updated, Count: count}},
+			Releases: map[string]api.Release{"shop": tt.release},
+			Findings: []api.Finding{problem.ReplicaMissing.New("web", api.Finding{Service: "web"}), problem.MixedVersions.New("", api.Finding{})},
+		}, nil)
+		if len(o.Problems) != 1 || o.Problems[0].Grace != tt.want {
+			t.Errorf("%s: %+v, want a grace of %s", name, o.Problems, tt.want)
+		}
+	}
+}
+
+func TestRestartingDaemonHasMoreGraceThanADeadHost(t *testing.T) {
+	for onlyDaemon, want := range map[bool]time.Duration{true: restartGrace, false: 0} {
+		v := overview.View{Hosts: []overview.Host{{ClusterNodeStatus: api.ClusterNodeStatus{Name: "h2"}, OnlyDaemon: onlyDaemon}}}
+		if got := grace(v, problem.HostDown.New("h2", api.Finding{})); got != want {
+			t.Errorf("only the daemon is down: %t; grace %s, want %s", onlyDaemon, got, want)
+		}
+	}
+}
+
+func TestCrashLoopAndMissingReplicaAreOneProblem(t *testing.T) {
+	web := api.Finding{Service: "web"}
+	if a, b := identity(problem.CrashLoop.New("web", web)), identity(problem.ReplicaMissing.New("web", web)); a != b {
+		t.Errorf("%s and %s", a, b)
+	}
+}

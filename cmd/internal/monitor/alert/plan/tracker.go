@@ -1,0 +1,283 @@
+// Package plan decides when a problem has begun and ended, and which message is due. It reads no clock and does no I/O.
+//
+// A Tracker turns observations of the cluster into incidents in the journal. An Outbox turns the journal into one alert's
+// messages. Both hold only timers, so another manager can go on from the journal alone.
+package plan
+
+import (
+	"slices"
+	"time"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
+	"github.com/minictl/minictl/cmd/internal/monitor/alert/journal"
+)
+
+// Interval is the time between two observations.
+const Interval = 5 * time.Second
+
+// DefaultGrace is how long a problem must last to become an incident. An election or a replica's restart takes less.
+const DefaultGrace = 20 * time.Second
+
+// maxPause is how long the timers are kept without an observation. A daemon that keeps crashing takes the sender's role again and
+// again, and the manager that stands in must still get to report that.
+const maxPause = time.Minute
+
+// outlastGraces is how many graces a consequence may go on without its cause, as a database does while it starts after a reboot.
+const outlastGraces = 2
+
+// How long a problem must be gone for its incident to end.
+const (
+	clearTime = 30 * time.Second
+	// A restarted daemon has forgotten what its probes had found, and needs two surveys to find it again.
+	probedClearTime   = 90 * time.Second
+	flappingClearTime = 15 * time.Minute
+)
+
+// A problem is flapping if it had already ended flapCount times in the flapWindow before its start.
+const (
+	flapCount  = 2
+	flapWindow = time.Hour
+)
+
+// Observation is what one manager knows of the cluster's problems at one moment.
+type Observation struct {
+	Observer   string // the manager's name
+	Problems   []Problem
+	Unheard    []string // the hosts that are down, or whose report is missing
+	Leaderless bool
+	// Partial is set if the services, routes or volumes could not be read.
+	Partial bool
+}
+
+// Problem is a finding that is more than a note.
+type Problem struct {
+	api.Finding
+	Identity string        // the key of its incident; ExplainedBy is such a key too
+	Grace    time.Duration // replaces DefaultGrace, if it is longer
+	Probed   bool          // see journal.Incident
+}
+
+// covers reports whether the observation would show an incident's problem, if that problem went on.
+func (o Observation) covers(incident journal.Incident) bool {
+	if len(incident.Hosts) == 0 {
+		return !o.Leaderless && !o.Partial // without a leader, the observer's copy of the store may be old
+	}
+	return !slices.ContainsFunc(incident.Hosts, func(host string) bool { return slices.Contains(o.Unheard, host) })
+}
+
+// Tracker times the problems. The zero value is ready for use.
+type Tracker struct {
+	lastObserved time.Time
+	timers       map[string]*timer // by the problem's key
+	goneSince    map[journal.ID]time.Time
+}
+
+// timer measures which share of its grace a problem has used up, from 0 to 1.
+type timer struct {
+	firstSeen       time.Time
+	used            float64
+	usedUnexplained float64 // counts only while no other problem explains this one
+	wasExplained    bool
+}
+
+// Observe returns the changes that an observation makes to the journal.
+func (t *Tracker) Observe(now time.Time, j journal.Journal, o Observation) journal.Journal {
+	if now.Sub(t.lastObserved) > maxPause {
+		*t = Tracker{}
+	}
+
+	present := map[string]Problem{}
+	for _, p := range slices.Backward(o.Problems) { // of two with the same key, the first is the worse
+		present[p.Identity] = p
+	}
+	t.advanceTimers(now, j, present)
+
+	changes := slices.Concat(t.begun(j, o, present), t.worsened(j, present), t.ended(now, j, o, present))
+	version := j.NextVersion()
+	for i := range changes {
+		changes[i].Version = version
+	}
+	return journal.Journal{Incidents: changes}
+}
+
+func (t *Tracker) advanceTimers(now time.Time, j journal.Journal, present map[string]Problem) {
+	// If this daemon has stood still, it knows nothing of the time between.
+	elapsed := min(now.Sub(t.lastObserved), 2*Interval).Round(time.Second).Seconds()
+	t.lastObserved = now
+
+	// A timer runs backwards at half its speed, so that a problem which comes and goes adds up.
+	recovery := elapsed / DefaultGrace.Seconds() / 2
+	timers := map[string]*timer{}
+	for key, tm := range t.timers {
+		if _, isPresent := present[key]; !isPresent && tm.used >= 0 {
+			tm.used -= recovery
+			tm.usedUnexplained = max(tm.usedUnexplained-recovery, 0)
+			timers[key] = tm
+		}
+	}
+
+	for key, p := range present {
+		tm := t.timers[key]
+		if tm == nil {
+			timers[key] = &timer{firstSeen: now, wasExplained: wasConsequence(j, key)}
+			continue
+		}
+
+		share := elapsed / max(DefaultGrace, p.Grace, present[p.ExplainedBy].Grace).Seconds()
+		tm.used = min(tm.used+share, 1)
+		switch {
+		case p.ExplainedBy != "":
+			tm.wasExplained = true
+			tm.usedUnexplained = max(tm.usedUnexplained-recovery, 0)
+		case tm.wasExplained:
+			tm.usedUnexplained = min(tm.usedUnexplained+share/outlastGraces, 1)
+		default:
+			tm.usedUnexplained = min(tm.usedUnexplained+share, 1)
+		}
+		timers[key] = tm
+	}
+	t.timers = timers
+}
+
+// wasConsequence reports whether an earlier sender has recorded a problem as another's consequence.
+func wasConsequence(j journal.Journal, key string) bool {
+	return slices.ContainsFunc(j.Open(), func(incident journal.Incident) bool { return incident.Key == key && incident.ExplainedBy != "" })
+}
+
+// begun returns the new incidents. A consequence becomes an incident only together with its cause, or after it.
+func (t *Tracker) begun(j journal.Journal, o Observation, present map[string]Problem) (incidents []journal.Incident) {
+	isOpen := openKeys(j)
+
+	// When one problem is due, those that are half due go into the same message.
+	threshold := 1.0
+	for key, p := range present {
+		if !isOpen[key] && p.ExplainedBy == "" && t.timers[key].usedUnexplained >= 1 {
+			threshold = 0.5
+		}
+	}
+
+	begin := func(p Problem) {
+		isOpen[p.Identity] = true
+		incidents = append(incidents, newIncident(j.NextVersion(), p, t.timers[p.Identity].firstSeen, o))
+	}
+	for key, p := range present {
+		if !isOpen[key] && p.ExplainedBy == "" && t.timers[key].usedUnexplained >= threshold {
+			begin(p)
+		}
+	}
+	for key, p := range present {
+		if !isOpen[key] && isOpen[p.ExplainedBy] && t.timers[key].used >= threshold {
+			begin(p)
+		}
+	}
+	return incidents
+}
+
+func newIncident(number uint64, p Problem, start time.Time, o Observation) journal.Incident {
+	seenFrom := ""
+	if o.Leaderless {
+		seenFrom = o.Observer
+	}
+	return journal.Incident{
+		ID:            journal.ID{Number: number, Key: p.Identity},
+		ProblemRecord: newRecord(p, start, seenFrom),
+		ExplainedBy:   p.ExplainedBy,
+		Hosts:         p.Hosts,
+		Probed:        p.Probed,
+	}
+}
+
+// newRecord is the only way from a finding into a message. It leaves out Cause and Log, which may quote a container.
+func newRecord(p Problem, start time.Time, seenFrom string) api.ProblemRecord {
+	return api.ProblemRecord{
+		Code:     p.Code,
+		Subject:  untrusted.Line(p.Subject),
+		Severity: p.Severity,
+		Headline: untrusted.Line(p.Headline),
+		Cure:     p.Cure,
+		On:       p.On,
+		Start:    timestamp(start),
+		SeenFrom: seenFrom,
+	}
+}
+
+// worsened returns the open incidents that have turned from a warning into an error, or have outlasted their cause.
+func (t *Tracker) worsened(j journal.Journal, present map[string]Problem) (incidents []journal.Incident) {
+	for _, incident := range j.Open() {
+		p, isPresent := present[incident.Key]
+		if !isPresent {
+			continue
+		}
+
+		becameError := p.Severity == api.SeverityError && incident.Severity != api.SeverityError
+		outlastedCause := incident.ExplainedBy != "" && t.timers[incident.Key].usedUnexplained >= 1
+		if outlastedCause {
+			incident.ExplainedBy = ""
+		}
+		if becameError || outlastedCause {
+			incident.ProblemRecord = newRecord(p, incident.Start, incident.SeenFrom)
+			incidents = append(incidents, incident)
+		}
+	}
+	return incidents
+}
+
+// ended returns the incidents that end now. When one is due to end, those that are almost due go into the same message.
+func (t *Tracker) ended(now time.Time, j journal.Journal, o Observation, present map[string]Problem) (incidents []journal.Incident) {
+	const almost = clearTime - 2*Interval
+
+	goneSince := map[journal.ID]time.Time{}
+	isAnyDue := false
+	for _, incident := range j.Open() {
+		if _, isPresent := present[incident.Key]; isPresent || !o.covers(incident) {
+			continue
+		}
+
+		since, wasGone := t.goneSince[incident.ID]
+		if !wasGone {
+			since = now
+		}
+		goneSince[incident.ID] = since
+
+		remaining := timeToClear(j, incident) - now.Sub(since).Round(time.Second)
+		isAnyDue = isAnyDue || remaining <= 0
+		if remaining <= almost {
+			incident.End = timestamp(since)
+			incidents = append(incidents, incident)
+		}
+	}
+	t.goneSince = goneSince
+
+	if !isAnyDue {
+		return nil
+	}
+	return incidents
+}
+
+func timeToClear(j journal.Journal, incident journal.Incident) time.Duration {
+	recentEnds := 0
+	for _, earlier := range j.Incidents {
+		if earlier.Key == incident.Key && !earlier.IsOpen() && incident.Start.Sub(earlier.End).Abs() < flapWindow {
+			recentEnds++
+		}
+	}
+
+	switch {
+	case recentEnds >= flapCount:
+		return flappingClearTime
+	case incident.Probed:
+		return probedClearTime
+	}
+	return clearTime
+}
+
+func openKeys(j journal.Journal) map[string]bool {
+	keys := map[string]bool{}
+	for _, incident := range j.Open() {
+		keys[incident.Key] = true
+	}
+	return keys
+}
+
+func timestamp(t time.Time) time.Time { return t.UTC().Truncate(time.Second) }

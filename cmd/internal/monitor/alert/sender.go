@@ -1,0 +1,166 @@
+package alert
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/network/rpc"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/monitor/alert/channel"
+	"github.com/minictl/minictl/cmd/internal/monitor/alert/plan"
+)
+
+// callDeliver has another manager make an attempt, because the sender may be the one host that cannot reach the URL.
+var callDeliver = rpc.Call[deliverRequest, struct{}]{Name: "alert/deliver", Callers: rpc.Managers}
+
+type deliverRequest struct {
+	Alert   string           `json:"alert"` // name
+	Message api.AlertMessage `json:"message"`
+}
+
+// Run keeps this host's journal in step with the other managers' until ctx ends. While this host is the sender, Run also calls
+// observe every plan.Interval, and sends the messages.
+func (a *Alerts) Run(ctx context.Context, observe func(context.Context) plan.Observation) {
+	s := &sender{Alerts: a, observe: observe, outcomes: make(chan outcome)}
+	defer s.attempts.Wait()
+
+	tick := time.NewTicker(plan.Interval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+			a.journal.sync(ctx, a.syncPartners()) // first, so that a new sender knows what has been sent
+			s.round(ctx)
+		case o := <-s.outcomes:
+			s.finish(o)
+			a.journal.sync(ctx, a.syncPartners())
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// syncPartners returns all managers on the sender, and the sender on the other managers.
+func (a *Alerts) syncPartners() []node.Member {
+	self := a.cfg.Cluster.Self()
+	managers := a.managers()
+	switch {
+	case self.IsWorker() || len(managers) == 0:
+		return nil
+	case managers[0].ID == self.ID:
+		return managers
+	}
+	return managers[:1]
+}
+
+// sender is the state of Run. Each attempt has its own goroutine, so that a slow receiver delays no other alert.
+type sender struct {
+	*Alerts
+	observe  func(context.Context) plan.Observation
+	tracker  plan.Tracker
+	outboxes map[string]*plan.Outbox // by alert ID
+	attempts sync.WaitGroup
+	outcomes chan outcome
+}
+
+type outcome struct {
+	outbox  *plan.Outbox
+	attempt plan.Attempt
+	err     error
+}
+
+func (s *sender) round(ctx context.Context) {
+	j := s.journal.current() // on a demoted host, this erases the journal
+	if s.Sender() != s.cfg.Cluster.Self().ID {
+		return
+	}
+
+	now := time.Now()
+	observation := s.observe(ctx)
+	if ctx.Err() != nil {
+		return
+	}
+	s.journal.merge(s.tracker.Observe(now, j, observation))
+
+	alerts, err := s.list(ctx, store.ReadLocal)
+	if err != nil {
+		s.cfg.Log.Debug("read the alerts", "err", err)
+		return
+	}
+	s.startAttempts(ctx, plan.Round{Now: now, Observation: observation}, alerts)
+}
+
+func (s *sender) startAttempts(ctx context.Context, round plan.Round, alerts []storedAlert) {
+	outboxes := map[string]*plan.Outbox{}
+	for _, alert := range alerts {
+		round.Alerts = append(round.Alerts, alert.Alert)
+		outboxes[alert.ID] = s.outboxes[alert.ID]
+		if outboxes[alert.ID] == nil {
+			outboxes[alert.ID] = &plan.Outbox{Alert: alert.Alert}
+		}
+	}
+	s.outboxes = outboxes
+
+	for _, alert := range alerts {
+		outbox := outboxes[alert.ID]
+		round.Journal = s.journal.merge(outbox.MarkDue(round.Now, s.journal.current())).Journal
+		attempt, ok := outbox.Next(round)
+		if !ok {
+			continue
+		}
+
+		s.attempts.Go(func() {
+			err := s.makeAttempt(ctx, alert, attempt)
+			select {
+			case s.outcomes <- outcome{outbox, attempt, err}:
+			case <-ctx.Done():
+			}
+		})
+	}
+}
+
+func (s *sender) finish(o outcome) {
+	if o.err != nil && o.attempt.Retries == 0 {
+		s.cfg.Log.Warn("an alert was not delivered, and is tried again", "alert", o.outbox.Alert.Name, "err", o.err)
+	}
+	s.journal.merge(o.outbox.Finish(time.Now(), s.journal.current(), o.attempt, o.err))
+}
+
+// makeAttempt delivers a message from this host. Retries go through the live managers in turn.
+func (a *Alerts) makeAttempt(ctx context.Context, alert storedAlert, attempt plan.Attempt) error {
+	ctx, cancel := context.WithTimeout(ctx, channel.Timeout+syncTimeout)
+	defer cancel()
+
+	managers := a.managers()
+	turn := attempt.Retries % max(len(managers), 1)
+	if turn == 0 {
+		return a.deliver(ctx, alert, attempt.Message)
+	}
+	_, err := callDeliver.Do(ctx, a.cfg.Peers, managers[turn].ID, deliverRequest{Alert: alert.Name, Message: attempt.Message})
+	return err
+}
+
+func (a *Alerts) serveDeliver(ctx context.Context, request deliverRequest) (struct{}, error) {
+	alert, err := a.find(ctx, request.Alert)
+	if err != nil {
+		return struct{}{}, err
+	}
+	return struct{}{}, a.deliver(ctx, alert, request.Message)
+}
+
+// deliver is the only place where a URL is unsealed.
+func (a *Alerts) deliver(ctx context.Context, alert storedAlert, m api.AlertMessage) error {
+	rawURL, err := a.cfg.Sealer.OpenWithin(ctx, alert.SealedURL)
+	if err != nil {
+		return errors.New("no manager that is up can decrypt its URL; start the others, or add the alert anew")
+	}
+	target, err := channel.Parse(string(rawURL), alert.Type)
+	if err != nil {
+		return err
+	}
+	return a.send(target, ctx, m)
+}
