@@ -133,7 +133,18 @@ func TestAlerts(t *testing.T) {
 	}
 }
 
-// TestAlertsWithoutQuorum loses the leader, then the quorum, and restarts the last daemon. Each event is exactly one message.
+const slowStarter = `name: shop
+services:
+  web:
+    image: busybox
+    init: true
+    command: sh -c 'sleep SECONDS; touch /ready; sleep 1d'
+    healthcheck: {test: test -e /ready, interval: 2s, retries: 100}
+    deploy: {update_config: {order: stop-first}}
+`
+
+// TestAlertsWithoutQuorum deploys and restarts all daemons, for which no message comes. Then it loses the leader, and the quorum with
+// a restart of the last daemon. Each loss is one message.
 func TestAlertsWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -141,8 +152,15 @@ func TestAlertsWithoutQuorum(t *testing.T) {
 	r := newAlertReceivers(t, l)
 	hosts := three(t, l)
 	r.subscribe(hosts[0])
-	hosts[0].MustMinictl("service", "create", "--quiet", "--name", "web", "--replicas", "3", "--init", "busybox", "sleep", "1d")
-	hosts[0].MustMinictl("service", "update", "--quiet", "--force", "web")
+
+	// Each deploy lacks the replica for longer than any other problem may last.
+	file := filepath.Join(hosts[0].Dir(), "compose.yml")
+	for _, seconds := range []string{"30", "50"} {
+		if err := os.WriteFile(file, []byte(strings.ReplaceAll(slowStarter, "SECONDS", seconds)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		hosts[0].MustMinictl("deploy", "-f", file)
+	}
 
 	awaitLeader := func() (index int) {
 		l.Eventually(patient, func() error {

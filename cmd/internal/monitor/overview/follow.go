@@ -85,7 +85,7 @@ type Follower struct {
 	troubledAt time.Time // when those were last asked
 	probed     []api.Finding
 	probedAt   time.Time
-	probeAgain bool
+	probesDue  int // how often Config.Found is still to be called for the last change
 }
 
 // Note records a Notice from a host.
@@ -154,12 +154,16 @@ func (f *Follower) Look(ctx context.Context, o *Overview) (v View, onlyProbed ma
 
 // refreshProbed calls found, which asks every host, only after a change or while it has problems to report.
 func (f *Follower) refreshProbed(ctx context.Context, found func(context.Context) []api.Finding, hosts int, hasChanged bool) {
-	isUnsettled := f.probeAgain || slices.ContainsFunc(f.probed, api.Finding.IsProblem)
-	isOld := time.Since(f.probedAt) >= wait.Stretch(2*checkInterval, hosts)
-	if found != nil && (hasChanged || isUnsettled && isOld) {
+	if hasChanged {
+		f.probesDue = 2 // found leaves out a host that answers late
+	}
+
+	isUnsettled := f.probesDue > 0 || slices.ContainsFunc(f.probed, api.Finding.IsProblem)
+	isOld := time.Since(f.probedAt) >= wait.Stretch(checkInterval, hosts)
+	if found != nil && isUnsettled && isOld {
 		f.probed = found(ctx)
 		f.probedAt = time.Now()
-		f.probeAgain = hasChanged // found leaves out a host that answers late
+		f.probesDue = max(f.probesDue-1, 0)
 	}
 }
 
