@@ -6,6 +6,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cmd/internal/host"
+	"github.com/minictl/minictl/cmd/internal/monitor/alert"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor/survey"
 	"github.com/minictl/minictl/cmd/internal/transfer/move"
 )
@@ -18,9 +19,10 @@ func TestWhatWorkersMayCall(t *testing.T) {
 		"volume-copy/capture", "volume-copy/fetch", "volume-copy/index", "volume-copy/pass",
 		"needs",                       // answers only about the one volume or image that the caller names
 		"needs/names", "needs/origin", // likewise, of images and tags
+		"overview/notice", // only makes a manager ask sooner, at a pace that the manager sets
 	}
 
-	calls := (&daemon{host: &host.Host{}, survey: &survey.Survey{}, mover: &move.Mover{}}).handlers().Calls
+	calls := (&daemon{host: &host.Host{}, survey: &survey.Survey{}, mover: &move.Mover{}, alerts: &alert.Alerts{}}).handlers().Calls
 	for i, h := range calls {
 		want := rpc.Managers
 		if slices.Contains(open, h.Name) {
