@@ -315,6 +315,11 @@ proof: deps build server-images ## a database under random operations and faults
 	$(GO) build -tags $(TAGS) -o bin/proof ./testing/proof
 	bin/proof $(if $(SEED),-seeds $(SEED)) $(if $(FOR),-for $(FOR)) -keep bin/proof-logs
 
+.PHONY: test-quiet
+test-quiet: deps build server-images ## visitors and 20 good deploys without a fault, which must send no notification: make test-quiet FOR=1h
+	$(GO) build -tags $(TAGS) -o bin/proof ./testing/proof
+	bin/proof -quiet -for $(or $(FOR),1h) -keep bin/proof-logs
+
 chaos: deps build images bin/minictl-failpoint proof ## the proof, then random operations and faults on networks and hosts: make chaos FOR=1h SEED=7
 	$(GO) build -tags $(TAGS) -o bin/chaos ./testing/chaos
 	GOGC=400 MINICTL_SIM_SEED=$(or $(SEED),$$RANDOM) MINICTL_SIM_HOSTS=50 $(GO) test -tags $(TAGS) -count=1 -timeout 2h -run TestSimulation -v ./cluster

@@ -17,7 +17,15 @@ const (
 	opHang   = "hung mount"
 )
 
-var accidentOps = []string{opRevert, opClone, opClock, opHang}
+// The accidents that last until the visitor has judged the outage.
+const (
+	opBreakSite  = "broken site" // it answers 500
+	opFreezeSite = "frozen site"
+	opLeaderOff  = "leader off"
+	opLedgerOff  = "ledger off"
+)
+
+var accidentOps = []string{opRevert, opClone, opClock, opHang, opBreakSite, opFreezeSite, opLeaderOff, opLedgerOff}
 
 // wrongClocks are in hours: from a board without a battery to a date after the CA's end.
 var wrongClocks = []int{-50 * year, -3 * 24, -1, 2, 100 * 24, 12 * year}
@@ -63,7 +71,10 @@ func planAccidents(episodes []episode, seed uint64, hosts int, ops []string) {
 // suffer plays an accident, and leaves the cluster ready to settle.
 func (w *world) suffer(ctx context.Context, a accident) {
 	w.countAccident(a.step)
-	play := map[string]func(context.Context, accident) error{opRevert: w.revert, opClone: w.clone, opClock: w.wrongClock, opHang: w.hang}
+	play := map[string]func(context.Context, accident) error{
+		opRevert: w.revert, opClone: w.clone, opClock: w.wrongClock, opHang: w.hang,
+		opBreakSite: w.breakSite, opFreezeSite: w.freezeSite, opLeaderOff: w.leaderOff, opLedgerOff: w.ledgerOff,
+	}
 	if err := play[a.op](ctx, a); err != nil {
 		w.violate("%s: %w", a.step, err)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/testing/lab"
+	"github.com/minictl/minictl/testing/visitor/outage"
 )
 
 func TestMain(m *testing.M) { lab.Main(m) }
@@ -24,6 +25,7 @@ func TestChaos(t *testing.T) {
 		t.Fatal(err)
 	}
 	o := options{hosts: 4, workers: 1, episodes: 2, rounds: 8, accidents: []string{opRevert, opClock}, images: images, patience: 4 * time.Minute}
+	o.limits = outage.Patient()
 	var total counts
 	if err := o.play(t.Context(), t, seed, &total); err != nil {
 		t.Errorf("seed %d: %v", seed, err)
@@ -65,7 +67,7 @@ func TestASeedIsAPlan(t *testing.T) {
 
 	for _, op := range []string{"--ip", opRun, opRemove, opStop, opStart, opRestart, opConnect, opDisconnect, opNetCreate, opNetRemove, opService, opServiceRemove, opPartition, opIsolate,
 		opMute, opLoss, opDropUDP, opDropTCP, opHeal, opKill, opDaemon, opBoot, opPowerCut, opRecover, opLeave, opNodeRm, opLostPower, opPromote, opDemote,
-		opRevert, opClone, opClock, opHang} {
+		opRevert, opClone, opClock, opHang, opBreakSite, opFreezeSite, opLeaderOff, opLedgerOff} {
 		if !strings.Contains(strings.ToLower(all), op) {
 			t.Errorf("nobody ever does %s", op)
 		}

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/minictl/minictl/testing/lab"
@@ -127,7 +128,7 @@ type container struct {
 
 func (b *container) running() bool { return b.State.Status == "running" }
 
-// containers inspects all containers of a host.
+// containers inspects all containers of a host but the site's.
 func (d *daemon) containers(ctx context.Context) ([]container, error) {
 	var list []struct{ ID string }
 	if err := d.call(ctx, "GET", "/containers/json?all=1", nil, &list); err != nil {
@@ -144,7 +145,9 @@ func (d *daemon) containers(ctx context.Context) ([]container, error) {
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, b)
+		if !b.servesSite() {
+			out = append(out, b)
+		}
 	}
 	return out, nil
 }
@@ -164,11 +167,12 @@ type network struct {
 	Reserves map[string][]netip.Addr
 }
 
-// overlays lists the cluster's networks as a host knows them.
+// overlays lists the cluster's networks as a host knows them, without the proxies'.
 func (d *daemon) overlays(ctx context.Context) ([]network, error) {
 	var out []network
 	filters := url.QueryEscape(`{"driver":["overlay"]}`)
-	return out, d.call(ctx, "GET", "/networks?filters="+filters, nil, &out)
+	err := d.call(ctx, "GET", "/networks?filters="+filters, nil, &out)
+	return slices.DeleteFunc(out, func(n network) bool { return n.Name == edgeName }), err
 }
 
 // status is the response of /cluster/status.

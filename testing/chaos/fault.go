@@ -180,6 +180,9 @@ func (w *world) split(ctx context.Context, s step) error {
 
 // replace takes a host out of the cluster and joins it again.
 func (w *world) replace(ctx context.Context, s step) error {
+	resume := w.visitor.Avoid(w.hosts[s.host])
+	defer resume()
+
 	d, via := w.daemons[s.host], w.daemons[s.arg]
 	if s.op == opLeave {
 		if err := w.drain(ctx, s.host); err != nil {

@@ -11,6 +11,7 @@
 //   - A clone of a host is named on the managers, runs no replica and holds no tunnel, even while the original is off.
 //   - A wrong clock is reported while it lasts, and leaves no harm.
 //   - With a hung mount, every command is answered and the daemon ends when told to.
+//   - Whenever an outside client has failed for 30 s, no manager's status is green, and a notification follows.
 //   - Removing everything leaves no kernel state behind.
 //
 // Each seed determines a plan of episodes and runs on a fresh cluster. It is printed first, so a run can be replayed.
@@ -32,11 +33,12 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/testing/lab"
+	"github.com/minictl/minictl/testing/visitor/outage"
 )
 
 func main() {
 	lab.Reexec()
-	var o options
+	o := options{limits: outage.Promised()}
 	flag.Uint64Var(&o.seed, "seed", rand.Uint64N(1_000_000), "the first seed; those after it follow")
 	flag.DurationVar(&o.span, "for", 0, "begin new seeds for this long; 0: one seed")
 	flag.IntVar(&o.hosts, "hosts", 0, "daemons; 0: 2 to 5, by the seed")
@@ -77,6 +79,7 @@ type options struct {
 	images, keep     string
 	encrypt          string
 	accidents        []string
+	limits           outage.Limits
 }
 
 // run plays seed after seed until the time is over, and reports.
@@ -119,6 +122,7 @@ func (c *counts) report() string {
 		fmt.Fprintf(&b, "whole again after healing, %d times: median %v, 95 of 100 within %v, longest %v\n", n,
 			c.settled[n/2].Round(time.Millisecond), c.settled[n*95/100].Round(time.Millisecond), c.settled[n-1].Round(time.Millisecond))
 	}
+	fmt.Fprintln(&b, outage.Summary(c.outages))
 	b.WriteString("not done:\n")
 	for _, k := range sortedNames(c.refused) {
 		fmt.Fprintf(&b, "%7d %s\n", c.refused[k], k)
@@ -146,7 +150,7 @@ func (o options) play(ctx context.Context, tb lab.TB, seed uint64, total *counts
 	log := func(s string) { tb.Logf("%8.3f %s", time.Since(began).Seconds(), s) }
 	log(fmt.Sprintf("seed %d: %d hosts; again: chaos -seed %d -hosts %d -workers %d -episodes %d -rounds %d -encrypt %s -accidents '%s'",
 		seed, hosts, seed, hosts, workers, o.episodes, o.rounds, o.encrypt, strings.Join(o.accidents, ",")))
-	w, err := newWorld(ctx, tb, o, firstRoles(hosts, workers), log)
+	w, err := newWorld(ctx, tb, o, firstRoles(hosts, workers), began, log)
 	if err != nil {
 		return err
 	}

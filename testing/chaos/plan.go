@@ -65,6 +65,8 @@ func (s step) String() string {
 		return fmt.Sprintf("host%d: %s %s on %s", s.host+1, s.op, containerName(s.host, s.slot), netName(s.net))
 	case opRemove, opStop, opStart, opRestart:
 		return fmt.Sprintf("host%d: %s %s", s.host+1, s.op, containerName(s.host, s.slot))
+	case opBreakSite, opFreezeSite, opLeaderOff, opLedgerOff:
+		return s.op
 	case opNetCreate, opNetRemove:
 		return fmt.Sprintf("host%d: %s %s", s.host+1, s.op, netName(s.net))
 	case opService:

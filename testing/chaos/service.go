@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/testing/visitor"
 )
 
 // All services share one permanent network and one secret.
@@ -173,7 +175,7 @@ func (w *world) checkCounts(ctx context.Context, want map[string]int) error {
 		}
 
 		got := map[string]int{}
-		for _, s := range list {
+		for _, s := range withoutSite(list) {
 			got[s.Spec.Name] = int(s.ServiceStatus.RunningTasks)
 		}
 		if !maps.Equal(got, want) {
@@ -193,7 +195,7 @@ func (w *world) listServices(ctx context.Context) (map[string]int, error) {
 			return nil, err
 		}
 		clear(out)
-		for _, s := range list {
+		for _, s := range withoutSite(list) {
 			out[s.Spec.Name] = int(*s.Spec.Mode.Replicated.Replicas)
 		}
 		if first == "" {
@@ -246,7 +248,7 @@ func (w *world) drain(ctx context.Context, host int) error {
 // tearDownServices removes the services, their secret, their network and the volume.
 func (w *world) tearDownServices(ctx context.Context) {
 	for _, path := range []string{
-		"/services/" + serviceName(0), "/services/" + serviceName(1), "/services/" + ledger,
+		"/services/" + serviceName(0), "/services/" + serviceName(1), "/services/" + ledger, "/services/" + visitor.Site,
 		"/secrets/" + secretName, "/networks/" + serviceNet, "/volumes/" + ledger,
 	} {
 		d := w.daemons[w.roles.manager(w.ledgerHost)]

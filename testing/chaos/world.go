@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/testing/lab"
+	"github.com/minictl/minictl/testing/visitor"
+	"github.com/minictl/minictl/testing/visitor/outage"
 )
 
 // expected is a container's state as acknowledged by its daemon.
@@ -37,6 +39,7 @@ type world struct {
 	roles     roles
 	before    []lab.Snapshot
 	history   *history
+	visitor   *visitor.Visitor
 	count     counts
 
 	ledgerHost int    // has the ledger's volume
@@ -59,6 +62,7 @@ type counts struct {
 	calls   map[string]int
 	refused map[string]int
 	settled []time.Duration // time to converge after each healing
+	outages []outage.Outage
 }
 
 func (c *counts) settle(took time.Duration) {
@@ -86,6 +90,7 @@ func (c *counts) merge(o *counts) {
 		}
 	}
 
+	c.outages = append(c.outages, o.outages...)
 	for _, took := range o.settled {
 		c.settle(took)
 	}
@@ -109,7 +114,7 @@ func (w *world) violate(format string, a ...any) {
 const movedBy = 40
 
 // newWorld boots hosts and joins them.
-func newWorld(ctx context.Context, tb lab.TB, o options, is roles, log func(string)) (*world, error) {
+func newWorld(ctx context.Context, tb lab.TB, o options, is roles, began time.Time, log func(string)) (*world, error) {
 	w := &world{
 		patience:   o.patience,
 		encrypted:  o.encrypt == "yes",
@@ -158,6 +163,9 @@ func newWorld(ctx context.Context, tb lab.TB, o options, is roles, log func(stri
 	if err := w.setUpServices(ctx); err != nil {
 		return nil, err
 	}
+
+	visitor.CreateSite(w.hosts[0], "busybox")
+	w.visitor = visitor.Start(ctx, tb, visitor.Config{Outside: w.lab.Client("outside"), Hosts: w.hosts, Limits: o.limits, Began: began, Log: log})
 	return w, w.setUpLedger(ctx)
 }
 
@@ -354,6 +362,7 @@ func (w *world) settle(ctx context.Context) {
 	took := time.Since(began)
 	w.count.settle(took)
 	w.log(fmt.Sprintf("whole after %v", took.Round(time.Millisecond)))
+	w.checkVisits(ctx)
 }
 
 // located checks that every host knows h's current address.

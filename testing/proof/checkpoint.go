@@ -25,10 +25,14 @@ func (w *world) settle(ctx context.Context) {
 	w.seen.record(func(h *history.History, _ time.Duration) { h.Checkpoints = append(h.Checkpoints, c) })
 	w.judge()
 	w.must(err)
+	w.seen.stopped.Store(w.replicas[db] == 0)
 	w.logf("  settled after %.1f s", time.Since(began).Seconds())
 }
 
-func (w *world) judge() { w.must(w.seen.soFar().Check(w.lag)) }
+func (w *world) judge() {
+	w.must(w.seen.soFar().Check(w.lag))
+	w.must(w.seen.visitor.Check())
+}
 
 func (w *world) up() []*host {
 	return slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool { return !h.up() })

@@ -76,6 +76,8 @@ func (w *world) loseData(ctx context.Context, s step) {
 
 	w.cutPower(lost)
 	lost.givenUp.Store(true)
+	resume := w.seen.visitor.Avoid(lost.Host)
+	defer resume()
 	w.settle(ctx)
 
 	if forGood {

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/minictl/minictl/testing/lab"
 	"github.com/minictl/minictl/testing/proof/history"
+	"github.com/minictl/minictl/testing/visitor"
 )
 
 const (
@@ -116,7 +118,7 @@ func (h *host) reports(ctx context.Context) (out []history.Report) {
 		n, _ := strconv.Atoi(m[2])
 		out = append(out, history.Report{Host: h.Name(), Source: "the metric", Service: role(m[1]), Running: n})
 	}
-	return out
+	return slices.DeleteFunc(out, func(r history.Report) bool { return r.Service == visitor.Site }) // the census does not count it
 }
 
 // reason returns why a service waits, as `service ps` shows it.

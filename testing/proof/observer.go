@@ -14,6 +14,7 @@ import (
 
 	"github.com/minictl/minictl/testing/postgres"
 	"github.com/minictl/minictl/testing/proof/history"
+	"github.com/minictl/minictl/testing/visitor"
 )
 
 // observer writes the history. It runs the clients, the census and the polls of the status.
@@ -23,6 +24,8 @@ type observer struct {
 	hosts   []*host
 	pools   map[*host]*pgxpool.Pool
 	lastRow atomic.Int64
+	visitor *visitor.Visitor
+	stopped atomic.Bool // the operator has stopped services of the stack, or not deployed it yet
 
 	mu      sync.Mutex
 	history history.History
@@ -67,13 +70,15 @@ func (o *observer) run(ctx context.Context) {
 
 	every(250*time.Millisecond, o.count)
 	for _, h := range o.hosts {
-		every(200*time.Millisecond, func() { o.request(ctx, db, h) })
-		every(500*time.Millisecond, func() { o.request(ctx, web, h) })
+		every(200*time.Millisecond, func() { o.visit(ctx, db, h) })
+		every(500*time.Millisecond, func() { o.visit(ctx, web, h) })
 		every(time.Second, func() { o.request(ctx, backup, h) })
 		every(time.Second, func() { o.poll(ctx, h) })
 	}
 	all.Wait()
+}
 
+func (o *observer) close() {
 	for _, p := range o.pools {
 		p.Close()
 	}
@@ -98,6 +103,12 @@ func (o *observer) poll(ctx context.Context, from *host) {
 			h.Reports = append(h.Reports, r)
 		}
 	})
+}
+
+// visit is request for a client whose failures count as an outage.
+func (o *observer) visit(ctx context.Context, service string, via *host) {
+	a, ok := o.request(ctx, service, via)
+	o.visitor.Record(service, via.Host, a.Began, !ok && !o.stopped.Load())
 }
 
 // request asks a service through a host's port, and records the answer if there is one.
@@ -153,7 +164,7 @@ func (o *observer) rows(ctx context.Context, via *host) ([]int64, error) {
 }
 
 func (o *observer) webVersion(ctx context.Context, via *host) (int, error) {
-	page, err := o.outside.fetch(ctx, "http://"+via.Addr().String()+"/version")
+	page, err := o.outside.fetch(ctx, "http://"+via.Addr().String()+":8080/version")
 	if err != nil {
 		return 0, err
 	}

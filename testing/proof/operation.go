@@ -38,6 +38,11 @@ func operations() map[string]func(*world, context.Context, step) {
 		"restore":       (*world).restore,
 		"lose-data":     (*world).loseData,
 		"boot-alone":    (*world).bootAlone,
+		"break-site":    (*world).breakSite,
+		"freeze-site":   (*world).freezeSite,
+		"data-off":      (*world).dataOff,
+		"leader-off":    (*world).leaderOff,
+		"quorum-off":    (*world).quorumOff,
 	}
 }
 
@@ -145,6 +150,9 @@ func (w *world) scale(ctx context.Context, s step) {
 }
 
 func (w *world) scaleTo(ctx context.Context, s step, users, webs int) func() error {
+	if users == 0 {
+		w.seen.stopped.Store(true)
+	}
 	w.replicas = map[string]int{db: users, backup: users * w.backups, web: webs}
 	return w.command(ctx, s, "service", "scale", "--detach",
 		fmt.Sprint(web, "=", webs), fmt.Sprint(backup, "=", w.replicas[backup]), fmt.Sprint(w.name(db), "=", users))
@@ -198,6 +206,7 @@ func (w *world) deploy(ctx context.Context, s step) { w.disturb(ctx, s, w.newSta
 // redeploy removes the stack first.
 func (w *world) redeploy(ctx context.Context, s step) {
 	deploy := w.newStack(ctx, s)
+	w.seen.stopped.Store(true)
 	if err := w.command(ctx, s, "stack", "rm", stack)(); err != nil {
 		w.logf("  %v", err) // what is left is updated
 	}

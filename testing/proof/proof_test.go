@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/testing/lab"
+	"github.com/minictl/minictl/testing/visitor/outage"
 )
 
 func TestMain(m *testing.M) { lab.Main(m) }
@@ -20,7 +21,8 @@ func TestProof(t *testing.T) {
 
 	some := []string{"update-twice", "update-web", "decoy", "retire", "commit", "boot-alone", "lose-host"}
 	s := newSchedule(1, append(some, "kill", "cable", "partition", "power", "reboot-all"))
-	w := newWorld(t.Context(), t, options{patience: 4 * time.Minute, lag: 45, backups: 1, images: "../../bin/images/servers"}, t.Name())
+	o := options{patience: 4 * time.Minute, lag: 45, limits: outage.Patient(), backups: 1, images: "../../bin/images/servers"}
+	w := newWorld(t.Context(), t, o, t.Name())
 	for range some {
 		w.play(t.Context(), s.next())
 	}

@@ -40,7 +40,7 @@ services:
       - -c
       - trap 'kill $$!; wait; exit 0' TERM; printf $$VERSION >/var/www/version; nginx & wait $$!
     environment: {PROOF_SERVICE: shop_web}
-    ports: ["80:80"]
+    ports: ["8080:80"]
     stop_signal: TERM
     deploy:
       <<: *deploy

@@ -14,6 +14,8 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 	"github.com/minictl/minictl/testing/postgres"
 	"github.com/minictl/minictl/testing/registry"
+	"github.com/minictl/minictl/testing/visitor"
+	"github.com/minictl/minictl/testing/visitor/outage"
 )
 
 // The names in stack.yml.
@@ -75,6 +77,8 @@ func newWorld(ctx context.Context, tb lab.TB, o options, name string) *world {
 		leftovers: map[*host]string{}, souvenirs: map[string]*host{},
 	}
 	w.startHosts(ctx)
+	visitor.CreateSite(w.hosts[0].Host, "postgres")
+	w.startVisitor(ctx)
 	w.observe(ctx)
 	tb.Cleanup(func() { w.explain(name) })
 
@@ -150,12 +154,23 @@ func (w *world) startRegistry() {
 	w.lab.Eventually(w.patience, func() error { return w.registry.Await(nil) })
 }
 
-// observe runs the observer until the test ends.
-func (w *world) observe(ctx context.Context) {
+// startVisitor begins the history, with the visits of the site.
+func (w *world) startVisitor(ctx context.Context) {
 	var err error
 	w.seen, err = newObserver(ctx, w.outside, w.hosts)
 	w.must(err)
+	w.tb.Cleanup(w.seen.close)
 
+	cfg := visitor.Config{Outside: w.outside.Host, Limits: w.limits, Began: w.seen.began, Log: func(s string) { w.logf("%s", s) }}
+	for _, h := range w.hosts {
+		cfg.Hosts = append(cfg.Hosts, h.Host)
+	}
+	w.seen.visitor = visitor.Start(ctx, w.tb, cfg)
+}
+
+// observe runs the observer until the test ends.
+func (w *world) observe(ctx context.Context) {
+	w.seen.stopped.Store(true)
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() { w.seen.run(ctx) })
@@ -178,6 +193,7 @@ func (w *world) play(ctx context.Context, s step) {
 	w.logf("step %d: %v; the data is on %s", w.steps, s, w.data.Name())
 	operations()[s.operation](w, ctx, s)
 	w.settle(ctx)
+	w.insist(ctx, func() error { return w.seen.visitor.CheckSite(ctx) })
 }
 
 func (w *world) others(h *host) []*host {
@@ -232,8 +248,9 @@ func (w *world) logf(format string, a ...any) {
 
 func (w *world) summary() string {
 	h := w.seen.soFar()
-	return fmt.Sprintf("%d steps in %v, %d rows, %d answers, %d status reports",
-		w.steps, w.seen.now().Round(time.Second), len(h.Checkpoints[len(h.Checkpoints)-1].Rows), len(h.Answers), len(h.Reports))
+	return fmt.Sprintf("%d steps in %v, %d rows, %d answers, %d status reports; %s",
+		w.steps, w.seen.now().Round(time.Second), len(h.Checkpoints[len(h.Checkpoints)-1].Rows), len(h.Answers), len(h.Reports),
+		outage.Summary(outage.Distinct(w.seen.visitor.Outages())))
 }
 
 // explain logs the tasks of a failed run, and keeps its history and logs.
@@ -261,6 +278,8 @@ func (w *world) explain(name string) {
 
 	seen, err := json.Marshal(w.seen.soFar())
 	keep("history.json", seen, err)
+	visits, err := json.Marshal(w.seen.visitor.History())
+	keep("visits.json", visits, err)
 	for _, h := range w.hosts {
 		log, err := os.ReadFile(filepath.Join(h.Dir(), "daemon.log"))
 		keep(h.Name()+".log", log, err)
