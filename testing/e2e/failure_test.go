@@ -84,7 +84,7 @@ func TestJoinRefused(t *testing.T) {
 	h3.MustMinictl("network", "create", "-d", "overlay", "mine")
 	fails(t, h3, 1, `mine`, append(token, "192.168.66.11")...)
 	h3.MustMinictl("network", "rm", "mine")
-	fails(t, h3, 1, `host1.*--node-name`, append(token, "192.168.66.11")...)
+	fails(t, h3, 1, `(?s)host1.*--node-name`, append(token, "192.168.66.11")...)
 	h3.StopDaemon()
 	h3.Daemon("--node-name", "host3")
 	h1.MustMinictl("cluster", "token", "--rotate")
