@@ -34,6 +34,14 @@ groups:
         annotations:
           summary: "The cluster reports errors"
           description: "minictl cluster status lists them with their cures."
+      - alert: MinictlProblem
+        # One alert for each kind of cause, and none for its consequences.
+        expr: max by (code) (minictl_problems{severity!="note", explained="false"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster has the problem {{ $labels.code }}"
+          description: "minictl cluster status has the details and the cure."
       - alert: MinictlPathLoss
         # A host that is down has its own alert.
         expr: minictl_path_loss_ratio > 0.05 and on (instance, host) minictl_host_up == 1

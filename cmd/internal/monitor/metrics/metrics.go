@@ -7,6 +7,7 @@ package metrics
 import (
 	"context"
 	"net/http"
+	"strconv"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -70,6 +71,7 @@ var (
 	pathLoss      = desc("path_loss_ratio", "Share of the recent probes to a host that were not answered.", "host")
 
 	findings = desc("findings", "What cluster status lists: problems (error or warning), and notes.", "severity")
+	problems = desc("problems", "What cluster status lists, by code. An explained problem follows from another.", "code", "severity", "explained")
 	wanted   = desc("service_replicas_wanted", "Desired replicas of a service.", "service")
 	running  = desc("service_replicas_running", "Replicas of a service that serve, or of a job that have completed.", "service")
 
@@ -156,13 +158,7 @@ type gaugeFunc func(d *prometheus.Desc, v float64, labels ...string)
 
 // collectView exports this host's view of the cluster.
 func collectView(v overview.View, gauge gaugeFunc) {
-	n := map[string]int{}
-	for _, f := range v.Findings {
-		n[f.Severity]++
-	}
-	for _, s := range severities() {
-		gauge(findings, float64(n[s]), s)
-	}
+	collectFindings(v.Findings, gauge)
 
 	for _, s := range v.Services {
 		gauge(wanted, float64(s.Wanted), s.Name)
@@ -196,6 +192,23 @@ func collectView(v overview.View, gauge gaugeFunc) {
 		if h.ID == v.Status.Self && h.Report != nil {
 			collectSelf(*h.Report, gauge)
 		}
+	}
+}
+
+// collectFindings counts the findings. Their subjects are no labels, since some are containers.
+func collectFindings(all []api.Finding, gauge gaugeFunc) {
+	bySeverity := map[string]int{}
+	byLabels := map[[3]string]int{}
+	for _, f := range all {
+		bySeverity[f.Severity]++
+		byLabels[[3]string{f.Code, f.Severity, strconv.FormatBool(f.ExplainedBy != "")}]++
+	}
+
+	for _, severity := range severities() {
+		gauge(findings, float64(bySeverity[severity]), severity)
+	}
+	for labels, n := range byLabels {
+		gauge(problems, float64(n), labels[:]...)
 	}
 }
 

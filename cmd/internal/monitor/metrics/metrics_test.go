@@ -17,6 +17,7 @@ import (
 	"github.com/moby/moby/api/types/events"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/edge/wire"
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -110,7 +111,7 @@ func scrapeAs(t *testing.T, worker bool) string {
 			{Route: api.Route{Host: "b.com"}, Certificate: &api.CertificateStatus{}},
 		},
 		At:       heard.Add(-time.Hour),
-		Findings: []api.Finding{{Severity: api.SeverityError}, {Severity: api.SeverityError}},
+		Findings: []api.Finding{problem.HostDown.New("b", api.Finding{}), problem.NoLeader.New("", api.Finding{ExplainedBy: "host-down/b"})},
 	}
 
 	h := Handler(Config{
@@ -148,6 +149,8 @@ func TestFigures(t *testing.T) {
 		`minictl_host_up{host="host1"} 1`, `minictl_host_up{host="host2"} 0`, `minictl_host_last_heard_timestamp_seconds{host="host1"} 1.7e+09`,
 		`minictl_leader_last_heard_timestamp_seconds 1.7e+09`, `minictl_decisions_behind{host="host2"} 3`,
 		`minictl_findings{severity="error"} 2`, `minictl_findings{severity="warning"} 0`,
+		`minictl_problems{code="host-down",explained="false",severity="error"} 1`,
+		`minictl_problems{code="no-leader",explained="true",severity="error"} 1`,
 		`minictl_service_replicas_wanted{service="web"} 3`, `minictl_service_replicas_running{service="web"} 2`,
 		`minictl_containers{state="running"} 2`, `minictl_containers{state="dead"} 0`, `minictl_containers_health{health="unhealthy"} 1`,
 		`minictl_path_up{host="host2"} 1`, `minictl_path_encrypted{host="host2"} 1`, `minictl_path_relayed{host="host2"} 1`,

@@ -180,3 +180,18 @@ tests:
             exp_annotations:
               summary: "No replica answers 10% of the requests for a.com"
               description: "minictl doctor a.com says why."
+  - interval: 1m
+    input_series:
+      - {series: 'minictl_problems{code="host-down",severity="error",explained="false",instance="h1"}', values: '1x10'}
+      - {series: 'minictl_problems{code="host-down",severity="error",explained="false",instance="h2"}', values: '1x10'}
+      - {series: 'minictl_problems{code="service-lost",severity="error",explained="true",instance="h1"}', values: '3x10'}
+      - {series: 'minictl_problems{code="in-clear",severity="note",explained="false",instance="h1"}', values: '1x10'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: MinictlProblem, exp_alerts: []}
+      - eval_time: 6m
+        alertname: MinictlProblem
+        exp_alerts:
+          - exp_labels: {severity: warning, code: host-down}
+            exp_annotations:
+              summary: "The cluster has the problem host-down"
+              description: "minictl cluster status has the details and the cure."
