@@ -56,7 +56,7 @@ func wantGreen(t *testing.T, l *lab.Lab, manager, worker *lab.Host) {
 	awaitPrinted(l, manager, "doctor", `\n\nNothing is wrong\.\n$`)
 	wantMatch(t, "info", worker.MustMinictl("info", "-f", "{{.Warnings}}"), `runc 1\.1\.15.*CVE-2025-52881.* `+wayOut)
 
-	awaitPrinted(l, manager, "cluster status", `If this host dies, .* not replaced, .*\n.* even minictl service ls would stop`)
+	awaitPrinted(l, manager, "cluster status", `Without \w+, nothing is deployed, replaced .*\n.* even minictl service ls would stop`)
 	fails(t, worker, 1, `manager`, "service", "ls")
 
 	onManager("1.3.3")

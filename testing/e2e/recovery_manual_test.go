@@ -172,8 +172,8 @@ func TestRecoveryManualPartitions(t *testing.T) {
 	for h, name := range map[*lab.Host]string{h1: "box1", h2: "box2", h3: "box3"} {
 		h.MustMinictl("run", "-d", "--name", name, "--network", "ov", "--restart", "always", "busybox", "sleep", "600")
 	}
-	awaitPrinted(l, h2, "cluster status", "host1, host2, host3 are the voters")
-	awaitPrinted(l, h3, "cluster status", "host1, host2, host3 are the voters")
+	awaitPrinted(l, h2, "cluster status", "the quorum needs 2 of host1, host2, host3")
+	awaitPrinted(l, h3, "cluster status", "the quorum needs 2 of host1, host2, host3")
 
 	l.Partition(h1, h2)
 	l.Partition(h1, h3)

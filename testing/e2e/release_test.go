@@ -34,7 +34,7 @@ func TestReleasesOutliveTheirClient(t *testing.T) {
 	h1, h2 := pair(t, l)
 	witness := l.Host("third")
 	witness.Witness("--join", h1.Addr().String(), "--token", strings.TrimSpace(h1.MustMinictl("cluster", "token", "-q")))
-	says(t, l, h1, "host1, host2, third are the voters")
+	says(t, l, h1, "the quorum needs 2 of host1, host2, third")
 
 	p := newAppFolder(t, "shop")
 	p.write("compose.yaml", releaseFile)

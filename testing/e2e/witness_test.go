@@ -30,7 +30,7 @@ func TestWitness(t *testing.T) {
 		return nil
 	})
 
-	says(t, l, h2, "2 hosts and the witness third; host1, host2, third are the voters: 2 of them must be up.")
+	says(t, l, h2, "2 hosts and the witness third; the quorum needs 2 of host1, host2, third.")
 	wantMatch(t, "node ls", w.MustMinictl("node", "ls"), `third +Ready +Drain +witness`)
 	for _, args := range [][]string{{"ps"}, {"network", "ls"}, {"images"}} {
 		fails(t, w, 1, `this host is a witness: it votes in its cluster and runs no containers: ask host1 or host2`, args...)

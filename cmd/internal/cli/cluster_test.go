@@ -146,8 +146,8 @@ func TestClusterTokenAndLeave(t *testing.T) {
 }
 
 func TestClusterRecover(t *testing.T) {
-	const plan = `{"Epoch":"1.a","Summary":["Not heard for 12s: host1 (10.0.0.1), which votes in this cluster.","From now on host2 is the only voter."]}`
-	question := "Not heard for 12s: host1 (10.0.0.1), which votes in this cluster.\nFrom now on host2 is the only voter.\nAre you sure you want to continue? [y/N] "
+	const plan = `{"Epoch":"1.a","Summary":["Not heard for 12s: host1 (10.0.0.1), which votes in this cluster.","From now on host2 is the only voting manager."]}`
+	question := "Not heard for 12s: host1 (10.0.0.1), which votes in this cluster.\nFrom now on host2 is the only voting manager.\nAre you sure you want to continue? [y/N] "
 	for _, c := range []struct {
 		in   string
 		args []string

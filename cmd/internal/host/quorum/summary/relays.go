@@ -20,21 +20,15 @@ func (v View) relayed(list []cluster.Member) []cluster.Member {
 }
 
 // ifRelaysDie is for voters of which spare may die by their number, but which need a relay to hear each other.
-func (v View) ifRelaysDie(spare int, next string) []string {
+func (v View) ifRelaysDie(spare int) []string {
 	relays := v.relays(true)
 	who := strings.Join(Names(relays), ", ")
-	const apart = "the other voters only dial out, and cannot choose a leader unless they share a LAN"
+	const apart = "the other managers only dial out, and cannot choose a leader unless they share a LAN"
 
 	if len(relays) > 1 {
-		return []string{fmt.Sprintf("Any %d of them may die, but not all of %s: %s. Then %s.",
-			spare, who, apart, fmt.Sprintf(afterDeath, "one is")), next}
+		return []string{fmt.Sprintf("If %d of them fail, or all of %s, %s: %s.", spare+1, who, withoutLeader, apart)}
 	}
-
-	out := []string{fmt.Sprintf("%s must not die: %s. Then %s.", who, apart, fmt.Sprintf(afterDeath, "it is"))}
-	if relays[0].ID != v.Self.ID {
-		out = append(out, next)
-	}
-	return out
+	return []string{fmt.Sprintf("If %s fails, %s: %s.", who, withoutLeader, apart)}
 }
 
 // relayWords name a relay that has no substitute.

@@ -53,16 +53,12 @@ func (v View) Roles(exposed []string) (out []string) {
 
 // ifOnlyVoterDies says where the cluster could be recovered then. A worker cannot do that: it has no copy of the store.
 func (v View) ifOnlyVoterDies(voter cluster.Member) []string {
-	who, then := voter.Name, " If this host dies, the others go on as they are."
-	if voter.ID == v.Self.ID {
-		who, then = "this host", ""
-	}
-
+	outage := fmt.Sprintf("Without %s, %s", voter.Name, withoutLeader)
 	heirs := slices.DeleteFunc(Managers(v.Members), func(m cluster.Member) bool { return m.ID == voter.ID })
 	where := "on " + strings.Join(Names(heirs), " or ")
 	switch {
 	case len(heirs) == 0:
-		return []string{fmt.Sprintf("If %s dies, %s until it is back or a backup is restored.%s", who, withoutLeader, then),
+		return []string{outage + " until it is back or a backup is restored.",
 			"Workers take no commands for the cluster, so even minictl service ls would stop.",
 			"No other host could take its place: minictl node promote" + v.onManager() + " makes a worker a manager."}
 	case voter.ID != v.Self.ID && !v.Self.IsWorker():
@@ -70,7 +66,7 @@ func (v View) ifOnlyVoterDies(voter cluster.Member) []string {
 	case len(v.workers()) == 0:
 		where = "on another"
 	}
-	return []string{fmt.Sprintf("If %s dies, %s %s.%s", who, fmt.Sprintf(afterDeath, "it is"), where, then)}
+	return []string{fmt.Sprintf("%s until it is back or %s is run %s.", outage, recoverHint, where)}
 }
 
 // witnessAdvice is for a cluster with two managers, of which only one votes.

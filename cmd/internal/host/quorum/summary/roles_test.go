@@ -33,12 +33,12 @@ func TestSummaryWithWorkers(t *testing.T) {
 		led         bool
 		says, never string
 	}{
-		{"v", "v w", true, "2 hosts (1 worker); v is the only voter.", "witness"},
+		{"v", "v w", true, "2 hosts (1 worker); the quorum needs the manager v.", "witness"},
 		{"v", "v w1 w2", true, "until it is back or a backup is restored. Workers take no commands for the cluster, so even minictl service ls would stop. No other host could take its place", "recover"},
 		{"v", "v m w", true, "minictl cluster recover is run on m.", "on another"},
 		{"m", "v m w", true, "minictl cluster recover is run here.", "worker but"},
 		{"m", "v m w", true, "A third manager (minictl node promote), or minictl witness", "third machine"},
-		{"w", "v m w", true, "minictl cluster recover is run on m. If this host dies, the others go on", "here"},
+		{"w", "v m w", true, "minictl cluster recover is run on m.", "here"},
 		{"w", "v t w", true, "is run on t.", "demote"},
 		{"v", "v t", true, "t is shown as a worker but still holds the cluster's keys: minictl node demote t ends that", "(1 worker)"},
 

@@ -3,6 +3,7 @@ package summary
 import (
 	"fmt"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 )
 
@@ -22,10 +23,10 @@ func Store(name string, hosts int, away error, down []string) []string {
 		all = "One host"
 	}
 	out := []string{fmt.Sprintf("%s; %s holds the cluster's state.", all, name),
-		"If it goes away, " + withoutLeader + " until it is back."}
+		"If it goes away, containers go on, but " + withoutLeader + " until it is back."}
 	if away != nil {
 		out = []string{fmt.Sprintf("%s; the store is unavailable: %s.", all, apierror.Sentence(away)),
-			upper(withoutLeader) + " until it is back."}
+			"Containers go on, but " + api.NeedsLeader + " until it is back."}
 	}
 	return append(out, down...)
 }

@@ -132,13 +132,13 @@ func (v View) describeVoters(voters []cluster.Member) string {
 	case len(v.Members) == 1 && !v.Self.Witness:
 		return fmt.Sprintf("One host, %s. minictl cluster token prints what the next one has to type.", v.Self.Name)
 	case len(voters) == 1:
-		return fmt.Sprintf("%s; %s is the only voter.", v.howMany(), who)
+		return fmt.Sprintf("%s; the quorum needs the manager %s.", v.howMany(), who)
 	case len(voters) == 0 && v.Self.IsWorker(): // with an external store there are none
 		return v.howMany() + "."
 	case len(voters) == 0:
-		return fmt.Sprintf("%s; the voters are not known here yet.", v.howMany())
+		return fmt.Sprintf("%s; the quorum is not known here yet.", v.howMany())
 	default:
-		return fmt.Sprintf("%s; %s are the voters: %d of them must be up.", v.howMany(), who, len(voters)/2+1)
+		return fmt.Sprintf("%s; the quorum needs %d of %s.", v.howMany(), len(voters)/2+1, who)
 	}
 }
 
@@ -165,21 +165,15 @@ func (v View) howMany() string {
 	return s
 }
 
-// What works while there is no leader, and what ends that.
-const (
-	withoutLeader = "containers go on and reach each other, and each host starts new ones with the addresses it has in reserve; " +
-		api.NeedsLeader
-	afterDeath = withoutLeader + " until %s back or " + recoverHint + " is run"
-)
+// withoutLeader is api.NeedsLeader in short, for an outage that has not happened.
+const withoutLeader = "nothing is deployed, replaced or scheduled"
 
 func (v View) ifOneDies(voters []cluster.Member) []string {
 	up := 0
-	mine := false
 	for _, m := range voters {
 		if m.Alive() {
 			up++
 		}
-		mine = mine || m.ID == v.Self.ID
 	}
 
 	majority := len(voters)/2 + 1
@@ -190,12 +184,6 @@ func (v View) ifOneDies(voters []cluster.Member) []string {
 		return v.ifOnlyVoterDies(voters[0])
 	}
 
-	then := fmt.Sprintf(afterDeath, "they are")
-	next := "If this host dies now, the others go on as they are."
-	if mine {
-		next = "If this host dies now, the others choose a leader within seconds."
-	}
-
 	relays := len(v.relays(true))
 	dialOut := slices.ContainsFunc(voters, func(m cluster.Member) bool { return m.DialOut })
 
@@ -203,15 +191,13 @@ func (v View) ifOneDies(voters []cluster.Member) []string {
 	case spare < 0: // a daemon that has just started
 		return []string{fmt.Sprintf("Of these, %s heard here until now.", heardNames(voters))}
 	case len(voters) == majority: // two, until a third one votes
-		return []string{fmt.Sprintf("If either of them dies, %s.", fmt.Sprintf(afterDeath, "it is"))}
+		return []string{"If either of them fails, " + withoutLeader + " until it is back."}
 	case spare == 0:
-		return []string{fmt.Sprintf("Only %d of them are up: none of these may die now. With more gone, %s.", up, then)}
+		return []string{fmt.Sprintf("Only %d of them are up. If another fails, %s.", up, withoutLeader)}
 	case dialOut && relays > 0 && relays <= spare:
-		return v.ifRelaysDie(spare, next)
-	case spare == 1:
-		return []string{fmt.Sprintf("Any one of them may die; with more gone, %s.", then), next}
+		return v.ifRelaysDie(spare)
 	default:
-		return []string{fmt.Sprintf("Any %d of them may die; with more gone, %s.", spare, then), next}
+		return []string{fmt.Sprintf("If %d of them fail, %s.", spare+1, withoutLeader)}
 	}
 }
 

@@ -36,9 +36,7 @@ func hostsOf(words string) []cluster.Member {
 // TestSummary says in words who votes, what a death means, who lags, and what to type.
 func TestSummary(t *testing.T) {
 	now := time.Now()
-	const away = "containers go on and reach each other, and each host starts new ones with the addresses it has in reserve; " +
-		"the replicas of a lost host are not replaced, scheduled jobs and copies wait, certificates are not renewed, " +
-		"and services, stacks and networks cannot be changed"
+	const away = "nothing is deployed, replaced or scheduled"
 	for _, c := range []struct {
 		hosts, self string
 		st          cluster.Status
@@ -46,22 +44,22 @@ func TestSummary(t *testing.T) {
 		want        []string
 		not         string
 	}{
-		{"A", "a", cluster.Status{HasLeader: true}, nil, []string{"One host, a. minictl cluster token"}, "dies"},
+		{"A", "a", cluster.Status{HasLeader: true}, nil, []string{"One host, a. minictl cluster token"}, "Without"},
 		{"A b", "a", cluster.Status{HasLeader: true}, map[cluster.NodeID]uint64{"a": 0, "b": 0},
-			[]string{"2 hosts; a is the only voter", "If this host dies, " + away, "minictl cluster recover is run on another.", "All hosts are up to date."}, "Down"},
+			[]string{"2 hosts; the quorum needs the manager a", "Without a, " + away, "minictl cluster recover is run on another.", "All hosts are up to date."}, "Down"},
 		{"A b", "b", cluster.Status{HasLeader: true}, map[cluster.NodeID]uint64{"a": 0, "b": 12},
-			[]string{"If a dies, " + away, "minictl cluster recover is run here", "If this host dies, the others go on as they are", "b is 12 entries behind."}, "All hosts"},
+			[]string{"Without a, " + away, "minictl cluster recover is run here", "b is 12 entries behind."}, "All hosts"},
 		{"A b", "a", cluster.Status{HasLeader: true}, map[cluster.NodeID]uint64{"a": 0, "b": 1}, []string{"b is 1 entry behind."}, "All hosts"},
 		{"A b c", "a", cluster.Status{HasLeader: true}, map[cluster.NodeID]uint64{"a": 0, "b": 0}, nil, "All hosts"}, // c did not say
 		{"A b c-", "a", cluster.Status{HasLeader: true}, map[cluster.NodeID]uint64{"a": 0, "b": 0}, nil, "All hosts"},
 		{"A b", "b", cluster.Status{Since: now}, map[cluster.NodeID]uint64{"a": 0, "b": 0}, nil, "All hosts"},
 		{"A b-", "a", cluster.Status{HasLeader: true}, nil,
-			[]string{"2 hosts; a is the only voter", "If this host dies", "Down: b. Its containers' names are hidden until it returns.", "No other host can be heard."}, "no leader"},
+			[]string{"2 hosts; the quorum needs the manager a", "Without a", "Down: b. Its containers' names are hidden until it returns.", "No other host can be heard."}, "no leader"},
 		{"A b- c? d-", "a", cluster.Status{HasLeader: true}, nil,
 			[]string{"Down: b, d. Their containers' names are hidden until they return.", "Down: c. Its containers' names stay while the host answers, and are hidden then until it returns."}, ""},
 		{"A- b", "b", cluster.Status{LastLeader: "a", Since: now.Add(-12 * time.Second)}, nil,
 			[]string{"There is no leader: a (10.0.0.1), which votes in this cluster, has not been heard for 12s.",
-				"addresses in reserve: ov_net1 (8)", "If it is gone for good: minictl cluster recover, here.", "Down: a."}, "dies"},
+				"addresses in reserve: ov_net1 (8)", "If it is gone for good: minictl cluster recover, here.", "Down: a."}, "Without"},
 		{"A b", "b", cluster.Status{Since: now}, nil, // gossip has not noticed yet
 			[]string{"There is no leader at the moment: a (10.0.0.1), which votes in this cluster, has not been heard for 1s.\nWhether it is down"}, "recover"},
 		{"A b", "b", cluster.Status{LastLeader: "a", Since: now.Add(-time.Minute)}, nil,
@@ -78,22 +76,22 @@ func TestSummary(t *testing.T) {
 				"addresses in reserve"}, "recover"},
 		{"A- B C d", "d", cluster.Status{LastLeader: "a", Since: now.Add(-40 * time.Second)}, nil, []string{"b, c are up: if it stays so, look at the link between this host and b, c."}, "recover"},
 		{"A B C", "b", cluster.Status{HasLeader: true}, nil,
-			[]string{"a, b, c are the voters", "2 of them must be up", "Any one of them may die", "If this host dies now, the others choose a leader"}, ""},
-		{"a b", "a", cluster.Status{Since: now}, nil, []string{"the voters are not known here yet", "This host has no leader yet."}, "recover"},
+			[]string{"the quorum needs 2 of a, b, c.", "If 2 of them fail"}, ""},
+		{"a b", "a", cluster.Status{Since: now}, nil, []string{"the quorum is not known here yet", "This host has no leader yet."}, "recover"},
 		{"A b", "a", cluster.Status{HasLeader: true}, nil, []string{"minictl witness, on any third machine, lets either host die"}, ""},
 		{"A B +W", "b", cluster.Status{HasLeader: true}, nil,
-			[]string{"2 hosts and the witness w; a, b, w are the voters: 2 of them must be up.", "Any one of them may die"}, "third machine"},
-		{"A B C D E", "b", cluster.Status{HasLeader: true}, nil, []string{"Any 2 of them may die"}, "Only"},
-		{"A B c", "a", cluster.Status{HasLeader: true}, nil, []string{"If either of them dies, " + away, "until it is back"}, "Only 2"},
+			[]string{"2 hosts and the witness w; the quorum needs 2 of a, b, w.", "If 2 of them fail"}, "third machine"},
+		{"A B C D E", "b", cluster.Status{HasLeader: true}, nil, []string{"If 3 of them fail"}, "Only"},
+		{"A B c", "a", cluster.Status{HasLeader: true}, nil, []string{"If either of them fails, " + away, "until it is back"}, "Only 2"},
 		{"A B c", "a", cluster.Status{HasLeader: true}, nil, nil, "Any"},
-		{"A- B C-", "b", cluster.Status{HasLeader: true}, nil, []string{"Of these, only b is heard here until now."}, "none of these may die"},
-		{"A B +W-", "b", cluster.Status{HasLeader: true}, nil, []string{"The witness w is down.", "none of these may die now"}, "Down:"},
+		{"A- B C-", "b", cluster.Status{HasLeader: true}, nil, []string{"Of these, only b is heard here until now."}, "If another fails"},
+		{"A B +W-", "b", cluster.Status{HasLeader: true}, nil, []string{"The witness w is down.", "If another fails"}, "Down:"},
 		{"A- B +W", "b", cluster.Status{HasLeader: true}, nil, []string{"Down: a."}, "The witness w is down"},
-		{"A +w", "a", cluster.Status{HasLeader: true}, nil, []string{"1 host and the witness w; a is the only voter"}, "third machine"},
-		{"A +w", "w", cluster.Status{HasLeader: true}, nil, []string{"1 host and the witness w; a is the only voter"}, "dies"},
-		{"A B- C d", "d", cluster.Status{HasLeader: true}, nil, []string{"Only 2 of them are up: none of these may die now."}, "go on as they are"},
-		{"A B- C", "a", cluster.Status{HasLeader: true}, nil, []string{"none of these may die now"}, "Any one"},
-		{"A B C d", "d", cluster.Status{HasLeader: true}, nil, []string{"If this host dies now, the others go on as they are."}, "choose"},
+		{"A +w", "a", cluster.Status{HasLeader: true}, nil, []string{"1 host and the witness w; the quorum needs the manager a"}, "third machine"},
+		{"A +w", "w", cluster.Status{HasLeader: true}, nil, []string{"1 host and the witness w; the quorum needs the manager a"}, "Without"},
+		{"A B- C d", "d", cluster.Status{HasLeader: true}, nil, []string{"Only 2 of them are up. If another fails"}, "of them fail"},
+		{"A B- C", "a", cluster.Status{HasLeader: true}, nil, []string{"If another fails"}, "If 2 of them fail"},
+		{"A B C d", "d", cluster.Status{HasLeader: true}, nil, []string{"If 2 of them fail, " + away}, "voter"},
 		{"A- B- C", "c", cluster.Status{Since: now.Add(-time.Minute)}, nil,
 			[]string{"a (10.0.0.1), b (10.0.0.2), which vote in this cluster, have not been heard for 1m0s", "When they are back", "If they are gone for good"}, ""},
 		{"a- B", "b", cluster.Status{HasLeader: true, Missing: []cluster.NodeID{"a"}}, nil,
@@ -147,7 +145,7 @@ func TestRecovery(t *testing.T) {
 	}{
 		{cluster.RecoveryPlan{Recovery: takeover.Recovery{Missing: m[2:3], Others: m[:1], Lag: 3}}, m, []string{
 			"Not heard for 5s: a (10.0.0.3), which votes in this cluster.", "Up, and heard here: d (10.0.0.4), e (10.0.0.5). They follow by themselves",
-			"From now on b is the only voter", "not reached it are lost", "The last 3 entries", "Until minictl node rm, the addresses and reserves of a, c stay theirs.",
+			"From now on b is the only voting manager", "not reached it are lost", "The last 3 entries", "Until minictl node rm, the addresses and reserves of a, c stay theirs.",
 		}},
 		{cluster.RecoveryPlan{Recovery: takeover.Recovery{Missing: m[2:3], Lag: 1}}, m[1:3], []string{
 			"No other host is heard here.", "The last entry that it has heard of may not have been committed; it will count.", "the addresses and reserves of a stay its own.",

@@ -32,7 +32,7 @@ func Recovery(self cluster.Node, r cluster.RecoveryPlan, members []cluster.Membe
 		out = append(out, "No other host is heard here.")
 	}
 
-	out = append(out, fmt.Sprintf("From now on %s is the only voter. Changes that have not reached it are lost.", self.Name))
+	out = append(out, fmt.Sprintf("From now on %s is the only voting manager. Changes that have not reached it are lost.", self.Name))
 	switch {
 	case r.Lag == 1:
 		out = append(out, "The last entry that it has heard of may not have been committed; it will count.")
