@@ -40,7 +40,7 @@ func TestDoctorRoutes(t *testing.T) {
 	createReplicas(t, h1, "--name web --replicas 2 --route "+name+":80", "httpd -f")
 	says("doctor "+name, `(?s)DNS +failed: no-record.*host2 +failed: proxy-down.*failed: no-acme-address.*--acme-email`)
 	says("doctor", `(?s)failed: proxy-down.*host2 does not answer on ports 80 and 443: .*443`)
-	says("cluster status", `1 host does not serve the routes, 1 name lacks a certificate`)
+	says("cluster status", `1 name lacks a certificate, 1 host does not serve the routes`)
 	says("doctor shpo.example.com", `(?s)failed: no-route.*nearest is `+name)
 	awaitPrinted(l, worker, "doctor "+name, `Type on host1:\n\n    minictl doctor `+name)
 	squatter.Close()

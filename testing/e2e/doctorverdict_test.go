@@ -43,7 +43,7 @@ func wantGreen(t *testing.T, l *lab.Lab, manager, worker *lab.Host) {
 	const well = `All is well: 2 hosts up, no containers running`
 	const note = `A malicious .* runc 1\.1\.15 on host2, and 1\.1\.5 on host1\.`
 	const wayOut = `If the distribution has no update, .* /usr/local/sbin/runc`
-	awaitPrinted(l, manager, "cluster status", `^`+well+`\n\n- Note: `+note+`.*\n`+wayOut+`.*\n\nNODE `)
+	awaitPrinted(l, manager, "cluster status", `^`+well+`\n\n- Note: `+note+`.*\n  `+wayOut+`.*\n\nNODE `)
 	awaitPrinted(l, worker, "cluster status", `^All is well on this worker`)
 	pageSays(t, l, manager, well+` note `+note+`.* `+wayOut)
 	l.Eventually(patient, func() error { // as in the status, a busy worker is missed for a moment
@@ -94,9 +94,9 @@ func TestDoctorVerdict(t *testing.T) {
 	says(witness, "doctor", 0, `\n\nNothing is wrong\.\n$`)
 
 	createReplicas(t, manager, "--name web --constraint node.hostname==nowhere", "httpd -f")
-	says(manager, "doctor", 2, `\n\nService web has 0 of 1 replica: .*\nType:\n\n    minictl service ps --no-trunc web\n$`)
+	says(manager, "doctor", 2, `\n\nService web lacks replicas\.\nService web has 0 of 1 replica: .*\nType:\n\n    minictl service ps --no-trunc web\n$`)
 	says(manager, "doctor --json", 2, `"Kind": "replica-missing"`)
-	says(manager, "doctor app db", 1, `from app to db +ok.*\n\nThese checks have passed, but the cluster has a problem\. Service web has 0 of 1`)
+	says(manager, "doctor app db", 1, `from app to db +ok.*\n\nThe cluster has another problem\.\nThese checks have passed, but the cluster has a problem\. Service web has 0 of 1`)
 	for _, h := range []*lab.Host{worker, witness} {
 		says(h, "doctor", 1, `\n\nThe manager host1 knows of a problem .*\nType on host1:\n\n    minictl doctor\n$`)
 	}

@@ -33,10 +33,14 @@ func TestOverview(t *testing.T) {
 		})
 	}
 	verdict("1 container unhealthy")
+	wantMatch(t, "status", h1.MustMinictl("cluster", "status"), `\| health check: no luck`)
 	l.Eventually(patient, func() error { // a view does not wait long for a host's report
 		page := fetch(t, h1, "http://127.0.0.1:7947/")
+		if strings.Contains(page, "no luck") {
+			t.Fatalf("the page has a health check's output:\n%s", page)
+		}
 		for _, want := range []string{
-			"1 container unhealthy", "Container sick is unhealthy: no luck.", ">store</td>", "8080→80", ">shop</text>", ">10.0.",
+			"1 container unhealthy", "Container sick is unhealthy.", ">store</td>", "8080→80", ">shop</text>", ">10.0.",
 		} {
 			if !strings.Contains(page, want) {
 				return errf("the page lacks %q:\n%s", want, page)

@@ -46,13 +46,13 @@ func TestPathsAreVisible(t *testing.T) {
 	home.MustMinictl(joinLine(t, public.MustMinictl("cluster", "token", "--role", "worker"))...)
 
 	says(cloud, "node ls", 0, `PATH\n.* cloud .*\n.* home .* encrypted, via public, [\d.]+ ms, \d+% loss\n.* public .* encrypted, direct, `)
-	cure := says(public, "doctor", 1, `\n\ncloud drops container traffic from home: UDP port 7947 is blocked by chain INPUT .* `+
+	cure := says(public, "doctor", 1, `\n\nContainer traffic between hosts is blocked\.\ncloud drops container traffic from home: UDP port 7947 is blocked by chain INPUT .* `+
 		`a detour through public\.\nType on cloud:\n\n +(.*)\n$`)
 	cloud.MustRun("sh", "-c", cure[1])
 	says(public, "doctor", 0, `^(.* ok: packets of 1500 bytes, encrypted, direct, .*\n){3}containers +ok: .*\n\nNothing is wrong`)
 
 	l.PathMTU(flat, 1400)
-	cure = says(home, "doctor", 2, `\n\nThe path between home, .* larger than about 13\d\d bytes.*\nType on \w+:\n\n +minictl (cluster update .*)\n$`)
+	cure = says(home, "doctor", 2, `\n\nLarge packets between hosts are lost\.\nThe path between home, .* larger than about 13\d\d bytes.*\nType on \w+:\n\n +minictl (cluster update .*)\n$`)
 	public.MustMinictl(strings.Fields(cure[1])...)
 	says(cloud, "doctor", 0, `^(.* ok: packets of 13\d\d bytes, encrypted, direct, .*\n){3}containers +ok: .*\n\nNothing is wrong`)
 }

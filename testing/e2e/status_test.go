@@ -28,6 +28,7 @@ func TestServiceStatus(t *testing.T) {
 	awaitPrinted(l, h2, "cluster status", `(?s)Service bad has 0 of 2 replicas: task: non-zero exit \(3\).*\| no such table`)
 	awaitPrinted(l, h1, count, `^bad=0/2\ndb=1/1\n$`)
 	h1.MustMinictl("service", "rm", "bad")
+	awaitPrinted(l, h1, "cluster status", `If host2 fails, db stops\.`)
 
 	h2.StopDaemon()
 	awaitPrinted(l, h1, "node ls", `host2 +Down`)
@@ -37,6 +38,13 @@ func TestServiceStatus(t *testing.T) {
 
 	l.Unplug(h2)
 	awaitPrinted(l, h1, "cluster status", `Service db has 0 of 1 replica: host host2 is down`)
+	const causes = "{{range .Findings}}{{.Code}}/{{.Subject}}<{{.ExplainedBy}} {{end}}"
+	out, _, code := h1.Minictl("cluster", "status", "--check", "--format", causes)
+	wantMatch(t, "the findings", out, `host-down/host2< .*service-lost/db<host-down/host2 `)
+	t.Log(h1.MustMinictl("cluster", "status"))
+	if code != 1 {
+		t.Errorf("--check exits with %d", code)
+	}
 	wantMatch(t, "with the host gone", h1.MustMinictl(strings.Fields(count)...), `db=0/1`)
 	wantMatch(t, "on the host itself", h2.MustMinictl(strings.Fields(count)...), `db=1/1`)
 

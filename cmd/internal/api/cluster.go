@@ -96,7 +96,7 @@ type ClusterStatus struct {
 	// the daemon started.
 	LastContact time.Time           `json:"LastContact,omitzero"`
 	Nodes       []ClusterNodeStatus `json:"Nodes"`
-	Summary     []string            `json:"Summary"` // plain sentences: who votes, what happens if this host dies now
+	Summary     []string            `json:"Summary"` // plain sentences: what the quorum needs, and who is missing
 	// Fork is nil unless the cluster's state has gone back in time.
 	Fork *ClusterFork `json:"Fork,omitempty"`
 	// Standing is "copy" on a copy of the member Self, "waiting" on a machine that may be one, and otherwise empty.
@@ -105,6 +105,8 @@ type ClusterStatus struct {
 	// Verdict summarizes the cluster's health in one line. Findings are the problems behind it, worst first.
 	Verdict  string    `json:"Verdict,omitempty"`
 	Findings []Finding `json:"Findings,omitempty"`
+	// Risks says what each host's failure would interrupt. It is empty on a worker.
+	Risks []HostRisk `json:"Risks,omitempty"`
 	// Clocks lists the wrong clocks of this host and of the members that this host hears from.
 	Clocks []WrongClock `json:"Clocks,omitempty"`
 	// Copies has each named volume's newest snapshot. It is empty on a worker.
@@ -148,6 +150,20 @@ type ClusterNodeStatus struct {
 
 	NAT    bool        `json:"NAT,omitempty"`    // other hosts see the node at an address that is not its own
 	Tunnel *NodeTunnel `json:"Tunnel,omitempty"` // nil until the node has a WireGuard key
+}
+
+// Votes reports whether the node counts towards the quorum.
+func (n ClusterNodeStatus) Votes() bool { return n.Role == "voter" || n.Role == "witness" }
+
+// RoleText returns Role in the manual's words.
+func (n ClusterNodeStatus) RoleText() string {
+	switch n.Role {
+	case "voter":
+		return "manager"
+	case "learner":
+		return "manager, no vote"
+	}
+	return n.Role
 }
 
 // Upgrade returns what users are told of an Outdated host.

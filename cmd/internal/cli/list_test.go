@@ -82,9 +82,9 @@ n2        host2      Down      Drain          learner          192.168.66.12:794
 		{"cluster status", `2 hosts; host1 alone decides.
 If host1 dies now, no network can be made until it is back.
 
-NODE      ID        STATUS    ROLE             ADDRESS              DATA PATH       ENDPOINTS   VERSION
-host2     n2        Down      learner          192.168.66.12:7946   192.168.66.12   0           
-host1 *   n1        Ready     voter (leader)   192.168.66.11:7946   192.168.66.11   2           0.1
+NODE      ID        STATUS    ROLE               ADDRESS              DATA PATH       ENDPOINTS   VERSION
+host2     n2        Down      manager, no vote   192.168.66.12:7946   192.168.66.12   0           
+host1 *   n1        Ready     manager (leader)   192.168.66.11:7946   192.168.66.11   2           0.1
 `},
 		{"cluster status --format {{.ClusterID}}", "c1\n"},
 	} {

@@ -396,9 +396,9 @@ func TestLooks(t *testing.T) {
 	t.Setenv("NO_COLOR", "")
 	screen := look("cluster", "status")
 	want := "\x1b[31m1 of 2 hosts down\x1b[0m\n\n\x1b[31m-\x1b[0m Host host2 is down.\n    minictl doctor host2\n\n" +
-		"NODE      STATUS    ROLE             ADDRESS              DATA PATH       ENDPOINTS   VERSION\n" +
-		"host1 *   \x1b[32mReady\x1b[0m     voter (leader)   192.168.66.11:7946   192.168.66.11   0           1.0\n" +
-		"host2     \x1b[31mDown\x1b[0m      voter            192.168.66.12:7946   192.168.66.12   0\n\n" +
+		"NODE      STATUS    ROLE               ADDRESS              DATA PATH       ENDPOINTS   VERSION\n" +
+		"host1 *   \x1b[32mReady\x1b[0m     manager (leader)   192.168.66.11:7946   192.168.66.11   0           1.0\n" +
+		"host2     \x1b[31mDown\x1b[0m      manager            192.168.66.12:7946   192.168.66.12   0\n\n" +
 		"One sentence that is a good deal longer than the hundred and one columns of this terminal, which is\nwhy it has to be broken somewhere.\n"
 	if !strings.HasPrefix(screen, want) {
 		t.Errorf("status:\n%q\nwant\n%q", screen, want)

@@ -53,7 +53,7 @@ var (
 		Severity:       api.SeverityError,
 		Headline:       "Host {host} is down",
 		Meaning:        "It is powered off or disconnected, or its daemon does not answer.",
-		Remedy:         "Start it, or check its network. If it is gone for good, `minictl node rm` removes it.",
+		Remedy:         "Start it, or check its network. If it is running, `minictl doctor` says why it cannot be reached.",
 		One:            "1 of {hosts} down",
 		Many:           "%d of {hosts} down",
 		Diagnoses:      disconnections,

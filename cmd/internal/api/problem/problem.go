@@ -35,8 +35,7 @@ type Problem struct {
 	// NeedsDiagnosis is set for a mere symptom. Doctor admits it if none of the Diagnoses applies.
 	NeedsDiagnosis bool
 
-	area  Area
-	index int // in the order of declaration
+	area Area
 }
 
 // Area is a section of the reference page. Findings of equal severity are listed in the order of the areas.
@@ -65,7 +64,6 @@ func declare(area Area, p Problem) *Problem {
 	}
 	p.Kind = cmp.Or(p.Kind, p.Code)
 	p.area = area
-	p.index = len(declared)
 	declared[p.Code] = &p
 	return &p
 }
@@ -78,7 +76,7 @@ func Of(f api.Finding) *Problem {
 	if p := ByCode(f.Code); p != nil {
 		return p
 	}
-	return &Problem{Code: f.Code, area: Other, index: len(declared)}
+	return &Problem{Code: f.Code, area: Other}
 }
 
 // New returns an occurrence of the problem. The subject tells it from the problem's other occurrences: it is a name that all hosts
@@ -131,9 +129,9 @@ func Argument(text string) string {
 	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
-// Compare orders problems by area, and then as they are declared.
+// Compare orders problems by area, and then by code.
 func Compare(a, b *Problem) int {
-	return cmp.Or(cmp.Compare(a.area, b.area), cmp.Compare(a.index, b.index))
+	return cmp.Or(cmp.Compare(a.area, b.area), cmp.Compare(a.Code, b.Code))
 }
 
 // Sort puts the worst findings first, and otherwise keeps their order.

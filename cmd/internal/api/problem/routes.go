@@ -9,7 +9,7 @@ var (
 		Severity: api.SeverityError,
 		Headline: "{host} does not answer on ports 80 and 443",
 		Meaning:  "Its proxy does not run, as when another program has a port.",
-		Remedy:   "Free the port, or opt the host out.",
+		Remedy:   "If another program has a port, stop it or opt the host out.",
 		One:      "1 host does not serve the routes",
 		Many:     "%d hosts do not serve the routes",
 	})
@@ -43,7 +43,7 @@ var (
 		Severity: api.SeverityError,
 		Headline: "{name} has no certificate",
 		Meaning:  "This is a warning during the first attempt.",
-		Remedy:   "Correct what the error names.",
+		Remedy:   "If an attempt has failed, correct what its error names.",
 		One:      "1 name lacks a certificate",
 		Many:     "%d names lack a certificate",
 	})
@@ -63,7 +63,7 @@ var (
 		Severity: api.SeverityWarning,
 		Headline: "The certificate of {name} could not be renewed",
 		Meaning:  "It is still valid.",
-		Remedy:   "Correct what the error names.",
+		Remedy:   "If an attempt has failed, correct what its error names.",
 	})
 
 	NoACMEAddress = declare(Routes, Problem{

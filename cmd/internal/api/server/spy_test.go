@@ -343,6 +343,8 @@ func (s *spyBackend) Events(ctx context.Context, since, until string, f api.Filt
 	return nil, nil
 }
 
+func (s *spyBackend) HostRisks(context.Context) []api.HostRisk { return nil }
+
 func (s *spyBackend) Health(ctx context.Context) (string, []api.Finding) {
 	s.record(ctx, "Health")
 	return "", nil

@@ -312,7 +312,7 @@ type statusClient interface {
 }
 
 func newStatusCommand(c *console.Console) *cobra.Command {
-	var history bool
+	var check, history bool
 	var o console.ListOptions
 	cmd := &cobra.Command{
 		Use:                   "status [OPTIONS]",
@@ -325,21 +325,33 @@ func newStatusCommand(c *console.Console) *cobra.Command {
 			if history {
 				return runHistory(ctx, cl, c, o)
 			}
-			return runStatus(ctx, cl, c, o)
+			return runStatus(ctx, cl, c, o, check)
 		}),
 	}
 	cmd.Flags().StringVarP(&o.Format, "format", "f", "", "Format output: 'json' or a Go template such as '{{.ClusterID}}'")
 	cmd.Flags().BoolVar(&history, "history", false, "List the last week's problems, with their start and end")
+	cmd.Flags().BoolVar(&check, "check", false, "Exit with status 1 if there is an error or a warning")
+	cmd.MarkFlagsMutuallyExclusive("check", "history")
 	o.AddNoTrunc(cmd.Flags())
 	return cmd
 }
 
-// runStatus prints the verdict and its findings, then the hosts, then the details of quorum and fault tolerance.
-func runStatus(ctx context.Context, cl statusClient, c *console.Console, o console.ListOptions) error {
+func runStatus(ctx context.Context, cl statusClient, c *console.Console, o console.ListOptions, check bool) error {
 	st, err := cl.Status(ctx)
 	if err != nil {
 		return err
 	}
+	if err := writeStatus(c, st, o); err != nil {
+		return err
+	}
+	if check && hasProblem(st) {
+		return console.Exit(1, nil)
+	}
+	return nil
+}
+
+// writeStatus prints the verdict and its findings, then the hosts, then what their failures would stop.
+func writeStatus(c *console.Console, st api.ClusterStatus, o console.ListOptions) error {
 	if o.Format != "" {
 		return inspect.Print(c.Out, st, o.Format)
 	}
@@ -370,7 +382,7 @@ func runStatus(ctx context.Context, cl statusClient, c *console.Console, o conso
 	}
 
 	fmt.Fprintln(c.Out)
-	c.Say(strings.Join(st.Summary, "\n"))
+	c.Say(strings.Join(slices.Concat(api.DescribeRisks(st.Risks, o.NoTrunc), st.Summary), "\n"))
 	writeEdge(c, st)
 	writeCopies(c, st.Copies, time.Now())
 	return nil

@@ -18,7 +18,7 @@ func table(out io.Writer, st api.ClusterStatus) error {
 		if n.ID == st.Self {
 			name += " *"
 		}
-		role := n.Role
+		role := n.RoleText()
 		if n.Leader {
 			role += " (leader)"
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
@@ -182,13 +183,15 @@ func write(out *streams.Out, paint func(color, text string) string, report api.D
 		if i > 0 || fine {
 			fmt.Fprintln(out)
 		}
-		if f.Severity == api.SeverityNote {
-			f.Cause = "Note: " + f.Cause
+		text := problem.Describe(f)
+		if !f.IsProblem() {
+			text.Title = "Note: " + text.Title
 		}
 
-		fmt.Fprintln(out, wrap(f.Cause, width))
-		if f.Advice != "" {
-			fmt.Fprintln(out, wrap(f.Advice, width))
+		for _, paragraph := range []string{text.Title, text.Detail, text.Advice} {
+			if paragraph != "" {
+				fmt.Fprintln(out, wrap(paragraph, width))
+			}
 		}
 		if f.Cure != "" {
 			fmt.Fprintf(out, "%s\n\n    %s\n", where(f, report.Self), f.Cure)

@@ -179,7 +179,7 @@ func hostFaults(v View, h Host, add func(api.Finding)) {
 		f.Service, _ = c.Replica()
 		f.Stack = v.stackOf(f.Service)
 		if c.Health == "unhealthy" {
-			f.Cause = fmt.Sprintf("Container %s is unhealthy%s", name, because(c.Why))
+			f.Cause = fmt.Sprintf("Container %s is unhealthy.", name)
 			add(problem.ContainerUnhealthy.New(c.subject(h), f))
 		} else {
 			f.Since = time.Time{} // the last start is not when the loop began

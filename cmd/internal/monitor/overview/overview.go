@@ -156,7 +156,8 @@ type View struct {
 	Findings []api.Finding          // the worst first
 	Verdict  string                 // one line
 
-	measured bool // the services have their Load
+	measured    bool              // the services have their Load
+	checkOutput map[string]string // see removeCheckOutput
 }
 
 // Self returns the name of the host that took the snapshot.
@@ -312,7 +313,9 @@ func (o *Overview) Watch(ctx context.Context) View {
 // Health implements server.OverviewBackend.
 func (o *Overview) Health(ctx context.Context) (string, []api.Finding) {
 	v := o.Look(ctx)
-	return v.Verdict, o.withLogs(ctx, v.Findings)
+	findings := o.withLogs(ctx, v.Findings)
+	v.addCheckOutput(findings)
+	return v.Verdict, findings
 }
 
 // Everywhere implements server.OverviewBackend.
@@ -417,6 +420,7 @@ func (o *Overview) gather(ctx context.Context, status api.ClusterStatus, r Reque
 		problems = append(problems, o.cfg.Alerts(ctx)...)
 	}
 
+	v.checkOutput = removeCheckOutput(&v)
 	v.Networks, err = o.cfg.Cluster.NetworkList(ctx, nil)
 	v.At = time.Now()
 	return v, append(problems, failure(err)...)

@@ -110,15 +110,15 @@ func TestVerdict(t *testing.T) {
 			{cluster{status: hosts("a"), report: map[string]Report{"a": {Warnings: []string{"WARNING: FORWARD drops: iptables -I FORWARD -j ACCEPT"}}},
 				found: []api.Finding{{Severity: api.SeverityError, Code: "firewall", Hosts: []string{"a"}, Cause: "Rules drop.", Cure: "iptables -I FORWARD -j ACCEPT"}}}, "1 problem", []string{"Rules drop."}},
 			{cluster{status: noLeader}, "No leader", []string{"No leader: containers keep running, but " + api.NeedsLeader + "."}},
-			{cluster{status: hosts("a"), report: map[string]Report{"a": {Containers: []Container{loop, sick}}}}, "1 container unhealthy, 1 container restarting", []string{
-				"Container sick is unhealthy: refused.", "Container loop keeps restarting: 4 restarts, last exit code 3.",
+			{cluster{status: hosts("a"), report: map[string]Report{"a": {Containers: []Container{loop, sick}}}}, "1 container restarting, 1 container unhealthy", []string{
+				"Container loop keeps restarting: 4 restarts, last exit code 3.", "Container sick is unhealthy.",
 			}},
 			{cluster{status: hosts("a", "b"), report: map[string]Report{
 				"a": {Disk: Capacity{Free: 1 << 30, Size: 100 << 30}, Warnings: []string{"WARNING: a port is taken"}}, "b": {Warnings: []string{"WARNING: a port is taken"}, Disk: Capacity{Free: 1, Size: 100 << 30}, Memory: Capacity{Free: 1 << 20, Size: 1 << 30}},
 			}, found: []api.Finding{{Severity: api.SeverityWarning, Cause: "From elsewhere."}, {Severity: api.SeverityNote, Cause: "By the way."}}},
 				"2 disks nearly full, 1 host short of memory, 2 other problems", []string{
 					"The disk of b is nearly full: 1B of 100GiB are free.", "The disk of a is nearly full: 1GiB of 100GiB are free.",
-					"b is low on memory: 1MiB of 1GiB are free.", "On a, b: a port is taken.", "From elsewhere.", "By the way.",
+					"On a, b: a port is taken.", "b is low on memory: 1MiB of 1GiB are free.", "From elsewhere.", "By the way.",
 				}},
 			{cluster{status: hosts("a", "b"), report: map[string]Report{"a": {Containers: []Container{web}}, "b": {Containers: []Container{web}}}}, "All is well: 2 hosts up, 2 containers running",
 				[]string{"The name web resolves to 2 containers on network shop, on a and b."}},

@@ -30,7 +30,7 @@ func TestProblemsOfRoutes(t *testing.T) {
 		}, nil
 	}
 
-	want := "1 host does not serve the routes, 1 name lacks a certificate, 1 certificate needs renewal, 1 route is shadowed"
+	want := "1 name lacks a certificate, 1 host does not serve the routes, 1 certificate needs renewal, 1 route is shadowed"
 	if v := o.Look(t.Context()); v.Verdict != want || len(v.Findings) != 4 {
 		t.Errorf("%s: %v", v.Verdict, v.Findings)
 	}

@@ -32,6 +32,7 @@ type Service struct {
 	Ports           []string // open on every host
 	HostPorts       []string // open only where a replica runs
 	Global          bool
+	Pinned          bool   // see servicestatus.Service
 	Stopped         bool   // by a user
 	Update          string // message of an unfinished update
 	Paused          bool   // that update waits for the user
@@ -191,6 +192,7 @@ func describeService(s servicestatus.Service) Service {
 		}
 	}
 
+	row.Pinned = s.Pinned
 	row.Stopped = s.Stopped()
 	row.Updated = s.Updated
 	row.RolledBack = s.Update != nil && s.Update.State == swarm.UpdateStateRollbackCompleted

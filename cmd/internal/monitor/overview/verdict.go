@@ -91,7 +91,7 @@ func problemWords(findings []api.Finding, hosts int) (words []string) {
 	var present []*problem.Problem
 	countByWords := map[string]int{}
 	others := 0
-	for _, f := range slices.SortedStableFunc(slices.Values(findings), byProblem) {
+	for _, f := range findings {
 		p := problem.Of(f)
 		switch {
 		case !f.IsProblem():

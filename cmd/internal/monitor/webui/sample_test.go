@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
@@ -232,7 +233,7 @@ func look(t *testing.T, made func(now time.Time) *cluster, wait time.Duration, l
 func threeHosts() *cluster {
 	c := &cluster{facts: map[string]overview.Report{}}
 	c.status.State = "cluster"
-	c.status.Summary = []string{"3 hosts; host1, host2, host3 are the voters: 2 of them must be up."}
+	c.status.Summary = []string{"3 hosts; the quorum needs 2 of host1, host2, host3."}
 	c.networks = append(c.networks, network.Summary{Network: network.Network{ID: "id-bridge", Name: "bridge", Driver: "bridge"}})
 
 	for i, left := range [][2]uint64{{61, 5}, {24, 2}, {70, 6}} {
@@ -298,7 +299,7 @@ func shop(now time.Time) *cluster {
 // host3Dies is what happens to the shop. One replica moves, and one waits for its data.
 func host3Dies(c *cluster) {
 	c.status.Nodes[2].Status = "Down"
-	c.status.Summary = append(c.status.Summary, "Only 2 of them are up: none of these may die now.")
+	c.status.Summary = append(c.status.Summary, "Only 2 of them are up. If another fails, nothing is deployed, replaced or scheduled.")
 	c.lose("shop_search.1", servicestatus.Waiting, "volume shop_index is on host3, which is down")
 
 	c.services[0].Replicas[2].Host = "host2"
@@ -309,7 +310,7 @@ func host3Dies(c *cluster) {
 // daemonStops leaves host3's containers running.
 func daemonStops(c *cluster) {
 	c.status.Nodes[2].Status, c.noDaemon = "Down", "id-host3"
-	c.found = []api.Finding{{Severity: api.SeverityError, Kind: "daemon-stopped", Hosts: []string{"host3"}, Cause: "host3 is up, its daemon is not."}}
+	c.found = []api.Finding{problem.DaemonStopped.New("host3", api.Finding{Hosts: []string{"host3"}})}
 }
 
 // drained takes the database's host out of service.

@@ -17,6 +17,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 )
 
@@ -97,8 +98,9 @@ type content struct {
 
 // finding is a problem and how long it has lasted.
 type finding struct {
-	api.Finding
-	Age string
+	problem.Incident
+	Text problem.Text
+	Age  string
 }
 
 // maxFindings is how many findings stand above the rest of the page.
@@ -110,8 +112,8 @@ func show(cfg Config, v overview.View) content {
 		Routes: showRoutes(v), Volumes: showVolumes(v), Networks: showNetworks(v, cfg.BuiltIn), Paths: showPaths(v),
 	}
 
-	for _, f := range v.Findings {
-		c.First = append(c.First, finding{f, ago(v.At, f.Since)})
+	for _, incident := range problem.Incidents(v.Findings) {
+		c.First = append(c.First, finding{incident, problem.Describe(incident.Finding), ago(v.At, incident.Since)})
 	}
 	if len(c.First) > maxFindings+1 { // a fold of one would save nothing
 		c.First, c.Further = c.First[:maxFindings], c.First[maxFindings:]
@@ -128,6 +130,9 @@ func show(cfg Config, v overview.View) content {
 	c.Containers = fold("earlier", others)
 	return c
 }
+
+// RiskSentences says what the hosts' failures would stop.
+func (c content) RiskSentences() []string { return api.DescribeRisks(c.Risks(), false) }
 
 // Title returns the page title. The verdict comes first because tabs are narrow.
 func (c content) Title() string {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/moby/moby/api/types/network"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 )
 
@@ -47,7 +48,8 @@ func TestPage(t *testing.T) {
 	}{
 		"healthy": {says: []string{
 			"minictl on host1", "All is well: 3 hosts up, 8 containers running",
-			"host1 this host up voter, leader 4 12 % of 4 cores 38 % of 8GiB 39 % of 100GiB",
+			"host1 this host up manager, leader 4 12 % of 4 cores 38 % of 8GiB 39 % of 100GiB",
+			"If host1 fails, shop_db and proxy stop; watch_grafana restarts on another host.", "If host3 fails, shop_search stops.",
 			"Services 6",
 			"shop 4 services up 102 % 2.5 GiB host1, host2, host3 8080→80 release 12 deployed 3 h ago by ana@laptop · commit 5e1f0c2",
 			"db 1 of 1 34 % 1.3 GiB host1 volume shop_pgdata on host1",
@@ -61,7 +63,8 @@ func TestPage(t *testing.T) {
 
 		"down": {later: host3Dies, says: []string{
 			"1 of 3 hosts down, 1 service lacks replicas", "Host host3 is down; it was running 2 containers. (for 12 min)",
-			"host3 down voter last heard 12 min ago 192.168.66.13", "shop 4 services 1 in trouble 97 % 1.7 GiB host1, host2",
+			"1 consequence Service shop_search has 0 of 1",
+			"host3 down manager last heard 12 min ago 192.168.66.13", "shop 4 services 1 in trouble 97 % 1.7 GiB host1, host2",
 			"search 0 of 1 volume shop_index on host3 opensearch:3 search.1 waiting : volume shop_index is on host3, which is down",
 			"web 3 of 3 63 % 420 MiB host1, host2 ×2", "4 earlier replicas", "shop_web.3 host is down host3", "shop_index host is down host3", "Paths 1",
 		}, never: []string{"running 3 h host3", "running 26 h host3"}},
@@ -71,12 +74,13 @@ func TestPage(t *testing.T) {
 			"shop_index daemon is down",
 		}, never: []string{"host is down"}},
 
-		"drained": {later: drained, says: []string{"up drained voter", "db 0 of 1", "shop_pgdata host is drained host1 shop_db.1 (bound)"}},
+		"drained": {later: drained, says: []string{"up drained manager", "db 0 of 1", "shop_pgdata host is drained host1 shop_db.1 (bound)"}},
 
 		"degraded": {later: degraded, says: []string{
-			"on host1: minictl logs proxy", "warning Service watch_grafana has paused its update: No such image: grafana/grafana:13@4c0ffee5ba11.",
+			"on host1: minictl logs proxy", "warning The update of service watch_grafana has stalled.",
+			"Service watch_grafana has paused its update: No such image: grafana/grafana:13@4c0ffee5ba11.",
 			"web 1 of 3", "web.1 on host1, web.2 on host2 failing : task: non-zero exit (3)", "prometheus 1 of 1 rolled back",
-			"proxy running, unhealthy 12 min curl: (7)",
+			"proxy running, unhealthy 12 min",
 		}, never: []string{"sha256"}},
 	} {
 		text := words(look(t, shop, 12*time.Minute, tt.later))
@@ -109,8 +113,15 @@ func TestManyStacks(t *testing.T) {
 		t.Error(got)
 	}
 
-	if len(c.First) != maxFindings || len(c.Further) != 2 || len(c.Networks.Pictures) != 21 {
+	if len(c.First) != 1 || len(c.First[0].Effects) != 6 || len(c.Networks.Pictures) != 21 {
 		t.Errorf("%d and %d findings, %d pictures", len(c.First), len(c.Further), len(c.Networks.Pictures))
+	}
+}
+
+func TestManyFindingsAreFolded(t *testing.T) {
+	c := show(Config{}, overview.View{Findings: make([]api.Finding, maxFindings+2)})
+	if len(c.First) != maxFindings || len(c.Further) != 2 {
+		t.Errorf("%d and %d findings", len(c.First), len(c.Further))
 	}
 }
 

@@ -30,6 +30,7 @@ func (count Count) HasAllReplicas() bool { return count.Serving+count.Completed 
 type Service struct {
 	*object.Service
 	Count
+	Pinned bool // it serves from one host, and no other host would take over
 }
 
 // Services counts the replicas of each service.
@@ -37,7 +38,8 @@ func (f Facts) Services(services []*object.Service, tasks []*object.Task) []Serv
 	tasksByService := groupByService(tasks)
 	out := make([]Service, len(services))
 	for i, service := range services {
-		out[i] = Service{service, f.count(service, tasksByService[service.ID])}
+		count := f.count(service, tasksByService[service.ID])
+		out[i] = Service{Service: service, Count: count, Pinned: f.isPinned(service, count)}
 	}
 	return out
 }

@@ -37,6 +37,8 @@ type DoctorBackend interface {
 type OverviewBackend interface {
 	// Health returns a one-line summary of the cluster's health, and the problems behind it.
 	Health(ctx context.Context) (verdict string, findings []api.Finding)
+	// HostRisks says what each host's failure would interrupt.
+	HostRisks(ctx context.Context) []api.HostRisk
 	// Everywhere returns the containers of all hosts.
 	Everywhere(ctx context.Context) []api.ClusterContainer
 }
@@ -88,6 +90,7 @@ func (rt *StatusRouter) clusterStatus(r *router.Request, _ api.None) (api.Cluste
 	switch {
 	case rt.Overview != nil:
 		status.Verdict, status.Findings = rt.Overview.Health(ctx)
+		status.Risks = rt.Overview.HostRisks(ctx)
 	case rt.Doctor != nil:
 		status.Findings = rt.Doctor.Findings(ctx)
 	}
