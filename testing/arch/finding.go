@@ -22,7 +22,7 @@ func undeclaredFindings(file string, f *ast.File) (bad []string) {
 				builds = builds || buildsFinding(n)
 			case *ast.CallExpr:
 				method, ok := n.Fun.(*ast.SelectorExpr)
-				callsNew = callsNew || ok && method.Sel.Name == "New" && len(n.Args) == 2
+				callsNew = callsNew || (ok && method.Sel.Name == "New" && len(n.Args) == 2)
 			}
 		}
 		if builds && !callsNew {

@@ -41,7 +41,6 @@ func TestServiceStatus(t *testing.T) {
 	const causes = "{{range .Findings}}{{.Code}}/{{.Subject}}<{{.ExplainedBy}} {{end}}"
 	out, _, code := h1.Minictl("cluster", "status", "--check", "--format", causes)
 	wantMatch(t, "the findings", out, `host-down/host2< .*service-lost/db<host-down/host2 `)
-	t.Log(h1.MustMinictl("cluster", "status"))
 	if code != 1 {
 		t.Errorf("--check exits with %d", code)
 	}

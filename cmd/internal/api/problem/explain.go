@@ -25,8 +25,11 @@ const (
 	DownHost                 // the cause's subject is among the effect's DownHosts
 )
 
-// maxHeadStart is how long before its cause an effect may be noticed. A finding that is older has another cause.
-const maxHeadStart = 2 * time.Minute
+// How long before and after its likely cause an effect may be noticed. A finding outside these bounds has a cause of its own.
+const (
+	maxHeadStart = 2 * time.Minute
+	maxDelay     = 5 * time.Minute
+)
 
 // Explain sets the ExplainedBy of each finding that follows from another. It names the start of the chain of causes.
 func Explain(findings []api.Finding) {
@@ -61,25 +64,26 @@ func directCause(effect api.Finding, byCode map[string][]api.Finding) *api.Findi
 }
 
 func (s Scope) relates(cause, effect api.Finding) bool {
-	if s == DownHost {
-		return slices.Contains(effect.DownHosts, cause.Subject)
-	}
-
-	// The other scopes only make a connection likely, so the order of events must fit too.
-	if !effect.Since.IsZero() && cause.Since.Sub(effect.Since) > maxHeadStart {
-		return false
-	}
-
 	sameService := cause.Service != "" && cause.Service == effect.Service
+	sameStack := cause.Stack != "" && cause.Stack == effect.Stack
+
+	// A common host, service or stack only makes a connection likely, so the times must fit too. A zero Since means "before this
+	// daemon started", and fits only another zero.
+	delay := effect.Since.Sub(cause.Since)
+	beganEarlier := delay < -maxHeadStart
+	beganTogether := !beganEarlier && delay <= maxDelay
+
 	switch s {
+	case DownHost:
+		return slices.Contains(effect.DownHosts, cause.Subject)
 	case SameHost:
-		return shareHost(cause, effect)
+		return beganTogether && shareHost(cause, effect)
 	case SameService:
-		return sameService
+		return beganTogether && sameService
 	case SameStack:
-		return sameService || cause.Stack != "" && cause.Stack == effect.Stack
+		return beganTogether && (sameService || sameStack)
 	}
-	return true
+	return !beganEarlier
 }
 
 func shareHost(a, b api.Finding) bool {

@@ -21,15 +21,18 @@ func TestExplain(t *testing.T) {
 		finding api.Finding
 		want    string
 	}{
-		"the root of a chain":   {CrashLoop.New("web", api.Finding{Stack: "blog", Since: noon}), "host-down/h3"},
-		"older than the cause":  {CrashLoop.New("web", api.Finding{Stack: "blog", Since: noon.Add(-time.Hour)}), ""},
-		"another stack":         {CrashLoop.New("web", api.Finding{Stack: "shop"}), ""},
-		"the last host to die":  {NoLeader.New("", api.Finding{DownHosts: []string{"h2", "h3"}}), "host-down/h3"},
-		"only workers are dead": {NoLeader.New("", api.Finding{}), ""},
-		"its service":           {ContainerUnhealthy.New("c", api.Finding{Service: "api"}), "crash-loop/api"},
-		"no service":            {ContainerUnhealthy.New("c", api.Finding{}), ""},
-		"a milder cause":        {ContainerUnhealthy.New("c", api.Finding{Service: "agent"}), ""},
-		"another release's":     {api.Finding{Code: "unknown"}, ""},
+		"the root of a chain":    {CrashLoop.New("web", api.Finding{Stack: "blog", Since: noon}), "host-down/h3"},
+		"older than the cause":   {CrashLoop.New("web", api.Finding{Stack: "blog", Since: noon.Add(-time.Hour)}), ""},
+		"another stack":          {CrashLoop.New("web", api.Finding{Stack: "shop", Since: noon}), ""},
+		"long after the cause":   {CrashLoop.New("web", api.Finding{Stack: "blog", Since: noon.Add(time.Hour)}), ""},
+		"a cause of unknown age": {ContainerUnhealthy.New("c", api.Finding{Service: "api", Since: noon}), ""},
+		"late, but certain":      {CopyLate.New("v", api.Finding{DownHosts: []string{"h3"}, Since: noon.Add(time.Hour)}), "host-down/h3"},
+		"the last host to die":   {NoLeader.New("", api.Finding{DownHosts: []string{"h2", "h3"}}), "host-down/h3"},
+		"only workers are dead":  {NoLeader.New("", api.Finding{}), ""},
+		"its service":            {ContainerUnhealthy.New("c", api.Finding{Service: "api"}), "crash-loop/api"},
+		"no service":             {ContainerUnhealthy.New("c", api.Finding{}), ""},
+		"a milder cause":         {ContainerUnhealthy.New("c", api.Finding{Service: "agent"}), ""},
+		"another release's":      {api.Finding{Code: "unknown"}, ""},
 	} {
 		findings := append([]api.Finding{tt.finding}, present...)
 		Explain(findings)

@@ -59,7 +59,7 @@ type Host struct {
 	Obstacles   []Obstacle    `json:"obstacles,omitempty"` // container traffic that its firewall blocks
 	NoLeader    bool          `json:"undecided,omitempty"` // it has no contact with a leader
 	Overlaps    []Overlap     `json:"overlaps,omitempty"`  // networks that hide one of its routes
-	NoTunnel    string        `json:"noTunnel,omitempty"`  // why VXLAN is unusable: problem.TunnelPortInUse or problem.KernelModule
+	NoTunnel    string        `json:"noTunnel,omitempty"`  // on the wire, the Code of problem.KernelModule or TunnelPortInUse
 
 	// Plugins says, by network name, which plugin does not answer. Only the host's own survey has it.
 	Plugins map[string]string `json:"plugins,omitempty"`

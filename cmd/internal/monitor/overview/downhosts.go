@@ -52,7 +52,7 @@ func (v View) hasDataOn(r servicestatus.Replica, h Host) bool {
 
 // downHostsOfCopy names the dead hosts that have a volume, or that took its last copy.
 func (v View) downHostsOfCopy(s api.VolumeCopyStatus) []string {
-	return v.downHosts(func(h Host) bool { return h.Name == s.Host || s.Newest != nil && h.Name == s.Newest.Host })
+	return v.downHosts(func(h Host) bool { return h.Name == s.Host || (s.Newest != nil && h.Name == s.Newest.Host) })
 }
 
 func (v View) downManagers() []string {
