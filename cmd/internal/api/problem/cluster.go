@@ -7,7 +7,7 @@ var (
 	Fork = declare(Cluster, Problem{
 		Code:     "fork",
 		Severity: api.SeverityError,
-		Headline: "The cluster's state has gone back in time",
+		Headline: "The cluster has two histories",
 		Meaning:  "A manager or the external store was reverted to a snapshot.",
 		Remedy:   "Choose the history that goes on, as `minictl cluster status` describes.",
 		One:      "the cluster's state has gone back in time",

@@ -23,8 +23,8 @@ var (
 	Elsewhere = declare(Other, Problem{
 		Code:     "elsewhere",
 		Severity: api.SeverityWarning,
-		Headline: "The cluster has another problem",
-		Meaning:  "What you asked doctor about works.",
+		Headline: "These checks have passed",
+		Meaning:  "What you asked doctor about works, but the cluster has another problem.",
 		Cure:     "minictl doctor",
 	})
 
