@@ -3,6 +3,7 @@
 //
 //	proxy       the reverse proxy, an unprivileged process that faces the internet
 //	wire        the control protocol between the daemon and the proxy
+//	traffic     decides from a route's recent requests whether its visitors are served, without I/O
 //	table       builds the proxy's routing table, without I/O
 //	supervisor  runs this host's proxy, holds its ports and keeps its routing table current
 //	certs       obtains and renews the TLS certificates, on the cluster's leader

@@ -108,6 +108,7 @@ func (x *exchange) isRetryable() bool {
 // tryUpstream sends a copy of req to u, once. With hasFallback it gives up sooner on a dial, since another upstream is left.
 func (x *exchange) tryUpstream(u *upstream, req *http.Request, hasFallback bool) (resp *http.Response, err error) {
 	x.upstream = u
+	x.startFrontPageTimer()
 	u.pending.Add(1)
 	defer u.pending.Add(-1)
 

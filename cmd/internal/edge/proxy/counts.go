@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/minictl/minictl/cmd/internal/edge/traffic"
 	"github.com/minictl/minictl/cmd/internal/edge/wire"
 )
 
@@ -15,6 +16,7 @@ type counts struct {
 	errors   atomic.Uint64     // requests that the proxy failed itself
 	latency  []atomic.Uint64   // a counter for each of wire.LatencyBuckets, and one for slower requests
 	sum      atomic.Int64      // the total latency, in nanoseconds
+	recent   traffic.Window    // see outcome.go
 }
 
 func newCounts() *counts { return &counts{latency: make([]atomic.Uint64, len(wire.LatencyBuckets)+1)} }
@@ -38,6 +40,7 @@ func (c *counts) read(route, service string) wire.Counts {
 		Service:  service,
 		Requests: map[int]uint64{},
 		Errors:   c.errors.Load(),
+		Recent:   c.recent.Samples(time.Now()),
 		Sum:      time.Duration(c.sum.Load()),
 	}
 	for class := range c.requests {

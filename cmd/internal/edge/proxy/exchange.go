@@ -26,6 +26,8 @@ type exchange struct {
 	releaseUpstream func()    // releases the upstream connection; nil until an upstream has responded
 	isStream        bool      // the exchange is counted in connLimiter.streams
 
+	frontPageTimer *time.Timer // see startFrontPageTimer
+
 	status        int   // 0 until the response header is written
 	contentLength int64 // of the response; 0 if unknown
 	written       int64 // the bytes of the response body so far
@@ -70,7 +72,9 @@ func (x *exchange) mustCloseConn() bool {
 func (x *exchange) recordStatus(status int) {
 	x.status = status
 	if x.route != nil {
-		x.route.counts.add(status, x.proxyErr != nil, time.Since(x.start))
+		took := time.Since(x.start)
+		x.route.counts.add(status, x.proxyErr != nil, took)
+		x.recordOutcome(x.start.Add(took))
 	}
 }
 

@@ -10,6 +10,7 @@
 //	balance.go      selects an upstream, and retries where that is safe
 //	http1.go        sends the request; grpc.go does so for gRPC
 //	exchange.go     writes the response to the client
+//	outcome.go      counts the request as served or failed
 //
 // The limits and timeouts are in limits.go.
 package proxy

@@ -24,6 +24,8 @@ type upstream struct {
 	pending  atomic.Int32              // the number of requests that wait for a response header
 	failedAt atomic.Pointer[time.Time] // the last failure; nil if the upstream has responded since
 
+	hangCheck hangCheck
+
 	mu        sync.Mutex      // guards the fields below
 	idle      []*upstreamConn // idle HTTP/1 connections, oldest first
 	idleTimer *time.Timer     // calls closeExpired; nil if not running

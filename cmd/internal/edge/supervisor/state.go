@@ -3,8 +3,10 @@ package supervisor
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"github.com/minictl/minictl/cluster/network/rpc"
+	"github.com/minictl/minictl/cmd/internal/edge/traffic"
 	"github.com/minictl/minictl/cmd/internal/edge/wire"
 )
 
@@ -108,4 +110,22 @@ func (s *Supervisor) Counts(ctx context.Context) ([]wire.Counts, error) {
 	defer cancel()
 
 	return active.client.Counts(ctx)
+}
+
+// trafficTimeout keeps a proxy that hangs from holding up its host's report.
+const trafficTimeout = 300 * time.Millisecond
+
+// Traffic returns the recent requests of the routes that have any, by Host+Path.
+func (s *Supervisor) Traffic(ctx context.Context) map[string][]traffic.Sample {
+	ctx, cancel := context.WithTimeout(ctx, trafficTimeout)
+	defer cancel()
+
+	all, _ := s.Counts(ctx) // without an answer, no requests are known
+	samples := map[string][]traffic.Sample{}
+	for _, counts := range all {
+		if len(counts.Recent) > 0 {
+			samples[counts.Route] = counts.Recent
+		}
+	}
+	return samples
 }

@@ -8,6 +8,8 @@ package wire
 import (
 	"net/netip"
 	"time"
+
+	"github.com/minictl/minictl/cmd/internal/edge/traffic"
 )
 
 // Table is a proxy's complete configuration.
@@ -76,4 +78,7 @@ type Counts struct {
 	Latency []uint64
 	// Sum is the total of all latencies.
 	Sum time.Duration
+
+	// Recent describes only the latest requests.
+	Recent []traffic.Sample `json:",omitempty"`
 }

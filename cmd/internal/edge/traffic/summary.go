@@ -1,0 +1,93 @@
+package traffic
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+)
+
+const (
+	// A route is judged by its last minIntervals intervals. On a quiet site, older intervals are added until there are minRequests.
+	minIntervals = 4
+	minRequests  = 10
+
+	// failingPercent is the share of failures at which a route fails. One dead replica of four exceeds it.
+	failingPercent = 20
+	// minFailingIntervals is the number of intervals that must have that share, so that one burst of errors is no problem.
+	minFailingIntervals = 3
+)
+
+// Summary describes a route's recent requests on all hosts.
+type Summary struct {
+	Requests, Errors, Unanswered int64
+	// Failing is set if a high share of the requests has failed for some time, not counting the URL that has failed most often.
+	Failing bool
+}
+
+// Summarize judges a route by the samples of all hosts.
+func Summarize(samples []Sample) Summary {
+	samples = slices.SortedFunc(slices.Values(samples), func(a, b Sample) int { return cmp.Compare(a.Age, b.Age) })
+	samples = recent(samples)
+	ignoredURL := worstURL(samples) // a crawler can repeat one broken page all night
+
+	var summary Summary
+	var total share
+	byAge := map[int]share{}
+	for _, s := range samples {
+		summary.Requests += int64(s.Requests)
+		summary.Errors += int64(s.Errors)
+		summary.Unanswered += int64(s.Unanswered)
+		total = total.plus(s, ignoredURL)
+		byAge[s.Age] = byAge[s.Age].plus(s, ignoredURL)
+	}
+
+	failingIntervals := 0
+	for _, interval := range byAge {
+		if interval.isHigh() {
+			failingIntervals++
+		}
+	}
+	summary.Failing = total.isHigh() && failingIntervals >= minFailingIntervals
+	return summary
+}
+
+type share struct{ failures, requests int64 }
+
+func (s share) plus(sample Sample, ignoredURL URL) share {
+	ignored := int64(sample.FailuresByURL[ignoredURL])
+	s.failures += sample.failures() - ignored
+	s.requests += int64(sample.Requests) - ignored
+	return s
+}
+
+func (s share) isHigh() bool { return s.failures > 0 && 100*s.failures >= failingPercent*s.requests }
+
+// recent takes samples that are ordered newest first, and returns those by which a route is judged.
+func recent(samples []Sample) []Sample {
+	var requests int64
+	for i, s := range samples {
+		if requests >= minRequests && s.Age >= minIntervals && s.Age > samples[i-1].Age {
+			return samples[:i]
+		}
+		requests += int64(s.Requests)
+	}
+	return samples
+}
+
+// worstURL returns the URL with the most failures, or WholeSite if the samples list none.
+func worstURL(samples []Sample) URL {
+	failures := map[URL]int64{}
+	for _, s := range samples {
+		for url, count := range s.FailuresByURL {
+			failures[url] += int64(count)
+		}
+	}
+
+	worst := WholeSite
+	for _, url := range slices.Sorted(maps.Keys(failures)) {
+		if failures[url] > failures[worst] {
+			worst = url
+		}
+	}
+	return worst
+}
