@@ -39,7 +39,7 @@ type VerdictResponse struct {
 type Verdict struct {
 	State VerdictState
 	Code  VerdictCode `json:",omitempty"` // empty if the service is ready
-	// Reason explains a failure, or VerdictBlocked, to the user.
+	// Reason explains a failure, VerdictBlocked, or the wait for a route, to the user.
 	Reason string `json:",omitempty"`
 	// FailedTask is the task that has failed last since the change, if any. It is nil if the service has failed for a reason
 	// that no task's log can explain.
@@ -90,5 +90,6 @@ const (
 	VerdictStopped         VerdictCode = "stopped"          // a replica has ended, and its restart policy does not restart it
 	VerdictCrashLoop       VerdictCode = "crash-loop"       // one replica has failed too often
 	VerdictUnschedulable   VerdictCode = "unschedulable"    // a replica finds no host, or its predecessor's host is down
+	VerdictRouteBroken     VerdictCode = "route-broken"     // a route that answered before the change gives 5xx or nothing
 	VerdictMissingReplicas VerdictCode = "missing-replicas" // replicas are missing, and no task is under way for them
 )

@@ -10,6 +10,7 @@
 //	leadership     runs the leader's loops, on a context that ends with the leadership
 //	leader         runs the planner on the cluster's leader and commits its changes
 //	agent          runs this host's tasks as containers and reports their status
+//	probe          requests a route's URL from replicas, to see whether they answer
 //	prefetch       copies each service's image to a second host ahead of need
 //	inuse          says who needs a volume or an image, before a host prunes it
 //	rejoin         says which replicas a rejoin stops, before and afterwards

@@ -33,6 +33,11 @@ func serviceOutline(s *object.Service, withImage bool) object.Service {
 		out.Spec.UpdateConfig = &swarm.UpdateConfig{Monitor: u.Monitor}
 	}
 
+	if s.Update != nil && len(s.Baseline) > 0 { // for the readiness of new replicas
+		out.Baseline = s.Baseline
+		out.Update = &swarm.UpdateStatus{State: s.Update.State}
+	}
+
 	// Labels hold such things as a proxy's passwords.
 	for _, label := range []string{api.LabelStack, api.LabelRoutes, api.LabelStopped} {
 		if value, ok := s.Spec.Labels[label]; ok {

@@ -24,6 +24,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/filters"
 	"github.com/minictl/minictl/cmd/internal/services/files"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/probe"
 	"github.com/minictl/minictl/runtime/volume"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -77,6 +78,8 @@ type Config struct {
 	Balancer   Balancer
 	Edge       Edge
 	Ports      Ports
+	// Probe sends requests to a replica on this host. Optional.
+	Probe func(context.Context, probe.Request) (probe.Response, error)
 	// Files expands tasks' templates and provides their secrets and configs.
 	Files files.Tasks
 	// NetworkName returns the name of the network that a spec has by its ID.

@@ -264,7 +264,7 @@ func (r *rig) begin() {
 	ctx, cancel := context.WithCancel(context.Background())
 	a := New(Config{
 		Log: slog.New(slog.DiscardHandler), Store: r.store, Node: func() string { return "host1" },
-		Containers: r.host, Images: r.host, Volumes: r.host, Balancer: r.host, Edge: r.host, Ports: r.host,
+		Containers: r.host, Images: r.host, Volumes: r.host, Balancer: r.host, Edge: r.host, Ports: r.host, Probe: r.probe,
 		HasLeader: r.led.Load, Refused: r.refused.Load, Leaving: r.leaving.Load, Alive: func(string) bool { return true },
 	})
 	a.listeners, a.requests = r.listening, r.inFlight

@@ -31,6 +31,8 @@ const (
 	// slowStart is how long a container that listens on nothing may take to open a routed port. One that has opened others, or is
 	// healthy, probably has the wrong route, and gets firstPort.
 	slowStart = 5 * time.Minute
+	// misboundTimeout is how long a program that listens on single addresses may take to add the one that the proxies use.
+	misboundTimeout = 3 * time.Second
 )
 
 // connect puts the container on the edge network or takes it off, as its task says.
@@ -60,6 +62,7 @@ func (r *runner) awaitRouted(ctx context.Context, t *object.Task, o observed) (l
 	}
 	if r.awaited.IsZero() {
 		r.awaited = time.Now()
+		r.routeWait = routeWait{}
 	}
 
 	for monitor := r.a.monitor(ctx, t.Service); ; {
@@ -73,6 +76,15 @@ func (r *runner) awaitRouted(ctx context.Context, t *object.Task, o observed) (l
 		limit := max(monitor, firstPort)
 		if len(open) == 0 && o.health != container.Healthy {
 			limit = max(monitor, slowStart)
+		}
+
+		if len(closed) < len(ports) || !isMisbound(closed, open) {
+			r.routeWait.misboundSince = time.Time{}
+		} else if r.routeWait.misboundSince.IsZero() {
+			r.routeWait.misboundSince = time.Now()
+		} else if time.Since(r.routeWait.misboundSince) >= misboundTimeout {
+			r.why = why
+			return false
 		}
 
 		switch waited := time.Since(r.awaited); {
@@ -105,11 +117,25 @@ func closedPorts(ports []uint16, open []netip.AddrPort, at netip.Addr) (closed [
 		why = fmt.Sprintf("nothing listens on the routed port %d", port)
 		if len(on) > 0 {
 			why = fmt.Sprintf("the routed port %d is open only on %s: have the program listen on 0.0.0.0", port, on[0].Addr())
+			if !on[0].Addr().IsLoopback() {
+				why += "; if it listens on $HOSTNAME, set HOSTNAME=0.0.0.0"
+			}
 		} else if others := otherPorts(ports, open); others != "" {
 			why += ", but on " + others + ": correct the route's port"
 		}
 	}
 	return closed, why
+}
+
+// isMisbound reports whether each of the closed ports is open on another of the container's addresses. Loopback does not count,
+// because some images run a temporary server there while they set themselves up.
+func isMisbound(closed []uint16, open []netip.AddrPort) bool {
+	for _, port := range closed {
+		if !slices.ContainsFunc(open, func(a netip.AddrPort) bool { return a.Port() == port && !a.Addr().IsLoopback() }) {
+			return false
+		}
+	}
+	return true
 }
 
 // otherPorts names the first few ports that are open to all and have no route.

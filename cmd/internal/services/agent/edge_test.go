@@ -24,6 +24,7 @@ type edge struct {
 	full    error // of connecting
 	target  bool  // of the proxies
 	open    []netip.AddrPort
+	answer  api.ProbeResult
 	pending int      // requests
 	silent  []string // hosts that confirm no withdrawal
 }

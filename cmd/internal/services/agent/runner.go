@@ -45,7 +45,8 @@ type runner struct {
 	served     bool
 	routed     *object.Routed // what the serving container is known to have; nil: unknown
 	awaited    time.Time      // since when it has been waited for to open its routed ports
-	why        string         // why the runner stopped the container
+	routeWait  routeWait
+	why        string // why the runner stopped the container
 }
 
 func newRunner(a *Agent, t *object.Task, container string) *runner {
@@ -190,11 +191,11 @@ func (r *runner) observe(ctx context.Context) (observed, error) {
 
 // serve adds the container to load balancing on all hosts. Unresponsive hosts catch up later.
 //
-// It first waits for the routed ports. Without a health check, it then waits until the container listens, or has run long enough to
+// It first waits for the routes to answer. Without a health check, it then waits until the container listens, or has run long enough to
 // assume that it never will. If the container exits meanwhile, serve returns false and the runner waits for the exit event.
 func (r *runner) serve(ctx context.Context, t *object.Task, o observed) (again bool) {
 	adopted := r.reported.State == swarm.TaskStateRunning && r.reported.Down == ""
-	if !adopted && !r.awaitRouted(ctx, t, o) {
+	if !adopted && !(r.awaitRouted(ctx, t, o) && r.awaitAnswer(ctx, t, o)) {
 		return true
 	}
 	if o.health == "" && !adopted && isolated(t) && reachable(t) {

@@ -15,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/image"
 )
@@ -81,6 +82,8 @@ type Config struct {
 	Require func(feature node.Feature, subject string) error
 	// Certifies returns why the contents of a route's secrets give its name no certificate. Optional.
 	Certifies func(name string, files ...[]byte) error
+	// ProbeReplicas is probe.Cluster.Probe. Optional.
+	ProbeReplicas func(ctx context.Context, routes map[string][]api.Route, timeout time.Duration) []api.ReplicaProbe
 }
 
 // Control is the stateless API back end.
@@ -90,6 +93,7 @@ type Control struct {
 	undoing   bool
 	takesFrom []string
 	succeeds  bool
+	baseline  *verdict.Baseline // see WithBaseline
 }
 
 // New returns a Control.

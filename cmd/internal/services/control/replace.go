@@ -24,6 +24,7 @@ func (c *Control) Replace(ctx context.Context, noun, ref string, data []byte) (a
 		warnings []string
 	)
 	id := object.NewID()
+	baseline := c.baselineForReplacement(ctx, noun, ref)
 	_, err := c.commit(ctx, "update "+noun+" "+ref, func(ctx context.Context, fresh bool) (store.Txn, error) {
 		current, record, err := c.loadCurrentVersion(ctx, noun, ref, fresh)
 		if err != nil {
@@ -71,6 +72,7 @@ func (c *Control) Replace(ctx context.Context, noun, ref string, data []byte) (a
 		result = api.Replacement{ID: id, State: swarm.UpdateStateUpdating, Services: serviceNames(users), Pending: serviceNames(users)}
 		record.Replacement = result
 		record.Begun = nil
+		record.Baseline = baseline
 		op, err := object.Put(record.Key(), record)
 		txn.Then = append(ops, op)
 		return txn, err

@@ -16,6 +16,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/services/agent"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
@@ -130,6 +131,7 @@ func (c *Control) ServiceUpdate(
 	}
 
 	var pinned pinning
+	var baseline verdict.Baseline
 	if o.Rollback != "previous" {
 		if err := c.checkRunnable(ctx, &spec, options, was); err != nil {
 			return swarm.ServiceUpdateResponse{}, err
@@ -137,6 +139,7 @@ func (c *Control) ServiceUpdate(
 		if pinned, err = c.pin(ctx, &spec, was, auth, o.Silence); err != nil {
 			return swarm.ServiceUpdateResponse{}, err
 		}
+		baseline = c.baselineForUpdate(ctx, was, spec)
 	}
 
 	next := &object.Service{}
@@ -153,7 +156,7 @@ func (c *Control) ServiceUpdate(
 		was = others[i]
 		others = slices.Delete(others, i, i+1)
 
-		requested := change{spec: spec, options: options, auth: auth, resolved: pinned.resolved, inferred: pinned.inferred}
+		requested := change{spec: spec, options: options, auth: auth, resolved: pinned.resolved, inferred: pinned.inferred, baseline: baseline}
 		if o.Rollback == "previous" {
 			if was.Previous == nil {
 				return store.Txn{}, rpcError(failedPrecondition, "service %s does not have a previous spec", was.ID)
@@ -198,6 +201,7 @@ type change struct {
 	auth     string
 	resolved string
 	inferred []swarm.Platform
+	baseline verdict.Baseline
 	rollback bool // spec is the previous spec
 }
 
@@ -211,6 +215,7 @@ func (c change) apply(was *object.Service, now time.Time) (next *object.Service,
 		return &s, false
 	}
 
+	s.Baseline = c.requiredRoutes()
 	s.Previous, s.PreviousAuth, s.PreviousEndpoint = &was.Spec, was.Auth, &was.Endpoint
 	s.PreviousInferred = append([]swarm.Platform{}, was.Inferred...)
 	if was.Job != nil && !s.Scheduled() {
@@ -218,7 +223,7 @@ func (c change) apply(was *object.Service, now time.Time) (next *object.Service,
 		s.Job = &swarm.JobStatus{JobIteration: swarm.Version{Index: was.Job.JobIteration.Index + 1}, LastExecution: now}
 	}
 
-	replaces = !sameJSON(was.Spec.TaskTemplate, s.Spec.TaskTemplate) || !sameJSON(was.Spec.EndpointSpec, s.Spec.EndpointSpec)
+	replaces = replacesTasks(was.Spec, s.Spec)
 	switch {
 	case was.Job != nil: // its tasks are not replaced one by one, so nothing would ever complete this
 		s.Update = nil
@@ -230,6 +235,10 @@ func (c change) apply(was *object.Service, now time.Time) (next *object.Service,
 		s.Update = nil
 	}
 	return &s, replaces
+}
+
+func replacesTasks(was, now swarm.ServiceSpec) bool {
+	return !sameJSON(was.TaskTemplate, now.TaskTemplate) || !sameJSON(was.EndpointSpec, now.EndpointSpec)
 }
 
 // unfinished reports whether an update has left tasks of an older spec.

@@ -48,6 +48,9 @@ type Service struct {
 	Job    *swarm.JobStatus    `json:"job,omitempty"`
 	Runs   Runs                `json:"runs,omitzero"` // of a scheduled job
 
+	// Baseline names the routes that answered before the last update. While that update lasts, new replicas must answer them.
+	Baseline []string `json:"baseline,omitempty"`
+
 	// Rebalance requests that the replicas be spread evenly. The API sets it, and the leader clears it when done.
 	Rebalance bool `json:"rebalance,omitempty"`
 

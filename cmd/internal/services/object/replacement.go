@@ -27,6 +27,8 @@ type Replacement struct {
 	Former string
 	// Begun holds the IDs of the services that were given the Current version.
 	Begun []string `json:",omitempty"`
+	// Baseline names the routes of those services that answered before the replacement.
+	Baseline []string `json:",omitempty"`
 
 	Rev store.Revision `json:"-"` // of the key
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/runtime/image"
 )
 
@@ -25,9 +26,11 @@ func (s *Stacks) StackDeploy(ctx context.Context, name string, req api.StackDepl
 	}
 
 	if req.DryRun {
-		response, _, err := s.prepareDeploy(ctx, name, req)
+		response, _, err := s.prepareDeploy(ctx, name, req, nil)
 		return response, err
 	}
+
+	baseline := s.takeBaseline(ctx, name, req)
 
 	var response api.StackPlan
 	var requestErr error // bypasses updateStore, which would treat it as an error of the store
@@ -43,7 +46,7 @@ func (s *Stacks) StackDeploy(ctx context.Context, name string, req api.StackDepl
 		}
 
 		var toSave *history
-		response, toSave, requestErr = s.prepareDeploy(ctx, name, req)
+		response, toSave, requestErr = s.prepareDeploy(ctx, name, req, baseline)
 		if toSave == nil {
 			return store.Txn{}, nil
 		}
@@ -98,15 +101,20 @@ type deployment struct {
 	steps   plan // from state to target
 	// tagTime is the time from which image tags point to the release's new images. It is zero in a dry run.
 	tagTime time.Time
+	// baseline holds the routes that answer before the deployment.
+	baseline verdict.Baseline
 }
 
 // prepareDeploy computes the response to a request, and writes nothing. toSave is the stack's history with the new
 // rollout added, or nil if there is nothing to store.
-func (s *Stacks) prepareDeploy(ctx context.Context, name string, req api.StackDeploy) (_ api.StackPlan, toSave *history, _ error) {
+func (s *Stacks) prepareDeploy(
+	ctx context.Context, name string, req api.StackDeploy, baseline verdict.Baseline,
+) (_ api.StackPlan, toSave *history, _ error) {
 	d, err := s.planDeployment(ctx, name, req)
 	if err != nil {
 		return api.StackPlan{}, nil, err
 	}
+	d.baseline = baseline
 
 	response, err := s.checkDeployment(ctx, d)
 	if err != nil {

@@ -293,6 +293,8 @@ func (r *rollout) status(p *stepProgress) string {
 	case p.done:
 		return fmt.Sprintf("running (%d/%d)", replicas.Running, replicas.Wanted)
 
+	case p.verdict.Code == api.VerdictStarting && p.verdict.Reason != "":
+		return "waits: " + p.verdict.Reason
 	case replicas.HasAllReplicas():
 		return "verifying the update"
 	case p.awaitedTask != nil && p.awaitedTask.Status.Err != "":

@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -53,6 +55,8 @@ type rolloutRunner struct {
 	failingSince time.Time // when the current series of failed writes began; zero if there is none
 	fatalErr     error     // the error of a step that will not be retried
 	warnings     []string  // for the client
+
+	routeTracker verdict.RouteTracker
 }
 
 // runRollout executes a rollout until ctx ends. The caller cancels ctx once the rollout is no longer active.
@@ -124,6 +128,7 @@ func (r *rolloutRunner) reconcile(ctx context.Context) error {
 			r.recordStepError(err)
 			return err
 		}
+		failure = cmp.Or(r.verifyRoutes(ctx, state), r.phaseFailure()) // the plan's timeout also limits the wait for routes
 	}
 	return r.saveProgress(ctx, state, h, failure)
 }

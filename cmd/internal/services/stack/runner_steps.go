@@ -155,7 +155,7 @@ func (r *rolloutRunner) serviceWriter(st step, markBegun bool) *control.Control 
 		// Allow the service to take over routes from the services that the plan takes them from.
 		writer = writer.WithRouteHandoverFrom(r.plan.Steps.routeDonors())
 	}
-	return writer
+	return writer.WithBaseline(r.plan.Baseline)
 }
 
 // phaseGuard is a control.Guard that lets a write succeed only while the stack is in this runner's rollout and phase.

@@ -1,9 +1,11 @@
 package stack
 
 import (
+	"slices"
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -22,6 +24,8 @@ type rolloutPlan struct {
 	// Rollback says how to undo the steps if they fail. It is nil if the steps already undo a failed rollout. It is also
 	// nil in a stack's first deploy, where failed services stay so that the user can read their logs.
 	Rollback *rollbackPlan `json:"Back"`
+	// Baseline holds the routes that answered before the rollout, and must answer after it.
+	Baseline verdict.Baseline `json:",omitempty"`
 
 	// ClaimToken identifies the claim (the lease on the stack) of the client that has requested the rollout.
 	ClaimToken string `json:"Token"`
@@ -58,6 +62,10 @@ func (s *Stacks) startRollout(d *deployment) (needsRollout bool, err error) {
 		Auth:          auth,
 		Timeout:       d.req.Timeout,
 		PruneNetworks: d.req.PruneNetworks,
+	}
+
+	if slices.ContainsFunc(d.steps, step.isResponsible) {
+		storedPlan.Baseline = d.baseline
 	}
 
 	supersedes := h.hasActiveRollout()

@@ -1,0 +1,79 @@
+package api
+
+import (
+	"net/http"
+	"net/netip"
+	"strconv"
+	"strings"
+)
+
+// ProbeResult is the outcome of one HTTP request that minictl has sent to an application. Either Status or Failure is set.
+type ProbeResult struct {
+	Status  int          `json:",omitempty"` // of the last response, after redirects
+	Loop    bool         `json:",omitempty"` // the redirects do not end
+	Failure ProbeFailure `json:",omitempty"`
+}
+
+// ProbeFailure says why a request or a connection got no answer.
+type ProbeFailure string
+
+// The failures of a probe.
+const (
+	ProbeRefused ProbeFailure = "refused" // there was no connection
+	ProbeTimeout ProbeFailure = "timeout"
+	ProbeClosed  ProbeFailure = "closed" // the connection ended without an HTTP response
+	ProbeTLS     ProbeFailure = "tls"    // the port expects TLS instead of plain HTTP
+)
+
+// OK reports whether the application has answered with a status below 500.
+func (r ProbeResult) OK() bool { return r.Status > 0 && r.Status < http.StatusInternalServerError }
+
+// String completes the sentence "The request gets …". It quotes nothing that an application or a worker has sent.
+func (r ProbeResult) String() string {
+	switch {
+	case r.Loop:
+		return "endless redirects"
+	case r.Status > 0:
+		return strings.TrimSpace(strconv.Itoa(r.Status) + " " + http.StatusText(r.Status))
+	case r.Failure == ProbeRefused:
+		return "no connection"
+	case r.Failure == ProbeTLS:
+		return "no answer, because the routed port expects TLS: lead the route to a port with plain HTTP"
+	case r.Failure == ProbeClosed:
+		return "no HTTP response"
+	}
+	return "no answer"
+}
+
+// ReplicaProbe is what one replica has answered to a request for one route.
+type ReplicaProbe struct {
+	Route   Route
+	Task    string // ID
+	Healthy bool   // the replica has a health check, and passes it
+	Result  ProbeResult
+}
+
+// ProbeRequest is the body of POST /cluster/probes, a minictl extension. It names the addresses to try.
+type ProbeRequest struct {
+	Routes []RouteProbe `json:",omitempty"`
+	Ports  []PortProbe  `json:",omitempty"`
+}
+
+// RouteProbe asks for a route's URL to be requested from one host's proxy.
+type RouteProbe struct {
+	Host  string // the host's name
+	Route string // see Route.Name
+}
+
+// PortProbe asks a host to connect to one of its own TCP ports.
+type PortProbe struct {
+	Host string     // the host's name
+	IP   netip.Addr `json:",omitzero"` // by default, the host's address in the cluster
+	Port uint16
+}
+
+// ProbeResponse has the results of a ProbeRequest, in the same order. An element is nil if its address could not be tried.
+type ProbeResponse struct {
+	Routes []*ProbeResult
+	Ports  []*ProbeFailure // empty for a port that has accepted the connection
+}

@@ -1,0 +1,97 @@
+package stack
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/routing"
+	"github.com/minictl/minictl/cmd/internal/api/verdict"
+)
+
+// This file is the last check of a rollout: the routes that answered before it must still answer. Hosts check that for each new
+// replica, but a release can also break a service that it does not touch, as by changing that service's database.
+
+// routeProbeTimeout is longer than the baseline's timeout, so that a page which is merely slow fails no release.
+const routeProbeTimeout = 10 * time.Second
+
+// takeBaseline returns the routes that must still answer after a deploy. A rollback has none.
+func (s *Stacks) takeBaseline(ctx context.Context, stackName string, req api.StackDeploy) verdict.Baseline {
+	if isRollbackRequest(req) {
+		return nil
+	}
+	state, err := s.loadState(ctx, stackName)
+	if err != nil {
+		return nil // planning reads the state again, and reports the error
+	}
+	return s.Services.TakeBaseline(ctx, state.ownSpecs()...)
+}
+
+func (s *clusterState) ownSpecs() (specs []swarm.ServiceSpec) {
+	for _, service := range s.ownServices() {
+		specs = append(specs, service.Spec)
+	}
+	return specs
+}
+
+// verifyRoutes probes the stack's routes once no step is pending. While a route of the baseline fails, its service is pending
+// again. The error is set when the route has failed for too long.
+func (r *rolloutRunner) verifyRoutes(ctx context.Context, state *clusterState) error {
+	if len(r.plan.Baseline) == 0 || len(r.rollout.pending()) > 0 {
+		return nil
+	}
+
+	for _, progress := range r.rollout.services {
+		hasCrashed := progress.failed != nil && progress.failed.task != nil
+		if hasCrashed && !progress.done && slices.ContainsFunc(routing.Of(progress.Spec), r.plan.Baseline.Has) {
+			return progress.failed // the service may have no replica left to probe
+		}
+	}
+
+	specs := state.ownSpecs()
+	probes := r.Services.ProbeRoutes(ctx, specs, routeProbeTimeout)
+	probes = slices.DeleteFunc(probes, func(probe api.ReplicaProbe) bool {
+		_, service := state.taskWithService(probe.Task)
+		return service == nil // the task is newer than state
+	})
+	v, probe := r.routeTracker.Evaluate(r.plan.Baseline, probes, longestMonitor(specs), time.Now())
+	if v.State == api.VerdictReady {
+		return nil
+	}
+
+	task, service := state.taskWithService(probe.Task)
+	progress := r.rollout.progressOf(service.Spec.Name)
+	if progress == nil { // the deploy names only other services
+		running := state.runningRelease().Service(service.Spec.Name)
+		progress = &stepProgress{step: step{Action: keep, ReleaseService: *running}, begun: true}
+		r.rollout.services = append(r.rollout.services, progress)
+	}
+	v.FailedTask = task
+	v.Replicas = progress.verdict.Replicas
+	progress.recordVerdict(v)
+	if v.State == api.VerdictFailed {
+		return progress.failed
+	}
+	return nil
+}
+
+// taskWithService returns a task of the stack and its service. The service is nil if either is unknown.
+func (s *clusterState) taskWithService(taskID string) (*swarm.Task, *swarm.Service) {
+	task := find(s.tasks, func(task *swarm.Task) bool { return task.ID == taskID })
+	if task == nil {
+		return nil, nil
+	}
+	return task, find(s.ownServices(), func(service *swarm.Service) bool { return service.ID == task.ServiceID })
+}
+
+func longestMonitor(specs []swarm.ServiceSpec) (longest time.Duration) {
+	for _, spec := range specs {
+		if spec.UpdateConfig != nil {
+			longest = max(longest, spec.UpdateConfig.Monitor)
+		}
+	}
+	return longest
+}

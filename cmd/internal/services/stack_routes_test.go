@@ -1,0 +1,50 @@
+package services_test
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/probe"
+)
+
+// TestStackKeepsItsRoutesAnswering changes only a service without routes, on which the answers of the routed service depend.
+func TestStackKeepsItsRoutesAnswering(t *testing.T) {
+	t.Parallel()
+	simulateApplication(t, func(t *testing.T, a *application) {
+		var goodVersions atomic.Value
+		goodVersions.Store("1")
+		for _, h := range a.s.hosts {
+			ask := func(ctx context.Context, _ string, request probe.Request) (probe.Response, error) {
+				backend, err := h.control.ServiceInspect(ctx, "app_idle", false)
+				result := api.ProbeResult{Status: 500}
+				if strings.Contains(goodVersions.Load().(string), backend.Spec.Labels["version"]) {
+					result.Status = 200
+				}
+				return probe.Response{Results: slices.Repeat([]api.ProbeResult{result}, len(request.Routes))}, err
+			}
+			h.control.ProbeReplicas = probe.Cluster{Store: h.control.Store, Ask: ask}.Probe
+		}
+		deploy := func(version string) int {
+			release, backend := appRelease("1"), idle("1")
+			backend.Labels["version"] = version
+			release.Services[1].Spec.Labels[api.LabelRoutes] = "http://app.test:80"
+			release.Services = append(release.Services, api.ReleaseService{Spec: backend})
+			return a.submit(api.StackDeploy{Spec: release})
+		}
+
+		a.ends(deploy("1"), api.ReleaseDeployed, "1")
+		a.ends(deploy("2"), api.ReleaseRolledBack, "1")
+		if got := a.stack().Rollout.Error; !strings.Contains(got, "app_web has failed: http://app.test answered before") {
+			t.Errorf("the error is %q", got)
+		}
+
+		goodVersions.Store("4") // the site breaks between two deploys
+		a.ends(deploy("3"), api.ReleaseDeployed, "1")
+		a.ends(deploy("4"), api.ReleaseDeployed, "1")
+		a.ends(a.submit(api.StackDeploy{}), api.ReleaseDeployed, "1") // a rollback is never undone for its answers
+	})
+}
