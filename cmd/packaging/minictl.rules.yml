@@ -116,6 +116,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer on ports 80 and 443"
           description: "minictl cluster status says why."
+      - alert: MinictlRouteFailing
+        expr: max by (route) (minictl_route_failing) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Visitors of {{ $labels.route }} are not served"
+          description: "minictl doctor {{ $labels.route }} says why."
       - alert: MinictlRouteErrors
         expr: sum by (route) (rate(minictl_route_errors_total[5m])) / sum by (route) (rate(minictl_route_requests_total[5m])) > 0.05
         for: 5m

@@ -27,6 +27,7 @@ func serviceRoutes() []apiRoute {
 		{"GET", "/cluster/logs?stdout=1&stack=nosuch", false, []string{"service", "slot", "node", "tail", "since"}, ""},
 		{"GET", "/cluster/routes", false, []string{"filters"}, ""},
 		{"GET", "/cluster/routes/logs?stdout=1", false, []string{"tail", "since"}, ""},
+		{"POST", "/cluster/probes", true, nil, ""},
 		{"GET", "/cluster/edge", false, nil, ""},
 		{"PUT", "/cluster/edge", true, nil, ""},
 		{"GET", "/cluster/edge/ca", false, nil, ""},

@@ -41,6 +41,7 @@ func (d *daemon) handlers() cluster.Handlers {
 		Paths: d.host.Members.Paths, Proxy: d.proxyReport, Recheck: d.host.Repairer.FindBlocks, Dropped: d.dropped.Dropped,
 		Logs:       d.host.Engine.LogUsage,
 		UnsafeRunc: func(ctx context.Context) string { return d.host.System.UnsafeRunc(ctx).Version },
+		Traffic:    d.edge.Traffic,
 	}
 	calls := slices.Concat(
 		d.images.Handlers(), d.mover.Handlers(), d.snapshotHost.Handlers(), d.survey.Handlers(), d.inUse.Handlers(),
@@ -48,6 +49,7 @@ func (d *daemon) handlers() cluster.Handlers {
 		rpc.Handlers{logs.Serve(hostLogs{d.host.Engine, d.edge}), d.edge.Handler()},
 		d.oneOffs.host.Handlers(),
 		d.alertHandlers(),
+		d.probeHandlers(),
 		rpc.Handlers{certs.Handler()},
 	)
 

@@ -32,8 +32,10 @@ func (d *daemon) newServices() *control.Control {
 		Images:    d.images,
 		Workers:   func() []string { return workers(d.cluster) },
 		MaySeal:   maySeal,
-		Require:   d.cluster.View.Require,
-		Certifies: certs.Check,
+
+		ProbeReplicas: clusterProber(d.cluster).Probe,
+		Require:       d.cluster.View.Require,
+		Certifies:     certs.Check,
 
 		DeclaredVolumes: d.images.DeclaredVolumes,
 		ImagePlatforms:  d.images.Platforms,

@@ -21,6 +21,8 @@ func (d *daemon) edgeStatus() *status.Backend {
 		Store:           cl.LocalStore.Store(),
 		Sealer:          cl.Secrets,
 		Quorum:          viewOf(d.host),
+		Peers:           cl.Peers,
+		ProbeReplicas:   clusterProber(cl).Probe,
 		Members:         cl.View.Members,
 		ServiceStatuses: d.reporter().Tally,
 		WriteProxyLogs:  taskLogs(cl).WriteProxies,

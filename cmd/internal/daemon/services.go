@@ -36,6 +36,7 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 		Balancer:   h.Backends,
 		Edge:       h.Endpoints,
 		Ports:      h.Ingress,
+		Probe:      d.hostProber().Probe,
 		Files:      taskFiles(cl, d.cfg.ExecRoot),
 		HasLeader:  func() bool { return cl.View.Status().HasLeader },
 		Leaving:    func() bool { return cl.View.Self().Leaving },

@@ -16,6 +16,13 @@ var (
 		Query:   FiltersQuery,
 	}
 
+	Probe = api.Endpoint[api.ProbeRequest, api.ProbeResponse]{
+		Method:  http.MethodPost,
+		Path:    "/cluster/probes",
+		Summary: "Have hosts try their routes and published ports.",
+		Access:  api.AllowWitness | api.RequireCluster,
+	}
+
 	EdgeSettings = api.Endpoint[api.None, api.EdgeSettings]{
 		Method:  http.MethodGet,
 		Path:    "/cluster/edge",

@@ -81,7 +81,7 @@ var (
 	ListensOnLoopback = declare(Traces, Problem{
 		Code:     "listens-on-loopback",
 		Severity: api.SeverityError,
-		Headline: "{name} listens only on loopback",
+		Headline: "{name} listens only on one address",
 		Remedy:   "Have the program bind 0.0.0.0.",
 	})
 

@@ -632,6 +632,11 @@ func (s *spyBackend) EdgeUpdate(ctx context.Context, settings api.EdgeSettings) 
 	return nil
 }
 
+func (s *spyBackend) Probe(ctx context.Context, request api.ProbeRequest) (api.ProbeResponse, error) {
+	s.record(ctx, "Probe", request)
+	return api.ProbeResponse{}, nil
+}
+
 func (s *spyBackend) EdgeRoot(ctx context.Context) ([]byte, error) {
 	s.record(ctx, "EdgeRoot")
 	return nil, nil

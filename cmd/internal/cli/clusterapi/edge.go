@@ -17,6 +17,15 @@ func (c *Client) Routes(ctx context.Context, f client.Filters) ([]api.RouteStatu
 	return routes, explainOldDaemon(err)
 }
 
+// Probe has hosts try their routes and published ports. The response has an element for each element of the request.
+func (c *Client) Probe(ctx context.Context, request api.ProbeRequest) (api.ProbeResponse, error) {
+	response, err := call(ctx, c, endpoint.Probe, noName, request)
+	if err == nil && (len(response.Routes) != len(request.Routes) || len(response.Ports) != len(request.Ports)) {
+		err = errdefs.ErrInternal.WithMessage("the daemon's response does not match the addresses to try")
+	}
+	return response, err
+}
+
 // EdgeSettings returns the cluster's settings for routes.
 func (c *Client) EdgeSettings(ctx context.Context) (api.EdgeSettings, error) {
 	settings, err := call(ctx, c, endpoint.EdgeSettings, noName, api.None{})

@@ -3,6 +3,7 @@ package deploy
 import (
 	"cmp"
 	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 
@@ -18,10 +19,13 @@ type address struct {
 	first, last uint32 // the ports, inclusive
 	protocol    network.IPProtocol
 	hosts       string // tells the user where the ports are open, such as "on host1"
+
+	hostname string     // of the host that has ip
+	boundIP  netip.Addr // set if the ports are open on ip only
 }
 
-func newAddress(ip string, port uint32, protocol network.IPProtocol, hosts string) address {
-	return address{ip: ip, first: port, last: port, protocol: protocol, hosts: hosts}
+func newAddress(hostname, ip string, port uint32, protocol network.IPProtocol, hosts string) address {
+	return address{hostname: hostname, ip: ip, first: port, last: port, protocol: protocol, hosts: hosts}
 }
 
 func (a address) String() string {
@@ -43,7 +47,7 @@ func (s *stackState) addressesOf(service *swarm.Service) []address {
 	localIP := s.node(s.localNodeID).Status.Addr
 	for _, port := range service.Endpoint.Ports {
 		if port.PublishMode != swarm.PortConfigPublishModeHost {
-			all = append(all, newAddress(localIP, port.PublishedPort, port.Protocol, "and on every other host"))
+			all = append(all, newAddress(s.localHostname(), localIP, port.PublishedPort, port.Protocol, "and on every other host"))
 		}
 	}
 
@@ -54,12 +58,13 @@ func (s *stackState) addressesOf(service *swarm.Service) []address {
 		}
 
 		node := s.node(task.NodeID)
+		hostname := node.Description.Hostname
 		for _, port := range task.Status.PortStatus.Ports {
 			if port.PublishMode == swarm.PortConfigPublishModeHost && isOpenOnAllAddresses(service, port) {
-				all = append(all, newAddress(node.Status.Addr, port.PublishedPort, port.Protocol, "on "+node.Description.Hostname))
+				all = append(all, newAddress(hostname, node.Status.Addr, port.PublishedPort, port.Protocol, "on "+hostname))
 			}
 		}
-		all = append(all, singleAddressPorts(task, node.Description.Hostname)...)
+		all = append(all, singleAddressPorts(task, hostname)...)
 	}
 	return mergePortRanges(all)
 }
@@ -85,7 +90,9 @@ func singleAddressPorts(task swarm.Task, hostname string) (addresses []address) 
 				}
 				hostPort = uint64(chosen.PublishedPort)
 			}
-			addresses = append(addresses, newAddress(binding.HostIP.String(), uint32(hostPort), port.Proto(), "on "+hostname+" only"))
+			a := newAddress(hostname, binding.HostIP.String(), uint32(hostPort), port.Proto(), "on "+hostname+" only")
+			a.boundIP = binding.HostIP
+			addresses = append(addresses, a)
 		}
 	}
 	return addresses

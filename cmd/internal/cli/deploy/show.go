@@ -86,7 +86,7 @@ func (d *deployer) showResult(ctx context.Context, stack *stackState, rollout *a
 	for _, service := range stack.ownServices() {
 		d.deployed = append(d.deployed, service.Spec) // for showRoutes
 	}
-	d.showAddresses(stack)
+	d.showAddresses(ctx, stack)
 	d.console.Warn(taskWarnings(stack))
 }
 
@@ -115,18 +115,25 @@ func unappliedReminder(unapplied int) string {
 	return fmt.Sprintf(" Some settings were not applied: see the %d warnings above.", unapplied)
 }
 
-// showAddresses prints a table of the services' published ports.
-func (d *deployer) showAddresses(stack *stackState) {
+// showAddresses tries the services' published ports, and prints a table of them.
+func (d *deployer) showAddresses(ctx context.Context, stack *stackState) {
 	services := stack.ownServices()
 	slices.SortFunc(services, func(a, b swarm.Service) int { return cmp.Compare(a.Spec.Name, b.Spec.Name) })
 
+	var notes []string
 	w := tabwriter.NewWriter(d.console.Out, 0, 0, 3, ' ', 0)
 	for _, service := range services {
-		for _, a := range stack.addressesOf(&service) {
-			fmt.Fprintf(w, "  %s\t%s\t%s\n", service.Spec.Name, a, a.hosts)
+		var firstAdvice string
+		addresses := stack.addressesOf(&service)
+		for i, result := range d.probeAddresses(ctx, addresses) {
+			text, advice := describeAddress(service.Spec.Name, addresses[i], result)
+			firstAdvice = cmp.Or(firstAdvice, advice)
+			fmt.Fprintf(w, "  %s\t%s\t%s\n", service.Spec.Name, addresses[i], text)
 		}
+		notes = append(notes, firstAdvice)
 	}
 	w.Flush()
+	fmt.Fprint(d.console.Out, strings.Join(notes, ""))
 }
 
 // showRoutes waits until the HTTP routes of the deployed services respond, and prints their URLs.

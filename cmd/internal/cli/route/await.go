@@ -27,14 +27,15 @@ const (
 	lookEvery = 200 * time.Millisecond
 )
 
-// Lister is what Await needs of the daemon.
-type Lister interface {
+// Prober is what Await needs of the daemon.
+type Prober interface {
 	Routes(ctx context.Context, f client.Filters) ([]api.RouteStatus, error)
+	Probe(ctx context.Context, request api.ProbeRequest) (api.ProbeResponse, error)
 }
 
-// Await prints the addresses of some services' routes once those answer, or else why they do not yet. If the services have none, it
+// Await waits for some services' routes, and prints what a request for each gets, or why none is served yet. If the services have none, it
 // asks nothing. It fails no command, since the services run either way.
-func Await(ctx context.Context, cl Lister, out, progress io.Writer, services []swarm.ServiceSpec, patience time.Duration) {
+func Await(ctx context.Context, cl Prober, out, progress io.Writer, services []swarm.ServiceSpec, patience time.Duration) {
 	f := filterOf(services)
 	if len(f) == 0 {
 		return
@@ -55,7 +56,7 @@ func Await(ctx context.Context, cl Lister, out, progress io.Writer, services []s
 		}
 
 		if i < 0 || waited >= patience || !wait.Sleep(ctx, lookEvery) {
-			announce(out, all, time.Now())
+			announce(out, all, probe(ctx, cl, all), time.Now())
 			return
 		}
 	}
@@ -69,25 +70,60 @@ func mayMend(r api.RouteStatus) bool {
 	return len(r.Silent) > 0
 }
 
-func announce(out io.Writer, all []api.RouteStatus, now time.Time) {
+// isServed reports whether a route has a proxy, a certificate and a replica, as far as it needs them.
+func isServed(r api.RouteStatus, now time.Time) bool {
+	lacksReplica := r.Port != 0 && r.Ready == 0
+	lacksCertificate := r.Certificate != nil && (r.Certificate.Serial == "" || r.Certificate.NotAfter.Before(now))
+	return len(r.Answering) > 0 && !lacksReplica && !lacksCertificate
+}
+
+// probe requests each route that is served from one of its hosts. It returns the results by the route's name.
+func probe(ctx context.Context, cl Prober, all []api.RouteStatus) map[string]*api.ProbeResult {
+	var request api.ProbeRequest
+	for _, r := range all {
+		if isServed(r, time.Now()) {
+			request.Routes = append(request.Routes, api.RouteProbe{Host: r.Answering[0], Route: r.Name()})
+		}
+	}
+	if len(request.Routes) == 0 {
+		return nil
+	}
+	response, err := cl.Probe(ctx, request)
+	if err != nil {
+		return nil // the routes are shown as not tried
+	}
+
+	results := map[string]*api.ProbeResult{}
+	for i, asked := range request.Routes {
+		results[asked.Route] = response.Routes[i]
+	}
+	return results
+}
+
+func hasFailed(result *api.ProbeResult) bool { return result != nil && (!result.OK() || result.Loop) }
+
+func announce(out io.Writer, all []api.RouteStatus, results map[string]*api.ProbeResult, now time.Time) {
 	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	for _, r := range all {
-		fmt.Fprintf(w, "  %s\t%s\t%s\n", r.Service, r.URL(), verdict(r, now))
+		fmt.Fprintf(w, "  %s\t%s\t%s\n", r.Service, r.URL(), verdict(r, results[r.Name()], now))
 	}
 	w.Flush()
 
 	for _, note := range troubles(all, now) {
 		fmt.Fprintln(out, note)
 	}
+	if i := slices.IndexFunc(all, func(r api.RouteStatus) bool { return hasFailed(results[r.Name()]) }); i >= 0 {
+		fmt.Fprintf(out, "Visitors of %s are not served. The log may say why:\n    minictl service logs %s\n", all[i].Name(), all[i].Service)
+	}
 }
 
-func verdict(r api.RouteStatus, now time.Time) string {
-	c, verb := r.Certificate, "answers"
-	if len(r.Answering) == 0 || r.Port != 0 && r.Ready == 0 || c != nil && (c.Serial == "" || c.NotAfter.Before(now)) {
+// verdict says what a route's visitors get. result is nil if the route could not be tried.
+func verdict(r api.RouteStatus, result *api.ProbeResult, now time.Time) string {
+	if !isServed(r, now) {
 		return "does not answer yet"
 	}
-	if r.Redirect != "" {
-		verb = "redirects to " + r.Redirect
+	if hasFailed(result) {
+		return "gives " + result.String()
 	}
 
 	where := fmt.Sprintf("on %d hosts", len(r.Answering))
@@ -96,9 +132,20 @@ func verdict(r api.RouteStatus, now time.Time) string {
 	} else if len(r.Answering) == 1 {
 		where = "on " + r.Answering[0]
 	}
-
+	if result == nil {
+		where += " (not tried)"
+	} else if r.Redirect == "" {
+		where += " (" + result.String() + ")"
+	}
 	if r.Issuer == api.IssuerCluster {
 		where += ", for clients that trust `minictl route ca`"
 	}
-	return verb + " " + where
+
+	switch {
+	case result == nil:
+		return "is set up " + where
+	case r.Redirect != "":
+		return "redirects to " + r.Redirect + " " + where
+	}
+	return "answers " + where
 }

@@ -20,6 +20,25 @@ func (l lister) Routes(context.Context, client.Filters) ([]api.RouteStatus, erro
 	return []api.RouteStatus{l()}, nil
 }
 
+func (l lister) Probe(context.Context, api.ProbeRequest) (api.ProbeResponse, error) {
+	return api.ProbeResponse{Routes: []*api.ProbeResult{{Status: 200}}}, nil
+}
+
+func TestOnlyAnAnswerIsCalledOne(t *testing.T) {
+	route := api.RouteStatus{Route: api.Route{Host: "a.com", Port: 80}, Service: "web", Ready: 1, Answering: []string{"host1"}}
+	for want, result := range map[string]*api.ProbeResult{
+		"is set up on host1 (not tried)":   nil,
+		"answers on host1 (404 Not Found)": {Status: 404},
+		"gives 500 Internal Server Error":  {Status: 500},
+		"gives endless redirects":          {Status: 301, Loop: true},
+		"gives no answer":                  {Failure: api.ProbeTimeout},
+	} {
+		if got := verdict(route, result, time.Now()); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 func TestAwait(t *testing.T) {
 	ordering := func(r *api.RouteStatus) { r.Certificate, r.Pending = &api.CertificateStatus{}, true }
 	for name, c := range map[string]struct {
@@ -27,15 +46,15 @@ func TestAwait(t *testing.T) {
 		lasts, takes time.Duration
 		want         string
 	}{
-		"ready":   {ordering, 0, 0, "  web   https://a.com   answers on 2 hosts\n"},
-		"ordered": {ordering, 5 * time.Second, 5 * time.Second, "answers on 2 hosts\n"},
+		"ready":   {ordering, 0, 0, "  web   https://a.com   answers on 2 hosts (200 OK)\n"},
+		"ordered": {ordering, 5 * time.Second, 5 * time.Second, "answers on 2 hosts (200 OK)\n"},
 		"slow CA": {ordering, time.Hour, ShortTimeout, "does not answer yet\nNo certificate yet for a.com: "},
 		"no account": {
 			func(r *api.RouteStatus) { r.Certificate = &api.CertificateStatus{Error: routing.NoAccount} }, time.Hour, 0, "cluster update --acme-email",
 		},
 		"a host is down": {
 			func(r *api.RouteStatus) { r.Silent = map[string]string{"host3": "it is down"} }, time.Hour, grace,
-			"answers on 2 of 3 hosts\nNo answer on host3: it is down.\n",
+			"answers on 2 of 3 hosts (200 OK)\nNo answer on host3: it is down.\n",
 		},
 		"wrong port": {
 			func(r *api.RouteStatus) { r.Ready, r.Deaf = 0, 1 }, time.Hour, 0,

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/edge/certs"
@@ -34,6 +35,7 @@ type Backend struct {
 	Store  store.Store
 	Sealer certs.Sealer
 	Quorum Quorum
+	Peers  rpc.Sender
 
 	// Members returns the cluster's hosts.
 	Members func() []cluster.Member
@@ -41,6 +43,8 @@ type Backend struct {
 	ServiceStatuses func(ctx context.Context) ([]servicestatus.Service, error)
 	// ProxyState asks a host for the state of its proxy, with supervisor.CallState.
 	ProxyState func(ctx context.Context, node cluster.NodeID) (supervisor.State, error)
+	// ProbeReplicas is probe.Cluster.Probe.
+	ProbeReplicas func(ctx context.Context, routes map[string][]api.Route, timeout time.Duration) []api.ReplicaProbe
 	// WriteProxyLogs writes the logs of the given hosts' proxies to w.
 	WriteProxyLogs func(ctx context.Context, nodes []string, opts api.LogsOptions, w io.Writer)
 }

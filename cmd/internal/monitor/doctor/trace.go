@@ -31,9 +31,13 @@ func (c Container) Named(ref string) bool {
 	return c.Host != "" && c.Name == strings.TrimPrefix(ref, "/")
 }
 
-// Accepts reports whether the container listens on a port for connections from outside.
+// Accepts reports whether the container listens on a port for connections from a proxy or a published port. Those do not arrive
+// at its addresses on the service's networks, to which its host name resolves.
 func (c Container) Accepts(port uint16) bool {
-	return slices.ContainsFunc(c.Listens, func(l netip.AddrPort) bool { return l.Port() == port && !l.Addr().IsLoopback() })
+	return slices.ContainsFunc(c.Listens, func(l netip.AddrPort) bool {
+		onOwnNetwork := slices.ContainsFunc(c.Endpoints, func(e Endpoint) bool { return e.Addr == l.Addr() })
+		return l.Port() == port && !l.Addr().IsLoopback() && !onOwnNetwork
+	})
 }
 
 // Endpoint is a container's attachment to a network.
@@ -251,10 +255,14 @@ func (tr Trace) explainRefusal(hosts []string) api.Finding {
 	var others []string
 	for _, l := range tr.To.Listens {
 		if l.Port() == tr.Port {
+			hint := "The setting is often called bind or listen."
+			if !l.Addr().IsLoopback() {
+				hint = "If it listens on $HOSTNAME, set HOSTNAME=0.0.0.0."
+			}
 			return problem.ListensOnLoopback.New(tr.To.Name, api.Finding{
 				Hosts:  hosts,
 				Cause:  fmt.Sprintf("The program in %s listens only on %s, which %s cannot reach.", tr.To.Name, l, tr.From.Name),
-				Advice: fmt.Sprintf("Have it listen on 0.0.0.0:%d or [::]:%[1]d. The setting is often called bind or listen.", tr.Port),
+				Advice: fmt.Sprintf("Have it listen on 0.0.0.0:%d or [::]:%[1]d. %s", tr.Port, hint),
 			})
 		}
 		others = append(others, fmt.Sprint(l.Port()))

@@ -172,6 +172,7 @@ func collectView(v overview.View, gauge gaugeFunc) {
 		collectCopies(s, gauge)
 	}
 	collectCertificates(v, gauge)
+	collectFailingRoutes(v, gauge)
 
 	if t := v.Status.LastContact; !t.IsZero() {
 		gauge(leaderHeard, stamp(t))

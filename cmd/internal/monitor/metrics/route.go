@@ -18,6 +18,8 @@ var (
 	routeErrors   = desc("route_errors_total", "Requests to this host that no replica has answered.", "route", "service")
 	routeLatency  = desc("route_latency_seconds", "Time from a request to this host until its response's header.", "route", "service")
 
+	routeFailing = desc("route_failing", "Whether a high share of a route's recent requests got 5xx or no answer, on all hosts.", "route")
+
 	certificateExpiry   = desc("certificate_expiry_timestamp_seconds", "When a name's certificate ends, or 0 if it has none.", "name")
 	certificateExpiring = desc("certificate_expiring", "Whether a name's certificate should have been replaced by now.", "name")
 )
@@ -27,6 +29,15 @@ func collectCertificates(v overview.View, gauge gaugeFunc) {
 	for _, r := range v.Names() {
 		gauge(certificateExpiry, max(0, stamp(r.Certificate.NotAfter)), r.Host)
 		gauge(certificateExpiring, number(doctor.Expiring(r, v.At)), r.Host)
+	}
+}
+
+// collectFailingRoutes exports the status's verdict on each route's recent requests.
+func collectFailingRoutes(v overview.View, gauge gaugeFunc) {
+	for _, r := range v.Routes {
+		if r.Shadowed == "" && r.Redirect == "" {
+			gauge(routeFailing, number(v.RouteTraffic(r).Failing), r.Name())
+		}
 	}
 }
 

@@ -24,6 +24,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
+	"github.com/minictl/minictl/cmd/internal/edge/traffic"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 	"github.com/minictl/minictl/runtime/wait"
@@ -40,6 +41,8 @@ type Report struct {
 	Proxy      Proxy       `json:"proxy,omitzero"`
 
 	LargestLog api.LogUsage `json:"largestLog,omitzero"` // only while the disk is nearly full
+
+	Traffic map[string][]traffic.Sample `json:"traffic,omitempty"` // the recent requests, by the route's Host+Path
 
 	Dropped []api.DroppedService `json:"dropped,omitempty"`
 

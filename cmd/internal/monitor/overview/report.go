@@ -18,6 +18,7 @@ import (
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
+	"github.com/minictl/minictl/cmd/internal/edge/traffic"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -45,6 +46,8 @@ type Reporter struct {
 
 	Logs    func(ctx context.Context) []api.LogUsage // the largest first; may be nil
 	Dropped func() []api.DroppedService              // may be nil
+
+	Traffic func(ctx context.Context) map[string][]traffic.Sample // may be nil
 
 	mu     sync.Mutex // guards the cached report, which concurrent callers share
 	at     time.Time
@@ -116,6 +119,9 @@ func (t *Reporter) report(ctx context.Context) (Report, error) {
 	}
 	if t.Dropped != nil {
 		f.Dropped = t.Dropped()
+	}
+	if t.Traffic != nil {
+		f.Traffic = t.Traffic(ctx)
 	}
 	if t.Proxy != nil {
 		f.Proxy = t.Proxy()

@@ -21,6 +21,7 @@ type Router struct {
 func (rt *Router) Routes() []router.Route {
 	routes := []router.Route{
 		router.Handle(endpoint.RouteList, rt.routeList),
+		router.Handle(endpoint.Probe, rt.probe),
 		router.HandleStream(endpoint.RouteLogs, rt.routeLogs),
 		router.Handle(endpoint.EdgeSettings, rt.edgeSettings),
 		router.HandleNoResult(endpoint.EdgeUpdate, rt.edgeUpdate),
@@ -35,6 +36,8 @@ func (rt *Router) Routes() []router.Route {
 // Backend reports on the services' routes, and keeps the cluster's settings for them.
 type Backend interface {
 	RouteList(ctx context.Context, f api.Filters) ([]api.RouteStatus, error)
+	// Probe tries routes and published ports.
+	Probe(ctx context.Context, request api.ProbeRequest) (api.ProbeResponse, error)
 	// RouteNames lists the names that the proxies serve, without asking other hosts.
 	RouteNames(ctx context.Context) ([]string, error)
 	// RouteLogs writes the access logs of all hosts as api.LogLines.
@@ -48,6 +51,10 @@ type Backend interface {
 
 func (rt *Router) routeList(r *router.Request, filter api.Filters) ([]api.RouteStatus, error) {
 	return rt.Backend.RouteList(r.Context(), filter)
+}
+
+func (rt *Router) probe(r *router.Request, request api.ProbeRequest) (api.ProbeResponse, error) {
+	return rt.Backend.Probe(r.Context(), request)
 }
 
 func (rt *Router) routeLogs(w http.ResponseWriter, r *router.Request, opts api.LogsOptions) error {

@@ -24,6 +24,7 @@ type Edge interface {
 	State() supervisor.State
 	Settings(ctx context.Context) (object.Edge, error)
 	Routes(ctx context.Context) ([]api.RouteStatus, error)
+	ProbeRoute(ctx context.Context, route api.RouteStatus, timeout time.Duration) []api.ReplicaProbe
 }
 
 // SetEdge adds routes to what is examined. Call it before the Survey is used.

@@ -73,12 +73,21 @@ func (t *tracer) toSite(ctx context.Context) error {
 	}
 
 	before := len(t.report.Findings)
-	t.checkPorts(site, t.checkDNS(ctx, site, settings))
+	named, entry := t.checkDNS(ctx, site, settings)
+	t.checkPorts(site, named)
 	t.checkCertificate(route, settings, slices.ContainsFunc(t.report.Findings[before:], isError))
-	if route.Redirect != "" {
-		return nil
+	if route.Redirect == "" {
+		if err := t.checkTargets(ctx, site); err != nil {
+			return err
+		}
 	}
-	return t.checkTargets(ctx, site)
+
+	// After an error, a visitor's request would only fail for the same reason.
+	hasCertificate := route.Plain || route.Certificate.Serial != ""
+	if entry.IsValid() && hasCertificate && !slices.ContainsFunc(t.report.Findings[before:], isError) {
+		t.checkVisit(ctx, site, at, entry, routes)
+	}
+	return nil
 }
 
 func isError(f api.Finding) bool { return f.Severity == api.SeverityError }
@@ -94,11 +103,11 @@ func (t *tracer) checkRoute(route api.RouteStatus, routes []api.RouteStatus) {
 	t.step("route", route.String()+", of "+route.Service, shadowed)
 }
 
-// checkDNS returns the hosts that the name's records point to.
-func (t *tracer) checkDNS(ctx context.Context, site doctor.Site, settings object.Edge) (named []string) {
+// checkDNS returns the hosts that the name's records point to, and one of its addresses that takes visitors' connections.
+func (t *tracer) checkDNS(ctx context.Context, site doctor.Site, settings object.Edge) (named []string, entry netip.Addr) {
 	if strings.HasPrefix(site.Name, "*.") {
 		t.skip("DNS", "give one of the wildcard's names")
-		return nil
+		return nil, entry
 	}
 
 	records, err := t.s.visit(ctx, site, settings.Thumbprint)
@@ -114,13 +123,21 @@ func (t *tracer) checkDNS(ctx context.Context, site doctor.Site, settings object
 			t.skip(what, "it is no host's address, and what answers there may or may not lead to the cluster")
 		}
 
+		contact := r.Secure
+		if site.Route.Plain {
+			contact = r.Plain
+		}
+		if contact == doctor.Answered && !entry.IsValid() {
+			entry = r.Addr
+		}
+
 		if host, ok := site.Owner(r.Addr); ok {
 			named = append(named, host.Host)
 		} else {
 			named = append(named, "") // any
 		}
 	}
-	return named
+	return named, entry
 }
 
 // visit looks the site's name up, and connects to both ports of each address.
@@ -237,7 +254,10 @@ func (t *tracer) checkTargets(ctx context.Context, site doctor.Site) error {
 	if len(findings) == 0 {
 		findings = service.CheckReplicas()
 	}
-	if !t.step("replicas of "+r.Service, fmt.Sprintf("%d on port %d", len(service.Replicas), r.Port), findings) || len(site.Proxies) == 1 {
+	if !t.step("replicas of "+r.Service, fmt.Sprintf("%d on port %d", len(service.Replicas), r.Port), findings) {
+		return nil
+	}
+	if !t.checkAnswers(ctx, r) || len(site.Proxies) == 1 {
 		return nil
 	}
 

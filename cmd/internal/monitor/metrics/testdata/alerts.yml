@@ -148,6 +148,8 @@ tests:
       - {series: 'minictl_proxy_up{instance="h2"}', values: 0x15}
       - {series: 'minictl_route_requests_total{instance="h1",route="a.com",code="2xx"}', values: 0+90x15}
       - {series: 'minictl_route_requests_total{instance="h2",route="a.com",code="5xx"}', values: 0+10x15}
+      - {series: 'minictl_route_failing{instance="h1",route="a.com"}', values: 1x15}
+      - {series: 'minictl_route_failing{instance="h1",route="idle.com"}', values: 0x15}
       - {series: 'minictl_route_errors_total{instance="h2",route="a.com"}', values: 0+10x15}
       - {series: 'minictl_route_requests_total{instance="h1",route="idle.com",code="2xx"}', values: 0x15}
       - {series: 'minictl_route_errors_total{instance="h1",route="idle.com"}', values: 0x15}
@@ -173,6 +175,13 @@ tests:
             exp_annotations:
               summary: "h2 does not answer on ports 80 and 443"
               description: "minictl cluster status says why."
+      - eval_time: 12m
+        alertname: MinictlRouteFailing
+        exp_alerts:
+          - exp_labels: {severity: critical, route: a.com}
+            exp_annotations:
+              summary: "Visitors of a.com are not served"
+              description: "minictl doctor a.com says why."
       - eval_time: 12m
         alertname: MinictlRouteErrors
         exp_alerts:

@@ -1,0 +1,33 @@
+package problem
+
+import "github.com/minictl/minictl/cmd/internal/api"
+
+// Problems that show in the answers to requests.
+var (
+	RouteFailing = declare(Routes, Problem{
+		Code:        "route-failing",
+		Severity:    api.SeverityError,
+		Headline:    "Visitors of {route} are not served",
+		Meaning:     "At least a fifth of the recent requests got a 5xx status or no answer, or doctor's own request did.",
+		Cure:        "minictl doctor {route}",
+		One:         "1 route fails",
+		Many:        "%d routes fail",
+		ExplainedBy: ServiceFailures,
+	})
+
+	RedirectLoop = declare(Routes, Problem{
+		Code:     "redirect-loop",
+		Severity: api.SeverityError,
+		Headline: "{route} redirects endlessly",
+		Meaning:  "The cluster or the application does not learn that the visitor already uses HTTPS.",
+		Remedy:   "Trust the CDN or load balancer, or have the application trust X-Forwarded-Proto.",
+	})
+
+	RouteToTLS = declare(Routes, Problem{
+		Code:     "route-to-tls",
+		Severity: api.SeverityError,
+		Headline: "The route {route} leads to a TLS port",
+		Meaning:  "The proxies speak plain HTTP to replicas.",
+		Remedy:   "Lead the route to the application's port for plain HTTP.",
+	})
+)

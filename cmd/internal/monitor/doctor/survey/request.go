@@ -1,0 +1,49 @@
+package survey
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/httpprobe"
+	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
+)
+
+// requestTimeout limits a request to an application, with its redirects.
+const requestTimeout = 10 * time.Second
+
+// checkAnswers requests a route's URL from each of its replicas. It returns false if one has failed.
+func (t *tracer) checkAnswers(ctx context.Context, route api.RouteStatus) bool {
+	const what = "request to each replica"
+	probes := t.s.edge.ProbeRoute(ctx, route, requestTimeout)
+	if len(probes) == 0 {
+		t.skip(what, "their hosts do not respond, or have an older minictl")
+		return true
+	}
+	return t.step(what, probes[0].Result.String(), doctor.CheckAnswers(route, probes))
+}
+
+// checkVisit requests an address as a visitor would, at addr. It follows redirects only to the cluster's routes.
+func (t *tracer) checkVisit(ctx context.Context, site doctor.Site, at doctor.Address, addr netip.Addr, routes []api.RouteStatus) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+
+	dial := func(ctx context.Context, address string) (net.Conn, error) {
+		if host, port, _ := net.SplitHostPort(address); strings.EqualFold(host, at.Host) {
+			address = net.JoinHostPort(addr.String(), port)
+		}
+		return new(net.Dialer).DialContext(ctx, "tcp", address)
+	}
+	isRouted := func(u *url.URL) bool {
+		_, found := doctor.RouteOf(doctor.Address{Host: strings.ToLower(u.Hostname()), Path: u.Path}, routes)
+		return found && u.Port() == ""
+	}
+
+	target := api.Route{Host: at.Host, Path: at.Path, Plain: site.Route.Plain}.URL()
+	result := httpprobe.Visit(ctx, dial, target, isRouted)
+	t.step("request as a visitor", result.String(), site.CheckVisit(target, addr, result))
+}
