@@ -136,6 +136,7 @@ func (v *Visitor) isManager(h *lab.Host) bool {
 func (v *Visitor) receive(w http.ResponseWriter, r *http.Request) {
 	var m struct {
 		ID, Sender, Title string
+		Started           []struct{ Code, Subject string }
 		Open              int
 	}
 	if err := json.NewDecoder(r.Body).Decode(&m); err != nil {
@@ -143,7 +144,7 @@ func (v *Visitor) receive(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	v.cfg.Log(fmt.Sprintf("  message from %s, %d open: %s", m.Sender, m.Open, m.Title))
+	v.cfg.Log(fmt.Sprintf("  message from %s, %d open: %s; new: %v", m.Sender, m.Open, m.Title, m.Started))
 	v.mu.Lock()
 	defer v.mu.Unlock()
 
