@@ -26,7 +26,7 @@ func TestRoutesInFiles(t *testing.T) {
 	before := replicas()
 
 	routed := `web: {` + server + `, x-routes: [shop.example.com:8000]}`
-	wantMatch(t, "beside a port", deploy(1, routed, ""), `shop_caddy publishes port 80 .*--prune`)
+	wantMatch(t, "beside a port", deploy(1, routed, ""), `(?s)shop_caddy publishes port 80 .*\nOr add --prune`)
 	wantMatch(t, "first route", deploy(0, routed, "--prune"),
 		`(?s)\+ route https://shop.example.com to port 8000.*does not answer yet.*cluster update --acme-email`)
 

@@ -68,9 +68,9 @@ func errHasData(host string, bindings []*object.Binding, onWorker bool) error {
 	if onWorker {
 		where = ", from a manager"
 	}
-	return apierror.New(errdefs.ErrFailedPrecondition, "%s has the data of %s.\nIf the host is up, move the data first%s:\n"+
+	return apierror.New(errdefs.ErrFailedPrecondition, "%s has the data of %s.\nMove the data first, while that host is up%s:\n"+
 		"    minictl volume move --from %[1]s %[4]s HOST\n"+
-		"If it is gone for good, add --force. The replicas then wait for one of these:\n"+
+		"Or add --force. The replicas then wait for one of these:\n"+
 		"    minictl volume restore VOLUME\n    minictl service bind SERVICE HOST",
 		host, strings.Join(slices.Compact(replicas), ", "), where, strings.Join(slices.Compact(volumes), " "))
 }

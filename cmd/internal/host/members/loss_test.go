@@ -69,7 +69,7 @@ func TestHostWithDataStays(t *testing.T) {
 	}
 	ms := holding(t, objects, cluster.Member{Node: cluster.Node{ID: "b"}}, cluster.Member{Node: cluster.Node{ID: "c"}})
 
-	needsForce(t, "of db.1.\nIf the host is up, move the data first:\n    minictl volume move --from ", ms.ClusterLeave)
+	needsForce(t, "of db.1.\nMove the data first, while that host is up:\n    minictl volume move --from ", ms.ClusterLeave)
 	needsForce(t, " pg wal HOST\n", ms.ClusterLeave)
 	needsForce(t, "of db.2.\n", func(ctx context.Context, force bool) error { return ms.NodeRemove(ctx, "b", force) })
 	if err := ms.NodeRemove(t.Context(), "c", false); !errors.Is(err, errFirm{}) {

@@ -95,7 +95,7 @@ func routeConflicts(state *clusterState, release *api.ReleaseSpec, toRemove []st
 				messages = append(messages, conflict.InOneFile(desired.Spec.Name))
 			case state.owns(state.service(conflict.Other).Spec.Labels):
 				// The other service is in the stack but not in the release, as after a rename.
-				messages = append(messages, conflict.Text+"; if "+conflict.Other+" is to go, add --prune instead")
+				messages = append(messages, conflict.Text+"\nOr add --prune, which removes "+conflict.Other)
 			default:
 				messages = append(messages, conflict.Text)
 			}

@@ -251,7 +251,7 @@ func (o *outgoingMove) copyAndCommit(ctx context.Context) error {
 // copyAndCommit. Mover.Run retries any step that fails here.
 func (o *outgoingMove) finish(ctx context.Context, moveErr error) error {
 	names := commaList(o.names)
-	errNotMoved := fmt.Errorf("move %s to %s: %w; the data stays on %s", names, o.targetName, moveErr, o.sourceName)
+	errNotMoved := apierror.WithNote(fmt.Errorf("move %s to %s: %w", names, o.targetName, moveErr), "the data stays on "+o.sourceName)
 
 	if hasRetired := o.cfg.Volumes.Unresolved()[o.handover()]; !hasRetired {
 		_ = o.releaseHolds(ctx, o.id)

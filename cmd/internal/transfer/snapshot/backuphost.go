@@ -174,7 +174,7 @@ func (h *Host) fetchPass(ctx context.Context, in *incomingSnapshot) error {
 		})
 
 		if errors.Is(err, diskspace.ErrFull) {
-			return apierror.Conflict("%v; or keep fewer copies, or choose another host", err)
+			return apierror.Conflict("%v\nOr keep fewer copies, or choose another host", err)
 		}
 		if err != nil {
 			return fmt.Errorf("volume %s: %w", vol.Name, err)

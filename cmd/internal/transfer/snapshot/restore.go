@@ -40,7 +40,7 @@ func (c *Coordinator) VolumeRestore(ctx context.Context, req api.VolumeRestoreRe
 	restoreID := state.NewID()
 	restored, err := s.stageRestore(v, plan, restoreID)
 	if err != nil {
-		return fmt.Errorf("cannot restore %s to %s: %w; nothing has changed", names, targetName, err)
+		return apierror.WithNote(fmt.Errorf("cannot restore %s to %s: %w", names, targetName, err), "nothing has changed")
 	}
 
 	if err := c.commitRestore(ctx, plan, restoreID, restored); err != nil {
