@@ -78,7 +78,11 @@ func (r *alertReceivers) subscribe(h *lab.Host) {
 	out, errOut, _ := phrase(r.t, h, "\ufeffhttp://"+r.addr+"/hook/SECRET\r", "alert", "add", "ops")
 	wantMatch(r.t, "alert add", out+errOut, `Added alert ops \(webhook\)`)
 	r.expect("^Test of the alert ops")
-	h.MustMinictl("alert", "add", "mail", "smtp://"+r.addr+"?from=me@example.com&to=me+ops@example.com")
+
+	// The mailbox that is gone fails the test, but must not keep later messages from the other.
+	mailURL := "smtp://" + r.addr + "?from=me@example.com&to=gone@example.com,me+ops@example.com"
+	fails(r.t, h, 1, `not added.* 550 `, "alert", "add", "mail", mailURL)
+	h.MustMinictl("alert", "add", "mail", "--no-test", mailURL)
 }
 
 // expect checks the webhook's next message.
@@ -151,11 +155,13 @@ func TestAlertsWithoutQuorum(t *testing.T) {
 	l.UseDisks()
 	r := newAlertReceivers(t, l)
 	hosts := three(t, l)
+	loadImages(t, hosts[1])
+	loadImages(t, hosts[2])
 	r.subscribe(hosts[0])
 
-	// Each deploy lacks the replica for longer than any other problem may last.
+	// The first deploy lacks the replica for longer than any other problem may last.
 	file := filepath.Join(hosts[0].Dir(), "compose.yml")
-	for _, seconds := range []string{"30", "50"} {
+	for _, seconds := range []string{"45", "1"} {
 		if err := os.WriteFile(file, []byte(strings.ReplaceAll(slowStarter, "SECONDS", seconds)), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -12,8 +12,16 @@ tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
 tls.load_cert_chain(directory + "/cert.pem", directory + "/key.pem")
 
 
+class Mailboxes(Debugging):
+    async def handle_RCPT(self, server, session, envelope, recipient, options):
+        if recipient.startswith("gone@"):
+            return "550 no such mailbox"
+        envelope.rcpt_tos.append(recipient)
+        return "250 OK"
+
+
 def serve(port, **options):
-    Controller(Debugging(), hostname=address, port=port, server_hostname="mail", ready_timeout=60, **options).start()
+    Controller(Mailboxes(), hostname=address, port=port, server_hostname="mail", ready_timeout=60, **options).start()
 
 
 def login(mechanism, user, password):

@@ -130,6 +130,17 @@ func TestWhatCannotBeSeenHasNotEnded(t *testing.T) {
 	})
 }
 
+func TestHungDiskHoldsUpNoMessage(t *testing.T) {
+	simulate(t, 1, func(w *world) {
+		w.hosts["h1"].journal.write = func(string, []byte) error {
+			<-w.t.Context().Done()
+			return nil
+		}
+		w.set(lacking("web"))
+		w.expect(30*time.Second, "+replica-missing/web")
+	})
+}
+
 func TestWarningThatBecomesAnErrorIsToldAgain(t *testing.T) {
 	simulate(t, 1, func(w *world) {
 		w.set(fullDisk("h1", api.SeverityWarning))

@@ -13,7 +13,8 @@ import (
 
 // The graces of the problems that a good upgrade or deploy brings with it.
 const (
-	restartGrace = 40 * time.Second // a daemon restarts, or a replica waits for its restarted database
+	restartGrace = 40 * time.Second // a daemon restarts, or a service's only replica does
+	calmGrace    = 3 * time.Minute  // the status still counts the crashes of a replica that has come up
 	startGrace   = 10 * time.Minute // an image is pulled, a program starts, a first certificate is ordered
 )
 
@@ -27,12 +28,13 @@ func Observe(v overview.View, onlyProbed map[string]bool) plan.Observation {
 	for _, h := range v.Hosts {
 		if !h.IsHeard() {
 			o.Unheard = append(o.Unheard, h.Name)
+			o.LacksReports = o.LacksReports || h.Up()
 		}
 	}
 
-	identities := map[string]string{}
+	byKey := map[string]api.Finding{}
 	for _, f := range v.Findings {
-		identities[f.Key()] = identity(f)
+		byKey[f.Key()] = f
 	}
 	for _, f := range v.Findings {
 		if !f.IsProblem() {
@@ -40,7 +42,7 @@ func Observe(v overview.View, onlyProbed map[string]bool) plan.Observation {
 		}
 
 		p := plan.Problem{Finding: f, Identity: identity(f), Grace: grace(v, f), Probed: onlyProbed[f.Key()]}
-		p.ExplainedBy = identities[f.ExplainedBy]
+		p.ExplainedBy = causeOf(f, byKey)
 		if p.ExplainedBy == p.Identity {
 			continue
 		}
@@ -50,6 +52,16 @@ func Observe(v overview.View, onlyProbed map[string]bool) plan.Observation {
 		o.Problems = append(o.Problems, p)
 	}
 	return o
+}
+
+// causeOf returns the identity of the problem whose message covers a finding, or "". That visitors are not served is news even to
+// someone who knows of a service's trouble, and must not wait for that service's grace.
+func causeOf(f api.Finding, byKey map[string]api.Finding) string {
+	cause, hasCause := byKey[f.ExplainedBy]
+	if !hasCause || problem.RouteFailing.Is(f) && cause.Service != "" {
+		return ""
+	}
+	return identity(cause)
 }
 
 // identity is the finding's key, except that all troubles of one service's replicas are one problem. A replica that keeps crashing
@@ -93,10 +105,12 @@ func serviceGrace(v overview.View, s overview.Service, f api.Finding) time.Durat
 		return 0
 	case isDeploying && release.Number == 1: // nothing has served yet
 		return startGrace
+	case s.Update != "" && s.Serving == 0: // the old replicas have stopped, and clients notice
+		return restartGrace
 	case problem.ReplicaMissing.Is(f) && !s.HasAllReplicas() && !hasSetback:
 		return startGrace
 	case problem.CrashLoop.Is(f) && s.HasAllReplicas(): // it has crashed until its database was up, and serves now
-		return startGrace
+		return calmGrace
 	case isDeploying:
 		return restartGrace
 	}

@@ -40,6 +40,20 @@ func TestGraceOfAService(t *testing.T) {
 	}
 }
 
+func TestUpdateThatLeavesVisitorsUnservedIsToldSoon(t *testing.T) {
+	missing := problem.ReplicaMissing.New("web", api.Finding{Service: "web"})
+	count := servicestatus.Count{Wanted: 1, Replicas: []servicestatus.Replica{{State: servicestatus.Starting}}}
+	o := Observe(overview.View{
+		Services: []overview.Service{{Name: "web", Update: "update in progress", Count: count}},
+		Findings: []api.Finding{missing, problem.RouteFailing.New("shop.test", api.Finding{Service: "web", ExplainedBy: missing.Key()})},
+	}, nil)
+	for i := range 2 {
+		if p := o.Problems[i]; p.Grace != restartGrace || p.ExplainedBy != "" {
+			t.Errorf("%+v", p)
+		}
+	}
+}
+
 func TestRestartingDaemonHasMoreGraceThanADeadHost(t *testing.T) {
 	for onlyDaemon, want := range map[bool]time.Duration{true: restartGrace, false: 0} {
 		v := overview.View{Hosts: []overview.Host{{ClusterNodeStatus: api.ClusterNodeStatus{Name: "h2"}, OnlyDaemon: onlyDaemon}}}

@@ -13,6 +13,7 @@ import (
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store/atomicfile"
 	"github.com/minictl/minictl/cmd/internal/monitor/alert/journal"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 const syncTimeout = 3 * time.Second
@@ -44,7 +45,9 @@ func newSnapshot(j journal.Journal) snapshot { return snapshot{j, j.Digest()} }
 
 // replica is this host's copy of the journal. While the journal does not change, it neither writes nor sends anything.
 type replica struct {
-	cfg Config
+	cfg     Config
+	unsaved wait.Wakeup
+	write   func(path string, b []byte) error
 
 	mu      sync.Mutex
 	cluster string // the ID of the cluster that own describes
@@ -62,7 +65,10 @@ func openReplica(cfg Config) *replica {
 		cfg.Log.Warn("this host's history of problems is unreadable, and starts over", "err", err)
 		file = journalFile{}
 	}
-	return &replica{cfg: cfg, cluster: file.Cluster, own: newSnapshot(file.Journal), synced: map[node.ID]snapshot{}}
+	return &replica{
+		cfg: cfg, unsaved: wait.NewWakeup(), write: atomicfile.Write,
+		cluster: file.Cluster, own: newSnapshot(file.Journal), synced: map[node.ID]snapshot{},
+	}
 }
 
 func (r *replica) current() journal.Journal { return r.merge(journal.Journal{}).Journal }
@@ -84,16 +90,30 @@ func (r *replica) merge(changes journal.Journal) snapshot {
 	}
 
 	if r.own.digest != digestBefore {
-		r.save()
+		r.unsaved.Send()
 	}
 	return r.own
 }
 
-// save only logs a failure, because a full disk must not stop the message about that disk. r.mu must be held.
+// keepSaved writes the journal after each change, until ctx ends. No message waits for that, because the disk may be the problem.
+func (r *replica) keepSaved(ctx context.Context) {
+	for ctx.Err() == nil || len(r.unsaved) > 0 {
+		select {
+		case <-r.unsaved:
+			r.save()
+		case <-ctx.Done():
+		}
+	}
+}
+
 func (r *replica) save() {
-	b, err := json.Marshal(journalFile{r.cluster, r.own.Journal})
+	r.mu.Lock()
+	file := journalFile{r.cluster, r.own.Journal}
+	r.mu.Unlock()
+
+	b, err := json.Marshal(file)
 	if err == nil {
-		err = atomicfile.Write(r.cfg.File, b)
+		err = r.write(r.cfg.File, b)
 	}
 	if err != nil {
 		r.cfg.Log.Warn("save the history of problems", "err", err)

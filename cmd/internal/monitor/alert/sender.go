@@ -26,7 +26,8 @@ type deliverRequest struct {
 // observe every plan.Interval, and sends the messages.
 func (a *Alerts) Run(ctx context.Context, observe func(context.Context) plan.Observation) {
 	s := &sender{Alerts: a, observe: observe, outcomes: make(chan outcome)}
-	defer s.attempts.Wait()
+	defer s.background.Wait()
+	s.background.Go(func() { a.journal.keepSaved(ctx) })
 
 	tick := time.NewTicker(plan.Interval)
 	defer tick.Stop()
@@ -60,11 +61,11 @@ func (a *Alerts) syncPartners() []node.Member {
 // sender is the state of Run. Each attempt has its own goroutine, so that a slow receiver delays no other alert.
 type sender struct {
 	*Alerts
-	observe  func(context.Context) plan.Observation
-	tracker  plan.Tracker
-	outboxes map[string]*plan.Outbox // by alert ID
-	attempts sync.WaitGroup
-	outcomes chan outcome
+	observe    func(context.Context) plan.Observation
+	tracker    plan.Tracker
+	outboxes   map[string]*plan.Outbox // by alert ID
+	background sync.WaitGroup
+	outcomes   chan outcome
 }
 
 type outcome struct {
@@ -113,7 +114,7 @@ func (s *sender) startAttempts(ctx context.Context, round plan.Round, alerts []s
 			continue
 		}
 
-		s.attempts.Go(func() {
+		s.background.Go(func() {
 			err := s.makeAttempt(ctx, alert, attempt)
 			select {
 			case s.outcomes <- outcome{outbox, attempt, err}:

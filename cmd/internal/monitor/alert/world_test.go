@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -99,6 +100,7 @@ func (w *world) start(name string) {
 	h := &host{w: w, name: name, isUp: true}
 	h.Alerts = New(Config{Log: slog.New(slog.DiscardHandler), File: filepath.Join(w.dir, name), Store: w.store, Sealer: h, Cluster: h, Peers: h})
 	h.send = h.receive
+	h.journal.write = func(path string, b []byte) error { return os.WriteFile(path, b, 0o600) } // without the time of a sync
 	w.change(func() { w.hosts[name] = h })
 
 	ctx, cancel := context.WithCancel(w.t.Context())

@@ -9,6 +9,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/edge/traffic"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
@@ -67,9 +68,21 @@ func (f *Report) symptoms(now time.Time) string {
 			keys = append(keys, "path/"+node)
 		}
 	}
+	if f.hasSuspectTraffic() {
+		keys = append(keys, "traffic")
+	}
 
 	slices.Sort(keys)
 	return strings.Join(keys, "\n")
+}
+
+func (f *Report) hasSuspectTraffic() bool {
+	for _, samples := range f.Traffic {
+		if slices.ContainsFunc(samples, traffic.Sample.IsSuspect) {
+			return true
+		}
+	}
+	return false
 }
 
 // Follower makes a View every few seconds, at no cost to a sound cluster's network. It reads what this host knows anyway, and asks only
@@ -80,12 +93,14 @@ type Follower struct {
 	probesChanged bool
 
 	// The remaining fields belong to the caller of Look.
-	lookedAt   time.Time
-	troubled   int       // hosts with symptoms
-	troubledAt time.Time // when those were last asked
-	probed     []api.Finding
-	probedAt   time.Time
-	probesDue  int // how often Config.Found is still to be called for the last change
+	lookedAt          time.Time
+	troubled          int       // hosts with symptoms
+	troubledAt        time.Time // when those were last asked
+	hasSuspectTraffic bool
+	allAskedAt        time.Time
+	probed            []api.Finding
+	probedAt          time.Time
+	probesDue         int // how often Config.Found is still to be called for the last change
 }
 
 // Note records a Notice from a host.
@@ -120,24 +135,26 @@ func (f *Follower) Look(ctx context.Context, o *Overview) (v View, onlyProbed ma
 	if askTroubled {
 		f.troubledAt = now
 	}
+
+	// A route is judged by the sum of all hosts' requests, which must be of the same moment.
+	sumTraffic := f.hasSuspectTraffic && now.Sub(f.allAskedAt).Round(time.Second) >= checkInterval
+	request := Request{MaxAge: checkInterval} // each host's Notifier has made such a report
+	if sumTraffic {
+		f.allAskedAt = now
+		request = Request{}
+	}
 	due := func(was Host) bool {
-		return missedNotices || noticed[was.ID] || !was.Up() || askTroubled && was.isTroubled(now)
+		return missedNotices || sumTraffic || noticed[was.ID] || !was.Up() || askTroubled && was.isTroubled(now)
 	}
 
 	o.mu.Lock()
 	defer o.mu.Unlock()
 
-	request := Request{MaxAge: checkInterval} // each host's Notifier has made one
 	ctx, cancel := context.WithTimeout(ctx, 4*o.askTime()+o.patience(request))
 	defer cancel()
 
 	v, failures := o.gather(ctx, o.cfg.Cluster.BriefStatus(ctx), request, due)
-	f.troubled = 0
-	for _, h := range v.Hosts {
-		if h.Up() && h.isTroubled(now) {
-			f.troubled++
-		}
-	}
+	f.noteTroubles(v)
 
 	f.refreshProbed(ctx, o.cfg.Found, len(v.Hosts), missedNotices || probesChanged)
 	onlyProbed = map[string]bool{}
@@ -150,6 +167,20 @@ func (f *Follower) Look(ctx context.Context, o *Overview) (v View, onlyProbed ma
 		}
 	}
 	return o.conclude(v, append(failures, f.probed...)), onlyProbed
+}
+
+// noteTroubles keeps what decides which hosts the next Look asks.
+func (f *Follower) noteTroubles(v View) {
+	f.troubled = 0
+	f.hasSuspectTraffic = false
+	for _, h := range v.Hosts {
+		if h.Up() && h.isTroubled(v.At) {
+			f.troubled++
+		}
+		if h.Up() && h.Report != nil && h.Report.hasSuspectTraffic() {
+			f.hasSuspectTraffic = true
+		}
+	}
 }
 
 // refreshProbed calls found, which asks every host, only after a change or while it has problems to report.

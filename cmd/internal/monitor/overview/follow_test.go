@@ -9,18 +9,29 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/edge/traffic"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
 func TestFollowerIsQuickAndCostsNothingWhenIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var calls atomic.Int64
-		var isFull atomic.Bool
+		var isFull, isFailing atomic.Bool
 		report := func(node string) Report {
 			if node == "h7" && isFull.Load() {
 				return Report{Disk: Capacity{Size: 1 << 40}}
 			}
-			return Report{}
+
+			// The visitors move from all hosts to h9, which fails them. The others' old successes must not hide that.
+			var samples []traffic.Sample
+			for age := range 4 {
+				if !isFailing.Load() {
+					samples = append(samples, traffic.Sample{Age: age, Requests: 100, Errors: 1})
+				} else if node == "h9" {
+					samples = append(samples, traffic.Sample{Age: age, Requests: 100, Errors: 100})
+				}
+			}
+			return Report{Traffic: map[string][]traffic.Sample{"shop.test": samples}}
 		}
 
 		var follower Follower
@@ -41,7 +52,11 @@ func TestFollowerIsQuickAndCostsNothingWhenIdle(t *testing.T) {
 		}
 
 		o := New(Config{
-			Cluster: &cluster{status: hosts(names...)},
+			Cluster:  &cluster{status: hosts(names...)},
+			Services: &cluster{},
+			Routes: func(context.Context) ([]api.RouteStatus, error) {
+				return []api.RouteStatus{{Route: api.Route{Host: "shop.test"}, Wanted: 1}}, nil
+			},
 			Found: func(context.Context) []api.Finding {
 				calls.Add(50)
 				return nil
@@ -70,5 +85,10 @@ func TestFollowerIsQuickAndCostsNothingWhenIdle(t *testing.T) {
 		follow(15*time.Second, 1, 4)
 		isFull.Store(false)
 		follow(15*time.Second, 0, 4)
+		isFailing.Store(true)
+		follow(20*time.Second, 1, 110)
+		isFailing.Store(false)
+		follow(20*time.Second, 0, 110)
+		follow(time.Minute, 0, 0)
 	})
 }

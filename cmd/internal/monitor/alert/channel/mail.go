@@ -59,11 +59,24 @@ func sendMail(ctx context.Context, u *url.URL, m api.AlertMessage) error {
 	if err != nil {
 		return errors.New("the URL's port is invalid")
 	}
-	err = client.DialAndSendWithContext(ctx, msg)
-	if msg.IsDelivered() { // even if QUIT has failed
+	if err := client.DialWithContext(ctx); err != nil {
+		return mailError(cmp.Or(ctx.Err(), err))
+	}
+	defer client.Close()
+
+	// Each recipient gets a mail of their own, because go-mail sends to nobody if the server refuses one address.
+	var firstErr error
+	for _, recipient := range msg.GetTo() {
+		msg.ToMailAddress(recipient)
+		msg.SetMessageID()
+		firstErr = cmp.Or(firstErr, client.Send(msg))
+	}
+
+	// A retry for one deleted mailbox would flood the others. A test is not retried, and must reach all.
+	if firstErr == nil || msg.IsDelivered() && m.Status != api.AlertStatusTest {
 		return nil
 	}
-	return mailError(cmp.Or(ctx.Err(), err))
+	return mailError(cmp.Or(ctx.Err(), firstErr))
 }
 
 func mailOptions(ctx context.Context, u *url.URL) []mail.Option {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/monitor/alert/journal"
 )
@@ -48,6 +49,8 @@ type Observation struct {
 	Leaderless bool
 	// Partial is set if the services, routes or volumes could not be read.
 	Partial bool
+	// LacksReports is set if a host that is up has not answered.
+	LacksReports bool
 }
 
 // Problem is a finding that is more than a note.
@@ -60,6 +63,9 @@ type Problem struct {
 
 // covers reports whether the observation would show an incident's problem, if that problem went on.
 func (o Observation) covers(incident journal.Incident) bool {
+	if incident.Code == problem.RouteFailing.Code && o.LacksReports {
+		return false // any host may be the one that has the visitors
+	}
 	if len(incident.Hosts) == 0 {
 		return !o.Leaderless && !o.Partial // without a leader, the observer's copy of the store may be old
 	}
