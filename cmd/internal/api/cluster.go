@@ -90,6 +90,8 @@ type ClusterStatus struct {
 	Self      string `json:"Self"`  // node ID
 	Leader    string `json:"Leader,omitempty"`
 	Store     string `json:"Store,omitempty"` // address of the external store; empty with raft
+	// StoreError says why the external store cannot be used, if it cannot.
+	StoreError string `json:"StoreError,omitempty"`
 	// Encryption is "on" once every host encrypts, "preparing" until then, and empty if nobody has asked for it.
 	Encryption string `json:"Encryption,omitempty"`
 	// LastContact is when this host last heard from another host as leader. It is zero if that has not happened since

@@ -70,6 +70,16 @@ var (
 		NeedsDiagnosis: true,
 	})
 
+	StoreUnavailable = declare(Cluster, Problem{
+		Code:     "store-unavailable",
+		Kind:     "undecided",
+		Severity: api.SeverityError,
+		Headline: "The cluster's external store is unavailable",
+		Meaning:  "Containers keep running, but nothing is deployed, replaced or scheduled.",
+		Remedy:   "Start the store, and check its space and the network to it.",
+		One:      "the external store is unavailable",
+	})
+
 	NoLeader = declare(Cluster, Problem{
 		Code:        "no-leader",
 		Kind:        "undecided",
@@ -85,7 +95,7 @@ var (
 )
 
 // LostHostOrLeader explains scheduled work that does not happen.
-var LostHostOrLeader = []Cause{{HostDown, DownHost}, {NoLeader, Anywhere}}
+var LostHostOrLeader = []Cause{{HostDown, DownHost}, {NoLeader, Anywhere}, {StoreUnavailable, Anywhere}}
 
 // disconnections can make a running host look dead, or its tunnel silent.
 var disconnections = []*Problem{

@@ -13,6 +13,15 @@ var (
 		One:      "a clock is wrong",
 	})
 
+	HostNotReporting = declare(Hosts, Problem{
+		Code:      "host-not-reporting",
+		Severity:  api.SeverityWarning,
+		Headline:  "{host} is up, but does not report its state",
+		Meaning:   "Failures of its containers and of its visitors' requests would go unnoticed. It may be overloaded, or its disk may hang.",
+		Remedy:    "Check its load, and read `journalctl -u minictl` there.",
+		Diagnoses: hostDownOrDisconnections,
+	})
+
 	DiskFull = declare(Hosts, Problem{
 		Code:     "disk-full",
 		Kind:     "status",

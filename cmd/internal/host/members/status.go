@@ -158,7 +158,12 @@ func (ms *Members) showStore(s *api.ClusterStatus) {
 	if s.Fork != nil && s.Fork.Halted {
 		return // the summary says that
 	}
-	s.Summary = summary.Store(s.Store, hosts, ms.cfg.LocalStore.StoreError(), summary.Down(ms.cfg.Cluster.Members()))
+
+	storeErr := ms.cfg.LocalStore.StoreError()
+	if storeErr != nil {
+		s.StoreError = apierror.Sentence(storeErr)
+	}
+	s.Summary = summary.Store(s.Store, hosts, storeErr, summary.Down(ms.cfg.Cluster.Members()))
 }
 
 // SwarmInfo describes the cluster where docker info has its swarm.

@@ -22,7 +22,7 @@ const (
 func Observe(v overview.View, onlyProbed map[string]bool) plan.Observation {
 	o := plan.Observation{
 		Observer:   v.Self(),
-		Leaderless: slices.ContainsFunc(v.Findings, problem.NoLeader.Is),
+		Leaderless: slices.ContainsFunc(v.Findings, problem.NoLeader.Is) || v.Status.StoreError != "",
 		Partial:    slices.ContainsFunc(v.Findings, problem.StatusIncomplete.Is),
 	}
 	for _, h := range v.Hosts {

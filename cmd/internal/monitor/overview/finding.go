@@ -42,6 +42,8 @@ func findFaults(v View) []api.Finding {
 	findClones(v, add)
 	if f := v.Status.Fork; f != nil {
 		add(problem.Fork.New("", api.Finding{Hosts: f.Hosts, Cause: f.Cause, Advice: f.Advice}))
+	} else if v.Status.StoreError != "" {
+		add(problem.StoreUnavailable.New("", api.Finding{Cause: "The external store cannot be used" + because(v.Status.StoreError)}))
 	} else if v.Status.State == "cluster" && v.Status.Leader == "" && v.Status.Store == "" {
 		add(problem.NoLeader.New("", api.Finding{
 			Since: v.Status.LastContact, DownHosts: v.downManagers(),
@@ -101,6 +103,7 @@ func findFaults(v View) []api.Finding {
 	findPathFaults(v, add)
 	findDropped(v.Hosts, add)
 	findWarnings(v.Hosts, add)
+	findSilentHosts(v.Hosts, add)
 	findUnsafeRunc(v.Hosts, add)
 	findDuplicates(v.Hosts, add)
 	return out

@@ -129,6 +129,8 @@ type Host struct {
 	Silent string    // why Report is stale or missing although the host is up
 	// OnlyDaemon is set for a host that is down, while its containers are taken to go on.
 	OnlyDaemon bool
+
+	missed missedReports
 }
 
 // Up reports whether the host is reachable.
@@ -444,11 +446,13 @@ func (o *Overview) askTime() time.Duration {
 	return o.cfg.ScaleTimeout(askTimeout)
 }
 
-// patience is how long the hosts may take for their reports.
+// patience is how long the hosts may take for their reports. o.mu must be held.
 func (o *Overview) patience(r Request) time.Duration {
 	switch {
 	case r.Fresh: // the last report would bring back what has been cured
 		return 6 * o.askTime()
+	case o.isAnyReportMissing(): // a host that is only slow must get to answer
+		return 3 * o.askTime()
 	case r.Usage:
 		return 2 * o.askTime()
 	}
@@ -480,6 +484,10 @@ func (o *Overview) ask(ctx context.Context, status api.ClusterStatus, r Request,
 			h.Report = nil // from before a demotion
 		}
 
+		if !h.Up() {
+			h.missed = missedReports{}
+		}
+
 		out[i] = h
 		if !h.Up() {
 			continue
@@ -502,8 +510,10 @@ func (o *Overview) ask(ctx context.Context, status api.ClusterStatus, r Request,
 			}
 			if err != nil {
 				out[i].Silent = untrusted.Line(apierror.Sentence(err))
+				out[i].missed.add(time.Now())
 				return
 			}
+			out[i].missed = missedReports{}
 			out[i].Report = &f
 		})
 	}

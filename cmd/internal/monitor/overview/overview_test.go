@@ -85,6 +85,8 @@ func TestVerdict(t *testing.T) {
 		loop.Restarts, loop.ExitCode, settled.Restarts, ended.ExitCode = 4, 3, 9, 1
 		noLeader, mixed, old := hosts("a"), hosts("a", "b"), hosts("a", "b")
 		old.Nodes[1].Outdated = true
+		noStore := hosts("a")
+		noStore.Store, noStore.StoreError = "etcd://keys", "it does not answer"
 		noLeader.Leader, mixed.Nodes[1].Version = "", "2"
 		web := newContainer("web", "running", now)
 		web.Networks = []Endpoint{{Network: "1", Name: "shop"}}
@@ -109,6 +111,7 @@ func TestVerdict(t *testing.T) {
 				"1 of 2 hosts down", []string{"Nobody started minictl on b."}},
 			{cluster{status: hosts("a"), report: map[string]Report{"a": {Warnings: []string{"WARNING: FORWARD drops: iptables -I FORWARD -j ACCEPT"}}},
 				found: []api.Finding{{Severity: api.SeverityError, Code: "firewall", Hosts: []string{"a"}, Cause: "Rules drop.", Cure: "iptables -I FORWARD -j ACCEPT"}}}, "1 problem", []string{"Rules drop."}},
+			{cluster{status: noStore}, "The external store is unavailable", []string{"The external store cannot be used: it does not answer."}},
 			{cluster{status: noLeader}, "No leader", []string{"No leader: containers keep running, but " + api.NeedsLeader + "."}},
 			{cluster{status: hosts("a"), report: map[string]Report{"a": {Containers: []Container{loop, sick}}}}, "1 container restarting, 1 container unhealthy", []string{
 				"Container loop keeps restarting: 4 restarts, last exit code 3.", "Container sick is unhealthy.",
