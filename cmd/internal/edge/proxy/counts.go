@@ -17,6 +17,9 @@ type counts struct {
 	latency  []atomic.Uint64   // a counter for each of wire.LatencyBuckets, and one for slower requests
 	sum      atomic.Int64      // the total latency, in nanoseconds
 	recent   traffic.Window    // see outcome.go
+
+	servedWrites pathCache   // where requests other than GET and HEAD have succeeded
+	rechecking   atomic.Bool // see recheck.go
 }
 
 func newCounts() *counts { return &counts{latency: make([]atomic.Uint64, len(wire.LatencyBuckets)+1)} }

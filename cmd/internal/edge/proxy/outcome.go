@@ -1,13 +1,12 @@
 package proxy
 
 import (
-	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/edge/traffic"
@@ -31,20 +30,42 @@ func (x *exchange) recordOutcome(now time.Time) {
 		return // the timer has counted the request
 	}
 
-	window := &x.route.counts.recent
 	switch {
 	case errors.Is(x.proxyErr, errNoUpstream):
-		window.Add(now, traffic.ServerError, traffic.WholeSite)
+		x.recordFailure(now, traffic.ServerError, traffic.WholeSite)
 	case x.status == statusClientGone:
 		if now.Sub(x.start) >= minAbandonedWait && x.wasOwedAnswer() {
-			window.Add(now, traffic.Unanswered, traffic.WholeSite)
+			x.recordFailure(now, traffic.Unanswered, traffic.WholeSite)
 		}
 	case x.upstream == nil: // the proxy has redirected or rejected the request
 	case isServerError(x.status):
-		window.Add(now, traffic.ServerError, x.trafficURL())
+		x.recordFailure(now, traffic.ServerError, x.trafficURL())
 	default:
-		window.Add(now, traffic.Served, traffic.WholeSite)
+		x.route.counts.recent.Add(now, traffic.Served, traffic.WholeSite)
+		if !x.isRead() && x.status < http.StatusMultipleChoices {
+			x.route.counts.servedWrites.add(x.req.URL.Path)
+		}
 	}
+}
+
+func (x *exchange) recordFailure(now time.Time, outcome traffic.Outcome, url traffic.URL) {
+	x.route.counts.recent.Add(now, outcome, url)
+	if x.isFrontPage() || errors.Is(x.proxyErr, errNoUpstream) {
+		x.proxy.startRecheck(x.route, x.req.Host)
+	}
+}
+
+// pathCache remembers a few paths by their hashes. A new path may displace another.
+type pathCache [16]atomic.Uint32
+
+func (c *pathCache) add(path string) {
+	hash := uint32(traffic.HashURL(path))
+	c[hash%uint32(len(c))].Store(hash)
+}
+
+func (c *pathCache) has(path string) bool {
+	hash := uint32(traffic.HashURL(path))
+	return c[hash%uint32(len(c))].Load() == hash
 }
 
 // isServerError leaves out the two statuses with which a sound server rejects a scanner's method or protocol.
@@ -57,7 +78,7 @@ func (x *exchange) wasOwedAnswer() bool {
 	if x.isFrontPage() {
 		return true
 	}
-	return x.upstream != nil && !isGRPC(x.req) && x.upstream.hangs(x.req.Host)
+	return x.upstream != nil && !isGRPC(x.req) && x.upstream.hangs(x.route, x.req.Host)
 }
 
 // startFrontPageTimer notices a front page that hangs, however patient its visitors are.
@@ -65,14 +86,19 @@ func (x *exchange) startFrontPageTimer() {
 	if x.frontPageTimer != nil || !x.isFrontPage() {
 		return
 	}
-	window := &x.route.counts.recent
-	x.frontPageTimer = time.AfterFunc(frontPageTimeout, func() { window.Add(time.Now(), traffic.Unanswered, traffic.WholeSite) })
+	x.frontPageTimer = time.AfterFunc(frontPageTimeout, func() {
+		x.route.counts.recent.Add(time.Now(), traffic.Unanswered, traffic.WholeSite)
+		x.proxy.startRecheck(x.route, x.req.Host)
+	})
 }
 
 // isFrontPage reports whether the request is a plain GET or HEAD of the route's own URL.
 func (x *exchange) isFrontPage() bool {
-	isRead := x.req.Method == http.MethodGet || x.req.Method == http.MethodHead
-	return isRead && x.hasRoutePath() && x.req.URL.RawQuery == "" && x.req.Header.Get("Accept") != "text/event-stream"
+	return x.isRead() && x.hasRoutePath() && x.req.URL.RawQuery == "" && x.req.Header.Get("Accept") != "text/event-stream"
+}
+
+func (x *exchange) isRead() bool {
+	return x.req.Method == http.MethodGet || x.req.Method == http.MethodHead
 }
 
 func (x *exchange) hasRoutePath() bool {
@@ -84,6 +110,8 @@ func (x *exchange) trafficURL() traffic.URL {
 	switch {
 	case x.isFrontPage():
 		return traffic.WholeSite
+	case !x.isRead() && x.route.counts.servedWrites.has(x.req.URL.Path):
+		return traffic.WholeSite // an endpoint that used to work, such as /graphql, may be all that the route has
 	case x.hasRoutePath():
 		return traffic.HashURL("?" + x.req.URL.RawQuery)
 	}
@@ -99,7 +127,7 @@ type hangCheck struct {
 
 // hangs returns the result of the upstream's last hang check, and starts the next check if that is due. A server that holds a
 // long poll still answers the proxy's own request, and a frozen server does not.
-func (u *upstream) hangs(host string) bool {
+func (u *upstream) hangs(r *route, host string) bool {
 	check := &u.hangCheck
 	check.mu.Lock()
 	defer check.mu.Unlock()
@@ -107,27 +135,13 @@ func (u *upstream) hangs(host string) bool {
 	if time.Since(check.started) >= hangCheckInterval {
 		check.started = time.Now()
 		go func() {
-			hangs := u.timesOut(host)
+			request := r.frontPageRequest(host)
+			request.URL.Path = "/" // the route's own path may be the long poll
+			_, err := u.probe(request, hangCheckTimeout)
 			check.mu.Lock()
 			defer check.mu.Unlock()
-			check.hangs = hangs
+			check.hangs = os.IsTimeout(err) || errors.Is(err, errNotSent)
 		}()
 	}
 	return check.hangs
-}
-
-// timesOut sends the upstream a request, and reports whether nothing comes back within hangCheckTimeout.
-func (u *upstream) timesOut(host string) bool {
-	conn, err := u.dial(u.inTable, hangCheckTimeout)
-	if err != nil {
-		return errors.Is(err, context.DeadlineExceeded) || os.IsTimeout(err)
-	}
-	defer conn.Close()
-	stop := context.AfterFunc(u.inTable, func() { conn.Close() }) // an open connection would delay the replica's stop
-	defer stop()
-
-	_ = conn.SetDeadline(time.Now().Add(hangCheckTimeout))
-	fmt.Fprintf(conn, "HEAD / HTTP/1.1\r\nHost: %s\r\nUser-Agent: minictl-probe\r\nConnection: close\r\n\r\n", urlHost(normalizeHost(host)))
-	_, err = conn.Read(make([]byte, 4<<10))
-	return os.IsTimeout(err)
 }

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/netip"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -46,12 +47,7 @@ func TestWhichRequestsFailARoute(t *testing.T) {
 		"event streams":         {events, "/", 2 * time.Second, false},
 	} {
 		simulate(t, func(t *testing.T, s sim) {
-			upstream, server := newPipes(), &http.Server{Handler: c.app}
-			go func() { _ = server.Serve(upstream) }()
-			defer server.Close()
-			s.dial = func(context.Context, netip.AddrPort) (net.Conn, error) { return upstream.dial(visitor), nil }
-			s.Set(wire.Table{})
-			s.Set(simulated)
+			defer s.replaceApp(c.app).Close()
 
 			for i := range 25 {
 				conn := s.plain.dial(visitor)
@@ -66,4 +62,49 @@ func TestWhichRequestsFailARoute(t *testing.T) {
 			pass(2 * time.Hour)
 		})
 	}
+}
+
+func (s sim) replaceApp(app http.HandlerFunc) io.Closer {
+	upstream, server := newPipes(), &http.Server{Handler: app}
+	go func() { _ = server.Serve(upstream) }()
+	s.dial = func(context.Context, netip.AddrPort) (net.Conn, error) { return upstream.dial(visitor), nil }
+	s.Set(wire.Table{})
+	s.Set(simulated)
+	return server
+}
+
+func TestOneVisitorRevealsABrokenSite(t *testing.T) {
+	simulate(t, func(t *testing.T, s sim) {
+		var status, requests atomic.Int32
+		defer s.replaceApp(func(w http.ResponseWriter, _ *http.Request) {
+			requests.Add(1)
+			w.WriteHeader(int(status.Load()))
+		}).Close()
+		wantAfter := func(d time.Duration, failing bool) {
+			t.Helper()
+			pass(d)
+			if got := traffic.Summarize(s.Counts()[0].Recent); got.Failing != failing {
+				t.Errorf("after %s: %+v", d, got)
+			}
+		}
+
+		status.Store(500)
+		responseOn(s.send(visitor, getOf("/")))
+		wantAfter(15*time.Second, true)
+		wantAfter(10*time.Minute, true)
+		status.Store(200)
+		wantAfter(15*time.Second, false)
+		requests.Store(0)
+		wantAfter(10*time.Minute, false)
+		if requests.Load() > 0 {
+			t.Error("a sound site gets requests")
+		}
+
+		for range 15 { // the first succeeds
+			responseOn(s.send(visitor, strings.Replace(getOf("/graphql"), "GET", "POST", 1)))
+			status.Store(500)
+			pass(time.Second)
+		}
+		wantAfter(0, true)
+	})
 }

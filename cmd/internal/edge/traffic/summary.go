@@ -15,6 +15,10 @@ const (
 	failingPercent = 20
 	// minFailingIntervals is the number of intervals that must have that share, so that one burst of errors is no problem.
 	minFailingIntervals = 3
+
+	// A route has recovered after this many intervals and requests without a failure.
+	recoveredIntervals = 2
+	recoveredRequests  = 3
 )
 
 // Summary describes a route's recent requests on all hosts.
@@ -47,8 +51,20 @@ func Summarize(samples []Sample) Summary {
 			failingIntervals++
 		}
 	}
-	summary.Failing = total.isHigh() && failingIntervals >= minFailingIntervals
+	summary.Failing = total.isHigh() && failingIntervals >= minFailingIntervals && !hasRecovered(byAge)
 	return summary
+}
+
+// hasRecovered reports whether enough requests were served since the last interval with a failure.
+func hasRecovered(byAge map[int]share) bool {
+	var requests int64
+	for i, age := range slices.Sorted(maps.Keys(byAge)) {
+		if byAge[age].failures > 0 {
+			return i >= recoveredIntervals && requests >= recoveredRequests
+		}
+		requests += byAge[age].requests
+	}
+	return true
 }
 
 type share struct{ failures, requests int64 }
