@@ -25,8 +25,10 @@ const (
 	ProbeTLS     ProbeFailure = "tls"    // the port expects TLS instead of plain HTTP
 )
 
-// OK reports whether the application has answered with a status below 500.
-func (r ProbeResult) OK() bool { return r.Status > 0 && r.Status < http.StatusInternalServerError }
+// OK reports whether the application has answered with a status below 500, and its redirects end.
+func (r ProbeResult) OK() bool {
+	return r.Status > 0 && r.Status < http.StatusInternalServerError && !r.Loop
+}
 
 // String completes the sentence "The request gets …". It quotes nothing that an application or a worker has sent.
 func (r ProbeResult) String() string {

@@ -6,6 +6,9 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
+
+	"github.com/moby/moby/api/types/mount"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/probe"
@@ -28,9 +31,12 @@ func TestStackKeepsItsRoutesAnswering(t *testing.T) {
 			}
 			h.control.ProbeReplicas = probe.Cluster{Store: h.control.Store, Ask: ask}.Probe
 		}
+		image := "db:1"
 		deploy := func(version string) int {
 			release, backend := appRelease("1"), idle("1")
 			backend.Labels["version"] = version
+			backend.TaskTemplate.ContainerSpec.Image = image
+			backend.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "data", Target: "/data"}}
 			release.Services[1].Spec.Labels[api.LabelRoutes] = "http://app.test:80"
 			release.Services = append(release.Services, api.ReleaseService{Spec: backend})
 			return a.submit(api.StackDeploy{Spec: release})
@@ -41,6 +47,12 @@ func TestStackKeepsItsRoutesAnswering(t *testing.T) {
 		if got := a.stack().Rollout.Error; !strings.Contains(got, "app_web has failed: http://app.test answered before") {
 			t.Errorf("the error is %q", got)
 		}
+
+		image = "newer-db:1" // which takes a while to convert its data
+		upgrade := deploy("5")
+		a.pass(2 * time.Minute)
+		goodVersions.Store("5")
+		a.ends(upgrade, api.ReleaseDeployed, "1")
 
 		goodVersions.Store("4") // the site breaks between two deploys
 		a.ends(deploy("3"), api.ReleaseDeployed, "1")

@@ -11,7 +11,7 @@ import (
 
 // A change must not break a route that worked. These are the times for which such a route may fail before the change has.
 const (
-	// ErrorTimeout applies to status 500, and to a port that expects TLS. Waiting rarely cures those.
+	// ErrorTimeout applies to status 500, to a redirect loop, and to a port that expects TLS. Waiting rarely cures those.
 	ErrorTimeout = 20 * time.Second
 	// WarmUpTimeout applies to status 503, with which applications say that they are starting.
 	WarmUpTimeout = 5 * time.Minute
@@ -83,7 +83,7 @@ func timeoutFor(result api.ProbeResult) time.Duration {
 	switch {
 	case result.Status == http.StatusServiceUnavailable:
 		return WarmUpTimeout
-	case result.Status == http.StatusInternalServerError, result.Failure == api.ProbeTLS:
+	case result.Status == http.StatusInternalServerError, result.Failure == api.ProbeTLS, result.Loop:
 		return ErrorTimeout
 	}
 	return AnswerTimeout

@@ -100,7 +100,7 @@ func probe(ctx context.Context, cl Prober, all []api.RouteStatus) map[string]*ap
 	return results
 }
 
-func hasFailed(result *api.ProbeResult) bool { return result != nil && (!result.OK() || result.Loop) }
+func hasFailed(result *api.ProbeResult) bool { return result != nil && !result.OK() }
 
 func announce(out io.Writer, all []api.RouteStatus, results map[string]*api.ProbeResult, now time.Time) {
 	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)

@@ -12,7 +12,7 @@ import (
 func CheckAnswers(r api.RouteStatus, probes []api.ReplicaProbe) []api.Finding {
 	var failures []api.ProbeResult
 	for _, probe := range probes {
-		if !probe.Result.OK() || probe.Result.Loop {
+		if !probe.Result.OK() {
 			failures = append(failures, probe.Result)
 		}
 	}
@@ -47,7 +47,7 @@ const trustForwardedProto = "Have the application trust the header X-Forwarded-P
 // CheckVisit returns a finding unless a visitor's request for a URL, sent to one of the name's addresses, was answered. It assumes
 // that CheckAnswers has found nothing.
 func (s Site) CheckVisit(url string, addr netip.Addr, result api.ProbeResult) []api.Finding {
-	if result.OK() && !result.Loop {
+	if result.OK() {
 		return nil
 	}
 

@@ -126,25 +126,26 @@ func baselineFor(t *object.Task, service *object.Service, siblingServes bool) ve
 	return nil
 }
 
-// isBackendStarting reports whether a replica without routes is starting in the service's stack.
+// isBackendStarting reports whether another service of the stack is starting, and has no replica that serves.
 func (a *Agent) isBackendStarting(ctx context.Context, service *object.Service) bool {
 	stack := service.Spec.Labels[api.LabelStack]
 	if stack == "" {
 		return false
 	}
 
-	var starting []string
+	var starting []*object.Task
 	a.mu.Lock()
 	for _, t := range a.view.Tasks {
 		isFirstAttempt := t.Wanted() && t.Node != "" && t.Delay == 0 && len(t.Failures) == 0
-		if isFirstAttempt && t.Routed.Network == "" && object.Rank(t.State()) < object.Rank(swarm.TaskStateRunning) {
-			starting = append(starting, t.Service)
+		if isFirstAttempt && t.Service != service.ID && object.Rank(t.State()) < object.Rank(swarm.TaskStateRunning) {
+			starting = append(starting, t)
 		}
 	}
 	a.mu.Unlock()
 
-	return slices.ContainsFunc(starting, func(id string) bool {
-		other, err := a.service(ctx, id)
-		return err == nil && other != nil && other.Spec.Labels[api.LabelStack] == stack
+	return slices.ContainsFunc(starting, func(t *object.Task) bool {
+		serves, _ := a.siblings(t)
+		other, err := a.service(ctx, t.Service)
+		return !serves && err == nil && other != nil && other.Spec.Labels[api.LabelStack] == stack
 	})
 }

@@ -55,6 +55,7 @@ func TestReadyOnceItAnswers(t *testing.T) {
 		"an update gives 404":      {answer: api.ProbeResult{Status: 404}, update: updating},
 		"an update gives 500":      {answer: broken, update: updating, after: verdict.ErrorTimeout, failure: "now gives 500"},
 		"although it is healthy":   {answer: broken, update: updating, healthy: true, after: verdict.ErrorTimeout, failure: "500"},
+		"an update loops":          {answer: api.ProbeResult{Status: 301, Loop: true}, update: updating, after: verdict.ErrorTimeout, failure: "endless"},
 		"an update hangs":          {answer: hangs, update: updating, after: verdict.AnswerTimeout, failure: "no answer"},
 		"an update never warms up": {answer: warming, update: updating, after: verdict.WarmUpTimeout, failure: "503"},
 		"maintenance":              {answer: warming, update: updating, healthy: true, sibling: true},

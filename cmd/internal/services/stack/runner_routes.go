@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -57,7 +58,11 @@ func (r *rolloutRunner) verifyRoutes(ctx context.Context, state *clusterState) e
 		_, service := state.taskWithService(probe.Task)
 		return service == nil // the task is newer than state
 	})
-	v, probe := r.routeTracker.Evaluate(r.plan.Baseline, probes, longestMonitor(specs), time.Now())
+	monitor := longestMonitor(specs)
+	if r.plan.UpgradesDatabase {
+		monitor = max(monitor, verdict.WarmUpTimeout)
+	}
+	v, probe := r.routeTracker.Evaluate(r.plan.Baseline, probes, monitor, time.Now())
 	if v.State == api.VerdictReady {
 		return nil
 	}
@@ -94,4 +99,25 @@ func longestMonitor(specs []swarm.ServiceSpec) (longest time.Duration) {
 		}
 	}
 	return longest
+}
+
+// upgradesDatabase reports whether a plan gives a new image to a service that writes data, and that image is no routed service's.
+// A database may count as ready while it still converts its files, and a rollback would start the old version on them.
+func upgradesDatabase(state *clusterState, steps plan) bool {
+	routedImages := map[string]bool{}
+	for _, st := range steps {
+		if len(routing.Of(st.Spec)) > 0 {
+			routedImages[st.Spec.TaskTemplate.ContainerSpec.Image] = true
+		}
+	}
+
+	return slices.ContainsFunc(steps, func(st step) bool {
+		current := state.service(st.Spec.Name)
+		if current == nil || st.Action == remove {
+			return false
+		}
+		container := st.Spec.TaskTemplate.ContainerSpec
+		writesData := slices.ContainsFunc(container.Mounts, func(m mount.Mount) bool { return !m.ReadOnly && m.Type != mount.TypeTmpfs })
+		return writesData && container.Image != current.Spec.TaskTemplate.ContainerSpec.Image && !routedImages[container.Image]
+	})
 }

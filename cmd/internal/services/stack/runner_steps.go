@@ -155,6 +155,9 @@ func (r *rolloutRunner) serviceWriter(st step, markBegun bool) *control.Control 
 		// Allow the service to take over routes from the services that the plan takes them from.
 		writer = writer.WithRouteHandoverFrom(r.plan.Steps.routeDonors())
 	}
+	if r.plan.UpgradesDatabase {
+		return writer.WithBaseline(nil) // the hosts would give up too early, so only verifyRoutes judges
+	}
 	return writer.WithBaseline(r.plan.Baseline)
 }
 

@@ -26,6 +26,8 @@ type rolloutPlan struct {
 	Rollback *rollbackPlan `json:"Back"`
 	// Baseline holds the routes that answered before the rollout, and must answer after it.
 	Baseline verdict.Baseline `json:",omitempty"`
+	// UpgradesDatabase gives those routes more time: see upgradesDatabase.
+	UpgradesDatabase bool `json:",omitempty"`
 
 	// ClaimToken identifies the claim (the lease on the stack) of the client that has requested the rollout.
 	ClaimToken string `json:"Token"`
@@ -66,6 +68,7 @@ func (s *Stacks) startRollout(d *deployment) (needsRollout bool, err error) {
 
 	if slices.ContainsFunc(d.steps, step.isResponsible) {
 		storedPlan.Baseline = d.baseline
+		storedPlan.UpgradesDatabase = upgradesDatabase(d.state, d.steps)
 	}
 
 	supersedes := h.hasActiveRollout()
