@@ -103,7 +103,7 @@ func TestUpdateThatGivesErrorsFails(t *testing.T) {
 
 	// As in docker, a service update that is rolled back exits with 0.
 	for code, command := range []string{0: "minictl service update --secret-rm status web", 1: "echo 500 | minictl secret update status -"} {
-		wantMatch(t, command, p.run(h, code, command), `(?s)now gives 500.*rolled back`)
+		wantMatch(t, command, p.run(h, code, command), `(?s)now gives 500.*(was rolled back|old content again)`)
 		wantMatch(t, "after "+command, frontPageStatus(h), "^200$")
 	}
 }
