@@ -23,6 +23,9 @@ type Instance struct {
 	// MovedTo names the host that took the volume over. What is left here is out of date.
 	MovedTo    string `json:"movedTo,omitempty"`
 	Superseded bool   `json:"superseded,omitempty"` // see Volume
+
+	Serial       int    `json:"serial,omitempty"`       // see History
+	RevertedFrom string `json:"revertedFrom,omitempty"` // see Volume
 }
 
 // Identity tells this volume's data from other data of the same name. It stays the same when the volume moves.
@@ -35,7 +38,10 @@ func (v *Volume) Identity() string {
 
 // Instance returns what other hosts need to know of the volume.
 func (v *Volume) Instance() Instance {
-	return Instance{Name: v.Name, ID: v.Identity(), Portable: Portable(v.Options), Unmounted: v.Unmounted, MovedTo: v.MovedTo, Superseded: v.Superseded}
+	return Instance{
+		Name: v.Name, ID: v.Identity(), Portable: Portable(v.Options), Unmounted: v.Unmounted, MovedTo: v.MovedTo, Superseded: v.Superseded,
+		Serial: v.History.Serial, RevertedFrom: v.RevertedFrom,
+	}
 }
 
 // Check returns an error unless a replica that is bound to an identity can run on this copy.

@@ -40,6 +40,10 @@ type Volume struct {
 	Options map[string]string `json:"options,omitempty"` // docker's type, device and o; none: a plain directory
 	// ID is set if Created does not identify the data; see Identity.
 	ID string `json:"id,omitempty"`
+	// History says which snapshots the data descends from.
+	History History `json:"history,omitzero"`
+	// RevertedFrom is the ID of the last snapshot before the data went back in time without a restore, until a user accepts that.
+	RevertedFrom string `json:"revertedFrom,omitempty"`
 	// Substitute overrides the identity while the directory is not the original one; see Local.Substitute.
 	Substitute string `json:"-"`
 	// Disowned sets a Substitute apart from the same one on the host that this disk was copied from.

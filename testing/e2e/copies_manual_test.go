@@ -48,7 +48,7 @@ func TestCopiesManual(t *testing.T) {
 	replica := h1.MustMinictl("ps", "-q")
 
 	p.write("compose.yaml", services+volumes)
-	wantMatch(t, "plan", p.run(h1, 0, "minictl deploy"), `create +schedule of copies for volume shop_pgdata: every 15m, keep 8\n +keep +service`)
+	wantMatch(t, "plan", p.run(h1, 0, "minictl deploy"), `create +schedule of copies for volume shop_pgdata: every 15m\n +keep +service`)
 	wantMatch(t, "repeated", p.run(h1, 0, "minictl deploy"), `no changes`)
 	awaitPrinted(l, h2, "volume copies", `shop_pgdata +host1 +.* ago +host2 .* every 15m`)
 	wantMatch(t, "service volumes", h2.MustMinictl("service", "volumes"), `shop_db.1 .* ago on host2\n`)

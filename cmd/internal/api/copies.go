@@ -22,7 +22,7 @@ const MinCopyInterval = 10 * time.Second
 // CopyOptions say how a volume is copied. An unset field comes from the volume's schedule, or is the default.
 type CopyOptions struct {
 	To       string        `json:",omitempty"` // the host that keeps the copies; by default minictl chooses one
-	Keep     int           `json:",omitempty"`
+	Keep     int           `json:",omitempty"` // 0 keeps DefaultCopiesKept, and hourly and daily copies
 	MaxPause time.Duration `json:",omitempty"` // how long the containers that write to the volume may be paused
 }
 
@@ -54,7 +54,31 @@ type VolumeCopy struct {
 	Size     int64  // of the copy's files, in bytes
 	Added    int64  // the part of Size that is not shared with the previous copy
 	Replaced bool   `json:",omitempty"` // the copy holds data that a restore replaced, and stays until it is removed
+
+	Reason CopyReason `json:",omitempty"` // empty if an earlier release has taken or stored the copy
+	// LastBefore is set in a list of copies, on the last one before the data was lost. That copy stays.
+	LastBefore DataLoss `json:",omitempty"`
 }
+
+// CopyReason says why a copy was taken, which decides how long it stays.
+type CopyReason string
+
+// The reasons for a copy.
+const (
+	CopyRoutine CopyReason = "routine" // by a schedule, or by a command that says how many to keep
+	CopyManual  CopyReason = "manual"  // by any other command
+	CopyRelease CopyReason = "release" // before a deploy that may change the data
+	CopyRestore CopyReason = "restore" // of the data that a restore replaces
+)
+
+// DataLoss is an event after which a volume lacks what it had. It completes the words "the last copy before the volume".
+type DataLoss string
+
+// The kinds of DataLoss.
+const (
+	WentBack     DataLoss = "went back in time"
+	StartedEmpty DataLoss = "started empty"
+)
 
 // VolumeCopyList is all copies of a volume, the newest first.
 type VolumeCopyList struct {
@@ -81,6 +105,9 @@ type CopyRef struct {
 	ID     string    `json:",omitempty"` // or a prefix
 }
 
+// NamesOne reports whether the user has chosen a copy, by its ID or its time.
+func (r CopyRef) NamesOne() bool { return r.ID != "" || !r.At.IsZero() }
+
 // VolumeRestoreRequest asks to restore a volume from a copy.
 type VolumeRestoreRequest struct {
 	CopyRef
@@ -98,4 +125,6 @@ type VolumeRestorePlan struct {
 	// Home is the host with the present data, if any. If Home equals To, the present data is kept as a copy.
 	// Otherwise the data stays on Home, marked as superseded.
 	Home string `json:",omitempty"`
+	// Alternative is the last copy before the volume lost its data, if the user has not chosen a copy and may mean that one.
+	Alternative *VolumeCopy `json:",omitempty"`
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"fmt"
 	"strings"
 	"time"
 
@@ -63,4 +64,9 @@ func (s VolumeCopyStatus) Summary(now time.Time) string {
 // Interval returns Every as people write it: 15m rather than 15m0s.
 func (s CopySchedule) Interval() string {
 	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(s.Every.String())
+}
+
+// RestoreCommand returns the command that restores this very copy.
+func (c VolumeCopy) RestoreCommand() string {
+	return fmt.Sprintf("minictl volume restore %s --at %.12s", c.Volume, c.ID)
 }

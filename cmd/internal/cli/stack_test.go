@@ -106,8 +106,8 @@ func TestStacksScheduleCopies(t *testing.T) {
 		scheduled, err        string
 	}{
 		{deploy, "volumes: {pg: {x-copies: {every: 1m, keep: '2'}}}", had, "shop_pg 1m0s 2, old 0s 0, ", ""},
-		{deploy, "x-a: &a {every: 1m}\r\nvolumes: {pg: {name: data, x-copies: *a}}", "[]", "data 1m0s 8, ", ""},
-		{deploy, "volumes: {pg: {external: true, x-copies: {every: 1m}}}", "[]", "pg 1m0s 8, ", ""},
+		{deploy, "x-a: &a {every: 1m}\r\nvolumes: {pg: {name: data, x-copies: *a}}", "[]", "data 1m0s 0, ", ""},
+		{deploy, "volumes: {pg: {external: true, x-copies: {every: 1m}}}", "[]", "pg 1m0s 0, ", ""},
 		{deploy, "volumes: {pg: }", had, "old 0s 0, ", ""},
 		{deploy, "volumes: {pg: }", "", "", ""},
 		{deploy, "volumes: {pg: {x-copies: {every: 1m}}}", "", "", "upgrade minictl"},

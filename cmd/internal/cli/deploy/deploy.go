@@ -236,6 +236,7 @@ func (a *deployAttempt) execute(ctx context.Context, plan api.StackPlan, images 
 	}
 	// Notes are hints about the compose files. They are printed only for the services that have changed.
 	noteSubjects := append(changedNoteSubjects(a.stack, a.request.Spec, plan), images.withNewHealthcheck...)
+	plan.Notes = append(plan.Notes, xcopies.NotesOnEmpty(a.stack.copies.all, plan.Empty, time.Now())...)
 	a.showPlan(a.stack.name, plan, images.skipped, resources, a.app.NotesOn(noteSubjects))
 	a.console.Warn(a.app.Unapplied)
 	a.unappliedCount = len(a.app.Unapplied)

@@ -142,8 +142,14 @@ func writeCopies(c *console.Console, o console.ListOptions, copies []api.VolumeC
 
 func newCopyRow(c api.VolumeCopy) *copyRow {
 	var notes []string
-	if c.Replaced {
+	switch {
+	case c.Replaced:
 		notes = append(notes, "replaced by a restore")
+	case c.Reason == api.CopyManual:
+		notes = append(notes, "taken by hand")
+	}
+	if c.LastBefore != "" {
+		notes = append(notes, "last before the volume "+string(c.LastBefore))
 	}
 	if len(c.With) > 0 {
 		notes = append(notes, "with "+strings.Join(c.With, ", "))

@@ -74,7 +74,7 @@ func confirmRemoval(ctx context.Context, c *console.Console, cl *client.Client, 
 	})
 
 	what := "all copies of volume " + ref.Volume
-	if ref.ID != "" || !ref.At.IsZero() {
+	if ref.NamesOne() {
 		if len(doomed) == 0 {
 			return fmt.Errorf("volume %s has no such copy: minictl volume copies %[1]s lists them", ref.Volume)
 		}

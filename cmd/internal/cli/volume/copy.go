@@ -25,7 +25,7 @@ func newCopyCommand(c *console.Console) *cobra.Command {
 		Long: "Copy a volume that is in use, with the other volumes of its replica, as they are at one instant. The containers that write\n" +
 			"are paused for the last changes. HOST keeps the copy; without it, minictl chooses another host if there is one.",
 		Example: `  minictl volume copy pgdata host3
-  minictl volume copy pgdata --every 15m --keep 8
+  minictl volume copy pgdata --every 15m
   minictl volume copy pgdata --every 0`,
 		Args:                  console.Between(1, 2),
 		ValidArgsFunction:     complete.Then(complete.ClusterVolumes(c), complete.Nodes(c)),
@@ -35,7 +35,8 @@ func newCopyCommand(c *console.Console) *cobra.Command {
 	fs := cmd.Flags()
 	fs.StringVar(&req.From, "from", "", "Host to copy from, if several have a volume of that name")
 	fs.Var((*duration.Flag)(&req.Every), "every", "Copy now and then at this interval, such as 15m or 1d; 0 ends the schedule")
-	fs.IntVar(&req.Keep, "keep", 0, fmt.Sprintf("Number of copies to keep (default: the schedule's, or %d)", api.DefaultCopiesKept))
+	fs.IntVar(&req.Keep, "keep", 0,
+		fmt.Sprintf("Number of copies to keep (default: the schedule's, or %d and hourly and daily ones)", api.DefaultCopiesKept))
 	fs.DurationVar(&req.MaxPause, "max-pause", 0,
 		fmt.Sprintf("Fail rather than pause the containers for longer (default: the schedule's, or %s)", api.DefaultMaxPause))
 	_ = cmd.RegisterFlagCompletionFunc("from", complete.NodeFlag(c))

@@ -84,5 +84,9 @@ func describeRestore(p api.VolumeRestorePlan) string {
 	default:
 		lines = append(lines, "The present data stays on "+p.Home+", superseded and read-only, until you remove it.")
 	}
+	if other := p.Alternative; other != nil {
+		lines = append(lines, fmt.Sprintf("Note: the volume %s after its copy of %s (%s). To restore that one instead:\n  %s",
+			other.LastBefore, stamp(other.Time), size(other.Size), other.RestoreCommand()))
+	}
 	return strings.Join(lines, "\n")
 }

@@ -40,7 +40,10 @@ func (c Change) String() string {
 		return text + "; its copies stay"
 	}
 
-	text += fmt.Sprintf(": every %s, keep %d", c.Interval(), c.Keep)
+	text += ": every " + c.Interval()
+	if c.Keep != 0 {
+		text += fmt.Sprintf(", keep %d", c.Keep)
+	}
 	if c.MaxPause != api.DefaultMaxPause {
 		text += ", max-pause " + c.MaxPause.String()
 	}
@@ -108,7 +111,7 @@ func plan(stack string, wishes []Wish, now []api.VolumeCopyStatus, nodes []swarm
 
 // withDefaults fills in what the daemon would otherwise take from the schedule before.
 func withDefaults(s api.CopySchedule) api.CopySchedule {
-	s.Keep, s.MaxPause = cmp.Or(s.Keep, api.DefaultCopiesKept), cmp.Or(s.MaxPause, api.DefaultMaxPause)
+	s.MaxPause = cmp.Or(s.MaxPause, api.DefaultMaxPause)
 	return s
 }
 

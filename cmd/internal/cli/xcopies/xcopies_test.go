@@ -78,9 +78,9 @@ func TestPlan(t *testing.T) {
 	}{
 		{nil, "[schedule of copies for volume ours; its copies stay] <nil>"},
 		{[]Wish{ours, wish("absent", "", true)}, "[] <nil>"},
-		{[]Wish{wish("ours", "id-b", false)}, "[schedule of copies for volume ours: every 1h, keep 8, on b] <nil>"},
-		{[]Wish{ours, wish("idle", "", true)}, "[schedule of copies for volume idle: every 1h, keep 8] <nil>"},
-		{[]Wish{ours, wish("typed", "", false)}, "[schedule of copies for volume typed: every 1h, keep 8] <nil>"},
+		{[]Wish{wish("ours", "id-b", false)}, "[schedule of copies for volume ours: every 1h, on b] <nil>"},
+		{[]Wish{ours, wish("idle", "", true)}, "[schedule of copies for volume idle: every 1h] <nil>"},
+		{[]Wish{ours, wish("typed", "", false)}, "[schedule of copies for volume typed: every 1h] <nil>"},
 		{[]Wish{wish("theirs", "", false)}, "[] stack blog has"},
 		{[]Wish{wish("new", "c", false)}, "[] x-copies.host of volume new"},
 		{[]Wish{ours, ours}, "[] volume ours is declared twice"},

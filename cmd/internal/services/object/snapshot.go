@@ -6,6 +6,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/runtime/volume"
 )
 
 // KeySchedule, followed by a volume's name, holds its Schedule.
@@ -43,4 +44,8 @@ type Snapshot struct {
 	Count int `json:"count,omitempty"`
 	// Number orders the snapshots of a volume on all hosts, whatever the clocks say.
 	Number int `json:"number,omitempty"`
+	// History says which snapshots this one descends from.
+	History volume.History `json:"history,omitzero"`
+	// Digest is equal for the snapshots on one host whose volumes have the same contents. It is empty if unknown.
+	Digest string `json:"digest,omitempty"`
 }

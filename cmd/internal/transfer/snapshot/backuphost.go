@@ -3,6 +3,8 @@ package snapshot
 import (
 	"bufio"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/network/rpc"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
 	"github.com/minictl/minictl/cmd/internal/transfer"
@@ -37,6 +40,7 @@ const (
 // incomingSnapshot is the state of a snapshot while this host fetches it.
 type incomingSnapshot struct {
 	storeOrder
+	repos         []*repository          // locked; in the order of Volumes
 	bases         map[string]baseVersion // by volume name
 	stored        []storedVolume         // each with the version that its latest pass has added
 	bytesReceived int64
@@ -81,8 +85,15 @@ func (h *Host) receiveSnapshot(ctx context.Context, req storeOrder, report progr
 		}
 		// The space of a cancelled snapshot must be freed too.
 		defer h.snapshots.sweepAndUnlock(context.WithoutCancel(ctx), repo)
+		in.repos = append(in.repos, repo)
+	}
 
-		base, err := h.findBaseVersion(ctx, repo, req.Verify)
+	// Prune first too, or a full disk could not be cured by keeping fewer snapshots.
+	if err := h.pruneFor(ctx, in); err != nil {
+		return message{}, err
+	}
+	for i, vol := range req.Volumes {
+		base, err := h.findBaseVersion(ctx, in.repos[i], req.Verify)
 		if err != nil {
 			return message{}, err
 		}
@@ -94,7 +105,7 @@ func (h *Host) receiveSnapshot(ctx context.Context, req storeOrder, report progr
 	// Only for a full transfer is the needed space known in advance.
 	isIncremental := slices.ContainsFunc(in.stored, func(vol storedVolume) bool { return vol.Version != 0 })
 	if !isIncremental {
-		if err := diskspace.Fits(diskspace.At(h.cfg.Dir), in.Size); err != nil {
+		if err := diskspace.Fits(h.snapshots.disk, in.Size); err != nil {
 			return message{}, apierror.Conflict("%v", err)
 		}
 	}
@@ -103,7 +114,8 @@ func (h *Host) receiveSnapshot(ctx context.Context, req storeOrder, report progr
 		return message{}, err
 	}
 	// The source freezes its containers for a moment and saves the last changes, which one more pass fetches.
-	captured, err := callCapture.Do(ctx, h.cfg.Peers, cluster.NodeID(in.PeerID), stepRequest{ID: in.ID})
+	latest := in.Latest.including(h.snapshots.list(""), in.Volumes)
+	captured, err := callCapture.Do(ctx, h.cfg.Peers, cluster.NodeID(in.PeerID), captureRequest{ID: in.ID, Latest: latest})
 	if err != nil {
 		return message{}, err
 	}
@@ -111,8 +123,24 @@ func (h *Host) receiveSnapshot(ctx context.Context, req storeOrder, report progr
 		return message{}, err
 	}
 
-	err = h.commitSnapshot(ctx, in, captured.Time)
-	return message{BytesSent: in.bytesReceived, captureResult: captured}, err
+	if err := h.commitSnapshot(ctx, in, captured); err != nil {
+		return message{}, err
+	}
+	return message{BytesSent: in.bytesReceived, captureResult: captured}, h.pruneFor(ctx, in)
+}
+
+// pruneFor deletes the old snapshots of an incoming snapshot's volumes.
+func (h *Host) pruneFor(ctx context.Context, in *incomingSnapshot) error {
+	if in.Replaced || in.Reason == api.CopyManual {
+		// Whoever restores or takes a single snapshot may be dealing with an accident, and need any of the old ones.
+		return nil
+	}
+
+	keep := in.Keep
+	if in.KeepDefault {
+		keep = 0
+	}
+	return h.snapshots.prune(ctx, in.repos, keep, in.Size)
 }
 
 // findBaseVersion returns the version of a repository's newest snapshot, after checking it for damage.
@@ -160,7 +188,7 @@ func (h *Host) fetchLivePasses(ctx context.Context, in *incomingSnapshot) error 
 func (h *Host) fetchPass(ctx context.Context, in *incomingSnapshot) error {
 	for i := range in.stored {
 		vol := &in.stored[i]
-		err := diskspace.Keep(ctx, diskspace.At(h.cfg.Dir), func(ctx context.Context) error {
+		err := diskspace.Keep(ctx, h.snapshots.disk, func(ctx context.Context) error {
 			pass, err := streamPass.Open(ctx, h.cfg.Peers, cluster.NodeID(in.PeerID), stepRequest{ID: in.ID, Volume: vol.Name})
 			if err != nil {
 				return err
@@ -184,13 +212,25 @@ func (h *Host) fetchPass(ctx context.Context, in *incomingSnapshot) error {
 }
 
 // commitSnapshot measures the fetched volumes, and writes the snapshot's record.
-func (h *Host) commitSnapshot(ctx context.Context, in *incomingSnapshot, capturedAt time.Time) (err error) {
+func (h *Host) commitSnapshot(ctx context.Context, in *incomingSnapshot, captured captureResult) (err error) {
+	digest := sha256.New()
 	for i := range in.stored {
 		vol := &in.stored[i]
 		base := in.bases[vol.Name]
 		vol.Size, vol.Added, err = base.repo.Size(ctx, vol.Version, base.version)
 		if err != nil {
 			return err
+		}
+		contents, err := base.repo.Digest(ctx, vol.Version)
+		if err != nil {
+			return err
+		}
+		digest.Write(contents)
+
+		vol.History = captured.Histories[vol.Name]
+		if !vol.History.Valid() {
+			// The source may be a worker. The data counts for more than its history.
+			vol.History = volume.History{}
 		}
 		if base.damagedFiles != nil {
 			// The base was verified, and by now any damaged files have been sent again.
@@ -199,8 +239,16 @@ func (h *Host) commitSnapshot(ctx context.Context, in *incomingSnapshot, capture
 	}
 
 	failpoint.Reach("copy-fetched")
-	rec := &record{ID: in.ID, Number: in.MinNumber, Time: capturedAt, Source: in.SourceName, Replaced: in.Replaced, Volumes: in.stored}
-	return h.snapshots.add(rec, in.Keep)
+	return h.snapshots.add(&record{
+		ID:       in.ID,
+		Number:   in.MinNumber,
+		Time:     captured.Time,
+		Source:   in.SourceName,
+		Replaced: in.Replaced,
+		Volumes:  in.stored,
+		Reason:   in.Reason,
+		Digest:   hex.EncodeToString(digest.Sum(nil)[:16]),
+	})
 }
 
 // serveIndex tells the source which blocks of a volume this host has already.

@@ -4,7 +4,9 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cluster/network/rpc"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/volume"
@@ -51,7 +53,7 @@ var (
 	// streamPass asks the source for a volume's changed blocks.
 	streamPass = rpc.Stream[stepRequest]{Name: callPrefix + "pass", Callers: rpc.Members, Bulk: true}
 	// callCapture tells the source to freeze the containers and to save the last changes.
-	callCapture = rpc.Call[stepRequest, captureResult]{Name: callPrefix + "capture", Callers: rpc.Members, MaxResponse: maxResponse}
+	callCapture = rpc.Call[captureRequest, captureResult]{Name: callPrefix + "capture", Callers: rpc.Members, MaxResponse: maxResponse}
 	// streamFetch asks the backup host for one volume of the snapshot that is being restored.
 	streamFetch = rpc.Stream[stepRequest]{Name: callPrefix + "fetch", Callers: rpc.Members, Bulk: true}
 )
@@ -95,6 +97,8 @@ type offerOrder struct {
 	Names     []string      `json:"names,omitempty"`
 	RestoreID string        `json:"restore,omitempty"` // if set, offer the volumes that this restore replaces, and ignore Names
 	MaxPause  time.Duration `json:"maxPause"`          // how long the containers may be frozen
+	// AcceptRevert is set if the user wants to go on with data that has gone back in time.
+	AcceptRevert bool `json:"acceptRevert,omitempty"`
 }
 
 // storeOrder tells the backup host to fetch the offered volumes, and to store them as a snapshot.
@@ -107,7 +111,15 @@ type storeOrder struct {
 	MinNumber  int             `json:"number"`             // the lowest sequence number that the snapshot may get
 	Replaced   bool            `json:"replaced,omitempty"` // the snapshot saves the data that a restore replaces
 	Verify     bool            `json:"verify,omitempty"`   // check the previous snapshot for damage, even if that was done recently
+
+	// Earlier releases neither send nor read these fields.
+	Reason      api.CopyReason  `json:"reason,omitempty"`
+	KeepDefault bool            `json:"keepDefault,omitempty"` // the user has not chosen Keep, so hourly and daily snapshots stay too
+	Latest      latestSnapshots `json:"latest,omitempty"`      // on all hosts
 }
+
+// latestSnapshots has the snapshot with the highest serial for each volume's name.
+type latestSnapshots map[string]volumes.LatestSnapshot
 
 // shareOrder tells the backup host to let the target of a restore read a snapshot.
 type shareOrder struct {
@@ -137,9 +149,16 @@ type supersedeRequest struct {
 	SuccessorHost string          `json:"host"`   // the name of the host with the newer data
 }
 
+type captureRequest struct {
+	ID     string          `json:"id"` // of an order
+	Latest latestSnapshots `json:"latest,omitempty"`
+}
+
 type captureResult struct {
 	Time  time.Time     `json:"time"`  // the instant that the snapshot shows
 	Pause time.Duration `json:"pause"` // how long the containers were frozen
+	// Histories are by volume name. A source of an earlier release sends none.
+	Histories map[string]volume.History `json:"histories,omitempty"`
 }
 
 // message is an order's result if Done is set, a volume's progress if Volume is set, and otherwise a heartbeat.

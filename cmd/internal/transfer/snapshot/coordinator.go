@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"log/slog"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster/data/authz"
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
@@ -99,7 +101,7 @@ func (c *Coordinator) loadLiveView(ctx context.Context, name string, fresh bool)
 			continue
 		}
 		wg.Go(func() {
-			if storage, err := callHost(ctx, c, callList, host, name); err == nil {
+			if storage, err := callHost(ctx, c, callList, host, name); err == nil && isPrintable(storage) {
 				v.Nodes[i].Volumes = storage.Instances
 				v.Nodes[i].Snapshots = storage.Snapshots
 				answered[i] = true
@@ -117,6 +119,12 @@ func (c *Coordinator) loadLiveView(ctx context.Context, name string, fresh bool)
 		}
 	}
 	return v, nil
+}
+
+// isPrintable holds a host's answer to the rule for the reports that workers store: no text has control characters.
+func isPrintable(storage object.Storage) bool {
+	encoded, err := json.Marshal(storage)
+	return err == nil && authz.CheckText(encoded) == nil
 }
 
 // resolveNode returns the node that a user has given by name or ID. For an empty ref it returns the zero Node.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -29,11 +30,12 @@ const maxSnapshotNumber = 1 << 30
 
 // snapshotJob describes a snapshot to be taken.
 type snapshotJob struct {
-	source     object.Node   // has the volumes
-	backupHost object.Node   // will store the snapshot
-	names      []string      // of the volumes; the first is the one that was asked for
-	restoreID  string        // set to save the volumes that this restore is about to replace
-	keep       int           // how many snapshots the backup host retains
+	source     object.Node // has the volumes
+	backupHost object.Node // will store the snapshot
+	names      []string    // of the volumes; the first is the one that was asked for
+	restoreID  string      // set to save the volumes that this restore is about to replace
+	reason     api.CopyReason
+	keep       int           // as for retention.Decide
 	maxPause   time.Duration // how long the volumes' containers may be frozen
 	verify     bool          // check the previous snapshot for damage, even if that was done recently
 }
@@ -79,6 +81,9 @@ func (c *Coordinator) VolumeCopy(ctx context.Context, req api.VolumeCopyRequest,
 		return err
 	}
 	job.verify = true
+	if req.Every == 0 && req.Keep == 0 {
+		job.reason = api.CopyManual
+	}
 	if err := c.runJob(ctx, v, job, progress); err != nil {
 		return err
 	}
@@ -92,8 +97,11 @@ func (c *Coordinator) VolumeCopy(ctx context.Context, req api.VolumeCopyRequest,
 	if err := c.saveSchedule(ctx, sched); err != nil {
 		return err
 	}
-	progress.Stream(fmt.Sprintf("From now on it is copied every %s, and the last %d copies are kept.\n",
-		api.CopySchedule{Every: req.Every}.Interval(), job.keep))
+	kept := fmt.Sprintf("the last %d copies are kept", cmp.Or(job.keep, api.DefaultCopiesKept))
+	if job.keep == 0 {
+		kept += ", with hourly ones for a day and daily ones for a week"
+	}
+	progress.Stream(fmt.Sprintf("From now on it is copied every %s, and %s.\n", sched.Interval(), kept))
 	return nil
 }
 
@@ -123,7 +131,8 @@ func (v *view) planSnapshot(inst instance, sched *object.Schedule) (job snapshot
 	job = snapshotJob{
 		source:   inst.node,
 		names:    v.volumeGroup(inst),
-		keep:     cmp.Or(sched.Keep, api.DefaultCopiesKept),
+		keep:     sched.Keep,
+		reason:   api.CopyRoutine,
 		maxPause: cmp.Or(sched.MaxPause, api.DefaultMaxPause),
 	}
 
@@ -208,10 +217,11 @@ func (s *session) takeSnapshot(v *view, job snapshotJob) (_ snapshotResult, err 
 	id := state.NewID()
 	isForRestore := job.restoreID != ""
 	offered, err := sendOrder(s, streamOffer, job.source, offerOrder{
-		order:     order{ID: id, PeerID: job.backupHost.ID},
-		Names:     job.names,
-		RestoreID: job.restoreID,
-		MaxPause:  job.maxPause,
+		order:        order{ID: id, PeerID: job.backupHost.ID},
+		Names:        job.names,
+		RestoreID:    job.restoreID,
+		MaxPause:     job.maxPause,
+		AcceptRevert: job.reason == api.CopyManual,
 	})
 	if err != nil || len(offered.Volumes) == 0 {
 		return snapshotResult{}, err
@@ -229,28 +239,49 @@ func (s *session) takeSnapshot(v *view, job snapshotJob) (_ snapshotResult, err 
 		}
 		if other := v.scheduleOf(inst); other != nil && vol.Name != job.names[0] {
 			// The volumes share their snapshots, so the longest retention applies.
-			keep = max(keep, cmp.Or(other.Keep, api.DefaultCopiesKept))
+			keep = longerRetention(keep, other.Keep)
 		}
+	}
+
+	if job.reason == api.CopyManual {
+		// A backup host of an earlier release knows no reasons, and must delete nothing either.
+		keep = math.MaxInt32
 	}
 
 	names := volumeNames(offered.Volumes)
 	stored, err := sendOrder(s, streamStore, job.backupHost, storeOrder{
-		order:      order{ID: id, PeerID: job.source.ID},
-		SourceName: job.source.Name(),
-		Volumes:    offered.Volumes,
-		Size:       offered.Size,
-		Keep:       keep,
-		MinNumber:  v.nextSnapshotNumber(names),
-		Replaced:   isForRestore,
-		Verify:     job.verify,
+		order:       order{ID: id, PeerID: job.source.ID},
+		SourceName:  job.source.Name(),
+		Volumes:     offered.Volumes,
+		Size:        offered.Size,
+		Keep:        cmp.Or(keep, api.DefaultCopiesKept),
+		KeepDefault: keep == 0,
+		Reason:      job.reason,
+		Latest:      latestSnapshots{}.including(v.knownSnapshots(), offered.Volumes),
+		MinNumber:   v.nextSnapshotNumber(names),
+		Replaced:    isForRestore,
+		Verify:      job.verify,
 	})
 	return snapshotResult{id: id, names: names, bytesSent: stored.BytesSent, capture: stored.captureResult}, err
+}
+
+// longerRetention chooses between two values of Keep, where 0 is the default.
+func longerRetention(a, b int) int {
+	if min(a, b) == 0 && max(a, b) <= api.DefaultCopiesKept {
+		return 0
+	}
+	return max(a, b)
+}
+
+// knownSnapshots returns the trusted snapshots, with the newest that each host has reported even if it is down.
+func (v *view) knownSnapshots() []object.Snapshot {
+	return slices.Concat(v.reportedSnapshots, v.snapshotsWhere(v.isTrustedSnapshot))
 }
 
 // nextSnapshotNumber returns a sequence number above those of the named volumes' snapshots, even on hosts that are down.
 func (v *view) nextSnapshotNumber(names []string) int {
 	var highest int
-	for _, snap := range slices.Concat(v.reportedSnapshots, v.snapshotsWhere(v.isTrustedSnapshot)) {
+	for _, snap := range v.knownSnapshots() {
 		// Ignore an absurd number, with which a worker could make the next one overflow.
 		if slices.Contains(names, snap.Volume) && snap.Number < maxSnapshotNumber {
 			highest = max(highest, snap.Number)

@@ -10,7 +10,8 @@
 //  1. The source opens the volumes, and reads the index of their last snapshot from the backup host.
 //  2. The backup host fetches the changed blocks, while the volumes are in use.
 //  3. The source freezes the containers that write to the volumes, captures the remaining changes on its own disk, and thaws them.
-//  4. The backup host fetches the captured changes, and writes the snapshot's record. Only then does it delete old snapshots.
+//  4. The backup host fetches the captured changes, and writes the snapshot's record. Package retention says which
+//     old snapshots may go.
 //
 // To restore a snapshot:
 //

@@ -15,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
+	"github.com/minictl/minictl/runtime/volume"
 )
 
 // A snapshot is a dated copy of a volume, and an instance is the volume itself on one host. An order is a request by which
@@ -69,7 +70,13 @@ func (h *Host) CollectGarbage(ctx context.Context) error {
 }
 
 // NewestSnapshots returns the newest snapshot that this host stores of each volume, for the host's report to the cluster.
-func (h *Host) NewestSnapshots() []object.Snapshot { return newestPerLineage(h.snapshots.list("")) }
+func (h *Host) NewestSnapshots() []object.Snapshot {
+	var newest []object.Snapshot
+	for _, group := range groupByLineage(h.snapshots.list("")) {
+		newest = append(newest, newestOf(group))
+	}
+	return newest
+}
 
 // callerID returns the ID of the host whose call a handler is serving, which may be this host.
 func (h *Host) callerID(ctx context.Context) string {
@@ -80,7 +87,8 @@ func (h *Host) callerID(ctx context.Context) string {
 func (h *Host) serveList(_ context.Context, name string) (object.Storage, error) {
 	storage := object.Storage{Instances: h.cfg.Volumes.Instances(), Snapshots: h.snapshots.list(name)}
 	// Instances leaves out anonymous volumes, but the user may have asked for one.
-	if inst, err := h.cfg.Volumes.Instance(name); err == nil && !slices.Contains(storage.Instances, inst) {
+	isListed := slices.ContainsFunc(storage.Instances, func(inst volume.Instance) bool { return inst.Name == name })
+	if inst, err := h.cfg.Volumes.Instance(name); err == nil && !isListed {
 		storage.Instances = append(storage.Instances, inst)
 	}
 	return storage, nil

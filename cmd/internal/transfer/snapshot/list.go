@@ -25,7 +25,7 @@ func (c *Coordinator) VolumeCopyList(ctx context.Context, name string) (api.Volu
 	if err != nil {
 		return api.VolumeCopyList{}, err
 	}
-	return api.VolumeCopyList{Copies: toAPI(v.allSnapshots()), Silent: v.unreachableHosts}, nil
+	return api.VolumeCopyList{Copies: toAPI(v.markLosses(v.allSnapshots())), Silent: v.unreachableHosts}, nil
 }
 
 func toAPI(snapshots []object.Snapshot) []api.VolumeCopy {
@@ -70,6 +70,10 @@ func (v *view) chooseSnapshot(ref api.CopyRef) (object.Snapshot, error) {
 	if !hasID {
 		candidates = v.preferredSnapshots(candidates, ref.At)
 	}
+	// A source knows the IDs of its snapshots, and chooses the numbers and times that it reports.
+	if safer := filter(candidates, v.isOnChosenHost); len(safer) > 0 {
+		candidates = safer
+	}
 
 	isFoundByID := hasID && len(candidates) > 0
 	if len(v.unreachableHosts) > 0 && ref.From == "" && !isFoundByID {
@@ -82,7 +86,11 @@ func (v *view) chooseSnapshot(ref api.CopyRef) (object.Snapshot, error) {
 			ref.Volume)
 	}
 
-	newest := candidates[0]
+	newest := newestOf(candidates)
+	if newest.Time.Unix() != ref.At.Unix() && candidates[0].Time.Unix() == ref.At.Unix() {
+		// The user has given a snapshot's exact time.
+		newest = candidates[0]
+	}
 	for _, other := range candidates {
 		isOtherVolume := lineageOf(other) != lineageOf(newest)
 		isAmbiguousID := hasID && other.ID != newest.ID
@@ -90,6 +98,14 @@ func (v *view) chooseSnapshot(ref api.CopyRef) (object.Snapshot, error) {
 			return object.Snapshot{}, apierror.Conflict("that fits copies of different data: "+
 				"choose one with --at ID, from minictl volume copies %s", ref.Volume)
 		}
+	}
+
+	hasSaferSnapshot := slices.ContainsFunc(v.knownSnapshots(), func(snap object.Snapshot) bool {
+		return snap.Volume == ref.Volume && v.isOnChosenHost(snap)
+	})
+	if ref.From == "" && !v.isOnChosenHost(newest) && hasSaferSnapshot {
+		return object.Snapshot{}, apierror.Conflict("only the worker %s has such a copy of %s: if you trust it, add --from %[1]s",
+			newest.Host, ref.Volume)
 	}
 	return newest, nil
 }
@@ -122,8 +138,7 @@ func (c *Coordinator) VolumeCopyRemove(ctx context.Context, ref api.CopyRef) ([]
 	}
 
 	selected := v.matchingSnapshots(ref)
-	meansOne := ref.ID != "" || !ref.At.IsZero()
-	if meansOne || len(selected) == 0 {
+	if ref.NamesOne() || len(selected) == 0 {
 		// If nothing matches, chooseSnapshot returns the error that says why.
 		snap, err := v.chooseSnapshot(ref)
 		if err != nil {

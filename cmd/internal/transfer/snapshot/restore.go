@@ -97,6 +97,7 @@ func (s *session) saveReplacedVolumes(v *view, plan restorePlan, restoreID strin
 		backupHost: plan.backupHost,
 		names:      plan.names,
 		restoreID:  restoreID,
+		reason:     api.CopyRestore,
 		maxPause:   api.LongestPause,
 	}
 	if plan.backupHost.Worker {

@@ -57,13 +57,17 @@ func (c *Coordinator) VolumeRestorePlan(ctx context.Context, req api.VolumeResto
 		return api.VolumeRestorePlan{}, err
 	}
 
-	return api.VolumeRestorePlan{
+	result := api.VolumeRestorePlan{
 		Copy:     plan.snapshot.VolumeCopy,
 		To:       plan.target.Name(),
 		Home:     plan.currentHost.Name(),
 		Lost:     max(0, time.Since(plan.snapshot.Time)),
 		Replicas: transfer.ReplicaNames(filter(v.affectedReplicas(plan), v.ShouldRun)),
-	}, nil
+	}
+	if !req.NamesOne() {
+		result.Alternative = v.alternativeTo(plan.snapshot)
+	}
+	return result, nil
 }
 
 // planRestore chooses the snapshot and the target, and returns an error if the restore must not begin.

@@ -126,9 +126,12 @@ func (v *view) scheduleOf(inst instance) *object.Schedule {
 		return sched
 	}
 
-	isBoundElsewhere := slices.ContainsFunc(v.bindingsOf(inst.lineage()), func(b *object.Binding) bool { return b.Node != inst.node.ID })
+	isBoundElsewhere := slices.ContainsFunc(v.bindingsOf(inst.lineage()), func(b *object.Binding) bool {
+		return b.Node != inst.node.ID || volume.Supersedes(b.ID, inst.ID)
+	})
 	if isBoundElsewhere {
-		// This is an idle duplicate of the volume that the replica uses. Its snapshots would push out the good ones.
+		// This is an idle duplicate or an earlier generation of the volume that the replica uses. Its snapshots would push
+		// out the good ones.
 		return nil
 	}
 	if sched.Lineage == inst.lineage().id || sched.Node == inst.node.ID {

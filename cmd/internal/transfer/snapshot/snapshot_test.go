@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -39,7 +40,8 @@ func TestRestoreInPlace(t *testing.T) {
 			w.pass(time.Second)
 			must(t, w.copy(api.CopyOptions{Keep: 1}))
 		}
-		if all := w.copies(); len(all) != 2 || all[1].ID != replaced.ID || !replaced.Replaced {
+		// The first and the last of the three equal copies stay, and the two that were taken by hand.
+		if all := w.copies(); len(all) != 5 || all[2].ID != replaced.ID || !replaced.Replaced {
 			t.Fatalf("copies: %+v", all)
 		}
 		must(t, w.restore(api.CopyRef{ID: replaced.ID}, ""))
@@ -124,7 +126,10 @@ func TestFailureAtEachRequest(t *testing.T) {
 func TestSchedule(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		freezes := 0
-		w.onFreeze = func() { freezes++ }
+		w.onFreeze = func() {
+			freezes++
+			w.write("a", strconv.Itoa(freezes))
+		}
 		w.create("c", "data") // a namesake
 		for _, name := range []string{"data", "wal"} {
 			must(t, w.VolumeSchedule(t.Context(), api.CopySchedule{Volume: name, Every: time.Minute, CopyOptions: api.CopyOptions{Keep: 3}}))
@@ -259,6 +264,7 @@ func TestChangeOfScheduleKeepsItsOptions(t *testing.T) {
 			req.Volume = "data"
 			must(t, w.VolumeCopy(t.Context(), req, discardProgress{}))
 		}
+		w.keepWriting()
 		w.pass(20 * time.Minute)
 		if s := w.status(); s.Count != 12 || s.Newest.Host != "c" {
 			t.Errorf("%+v", s)
@@ -342,8 +348,8 @@ func TestScheduleOutlivesItsVolume(t *testing.T) {
 		w.create("c", "plain")
 
 		w.pass(5 * time.Minute)
-		if l, err := w.VolumeCopyList(t.Context(), "plain"); len(l.Copies) != 2 {
-			t.Errorf("want the last copy of the old volume, and that of the new: %+v, %v", l, err)
+		if l, err := w.VolumeCopyList(t.Context(), "plain"); len(l.Copies) != 3 {
+			t.Errorf("want the last copy of the old volume, and the first and last of the new: %+v, %v", l, err)
 		}
 		if err := Kinds().CheckEmpty(t.Context(), w.Store); err == nil || !strings.Contains(err.Error(), "minictl volume copy plain --every 0") {
 			t.Errorf("joining another cluster: %v", err)

@@ -222,7 +222,7 @@ func (h *Host) loadIndex(ctx context.Context, o *offer, reader *volumes.Reading)
 }
 
 // serveCapture saves the last changes of all offered volumes at one instant.
-func (h *Host) serveCapture(ctx context.Context, req stepRequest) (captureResult, error) {
+func (h *Host) serveCapture(ctx context.Context, req captureRequest) (captureResult, error) {
 	o := h.offers.Get(req.ID)
 	if o == nil || o.PeerID != h.callerID(ctx) {
 		return captureResult{}, errUnknownOrder
@@ -231,6 +231,10 @@ func (h *Host) serveCapture(ctx context.Context, req stepRequest) (captureResult
 	var result captureResult
 	err := o.runStep(ctx, func(ctx context.Context) (err error) {
 		result, err = h.capture(ctx, o)
+		if err != nil {
+			return err
+		}
+		result.Histories, err = o.advanceHistories(req.Latest)
 		return err
 	})
 	if errors.Is(err, cgroup.ErrThawed) {

@@ -86,7 +86,7 @@ func (v *view) statusRow(l lineage, hostname string, sched *object.Schedule, now
 	row := api.VolumeCopyStatus{Volume: l.name, Host: hostname}
 	var newestTime time.Time
 	if len(snapshots) > 0 {
-		newest := newestPerLineage(snapshots)[0]
+		newest := newestOf(snapshots)
 		row.Newest = &newest.VolumeCopy
 		row.Count = newest.Count
 		newestTime = newest.Time
@@ -100,26 +100,4 @@ func (v *view) statusRow(l lineage, hostname string, sched *object.Schedule, now
 		row.Late = waited > 2*sched.Every+lateMargin
 	}
 	return row
-}
-
-// newestPerLineage reduces snapshots, which must be sorted newest first, to one for each volume. Its Count is the sum of all.
-func newestPerLineage(snapshots []object.Snapshot) []object.Snapshot {
-	var newest []object.Snapshot
-	indexOf := map[lineage]int{}
-	for _, snap := range snapshots {
-		i, seen := indexOf[lineageOf(snap)]
-		if !seen {
-			indexOf[lineageOf(snap)] = len(newest)
-			newest = append(newest, snap)
-			continue
-		}
-
-		count := newest[i].Count + snap.Count
-		if newest[i].Replaced && !snap.Replaced {
-			// The data that a restore has replaced represents the volume only if there is no regular snapshot.
-			newest[i] = snap
-		}
-		newest[i].Count = count
-	}
-	return newest
 }

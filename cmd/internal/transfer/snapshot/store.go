@@ -20,6 +20,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/diskspace"
 	"github.com/minictl/minictl/runtime/mirror"
 	"github.com/minictl/minictl/runtime/volume"
 )
@@ -39,6 +40,10 @@ type record struct {
 	Source   string         `json:"source"`             // the name of the host that had the volumes
 	Replaced bool           `json:"replaced,omitempty"` // the snapshot saves the data that a restore has replaced
 	Volumes  []storedVolume `json:"volumes"`
+
+	// Earlier releases neither write nor need these fields, nor the volumes' histories.
+	Reason api.CopyReason `json:"reason,omitempty"`
+	Digest string         `json:"digest,omitempty"` // of the contents of all volumes
 }
 
 // storedVolume is one volume of a snapshot.
@@ -65,6 +70,7 @@ func (r *record) findVolume(name string) *storedVolume {
 // To sweep a repository is to delete the versions and blocks that no snapshot needs.
 type snapshotStore struct {
 	dir      string
+	disk     diskspace.FileSystem
 	log      *slog.Logger
 	onChange func(volumeName string)
 	// loadErr is set if a record could not be read. That record may need any version, so nothing is swept. Nothing is added either,
@@ -94,6 +100,7 @@ func openSnapshotStore(dir string, log *slog.Logger, onChange func(volumeName st
 	}
 
 	s := &snapshotStore{dir: dir, log: log, onChange: onChange, pins: map[*record]int{}, repos: map[mirror.Repository]*repository{}}
+	s.disk = diskspace.At(dir)
 	for _, entry := range entries {
 		if entry.IsDir() || !strings.HasSuffix(entry.Name(), recordExt) {
 			continue
@@ -163,7 +170,11 @@ func (s *snapshotStore) lockPath(ctx context.Context, path mirror.Repository) (*
 }
 
 func (s *snapshotStore) sweepAndUnlock(ctx context.Context, repo *repository) {
-	defer func() { <-repo.lock }()
+	s.sweepLocked(ctx, repo)
+	<-repo.lock
+}
+
+func (s *snapshotStore) sweepLocked(ctx context.Context, repo *repository) {
 	if s.loadErr != nil {
 		return
 	}
@@ -228,8 +239,8 @@ func (s *snapshotStore) sweep(ctx context.Context, path mirror.Repository) {
 	}
 }
 
-// add commits a snapshot, whose repositories must be locked. Then it deletes old snapshots, so that keep remain of each volume.
-func (s *snapshotStore) add(rec *record, keep int) error {
+// add commits a snapshot, whose repositories must be locked.
+func (s *snapshotStore) add(rec *record) error {
 	defer s.notify(rec.Volumes)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -239,53 +250,19 @@ func (s *snapshotStore) add(rec *record, keep int) error {
 		// The new snapshot must sort as the newest on this host.
 		rec.Number = max(rec.Number, s.records[0].Number+1)
 	}
+	if err := s.writeRecord(rec); err != nil {
+		return err
+	}
+	s.records = slices.Insert(s.records, 0, rec)
+	return nil
+}
+
+func (s *snapshotStore) writeRecord(rec *record) error {
 	data, err := json.Marshal(rec)
 	if err != nil {
 		return err
 	}
-	if err := atomicfile.Write(s.recordPath(rec), data); err != nil {
-		return err
-	}
-	s.records = slices.Insert(s.records, 0, rec)
-
-	if rec.Replaced {
-		// A restore deletes no snapshots.
-		return nil
-	}
-	return s.deleteRecords(s.expiredRecords(rec, keep))
-}
-
-// expiredRecords returns the snapshots that an added one makes obsolete: each of their volumes is in the added snapshot, and has at
-// least keep newer snapshots. s.mu must be held.
-func (s *snapshotStore) expiredRecords(added *record, keep int) []*record {
-	newerCount := map[mirror.Repository]int{}
-	for _, vol := range added.Volumes {
-		newerCount[s.repositoryOf(vol.Volume)] = 0
-	}
-
-	var expired []*record
-	for _, rec := range s.records {
-		if rec.Replaced {
-			// The data that a restore has replaced stays until the user removes it, and does not count towards keep.
-			continue
-		}
-
-		isNeeded := false
-		for _, vol := range rec.Volumes {
-			path := s.repositoryOf(vol.Volume)
-			count, isInAdded := newerCount[path]
-			if !isInAdded || count < keep {
-				isNeeded = true
-			}
-			if isInAdded {
-				newerCount[path]++
-			}
-		}
-		if !isNeeded {
-			expired = append(expired, rec)
-		}
-	}
-	return expired
+	return atomicfile.Write(s.recordPath(rec), data)
 }
 
 // deleteRecords deletes records from the disk and from s.records. s.mu must be held.
@@ -390,11 +367,12 @@ func (r *record) describe(vol storedVolume) object.Snapshot {
 		Size:     vol.Size,
 		Added:    vol.Added,
 		Replaced: r.Replaced,
+		Reason:   r.Reason,
 	}
 	for _, other := range r.Volumes {
 		if other.Name != vol.Name {
 			info.With = append(info.With, other.Name)
 		}
 	}
-	return object.Snapshot{VolumeCopy: info, InstanceID: vol.ID, Count: 1, Number: r.Number}
+	return object.Snapshot{VolumeCopy: info, InstanceID: vol.ID, Count: 1, Number: r.Number, History: vol.History, Digest: r.Digest}
 }

@@ -40,17 +40,25 @@ func (v *view) isTrustedInstance(inst instance) bool {
 // isTrustedSnapshot reports whether to believe a host's claim that it stores a snapshot. With an invented snapshot, a worker could
 // keep a schedule from ever being due, or have its own files restored.
 func (v *view) isTrustedSnapshot(backupHost object.Node, snap object.Snapshot) bool {
-	if !backupHost.Worker {
-		return true
-	}
-	if sched := v.schedules[snap.Volume]; sched != nil && sched.BackupHost == backupHost.ID {
-		// The user has chosen this worker to store the snapshots.
+	if v.isChosenBackupHost(backupHost, snap.Volume) {
 		return true
 	}
 
 	// A worker that has the live volume controls the data anyway.
 	own := instanceOn(backupHost, snap.Volume)
 	return own.lineage() == lineageOf(snap) && own.MovedTo == "" && v.isTrustedInstance(own)
+}
+
+// isChosenBackupHost reports whether a host is a manager, or the worker that the user has named in a volume's schedule.
+func (v *view) isChosenBackupHost(host object.Node, name string) bool {
+	sched := v.schedules[name]
+	return !host.Worker || (sched != nil && sched.BackupHost == host.ID)
+}
+
+// isOnChosenHost reports whether a snapshot is out of the reach of a worker that merely has the volume. Only such a snapshot leads back to
+// the time before a break-in there.
+func (v *view) isOnChosenHost(snap object.Snapshot) bool {
+	return v.isChosenBackupHost(v.nodeByName(snap.Host), snap.Volume)
 }
 
 // trustedSnapshotsOf returns a volume's trusted snapshots, the newest first.

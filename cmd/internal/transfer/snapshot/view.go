@@ -1,13 +1,13 @@
 package snapshot
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
+	"github.com/minictl/minictl/cmd/internal/transfer/retention"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -150,10 +150,7 @@ func (v *view) snapshotsWhere(matches func(backupHost object.Node, snap object.S
 		}
 	}
 
-	// The sequence number comes first, because a host's clock may be wrong.
-	slices.SortStableFunc(found, func(a, b object.Snapshot) int {
-		return cmp.Or(cmp.Compare(b.Number, a.Number), b.Time.Compare(a.Time))
-	})
+	slices.SortStableFunc(found, retention.NewestFirst)
 	return found
 }
 

@@ -1,12 +1,14 @@
 package snapshot
 
 import (
+	"archive/tar"
 	"context"
 	"errors"
 	"io"
 	"log/slog"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -20,6 +22,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 	mobyvolume "github.com/moby/moby/api/types/volume"
+	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/node"
@@ -32,6 +35,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
+	"github.com/minictl/minictl/cmd/internal/transfer/move"
+	"github.com/minictl/minictl/runtime/diskspace"
 	"github.com/minictl/minictl/runtime/volume"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -41,13 +46,19 @@ import (
 type world struct {
 	*memstore.Store
 	*Coordinator
-	t     *testing.T
-	hosts map[string]*Host
+	t *testing.T
 
-	down     sync.Map // the hosts that are
-	requests atomic.Int64
-	failAt   atomic.Int64 // the request from which on all fail, if not 0
-	onFreeze func()
+	mu     sync.Mutex // guards the maps against boot
+	hosts  map[string]*Host
+	movers map[string]*move.Mover
+
+	down      sync.Map // the hosts that are
+	left      sync.Map // the hosts that are no members any more
+	freeBytes sync.Map // by host; half of diskSize by default
+	demoted   sync.Map
+	requests  atomic.Int64
+	failAt    atomic.Int64 // the request from which on all fail, if not 0
+	onFreeze  func()
 
 	nodeEdits     sync.Map    // by host: a func(*swarm.Node) that changes its description
 	captureHangs  atomic.Bool // the writers stay frozen until the snapshot is cancelled
@@ -57,7 +68,10 @@ type world struct {
 	prepareOnA func(context.Context, transfer.Requirements) (transfer.PrepareResult, error)
 }
 
-const hostMemory = 1 << 30
+const (
+	hostMemory = 1 << 30
+	diskSize   = 1 << 30
+)
 
 func must(t *testing.T, errs ...error) {
 	t.Helper()
@@ -69,18 +83,10 @@ func must(t *testing.T, errs ...error) {
 func inWorld(t *testing.T, test func(*testing.T, *world)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{Store: memstore.New(), t: t, hosts: map[string]*Host{}, onFreeze: func() {}}
+		w := &world{Store: memstore.New(), t: t, hosts: map[string]*Host{}, movers: map[string]*move.Mover{}, onFreeze: func() {}}
 		log := slog.New(slog.DiscardHandler)
 		for _, id := range []string{"a", "b", "c", "w"} {
-			db, err := state.Open(t.TempDir() + "/state.db")
-			must(t, err)
-			t.Cleanup(func() { _ = db.Close() })
-
-			w.hosts[id], err = NewHost(HostConfig{
-				Log: log, Node: func() string { return id }, Peers: member{w, id}, Containers: w, Dir: t.TempDir(),
-				Volumes: volumes.New(volumes.Config{Log: log, Events: eventlog.New(), State: db, Dir: t.TempDir()}),
-			})
-			must(t, err)
+			w.boot(id, t.TempDir())
 		}
 		w.Coordinator = NewCoordinator(Config{
 			Log: log, Cluster: member{w, "c"}, Store: uncancellableStore{w.Store}, Peers: member{w, "c"}, Nodes: w,
@@ -88,24 +94,155 @@ func inWorld(t *testing.T, test func(*testing.T, *world)) {
 		})
 
 		w.putService()
-		for _, name := range []string{"data", "wal"} {
-			b := object.Binding{Replica: object.Replica{Service: "db", Slot: 1}, Volume: name, Node: "a", Host: "a", ID: w.create("a", name).ID}
-			w.put(b.Key(), b)
-		}
+		w.createBound("a")
 		w.write("a", "1")
 
 		var wg sync.WaitGroup
 		ctx, cancel := context.WithCancel(t.Context())
 		wg.Go(func() { w.report(ctx) })
-		term, endTerm := context.WithCancel(ctx)
-		w.endLeadership = endTerm
-		wg.Go(func() { _ = w.Lead(term) })
+		w.lead()
+		defer func() { w.endLeadership() }()
 		defer wg.Wait()
 		defer cancel()
 
 		w.pass(time.Second)
 		test(t, w)
 	})
+}
+
+// boot starts a host's daemon on a data root.
+func (w *world) boot(id, root string) {
+	log := slog.New(slog.DiscardHandler)
+	db, err := state.Open(root + "/state.db")
+	must(w.t, err, os.MkdirAll(root+"/volumes", 0o700))
+	w.t.Cleanup(func() { _ = db.Close() })
+
+	vols := volumes.New(volumes.Config{Log: log, Events: eventlog.New(), State: db, Dir: root + "/volumes"})
+	self := member{w, id}
+	host, err := NewHost(HostConfig{
+		Log: log, Node: func() string { return id }, Peers: self, Containers: w, Dir: root + "/copies", Volumes: vols,
+	})
+	must(w.t, err, vols.Restore(nil))
+	host.snapshots.disk = w.diskOf(id)
+
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.hosts[id] = host
+	w.movers[id] = move.New(move.Config{
+		Log: log, Cluster: self, Store: w.Store, Peers: self, Nodes: w, Containers: w, Volumes: vols,
+		Explain: func(_ string, err error) error { return err },
+	})
+}
+
+// diskOf keeps the machine's own free space out of the tests. The disk has no reserve.
+func (w *world) diskOf(id string) diskspace.FileSystem {
+	return func() (unix.Statfs_t, error) {
+		free, _ := w.freeBytes.LoadOrStore(id, diskSize/2)
+		return unix.Statfs_t{Type: unix.TMPFS_MAGIC, Bsize: 1, Blocks: diskSize, Bavail: uint64(free.(int))}, nil
+	}
+}
+
+// keepWriting makes each snapshot of a differ from the one before.
+func (w *world) keepWriting() {
+	w.onFreeze = func() { w.write("a", time.Now().String()) }
+}
+
+func (w *world) schedule(every time.Duration, o api.CopyOptions) {
+	must(w.t, w.VolumeSchedule(w.t.Context(), api.CopySchedule{Volume: "data", Every: every, CopyOptions: o}))
+	w.pass(2 * reconcileInterval)
+}
+
+func (w *world) restorePlan(ref api.CopyRef) api.VolumeRestorePlan {
+	ref.Volume = "data"
+	plan, err := w.VolumeRestorePlan(w.t.Context(), api.VolumeRestoreRequest{CopyRef: ref})
+	must(w.t, err)
+	return plan
+}
+
+func wantError(t *testing.T, err error, text string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), text) {
+		t.Errorf("got the error %v, want %q", err, text)
+	}
+}
+
+// copyDisk returns a copy of a host's data root, for boot.
+func (w *world) copyDisk(id string) string {
+	root := w.t.TempDir()
+	must(w.t, os.CopyFS(root, os.DirFS(filepath.Dir(w.host(id).cfg.Dir))))
+	return root
+}
+
+func (w *world) host(id string) *Host {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.hosts[id]
+}
+
+func (w *world) mover(id string) *move.Mover {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.movers[id]
+}
+
+func (w *world) move(to string) error {
+	return w.mover("c").VolumeMove(w.t.Context(), api.VolumeMoveRequest{Volumes: []string{"data", "wal"}, To: to}, discardProgress{})
+}
+
+func (w *world) memberIDs() []string {
+	return filter([]string{"a", "b", "c", "w"}, func(id string) bool {
+		_, hasLeft := w.left.Load(id)
+		return !hasLeft
+	})
+}
+
+func (w *world) isWorker(id string) bool {
+	_, isDemoted := w.demoted.Load(id)
+	return isDemoted || id == "w"
+}
+
+func (w *world) lead() {
+	term, endTerm := context.WithCancel(w.t.Context())
+	var leader sync.WaitGroup
+	leader.Go(func() { _ = w.Lead(term) })
+	w.endLeadership = func() {
+		endTerm()
+		leader.Wait()
+	}
+}
+
+// withoutLeader keeps scheduled snapshots out of an action.
+func (w *world) withoutLeader(action func()) {
+	w.endLeadership()
+	action()
+	w.lead()
+}
+
+// createBound creates both volumes on a host, and binds db to them.
+func (w *world) createBound(host string) {
+	w.bind("db", host, w.create(host, "data"))
+	w.bind("db", host, w.create(host, "wal"))
+}
+
+func (w *world) bind(service, host string, inst volume.Instance) {
+	b := object.Binding{Replica: object.Replica{Service: service, Slot: 1}, Volume: inst.Name, Node: host, Host: host, ID: inst.ID}
+	w.put(b.Key(), b)
+}
+
+// untar returns the contents of an archive's files by their names.
+func untar(t *testing.T, archive io.Reader) map[string]string {
+	t.Helper()
+	files := map[string]string{}
+	for reader := tar.NewReader(archive); ; {
+		header, err := reader.Next()
+		if errors.Is(err, io.EOF) {
+			return files
+		}
+		must(t, err)
+		content, err := io.ReadAll(reader)
+		must(t, err)
+		files[filepath.Clean(header.Name)] = string(content)
+	}
 }
 
 func (w *world) pass(d time.Duration) {
@@ -132,7 +269,7 @@ func (w *world) putService(constraints ...string) {
 	w.put(object.KeyService+"db", newDB(constraints...))
 }
 
-func (w *world) volumes(host string) *volumes.Volumes { return w.hosts[host].cfg.Volumes }
+func (w *world) volumes(host string) *volumes.Volumes { return w.host(host).cfg.Volumes }
 
 func (w *world) create(host, name string) volume.Instance {
 	w.pass(time.Millisecond) // the time identifies it
@@ -196,8 +333,8 @@ func (w *world) status() api.VolumeCopyStatus {
 // report plays the agents.
 func (w *world) report(ctx context.Context) {
 	for wait.Sleep(ctx, 500*time.Millisecond) {
-		for id, h := range w.hosts {
-			if w.up(id) {
+		for _, id := range w.memberIDs() {
+			if h := w.host(id); w.up(id) {
 				_ = store.PutJSON(ctx, w.Store, nil, map[string]any{object.KeyStorage + id: object.Storage{Instances: h.cfg.Volumes.Instances(), Snapshots: h.NewestSnapshots()}})
 			}
 		}
@@ -210,7 +347,7 @@ func (w *world) up(id string) bool {
 }
 
 func (w *world) ServiceNodes(ctx context.Context) (all []swarm.Node, _ error) {
-	for id := range w.hosts {
+	for _, id := range w.memberIDs() {
 		n, _ := w.NodeInspect(ctx, id)
 		all = append(all, n)
 	}
@@ -247,7 +384,7 @@ func (w *world) Freeze(ctx context.Context, _ []string, _ time.Duration, fn func
 	return 0, fn(ctx)
 }
 
-// handlers adds to a host's handlers the one that a daemon gets from package move.
+// handlers adds to a host's handlers those that a daemon gets from package move.
 func (w *world) handlers(host string) rpc.Handlers {
 	prepare := transfer.PrepareHandler(w.volumes(host), func(_ context.Context, ref, _ string) error {
 		w.t.Errorf("%s pulls the image %q", host, ref)
@@ -256,7 +393,7 @@ func (w *world) handlers(host string) rpc.Handlers {
 	if host == "a" && w.prepareOnA != nil {
 		prepare = transfer.CallPrepare.Handle(w.prepareOnA)
 	}
-	return append(w.hosts[host].Handlers(), prepare)
+	return slices.Concat(w.host(host).Handlers(), rpc.Handlers{prepare}, w.mover(host).Handlers())
 }
 
 // member is the world as one host sees it.
@@ -267,7 +404,7 @@ type member struct {
 
 func (m member) Self() cluster.Node {
 	n := cluster.Node{ID: cluster.NodeID(m.id), Name: m.id}
-	if m.id == "w" {
+	if m.w.isWorker(m.id) {
 		n.Role = cluster.Worker
 	}
 	return n
@@ -276,7 +413,7 @@ func (m member) Self() cluster.Node {
 func (member) Require(node.Feature, string) error { return nil }
 
 func (m member) Members() (all []cluster.Member) {
-	for id := range m.w.hosts {
+	for _, id := range m.w.memberIDs() {
 		other := cluster.Member{Node: member{m.w, id}.Self()}
 		if m.w.up(id) {
 			other.State = cluster.Up

@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/events"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
 	"github.com/minictl/minictl/runtime/diskspace"
@@ -104,7 +105,9 @@ func (a *Arrival) add(r volume.Volume, why string) error {
 	if err := a.v.claim(r.Name, why); err != nil {
 		return err
 	}
-	a.claimed = append(a.claimed, volume.Volume{Name: r.Name, Created: r.Created, Labels: r.Labels, ID: r.ID})
+	a.claimed = append(a.claimed, volume.Volume{
+		Name: r.Name, Created: r.Created, Labels: r.Labels, ID: r.ID, History: r.History, RevertedFrom: untrusted.Word(r.RevertedFrom),
+	})
 
 	if _, err := a.place().Ensure(r.Name); err != nil {
 		return err

@@ -4,8 +4,9 @@ import "github.com/minictl/minictl/cmd/internal/api/apierror"
 
 // claim reserves a name for a move or an import. Nothing else may create or remove a volume of that name.
 type claim struct {
-	why    string // "is moving to host3"
-	frozen bool   // nor mount it
+	why     string // "is moving to host3"
+	frozen  bool   // nor mount it
+	departs bool   // the claim is that of Depart
 }
 
 func (c *claim) refuse(name string) error {

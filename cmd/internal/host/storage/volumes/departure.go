@@ -28,6 +28,7 @@ func (v *Volumes) Depart(name, host string) (*Departure, error) {
 		v.unclaim(name)
 		return nil, err
 	}
+	v.markMoving(name)
 	return &Departure{Sender: mirror.NewSender(v.Path(name), v.cfg.Dir), v: v, e: e}, nil
 }
 
@@ -64,7 +65,11 @@ func unresolved(r *volume.Volume) error {
 }
 
 // Record returns the record that the volume gets on its new host.
-func (d *Departure) Record() volume.Volume { return d.e.essence() }
+func (d *Departure) Record() volume.Volume {
+	d.e.op.Lock() // wait for an AdvanceHistory that has not seen the claim
+	defer d.e.op.Unlock()
+	return d.e.essence()
+}
 
 // Size returns the disk space that the volume takes, in bytes.
 func (d *Departure) Size() (int64, error) { return d.v.allocated(d.e.Name) }

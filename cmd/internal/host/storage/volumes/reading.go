@@ -135,5 +135,5 @@ func (r *Reading) check() error {
 	return nil
 }
 
-// SnapshotsChanged publishes that this host has got or removed a copy of a volume, which may be another host's.
+// SnapshotsChanged publishes that this host has taken, got or removed a copy of a volume, which may be another host's.
 func (v *Volumes) SnapshotsChanged(name string) { v.publish(name, events.ActionCopy, nil) }

@@ -87,7 +87,7 @@ func (e *entry) record() *volume.Volume { return e.stored.Load() }
 // essence returns the part of the record that goes with the data.
 func (e *entry) essence() volume.Volume {
 	r := e.record()
-	return volume.Volume{Name: r.Name, Created: r.Created, Labels: r.Labels, ID: r.Identity()}
+	return volume.Volume{Name: r.Name, Created: r.Created, Labels: r.Labels, ID: r.Identity(), History: r.History, RevertedFrom: r.RevertedFrom}
 }
 
 // update changes a volume's record, on disk first. e.op must be held.

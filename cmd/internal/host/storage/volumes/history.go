@@ -1,0 +1,54 @@
+package volumes
+
+import (
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+// LatestSnapshot identifies the snapshot with the highest serial in a volume's lineage.
+type LatestSnapshot struct {
+	ID         string `json:"id"`
+	InstanceID string `json:"data"` // of the volume of which it was taken
+	Serial     int    `json:"serial"`
+}
+
+// AdvanceHistory records that the volume has been captured for a snapshot, and returns the snapshot's history. If the volume does
+// not know of the latest snapshot that was taken of it, its disk has gone back in time. That stays on record until acceptRevert is set.
+func (r *Reading) AdvanceHistory(latest LatestSnapshot, acceptRevert bool) (volume.History, error) {
+	r.e.op.Lock()
+	defer r.e.op.Unlock()
+
+	if r.v.isMoving(r.e.Name) || r.e.record().MovedTo != "" {
+		// The target has the record already, and would seem to have gone back in time. The snapshot shares the last one's serial.
+		return r.e.record().History, nil
+	}
+
+	err := r.v.update(r.e, func(record *volume.Volume) {
+		if acceptRevert {
+			record.RevertedFrom = ""
+		}
+		if latest.InstanceID == record.Identity() && latest.Serial > record.History.Serial {
+			record.RevertedFrom = untrusted.Word(latest.ID)
+		}
+		record.History = record.History.Next(latest.Serial)
+	})
+	if err != nil {
+		return volume.History{}, err
+	}
+	r.v.SnapshotsChanged(r.e.Name)
+	return r.e.record().History, nil
+}
+
+// markMoving stops the history of a claimed volume until the claim ends.
+func (v *Volumes) markMoving(name string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.claims[name].departs = true
+}
+
+func (v *Volumes) isMoving(name string) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	c := v.claims[name]
+	return c != nil && c.departs
+}

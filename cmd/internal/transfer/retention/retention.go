@@ -1,0 +1,170 @@
+// Package retention decides which snapshot of a volume counts as the newest, and which snapshots may be deleted. It does no I/O
+// and reads no clock, so nothing expires merely because time passes.
+package retention
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+const (
+	day = 24 * time.Hour
+	// hourlyFor and dailyFor are how long the first snapshot of each hour and of each day stays by default.
+	hourlyFor = day
+	dailyFor  = 8 * day // so that the oldest is at least a week old
+	// releasesNeeded is how many snapshots from before releases stay on a full disk. api.ReleasesKept stay as room allows.
+	releasesNeeded = 3
+)
+
+// Need says how much a snapshot is needed. A greater value is a greater need.
+type Need int
+
+// The values of Need.
+const (
+	Expired Need = iota // it can be deleted
+	Spare               // it stays as room allows
+	Needed              // only a user may delete it
+)
+
+// Decision is the result of Decide. Its maps are by the snapshots' IDs.
+type Decision struct {
+	// Newest is the snapshot that the status shows, and that a restore or an export takes by default.
+	Newest object.Snapshot
+	Need   map[string]Need
+	// LastBefore has the snapshots that were the last before a loss of data.
+	LastBefore map[string]api.DataLoss
+}
+
+// NewestFirst orders snapshots. The sequence number comes first, because a host's clock may be wrong.
+func NewestFirst(a, b object.Snapshot) int {
+	return cmp.Or(cmp.Compare(b.Number, a.Number), b.Time.Compare(a.Time))
+}
+
+// Decide judges the snapshots of one volume. keep is how many different states of its data the routine snapshots preserve. 0 stands for
+// api.DefaultCopiesKept, and for hourly and daily snapshots besides.
+func Decide(snapshots []object.Snapshot, keep int) Decision {
+	d := Decision{Need: map[string]Need{}, LastBefore: map[string]api.DataLoss{}}
+	if len(snapshots) == 0 {
+		return d
+	}
+	snapshots = slices.SortedStableFunc(slices.Values(snapshots), NewestFirst)
+
+	d.Newest = newest(snapshots)
+	d.raise(d.Newest, Needed)
+	d.keepLastBeforeGoingBack(snapshots)
+	d.keepLastBeforeEmpty(snapshots)
+	routine := d.keepByReason(snapshots)
+
+	changed := withoutUnchanged(routine)
+	recent := min(len(changed), cmp.Or(keep, api.DefaultCopiesKept))
+	for _, snap := range changed[:recent] {
+		d.raise(snap, Needed)
+	}
+	if keep == 0 {
+		d.keepFirstOfEach(changed, time.Hour, hourlyFor)
+		d.keepFirstOfEach(changed, day, dailyFor)
+	}
+	return d
+}
+
+func (d Decision) raise(snap object.Snapshot, need Need) {
+	d.Need[snap.ID] = max(d.Need[snap.ID], need)
+}
+
+// newest passes over the data that a restore has replaced, unless there is nothing else.
+func newest(snapshots []object.Snapshot) object.Snapshot {
+	for _, snap := range snapshots {
+		if !snap.Replaced {
+			return snap
+		}
+	}
+	return snapshots[0]
+}
+
+// keepLastBeforeGoingBack keeps each snapshot that none of the later ones descends from.
+func (d Decision) keepLastBeforeGoingBack(snapshots []object.Snapshot) {
+	var later []volume.History
+	for _, snap := range snapshots {
+		serial := snap.History.Serial
+		if serial == 0 {
+			// A host of an earlier release took part, so the history is unknown.
+			continue
+		}
+
+		hasDescendant := slices.ContainsFunc(later, func(h volume.History) bool { return h.DescendsFrom(serial) })
+		if len(later) > 0 && !hasDescendant && !snap.Replaced {
+			d.raise(snap, Needed)
+			d.LastBefore[snap.ID] = api.WentBack
+		}
+		later = append(later, snap.History)
+	}
+}
+
+// keepLastBeforeEmpty considers only the last time that the volume was emptied, because that is normal for a queue or a cache.
+func (d Decision) keepLastBeforeEmpty(snapshots []object.Snapshot) {
+	for i := 1; i < len(snapshots); i++ {
+		before, after := snapshots[i], snapshots[i-1]
+		if before.Size > 0 && after.Size == 0 {
+			d.raise(before, Needed)
+			d.raise(after, Needed) // the evidence for the next decision
+			d.LastBefore[before.ID] = api.StartedEmpty
+			return
+		}
+	}
+}
+
+// keepByReason judges the snapshots that were taken for a purpose, and returns the others.
+func (d Decision) keepByReason(snapshots []object.Snapshot) (routine []object.Snapshot) {
+	releases := 0
+	for _, snap := range snapshots {
+		switch {
+		case snap.Replaced || snap.Reason == api.CopyManual:
+			d.raise(snap, Needed)
+		case snap.Reason == api.CopyRelease:
+			releases++
+			if releases <= releasesNeeded {
+				d.raise(snap, Needed)
+			} else if releases <= api.ReleasesKept {
+				d.raise(snap, Spare)
+			}
+		default:
+			routine = append(routine, snap)
+		}
+	}
+	return routine
+}
+
+// withoutUnchanged leaves the oldest of each run of equal snapshots. A restore to any time during the run finds that one.
+func withoutUnchanged(snapshots []object.Snapshot) (changed []object.Snapshot) {
+	for i, snap := range snapshots {
+		isUnchanged := i+1 < len(snapshots) && snap.Digest != "" && snap.Digest == snapshots[i+1].Digest
+		if !isUnchanged {
+			changed = append(changed, snap)
+		}
+	}
+	return changed
+}
+
+// keepFirstOfEach keeps the first snapshot of each period, up to an age that counts from the newest snapshot.
+func (d Decision) keepFirstOfEach(snapshots []object.Snapshot, period, maxAge time.Duration) {
+	var age time.Duration
+	for i := 0; i < len(snapshots) && age <= maxAge; i++ {
+		snap := snapshots[i]
+		if i+1 == len(snapshots) {
+			d.raise(snap, Spare)
+			return
+		}
+
+		previous := snapshots[i+1]
+		if !previous.Time.Truncate(period).Equal(snap.Time.Truncate(period)) {
+			d.raise(snap, Spare)
+		}
+		// A longer gap counts as a day. Neither a wrong clock nor a month's standstill must expire the whole week.
+		age += min(snap.Time.Sub(previous.Time).Abs(), day)
+	}
+}

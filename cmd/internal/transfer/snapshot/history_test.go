@@ -1,0 +1,110 @@
+package snapshot
+
+import (
+	"testing"
+	"time"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+)
+
+func TestSingleCopyRemovesNoneAndStays(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.keepWriting()
+		w.schedule(time.Minute, api.CopyOptions{Keep: 96})
+		w.pass(11*time.Minute + 30*time.Second)
+		w.schedule(0, api.CopyOptions{})
+		must(t, w.copy(api.CopyOptions{}))
+		all := w.copies()
+		if len(all) != 13 {
+			t.Fatalf("12 copies and one more make %d", len(all))
+		}
+
+		w.schedule(time.Minute, api.CopyOptions{Keep: 1})
+		w.pass(3 * time.Minute)
+		if left := w.copies(); len(left) != 2 || left[1].ID != all[0].ID {
+			t.Errorf("with keep 1: %+v", left)
+		}
+	})
+}
+
+func TestRestoreNamesTheLastCopyBeforeALoss(t *testing.T) {
+	for loss, cause := range map[api.DataLoss]func(w *world, oldDisk string){
+		api.WentBack: func(w *world, oldDisk string) { w.boot("a", oldDisk) },
+		api.StartedEmpty: func(w *world, _ string) {
+			w.boot("a", w.t.TempDir())
+			w.createBound("a")
+		},
+	} {
+		inWorld(t, func(t *testing.T, w *world) {
+			w.schedule(time.Minute, api.CopyOptions{Keep: 1})
+			oldDisk := w.copyDisk("a")
+			w.write("a", "1000")
+			w.pass(90 * time.Second)
+
+			cause(w, oldDisk)
+			w.keepWriting()
+			w.pass(5 * time.Minute)
+			last := w.restorePlan(api.CopyRef{}).Alternative
+			if last == nil || last.LastBefore != loss {
+				t.Fatalf("after the volume %s, the restore names %+v", loss, last)
+			}
+			w.onFreeze = func() {}
+			must(t, w.restore(api.CopyRef{ID: last.ID}, ""))
+			w.wantRows("a 1000 1000")
+		})
+	}
+}
+
+func TestCopyDuringAMoveIsNoRevert(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		must(t, w.copy(api.CopyOptions{}))
+		departure, err := w.volumes("a").Depart("data", "c")
+		must(t, err)
+		defer departure.Close()
+		sent := departure.Record()
+
+		must(t, w.copy(api.CopyOptions{}))
+		if latest := w.host("b").snapshots.list("data")[0]; !sent.History.DescendsFrom(latest.History.Serial) {
+			t.Errorf("the target gets %+v, and the latest copy has %+v", sent.History, latest.History)
+		}
+	})
+}
+
+func TestSpareCopiesYieldToAFullDisk(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.keepWriting()
+		w.schedule(time.Minute, api.CopyOptions{})
+		w.pass(12 * time.Minute)
+		withRoom := len(w.copies())
+		w.freeBytes.Store("b", diskSize/10)
+		w.pass(time.Minute)
+		if without := len(w.copies()); withRoom != 9 || without != 8 {
+			t.Errorf("%d copies with room, and %d without", withRoom, without)
+		}
+	})
+}
+
+func TestManagersCopyOutranksThatOfTheWorkerWithTheVolume(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.demoted.Store("a", true)
+		must(t, w.copy(api.CopyOptions{To: "b"}))
+		good := w.copies()[0]
+		must(t, w.copy(api.CopyOptions{To: "a"}))
+
+		early := good.Time.Add(-time.Hour)
+		claims := w.host("a").snapshots
+		claims.mu.Lock()
+		claims.records[0].ID, claims.records[0].Time = good.ID, early
+		claims.mu.Unlock()
+
+		for _, ref := range []api.CopyRef{{}, {ID: good.ID}, {At: time.Now()}} {
+			if got := w.restorePlan(ref).Copy; got.Host != "b" {
+				t.Errorf("%+v selects %+v", ref, got)
+			}
+		}
+		wantError(t, w.restore(api.CopyRef{At: early}, ""), "add --from a")
+		if got := w.restorePlan(api.CopyRef{From: "a"}).Copy; got.Host != "a" {
+			t.Errorf("naming the worker selects %+v", got)
+		}
+	})
+}
