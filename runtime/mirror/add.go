@@ -12,6 +12,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/minio/highwayhash"
 )
 
 // Add keeps a pass that follows the version base, and returns the new version. That is then verified and on disk. What a failure
@@ -156,7 +158,10 @@ func (a *adder) block(b block) error {
 			return err
 		}
 		if same {
-			kept, _ := a.read(was, &a.kept) // a damaged one is stored again
+			kept, err := a.read(was, &a.kept)
+			if err != nil {
+				a.repair(was, data) // and store it again, because that part of the disk may be bad
+			}
 			same = bytes.Equal(kept, data)
 		}
 	}
@@ -173,6 +178,21 @@ func (a *adder) block(b block) error {
 		}
 	}
 	return a.enc.Encode(is)
+}
+
+// repair overwrites a damaged block for the older versions that share it, if data is what the block had. Verify shows the outcome.
+func (a *adder) repair(damaged *row, data []byte) {
+	key, err := a.key()
+	if err != nil || checksum(data) != damaged.CRC || highwayhash.Sum64(data, key[:]) != damaged.Hash {
+		return
+	}
+
+	pack, err := os.OpenFile(a.path(damaged.Pack, packExt), os.O_WRONLY|os.O_CREATE|os.O_SYNC, 0o600)
+	if err != nil {
+		return
+	}
+	defer pack.Close()
+	_, _ = pack.WriteAt(data, damaged.At)
 }
 
 // store appends a block to the pack, and compares what that then has with the original.

@@ -10,8 +10,8 @@ import (
 	"github.com/minictl/minictl/runtime/archive"
 )
 
-// Archive writes a version as a tar, like that of the directory which it was made from.
-func (r Repository) Archive(ctx context.Context, w io.Writer, n int) (err error) {
+// Archive writes a version as a tar, like that of the directory which it was made from. It leaves out the files in skip.
+func (r Repository) Archive(ctx context.Context, w io.Writer, n int, skip map[string]bool) (err error) {
 	// A file's header needs all its extents, so one reader is a file ahead of the other.
 	ahead, err := r.open(n)
 	if err != nil {
@@ -33,6 +33,9 @@ func (r Repository) Archive(ctx context.Context, w io.Writer, n int) (err error)
 		}
 
 		e := is.Entry
+		if skip[is.Path] || (e.Action == link && skip[e.Target]) {
+			continue
+		}
 		f := archive.File{
 			Name: is.Path, Stat: unix.Stat_t{Mode: e.Mode, Uid: e.UID, Gid: e.GID, Size: e.Size, Mtim: e.Mtime, Rdev: e.Device},
 			Target: e.Target, HardLink: e.Action == link, Xattrs: e.Xattrs, Body: body,

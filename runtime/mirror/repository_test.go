@@ -75,7 +75,7 @@ func (h *history) restored(f fataler, n int) string {
 	byPass, byArchive := h.t.TempDir(), h.t.TempDir()
 
 	var pass, content bytes.Buffer
-	must(f, h.Send(ctx, &pass, n), Receive(&pass, byPass), h.Archive(ctx, &content, n))
+	must(f, h.Send(ctx, &pass, n), Receive(&pass, byPass), h.Archive(ctx, &content, n, nil))
 	root, err := archive.Open(byArchive)
 	must(f, err)
 	must(f, root.Unpack(ctx, &content, "/", archive.UnpackOptions{Exact: true}), root.Close())
@@ -238,7 +238,7 @@ func TestDamageIsNotPassedOn(t *testing.T) {
 	first := h.snap()
 	must(t, write(h.path(1, packExt), blockSize, 10))
 
-	for _, err := range []error{h.Send(t.Context(), io.Discard, first), h.Archive(t.Context(), io.Discard, first)} {
+	for _, err := range []error{h.Send(t.Context(), io.Discard, first), h.Archive(t.Context(), io.Discard, first, nil)} {
 		if !errdefs.IsDataLoss(err) {
 			t.Errorf("a damaged block is read with %v", err)
 		}
@@ -288,7 +288,7 @@ func FuzzAdd(f *testing.F) {
 			return
 		}
 
-		_ = r.Archive(t.Context(), io.Discard, n) // a tar cannot hold every name
+		_ = r.Archive(t.Context(), io.Discard, n, nil) // a tar cannot hold every name
 		if err := r.Send(t.Context(), io.Discard, n); err != nil {
 			t.Errorf("it was taken: %v", err)
 		}

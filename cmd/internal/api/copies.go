@@ -55,7 +55,10 @@ type VolumeCopy struct {
 	Added    int64  // the part of Size that is not shared with the previous copy
 	Replaced bool   `json:",omitempty"` // the copy holds data that a restore replaced, and stays until it is removed
 
-	Reason CopyReason `json:",omitempty"` // empty if an earlier release has taken or stored the copy
+	Reason CopyReason    `json:",omitempty"` // empty if an earlier release has taken or stored the copy
+	Pause  time.Duration `json:",omitempty"` // for how long the writers were paused
+	// Damaged has the first few files that are known to be damaged in this volume's copy. It is "." if the list of files is.
+	Damaged []string `json:",omitempty"`
 	// LastBefore is set in a list of copies, on the last one before the data was lost. That copy stays.
 	LastBefore DataLoss `json:",omitempty"`
 }
@@ -95,7 +98,33 @@ type VolumeCopyStatus struct {
 	Schedule *CopySchedule `json:",omitempty"`
 	Late     bool          `json:",omitempty"` // a scheduled copy is overdue
 	Failure  string        `json:",omitempty"` // the error of the last scheduled attempt
+
+	// Risk is empty if a volume with a schedule has a whole, recent copy on another host, and there is room to restore that.
+	Risk CopyRisk `json:",omitempty"`
+	// RiskExpected is set if the Risk needs no action. Either the first copy after a deploy, move or restore is under way, or the
+	// copies are meant to be on the volume's own host.
+	RiskExpected bool `json:",omitempty"`
+	// RevertedFrom is the ID of the last copy before the volume went back in time without a restore.
+	RevertedFrom string   `json:",omitempty"`
+	DamagedCount int      `json:",omitempty"` // how many of the copies are known to be damaged
+	KeptOn       []string `json:",omitempty"` // all hosts with copies
+	// ExposedOn are the workers that keep copies although a service's constraints exclude them, as after a demotion.
+	ExposedOn []string `json:",omitempty"`
 }
+
+// CopyRisk is a reason why a volume's data may not come back after a loss.
+type CopyRisk string
+
+// The values of CopyRisk.
+const (
+	RiskNoCopy   CopyRisk = "no copy"
+	RiskSameHost CopyRisk = "same host"
+	RiskHostDown CopyRisk = "host down" // the host that keeps the copy
+	RiskOutdated CopyRisk = "outdated"  // the copy is of data that has been replaced since
+	RiskDamaged  CopyRisk = "damaged"
+	RiskLate     CopyRisk = "late"
+	RiskNoRoom   CopyRisk = "no room to restore"
+)
 
 // CopyRef selects copies of a volume. An operation that needs a single copy takes the newest selected one.
 type CopyRef struct {
@@ -103,6 +132,10 @@ type CopyRef struct {
 	From   string    `json:",omitempty"` // the host that keeps the copy
 	At     time.Time `json:",omitzero"`  // taken no later than this second
 	ID     string    `json:",omitempty"` // or a prefix
+	// Only restores or exports this volume without the others that were copied together with it.
+	Only bool `json:",omitempty"`
+	// SkipDamaged exports a damaged copy without its damaged files.
+	SkipDamaged bool `json:",omitempty"`
 }
 
 // NamesOne reports whether the user has chosen a copy, by its ID or its time.

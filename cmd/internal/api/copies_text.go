@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -34,13 +35,17 @@ func CopyStatusOf(all []VolumeCopyStatus, volume, host string) (found VolumeCopy
 // Wanted reports whether somebody has asked for copies of the volume.
 func (s VolumeCopyStatus) Wanted() bool { return s.Newest != nil || s.Schedule != nil }
 
-// Trouble returns "failed" or "late" if the volume's schedule is not kept, or else "".
+// Trouble says in a word or two what is wrong with the volume's copies, or returns "".
 func (s VolumeCopyStatus) Trouble() string {
 	switch {
 	case s.Failure != "":
 		return "failed"
 	case s.Late:
 		return "late"
+	case s.Risk != "" && !s.RiskExpected:
+		return string(s.Risk)
+	case s.RevertedFrom != "":
+		return "reverted"
 	}
 	return ""
 }
@@ -55,8 +60,8 @@ func (s VolumeCopyStatus) Summary(now time.Time) string {
 	switch {
 	case s.Failure != "":
 		text += " (last attempt failed)"
-	case s.Late:
-		text += " (late)"
+	case s.Trouble() != "" && s.Trouble() != string(RiskNoCopy):
+		text += " (" + s.Trouble() + ")"
 	}
 	return text
 }
@@ -69,4 +74,63 @@ func (s CopySchedule) Interval() string {
 // RestoreCommand returns the command that restores this very copy.
 func (c VolumeCopy) RestoreCommand() string {
 	return fmt.Sprintf("minictl volume restore %s --at %.12s", c.Volume, c.ID)
+}
+
+// ExplainRisk puts Risk into sentences, and returns the command that helps. The command is empty if the risk is expected.
+func (s VolumeCopyStatus) ExplainRisk() (cause, cure string) {
+	cure = "minictl volume copy " + s.Volume
+	newest := cmp.Or(s.Newest, &VolumeCopy{})
+
+	switch s.Risk {
+	case RiskSameHost:
+		cause = fmt.Sprintf("Volume %s has no recent copy on another host than its own, %s.", s.Volume, s.Host)
+		if !s.RiskExpected && s.Schedule != nil {
+			cause += " Add a manager, or name a worker" + s.Schedule.inFile("host") + "."
+			cure += " HOST --every " + s.Schedule.Interval()
+		}
+	case RiskHostDown:
+		cause = fmt.Sprintf("The copies of volume %s are on %s, which is down.", s.Volume, newest.Host)
+	case RiskOutdated:
+		cause = fmt.Sprintf("Volume %s has not been copied since its data was replaced.", s.Volume)
+	case RiskDamaged:
+		cause = fmt.Sprintf("The newest copy of volume %s, on %s, is damaged.", s.Volume, newest.Host)
+	case RiskLate:
+		cause = fmt.Sprintf("The copy of volume %s is late.", s.Volume)
+	case RiskNoRoom:
+		cause = fmt.Sprintf("There is no room to restore volume %s. That takes as much free space as the data has, "+
+			"both on %s and on a host that could replace it.", s.Volume, s.Host)
+		cure = "minictl system df"
+	default:
+		cause = fmt.Sprintf("Volume %s has no copy.", s.Volume)
+	}
+
+	if s.RiskExpected {
+		return cause, ""
+	}
+	return cause, cure
+}
+
+// ExplainLongPause is like ExplainRisk for a pause that has taken most of its limit. Otherwise it returns empty strings.
+func (s VolumeCopyStatus) ExplainLongPause() (cause, cure string) {
+	if s.Schedule == nil || s.Newest == nil {
+		return "", ""
+	}
+	limit := cmp.Or(s.Schedule.MaxPause, DefaultMaxPause)
+	if s.Newest.Pause < limit*2/3 {
+		return "", ""
+	}
+
+	cause = fmt.Sprintf("The last copy of volume %s paused its writers for %s, and copies fail at %s. "+
+		"Put the data on a file system with reflinks, such as XFS, or allow a longer pause%s.",
+		s.Volume, s.Newest.Pause.Round(time.Millisecond), limit, s.Schedule.inFile("max-pause"))
+	longer := min(3*max(limit, s.Newest.Pause.Round(time.Second)), LongestPause)
+	return cause, fmt.Sprintf("minictl volume copy %s --every %s --max-pause %s", s.Volume, s.Schedule.Interval(), longer)
+}
+
+// inFile reminds the user that the next deploy undoes a change by command.
+func (s CopySchedule) inFile(key string) string {
+	if s.Stack == "" {
+		return ""
+	}
+	return fmt.Sprintf(" (also as %s in the x-copies of %s)", key, s.Stack)
 }

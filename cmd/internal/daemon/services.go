@@ -33,6 +33,7 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 		Images:     images.ForServices{Images: d.images},
 		Volumes:    d.volumes,
 		Snapshots:  d.snapshotHost.NewestSnapshots,
+		Room:       d.snapshotHost.Room,
 		Balancer:   h.Backends,
 		Edge:       h.Endpoints,
 		Ports:      h.Ingress,

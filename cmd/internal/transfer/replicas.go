@@ -10,7 +10,6 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/runtime/wait"
 )
 
 // A binding is the cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only
@@ -24,6 +23,8 @@ const (
 	// startTimeout is how long a command waits for all its replicas to start on the target.
 	startTimeout      = time.Minute
 	startPollInterval = 50 * time.Millisecond
+	// maxFailures is how many failed tasks make a replica count as crashing.
+	maxFailures = 3
 )
 
 // StopTimeout returns how long to wait for replicas to stop, given the longest of their stop grace periods.
@@ -56,62 +57,104 @@ type ReplicaWaiter struct {
 	// SkipStopped silently passes over a replica none of whose tasks is meant to run, as in a service that is scaled to zero.
 	SkipStopped bool
 
+	// Monitor is how long one task must keep running to count as started.
+	Monitor time.Duration
+	// OnCrashing, if set, ends the wait for a replica whose tasks keep failing on the new volumes. status is the last error.
+	OnCrashing func(replica object.Replica, status string)
 	// OnStarted is called when a replica runs, or has completed as a job.
 	OnStarted func(replica object.Replica)
 	// OnTimeout is called for a replica that has not started in time. status is its newest task's error or state.
 	OnTimeout func(replica object.Replica, status string)
 }
 
-// Wait waits for the replicas one after the other, for at most startTimeout in all.
+// Wait waits for all replicas, for at most startTimeout.
 func (w ReplicaWaiter) Wait(ctx context.Context, replicas []object.Replica) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 
+	var pending []*startingReplica
 	for _, replica := range replicas {
-		w.waitFor(ctx, replica)
+		pending = append(pending, &startingReplica{Replica: replica, failedTasks: map[string]bool{}})
 	}
-}
+	_ = Poll(ctx, startPollInterval, func() (bool, error) {
+		pending = slices.DeleteFunc(pending, func(replica *startingReplica) bool { return w.observe(ctx, replica) })
+		return len(pending) == 0, nil
+	})
 
-func (w ReplicaWaiter) waitFor(ctx context.Context, replica object.Replica) {
-	var status string
-	for {
-		task, err := w.newestTask(ctx, replica)
-		if task == nil && w.SkipStopped {
-			return
-		}
-
-		if task != nil {
-			hasStarted := task.State() == swarm.TaskStateRunning || task.State() == swarm.TaskStateComplete
-			if hasStarted && task.Wanted() && w.UsesNewVolumes(task) {
-				w.OnStarted(replica)
-				return
-			}
-			status = cmp.Or(task.Status.Err, task.Waiting, string(task.State()))
-		}
-
-		if err != nil || !wait.Sleep(ctx, startPollInterval) {
-			w.OnTimeout(replica, status)
-			return
+	for _, replica := range pending {
+		if len(replica.failedTasks) > 0 && w.OnCrashing != nil {
+			w.OnCrashing(replica.Replica, replica.failure)
+		} else {
+			w.OnTimeout(replica.Replica, replica.status)
 		}
 	}
 }
 
-// newestTask returns nil if the replica has no task to wait for.
-func (w ReplicaWaiter) newestTask(ctx context.Context, replica object.Replica) (*object.Task, error) {
-	services, err := object.Services(ctx, w.Store, false)
+// startingReplica is what a ReplicaWaiter has seen of a replica.
+type startingReplica struct {
+	object.Replica
+	status       string // of the newest task
+	runningTask  string
+	runningSince time.Time
+	failedTasks  map[string]bool // on the new volumes
+	failure      string          // of the last of those
+}
+
+// observe reads a replica's tasks, and reports whether the wait for it is over.
+func (w ReplicaWaiter) observe(ctx context.Context, replica *startingReplica) (isOver bool) {
+	tasks, err := w.tasksOf(ctx, replica.Replica)
+	if err != nil {
+		return false
+	}
+
+	for _, task := range tasks {
+		if task.State() == swarm.TaskStateFailed && w.UsesNewVolumes(task) {
+			replica.failedTasks[task.ID] = true
+			replica.failure = task.Status.Err
+		}
+	}
+	if len(replica.failedTasks) >= maxFailures && w.OnCrashing != nil {
+		w.OnCrashing(replica.Replica, replica.failure)
+		return true
+	}
+
+	if w.SkipStopped {
+		tasks = slices.DeleteFunc(tasks, func(task *object.Task) bool { return !isActive(task) })
+	}
+	if len(tasks) == 0 {
+		return w.SkipStopped && len(replica.failedTasks) == 0
+	}
+
+	task := tasks[len(tasks)-1]
+	replica.status = cmp.Or(task.Status.Err, task.Waiting, string(task.State()))
+	hasStarted := task.State() == swarm.TaskStateRunning || task.State() == swarm.TaskStateComplete
+	if !hasStarted || !task.Wanted() || !w.UsesNewVolumes(task) {
+		return false
+	}
+
+	if replica.runningTask != task.ID {
+		replica.runningTask = task.ID
+		replica.runningSince = time.Now()
+	}
+	if time.Since(replica.runningSince) < w.Monitor {
+		return false
+	}
+	w.OnStarted(replica.Replica)
+	return true
+}
+
+// tasksOf returns a replica's tasks, the oldest first.
+func (w ReplicaWaiter) tasksOf(ctx context.Context, replica object.Replica) ([]*object.Task, error) {
+	services, err := object.Services(ctx, w.Store, store.ReadLocal)
 	i := slices.IndexFunc(services, func(service *object.Service) bool { return service.Spec.Name == replica.Service })
 	if err != nil || i < 0 {
 		return nil, err
 	}
 
 	tasks, err := object.Tasks(ctx, w.Store, store.ReadLocal)
-	tasks = slices.DeleteFunc(tasks, func(task *object.Task) bool {
-		return !isTaskOf(task, services[i], replica) || (w.SkipStopped && !isActive(task))
-	})
-	if err != nil || len(tasks) == 0 {
-		return nil, err
-	}
-	return slices.MaxFunc(tasks, object.Older), nil
+	tasks = slices.DeleteFunc(tasks, func(task *object.Task) bool { return !isTaskOf(task, services[i], replica) })
+	slices.SortFunc(tasks, object.Older)
+	return tasks, err
 }
 
 // ReplicaNames returns the names that users know replicas by, such as db.1.

@@ -105,6 +105,7 @@ func (l *ViewLoader) loadNodes(ctx context.Context, fresh bool) ([]object.Node, 
 			if report.Node == node.ID {
 				node.Volumes = report.Instances
 				node.Snapshots = report.Snapshots
+				node.Room = report.Room
 			}
 		}
 		nodes = append(nodes, node)
@@ -151,10 +152,22 @@ func (v *View) PinsToNode(binding *object.Binding, nodeID string) bool {
 	}
 
 	// The binding has no effect if the service no longer mounts the volume.
-	return slices.ContainsFunc(service.Mounts(), func(m mount.Mount) bool {
+	return len(v.MountsOf(binding)) > 0
+}
+
+// MountsOf returns the mounts by which a binding's service uses the volume. A removed service has none.
+func (v *View) MountsOf(binding *object.Binding) (mounts []mount.Mount) {
+	service := v.Services[binding.Service]
+	if service == nil {
+		return nil
+	}
+	for _, m := range service.Mounts() {
 		prefix, _, isTemplate := strings.Cut(m.Source, "{{")
-		return m.Source == binding.Volume || (isTemplate && strings.HasPrefix(binding.Volume, prefix))
-	})
+		if m.Source == binding.Volume || (isTemplate && strings.HasPrefix(binding.Volume, prefix)) {
+			mounts = append(mounts, m)
+		}
+	}
+	return mounts
 }
 
 // BoundReplicas returns the replicas that are bound to any of the named volumes on a node.

@@ -39,7 +39,7 @@ var (
 		Path:        "/copies/export",
 		Summary:     "Return a copy as a tar archive.",
 		Access:      api.ManagersOnly,
-		Query:       copyRefQuery,
+		Query:       copyExportQuery,
 		ContentType: "application/x-tar",
 	}
 
@@ -78,6 +78,10 @@ var (
 
 func copyRefQuery(ref *api.CopyRef) []api.Param {
 	return []api.Param{volumeParam(&ref.Volume), stringParam("from", &ref.From), stringParam("id", &ref.ID), atParam(&ref.At)}
+}
+
+func copyExportQuery(ref *api.CopyRef) []api.Param {
+	return append(copyRefQuery(ref), boolParam("only", &ref.Only), boolParam("skip-damaged", &ref.SkipDamaged))
 }
 
 func copyListQuery(volume *string) []api.Param {

@@ -27,7 +27,7 @@ func TestEndpointsAreListedForAReference(t *testing.T) {
 	for key, want := range map[string]string{
 		"POST /cluster/init":            "[] api.ClusterInitRequest 200 api.ClusterInitResponse",
 		"DELETE /cluster/stacks/{id}":   "[site] <nil> 204 <nil>",
-		"GET /copies/export":            "[volume from id at] <nil> 200 <nil>",
+		"GET /copies/export":            "[volume from id at only skip-damaged] <nil> 200 <nil>",
 		"POST /containers/{id}/forward": "[] <nil> 101 <nil>",
 	} {
 		info := listed[key]

@@ -22,6 +22,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/inspect"
 	"github.com/minictl/minictl/cmd/internal/cli/jobs"
+	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 )
 
 // NewCommand returns the minictl cluster command.
@@ -262,6 +263,9 @@ func runLeave(ctx context.Context, cl leaveClient, c *console.Console, force boo
 	}
 
 	warnOfAbsentWorkers(c.Err, before)
+	if len(before.Nodes) > 1 {
+		xcopies.WarnOfDeparture(c.Err, before.Copies, before.SelfName())
+	}
 	return nil
 }
 

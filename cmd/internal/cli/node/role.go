@@ -15,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 )
 
 func newPromoteCommand(c *console.Console) *cobra.Command {
@@ -44,8 +45,10 @@ func roleCommand(c *console.Console, role swarm.NodeRole, cmd *cobra.Command) *c
 		defer func() { adviseAfterDemotion(c.Err, demoted) }()
 
 		var cutOff map[string][]string
+		var copies []api.VolumeCopyStatus
 		if role == swarm.NodeRoleWorker { // now, because this host may lose the right to ask
 			refs, cutOff = selfLast(ctx, cl, refs), onClosedNetworks(ctx, cl)
+			copies, _ = clusterapi.New(cl).VolumeCopyStatus(ctx) // only for a warning
 		}
 
 		for _, ref := range refs {
@@ -62,6 +65,7 @@ func roleCommand(c *console.Console, role swarm.NodeRole, cmd *cobra.Command) *c
 			default:
 				fmt.Fprintf(c.Out, "Manager %s demoted in the swarm.\n", ref)
 				demoted = append(demoted, res.NodeName)
+				xcopies.WarnOfDemotion(c.Err, copies, res.NodeName)
 				for _, words := range cutOff[res.NodeName] {
 					fmt.Fprintf(c.Err, "Warning: %s.\n", words)
 				}

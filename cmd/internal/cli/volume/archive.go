@@ -38,6 +38,9 @@ func newExportCommand(c *console.Console) *cobra.Command {
 		},
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, args []string) error {
+			if !ofCopy && ref.Only {
+				return errors.New("--only applies to a copy: add --copy")
+			}
 			if !ofCopy && ref != (api.CopyRef{}) {
 				return errors.New("--from and --at select a copy: add --copy")
 			}
@@ -45,6 +48,10 @@ func newExportCommand(c *console.Console) *cobra.Command {
 			return c.WriteTo(output, func() (io.ReadCloser, error) {
 				if ofCopy {
 					ref.Volume = args[0]
+					ref.SkipDamaged = force
+					if force {
+						c.Warn([]string{"damaged files are left out; minictl volume copies " + ref.Volume + " names them afterwards"})
+					}
 					archive, err := clusterapi.New(cl).VolumeCopyExport(ctx, ref)
 					return download{c.WithProgress(archive), archive}, err
 				}
@@ -65,7 +72,9 @@ func newExportCommand(c *console.Console) *cobra.Command {
 
 	addWhichFlags(c, cmd, &ref)
 	cmd.Flags().BoolVar(&ofCopy, "copy", false, "Export what minictl volume copy has taken, by default the newest, from any host")
-	cmd.Flags().BoolVarP(&force, "force", "f", false, "Export the volume even if its data has moved to another host")
+	cmd.Flags().BoolVarP(&force, "force", "f", false,
+		"Export the volume even if its data has moved to another host, or a copy without its damaged files")
+	cmd.Flags().BoolVar(&ref.Only, "only", false, "Export a copy even if another volume with data was mounted inside it")
 	cmd.Flags().StringVarP(&output, "output", "o", "", "Write to a file instead of standard output")
 	return cmd
 }

@@ -151,6 +151,9 @@ func newCopyRow(c api.VolumeCopy) *copyRow {
 	if c.LastBefore != "" {
 		notes = append(notes, "last before the volume "+string(c.LastBefore))
 	}
+	if len(c.Damaged) > 0 {
+		notes = append(notes, "damaged: "+strings.Join(c.Damaged, ", "))
+	}
 	if len(c.With) > 0 {
 		notes = append(notes, "with "+strings.Join(c.With, ", "))
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 )
 
 func newMoveCommand(c *console.Console) *cobra.Command {
@@ -32,7 +33,11 @@ func newMoveCommand(c *console.Console) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return follow(c, progress, "the move is completed or undone by itself: repeat the command to be sure")
+			if err := follow(c, progress, "the move is completed or undone by itself: repeat the command to be sure"); err != nil {
+				return err
+			}
+			xcopies.WarnOfRisks(ctx, clusterapi.New(cl), c.Err, args[:last])
+			return nil
 		}),
 	}
 

@@ -3,6 +3,7 @@ package volume
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 )
 
 func newRestoreCommand(c *console.Console) *cobra.Command {
@@ -38,6 +40,7 @@ func newRestoreCommand(c *console.Console) *cobra.Command {
 
 	addWhichFlags(c, cmd, &req.CopyRef)
 	cmd.Flags().StringVar(&req.To, "to", "", "Host to restore on (default: the volume's if that is up, or else the copy's)")
+	cmd.Flags().BoolVar(&req.Only, "only", false, "Leave the volumes that were copied together with this one as they are")
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "Do not prompt for confirmation")
 	_ = cmd.RegisterFlagCompletionFunc("to", complete.NodeFlag(c))
 	return cmd
@@ -47,6 +50,9 @@ func runRestore(ctx context.Context, c *console.Console, cl *clusterapi.Client, 
 	plan, err := cl.VolumeRestorePlan(ctx, req)
 	if err != nil {
 		return err
+	}
+	if req.Only && len(plan.Copy.With) > 0 {
+		return errors.New("the daemon cannot restore one volume alone, as --only asks: upgrade minictl there")
 	}
 
 	if force {
@@ -58,12 +64,21 @@ func runRestore(ctx context.Context, c *console.Console, cl *clusterapi.Client, 
 	// While the question was open, a newer copy may have been taken or a host may have returned.
 	confirmed := api.VolumeRestoreRequest{CopyRef: api.CopyRef{Volume: req.Volume, From: plan.Copy.Host, ID: plan.Copy.ID}, To: plan.To}
 	confirmed.With = append([]string{}, plan.Copy.With...)
+	confirmed.Only = req.Only
 	progress, err := cl.VolumeRestore(ctx, confirmed)
 	if err != nil {
 		return err
 	}
-	return follow(c, progress, fmt.Sprintf("to be sure, repeat the restore: minictl volume restore %s --from %s --at %s --to %s",
-		req.Volume, plan.Copy.Host, short(plan.Copy.ID), plan.To))
+
+	repeat := fmt.Sprintf("minictl volume restore %s --from %s --at %s --to %s", req.Volume, plan.Copy.Host, short(plan.Copy.ID), plan.To)
+	if req.Only {
+		repeat += " --only"
+	}
+	if err := follow(c, progress, "to be sure, repeat the restore: "+repeat); err != nil {
+		return err
+	}
+	xcopies.WarnOfRisks(ctx, cl, c.Err, append(confirmed.With, req.Volume))
+	return nil
 }
 
 func describeRestore(p api.VolumeRestorePlan) string {

@@ -1,11 +1,14 @@
 package xcopies
 
 import (
+	"context"
 	"fmt"
+	"io"
 	"slices"
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 )
 
 // NotesOnEmpty names the copies that are left of the volumes which a deploy creates empty.
@@ -17,4 +20,51 @@ func NotesOnEmpty(all []api.VolumeCopyStatus, empty []string, now time.Time) (no
 		}
 	}
 	return notes
+}
+
+// WarnOfRisks ends a command that has changed volumes. It says which of them could not be brought back, unless that is expected.
+func WarnOfRisks(ctx context.Context, d Status, w io.Writer, volumes []string) {
+	if len(volumes) == 0 {
+		return
+	}
+
+	all, _ := d.VolumeCopyStatus(ctx) // the command has succeeded all the same
+	for _, s := range all {
+		if s.Risk != "" && !s.RiskExpected && slices.Contains(volumes, s.Volume) {
+			cause, cure := s.ExplainRisk()
+			fmt.Fprintf(w, "Warning: %s\n  %s\n", cause, cure)
+		}
+	}
+}
+
+// WarnOfDeparture names the copies that have left the cluster with a host. before is the status from before that.
+func WarnOfDeparture(w io.Writer, before []api.VolumeCopyStatus, host string) {
+	for _, s := range keptOn(before, host) {
+		fmt.Fprintf(w, "Warning: the cluster can no longer restore the copies of volume %s on %s. %s\n", s.Volume, host, whatRemains(s))
+	}
+}
+
+// WarnOfDemotion names the copies that a former manager can still read. before is the status from before the demotion.
+func WarnOfDemotion(w io.Writer, before []api.VolumeCopyStatus, host string) {
+	for _, s := range keptOn(before, host) {
+		fmt.Fprintf(w, "Warning: %s can still read its copies of volume %s. Once another host has one, remove them:\n"+
+			"  minictl volume copies rm %[2]s --from %[1]s\n", host, untrusted.Word(s.Volume))
+	}
+}
+
+// keptOn returns the other hosts' volumes of which a host keeps copies.
+func keptOn(all []api.VolumeCopyStatus, host string) []api.VolumeCopyStatus {
+	return slices.DeleteFunc(slices.Clone(all), func(s api.VolumeCopyStatus) bool { return s.Host == host || !slices.Contains(s.KeptOn, host) })
+}
+
+func whatRemains(s api.VolumeCopyStatus) string {
+	switch {
+	case len(s.KeptOn) > 1:
+		return "To list the others:\n  minictl volume copies " + untrusted.Word(s.Volume)
+	case s.Host == "":
+		return "Nothing else is left of that volume: join the host again to get them back."
+	case s.Schedule != nil:
+		return "It has no others until its schedule has taken a new one."
+	}
+	return "It has no others. To take one:\n  minictl volume copy " + untrusted.Word(s.Volume)
 }

@@ -37,3 +37,25 @@ func TestLateAndFailedCopies(t *testing.T) {
 		}
 	})
 }
+
+func TestFindingsOfCopies(t *testing.T) {
+	hourly := &api.CopySchedule{Every: time.Hour}
+	for want, status := range map[string]api.VolumeCopyStatus{
+		"note volume-unprotected ":                                          {Risk: api.RiskNoCopy, RiskExpected: true},
+		"warning volume-unprotected minictl volume copy pg":                 {Risk: api.RiskNoCopy},
+		"warning volume-unprotected minictl volume copy pg HOST --every 1h": {Risk: api.RiskSameHost},
+		"warning no-room-to-restore minictl system df":                      {Risk: api.RiskNoRoom},
+		"warning volume-reverted minictl volume restore pg --at 1234":       {RevertedFrom: "1234"},
+		"warning copy-damaged minictl volume copies pg":                     {DamagedCount: 1},
+		"warning copy-exposed minictl volume copies rm pg --from b":         {ExposedOn: []string{"b"}},
+
+		"warning copy-pause-long minictl volume copy pg --every 1h --max-pause 30s": {Newest: &api.VolumeCopy{Pause: 7 * time.Second}},
+	} {
+		status.Volume, status.Host, status.Schedule = "pg", "a", hourly
+		var got []string
+		findCopyFaults(View{Copies: []api.VolumeCopyStatus{status}}, func(f api.Finding) { got = append(got, f.Severity+" "+f.Code+" "+f.Cure) })
+		if !slices.Equal(got, []string{want}) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

@@ -75,6 +75,7 @@ type Config struct {
 	Images     Images
 	Volumes    Volumes
 	Snapshots  func() []object.Snapshot // the dated copies on this host; optional
+	Room       func() *int64            // see object.Storage; optional
 	Balancer   Balancer
 	Edge       Edge
 	Ports      Ports

@@ -112,6 +112,9 @@ func (a *Agent) reportVolumes(ctx context.Context, here, removed []volume.Instan
 	if a.cfg.Snapshots != nil {
 		storage.Snapshots = a.cfg.Snapshots()
 	}
+	if a.cfg.Room != nil {
+		storage.Room = a.cfg.Room()
+	}
 
 	report, err := object.Put(object.KeyStorage+self, storage)
 	if err != nil {

@@ -16,6 +16,8 @@ type Node struct {
 	Volumes []volume.Instance
 	// Snapshots has the newest snapshot that the host stores of each volume.
 	Snapshots []Snapshot
+	// Room is as in Storage. Only transfers of volumes fill it in.
+	Room *int64
 	// Identifies is set once the host has reported its Storage. Older releases report names only, and not of every volume.
 	Identifies bool
 	// Worker is set if the host's reports count only for replicas that may run there. Spec.Role does not tell: a learner from

@@ -26,6 +26,9 @@ type Schedule struct {
 	Local   bool      `json:"local,omitempty"`
 	Since   time.Time `json:"since"`             // when the schedule was set
 	Failure string    `json:"failure,omitempty"` // the error of the last attempt
+	// Copied identifies the host and the instance that were last copied to another host. It tells a volume that has lost its
+	// snapshots from one that waits for its first.
+	Copied string `json:"copied,omitempty"`
 
 	Rev store.Revision `json:"-"` // of the key
 }
@@ -48,4 +51,14 @@ type Snapshot struct {
 	History volume.History `json:"history,omitzero"`
 	// Digest is equal for the snapshots on one host whose volumes have the same contents. It is empty if unknown.
 	Digest string `json:"digest,omitempty"`
+	// TotalSize is the Size of all volumes in the snapshot. It is 0 if unknown.
+	TotalSize int64 `json:"total,omitempty"`
+	// Incomplete is set if any volume in the snapshot is damaged. DamagedCount is like Count, for snapshots with Damaged files.
+	Incomplete   bool `json:"incomplete,omitempty"`
+	DamagedCount int  `json:"damagedCount,omitempty"`
+	// Nested names the anonymous volumes with data that were mounted inside this one.
+	Nested []string `json:"nested,omitempty"`
 }
+
+// RestoredSize returns the bytes that a restore of the snapshot writes, as far as they are known.
+func (s Snapshot) RestoredSize() int64 { return max(s.TotalSize, s.Size) }

@@ -15,6 +15,8 @@ const KeyStorage = keyspace.StoragePrefix
 type Storage struct {
 	Instances []volume.Instance `json:"copies"`
 	Snapshots []Snapshot        `json:"kept,omitempty"`
+	// Room is a lower bound of the bytes that are free for volumes. It is nil if unknown.
+	Room *int64 `json:"room,omitempty"`
 
 	Node string `json:"-"` // of the key
 }

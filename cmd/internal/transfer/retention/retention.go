@@ -142,7 +142,7 @@ func (d Decision) keepByReason(snapshots []object.Snapshot) (routine []object.Sn
 // withoutUnchanged leaves the oldest of each run of equal snapshots. A restore to any time during the run finds that one.
 func withoutUnchanged(snapshots []object.Snapshot) (changed []object.Snapshot) {
 	for i, snap := range snapshots {
-		isUnchanged := i+1 < len(snapshots) && snap.Digest != "" && snap.Digest == snapshots[i+1].Digest
+		isUnchanged := i+1 < len(snapshots) && snap.Digest != "" && snap.Digest == snapshots[i+1].Digest && !snapshots[i+1].Incomplete
 		if !isUnchanged {
 			changed = append(changed, snap)
 		}

@@ -98,7 +98,7 @@ func (h *Host) receiveSnapshot(ctx context.Context, req storeOrder, report progr
 			return message{}, err
 		}
 		in.bases[vol.Name] = base
-		in.stored = append(in.stored, storedVolume{Volume: vol, Version: base.version})
+		in.stored = append(in.stored, storedVolume{Volume: vol, Version: base.version, Nested: req.Nested[vol.Name]})
 	}
 	h.incoming.Put(req.ID, in)
 
@@ -126,6 +126,12 @@ func (h *Host) receiveSnapshot(ctx context.Context, req storeOrder, report progr
 	if err := h.commitSnapshot(ctx, in, captured); err != nil {
 		return message{}, err
 	}
+	for _, repo := range in.repos {
+		// That takes long, so it is left to the next snapshot while a restore has stopped the replicas.
+		if !in.Replaced && repo.isSuspect.Swap(false) {
+			h.snapshots.verifyAll(ctx, repo)
+		}
+	}
 	return message{BytesSent: in.bytesReceived, captureResult: captured}, h.pruneFor(ctx, in)
 }
 
@@ -146,7 +152,7 @@ func (h *Host) pruneFor(ctx context.Context, in *incomingSnapshot) error {
 // findBaseVersion returns the version of a repository's newest snapshot, after checking it for damage.
 func (h *Host) findBaseVersion(ctx context.Context, repo *repository, forceVerify bool) (base baseVersion, err error) {
 	base = baseVersion{repo: repo, version: h.snapshots.newestVersion(repo)}
-	if forceVerify || time.Since(repo.lastVerified) > verifyInterval {
+	if forceVerify || repo.isSuspect.Load() || time.Since(repo.lastVerified) > verifyInterval {
 		base.damagedFiles, err = repo.Verify(ctx, base.version)
 	} else {
 		// This reads only the version's list of files, and not their blocks.
@@ -155,6 +161,7 @@ func (h *Host) findBaseVersion(ctx context.Context, repo *repository, forceVerif
 
 	isListDamaged := errdefs.IsDataLoss(err)
 	if isListDamaged || len(base.damagedFiles) > 0 {
+		repo.isSuspect.Store(true)
 		h.cfg.Log.Error("the last copy of a volume is damaged, and older ones may be; the next is whole",
 			"path", repo.Repository, "files", len(base.damagedFiles), "err", err)
 	}
@@ -247,6 +254,7 @@ func (h *Host) commitSnapshot(ctx context.Context, in *incomingSnapshot, capture
 		Replaced: in.Replaced,
 		Volumes:  in.stored,
 		Reason:   in.Reason,
+		Pause:    captured.Pause,
 		Digest:   hex.EncodeToString(digest.Sum(nil)[:16]),
 	})
 }
@@ -310,7 +318,8 @@ func (h *Host) serveFetch(ctx context.Context, req stepRequest) (io.ReadCloser, 
 	}
 
 	return rpc.Produce(ctx, func(ctx context.Context, w io.Writer) error {
-		return h.snapshots.repositoryOf(vol.Volume).Send(ctx, w, vol.Version)
+		err := h.snapshots.repositoryOf(vol.Volume).Send(ctx, w, vol.Version)
+		return h.snapshots.noteReadError(ctx, shared.record, *vol, err)
 	}), nil
 }
 
@@ -328,9 +337,14 @@ func (h *Host) serveArchive(ctx context.Context, req stepRequest) (io.ReadCloser
 			return errUnknownOrder
 		}
 
+		var damaged map[string]bool
+		if req.SkipDamaged {
+			damaged = h.snapshots.verify(ctx, rec, *vol)
+		}
+
 		out := bufio.NewWriterSize(w, 64<<10)
-		if err := h.snapshots.repositoryOf(vol.Volume).Archive(ctx, out, vol.Version); err != nil {
-			return err
+		if err := h.snapshots.repositoryOf(vol.Volume).Archive(ctx, out, vol.Version, damaged); err != nil {
+			return h.snapshots.noteReadError(ctx, rec, *vol, err)
 		}
 		return out.Flush()
 	}), nil

@@ -113,9 +113,10 @@ type storeOrder struct {
 	Verify     bool            `json:"verify,omitempty"`   // check the previous snapshot for damage, even if that was done recently
 
 	// Earlier releases neither send nor read these fields.
-	Reason      api.CopyReason  `json:"reason,omitempty"`
-	KeepDefault bool            `json:"keepDefault,omitempty"` // the user has not chosen Keep, so hourly and daily snapshots stay too
-	Latest      latestSnapshots `json:"latest,omitempty"`      // on all hosts
+	Reason      api.CopyReason      `json:"reason,omitempty"`
+	KeepDefault bool                `json:"keepDefault,omitempty"` // the user has not chosen Keep, so hourly and daily snapshots stay too
+	Latest      latestSnapshots     `json:"latest,omitempty"`      // on all hosts
+	Nested      map[string][]string `json:"nested,omitempty"`      // by volume name; see view.nestedVolumes
 }
 
 // latestSnapshots has the snapshot with the highest serial for each volume's name.
@@ -138,6 +139,8 @@ type restoreOrder struct {
 type stepRequest struct {
 	ID     string `json:"id"` // of an order; for streamArchive, of a snapshot
 	Volume string `json:"volume,omitempty"`
+	// SkipDamaged is for streamArchive.
+	SkipDamaged bool `json:"skipDamaged,omitempty"`
 }
 
 type removeRequest struct {

@@ -104,6 +104,7 @@ func (c *Coordinator) loadLiveView(ctx context.Context, name string, fresh bool)
 			if storage, err := callHost(ctx, c, callList, host, name); err == nil && isPrintable(storage) {
 				v.Nodes[i].Volumes = storage.Instances
 				v.Nodes[i].Snapshots = storage.Snapshots
+				v.Nodes[i].Room = storage.Room
 				answered[i] = true
 			}
 		})

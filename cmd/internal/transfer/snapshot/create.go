@@ -28,6 +28,9 @@ import (
 // maxSnapshotNumber is more snapshots than a cluster ever takes.
 const maxSnapshotNumber = 1 << 30
 
+// keepAll is a value of Keep that deletes no data.
+const keepAll = math.MaxInt32
+
 // snapshotJob describes a snapshot to be taken.
 type snapshotJob struct {
 	source     object.Node // has the volumes
@@ -84,15 +87,15 @@ func (c *Coordinator) VolumeCopy(ctx context.Context, req api.VolumeCopyRequest,
 	if req.Every == 0 && req.Keep == 0 {
 		job.reason = api.CopyManual
 	}
-	if err := c.runJob(ctx, v, job, progress); err != nil {
+	if _, err := c.runJob(ctx, v, job, progress); err != nil {
 		return err
 	}
 
 	if req.Every == 0 {
-		if old := v.scheduleOf(inst); old != nil && old.Failure != "" {
-			_ = c.setScheduleFailure(ctx, req.Volume, "") // if this fails, the next scheduled snapshot clears the failure
-		}
 		return nil
+	}
+	if job.backupHost.ID != job.source.ID {
+		sched.Copied = inst.placement()
 	}
 	if err := c.saveSchedule(ctx, sched); err != nil {
 		return err
@@ -135,20 +138,23 @@ func (v *view) planSnapshot(inst instance, sched *object.Schedule) (job snapshot
 		reason:   api.CopyRoutine,
 		maxPause: cmp.Or(sched.MaxPause, api.DefaultMaxPause),
 	}
+	job.backupHost, err = v.backupHostFor(inst, sched)
+	return job, err
+}
 
+// backupHostFor returns the host that stores a schedule's next snapshot.
+func (v *view) backupHostFor(inst instance, sched *object.Schedule) (object.Node, error) {
 	// A move or a restore may have brought the volume to its backup host. The snapshots must then go elsewhere.
 	hasMovedToBackupHost := sched.BackupHost == inst.node.ID && !sched.Local
 	if sched.BackupHost == "" || hasMovedToBackupHost {
-		job.backupHost, err = v.chooseBackupHost(inst)
-		return job, err
+		return v.chooseBackupHost(inst)
 	}
 
 	if !v.HasNode(sched.BackupHost) {
-		return job, apierror.NotFound("cannot copy %s: its schedule names %s, which has left the cluster; set it again",
+		return object.Node{}, apierror.NotFound("cannot copy %s: its schedule names %s, which has left the cluster; set it again",
 			inst.Name, sched.To)
 	}
-	job.backupHost = v.Node(sched.BackupHost)
-	return job, nil
+	return v.Node(sched.BackupHost), nil
 }
 
 // chooseBackupHost picks another manager to store a volume's next snapshot, or the volume's own host if the cluster has none.
@@ -183,13 +189,13 @@ func (v *view) chooseBackupHost(inst instance) (object.Node, error) {
 }
 
 // runJob takes a snapshot in a session of its own, and waits until the backup host reports it.
-func (c *Coordinator) runJob(ctx context.Context, v *view, job snapshotJob, progress api.Progress) error {
+func (c *Coordinator) runJob(ctx context.Context, v *view, job snapshotJob, progress api.Progress) (snapshotResult, error) {
 	s := c.newSession(ctx, progress)
 	s.printf("Copying %s from %s to %s", commaList(job.names), job.source.Name(), job.backupHost.Name())
 	result, err := s.takeSnapshot(v, job)
 	s.close()
 	if err != nil {
-		return err
+		return result, err
 	}
 
 	s.printf("Copied %s to %s as of %s: sent %s, paused the writers for %s. The copy's ID is %.12s.",
@@ -203,7 +209,8 @@ func (c *Coordinator) runJob(ctx context.Context, v *view, job snapshotJob, prog
 	c.awaitReport(ctx, job.backupHost, func(report object.Storage) bool {
 		return slices.ContainsFunc(report.Snapshots, func(snap object.Snapshot) bool { return snap.ID == result.id })
 	})
-	return nil
+	c.recordSuccess(ctx, v, job, result.names)
+	return result, nil
 }
 
 // takeSnapshot orders the source to offer the volumes, and the backup host to fetch and store them.
@@ -229,6 +236,7 @@ func (s *session) takeSnapshot(v *view, job snapshotJob) (_ snapshotResult, err 
 
 	// Check the offered volumes rather than job.names: the source adds the other volumes that the same containers write to.
 	keep := job.keep
+	nested := map[string][]string{}
 	for _, vol := range offered.Volumes {
 		inst := instance{node: job.source, Instance: volume.Instance{Name: vol.Name, ID: vol.ID}}
 		if !isForRestore && !v.isTrustedInstance(inst) {
@@ -237,6 +245,7 @@ func (s *session) takeSnapshot(v *view, job snapshotJob) (_ snapshotResult, err 
 		if err := v.checkBackupHost(job.backupHost, inst); err != nil {
 			return snapshotResult{}, err
 		}
+		nested[vol.Name] = v.nestedVolumes(inst.lineage())
 		if other := v.scheduleOf(inst); other != nil && vol.Name != job.names[0] {
 			// The volumes share their snapshots, so the longest retention applies.
 			keep = longerRetention(keep, other.Keep)
@@ -245,7 +254,7 @@ func (s *session) takeSnapshot(v *view, job snapshotJob) (_ snapshotResult, err 
 
 	if job.reason == api.CopyManual {
 		// A backup host of an earlier release knows no reasons, and must delete nothing either.
-		keep = math.MaxInt32
+		keep = keepAll
 	}
 
 	names := volumeNames(offered.Volumes)
@@ -255,6 +264,7 @@ func (s *session) takeSnapshot(v *view, job snapshotJob) (_ snapshotResult, err 
 		Volumes:     offered.Volumes,
 		Size:        offered.Size,
 		Keep:        cmp.Or(keep, api.DefaultCopiesKept),
+		Nested:      nested,
 		KeepDefault: keep == 0,
 		Reason:      job.reason,
 		Latest:      latestSnapshots{}.including(v.knownSnapshots(), offered.Volumes),

@@ -64,12 +64,14 @@ func groupByLineage(snapshots []object.Snapshot) [][]object.Snapshot {
 	return groups
 }
 
-// newestOf returns the snapshot that stands for all snapshots of one volume. Its Count is their sum.
+// newestOf returns the snapshot that stands for all snapshots of one volume. Its counts are their sums.
 func newestOf(snapshots []object.Snapshot) object.Snapshot {
 	newest := retention.Decide(snapshots, 0).Newest
 	newest.Count = 0
+	newest.DamagedCount = 0
 	for _, snap := range snapshots {
 		newest.Count += snap.Count
+		newest.DamagedCount += snap.DamagedCount
 	}
 	return newest
 }

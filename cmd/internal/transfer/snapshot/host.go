@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -15,6 +16,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
+	"github.com/minictl/minictl/runtime/diskspace"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -43,9 +45,11 @@ type HostConfig struct {
 // Host carries out a [Coordinator]'s orders on this machine. It can be the source of a snapshot (source.go), the backup host that
 // stores snapshots (backuphost.go), and the target of a restore (target.go).
 type Host struct {
-	cfg       HostConfig
-	snapshots *snapshotStore
-	probeDisk func() error // returns once the disk has accepted or refused a write
+	cfg          HostConfig
+	snapshots    *snapshotStore
+	volumeDisk   diskspace.FileSystem
+	reportedRoom atomic.Pointer[int64]
+	probeDisk    func() error // returns once the disk has accepted or refused a write
 
 	// The orders in progress, by their IDs.
 	offers   transfer.Registry[offer]            // as the source
@@ -60,7 +64,7 @@ func NewHost(cfg HostConfig) (*Host, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Host{cfg: cfg, snapshots: snapshots, probeDisk: cfg.Volumes.Probe}, nil
+	return &Host{cfg: cfg, snapshots: snapshots, volumeDisk: cfg.Volumes.Disk(), probeDisk: cfg.Volumes.Probe}, nil
 }
 
 // CollectGarbage frees the space of the snapshots that an earlier run of the daemon did not finish.
@@ -78,6 +82,34 @@ func (h *Host) NewestSnapshots() []object.Snapshot {
 	return newest
 }
 
+// Room returns a lower bound of the bytes that are free for a restore, or nil. It changes in steps of about a tenth, because each change
+// of the host's report is a write to the cluster's store.
+func (h *Host) Room() *int64 {
+	exact := h.exactRoom()
+	if exact == nil {
+		return nil
+	}
+
+	reported := h.reportedRoom.Load()
+	if reported == nil || *reported > *exact || *reported < *exact/10*8 {
+		reported = new(*exact / 10 * 9)
+		h.reportedRoom.Store(reported)
+	}
+	return reported
+}
+
+func (h *Host) exactRoom() *int64 {
+	available, _, err := diskspace.Available(h.volumeDisk)
+	if err != nil {
+		// The volumes' directory is created with the first volume, beside that of the snapshots.
+		available, _, err = diskspace.Available(h.snapshots.disk)
+	}
+	if err != nil {
+		return nil
+	}
+	return &available
+}
+
 // callerID returns the ID of the host whose call a handler is serving, which may be this host.
 func (h *Host) callerID(ctx context.Context) string {
 	return cmp.Or(string(rpc.Peer(ctx)), h.cfg.Node())
@@ -85,7 +117,7 @@ func (h *Host) callerID(ctx context.Context) string {
 
 // serveList returns this host's volumes, and all its snapshots of the named volume.
 func (h *Host) serveList(_ context.Context, name string) (object.Storage, error) {
-	storage := object.Storage{Instances: h.cfg.Volumes.Instances(), Snapshots: h.snapshots.list(name)}
+	storage := object.Storage{Instances: h.cfg.Volumes.Instances(), Snapshots: h.snapshots.list(name), Room: h.exactRoom()}
 	// Instances leaves out anonymous volumes, but the user may have asked for one.
 	isListed := slices.ContainsFunc(storage.Instances, func(inst volume.Instance) bool { return inst.Name == name })
 	if inst, err := h.cfg.Volumes.Instance(name); err == nil && !isListed {

@@ -1,12 +1,14 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/services/leadership"
@@ -26,8 +28,6 @@ import (
 const (
 	// reconcileInterval is how often the leader checks for work.
 	reconcileInterval = 2 * time.Second
-	// maxRetryDelay is the longest wait after a scheduled snapshot has failed.
-	maxRetryDelay = 5 * time.Minute
 	// maxFailureLength is how many characters of an error are stored in a schedule.
 	maxFailureLength = 500
 )
@@ -38,8 +38,8 @@ type leaderLoop struct {
 	running sync.WaitGroup
 
 	mu          sync.Mutex
-	busySources map[string]bool             // by node ID: a host's containers are frozen for only one snapshot at a time
-	nextAttempt map[lineage]time.Time       // for each volume; by this host's clock, because the source's clock may be wrong
+	busySources map[string]bool // by node ID: a host's containers are frozen for only one snapshot at a time
+	attempts    map[lineage]*attempts
 	retiring    map[supersedeRequest]string // the requests in flight, each with the ID of the node that it went to
 }
 
@@ -49,7 +49,7 @@ func (c *Coordinator) Lead(ctx context.Context) error {
 	l := &leaderLoop{
 		Coordinator: c,
 		busySources: map[string]bool{},
-		nextAttempt: map[lineage]time.Time{},
+		attempts:    map[lineage]*attempts{},
 		retiring:    map[supersedeRequest]string{},
 	}
 	defer l.running.Wait()
@@ -80,73 +80,68 @@ func (c *Coordinator) Lead(ctx context.Context) error {
 	return nil
 }
 
-// startDueSnapshots starts the snapshots that are due in the background, the most overdue first.
+// startDueSnapshots starts the snapshots that are due in the background, first for the volume that has waited longest.
 func (l *leaderLoop) startDueSnapshots(ctx context.Context, v *view) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	instances := v.instances()
-	slices.SortStableFunc(instances, func(a, b instance) int { return l.nextAttempt[a.lineage()].Compare(l.nextAttempt[b.lineage()]) })
+	instances := filter(v.instances(), func(inst instance) bool { return v.scheduleOf(inst) != nil })
+	scheduled := map[lineage]*attempts{}
+	for _, inst := range instances {
+		scheduled[inst.lineage()] = cmp.Or(l.attempts[inst.lineage()], &attempts{})
+	}
+	l.attempts = scheduled
+	slices.SortStableFunc(instances, func(a, b instance) int {
+		return scheduled[a.lineage()].lastStart.Compare(scheduled[b.lineage()].lastStart)
+	})
 
 	for _, inst := range instances {
 		sched := v.scheduleOf(inst)
-		now := time.Now()
+		past := scheduled[inst.lineage()]
 		canStart := transfer.IsUp(inst.node) && !l.busySources[inst.node.ID] && !inst.Restoring
-		if sched == nil || !canStart || !v.isDue(inst, sched, l.nextAttempt[inst.lineage()], now) {
+		if !canStart || !past.isDue(v, inst, sched, time.Now()) {
 			continue
 		}
 
 		l.busySources[inst.node.ID] = true
+		past.lastStart = time.Now()
 		l.running.Go(func() {
-			next := now.Add(sched.Every)
-			if err := l.takeScheduledSnapshot(ctx, v, inst, sched); err != nil {
-				next = time.Now().Add(min(sched.Every, maxRetryDelay))
-			}
+			err := l.takeScheduledSnapshot(ctx, v, inst, sched)
 
 			l.mu.Lock()
 			defer l.mu.Unlock()
 			delete(l.busySources, inst.node.ID)
-			l.nextAttempt[inst.lineage()] = next
+			past.finish(err, time.Now())
 		})
 	}
-}
-
-// isDue reports whether a volume needs a snapshot now. nextAttempt is zero unless this leader has tried before.
-func (v *view) isDue(inst instance, sched *object.Schedule, nextAttempt, now time.Time) bool {
-	// A wait of more than one interval is void: the schedule has been shortened since.
-	if remaining := nextAttempt.Sub(now); remaining > 0 && remaining <= sched.Every {
-		return false
-	}
-
-	snapshots := v.trustedSnapshotsOf(inst.lineage())
-	if len(snapshots) == 0 {
-		return true
-	}
-	age := now.Sub(snapshots[0].Time)
-	isFromFuture := age < -sched.Every // a clock was wrong, so the real age is unknown
-	return isFromFuture || age >= sched.Every
 }
 
 // takeScheduledSnapshot takes a snapshot, and records the outcome in the schedule.
 func (l *leaderLoop) takeScheduledSnapshot(ctx context.Context, v *view, inst instance, sched *object.Schedule) error {
 	job, err := v.planSnapshot(inst, sched)
-	if err == nil {
-		err = l.runJob(ctx, v, job, discardProgress{})
+	if _, risk := v.usableSnapshot(inst, sched); risk == api.RiskOutdated && sched.Failure == "" {
+		// A user who restores one snapshot after the other, in search of the right one, must not lose the oldest each time.
+		job.keep = keepAll
 	}
-	if ctx.Err() != nil {
-		// This host no longer leads. That is no failure of the schedule: the next leader takes the snapshot.
+	if err == nil {
+		_, err = l.runJob(ctx, v, job, discardProgress{})
+	}
+	if err == nil || ctx.Err() != nil || l.wasMovedOrRestored(ctx, inst) {
+		// An interruption is no failure of the schedule. The next round takes the snapshot, or the next leader.
 		return err
 	}
 
-	var failure string
-	if err != nil {
-		l.cfg.Log.Warn("a scheduled copy has failed", "volume", inst.Name, "err", err)
-		failure = untrusted.Clip(apierror.Sentence(err), maxFailureLength)
-	}
-	if err := l.setScheduleFailure(ctx, sched.Volume, failure); err != nil {
-		l.cfg.Log.Debug("cannot record how a copy went", "volume", inst.Name, "err", err)
-	}
+	l.cfg.Log.Warn("a scheduled copy has failed", "volume", inst.Name, "err", err)
+	l.recordOutcome(ctx, sched.Volume, func(sched *object.Schedule) {
+		sched.Failure = untrusted.Clip(apierror.Sentence(err), maxFailureLength)
+	})
 	return err
+}
+
+func (l *leaderLoop) wasMovedOrRestored(ctx context.Context, inst instance) bool {
+	storage, err := callHost(ctx, l.Coordinator, callList, inst.node, inst.Name)
+	now := instanceOn(object.Node{Volumes: storage.Instances}, inst.Name)
+	return err == nil && (now.Restoring || now.MovedTo != "" || volume.Supersedes(now.ID, inst.ID))
 }
 
 // retireSupersededVolumes tells hosts, in the background, to make their superseded volumes read-only. It reports whether any host has

@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -189,6 +190,9 @@ func (c *Coordinator) VolumeCopyExport(ctx context.Context, ref api.CopyRef, w i
 	if err != nil {
 		return err
 	}
+	if err := v.checkExport(ref, snap, time.Now()); err != nil {
+		return err
+	}
 
 	// The session only serves to cancel the stream if the host that stores the snapshot goes down.
 	s := c.newSession(ctx, discardProgress{})
@@ -196,13 +200,41 @@ func (c *Coordinator) VolumeCopyExport(ctx context.Context, ref api.CopyRef, w i
 	backupHost := v.nodeByName(snap.Host)
 	go s.watchHost(backupHost)
 
-	archive, err := streamArchive.Open(s.ctx, c.cfg.Peers, cluster.NodeID(backupHost.ID), stepRequest{ID: snap.ID, Volume: snap.Volume})
+	req := stepRequest{ID: snap.ID, Volume: snap.Volume, SkipDamaged: ref.SkipDamaged}
+	archive, err := streamArchive.Open(s.ctx, c.cfg.Peers, cluster.NodeID(backupHost.ID), req)
 	if err == nil {
 		defer archive.Close()
 		_, err = io.Copy(w, archive)
 	}
 	if err != nil {
 		return fmt.Errorf("export the copy of %s on %s: %w", snap.Volume, snap.Host, s.explainError(backupHost, err))
+	}
+	return nil
+}
+
+// checkExport refuses an archive that would pass for a good backup, but is old or lacks data.
+func (v *view) checkExport(ref api.CopyRef, snap object.Snapshot, now time.Time) error {
+	if sched := v.schedules[snap.Volume]; sched != nil && !ref.NamesOne() && isLate(snap, sched, now) {
+		return apierror.Conflict("the newest copy of %s is from %s, although it is to be copied every %s. "+
+			"Add --at %.12s to export it all the same, or take a new one:\n  minictl volume copy %[1]s",
+			snap.Volume, snap.Age(now), sched.Interval(), snap.ID)
+	}
+	if len(snap.Damaged) > 0 && !ref.SkipDamaged {
+		return apierror.Conflict("the copy of %s on %s is damaged in %s: %s",
+			snap.Volume, snap.Host, commaList(snap.Damaged), damageAdvice(snap.Volume, snap.ID))
+	}
+
+	nested := snap.Nested
+	if isOfEarlierRelease := snap.Reason == ""; isOfEarlierRelease {
+		nested = filter(v.nestedVolumes(lineageOf(snap)), func(name string) bool { return slices.Contains(snap.With, name) })
+	}
+	if len(nested) > 0 && !ref.Only {
+		var commands strings.Builder
+		for _, name := range append([]string{snap.Volume}, nested...) {
+			fmt.Fprintf(&commands, "\n  minictl volume export --copy --only --at %.12s -o %s.tar %[2]s", snap.ID, untrusted.Word(name))
+		}
+		return apierror.Conflict("the archive of %s would lack the data in %s, which is mounted inside it. Export each volume:%s",
+			snap.Volume, commaList(nested), commands.String())
 	}
 	return nil
 }

@@ -1,10 +1,14 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -22,6 +26,9 @@ import (
 //
 // A binding is the cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only
 // on that host.
+
+// defaultMonitor is that of --update-monitor.
+const defaultMonitor = 5 * time.Second
 
 // VolumeRestore puts a snapshot into service. If ctx ends before the target swaps the volumes, nothing changes.
 func (c *Coordinator) VolumeRestore(ctx context.Context, req api.VolumeRestoreRequest, progress api.Progress) error {
@@ -44,16 +51,19 @@ func (c *Coordinator) VolumeRestore(ctx context.Context, req api.VolumeRestoreRe
 	}
 
 	if err := c.commitRestore(ctx, plan, restoreID, restored); err != nil {
-		return fmt.Errorf("the restore of %s to %s was interrupted at its end: %w; repeat it with --at %.12s",
-			names, targetName, err, plan.snapshot.ID)
+		options := fmt.Sprintf("--at %.12s", plan.snapshot.ID)
+		if req.Only {
+			options += " --only"
+		}
+		return fmt.Errorf("the restore of %s to %s was interrupted at its end: %w; repeat it with %s", names, targetName, err, options)
 	}
 	s.close()
 
 	if service := v.serviceExcludedFrom(plan.target, plan.affectedBindings(v.Bindings)); service != nil {
 		// The plan has ignored these constraints, because no host that is up meets them.
 		s.warnOfConstraints(service, plan.target)
-	} else {
-		s.awaitReplicas(ctx, v.affectedReplicas(plan), restored)
+	} else if err := s.awaitReplicas(ctx, v, v.affectedReplicas(plan), restored); err != nil {
+		return fmt.Errorf("restored %s to %s, but %w", names, targetName, err)
 	}
 	s.printf("Restored %s to %s.", names, targetName)
 	return nil
@@ -69,13 +79,17 @@ func (s *session) stageRestore(v *view, plan restorePlan, restoreID string) ([]v
 	if err != nil {
 		return nil, err
 	}
-	if !slices.Equal(volumeNames(shared.Volumes), plan.names) {
+	restored := filter(shared.Volumes, func(vol volume.Volume) bool { return plan.lineages[vol.Name] == newLineage(vol.Name, vol.ID) })
+	if !slices.Equal(volumeNames(restored), plan.names) {
 		return nil, apierror.Conflict("the copy on %s has other volumes than it was said to", plan.backupHost.Name())
 	}
 
-	restored := shared.Volumes
+	if len(restored) < len(shared.Volumes) {
+		shared.Size = plan.snapshot.Size
+	}
 	for i := range restored {
 		restored[i].ID = v.nextGenerationID(restored[i])
+		restored[i].RevertedFrom = ""
 	}
 	_, err = sendOrder(s, streamRestore, plan.target, restoreOrder{
 		order:       order{ID: restoreID, PeerID: plan.backupHost.ID},
@@ -92,27 +106,42 @@ func (s *session) stageRestore(v *view, plan restorePlan, restoreID string) ([]v
 
 // saveReplacedVolumes takes a snapshot of the data that the restore replaces on the target, so that the user can undo the restore.
 func (s *session) saveReplacedVolumes(v *view, plan restorePlan, restoreID string) error {
-	job := snapshotJob{
-		source:     plan.target,
-		backupHost: plan.backupHost,
-		names:      plan.names,
-		restoreID:  restoreID,
-		reason:     api.CopyRestore,
-		maxPause:   api.LongestPause,
-	}
-	if plan.backupHost.Worker {
-		// The worker was given the old snapshot, but must not get the data that was written since.
-		job.backupHost = plan.target
-	}
+	job := snapshotJob{source: plan.target, names: plan.names, restoreID: restoreID, reason: api.CopyRestore, maxPause: api.LongestPause}
 
-	saved, err := s.takeSnapshot(v, job)
-	if err != nil {
-		return err
+	var firstErr error
+	for _, host := range v.hostsForReplacedData(plan) {
+		job.backupHost = host
+		// A failure ends its session, which must not be that of the restore.
+		attempt := s.newSession(s.ctx, s.progress)
+		saved, err := attempt.takeSnapshot(v, job)
+		attempt.close()
+
+		if err == nil {
+			if len(saved.names) > 0 {
+				s.printf("The data that it replaces is kept on %s as the copy %.12s.", host.Name(), saved.id)
+			}
+			return nil
+		}
+		if s.ctx.Err() != nil || errdefs.IsUnavailable(err) {
+			return err
+		}
+		firstErr = cmp.Or(firstErr, err)
 	}
-	if len(saved.names) > 0 {
-		s.printf("The data that it replaces is kept on %s as the copy %.12s.", job.backupHost.Name(), saved.id)
+	return fmt.Errorf("no host can keep the present data, so make room or restore to another host with --to: %w", firstErr)
+}
+
+// hostsForReplacedData returns the hosts to try, because any may be full. The backup host comes first: it needs only the changes. If
+// that is a worker, it was given the old snapshot, but must not get the data that was written since.
+func (v *view) hostsForReplacedData(plan restorePlan) []object.Node {
+	var hosts []object.Node
+	for _, host := range append([]object.Node{plan.backupHost, plan.target}, v.Nodes...) {
+		isAllowed := !host.Worker || host.ID == plan.target.ID
+		isListed := slices.ContainsFunc(hosts, func(other object.Node) bool { return other.ID == host.ID })
+		if isAllowed && !isListed && transfer.IsUp(host) {
+			hosts = append(hosts, host)
+		}
 	}
-	return nil
+	return hosts
 }
 
 // nextGenerationID returns the ID for a restored volume. Its generation is above all that the cluster knows of that volume, which
@@ -138,6 +167,16 @@ func (v *view) longestGracePeriod(replicas []object.Replica) time.Duration {
 		longest = max(longest, task.Grace())
 	}
 	return longest
+}
+
+// longestMonitor returns how long the replicas must run before a restore says that they do. Services can shorten that as for an update.
+func (v *view) longestMonitor(replicas []object.Replica) time.Duration {
+	var longest time.Duration
+	for _, replica := range replicas {
+		config := cmp.Or(v.Services[replica.Service].Spec.UpdateConfig, &swarm.UpdateConfig{})
+		longest = max(longest, cmp.Or(config.Monitor, defaultMonitor))
+	}
+	return min(longest, defaultMonitor)
 }
 
 // commitRestore tells the target to swap the volumes, and binds the replicas to the restored ones.
@@ -179,11 +218,12 @@ func (s *session) warnOfConstraints(service *object.Service, target object.Node)
 	}
 }
 
-// awaitReplicas waits for the replicas to start on the restored volumes, and tells the user about each.
-func (s *session) awaitReplicas(ctx context.Context, replicas []object.Replica, restored []volume.Volume) {
+// awaitReplicas waits for the replicas to start on the restored volumes, and tells the user about each. It fails if one keeps crashing.
+func (s *session) awaitReplicas(ctx context.Context, v *view, replicas []object.Replica, restored []volume.Volume) (err error) {
 	waiter := transfer.ReplicaWaiter{
 		Store:       s.cfg.Store,
 		SkipStopped: true,
+		Monitor:     v.longestMonitor(replicas),
 		UsesNewVolumes: func(task *object.Task) bool {
 			return slices.ContainsFunc(restored, func(vol volume.Volume) bool { return task.Volumes[vol.Name] == vol.ID })
 		},
@@ -191,6 +231,11 @@ func (s *session) awaitReplicas(ctx context.Context, replicas []object.Replica, 
 		OnTimeout: func(replica object.Replica, status string) {
 			s.printf("Warning: %s does not run yet (%s). See minictl service ps %s", replica, status, replica.Service)
 		},
+		OnCrashing: func(replica object.Replica, status string) {
+			err = cmp.Or(err, apierror.Conflict("%s keeps failing on that data (%s). It may need an earlier copy, the image that wrote "+
+				"the data, or a longer start_period to recover. See:\n  minictl service logs %s", replica, status, replica.Service))
+		},
 	}
 	waiter.Wait(ctx, replicas)
+	return err
 }

@@ -25,8 +25,9 @@ import (
 // restorePlan says which snapshot is restored on which host.
 type restorePlan struct {
 	snapshot   object.Snapshot
-	names      []string    // of all volumes in the snapshot, sorted
-	backupHost object.Node // stores the snapshot
+	names      []string           // of the volumes to be restored, sorted
+	lineages   map[string]lineage // by name
+	backupHost object.Node        // stores the snapshot
 	// currentHost has the data that the restore replaces. It may be down or have left the cluster. It is zero if there is no such data.
 	currentHost object.Node
 	target      object.Node // gets the restored volumes
@@ -92,10 +93,22 @@ func (c *Coordinator) planRestore(ctx context.Context, req api.VolumeRestoreRequ
 	if err != nil {
 		return nil, plan, err
 	}
+	if req.Only {
+		plan.snapshot.With = nil
+		plan.snapshot.TotalSize = plan.snapshot.Size
+	}
 	plan.names = append([]string{plan.snapshot.Volume}, plan.snapshot.With...)
 	slices.Sort(plan.names)
 	plan.backupHost = v.nodeByName(plan.snapshot.Host)
 	plan.currentHost = v.findCurrentHost(plan.snapshot)
+
+	plan.lineages, err = c.loadLineages(ctx, plan)
+	if err != nil {
+		return nil, plan, err
+	}
+	if err := v.checkOtherVolumes(plan); err != nil {
+		return nil, plan, err
+	}
 
 	candidates := []object.Node{namedTarget}
 	if req.To == "" {
@@ -115,6 +128,47 @@ func (c *Coordinator) planRestore(ctx context.Context, req api.VolumeRestoreRequ
 		}
 	}
 	return v, plan, nil
+}
+
+// loadLineages asks the backup host which volumes were copied together with the requested one.
+func (c *Coordinator) loadLineages(ctx context.Context, plan restorePlan) (map[string]lineage, error) {
+	lineages := map[string]lineage{plan.snapshot.Volume: lineageOf(plan.snapshot)}
+	for _, name := range plan.snapshot.With {
+		storage, err := callHost(ctx, c, callList, plan.backupHost, name)
+		if err != nil {
+			return nil, err
+		}
+		for _, snap := range storage.Snapshots {
+			if snap.ID == plan.snapshot.ID {
+				lineages[name] = lineageOf(snap)
+			}
+		}
+	}
+	return lineages, nil
+}
+
+// checkOtherVolumes refuses to take a volume out of service that only shares its name with one in the snapshot. The source, which may
+// be a worker, has chosen those names.
+func (v *view) checkOtherVolumes(plan restorePlan) error {
+	host := plan.currentHost
+	group := v.volumeGroup(instanceOn(host, plan.snapshot.Volume))
+	isSourceKnown := !plan.backupHost.Worker || plan.backupHost.ID == host.ID
+	wasTakenThere := isSourceKnown && plan.snapshot.Source == host.Name()
+
+	for _, name := range plan.snapshot.With {
+		// A volume that was removed and created again has another lineage, but the same replica or host.
+		isSuccessor := slices.Contains(group, name) || wasTakenThere
+		if plan.hasUnrelatedVolume(host, name) && !isSuccessor {
+			return apierror.Conflict("cannot restore %s: %s has another volume named %s; add --only to restore %s alone",
+				commaList(plan.names), host.Name(), name, plan.snapshot.Volume)
+		}
+	}
+	return nil
+}
+
+// hasUnrelatedVolume reports whether a host has a live volume of that name, of another lineage than the one in the snapshot.
+func (p restorePlan) hasUnrelatedVolume(host object.Node, name string) bool {
+	return transfer.HasLiveVolume(host, name) && instanceOn(host, name).lineage() != p.lineages[name]
 }
 
 // findCurrentHost returns the host of the data that a snapshot would replace, or the zero Node.

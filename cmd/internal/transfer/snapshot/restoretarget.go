@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/containerd/errdefs"
+	"github.com/docker/go-units"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -88,6 +89,10 @@ func (c *Coordinator) checkTarget(ctx context.Context, v *view, plan restorePlan
 	}
 	if err := v.checkSnapshotOrigin(plan); err != nil {
 		return err
+	}
+	if !hasRoom(plan.target, plan.snapshot) {
+		return apierror.Conflict("it has %s free, and the copy has %s: make room there, or choose another host with --to",
+			units.HumanSize(float64(*plan.target.Room)), units.HumanSize(float64(plan.snapshot.RestoredSize())))
 	}
 
 	bound := v.BoundReplicas(plan.currentHost.ID, plan.names)
@@ -199,12 +204,9 @@ func (v *view) checkChangeOfHost(plan restorePlan) error {
 		}
 	}
 
-	if instanceOn(plan.target, plan.snapshot.Volume).lineage() == lineageOf(plan.snapshot) {
-		// The target has this very volume already, as after a restore that was interrupted at its end.
-		return nil
-	}
 	for _, name := range plan.names {
-		if transfer.HasLiveVolume(plan.target, name) {
+		// The target may have these very volumes already, as after a restore that was interrupted at its end.
+		if plan.hasUnrelatedVolume(plan.target, name) {
 			return apierror.Conflict("it has another volume named %s: remove that, or choose another host with --to", name)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -102,20 +103,42 @@ func (c *Coordinator) saveSchedule(ctx context.Context, sched object.Schedule) e
 	return c.explainStoreError("set the schedule of volume "+sched.Volume, err)
 }
 
-// setScheduleFailure records why a volume's last snapshot failed, or clears that with "". Without a schedule it does nothing.
-func (c *Coordinator) setScheduleFailure(ctx context.Context, name, failure string) error {
+// recordSuccess notes a snapshot in the schedules of its volumes.
+func (c *Coordinator) recordSuccess(ctx context.Context, v *view, job snapshotJob, names []string) {
+	for _, name := range names {
+		inst := instanceOn(job.source, name)
+		if v.scheduleOf(inst) == nil {
+			continue
+		}
+		c.recordOutcome(ctx, name, func(sched *object.Schedule) {
+			sched.Failure = ""
+			if job.backupHost.ID != job.source.ID {
+				sched.Copied = inst.placement()
+			}
+		})
+	}
+}
+
+// recordOutcome changes a volume's schedule, if it has one. If that fails, the next snapshot makes up for it.
+func (c *Coordinator) recordOutcome(ctx context.Context, name string, change func(*object.Schedule)) {
+	ctx, cancel := context.WithTimeout(ctx, transfer.CallTimeout)
+	defer cancel()
+
 	_, err := store.Update(ctx, c.cfg.Store, func() (store.Txn, error) {
-		var sched object.Schedule
-		unchanged, err := store.GetJSON(ctx, c.cfg.Store, object.KeySchedule+name, store.ReadFromLeader, &sched)
-		if err != nil || sched.Volume == "" || sched.Failure == failure {
+		var old object.Schedule
+		unchanged, err := store.GetJSON(ctx, c.cfg.Store, object.KeySchedule+name, store.ReadFromLeader, &old)
+		sched := old
+		change(&sched)
+		if err != nil || old.Volume == "" || sched == old {
 			return store.Txn{}, err
 		}
 
-		sched.Failure = failure
 		put, err := object.Put(unchanged.Key, sched)
 		return store.Txn{If: []store.Cond{unchanged}, Then: []store.Op{put}}, err
 	})
-	return err
+	if err != nil {
+		c.cfg.Log.Debug("cannot record how a copy went", "volume", name, "err", err)
+	}
 }
 
 // scheduleOf returns the schedule that applies to a volume on a particular host, or nil. Schedules are stored by volume name, and

@@ -238,8 +238,8 @@ func (h *Host) serveCapture(ctx context.Context, req captureRequest) (captureRes
 		return err
 	})
 	if errors.Is(err, cgroup.ErrThawed) {
-		err = apierror.Unavailable("its containers were thawed after %s, before the last changes were captured: "+
-			"try again when less is written, or with a longer --max-pause", o.MaxPause)
+		err = apierror.Unavailable("its containers were thawed after %s, too soon: "+
+			"allow a longer --max-pause, or put the data on a file system with reflinks, such as XFS", o.MaxPause)
 	}
 	return result, err
 }

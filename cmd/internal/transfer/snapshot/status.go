@@ -8,14 +8,12 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // A snapshot, which the API calls a copy, is a dated copy of a volume. An instance is a volume on one particular host.
 // Hosts can have unrelated instances of the same name. A lineage identifies a volume through all its moves and restores.
-
-// lateMargin is how much longer than two intervals a scheduled volume may go without a snapshot before it is reported as late.
-const lateMargin = time.Minute
 
 // VolumeCopyStatus returns each volume's newest snapshot and its schedule. It reads only the local store, and asks no other host.
 func (c *Coordinator) VolumeCopyStatus(ctx context.Context) ([]api.VolumeCopyStatus, error) {
@@ -31,17 +29,23 @@ func (v *view) statusRows(now time.Time) []api.VolumeCopyStatus {
 	rows := []api.VolumeCopyStatus{}
 	listedLineages := map[lineage]bool{}
 	listedSchedules := map[string]bool{} // by volume name
-	addRow := func(l lineage, hostname string, sched *object.Schedule) {
+	addRow := func(l lineage, hostname string, sched *object.Schedule) *api.VolumeCopyStatus {
 		rows = append(rows, v.statusRow(l, hostname, sched, now))
 		listedLineages[l] = true
 		if sched != nil {
 			listedSchedules[l.name] = true
 		}
+		return &rows[len(rows)-1]
 	}
 
 	// The volumes that exist.
 	for _, inst := range v.instances() {
-		addRow(inst.lineage(), inst.node.Name(), v.scheduleOf(inst))
+		sched := v.scheduleOf(inst)
+		row := addRow(inst.lineage(), inst.node.Name(), sched)
+		row.RevertedFrom = untrusted.Word(inst.RevertedFrom)
+		if sched != nil {
+			row.Risk, row.RiskExpected = v.assess(inst, sched, now)
+		}
 	}
 
 	// The volumes of which only snapshots are left.
@@ -84,20 +88,27 @@ func (v *view) statusRow(l lineage, hostname string, sched *object.Schedule, now
 	}
 
 	row := api.VolumeCopyStatus{Volume: l.name, Host: hostname}
-	var newestTime time.Time
+	newest := newestOf(snapshots)
 	if len(snapshots) > 0 {
-		newest := newestOf(snapshots)
 		row.Newest = &newest.VolumeCopy
 		row.Count = newest.Count
-		newestTime = newest.Time
+		row.DamagedCount = newest.DamagedCount
+	}
+
+	for _, host := range v.Nodes {
+		if !slices.ContainsFunc(host.Snapshots, func(snap object.Snapshot) bool { return lineageOf(snap) == l }) {
+			continue
+		}
+		row.KeptOn = append(row.KeptOn, host.Name())
+		if host.Worker && host.Name() != hostname && v.serviceExcludedFrom(host, v.bindingsOf(l)) != nil {
+			row.ExposedOn = append(row.ExposedOn, host.Name())
+		}
 	}
 
 	if sched != nil {
 		row.Schedule = &sched.CopySchedule
 		row.Failure = sched.Failure
-		// A schedule that was set only recently is not late, however old the newest snapshot is.
-		waited := min(now.Sub(newestTime), now.Sub(sched.Since).Abs())
-		row.Late = waited > 2*sched.Every+lateMargin
+		row.Late = isLate(newest, sched, now)
 	}
 	return row
 }

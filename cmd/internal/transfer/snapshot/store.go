@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/minictl/minictl/cluster/store/atomicfile"
@@ -44,14 +45,18 @@ type record struct {
 	// Earlier releases neither write nor need these fields, nor the volumes' histories.
 	Reason api.CopyReason `json:"reason,omitempty"`
 	Digest string         `json:"digest,omitempty"` // of the contents of all volumes
+	Pause  time.Duration  `json:"pause,omitempty"`
+	// Damaged has the first damaged files of each volume that has any. It is guarded by snapshotStore.mu.
+	Damaged map[string][]string `json:"damaged,omitempty"`
 }
 
 // storedVolume is one volume of a snapshot.
 type storedVolume struct {
 	volume.Volume
-	Version int   `json:"version"` // in the volume's repository
-	Size    int64 `json:"size"`    // of its files, in bytes
-	Added   int64 `json:"added"`   // the bytes that it does not share with the previous snapshot
+	Version int      `json:"version"`          // in the volume's repository
+	Size    int64    `json:"size"`             // of its files, in bytes
+	Added   int64    `json:"added"`            // the bytes that it does not share with the previous snapshot
+	Nested  []string `json:"nested,omitempty"` // see view.nestedVolumes
 }
 
 // findVolume returns nil if the snapshot has no volume of that name.
@@ -88,6 +93,7 @@ type repository struct {
 	mirror.Repository
 	lock         chan struct{} // full while versions are added or swept; a channel, so that waiting can be cancelled
 	lastVerified time.Time     // guarded by lock
+	isSuspect    atomic.Bool   // a read has met damage since then
 }
 
 func openSnapshotStore(dir string, log *slog.Logger, onChange func(volumeName string)) (*snapshotStore, error) {
@@ -152,15 +158,18 @@ func (s *snapshotStore) lockRepository(ctx context.Context, vol volume.Volume) (
 	return s.lockPath(ctx, s.repositoryOf(vol))
 }
 
-func (s *snapshotStore) lockPath(ctx context.Context, path mirror.Repository) (*repository, error) {
+func (s *snapshotStore) repositoryAt(path mirror.Repository) *repository {
 	s.mu.Lock()
-	repo := s.repos[path]
-	if repo == nil {
-		repo = &repository{Repository: path, lock: make(chan struct{}, 1)}
-		s.repos[path] = repo
-	}
-	s.mu.Unlock()
+	defer s.mu.Unlock()
 
+	if s.repos[path] == nil {
+		s.repos[path] = &repository{Repository: path, lock: make(chan struct{}, 1)}
+	}
+	return s.repos[path]
+}
+
+func (s *snapshotStore) lockPath(ctx context.Context, path mirror.Repository) (*repository, error) {
+	repo := s.repositoryAt(path)
 	select {
 	case repo.lock <- struct{}{}:
 		return repo, nil
@@ -368,11 +377,27 @@ func (r *record) describe(vol storedVolume) object.Snapshot {
 		Added:    vol.Added,
 		Replaced: r.Replaced,
 		Reason:   r.Reason,
+		Pause:    r.Pause,
+		Damaged:  r.Damaged[vol.Name],
+	}
+	snap := object.Snapshot{
+		VolumeCopy:   info,
+		InstanceID:   vol.ID,
+		Count:        1,
+		Number:       r.Number,
+		History:      vol.History,
+		Digest:       r.Digest,
+		Incomplete:   len(r.Damaged) > 0,
+		DamagedCount: min(1, len(info.Damaged)),
 	}
 	for _, other := range r.Volumes {
+		snap.TotalSize += other.Size
 		if other.Name != vol.Name {
-			info.With = append(info.With, other.Name)
+			snap.With = append(snap.With, other.Name)
+		}
+		if other.Size > 0 && slices.Contains(vol.Nested, other.Name) {
+			snap.Nested = append(snap.Nested, other.Name)
 		}
 	}
-	return object.Snapshot{VolumeCopy: info, InstanceID: vol.ID, Count: 1, Number: r.Number, History: vol.History, Digest: r.Digest}
+	return snap
 }

@@ -1,9 +1,13 @@
 package snapshot
 
 import (
+	"path"
 	"slices"
 	"strings"
 
+	"github.com/moby/moby/api/types/mount"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
@@ -47,6 +51,9 @@ func instanceOn(node object.Node, name string) instance {
 }
 
 func (i instance) lineage() lineage { return newLineage(i.Name, i.ID) }
+
+// placement changes with each move and each restore.
+func (i instance) placement() string { return i.node.ID + "/" + i.ID }
 
 // isInService reports whether the volume is complete, and has not been retired by a move or a restore.
 func (i instance) isInService() bool { return i.ID != "" && i.MovedTo == "" }
@@ -123,11 +130,11 @@ func (v *view) missingVolumeError(name string) error {
 	return apierror.NotFound("no such volume: %s; minictl volume copies lists them", name)
 }
 
-// volumeGroup returns an instance's name, followed by the names of the other volumes to which its replicas are bound on that host.
+// volumeGroup returns an instance's name, followed by the names of the other volumes on that host that its writers write to.
 func (v *view) volumeGroup(inst instance) []string {
 	names := []string{inst.Name}
-	ownBindings := v.bindingsOf(inst.lineage())
-	for _, binding := range v.Bindings {
+	ownBindings := filter(v.bindingsOf(inst.lineage()), v.mayWrite)
+	for _, binding := range filter(v.Bindings, v.mayWrite) {
 		other := instanceOn(inst.node, binding.Volume)
 		sharesReplica := slices.ContainsFunc(ownBindings, func(own *object.Binding) bool { return own.Replica == binding.Replica })
 		isOnSameHost := binding.Node == inst.node.ID && other.ID == binding.ID && other.isInService()
@@ -136,6 +143,34 @@ func (v *view) volumeGroup(inst instance) []string {
 		}
 	}
 	return names
+}
+
+// mayWrite reports whether a binding's replica mounts the volume writable. That is assumed of a removed service.
+func (v *view) mayWrite(binding *object.Binding) bool {
+	isWritable := func(m mount.Mount) bool { return !m.ReadOnly }
+	return v.Services[binding.Service] == nil || slices.ContainsFunc(v.MountsOf(binding), isWritable)
+}
+
+// nestedVolumes returns the anonymous volumes that replicas mount inside a volume. A deploy makes one for each VOLUME of an image,
+// so the user may not know that the data is there.
+func (v *view) nestedVolumes(l lineage) (names []string) {
+	for _, outer := range v.bindingsOf(l) {
+		for _, inner := range v.Bindings {
+			if inner.Replica == outer.Replica && hasAnonymousInside(v.MountsOf(inner), v.MountsOf(outer)) {
+				names = append(names, inner.Volume)
+			}
+		}
+	}
+	return names
+}
+
+func hasAnonymousInside(inner, outer []mount.Mount) bool {
+	return slices.ContainsFunc(inner, func(m mount.Mount) bool {
+		contains := func(parent mount.Mount) bool {
+			return strings.HasPrefix(path.Clean(m.Target), path.Clean(parent.Target)+"/")
+		}
+		return strings.HasSuffix(m.Source, api.AnonymousVolumeSuffix) && slices.ContainsFunc(outer, contains)
+	})
 }
 
 // snapshotsWhere returns the snapshots that match, the newest first, with Host set to the name of the node that stores each.

@@ -36,6 +36,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/cmd/internal/transfer/move"
+	"github.com/minictl/minictl/runtime/cgroup"
 	"github.com/minictl/minictl/runtime/diskspace"
 	"github.com/minictl/minictl/runtime/volume"
 	"github.com/minictl/minictl/runtime/wait"
@@ -60,8 +61,9 @@ type world struct {
 	failAt    atomic.Int64 // the request from which on all fail, if not 0
 	onFreeze  func()
 
-	nodeEdits     sync.Map    // by host: a func(*swarm.Node) that changes its description
-	captureHangs  atomic.Bool // the writers stay frozen until the snapshot is cancelled
+	pause         time.Duration // that a capture needs
+	nodeEdits     sync.Map      // by host: a func(*swarm.Node) that changes its description
+	captureHangs  atomic.Bool   // the writers stay frozen until the snapshot is cancelled
 	frozen        atomic.Bool
 	endLeadership context.CancelFunc
 	// prepareOnA, if set, answers transfer.CallPrepare for the host a.
@@ -124,6 +126,7 @@ func (w *world) boot(id, root string) {
 	})
 	must(w.t, err, vols.Restore(nil))
 	host.snapshots.disk = w.diskOf(id)
+	host.volumeDisk = w.diskOf(id)
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -260,7 +263,7 @@ func newDB(constraints ...string) object.Service {
 	s.Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: constraints}
 	s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
 		Image:  "postgres",
-		Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "data"}, {Type: mount.TypeVolume, Source: "wal"}},
+		Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "data", Target: "/data"}, {Type: mount.TypeVolume, Source: "wal", Target: "/wal"}},
 	}
 	return s
 }
@@ -335,7 +338,8 @@ func (w *world) report(ctx context.Context) {
 	for wait.Sleep(ctx, 500*time.Millisecond) {
 		for _, id := range w.memberIDs() {
 			if h := w.host(id); w.up(id) {
-				_ = store.PutJSON(ctx, w.Store, nil, map[string]any{object.KeyStorage + id: object.Storage{Instances: h.cfg.Volumes.Instances(), Snapshots: h.NewestSnapshots()}})
+				report := object.Storage{Instances: h.cfg.Volumes.Instances(), Snapshots: h.NewestSnapshots(), Room: h.Room()}
+				_ = store.PutJSON(ctx, w.Store, nil, map[string]any{object.KeyStorage + id: report})
 			}
 		}
 	}
@@ -372,7 +376,7 @@ func (*world) ContainerList(context.Context, api.ListOptions) ([]container.Summa
 }
 func (*world) ContainerStop(context.Context, string, string, *int) error { return nil }
 
-func (w *world) Freeze(ctx context.Context, _ []string, _ time.Duration, fn func(context.Context) error) (time.Duration, error) {
+func (w *world) Freeze(ctx context.Context, _ []string, limit time.Duration, fn func(context.Context) error) (time.Duration, error) {
 	w.frozen.Store(true)
 	defer w.frozen.Store(false)
 
@@ -381,7 +385,10 @@ func (w *world) Freeze(ctx context.Context, _ []string, _ time.Duration, fn func
 		<-ctx.Done()
 		return 0, ctx.Err()
 	}
-	return 0, fn(ctx)
+	if w.pause > limit {
+		return limit, cgroup.ErrThawed
+	}
+	return w.pause, fn(ctx)
 }
 
 // handlers adds to a host's handlers those that a daemon gets from package move.

@@ -1,0 +1,99 @@
+package snapshot
+
+import (
+	"time"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/transfer"
+	"github.com/minictl/minictl/runtime/wait"
+)
+
+const (
+	// After a failure, the wait doubles from firstRetryDelay up to maxRetryIntervals intervals, or to maxRetryDelay if that is less.
+	// Each attempt may pause the volume's writers in vain.
+	firstRetryDelay   = time.Minute
+	maxRetryIntervals = 8
+	maxRetryDelay     = 6 * time.Hour
+	// rebootTime is how long a backup host may be down before the whole volume is sent to another.
+	rebootTime = time.Minute
+)
+
+// attempts is what the leader remembers of a volume's scheduled snapshots. Its times are by the leader's clock, because the source's
+// clock may be wrong.
+type attempts struct {
+	conditions attemptConditions
+	lastStart  time.Time
+	hasFailed  bool
+	backoff    wait.Backoff
+	retryAt    time.Time
+
+	usableID      string    // of the last snapshot that was seen to protect the volume
+	hostDownSince time.Time // zero unless the backup host is down
+}
+
+// attemptConditions are the things whose change is worth a new attempt at once.
+type attemptConditions struct {
+	schedule     api.CopySchedule
+	placement    string
+	backupHostID string // empty if there is none that is up
+}
+
+// isDue takes note of a volume's state, and reports whether it needs a snapshot now.
+func (a *attempts) isDue(v *view, inst instance, sched *object.Schedule, now time.Time) bool {
+	conditions := attemptConditions{schedule: sched.CopySchedule, placement: inst.placement()}
+	if backupHost, err := v.backupHostFor(inst, sched); err == nil && transfer.IsUp(backupHost) {
+		conditions.backupHostID = backupHost.ID
+	}
+	snap, risk := v.usableSnapshot(inst, sched)
+
+	if risk == "" && snap.ID != a.usableID {
+		// This may also be a user's snapshot, or that of another volume of the replica.
+		a.usableID = snap.ID
+		a.hasFailed = sched.Failure != "" && (a.hasFailed || a.lastStart.IsZero())
+		a.resetBackoff(sched)
+	}
+	if conditions != a.conditions {
+		a.conditions = conditions
+		a.lastStart = time.Time{}
+		a.resetBackoff(sched)
+	}
+
+	if risk != api.RiskHostDown {
+		a.hostDownSince = time.Time{}
+	} else if a.hostDownSince.IsZero() {
+		a.hostDownSince = now
+	}
+
+	isOld := a.isOld(snap, sched, now)
+	switch {
+	case now.Before(a.retryAt):
+		return false
+	case risk == api.RiskHostDown && sched.Copied == inst.placement():
+		return isOld || a.hasFailed || now.Sub(a.hostDownSince) >= rebootTime
+	}
+	return isOld || a.hasFailed || risk != ""
+}
+
+// isOld reports whether the schedule's interval has passed since a snapshot.
+func (a *attempts) isOld(snap object.Snapshot, sched *object.Schedule, now time.Time) bool {
+	interval := sched.Every
+	if snap.RestoredSize() == 0 {
+		// A new database may not have created its files yet. The interval doubles until it is the schedule's.
+		interval = min(interval, max(firstRetryDelay, snap.Time.Sub(sched.Since)))
+	}
+	// The snapshot is from the future if a clock was wrong.
+	return now.Sub(a.lastStart) >= interval && now.Sub(snap.Time).Abs() >= interval
+}
+
+func (a *attempts) resetBackoff(sched *object.Schedule) {
+	longest := maxRetryIntervals * min(sched.Every, maxRetryDelay/maxRetryIntervals)
+	a.backoff = wait.Backoff{Min: min(sched.Every, firstRetryDelay), Max: longest}
+	a.retryAt = time.Time{}
+}
+
+// finish records an attempt's end. Even a success backs off until its snapshot is seen, which a worker might never report.
+func (a *attempts) finish(err error, now time.Time) {
+	a.hasFailed = err != nil
+	a.retryAt = now.Add(a.backoff.Next())
+}

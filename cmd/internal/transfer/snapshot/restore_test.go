@@ -1,0 +1,137 @@
+package snapshot
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/testing/disk"
+)
+
+func TestFullBackupHost(t *testing.T) {
+	small := t.TempDir()
+	disk.Small(t, small, "size=1m")
+
+	inWorld(t, func(t *testing.T, w *world) {
+		w.host("b").snapshots.dir = small
+		rows := func(digit int) string { return strings.Repeat(strconv.Itoa(digit), 100<<10) }
+		for i := range 4 {
+			w.write("a", rows(i))
+			must(t, w.copy(api.CopyOptions{To: "b", Keep: 8}))
+		}
+		w.write("a", rows(4))
+		wantError(t, w.copy(api.CopyOptions{To: "b", Keep: 8}), "no space")
+
+		must(t, w.restore(api.CopyRef{}, ""))
+		replaced := w.copies()[0]
+		saved, err := w.export(api.CopyRef{ID: replaced.ID})
+		if err != nil || saved["rows"] != rows(4) || !strings.HasSuffix(w.rows(), rows(3)) {
+			t.Errorf("the restored or the saved rows are wrong: %+v, %v", replaced, err)
+		}
+
+		w.write("a", rows(5))
+		must(t, w.copy(api.CopyOptions{To: "b", Keep: 2}))
+	})
+}
+
+func TestReaderDoesNotTieVolumesTogether(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		db := newDB()
+		db.Spec.TaskTemplate.ContainerSpec.Mounts[1].ReadOnly = true
+		w.put(object.KeyService+"db", db)
+		must(t, w.copy(api.CopyOptions{}), w.VolumeCopy(t.Context(), api.VolumeCopyRequest{Volume: "wal"}, discardProgress{}))
+		if all := w.copies(); len(all) != 1 || len(all[0].With) > 0 {
+			t.Errorf("the copies of data: %+v", all)
+		}
+	})
+}
+
+func TestRestoreOfOneVolume(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		must(t, w.copy(api.CopyOptions{}))
+		w.write("a", "2")
+		must(t, w.restore(api.CopyRef{Only: true}, ""))
+		w.wantRows("a 1 2")
+	})
+}
+
+func TestRestoreSparesANamesakeOfAnotherVolumeInTheCopy(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		must(t, w.move("w"), w.volumes("a").VolumeRemove(t.Context(), "wal", false))
+		w.bind("site", "a", w.create("a", "wal"))
+		must(t, w.copy(api.CopyOptions{To: "b"}))
+		wantError(t, w.restore(api.CopyRef{}, "a"), "it has another volume named wal")
+
+		// The same holds once the volume is back on that host.
+		must(t, w.restore(api.CopyRef{Only: true}, "a"))
+		wantError(t, w.restore(api.CopyRef{}, ""), "a has another volume named wal")
+	})
+}
+
+func TestDamagedBlock(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		log := w.volumes("a").Path("data") + "/log"
+		must(t, os.WriteFile(log, []byte("log"), 0o600))
+		w.schedule(24*time.Hour, api.CopyOptions{})
+		first := api.CopyRef{ID: w.copies()[0].ID}
+		damageLog := func() {
+			packs, err := filepath.Glob(w.host("b").cfg.Dir + "/data@*/1.pack")
+			must(t, err, os.WriteFile(packs[0], []byte("bad1"), 0o600))
+		}
+
+		// The volume still has the block, so the copy that the damage starts repairs it.
+		damageLog()
+		wantError(t, w.restore(first, ""), "the copy is damaged")
+		w.pass(10 * time.Second)
+		if files, err := w.export(first); files["log"] != "log" || w.status().DamagedCount > 0 {
+			t.Fatalf("after the repair: %v, %v, %+v", files, err, w.status())
+		}
+
+		must(t, os.Remove(log))
+		damageLog()
+		_, err := w.export(first)
+		wantError(t, err, "--force")
+		w.pass(time.Second)
+		if all := w.copies(); w.status().DamagedCount != 1 || !slices.Equal(all[len(all)-1].Damaged, []string{"./log"}) {
+			t.Errorf("the damage is not shown: %+v", all)
+		}
+
+		first.SkipDamaged = true
+		files, err := w.export(first)
+		if _, hasLog := files["log"]; hasLog || files["rows"] != "1" {
+			t.Errorf("without the damaged file: %v, %v", files, err)
+		}
+	})
+}
+
+func TestReplicaCrashesOnTheRestoredData(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		must(t, w.copy(api.CopyOptions{}))
+		setTask := func(id string, state swarm.TaskState) {
+			data, _ := w.volumes("a").Instance("data")
+			w.put(object.KeyTask+id, object.Task{
+				ID: id, Name: "db", Slot: 1, Node: "a", Desired: swarm.TaskStateRunning, Volumes: map[string]string{"data": data.ID},
+			})
+			w.put(object.KeyStatus+id, object.Status{Node: "a", State: state, Err: "exit 1"})
+		}
+		setTask("0", swarm.TaskStatePending)
+
+		result := make(chan error)
+		go func() { result <- w.restore(api.CopyRef{}, "") }()
+		for _, id := range []string{"0", "1", "2"} {
+			w.pass(time.Second)
+			setTask(id, swarm.TaskStateRunning)
+			w.pass(time.Second)
+			setTask(id, swarm.TaskStateFailed)
+		}
+		wantError(t, <-result, "db.1 keeps failing on that data (exit 1)")
+	})
+}
