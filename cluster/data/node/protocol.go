@@ -44,7 +44,8 @@ const (
 
 // The features of protocol 5.
 const (
-	FeatureAlerts Feature = 5
+	FeatureReleaseCopies Feature = 5 // the leader sets a release's schedules of copies, and takes copies before a rollout
+	FeatureAlerts        Feature = 5
 )
 
 // Supports reports whether the node's release has a feature.

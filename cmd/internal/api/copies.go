@@ -43,6 +43,12 @@ type CopySchedule struct {
 	Stack string `json:",omitempty"` // the stack whose file declares the schedule
 }
 
+// ScheduleChange sets a volume's schedule, or ends it.
+type ScheduleChange struct {
+	CopySchedule
+	Replaces bool `json:",omitempty"` // the volume has one already
+}
+
 // VolumeCopy is the state of a volume at one instant.
 type VolumeCopy struct {
 	ID       string // the same for the volumes that were copied together

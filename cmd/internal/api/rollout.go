@@ -40,6 +40,7 @@ type StackDeploy struct {
 	Commit string `json:",omitempty"`
 
 	DryRun        bool          `json:",omitempty"`
+	SkipCopy      bool          `json:",omitempty"` // see StackPlan.CopyFirst
 	PruneNetworks bool          `json:",omitempty"` // remove the networks that no kept release needs
 	Timeout       time.Duration `json:",omitempty"`
 	// Auth holds the X-Registry-Auth values, by service.
@@ -51,6 +52,10 @@ type StackPlan struct {
 	Steps []PlanStep
 	Empty []string `json:",omitempty"` // the volumes that will start empty
 	Notes []string `json:",omitempty"`
+	// CopyFirst has the volumes that are copied before the first step, because the release may change their data.
+	CopyFirst []string `json:",omitempty"`
+	// Schedules are the changes that the cluster makes at the end of the rollout. If it is nil, they are left to the client.
+	Schedules []ScheduleChange `json:",omitzero"`
 	// Refusals are the reasons why the release cannot be deployed. Without DryRun they are an error.
 	Refusals []string `json:",omitempty"`
 	// Behind is an earlier rollout that only has to be verified. This deploy would supersede it, so a client lets it end first.
@@ -95,6 +100,7 @@ type StackRollout struct {
 
 	Services []ServiceProgress `json:",omitempty"`
 	Undone   []ServiceProgress `json:",omitempty"` // the progress of the rollback
+	Copying  []string          `json:",omitempty"` // the volumes that have to be copied before the first step
 	// Ready is set once all replicas are ready. The rollout goes on while updates are verified,
 	// and may still be rolled back.
 	Ready bool `json:",omitempty"`

@@ -60,6 +60,8 @@ type Release struct {
 	From   int    `json:",omitempty"` // the release that a rollback has repeated
 	Routes string `json:",omitempty"` // the routes that the release adds (+), changes (~) and removes (-), in a few words
 	Error  string `json:",omitempty"`
+	// Copies were taken before the release changed anything. Only ID, Volume, Time and Host are set.
+	Copies []VolumeCopy `json:",omitempty"`
 }
 
 // ReleaseState is how far a release has come.
@@ -84,6 +86,8 @@ type ReleaseSpec struct {
 	Services []ReleaseService // each after the services that it depends on
 	// Images were built or newly pulled by deploys. They get their tags while the release is the current one.
 	Images []ReleaseImage `json:",omitempty"`
+	// Schedules has all of the stack's schedules of copies. If it is nil, as from an earlier client, the schedules stay as they are.
+	Schedules []CopySchedule `json:",omitzero"`
 }
 
 // ReleaseImage records which image a tag refers to in a release.

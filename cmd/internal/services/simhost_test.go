@@ -30,6 +30,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/leadership"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/stack"
+	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
 	runtime "github.com/minictl/minictl/runtime/container"
 	runtimeimage "github.com/minictl/minictl/runtime/image"
 	"github.com/minictl/minictl/runtime/volume"
@@ -73,7 +74,7 @@ func newHost(s *simulation, index int, dir string) *host {
 		containers: map[string]*box{},
 	}
 	h.cfg = cluster.Config{
-		Kinds: append(control.Kinds(nil), stack.Kinds(nil)...),
+		Kinds: slices.Concat(control.Kinds(nil), stack.Kinds(nil), snapshot.Kinds()),
 		Dir:   filepath.Join(dir, fmt.Sprint(index)), Name: fmt.Sprint("host", index+1), Version: "test", Log: s.log(index), Network: s.net.Wire(h.addr.Addr()),
 	}
 	return h

@@ -482,7 +482,7 @@ func (h *host) newStacks() *stack.Stacks {
 		}
 		return f, err
 	}
-	return &stack.Stacks{Log: h.cfg.Log, Services: control.Reporter{Control: h.control, Observe: observe}, Logs: noLogs{}}
+	return &stack.Stacks{Log: h.cfg.Log, Services: control.Reporter{Control: h.control, Observe: observe}, Logs: noLogs{}, Copier: copier{h.sim}}
 }
 
 func (h *host) leads() bool {

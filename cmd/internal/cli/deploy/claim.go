@@ -92,7 +92,8 @@ func (c *claim) hold(ctx context.Context, stack *stackState, needs api.DeployNee
 	if err != nil {
 		return err
 	}
-	if waited || !slices.Equal(current.Releases, stack.Releases) {
+	isSame := func(a, b api.Release) bool { return a.Number == b.Number && a.State == b.State && a.Time.Equal(b.Time) }
+	if waited || !slices.EqualFunc(current.Releases, stack.Releases, isSame) {
 		return errStaleState
 	}
 	return nil

@@ -76,6 +76,7 @@ func addProjectFlags(fs *pflag.FlagSet, o *options) {
 // addSharedFlags adds the flags of deploy, compose up and stack rollback.
 func addSharedFlags(fs *pflag.FlagSet, o *options) {
 	fs.BoolVar(&o.dryRun, "dry-run", false, "Print the plan, and change nothing")
+	fs.BoolVar(&o.skipCopy, "skip-copy", false, "Do not copy scheduled volumes before changing their writers")
 	fs.BoolVar(&o.switchStorage, "switch-storage", false, "Let paths that have data get other storage. Nothing is copied or removed")
 	fs.BoolVar(&o.withAuth, "with-registry-auth", false, "Send registry credentials to the hosts")
 }

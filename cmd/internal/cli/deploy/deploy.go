@@ -38,6 +38,7 @@ type options struct {
 	forceBuild     bool // --build
 	withAuth       bool // --with-registry-auth
 	switchStorage  bool // --switch-storage: a path that has data may get another volume or directory
+	skipCopy       bool
 	renewAnonymous bool // --renew-anon-volumes
 	noDeps         bool
 	recreate       bool // --force-recreate
@@ -58,7 +59,7 @@ type deployer struct {
 	prefetched      map[string]func() (*stackState, error) // by stack name: see prefetchStack
 	volumeBindings  []composefile.VolumeBinding            // the records that tie the stack's replicas to hosts' volumes
 	remains         map[string]api.Remains                 // containers and volumes left by docker compose, by host name
-	scheduleChanges []xcopies.Change                       // to the volumes' snapshot schedules (x-copies); none in a rollback
+	scheduleChanges []xcopies.Change                       // to the volumes' snapshot schedules (x-copies)
 
 	unappliedCount int                 // the number of warnings about parts of the compose files that are not applied
 	deployed       []swarm.ServiceSpec // the stack's services, once the deploy has succeeded
@@ -109,6 +110,8 @@ func (d *deployer) deploy(ctx context.Context, project *composefile.Project, sta
 	if err != nil {
 		return err
 	}
+	a.request.Spec.Schedules = xcopies.Resulting(stack.name, stack.copies.all, d.scheduleChanges)
+
 	images, err := a.pinImages(ctx)
 	if err != nil {
 		return err
@@ -122,6 +125,7 @@ func (d *deployer) deploy(ctx context.Context, project *composefile.Project, sta
 		return err
 	}
 
+	d.adoptScheduleChanges(plan)
 	a.reportSkippedServices(ctx)
 	reportUnapplied(stack, a.app, plan, inspections)
 	return a.execute(ctx, plan, images)
@@ -161,6 +165,7 @@ func (a *deployAttempt) draftRequest(ctx context.Context) (err error) {
 		Source:          clientHostname() + ":" + a.project.Dir,
 	}
 	a.request = api.StackDeploy{Spec: release, Recreate: a.servicesToRecreate(a.project, a.app), PruneNetworks: a.prune}
+	a.request.SkipCopy = a.skipCopy
 
 	orphans := orphanedServices(a.stack, a.app)
 	if a.prune {
@@ -246,10 +251,11 @@ func (a *deployAttempt) execute(ctx context.Context, plan api.StackPlan, images 
 	if nothingToDo {
 		const changed = false
 		a.showResult(ctx, a.stack, plan.Rollout, changed)
+		a.warnOfRisks(ctx, a.request.Spec)
 		return nil
 	}
 
-	if err := a.setSchedules(ctx); err != nil {
+	if err := a.setSchedules(ctx, plan); err != nil {
 		return err
 	}
 	for _, resource := range resources {

@@ -9,7 +9,6 @@ import (
 	"github.com/docker/cli/cli/command"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 )
 
 // A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
@@ -21,12 +20,13 @@ func (d *deployer) rollback(ctx context.Context, stack *stackState, number int) 
 		return err
 	}
 
-	req := api.StackDeploy{To: number, StackData: api.StackData{SwitchStorage: d.switchStorage}}
+	req := api.StackDeploy{To: number, SkipCopy: d.skipCopy, StackData: api.StackData{SwitchStorage: d.switchStorage}}
 	plan, err := d.plan(ctx, stack.name, req)
 	if err != nil {
 		return err
 	}
 
+	d.adoptScheduleChanges(plan)
 	d.showPlan(stack.name, plan, nil, nil, nil)
 	if d.dryRun {
 		return nil
@@ -80,7 +80,7 @@ func (d *deployer) submitRelease(ctx context.Context, stack *stackState, req api
 	}
 
 	// Remove schedules only now, because a failed deploy is rolled back and still needs them.
-	if err := d.removeSchedules(ctx); err != nil {
+	if err := d.removeSchedules(ctx, plan); err != nil {
 		return err
 	}
 	if rollout.Error != "" { // the release has succeeded, but a service that it did not change is failing
@@ -90,6 +90,7 @@ func (d *deployer) submitRelease(ctx context.Context, stack *stackState, req api
 	wasRollingOut := stack.Rollout != nil && !stack.Rollout.State.Ended()
 	changed := hasChanges(plan) || len(d.scheduleChanges) > 0 || wasRollingOut
 	d.showResult(ctx, stack, rollout, changed)
+	d.warnOfRisks(ctx, req.Spec)
 	return nil
 }
 
@@ -110,28 +111,6 @@ func (d *deployer) registryAuth(plan api.StackPlan) (map[string]string, error) {
 		auth[step.Service] = token
 	}
 	return auth, nil
-}
-
-// setSchedules creates and updates the volume snapshot schedules that the compose files declare with x-copies.
-func (d *deployer) setSchedules(ctx context.Context) error {
-	return d.applyScheduleChanges(ctx, func(change xcopies.Change) bool { return !change.Ends() })
-}
-
-// removeSchedules removes the snapshot schedules that the compose files no longer declare.
-func (d *deployer) removeSchedules(ctx context.Context) error {
-	return d.applyScheduleChanges(ctx, xcopies.Change.Ends)
-}
-
-func (d *deployer) applyScheduleChanges(ctx context.Context, include func(xcopies.Change) bool) error {
-	for _, change := range d.scheduleChanges {
-		if !include(change) {
-			continue
-		}
-		if err := change.Apply(ctx, d.cluster); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // hasChanges reports whether a plan changes any service.

@@ -48,6 +48,9 @@ func (d *deployer) showSteps(plan api.StackPlan, skipped []string, resources []r
 		fmt.Fprintf(out, "  %-8s volume %s (empty)\n", api.ActionCreate, name)
 	}
 
+	for _, name := range plan.CopyFirst {
+		fmt.Fprintf(out, "  %-8s volume %s, before anything changes\n", "copy", name)
+	}
 	for _, change := range d.scheduleChanges {
 		verb := api.ActionCreate
 		if change.Ends() {

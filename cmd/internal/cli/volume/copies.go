@@ -147,6 +147,8 @@ func newCopyRow(c api.VolumeCopy) *copyRow {
 		notes = append(notes, "replaced by a restore")
 	case c.Reason == api.CopyManual:
 		notes = append(notes, "taken by hand")
+	case c.Reason == api.CopyRelease:
+		notes = append(notes, "before a release")
 	}
 	if c.LastBefore != "" {
 		notes = append(notes, "last before the volume "+string(c.LastBefore))

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/containerd/errdefs"
@@ -25,10 +26,7 @@ type Daemon interface {
 }
 
 // Change sets a volume's schedule, or ends it.
-type Change struct {
-	api.CopySchedule
-	Replaces bool // the volume has one already
-}
+type Change api.ScheduleChange
 
 // Ends reports whether the volume is no longer copied afterwards.
 func (c Change) Ends() bool { return c.Every == 0 }
@@ -107,6 +105,23 @@ func plan(stack string, wishes []Wish, now []api.VolumeCopyStatus, nodes []swarm
 		}
 	}
 	return changes, nil
+}
+
+// Resulting returns the schedules that a stack has after some changes. The result is not nil.
+func Resulting(stack string, now []api.VolumeCopyStatus, changes []Change) []api.CopySchedule {
+	byVolume := map[string]api.CopySchedule{}
+	for _, s := range now {
+		if s.Schedule != nil && s.Schedule.Stack == stack {
+			byVolume[s.Volume] = *s.Schedule
+		}
+	}
+	for _, c := range changes {
+		byVolume[c.Volume] = c.CopySchedule
+		if c.Ends() {
+			delete(byVolume, c.Volume)
+		}
+	}
+	return slices.AppendSeq([]api.CopySchedule{}, maps.Values(byVolume))
 }
 
 // withDefaults fills in what the daemon would otherwise take from the schedule before.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -31,6 +32,19 @@ type Schedule struct {
 	Copied string `json:"copied,omitempty"`
 
 	Rev store.Revision `json:"-"` // of the key
+}
+
+// ValidateSchedule checks a schedule that a client has sent.
+func ValidateSchedule(s api.CopySchedule) error {
+	switch {
+	case s.Every != 0 && s.Every < api.MinCopyInterval:
+		return apierror.Invalid("cannot copy a volume every %s: the shortest interval is %s", s.Every, api.MinCopyInterval)
+	case s.Keep < 0 || s.Keep > api.MaxCopiesKept:
+		return apierror.Invalid("cannot keep %d copies: want 1 to %d", s.Keep, api.MaxCopiesKept)
+	case s.MaxPause < 0 || s.MaxPause > api.LongestPause:
+		return apierror.Invalid("invalid longest pause %s: want at most %s", s.MaxPause, api.LongestPause)
+	}
+	return volume.CheckName(s.Volume)
 }
 
 // Schedules returns all schedules.

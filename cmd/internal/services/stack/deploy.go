@@ -11,6 +11,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/verdict"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/image"
 )
 
@@ -84,6 +85,15 @@ func validateDeployRequest(name string, req api.StackDeploy) error {
 		seen[service.Spec.Name] = true
 	}
 
+	for _, sched := range req.Spec.Schedules {
+		if sched.Every == 0 || sched.Stack != name {
+			return apierror.Invalid("invalid schedule of volume %.80q in the release: it needs an interval and the stack %s", sched.Volume, name)
+		}
+		if err := object.ValidateSchedule(sched); err != nil {
+			return err
+		}
+	}
+
 	for _, img := range req.Spec.Images {
 		if image.TagOf(img.Ref) == "" || image.DigestOf(img.Ref) == "" {
 			return apierror.Invalid("invalid image %.200q in the release: want NAME:TAG@DIGEST", img.Ref)
@@ -103,6 +113,9 @@ type deployment struct {
 	tagTime time.Time
 	// baseline holds the routes that answer before the deployment.
 	baseline verdict.Baseline
+
+	scheduleChanges []api.ScheduleChange
+	copyFirst       copyPlan
 }
 
 // prepareDeploy computes the response to a request, and writes nothing. toSave is the stack's history with the new
@@ -195,7 +208,7 @@ func (s *Stacks) planDeployment(ctx context.Context, name string, req api.StackD
 		// An earlier release was applied in part. This rollout has to verify or undo those changes too.
 		d.steps = d.steps.withInheritedServices(state, h.lastDeployedSpec())
 	}
-	return d, nil
+	return d, s.planCopies(ctx, d)
 }
 
 // checkDeployment returns the plan as the client shows it, with notes and with all reasons to refuse the plan.
@@ -213,10 +226,12 @@ func (s *Stacks) checkDeployment(ctx context.Context, d *deployment) (api.StackP
 		return api.StackPlan{}, err
 	}
 	return api.StackPlan{
-		Steps:    d.steps.toAPI(),
-		Empty:    data.emptyVolumes,
-		Notes:    slices.Concat(d.target.notes, data.notes),
-		Refusals: append(sortedUnique(refusals), data.refusals...),
+		Steps:     d.steps.toAPI(),
+		Empty:     data.emptyVolumes,
+		CopyFirst: d.copyFirst.volumes(),
+		Schedules: d.scheduleChanges,
+		Notes:     slices.Concat(d.target.notes, data.notes),
+		Refusals:  append(sortedUnique(refusals), data.refusals...),
 	}, nil
 }
 
@@ -261,6 +276,9 @@ func (d *deployment) canJoinActiveRollout() bool {
 	}
 	if d.req.Timeout != 0 {
 		// The active rollout would not observe this request's timeout.
+		return false
+	}
+	if d.req.SkipCopy && len(h.Rollout.Copying) > 0 {
 		return false
 	}
 	return d.steps.isCoveredBy(h.Rollout) && sameRelease(d.target.release, h.specs[h.Rollout.Release])

@@ -90,7 +90,7 @@ func (h *history) rollbackTarget() *api.Release {
 	current := h.Current()
 	if h.isSettled() && current != nil {
 		// The usual case: return to the successful release before the current one.
-		older := h.Releases[:slices.Index(h.Releases, *current)]
+		older := filter(h.Releases, func(release api.Release) bool { return release.Number < current.Number })
 		return api.Stack{Releases: older}.Current()
 	}
 	if target := h.latestRelease().From; target != 0 {
@@ -136,6 +136,7 @@ func (h *history) setRolloutPlan(p *rolloutPlan) error {
 // setRolloutState sets the state of the rollout and of the release that it rolls out, and prunes old releases.
 func (h *history) setRolloutState(state api.ReleaseState) {
 	h.Rollout.State = state
+	h.Rollout.Copying = nil
 
 	// A rollout may repeat a release that has already succeeded. Such a release keeps its state.
 	if release := h.release(h.Rollout.Release); release != nil && !release.State.Ended() {

@@ -13,12 +13,17 @@ import (
 // sameRelease reports whether two releases are equal, ignoring the order of their services and the machine that deployed
 // them. It returns false if either release is nil.
 func sameRelease(a, b *api.ReleaseSpec) bool {
-	return a != nil && b != nil && canonicalJSON(*a) == canonicalJSON(*b)
+	if a == nil || b == nil {
+		return false
+	}
+	sameSchedules := a.Schedules == nil || b.Schedules == nil || slices.Equal(a.Schedules, b.Schedules) // nil is unknown
+	return sameSchedules && canonicalJSON(*a) == canonicalJSON(*b)
 }
 
 // canonicalJSON encodes the parts of a release that sameRelease compares.
 func canonicalJSON(release api.ReleaseSpec) string {
 	release.StackSite = api.StackSite{Home: release.Home, Folder: release.Folder}
+	release.Schedules = nil
 	release.Images = nil // The images follow from the services.
 	release.Services = slices.SortedFunc(slices.Values(release.Services), func(a, b api.ReleaseService) int {
 		return cmp.Compare(a.Spec.Name, b.Spec.Name)

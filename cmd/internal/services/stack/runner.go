@@ -121,6 +121,11 @@ func (r *rolloutRunner) reconcile(ctx context.Context) error {
 	r.rollout.observe(state, time.Now())
 
 	failure := r.phaseFailure()
+	if failure == nil && len(h.Rollout.Copying) > 0 {
+		err := r.takeCopies(ctx, state)
+		r.recordStepError(err)
+		return err
+	}
 	if failure == nil {
 		if steps, markBegun := r.nextSteps(state); len(steps) > 0 {
 			// These writes outdate h and state, so the next pass stores the progress.
@@ -286,6 +291,9 @@ func (r *rolloutRunner) finishPhase(ctx context.Context, state *clusterState, h 
 		return r.startRollback(state, h)
 	}
 
+	if err := r.applySchedules(ctx, state, h); err != nil {
+		return err
+	}
 	r.Log.Info("a rollout has ended", "stack", r.stackName, "release", h.Rollout.Release, "state", h.Rollout.State)
 	return r.collectGarbage(ctx, state, h)
 }
@@ -293,6 +301,7 @@ func (r *rolloutRunner) finishPhase(ctx context.Context, state *clusterState, h 
 // startRollback switches h to the phase of rolling back, and replaces the failed plan with the plan that undoes it.
 func (r *rolloutRunner) startRollback(state *clusterState, h *history) error {
 	steps := r.plan.Rollback.steps(state, r.rollout)
+	r.warnOfData(state, h, steps)
 
 	h.Rollout.Ready = false
 	h.Rollout.Undone = newRollout(steps, nil).toAPI(nil)

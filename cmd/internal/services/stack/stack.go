@@ -47,6 +47,7 @@ type Stacks struct {
 	Services control.Reporter
 	Logs     Logs
 	Networks Networks
+	Copier   Copier
 	// WaitForTags blocks until this host's image tags reflect the given revision of the store. It may be nil.
 	WaitForTags func(ctx context.Context, rev store.Revision)
 	// LatestTagTime returns the latest time that the cluster has recorded for an image tag. built says whether the image

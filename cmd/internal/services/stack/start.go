@@ -37,6 +37,10 @@ type rolloutPlan struct {
 	Timeout time.Duration
 	// PruneNetworks asks for the stack's unused networks to be removed after a successful rollout.
 	PruneNetworks bool
+
+	CopyFirst copyPlan `json:",omitzero"`
+	// Schedules become the stack's schedules of copies when the rollout ends, unless the field is nil.
+	Schedules []api.CopySchedule `json:",omitzero"`
 }
 
 // startRollout adds the deployment's release, rollout and plan to d.history, in memory. The leader begins its work once
@@ -64,6 +68,8 @@ func (s *Stacks) startRollout(d *deployment) (needsRollout bool, err error) {
 		Auth:          auth,
 		Timeout:       d.req.Timeout,
 		PruneNetworks: d.req.PruneNetworks,
+		CopyFirst:     d.copyFirst,
+		Schedules:     d.target.release.Schedules,
 	}
 
 	if slices.ContainsFunc(d.steps, step.isResponsible) {
@@ -81,10 +87,11 @@ func (s *Stacks) startRollout(d *deployment) (needsRollout bool, err error) {
 	progress := newRollout(d.steps, storedPlan.EndedTasks)
 	progress.observe(d.state, now)
 	h.Rollout = &api.StackRollout{ID: object.NewID(), Release: number, State: api.ReleaseDeploying, Services: progress.toAPI(nil)}
+	awaitCopies(h.Rollout, d.copyFirst.volumes())
 
 	isNewRecord := h.Rev == 0
 	recordChanged := isNewRecord || supersedes || siteChanged || releaseChanged
-	hasWork := d.steps.hasChanges() || d.req.PruneNetworks
+	hasWork := d.steps.hasChanges() || d.req.PruneNetworks || len(d.scheduleChanges) > 0
 	allServicesReady := len(progress.pending()) == 0 && progress.failures() == nil
 	if !recordChanged && !hasWork && allServicesReady {
 		h.Rollout.State = api.ReleaseDeployed

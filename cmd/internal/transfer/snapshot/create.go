@@ -54,7 +54,7 @@ type snapshotResult struct {
 // VolumeCopy takes a snapshot now. If req.Every is set, it then saves the request as the volume's schedule.
 func (c *Coordinator) VolumeCopy(ctx context.Context, req api.VolumeCopyRequest, progress api.Progress) error {
 	requested := api.CopySchedule{Volume: req.Volume, Every: req.Every, CopyOptions: req.CopyOptions}
-	if err := validateSchedule(requested); err != nil {
+	if err := object.ValidateSchedule(requested); err != nil {
 		return err
 	}
 	if err := c.cfg.Cluster.Require(node.FeatureVolumeSnapshots, "a copy of a volume"); err != nil {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 func TestSingleCopyRemovesNoneAndStays(t *testing.T) {
@@ -105,6 +106,22 @@ func TestManagersCopyOutranksThatOfTheWorkerWithTheVolume(t *testing.T) {
 		wantError(t, w.restore(api.CopyRef{At: early}, ""), "add --from a")
 		if got := w.restorePlan(api.CopyRef{From: "a"}).Copy; got.Host != "a" {
 			t.Errorf("naming the worker selects %+v", got)
+		}
+	})
+}
+
+func TestCopyBeforeARelease(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		var schedules []object.Schedule
+		for _, name := range []string{"data", "wal", "new"} {
+			schedules = append(schedules, object.Schedule{CopySchedule: api.CopySchedule{Volume: name}, BackupHost: "b"})
+		}
+		for _, host := range []string{"b", "a"} {
+			copies, err := w.CopyBeforeRelease(t.Context(), schedules)
+			if err != nil || len(copies) != 2 || copies[0].ID != copies[1].ID || copies[0].Host != host {
+				t.Errorf("want one copy of two volumes on %s: %+v, %v", host, copies, err)
+			}
+			w.down.Store("b", true)
 		}
 	})
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/volume"
@@ -38,21 +37,9 @@ func Kinds() kinds.Table {
 	}}
 }
 
-func validateSchedule(s api.CopySchedule) error {
-	switch {
-	case s.Every != 0 && s.Every < api.MinCopyInterval:
-		return apierror.Invalid("cannot copy a volume every %s: the shortest interval is %s", s.Every, api.MinCopyInterval)
-	case s.Keep < 0 || s.Keep > api.MaxCopiesKept:
-		return apierror.Invalid("cannot keep %d copies: want 1 to %d", s.Keep, api.MaxCopiesKept)
-	case s.MaxPause < 0 || s.MaxPause > api.LongestPause:
-		return apierror.Invalid("invalid longest pause %s: want at most %s", s.MaxPause, api.LongestPause)
-	}
-	return volume.CheckName(s.Volume)
-}
-
 // VolumeSchedule sets a volume's snapshot schedule, or deletes the schedule if req.Every is 0. Existing snapshots stay.
 func (c *Coordinator) VolumeSchedule(ctx context.Context, req api.CopySchedule) error {
-	if err := validateSchedule(req); err != nil {
+	if err := object.ValidateSchedule(req); err != nil {
 		return err
 	}
 	v, err := c.loadView(ctx, store.ReadFromLeader)
@@ -107,12 +94,15 @@ func (c *Coordinator) saveSchedule(ctx context.Context, sched object.Schedule) e
 func (c *Coordinator) recordSuccess(ctx context.Context, v *view, job snapshotJob, names []string) {
 	for _, name := range names {
 		inst := instanceOn(job.source, name)
-		if v.scheduleOf(inst) == nil {
+		present := v.scheduleOf(inst)
+		isLocal := job.backupHost.ID == job.source.ID
+		if present == nil || (isLocal && !v.staysLocal(inst, present)) {
+			// Such a snapshot does not show that the schedule works.
 			continue
 		}
 		c.recordOutcome(ctx, name, func(sched *object.Schedule) {
 			sched.Failure = ""
-			if job.backupHost.ID != job.source.ID {
+			if !isLocal {
 				sched.Copied = inst.placement()
 			}
 		})

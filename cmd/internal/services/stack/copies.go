@@ -1,0 +1,203 @@
+package stack
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+// A rollback brings back a release's services, but not the data as that release left it. So a rollout that may change data first has the
+// scheduled volumes copied, and a rollback names those copies.
+
+// Copier takes copies of volumes.
+type Copier interface {
+	// CopyBeforeRelease copies the volumes of some schedules, as far as they exist on hosts that are up.
+	CopyBeforeRelease(ctx context.Context, schedules []object.Schedule) ([]api.VolumeCopy, error)
+}
+
+// copyPlan is the part of a rolloutPlan that comes before the first step.
+type copyPlan struct {
+	Schedules []api.CopySchedule `json:",omitempty"` // of the volumes to copy
+	Services  []string           `json:",omitempty"` // whose steps may change the data
+	// Required makes the rollout fail if a copy does. Nothing must block a rollback, or a client that lacks --skip-copy.
+	Required bool `json:",omitempty"`
+}
+
+func (p copyPlan) volumes() (names []string) {
+	for _, sched := range p.Schedules {
+		names = append(names, sched.Volume)
+	}
+	return names
+}
+
+// planCopies adds to a deployment what concerns copies of volumes. Its steps must be planned.
+func (s *Stacks) planCopies(ctx context.Context, d *deployment) error {
+	if isRollbackRequest(d.req) {
+		d.target.notes = append(d.target.notes, notesOnData(d.state, d.steps, d.history.copiesSince(d.target.rollbackTo))...)
+	}
+	hasOlderHost := s.Services.Require(node.FeatureReleaseCopies, "") != nil
+	if hasOlderHost {
+		// That host may come to lead the rollout.
+		d.target.release.Schedules = nil
+		return nil
+	}
+
+	schedules, err := s.loadSchedules(ctx)
+	if err != nil {
+		return err
+	}
+	d.planSchedules(schedules)
+	if d.req.SkipCopy {
+		return nil
+	}
+
+	bindings, err := object.Bindings(ctx, s.store(), store.ReadLocal)
+	if err != nil {
+		return err
+	}
+	for _, sched := range d.target.release.Schedules {
+		if old, exists := schedules[sched.Volume]; exists {
+			sched.Keep = old.Keep // the release may yet fail
+		}
+		schedules[sched.Volume] = sched
+	}
+	maps.DeleteFunc(schedules, func(name string, _ api.CopySchedule) bool {
+		hasData := slices.ContainsFunc(bindings, func(b *object.Binding) bool { return b.Volume == name })
+		return !hasData
+	})
+	d.copyFirst = d.newCopyPlan(schedules)
+	return nil
+}
+
+func (d *deployment) newCopyPlan(schedules scheduleTable) copyPlan {
+	p := copyPlan{Required: !isRollbackRequest(d.req) && d.req.Spec.Schedules != nil}
+	for _, name := range slices.Sorted(maps.Keys(schedules)) {
+		steps := filter(d.steps, func(st step) bool { return d.mayChangeData(st, name) })
+		if len(steps) > 0 {
+			p.Schedules = append(p.Schedules, schedules[name])
+		}
+		for _, st := range steps {
+			p.Services = append(p.Services, st.Spec.Name)
+		}
+	}
+	return p
+}
+
+// mayChangeData reports whether a step gives a volume another writer, or runs a migration, which can reach any of the stack's data.
+func (d *deployment) mayChangeData(st step, volumeName string) bool {
+	if st.Action == keep || st.Action == remove || st.Spec.Labels[api.LabelStopped] != "" {
+		return false
+	}
+
+	isAwaited := slices.ContainsFunc(d.steps, func(other step) bool {
+		return slices.ContainsFunc(other.DependsOn, func(dependency api.Dependency) bool {
+			return dependency.Service == st.Spec.Name && dependency.Condition == api.ConditionCompleted
+		})
+	})
+	if isAwaited || d.state.isOneShot(st.ReleaseService) {
+		return writesTo(d.target.release, volumeName)
+	}
+
+	isOtherProgram := st.ReplacesContainers || st.Action == create || st.Action == replace
+	return isOtherProgram && slices.Contains(writtenVolumes(st.Spec), volumeName)
+}
+
+// awaitCopies makes a new rollout begin with the copies of some volumes.
+func awaitCopies(rollout *api.StackRollout, volumes []string) {
+	rollout.Copying = volumes
+	for i, progress := range rollout.Services {
+		if len(volumes) > 0 && progress.Action != keep {
+			rollout.Services[i].Status = "waiting for a copy of " + strings.Join(volumes, ", ")
+		}
+	}
+}
+
+// takeCopies takes the copies that the rollout waits for, and records them in its release.
+func (r *rolloutRunner) takeCopies(ctx context.Context, state *clusterState) error {
+	var schedules []object.Schedule
+	for _, sched := range r.plan.CopyFirst.Schedules {
+		schedules = append(schedules, state.newSchedule(sched))
+	}
+
+	copies, err := r.Copier.CopyBeforeRelease(ctx, schedules)
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case err != nil && r.plan.CopyFirst.Required:
+		return fmt.Errorf("%w; to go on without a copy, add --skip-copy", err)
+	case err != nil:
+		r.warnings = append(r.warnings, "going on without a copy: "+apierror.Sentence(err))
+	}
+	r.startedAt = time.Now() // the timeout is for the services
+
+	_, err = store.Update(ctx, r.store(), func() (store.Txn, error) {
+		h, err := r.loadRecordInPhase(ctx, store.ReadFromLeader)
+		if err != nil {
+			return store.Txn{}, err
+		}
+		h.Rollout.Copying = nil
+		if release := h.release(h.Rollout.Release); release != nil && !release.State.Ended() {
+			release.Copies = copies
+		}
+		return h.saveTxn()
+	})
+	return err
+}
+
+// copiesSince returns the copies that show each volume as a release left it: the first that a later release has taken.
+func (h *history) copiesSince(number int) (copies []api.VolumeCopy) {
+	for _, release := range h.Releases {
+		// After a release that was rolled back, the earlier one went on writing.
+		if release.Number <= number || release.State == api.ReleaseRolledBack {
+			continue
+		}
+		copies = append(copies, filter(release.Copies, func(c api.VolumeCopy) bool { return !hasCopyOf(copies, c.Volume) })...)
+	}
+	return copies
+}
+
+func hasCopyOf(copies []api.VolumeCopy, name string) bool {
+	return slices.ContainsFunc(copies, func(c api.VolumeCopy) bool { return c.Volume == name })
+}
+
+// warnOfData adds the notes on data to a rollout that has failed, and that steps undo.
+func (r *rolloutRunner) warnOfData(state *clusterState, h *history, steps plan) {
+	hasChangedData := slices.ContainsFunc(r.rollout.services, func(progress *stepProgress) bool {
+		return progress.Inherited || (progress.begun && slices.Contains(r.plan.CopyFirst.Services, progress.Spec.Name))
+	})
+	var copies []api.VolumeCopy
+	if current := h.Current(); current != nil && hasChangedData {
+		copies = h.copiesSince(current.Number)
+	}
+	h.Rollout.Warnings = appendUnique(h.Rollout.Warnings, notesOnData(state, steps, copies))
+}
+
+// notesOnData says which volumes have moved on since the release that a rollback's steps return to.
+func notesOnData(state *clusterState, steps plan, copies []api.VolumeCopy) (notes []string) {
+	for _, c := range copies {
+		notes = append(notes, fmt.Sprintf("the data in volume %s has moved on, and is not rolled back. "+
+			"If the earlier release cannot use it, go back to the copy of %s: %s", c.Volume, c.Time.Format(time.RFC3339), c.RestoreCommand()))
+	}
+
+	for _, st := range steps {
+		current := state.service(st.Spec.Name)
+		if current == nil || current.Spec.TaskTemplate.ContainerSpec.Image == st.Spec.TaskTemplate.ContainerSpec.Image {
+			continue
+		}
+		for _, name := range writtenVolumes(current.Spec) {
+			if !hasCopyOf(copies, name) {
+				notes = append(notes, fmt.Sprintf("what the later image of %s has written to volume %s is not rolled back", st.Spec.Name, name))
+			}
+		}
+	}
+	return notes
+}

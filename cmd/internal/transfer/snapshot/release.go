@@ -1,0 +1,68 @@
+package snapshot
+
+import (
+	"context"
+	"slices"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/transfer"
+)
+
+// CopyBeforeRelease takes a snapshot of each volume that one of the schedules names, and that a replica is or was bound to. It passes
+// over hosts that are down, whose data no release can change. After an error it returns the snapshots taken so far.
+func (c *Coordinator) CopyBeforeRelease(ctx context.Context, schedules []object.Schedule) ([]api.VolumeCopy, error) {
+	v, err := c.loadView(ctx, store.ReadFromLeader)
+	if err != nil {
+		return nil, err
+	}
+
+	var copies []api.VolumeCopy
+	taken := map[lineage]api.VolumeCopy{} // one snapshot can have several of the volumes
+	for _, inst := range v.instances() {
+		i := slices.IndexFunc(schedules, func(sched object.Schedule) bool { return sched.Volume == inst.Name })
+		hasReplica := slices.ContainsFunc(v.bindingsOf(inst.lineage()), func(b *object.Binding) bool { return b.Node == inst.node.ID })
+		if i < 0 || !hasReplica || !transfer.IsUp(inst.node) {
+			continue
+		}
+
+		if _, isTaken := taken[inst.lineage()]; !isTaken {
+			result, host, err := c.takeReleaseSnapshot(ctx, v, inst, schedules[i])
+			if err != nil {
+				// As a conflict, the rollout does not retry it. Each attempt may pause the writers.
+				return copies, apierror.Conflict("%s", untrusted.Clip(apierror.Sentence(err), maxFailureLength))
+			}
+			for _, name := range result.names {
+				taken[instanceOn(inst.node, name).lineage()] = api.VolumeCopy{ID: result.id, Volume: name, Time: result.capture.Time, Host: host}
+			}
+		}
+		if snap, isTaken := taken[inst.lineage()]; isTaken {
+			copies = append(copies, snap)
+		}
+	}
+	return copies, nil
+}
+
+// takeReleaseSnapshot falls back on the volume's own host. A snapshot there undoes a bad release just as well.
+func (c *Coordinator) takeReleaseSnapshot(
+	ctx context.Context, v *view, inst instance, sched object.Schedule,
+) (result snapshotResult, hostname string, err error) {
+	if present := v.scheduleOf(inst); present != nil {
+		sched.Local = present.Local
+	}
+	job, err := v.planSnapshot(inst, &sched)
+	job.reason = api.CopyRelease
+	if err == nil {
+		result, err = c.runJob(ctx, v, job, discardProgress{})
+	}
+
+	if err != nil && job.backupHost.ID != inst.node.ID {
+		c.cfg.Log.Warn("the copy before a release stays on the volume's host", "volume", inst.Name, "err", err)
+		job.backupHost = inst.node
+		result, err = c.runJob(ctx, v, job, discardProgress{})
+	}
+	return result, job.backupHost.Name(), err
+}
