@@ -19,7 +19,12 @@ func (l *Local) Incoming(transfer string) *Local {
 }
 
 // RemoveIncoming removes what is left of a transfer, or of all transfers if the argument is empty.
-func (l *Local) RemoveIncoming(transfer string) error { return os.RemoveAll(l.Incoming(transfer).dir) }
+func (l *Local) RemoveIncoming(transfer string) error {
+	if err := l.removeAssembledBeside(transfer); err != nil {
+		return err
+	}
+	return os.RemoveAll(l.Incoming(transfer).dir)
+}
 
 // Installable reports whether Install can replace the volume's directory, which it cannot if a mount or symlink is involved.
 func (l *Local) Installable(name string) bool {
@@ -47,10 +52,7 @@ func (l *Local) Install(transfer, name string) error {
 		if err := os.MkdirAll(filepath.Join(l.dir, name), 0o701); err != nil {
 			return err
 		}
-		if err := ignoreGone(os.Rename(l.Path(name), from.Path(name)+".old")); err != nil {
-			return err
-		}
-		if err := os.Rename(from.Path(name), l.Path(name)); err != nil {
+		if err := replace(l.Path(name), from.Path(name)); err != nil {
 			return err
 		}
 	}
@@ -61,6 +63,14 @@ func (l *Local) Install(transfer, name string) error {
 	return l.Sync(name)
 }
 
+// replace moves an assembled directory to dir, and what was there beside the place that it came from.
+func replace(dir, assembled string) error {
+	if err := ignoreGone(os.Rename(dir, assembled+".old")); err != nil {
+		return err
+	}
+	return os.Rename(assembled, dir)
+}
+
 // Missing reports whether the volume's directory does not exist.
 func (l *Local) Missing(name string) bool {
 	_, err := os.Lstat(l.Path(name))
@@ -69,7 +79,11 @@ func (l *Local) Missing(name string) bool {
 
 // Sync makes the existence of the volume's directory survive a power cut.
 func (l *Local) Sync(name string) error {
-	for _, dir := range []string{l.Path(name), filepath.Join(l.dir, name), l.dir, filepath.Dir(l.dir)} {
+	return syncDirs(l.Path(name), filepath.Join(l.dir, name), l.dir, filepath.Dir(l.dir))
+}
+
+func syncDirs(dirs ...string) error {
+	for _, dir := range dirs {
 		f, err := os.Open(dir)
 		if err != nil {
 			return err

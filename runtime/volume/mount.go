@@ -149,6 +149,10 @@ func (l *Local) Mount(v *Volume) error {
 	if err != nil && m.remote() {
 		err = m.explain(err)
 	}
+	if err == nil && m.flags&unix.MS_REC != 0 {
+		// Otherwise Unmount would propagate to the mounts inside the source, and unmount them on the host too.
+		err = unix.Mount("", at, "", unix.MS_SLAVE|unix.MS_REC, "")
+	}
 	if err == nil && m.flags&unix.MS_BIND != 0 && m.flags&^uintptr(unix.MS_BIND|unix.MS_REC) != 0 {
 		// A new bind inherits its source's flags; changing them takes a remount.
 		err = unix.Mount("", at, "", m.flags&^unix.MS_REC|unix.MS_REMOUNT, "")

@@ -26,6 +26,10 @@ func TestUpgrade(t *testing.T) {
 		t.Parallel()
 		upgradeRoles(t)
 	})
+	t.Run("copies", func(t *testing.T) {
+		t.Parallel()
+		upgradeCopies(t)
+	})
 	t.Run("stack", func(t *testing.T) {
 		t.Parallel()
 		upgradeStack(t)

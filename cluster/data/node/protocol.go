@@ -44,6 +44,7 @@ const (
 
 // The features of protocol 5.
 const (
+	FeatureBindCopies    Feature = 5 // a restore creates the directory of a bind mount
 	FeatureReleaseCopies Feature = 5 // the leader sets a release's schedules of copies, and takes copies before a rollout
 	FeatureAlerts        Feature = 5
 )

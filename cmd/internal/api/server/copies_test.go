@@ -76,3 +76,5 @@ func TestNoCopies(t *testing.T) {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 }
+
+func (*spyBackend) UncopiedPaths(context.Context) ([]string, error) { return nil, nil }

@@ -388,6 +388,6 @@ func writeStatus(c *console.Console, st api.ClusterStatus, o console.ListOptions
 	fmt.Fprintln(c.Out)
 	c.Say(strings.Join(slices.Concat(api.DescribeRisks(st.Risks, o.NoTrunc), st.Summary), "\n"))
 	writeEdge(c, st)
-	writeCopies(c, st.Copies, time.Now())
+	writeCopies(c, st.Copies, st.UncopiedPaths, time.Now())
 	return nil
 }

@@ -8,13 +8,14 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 )
 
 // maxUncopied is how many volumes without a copy are named.
 const maxUncopied = 10
 
 // writeCopies prints each volume's newest copy. Those that nobody has asked to copy share a line.
-func writeCopies(c *console.Console, all []api.VolumeCopyStatus, now time.Time) {
+func writeCopies(c *console.Console, all []api.VolumeCopyStatus, paths []string, now time.Time) {
 	var lines, uncopied []string
 	for _, s := range all {
 		if s.Wanted() {
@@ -31,6 +32,9 @@ func writeCopies(c *console.Console, all []api.VolumeCopyStatus, now time.Time) 
 	}
 	if len(uncopied) > 0 {
 		lines = append(lines, fmt.Sprintf("Newest copy of %s: %s.", strings.Join(uncopied, ", "), api.NoCopy))
+	}
+	if len(paths) > 0 {
+		lines = append(lines, xcopies.NoteOnPaths(paths))
 	}
 
 	if len(lines) > 0 {

@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 )
 
 // Application is a project in the cluster's terms. Everything has its full name and the stack's label, and is referred to
@@ -18,6 +19,7 @@ type Application struct {
 	Builds   []Build   // each after those whose image it uses
 	Networks []Network
 	Volumes  []Volume
+	Copies   []xcopies.Wish // of volumes and of bind mounts
 	// Secrets and Configs are named after their content, so a changed file changes the services that use it.
 	Secrets []swarm.SecretSpec
 	Configs []swarm.ConfigSpec

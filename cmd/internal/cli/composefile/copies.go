@@ -14,7 +14,9 @@ func (p *Project) readCopies() {
 	for name, s := range sorted(p.model.Services) {
 		p.warnOfCopies("services."+name, s.Extensions)
 		for _, v := range s.Volumes {
-			p.warnOfCopies("services."+name+".volumes", v.Extensions)
+			if _, has := v.Extensions[xcopies.Key]; !has || v.Type != types.VolumeTypeBind {
+				p.warnOfCopies("services."+name+".volumes", v.Extensions)
+			}
 			mounted[v.Source] = true
 		}
 	}

@@ -36,3 +36,33 @@ volumes:
 	_, err = translate(t, Options{Dir: files{"compose.yaml": strings.Replace(text, "keep", "kep", 1)}.write(t)}, afar)
 	wantText(t, "the refusal", err, "compose.yaml:3: volumes.pg.x-copies.kep: there is no such key")
 }
+
+func TestCopiesOfABindMount(t *testing.T) {
+	const text = `services:
+  db: {image: postgres, volumes: [{type: bind, source: ./data, target: /pg, x-copies: {every: 1h}}]}
+  web: {image: nginx, volumes: ["./data/log:/log:ro"]}
+`
+	dir := files{"compose.yaml": text}.write(t)
+	for device, site := range map[string]Site{"/srv/shop/data": onHome, "": afar} {
+		app := mustTranslate(t, dir, site)
+		for name, subpath := range map[string]string{"db": "", "web": "log"} {
+			m := serviceOf(t, app, name).Spec.TaskTemplate.ContainerSpec.Mounts[0]
+			if len(app.Copies) != 1 || m.Source != app.Copies[0].Volume {
+				t.Fatalf("%s mounts %s, and the schedules are %+v", name, m.Source, app.Copies)
+			}
+			if o := m.VolumeOptions; o.Subpath != subpath || value(o.DriverConfig).Options["device"] != device {
+				t.Errorf("%s mounts %q of %+v", name, o.Subpath, o.DriverConfig)
+			}
+		}
+	}
+
+	for want, edit := range map[string][2]string{
+		"x-copies.kep of data: there is no such key": {"1h", "1h, kep: 1"},
+		"is read-only here":                          {"/pg,", "/pg, read_only: true,"},
+		"is no directory":                            {"./data,", dir + "/compose.yaml,"},
+		"overlap":                                    {`"./data/log:/log:ro"`, "{type: bind, source: ., target: /a, x-copies: {every: 1h}}"},
+	} {
+		_, err := translate(t, Options{Dir: files{"compose.yaml": strings.Replace(text, edit[0], edit[1], 1)}.write(t)}, onHome)
+		wantText(t, "the refusal", err, want)
+	}
+}

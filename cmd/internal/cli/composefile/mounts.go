@@ -86,6 +86,10 @@ func (s *service) usePath(v types.ServiceVolumeConfig, source, reason string) {
 }
 
 func (s *service) bindMount(v types.ServiceVolumeConfig, source string) {
+	if s.mountCopiedDir(v, source) {
+		return
+	}
+
 	given := value(v.Bind)
 	o := &mount.BindOptions{CreateMountpoint: creates(v), Propagation: mount.Propagation(given.Propagation)}
 	if o.Propagation != "" && !slices.Contains(mount.Propagations, o.Propagation) {

@@ -16,14 +16,16 @@ type translation struct {
 	app      Application
 	problems []problem
 
-	services map[string]*service // the active ones, by the files' names
-	folder   *folder
+	services   map[string]*service // the active ones, by the files' names
+	folder     *folder
+	copiedDirs []string // the directories of hosts that have x-copies
 }
 
 // Application says what the project means on a site. Its error lists all that cannot be honoured.
 func (p *Project) Application(site Site) (*Application, error) {
 	t := &translation{Project: p, site: site, app: Application{Name: p.Name}, problems: slices.Clone(p.problems)}
 	t.folder = newFolder(t)
+	t.readBindCopies()
 	t.services = map[string]*service{}
 	for name, config := range p.model.Services {
 		t.services[name] = &service{ServiceConfig: config, t: t}

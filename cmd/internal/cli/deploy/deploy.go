@@ -106,7 +106,7 @@ func (d *deployer) deploy(ctx context.Context, project *composefile.Project, sta
 	}
 
 	var err error
-	d.scheduleChanges, err = xcopies.Plan(ctx, stack.copies, stack.name, project.Copies, stack.nodes)
+	d.scheduleChanges, err = xcopies.Plan(ctx, stack.copies, stack.name, a.app.Copies, stack.nodes)
 	if err != nil {
 		return err
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 )
 
 func newCopiesCommand(c *console.Console) *cobra.Command {
@@ -36,6 +37,7 @@ func newCopiesCommand(c *console.Console) *cobra.Command {
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, args []string) error {
 			if len(args) == 0 {
+				defer noteUncopiedPaths(ctx, c, clusterapi.New(cl), o)
 				return listNewest(ctx, c, clusterapi.New(cl), o)
 			}
 			return listCopies(ctx, c, clusterapi.New(cl), o, args[0])
@@ -74,6 +76,16 @@ func listNewest(ctx context.Context, c *console.Console, cl *clusterapi.Client, 
 	return c.List(o, "", func(out io.Writer, format string) error {
 		return console.WriteRows(formatted(out, format, table), header, all, newNewestRow)
 	}, "COPIES", "NODE")
+}
+
+// noteUncopiedPaths adds what the default table lacks, because it is in no volume.
+func noteUncopiedPaths(ctx context.Context, c *console.Console, cl *clusterapi.Client, o console.ListOptions) {
+	if o.Format != "" {
+		return
+	}
+	if status, _ := cl.Status(ctx); len(status.UncopiedPaths) > 0 {
+		fmt.Fprintln(c.Err, xcopies.NoteOnPaths(status.UncopiedPaths))
+	}
 }
 
 func newNewestRow(s api.VolumeCopyStatus) *newestRow {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -52,9 +53,10 @@ func WarnOfDemotion(w io.Writer, before []api.VolumeCopyStatus, host string) {
 	}
 }
 
-// keptOn returns the other hosts' volumes of which a host keeps copies.
+// keptOn returns the other hosts' volumes of which a host keeps copies, one for each name.
 func keptOn(all []api.VolumeCopyStatus, host string) []api.VolumeCopyStatus {
-	return slices.DeleteFunc(slices.Clone(all), func(s api.VolumeCopyStatus) bool { return s.Host == host || !slices.Contains(s.KeptOn, host) })
+	kept := slices.DeleteFunc(slices.Clone(all), func(s api.VolumeCopyStatus) bool { return s.Host == host || !slices.Contains(s.KeptOn, host) })
+	return slices.CompactFunc(kept, func(a, b api.VolumeCopyStatus) bool { return a.Volume == b.Volume })
 }
 
 func whatRemains(s api.VolumeCopyStatus) string {
@@ -67,4 +69,15 @@ func whatRemains(s api.VolumeCopyStatus) string {
 		return "It has no others until its schedule has taken a new one."
 	}
 	return "It has no others. To take one:\n  minictl volume copy " + untrusted.Word(s.Volume)
+}
+
+// NoteOnPaths names bind mounts that have no copies, and the way to get some.
+func NoteOnPaths(paths []string) string {
+	const maxNamed = 10
+	names := strings.Join(untrusted.First(paths, maxNamed), ", ")
+	if len(paths) > maxNamed {
+		names += fmt.Sprintf(", and %d more", len(paths)-maxNamed)
+	}
+	return fmt.Sprintf("Bind mounts without copies: %s. To copy a directory, add %s to its mount in the compose file.",
+		untrusted.Flat(names), Key)
 }

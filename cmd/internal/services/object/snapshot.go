@@ -70,6 +70,8 @@ type Snapshot struct {
 	// Incomplete is set if any volume in the snapshot is damaged. DamagedCount is like Count, for snapshots with Damaged files.
 	Incomplete   bool `json:"incomplete,omitempty"`
 	DamagedCount int  `json:"damagedCount,omitempty"`
+	// HasBind is set if the snapshot has the directory of a bind mount, which may be on any disk.
+	HasBind bool `json:"hasBind,omitempty"`
 	// Nested names the anonymous volumes with data that were mounted inside this one.
 	Nested []string `json:"nested,omitempty"`
 }

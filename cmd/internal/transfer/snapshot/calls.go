@@ -131,9 +131,10 @@ type shareOrder struct {
 // restoreOrder tells the target to fetch a snapshot, and to get ready for callSwap.
 type restoreOrder struct {
 	order
-	Volumes     []volume.Volume `json:"volumes"` // with their new IDs
-	Size        int64           `json:"size"`    // of all volumes, in bytes
-	GracePeriod time.Duration   `json:"grace"`   // the longest stop grace period of the volumes' replicas
+	Volumes     []volume.Volume   `json:"volumes"`               // with their new IDs
+	Size        int64             `json:"size"`                  // of all volumes, in bytes
+	GracePeriod time.Duration     `json:"grace"`                 // the longest stop grace period of the volumes' replicas
+	Directories map[string]string `json:"directories,omitempty"` // by volume name; see session.directoriesFor
 }
 
 type stepRequest struct {

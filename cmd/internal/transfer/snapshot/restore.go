@@ -91,10 +91,15 @@ func (s *session) stageRestore(v *view, plan restorePlan, restoreID string) ([]v
 		restored[i].ID = v.nextGenerationID(restored[i])
 		restored[i].RevertedFrom = ""
 	}
+	directories, err := s.directoriesFor(v, plan.target, restored)
+	if err != nil {
+		return nil, err
+	}
 	_, err = sendOrder(s, streamRestore, plan.target, restoreOrder{
 		order:       order{ID: restoreID, PeerID: plan.backupHost.ID},
 		Volumes:     restored,
 		Size:        shared.Size,
+		Directories: directories,
 		GracePeriod: v.longestGracePeriod(v.affectedReplicas(plan)),
 	})
 	if err != nil {

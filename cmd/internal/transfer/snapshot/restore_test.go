@@ -13,6 +13,8 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/volume"
 	"github.com/minictl/minictl/testing/disk"
 )
 
@@ -133,5 +135,33 @@ func TestReplicaCrashesOnTheRestoredData(t *testing.T) {
 			setTask(id, swarm.TaskStateFailed)
 		}
 		wantError(t, <-result, "db.1 keeps failing on that data (exit 1)")
+	})
+}
+
+func TestNeitherCopyNorMoveChoosesADirectory(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		parent := t.TempDir()
+		records := []volume.Volume{{Name: "sent", ID: "x", Options: container.DirectoryOptions(parent + "/chosen")}}
+		moved, err := w.volumes("b").Expect("move", "w", records, 0)
+		must(t, err)
+		restored, err := w.volumes("c").Revert("restore", records, 0, nil)
+		must(t, err)
+		must(t, moved.Commit(), restored.Commit())
+		if files, _ := os.ReadDir(parent); len(files) > 0 {
+			t.Errorf("the sender has created %v", files)
+		}
+	})
+}
+
+func TestInterruptedRestoreLeavesNothingBesideADirectory(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		parent := t.TempDir()
+		_, err := w.volumes("b").Revert("restore", []volume.Volume{{Name: "dir"}}, 0, map[string]string{"dir": parent + "/data"})
+		must(t, err)
+		during, _ := os.ReadDir(parent)
+		w.boot("b", w.copyDisk("b"))
+		if after, _ := os.ReadDir(parent); len(during) != 1 || len(after) > 0 {
+			t.Errorf("the restore has made %v, and the next daemon has left %v", during, after)
+		}
 	})
 }

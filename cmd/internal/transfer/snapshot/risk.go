@@ -106,7 +106,7 @@ func (v *view) hasRoomToRestore(inst instance, snap object.Snapshot) bool {
 	return fitsNow && (fitsElsewhere || snap.Host == inst.node.Name())
 }
 
-// hasRoom gives a host of an earlier release, which reports no room, the benefit of the doubt.
+// hasRoom is true in doubt. A host of an earlier release reports no room, and no host reports that outside its data root.
 func hasRoom(host object.Node, snap object.Snapshot) bool {
-	return host.Room == nil || *host.Room >= snap.RestoredSize()
+	return host.Room == nil || snap.HasBind || *host.Room >= snap.RestoredSize()
 }

@@ -392,6 +392,7 @@ func (r *record) describe(vol storedVolume) object.Snapshot {
 	}
 	for _, other := range r.Volumes {
 		snap.TotalSize += other.Size
+		snap.HasBind = snap.HasBind || other.ReplacesBind()
 		if other.Name != vol.Name {
 			snap.With = append(snap.With, other.Name)
 		}

@@ -46,6 +46,7 @@ type OverviewBackend interface {
 // CopyReporter sums up the snapshots of volumes, which the API calls copies.
 type CopyReporter interface {
 	VolumeCopyStatus(ctx context.Context) ([]api.VolumeCopyStatus, error)
+	UncopiedPaths(ctx context.Context) ([]string, error)
 }
 
 // JobReporter reports on the services that run on a schedule.
@@ -98,6 +99,7 @@ func (rt *StatusRouter) clusterStatus(r *router.Request, _ api.None) (api.Cluste
 	isManager := rt.Membership.CheckManager(ctx) == nil
 	if isManager && rt.Copies != nil {
 		status.Copies, _ = rt.Copies.VolumeCopyStatus(ctx) // the findings have the error
+		status.UncopiedPaths, _ = rt.Copies.UncopiedPaths(ctx)
 		status.Jobs, _ = rt.Jobs.JobList(ctx)
 	}
 	if isManager && rt.Edge != nil {

@@ -43,6 +43,7 @@ type Backend interface {
 	VolumeCopy(ctx context.Context, req api.VolumeCopyRequest, p api.Progress) error
 	VolumeSchedule(ctx context.Context, s api.CopySchedule) error
 	VolumeCopyStatus(ctx context.Context) ([]api.VolumeCopyStatus, error)
+	UncopiedPaths(ctx context.Context) ([]string, error)
 	VolumeCopyList(ctx context.Context, volume string) (api.VolumeCopyList, error)
 	VolumeCopyRemove(ctx context.Context, ref api.CopyRef) ([]api.VolumeCopy, error)
 	VolumeCopyExport(ctx context.Context, ref api.CopyRef, w io.Writer) error

@@ -42,6 +42,10 @@ var errEnded = apierror.Conflict("the transfer was given up")
 
 // Expect begins the arrival of volumes of the given total size from the named host.
 func (v *Volumes) Expect(id, host string, records []volume.Volume, size int64) (*Arrival, error) {
+	records = slices.Clone(records)
+	for i := range records {
+		records[i].Options = nil // the sender, which may be a worker, must not choose a path
+	}
 	return v.expect(id, "is arriving from "+host, records, size, v.replaceable)
 }
 
@@ -54,14 +58,16 @@ func (v *Volumes) expect(id, why string, records []volume.Volume, size int64, re
 	for _, r := range records {
 		err := a.add(r, why)
 		if err == nil {
-			err = cmp.Or(replaceable(r), v.installable(r.Name))
+			err = cmp.Or(replaceable(r), v.installableAt(r))
 		}
 		if err != nil {
 			return nil, errors.Join(err, a.Close())
 		}
 	}
 
-	if err := diskspace.Fits(diskspace.At(v.cfg.Dir), size); err != nil {
+	// With several disks, only Receive can tell what each has to take.
+	hasDirectory := slices.ContainsFunc(records, func(r volume.Volume) bool { return r.Directory() != "" })
+	if err := diskspace.Fits(diskspace.At(v.cfg.Dir), size); err != nil && !hasDirectory {
 		return nil, errors.Join(apierror.Conflict("%v", err), a.Close())
 	}
 	return a, nil
@@ -106,9 +112,15 @@ func (a *Arrival) add(r volume.Volume, why string) error {
 		return err
 	}
 	a.claimed = append(a.claimed, volume.Volume{
-		Name: r.Name, Created: r.Created, Labels: r.Labels, ID: r.ID, History: r.History, RevertedFrom: untrusted.Word(r.RevertedFrom),
+		Name: r.Name, Created: r.Created, Labels: r.Labels, Options: r.Options, ID: r.ID,
+		History: r.History, RevertedFrom: untrusted.Word(r.RevertedFrom),
 	})
 
+	if dir := r.Directory(); dir != "" {
+		if err := a.v.guard.Run(dir, slowLimit, func(func()) error { return a.v.local.AssembleBeside(a.id, r.Name, dir) }); err != nil {
+			return err
+		}
+	}
 	if _, err := a.place().Ensure(r.Name); err != nil {
 		return err
 	}
@@ -125,7 +137,7 @@ func (a *Arrival) Receive(ctx context.Context, name string, open func(context.Co
 		return errEnded
 	}
 
-	return diskspace.Keep(ctx, diskspace.At(a.v.cfg.Dir), func(ctx context.Context) error {
+	return diskspace.Keep(ctx, diskspace.At(a.place().Path(name)), func(ctx context.Context) error {
 		pass, err := open(ctx)
 		if err != nil {
 			return err
@@ -144,11 +156,14 @@ func (a *Arrival) Commit() error {
 	}
 
 	for _, r := range a.claimed {
-		if err := a.v.installable(r.Name); err != nil {
+		if err := a.v.installableAt(r); err != nil {
 			return err
 		}
 	}
 
+	if err := a.markDirectories(); err != nil {
+		return err
+	}
 	if err := a.v.cfg.State.Add(state.Arrivals, a.id, receipt{a.id, a.claimed}); err != nil {
 		return err
 	}
@@ -197,7 +212,7 @@ func (a *Arrival) Close() error {
 // install gives committed volumes their directories and records. It can be repeated.
 func (v *Volumes) install(c receipt) error {
 	for _, r := range c.Pending {
-		err := v.local.Install(c.ID, r.Name)
+		err := v.installContents(c.ID, r)
 		if err == nil {
 			failpoint.Reach("move-installed")
 			err = v.cfg.State.Put(state.Volumes, r.Name, r)
@@ -216,6 +231,7 @@ func (v *Volumes) reveal(r volume.Volume) {
 	v.mu.Lock()
 	if e := v.byName[r.Name]; e != nil {
 		e.stored.Store(&r)
+		e.lookout.last.Store(nil) // that was of the replaced data
 	} else {
 		v.byName[r.Name], action = newEntry(r), events.ActionCreate
 	}

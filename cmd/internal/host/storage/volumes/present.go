@@ -26,6 +26,9 @@ func (v *Volumes) checkPresent(e *entry) error {
 
 // attach mounts a volume, provided that its data is there and has the identity id, if one is given. e.op must be held.
 func (v *Volumes) attach(e *entry, id string) error {
+	if err := v.createDirectory(e.record()); err != nil {
+		return err
+	}
 	if err := v.mountOptions(e); err != nil {
 		return err
 	}

@@ -39,14 +39,14 @@ func (v *Volumes) Read(name string) (*Reading, error) {
 
 	e := v.find(name) // a borrowed volume stays
 	v.countExport(e, 1)
-	return v.reading(e, func() {
+	return v.reading(e, v.Path(name), func() {
 		v.countExport(e, -1)
 		done()
 	}), nil
 }
 
-func (v *Volumes) reading(e *entry, done func()) *Reading {
-	return &Reading{Sender: mirror.NewSender(v.Path(e.Name), v.cfg.Dir), v: v, e: e, was: e.record(), done: done}
+func (v *Volumes) reading(e *entry, dir string, done func()) *Reading {
+	return &Reading{Sender: mirror.NewSender(dir, v.cfg.Dir), v: v, e: e, was: e.record(), done: done}
 }
 
 // Disk returns the file system on which a Reading takes space.

@@ -2,10 +2,12 @@ package volumes
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/moby/moby/api/types/events"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -13,13 +15,27 @@ import (
 const restoring = "is being restored"
 
 // Revert begins the arrival of volumes from a copy. They replace those of their names: Vacate these, and save them with Present.
-func (v *Volumes) Revert(id string, records []volume.Volume, size int64) (*Arrival, error) {
+// A volume that exists stays where it is. A new one becomes the directory that directories has for its name, if any.
+func (v *Volumes) Revert(id string, records []volume.Volume, size int64, directories map[string]string) (*Arrival, error) {
+	records = slices.Clone(records)
+	for i := range records {
+		r := &records[i]
+		r.Options = nil // the copy, which may be a worker's, must not choose a path
+		if e := v.find(r.Name); e != nil {
+			r.Options = e.record().Options
+		} else if dir := directories[r.Name]; dir != "" {
+			r.Options = container.DirectoryOptions(dir)
+		}
+	}
+
 	return v.expect(id, restoring, records, size, func(r volume.Volume) error {
 		switch e := v.find(r.Name); {
 		case e == nil:
 		case e.record().Handover.Move != "":
 			return unresolved(e.record())
-		case len(e.record().Options) > 0:
+		case e.record().Directory() != r.Directory():
+			return apierror.Conflict("volume %s was created meanwhile: try again", r.Name)
+		case len(e.record().Options) > 0 && r.Directory() == "":
 			return apierror.Invalid("its volume %s only refers to %s, which cannot be replaced in one step: restore to another host with --to, "+
 				"or empty it and use minictl volume export --copy and import", r.Name, e.record().Options["device"])
 		}
@@ -53,9 +69,9 @@ func (a *Arrival) Present() (all []*Reading) {
 	defer a.mu.Unlock()
 
 	for _, r := range a.claimed {
-		if empty, _ := a.v.local.Empty(r.Name); !empty {
+		if dir := a.v.contentsOf(&r); volume.HasFiles(dir) {
 			if e := a.v.find(r.Name); e != nil {
-				all = append(all, a.v.reading(e, func() {}))
+				all = append(all, a.v.reading(e, dir, func() {}))
 			}
 		}
 	}

@@ -1,0 +1,72 @@
+package volumes
+
+import (
+	"cmp"
+	"os"
+	"slices"
+
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+// This file has what a restore does differently for a volume that is a directory of the host.
+
+// contentsOf returns where a volume's files are while it is not mounted.
+func (v *Volumes) contentsOf(r *volume.Volume) string { return cmp.Or(r.Directory(), v.Path(r.Name)) }
+
+// installableAt is installable for a volume that may be a directory.
+func (v *Volumes) installableAt(r volume.Volume) error {
+	dir := r.Directory()
+	if dir == "" {
+		return v.installable(r.Name)
+	}
+
+	if !volume.Replaceable(dir) {
+		return apierror.Conflict("%s involves a mount or a symlink, and cannot be replaced in one step: restore to another host with --to, "+
+			"or empty it and use minictl volume export --copy and import", dir)
+	}
+	e := v.find(r.Name)
+	if e == nil && volume.HasFiles(dir) {
+		return apierror.Conflict("%s has files that belong to no volume: move them away first", dir)
+	}
+
+	for _, id := range v.Writers([]*Reading{{was: &r}}) {
+		if e == nil || !slices.Contains(v.usersOf(e), id) {
+			// Only the volume's own users are stopped for a restore. This one would go on writing to the replaced files.
+			return apierror.Conflict("container %.12s can write to %s by another mount: stop it first", id, dir)
+		}
+	}
+	return nil
+}
+
+// markDirectories ties the new records to the assembled directories, so that the replaced ones never pass for them. a.mu must be held.
+func (a *Arrival) markDirectories() (err error) {
+	for i := range a.claimed {
+		r := &a.claimed[i]
+		if r.Directory() == "" {
+			continue
+		}
+		r.Mark, r.System, err = volume.Mark(a.place().Path(r.Name))
+		if err != nil {
+			return err
+		}
+		r.Unused = r.Mark == ""
+	}
+	return nil
+}
+
+func (v *Volumes) installContents(transfer string, r volume.Volume) error {
+	if dir := r.Directory(); dir != "" {
+		return v.local.InstallDirectory(transfer, r.Name, dir)
+	}
+	return v.local.Install(transfer, r.Name)
+}
+
+// createDirectory creates the missing source of a bind mount that a volume replaces. Once that has been used, a missing one is lost data.
+func (v *Volumes) createDirectory(r *volume.Volume) error {
+	dir := r.Directory()
+	if dir == "" || !r.ReplacesBind() || !r.Unused {
+		return nil
+	}
+	return v.guard.Do(dir, func() error { return os.MkdirAll(dir, 0o755) })
+}

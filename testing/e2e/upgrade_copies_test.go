@@ -1,0 +1,51 @@
+//go:build upgrade
+
+package e2e
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/minictl/minictl/testing/lab"
+)
+
+// upgradeCopies upgrades the host of a volume, and then the host that keeps its copies.
+func upgradeCopies(t *testing.T) {
+	t.Helper()
+	w := newReleases(t)
+	source, backupHost := pair(t, w.l)
+	if !hasStacks(source) {
+		t.Log("the older release has no copies")
+		return
+	}
+
+	p := newAppFolder(t, "shop")
+	p.write("compose.yaml", copiedFile)
+	p.run(source, 0, w.old+" deploy")
+	replica := source.MustMinictl("ps", "-q")
+
+	var ids []string
+	takeCopy := func() {
+		source.MustMinictl("service", "exec", "shop_db", "sh", "-c", "echo "+itoa(len(ids))+" >/data/row")
+		words := strings.Fields(source.MustMinictl("volume", "copy", "shop_data"))
+		ids = append(ids, strings.TrimSuffix(words[len(words)-1], "."))
+	}
+	takeCopy()
+
+	for _, h := range []*lab.Host{source, backupHost} {
+		h.StopDaemon()
+		h.Use(w.next)
+		h.RestartDaemon()
+		oneCluster(t, w.l, source, backupHost)
+
+		p.run(source, 0, w.old+" deploy && "+w.next+" deploy")
+		wantMatch(t, "the replica", source.MustMinictl("ps", "-q"), "^"+replica+"$")
+		takeCopy()
+		awaitPrinted(w.l, source, "volume copies --format {{.Schedule}}:{{.Status}}", `^every 24h:\n$`)
+	}
+
+	for i, id := range ids {
+		source.MustMinictl("volume", "restore", "-f", "shop_data", "--at", id)
+		wantMatch(t, "the row", source.MustMinictl("service", "exec", "shop_db", "cat", "/data/row"), "^"+itoa(i)+`\n$`)
+	}
+}
