@@ -18,8 +18,9 @@ type counts struct {
 	sum      atomic.Int64      // the total latency, in nanoseconds
 	recent   traffic.Window    // see outcome.go
 
-	servedWrites pathCache   // where requests other than GET and HEAD have succeeded
-	rechecking   atomic.Bool // see recheck.go
+	servedWrites pathCache              // where requests other than GET and HEAD have succeeded
+	rechecking   atomic.Bool            // see recheck.go
+	servedHost   atomic.Pointer[string] // the last Host for which the front page was served
 }
 
 func newCounts() *counts { return &counts{latency: make([]atomic.Uint64, len(wire.LatencyBuckets)+1)} }

@@ -42,6 +42,9 @@ func (x *exchange) recordOutcome(now time.Time) {
 		x.recordFailure(now, traffic.ServerError, x.trafficURL())
 	default:
 		x.route.counts.recent.Add(now, traffic.Served, traffic.WholeSite)
+		if x.isFrontPage() {
+			x.route.counts.setServedHost(x.req.Host)
+		}
 		if !x.isRead() && x.status < http.StatusMultipleChoices {
 			x.route.counts.servedWrites.add(x.req.URL.Path)
 		}
@@ -51,7 +54,7 @@ func (x *exchange) recordOutcome(now time.Time) {
 func (x *exchange) recordFailure(now time.Time, outcome traffic.Outcome, url traffic.URL) {
 	x.route.counts.recent.Add(now, outcome, url)
 	if x.isFrontPage() || errors.Is(x.proxyErr, errNoUpstream) {
-		x.proxy.startRecheck(x.route, x.req.Host)
+		x.proxy.startRecheck(x.route)
 	}
 }
 
@@ -88,7 +91,7 @@ func (x *exchange) startFrontPageTimer() {
 	}
 	x.frontPageTimer = time.AfterFunc(frontPageTimeout, func() {
 		x.route.counts.recent.Add(time.Now(), traffic.Unanswered, traffic.WholeSite)
-		x.proxy.startRecheck(x.route, x.req.Host)
+		x.proxy.startRecheck(x.route)
 	})
 }
 

@@ -90,6 +90,12 @@ func TestOneVisitorRevealsABrokenSite(t *testing.T) {
 
 		status.Store(500)
 		responseOn(s.send(visitor, getOf("/")))
+		wantAfter(time.Minute, false) // the page has never worked
+
+		status.Store(200)
+		responseOn(s.send(visitor, getOf("/")))
+		status.Store(500)
+		responseOn(s.send(visitor, getOf("/")))
 		wantAfter(15*time.Second, true)
 		wantAfter(10*time.Minute, true)
 		status.Store(200)

@@ -25,14 +25,21 @@ const (
 	maxProbeBytes    = 1 << 20
 )
 
-// startRecheck begins to repeat the request for a route's front page, unless that is under way.
-func (p *Proxy) startRecheck(r *route, host string) {
-	if r.counts.rechecking.CompareAndSwap(false, true) {
-		go p.recheck(r.key, r.counts, host)
+func (c *counts) setServedHost(host string) {
+	if last := c.servedHost.Load(); last == nil || *last != host {
+		c.servedHost.Store(new(host))
 	}
 }
 
-func (p *Proxy) recheck(key string, counts *counts, host string) {
+// startRecheck begins to repeat the request for a route's front page, unless that is under way. A front page that has never
+// worked is left alone: an API may have none, and one crawler's request must not fail its route for good.
+func (p *Proxy) startRecheck(r *route) {
+	if r.counts.servedHost.Load() != nil && r.counts.rechecking.CompareAndSwap(false, true) {
+		go p.recheck(r.key, r.counts)
+	}
+}
+
+func (p *Proxy) recheck(key string, counts *counts) {
 	defer counts.rechecking.Store(false)
 
 	successes := 0
@@ -46,7 +53,7 @@ func (p *Proxy) recheck(key string, counts *counts, host string) {
 		}
 
 		u := r.upstreams[turn%len(r.upstreams)]
-		status, err := u.probe(r.frontPageRequest(host), frontPageTimeout)
+		status, err := u.probe(r.frontPageRequest(*counts.servedHost.Load()), frontPageTimeout)
 		switch {
 		case u.isRemoved():
 		case os.IsTimeout(err), errors.Is(err, errNotSent):
