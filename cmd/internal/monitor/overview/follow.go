@@ -141,7 +141,7 @@ func (f *Follower) Look(ctx context.Context, o *Overview) (v View, onlyProbed ma
 	request := Request{MaxAge: checkInterval} // each host's Notifier has made such a report
 	if sumTraffic {
 		f.allAskedAt = now
-		request = Request{}
+		request = Request{patient: true}
 	}
 	due := func(was Host) bool {
 		return missedNotices || sumTraffic || noticed[was.ID] || !was.Up() || askTroubled && was.isTroubled(now)

@@ -453,6 +453,8 @@ func (o *Overview) patience(r Request) time.Duration {
 		return 6 * o.askTime()
 	case o.isAnyReportMissing(): // a host that is only slow must get to answer
 		return 3 * o.askTime()
+	case r.patient:
+		return 6 * o.askTime()
 	case r.Usage:
 		return 2 * o.askTime()
 	}

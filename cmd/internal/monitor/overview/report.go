@@ -61,6 +61,8 @@ type Request struct {
 	MaxAge time.Duration `json:"maxAge,omitempty"` // of a report that was made for another caller; a second is always allowed
 	Fresh  bool          `json:"fresh,omitempty"`  // not even that
 	Usage  bool          `json:"usage,omitempty"`
+
+	patient bool // the hosts may be overloaded, and their reports matter most then
 }
 
 // Serve answers Call.
