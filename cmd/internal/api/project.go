@@ -3,13 +3,14 @@ package api
 // LabelStopped is a service's label. While it is "true", no replica runs, and all else about the service stays.
 const LabelStopped = "io.minictl.stopped"
 
-// StackLogsOptions are the parameters of GET /cluster/logs. With a Tail, replicas' earlier containers are left out.
+// StackLogsOptions are the parameters of GET /cluster/logs. Tail counts each replica's lines across its containers.
 type StackLogsOptions struct {
 	LogsOptions
 	Stack    string
 	Services []string // full names; empty for all, also those that come later
 	Slot     *int
 	Node     string // ID
+	Release  *int   // only the containers that ran this release; it rules out Follow
 }
 
 // LogLine is an element of the response of GET /cluster/logs, which has one on each line.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -63,6 +64,9 @@ type Release struct {
 	// Copies were taken before the release changed anything. Only ID, Volume, Time and Host are set.
 	Copies []VolumeCopy `json:",omitempty"`
 }
+
+// ID identifies a release. Its number alone does not, because a stack that is removed and deployed again starts over at 1.
+func (r Release) ID() string { return fmt.Sprintf("%d-%x", r.Number, r.Time.UnixNano()) }
 
 // ReleaseState is how far a release has come.
 type ReleaseState string

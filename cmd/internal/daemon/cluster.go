@@ -46,7 +46,7 @@ func (d *daemon) handlers() cluster.Handlers {
 	calls := slices.Concat(
 		d.images.Handlers(), d.mover.Handlers(), d.snapshotHost.Handlers(), d.survey.Handlers(), d.inUse.Handlers(),
 		rpc.Handlers{overview.Call.Handle(reporter.Serve), d.proxy.Handler(), d.imageGC.Handler()},
-		rpc.Handlers{logs.Serve(hostLogs{d.host.Engine, d.edge}), d.edge.Handler()},
+		rpc.Handlers{logs.Serve(hostLogs{d.host.Engine, d.edge}), logs.ServeArchive(d.host.Engine.ArchivedLogs), d.edge.Handler()},
 		d.oneOffs.host.Handlers(),
 		d.alertHandlers(),
 		d.probeHandlers(),

@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"path/filepath"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -61,6 +62,9 @@ func taskLogs(cl *cluster.Cluster) *logs.Logs {
 		Store:   cl.LocalStore.Store(),
 		Members: cl.Peers,
 		Name:    func(node string) string { return cluster.NameOf(cl.View.Members(), node) },
+		LiveHosts: func() []cluster.Member {
+			return slices.DeleteFunc(slices.Clone(cl.View.Members()), func(m cluster.Member) bool { return !m.Alive() })
+		},
 	}
 }
 

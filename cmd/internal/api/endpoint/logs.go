@@ -40,6 +40,7 @@ func stackLogsQuery(opts *api.StackLogsOptions) []api.Param {
 		listParam("service", &opts.Services),
 		stringParam("node", &opts.Node),
 		optionalIntParam("slot", &opts.Slot),
+		optionalIntParam("release", &opts.Release),
 	)
 }
 

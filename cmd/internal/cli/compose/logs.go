@@ -20,14 +20,14 @@ import (
 type logsOptions struct {
 	follow, noColor, noPrefix, timestamps bool
 	since, until, tail                    string
-	index                                 int
+	index, release                        int
 }
 
 func (g *global) newLogsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "logs [OPTIONS] [SERVICE...]",
 		Short:   "Show the output of the replicas on all hosts",
-		Example: "  minictl compose logs -f --tail 20\n  minictl compose logs --since 10m web worker",
+		Example: "  minictl compose logs -f --tail 20\n  minictl compose logs --since 10m web worker\n  minictl compose logs --release 7",
 	}
 
 	o := addLogsFlags(cmd)
@@ -40,7 +40,8 @@ func addLogsFlags(cmd *cobra.Command) *logsOptions {
 	fs.IntVar(&o.index, "index", 0, "Show only the replica with this number")
 	fs.StringVar(&o.since, "since", "", `Show logs since timestamp (e.g. "2013-01-02T13:23:37Z") or relative (e.g. "42m" for 42 minutes)`)
 	fs.StringVar(&o.until, "until", "", `Show logs before a timestamp (e.g. "2013-01-02T13:23:37Z") or relative (e.g. "42m" for 42 minutes)`)
-	fs.StringVarP(&o.tail, "tail", "n", "all", "Number of lines to show from the end of each replica's latest container")
+	fs.StringVarP(&o.tail, "tail", "n", "all", "Number of lines to show from the end of each replica's log")
+	fs.IntVar(&o.release, "release", 0, "Show only the containers of this release of stack history, also if it has failed")
 	o.addLayoutFlags(fs, "t")
 	return o
 }
@@ -66,7 +67,7 @@ func (p *project) logs(ctx context.Context, names []string, o logsOptions) error
 	}
 
 	out := newPrinter(p.c.Out, o, p.coloured() && !o.noColor)
-	shown, _ := p.named(names) // logsRequest has checked them
+	shown, _ := p.named(names) // logsRequest has checked them, and a removed service makes room with its first line
 	for _, s := range shown {
 		out.makeRoom(s.prefix(max(s.Wanted, 1), ""))
 	}
@@ -112,12 +113,18 @@ func (p *project) logsRequest(ctx context.Context, names []string, o logsOptions
 	}
 	req.Since, req.Until = formatTime(since), formatTime(until)
 
+	if o.release != 0 {
+		req.Release = &o.release
+		if err := p.checkRelease(ctx, o); err != nil {
+			return req, until, err
+		}
+	}
 	for _, name := range names {
-		s, err := p.service(name)
+		fullName, err := p.loggedService(ctx, name, o)
 		if err != nil {
 			return req, until, err
 		}
-		req.Services = append(req.Services, s.Service.Spec.Name)
+		req.Services = append(req.Services, fullName)
 	}
 
 	switch {
@@ -135,6 +142,40 @@ func (p *project) logsRequest(ctx context.Context, names []string, o logsOptions
 		}
 	}
 	return req, until, err
+}
+
+// checkRelease validates --release.
+func (p *project) checkRelease(ctx context.Context, o logsOptions) error {
+	if o.follow {
+		return errors.New("--release cannot be combined with --follow")
+	}
+	stack, err := p.cluster.Stack(ctx, p.name)
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(stack.Releases, func(r api.Release) bool { return r.Number == o.release }) {
+		return fmt.Errorf("%s has no release %d. To list its releases:\n  minictl stack history %[1]s", p.name, o.release)
+	}
+	return nil
+}
+
+// loggedService returns the full name of a service that may have logs. A deploy or its rollback may have removed it.
+func (p *project) loggedService(ctx context.Context, name string, o logsOptions) (string, error) {
+	s, notDeployed := p.service(name)
+	if notDeployed == nil {
+		return s.Service.Spec.Name, nil
+	}
+
+	fullName := p.name + "_" + strings.TrimPrefix(name, p.name+"_")
+	if o.release != 0 {
+		return fullName, nil
+	}
+	stack, err := p.cluster.Stack(ctx, p.name)
+	hasBegun := func(step api.ServiceProgress) bool { return step.Service == fullName && step.Begun }
+	if err == nil && stack.Rollout != nil && slices.ContainsFunc(stack.Rollout.Services, hasBegun) {
+		return fullName, nil
+	}
+	return "", notDeployed
 }
 
 // serviceOfLine returns the service that has written a line. A deploy may have created it since the command began.

@@ -82,8 +82,7 @@ func (p *progress) update(services []api.ServiceProgress, now time.Time) {
 		}
 		line.update(state, now)
 
-		hasFailedReplica := state.Failure != nil && state.Failure.Host != ""
-		if hasFailedReplica && !line.failureShown {
+		if hasFailedReplica(state) && !line.failureShown {
 			line.failureShown = true
 			p.printAbove(fmt.Sprintf("A replica of %s failed on %s: %s\n%s",
 				state.Service, state.Failure.Host, console.Printable(state.Failure.Why), failure.Log(state.Failure.Log)))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -35,7 +36,15 @@ func (d *deployer) watchRollout(ctx context.Context, stackName string, initial *
 	if err != nil {
 		return nil, err
 	}
-	return final, rolloutError(stackName, final)
+	err = rolloutError(stackName, final)
+	if err != nil && slices.ContainsFunc(final.Services, hasFailedReplica) {
+		err = fmt.Errorf("%w\nTo read the whole output of the failed release:\n  minictl stack logs --release %d %s", err, final.Release, stackName)
+	}
+	return final, err
+}
+
+func hasFailedReplica(service api.ServiceProgress) bool {
+	return service.Failure != nil && service.Failure.Host != ""
 }
 
 // pollRollout polls a rollout's state until isDone returns true, and returns that state.

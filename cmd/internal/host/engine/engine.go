@@ -11,6 +11,7 @@ import (
 	"context"
 	"io"
 	"log/slog"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 
@@ -26,6 +27,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/pkg/background"
+	"github.com/minictl/minictl/cmd/internal/services/logarchive"
 	"github.com/minictl/minictl/runtime/archive"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/ctrd"
@@ -96,11 +98,12 @@ type Config struct {
 
 // Engine is the API's back end for containers, execs and containers' files.
 type Engine struct {
-	cfg      Config
-	users    userCache
-	restored chan struct{}     // closed by StartAtBoot: nothing restarts automatically before
-	booting  []<-chan struct{} // the starts of StartAtBoot, which alone writes it
-	halting  atomic.Bool       // see Halt
+	cfg        Config
+	users      userCache
+	logArchive *logarchive.Archive
+	restored   chan struct{}     // closed by StartAtBoot: nothing restarts automatically before
+	booting    []<-chan struct{} // the starts of StartAtBoot, which alone writes it
+	halting    atomic.Bool       // see Halt
 
 	mu    sync.RWMutex // guards execs and trial
 	execs map[string]*execution
@@ -110,6 +113,7 @@ type Engine struct {
 // New returns an engine. Restore must run before it serves requests.
 func New(cfg Config) *Engine {
 	e := &Engine{cfg: cfg, restored: make(chan struct{}), execs: map[string]*execution{}}
+	e.logArchive = logarchive.New(filepath.Join(cfg.Root, "log-archive"))
 	e.halting.Store(cfg.Halting)
 	return e
 }

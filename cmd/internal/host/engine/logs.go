@@ -39,11 +39,15 @@ var taskLabels = []string{object.LabelNode, object.LabelService, object.LabelTas
 // TaskLogs writes the output of a container that belongs to a service's task, multiplexed also if it has a terminal. Each
 // piece of a long line begins with time and details, since other tasks' lines come between them.
 func (e *Engine) TaskLogs(ctx context.Context, id string, o api.LogsOptions, w io.Writer) error {
+	f := framer{stamps: o.Timestamps, details: o.Details, task: map[string]string{}}
+	if dir, isArchived := e.logArchive.Dir(id); isArchived {
+		return writeLogDir(ctx, dir, nil, o, f, w)
+	}
+
 	c, err := e.cfg.Containers.Find(id)
 	if err != nil {
 		return err
 	}
-	f := framer{stamps: o.Timestamps, details: o.Details, task: map[string]string{}}
 	labels := c.Spec().Config.Labels
 	for _, l := range taskLabels {
 		if labels[l] == "" {
@@ -64,19 +68,23 @@ func (e *Engine) writeLogs(ctx context.Context, c *inventory.Container, o api.Lo
 		return apierror.Unsupported("configured logging driver does not support reading")
 	}
 
+	return writeLogDir(ctx, e.logDir(c.ID), c.Gone(), o, f, w)
+}
+
+// writeLogDir writes the log in dir. done is closed when the log's writer has ended, and nil if there is none.
+func writeLogDir(ctx context.Context, dir string, done <-chan struct{}, o api.LogsOptions, f framer, w io.Writer) error {
 	opts, err := logOptions(o)
 	if err != nil {
 		return err
 	}
 
-	opts.Done = c.Gone()
-
+	opts.Done = done
 	opts.Follow = o.Follow && opts.Done != nil
 	// Lines are batched while more are ready: each write costs a system call on both ends.
 	out := bufio.NewWriterSize(w, logBuffer)
 	opts.Idle = func() { _ = out.Flush() } // the next write has the error too
 
-	for entry, err := range logs.Read(ctx, e.logDir(c.ID), opts) {
+	for entry, err := range logs.Read(ctx, dir, opts) {
 		if err != nil {
 			_ = out.Flush() // the client gets the lines read so far, then the error
 			return err

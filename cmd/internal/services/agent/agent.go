@@ -80,7 +80,8 @@ type Config struct {
 	Edge       Edge
 	Ports      Ports
 	// Probe sends requests to a replica on this host. Optional.
-	Probe func(context.Context, probe.Request) (probe.Response, error)
+	Probe      func(context.Context, probe.Request) (probe.Response, error)
+	LogArchive LogArchive // optional
 	// Files expands tasks' templates and provides their secrets and configs.
 	Files files.Tasks
 	// NetworkName returns the name of the network that a spec has by its ID.
@@ -101,6 +102,8 @@ type Agent struct {
 	log      *slog.Logger
 	reporter *reporter
 
+	logsChanged wait.Wakeup // a log was archived
+
 	// These read a process's sockets. Tests have no processes.
 	listeners func(pid int) ([]netip.AddrPort, error)
 	requests  func(pid int, at netip.Addr) (int, error)
@@ -116,7 +119,8 @@ type Agent struct {
 func New(cfg Config) *Agent {
 	return &Agent{
 		cfg: cfg, log: cfg.Log.With("component", "agent"), runners: map[string]*runner{}, reporter: newReporter(cfg.Store, cfg.Log),
-		view: object.NewView(), listeners: listeners, requests: requests,
+		logsChanged: wait.NewWakeup(),
+		view:        object.NewView(), listeners: listeners, requests: requests,
 	}
 }
 
@@ -144,6 +148,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.wg.Go(func() { a.reporter.run(ctx) })
 	a.wg.Go(func() { a.followVolumes(ctx) })
 	a.wg.Go(func() { a.followPorts(ctx) })
+	a.wg.Go(func() { a.pruneLogs(ctx) })
 
 	compare := time.NewTicker(compareEvery)
 	defer compare.Stop()

@@ -47,6 +47,9 @@ func config(t *object.Task, spec *swarm.ContainerSpec) *container.Config {
 		object.LabelTask: "", object.LabelTaskID: t.ID, object.LabelTaskName: t.ContainerName(),
 		object.LabelNode: t.Node, object.LabelService: t.Service, object.LabelServiceName: t.Name,
 	})
+	if t.Release != "" {
+		c.Labels[object.LabelRelease] = t.Release
+	}
 	return c
 }
 

@@ -134,6 +134,7 @@ func (a *Agent) remove(ctx context.Context, task, id string, anonymousVolumes bo
 	}
 
 	if err == nil {
+		a.archiveLog(ctx, c.ID, c.Config.Labels)
 		err = a.cfg.Containers.ContainerRemove(context.WithoutCancel(ctx), id, true, anonymousVolumes)
 	}
 	if err != nil && !errdefs.IsNotFound(err) {

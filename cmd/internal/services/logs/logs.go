@@ -38,6 +38,8 @@ type Logs struct {
 	Store   store.Store
 	Members rpc.Sender               // any host, this one included
 	Name    func(node string) string // returns a node's display name
+	// LiveHosts returns the hosts whose archived logs can be read.
+	LiveHosts func() []cluster.Member
 }
 
 // Write writes the logs of a service or of one task; the other ID must be empty. raw omits the stream framing, for
@@ -174,10 +176,10 @@ func (q *query) fetch(ctx context.Context, t *object.Task, tail string, now *ato
 			}
 			return
 		case !q.o.Follow || !errdefs.IsUnavailable(err):
-			q.miss(q.why(t, err))
+			q.miss(q.why(t.Node, err))
 			return
 		case q.out.labelled != nil:
-			q.miss(q.why(t, err))
+			q.miss(q.why(t.Node, err))
 			if last { // nothing says that its host will be back
 				return
 			}
@@ -196,8 +198,8 @@ func (q *query) open(ctx context.Context, t *object.Task, o api.LogsOptions) (*s
 	return &source{ReadCloser: r, in: bufio.NewReaderSize(r, buffer), task: t}, nil
 }
 
-func (q *query) why(t *object.Task, err error) string {
-	name := q.Name(t.Node)
+func (q *query) why(node string, err error) string {
+	name := q.Name(node)
 	if errdefs.IsUnavailable(err) {
 		return fmt.Sprintf("node %s is not available", name)
 	}
@@ -222,7 +224,7 @@ func (q *query) merge() {
 	q.wg.Wait()
 	ended := func(s *source, err error) bool {
 		if err != nil && !errors.Is(err, io.EOF) && !errdefs.IsNotFound(err) {
-			q.miss(q.why(s.task, err))
+			q.miss(q.why(s.task.Node, err))
 		}
 		if err != nil {
 			s.Close()

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -31,7 +32,11 @@ func (h hosts) Send(ctx context.Context, node cluster.NodeID, r rpc.Request) (io
 	if !ok {
 		return nil, errdefs.ErrUnavailable
 	}
-	return rpc.Handlers{Serve(host)}.Send(ctx, node, r)
+	handlers := rpc.Handlers{Serve(host)}
+	if archive, ok := host.(withArchive); ok {
+		handlers = append(handlers, ServeArchive(archive.list))
+	}
+	return handlers.Send(ctx, node, r)
 }
 
 // lines are what containers have written, each "SECOND TEXT".
@@ -41,6 +46,10 @@ func (l lines) TaskLogs(_ context.Context, id string, o api.LogsOptions, w io.Wr
 	all, ok := l[id]
 	if !ok {
 		return errdefs.ErrNotFound
+	}
+
+	if tail, err := strconv.Atoi(o.Tail); err == nil {
+		all = all[max(0, len(all)-tail):]
 	}
 
 	since, _ := time.Parse(time.RFC3339Nano, o.Since)

@@ -6,9 +6,8 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"sync/atomic"
-
-	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -42,8 +41,8 @@ func (l *Logs) WriteStack(ctx context.Context, o api.StackLogsOptions, w io.Writ
 
 		mine := ofStack(view, o)
 		if first {
-			q.writePast(ctx, mine)
-			if !o.Follow {
+			q.writePast(ctx, q.withHistory(ctx, mine, view, o))
+			if !o.Follow || o.Release != nil {
 				break
 			}
 		}
@@ -61,8 +60,7 @@ func (l *Logs) WriteStack(ctx context.Context, o api.StackLogsOptions, w io.Writ
 // ofStack returns the requested tasks that have a container, oldest first.
 func ofStack(v *object.View, o api.StackLogsOptions) (out []*object.Task) {
 	for _, t := range v.Tasks {
-		if t.Labels[api.LabelStack] == o.Stack && t.Status.Container != "" && (len(o.Services) == 0 || slices.Contains(o.Services, t.Name)) &&
-			(o.Slot == nil || *o.Slot == t.Slot) && (o.Node == "" || o.Node == t.Node) {
+		if t.Status.Container != "" && isRequested(t, o) {
 			out = append(out, t)
 		}
 	}
@@ -70,14 +68,36 @@ func ofStack(v *object.View, o api.StackLogsOptions) (out []*object.Task) {
 	return out
 }
 
+func isRequested(t *object.Task, o api.StackLogsOptions) bool {
+	isOfService := len(o.Services) == 0 || slices.Contains(o.Services, t.Name)
+	isOfReplica := (o.Slot == nil || *o.Slot == t.Slot) && (o.Node == "" || o.Node == t.Node)
+	return t.Labels[api.LabelStack] == o.Stack && isOfService && isOfReplica
+}
+
+// withHistory adds the archived logs to the stored tasks, and narrows them to the requested release.
+func (q *query) withHistory(ctx context.Context, stored []*object.Task, view *object.View, o api.StackLogsOptions) []*object.Task {
+	stack := object.LocalStack(ctx, q.Store, o.Stack)
+	tasks := slices.Concat(stored, q.archived(ctx, view, stack, o))
+	if o.Release == nil {
+		return tasks
+	}
+
+	tasks = ofRelease(tasks, stack, *o.Release)
+	if len(tasks) == 0 {
+		q.miss(fmt.Sprintf("no live host has such a log of release %d", *o.Release))
+	}
+	return tasks
+}
+
 // writePast writes the lines that the tasks have so far, and notes where a follower goes on.
 func (q *query) writePast(ctx context.Context, tasks []*object.Task) {
 	past := &query{Logs: q.Logs, o: q.o, out: q.out, begun: map[string]*atomic.Pointer[object.Task]{}}
 	past.o.Follow = false
-	if q.o.Tail == "all" {
-		past.begin(ctx, tasks, q.o.Tail)
+	past.missing = q.missing
+	if lines, err := strconv.Atoi(q.o.Tail); err == nil && lines >= 0 {
+		past.beginTails(ctx, tasks, lines)
 	} else {
-		past.begin(ctx, latest(tasks), q.o.Tail)
+		past.begin(ctx, tasks, q.o.Tail)
 	}
 
 	past.wg.Wait()
@@ -93,23 +113,6 @@ func (q *query) writePast(ctx context.Context, tasks []*object.Task) {
 			q.begun[t.ID] = new(atomic.Pointer[object.Task])
 		}
 	}
-}
-
-// latest leaves out the ended tasks whose replica has started another since. tasks are ordered oldest first.
-func latest(tasks []*object.Task) (out []*object.Task) {
-	type replica struct{ service, place string }
-	succeeded := map[replica]bool{}
-
-	for _, t := range slices.Backward(tasks) {
-		r := replica{t.Name, t.Place()}
-		if !t.Ended() || !succeeded[r] {
-			out = append(out, t)
-		}
-
-		cancelled := t.State() == swarm.TaskStateShutdown && t.Status.Started.IsZero()
-		succeeded[r] = succeeded[r] || object.Rank(t.State()) >= object.Rank(swarm.TaskStateStarting) && !cancelled
-	}
-	return out
 }
 
 // removed reports whether a stack has no service left.

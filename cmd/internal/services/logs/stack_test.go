@@ -60,7 +60,7 @@ func TestStackLogs(t *testing.T) {
 	for want, o := range map[string]api.StackLogsOptions{
 		"node AWAY is not available, shop_web.1 old, shop_web.2 two, shop_web.1 crash": {LogsOptions: all},
 
-		"shop_web.2 two, shop_web.1 crash": {LogsOptions: api.LogsOptions{Tail: "5"}, Services: web},
+		"shop_web.2 two, shop_web.1 crash": {LogsOptions: api.LogsOptions{Tail: "1"}, Services: web},
 		"shop_web.1 old, shop_web.1 crash": {LogsOptions: all, Services: web, Slot: new(1)},
 		"shop_web.2 two":                   {LogsOptions: all, Node: "b"},
 	} {

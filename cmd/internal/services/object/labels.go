@@ -15,6 +15,9 @@ const (
 // LabelName on a task's container is the name that it takes when it starts, if its service has chosen one.
 const LabelName = "io.minictl.container-name"
 
+// LabelRelease on a task's container holds Task.Release.
+const LabelRelease = "io.minictl.release"
+
 // IsTaskContainer reports whether a container of that name is a task's. Its labels alone prove nothing: a user's container
 // may have inherited them from an image that was committed from a replica.
 func IsTaskContainer(name string, labels map[string]string) bool {

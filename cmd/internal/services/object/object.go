@@ -127,6 +127,8 @@ type Task struct {
 	Spec    swarm.TaskSpec `json:"spec"`
 	Options Options        `json:"-"`       // of Spec
 	Version uint64         `json:"version"` // the Service.Version of Spec
+	// Release is the api.Release.ID of the stack's release under which the task was created, if any.
+	Release string `json:"release,omitempty"`
 	// Labels are the service's, for clients that ask for a stack's tasks after its services have gone.
 	Labels map[string]string `json:"labels,omitempty"`
 	// Endpoint is a copy of the service's.

@@ -28,8 +28,13 @@ func Backoff(shortRuns int) time.Duration {
 // FromCompose reports whether minictl deploy has made the task's service from a compose file. Such a replica restarts as
 // compose's containers do: on the same host, with its files and its log, and after a growing delay.
 func (t *Task) FromCompose() bool {
+	return t.Spec.ContainerSpec != nil && IsFromCompose(t.Spec.ContainerSpec.Labels)
+}
+
+// IsFromCompose is Task.FromCompose for the labels of a task's container.
+func IsFromCompose(labels map[string]string) bool {
 	// Every release has set this label. Compose's own labels would not do, because users copy them into stack files.
-	return t.Spec.ContainerSpec != nil && t.Spec.ContainerSpec.Labels[api.LabelOwnNames] == "true"
+	return labels[api.LabelOwnNames] == "true"
 }
 
 // RanShort reports whether the task's container has ended by itself within StableRun of being ready, or before.

@@ -28,6 +28,20 @@ func (p *plan) stackOf(s *object.Service) api.Stack {
 	return stack
 }
 
+// releaseOf returns the ID of the release that a service's new tasks belong to, or "".
+func (p *plan) releaseOf(s *object.Service) string {
+	// A service's own update can roll back before the stack's rollout has noticed.
+	isRollingBack := s.Update != nil && s.Update.State == swarm.UpdateStateRollbackStarted
+
+	for _, release := range slices.Backward(p.stackOf(s).Releases) {
+		isAttempt := release.State == api.ReleaseDeploying || release.State == api.ReleaseFailed
+		if release.State == api.ReleaseDeployed || isAttempt && !isRollingBack {
+			return release.ID()
+		}
+	}
+	return ""
+}
+
 // backOff lengthens the delay of t, which follows last, if the replica keeps exiting.
 func (p *plan) backOff(s *object.Service, t, last *object.Task) {
 	if t.FromCompose() && last.RanShort() && !p.outdated(s, last) {

@@ -245,6 +245,9 @@ func (p *plan) create(s *object.Service, sl *slot) *object.Task {
 		Spec: s.Spec.TaskTemplate, Options: s.Options, Version: s.Version, Labels: s.Spec.Labels, Endpoint: s.Endpoint, Desired: targetState(s),
 	}
 
+	if t.FromCompose() {
+		t.Release = p.releaseOf(s)
+	}
 	if isJob(s) {
 		t.Iteration = &swarm.Version{Index: iteration(s)}
 	}

@@ -1,0 +1,88 @@
+package agent
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/logarchive"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+// pruneLogsEvery is how often archived logs are checked for their age, and for the removal of their stack.
+const pruneLogsEvery = time.Minute
+
+// LogArchive keeps the logs of compose services' containers after those are removed.
+type LogArchive interface {
+	ArchiveLog(ctx context.Context, containerID string, origin logarchive.Origin) error
+	ArchivedLogs() []logarchive.Segment
+	PruneArchivedLogs(removedStacks []string) error
+}
+
+// archiveLog keeps the log of a compose service's container. It goes by the labels, because the task has been deleted.
+func (a *Agent) archiveLog(ctx context.Context, containerID string, labels map[string]string) {
+	if a.cfg.LogArchive == nil || !object.IsFromCompose(labels) {
+		return
+	}
+	defer a.logsChanged.Send()
+
+	origin := logarchive.Origin{
+		Stack:     labels[api.LabelStack],
+		Service:   labels[object.LabelServiceName],
+		ServiceID: labels[object.LabelService],
+		Release:   labels[object.LabelRelease],
+	}
+	place, _, _ := strings.Cut(strings.TrimPrefix(labels[object.LabelTaskName], origin.Service+"."), ".")
+	if slot, err := strconv.Atoi(place); err == nil { // a global service has its host there
+		origin.Slot = slot
+	}
+
+	if err := a.cfg.LogArchive.ArchiveLog(context.WithoutCancel(ctx), containerID, origin); err != nil {
+		a.log.Warn("cannot keep the log of a removed container", "container", containerID, "service", origin.Service, "err", err)
+	}
+}
+
+// pruneLogs keeps the archive within its limits until ctx ends. As with compose down, a stack's logs go with the stack.
+func (a *Agent) pruneLogs(ctx context.Context) {
+	if a.cfg.LogArchive == nil {
+		return
+	}
+	for {
+		select {
+		case <-a.logsChanged:
+		case <-time.After(pruneLogsEvery):
+		case <-ctx.Done():
+			return
+		}
+
+		var stacks []string
+		for _, segment := range a.cfg.LogArchive.ArchivedLogs() {
+			stacks = append(stacks, segment.Stack)
+		}
+		// The local copy spares the leader a request a minute, but it starts empty after a rejoin.
+		removed := a.withoutServices(ctx, stacks, store.ReadLocal)
+		removed = a.withoutServices(ctx, removed, store.ReadFromLeader)
+
+		if err := a.cfg.LogArchive.PruneArchivedLogs(removed); err != nil {
+			a.log.Error("remove archived logs", "err", err)
+		}
+	}
+}
+
+// withoutServices returns those of some stacks that are known to have no service.
+func (a *Agent) withoutServices(ctx context.Context, stacks []string, fresh bool) []string {
+	if len(stacks) == 0 {
+		return nil
+	}
+	services, err := object.Services(ctx, a.cfg.Store, fresh)
+	if err != nil {
+		return nil
+	}
+	return slices.DeleteFunc(stacks, func(stack string) bool {
+		return slices.ContainsFunc(services, func(s *object.Service) bool { return s.Spec.Labels[api.LabelStack] == stack })
+	})
+}
