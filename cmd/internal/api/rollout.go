@@ -127,4 +127,6 @@ type ServiceFailure struct {
 	// Host and Log are those of the replica that failed last, if one has. They are kept because a rollback may remove it.
 	Host string `json:",omitempty"`
 	Log  string `json:",omitempty"`
+	// SealedLog takes the place of Log in the cluster's store, because a program may print a password as it fails.
+	SealedLog []byte `json:",omitempty"`
 }

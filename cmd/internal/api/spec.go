@@ -33,7 +33,7 @@ func ShortImage(ref string) string {
 func TaskFailure(t swarm.Task, mayComplete bool) string {
 	switch state := t.Status.State; {
 	case state == swarm.TaskStateFailed, state == swarm.TaskStateRejected:
-		return cmp.Or(t.Status.Err, string(state))
+		return cmp.Or(PlainTaskError(t.Status.Err), string(state))
 	case state == swarm.TaskStateComplete && t.JobIteration == nil && !mayComplete && !Periodic(t.Spec):
 		return "its program exited with code 0"
 	}

@@ -559,3 +559,5 @@ func (h *host) SetEdge(context.Context, string, runtime.Edge) error { return nil
 func (h *host) EdgeAddress(string) netip.Addr                       { return netip.Addr{} }
 
 func (h *host) InheritFiles(context.Context, string, []string) error { return nil }
+
+func (h *host) AppendToLog(string, string) error { return nil }

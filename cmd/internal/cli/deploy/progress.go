@@ -75,7 +75,7 @@ func (p *progress) update(services []api.ServiceProgress, now time.Time) {
 			continue
 		}
 
-		state.Status = console.Printable(state.Status) // the status may quote the output of a health check
+		state.Status = console.Printable(state.Status) // the status may quote a host's error
 		hasNewStatus := state.Status != line.Status && state.Status != ""
 		if p.size == nil && hasNewStatus {
 			fmt.Fprintf(p.out, "%s: %s\n", state.Service, state.Status)

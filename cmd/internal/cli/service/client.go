@@ -51,6 +51,17 @@ func (c serviceClient) ServiceUpdate(ctx context.Context, id string, o client.Se
 	return r, err
 }
 
+// TaskList rewords the tasks' errors for tables and progress bars, which cut them off. Scripts with --format get the API's.
+func (c serviceClient) TaskList(ctx context.Context, o client.TaskListOptions) (client.TaskListResult, error) {
+	r, err := c.APIClient.TaskList(ctx, o)
+	if c.cmd != nil && !c.cmd.Flags().Changed("format") {
+		for i, task := range r.Items {
+			r.Items[i].Status.Err = api.PlainTaskError(task.Status.Err)
+		}
+	}
+	return r, err
+}
+
 // NetworkRemove words its error as ours are, because stack rm prints that itself.
 func (c serviceClient) NetworkRemove(ctx context.Context, id string, o client.NetworkRemoveOptions) (client.NetworkRemoveResult, error) {
 	return worded(c.APIClient.NetworkRemove(ctx, id, o))

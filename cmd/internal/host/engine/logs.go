@@ -99,6 +99,28 @@ func writeLogDir(ctx context.Context, dir string, done <-chan struct{}, o api.Lo
 	return out.Flush()
 }
 
+// AppendToLog adds a line to the error output of a stopped container, if this host stores its log.
+func (e *Engine) AppendToLog(id, line string) error {
+	c, err := e.cfg.Containers.Find(id)
+	if err != nil {
+		return err
+	}
+	c.Op.Lock() // a start would open a second writer
+	defer c.Op.Unlock()
+
+	spec := c.Spec()
+	log, err := container.NewLog(&spec)
+	if err != nil || log.None || c.Removed() || c.Status().Active() {
+		return err
+	}
+	writer, err := logs.NewWriter(e.logDir(c.ID), logs.Limits{}, log.Attrs)
+	if err != nil {
+		return err
+	}
+	writer.Write(logs.Stderr, []byte(line+"\n"), time.Now())
+	return writer.Close()
+}
+
 // logBuffer is the most that is written to a client at once, in bytes.
 const logBuffer = 32 << 10
 

@@ -44,6 +44,8 @@ type Containers interface {
 	ContainerEnd(id string) (stopped, interrupted bool)
 	// InheritFiles gives a new container the writable layer of one of its predecessors, which are ordered newest first.
 	InheritFiles(ctx context.Context, id string, predecessors []string) error
+	// AppendToLog adds a line to the log of a stopped container.
+	AppendToLog(id, line string) error
 	ContainerRename(ctx context.Context, ref, name string) error
 	ContainerRemove(ctx context.Context, ref string, force, volumes bool) error
 	Events(ctx context.Context, since, until string, f api.Filters) (<-chan events.Message, error)

@@ -205,11 +205,31 @@ func TestPrunedBeforeItsStart(t *testing.T) {
 	})
 }
 
+func (h *host) AppendToLog(_, line string) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.did("log %s", line)
+	return nil
+}
+
+// A health check's output goes into the container's log, and not into the cluster's store.
 func TestUnhealthy(t *testing.T) {
-	h := &container.Health{Log: []*container.HealthcheckResult{{Output: "earlier"}, {Output: "no\x1b response\r\n from :5432\n"}}}
-	if got, want := unhealthy(h), "dockerexec: unhealthy container: no response from :5432"; got != want {
-		t.Errorf("%q, want %q", got, want)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.task(swarm.TaskStateRunning)
+		r.is(swarm.TaskStateRunning, "create "+it, "start "+it, "serve "+it)
+
+		r.mu.Lock()
+		results := []*container.HealthcheckResult{{Output: "earlier"}, {Output: "bad\x1b password\r\n tulip\n"}}
+		r.containers[it].State.Health = &container.Health{Status: container.Unhealthy, Log: results}
+		r.report(r.containers[it])
+		r.mu.Unlock()
+
+		status := r.is(swarm.TaskStateFailed, "withdraw "+it, "stop "+it, "log minictl: the health check failed: bad password tulip")
+		if want := "task: non-zero exit (143): dockerexec: unhealthy container"; status.Err != want {
+			t.Errorf("%q, want %q", status.Err, want)
+		}
+	})
 }
 
 // A host is switched off and removed so that another can take over, and then switched on again.

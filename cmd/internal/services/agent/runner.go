@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
@@ -183,7 +184,8 @@ func (r *runner) observe(ctx context.Context) (observed, error) {
 		o.health = h.Status
 	}
 	if o.alive() && o.health == container.Unhealthy {
-		r.why = unhealthy(c.State.Health)
+		r.why = api.TaskUnhealthy
+		o.healthOutput = lastOutput(c.State.Health)
 	}
 	o.why = r.why
 	return o, nil

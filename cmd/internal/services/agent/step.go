@@ -3,12 +3,11 @@ package agent
 import (
 	"cmp"
 	"fmt"
-	"strings"
-	"unicode"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -32,6 +31,8 @@ type observed struct {
 	exit   int
 	why    string // why the runner stopped the container
 	served bool
+
+	healthOutput string // of the check that has made the container unhealthy
 
 	oom         bool // the kernel killed a process for lack of memory
 	stopped     bool // it was told to stop
@@ -115,7 +116,7 @@ func exited(o observed) object.Status {
 		return failed("started", why)
 	case why != "":
 	case o.oom && o.exit != 0:
-		why = "out of memory"
+		why = api.TaskOutOfMemory
 	case o.exit == 0 && o.stopped:
 		return failed("started", "the container was stopped")
 	case o.exit == 0:
@@ -127,27 +128,6 @@ func exited(o observed) object.Status {
 		text += ": " + why
 	}
 	return failed("started", text)
-}
-
-// maxOutput is how many characters of a health check's output go into a status, which every host stores.
-const maxOutput = 300
-
-// unhealthy returns docker's words for a failed health check, and the end of its last output as one line of plain text.
-func unhealthy(h *container.Health) string {
-	const text = "dockerexec: unhealthy container"
-	if len(h.Log) == 0 {
-		return text
-	}
-
-	words := strings.FieldsFunc(h.Log[len(h.Log)-1].Output, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) })
-	output := []rune(strings.Join(words, " "))
-	switch {
-	case len(output) == 0:
-		return text
-	case len(output) > maxOutput:
-		return text + ": …" + string(output[len(output)-maxOutput:])
-	}
-	return text + ": " + string(output)
 }
 
 func newStatus(state swarm.TaskState, message string) object.Status {

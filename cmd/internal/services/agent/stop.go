@@ -53,7 +53,11 @@ func (r *runner) stop(ctx context.Context, t *object.Task, o observed) error {
 	}
 
 	r.served = false
-	return r.a.stopContainer(ctx, r.container)
+	if err := r.a.stopContainer(ctx, r.container); err != nil {
+		return err
+	}
+	r.logHealthOutput(o)
+	return nil
 }
 
 // withdraw takes the container out of load balancing. Only the proxies' hosts are waited for beyond patience.

@@ -117,7 +117,7 @@ func failure(s *object.Service, tasks []*object.Task) (why, task string) {
 		switch {
 		case slices.ContainsFunc(tasks, func(o *object.Task) bool { return done(o) && sameSlot(s, t, o) }):
 		case failed(t):
-			return cmp.Or(t.Status.Err, t.Why, string(t.State())), t.ID
+			return cmp.Or(api.PlainTaskError(t.Status.Err), t.Why, string(t.State())), t.ID
 		case t.Lost:
 			why = cmp.Or(why, "its host was removed")
 		default:

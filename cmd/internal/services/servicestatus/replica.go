@@ -7,6 +7,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -72,6 +73,7 @@ func (f Facts) describeReplica(name string, tasks []*object.Task) Replica {
 	}
 
 	r.Name = name
+	r.Reason = api.PlainTaskError(r.Reason)
 	r.tasks = tasks
 	return r
 }

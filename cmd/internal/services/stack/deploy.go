@@ -139,6 +139,7 @@ func (s *Stacks) prepareDeploy(
 
 	h := d.history
 	if d.canJoinActiveRollout() {
+		s.openLogs(h.Rollout)
 		response.Rollout = h.Rollout
 		response.Notes = append(response.Notes, fmt.Sprintf("release %d is being rolled out already", h.Rollout.Release))
 		return response, nil, nil

@@ -101,9 +101,45 @@ func (s *Stacks) describeFailure(ctx context.Context, state *clusterState, cause
 	failure := &api.ServiceFailure{Why: cause.reason}
 	if cause.task != nil {
 		failure.Host = state.node(cause.task.NodeID).Description.Hostname
-		failure.Log = s.readLogTail(ctx, cause.task.ID)
+		failure.SealedLog = s.sealLog(s.readLogTail(ctx, cause.task.ID))
 	}
 	return failure
+}
+
+// sealLog encrypts a failed replica's log for the stack's record. It returns nil rather than hold up the rollback.
+func (s *Stacks) sealLog(log string) []byte {
+	if log == "" {
+		return nil
+	}
+	sealed, err := s.Services.Sealer.Seal([]byte(log))
+	if err != nil {
+		s.Log.Warn("cannot seal the log of a failed replica", "err", err)
+		return nil
+	}
+	return sealed
+}
+
+// forClient turns a stack's record, which it modifies, into the API's form.
+func (s *Stacks) forClient(record api.Stack) api.Stack {
+	for i, release := range record.Releases {
+		record.Releases[i].Error = api.PlainTaskError(release.Error) // a leader below protocol 5 has quoted health checks
+	}
+	s.openLogs(record.Rollout)
+	return record
+}
+
+// openLogs decrypts the logs of a rollout's failed replicas. rollout may be nil.
+func (s *Stacks) openLogs(rollout *api.StackRollout) {
+	if rollout == nil {
+		return
+	}
+	for _, entry := range slices.Concat(rollout.Services, rollout.Undone) {
+		if failure := entry.Failure; failure != nil && failure.SealedLog != nil {
+			log, _ := s.Services.Sealer.Open(failure.SealedLog) // without the key, the reason has to do
+			failure.Log = string(log)
+			failure.SealedLog = nil
+		}
+	}
 }
 
 // readLogTail returns the end of a task's log, as far as the log can be read.

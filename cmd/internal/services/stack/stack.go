@@ -116,7 +116,7 @@ func (s *Stacks) StackList(ctx context.Context) ([]api.Stack, error) {
 
 	stacks := []api.Stack{}
 	for _, name := range slices.Sorted(maps.Keys(histories)) {
-		stacks = append(stacks, histories[name].Stack.Stack)
+		stacks = append(stacks, s.forClient(histories[name].Stack.Stack))
 	}
 	return stacks, err
 }
@@ -132,7 +132,7 @@ func (s *Stacks) StackInspect(ctx context.Context, name string) (api.Stack, erro
 		// A client that sees a release succeed may go on to run one of the release's images by its tag.
 		s.WaitForTags(ctx, h.Rev)
 	}
-	return h.Stack.Stack, nil
+	return s.forClient(h.Stack.Stack), nil
 }
 
 // StackDependencies returns each service's depends_on, by service name. It reads the release that is being rolled out,

@@ -87,7 +87,7 @@ func describe(service swarm.Service, tasks []swarm.Task, members []cluster.Membe
 		}
 
 		host := cluster.NameOf(members, t.NodeID)
-		id, problem := untrusted.Word(t.Status.ContainerStatus.ContainerID), untrusted.Clip(t.Status.Err, maxProblem)
+		id, problem := untrusted.Word(t.Status.ContainerStatus.ContainerID), untrusted.Clip(api.PlainTaskError(t.Status.Err), maxProblem)
 		switch t.Status.State {
 		case swarm.TaskStateStarting:
 			out.Starting = append(out.Starting, doctor.Replica{Container: id, Host: host})

@@ -1,0 +1,21 @@
+package api
+
+import "regexp"
+
+// What follows "task: non-zero exit (N): " in a task's error. The first is Swarm's text.
+const (
+	TaskUnhealthy   = "dockerexec: unhealthy container"
+	TaskOutOfMemory = "out of memory"
+)
+
+var (
+	// The exit code is only that of the stop signal. Hosts below protocol 5 add the health check's output, which may be secret.
+	unhealthyError   = regexp.MustCompile(`(task: non-zero exit \(\d+\): )?` + TaskUnhealthy + `.*`)
+	outOfMemoryError = regexp.MustCompile(`task: non-zero exit \((\d+)\): ` + TaskOutOfMemory)
+)
+
+// PlainTaskError rewords the tasks' errors in a text for people. The results fit into the column of service ps.
+func PlainTaskError(text string) string {
+	text = unhealthyError.ReplaceAllString(text, "its health check failed")
+	return outOfMemoryError.ReplaceAllString(text, "out of memory (exit code $1)")
+}

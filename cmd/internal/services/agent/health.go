@@ -1,0 +1,34 @@
+package agent
+
+import (
+	"strings"
+	"unicode"
+
+	"github.com/moby/moby/api/types/container"
+)
+
+// lastOutput returns the end of a health check's last output, as one line of plain text.
+func lastOutput(h *container.Health) string {
+	if len(h.Log) == 0 {
+		return ""
+	}
+
+	const maxOutput = 300 // characters; a report of the failure must have room for the program's own lines
+	words := strings.FieldsFunc(h.Log[len(h.Log)-1].Output, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) })
+	output := []rune(strings.Join(words, " "))
+	if len(output) > maxOutput {
+		return "…" + string(output[len(output)-maxOutput:])
+	}
+	return string(output)
+}
+
+// logHealthOutput ends the log of a container that was stopped as unhealthy with the check's output. That may hold a
+// password, so it belongs with the container's other output, and not in the task's status, which every manager stores.
+func (r *runner) logHealthOutput(o observed) {
+	if o.healthOutput == "" {
+		return
+	}
+	if err := r.a.cfg.Containers.AppendToLog(r.container, "minictl: the health check failed: "+o.healthOutput); err != nil {
+		r.a.log.Warn("cannot log the output of a health check", "task", r.id, "container", r.container, "err", err)
+	}
+}
