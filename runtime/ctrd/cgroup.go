@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -139,32 +140,34 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// oomKilled reports whether the kernel OOM-killed a process in the cgroup. The cgroup exists until the task is deleted,
-// so this works after the exit.
-func oomKilled(path string) bool {
+// OOMKills returns how many of the container's processes the kernel has killed for lack of memory. The cgroup exists until
+// the task is deleted, so this works after the exit.
+func (t *Task) OOMKills() int {
+	path := t.cgroup
 	if !strings.HasPrefix(path, "/") {
-		return false
+		return 0
 	}
 	for _, file := range []string{
 		filepath.Join(cgroupRoot, "memory", path, "memory.oom_control"), // v1, since Linux 4.13
 		filepath.Join(cgroupRoot, path, "memory.events"),                // v2
 		filepath.Join(cgroupRoot, "unified", path, "memory.events"),
 	} {
-		if b, err := os.ReadFile(file); err == nil && hasOOMKill(b) {
-			return true
+		if b, err := os.ReadFile(file); err == nil {
+			return parseOOMKills(b)
 		}
 	}
-	return false
+	return 0
 }
 
-// hasOOMKill reports whether b has a line "oom_kill N" with N > 0.
-func hasOOMKill(b []byte) bool {
+// parseOOMKills returns the N of the line "oom_kill N" in b, or 0.
+func parseOOMKills(b []byte) int {
 	for sc := bufio.NewScanner(bytes.NewReader(b)); sc.Scan(); {
-		if n, ok := strings.CutPrefix(sc.Text(), "oom_kill "); ok {
-			return n != "0"
+		if text, ok := strings.CutPrefix(sc.Text(), "oom_kill "); ok {
+			count, _ := strconv.Atoi(text) // the kernel writes a number
+			return count
 		}
 	}
-	return false
+	return 0
 }
 
 // Stats returns the container's resource usage. The error wraps fs.ErrNotExist once its cgroup is gone.

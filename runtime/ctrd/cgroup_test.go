@@ -24,14 +24,14 @@ func TestParents(t *testing.T) {
 }
 
 func TestOOMCount(t *testing.T) {
-	for text, want := range map[string]bool{
-		"oom_kill_disable 0\nunder_oom 0\noom_kill 2\n":   true,
-		"oom_kill_disable 0\nunder_oom 0\noom_kill 0\n":   false,
-		"low 0\nhigh 0\nmax 9\noom 1\noom_kill 1\n":       true,
-		"low 0\nhigh 0\nmax 9\noom 1\noom_group_kill 1\n": false,
-		"": false,
+	for text, want := range map[string]int{
+		"oom_kill_disable 0\nunder_oom 0\noom_kill 2\n":   2,
+		"oom_kill_disable 0\nunder_oom 0\noom_kill 0\n":   0,
+		"low 0\nhigh 0\nmax 9\noom 1\noom_kill 1\n":       1,
+		"low 0\nhigh 0\nmax 9\noom 1\noom_group_kill 1\n": 0,
+		"": 0,
 	} {
-		if got := hasOOMKill([]byte(text)); got != want {
+		if got := parseOOMKills([]byte(text)); got != want {
 			t.Errorf("%q: %v", text, got)
 		}
 	}

@@ -254,7 +254,7 @@ func (t *Task) await(ctx context.Context) {
 	for {
 		resp, err := t.rt.client.TaskService().Wait(ctx, req)
 		if err == nil {
-			t.exit.set(ExitStatus{Code: resp.ExitStatus, At: resp.ExitedAt.AsTime(), OOM: oomKilled(t.cgroup)})
+			t.exit.set(ExitStatus{Code: resp.ExitStatus, At: resp.ExitedAt.AsTime(), OOM: t.OOMKills() > 0})
 			return
 		}
 		// An external containerd may be restarting, so retry until it reports that the task is gone. That means the

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"encoding/base64"
 	"fmt"
 	"regexp"
 	"testing"
@@ -43,7 +44,9 @@ func TestReplicaKeepsFilesAndLog(t *testing.T) {
 	t.Log("a crash loop")
 	p.awaitMatch(l, h, logs, "start 1")
 	p.run(h, 0, "minictl kill $(minictl compose ps -q)")
-	p.awaitMatch(l, h, logs, "start 7")
+	p.awaitMatch(l, h, logs, `^start 1\n(start [2-6]\n){5}start 7\n$`)
+	wantMatch(t, "--tail", p.run(h, 0, logs+"--tail 3"), "^start 5\nstart 6\nstart 7\n$")
+	p.awaitMatch(l, h, "minictl cluster status", "shop_web keeps failing")
 
 	t.Log("stop and start")
 	p.run(h, 0, "minictl compose stop && minictl compose start")
@@ -58,4 +61,87 @@ func TestReplicaKeepsFilesAndLog(t *testing.T) {
 	t.Log("a new container starts afresh")
 	p.run(h, 0, "minictl compose up -d --force-recreate")
 	p.awaitMatch(l, h, logs, "start 9\nstart 1\n$")
+}
+
+// The new service runs on a worker, which has nothing else of the stack.
+func TestFailedReleaseKeepsItsLog(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	h, worker := start(t, l, "host1"), start(t, l, "host2")
+	h.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
+	joinWorker(t, h, worker)
+
+	const good = `
+services:
+  web:
+    image: busybox
+    command: sh -c 'echo first version; exec sleep 1d'
+    init: true
+    deploy: {placement: {constraints: [node.role==manager]}}
+`
+	p := newAppFolder(t, "shop")
+	p.write("compose.yaml", good)
+	p.run(h, 0, "minictl deploy")
+
+	p.write("password", "tulip-in-the-output")
+	p.write("compose.yaml", good+`
+  mailer:
+    image: busybox
+    command: sh -c 'echo the cause; seq 30; echo url $$(cat /run/secrets/password); touch /up; exec sleep 1d'
+    init: true
+    secrets: [password]
+    healthcheck: {test: "until test -e /up; do :; done; cat /run/secrets/password; false", interval: 100ms, retries: 1}
+    deploy: {placement: {constraints: [node.role==worker]}}
+secrets: {password: {file: password}}
+`)
+	const command = "minictl stack logs --release 2 shop"
+	wantMatch(t, "the deploy", p.run(h, 1, "minictl deploy"),
+		`(?s)on host2: its health check failed\n.*url tulip.*health check failed: tulip.*rolled back.*\n  `+command)
+
+	p.awaitMatch(l, worker, "minictl ps -aq", "^$")
+	wantMatch(t, "the failed release", p.run(h, 0, command), `^mailer-1 +\| the cause\n`)
+	wantMatch(t, "the removed service", p.run(h, 0, "minictl compose logs mailer"), "the cause")
+	wantMatch(t, "the release before", p.run(h, 0, "minictl compose logs --release 1"), `^web-1 +\| first version\n$`)
+
+	p.run(h, 1, "(minictl stack history shop; minictl cluster status) | grep tulip")
+	p.run(h, 0, "grep -rq "+storedForms("shop_mailer has failed")+" /var/lib/minictl/cluster")
+	p.run(h, 1, "grep -rl "+storedForms("tulip-in-the-output")+" /var/lib/minictl/cluster")
+}
+
+// storedForms returns grep's arguments for a text, plain and in base64 at any offset.
+func storedForms(text string) string {
+	args := "-F -e '" + text + "'"
+	for offset := range 3 {
+		part := text[offset:]
+		args += " -e " + base64.StdEncoding.EncodeToString([]byte(part[:len(part)/3*3]))
+	}
+	return args
+}
+
+func TestOutOfMemoryIsNamed(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	h := start(t, l, "host1")
+	h.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
+	p := newAppFolder(t, "shop")
+	p.write("compose.yaml", `
+services:
+  web: &limited
+    image: busybox
+    command: sh -c 'until rm /eat 2>/dev/null; do sleep 0.2; done; exec dd if=/dev/zero of=/dev/null bs=100M count=1'
+    init: true
+    restart: always
+    mem_limit: 20m
+    memswap_limit: 20m
+  pool:
+    <<: *limited
+    command: sh -c 'while sleep 3; do dd if=/dev/zero of=/dev/null bs=100M count=1; done'
+`)
+	p.run(h, 0, "minictl deploy && minictl compose exec -d web touch /eat")
+	p.awaitMatch(l, h, "minictl compose ps web", "Up .*, out of memory .* ago")
+	wantMatch(t, "service ps", p.run(h, 0, "minictl service ps shop_web"), `"out of memory \(exit code 137\)"`)
+	p.awaitMatch(l, h, "minictl cluster status", "shop_pool keeps running out of memory")
+
+	p.run(h, 0, "minictl compose down")
+	p.awaitMatch(l, h, "minictl ps -aq; ls /var/lib/minictl/log-archive", "^$")
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
@@ -46,6 +47,8 @@ type ReplicaCount struct {
 	Awaited string
 	// Restarts maps the ID of each task that replaces an exited task to the reason for the restart.
 	Restarts map[string]string
+	// OOMKills says when the kernel last killed a process of a replica for lack of memory, by the ID of its newest task.
+	OOMKills map[string]time.Time `json:",omitempty"`
 }
 
 // HasAllReplicas reports whether every replica serves or has done its work.

@@ -38,6 +38,7 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 		Edge:       h.Endpoints,
 		Ports:      h.Ingress,
 		Probe:      d.hostProber().Probe,
+		Crashes:    h.Engine,
 		LogArchive: h.Engine,
 		Files:      taskFiles(cl, d.cfg.ExecRoot),
 		HasLeader:  func() bool { return cl.View.Status().HasLeader },

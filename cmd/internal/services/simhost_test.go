@@ -127,7 +127,7 @@ func (h *host) boot() {
 	wg.Go(func() { runner.Run(ctx, orchestrator, leadership.Loop{Name: "rollouts", Run: h.stacks.Lead}) })
 
 	run(agent.New(agent.Config{
-		Log: h.cfg.Log, Store: c.LocalStore.Store(), Node: self, Containers: h, Images: h, Volumes: h, Balancer: h, Edge: h, Ports: h,
+		Log: h.cfg.Log, Store: c.LocalStore.Store(), Node: self, Containers: h, Crashes: h, Images: h, Volumes: h, Balancer: h, Edge: h, Ports: h,
 		Files:     h.files(),
 		HasLeader: func() bool { return c.View.Status().HasLeader },
 		Alive:     func(node string) bool { return slices.Contains(h.alive(), cluster.NameOf(c.View.Members(), node)) },
@@ -561,3 +561,5 @@ func (h *host) EdgeAddress(string) netip.Addr                       { return net
 func (h *host) InheritFiles(context.Context, string, []string) error { return nil }
 
 func (h *host) AppendToLog(string, string) error { return nil }
+
+func (h *host) OOMKills(string) int { return 0 }

@@ -37,4 +37,4 @@ var (
 )
 
 // ownServiceFailures explains the state of a replica's container.
-var ownServiceFailures = []Cause{{CrashLoop, SameService}, {ReplicaMissing, SameService}, {ServiceLost, SameStack}}
+var ownServiceFailures = []Cause{{OutOfMemory, SameService}, {CrashLoop, SameService}, {ReplicaMissing, SameService}, {ServiceLost, SameStack}}

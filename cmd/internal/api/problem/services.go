@@ -122,6 +122,7 @@ var lostDependency = []Cause{{ServiceLost, SameStack}}
 // ServiceFailures explains the errors that an application's visitors get.
 var ServiceFailures = []Cause{
 	{ServiceLost, SameStack},
+	{OutOfMemory, SameStack},
 	{CrashLoop, SameStack},
 	{ReplicaMissing, SameStack},
 	{ReplicaLost, SameService},

@@ -112,10 +112,13 @@ func (r *psRow) State() string {
 
 // Status is for people.
 func (r *psRow) Status() string {
-	if r.started() {
-		return r.c.Status
+	if !r.started() {
+		return r.r.status()
 	}
-	return r.r.status()
+	if killed, ok := r.r.service.OOMKills[r.r.task.ID]; ok {
+		return r.c.Status + ", out of memory " + strings.ToLower(units.HumanDuration(time.Since(killed))) + " ago"
+	}
+	return r.c.Status
 }
 
 // Health is empty without a health check.

@@ -21,3 +21,15 @@ func MemoryTotal() int64 {
 	}
 	return 0
 }
+
+// OOMKills returns how many processes of a running container the kernel has killed for lack of memory since its start.
+func (e *Engine) OOMKills(id string) int {
+	c, err := e.cfg.Containers.Find(id)
+	if err != nil {
+		return 0
+	}
+	if task := c.Task(); task != nil {
+		return task.OOMKills()
+	}
+	return 0
+}

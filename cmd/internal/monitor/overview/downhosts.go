@@ -26,7 +26,7 @@ func (v View) attribute(f api.Finding, s Service) api.Finding {
 // replica has another trouble, which a dead host must not hide.
 func (v View) downHostsOfService(s Service) (all []string) {
 	for _, r := range s.Replicas {
-		failsByItself := r.CrashLooping || r.NotListening || r.State == servicestatus.Failing
+		failsByItself := r.CrashLooping || r.OutOfMemory || r.NotListening || r.State == servicestatus.Failing
 		if failsByItself {
 			return nil
 		}

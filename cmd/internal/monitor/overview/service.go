@@ -68,7 +68,7 @@ func (s Service) Places() []string {
 // Troubled returns the replicas that need attention.
 func (s Service) Troubled() []servicestatus.Replica {
 	return slices.DeleteFunc(slices.Clone(s.Replicas), func(r servicestatus.Replica) bool {
-		return r.Reason == "" || !r.Missing() && !r.CrashLooping && !r.NotListening && s.Update == ""
+		return r.Reason == "" || !r.Missing() && !r.CrashLooping && !r.OutOfMemory && !r.NotListening && s.Update == ""
 	})
 }
 
@@ -89,12 +89,24 @@ func (s Service) fault() api.Finding {
 		})
 	}
 
+	wanted := count(int(s.Wanted), "replica", "replicas") //nolint:gosec // a few thousand at most
+	lack := fmt.Sprintf("has %d of %s", s.Serving+s.Completed, wanted)
+
+	// Repeated failures come first, so that the problem stays the same while the replica comes and goes.
 	switch {
-	case !s.HasAllReplicas():
-		wanted := count(int(s.Wanted), "replica", "replicas") //nolint:gosec // a few thousand at most
-		return report(problem.ReplicaMissing, fmt.Sprintf("has %d of %s", s.Serving+s.Completed, wanted))
+	case r.OutOfMemory:
+		return report(problem.OutOfMemory, "keeps running out of memory on "+r.Host)
 	case r.CrashLooping:
-		return report(problem.CrashLoop, "keeps failing on "+r.Host)
+		f := report(problem.CrashLoop, "keeps failing on "+r.Host)
+		if !s.HasAllReplicas() {
+			f = report(problem.CrashLoop, lack)
+		}
+		if s.Stack != "" { // this log goes back to the first crash
+			f.Cure = "minictl stack logs " + untrusted.Word(s.Stack) + " " + s.Name
+		}
+		return f
+	case !s.HasAllReplicas():
+		return report(problem.ReplicaMissing, lack)
 	case r.NotListening:
 		return report(problem.RouteUnanswered, "does not answer all of its routes on "+r.Host)
 	case s.Paused:
@@ -119,12 +131,16 @@ func (s Service) culprit() servicestatus.Replica {
 
 	weight := func(r servicestatus.Replica) int {
 		switch {
-		case r.Missing() && r.State != servicestatus.Starting:
-			return 3
-		case r.Missing():
-			return 2
+		case r.OutOfMemory:
+			return 4
 		case r.CrashLooping:
+			return 3
+		case r.State == servicestatus.Failing:
+			return 2
+		case r.State == servicestatus.Starting:
 			return 1
+		case r.Missing(): // it is not even being tried
+			return 5
 		}
 		return 0
 	}

@@ -209,6 +209,8 @@ func (s service) Setbacks() (out []setback) {
 			t.What = string(r.State)
 		} else if r.CrashLooping {
 			t.What = "failing again and again"
+		} else if r.OutOfMemory {
+			t.What = "running out of memory"
 		} else if r.NotListening {
 			t.What = "not answering a route"
 		}

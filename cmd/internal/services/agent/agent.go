@@ -42,13 +42,19 @@ type Containers interface {
 	ContainerStop(ctx context.Context, ref string, signal string, timeout *int) error
 	// ContainerEnd reports whether a container was told to stop, and whether its host went down under it.
 	ContainerEnd(id string) (stopped, interrupted bool)
+	ContainerRename(ctx context.Context, ref, name string) error
+	ContainerRemove(ctx context.Context, ref string, force, volumes bool) error
+	Events(ctx context.Context, since, until string, f api.Filters) (<-chan events.Message, error)
+}
+
+// Crashes is the part of the engine that explains a container's failure, and keeps its files through it.
+type Crashes interface {
 	// InheritFiles gives a new container the writable layer of one of its predecessors, which are ordered newest first.
 	InheritFiles(ctx context.Context, id string, predecessors []string) error
 	// AppendToLog adds a line to the log of a stopped container.
 	AppendToLog(id, line string) error
-	ContainerRename(ctx context.Context, ref, name string) error
-	ContainerRemove(ctx context.Context, ref string, force, volumes bool) error
-	Events(ctx context.Context, since, until string, f api.Filters) (<-chan events.Message, error)
+	// OOMKills counts the processes of a running container that the kernel has killed for lack of memory.
+	OOMKills(id string) int
 }
 
 // Images finds and pulls images.
@@ -74,6 +80,7 @@ type Config struct {
 	Store      store.Store
 	Node       func() string // this host's ID, which changes when it joins a cluster
 	Containers Containers
+	Crashes    Crashes
 	Images     Images
 	Volumes    Volumes
 	Snapshots  func() []object.Snapshot // the dated copies on this host; optional
@@ -150,6 +157,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.wg.Go(func() { a.reporter.run(ctx) })
 	a.wg.Go(func() { a.followVolumes(ctx) })
 	a.wg.Go(func() { a.followPorts(ctx) })
+	a.wg.Go(func() { a.watchOOMKills(ctx) })
 	a.wg.Go(func() { a.pruneLogs(ctx) })
 
 	compare := time.NewTicker(compareEvery)

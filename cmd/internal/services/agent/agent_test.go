@@ -39,6 +39,7 @@ type host struct {
 	stubborn   string // the container that does not stop
 	volumes    []volume.Instance
 	closed     []object.ClosedPort
+	oomKills   int
 	stopped    bool // what ContainerEnd says
 	edge
 }
@@ -264,7 +265,7 @@ func (r *rig) begin() {
 	ctx, cancel := context.WithCancel(context.Background())
 	a := New(Config{
 		Log: slog.New(slog.DiscardHandler), Store: r.store, Node: func() string { return "host1" },
-		Containers: r.host, Images: r.host, Volumes: r.host, Balancer: r.host, Edge: r.host, Ports: r.host, Probe: r.probe,
+		Containers: r.host, Crashes: r.host, Images: r.host, Volumes: r.host, Balancer: r.host, Edge: r.host, Ports: r.host, Probe: r.probe,
 		HasLeader: r.led.Load, Refused: r.refused.Load, Leaving: r.leaving.Load, Alive: func(string) bool { return true },
 	})
 	a.listeners, a.requests = r.listening, r.inFlight

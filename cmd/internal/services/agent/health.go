@@ -28,7 +28,7 @@ func (r *runner) logHealthOutput(o observed) {
 	if o.healthOutput == "" {
 		return
 	}
-	if err := r.a.cfg.Containers.AppendToLog(r.container, "minictl: the health check failed: "+o.healthOutput); err != nil {
+	if err := r.a.cfg.Crashes.AppendToLog(r.container, "minictl: the health check failed: "+o.healthOutput); err != nil {
 		r.a.log.Warn("cannot log the output of a health check", "task", r.id, "container", r.container, "err", err)
 	}
 }

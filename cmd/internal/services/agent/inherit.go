@@ -22,7 +22,7 @@ func (r *runner) inheritFiles(ctx context.Context, t *object.Task) {
 		return
 	}
 
-	if err := r.a.cfg.Containers.InheritFiles(context.WithoutCancel(ctx), r.container, containers); err != nil {
+	if err := r.a.cfg.Crashes.InheritFiles(context.WithoutCancel(ctx), r.container, containers); err != nil {
 		r.a.log.Error("keep a replica's files through its restart", "task", r.id, "service", t.Name, "err", err)
 	}
 }

@@ -137,6 +137,7 @@ func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
 	}
 
 	r.report(t, o, st)
+	r.reportOOMKills(o)
 	r.reportDown(t, o, down(action, o, r.reported.Down))
 	now.Status = r.reported
 	if now.Ended() && !o.alive() {
@@ -287,6 +288,7 @@ func (r *runner) report(t *object.Task, o observed, st object.Status) {
 	st.Container, st.PID, st.ExitCode = r.container, o.pid, o.exit
 	st.Networks, st.Ports = r.reported.Networks, r.reported.Ports
 	st.Started = r.reported.Started
+	st.OOM = withFinalKill(r.reported.OOM, o)
 	if st.State == swarm.TaskStateRunning {
 		st.Networks, st.Ports = r.a.endpoints(r.container, t)
 		st.Started = st.Time

@@ -81,8 +81,7 @@ func isRelevant(archived *object.Task, view *object.View, stack api.Stack, o api
 			return true
 		}
 	}
-	inHistory := slices.ContainsFunc(stack.Releases, func(r api.Release) bool { return r.ID() == archived.Release })
-	return inHistory && (o.Release != nil || len(o.Services) > 0)
+	return isInHistory(archived, stack) && (o.Release != nil || len(o.Services) > 0)
 }
 
 // isCredible reports whether a host's archived log may be shown. A worker must not add lines to services that it has

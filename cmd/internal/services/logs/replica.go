@@ -39,12 +39,20 @@ func ofRelease(tasks []*object.Task, stack api.Stack, number int) (out []*object
 				ids = append(ids, earlier.ID())
 			}
 		}
-		ids = append(ids, "") // a leader below protocol 5 records no release
+		ids = append(ids, "")
+	}
+
+	// A task may be older than the stack's history, and a leader below protocol 5 records no release.
+	releaseOf := func(t *object.Task) string {
+		if isInHistory(t, stack) {
+			return t.Release
+		}
+		return ""
 	}
 
 	for _, group := range groupByReplica(tasks) {
 		for _, id := range ids {
-			matches := slices.DeleteFunc(slices.Clone(group), func(t *object.Task) bool { return t.Release != id })
+			matches := slices.DeleteFunc(slices.Clone(group), func(t *object.Task) bool { return releaseOf(t) != id })
 			if len(matches) > 0 {
 				out = append(out, matches...)
 				break
@@ -52,6 +60,10 @@ func ofRelease(tasks []*object.Task, stack api.Stack, number int) (out []*object
 		}
 	}
 	return out
+}
+
+func isInHistory(t *object.Task, stack api.Stack) bool {
+	return slices.ContainsFunc(stack.Releases, func(r api.Release) bool { return r.ID() == t.Release })
 }
 
 // beginTails requests the last lines of each replica, however many of its tasks they come from.

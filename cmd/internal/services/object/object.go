@@ -129,6 +129,8 @@ type Task struct {
 	Version uint64         `json:"version"` // the Service.Version of Spec
 	// Release is the api.Release.ID of the stack's release under which the task was created, if any.
 	Release string `json:"release,omitempty"`
+	// DuringDeploy is set if the stack was being deployed at that time.
+	DuringDeploy bool `json:"duringDeploy,omitempty"`
 	// Labels are the service's, for clients that ask for a stack's tasks after its services have gone.
 	Labels map[string]string `json:"labels,omitempty"`
 	// Endpoint is a copy of the service's.
@@ -202,11 +204,20 @@ type Status struct {
 	Down string `json:"down,omitempty"`
 	// Closed are the routed ports on which a task that serves does not listen.
 	Closed []uint16 `json:"closed,omitempty"`
+	// OOM tells of the container's processes that the kernel has killed for lack of memory.
+	OOM OOMKills `json:"oom,omitzero"`
 
 	Ports    []swarm.PortConfig `json:"ports,omitempty"`    // of host mode
 	Networks []Attached         `json:"networks,omitempty"` // where the container is reached
 
 	Rev store.Revision `json:"-"` // of the key
+}
+
+// OOMKills records the kernel's kills in one container.
+type OOMKills struct {
+	Count int `json:"count,omitempty"` // since the container's last start
+	// Times says when the host noticed the last few, oldest first. Kills that it noticed together have one entry.
+	Times []time.Time `json:"times,omitempty"`
 }
 
 // Attached is a task's container on one network.

@@ -28,6 +28,12 @@ func (p *plan) stackOf(s *object.Service) api.Stack {
 	return stack
 }
 
+// isDeploying reports whether a rollout of the service's stack is under way.
+func (p *plan) isDeploying(s *object.Service) bool {
+	rollout := p.stackOf(s).Rollout
+	return rollout != nil && !rollout.State.Ended()
+}
+
 // releaseOf returns the ID of the release that a service's new tasks belong to, or "".
 func (p *plan) releaseOf(s *object.Service) string {
 	// A service's own update can roll back before the stack's rollout has noticed.
@@ -63,7 +69,7 @@ func (p *plan) startWait(s *object.Service, t *object.Task) time.Duration {
 	if wait := policyDelay(t) - p.age(t); wait > 0 || t.ShortRuns == 0 {
 		return wait
 	}
-	if rollout := p.stackOf(s).Rollout; rollout != nil && !rollout.State.Ended() {
+	if p.isDeploying(s) {
 		// The deploy may have cured the cause, as in another service, and it waits for this replica's outcome.
 		return 0
 	}

@@ -247,6 +247,7 @@ func (p *plan) create(s *object.Service, sl *slot) *object.Task {
 
 	if t.FromCompose() {
 		t.Release = p.releaseOf(s)
+		t.DuringDeploy = p.isDeploying(s)
 	}
 	if isJob(s) {
 		t.Iteration = &swarm.Version{Index: iteration(s)}

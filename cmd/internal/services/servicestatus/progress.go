@@ -3,6 +3,7 @@ package servicestatus
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -75,6 +76,12 @@ func (f Facts) serviceProgress(service *object.Service, tasks []*object.Task) (p
 			progress.Stopped = true
 		}
 
+		if !r.LastOOMKill.IsZero() {
+			if progress.OOMKills == nil {
+				progress.OOMKills = map[string]time.Time{}
+			}
+			progress.OOMKills[r.tasks[0].ID] = r.LastOOMKill
+		}
 		if r.State == Failing {
 			if progress.Restarts == nil {
 				progress.Restarts = map[string]string{}

@@ -25,14 +25,6 @@ const (
 	Down      State = "down"    // its host is gone, or could not report its end
 )
 
-// The status shows a serving replica as crash looping if it has failed crashLoopFailures times within crashLoopWindow, and
-// the last time within crashLoopQuietPeriod.
-const (
-	crashLoopFailures    = 3
-	crashLoopWindow      = 15 * time.Minute
-	crashLoopQuietPeriod = 2 * time.Minute
-)
-
 // Replica is one slot of a service, or one host of a global service. Each restart or update gives it a new task.
 type Replica struct {
 	Name, Host string
@@ -41,10 +33,13 @@ type Replica struct {
 	// the replica's next task does not take over.
 	Reason       string
 	Task         string // ID of the task whose output may explain Reason
-	CrashLooping bool   // the replica serves at the moment, but keeps failing
+	CrashLooping bool   // the replica keeps failing, whether or not it serves at the moment
+	OutOfMemory  bool   // the kernel keeps killing its processes
 	NotListening bool   // the replica serves, but not all of the service's HTTP routes
 	// ClosedPorts are the routes' ports on which a serving replica does not listen.
 	ClosedPorts []uint16
+	// LastOOMKill is when the kernel last killed one of the replica's processes, or zero.
+	LastOOMKill time.Time
 
 	nodeID string         // only in a global service
 	tasks  []*object.Task // newest first
@@ -65,13 +60,14 @@ func (f Facts) describeReplica(name string, tasks []*object.Task) Replica {
 	case completed >= 0:
 		r = f.newReplica(tasks[completed], Completed, "")
 	case serving >= 0:
-		r = f.describeServing(tasks[:serving], tasks[serving], tasks[serving+1:])
+		r = f.describeServing(tasks[:serving], tasks[serving])
 	case tasks[0].Finished() || f.isBetweenRuns(tasks):
 		r = f.newReplica(tasks[0], Completed, "")
 	default:
 		r = f.describeMissing(tasks[0], tasks[1:])
 	}
 
+	f.addRepeatedFailures(&r, tasks)
 	r.Name = name
 	r.Reason = api.PlainTaskError(r.Reason)
 	r.tasks = tasks
@@ -92,17 +88,13 @@ func (f Facts) isBetweenRuns(tasks []*object.Task) bool {
 	return followsCompletedRun && awaitsDelay && !hasObstacle && f.isUnderWay(newest)
 }
 
-// describeServing describes a replica that has a serving task. newer and older are the replica's other tasks.
-func (f Facts) describeServing(newer []*object.Task, serving *object.Task, older []*object.Task) Replica {
+// describeServing describes a replica that has a serving task. newer are the replica's tasks after that one.
+func (f Facts) describeServing(newer []*object.Task, serving *object.Task) Replica {
 	r := f.newReplica(serving, Serving, "")
 	r.ClosedPorts = serving.Status.Closed
 
 	successorIsStuck := len(newer) > 0 && (newer[0].Node == "" || slices.ContainsFunc(newer, Exited))
 	switch {
-	case f.isCrashLooping(serving, older):
-		r.CrashLooping = true
-		r.Reason = older[0].Status.Err
-		r.Task = older[0].ID
 	case successorIsStuck:
 		successor := f.describeMissing(newer[0], newer[1:])
 		r.Reason = successor.Reason
@@ -112,22 +104,6 @@ func (f Facts) describeServing(newer []*object.Task, serving *object.Task, older
 		r.Reason = serving.Status.Err
 	}
 	return r
-}
-
-// isCrashLooping reports whether a serving task follows a series of recent failures.
-func (f Facts) isCrashLooping(serving *object.Task, older []*object.Task) bool {
-	if len(older) < crashLoopFailures || f.Now.Sub(older[0].Status.Time).Abs() > crashLoopQuietPeriod {
-		return false
-	}
-	for _, task := range older[:crashLoopFailures] {
-		if task.Version != serving.Version {
-			return false // the update may have cured the failures of an earlier spec
-		}
-		if task.State() != swarm.TaskStateFailed || f.Now.Sub(task.Status.Time).Abs() > crashLoopWindow {
-			return false
-		}
-	}
-	return true
 }
 
 // describeMissing describes a replica that has no serving task.

@@ -57,6 +57,10 @@ func parse(f Facts, text string) (tasks []*object.Task) {
 				t.Waiting, t.WaitsFor = "its volume is away", object.WaitData
 			case "yesterday":
 				t.Status.Time = f.Now.AddDate(0, 0, -1)
+			case "deploy":
+				t.DuringDeploy = true
+			case "kill":
+				t.Status.OOM.Times = append(t.Status.OOM.Times, f.Now)
 			case "updated":
 				t.Version++
 			case "once":
@@ -122,7 +126,14 @@ func TestReplicated(t *testing.T) {
 		{"1 up shutdown shutdown reboot, 1 up running preparing", "0/2, starting: reboot"},
 		{"1 up shutdown complete", "0/2, stopped: its program exited with code 0"},
 		{"1 up running running, 1 up shutdown rejected image", "1/2, serving: image"},
-		{crashes + "1 up ready ready", "0/2, failing: oom"},
+		{crashes + "1 up ready ready", "0/2, looping: oom"},
+		{crashes + "1 up running starting port", "0/2, looping: oom"},
+		{crashes + "1 up running running unhealthy", "0/2, looping: oom"},
+		{crashes + "1 up running failed oom", "0/2, looping: oom"},
+		{crashes + "1 dead running running", "0/2, down: host dead is down"},
+		{crashes + "1 up running running deploy", "1/2"},
+		{"1 up running running kill kill", "1/2"},
+		{"1 up shutdown failed kill, 1 up running running kill kill", "1/2, serving: the kernel has killed some of its processes"},
 		{crashes + "1 up running running", "1/2, looping: oom"},
 		{crashes + "1 up running running updated", "1/2"},
 		{crashes + "1 up shutdown shutdown, 1 up ready ready", "0/2"},
@@ -176,4 +187,15 @@ func TestFinishedReplica(t *testing.T) {
 	check(t, facts(), twoReplicas(), "1 up shutdown complete once, 2 dead shutdown failed once, 2 dead shutdown complete once", "2/2")
 	check(t, facts(), twoReplicas(), "1 up shutdown complete, 2 up shutdown complete once, 2 up shutdown failed once exit",
 		"0/2, stopped: its program exited with code 0, stopped: exit")
+}
+
+// A slow crash loop does not end between two crashes.
+func TestSlowSeries(t *testing.T) {
+	last := time.Unix(1e6, 0)
+	times := []time.Time{last, last.Add(-5 * time.Minute), last.Add(-10 * time.Minute)}
+	for quiet, want := range map[time.Duration]bool{0: true, 6 * time.Minute: true, 11 * time.Minute: false} {
+		if got := crashLoop.isOngoing(times, last.Add(quiet)); got != want {
+			t.Errorf("%s after the last crash: %v", quiet, got)
+		}
+	}
 }
