@@ -45,6 +45,8 @@ func TestReplicaKeepsFilesAndLog(t *testing.T) {
 	p.awaitMatch(l, h, logs, "start 1")
 	p.run(h, 0, "minictl kill $(minictl compose ps -q)")
 	p.awaitMatch(l, h, logs, `^start 1\n(start [2-6]\n){5}start 7\n$`)
+	p.run(h, 0, "minictl container prune -f")
+	wantMatch(t, "after a prune", p.run(h, 0, logs), `^start 1\n(start [2-6]\n){5}start 7\n$`)
 	wantMatch(t, "--tail", p.run(h, 0, logs+"--tail 3"), "^start 5\nstart 6\nstart 7\n$")
 	p.awaitMatch(l, h, "minictl cluster status", "shop_web keeps failing")
 

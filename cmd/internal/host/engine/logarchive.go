@@ -2,16 +2,42 @@ package engine
 
 import (
 	"context"
+	"strconv"
+	"strings"
 
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/services/logarchive"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// ArchiveLog keeps the log of a replica's container that is about to be removed. TaskLogs reads it by its segment's ID.
-func (e *Engine) ArchiveLog(ctx context.Context, id string, origin logarchive.Origin) error {
-	return e.logArchive.Add(ctx, origin, id, e.logDir(id))
+// archiveLog keeps the log of a compose replica's container that is about to be removed, be it with its task or by a prune.
+// TaskLogs reads it by its segment's ID. c.Op must be held.
+func (e *Engine) archiveLog(ctx context.Context, c *inventory.Container) {
+	spec, status := c.Spec(), c.Status()
+	labels := spec.Config.Labels
+	if !object.IsTaskContainer(spec.Name, labels) || !object.IsFromCompose(labels) {
+		return
+	}
+
+	origin := logarchive.Origin{
+		Stack:     labels[api.LabelStack],
+		Service:   labels[object.LabelServiceName],
+		ServiceID: labels[object.LabelService],
+		Release:   labels[object.LabelRelease],
+	}
+	place, _, _ := strings.Cut(strings.TrimPrefix(labels[object.LabelTaskName], origin.Service+"."), ".")
+	if slot, err := strconv.Atoi(place); err == nil { // a global service has its host there
+		origin.Slot = slot
+	}
+
+	run := logarchive.Run{Container: c.ID, Duration: status.FinishedAt.Sub(status.StartedAt)}
+	if err := e.logArchive.Add(context.WithoutCancel(ctx), origin, run, e.logDir(c.ID)); err != nil {
+		e.cfg.Log.Warn("cannot keep the log of a removed container", "container", c.ID, "service", origin.Service, "err", err)
+	}
 }
 
-// ArchivedLogs lists the logs that ArchiveLog has kept.
+// ArchivedLogs lists the logs that archiveLog has kept.
 func (e *Engine) ArchivedLogs() []logarchive.Segment { return e.logArchive.Segments() }
 
 // PruneArchivedLogs removes the archived logs of some stacks, and those beyond the archive's limits.

@@ -25,6 +25,10 @@ func (e *Engine) LogUsage(context.Context) []api.LogUsage {
 		}
 	}
 
+	if size := e.logArchive.Size(); size > 0 {
+		all = append(all, api.LogUsage{Container: "earlier-replicas", Active: true, Size: size})
+	}
+
 	slices.SortStableFunc(all, func(a, b api.LogUsage) int { return cmp.Compare(b.Size, a.Size) })
 	return all
 }

@@ -20,6 +20,7 @@ func (e *Engine) ContainersPrune(ctx context.Context, f api.Filters) (mobycontai
 		return report, err
 	}
 
+	archivedBefore := e.logArchive.Size()
 	for _, c := range e.cfg.Containers.All() {
 		spec, st := c.Spec(), c.Status()
 		if !prunable(st.State) || !p.Takes(spec.Config.Labels, spec.Created) {
@@ -39,6 +40,9 @@ func (e *Engine) ContainersPrune(ctx context.Context, f api.Filters) (mobycontai
 			report.SpaceReclaimed += uint64(size)
 		}
 	}
+
+	archived := uint64(max(e.logArchive.Size()-archivedBefore, 0))
+	report.SpaceReclaimed -= min(archived, report.SpaceReclaimed)
 
 	e.cfg.Events.Pruned(events.ContainerEventType, report.SpaceReclaimed)
 	return report, nil

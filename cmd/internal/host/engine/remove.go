@@ -49,6 +49,7 @@ func (e *Engine) ContainerRemove(ctx context.Context, ref string, force, volumes
 		return apierror.Conflict("cannot remove container %q: it has been started meanwhile", "/"+c.Spec().Name)
 	}
 
+	e.archiveLog(ctx, c)
 	c.Edit(func(s *state.Status) { s.RemoveVolumes = volumes })
 	return e.remove(ctx, c)
 }

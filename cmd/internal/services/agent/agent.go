@@ -111,7 +111,7 @@ type Agent struct {
 	log      *slog.Logger
 	reporter *reporter
 
-	logsChanged wait.Wakeup // a log was archived
+	logsChanged wait.Wakeup // a container was removed, which may have archived its log
 
 	// These read a process's sockets. Tests have no processes.
 	listeners func(pid int) ([]netip.AddrPort, error)

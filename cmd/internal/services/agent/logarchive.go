@@ -3,8 +3,6 @@ package agent
 import (
 	"context"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/minictl/minictl/cluster/store"
@@ -18,32 +16,8 @@ const pruneLogsEvery = time.Minute
 
 // LogArchive keeps the logs of compose services' containers after those are removed.
 type LogArchive interface {
-	ArchiveLog(ctx context.Context, containerID string, origin logarchive.Origin) error
 	ArchivedLogs() []logarchive.Segment
 	PruneArchivedLogs(removedStacks []string) error
-}
-
-// archiveLog keeps the log of a compose service's container. It goes by the labels, because the task has been deleted.
-func (a *Agent) archiveLog(ctx context.Context, containerID string, labels map[string]string) {
-	if a.cfg.LogArchive == nil || !object.IsFromCompose(labels) {
-		return
-	}
-	defer a.logsChanged.Send()
-
-	origin := logarchive.Origin{
-		Stack:     labels[api.LabelStack],
-		Service:   labels[object.LabelServiceName],
-		ServiceID: labels[object.LabelService],
-		Release:   labels[object.LabelRelease],
-	}
-	place, _, _ := strings.Cut(strings.TrimPrefix(labels[object.LabelTaskName], origin.Service+"."), ".")
-	if slot, err := strconv.Atoi(place); err == nil { // a global service has its host there
-		origin.Slot = slot
-	}
-
-	if err := a.cfg.LogArchive.ArchiveLog(context.WithoutCancel(ctx), containerID, origin); err != nil {
-		a.log.Warn("cannot keep the log of a removed container", "container", containerID, "service", origin.Service, "err", err)
-	}
 }
 
 // pruneLogs keeps the archive within its limits until ctx ends. As with compose down, a stack's logs go with the stack.

@@ -138,11 +138,11 @@ func (a *Agent) remove(ctx context.Context, task, id string, anonymousVolumes bo
 	}
 
 	if err == nil {
-		a.archiveLog(ctx, c.ID, c.Config.Labels)
 		err = a.cfg.Containers.ContainerRemove(context.WithoutCancel(ctx), id, true, anonymousVolumes)
 	}
 	if err != nil && !errdefs.IsNotFound(err) {
 		a.log.Error("remove a task's container", "task", task, "container", id, "err", err)
 	}
 	a.removeFiles(task)
+	a.logsChanged.Send()
 }

@@ -51,13 +51,24 @@ type Origin struct {
 	Release   string `json:"release,omitempty"` // see api.Release.ID
 }
 
+// Run is the life of one container.
+type Run struct {
+	Container string        `json:"container"` // ID
+	Duration  time.Duration `json:"duration"`
+}
+
+// beginsCrashLoop reports whether a short run follows a long one.
+func beginsCrashLoop(previous, next Run) bool {
+	return previous.Duration >= 10*time.Minute && next.Duration < time.Minute
+}
+
 // Segment describes one log in the archive.
 type Segment struct {
 	ID string `json:"id"`
 	Origin
-	LastContainer string    `json:"lastContainer"` // ID
-	LastLine      time.Time `json:"lastLine"`
-	Updated       time.Time `json:"updated"`
+	LastRun  Run       `json:"lastRun"`
+	LastLine time.Time `json:"lastLine"`
+	Updated  time.Time `json:"updated"`
 }
 
 // Archive is one host's archive. It is safe for concurrent use.
@@ -92,12 +103,12 @@ func (a *Archive) Segments() []Segment {
 }
 
 // Add copies the end of a stopped container's log from logDir into the archive.
-func (a *Archive) Add(ctx context.Context, origin Origin, containerID, logDir string) error {
+func (a *Archive) Add(ctx context.Context, origin Origin, run Run, logDir string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
 	segments := a.Segments()
-	if slices.ContainsFunc(segments, func(s Segment) bool { return s.LastContainer == containerID }) {
+	if slices.ContainsFunc(segments, func(s Segment) bool { return s.LastRun.Container == run.Container }) {
 		return nil // an earlier daemon ended before it had removed the container
 	}
 	firstLine, hasLines := firstLineTime(ctx, logDir)
@@ -109,8 +120,11 @@ func (a *Archive) Add(ctx context.Context, origin Origin, containerID, logDir st
 	}
 
 	// Readers need a segment's lines in the order of time, but containers can be removed in any order.
-	segment := Segment{ID: idPrefix + containerID, Origin: origin}
-	if i := slices.IndexFunc(segments, func(s Segment) bool { return s.Origin == origin && s.LastLine.Before(firstLine) }); i >= 0 {
+	i := slices.IndexFunc(segments, func(s Segment) bool { return s.Origin == origin && s.LastLine.Before(firstLine) })
+
+	// A crash loop gets a segment of its own, so that its output cannot rotate its cause away.
+	segment := Segment{ID: idPrefix + run.Container, Origin: origin}
+	if i >= 0 && !beginsCrashLoop(segments[i].LastRun, run) {
 		segment = segments[i]
 	}
 
@@ -118,7 +132,7 @@ func (a *Archive) Add(ctx context.Context, origin Origin, containerID, logDir st
 	if err != nil {
 		return fmt.Errorf("copy log: %w", err)
 	}
-	segment.LastContainer = containerID
+	segment.LastRun = run
 	segment.LastLine = lastLine
 	segment.Updated = time.Now().UTC()
 	return a.save(segment)
@@ -183,6 +197,9 @@ func (a *Archive) Prune(removedStacks []string) error {
 	}
 	return errors.Join(errs...)
 }
+
+// Size returns the bytes in the archive.
+func (a *Archive) Size() int64 { return dirSize(a.root) }
 
 // dirSize returns the size of the files below dir, as far as they can be read.
 func dirSize(dir string) (size int64) {

@@ -12,7 +12,7 @@ import (
 	"github.com/minictl/minictl/runtime/logs"
 )
 
-// addRun archives a container that has printed its number at that second.
+// addRun archives a container that has printed its number at that second. Only run 0 was long.
 func addRun(t *testing.T, a *Archive, origin Origin, number int) {
 	t.Helper()
 	dir := t.TempDir()
@@ -25,8 +25,12 @@ func addRun(t *testing.T, a *Archive, origin Origin, number int) {
 		t.Fatal(err)
 	}
 
+	run := Run{Container: fmt.Sprint(number)}
+	if number == 0 {
+		run.Duration = time.Hour
+	}
 	<-time.After(time.Second)
-	if err := a.Add(t.Context(), origin, fmt.Sprint(number), dir); err != nil {
+	if err := a.Add(t.Context(), origin, run, dir); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -74,5 +78,18 @@ func TestArchive(t *testing.T) {
 		if _, ok := a.Dir(idPrefix + "/../../containers"); ok {
 			t.Error("an ID leads out of the archive")
 		}
+	})
+}
+
+func TestCrashLoopSparesItsCause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := New(t.TempDir())
+		addRun(t, a, Origin{}, 0)
+		loop := ""
+		for number := 1; number <= 100; number++ {
+			addRun(t, a, Origin{}, number)
+			loop += fmt.Sprint(number)
+		}
+		wantAfterPrune(t, a, nil, loop, "0")
 	})
 }
