@@ -80,7 +80,9 @@ func (g *global) newStartCommand() *cobra.Command {
 
 // start lets a stopped service run. With renew, it gets new replicas of the very image that it has.
 func (p *project) start(ctx context.Context, s service, renew bool) error {
-	if !renew && !s.isStopped() {
+	// An update that changes nothing ends the back-off. But it would make a job start over.
+	awaitsRestart := len(s.Restarts) > 0 && !api.IsJob(s.Service.Spec)
+	if !renew && !s.isStopped() && !awaitsRestart {
 		return nil
 	}
 

@@ -165,6 +165,8 @@ type Task struct {
 	Failures map[string]int `json:"failures,omitempty"`
 	// ShortRuns counts the runs in a row before this task that ended within StableRun. Only a compose service's tasks have it.
 	ShortRuns int `json:"shortRuns,omitempty"`
+	// StableOn is the node on which this spec of a compose service's replica last had a run that was not short.
+	StableOn string `json:"stableOn,omitempty"`
 
 	// Iteration is the run of a job that it belongs to.
 	Iteration *swarm.Version `json:"iteration,omitempty"`

@@ -48,9 +48,10 @@ func (p *plan) releaseOf(s *object.Service) string {
 	return ""
 }
 
-// backOff lengthens the delay of t, which follows last, if the replica keeps exiting.
+// backOff lengthens the delay of t, which follows last, if the replica keeps exiting. Any update of the service, even
+// one that changes nothing, lets the back-off start over.
 func (p *plan) backOff(s *object.Service, t, last *object.Task) {
-	if t.FromCompose() && last.RanShort() && !p.outdated(s, last) {
+	if t.FromCompose() && last.RanShort() && last.Version == s.Version {
 		t.ShortRuns = last.ShortRuns + 1
 		t.Delay = max(t.Delay, object.Backoff(t.ShortRuns))
 	}
@@ -69,8 +70,8 @@ func (p *plan) startWait(s *object.Service, t *object.Task) time.Duration {
 	if wait := policyDelay(t) - p.age(t); wait > 0 || t.ShortRuns == 0 {
 		return wait
 	}
-	if p.isDeploying(s) {
-		// The deploy may have cured the cause, as in another service, and it waits for this replica's outcome.
+	if t.Version != s.Version || p.isDeploying(s) {
+		// The user may have cured the cause, as in another service, and waits for this replica's outcome.
 		return 0
 	}
 	return min(t.Delay-p.age(t), deployPoll)
@@ -115,7 +116,24 @@ func (p *plan) restartHost(s *object.Service, t *object.Task) string {
 	if holder == nil || failedToStart(earlier[len(earlier)-1]) { // that may be the host's fault
 		return ""
 	}
+	if holder.Node != t.StableOn && schedule.HasFailedOften(t, holder.Node) {
+		return "" // the replica has never worked there, so another host is worth more than its files
+	}
 	return holder.Node
+}
+
+// stableHost returns the StableOn of a slot's next task.
+func (p *plan) stableHost(s *object.Service, sl *slot) string {
+	for _, t := range slices.Backward(sl.tasks) {
+		switch {
+		case p.outdated(s, t):
+		case !t.Status.Started.IsZero() && !t.RanShort():
+			return t.Node
+		default:
+			return t.StableOn
+		}
+	}
+	return ""
 }
 
 // failedToStart reports whether a task has failed without a sign that its program has run.

@@ -50,8 +50,8 @@ func TestComposeReplicaStaysWithItsFiles(t *testing.T) {
 	w := newSim(t, 3)
 	w.settings.Spec.Orchestration.TaskHistoryRetentionLimit = new(int64(1))
 	w.create("web", 1, fromCompose)
+	w.run(time.Minute)
 	w.breaks = running
-	w.run(5 * time.Second)
 	for range 120 {
 		w.step()
 		if w.newest().Node != "n1" || w.sorted()[0].Status.Container == "" {
@@ -63,4 +63,29 @@ func TestComposeReplicaStaysWithItsFiles(t *testing.T) {
 	w.breaks = func(task *object.Task) bool { return task.Node == "n1" }
 	w.run(2 * time.Minute)
 	wantLive(t, w, "web", "1:n2:v1:running")
+}
+
+func TestComposeReplicaLeavesAHostWhereItNeverWorked(t *testing.T) {
+	w := newSim(t, 2)
+	w.create("web", 1, fromCompose)
+	w.breaks = func(task *object.Task) bool { return running(task) && task.Node == "n1" }
+	w.run(time.Minute)
+	wantLive(t, w, "web", "1:n2:v1:running")
+}
+
+func TestUpdateEndsTheBackoff(t *testing.T) {
+	for want, change := range map[string]func(*swarm.ServiceSpec){"1:n1:v1:running": scale(1), "1:n1:v2:running": image("v2")} {
+		w := newSim(t, 1)
+		w.create("web", 1, fromCompose)
+		w.breaks = running
+		w.run(10 * time.Minute)
+		for before := w.ids; w.ids == before; {
+			w.step()
+		}
+
+		w.breaks = never
+		w.update("web", change)
+		w.run(10 * time.Second)
+		wantLive(t, w, "web", want)
+	}
 }

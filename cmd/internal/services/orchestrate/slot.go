@@ -248,6 +248,7 @@ func (p *plan) create(s *object.Service, sl *slot) *object.Task {
 	if t.FromCompose() {
 		t.Release = p.releaseOf(s)
 		t.DuringDeploy = p.isDeploying(s)
+		t.StableOn = p.stableHost(s, sl)
 	}
 	if isJob(s) {
 		t.Iteration = &swarm.Version{Index: iteration(s)}

@@ -16,6 +16,9 @@ const (
 	provenAfter = 5 * time.Minute
 )
 
+// HasFailedOften reports whether a task's predecessors have failed so often on a node that others should be tried.
+func HasFailedOften(t *object.Task, node string) bool { return t.Failures[node] >= manyFailures }
+
 // FailuresAfter returns the Failures of the task that follows last. They are handed on from task to task, because a slot's
 // history is too short to remember every host of a cluster.
 func FailuresAfter(last *object.Task) map[string]int {
