@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -9,15 +10,33 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/services/logarchive"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/container"
 )
 
 // archiveLog keeps the log of a compose replica's container that is about to be removed, be it with its task or by a prune.
 // TaskLogs reads it by its segment's ID. c.Op must be held.
 func (e *Engine) archiveLog(ctx context.Context, c *inventory.Container) {
 	spec, status := c.Spec(), c.Status()
+	origin, isReplica := logOrigin(spec)
+	if !isReplica {
+		return
+	}
+
+	run := logarchive.Run{Container: c.ID, Duration: status.FinishedAt.Sub(status.StartedAt)}
+	run.FollowsGap = slices.ContainsFunc(e.cfg.Containers.All(), func(other *inventory.Container) bool {
+		otherOrigin, _ := logOrigin(other.Spec())
+		return otherOrigin == origin && other.Spec().Created.Before(spec.Created) && !other.Status().Active()
+	})
+	if err := e.logArchive.Add(context.WithoutCancel(ctx), origin, run, e.logDir(c.ID)); err != nil {
+		e.cfg.Log.Warn("cannot keep the log of a removed container", "container", c.ID, "service", origin.Service, "err", err)
+	}
+}
+
+// logOrigin returns the compose replica that a container belongs to, if any.
+func logOrigin(spec container.Spec) (logarchive.Origin, bool) {
 	labels := spec.Config.Labels
 	if !object.IsTaskContainer(spec.Name, labels) || !object.IsFromCompose(labels) {
-		return
+		return logarchive.Origin{}, false
 	}
 
 	origin := logarchive.Origin{
@@ -30,11 +49,7 @@ func (e *Engine) archiveLog(ctx context.Context, c *inventory.Container) {
 	if slot, err := strconv.Atoi(place); err == nil { // a global service has its host there
 		origin.Slot = slot
 	}
-
-	run := logarchive.Run{Container: c.ID, Duration: status.FinishedAt.Sub(status.StartedAt)}
-	if err := e.logArchive.Add(context.WithoutCancel(ctx), origin, run, e.logDir(c.ID)); err != nil {
-		e.cfg.Log.Warn("cannot keep the log of a removed container", "container", c.ID, "service", origin.Service, "err", err)
-	}
+	return origin, true
 }
 
 // ArchivedLogs lists the logs that archiveLog has kept.

@@ -55,6 +55,8 @@ type Origin struct {
 type Run struct {
 	Container string        `json:"container"` // ID
 	Duration  time.Duration `json:"duration"`
+	// FollowsGap is set if an earlier run of the replica has yet to be archived.
+	FollowsGap bool `json:"-"`
 }
 
 // beginsCrashLoop reports whether a short run follows a long one.
@@ -119,12 +121,13 @@ func (a *Archive) Add(ctx context.Context, origin Origin, run Run, logDir string
 		return err
 	}
 
-	// Readers need a segment's lines in the order of time, but containers can be removed in any order.
+	// Readers need a segment's runs to be consecutive, but containers can be removed in any order.
+	slices.SortFunc(segments, func(x, y Segment) int { return y.LastLine.Compare(x.LastLine) })
 	i := slices.IndexFunc(segments, func(s Segment) bool { return s.Origin == origin && s.LastLine.Before(firstLine) })
 
 	// A crash loop gets a segment of its own, so that its output cannot rotate its cause away.
 	segment := Segment{ID: idPrefix + run.Container, Origin: origin}
-	if i >= 0 && !beginsCrashLoop(segments[i].LastRun, run) {
+	if i >= 0 && !run.FollowsGap && !beginsCrashLoop(segments[i].LastRun, run) {
 		segment = segments[i]
 	}
 
