@@ -32,6 +32,7 @@ type Service struct {
 	Ports           []string // open on every host
 	HostPorts       []string // open only where a replica runs
 	Global          bool
+	FromCompose     bool
 	Pinned          bool   // see servicestatus.Service
 	Stopped         bool   // by a user
 	Update          string // message of an unfinished update
@@ -101,7 +102,9 @@ func (s Service) fault() api.Finding {
 		if !s.HasAllReplicas() {
 			f = report(problem.CrashLoop, lack)
 		}
-		if s.Stack != "" { // this log goes back to the first crash
+		if s.FromCompose {
+			f.Advice = "It keeps its files through crashes. If one is in the way, such as a pid file, `minictl service restart " + s.Name + "` discards them."
+			// This log goes back to the first crash.
 			f.Cure = "minictl stack logs " + untrusted.Word(s.Stack) + " " + s.Name
 		}
 		return f
@@ -192,6 +195,7 @@ func describeService(s servicestatus.Service) Service {
 	row := Service{ID: s.ID, Name: s.Spec.Name, Stack: s.Spec.Labels[api.LabelStack], Global: s.Spec.Mode.Global != nil, Count: s.Count}
 	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
 		row.Image = c.Image
+		row.FromCompose = object.IsFromCompose(c.Labels)
 	}
 
 	for _, p := range s.Options.Ports {

@@ -37,14 +37,18 @@ func predecessors(t *object.Task, all map[string]*object.Task) (containers []str
 	}
 	slices.SortFunc(earlier, object.Older)
 
+	servedElsewhere := t.StableOn != "" && t.StableOn != t.Node
 	for _, other := range slices.Backward(earlier) {
 		spec := other.Spec
 		spec.Placement = t.Spec.Placement // it changes without an update
+		hasServed := !other.Status.Started.IsZero() && !other.RanShort()
 
 		switch {
+		case servedElsewhere && (hasServed || other.StableOn != t.StableOn):
+			return containers // this task is from before the replica's time on that other host
 		case sparse.Equal(spec, t.Spec):
 			containers = append(containers, other.Status.Container)
-		case !other.Status.Started.IsZero() && !other.RanShort():
+		case hasServed:
 			// Another version has served since, so older files are stale. A failed update does not make them so.
 			return containers
 		}

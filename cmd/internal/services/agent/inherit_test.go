@@ -40,5 +40,10 @@ func TestPredecessors(t *testing.T) {
 		if got := strings.Join(predecessors(tasks["c"], tasks), " "); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
+
+		tasks["c"].StableOn = "host2"
+		if got := predecessors(tasks["c"], tasks); len(got) > 0 {
+			t.Errorf("%s: a replica that returns from another host gets the files of %v", name, got)
+		}
 	}
 }
