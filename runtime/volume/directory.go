@@ -80,7 +80,11 @@ func (l *Local) removeAssembledBeside(transfer string) error {
 
 // InstallDirectory is Install for a volume that is the directory dir.
 func (l *Local) InstallDirectory(transfer, name, dir string) error {
-	if from := l.Incoming(transfer); !from.Missing(name) {
+	from := l.Incoming(transfer)
+	if _, err := os.Stat(filepath.Join(from.dir, name)); err != nil {
+		return fmt.Errorf("the disk of %s may not be mounted: %w", dir, err)
+	}
+	if !from.Missing(name) {
 		if err := replace(dir, from.Path(name)); err != nil {
 			return err
 		}

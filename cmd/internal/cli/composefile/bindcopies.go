@@ -45,6 +45,10 @@ func (t *translation) readBindCopy(service string, v types.ServiceVolumeConfig) 
 		name = t.folder.volumeName(t.folder.top(t.folder.local(v.Source)))
 	}
 
+	if !creates(v) {
+		t.mustExist = append(t.mustExist, name)
+	}
+
 	_, isActive := t.model.Services[service]
 	wish, problems := xcopies.Read(xcopies.Volume{Name: name, Unused: !isActive, Value: v.Extensions[xcopies.Key]})
 	for _, wrong := range problems {
@@ -91,10 +95,14 @@ func (s *service) mountCopiedDir(v types.ServiceVolumeConfig, source string) boo
 		s.refuse("volumes", "%s has %s, so its mounts can have neither propagation nor recursive", dir, xcopies.Key)
 	}
 
+	label := rules.BindCreate
+	if slices.Contains(s.t.mustExist, s.t.copiedDirVolume(dir)) {
+		label = rules.BindExisting
+	}
 	s.mount(v, mount.Mount{Type: mount.TypeVolume, Source: s.t.copiedDirVolume(dir), VolumeOptions: &mount.VolumeOptions{
 		NoCopy:       true,
 		Subpath:      strings.TrimPrefix(source[len(dir):], "/"),
-		Labels:       s.t.labels(map[string]string{rules.BindLabel: "true"}),
+		Labels:       s.t.labels(map[string]string{rules.BindLabel: label}),
 		DriverConfig: &mount.Driver{Name: "local", Options: escapeValues(rules.DirectoryOptions(dir))},
 	}})
 	return true

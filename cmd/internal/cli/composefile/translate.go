@@ -19,6 +19,7 @@ type translation struct {
 	services   map[string]*service // the active ones, by the files' names
 	folder     *folder
 	copiedDirs []string // the directories of hosts that have x-copies
+	mustExist  []string // their volumes, if create_host_path is false
 }
 
 // Application says what the project means on a site. Its error lists all that cannot be honoured.

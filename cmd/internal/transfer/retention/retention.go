@@ -45,9 +45,24 @@ func NewestFirst(a, b object.Snapshot) int {
 	return cmp.Or(cmp.Compare(b.Number, a.Number), b.Time.Compare(a.Time))
 }
 
-// Decide judges the snapshots of one volume. keep is how many different states of its data the routine snapshots preserve. 0 stands for
-// api.DefaultCopiesKept, and for hourly and daily snapshots besides.
-func Decide(snapshots []object.Snapshot, keep int) Decision {
+// Policy says which routine snapshots stay.
+type Policy struct {
+	Last int  // how many different states of the data
+	Week bool // hourly and daily snapshots besides
+}
+
+// PolicyFor returns the policy for a user's keep, where 0 is the default.
+func PolicyFor(keep int) Policy {
+	return Policy{Last: cmp.Or(keep, api.DefaultCopiesKept), Week: keep == 0}
+}
+
+// Union returns the policy that keeps what either does.
+func (p Policy) Union(other Policy) Policy {
+	return Policy{Last: max(p.Last, other.Last), Week: p.Week || other.Week}
+}
+
+// Decide judges the snapshots of one volume.
+func Decide(snapshots []object.Snapshot, policy Policy) Decision {
 	d := Decision{Need: map[string]Need{}, LastBefore: map[string]api.DataLoss{}}
 	if len(snapshots) == 0 {
 		return d
@@ -61,11 +76,11 @@ func Decide(snapshots []object.Snapshot, keep int) Decision {
 	routine := d.keepByReason(snapshots)
 
 	changed := withoutUnchanged(routine)
-	recent := min(len(changed), cmp.Or(keep, api.DefaultCopiesKept))
+	recent := min(len(changed), policy.Last)
 	for _, snap := range changed[:recent] {
 		d.raise(snap, Needed)
 	}
-	if keep == 0 {
+	if policy.Week {
 		d.keepFirstOfEach(changed, time.Hour, hourlyFor)
 		d.keepFirstOfEach(changed, day, dailyFor)
 	}
@@ -105,35 +120,43 @@ func (d Decision) keepLastBeforeGoingBack(snapshots []object.Snapshot) {
 	}
 }
 
-// keepLastBeforeEmpty considers only the last time that the volume was emptied, because that is normal for a queue or a cache.
+// keepLastBeforeEmpty passes over a loss that is no larger than a later one, because a queue or a cache is emptied all the time.
 func (d Decision) keepLastBeforeEmpty(snapshots []object.Snapshot) {
+	var largest int64
 	for i := 1; i < len(snapshots); i++ {
 		before, after := snapshots[i], snapshots[i-1]
-		if before.Size > 0 && after.Size == 0 {
+		if before.Size > largest && after.Size == 0 {
 			d.raise(before, Needed)
 			d.raise(after, Needed) // the evidence for the next decision
 			d.LastBefore[before.ID] = api.StartedEmpty
-			return
+			largest = before.Size
 		}
 	}
 }
 
 // keepByReason judges the snapshots that were taken for a purpose, and returns the others.
 func (d Decision) keepByReason(snapshots []object.Snapshot) (routine []object.Snapshot) {
-	releases := 0
+	var releases []object.Snapshot
 	for _, snap := range snapshots {
 		switch {
 		case snap.Replaced || snap.Reason == api.CopyManual:
 			d.raise(snap, Needed)
 		case snap.Reason == api.CopyRelease:
-			releases++
-			if releases <= releasesNeeded {
-				d.raise(snap, Needed)
-			} else if releases <= api.ReleasesKept {
-				d.raise(snap, Spare)
-			}
+			releases = append(releases, snap)
 		default:
 			routine = append(routine, snap)
+		}
+	}
+
+	// A rollback names a snapshot by its ID, so equal ones stay too. But repeated deploys push out no other data.
+	for _, snap := range releases[:min(len(releases), api.ReleasesKept)] {
+		d.raise(snap, Spare)
+	}
+	for i, snap := range withoutUnchanged(releases) {
+		if i < releasesNeeded {
+			d.raise(snap, Needed)
+		} else if i < api.ReleasesKept {
+			d.raise(snap, Spare)
 		}
 	}
 	return routine

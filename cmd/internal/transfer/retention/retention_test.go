@@ -30,25 +30,26 @@ func (h *backupHost) take(content string, reason api.CopyReason) {
 		VolumeCopy: api.VolumeCopy{ID: strconv.Itoa(h.taken), Time: h.now, Reason: reason, Size: int64(len(strings.Trim(content, "-")))},
 		Number:     h.taken, History: h.history, Digest: content,
 	})
-	decision := Decide(h.snapshots, h.keep)
+	decision := Decide(h.snapshots, PolicyFor(h.keep))
 	h.snapshots = slices.DeleteFunc(h.snapshots, func(snap object.Snapshot) bool { return decision.Need[snap.ID] == Expired })
 }
 
 // A step is a snapshot's content, with - for none and a reason after a colon. The step < takes the data back to the first snapshot.
 func TestKeepingTwo(t *testing.T) {
 	for steps, want := range map[string]string{
-		"a b c d":                              "c d",
-		"a b b b b":                            "a b b",
-		"a b b b c":                            "b c",
-		"a b a b":                              "a b",
-		"a:manual b c d":                       "a c d",
-		"a b c:manual d:manual":                "a b c d",
-		"a:release b c d":                      "a c d",
-		"a b c < d e f":                        "c e f",
-		"a b < c < d e f":                      "b c e f",
-		"a b - c d e":                          "b - d e",
-		"a - b - c d":                          "b - c d",
-		"a" + strings.Repeat(" r:release", 12): "a" + strings.Repeat(" r", 10),
+		"a b c d":               "c d",
+		"a b b b b":             "a b b",
+		"a b b b c":             "b c",
+		"a b a b":               "a b",
+		"a:manual b c d":        "a c d",
+		"a b c:manual d:manual": "a b c d",
+		"a:release b c d":       "a c d",
+		"a b c < d e f":         "c e f",
+		"a b < c < d e f":       "b c e f",
+		"a b - c d e":           "b - d e",
+		"a - b - c d":           "b - c d",
+		"big - b - c d":         "big - b - c d",
+		"a:release" + strings.Repeat(" r:release", 14): "a" + strings.Repeat(" r", 11),
 	} {
 		host := backupHost{keep: 2}
 		for step := range strings.FieldsSeq(steps) {

@@ -20,6 +20,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
 	"github.com/minictl/minictl/cmd/internal/transfer"
+	"github.com/minictl/minictl/cmd/internal/transfer/retention"
 	"github.com/minictl/minictl/runtime/diskspace"
 	"github.com/minictl/minictl/runtime/volume"
 )
@@ -142,11 +143,9 @@ func (h *Host) pruneFor(ctx context.Context, in *incomingSnapshot) error {
 		return nil
 	}
 
-	keep := in.Keep
-	if in.KeepDefault {
-		keep = 0
-	}
-	return h.snapshots.prune(ctx, in.repos, keep, in.Size)
+	// A coordinator of an earlier release sends no reason, and cannot tell the default from a choice.
+	mayBeDefault := in.Reason == "" && in.Keep == api.DefaultCopiesKept
+	return h.snapshots.prune(ctx, in.repos, retention.Policy{Last: in.Keep, Week: in.KeepDefault || mayBeDefault})
 }
 
 // findBaseVersion returns the version of a repository's newest snapshot, after checking it for damage.

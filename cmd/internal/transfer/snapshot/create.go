@@ -18,6 +18,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
+	"github.com/minictl/minictl/cmd/internal/transfer/retention"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -38,7 +39,7 @@ type snapshotJob struct {
 	names      []string    // of the volumes; the first is the one that was asked for
 	restoreID  string      // set to save the volumes that this restore is about to replace
 	reason     api.CopyReason
-	keep       int           // as for retention.Decide
+	keep       int           // as for retention.PolicyFor
 	maxPause   time.Duration // how long the volumes' containers may be frozen
 	verify     bool          // check the previous snapshot for damage, even if that was done recently
 }
@@ -235,7 +236,7 @@ func (s *session) takeSnapshot(v *view, job snapshotJob) (_ snapshotResult, err 
 	}
 
 	// Check the offered volumes rather than job.names: the source adds the other volumes that the same containers write to.
-	keep := job.keep
+	policy := retention.PolicyFor(job.keep)
 	nested := map[string][]string{}
 	for _, vol := range offered.Volumes {
 		inst := instance{node: job.source, Instance: volume.Instance{Name: vol.Name, ID: vol.ID}}
@@ -248,13 +249,13 @@ func (s *session) takeSnapshot(v *view, job snapshotJob) (_ snapshotResult, err 
 		nested[vol.Name] = v.nestedVolumes(inst.lineage())
 		if other := v.scheduleOf(inst); other != nil && vol.Name != job.names[0] {
 			// The volumes share their snapshots, so the longest retention applies.
-			keep = longerRetention(keep, other.Keep)
+			policy = policy.Union(retention.PolicyFor(other.Keep))
 		}
 	}
 
 	if job.reason == api.CopyManual {
 		// A backup host of an earlier release knows no reasons, and must delete nothing either.
-		keep = keepAll
+		policy.Last = keepAll
 	}
 
 	names := volumeNames(offered.Volumes)
@@ -263,9 +264,9 @@ func (s *session) takeSnapshot(v *view, job snapshotJob) (_ snapshotResult, err 
 		SourceName:  job.source.Name(),
 		Volumes:     offered.Volumes,
 		Size:        offered.Size,
-		Keep:        cmp.Or(keep, api.DefaultCopiesKept),
+		Keep:        policy.Last,
 		Nested:      nested,
-		KeepDefault: keep == 0,
+		KeepDefault: policy.Week,
 		Reason:      job.reason,
 		Latest:      latestSnapshots{}.including(v.knownSnapshots(), offered.Volumes),
 		MinNumber:   v.nextSnapshotNumber(names),
@@ -273,14 +274,6 @@ func (s *session) takeSnapshot(v *view, job snapshotJob) (_ snapshotResult, err 
 		Verify:      job.verify,
 	})
 	return snapshotResult{id: id, names: names, bytesSent: stored.BytesSent, capture: stored.captureResult}, err
-}
-
-// longerRetention chooses between two values of Keep, where 0 is the default.
-func longerRetention(a, b int) int {
-	if min(a, b) == 0 && max(a, b) <= api.DefaultCopiesKept {
-		return 0
-	}
-	return max(a, b)
 }
 
 // knownSnapshots returns the trusted snapshots, with the newest that each host has reported even if it is down.

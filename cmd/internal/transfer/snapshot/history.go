@@ -66,7 +66,7 @@ func groupByLineage(snapshots []object.Snapshot) [][]object.Snapshot {
 
 // newestOf returns the snapshot that stands for all snapshots of one volume. Its counts are their sums.
 func newestOf(snapshots []object.Snapshot) object.Snapshot {
-	newest := retention.Decide(snapshots, 0).Newest
+	newest := retention.Decide(snapshots, retention.Policy{}).Newest
 	newest.Count = 0
 	newest.DamagedCount = 0
 	for _, snap := range snapshots {
@@ -80,7 +80,7 @@ func newestOf(snapshots []object.Snapshot) object.Snapshot {
 func (v *view) markLosses(snapshots []object.Snapshot) []object.Snapshot {
 	losses := map[string]api.DataLoss{}
 	for _, group := range groupByLineage(snapshots) {
-		decision := retention.Decide(group, 0)
+		decision := retention.Decide(group, retention.Policy{})
 		maps.Copy(losses, decision.LastBefore)
 
 		namesakes := filter(v.instances(), func(inst instance) bool { return inst.Name == decision.Newest.Volume })

@@ -1,6 +1,8 @@
 package snapshot
 
 import (
+	"maps"
+	"slices"
 	"testing"
 	"time"
 
@@ -76,11 +78,13 @@ func TestSpareCopiesYieldToAFullDisk(t *testing.T) {
 		w.keepWriting()
 		w.schedule(time.Minute, api.CopyOptions{})
 		w.pass(12 * time.Minute)
-		withRoom := len(w.copies())
-		w.freeBytes.Store("b", diskSize/10)
+		w.freeBytes.Store("b", diskSize/10) // more is missing than the copies take
 		w.pass(time.Minute)
-		if without := len(w.copies()); withRoom != 9 || without != 8 {
-			t.Errorf("%d copies with room, and %d without", withRoom, without)
+		inVain := len(w.copies())
+		w.freeBytes.Store("b", diskSize*15/100-100)
+		w.pass(time.Minute)
+		if without := len(w.copies()); inVain != 9 || without != 8 {
+			t.Errorf("%d copies if removing one is in vain, and %d otherwise", inVain, without)
 		}
 	})
 }
@@ -122,6 +126,24 @@ func TestCopyBeforeARelease(t *testing.T) {
 				t.Errorf("want one copy of two volumes on %s: %+v, %v", host, copies, err)
 			}
 			w.down.Store("b", true)
+		}
+	})
+}
+
+func TestWeekSurvivesOtherCounts(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.keepWriting()
+		must(t, w.VolumeSchedule(t.Context(), api.CopySchedule{Volume: "wal", Every: time.Hour, CopyOptions: api.CopyOptions{Keep: 9}}))
+		w.schedule(time.Minute, api.CopyOptions{})
+		first := w.copies()[0]
+		w.pass(11 * time.Minute)
+		w.endLeadership()
+
+		host := w.host("b")
+		ofEarlierRelease := &incomingSnapshot{storeOrder: storeOrder{Keep: 8}, repos: slices.Collect(maps.Values(host.snapshots.repos))}
+		must(t, host.pruneFor(t.Context(), ofEarlierRelease))
+		if all := w.copies(); len(all) != 9 || all[8].ID != first.ID {
+			t.Errorf("want the last eight and the first: %+v", all)
 		}
 	})
 }

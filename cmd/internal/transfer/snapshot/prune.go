@@ -2,12 +2,17 @@ package snapshot
 
 import (
 	"context"
+	"os"
+	"path/filepath"
 	"slices"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer/retention"
 	"github.com/minictl/minictl/runtime/diskspace"
 	"github.com/minictl/minictl/runtime/mirror"
+	"github.com/minictl/minictl/runtime/volume"
 )
 
 // This file deletes the snapshots that package retention lets go. Nothing else deletes a snapshot unasked.
@@ -16,18 +21,24 @@ import (
 const freeShare = 0.15
 
 // prune deletes the expired snapshots of some volumes, whose repositories must be locked. Then it deletes spare snapshots, the oldest
-// first, while the disk lacks the room to restore size bytes.
-func (s *snapshotStore) prune(ctx context.Context, repos []*repository, keep int, size int64) error {
-	byNeed := s.recordsByNeed(repos, keep)
+// first, if that gives the disk the room that it lacks.
+func (s *snapshotStore) prune(ctx context.Context, repos []*repository, policy retention.Policy) error {
+	byNeed := s.recordsByNeed(repos, policy)
 	if err := s.deleteAndSweep(ctx, repos, byNeed[retention.Expired]...); err != nil {
 		return err
 	}
 
+	size, reclaimable := s.measure(repos)
+	if s.missingRoom(size) > reclaimable {
+		// Something else fills the disk, and the snapshots would go in vain.
+		return nil
+	}
 	for _, rec := range slices.Backward(byNeed[retention.Spare]) {
 		// After a cancellation nothing is swept, so no deletion would make room.
-		if ctx.Err() != nil || !s.isShortOfRoom(size) {
+		if ctx.Err() != nil || s.missingRoom(size) <= 0 {
 			break
 		}
+		s.log.Warn("removing an older copy to make room", "copy", rec.ID, "taken", rec.Time)
 		if err := s.deleteAndSweep(ctx, repos, rec); err != nil {
 			return err
 		}
@@ -36,7 +47,7 @@ func (s *snapshotStore) prune(ctx context.Context, repos []*repository, keep int
 }
 
 // recordsByNeed gives each snapshot the greatest need among its volumes. A volume outside repos is not judged, and counts as needed.
-func (s *snapshotStore) recordsByNeed(repos []*repository, keep int) map[retention.Need][]*record {
+func (s *snapshotStore) recordsByNeed(repos []*repository, policy retention.Policy) map[retention.Need][]*record {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
@@ -49,7 +60,7 @@ func (s *snapshotStore) recordsByNeed(repos []*repository, keep int) map[retenti
 	}
 	decisions := map[mirror.Repository]retention.Decision{}
 	for _, repo := range repos {
-		decisions[repo.Repository] = retention.Decide(snapshots[repo.Repository], keep)
+		decisions[repo.Repository] = retention.Decide(snapshots[repo.Repository], policy)
 	}
 
 	byNeed := map[retention.Need][]*record{}
@@ -67,9 +78,38 @@ func (s *snapshotStore) recordsByNeed(repos []*repository, keep int) map[retenti
 	return byNeed
 }
 
-func (s *snapshotStore) isShortOfRoom(size int64) bool {
+// measure returns the size of the newest versions in some repositories, and the disk space that all others take.
+func (s *snapshotStore) measure(repos []*repository) (newest, others int64) {
+	var allocated int64
+	for _, repo := range repos {
+		newest += s.newestSize(repo)
+		files, _ := os.ReadDir(string(repo.Repository)) // it is missing before the first snapshot
+		for _, file := range files {
+			var st unix.Stat_t
+			if unix.Stat(filepath.Join(string(repo.Repository), file.Name()), &st) == nil {
+				allocated += st.Blocks * 512
+			}
+		}
+	}
+	return newest, allocated - newest
+}
+
+func (s *snapshotStore) newestSize(repo *repository) int64 {
+	for _, snap := range s.list("") {
+		if s.repositoryOf(volume.Volume{Name: snap.Volume, ID: snap.InstanceID}) == repo.Repository {
+			return snap.Size
+		}
+	}
+	return 0
+}
+
+// missingRoom returns how many more bytes should be free, given the size of a restore.
+func (s *snapshotStore) missingRoom(size int64) int64 {
 	available, total, err := diskspace.Available(s.disk)
-	return err == nil && available < max(size, int64(freeShare*float64(total)))
+	if err != nil {
+		return 0
+	}
+	return max(size, int64(freeShare*float64(total))) - available
 }
 
 func (s *snapshotStore) deleteAndSweep(ctx context.Context, repos []*repository, records ...*record) error {

@@ -165,3 +165,22 @@ func TestInterruptedRestoreLeavesNothingBesideADirectory(t *testing.T) {
 		}
 	})
 }
+
+func TestUnfinishedRestoreOfADirectoryBlocksOnlyItsVolume(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		parent := t.TempDir()
+		arrival, err := w.volumes("b").Revert("id", []volume.Volume{{Name: "dir"}}, 0, map[string]string{"dir": parent + "/data"})
+		obstacle := parent + "/.minictl-id-dir/_data.old"
+		must(t, err, os.Mkdir(parent+"/data", 0o700), os.MkdirAll(obstacle+"/x", 0o700))
+		wantError(t, arrival.Commit(), "rename")
+
+		w.boot("b", w.copyDisk("b"))
+		_, err = w.volumes("b").Depart("dir", "c")
+		wantError(t, err, "unfinished restore")
+
+		must(t, os.RemoveAll(obstacle))
+		w.boot("b", w.copyDisk("b"))
+		_, err = w.volumes("b").Instance("dir")
+		must(t, err)
+	})
+}

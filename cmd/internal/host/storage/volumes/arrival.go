@@ -66,7 +66,7 @@ func (v *Volumes) expect(id, why string, records []volume.Volume, size int64, re
 	}
 
 	// With several disks, only Receive can tell what each has to take.
-	hasDirectory := slices.ContainsFunc(records, func(r volume.Volume) bool { return r.Directory() != "" })
+	hasDirectory := slices.ContainsFunc(records, isDirectory)
 	if err := diskspace.Fits(diskspace.At(v.cfg.Dir), size); err != nil && !hasDirectory {
 		return nil, errors.Join(apierror.Conflict("%v", err), a.Close())
 	}
@@ -254,13 +254,22 @@ func (v *Volumes) finishArrivals() error {
 		return err
 	}
 
+	hasUnfinished := false
 	for _, c := range all {
 		if len(c.Pending) == 0 {
 			continue
 		}
-		if err := v.install(c); err != nil {
+		err := v.install(c)
+		if err != nil && slices.ContainsFunc(c.Pending, isDirectory) {
+			// A user's disk must not keep the daemon from starting.
+			v.blockUnfinished(c, err)
+			hasUnfinished = true
+		} else if err != nil {
 			return err
 		}
+	}
+	if hasUnfinished {
+		return nil // the next start needs the assembled files
 	}
 
 	if err := v.local.RemoveIncoming(""); err != nil {

@@ -2,10 +2,12 @@ package volumes
 
 import (
 	"cmp"
+	"fmt"
 	"os"
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -30,10 +32,18 @@ func (v *Volumes) installableAt(r volume.Volume) error {
 		return apierror.Conflict("%s has files that belong to no volume: move them away first", dir)
 	}
 
-	for _, id := range v.Writers([]*Reading{{was: &r}}) {
+	place := volume.PlaceOf(&v.guard, dir)
+	isInside := func(m container.Mount) bool { return slices.Contains(v.place(m), place[0]) }
+	users := v.Writers([]*Reading{{was: &r}})
+	for id, run := range v.running() {
+		if slices.ContainsFunc(run.spec.Mounts, isInside) {
+			users = append(users, id)
+		}
+	}
+	for _, id := range users {
 		if e == nil || !slices.Contains(v.usersOf(e), id) {
-			// Only the volume's own users are stopped for a restore. This one would go on writing to the replaced files.
-			return apierror.Conflict("container %.12s can write to %s by another mount: stop it first", id, dir)
+			// Only the volume's own users are stopped for a restore. This one would be left with the replaced files.
+			return apierror.Conflict("container %.12s uses %s by another mount: stop it first", id, dir)
 		}
 	}
 	return nil
@@ -65,8 +75,31 @@ func (v *Volumes) installContents(transfer string, r volume.Volume) error {
 // createDirectory creates the missing source of a bind mount that a volume replaces. Once that has been used, a missing one is lost data.
 func (v *Volumes) createDirectory(r *volume.Volume) error {
 	dir := r.Directory()
-	if dir == "" || !r.ReplacesBind() || !r.Unused {
+	if dir == "" || r.Labels[container.BindLabel] != container.BindCreate || !r.Unused {
 		return nil
 	}
 	return v.guard.Do(dir, func() error { return os.MkdirAll(dir, 0o755) })
+}
+
+// createSubpath is createDirectory for a bind mount of a path inside a mounted volume. If it fails, the container's start says why.
+func (v *Volumes) createSubpath(r *volume.Volume, subpath string) {
+	if subpath == "" || r.Labels[container.BindLabel] != container.BindCreate {
+		return
+	}
+	if root, err := os.OpenRoot(v.Path(r.Name)); err == nil {
+		defer root.Close()
+		_ = root.MkdirAll(subpath, 0o755)
+	}
+}
+
+func isDirectory(r volume.Volume) bool { return r.Directory() != "" }
+
+// blockUnfinished keeps containers off the volumes of a restore that is committed, but could not be installed.
+func (v *Volumes) blockUnfinished(c receipt, cause error) {
+	v.cfg.Log.Error("cannot finish a restore; remove the cause, and restart the daemon", "err", cause)
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for _, r := range c.Pending {
+		v.claims[r.Name] = &claim{why: fmt.Sprintf("has an unfinished restore (%v), which a restart of the daemon resumes", cause), frozen: true}
+	}
 }
