@@ -4,19 +4,49 @@ import (
 	"fmt"
 	"path"
 	"path/filepath"
-	"slices"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/minictl/minictl/runtime/archive"
 	"github.com/minictl/minictl/runtime/fstimeout"
 )
 
-// Place identifies storage however it is named. It holds a key for a file or directory, and then for each one above it.
-type Place []string
+// Place identifies storage however it is named. It holds a file or directory, and then each directory above it.
+type Place []location
+
+// location is one file or directory.
+type location struct {
+	path  string // without symbolic links
+	inode string // with its device; empty if the file does not exist, or was not looked at
+}
+
+// is prefers the inodes, because a directory may be mounted under several paths.
+func (l location) is(other location) bool {
+	if l.inode != "" && other.inode != "" {
+		return l.inode == other.inode
+	}
+	return l.path == other.path
+}
 
 // Overlaps reports whether two places are the same, or one is inside the other.
 func (p Place) Overlaps(o Place) bool {
-	return len(p) > 0 && len(o) > 0 && (slices.Contains(o, p[0]) || slices.Contains(p, o[0]))
+	_, contains := p.PathTo(o)
+	_, isInside := o.PathTo(p)
+	return contains || isInside
+}
+
+// PathTo returns the relative path from p down to inner, which is "" if they are the same place.
+func (p Place) PathTo(inner Place) (relative string, found bool) {
+	if len(p) == 0 {
+		return "", false
+	}
+	for _, l := range inner {
+		if l.is(p[0]) {
+			return relative, true
+		}
+		relative = path.Join(path.Base(l.path), relative)
+	}
+	return "", false
 }
 
 // PlaceOf returns the place of a path on the host, which need not exist yet. What does not answer is known by its name.
@@ -26,27 +56,59 @@ func PlaceOf(g *fstimeout.Guard, name string) Place {
 	case err == nil:
 		return found
 	case name == filepath.Dir(name):
-		return Place{name}
+		return Place{{path: name}}
 	}
-	return append(Place{name}, PlaceOf(g, filepath.Dir(name))...)
+	return append(Place{{path: name}}, PlaceOf(g, filepath.Dir(name))...)
 }
 
-func placeOf(name string) (p Place) {
-	for {
-		if resolved, err := filepath.EvalSymlinks(name); err == nil {
-			name = resolved
-		}
+// PlaceOfBind is PlaceOf for a source that is mounted at target, in the container with that root. The source may have been renamed
+// or replaced since.
+func PlaceOfBind(g *fstimeout.Guard, source, root, target string) Place {
+	place := PlaceOf(g, source)
 
-		key := name
-		if st := (unix.Stat_t{}); unix.Stat(name, &st) == nil { // a directory may be mounted under several paths
-			key = fmt.Sprint(st.Dev, ":", st.Ino)
-		}
-		p = append(p, key)
-		if name == filepath.Dir(name) {
-			return p
-		}
-		name = filepath.Dir(name)
+	var mounted string
+	err := g.Do(source, func() error { mounted = inodeInRoot(root, target); return nil })
+	if err == nil && mounted != "" {
+		place[0].inode = mounted
 	}
+	return place
+}
+
+func placeOf(name string) Place {
+	if resolved, err := filepath.EvalSymlinks(name); err == nil {
+		name = resolved
+	}
+
+	var above Place
+	if parent := filepath.Dir(name); parent != name {
+		above = placeOf(parent)
+		name = filepath.Join(above[0].path, filepath.Base(name))
+	}
+	return append(Place{{path: name, inode: inodeOf(name)}}, above...)
+}
+
+// inodeInRoot is inodeOf for a path in a container, whose symbolic links must not lead to the host's files.
+func inodeInRoot(root, name string) string {
+	dir, err := unix.Open(root, unix.O_PATH|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return ""
+	}
+	defer unix.Close(dir)
+
+	fd, err := archive.Openat2(dir, name, unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_IN_ROOT})
+	if err != nil {
+		return ""
+	}
+	defer unix.Close(fd)
+	return inodeOf(fmt.Sprint("/proc/self/fd/", fd))
+}
+
+func inodeOf(name string) string {
+	var st unix.Stat_t
+	if unix.Stat(name, &st) != nil {
+		return ""
+	}
+	return fmt.Sprint(st.Dev, ":", st.Ino)
 }
 
 // Place returns the place of a path in a volume, which need not be mounted. It asks no server.
@@ -60,7 +122,7 @@ func (l *Local) Place(g *fstimeout.Guard, v *Volume, subpath string) (p Place) {
 	}
 
 	for dir := path.Join("/", m.export(), subpath); dir != "/"; dir = path.Dir(dir) {
-		p = append(p, m.server()+":"+dir)
+		p = append(p, location{path: m.server() + ":" + dir})
 	}
-	return append(p, m.server()+":/")
+	return append(p, location{path: m.server() + ":/"})
 }

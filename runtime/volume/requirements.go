@@ -24,18 +24,33 @@ type Writer struct {
 	Source   string // the volume's name, or the path on the host
 }
 
-// BusyError refuses a start for as long as a predecessor writes to the same storage.
+// BusyKind says why a writer keeps a container from starting.
+type BusyKind int
+
+// The kinds of BusyError.
+const (
+	Predecessor  BusyKind = iota // the container takes the writer's place
+	SecondServer                 // the container would run the writer's server on the same files
+	Undecided                    // the writer has only just started, and will soon show which files it uses
+)
+
+// BusyError refuses a start for as long as another container writes to the same storage.
 type BusyError struct {
 	Writer
-	Why string // completes "and …"
+	Kind BusyKind
+	Why  string // completes "and …"
 }
 
 func (e *BusyError) Error() string {
-	what := e.Source
-	if !path.IsAbs(what) {
-		what = "volume " + what
+	return fmt.Sprintf("container %s still writes to %s, and %s", e.Name, Describe(e.Source), e.Why)
+}
+
+// Describe returns the source of a mount as a message has it: a path, or "volume NAME".
+func Describe(source string) string {
+	if path.IsAbs(source) {
+		return source
 	}
-	return fmt.Sprintf("container %s still writes to %s, and %s", e.Name, what, e.Why)
+	return "volume " + source
 }
 
 // Unwrap gives the error its class.

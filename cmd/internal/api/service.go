@@ -45,6 +45,8 @@ type ReplicaCount struct {
 	Stopped bool
 	// Awaited is the ID of a task that is on its way, if any: one that finds no host, or else the oldest.
 	Awaited string
+	// Refusal is set if a host does not start a replica, because another container runs the same server on its files. It says which.
+	Refusal string `json:",omitempty"`
 	// Restarts maps the ID of each task that replaces an exited task to the reason for the restart.
 	Restarts map[string]string
 	// OOMKills says when the kernel last killed a process of a replica for lack of memory, by the ID of its newest task.

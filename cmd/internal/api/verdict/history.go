@@ -26,6 +26,7 @@ type history struct {
 	DaemonDownSince time.Time `json:",omitzero"` // the daemon on a replica's host is down
 	StuckSince      time.Time `json:",omitzero"` // the service cannot get its missing replicas
 	WaitingSince    time.Time `json:",omitzero"` // a task cannot start, for whatever reason
+	RefusedSince    time.Time `json:",omitzero"` // a replica would be a second server
 }
 
 // hasCrashLoop reports whether any one replica has failed MaxFailures times.
@@ -79,6 +80,7 @@ func (e *evaluation) updateTimers() {
 	h := e.history
 	e.updateTimer(&h.StuckSince, e.isUnschedulable() || e.lacksTasks())
 	e.updateTimer(&h.WaitingSince, e.waitReason() != "")
+	e.updateTimer(&h.RefusedSince, e.replicas.Refusal != "")
 
 	daemonDown := slices.ContainsFunc(e.tasks, func(task swarm.Task) bool {
 		return !hasEnded(task) && e.cluster.nodeState(task.NodeID) == swarm.NodeStateUnknown

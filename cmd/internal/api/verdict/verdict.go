@@ -20,6 +20,8 @@ const (
 	MaxFailures = 3
 	// StuckTimeout is how long a replica may find no host, or a service may lack a replica for which no task is under way.
 	StuckTimeout = 30 * time.Second
+	// refusalTimeout is how long a host may refuse a replica as a second server. It may not know yet that the first is being removed.
+	refusalTimeout = 5 * time.Second
 	// StablePeriod is how long after a replica's failure its service is not ready. In a crash loop, all replicas run now and then.
 	StablePeriod = 5 * time.Second
 )
@@ -132,6 +134,8 @@ func (e *evaluation) decide() api.Verdict {
 	case allReady && e.isStable() && !IsUpdating(update):
 		return api.Verdict{State: api.VerdictReady}
 
+	case e.replicas.Refusal != "" && e.cluster.Now.Sub(e.history.RefusedSince) >= refusalTimeout:
+		return failed(api.VerdictUnschedulable, e.replicas.Refusal)
 	case e.history.hasCrashLoop():
 		return e.failedWithLastTask(api.VerdictCrashLoop, "a replica keeps failing")
 	case e.hasTimedOut(e.history.StuckSince) && e.isUnschedulable():

@@ -115,7 +115,7 @@ func (e *Engine) start(ctx context.Context, c *inventory.Container, terms volume
 		}
 	}()
 
-	if err := e.cfg.Volumes.Admit(&r.spec, terms); err != nil {
+	if r.warnings, err = e.admit(ctx, &r.spec, terms); err != nil {
 		return nil, err
 	}
 	r.undo.Add(func(context.Context) { e.cfg.Volumes.Unmount(&r.spec) })
@@ -229,6 +229,7 @@ func (r *run) begin(ctx context.Context) error {
 	}
 	failpoint.Reach("began")
 
+	r.e.cfg.Volumes.Started(&r.spec, r.task.Pid())
 	r.e.started(r.c, r.task, exit)
 	return nil
 }

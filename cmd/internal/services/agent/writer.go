@@ -20,6 +20,9 @@ import (
 // writerPause is the interval at which a start looks whether a predecessor has ended.
 const writerPause = 100 * time.Millisecond
 
+// secondServerPause is longer, because that wait lasts until a user acts, and each look reads the open files of the other server.
+const secondServerPause = time.Second
+
 // startOnStorage starts the container as soon as the host's storage admits it, and reports meanwhile what it waits for.
 func (r *runner) startOnStorage(ctx context.Context, t *object.Task) error {
 	terms := volume.MountRequirements{Identities: t.Volumes, Overlaps: !t.SoleWriter && len(t.Volumes) == 0} // older tasks have no SoleWriter
@@ -27,7 +30,10 @@ func (r *runner) startOnStorage(ctx context.Context, t *object.Task) error {
 		return (!terms.Overlaps || w.Labels[object.LabelService] != t.Service) && r.a.leaving(ctx, w)
 	}
 
-	defer r.reportWait("")
+	defer func() {
+		r.reported.SecondServer = false
+		r.reportWait("")
+	}()
 	for {
 		err := r.a.cfg.Containers.ContainerStartOn(ctx, r.container, terms)
 		busy, waits := errors.AsType[*volume.BusyError](err)
@@ -35,8 +41,14 @@ func (r *runner) startOnStorage(ctx context.Context, t *object.Task) error {
 			return err
 		}
 
+		r.reported.SecondServer = busy.Kind == volume.SecondServer
 		r.reportWait(busy.Error())
-		if !wait.Sleep(ctx, writerPause) {
+
+		pause := writerPause
+		if r.reported.SecondServer {
+			pause = secondServerPause
+		}
+		if !wait.Sleep(ctx, pause) {
 			return ctx.Err()
 		}
 	}

@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"fmt"
+	"reflect"
 	"slices"
 
 	"github.com/moby/moby/api/types/mount"
@@ -41,6 +42,9 @@ func (c *Control) warnings(ctx context.Context, was *swarm.ServiceSpec, now *obj
 	table := volumebinding.New(state)
 	if replaces {
 		out = append(out, table.Advice(s)...)
+	}
+	if was == nil || !reflect.DeepEqual(was.TaskTemplate.ContainerSpec.Mounts, now.Spec.TaskTemplate.ContainerSpec.Mounts) {
+		out = append(out, table.SharingAdvice(s)...)
 	}
 	if was != nil && volumebinding.Single(was) && !volumebinding.Single(&now.Spec) {
 		out = append(out, table.ScalingAdvice(s)...)

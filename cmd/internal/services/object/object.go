@@ -201,6 +201,8 @@ type Status struct {
 	Container string `json:"container,omitempty"` // ID
 	PID       int    `json:"pid,omitempty"`
 	ExitCode  int    `json:"exitCode,omitempty"`
+	// SecondServer is set while the task cannot start, because another container runs the same server on its files.
+	SecondServer bool `json:"secondServer,omitempty"`
 	// Down is set while a task in the state running does not serve, and says why. It is being stopped or is paused, or its
 	// container has ended and there was no leader to tell.
 	Down string `json:"down,omitempty"`

@@ -101,6 +101,11 @@ func (f Facts) serviceProgress(service *object.Service, tasks []*object.Task) (p
 		progress.Wanted = int(count.Wanted)
 	}
 
+	for _, task := range unfinished {
+		if task.Status.SecondServer && f.isUnderWay(task) {
+			progress.Refusal = task.Status.Err
+		}
+	}
 	progress.Awaited = f.awaitedTaskID(unfinished)
 	return progress
 }

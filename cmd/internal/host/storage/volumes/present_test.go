@@ -26,7 +26,7 @@ func withDevice(t *testing.T, dir string) (v *Volumes, id string) {
 func runOn(v *Volumes, id string) error {
 	s := writer("c", "data", nil)
 	defer v.Unmount(s)
-	return errors.Join(v.Admit(s, volume.MountRequirements{Identities: map[string]string{"data": id}}), v.Mount(s))
+	return errors.Join(admit(v, s, volume.MountRequirements{Identities: map[string]string{"data": id}}), v.Mount(s))
 }
 
 func TestDeviceOfAnEarlierRelease(t *testing.T) {

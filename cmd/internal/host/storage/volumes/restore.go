@@ -16,9 +16,10 @@ func (v *Volumes) Restore(containers []state.Container) error {
 		return err
 	}
 
+	v.loadLegacyMounts(containers)
 	for _, c := range containers {
 		if c.Status.Running() {
-			v.runs[c.Spec.ID] = &run{spec: c.Spec}
+			v.runs[c.Spec.ID] = v.newRun(c.Spec, volume.MountRequirements{}, c.Status.Pid, c.Status.StartedAt)
 		}
 
 		for _, m := range mountsOf(&c.Spec) {

@@ -20,6 +20,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/runtime/fstimeout"
+	"github.com/minictl/minictl/runtime/process"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -48,10 +49,17 @@ type Volumes struct {
 	local *volume.Local
 	guard fstimeout.Guard // see reach.go
 
-	mu     sync.Mutex // guards what follows, and every entry's maps
-	byName map[string]*entry
-	claims map[string]*claim
-	runs   map[string]*run // by container
+	// These read /proc. Tests have no containers.
+	processes   func(pid int) []process.Process
+	processRoot func(pid int) string
+
+	legacy map[legacyMount]bool // only Restore writes it
+
+	mu      sync.Mutex // guards what follows, and every entry's maps
+	byName  map[string]*entry
+	claims  map[string]*claim
+	runs    map[string]*run           // by container
+	waiting map[string]cachedCommands // by container
 }
 
 // entry is one volume with its users.
@@ -72,6 +80,8 @@ type entry struct {
 func New(cfg Config) *Volumes {
 	return &Volumes{
 		cfg: cfg, local: volume.NewLocal(cfg.Dir), byName: map[string]*entry{}, claims: map[string]*claim{}, runs: map[string]*run{},
+		processes: process.InContainer, processRoot: process.Root,
+		legacy: map[legacyMount]bool{}, waiting: map[string]cachedCommands{},
 	}
 }
 

@@ -2,28 +2,45 @@ package volumes
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/moby/moby/api/types/mount"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/host/storage/writers"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/container"
-	"github.com/minictl/minictl/runtime/image"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// run is a container from the beginning of its start until its process has ended.
+// run is a container from the beginning of its start until its process has ended. It is replaced, and never modified.
 type run struct {
 	spec  container.Spec
 	terms volume.MountRequirements
+	pid   int       // 0 until the process has started
+	since time.Time // when the container was admitted, or with a pid, when it started
+
+	// These are computed once, when first needed.
+	mounts   func() []writers.Mount
+	commands func() []writers.Command
 }
 
-// Admit begins a container's run, unless a predecessor still writes to its storage: that is a *volume.BusyError. Unmount ends it.
-func (v *Volumes) Admit(s *container.Spec, terms volume.MountRequirements) error {
-	r := &run{*s, terms}
+func (v *Volumes) newRun(s container.Spec, terms volume.MountRequirements, pid int, since time.Time) *run {
+	r := &run{spec: s, terms: terms, pid: pid, since: since}
+	r.mounts = sync.OnceValue(func() []writers.Mount { return v.locateMounts(&s, pid) })
+	r.commands = sync.OnceValue(func() []writers.Command { return writers.Commands(&s, v.fileReader(&s, v.processRoot(pid))) })
+	return r
+}
+
+// Admit begins a container's run, which Unmount ends. It returns a *volume.BusyError if a predecessor still writes to the container's
+// storage, or if the container would be a second server there. The warnings name other writers.
+func (v *Volumes) Admit(ctx context.Context, s *container.Spec, terms volume.MountRequirements) (warnings []string, err error) {
+	r := v.newRun(*s, terms, 0, time.Now())
 
 	// Of two that start at once, the second sees the first.
 	v.mu.Lock()
@@ -31,14 +48,42 @@ func (v *Volumes) Admit(s *container.Spec, terms volume.MountRequirements) error
 	v.runs[s.ID] = r
 	v.mu.Unlock()
 
-	slices.SortFunc(others, func(a, b *run) int { return strings.Compare(a.spec.Name, b.spec.Name) }) // so that the reason stays
-	for _, other := range others {
-		if err := v.collision(r, &other.spec); err != nil {
-			v.dismiss(s.ID)
-			return err
-		}
+	others = slices.DeleteFunc(others, func(other *run) bool { return other.spec.ID == s.ID || len(writable(&other.spec)) == 0 })
+	if len(others) == 0 || len(writable(s)) == 0 {
+		return nil, nil
 	}
-	return nil
+	slices.SortFunc(others, func(a, b *run) int { return strings.Compare(a.spec.Name, b.spec.Name) }) // so that the reason stays
+
+	warnings, err = v.checkWriters(ctx, r, others)
+	if err != nil {
+		v.dismiss(s.ID)
+	}
+	return warnings, err
+}
+
+func (v *Volumes) checkWriters(ctx context.Context, r *run, others []*run) (warnings []string, err error) {
+	var holders []*writers.Container
+	for _, other := range others {
+		if err := r.checkPredecessor(other); err != nil {
+			return nil, err
+		}
+		holders = append(holders, v.describeHolder(other))
+	}
+	return writers.Decide(v.describeNewcomer(ctx, r), holders)
+}
+
+// Started records the process of a container that was admitted.
+func (v *Volumes) Started(s *container.Spec, pid int) {
+	r := v.newRun(*s, volume.MountRequirements{}, pid, time.Now())
+	r.mounts() // while its storage is known to answer, so that no other container's start has to wait for it
+
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if admitted := v.runs[s.ID]; admitted != nil {
+		r.terms = admitted.terms
+		v.runs[s.ID] = r
+	}
+	delete(v.waiting, s.ID)
 }
 
 // running returns the runs by container.
@@ -64,49 +109,40 @@ func (v *Volumes) required(container, name string) string {
 	return ""
 }
 
-// collision returns an error if r must not start while another container runs. It looks at the disks only for a predecessor.
-func (v *Volumes) collision(r *run, other *container.Spec) error {
-	for _, own := range writable(&r.spec) {
-		for _, theirs := range writable(other) {
-			w := volume.Writer{ID: other.ID, Name: other.Name, Labels: other.Config.Labels, Source: cmp.Or(theirs.Name, theirs.Source)}
-			if why := r.yields(other, w, own.Target == theirs.Target); why != "" && v.place(own).Overlaps(v.place(theirs)) {
-				return &volume.BusyError{Writer: w, Why: why}
-			}
+// checkPredecessor returns an error if r takes over storage from another container, which has to end first.
+func (r *run) checkPredecessor(other *run) error {
+	for _, theirs := range other.mounts() {
+		if !slices.ContainsFunc(r.mounts(), func(own writers.Mount) bool { return own.Place.Overlaps(theirs.Place) }) {
+			continue
+		}
+		w := volume.Writer{ID: other.spec.ID, Name: other.spec.Name, Labels: other.spec.Config.Labels, Source: theirs.Source}
+		if why := r.yields(&other.spec, w); why != "" {
+			return &volume.BusyError{Kind: volume.Predecessor, Writer: w, Why: why}
 		}
 	}
 	return nil
 }
 
-// yields says why r may not share storage with a writer, or returns "" if they do so on purpose.
-func (r *run) yields(other *container.Spec, w volume.Writer, sameTarget bool) string {
-	switch replica := replicaOf(&r.spec); {
-	case other.ID == r.spec.ID:
+// yields says why a writer is a predecessor of r, or returns "" if it is none.
+func (r *run) yields(other *container.Spec, w volume.Writer) string {
+	switch replica := writers.Replica(&r.spec); {
 	case r.terms.Leaving != nil && r.terms.Leaving(w):
 		return "has to stop first"
-	case replica != "" && replica == replicaOf(other) && !r.terms.Overlaps:
+	case replica != "" && replica == writers.Replica(other) && !r.terms.Overlaps:
 		return "is the same replica"
-	case replaces(&r.spec, other, sameTarget):
+	case replaces(&r.spec, other):
 		return "docker compose has started it for the same service: stop it with docker compose down, or with minictl rm -f " + other.Name
-	case replaces(other, &r.spec, sameTarget):
+	case replaces(other, &r.spec):
 		return "is a replica of the same service: first run minictl service rm " + other.Config.Labels[object.LabelServiceName]
 	}
 	return ""
 }
 
-// replicaOf returns db.1. for a container of that replica, and "" for one outside services.
-func replicaOf(s *container.Spec) string {
-	labels := s.Config.Labels
-	if !object.IsTaskContainer(s.Name, labels) {
-		return ""
-	}
-	return strings.TrimSuffix(labels[object.LabelTaskName], labels[object.LabelTaskID])
-}
-
-// replaces reports whether a replica takes the place of a container of docker compose. The service or the project may have got
-// another name on the way.
-func replaces(replica, composed *container.Spec, sameTarget bool) bool {
+// replaces reports whether a replica takes the place of the container that docker compose ran for the same service.
+func replaces(replica, composed *container.Spec) bool {
 	a, b := replica.Config, composed.Config
-	if b.Labels[api.LabelComposeHash] == "" || b.Labels[api.LabelComposeOneOff] == "True" || replicaOf(replica) == "" || replicaOf(composed) != "" {
+	isComposeService := b.Labels[api.LabelComposeHash] != "" && b.Labels[api.LabelComposeOneOff] != "True"
+	if !isComposeService || writers.Replica(replica) == "" || writers.Replica(composed) != "" {
 		return false
 	}
 
@@ -114,14 +150,7 @@ func replaces(replica, composed *container.Spec, sameTarget bool) bool {
 	service := strings.TrimPrefix(a.Labels[object.LabelServiceName], stack+"_")
 	sameService := slices.Contains([]string{service, a.Labels[api.LabelComposeService]}, b.Labels[api.LabelComposeService])
 	sameProject := stack == b.Labels[api.LabelComposeProject]
-	if sameService && sameProject {
-		return true
-	}
-
-	// Many images have the command /init, and many projects a service app.
-	sameImage := image.Repository(a.Image) == image.Repository(b.Image)
-	sameProgram := slices.Equal(slices.Concat(a.Entrypoint, a.Cmd), slices.Concat(b.Entrypoint, b.Cmd))
-	return sameImage && (sameService || sameProgram) && (sameProject || sameTarget)
+	return sameService && sameProject
 }
 
 // writable returns the mounts through which a container writes data.

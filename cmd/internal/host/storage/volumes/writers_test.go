@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/process"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -38,6 +40,11 @@ func composed(project, service, source string) *container.Spec {
 	return writer(project+"-"+service+"-1", source, map[string]string{
 		api.LabelComposeHash: "1", api.LabelComposeProject: project, api.LabelComposeService: service,
 	})
+}
+
+func admit(v *Volumes, s *container.Spec, terms volume.MountRequirements) error {
+	_, err := v.Admit(context.Background(), s, terms)
+	return err
 }
 
 func busy(err error) bool {
@@ -72,24 +79,21 @@ func TestOneWriterByStorage(t *testing.T) {
 	} {
 		for _, sources := range [][2]string{{c.a, c.b}, {c.b, c.a}} {
 			old, next := writer("old", sources[0], nil), replica("db", "t", sources[1])
-			must(t, v.Admit(old, volume.MountRequirements{}))
+			must(t, admit(v, old, volume.MountRequirements{}))
 
 			terms := volume.MountRequirements{Leaving: func(volume.Writer) bool { return true }}
-			if err := v.Admit(next, terms); busy(err) != c.same {
+			if err := admit(v, next, terms); busy(err) != c.same {
 				t.Errorf("%s: %v", sources, err)
 			}
 			v.Unmount(old)
-			must(t, v.Admit(next, terms))
+			must(t, admit(v, next, terms))
 			v.Unmount(next)
 		}
 	}
 }
 
 func TestWhoMayShare(t *testing.T) {
-	db, renamed := replica("shop_db", "t", "data"), composed("shop", "postgres", "data")
-	db.Config.Image, renamed.Config.Image, renamed.Config.Cmd = "docker.io/library/postgres:17", "postgres:16", db.Config.Cmd
-	moved, alike := composed("old", "db", "data"), composed("shop", "sonarr", "data")
-	moved.Config.Image, alike.Config.Image, alike.Config.Cmd = "postgres", "sonarr", db.Config.Cmd
+	db := replica("shop_db", "t", "data")
 
 	for name, c := range map[string]struct {
 		runs, starts *container.Spec
@@ -100,20 +104,17 @@ func TestWhoMayShare(t *testing.T) {
 		"a plain one and a replica":  {runs: writer("a", "data", nil), starts: db},
 		"two services":               {runs: replica("shop_dump", "o", "data"), starts: db},
 		"compose's other service":    {runs: composed("shop", "dump", "data"), starts: db},
-		"another image's /init":      {runs: alike, starts: db},
 		"another project's namesake": {runs: composed("blog", "db", "data"), starts: db},
 		"start-first":                {runs: replica("shop_db", "o", "data"), starts: db, terms: volume.MountRequirements{Overlaps: true}},
 		"the same replica":           {runs: replica("shop_db", "o", "data"), starts: db, waits: true},
 		"compose's container":        {runs: composed("shop", "db", "data"), starts: db, waits: true},
-		"that of another project":    {runs: moved, starts: db, waits: true},
-		"that of a renamed service":  {runs: renamed, starts: db, waits: true},
 		"compose up beside a deploy": {runs: db, starts: composed("shop", "db", "data"), waits: true},
 	} {
 		v, runs := open(t, t.TempDir()), state.Container{Spec: *c.runs}
 		runs.Status.State = mobycontainer.StateRunning
 		must(t, v.cfg.State.Put(state.Volumes, "data", volume.Volume{Name: "data"}), v.Restore([]state.Container{runs})) // a new daemon
 
-		if err := v.Admit(c.starts, c.terms); busy(err) != c.waits {
+		if err := admit(v, c.starts, c.terms); busy(err) != c.waits {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -133,7 +134,7 @@ func TestDeviceIsRecognised(t *testing.T) {
 
 	run := func(s *container.Spec, ids map[string]string) error {
 		defer v.Unmount(s)
-		return errors.Join(v.Admit(s, volume.MountRequirements{Identities: ids}), v.Mount(s))
+		return errors.Join(admit(v, s, volume.MountRequirements{Identities: ids}), v.Mount(s))
 	}
 	want := func(what string, unmounted, same bool) {
 		t.Helper()
@@ -159,4 +160,26 @@ func TestDeviceIsRecognised(t *testing.T) {
 	want("other files", false, false)
 	must(t, os.RemoveAll(at), os.Rename(dir+"/disk", at))
 	want("mounted again", false, true)
+}
+
+func TestSharingOutlastsUpgradeAndReboot(t *testing.T) {
+	service := func(name, task string) *container.Spec {
+		s := replica(name, task, "/srv/queue")
+		s.Config.Cmd = []string{"worker"}
+		return s
+	}
+	interrupted := state.Status{Status: container.Status{Interrupted: true}}
+	v := open(t, t.TempDir())
+	must(t, v.Restore([]state.Container{{Spec: *service("a", "old"), Status: interrupted}, {Spec: *service("b", "old"), Status: interrupted}}))
+
+	v = restart(t, v)
+	v.processRoot = func(int) string { return t.TempDir() }
+	v.processes = func(int) []process.Process { return []process.Process{{Written: []string{"/d/jobs"}}} }
+	for _, name := range []string{"b", "a"} {
+		must(t, admit(v, service(name, "new"), volume.MountRequirements{}))
+		v.Started(service(name, "new"), 1)
+	}
+	if err := admit(v, service("c", "new"), volume.MountRequirements{}); !busy(err) {
+		t.Errorf("a service from after the upgrade: %v", err)
+	}
 }

@@ -1,0 +1,145 @@
+package volumes
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/moby/moby/api/types/mount"
+
+	"github.com/minictl/minictl/cmd/internal/host/storage/writers"
+	"github.com/minictl/minictl/runtime/archive"
+	"github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/fstimeout"
+	"github.com/minictl/minictl/runtime/process"
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+// This file gathers the facts on which package writers decides.
+
+// describeNewcomer returns the facts about a container that is about to start.
+func (v *Volumes) describeNewcomer(ctx context.Context, r *run) *writers.Container {
+	return &writers.Container{
+		Spec:     &r.spec,
+		Mounts:   r.mounts(),
+		Commands: sync.OnceValue(func() []writers.Command { return v.commandsBeforeStart(ctx, &r.spec) }),
+	}
+}
+
+// describeHolder returns the facts about a container that has been admitted.
+func (v *Volumes) describeHolder(r *run) *writers.Container {
+	return &writers.Container{
+		Spec:      &r.spec,
+		Mounts:    r.mounts(),
+		Commands:  r.commands,
+		Processes: sync.OnceValue(func() []process.Process { return v.processesOf(r) }),
+		Started:   r.pid != 0,
+		Age:       time.Since(r.since).Abs(), // the clock may have been set back since an earlier daemon started it
+	}
+}
+
+// locateMounts finds the storage of a container's writable mounts. pid is 0 if the container has no process.
+func (v *Volumes) locateMounts(s *container.Spec, pid int) (mounts []writers.Mount) {
+	for _, m := range writable(s) {
+		located := writers.Mount{Source: cmp.Or(m.Name, m.Source), Target: m.Target, Legacy: v.legacy[legacyMountOf(s, m)]}
+		if m.Type == mount.TypeBind && pid != 0 {
+			located.Place = volume.PlaceOfBind(&v.guard, m.Source, v.processRoot(pid), m.Target)
+		} else {
+			located.Place = v.place(m)
+		}
+		mounts = append(mounts, located)
+	}
+	return mounts
+}
+
+// processesOf gives up after a while, because the command line of a process cannot be read while it hangs in a mapped file.
+func (v *Volumes) processesOf(r *run) []process.Process {
+	var found []process.Process
+	err := v.guard.Run(v.processRoot(r.pid), fstimeout.Limit, func(func()) error {
+		found = v.processes(r.pid)
+		return nil
+	})
+	if err != nil {
+		return nil
+	}
+	return found
+}
+
+// commandsBeforeStart returns the commands of a container that does not run. Mounting its root is expensive, so the result is kept
+// for as long as the container waits.
+func (v *Volumes) commandsBeforeStart(ctx context.Context, s *container.Spec) []writers.Command {
+	v.mu.Lock()
+	known, found := v.waiting[s.ID]
+	v.mu.Unlock()
+	if found && time.Since(known.readAt) < rereadScriptsAfter {
+		return known.commands
+	}
+
+	var commands []writers.Command
+	err := v.cfg.RootFS(ctx, s.ID, func(root string) error {
+		commands = writers.Commands(s, v.fileReader(s, root))
+		return nil
+	})
+	if err != nil {
+		v.cfg.Log.Warn("cannot read a container's start scripts", "container", s.ID, "err", err)
+		return writers.Commands(s, nil)
+	}
+
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	maps.DeleteFunc(v.waiting, func(_ string, c cachedCommands) bool { return time.Since(c.readAt) >= rereadScriptsAfter })
+	v.waiting[s.ID] = cachedCommands{commands: commands, readAt: time.Now()}
+	return commands
+}
+
+// rereadScriptsAfter is how long cachedCommands are valid. A user may edit a script that is mounted.
+const rereadScriptsAfter = time.Minute
+
+type cachedCommands struct {
+	commands []writers.Command
+	readAt   time.Time
+}
+
+// fileReader reads a container's files from its root directory, or from the source of the mount that covers them.
+func (v *Volumes) fileReader(s *container.Spec, root string) writers.ReadFile {
+	return func(file string) []byte {
+		var covering container.Mount
+		for _, m := range s.Mounts {
+			if strings.HasPrefix(file+"/", m.Target+"/") && len(m.Target) > len(covering.Target) {
+				covering = m
+			}
+		}
+
+		dir, below := covering.Source, strings.TrimPrefix(file, covering.Target)
+		switch {
+		case covering.Target == "":
+			return readScript(root, file)
+		case covering.Type == mount.TypeVolume:
+			dir, below = v.Path(covering.Name), filepath.Join(covering.Subpath, below)
+		case below == "": // the file itself is mounted
+			dir, below = "/", covering.Source
+		}
+
+		var text []byte
+		if err := v.guard.Do(filepath.Join(dir, below), func() error { text = readScript(dir, below); return nil }); err != nil {
+			return nil
+		}
+		return text
+	}
+}
+
+// readScript returns the beginning of a file, or nil. Symbolic links cannot lead out of dir.
+func readScript(dir, file string) []byte {
+	root, err := archive.Open(dir)
+	if err != nil {
+		return nil
+	}
+	defer root.Close()
+
+	text, _ := root.Head(file, writers.MaxScript)
+	return text
+}
