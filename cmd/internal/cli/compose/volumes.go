@@ -18,7 +18,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
@@ -109,7 +108,7 @@ func (c claim) covers(v volume.Volume) bool {
 	case slices.Contains(c.external, v.Name):
 		return false
 	case stack == "": // docker compose or an import has made it
-		return slices.Contains(c.names, v.Name) || c.labelled && composefile.StandsForPath(c.stack, v.Name)
+		return slices.Contains(c.names, v.Name) || c.labelled && api.StandsForPath(c.stack, v.Name)
 	default:
 		return stack == c.stack && (c.labelled || perReplica || slices.Contains(c.names, v.Name))
 	}
@@ -161,7 +160,7 @@ func (p *project) removeVolumes(ctx context.Context, c claim) error {
 		switch {
 		case users[v.Name] != "":
 			p.c.Warn([]string{fmt.Sprintf("volume %s stays on %s, because service %s mounts it", v.Name, v.host.name, users[v.Name])})
-		case composefile.StandsForPath(p.name, v.Name) && !p.declaresVolume(v.Name):
+		case api.StandsForPath(p.name, v.Name) && !p.declaresVolume(v.Name):
 			p.leave(v, "it stands for a path of the project's folder")
 		case c.spares(v.Volume):
 			p.leave(v, "no active service of the files has it")

@@ -16,12 +16,11 @@ import (
 	"time"
 
 	mobyvolume "github.com/moby/moby/api/types/volume"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 const (
-	// labelFilling on a volume holds its filling as JSON. So the record goes where the volume goes, and ends with it.
-	labelFilling = "io.minictl.deploy.filling"
-
 	maxParts  = 64      // of a filling
 	largeFile = 1 << 20 // bytes
 	maxNamed  = 5       // paths in a message
@@ -57,7 +56,7 @@ func (v Volume) Labels() map[string]string {
 	for name, part := range partsOf(all, f.Depth) {
 		f.Parts[name] = sums{sum(part, true), sum(part, false)}
 	}
-	return map[string]string{labelFilling: string(marshal(f))}
+	return map[string]string{api.LabelFilling: string(marshal(f))}
 }
 
 // compareContent adds the files that have changed since they filled a volume.
@@ -69,7 +68,7 @@ func (a *Application) compareContent(v Volume, host string, there mobyvolume.Vol
 
 	var f filling
 	var changed []string
-	if json.Unmarshal([]byte(there.Labels[labelFilling]), &f) == nil {
+	if json.Unmarshal([]byte(there.Labels[api.LabelFilling]), &f) == nil {
 		changed = f.changes(all)
 	} else if created, err := time.Parse(time.RFC3339, there.CreatedAt); err == nil { // 2bbf4e8 kept no record
 		changed = newer(all, created.Add(time.Second)) // it has whole seconds

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/consts"
@@ -88,12 +87,4 @@ func (p *Project) Builds(services []types.ServiceConfig) ([]Build, error) {
 		return nil, p.refusal(t.problems)
 	}
 	return t.app.Builds, nil
-}
-
-// pathEnd matches what nameAfter puts behind a name.
-var pathEnd = regexp.MustCompile(`[_-][0-9a-f]{6}$`)
-
-// StandsForPath reports whether a volume has a name that a deploy gives to one for a path of the project's folder.
-func StandsForPath(project, volume string) bool {
-	return strings.HasPrefix(volume, project+"_") && pathEnd.MatchString(volume)
 }

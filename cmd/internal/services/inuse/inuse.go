@@ -4,6 +4,7 @@
 //     spec, to which the service would roll back.
 //   - A stack needs the images and volumes of its releases (its deployed versions), and any that a running deploy has reserved.
 //   - A schedule of snapshots needs its volume.
+//   - A volume that stands for a path of a project's folder is needed even after its stack is removed.
 //
 // The caller checks the uses that only its own host knows of, such as containers.
 package inuse
@@ -144,7 +145,7 @@ func (s *state) needsVolume(node object.Node, instance volume.Instance) bool {
 		}
 	}
 	for _, binding := range s.bindings {
-		if isBoundTo(binding, node.ID, instance) && s.hasService(binding.Service) {
+		if isBoundTo(binding, node.ID, instance) && (s.hasService(binding.Service) || isProjectPath(binding)) {
 			return true
 		}
 	}
@@ -160,6 +161,13 @@ func (s *state) needsVolume(node object.Node, instance volume.Instance) bool {
 func isBoundTo(binding *object.Binding, nodeID string, instance volume.Instance) bool {
 	// The ID matches a volume that has just moved to the node, while the binding still names the old node.
 	return binding.Volume == instance.Name && (binding.Node == nodeID || binding.ID == instance.ID)
+}
+
+// isProjectPath reports whether a bound volume stands for a path of its project's folder. Such a volume lacks api.LabelFilling if an
+// early release or an import has made it.
+func isProjectPath(binding *object.Binding) bool {
+	project, _, _ := strings.Cut(binding.Service, "_")
+	return api.StandsForPath(project, binding.Volume)
 }
 
 func (s *state) hasService(name string) bool {

@@ -45,6 +45,7 @@ func example(t *testing.T) *state {
 		{Replica: object.Replica{Service: "db"}, Volume: "arrived", Node: "b", ID: "1"},
 		{Replica: object.Replica{Service: "db"}, Volume: "data", Node: "b", Host: "host-b", ID: "2", Chosen: true},
 		{Replica: object.Replica{Service: "removed"}, Volume: "orphan", Node: "a"},
+		{Replica: object.Replica{Service: "my_blog_db"}, Volume: "my_blog_data-3a6eb0", Node: "a"},
 	}}
 	s.addSpec("1", spec("db", "db:1", "data", "pg17{{.Task.Slot}}", "{{.Service.Name}}-{{.Node.Hostname}}", "job-{{.Task.ID}}"))
 	s.addLegacyConfig(config(api.RoleRelease, "", release.Bytes()))
@@ -59,7 +60,7 @@ func TestVolumes(t *testing.T) {
 
 	for name, want := range map[string]bool{
 		"data": true, "pg171": true, "pg17250": true, "db-host-a": true, "former": true, "arrived": true, "released": true,
-		"reserved": true, "shop_seeded": true,
+		"reserved": true, "shop_seeded": true, "my_blog_data-3a6eb0": true,
 		"data2": false, "pg17": false, "pg17x": false, "db-backup": false, "job-1": false, "orphan": false, "shopping": false,
 	} {
 		if got := s.needsVolume(n, volume.Instance{Name: name, ID: "1"}); got != want {

@@ -192,5 +192,8 @@ func (v *Volumes) needed(ctx context.Context, e *entry) (bool, error) {
 	if e.record().MovedTo != "" { // the last copy, if its new host is lost
 		return true, nil
 	}
+	if e.record().Labels[api.LabelFilling] != "" { // it stands for a folder of a project
+		return true, nil
+	}
 	return v.cfg.Needs.Volume(ctx, e.record().Instance())
 }

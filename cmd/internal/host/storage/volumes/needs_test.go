@@ -10,6 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 	mobyvolume "github.com/moby/moby/api/types/volume"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/filters"
 	"github.com/minictl/minictl/runtime/volume"
 )
@@ -46,6 +47,16 @@ func TestPruneSparesWhatIsNeeded(t *testing.T) {
 		t.Errorf("%v, and %q are left", err, names(t, v, nil))
 	}
 	must(t, v.VolumeRemove(t.Context(), "needed", false))
+}
+
+func TestPruneSparesProjectFolders(t *testing.T) {
+	v := open(t, t.TempDir())
+	_, err := v.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: "folder", Labels: map[string]string{api.LabelFilling: "{}"}})
+	must(t, err)
+
+	if _, err := v.VolumePrune(t.Context(), filters.Set{"all": {"true": true}}); err != nil || names(t, v, nil) != "folder" {
+		t.Errorf("%v, and %q are left", err, names(t, v, nil))
+	}
 }
 
 func TestExportOfAnOldCopyTakesForce(t *testing.T) {
