@@ -136,6 +136,7 @@ func TestCopies(t *testing.T) {
 		}
 		return nil
 	})
+	awaitPrinted(l, h2, "cluster status", "superseded volume wal on host1")
 	if _, errs, _ := h1.Minictl("run", "--rm", "-v", "wal:/wal", "busybox", "true"); !strings.Contains(errs, "is superseded by the one on host3") {
 		t.Errorf("writing to the old volume: %s", errs)
 	}

@@ -140,9 +140,9 @@ func (h *Host) AwaitMember(ctx context.Context, id node.ID) error {
 	defer cancel()
 
 	if !h.await(ctx, id, true) {
-		return fmt.Errorf("node %s is not a member of this cluster, or no longer: "+
+		return fmt.Errorf("node %s is %w, or no longer: "+
 			"run `minictl cluster leave --force` on it and join it again: %w",
-			id, errdefs.ErrPermissionDenied)
+			id, node.ErrNotMember, errdefs.ErrPermissionDenied)
 	}
 	return nil
 }

@@ -17,8 +17,9 @@ import (
 
 // refusal is the reason another member gave for rejecting this host.
 type refusal struct {
-	reason string
-	at     time.Time
+	reason  string
+	removed bool
+	at      time.Time
 }
 
 // refused records a refusal reported by the transport. A worker's does not count: its node table may be outdated, or it may lie.
@@ -35,7 +36,7 @@ func (ps *Peers) refused(by string, why transport.Refusal) {
 
 	ps.mu.Lock()
 	first := ps.lastRefusal.reason != why.Reason
-	ps.lastRefusal = refusal{why.Reason, time.Now()}
+	ps.lastRefusal = refusal{reason: why.Reason, removed: why.Removed, at: time.Now()}
 	ps.mu.Unlock()
 	if first {
 		ps.log.Error("the other members refuse this host", "err", why.Reason)
@@ -64,6 +65,14 @@ func (ps *Peers) Refused() string {
 	// The sender speaks of this host in the third person.
 	reason := strings.ReplaceAll(ps.lastRefusal.reason, "node "+string(self), "this host")
 	return strings.ReplaceAll(reason, "` on it", "` here")
+}
+
+// Removed reports whether the managers reject this host because it is no longer a member. It lags like Refused.
+func (ps *Peers) Removed() bool {
+	ps.mu.Lock()
+	last := ps.lastRefusal
+	ps.mu.Unlock()
+	return last.removed && time.Since(last.at) <= sightingTTL && len(ps.LiveManagers()) == 0
 }
 
 // IsClone reports whether the host at addr has the key of a member that is up elsewhere. Gossip says where it is up,

@@ -33,6 +33,7 @@ type hello struct {
 type answer struct {
 	Refused string         `json:"refused,omitempty"`
 	Copy    bool           `json:"copy,omitempty"`     // it was refused with ErrCopy
+	Removed bool           `json:"removed,omitempty"`  // it was refused with node.ErrNotMember
 	Fence   *fence.Fence   `json:"fence,omitempty"`    // the server's, if it refuses a member
 	Addr    netip.AddrPort `json:"addr,omitzero"`      // the server's, sent with Fence
 	Release int            `json:"protocol,omitempty"` // see Config
@@ -43,8 +44,9 @@ type answer struct {
 
 // Refusal is a node's answer that it rejects this one.
 type Refusal struct {
-	Reason string // for an operator
-	Copy   bool   // see ErrCopy
+	Reason  string // for an operator
+	Copy    bool   // see ErrCopy
+	Removed bool   // the node does not have this one among its members
 }
 
 func (r Refusal) Error() string { return r.Reason + ": " + errdefs.ErrPermissionDenied.Error() }
@@ -55,7 +57,7 @@ func (a answer) refusal() Refusal {
 	reason := strings.TrimSuffix(sanitize.Line(a.Refused), ": "+errdefs.ErrPermissionDenied.Error())
 	reason, named := strings.CutSuffix(reason, ": "+ErrCopy.Error())
 
-	return Refusal{reason, a.Copy || named}
+	return Refusal{Reason: reason, Copy: a.Copy || named, Removed: a.Removed}
 }
 
 // ErrFenced matches a refusal that is only due to the epoch. The refused host is still a member and can rejoin.

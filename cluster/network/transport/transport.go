@@ -21,6 +21,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/fence"
 	"github.com/minictl/minictl/cluster/data/identity"
 	"github.com/minictl/minictl/cluster/data/machine"
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/connqueue"
 )
 
@@ -295,6 +296,7 @@ func (t *Transport) admit(ctx context.Context, c *Conn, p Protocol) error {
 	a := answer{Release: t.cfg.Release, Moves: t.cfg.Moves, Terse: theirs.Terse && p == Raft}
 	if err != nil {
 		a.Refused, a.Copy = err.Error(), errors.Is(err, ErrCopy)
+		a.Removed = errors.Is(err, node.ErrNotMember)
 	}
 	if member && err != nil {
 		a.Fence, a.Addr = &own, t.Addr()

@@ -166,4 +166,6 @@ type VolumeRestorePlan struct {
 	Home string `json:",omitempty"`
 	// Alternative is the last copy before the volume lost its data, if the user has not chosen a copy and may mean that one.
 	Alternative *VolumeCopy `json:",omitempty"`
+	// HomeDown is set if Home does not answer, so that its containers cannot be stopped.
+	HomeDown bool `json:",omitempty"`
 }

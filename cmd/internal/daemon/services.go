@@ -44,6 +44,7 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 		HasLeader:  func() bool { return cl.View.Status().HasLeader },
 		Leaving:    func() bool { return cl.View.Self().Leaving },
 		Refused:    func() bool { return cl.Peers.Refused() != "" },
+		Removed:    cl.Peers.Removed,
 
 		NetworkName: d.networkName,
 		Alive:       func(node string) bool { return cluster.StateOf(cl.View.Members(), node).Alive() },

@@ -103,5 +103,8 @@ func describeRestore(p api.VolumeRestorePlan) string {
 		lines = append(lines, fmt.Sprintf("Note: the volume %s after its copy of %s (%s). To restore that one instead:\n  %s",
 			other.LastBefore, stamp(other.Time), size(other.Size), other.RestoreCommand()))
 	}
+	if p.HomeDown {
+		lines = append(lines, "Switch "+p.Home+" off first: if it is only cut off, its containers go on accepting writes that will be lost.")
+	}
 	return strings.Join(lines, "\n")
 }

@@ -101,6 +101,7 @@ func findFaults(v View) []api.Finding {
 	findRouteFaults(v, add)
 	findCopyFaults(v, add)
 	findPathFaults(v, add)
+	findSuperseded(v, add)
 	findDropped(v.Hosts, add)
 	findWarnings(v.Hosts, add)
 	findSilentHosts(v.Hosts, add)

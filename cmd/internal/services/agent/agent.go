@@ -13,6 +13,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/moby/moby/api/types/container"
@@ -99,6 +100,8 @@ type Config struct {
 	HasLeader func() bool
 	// Refused reports whether the managers reject this host, as they do once it is removed. Optional.
 	Refused func() bool
+	// Removed reports whether they do so because this host is no longer a member. Optional.
+	Removed func() bool
 	// Leaving reports whether this host is stopping its containers in order to leave the cluster. Optional.
 	Leaving func() bool
 	// Alive reports whether this host hears a node.
@@ -110,6 +113,7 @@ type Agent struct {
 	cfg      Config
 	log      *slog.Logger
 	reporter *reporter
+	removed  atomic.Bool // see checkRemoval
 
 	logsChanged wait.Wakeup // a container was removed, which may have archived its log
 
@@ -178,6 +182,7 @@ func (a *Agent) Run(ctx context.Context) error {
 			}
 		case <-compare.C:
 			a.reporter.compare(a.view.Tasks)
+			a.checkRemoval()
 		case m, open := <-containerEvents:
 			if !open {
 				return nil

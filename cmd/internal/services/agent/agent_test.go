@@ -246,6 +246,7 @@ type rig struct {
 	store   store.Store
 	led     atomic.Bool
 	refused atomic.Bool
+	removed atomic.Bool
 	leaving atomic.Bool
 	end     func()
 }
@@ -266,6 +267,7 @@ func (r *rig) begin() {
 	a := New(Config{
 		Log: slog.New(slog.DiscardHandler), Store: r.store, Node: func() string { return "host1" },
 		Containers: r.host, Crashes: r.host, Images: r.host, Volumes: r.host, Balancer: r.host, Edge: r.host, Ports: r.host, Probe: r.probe,
+		Removed:   r.removed.Load,
 		HasLeader: r.led.Load, Refused: r.refused.Load, Leaving: r.leaving.Load, Alive: func(string) bool { return true },
 	})
 	a.listeners, a.requests = r.listening, r.inFlight

@@ -46,7 +46,7 @@ func (r *runner) restartLocally(ctx context.Context, t *object.Task, o observed,
 		return true // the removal of a host lets its replicas start elsewhere
 	}
 
-	if r.a.hostLeaves() {
+	if r.a.hostLeaves() || r.a.isBarredByRemoval(t) {
 		return true
 	}
 

@@ -119,6 +119,11 @@ func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
 		return false
 	}
 
+	if o.alive() && r.a.isBarredByRemoval(t) {
+		r.why = "its host was removed from the cluster"
+		o.why = r.why
+	}
+
 	action, st := next(&now, o)
 	if object.Rank(st.State) > object.Rank(swarm.TaskStateRunning) && r.restartLocally(ctx, &now, o, st) {
 		return true

@@ -62,6 +62,7 @@ func (c *Coordinator) VolumeRestorePlan(ctx context.Context, req api.VolumeResto
 		Copy:     plan.snapshot.VolumeCopy,
 		To:       plan.target.Name(),
 		Home:     plan.currentHost.Name(),
+		HomeDown: plan.currentHost.ID != "" && !transfer.IsUp(plan.currentHost),
 		Lost:     max(0, time.Since(plan.snapshot.Time)),
 		Replicas: transfer.ReplicaNames(filter(v.affectedReplicas(plan), v.ShouldRun)),
 	}
@@ -101,6 +102,9 @@ func (c *Coordinator) planRestore(ctx context.Context, req api.VolumeRestoreRequ
 	slices.Sort(plan.names)
 	plan.backupHost = v.nodeByName(plan.snapshot.Host)
 	plan.currentHost = v.findCurrentHost(plan.snapshot)
+	if err := v.checkOldServerCanStop(plan); err != nil {
+		return nil, plan, err
+	}
 
 	plan.lineages, err = c.loadLineages(ctx, plan)
 	if err != nil {

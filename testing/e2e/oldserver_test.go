@@ -1,0 +1,39 @@
+package e2e
+
+import (
+	"testing"
+
+	"github.com/minictl/minictl/testing/lab"
+)
+
+func TestRestoreLeavesNoOldServer(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	h1, h2, h3 := start(t, l, "host1"), start(t, l, "host2"), start(t, l, "host3")
+	line := joinLine(t, h2.MustMinictl("cluster", "init", "--advertise-addr", "eth0"))
+	h1.MustMinictl(line...)
+	h3.MustMinictl(line...)
+
+	h1.MustMinictl("service", "create", "--name", "db", "--update-monitor", "100ms", "--constraint", "node.hostname==host1",
+		"--mount", "src=data,dst=/data", "--mount", "src=wal,dst=/wal", "busybox", "sh", "-c", counting)
+	h1.MustMinictl("service", "update", "-d", "--constraint-rm", "node.hostname==host1", "db")
+	h2.MustMinictl("volume", "copy", "data", "host3")
+
+	t.Log("only the daemon is down")
+	h1.KillDaemon()
+	awaitPrinted(l, h2, "node ls", `host1 +Down`)
+	fails(t, h2, 1, "only the daemon of host1 is down, so db still runs", "volume", "restore", "data", "--force")
+	h1.Daemon()
+	awaitPrinted(l, h2, "node ls", `host1 +Ready`)
+
+	t.Log("the host is cut off, and removed")
+	l.Unplug(h1)
+	awaitPrinted(l, h2, "service ps --no-trunc db", "minictl volume restore data")
+	wantMatch(t, "restore", h2.MustMinictl("volume", "restore", "data", "--force"), "Switch host1 off first")
+	h2.MustMinictl("node", "rm", "host1")
+	keepsCounting(l, h1)
+
+	l.Plug(h1)
+	awaitPrinted(l, h1, "ps -q", `^$`)
+	keepsCounting(l, h3)
+}
