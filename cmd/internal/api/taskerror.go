@@ -10,7 +10,7 @@ const (
 
 var (
 	// The exit code is only that of the stop signal. Hosts below protocol 5 add the health check's output, which may be secret.
-	unhealthyError   = regexp.MustCompile(`(task: non-zero exit \(\d+\): )?` + TaskUnhealthy + `.*`)
+	unhealthyError   = regexp.MustCompile(`(task: non-zero exit \(\d+\): )?` + TaskUnhealthy + `(: .*)?`)
 	outOfMemoryError = regexp.MustCompile(`task: non-zero exit \((\d+)\): ` + TaskOutOfMemory)
 )
 

@@ -139,6 +139,9 @@ func (h *host) ContainerStartOn(ctx context.Context, ref string, terms volume.Mo
 		return h.broken
 	}
 	h.containers[ref].State.Pid = h.pid
+	if h.containers[ref].Config.Healthcheck != nil {
+		h.containers[ref].State.Health = &container.Health{Status: container.Starting}
+	}
 	h.set(ref, container.StateRunning, 0)
 	return nil
 }

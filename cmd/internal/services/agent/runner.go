@@ -14,7 +14,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
@@ -38,6 +37,7 @@ type runner struct {
 	// Only run uses what follows.
 	startedAt time.Time // of the container, if this runner has started it
 	shortRuns int       // in a row, of restarts without a leader
+	attempts  startAttempts
 
 	container  string        // ID
 	reported   object.Status // the last status passed to the reporter
@@ -190,8 +190,11 @@ func (r *runner) observe(ctx context.Context) (observed, error) {
 		o.health = h.Status
 	}
 	if o.alive() && o.health == container.Unhealthy {
-		r.why = api.TaskUnhealthy
 		o.healthOutput = lastOutput(c.State.Health)
+		r.why = r.judgeUnhealthy(c)
+		if r.why == "" {
+			o.health = container.Starting
+		}
 	}
 	o.why = r.why
 	return o, nil

@@ -73,6 +73,7 @@ func (r *runner) start(ctx context.Context, t *object.Task) error {
 
 	r.served, r.why, r.awaited = false, "", time.Time{}
 	r.startedAt = time.Now()
+	r.attempts.deadline = time.Time{}
 	r.a.cfg.Balancer.List(r.container, t)
 	if err := r.startOnStorage(ctx, t); err != nil {
 		return fmt.Errorf("starting container failed: %w", err)

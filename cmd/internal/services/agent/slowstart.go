@@ -1,0 +1,68 @@
+package agent
+
+import (
+	"time"
+
+	mobycontainer "github.com/moby/moby/api/types/container"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
+	"github.com/minictl/minictl/runtime/container"
+)
+
+// After a crash or a restore, a database replays its log before it passes a health check. If it is stopped meanwhile, it begins anew.
+// So a replica with data gets twice as long to become healthy at each attempt.
+
+// maxExtraStartTime ends the doubling.
+const maxExtraStartTime = 6 * time.Hour
+
+// startAttempts is a runner's state for that rule.
+type startAttempts struct {
+	deadline time.Time // of the present attempt; zero until the container is found unhealthy
+	expired  int       // attempts of this task, which has several if there is no leader to replace it
+}
+
+// judgeUnhealthy returns why an unhealthy container has to stop, or "" while it may still be recovering its data.
+func (r *runner) judgeUnhealthy(c mobycontainer.InspectResponse) (why string) {
+	r.mu.Lock()
+	t := r.task
+	r.mu.Unlock()
+
+	check := container.NewCheck(c.Config)
+	hasServed := r.served || !r.reported.Started.IsZero() && r.startedAt.IsZero() // perhaps under an earlier daemon
+	switch {
+	case r.why != "":
+		return r.why
+	case t == nil || check == nil || hasServed || len(volumebinding.Writable(t)) == 0:
+		return api.TaskUnhealthy
+	}
+
+	if r.attempts.deadline.IsZero() {
+		extra := extraStartTime(check, failedAttempts(t)+r.attempts.expired)
+		r.attempts.deadline = time.Now().Add(extra)
+		time.AfterFunc(extra, r.wake)
+	}
+	if time.Now().Before(r.attempts.deadline) {
+		return ""
+	}
+
+	r.attempts.expired++
+	return api.TaskUnhealthy + " (it was never healthy: a slow start needs a longer start_period)"
+}
+
+func failedAttempts(t *object.Task) (n int) {
+	for _, onHost := range t.Failures {
+		n += onHost
+	}
+	return n
+}
+
+// extraStartTime returns how much longer than its health check allows a replica may take, after some failed attempts.
+func extraStartTime(check *container.Check, attempts int) (extra time.Duration) {
+	allowed := check.StartPeriod + time.Duration(check.Retries)*check.Interval
+	for range attempts {
+		extra = min(2*extra+allowed, maxExtraStartTime)
+	}
+	return extra
+}
