@@ -11,7 +11,7 @@ import (
 // checkRemoval has the runners look again when this host learns of its removal. Only a leader ends that state: a removed host
 // that is cut off again must not restart its replicas.
 func (a *Agent) checkRemoval() {
-	isRemoved := a.removed.Load() || a.cfg.Removed != nil && a.cfg.Removed()
+	isRemoved := a.removed.Load() || (a.cfg.Removed != nil && a.cfg.Removed())
 	isRemoved = isRemoved && !a.cfg.HasLeader()
 	if a.removed.Swap(isRemoved) == isRemoved {
 		return

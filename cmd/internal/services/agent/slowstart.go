@@ -30,7 +30,7 @@ func (r *runner) judgeUnhealthy(c mobycontainer.InspectResponse) (why string) {
 	r.mu.Unlock()
 
 	check := container.NewCheck(c.Config)
-	hasServed := r.served || !r.reported.Started.IsZero() && r.startedAt.IsZero() // perhaps under an earlier daemon
+	hasServed := r.served || (!r.reported.Started.IsZero() && r.startedAt.IsZero()) // perhaps under an earlier daemon
 	switch {
 	case r.why != "":
 		return r.why

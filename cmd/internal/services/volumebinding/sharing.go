@@ -11,6 +11,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -54,7 +55,8 @@ func (tb *Table) mayShareHost(a, b *object.Service) bool {
 // sameStorage reports whether two mounts name the same storage, or one a part of the other's.
 func sameStorage(a, b mount.Mount) bool {
 	first, second := storagePath(a)+"/", storagePath(b)+"/"
-	return !templated(a) && (strings.HasPrefix(first, second) || strings.HasPrefix(second, first))
+	isData := !container.IsSystemPath(a.Source) && !container.IsSystemPath(b.Source)
+	return isData && !templated(a) && (strings.HasPrefix(first, second) || strings.HasPrefix(second, first))
 }
 
 // storagePath returns a mount's path on the host, or else the path below its volume's name.

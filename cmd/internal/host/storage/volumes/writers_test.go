@@ -183,3 +183,15 @@ func TestSharingOutlastsUpgradeAndReboot(t *testing.T) {
 		t.Errorf("a service from after the upgrade: %v", err)
 	}
 }
+
+func TestSystemMountsCauseNoWaitOrWarning(t *testing.T) {
+	for _, source := range []string{"/", "/dev", "/dev/shm", "/var/run", "/var/run/docker.sock", "/etc/localtime"} {
+		for _, other := range []string{source, "/srv/data"} {
+			v := open(t, t.TempDir())
+			must(t, admit(v, replica("monitor", "t", source), volume.MountRequirements{}))
+			if warnings, err := v.Admit(t.Context(), writer("other", other, nil), volume.MountRequirements{}); err != nil || warnings != nil {
+				t.Errorf("%s beside %s: %q, %v", other, source, warnings, err)
+			}
+		}
+	}
+}

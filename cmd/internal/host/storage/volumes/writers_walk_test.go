@@ -212,7 +212,7 @@ func (w *walk) try(a *actor) {
 // hasRival is the rule.
 func (w *walk) hasRival(a *actor) bool {
 	return slices.ContainsFunc(w.actors, func(b *actor) bool {
-		onPurpose := a.consents || b.consents || a.group == b.group && !w.exclusive
+		onPurpose := a.consents || b.consents || (a.group == b.group && !w.exclusive)
 		return b != a && b.admitted && a.isServer && b.isServer && a.data == b.data && !onPurpose
 	})
 }

@@ -82,7 +82,7 @@ func (r *resolver) follow(c Command) []Command {
 		r.visited += len(file.calls)
 	}
 
-	isEntrypoint := file.runsItsArguments() || file == nil && strings.Contains(c.program(), "entrypoint")
+	isEntrypoint := file.runsItsArguments() || (file == nil && strings.Contains(c.program(), "entrypoint"))
 	switch separator := slices.Index(args, "--"); {
 	case separator >= 0 && file != nil: // as in wait-for-it.sh db:5432 -- COMMAND
 		return []Command{{Args: args[separator+1:], Env: c.Env}}
@@ -115,7 +115,7 @@ func (r *resolver) findScript(c Command, hasShell bool) *script {
 			continue
 		}
 		firstLine, _, _ := strings.Cut(text, "\n")
-		if hasShell || strings.HasPrefix(firstLine, "#!") && slices.ContainsFunc(strings.Fields(firstLine), isShell) {
+		if hasShell || (strings.HasPrefix(firstLine, "#!") && slices.ContainsFunc(strings.Fields(firstLine), isShell)) {
 			r.scripts[name] = parseScript(text)
 		}
 		break
@@ -167,7 +167,7 @@ func (c Command) unwrap() Command {
 
 // isSu reports whether a command has the syntax of su.
 func (c Command) isSu() bool {
-	return c.program() == "su" || c.program() == "runuser" && !hasAny(c.Args, "-u")
+	return c.program() == "su" || (c.program() == "runuser" && !hasAny(c.Args, "-u"))
 }
 
 // inlineScript returns the script of sh -c or su -c, and the script's arguments.
@@ -199,7 +199,7 @@ func (c Command) program() string {
 // isIdle reports whether a command only waits or prints. Its process may still have inherited open files.
 func (c Command) isIdle() bool {
 	idle := []string{"sleep", "tail", "cat", "top", "wait", "exit", "echo", "true", ":"}
-	return slices.Contains(idle, c.program()) || len(c.Args) == 1 && isShell(c.Args[0])
+	return slices.Contains(idle, c.program()) || (len(c.Args) == 1 && isShell(c.Args[0]))
 }
 
 func (c *Container) isIdle() bool { return Command{Args: c.Spec.Args()}.isIdle() }

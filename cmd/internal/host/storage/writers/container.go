@@ -39,11 +39,14 @@ type Mount struct {
 	Legacy bool
 }
 
-// SharedMount returns the first of c's mounts whose storage the other container can write to as well.
-func (c *Container) SharedMount(other *Container) (Mount, bool) {
-	for _, m := range c.Mounts {
-		if other.overlaps(m) {
-			return m, true
+// sharedMount returns the first of c's mounts with data that the other container has mounted too. A mount of / or /dev does not count.
+func (c *Container) sharedMount(other *Container) (Mount, bool) {
+	for _, own := range c.Mounts {
+		for _, theirs := range other.Mounts {
+			isData := !container.IsSystemPath(own.Source) && !container.IsSystemPath(theirs.Source)
+			if isData && own.Place.Overlaps(theirs.Place) {
+				return own, true
+			}
 		}
 	}
 	return Mount{}, false

@@ -23,7 +23,7 @@ const StartupTime = 10 * time.Second
 // with a container from outside its project.
 func Decide(newcomer *Container, running []*Container) (warnings []string, err error) {
 	holders := slices.DeleteFunc(slices.Clone(running), func(holder *Container) bool {
-		_, shares := holder.SharedMount(newcomer)
+		shares := slices.ContainsFunc(holder.Mounts, newcomer.overlaps)
 		return !shares || holder.consents() || newcomer.consents()
 	})
 
@@ -35,16 +35,16 @@ func Decide(newcomer *Container, running []*Container) (warnings []string, err e
 	}
 
 	for _, holder := range holders {
-		if isTooEarlyToTell(newcomer, holder, holders) {
-			shared, _ := holder.SharedMount(newcomer)
+		shared, sharesData := holder.sharedMount(newcomer)
+		if sharesData && isTooEarlyToTell(newcomer, holder, holders) {
 			return nil, busy(volume.Undecided, holder, shared, "has only just started, perhaps with the same server: try again")
 		}
 	}
 
 	for _, holder := range holders {
 		sameService := holder.service() != "" && holder.service() == newcomer.service()
-		if !sameService && !sameProject(newcomer, holder) {
-			shared, _ := newcomer.SharedMount(holder)
+		shared, sharesData := newcomer.sharedMount(holder)
+		if sharesData && !sameService && !sameProject(newcomer, holder) {
 			return []string{fmt.Sprintf("container %s can also write to %s", holder.Spec.Name, volume.Describe(shared.Source))}, nil
 		}
 	}

@@ -46,7 +46,7 @@ func mayBecomeSecondServer(newcomer, holder *Container) bool {
 	}
 
 	server := holder.likelyServer()
-	return sameCommandLine(newcomer, holder) || server != nil && slices.Equal(server, newcomer.likelyServer())
+	return sameCommandLine(newcomer, holder) || (server != nil && slices.Equal(server, newcomer.likelyServer()))
 }
 
 // likelyServer returns the signature of the container's last command that does any work. A start script ends with its server.
