@@ -142,6 +142,7 @@ services:
   web:
     image: busybox
     init: true
+    restart: always
     command: sh -c 'sleep SECONDS; touch /ready; sleep 1d'
     healthcheck: {test: test -e /ready, interval: 2s, retries: 100}
     deploy: {update_config: {order: stop-first}}

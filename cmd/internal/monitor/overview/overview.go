@@ -451,10 +451,10 @@ func (o *Overview) patience(r Request) time.Duration {
 	switch {
 	case r.Fresh: // the last report would bring back what has been cured
 		return 6 * o.askTime()
-	case o.isAnyReportMissing(): // a host that is only slow must get to answer
-		return 3 * o.askTime()
 	case r.patient:
 		return 6 * o.askTime()
+	case o.isAnyReportMissing(): // a host that is only slow must get to answer
+		return 3 * o.askTime()
 	case r.Usage:
 		return 2 * o.askTime()
 	}
