@@ -18,6 +18,9 @@ var readsText = []string{
 	"cmd/internal/cli/dial/node.go", "cmd/internal/cli/system/inspect.go", "cmd/internal/cli/service/client.go",
 	"cmd/internal/cli/container/exit.go",
 
+	// Only the layout of a message depends on its text.
+	"cmd/internal/api/apierror/note.go",
+
 	// Earlier releases.
 	"cmd/internal/services/object/upgrade.go", "cmd/internal/monitor/overview/report.go", "cluster/network/transport/hello.go",
 }
