@@ -82,7 +82,7 @@ func TestSecondPostgresInDisguise(t *testing.T) {
 	t.Log("a renamed service with another image")
 	h.MustMinictl("tag", "postgres", "postgis:18")
 	p.write("compose.yaml", postgresFile("pg", "postgis:18"))
-	wantMatch(t, "deploy", p.run(h, 1, "minictl deploy"), `second PostgreSQL.*--prune`)
+	wantMatch(t, "deploy", p.run(h, 1, "minictl deploy"), `beside app_db.*--prune`)
 	p.run(h, 0, "minictl stack deploy -d -c compose.yaml app")
 	awaitPrinted(p.l, h, "service ps --no-trunc app_pg", `second PostgreSQL.*no longer have app_db`)
 	p.insertRows("app_db")

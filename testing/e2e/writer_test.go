@@ -12,7 +12,7 @@ import (
 // slowWriter notes its start and its end in /d/log. Told to stop, it goes on until /d/go exists.
 // A restarted daemon repeats the signal, for which the shell would enter the trap again and wait for a second /d/go.
 const slowWriter = `trap "trap '' TERM; until rm /d/go; do sleep 0.1; done; printf '] ' >> /d/log; exit" TERM; ` +
-	`exec 3<> /d/db; printf '[' >> /d/log; sleep 3600 & wait`
+	`printf '[' >> /d/log; sleep 3600 & wait`
 
 func TestOneWriterWhateverItsName(t *testing.T) {
 	t.Parallel()
@@ -49,10 +49,9 @@ func TestOneWriterWhateverItsName(t *testing.T) {
 	fails(t, h, 1, "is a replica of the same service", "start", "shop-db-1")
 
 	t.Log("a renamed service, across a restart of the daemon")
-	h.MustMinictl(deploy("postgres")...)
-	awaitPrinted(l, h, "service ps --no-trunc shop_postgres", "a second server.*no longer have shop_db, deploy with --prune")
+	fails(t, h, 1, "beside shop_db.*add --prune", deploy("postgres")...)
 	h.MustMinictl(deploy("postgres", "--prune")...)
-	awaitPrinted(l, h, "service ps --no-trunc shop_postgres", `shop_db\.1\.\w+ still writes to volume shop_data, and has to stop first`)
+	awaitPrinted(l, h, "service ps --no-trunc shop_postgres", `shop_db\.1\.\w+ still writes to volume shop_data`)
 	h.KillDaemon()
 	h.Daemon()
 	release()

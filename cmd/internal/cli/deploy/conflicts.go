@@ -19,6 +19,10 @@ import (
 // checkConflicts fails if the client can see that the cluster is unable to run the application.
 func (a *deployAttempt) checkConflicts(ctx context.Context) error {
 	conflicts := findConflicts(a.stack, a.app, a.volumeExists, a.remains)
+	// With IgnoreOrphans, a service that these compose files lack may be defined in other files, and not renamed.
+	if !a.project.IgnoreOrphans {
+		conflicts = append(conflicts, renameConflicts(a.stack, a.app, a.orphans)...)
+	}
 	unencrypted, err := a.encryptionConflicts(ctx, a.stack, a.app)
 	if err != nil {
 		return err

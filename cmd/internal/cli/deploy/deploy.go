@@ -236,6 +236,9 @@ func (a *deployAttempt) execute(ctx context.Context, plan api.StackPlan, images 
 		}
 	}
 
+	if a.project.IgnoreOrphans { // otherwise checkConflicts has made these conflicts an error
+		a.console.Warn(renameConflicts(a.stack, a.app, a.orphans))
+	}
 	// Notes are hints about the compose files. They are printed only for the services that have changed.
 	noteSubjects := append(changedNoteSubjects(a.stack, a.request.Spec, plan), images.withNewHealthcheck...)
 	plan.Notes = append(plan.Notes, xcopies.NotesOnEmpty(a.stack.copies.all, plan.Empty, time.Now())...)

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -16,6 +17,10 @@ func serviceOf(name string, changes ...func(*api.ReleaseService)) api.ReleaseSer
 		change(&s)
 	}
 	return s
+}
+
+func mounting(m mount.Mount) func(*api.ReleaseService) {
+	return func(s *api.ReleaseService) { s.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{m} }
 }
 
 // stackOf returns the stack shop on two hosts.

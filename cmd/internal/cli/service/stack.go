@@ -18,7 +18,10 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/stackfile"
+	"github.com/minictl/minictl/cmd/internal/pkg/mounts"
+	"github.com/minictl/minictl/runtime/image"
 )
 
 // checkManager returns a worker's refusal of stack deploy. Docker's command would ask for nothing, and advise swarm init.
@@ -51,6 +54,11 @@ func (s *dockerCLI) checkStack(cmd *cobra.Command, args []string) error {
 		if existing, err := s.Client().NetworkList(cmd.Context(), client.NetworkListOptions{}); err == nil { // else the deploy says why
 			s.c.Warn(stack.ChangedNetworks(args[0], existing.Items))
 		}
+		if prune, _ := cmd.Flags().GetBool("prune"); !prune {
+			if err := s.checkRenames(cmd.Context(), args[0], stack); err != nil {
+				return err
+			}
+		}
 	}
 	s.c.Warn(stack.Warnings())
 
@@ -77,6 +85,42 @@ func (s *dockerCLI) checkStack(cmd *cobra.Command, args []string) error {
 		s.c.Warn([]string{"the output may lack x-copies: deploy the files themselves"})
 	}
 	return err
+}
+
+// checkRenames refuses a deploy that would run a service beside its former self.
+func (s *dockerCLI) checkRenames(ctx context.Context, name string, files *stackfile.Stack) (err error) {
+	var have []swarm.ServiceSpec
+	all, _ := s.Client().ServiceList(ctx, client.ServiceListOptions{}) // else the deploy says why
+	for _, v := range all.Items {
+		if v.Spec.Labels[api.LabelStack] == name {
+			have = append(have, v.Spec)
+		}
+	}
+	if len(have) == 0 {
+		return nil
+	}
+
+	want := files.Outlines(name, os.Environ())
+	for _, created := range without(want, have) {
+		for _, orphan := range without(have, want) {
+			if sameImage(orphan, created) { // a stack may be deployed file by file, so it takes more than shared data
+				err = errors.Join(err, mounts.CheckRename(orphan, created))
+			}
+		}
+	}
+	return err
+}
+
+func sameImage(a, b swarm.ServiceSpec) bool {
+	x, y := a.TaskTemplate.ContainerSpec, b.TaskTemplate.ContainerSpec
+	return x != nil && y != nil && image.Repository(x.Image) == image.Repository(y.Image)
+}
+
+// without returns the services that have no namesake among others.
+func without(all, others []swarm.ServiceSpec) []swarm.ServiceSpec {
+	return slices.DeleteFunc(slices.Clone(all), func(s swarm.ServiceSpec) bool {
+		return slices.ContainsFunc(others, func(o swarm.ServiceSpec) bool { return o.Name == s.Name })
+	})
 }
 
 // readStack reads the files of a stack, and leaves their content for docker's command to read again.

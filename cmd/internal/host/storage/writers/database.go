@@ -177,8 +177,7 @@ func (db *database) findContested(newcomer, holder *Container, held []string) st
 	}
 
 	// A configuration file may name the directory, and a supervisor hides what it starts. Then the holder shows where they lead.
-	isTwin := sameCommandLine(newcomer, holder) && !holder.isIdle() && (sameImage(newcomer, holder) || !newcomer.hasOwnStorage(holder))
-	if (statesNoDir || isTwin) && wouldUseAll(newcomer, holder, held) {
+	if (statesNoDir || areTwins(newcomer, holder)) && wouldUseAll(newcomer, holder, held) {
 		return held[0]
 	}
 	return ""

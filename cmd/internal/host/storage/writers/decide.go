@@ -27,6 +27,14 @@ func Decide(newcomer *Container, running []*Container) (warnings []string, err e
 		return !shares || holder.consents() || newcomer.consents()
 	})
 
+	// This comes first and reads no processes, because a newcomer holds up other newcomers for as long as it is being judged.
+	for _, holder := range holders {
+		shared, sharesData := holder.sharedMount(newcomer)
+		if sharesData && holder.isBeingStarted() && isTooEarlyToTell(newcomer, holder, holders) {
+			return nil, busy(volume.Undecided, holder, shared, "is being started, perhaps with the same server: try again")
+		}
+	}
+
 	for _, holder := range holders {
 		if found := findConflict(newcomer, holder); found != nil {
 			why := fmt.Sprintf("a second %s there would damage the data: %s", found.program, advice(newcomer, holder))

@@ -90,6 +90,10 @@ func TestDecide(t *testing.T) {
 			"an inherited file":   {{command: "app", process: "sleep 1", open: "/data/db"}, {command: "sh -c 'tar c /data; sleep 1'"}},
 			"run twice":           {{service: "-", command: "app", open: "/data/db"}, {service: "-", command: "app"}},
 			"before the upgrade":  {{command: "app", open: "/data/db", legacy: true}, {command: "app", legacy: true}},
+			"another image's /init": {
+				{command: "/init", image: "a", mounts: "a:/config media:/media", open: "/media/film"},
+				{command: "/init", image: "b", mounts: "b:/config media:/media"},
+			},
 			"one media folder": {
 				{command: "/init", mounts: "a:/config media:/media", open: "/config/db /media/film", young: true},
 				{command: "/init", mounts: "b:/config media:/media"},
@@ -103,6 +107,10 @@ func TestDecide(t *testing.T) {
 			"replicas":      {server, server},
 			"another role":  {server, {service: "shop_worker", command: "python app.py", env: "ROLE=worker"}},
 			"other storage": {server, {command: "python app.py", mounts: "data2:/data"}},
+			"a role's update": {
+				{service: "shop_web", command: "app", image: "app:1", open: "/data/db"},
+				{service: "shop_worker", command: "app", image: "app:2", env: "ROLE=worker"},
+			},
 		},
 	} {
 		for name, c := range cases {

@@ -66,14 +66,20 @@ func (c *Container) hasDataFiles() bool {
 // haveDifferentRoles reports whether two services of a project run one image with different settings, as a web server and its worker do.
 func haveDifferentRoles(a, b *Container) bool {
 	areServices := a.service() != "" && b.service() != ""
-	sameSettings := sameCommandLine(a, b) && maps.Equal(environment(a.Spec), environment(b.Spec))
-	return areServices && sameProject(a, b) && a.Spec.ImageID == b.Spec.ImageID && !sameSettings
+	otherCommand := a.Spec.ImageID == b.Spec.ImageID && !sameCommandLine(a, b)
+	otherVariables := sameImage(a, b) && !maps.Equal(environment(a.Spec), environment(b.Spec)) // in an update, the versions differ
+	return areServices && sameProject(a, b) && (otherCommand || otherVariables)
+}
+
+// areTwins reports whether an equal command line means the same program. Unrelated images have one too, such as /init.
+func areTwins(newcomer, holder *Container) bool {
+	return sameCommandLine(newcomer, holder) && !holder.isIdle() && (sameImage(newcomer, holder) || !newcomer.hasOwnStorage(holder))
 }
 
 // wouldRun reports whether the newcomer would run the program of one of the holder's processes, which writes to file.
 func wouldRun(newcomer, holder *Container, p process.Process, file string) bool {
 	if sameCommandLine(newcomer, holder) {
-		return !holder.isIdle()
+		return areTwins(newcomer, holder)
 	}
 
 	data := append(newcomer.pathsTo(holder, file), file)

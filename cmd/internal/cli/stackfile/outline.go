@@ -1,0 +1,50 @@
+package stackfile
+
+import (
+	"maps"
+	"strings"
+
+	"github.com/docker/cli/cli/compose/convert"
+	"github.com/docker/cli/cli/compose/loader"
+	"github.com/docker/cli/cli/compose/schema"
+	"github.com/docker/cli/cli/compose/types"
+	"github.com/moby/moby/api/types/swarm"
+)
+
+// Outlines returns the names, images and mounts of the services, or nothing if the files cannot be read or loaded.
+func (s *Stack) Outlines(stack string, environ []string) (out []swarm.ServiceSpec) {
+	if !s.Whole() {
+		return nil
+	}
+
+	details := types.ConfigDetails{WorkingDir: s.Dir, Environment: map[string]string{}}
+	for _, entry := range environ {
+		name, value, _ := strings.Cut(entry, "=")
+		details.Environment[name] = value
+	}
+	for _, f := range s.files {
+		written, _ := loader.ParseYAML(f.text) // again, because the loader changes it
+		// The loader would warn of other keys a second time.
+		for _, n := range (node{value: written}).find("services.*") {
+			keys, _ := n.value.(map[string]any)
+			maps.DeleteFunc(keys, func(key string, _ any) bool { return key != "image" && key != "volumes" })
+		}
+		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: f.name, Config: written})
+	}
+	details.Version = schema.Version(details.ConfigFiles[0].Config)
+
+	config, err := loader.Load(details)
+	if err != nil {
+		return nil
+	}
+
+	namespace := convert.NewNamespace(stack)
+	for _, service := range config.Services {
+		mounts, _ := convert.Volumes(service.Volumes, config.Volumes, namespace) // the deploy says what is wrong with them
+		out = append(out, swarm.ServiceSpec{
+			Annotations:  swarm.Annotations{Name: namespace.Scope(service.Name)},
+			TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: service.Image, Mounts: mounts}},
+		})
+	}
+	return out
+}
