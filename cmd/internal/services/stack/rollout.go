@@ -19,7 +19,7 @@ const slowAfter = 30 * time.Second
 // a service is ready or has failed. From that, the rollout decides which steps may begin, and which failure ends the deploy.
 type rollout struct {
 	services []*stepProgress // all steps but removals
-	// orphans names the services that are removed last, once nothing can fail.
+	// orphans names the services that are removed last, for as long as the rollout cannot have removed them.
 	orphans []string
 
 	tracker      verdict.Tracker

@@ -127,13 +127,16 @@ func (r *rolloutRunner) reconcile(ctx context.Context) error {
 		return err
 	}
 	if failure == nil {
+		// The routes are checked before the last removals, and in the next pass after them. The plan's timeout also limits that wait.
+		failure = cmp.Or(r.verifyRoutes(ctx, state), r.phaseFailure())
+	}
+	if failure == nil {
 		if steps, markBegun := r.nextSteps(state); len(steps) > 0 {
 			// These writes outdate h and state, so the next pass stores the progress.
 			err := r.applySteps(ctx, state, steps, markBegun)
 			r.recordStepError(err)
 			return err
 		}
-		failure = cmp.Or(r.verifyRoutes(ctx, state), r.phaseFailure()) // the plan's timeout also limits the wait for routes
 	}
 	return r.saveProgress(ctx, state, h, failure)
 }

@@ -45,6 +45,9 @@ func (r *rolloutRunner) verifyRoutes(ctx context.Context, state *clusterState) e
 		return nil
 	}
 
+	// From here on the rollout can fail after it has removed the orphans, so a rollback must restore any that is missing.
+	r.rollout.orphans = nil
+
 	for _, progress := range r.rollout.services {
 		hasCrashed := progress.failed != nil && progress.failed.task != nil
 		if hasCrashed && !progress.done && slices.ContainsFunc(routing.Of(progress.Spec), r.plan.Baseline.Has) {
@@ -52,7 +55,11 @@ func (r *rolloutRunner) verifyRoutes(ctx context.Context, state *clusterState) e
 		}
 	}
 
-	specs := state.ownSpecs()
+	// A renamed service's predecessor must not answer for it.
+	specs := slices.DeleteFunc(state.ownSpecs(), func(spec swarm.ServiceSpec) bool {
+		st := r.plan.Steps.step(spec.Name)
+		return st != nil && st.Action == remove
+	})
 	probes := r.Services.ProbeRoutes(ctx, specs, routeProbeTimeout)
 	probes = slices.DeleteFunc(probes, func(probe api.ReplicaProbe) bool {
 		_, service := state.taskWithService(probe.Task)
