@@ -12,10 +12,13 @@ var (
 	// The exit code is only that of the stop signal. Hosts below protocol 5 add the health check's output, which may be secret.
 	unhealthyError   = regexp.MustCompile(`(task: non-zero exit \(\d+\): )?` + TaskUnhealthy + `(: .*)?`)
 	outOfMemoryError = regexp.MustCompile(`task: non-zero exit \((\d+)\): ` + TaskOutOfMemory)
+	// A replica that broke a route was stopped by minictl too.
+	routeError = regexp.MustCompile(`task: non-zero exit \(\d+\): (https?://)`)
 )
 
 // PlainTaskError rewords the tasks' errors in a text for people. The results fit into the column of service ps.
 func PlainTaskError(text string) string {
 	text = unhealthyError.ReplaceAllString(text, "its health check failed")
+	text = routeError.ReplaceAllString(text, "$1")
 	return outOfMemoryError.ReplaceAllString(text, "out of memory (exit code $1)")
 }

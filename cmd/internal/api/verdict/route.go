@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -19,23 +20,44 @@ const (
 	AnswerTimeout = time.Minute
 )
 
-// Baseline holds the names of the routes that answered just before a change.
+// Baseline holds the names of the routes that answered just before a change, and with busyPrefix those that took too long to tell.
 type Baseline []string
 
-// NewBaseline returns the routes for which at least one replica has answered.
+// busyPrefix marks a route that may stay slow after the change, but must not give errors. No route's name has a space.
+const busyPrefix = "busy "
+
+// NewBaseline returns the routes for which at least one replica has answered, or was busy.
 func NewBaseline(probes []api.ReplicaProbe) Baseline {
-	var names Baseline
+	var entries Baseline
 	for _, probe := range probes {
-		if probe.Result.OK() {
-			names = append(names, probe.Route.Name())
+		switch {
+		case probe.Result.OK():
+			entries = append(entries, probe.Route.Name())
+		case probe.Result.Failure == api.ProbeTimeout:
+			entries = append(entries, busyPrefix+probe.Route.Name())
 		}
 	}
-	slices.Sort(names)
-	return slices.Compact(names)
+	slices.Sort(entries)
+	return slices.Compact(entries)
 }
 
-// Has reports whether a route answered before the change.
-func (b Baseline) Has(route api.Route) bool { return slices.Contains(b, route.Name()) }
+// Has reports whether a change is judged by a route.
+func (b Baseline) Has(route api.Route) bool { return len(b.For(route)) > 0 }
+
+// For returns the entries of one route.
+func (b Baseline) For(route api.Route) Baseline {
+	return slices.DeleteFunc(slices.Clone(b), func(entry string) bool { return strings.TrimPrefix(entry, busyPrefix) != route.Name() })
+}
+
+func (b Baseline) hasAnswer(route api.Route) bool { return slices.Contains(b, route.Name()) }
+
+// isWorse reports whether a route does worse now than in b.
+func (b Baseline) isWorse(now Baseline, route api.Route) bool {
+	if b.hasAnswer(route) {
+		return !now.hasAnswer(route)
+	}
+	return b.Has(route) && !now.Has(route)
+}
 
 // RouteTracker decides whether the routes of a Baseline still answer. A host uses it for each new replica of an update, and the
 // leader for all routes of a stack at the end of a deploy. The zero value is ready for use.
@@ -49,10 +71,10 @@ type RouteTracker struct {
 func (t *RouteTracker) Evaluate(
 	baseline Baseline, probes []api.ReplicaProbe, monitor time.Duration, now time.Time,
 ) (api.Verdict, api.ReplicaProbe) {
-	answering := NewBaseline(probes)
+	current := NewBaseline(probes)
 	i := slices.IndexFunc(probes, func(probe api.ReplicaProbe) bool {
 		inMaintenance := probe.Healthy && probe.Result.Status == http.StatusServiceUnavailable
-		return baseline.Has(probe.Route) && !answering.Has(probe.Route) && !inMaintenance
+		return baseline.isWorse(current, probe.Route) && !inMaintenance
 	})
 	if i < 0 {
 		return api.Verdict{State: api.VerdictReady}, api.ReplicaProbe{}
@@ -70,7 +92,11 @@ func (t *RouteTracker) Evaluate(
 	if now.Sub(t.failingSince[timeout]) < max(timeout, monitor) {
 		return api.Verdict{State: api.VerdictConverging, Code: api.VerdictStarting, Reason: DescribeProbe(probe)}, probe
 	}
-	reason := fmt.Sprintf("%s answered before this change, and now gives %s", probe.Route.URL(), probe.Result)
+	before := "answered"
+	if !baseline.hasAnswer(probe.Route) {
+		before = "was only slow"
+	}
+	reason := fmt.Sprintf("%s %s before this change, and now gives %s", probe.Route.URL(), before, probe.Result)
 	return failed(api.VerdictRouteBroken, reason), probe
 }
 

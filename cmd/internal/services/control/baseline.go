@@ -83,9 +83,7 @@ func (c change) requiredRoutes() (names []string) {
 		return nil // there is nothing better to go back to
 	}
 	for _, route := range judgedRoutes(c.spec) {
-		if c.baseline.Has(route) {
-			names = append(names, route.Name())
-		}
+		names = append(names, c.baseline.For(route)...)
 	}
 	return names
 }
