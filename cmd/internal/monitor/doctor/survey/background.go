@@ -138,14 +138,26 @@ func (s *Survey) Findings(ctx context.Context) []api.Finding {
 	}
 	wg.Wait()
 
-	// Surveys are minutes apart, so one from before a host went down would make it look merely cut off from some.
-	out := slices.DeleteFunc(lasting(join(self, surveys)), func(f api.Finding) bool {
-		return problem.HostsCut.Is(f) && slices.ContainsFunc(f.Hosts, func(name string) bool { return !s.member(name).Alive() })
-	})
+	out := currentFindings(join(self, surveys), func(name string) bool { return !s.member(name).Alive() })
 	for i := range out {
 		out[i].Since = cmp.Or(since[keyOf(out[i])], claimed[keyOf(out[i])])
 	}
 	return out
+}
+
+// currentFindings returns what the hosts' last surveys say of the present. Surveys are minutes apart, so one from before a daemon
+// stopped or a host went down would make that host look merely blocked or cut off from some.
+func currentFindings(facts doctor.Facts, isDown func(name string) bool) []api.Finding {
+	facts.Paths = slices.DeleteFunc(facts.Paths, func(p doctor.Path) bool { return p.Control == doctor.Answered && isDown(p.To) })
+	for i, h := range facts.Hosts {
+		if isDown(h.Name) {
+			facts.Hosts[i].Responded = false
+		}
+	}
+
+	return slices.DeleteFunc(lasting(facts), func(f api.Finding) bool {
+		return problem.HostsCut.Is(f) && slices.ContainsFunc(f.Hosts, isDown)
+	})
 }
 
 func (s *Survey) serveFound(context.Context, struct{}) (confirmed, error) {

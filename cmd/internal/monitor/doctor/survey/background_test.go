@@ -108,3 +108,18 @@ func TestScheduleOfALargeCluster(t *testing.T) {
 		}
 	}
 }
+
+func TestOldSurveyDoesNotTurnAStoppedDaemonIntoABlockedPort(t *testing.T) {
+	facts := doctor.Facts{
+		Hosts: []doctor.Host{{Name: "host1", Responded: true}, {Name: "host2", Responded: true}, {Name: "host3", Responded: true}},
+		Paths: []doctor.Path{
+			{From: "host1", To: "host2", Control: doctor.Closed},
+			{From: "host3", To: "host2", Control: doctor.Answered}, // from before the daemon stopped
+		},
+	}
+
+	found := currentFindings(facts, func(name string) bool { return name == "host2" })
+	if len(found) != 1 || found[0].Key() != "daemon-stopped/host2" {
+		t.Errorf("found %+v", found)
+	}
+}
