@@ -94,3 +94,6 @@ type ProblemRecord struct {
 	// SeenFrom names the manager that saw the problem, if that manager had no leader, and so may itself have been cut off.
 	SeenFrom string `json:"seenFrom,omitempty"`
 }
+
+// FindingKey returns the Key of the finding that the record was made from.
+func (r ProblemRecord) FindingKey() string { return Finding{Code: r.Code, Subject: r.Subject}.Key() }

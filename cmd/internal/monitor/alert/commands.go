@@ -173,6 +173,15 @@ func (a *Alerts) ProblemHistory(ctx context.Context) []api.ProblemRecord {
 	return a.journal.current().History(time.Now())
 }
 
+// Starts returns when each open problem began, by api.Finding.Key. It asks no other host.
+func (a *Alerts) Starts() map[string]time.Time {
+	starts := map[string]time.Time{}
+	for _, incident := range a.journal.current().Open() {
+		starts[incident.FindingKey()] = incident.Start
+	}
+	return starts
+}
+
 // Findings returns the alerts that cannot be delivered, and a note during a silence. It asks no other host.
 func (a *Alerts) Findings(ctx context.Context) (findings []api.Finding) {
 	alerts, _ := a.list(ctx, store.ReadLocal) // the status reports an unreadable store by itself

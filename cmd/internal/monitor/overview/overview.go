@@ -225,6 +225,8 @@ type Config struct {
 	Changed <-chan struct{}
 	// Alerts returns the findings about alerts, and contacts nobody. It may be nil.
 	Alerts func(ctx context.Context) []api.Finding
+	// Starts returns when the problems in the managers' shared history began, by api.Finding.Key. It may be nil.
+	Starts func() map[string]time.Time
 	// Found returns findings from other sources. It may be nil.
 	Found func(ctx context.Context) []api.Finding
 }
@@ -542,10 +544,18 @@ func (o *Overview) date(faults []api.Finding, now time.Time) {
 	first := o.since == nil
 	before := o.since
 	o.since = map[string]time.Time{}
+	var recorded map[string]time.Time
+	if o.cfg.Starts != nil {
+		recorded = o.cfg.Starts()
+	}
+
 	for i, f := range faults {
 		key := f.Key()
 		at, known := before[key]
+		start, isRecorded := recorded[key]
 		switch {
+		case !known && isRecorded && start.Before(now): // the manager that sends the alerts looks more often
+			at = start
 		case !known && first: // its start is unknown
 		case !known:
 			at = now

@@ -338,3 +338,13 @@ func (c *countedPolls) BriefStatus(context.Context) api.ClusterStatus {
 	c.polls.Add(1)
 	return c.status
 }
+
+func TestSinceComesFromTheHistory(t *testing.T) {
+	start := time.Now().Add(-time.Hour)
+	o := (&cluster{status: hosts("a", "b!")}).overview()
+	o.cfg.Starts = func() map[string]time.Time { return map[string]time.Time{"host-down/b": start} }
+
+	if f := o.Look(t.Context()).Findings[0]; !f.Since.Equal(start) {
+		t.Errorf("%s since %v, want %v", f.Key(), f.Since, start)
+	}
+}
