@@ -273,6 +273,13 @@ func TestHeartbeat(t *testing.T) {
 		expectBeats("no way out", 0)
 		w.change(func() { w.offline = nil })
 		expectBeats("after that", 10)
+		for range 3 {
+			w.set(lacking("web"))
+			w.pass(time.Minute)
+			w.set()
+			w.pass(time.Minute)
+		}
+		expectBeats("after a problem has flapped", 10)
 		w.set(lacking("web"))
 		expectBeats("a problem", 0)
 		w.must(w.hosts["h1"].AlertSilence(w.t.Context(), time.Hour))

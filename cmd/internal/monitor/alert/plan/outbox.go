@@ -81,7 +81,7 @@ func (o *Outbox) Next(r Round) (attempt Attempt, ok bool) {
 	attempt = Attempt{Retries: o.failures, began: now}
 	if o.Alert.Type == api.AlertHeartbeat {
 		// A missing heartbeat raises an alarm, which a silence is meant to prevent.
-		o.isSending = j.IsSilenced(now) || isAllWell(j, r.Alerts)
+		o.isSending = j.IsSilenced(now) || isAllWell(r)
 		return attempt, o.isSending
 	}
 
@@ -146,11 +146,13 @@ func RecordDelivery(now time.Time, j journal.Journal, alert Alert, err error) jo
 	return journal.Journal{Deliveries: map[string]journal.Delivery{alert.ID: delivery}}
 }
 
-// isAllWell ignores the failures of heartbeats, which could never end if they stopped the heartbeats.
-func isAllWell(j journal.Journal, alerts []Alert) bool {
-	for _, incident := range j.Open() {
-		isOfHeartbeat := slices.ContainsFunc(alerts, func(a Alert) bool { return a.Type == api.AlertHeartbeat && isFailureOf(a, incident) })
-		if !isOfHeartbeat {
+// isAllWell ignores the failures of heartbeats, which could never end if they stopped the heartbeats. It also ignores an incident
+// that is open only in case its problem returns, which takes minutes for one that has flapped.
+func isAllWell(r Round) bool {
+	for _, incident := range r.Journal.Open() {
+		isOfHeartbeat := slices.ContainsFunc(r.Alerts, func(a Alert) bool { return a.Type == api.AlertHeartbeat && isFailureOf(a, incident) })
+		isGone := r.Observation.covers(incident) && !r.Observation.shows(incident)
+		if !isOfHeartbeat && !isGone {
 			return false
 		}
 	}
@@ -167,8 +169,7 @@ func news(j journal.Journal, o Observation, alertID string) (incidents []journal
 	isOpen := openKeys(j)
 	isWorthMessage := false
 	for _, incident := range j.Incidents {
-		isPresent := func(p Problem) bool { return p.Identity == incident.Key }
-		if incident.IsOpen() && !slices.ContainsFunc(o.Problems, isPresent) {
+		if incident.IsOpen() && !o.shows(incident) {
 			continue // it is about to end, or only a manager that was cut off has seen it
 		}
 

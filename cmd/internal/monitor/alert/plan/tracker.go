@@ -61,6 +61,11 @@ type Problem struct {
 	Probed   bool          // see journal.Incident
 }
 
+// shows reports whether the observation has an incident's problem.
+func (o Observation) shows(incident journal.Incident) bool {
+	return slices.ContainsFunc(o.Problems, func(p Problem) bool { return p.Identity == incident.Key })
+}
+
 // covers reports whether the observation would show an incident's problem, if that problem went on.
 func (o Observation) covers(incident journal.Incident) bool {
 	if incident.Code == problem.RouteFailing.Code && o.LacksReports {
