@@ -235,7 +235,7 @@ func (w *walk) advance(d time.Duration) {
 		}
 	}
 
-	time.Sleep(d)
+	time.Sleep(d) //nolint:forbidigo // virtual time
 	for _, i := range w.rand.Perm(len(w.actors)) {
 		if !w.actors[i].admitted {
 			w.try(w.actors[i])
