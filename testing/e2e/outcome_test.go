@@ -76,6 +76,9 @@ func TestReleaseThatGivesErrorsIsRolledBack(t *testing.T) {
 
 	for _, status := range []string{"500", "200"} {
 		h.MustMinictl("service", "exec", "shop_db", "sh", "-c", "echo "+status+" > index.html")
+		if status == "500" {
+			wantMatch(t, "doctor before any visitor", p.run(h, 2, "minictl doctor"), `sites +failed(?s:.*)gets 500`)
+		}
 		l.Eventually(patient, func() error {
 			got, report := frontPageStatus(h), h.MustMinictl("cluster", "status")
 			if got != status || strings.Contains(report, "1 route fails") != (status == "500") {

@@ -50,6 +50,7 @@ func (s *Survey) Examine(ctx context.Context, req api.DoctorRequest) (api.Doctor
 		t.report.Steps = doctor.Steps(facts)
 		if len(broken(facts)) == 0 {
 			t.checkMesh(ctx)
+			t.checkSites(ctx)
 		}
 	}
 	t.report.Findings = append(t.report.Findings, doctor.Diagnose(facts)...)

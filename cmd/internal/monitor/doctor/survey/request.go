@@ -2,10 +2,12 @@ package survey
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"net/netip"
 	"net/url"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -25,6 +27,48 @@ func (t *tracer) checkAnswers(ctx context.Context, route api.RouteStatus) bool {
 		return true
 	}
 	return t.step(what, probes[0].Result.String(), doctor.CheckAnswers(route, probes))
+}
+
+// checkSites requests one route of each service from its replicas. The status knows only of the sites that have had visitors.
+func (t *tracer) checkSites(ctx context.Context) {
+	const what = "sites"
+	if t.s.edge == nil {
+		return
+	}
+	routes, _ := t.s.edge.Routes(ctx) // the status reports an unreadable store
+	routes = firstRouteOfEachService(routes)
+
+	probes := make([][]api.ReplicaProbe, len(routes))
+	var requests sync.WaitGroup
+	for i, route := range routes {
+		requests.Go(func() { probes[i] = t.s.edge.ProbeRoute(ctx, route, requestTimeout) })
+	}
+	requests.Wait()
+
+	var findings []api.Finding
+	asked := 0
+	for i, route := range routes {
+		findings = append(findings, doctor.CheckAnswers(route, probes[i])...)
+		if len(probes[i]) > 0 {
+			asked++
+		}
+	}
+	if asked > 0 {
+		t.step(what, fmt.Sprintf("%d of %d answer", asked, len(routes)), findings)
+	}
+}
+
+// firstRouteOfEachService passes over the routes that lead to no replica.
+func firstRouteOfEachService(all []api.RouteStatus) (first []api.RouteStatus) {
+	seen := map[string]bool{}
+	for _, route := range all {
+		hasReplica := route.Redirect == "" && route.Shadowed == "" && route.Ready > 0
+		if hasReplica && !seen[route.Service] {
+			seen[route.Service] = true
+			first = append(first, route)
+		}
+	}
+	return first
 }
 
 // checkVisit requests an address as a visitor would, at addr. It follows redirects only to the cluster's routes.
