@@ -71,6 +71,12 @@ func serviceRoutes() []apiRoute {
 		{"GET", "/configs/ID/replacement", false, nil, ""},
 		{"POST", "/configs/ID/replacement", true, nil, ""},
 		{"DELETE", "/configs/ID", false, nil, ""},
+		{"GET", "/cluster/alerts", false, nil, ""},
+		{"POST", "/cluster/alerts", true, nil, ""},
+		{"POST", "/cluster/alerts/ID/test", false, nil, ""},
+		{"DELETE", "/cluster/alerts/ID", false, nil, ""},
+		{"PUT", "/cluster/silence", true, nil, ""},
+		{"GET", "/cluster/history", false, nil, ""},
 	}
 }
 
