@@ -120,7 +120,7 @@ func TestDoctorPlugins(t *testing.T) {
 	mesh.signal(syscall.SIGKILL)
 	h2.MustRun("ip", "link", "del", "mesh0")
 	wantMatch(t, "info", h2.MustMinictl("info", "-f", "{{.Warnings}}"), `network net1 waits for its plugin: plugin mesh cannot be reached`)
-	wantDiagnosis(t, h1, "box1 box2", 2, `failed: plugin-down On host2, .*plugin mesh .* leave those that run alone\.$`)
+	wantDiagnosis(t, h1, "box1 box2", 2, `failed: plugin-down The plugin of network net1 on host2 does not answer\. On host2, .*plugin mesh .* leave those that run alone\.$`)
 
 	mesh.start(plugin.Options{})
 	wantDiagnosis(t, h1, "", 0, `Nothing is wrong`)
