@@ -51,7 +51,7 @@ func TestRestoreNamesTheLastCopyBeforeALoss(t *testing.T) {
 			if last == nil || last.LastBefore != loss {
 				t.Fatalf("after the volume %s, the restore names %+v", loss, last)
 			}
-			w.onFreeze = func() {}
+			w.onFreeze(func() {})
 			must(t, w.restore(api.CopyRef{ID: last.ID}, ""))
 			w.wantRows("a 1000 1000")
 		})

@@ -125,7 +125,7 @@ func TestRoomToRestore(t *testing.T) {
 
 func TestGrowingPause(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		w.pause = 8 * time.Second
+		w.pause.Store(int64(8 * time.Second))
 		w.schedule(time.Minute, api.CopyOptions{})
 		if _, cure := w.status().ExplainLongPause(); cure != "minictl volume copy data --every 1m --max-pause 30s" {
 			t.Errorf("the cure is %q", cure)
@@ -133,8 +133,8 @@ func TestGrowingPause(t *testing.T) {
 
 		freezes := 0
 		w.withoutLeader(func() {
-			w.pause = 11 * time.Second
-			w.onFreeze = func() { freezes++ }
+			w.pause.Store(int64(11 * time.Second))
+			w.onFreeze(func() { freezes++ })
 		})
 		w.pass(20 * time.Minute)
 		if s := w.status(); freezes != 5 || !strings.Contains(s.Failure, "reflinks") {

@@ -21,9 +21,9 @@ import (
 
 func TestRestoreInPlace(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		w.onFreeze = func() { w.write("a", "12") } // after the live pass
+		w.onFreeze(func() { w.write("a", "12") }) // after the live pass
 		must(t, w.copy(api.CopyOptions{}))
-		w.onFreeze = func() {}
+		w.onFreeze(func() {})
 		good := w.copies()[0]
 
 		w.pass(time.Minute)
@@ -126,10 +126,10 @@ func TestFailureAtEachRequest(t *testing.T) {
 func TestSchedule(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		freezes := 0
-		w.onFreeze = func() {
+		w.onFreeze(func() {
 			freezes++
 			w.write("a", strconv.Itoa(freezes))
-		}
+		})
 		w.create("c", "data") // a namesake
 		for _, name := range []string{"data", "wal"} {
 			must(t, w.VolumeSchedule(t.Context(), api.CopySchedule{Volume: name, Every: time.Minute, CopyOptions: api.CopyOptions{Keep: 3}}))
@@ -172,7 +172,7 @@ func TestWorkers(t *testing.T) {
 		}
 
 		// It cannot take part in another host's copy.
-		w.onFreeze = func() {
+		w.onFreeze(func() {
 			for o := range w.hosts["a"].offers.All() {
 				r := stepRequest{ID: o.ID, Volume: "data"}
 				_, read := streamPass.Open(t.Context(), member{w, "w"}, "a", r)
@@ -181,11 +181,11 @@ func TestWorkers(t *testing.T) {
 					t.Errorf("it reads the volume with %v, and its index with %v", read, listed)
 				}
 			}
-		}
+		})
 		must(t, w.copy(api.CopyOptions{}))
 
 		// Its newer copy is restored only when asked for.
-		w.onFreeze = func() {}
+		w.onFreeze(func() {})
 		w.putService()
 		w.write("a", "12")
 		w.pass(time.Second)

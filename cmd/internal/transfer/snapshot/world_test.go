@@ -53,17 +53,17 @@ type world struct {
 	hosts  map[string]*Host
 	movers map[string]*move.Mover
 
-	down      sync.Map // the hosts that are
-	left      sync.Map // the hosts that are no members any more
-	freeBytes sync.Map // by host; half of diskSize by default
-	demoted   sync.Map
-	requests  atomic.Int64
-	failAt    atomic.Int64 // the request from which on all fail, if not 0
-	onFreeze  func()
+	down       sync.Map // the hosts that are
+	left       sync.Map // the hosts that are no members any more
+	freeBytes  sync.Map // by host; half of diskSize by default
+	demoted    sync.Map
+	requests   atomic.Int64
+	failAt     atomic.Int64 // the request from which on all fail, if not 0
+	freezeHook atomic.Pointer[func()]
 
-	pause         time.Duration // that a capture needs
-	nodeEdits     sync.Map      // by host: a func(*swarm.Node) that changes its description
-	captureHangs  atomic.Bool   // the writers stay frozen until the snapshot is cancelled
+	pause         atomic.Int64 // the time.Duration that a capture needs
+	nodeEdits     sync.Map     // by host: a func(*swarm.Node) that changes its description
+	captureHangs  atomic.Bool  // the writers stay frozen until the snapshot is cancelled
 	frozen        atomic.Bool
 	endLeadership context.CancelFunc
 	// prepareOnA, if set, answers transfer.CallPrepare for the host a.
@@ -85,7 +85,7 @@ func must(t *testing.T, errs ...error) {
 func inWorld(t *testing.T, test func(*testing.T, *world)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{Store: memstore.New(), t: t, hosts: map[string]*Host{}, movers: map[string]*move.Mover{}, onFreeze: func() {}}
+		w := &world{Store: memstore.New(), t: t, hosts: map[string]*Host{}, movers: map[string]*move.Mover{}}
 		log := slog.New(slog.DiscardHandler)
 		for _, id := range []string{"a", "b", "c", "w"} {
 			w.boot(id, t.TempDir())
@@ -145,9 +145,12 @@ func (w *world) diskOf(id string) diskspace.FileSystem {
 	}
 }
 
+// onFreeze sets what happens at each freeze. The leader may be running already.
+func (w *world) onFreeze(hook func()) { w.freezeHook.Store(&hook) }
+
 // keepWriting makes each snapshot of a differ from the one before.
 func (w *world) keepWriting() {
-	w.onFreeze = func() { w.write("a", time.Now().String()) }
+	w.onFreeze(func() { w.write("a", time.Now().String()) })
 }
 
 func (w *world) schedule(every time.Duration, o api.CopyOptions) {
@@ -380,15 +383,18 @@ func (w *world) Freeze(ctx context.Context, _ []string, limit time.Duration, fn 
 	w.frozen.Store(true)
 	defer w.frozen.Store(false)
 
-	w.onFreeze()
+	if hook := w.freezeHook.Load(); hook != nil {
+		(*hook)()
+	}
 	if w.captureHangs.Load() {
 		<-ctx.Done()
 		return 0, ctx.Err()
 	}
-	if w.pause > limit {
+	pause := time.Duration(w.pause.Load())
+	if pause > limit {
 		return limit, cgroup.ErrThawed
 	}
-	return w.pause, fn(ctx)
+	return pause, fn(ctx)
 }
 
 // handlers adds to a host's handlers those that a daemon gets from package move.
