@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -32,6 +31,7 @@ type Registry struct {
 
 // New returns a Registry for the files in dirs. A device in a later directory overrides one of the same name.
 func New(dirs []string) Registry {
+	cdi.SetSpecValidator(listValidator{}) // the library has one for the whole process
 	return Registry{dirs: dirs, used: wait.NewWakeup()}
 }
 
@@ -132,46 +132,23 @@ type inventory struct {
 	problems []string
 }
 
-func (r Registry) read() (found inventory) {
+func (r Registry) read() inventory {
 	if len(r.dirs) == 0 { // the library would take its default directories
 		return inventory{}
 	}
-
-	// The library panics on an empty entry in a file's lists. That must not end the daemon.
-	defer func() {
-		if recover() != nil {
-			found.problems = []string{r.malformedFile() + " is malformed, as by an empty entry in a list, so no file is used"}
-		}
-	}()
 
 	cache, err := cdi.NewCache(cdi.WithAutoRefresh(false), cdi.WithSpecDirs(r.dirs...))
 	if err != nil {
 		return inventory{problems: []string{err.Error()}}
 	}
 
-	found = inventory{cache: cache, names: cache.ListDevices()}
+	found := inventory{cache: cache, names: cache.ListDevices()}
 	for path, errs := range cache.GetErrors() {
 		oneLine := strings.Join(strings.Fields(errs[0].Error()), " ")
 		found.problems = append(found.problems, path+": "+oneLine)
 	}
 	slices.Sort(found.problems)
 	return found
-}
-
-// malformedFile returns the file on which the library panics.
-func (r Registry) malformedFile() (path string) {
-	defer func() { _ = recover() }()
-
-	for _, dir := range r.dirs {
-		entries, _ := os.ReadDir(dir) // it may not exist
-		for _, entry := range entries {
-			path = filepath.Join(dir, entry.Name())
-			if ext := filepath.Ext(path); ext == ".json" || ext == ".yaml" {
-				_, _ = cdi.ReadSpec(path, 0)
-			}
-		}
-	}
-	return "a file" // it has just been corrected
 }
 
 // missingError explains why requests cannot be served.

@@ -35,7 +35,7 @@ func TestInjectNamesTheCause(t *testing.T) {
 		{"another GPU", strings.Replace(oneGPU, `"0"`, `"1"`, 1), "needs an NVIDIA GPU, and this host has only nvidia.com/gpu=1"},
 		{"an empty file", "", "nvidia.yaml: failed to load"},
 		{"a misspelled key", oneGPU + "knid: a", "field knid not found"},
-		{"an empty entry", oneGPU + "containerEdits: {mounts: [null]}", "nvidia.yaml is malformed"},
+		{"an empty entry", oneGPU + "containerEdits: {mounts: [null]}", "mounts has an empty entry"},
 		{"no driver", strings.Replace(oneGPU, "/dev/null", "/dev/gone", 1), "check that its driver is loaded"},
 		{"an upgraded driver", oneGPU + "containerEdits: {mounts: [{hostPath: /gone.so.1, containerPath: /a, options: [rbind]}]}",
 			"/gone.so.1 does not exist"},
@@ -50,6 +50,21 @@ func TestInjectNamesTheCause(t *testing.T) {
 		}
 		if c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s: %v, want %q", c.name, err, c.want)
+		}
+	}
+}
+
+func TestAMalformedFileLeavesOtherDevicesUsable(t *testing.T) {
+	good := t.TempDir()
+	writeSpec(t, good, oneGPU)
+
+	for _, list := range []string{"deviceNodes", "netDevices", "hooks", "mounts"} {
+		bad := t.TempDir()
+		writeSpec(t, bad, "{cdiVersion: 1.1.0, kind: example.com/dev, devices: [{name: a, containerEdits: {"+list+": [null]}}]}")
+
+		names, problems := New([]string{bad, good}).List()
+		if len(names) != 1 || len(problems) != 1 || !strings.Contains(problems[0], list+" has an empty entry") {
+			t.Errorf("%s: got the devices %q and the problems %q", list, names, problems)
 		}
 	}
 }
@@ -83,5 +98,19 @@ func TestFollow(t *testing.T) {
 		expect("after a use", time.Minute, "[]")
 		writeSpec(t, dir, oneGPU)
 		expect("after the driver's upgrade", time.Minute, "[nvidia.com/gpu=0]")
+	})
+}
+
+// A panic of the library would end the daemon.
+func FuzzList(f *testing.F) {
+	f.Add(oneGPU)
+	f.Add(oneGPU + "annotations: {a/b: c}\ncontainerEdits: {env: [A=b], hooks: [{hookName: prestart, path: /a}], intelRdt: {closID: a}}")
+	f.Add("{cdiVersion: 1.1.0, kind: a/b, devices: [null, {name: a, containerEdits: {netDevices: [{name: a}], mounts: [{}]}}]}")
+	f.Fuzz(func(t *testing.T, file string) {
+		dir := t.TempDir()
+		writeSpec(t, dir, file)
+		if names, problems := New([]string{dir}).List(); len(names) == 0 && len(problems) == 0 {
+			t.Error("the file has neither a device nor a problem")
+		}
 	})
 }
