@@ -16,19 +16,24 @@ import (
 	"github.com/moby/sys/atomicwriter"
 )
 
-// compressHelper writes a program as gzip, unless that file is up to date.
+// compressHelper writes a program as gzip.
 func compressHelper(program, compressed string) error {
 	content, err := os.ReadFile(program)
 	if err != nil {
 		return err
 	}
+	return writeGzip(compressed, content)
+}
+
+// writeGzip compresses content into a file, unless that is up to date.
+func writeGzip(compressed string, content []byte) error {
 	if previous, err := readGzip(compressed); err == nil && bytes.Equal(previous, content) {
 		return nil
 	}
 
 	var out bytes.Buffer
 	w := gzip.NewWriter(&out)
-	_, err = w.Write(content)
+	_, err := w.Write(content)
 	if err := errors.Join(err, w.Close()); err != nil {
 		return err
 	}

@@ -16,6 +16,8 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+
+	"github.com/minictl/minictl/cmd/build/notices"
 )
 
 func main() {
@@ -81,6 +83,9 @@ func build(t target) error {
 	if err := writeOverlay(t); err != nil {
 		return err
 	}
+	if err := writeNotices(t); err != nil {
+		return fmt.Errorf("collect the licences of third-party code: %w", err)
+	}
 
 	for _, s := range t.steps {
 		cmd := exec.Command("go", s.args...) // go run has put its own toolchain first on the PATH
@@ -101,7 +106,7 @@ func build(t target) error {
 }
 
 func writeOverlay(t target) error {
-	if t.overlay == nil {
+	if len(t.overlay) == 0 {
 		return nil
 	}
 
@@ -110,4 +115,16 @@ func writeOverlay(t target) error {
 		return err
 	}
 	return writeFile(filepath.Join(t.dir, overlayFile), text)
+}
+
+func writeNotices(t target) error {
+	if len(t.notices) == 0 {
+		return nil
+	}
+
+	text, err := notices.Text(t.notices)
+	if err != nil {
+		return err
+	}
+	return writeGzip(filepath.Join(t.dir, noticesFile), text)
 }

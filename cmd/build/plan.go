@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"golang.org/x/mod/semver"
+
+	"github.com/minictl/minictl/cmd/build/notices"
 )
 
 const (
@@ -16,6 +18,8 @@ const (
 	versionPackage = "github.com/minictl/minictl/cmd/internal/pkg/version"
 	overlayFile    = "carried.json"
 	factsFile      = "daemon.facts"
+	noticesFile    = "notices.gz"
+	commonTag      = "no_rdt"
 )
 
 type platform struct{ os, arch string }
@@ -38,6 +42,7 @@ type target struct {
 	// overlay maps the files that the source embeds to those in dir. The source tree thus stays clean, and no program gets into
 	// one for another processor.
 	overlay map[string]string
+	notices []notices.Build // the code whose licences the program embeds
 	steps   []step
 }
 
@@ -100,19 +105,25 @@ func (o options) planTarget(p platform) (target, error) {
 	if p != o.native {
 		dir = filepath.Join(dir, p.os+"_"+p.arch)
 	}
-	t := target{platform: p, dir: cmp.Or(o.dir, dir)}
+	t := target{platform: p, dir: cmp.Or(o.dir, dir), overlay: map[string]string{}}
 
 	switch {
-	case o.program == "minictl-edge", o.program == "minictl-man", o.program == "minictl" && p.os != "linux":
+	case o.program == "minictl-edge", o.program == "minictl-man":
+		t.steps = []step{o.compile(t, o.program, o.program)}
+	case o.program == "minictl" && p.os != "linux":
+		embedNotices(&t)
 		t.steps = []step{o.compile(t, o.program, o.program)}
 	case o.program == "minictl":
+		embedNotices(&t)
 		o.embedHelpers(&t)
 		o.embedDaemon(&t)
 		t.steps = append(t.steps, o.compile(t, o.program, "minictl", "packed"))
 	case o.program == "minictl-failpoint":
+		embedNotices(&t)
 		o.embedHelpers(&t)
 		t.steps = append(t.steps, o.compile(t, o.program, "minictl", "failpoint"))
 	case o.program == "minictl-race":
+		embedNotices(&t)
 		o.embedHelpers(&t)
 		t.steps = append(t.steps, o.compile(t, o.program, "minictl"))
 	default:
@@ -121,10 +132,21 @@ func (o options) planTarget(p platform) (target, error) {
 	return t, nil
 }
 
+// embedNotices adds the licences of the third-party code in the platform's minictl, and in the programs inside it.
+func embedNotices(t *target) {
+	t.overlay[filepath.Join("cmd/internal/cli/licenses", noticesFile)] = filepath.Join(t.dir, noticesFile)
+
+	env := []string{"GOOS=" + t.platform.os, "GOARCH=" + t.platform.arch, "CGO_ENABLED=0"}
+	t.notices = []notices.Build{{Packages: []string{"./cmd/minictl"}, Tags: commonTag, Env: env}}
+	if t.platform.os == "linux" {
+		programs := []string{"./cmd/minictl", "./cmd/minictl-shim", "./cmd/minictl-init", "./cmd/minictl-edge"}
+		t.notices = append(t.notices, notices.Build{Packages: programs, Tags: commonTag + ",packed", Env: env})
+	}
+}
+
 // embedHelpers adds the programs that the daemon embeds.
 func (o options) embedHelpers(t *target) {
 	// The overlay is the same for all programs, because make may build several in one folder at once.
-	t.overlay = map[string]string{}
 	for _, file := range []string{"daemon.zst", factsFile} {
 		t.overlay[filepath.Join("cmd/internal/cli/embedded", file)] = filepath.Join(t.dir, file)
 	}
@@ -168,8 +190,8 @@ func (o options) compile(t target, name, folder string, tags ...string) step {
 		ldflags += " -X " + versionPackage + ".override=" + o.version
 	}
 
-	args := []string{"build", "-trimpath", stamp, "-tags", strings.Join(append([]string{"no_rdt"}, tags...), ","), "-ldflags", ldflags}
-	if t.overlay != nil {
+	args := []string{"build", "-trimpath", stamp, "-tags", strings.Join(append([]string{commonTag}, tags...), ","), "-ldflags", ldflags}
+	if len(t.overlay) > 0 {
 		args = append(args, "-overlay", filepath.Join(t.dir, overlayFile))
 	}
 	if name == o.program {

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# documents.sh DIRECTORY PROGRAM... writes the documents that every archive and package of these programs carries.
+# documents.sh DIRECTORY BUILT writes the documents that every archive and package carries. BUILT is the folder of its program.
 set -euo pipefail
 to=$1
-shift
+built=$2
 cd "$(dirname "$0")/../.."
 
 install -D -m 644 -t "$to" README.md CHANGELOG.md LICENSE
-env -u GOARCH "${GO:-go}" run ./cmd/packaging/notices "$@" >"$to/THIRD_PARTY_NOTICES"
+gzip -dc "$built/notices.gz" >"$to/THIRD_PARTY_NOTICES"

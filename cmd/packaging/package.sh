@@ -15,7 +15,7 @@ documents=$(mktemp -d)
 trap 'rm -rf "$STAGE" "$documents"' EXIT
 export PACKAGE_VERSION STAGE
 
-cmd/packaging/documents.sh "$documents" "$OUT"/minictl{,-daemon,-shim,-init,-edge}
+cmd/packaging/documents.sh "$documents" "$OUT"
 
 stage() {
 	rm -rf "${STAGE:?}"/*

@@ -28,7 +28,7 @@ client() {
 		program+=.exe
 	fi
 
-	cmd/packaging/documents.sh "$stage" "$program"
+	cmd/packaging/documents.sh "$stage" "bin/${os}_$arch"
 	install -m 755 "$program" "$stage"
 	touch -d "@$SOURCE_DATE_EPOCH" "$stage"/*
 	if [ "$os" = windows ]; then

@@ -43,14 +43,18 @@ func testNotices(t *testing.T, deb string) {
 		t.Fatalf("%v: %s", err, notices)
 	}
 
-	wanted := []string{"Mozilla Public License", "Permission is hereby granted", "The Go Authors"}
+	printed, err := exec.Command(filepath.Join(filepath.Dir(deb), "minictl"), "licenses").Output()
+	if err != nil || !bytes.Equal(printed, notices) {
+		t.Errorf("minictl licenses prints %d bytes that differ from the package's %d: %v", len(printed), len(notices), err)
+	}
+
+	wanted := []string{"\ngo/LICENSE\n", "Mozilla Public License", "Permission is hereby granted", "The Go Authors"}
 	for _, program := range []string{"minictl", "minictl-daemon", "minictl-shim", "minictl-init", "minictl-edge"} {
 		info, err := buildinfo.ReadFile(filepath.Join(filepath.Dir(deb), program))
 		if err != nil {
 			t.Fatal(err)
 		}
 
-		wanted = append(wanted, info.GoVersion+"/LICENSE")
 		for _, module := range info.Deps {
 			wanted = append(wanted, module.Path+"@"+module.Version+"/")
 		}

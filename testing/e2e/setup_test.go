@@ -87,6 +87,7 @@ func TestSetup(t *testing.T) {
 	}
 	cloud.MustRun("test", "-e", "/run/minictl.enabled")
 	cloud.MustRun("grep", "-q", "complete .*minictl", "/usr/local/share/bash-completion/completions/minictl")
+	cloud.MustRun("grep", "-q", "^github.com/miekg/dns@.*/LICENSE", "/usr/local/share/doc/minictl/THIRD_PARTY_NOTICES")
 
 	// A firewall that doctor can read stops the join, until the user lets it be opened.
 	second.MustRun("nft", "table inet own { chain in { type filter hook input priority 0; tcp dport 7946 drop; }; }")

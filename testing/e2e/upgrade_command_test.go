@@ -110,6 +110,7 @@ func upgradeByCommand(t *testing.T) {
 	if got := h1.MustRun("sh", "-c", records); got != version+rest+"minictl.rules.yml\n" {
 		t.Errorf("after the upgrade:\n%s", got)
 	}
+	h1.MustRun("sh", "-c", "/usr/bin/minictl licenses | cmp - /usr/share/doc/minictl/THIRD_PARTY_NOTICES")
 	if !recent {
 		return
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/contexts"
 	"github.com/minictl/minictl/cmd/internal/cli/doctor"
 	"github.com/minictl/minictl/cmd/internal/cli/image"
+	"github.com/minictl/minictl/cmd/internal/cli/licenses"
 	"github.com/minictl/minictl/cmd/internal/cli/network"
 	"github.com/minictl/minictl/cmd/internal/cli/node"
 	"github.com/minictl/minictl/cmd/internal/cli/registry"
@@ -103,7 +104,7 @@ func newRoot(c *console.Console, services func(*console.Console) []*cobra.Comman
 	}
 
 	addGroup(root, groupMain, doctor.NewCommand(c))
-	addGroup(root, groupRest, newCompletionCommand(c), newDNSCommand(c))
+	addGroup(root, groupRest, newCompletionCommand(c), newDNSCommand(c), licenses.NewCommand(c))
 	if services != nil {
 		addServices(root, services(c))
 		addServiceExec(root, c)
@@ -166,7 +167,7 @@ func setUpNode(root *cobra.Command, c *console.Console) {
 	for _, cmd := range root.Commands() {
 		_ = cmd.RegisterFlagCompletionFunc("node", complete.NodeFlag(c)) // they share one inherited flag, so the first suffices
 
-		if !slices.Contains([]string{"completion", "context", "dns", "login", "logout"}, cmd.Name()) {
+		if !slices.Contains([]string{"completion", "context", "dns", "licenses", "login", "logout"}, cmd.Name()) {
 			continue
 		}
 		cmd.PersistentPreRunE = func(*cobra.Command, []string) error {

@@ -133,6 +133,14 @@ unpack() {
 	completion bash bash-completion/completions minictl
 	completion zsh zsh/site-functions _minictl
 	completion fish fish/vendor_completions.d minictl.fish
+	notices
+}
+
+# notices adds the program's licence notices to what was unpacked. Builds of 0.1, and those of a plain go build, have none.
+notices() {
+	if "$tmp/new/bin/minictl" licenses >"$tmp/notices" 2>/dev/null; then
+		install -D -m 644 "$tmp/notices" "$tmp/new/share/doc/minictl/THIRD_PARTY_NOTICES"
+	fi
 }
 
 # completion SHELL DIRECTORY FILE adds a script to what was unpacked. The client's own archive has none.

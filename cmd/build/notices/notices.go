@@ -1,11 +1,9 @@
-// Command notices prints the licences and notices of all third-party code that is linked into Go programs, Go's own included.
-// It must run in the module that the programs were built from, and fails if a dependency has no licence file.
-package main
+// Package notices collects the licences and notices of all third-party code that is linked into Go programs, Go's own included.
+package notices
 
 import (
 	"bytes"
 	"fmt"
-	"io"
 	"maps"
 	"os"
 	"path/filepath"
@@ -14,39 +12,36 @@ import (
 	"strings"
 )
 
-const preface = `minictl contains the following third-party software, under the terms given below.
+const preface = `minictl is licensed under the Apache License, Version 2.0.
+It contains the following third-party software, under the terms given below.
 
 The source code of each module is available from its authors, and with the command
 "go mod download MODULE@VERSION". Go's own source code is at https://go.dev/dl/.
 `
 
-func main() {
-	if len(os.Args) < 2 {
-		fmt.Fprintln(os.Stderr, "usage: notices PROGRAM...")
-		os.Exit(2)
-	}
-	if err := run(os.Stdout, os.Args[1:]); err != nil {
-		fmt.Fprintln(os.Stderr, "notices:", err)
-		os.Exit(1)
-	}
+// Build names main packages of the current module, and how they are compiled.
+type Build struct {
+	Packages []string
+	Tags     string   // separated by commas
+	Env      []string // such as GOOS=linux
 }
 
-func run(out io.Writer, programs []string) error {
+// Text returns the notices for all code in the builds. It fails if a dependency has no licence file.
+func Text(builds []Build) ([]byte, error) {
 	var packages []linkedPackage
-	for _, program := range programs {
-		linked, err := linkedPackages(program)
+	for _, b := range builds {
+		listed, err := list(b)
 		if err != nil {
-			return fmt.Errorf("list the packages of %s: %w", program, err)
+			return nil, err
 		}
-		packages = append(packages, linked...)
+		packages = append(packages, thirdParty(listed)...)
 	}
 
 	notices, err := collect(packages)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	_, err = out.Write(render(notices))
-	return err
+	return render(notices), nil
 }
 
 // collect returns the texts that apply to the packages, by MODULE@VERSION/FILE.

@@ -1,8 +1,10 @@
-package main
+package notices
 
 import (
+	"encoding/json"
 	"maps"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -42,6 +44,27 @@ func TestRenderPrintsASharedTextOnce(t *testing.T) {
 	out := string(render(map[string]string{"c": "shared", "b": "own", "a": "shared"}))
 	got := strings.ReplaceAll(strings.TrimPrefix(out, preface), strings.Repeat("=", 80), "=")
 	if want := "\n=\na\nc\n=\n\nshared\n\n=\nb\n=\n\nown\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestThirdPartyNeedsNeitherGoRootNorTheModuleCache(t *testing.T) {
+	const listing = `[
+		{"ImportPath": "os", "Dir": "/go/src/os", "Standard": true},
+		{"ImportPath": "own/cmd", "Dir": "/own/cmd", "Module": {"Path": "own", "Main": true}},
+		{"ImportPath": "m/v2", "Dir": "/cache/m/v2@v2", "Module": {"Path": "m/v2", "Version": "v2"}},
+		{"ImportPath": "golang.org/x/sys/unix", "Dir": "/vendor/sys/unix", "Module": {"Path": "golang.org/x/sys", "Version": "v1"}}]`
+	var listed []listedPackage
+	if err := json.Unmarshal([]byte(listing), &listed); err != nil {
+		t.Fatal(err)
+	}
+
+	want := []linkedPackage{
+		{module: "m/v2@v2", root: "/cache/m/v2@v2", dir: "."},
+		{module: "golang.org/x/sys@v1", root: "/vendor/sys", dir: "unix"},
+		{module: "go", root: "/vendor/sys", dir: "."},
+	}
+	if got := thirdParty(listed); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
