@@ -14,7 +14,7 @@ type Filter uint16
 // The filters, in the order in which they run.
 const (
 	GuardFilter    Filter = iota + 1
-	FastPathFilter        // only release 2bbf4e8 attaches it
+	FastPathFilter        // only a daemon of protocol 3 attaches it
 )
 
 // Filter returns the name of a device's classifier, or "" if there is none.

@@ -6,7 +6,7 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// clearFastPath detaches the classifier with which release 2bbf4e8 led frames past the bridge. Nothing keeps its table of
+// clearFastPath detaches the classifier with which protocol 3 led frames past the bridge. Nothing keeps its table of
 // ports right any more, so it must go before the network first changes.
 func (nw *network) clearFastPath(c *nl.Conn) error {
 	if nw.cleared {

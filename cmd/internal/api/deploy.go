@@ -37,7 +37,7 @@ func TaggedAt(spec swarm.ServiceSpec, updated time.Time) time.Time {
 	return updated
 }
 
-// The roles of the configs in which the client of 2bbf4e8 keeps a stack.
+// The roles of the configs in which the client of protocol 3 keeps a stack.
 const (
 	RoleRelease = "release" // gzipped JSON, with the specs at services[].spec
 	RoleLock    = "lock"    // exists while a deploy runs

@@ -87,7 +87,7 @@ func listProjects(ctx context.Context, p *project, all bool) (rows []listed, err
 		return nil, err
 	}
 	stacks, err := p.cluster.Stacks(ctx)
-	if err != nil && !errdefs.IsNotFound(err) { // a daemon of 2bbf4e8
+	if err != nil && !errdefs.IsNotFound(err) { // a daemon of protocol 3
 		return nil, err
 	}
 

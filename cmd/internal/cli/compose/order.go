@@ -19,7 +19,7 @@ type graph map[string][]api.Dependency
 // graph returns the dependencies of the release that runs, or without one those of the files.
 func (p *project) graph(ctx context.Context) (graph, error) {
 	g, err := p.cluster.StackDependencies(ctx, p.name)
-	if len(g) > 0 || p.model == nil || unlessGone(err) != nil { // a daemon of 2bbf4e8 lacks the route
+	if len(g) > 0 || p.model == nil || unlessGone(err) != nil { // a daemon of protocol 3 lacks the route
 		return g, unlessGone(err)
 	}
 

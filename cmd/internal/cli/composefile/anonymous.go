@@ -80,7 +80,7 @@ func (n *VolumeNamer) addImageVolumes(spec *swarm.ServiceSpec, imagePaths []stri
 			continue
 		}
 
-		// minictl 2bbf4e8 did not name the image volumes of a service with volumes_from. Adding a name now would
+		// A client of protocol 3 did not name the image volumes of a service with volumes_from. Adding a name now would
 		// replace the running replica, and the data in its unnamed volume would be lost.
 		runsWithUnnamedVolume := len(api.VolumesFromServices(running)) > 0 && !n.hasMountAt(running, target, nil)
 		if runsWithUnnamedVolume && !mayChangeStorage {

@@ -117,7 +117,7 @@ func (s *service) setUpdates() {
 }
 
 // serves reports whether the service is certainly no one-shot. An exposed port or a disabled health check does not tell, as one-shots
-// inherit both. 2bbf4e8 took them for proof, and what it has started stays as it is.
+// inherit both. A client of protocol 3 took them for proof, and what it has started stays as it is.
 func (s *service) serves() bool {
 	if len(s.Ports) > 0 || s.checked() {
 		return true

@@ -94,7 +94,7 @@ func (d download) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// checkMoved refuses the old copy of a volume that has moved, which a daemon of release 2bbf4e8 would export.
+// checkMoved refuses the old copy of a volume that has moved, which a daemon of protocol 3 would export.
 func checkMoved(ctx context.Context, cl *client.Client, name string) error {
 	res, err := cl.VolumeInspect(ctx, name, client.VolumeInspectOptions{})
 	if host, moved := res.Volume.Status[api.VolumeMovedTo]; moved {

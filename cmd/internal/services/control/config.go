@@ -66,7 +66,7 @@ func (c *Control) checkConfig(spec swarm.ConfigSpec) error {
 	return cmp.Or(c.checkMarks(nounConfig, spec.Annotations, spec.Data), checkArchive(spec))
 }
 
-// notKept guards the lock with which the client of 2bbf4e8 begins a deploy. That client would not find the home of a stack that
+// notKept guards the lock with which the client of protocol 3 begins a deploy. That client would not find the home of a stack that
 // the cluster keeps, and so could give its services other data.
 func (c *Control) notKept(stack string) Guard {
 	return func(ctx context.Context, fresh bool) (txn store.Txn, err error) {

@@ -108,7 +108,7 @@ func (s *state) loadReleases(ctx context.Context, st store.Store, fresh bool) er
 	return nil
 }
 
-// addLegacyConfig adds a claim or a release that a client of version 2bbf4e8 has stored as a config. It ignores other configs.
+// addLegacyConfig adds a claim or a release that a client of protocol 3 has stored as a config. It ignores other configs.
 func (s *state) addLegacyConfig(config swarm.ConfigSpec) {
 	switch config.Labels[api.LabelDeploy] {
 	case api.RoleLock:

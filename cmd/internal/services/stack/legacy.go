@@ -13,7 +13,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// The client of minictl version 2bbf4e8 keeps a stack's state in Swarm configs: one for each release, one as a lock, and
+// The client of protocol 3 keeps a stack's state in Swarm configs: one for each release, one as a lock, and
 // one for the stack's home, the host with the project's files. The label api.LabelDeploy gives each config's role.
 //
 // This file reads those configs. They stay as they are, so that the old client keeps working, until a newer client
