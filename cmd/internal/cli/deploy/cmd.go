@@ -156,7 +156,7 @@ func NewRollbackCommand(c *console.Console) *cobra.Command {
 		Use:   "rollback [OPTIONS] STACK",
 		Short: "Take a stack back to an earlier release",
 		Long: "Take a stack back to an earlier release: images, settings, files and secrets go back, and so does the list of services.\n" +
-			"Volumes are not touched. Without --to it undoes the last deploy, and a second rollback undoes the first.",
+			"Volumes are not touched. Without --to it undoes the last deploy. Run it again to undo the rollback.",
 		Example: `  minictl stack rollback shop
   minictl stack rollback --to 12 shop`,
 		Args:                  console.Exactly(1),

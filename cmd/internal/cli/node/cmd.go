@@ -76,7 +76,7 @@ func newRemoveCommand(c *console.Console) *cobra.Command {
 		}),
 	}
 
-	cmd.Flags().BoolVarP(&force, "force", "f", false, "Remove the host even if it is running")
+	cmd.Flags().BoolVarP(&force, "force", "f", false, "Remove the host even if it is running, or a service would lose its volume")
 	return cmd
 }
 
