@@ -6,6 +6,7 @@ mkdir -p /mnt/up /mnt/work /var/lib/dpkg
 mount -t overlay -o lowerdir=/usr,upperdir=/mnt/up,workdir=/mnt/work overlay /usr
 mount -t tmpfs none /var/cache
 mount -t tmpfs none /var/log
+[ ! -d /etc/dpkg/dpkg.cfg.d ] || mount -t tmpfs none /etc/dpkg/dpkg.cfg.d # a minimal system leaves out /usr/share/doc
 mkdir -p /var/log/apt /var/cache/apt/archives/partial
 : >/var/lib/dpkg/status
 
