@@ -344,6 +344,19 @@ func oneCluster(t *testing.T, l *lab.Lab, hosts ...*lab.Host) {
 	})
 }
 
+// awaitAllVoting waits until the leader has promoted every member to a voter.
+func awaitAllVoting(t *testing.T, l *lab.Lab, leader *lab.Host) {
+	t.Helper()
+	l.Eventually(2*soon, func() error {
+		for _, n := range statusOf(t, leader).Nodes {
+			if n.Role != "voter" {
+				return errf("%s does not vote yet", n.Name)
+			}
+		}
+		return nil
+	})
+}
+
 // takeOver takes the cluster over as soon as the others have been silent for long enough.
 func takeOver(l *lab.Lab, c cli, h *lab.Host) {
 	args := []string{"cluster", "recover", "-f"}
@@ -473,15 +486,7 @@ func TestBothRecovered(t *testing.T) {
 	h3 := start(t, l, "host3")
 	h3.MustMinictl(append(joinArgs(t, h1), "192.168.66.11")...)
 	hosts := []*lab.Host{h1, h2, h3}
-
-	l.Eventually(2*soon, func() error {
-		for _, n := range statusOf(t, h1).Nodes {
-			if n.Role != "voter" {
-				return errf("%s does not vote yet", n.Name)
-			}
-		}
-		return nil
-	})
+	awaitAllVoting(t, l, h1)
 
 	h1.MustMinictl("network", "create", "-d", "overlay", "--subnet", "10.7.0.0/16", "ov_net1")
 	runs := func(h *lab.Host, network, name string) {

@@ -47,6 +47,7 @@ func upgradeByCommand(t *testing.T) {
 		h.MustMinictl(line...)
 	}
 	oneCluster(t, w.l, w.hosts...)
+	awaitAllVoting(t, w.l, h1) // a host without a vote would be upgraded first
 
 	if recent {
 		h1.MustMinictl("service", "create", "-q", "--name", "web", "--replicas", "2", "-p", "8080:80", "httpd")
