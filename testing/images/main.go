@@ -86,9 +86,9 @@ func saveServers(ctx context.Context, dir string, base bake.Image, builders ...f
 	return nil
 }
 
-// save writes an image atomically.
+// save writes an image atomically. Another make may be writing the same one.
 func save(file string, img bake.Image) error {
-	f, err := os.Create(file + ".new")
+	f, err := os.Create(fmt.Sprintf("%s.%d.new", file, os.Getpid()))
 	if err != nil {
 		return err
 	}
