@@ -12,6 +12,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 
@@ -311,10 +312,17 @@ func Each[T any](s *DB, bucket Bucket, fn func(T)) error {
 }
 
 // NewID returns 64 random hexadecimal digits, docker's form of an identity.
+//
+// The short form always has a letter: it becomes a container's hostname, and libc takes a name of digits alone for an address.
 func NewID() string {
-	var b [32]byte
-	rand.Read(b[:]) // never fails (crypto/rand)
-	return hex.EncodeToString(b[:])
+	for {
+		var b [32]byte
+		rand.Read(b[:]) // never fails (crypto/rand)
+		id := hex.EncodeToString(b[:])
+		if strings.ContainsAny(ShortID(id), "abcdef") {
+			return id
+		}
+	}
 }
 
 // ShortID returns as much of an ID as users are shown.
