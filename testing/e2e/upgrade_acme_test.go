@@ -28,9 +28,7 @@ func upgradeACMEOptions(t *testing.T) {
 		}
 		h2.MustMinictl("cluster", "update", "--access-log")
 
-		h.StopDaemon()
-		h.RestartDaemon()
-		oneCluster(t, w.l, h1, h2)
+		w.install(t, h, w.next, h1, h2)
 	}
 	w.prints(h2, "with the profile brief", setProfile...)
 

@@ -33,10 +33,7 @@ func upgradeCopies(t *testing.T) {
 	takeCopy()
 
 	for _, h := range []*lab.Host{source, backupHost} {
-		h.StopDaemon()
-		h.Use(w.next)
-		h.RestartDaemon()
-		oneCluster(t, w.l, source, backupHost)
+		w.install(t, h, w.next, source, backupHost)
 
 		p.run(source, 0, w.old+" deploy && "+w.next+" deploy")
 		wantMatch(t, "the replica", source.MustMinictl("ps", "-q"), "^"+replica+"$")

@@ -59,10 +59,7 @@ func upgradeFeatures(t *testing.T, upgradeLeader bool) {
 	if upgradeLeader {
 		upgraded = leader
 	}
-	upgraded.StopDaemon()
-	upgraded.Use(w.next)
-	upgraded.RestartDaemon()
-	oneCluster(t, w.l, leader, follower)
+	w.install(t, upgraded, w.next, leader, follower)
 
 	withoutDatabase := func() *lab.Host {
 		if leader.MustMinictl("ps", "-q", "-f", "name=shop_db") == "" {

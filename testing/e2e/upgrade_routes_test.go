@@ -21,10 +21,7 @@ func upgradeRestrictedRoutes(t *testing.T) {
 		return
 	}
 	install := func(h *lab.Host, program string) {
-		h.StopDaemon()
-		h.Use(program)
-		h.RestartDaemon()
-		oneCluster(t, w.l, leader, follower)
+		w.install(t, h, program, leader, follower)
 	}
 
 	plain := plainSite{t, w.l, w.l.Client("visitor")}

@@ -40,10 +40,7 @@ func upgradeStack(t *testing.T) {
 	}
 	before := tasks()
 	upgrade := func(h *lab.Host) {
-		h.StopDaemon()
-		h.Use(w.next)
-		h.RestartDaemon()
-		oneCluster(t, w.l, h1, h2)
+		w.install(t, h, w.next, h1, h2)
 	}
 
 	storedAlready := hasStacks(h1)

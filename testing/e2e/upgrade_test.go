@@ -386,3 +386,18 @@ func (w *upgrade) back(t *testing.T, h *lab.Host) {
 
 // upToDate matches what cluster status says when no host lags, in this release and in earlier ones.
 var upToDate = regexp.MustCompile(`All hosts (are up to date|have all that was decided)`)
+
+// install restarts a host's daemon as another program. Like cluster upgrade, it waits until the members know the new version,
+// because the host announces that only after it has found its leader.
+func (w *upgrade) install(t *testing.T, h *lab.Host, program string, members ...*lab.Host) {
+	t.Helper()
+	h.StopDaemon()
+	h.Use(program)
+	h.RestartDaemon()
+	oneCluster(t, w.l, members...)
+
+	version := strings.TrimSpace(h.MustMinictl("version", "-f", "{{.Server.Version}}"))
+	for _, member := range members {
+		w.prints(member, h.Name()+" "+version, "node", "ls", "--format", "{{.Hostname}} {{.EngineVersion}}")
+	}
+}
