@@ -133,7 +133,7 @@ unit: ## what needs no root
 	$(GO) test -tags $(TAGS) -short $$($(GO) list -tags $(TAGS) ./... | grep -v /testing/e2e)
 
 # The older commit is built in a folder of its own, which is gone afterwards.
-test-upgrade: deps build images server-images ## a cluster of an older commit, upgraded host by host: make test-upgrade FROM=<commit>
+test-upgrade: test-deps build images server-images ## a cluster of an older commit, upgraded host by host: make test-upgrade FROM=<commit>
 	@[ -n "$(FROM)" ] || { echo "which release does it begin with? make test-upgrade FROM=<commit>" >&2; exit 1; }
 	old=$$(mktemp -d) && trap 'git worktree remove --force $$old/src; rm -rf $$old' EXIT && \
 	  git worktree add --detach $$old/src $(FROM) && $(MAKE) -C $$old/src build && \
