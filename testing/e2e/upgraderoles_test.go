@@ -27,12 +27,7 @@ func upgradeRoles(t *testing.T) {
 	w.l.Use(w.next)
 	manager, worker := start(t, w.l, "host3"), start(t, w.l, "host4")
 	upgrade := func(h *lab.Host) {
-		h.StopDaemon()
-		h.Use(w.next)
-		h.RestartDaemon()
-		oneCluster(t, w.l, h1, h2)
-		version := strings.TrimSpace(h.MustMinictl("version", "-f", "{{.Server.Version}}"))
-		w.prints(h1, h.Name()+" "+version, "node", "ls", "--format", "{{.Hostname}} {{.EngineVersion}}")
+		w.install(t, h, w.next, h1, h2)
 		replicaStays(h.Name() + " is upgraded")
 	}
 
