@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/minictl/minictl/cluster/store/raft"
 	"github.com/minictl/minictl/testing/lab"
 )
 
@@ -26,8 +27,14 @@ func TestStarvedManagers(t *testing.T) {
 	}
 
 	l.Eventually(time.Minute, func() error {
-		if got := hosts[0].MustMinictl("node", "ls", "--format", "{{.ManagerStatus}}"); strings.Count(got, "Reachable") < 4 {
-			return errf("the voters are not chosen yet:\n%s", got)
+		voters := 0
+		for _, n := range statusOf(t, hosts[0]).Nodes {
+			if n.Role == "voter" {
+				voters++
+			}
+		}
+		if voters < raft.MaxVoters {
+			return errf("%d of %d voters are chosen", voters, raft.MaxVoters)
 		}
 		return nil
 	})
