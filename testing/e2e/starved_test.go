@@ -15,13 +15,18 @@ import (
 
 var share = flag.Int("share", 4, "the percent of a core that each host of TestStarvedManagers gets")
 
+// maxHandshakes lets the leader fill its pools of raft connections, with up to four to each of eight followers.
+const maxHandshakes = 32
+
 // TestStarvedManagers needs a machine that does nothing else, or its hosts get less than their share: see make test-starved.
 func TestStarvedManagers(t *testing.T) {
 	l := lab.New(t)
 	hosts, client := []*lab.Host{start(t, l, "host1")}, l.Host("client")
+	countHandshakes(hosts[0])
 	line := joinLine(t, hosts[0].MustMinictl("cluster", "init", "--advertise-addr", "eth0"))
 	for i := 2; i <= 9; i++ {
 		h := start(t, l, "host"+itoa(i))
+		countHandshakes(h)
 		h.MustMinictl(line...)
 		hosts = append(hosts, h)
 	}
@@ -39,7 +44,12 @@ func TestStarvedManagers(t *testing.T) {
 		return nil
 	})
 
-	logged, dialled, began := map[*lab.Host]int{}, dials(hosts), time.Now()
+	before := handshakes(t, hosts)
+	if before == 0 {
+		t.Fatal("the handshakes of the joins were not counted")
+	}
+
+	logged, began := map[*lab.Host]int{}, time.Now()
 	for _, h := range hosts {
 		h.Throttle(*share)
 		logged[h] = len(h.Running().Output())
@@ -55,9 +65,10 @@ func TestStarvedManagers(t *testing.T) {
 		})
 	}
 
-	dialled = dials(hosts) - dialled
-	if t.Logf("the port is open everywhere after %v and %d new connections", time.Since(began), dialled); dialled > 60 {
-		t.Error("more than 60")
+	added := handshakes(t, hosts) - before
+	t.Logf("the port is open everywhere after %v and %d handshakes", time.Since(began), added)
+	if added > maxHandshakes {
+		t.Errorf("more than %d handshakes", maxHandshakes)
 	}
 
 	for _, h := range hosts {
@@ -70,10 +81,26 @@ func TestStarvedManagers(t *testing.T) {
 	}
 }
 
-// dials returns how many TCP connections the hosts have begun, by their kernels' count.
-func dials(hosts []*lab.Host) (n int) {
+// countHandshakes has a host's kernel count the TLS ClientHellos that it sends to other members. A count of TCP connections would
+// depend on how long the test takes, because doctor probes every member's port on a schedule.
+func countHandshakes(h *lab.Host) {
+	h.MustRun("nft", `add table inet handshakes
+		add chain inet handshakes out { type filter hook output priority 0; }
+		add rule inet handshakes out tcp dport 7946 @ih,0,24 0x160301 counter`)
+}
+
+// handshakes returns the sum of the hosts' counters.
+func handshakes(t *testing.T, hosts []*lab.Host) int {
+	t.Helper()
+
+	sum := 0
 	for _, h := range hosts {
-		n += h.Dials()
+		_, counter, _ := strings.Cut(h.MustRun("nft", "list", "table", "inet", "handshakes"), "counter packets ")
+		var packets int
+		if _, err := fmt.Sscan(counter, &packets); err != nil {
+			t.Fatalf("read the counter of %s: %v", h.Name(), err)
+		}
+		sum += packets
 	}
-	return n
+	return sum
 }
