@@ -204,7 +204,7 @@ type LeaderState int
 // The states of a leader.
 const (
 	LeaderReachable LeaderState = iota // a leader was heard recently or is about to be elected
-	LeaderSuspect                      // the leader has fallen silent: it may be busy, it may be dead
+	LeaderSuspect                      // the leader has fallen silent, or its followers have: they may be busy or dead
 	LeaderNone                         // there is no leader
 )
 
@@ -221,7 +221,10 @@ func (b *Backend) LeaderState() LeaderState {
 	voters, slack := b.voters(), b.Slack()
 	switch {
 	case known && leader == b.node:
-		return LeaderReachable // it steps down by itself when it hears no majority
+		if time.Since(since) > leaseTimeout && !b.hearsMajority(voters) {
+			return LeaderSuspect // only the leaseExtender keeps it in office
+		}
+		return LeaderReachable
 	case known && time.Since(since) > silence && time.Since(b.raft.LastContact()) > silence+slack:
 		return LeaderSuspect
 	case known, len(voters) == 1 && voters[0] == b.node: // a sole voter elects itself within milliseconds
@@ -230,4 +233,20 @@ func (b *Backend) LeaderState() LeaderState {
 		return LeaderNone
 	}
 	return LeaderReachable // it is too early to say
+}
+
+// hearsMajority reports whether a majority of the voters has answered this leader within leaseTimeout.
+func (b *Backend) hearsMajority(voters []string) bool {
+	if b.followers == nil { // a backend without a network leads only itself
+		return true
+	}
+
+	heard := 0
+	for _, id := range voters {
+		last := b.followers.lease.lastContact(hraft.ServerID(id))
+		if id == b.node || time.Since(last.answered) <= leaseTimeout {
+			heard++
+		}
+	}
+	return 2*heard > len(voters)
 }

@@ -22,6 +22,7 @@ type patient struct {
 	waits  func(id string) bool       // see Config.Waits
 	beats  beats
 	acks   acks
+	lease  *leaseExtender
 	raft   atomic.Pointer[hraft.Raft] // nil until it has started
 
 	mu     sync.Mutex
@@ -32,6 +33,7 @@ type patient struct {
 func withPatience(ctx context.Context, network hedged, c Config) *patient {
 	p := &patient{hedged: network, closed: ctx.Done(), absent: map[hraft.ServerID]chan struct{}{}}
 	p.waits, p.beats.followers = c.Waits, map[hraft.ServerID]*pulse{}
+	p.lease = newLeaseExtender(network.spawn)
 	p.vet = func(id hraft.ServerID) error {
 		if c.CheckFollower == nil {
 			return nil
@@ -44,13 +46,8 @@ func withPatience(ctx context.Context, network hedged, c Config) *patient {
 // AppendEntries implements raft.Transport.
 func (t *patient) AppendEntries(id hraft.ServerID, to hraft.ServerAddress, req *hraft.AppendEntriesRequest, resp *hraft.AppendEntriesResponse) error {
 	if isHeartbeat(req) {
-		t.beats.await(id, t.beatOf(id), t.closed)
-		if !t.leads(id, req.Term) {
-			return hraft.ErrLeadershipLost
-		}
-
-		err := t.exchange(id, to, req, resp)
-		t.noteHeartbeat(id, err)
+		var err error
+		*resp, err = t.heartbeat(id, to, *req)
 		return err
 	}
 
@@ -72,6 +69,20 @@ func (t *patient) AppendEntries(id hraft.ServerID, to hraft.ServerAddress, req *
 	return err
 }
 
+// heartbeat sends a heartbeat once it is due. req is a copy, because the exchange may outlive the call.
+func (t *patient) heartbeat(id hraft.ServerID, to hraft.ServerAddress, req hraft.AppendEntriesRequest) (hraft.AppendEntriesResponse, error) {
+	t.beats.await(id, t.beatOf(id), t.closed)
+	if !t.leads(id, req.Term) {
+		return hraft.AppendEntriesResponse{}, hraft.ErrLeadershipLost
+	}
+
+	return t.lease.heartbeat(id, req.Term, func(resp *hraft.AppendEntriesResponse) error {
+		err := t.exchange(id, to, &req, resp)
+		t.noteHeartbeat(id, err)
+		return err
+	})
+}
+
 // exchange sends one message, which stands in for a heartbeat if it is accepted.
 func (t *patient) exchange(id hraft.ServerID, to hraft.ServerAddress, req *hraft.AppendEntriesRequest, resp *hraft.AppendEntriesResponse) error {
 	if slices.ContainsFunc(req.Entries, func(e *hraft.Log) bool { return e.Type == hraft.LogConfiguration }) {
@@ -80,6 +91,7 @@ func (t *patient) exchange(id hraft.ServerID, to hraft.ServerAddress, req *hraft
 
 	sent := time.Now()
 	err := t.hedged.AppendEntries(id, to, req, resp)
+	t.lease.noteAnswer(id, err == nil && resp.Term <= req.Term)
 	if err == nil && resp.Success {
 		t.beats.accepted(id, sent)
 	} else {

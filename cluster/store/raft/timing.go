@@ -23,13 +23,17 @@ const (
 	// again; raft does not allow it to be shorter than heartbeatTimeout.
 	electionTimeout = heartbeatTimeout
 
-	// leaseTimeout is how long a leader stays in office without hearing from a majority. It is below heartbeatTimeout,
-	// so that there is no leader rather than two. The cost is a step-down when all followers stall for that long.
-	// It outlasts a beat, hedgeAfter, and the 400 ms that a copy takes over a round trip of 100 ms if it is lost once.
+	// leaseTimeout is how long a leader stays in office without contact to a majority. Raft does not allow it to be longer than
+	// heartbeatTimeout.
 	leaseTimeout = 780 * time.Millisecond
 
+	// leaseExtension is added to leaseTimeout while answers are merely late; see leaseExtender. A leader that is cut off notices
+	// that much later, possibly after the others have elected the next. It can neither commit nor serve a fresh read meanwhile.
+	leaseExtension = 1200 * time.Millisecond
+
 	// hedgeAfter is how long a heartbeat may go unanswered before a copy follows it, up to hedgedCopies in all. The copies
-	// share a connection, so a loss on it holds up both.
+	// share a connection, so a loss on it holds up both. heartbeatTimeout outlasts a beat, hedgeAfter, and the 400 ms that a copy
+	// takes over a round trip of 100 ms if it is lost once.
 	hedgeAfter   = 120 * time.Millisecond
 	hedgedCopies = 3
 
