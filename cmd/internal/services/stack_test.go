@@ -462,10 +462,14 @@ func (a *application) ends(number int, state api.ReleaseState, version string) {
 		a.s.t.Fatalf("release %d is %s, want %s: %+v\n%s", number, r.State, state, r, a.s)
 	}
 
-	services, err := a.manager().stacks.Services.ServiceList(a.s.t.Context(), nil, false)
+	// The read is fresh, because a host that has just booted knows its leader before it has caught up.
+	services, err := object.Services(a.s.t.Context(), a.manager().cluster.LocalStore.Store(), true)
+	if err != nil {
+		a.s.t.Fatal(err)
+	}
 	for _, v := range services {
-		if ref := v.Spec.TaskTemplate.ContainerSpec.Image; !strings.HasSuffix(ref, ":"+version) || err != nil {
-			a.s.t.Errorf("after release %d, a restart of %s would run %s: %v", number, v.Spec.Name, ref, err)
+		if ref := v.Spec.TaskTemplate.ContainerSpec.Image; !strings.HasSuffix(ref, ":"+version) {
+			a.s.t.Errorf("after release %d, a restart of %s would run %s", number, v.Spec.Name, ref)
 		}
 	}
 	a.until("two servers of "+version, func() bool { return slices.Equal(a.servers(), []string{version, version}) })
