@@ -39,11 +39,7 @@ func TestAddressReused(t *testing.T) {
 	run(h3, "looker", "busybox", "sleep", "6000")
 	dir := t.TempDir()
 	run(h3, "pinger", "-v", dir+":/out", "busybox", "/traffic", traffic, "ping", addr, "/out/answers")
-	arrived := func(h *lab.Host) string { // packets of host3's tunnel
-		_, rest, _ := strings.Cut(h.MustRun("nft", "list", "table", "inet", "watch"), "counter packets ")
-		packets, _, _ := strings.Cut(rest, " ")
-		return packets
-	}
+	arrived := func(h *lab.Host) int { return h.CountedPackets("watch") } // packets of host3's tunnel
 
 	// answers returns the replies to packets sent since then, by responder.
 	answers := func(since time.Time) map[string]int {
@@ -80,12 +76,12 @@ func TestAddressReused(t *testing.T) {
 			t.Errorf("round %d: %s%s", round, out, errOut)
 		}
 
-		settled := ""
+		settled := -1 // not read yet
 		l.Eventually(patient, func() error {
 			if n := answers(since)[who]; n < 20 {
 				return errf("%s has answered %d times", who, n)
 			}
-			if settled == "" {
+			if settled < 0 {
 				settled = arrived(before)
 			}
 			if n := answers(since)[who]; n < 100 {
@@ -98,7 +94,7 @@ func TestAddressReused(t *testing.T) {
 			t.Errorf("round %d: after run had returned, these have answered: %v", round, got)
 		}
 		if got := arrived(before); got != settled {
-			t.Errorf("round %d: %s has had %s packets for %s, and %s before", round, before.Name(), got, addr, settled)
+			t.Errorf("round %d: %s has had %d packets for %s, and %d before", round, before.Name(), got, addr, settled)
 		}
 	}
 	h3.MustMinictl("rm", "-f", "pinger")

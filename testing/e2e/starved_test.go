@@ -44,7 +44,7 @@ func TestStarvedManagers(t *testing.T) {
 		return nil
 	})
 
-	before := handshakes(t, hosts)
+	before := handshakes(hosts)
 	if before == 0 {
 		t.Fatal("the handshakes of the joins were not counted")
 	}
@@ -65,7 +65,7 @@ func TestStarvedManagers(t *testing.T) {
 		})
 	}
 
-	added := handshakes(t, hosts) - before
+	added := handshakes(hosts) - before
 	t.Logf("the port is open everywhere after %v and %d handshakes", time.Since(began), added)
 	if added > maxHandshakes {
 		t.Errorf("more than %d handshakes", maxHandshakes)
@@ -90,17 +90,10 @@ func countHandshakes(h *lab.Host) {
 }
 
 // handshakes returns the sum of the hosts' counters.
-func handshakes(t *testing.T, hosts []*lab.Host) int {
-	t.Helper()
-
+func handshakes(hosts []*lab.Host) int {
 	sum := 0
 	for _, h := range hosts {
-		_, counter, _ := strings.Cut(h.MustRun("nft", "list", "table", "inet", "handshakes"), "counter packets ")
-		var packets int
-		if _, err := fmt.Sscan(counter, &packets); err != nil {
-			t.Fatalf("read the counter of %s: %v", h.Name(), err)
-		}
-		sum += packets
+		sum += h.CountedPackets("handshakes")
 	}
 	return sum
 }
