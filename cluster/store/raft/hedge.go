@@ -11,7 +11,7 @@ import (
 // exists already: a heartbeat is late more often because a host is busy, and handshakes would make it busier.
 //
 // Raft sends one heartbeat at a time, and a lost packet stalls its connection for a round trip plus 200 ms, then for twice
-// that. Between distant hosts, this outlasts a follower's timeout every few minutes. Longer timeouts would slow every failover.
+// that. Between distant hosts, this can outlast a follower's timeout. Longer timeouts would slow every failover.
 type hedged struct {
 	*hraft.NetworkTransport
 	copies *hraft.NetworkTransport
