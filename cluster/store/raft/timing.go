@@ -29,6 +29,7 @@ const (
 
 	// leaseExtension is added to leaseTimeout while answers are merely late; see leaseExtender. A leader that is cut off notices
 	// that much later, possibly after the others have elected the next. It can neither commit nor serve a fresh read meanwhile.
+	// The hosts that still hear it notice later too, which delays an election that needs one of their votes.
 	leaseExtension = 1200 * time.Millisecond
 
 	// hedgeAfter is how long a heartbeat may go unanswered before a copy follows it, up to hedgedCopies in all. The copies
