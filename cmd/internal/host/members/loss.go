@@ -51,26 +51,49 @@ func (ms *Members) checkNoData(ctx context.Context, n cluster.Node) error {
 		return nil
 	}
 
-	return errHasData(n.Name, bindings, ms.cfg.Cluster.Self().IsWorker())
+	// A host that leaves by itself is up. Another host is checked only while it is down, when its data cannot be moved.
+	if self := ms.cfg.Cluster.Self(); n.ID == self.ID {
+		return errLeavingWithData(self, bindings)
+	}
+	return errDownWithData(n, bindings)
 }
 
-// errHasData names each replica and each volume once. One command moves all volumes, since a replica's must move together.
-func errHasData(host string, bindings []*object.Binding, onWorker bool) error {
-	var replicas, volumes []string
+// errLeavingWithData advises one command that moves all volumes, since a replica's must move together.
+func errLeavingWithData(self cluster.Node, bindings []*object.Binding) error {
+	where := ""
+	if self.IsWorker() {
+		where = ", from a manager"
+	}
+
+	replicas, volumes := boundNames(bindings)
+	return apierror.New(errdefs.ErrFailedPrecondition, "%s has the data of %s.\nMove the data first, while that host is up%s:\n"+
+		"    minictl volume move --from %[1]s %[4]s HOST\n"+
+		"Or add --force. The replicas then wait for one of these:\n"+
+		"    minictl volume restore VOLUME\n    minictl service bind SERVICE HOST",
+		self.Name, strings.Join(replicas, ", "), where, strings.Join(volumes, " "))
+}
+
+// errDownWithData advises one restore, which also brings back the volumes that were copied together with that one. The next attempt
+// names the volumes that remain.
+func errDownWithData(n cluster.Node, bindings []*object.Binding) error {
+	replicas, volumes := boundNames(bindings)
+	return apierror.New(errdefs.ErrFailedPrecondition, "%s is down, and has the data of %s.\n"+
+		"If it is gone for good, restore the data from a copy, and then repeat this command:\n"+
+		"    minictl volume restore %s\n"+
+		"If it can be started again, move the data while it is up:\n"+
+		"    minictl volume move --from %[1]s %[4]s HOST\n"+
+		"Or add --force. The replicas then wait for a restore, or for:\n"+
+		"    minictl service bind SERVICE HOST",
+		n.Name, strings.Join(replicas, ", "), volumes[0], strings.Join(volumes, " "))
+}
+
+// boundNames returns the sorted names of the bindings' replicas and volumes, each once.
+func boundNames(bindings []*object.Binding) (replicas, volumes []string) {
 	for _, b := range bindings {
 		replicas = append(replicas, b.String())
 		volumes = append(volumes, b.Volume)
 	}
 	slices.Sort(replicas)
 	slices.Sort(volumes)
-
-	where := ""
-	if onWorker {
-		where = ", from a manager"
-	}
-	return apierror.New(errdefs.ErrFailedPrecondition, "%s has the data of %s.\nMove the data first, while that host is up%s:\n"+
-		"    minictl volume move --from %[1]s %[4]s HOST\n"+
-		"Or add --force. The replicas then wait for one of these:\n"+
-		"    minictl volume restore VOLUME\n    minictl service bind SERVICE HOST",
-		host, strings.Join(slices.Compact(replicas), ", "), where, strings.Join(slices.Compact(volumes), " "))
+	return slices.Compact(replicas), slices.Compact(volumes)
 }

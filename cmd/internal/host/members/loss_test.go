@@ -71,7 +71,10 @@ func TestHostWithDataStays(t *testing.T) {
 
 	needsForce(t, "of db.1.\nMove the data first, while that host is up:\n    minictl volume move --from ", ms.ClusterLeave)
 	needsForce(t, " pg wal HOST\n", ms.ClusterLeave)
-	needsForce(t, "of db.2.\n", func(ctx context.Context, force bool) error { return ms.NodeRemove(ctx, "b", force) })
+
+	removeDownHost := func(ctx context.Context, force bool) error { return ms.NodeRemove(ctx, "b", force) }
+	needsForce(t, "is down, and has the data of db.2.\n", removeDownHost)
+	needsForce(t, "repeat this command:\n    minictl volume restore pg\n", removeDownHost)
 	if err := ms.NodeRemove(t.Context(), "c", false); !errors.Is(err, errFirm{}) {
 		t.Errorf("with the data of a removed service: %v", err)
 	}
