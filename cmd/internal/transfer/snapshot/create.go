@@ -167,8 +167,8 @@ func (v *view) chooseBackupHost(inst instance) (object.Node, error) {
 	managers = filter(managers, transfer.IsUp)
 	if len(managers) == 0 {
 		// Do not fall back to the volume's own host: the status would show the data as safer than it is.
-		return object.Node{}, apierror.Unavailable("cannot copy %s: all other managers are down; name %s as the host to keep a copy there",
-			inst.Name, inst.node.Name())
+		return object.Node{}, apierror.Unavailable("cannot copy %s: all other managers are down; start or add one, "+
+			"or keep a copy on the volume's own host with `minictl volume copy %[1]s %s`", inst.Name, inst.node.Name())
 	}
 
 	// The lowest key wins: a host that is not drained; then the host with the volume's latest snapshot, because only changes have to be

@@ -376,6 +376,19 @@ func TestCopyFromTheFutureIsNotTheNewest(t *testing.T) {
 	})
 }
 
+func TestCopyWithoutAnotherManagerNamesACommandThatWorks(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.down.Store("b", true)
+		w.down.Store("c", true)
+
+		err := w.copy(api.CopyOptions{})
+		if err == nil || !strings.Contains(err.Error(), "`minictl volume copy data a`") {
+			t.Errorf("%v, want the command for a copy on the volume's own host", err)
+		}
+		must(t, w.copy(api.CopyOptions{To: "a"}))
+	})
+}
+
 func TestCopyWhileTheBackupHostIsDownIsTheNewest(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		for range 2 {
