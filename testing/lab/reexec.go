@@ -43,6 +43,7 @@ func Reexec() {
 	case "":
 		// Store our pid, so that a child that inherits the variable does not count as having called Reexec.
 		os.Setenv(readyEnv, strconv.Itoa(os.Getpid()))
+		catchIgnoredSignals()
 		return
 	case roleUnderlay:
 		err = underlayMain()
