@@ -67,7 +67,12 @@ func TestHealth(t *testing.T) {
 
 			// No probe runs in between, so the status must have been stored.
 			c.must(h, "run", "-d", "--name", "slow", "--health-cmd", "true", "--health-interval", "1h", "--health-start-period", "1h", "--health-start-interval", "100ms", "busybox", "sleep", "600")
-			c.until(l, h, "slow", "{{.State.Health.Status}}", "healthy")
+			l.Eventually(soon, func() error { // inspect shows the status before it is stored, and the event follows
+				if got := happened(h, "slow"); !strings.Contains(got, "health_status: healthy") {
+					return errf("events %s", got)
+				}
+				return nil
+			})
 			at := health(t, h, "slow").Log[0].Start
 			h.KillDaemon()
 			h.Daemon()
