@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"path/filepath"
 	"slices"
 	"strconv"
 
@@ -57,9 +56,6 @@ func (d *Driver) open(ctx context.Context, nw *network, want *deviceSpec) (*nl.C
 	nw.opened = false
 
 	if !sandbox.Exists(want.file) {
-		if err := sandbox.ShareDir(d.dir); err != nil {
-			return nil, err
-		}
 		if _, err := sandbox.Create(ctx, want.file); err != nil {
 			return nil, err
 		}
@@ -342,7 +338,7 @@ func (nw *network) attach(ctx context.Context, c *nl.Conn, want deviceSpec, id n
 func removeNamespace(file string) error {
 	c, err := nl.At(file)
 	if errdefs.IsNotFound(err) || !sandbox.Exists(file) {
-		return errors.Join(sandbox.Remove(file), sandbox.UnshareDir(filepath.Dir(file))) // at most a stale file
+		return sandbox.Remove(file) // at most a stale file
 	}
 	if err != nil {
 		return err
@@ -350,7 +346,7 @@ func removeNamespace(file string) error {
 	defer c.Close()
 
 	err = c.DeleteMatching(func(l nl.Link) bool { return l.Name != "lo" })
-	return errors.Join(err, sandbox.Remove(file), sandbox.UnshareDir(filepath.Dir(file)))
+	return errors.Join(err, sandbox.Remove(file))
 }
 
 // neighbourLimits are the neighbour table sizes that docker sets. With the defaults, a host that reaches more than 1024

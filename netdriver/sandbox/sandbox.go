@@ -186,7 +186,7 @@ func ShareDir(dir string) error {
 	return shareError(dir, unix.Mount("", dir, "none", unix.MS_SHARED|unix.MS_REC, ""))
 }
 
-// UnshareDir undoes ShareDir if dir is empty. A concurrent `ip netns add` is safe, since its mount keeps dir busy.
+// UnshareDir undoes ShareDir if dir is empty. Even a lookup in dir keeps it mounted, so this is for when the daemon has stopped.
 func UnshareDir(dir string) error {
 	if left, err := List(dir); err != nil || len(left) > 0 {
 		return err

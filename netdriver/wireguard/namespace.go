@@ -29,7 +29,7 @@ func (n namespace) ensure(ctx context.Context) (made, restored bool, err error) 
 	if err := os.MkdirAll(filepath.Dir(n.anchor), 0o700); err != nil {
 		return false, false, err
 	}
-	if err := sandbox.ShareDir(filepath.Dir(n.path)); err != nil {
+	if err := os.MkdirAll(filepath.Dir(n.path), 0o755); err != nil {
 		return false, false, err
 	}
 
@@ -68,9 +68,6 @@ func mount(from, to string) error {
 
 // remove removes the namespace. It deletes the device first, which frees the port even if a socket keeps the namespace alive.
 func (n namespace) remove() error {
-	_, err := os.Lstat(n.path)
-	shown := err == nil
-
 	for _, path := range []string{n.anchor, n.path} {
 		if sandbox.Exists(path) {
 			if err := deleteDevice(path); err != nil {
@@ -81,11 +78,7 @@ func (n namespace) remove() error {
 			return err
 		}
 	}
-
-	if !shown {
-		return nil
-	}
-	return sandbox.UnshareDir(filepath.Dir(n.path))
+	return nil
 }
 
 func deleteDevice(path string) error {

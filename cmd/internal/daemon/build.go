@@ -233,6 +233,11 @@ func (d *daemon) addNetworking(cfg *host.Config, fw *firewall.Firewall) {
 		ipvlan.New(wires),
 		cni.New(cni.Config{Log: d.log, Dir: filepath.Join(cfg.Root, "cni"), Step: failpoint.Hit, Barred: d.barPlugins}),
 	}
+
+	// The directory stays shared until --cleanup. Unmounting it with the last overlay would race with every other use.
+	if err := sandbox.ShareDir(netnsDir); err != nil {
+		d.log.Warn("prepare the directory of network namespaces", "err", err)
+	}
 	cfg.Overlay = overlay.New(overlay.Config{Log: d.log, NetnsDir: netnsDir})
 	cfg.WireGuard = wireGuard(d.cfg, d.log)
 	cfg.Plugins = remote.New(remote.Config{Log: d.log, Sockets: remote.SocketDir, Specs: remote.SpecDirs(), Sandboxes: dir, Barred: d.barPlugins})

@@ -147,6 +147,7 @@ func removeNetwork(ctx context.Context, cfg config.Config, log *slog.Logger) err
 	errs = append(errs,
 		overlay.New(overlay.Config{Log: log, NetnsDir: netnsDir}).Prune(ctx, nil),
 		wireGuard(cfg, log).Remove(ctx),
+		sandbox.UnshareDir(netnsDir),
 		bridge.New(bridge.Config{Log: log, Firewall: fw}).Prune(ctx, nil),
 		macvlan.New(parentlink.Config{Log: log, Sandboxes: dir}).Prune(ctx, nil),
 		mesh.Prune(),
