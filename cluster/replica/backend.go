@@ -129,6 +129,12 @@ func (s *streams) connect(
 	return how(sess.Transport, ctx, id, transport.Raft)
 }
 
+// acknowledges is raft.Config.Acknowledges.
+func (s *streams) acknowledges(ctx context.Context, id string) bool {
+	sess := s.peers.Session()
+	return sess != nil && sess.Transport.Probe(ctx, id)
+}
+
 // Listener implements raft.StreamLayer.
 func (s *streams) Listener() net.Listener { return s.incoming }
 

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -14,7 +15,7 @@ func TestAcknowledges(t *testing.T) {
 	ca, peers, epoch := authority(t), book{}, fence.Fence{Cluster: "c", Epoch: "1.a"}
 	a, idA := member(t, ca, epoch, peers)
 	b, idB := member(t, ca, epoch, peers)
-	if a.Acknowledges(idB) {
+	if a.Acknowledges(idB) || a.Probe(t.Context(), idB) {
 		t.Error("without a connection")
 	}
 
@@ -33,6 +34,9 @@ func TestAcknowledges(t *testing.T) {
 		}
 	}
 	await("b acknowledges", func() bool { return a.Acknowledges(idB) && b.sharedWith(idA) != nil })
+	if !a.Probe(t.Context(), idB) {
+		t.Error("the probe of a live member fails")
+	}
 
 	control(b.sharedWith(idA).conn.below, func(fd int) {
 		dropAll := unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}
@@ -41,12 +45,13 @@ func TestAcknowledges(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := stream.Write([]byte("x")); err != nil {
-		t.Fatal(err)
-	}
 
 	below := a.sharedWith(idB).conn.below
-	await("b is silent", func() bool { return !a.Acknowledges(idB) })
+	await("b is silent", func() bool {
+		probe, cancel := context.WithTimeout(t.Context(), ackPoll)
+		defer cancel()
+		return !a.Probe(probe, idB) && !a.Acknowledges(idB)
+	})
 
 	open := false
 	if control(below, func(int) { open = true }); !open {

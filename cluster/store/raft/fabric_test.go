@@ -94,7 +94,8 @@ func (f *fabric) start(id string, bootstrap bool) *Backend {
 	b, err := Open(context.Background(), Config{
 		Dir: filepath.Join(f.dir, id), NodeID: id, Log: testLog(f.t), Bootstrap: bootstrap,
 		Stream: &layer{f, id, l}, Forward: &forwarder{f, id},
-		Waits: func(id string) bool { return f.older.Load() != id },
+		Waits:        func(id string) bool { return f.older.Load() != id },
+		Acknowledges: func(_ context.Context, other string) bool { return f.host(other) != nil && f.linked(id, other) },
 	})
 	if err != nil {
 		f.t.Fatalf("start %s: %v", id, err)

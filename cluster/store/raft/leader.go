@@ -18,11 +18,12 @@ type leadership struct {
 	changed chan struct{} // closed when id changes
 	ready   chan struct{} // closed when this host, as leader in term, has applied all earlier entries
 	isReady bool
-	leading bool // the last argument to pace
+	timeout time.Duration // the last argument to pace
 }
 
 func (l *leadership) init() {
 	l.changed, l.ready, l.since = make(chan struct{}), make(chan struct{}), time.Now()
+	l.timeout = heartbeatTimeout
 }
 
 // Leader returns the leader's ID, if this host knows one.
@@ -120,29 +121,28 @@ func (b *Backend) noteLeader() {
 
 	close(l.changed)
 	l.changed = make(chan struct{})
-	b.pace(id == b.node)
 	if l.isReady {
 		l.ready, l.isReady = make(chan struct{}), false
 	}
-	if id == b.node {
-		ready := l.ready
-		b.running.Go(func() { b.prepareToLead(ready) })
-	}
-}
-
-// pace switches between the timeouts of a leader and of a follower. Raft also shortens a wait in progress. The caller
-// holds b.leader.mu.
-func (b *Backend) pace(leading bool) {
-	if leading == b.leader.leading {
+	if id != b.node {
+		b.pace(heartbeatTimeout)
 		return
 	}
-	b.leader.leading = leading
-	conf := b.raft.ReloadableConfig()
-	conf.HeartbeatTimeout, conf.ElectionTimeout = heartbeatTimeout, electionTimeout
-	if leading {
-		conf.HeartbeatTimeout, conf.ElectionTimeout = leadingTimeout, leadingTimeout
+
+	b.pace(leadingTimeout)
+	ready := l.ready
+	b.running.Go(func() { b.prepareToLead(ready) })
+}
+
+// pace sets raft's heartbeat timeout. Raft also shortens a wait in progress. The caller holds b.leader.mu.
+func (b *Backend) pace(timeout time.Duration) {
+	if timeout == b.leader.timeout {
+		return
 	}
-	if err := b.raft.ReloadConfig(conf); err != nil { // both are valid
+	b.leader.timeout = timeout
+	conf := b.raft.ReloadableConfig()
+	conf.HeartbeatTimeout, conf.ElectionTimeout = timeout, max(timeout, electionTimeout)
+	if err := b.raft.ReloadConfig(conf); err != nil { // all callers' timeouts are valid
 		b.log.Warn("cannot change raft's time-outs", "err", err)
 	}
 }

@@ -45,6 +45,9 @@ type Config struct {
 	CheckFollower func(ctx context.Context, id string) error
 	// Waits reports whether a member's release waits long enough for a spare's rare heartbeats; see isSpare. Nil: all do.
 	Waits func(id string) bool
+	// Acknowledges sends something to a member, and reports whether its kernel acknowledges that before ctx ends. Without it, a
+	// busy leader counts as dead.
+	Acknowledges func(ctx context.Context, id string) bool
 }
 
 // Forwarder sends requests to the leader, which serves them with LocalTxn and LocalRange. Errors must keep their
@@ -164,6 +167,9 @@ func (b *Backend) start(c Config) error {
 	b.running.Go(b.watchLeader)
 	b.running.Go(b.watchReplica)
 	b.running.Go(b.saveApplied)
+	if c.Acknowledges != nil {
+		b.running.Go(func() { b.watchSilence(c.Acknowledges) })
+	}
 	return b.elect()
 }
 

@@ -4,10 +4,13 @@ import "time"
 
 // Every duration of this backend, and what moving it costs.
 const (
-	// heartbeatTimeout is how long a follower waits for its leader before it starts an election. With the heartbeat
-	// rate below, a busy host may stall for half a second without causing one. Raft checks every one to two timeouts,
-	// so it notices a failure after 0.8 to 2.4 s.
+	// heartbeatTimeout is how long a follower waits for a dead leader before it starts an election. Up to as much again is added
+	// at random.
 	heartbeatTimeout = 800 * time.Millisecond
+
+	// busyTimeout replaces heartbeatTimeout while the leader's kernel acknowledges; see watchSilence. It outlasts a garbage
+	// collection on a starved host. A leader whose daemon hangs is replaced that much later.
+	busyTimeout = heartbeatTimeout + leaseExtension
 
 	// beat is how often a follower hears from its leader. Heartbeats are most of an idle cluster's work.
 	beat = 240 * time.Millisecond
@@ -48,7 +51,7 @@ const (
 	// and redials a host that was away with a growing pause.
 	contactGrace = 2 * time.Second
 
-	// silence is how long a leader may be silent before its state is LeaderSuspect. It spans at least two heartbeats.
+	// silence is how long a leader may be silent before it is probed, and its state is LeaderSuspect. It spans at least two heartbeats.
 	silence = 600 * time.Millisecond
 
 	// commitTimeout is how often an idle leader repeats its commit index to
