@@ -299,6 +299,9 @@ echo moved; exec sleep 600`)
 		t.Errorf("ip_forward is %q with containers", got)
 	}
 
+	// Otherwise `ip netns add` would mount the directory over itself, and hide a second reference to each overlay's namespace.
+	wantMatch(t, "mounts", h.MustRun("cat", "/proc/self/mountinfo"), ` /run/netns \S+ shared:`)
+
 	fails(t, h, 1, `another minictl daemon`, "daemon", "--cleanup")
 	h.KillDaemon()
 	fails(t, h, 1, `3 containers still run \([0-9a-f]{12}, [0-9a-f]{12}, [0-9a-f]{12}\): stop them first, or end them with --force`, "daemon", "--cleanup")
