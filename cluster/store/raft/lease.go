@@ -10,7 +10,7 @@ import (
 // leaseExtender keeps a busy leader in office. Such a leader reads its followers' answers late, although they still hear from it,
 // and an election would make it busier.
 //
-// Raft's lease cannot be longer than a follower's timeout, and raising both would slow every failover. So for leaseExtension after
+// Raft's lease cannot be longer than heartbeatTimeout, and raising both would slow every failover. So for leaseExtension after
 // a follower's last answer, raft is told of a contact as soon as it sends a heartbeat, and the exchange goes on in the background.
 //
 // Such a contact proves nothing: commits count replicated entries, and fresh reads use the confirmer. Raft's VerifyLeader must not

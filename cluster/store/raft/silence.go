@@ -4,60 +4,62 @@ import (
 	"context"
 	"math/rand/v2"
 	"time"
-
-	"github.com/minictl/minictl/runtime/wait"
 )
+
+// probeFunc is Config.Acknowledges.
+type probeFunc func(ctx context.Context, id string) bool
 
 // watchSilence tells a busy leader from a dead one, so that only a dead one is replaced quickly.
 //
 // A follower runs raft with busyTimeout, and lowers that to heartbeatTimeout once it gives its leader up. Raft then checks its
 // timer at once. The opposite order would fail on a follower that is busy itself: it could not raise the timeout in time.
-func (b *Backend) watchSilence(acknowledges func(ctx context.Context, id string) bool) {
+func (b *Backend) watchSilence(acknowledges probeFunc) {
 	for b.ctx.Err() == nil {
-		changed := b.leaderChanged()
-		leader, known := b.Leader()
-		heard := b.LastContact()
+		b.leader.mu.Lock()
+		leader, changed := b.leader.id, b.leader.changed
+		b.leader.mu.Unlock()
 
-		var recheck <-chan time.Time
+		heard := b.LastContact()
 		switch {
-		case !known || leader == b.node: // noteLeader has set the timeout
-		case b.Slack() > 0: // a spare has its own; see stillWaits
+		case leader == "" || leader == b.node: // noteLeader has set the timeout
+			b.awaitChange(changed, nil)
+		case b.Slack() > 0: // a spare has its own timeout; see stillWaits
 			b.follow(leader, heartbeatTimeout)
-			recheck = time.After(spareBeat)
+			b.awaitChange(changed, time.After(spareBeat))
 		case time.Since(heard) < silence:
 			b.follow(leader, busyTimeout)
-			recheck = time.After(time.Until(heard.Add(silence)))
+			b.awaitChange(changed, time.After(time.Until(heard.Add(silence))))
 		default:
-			b.awaitSilentLeader(leader, heard, acknowledges)
-			if b.LastContact().After(heard) {
-				continue
+			overdue := b.probeLeader(leader, heard, acknowledges)
+			b.awaitChange(changed, time.After(time.Until(overdue)))
+			if b.LastContact().Equal(heard) {
+				b.follow(leader, heartbeatTimeout)
+				b.awaitChange(changed, time.After(beat))
 			}
-			b.follow(leader, heartbeatTimeout)
-			recheck = time.After(beat)
-		}
-
-		select {
-		case <-changed:
-		case <-recheck:
-		case <-b.ctx.Done():
 		}
 	}
 }
 
-// awaitSilentLeader waits until a leader is overdue: heartbeatTimeout after it was heard, or busyTimeout if its kernel still
-// acknowledges. As in raft, a random part keeps the followers from splitting their votes.
-func (b *Backend) awaitSilentLeader(leader string, heard time.Time, acknowledges func(context.Context, string) bool) {
-	jitter := rand.N(heartbeatTimeout)
-
+// probeLeader returns when a silent leader is to be given up. As in raft, a random part keeps followers from splitting their votes.
+func (b *Backend) probeLeader(leader string, heard time.Time, acknowledges probeFunc) time.Time {
 	// The probe's time counts from now, because a busy follower may have noticed the silence late.
-	probe, cancel := context.WithTimeout(b.ctx, heartbeatTimeout-silence+jitter)
+	overdue := time.Now().Add(heartbeatTimeout - silence + rand.N(heartbeatTimeout))
+	ctx, cancel := context.WithDeadline(b.ctx, overdue)
 	defer cancel()
 
-	if acknowledges(probe, leader) {
-		wait.Sleep(b.ctx, time.Until(heard.Add(busyTimeout+jitter)))
-		return
+	if acknowledges(ctx, leader) {
+		return heard.Add(busyTimeout + rand.N(longestSilence-busyTimeout))
 	}
-	<-probe.Done()
+	return overdue
+}
+
+// awaitChange returns when the leader has changed, timeout fires, or the backend closes.
+func (b *Backend) awaitChange(changed <-chan struct{}, timeout <-chan time.Time) {
+	select {
+	case <-changed:
+	case <-timeout:
+	case <-b.ctx.Done():
+	}
 }
 
 // follow sets raft's timeout, unless the leader has changed meanwhile.

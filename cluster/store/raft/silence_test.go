@@ -39,14 +39,14 @@ func TestFollowerOutlastsSilenceOfABusyHost(t *testing.T) {
 
 func TestFollowerGivesUpASilentLeader(t *testing.T) {
 	for name, c := range map[string]struct {
-		silence func(f *fabric, follower string) (undo func())
-		timeout time.Duration
+		silence          func(f *fabric, follower string) (undo func())
+		earliest, latest time.Duration
 	}{
-		"dead": {timeout: heartbeatTimeout, silence: func(f *fabric, follower string) func() {
+		"dead": {earliest: heartbeatTimeout, latest: 2 * heartbeatTimeout, silence: func(f *fabric, follower string) func() {
 			f.isolate(follower, true)
 			return func() { f.isolate(follower, false) }
 		}},
-		"hung": {timeout: busyTimeout, silence: (*fabric).hold},
+		"hung": {earliest: busyTimeout, latest: longestSilence, silence: (*fabric).hold},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
@@ -60,8 +60,8 @@ func TestFollowerGivesUpASilentLeader(t *testing.T) {
 					silent := time.Since(follower.LastContact())
 					undo()
 
-					if silent < c.timeout || silent > c.timeout+heartbeatTimeout {
-						t.Fatalf("gave up after %v, want %v and up to %v more", silent, c.timeout, heartbeatTimeout)
+					if silent < c.earliest || silent > c.latest {
+						t.Fatalf("gave up after %v, want %v to %v", silent, c.earliest, c.latest)
 					}
 					waitLeader(t, follower)
 					<-time.After(time.Second)

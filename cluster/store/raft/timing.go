@@ -9,8 +9,11 @@ const (
 	heartbeatTimeout = 800 * time.Millisecond
 
 	// busyTimeout replaces heartbeatTimeout while the leader's kernel acknowledges; see watchSilence. It outlasts a garbage
-	// collection on a starved host. A leader whose daemon hangs is replaced that much later.
+	// collection on a starved host. A leader that hangs, or steps down without a successor, is replaced that much later.
 	busyTimeout = heartbeatTimeout + leaseExtension
+
+	// longestSilence is busyTimeout with its random part. Commands must wait longer than this for a leader.
+	longestSilence = 2400 * time.Millisecond
 
 	// beat is how often a follower hears from its leader. Heartbeats are most of an idle cluster's work.
 	beat = 240 * time.Millisecond
@@ -42,9 +45,9 @@ const (
 	hedgedCopies = 3
 
 	// electionGrace is how long after losing its leader a host keeps its
-	// callers waiting for the next: three heartbeat time-outs until the death
-	// is noticed elsewhere, and two rounds of voting.
-	electionGrace = 3*heartbeatTimeout + 2*2*electionTimeout
+	// callers waiting for the next: until the others have given that leader
+	// up too, and two rounds of voting.
+	electionGrace = longestSilence + 2*2*electionTimeout
 
 	// contactGrace is how long after Open a host waits to hear from the only
 	// voter, which sends heartbeats to all it knows several times a second
