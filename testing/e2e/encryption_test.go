@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -95,7 +96,7 @@ func TestEncryption(t *testing.T) {
 	h2.MustMinictl("run", "-d", "--name", "stream", "--network", "ov_net1", "-v", self(t)+":/traffic:ro", "busybox", "/traffic", traffic, "stream", server+":7000")
 	worker.MustMinictl("run", "-d", "--name", "own", "--network", "ov_net1", "busybox", "sleep", "9999")
 	awaitPing(t, l, h2, "pinger", "server")
-	if !plain.Contains(marker) || !injects(t, l, h2, h1) {
+	if !plain.Contains(marker) || overlayPackets(plain) == 0 || !injects(t, l, h2, h1) {
 		t.Fatal("the checks do not see an unencrypted cluster's packets")
 	}
 	plain.Close()
@@ -117,9 +118,9 @@ func TestEncryption(t *testing.T) {
 
 	clean := func(when string) {
 		t.Helper()
-		if wire.Contains(marker) || wire.Count("udp", 4789) > 0 || wire.Count("udp", 7947) == 0 {
+		if wire.Contains(marker) || overlayPackets(wire) > 0 || wire.Count("udp", 7947) == 0 {
 			t.Fatalf("on the wire %s: the marker %v, %d packets of VXLAN, %d of WireGuard",
-				when, wire.Contains(marker), wire.Count("udp", 4789), wire.Count("udp", 7947))
+				when, wire.Contains(marker), overlayPackets(wire), wire.Count("udp", 7947))
 		}
 	}
 	clean("after the switch")
@@ -224,6 +225,18 @@ func TestEncryption(t *testing.T) {
 	if left := lab.Diff(before, worker.Snapshot()); strings.Contains(left, "mini_wg") || strings.Contains(left, "wireguard") {
 		t.Errorf("after leaving:\n%s", left)
 	}
+}
+
+// overlayPackets counts the VXLAN packets of containers' networks. It leaves out doctor's probes, which hold only a random token:
+// a background check that began before the switch to encryption ends in clear.
+func overlayPackets(wire *lab.Capture) (n int) {
+	probeHeader := []byte{8, 0, 0, 0, 0, 0, 255, 0} // no network has the VNI 255
+	for _, p := range wire.Packets() {
+		if p.Proto == "udp" && p.To.Port() == 4789 && !bytes.HasPrefix(p.Datagram, probeHeader) {
+			n++
+		}
+	}
+	return n
 }
 
 // injects sends plain VXLAN from one host to another, and reports whether any of it arrives. It needs no daemon.

@@ -9,6 +9,7 @@ import (
 
 const (
 	ethernetHeader = 14
+	udpHeader      = 8
 	maxFrame       = 1 << 17 // a veth passes segments of 64 KiB uncut
 )
 
@@ -17,6 +18,7 @@ type Packet struct {
 	Proto    string         // "tcp", "udp", "icmp", or "" for anything else
 	From, To netip.AddrPort // invalid unless it is IP; the ports are 0 where there are none
 	Frame    []byte
+	Datagram []byte // the payload, if it is UDP
 }
 
 func parse(frame []byte) Packet {
@@ -52,6 +54,9 @@ func parse(frame []byte) Packet {
 	var fromPort, toPort uint16
 	if (p.Proto == "tcp" || p.Proto == "udp") && len(payload) >= 4 {
 		fromPort, toPort = binary.BigEndian.Uint16(payload), binary.BigEndian.Uint16(payload[2:])
+	}
+	if p.Proto == "udp" && len(payload) >= udpHeader {
+		p.Datagram = payload[udpHeader:]
 	}
 	p.From, p.To = netip.AddrPortFrom(from, fromPort), netip.AddrPortFrom(to, toPort)
 	return p
