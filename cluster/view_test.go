@@ -9,7 +9,7 @@ import (
 )
 
 // TestStatusOfFormerLeader: a leader that loses its quorum reports when it stepped down, rather than that it never heard a
-// leader.
+// leader. Until it has stepped down, it does not count its time in office as silence.
 func TestStatusOfFormerLeader(t *testing.T) {
 	dir := memDir(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -27,6 +27,11 @@ func TestStatusOfFormerLeader(t *testing.T) {
 		}
 
 		s.cutOff(a, true)
+		eventually(t, "it misses its followers", func() bool { return !a.up().LocalStore.HasLeader() })
+		if silent := time.Since(a.up().View.Status().Since); !a.up().LocalStore.Leads() || silent > time.Second {
+			t.Errorf("it should still be in office, and has been without a leader for %v", silent)
+		}
+
 		pass(10 * time.Second)
 		st := a.up().View.Status()
 		if silent := time.Since(st.Since); st.HasLeader || st.LastLeader != a.up().View.Self().ID || silent < 5*time.Second || silent > 10*time.Second {

@@ -113,7 +113,8 @@ type Status struct {
 	LastContact time.Time
 	// LastLeader is the last known leader. It is empty if there has been none since the daemon started.
 	LastLeader node.ID
-	// Since is the later of LastContact and the time when the local store was opened.
+	// Since is when this host last had a leader, or else when the local store was opened. For a leader in office it is now,
+	// even while its followers' answers are late and HasLeader is false.
 	Since time.Time
 	// Missing lists the hosts that have not rejoined since the last takeover. They keep their addresses until they are removed.
 	Missing []node.ID
@@ -146,6 +147,9 @@ func (v *View) Status() Status {
 	if quorum, ok := v.env.LocalStore.Backend().(replica.Quorum); ok {
 		status.LastContact = quorum.LastContact()
 		status.LastLeader = node.ID(quorum.LastLeader())
+		if quorum.IsLeader() {
+			status.Since = time.Now()
+		}
 	}
 	if status.LastContact.After(status.Since) {
 		status.Since = status.LastContact
