@@ -161,8 +161,9 @@ test-distance: test-deps build images ## a service on hosts 100 ms apart with 1 
 	CI=true $(GO) test -tags $(TAGS),distance -count=1 -timeout 0 -v ./testing/e2e -run 'TestDistance$$' $(if $(FOR),-for $(FOR)) $(WITH)
 
 .PHONY: test-starved
-test-starved: test-deps build images ## nine managers with 4 % of a core each open a port: make test-starved RUNS=10
-	CI=true $(GO) test -tags $(TAGS),starved -count=$(or $(RUNS),1) -parallel 1 -timeout 0 -v ./testing/e2e -run 'TestStarvedManagers$$'
+test-starved: test-deps build images ## nine managers with 4 % of a core each open a port: make test-starved RUNS=10 SHARE=4
+	CI=true $(GO) test -tags $(TAGS),starved -count=$(or $(RUNS),1) -parallel 1 -timeout 0 -v ./testing/e2e -run 'TestStarvedManagers$$' \
+	  $(if $(SHARE),-share $(SHARE))
 
 .PHONY: test-https
 test-https: test-deps build images bin/images/shop.tar ## 20 updates under 100 WebSockets and 20,000 requests through routes, of which none may be lost
