@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cluster/store/raft"
 	"github.com/minictl/minictl/testing/memnet"
 )
 
@@ -58,6 +59,33 @@ func TestCommandOutlastsAnElection(t *testing.T) {
 		defer cancel()
 		if ctx.Err() != nil && all[2].alive() == "a b c" {
 			t.Errorf("it gives up at once, although all voters are up: %v", context.Cause(ctx))
+		}
+	})
+}
+
+// TestCommandOutlastsASplitVote: the leader hangs when a command begins, and the first round of voting elects nobody.
+func TestCommandOutlastsASplitVote(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		all := managers(t, 3)
+		a, b, c := all[0], all[1], all[2]
+
+		lan.Hang(a.addr.Addr(), true)
+		defer lan.Hang(a.addr.Addr(), false)
+		ctx, cancel := c.LocalStore.WithLeader(t.Context(), LongLeaderWait)
+		defer cancel()
+
+		// The followers stop hearing each other just before they give the leader up.
+		const connected = 1700 * time.Millisecond
+		pass(connected)
+		unplug(b, true, c)
+		defer unplug(b, false, c)
+		pass(raft.SlowFailover - connected)
+
+		if _, led := c.LocalStore.Leader(); led {
+			t.Fatal("the first round has elected a leader")
+		}
+		if ctx.Err() != nil && c.Peers.Alive(b.id()) {
+			t.Errorf("it gives up before the second round, although a majority is up: %v", context.Cause(ctx))
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/minictl/minictl/cluster/store/raft"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
@@ -18,8 +19,10 @@ const (
 
 // How long to wait for a silent leader, which may only be busy.
 const (
-	ShortLeaderWait = 1500 * time.Millisecond // for callers that have a fallback
-	LongLeaderWait  = 3 * time.Second         // for callers that have no fallback
+	// ShortLeaderWait is for callers that have a fallback.
+	ShortLeaderWait = 1500 * time.Millisecond
+	// LongLeaderWait is for callers that have none. It leaves the next leader half a second to answer.
+	LongLeaderWait = raft.SlowFailover + 500*time.Millisecond
 )
 
 // Retry repeats try while it fails with a transient error. Once ctx has ended, Retry returns the last error of try.

@@ -12,8 +12,11 @@ const (
 	// collection on a starved host. A leader that hangs, or steps down without a successor, is replaced that much later.
 	busyTimeout = heartbeatTimeout + leaseExtension
 
-	// longestSilence is busyTimeout with its random part. Commands must wait longer than this for a leader.
+	// longestSilence is busyTimeout with its random part.
 	longestSilence = 2400 * time.Millisecond
+
+	// SlowFailover is when a leader that hangs has a successor at the latest, if the first round of voting elects nobody.
+	SlowFailover = longestSilence + 2*electionTimeout
 
 	// beat is how often a follower hears from its leader. Heartbeats are most of an idle cluster's work.
 	beat = 240 * time.Millisecond
