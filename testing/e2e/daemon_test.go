@@ -304,7 +304,7 @@ echo moved; exec sleep 600`)
 
 	fails(t, h, 1, `another minictl daemon`, "daemon", "--cleanup")
 	h.KillDaemon()
-	fails(t, h, 1, `3 containers still run \([0-9a-f]{12}, [0-9a-f]{12}, [0-9a-f]{12}\): stop them first, or end them with --force`, "daemon", "--cleanup")
+	fails(t, h, 1, `3 containers still run \([0-9a-f]{12}, [0-9a-f]{12}, [0-9a-f]{12}\): stop them first .*--halt.* --force`, "daemon", "--cleanup")
 	wantMatch(t, "cleanup", h.MustMinictl("daemon", "--cleanup", "--force"), `(?s)Ended containers: .*Removed: /run/minictl\n$`)
 	clean("with containers")
 	h.MustMinictl("daemon", "--cleanup") // once more changes nothing

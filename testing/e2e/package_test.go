@@ -228,7 +228,7 @@ func testInstall(t *testing.T, repo string) {
 		t.Error("uninstalled under a running container")
 	}
 
-	wantMatch(t, "with a container", out, `1 container still runs \([0-9a-f]{12}\): stop them first, or end them with --force`)
+	wantMatch(t, "with a container", out, `1 container still runs \([0-9a-f]{12}\): stop them first with .minictl daemon --halt., or end them with --force`)
 	h.MustRun("sh", "-c", "/run/local/bin/minictl daemon --cleanup --force")
 	if out, code := make("uninstall"); code != 0 {
 		t.Errorf("make uninstall: %s", out)

@@ -96,7 +96,7 @@ func (c *cleaning) cleanKernel(ctx context.Context, cfg config.Config, log *slog
 	proxies := supervisor.ProxyContainerIDs(cfg.ExecRoot) // the daemon's own, which no user can stop while it runs
 	running := slices.DeleteFunc(ctrd.Running(rt), func(id string) bool { return slices.Contains(proxies, id) })
 	if len(running) > 0 && !c.force {
-		return fmt.Errorf("%s: stop them first, or end them with --force", stillRun(running))
+		return fmt.Errorf("%s: stop them first with `minictl daemon --halt`, or end them with --force", stillRun(running))
 	}
 
 	drain := supervisor.StartDrain(ctx, cfg.ExecRoot)
