@@ -66,7 +66,7 @@ func (rep *LocalStore) WithLeader(ctx context.Context, patience time.Duration) (
 }
 
 // electionTime is how long after the last contact with a leader an election may still bring the next.
-const electionTime = 5 * time.Second
+const electionTime = raft.SlowFailover + time.Second
 
 // outlook is the leader's state, in which an election counts as a silent leader: a busy machine can cause one at any time.
 func (rep *LocalStore) outlook() raft.LeaderState {
