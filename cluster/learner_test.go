@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cluster/store"
-	"github.com/minictl/minictl/cluster/store/raft"
 	"github.com/minictl/minictl/testing/memnet"
 )
 
@@ -63,29 +62,35 @@ func TestCommandOutlastsAnElection(t *testing.T) {
 	})
 }
 
-// TestCommandOutlastsASplitVote: the leader hangs when a command begins, and the first round of voting elects nobody.
-func TestCommandOutlastsASplitVote(t *testing.T) {
+// A command begins as the leader hangs, and succeeds through the next leader.
+func TestCommandOutlastsAFailover(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		all := managers(t, 3)
-		a, b, c := all[0], all[1], all[2]
+		leader, follower := all[0], all[2]
 
-		lan.Hang(a.addr.Addr(), true)
-		defer lan.Hang(a.addr.Addr(), false)
-		ctx, cancel := c.LocalStore.WithLeader(t.Context(), LongLeaderWait)
+		lan.Hang(leader.addr.Addr(), true)
+		defer lan.Hang(leader.addr.Addr(), false)
+		ctx, cancel := follower.LocalStore.WithLeader(t.Context(), LongLeaderWait)
 		defer cancel()
 
-		// The followers stop hearing each other just before they give the leader up.
-		const connected = 1700 * time.Millisecond
-		pass(connected)
-		unplug(b, true, c)
-		defer unplug(b, false, c)
-		pass(raft.SlowFailover - connected)
-
-		if _, led := c.LocalStore.Leader(); led {
-			t.Fatal("the first round has elected a leader")
+		if _, err := follower.LocalStore.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: "x/a", Value: []byte("1")}}}); err != nil {
+			t.Error(err)
 		}
-		if ctx.Err() != nil && c.Peers.Alive(b.id()) {
-			t.Errorf("it gives up before the second round, although a majority is up: %v", context.Cause(ctx))
+	})
+}
+
+func TestCommandOnACutOffHostAwaitsNoElection(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		all := managers(t, 3)
+		unplug(all[2], true, all...)
+		defer unplug(all[2], false, all...)
+		ctx, cancel := all[2].LocalStore.WithLeader(t.Context(), LongLeaderWait)
+		defer cancel()
+
+		eventually(t, "the host knows that it is alone", func() bool { return all[2].alive() == "c" })
+		pass(time.Second)
+		if ctx.Err() == nil {
+			t.Error("the command still waits")
 		}
 	})
 }

@@ -36,8 +36,6 @@ type Quorum interface {
 	IsLeader() bool
 	LastLeader() string
 	LastContact() time.Time
-	// Slack returns how much older than a voter's that contact may be while all is well.
-	Slack() time.Duration
 	Term() uint64
 	LeaderState() raft.LeaderState
 	Configuration() []raft.Peer
@@ -108,17 +106,6 @@ type streams struct {
 // Dial implements raft.StreamLayer.
 func (s *streams) Dial(ctx context.Context, id string) (net.Conn, error) {
 	s.redial(node.ID(id))
-	return s.connect(ctx, id, (*transport.Transport).Dial)
-}
-
-// Open implements raft.StreamLayer.
-func (s *streams) Open(ctx context.Context, id string) (net.Conn, error) {
-	return s.connect(ctx, id, (*transport.Transport).Open)
-}
-
-func (s *streams) connect(
-	ctx context.Context, id string, how func(*transport.Transport, context.Context, string, transport.Protocol) (*transport.Conn, error),
-) (net.Conn, error) {
 	sess := s.peers.Session()
 	if sess == nil {
 		return nil, fmt.Errorf("dial node %s: this host is alone: %w", id, errdefs.ErrUnavailable)
@@ -126,13 +113,7 @@ func (s *streams) connect(
 	if s.local.IsWorker(node.ID(id)) {
 		return nil, fmt.Errorf("dial node %s: it is a worker: %w", id, errdefs.ErrPermissionDenied)
 	}
-	return how(sess.Transport, ctx, id, transport.Raft)
-}
-
-// acknowledges is raft.Config.Acknowledges.
-func (s *streams) acknowledges(ctx context.Context, id string) bool {
-	sess := s.peers.Session()
-	return sess != nil && sess.Transport.Probe(ctx, id)
+	return sess.Transport.Dial(ctx, id, transport.Raft)
 }
 
 // Listener implements raft.StreamLayer.

@@ -65,10 +65,8 @@ func (rep *LocalStore) WithLeader(ctx context.Context, patience time.Duration) (
 	return out, done
 }
 
-// electionTime is how long after the last contact with a leader an election may still bring the next.
-const electionTime = raft.SlowFailover + time.Second
-
-// outlook is the leader's state, in which an election counts as a silent leader: a busy machine can cause one at any time.
+// outlook is the leader's state, corrected by what is known of the voters. Raft takes seconds to give a leader up, and more to elect
+// the next. That is worth waiting for only while a majority is alive.
 func (rep *LocalStore) outlook() raft.LeaderState {
 	if rep.halted() != nil {
 		return raft.LeaderNone
@@ -76,25 +74,34 @@ func (rep *LocalStore) outlook() raft.LeaderState {
 
 	b := rep.Backend()
 	state := leaderState(b)
-	q, ok := b.(Quorum)
-	if state != raft.LeaderNone || !ok || time.Since(q.LastContact()) > electionTime+q.Slack() {
+	q, elects := b.(Quorum)
+	if state == raft.LeaderReachable || !elects || b.Usable() != nil {
 		return state
 	}
 
-	voters, up := 0, 0
-	for _, p := range q.Configuration() {
+	leaderless := min(time.Since(q.LastContact()), time.Since(rep.OpenedAt()))
+	electionHasFailed := state == raft.LeaderNone && leaderless > raft.SlowFailover
+	if electionHasFailed || !rep.majorityAlive() {
+		return raft.LeaderNone
+	}
+	return raft.LeaderSuspect
+}
+
+// LeaderExpected reports whether there is a leader, or one is likely to be elected soon.
+func (rep *LocalStore) LeaderExpected() bool { return rep.outlook() != raft.LeaderNone }
+
+// majorityAlive reports whether this host reaches a majority of the voters.
+func (rep *LocalStore) majorityAlive() bool {
+	voters, alive := 0, 0
+	for _, p := range rep.Configuration() {
 		if id := node.ID(p.ID); p.Voter {
 			voters++
 			if id == rep.local.Self().ID || rep.peers.Alive(id) {
-				up++
+				alive++
 			}
 		}
 	}
-
-	if voters > 1 && up > voters/2 {
-		return raft.LeaderSuspect
-	}
-	return state
+	return alive > voters/2
 }
 
 // Term returns the current raft term, or 0 with an external store.

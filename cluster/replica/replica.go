@@ -110,7 +110,7 @@ func (rep *LocalStore) openBackend(ctx context.Context, worker, bootstrap bool) 
 	b, err := raft.Open(ctx, raft.Config{
 		Dir: rep.local.Dir().Raft(), NodeID: string(id), Log: rep.cfg.Log,
 		Stream: s, Bootstrap: bootstrap, Forward: forwarder{rep.peers}, Prepare: rep.prepare, CheckFollower: rep.vet, Waits: rep.waits,
-		Acknowledges: s.acknowledges,
+		MajorityAlive: rep.majorityAlive,
 	})
 	if err != nil {
 		return nil, nil, err

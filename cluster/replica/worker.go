@@ -27,14 +27,15 @@ func (rep *LocalStore) openFeed() (Backend, error) {
 	}
 
 	return feed.Open(feed.Config{
-		File:         rep.local.Dir().Feed(),
-		Key:          key,
-		Log:          rep.cfg.Log.With("component", "feed"),
-		Managers:     func() []node.ID { return rep.local.Managers() },
-		Members:      func() int { return len(rep.local.Known()) },
-		Client:       rep.sender,
-		ScaleTimeout: rep.peers.ScaleTimeoutFor,
-		Commit:       forwarder{rep.peers}.Txn,
+		File:          rep.local.Dir().Feed(),
+		Key:           key,
+		Log:           rep.cfg.Log.With("component", "feed"),
+		Managers:      func() []node.ID { return rep.local.Managers() },
+		Members:       func() int { return len(rep.local.Known()) },
+		Client:        rep.sender,
+		ScaleTimeout:  rep.peers.ScaleTimeoutFor,
+		MajorityAlive: rep.majorityAlive,
+		Commit:        forwarder{rep.peers}.Txn,
 	}), nil
 }
 

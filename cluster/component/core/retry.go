@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// OperationTimeout bounds an operation that depends on other hosts.
-	OperationTimeout = 20 * time.Second
+	// OperationTimeout bounds an operation that depends on other hosts. It outlasts an election.
+	OperationTimeout = LongLeaderWait
 	// CallTimeout bounds a background call to a member.
 	CallTimeout = 2 * time.Second
 	// RetryInterval is the pause before a failed step of an operation is retried.
@@ -21,8 +21,8 @@ const (
 const (
 	// ShortLeaderWait is for callers that have a fallback.
 	ShortLeaderWait = 1500 * time.Millisecond
-	// LongLeaderWait is for callers that have none. It leaves the next leader half a second to answer.
-	LongLeaderWait = raft.SlowFailover + 500*time.Millisecond
+	// LongLeaderWait is for callers that have none. It leaves the next leader a second to answer.
+	LongLeaderWait = raft.SlowFailover + time.Second
 )
 
 // Retry repeats try while it fails with a transient error. Once ctx has ended, Retry returns the last error of try.

@@ -80,10 +80,8 @@ func (c *Changer) Set(ctx context.Context, id node.ID, role node.Role) (confirme
 	defer cancel()
 
 	// A leader that is to be demoted hands leadership over first, so a short time without a leader is normal.
-	start := time.Now()
 	isTransient := func(err error) bool {
-		_, hasLeader := c.env.LocalStore.Leader()
-		return errdefs.IsUnavailable(err) && (hasLeader || time.Since(start) < core.LongLeaderWait)
+		return errdefs.IsUnavailable(err) && c.env.LocalStore.LeaderExpected()
 	}
 
 	epoch := c.env.Local.State().Epoch

@@ -12,6 +12,9 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
+// leavingTimeout bounds the announcement that a host leaves, which is not worth the wait for an election.
+const leavingTimeout = 5 * time.Second
+
 // Announcer keeps this host's node record in the store up to date. Its setters change the local record, and Run writes
 // that record to the store in the background.
 type Announcer struct {
@@ -94,7 +97,7 @@ func (a *Announcer) SetLeaving(ctx context.Context, leaving bool) {
 		return
 	}
 	if leaving {
-		if err := a.writeRecord(ctx, core.LongLeaderWait); err == nil {
+		if err := a.writeRecord(ctx, leavingTimeout); err == nil {
 			return
 		}
 	}

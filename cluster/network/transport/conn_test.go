@@ -15,7 +15,7 @@ func TestAcknowledges(t *testing.T) {
 	ca, peers, epoch := authority(t), book{}, fence.Fence{Cluster: "c", Epoch: "1.a"}
 	a, idA := member(t, ca, epoch, peers)
 	b, idB := member(t, ca, epoch, peers)
-	if a.Acknowledges(idB) || a.Probe(t.Context(), idB) {
+	if a.Acknowledges(idB) {
 		t.Error("without a connection")
 	}
 
@@ -34,9 +34,6 @@ func TestAcknowledges(t *testing.T) {
 		}
 	}
 	await("b acknowledges", func() bool { return a.Acknowledges(idB) && b.sharedWith(idA) != nil })
-	if !a.Probe(t.Context(), idB) {
-		t.Error("the probe of a live member fails")
-	}
 
 	control(b.sharedWith(idA).conn.below, func(fd int) {
 		dropAll := unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}
@@ -48,9 +45,9 @@ func TestAcknowledges(t *testing.T) {
 
 	below := a.sharedWith(idB).conn.below
 	await("b is silent", func() bool {
-		probe, cancel := context.WithTimeout(t.Context(), ackPoll)
+		probe, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 		defer cancel()
-		return !a.Probe(probe, idB) && !a.Acknowledges(idB)
+		return a.Ping(probe, idB) != nil && !a.Acknowledges(idB)
 	})
 
 	open := false

@@ -14,7 +14,6 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/network/mux"
-	"github.com/minictl/minictl/runtime/wait"
 )
 
 // A handshake costs a host far more than most calls. If callers that give up on a busy host came back with new connections,
@@ -22,6 +21,7 @@ import (
 // caller that gives up ends only its stream.
 
 // streamed are the protocols of a shared connection's streams. A stream's first byte is an index into them.
+// Raft is among them for hosts of 0.2.0, which repeat late heartbeats there.
 var streamed = []Protocol{RPC, Gossip, Raft}
 
 const (
@@ -287,23 +287,4 @@ func (t *Transport) Heard(id string) time.Time {
 func (t *Transport) Acknowledges(id string) bool {
 	s := t.sharedWith(id)
 	return s != nil && acknowledged(s.conn.below)
-}
-
-// ackPoll is how often Probe asks this host's kernel. It outlasts Linux's delay of an acknowledgement.
-const ackPoll = 50 * time.Millisecond
-
-// Probe pings a member, and reports whether it Acknowledges before ctx ends. Its daemon need not answer.
-func (t *Transport) Probe(ctx context.Context, id string) bool {
-	sent, cancel := context.WithTimeout(ctx, ackPoll)
-	defer cancel()
-	if err := t.Ping(sent, id); err != nil && sent.Err() == nil {
-		return false // there is no connection
-	}
-
-	for !t.Acknowledges(id) {
-		if !wait.Sleep(ctx, ackPoll) {
-			return false
-		}
-	}
-	return true
 }

@@ -20,10 +20,10 @@ import (
 )
 
 // deadAfter is how long a stream may deliver no byte before its leader counts as lost. Raft's followers take as long.
-const deadAfter = 1500 * time.Millisecond
+const deadAfter = raft.HeartbeatTimeout
 
-// Slack returns by how much a slow stream lengthens the timeouts.
-func (f *Follower) Slack() time.Duration {
+// slack returns by how much a slow stream lengthens the timeouts.
+func (f *Follower) slack() time.Duration {
 	if r := f.asked.Load(); r != nil {
 		return r.beat() - heartbeat
 	}
@@ -63,7 +63,7 @@ func (f *Follower) watch(ctx context.Context, client rpc.Sender, source node.ID,
 	for {
 		select {
 		case <-heard:
-		case <-time.After(f.cfg.ScaleTimeout(source, deadAfter+f.Slack())):
+		case <-time.After(f.cfg.ScaleTimeout(source, deadAfter+f.slack())):
 			f.loseLeader()
 			if !f.resumes(ctx, client, source, heard) {
 				return

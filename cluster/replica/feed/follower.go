@@ -34,6 +34,8 @@ type Config struct {
 	Client func() rpc.Sender
 	// ScaleTimeout lengthens a timeout if a manager is far away.
 	ScaleTimeout func(id node.ID, onLAN time.Duration) time.Duration
+	// MajorityAlive reports whether enough voters are up to elect a leader.
+	MajorityAlive func() bool
 	// Commit has the leader apply a transaction.
 	Commit func(ctx context.Context, leader string, t store.Txn) (store.Revision, error)
 }
@@ -192,7 +194,7 @@ func (f *Follower) ask(ctx context.Context, what string, do func(ctx context.Con
 			if final {
 				return err
 			}
-		} else if time.Now().After(giveUp) {
+		} else if time.Now().After(giveUp) && !f.awaitsElection() {
 			return fmt.Errorf("%s: no leader: this worker reaches no manager that leads: %w", what, errdefs.ErrUnavailable)
 		}
 

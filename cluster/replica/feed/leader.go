@@ -13,7 +13,7 @@ import (
 const (
 	silence       = 2 * heartbeat   // makes a leader suspect
 	contactGrace  = 2 * time.Second // to find the leader after Open
-	electionGrace = 5 * time.Second // to find the next one
+	electionGrace = 5 * time.Second // to find the next one, unless a majority of the voters is alive
 )
 
 // leadership is what a worker knows of the leader.
@@ -85,7 +85,7 @@ func (f *Follower) Leader() (id string, ok bool) {
 
 // LeaderState estimates whether a request would be answered now.
 func (f *Follower) LeaderState() raft.LeaderState {
-	l, patience := &f.leader, f.cfg.ScaleTimeout(node.ID(f.LastLeader()), silence+f.Slack())
+	l, patience := &f.leader, f.cfg.ScaleTimeout(node.ID(f.LastLeader()), silence+f.slack())
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
@@ -96,6 +96,11 @@ func (f *Follower) LeaderState() raft.LeaderState {
 		return raft.LeaderReachable
 	}
 	return raft.LeaderNone
+}
+
+// awaitsElection reports whether the voters are likely to be electing a successor to a lost leader.
+func (f *Follower) awaitsElection() bool {
+	return time.Since(f.LastContact()) < raft.SlowFailover && f.cfg.MajorityAlive()
 }
 
 // LastLeader returns the last known leader, or "" if there has been none since Open.

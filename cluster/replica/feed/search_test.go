@@ -53,11 +53,12 @@ func workerOf(t *testing.T, a, b *manager) *Follower {
 	t.Cleanup(client.Close)
 
 	f := &Follower{ctx: t.Context(), cfg: Config{
-		Log:          slog.New(slog.DiscardHandler),
-		ScaleTimeout: func(_ node.ID, d time.Duration) time.Duration { return d },
-		Client:       func() rpc.Sender { return client },
-		Managers:     func() []node.ID { return []node.ID{"a", "b"} },
-		Members:      func() int { return 3 },
+		Log:           slog.New(slog.DiscardHandler),
+		MajorityAlive: func() bool { return false },
+		ScaleTimeout:  func(_ node.ID, d time.Duration) time.Duration { return d },
+		Client:        func() rpc.Sender { return client },
+		Managers:      func() []node.ID { return []node.ID{"a", "b"} },
+		Members:       func() int { return 3 },
 	}}
 	f.leader.init()
 	t.Cleanup(f.running.Wait)

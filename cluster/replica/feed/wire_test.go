@@ -79,8 +79,9 @@ func openAlone(t *testing.T, content string) (*Follower, *strings.Builder) {
 	}
 
 	f := Open(Config{
-		ScaleTimeout: func(_ node.ID, d time.Duration) time.Duration { return d },
-		File:         path, Log: slog.New(slog.NewTextHandler(log, nil)),
+		MajorityAlive: func() bool { return false },
+		ScaleTimeout:  func(_ node.ID, d time.Duration) time.Duration { return d },
+		File:          path, Log: slog.New(slog.NewTextHandler(log, nil)),
 		Managers: func() []node.ID { return nil }, Client: func() rpc.Sender { return nil },
 	})
 	if err := f.Close(); err != nil {

@@ -11,14 +11,13 @@ import (
 )
 
 // isSpare reports whether a member is a learner among more than MaxVoters. No election waits for a spare, so it need not notice
-// soon that its leader is gone. It hears from that one only every spareBeat, and its timeouts are that much longer.
+// soon that its leader is gone. It hears from the leader only every spareBeat, which saves most of a large idle cluster's work.
 func isSpare(r *hraft.Raft, id hraft.ServerID) bool {
 	all := r.GetConfiguration().Configuration().Servers
 	return len(all) > MaxVoters && slices.ContainsFunc(all, func(s hraft.Server) bool { return s.ID == id && s.Suffrage != hraft.Voter })
 }
 
-// beats holds raft's heartbeats back until they are due. Raft sends them at random intervals, to all followers alike, and also
-// right after other messages.
+// beats records when each follower has answered, and holds a spare's heartbeats back until they are due.
 type beats struct {
 	mu        sync.Mutex
 	followers map[hraft.ServerID]*pulse
@@ -26,8 +25,9 @@ type beats struct {
 
 // pulse is what decides when a follower's next heartbeat is due.
 type pulse struct {
-	heard   time.Time // when the last message that it has accepted was sent; zero: a heartbeat is due now
-	hurried wait.Wakeup
+	heard    time.Time // when the last message that it has accepted was sent; zero: a heartbeat is due now
+	answered time.Time // when it last accepted a message
+	hurried  wait.Wakeup
 }
 
 // of returns a follower's pulse. The caller holds s.mu.
@@ -65,7 +65,9 @@ func (s *beats) accepted(id hraft.ServerID, sent time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	if p := s.of(id); sent.After(p.heard) {
+	p := s.of(id)
+	p.answered = time.Now()
+	if sent.After(p.heard) {
 		p.heard = sent
 	}
 }
@@ -78,4 +80,11 @@ func (s *beats) hurry(id hraft.ServerID) {
 	p := s.of(id)
 	p.heard = time.Time{}
 	p.hurried.Send()
+}
+
+// lastAnswer returns when a follower last accepted a message.
+func (s *beats) lastAnswer(id hraft.ServerID) time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.of(id).answered
 }

@@ -5,6 +5,9 @@ import (
 	"time"
 )
 
+// beat is raft's longest pause between heartbeats.
+const beat = HeartbeatTimeout / 5
+
 // watchSilence lets time pass, and returns the longest that a host has not heard from its leader. It must never doubt that one.
 func watchSilence(t *testing.T, b *Backend, d time.Duration) (longest time.Duration) {
 	t.Helper()
@@ -72,7 +75,7 @@ func TestSpareGivesUpASilentLeader(t *testing.T) {
 		f.isolate("n6", true)
 		select {
 		case <-changed:
-		case <-time.After(spareBeat + 3*heartbeatTimeout):
+		case <-time.After(3 * HeartbeatTimeout):
 		}
 		if state := spare.LeaderState(); state != LeaderNone {
 			t.Fatalf("state %d, %v after its last contact", state, time.Since(spare.LastContact()))

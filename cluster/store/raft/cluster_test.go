@@ -156,7 +156,7 @@ func TestLeaderIsExpectedBeforeItsLossIsNoted(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		follower := newCluster(t, 3, 3).aFollower()
 		waitLeader(t, follower)
-		<-time.After(2 * electionGrace)
+		<-time.After(2 * SlowFailover)
 
 		if until, why := follower.expected(); !until.After(time.Now()) {
 			t.Errorf("the request gives up before an election: %s", why)
@@ -296,16 +296,6 @@ func TestPromote(t *testing.T) {
 			t.Fatalf("%s leads after the hand-over to n3", n3.node)
 		}
 
-		// What a host expects as a follower again must not stay a leader's.
-		eventually(t, "the leader's pace is n3's alone", func() bool {
-			for _, id := range f.ids() {
-				if conf := f.host(id).raft.ReloadableConfig(); (conf.HeartbeatTimeout == leadingTimeout) != (id == "n3") {
-					return false
-				}
-			}
-			return true
-		})
-
 		// The old leader leaves by the new one's hand.
 		if err := errors.Join(n3.Demote(t.Context(), "n2"), n3.RemoveNode(t.Context(), "n1")); err != nil {
 			t.Fatal(err)
@@ -341,7 +331,7 @@ func TestVotersStayPatientThenSayNo(t *testing.T) {
 		}
 
 		last.leader.mu.Lock()
-		last.leader.since = last.leader.since.Add(-electionGrace)
+		last.leader.since = last.leader.since.Add(-SlowFailover)
 		last.leader.mu.Unlock()
 		unavailableAtOnce(t, last, "no majority of the managers")
 	})

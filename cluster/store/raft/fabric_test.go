@@ -34,6 +34,7 @@ type fabric struct {
 	loseAnswers atomic.Int32 // every n-th forwarded transaction loses its answer
 	hung        atomic.Value // the ID of a host that takes transactions and never answers
 	older       atomic.Value // the ID of a host of an earlier release
+	flush       atomic.Int64 // how long a flush takes on every disk, as a time.Duration
 	forwarded   atomic.Int32
 	downloaded  atomic.Int64 // pairs that leaders have sent for fresh reads
 	written     atomic.Int64 // messages written to connections
@@ -94,8 +95,8 @@ func (f *fabric) start(id string, bootstrap bool) *Backend {
 	b, err := Open(context.Background(), Config{
 		Dir: filepath.Join(f.dir, id), NodeID: id, Log: testLog(f.t), Bootstrap: bootstrap,
 		Stream: &layer{f, id, l}, Forward: &forwarder{f, id},
-		Waits:        func(id string) bool { return f.older.Load() != id },
-		Acknowledges: func(_ context.Context, other string) bool { return f.host(other) != nil && f.linked(id, other) },
+		Waits:         func(id string) bool { return f.older.Load() != id },
+		ObserveCommit: f.newDisk(),
 	})
 	if err != nil {
 		f.t.Fatalf("start %s: %v", id, err)
@@ -105,6 +106,18 @@ func (f *fabric) start(id string, bootstrap bool) *Backend {
 	f.hosts[id] = b
 	f.mu.Unlock()
 	return b
+}
+
+// newDisk returns a function that delays a commit by its two flushes, after those of earlier commits.
+func (f *fabric) newDisk() func(time.Duration) {
+	busy := make(chan struct{}, 1)
+	return func(time.Duration) {
+		if flush := time.Duration(f.flush.Load()); flush > 0 {
+			busy <- struct{}{}
+			<-time.After(2 * flush)
+			<-busy
+		}
+	}
 }
 
 // stop closes a host. To the others it is as good as dead: connections break
@@ -206,8 +219,6 @@ type layer struct {
 }
 
 func (y *layer) Listener() net.Listener { return y.l }
-
-func (y *layer) Open(ctx context.Context, node string) (net.Conn, error) { return y.Dial(ctx, node) }
 
 func (y *layer) Dial(ctx context.Context, node string) (net.Conn, error) {
 	y.f.mu.Lock()

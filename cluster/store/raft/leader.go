@@ -18,39 +18,16 @@ type leadership struct {
 	changed chan struct{} // closed when id changes
 	ready   chan struct{} // closed when this host, as leader in term, has applied all earlier entries
 	isReady bool
-	timeout time.Duration // the last argument to pace
 }
 
 func (l *leadership) init() {
 	l.changed, l.ready, l.since = make(chan struct{}), make(chan struct{}), time.Now()
-	l.timeout = heartbeatTimeout
 }
 
 // Leader returns the leader's ID, if this host knows one.
 func (b *Backend) Leader() (id string, ok bool) {
 	_, leader := b.raft.LeaderWithID()
-	if id = string(leader); id == "" && b.stillWaits() > 0 {
-		if last := b.LastLeader(); last != b.node {
-			id = last
-		}
-	}
-	return id, id != ""
-}
-
-// Slack returns by how much this host's timeouts are longer than a voter's.
-func (b *Backend) Slack() time.Duration {
-	if isSpare(b.raft, hraft.ServerID(b.node)) {
-		return spareBeat
-	}
-	return 0
-}
-
-// stillWaits returns for how much longer a spare believes in a silent leader. Raft forgets it as soon as a voter would.
-func (b *Backend) stillWaits() time.Duration {
-	if b.Slack() == 0 {
-		return 0
-	}
-	return time.Until(b.LastContact().Add(spareBeat + 2*heartbeatTimeout))
+	return string(leader), leader != ""
 }
 
 // IsLeader reports whether this host considers itself the leader. It may have been deposed without knowing yet.
@@ -78,14 +55,8 @@ func (b *Backend) watchLeader() {
 	defer b.raft.DeregisterObserver(o)
 
 	for {
-		var givenUp <-chan time.Time
-		if left := b.stillWaits(); left > 0 {
-			givenUp = time.After(left)
-		}
-
 		b.noteLeader()
 		select {
-		case <-givenUp:
 		case <-seen:
 		case <-b.raft.LeaderCh():
 		case <-b.ctx.Done():
@@ -125,26 +96,11 @@ func (b *Backend) noteLeader() {
 		l.ready, l.isReady = make(chan struct{}), false
 	}
 	if id != b.node {
-		b.pace(heartbeatTimeout)
 		return
 	}
 
-	b.pace(leadingTimeout)
 	ready := l.ready
 	b.running.Go(func() { b.prepareToLead(ready) })
-}
-
-// pace sets raft's heartbeat timeout. Raft also shortens a wait in progress. The caller holds b.leader.mu.
-func (b *Backend) pace(timeout time.Duration) {
-	if timeout == b.leader.timeout {
-		return
-	}
-	b.leader.timeout = timeout
-	conf := b.raft.ReloadableConfig()
-	conf.HeartbeatTimeout, conf.ElectionTimeout = timeout, max(timeout, electionTimeout)
-	if err := b.raft.ReloadConfig(conf); err != nil { // all callers' timeouts are valid
-		b.log.Warn("cannot change raft's time-outs", "err", err)
-	}
 }
 
 // prepareToLead closes ready once this host has applied all entries of earlier terms, and so can serve fresh reads.
@@ -179,13 +135,17 @@ func (b *Backend) expected() (until time.Time, why string) {
 	case len(voters) == 0:
 		return b.opened.Add(contactGrace), "this host is not part of a cluster yet"
 	case len(voters) > 1:
-		return since.Add(electionGrace), "no majority of the managers " + list(voters) + " can be reached"
+		grace := SlowFailover
+		if b.majorityAlive != nil && !b.majorityAlive() {
+			grace = majorityGrace
+		}
+		return since.Add(grace), "no majority of the managers " + list(voters) + " can be reached"
 	case voters[0] == b.node:
 		why := "this host is the only voting manager and cannot elect itself"
 		if err := b.logs.room(); err != nil {
 			why += ": " + err.Error()
 		}
-		return since.Add(electionGrace), why
+		return since.Add(SlowFailover), why
 	default:
 		return b.opened.Add(contactGrace), "host " + voters[0] + ", the only voting manager, does not answer"
 	}
@@ -224,14 +184,19 @@ func (b *Backend) LeaderState() LeaderState {
 	since, heard := l.since, l.heard
 	l.mu.Unlock()
 
-	voters, slack := b.voters(), b.Slack()
+	var slack time.Duration
+	if isSpare(b.raft, hraft.ServerID(b.node)) {
+		slack = spareBeat
+	}
+
+	voters := b.voters()
 	switch {
 	case known && leader == b.node:
-		if time.Since(since) > leaseTimeout && !b.hearsMajority(voters) {
-			return LeaderSuspect // only the leaseExtender keeps it in office
+		if time.Since(since) > suspectAfter && !b.hearsMajority(voters) {
+			return LeaderSuspect
 		}
 		return LeaderReachable
-	case known && time.Since(since) > silence && time.Since(b.raft.LastContact()) > silence+slack:
+	case known && time.Since(since) > suspectAfter && time.Since(b.raft.LastContact()) > suspectAfter+slack:
 		return LeaderSuspect
 	case known, len(voters) == 1 && voters[0] == b.node: // a sole voter elects itself within milliseconds
 		return LeaderReachable
@@ -241,7 +206,7 @@ func (b *Backend) LeaderState() LeaderState {
 	return LeaderReachable // it is too early to say
 }
 
-// hearsMajority reports whether a majority of the voters has answered this leader within leaseTimeout.
+// hearsMajority reports whether a majority of the voters has answered this leader within suspectAfter.
 func (b *Backend) hearsMajority(voters []string) bool {
 	if b.followers == nil { // a backend without a network leads only itself
 		return true
@@ -249,8 +214,8 @@ func (b *Backend) hearsMajority(voters []string) bool {
 
 	heard := 0
 	for _, id := range voters {
-		last := b.followers.lease.lastContact(hraft.ServerID(id))
-		if id == b.node || time.Since(last.answered) <= leaseTimeout {
+		last := b.followers.beats.lastAnswer(hraft.ServerID(id))
+		if id == b.node || time.Since(last) <= suspectAfter {
 			heard++
 		}
 	}

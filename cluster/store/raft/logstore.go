@@ -1,12 +1,14 @@
 package raft
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -25,8 +27,10 @@ const (
 	keyNode       = "node"
 	keyApplied    = "applied"
 
-	keyTerm = "CurrentTerm" // raft's name for its term
-	keyRoom = "room"        // a dummy key; see probe
+	keyTerm     = "CurrentTerm"  // raft's name for its term
+	keyVoteTerm = "LastVoteTerm" // for the term of its last vote
+	keyVote     = "LastVoteCand" // and for the candidate of that vote
+	keyRoom     = "room"         // a dummy key; see probe
 )
 
 // logStore implements raft's LogStore and StableStore in one bbolt file. StoreLogs is the only write on a transaction's
@@ -36,9 +40,13 @@ type logStore struct {
 	path    string
 	applied func() uint64 // the index to be noted with the next entries
 
-	mu          sync.Mutex
-	unsavedTerm *uint64 // raft's term, if it could not be written yet
-	full        error   // set when a write found the disk full; cleared by the next stored entry
+	observeCommit func(time.Duration) // see Config.ObserveCommit
+
+	term     atomic.Uint64 // raft's term, if it has been set since the file was opened; every write saves it
+	voteTerm atomic.Uint64 // the term of the vote that raft is about to save
+
+	mu   sync.Mutex
+	full error // set when a write found the disk full; cleared by the next stored entry
 }
 
 // openLog opens or creates the file and verifies all of it. Damage must surface here as an error, because raft panics
@@ -247,7 +255,7 @@ func deleteTo(b *bolt.Bucket, first, last uint64) error {
 // index, so a follower restarted without a leader would otherwise come up without those entries. An applied index is
 // safe to save, because its entries are in the file and are never replaced.
 func (l *logStore) SaveApplied(index uint64) error {
-	return l.db.Update(func(tx *bolt.Tx) error { return putApplied(tx, index) })
+	return l.write(func(tx *bolt.Tx) error { return putApplied(tx, index) })
 }
 
 // Applied calls apply for each command known to be committed, starting at index first.
@@ -286,29 +294,46 @@ func putApplied(tx *bolt.Tx, index uint64) error {
 	return tx.Bucket([]byte(bucketVersion)).Put([]byte(keyApplied), indexKey(index))
 }
 
-// Set implements raft.StableStore.
+// Set implements raft.StableStore. It saves a vote's candidate together with the vote's term.
 func (l *logStore) Set(key, val []byte) error {
-	return l.write(func(tx *bolt.Tx) error { return bucket(tx, bucketStable).Put(key, seal(key, val)) })
-}
-
-// write runs fn in one transaction, together with any unsaved term.
-func (l *logStore) write(fn func(*bolt.Tx) error) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-
-	err := l.db.Update(func(tx *bolt.Tx) error {
-		if l.unsavedTerm != nil {
-			if err := bucket(tx, bucketStable).Put([]byte(keyTerm), seal([]byte(keyTerm), indexKey(*l.unsavedTerm))); err != nil {
+	return l.write(func(tx *bolt.Tx) error {
+		if string(key) == keyVote {
+			if err := putNumber(tx, keyVoteTerm, l.voteTerm.Load()); err != nil {
 				return err
 			}
 		}
+		return bucket(tx, bucketStable).Put(key, seal(key, val))
+	})
+}
+
+// putNumber saves one of raft's numbers, unless it is 0 or saved already.
+func putNumber(tx *bolt.Tx, name string, number uint64) error {
+	key := []byte(name)
+	value := seal(key, indexKey(number))
+	if number == 0 || bytes.Equal(bucket(tx, bucketStable).Get(key), value) {
+		return nil
+	}
+	return bucket(tx, bucketStable).Put(key, value)
+}
+
+// write runs fn in one transaction, which also saves the term.
+func (l *logStore) write(fn func(*bolt.Tx) error) error {
+	var began time.Time
+	err := l.db.Update(func(tx *bolt.Tx) error {
+		began = time.Now()
+		if err := putNumber(tx, keyTerm, l.term.Load()); err != nil {
+			return err
+		}
 		return fn(tx)
 	})
-	if err == nil {
-		l.unsavedTerm = nil
+
+	if err == nil && l.observeCommit != nil {
+		l.observeCommit(time.Since(began))
 	}
 	if errdefs.IsResourceExhausted(err) {
+		l.mu.Lock()
 		l.full = err
+		l.mu.Unlock()
 	}
 	return err
 }
@@ -335,28 +360,27 @@ func (l *logStore) Get(key []byte) (val []byte, err error) {
 	return val, err
 }
 
-// SetUint64 implements raft.StableStore. Raft panics if it cannot save its term, and a full disk must not kill the
-// daemon. So a term that cannot be written is kept in memory and saved with the next vote or entry.
+// SetUint64 implements raft.StableStore. Raft saves a vote in three calls: the new term, the vote's term, and the candidate. Only the
+// last call writes, because three commits on a slow disk outlast an election. Besides, raft panics if it cannot save its term, and a
+// full disk must not kill the daemon.
 //
-// That is safe: a host that loses the term in a crash has neither voted nor stored an entry in it.
+// That is safe: a host that loses a term in a crash has neither voted nor stored an entry in it.
 func (l *logStore) SetUint64(key []byte, val uint64) error {
-	err := l.Set(key, indexKey(val))
-	if err == nil || string(key) != keyTerm {
-		return err
+	switch string(key) {
+	case keyTerm:
+		l.term.Store(val)
+	case keyVoteTerm:
+		l.voteTerm.Store(val)
+	default:
+		return l.Set(key, indexKey(val))
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.unsavedTerm = &val
 	return nil
 }
 
 // GetUint64 implements raft.StableStore; an absent key is 0.
 func (l *logStore) GetUint64(key []byte) (uint64, error) {
-	l.mu.Lock()
-	unsavedTerm := l.unsavedTerm
-	l.mu.Unlock()
-	if unsavedTerm != nil && string(key) == keyTerm {
-		return *unsavedTerm, nil
+	if term := l.term.Load(); term != 0 && string(key) == keyTerm {
+		return term, nil
 	}
 	v, err := l.Get(key)
 	if err != nil || len(v) == 0 {

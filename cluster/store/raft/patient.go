@@ -16,13 +16,12 @@ import (
 // Raft doubles its pause after each failure to replicate, up to ten seconds, and nothing cuts a pause short. A follower that
 // returns would hear from its leader at once, and yet stay behind for that long.
 type patient struct {
-	hedged
+	*hraft.NetworkTransport
 	closed <-chan struct{}
 	vet    func(hraft.ServerID) error // see Config.CheckFollower
 	waits  func(id string) bool       // see Config.Waits
 	beats  beats
 	acks   acks
-	lease  *leaseExtender
 	raft   atomic.Pointer[hraft.Raft] // nil until it has started
 
 	mu     sync.Mutex
@@ -30,10 +29,9 @@ type patient struct {
 }
 
 // withPatience returns the transport for raft's own use. The caller tells it of that raft.
-func withPatience(ctx context.Context, network hedged, c Config) *patient {
-	p := &patient{hedged: network, closed: ctx.Done(), absent: map[hraft.ServerID]chan struct{}{}}
+func withPatience(ctx context.Context, network *hraft.NetworkTransport, c Config) *patient {
+	p := &patient{NetworkTransport: network, closed: ctx.Done(), absent: map[hraft.ServerID]chan struct{}{}}
 	p.waits, p.beats.followers = c.Waits, map[hraft.ServerID]*pulse{}
-	p.lease = newLeaseExtender(network.spawn)
 	p.vet = func(id hraft.ServerID) error {
 		if c.CheckFollower == nil {
 			return nil
@@ -46,9 +44,7 @@ func withPatience(ctx context.Context, network hedged, c Config) *patient {
 // AppendEntries implements raft.Transport.
 func (t *patient) AppendEntries(id hraft.ServerID, to hraft.ServerAddress, req *hraft.AppendEntriesRequest, resp *hraft.AppendEntriesResponse) error {
 	if isHeartbeat(req) {
-		var err error
-		*resp, err = t.heartbeat(id, to, *req)
-		return err
+		return t.heartbeat(id, to, req, resp)
 	}
 
 	send := func() error {
@@ -69,18 +65,22 @@ func (t *patient) AppendEntries(id hraft.ServerID, to hraft.ServerAddress, req *
 	return err
 }
 
-// heartbeat sends a heartbeat once it is due. req is a copy, because the exchange may outlive the call.
-func (t *patient) heartbeat(id hraft.ServerID, to hraft.ServerAddress, req hraft.AppendEntriesRequest) (hraft.AppendEntriesResponse, error) {
-	t.beats.await(id, t.beatOf(id), t.closed)
-	if !t.leads(id, req.Term) {
-		return hraft.AppendEntriesResponse{}, hraft.ErrLeadershipLost
+func isHeartbeat(req *hraft.AppendEntriesRequest) bool {
+	return req.PrevLogEntry == 0 && req.LeaderCommitIndex == 0 && len(req.Entries) == 0
+}
+
+// heartbeat sends a heartbeat. One for a spare waits until it is due.
+func (t *patient) heartbeat(id hraft.ServerID, to hraft.ServerAddress, req *hraft.AppendEntriesRequest, resp *hraft.AppendEntriesResponse) error {
+	if t.hearsRarely(id) {
+		t.beats.await(id, spareBeat, t.closed)
+		if !t.leads(id, req.Term) {
+			return hraft.ErrLeadershipLost
+		}
 	}
 
-	return t.lease.heartbeat(id, req.Term, func(resp *hraft.AppendEntriesResponse) error {
-		err := t.exchange(id, to, &req, resp)
-		t.noteHeartbeat(id, err)
-		return err
-	})
+	err := t.exchange(id, to, req, resp)
+	t.noteHeartbeat(id, err)
+	return err
 }
 
 // exchange sends one message, which stands in for a heartbeat if it is accepted.
@@ -90,8 +90,7 @@ func (t *patient) exchange(id hraft.ServerID, to hraft.ServerAddress, req *hraft
 	}
 
 	sent := time.Now()
-	err := t.hedged.AppendEntries(id, to, req, resp)
-	t.lease.noteAnswer(id, err == nil && resp.Term <= req.Term)
+	err := t.NetworkTransport.AppendEntries(id, to, req, resp)
 	if err == nil && resp.Success {
 		t.beats.accepted(id, sent)
 	} else {
@@ -100,12 +99,10 @@ func (t *patient) exchange(id hraft.ServerID, to hraft.ServerAddress, req *hraft
 	return err
 }
 
-// beatOf returns how often a follower must hear from this host.
-func (t *patient) beatOf(id hraft.ServerID) time.Duration {
-	if r := t.raft.Load(); r != nil && isSpare(r, id) && (t.waits == nil || t.waits(string(id))) {
-		return spareBeat
-	}
-	return beat
+// hearsRarely reports whether a message every spareBeat is enough for a follower.
+func (t *patient) hearsRarely(id hraft.ServerID) bool {
+	r := t.raft.Load()
+	return r != nil && isSpare(r, id) && (t.waits == nil || t.waits(string(id)))
 }
 
 // InstallSnapshot implements raft.Transport.
@@ -116,16 +113,16 @@ func (t *patient) InstallSnapshot(
 		return err
 	}
 
-	err := t.hedged.InstallSnapshot(id, to, req, resp, data)
+	err := t.NetworkTransport.InstallSnapshot(id, to, req, resp, data)
 	if err == nil && resp.Success {
 		t.acks.note(id, &hraft.AppendEntriesRequest{Term: req.Term, PrevLogEntry: req.LastLogIndex, LeaderCommitIndex: req.LastLogIndex})
 	}
 	return err
 }
 
-// awaitLog reports whether a follower acknowledges all that is in the log now, before an election would have ended.
+// awaitLog reports whether a follower acknowledges all that is in the log now, within catchUpWait.
 func (t *patient) awaitLog(ctx context.Context, id hraft.ServerID) bool {
-	ctx, cancel := context.WithTimeout(ctx, electionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, catchUpWait)
 	defer cancel()
 
 	r := t.raft.Load()

@@ -45,9 +45,10 @@ type Config struct {
 	CheckFollower func(ctx context.Context, id string) error
 	// Waits reports whether a member's release waits long enough for a spare's rare heartbeats; see isSpare. Nil: all do.
 	Waits func(id string) bool
-	// Acknowledges sends something to a member, and reports whether its kernel acknowledges that before ctx ends. Without it, a
-	// busy leader counts as dead.
-	Acknowledges func(ctx context.Context, id string) bool
+	// MajorityAlive reports whether enough voters are up to elect a leader. Otherwise requests do not wait for one. Nil: they are.
+	MajorityAlive func() bool
+	// ObserveCommit is told how long each write to the log has taken. Optional.
+	ObserveCommit func(time.Duration)
 }
 
 // Forwarder sends requests to the leader, which serves them with LocalTxn and LocalRange. Errors must keep their
@@ -73,6 +74,8 @@ type Backend struct {
 	prepare history.PrepareFunc
 	opened  time.Time
 	run     string // differs with each Open
+
+	majorityAlive func() bool
 
 	fsm   *fsm
 	logs  *logStore
@@ -114,6 +117,7 @@ func Open(ctx context.Context, c Config) (*Backend, error) {
 
 	b := &Backend{node: c.NodeID, log: c.Log.With("component", "raft"), forward: c.Forward, opened: time.Now()}
 	b.prepare, b.run = c.Prepare, store.NewID()[:12]
+	b.majorityAlive = c.MajorityAlive
 	b.ctx, b.cancel = context.WithCancel(context.Background())
 	b.gone = make(chan struct{})
 	b.close = sync.OnceValue(b.shutdown)
@@ -134,6 +138,7 @@ func (b *Backend) start(c Config) error {
 	if b.logs, err = openLog(filepath.Join(c.Dir, "raft.db"), c.NodeID, b.fsm.index); err != nil {
 		return err
 	}
+	b.logs.observeCommit = c.ObserveCommit
 
 	conf := raftConfig(b.node, b.log)
 	snaps, err := hraft.NewFileSnapshotStoreWithLogger(c.Dir, keepSnapshots, conf.Logger)
@@ -141,7 +146,7 @@ func (b *Backend) start(c Config) error {
 		return fmt.Errorf("open store: %w", err)
 	}
 
-	b.trans = newTransport(c.NodeID, c.Stream, conf.Logger, b.running.Go)
+	b.trans = newTransport(c.NodeID, c.Stream, conf.Logger)
 	if err := b.bootstrap(conf, snaps, c.Bootstrap); err != nil {
 		return err
 	}
@@ -151,7 +156,7 @@ func (b *Backend) start(c Config) error {
 	}
 
 	trans := b.trans
-	if network, ok := trans.(hedged); ok {
+	if network, ok := trans.(*hraft.NetworkTransport); ok {
 		b.followers = withPatience(b.ctx, network, c)
 		trans = b.followers
 	}
@@ -167,9 +172,6 @@ func (b *Backend) start(c Config) error {
 	b.running.Go(b.watchLeader)
 	b.running.Go(b.watchReplica)
 	b.running.Go(b.saveApplied)
-	if c.Acknowledges != nil {
-		b.running.Go(func() { b.watchSilence(c.Acknowledges) })
-	}
 	return b.elect()
 }
 
@@ -179,9 +181,9 @@ func raftConfig(node string, log *slog.Logger) *hraft.Config {
 
 	// One nanosecond more than elect will set: raft looks at its timer again
 	// when the time-out shrinks.
-	conf.HeartbeatTimeout = heartbeatTimeout + 1
-	conf.ElectionTimeout = electionTimeout + 1
-	conf.LeaderLeaseTimeout = leaseTimeout
+	conf.HeartbeatTimeout = HeartbeatTimeout + 1
+	conf.ElectionTimeout = electionTimeout
+	conf.LeaderLeaseTimeout = HeartbeatTimeout
 	conf.CommitTimeout = commitTimeout
 	conf.MaxAppendEntries = batchEntries
 	conf.BatchApplyCh = true // concurrent transactions share one write to disk
@@ -243,7 +245,7 @@ func (b *Backend) elect() error {
 		return nil
 	}
 	conf := b.raft.ReloadableConfig()
-	conf.HeartbeatTimeout, conf.ElectionTimeout = heartbeatTimeout, electionTimeout
+	conf.HeartbeatTimeout = HeartbeatTimeout
 	return b.raft.ReloadConfig(conf)
 }
 

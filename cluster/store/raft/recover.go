@@ -42,7 +42,7 @@ func Recover(ctx context.Context, c Config) error {
 		return fmt.Errorf("recover store: %w", err)
 	}
 
-	alone := newTransport(c.NodeID, nil, conf.Logger, nil)
+	alone := newTransport(c.NodeID, nil, conf.Logger)
 	err = hraft.RecoverCluster(conf, state, logs, logs, snaps, alone, onlyVoter(c.NodeID))
 	if failed := state.failed(); failed != nil {
 		err = failed

@@ -15,8 +15,6 @@ import (
 type StreamLayer interface {
 	// Dial connects to the raft of a node by its ID.
 	Dial(ctx context.Context, nodeID string) (net.Conn, error)
-	// Open is Dial on the connection that the two hosts keep anyway.
-	Open(ctx context.Context, nodeID string) (net.Conn, error)
 	// Listener returns the listener for incoming connections. The backend closes it.
 	Listener() net.Listener
 }
@@ -26,7 +24,7 @@ type StreamLayer interface {
 type streams struct {
 	node     string
 	dial     func(context.Context, string) (net.Conn, error)
-	incoming net.Listener    // nil: none arrive
+	incoming net.Listener
 	ctx      context.Context // ends dials when the transport closes
 	cancel   context.CancelFunc
 
@@ -42,11 +40,6 @@ func newStreams(node string, dial func(context.Context, string) (net.Conn, error
 
 // Accept implements net.Listener.
 func (s *streams) Accept() (net.Conn, error) {
-	if s.incoming == nil {
-		<-s.ctx.Done()
-		return nil, net.ErrClosed
-	}
-
 	c, err := s.incoming.Accept()
 	if err != nil {
 		return nil, err
@@ -56,7 +49,7 @@ func (s *streams) Accept() (net.Conn, error) {
 
 // Dial implements raft.StreamLayer. Addresses are node IDs.
 func (s *streams) Dial(node hraft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(s.ctx, timeout)
+	ctx, cancel := context.WithTimeout(s.ctx, min(timeout, dialTimeout))
 	defer cancel()
 	c, err := s.dial(ctx, string(node))
 	if err != nil {
@@ -78,9 +71,6 @@ func (s *streams) Close() error {
 	s.mu.Unlock()
 	for c := range conns {
 		_ = c.Close()
-	}
-	if s.incoming == nil {
-		return nil
 	}
 	return s.incoming.Close()
 }
@@ -120,23 +110,15 @@ func (nodeAddr) Network() string { return "node" }
 func (a nodeAddr) String() string { return string(a) }
 
 // newTransport returns raft's transport. Without a layer it is in memory only.
-func newTransport(node string, layer StreamLayer, log hclog.Logger, spawn func(func())) hraft.Transport {
+func newTransport(node string, layer StreamLayer, log hclog.Logger) hraft.Transport {
 	if layer == nil {
 		_, t := hraft.NewInmemTransport(hraft.ServerAddress(node))
 		return t
 	}
 
-	return hedged{
-		NetworkTransport: newNetwork(newStreams(node, layer.Dial, layer.Listener()), log),
-		copies:           newNetwork(newStreams(node, layer.Open, nil), log),
-		spawn:            spawn,
-	}
-}
-
-func newNetwork(s *streams, log hclog.Logger) *hraft.NetworkTransport {
 	return hraft.NewNetworkTransportWithConfig(&hraft.NetworkTransportConfig{
-		Stream:  s,
-		MaxPool: hedgedCopies + 3, // heartbeats; entries, nudges, reads
+		Stream:  newStreams(node, layer.Dial, layer.Listener()),
+		MaxPool: 4, // heartbeats, entries, nudges, reads
 		Timeout: ioTimeout,
 		Logger:  log,
 		// One request after another: raft's pipeline stops for ever, and with it

@@ -33,8 +33,8 @@ func (b *Backend) Txn(ctx context.Context, t store.Txn) (store.Revision, error) 
 		},
 		func(tenure context.Context, leader string) (err error) {
 			if rev, err = b.forward.Txn(tenure, leader, t); err == nil {
-				// Let the caller read its own write. The transaction is committed even if ctx ends first.
-				_ = b.WaitApplied(ctx, uint64(rev))
+				// Let the caller read its own write. The transaction is committed even if this host does not follow.
+				_ = b.catchUp(ctx, rev, ioTimeout)
 			}
 			return err
 		})
@@ -72,16 +72,23 @@ func (b *Backend) followerRange(ctx context.Context, leader, prefix string) ([]s
 	}
 
 	patience := catchUpWait
-	if b.logs.room() != nil || !slices.ContainsFunc(b.Configuration(), func(p Peer) bool { return p.ID == b.node }) {
+	if !slices.ContainsFunc(b.Configuration(), func(p Peer) bool { return p.ID == b.node }) {
 		patience = 0
 	}
-	wait, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-
-	if b.WaitApplied(wait, uint64(rev)) != nil {
+	if b.catchUp(ctx, rev, patience) != nil {
 		return b.forward.Range(ctx, leader, prefix)
 	}
 	return b.fsm.mem.Range(ctx, prefix, false)
+}
+
+// catchUp waits until the replica has a revision, for at most patience. It does not wait while the disk has no room for the log.
+func (b *Backend) catchUp(ctx context.Context, rev store.Revision, patience time.Duration) error {
+	if b.logs.room() != nil {
+		patience = 0
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	return b.WaitApplied(ctx, uint64(rev))
 }
 
 // Watch implements store.Store.
@@ -278,8 +285,7 @@ func (b *Backend) ask(ctx context.Context, what string, here func() error, there
 					return fmt.Errorf("%s: %w", what, err) // and no leader until there is room
 				}
 			}
-			var why string
-			if until, why = b.expected(); !time.Now().Before(until) {
+			if giveUp, why := b.expected(); !time.Now().Before(giveUp) {
 				return noLeader(what, why, last)
 			}
 		}
