@@ -55,6 +55,7 @@ type LocalStore struct {
 	yield        atomic.Pointer[YieldFunc] // nil until ServeYield
 	skipLearner  wait.Period               // see awaitLearner
 	keepLead     wait.Period               // see ReconcileVoters
+	commits      commitTimes
 	votersPaused atomic.Bool
 	workersLeft  atomic.Uint64
 }
@@ -110,7 +111,7 @@ func (rep *LocalStore) openBackend(ctx context.Context, worker, bootstrap bool) 
 	b, err := raft.Open(ctx, raft.Config{
 		Dir: rep.local.Dir().Raft(), NodeID: string(id), Log: rep.cfg.Log,
 		Stream: s, Bootstrap: bootstrap, Forward: forwarder{rep.peers}, Prepare: rep.prepare, CheckFollower: rep.vet, Waits: rep.waits,
-		MajorityAlive: rep.majorityAlive,
+		MajorityAlive: rep.majorityAlive, ObserveCommit: rep.commits.observe,
 	})
 	if err != nil {
 		return nil, nil, err

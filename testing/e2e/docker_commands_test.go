@@ -101,7 +101,7 @@ func dockerSteps() []dockerStep {
 
 		{command: "swarm init", test: swarm}, {command: "swarm join", test: swarm}, {command: "swarm join-token", test: swarm},
 		{command: "swarm leave", test: swarm},
-		{command: "swarm update", test: swarm, note: "works; raft's and the dispatcher's settings have no effect, and info warns of them"},
+		{command: "swarm update", test: swarm, note: "works; raft's settings have no effect, and info warns of them"},
 		{command: "swarm unlock-key", test: swarm, note: "refused: locking the cluster is not supported"},
 		{command: "swarm unlock", test: swarm, note: "says that the swarm is not locked: it never is"}, {command: "swarm ca", test: swarm},
 		{command: "node ls", test: swarm}, {command: "node inspect", test: swarm}, {command: "node update", test: swarm}, {command: "node ps", test: swarm},

@@ -72,10 +72,10 @@ func TestSwarmCommands(t *testing.T) {
 	wantMatch(t, "node ls", h1.MustDocker("node", "ls"), `(?m)^`+id2+` +host2 +Ready +Drain`)
 	wantMatch(t, "a manager without a vote", h1.MustDocker("node", "promote", "host2"), `is already a manager`)
 	refused(h1, `(?i)invalid role filter`, "node", "ls", "--filter", "role=king")
-	h2.MustDocker("swarm", "update", "--task-history-limit", "3", "--dispatcher-heartbeat", "20s")
+	h2.MustDocker("swarm", "update", "--task-history-limit", "3", "--max-snapshots", "2")
 	l.Eventually(soon, func() error {
 		got := h1.MustDocker("info", "--format", "{{json .Swarm.Cluster.Spec.Orchestration}} {{.Warnings}}")
-		if !strings.Contains(got, `"TaskHistoryRetentionLimit":3`) || !strings.Contains(got, "--dispatcher-heartbeat") {
+		if !strings.Contains(got, `"TaskHistoryRetentionLimit":3`) || !strings.Contains(got, "--max-snapshots") {
 			return errf("the settings and their warning: %s", got)
 		}
 		return nil

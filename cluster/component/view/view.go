@@ -75,6 +75,7 @@ func (v *View) Members() []node.Member {
 			Voter:     isVoter[id],
 			Leader:    hasRaftLeader && leader == id,
 			State:     v.env.Peers.StateOf(id),
+			Awaited:   v.env.Peers.IsAwaited(id),
 			Endpoints: v.env.Endpoints.Count(id),
 		})
 	}

@@ -65,6 +65,7 @@ type Node struct {
 type Member struct {
 	Node
 	State
+	Awaited   bool // it is Down, but not yet for the cluster's failover delay
 	Voter     bool // false for a learner
 	Leader    bool
 	Endpoints int // on global networks

@@ -7,7 +7,7 @@
 // # A stopped daemon is not a dead host
 //
 // Containers keep running without their daemon, and the kernel keeps forwarding their packets. So a member's records stay in
-// effect until its state is node.Down.
+// effect until it has been node.Down for the failover delay.
 //
 // For the same reason a daemon starts with the remote records that it last saved. Otherwise it would remove their
 // forwarding entries and deny their names until it heard from the other members.

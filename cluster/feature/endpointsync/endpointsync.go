@@ -32,6 +32,8 @@ type Host interface {
 	IsManager(node.ID) bool
 	// StateOf returns a member's state.
 	StateOf(node.ID) node.State
+	// IsAwaited reports whether a member is down, but not yet for the failover delay.
+	IsAwaited(node.ID) bool
 }
 
 // Config configures a Replicator.
@@ -94,7 +96,10 @@ type Owned struct {
 	records.Record
 	Owner node.ID
 	VTEP  netip.Addr // the owner's DataPath; invalid in a cluster of one
-	Alive bool       // false while the owner is node.Down
+	Alive bool       // false once the owner is node.Down and no longer awaited
+
+	// Awaited is set if the owner is down, but may only have stalled. The endpoint is then a last resort.
+	Awaited bool
 
 	// Worker is set if the owner is one. This package checks nothing that a worker says of its own endpoints.
 	Worker bool
@@ -108,14 +113,19 @@ func (r *Replicator) Records(network string) []Owned {
 	nodes[self.ID] = self
 
 	up := make(map[node.ID]bool, len(nodes))
+	awaited := map[node.ID]bool{}
 	for id := range nodes {
 		up[id] = r.host.StateOf(id).HostUp()
+		if !up[id] {
+			awaited[id] = r.host.IsAwaited(id)
+			up[id] = awaited[id] || r.host.StateOf(id).HostUp() // it may have returned between the two questions
+		}
 	}
 
 	out := make([]Owned, 0, len(list))
 	for _, rec := range list {
 		if n, ok := nodes[node.ID(rec.Owner)]; ok {
-			out = append(out, Owned{Record: rec.Record, Owner: n.ID, VTEP: n.DataPath, Alive: up[n.ID], Worker: n.IsWorker()})
+			out = append(out, Owned{Record: rec.Record, Owner: n.ID, VTEP: n.DataPath, Alive: up[n.ID], Awaited: awaited[n.ID], Worker: n.IsWorker()})
 		}
 	}
 	return out

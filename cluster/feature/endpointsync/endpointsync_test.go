@@ -31,6 +31,7 @@ func (h testHost) IsManager(id node.ID) bool    { return !h.nodes[id].IsWorker()
 func (h testHost) Self() node.Node              { return h.nodes[h.id] }
 func (h testHost) Clustered() bool              { return true }
 func (h testHost) Known() map[node.ID]node.Node { return maps.Clone(h.nodes) }
+func (h testHost) IsAwaited(node.ID) bool       { return false }
 func (h testHost) StateOf(node.ID) node.State   { return node.Up }
 
 func (h testHost) Live() []node.Node {

@@ -61,7 +61,7 @@ func (r *Replicator) handle(ctx context.Context, wg *sync.WaitGroup, ev event) {
 
 // follow suspends or restores a member's records, and exchanges records with one that has come up.
 func (r *Replicator) follow(ctx context.Context, wg *sync.WaitGroup, c liveness.Change) {
-	if c.Was.HostUp() != c.Now.HostUp() {
+	if c.Was.HostUp() != c.Now.HostUp() || c.GivenUp {
 		r.table.changed.Send()
 		r.NotifyChanged(ctx, r.table.networks(c.ID))
 	}

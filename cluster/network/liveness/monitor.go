@@ -41,11 +41,12 @@ type Network interface {
 	Drop(id node.ID)
 }
 
-// Change is a member's passage from one state to another, or the end of the probes of one that was down already.
+// Change is a member's passage from one state to another, or the end of the probes or of the wait for one that was down already.
 type Change struct {
 	ID       node.ID
 	Was, Now node.State
 	Final    bool // it is down, and no longer probed
+	GivenUp  bool // it is down, and has just ceased to be awaited
 }
 
 // Monitor holds the state of each other member. It is safe for concurrent use.
@@ -57,12 +58,13 @@ type Monitor struct {
 	wg   sync.WaitGroup
 	slow wait.Period // see firstPingSlow
 
-	refreshing sync.Mutex // held from asking the Network to using its answer
-	mu         sync.Mutex // never held while calling the Network
-	members    map[node.ID]*entry
-	offline    bool
-	notify     func(Change)
-	changed    chan struct{} // closed at the next Change
+	refreshing    sync.Mutex // held from asking the Network to using its answer
+	mu            sync.Mutex // never held while calling the Network
+	members       map[node.ID]*entry
+	offline       bool
+	failoverDelay time.Duration
+	notify        func(Change)
+	changed       chan struct{} // closed at the next Change
 }
 
 // entry is what the Monitor keeps of a member.
@@ -115,6 +117,23 @@ func (m *Monitor) State(id node.ID) node.State {
 		return en.state
 	}
 	return node.DaemonDown // it is new, and about to be probed
+}
+
+// SetFailoverDelay sets how long a member that has fallen silent is awaited.
+func (m *Monitor) SetFailoverDelay(delay time.Duration) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.failoverDelay = delay
+}
+
+// IsAwaited reports whether a member is down, but not yet for the failover delay. It may only have stalled, so reactions that are
+// costly to undo should wait.
+func (m *Monitor) IsAwaited(id node.ID) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
+	en := m.members[id]
+	return en != nil && en.awaited
 }
 
 // Await waits until a member is alive. The error is ctx's.
@@ -240,7 +259,10 @@ func (m *Monitor) probe(ctx context.Context, en *entry, first bool) (next time.D
 	n, was := en.node, en.verdict
 	m.mu.Unlock()
 
-	e := m.gather(ctx, n, was.state.Alive(), first)
+	var e evidence
+	if !was.awaited { // for an awaited member, only the time that has passed counts
+		e = m.gather(ctx, n, was.state.Alive(), first)
+	}
 
 	m.mu.Lock()
 	if ctx.Err() != nil { // newer evidence has overtaken the probe
@@ -251,15 +273,16 @@ func (m *Monitor) probe(ctx context.Context, en *entry, first bool) (next time.D
 	v := en.verdict
 	m.mu.Unlock()
 
-	if v.drop {
+	if v.drop && !was.awaited {
 		m.net.Drop(n.ID)
 	}
-	return pause(was, v), !v.final
+	return pause(was, v), !v.final || v.awaited
 }
 
 // judge applies evidence together with what gossip says. The caller holds m.mu.
 func (m *Monitor) judge(en *entry, e evidence) {
 	e.offline, e.listed = m.offline, en.listed
+	e.failoverDelay = m.failoverDelay
 	m.set(en, en.next(e, time.Now()))
 }
 
@@ -267,7 +290,7 @@ func (m *Monitor) judge(en *entry, e evidence) {
 func (m *Monitor) set(en *entry, v verdict) {
 	was := en.verdict
 	en.verdict = v
-	if v.state == was.state && v.final == was.final {
+	if v.state == was.state && v.final == was.final && v.awaited == was.awaited {
 		return
 	}
 
@@ -278,7 +301,8 @@ func (m *Monitor) set(en *entry, v verdict) {
 		m.log.Warn("member is down", "node", en.node.ID, "name", en.node.Name)
 	}
 
-	m.notify(Change{ID: en.node.ID, Was: was.state, Now: v.state, Final: v.final})
+	givenUp := was.awaited && v.state == node.Down
+	m.notify(Change{ID: en.node.ID, Was: was.state, Now: v.state, Final: v.final, GivenUp: givenUp})
 	close(m.changed)
 	m.changed = make(chan struct{})
 }

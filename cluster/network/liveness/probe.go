@@ -35,6 +35,8 @@ func pause(was, v verdict) time.Duration {
 		return 2 * time.Second
 	case v.state == node.Busy:
 		return time.Second
+	case v.awaited:
+		return probeTimeout
 	case was.state.Alive() || v.misses == 1:
 		return 0
 	}

@@ -39,6 +39,8 @@ type evidence struct {
 	answer  answer
 	dialOut bool
 	Detour  // if dialOut
+
+	failoverDelay time.Duration
 }
 
 // Detour is what is known of a dial-out host, whose kernel cannot be asked to refuse a connection.
@@ -64,9 +66,10 @@ func (e evidence) onlyHost() bool {
 
 // verdict is a member's state, and as much of its past as the next verdict depends on.
 type verdict struct {
-	state node.State
-	final bool // it is down, and only its daemon can change that: the host may have rebooted
-	drop  bool // its connections are to be closed now
+	state   node.State
+	final   bool // it is down, and only its daemon can change that: the host may have rebooted
+	awaited bool // it is down, but not yet for the failover delay
+	drop    bool // its connections are to be closed now
 
 	since     time.Time // when it came into this state, or its host last answered without a daemon
 	lost      time.Time // when it ceased to be alive; zero once its connections are closed
@@ -82,11 +85,13 @@ func (v verdict) next(e evidence, now time.Time) verdict {
 	case v.state.Alive():
 		return v.unlisted(e, now)
 	case v.final || e.answer == notAsked:
+		v.awaited = v.awaited && now.Sub(v.since) < e.failoverDelay
 		return v
 	}
 
 	v = v.probed(e, now)
 	if v.final {
+		v.awaited = v.state != node.Down && e.answer == silence && now.Sub(v.since) < e.failoverDelay
 		v.state = node.Down
 	}
 

@@ -84,6 +84,9 @@ func (ps *Peers) StateOf(id node.ID) node.State {
 	return ps.Liveness.State(id)
 }
 
+// IsAwaited is that of liveness.Monitor.
+func (ps *Peers) IsAwaited(id node.ID) bool { return ps.Liveness.IsAwaited(id) }
+
 // Alive reports whether a member's daemon runs. None does for a host that is not listening.
 func (ps *Peers) Alive(id node.ID) bool {
 	s := ps.Session()

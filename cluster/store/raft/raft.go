@@ -342,3 +342,6 @@ func (b *Backend) WaitApplied(ctx context.Context, index uint64) error {
 	}
 	return nil
 }
+
+// IsFull reports whether the disk has had no room for the last entries, so that the replica does not follow.
+func (b *Backend) IsFull() bool { return b.logs.room() != nil }

@@ -31,7 +31,15 @@ type ClusterUpdateRequest struct {
 	RotateKeys bool  `json:"RotateKeys,omitempty"`
 	// DataPathMTU is the largest IP packet that passes between the hosts, in bytes. 0 means their interfaces' MTU.
 	DataPathMTU *int `json:"DataPathMTU,omitempty"`
+	// FailoverDelay is how long a host may be silent before its replicas are replaced, in nanoseconds.
+	FailoverDelay *time.Duration `json:"FailoverDelay,omitempty"`
 }
+
+// MaxFailoverDelay bounds ClusterUpdateRequest.FailoverDelay.
+const MaxFailoverDelay = 24 * time.Hour
+
+// MissedHeartbeats is the failover delay in periods of docker's --dispatcher-heartbeat, as in Swarm. That period is what is stored.
+const MissedHeartbeats = 3
 
 // ClusterUpdateProgress is the body of GET /cluster/update.
 type ClusterUpdateProgress struct {
@@ -143,6 +151,8 @@ type ClusterNodeStatus struct {
 	Witness      bool     `json:"Witness,omitempty"`
 	Endpoints    int      `json:"Endpoints"`
 	Availability string   `json:"Availability,omitempty"` // drain or pause; empty if active
+	// Awaited means that the node is Down, but not yet for the cluster's failover delay.
+	Awaited bool `json:"Awaited,omitempty"`
 	// Behind is how many log entries the node's replica lags, or nil if unknown.
 	Behind  *uint64 `json:"Behind,omitempty"`
 	Version string  `json:"Version,omitempty"`

@@ -146,6 +146,7 @@ func (d *daemon) openCluster(ctx context.Context) (err error) {
 	})
 	if err == nil {
 		d.onClose(d.cluster.Close)
+		applyFailoverDelay(ctx, d.cluster)
 	}
 	return err
 }

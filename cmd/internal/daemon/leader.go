@@ -33,6 +33,7 @@ func runLeaderLoops(
 		}
 		return nil
 	})
+	g.Go(func() error { return followFailoverDelay(ctx, cl) })
 
 	orchestrator := leader.Config{
 		Log:          runner.Log,

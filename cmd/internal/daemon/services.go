@@ -48,6 +48,7 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 		Removed:    cl.Peers.Removed,
 		LeftOut:    cl.Peers.LeftOut,
 
+		StoreIsFull:  cl.LocalStore.IsFull,
 		ProjectFiles: &volumes.FileUpdater{Volumes: d.volumes, Containers: h.Engine},
 		NetworkName:  d.networkName,
 		Alive:        func(node string) bool { return cluster.StateOf(cl.View.Members(), node).Alive() },

@@ -44,7 +44,7 @@ func (h *Host) buildRecords() (err error) {
 		Firewall: cfg.Firewall,
 		CatchUp:  h.Catalog.Refresh,
 	})
-	cfg.Records = admittedRecords{cfg.Records, h.Admission} // no other package sees a worker's unchecked word
+	cfg.Records = admittedRecords{cfg.Records, h.Admission, h.Containers} // no other package sees a worker's unchecked word
 
 	h.Leases, err = leases.New(leases.Config{
 		Log:        h.log("leases"),

@@ -32,15 +32,16 @@ type updateClient interface {
 
 func newUpdateCommand(c *console.Console) *cobra.Command {
 	var (
-		req             api.ClusterUpdateRequest
-		encrypt, detach bool
-		mtu             int
+		req                      api.ClusterUpdateRequest
+		encrypt, detach          bool
+		mtu                      int
+		failoverDelay, heartbeat time.Duration
 	)
 
 	cmd := &cobra.Command{
 		Use:   "update [OPTIONS]",
-		Short: "Set up HTTPS, encrypt the cluster, replace its keys or set its MTU",
-		Long: "Set up HTTPS for routes, encrypt the cluster, replace its keys or set its MTU.\n\n" +
+		Short: "Set up HTTPS, encrypt the cluster, replace its keys, or set its MTU or failover delay",
+		Long: "Set up HTTPS for routes, encrypt the cluster, replace its keys, or set its MTU or failover delay.\n\n" +
 			"No CA is contacted before --acme-email or --acme-directory is set. An empty value takes either back.\n" +
 			"Wildcards, and hosts that the CA cannot reach, need --acme-dns-add. Its providers are cloudflare, duckdns, gandi,\n" +
 			"and rfc2136 with server=HOST.\n\n" +
@@ -48,7 +49,8 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 			"Until then --encrypt=false calls it off; afterwards it is for good.",
 		Example: "  minictl cluster update --acme-email me@example.com\n" +
 			"  minictl cluster update --acme-dns-add example.com,provider=cloudflare,secret=dns-token\n" +
-			"  minictl cluster update --encrypt\n  minictl cluster update --rotate-keys\n  minictl cluster update --data-path-mtu 1400",
+			"  minictl cluster update --encrypt\n  minictl cluster update --rotate-keys\n  minictl cluster update --data-path-mtu 1400\n" +
+			"  minictl cluster update --failover-delay 1m",
 		Args:                  console.NoArgs,
 		ValidArgsFunction:     complete.None,
 		DisableFlagsInUseLine: true,
@@ -58,6 +60,9 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 	fs.BoolVar(&encrypt, "encrypt", false, encryptUsage)
 	fs.BoolVar(&req.RotateKeys, "rotate-keys", false, "Have every host replace its WireGuard key")
 	fs.IntVar(&mtu, "data-path-mtu", 0, mtuUsage)
+	fs.DurationVar(&failoverDelay, "failover-delay", 0, "How long a host may be silent before its replicas are replaced (at first 15s)")
+	fs.DurationVar(&heartbeat, "dispatcher-heartbeat", 0, "A third of --failover-delay, as in Swarm")
+	cmd.MarkFlagsMutuallyExclusive("failover-delay", "dispatcher-heartbeat")
 	fs.BoolVarP(&detach, "detach", "d", false, "Do not wait for the hosts")
 	edge := addEdgeFlags(cmd)
 
@@ -67,6 +72,12 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 		}
 		if fs.Changed("data-path-mtu") {
 			req.DataPathMTU = &mtu
+		}
+		if fs.Changed("failover-delay") {
+			req.FailoverDelay = &failoverDelay
+		}
+		if fs.Changed("dispatcher-heartbeat") {
+			req.FailoverDelay = new(api.MissedHeartbeats * heartbeat)
 		}
 
 		if edge.given() {
@@ -82,7 +93,7 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 
 func runUpdate(ctx context.Context, cl updateClient, c *console.Console, req api.ClusterUpdateRequest, detach bool) error {
 	if req == (api.ClusterUpdateRequest{}) {
-		return errors.New("nothing to update: give --encrypt, --rotate-keys, --data-path-mtu or an option for routes, such as --acme-email")
+		return errors.New("nothing to update: give --encrypt, --rotate-keys, --data-path-mtu, --failover-delay or an option for routes, such as --acme-email")
 	}
 
 	if err := cl.Update(ctx, req); err != nil {
@@ -110,6 +121,10 @@ func runUpdate(ctx context.Context, cl updateClient, c *console.Console, req api
 
 	if req.RotateKeys {
 		fmt.Fprintln(c.Out, "Every host that is up has a new key.")
+	}
+
+	if req.FailoverDelay != nil {
+		fmt.Fprintf(c.Out, "A silent host's replicas are replaced after %s.\n", *req.FailoverDelay)
 	}
 
 	switch mtu := req.DataPathMTU; {

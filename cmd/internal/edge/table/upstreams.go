@@ -42,6 +42,7 @@ func newReplicaIndex(tasks []*object.Task, endpoints []cluster.Owned) replicaInd
 		switch {
 		case !endpoint.Alive:
 			index.downNodes[string(endpoint.Owner)] = true
+		case endpoint.Awaited: // requests wait in the proxy, for the replica's return or for its replacement
 		case endpoint.Service != nil && endpoint.Address.IsValid():
 			serviceID := endpoint.Service.ID
 			index.readyEndpoints[serviceID] = append(index.readyEndpoints[serviceID], endpoint)
@@ -53,13 +54,24 @@ func newReplicaIndex(tasks []*object.Task, endpoints []cluster.Owned) replicaInd
 // upstreams returns the service's ready replicas, sorted by address and without duplicates. ports holds the current
 // ports of the service's routes.
 func (index replicaIndex) upstreams(service *object.Service, ports routePorts) []wire.Upstream {
-	var upstreams []wire.Upstream
+	var upstreams, replaced []wire.Upstream
 	for _, endpoint := range index.readyEndpoints[service.ID] {
 		upstream := wire.Upstream{Addr: endpoint.Address}
-		if task := index.findTask(endpoint); task != nil {
+		task := index.findTask(endpoint)
+		if task != nil {
 			upstream.Ports = portOverrides(task, ports)
 		}
-		upstreams = append(upstreams, upstream)
+
+		if task != nil && !task.Wanted() {
+			replaced = append(replaced, upstream)
+		} else {
+			upstreams = append(upstreams, upstream)
+		}
+	}
+
+	// A host with a broken disk or without its daemon does not withdraw a replaced task. That task serves only while no other does.
+	if len(upstreams) == 0 {
+		upstreams = replaced
 	}
 
 	slices.SortStableFunc(upstreams, func(a, b wire.Upstream) int { return a.Addr.Compare(b.Addr) })

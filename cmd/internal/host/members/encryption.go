@@ -26,6 +26,13 @@ func (ms *Members) ClusterUpdate(ctx context.Context, req api.ClusterUpdateReque
 		return apierror.New(errdefs.ErrFailedPrecondition, "this host is in no cluster: minictl cluster init takes --encrypt and --data-path-mtu")
 	}
 
+	if req.FailoverDelay != nil {
+		err := ms.setFailoverDelay(ctx, *req.FailoverDelay)
+		if err != nil || req == (api.ClusterUpdateRequest{FailoverDelay: req.FailoverDelay}) {
+			return err
+		}
+	}
+
 	err := ms.cfg.Encryption.Update(ctx, encryption.Change{Encrypt: req.Encrypt, RotateKeys: req.RotateKeys, MTU: req.DataPathMTU})
 	if errdefs.IsUnavailable(err) {
 		return ms.cfg.Quorum.Explain("update the cluster", err)

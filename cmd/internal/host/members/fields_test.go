@@ -101,7 +101,7 @@ func (s *swarmHost) post(path string, body any) fields.Outcome {
 	node, err := ms.NodeInspect(ctx, "self")
 	return fields.Outcome{Err: err, Warnings: info.Warnings, Effect: []any{
 		s.asked, node.Spec, info.Cluster.Spec.Annotations, info.Cluster.DefaultAddrPool, info.Cluster.SubnetSize,
-		view.Settings.History(), view.Settings.Spec.TaskDefaults.LogDriver,
+		view.Settings.History(), view.Settings.FailoverDelay(), view.Settings.Spec.TaskDefaults.LogDriver,
 	}}
 }
 
@@ -112,7 +112,7 @@ func settingsRules() fields.Rules {
 		"LogEntriesForSlowFollowers": {Warned: "LogEntriesForSlowFollowers"},
 		"ElectionTick":               {Warned: "ElectionTick"},
 		"HeartbeatTick":              {Warned: "HeartbeatTick"},
-		"HeartbeatPeriod":            {Warned: "--dispatcher-heartbeat"},
+		"HeartbeatPeriod":            {Value: "20000000000"},
 		"NodeCertExpiry":             {Refused: "--cert-expiry"},
 		"ExternalCAs":                {Refused: "--external-ca"},
 		"SigningCACert":              {Refused: "--ca-cert"},

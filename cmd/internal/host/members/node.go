@@ -46,6 +46,9 @@ func (ms *Members) ServiceNodes(ctx context.Context) ([]swarm.Node, error) {
 		if cluster.StateOf(members, n.ID) == cluster.DaemonDown {
 			nodes[i].Status.State = swarm.NodeStateUnknown
 		}
+		if slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Awaited && string(m.ID) == n.ID }) {
+			nodes[i].Status.Message = object.MessageAwaited
+		}
 		if n.Spec.Availability == swarm.NodeAvailabilityActive && ms.stored(ctx, n.ID).Leaving {
 			nodes[i].Spec.Availability = swarm.NodeAvailabilityPause
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/container"
@@ -54,6 +55,23 @@ func (ms *Members) SwarmUpdate(ctx context.Context, version uint64, spec swarm.S
 		return ms.cfg.Quorum.Explain(what, err)
 	}
 	return ms.cfg.Quorum.Synced(ctx)
+}
+
+// setFailoverDelay changes that setting alone.
+func (ms *Members) setFailoverDelay(ctx context.Context, delay time.Duration) error {
+	if delay < time.Second || delay > api.MaxFailoverDelay {
+		return apierror.Invalid("invalid failover delay %s: use a duration from 1s to 24h, such as 30s or 2m", delay)
+	}
+
+	ctx, cancel := ms.cfg.Quorum.WithLeader(ctx)
+	defer cancel()
+
+	settings, err := object.ReadSettings(ctx, ms.cfg.LocalStore.Store(), true)
+	if err != nil {
+		return ms.cfg.Quorum.Explain("set the failover delay", err)
+	}
+	settings.SetFailoverDelay(delay)
+	return ms.SwarmUpdate(ctx, ms.metaOf(settings).Version.Index, settings.Spec)
 }
 
 func errSettingsChanged() error {
@@ -104,7 +122,7 @@ func (ms *Members) showSettings(ctx context.Context, info *swarm.Info) {
 
 	if names := inert(info.Cluster.Spec); len(names) > 0 {
 		info.Warnings = append(info.Warnings, "WARNING: these swarm settings have no effect, "+
-			"because minictl has its own timing for raft and failure detection: "+strings.Join(names, ", "))
+			"because minictl has its own settings for raft: "+strings.Join(names, ", "))
 	}
 }
 
@@ -155,7 +173,6 @@ func inert(s swarm.Spec) (names []string) {
 	}
 
 	usual := withDefaults(swarm.Spec{})
-	add(s.Dispatcher != usual.Dispatcher, "--dispatcher-heartbeat")
 	add(s.Raft.SnapshotInterval != usual.Raft.SnapshotInterval, "--snapshot-interval")
 	add(*s.Raft.KeepOldSnapshots != *usual.Raft.KeepOldSnapshots, "--max-snapshots")
 	add(s.Raft.LogEntriesForSlowFollowers != usual.Raft.LogEntriesForSlowFollowers, "Raft.LogEntriesForSlowFollowers")

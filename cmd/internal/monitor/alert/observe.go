@@ -46,12 +46,19 @@ func Observe(v overview.View, onlyProbed map[string]bool) plan.Observation {
 		if p.ExplainedBy == p.Identity {
 			continue
 		}
+		p.Tentative = isOfAwaitedHost(v, f) || isOfAwaitedHost(v, byKey[f.ExplainedBy])
 		if p.Probed {
 			p.Grace = restartGrace // a probe's finding outlives its cause until the next survey
 		}
 		o.Problems = append(o.Problems, p)
 	}
 	return o
+}
+
+// isOfAwaitedHost reports whether a finding says that a host is down, while the cluster still waits for that host.
+func isOfAwaitedHost(v overview.View, f api.Finding) bool {
+	isAwaited := slices.ContainsFunc(v.Hosts, func(h overview.Host) bool { return h.Awaited && h.Name == f.Subject })
+	return isAwaited && problem.IsAny(f, problem.HostDown, problem.WitnessDown)
 }
 
 // causeOf returns the identity of the problem whose message covers a finding, or "". That visitors are not served is news even to

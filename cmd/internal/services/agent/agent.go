@@ -99,6 +99,8 @@ type Config struct {
 	NetworkName func(ctx context.Context, id string) (string, error)
 	// HasLeader reports whether the cluster has a leader. Without one, the agent restarts exited containers itself.
 	HasLeader func() bool
+	// StoreIsFull reports whether this host's copy of the store has stopped following for lack of disk space. Optional.
+	StoreIsFull func() bool
 	// Refused reports whether the managers reject this host, as they do once it is removed. Optional.
 	Refused func() bool
 	// Removed reports whether they do so because this host is no longer a member. Optional.
@@ -167,6 +169,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.wg.Go(func() { a.followPorts(ctx) })
 	a.wg.Go(func() { a.watchOOMKills(ctx) })
 	a.wg.Go(func() { a.pruneLogs(ctx) })
+	a.wg.Go(func() { a.obeyWhileFull(ctx) })
 
 	compare := time.NewTicker(compareEvery)
 	defer compare.Stop()

@@ -71,3 +71,9 @@ func Machine(arch string) string {
 	}
 	return arch
 }
+
+// MessageAwaited is the status message of a host that is down, but not yet for the cluster's failover delay.
+const MessageAwaited = "heartbeat failure; waiting for the host to return"
+
+// IsAwaited reports whether a host that is down may only have stalled.
+func IsAwaited(n swarm.Node) bool { return n.Status.Message == MessageAwaited }

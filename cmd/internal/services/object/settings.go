@@ -12,6 +12,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // KeySettings holds the Settings.
@@ -56,4 +57,21 @@ func (s *Settings) History() int {
 	default:
 		return int(min(*limit, math.MaxInt32))
 	}
+}
+
+// DefaultFailoverDelay is how long Swarm waits for a silent host too.
+const DefaultFailoverDelay = 15 * time.Second
+
+// FailoverDelay returns how long a host may be silent before its replicas are replaced.
+func (s *Settings) FailoverDelay() time.Duration {
+	period := s.Spec.Dispatcher.HeartbeatPeriod
+	if period <= 0 {
+		return DefaultFailoverDelay
+	}
+	return (api.MissedHeartbeats * min(period, api.MaxFailoverDelay/api.MissedHeartbeats)).Round(time.Millisecond)
+}
+
+// SetFailoverDelay changes the result of FailoverDelay.
+func (s *Settings) SetFailoverDelay(delay time.Duration) {
+	s.Spec.Dispatcher.HeartbeatPeriod = delay / api.MissedHeartbeats
 }

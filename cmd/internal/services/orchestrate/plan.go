@@ -94,6 +94,7 @@ type plan struct {
 	joiners     map[string][]*object.Service // by the name of the service that they join
 	lenders     map[string][]*object.Task    // those that have a container, by service name
 	leaving     map[string]string            // reasons by ID, for tasks that must leave their node
+	awaited     map[string]bool              // by ID, the tasks that keep their place although their host is down
 	rebalancing *object.Service              // the one service being rebalanced
 	changed     bool                         // by this pass
 	again       time.Duration
@@ -130,6 +131,7 @@ func (p *plan) beginPass() []*object.Task {
 	p.changed, p.again = false, 0
 	tasks := p.sorted()
 	p.hosts = schedule.New(p.Nodes, tasks)
+	p.findAwaited(tasks)
 	p.markLost(tasks)
 	p.survey(tasks)
 	p.surveyJoins(tasks)
@@ -271,16 +273,16 @@ func (p *plan) age(t *object.Task) time.Duration { return max(p.Now.Sub(t.Create
 
 // Predicates on tasks.
 
-// unreachable reports whether the task's host is down, has been without its daemon for daemonGrace, or ignores the task.
+// unreachable reports whether the task's host is down and not waited for, has been without its daemon for daemonGrace, or ignores the task.
 func (p *plan) unreachable(t *object.Task) bool {
 	if t.Node == "" {
 		return false
 	}
 	switch p.nodes[t.Node].Status.State {
 	case swarm.NodeStateDown:
-		return true
+		return !p.awaited[t.ID]
 	case swarm.NodeStateUnknown:
-		wait := daemonGrace - p.since(t)
+		wait := max(daemonGrace, p.Settings.FailoverDelay()) - p.since(t)
 		p.replanAfter(wait)
 		return wait <= 0
 	}

@@ -143,7 +143,8 @@ func (f Facts) hasStoppedForGood(tasks []*object.Task) bool {
 	if len(tasks) == 0 {
 		return false
 	}
-	isGone := tasks[0].Ended() || f.isHostDown(tasks[0])
+	isLost := f.isHostDown(tasks[0]) && !object.IsAwaited(f.Nodes[tasks[0].Node])
+	isGone := tasks[0].Ended() || isLost
 	return isGone && orchestrate.Finished(slices.SortedFunc(slices.Values(tasks), object.Older))
 }
 

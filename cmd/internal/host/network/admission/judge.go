@@ -54,7 +54,7 @@ func (f *facts) judge(key string, self cluster.NodeID, all []cluster.Owned) (bel
 	suspect := func(r cluster.Owned) bool { return r.Worker && r.Owner != self }
 
 	for _, r := range all {
-		if !suspect(r) && r.Alive {
+		if !suspect(r) && r.Alive && !r.Awaited {
 			h.trusted[r.ID], h.trusted[r.Container], h.shown[r.Address], h.shown[r.Address6] = true, true, true, true
 		}
 	}
@@ -64,7 +64,7 @@ func (f *facts) judge(key string, self cluster.NodeID, all []cluster.Owned) (bel
 		if suspect(r) {
 			refusals[i] = h.refuse(r)
 		}
-		if mac, err := net.ParseMAC(r.MAC); err == nil && refusals[i] == "" && r.Alive {
+		if mac, err := net.ParseMAC(r.MAC); err == nil && refusals[i] == "" && r.Alive && !r.Awaited {
 			h.macs[string(mac)] = append(h.macs[string(mac)], &all[i])
 		}
 	}

@@ -99,7 +99,7 @@ func (e *Endpoints) remoteHolder(n *catalog.Network, ep state.Endpoint) string {
 
 	self := e.cfg.Cluster.Self().ID
 	for _, r := range e.cfg.Records.Records(n.ID) {
-		if r.MAC == ep.MAC && r.Alive && r.Owner != self && cmp.Or(r.Address, r.Address6) != firstAddress(ep) {
+		if r.MAC == ep.MAC && r.Alive && !r.Awaited && r.Owner != self && cmp.Or(r.Address, r.Address6) != firstAddress(ep) {
 			return "container " + r.Name + " on " + cluster.NameOf(e.cfg.Cluster.Members(), string(r.Owner))
 		}
 	}

@@ -18,7 +18,7 @@ import (
 const recoverHint = "minictl cluster recover"
 
 // electing is how long an election may take. A host that hears no leader after that is cut off from it.
-const electing = 10 * time.Second
+const electing = cluster.LongLeaderWait
 
 // Explain turns an error of the store into one for the user: which hosts are missing, and what to do. Other errors
 // keep their text.

@@ -110,11 +110,15 @@ func aloneWords(self cluster.Node) string {
 // Down names those of members that are down, and says what becomes of their containers' names.
 func Down(members []cluster.Member) []string {
 	in := func(s cluster.State) []cluster.Member {
-		return slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.State != s })
+		return slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.State != s || m.Awaited })
 	}
 	hidden, stay := in(cluster.Down), in(cluster.DaemonDown)
 
 	var out []string
+	if awaited := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return !m.Awaited }); len(awaited) > 0 {
+		out = append(out, fmt.Sprintf("Down: %s. That may be a stall, so %s containers keep their names until the failover delay has passed.",
+			strings.Join(Names(awaited), ", "), plural(awaited, "its", "their")))
+	}
 	if len(hidden) > 0 {
 		out = append(out, fmt.Sprintf("Down: %s. %s containers' names are hidden until %s.", strings.Join(Names(hidden), ", "),
 			plural(hidden, "Its", "Their"), plural(hidden, "it returns", "they return")))

@@ -59,6 +59,8 @@ type Problem struct {
 	Identity string        // the key of its incident; ExplainedBy is such a key too
 	Grace    time.Duration // replaces DefaultGrace, if it is longer
 	Probed   bool          // see journal.Incident
+	// Tentative is set if the cause is a host that may only have stalled. The time counts only if the problem outlasts that doubt.
+	Tentative bool
 }
 
 // shows reports whether the observation has an incident's problem.
@@ -90,6 +92,7 @@ type timer struct {
 	used            float64
 	usedUnexplained float64 // counts only while no other problem explains this one
 	wasExplained    bool
+	wasTentative    bool // when it was last observed
 }
 
 // Observe returns the changes that an observation makes to the journal.
@@ -121,7 +124,7 @@ func (t *Tracker) advanceTimers(now time.Time, j journal.Journal, present map[st
 	recovery := elapsed / DefaultGrace.Seconds() / 2
 	timers := map[string]*timer{}
 	for key, tm := range t.timers {
-		if _, isPresent := present[key]; !isPresent && tm.used >= 0 {
+		if _, isPresent := present[key]; !isPresent && tm.used >= 0 && !tm.wasTentative {
 			tm.used -= recovery
 			tm.usedUnexplained = max(tm.usedUnexplained-recovery, 0)
 			timers[key] = tm
@@ -131,10 +134,11 @@ func (t *Tracker) advanceTimers(now time.Time, j journal.Journal, present map[st
 	for key, p := range present {
 		tm := t.timers[key]
 		if tm == nil {
-			timers[key] = &timer{firstSeen: now, wasExplained: wasConsequence(j, key)}
+			timers[key] = &timer{firstSeen: now, wasExplained: wasConsequence(j, key), wasTentative: p.Tentative}
 			continue
 		}
 
+		tm.wasTentative = p.Tentative
 		share := elapsed / max(DefaultGrace, p.Grace, present[p.ExplainedBy].Grace).Seconds()
 		tm.used = min(tm.used+share, 1)
 		switch {
@@ -163,7 +167,7 @@ func (t *Tracker) begun(j journal.Journal, o Observation, present map[string]Pro
 	// When one problem is due, those that are half due go into the same message.
 	threshold := 1.0
 	for key, p := range present {
-		if !isOpen[key] && p.ExplainedBy == "" && t.timers[key].usedUnexplained >= 1 {
+		if !isOpen[key] && !p.Tentative && p.ExplainedBy == "" && t.timers[key].usedUnexplained >= 1 {
 			threshold = 0.5
 		}
 	}
@@ -173,7 +177,7 @@ func (t *Tracker) begun(j journal.Journal, o Observation, present map[string]Pro
 		incidents = append(incidents, newIncident(j.NextVersion(), p, t.timers[p.Identity].firstSeen, o))
 	}
 	for key, p := range present {
-		if !isOpen[key] && p.ExplainedBy == "" && t.timers[key].usedUnexplained >= threshold {
+		if !isOpen[key] && !p.Tentative && p.ExplainedBy == "" && t.timers[key].usedUnexplained >= threshold {
 			begin(p)
 		}
 	}

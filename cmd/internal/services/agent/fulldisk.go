@@ -1,0 +1,47 @@
+package agent
+
+import (
+	"context"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/wait"
+)
+
+// obeyWhileFull asks the leader which tasks are to stop, for as long as this host's copy of the store cannot tell. Otherwise a
+// replaced release would go on serving beside the new one, perhaps on a schema that it does not know.
+func (a *Agent) obeyWhileFull(ctx context.Context) {
+	if a.cfg.StoreIsFull == nil {
+		return
+	}
+	for range wait.Every(ctx, compareEvery) {
+		if !a.cfg.StoreIsFull() || !a.cfg.HasLeader() {
+			continue
+		}
+		for _, t := range a.ownTasks() {
+			if t.Wanted() && !t.Ended() {
+				a.stopIfUnwanted(ctx, t)
+			}
+		}
+	}
+}
+
+func (a *Agent) stopIfUnwanted(ctx context.Context, known *object.Task) {
+	var current object.Task
+	stored, err := store.GetJSON(ctx, a.cfg.Store, object.KeyTask+known.ID, store.ReadFromLeader, &current)
+	if err != nil || stored.Rev != 0 && current.Wanted() {
+		return
+	}
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	// If the view has moved on meanwhile, the store follows again and delivers the order itself.
+	if r := a.runners[known.ID]; r != nil && a.view.Tasks[known.ID] == known {
+		stopped := *known
+		stopped.Desired = swarm.TaskStateShutdown
+		r.set(&stopped)
+	}
+}

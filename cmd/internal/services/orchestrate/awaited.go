@@ -1,0 +1,49 @@
+package orchestrate
+
+import (
+	"slices"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+// findAwaited finds the tasks that are not replaced yet, because their host may only have stalled. A replacement would run beside
+// the original, which harms a scheduler, and its host may lack the room.
+func (p *plan) findAwaited(tasks []*object.Task) {
+	p.awaited = map[string]bool{}
+	if !slices.ContainsFunc(p.Nodes, func(n object.Node) bool { return object.IsAwaited(n.Node) }) {
+		return
+	}
+
+	tasksOf := map[string][]*object.Task{}
+	for _, t := range tasks {
+		tasksOf[t.Service] = append(tasksOf[t.Service], t)
+	}
+	for _, s := range p.services {
+		siblings := tasksOf[s.ID]
+		if p.hasVisitors(s) && !slices.ContainsFunc(siblings, p.serves) {
+			continue // an outage costs more than a needless replica
+		}
+		for _, t := range siblings {
+			p.awaited[t.ID] = object.IsAwaited(p.nodes[t.Node].Node) && !isReplaced(s, t, siblings)
+		}
+	}
+}
+
+// hasVisitors reports whether a route or a port of all hosts leads to the service.
+func (p *plan) hasVisitors(s *object.Service) bool {
+	isOnAllHosts := func(port swarm.PortConfig) bool { return port.PublishMode != swarm.PortConfigPublishModeHost }
+	return len(p.routedPorts(s)) > 0 || slices.ContainsFunc(s.Endpoint.Ports, isOnAllHosts)
+}
+
+func (p *plan) serves(t *object.Task) bool {
+	return live(t) && running(t) && t.Status.Down == "" && p.nodes[t.Node].Status.State != swarm.NodeStateDown
+}
+
+// isReplaced reports whether a later task has taken t's place without waiting for t to end.
+func isReplaced(s *object.Service, t *object.Task, siblings []*object.Task) bool {
+	return slices.ContainsFunc(siblings, func(o *object.Task) bool {
+		return o.Wanted() && sameSlot(s, t, o) && object.Older(t, o) < 0 && o.Replaces != t.ID
+	})
+}
