@@ -8,8 +8,8 @@ EARLIER_RELEASES := $(filter-out $(LAST_RELEASE),$(RELEASES))
 
 # The stages of each tier. A test chooses its tier with the package testing/tier. Fuzzing is last, since a finding adds a source file.
 STAGES_ci      := vet check test clients test-ci test-upgrade test-stock-sample
-STAGES_release := long-packages long-end-to-end race $(EARLIER_RELEASES:%=data-of-%) test-distance test-swarm test-apps test-guide
-STAGES_soak    := test-soak virtual-time test-kernel test-crun test-rpm test-databases test-https $(EARLIER_RELEASES:%=upgrade-from-%)
+STAGES_release := long-packages long-end-to-end $(EARLIER_RELEASES:%=data-of-%) test-distance test-swarm test-apps test-guide
+STAGES_soak    := test-soak race virtual-time test-kernel test-crun test-rpm test-databases test-https $(EARLIER_RELEASES:%=upgrade-from-%)
 STAGES_soak    += long-distance chaos test-quiet test-systems test-stock-12 test-stock fuzz
 
 # The targets' parameters. They count only on make's command line, because stages.sh records a stage as whole.
@@ -113,7 +113,7 @@ test-stock-sample: #: ci: the demo and the tests of limits, on an emulated stock
 
 .PHONY: test-long long-packages long-end-to-end race test-distance test-swarm test-apps test-guide
 
-test-long: #: release-check: the next three
+test-long: #: the next three
 	$(MAKE) -j1 --keep-going long-packages long-end-to-end race
 
 long-packages long-end-to-end: TIER := release
@@ -126,7 +126,7 @@ long-end-to-end: e2e-programs bin/minictl-race bin/select #: release-check: the 
 # The first two packages are left to virtual-time. The others drive whole daemons, which TestDataRaces covers.
 NOT_IN_RACE := /(minictl/cluster|internal/services|testing/(e2e|chaos|proof|machine|apps|databases))$$
 
-race: e2e-programs bin/select #: release-check: the packages with locks, under the race detector
+race: e2e-programs bin/select #: soak: the packages with locks, under the race detector
 	packages=$$(GO=$(GO) testing/concurrent.sh -tags $(TAGS) | grep -Ev '$(NOT_IN_RACE)') && $(racetest) -p $$(($$(nproc) + 1)) $$packages
 
 data-of-%: #: release-check: what a release has stored opens whole after an upgrade

@@ -8,6 +8,9 @@ import (
 	"github.com/minictl/minictl/cluster/store/raft"
 )
 
+// logReserve holds some thousand entries of raft's log.
+const logReserve = 8 << 20
+
 // IsFull reports whether this host's copy of the store has stopped following, because its disk has no room for raft's log.
 func (rep *LocalStore) IsFull() bool {
 	b, isRaft := rep.Backend().(*raft.Backend)

@@ -111,7 +111,7 @@ func (rep *LocalStore) openBackend(ctx context.Context, worker, bootstrap bool) 
 	b, err := raft.Open(ctx, raft.Config{
 		Dir: rep.local.Dir().Raft(), NodeID: string(id), Log: rep.cfg.Log,
 		Stream: s, Bootstrap: bootstrap, Forward: forwarder{rep.peers}, Prepare: rep.prepare, CheckFollower: rep.vet, Waits: rep.waits,
-		MajorityAlive: rep.majorityAlive, ObserveCommit: rep.commits.observe,
+		MajorityAlive: rep.majorityAlive, ObserveCommit: rep.commits.observe, LogReserve: logReserve,
 	})
 	if err != nil {
 		return nil, nil, err

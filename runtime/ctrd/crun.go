@@ -59,6 +59,9 @@ func asRuncError(err error) error {
 		inC := strings.ToUpper(e.Error()[:1]) + e.Error()[1:]
 		text = strings.ReplaceAll(text, ": "+inC, ": "+e.Error())
 	}
+	if strings.Contains(text, "open mount target") && strings.Contains(text, syscall.ENOTDIR.Error()) {
+		text += ": an old crun, such as Debian 12's, cannot mount a single file read-only: install runc, and create the container again"
+	}
 	text = strings.Replace(text, hybridRefused, hybridAdvice, 1)
 	return &reworded{text, err}
 }

@@ -168,6 +168,7 @@ func (r *Runtime) open(ctx context.Context) (err error) {
 	if err := r.sweep(ctx); err != nil {
 		r.log.Warn("left-over layers not removed", "err", err)
 	}
+	r.removeOldShims(shims)
 	return nil
 }
 
@@ -208,6 +209,9 @@ func (r *Runtime) pickSnapshotter(ctx context.Context) string {
 	}
 	if err == nil || errors.Is(err, errStop) {
 		return overlay
+	}
+	if image.IsNoSpace(err) && !exists(filepath.Join(r.cfg.Root, layersNative, "metadata.db")) {
+		return overlay // the check could not be made, and no earlier start has needed the other snapshotter
 	}
 
 	r.log.Warn("overlayfs does not work here: every container gets a full copy of its image", "path", r.cfg.Root, "err", err)

@@ -1,6 +1,9 @@
 package image
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // Build holds the options of docker build, without the context.
 type Build struct {
@@ -65,4 +68,9 @@ type CachePrune struct {
 // Spares reports whether a filter or a limit keeps some of the cache.
 func (p CachePrune) Spares() bool {
 	return len(p.Filters) > 0 || p.Unused > 0 || p.Reserved > 0 || p.MaxUsed > 0 || p.MinFree > 0
+}
+
+// IsNoSpace reports whether a pull or a build has failed on a full disk. Only the text remains of containerd's and BuildKit's errors.
+func IsNoSpace(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "no space left on device")
 }

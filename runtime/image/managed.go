@@ -17,8 +17,10 @@ type Name struct {
 	Digests []digest.Digest `json:"digests"`
 	Tagged  time.Time       `json:"-"`
 
-	// Managed is set if a deploy has made the name, and not a user. The host drops it when nothing needs it.
+	// Managed is set if the name was made for a service, and not for a user's own use. The host drops it when nothing needs it.
 	Managed bool `json:"-"`
+	// Prepared is set for a managed name that was made ahead of its service, as by compose build. It stays until it has been needed.
+	Prepared bool `json:"-"`
 	// Stack is the one whose current release a managed tag stands for.
 	Stack string `json:"stack,omitempty"`
 }
@@ -52,6 +54,16 @@ func Manage(ctx context.Context) context.Context { return context.WithValue(ctx,
 
 // IsManaged reports whether ctx comes from Manage.
 func IsManaged(ctx context.Context) bool { return ctx.Value(managedKey{}) != nil }
+
+type preparedKey struct{}
+
+// Prepare is like Manage, but the name is also Prepared.
+func Prepare(ctx context.Context) context.Context {
+	return context.WithValue(Manage(ctx), preparedKey{}, true)
+}
+
+// IsPrepared reports whether ctx comes from Prepare.
+func IsPrepared(ctx context.Context) bool { return ctx.Value(preparedKey{}) != nil }
 
 const pendingTag = ":minictl-pending-"
 

@@ -32,6 +32,7 @@ type User struct {
 	ID      string
 	Ref     string // the name or ID by which it asked for the image
 	Running bool   // or paused, or about to be started again
+	Replica bool   // of a service
 }
 
 // running returns the first running container.

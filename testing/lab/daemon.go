@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 )
@@ -84,7 +85,7 @@ func (h *Host) serve(verb string, flags []string) *Process {
 	h.lab.tb.Helper()
 	h.linkUnpacked()
 	bin := h.daemonBinary()
-	p, err := h.start("daemon", append([]string{bin, verb}, flags...))
+	p, err := h.start("daemon", slices.Concat([]string{bin, verb}, h.diskFlags(verb), flags))
 	if err != nil {
 		h.lab.tb.Fatalf("lab: %s: start daemon: %v", h.name, err)
 	}

@@ -24,6 +24,13 @@ func (h *Host) UseDisk() {
 	}
 }
 
+// UseSmallDisk is UseDisk with a size, such as "400M", and without blocks that are kept for root.
+func (h *Host) UseSmallDisk(size string) {
+	h.lab.tb.Helper()
+	h.diskSize = size
+	h.UseDisk()
+}
+
 // UseDisks calls UseDisk on every later host. A test that expects doctor to find nothing needs it, since the machine's own disk may be
 // nearly full.
 func (l *Lab) UseDisks() { l.disks = true }
@@ -57,6 +64,9 @@ func (h *Host) formatDisk() error {
 	}
 
 	mkfs := exec.Command("mkfs.ext4", "-q", "-E", "nodiscard,lazy_itable_init,lazy_journal_init", h.disk, "16G")
+	if h.diskSize != "" {
+		mkfs = exec.Command("mkfs.ext4", "-q", "-m", "0", "-T", "default", h.disk, h.diskSize)
+	}
 	if h.xfs {
 		mkfs = exec.Command("mkfs.xfs", "-q", "-m", "reflink=1", "-d", "file,size=16g,name="+h.disk)
 	}
@@ -124,3 +134,11 @@ func (h *Host) cutDisk() error {
 }
 
 const loopMajor = 7
+
+// diskFlags keeps the daemon under test from deleting images because the machine's own disk is well filled.
+func (h *Host) diskFlags(verb string) []string {
+	if current, _ := Binary(); verb != "daemon" || h.disk != "" || h.binary() != current {
+		return nil
+	}
+	return []string{"--disk-threshold=99"}
+}

@@ -16,13 +16,14 @@ import (
 // Host is one machine of the lab.
 type Host struct {
 	cable
-	lab    *Lab
-	router *Router // nil on the underlay
-	addr   netip.Addr
-	dir    string
-	disk   string // the file that holds DataRoot, after UseDisk
-	xfs    bool   // or else it has an ext4
-	crun   string // the host's only OCI runtime, after UseCrun
+	lab      *Lab
+	router   *Router // nil on the underlay
+	addr     netip.Addr
+	dir      string
+	disk     string // the file that holds DataRoot, after UseDisk
+	xfs      bool   // or else it has an ext4
+	diskSize string // see UseSmallDisk
+	crun     string // the host's only OCI runtime, after UseCrun
 
 	hostname string        // a clone's is not its name
 	clock    time.Duration // how far it is ahead

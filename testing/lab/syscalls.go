@@ -47,7 +47,7 @@ func (h *Host) Syscalls(fn func()) Syscalls {
 // traceDaemon leaves a file in dir for each thread.
 func (h *Host) traceDaemon(dir string, fn func()) {
 	h.lab.tb.Helper()
-	tracer, err := strace(dir, h.Running().Pid())
+	tracer, err := strace(dir, h.Running().Pid(), "trace=fsync,fdatasync,syncfs,sendto,sendmsg,recvfrom,recvmsg")
 	if err != nil {
 		h.lab.tb.Fatalf("lab: %s: trace the daemon: %v", h.name, err)
 	}
@@ -60,7 +60,7 @@ func (h *Host) traceDaemon(dir string, fn func()) {
 }
 
 // strace returns once it follows a process and its children.
-func strace(dir string, pid int) (*exec.Cmd, error) {
+func strace(dir string, pid int, expressions ...string) (*exec.Cmd, error) {
 	log, err := os.CreateTemp(dir, "log")
 	if err != nil {
 		return nil, err
@@ -68,8 +68,10 @@ func strace(dir string, pid int) (*exec.Cmd, error) {
 	defer log.Close()
 
 	pids := append(children(pid), strconv.Itoa(pid))
-	cmd := exec.Command("strace", "-ff", "-yy", "-s", "1", "-o", filepath.Join(dir, "thread"), "-p", strings.Join(pids, ","),
-		"-e", "signal=none", "-e", "trace=fsync,fdatasync,syncfs,sendto,sendmsg,recvfrom,recvmsg")
+	cmd := exec.Command("strace", "-ff", "-yy", "-s", "1", "-o", filepath.Join(dir, "thread"), "-p", strings.Join(pids, ","), "-e", "signal=none")
+	for _, expression := range expressions {
+		cmd.Args = append(cmd.Args, "-e", expression)
+	}
 	cmd.Stderr = log
 	if err := cmd.Start(); err != nil {
 		return nil, err

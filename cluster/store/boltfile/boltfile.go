@@ -76,6 +76,9 @@ func walkBucket(b *bolt.Bucket) error {
 // deletion needs space, and existing records can grow.
 const keep = 512 << 10
 
+// allocationStep is allocated beyond the need, because each allocation costs a flush.
+const allocationStep = 128 << 10
+
 // DB is an open file.
 type DB struct {
 	*bolt.DB
@@ -136,6 +139,7 @@ func (d *DB) Reserve(tx *bolt.Tx, size int) error {
 	if want <= d.placed.Load() {
 		return nil
 	}
+	want += allocationStep
 	err := fallocate(d.Path(), want)
 	switch {
 	case errors.Is(err, unix.EOPNOTSUPP), errors.Is(err, unix.ENOSYS):
@@ -152,10 +156,10 @@ func (d *DB) Reserve(tx *bolt.Tx, size int) error {
 func wanted(tx *bolt.Tx, size int) int64 { return 2*tx.Size() + int64(size) + keep }
 
 // Room is Reserve for callers that do not run the Update themselves.
-func (d *DB) Room() error {
+func (d *DB) Room(size int) error {
 	enough := false
 	err := d.View(func(tx *bolt.Tx) error {
-		enough = wanted(tx, 0) <= d.placed.Load()
+		enough = wanted(tx, size) <= d.placed.Load()
 		return nil
 	})
 	if err != nil || enough {
@@ -165,7 +169,7 @@ func (d *DB) Room() error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(d.Reserve(tx, 0), tx.Rollback())
+	return errors.Join(d.Reserve(tx, size), tx.Rollback())
 }
 
 func fallocate(path string, size int64) error {

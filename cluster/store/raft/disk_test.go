@@ -301,7 +301,10 @@ func TestOwedTerm(t *testing.T) {
 	disk.Small(t, dir, "size=1m")
 	path := filepath.Join(dir, "raft.db")
 	l := openTestLog(t, path)
-	if err := l.SetUint64([]byte(keyTerm), 1); err != nil {
+	vote := func(term uint64) error {
+		return errors.Join(l.SetUint64([]byte(keyVoteTerm), term), l.Set([]byte(keyVote), []byte("n1")))
+	}
+	if err := errors.Join(l.SetUint64([]byte(keyTerm), 1), vote(1)); err != nil {
 		t.Fatal(err)
 	}
 
@@ -316,7 +319,7 @@ func TestOwedTerm(t *testing.T) {
 	if err := l.SetUint64([]byte(keyTerm), 2); err != nil {
 		t.Errorf("raft would panic: %v", err)
 	}
-	if err := l.SetUint64([]byte("LastVoteTerm"), 2); !errdefs.IsResourceExhausted(err) {
+	if err := vote(2); !errdefs.IsResourceExhausted(err) {
 		t.Errorf("a vote that is not on disk: %v", err)
 	}
 
@@ -325,7 +328,7 @@ func TestOwedTerm(t *testing.T) {
 	}
 
 	free()
-	if err := errors.Join(reader.Rollback(), l.SetUint64([]byte("LastVoteTerm"), 2)); err != nil {
+	if err := errors.Join(reader.Rollback(), vote(2)); err != nil {
 		t.Fatal(err)
 	}
 	if err := l.Close(); err != nil {

@@ -24,8 +24,8 @@
 // key as well, so that a record in another's place is noticed. The log has no
 // holes except in front of a snapshot's index.
 //
-// On a sole voter the file is larger than its content. The headroom allows
-// deletions while the disk is full; see makeRoom.
+// The file is larger than its content. While the disk is full, that headroom lets a
+// sole voter delete (see makeRoom), and any other member follow the log.
 //
 // The version is the bucket's name: a daemon that finds only buckets it does
 // not know refuses to start rather than begin a second history beside the

@@ -47,6 +47,8 @@ type Config struct {
 	Waits func(id string) bool
 	// MajorityAlive reports whether enough voters are up to elect a leader. Otherwise requests do not wait for one. Nil: they are.
 	MajorityAlive func() bool
+	// LogReserve is how many bytes the log keeps allocated ahead, so that this host goes on following when its disk is full.
+	LogReserve int
 	// ObserveCommit is told how long each write to the log has taken. Optional.
 	ObserveCommit func(time.Duration)
 }
@@ -76,6 +78,7 @@ type Backend struct {
 	run     string // differs with each Open
 
 	majorityAlive func() bool
+	logReserve    int
 
 	fsm   *fsm
 	logs  *logStore
@@ -118,6 +121,7 @@ func Open(ctx context.Context, c Config) (*Backend, error) {
 	b := &Backend{node: c.NodeID, log: c.Log.With("component", "raft"), forward: c.Forward, opened: time.Now()}
 	b.prepare, b.run = c.Prepare, store.NewID()[:12]
 	b.majorityAlive = c.MajorityAlive
+	b.logReserve = c.LogReserve
 	b.ctx, b.cancel = context.WithCancel(context.Background())
 	b.gone = make(chan struct{})
 	b.close = sync.OnceValue(b.shutdown)
@@ -263,7 +267,7 @@ func (b *Backend) watchReplica() {
 	_ = b.stopRaft() // logs for itself
 }
 
-// saveApplied saves the applied index shortly after it changes.
+// saveApplied saves the applied index shortly after it changes, and tops up the log's reserve.
 func (b *Backend) saveApplied() {
 	saved := b.fsm.index()
 	for {
@@ -281,6 +285,9 @@ func (b *Backend) saveApplied() {
 		saved = b.fsm.index()
 		if err := b.logs.SaveApplied(saved); err != nil {
 			b.log.Warn("cannot save the applied index", "err", err)
+		}
+		if b.logReserve > 0 && !b.onlyVoter() { // makeRoom sees to a sole voter
+			_ = b.logs.db.Room(b.logReserve) // on a full disk, what is left of the reserve has to do
 		}
 	}
 }
@@ -344,4 +351,4 @@ func (b *Backend) WaitApplied(ctx context.Context, index uint64) error {
 }
 
 // IsFull reports whether the disk has had no room for the last entries, so that the replica does not follow.
-func (b *Backend) IsFull() bool { return b.logs.room() != nil }
+func (b *Backend) IsFull() bool { return b.logs.room() != nil && !b.onlyVoter() }

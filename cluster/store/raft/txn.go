@@ -154,7 +154,7 @@ func (b *Backend) makeRoom(t store.Txn) error {
 	if !b.onlyVoter() || !b.fsm.mem.Grows(t) {
 		return nil
 	}
-	err := b.logs.db.Room()
+	err := b.logs.db.Room(0)
 	if !errdefs.IsResourceExhausted(err) {
 		return nil // any other problem surfaces when the log is written
 	}

@@ -26,6 +26,8 @@ const (
 	SilenceHeader = "Minictl-Silence"
 	// ManagedHeader on a pull or a tag marks the request as a deploy's. The tag is removed once no release needs it.
 	ManagedHeader = "Minictl-Managed"
+	// PreparedHeader is like ManagedHeader, for an image that a later deploy is to use. The tag waits for that deploy.
+	PreparedHeader = "Minictl-Prepared"
 	// BasesHeader on a build lists image.Build's Bases, separated by spaces.
 	BasesHeader = "Minictl-Bases"
 )

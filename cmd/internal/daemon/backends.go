@@ -15,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/cmd/internal/host/sysinfo"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor/survey"
+	"github.com/minictl/minictl/cmd/internal/services/imagegc"
 )
 
 // Some consumers declare one interface whose methods are in two or three packages. These types join them, by embedding alone.
@@ -44,6 +45,11 @@ type (
 		*engine.Engine
 		*networks.Networks
 		*endpointsync.Replicator // the endpoints' records
+	}
+
+	diskAPI struct {
+		*sysinfo.System
+		*imagegc.Collector
 	}
 
 	clusterView struct {

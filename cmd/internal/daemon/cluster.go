@@ -40,6 +40,7 @@ func (d *daemon) handlers() cluster.Handlers {
 		Root: d.cfg.DataRoot, Engine: containersWithInfo{d.host.Engine, d.host.System}, Stats: d.host.Engine.ContainerStats,
 		Paths: d.host.Members.Paths, Proxy: d.proxyReport, Recheck: d.host.Repairer.FindBlocks, Dropped: d.dropped.Dropped,
 		Logs:       d.host.Engine.LogUsage,
+		DiskHealth: d.diskHealth,
 		UnsafeRunc: func(ctx context.Context) string { return d.host.System.UnsafeRunc(ctx).Version },
 		Traffic:    d.edge.Traffic,
 	}

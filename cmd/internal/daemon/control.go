@@ -34,6 +34,7 @@ func (d *daemon) newServices() *control.Control {
 		Workers:   func() []string { return workers(d.cluster) },
 		MaySeal:   maySeal,
 
+		StoreError:    d.storeError,
 		ProbeReplicas: clusterProber(d.cluster).Probe,
 		Require:       d.cluster.View.Require,
 		Certifies:     certs.Check,

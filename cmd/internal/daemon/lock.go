@@ -19,6 +19,8 @@ const lockName = "daemon.lock"
 type dirLock struct{ files []*os.File }
 
 func acquire(cfg config.Config) (*dirLock, error) {
+	ballastOf(cfg).ReleaseIfFull() // even the lock's file needs a block
+
 	l := &dirLock{}
 	for _, dir := range []string{cfg.DataRoot, cfg.ExecRoot} {
 		if err := notDockers(dir); err != nil {

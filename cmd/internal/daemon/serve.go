@@ -96,6 +96,14 @@ func (d *daemon) serve(ctx context.Context) error {
 		return d.stopEdge() // before a halt ends the proxy
 	})
 	g.Go(func() error { return d.imageGC.Run(gctx) })
+	g.Go(func() error {
+		d.imageGC.RunReclaimer(gctx)
+		return nil
+	})
+	g.Go(func() error {
+		d.fillBallast(gctx)
+		return nil
+	})
 	g.Go(func() error { return d.oneOffs.host.Run(gctx) })
 	g.Go(func() error { return d.keepSpareImages(gctx) })
 	g.Go(func() error { return d.services.SealCredentials(gctx) })
@@ -144,6 +152,7 @@ func (d *daemon) newAPI(o *overview.Overview, webPage http.Handler, partitionMer
 	backends.Contents, backends.OneOff, backends.Edge = d.services, d.oneOffs.manager, d.edgeStatus()
 	backends.Alerts = d.alerts
 	backends.Backups = d.backups
+	backends.Disk = diskAPI{d.host.System, d.imageGC}
 	return server.New(backends)
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/services/agent"
 	"github.com/minictl/minictl/cmd/internal/services/inuse"
+	"github.com/minictl/minictl/runtime/oomscore"
 )
 
 // workers returns the IDs of the cluster's workers.
@@ -35,6 +36,8 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 		Volumes:    d.volumes,
 		Snapshots:  d.snapshotHost.NewestSnapshots,
 		Room:       d.snapshotHost.Room,
+		DiskFull:   func() bool { return d.diskUsage().IsFull() },
+		OOMScores:  oomscore.OfHost(),
 		Balancer:   h.Backends,
 		Edge:       h.Endpoints,
 		Ports:      h.Ingress,

@@ -5,6 +5,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/sys/userns"
+	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor/survey"
@@ -21,6 +22,8 @@ func (d *daemon) newTrial(rt *ctrd.Runtime) survey.TrialFunc {
 		}
 
 		trial := doctor.Trial{Error: err.Error(), UserNamespace: userns.RunningInUserNS()}
+		var dataRoot unix.Statfs_t
+		trial.NoExec = unix.Statfs(d.cfg.DataRoot, &dataRoot) == nil && dataRoot.Flags&unix.ST_NOEXEC != 0
 		switch runtime := d.host.Engine.DefaultRuntime(rt.OCIRuntimes(ctx)); {
 		case runtime.Name == "":
 			trial.NoRuntime = true

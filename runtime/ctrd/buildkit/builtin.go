@@ -11,6 +11,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/moby/buildkit/client"
@@ -37,8 +38,9 @@ type Config struct {
 
 // Builtin is the BuildKit that is linked into the daemon. It costs nothing until it is used.
 type Builtin struct {
-	cfg    Config
-	worker *onDemand
+	cfg     Config
+	worker  *onDemand
+	isEmpty atomic.Bool // the cache is known to be empty
 }
 
 // NewBuiltin returns a Builtin, and removes what a killed daemon's has left.
@@ -54,7 +56,10 @@ func (b *Builtin) Close() error {
 }
 
 // Dial returns a connection to BuildKit's gRPC API. The worker runs as long as one is open.
-func (b *Builtin) Dial(ctx context.Context) (net.Conn, error) { return b.worker.dial(ctx) }
+func (b *Builtin) Dial(ctx context.Context) (net.Conn, error) {
+	b.isEmpty.Store(false)
+	return b.worker.dial(ctx)
+}
 
 // client returns BuildKit's client, or the reason why the worker does not start.
 func (b *Builtin) client(ctx context.Context) (*client.Client, error) {
@@ -185,4 +190,20 @@ func (b *Builtin) Prune(ctx context.Context, o image.CachePrune) (report build.C
 		return report, fmt.Errorf("prune the build cache: %w", frontend.Error(err))
 	}
 	return report, nil
+}
+
+// Shrink deletes the oldest of the build cache until freeBytes are free on its disk, or all of it for 0. It reports whether it has
+// deleted anything. It does not start the worker for a cache that it has emptied before.
+func (b *Builtin) Shrink(ctx context.Context, freeBytes uint64) (deleted bool, err error) {
+	if b.isEmpty.Load() {
+		return false, nil
+	}
+	report, err := b.Prune(ctx, image.CachePrune{All: true, MinFree: int64(freeBytes)})
+	if err != nil {
+		return false, err
+	}
+
+	left, err := b.Cache(ctx)
+	b.isEmpty.Store(err == nil && len(left) == 0 && !b.worker.isInUse())
+	return len(report.CachesDeleted) > 0, err
 }

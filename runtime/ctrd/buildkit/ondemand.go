@@ -113,6 +113,13 @@ func (d *onDemand) stop() {
 	}
 }
 
+// isInUse reports whether a connection is open.
+func (d *onDemand) isInUse() bool {
+	d.lock()
+	defer d.unlock()
+	return d.open > 0
+}
+
 // unlessRunning calls do if no process runs, and keeps one from starting meanwhile.
 func (d *onDemand) unlessRunning(do func() error) error {
 	d.lock()

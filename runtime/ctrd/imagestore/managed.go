@@ -15,8 +15,9 @@ import (
 
 // Managed records are a layer of their own: they come and go without a user's command, so a user's image never depends on one.
 const (
-	labelManaged = "minictl/managed" // see image.Name
-	labelStack   = "minictl/stack"   // likewise
+	labelManaged  = "minictl/managed"  // see image.Name
+	labelStack    = "minictl/stack"    // likewise
+	labelPrepared = "minictl/prepared" // likewise
 )
 
 func (r record) managed() bool { return r.Labels[labelManaged] != "" }
@@ -24,7 +25,7 @@ func (r record) managed() bool { return r.Labels[labelManaged] != "" }
 func (r record) name() image.Name {
 	n := image.Name{
 		Ref: image.Familiar(r.Name), ID: r.id, Digests: []digest.Digest{r.Target.Digest}, Tagged: r.tagged(),
-		Managed: r.managed(), Stack: r.Labels[labelStack],
+		Managed: r.managed(), Prepared: r.Labels[labelPrepared] != "", Stack: r.Labels[labelStack],
 	}
 	if d := image.DigestOf(r.Labels[labelRepoDigest]); d != "" && d != r.Target.Digest {
 		n.Digests = append(n.Digests, d)
@@ -79,10 +80,11 @@ func (s *Store) SetReleaseTag(ctx context.Context, t image.ReleaseTag) error {
 	return err
 }
 
-// SetStack sets the Stack of a managed name.
+// SetStack sets the Stack of a managed name, which then is no longer Prepared.
 func (s *Store) SetStack(ctx context.Context, n image.Name, stack string) error {
 	return s.ifManaged(ctx, n, func(ctx context.Context, rec record) error {
 		rec.Labels[labelStack], rec.Labels[labelTagged] = stack, rec.tagged().Format(time.RFC3339Nano)
+		delete(rec.Labels, labelPrepared)
 		_, err := s.client.ImageService().Update(ctx, rec.Image, "labels")
 		return err
 	})

@@ -36,8 +36,17 @@ func (s *Store) Pull(ctx context.Context, ref, platform string, auth *image.Auth
 	return err
 }
 
-// pull sets up a lease and the disk space guard, then calls fetchImage.
+// pull is pullOnce, with a second attempt for a service's image that did not fit on the disk.
 func (s *Store) pull(ctx context.Context, ref, platform string, p image.Progress, fetchImage func(context.Context, *pull) error) error {
+	err := s.pullOnce(ctx, ref, platform, p, fetchImage)
+	if image.IsNoSpace(err) && image.IsManaged(ctx) && s.reclaim != nil && s.reclaim(ctx) {
+		return s.pullOnce(ctx, ref, platform, p, fetchImage)
+	}
+	return err
+}
+
+// pullOnce sets up a lease and the disk space guard, then calls fetchImage.
+func (s *Store) pullOnce(ctx context.Context, ref, platform string, p image.Progress, fetchImage func(context.Context, *pull) error) error {
 	name, err := image.ParseName(ref)
 	if err != nil {
 		return err

@@ -304,6 +304,10 @@ func (s *Store) setName(
 		displaced = old.id
 	}
 
+	// A pull for a service does not take a user's name. compose build hands its own over by tagging, since a builder cannot mark it.
+	isHandedOver := labels == nil && image.IsPrepared(ctx)
+	staysUsers := same && !old.managed() && !isHandedOver
+
 	rec := record{Image: images.Image{Name: name, Target: target, Labels: map[string]string{}}}
 	if labels == nil && same {
 		labels = map[string]string{labelRepoDigest: old.Labels[labelRepoDigest]}
@@ -316,8 +320,11 @@ func (s *Store) setName(
 	if err := s.keepDate(ctx, rec); err != nil {
 		return "", err
 	}
-	if image.IsPending(name) || image.IsManaged(ctx) && (!same || old.managed()) { // a user's name stays the user's
+	if image.IsPending(name) || image.IsManaged(ctx) && !staysUsers {
 		rec.Labels[labelManaged] = "true"
+		if image.IsPrepared(ctx) {
+			rec.Labels[labelPrepared] = "true"
+		}
 	}
 
 	is := s.client.ImageService()

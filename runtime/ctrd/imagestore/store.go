@@ -37,7 +37,8 @@ type Store struct {
 	registries  func() image.Registries
 	released    func()
 	log         *slog.Logger
-	elsewhere   Elsewhere // may be nil
+	elsewhere   Elsewhere                  // may be nil
+	reclaim     func(context.Context) bool // may be nil
 
 	pulls     activePulls
 	repairing sync.Mutex
@@ -67,3 +68,7 @@ func New(cfg Config) *Store {
 func (s *Store) ctx(ctx context.Context) context.Context {
 	return namespaces.WithNamespace(ctx, s.namespace)
 }
+
+// ReclaimWith sets the function that frees disk space for a service's image, and reports whether it has freed any. It must be called
+// before the first such pull.
+func (s *Store) ReclaimWith(reclaim func(context.Context) bool) { s.reclaim = reclaim }

@@ -15,6 +15,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/sys/atomicwriter"
@@ -30,8 +31,21 @@ var files embed.FS
 func Unpack(dir string) (string, error) { return unpackFile("shim", dir, 0o700) }
 
 // UnpackInit writes the init below dir and returns its path. It is world-executable, because containers run it as any
-// user.
-func UnpackInit(dir string) (string, error) { return unpackFile("init", dir, 0o755) }
+// user. The inits of other releases are removed; a running container keeps its own through its mount.
+func UnpackInit(dir string) (string, error) {
+	path, err := unpackFile("init", dir, 0o755)
+	if err != nil {
+		return "", err
+	}
+
+	entries, _ := os.ReadDir(dir) // the next start tries again
+	for _, entry := range entries {
+		if strings.HasPrefix(entry.Name(), "minictl-init-") && entry.Name() != filepath.Base(path) {
+			_ = os.Remove(filepath.Join(dir, entry.Name()))
+		}
+	}
+	return path, nil
+}
 
 func unpackFile(name, dir string, mode os.FileMode) (string, error) {
 	gz, err := files.ReadFile(name + ".gz")

@@ -13,3 +13,19 @@ var LogUsage = api.Endpoint[api.None, []api.LogUsage]{
 	Summary: "List the sizes of the containers' logs on this host, the largest first.",
 	Access:  api.AllowWorker,
 }
+
+// DataUsage has the rest of what /system/df leaves out.
+var DataUsage = api.Endpoint[api.None, []api.DataUsage]{
+	Method:  http.MethodGet,
+	Path:    "/system/data",
+	Summary: "List the sizes of the volumes' copies and of the daemon's own files on this host.",
+	Access:  api.AllowWorker,
+}
+
+// ReclaimSpace is for a client whose build has filled the disk.
+var ReclaimSpace = api.Endpoint[api.None, api.ReclaimedSpace]{
+	Method:  http.MethodPost,
+	Path:    "/system/reclaim",
+	Summary: "Delete all that this host gives up when it is short of disk space: the build cache, and the images of old releases.",
+	Access:  api.AllowWorker,
+}

@@ -27,10 +27,30 @@ var (
 		Kind:     "status",
 		Severity: api.SeverityWarning,
 		Headline: "The disk of {host} is nearly full",
-		Meaning:  "Less than 5 % and 10 GiB are free. Below 512 MiB this is an error.",
+		Meaning:  "Over 85 % of its bytes or inodes are used. With less than 512 MiB or 1,000 inodes free, this is an error.",
 		Cure:     "minictl system df",
 		One:      "1 disk nearly full",
 		Many:     "%d disks nearly full",
+	})
+
+	DiskSlow = declare(Hosts, Problem{
+		Code:     "disk-slow",
+		Kind:     "status",
+		Severity: api.SeverityWarning,
+		Headline: "The disk of {host} is slow",
+		Meaning:  "A flush of the cluster's state takes a second there. From 0.2 s this is a note.",
+		Remedy:   "Managers whose flushes take 2 s elect no leader. Lighten the disk's load, or make another host a manager in its place.",
+		One:      "1 disk slow",
+		Many:     "%d disks slow",
+	})
+
+	SpaceReclaimed = declare(Hosts, Problem{
+		Code:     "space-reclaimed",
+		Kind:     "status",
+		Severity: api.SeverityNote,
+		Headline: "{host} has deleted its build cache or old images for lack of disk space",
+		Meaning:  "That was within the last day.",
+		Cure:     "minictl system df",
 	})
 
 	MemoryLow = declare(Hosts, Problem{

@@ -14,3 +14,16 @@ var OutOfMemory = declare(Services, Problem{
 	One:      "1 service runs out of memory",
 	Many:     "%d services run out of memory",
 })
+
+// HostOutOfMemory is a host on which the kernel has killed a process that had no limit of its own to exceed.
+var HostOutOfMemory = declare(Hosts, Problem{
+	Code:     "host-out-of-memory",
+	Kind:     "status",
+	Severity: api.SeverityWarning,
+	Headline: "{host} has run out of memory",
+	Meaning:  "Within the last hour, the kernel has killed a process of a replica that has no memory limit.",
+	Cure:     "minictl stats",
+	Remedy:   "Limit the memory of the service that grows, or give the host more.",
+	One:      "1 host ran out of memory",
+	Many:     "%d hosts ran out of memory",
+})

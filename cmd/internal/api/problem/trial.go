@@ -11,6 +11,13 @@ var (
 		Remedy:   "Unprivileged LXC containers and rootless daemons are not supported. Use a virtual machine or a physical one.",
 	})
 
+	NoExec = declare(Hosts, Problem{
+		Code:     "noexec",
+		Severity: api.SeverityError,
+		Headline: "No container can start on {host}: the daemon's directory is mounted noexec",
+		Remedy:   "Remove the mount option noexec from its file system, or set `data-root` to a directory on another.",
+	})
+
 	RuntimeMissing = declare(Hosts, Problem{
 		Code:     "runtime-missing",
 		Severity: api.SeverityError,
@@ -37,5 +44,5 @@ var (
 
 // IsTrialFailure reports whether a finding says that containers do not start on a host.
 func IsTrialFailure(f api.Finding) bool {
-	return IsAny(f, UserNamespace, RuntimeMissing, RuntimeBroken, TrialFailed)
+	return IsAny(f, UserNamespace, NoExec, RuntimeMissing, RuntimeBroken, TrialFailed)
 }

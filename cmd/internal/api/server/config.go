@@ -56,6 +56,8 @@ type Config struct {
 	Edge edgerouter.Backend
 	// Alerts keeps the alerts and the history of problems. Optional.
 	Alerts alertrouter.Backend
+	// Disk measures and frees the daemon's directory. A witness has none.
+	Disk systemrouter.Disk
 	// Backups takes and restores off-site backups. Optional.
 	Backups backuprouter.Backend
 	// OneOff serves compose run. A witness has none.
@@ -93,7 +95,7 @@ func (cfg Config) routes(membership router.Membership) []router.Route {
 	routers := []interface{ Routes() []router.Route }{
 		&systemrouter.Router{
 			Backend: cfg.System, Doctor: cfg.Doctor, Page: cfg.Page, Log: cfg.Log,
-			Containers: cfg.Container, Images: cfg.Image, Volumes: cfg.Volume, Builder: cfg.Builder,
+			Containers: cfg.Container, Images: cfg.Image, Volumes: cfg.Volume, Builder: cfg.Builder, Disk: cfg.Disk,
 		},
 		&containerrouter.Router{Backend: cfg.Container, Exec: cfg.Exec, Files: cfg.Files, Log: cfg.Log},
 		&imagerouter.Router{Backend: cfg.Image, Registry: cfg.Registry},

@@ -46,7 +46,7 @@ func (s *spyBackend) config() Config {
 		Log:       slog.New(slog.DiscardHandler),
 		Container: s, Exec: s, Network: s, Volume: s, Transfer: s, Image: s, Files: s, Registry: s, Build: s, System: s,
 		Cluster: s, Remote: s, Service: s, Secret: s, Configs: s, Contents: s, Logs: s, Copies: s, Stacks: s, Joins: s,
-		Edge: s, OneOff: s, Doctor: s, Overview: s, Alerts: s, Backups: s,
+		Edge: s, OneOff: s, Doctor: s, Overview: s, Alerts: s, Backups: s, Disk: s,
 	}
 }
 
@@ -95,6 +95,16 @@ func (s *spyBackend) ContainerKill(ctx context.Context, ref string, signal strin
 func (s *spyBackend) ContainerRemove(ctx context.Context, ref string, force, volumes bool) error {
 	s.record(ctx, "ContainerRemove", ref, force, volumes)
 	return nil
+}
+
+func (s *spyBackend) DataUsage(ctx context.Context) []api.DataUsage {
+	s.record(ctx, "DataUsage")
+	return nil
+}
+
+func (s *spyBackend) ReclaimSpace(ctx context.Context) api.ReclaimedSpace {
+	s.record(ctx, "ReclaimSpace")
+	return api.ReclaimedSpace{}
 }
 
 func (s *spyBackend) LogUsage(ctx context.Context) []api.LogUsage {

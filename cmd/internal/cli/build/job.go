@@ -15,7 +15,9 @@ import (
 	"github.com/opencontainers/go-digest"
 	"github.com/spf13/pflag"
 
+	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/runtime/image"
 )
 
 // Job is a run of minictl build on behalf of another command, so that a build means the same in both.
@@ -161,6 +163,20 @@ func (j *Job) Run(ctx context.Context, cl *client.Client, c console.Console, tag
 		}
 	}
 
-	c.In = streams.NewIn(io.NopCloser(strings.NewReader(j.inline)))
-	return o.run(ctx, cl, &c, j.where)
+	attempt := func() error {
+		options := o
+		c.In = streams.NewIn(io.NopCloser(strings.NewReader(j.inline)))
+		return options.run(ctx, cl, &c, j.where)
+	}
+	err := attempt()
+	if !image.IsNoSpace(err) {
+		return err
+	}
+
+	reclaimed, _ := clusterapi.New(cl).ReclaimSpace(ctx) // earlier releases cannot, and the build's error says more
+	if reclaimed.Deleted == "" {
+		return err
+	}
+	c.Warn([]string{"the disk was full, so the host has deleted " + reclaimed.Deleted + "; building again"})
+	return attempt()
 }

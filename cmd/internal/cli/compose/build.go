@@ -13,8 +13,10 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/build"
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
 	imagecli "github.com/minictl/minictl/cmd/internal/cli/image"
 	"github.com/minictl/minictl/runtime/image"
 )
@@ -100,7 +102,7 @@ func (g *global) newBuildCommand() *cobra.Command {
 				j, err = j.WithFlags(ctx, flags)
 			}
 			if err == nil && !g.dryRun {
-				err = j.Run(ctx, d.cl, *g.c, j.Tags, nil)
+				err = g.build(ctx, d.cl, j)
 			}
 			if err != nil {
 				return fmt.Errorf("build %s: %w", b.Image, err)
@@ -113,6 +115,24 @@ func (g *global) newBuildCommand() *cobra.Command {
 		}
 		return g.push(ctx, d, false, g.c.Out)
 	})
+}
+
+// build builds a service's image, and hands its tags over to the daemon.
+func (g *global) build(ctx context.Context, cl *client.Client, job *build.Job) error {
+	if err := job.Run(ctx, cl, *g.c, job.Tags, nil); err != nil {
+		return err
+	}
+	for _, tag := range job.Tags {
+		if _, err := cl.ImageTag(forLaterDeploy(ctx), client.ImageTagOptions{Source: tag, Target: tag}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// forLaterDeploy marks the image of a pull or a tag as a service's, which the daemon removes with the last release that uses it.
+func forLaterDeploy(ctx context.Context) context.Context {
+	return console.WithHeader(ctx, api.PreparedHeader, "1")
 }
 
 func (g *global) newPushCommand() *cobra.Command {
@@ -216,7 +236,7 @@ func (g *global) pull(ctx context.Context, d declared, s types.ServiceConfig) er
 	if image.DigestOf(ref) == "" {
 		ref = image.TagOf(ref)
 	}
-	return imagecli.Pull(ctx, d.cl, g.c, ref, o)
+	return imagecli.Pull(forLaterDeploy(ctx), d.cl, g.c, ref, o)
 }
 
 // whyNoPull says why a service's image is left out, or returns "".

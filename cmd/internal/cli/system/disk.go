@@ -36,13 +36,15 @@ func newDfCommand(c *console.Console) *cobra.Command {
 		ValidArgsFunction:     complete.None,
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, _ []string) error {
-			var logs []api.LogUsage
+			var more otherUsage
 			if format == "" || format == formatter.TableFormatKey { // scripts that choose a format get Docker's four rows
-				logs, _ = clusterapi.New(cl).LogUsage(ctx) // Docker and older daemons do not measure logs
+				// Docker and older daemons measure neither.
+				more.logs, _ = clusterapi.New(cl).LogUsage(ctx)
+				more.data, _ = clusterapi.New(cl).DataUsage(ctx)
 			}
 
 			var header http.Header
-			err := runDf(console.KeepHeader(ctx, &header), cl, c.Out, logs, format, verbose)
+			err := runDf(console.KeepHeader(ctx, &header), cl, c.Out, more, format, verbose)
 			if why := header.Get(api.HeaderBuilderError); why != "" {
 				c.Warn([]string{"the build cache is not counted: " + why})
 			}
@@ -59,8 +61,8 @@ type dfClient interface {
 	DiskUsage(ctx context.Context, o client.DiskUsageOptions) (client.DiskUsageResult, error)
 }
 
-// runDf prints Docker's tables, and the logs unless they are nil.
-func runDf(ctx context.Context, cl dfClient, out io.Writer, logs []api.LogUsage, format string, verbose bool) error {
+// runDf prints Docker's tables, and what else the daemon has measured.
+func runDf(ctx context.Context, cl dfClient, out io.Writer, more otherUsage, format string, verbose bool) error {
 	du, err := cl.DiskUsage(ctx, client.DiskUsageOptions{Verbose: verbose})
 	if err != nil {
 		return err
@@ -78,12 +80,12 @@ func runDf(ctx context.Context, cl dfClient, out io.Writer, logs []api.LogUsage,
 		ImageDiskUsage: du.Images, ContainerDiskUsage: du.Containers, VolumeDiskUsage: du.Volumes, BuildCacheDiskUsage: du.BuildCache,
 	}
 	switch {
-	case logs == nil:
+	case more.logs == nil:
 		return dc.Write()
 	case verbose:
-		return writeDetailsWithLogs(dc, logs)
+		return writeDetailsWithLogs(dc, more.logs)
 	}
-	return writeSummaryWithLogs(dc, logs)
+	return writeSummary(dc, more)
 }
 
 type pruneOptions struct {

@@ -15,8 +15,15 @@ import (
 // newDiskTable returns a writer with the column widths of Docker's tables.
 func newDiskTable(out io.Writer) *tabwriter.Writer { return tabwriter.NewWriter(out, 10, 1, 3, ' ', 0) }
 
-// writeSummaryWithLogs prints Docker's summary with one more row.
-func writeSummaryWithLogs(docker formatter.DiskUsageContext, logs []api.LogUsage) error {
+// otherUsage is what Docker's tables leave out.
+type otherUsage struct {
+	logs []api.LogUsage
+	data []api.DataUsage
+}
+
+// writeSummary prints Docker's summary with more rows.
+func writeSummary(docker formatter.DiskUsageContext, more otherUsage) error {
+	logs := more.logs
 	table := newDiskTable(docker.Output)
 	fmt.Fprintln(table, "TYPE\tTOTAL\tACTIVE\tSIZE\tRECLAIMABLE")
 	docker.Output = table
@@ -40,6 +47,9 @@ func writeSummaryWithLogs(docker formatter.DiskUsageContext, logs []api.LogUsage
 		share = fmt.Sprintf(" (%d%%)", reclaimable*100/size)
 	}
 	fmt.Fprintf(table, "Logs\t%d\t%d\t%s\t%s%s\n", len(logs), active, units.HumanSize(float64(size)), units.HumanSize(float64(reclaimable)), share)
+	for _, data := range more.data {
+		fmt.Fprintf(table, "%s\t-\t-\t%s\t0B\n", console.Printable(data.Type), units.HumanSize(float64(data.Size)))
+	}
 	return table.Flush()
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/filters"
 	"github.com/minictl/minictl/cmd/internal/edge/spool"
+	"github.com/minictl/minictl/runtime/oomscore"
 )
 
 const (
@@ -63,6 +64,7 @@ func (s *Supervisor) createRequest(version proxyVersion, token string) container
 			CapDrop:        []string{"ALL"},
 			SecurityOpt:    []string{"no-new-privileges"},
 			ReadonlyRootfs: true,
+			OomScoreAdj:    oomscore.OfHost().Protected,
 			// Without tcp_tw_reuse, an upstream that takes one request per connection, as gunicorn does, uses up the
 			// proxy's local ports at 470 requests a second.
 			Sysctls: map[string]string{"net.ipv4.tcp_tw_reuse": "1"},

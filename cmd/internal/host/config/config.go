@@ -21,6 +21,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/netdriver/ipam"
 	"github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/diskspace"
 	"github.com/minictl/minictl/runtime/image"
 )
 
@@ -48,6 +49,7 @@ type Config struct {
 	AddressPools  []ipam.Block // subnets for local networks; docker's default for a family without any
 	Networks      Networks
 	Containerd    string // address of an existing containerd; empty: the embedded one
+	DiskThreshold int    // percentage of use from which the disk of DataRoot is short of space
 	Metrics       string // address of /metrics; empty: none
 	Web           string // address of the read-only web page; off: none
 	Registries    image.Registries
@@ -107,6 +109,8 @@ func (c *Config) Flags(f *pflag.FlagSet) {
 
 	f.StringVar(&c.HostDNS, "host-dns", "",
 		"address, such as 127.0.0.153, where programs of this host may ask for containers' names; see minictl dns (default: nowhere)")
+	f.IntVar(&c.DiskThreshold, "disk-threshold", diskspace.DefaultThreshold,
+		"percentage of the disk's use above which the build cache and old images are deleted, and the status warns")
 	f.StringVar(&c.Metrics, "metrics-addr", "", "HOST:PORT to serve Prometheus metrics on, at /metrics (default: none)")
 	f.StringVar(&c.Web, "web", "127.0.0.1:7947", "address of the read-only web page, off for none")
 
@@ -172,6 +176,9 @@ func (c *Config) complete() error {
 
 	if err := c.BuildKit.Check(); err != nil {
 		return err
+	}
+	if c.DiskThreshold < 10 || c.DiskThreshold > 99 {
+		return fmt.Errorf("--disk-threshold %d: want a percentage from 10 to 99", c.DiskThreshold)
 	}
 	if c.Metrics != "" && !listenable(c.Metrics) {
 		return fmt.Errorf("--metrics-addr %q: want HOST:PORT, such as 127.0.0.1:9323", c.Metrics)
@@ -265,6 +272,7 @@ func (c Config) Fixed(next Config) []string {
 		"network settings":      reflect.DeepEqual(c.Networks, next.Networks),
 		"containerd":            c.Containerd == next.Containerd,
 		"web":                   c.Web == next.Web,
+		"disk-threshold":        c.DiskThreshold == next.DiskThreshold,
 		"metrics-addr":          c.Metrics == next.Metrics,
 		"buildkit":              c.BuildKit == next.BuildKit,
 		"log-driver":            c.Log.Type == next.Log.Type,

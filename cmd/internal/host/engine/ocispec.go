@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,7 +45,7 @@ func (e *Engine) ociSpec(ctx context.Context, s *container.Spec, netns, runtime 
 
 	spec, warnings, err := oci.Build(w)
 	if err == nil && runtime == "crun" {
-		err = e.inheritRestrictions(spec.Mounts)
+		err = cmp.Or(e.inheritRestrictions(spec.Mounts), e.adaptToImageForCrun(ctx, s, spec))
 	}
 	return spec, warnings, err
 }

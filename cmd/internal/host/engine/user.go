@@ -20,6 +20,9 @@ import (
 // maxUserFile bounds how much is read of passwd and group, which the container controls.
 const maxUserFile = 4 << 20
 
+// maxCachedUsers is the number of images at which the userCache starts over. Every deploy brings a new image.
+const maxCachedUsers = 100
+
 // userFiles are a container's /etc/passwd and /etc/group.
 type userFiles struct{ passwd, group []byte }
 
@@ -47,7 +50,7 @@ func (e *Engine) user(ctx context.Context, s *container.Spec) (specs.User, strin
 		}
 
 		e.users.mu.Lock()
-		if e.users.files == nil {
+		if e.users.files == nil || len(e.users.files) >= maxCachedUsers {
 			e.users.files = map[string]userFiles{}
 		}
 		if !ok {

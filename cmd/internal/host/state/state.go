@@ -118,7 +118,7 @@ func Open(path string) (*DB, error) {
 	}
 
 	s := &DB{DB: boltfile.New(db)}
-	_ = boltfile.Unbroken(broken, s.Room) // a full disk is reported by Add
+	_ = boltfile.Unbroken(broken, func() error { return s.Room(0) }) // a full disk is reported by Add
 	return s, nil
 }
 

@@ -14,6 +14,7 @@ type Trial struct {
 	Error string `json:"error,omitempty"` // empty if the container ran; the other fields are then unset
 
 	UserNamespace bool   `json:"userNamespace,omitempty"` // the daemon runs in one
+	NoExec        bool   `json:"noExec,omitempty"`        // the data root is mounted so
 	NoRuntime     bool   `json:"noRuntime,omitempty"`
 	Install       string `json:"install,omitempty"`       // the command that installs an OCI runtime
 	BrokenRuntime string `json:"brokenRuntime,omitempty"` // the path of one that does not print its version
@@ -22,7 +23,7 @@ type Trial struct {
 // FromWorker returns what counts of a worker's trial. No command of the worker's is passed on.
 func (t Trial) FromWorker() Trial {
 	return Trial{
-		Error: untrusted.Quote(t.Error), UserNamespace: t.UserNamespace, NoRuntime: t.NoRuntime,
+		Error: untrusted.Quote(t.Error), UserNamespace: t.UserNamespace, NoExec: t.NoExec, NoRuntime: t.NoRuntime,
 		BrokenRuntime: untrusted.Quote(t.BrokenRuntime),
 	}
 }
@@ -36,6 +37,8 @@ func (t Trial) Findings(host string) []api.Finding {
 		return nil
 	case t.UserNamespace:
 		cause = problem.UserNamespace
+	case t.NoExec:
+		cause = problem.NoExec
 	case t.NoRuntime:
 		cause = problem.RuntimeMissing
 		f.Cure = t.Install

@@ -3,19 +3,97 @@ package overview
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/problem"
+	"github.com/minictl/minictl/runtime/diskspace"
 )
 
 // largeLogShare is the part of a disk, a 100th, from which a log is worth naming.
 const largeLogShare = 100
 
-func isNearlyFull(d Capacity) bool { return d.Free < littleDisk && d.Free < d.Size/littleShare }
+// With less than this free, a disk that is nearly full is an error.
+const (
+	noDisk   = 512 << 20
+	noInodes = 1000
+)
+
+// A flush of slowFlush is worth a note. From verySlowFlush on, elections begin to need several rounds.
+const (
+	slowFlush     = 200 * time.Millisecond
+	verySlowFlush = time.Second
+)
+
+// DiskHealth is what a host knows of its data root's disk, beyond the Capacity that every release reports.
+type DiskHealth struct {
+	diskspace.Usage
+	Threshold int           `json:"threshold"`           // the daemon's --disk-threshold
+	FlushTime time.Duration `json:"flushTime,omitempty"` // of raft's log; 0 if unknown
+	Reclaimed string        `json:"reclaimed,omitempty"` // what the host has lately deleted for lack of space
+}
+
+// diskHealth returns the report's DiskHealth, or what the report of an earlier release allows to say.
+func (f *Report) diskHealth() DiskHealth {
+	if f.DiskHealth.Threshold != 0 {
+		return f.DiskHealth
+	}
+
+	const earlierThreshold = 95
+	usage := diskspace.Usage{UsedBytes: f.Disk.Size - min(f.Disk.Size, f.Disk.Free), FreeBytes: f.Disk.Free}
+	return DiskHealth{Usage: usage, Threshold: earlierThreshold}
+}
+
+func findDiskFaults(h Host, add func(api.Finding)) {
+	disk := h.Report.diskHealth()
+	switch {
+	case disk.LacksInodes(disk.Threshold) && (disk.FreeInodes < noInodes || !disk.LacksBytes(disk.Threshold)):
+		add(fewInodes(h.Name, disk.Usage))
+	case disk.LacksBytes(disk.Threshold):
+		add(fullDisk(h))
+	}
+
+	if disk.FlushTime >= slowFlush {
+		add(slowDisk(h.Name, disk.FlushTime))
+	}
+	if disk.Reclaimed != "" {
+		add(problem.SpaceReclaimed.New(h.Name, api.Finding{
+			Hosts: []string{h.Name}, On: h.Name,
+			Cause: fmt.Sprintf("%s was short of disk space, and has deleted %s.", h.Name, disk.Reclaimed),
+		}))
+	}
+}
+
+func fewInodes(host string, disk diskspace.Usage) api.Finding {
+	f := api.Finding{
+		Hosts: []string{host}, On: host,
+		Headline: fmt.Sprintf("The disk of %s is running out of inodes", host),
+		Cause:    fmt.Sprintf("The disk of %s is running out of inodes: it holds %d files, and has room for %d more.", host, disk.UsedInodes, disk.FreeInodes),
+		Advice:   "The command lists the directories with the most files.",
+		Cure:     `du --inodes -xS "$(minictl info -f '{{.DockerRootDir}}')" | sort -n | tail`,
+	}
+	if disk.FreeInodes < noInodes {
+		f.Severity = api.SeverityError
+	}
+	return problem.DiskFull.New(host, f)
+}
+
+func slowDisk(host string, flush time.Duration) api.Finding {
+	f := api.Finding{
+		Hosts: []string{host},
+		Cause: fmt.Sprintf("The disk of %s is slow: a flush takes %s, which delays deploys and elections.", host, flush.Round(100*time.Millisecond)),
+	}
+	if flush < verySlowFlush {
+		f.Severity = api.SeverityNote
+	} else {
+		f.Advice = problem.DiskSlow.Remedy
+	}
+	return problem.DiskSlow.New(host, f)
+}
 
 // largestLog measures the logs only if the disk is nearly full.
-func (t *Reporter) largestLog(ctx context.Context, disk Capacity) api.LogUsage {
-	if t.Logs == nil || !isNearlyFull(disk) {
+func (t *Reporter) largestLog(ctx context.Context, disk DiskHealth) api.LogUsage {
+	if t.Logs == nil || !disk.LacksBytes(disk.Threshold) {
 		return api.LogUsage{}
 	}
 	if logs := t.Logs(ctx); len(logs) > 0 {

@@ -18,12 +18,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 )
 
-// Thresholds for free disk and memory. The fraction alone would warn about disks with terabytes free.
-const (
-	littleShare = 20 // one 20th
-	littleDisk  = 10 << 30
-	noDisk      = 512 << 20
-)
+// littleShare is the part of a host's memory, a 20th, below which little is free.
+const littleShare = 20
 
 // A container with this many restarts and less uptime than this is in a restart loop.
 const (
@@ -96,6 +92,7 @@ func findFaults(v View) []api.Finding {
 		add(problem.MixedVersions.New("", api.Finding{Cause: "Hosts have different versions: " + strings.Join(words, "; ") + "."}))
 	}
 
+	findHostsOutOfMemory(v.Services, add)
 	findClockFaults(v, add)
 	findReleaseFaults(v, add)
 	findRouteFaults(v, add)
@@ -193,9 +190,7 @@ func hostFaults(v View, h Host, add func(api.Finding)) {
 		}
 	}
 
-	if isNearlyFull(h.Report.Disk) {
-		add(fullDisk(h))
-	}
+	findDiskFaults(h, add)
 
 	if m := h.Report.Memory; m.Size > 0 && m.Free < m.Size/littleShare {
 		add(problem.MemoryLow.New(h.Name, api.Finding{

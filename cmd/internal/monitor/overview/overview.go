@@ -40,6 +40,7 @@ type Report struct {
 	Containers []Container `json:"containers,omitempty"`
 	Proxy      Proxy       `json:"proxy,omitzero"`
 
+	DiskHealth DiskHealth   `json:"diskHealth,omitzero"`
 	LargestLog api.LogUsage `json:"largestLog,omitzero"` // only while the disk is nearly full
 
 	Traffic map[string][]traffic.Sample `json:"traffic,omitempty"` // the recent requests, by the route's Host+Path

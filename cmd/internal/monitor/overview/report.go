@@ -41,6 +41,7 @@ type Reporter struct {
 	Paths  func() map[string]api.Path
 	Proxy  func() Proxy // may be nil
 
+	DiskHealth func() DiskHealth                // may be nil
 	UnsafeRunc func(ctx context.Context) string // see Report; may be nil
 	Recheck    func(ctx context.Context)        // brings the Engine's Problems up to date; may be nil
 
@@ -115,7 +116,10 @@ func (t *Reporter) report(ctx context.Context) (Report, error) {
 	}
 
 	f := Report{Disk: disk(t.Root), Memory: memory(), CPU: t.cpu.read(), Warnings: warnings, Paths: t.Paths()}
-	f.LargestLog = t.largestLog(ctx, f.Disk)
+	if t.DiskHealth != nil {
+		f.DiskHealth = t.DiskHealth()
+	}
+	f.LargestLog = t.largestLog(ctx, f.diskHealth())
 	if t.UnsafeRunc != nil {
 		f.UnsafeRunc = t.UnsafeRunc(ctx)
 	}

@@ -33,6 +33,8 @@ func (f Report) fromWorker(nodes []api.ClusterNodeStatus) Report {
 		}
 	}
 
+	out.DiskHealth = f.DiskHealth
+	out.DiskHealth.Reclaimed = untrusted.Quote(f.DiskHealth.Reclaimed)
 	out.LargestLog = f.LargestLog
 	out.LargestLog.Container = untrusted.Word(f.LargestLog.Container)
 	out.UnsafeRunc = releaseOf(f.UnsafeRunc)

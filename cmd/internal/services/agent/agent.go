@@ -26,6 +26,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/files"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/probe"
+	"github.com/minictl/minictl/runtime/oomscore"
 	"github.com/minictl/minictl/runtime/volume"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -86,6 +87,8 @@ type Config struct {
 	Volumes    Volumes
 	Snapshots  func() []object.Snapshot // the dated copies on this host; optional
 	Room       func() *int64            // see object.Storage; optional
+	DiskFull   func() bool              // likewise
+	OOMScores  oomscore.Scores
 	Balancer   Balancer
 	Edge       Edge
 	Ports      Ports
@@ -188,7 +191,9 @@ func (a *Agent) Run(ctx context.Context) error {
 				a.wg.Go(func() { a.sweep(ctx, leftover) })
 			}
 		case <-compare.C:
-			a.reporter.compare(a.view.Tasks)
+			if !a.storeIsFull() { // or else every report would seem lost
+				a.reporter.compare(a.view.Tasks)
+			}
 			a.checkRemoval()
 		case m, open := <-containerEvents:
 			if !open {

@@ -13,11 +13,8 @@ import (
 // obeyWhileFull asks the leader which tasks are to stop, for as long as this host's copy of the store cannot tell. Otherwise a
 // replaced release would go on serving beside the new one, perhaps on a schema that it does not know.
 func (a *Agent) obeyWhileFull(ctx context.Context) {
-	if a.cfg.StoreIsFull == nil {
-		return
-	}
 	for range wait.Every(ctx, compareEvery) {
-		if !a.cfg.StoreIsFull() || !a.cfg.HasLeader() {
+		if !a.storeIsFull() || !a.cfg.HasLeader() {
 			continue
 		}
 		for _, t := range a.ownTasks() {
@@ -45,3 +42,5 @@ func (a *Agent) stopIfUnwanted(ctx context.Context, known *object.Task) {
 		r.set(&stopped)
 	}
 }
+
+func (a *Agent) storeIsFull() bool { return a.cfg.StoreIsFull != nil && a.cfg.StoreIsFull() }

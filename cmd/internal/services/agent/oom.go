@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
@@ -75,4 +76,13 @@ func withKillNow(kills object.OOMKills) object.OOMKills {
 
 func noticedWithin(kills object.OOMKills, period time.Duration) bool {
 	return len(kills.Times) > 0 && time.Since(kills.Times[len(kills.Times)-1]).Abs() < period
+}
+
+// defaultOOMScore protects a replica with data: a database is often a host's largest process, and the costliest to lose.
+func (a *Agent) defaultOOMScore(t *object.Task) int {
+	isJob := t.Iteration != nil
+	if len(volumebinding.Writable(t)) > 0 && !isJob {
+		return a.cfg.OOMScores.Protected
+	}
+	return a.cfg.OOMScores.Other
 }

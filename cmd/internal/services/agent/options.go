@@ -173,7 +173,11 @@ type Translator struct {
 }
 
 func (a *Agent) request(ctx context.Context, t *object.Task) (container.CreateRequest, error) {
-	return Translator{a.cfg.Images, a.cfg.NetworkName}.Request(ctx, a.withDefaults(t))
+	req, err := Translator{a.cfg.Images, a.cfg.NetworkName}.Request(ctx, a.withDefaults(t))
+	if err == nil && req.HostConfig.OomScoreAdj == 0 {
+		req.HostConfig.OomScoreAdj = a.defaultOOMScore(t)
+	}
+	return req, err
 }
 
 // Request returns the create request for a task whose files and templates are filled in.

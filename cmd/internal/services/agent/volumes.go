@@ -115,12 +115,13 @@ func (a *Agent) reportVolumes(ctx context.Context, here, removed []volume.Instan
 	if a.cfg.Room != nil {
 		storage.Room = a.cfg.Room()
 	}
+	storage.DiskFull = a.cfg.DiskFull != nil && a.cfg.DiskFull()
 
 	report, err := object.Put(object.KeyStorage+self, storage)
 	if err != nil {
 		return err
 	}
-	known, _, err := store.Get(ctx, a.cfg.Store, report.Key, false)
+	known, _, err := store.Get(ctx, a.cfg.Store, report.Key, a.storeIsFull())
 	if err != nil || bytes.Equal(known.Value, report.Value) && len(txn.Then) == 0 {
 		return err
 	}

@@ -4,6 +4,7 @@ package control
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"net/netip"
 	"slices"
@@ -64,6 +65,9 @@ type Images interface {
 
 // Config holds the dependencies of a Control.
 type Config struct {
+	// StoreError returns an error while this host's copy of the store does not follow the leader. It may be nil.
+	StoreError func() error
+
 	Store     store.Store
 	Cluster   Cluster
 	Addresses Addresses
@@ -117,11 +121,26 @@ func (c *Control) WithoutPreviousSpec() *Control {
 	return &Control{Config: c.Config, within: c.within, undoing: true}
 }
 
+// CheckFollows refuses an operation while this host would never see its outcome, so that its client would wait in vain.
+func (c *Control) CheckFollows(what string) error {
+	if c.StoreError == nil {
+		return nil
+	}
+	if err := c.StoreError(); err != nil {
+		return fmt.Errorf("%s: %w", what, err)
+	}
+	return nil
+}
+
 // commit writes the transaction that plan returns, and replans if any service, secret or config changed concurrently.
 // The first attempt reads the local replica. An error from plan is returned only after a fresh read confirms it.
 func (c *Control) commit(
 	ctx context.Context, what string, plan func(ctx context.Context, fresh bool) (store.Txn, error),
 ) (store.Revision, error) {
+	if err := c.CheckFollows(what); err != nil {
+		return 0, err
+	}
+
 	ctx, cancel := c.Cluster.WithLeader(ctx)
 	defer cancel()
 

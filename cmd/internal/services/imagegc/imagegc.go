@@ -1,9 +1,9 @@
 // Package imagegc keeps a host's images in step with the stacks' releases. A release is one deployed version of a stack.
-// Tags are moved to the images that the current release runs, and an image that a deploy has built or pulled is removed
-// when nothing needs it any more.
+// Tags are moved to the images that the current release runs, and an image that was built or pulled for a service is removed
+// when nothing needs it any more. When the disk is short of space, the build cache and the images of old releases go too; see space.go.
 //
-// Every host runs a Collector, which removes only that host's managed names: the tags and digest references that a deploy
-// has made, as opposed to a user (see image.Name). The names are the Collector's only state, so one reconciliation catches
+// Every host runs a Collector, which removes only that host's managed names: the tags and digest references that were
+// made for services (see image.Name). The names are the Collector's only state, so one reconciliation catches
 // up with every change that the host has missed. Events trigger reconciliations, and an idle cluster has none.
 package imagegc
 
@@ -14,6 +14,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/moby/moby/api/types/events"
@@ -67,6 +68,8 @@ type Config struct {
 	Evaluate func(ctx context.Context, names []image.Name) (inuse.Usage, error)
 	// Users returns the containers, running or not, made from an image.
 	Users func(id string) []image.User
+	// Disk is what RunReclaimer and ReclaimSpace work on.
+	Disk Disk
 }
 
 // Collector reconciles this host's managed names with the stacks' releases.
@@ -79,6 +82,10 @@ type Collector struct {
 
 	mu        sync.Mutex     // held while tags are updated
 	syncedRev store.Revision // the tags match this revision of the store, or a later one
+
+	reclaiming    sync.Mutex // lets one reclamation run at a time
+	lastReclaimed atomic.Pointer[reclaimed]
+	mayReclaim    atomic.Bool // something may have become expendable since the last reclamation
 }
 
 // New returns a Collector.
@@ -100,6 +107,7 @@ func (c *Collector) Run(ctx context.Context) error {
 	backoff := wait.Backoff{Min: time.Second, Max: 5 * time.Minute}
 	for {
 		p, err := c.reconcile(ctx)
+		c.mayReclaim.Store(true)
 		if err != nil && ctx.Err() == nil {
 			c.cfg.Log.Debug("cannot reconcile the images of stacks; will retry", "err", err)
 		}

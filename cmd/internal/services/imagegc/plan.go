@@ -7,11 +7,11 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// plan lists the changes to a host's image names. A name is a tag or a digest reference, and is "managed" if a deploy has
-// made it, as opposed to a user.
+// plan lists the changes to a host's image names. A name is a tag or a digest reference, and is "managed" if it was made
+// for a service.
 type plan struct {
 	setTag   []image.ReleaseTag // tags to point at a release's image
-	setStack []image.Name       // names that change their stack, each with its new Stack
+	setStack []image.Name       // names that change their stack or cease to be Prepared, each with its new Stack
 	untag    []image.Name       // tags to remove, while the image stays under its digest
 	drop     []image.Name       // names to remove; an image is deleted with its last name
 
@@ -87,6 +87,10 @@ func (p *plan) planName(name image.Name, usage inuse.Usage, hasContainers func(i
 		return
 	}
 
+	if name.Prepared && usage.Images[name.ID] != inuse.Lasting {
+		return // its deploy is yet to come
+	}
+
 	switch usage.Images[name.ID] {
 	case inuse.NotNeeded:
 		if !hasContainers(name.ID) {
@@ -109,7 +113,7 @@ func (p *plan) planName(name image.Name, usage inuse.Usage, hasContainers func(i
 
 // planStack makes a name belong to a stack, or to none for "".
 func (p *plan) planStack(name image.Name, stack string) {
-	if name.Stack != stack {
+	if name.Stack != stack || name.Prepared {
 		name.Stack = stack
 		p.setStack = append(p.setStack, name)
 	}

@@ -41,8 +41,8 @@ func (c *Collector) watchStore(ctx context.Context, prefix string) {
 			}
 
 			c.changed.Send()
-			// In a cluster without stacks, the workers are not notified of changes to services.
-			if prefix != object.KeyService || c.hasStacks(ctx) {
+			// A new service leaves no image unused.
+			if prefix != object.KeyService || previous != "" {
 				c.workersOutdated.Send()
 			}
 		}
@@ -75,11 +75,6 @@ func imageOf(spec *swarm.ServiceSpec) string {
 		return ""
 	}
 	return spec.TaskTemplate.ContainerSpec.Image
-}
-
-func (c *Collector) hasStacks(ctx context.Context) bool {
-	stacks, _, _ := c.cfg.Store.Range(ctx, object.KeyStack, false) // fails only if the daemon is ending
-	return len(stacks) > 0
 }
 
 // watchEvents wakes the Collector when this host pulls or tags an image, or removes a container.

@@ -12,6 +12,7 @@ package inuse
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -28,10 +29,12 @@ import (
 
 // state holds every object in the cluster's store that can need a volume or an image.
 type state struct {
-	specs           []*object.Service          // the services' present and previous specs, and the specs in releases
+	specs           []*object.Service          // the services' present and previous specs, and the specs in releases that are not old
+	oldSpecs        []*object.Service          // those in oldReleases
 	deploys         map[string]api.DeployNeeds // the reservations of running deploys, by stack
 	releases        []*object.Release
 	currentReleases []*object.Release  // at most one for each stack
+	oldReleases     []*object.Release  // those before a stack's previous release
 	tasks           []*object.Task     // only tasks that have not ended
 	bindings        []*object.Binding  // each ties a replica to a volume on one host
 	schedules       []*object.Schedule // of volumes' snapshots
@@ -96,6 +99,13 @@ func (s *state) loadReleases(ctx context.Context, st store.Store, fresh bool) er
 	}
 
 	for _, release := range s.releases {
+		if slices.ContainsFunc(stacks, func(stack *object.Stack) bool {
+			return stack.Name == release.Stack && isOld(stack.Stack, release.Number)
+		}) {
+			s.oldReleases = append(s.oldReleases, release)
+			s.oldSpecs = append(s.oldSpecs, specsOf(&release.ReleaseSpec)...)
+			continue
+		}
 		s.addRelease(&release.ReleaseSpec)
 
 		isCurrent := slices.ContainsFunc(stacks, func(stack *object.Stack) bool {
@@ -124,10 +134,15 @@ func (s *state) addLegacyConfig(config swarm.ConfigSpec) {
 	}
 }
 
-func (s *state) addRelease(release *api.ReleaseSpec) {
-	for _, service := range release.Services {
-		s.addSpec("", service.Spec)
+func (s *state) addRelease(release *api.ReleaseSpec) { s.specs = append(s.specs, specsOf(release)...) }
+
+func specsOf(release *api.ReleaseSpec) (specs []*object.Service) {
+	for _, recorded := range release.Services {
+		service := &object.Service{}
+		service.SetSpec(recorded.Spec)
+		specs = append(specs, service)
 	}
+	return specs
 }
 
 func (s *state) addSpec(serviceID string, spec swarm.ServiceSpec) {
@@ -138,7 +153,7 @@ func (s *state) addSpec(serviceID string, spec swarm.ServiceSpec) {
 
 // needsVolume reports whether a volume on the given node is needed.
 func (s *state) needsVolume(node object.Node, instance volume.Instance) bool {
-	for _, service := range s.specs {
+	for _, service := range slices.Concat(s.specs, s.oldSpecs) {
 		// The name is enough, even if the replica uses another host's volume: a user may yet have to choose between the two.
 		if volumebinding.Names(service, node, instance.Name) {
 			return true
@@ -171,7 +186,7 @@ func isProjectPath(binding *object.Binding) bool {
 }
 
 func (s *state) hasService(name string) bool {
-	return slices.ContainsFunc(s.specs, func(service *object.Service) bool { return service.Spec.Name == name })
+	return slices.ContainsFunc(slices.Concat(s.specs, s.oldSpecs), func(service *object.Service) bool { return service.Spec.Name == name })
 }
 
 // isReservedByDeploy reports whether a running deploy may be about to use a volume.
@@ -227,8 +242,8 @@ func (s *state) neededImages() map[string]string {
 func (s *state) lastingImages() map[string]string {
 	needed := map[string]string{}
 	for _, release := range s.releases {
-		for _, img := range release.Images {
-			needed[img.Ref] = "stack " + release.Stack
+		for _, ref := range imagesOf(release) {
+			needed[ref] = fmt.Sprintf("release %d of stack %s", release.Number, release.Stack)
 		}
 	}
 	for _, service := range s.specs {

@@ -31,6 +31,8 @@ const (
 type Usage struct {
 	// Images has the host's needed images, by ID.
 	Images map[string]Need `json:"images,omitempty"`
+	// Old has those of Images that only old releases need.
+	Old map[string]OldRelease `json:"old,omitempty"`
 	// Claimed lists the host's temporary tags under which running deploys keep their builds.
 	Claimed []string `json:"claimed,omitempty"`
 	// Tags lists the tags of the stacks' current releases, if the host has either the tag or the image.
@@ -54,7 +56,7 @@ func (c *Checker) evaluateLocally(ctx context.Context, names []image.Name) (Usag
 }
 
 func (s *state) evaluate(names []image.Name) Usage {
-	usage := Usage{Images: s.needsByImageID(names)}
+	usage := Usage{Images: s.needsByImageID(names), Old: s.onlyOfOldReleases(names)}
 	hostHas := func(ref string) bool { return len(image.Meant(names, ref)) > 0 }
 
 	for _, reserved := range s.deploys {
@@ -88,6 +90,14 @@ func (s *state) needsByImageID(names []image.Name) map[string]Need {
 				needs[name.ID] = Lasting
 			} else if needs[name.ID] == NotNeeded {
 				needs[name.ID] = Temporary
+			}
+		}
+	}
+
+	for _, release := range s.releases {
+		for _, id := range basesOf(release) {
+			if slices.ContainsFunc(names, func(name image.Name) bool { return name.ID == id }) {
+				needs[id] = Lasting
 			}
 		}
 	}

@@ -18,6 +18,8 @@ type Node struct {
 	Snapshots []Snapshot
 	// Room is as in Storage. Only transfers of volumes fill it in.
 	Room *int64
+	// DiskFull is as in Storage.
+	DiskFull bool
 	// Identifies is set once the host has reported its Storage. Older releases report names only, and not of every volume.
 	Identifies bool
 	// Worker is set if the host's reports count only for replicas that may run there. Spec.Role does not tell: a learner from
@@ -52,6 +54,7 @@ func (v *View) Nodes(hosts []swarm.Node, workers func() []string) []Node {
 		out[i].Node, out[i].Worker = h, slices.Contains(ids, h.ID)
 		if s := v.Storages[h.ID]; s != nil {
 			out[i].Volumes, out[i].Snapshots, out[i].Identifies = s.Instances, s.Snapshots, true
+			out[i].DiskFull = s.DiskFull
 			continue
 		}
 		for _, name := range v.Volumes[h.ID] {

@@ -17,6 +17,8 @@ type Storage struct {
 	Snapshots []Snapshot        `json:"kept,omitempty"`
 	// Room is a lower bound of the bytes that are free for volumes. It is nil if unknown.
 	Room *int64 `json:"room,omitempty"`
+	// DiskFull is set while next to nothing can be written to the daemon's directory.
+	DiskFull bool `json:"diskFull,omitempty"`
 
 	Node string `json:"-"` // of the key
 }

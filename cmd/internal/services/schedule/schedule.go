@@ -127,7 +127,7 @@ func (s *Scheduler) load(h *host, t *object.Task, l Limits) []int {
 	if l.Rank != nil {
 		load = append(load, l.Rank(h.Node))
 	}
-	load = append(load, h.portsCutOff(t))
+	load = append(load, h.diskFull(), h.portsCutOff(t))
 	if p := t.Spec.Placement; p != nil {
 		load = append(load, s.spread(h, t, p.Preferences)...)
 	}
@@ -210,4 +210,12 @@ func cutPrefixFold(s, prefix string) (rest string, ok bool) {
 		return "", false
 	}
 	return s[len(prefix):], true
+}
+
+// diskFull is 1 for a host on which a new container would probably fail. That host is still tried if no other will do.
+func (h *host) diskFull() int {
+	if h.DiskFull {
+		return 1
+	}
+	return 0
 }

@@ -55,6 +55,7 @@ func (f Facts) addRepeatedFailures(r *Replica, tasks []*object.Task) {
 	slices.SortFunc(kills, func(a, b time.Time) int { return b.Compare(a) })
 	if len(kills) > 0 {
 		r.LastOOMKill = kills[0]
+		r.HostOutOfMemory = f.hostOutOfMemory(tasks, kills[0])
 	}
 
 	awaitsSuccessor := r.State == Stopped && Exited(current) && !orchestrate.Finished(slices.SortedFunc(slices.Values(tasks), object.Older))
@@ -93,4 +94,19 @@ func crashTimes(tasks []*object.Task) (times []time.Time) {
 		times = append(times, task.Status.Time)
 	}
 	return times
+}
+
+// hostOutOfMemory returns the name of the host whose own lack of memory has caused a recent kill, or "".
+func (f Facts) hostOutOfMemory(tasks []*object.Task, kill time.Time) string {
+	if f.Now.Sub(kill).Abs() > repeatedOOMKill.window {
+		return ""
+	}
+	for _, task := range tasks {
+		resources := task.Spec.Resources
+		hasLimit := resources != nil && resources.Limits != nil && resources.Limits.MemoryBytes > 0
+		if !hasLimit && slices.ContainsFunc(task.Status.OOM.Times, kill.Equal) {
+			return f.hostName(task.Node)
+		}
+	}
+	return ""
 }

@@ -43,6 +43,8 @@ type Replica struct {
 	ClosedPorts []uint16
 	// LastOOMKill is when the kernel last killed one of the replica's processes, or zero.
 	LastOOMKill time.Time
+	// HostOutOfMemory names the host of that kill, if the kill is recent and no limit of the replica explains it.
+	HostOutOfMemory string
 	// UnpauseCommand is set if the replica is missing because a user has paused it.
 	UnpauseCommand string
 

@@ -205,6 +205,9 @@ func (s *Stacks) planDeployment(ctx context.Context, name string, req api.StackD
 	if err != nil {
 		return nil, err
 	}
+	if err := s.checkImagesExist(ctx, state, target); err != nil {
+		return nil, err
+	}
 	d := &deployment{req: req, history: h, state: state, target: target}
 
 	if !req.DryRun {

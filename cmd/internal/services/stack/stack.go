@@ -53,6 +53,8 @@ type Stacks struct {
 	// LatestTagTime returns the latest time that the cluster has recorded for an image tag. built says whether the image
 	// was built rather than pulled. It may be nil.
 	LatestTagTime func(ctx context.Context, tag string, built bool) time.Time
+	// IsImageLost reports whether an image that a deploy has built cannot be had any more. It may be nil.
+	IsImageLost func(ctx context.Context, ref string) bool
 }
 
 // Kinds declares the kinds of records that this package keeps in the cluster's store. s may be nil; see control.Kinds.
@@ -123,6 +125,10 @@ func (s *Stacks) StackList(ctx context.Context) ([]api.Stack, error) {
 
 // StackInspect returns a stack. For a stack that was never deployed, only the name is set.
 func (s *Stacks) StackInspect(ctx context.Context, name string) (api.Stack, error) {
+	if err := s.Services.CheckFollows("read stack " + name); err != nil {
+		return api.Stack{}, err
+	}
+
 	h, err := s.loadRecordOrLegacy(ctx, name)
 	if err != nil {
 		return api.Stack{}, err

@@ -22,6 +22,10 @@ func (s *Stacks) store() store.Store { return s.Services.Store }
 // updateStore commits the transaction that buildTxn returns, and waits until the other managers show the change. After
 // a conflict, buildTxn is called again. operation names the user's request in error messages.
 func (s *Stacks) updateStore(ctx context.Context, operation string, buildTxn func(context.Context) (store.Txn, error)) error {
+	if err := s.Services.CheckFollows(operation); err != nil {
+		return err
+	}
+
 	cluster := s.Services.Cluster
 	ctx, cancel := cluster.WithLeader(ctx)
 	defer cancel()

@@ -1,7 +1,10 @@
 package stack
 
 import (
+	"context"
 	"slices"
+
+	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -91,4 +94,21 @@ func findRollbackRelease(state *clusterState, h *history, number int) (*api.Rele
 			release.Number, name)
 	}
 	return release, nil
+}
+
+// checkImagesExist refuses a rollback to a release whose built images are gone, as when the hosts were short of disk space.
+func (s *Stacks) checkImagesExist(ctx context.Context, state *clusterState, target deployTarget) error {
+	if target.rollbackTo == 0 || s.IsImageLost == nil {
+		return nil
+	}
+
+	for _, service := range target.toApply.Services {
+		ref := service.Image()
+		isInUse := slices.ContainsFunc(state.ownServices(), func(present swarm.Service) bool { return present.Spec.TaskTemplate.ContainerSpec.Image == ref })
+		if img := target.release.Image(ref); img != nil && img.IsBuilt() && !isInUse && s.IsImageLost(ctx, ref) {
+			return apierror.Conflict("no host has the image %s of release %d any more, perhaps for lack of disk space: "+
+				"choose a later release from minictl stack history %s, or deploy that version's files again", api.ShortImage(ref), target.rollbackTo, state.name)
+		}
+	}
+	return nil
 }

@@ -124,7 +124,12 @@ func Error(err error) error {
 		return errdefs.ErrUnavailable.WithMessage("build: BuildKit went away (" + Reason(err) + "): build again; finished steps are cached")
 	}
 	if exit, ok := errors.AsType[*gateway.ExitError](err); ok {
-		return &image.StepError{Message: Reason(err), ExitCode: int(exit.ExitCode)}
+		const killed = 137
+		message := Reason(err)
+		if exit.ExitCode == killed {
+			message += ": the step was killed, most likely because the host has run out of memory: add memory or swap, or build elsewhere"
+		}
+		return &image.StepError{Message: message, ExitCode: int(exit.ExitCode)}
 	}
 	return errors.New(Reason(err))
 }

@@ -15,8 +15,11 @@ import (
 	runtimeimage "github.com/minictl/minictl/runtime/image"
 )
 
-// markManaged marks ctx if the request comes from minictl deploy, whose images the daemon manages itself.
+// markManaged marks ctx if the request comes from minictl deploy or compose, whose images the daemon manages itself.
 func markManaged(ctx context.Context, r *router.Request) context.Context {
+	if r.Header.Get(api.PreparedHeader) != "" {
+		return runtimeimage.Prepare(ctx)
+	}
 	if r.Header.Get(api.ManagedHeader) != "" {
 		return runtimeimage.Manage(ctx)
 	}

@@ -41,6 +41,12 @@ type BuildCacheUsage interface {
 	Cache(ctx context.Context) ([]build.CacheRecord, error)
 }
 
+// Disk measures and frees the daemon's directory.
+type Disk interface {
+	DataUsage(ctx context.Context) []api.DataUsage
+	ReclaimSpace(ctx context.Context) api.ReclaimedSpace
+}
+
 // diskUsage is the response of GET /system/df up to API 1.51. moby's types have only the newer form.
 type diskUsage struct {
 	LayersSize int64
@@ -122,4 +128,12 @@ func (rt *Router) buildCache(w http.ResponseWriter, r *router.Request) []build.C
 
 func (rt *Router) logUsage(r *router.Request, _ api.None) ([]api.LogUsage, error) {
 	return router.OrEmpty(rt.Containers.LogUsage(r.Context())), nil
+}
+
+func (rt *Router) dataUsage(r *router.Request, _ api.None) ([]api.DataUsage, error) {
+	return router.OrEmpty(rt.Disk.DataUsage(r.Context())), nil
+}
+
+func (rt *Router) reclaimSpace(r *router.Request, _ api.None) (api.ReclaimedSpace, error) {
+	return rt.Disk.ReclaimSpace(r.Context()), nil
 }

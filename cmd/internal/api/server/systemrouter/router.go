@@ -25,6 +25,7 @@ type Router struct {
 	Containers ContainerUsage
 	Images     ImageUsage
 	Volumes    VolumeUsage
+	Disk       Disk
 	Builder    BuildCacheUsage // nil if the daemon builds on an external BuildKit
 }
 
@@ -41,6 +42,8 @@ func (rt *Router) Routes() []router.Route {
 		router.NewRoute("GET", "/plugins", api.AllowWorker, rt.plugins),
 		router.NewRoute("GET", "/system/df", api.AllowWorker, rt.systemDisk),
 		router.Handle(endpoint.LogUsage, rt.logUsage),
+		router.Handle(endpoint.DataUsage, rt.dataUsage),
+		router.Handle(endpoint.ReclaimSpace, rt.reclaimSpace),
 	}
 }
 

@@ -30,6 +30,10 @@ func unfit(h Host) (no Refusal) {
 	if h.Arch() == "" {
 		no.add("its architecture is %s, and minictl runs on x86_64 and aarch64", h.Machine)
 	}
+	if h.NoExec {
+		no.add("/var/lib/minictl is on a file system that is mounted noexec, where no container can start: " +
+			"remove that option in /etc/fstab, or mount another file system there")
+	}
 	if h.UserNamespace {
 		no.add("it is an unprivileged container, such as Proxmox's LXC, and no container can start in its user namespace: " +
 			"use a virtual machine or a physical one")

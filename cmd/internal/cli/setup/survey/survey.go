@@ -24,6 +24,7 @@ type Facts struct {
 	Systemd                           bool
 	UserNamespace                     bool  // it is an unprivileged container
 	Free                              int64 // bytes, where minictl keeps its data
+	NoExec                            bool  // that file system is mounted noexec
 
 	Lacks          []string // the packages that minictl or its installation needs
 	Installer      string   // apt-get, dnf, or empty
@@ -99,7 +100,7 @@ func (f *Facts) set(key, value string) (err error) {
 	marks := map[string]*bool{
 		"systemd": &f.Systemd, "used": &f.Used, "kept": &f.Kept, "unit": &f.HasUnit, "active": &f.Active, "witness": &f.Witness,
 		"docker": &f.HasDocker,
-		"userns": &f.UserNamespace, "dockers-runtime": &f.DockersRuntime, "firewall-open": &f.FirewallOpen,
+		"noexec": &f.NoExec, "userns": &f.UserNamespace, "dockers-runtime": &f.DockersRuntime, "firewall-open": &f.FirewallOpen,
 	}
 	if to := marks[key]; to != nil {
 		*to = value != ""

@@ -17,6 +17,7 @@ system() {
 	data=/var/lib/minictl
 	[ -d $data ] || data=/var/lib
 	df -Pk $data | awk 'NR == 2 { print "free=" $4 }'
+	findmnt --noheadings --output OPTIONS --target $data | tail -n 1 | grep -qw noexec && echo noexec=yes
 }
 
 software() {
@@ -32,6 +33,9 @@ software() {
 		echo installer=dnf
 	fi
 	has runc || has crun || echo "lacks=crun or runc" # host.sh chooses, once it knows what the repositories offer
+	if ! has runc && has apt-get; then # host.sh would not install a crun before 1.21 either
+		crun --version | awk -F '[ .]' 'NR == 1 && $3 * 1000 + $4 < 1021 { print "lacks=runc" }'
+	fi
 
 	if runc=$(command -v runc) && ! has crun; then
 		{ dpkg-query --search "$runc" || rpm --query --file "$runc"; } | grep -q '^containerd\.io' && echo dockers-runtime=yes

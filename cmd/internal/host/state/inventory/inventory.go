@@ -18,6 +18,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/image"
 )
@@ -187,8 +188,9 @@ func (inv *Inventory) NetworkOwner(s *container.Spec) (*container.Spec, error) {
 func (inv *Inventory) ImageUsers(id string) []image.User {
 	var out []image.User
 	for _, c := range inv.All() {
-		if c.Spec().ImageID == id {
-			out = append(out, image.User{ID: c.ID, Ref: c.Spec().Image, Running: c.Status().Active()})
+		if spec := c.Spec(); spec.ImageID == id {
+			isReplica := object.IsTaskContainer(spec.Name, spec.Config.Labels)
+			out = append(out, image.User{ID: c.ID, Ref: spec.Image, Running: c.Status().Active(), Replica: isReplica})
 		}
 	}
 	return out

@@ -225,7 +225,12 @@ func (i *Images) restoreImage(ctx context.Context, saved bundle.Image, from imag
 	if len(available) > 0 && !slices.ContainsFunc(available, platforms.Default().Match) {
 		from.Platform = platforms.Format(available[0])
 	}
-	if err := i.cfg.Exchange.PullFrom(ForServices{i}.manage(ctx, saved.Ref), saved.Ref, from, image.Quiet{}); err != nil {
+	// An image of no release may be the only copy of one that a user has loaded.
+	pullCtx := ctx
+	if i.cfg.Needs.Origin(ctx, saved.Ref).Released {
+		pullCtx = image.Manage(ctx)
+	}
+	if err := i.cfg.Exchange.PullFrom(pullCtx, saved.Ref, from, image.Quiet{}); err != nil {
 		return err
 	}
 	i.publishPull(ctx, saved.Ref)

@@ -83,6 +83,7 @@ func (i *Images) BaseImage(ctx context.Context, ref string) (ocispec.Descriptor,
 
 // PullBase fetches a base image as run would: from its registry, or else from a member.
 func (i *Images) PullBase(ctx context.Context, ref string, auth *image.Auth, p api.Progress) error {
+	ctx = image.Prepare(ctx) // it goes with the last release that was built on it
 	if err := i.cfg.Registries.Pull(ctx, ref, "", auth, p); err != nil {
 		return i.fallBackToMembers(ctx, ref, "", err, p)
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// LayersSize returns the disk usage of all images, in bytes.
-func (i *Images) LayersSize(ctx context.Context) (int64, error) { return i.cfg.Store.LayersSize(ctx) }
+// LayersSize returns the disk usage of all images, in bytes. Each layer is there twice: unpacked, and as the blob that other hosts copy.
+func (i *Images) LayersSize(ctx context.Context) (int64, error) { return i.cfg.Store.TotalSize(ctx) }
 
 // ImageShares returns, by image ID, how many bytes each image shares with other images.
 func (i *Images) ImageShares(ctx context.Context) (map[string]int64, error) {

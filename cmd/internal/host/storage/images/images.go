@@ -27,7 +27,6 @@ type Store interface {
 	Tag(ctx context.Context, ref, target string) error
 	RemoveImage(ctx context.Context, ref string, force bool, inUse func(id string) []image.User) ([]image.Removed, error)
 	Layers(ctx context.Context, img image.Image) ([]image.Layer, error)
-	LayersSize(ctx context.Context) (int64, error)
 	TotalSize(ctx context.Context) (int64, error)
 }
 

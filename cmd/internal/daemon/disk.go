@@ -1,0 +1,75 @@
+package daemon
+
+import (
+	"context"
+	"path/filepath"
+	"time"
+
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/config"
+	"github.com/minictl/minictl/cmd/internal/monitor/overview"
+	"github.com/minictl/minictl/cmd/internal/services/imagegc"
+	"github.com/minictl/minictl/runtime/ctrd/imagestore"
+	"github.com/minictl/minictl/runtime/diskspace"
+	"github.com/minictl/minictl/runtime/wait"
+)
+
+// newImageGC returns the collector of this host's images and build cache.
+func (d *daemon) newImageGC(local *imagestore.Store) *imagegc.Collector {
+	disk := imagegc.Disk{
+		Usage:     d.diskUsage,
+		Threshold: d.cfg.DiskThreshold,
+		RemoveContainer: func(ctx context.Context, id string) error {
+			const force, volumes = false, false
+			return d.host.Engine.ContainerRemove(ctx, id, force, volumes)
+		},
+	}
+	if d.builder != nil {
+		disk.ShrinkBuildCache = d.builder.Shrink
+	}
+
+	collector := imagegc.New(imagegc.Config{
+		Log: d.log.With("component", "images"), Store: d.cluster.LocalStore.Store(), Cluster: d.cluster.View, Peers: d.cluster.Peers,
+		Images: local, Events: d.host.Events, Evaluate: d.inUse.Evaluate, Users: d.host.Containers.ImageUsers, Disk: disk,
+	})
+	local.ReclaimWith(func(ctx context.Context) bool { return collector.ReclaimSpace(ctx).Deleted != "" })
+	return collector
+}
+
+func (d *daemon) diskUsage() diskspace.Usage { return diskspace.At(d.cfg.DataRoot).Usage() }
+
+func (d *daemon) diskHealth() overview.DiskHealth {
+	return overview.DiskHealth{
+		Usage:     d.diskUsage(),
+		Threshold: d.cfg.DiskThreshold,
+		FlushTime: d.cluster.LocalStore.FlushTime(),
+		Reclaimed: d.imageGC.Reclaimed(),
+	}
+}
+
+// storeError is control.Config.StoreError.
+func (d *daemon) storeError() error {
+	if !d.cluster.LocalStore.IsFull() {
+		return nil
+	}
+	return apierror.Unavailable("the disk of %s is full, so it does not follow the cluster: use another manager, "+
+		"or free space there; minictl system df shows what takes it", d.cluster.View.Self().Name)
+}
+
+// ballastOf returns the space that lets a daemon start on a full disk.
+func ballastOf(cfg config.Config) diskspace.Ballast {
+	return diskspace.Ballast(filepath.Join(cfg.DataRoot, "reserve"))
+}
+
+// fillBallast restores the ballast as soon as the disk has room for it.
+func (d *daemon) fillBallast(ctx context.Context) {
+	const nearlyFull = 95 // percent
+	for d.diskUsage().IsShort(nearlyFull) {
+		if !wait.Sleep(ctx, time.Minute) {
+			return
+		}
+	}
+	if err := ballastOf(d.cfg).Fill(); err != nil {
+		d.log.Warn("cannot set space aside, so the daemon would not start on a full disk", "err", err)
+	}
+}

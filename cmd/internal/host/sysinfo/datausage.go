@@ -1,0 +1,53 @@
+package sysinfo
+
+import (
+	"context"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+)
+
+// countedElsewhere matches the paths below the daemon's directory that hold images, containers with their logs, volumes and the
+// build cache. Other rows of system df have those.
+var countedElsewhere = []string{"containerd/*.content.*", "containerd/*.snapshotter.*/snapshots", "containers", "volumes"}
+
+// DataUsage measures the rest of the daemon's directory.
+func (sys *System) DataUsage(ctx context.Context) []api.DataUsage {
+	copies := api.DataUsage{Type: "Volume Copies"}
+	own := api.DataUsage{Type: "Daemon"}
+	seen := map[uint64]bool{} // the inodes that have several names
+
+	_ = fs.WalkDir(os.DirFS(sys.cfg.Root), ".", func(name string, entry fs.DirEntry, _ error) error {
+		var st unix.Stat_t
+		if entry == nil || unix.Lstat(filepath.Join(sys.cfg.Root, name), &st) != nil || seen[st.Ino] {
+			return ctx.Err() // files come and go
+		}
+		if entry.IsDir() && isCountedElsewhere(name) {
+			return fs.SkipDir
+		}
+
+		if !entry.IsDir() && st.Nlink > 1 {
+			seen[st.Ino] = true
+		}
+		if strings.HasPrefix(name, "copies/") {
+			copies.Size += st.Blocks * 512
+		} else {
+			own.Size += st.Blocks * 512
+		}
+		return ctx.Err()
+	})
+	return []api.DataUsage{copies, own}
+}
+
+func isCountedElsewhere(name string) bool {
+	return slices.ContainsFunc(countedElsewhere, func(pattern string) bool {
+		matches, _ := filepath.Match(pattern, name) // the patterns are well-formed
+		return matches
+	})
+}

@@ -1,0 +1,206 @@
+package imagegc
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/events"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/runtime/diskspace"
+	"github.com/minictl/minictl/runtime/wait"
+)
+
+const (
+	// diskPoll is how often the disk's use is measured.
+	diskPoll = 5 * time.Second
+	// reclaimAgain is the pause between two reclamations on a disk that stays short although nothing has changed.
+	reclaimAgain = 10 * time.Minute
+	// margin is how many percent below the threshold a reclamation goes, so that not every deploy needs one.
+	margin = 5
+	// noteTime is how long the status mentions a reclamation.
+	noteTime = 24 * time.Hour
+)
+
+// Disk is the disk that holds this host's images.
+type Disk struct {
+	Usage func() diskspace.Usage
+	// Threshold is the percentage of use above which the disk is short of space.
+	Threshold int
+	// ShrinkBuildCache deletes the oldest of the build cache until that many bytes are free, or all of it for 0. It reports whether
+	// it has deleted anything, and may be nil.
+	ShrinkBuildCache func(ctx context.Context, freeBytes uint64) (bool, error)
+	// RemoveContainer removes a stopped container, but not its volumes.
+	RemoveContainer func(ctx context.Context, id string) error
+}
+
+// reclaimed is what one reclamation has deleted.
+type reclaimed struct {
+	at         time.Time
+	buildCache bool
+	unused     int            // images
+	releases   map[string]int // by stack, the newest release that has lost an image
+}
+
+// String lists what was deleted, in words.
+func (r *reclaimed) String() string {
+	var parts []string
+	if r.buildCache {
+		parts = append(parts, "build cache")
+	}
+	if r.unused == 1 {
+		parts = append(parts, "1 unused image")
+	} else if r.unused > 1 {
+		parts = append(parts, fmt.Sprintf("%d unused images", r.unused))
+	}
+	for _, stack := range slices.Sorted(maps.Keys(r.releases)) {
+		parts = append(parts, fmt.Sprintf("images of %s up to release %d", stack, r.releases[stack]))
+	}
+	return strings.Join(parts, " and ")
+}
+
+// RunReclaimer frees disk space whenever it is short, until ctx ends.
+func (c *Collector) RunReclaimer(ctx context.Context) {
+	var last time.Time
+	for range wait.Every(ctx, diskPoll) {
+		if !c.cfg.Disk.Usage().IsShort(c.cfg.Disk.Threshold) {
+			last = time.Time{}
+			continue
+		}
+		if c.mayReclaim.Swap(false) || time.Since(last) > reclaimAgain {
+			c.reclaim(ctx, c.cfg.Disk.Threshold-margin)
+			last = time.Now()
+		}
+	}
+}
+
+// ReclaimSpace deletes all that is expendable. It is for a build or a pull that has run out of space, and whose need nobody knows.
+func (c *Collector) ReclaimSpace(ctx context.Context) api.ReclaimedSpace {
+	began := time.Now()
+	c.reclaim(ctx, 0)
+
+	// RunReclaimer may have been first, but too late for that build or pull.
+	return api.ReclaimedSpace{Deleted: c.reclaimedSince(began.Add(-2 * diskPoll))}
+}
+
+// Reclaimed says what this host has last deleted for lack of space, or returns "" if that is long ago.
+func (c *Collector) Reclaimed() string { return c.reclaimedSince(time.Now().Add(-noteTime)) }
+
+func (c *Collector) reclaimedSince(since time.Time) string {
+	if last := c.lastReclaimed.Load(); last != nil && last.at.After(since) {
+		return last.String()
+	}
+	return ""
+}
+
+// reclaim deletes what is expendable, the cheapest to replace first, until at most goal percent of the disk are used.
+func (c *Collector) reclaim(ctx context.Context, goal int) {
+	c.reclaiming.Lock()
+	defer c.reclaiming.Unlock()
+
+	done := &reclaimed{releases: map[string]int{}}
+	cacheErr := c.reclaimBuildCache(ctx, goal, done)
+	imagesErr := c.reclaimImages(ctx, goal, done)
+	if err := errors.Join(cacheErr, imagesErr); err != nil && ctx.Err() == nil {
+		c.cfg.Log.Warn("cannot free disk space; will retry", "err", err)
+	}
+
+	if deleted := done.String(); deleted != "" {
+		c.cfg.Log.Warn("the disk was short of space", "deleted", deleted)
+		done.at = time.Now()
+		c.lastReclaimed.Store(done)
+	}
+}
+
+func (c *Collector) reclaimBuildCache(ctx context.Context, goal int, done *reclaimed) error {
+	disk := c.cfg.Disk
+	if disk.ShrinkBuildCache == nil {
+		return nil
+	}
+
+	// BuildKit only estimates what a deletion frees, and knows nothing of inodes. If its choice is not enough, all goes.
+	for _, freeBytes := range []uint64{disk.Usage().WantedBytes(goal), 0} {
+		if !disk.Usage().IsShort(goal) {
+			return nil
+		}
+		deleted, err := disk.ShrinkBuildCache(ctx, freeBytes)
+		done.buildCache = done.buildCache || deleted
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *Collector) reclaimImages(ctx context.Context, goal int, done *reclaimed) error {
+	images, err := c.loadExpendable(ctx)
+	if err != nil {
+		return err
+	}
+
+	for _, img := range images {
+		if !c.cfg.Disk.Usage().IsShort(goal) {
+			return nil
+		}
+		switch deleted, err := c.deleteImage(ctx, img); {
+		case err != nil:
+			return err
+		case !deleted:
+		case img.release.Number == 0:
+			done.unused++
+		default:
+			done.releases[img.release.Stack] = max(done.releases[img.release.Stack], img.release.Number)
+		}
+	}
+	return nil
+}
+
+func (c *Collector) loadExpendable(ctx context.Context) ([]expendable, error) {
+	names, err := c.cfg.Images.Names(ctx)
+	if err != nil || len(names) == 0 || !c.cfg.Cluster.Clustered() { // see updateTags
+		return nil, err
+	}
+
+	usage, err := c.cfg.Evaluate(ctx, names)
+	if err != nil {
+		return nil, err
+	}
+	return findExpendable(names, usage, c.cfg.Users, time.Now()), nil
+}
+
+// deleteImage deletes an image and the containers of its ended replicas, unless it has ceased to be expendable.
+func (c *Collector) deleteImage(ctx context.Context, img expendable) (deleted bool, err error) {
+	for _, container := range img.containers {
+		if err := c.cfg.Disk.RemoveContainer(ctx, container.ID); err != nil && !errdefs.IsNotFound(err) {
+			return false, err
+		}
+	}
+
+	isUnused := func() (bool, error) {
+		ctx, cancel := context.WithTimeout(ctx, recheckTimeout)
+		defer cancel()
+
+		latest, err := c.loadExpendable(ctx)
+		return slices.ContainsFunc(latest, func(e expendable) bool { return e.id == img.id && len(e.containers) == 0 }), err
+	}
+
+	// Run may drop the names first, now that the containers are gone.
+	deleted = len(img.containers) > 0
+	for _, name := range img.names {
+		dropped, err := c.cfg.Images.Drop(ctx, name, isUnused)
+		if err != nil {
+			return false, err
+		}
+		if dropped {
+			deleted = true
+			c.publish(events.ActionUnTag, name.ID, name.Ref)
+		}
+	}
+	return deleted, nil
+}

@@ -1,0 +1,68 @@
+package inuse
+
+import (
+	"slices"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/image"
+)
+
+// OldRelease names a release that is older than its stack's previous one. A host that is short of space gives up its images.
+type OldRelease struct {
+	Stack  string `json:"stack"`
+	Number int    `json:"number"`
+}
+
+// isOld reports whether a release is older than the one that a rollback of the current release would return to.
+func isOld(stack api.Stack, number int) bool {
+	current := stack.Current()
+	return current != nil && slices.ContainsFunc(stack.Releases, func(r api.Release) bool {
+		isVerified := r.State == api.ReleaseDeployed && len(r.Unverified) == 0
+		return isVerified && number < r.Number && r.Number < current.Number
+	})
+}
+
+// imagesOf returns the references of the images that a release has built, pulled or run.
+func imagesOf(release *object.Release) (refs []string) {
+	for _, img := range release.Images {
+		refs = append(refs, img.Ref)
+	}
+	for _, service := range release.Services {
+		if ref := service.Image(); ref != "" {
+			refs = append(refs, ref)
+		}
+	}
+	return refs
+}
+
+// basesOf returns the IDs of the images that a release's builds have read. A user may prune them, since no replica needs them.
+func basesOf(release *object.Release) (ids []string) {
+	for _, img := range release.Images {
+		ids = append(ids, img.Bases...)
+	}
+	return ids
+}
+
+// onlyOfOldReleases returns the images among names that only old releases need, by ID, each with the newest such release.
+func (s *state) onlyOfOldReleases(names []image.Name) map[string]OldRelease {
+	if len(s.oldReleases) == 0 {
+		return nil
+	}
+
+	recent := *s
+	recent.releases = slices.DeleteFunc(slices.Clone(s.releases), func(r *object.Release) bool { return slices.Contains(s.oldReleases, r) })
+	stillNeeded := recent.needsByImageID(names)
+
+	old := map[string]OldRelease{}
+	for _, release := range s.oldReleases {
+		for _, ref := range slices.Concat(imagesOf(release), basesOf(release)) {
+			for _, name := range image.Meant(names, ref) {
+				if stillNeeded[name.ID] == NotNeeded && release.Number > old[name.ID].Number {
+					old[name.ID] = OldRelease{Stack: release.Stack, Number: release.Number}
+				}
+			}
+		}
+	}
+	return old
+}
