@@ -18,8 +18,8 @@ import (
 
 // Targets for a cluster, in seconds.
 const (
-	targetGoneS   = 5.0
-	targetLeaderS = 3.0
+	targetGoneS   = 20.0 // with the failover delay
+	targetLeaderS = 9.0
 )
 
 // The cluster sizes measured.

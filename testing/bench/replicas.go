@@ -24,8 +24,8 @@ import (
 
 // Targets for services on three hosts.
 const (
-	targetWholeS     = 8.0
-	ratioPlain       = 1.2 // of as many plain containers
+	targetWholeS     = 23.0 // with the failover delay
+	ratioPlain       = 1.2  // of as many plain containers
 	targetServicesMB = 20.0
 	targetServices   = 1.0 // per cent of a processor
 )
