@@ -8,6 +8,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster/component/core"
 	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/data/statedir"
@@ -103,7 +104,11 @@ func (m *Membership) deregister(ctx context.Context) error {
 		}
 	}
 
-	ctx, cancel := m.env.Ops.WithTimeout(ctx, leaveTimeout)
+	timeout := leaveTimeout
+	if m.env.LocalStore.LeaderExpected() {
+		timeout = core.OperationTimeout // an election may come first
+	}
+	ctx, cancel := m.env.Ops.WithTimeout(ctx, timeout)
 	defer cancel()
 	if err := m.cfg.Roster.RequestRemoval(ctx, session, m.env.Local.Self().ID); err != nil {
 		return err

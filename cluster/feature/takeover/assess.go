@@ -11,6 +11,9 @@ import (
 // split the cluster.
 const minLeaderSilence = 5 * time.Second
 
+// longestElection is how long a majority that is up gets to elect a leader, on slow disks too.
+const longestElection = time.Minute
+
 // Recovery describes the consequences of a takeover by this host.
 type Recovery struct {
 	Missing []node.Member // voters that are down
@@ -55,7 +58,7 @@ func Assess(o Observed, now time.Time) (Recovery, error) {
 	switch {
 	case voters == 1 && up == 1 && !o.Voter && silent < minLeaderSilence:
 		return Recovery{}, fmt.Errorf("%s: the only voting manager may be restarting; %s", heard, again)
-	case up > voters/2 && silent < 2*minLeaderSilence:
+	case up > voters/2 && silent < longestElection:
 		return Recovery{}, fmt.Errorf("%d of the %d voting managers are up and will agree on a leader in a few seconds", up, voters)
 	case silent < minLeaderSilence:
 		return Recovery{}, fmt.Errorf("%s: the others may be about to answer; %s", heard, again)

@@ -75,3 +75,21 @@ func TestVerdicts(t *testing.T) {
 		})
 	}
 }
+
+func TestSilentMemberIsAwaitedForTheFailoverDelay(t *testing.T) {
+	const delay = 15 * time.Second
+	start := time.Now()
+	v := verdict{state: node.Up}
+	for range 3 {
+		v = v.next(evidence{answer: silence, failoverDelay: delay}, start)
+	}
+
+	for waited, want := range map[time.Duration]bool{0: true, delay - 1: true, delay: false} {
+		if got := v.next(evidence{failoverDelay: delay}, start.Add(waited)); got.state != node.Down || got.awaited != want {
+			t.Errorf("after %v: %+v", waited, got)
+		}
+	}
+	if back := v.next(evidence{listed: true, failoverDelay: delay}, start); back.awaited {
+		t.Error("a member that has returned is awaited")
+	}
+}

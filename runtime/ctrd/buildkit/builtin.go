@@ -20,6 +20,7 @@ import (
 
 	"github.com/minictl/minictl/runtime/ctrd/buildkit/frontend"
 	"github.com/minictl/minictl/runtime/ctrd/buildkit/worker"
+	"github.com/minictl/minictl/runtime/diskspace"
 	"github.com/minictl/minictl/runtime/image"
 )
 
@@ -197,6 +198,9 @@ func (b *Builtin) Prune(ctx context.Context, o image.CachePrune) (report build.C
 func (b *Builtin) Shrink(ctx context.Context, freeBytes uint64) (deleted bool, err error) {
 	if b.isEmpty.Load() {
 		return false, nil
+	}
+	if st, err := diskspace.At(b.cfg.Worker.Root)(); err == nil && freeBytes > 0 {
+		freeBytes += (st.Bfree - st.Bavail) * uint64(st.Bsize) //nolint:gosec // BuildKit counts the blocks that are kept for root as free
 	}
 	report, err := b.Prune(ctx, image.CachePrune{All: true, MinFree: int64(freeBytes)})
 	if err != nil {

@@ -26,6 +26,6 @@ var DataUsage = api.Endpoint[api.None, []api.DataUsage]{
 var ReclaimSpace = api.Endpoint[api.None, api.ReclaimedSpace]{
 	Method:  http.MethodPost,
 	Path:    "/system/reclaim",
-	Summary: "Delete all that this host gives up when it is short of disk space: the build cache, and the images of old releases.",
+	Summary: "Free up to half of this host's disk, by deleting the build cache and the images of old releases.",
 	Access:  api.AllowWorker,
 }

@@ -21,7 +21,7 @@ const (
 	// diskPoll is how often the disk's use is measured.
 	diskPoll = 5 * time.Second
 	// reclaimAgain is the pause between two reclamations on a disk that stays short although nothing has changed.
-	reclaimAgain = 10 * time.Minute
+	reclaimAgain = time.Minute
 	// margin is how many percent below the threshold a reclamation goes, so that not every deploy needs one.
 	margin = 5
 	// noteTime is how long the status mentions a reclamation.
@@ -80,10 +80,12 @@ func (c *Collector) RunReclaimer(ctx context.Context) {
 	}
 }
 
-// ReclaimSpace deletes all that is expendable. It is for a build or a pull that has run out of space, and whose need nobody knows.
+// ReclaimSpace is for a build or a pull that has run out of space, and whose need nobody knows. It frees up to half of the disk: with
+// that much free, another disk must have been full, such as an external builder's.
 func (c *Collector) ReclaimSpace(ctx context.Context) api.ReclaimedSpace {
+	const half = 50
 	began := time.Now()
-	c.reclaim(ctx, 0)
+	c.reclaim(ctx, half)
 
 	// RunReclaimer may have been first, but too late for that build or pull.
 	return api.ReclaimedSpace{Deleted: c.reclaimedSince(began.Add(-2 * diskPoll))}
@@ -125,7 +127,7 @@ func (c *Collector) reclaimBuildCache(ctx context.Context, goal int, done *recla
 	}
 
 	// BuildKit only estimates what a deletion frees, and knows nothing of inodes. If its choice is not enough, all goes.
-	for _, freeBytes := range []uint64{disk.Usage().WantedBytes(goal), 0} {
+	for _, freeBytes := range []uint64{disk.Usage().WantedBytes(goal - 1), 0} {
 		if !disk.Usage().IsShort(goal) {
 			return nil
 		}
@@ -144,13 +146,14 @@ func (c *Collector) reclaimImages(ctx context.Context, goal int, done *reclaimed
 		return err
 	}
 
+	var errs []error
 	for _, img := range images {
 		if !c.cfg.Disk.Usage().IsShort(goal) {
-			return nil
+			break
 		}
 		switch deleted, err := c.deleteImage(ctx, img); {
 		case err != nil:
-			return err
+			errs = append(errs, err)
 		case !deleted:
 		case img.release.Number == 0:
 			done.unused++
@@ -158,7 +161,7 @@ func (c *Collector) reclaimImages(ctx context.Context, goal int, done *reclaimed
 			done.releases[img.release.Stack] = max(done.releases[img.release.Stack], img.release.Number)
 		}
 	}
-	return nil
+	return errors.Join(errs...)
 }
 
 func (c *Collector) loadExpendable(ctx context.Context) ([]expendable, error) {

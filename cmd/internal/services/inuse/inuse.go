@@ -99,9 +99,7 @@ func (s *state) loadReleases(ctx context.Context, st store.Store, fresh bool) er
 	}
 
 	for _, release := range s.releases {
-		if slices.ContainsFunc(stacks, func(stack *object.Stack) bool {
-			return stack.Name == release.Stack && isOld(stack.Stack, release.Number)
-		}) {
+		if release.IsOld(stacks) {
 			s.oldReleases = append(s.oldReleases, release)
 			s.oldSpecs = append(s.oldSpecs, specsOf(&release.ReleaseSpec)...)
 			continue

@@ -3,7 +3,6 @@ package inuse
 import (
 	"slices"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/image"
 )
@@ -12,15 +11,6 @@ import (
 type OldRelease struct {
 	Stack  string `json:"stack"`
 	Number int    `json:"number"`
-}
-
-// isOld reports whether a release is older than the one that a rollback of the current release would return to.
-func isOld(stack api.Stack, number int) bool {
-	current := stack.Current()
-	return current != nil && slices.ContainsFunc(stack.Releases, func(r api.Release) bool {
-		isVerified := r.State == api.ReleaseDeployed && len(r.Unverified) == 0
-		return isVerified && number < r.Number && r.Number < current.Number
-	})
 }
 
 // imagesOf returns the references of the images that a release has built, pulled or run.

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -41,6 +42,20 @@ type Release struct {
 	Stack  string
 	Number int
 	api.ReleaseSpec
+}
+
+// IsOld reports whether the release is older than the one that a rollback of its stack would return to.
+func (r *Release) IsOld(stacks []*Stack) bool {
+	i := slices.IndexFunc(stacks, func(stack *Stack) bool { return stack.Name == r.Stack })
+	if i < 0 || stacks[i].Current() == nil {
+		return false
+	}
+
+	current := stacks[i].Current()
+	return slices.ContainsFunc(stacks[i].Releases, func(later api.Release) bool {
+		isVerified := later.State == api.ReleaseDeployed && len(later.Unverified) == 0
+		return isVerified && r.Number < later.Number && later.Number < current.Number
+	})
 }
 
 // ReleaseKey returns the store key of a release.

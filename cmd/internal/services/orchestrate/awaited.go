@@ -37,6 +37,9 @@ func (p *plan) hasVisitors(s *object.Service) bool {
 	return len(p.routedPorts(s)) > 0 || slices.ContainsFunc(s.Endpoint.Ports, isOnAllHosts)
 }
 
+// responds reports whether the task's host is neither given up nor waited for.
+func (p *plan) responds(t *object.Task) bool { return !p.unreachable(t) && !p.awaited[t.ID] }
+
 func (p *plan) serves(t *object.Task) bool {
 	return live(t) && running(t) && t.Status.Down == "" && p.nodes[t.Node].Status.State != swarm.NodeStateDown
 }

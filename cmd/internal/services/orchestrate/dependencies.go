@@ -88,7 +88,7 @@ func (p *plan) isYetToServe(s *object.Service) bool {
 
 // isKnownToServe reports whether a task has been serving for trustAfter.
 func (p *plan) isKnownToServe(t *object.Task) bool {
-	if !live(t) || !running(t) || t.Status.Down != "" || p.unreachable(t) {
+	if !live(t) || !running(t) || t.Status.Down != "" || !p.responds(t) {
 		return false
 	}
 

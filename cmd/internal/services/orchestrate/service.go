@@ -145,14 +145,14 @@ func (p *plan) scaleDown(slots []*slot, want int, withData []int) (stay, over []
 	for _, sl := range slots {
 		pl := place{slot: sl, task: sl.newest()}
 		for _, t := range sl.tasks {
-			if live(t) && !p.unreachable(t) && (running(t) || !running(pl.task)) {
+			if live(t) && p.responds(t) && (running(t) || !running(pl.task)) {
 				pl.task = t
 			}
 		}
 		if pl.task.Node != "" {
 			pl.worth = 1
 		}
-		if running(pl.task) && pl.task.Wanted() && !p.unreachable(pl.task) {
+		if running(pl.task) && pl.task.Wanted() && p.responds(pl.task) {
 			pl.worth = 2
 		}
 		if i := slices.Index(withData, sl.number); i >= 0 {

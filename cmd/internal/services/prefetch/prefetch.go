@@ -146,15 +146,23 @@ func (c *Copier) attend(ctx context.Context) error {
 	return nil
 }
 
-// wanted returns the services, and those of kept releases whose image no registry has.
+// wanted returns the services, and those of recent releases whose image no registry has.
 func (c *Copier) wanted(ctx context.Context) ([]*object.Service, error) {
 	services, err := c.stored.Services(ctx, c.Store, false)
 	if err != nil {
 		return nil, err
 	}
 
+	stacks, err := object.Stacks(ctx, c.Store, false)
+	if err != nil {
+		return nil, err
+	}
+
 	releases, err := object.Releases(ctx, c.Store, false)
 	for _, r := range releases {
+		if r.IsOld(stacks) {
+			continue // a host that is short of space deletes its images, and must not fetch them again
+		}
 		for _, v := range r.Services {
 			if img := r.Image(v.Image()); img != nil && img.IsBuilt() {
 				services = append(services, &object.Service{Spec: v.Spec, Options: object.ParseOptions(v.Spec.TaskTemplate)})

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -23,10 +24,14 @@ import (
 // takeGlobal asks the cluster for an address. If there is no leader, or all other addresses are taken, the address comes out of
 // this host's reserve.
 func (l *Leases) takeGlobal(ctx context.Context, n *catalog.Network, pool ipam.Pool, asked netip.Addr, want lease) (netip.Addr, error) {
-	// Not cancelled with the request: a lease committed after the client has left would never be released.
-	decided, cancel := l.cfg.LocalStore.WithLeader(context.WithoutCancel(ctx), cluster.ShortLeaderWait)
-	defer cancel()
-	a, err := l.takeFromStore(decided, n, pool, asked, want)
+	askLeader := func(patience time.Duration) (netip.Addr, error) {
+		// Not cancelled with the request: a lease committed after the client has left would never be released.
+		decided, cancel := l.cfg.LocalStore.WithLeader(context.WithoutCancel(ctx), patience)
+		defer cancel()
+		return l.takeFromStore(decided, n, pool, asked, want)
+	}
+
+	a, err := askLeader(cluster.ShortLeaderWait)
 	if ctx.Err() != nil || !errdefs.IsUnavailable(err) && !errdefs.IsResourceExhausted(err) {
 		return a, err
 	}
@@ -38,6 +43,9 @@ func (l *Leases) takeGlobal(ctx context.Context, n *catalog.Network, pool ipam.P
 	l.Wake() // the address may have been given, and the answer lost
 	if own, ok := l.takeReserved(ctx, n, pool, asked, want); ok {
 		return own, nil
+	}
+	if errdefs.IsUnavailable(err) {
+		a, err = askLeader(cluster.LongLeaderWait) // without a fallback, an election is worth waiting for
 	}
 	if errdefs.IsUnavailable(err) {
 		return a, l.cfg.Explain(noReserve(n, asked), err)

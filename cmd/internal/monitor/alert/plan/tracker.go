@@ -59,7 +59,7 @@ type Problem struct {
 	Identity string        // the key of its incident; ExplainedBy is such a key too
 	Grace    time.Duration // replaces DefaultGrace, if it is longer
 	Probed   bool          // see journal.Incident
-	// Tentative is set if the cause is a host that may only have stalled. The time counts only if the problem outlasts that doubt.
+	// Tentative is set if the cause is a host that may only have stalled. Short spells of such a problem do not add up.
 	Tentative bool
 }
 
@@ -103,6 +103,9 @@ func (t *Tracker) Observe(now time.Time, j journal.Journal, o Observation) journ
 
 	present := map[string]Problem{}
 	for _, p := range slices.Backward(o.Problems) { // of two with the same key, the first is the worse
+		if tm := t.timers[p.Identity]; tm != nil && now.Sub(tm.firstSeen) >= DefaultGrace {
+			p.Tentative = false // however long the cluster waits for the host, its users must be told
+		}
 		present[p.Identity] = p
 	}
 	t.advanceTimers(now, j, present)
