@@ -211,7 +211,7 @@ func TestWorkerFailsOver(t *testing.T) {
 			t.Fatalf("the worker follows %q", leader)
 		}
 
-		within(t, 8*time.Second, "the worker follows the next leader", func() bool {
+		within(t, LongLeaderWait, "the worker follows the next leader", func() bool {
 			now, ok := w.LocalStore.Leader()
 			return ok && now != leader
 		})

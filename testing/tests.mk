@@ -72,6 +72,7 @@ bench: preflight bench-deps build images server-images bin/cli-plugins/docker-co
 	@$(MAKE) --no-print-directory -j1 bench-edge test-starved
 
 help-tests: ## the parts of the commands above, which also run alone
+	@echo 'A word before a colon is the command that includes the part. % is a release: $(RELEASES)'
 	@sed -n 's/^\([a-z0-9%-]*\):.*#: \(.*\)/\1\t\2/p' testing/tests.mk | expand -t 19
 
 # Parts of test and ci
@@ -113,7 +114,7 @@ test-stock-sample: #: ci: the demo and the tests of limits, on an emulated stock
 
 .PHONY: test-long long-packages long-end-to-end race test-distance test-swarm test-apps test-guide
 
-test-long: #: the next three
+test-long: #: long-packages, long-end-to-end and race
 	$(MAKE) -j1 --keep-going long-packages long-end-to-end race
 
 long-packages long-end-to-end: TIER := release

@@ -15,7 +15,7 @@ func (r *Runtime) removeOldShims(dir string) {
 	for _, entry := range entries {
 		path := filepath.Join(dir, entry.Name())
 		shim := strings.TrimSuffix(path, ".sh")
-		if shim == r.shim {
+		if path == r.shim || path == r.launcher {
 			continue
 		}
 

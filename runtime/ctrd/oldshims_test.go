@@ -21,7 +21,7 @@ func TestRemoveOldShims(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	r := &Runtime{cfg: Config{Root: root, State: root}, shim: filepath.Join(dir, "current")}
+	r := &Runtime{cfg: Config{Root: root, State: root}, shim: filepath.Join(dir, "current"), launcher: filepath.Join(dir, "current.sh")}
 	r.removeOldShims(dir)
 	if left, _ := fs.Glob(os.DirFS(dir), "*"); strings.Join(left, " ") != "current current.sh used used.sh" {
 		t.Errorf("left: %v", left)

@@ -257,6 +257,7 @@ func TestBadRequests(t *testing.T) {
 func TestBadRequestsOnEveryRoute(t *testing.T) {
 	tried := map[string]bool{
 		"GET /": true, "GET /ui": true, "GET /_ping": true, "HEAD /_ping": true, "GET /version": true, "GET /info": true, "GET /plugins": true, "GET /system/logs": true, // they read nothing
+		"GET /system/data": true, "POST /system/reclaim": true, // likewise
 		"POST /cluster/claim": true, "DELETE /cluster/rejoin/dropped": true, "POST /build/prune": true, "GET /swarm": true, "GET /cluster/status": true, "GET /cluster/containers": true, "GET /cluster/findings": true,
 		"POST /swarm/init": true, "POST /swarm/leave": true, "POST /swarm/update": true, "POST /cluster/init": true, "POST /cluster/leave": true, "POST /cluster/recover": true, "POST /cluster/rejoin": true, // no input is bad enough for them to change nothing
 		"GET /cluster/backup": true, "GET /cluster/update": true, "GET /cluster/ca": true, "POST /cluster/ca": true, "GET /cluster/token": true, "POST /cluster/token": true,

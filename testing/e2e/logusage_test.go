@@ -16,7 +16,7 @@ func TestLogsFillTheDisk(t *testing.T) {
 	l := lab.New(t)
 	h := l.Host("host1")
 	h.MustRun("mount", "-t", "tmpfs", "-o", "size=128m", "small", lab.DataRoot)
-	h.Daemon()
+	h.Daemon("--disk-threshold=85")
 	loadImages(t, h)
 	free := func() int64 {
 		var st unix.Statfs_t

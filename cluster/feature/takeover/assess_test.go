@@ -24,8 +24,8 @@ func TestAssess(t *testing.T) {
 		{"a B-", 4, 60, "a leader was heard 4s ago"},
 		{"a B-", never, 2, "has listened for 2s only"},
 		{"a B", 1, 60, "may be restarting; try again in 5s"},
-		{"A B C-", 9, 60, "2 of the 3"},
-		{"A B C-", 10, 60, "1 missing, 0 others"},
+		{"A B C-", 59, 60, "2 of the 3"},
+		{"A B C-", 60, 60, "1 missing, 0 others"},
 	} {
 		o := Observed{Opened: now.Add(-time.Duration(tc.opened) * time.Second)}
 		if tc.heard != never {

@@ -103,7 +103,7 @@ func TestStreamOutlastsAStall(t *testing.T) {
 		f := workerOf(t, &manager{delay: time.Hour}, successor)
 		f.leader.hear("a", Status{Leads: true})
 
-		const stall = 2 * deadAfter
+		const stall = deadAfter + time.Second
 		heard := make(chan struct{}, 1)
 		time.AfterFunc(stall, func() {
 			if _, ok := f.Leader(); ok {

@@ -23,7 +23,7 @@ func TestReturnedFollowerCatchesUpAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, leader, away := leaderAndFollower(t)
 
-		for _, dials := range []int32{50, 57, 64} { // enough for raft's longest pause, and ending at different points of it
+		for _, dials := range []int32{24, 27, 30} { // enough for raft's longest pause, and ending at different points of it
 			f.stop(away)
 			f.refused.Store(0)
 
@@ -36,7 +36,7 @@ func TestReturnedFollowerCatchesUpAtOnce(t *testing.T) {
 			if err := f.start(away, false).WaitApplied(t.Context(), uint64(rev)); err != nil {
 				t.Fatal(err)
 			}
-			if took := time.Since(began); took > time.Second {
+			if took := time.Since(began); took > HeartbeatTimeout/2+beat { // raft's longest pause between failed heartbeats
 				t.Errorf("after %v away, it took %v to catch up", absence, took)
 			}
 		}

@@ -25,8 +25,8 @@ const (
 
 	// contactGrace is how long after Open a host waits to hear from the only
 	// voter, which sends heartbeats to all it knows several times a second
-	// and redials a host that was away with a growing pause.
-	contactGrace = 2 * time.Second
+	// and redials a host that was away with a pause that grows to 2.1 s.
+	contactGrace = HeartbeatTimeout
 
 	// suspectAfter is how long a leader may be silent before its state is LeaderSuspect. It outlasts the pause between heartbeats.
 	suspectAfter = time.Second

@@ -188,8 +188,10 @@ func TestBuildHasAllTagsAndFlags(t *testing.T) {
 	folder(t, map[string]string{"compose.yaml": "services: {web: {build: {dockerfile_inline: FROM scratch, tags: ['web:2']}}}"})
 	d := shop(t)
 	d.Handle("POST /build", clitest.JSON(200, ``))
+	d.Handle("POST /images/{name}/tag", clitest.JSON(201, ``))
 
 	r := clitest.Run(t, d, "compose", "build", "--no-cache")
+	d.Find(t, "POST", "/images/web:2/tag") // which hands the tag over to the daemon
 	if q := d.Find(t, "POST", "/build").Query; r.Code != 0 || strings.Join(q["t"], " ") != "shop-web web:2" || q.Get("nocache") == "" {
 		t.Errorf("%+v after %v", r, q)
 	}

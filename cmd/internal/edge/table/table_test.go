@@ -34,7 +34,8 @@ func TestBuild(t *testing.T) {
 	dead := record("web", "host3", "10.0.0.9")
 	dead.Alive = false
 	old := &object.Task{
-		Service: "web", Node: "host2", Desired: swarm.TaskStateShutdown, Status: object.Status{Container: "at 10.0.0.5"},
+		Service: "web", Node: "host2", Desired: swarm.TaskStateRunning,
+		Status: object.Status{Container: "at 10.0.0.5"},
 		Routed: object.Routed{Ports: map[string]uint16{"shop.example.com": 80, "plain.example.com": 8000, "gone.example.com": 81}},
 	}
 	issued := wire.Certificate{Chain: []byte("chain"), Key: []byte("key")}
@@ -62,7 +63,7 @@ func TestBuild(t *testing.T) {
 		},
 		Services: map[string]wire.Service{
 			"api": {Name: "api"},
-			"web": {Name: "web", Upstreams: []wire.Upstream{
+			"web": {Name: "web", UpstreamPending: true, Upstreams: []wire.Upstream{
 				{Addr: netip.MustParseAddr("10.0.0.5"), Ports: map[string]uint16{"shop.example.com": 80}}, {Addr: netip.MustParseAddr("10.0.0.7")},
 			}},
 		},
@@ -145,6 +146,19 @@ func TestUpstreamPending(t *testing.T) {
 			if got := Build(in).Services["web"].UpstreamPending; got != want {
 				t.Errorf("%s: coming is %v", name, got)
 			}
+		}
+	}
+}
+
+func TestReplacedTaskServesOnlyWhileNoOtherDoes(t *testing.T) {
+	in := Input{
+		Services: []*object.Service{service("web", 1, "shop.example.com:8000")},
+		Tasks:    []*object.Task{{Service: "web", Node: "host2", Desired: swarm.TaskStateShutdown, Status: object.Status{Container: "at 10.0.0.5"}}},
+	}
+	for _, added := range []cluster.Owned{record("web", "host2", "10.0.0.5"), record("web", "host1", "10.0.0.7")} {
+		in.Records = append(in.Records, added)
+		if got := Build(in).Services["web"].Upstreams; len(got) != 1 || got[0].Addr != added.Address {
+			t.Errorf("upstreams %v, want only %v", got, added.Address)
 		}
 	}
 }
