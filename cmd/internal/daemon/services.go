@@ -51,6 +51,7 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 		Removed:    cl.Peers.Removed,
 		LeftOut:    cl.Peers.LeftOut,
 
+		IsElecting:   func() bool { return !cl.LocalStore.HasLeader() && cl.LocalStore.LeaderExpected() },
 		StoreIsFull:  cl.LocalStore.IsFull,
 		ProjectFiles: &volumes.FileUpdater{Volumes: d.volumes, Containers: h.Engine},
 		NetworkName:  d.networkName,

@@ -128,9 +128,10 @@ func (h *host) boot() {
 
 	run(agent.New(agent.Config{
 		Log: h.cfg.Log, Store: c.LocalStore.Store(), Node: self, Containers: h, Crashes: h, Images: h, Volumes: h, Balancer: h, Edge: h, Ports: h,
-		Files:     h.files(),
-		HasLeader: func() bool { return c.View.Status().HasLeader },
-		Alive:     func(node string) bool { return slices.Contains(h.alive(), cluster.NameOf(c.View.Members(), node)) },
+		Files:      h.files(),
+		HasLeader:  func() bool { return c.View.Status().HasLeader },
+		IsElecting: func() bool { return !c.LocalStore.HasLeader() && c.LocalStore.LeaderExpected() },
+		Alive:      func(node string) bool { return slices.Contains(h.alive(), cluster.NameOf(c.View.Members(), node)) },
 	}).Run)
 
 	run(h.keeper.Run)

@@ -102,6 +102,8 @@ type Config struct {
 	NetworkName func(ctx context.Context, id string) (string, error)
 	// HasLeader reports whether the cluster has a leader. Without one, the agent restarts exited containers itself.
 	HasLeader func() bool
+	// IsElecting reports whether the cluster lacks a leader, but is likely to have one soon. Optional.
+	IsElecting func() bool
 	// StoreIsFull reports whether this host's copy of the store has stopped following for lack of disk space. Optional.
 	StoreIsFull func() bool
 	// Refused reports whether the managers reject this host, as they do once it is removed. Optional.

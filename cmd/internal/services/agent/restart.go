@@ -33,7 +33,10 @@ func (r *runner) restartLocally(ctx context.Context, t *object.Task, o observed,
 	if o.interrupted { // not the program's doing; this is for finding a leader, which may have replaced the task
 		pause = object.DefaultDelay
 	}
-	for until := time.Now().Add(max(pause, leaderPause)); time.Now().Before(until); {
+	// An election is waited out. A restart would hide the crash from the next leader, which may be judging a deploy.
+	until := time.Now().Add(max(pause, leaderPause))
+	for isElecting := false; isElecting || time.Now().Before(until); {
+		isElecting = r.a.cfg.IsElecting != nil && r.a.cfg.IsElecting()
 		if !wait.Sleep(ctx, leaderPause) {
 			return true
 		}
