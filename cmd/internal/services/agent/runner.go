@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -130,6 +131,7 @@ func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
 	o.why = r.why
 
 	action, st := next(&now, o)
+	st.Time = time.Now().UTC() // before any wait for a leader: an update goes by how soon its task has failed
 	if object.Rank(st.State) > object.Rank(swarm.TaskStateRunning) && r.restartLocally(ctx, &now, o, st) {
 		return true
 	}
@@ -302,7 +304,8 @@ func (r *runner) report(t *object.Task, o observed, st object.Status) {
 	if object.Rank(st.State) <= object.Rank(r.reported.State) && !prepared && !started {
 		return
 	}
-	st.Node, st.Time = t.Node, time.Now().UTC()
+	st.Node = t.Node
+	st.Time = cmp.Or(st.Time, time.Now().UTC())
 	st.Container, st.PID, st.ExitCode = r.container, o.pid, o.exit
 	st.Networks, st.Ports = r.reported.Networks, r.reported.Ports
 	st.Started = r.reported.Started
