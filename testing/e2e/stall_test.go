@@ -159,7 +159,7 @@ func awaitStatus(l *lab.Lab, h *lab.Host, pattern string) {
 	})
 }
 
-// TestPowerCuts logs how long a route fails: from the cut until the last request that is not answered within half a second.
+// TestPowerCuts logs how long a route fails: from the cut until a hundred requests in a row are each answered within half a second.
 func TestPowerCuts(t *testing.T) {
 	tier.Soak(t)
 	for _, c := range []struct {
