@@ -118,7 +118,15 @@ func TestManyStalls(t *testing.T) {
 		for _, h := range s.hosts {
 			s.l.Eventually(patient, func() error { return nodeIs(h, stalled, "Ready") })
 		}
-		s.awaitClient("served")
+
+		// TCP repeats its request less and less often. With one stall right after another, every repetition could meet one.
+		s.l.Eventually(patient, func() error {
+			log := s.hosts[2].MustMinictl("logs", "client")
+			if open := strings.Count(log, "begun") - strings.Count(log, "served") - strings.Count(log, "wget"); open > 0 {
+				return errf("%d connections still wait", open)
+			}
+			return nil
+		})
 	}
 
 	s.wantUndisturbed()
