@@ -17,6 +17,8 @@ const (
 	reportRetry = 500 * time.Millisecond
 	// compareEvery is how often the store is checked for lost reports.
 	compareEvery = 2 * time.Second
+	// progressDelay is how long putLater waits for a later status.
+	progressDelay = time.Second
 )
 
 // reporter writes task statuses to the store. It batches the latest status of each task, and retries until the write
@@ -43,12 +45,23 @@ func newReporter(s store.Store, log *slog.Logger) *reporter {
 }
 
 func (r *reporter) put(task string, st object.Status) {
+	r.enqueue(task, st)
+	r.wake()
+}
+
+// putLater is put for a status that nobody waits for. If the task's next one follows soon, every manager saves a write to its disk.
+func (r *reporter) putLater(task string, st object.Status) {
+	r.enqueue(task, st)
+	time.AfterFunc(progressDelay, r.wake)
+}
+
+func (r *reporter) enqueue(task string, st object.Status) {
 	st.Message, st.Err, st.Down = sanitize.Text(st.Message), sanitize.Text(st.Err), sanitize.Text(st.Down) // they quote the container
 
 	r.mu.Lock()
-	r.pending[task], r.reported[task] = st, st
-	r.mu.Unlock()
-	r.wake()
+	defer r.mu.Unlock()
+	r.pending[task] = st
+	r.reported[task] = st
 }
 
 // adopt takes note of a status that an earlier daemon has written, so that compare can send it again.

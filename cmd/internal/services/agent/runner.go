@@ -315,6 +315,13 @@ func (r *runner) report(t *object.Task, o observed, st object.Status) {
 		st.Started = st.Time
 	}
 	r.reported = st
+
+	// Of a scheduled job, which may run every minute, the leader only waits for the container's creation and for its end.
+	isProgress := st.State != swarm.TaskStateReady && object.Rank(st.State) <= object.Rank(swarm.TaskStateRunning)
+	if t.Scheduled() && isProgress {
+		r.a.reporter.putLater(r.id, st)
+		return
+	}
 	r.a.reporter.put(r.id, st)
 }
 
