@@ -68,7 +68,7 @@ ZSHDIR  := $(PREFIX)/share/zsh/site-functions
 FISHDIR := $(PREFIX)/share/fish/vendor_completions.d
 SHAREDIR := $(PREFIX)/share/minictl
 
-install: $(OUT)/minictl bin/man bin/completion ## program, man pages, completion, systemd units and what keeps network managers off below PREFIX (/usr/local), DESTDIR before it
+install: $(OUT)/minictl bin/man bin/completion ## the program, its man pages, completion and system files, below DESTDIR and PREFIX (/usr/local)
 	install -D -m 755 $(OUT)/minictl $(DESTDIR)$(BINDIR)/minictl
 	install -d $(DESTDIR)$(MANDIR) $(DESTDIR)$(UNITDIR)
 	install -m 644 bin/man/*.1 $(DESTDIR)$(MANDIR)

@@ -54,9 +54,12 @@ func (u Usage) IsShort(threshold int) bool {
 	return u.LacksBytes(threshold) || u.LacksInodes(threshold)
 }
 
-// IsFull reports whether next to nothing can be written.
+// IsFull reports whether next to nothing can be written, for lack of bytes or of inodes.
 func (u Usage) IsFull() bool {
-	return u.UsedBytes > 0 && u.FreeBytes < fullBytes || u.UsedInodes > 0 && u.FreeInodes < fullInodes
+	return u.IsOutOfBytes() || u.UsedInodes > 0 && u.FreeInodes < fullInodes
 }
+
+// IsOutOfBytes reports whether the file system is full for lack of bytes.
+func (u Usage) IsOutOfBytes() bool { return u.UsedBytes > 0 && u.FreeBytes < fullBytes }
 
 func remainder(total uint64, percent int) uint64 { return total / 100 * uint64(max(100-percent, 0)) }

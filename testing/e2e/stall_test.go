@@ -100,6 +100,7 @@ func TestStall(t *testing.T) {
 	s.wantUndisturbed()
 
 	wantMatch(t, "the update", h1.MustMinictl("cluster", "update", "--failover-delay", "2s"), `replaced after 2s`)
+	wantMatch(t, "info", h1.MustMinictl("info"), `Failover Delay: 2s`)
 	stalled.Halt()
 	awaitPrinted(s.l, h1, "service ps worker", `host[13] +Running +Running`)
 	awaitPrinted(s.l, h3, "logs client", `Connection refused`)

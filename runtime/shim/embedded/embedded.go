@@ -37,14 +37,18 @@ func UnpackInit(dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	removeOtherInits(path)
+	return path, nil
+}
 
+func removeOtherInits(path string) {
+	dir := filepath.Dir(path)
 	entries, _ := os.ReadDir(dir) // the next start tries again
 	for _, entry := range entries {
 		if strings.HasPrefix(entry.Name(), "minictl-init-") && entry.Name() != filepath.Base(path) {
 			_ = os.Remove(filepath.Join(dir, entry.Name()))
 		}
 	}
-	return path, nil
 }
 
 func unpackFile(name, dir string, mode os.FileMode) (string, error) {

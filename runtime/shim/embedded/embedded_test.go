@@ -99,3 +99,20 @@ func TestItself(t *testing.T) {
 		t.Errorf("an init that needs libraries: %q, %v", path, err)
 	}
 }
+
+func TestOnlyOldInitsAreRemoved(t *testing.T) {
+	dir := t.TempDir()
+	stays := map[string]bool{"minictl-init-old": false, "minictl-init-new": true, "minictl-shim-old": true}
+	for name := range stays {
+		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	removeOtherInits(filepath.Join(dir, "minictl-init-new"))
+	for name, want := range stays {
+		if _, err := os.Stat(filepath.Join(dir, name)); (err == nil) != want {
+			t.Errorf("%s: stat returns %v", name, err)
+		}
+	}
+}

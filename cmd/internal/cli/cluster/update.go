@@ -60,7 +60,7 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 	fs.BoolVar(&encrypt, "encrypt", false, encryptUsage)
 	fs.BoolVar(&req.RotateKeys, "rotate-keys", false, "Have every host replace its WireGuard key")
 	fs.IntVar(&mtu, "data-path-mtu", 0, mtuUsage)
-	fs.DurationVar(&failoverDelay, "failover-delay", 0, "How long a host may be silent before its replicas are replaced (at first 15s)")
+	fs.DurationVar(&failoverDelay, "failover-delay", 0, "How long a host may be silent before its replicas are replaced, from 1s to 24h (at first 15s)")
 	fs.DurationVar(&heartbeat, "dispatcher-heartbeat", 0, "A third of --failover-delay, as in Swarm")
 	cmd.MarkFlagsMutuallyExclusive("failover-delay", "dispatcher-heartbeat")
 	fs.BoolVarP(&detach, "detach", "d", false, "Do not wait for the hosts")

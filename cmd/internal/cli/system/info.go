@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/docker/go-units"
 	"github.com/moby/moby/api/types/swarm"
@@ -116,6 +117,9 @@ func writeInfo(out io.Writer, i system.Info, store string) {
 	line(2, "Managers", i.Swarm.Managers)
 	if i.Swarm.NodeID != "" {
 		line(2, "Is Manager", i.Swarm.ControlAvailable)
+	}
+	if c := i.Swarm.Cluster; c != nil && c.Spec.Dispatcher.HeartbeatPeriod > 0 {
+		line(2, "Failover Delay", (api.MissedHeartbeats * c.Spec.Dispatcher.HeartbeatPeriod).Round(time.Millisecond).String())
 	}
 
 	line(1, "Cluster Store", store)

@@ -110,7 +110,7 @@ func (c *Config) Flags(f *pflag.FlagSet) {
 	f.StringVar(&c.HostDNS, "host-dns", "",
 		"address, such as 127.0.0.153, where programs of this host may ask for containers' names; see minictl dns (default: nowhere)")
 	f.IntVar(&c.DiskThreshold, "disk-threshold", diskspace.DefaultThreshold,
-		"percentage of the disk's use above which the build cache and old images are deleted, and the status warns")
+		"percentage of the disk's use, from 10 to 99, above which the build cache and old images are deleted, and the status warns")
 	f.StringVar(&c.Metrics, "metrics-addr", "", "HOST:PORT to serve Prometheus metrics on, at /metrics (default: none)")
 	f.StringVar(&c.Web, "web", "127.0.0.1:7947", "address of the read-only web page, off for none")
 

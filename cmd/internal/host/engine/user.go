@@ -33,6 +33,16 @@ type userCache struct {
 	files map[string]userFiles // by image ID
 }
 
+func (c *userCache) add(imageID string, files userFiles) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	if c.files == nil || len(c.files) >= maxCachedUsers {
+		c.files = map[string]userFiles{}
+	}
+	c.files[imageID] = files
+}
+
 // user resolves the user of a container's process, and its home directory.
 func (e *Engine) user(ctx context.Context, s *container.Spec) (specs.User, string, error) {
 	asked, extra := s.Config.User, s.HostConfig.GroupAdd
@@ -49,14 +59,9 @@ func (e *Engine) user(ctx context.Context, s *container.Spec) (specs.User, strin
 			return specs.User{}, "", fmt.Errorf("look up user: %w", err)
 		}
 
-		e.users.mu.Lock()
-		if e.users.files == nil || len(e.users.files) >= maxCachedUsers {
-			e.users.files = map[string]userFiles{}
-		}
 		if !ok {
-			e.users.files[s.ImageID] = files
+			e.users.add(s.ImageID, files)
 		}
-		e.users.mu.Unlock()
 	}
 	return oci.User(asked, files.passwd, files.group, extra)
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strconv"
 	"testing"
 
 	"github.com/containerd/errdefs"
@@ -34,5 +35,15 @@ func TestUserFilesStayInside(t *testing.T) {
 
 	if u, err := readUserFiles(root); err == nil && len(u.passwd) > 0 {
 		t.Errorf("a container's link led to the host's passwd: %s", u.passwd)
+	}
+}
+
+func TestUserCacheIsBounded(t *testing.T) {
+	var cache userCache
+	for i := range 3 * maxCachedUsers {
+		cache.add(strconv.Itoa(i), userFiles{})
+	}
+	if len(cache.files) > maxCachedUsers {
+		t.Errorf("it has %d images", len(cache.files))
 	}
 }

@@ -60,7 +60,7 @@ func (ms *Members) SwarmUpdate(ctx context.Context, version uint64, spec swarm.S
 // setFailoverDelay changes that setting alone.
 func (ms *Members) setFailoverDelay(ctx context.Context, delay time.Duration) error {
 	if delay < time.Second || delay > api.MaxFailoverDelay {
-		return apierror.Invalid("invalid failover delay %s: use a duration from 1s to 24h, such as 30s or 2m", delay)
+		return apierror.Invalid("invalid failover delay %s (three dispatcher heartbeats): use a duration from 1s to 24h, such as 30s or 2m", delay)
 	}
 
 	ctx, cancel := ms.cfg.Quorum.WithLeader(ctx)

@@ -22,28 +22,17 @@ func (sys *System) Explain(err error) string {
 	if !full(unix.ENOSPC) && !full(unix.EDQUOT) {
 		return ""
 	}
-	var st unix.Statfs_t
-	if unix.Statfs(sys.cfg.Root, &st) != nil {
-		return ""
-	}
-	return describeFull(sys.cfg.Root, st)
+	return describeFull(sys.cfg.Root, diskspace.At(sys.cfg.Root).Usage())
 }
 
-// A file system with less free space or fewer free inodes than this counts as full.
-const (
-	noBytes = 1 << 20
-	noFiles = 32
-)
-
 // describeFull describes a full file system. It returns "" if this one has room, since the error was then about another.
-func describeFull(root string, st unix.Statfs_t) string {
-	size := uint64(st.Bsize) //nolint:gosec // the kernel's own block size
+func describeFull(root string, disk diskspace.Usage) string {
 	var what string
 	switch {
-	case st.Bavail*size < noBytes:
-		what = fmt.Sprintf("%s of %s are free", units.BytesSize(float64(st.Bavail*size)), units.BytesSize(float64(st.Blocks*size)))
-	case st.Files > 0 && st.Ffree < noFiles:
-		what = fmt.Sprintf("it holds %d files and has room for %d more", st.Files-st.Ffree, st.Ffree)
+	case disk.IsOutOfBytes():
+		what = fmt.Sprintf("%s of %s are free", units.BytesSize(float64(disk.FreeBytes)), units.BytesSize(float64(disk.UsedBytes+disk.FreeBytes)))
+	case disk.IsFull():
+		what = fmt.Sprintf("it holds %d files and has room for %d more", disk.UsedInodes, disk.FreeInodes)
 	default:
 		return ""
 	}

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/minictl/minictl/runtime/diskspace"
 )
 
 func TestDescribeFull(t *testing.T) {
@@ -18,7 +20,8 @@ func TestDescribeFull(t *testing.T) {
 		"files are not counted": {unix.Statfs_t{Blocks: 1 << 20, Bavail: 1 << 10}, ""},
 	} {
 		c.st.Bsize = 4096
-		if got := describeFull("/var/lib/x", c.st); (c.want == "") != (got == "") || !strings.Contains(got, c.want) {
+		disk := diskspace.FileSystem(func() (unix.Statfs_t, error) { return c.st, nil })
+		if got := describeFull("/var/lib/x", disk.Usage()); (c.want == "") != (got == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: %s", name, got)
 		}
 	}

@@ -102,6 +102,7 @@ func TestAdd(t *testing.T) {
 		"old and small": {func(c *addCase) { c.h.Machine, c.h.Kernel = "armv7l", "5.4.0" }, `^no: 2 things.*armv7l.*Linux 5.4.0`},
 		"arm64":         {func(c *addCase) { c.h.Machine = "aarch64" }, `^no: this client has no program .*go run ./cmd/build.*--from`},
 		"full disk":     {func(c *addCase) { c.h.Free = 1e8 }, `^no: /var/lib has 100MB free`},
+		"noexec":        {func(c *addCase) { c.h.NoExec = true }, `^no: .*mounted noexec.*/etc/fstab`},
 		"small disk":    {func(c *addCase) { c.h.Free = 1e9 }, `! new has only 1GB`},
 		"unset clock":   {func(c *addCase) { c.h.Time = time.Unix(0, 0) }, `^no: its clock shows 1970`},
 		"slow clock":    {func(c *addCase) { c.h.Ahead = -time.Hour }, `! The clock of new differs .* 1h`},

@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -74,6 +75,23 @@ func TestScriptFindsFirewall(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			if f := surveyAfter(t, c.command); f.Firewall != c.want || f.FirewallOpen {
 				t.Errorf("got %q, open: %v; want %q", f.Firewall, f.FirewallOpen, c.want)
+			}
+		})
+	}
+}
+
+func TestScriptFindsNoExec(t *testing.T) {
+	if !surveyAfter(t, "mount -t tmpfs -o noexec none /var/lib", "unshare", "--mount").NoExec {
+		t.Error("the mount option was not noticed")
+	}
+}
+
+func TestScriptAsksForRuncBesideAnOldCrun(t *testing.T) {
+	for version, want := range map[string]bool{"1.8.1": true, "1.21": false} {
+		t.Run(version, func(t *testing.T) {
+			const onlyCrun = `command() { [ "$2" = crun ] || [ "$2" = apt-get ]; }`
+			if lacks := surveyAfter(t, onlyCrun+"\ncrun() { echo crun version "+version+"; }").Lacks; slices.Contains(lacks, "runc") != want {
+				t.Errorf("it lacks %q", lacks)
 			}
 		})
 	}
