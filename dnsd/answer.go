@@ -2,7 +2,6 @@ package dnsd
 
 import (
 	"context"
-	"math/rand/v2"
 	"net"
 	"net/netip"
 	"strings"
@@ -100,28 +99,28 @@ func (v View) knowsServiceHost(name string) bool {
 	return known
 }
 
-// records returns the entry's records of the requested type. They are rotated randomly, to spread clients that use the
-// first one. The name keeps the question's case, as resolvers that randomize case require.
+// records returns the entry's records of the requested type.
+// The name keeps the question's case, as resolvers that randomize case require.
 func (e entry) records(q dns.Question) []dns.RR {
 	var rrs []dns.RR
 	if q.Qtype == dns.TypeA || q.Qtype == dns.TypeANY {
-		for _, a := range rotated(e.v4) {
+		for _, a := range e.rotated(e.v4) {
 			rrs = append(rrs, &dns.A{Hdr: header(q.Name, dns.TypeA), A: a.AsSlice()})
 		}
 	}
 	if q.Qtype == dns.TypeAAAA || q.Qtype == dns.TypeANY {
-		for _, a := range rotated(e.v6) {
+		for _, a := range e.rotated(e.v6) {
 			rrs = append(rrs, &dns.AAAA{Hdr: header(q.Name, dns.TypeAAAA), AAAA: a.AsSlice()})
 		}
 	}
 	return rrs
 }
 
-func rotated(addrs []netip.Addr) []netip.Addr {
+func (e entry) rotated(addrs []netip.Addr) []netip.Addr {
 	if len(addrs) < 2 {
 		return addrs
 	}
-	k := rand.IntN(len(addrs))
+	k := e.first(len(addrs))
 	return append(append(make([]netip.Addr, 0, len(addrs)), addrs[k:]...), addrs[:k]...)
 }
 

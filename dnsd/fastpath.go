@@ -3,7 +3,6 @@ package dnsd
 import (
 	"encoding/binary"
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"net/netip"
 	"sync/atomic"
@@ -157,7 +156,7 @@ func (v View) fastAnswer(out, query []byte, q simpleQuery) (answer []byte, ok bo
 	out = append(out, query[headerLen:q.end]...)
 
 	if n := len(addrs); n > 0 {
-		first := rand.IntN(n)
+		first := e.first(n)
 		for i := range n {
 			out = appendAddress(out, q.qtype, addrs[(first+i)%n])
 		}

@@ -1,6 +1,7 @@
 package dnsd
 
 import (
+	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"strings"
@@ -21,7 +22,28 @@ type Zone struct {
 	ptr     map[netip.Addr]string // fully qualified
 }
 
-type entry struct{ v4, v6 []netip.Addr }
+type entry struct {
+	v4, v6  []netip.Addr
+	ordered bool
+}
+
+// first returns the index, below n, of the address that an answer begins with. It is random, to spread clients that use the first one.
+func (e entry) first(n int) int {
+	if e.ordered {
+		return 0
+	}
+	return rand.IntN(n)
+}
+
+// NewOrderedZone is like NewZone, but the answers have the addresses in the order of hosts.
+func NewOrderedZone(network string, hosts []Host) *Zone {
+	z := NewZone(network, hosts)
+	for name, e := range z.names {
+		e.ordered = true
+		z.names[name] = e
+	}
+	return z
+}
 
 // NewZone builds a network's table. A name shared by several hosts resolves to all of them. An address shared by
 // several hosts resolves back to the first.

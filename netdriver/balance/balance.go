@@ -26,11 +26,21 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// Spec maps each service address to its backends, which must be of the same IP family. An address without backends refuses
+// Services maps each service address to its backends, which must be of the same IP family. An address without backends refuses
 // TCP connections, so that its clients need not wait for a timeout.
-type Spec map[netip.Addr][]netip.Addr
+type Services map[netip.Addr][]netip.Addr
 
-func (w Spec) equal(o Spec) bool { return maps.EqualFunc(w, o, slices.Equal) }
+// Spec is what one sandbox's table translates.
+type Spec struct {
+	Services Services
+	Sources  Sources
+}
+
+func (w Spec) equal(o Spec) bool {
+	return maps.EqualFunc(w.Services, o.Services, slices.Equal) && maps.Equal(w.Sources, o.Sources)
+}
+
+func (w Spec) isEmpty() bool { return len(w.Services)+len(w.Sources) == 0 }
 
 // Balancer manages the tables of this host's sandboxes. A sandbox is identified by the path of its namespace.
 type Balancer struct {
@@ -99,8 +109,8 @@ func (b *Balancer) Adopt(_ context.Context, path string) error {
 // If all that is new is addresses without backends, they wait for the next change, Flush or Repair. Every service begins that way,
 // and most clients do not call it before its first backend is ready.
 func (b *Balancer) Set(_ context.Context, path string, w Spec) error {
-	w = maps.Clone(w)
-	s := b.find(path, len(w) > 0)
+	w = Spec{maps.Clone(w.Services), maps.Clone(w.Sources)}
+	s := b.find(path, !w.isEmpty())
 	if s == nil {
 		return nil
 	}
@@ -147,7 +157,7 @@ func (s *sandbox) commit(w Spec) error {
 
 // write updates the table to w and deletes connectionless flows that it no longer allows.
 func (s *sandbox) write(w Spec) (err error) {
-	fresh := s.known && s.have == nil
+	fresh := s.known && s.have.Services == nil
 	if s.kernel == nil {
 		if s.kernel, err = dial(s.path); err != nil {
 			return err
@@ -166,8 +176,8 @@ func (s *sandbox) write(w Spec) (err error) {
 
 	before := s.have
 	s.have, s.known = w, true
-	if w == nil {
-		s.have = Spec{}
+	if w.Services == nil {
+		s.have.Services = Services{}
 	}
 
 	if s.flows == nil {
@@ -177,11 +187,12 @@ func (s *sandbox) write(w Spec) (err error) {
 	}
 
 	// Most containers speak only TCP to services, which spares them a search at every replica's stop.
-	stale := unsettled(before, w)
-	if len(stale) == 0 || !adds(before, w) && !s.datagrams && s.kernel.onlyTCP() {
+	stale := unsettled(before.Services, w.Services)
+	formerSources := before.Sources.without(w.Sources)
+	if len(stale)+len(formerSources) == 0 || !adds(before.Services, w.Services) && !s.datagrams && s.kernel.onlyTCP() {
 		return nil
 	}
-	return s.deleteStale(stale)
+	return s.deleteStale(stale, formerSources)
 }
 
 // watchFlows opens the conntrack counter and makes TCP tracking liberal, so that out-of-window packets are still
@@ -213,12 +224,13 @@ func (s *sandbox) forget() {
 	if s.flows != nil {
 		_ = s.flows.Close()
 	}
-	s.kernel, s.flows, s.known, s.have = nil, nil, false, nil
+	s.kernel, s.flows, s.known, s.have = nil, nil, false, Spec{}
 }
 
 // deleteStale deletes the connectionless flows to the addresses of w that lead to none of their backends, so that their
-// next packet picks one. TCP and SCTP connections are left to finish.
-func (s *sandbox) deleteStale(w Spec) error {
+// next packet picks one. The flows from former sources go too, since they would catch packets to the service's address as their
+// replies. TCP and SCTP connections are left to finish.
+func (s *sandbox) deleteStale(w Services, former Sources) error {
 	if none, err := s.idle(); err != nil || none {
 		return err // a conntrack dump takes milliseconds even if it is empty
 	}
@@ -226,8 +238,11 @@ func (s *sandbox) deleteStale(w Spec) error {
 	return nl.Enter(s.path, func() error {
 		_, err := nl.DeleteFlows(context.Background(), func(f nl.Flow) bool {
 			backends, ours := w[f.Orig.Dst.Addr()]
-			if !ours || f.Proto == unix.IPPROTO_TCP || f.Proto == unix.IPPROTO_SCTP {
+			switch {
+			case f.Proto == unix.IPPROTO_TCP || f.Proto == unix.IPPROTO_SCTP:
 				return false
+			case !ours:
+				return former[f.Orig.Src.Addr()] == f.Reply.Dst.Addr()
 			}
 
 			s.datagrams = true
@@ -286,7 +301,7 @@ func (s *sandbox) repair() (changed bool, err error) {
 	if s.gone || !s.known || s.kernel == nil {
 		return false, nil
 	}
-	if len(s.have) == 0 {
+	if s.have.isEmpty() {
 		return false, s.retire()
 	}
 
@@ -301,7 +316,7 @@ func (s *sandbox) repair() (changed bool, err error) {
 	if err := s.kernel.replace(s.have, s.path); err != nil {
 		return true, err
 	}
-	return true, s.deleteStale(s.have)
+	return true, s.deleteStale(s.have.Services, nil)
 }
 
 // retire removes the table once the sandbox has no connections, since the kernel would stop translating them.

@@ -33,7 +33,8 @@ var (
 func listing(t testing.TB, path string) string {
 	t.Helper()
 	out := netdrivertest.MustRun(t, path, "nft --stateless list ruleset")
-	out = strings.NewReplacer("output priority dstnat + 1", "output priority -99", "output priority dstnat", "output priority -100").Replace(out) // nft 1.1
+	out = strings.NewReplacer("output priority dstnat + 1", "output priority -99", "output priority dstnat", "output priority -100",
+		"input priority srcnat", "input priority 100").Replace(out) // nft 1.1
 	out = stamped.ReplaceAllString(counter.ReplaceAllString(out, "$1 }"), "comment STAMP")
 	return elements.ReplaceAllStringFunc(out, func(s string) string {
 		list := strings.Split(elements.FindStringSubmatch(s)[1], ",")
@@ -72,9 +73,9 @@ func golden(t *testing.T, name, got string) {
 	}
 }
 
-// parseSpec reads "10.0.0.9: 10.0.0.2 10.0.0.3", a line an address.
-func parseSpec(lines ...string) Spec {
-	w := Spec{}
+// parseServices reads "10.0.0.9: 10.0.0.2 10.0.0.3", a line an address.
+func parseServices(lines ...string) Services {
+	w := Services{}
 	for _, line := range lines {
 		a, backends, _ := strings.Cut(line, ": ")
 		var list []netip.Addr
@@ -93,18 +94,18 @@ func newBalancer(t testing.TB) *Balancer {
 	return b
 }
 
-func set(t testing.TB, b *Balancer, path string, w Spec) {
+func set(t testing.TB, b *Balancer, path string, w Services) {
 	t.Helper()
-	if err := errors.Join(b.Set(t.Context(), path, w), b.Flush(path)); err != nil {
+	if err := errors.Join(b.Set(t.Context(), path, Spec{Services: w}), b.Flush(path)); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func states() []Spec {
-	return []Spec{
-		parseSpec("10.0.0.9: 10.0.0.2 10.0.0.3", "10.0.0.10: 10.0.0.4", "fd00::9: fd00::2 fd00::3"),
-		parseSpec("10.0.0.9: 10.0.0.2 10.0.0.3 10.0.0.5", "10.0.0.10: 10.0.0.4"),
-		parseSpec("10.0.0.9: 10.0.0.3"), parseSpec("fd00::a: fd00::2"), parseSpec("10.0.0.9: ", "fd00::9: "), parseSpec(),
+func states() []Services {
+	return []Services{
+		parseServices("10.0.0.9: 10.0.0.2 10.0.0.3", "10.0.0.10: 10.0.0.4", "fd00::9: fd00::2 fd00::3"),
+		parseServices("10.0.0.9: 10.0.0.2 10.0.0.3 10.0.0.5", "10.0.0.10: 10.0.0.4"),
+		parseServices("10.0.0.9: 10.0.0.3"), parseServices("fd00::a: fd00::2"), parseServices("10.0.0.9: ", "fd00::9: "), parseServices(),
 	}
 }
 
@@ -141,7 +142,7 @@ func TestRefusalWaits(t *testing.T) {
 	for name, then := range map[string]func(b *Balancer, path string) error{
 		"Flush": (*Balancer).Flush,
 		"change": func(b *Balancer, path string) error {
-			return b.Set(t.Context(), path, parseSpec(old+" 10.0.0.3", fresh))
+			return b.Set(t.Context(), path, Spec{Services: parseServices(old+" 10.0.0.3", fresh)})
 		},
 		"Repair": func(b *Balancer, _ string) error {
 			n, err := b.Repair(t.Context())
@@ -153,10 +154,10 @@ func TestRefusalWaits(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, b := netdrivertest.NewSandbox(t, netdrivertest.Dir(t), "c1"), newBalancer(t)
-			set(t, b, s.Path, parseSpec(old))
+			set(t, b, s.Path, parseServices(old))
 			before := listing(t, s.Path)
 
-			if err := b.Set(t.Context(), s.Path, parseSpec(old, fresh)); err != nil || listing(t, s.Path) != before {
+			if err := b.Set(t.Context(), s.Path, Spec{Services: parseServices(old, fresh)}); err != nil || listing(t, s.Path) != before {
 				t.Fatalf("after Set: %v\n%s", err, listing(t, s.Path))
 			}
 			if err := then(b, s.Path); err != nil || !strings.Contains(listing(t, s.Path), "reject with tcp reset") {
@@ -264,11 +265,11 @@ func TestAdopt(t *testing.T) {
 	}
 	defer k.close()
 
-	restart := func(w Spec, transactions uint32) *Balancer {
+	restart := func(w Services, transactions uint32) *Balancer {
 		t.Helper()
 		before, err := k.conn.Generation()
 		b := newBalancer(t)
-		if err := errors.Join(err, b.Adopt(t.Context(), s.Path), b.Set(t.Context(), s.Path, w)); err != nil {
+		if err := errors.Join(err, b.Adopt(t.Context(), s.Path), b.Set(t.Context(), s.Path, Spec{Services: w})); err != nil {
 			t.Fatal(err)
 		}
 		if n, err := b.Repair(t.Context()); n != 0 || err != nil {
@@ -295,28 +296,28 @@ func TestNoSuchSandbox(t *testing.T) {
 	need.Root(t)
 	b := newBalancer(t)
 	path := filepath.Join(t.TempDir(), "c1")
-	if err := b.Set(t.Context(), path, states()[0]); !errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), path) {
+	if err := b.Set(t.Context(), path, Spec{Services: states()[0]}); !errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), path) {
 		t.Errorf("set: %v", err)
 	}
 	if err := b.Adopt(t.Context(), path); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("adopt: %v", err)
 	}
 	b.Forget(path)
-	if err := b.Set(t.Context(), path, nil); err != nil {
+	if err := b.Set(t.Context(), path, Spec{Services: nil}); err != nil {
 		t.Errorf("nothing, nowhere: %v", err)
 	}
 }
 
 func TestPlan(t *testing.T) {
 	for _, c := range []struct {
-		have, want Spec
+		have, want Services
 		steps      string
 	}{
 		{nil, nil, ""},
-		{nil, parseSpec("10.0.0.9: 10.0.0.2"), "10.0.0.9 [10.0.0.2] true;"},
-		{parseSpec("10.0.0.9: 10.0.0.2"), parseSpec("10.0.0.9: 10.0.0.2"), ""},
-		{parseSpec("10.0.0.9: 10.0.0.2"), parseSpec("10.0.0.9: 10.0.0.3", "10.0.0.8: 10.0.0.2"), "10.0.0.8 [10.0.0.2] true;10.0.0.9 [10.0.0.3] false;"},
-		{parseSpec("10.0.0.9: 10.0.0.2", "10.0.0.8: 10.0.0.2"), parseSpec("10.0.0.8: ", "10.0.0.7: 10.0.0.2"), "10.0.0.9 [] false;10.0.0.7 [10.0.0.2] true;10.0.0.8 [] false;"},
+		{nil, parseServices("10.0.0.9: 10.0.0.2"), "10.0.0.9 [10.0.0.2] true;"},
+		{parseServices("10.0.0.9: 10.0.0.2"), parseServices("10.0.0.9: 10.0.0.2"), ""},
+		{parseServices("10.0.0.9: 10.0.0.2"), parseServices("10.0.0.9: 10.0.0.3", "10.0.0.8: 10.0.0.2"), "10.0.0.8 [10.0.0.2] true;10.0.0.9 [10.0.0.3] false;"},
+		{parseServices("10.0.0.9: 10.0.0.2", "10.0.0.8: 10.0.0.2"), parseServices("10.0.0.8: ", "10.0.0.7: 10.0.0.2"), "10.0.0.9 [] false;10.0.0.7 [10.0.0.2] true;10.0.0.8 [] false;"},
 	} {
 		var got strings.Builder
 		for _, s := range plan(c.have, c.want) {
@@ -355,7 +356,7 @@ func TestTurned(t *testing.T) {
 func BenchmarkChange(b *testing.B) {
 	dir := netdrivertest.Dir(b)
 	balancer := newBalancer(b)
-	w := Spec{}
+	w := Services{}
 	var backends []netip.Addr
 	for i := range 10 {
 		backends = append(backends, netip.AddrFrom4([4]byte{10, 0, 1, byte(i)}))
@@ -379,7 +380,7 @@ func BenchmarkChange(b *testing.B) {
 		var g errgroup.Group
 		g.SetLimit(8)
 		for _, path := range paths {
-			g.Go(func() error { return balancer.Set(b.Context(), path, w) })
+			g.Go(func() error { return balancer.Set(b.Context(), path, Spec{Services: w}) })
 		}
 		if err := g.Wait(); err != nil {
 			b.Fatal(err)

@@ -131,8 +131,11 @@ func (k *kernel) replace(w Spec, sandbox string) (err error) {
 			k.conn.AddRule(&nftables.Rule{Table: t, Chain: c, Exprs: dispatch(f, sets[i])})
 		}
 	}
+	if err := k.addSourceChain(); err != nil {
+		return err
+	}
 
-	return k.change(nil, w, sandbox)
+	return k.change(Spec{}, w, sandbox)
 }
 
 // dispatch returns the rule that sends a packet to the chain of its destination address.
@@ -191,10 +194,13 @@ func (k *kernel) clear(t *nftables.Table) error {
 
 // change updates the table from have to want in one transaction.
 func (k *kernel) change(have, want Spec, sandbox string) error {
-	for _, s := range plan(have, want) {
+	for _, s := range plan(have.Services, want.Services) {
 		if err := k.queue(s, sandbox); err != nil {
 			return fmt.Errorf("set backends of %s: %w", s.address, err)
 		}
+	}
+	if err := k.changeSources(have.Sources, want.Sources); err != nil {
+		return fmt.Errorf("set the sources of replicas: %w", err)
 	}
 
 	c := k.conn.AddChain(stampChain())
@@ -331,7 +337,7 @@ func (k *kernel) differs(w Spec) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if len(chains) != len(hooks(table()))+len(w)+1 {
+	if len(chains) != len(hooks(table()))+len(w.Services)+2 { // with the sources and the stamp
 		return true, nil
 	}
 
@@ -341,9 +347,12 @@ func (k *kernel) differs(w Spec) (bool, error) {
 			return false, fmt.Errorf("list chain %s: %w", c.Name, err)
 		}
 		want := 2 // one counts and one decides
-		if c.Hooknum != nil {
+		switch {
+		case c.Name == sourceChain().Name:
+			want = 1 + len(families)
+		case c.Hooknum != nil:
 			want = len(families)
-		} else if c.Name == stampChain().Name {
+		case c.Name == stampChain().Name:
 			want = 1
 		}
 		if len(rules) != want {
@@ -353,14 +362,16 @@ func (k *kernel) differs(w Spec) (bool, error) {
 
 	elements := 0
 	for _, f := range families {
-		in, err := k.conn.GetSetElements(k.set(f))
-		if err != nil {
-			return true, nil // the map was removed or replaced
+		for _, set := range []*nftables.Set{k.set(f), k.sourceMap(f)} {
+			in, err := k.conn.GetSetElements(set)
+			if err != nil {
+				return true, nil // the map was removed or replaced
+			}
+			elements += len(in)
 		}
-		elements += len(in)
 	}
 
-	if elements != len(w) {
+	if elements != len(w.Services)+len(w.Sources) {
 		return true, nil
 	}
 

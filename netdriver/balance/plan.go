@@ -21,7 +21,7 @@ type change struct {
 }
 
 // plan returns the changes that turn have into want: removals first, then updates, each ordered by address.
-func plan(have, want Spec) []change {
+func plan(have, want Services) []change {
 	var removals, updates []change
 	for a := range have {
 		if _, stays := want[a]; !stays {
@@ -42,8 +42,8 @@ func plan(have, want Spec) []change {
 
 // unsettled returns the addresses that may have stale flows, with their backends in want: those that lose a backend, and
 // those that gain their first. A flow that began without a backend stays untranslated for as long as it has packets.
-func unsettled(have, want Spec) Spec {
-	out := Spec{}
+func unsettled(have, want Services) Services {
+	out := Services{}
 	for _, c := range plan(have, want) {
 		lost := func(b netip.Addr) bool { return !slices.Contains(c.backends, b) }
 		if len(have[c.address]) == 0 || slices.ContainsFunc(have[c.address], lost) {
@@ -54,7 +54,7 @@ func unsettled(have, want Spec) Spec {
 }
 
 // adds reports whether want has a new address. Flows to it may have begun before the table could count them.
-func adds(have, want Spec) bool {
+func adds(have, want Services) bool {
 	for a := range want {
 		if _, had := have[a]; !had {
 			return true
@@ -65,7 +65,8 @@ func adds(have, want Spec) bool {
 
 // addsOnlyRefusals reports whether want is have, plus addresses without backends.
 func addsOnlyRefusals(have, want Spec) bool {
-	return !slices.ContainsFunc(plan(have, want), func(c change) bool { return !c.fresh || len(c.backends) > 0 })
+	isOther := func(c change) bool { return !c.fresh || len(c.backends) > 0 }
+	return maps.Equal(have.Sources, want.Sources) && !slices.ContainsFunc(plan(have.Services, want.Services), isOther)
 }
 
 // rotated returns the backends in the order in which a sandbox uses them. Each sandbox starts at its own offset, or the
@@ -79,17 +80,20 @@ func rotated(backends []netip.Addr, sandbox string) []netip.Addr {
 }
 
 // layout numbers the form of the table. A release that writes other rules for the same spec must raise it.
-const layout = 1
+const layout = 2
 
 // stamp identifies a table's content, and the generation of the ruleset that has it. With it the next daemon need neither list
 // nor rewrite the table.
 func stamp(w Spec, gen uint32) string {
 	var text []byte
-	for _, a := range slices.SortedFunc(maps.Keys(w), netip.Addr.Compare) {
+	for _, a := range slices.SortedFunc(maps.Keys(w.Services), netip.Addr.Compare) {
 		text = a.AppendTo(append(text, '\n'))
-		for _, b := range w[a] {
+		for _, b := range w.Services[a] {
 			text = b.AppendTo(append(text, ' '))
 		}
+	}
+	for _, own := range slices.SortedFunc(maps.Keys(w.Sources), netip.Addr.Compare) {
+		text = fmt.Appendf(text, "\n%s as %s", own, w.Sources[own])
 	}
 
 	h := fnv.New64a()

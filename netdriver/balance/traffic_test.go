@@ -91,7 +91,7 @@ func answer(c net.Conn, name string) {
 // lead sets the service's backends on a host.
 func (l *lab) lead(h netdrivertest.Host, replicas ...netdrivertest.Host) {
 	l.t.Helper()
-	w := Spec{}
+	w := Services{}
 	for _, r := range replicas {
 		w[l.v4], w[l.v6] = append(w[l.v4], r.Addr), append(w[l.v6], r.Addr6)
 	}
@@ -366,7 +366,7 @@ func TestServiceWithoutBackends(t *testing.T) {
 	for _, vip := range []netip.Addr{l.v4, l.v6} {
 		l.lead(client, l.replicas[0])
 		open := l.dial(client, "tcp", vip)
-		set(t, l.b, client.Path, Spec{vip: nil})
+		set(t, l.b, client.Path, Services{vip: nil})
 
 		client.Do(t, func() error {
 			if _, err := net.DialTimeout("tcp", netip.AddrPortFrom(vip, 80).String(), time.Minute); !errors.Is(err, unix.ECONNREFUSED) {

@@ -46,6 +46,12 @@ func (p Pool) Family() string {
 	return "IPv4"
 }
 
+// Assigns reports whether Lowest could return the address.
+func (p Pool) Assigns(a netip.Addr) bool {
+	s, ok := p.Holding(a)
+	return ok && poolOf(s).Contains(a) && Check(s, a) == nil
+}
+
 // Lowest returns the lowest free address of the first subnet that has one.
 func (p Pool) Lowest(used func(netip.Addr) bool) (netip.Addr, error) {
 	for _, s := range p {

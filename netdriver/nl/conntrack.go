@@ -133,21 +133,34 @@ func DeleteFlows(ctx context.Context, match func(Flow) bool) (int, error) {
 	return int(n), nil
 }
 
+// Flows returns the conntrack entries of the calling thread's network namespace.
+func Flows() ([]Flow, error) {
+	entries, err := netlink.ConntrackTableList(netlink.ConntrackTable, unix.AF_UNSPEC)
+	if err != nil {
+		return nil, fmt.Errorf("list tracked connections: %w", err)
+	}
+
+	flows := make([]Flow, len(entries))
+	for i, entry := range entries {
+		flows[i] = flowOf(entry)
+	}
+	return flows, nil
+}
+
 // HasFlow reports whether any conntrack entry in the calling thread's network namespace matches.
 func HasFlow(match func(Flow) bool) (bool, error) {
-	flows, err := netlink.ConntrackTableList(netlink.ConntrackTable, unix.AF_UNSPEC)
-	if err != nil {
-		return false, fmt.Errorf("list tracked connections: %w", err)
-	}
-	return slices.ContainsFunc(flows, flowFilter(match).MatchConntrackFlow), nil
+	flows, err := Flows()
+	return slices.ContainsFunc(flows, match), err
 }
 
 // flowFilter adapts a function to netlink.CustomConntrackFilter.
 type flowFilter func(Flow) bool
 
 // MatchConntrackFlow implements netlink.CustomConntrackFilter.
-func (f flowFilter) MatchConntrackFlow(c *netlink.ConntrackFlow) bool {
-	return f(Flow{Proto: c.Forward.Protocol, Orig: tupleOf(c.Forward), Reply: tupleOf(c.Reverse)})
+func (f flowFilter) MatchConntrackFlow(c *netlink.ConntrackFlow) bool { return f(flowOf(c)) }
+
+func flowOf(c *netlink.ConntrackFlow) Flow {
+	return Flow{Proto: c.Forward.Protocol, Orig: tupleOf(c.Forward), Reply: tupleOf(c.Reverse)}
 }
 
 func tupleOf(t netlink.IPTuple) Tuple {

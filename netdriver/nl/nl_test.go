@@ -310,7 +310,7 @@ func TestTCPSockets(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	got, err := nl.TCPSockets()
+	got, err := nl.TCPSockets(nl.Established)
 	hasServer := slices.ContainsFunc(got, func(c nl.TCPSocket) bool {
 		return c.Local.String() == "127.0.0.1:80" && c.Remote.String() == client.LocalAddr().String() && c.Queued == 4
 	})

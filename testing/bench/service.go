@@ -64,7 +64,7 @@ func (b *bench) serviceAddress() error {
 	balancer := balance.New(slog.New(slog.DiscardHandler))
 	defer balancer.Close()
 
-	if err := balancer.Set(context.Background(), b.h1.Path(strings.TrimSpace(from.out)), balance.Spec{vip: {replica}}); err != nil {
+	if err := balancer.Set(context.Background(), b.h1.Path(strings.TrimSpace(from.out)), balance.Spec{Services: balance.Services{vip: {replica}}}); err != nil {
 		return err
 	}
 
@@ -83,14 +83,14 @@ func (b *bench) serviceChange() (err error) {
 	balancer := balance.New(slog.New(slog.DiscardHandler))
 	defer balancer.Close()
 
-	spec := balance.Spec{}
+	spec := balance.Spec{Services: balance.Services{}}
 	var replicas []netip.Addr
 	for i := range 10 {
 		replicas = append(replicas, netip.AddrFrom4([4]byte{10, 0, 1, byte(i)}))
 	}
 
 	for i := range changedServices {
-		spec[netip.AddrFrom4([4]byte{10, 0, 0, byte(i)})] = replicas
+		spec.Services[netip.AddrFrom4([4]byte{10, 0, 0, byte(i)})] = replicas
 	}
 
 	var paths []string
@@ -111,7 +111,7 @@ func (b *bench) serviceChange() (err error) {
 	var took report.Sample
 	for i := range 1 + serviceRepeats {
 		began := time.Now()
-		spec[netip.AddrFrom4([4]byte{10, 0, 0, 7})] = replicas[:8+i%2]
+		spec.Services[netip.AddrFrom4([4]byte{10, 0, 0, 7})] = replicas[:8+i%2]
 		var g errgroup.Group
 		g.SetLimit(8)
 		for _, p := range paths {

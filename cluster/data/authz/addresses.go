@@ -19,10 +19,11 @@ import (
 type lease struct {
 	Node                      node.ID
 	Endpoint, Container, Name string
+	Service                   string
 	Static                    bool
 	Heir                      struct {
-		Node            node.ID
-		Container, Name string
+		Node                     node.ID
+		Container, Name, Service string
 	}
 }
 
@@ -109,6 +110,17 @@ func WorkerUse(r *Request, op store.Op) error {
 	_, known := r.Get(keyspace.NetworkPrefix + strings.TrimPrefix(op.Key, keyspace.UsePrefix))
 	if !known || op.Delete || len(op.Value) > maxLease {
 		return errors.New("that is no use of a network")
+	}
+	return nil
+}
+
+// WorkerFreed lets a worker mark an address of its own as lately used.
+func WorkerFreed(r *Request, op store.Op) error {
+	value, _ := r.Get(keyspace.AddressPrefix + strings.TrimPrefix(op.Key, keyspace.FreedPrefix))
+
+	var held lease
+	if json.Unmarshal(value, &held) != nil || held.Node != r.Caller.ID || op.Delete || len(op.Value) > maxLease {
+		return errors.New("a worker frees only its own addresses")
 	}
 	return nil
 }

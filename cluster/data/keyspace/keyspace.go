@@ -42,6 +42,8 @@ const (
 	// AddressPrefix is followed by "<network>/<ip>". The value must name its owner in the JSON field "node", so that the
 	// address is freed when that node leaves.
 	AddressPrefix = "address/"
+	// FreedPrefix is followed by "<network>/<ip>". A replica has had the address, and the key's revision says how lately.
+	FreedPrefix = "address-freed/"
 )
 
 // Keys of services and of what they need. The daemon defines their values.

@@ -3,6 +3,7 @@ package kinds
 import (
 	"github.com/minictl/minictl/cluster/data/authz"
 	"github.com/minictl/minictl/cluster/data/keyspace"
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store/history"
 )
 
@@ -19,6 +20,10 @@ func Base() Table {
 	network := func(key string, access authz.Rule, t Takeover) Kind {
 		return Kind{Key: key, Noun: "network", Access: access, Backup: Saved, Takeover: t, Leave: Kept, Events: Published, Since: AnyRelease}
 	}
+
+	freed := internal(keyspace.FreedPrefix, rule(authz.Always, authz.WorkerFreed, authz.Public), Omitted, Dropped)
+	freed.Noun = "kept IP"
+	freed.Since = node.FeatureKeptAddresses
 
 	return Table{
 		internal(keyspace.NodePrefix, rule(authz.ManagerNode, authz.WorkerNode, authz.Public), Saved, Stashed),
@@ -51,5 +56,6 @@ func Base() Table {
 		// After a takeover, each host reclaims its own addresses.
 		internal(keyspace.AddressPrefix, rule(authz.ManagerAddress, authz.WorkerAddress, authz.Public), Saved, Dropped),
 		internal(keyspace.UsePrefix, rule(authz.Always, authz.WorkerUse, authz.Public), Saved, Dropped),
+		freed,
 	}
 }

@@ -10,7 +10,7 @@ import (
 // The values of Node.Protocol that move from release to release. They are typed so that neither can be used as a Feature: raising
 // it would then switch a released feature off during an upgrade.
 const (
-	Protocol       int = 5 // of this release
+	Protocol       int = 6 // of this release
 	OldestProtocol int = 3 // of the oldest release that works beside this one
 )
 
@@ -57,6 +57,11 @@ const (
 	FeatureACMEOptions   Feature = 5 // DNS challenges, external account bindings and profiles
 	FeatureSecretNames   Feature = 5 // the secrets of a deploy get random names
 	FeatureAlerts        Feature = 5
+)
+
+// The features of protocol 6.
+const (
+	FeatureKeptAddresses Feature = 6 // the store remembers whose an address was
 )
 
 // Supports reports whether the node's release has a feature.

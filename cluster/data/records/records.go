@@ -23,6 +23,10 @@ type Record struct {
 	// Address6 is the IPv6 address; invalid on a network without it.
 	Address6   netip.Addr `json:"address6,omitzero"`
 	PrefixLen6 int        `json:"prefixLen6,omitempty"`
+	// Created is in Unix milliseconds by the owner's clock. It is 0 before protocol 6.
+	Created int64 `json:"created,omitempty"`
+	// ReplicaOf is the ID of the service whose task the container is, ready or not. Hosts before protocol 6 leave it out; see ServiceID.
+	ReplicaOf string `json:"replicaOf,omitempty"`
 	// Service is set while the endpoint is a ready task of a service.
 	Service *Service `json:"service,omitempty"`
 	// Ports lists the cluster-wide ports that the owner's containers serve. It is set only on the host's own record.
@@ -40,9 +44,17 @@ func (r Record) Addresses() []netip.Prefix {
 	return out
 }
 
+// ServiceID returns the ID of the service whose task the container is, or "".
+func (r Record) ServiceID() string {
+	if r.Service != nil {
+		return r.Service.ID
+	}
+	return r.ReplicaOf
+}
+
 func (r Record) equal(o Record) bool {
-	return r.ID == o.ID && r.Network == o.Network && r.Container == o.Container && r.Name == o.Name &&
-		slices.Equal(r.Names, o.Names) && r.Address == o.Address && r.PrefixLen == o.PrefixLen && r.MAC == o.MAC &&
+	return r.ID == o.ID && r.Network == o.Network && r.Container == o.Container && r.Name == o.Name && r.ReplicaOf == o.ReplicaOf &&
+		slices.Equal(r.Names, o.Names) && r.Address == o.Address && r.PrefixLen == o.PrefixLen && r.MAC == o.MAC && r.Created == o.Created &&
 		r.Address6 == o.Address6 && r.PrefixLen6 == o.PrefixLen6 && r.Service.equal(o.Service) && slices.Equal(r.Ports, o.Ports)
 }
 

@@ -41,6 +41,7 @@ import (
 	"github.com/minictl/minictl/netdriver/portmap"
 	"github.com/minictl/minictl/netdriver/remote"
 	"github.com/minictl/minictl/netdriver/sandbox"
+	"github.com/minictl/minictl/netdriver/tcpabort"
 	"github.com/minictl/minictl/netdriver/wireguard"
 	"github.com/minictl/minictl/runtime/cdi"
 	"github.com/minictl/minictl/runtime/ctrd"
@@ -221,6 +222,7 @@ func (d *daemon) addNetworking(cfg *host.Config, fw *firewall.Firewall) {
 	d.onClose(func() error { balancer.Close(); return nil })
 
 	cfg.Resolver, cfg.Balancer = d.resolver, balancer
+	cfg.TCP = tcpabort.Kernel{}
 	cfg.Firewall, cfg.Mesh = fw, mesh.New(fw)
 	cfg.Sandboxes, cfg.SetSysctl = sandboxes{}, sandboxes{}.SetSysctl
 

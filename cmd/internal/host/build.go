@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/backends"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/network/datapath"
+	"github.com/minictl/minictl/cmd/internal/host/network/departures"
 	"github.com/minictl/minictl/cmd/internal/host/network/directory"
 	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
 	"github.com/minictl/minictl/cmd/internal/host/network/endpoints"
@@ -44,7 +45,7 @@ func (h *Host) buildRecords() (err error) {
 		Firewall: cfg.Firewall,
 		CatchUp:  h.Catalog.Refresh,
 	})
-	cfg.Records = admittedRecords{cfg.Records, h.Admission, h.Containers} // no other package sees a worker's unchecked word
+	cfg.Records = admittedRecords{cfg.Records, h} // no other package sees a worker's unchecked word
 
 	h.Leases, err = leases.New(leases.Config{
 		Log:        h.log("leases"),
@@ -132,6 +133,17 @@ func (h *Host) buildNetworks() {
 // buildEndpoints builds what makes containers and services reachable.
 func (h *Host) buildEndpoints() {
 	cfg := &h.cfg
+	h.Departures = departures.New(departures.Config{
+		Log:        h.log("departures"),
+		Containers: h.Containers,
+		Directory:  h.Directory,
+		Cluster:    cfg.View,
+		Records:    cfg.Records,
+		Store:      cfg.LocalStore.Steady(),
+		Sockets:    cfg.TCP,
+		File:       filepath.Join(cfg.ExecRoot, "peers.json"),
+	})
+
 	h.Announcer = announce.New(announce.Config{
 		Log:         h.log("announce"),
 		Background:  h.background,
@@ -139,6 +151,7 @@ func (h *Host) buildEndpoints() {
 		Cluster:     cfg.View,
 		Records:     cfg.Records,
 		Names:       h.Names,
+		Changed:     h.Departures.Changed,
 		RecordKeyOf: h.Networks.RecordKeyOf,
 		InConflict:  h.Leases.InConflict,
 	})
@@ -207,6 +220,7 @@ func (h *Host) buildUpkeep() {
 		Catalog:     h.Catalog,
 		Networks:    h.Networks,
 		Names:       h.Names,
+		Departures:  h.Departures,
 		Backends:    h.Backends,
 		Ingress:     h.Ingress,
 		Cluster:     cfg.View,

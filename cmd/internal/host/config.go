@@ -15,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/announce"
 	"github.com/minictl/minictl/cmd/internal/host/network/backends"
 	"github.com/minictl/minictl/cmd/internal/host/network/datapath"
+	"github.com/minictl/minictl/cmd/internal/host/network/departures"
 	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
 	"github.com/minictl/minictl/cmd/internal/host/network/endpoints"
 	"github.com/minictl/minictl/cmd/internal/host/network/ingress"
@@ -90,6 +91,7 @@ type Config struct {
 	Firewall  *firewall.Firewall
 	Mesh      ingress.Mesh
 	Balancer  Balancer
+	TCP       departures.Sockets
 	Ports     *portmap.Allocator
 	Resolver  *dnsd.Server
 	Sandboxes Sandboxes

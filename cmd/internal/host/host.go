@@ -17,6 +17,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/backends"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/network/datapath"
+	"github.com/minictl/minictl/cmd/internal/host/network/departures"
 	"github.com/minictl/minictl/cmd/internal/host/network/directory"
 	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
 	"github.com/minictl/minictl/cmd/internal/host/network/endpoints"
@@ -46,6 +47,7 @@ type Host struct {
 	Networks   *networks.Networks
 	Ports      *ports.Ports
 	Names      *discovery.Names
+	Departures *departures.Watcher
 	Announcer  *announce.Announcer
 	Ingress    *ingress.Ingress
 	Backends   *backends.Backends
@@ -110,11 +112,12 @@ func (h *Host) Restore(ctx context.Context) error {
 	h.background.Loop(h.Repairer.Run)
 	h.background.Loop(h.Repairer.ShareConnections)
 	h.background.Loop(h.Names.Run)
+	h.background.Loop(h.Departures.Run)
 	h.background.Loop(h.cfg.Volumes.Watch)
 	h.background.Loop(h.cfg.Volumes.MaintainFileSystems)
 	h.background.Loop(func(ctx context.Context) { h.Admission.Run(ctx, h.DataPath.RecordsChanged) })
 	h.background.Loop(func(ctx context.Context) {
-		h.Directory.Follow(ctx, h.log("directory"), h.cfg.LocalStore.Steady(), h.Backends.UpdateNetworks)
+		h.Directory.Follow(ctx, h.log("directory"), h.cfg.LocalStore.Steady(), h.servicesChanged)
 	})
 
 	h.Networks.Restored()

@@ -519,7 +519,9 @@ func (h *host) ServiceAddresses(ctx context.Context, _ string, s *object.Service
 	return []netip.Prefix{netip.PrefixFrom(a, 24)}, take, nil
 }
 
-func (h *host) CheckFixed(context.Context, string, netip.Addr, func(string) bool) error { return nil }
+func (h *host) CheckFixed(context.Context, string, string, netip.Addr, func(string) bool) error {
+	return nil
+}
 func (h *host) Reassign(context.Context, *object.Task, func(string, string) bool) error { return nil }
 
 func (h *host) FreeServiceAddresses(ctx context.Context, uses func(network, service string) bool) error {
@@ -564,3 +566,7 @@ func (h *host) InheritFiles(context.Context, string, []string) error { return ni
 func (h *host) AppendToLog(string, string) error { return nil }
 
 func (h *host) OOMKills(string) int { return 0 }
+
+func (*host) Keep(context.Context, object.Replica, *object.Task) (map[string][]netip.Addr, error) {
+	return nil, nil
+}

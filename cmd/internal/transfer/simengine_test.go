@@ -265,3 +265,7 @@ func (irrelevant) Stream(string)                                         {}
 func (irrelevant) Write(context.Context, string, string, api.LogsOptions, bool, io.Writer) error {
 	return nil
 }
+
+func (irrelevant) Keep(context.Context, object.Replica, *object.Task) (map[string][]netip.Addr, error) {
+	return nil, nil
+}

@@ -145,7 +145,8 @@ var swarmTemplate = regexp.MustCompile(`{{[^}]*\.(Task|Node|Service)\.`)
 // literal protects text from the templates that services expand and compose does not.
 func (s *service) literal(text string) string {
 	if swarmTemplate.MatchString(text) {
-		s.note("%s has templates such as {{.Task.Slot}}, which stay as they are, as in compose: minictl stack deploy expands them", s.Name)
+		s.note("%s has templates such as {{.Task.Slot}}, which stay as they are, as in compose: minictl stack deploy expands them, "+
+			"and a replica has its number in $MINICTL_REPLICA", s.Name)
 	}
 	return escape(text)
 }

@@ -52,10 +52,10 @@ func (b *Balancer) Set(_ context.Context, path string, rules balance.Spec) error
 func (b *Balancer) Flush(string) error { return nil }
 
 // Rules returns what was last set for a sandbox.
-func (b *Balancer) Rules(path string) balance.Spec {
+func (b *Balancer) Rules(path string) balance.Services {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.rules[path]
+	return b.rules[path].Services
 }
 
 // Mesh records the desired state.

@@ -42,6 +42,8 @@ type Endpoint struct {
 	// OutboundIPv6 means that Address6 is only the container's way out. Its names and ports lead to Address, because a program that
 	// was given an IPv4 network may listen on nothing else.
 	OutboundIPv6 bool `json:"outboundIPv6,omitempty"`
+	// Created is in Unix milliseconds. It is 0 on a local network, and before protocol 6.
+	Created int64 `json:"created,omitempty"`
 	// Connecting is set until the change that adds it to a running container is finished.
 	Connecting bool `json:"connecting,omitempty"`
 }
@@ -118,7 +120,7 @@ func (e *Endpoint) ForDriver() netdriver.Endpoint {
 
 // Record returns the endpoint as other hosts need it. network is the key of its network in the records.
 func (e *Endpoint) Record(network, containerID, name string) cluster.Record {
-	r := cluster.Record{ID: e.ID, Network: network, Container: containerID, Name: name, Names: e.Names, MAC: e.MAC}
+	r := cluster.Record{ID: e.ID, Network: network, Container: containerID, Name: name, Names: e.Names, MAC: e.MAC, Created: e.Created}
 	if e.Address.IsValid() {
 		r.Address, r.PrefixLen = e.Address.Addr(), e.Address.Bits()
 	}

@@ -66,6 +66,10 @@ func specOutline(s swarm.TaskSpec, o object.Options, withImage bool) swarm.TaskS
 	}
 
 	out.ContainerSpec.Labels = optionsOutline(o)
+	if c := s.ContainerSpec; c != nil && object.IsFromCompose(c.Labels) {
+		out.ContainerSpec.Labels[api.LabelOwnNames] = c.Labels[api.LabelOwnNames]
+		out.ContainerSpec.Hostname = c.Hostname
+	}
 
 	for _, n := range s.Networks {
 		out.Networks = append(out.Networks, swarm.NetworkAttachmentConfig{Target: n.Target, Aliases: n.Aliases})
@@ -76,7 +80,7 @@ func specOutline(s swarm.TaskSpec, o object.Options, withImage bool) swarm.TaskS
 // optionsOutline returns the labels for the container's name and fixed addresses, if it has any.
 func optionsOutline(o object.Options) map[string]string {
 	if o.Name == "" && len(o.Addresses) == 0 {
-		return nil
+		return map[string]string{}
 	}
 
 	out := api.RunOptions{Name: o.Name, Endpoints: map[string]*network.EndpointSettings{}}

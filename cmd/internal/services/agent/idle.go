@@ -14,7 +14,7 @@ type connectionID struct{ local, remote netip.AddrPort }
 func idleConnections(pid int) map[connectionID]bool {
 	found := map[connectionID]bool{}
 	_ = nl.Enter(fmt.Sprintf("/proc/%d/ns/net", pid), func() error {
-		connections, err := nl.TCPSockets()
+		connections, err := nl.TCPSockets(nl.Established)
 		for _, c := range connections {
 			found[connectionID{c.Local, c.Remote}] = isIdle(c)
 		}

@@ -174,10 +174,15 @@ type Translator struct {
 
 func (a *Agent) request(ctx context.Context, t *object.Task) (container.CreateRequest, error) {
 	req, err := Translator{a.cfg.Images, a.cfg.NetworkName}.Request(ctx, a.withDefaults(t))
-	if err == nil && req.HostConfig.OomScoreAdj == 0 {
+	if err != nil {
+		return req, err
+	}
+
+	if req.HostConfig.OomScoreAdj == 0 {
 		req.HostConfig.OomScoreAdj = a.defaultOOMScore(t)
 	}
-	return req, err
+	requestKeptAddresses(req.NetworkingConfig, t)
+	return req, nil
 }
 
 // Request returns the create request for a task whose files and templates are filled in.

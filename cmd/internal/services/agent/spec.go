@@ -17,6 +17,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
+// envReplica tells a replica its number. A compose file cannot ask for that with a template.
+const envReplica = "MINICTL_REPLICA="
+
 // request translates a task into a container create request, as docker's agent does.
 func request(t *object.Task) container.CreateRequest {
 	spec := t.Spec.ContainerSpec
@@ -31,6 +34,11 @@ func config(t *object.Task, spec *swarm.ContainerSpec) *container.Config {
 
 	// An unset variable in a stack file leaves an empty entry. Such services ran on earlier releases.
 	c.Env = slices.DeleteFunc(slices.Clone(spec.Env), func(kv string) bool { return kv == "" })
+
+	hasNumber := slices.ContainsFunc(c.Env, func(kv string) bool { return strings.HasPrefix(kv, envReplica) })
+	if t.FromCompose() && t.Slot > 0 && t.Iteration == nil && !hasNumber {
+		c.Env = append(c.Env, envReplica+t.Place())
+	}
 
 	if len(spec.Command) > 0 {
 		c.Entrypoint = spec.Command
@@ -188,6 +196,20 @@ func networks(t *object.Task) *network.NetworkingConfig {
 		}
 	}
 	return out
+}
+
+// requestKeptAddresses has a container ask for the addresses that its replica keeps.
+func requestKeptAddresses(config *network.NetworkingConfig, t *object.Task) {
+	for networkID, endpoint := range config.EndpointsConfig {
+		for _, address := range t.Addresses[networkID] {
+			endpoint.IPAMConfig = cmp.Or(endpoint.IPAMConfig, &network.EndpointIPAMConfig{})
+			if address.Is4() {
+				endpoint.IPAMConfig.IPv4Address = address
+			} else {
+				endpoint.IPAMConfig.IPv6Address = address
+			}
+		}
+	}
 }
 
 // attached returns the container's addresses by network.

@@ -50,6 +50,10 @@ func Kinds(c *Control) kinds.Table {
 			Takeover: kinds.Merged, Merge: c.mergeBinding, Leave: kinds.Discarded, Events: kinds.Silent, Since: kinds.AnyRelease,
 		},
 		{
+			Key: object.KeyKeptAddress, Noun: "kept IP", Access: rule(authz.Never, authz.Public), Backup: kinds.Saved,
+			Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent, Since: node.FeatureKeptAddresses,
+		},
+		{
 			Key: object.KeyService, Noun: "service", Access: filtered, Backup: kinds.Saved,
 			Takeover: kinds.Merged, Merge: c.mergeService, Leave: kinds.Kept, Events: kinds.Published, Changes: serviceChanges,
 			Since: kinds.AnyRelease,

@@ -3,31 +3,81 @@ package leader
 import (
 	"context"
 	"errors"
+	"maps"
+	"net/netip"
 	"slices"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
-// Addresses manages the virtual IPs (VIPs) of services, and the fixed IP addresses of their replicas.
+// Addresses manages the virtual IPs (VIPs) of services, and the fixed and kept IP addresses of their replicas.
 type Addresses interface {
 	// FreeServiceAddresses releases each virtual IP for which keep returns false.
 	FreeServiceAddresses(ctx context.Context, keep func(networkID, serviceID string) bool) error
-	// Reassign gives a task its fixed addresses, if a host that is down still holds them for a predecessor's container.
+	// Keep returns the addresses that a replica keeps, by network ID. It chooses them the first time, preferring those that task has.
+	// The error is ErrFailedPrecondition while some host's release is too old for that.
+	Keep(ctx context.Context, replica object.Replica, task *object.Task) (map[string][]netip.Addr, error)
+	// Reassign gives a task its own addresses, if a host that is down still holds them for a predecessor's container.
 	Reassign(ctx context.Context, task *object.Task, isPredecessor func(containerID, containerName string) bool) error
 }
 
-// reassignFixedAddresses moves fixed addresses to the tasks that a plan allows to start. The leader does this for the
+// keepAddresses gives their replicas' kept addresses to the tasks that a plan assigns to hosts.
+func (o *orchestrator) keepAddresses(ctx context.Context, plannedTasks []*object.Task, nodes []object.Node) error {
+	for _, task := range plannedTasks {
+		stored := o.view.Tasks[task.ID]
+		isAssignedNow := task.Node != "" && (stored == nil || stored.Node == "")
+		if !isAssignedNow {
+			continue
+		}
+
+		var err error
+		task.Addresses, err = o.keptAddresses(ctx, task, nodes)
+		switch {
+		case errdefs.IsConflict(err), errdefs.IsUnavailable(err):
+			return err
+		case err != nil && !errdefs.IsFailedPrecondition(err):
+			// A full network must not hold up the other services. The task may still get an address from its host's reserve.
+			o.log.Warn("cannot keep a replica's address", "service", task.Name, "err", err)
+		}
+	}
+	return nil
+}
+
+// adoptAddresses lets the replicas that were started without kept addresses, as by an earlier release, keep those that they have.
+func (o *orchestrator) adoptAddresses(ctx context.Context, nodes []object.Node) {
+	maps.DeleteFunc(o.adopted, func(id string, _ bool) bool { return o.view.Tasks[id] == nil })
+	for id, task := range o.view.Tasks {
+		if len(task.Addresses) == 0 && len(task.Status.Networks) > 0 && task.Wanted() && !o.adopted[id] {
+			_, err := o.keptAddresses(ctx, task, nodes)
+			o.adopted[id] = err == nil
+		}
+	}
+}
+
+// keptAddresses returns nothing for a task that keeps no addresses.
+func (o *orchestrator) keptAddresses(ctx context.Context, task *object.Task, nodes []object.Node) (map[string][]netip.Addr, error) {
+	service := o.view.Services[task.Service]
+	i := slices.IndexFunc(nodes, func(node object.Node) bool { return node.ID == task.Node })
+	if service == nil || i < 0 || len(task.Spec.Networks) == 0 || !volumebinding.KeepsAddresses(service, task, nodes[i]) {
+		return nil, nil
+	}
+	return o.cfg.Addresses.Keep(ctx, volumebinding.ReplicaOf(service, task), task)
+}
+
+// reassignAddresses moves fixed and kept addresses to the tasks that a plan allows to start. The leader does this for the
 // tasks' hosts, because only a manager may take an address from another host.
-func (o *orchestrator) reassignFixedAddresses(ctx context.Context, plannedTasks []*object.Task) error {
+func (o *orchestrator) reassignAddresses(ctx context.Context, plannedTasks []*object.Task) error {
 	var errs []error
 	for _, task := range plannedTasks {
 		// A gated task waits for the leader's permission to start.
 		stored := o.view.Tasks[task.ID]
 		startsNow := stored != nil && stored.Gated && !task.Gated
-		if !startsNow || len(task.Options.Addresses) == 0 {
+		if !startsNow || !task.HasOwnAddresses() {
 			continue
 		}
 

@@ -76,7 +76,9 @@ type orchestrator struct {
 
 	// unusedVIPs holds the virtual IPs that the previous cleanup found unused.
 	unusedVIPs map[attachment]bool
-	edge       edgeState
+	// adopted holds the IDs of the tasks that adoptAddresses is done with.
+	adopted map[string]bool
+	edge    edgeState
 }
 
 // observation records since when a task and its host have been in their current states. For a service, it records only
@@ -236,9 +238,13 @@ func (o *orchestrator) planAndCommit(ctx context.Context) (time.Duration, error)
 		EdgeNetwork: o.ensureEdgeNetwork(ctx),
 	})
 
-	if err := o.reassignFixedAddresses(ctx, changes.Tasks); err != nil {
+	o.adoptAddresses(ctx, nodes)
+	if err := o.keepAddresses(ctx, changes.Tasks, nodes); err != nil {
+		return 0, err
+	}
+	if err := o.reassignAddresses(ctx, changes.Tasks); err != nil {
 		// One service's address must not hold up the other services. The task fails to start, and its successor tries again.
-		o.log.Warn("cannot give a replica its fixed address", "err", err)
+		o.log.Warn("cannot give a replica its address", "err", err)
 	}
 
 	if err := o.commit(ctx, changes, nodes); err != nil {
@@ -263,6 +269,7 @@ func (o *orchestrator) beginTerm(ctx context.Context) error {
 	o.view = view
 	o.term = rev
 	o.observations = map[string]observation{}
+	o.adopted = map[string]bool{}
 	o.ownWrites = map[string]store.Revision{}
 	o.log.Info("this host now orchestrates services")
 	return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -320,3 +321,7 @@ func TestLeftovers(t *testing.T) {
 }
 
 func (w *world) Reassign(context.Context, *object.Task, func(string, string) bool) error { return nil }
+
+func (*world) Keep(context.Context, object.Replica, *object.Task) (map[string][]netip.Addr, error) {
+	return nil, nil
+}

@@ -1,6 +1,10 @@
 package object
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/minictl/minictl/runtime/container"
+)
 
 // Docker's labels on a task's container.
 const (
@@ -23,4 +27,12 @@ const LabelRelease = "io.minictl.release"
 func IsTaskContainer(name string, labels map[string]string) bool {
 	name = strings.TrimPrefix(name, "/")
 	return strings.HasSuffix(labels[LabelTaskName], "."+labels[LabelTaskID]) && (name == labels[LabelTaskName] || name == labels[LabelName])
+}
+
+// ServiceOf returns the service whose task a container is. Both results are empty for any other container.
+func ServiceOf(spec *container.Spec) (id, name string) {
+	if spec.Config == nil || !IsTaskContainer(spec.Name, spec.Config.Labels) {
+		return "", ""
+	}
+	return spec.Config.Labels[LabelService], spec.Config.Labels[LabelServiceName]
 }

@@ -158,6 +158,8 @@ type Task struct {
 
 	// Volumes holds the identities of the task's bound volumes, by name. Its host starts it on no others.
 	Volumes map[string]string `json:"volumes,omitempty"`
+	// Addresses holds the addresses that the replica keeps from task to task, by network ID; see KeptAddress.
+	Addresses map[string][]netip.Addr `json:"addresses,omitempty"`
 	// Remote names the volumes that the slot's tasks have had on a server. A host that lacks one would make a local one.
 	Remote []string `json:"remote,omitempty"`
 	// SoleWriter is set if the task must not run beside another of its replica, and Gated until it has been told to start.

@@ -31,6 +31,9 @@ func (t *Task) FromCompose() bool {
 	return t.Spec.ContainerSpec != nil && IsFromCompose(t.Spec.ContainerSpec.Labels)
 }
 
+// FromCompose is Task.FromCompose for the service's next tasks.
+func (s *Service) FromCompose() bool { return (&Task{Spec: s.Spec.TaskTemplate}).FromCompose() }
+
 // IsFromCompose is Task.FromCompose for the labels of a task's container.
 func IsFromCompose(labels map[string]string) bool {
 	// Every release has set this label. Compose's own labels would not do, because users copy them into stack files.

@@ -81,6 +81,14 @@ func TaskOf(containerName string) string {
 	return ""
 }
 
+// PlaceOf returns the Place of the task whose container has that name. Only a single replica can have a name of another form.
+func PlaceOf(containerName string) string {
+	if TaskOf(containerName) == "" {
+		return "1"
+	}
+	return strings.Split(containerName, ".")[1]
+}
+
 // Older orders tasks by creation time.
 func Older(a, b *Task) int { return cmp.Or(a.Created.Compare(b.Created), cmp.Compare(a.ID, b.ID)) }
 

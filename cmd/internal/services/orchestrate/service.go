@@ -86,7 +86,7 @@ func (p *plan) replicated(s *object.Service, tasks []*object.Task) []*slot {
 	withData := p.data.Slots(s)
 	if len(slots) > want {
 		var over []*slot
-		slots, over = p.scaleDown(slots, want, withData)
+		slots, over = p.scaleDown(s, slots, want, withData)
 		for _, sl := range over {
 			for _, t := range sl.tasks {
 				p.remove(t)
@@ -133,7 +133,13 @@ func slotsOf(tasks []*object.Task) []*slot {
 // scaleDown chooses the slots to keep. It drops unassigned slots first, then those that are not running. Among equals
 // it follows docker: slots on the fullest nodes, then the highest numbers. Slots with data come before all that, in
 // the order given.
-func (p *plan) scaleDown(slots []*slot, want int, withData []int) (stay, over []*slot) {
+func (p *plan) scaleDown(s *object.Service, slots []*slot, want int, withData []int) (stay, over []*slot) {
+	// Compose's numbers are part of the replicas' names, so the highest go, unless only those serve.
+	serves := func(sl *slot) bool { return slices.ContainsFunc(sl.tasks, p.serves) }
+	if s.FromCompose() && len(withData) == 0 && slices.ContainsFunc(slots[:want], serves) {
+		return slots[:want], slots[want:]
+	}
+
 	type place struct {
 		*slot
 		task  *object.Task // represents the slot

@@ -18,10 +18,10 @@ func (p *plan) soleWriter(s *object.Service, t *object.Task) bool {
 		len(volumebinding.Local(t, p.nodes[t.Node])) > 0 || stopFirst(s) && len(volumebinding.Writable(t)) > 0
 }
 
-// disown stops the task of a host that is down, once its fixed address has gone to a successor. It would otherwise be the one to
+// disown stops the task of a host that is down, once its address has gone to a successor. It would otherwise be the one to
 // stay when that host returns.
 func (p *plan) disown(sl *slot) {
-	if gone := sl.unreachable; gone != nil && released(sl.head) && len(sl.head.Options.Addresses) > 0 {
+	if gone := sl.unreachable; gone != nil && released(sl.head) && sl.head.HasOwnAddresses() {
 		p.end(gone, "its address has moved to another host")
 	}
 }
@@ -105,6 +105,8 @@ func (p *plan) writesBeside(s *object.Service, t, o *object.Task) bool {
 	case !same && !volumebinding.MountsHostPath(o) && len(volumebinding.Remote(o, n)) == 0: // it has a copy of its own
 		return false
 	case !p.unreachable(o):
+		return true
+	case same && t.HasOwnAddresses() && n.Status.State != swarm.NodeStateDown: // o runs on with the same addresses
 		return true
 	case volumebinding.HasDisposableData(&s.Spec) || !volumebinding.Single(&s.Spec) && !volumebinding.PerSlot(t): // replicas that share data expect other writers
 		return false

@@ -79,6 +79,15 @@ func PerSlot(t *object.Task) bool {
 	return slices.ContainsFunc(Writable(t), func(m mount.Mount) bool { return varies(m, t, nextSlot) })
 }
 
+// KeepsAddresses reports whether a task of s has data of its own on n, and never runs beside its predecessor. Such data often holds
+// the addresses of a cluster's members.
+func KeepsAddresses(s *object.Service, t *object.Task, n object.Node) bool {
+	if !t.SoleWriter || t.Iteration != nil || HasDisposableData(&s.Spec) || len(Writable(t)) == 0 {
+		return false
+	}
+	return Single(&s.Spec) || PerSlot(t) || len(Local(t, n)) > 0
+}
+
 func nextSlot(t *object.Task) { t.Slot++ }
 
 // MountsHostPath reports whether a task depends on files that may differ from host to host.

@@ -22,6 +22,7 @@ type facts struct {
 
 	networks table[catalog.Network]
 	leases   table[lease] // by NETWORK/ADDRESS
+	kept     table[object.KeptAddress]
 	services table[object.Service]
 	tasks    table[object.Task]
 	statuses table[object.Status]
@@ -73,6 +74,7 @@ func newFacts(pairs []store.Pair, old *facts) *facts {
 	f := &facts{
 		networks: old.networks.next(pairs, keyspace.NetworkPrefix),
 		leases:   old.leases.next(pairs, keyspace.AddressPrefix),
+		kept:     old.kept.next(pairs, object.KeyKeptAddress),
 		services: old.services.next(pairs, object.KeyService),
 		tasks:    old.tasks.next(pairs, object.KeyTask),
 		statuses: old.statuses.next(pairs, object.KeyStatus),
@@ -112,6 +114,21 @@ func (f *facts) indexTasks() {
 // holder returns the lease of an address, or nil.
 func (f *facts) holder(network string, a netip.Addr) *lease {
 	return f.leases.get(network + "/" + a.String())
+}
+
+// keeper returns the service that has fixed an address or whose replica keeps it, or nil.
+func (f *facts) keeper(n *catalog.Network, a netip.Addr) *object.Service {
+	for _, s := range f.services.all {
+		if slices.Contains(s.Options.Addresses[n.Name], a) {
+			return s
+		}
+	}
+
+	kept := f.kept.get(strings.TrimPrefix(object.KeptAddressesOn(n.Name), object.KeyKeptAddress) + a.String())
+	if kept == nil || kept.NetworkID != n.ID || kept.Slot == 0 {
+		return nil
+	}
+	return f.services.get(kept.ServiceID)
 }
 
 // taskOf returns the task that a record's host runs in its container, or nil.

@@ -19,6 +19,8 @@ import (
 	"github.com/minictl/minictl/netdriver/ipam"
 )
 
+const noSuchTask = "it runs no such task of the service that it announces"
+
 // objection is what is wrong with one record.
 type objection struct {
 	owner        cluster.NodeID
@@ -108,10 +110,10 @@ func (h *hearing) refuse(r cluster.Owned) (why string) {
 	case r.Address.Is6() || r.Address6.Is4() || r.Address6.Is4In6() || r.Address6.Zone() != "":
 		return "an address is malformed"
 	}
-	return cmp.Or(h.refuseAddress(r.Owner, r.Address), h.refuseAddress(r.Owner, r.Address6))
+	return cmp.Or(h.refuseAddress(r, r.Address), h.refuseAddress(r, r.Address6))
 }
 
-func (h *hearing) refuseAddress(owner cluster.NodeID, a netip.Addr) (why string) {
+func (h *hearing) refuseAddress(r cluster.Owned, a netip.Addr) (why string) {
 	if !a.IsValid() {
 		return ""
 	}
@@ -120,8 +122,15 @@ func (h *hearing) refuseAddress(owner cluster.NodeID, a netip.Addr) (why string)
 		return fmt.Sprintf("%s is not an address for the network's containers", a)
 	}
 
+	// The service's names lead to such an address, also while its replica is down and any host can lease it.
+	s, t := h.keeper(h.network, a), h.taskOf(r)
+	isEntitled := s == nil || t != nil && (t.Name == s.Spec.Name || slices.Contains(t.Options.Addresses[h.network.Name], a))
+	if !isEntitled {
+		return fmt.Sprintf("the address %s belongs to service %s", a, s.Spec.Name)
+	}
+
 	// After a takeover, a worker may have leases that the store has lost. It reclaims them when it is back.
-	if l := h.holder(h.key, a); l != nil && l.Node == owner || l == nil && h.recovering && !h.shown[a] {
+	if l := h.holder(h.key, a); l != nil && l.Node == r.Owner || l == nil && h.recovering && !h.shown[a] {
 		return ""
 	}
 	return fmt.Sprintf("the address %s is not leased to it", a)
@@ -169,6 +178,10 @@ func (h *hearing) trim(r cluster.Owned) (kept *cluster.Record, why string) {
 
 	var service, names, ports string
 	r.Service, service = h.service(r.Service, t)
+	if r.ReplicaOf != "" && (t == nil || t.Service != r.ReplicaOf) { // its connections would seem to come from that service
+		r.ReplicaOf = ""
+		service = noSuchTask
+	}
 	r.Name, r.Names, names = h.names(r, t)
 	r.Ports, ports = h.portsOf(r)
 	if h.network != nil && h.network.Edge && len(r.Names) > 0 {
@@ -187,7 +200,7 @@ func (h *hearing) service(said *cluster.Service, t *object.Task) (_ *cluster.Ser
 	case said == nil:
 		return nil, ""
 	case names == nil && !routed(t, h.key) || h.network == nil || said.ID != t.Service:
-		return nil, "it runs no such task of the service that it announces"
+		return nil, noSuchTask
 	case !t.Wanted():
 		return nil, ""
 	}

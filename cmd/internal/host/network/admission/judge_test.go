@@ -340,3 +340,23 @@ func BenchmarkJudge(b *testing.B) {
 		}
 	}
 }
+
+func TestOnlyAReplicaHasItsServicesAddresses(t *testing.T) {
+	w := newWorld()
+	kept := object.KeptAddress{
+		Replica: object.Replica{Service: "web", Slot: 1}, ServiceID: "web-id", Network: "open-net", NetworkID: "open", Address: addr("10.0.0.10"),
+	}
+	put(w, kept.Key(), kept)
+	ofWeb := func(r *cluster.Owned) { r.ReplicaOf = "web-id" }
+
+	for name, want := range map[string]bool{"web.1.runs": true, "box": false} {
+		believed, _ := w.facts().judge("open", "m", []cluster.Owned{record("w1", name, "10.0.0.10")})
+		if (len(believed) == 1) != want {
+			t.Errorf("%s with the kept address: %+v", name, believed)
+		}
+		believed, _ = w.facts().judge("open", "m", []cluster.Owned{record("w1", name, "10.0.0.11", ofWeb)})
+		if len(believed) != 1 || (believed[0].ReplicaOf != "") != want {
+			t.Errorf("%s as a replica: %+v", name, believed)
+		}
+	}
+}

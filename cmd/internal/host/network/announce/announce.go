@@ -14,6 +14,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/pkg/background"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/container"
 )
 
@@ -56,6 +57,8 @@ type Config struct {
 
 	// RecordKeyOf returns the key of an endpoint's network in the records, or "" if the endpoint has no record.
 	RecordKeyOf func(state.Endpoint) string
+	// Changed is told the networks on which this host's records have changed.
+	Changed func(networks []string)
 	// InConflict reports whether another holder has an endpoint's address. Such an endpoint is not published.
 	InConflict func(endpointID string) bool
 }
@@ -82,6 +85,7 @@ func (an *Announcer) Records(spec *container.Spec, endpoints []state.Endpoint, s
 
 		r := ep.Record(key, spec.ID, spec.Name)
 		if !ep.OnGateway() {
+			r.ReplicaOf, _ = object.ServiceOf(spec)
 			r.Service = serves.Record(ep.NetworkID)
 			r.Names = slices.Concat(r.Names, listed[ep.NetworkID]) // as plain names, which every release resolves
 		}
@@ -151,6 +155,7 @@ func (an *Announcer) Send(ctx context.Context, put []cluster.Record, del []strin
 
 	missing, err := an.cfg.Records.Publish(ctx, put, del)
 	an.cfg.Names.RecordsChanged(networks) // a query may have cached a zone without the new records
+	an.cfg.Changed(networks)
 	if err != nil {
 		an.cfg.Log.Warn("publish endpoints", "err", err)
 	}

@@ -4,15 +4,16 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"maps"
-	"net/netip"
 	"slices"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/host/network/directory"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/netdriver/balance"
 )
 
@@ -27,10 +28,31 @@ const parallelWrites = 8
 // UpdateNetworks updates the balancing rules of all local containers on some networks, and the proxy's table. What is unchanged costs
 // little.
 func (bs *Backends) UpdateNetworks(ctx context.Context, networks []string) error {
-	err := bs.Update(ctx, slices.DeleteFunc(bs.cfg.Containers.All(), func(c *inventory.Container) bool {
-		return !slices.ContainsFunc(c.Status().Endpoints, func(ep state.Endpoint) bool { return slices.Contains(networks, ep.NetworkID) })
-	})...)
+	err := bs.Update(ctx, bs.containersOn(networks)...)
 	return errors.Join(err, bs.cfg.UpdateProxy(ctx, networks))
+}
+
+// UpdateNeighbours updates the rules of the other local containers that are affected by a container's gaining or losing some endpoints.
+func (bs *Backends) UpdateNeighbours(ctx context.Context, c *inventory.Container, endpoints []state.Endpoint) {
+	var networks []string
+	for _, ep := range endpoints {
+		if slices.ContainsFunc(bs.cfg.Directory.On(ep.NetworkID), func(s directory.Service) bool { return s.Deployed }) {
+			networks = append(networks, ep.NetworkID)
+		}
+	}
+	if len(networks) == 0 {
+		return
+	}
+
+	if err := bs.Update(ctx, bs.containersOn(networks)...); err != nil {
+		bs.cfg.Log.Warn("write the rules of a container's neighbours", "container", c.ID, "err", err)
+	}
+}
+
+func (bs *Backends) containersOn(networks []string) []*inventory.Container {
+	return slices.DeleteFunc(bs.cfg.Containers.All(), func(c *inventory.Container) bool {
+		return !slices.ContainsFunc(c.Status().Endpoints, func(ep state.Endpoint) bool { return slices.Contains(networks, ep.NetworkID) })
+	})
 }
 
 // Update writes the balancing rules of some containers.
@@ -38,26 +60,27 @@ func (bs *Backends) Update(ctx context.Context, containers ...*inventory.Contain
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
 
-	on := map[string]balance.Spec{} // by network ID
+	on := map[string]*networkRules{} // by network ID
 	errs := make([]error, len(containers))
 	var g errgroup.Group
 	g.SetLimit(parallelWrites)
 
 	for i, c := range containers {
-		st := c.Status()
-		if st.SandboxPath == "" || c.Spec().HostConfig.NetworkMode.IsContainer() {
+		spec, st := c.Spec(), c.Status()
+		if st.SandboxPath == "" || spec.HostConfig.NetworkMode.IsContainer() {
 			continue
 		}
 
-		desired := balance.Spec{}
+		ownService, _ := object.ServiceOf(&spec)
+		desired := balance.Spec{Services: balance.Services{}, Sources: balance.Sources{}}
 		for _, ep := range st.Endpoints {
 			if ep.Key == "" || !ep.OnCluster() {
 				continue
 			}
 			if on[ep.NetworkID] == nil {
-				on[ep.NetworkID] = bs.servicesOn(ep.NetworkID)
+				on[ep.NetworkID] = planRules(bs.cfg.Directory.On(ep.NetworkID), bs.endpointsOn(ep.NetworkID))
 			}
-			maps.Copy(desired, on[ep.NetworkID])
+			on[ep.NetworkID].addTo(desired, ownService)
 		}
 
 		g.Go(func() error {
@@ -83,43 +106,25 @@ func lost(sandbox string, err error) bool {
 	return errors.As(err, &open) && open.Path == sandbox && errors.Is(open, fs.ErrNotExist)
 }
 
-// servicesOn returns the virtual IPs of a network's services, each with its ready tasks, if any.
-// Local tasks are read from their containers, because their records are written only afterwards.
-func (bs *Backends) servicesOn(networkID string) balance.Spec {
-	w := balance.Spec{}
-	for _, s := range bs.cfg.Directory.On(networkID) {
-		for _, vip := range s.Addrs {
-			w[vip] = nil
-		}
-	}
-
-	add := func(vip, backend netip.Addr) {
-		if vip.IsValid() && backend.IsValid() && !slices.Contains(w[vip], backend) {
-			w[vip] = append(w[vip], backend)
-		}
-	}
-
+// endpointsOn returns the live endpoints of a network. Local ones are read from their containers, because their records are written
+// only afterwards.
+func (bs *Backends) endpointsOn(networkID string) (endpoints []cluster.Record) {
 	self := bs.cfg.Cluster.Self().ID
 	for _, r := range bs.cfg.Records.Records(networkID) {
-		if s := r.Service; s != nil && r.Alive && r.Owner != self {
-			add(s.VIP, r.Address)
-			add(s.VIP6, r.Address6)
+		if r.Alive && r.Owner != self {
+			endpoints = append(endpoints, r.Record)
 		}
 	}
 
-	for _, c := range bs.cfg.Containers.All() {
-		st := c.Status()
-		s, ok := st.Serves.On(networkID)
-		for _, ep := range st.Endpoints {
-			if ok && ep.NetworkID == networkID && !bs.cfg.InConflict(ep.ID) {
-				add(s.VIP, ep.Address.Addr())
-				add(s.VIP6, ep.Address6.Addr())
+	for _, c := range bs.cfg.Containers.Records() {
+		for _, ep := range c.Status.Endpoints {
+			if ep.NetworkID == networkID && !bs.cfg.InConflict(ep.ID) {
+				r := ep.Record(networkID, c.Spec.ID, c.Spec.Name)
+				r.ReplicaOf, _ = object.ServiceOf(&c.Spec)
+				r.Service = c.Status.Serves.Record(networkID)
+				endpoints = append(endpoints, r)
 			}
 		}
 	}
-
-	for _, backends := range w {
-		slices.SortFunc(backends, netip.Addr.Compare)
-	}
-	return w
+	return endpoints
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/network/backends"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/host/network/departures"
 	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
 	"github.com/minictl/minictl/cmd/internal/host/network/ingress"
 	"github.com/minictl/minictl/cmd/internal/host/network/networks"
@@ -46,16 +47,17 @@ type Config struct {
 	Log     *slog.Logger
 	Witness bool // a witness has no data path
 
-	Catalog   *catalog.Catalog
-	Networks  *networks.Networks
-	Names     *discovery.Names
-	Backends  *backends.Backends
-	Ingress   *ingress.Ingress
-	Cluster   Cluster
-	Announcer Announcer
-	Overlay   Overlay
-	Firewall  *firewall.Firewall
-	Tunnel    *Tunnel
+	Catalog    *catalog.Catalog
+	Networks   *networks.Networks
+	Names      *discovery.Names
+	Departures *departures.Watcher
+	Backends   *backends.Backends
+	Ingress    *ingress.Ingress
+	Cluster    Cluster
+	Announcer  Announcer
+	Overlay    Overlay
+	Firewall   *firewall.Firewall
+	Tunnel     *Tunnel
 
 	// Routes returns the prefixes that this host routes elsewhere.
 	Routes      func() ([]netip.Prefix, error)
@@ -168,6 +170,7 @@ func callers(self cluster.Node, members []cluster.Member) (port uint16, from []n
 // It returns when all of them are in effect: the other host's run, or the end of its task, waits for that.
 func (dp *DataPath) RecordsChanged(ctx context.Context, networks []string) error {
 	dp.cfg.Names.RecordsChanged(networks)
+	dp.cfg.Departures.Changed(networks)
 
 	// All hosts may write at once, as for a service's first port.
 	return dp.rounds.Do(ctx, strings.Join(networks, " "), func(ctx context.Context) error {

@@ -6,24 +6,17 @@ import (
 	"context"
 	"log/slog"
 	"maps"
-	"net/netip"
 	"reflect"
 	"slices"
 	"strings"
 	"sync"
 
 	"github.com/minictl/minictl/cluster/store"
-	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/dnsd"
+	"github.com/minictl/minictl/netdriver"
 )
-
-// Service is a service as it appears on one network.
-type Service struct {
-	Stack string
-	Names []string     // its own, then its aliases; lower case
-	Addrs []netip.Addr // virtual; none with dnsrr
-}
 
 // Directory is this host's index of the services. The zero Directory is empty.
 type Directory struct {
@@ -41,53 +34,68 @@ func (d *Directory) Load(ctx context.Context, log *slog.Logger, st store.Store) 
 	for i, p := range pairs {
 		batch[i].Pair = p
 	}
-	d.take(log, object.NewView(), batch)
+	d.take(ctx, log, st, object.NewView(), batch)
 }
 
 // Follow keeps the directory up to date until ctx ends, and passes the networks whose services have changed to apply. At first that is
 // all of them, since the last daemon may have missed a change.
 func (d *Directory) Follow(ctx context.Context, log *slog.Logger, st store.Store, apply func(context.Context, []string) error) {
-	changes, err := st.Watch(ctx, object.KeyService)
+	changes, err := store.Prefixes{object.KeyService, object.KeyKeptAddress}.Watch(ctx, st)
 	if err != nil {
 		return // the cluster is closed
 	}
 
 	view, loaded := object.NewView(), d.networks()
 	for batch := range changes {
-		if err := apply(ctx, append(d.take(log, view, batch), loaded...)); err != nil && ctx.Err() == nil {
+		if err := apply(ctx, append(d.take(ctx, log, st, view, batch), loaded...)); err != nil && ctx.Err() == nil {
 			log.Warn("apply services' addresses", "err", err)
 		}
 		loaded = nil
 	}
 }
 
-// take adds a batch to view, makes that the index, and returns the networks that have changed.
-func (d *Directory) take(log *slog.Logger, view *object.View, batch []store.Event) (changed []string) {
+// take adds a batch's services to view, makes that the index, and returns the networks that have changed.
+func (d *Directory) take(ctx context.Context, log *slog.Logger, st store.Store, view *object.View, batch []store.Event) (changed []string) {
 	if _, err := view.Apply(batch); err != nil {
 		log.Error("read services", "err", err)
 	}
-	return d.set(byNetwork(view.Services))
+
+	services := map[string][]Service{}
+	networks := map[string]network{}
+	for _, id := range slices.Sorted(maps.Keys(view.Services)) {
+		s := view.Services[id]
+		for _, attachment := range s.Spec.TaskTemplate.Networks {
+			target := attachment.Target
+			if _, known := networks[target]; !known && s.FromCompose() {
+				networks[target] = readNetwork(ctx, st, target)
+			}
+			services[target] = append(services[target], newService(s, attachment, networks[target]))
+		}
+	}
+	return d.set(services)
+}
+
+// network is what the names of deployed services depend on.
+type network struct {
+	name string // empty unless it is an overlay
+	kept []object.KeptAddress
+}
+
+// readNetwork reads this host's copy of the store, which always answers.
+func readNetwork(ctx context.Context, st store.Store, id string) network {
+	var n catalog.Network
+	if _, err := store.GetJSON(ctx, st, catalog.KeyNetwork+id, store.ReadLocal, &n); err != nil || n.Driver != netdriver.TypeOverlay {
+		return network{}
+	}
+
+	kept, _ := object.KeptAddresses(ctx, st, object.KeptAddressesOn(n.Name), store.ReadLocal)
+	return network{name: n.Name, kept: slices.DeleteFunc(kept, func(k object.KeptAddress) bool { return k.NetworkID != id })}
 }
 
 func (d *Directory) networks() []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return slices.Collect(maps.Keys(d.services))
-}
-
-func byNetwork(services map[string]*object.Service) map[string][]Service {
-	out := map[string][]Service{}
-	for _, id := range slices.Sorted(maps.Keys(services)) {
-		s := services[id]
-		for _, n := range s.Spec.TaskTemplate.Networks {
-			here := Service{Stack: s.Spec.Labels[api.LabelStack], Addrs: s.Addresses(n.Target)}
-			for _, name := range append([]string{s.Spec.Name}, n.Aliases...) {
-				here.Names = append(here.Names, strings.ToLower(name))
-			}
-			out[n.Target] = append(out[n.Target], here)
-		}
-	}
-	return out
 }
 
 // set replaces the index, and returns the networks on which it differs.
@@ -115,4 +123,13 @@ func (d *Directory) On(networkID string) []Service {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.services[networkID]
+}
+
+// Find returns a service on a network by its ID, or the zero Service.
+func (d *Directory) Find(networkID, serviceID string) Service {
+	services := d.On(networkID)
+	if i, found := slices.BinarySearchFunc(services, serviceID, func(s Service, id string) int { return strings.Compare(s.ID, id) }); found {
+		return services[i]
+	}
+	return Service{}
 }

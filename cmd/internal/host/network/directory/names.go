@@ -18,7 +18,15 @@ func TaskNames(names []string) (out []string) {
 	return out
 }
 
-// Zone returns the names of the virtual addresses on a network, or nil if it has no services.
+// Hosts returns the names that services have without any replica.
+func Hosts(services []Service) (hosts []dnsd.Host) {
+	for _, s := range services {
+		hosts = append(hosts, s.hosts()...)
+	}
+	return hosts
+}
+
+// Zone returns the Hosts of the services on a network, or nil if it has no services.
 func (d *Directory) Zone(networkID, networkName string) *dnsd.Zone {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -26,14 +34,7 @@ func (d *Directory) Zone(networkID, networkName string) *dnsd.Zone {
 		return zone
 	}
 
-	var hosts []dnsd.Host
-	for _, s := range d.services[networkID] {
-		if len(s.Addrs) > 0 {
-			hosts = append(hosts, dnsd.Host{Names: s.Names, Addrs: s.Addrs, OneWay: true})
-		}
-	}
-
-	d.zones[networkID] = dnsd.NewZone(networkName, hosts)
+	d.zones[networkID] = dnsd.NewZone(networkName, Hosts(d.services[networkID]))
 	return d.zones[networkID]
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/network/directory"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/dnsd"
@@ -35,15 +36,24 @@ func (nm *Names) linkZone(ep state.Endpoint, links []string) *dnsd.Zone {
 		return nil
 	}
 
-	hosts := nm.hostsOf(ep)
+	running := nm.hostsOf(ep)
+	services := directory.Hosts(nm.cfg.Directory.On(ep.NetworkID))
 	var out []dnsd.Host
 	for _, l := range links {
 		target, alias, err := ParseLink(l)
 		if err != nil {
 			continue // validated when the link was created
 		}
+
+		isTarget := func(h dnsd.Host) bool {
+			return slices.Contains(h.Names, target) || slices.Contains(h.Names, strings.ToLower(target))
+		}
+		hosts := running
+		if !slices.ContainsFunc(running, isTarget) {
+			hosts = services
+		}
 		for _, h := range hosts {
-			if slices.Contains(h.Names, target) {
+			if isTarget(h) {
 				// The first name answers PTR queries, and an alias must not.
 				out = append(out, dnsd.Host{Names: []string{"", alias}, Addrs: h.Addrs})
 			}

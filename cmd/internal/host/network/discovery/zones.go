@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/minictl/minictl/cluster"
@@ -22,20 +21,24 @@ import (
 // cachedZone is a network's names, with the network's key in the members' records.
 type cachedZone struct {
 	*dnsd.Zone
-	key string
+	key      string
+	replicas map[replica]cluster.Owned
 }
 
 // Zone returns the names of an endpoint's network.
-func (nm *Names) Zone(ep state.Endpoint) *dnsd.Zone {
+func (nm *Names) Zone(ep state.Endpoint) *dnsd.Zone { return nm.cached(ep).Zone }
+
+func (nm *Names) cached(ep state.Endpoint) cachedZone {
 	nm.mu.Lock()
 	defer nm.mu.Unlock()
 
 	zone, ok := nm.zones[ep.NetworkID]
 	if !ok {
-		zone = cachedZone{dnsd.NewZone(ep.NetworkName, nm.hostsOf(ep)), nm.cfg.Networks.RecordKeyOf(ep)}
+		key := nm.cfg.Networks.RecordKeyOf(ep)
+		zone = cachedZone{dnsd.NewZone(ep.NetworkName, nm.hostsOf(ep)), key, byReplica(nm.cfg.Records.Records(key))}
 		nm.zones[ep.NetworkID] = zone
 	}
-	return zone.Zone
+	return zone
 }
 
 // Invalidate drops the cached zones of the endpoints' networks.
@@ -76,38 +79,42 @@ func (nm *Names) hostsOf(ep state.Endpoint) []dnsd.Host {
 		return hosts
 	}
 
-	for _, r := range nm.cfg.Records.Records(key) {
-		if r.Alive && (ep.OnCluster() || r.Owner != nm.cfg.Cluster.Self().ID) {
-			own := state.Addrs(r.Addresses())
-			hosts = append(append(hosts, dnsd.Host{Names: r.Names, Addrs: own}), OfService(r.Service, own)...)
-			if name := numbered(r.Name, r.Service); name != "" {
-				hosts = append(hosts, dnsd.Host{Names: []string{name}, Addrs: own, OneWay: true})
-			}
+	records := slices.DeleteFunc(nm.cfg.Records.Records(key), func(r cluster.Owned) bool {
+		return !r.Alive || !ep.OnCluster() && r.Owner == nm.cfg.Cluster.Self().ID
+	})
+
+	// The numbered names come first, because the first name of an address is its reverse name.
+	for replica, r := range byReplica(records) {
+		if name := nm.cfg.Directory.Find(ep.NetworkID, replica.service).ReplicaName(replica.place); name != "" {
+			hosts = append(hosts, dnsd.Host{Names: []string{name}, Addrs: state.Addrs(r.Addresses())})
 		}
+	}
+
+	for _, r := range records {
+		if s := nm.cfg.Directory.Find(ep.NetworkID, r.ServiceID()); s.Deployed {
+			hosts = append(hosts, s.HostsOf(r.Record)...)
+			continue
+		}
+		own := state.Addrs(r.Addresses())
+		hosts = append(append(hosts, dnsd.Host{Names: r.Names, Addrs: own}), OfService(r.Service, own)...)
 	}
 	return hosts
 }
 
-// numbered returns compose's name for a ready replica from the second on, such as shop-web-2 for shop_web.2.TASK, or "". As aliases,
-// such names would replace all replicas whenever their number changes. The first is one, and leads to all.
-func numbered(replica string, s *cluster.Service) string {
-	parts := strings.Split(replica, ".")
-	if s == nil || len(parts) != 3 {
-		return ""
-	}
-	if slot, err := strconv.Atoi(parts[1]); err != nil || slot < 2 {
-		return ""
-	}
+// replica identifies a place in a service, by the service's ID.
+type replica struct{ service, place string }
 
-	for _, alias := range s.Names {
-		if base, first := strings.CutSuffix(alias, "-1"); first && hyphens.Replace(base) == hyphens.Replace(parts[0]) {
-			return base + "-" + parts[1]
+// byReplica returns one live record for each replica. Of a task and its successor, it prefers the one that is ready.
+func byReplica(records []cluster.Owned) map[replica]cluster.Owned {
+	chosen := map[replica]cluster.Owned{}
+	for _, r := range records {
+		key := replica{r.ServiceID(), object.PlaceOf(r.Name)}
+		if r.Alive && key.service != "" && chosen[key].Service == nil {
+			chosen[key] = r
 		}
 	}
-	return ""
+	return chosen
 }
-
-var hyphens = strings.NewReplacer("_", "-", ".", "-")
 
 // viewer returns the function that the resolver calls for each of a container's queries.
 func (nm *Names) viewer(c *inventory.Container) func() dnsd.View {
@@ -128,7 +135,7 @@ func (nm *Names) view(spec container.Spec, status state.Status) dnsd.View {
 	named := userDefined(&spec) // the default bridge alone has no names, as with docker
 
 	if spec.Config.Labels[api.LabelOwnNames] == "true" {
-		v.Zones = nm.ownZones(spec.Config.Labels[object.LabelServiceName], status.Endpoints)
+		v.Zones = nm.ownZones(&spec, status.Endpoints)
 	}
 
 	for _, ep := range status.Endpoints { // links win over the names that all share
@@ -166,17 +173,35 @@ func (nm *Names) view(spec container.Spec, status state.Status) dnsd.View {
 	return v
 }
 
-// ownZones leads a service's names to the replica that asks, as they do under compose. Programs listen on their own name, and
-// health checks connect to it, while the service's address belongs to no interface and leads only to healthy replicas.
-func (nm *Names) ownZones(service string, endpoints []state.Endpoint) (zones []*dnsd.Zone) {
+// ownZones leads a service's names to the replica that asks, and then to its other replicas, as they do under compose. Programs listen
+// on their own name, and health checks connect to it, while the service's address belongs to no interface and leads only to healthy
+// replicas.
+func (nm *Names) ownZones(spec *container.Spec, endpoints []state.Endpoint) (zones []*dnsd.Zone) {
+	place := object.PlaceOf(spec.Name)
 	for _, ep := range endpoints {
 		for _, s := range nm.cfg.Directory.On(ep.NetworkID) {
-			if strings.EqualFold(s.Names[0], service) {
-				zones = append(zones, dnsd.NewZone(ep.NetworkName, []dnsd.Host{{Names: s.Names, Addrs: state.Addrs(ep.InboundAddresses()), OneWay: true}}))
+			if !strings.EqualFold(s.Names[0], spec.Config.Labels[object.LabelServiceName]) {
+				continue
 			}
+
+			hosts := []dnsd.Host{{Names: append([]string{s.ReplicaName(place)}, s.Names...), Addrs: state.Addrs(ep.InboundAddresses()), OneWay: true}}
+			if !s.Single {
+				hosts = append(hosts, dnsd.Host{Names: s.Names, Addrs: nm.siblings(ep, replica{s.ID, place}), OneWay: true})
+			}
+			zones = append(zones, dnsd.NewOrderedZone(ep.NetworkName, hosts))
 		}
 	}
 	return zones
+}
+
+// siblings returns the addresses of a service's other replicas on an endpoint's network.
+func (nm *Names) siblings(ep state.Endpoint, self replica) (addrs []netip.Addr) {
+	for other, r := range nm.cached(ep).replicas {
+		if other.service == self.service && other != self {
+			addrs = append(addrs, state.Addrs(r.Addresses())...)
+		}
+	}
+	return addrs
 }
 
 // addServices lets a view resolve services that have no ready replica. They come last, so that an alias that several services

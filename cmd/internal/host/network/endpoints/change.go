@@ -92,6 +92,7 @@ func (r *change) save() {
 	if err := r.e.cfg.Backends.Update(r.e.cfg.Background.Context(), r.c); err != nil {
 		r.e.cfg.Log.Error("write a container's rules for services", "container", r.c.ID, "err", err)
 	}
+	r.e.cfg.Backends.UpdateNeighbours(r.e.cfg.Background.Context(), r.c, slices.Concat(r.fresh, r.gone))
 }
 
 func (r *change) index(p *endpointPlan) int {

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/moby/moby/api/types/events"
 
@@ -83,6 +84,7 @@ func (e *Endpoints) allocate(ctx context.Context, spec *container.Spec, p endpoi
 	}
 
 	if n.Global() {
+		ep.Created = time.Now().UnixMilli()
 		done := e.cfg.Announcer.ProbeIfSlow()
 		defer done()
 	}
@@ -115,7 +117,7 @@ func (e *Endpoints) allocateAddress(
 ) error {
 	n := p.network
 	asked := container.StaticAddress(p.set, pool.Is6())
-	user := leases.User{Container: spec.ID, Name: spec.Name, Endpoint: ep.ID, Static: asked.IsValid() && n.IPAM == ""}
+	user := leases.UserOf(spec, ep.ID, asked.IsValid() && n.IPAM == "")
 	addr, err := e.cfg.Networks.TakeAddress(ctx, n, pool, asked, user, ep.MAC)
 	if err != nil {
 		return exitcode.NotCommand(err)

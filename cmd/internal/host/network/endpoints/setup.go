@@ -147,6 +147,7 @@ func (s *Setup) Commit(ctx context.Context, u *undo.Steps) (warnings []string) {
 		cfg.Log.Error("write a container's rules for services", "container", c.ID, "err", err)
 		warnings = append(warnings, "the container does not reach services by their addresses: "+err.Error())
 	}
+	cfg.Backends.UpdateNeighbours(ctx, c, s.endpoints)
 
 	for _, ep := range s.endpoints {
 		if ep.PortsUnconfirmed {

@@ -56,6 +56,7 @@ func (e *Endpoints) Teardown(ctx context.Context, c *inventory.Container) (left 
 	c.Edit(func(s *state.Status) { s.Endpoints, s.Serves = nil, nil })
 
 	e.cfg.Names.Invalidate(status.Endpoints)
+	e.cfg.Backends.UpdateNeighbours(ctx, c, status.Endpoints)
 	return left
 }
 

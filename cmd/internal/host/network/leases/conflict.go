@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"sync"
 
+	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 )
@@ -124,4 +126,25 @@ func (l *Leases) networkGone(ctx context.Context, name string, ep state.Endpoint
 		return fmt.Sprintf("%s Make one of that name and then minictl restart %s, or remove it.", out, name)
 	}
 	return fmt.Sprintf("%s Remove it, or run it anew on another.", out)
+}
+
+// Arbitrate leaves only the lease's holder alive, where several hosts' records have one address. A host that was cut off returns with
+// its old endpoint, before it finds the conflict.
+func (l *Leases) Arbitrate(networkID string, records []cluster.Owned) {
+	shown := make(map[netip.Addr]int, len(records))
+	for _, r := range records {
+		if r.Alive && !r.Awaited {
+			shown[cmp.Or(r.Address, r.Address6)]++
+		}
+	}
+
+	for i, r := range records {
+		a := cmp.Or(r.Address, r.Address6)
+		if shown[a] < 2 {
+			continue
+		}
+		if h, known := l.knownAt(context.Background(), networkID, a); known && h.Node != string(r.Owner) {
+			records[i].Alive = false
+		}
+	}
 }

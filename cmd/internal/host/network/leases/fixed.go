@@ -35,8 +35,9 @@ func (l *Leases) fixed(ctx context.Context, n *catalog.Network) map[netip.Addr]b
 }
 
 // spared returns the addresses of a global network that are never chosen automatically.
-func (l *Leases) spared(ctx context.Context, n *catalog.Network) map[netip.Addr]bool {
+func (l *Leases) spared(ctx context.Context, n *catalog.Network, past history) map[netip.Addr]bool {
 	out := l.fixed(ctx, n)
+	maps.Copy(out, past.binding)
 	maps.Copy(out, l.requested(n))
 
 	// The store and the reserve know of these, unless a disk has gone back in time.
@@ -53,7 +54,7 @@ func (l *Leases) spared(ctx context.Context, n *catalog.Network) map[netip.Addr]
 
 // CheckFixed refuses an address that a service's replica could not take on a network. own tells its containers by their names.
 // One that another container has chosen passes, since that may be the replica of a service that was just removed.
-func (l *Leases) CheckFixed(ctx context.Context, network string, a netip.Addr, own func(name string) bool) error {
+func (l *Leases) CheckFixed(ctx context.Context, service, network string, a netip.Addr, own func(name string) bool) error {
 	ctx, cancel := l.cfg.LocalStore.WithLeader(ctx, cluster.LongLeaderWait)
 	defer cancel()
 
@@ -77,10 +78,10 @@ func (l *Leases) CheckFixed(ctx context.Context, network string, a netip.Addr, o
 	if h := held[a]; h.service() || h.damaged || h.Endpoint != "" && !h.Static && !own(h.Name) {
 		return l.heldElsewhere(all[i], a, h)
 	}
-	return nil
+	return l.readHistory(ctx, all[i]).checkNotKept(all[i], a, service)
 }
 
-// Reassign gives a task that is about to start its fixed addresses, if an earlier replica's host holds them and is down. A live
+// Reassign gives a task that is about to start its own addresses, if an earlier replica's host holds them and is down. A live
 // host yields them by itself. If the host is only cut off, it finds the conflict on its return, and hides that endpoint.
 func (l *Leases) Reassign(ctx context.Context, t *object.Task, earlier func(container, name string) bool) error {
 	all, _, err := l.cfg.Networks.Global(ctx, false)
@@ -89,13 +90,16 @@ func (l *Leases) Reassign(ctx context.Context, t *object.Task, earlier func(cont
 	}
 
 	for _, n := range all {
-		for _, a := range t.Options.Addresses[n.Name] {
+		for _, a := range slices.Concat(t.Options.Addresses[n.Name], t.Addresses[n.ID]) {
 			h, held := l.knownAt(ctx, n.ID, a)
-			if !held || h.service() || h.Node == t.Node || l.alive(h.Node) || !earlier(h.Container, h.Name) {
+			if !held || h.service() || h.Node == t.Node || l.alive(h.Node) {
+				continue
+			}
+			if !h.reserved() && !earlier(h.Container, h.Name) { // no host assigns such an address from its reserve
 				continue
 			}
 
-			value, err := heir{t.Node, t.Status.Container, t.ContainerName()}.lease().over(h)
+			value, err := heir{t.Node, t.Status.Container, t.ContainerName(), t.Name}.lease().over(h)
 			if err != nil {
 				return err
 			}

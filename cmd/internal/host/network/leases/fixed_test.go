@@ -2,6 +2,7 @@ package leases
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -51,7 +52,7 @@ func TestFixedAddressesAreSpared(t *testing.T) {
 	}
 
 	for a, want := range map[string]string{"10.0.0.2": "", "10.0.0.3": "service dns", "10.0.0.4": "container box", "10.9.0.1": "10.9.0.1"} {
-		err := h.CheckFixed(ctx, "ov", netip.MustParseAddr(a), func(string) bool { return false })
+		err := h.CheckFixed(ctx, "db", "ov", netip.MustParseAddr(a), func(string) bool { return false })
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", a, err, want)
 		}
@@ -78,5 +79,42 @@ func TestReassign(t *testing.T) {
 		if h, _ := leader.knownAt(ctx, ov, a); err != nil || h.Node != c.holder {
 			t.Errorf("%+v: %+v, %v", c, h, err)
 		}
+	}
+}
+
+// A replica that an earlier release has started keeps its address, although that lease names no service.
+func TestRunningReplicaKeepsItsAddress(t *testing.T) {
+	hosts, ov := newHosts(t, 1)
+	h := hosts[0]
+	stores(t, h, object.KeyService+"s1", object.Service{ID: "s1"})
+
+	running := object.Task{ID: "t1", Service: "s1", Name: "db", Slot: 1, Spec: swarm.TaskSpec{Networks: []swarm.NetworkAttachmentConfig{{Target: ov}}}}
+	successor := running
+	successor.ID = "t2"
+	a, err := h.run(t.Context(), ov, running.ContainerName())
+	if err != nil {
+		t.Fatal(err)
+	}
+	running.Status.Networks = []object.Attached{{Network: ov, Addresses: []string{a.String() + "/26"}}}
+
+	for _, task := range []*object.Task{&running, &successor} {
+		kept, err := h.Keep(t.Context(), object.Replica{Service: "db", Slot: 1}, task)
+		if err != nil || !slices.Equal(kept[ov], []netip.Addr{a}) {
+			t.Errorf("%s has %v, %v; want %s", task.ID, kept, err, a)
+		}
+	}
+}
+
+func TestOnlyTheHolderOfALeaseIsAlive(t *testing.T) {
+	hosts, ov := newHosts(t, 2)
+	a, err := hosts[1].run(t.Context(), ov, "restored")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	records := []cluster.Owned{{Record: cluster.Record{Address: a}, Owner: "host1", Alive: true}, {Record: cluster.Record{Address: a}, Owner: "host2", Alive: true}}
+	hosts[1].Arbitrate(ov, records)
+	if records[0].Alive || !records[1].Alive {
+		t.Errorf("got %+v", records)
 	}
 }

@@ -66,24 +66,25 @@ func (l *Leases) takeFromStore(ctx context.Context, n *catalog.Network, pool ipa
 	var err error
 	var held map[netip.Addr]lease // nil: to be read
 	lost := false                 // held has entries for races that were lost
-	requested := l.spared(ctx, n)
+	var past history
+	var spared map[netip.Addr]bool
 	for range attempts {
 		if held == nil {
 			if held, err = l.committed(ctx, n.ID); err != nil {
 				return asked, fmt.Errorf("take an address of network %s: %w", n.Name, err)
 			}
+			past = l.readHistory(ctx, n)
+			spared = l.spared(ctx, n, past)
 		}
 
 		a := asked
-		var present store.Revision // 0: the key must not exist
 		if asked.IsValid() {
 			if h, ok := held[asked]; ok {
 				if err := l.mayTake(ctx, n, asked, h, want); err != nil {
 					return asked, err
 				}
-				present = h.rev // the address is held but unused
 			}
-		} else if a, err = l.next(n, pool, held, requested); err != nil && lost {
+		} else if a, err = l.next(n, pool, held, spared, past); err != nil && lost {
 			held, lost = nil, false // an address may have been given back meanwhile
 			continue
 		} else if err != nil {
@@ -91,7 +92,7 @@ func (l *Leases) takeFromStore(ctx context.Context, n *catalog.Network, pool ipa
 		}
 
 		want.Heir = want.heirAfter(held[a])
-		err := l.claim(ctx, n, a, want, held[a], present)
+		err := l.claim(ctx, n, a, want, held[a], past)
 		var race *store.ConflictError
 		switch {
 		case errors.As(err, &race) && race.Key == addressKey(n.ID, a) && !asked.IsValid():
@@ -113,20 +114,23 @@ func (l *Leases) takeFromStore(ctx context.Context, n *catalog.Network, pool ipa
 	return asked, apierror.Unavailable("take an address of network %s: too many others want one; try again", n.Name)
 }
 
-// claim writes an address's key, which must be at the given revision. An address of another host is claimed by that host.
-func (l *Leases) claim(ctx context.Context, n *catalog.Network, a netip.Addr, want, old lease, present store.Revision) error {
+// claim writes an address's key, which must be as it was read. An address of another host is claimed by that host.
+func (l *Leases) claim(ctx context.Context, n *catalog.Network, a netip.Addr, want, old lease, past history) error {
 	value, err := want.over(old)
 	if err != nil {
 		return err
 	}
 
 	txn := store.Txn{
-		If: []store.Cond{n.Unchanged(), {Key: addressKey(n.ID, a), Rev: present}},
+		If: []store.Cond{n.Unchanged(), {Key: addressKey(n.ID, a), Rev: old.rev}},
 		Then: []store.Op{
 			{Key: addressKey(n.ID, a), Value: value}, {Key: keyUse + n.ID, Value: []byte(want.Endpoint)},
 		},
 	}
-	if present == 0 || old.Node == want.Node {
+	if old.rev == 0 && l.requireHistory() == nil {
+		txn.If = append(txn.If, past.unchanged(n, a))
+	}
+	if old.rev == 0 || old.Node == want.Node {
 		if _, err = l.cfg.LocalStore.Store().Txn(ctx, txn); err != nil {
 			err = fmt.Errorf("take an address of network %s: %w", n.Name, err)
 		}
@@ -178,10 +182,10 @@ func (l *Leases) alive(node string) bool {
 	return slices.ContainsFunc(l.cfg.Cluster.Members(), func(m cluster.Member) bool { return string(m.ID) == node && m.Alive() })
 }
 
-// next returns the lowest address that is neither held nor requested.
+// next returns an address that is neither held nor spared, usually the lowest.
 // In a partition it returns one that other partitions are unlikely to choose.
-func (l *Leases) next(n *catalog.Network, pool ipam.Pool, held map[netip.Addr]lease, requested map[netip.Addr]bool) (netip.Addr, error) {
-	used := func(a netip.Addr) bool { _, ok := held[a]; return ok || requested[a] }
+func (l *Leases) next(n *catalog.Network, pool ipam.Pool, held map[netip.Addr]lease, spared map[netip.Addr]bool, past history) (netip.Addr, error) {
+	used := func(a netip.Addr) bool { _, ok := held[a]; return ok || spared[a] }
 	if part := l.Partition(); part != "" {
 		return pool.Apart(part, used)
 	}
@@ -190,7 +194,7 @@ func (l *Leases) next(n *catalog.Network, pool ipam.Pool, held map[netip.Addr]le
 			return a, nil
 		}
 	}
-	return pool.Lowest(used)
+	return past.choose(pool, used)
 }
 
 // place returns the address whose position in a pool is this host's among the members. All hosts join the ingress network at once,
@@ -281,7 +285,12 @@ func (l *Leases) planChange(ctx context.Context, networkID string, a netip.Addr,
 	if leaves := op.Delete || next.Node != old.Node; leaves && old.Node == l.self() && !l.reserve.letGo(old.Node, networkID, a) {
 		return store.Txn{}, nil // a container was given the address while there was no leader: Reconcile tells the cluster
 	}
-	return store.Txn{If: []store.Cond{{Key: p.Key, Rev: p.Rev}}, Then: []store.Op{op}}, nil
+
+	txn := store.Txn{If: []store.Cond{{Key: p.Key, Rev: p.Rev}}, Then: []store.Op{op}}
+	if op.Delete {
+		txn.Then = append(txn.Then, l.remember(ctx, networkID, a, old)...)
+	}
+	return txn, nil
 }
 
 // Clear returns the transaction that removes all leases of a network, on the condition that no address is taken meanwhile. users
@@ -295,14 +304,19 @@ func (l *Leases) Clear(ctx context.Context, n *catalog.Network) (txn store.Txn, 
 	if err != nil {
 		return txn, nil, err
 	}
+	if txn.Then, err = l.forgetNetwork(ctx, n); err != nil {
+		return txn, nil, err
+	}
 
 	txn.If = []store.Cond{{Key: keyUse + n.ID, Rev: use.Rev}}
-	txn.Then = []store.Op{{Key: keyUse + n.ID, Delete: true}}
+	txn.Then = append(txn.Then, store.Op{Key: keyUse + n.ID, Delete: true})
 	for a, h := range held {
 		if h.Endpoint != "" && n.Ingress { // a host's own, which it frees when it sees that the network is gone
 			continue
 		}
-		if h.Endpoint != "" && !h.service() { // a service has left the network by now
+		if h.service() { // it has left the network by now
+			txn.Then = append(txn.Then, l.remember(ctx, n.ID, a, h)...)
+		} else if h.Endpoint != "" {
 			users = append(users, Holder{Name: l.holderName(n.ID, h), Endpoint: h.Endpoint, Node: h.Node})
 		}
 		txn.Then = append(txn.Then, store.Op{Key: addressKey(n.ID, a), Delete: true})

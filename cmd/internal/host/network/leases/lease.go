@@ -23,11 +23,12 @@ const (
 // lease is the value of an address's key: who has the address. The key's existence is the lease; an address without a key is
 // free.
 type lease struct {
-	Node      string `json:"node"`             // empty: a service has it
-	Endpoint  string `json:"endpoint"`         // empty: the address is not in use
-	Container string `json:"container"`        // empty too: it is in the node's reserve
-	Name      string `json:"name"`             // the container's
-	Static    bool   `json:"static,omitempty"` // a user has chosen it; without an endpoint it is requested, see Request
+	Node      string `json:"node"`              // empty: a service has it
+	Endpoint  string `json:"endpoint"`          // empty: the address is not in use
+	Container string `json:"container"`         // empty too: it is in the node's reserve
+	Name      string `json:"name"`              // the container's
+	Service   string `json:"service,omitempty"` // by name, if the container is a replica
+	Static    bool   `json:"static,omitempty"`  // a user has chosen it; without an endpoint it is requested, see Request
 
 	Heir heir `json:"heir,omitzero"` // who gets the address next
 
@@ -43,11 +44,12 @@ type heir struct {
 	Node      string `json:"node"`
 	Container string `json:"container"`
 	Name      string `json:"name"`
+	Service   string `json:"service,omitempty"`
 }
 
 // lease returns the heir's lease: requested, and not yet in use.
 func (h heir) lease() lease {
-	return lease{Node: h.Node, Container: h.Container, Name: h.Name, Static: h.Container != ""}
+	return lease{Node: h.Node, Container: h.Container, Name: h.Name, Service: h.Service, Static: h.Container != ""}
 }
 
 // heirAfter returns who gets the address after a lease that replaces old: the container that has requested it until now, or
@@ -55,7 +57,7 @@ func (h heir) lease() lease {
 func (l lease) heirAfter(old lease) heir {
 	h := old.Heir
 	if old.Static && old.Node != l.Node {
-		h = heir{old.Node, old.Container, old.Name}
+		h = heir{old.Node, old.Container, old.Name, old.Service}
 	}
 	if h.Node == l.Node {
 		return heir{}

@@ -2,7 +2,7 @@
 //
 // On a local network that is a table in memory (local.go). On a global network an address is a key in the cluster's
 // store, address/<network>/<ip>, and the host that creates the key has the address (global.go). The lowest free address
-// is taken first.
+// is taken first, but those that services have had come last (history.go).
 //
 // Containers must also start while the cluster has no leader. So every host has a reserve on each network: addresses
 // whose keys name the host but no container. The host lists them in its own state, and assigns them without asking
@@ -10,7 +10,7 @@
 //
 // One rule ensures that no address is assigned twice: only the host that a key names deletes the key, and it strikes
 // the address off its own list first. So whichever messages are lost or late, an address on a host's list is that
-// host's in the store. The exception is a service's fixed address, which follows its replica off a dead host (fixed.go).
+// host's in the store. The exception is a replica's fixed or kept address, which follows it off a dead host (fixed.go, keep.go).
 //
 // After a crash, a time without a leader or a recovery, a Reconciler compares keys, containers and the list, and corrects
 // the differences. It applies the result of plan.go, which is pure.
@@ -20,14 +20,17 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/machine"
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/netdriver/ipam"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/wait"
@@ -42,6 +45,7 @@ type Cluster interface {
 	Standing() machine.Standing
 	Self() cluster.Node
 	Members() []cluster.Member
+	Require(feature node.Feature, subject string) error
 }
 
 // LocalStore is this host's copy of the cluster's store.
@@ -111,16 +115,27 @@ func New(cfg Config) (*Leases, error) {
 // User identifies the container that an address is for.
 type User struct {
 	Container, Name string
+	Service         string // by name, if the container is a replica
 	Endpoint        string // empty: the container does not run, and only asks for the address
 	Static          bool   // a user has chosen the address
 }
 
+// UserOf returns a container as the User of an address.
+func UserOf(spec *container.Spec, endpoint string, static bool) User {
+	_, service := object.ServiceOf(spec)
+	return User{Container: spec.ID, Name: spec.Name, Service: service, Endpoint: endpoint, Static: static}
+}
+
 // lease returns a user's lease on this host.
 func (l *Leases) lease(u User) lease {
-	return lease{Node: l.self(), Endpoint: u.Endpoint, Container: u.Container, Name: u.Name, Static: u.Static}
+	return lease{Node: l.self(), Endpoint: u.Endpoint, Container: u.Container, Name: u.Name, Service: u.Service, Static: u.Static}
 }
 
 func (l *Leases) self() string { return string(l.cfg.Cluster.Self().ID) }
+
+func (l *Leases) isMember(id string) bool {
+	return slices.ContainsFunc(l.cfg.Cluster.Members(), func(m cluster.Member) bool { return string(m.ID) == id })
+}
 
 func (l *Leases) nodeName(id string) string { return cluster.NameOf(l.cfg.Cluster.Members(), id) }
 

@@ -286,6 +286,9 @@ func (l *Leases) reconcileNetwork(
 		},
 		partition: l.Partition(), fixed: l.fixed(ctx, n),
 	}
+	for a := range l.readHistory(ctx, n).kept {
+		v.fixed[a] = true
+	}
 	steps, found := plan(v)
 	mends := func(s step) bool { return held[s.addr].damaged }
 
@@ -347,6 +350,9 @@ func (l *Leases) commit(ctx context.Context, n *catalog.Network, steps []step, v
 			return err
 		}
 		t.If, t.Then = append(t.If, store.Cond{Key: op.Key, Rev: v.held[s.addr].rev}), append(t.Then, op)
+		if op.Delete {
+			t.Then = append(t.Then, l.remember(ctx, n.ID, s.addr, v.held[s.addr])...)
+		}
 	}
 	if put := steps[0].put; put != nil {
 		t.Then = append(t.Then, store.Op{Key: keyUse + n.ID, Value: []byte(put.Endpoint)})
@@ -414,7 +420,7 @@ func (l *Leases) usesOf(c state.Container, all []*catalog.Network) map[string]ma
 			out[networkID] = map[netip.Addr]lease{}
 		}
 		static = static || out[networkID][a].Static
-		out[networkID][a] = l.lease(User{Container: c.Spec.ID, Name: c.Spec.Name, Endpoint: endpoint, Static: static})
+		out[networkID][a] = l.lease(UserOf(&c.Spec, endpoint, static))
 	}
 
 	for key, set := range c.Spec.Networks {

@@ -42,7 +42,10 @@ func (l *Leases) Request(ctx context.Context, spec *container.Spec, key string, 
 			continue
 		}
 
-		user := User{Container: spec.ID, Name: spec.Name, Static: true}
+		user := UserOf(spec, "", true)
+		if err := l.readHistory(ctx, n).checkNotKept(n, a, user.Service); err != nil {
+			return err
+		}
 		_, err = l.Take(ctx, n, pool, a, user)
 		switch {
 		case err == nil:
@@ -127,7 +130,7 @@ func (l *Leases) successor(ctx context.Context, networkID string, a netip.Addr, 
 		}
 	}
 
-	if !slices.ContainsFunc(l.cfg.Cluster.Members(), func(m cluster.Member) bool { return string(m.ID) == old.Heir.Node }) {
+	if !l.isMember(old.Heir.Node) {
 		return lease{}
 	}
 	return old.Heir.lease()
@@ -140,7 +143,7 @@ func (l *Leases) queue(ctx context.Context, networkID string, a netip.Addr, want
 	err := l.change(ctx, networkID, a, func(old lease) (lease, bool) {
 		free := old.Node != want.Node && !old.reserved() && old.Heir == heir{}
 		if free {
-			old.Heir = heir{want.Node, want.Container, want.Name}
+			old.Heir = heir{want.Node, want.Container, want.Name, want.Service}
 		}
 		return old, free
 	})

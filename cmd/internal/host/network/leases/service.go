@@ -25,7 +25,7 @@ func serviceLease(serviceID, name string) lease {
 func (l lease) service() bool { return l.Node == "" && l.Endpoint != "" }
 
 // ServiceAddresses returns a service's virtual IP for each of a network's families, IPv4 first: its current ones, else
-// free ones.
+// those that a service of its name has had, else free ones.
 //
 // The caller commits take together with the service, so a failed create leaks no address. Current leases are rewritten,
 // so that a concurrent attempt to free them fails.
@@ -65,7 +65,8 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID string, s *obje
 		}
 	}
 
-	spared := l.spared(ctx, n)
+	past := l.readHistory(ctx, n)
+	spared := l.spared(ctx, n, past)
 	for _, a := range s.Options.Addresses[n.Name] { // the store does not have this spec yet
 		spared[a] = true
 	}
@@ -74,10 +75,14 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID string, s *obje
 	for _, pool := range ipam.Pools(n.Subnets) {
 		a, has := addressOf(held, pool, serviceID)
 		if !has {
-			a, err = l.next(n, pool, held, spared)
+			a, has = formerAddress(held, past, pool, name)
+			has = has && !spared[a]
+		}
+		if !has {
+			a, err = l.next(n, pool, held, spared, past)
 		}
 		if err != nil {
-			if a, err = l.fromReserves(ctx, n, pool, held, serviceLease(serviceID, name)); err != nil {
+			if a, err = l.fromReserves(ctx, n, pool, held, past, serviceLease(serviceID, name)); err != nil {
 				return nil, take, err
 			}
 		}
@@ -86,7 +91,7 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID string, s *obje
 		if err != nil {
 			return nil, take, err
 		}
-		take.If = append(take.If, store.Cond{Key: addressKey(n.ID, a), Rev: held[a].rev})
+		take.If = append(take.If, store.Cond{Key: addressKey(n.ID, a), Rev: held[a].rev}, past.unchanged(n, a))
 		take.Then = append(take.Then, store.Op{Key: addressKey(n.ID, a), Value: value})
 		subnet, _ := pool.Holding(a)
 		out = append(out, netip.PrefixFrom(a, subnet.Prefix.Bits()))
@@ -97,12 +102,12 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID string, s *obje
 // fromReserves has a live host give a reserved address to a service, and notes that in held. The largest reserve gives way first.
 // Only its owner can commit that, so the lease precedes the service. The leader frees it if the service never comes.
 func (l *Leases) fromReserves(
-	ctx context.Context, n *catalog.Network, pool ipam.Pool, held map[netip.Addr]lease, want lease,
+	ctx context.Context, n *catalog.Network, pool ipam.Pool, held map[netip.Addr]lease, past history, want lease,
 ) (netip.Addr, error) {
 	var spare []netip.Addr
 	size := map[string]int{}
 	for a, h := range held {
-		if _, in := pool.Holding(a); in && h.reserved() && l.alive(h.Node) {
+		if _, in := pool.Holding(a); in && h.reserved() && l.alive(h.Node) && !past.binding[a] {
 			spare = append(spare, a)
 			size[h.Node]++
 		}
@@ -110,7 +115,7 @@ func (l *Leases) fromReserves(
 	slices.SortFunc(spare, func(a, b netip.Addr) int { return cmp.Or(size[held[b].Node]-size[held[a].Node], a.Compare(b)) })
 
 	for _, a := range spare {
-		if l.claim(ctx, n, a, want, held[a], held[a].rev) != nil {
+		if l.claim(ctx, n, a, want, held[a], past) != nil {
 			continue // its host has just used it
 		}
 		if now, ok := l.knownAt(ctx, n.ID, a); ok && now.same(want) {
@@ -131,7 +136,20 @@ func addressOf(held map[netip.Addr]lease, pool ipam.Pool, serviceID string) (net
 	return netip.Addr{}, false
 }
 
-// FreeServiceAddresses frees the virtual IPs that services no longer use. They can be reassigned at once.
+// formerAddress finds the address that a removed service of the same name has had in a pool, unless somebody else has it now.
+func formerAddress(held map[netip.Addr]lease, past history, pool ipam.Pool, name string) (netip.Addr, bool) {
+	for a, h := range held {
+		if h.service() && h.Name == name && pool.Assigns(a) { // the leader has yet to free it
+			return a, true
+		}
+	}
+
+	a, isKept := past.addressOf(object.Replica{Service: name}, pool)
+	_, isHeld := held[a]
+	return a, isKept && !isHeld
+}
+
+// FreeServiceAddresses frees the virtual IPs that services no longer use.
 // uses is called after the leases are read, so its answer is the newer one.
 func (l *Leases) FreeServiceAddresses(ctx context.Context, uses func(networkID, serviceID string) bool) error {
 	ctx, cancel := l.cfg.LocalStore.WithLeader(ctx, cluster.LongLeaderWait)

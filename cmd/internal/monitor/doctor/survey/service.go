@@ -124,8 +124,8 @@ func (t *tracer) toService(ctx context.Context, tr doctor.Trace, service doctor.
 		return nil
 	}
 
+	direct := tr
 	for _, r := range service.Replicas {
-		direct := tr
 		if direct.To, err = t.inspectTarget(ctx, tr.From, service, r); err != nil {
 			return err
 		}
@@ -141,6 +141,9 @@ func (t *tracer) toService(ctx context.Context, tr doctor.Trace, service doctor.
 	}
 	if tr.Attempt, err = t.s.requestAttempt(ctx, tr); err != nil {
 		return err
+	}
+	if own, _ := direct.Destination(); len(service.Replicas) == 1 && slices.Contains(tr.Attempt.Found, own.Addr) {
+		return nil // the name gives an address that the replica keeps, which was traced above
 	}
 	t.step("from "+t.req.From+" to "+t.req.To, vip.Addr.String(), tr.CheckAddress())
 	return nil

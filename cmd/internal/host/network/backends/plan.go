@@ -1,0 +1,110 @@
+package backends
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/host/network/directory"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/netdriver/balance"
+)
+
+// networkRules is what the sandboxes on one network translate.
+type networkRules struct {
+	services balance.Services
+	sources  map[string]balance.Sources // by service ID
+}
+
+// planRules returns the rules for a network's services and live endpoints.
+func planRules(services []directory.Service, endpoints []cluster.Record) *networkRules {
+	rules := &networkRules{services: balance.Services{}, sources: map[string]balance.Sources{}}
+	inUse := map[netip.Addr]bool{}
+	replicas := map[string][]cluster.Record{}
+	for _, r := range endpoints {
+		inUse[r.Address] = true
+		inUse[r.Address6] = true
+		replicas[r.ServiceID()] = append(replicas[r.ServiceID()], r)
+	}
+
+	for _, s := range services {
+		for _, vip := range s.VIPs {
+			rules.services[vip] = nil
+		}
+		rules.addVacantAddresses(s, replicas[s.ID], inUse)
+		if s.Single {
+			rules.sources[s.ID] = sourcesOf(s, replicas[s.ID])
+		}
+	}
+	for _, r := range endpoints {
+		if r.Service != nil {
+			rules.addBackend(r.Service.VIP, r)
+			rules.addBackend(r.Service.VIP6, r)
+		}
+	}
+
+	for _, backends := range rules.services {
+		slices.SortFunc(backends, netip.Addr.Compare)
+	}
+	return rules
+}
+
+func (rules *networkRules) addBackend(address netip.Addr, r cluster.Record) {
+	if backend := inFamilyOf(address, r); backend.IsValid() && !slices.Contains(rules.services[address], backend) {
+		rules.services[address] = append(rules.services[address], backend)
+	}
+}
+
+// addVacantAddresses treats a replica's own address as a virtual one while no container has it. It then refuses connections, or leads to
+// a successor that has lost its volume and with it the address.
+func (rules *networkRules) addVacantAddresses(s directory.Service, replicas []cluster.Record, inUse map[netip.Addr]bool) {
+	for place, addresses := range s.Own {
+		for _, address := range addresses {
+			if inUse[address] {
+				continue
+			}
+
+			rules.services[address] = nil
+			for _, r := range replicas {
+				if r.Service != nil && (s.Single || object.PlaceOf(r.Name) == place) {
+					rules.addBackend(address, r)
+				}
+			}
+		}
+	}
+}
+
+// sourcesOf lets a single replica, and its successor during an update, appear under the addresses that its name has.
+func sourcesOf(s directory.Service, replicas []cluster.Record) balance.Sources {
+	sources := balance.Sources{}
+	for _, r := range replicas {
+		for _, shown := range s.Addrs {
+			if own := inFamilyOf(shown, r); own.IsValid() && own != shown {
+				sources[own] = shown
+			}
+		}
+	}
+	return sources
+}
+
+// inFamilyOf returns the record's address that is of the same family as a.
+func inFamilyOf(a netip.Addr, r cluster.Record) netip.Addr {
+	switch {
+	case a.Is4():
+		return r.Address
+	case a.Is6():
+		return r.Address6
+	}
+	return netip.Addr{}
+}
+
+// addTo adds the rules to those of a sandbox. The replicas of its own service keep their addresses, by which they tell each other apart.
+func (rules *networkRules) addTo(spec balance.Spec, ownService string) {
+	maps.Copy(spec.Services, rules.services)
+	for service, sources := range rules.sources {
+		if service != ownService {
+			maps.Copy(spec.Sources, sources)
+		}
+	}
+}

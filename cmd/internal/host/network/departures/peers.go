@@ -1,0 +1,164 @@
+package departures
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/netdriver/tcpabort"
+)
+
+// closeGrace lets the last packets of a container that has ended arrive, and one search serve the containers that end together.
+const closeGrace = time.Second
+
+// notifyPauses precede the notices to a peer that has returned. There are several, because its host may not forward yet.
+var notifyPauses = []time.Duration{time.Second, 3 * time.Second, 10 * time.Second, 30 * time.Second}
+
+// peer is an endpoint that local containers may have connections with.
+type peer struct {
+	tcpabort.Peer
+	Owner   cluster.NodeID
+	Replica string `json:",omitempty"` // see replicaOf
+
+	Awaited bool      `json:",omitempty"` // its host is silent, and the failure detector counts the failover delay
+	Deleted bool      `json:",omitempty"` // it has no record any more
+	AbortAt time.Time `json:",omitzero"`  // zero unless it seems to be gone
+	Gone    bool      `json:",omitempty"` // its connections have been aborted
+
+	Aborted  map[string][]tcpabort.Connection `json:",omitempty"` // by sandbox; the peer may not know yet
+	NotifyAt time.Time                        `json:",omitzero"`
+	Notices  int                              `json:",omitempty"` // sent since its return
+}
+
+// peers are those of one network, by endpoint ID.
+type peers map[string]*peer
+
+// observation is the state of a network.
+type observation struct {
+	records       []cluster.Owned
+	changed       time.Time // no container that is new in the records has started before
+	failoverDelay time.Duration
+	isUp          map[cluster.NodeID]bool // the hosts whose daemons answer, and whose records are thus complete
+	virtual       func(cluster.Record) []netip.Addr
+}
+
+// replicaOf identifies the place in a service that an endpoint's container has, or returns "".
+func replicaOf(r cluster.Record) string {
+	if r.ServiceID() == "" {
+		return ""
+	}
+	return r.ServiceID() + "." + object.PlaceOf(r.Name)
+}
+
+// observe decides when each peer's connections are aborted.
+func (ps peers) observe(o observation) {
+	records := map[string]cluster.Owned{}
+	holders := map[netip.Addr]cluster.Owned{}
+	isServed := map[string]bool{}
+	for _, r := range o.records {
+		records[r.ID] = r
+		if r.Alive && !r.Awaited {
+			ps.add(r, o)
+			holders[r.Address] = r
+			holders[r.Address6] = r
+			isServed[replicaOf(r.Record)] = isServed[replicaOf(r.Record)] || r.Service != nil
+		}
+	}
+
+	for id, p := range ps {
+		r, exists := records[id]
+		p.Deleted = !exists
+		if r.Alive && !r.Awaited || p.Gone {
+			continue
+		}
+
+		for _, address := range p.Addresses {
+			if successor, isReused := holders[address]; isReused {
+				p.noteSuccessor(successor, o.changed)
+			}
+		}
+		switch {
+		case p.Deleted && o.isUp[p.Owner]:
+			p.abortBy(o.changed.Add(closeGrace))
+		case !p.Reused.IsZero(), isServed[p.Replica]: // it has been replaced
+			p.abortBy(o.changed)
+		case r.Awaited:
+			p.Awaited = true
+		case p.Awaited:
+			p.abortBy(o.changed)
+		default: // this daemon has not seen its host fall silent
+			p.abortBy(o.changed.Add(o.failoverDelay))
+		}
+	}
+}
+
+// add takes note of an endpoint whose host is up.
+func (ps peers) add(r cluster.Owned, o observation) {
+	p := cmp.Or(ps[r.ID], &peer{})
+	ps[r.ID] = p
+	if p.Gone && len(p.Aborted) > 0 {
+		p.Notices = 0
+		p.NotifyAt = o.changed.Add(notifyPauses[0])
+	}
+
+	// The service may be removed before its replica, so the addresses only add up.
+	virtual := slices.Concat(p.Virtual, o.virtual(r.Record))
+	slices.SortFunc(virtual, netip.Addr.Compare)
+	p.Peer = tcpabort.Peer{Addresses: state.Addrs(r.Addresses()), Virtual: slices.Compact(virtual)}
+	p.Owner = r.Owner
+	p.Replica = cmp.Or(replicaOf(r.Record), p.Replica)
+	p.Awaited = false
+	p.Gone = false
+	p.AbortAt = time.Time{}
+}
+
+// noteSuccessor records since when another container may have had connections at the peer's address. On another host it is out of reach
+// until this daemon knows of it. On the same host it is not, and this daemon may have been down.
+func (p *peer) noteSuccessor(successor cluster.Owned, learned time.Time) {
+	p.Reused = earliest(p.Reused, learned)
+	if successor.Owner == p.Owner && successor.Created != 0 {
+		p.Reused = earliest(p.Reused, time.UnixMilli(successor.Created))
+	}
+}
+
+func (p *peer) abortBy(deadline time.Time) { p.AbortAt = earliest(p.AbortAt, deadline) }
+
+// noteAborted remembers those of a sandbox's aborted connections that were the peer's.
+func (p *peer) noteAborted(sandbox string, aborted []tcpabort.Connection) {
+	for _, c := range aborted {
+		if !slices.Contains(p.Addresses, c.Remote.Addr()) {
+			continue
+		}
+		if p.Aborted == nil {
+			p.Aborted = map[string][]tcpabort.Connection{}
+		}
+		p.Aborted[sandbox] = append(p.Aborted[sandbox], c)
+	}
+}
+
+// noteNotified schedules the next notice, if any.
+func (p *peer) noteNotified(now time.Time) {
+	p.Notices++
+	p.NotifyAt = time.Time{}
+	switch {
+	case p.Gone: // its next return starts over
+	case p.Notices < len(notifyPauses):
+		p.NotifyAt = now.Add(notifyPauses[p.Notices])
+	default:
+		p.Aborted = nil
+	}
+}
+
+// earliest returns the earlier of two times, where the zero time is never.
+func earliest(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
+}
+
+func isDue(at, now time.Time) bool { return !at.IsZero() && !at.After(now) }

@@ -1,0 +1,163 @@
+package leases
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"net/netip"
+	"path"
+	"slices"
+
+	"github.com/minictl/minictl/cluster/data/keyspace"
+	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/netdriver/ipam"
+)
+
+// Clients remember addresses: nginx until it is reloaded, and a Redis Cluster for good. So the store remembers them too. An address
+// that a replica has freed is not assigned again soon, and one that is kept for a service or a replica only if no other is left.
+
+const (
+	keyFreed = keyspace.FreedPrefix // <network>/<ip>
+
+	// maxFreed is how many freed addresses of a pool rest at a time. It bounds their keys in a large subnet.
+	maxFreed = 256
+	// maxRemembered is how many addresses stay kept on networks that were removed.
+	maxRemembered = 1024
+)
+
+// history is who has had the addresses of one network.
+type history struct {
+	freed   map[netip.Addr]store.Revision
+	kept    map[netip.Addr]object.KeptAddress
+	binding map[netip.Addr]bool // the kept addresses of replicas whose service exists
+}
+
+// readHistory reads this host's copy of the store, which always answers. That copy is up to date after a read from the leader.
+func (l *Leases) readHistory(ctx context.Context, n *catalog.Network) history {
+	st := l.cfg.LocalStore.Store()
+	h := history{freed: map[netip.Addr]store.Revision{}, kept: map[netip.Addr]object.KeptAddress{}, binding: map[netip.Addr]bool{}}
+
+	pairs, _, _ := st.Range(ctx, keyFreed+n.ID+"/", store.ReadLocal)
+	for _, p := range pairs {
+		if a, err := netip.ParseAddr(path.Base(p.Key)); err == nil {
+			h.freed[a] = p.Rev
+		}
+	}
+
+	all, _ := object.KeptAddresses(ctx, st, object.KeptAddressesOn(n.Name), store.ReadLocal)
+	for _, kept := range all {
+		h.kept[kept.Address] = kept
+		if kept.ServiceID == "" || kept.NetworkID != n.ID || kept.Global != "" && !l.isMember(kept.Global) {
+			continue
+		}
+		if _, exists, _ := store.Get(ctx, st, object.KeyService+kept.ServiceID, store.ReadLocal); exists {
+			h.binding[kept.Address] = true
+		}
+	}
+	return h
+}
+
+// choose returns the free address that a client is least likely to remember: the lowest that no service has had, or else the one that
+// was freed longest ago.
+func (h history) choose(pool ipam.Pool, used func(netip.Addr) bool) (netip.Addr, error) {
+	isFree := func(a netip.Addr) bool { return !used(a) && pool.Assigns(a) }
+
+	var freed, kept []netip.Addr
+	for a := range h.freed {
+		if h.kept[a].Rev == 0 && isFree(a) {
+			freed = append(freed, a)
+		}
+	}
+	for a := range h.kept {
+		if isFree(a) {
+			kept = append(kept, a)
+		}
+	}
+	byAge := func(a, b netip.Addr) int {
+		return cmp.Or(cmp.Compare(h.kept[a].Rev, h.kept[b].Rev), cmp.Compare(h.freed[a], h.freed[b]), a.Compare(b))
+	}
+
+	unknown, err := pool.Lowest(func(a netip.Addr) bool { return used(a) || h.freed[a] != 0 || h.kept[a].Rev != 0 })
+	if err == nil && len(freed) < maxFreed || len(freed)+len(kept) == 0 {
+		return unknown, err
+	}
+	return slices.MinFunc(append(freed, kept...), byAge), nil
+}
+
+// addressOf returns the address of a pool that is kept for a replica or a service.
+func (h history) addressOf(owner object.Replica, pool ipam.Pool) (netip.Addr, bool) {
+	for a, kept := range h.kept {
+		if kept.Replica == owner && pool.Assigns(a) {
+			return a, true
+		}
+	}
+	return netip.Addr{}, false
+}
+
+// unchanged returns the condition that an address has not been kept for anybody since h was read.
+func (h history) unchanged(n *catalog.Network, a netip.Addr) store.Cond {
+	return store.Cond{Key: object.KeptAddressesOn(n.Name) + a.String(), Rev: h.kept[a].Rev}
+}
+
+// keep returns the writes that make an address its owner's only one of that family.
+func (h history) keep(kept object.KeptAddress) []store.Op {
+	value, _ := json.Marshal(kept) // names and addresses always encode
+	ops := []store.Op{{Key: kept.Key(), Value: value}}
+	for a, old := range h.kept {
+		if old.Replica == kept.Replica && a != kept.Address && a.Is4() == kept.Address.Is4() {
+			ops = append(ops, store.Op{Key: old.Key(), Delete: true})
+		}
+	}
+	return ops
+}
+
+// remember returns the writes that go with the deletion of a lease.
+func (l *Leases) remember(ctx context.Context, networkID string, a netip.Addr, ended lease) []store.Op {
+	if ended.Service == "" && !ended.service() || l.requireHistory() != nil {
+		return nil
+	}
+
+	all, _, _ := l.cfg.Networks.Global(ctx, store.ReadLocal)
+	n, err := catalog.Pick(all, networkID)
+	switch {
+	case err != nil || n.IPAM != "":
+		return nil
+	case !ended.service():
+		return []store.Op{{Key: keyFreed + n.ID + "/" + a.String(), Value: []byte(ended.Service)}}
+	}
+	return l.readHistory(ctx, n).keep(object.KeptAddress{Replica: object.Replica{Service: ended.Name}, Network: n.Name, NetworkID: n.ID, Address: a})
+}
+
+// forgetNetwork returns the deletions that go with the removal of a network. Its kept addresses stay, because a project that is deployed
+// again brings a network of the same name. Instead, the oldest of the networks that were removed before may go.
+func (l *Leases) forgetNetwork(ctx context.Context, n *catalog.Network) ([]store.Op, error) {
+	st := l.cfg.LocalStore.Store()
+	freed, _, freedErr := st.Range(ctx, keyFreed+n.ID+"/", store.ReadLocal)
+	kept, keptErr := object.KeptAddresses(ctx, st, object.KeyKeptAddress, store.ReadLocal)
+	networks, _, networksErr := l.cfg.Networks.Global(ctx, store.ReadLocal)
+	if err := cmp.Or(freedErr, keptErr, networksErr); err != nil {
+		return nil, err
+	}
+
+	var ops []store.Op
+	for _, p := range freed {
+		ops = append(ops, store.Op{Key: p.Key, Delete: true})
+	}
+
+	kept = slices.DeleteFunc(kept, func(k object.KeptAddress) bool {
+		return slices.ContainsFunc(networks, func(n *catalog.Network) bool { return n.Name == k.Network })
+	})
+	slices.SortFunc(kept, func(a, b object.KeptAddress) int { return cmp.Compare(a.Rev, b.Rev) })
+	for _, oldest := range kept[:max(len(kept)-maxRemembered, 0)] {
+		ops = append(ops, store.Op{Key: oldest.Key(), Delete: true})
+	}
+	return ops, nil
+}
+
+// requireHistory fails while some host's release does not know the history's keys.
+func (l *Leases) requireHistory() error {
+	return l.cfg.Cluster.Require(node.FeatureKeptAddresses, "keeping addresses")
+}

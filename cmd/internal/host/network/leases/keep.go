@@ -1,0 +1,103 @@
+package leases
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/ipam"
+)
+
+// Keep returns the addresses that a replica keeps on its task's overlays, by network ID. The first time it chooses them, and prefers
+// those that the task has. The replica's containers then request them like fixed addresses.
+func (l *Leases) Keep(ctx context.Context, replica object.Replica, t *object.Task) (map[string][]netip.Addr, error) {
+	networks, _, err := l.cfg.Networks.Global(ctx, store.ReadLocal)
+	if err != nil {
+		return nil, err
+	}
+
+	addresses := map[string][]netip.Addr{}
+	for _, attachment := range t.Spec.Networks {
+		n, err := catalog.Pick(networks, attachment.Target)
+		if err != nil || n.Driver != netdriver.TypeOverlay || n.IPAM != "" {
+			continue // each host or a plugin has the say
+		}
+
+		for _, pool := range ipam.Pools(n.Subnets) {
+			if slices.ContainsFunc(t.Options.Addresses[n.Name], func(fixed netip.Addr) bool { return fixed.Is6() == pool.Is6() }) {
+				continue
+			}
+
+			kept := object.KeptAddress{Replica: replica, Network: n.Name, NetworkID: n.ID, ServiceID: t.Service}
+			_, err := store.Update(ctx, l.cfg.LocalStore.Store(), func() (store.Txn, error) { return l.planKeep(ctx, n, pool, t, &kept) })
+			if err != nil {
+				return addresses, err
+			}
+			addresses[n.ID] = append(addresses[n.ID], kept.Address)
+		}
+	}
+	return addresses, nil
+}
+
+// planKeep fills in kept.Address, and returns the transaction that makes it binding, unless it is so already.
+func (l *Leases) planKeep(ctx context.Context, n *catalog.Network, pool ipam.Pool, t *object.Task, kept *object.KeptAddress) (store.Txn, error) {
+	// A host may go back to an older release. What is kept by then stays so.
+	if err := l.requireHistory(); err != nil && len(l.readHistory(ctx, n).binding) == 0 {
+		return store.Txn{}, err
+	}
+
+	held, err := l.committed(ctx, n.ID)
+	if err != nil {
+		return store.Txn{}, err
+	}
+	past := l.readHistory(ctx, n)
+	fixed := l.fixed(ctx, n)
+
+	former, _ := past.addressOf(kept.Replica, pool)
+	isAvailable := func(a netip.Addr) bool {
+		h := held[a]
+		isNamedAfter := strings.HasPrefix(h.Name, t.Name+".") || t.Called(h.Name) // a lease from before protocol 6 names no service
+		isOwn := !h.service() && (h.Service == t.Name || isNamedAfter)
+		return pool.Assigns(a) && !fixed[a] && (isOwn || h.reserved()) && (a == former || !past.binding[a])
+	}
+
+	candidates := append([]netip.Addr{former}, reportedAddresses(t, n.ID)...)
+	if i := slices.IndexFunc(candidates, isAvailable); i >= 0 {
+		kept.Address = candidates[i]
+	} else if kept.Address, err = l.next(n, pool, held, l.spared(ctx, n, past), past); err != nil {
+		return store.Txn{}, exhausted(n, pool, l.shares(pool, held))
+	}
+
+	a := kept.Address
+	kept.Rev = past.kept[a].Rev
+	if *kept == past.kept[a] {
+		return store.Txn{}, nil
+	}
+	// Whoever takes a free address is conditional on its history, so only one of the two transactions commits.
+	return store.Txn{If: []store.Cond{{Key: addressKey(n.ID, a), Rev: held[a].rev}}, Then: past.keep(*kept)}, nil
+}
+
+func reportedAddresses(t *object.Task, networkID string) (addresses []netip.Addr) {
+	for _, attached := range t.Status.Networks {
+		for _, text := range attached.Addresses {
+			if prefix, err := netip.ParsePrefix(text); err == nil && attached.Network == networkID {
+				addresses = append(addresses, prefix.Addr())
+			}
+		}
+	}
+	return addresses
+}
+
+// checkNotKept refuses an address that a replica of another service keeps. service is a name, or "" for a plain container.
+func (h history) checkNotKept(n *catalog.Network, a netip.Addr, service string) error {
+	if kept := h.kept[a]; h.binding[a] && kept.Service != service {
+		return apierror.Forbidden("Address already in use: %s on network %s is kept for the replica %s; choose another", a, n.Name, kept.Replica)
+	}
+	return nil
+}

@@ -1,0 +1,58 @@
+package tcpabort
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/minictl/minictl/netdriver/nl"
+	"github.com/minictl/minictl/netdriver/probe"
+)
+
+// Notify tells a peer that has returned about the connections that Abort has ended meanwhile, whose resets it could not receive.
+//
+// A reset counts only with the exact sequence number, which has gone with the socket. So Notify sends a segment with a wrong number. The
+// peer answers with an acknowledgement (RFC 9293, 3.10.7.4), which the sandbox's kernel answers with a valid reset. A connection that
+// exists on both sides takes no harm.
+func (Kernel) Notify(path string, aborted []Connection) error {
+	return nl.Enter(path, func() error {
+		for _, c := range aborted {
+			if err := sendStrayAck(c); err != nil {
+				return fmt.Errorf("tell %s of an aborted connection: %w", c.Remote, err)
+			}
+		}
+		return nil
+	})
+}
+
+func sendStrayAck(c Connection) error {
+	raw, err := net.DialIP("ip:6", &net.IPAddr{IP: c.Local.Addr().AsSlice()}, &net.IPAddr{IP: c.Remote.Addr().AsSlice()})
+	if err != nil {
+		return err
+	}
+	defer raw.Close()
+
+	_, err = raw.Write(strayAck(c))
+	return err
+}
+
+// strayAck returns an empty TCP segment with a random sequence number (RFC 9293, 3.1).
+func strayAck(c Connection) []byte {
+	const headerLen, flagAck = 20, 0x10
+
+	segment := make([]byte, headerLen)
+	binary.BigEndian.PutUint16(segment[0:], c.Local.Port())
+	binary.BigEndian.PutUint16(segment[2:], c.Remote.Port())
+	binary.BigEndian.PutUint32(segment[4:], rand.Uint32())
+	segment[12] = headerLen / 4 << 4
+	segment[13] = flagAck
+
+	// IPv6 lays its pseudo-header out differently, but the sum is the same.
+	pseudoHeader := slices.Concat(c.Local.Addr().AsSlice(), c.Remote.Addr().AsSlice(), []byte{0, unix.IPPROTO_TCP, 0, headerLen})
+	binary.BigEndian.PutUint16(segment[16:], probe.Checksum(append(pseudoHeader, segment...)))
+	return segment
+}

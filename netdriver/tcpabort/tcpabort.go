@@ -1,0 +1,145 @@
+// Package tcpabort ends a sandbox's TCP connections to peers that are gone. Left alone, the kernel retransmits for a quarter of an hour,
+// and never notices on a connection that only receives.
+package tcpabort
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/minictl/minictl/netdriver/nl"
+)
+
+// Peer is a container that is gone.
+type Peer struct {
+	Addresses []netip.Addr
+	// Virtual are the addresses that package balance may have translated to the peer's own.
+	Virtual []netip.Addr
+	// Reused is when another container has got the peer's address, if one has. Later connections are that container's.
+	Reused time.Time
+}
+
+// Connection is a connection as it is on the wire, whatever addresses its socket shows.
+type Connection struct{ Local, Remote netip.AddrPort }
+
+// clockTick exceeds the error in a socket's times.
+const clockTick = 20 * time.Millisecond
+
+// Kernel works on the sandboxes of this host.
+type Kernel struct {
+	// withoutDestroy is for tests of the kernels that cannot destroy a socket.
+	withoutDestroy bool
+}
+
+// Abort ends the connections that the sandbox at path has with some peers, in either direction, and returns them. Their programs get
+// an error, also if they are blocked in a read.
+func (k Kernel) Abort(path string, peers []Peer) (aborted []Connection, err error) {
+	err = nl.Enter(path, func() error {
+		stale, err := findStale(peers)
+		if err != nil || len(stale) == 0 {
+			return err
+		}
+
+		aborted = slices.Collect(maps.Values(stale))
+		sockets := slices.Collect(maps.Keys(stale))
+		err = k.destroy(sockets)
+		if errors.Is(err, errors.ErrUnsupported) {
+			err = disconnect(path, sockets)
+		}
+		return errors.Join(err, untrack(aborted))
+	})
+	return aborted, err
+}
+
+func (k Kernel) destroy(sockets []nl.TCPSocket) error {
+	if k.withoutDestroy {
+		return errors.ErrUnsupported
+	}
+	for _, socket := range sockets {
+		if err := socket.Destroy(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// untrack deletes the conntrack entries of connections. Otherwise the segments of Notify would be given other ports.
+func untrack(connections []Connection) error {
+	isAborted := map[Connection]bool{}
+	for _, c := range connections {
+		isAborted[c] = true
+	}
+
+	_, err := nl.DeleteFlows(context.Background(), func(f nl.Flow) bool {
+		return f.Proto == unix.IPPROTO_TCP && (isAborted[Connection{f.Reply.Dst, f.Reply.Src}] || isAborted[Connection{f.Orig.Dst, f.Orig.Src}])
+	})
+	return err
+}
+
+// findStale returns the sockets of the calling thread's namespace that lead to one of the peers.
+func findStale(peers []Peer) (map[nl.TCPSocket]Connection, error) {
+	sockets, err := nl.TCPSockets(nl.Established, nl.SynSent, nl.FinWait1, nl.FinWait2, nl.CloseWait)
+	if err != nil {
+		return nil, err
+	}
+	listed := time.Now()
+
+	sockets = slices.DeleteFunc(sockets, func(s nl.TCPSocket) bool {
+		return !slices.ContainsFunc(peers, func(p Peer) bool { return p.mayOwn(s, listed) })
+	})
+	if len(sockets) == 0 {
+		return nil, nil // the usual case, which needs no conntrack dump
+	}
+
+	flows, err := nl.Flows()
+	if err != nil {
+		return nil, err
+	}
+	onWire := translations(flows)
+
+	stale := map[nl.TCPSocket]Connection{}
+	for _, s := range sockets {
+		shown := Connection{s.Local, s.Remote}
+		actual, isTracked := onWire[shown]
+		isPeers := func(p Peer) bool { return p.mayOwn(s, listed) && slices.Contains(p.Addresses, actual.Remote.Addr()) }
+
+		// Conntrack forgets a connection after five idle days. One to a virtual address then leads nowhere.
+		isForgotten := !isTracked && s.State != nl.SynSent
+		if isForgotten || slices.ContainsFunc(peers, isPeers) {
+			stale[s] = cmp.Or(actual, shown)
+		}
+	}
+	return stale, nil
+}
+
+// mayOwn reports whether a socket is to be aborted, provided that conntrack does not lead it to another container.
+func (p Peer) mayOwn(s nl.TCPSocket, now time.Time) bool {
+	isDirect := slices.Contains(p.Addresses, s.Remote.Addr())
+	switch {
+	case !isDirect && !slices.Contains(p.Virtual, s.Remote.Addr()):
+		return false
+	case s.State == nl.CloseWait && s.Unread > 1:
+		return false // the program has yet to read the peer's last answer, and then sees the end
+	case s.State == nl.SynSent:
+		return !isDirect && p.Reused.IsZero() // otherwise the next attempt may reach a successor
+	}
+	return p.Reused.IsZero() || s.SinceAcked > now.Sub(p.Reused)+clockTick
+}
+
+// translations maps connections as their sockets show them to the same connections on the wire.
+func translations(flows []nl.Flow) map[Connection]Connection {
+	onWire := map[Connection]Connection{}
+	for _, f := range flows {
+		if f.Proto == unix.IPPROTO_TCP {
+			onWire[Connection{f.Orig.Src, f.Orig.Dst}] = Connection{f.Reply.Dst, f.Reply.Src}
+			onWire[Connection{f.Reply.Src, f.Reply.Dst}] = Connection{f.Orig.Dst, f.Orig.Src}
+		}
+	}
+	return onWire
+}
