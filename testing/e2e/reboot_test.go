@@ -195,6 +195,7 @@ func TestNodeRebootStops(t *testing.T) {
 	p := r.begin("node reboot --all")
 	r.awaitRequest(h2)
 	wantSilence(true)
+	r.wantEnd(r.begin("node reboot host2"), 1, `another node reboot is under way`)
 	r.must(p.Signal(syscall.SIGINT))
 	r.wantEnd(p, 130, `Interrupted.* node reboot host1\n.*alert silence 0`)
 	r.want(t, 0, `^Active\nActive\n$`, "node", "ls", "--format", "{{.Availability}}")

@@ -21,6 +21,7 @@ type reboot struct {
 	program string // see programWithTarget
 
 	clustered bool
+	claim     api.StackClaim
 	silence   silence
 	remaining []plan.Reboot // the hosts that have not been told to reboot
 	moved     []string      // the services whose replicas have moved
@@ -40,6 +41,12 @@ func (r *reboot) run(ctx context.Context, names []string) error {
 	if yes, err := r.confirm(ctx, st); !yes {
 		return err
 	}
+
+	unlock, err := r.lock(ctx)
+	if err != nil {
+		return fmt.Errorf("cannot reboot: %w", err)
+	}
+	defer unlock()
 
 	var last plan.Reboot
 	for len(r.remaining) > 0 {
@@ -185,7 +192,7 @@ func (r *reboot) prepare(ctx context.Context) (target plan.Reboot, before plan.H
 	// The moves may have taken minutes, in which another manager may have failed.
 	target.Node = plan.Node(before.Seen, target.Node.ID)
 	target.Host.Status = &before.Own
-	if err := cmp.Or(plan.CheckManager(before.Seen), target.Check(before.Seen)); err != nil {
+	if err := cmp.Or(plan.CheckManager(before.Seen), target.Check(before.Seen), r.holdClaim(ctx)); err != nil {
 		return target, before, err
 	}
 	return target, before, r.checkOtherVoters(ctx, before.Seen, target.Node)

@@ -97,6 +97,9 @@ func PreviewEvacuation(state State, node string) api.Evacuation {
 		s.Evacuate = node // s is the plan's own copy
 		if hosted := p.countHosted(s, byService[s.ID]); hosted.Movable+hosted.Staying > 0 && !isJob(s) {
 			preview.Services = append(preview.Services, hosted)
+			for _, member := range p.missingMembers(s, node) {
+				preview.Busy = append(preview.Busy, "the recovery of the database member "+member)
+			}
 		}
 	}
 	for _, hold := range p.Holds {
@@ -106,6 +109,18 @@ func PreviewEvacuation(state State, node string) api.Evacuation {
 	slices.Sort(preview.Busy)
 	preview.Busy = slices.Compact(preview.Busy)
 	return preview
+}
+
+// missingMembers names the other members of a service's database that should serve on other hosts, and do not. The loss of one more may
+// cost the database its majority.
+func (p *plan) missingMembers(s *object.Service, node string) (names []string) {
+	members := volumebinding.OtherMembers(s, p.services)
+	for _, t := range p.tasks {
+		if slices.Contains(members, t.Name) && t.Node != node && live(t) && !slices.ContainsFunc(p.unended[t.Name], p.serves) {
+			names = append(names, t.Name)
+		}
+	}
+	return names
 }
 
 // countHosted counts a service's running replicas, as seen from the node in s.Evacuate. A paused replica counts only on that

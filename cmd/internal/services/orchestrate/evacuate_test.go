@@ -118,3 +118,20 @@ func TestPreviewCountsPausedReplicasOnlyOnItsHost(t *testing.T) {
 		}
 	}
 }
+
+func TestRebootWaitsForTheOtherMembers(t *testing.T) {
+	w := newSim(t, 2)
+	for _, name := range []string{"db1", "db2"} {
+		w.create(name, 1, volumes(name), func(s *swarm.ServiceSpec) { s.Labels = map[string]string{api.LabelStack: "shop"} })
+		w.run(time.Minute)
+	}
+	if busy := PreviewEvacuation(w.state(), "n1").Busy; busy != nil {
+		t.Errorf("with all members up: %q", busy)
+	}
+
+	w.down(2)
+	w.run(time.Minute)
+	if busy := PreviewEvacuation(w.state(), "n1").Busy; !slices.Equal(busy, []string{"the recovery of the database member db2"}) {
+		t.Errorf("with a member down: %q\n%s", busy, w)
+	}
+}

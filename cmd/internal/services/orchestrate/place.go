@@ -76,6 +76,7 @@ func (p *plan) pick(s *object.Service, t *object.Task) (node string, code object
 		return t.For, "", ""
 	}
 
+	v.Avoid = volumebinding.OtherMembers(s, p.services)
 	if p.shouldEvacuate(s, p.tasks[t.Replaces]) {
 		v.Limits = excluding(v.Limits, s.Evacuate)
 	}

@@ -61,10 +61,12 @@ func (s *Scheduler) Stall(node string) {
 	}
 }
 
-// Limits narrow the choice of a node. Both are optional.
+// Limits narrow the choice of a node. All are optional.
 type Limits struct {
 	Allow func(object.Node) bool
 	Rank  func(object.Node) int // the lowest wins, however busy it is
+	// Avoid names the services whose hosts are taken only if there are no others.
+	Avoid []string
 }
 
 // Place chooses a node for the task and accounts for it there. If none fits, it returns the reason.
@@ -133,7 +135,20 @@ func (s *Scheduler) load(h *host, t *object.Task, l Limits) []int {
 	}
 
 	same, all := h.count(t.Service, t.Replaces)
-	return append(load, same, all)
+	return append(load, same+h.countNamed(l.Avoid), all)
+}
+
+// countNamed returns how many of the named services have a task on the host that is meant to run.
+func (h *host) countNamed(services []string) (n int) {
+	for _, name := range services {
+		for _, t := range h.tasks {
+			if t.Name == name && t.Wanted() {
+				n++
+				break
+			}
+		}
+	}
+	return n
 }
 
 // portsCutOff counts the task's ports that other hosts could not forward to this one.

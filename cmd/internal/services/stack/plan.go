@@ -46,6 +46,10 @@ type step struct {
 	HandsOverRoutes bool `json:"Cedes,omitempty"`
 	// Inherited is set if the service has its current spec from a release that did not succeed.
 	Inherited bool `json:"Unproven,omitempty"`
+	// TakesTurnsWith names the other members of the service's database, if the step stops a member that serves.
+	TakesTurnsWith []string `json:",omitempty"`
+	// IsMissingMember is set if the service is a member of a database that was serving without it when the plan was made.
+	IsMissingMember bool `json:",omitempty"`
 }
 
 // isResponsible reports whether the plan is responsible for the step's service. If so, a failure of the service is a
@@ -86,6 +90,7 @@ func newPlan(state *clusterState, release *api.ReleaseSpec, toRemove []string, t
 	}
 
 	p.addRouteHandoverDependencies(state)
+	p.planMembers(state)
 	return p
 }
 

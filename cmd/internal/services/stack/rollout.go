@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -188,8 +189,19 @@ func describeSlowTask(task *swarm.Task, service, host string) string {
 
 // readySteps returns the steps that may begin now.
 func (r *rollout) readySteps() (ready []*stepProgress) {
+	var members []*stepProgress
 	for _, p := range r.services {
-		if !p.begun && p.blockedBy == nil && r.stopping == "" {
+		switch {
+		case p.begun || p.blockedBy != nil || r.stopping != "":
+		case len(p.TakesTurnsWith) > 0:
+			members = append(members, p)
+		default:
+			ready = append(ready, p)
+		}
+	}
+
+	for _, p := range members {
+		if r.awaitedMember(p, ready) == nil {
 			ready = append(ready, p)
 		}
 	}
@@ -200,7 +212,7 @@ func (r *rollout) readySteps() (ready []*stepProgress) {
 func (r *rollout) blockingDependency(p *stepProgress) *api.Dependency {
 	for _, dependency := range p.DependsOn {
 		other := r.progressOf(dependency.Service)
-		if other == nil || (other.failed != nil && !dependency.Required) {
+		if other == nil || other.isExcused() || (other.failed != nil && !dependency.Required) {
 			continue
 		}
 		if !other.begun || other.failed != nil || !verdict.MeetsCondition(other.verdict.Replicas, dependency.Condition) {
@@ -234,12 +246,28 @@ func (r *rollout) fatalError() *serviceError {
 
 		// But any failed service is fatal if another step cannot begin without it.
 		if !p.begun && p.blockedBy != nil {
-			if failure := r.progressOf(p.blockedBy.Service).failed; failure != nil {
+			if failure := r.dependencyFailure(p); failure != nil {
 				return failure
 			}
 		}
+		if member := r.awaitedMember(p, nil); !p.begun && member != nil && member.failed != nil {
+			return member.failed
+		}
 	}
 	return nil
+}
+
+// dependencyFailure returns the failure of the service that holds a step up, or nil.
+func (r *rollout) dependencyFailure(p *stepProgress) *serviceError {
+	dependency := r.progressOf(p.blockedBy.Service)
+	if dependency.failed == nil || dependency.isResponsible() {
+		return dependency.failed
+	}
+
+	failure := *dependency.failed
+	nameInFile := strings.TrimPrefix(p.Spec.Name, p.Spec.Labels[api.LabelStack]+"_")
+	failure.reason += "; this deploy has not changed it, and `minictl deploy --no-deps " + nameInFile + "` does not wait for it"
+	return &failure
 }
 
 // isOptional reports whether a service has dependents, and all of them say "required: false".
@@ -261,7 +289,7 @@ func (r *rollout) isOptional(p *stepProgress) bool {
 
 // pending returns the steps that have neither succeeded nor failed.
 func (r *rollout) pending() []*stepProgress {
-	return slices.DeleteFunc(slices.Clone(r.services), func(p *stepProgress) bool { return p.done || p.failed != nil })
+	return slices.DeleteFunc(slices.Clone(r.services), func(p *stepProgress) bool { return p.done || p.failed != nil || p.isExcused() })
 }
 
 // isReady reports whether all replicas are ready. Updates may still be in their monitor period.
@@ -274,6 +302,8 @@ func (r *rollout) isReady() bool {
 func (r *rollout) status(p *stepProgress) string {
 	replicas := p.verdict.Replicas
 	switch {
+	case p.isExcused():
+		return "was down before"
 	case p.failed != nil:
 		return "failed"
 
@@ -281,6 +311,8 @@ func (r *rollout) status(p *stepProgress) string {
 		return "waits for " + r.stopping + " to stop"
 	case !p.begun && p.blockedBy != nil:
 		return "waits for " + p.blockedBy.Service
+	case !p.begun && r.awaitedMember(p, nil) != nil:
+		return "waits for " + r.awaitedMember(p, nil).Spec.Name
 	case !p.begun:
 		return ""
 
@@ -312,7 +344,7 @@ func (r *rollout) status(p *stepProgress) string {
 func (r *rollout) failures() error {
 	var errs []error
 	for _, p := range r.services {
-		if p.failed != nil && !r.isOptional(p) {
+		if p.failed != nil && !r.isOptional(p) && !p.isExcused() {
 			errs = append(errs, p.failed)
 		}
 	}

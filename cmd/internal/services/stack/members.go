@@ -1,0 +1,96 @@
+package stack
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
+)
+
+// Several services may be the members of one replicated database; see volumebinding.OtherMembers. Such a database goes on without one
+// member. So a rollout stops one member at a time, and does not insist on one that was down before.
+
+// planMembers marks the steps whose services are members, and tells the user of that guess.
+func (p plan) planMembers(state *clusterState) {
+	services := map[string]*object.Service{}
+	for _, current := range state.ownServices() {
+		services[current.Spec.Name] = serviceWith(current.Spec)
+	}
+	for _, st := range p {
+		services[st.Spec.Name] = serviceWith(st.Spec)
+		if st.Action == remove {
+			delete(services, st.Spec.Name)
+		}
+	}
+
+	all := slices.Collect(maps.Values(services))
+	for i := range p {
+		if service := services[p[i].Spec.Name]; service != nil {
+			p[i].planMember(state, volumebinding.OtherMembers(service, all))
+		}
+	}
+}
+
+func serviceWith(spec swarm.ServiceSpec) *object.Service {
+	service := &object.Service{}
+	service.SetSpec(spec)
+	return service
+}
+
+func (st *step) planMember(state *clusterState, others []string) {
+	if len(others) == 0 {
+		return
+	}
+	explain := func(effect string) {
+		reason := fmt.Sprintf("one database with %s: %s", strings.Join(others, ", "), effect)
+		if st.Spec.Labels[volumebinding.LabelGroup] == "" {
+			reason += fmt.Sprintf(" (if not, put %s: %s in deploy.labels)", volumebinding.LabelGroup, volumebinding.NoGroup)
+		}
+		st.Reasons = append(st.Reasons, reason)
+	}
+
+	// A member that is down has nothing to lose, and may become ready only together with the others.
+	switch {
+	case st.Action == create:
+		explain("prefers a host of its own")
+	case !state.isServing(st.Spec.Name):
+		st.IsMissingMember = slices.ContainsFunc(others, state.isServing)
+	case st.ReplacesContainers || st.Action == restart:
+		st.TakesTurnsWith = others
+		explain("updated one at a time")
+		for _, other := range others {
+			if state.service(other) != nil && !state.isServing(other) {
+				st.Reasons = append(st.Reasons, other+" is down, so the database may pause meanwhile")
+			}
+		}
+	}
+}
+
+// isServing reports whether the named service has a ready replica.
+func (s *clusterState) isServing(name string) bool {
+	service := s.service(name)
+	return service != nil && s.replicaCounts[service.ID].Running > 0
+}
+
+// awaitedMember returns the member that must be ready before a step may stop its own, or nil. beginning are the steps that are about to
+// begin. An unchanged member is waited for too, as it may be restarting, but only until it has failed.
+func (r *rollout) awaitedMember(p *stepProgress, beginning []*stepProgress) *stepProgress {
+	for _, name := range p.TakesTurnsWith {
+		other := r.progressOf(name)
+		switch {
+		case other == nil || other.Action == create: // a new member may need the others' new settings
+		case other.failed != nil && !other.isResponsible():
+		case other.begun && !other.done, other.failed != nil, slices.Contains(beginning, other):
+			return other
+		}
+	}
+	return nil
+}
+
+// isExcused reports whether the rollout goes on without a step's service.
+func (p *stepProgress) isExcused() bool { return p.IsMissingMember && !p.isResponsible() && !p.done }

@@ -1,0 +1,34 @@
+package volumebinding
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+func TestOtherMembers(t *testing.T) {
+	var all []*object.Service
+	for _, line := range []string{ // name, stack, image, volume, label
+		"db1,shop,pg@a,v1,", "db2,shop,pg@b,v2,", "reports,shop,pg,v3,none", "client,shop,pg,,", "other,blog,pg,v4,",
+		"web,shop,app,media,", "worker,shop,app,media,", "s1,shop,one,,sentinels", "s2,shop,two,,sentinels",
+	} {
+		f := strings.Split(line, ",")
+		s := &object.Service{}
+		s.Spec.Annotations = swarm.Annotations{Name: f[0], Labels: map[string]string{api.LabelStack: f[1], LabelGroup: f[4]}}
+		s.Spec.Mode.Replicated = &swarm.ReplicatedService{}
+		s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: f[2], Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: f[3]}}}
+		all = append(all, s)
+	}
+
+	want := map[string]string{"db1": "db2", "db2": "db1", "s1": "s2", "s2": "s1"}
+	for _, s := range all {
+		if got := strings.Join(OtherMembers(s, all), " "); got != want[s.Spec.Name] {
+			t.Errorf("%s: got %q", s.Spec.Name, got)
+		}
+	}
+}

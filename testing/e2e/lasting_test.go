@@ -1,0 +1,170 @@
+package e2e
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/minictl/minictl/testing/lab"
+)
+
+// identityServer is a service that answers /cgi-bin/from with the address that the client seems to have.
+const identityServer = `
+x-server: &server
+  image: busybox
+  init: true
+  stop_grace_period: 1s
+  environment: [V]
+  deploy: {update_config: {monitor: 100ms}}
+  command:
+    - sh
+    - -c
+    - |
+      mkdir -p /www/cgi-bin && cd /www
+      printf '#!/bin/sh\necho; echo $$REMOTE_ADDR' >cgi-bin/from && chmod +x cgi-bin/from
+      [ "$$V" != bad ] && exec httpd -f -p 0.0.0.0:80
+`
+
+// addressesOf is a shell function that prints the addresses of a name.
+const addressesOf = `a() { nslookup -type=a $1. | awk '/^Name/ {n=1} n && /^Address/ {print $2}' | xargs; }; `
+
+// inReplica runs a script in the first replica of a service.
+func inReplica(p *appFolder, h *lab.Host, service, script string) string {
+	p.write("script", addressesOf+script)
+	return strings.TrimSpace(p.run(h, 0, "minictl compose exec -T "+service+" sh <script"))
+}
+
+func TestNamesOutlastUpdates(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	h1, h2 := start(t, l, "host1"), start(t, l, "host2")
+	h1.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
+	joinWorker(t, h1, h2)
+	h1.MustMinictl("network", "create", "-d", "overlay", "--attachable", "front")
+
+	p := newAppFolder(t, "p")
+	p.write("compose.yaml", identityServer+`
+services:
+  web: {<<: *server, hostname: www, links: ["named:linked"]}
+  named: {<<: *server, container_name: chosen}
+  db: {<<: *server, volumes: ["data:/data"], deploy: {update_config: {monitor: 100ms}, placement: {constraints: [node.hostname==host2]}}}
+  n: {<<: *server, environment: [], deploy: {replicas: 2}}
+volumes: {data: {}}
+networks: {default: {name: front, external: true}}
+`)
+	in := func(service, script string) string { return inReplica(p, h1, service, script) }
+	exactly := func(words ...string) string { return "^" + regexp.QuoteMeta(strings.Join(words, " ")) + "$" }
+
+	p.run(h1, 0, "V=1 minictl deploy")
+	web, named, db := in("n", "a web"), in("n", "a named"), in("n", "a db")
+	wantMatch(t, "the addresses", web+" "+named+" "+db, `^[\d.]+ [\d.]+ [\d.]+$`)
+	wantSame := func(when string) {
+		t.Helper()
+		const sources = `echo $(for s in $peers; do wget -qO- $s/cgi-bin/from; done)`
+		wantMatch(t, "names "+when, in("db", "echo $(a web; a www; a p-web-1; a named; a chosen; hostname -i)"), exactly(web, web, web, named, named, db))
+		wantMatch(t, "web's source "+when, in("web", "peers='db p-n-1 p-n-2'; "+sources), exactly(web, web, web))
+		wantMatch(t, "db's source "+when, in("db", "peers=web; "+sources), exactly(db))
+		wantMatch(t, "reverse names "+when, in("n", "nslookup "+web+"; nslookup "+db), `(?s)p-web-1\.front.*p-db-1\.front`)
+	}
+	wantSame("at first")
+	h1.MustMinictl("doctor", "p_web", "p_db")
+	h1.MustMinictl("doctor", "p_db", "p_web")
+
+	first, second := in("n", "hostname -i"), in("--index 2 n", "hostname -i")
+	wantMatch(t, "a replica's view", in("--index 2 n", "echo $MINICTL_REPLICA $(a p-n-1; a p-n-2; a n)"), exactly("2", first, second, second, first))
+
+	oldReplica := in("web", "hostname -i")
+	p.run(h1, 0, "V=2 minictl deploy")
+	wantSame("after an update")
+
+	p.run(h1, 0, "minictl compose stop named db")
+	wantMatch(t, "stopped services", in("web", "echo $(a linked; a db)"), exactly(named, db))
+	wantMatch(t, "a stopped database", in("web", "nc db 80 2>&1 </dev/null; true"), "Connection refused")
+	fails(t, h1, 125, "is kept for the replica p_db.1", "run", "--network", "front", "--ip", db, "busybox", "true")
+
+	p.run(h1, 0, "minictl compose down")
+	h1.MustMinictl("run", "-d", "--init", "--name", "other", "--network", "front", "busybox", "sleep", "inf")
+	if got := strings.TrimSpace(h1.MustMinictl("exec", "other", "hostname", "-i")); slices.Contains([]string{web, named, db, first, second, oldReplica}, got) {
+		t.Errorf("a new container has got %s", got)
+	}
+	p.run(h1, 0, "V=3 minictl deploy")
+	wantSame("after the project's return")
+}
+
+func TestKeptConnections(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	hosts := three(t, l)
+	h1, h2, h3 := hosts[0], hosts[1], hosts[2]
+	h1.MustMinictl("cluster", "update", "--failover-delay", "1h")
+	h1.MustMinictl("network", "create", "-d", "overlay", "--attachable", "shop")
+
+	server := []string{"--init", "--network", "shop", "busybox", "nc", "-ll", "-p", "80", "-e", "sh", "-c", "echo hello $(hostname -i); cat"}
+	h2.MustMinictl(append([]string{"run", "-d", "--name", "plain"}, server...)...)
+	h1.MustMinictl(append(strings.Fields("service create -q --name db --stop-grace-period 1s --mount src=data,dst=/data --constraint node.hostname==host2"), server...)...)
+	h1.MustMinictl("service", "update", "-d", "--constraint-rm", "node.hostname==host2", "db")
+	h1.MustMinictl("volume", "copy", "data", "host3")
+	awaitListener(t, l, h2, "plain", 80)
+
+	// The subscribers send nothing, so only their host can tell them.
+	for _, name := range []string{"plain", "db"} {
+		h1.MustMinictl("run", "-d", "--init", "--name", "of-"+name, "--network", "shop", "busybox", "sh", "-c",
+			"mkfifo /idle; while :; do nc "+name+" 80 <>/idle 2>/dev/null; echo ended; sleep 1; done")
+		awaitPrinted(l, h1, "logs of-"+name, `^hello`)
+	}
+	greeting := regexp.QuoteMeta(h1.MustMinictl("logs", "of-db"))
+
+	h1.RestartDaemon()
+	l.Eventually(patient, func() error { return nodeIs(h1, h2, "Ready") })
+	l.Unplug(h2)
+	l.Eventually(patient, func() error { return nodeIs(h1, h2, "Down") })
+	l.Plug(h2)
+	l.Eventually(patient, func() error { return nodeIs(h1, h2, "Ready") })
+	h1.MustMinictl("cluster", "update", "--failover-delay", "2s")
+	wantMatch(t, "after a restart and a short cut", h1.MustMinictl("logs", "of-db"), "^"+greeting+"$")
+
+	l.Unplug(h2)
+	awaitPrinted(l, h1, "logs of-plain", "ended")
+	awaitPrinted(l, h1, "service ps --no-trunc db", "minictl volume restore data")
+	h1.MustMinictl("volume", "restore", "data", "--from", "host3", "--force")
+	awaitPrinted(l, h1, "logs of-db", "ended\n"+greeting+"$") // the replica has kept its address
+
+	restored := h1.MustMinictl("logs", "of-db")
+	l.Plug(h2)
+	awaitPrinted(l, h2, "ps -q -f name=db.1", "^$")
+	wantMatch(t, "after the host's return", h1.MustMinictl("logs", "of-db"), "^"+regexp.QuoteMeta(restored)+"$")
+
+	h3.MustMinictl("volume", "move", "data", "host1")
+	awaitPrinted(l, h1, "logs of-db", "^"+regexp.QuoteMeta(restored)+"(ended\n)+"+greeting)
+}
+
+func TestDatabaseMembers(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	h1, h2 := pair(t, l)
+	h1.MustMinictl("service", "create", "-d", "--name", "busy", "--replicas", "3", "--constraint", "node.hostname==host1", "--init", "busybox", "sleep", "inf")
+
+	p := newAppFolder(t, "p")
+	p.write("compose.yaml", identityServer+`
+x-member: &member
+  <<: *server
+  healthcheck: {test: "pidof httpd", interval: 1m, start_period: 1m, start_interval: 200ms}
+services:
+  db1: {<<: *member, volumes: ["db1:/data"]}
+  db2: {<<: *member, volumes: ["db2:/data"]}
+  web: {<<: *server, environment: [W], depends_on: [db1, db2], deploy: {update_config: {monitor: 100ms}, placement: {constraints: [node.hostname==host1]}}}
+volumes: {db1: {}, db2: {}}
+`)
+	wantMatch(t, "the first plan", p.run(h1, 0, "V=1 minictl deploy"), "one database with p_db2: prefers a host of its own")
+	wantMatch(t, "the members on host2", h2.MustMinictl("ps", "-q"), `^\w+\n$`)
+
+	second := h1.MustMinictl("service", "ps", "-q", "p_db2")
+	wantMatch(t, "a bad release", p.run(h1, 1, "V=bad minictl deploy"), `(?s)updated one at a time.*p_db1 has failed`)
+	wantMatch(t, "the second member's tasks", h1.MustMinictl("service", "ps", "-q", "p_db2"), "^"+second+"$")
+	wantMatch(t, "a good release", p.run(h1, 0, "V=2 minictl deploy"), "waits for p_db1")
+
+	h2.Halt()
+	awaitPrinted(l, h1, "service ls -f name=p_db", "0/1")
+	wantMatch(t, "a deploy without a member", p.run(h1, 0, "V=2 W=2 minictl deploy"), `p_db\d was down before this deploy`)
+}
