@@ -393,7 +393,7 @@ func keptFor(network string, lists [][]container) (kept int, err error) {
 		for _, b := range list {
 			ep := b.NetworkSettings.Networks[network]
 			switch {
-			case ep.asked() == "":
+			case ep.asked() == "", b.isTask() && !b.running(): // an ended task asks for its successor's address
 			case !b.running():
 				kept++
 			case ep.IPAddress != ep.asked():

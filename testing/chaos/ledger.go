@@ -17,10 +17,10 @@ import (
 )
 
 // ledger names a permanent service of one replica, and its volume. Each start of the replica picks a signature, and
-// keeps appending it to a file there.
+// keeps appending it to a file there. It also greets its clients with it.
 const ledger = "ledger"
 
-const ledgerScript = `read me </proc/sys/kernel/random/uuid; while :; do echo $me >>/data/log; sleep 0.3; done`
+const ledgerScript = `read me </proc/sys/kernel/random/uuid; nc -ll -p 9 -e sh -c "echo $me; cat" & while :; do echo $me >>/data/log; sleep 0.3; done`
 
 // setUpLedger creates the service and notes where it first runs.
 func (w *world) setUpLedger(ctx context.Context) error {

@@ -110,7 +110,7 @@ func (w *world) service(name string, replicas int) swarm.ServiceSpec {
 	file := &swarm.SecretReferenceFileTarget{Name: secretName, UID: "0", GID: "0", Mode: 0o400}
 	spec := swarm.ServiceSpec{Annotations: swarm.Annotations{Name: name}, TaskTemplate: swarm.TaskSpec{
 		ContainerSpec: &swarm.ContainerSpec{
-			Image: "busybox", Command: []string{"sleep", "3600"}, StopSignal: "KILL",
+			Image: "busybox", Command: subscriber(name), StopSignal: "KILL",
 			Secrets: []*swarm.SecretReference{{SecretID: w.secret, SecretName: secretName, File: file}},
 		},
 		Networks: []swarm.NetworkAttachmentConfig{{Target: serviceNet}}, RestartPolicy: &swarm.RestartPolicy{Delay: new(time.Second)},
@@ -146,7 +146,7 @@ func (w *world) checkServices(ctx context.Context, lists [][]container) error {
 	if run[ledger+".1"] != 1 {
 		return fmt.Errorf("the ledger is to have one replica, there are %v", run)
 	}
-	if err := w.checkCounts(ctx, all); err != nil {
+	if err := errors.Join(w.checkCounts(ctx, all), w.checkSubscribers(lists)); err != nil {
 		return err
 	}
 

@@ -1,12 +1,16 @@
 package e2e
 
 import (
+	"fmt"
+	"math/rand/v2"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/minictl/minictl/testing/lab"
+	"github.com/minictl/minictl/testing/tier"
 )
 
 // identityServer is a service that answers /cgi-bin/from with the address that the client seems to have.
@@ -167,4 +171,47 @@ volumes: {db1: {}, db2: {}}
 	h2.Halt()
 	awaitPrinted(l, h1, "service ls -f name=p_db", "0/1")
 	wantMatch(t, "a deploy without a member", p.run(h1, 0, "V=2 W=2 minictl deploy"), `p_db\d was down before this deploy`)
+}
+
+// TestNginxKeepsItsUpstreams deploys a project behind an nginx that looks its names up only once.
+func TestNginxKeepsItsUpstreams(t *testing.T) {
+	tier.Soak(t)
+	h, _ := pair(t, lab.New(t))
+	h.MustMinictl("load", "-q", "-i", filepath.Join(imageDir(t), "servers", "nginx.tar"))
+	h.MustMinictl("network", "create", "-d", "overlay", "--attachable", "--subnet", "10.9.0.0/26", "front") // small, so that addresses come round
+
+	p := newAppFolder(t, "p")
+	p.write("compose.yaml", `
+x-server: &server
+  image: busybox
+  init: true
+  command: [sh, -c, "echo $$NAME >index.html; exec httpd -f"]
+  deploy: {update_config: {monitor: 100ms}}
+services:
+  a: {<<: *server, environment: [NAME=www, A], hostname: www}
+  b: {<<: *server, environment: [NAME=chosen, B], container_name: chosen}
+  c: {<<: *server, environment: [NAME=c, C], volumes: ["data:/data"]}
+  d: {<<: *server, environment: [NAME=d, D], deploy: {replicas: "${N:-1}", update_config: {monitor: 100ms}}}
+volumes: {data: {}}
+networks: {default: {name: front, external: true}}
+`)
+	p.run(h, 0, "minictl deploy")
+
+	const names = "www chosen c d"
+	h.MustMinictl("run", "-d", "--name", "nginx", "--network", "front", "nginx", "sh", "-c",
+		`for n in `+names+`; do sed -i "s|listen 80;|& location /$n { proxy_pass http://$n/; }|" /etc/nginx/nginx.conf; done; exec nginx`)
+
+	random := rand.New(rand.NewPCG(1, 0))
+	for range 50 {
+		line := fmt.Sprintf("A=%d B=%d C=%d D=%d N=%d minictl deploy", random.IntN(2), random.IntN(2), random.IntN(2), random.IntN(2), 1+random.IntN(3))
+		if random.IntN(6) == 0 {
+			line = "minictl compose down && " + line
+		}
+		p.run(h, 0, line)
+
+		answers := h.MustMinictl("exec", "nginx", "sh", "-c", "for i in 1 2 3 4 5; do echo $(for n in "+names+"; do wget -qO- 127.0.0.1/$n; done); done")
+		if answers != strings.Repeat(names+"\n", 5) {
+			t.Fatalf("after %s, nginx answers:\n%s", line, answers)
+		}
+	}
 }

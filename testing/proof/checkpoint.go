@@ -2,9 +2,11 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/minictl/minictl/testing/proof/history"
@@ -18,6 +20,7 @@ func (w *world) settle(ctx context.Context) {
 		c = w.look(ctx)
 		if err = c.Check(); err == nil && w.goal(db).Replicas > 0 {
 			c.Rows, err = w.seen.rows(ctx, w.data)
+			err = errors.Join(err, w.checkSubscribers(ctx))
 		}
 		return err
 	})
@@ -27,6 +30,25 @@ func (w *world) settle(ctx context.Context) {
 	w.must(err)
 	w.seen.stopped.Store(w.replicas[db] == 0)
 	w.logf("  settled after %.1f s", time.Since(began).Seconds())
+}
+
+// checkSubscribers checks that the replicas of web, which keep their connections, have found the database's present container.
+func (w *world) checkSubscribers(ctx context.Context) error {
+	replicas := func(h *host, service string) (string, error) {
+		return h.output(ctx, "", "ps", "-q", "-f", "label=com.docker.swarm.service.name="+w.name(service))
+	}
+	present, err := replicas(w.data, db)
+
+	for _, h := range w.up() {
+		subscribers, listErr := replicas(h, web)
+		err = errors.Join(err, listErr)
+		for _, id := range strings.Fields(subscribers) {
+			if heard, _ := h.output(ctx, "", "exec", id, "cat", "/heard"); heard != present {
+				return fmt.Errorf("%s on %s is connected to %q, and the database is %q", id, h.Name(), heard, present)
+			}
+		}
+	}
+	return err
 }
 
 func (w *world) judge() {

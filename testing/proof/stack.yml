@@ -1,7 +1,7 @@
 # A template for the type stackFile.
 #
 # PROOF_SERVICE, and VERSION from the images, mark the processes for the census. Each server has a shell above it,
-# because servers overwrite their own environment.
+# because servers overwrite their own environment. Each replica of web keeps an idle connection to the database's container.
 {{if .Name}}name: {{.Name}}{{else}}version: "3.8"{{end}}
 
 x-deploy: &deploy
@@ -16,8 +16,11 @@ services:
     command: # it is slow to stop, so that a successor that does not wait is seen
       - sh
       - -c
-      - trap 'sleep 2; while kill -INT $$!; do sleep 0.2; done; exit 0' INT; postgres -c shop.version=$$VERSION & wait $$!
+      - |
+        env -i nc -ll -p 9 -e sh -c 'hostname; cat' &
+        trap 'sleep 2; while kill -INT $$!; do sleep 0.2; done; exit 0' INT; postgres -c shop.version=$$VERSION & wait $$!
     environment: {PROOF_SERVICE: shop_db, POSTGRES_PASSWORD_FILE: /run/secrets/password}
+    networks: {default: {aliases: [data]}}
     secrets: [password]
     volumes: ["pgdata:/var/lib/postgresql"]
     ports: [{{if not .NoPorts}}"5432:5432"{{end}}]
@@ -49,7 +52,9 @@ services:
     command:
       - sh
       - -c
-      - trap 'kill $$!; wait; exit 0' TERM; printf $$VERSION >/var/www/version; nginx & wait $$!
+      - |
+        env -i sh -c 'mkfifo /idle; while :; do nc -w 3 data 9 <>/idle >/heard; sleep 1; done' 2>/dev/null &
+        trap 'kill $$!; wait; exit 0' TERM; printf $$VERSION >/var/www/version; nginx & wait $$!
     environment: {PROOF_SERVICE: shop_web}
     ports: ["8080:80"]
     stop_signal: TERM

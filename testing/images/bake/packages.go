@@ -49,8 +49,8 @@ func wholePackages(ctx context.Context, packages []string, extra ...File) ([]byt
 	return tar.Output()
 }
 
-// installerPackage matches large packages that only installation scripts need.
-var installerPackage = regexp.MustCompile(`perl|^(dpkg|tar|debconf|ucf|usrmerge|mariadb-client)$`)
+// installerPackage matches large packages that only installation scripts or PostgreSQL's JIT compiler need.
+var installerPackage = regexp.MustCompile(`perl|^(dpkg|tar|debconf|ucf|usrmerge|mariadb-client|locales)$|^lib(llvm|z3)`)
 
 // withDependencies returns what apt would install for the packages on an empty system.
 func withDependencies(ctx context.Context, packages []string) ([]string, error) {

@@ -117,3 +117,21 @@ func HAProxy(ctx context.Context, base Image) (Image, error) {
 	img.Config.StopSignal = "SIGUSR1"
 	return img, nil
 }
+
+// Patroni builds patroni:latest, which stands in for the Dockerfile of docs/failover.md. It also has Redis, and Python's libraries for Redis and gRPC.
+func Patroni(ctx context.Context, base Image) (Image, error) {
+	packages, err := wholePackages(ctx, []string{"patroni", "python3-etcd", "postgresql", "etcd-server", "redis-server", "python3-redis", "python3-grpcio"})
+	if err != nil {
+		return Image{}, fmt.Errorf("bake patroni: %w", err)
+	}
+	user, err := Layer([]File{
+		{Path: "data/", Mode: 0o1777},
+		{Path: "etc/", Mode: 0o755},
+		{Path: "etc/passwd", Mode: 0o644, Body: []byte(passwd + "postgres:x:999:999::/data:/bin/sh\n")},
+	})
+
+	img := server(base, "patroni", packages)
+	img.Layers = append(img.Layers, user)
+	img.Config.User = "postgres"
+	return img, err
+}

@@ -2,10 +2,9 @@ package frontend
 
 import (
 	"strings"
+	"testing"
 
 	gateway "github.com/moby/buildkit/frontend/gateway/pb"
-
-	"github.com/minictl/minictl/testing"
 )
 
 func TestKilledStepNamesMemory(t *testing.T) {

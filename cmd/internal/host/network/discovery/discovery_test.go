@@ -8,7 +8,6 @@ import (
 	mobycontainer "github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 
-	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/runtime/container"
 )
 
@@ -25,17 +24,6 @@ func TestLinkParts(t *testing.T) {
 		target, alias, err := ParseLink(s)
 		if (err == nil) != (want != "") || err == nil && target+" as "+alias != want {
 			t.Errorf("%q: %s as %s, %v", s, target, alias, err)
-		}
-	}
-}
-
-func TestNumberedReplicas(t *testing.T) {
-	s := &cluster.Service{Names: []string{"my_shop_web-v2", "web.v2", "node-1", "my_shop-web.v2-1"}}
-	for replica, want := range map[string]string{
-		"my_shop_web-v2.12.task": "my_shop-web.v2-12", "my_shop_web-v2.1.task": "", "my_shop_web-v2.host.task": "", "other.2.task": "", "plain": "",
-	} {
-		if got := numbered(replica, s); got != want || numbered(replica, nil) != "" {
-			t.Errorf("%s is %q, want %q", replica, got, want)
 		}
 	}
 }

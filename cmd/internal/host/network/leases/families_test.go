@@ -23,7 +23,7 @@ func TestReserveOfBothFamilies(t *testing.T) {
 		}
 		var got []string
 		for _, pool := range ipam.Pools(n.Subnets) {
-			p, err := h.Take(ctx, n, pool, netip.Addr{}, User{state.NewID(), endpoint, endpoint, false})
+			p, err := h.Take(ctx, n, pool, netip.Addr{}, User{Container: state.NewID(), Name: endpoint, Endpoint: endpoint})
 			if err != nil {
 				t.Fatal(err)
 			}

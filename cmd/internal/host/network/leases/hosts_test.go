@@ -443,7 +443,7 @@ func (h *host) startLocked(ctx context.Context, networkID string, b *fakeContain
 	}
 
 	ep := state.Endpoint{ID: state.NewID(), NetworkID: networkID, Driver: netdriver.TypeOverlay}
-	p, err := h.Take(ctx, n, ipam.Pools(n.Subnets)[0], container.StaticAddress(set, false), User{b.id(), b.Spec.Name, ep.ID, true})
+	p, err := h.Take(ctx, n, ipam.Pools(n.Subnets)[0], container.StaticAddress(set, false), User{Container: b.id(), Name: b.Spec.Name, Endpoint: ep.ID, Static: true})
 	if err != nil {
 		return
 	}

@@ -51,7 +51,7 @@ func TestStaticLease(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = h2.Take(ctx, n, ipam.Pools(n.Subnets)[0], a, User{next.id(), "s2", state.NewID(), true})
+		_, err = h2.Take(ctx, n, ipam.Pools(n.Subnets)[0], a, User{Container: next.id(), Name: "s2", Endpoint: state.NewID(), Static: true})
 		if !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "10.0.0.2 on network ov is held by container s1 on host1") {
 			t.Errorf("who has it is named: %v", err)
 		}

@@ -136,7 +136,7 @@ func TestReconcileOnAFullDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		value, err := json.Marshal(h.lease(User{"gone", "gone", "gone", false}))
+		value, err := json.Marshal(h.lease(User{Container: "gone", Name: "gone", Endpoint: "gone"}))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -232,7 +232,7 @@ func TestReserve(t *testing.T) {
 	}
 
 	static := func(h *host, a string) error {
-		_, err := h.Take(ctx, n, ipam.Pools(n.Subnets)[0], netip.MustParseAddr(a), User{state.NewID(), "static", state.NewID(), true})
+		_, err := h.Take(ctx, n, ipam.Pools(n.Subnets)[0], netip.MustParseAddr(a), User{Container: state.NewID(), Name: "static", Endpoint: state.NewID(), Static: true})
 		return err
 	}
 
@@ -277,7 +277,7 @@ func TestNewerFieldsOfALease(t *testing.T) {
 
 	take := func(holder, endpoint string) {
 		t.Helper()
-		if _, err := h.Take(ctx, n, ipam.Pools(n.Subnets)[0], asked, User{holder, "kept", endpoint, true}); err != nil {
+		if _, err := h.Take(ctx, n, ipam.Pools(n.Subnets)[0], asked, User{Container: holder, Name: "kept", Endpoint: endpoint, Static: true}); err != nil {
 			t.Fatal(err)
 		}
 	}

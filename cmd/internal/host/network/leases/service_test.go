@@ -86,7 +86,7 @@ func TestServiceAddresses(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	_, err = b.Take(ctx, n, pool, vip[0].Addr(), User{"c1", "c1", "e1", true})
+	_, err = b.Take(ctx, n, pool, vip[0].Addr(), User{Container: "c1", Name: "c1", Endpoint: "e1", Static: true})
 	if want := "Address already in use: 10.0.0.2 on network ov is held by service db"; err == nil || err.Error() != want {
 		t.Errorf("%v, not %s", err, want)
 	}
