@@ -181,6 +181,7 @@ func (a *Agent) request(ctx context.Context, t *object.Task) (container.CreateRe
 	if req.HostConfig.OomScoreAdj == 0 {
 		req.HostConfig.OomScoreAdj = a.defaultOOMScore(t)
 	}
+	addReplicaNumber(req.Config, t)
 	requestKeptAddresses(req.NetworkingConfig, t)
 	return req, nil
 }

@@ -17,9 +17,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// envReplica tells a replica its number. A compose file cannot ask for that with a template.
-const envReplica = "MINICTL_REPLICA="
-
 // request translates a task into a container create request, as docker's agent does.
 func request(t *object.Task) container.CreateRequest {
 	spec := t.Spec.ContainerSpec
@@ -34,11 +31,6 @@ func config(t *object.Task, spec *swarm.ContainerSpec) *container.Config {
 
 	// An unset variable in a stack file leaves an empty entry. Such services ran on earlier releases.
 	c.Env = slices.DeleteFunc(slices.Clone(spec.Env), func(kv string) bool { return kv == "" })
-
-	hasNumber := slices.ContainsFunc(c.Env, func(kv string) bool { return strings.HasPrefix(kv, envReplica) })
-	if t.FromCompose() && t.Slot > 0 && t.Iteration == nil && !hasNumber {
-		c.Env = append(c.Env, envReplica+t.Place())
-	}
 
 	if len(spec.Command) > 0 {
 		c.Entrypoint = spec.Command
@@ -196,6 +188,15 @@ func networks(t *object.Task) *network.NetworkingConfig {
 		}
 	}
 	return out
+}
+
+// addReplicaNumber tells a replica its number. A compose file cannot ask for that with a template.
+func addReplicaNumber(c *container.Config, t *object.Task) {
+	const variable = "MINICTL_REPLICA="
+	isSet := slices.ContainsFunc(c.Env, func(kv string) bool { return strings.HasPrefix(kv, variable) })
+	if t.FromCompose() && t.Slot > 0 && t.Iteration == nil && !isSet {
+		c.Env = append(c.Env, variable+t.Place())
+	}
 }
 
 // requestKeptAddresses has a container ask for the addresses that its replica keeps.

@@ -201,7 +201,7 @@ func TestReplicaWithoutAHost(t *testing.T) {
 }
 
 func TestEarlierFaultUndoesOnlyItsDependents(t *testing.T) {
-	for dependency, fatal := range map[string]string{"other": "", "db": "db has failed: no suitable node"} {
+	for dependency, fatal := range map[string]string{"other": "", "db": "db has failed: no suitable node; this deploy has not changed it, and `minictl deploy --no-deps web` does not wait for it"} {
 		s := stackOf(swarm.TaskStatePending, want("db"))
 		r := rehearse(t, s, want("db"), want("web", after(dependency, "service_healthy")))
 		r.ends("")
