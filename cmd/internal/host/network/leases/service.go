@@ -75,7 +75,7 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID string, s *obje
 	for _, pool := range ipam.Pools(n.Subnets) {
 		a, has := addressOf(held, pool, serviceID)
 		if !has {
-			a, has = formerAddress(held, past, pool, name)
+			a, has = l.formerAddress(ctx, held, past, pool, name)
 			has = has && !spared[a]
 		}
 		if !has {
@@ -137,10 +137,13 @@ func addressOf(held map[netip.Addr]lease, pool ipam.Pool, serviceID string) (net
 }
 
 // formerAddress finds the address that a removed service of the same name has had in a pool, unless somebody else has it now.
-func formerAddress(held map[netip.Addr]lease, past history, pool ipam.Pool, name string) (netip.Addr, bool) {
+func (l *Leases) formerAddress(ctx context.Context, held map[netip.Addr]lease, past history, pool ipam.Pool, name string) (netip.Addr, bool) {
 	for a, h := range held {
-		if h.service() && h.Name == name && pool.Assigns(a) { // the leader has yet to free it
-			return a, true
+		if !h.service() || h.Name != name || !pool.Assigns(a) {
+			continue
+		}
+		if _, exists, err := store.Get(ctx, l.cfg.LocalStore.Store(), object.KeyService+h.Endpoint, store.ReadFromLeader); err == nil && !exists {
+			return a, true // the leader has yet to free it
 		}
 	}
 

@@ -116,8 +116,11 @@ func TestServiceAddresses(t *testing.T) {
 		}
 	}
 
-	if other, err := a.serviceTakes(ctx, ov, "gone", "gone"); err != nil || other[0] != vip[0] {
-		t.Fatalf("another service is given %v, %v; %v is free", other, err, vip[0])
+	if other, err := a.serviceTakes(ctx, ov, "gone", "gone"); err != nil || other[0] == vip[0] {
+		t.Fatalf("another service is given %v, %v; %v was just freed", other, err, vip[0])
+	}
+	if again, err := a.serviceTakes(ctx, ov, "s4", "db"); err != nil || again[0] != vip[0] {
+		t.Fatalf("the service returns with %v, %v; it had %v", again, err, vip[0])
 	}
 	if err := b.remove(ctx, n); err != nil {
 		t.Errorf("remove a network that no service is on any more: %v", err)
