@@ -163,6 +163,10 @@ volumes: {db1: {}, db2: {}}
 	wantMatch(t, "the first plan", p.run(h1, 0, "V=1 minictl deploy"), "one database with p_db2: prefers a host of its own")
 	wantMatch(t, "the members on host2", h2.MustMinictl("ps", "-q"), `^\w+\n$`)
 
+	address := inReplica(p, h1, "db1", "hostname -i")
+	p.run(h1, 0, "minictl compose down && minictl network create -d overlay other && V=1 minictl deploy")
+	wantMatch(t, "a member's address on the new network", inReplica(p, h1, "db1", "hostname -i"), "^"+regexp.QuoteMeta(address)+"$")
+
 	second := h1.MustMinictl("service", "ps", "-q", "p_db2")
 	wantMatch(t, "a bad release", p.run(h1, 1, "V=bad minictl deploy"), `(?s)updated one at a time.*p_db1 has failed`)
 	wantMatch(t, "the second member's tasks", h1.MustMinictl("service", "ps", "-q", "p_db2"), "^"+second+"$")

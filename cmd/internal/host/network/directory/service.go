@@ -53,22 +53,19 @@ func newService(s *object.Service, attachment swarm.NetworkAttachmentConfig, n n
 }
 
 func (s *Service) addOwnAddresses(kept []object.KeptAddress, fixed []netip.Addr) {
-	s.Own = map[string][]netip.Addr{}
-	place := "1"
+	const first = "1"
+	s.Own = map[string][]netip.Addr{first: slices.Clone(fixed)}
 	for _, k := range kept {
 		if k.ServiceID == s.ID && k.Slot > 0 {
-			place = strconv.Itoa(k.Slot)
+			place := strconv.Itoa(k.Slot)
 			s.Own[place] = append(s.Own[place], k.Address)
 		}
 	}
 
-	// A service that once had more replicas may be left with any of them.
-	var lasting []netip.Addr
-	if s.Single && len(s.Own) == 1 {
-		lasting = s.Own[place]
+	// A service that once had more replicas may be left with another than the first. The address is then translated to that one.
+	if s.Single {
+		s.Addrs = firstOfEachFamily(slices.Concat(s.Own[first], s.VIPs))
 	}
-	s.Addrs = firstOfEachFamily(slices.Concat(fixed, lasting, s.VIPs))
-	s.Own[place] = append(s.Own[place], fixed...)
 }
 
 func firstOfEachFamily(addrs []netip.Addr) (first []netip.Addr) {

@@ -20,7 +20,7 @@ func TestNamesOfDeployedServices(t *testing.T) {
 		"stateless":      {1, nil, `[my-shop_web web my-shop-web-1 www] [10.0.0.100] ""`},
 		"with a volume":  {1, []int{1}, `[my-shop_web web my-shop-web-1 www] [10.0.0.1] ""`},
 		"scaled up":      {2, []int{1, 2}, `[my-shop_web web www] [10.0.0.100] "my-shop-web-2"`},
-		"and down again": {1, []int{1, 2}, `[my-shop_web web my-shop-web-1 www] [10.0.0.100] ""`},
+		"and down again": {1, []int{1, 2}, `[my-shop_web web my-shop-web-1 www] [10.0.0.1] ""`},
 	} {
 		s := &object.Service{ID: "s1"}
 		s.Spec.Name = "my-shop_web"

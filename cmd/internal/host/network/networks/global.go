@@ -15,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
 	"github.com/minictl/minictl/cmd/internal/pkg/undo"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/ipam"
 	"github.com/minictl/minictl/netdriver/overlay"
@@ -137,7 +138,10 @@ func (ns *Networks) fillGlobal(ctx context.Context, n *catalog.Network, others [
 	}
 
 	if n.IPAM == "" {
-		if err := ns.chooseSubnets(n, append(others, local...), blocks, ula); err != nil {
+		kept, _ := object.KeptAddresses(ctx, ns.cfg.Store, object.KeyKeptAddress, store.ReadLocal) // this host's copy always answers
+		blocks, avoid := considerKept(n, blocks, kept)
+		ula, avoid6 := considerKept(n, ula, kept)
+		if err := ns.chooseSubnets(n, append(others, local...), blocks, ula, append(avoid, avoid6...)...); err != nil {
 			return err
 		}
 	}

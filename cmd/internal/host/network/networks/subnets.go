@@ -7,14 +7,15 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/ipam"
 )
 
 // chooseSubnets checks that the requested subnets overlap no other network, and chooses the missing ones.
 // A chosen subnet is the next of blocks, or of ula for IPv6, that also avoids every host's routes, and if possible
-// the private networks around the hosts.
-func (ns *Networks) chooseSubnets(n *catalog.Network, others []*catalog.Network, blocks []ipam.Block, ula []ipam.Block) error {
+// the private networks around the hosts and the addresses in avoid.
+func (ns *Networks) chooseSubnets(n *catalog.Network, others []*catalog.Network, blocks, ula []ipam.Block, avoid ...netip.Prefix) error {
 	var taken []netip.Prefix
 	for _, o := range others {
 		if o.ID == n.ID {
@@ -60,7 +61,7 @@ func (ns *Networks) chooseSubnets(n *catalog.Network, others []*catalog.Network,
 		if s.Prefix.Addr().Is6() {
 			from = ula
 		}
-		if n.Subnets[i], err = nextSubnet(s.Prefix, from, taken, ns.allProviderNetworks(), routes); err != nil {
+		if n.Subnets[i], err = nextSubnet(s.Prefix, from, taken, slices.Concat(ns.allProviderNetworks(), avoid), routes); err != nil {
 			return err
 		}
 		taken = append(taken, n.Subnets[i].Prefix)
@@ -68,6 +69,23 @@ func (ns *Networks) chooseSubnets(n *catalog.Network, others []*catalog.Network,
 
 	n.SortSubnets()
 	return nil
+}
+
+// considerKept lets a project that was removed find its subnet again, because its volumes may hold its replicas' addresses. It returns
+// blocks with the network's former subnet first, and the addresses that replicas keep on other networks.
+func considerKept(n *catalog.Network, blocks []ipam.Block, kept []object.KeptAddress) (_ []ipam.Block, avoid []netip.Prefix) {
+	var former []ipam.Block
+	for _, k := range kept {
+		i := slices.IndexFunc(blocks, func(b ipam.Block) bool { return b.Base.Contains(k.Address) })
+		switch {
+		case i < 0 || k.ServiceID == "":
+		case k.Network != n.Name:
+			avoid = append(avoid, netip.PrefixFrom(k.Address, k.Address.BitLen()))
+		case len(n.Subnets) == 0:
+			former = []ipam.Block{{Base: netip.PrefixFrom(k.Address, blocks[i].Size).Masked(), Size: blocks[i].Size}}
+		}
+	}
+	return append(former, blocks...), avoid
 }
 
 // nextSubnet chooses a subnet, of the requested size if there is one.
