@@ -166,7 +166,7 @@ func TestNodeReboot(t *testing.T) {
 	}
 }
 
-// TestNodeRebootStops meets a disabled daemon, a refusal by systemd, Ctrl-C, a host that stays up and one that stays down.
+// TestNodeRebootStops meets a disabled daemon, a refusal by systemd, Ctrl-C, a second run, a host that stays up and one that stays down.
 func TestNodeRebootStops(t *testing.T) {
 	tier.Release(t)
 	t.Parallel()
@@ -195,10 +195,15 @@ func TestNodeRebootStops(t *testing.T) {
 	p := r.begin("node reboot --all")
 	r.awaitRequest(h2)
 	wantSilence(true)
-	r.wantEnd(r.begin("node reboot host2"), 1, `another node reboot is under way`)
 	r.must(p.Signal(syscall.SIGINT))
 	r.wantEnd(p, 130, `Interrupted.* node reboot host1\n.*alert silence 0`)
 	r.want(t, 0, `^Active\nActive\n$`, "node", "ls", "--format", "{{.Availability}}")
+
+	p = r.begin("node reboot --all")
+	r.awaitRequest(h2)
+	r.wantEnd(r.begin("node reboot host2"), 1, `another node reboot is under way`)
+	r.must(p.Signal(syscall.SIGINT))
+	r.wantEnd(p, 130, `under way.*Interrupted`)
 	h1.MustMinictl("alert", "silence", "0")
 
 	p = r.begin("node reboot --all --timeout 15s")
