@@ -36,7 +36,8 @@ func TestFlushesOfAJob(t *testing.T) {
 	}
 
 	const runs = 3
-	budget(t, "flushes for a run of a job", 45, func() int {
+	// On a busy machine a run lasts long enough for its progress to be written too.
+	budget(t, "flushes for a run of a job", 50, func() int {
 		byFile, total := map[string]int{}, 0
 		for _, file := range h.Syscalls(func() {
 			for range runs {

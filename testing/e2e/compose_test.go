@@ -95,6 +95,11 @@ secrets: {key: {file: key}, empty: {file: empty}}
 	ours, theirs := composed(t, "shop", h1, h2), composed(t, "shop", single.h)
 	// Unlike under compose, a job does not get its image's health check, because an unhealthy task is stopped.
 	theirs["migrate"].Config.Healthcheck = &container.HealthConfig{Test: []string{"NONE"}}
+	for service, c := range theirs { // and a replica knows its number
+		if service != "migrate" {
+			c.Config.Env = append(c.Config.Env, "MINICTL_REPLICA=1")
+		}
+	}
 	compareComposed(t, ours, theirs)
 
 	awaitListener(t, l, single.h, theirs["sidecar"].ID, 9090)
