@@ -15,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cluster/network/gossip"
 	"github.com/minictl/minictl/cluster/network/peers"
 	"github.com/minictl/minictl/cluster/replica"
+	"github.com/minictl/minictl/cluster/store/raft"
 )
 
 // View is the cluster as this host sees it. It changes nothing and contacts nobody.
@@ -131,6 +132,11 @@ type Status struct {
 	Standing machine.Standing
 	// Copies lists the known clones of members.
 	Copies []clones.Clone
+}
+
+// HasLostLeader is unlike !HasLeader in that it overlooks a leader whose heartbeats are merely late, as they are in any stall.
+func (s Status) HasLostLeader() bool {
+	return !s.HasLeader && time.Since(s.Since) > raft.HeartbeatTimeout
 }
 
 // Status returns the current Status.

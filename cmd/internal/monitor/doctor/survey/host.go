@@ -31,7 +31,7 @@ func (s *Survey) hostAmong(ctx context.Context, self cluster.Node, others []neti
 	h := identity(self)
 	h.Responded, h.Worker = true, false
 	status := s.cluster.Status()
-	h.NoLeader = !status.HasLeader && status.Fork == nil // a fork is one finding, not one for each host
+	h.NoLeader = status.HasLostLeader() && status.Fork == nil // a fork is one finding, not one for each host
 	if h.Device, h.MTU = deviceOf(self.LocalDataPath()); h.MTU == 0 {
 		h.MTU = self.MTU
 	}

@@ -266,7 +266,10 @@ func TestCauses(t *testing.T) {
 	h1.MustRun("ethtool", "-K", "eth0", "tx", "off")
 	const narrow = "nft add table netdev way; nft add chain netdev way in '{ type filter hook ingress device eth0 priority 0; }'; nft add rule netdev way in ip length '>' 1437 drop"
 	cureAll(t, l, h1, []cause{
-		{"path MTU", sh(h2, narrow), h1, "path-mtu", h1, nil, sh(h2, "nft delete table netdev way; ip link set dev eth0 mtu 1500")},
+		{"path MTU", sh(h2, narrow), h1, "path-mtu", h1, nil, func() {
+			h2.MustRun("nft", "delete", "table", "netdev", "way")
+			h1.MustRun("ip", "link", "set", "dev", "eth0", "mtu", "1500") // or h2's full segments would be lost from now on
+		}},
 		{"a translated address", sh(h1, "nft add table ip way; nft add chain ip way out '{ type filter hook postrouting priority 0; }'; nft add rule ip way out udp dport 4789 ip saddr set 192.168.66.99"),
 			h2, "address-translated", h1, sh(h1, "nft delete table ip way"), nil},
 		{"an asymmetric route", sh(h2, "ip link add other type bridge; ip link set other up; ip route add 192.168.66.11 dev other table 77; ip rule add pref 10 ipproto udp sport 4789 lookup 77; sysctl -qw net.ipv4.conf.eth0.rp_filter=1"),
