@@ -23,6 +23,8 @@ type Peer struct {
 	Virtual []netip.Addr
 	// Reused is when another container has got the peer's address, if one has. Later connections are that container's.
 	Reused time.Time
+	// Vacant is when the peer's address was last known to be free, if it is. A container may get it during the search.
+	Vacant time.Time
 }
 
 // Connection is a connection as it is on the wire, whatever addresses its socket shows.
@@ -129,7 +131,8 @@ func (p Peer) mayOwn(s nl.TCPSocket, now time.Time) bool {
 	case s.State == nl.SynSent:
 		return !isDirect && p.Reused.IsZero() // otherwise the next attempt may reach a successor
 	}
-	return p.Reused.IsZero() || s.SinceAcked > now.Sub(p.Reused)+clockTick
+	until := cmp.Or(p.Reused, p.Vacant)
+	return until.IsZero() || s.SinceAcked > now.Sub(until)+clockTick
 }
 
 // translations maps connections as their sockets show them to the same connections on the wire.

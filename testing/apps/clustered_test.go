@@ -133,18 +133,18 @@ func (d *database) awaitWrites(after string) {
 	d.t.Logf("ten writes %s after %s", time.Since(began).Round(time.Second), after)
 }
 
-// hostOfPrimary returns the host of the first member in which isPrimary succeeds.
-func (d *database) hostOfPrimary() *lab.Host {
+// hostWhere returns the host of the first member in which a shell command succeeds.
+func (d *database) hostWhere(command string) *lab.Host {
 	d.t.Helper()
 	for _, member := range d.members {
 		for _, h := range d.hosts {
 			id := strings.TrimSpace(h.MustMinictl("ps", "-q", "-f", "name=db_"+member))
-			if _, _, code := h.Minictl("exec", id, "sh", "-c", d.isPrimary); code == 0 {
+			if _, _, code := h.Minictl("exec", id, "sh", "-c", command); code == 0 {
 				return h
 			}
 		}
 	}
-	d.t.Fatal("no member is the primary")
+	d.t.Fatalf("%s fails in every member", command)
 	return nil
 }
 
@@ -160,7 +160,12 @@ func (d *database) exercise() {
 	d.deployMembers(1, `command: "false"`)
 	d.awaitWrites("a bad release")
 
-	victim := d.hostOfPrimary()
+	d.outlive(d.hostWhere(d.isPrimary))
+}
+
+// outlive cuts a host's power, and boots it again once its members are missed.
+func (d *database) outlive(victim *lab.Host) {
+	d.t.Helper()
 	victim.Halt()
 	if !d.needsAll {
 		d.awaitWrites("a host's death")
@@ -191,6 +196,7 @@ func TestPatroni(t *testing.T) {
 	d.members = []string{"pg1", "pg2", "pg3"}
 	d.isPrimary = "wget -qO- http://127.0.0.1:8008/primary"
 	d.exercise()
+	d.outlive(d.hostWhere("wget -qO- http://127.0.0.1:8008/synchronous")) // commits wait for this standby
 	d.shell(0, "minictl compose exec -T pg1 patronictl -c /patroni.yml list")
 }
 

@@ -200,17 +200,17 @@ func (w *Watcher) act() (next time.Time) {
 func (w *Watcher) abort(sandboxes []string, due []*peer, now time.Time) {
 	var gone []tcpabort.Peer
 	for _, p := range due {
-		if p.Deleted { // its address may be reused during the search
-			p.Reused = earliest(p.Reused, now)
+		if p.Deleted {
+			p.Vacant = now
 		}
 		gone = append(gone, p.Peer)
-		p.Gone = true
-		p.AbortAt = time.Time{}
 	}
 
+	isComplete := true
 	for _, sandbox := range sandboxes {
 		aborted, err := w.cfg.Sockets.Abort(sandbox, gone)
 		if err != nil && !errdefs.IsNotFound(err) { // the container may have just ended
+			isComplete = false
 			w.cfg.Log.Warn("cannot end connections to containers that are gone", "sandbox", sandbox, "err", err)
 		} else if len(aborted) > 0 {
 			w.cfg.Log.Info("ended connections to containers that are gone", "sandbox", sandbox, "count", len(aborted))
@@ -218,6 +218,9 @@ func (w *Watcher) abort(sandboxes []string, due []*peer, now time.Time) {
 		for _, p := range due {
 			p.noteAborted(sandbox, aborted)
 		}
+	}
+	for _, p := range due {
+		p.noteSearched(isComplete, now)
 	}
 }
 

@@ -15,6 +15,9 @@ import (
 // closeGrace lets the last packets of a container that has ended arrive, and one search serve the containers that end together.
 const closeGrace = time.Second
 
+// retryPauses follow the searches that have failed in some sandbox.
+var retryPauses = []time.Duration{time.Second, 10 * time.Second, time.Minute}
+
 // notifyPauses precede the notices to a peer that has returned. There are several, because its host may not forward yet.
 var notifyPauses = []time.Duration{time.Second, 3 * time.Second, 10 * time.Second, 30 * time.Second}
 
@@ -27,6 +30,7 @@ type peer struct {
 	Awaited bool      `json:",omitempty"` // its host is silent, and the failure detector counts the failover delay
 	Deleted bool      `json:",omitempty"` // it has no record any more
 	AbortAt time.Time `json:",omitzero"`  // zero unless it seems to be gone
+	Retries int       `json:",omitempty"` // of the search for its connections
 	Gone    bool      `json:",omitempty"` // its connections have been aborted
 
 	Aborted  map[string][]tcpabort.Connection `json:",omitempty"` // by sandbox; the peer may not know yet
@@ -100,7 +104,7 @@ func (ps peers) observe(o observation) {
 func (ps peers) add(r cluster.Owned, o observation) {
 	p := cmp.Or(ps[r.ID], &peer{})
 	ps[r.ID] = p
-	if p.Gone && len(p.Aborted) > 0 {
+	if (p.Gone || p.Retries > 0) && len(p.Aborted) > 0 {
 		p.Notices = 0
 		p.NotifyAt = o.changed.Add(notifyPauses[0])
 	}
@@ -113,6 +117,7 @@ func (ps peers) add(r cluster.Owned, o observation) {
 	p.Replica = cmp.Or(replicaOf(r.Record), p.Replica)
 	p.Awaited = false
 	p.Gone = false
+	p.Retries = 0
 	p.AbortAt = time.Time{}
 }
 
@@ -138,6 +143,17 @@ func (p *peer) noteAborted(sandbox string, aborted []tcpabort.Connection) {
 		}
 		p.Aborted[sandbox] = append(p.Aborted[sandbox], c)
 	}
+}
+
+// noteSearched ends the search for the peer's connections, or schedules another.
+func (p *peer) noteSearched(isComplete bool, now time.Time) {
+	if isComplete || p.Retries >= len(retryPauses) {
+		p.Gone = true
+		p.AbortAt = time.Time{}
+		return
+	}
+	p.AbortAt = now.Add(retryPauses[p.Retries])
+	p.Retries++
 }
 
 // noteNotified schedules the next notice, if any.

@@ -1,12 +1,15 @@
 package departures
 
 import (
+	"log/slog"
 	"net/netip"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/netdriver/tcpabort"
 )
 
 func TestWhenConnectionsAreAborted(t *testing.T) {
@@ -67,6 +70,34 @@ func TestSuccessorThatStartedWhileTheDaemonWasDown(t *testing.T) {
 		p.noteSuccessor(cluster.Owned{Record: cluster.Record{Created: started.UnixMilli()}, Owner: owner}, time.Now())
 		if p.Reused.Equal(started) != isReachable {
 			t.Errorf("on the %s host, connections are spared since %v", owner, p.Reused)
+		}
+	}
+}
+
+// failingSockets fails so many searches.
+type failingSockets struct {
+	Sockets
+	failures, searches int
+}
+
+func (s *failingSockets) Abort(string, []tcpabort.Peer) ([]tcpabort.Connection, error) {
+	s.searches++
+	if s.searches <= s.failures {
+		return nil, syscall.ENOBUFS
+	}
+	return nil, nil
+}
+
+func TestFailedSearchIsRepeated(t *testing.T) {
+	for failures, want := range map[int]int{0: 1, 1: 2, 100: 1 + len(retryPauses)} {
+		sockets := &failingSockets{failures: failures}
+		w := New(Config{Log: slog.New(slog.DiscardHandler), Sockets: sockets})
+		p := &peer{Deleted: true, AbortAt: time.Now()}
+		for !p.AbortAt.IsZero() {
+			w.abort([]string{"sandbox"}, []*peer{p}, p.AbortAt)
+		}
+		if sockets.searches != want || !p.Gone || !p.Reused.IsZero() {
+			t.Errorf("with %d failures: %d searches, want %d; the peer is %+v", failures, sockets.searches, want, p)
 		}
 	}
 }

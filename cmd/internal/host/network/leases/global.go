@@ -24,6 +24,12 @@ import (
 // takeGlobal asks the cluster for an address. If there is no leader, or all other addresses are taken, the address comes out of
 // this host's reserve.
 func (l *Leases) takeGlobal(ctx context.Context, n *catalog.Network, pool ipam.Pool, asked netip.Addr, want lease) (netip.Addr, error) {
+	if asked.IsValid() {
+		if err := l.readHistory(ctx, n).checkNotKept(n, asked, want.Service); err != nil {
+			return asked, err
+		}
+	}
+
 	askLeader := func(patience time.Duration) (netip.Addr, error) {
 		// Not cancelled with the request: a lease committed after the client has left would never be released.
 		decided, cancel := l.cfg.LocalStore.WithLeader(context.WithoutCancel(ctx), patience)

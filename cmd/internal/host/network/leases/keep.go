@@ -94,10 +94,15 @@ func reportedAddresses(t *object.Task, networkID string) (addresses []netip.Addr
 	return addresses
 }
 
+// keptError refuses an address that will not become free, so that there is no use in queueing for it.
+type keptError struct{ error }
+
+func (e keptError) Unwrap() error { return e.error }
+
 // checkNotKept refuses an address that a replica of another service keeps. service is a name, or "" for a plain container.
 func (h history) checkNotKept(n *catalog.Network, a netip.Addr, service string) error {
 	if kept := h.kept[a]; h.binding[a] && kept.Service != service {
-		return apierror.Forbidden("Address already in use: %s on network %s is kept for the replica %s; choose another", a, n.Name, kept.Replica)
+		return keptError{apierror.Forbidden("Address already in use: %s on network %s is kept for the replica %s; choose another", a, n.Name, kept.Replica)}
 	}
 	return nil
 }

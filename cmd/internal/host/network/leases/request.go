@@ -2,6 +2,7 @@ package leases
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"slices"
 
@@ -43,13 +44,12 @@ func (l *Leases) Request(ctx context.Context, spec *container.Spec, key string, 
 		}
 
 		user := UserOf(spec, "", true)
-		if err := l.readHistory(ctx, n).checkNotKept(n, a, user.Service); err != nil {
-			return err
-		}
 		_, err = l.Take(ctx, n, pool, a, user)
 		switch {
 		case err == nil:
 			u.Add(func(ctx context.Context) { l.DropRequest(ctx, n, a, spec.ID) })
+		case errors.As(err, &keptError{}):
+			return err
 		case errdefs.IsPermissionDenied(err): // another container has it, or requests it, now
 			l.queue(ctx, n.ID, a, l.lease(user))
 		case errdefs.IsUnavailable(err):
