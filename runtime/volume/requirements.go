@@ -13,6 +13,8 @@ type MountRequirements struct {
 	Identities map[string]string
 	// Overlaps is set if it may run beside an earlier container of the same replica.
 	Overlaps bool
+	// UnlessDatabase takes Overlaps back if that container runs a database.
+	UnlessDatabase bool
 	// Leaving reports whether a writer to the same storage is on its way out, so that the replica waits for its end.
 	Leaving func(Writer) bool
 }
@@ -32,6 +34,7 @@ const (
 	Predecessor  BusyKind = iota // the container takes the writer's place
 	SecondServer                 // the container would run the writer's server on the same files
 	Undecided                    // the writer has only just started, and will soon show which files it uses
+	Database                     // the writer is the predecessor, and seems to run a database
 )
 
 // BusyError refuses a start for as long as another container writes to the same storage.

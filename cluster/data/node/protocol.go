@@ -62,6 +62,10 @@ const (
 // The features of protocol 6.
 const (
 	FeatureKeptAddresses Feature = 6 // the store remembers whose an address was
+	FeatureStartFirst    Feature = 6 // a replica with a volume may start beside its predecessor
+	FeatureHooks         Feature = 6 // compose's post_start and pre_stop
+	FeatureRouteChecks   Feature = 6 // the routes' options check and forwarded, and their maintenance
+	FeatureStackAlerts   Feature = 6 // alerts and silences for one stack
 )
 
 // Supports reports whether the node's release has a feature.

@@ -18,7 +18,7 @@ const (
 	AlertNtfy      AlertType = "ntfy"
 	AlertTelegram  AlertType = "telegram"
 	AlertSMTP      AlertType = "smtp"
-	AlertHeartbeat AlertType = "heartbeat" // a GET every minute while all is well
+	AlertHeartbeat AlertType = "heartbeat" // a GET every minute, which says that the cluster is alive
 )
 
 // Limits of alerts.
@@ -44,6 +44,7 @@ type AlertSpec struct {
 	URL    string    `json:"URL"`
 	Type   AlertType `json:"Type,omitempty"`   // by default, the URL decides
 	NoTest bool      `json:"NoTest,omitempty"` // add the alert without first delivering a test message
+	Stack  string    `json:"Stack,omitempty"`  // report only this stack's problems, and their causes
 }
 
 // Alert is a destination for messages about problems. No route returns its URL.
@@ -54,9 +55,12 @@ type Alert struct {
 	LastSent      time.Time `json:"LastSent,omitzero"` // not recorded for a heartbeat
 	Error         string    `json:"Error,omitempty"`   // why the last delivery failed
 	SilencedUntil time.Time `json:"SilencedUntil,omitzero"`
+
+	Stack          string   `json:"Stack,omitempty"`
+	SilencedStacks []string `json:"SilencedStacks,omitempty"` // among those that the alert reports on
 }
 
-// AlertSilence is the request to hold back all messages. A Duration of 0 ends the silence.
+// AlertSilence is the request to hold back messages. A Duration of 0 ends the silence.
 type AlertSilence struct {
 	Duration time.Duration `json:"Duration"`
 }
@@ -93,7 +97,22 @@ type ProblemRecord struct {
 	End      time.Time `json:"end,omitzero"`
 	// SeenFrom names the manager that saw the problem, if that manager had no leader, and so may itself have been cut off.
 	SeenFrom string `json:"seenFrom,omitempty"`
+
+	Cause   string   `json:"cause,omitempty"` // a sentence, for the problems of services and routes
+	Stack   string   `json:"stack,omitempty"`
+	Release int      `json:"release,omitempty"` // the stack's, if that is at most a day old
+	Sites   []string `json:"sites,omitempty"`   // the first few routes that have no replica
 }
+
+// DeliveryError says why a receiver has not accepted a message, and what that means for the next attempt.
+type DeliveryError struct {
+	Text        string
+	RetryAfter  time.Duration `json:",omitempty"`
+	IsPermanent bool          `json:",omitempty"` // the URL seems to be no longer valid
+	Done        []int         `json:",omitempty"` // the positions of the mail's recipients that need no further attempt
+}
+
+func (e *DeliveryError) Error() string { return e.Text }
 
 // FindingKey returns the Key of the finding that the record was made from.
 func (r ProblemRecord) FindingKey() string { return Finding{Code: r.Code, Subject: r.Subject}.Key() }

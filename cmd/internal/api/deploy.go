@@ -16,6 +16,9 @@ const RoleFile = "file"
 // advance when another host deploys or pulls.
 const LabelTagged = "io.minictl.deploy.tagged"
 
+// LabelPreStartOf marks the one-shot service that stands for a pre_start hook. It names the hook's service as the compose file does.
+const LabelPreStartOf = "io.minictl.deploy.pre-start-of"
+
 // LabelPlatform on a service is the platform that its compose file names. The service runs only on that
 // platform, even if its image has several.
 const LabelPlatform = "io.minictl.platform"

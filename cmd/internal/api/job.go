@@ -146,3 +146,12 @@ func ClockTime(t time.Time) string {
 	}
 	return t.Format(time.DateTime) + " UTC"
 }
+
+// These labels on a scheduled job drop the times that a later run would otherwise make up for. They have compose's values.
+const (
+	LabelConcurrency  = LabelSchedule + ".concurrency"
+	ConcurrencyForbid = "forbid" // drops a time that comes during a run
+
+	LabelMissedFires = LabelSchedule + ".missed-fires"
+	MissedFiresSkip  = "skip" // drops a time that has passed while the cluster was down
+)

@@ -25,10 +25,48 @@ const (
 	ProbeTLS     ProbeFailure = "tls"    // the port expects TLS instead of plain HTTP
 )
 
-// OK reports whether the application has answered with a status below 500, and its redirects end.
-func (r ProbeResult) OK() bool {
-	return r.Status > 0 && r.Status < http.StatusInternalServerError && !r.Loop
+// Grade ranks the answers to a route's check. The deploy, the status and doctor all judge by it.
+type Grade int
+
+// The grades, worst first.
+const (
+	GradeBroken   Grade = iota // 5xx, endless redirects, or no HTTP
+	GradeSlow                  // no answer in time
+	GradeRejected              // 400, as for a host name that the application does not allow; but some sound servers always answer so
+	GradeAnswered              // another 4xx, as from an API without a front page
+	GradeGood
+)
+
+// Grade ranks the result of a route's check. A path that the user has named must not give 4xx.
+func (r ProbeResult) Grade(route Route) Grade {
+	switch {
+	case r.Failure == ProbeTimeout:
+		return GradeSlow
+	case r.Status == 0, r.Loop, r.Status >= http.StatusInternalServerError:
+		return GradeBroken
+	case r.Status < http.StatusBadRequest:
+		return GradeGood
+	case route.HasCheckPath():
+		return GradeBroken
+	case r.Status == http.StatusBadRequest:
+		return GradeRejected
+	}
+	return GradeAnswered
 }
+
+// FailsAfter reports whether a route with this grade fails, given the best grade that it is known to have had.
+func (g Grade) FailsAfter(before Grade) bool {
+	return g < GradeRejected || (g == GradeRejected && before > g)
+}
+
+// Fails reports whether the result fails a route's check, whatever that has given before.
+func (r ProbeResult) Fails(route Route) bool { return r.Grade(route).FailsAfter(GradeBroken) }
+
+// CheckAdvice names the option that overrides minictl's choice of a path.
+const CheckAdvice = "To judge the route by another path, give it the option check=/PATH, or check=off."
+
+// RejectedAdvice is what to do about GradeRejected.
+const RejectedAdvice = "Applications give 400 for a host name that they do not allow, as with Django's ALLOWED_HOSTS."
 
 // String completes the sentence "The request gets …". It quotes nothing that an application or a worker has sent.
 func (r ProbeResult) String() string {
@@ -60,6 +98,8 @@ type ReplicaProbe struct {
 	Task    string // ID
 	Healthy bool   // the replica has a health check, and passes it
 	Result  ProbeResult
+	// VisitorsFail is set if the proxies see many of the latest requests for the route fail.
+	VisitorsFail bool
 }
 
 // ProbeRequest is the body of POST /cluster/probes, a minictl extension. It names the addresses to try.

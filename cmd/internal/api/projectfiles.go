@@ -24,6 +24,10 @@ const (
 // same files, or its archive names that ID; see filetree.WithTags.
 const LabelRestore = "io.minictl.deploy.files.restore"
 
+// LabelUnowned marks a volume that was filled from a Mac or Windows, whose owners mean nothing to a container. Its files belong to root
+// until a container of another user mounts it.
+const LabelUnowned = "io.minictl.deploy.files.unowned"
+
 // projectFilesDir, followed by a volume's name, is the target of the reference. No container gets a file there.
 const projectFilesDir = "/.minictl/volumes/"
 

@@ -48,6 +48,8 @@ type StackDeploy struct {
 	Author string `json:",omitempty"`
 	Commit string `json:",omitempty"`
 
+	ShownNotes []uint32 `json:",omitempty"` // replaces those of the Stack, unless it is empty
+
 	DryRun        bool          `json:",omitempty"`
 	SkipCopy      bool          `json:",omitempty"` // see StackPlan.CopyFirst
 	PruneNetworks bool          `json:",omitempty"` // remove the networks that no kept release needs
@@ -151,6 +153,8 @@ type ServiceProgress struct {
 	Status  string `json:",omitempty"` // in a few words
 	Begun   bool   `json:",omitempty"`
 	Done    bool   `json:",omitempty"`
+	// Routine is set for a status that every good deploy passes through.
+	Routine bool `json:",omitempty"`
 
 	Failure *ServiceFailure `json:",omitempty"`
 }

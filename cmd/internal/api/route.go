@@ -1,6 +1,9 @@
 package api
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // LabelRoutes on a service lists its routes, separated by white space. Changing it replaces no replica.
 const LabelRoutes = "io.minictl.routes"
@@ -80,7 +83,18 @@ type RouteStatus struct {
 	Pending bool `json:",omitempty"`
 	// Shadowed names the service that has the same route, and gets its requests.
 	Shadowed string `json:",omitempty"`
+	// Maintenance is set while the route's visitors get its 503 page.
+	Maintenance bool `json:",omitempty"`
 }
+
+// RouteMaintenance is the body of PUT /cluster/routes/maintenance.
+type RouteMaintenance struct {
+	Name string // HOST[/PATH]; it includes the routes for longer paths
+	On   bool
+}
+
+// IsRouteWithin reports whether a route's name is parent, or has a path below it.
+func IsRouteWithin(name, parent string) bool { return strings.HasPrefix(name+"/", parent+"/") }
 
 // CertificateStatus says what certificate a name has, or why none.
 type CertificateStatus struct {

@@ -23,6 +23,7 @@ const (
 // RouteOptionKeys are the keys that may follow a route's port.
 var RouteOptionKeys = []string{
 	"strip", "redirect", "issuer", "cert", "key", "sticky", "compress", "stream", "hsts", "auth", "allow", "header", "error-page",
+	"check", "forwarded",
 }
 
 // framingHeaders describe a response's encoding or its connection. A fixed value would corrupt responses.
@@ -42,6 +43,30 @@ type RouteOptions struct {
 	Allow     string `json:",omitempty"` // the visitors' prefixes, separated by spaces
 	Headers   string `json:",omitempty"` // a line "Name:value\n" for each response header; an empty value removes the header
 	ErrorPage string `json:",omitempty"` // the name of a config with the body of the proxy's own 502 and 503
+
+	// These need node.FeatureRouteChecks.
+	Check     string `json:",omitempty"` // the path that probes request from a replica, or CheckOff; by default the route's own
+	Forwarded bool   `json:",omitempty"` // a trusted proxy may name another host and prefix
+}
+
+// CheckOff is the Check of a route that is not judged by its answers.
+const CheckOff = "off"
+
+// NeedsRouteChecks is like NeedsRouteOptions, for node.FeatureRouteChecks.
+func NeedsRouteChecks(labels map[string]string) bool {
+	text := strings.ToLower(labels[LabelRoutes])
+	return strings.Contains(text, ",check=") || strings.Contains(text, ",forwarded")
+}
+
+func parseCheck(text string) (string, error) {
+	if isOn, err := parseSwitch("check", text); err == nil && !isOn {
+		return CheckOff, nil
+	}
+	_, err := url.ParseRequestURI(text)
+	if err != nil || !strings.HasPrefix(text, "/") || strings.Contains(text, "#") || len(text) > MaxRoutePath {
+		return "", fmt.Errorf("check= takes a path of up to %d bytes, as in check=/healthz, or off", MaxRoutePath)
+	}
+	return text, nil
 }
 
 // NeedsRouteOptions reports whether hosts before node.FeatureRouteOptions would skip a route of a service as invalid. It goes by
@@ -93,6 +118,8 @@ func (o RouteOptions) Texts() []string {
 		texts = append(texts, "header="+EscapeRouteHeader(strings.TrimSuffix(line, "\n")))
 	}
 	add(o.ErrorPage != "", "error-page="+o.ErrorPage)
+	add(o.Check != "", "check="+o.Check)
+	add(o.Forwarded, "forwarded")
 	return texts
 }
 
@@ -123,6 +150,10 @@ func (o *RouteOptions) set(key, value string) (err error) {
 		o.Auth, err = parseObjectName(key, "secret", value)
 	case "error-page":
 		o.ErrorPage, err = parseObjectName(key, "config", value)
+	case "check":
+		o.Check, err = parseCheck(value)
+	case "forwarded":
+		o.Forwarded, err = parseSwitch(key, value)
 	case "allow":
 		err = o.addAllowed(value)
 	case "header":

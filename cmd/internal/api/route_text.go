@@ -307,8 +307,8 @@ func (r Route) checkTarget() error {
 			r.textBeforePort(), bracketed(r.Redirect))
 	case r.Strip && r.Redirect != "":
 		return errors.New("a redirect keeps the path: leave out strip")
-	case r.Redirect != "" && (r.Sticky || r.Compress || r.Stream || r.ErrorPage != ""):
-		return errors.New("a redirect reaches no container: leave out sticky, compress, stream and error-page")
+	case r.Redirect != "" && (r.Sticky || r.Compress || r.Stream || r.ErrorPage != "" || r.Check != ""):
+		return errors.New("a redirect reaches no container: leave out sticky, compress, stream, error-page and check")
 	case r.Strip && r.Path == "":
 		return fmt.Errorf("it has no path to strip: leave out strip, or write %s/PATH:%d,strip", r.textBeforePort(), r.Port)
 	}
@@ -406,3 +406,17 @@ func (r Route) String() string {
 func (r Route) Secrets() []string {
 	return slices.DeleteFunc([]string{r.Cert, r.Key}, func(name string) bool { return name == "" })
 }
+
+// CheckURL returns the URL by which a route is judged. A replica gets its request with the path of the option check.
+func (r Route) CheckURL() string {
+	if !r.HasCheckPath() {
+		return r.URL()
+	}
+	if !r.Strip {
+		r.Path = ""
+	}
+	return r.URL() + r.Check
+}
+
+// HasCheckPath reports whether the user has named the path by which a route is judged.
+func (r Route) HasCheckPath() bool { return r.Check != "" && r.Check != CheckOff }

@@ -49,6 +49,8 @@ type ReplicaCount struct {
 	Awaited string
 	// Refusal is set if a host does not start a replica, because another container runs the same server on its files. It says which.
 	Refusal string `json:",omitempty"`
+	// StopsFirst says why a host has not obeyed the order start-first in the last update, as in "runs PostgreSQL".
+	StopsFirst string `json:",omitempty"`
 	// UnpauseCommand is set if a replica is missing because a user has paused it.
 	UnpauseCommand string `json:",omitempty"`
 	// Restarts maps the ID of each task that replaces an exited task to the reason for the restart.
@@ -126,6 +128,19 @@ type RunOptions struct {
 	HostConfig *container.HostConfig `json:",omitempty"`
 	// Endpoints holds fixed addresses and priorities, by the name of one of the service's networks. An address needs a single replica.
 	Endpoints map[string]*network.EndpointSettings `json:",omitempty"`
+	// PostStart has the commands that run in the container after its start. Each has Cmd, Env, User, WorkingDir and Privileged.
+	PostStart []Hook `json:",omitempty"`
+	// PreStop has those that run before it gets its stop signal.
+	PreStop []Hook `json:",omitempty"`
+}
+
+// Hook is a command that runs in a replica's container, like an exec.
+type Hook struct {
+	Cmd        []string
+	Env        []string `json:",omitempty"`
+	User       string   `json:",omitempty"`
+	WorkingDir string   `json:",omitempty"`
+	Privileged bool     `json:",omitempty"`
 }
 
 // RunOptionsOf decodes a spec's options, and refuses unknown fields. Config and HostConfig are never nil.

@@ -12,6 +12,9 @@ import (
 // ReleasesKept is how many of a stack's successful releases a rollback can go to.
 const ReleasesKept = 10
 
+// MaxShownNotes limits Stack.ShownNotes, in which the newest come first.
+const MaxShownNotes = 200
+
 // MaxStackName leaves room for the names of a stack's services, networks and secrets.
 const MaxStackName = 48
 
@@ -28,6 +31,8 @@ type Stack struct {
 	StackSite
 	Releases []Release     `json:",omitempty"` // oldest first; none once the stack is removed
 	Rollout  *StackRollout `json:",omitempty"` // the latest, also if it has ended
+	// ShownNotes identifies the notes that deploys have printed. Only clients read it.
+	ShownNotes []uint32 `json:",omitempty"`
 	// Left has the mounts and the placement of the services that wrote to hosts' paths when the stack was last removed.
 	Left []swarm.ServiceSpec `json:",omitempty"`
 }
@@ -53,6 +58,10 @@ type StackSite struct {
 	WritesHostPaths bool `json:"WritesHome,omitempty"`
 	// Source is the project's folder on the machine that deployed it, as MACHINE:PATH.
 	Source string `json:",omitempty"`
+	// EnvFiles has the base names of the files that --env-file has named, with commas between them.
+	EnvFiles string `json:",omitempty"`
+	// Mounts has the state of each relative mount, as a URL query by path. Only clients read it.
+	Mounts string `json:",omitempty"`
 }
 
 // Release is one entry of a stack's history.

@@ -47,7 +47,8 @@ func (d *daemon) handlers() cluster.Handlers {
 	calls := slices.Concat(
 		d.images.Handlers(), d.mover.Handlers(), d.snapshotHost.Handlers(), d.survey.Handlers(), d.inUse.Handlers(),
 		rpc.Handlers{overview.Call.Handle(reporter.Serve), d.proxy.Handler(), d.imageGC.Handler()},
-		rpc.Handlers{logs.Serve(hostLogs{d.host.Engine, d.edge}), logs.ServeArchive(d.host.Engine.ArchivedLogs), d.edge.Handler()},
+		rpc.Handlers{logs.Serve(hostLogs{d.host.Engine, d.edge}), logs.ServeArchive(d.host.Engine.ArchivedLogs)},
+		rpc.Handlers{d.edge.Handler(), d.edge.TrafficHandler()},
 		d.oneOffs.host.Handlers(),
 		d.alertHandlers(),
 		d.backups.Handlers(),

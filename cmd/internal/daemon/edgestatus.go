@@ -17,12 +17,15 @@ import (
 // edgeStatus returns the API's back end for the edge: the reverse proxies on all hosts, their routes and their settings.
 func (d *daemon) edgeStatus() *status.Backend {
 	cl := d.cluster
+	prober := clusterProber(cl)
+	prober.FailingVisitors = nil // doctor has those from the status
 	return &status.Backend{
 		Store:           cl.LocalStore.Store(),
 		Sealer:          cl.Secrets,
 		Quorum:          viewOf(d.host),
 		Peers:           cl.Peers,
-		ProbeReplicas:   clusterProber(cl).Probe,
+		ProbeReplicas:   prober.Probe,
+		Require:         cl.View.Require,
 		Members:         cl.View.Members,
 		ServiceStatuses: d.reporter().Tally,
 		WriteProxyLogs:  taskLogs(cl).WriteProxies,

@@ -36,15 +36,16 @@ func runLeaderLoops(
 	g.Go(func() error { return followFailoverDelay(ctx, cl) })
 
 	orchestrator := leader.Config{
-		Log:          runner.Log,
-		Store:        cl.LocalStore.Store(),
-		Node:         func() string { return string(cl.View.Self().ID) },
-		Nodes:        h.Members.ServiceNodes,
-		NodesChanged: nodesChanged,
-		Workers:      func() []string { return workers(cl) },
-		OffIngress:   h.Networks.OffIngress,
-		Addresses:    h.Leases,
-		Edge:         h.Networks,
+		Log:           runner.Log,
+		Store:         cl.LocalStore.Store(),
+		Node:          func() string { return string(cl.View.Self().ID) },
+		Nodes:         h.Members.ServiceNodes,
+		CanStartFirst: func() bool { return cl.View.Require(node.FeatureStartFirst, "") == nil },
+		NodesChanged:  nodesChanged,
+		Workers:       func() []string { return workers(cl) },
+		OffIngress:    h.Networks.OffIngress,
+		Addresses:     h.Leases,
+		Edge:          h.Networks,
 	}
 	services := control.New(control.Config{Log: runner.Log, Store: cl.LocalStore.Store(), Cluster: viewOf(h)})
 

@@ -24,6 +24,9 @@ func (d *daemon) probeHandlers() rpc.Handlers {
 // clusterProber returns the sender of requests to the replicas on all hosts.
 func clusterProber(cl *cluster.Cluster) probe.Cluster {
 	return probe.Cluster{
+		FailingVisitors: func(ctx context.Context) map[string]bool {
+			return status.FailingVisitors(ctx, cl.Peers, cl.View.Members())
+		},
 		Store: cl.LocalStore.Store(),
 		Ask: func(ctx context.Context, nodeID string, request probe.Request) (probe.Response, error) {
 			if !cluster.StateOf(cl.View.Members(), nodeID).Alive() {

@@ -42,6 +42,7 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 		Edge:       h.Endpoints,
 		Ports:      h.Ingress,
 		Probe:      d.hostProber().Probe,
+		RunHook:    h.Engine.RunHook,
 		Crashes:    h.Engine,
 		LogArchive: h.Engine,
 		Files:      taskFiles(cl, d.cfg.ExecRoot),

@@ -39,6 +39,14 @@ var (
 		Status:  http.StatusNoContent,
 	}
 
+	StackSilence = api.Endpoint[api.AlertSilence, api.None]{
+		Method:  http.MethodPut,
+		Path:    "/cluster/silence/{name}",
+		Summary: "Hold back the messages about one stack for a time.",
+		Access:  api.ManagersOnly,
+		Status:  http.StatusNoContent,
+	}
+
 	AlertSilence = api.Endpoint[api.AlertSilence, api.None]{
 		Method:  http.MethodPut,
 		Path:    "/cluster/silence",

@@ -23,6 +23,15 @@ var (
 		Access:  api.AllowWitness | api.RequireCluster,
 	}
 
+	RouteMaintenance = api.Endpoint[api.RouteMaintenance, api.None]{
+		Method:   http.MethodPut,
+		Path:     "/cluster/routes/maintenance",
+		Summary:  "Have a route answer with its 503 page, or serve again.",
+		Access:   api.AllowWitness | api.RequireCluster,
+		Status:   http.StatusNoContent,
+		Detached: true,
+	}
+
 	EdgeSettings = api.Endpoint[api.None, api.EdgeSettings]{
 		Method:  http.MethodGet,
 		Path:    "/cluster/edge",

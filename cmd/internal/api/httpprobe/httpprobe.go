@@ -34,7 +34,7 @@ type DialFunc func(ctx context.Context, address string) (net.Conn, error)
 
 // URL returns the URL that stands for a route. For a wildcard, it makes up a name.
 func URL(route api.Route) string {
-	return strings.Replace(route.URL(), "*", UserAgent, 1)
+	return strings.Replace(route.CheckURL(), "://*", "://"+UserAgent, 1)
 }
 
 // Within reports whether a URL has a route's name, and is at or below its path.

@@ -8,11 +8,26 @@ var (
 		Code:        "route-failing",
 		Severity:    api.SeverityError,
 		Headline:    "Visitors of {route} are not served",
-		Meaning:     "At least a fifth of the recent requests got a 5xx status or no answer, or doctor's own request did.",
+		Meaning:     "Its check keeps failing, or a fifth of the recent requests got a 5xx status or no answer. A path that has never worked counts once.",
 		Cure:        "minictl doctor {route}",
 		One:         "1 route fails",
 		Many:        "%d routes fail",
 		ExplainedBy: ServiceFailures,
+	})
+
+	RouteMaintenance = declare(Routes, Problem{
+		Code:     "route-maintenance",
+		Severity: api.SeverityNote,
+		Headline: "Visitors of {route} get its maintenance page",
+		Cure:     "minictl route maintenance {route} off",
+	})
+
+	RouteRejects = declare(Routes, Problem{
+		Code:     "route-rejects",
+		Severity: api.SeverityWarning,
+		Headline: "{route} gives 400 Bad Request",
+		Meaning:  api.RejectedAdvice,
+		Remedy:   "Allow the name. " + api.CheckAdvice,
 	})
 
 	ReplicaHung = declare(Routes, Problem{

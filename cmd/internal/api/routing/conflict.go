@@ -182,9 +182,9 @@ func withCertificateOf(r, o api.Route) api.Route {
 
 func portTakenText(publisher string, port uint32, entry serviceRoute) string {
 	return fmt.Sprintf("service %s publishes port %d on all hosts, which need it for the route %s of %s.\n"+
-		"Remove the port, or publish it in host mode on hosts that you opt out of routes:\n"+
-		"    minictl node update --label-add %s=false NODE",
-		publisher, port, entry.Name(), entry.service, api.LabelEdge)
+		"Replace the port by a route to the port that the container listens on, as in:\n"+
+		"    x-routes: [app.example.com:80]",
+		publisher, port, entry.Name(), entry.service)
 }
 
 func nameTakenText(own, other serviceRoute) string {

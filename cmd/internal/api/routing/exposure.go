@@ -19,6 +19,9 @@ func Exposures(spec swarm.ServiceSpec) (warnings []string) {
 		if !restricted.IsRestricted() || restricted.Port == 0 {
 			continue
 		}
+		if restricted.Plain && restricted.Auth != "" {
+			warnings = append(warnings, restricted.URL()+" asks for its password unencrypted: leave out http://, unless a proxy in front adds TLS")
+		}
 		if isPublished(spec, restricted.Port) {
 			warnings = append(warnings, fmt.Sprintf("%s is restricted, but its port %d is also published, without auth or allow: "+
 				"remove it from the service's ports", restricted.URL(), restricted.Port))

@@ -17,6 +17,9 @@ var errNoRoute = errors.New("a route is one word, such as shop.example.com:8000:
 // shortForm translates a route's long form, a decoded YAML mapping, into the route's text. Both forms thus have one parser.
 func shortForm(fields map[string]any) (string, error) {
 	name, err := word(fields["name"])
+	if fields["name"] == nil && len(fields) > 1 {
+		return "", errors.New("a route needs the key name, as in {name: shop.example.com, port: 8000}")
+	}
 	if err != nil {
 		return "", errNoRoute
 	}

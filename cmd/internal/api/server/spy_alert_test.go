@@ -27,8 +27,8 @@ func (s *spyBackend) AlertTest(ctx context.Context, name string) error {
 	return nil
 }
 
-func (s *spyBackend) AlertSilence(ctx context.Context, d time.Duration) error {
-	s.record(ctx, "AlertSilence", d)
+func (s *spyBackend) AlertSilence(ctx context.Context, stack string, d time.Duration) error {
+	s.record(ctx, "AlertSilence", stack, d)
 	return nil
 }
 

@@ -647,6 +647,11 @@ func (s *spyBackend) EdgeUpdate(ctx context.Context, settings api.EdgeSettings) 
 	return nil
 }
 
+func (s *spyBackend) RouteMaintenance(ctx context.Context, request api.RouteMaintenance) error {
+	s.record(ctx, "RouteMaintenance", request)
+	return nil
+}
+
 func (s *spyBackend) Probe(ctx context.Context, request api.ProbeRequest) (api.ProbeResponse, error) {
 	s.record(ctx, "Probe", request)
 	return api.ProbeResponse{}, nil

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -12,52 +11,13 @@ import (
 
 // A change must not break a route that worked. These are the times for which such a route may fail before the change has.
 const (
-	// ErrorTimeout applies to status 500, to a redirect loop, and to a port that expects TLS. Waiting rarely cures those.
+	// ErrorTimeout applies to the statuses 4xx and 500, to a redirect loop, and to a port that expects TLS. Waiting rarely cures those.
 	ErrorTimeout = 20 * time.Second
 	// WarmUpTimeout applies to status 503, with which applications say that they are starting.
 	WarmUpTimeout = 5 * time.Minute
 	// AnswerTimeout applies to all other failures.
 	AnswerTimeout = time.Minute
 )
-
-// Baseline holds the names of the routes that answered just before a change, and with busyPrefix those that took too long to tell.
-type Baseline []string
-
-// busyPrefix marks a route that may stay slow after the change, but must not give errors. No route's name has a space.
-const busyPrefix = "busy "
-
-// NewBaseline returns the routes for which at least one replica has answered, or was busy.
-func NewBaseline(probes []api.ReplicaProbe) Baseline {
-	var entries Baseline
-	for _, probe := range probes {
-		switch {
-		case probe.Result.OK():
-			entries = append(entries, probe.Route.Name())
-		case probe.Result.Failure == api.ProbeTimeout:
-			entries = append(entries, busyPrefix+probe.Route.Name())
-		}
-	}
-	slices.Sort(entries)
-	return slices.Compact(entries)
-}
-
-// Has reports whether a change is judged by a route.
-func (b Baseline) Has(route api.Route) bool { return len(b.For(route)) > 0 }
-
-// For returns the entries of one route.
-func (b Baseline) For(route api.Route) Baseline {
-	return slices.DeleteFunc(slices.Clone(b), func(entry string) bool { return strings.TrimPrefix(entry, busyPrefix) != route.Name() })
-}
-
-func (b Baseline) hasAnswer(route api.Route) bool { return slices.Contains(b, route.Name()) }
-
-// isWorse reports whether a route does worse now than in b.
-func (b Baseline) isWorse(now Baseline, route api.Route) bool {
-	if b.hasAnswer(route) {
-		return !now.hasAnswer(route)
-	}
-	return b.Has(route) && !now.Has(route)
-}
 
 // RouteTracker decides whether the routes of a Baseline still answer. A host uses it for each new replica of an update, and the
 // leader for all routes of a stack at the end of a deploy. The zero value is ready for use.
@@ -74,7 +34,8 @@ func (t *RouteTracker) Evaluate(
 	current := NewBaseline(probes)
 	i := slices.IndexFunc(probes, func(probe api.ReplicaProbe) bool {
 		inMaintenance := probe.Healthy && probe.Result.Status == http.StatusServiceUnavailable
-		return baseline.isWorse(current, probe.Route) && !inMaintenance
+		failsVisitors := probe.VisitorsFail && baseline.wasServed(probe.Route)
+		return (baseline.isWorse(current, probe.Route) || failsVisitors) && !inMaintenance
 	})
 	if i < 0 {
 		return api.Verdict{State: api.VerdictReady}, api.ReplicaProbe{}
@@ -89,30 +50,53 @@ func (t *RouteTracker) Evaluate(
 		t.failingSince[timeout] = now
 	}
 
+	failsCheck := baseline.isWorse(current, probe.Route)
+	reason := "many visitors of " + probe.Route.URL() + " get errors"
+	if failsCheck {
+		reason = DescribeProbe(probe)
+	}
 	if now.Sub(t.failingSince[timeout]) < max(timeout, monitor) {
-		return api.Verdict{State: api.VerdictConverging, Code: api.VerdictStarting, Reason: DescribeProbe(probe)}, probe
+		return api.Verdict{State: api.VerdictConverging, Code: api.VerdictStarting, Reason: reason}, probe
 	}
-	before := "answered"
-	if !baseline.hasAnswer(probe.Route) {
-		before = "was only slow"
+
+	if !failsCheck {
+		return failed(api.VerdictRouteBroken, reason+" since this change; the route's option check=off would allow that"), probe
 	}
-	reason := fmt.Sprintf("%s %s before this change, and now gives %s", probe.Route.URL(), before, probe.Result)
-	if probe.Result.Loop {
-		reason += ", as when an application does not trust X-Forwarded-Proto from the network " + api.EdgeNetwork
+	return failed(api.VerdictRouteBroken, explainFailure(baseline.grade(probe.Route), probe)), probe
+}
+
+// explainFailure says how a route has got worse, and which setting would have allowed that.
+func explainFailure(before api.Grade, probe api.ReplicaProbe) string {
+	was := "answered"
+	if before == api.GradeSlow {
+		was = "was only slow"
 	}
-	return failed(api.VerdictRouteBroken, reason), probe
+	reason := fmt.Sprintf("%s %s before this change, and now gives %s", probe.Route.CheckURL(), was, probe.Result)
+
+	const slowStart = "; a slow start needs a longer update_config.monitor, or a health check with a start_period"
+	switch {
+	case probe.Result.Failure == api.ProbeTLS:
+		return reason
+	case probe.Result.Loop:
+		return reason + ", as when an application does not trust X-Forwarded-Proto from the network " + api.EdgeNetwork
+	case probe.Result.Status == http.StatusServiceUnavailable:
+		return reason + slowStart + "; for a maintenance page, use minictl route maintenance"
+	case timeoutFor(probe.Result) == AnswerTimeout:
+		return reason + slowStart
+	}
+	return reason + "; if that is intended, name another path with the route's option check=/PATH"
 }
 
 // DescribeProbe says what a replica has answered.
 func DescribeProbe(probe api.ReplicaProbe) string {
-	return fmt.Sprintf("%s gives %s", probe.Route.URL(), probe.Result)
+	return fmt.Sprintf("%s gives %s", probe.Route.CheckURL(), probe.Result)
 }
 
 func timeoutFor(result api.ProbeResult) time.Duration {
 	switch {
 	case result.Status == http.StatusServiceUnavailable:
 		return WarmUpTimeout
-	case result.Status == http.StatusInternalServerError, result.Failure == api.ProbeTLS, result.Loop:
+	case result.Status > 0 && result.Status <= http.StatusInternalServerError, result.Failure == api.ProbeTLS, result.Loop:
 		return ErrorTimeout
 	}
 	return AnswerTimeout

@@ -19,6 +19,7 @@ import (
 
 type addOptions struct {
 	alertType string
+	stack     string
 	heartbeat bool
 	noTest    bool
 }
@@ -53,13 +54,15 @@ read from standard input.`,
 
 	fs := cmd.Flags()
 	fs.StringVar(&o.alertType, "type", "", "Format for a server of your own: webhook, slack, discord, ntfy or telegram (default: by the URL)")
-	fs.BoolVar(&o.heartbeat, "heartbeat", false, "Call the URL every minute while all is well, and send no messages")
+	fs.BoolVar(&o.heartbeat, "heartbeat", false, "Call the URL every minute to show that the cluster is alive, and send no messages")
 	fs.BoolVar(&o.noTest, "no-test", false, "Add the alert without a test message")
+	fs.StringVar(&o.stack, "stack", "", "Report only this stack's problems, and their causes")
+	_ = cmd.RegisterFlagCompletionFunc("stack", complete.Stacks(c))
 	return cmd
 }
 
 func runAdd(ctx context.Context, c *console.Console, cl *clusterapi.Client, o addOptions, args []string) (err error) {
-	spec := api.AlertSpec{Name: args[0], Type: api.AlertType(strings.ToLower(o.alertType)), NoTest: o.noTest}
+	spec := api.AlertSpec{Name: args[0], Type: api.AlertType(strings.ToLower(o.alertType)), NoTest: o.noTest, Stack: o.stack}
 	if err := api.CheckAlertName(spec.Name); err != nil {
 		return fmt.Errorf("%w\n    minictl alert add NAME URL", err)
 	}
@@ -82,6 +85,9 @@ func runAdd(ctx context.Context, c *console.Console, cl *clusterapi.Client, o ad
 	alert, err := cl.AlertAdd(ctx, spec)
 	if err != nil {
 		return err
+	}
+	if alert.Stack != spec.Stack {
+		return errors.Join(errors.New("the daemon is too old for --stack: run minictl cluster upgrade"), cl.AlertRemove(ctx, alert.Name))
 	}
 	if o.noTest {
 		fmt.Fprintf(c.Out, "Added alert %s (%s). To test it:\n    minictl alert test %[1]s\n", alert.Name, alert.Type)

@@ -71,30 +71,48 @@ func checkNames(_ *cobra.Command, names []string) error {
 }
 
 func newSilenceCommand(c *console.Console) *cobra.Command {
-	return &cobra.Command{
-		Use:   "silence DURATION",
-		Short: "Hold back all messages for a time",
-		Long: `Hold back all messages for up to 7 days, as during maintenance. Heartbeats go on
-whatever happens. Problems that outlast the silence are reported at its end.
-A duration of 0 ends the silence.`,
-		Example:           "  minictl alert silence 2h\n  minictl alert silence 0",
-		Args:              console.Exactly(1),
-		ValidArgsFunction: complete.None,
+	var stack string
+	cmd := &cobra.Command{
+		Use:   "silence [OPTIONS] DURATION",
+		Short: "Hold back messages for a time",
+		Long: `Hold back messages for up to 7 days, as during maintenance. Heartbeats go on.
+Problems that outlast the silence are reported at its end. A duration of 0 ends
+the silence.`,
+		Example:               "  minictl alert silence 2h\n  minictl alert silence --stack staging 1d\n  minictl alert silence 0",
+		Args:                  console.Exactly(1),
+		ValidArgsFunction:     complete.None,
+		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, args []string) error {
-			d, err := duration.Parse(args[0])
-			if err != nil {
-				return fmt.Errorf("invalid silence %q: %w, or 0 to end a silence", args[0], err)
-			}
-			if err := clusterapi.New(cl).AlertSilence(ctx, d); err != nil {
-				return err
-			}
-
-			if d == 0 {
-				c.Say("Alerts are not silenced.")
-				return nil
-			}
-			fmt.Fprintf(c.Out, "Alerts are silenced until %s. To end that earlier:\n    minictl alert silence 0\n", time.Now().Add(d).Format(timeLayout))
-			return nil
+			return runSilence(ctx, c, clusterapi.New(cl), stack, args[0])
 		}),
 	}
+	cmd.Flags().StringVar(&stack, "stack", "", "Hold back only the messages about this stack")
+	_ = cmd.RegisterFlagCompletionFunc("stack", complete.Stacks(c))
+	return cmd
+}
+
+func runSilence(ctx context.Context, c *console.Console, cl *clusterapi.Client, stack, length string) error {
+	d, err := duration.Parse(length)
+	if err != nil {
+		return fmt.Errorf("invalid silence %q: %w, or 0 to end a silence", length, err)
+	}
+
+	subject, command := "Alerts", "minictl alert silence"
+	if stack == "" {
+		err = cl.AlertSilence(ctx, d)
+	} else {
+		subject += " about " + stack
+		command += " --stack " + stack
+		err = cl.StackSilence(ctx, stack, d)
+	}
+
+	switch {
+	case err != nil:
+		return err
+	case d == 0:
+		c.Say(subject + " are not silenced.")
+	default:
+		fmt.Fprintf(c.Out, "%s are silenced until %s. To end that earlier:\n    %s 0\n", subject, time.Now().Add(d).Format(timeLayout), command)
+	}
+	return nil
 }

@@ -3,6 +3,7 @@ package alert
 import (
 	"context"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/docker/cli/cli/command/formatter"
@@ -88,6 +89,10 @@ func (r *row) Status() string {
 		return "failing: " + r.alert.Error
 	case !r.alert.SilencedUntil.IsZero():
 		return "silenced until " + r.alert.SilencedUntil.Local().Format(timeLayout)
+	case len(r.alert.SilencedStacks) > 0:
+		return "silenced for " + strings.Join(r.alert.SilencedStacks, ", ")
+	case r.alert.Stack != "":
+		return "active for " + r.alert.Stack
 	}
 	return "active"
 }

@@ -18,11 +18,13 @@ type Checkout struct {
 	Umask fs.FileMode
 	// HasModes is false on Windows, and on file systems that show every file as 0777, such as Windows' drives in WSL.
 	HasModes bool
+	// IsDesktop is set on a Mac, and without modes. Docker Desktop lets any user of a container use such files.
+	IsDesktop bool
 }
 
 // Of describes the checkout that an ordinary file, such as compose.yaml, belongs to. If the file is missing, it assumes the usual.
 func Of(file string) Checkout {
-	c := Checkout{UID: os.Getuid(), Umask: 0o022, HasModes: runtime.GOOS != "windows"}
+	c := Checkout{UID: os.Getuid(), Umask: 0o022, HasModes: runtime.GOOS != "windows", IsDesktop: runtime.GOOS != "linux"}
 	info, err := os.Stat(file)
 	if err != nil || !info.Mode().IsRegular() || !c.HasModes {
 		return c
@@ -32,6 +34,7 @@ func Of(file string) Checkout {
 		c.UID = header.Uid
 	}
 	c.HasModes = info.Mode().Perm() != fs.ModePerm
+	c.IsDesktop = c.IsDesktop || !c.HasModes
 	c.Umask = 0o077 &^ WithExecute(info.Mode())
 	return c
 }

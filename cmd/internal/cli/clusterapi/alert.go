@@ -50,3 +50,8 @@ func explainNoAlerts(err error) error {
 	}
 	return err
 }
+
+// StackSilence is like AlertSilence, for the messages about one stack.
+func (c *Client) StackSilence(ctx context.Context, stack string, d time.Duration) error {
+	return callNoResult(ctx, c, endpoint.StackSilence, stack, api.AlertSilence{Duration: d})
+}

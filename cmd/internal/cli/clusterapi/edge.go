@@ -54,3 +54,8 @@ func explainOldDaemon(err error) error {
 	}
 	return err
 }
+
+// RouteMaintenance begins or ends the maintenance of some routes.
+func (c *Client) RouteMaintenance(ctx context.Context, request api.RouteMaintenance) error {
+	return callNoResult(ctx, c, endpoint.RouteMaintenance, noName, request)
+}

@@ -97,6 +97,7 @@ func (g *global) config(ctx context.Context, names []string, o configOptions) ([
 		return marshal(tree, o.format)
 	}
 
+	files.AsWritten = true
 	loaded, err := composefile.Load(ctx, files)
 	if err != nil {
 		return nil, err

@@ -21,6 +21,9 @@ import (
 // A name has the form BASE.SLOT or BASE.GENERATION.SLOT. BASE is derived from the service and the mount path, and SLOT
 // identifies the replica. --renew-anon-volumes starts a new GENERATION, and so gives the replicas empty volumes.
 type VolumeNamer struct {
+	// OrderGiven is that of the Application.
+	OrderGiven     []string
+	HasOneHost     bool
 	Running        map[string]swarm.ServiceSpec // the stack's deployed services, by name
 	VolumeBindings []VolumeBinding              // each ties a replica of the stack to one host's volume
 	Lenders        []string                     // the services whose volumes another service mounts through volumes_from
@@ -103,7 +106,7 @@ func (n *VolumeNamer) addImageVolumes(spec *swarm.ServiceSpec, imagePaths []stri
 		}
 
 		n.noteDrawbacks(*spec, target, wasTiedToHost) // reads the update order, which mountImageVolume changes
-		mountImageVolume(spec, target)
+		n.mountImageVolume(spec, target)
 	}
 }
 
@@ -159,8 +162,8 @@ func (n *VolumeNamer) hasMountAt(spec swarm.ServiceSpec, target string, updated 
 	return false
 }
 
-// mountImageVolume mounts a volume for each replica at target, and makes an old replica stop before its successor starts.
-func mountImageVolume(spec *swarm.ServiceSpec, target string) {
+// mountImageVolume mounts a volume for each replica at target. By default, an old replica then stops before its successor starts.
+func (n *VolumeNamer) mountImageVolume(spec *swarm.ServiceSpec, target string) {
 	container := spec.TaskTemplate.ContainerSpec
 	container.Mounts = append(container.Mounts, mount.Mount{
 		Type:          mount.TypeVolume,
@@ -170,7 +173,7 @@ func mountImageVolume(spec *swarm.ServiceSpec, target string) {
 	})
 
 	for _, config := range []*swarm.UpdateConfig{spec.UpdateConfig, spec.RollbackConfig} {
-		if config != nil {
+		if config != nil && !slices.Contains(n.OrderGiven, spec.Name) {
 			config.Order = swarm.UpdateOrderStopFirst
 		}
 	}
@@ -179,11 +182,11 @@ func mountImageVolume(spec *swarm.ServiceSpec, target string) {
 // noteDrawbacks tells the user if a volume at target takes failover or start-first updates away from a service.
 func (n *VolumeNamer) noteDrawbacks(spec swarm.ServiceSpec, target string, wasTiedToHost bool) {
 	var drawbacks []string
-	losesFailover := !wasTiedToHost && spec.Mode.Replicated != nil && spec.Labels["io.minictl.volumes"] != "anywhere"
+	losesFailover := !n.HasOneHost && !wasTiedToHost && spec.Mode.Replicated != nil && spec.Labels["io.minictl.volumes"] != "anywhere"
 	if losesFailover {
 		drawbacks = append(drawbacks, "waits for its host if that fails")
 	}
-	if value(spec.UpdateConfig).Order == swarm.UpdateOrderStartFirst {
+	if value(spec.UpdateConfig).Order == swarm.UpdateOrderStartFirst && !slices.Contains(n.OrderGiven, spec.Name) {
 		drawbacks = append(drawbacks, "stops before its update starts")
 	}
 	if len(drawbacks) == 0 {

@@ -26,6 +26,11 @@ type Application struct {
 
 	// WritesHostPaths is set if a service writes to a path of the Site's Home. Unlike a volume, the cluster knows nothing of that data.
 	WritesHostPaths bool
+	// Mounts are the relative mounts, and MountStates is what the stack stores of them.
+	Mounts      []Mount
+	MountStates string
+	// OrderGiven names the services whose files choose the order of an update.
+	OrderGiven []string
 	// Inactive are the services that the files define under a profile that is off. They are no orphans.
 	Inactive []string
 	// Notes tell the user what was decided for them, such as why a service stays on one host.
@@ -118,6 +123,10 @@ type ExistingData struct {
 	Configs  []swarm.Config
 	// KeepsAttributes makes files keep the owners and modes that Services have them with; see attributes.go.
 	KeepsAttributes bool
+	// MountStates is api.StackSite.Mounts.
+	MountStates string
+	// HasOneHost drops the notes that concern only several hosts.
+	HasOneHost bool
 }
 
 // Deployed is a service as the cluster has it.

@@ -134,7 +134,7 @@ var cacheType = regexp.MustCompile(`(?:^|,)type=([^,]*)`)
 func (s *service) caches(given []string) (out []string) {
 	for _, c := range given {
 		if m := cacheType.FindStringSubmatch(c); m != nil && !slices.Contains([]string{"registry", "local", "inline"}, m[1]) {
-			s.t.noteOnBuilds([]*service{s}, "%s is built without its cache of type %s, which is not supported", s.Name, m[1])
+			s.t.noteOn([]*service{s}, "%s is built without its cache of type %s, which is not supported", s.Name, m[1])
 			continue
 		}
 		out = append(out, c)

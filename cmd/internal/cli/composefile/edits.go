@@ -23,12 +23,14 @@ import (
 
 // origin is the path of this client that a volume stands for.
 type origin struct {
-	root     string
-	hasModes bool
-	toConfig func(content) swarm.ConfigSpec
-	pack     func() (packedFiles, error) // its errors are those of readContent
-	deployed swarm.ConfigSpec            // with the files that the running services ask for; zero for the original files
-	noFiles  swarm.ConfigSpec            // an empty archive; set only if no service mounts the volume yet
+	root      string
+	hasModes  bool
+	isData    bool // its state is MountData
+	isUnowned bool // see api.LabelUnowned
+	toConfig  func(content) swarm.ConfigSpec
+	pack      func() (packedFiles, error) // its errors are those of readContent
+	deployed  swarm.ConfigSpec            // with the files that the running services ask for; zero for the original files
+	noFiles   swarm.ConfigSpec            // an empty archive; set only if no service mounts the volume yet
 }
 
 // packedFiles is the present content of an origin.
@@ -69,7 +71,7 @@ func (h ExistingData) deployedFiles(volume string) swarm.ConfigSpec {
 
 // CanSendEdits reports whether the volume stands for a path whose files a release can carry.
 func (v Volume) CanSendEdits() bool {
-	if v.source == nil {
+	if v.source == nil || v.source.isData {
 		return false
 	}
 	packed, err := v.source.pack()
@@ -111,12 +113,18 @@ func emptyArchive() content {
 	return content{data: packed.Bytes(), labels: map[string]string{api.LabelArchive: "true"}}
 }
 
+// ifData ends the warning about an edit that cannot arrive.
+const ifData = "; if it is data, give the mount " + keyMount + ": data"
+
 func (a *Application) chooseFiles(ctx context.Context, v Volume, instances []VolumeInstance, limits EditLimits) (config string) {
 	deployed := v.source.deployed
+	if v.source.isData {
+		return deployed.Name
+	}
 	packed, err := v.source.pack()
 	if err != nil {
 		for _, instance := range instances {
-			a.reportEdits(v, instance, fmt.Sprintf("%s cannot travel (%v): put it into the image, or use minictl compose cp", v.Path, err))
+			a.reportEdits(v, instance, fmt.Sprintf("%s cannot travel (%v): put it into the image, or use minictl compose cp"+ifData, v.Path, err))
 		}
 		return deployed.Name
 	}
@@ -145,15 +153,15 @@ func (a *Application) chooseFiles(ctx context.Context, v Volume, instances []Vol
 		case state.RestoreID != "" && !hasFiles && !limits.MayRemove:
 			a.AddUnapplied("volume %s on %s keeps its restored files, which differ from %s. To replace them:\n  minictl deploy --switch-storage",
 				v.Name, instance.Host, v.Path)
-		case state.RestoreID != "":
+		case state.RestoreID != "": // the user consents, or the restore has brought the same files
 			restoreIDs = append(restoreIDs, state.RestoreID)
 			needsConfig = true
 			removed = appendNew(removed, lacking...)
 		case state.Written && !hasFiles:
 			a.reportEdits(v, instance, fmt.Sprintf("a container has written to the volume %s on %s: "+
-				"copy them with minictl compose cp, or add :ro to every mount of %s", v.Name, instance.Host, v.Path))
-		case state.Written, !wasFilled:
-		case !isInRelease:
+				"copy them with minictl compose cp, or add :ro to every mount of %s"+ifData, v.Name, instance.Host, v.Path))
+		case state.Written, !wasFilled: // it has these very files, or never got the project's
+		case !isInRelease: // an edit that can arrive
 			needsConfig = true
 			removed = appendNew(removed, lacking...)
 		case state.Current != packed.tree.Digest():

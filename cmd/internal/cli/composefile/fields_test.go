@@ -59,7 +59,7 @@ func TestEveryKey(t *testing.T) {
 		"Volumes.Type": {Value: `"image"`, Refused: "type image"}, "Volumes.Image": {Inert: "its type is refused"},
 
 		"Provider": refused("provider"), "Models": refused("models"), "Gpus": {Tested: "cmd/internal/cli/composefile:TestDevices"}, "UseAPISocket": refused("use_api_socket"),
-		"PreStart": refused("pre_start"), "PostStart": refused("post_start"), "PreStop": refused("pre_stop"),
+		"PreStart": {Tested: "cmd/internal/cli/composefile:pre_start:"}, "PostStart": value(`[{"command": ["a"]}]`), "PreStop": value(`[{"command": ["a"]}]`),
 		"CPUCount": {Inert: idle}, "CPUPercent": {Inert: idle}, "CredentialSpec": {Inert: idle},
 		"CPURTPeriod": refused("cpu_rt_period"), "CPURTRuntime": refused("cpu_rt_runtime"), "StorageOpt": refused("storage_opt"),
 		"Isolation": refused("isolation"), "Limits.Devices": {Inert: idle}, "Reservations.Devices": {Tested: "cmd/internal/cli/composefile:TestDevices"},
@@ -131,6 +131,4 @@ func TestEveryTopLevelKey(t *testing.T) {
 		t.Errorf("a project has %d fields now: translate or refuse the new ones", n)
 	}
 
-	_, err := translate(t, Options{Dir: files{"compose.yaml": "jobs: {backup: {image: a, triggers: {manual: true}}}"}.write(t)}, afar)
-	wantText(t, "the error", err, "compose.yaml:1: jobs.backup: jobs are not supported")
 }

@@ -40,6 +40,9 @@ func (v Volume) Labels() map[string]string {
 		f.Parts[name] = filetree.Sums{Quick: sum(part, true), Full: sum(part, false)}
 	}
 	labels := map[string]string{api.LabelFilling: string(marshal(f))}
+	if v.source.isUnowned {
+		labels[api.LabelUnowned] = "true"
+	}
 	if packed, err := v.source.pack(); err == nil {
 		labels[api.LabelDeployedFiles] = packed.tree.Digest().String()
 	}

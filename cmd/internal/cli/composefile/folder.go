@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"maps"
+	"net/url"
 	"os"
 	"path"
 	"path/filepath"
@@ -31,7 +32,11 @@ type folder struct {
 	seeds map[string]*fileTree // by topmost path
 	hosts map[string]string    // where each is filled, by its volume's name
 
+	given          map[string]MountState // by topmost path
+	stored, states url.Values            // before and after this deploy; see api.StackSite.Mounts
+
 	stay      map[string]*use // the paths that do not travel, by reason
+	onHome    []string        // the paths in the state MountHost
 	travel    use
 	sensitive use // the files among those that travel which seem to hold secrets
 }
@@ -63,6 +68,11 @@ func newFolder(t *translation) *folder {
 	f.live = slices.Concat(written, slices.DeleteFunc(read, func(p string) bool {
 		return !slices.ContainsFunc(written, func(w string) bool { return within(p, w) || within(w, p) })
 	}))
+
+	f.stored, _ = url.ParseQuery(value(t.site.ExistingData).MountStates) // a damaged state is chosen anew
+	f.states = url.Values{}
+	f.given = map[string]MountState{}
+	f.readGivenStates()
 	return f
 }
 
@@ -111,31 +121,30 @@ func (s *service) mountRelative(v types.ServiceVolumeConfig) {
 	f := s.t.folder
 	source := fileTree{root: f.local(v.Source), mountPoints: s.mountPoints(v.Target)}
 	info, err := os.Stat(source.root)
-	missing, live := errors.Is(err, fs.ErrNotExist), slices.Contains(f.live, source.root)
+	missing := errors.Is(err, fs.ErrNotExist)
 
-	var why string
-	switch propagation := value(v.Bind).Propagation; {
-	case live && err == nil && info.Mode().IsRegular():
-		why = "it is a file that a service can write: add :ro there if it should travel"
-	case live:
-		why = "a service can write there"
-	case propagation != "" && !strings.HasSuffix(propagation, "private"):
-		why = "it receives the host's mounts"
-	case missing:
-		why = "it does not exist here"
-	case err == nil && info.IsDir() && f.stayed(v.Source):
-		why = "it did when it was first mounted"
-	default:
-		if err = s.travel(source, v); err == nil {
-			return
+	state := f.knownState(source.root)
+	switch state {
+	case "":
+		state = s.chooseFirstState(source, v)
+	case MountCopy:
+		if why := s.tryTravel(source, v); why != "" {
+			s.refuse("volumes", "%s is sent with each deploy, but now %s: mend that, or give the mount %s: data", f.written(source.root), why, keyMount)
 		}
-		why = err.Error()
+	default:
 	}
 
-	f.stay[why] = cmp.Or(f.stay[why], &use{})
-	f.stay[why].add(s, f.written(source.root))
+	// A missing file that is only read was probably forgotten, so it gets its state once it is there.
+	if !missing || slices.Contains(f.live, source.root) || f.knownState(source.root) != "" {
+		f.record(source.root, state)
+	}
+	if state == MountCopy {
+		return
+	}
+
 	s.usesFolder, s.exclusive = true, s.exclusive || !v.ReadOnly
-	if s.t.site.Folder != "" {
+	if state == MountHost {
+		f.onHome = appendNew(f.onHome, f.written(source.root))
 		s.usePath(v, path.Join(s.t.site.Folder, v.Source), "it mounts "+f.written(source.root))
 		s.bindMount(v, path.Join(s.t.site.Folder, v.Source))
 		return
@@ -147,7 +156,47 @@ func (s *service) mountRelative(v types.ServiceVolumeConfig) {
 	case info != nil && !info.IsDir() && !info.Mode().IsRegular():
 		s.refuse("volumes", "%s is neither a file nor a directory, so no host can get a copy: deploy on the host that has it", f.written(source.root))
 	}
+	s.noteUnwritable(v, info)
 	s.mountCopy(source, v)
+}
+
+// chooseFirstState mounts a path as a copy if it can. Otherwise it notes why not.
+func (s *service) chooseFirstState(source fileTree, v types.ServiceVolumeConfig) MountState {
+	f := s.t.folder
+	why := "it did when it was first mounted"
+	if info, err := os.Stat(source.root); err != nil || !info.IsDir() || slices.Contains(f.live, source.root) || !f.stayed(v.Source) {
+		why = s.tryTravel(source, v)
+	}
+	if why == "" {
+		return MountCopy
+	}
+
+	f.stay[why] = cmp.Or(f.stay[why], &use{})
+	f.stay[why].add(s, f.written(source.root))
+	if s.t.site.Folder != "" {
+		return MountHost
+	}
+	return MountSync
+}
+
+// tryTravel mounts a path as a copy, or says why it cannot.
+func (s *service) tryTravel(source fileTree, v types.ServiceVolumeConfig) (whyNot string) {
+	info, err := os.Stat(source.root)
+	live := slices.Contains(s.t.folder.live, source.root)
+	switch propagation := value(v.Bind).Propagation; {
+	case live && err == nil && info.Mode().IsRegular():
+		return "it is a file that a service can write: add :ro there if it should travel"
+	case live:
+		return "a service can write there"
+	case propagation != "" && !strings.HasSuffix(propagation, "private"):
+		return "it receives the host's mounts"
+	case errors.Is(err, fs.ErrNotExist):
+		return "it does not exist here"
+	}
+	if err := s.travel(source, v); err != nil {
+		return err.Error()
+	}
+	return ""
 }
 
 // mountPoints returns where the service mounts something below a directory, relative to it, and whether that is a directory.
@@ -179,7 +228,7 @@ func (s *service) mountPoints(dir string) map[string]bool {
 
 // travel mounts a file or a directory as a config. Its error says why it cannot.
 func (s *service) travel(source fileTree, v types.ServiceVolumeConfig) error {
-	source.adjust = s.keepAttributes(v.Target, nil)
+	source.adjust = s.adjustAttributes(v.Target, nil)
 	c, err := readContent(source, api.MaxConfig)
 	if err != nil {
 		return err
@@ -292,17 +341,23 @@ func (f *folder) volumes() (out []Volume) {
 		name := f.volumeName(top)
 		v := Volume{Name: name, Path: f.written(top), Host: f.hosts[name]}
 		v.source = &origin{
-			root:     top,
-			hasModes: f.t.checkout.HasModes,
-			pack:     sync.OnceValues(func() (packedFiles, error) { return f.t.packEdits(*f.seeds[top]) }),
-			toConfig: func(c content) swarm.ConfigSpec { return f.t.spec(name, c) },
-			deployed: value(f.t.site.ExistingData).deployedFiles(name),
+			root:      top,
+			isData:    f.stateOf(top) == MountData,
+			isUnowned: f.t.checkout.IsDesktop,
+			hasModes:  f.t.checkout.HasModes,
+			pack:      sync.OnceValues(func() (packedFiles, error) { return f.t.packEdits(*f.seeds[top]) }),
+			toConfig:  func(c content) swarm.ConfigSpec { return f.t.spec(name, c) },
+			deployed:  value(f.t.site.ExistingData).deployedFiles(name),
 		}
 		if !slices.Contains(value(f.t.site.ExistingData).Mounted, name) {
 			v.source.noFiles = v.source.toConfig(emptyArchive())
 		}
 		v.Seed = func(w io.Writer) error {
-			if err := f.seeds[top].pack(w, packWithTimes); err != nil {
+			seed := *f.seeds[top]
+			if v.source.isUnowned {
+				seed.adjust = disown
+			}
+			if err := seed.pack(w, packWithTimes); err != nil {
 				return fmt.Errorf("read %s: %w", f.written(top), err)
 			}
 			return nil

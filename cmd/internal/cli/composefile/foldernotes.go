@@ -49,11 +49,9 @@ func (f *folder) explain() {
 		where = "in this folder on " + site.Home
 	}
 
-	var foreign []string
 	for why, u := range sorted(f.stay) {
 		switch {
 		case site.Folder != "" && !f.isHomes():
-			foreign = append(foreign, u.paths...)
 		case len(u.paths) > 1:
 			f.t.noteOn(u.by, "each of %s stays %s, because %s", strings.Join(u.paths, ", "), where, why)
 		default:
@@ -61,10 +59,10 @@ func (f *folder) explain() {
 		}
 	}
 
-	slices.Sort(foreign)
-	if len(foreign) > 0 {
+	slices.Sort(f.onHome)
+	if len(f.onHome) > 0 && !f.isHomes() {
 		f.t.app.AddUnapplied("the mounts of %s are those of %s on %s, which gets nothing from this folder: change them there, "+
-			"or add :ro to a mount to upload it with each deploy", strings.Join(slices.Compact(foreign), ", "), site.Folder, site.Home)
+			"or add :ro to a mount to upload it with each deploy", strings.Join(f.onHome, ", "), site.Folder, site.Home)
 	}
 }
 

@@ -109,6 +109,9 @@ func (s *service) setUpdates() {
 			update.FailureAction = swarm.UpdateFailureActionContinue
 		}
 	}
+	if value(s.deploy().UpdateConfig).Order != "" {
+		s.t.app.OrderGiven = append(s.t.app.OrderGiven, s.spec.Name)
+	}
 	s.spec.UpdateConfig = s.override("deploy.update_config", update, s.deploy().UpdateConfig)
 
 	// A rollback that pauses would leave the bad version running.

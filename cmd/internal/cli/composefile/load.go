@@ -37,6 +37,8 @@ type Options struct {
 	Scale    map[string]int
 	// Proxy holds the variables for the proxies in docker's configuration file. Services get those that they do not set.
 	Proxy map[string]*string
+	// AsWritten leaves jobs and pre_start hooks as they are, instead of making services of them. The project is then only for printing.
+	AsWritten bool
 	// Likely is told what the project's name seems to be, before the slow part of loading. Optional.
 	Likely func(name string)
 }
@@ -52,6 +54,7 @@ type Project struct {
 
 	options  Options
 	model    *types.Project // a mount's source is relative if it was written so; all other paths are absolute
+	jobs     types.Jobs     // as written; model has them as services
 	files    []types.ConfigFile
 	named    bool      // by a flag or a variable
 	problems []problem // found while loading, and reported with those of the translation
@@ -129,6 +132,10 @@ func (p *Project) load(ctx context.Context, o Options) error {
 		return p.located(p.explainRoutes(explain(err, p.files)))
 	}
 
+	if !o.AsWritten {
+		p.convertJobs(model)
+		p.convertPreStart(model, o.Scale)
+	}
 	if model, err = enable(model, o); err != nil {
 		return err
 	}

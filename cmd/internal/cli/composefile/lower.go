@@ -47,7 +47,10 @@ func (s *service) lower() {
 	lowerLimits(&h.Resources, s.spec.TaskTemplate.Resources)
 	spec.Privileges = lowerSecurity(h)
 
-	if label := encode(api.RunOptions{Name: s.ContainerName, Config: c, HostConfig: h, Endpoints: s.endpoints}); label != "{}" {
+	options := api.RunOptions{Name: s.ContainerName, Config: c, HostConfig: h, Endpoints: s.endpoints}
+	options.PostStart = s.hooks("post_start", s.PostStart)
+	options.PreStop = s.hooks("pre_stop", s.PreStop)
+	if label := encode(options); label != "{}" {
 		spec.Labels[api.LabelRunOptions] = label
 	}
 }
@@ -113,6 +116,11 @@ func encode(o api.RunOptions) string {
 	} {
 		if len(fields) > 0 {
 			out[name] = fields
+		}
+	}
+	for name, hooks := range map[string][]api.Hook{"PostStart": o.PostStart, "PreStop": o.PreStop} {
+		if len(hooks) > 0 {
+			out[name] = hooks
 		}
 	}
 	if o.Name != "" {

@@ -18,19 +18,20 @@ func (a *Application) NotesOn(changed []string) []string {
 	})
 }
 
-// BuildOf stands for a service in NotesOn if only its image changes.
-func BuildOf(service string) string { return "build of " + service }
-
-// noteOnBuilds adds a note that is about the builds of some services. Their specs do not show when it becomes true.
-func (t *translation) noteOnBuilds(subjects []*service, format string, args ...any) {
-	t.noteOn(subjects, format, args...)
-	for _, s := range subjects {
-		t.app.Note(BuildOf(t.fullName(s.Name)), fmt.Sprintf(format, args...))
-	}
-}
+// IsLasting reports whether a note is about services' settings, rather than about one deploy.
+func (a *Application) IsLasting(note string) bool { return len(a.subjects[note]) > 0 }
 
 // note adds a note that is about the service.
 func (s *service) note(format string, args ...any) { s.t.noteOn([]*service{s}, format, args...) }
+
+// noteForCluster adds a note that matters only with several hosts.
+func (s *service) noteForCluster(format string, args ...any) {
+	if !s.t.hasOneHost() {
+		s.note(format, args...)
+	}
+}
+
+func (t *translation) hasOneHost() bool { return value(t.site.ExistingData).HasOneHost }
 
 // noteOn adds a note that is about some services.
 func (t *translation) noteOn(subjects []*service, format string, args ...any) {
@@ -71,7 +72,7 @@ func (t *translation) noteTraps(all []*service) {
 		text string
 	}{
 		{(*service).staysDown, "%s will not come back after an exit, a reboot or the loss of a host: to keep a service running, set restart: unless-stopped"},
-		{(*service).checked, stopsUnhealthy},
+		{(*service).lacksStartPeriod, stopsUnhealthy},
 		{(*service).splitsVolume, "the replicas of %s share a volume only within a host: each host has its own, with other data"},
 		{(*service).nameless, "the names of %s do not resolve on a macvlan or ipvlan network: use addresses, or add a network without a driver"},
 		{(*service).ownsSecretFile, "uid, gid and mode apply to the secrets and configs of %s, where compose ignores them for a file"},
@@ -85,7 +86,7 @@ func (t *translation) noteTraps(all []*service) {
 	}
 
 	concerned, names := having(all, (*service).buildsOnePlatform)
-	t.noteOnBuilds(concerned, "of the platforms of %s, only the building host's is built: hosts of another cannot run the image", names)
+	t.noteOn(concerned, "of the platforms of %s, only the building host's is built: hosts of another cannot run the image", names)
 }
 
 // having returns the services with replicas that have something, and a list of their names.
@@ -110,8 +111,10 @@ func (s *service) checked() bool {
 	return h != nil && !slices.Equal(h.Test, []string{"NONE"})
 }
 
+func (s *service) lacksStartPeriod() bool { return s.checked() && s.HealthCheck.StartPeriod == nil }
+
 func (s *service) splitsVolume() bool {
-	return s.placed() && (s.global() || s.GetScale() > 1) && slices.ContainsFunc(s.ties, func(t tie) bool { return t.kind == volume })
+	return !s.t.hasOneHost() && s.placed() && (s.global() || s.GetScale() > 1) && slices.ContainsFunc(s.ties, func(t tie) bool { return t.kind == volume })
 }
 
 func (s *service) nameless() bool {
@@ -127,5 +130,5 @@ func (s *service) ownsSecretFile() bool {
 }
 
 func (s *service) buildsOnePlatform() bool {
-	return len(value(s.Build).Platforms) > 1 && s.platform() == ""
+	return !s.t.hasOneHost() && len(value(s.Build).Platforms) > 1 && s.platform() == ""
 }

@@ -1,6 +1,7 @@
 package composefile
 
 import (
+	"maps"
 	"path"
 	"path/filepath"
 	"slices"
@@ -49,7 +50,12 @@ func (o *origins) resolve(tree map[string]any) error {
 		}
 	}
 
+	containers := slices.Collect(maps.Values(mapping(tree["jobs"])))
 	for _, s := range mapping(tree["services"]) {
+		hooks, _ := mapping(s)["pre_start"].([]any)
+		containers = append(append(containers, s), hooks...)
+	}
+	for _, s := range containers {
 		mounts, _ := mapping(s)["volumes"].([]any)
 		for _, m := range mounts {
 			if m := mapping(m); m["type"] == "bind" {

@@ -40,13 +40,13 @@ func (t *translation) place(all []*service) {
 
 			switch reason := s.reason(group, why, len(inherited) > 0); {
 			case s.placed() && s.usesFolder && (t.site.Folder != "" || HostOf(*constraints) == ""):
-				s.note("%s places itself, but only %s has the relative mounts that stay: other hosts lack their files", s.Name, t.site.Home)
+				s.noteForCluster("%s places itself, but only %s has the relative mounts that stay: other hosts lack their files", s.Name, t.site.Home)
 			case s.placed():
 			case reason != "":
 				s.keepOn(machines[s], reason)
 			case len(inherited) > 0:
 				*constraints = inherited
-				s.note("%s gets the constraints %s, because it shares a volume or a namespace", s.Name, strings.Join(inherited, ", "))
+				s.noteForCluster("%s gets the constraints %s, because it shares a volume or a namespace", s.Name, strings.Join(inherited, ", "))
 			}
 			s.seedOn(cmp.Or(HostOf(*constraints), machines[s], t.site.Home))
 		}
@@ -58,12 +58,12 @@ func (s *service) keepOn(host, reason string) {
 	t := s.t
 	s.spec.TaskTemplate.Placement.Constraints, s.atHome = []string{onHost + host}, true
 	if host != t.site.Home {
-		s.note("%s stays with its data on %s, because %s", s.Name, host, reason)
+		s.noteForCluster("%s stays with its data on %s, because %s", s.Name, host, reason)
 		return
 	}
 
 	t.app.WritesHostPaths = t.app.WritesHostPaths || slices.ContainsFunc(s.paths, func(p hostPath) bool { return p.written })
-	s.note("%s runs on %s, because %s", s.Name, host, reason)
+	s.noteForCluster("%s runs on %s, because %s", s.Name, host, reason)
 }
 
 // seedOn has the volumes of the service's relative mounts filled on the host where it will run.

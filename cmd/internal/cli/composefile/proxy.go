@@ -69,7 +69,7 @@ func (s *service) noteLosses() {
 	default:
 		return
 	}
-	s.t.noteOnBuilds([]*service{s}, "requests through %s can fail while %s is updated, because %s. With x-routes: [NAME:PORT] none do",
+	s.t.noteOn([]*service{s}, "requests through %s can fail while %s is updated, because %s. With x-routes: [NAME:PORT] none do",
 		s.proxy(), s.Name, why)
 }
 

@@ -19,7 +19,7 @@ func TestLossesBehindAProxyAreSaid(t *testing.T) {
 		old := serviceOf(t, mustTranslate(t, web(c.was).write(t), afar), "web").Spec
 		site := Site{Home: "host1", ExistingData: &ExistingData{Services: []Deployed{{Spec: old, Runs: true}}}}
 
-		notes := strings.Join(mustTranslate(t, web(c.is).write(t), site).NotesOn([]string{BuildOf("shop_web")}), "\n")
+		notes := strings.Join(mustTranslate(t, web(c.is).write(t), site).NotesOn([]string{"shop_web"}), "\n")
 		if strings.Contains(notes, "can fail") != (c.want != "") || !strings.Contains(notes, c.want) {
 			t.Errorf("%s: the notes are %q, want %q", c.is, notes, c.want)
 		}

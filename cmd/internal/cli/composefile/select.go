@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/routing"
 )
 
@@ -66,6 +67,9 @@ func (p *Project) Select(app *Application, names []string, alone bool) *Applicat
 
 	used := map[string]bool{}
 	for _, s := range slices.Backward(app.Services) {
+		if slices.Contains(names, s.Spec.Labels[api.LabelPreStartOf]) { // a hook is part of its service
+			chosen[s.Spec.Name] = true
+		}
 		if !chosen[s.Spec.Name] {
 			continue
 		}

@@ -3,6 +3,7 @@ package composefile
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/routing"
 )
 
 // Cluster is what a cluster has of a stack.
@@ -38,6 +40,10 @@ func (p *Project) Site(c Cluster, from Caller) Site {
 	had := c.had()
 	// Until a release has succeeded, a wrong owner or mode may be what the user is mending.
 	had.KeepsAttributes = c.Stack.Current() != nil && !from.Recreates
+	had.HasOneHost = len(c.Hosts) == 1
+	if c.Stack.Current() != nil {
+		had.MountStates = c.Stack.Mounts
+	}
 	if from.Chosen != "" {
 		had.KeptOn = nil
 	}
@@ -134,7 +140,7 @@ func (p *Project) firstSite(c Cluster, had *ExistingData, from Caller) Site {
 
 	site := Site{Home: cmp.Or(slices.Concat([]string{from.Chosen, was.Home}, homes, copies, []string{from.Host})...), ExistingData: had}
 	switch site.Here = from.on(site.Home); {
-	case len(copies) > 0:
+	case len(copies) > 0 && was.Folder == "":
 	case site.Here:
 		site.Folder = p.Dir
 	case site.Home == was.Home:
@@ -165,4 +171,43 @@ func (p *Project) Namesake(source, here string) bool {
 	theirs, err := os.Stat(dir)
 	ours, _ := os.Stat(p.Dir)
 	return err == nil && !os.SameFile(theirs, ours)
+}
+
+// EnvFiles returns api.StackSite.EnvFiles.
+func (p *Project) EnvFiles() string {
+	var names []string
+	for _, file := range p.options.EnvFiles {
+		names = append(names, filepath.Base(file))
+	}
+	return strings.Join(names, ",")
+}
+
+// CheckEnvironment refuses what looks like another environment of the project whose name was forgotten: other env files, and none of
+// the site's names.
+func (p *Project) CheckEnvironment(app *Application, stack api.Stack, running []Deployed) error {
+	if p.named || p.EnvFiles() == stack.EnvFiles {
+		return nil
+	}
+
+	isWanted := map[string]bool{}
+	for _, s := range app.Services {
+		for _, route := range routing.Of(s.Spec) {
+			isWanted[route.Host] = true
+		}
+	}
+	var lost []string
+	for _, s := range running {
+		for _, route := range routing.Of(s.Spec) {
+			if isWanted[route.Host] {
+				return nil
+			}
+			lost = appendNew(lost, route.Host)
+		}
+	}
+
+	if len(lost) == 0 {
+		return nil
+	}
+	return fmt.Errorf("with %s, %s would no longer answer for %s. For a second environment, choose another name with -p, "+
+		"or with COMPOSE_PROJECT_NAME in that file. To change this one, add -p %[2]s", cmp.Or(p.EnvFiles(), ".env"), p.Name, some(lost))
 }

@@ -44,9 +44,6 @@ func (p *Project) Application(site Site) (*Application, error) {
 	t.addNetworks()
 	t.place(ordered)
 	t.refuseConflicts(ordered)
-	for name := range p.model.Jobs {
-		t.refuse([]string{"jobs", name}, "jobs are not supported: make it a service with deploy.mode: replicated-job")
-	}
 
 	for _, s := range ordered {
 		t.app.Services = append(t.app.Services, s.finish())

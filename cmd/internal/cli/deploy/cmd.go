@@ -153,25 +153,29 @@ func NewRollbackCommand(c *console.Console) *cobra.Command {
 	var opts options
 	var to int
 	cmd := &cobra.Command{
-		Use:   "rollback [OPTIONS] STACK",
+		Use:   "rollback [OPTIONS] [STACK]",
 		Short: "Take a stack back to an earlier release",
 		Long: "Take a stack back to an earlier release: images, settings, files and secrets go back, and so does the list of services.\n" +
 			"Volumes are not touched. Without --to it undoes the last deploy. Run it again to undo the rollback.",
 		Example: `  minictl stack rollback shop
   minictl stack rollback --to 12 shop`,
-		Args:                  console.Exactly(1),
+		Args:                  console.Between(0, 1),
 		ValidArgsFunction:     complete.Each(complete.Stacks(c)),
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			name, err := stackNamedBy(cmd.Context(), args)
+			if err != nil {
+				return err
+			}
 			if to < 1 && cmd.Flags().Changed("to") {
-				return fmt.Errorf("invalid --to option %d: minictl stack history %s lists the releases", to, args[0])
+				return fmt.Errorf("invalid --to option %d: minictl stack history %s lists the releases", to, name)
 			}
 
 			d, err := newDeployer(c, opts)
 			if err != nil {
 				return err
 			}
-			return d.withStack(cmd.Context(), args[0], func(ctx context.Context, stack *stackState) error {
+			return d.withStack(cmd.Context(), name, func(ctx context.Context, stack *stackState) error {
 				return d.rollback(ctx, stack, to)
 			})
 		},
@@ -182,4 +186,16 @@ func NewRollbackCommand(c *console.Console) *cobra.Command {
 	addSharedFlags(cmd.Flags(), &opts)
 	addTimeoutFlag(cmd.Flags(), &opts)
 	return cmd
+}
+
+// stackNamedBy returns the argument, or else the name of the project in the working directory.
+func stackNamedBy(ctx context.Context, args []string) (string, error) {
+	if len(args) > 0 {
+		return args[0], nil
+	}
+	project, err := composefile.Load(ctx, composefile.Options{})
+	if err != nil {
+		return "", errors.New("name the stack, because there is no readable compose file here: minictl stack ls lists the stacks")
+	}
+	return project.Name, nil
 }

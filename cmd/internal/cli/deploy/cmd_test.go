@@ -90,7 +90,7 @@ func TestInputsAreRecordedOnlyIfKnown(t *testing.T) {
 	}
 }
 
-func TestNotesAreShownOnlyAfterAChange(t *testing.T) {
+func TestNotesAreShownOnce(t *testing.T) {
 	const file = "name: shop\nservices: {a: {image: one, environment: [A=1], expose: [80]}, b: {restart: always, build: {cache_to: [type=gha]}}}"
 	first := cluster(t, map[string]string{"compose.yaml": file}, `{"Service": "shop_a", "Action": "create"}`, func() {})
 	if r := clitest.Run(t, first, "deploy", "--no-build"); !strings.Contains(r.Out, "Note: a will not come back") {
@@ -100,16 +100,19 @@ func TestNotesAreShownOnlyAfterAChange(t *testing.T) {
 	var req api.StackDeploy
 	json.Unmarshal([]byte(first.Find(t, "POST", "/cluster/stacks/shop/releases").Body), &req)
 	running, _ := json.Marshal(req.Spec.Services)
+	stack, _ := json.Marshal(api.Stack{Name: "shop", Releases: []api.Release{{State: api.ReleaseDeployed}}, ShownNotes: req.ShownNotes})
 
 	for _, c := range []struct{ service, old, now, want string }{
 		{"a", "image: one", "image: two", ""},
 		{"a", "A=1", "A=2", ""},
-		{"a", "expose: [80]", "ports: ['80']", "a will not come back"},
+		{"a", "expose: [80]", "ports: ['80']", ""},
+		{"a", "expose: [80]", "healthcheck: {test: ok}", "an unhealthy replica of a"},
 		{"b", "", "", "b is built without its cache"},
 	} {
 		d := cluster(t, map[string]string{"compose.yaml": strings.Replace(file, c.old, c.now, 1)},
 			`{"Service": "shop_`+c.service+`", "Action": "update"}`, func() {})
 		d.Handle("GET /services", clitest.JSON(200, string(running)))
+		d.Handle("GET /cluster/stacks/shop", clitest.JSON(200, string(stack)))
 
 		r := clitest.Run(t, d, "deploy", "--no-build")
 		if _, notes, _ := strings.Cut(r.Out, "Note: "); r.Code != 0 || !strings.HasPrefix(notes, c.want) || c.want == "" && notes != "" {

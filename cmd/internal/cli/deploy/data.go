@@ -117,6 +117,8 @@ func (d *deployer) nameAnonymousVolumes(
 	namer := &composefile.VolumeNamer{
 		Running:        map[string]swarm.ServiceSpec{},
 		VolumeBindings: d.volumeBindings,
+		OrderGiven:     d.orderGiven,
+		HasOneHost:     len(stack.nodes) == 1,
 		SwitchStorage:  d.switchStorage,
 	}
 	for _, service := range stack.ownServices() {

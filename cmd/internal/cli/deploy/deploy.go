@@ -64,6 +64,8 @@ type deployer struct {
 	prefetched      map[string]func() (*stackState, error) // by stack name: see prefetchStack
 	volumeBindings  []composefile.VolumeBinding            // the records that tie the stack's replicas to hosts' volumes
 	remains         map[string]api.Remains                 // containers and volumes left by docker compose, by host name
+	mounts          []composefile.Mount                    // to be shown in the plan
+	orderGiven      []string                               // see composefile.Application
 	scheduleChanges []xcopies.Change                       // to the volumes' snapshot schedules (x-copies)
 
 	unappliedCount int                 // the number of warnings about parts of the compose files that are not applied
@@ -150,6 +152,9 @@ func (a *deployAttempt) translateProject() (err error) {
 	if err != nil {
 		return err
 	}
+	if err := a.project.CheckEnvironment(a.app, a.stack.Stack, a.site.ExistingData.Services); err != nil {
+		return err
+	}
 	if len(a.services) > 0 {
 		a.app = a.project.Select(a.app, a.services, a.noDeps)
 	}
@@ -172,17 +177,21 @@ func (a *deployAttempt) draftRequest(ctx context.Context) (err error) {
 		Folder:          a.site.Folder,
 		WritesHostPaths: a.app.WritesHostPaths,
 		Source:          clientHostname() + ":" + a.project.Dir,
+		EnvFiles:        a.project.EnvFiles(),
+		Mounts:          a.app.MountStates,
 	}
 	a.request = api.StackDeploy{Spec: release, Recreate: a.servicesToRecreate(a.project, a.app), PruneNetworks: a.prune}
 	a.request.SkipCopy = a.skipCopy
 	a.request.Limits = a.limits
 	a.request.Recreate = append(a.request.Recreate, a.servicesToRerun()...)
 
-	orphans := orphanedServices(a.stack, a.app)
-	if a.prune {
-		a.request.Remove = orphans
-	} else {
-		a.orphans = orphans
+	for _, orphan := range orphanedServices(a.stack, a.app) {
+		isHook := a.stack.service(orphan).Spec.Labels[api.LabelPreStartOf] != ""
+		if a.prune || isHook {
+			a.request.Remove = append(a.request.Remove, orphan)
+		} else {
+			a.orphans = append(a.orphans, orphan)
+		}
 	}
 
 	a.volumeExists, err = a.existingVolumes(ctx, a.stack, a.app.Volumes)
@@ -196,6 +205,7 @@ func (a *deployAttempt) draftRequest(ctx context.Context) (err error) {
 
 	a.volumeBindings = a.site.ExistingData.VolumeBindings
 	a.remains = a.request.Remains
+	a.orderGiven = a.app.OrderGiven
 
 	// No image has been inspected yet, so the images' VOLUME paths are unknown. pinImages names the volumes again.
 	namer := a.nameAnonymousVolumes(a.stack, release.Services, nil)
@@ -250,10 +260,9 @@ func (a *deployAttempt) execute(ctx context.Context, plan api.StackPlan, images 
 	if a.project.IgnoreOrphans { // otherwise checkConflicts has made these conflicts an error
 		a.console.Warn(renameConflicts(a.stack, a.app, a.orphans))
 	}
-	// Notes are hints about the compose files. They are printed only for the services that have changed.
-	noteSubjects := append(changedNoteSubjects(a.stack, a.request.Spec, plan), images.withNewHealthcheck...)
+	a.mounts = slices.DeleteFunc(a.app.Mounts, func(m composefile.Mount) bool { return !m.IsNew && !a.dryRun })
 	plan.Notes = append(plan.Notes, xcopies.NotesOnEmpty(a.stack.copies.all, plan.Empty, time.Now())...)
-	a.showPlan(a.stack.name, plan, images.skipped, resources, a.app.NotesOn(noteSubjects))
+	a.showPlan(a.stack.name, plan, images.skipped, resources, a.selectNotes(plan))
 	a.console.Warn(a.app.Unapplied)
 	a.unappliedCount = len(a.app.Unapplied)
 	if a.dryRun {

@@ -25,20 +25,24 @@ import (
 func NewHistoryCommand(c *console.Console) *cobra.Command {
 	var opts console.ListOptions
 	cmd := &cobra.Command{
-		Use:   "history [OPTIONS] STACK",
+		Use:   "history [OPTIONS] [STACK]",
 		Short: "List a stack's releases, newest first",
 		Example: `  minictl stack history shop
   minictl stack history shop --format '{{.Release}} {{.Time}} {{.Commit}}'`,
-		Args:                  console.Exactly(1),
+		Args:                  console.Between(0, 1),
 		ValidArgsFunction:     complete.Each(complete.Stacks(c)),
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, args []string) error {
-			stack, err := clusterapi.New(cl).Stack(ctx, args[0])
+			name, err := stackNamedBy(ctx, args)
+			if err != nil {
+				return err
+			}
+			stack, err := clusterapi.New(cl).Stack(ctx, name)
 			if err != nil {
 				return err
 			}
 			if len(stack.Releases) == 0 {
-				return fmt.Errorf("stack %s has no releases: minictl deploy makes them, and minictl stack ls lists the stacks", args[0])
+				return fmt.Errorf("stack %s has no releases: minictl deploy makes them, and minictl stack ls lists the stacks", name)
 			}
 			return listReleases(c, stack, opts)
 		}),

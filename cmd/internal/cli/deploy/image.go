@@ -37,11 +37,10 @@ type imageResolver struct {
 	joinCache       map[joinKey]api.JoinedImage
 
 	// The results of pinAll.
-	skipped            []string                 // the work that a dry run has skipped, such as "pull nginx"
-	imageVolumes       map[string][]string      // the VOLUME paths of each service whose image is available
-	volumeNamer        *composefile.VolumeNamer // has assigned stable names to the anonymous volumes
-	withHealthcheck    []string                 // the services whose image has a health check
-	withNewHealthcheck []string                 // the subset whose previous image had no health check
+	skipped         []string                 // the work that a dry run has skipped, such as "pull nginx"
+	imageVolumes    map[string][]string      // the VOLUME paths of each service whose image is available
+	volumeNamer     *composefile.VolumeNamer // has assigned stable names to the anonymous volumes
+	withHealthcheck []string                 // the services whose image has a health check without a start period
 }
 
 func newImageResolver(d *deployer, stack *stackState) *imageResolver {
@@ -114,7 +113,7 @@ func (r *imageResolver) pin(ctx context.Context, service composefile.Service) (s
 	}
 
 	spec.Labels[api.LabelTagged] = r.tagTime(spec, img).UTC().Format(time.RFC3339Nano)
-	r.recordImageConfig(ctx, spec, img)
+	r.recordImageConfig(spec, img)
 	return spec, nil
 }
 
@@ -169,25 +168,15 @@ func (r *imageResolver) tagTime(spec swarm.ServiceSpec, img *mobyimage.InspectRe
 }
 
 // recordImageConfig records the VOLUME paths and the health check of a service's image.
-func (r *imageResolver) recordImageConfig(ctx context.Context, spec swarm.ServiceSpec, img *mobyimage.InspectResponse) {
+func (r *imageResolver) recordImageConfig(spec swarm.ServiceSpec, img *mobyimage.InspectResponse) {
 	var paths []string
 	if img.Config != nil {
 		paths = slices.Sorted(maps.Keys(img.Config.Volumes))
 	}
 	r.imageVolumes[spec.Name] = paths
 
-	if !hasHealthcheck(img) {
-		return
-	}
-	r.withHealthcheck = append(r.withHealthcheck, spec.Name)
-
-	existing := r.stack.service(spec.Name)
-	if existing == nil || imageOf(existing.Spec) == imageOf(spec) {
-		return
-	}
-	previous, _ := r.inspect(ctx, imageOf(existing.Spec)) // after an error, at worst a note is repeated
-	if !hasHealthcheck(previous) {
-		r.withNewHealthcheck = append(r.withNewHealthcheck, spec.Name)
+	if hasHealthcheck(img) && img.Config.Healthcheck.StartPeriod == 0 {
+		r.withHealthcheck = append(r.withHealthcheck, spec.Name)
 	}
 }
 

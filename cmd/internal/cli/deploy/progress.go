@@ -32,7 +32,12 @@ type progressLine struct {
 	began        time.Time
 	elapsed      time.Duration
 	failureShown bool
+	statusSince  time.Time
+	printed      string // the last status that got a line of its own
 }
+
+// routineDelay is how long a routine status must last to get a line of its own.
+const routineDelay = 20 * time.Second
 
 func newProgress(c *console.Console, plain bool) *progress {
 	p := &progress{out: c.Out, err: c.Err, paint: c.Paint}
@@ -76,8 +81,12 @@ func (p *progress) update(services []api.ServiceProgress, now time.Time) {
 		}
 
 		state.Status = console.Printable(state.Status) // the status may quote a host's error
-		hasNewStatus := state.Status != line.Status && state.Status != ""
-		if p.size == nil && hasNewStatus {
+		if state.Status != line.Status {
+			line.statusSince = now
+		}
+		isWorthLine := state.Status != "" && (!state.Routine || now.Sub(line.statusSince) >= routineDelay)
+		if p.size == nil && isWorthLine && state.Status != line.printed {
+			line.printed = state.Status
 			fmt.Fprintf(p.out, "%s: %s\n", state.Service, state.Status)
 		}
 		line.update(state, now)

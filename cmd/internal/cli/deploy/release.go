@@ -91,6 +91,9 @@ func (d *deployer) submitRelease(ctx context.Context, stack *stackState, req api
 	outdated := d.verifyProjectFiles(ctx, stack.name, plan.EditedVolumes) // also after a failure
 	d.console.Warn(outdated)
 	d.unappliedCount += len(outdated)
+	if err != nil && rollout != nil && stack.Current() != nil {
+		return d.withVisitors(ctx, stack, err)
+	}
 	if err != nil {
 		return err
 	}

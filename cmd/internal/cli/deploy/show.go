@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -26,10 +27,14 @@ func (d *deployer) showPlan(stackName string, plan api.StackPlan, skipped []stri
 		fmt.Fprintf(out, "Plan for %s:\n", stackName)
 		d.showSteps(plan, skipped, resources)
 	}
+	for _, m := range d.mounts {
+		fmt.Fprintf(out, "  %-8s %s\n", "mount", m)
+	}
 
+	_, width := out.GetTtySize()
 	portNotes, portWarnings := adviseOnPorts(plan.Ports)
 	for _, note := range slices.Concat(notes, plan.Notes, portNotes) {
-		fmt.Fprintln(out, "Note:", note)
+		fmt.Fprintln(out, wrapNote("Note: "+note, int(width)))
 	}
 	d.console.Warn(portWarnings)
 }
@@ -63,7 +68,16 @@ func (d *deployer) showSteps(plan api.StackPlan, skipped []string, resources []r
 		fmt.Fprintf(out, "  %-8s %s\n", verb, change)
 	}
 
-	for _, step := range plan.Steps {
+	// A long list of unchanged services would hide the changes.
+	const maxListed = 2
+	isKept := func(step api.PlanStep) bool { return step.Action == api.ActionKeep && len(step.Why) == 0 }
+	steps := slices.DeleteFunc(slices.Clone(plan.Steps), isKept)
+	if kept := len(plan.Steps) - len(steps); kept > maxListed && !d.dryRun {
+		fmt.Fprintf(out, "  %-8s %d services\n", api.ActionKeep, kept)
+	} else {
+		steps = plan.Steps
+	}
+	for _, step := range steps {
 		fmt.Fprintf(out, "  %-8s service %s\n", step.Action, step.Service)
 		for _, reason := range step.Why {
 			fmt.Fprintf(out, "             %s\n", reason)
@@ -154,6 +168,24 @@ func (d *deployer) showRoutes(ctx context.Context) {
 		timeout = route.ShortTimeout
 	}
 	route.Await(ctx, d.cluster, d.console.Out, d.console.Err, d.deployed, timeout)
+}
+
+// withVisitors ends the error of a release that has failed with what the stack's visitors now get.
+func (d *deployer) withVisitors(ctx context.Context, stack *stackState, failure error) error {
+	if d.refresh(ctx, stack) != nil {
+		return failure
+	}
+	var specs []swarm.ServiceSpec
+	for _, service := range stack.ownServices() {
+		specs = append(specs, service.Spec)
+	}
+
+	var routes strings.Builder
+	route.Await(ctx, d.cluster, &routes, io.Discard, specs, route.ShortTimeout)
+	if routes.Len() == 0 {
+		return failure
+	}
+	return fmt.Errorf("%w\nVisitors now get:\n%s", failure, strings.TrimSuffix(routes.String(), "\n"))
 }
 
 // taskWarnings returns the errors of tasks that run nonetheless, such as a port that some host could not open.

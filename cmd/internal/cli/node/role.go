@@ -112,7 +112,7 @@ func warnOfSilence(w io.Writer, name string, role swarm.NodeRole) {
 func adviseAfterDemotion(w io.Writer, names []string) {
 	if len(names) > 0 {
 		fmt.Fprintf(w, "The join tokens are revoked. Replace the secrets and registry credentials that %s could read,\n"+
-			"and the certificate authority: minictl cluster ca rotate\n", strings.Join(names, ", "))
+			"the alerts' URLs, the backups' password and keys, and the certificate authority: minictl cluster ca rotate\n", strings.Join(names, ", "))
 		fmt.Fprintf(w, "If an upgrade has left backups in %s there, move them to a manager: they hold the cluster's keys.\n",
 			api.UpgradeBackupDir)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/http"
 	"slices"
 	"text/tabwriter"
 	"time"
@@ -37,13 +38,14 @@ type Prober interface {
 // Await waits for some services' routes, and prints what a request for each gets, or why none is served yet. If the services have none, it
 // asks nothing. It fails no command, since the services run either way.
 func Await(ctx context.Context, cl Prober, out, progress io.Writer, services []swarm.ServiceSpec, patience time.Duration) {
-	f := filterOf(services)
-	if len(f) == 0 {
-		return
+	if f := filterOf(services); len(f) > 0 {
+		awaitListed(ctx, cl, out, progress, patience, func() ([]api.RouteStatus, error) { return cl.Routes(ctx, f) })
 	}
+}
 
+func awaitListed(ctx context.Context, cl Prober, out, progress io.Writer, patience time.Duration, list func() ([]api.RouteStatus, error)) {
 	for began, said := time.Now(), false; ; {
-		all, err := cl.Routes(ctx, f)
+		all, err := list()
 		if err != nil {
 			fmt.Fprintf(progress, "Cannot tell whether the routes answer: %s. See `minictl route ls`.\n", apierror.Sentence(err))
 			return
@@ -109,7 +111,9 @@ func probe(ctx context.Context, cl Prober, all []api.RouteStatus) (map[string]*a
 	return results, response.Findings
 }
 
-func hasFailed(result *api.ProbeResult) bool { return result != nil && !result.OK() }
+func hasFailed(r api.RouteStatus, result *api.ProbeResult) bool {
+	return result != nil && result.Fails(r.Route)
+}
 
 func announce(out io.Writer, all []api.RouteStatus, results map[string]*api.ProbeResult, now time.Time) {
 	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
@@ -137,7 +141,14 @@ func advise(out io.Writer, all []api.RouteStatus, results map[string]*api.ProbeR
 		}
 	}
 
-	i := slices.IndexFunc(all, func(r api.RouteStatus) bool { return hasFailed(results[r.Name()]) })
+	isRejected := func(r api.RouteStatus) bool {
+		return results[r.Name()] != nil && results[r.Name()].Status == http.StatusBadRequest
+	}
+	if slices.ContainsFunc(all, isRejected) {
+		fmt.Fprintln(out, api.RejectedAdvice, api.CheckAdvice)
+	}
+
+	i := slices.IndexFunc(all, func(r api.RouteStatus) bool { return hasFailed(r, results[r.Name()]) })
 	if i < 0 || printed[problem.RedirectLoop.Code] {
 		return
 	}
@@ -150,10 +161,19 @@ func advise(out io.Writer, all []api.RouteStatus, results map[string]*api.ProbeR
 
 // verdict says what a route's visitors get. result is nil if the route could not be tried.
 func verdict(r api.RouteStatus, result *api.ProbeResult, now time.Time) string {
+	if r.Maintenance && result == nil {
+		return "shows its maintenance page"
+	}
 	if !isServed(r, now) {
 		return "does not answer yet"
 	}
-	if hasFailed(result) {
+	if r.Maintenance && result != nil {
+		return "shows its maintenance page; behind that, it gives " + result.String()
+	}
+	if hasFailed(r, result) && r.HasCheckPath() {
+		return "gives " + result.String() + " for " + r.Check
+	}
+	if hasFailed(r, result) {
 		return "gives " + result.String()
 	}
 

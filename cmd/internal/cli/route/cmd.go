@@ -23,6 +23,8 @@ func NewCommand(c *console.Console) *cobra.Command {
 			"  [http://]HOST[/PATH]:PORT[,strip][,issuer=acme|cluster][,cert=SECRET[,key=SECRET]]\n" +
 			"  [http://]HOST[/PATH],redirect=HOST\n\n" +
 			"Further options follow after commas:\n" +
+			"  check=/PATH         judge releases and the site's health by this path; off for none\n" +
+			"  forwarded           pass on the X-Forwarded-Host of a trusted proxy\n" +
 			"  sticky              keep each visitor on one replica\n" +
 			"  compress            compress text with gzip\n" +
 			"  stream              do not buffer bodies\n" +
@@ -33,7 +35,7 @@ func NewCommand(c *console.Console) *cobra.Command {
 			"  error-page=CONFIG   show this page when no replica answers",
 		Example: "  minictl service update --route-add shop.example.com:8000 web\n  minictl route ls",
 	}
-	cmd.AddCommand(newListCommand(c), newLogsCommand(c), newCACommand(c))
+	cmd.AddCommand(newListCommand(c), newLogsCommand(c), newMaintenanceCommand(c), newCACommand(c))
 	return cmd
 }
 

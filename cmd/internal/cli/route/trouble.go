@@ -10,6 +10,7 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 )
 
 // maxNamed is how many subjects a sentence names.
@@ -45,6 +46,9 @@ func troubles(all []api.RouteStatus, now time.Time) (out []string) {
 			continue
 		}
 
+		if r.Maintenance {
+			s.add("In maintenance: ", r.Name(), ". `minictl route maintenance "+problem.Argument(api.Route{Host: r.Host}.Name())+" off` ends that")
+		}
 		s.addCertificate(r, now)
 		if r.Deaf > 0 {
 			s.add(fmt.Sprintf("Service %s does not listen on port %d, the target of ", r.Service, r.Port), r.Name(),

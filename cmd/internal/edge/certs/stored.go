@@ -71,7 +71,8 @@ func filterForWorker(view *authz.View) []store.Pair {
 				AccessLog:      settings.AccessLog,
 				ManagersOnly:   settings.ManagersOnly,
 			},
-			Thumbprint: settings.Thumbprint,
+			Thumbprint:  settings.Thumbprint,
+			Maintenance: settings.Maintenance,
 		})
 		visible = append(visible, pair)
 	}

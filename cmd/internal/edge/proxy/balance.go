@@ -97,7 +97,6 @@ func (x *exchange) hasClientFailed() bool {
 func (x *exchange) tryUpstream(u *upstream, req *http.Request, hasFallback bool) (resp *http.Response, err error) {
 	x.upstream = u
 	x.responsesBefore = u.responses.Load()
-	x.startFrontPageTimer()
 	u.pending.Add(1)
 	defer u.pending.Add(-1)
 

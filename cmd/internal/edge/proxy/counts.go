@@ -17,10 +17,8 @@ type counts struct {
 	latency  []atomic.Uint64   // a counter for each of wire.LatencyBuckets, and one for slower requests
 	sum      atomic.Int64      // the total latency, in nanoseconds
 	recent   traffic.Window    // see outcome.go
-
-	servedWrites pathCache              // where requests other than GET and HEAD have succeeded
-	rechecking   atomic.Bool            // see recheck.go
-	servedHost   atomic.Pointer[string] // the last Host for which the front page was served
+	paths    traffic.Paths
+	check    checkState
 }
 
 func newCounts() *counts { return &counts{latency: make([]atomic.Uint64, len(wire.LatencyBuckets)+1)} }
@@ -40,12 +38,13 @@ func (c *counts) add(status int, failed bool, took time.Duration) {
 // read returns the current values, labeled with a route and a service name.
 func (c *counts) read(route, service string) wire.Counts {
 	out := wire.Counts{
-		Route:    route,
-		Service:  service,
-		Requests: map[int]uint64{},
-		Errors:   c.errors.Load(),
-		Recent:   c.recent.Samples(time.Now()),
-		Sum:      time.Duration(c.sum.Load()),
+		Route:       route,
+		Service:     service,
+		Requests:    map[int]uint64{},
+		Errors:      c.errors.Load(),
+		Recent:      c.recent.Samples(time.Now()),
+		FailedCheck: c.check.failure.Load(),
+		Sum:         time.Duration(c.sum.Load()),
 	}
 	for class := range c.requests {
 		if n := c.requests[class].Load(); n > 0 {

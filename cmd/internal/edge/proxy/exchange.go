@@ -32,8 +32,6 @@ type exchange struct {
 	isRestricted bool   // auth or allow applies to the request
 	user         string // whose password the request has
 
-	frontPageTimer *time.Timer // see startFrontPageTimer
-
 	status        int   // 0 until the response header is written
 	contentLength int64 // of the response; 0 if unknown
 	written       int64 // the bytes of the response body so far

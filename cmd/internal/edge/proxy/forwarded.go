@@ -15,6 +15,9 @@ type origin struct {
 	secure      bool       // the client uses HTTPS
 }
 
+// cloudflareWorker is the client address that Cloudflare gives to the scripts of all its customers. It lies in Cloudflare's own ranges.
+var cloudflareWorker = netip.MustParseAddr("2a06:98c0:3600::103")
+
 // originOf determines the origin of a request that was received from peer.
 func (t *table) originOf(r *http.Request, peer netip.Addr) origin {
 	o := origin{peer: peer, client: peer, peerTrusted: t.isTrustedProxy(peer), secure: r.TLS != nil}
@@ -37,7 +40,7 @@ func (t *table) originOf(r *http.Request, peer netip.Addr) origin {
 			break
 		}
 		o.client = addr
-		if !t.isTrustedProxy(addr) {
+		if !t.isTrustedProxy(addr) || addr == cloudflareWorker {
 			break // an untrusted sender may have forged everything further left
 		}
 	}

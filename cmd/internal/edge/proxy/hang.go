@@ -1,14 +1,19 @@
 package proxy
 
 import (
+	"bufio"
+	"context"
 	"errors"
+	"io"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"os"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/minictl/minictl/cmd/internal/api/httpprobe"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
@@ -97,6 +102,7 @@ func (p *Proxy) markSilent(u *upstream, r *route, host string) {
 		return
 	}
 	u.hang.silent.Store(true)
+	p.startCheck(current)
 
 	anotherAnswers := slices.ContainsFunc(current.upstreams, func(other *upstream) bool {
 		return other != u && !other.hang.silent.Load() && other.answers(r.rootRequest(host), hangTimeout)
@@ -109,16 +115,46 @@ func (p *Proxy) markSilent(u *upstream, r *route, host string) {
 
 // answers reports whether the upstream reacts to a request in any way. A gRPC server does so by closing the connection.
 func (u *upstream) answers(request *http.Request, timeout time.Duration) bool {
-	_, err := u.probe(request, timeout)
+	err := u.probe(request, timeout)
 	return !os.IsTimeout(err) && !errors.Is(err, errNotSent) && !u.isRemoved()
 }
 
 // rootRequest returns a request that a sound upstream answers at once. The route's own path may be a long poll.
 func (r *route) rootRequest(host string) *http.Request {
-	request := r.frontPageRequest(host)
-	request.Method = http.MethodHead
-	request.URL.Path = "/"
+	request := &http.Request{
+		Method: http.MethodHead,
+		URL:    &url.URL{Path: "/"},
+		Host:   urlHost(normalizeHost(host)),
+		Header: http.Header{"User-Agent": {httpprobe.UserAgent}, "Accept": {"*/*"}},
+		Close:  true,
+	}
+	origin{peer: netip.AddrFrom4([4]byte{127, 0, 0, 1}), secure: !r.Plain}.setForwardedHeaders(request.Header, request)
 	return request
+}
+
+// probe sends one of the proxy's own requests on a new connection.
+func (u *upstream) probe(request *http.Request, timeout time.Duration) error {
+	const maxProbeBytes = 1 << 20
+
+	conn, err := u.dial(u.inTable, timeout)
+	if err != nil {
+		return markNotSent(err)
+	}
+	defer conn.Close()
+	stop := context.AfterFunc(u.inTable, func() { conn.Close() }) // an open connection would delay the replica's stop
+	defer stop()
+
+	_ = conn.SetDeadline(time.Now().Add(timeout))
+	if err := request.Write(conn); err != nil {
+		return err
+	}
+	response, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, maxProbeBytes)), request)
+	if err != nil {
+		return err
+	}
+	u.recordKeepAlive(response)
+	_, _ = io.Copy(io.Discard, response.Body) // servers log an error if a client leaves early
+	return nil
 }
 
 // hungAddrs returns the replicas that have been hung for longer than one slow request explains.

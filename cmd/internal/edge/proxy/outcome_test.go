@@ -19,6 +19,17 @@ import (
 func TestWhichRequestsFailARoute(t *testing.T) {
 	broken := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) }
 	frozen := func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
+	brokenInside := func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/" {
+			broken(w, r)
+		}
+	}
+	brokenLogin := func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/" {
+			http.Redirect(w, r, "/login", http.StatusFound)
+		}
+		brokenInside(w, r)
+	}
 	polls := func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/" {
 			frozen(w, r)
@@ -37,11 +48,12 @@ func TestWhichRequestsFailARoute(t *testing.T) {
 		failing  bool
 	}{
 		"a broken front page":   {broken, "/", time.Second, true},
-		"many broken pages":     {broken, "/?p=N", time.Second, true},
-		"one broken page":       {broken, "/feed?page=N", time.Second, false},
+		"many broken pages":     {brokenInside, "/item/N", time.Second, true},
+		"one broken page":       {brokenInside, "/feed?page=N", time.Second, false},
+		"a broken login":        {brokenLogin, "/", time.Second, true},
+		"the only endpoint":     {broken, "/orders", time.Second, true},
 		"a frozen front page":   {frozen, "/", time.Second, true},
 		"with patient visitors": {frozen, "/", time.Hour, true},
-		"with hasty visitors":   {frozen, "/", 100 * time.Millisecond, false},
 		"a frozen API":          {frozen, "/graphql", time.Second, true},
 		"long polls":            {polls, "/poll/N", 2 * time.Second, false},
 		"event streams":         {events, "/", 2 * time.Second, false},
@@ -49,14 +61,15 @@ func TestWhichRequestsFailARoute(t *testing.T) {
 		simulate(t, func(t *testing.T, s sim) {
 			defer s.replaceApp(c.app).Close()
 
-			for i := range 25 {
+			go s.checkRoutes()
+			for i := range 80 {
 				conn := s.plain.dial(visitor)
 				go func() { _, _ = io.Copy(io.Discard, conn) }()
 				fmt.Fprint(conn, getOf(strings.ReplaceAll(c.path, "N", fmt.Sprint(i))))
 				time.AfterFunc(c.patience, func() { conn.Close() })
 				pass(time.Second)
 			}
-			if got := traffic.Summarize(s.Counts()[0].Recent); got.Failing != c.failing {
+			if got := s.Counts()[0]; isFailing(got) != c.failing {
 				t.Errorf("%s: %+v", name, got)
 			}
 			pass(2 * time.Hour)
@@ -69,48 +82,49 @@ func (s sim) replaceApp(app http.HandlerFunc) io.Closer {
 	go func() { _ = server.Serve(upstream) }()
 	s.dial = func(context.Context, netip.AddrPort) (net.Conn, error) { return upstream.dial(visitor), nil }
 	s.Set(wire.Table{})
-	s.Set(simulated)
+	onDuty := simulated
+	onDuty.ChecksRoutes = true
+	s.Set(onDuty)
 	return server
 }
 
-func TestOneVisitorRevealsABrokenSite(t *testing.T) {
+func isFailing(counts wire.Counts) bool {
+	return counts.FailedCheck != nil || traffic.Summarize(counts.Recent).Failing
+}
+
+func TestChecksOfAQuietSite(t *testing.T) {
 	simulate(t, func(t *testing.T, s sim) {
-		var status, requests atomic.Int32
-		defer s.replaceApp(func(w http.ResponseWriter, _ *http.Request) {
-			requests.Add(1)
+		var status, checks, others atomic.Int32
+		defer s.replaceApp(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/" {
+				checks.Add(1)
+			} else {
+				others.Add(1)
+			}
 			w.WriteHeader(int(status.Load()))
 		}).Close()
-		wantAfter := func(d time.Duration, failing bool) {
+		want := func(answer int32, after time.Duration, failing bool) {
 			t.Helper()
-			pass(d)
-			if got := traffic.Summarize(s.Counts()[0].Recent); got.Failing != failing {
-				t.Errorf("after %s: %+v", d, got)
+			status.Store(answer)
+			pass(after)
+			if got := s.Counts()[0]; isFailing(got) != failing {
+				t.Errorf("after %s of status %d: %+v", after, answer, got)
 			}
 		}
 
-		status.Store(500)
-		responseOn(s.send(visitor, getOf("/")))
-		wantAfter(time.Minute, false) // the page has never worked
+		want(500, time.Minute, false)
+		responseOn(s.send(visitor, getOf("/unsubscribe")))
+		want(500, 15*time.Second, true)
+		want(500, 10*time.Minute, true)
+		want(400, 15*time.Second, false) // it has never done better
 
-		status.Store(200)
-		responseOn(s.send(visitor, getOf("/")))
-		status.Store(500)
-		responseOn(s.send(visitor, getOf("/")))
-		wantAfter(15*time.Second, true)
-		wantAfter(10*time.Minute, true)
-		status.Store(200)
-		wantAfter(15*time.Second, false)
-		requests.Store(0)
-		wantAfter(10*time.Minute, false)
-		if requests.Load() > 0 {
-			t.Error("a sound site gets requests")
+		go s.checkRoutes()
+		checks.Store(0)
+		want(404, 10*time.Minute+30*time.Second, false)
+		if checks.Load() != 10 || others.Load() != 1 {
+			t.Errorf("%d checks in ten minutes, and the visitor's request came %d times", checks.Load(), others.Load())
 		}
-
-		for range 15 { // the first succeeds
-			responseOn(s.send(visitor, strings.Replace(getOf("/graphql"), "GET", "POST", 1)))
-			status.Store(500)
-			pass(time.Second)
-		}
-		wantAfter(0, true)
+		want(400, time.Minute, true)
+		want(200, 15*time.Second, false)
 	})
 }

@@ -11,7 +11,7 @@
 //	balance.go      selects an upstream; retry.go says when to try another, and hang.go finds frozen ones
 //	http1.go        sends the request; grpc.go does so for gRPC
 //	exchange.go     writes the response to the client
-//	outcome.go      counts the request as served or failed
+//	outcome.go      counts the request as served or failed; check.go sends the routes' checks
 //
 // The limits and timeouts are in limits.go. health.go and proxyprotocol.go are for load balancers in front of the proxy.
 package proxy

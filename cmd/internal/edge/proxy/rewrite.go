@@ -22,6 +22,12 @@ func (x *exchange) rewrite(r *httputil.ProxyRequest) {
 	}
 
 	x.origin.setForwardedHeaders(out.Header, x.req)
+	if x.origin.peerTrusted && !x.route.Forwarded {
+		// CDNs pass these headers on from any visitor, and applications build the links in their mails from them.
+		out.Header.Set("X-Forwarded-Host", x.req.Host)
+		delete(out.Header, "X-Forwarded-Prefix")
+		delete(out.Header, "Forwarded")
+	}
 	if x.route.Strip && x.route.Path != "" {
 		out.Header.Set("X-Forwarded-Prefix", x.route.Path)
 	}

@@ -24,6 +24,7 @@ func Run(socketPath string) error {
 	p := New(os.Stdout, os.Stderr)
 	defer p.Close()
 
+	go p.checkRoutes() // ends with p
 	applyFileLimit(p.limiter)
 	startMemoryLimiter(p.limiter, newRateLimitedLogger(p.errorWriter))
 

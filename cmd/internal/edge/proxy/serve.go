@@ -82,6 +82,9 @@ func (x *exchange) serve() {
 	case !x.admit(routes, path): // admit has responded
 	case x.route.Redirect != "":
 		x.redirect(x.route.Redirect, path)
+	case x.route.Maintenance:
+		x.Header().Set("Retry-After", "60")
+		x.writeOutagePage(http.StatusServiceUnavailable, "This site is down for maintenance. Try again later.")
 	default:
 		x.forward()
 	}

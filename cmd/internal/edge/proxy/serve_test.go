@@ -218,7 +218,17 @@ func TestForwardedHeaders(t *testing.T) {
 		t.Errorf("over TLS: %q", got)
 	}
 
-	table.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("10.0.0.0/8")}
+	table.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("10.0.0.0/8"), netip.MustParsePrefix("2a06:98c0::/29")}
+	r.Set(table)
+	if got := r.get(site, "/", claims...).seen(t).Header; got.Get("X-Forwarded-Host") != site || got["Forwarded"] != nil {
+		t.Errorf("through a CDN: %v", got)
+	}
+	ofWorker := r.get(site, "/", "X-Forwarded-Proto: https", "X-Forwarded-For: 203.0.113.5, 2a06:98c0:3600::103").seen(t).Header
+	if got := ofWorker.Get("X-Real-Ip"); got != "2a06:98c0:3600::103" {
+		t.Errorf("a stranger's script at Cloudflare passes for %s", got)
+	}
+
+	table.Routes[0].Forwarded = true
 	r.Set(table)
 	want = http.Header{
 		"X-Forwarded-For": {"192.0.2.1, 198.51.100.2, 10.0.0.3, 127.0.0.1"}, "X-Real-Ip": {"198.51.100.2"}, "X-Forwarded-Proto": {"https"},

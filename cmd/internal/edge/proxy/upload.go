@@ -97,7 +97,7 @@ func (x *exchange) hasConcurrentUpstream() bool {
 		u.keepAliveProbe.Do(func() {
 			request := r.rootRequest(x.req.Host)
 			request.Close = false
-			_, _ = u.probe(request, hangTimeout) // sets keepsAlive
+			_ = u.probe(request, hangTimeout) // sets keepsAlive
 		})
 	}
 	return slices.ContainsFunc(r.upstreams, keepsAlive)

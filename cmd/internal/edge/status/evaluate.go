@@ -37,6 +37,8 @@ func (e evaluator) evaluate(route table.Route) api.RouteStatus {
 		Wanted:    int(count.Wanted),
 		Answering: []string{},
 		Silent:    map[string]string{},
+
+		Maintenance: e.settings.InMaintenance(route.Route),
 	}
 	for _, replica := range count.Replicas {
 		if slices.Contains(replica.ClosedPorts, route.Port) {
@@ -64,7 +66,7 @@ func (e evaluator) evaluate(route table.Route) api.RouteStatus {
 	status.Pending = certPending || (replicaPending && !certFailed)
 
 	for _, host := range e.hosts {
-		problem, isTransient := evaluateHost(host, route, status.Certificate)
+		problem, isTransient := e.evaluateHost(host, route, status.Certificate)
 		if problem == "" {
 			status.Answering = append(status.Answering, host.name)
 			continue
@@ -80,14 +82,14 @@ func (e evaluator) evaluate(route table.Route) api.RouteStatus {
 }
 
 // evaluateHost returns why the host does not serve the route, or "" if it does. cert is nil for a route without TLS.
-func evaluateHost(host hostState, route table.Route, cert *api.CertificateStatus) (problem string, isTransient bool) {
+func (e evaluator) evaluateHost(host hostState, route table.Route, cert *api.CertificateStatus) (problem string, isTransient bool) {
 	if host.problem != "" {
 		return host.problem, host.problemIsTransient
 	}
 	if problem := host.firewallProblem(route.Route); problem != "" {
 		return problem, false
 	}
-	if !host.routes[route.ToWire()] {
+	if !host.routes[route.ToWire(e.settings)] {
 		return "its proxy does not have the route yet", true
 	}
 	if cause := host.secretErrors[route.Auth]; cause != "" {

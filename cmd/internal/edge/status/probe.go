@@ -93,6 +93,13 @@ func (b *Backend) ProbeRoute(ctx context.Context, route api.RouteStatus, timeout
 
 // probeProxy returns what a host's proxy answers for a route, or nil if the host cannot be asked.
 func (b *Backend) probeProxy(ctx context.Context, host cluster.NodeID, route api.RouteStatus) *api.ProbeResult {
+	switch {
+	case route.Check == api.CheckOff:
+		return nil
+	case route.HasCheckPath(), route.Maintenance: // the proxy may not pass the request on
+		return worstResult(b.ProbeRoute(ctx, route, routeProbeTimeout))
+	}
+
 	result, err := callProbeRoute.Do(ctx, b.Peers, host, route.Route)
 	if err != nil {
 		return nil
@@ -116,7 +123,7 @@ func (b *Backend) probeProxy(ctx context.Context, host cluster.NodeID, route api
 // worstResult returns a failed result if there is one, and nil if no replica could be asked.
 func worstResult(probes []api.ReplicaProbe) (worst *api.ProbeResult) {
 	for _, probe := range probes {
-		if worst == nil || !probe.Result.OK() {
+		if worst == nil || probe.Result.Fails(probe.Route) {
 			worst = &probe.Result
 		}
 	}

@@ -65,6 +65,14 @@ func (b *Backend) EdgeUpdate(ctx context.Context, settings api.EdgeSettings) err
 		return b.Quorum.Explain(changeSettings, err)
 	}
 
+	if normalized.ManagersOnly && !stored.ManagersOnly {
+		if hosts, err := b.proxyHosts(ctx, object.Edge{EdgeSettings: normalized}); err == nil && len(hosts) == 0 {
+			if err := object.RefuseIfRouted(ctx, b.Store); err != nil {
+				return err
+			}
+		}
+	}
+
 	// The stored value also holds the ACME account's thumbprint, which stays as it is. The value is written even if only
 	// the ACME options change, so that its version covers them too.
 	stored.EdgeSettings = normalized

@@ -102,6 +102,7 @@ func (s *Supervisor) pushTable(ctx context.Context, state *clusterState, proxies
 	defer cancel()
 
 	routingTable := table.Build(table.Input{
+		Self:         s.cfg.Self().ID,
 		Services:     state.services,
 		Tasks:        state.tasks,
 		Records:      s.cfg.EndpointRecords(state.networkID),

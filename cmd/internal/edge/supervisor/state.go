@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cluster/network/rpc"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/edge/traffic"
 	"github.com/minictl/minictl/cmd/internal/edge/wire"
 )
@@ -119,22 +120,33 @@ func (s *Supervisor) Counts(ctx context.Context) ([]wire.Counts, error) {
 // trafficTimeout keeps a proxy that hangs from holding up its host's report.
 const trafficTimeout = 300 * time.Millisecond
 
-// Traffic returns the recent requests of the routes that have any, by Host+Path, and the container IDs of the replicas that the
-// proxy avoids because they answer nothing.
-func (s *Supervisor) Traffic(ctx context.Context) (samples map[string][]traffic.Sample, hung []string) {
+// CallTraffic is the RPC with which a manager asks a host for its Traffic.
+var CallTraffic = rpc.Call[struct{}, traffic.Report]{Name: "stream/edge-traffic", Callers: rpc.Managers, Idempotent: true}
+
+// TrafficHandler returns the handler of CallTraffic.
+func (s *Supervisor) TrafficHandler() rpc.Handler {
+	return CallTraffic.Handle(func(ctx context.Context, _ struct{}) (traffic.Report, error) { return s.Traffic(ctx), nil })
+}
+
+// Traffic returns what this host's proxy knows of the routes' health.
+func (s *Supervisor) Traffic(ctx context.Context) traffic.Report {
 	ctx, cancel := context.WithTimeout(ctx, trafficTimeout)
 	defer cancel()
 
 	all, _ := s.Counts(ctx) // without an answer, no requests are known
-	samples = map[string][]traffic.Sample{}
+	report := traffic.Report{Samples: map[string][]traffic.Sample{}, FailedChecks: map[string]api.ProbeResult{}}
 	var hungAddrs []netip.Addr
 	for _, counts := range all {
 		if len(counts.Recent) > 0 {
-			samples[counts.Route] = counts.Recent
+			report.Samples[counts.Route] = counts.Recent
+		}
+		if counts.FailedCheck != nil {
+			report.FailedChecks[counts.Route] = *counts.FailedCheck
 		}
 		hungAddrs = append(hungAddrs, counts.Hung...)
 	}
-	return samples, s.containersAt(hungAddrs)
+	report.Hung = s.containersAt(hungAddrs)
+	return report
 }
 
 // containersAt returns the IDs of the containers that have these addresses on the edge network.

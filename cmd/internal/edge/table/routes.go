@@ -44,7 +44,7 @@ func Routes(services []*object.Service) []Route {
 }
 
 // ToWire returns the route as it appears in a proxy's routing table.
-func (r Route) ToWire() wire.Route {
+func (r Route) ToWire(settings object.Edge) wire.Route {
 	route := wire.Route{
 		Host:     r.Host,
 		Path:     r.Path,
@@ -61,6 +61,10 @@ func (r Route) ToWire() wire.Route {
 		Allow:     r.Allow,
 		Headers:   r.Headers,
 		ErrorPage: r.ErrorPage,
+
+		Check:       r.Check,
+		Forwarded:   r.Forwarded,
+		Maintenance: settings.InMaintenance(r.Route),
 	}
 	if r.Port != 0 { // a redirect has no port, and leads to no service
 		route.Service = r.Service.ID

@@ -4,14 +4,18 @@ package table
 
 import (
 	"net/netip"
+	"slices"
+	"strings"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/edge/wire"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // Input is one host's view of the cluster. Build does not modify it.
 type Input struct {
+	Self     cluster.NodeID
 	Services []*object.Service
 	Tasks    []*object.Task // with their statuses
 	// Records are the endpoints on the overlay that connects proxies and replicas. They must come from
@@ -38,6 +42,7 @@ func Build(in Input) wire.Table {
 		Pages:        in.Pages,
 		Thumbprint:   in.Edge.Thumbprint,
 		AccessLog:    in.Edge.AccessLog,
+		ChecksRoutes: isFirstProxy(in.Self, in.Records),
 	}
 	for _, text := range in.Edge.TrustedProxies {
 		if prefix, err := netip.ParsePrefix(text); err == nil { // the API stores only valid prefixes
@@ -51,7 +56,7 @@ func Build(in Input) wire.Table {
 		if route.ShadowedBy != nil {
 			continue // an older service has the same host name and path
 		}
-		table.Routes = append(table.Routes, route.ToWire())
+		table.Routes = append(table.Routes, route.ToWire(in.Edge))
 		if route.IsRestricted() {
 			restricted[route.Service] = true
 		}
@@ -78,4 +83,11 @@ func Build(in Input) wire.Table {
 		}
 	}
 	return table
+}
+
+// isFirstProxy reports whether no live host with a lower ID has a proxy. A proxy's container is named after its network.
+func isFirstProxy(self cluster.NodeID, records []cluster.Owned) bool {
+	return self != "" && !slices.ContainsFunc(records, func(r cluster.Owned) bool {
+		return r.Alive && r.Owner < self && strings.HasPrefix(r.Name, api.EdgeNetwork+"-")
+	})
 }

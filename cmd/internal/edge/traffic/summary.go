@@ -24,7 +24,7 @@ const (
 // Summary describes a route's recent requests on all hosts.
 type Summary struct {
 	Requests, Errors, Unanswered int64
-	// Failing is set if a high share of the requests has failed for some time, not counting the URL that has failed most often.
+	// Failing is set if a high share of the requests has failed for some time.
 	Failing bool
 }
 
@@ -32,7 +32,6 @@ type Summary struct {
 func Summarize(samples []Sample) Summary {
 	samples = slices.SortedFunc(slices.Values(samples), func(a, b Sample) int { return cmp.Compare(a.Age, b.Age) })
 	samples = recent(samples)
-	ignoredURL := worstURL(samples) // a crawler can repeat one broken page all night
 
 	var summary Summary
 	var total share
@@ -41,8 +40,8 @@ func Summarize(samples []Sample) Summary {
 		summary.Requests += int64(s.Requests)
 		summary.Errors += int64(s.Errors)
 		summary.Unanswered += int64(s.Unanswered)
-		total = total.plus(s, ignoredURL)
-		byAge[s.Age] = byAge[s.Age].plus(s, ignoredURL)
+		total = total.plus(s)
+		byAge[s.Age] = byAge[s.Age].plus(s)
 	}
 
 	failingIntervals := 0
@@ -69,11 +68,8 @@ func hasRecovered(byAge map[int]share) bool {
 
 type share struct{ failures, requests int64 }
 
-func (s share) plus(sample Sample, ignoredURL URL) share {
-	ignored := int64(sample.FailuresByURL[ignoredURL])
-	s.failures += sample.failures() - ignored
-	s.requests += int64(sample.Requests) - ignored
-	return s
+func (s share) plus(sample Sample) share {
+	return share{failures: s.failures + sample.failures(), requests: s.requests + int64(sample.Requests)}
 }
 
 func (s share) isHigh() bool { return s.failures > 0 && 100*s.failures >= failingPercent*s.requests }
@@ -88,22 +84,4 @@ func recent(samples []Sample) []Sample {
 		requests += int64(s.Requests)
 	}
 	return samples
-}
-
-// worstURL returns the URL with the most failures, or WholeSite if the samples list none.
-func worstURL(samples []Sample) URL {
-	failures := map[URL]int64{}
-	for _, s := range samples {
-		for url, count := range s.FailuresByURL {
-			failures[url] += int64(count)
-		}
-	}
-
-	worst := WholeSite
-	for _, url := range slices.Sorted(maps.Keys(failures)) {
-		if failures[url] > failures[worst] {
-			worst = url
-		}
-	}
-	return worst
 }

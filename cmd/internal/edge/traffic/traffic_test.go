@@ -14,10 +14,10 @@ type site struct {
 	now   time.Time
 }
 
-func (s *site) add(count int, outcome Outcome, url URL) {
+func (s *site) add(count int, outcome Outcome) {
 	for range count {
 		s.next++
-		s.hosts[s.next%len(s.hosts)].Add(s.now, outcome, url)
+		s.hosts[s.next%len(s.hosts)].Add(s.now, outcome)
 	}
 }
 
@@ -35,10 +35,10 @@ func (s *site) run(seconds int, visit func(s *site, second int)) (failing []bool
 	return failing
 }
 
-func every(seconds, count int, outcome Outcome, url URL) func(*site, int) {
+func every(seconds, count int, outcome Outcome) func(*site, int) {
 	return func(s *site, second int) {
 		if second%seconds == 0 {
-			s.add(count, outcome, url)
+			s.add(count, outcome)
 		}
 	}
 }
@@ -48,22 +48,20 @@ func TestFailingRoutes(t *testing.T) {
 		visit  func(*site, int)
 		within int
 	}{
-		"the front page gives 500": {every(1, 1, ServerError, WholeSite), 15},
-		"the front page hangs":     {every(1, 1, Unanswered, WholeSite), 15},
-		"a visitor now and then":   {every(30, 1, ServerError, WholeSite), 65},
-		"many pages fail":          {func(s *site, i int) { s.add(1, ServerError, URL(1+i)) }, 20},
-		"one replica of two hangs": {func(s *site, _ int) { s.add(1, Unanswered, WholeSite); s.add(1, Served, 0) }, 20},
-		"beside a crawler":         {func(s *site, _ int) { s.add(1, ServerError, WholeSite); s.add(50, ServerError, 7) }, 15},
+		"the front page gives 500": {every(1, 1, ServerError), 15},
+		"the front page hangs":     {every(1, 1, Unanswered), 15},
+		"a visitor now and then":   {every(30, 1, ServerError), 65},
+		"one replica of two hangs": {func(s *site, _ int) { s.add(1, Unanswered); s.add(1, Served) }, 20},
 	} {
 		var s site
-		s.run(60, every(1, 1, Served, 0))
+		s.run(60, every(1, 1, Served))
 		if got := s.run(200, c.visit); slices.Contains(got[c.within:], false) {
 			t.Errorf("%s: does not fail from second %d on: %v", name, c.within, got)
 		}
-		if got := s.run(15, every(1, 1, Served, 0)); got[14] {
+		if got := s.run(15, every(1, 1, Served)); got[14] {
 			t.Errorf("%s: still fails after the cure", name)
 		}
-		if got := s.run(200, every(1, 0, Served, 0)); slices.Contains(got, true) {
+		if got := s.run(200, every(1, 0, Served)); slices.Contains(got, true) {
 			t.Errorf("%s: fails again once the visitors have left", name)
 		}
 	}
@@ -71,10 +69,8 @@ func TestFailingRoutes(t *testing.T) {
 
 func TestSoundRoutes(t *testing.T) {
 	for name, visit := range map[string]func(*site, int){
-		"only a crawler":  every(1, 20, ServerError, 7),
-		"one burst":       every(1000, 500, ServerError, WholeSite),
-		"a few of many":   func(s *site, i int) { s.add(1, ServerError, URL(1+i)); s.add(20, Served, 0) },
-		"crawler and one": func(s *site, i int) { s.add(20, ServerError, 7); every(60, 1, ServerError, 8)(s, i) },
+		"one burst":     every(1000, 500, ServerError),
+		"a few of many": func(s *site, _ int) { s.add(1, ServerError); s.add(20, Served) },
 	} {
 		if got := new(site).run(200, visit); slices.Contains(got, true) {
 			t.Errorf("%s: fails in second %d", name, slices.Index(got, true))
@@ -85,10 +81,10 @@ func TestSoundRoutes(t *testing.T) {
 func TestWindowIsBounded(t *testing.T) {
 	var w Window
 	for i := range 100_000 {
-		w.Add(time.UnixMilli(int64(10*i)), ServerError, URL(i))
+		w.Add(time.UnixMilli(int64(10*i)), ServerError)
 	}
-	if len(w.samples) != MaxSamples || len(w.samples[1].FailuresByURL) != maxURLs {
-		t.Errorf("%d samples with %d URLs", len(w.samples), len(w.samples[1].FailuresByURL))
+	if len(w.samples) != MaxSamples {
+		t.Errorf("%d samples", len(w.samples))
 	}
 }
 
@@ -110,6 +106,29 @@ func BenchmarkAdd(b *testing.B) {
 	var w Window
 	now := time.Now()
 	for b.Loop() {
-		w.Add(now, Served, WholeSite)
+		w.Add(now, Served)
+	}
+}
+
+func TestWhichFailedPathsCount(t *testing.T) {
+	var paths Paths
+	counted := func(path string) (n int) {
+		for range 3 {
+			if paths.Failed("GET", path) {
+				n++
+			}
+		}
+		return n
+	}
+
+	if got := counted("/only"); got != 3 {
+		t.Errorf("while nothing has worked, %d of 3 failures count", got)
+	}
+	paths.Worked("GET", "/orders")
+	paths.Worked("POST", "/form")
+	for path, want := range map[string]int{"/orders": 3, "/feed": 1, "/form": 1} {
+		if got := counted(path); got != want {
+			t.Errorf("%s: %d of 3 failures count, want %d", path, got, want)
+		}
 	}
 }

@@ -5,8 +5,6 @@ package traffic
 import (
 	"encoding/json"
 	"errors"
-	"hash/crc32"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -17,8 +15,6 @@ const (
 	Interval = 5 * time.Second
 	// MaxSamples is the number of intervals after which a request is forgotten.
 	MaxSamples = 24
-	// maxURLs is the number of failing URLs that a Sample tells apart.
-	maxURLs = 8
 )
 
 // Outcome is what has become of a request.
@@ -31,23 +27,12 @@ const (
 	Unanswered          // the visitor has waited in vain
 )
 
-// URL identifies a page by a hash, so that no visitor's text leaves the proxy.
-type URL uint32
-
-// WholeSite stands in for the URL of a failure that concerns all visitors, such as that of the front page.
-const WholeSite URL = 0
-
-// HashURL returns the URL for a page's path.
-func HashURL(path string) URL { return URL(max(1, crc32.ChecksumIEEE([]byte(path)))) }
-
 // Sample counts one host's requests for one route during one Interval.
 type Sample struct {
 	Age        int // in intervals; 0 for the interval that is not over yet
 	Requests   uint32
 	Errors     uint32 `json:",omitempty"`
 	Unanswered uint32 `json:",omitempty"`
-	// FailuresByURL counts both kinds of failures, for the first maxURLs URLs.
-	FailuresByURL map[URL]uint32 `json:",omitempty"`
 }
 
 // UnmarshalJSON rejects a sample that no Window returns. Neither proxies nor workers are trusted.
@@ -57,12 +42,8 @@ func (s *Sample) UnmarshalJSON(text []byte) error {
 		return err
 	}
 
-	var listed int64
-	for _, count := range s.FailuresByURL {
-		listed += int64(count)
-	}
-	isInRange := s.Age >= 0 && s.Age < MaxSamples && s.Requests > 0 && len(s.FailuresByURL) <= maxURLs
-	if !isInRange || listed > s.failures() || s.failures() > int64(s.Requests) {
+	isInRange := s.Age >= 0 && s.Age < MaxSamples && s.Requests > 0
+	if !isInRange || s.failures() > int64(s.Requests) {
 		return errors.New("invalid sample of requests")
 	}
 	return nil
@@ -77,8 +58,8 @@ type Window struct {
 	samples []Sample  // newest first; an interval without requests has none
 }
 
-// Add counts a request. url matters only for a failure.
-func (w *Window) Add(now time.Time, outcome Outcome, url URL) {
+// Add counts a request.
+func (w *Window) Add(now time.Time, outcome Outcome) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
@@ -91,19 +72,10 @@ func (w *Window) Add(now time.Time, outcome Outcome, url URL) {
 
 	switch outcome {
 	case Served:
-		return
 	case ServerError:
 		sample.Errors++
 	case Unanswered:
 		sample.Unanswered++
-	}
-
-	hasRoom := len(sample.FailuresByURL) < maxURLs || sample.FailuresByURL[url] > 0
-	if url != WholeSite && hasRoom {
-		if sample.FailuresByURL == nil {
-			sample.FailuresByURL = map[URL]uint32{}
-		}
-		sample.FailuresByURL[url]++
 	}
 }
 
@@ -113,11 +85,7 @@ func (w *Window) Samples(now time.Time) []Sample {
 	defer w.mu.Unlock()
 
 	w.advance(now)
-	samples := slices.Clone(recent(w.samples))
-	for i := range samples {
-		samples[i].FailuresByURL = maps.Clone(samples[i].FailuresByURL)
-	}
-	return samples
+	return slices.Clone(recent(w.samples))
 }
 
 // advance ages the samples, and drops those that are too old. The caller must hold w.mu.

@@ -24,6 +24,7 @@ type tableDiff struct {
 	Thumbprint     string         `json:",omitempty"`
 	TrustedProxies []netip.Prefix `json:",omitempty"`
 	AccessLog      bool           `json:",omitempty"`
+	ChecksRoutes   bool           `json:",omitempty"`
 }
 
 // diffTables returns the diff that turns one table into another. The diff shares no memory with either table.
@@ -36,6 +37,7 @@ func diffTables(from, to Table) *tableDiff {
 		Thumbprint:     to.Thumbprint,
 		TrustedProxies: slices.Clone(to.TrustedProxies),
 		AccessLog:      to.AccessLog,
+		ChecksRoutes:   to.ChecksRoutes,
 	}
 
 	diff.RestrictedServices = map[string]*Service{}
@@ -67,6 +69,7 @@ func (d *tableDiff) apply(t Table) Table {
 	t.Thumbprint = d.Thumbprint
 	t.TrustedProxies = d.TrustedProxies
 	t.AccessLog = d.AccessLog
+	t.ChecksRoutes = d.ChecksRoutes
 	return t
 }
 

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/edge/traffic"
 )
 
@@ -25,6 +26,8 @@ type Table struct {
 	// TrustedProxies are the peers that may set X-Forwarded-For and similar headers.
 	TrustedProxies []netip.Prefix
 	AccessLog      bool `json:",omitempty"`
+	// ChecksRoutes is set for the one proxy that checks the routes at intervals.
+	ChecksRoutes bool `json:",omitempty"`
 }
 
 // Route forwards the requests for a host name and path prefix to a service, or redirects them.
@@ -48,6 +51,10 @@ type Route struct {
 	Allow     string `json:",omitempty"` // the clients' prefixes, separated by spaces
 	Headers   string `json:",omitempty"` // a line "Name:value\n" for each response header; an empty value removes the header
 	ErrorPage string `json:",omitempty"` // a key of Table.Pages
+
+	Check       string `json:",omitempty"` // see api.RouteOptions
+	Forwarded   bool   `json:",omitempty"`
+	Maintenance bool   `json:",omitempty"` // answer 503 instead of forwarding
 }
 
 // IsRestricted reports whether only some clients are let in.
@@ -101,6 +108,8 @@ type Counts struct {
 
 	// Recent describes only the latest requests.
 	Recent []traffic.Sample `json:",omitempty"`
+	// FailedCheck is the last result of the route's check, if that keeps failing.
+	FailedCheck *api.ProbeResult `json:",omitempty"`
 	// Hung lists the replicas that get no requests, because they answer nothing while others do.
 	Hung []netip.Addr `json:",omitempty"`
 }

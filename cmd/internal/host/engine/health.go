@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"math"
 	"strings"
 	"sync"
 	"syscall"
@@ -14,16 +15,21 @@ import (
 	mobycontainer "github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/events"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/pkg/undo"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/ctrd"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // probeOutput is how much of a probe's output is kept, in bytes: docker's number.
 const probeOutput = 4096
+
+// outputGrace is how long the output of a probe or hook may stay open after its exit.
+const outputGrace = 2 * time.Second
 
 // probeFailed is docker's exit code for a probe that could not run or took too long.
 const probeFailed = -1
@@ -51,7 +57,7 @@ func (e *Engine) monitorHealth(c *inventory.Container, task *ctrd.Task, fresh bo
 
 	ctx := c.Monitor.Start(e.cfg.Background.Context())
 	e.cfg.Background.Go(func() {
-		watchHealth(ctx, check, c.Status, func(ctx context.Context) mobycontainer.HealthcheckResult {
+		watchHealth(ctx, check, c.Status, earlyChecksOf(&spec), func(ctx context.Context) mobycontainer.HealthcheckResult {
 			for {
 				began := time.Now()
 				if r := e.probe(ctx, c, task, check); r.ExitCode == 0 || !c.Freeze.Since(began) { // or else the failure says nothing
@@ -79,7 +85,9 @@ func (e *Engine) stopMonitor(c *inventory.Container) {
 
 // watchHealth probes at the check's pace until ctx ends. The wait counts from the end of one probe to the start of the
 // next, so a slow one never piles up.
-func watchHealth(ctx context.Context, check *container.Check, status func() state.Status,
+//
+// Unless mayBeReady is nil, a starting container also gets early probes between those. Only their success counts.
+func watchHealth(ctx context.Context, check *container.Check, status func() state.Status, mayBeReady func(pid int) bool,
 	probe func(context.Context) mobycontainer.HealthcheckResult, done func(mobycontainer.HealthcheckResult)) {
 	next := func() time.Duration {
 		s := status()
@@ -88,19 +96,26 @@ func watchHealth(ctx context.Context, check *container.Check, status func() stat
 		}
 		return check.Next(s.Health.Status, time.Since(s.StartedAt))
 	}
-	timer := time.NewTimer(next())
-	defer timer.Stop()
 
+	due := time.Now().Add(next())
 	for {
-		select {
-		case <-ctx.Done():
+		s := status()
+		pause := time.Until(due)
+		isEarly := mayBeReady != nil && s.Health != nil && s.Health.Status == mobycontainer.Starting && earlyPause(s) < pause
+		if isEarly {
+			pause = earlyPause(s)
+		}
+		if !wait.Sleep(ctx, pause) || ctx.Err() != nil {
 			return
-		case <-timer.C:
 		}
-		if r := probe(ctx); ctx.Err() == nil {
+		if isEarly && !mayBeReady(s.Pid) {
+			continue
+		}
+
+		if r := probe(ctx); ctx.Err() == nil && (!isEarly || r.ExitCode == 0) {
 			done(r)
+			due = time.Now().Add(next())
 		}
-		timer.Reset(next())
 	}
 }
 
@@ -130,7 +145,7 @@ func (e *Engine) probed(ctx context.Context, c *inventory.Container, check *cont
 func (e *Engine) probe(ctx context.Context, c *inventory.Container, task *ctrd.Task, check *container.Check) mobycontainer.HealthcheckResult {
 	r := mobycontainer.HealthcheckResult{Start: time.Now().UTC(), ExitCode: probeFailed}
 	out := &clippedBuffer{limit: probeOutput}
-	code, err := e.runProbe(ctx, c, task, check, out)
+	code, err := e.runInside(ctx, c, task, mobycontainer.ExecCreateRequest{Cmd: check.Args}, check.Timeout, out)
 	r.End, r.Output = time.Now().UTC(), out.String()
 	if err != nil {
 		r.Output = strings.TrimSuffix(err.Error()+": "+r.Output, ": ")
@@ -140,14 +155,35 @@ func (e *Engine) probe(ctx context.Context, c *inventory.Container, task *ctrd.T
 	return r
 }
 
-func (e *Engine) runProbe(ctx context.Context, c *inventory.Container, task *ctrd.Task, check *container.Check, out *clippedBuffer) (int, error) {
-	x := &execution{id: state.NewID(), containerID: c.ID, req: mobycontainer.ExecCreateRequest{Cmd: check.Args}}
+// RunHook runs a command in a container until it exits or ctx ends. It returns the exit code and the beginning of the output.
+func (e *Engine) RunHook(ctx context.Context, id string, hook api.Hook) (code int, output string, err error) {
+	c, err := e.cfg.Containers.Find(id)
+	if err != nil {
+		return 0, "", err
+	}
+	task := c.Task()
+	if task == nil {
+		return 0, "", apierror.Conflict("container %s is not running", c.ID)
+	}
+
+	const noTimeout = math.MaxInt64
+	req := mobycontainer.ExecCreateRequest{Cmd: hook.Cmd, Env: hook.Env, User: hook.User, WorkingDir: hook.WorkingDir, Privileged: hook.Privileged}
+	out := &clippedBuffer{limit: probeOutput}
+	code, err = e.runInside(ctx, c, task, req, noTimeout, out)
+	return code, out.String(), err
+}
+
+// runInside runs a probe or a hook.
+func (e *Engine) runInside(
+	ctx context.Context, c *inventory.Container, task *ctrd.Task, req mobycontainer.ExecCreateRequest, timeout time.Duration, out *clippedBuffer,
+) (int, error) {
+	x := &execution{id: state.NewID(), containerID: c.ID, req: req}
 	p, err := e.process(c, x, mobycontainer.ExecStartRequest{})
 	if err != nil {
 		return 0, err
 	}
 
-	command := strings.Join(check.Args, " ")
+	command := strings.Join(req.Cmd, " ")
 	e.event(c, events.Action("exec_create: "+command), "execID", x.id)
 	proc, err := task.Exec(ctx, x.id, p, ctrd.ExecOptions{Stdout: true, Stderr: true})
 	if err != nil {
@@ -176,20 +212,20 @@ func (e *Engine) runProbe(ctx context.Context, c *inventory.Container, task *ctr
 	}
 
 	e.event(c, events.Action("exec_start: "+command), "execID", x.id)
-	timer := time.NewTimer(check.Timeout)
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 
 	select {
 	case st := <-exit:
 		select { // a child of the command may keep its output open
 		case <-read:
-		case <-timer.C:
+		case <-time.After(min(timeout, outputGrace)):
 		case <-ctx.Done():
 		}
 		e.event(c, events.ActionExecDie, append(exitAttr(int(st.Code)), "execID", x.id)...)
 		return int(st.Code), nil
 	case <-timer.C:
-		err = apierror.Unavailable("Health check exceeded timeout (%v)", check.Timeout)
+		err = apierror.Unavailable("Health check exceeded timeout (%v)", timeout)
 	case <-ctx.Done():
 		err = ctx.Err()
 	}

@@ -25,7 +25,7 @@ func TestWatchHealth(t *testing.T) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			watchHealth(ctx, k, func() state.Status { return state.Status{Status: container.Status{StartedAt: began, Health: &h}} },
+			watchHealth(ctx, k, func() state.Status { return state.Status{Status: container.Status{StartedAt: began, Health: &h}} }, nil,
 				func(context.Context) mobycontainer.HealthcheckResult {
 					at = append(at, time.Since(began))
 					r := mobycontainer.HealthcheckResult{Start: time.Now(), ExitCode: 1}
@@ -61,5 +61,33 @@ func TestClippedBuffer(t *testing.T) {
 	}
 	if got := b.String(); got != "abcd..." {
 		t.Errorf("kept %q", got)
+	}
+}
+
+func TestEarlyProbesUseNoRetries(t *testing.T) {
+	for readyAfter, want := range map[time.Duration]time.Duration{7 * time.Second: 7 * time.Second, time.Hour: time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			k := &container.Check{Interval: 30 * time.Second, Retries: 2}
+			began := time.Now()
+			h := mobycontainer.Health{Status: mobycontainer.Starting}
+			status := func() state.Status { return state.Status{Status: container.Status{StartedAt: began, Health: &h}} }
+			probe := func(context.Context) (r mobycontainer.HealthcheckResult) {
+				if time.Since(began) < readyAfter {
+					r.ExitCode = 1
+				}
+				return r
+			}
+
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			watchHealth(ctx, k, status, func(int) bool { return true }, probe, func(r mobycontainer.HealthcheckResult) {
+				if h = k.Apply(h, r, began); h.Status != mobycontainer.Starting {
+					cancel()
+				}
+			})
+			if got := time.Since(began); got != want {
+				t.Errorf("%s after %s, want a verdict after %s", h.Status, got, want)
+			}
+		})
 	}
 }

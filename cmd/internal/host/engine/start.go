@@ -167,6 +167,9 @@ func (r *run) makeTask(ctx context.Context, netns string) error {
 	if err != nil {
 		return err
 	}
+	if err := r.e.cfg.Volumes.GiveUnowned(&r.spec, int(spec.Process.User.UID), int(spec.Process.User.GID)); err != nil {
+		return err
+	}
 	if r.devices, err = r.e.cfg.Devices.Inject(spec, r.spec.HostConfig.DeviceRequests); err != nil {
 		return exitcode.NotCommand(err)
 	}

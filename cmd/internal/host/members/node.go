@@ -118,7 +118,7 @@ func (ms *Members) NodeUpdate(ctx context.Context, ref string, version uint64, s
 	}
 
 	id, name := cluster.NodeID(now.ID), now.Description.Hostname
-	if err := ms.checkNodeSpec(now, spec); err != nil {
+	if err := cmp.Or(ms.checkNodeSpec(now, spec), ms.checkProxyRemains(ctx, now, spec)); err != nil {
 		return err
 	}
 
@@ -139,6 +139,22 @@ func (ms *Members) NodeUpdate(ctx context.Context, ref string, version uint64, s
 		}
 	}
 	return ms.cfg.Quorum.Synced(ctx)
+}
+
+// checkProxyRemains refuses to opt the last host out of the routes.
+func (ms *Members) checkProxyRemains(ctx context.Context, now swarm.Node, spec swarm.NodeSpec) error {
+	st := ms.cfg.LocalStore.Store()
+	edge, _ := object.ReadEdge(ctx, st, store.ReadLocal) // unreadable settings count as the defaults
+	hasProxy := func(spec swarm.NodeSpec) bool { return edge.Serves(spec.Role == swarm.NodeRoleWorker, spec.Labels) }
+	if !hasProxy(now.Spec) || hasProxy(spec) {
+		return nil
+	}
+
+	hosts, err := ms.ServiceNodes(ctx)
+	if err != nil || slices.ContainsFunc(hosts, func(n swarm.Node) bool { return n.ID != now.ID && hasProxy(n.Spec) }) {
+		return err
+	}
+	return object.RefuseIfRouted(ctx, st)
 }
 
 // checkNodeSpec refuses an update before any part of it is made.

@@ -240,7 +240,7 @@ func TestCutOffManagerTellsNoOldNews(t *testing.T) {
 
 func TestSilence(t *testing.T) {
 	simulate(t, 3, func(w *world) {
-		w.must(w.hosts["h3"].AlertSilence(w.t.Context(), 2*time.Hour))
+		w.must(w.hosts["h3"].AlertSilence(w.t.Context(), "", 2*time.Hour))
 		w.stop("h1")
 		w.expect(time.Hour)
 		w.start("h1")
@@ -248,10 +248,10 @@ func TestSilence(t *testing.T) {
 		w.expect(59 * time.Minute)
 		w.expect(2*time.Minute, "+replica-missing/web")
 
-		w.must(w.hosts["h1"].AlertSilence(w.t.Context(), 2*time.Hour))
+		w.must(w.hosts["h1"].AlertSilence(w.t.Context(), "", 2*time.Hour))
 		w.set()
 		w.expect(time.Hour)
-		w.must(w.hosts["h2"].AlertSilence(w.t.Context(), 0))
+		w.must(w.hosts["h2"].AlertSilence(w.t.Context(), "", 0))
 		w.expect(10*time.Second, "-replica-missing/web")
 	})
 }
@@ -273,16 +273,9 @@ func TestHeartbeat(t *testing.T) {
 		expectBeats("no way out", 0)
 		w.change(func() { w.offline = nil })
 		expectBeats("after that", 10)
-		for range 3 {
-			w.set(lacking("web"))
-			w.pass(time.Minute)
-			w.set()
-			w.pass(time.Minute)
-		}
-		expectBeats("after a problem has flapped", 10)
 		w.set(lacking("web"))
-		expectBeats("a problem", 0)
-		w.must(w.hosts["h1"].AlertSilence(w.t.Context(), time.Hour))
+		expectBeats("a problem", 10)
+		w.must(w.hosts["h1"].AlertSilence(w.t.Context(), "", time.Hour))
 		expectBeats("silenced", 10)
 	})
 }
@@ -340,7 +333,7 @@ func TestRefusals(t *testing.T) {
 			"was not added":   add("new", secretURL),
 			"no such alert":   h.AlertRemove(ctx, "new"),
 			"from h1 failed":  h.AlertTest(ctx, "ops"),
-			"invalid silence": h.AlertSilence(ctx, 8*24*time.Hour),
+			"invalid silence": h.AlertSilence(ctx, "", 8*24*time.Hour),
 		} {
 			if text := fmt.Sprint(err); !strings.Contains(text, want) || strings.Contains(text, "SECRET") {
 				w.t.Errorf("got %v, want %s", err, want)

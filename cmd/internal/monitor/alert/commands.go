@@ -17,10 +17,11 @@ import (
 	"github.com/minictl/minictl/cmd/internal/monitor/alert/channel"
 	"github.com/minictl/minictl/cmd/internal/monitor/alert/journal"
 	"github.com/minictl/minictl/cmd/internal/monitor/alert/plan"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // commandTimeout bounds a command's wait for the leader, together with its test message.
-const commandTimeout = 2 * channel.Timeout
+const commandTimeout = 6 * channel.Timeout
 
 // AlertAdd stores an alert, once its URL has accepted a test message.
 func (a *Alerts) AlertAdd(ctx context.Context, spec api.AlertSpec) (api.Alert, error) {
@@ -32,7 +33,7 @@ func (a *Alerts) AlertAdd(ctx context.Context, spec api.AlertSpec) (api.Alert, e
 		return api.Alert{}, err
 	}
 	if !spec.NoTest {
-		if err := a.deliver(ctx, alert, a.testMessage(alert)); err != nil {
+		if err := a.deliver(ctx, alert, a.testMessage(alert), nil); err != nil {
 			return api.Alert{}, apierror.Unavailable("alert %s was not added, because its test from %s failed: %v (--no-test adds it anyway)",
 				alert.Name, a.cfg.Cluster.Self().Name, err)
 		}
@@ -66,6 +67,13 @@ func (a *Alerts) prepare(ctx context.Context, spec api.AlertSpec) (storedAlert, 
 		return storedAlert{}, err
 	}
 
+	if spec.Stack != "" && target.Type == api.AlertHeartbeat {
+		return storedAlert{}, apierror.Invalid("a heartbeat says only that the cluster is alive: leave out --stack")
+	}
+	if err := a.checkStack(ctx, spec.Stack); err != nil {
+		return storedAlert{}, err
+	}
+
 	existing, err := a.list(ctx, store.ReadFromLeader)
 	switch {
 	case err != nil:
@@ -80,8 +88,23 @@ func (a *Alerts) prepare(ctx context.Context, spec api.AlertSpec) (storedAlert, 
 	if err != nil {
 		return storedAlert{}, a.cfg.Explain("add alert "+spec.Name, err)
 	}
-	alert := plan.Alert{ID: rand.Text()[:12], Name: spec.Name, Type: target.Type}
+	alert := plan.Alert{ID: rand.Text()[:12], Name: spec.Name, Type: target.Type, Stack: spec.Stack}
 	return storedAlert{Alert: alert, Created: time.Now().UTC(), SealedURL: sealed}, nil
+}
+
+// checkStack refuses a mistyped name, with which an alert would never be sent. "" stands for all stacks.
+func (a *Alerts) checkStack(ctx context.Context, stack string) error {
+	if stack == "" {
+		return nil
+	}
+	services, err := object.Services(ctx, a.cfg.Store, store.ReadLocal)
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(services, func(s *object.Service) bool { return s.Spec.Labels[api.LabelStack] == stack }) {
+		return apierror.Invalid("there is no stack %.80q: see minictl stack ls", stack)
+	}
+	return a.cfg.Cluster.Require(node.FeatureStackAlerts, "--stack")
 }
 
 func nameTaken(name string) error {
@@ -118,6 +141,8 @@ func (a *Alerts) describe(alert storedAlert) api.Alert {
 	if j.IsSilenced(time.Now()) {
 		described.SilencedUntil = j.Silence.Until
 	}
+	described.Stack = alert.Stack
+	described.SilencedStacks = slices.DeleteFunc(j.SilencedStacks(time.Now()), func(stack string) bool { return alert.Stack != "" && stack != alert.Stack })
 	return described
 }
 
@@ -128,7 +153,7 @@ func (a *Alerts) AlertTest(ctx context.Context, name string) error {
 		return err
 	}
 
-	err = a.deliver(ctx, alert, a.testMessage(alert))
+	err = a.deliver(ctx, alert, a.testMessage(alert), nil)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -148,18 +173,27 @@ func (a *Alerts) recordTest(ctx context.Context, alert storedAlert, outcome erro
 	a.journal.sync(ctx, a.managers())
 }
 
-// AlertSilence holds back all messages for d from now. It needs no leader.
-func (a *Alerts) AlertSilence(ctx context.Context, d time.Duration) error {
+// AlertSilence holds back the messages about a stack, or with "" all, for d from now. It needs no leader.
+func (a *Alerts) AlertSilence(ctx context.Context, stack string, d time.Duration) error {
 	if d < 0 || d > api.MaxAlertSilence {
 		return apierror.Invalid("invalid silence of %s: use up to 7 days, or 0 to end a silence", d)
 	}
 
 	a.journal.sync(ctx, a.managers()) // the new version must be above theirs
-	silence := journal.Silence{Version: a.journal.current().Silence.Version + 1}
+	j := a.journal.current()
+	if err := a.checkStack(ctx, stack); err != nil && !j.StackSilences[stack].IsActive(time.Now()) {
+		return err
+	}
+
+	silence := journal.Silence{Version: max(j.Silence.Version, j.StackSilences[stack].Version) + 1}
 	if d > 0 {
 		silence.Until = time.Now().Add(d).UTC()
 	}
-	a.journal.merge(journal.Journal{Silence: silence})
+	if stack == "" {
+		a.journal.merge(journal.Journal{Silence: silence})
+	} else {
+		a.journal.merge(journal.Journal{StackSilences: map[string]journal.Silence{stack: silence}})
+	}
 
 	if failed := a.journal.sync(ctx, a.managers()); slices.Contains(failed, a.Sender()) {
 		return apierror.Unavailable("the manager that sends the alerts has not confirmed the change yet: repeat this command")
@@ -196,6 +230,12 @@ func (a *Alerts) Findings(ctx context.Context) (findings []api.Finding) {
 	if len(alerts) > 0 && j.IsSilenced(time.Now()) {
 		cause := "Alerts are silenced until " + j.Silence.Until.Format("2006-01-02 15:04 MST") + "."
 		findings = append(findings, problem.AlertsSilenced.New("", api.Finding{Cause: cause}))
+	}
+	for _, stack := range j.SilencedStacks(time.Now()) {
+		findings = append(findings, problem.AlertsSilenced.New(stack, api.Finding{
+			Cause: "Alerts about " + stack + " are silenced until " + j.StackSilences[stack].Until.Format("2006-01-02 15:04 MST") + ".",
+			Cure:  "minictl alert silence --stack " + problem.Argument(stack) + " 0",
+		}))
 	}
 	return findings
 }

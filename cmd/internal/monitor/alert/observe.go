@@ -6,6 +6,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/problem"
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/monitor/alert/plan"
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
@@ -13,7 +14,8 @@ import (
 
 // The graces of the problems that a good upgrade or deploy brings with it.
 const (
-	restartGrace = 40 * time.Second // a daemon restarts, or a service's only replica does
+	restartGrace = 40 * time.Second // a daemon restarts, or a replica does during a deploy
+	outageGrace  = time.Minute      // the proxies hold visitors' requests for so long
 	calmGrace    = 3 * time.Minute  // the status still counts the crashes of a replica that has come up
 	startGrace   = 10 * time.Minute // an image is pulled, a program starts, a first certificate is ordered
 )
@@ -50,9 +52,44 @@ func Observe(v overview.View, onlyProbed map[string]bool) plan.Observation {
 		if p.Probed {
 			p.Grace = restartGrace // a probe's finding outlives its cause until the next survey
 		}
+		describeImpact(v, &p)
 		o.Problems = append(o.Problems, p)
 	}
 	return o
+}
+
+const (
+	maxSites  = 5
+	maxReason = 300 // bytes
+	// recentRelease is how long a release stays the first suspect. A nightly job shows its fault only the next night.
+	recentRelease = 24 * time.Hour
+)
+
+// describeImpact adds the cause, the release and the sites to the problem of a service or a route.
+func describeImpact(v overview.View, p *plan.Problem) {
+	if !isOfReplicas(p.Finding) && !problem.IsAny(p.Finding, problem.RouteFailing, problem.JobFailed, problem.JobLate) {
+		return
+	}
+	p.Reason = untrusted.Clip(untrusted.Flat(p.Cause), maxReason)
+	if release := v.Releases[p.Stack]; v.At.Sub(release.Time) < recentRelease && p.ExplainedBy == "" {
+		p.Release = release.Number
+	}
+
+	isDown := func(s overview.Service) bool { return s.Name == p.Service && s.Serving == 0 }
+	p.Outage = isOfReplicas(p.Finding) && slices.ContainsFunc(v.Services, isDown)
+	if p.Outage {
+		p.Sites = untrusted.First(sitesOf(v, p.Service), maxSites)
+	}
+}
+
+// sitesOf names the routes by which visitors reach a service.
+func sitesOf(v overview.View, service string) (names []string) {
+	for _, route := range v.Routes {
+		if route.Service == service && route.Port != 0 && route.Shadowed == "" && !route.Maintenance {
+			names = append(names, route.Name())
+		}
+	}
+	return names
 }
 
 // isOfAwaitedHost reports whether a finding says that a host is down, while the cluster still waits for that host.
@@ -94,10 +131,22 @@ func grace(v overview.View, f api.Finding) time.Duration {
 		return restartGrace
 	case problem.NoCertificate.Is(f) && f.Severity == api.SeverityWarning: // the first order has not failed
 		return startGrace
+	case problem.VolumeUnprotected.Is(f) && len(f.DownHosts) == 0: // a copy is due after a restore, or for a new host
+		return startGrace
+	case service >= 0 && len(f.DownHosts) == 0 && awaitsData(v, v.Services[service]):
+		return startGrace
 	case service >= 0 && len(f.DownHosts) == 0:
 		return serviceGrace(v, v.Services[service], f)
 	}
 	return 0
+}
+
+// awaitsData reports whether a user is moving or restoring the data of a service, or of its stack.
+func awaitsData(v overview.View, s overview.Service) bool {
+	return slices.ContainsFunc(v.Services, func(other overview.Service) bool {
+		isRelated := other.Name == s.Name || (s.Stack != "" && other.Stack == s.Stack)
+		return isRelated && slices.ContainsFunc(other.Replicas, servicestatus.Replica.IsResuming)
+	})
 }
 
 func serviceGrace(v overview.View, s overview.Service, f api.Finding) time.Duration {
@@ -112,11 +161,13 @@ func serviceGrace(v overview.View, s overview.Service, f api.Finding) time.Durat
 		return 0
 	case isDeploying && release.Number == 1: // nothing has served yet
 		return startGrace
-	case s.Update != "" && s.Serving == 0: // the old replicas have stopped, and clients notice
+	case s.Update != "" && s.Serving == 0 && len(sitesOf(v, s.Name)) > 0:
+		return outageGrace
+	case s.Update != "" && s.Serving == 0 && (hasSetback || len(s.Ports)+len(s.HostPorts) > 0): // clients notice at once
 		return restartGrace
 	case problem.ReplicaMissing.Is(f) && !s.HasAllReplicas() && !hasSetback:
-		return startGrace
-	case problem.CrashLoop.Is(f) && s.HasAllReplicas(): // it has crashed until its database was up, and serves now
+		return startGrace + s.StopGrace
+	case problem.CrashLoop.Is(f) && s.HasAllReplicas() && !s.FromCompose: // it may have crashed only until its database was up
 		return calmGrace
 	case isDeploying:
 		return restartGrace

@@ -45,10 +45,11 @@ func TestUpdateThatLeavesVisitorsUnservedIsToldSoon(t *testing.T) {
 	count := servicestatus.Count{Wanted: 1, Replicas: []servicestatus.Replica{{State: servicestatus.Starting}}}
 	o := Observe(overview.View{
 		Services: []overview.Service{{Name: "web", Update: "update in progress", Count: count}},
+		Routes:   []api.RouteStatus{{Route: api.Route{Host: "shop.test", Port: 80}, Service: "web"}},
 		Findings: []api.Finding{missing, problem.RouteFailing.New("shop.test", api.Finding{Service: "web", ExplainedBy: missing.Key()})},
 	}, nil)
 	for i := range 2 {
-		if p := o.Problems[i]; p.Grace != restartGrace || p.ExplainedBy != "" {
+		if p := o.Problems[i]; p.Grace != outageGrace || p.ExplainedBy != "" {
 			t.Errorf("%+v", p)
 		}
 	}
@@ -67,5 +68,16 @@ func TestCrashLoopAndMissingReplicaAreOneProblem(t *testing.T) {
 	web := api.Finding{Service: "web"}
 	if a, b := identity(problem.CrashLoop.New("web", web)), identity(problem.ReplicaMissing.New("web", web)); a != b {
 		t.Errorf("%s and %s", a, b)
+	}
+}
+
+func TestWorkerMayFinishItsJob(t *testing.T) {
+	count := servicestatus.Count{Wanted: 1, Replicas: []servicestatus.Replica{{State: servicestatus.Starting}}}
+	o := Observe(overview.View{
+		Services: []overview.Service{{Name: "worker", Update: "update in progress", Count: count, StopGrace: time.Hour}},
+		Findings: []api.Finding{problem.ReplicaMissing.New("worker", api.Finding{Service: "worker"})},
+	}, nil)
+	if grace := o.Problems[0].Grace; grace <= time.Hour {
+		t.Errorf("the grace is %s", grace)
 	}
 }

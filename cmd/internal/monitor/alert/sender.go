@@ -15,11 +15,14 @@ import (
 )
 
 // callDeliver has another manager make an attempt, because the sender may be the one host that cannot reach the URL.
-var callDeliver = rpc.Call[deliverRequest, struct{}]{Name: "alert/deliver", Callers: rpc.Managers}
+var callDeliver = rpc.Call[deliverRequest, api.DeliveryError]{Name: "alert/deliver", Callers: rpc.Managers}
 
 type deliverRequest struct {
 	Alert   string           `json:"alert"` // name
 	Message api.AlertMessage `json:"message"`
+	Done    []int            `json:"done,omitempty"` // see api.DeliveryError
+	// WantsDetails asks for an api.DeliveryError as the reply. A sender before protocol 6 would take any reply for a success.
+	WantsDetails bool `json:"wantsDetails,omitempty"`
 }
 
 // Run keeps this host's journal in step with the other managers' until ctx ends. While this host is the sender, Run also calls
@@ -98,7 +101,6 @@ func (s *sender) round(ctx context.Context) {
 func (s *sender) startAttempts(ctx context.Context, round plan.Round, alerts []storedAlert) {
 	outboxes := map[string]*plan.Outbox{}
 	for _, alert := range alerts {
-		round.Alerts = append(round.Alerts, alert.Alert)
 		outboxes[alert.ID] = s.outboxes[alert.ID]
 		if outboxes[alert.ID] == nil {
 			outboxes[alert.ID] = &plan.Outbox{Alert: alert.Alert}
@@ -133,28 +135,35 @@ func (s *sender) finish(o outcome) {
 
 // makeAttempt delivers a message from this host. Retries go through the live managers in turn.
 func (a *Alerts) makeAttempt(ctx context.Context, alert storedAlert, attempt plan.Attempt) error {
-	ctx, cancel := context.WithTimeout(ctx, channel.Timeout+syncTimeout)
+	ctx, cancel := context.WithTimeout(ctx, channel.TimeoutOf(alert.Type)+syncTimeout)
 	defer cancel()
 
 	managers := a.managers()
 	turn := attempt.Retries % max(len(managers), 1)
 	if turn == 0 {
-		return a.deliver(ctx, alert, attempt.Message)
+		return a.deliver(ctx, alert, attempt.Message, attempt.Done)
 	}
-	_, err := callDeliver.Do(ctx, a.cfg.Peers, managers[turn].ID, deliverRequest{Alert: alert.Name, Message: attempt.Message})
+	request := deliverRequest{Alert: alert.Name, Message: attempt.Message, Done: attempt.Done, WantsDetails: true}
+	failure, err := callDeliver.Do(ctx, a.cfg.Peers, managers[turn].ID, request)
+	if failure.Text != "" {
+		return &failure
+	}
 	return err
 }
 
-func (a *Alerts) serveDeliver(ctx context.Context, request deliverRequest) (struct{}, error) {
+func (a *Alerts) serveDeliver(ctx context.Context, request deliverRequest) (api.DeliveryError, error) {
 	alert, err := a.find(ctx, request.Alert)
-	if err != nil {
-		return struct{}{}, err
+	if err == nil {
+		err = a.deliver(ctx, alert, request.Message, request.Done)
 	}
-	return struct{}{}, a.deliver(ctx, alert, request.Message)
+	if failure, hasDetails := errors.AsType[*api.DeliveryError](err); hasDetails && request.WantsDetails {
+		return *failure, nil
+	}
+	return api.DeliveryError{}, err
 }
 
 // deliver is the only place where a URL is unsealed.
-func (a *Alerts) deliver(ctx context.Context, alert storedAlert, m api.AlertMessage) error {
+func (a *Alerts) deliver(ctx context.Context, alert storedAlert, m api.AlertMessage, done []int) error {
 	rawURL, err := a.cfg.Sealer.OpenWithin(ctx, alert.SealedURL)
 	if err != nil {
 		return errors.New("no manager that is up can decrypt its URL; start the others, or add the alert anew")
@@ -163,5 +172,6 @@ func (a *Alerts) deliver(ctx context.Context, alert storedAlert, m api.AlertMess
 	if err != nil {
 		return err
 	}
+	target.Done = done
 	return a.send(target, ctx, m)
 }

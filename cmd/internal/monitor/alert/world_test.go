@@ -46,6 +46,7 @@ type world struct {
 	problems []plan.Problem
 	received []api.AlertMessage
 	beats    int
+	refusal  error // what the receivers answer
 	calls    int
 }
 
@@ -200,7 +201,7 @@ func (h *host) receive(c channel.Channel, _ context.Context, m api.AlertMessage)
 	default:
 		h.w.received = append(h.w.received, m)
 	}
-	return nil
+	return h.w.refusal
 }
 
 func (h *host) observe(ctx context.Context) plan.Observation {

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"net/http"
 	"net/netip"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -12,7 +13,7 @@ import (
 func CheckAnswers(r api.RouteStatus, probes []api.ReplicaProbe) []api.Finding {
 	var failures []api.ProbeResult
 	for _, probe := range probes {
-		if !probe.Result.OK() {
+		if probe.Result.Grade(r.Route) <= api.GradeRejected {
 			failures = append(failures, probe.Result)
 		}
 	}
@@ -25,9 +26,12 @@ func CheckAnswers(r api.RouteStatus, probes []api.ReplicaProbe) []api.Finding {
 		from = fmt.Sprintf("%d of %d replicas of %s", len(failures), len(probes), r.Service)
 	}
 	result := failures[0]
-	f := api.Finding{Service: r.Service, Stack: r.Stack, Cause: fmt.Sprintf("A request for %s gets %s from %s.", r.URL(), result, from)}
+	f := api.Finding{Service: r.Service, Stack: r.Stack, Cause: fmt.Sprintf("A request for %s gets %s from %s.", r.CheckURL(), result, from)}
 
 	switch {
+	case !result.Fails(r.Route): // only the status knows whether it used to do better
+		f.Advice = api.RejectedAdvice + " " + api.CheckAdvice
+		return []api.Finding{problem.RouteRejects.New(r.Name(), f)}
 	case result.Failure == api.ProbeTLS:
 		f.Cause = fmt.Sprintf("%s expects TLS on port %d, but the proxies speak plain HTTP to it.", r.Service, r.Port)
 		f.Advice = problem.RouteToTLS.Remedy
@@ -46,7 +50,8 @@ func CheckAnswers(r api.RouteStatus, probes []api.ReplicaProbe) []api.Finding {
 // CheckVisit returns a finding unless a visitor's request for a URL, sent to one of the name's addresses, was answered. It assumes
 // that CheckAnswers has found nothing.
 func (s Site) CheckVisit(url string, addr netip.Addr, result api.ProbeResult) []api.Finding {
-	if result.OK() {
+	isMaintenancePage := s.Route.Maintenance && result.Status == http.StatusServiceUnavailable
+	if !result.Fails(api.Route{}) || isMaintenancePage { // the URL is not that of the route's check
 		return nil
 	}
 

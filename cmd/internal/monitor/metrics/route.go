@@ -36,7 +36,7 @@ func collectCertificates(v overview.View, gauge gaugeFunc) {
 func collectFailingRoutes(v overview.View, gauge gaugeFunc) {
 	for _, r := range v.Routes {
 		if r.Shadowed == "" && r.Redirect == "" {
-			gauge(routeFailing, number(v.RouteTraffic(r).Failing), r.Name())
+			gauge(routeFailing, number(v.RouteFailure(r) != ""), r.Name())
 		}
 	}
 }

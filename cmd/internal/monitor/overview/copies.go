@@ -53,7 +53,7 @@ func (v View) protectionFaults(s api.VolumeCopyStatus) []api.Finding {
 	switch {
 	case s.Failure != "" || s.Late || s.Risk == api.RiskLate:
 		return []api.Finding{v.lateCopyFault(s)}
-	case s.Risk == "":
+	case s.Risk == "", s.Risk == api.RiskSameHost && len(v.Hosts) == 1: // the notes on backups say what helps a single server
 		return nil
 	case s.Risk == api.RiskNoRoom:
 		return []api.Finding{problem.NoRoomToRestore.New(s.Volume, f)}

@@ -44,6 +44,8 @@ type Report struct {
 	LargestLog api.LogUsage `json:"largestLog,omitzero"` // only while the disk is nearly full
 
 	Traffic map[string][]traffic.Sample `json:"traffic,omitempty"` // the recent requests, by the route's Host+Path
+	// FailedChecks has the last result of each route whose check keeps failing, likewise.
+	FailedChecks map[string]api.ProbeResult `json:"failedChecks,omitempty"`
 	// HungReplicas are the IDs of the containers, on any host, that this host's proxy avoids because they answer nothing.
 	HungReplicas []string `json:"hungReplicas,omitempty"`
 

@@ -48,7 +48,7 @@ type Reporter struct {
 	Logs    func(ctx context.Context) []api.LogUsage // the largest first; may be nil
 	Dropped func() []api.DroppedService              // may be nil
 
-	Traffic func(ctx context.Context) (samples map[string][]traffic.Sample, hung []string) // may be nil
+	Traffic func(ctx context.Context) traffic.Report // may be nil
 
 	mu     sync.Mutex // guards the cached report, which concurrent callers share
 	at     time.Time
@@ -127,7 +127,10 @@ func (t *Reporter) report(ctx context.Context) (Report, error) {
 		f.Dropped = t.Dropped()
 	}
 	if t.Traffic != nil {
-		f.Traffic, f.HungReplicas = t.Traffic(ctx)
+		routes := t.Traffic(ctx)
+		f.Traffic = routes.Samples
+		f.FailedChecks = routes.FailedChecks
+		f.HungReplicas = routes.Hung
 	}
 	if t.Proxy != nil {
 		f.Proxy = t.Proxy()

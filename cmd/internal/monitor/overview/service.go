@@ -42,7 +42,8 @@ type Service struct {
 	Load            Load   // only in a View from Watch
 	servicestatus.Count
 
-	Updated time.Time // when a user last changed it
+	Updated   time.Time     // when a user last changed it
+	StopGrace time.Duration // how long a replica may take to stop
 }
 
 // Done reports whether all replicas have done their work.
@@ -198,6 +199,7 @@ func describeService(s servicestatus.Service) Service {
 	row := Service{ID: s.ID, Name: s.Spec.Name, Stack: s.Spec.Labels[api.LabelStack], Global: s.Spec.Mode.Global != nil, Count: s.Count}
 	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
 		row.Image = c.Image
+		row.StopGrace = (&object.Task{Spec: s.Spec.TaskTemplate}).Grace()
 		row.FromCompose = object.IsFromCompose(c.Labels)
 	}
 

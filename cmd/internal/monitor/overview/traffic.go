@@ -10,12 +10,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/edge/traffic"
 )
 
-// RouteTraffic sums up a route's recent requests on the hosts that have reported.
-func (v View) RouteTraffic(route api.RouteStatus) traffic.Summary {
-	if route.Shadowed != "" || route.Wanted == 0 {
-		return traffic.Summary{} // the errors of a service that was stopped on purpose are no problem
-	}
-
+// routeTraffic sums up a route's recent requests on the hosts that have reported.
+func (v View) routeTraffic(route api.RouteStatus) traffic.Summary {
 	var ofManagers, ofWorkers []traffic.Sample
 	for _, h := range v.Hosts {
 		if !h.Up() || h.Report == nil || h.Silent != "" {
@@ -36,21 +32,44 @@ func (v View) RouteTraffic(route api.RouteStatus) traffic.Summary {
 	return traffic.Summarize(slices.Concat(ofManagers, ofWorkers))
 }
 
-// findFailingRoutes finds the routes whose visitors get errors or no answer.
-func findFailingRoutes(v View, add func(api.Finding)) {
-	for _, route := range v.Routes {
-		summary := v.RouteTraffic(route)
-		if !summary.Failing {
-			continue
-		}
+// RouteFailure says why a route's visitors are not served, or returns "". A site that was taken down on purpose does not fail.
+func (v View) RouteFailure(route api.RouteStatus) (cause string) {
+	if route.Shadowed != "" || route.Wanted == 0 || route.Maintenance {
+		return ""
+	}
 
+	if summary := v.routeTraffic(route); summary.Failing {
 		got := "a 5xx status or no answer"
 		if summary.Errors == 0 {
 			got = "no answer"
 		} else if summary.Unanswered == 0 {
 			got = "a 5xx status"
 		}
-		cause := fmt.Sprintf("%d of the last %d requests for %s got %s.", summary.Errors+summary.Unanswered, summary.Requests, route.Name(), got)
-		add(problem.RouteFailing.New(route.Name(), api.Finding{Cause: cause, Service: route.Service, Stack: route.Stack}))
+		return fmt.Sprintf("%d of the last %d requests for %s got %s.", summary.Errors+summary.Unanswered, summary.Requests, route.Name(), got)
+	}
+
+	for _, h := range v.Hosts {
+		if !h.IsHeard() || h.Report == nil {
+			continue
+		}
+		if result, fails := h.Report.FailedChecks[route.Host+route.Path]; fails && route.Check != api.CheckOff {
+			cause = fmt.Sprintf("A request for %s gets %s.", route.CheckURL(), result)
+		}
+	}
+	if cause != "" && !route.HasCheckPath() {
+		cause += " " + api.CheckAdvice
+	}
+	return cause
+}
+
+// findFailingRoutes finds the routes whose visitors get errors, no answer, or a maintenance page.
+func findFailingRoutes(v View, add func(api.Finding)) {
+	for _, route := range v.Routes {
+		f := api.Finding{Cause: v.RouteFailure(route), Service: route.Service, Stack: route.Stack}
+		if f.Cause != "" {
+			add(problem.RouteFailing.New(route.Name(), f))
+		} else if route.Maintenance && route.Shadowed == "" {
+			add(problem.RouteMaintenance.New(route.Name(), f))
+		}
 	}
 }

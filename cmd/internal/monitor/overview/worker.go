@@ -24,7 +24,8 @@ const (
 func (f Report) fromWorker(nodes []api.ClusterNodeStatus) Report {
 	out := Report{Disk: f.Disk, Memory: f.Memory, CPU: f.CPU, Paths: map[string]api.Path{}, Usage: map[string]Usage{}}
 	out.Proxy, out.Dropped = f.Proxy, droppedByWorker(f.Dropped)
-	out.Traffic = f.Traffic // see View.RouteTraffic
+	out.Traffic = f.Traffic // see View.routeTraffic
+	out.FailedChecks = f.FailedChecks
 	out.HungReplicas = untrusted.First(f.HungReplicas, maxFaults)
 	out.Proxy.Error = untrusted.Quote(f.Proxy.Error)
 	for _, n := range nodes {

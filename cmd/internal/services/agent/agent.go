@@ -92,6 +92,8 @@ type Config struct {
 	Balancer   Balancer
 	Edge       Edge
 	Ports      Ports
+	// RunHook runs a command in a container, and returns its exit code and output.
+	RunHook func(ctx context.Context, containerID string, hook api.Hook) (int, string, error)
 	// Probe sends requests to a replica on this host. Optional.
 	Probe        func(context.Context, probe.Request) (probe.Response, error)
 	LogArchive   LogArchive   // optional

@@ -91,7 +91,7 @@ func (r *runner) awaitRouted(ctx context.Context, t *object.Task, o observed) (l
 		case len(closed) == 0, waited >= limit && len(closed) < len(ports):
 			return true
 		case waited >= limit:
-			r.why = why + "; --update-monitor gives a slow start more time"
+			r.why = why + "; update_config.monitor or --update-monitor gives a slow start more time"
 			return false
 		case waited >= quietStart:
 			r.reportWait(why)

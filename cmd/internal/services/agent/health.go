@@ -22,13 +22,16 @@ func lastOutput(h *container.Health) string {
 	return string(output)
 }
 
-// logHealthOutput ends the log of a container that was stopped as unhealthy with the check's output. That may hold a
+// logEpilogue ends the log of a stopped container with the output of the health check and the hooks that have failed. That may hold a
 // password, so it belongs with the container's other output, and not in the task's status, which every manager stores.
-func (r *runner) logHealthOutput(o observed) {
-	if o.healthOutput == "" {
-		return
+func (r *runner) logEpilogue(o observed) {
+	if o.healthOutput != "" {
+		r.epilogue = append(r.epilogue, "minictl: the health check failed: "+o.healthOutput)
 	}
-	if err := r.a.cfg.Crashes.AppendToLog(r.container, "minictl: the health check failed: "+o.healthOutput); err != nil {
-		r.a.log.Warn("cannot log the output of a health check", "task", r.id, "container", r.container, "err", err)
+	for _, line := range r.epilogue {
+		if err := r.a.cfg.Crashes.AppendToLog(r.container, line); err != nil {
+			r.a.log.Warn("cannot add to a replica's log", "task", r.id, "container", r.container, "err", err)
+		}
 	}
+	r.epilogue = nil
 }

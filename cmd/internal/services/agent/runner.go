@@ -41,6 +41,9 @@ type runner struct {
 	attempts  startAttempts
 	deadline  jobDeadline
 
+	hookedStart time.Time // the container's start for which post_start has run
+	epilogue    []string  // lines for the container's log, once it has stopped
+
 	container  string        // ID
 	reported   object.Status // the last status passed to the reporter
 	disposable bool          // see hasDisposableVolumes
@@ -129,6 +132,9 @@ func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
 		r.why = r.checkTimeout(t, o)
 	}
 	o.why = r.why
+	if r.runPostStart(ctx, &now, o) {
+		return true
+	}
 
 	action, st := next(&now, o)
 	st.Time = time.Now().UTC() // before any wait for a leader: an update goes by how soon its task has failed
@@ -309,6 +315,7 @@ func (r *runner) report(t *object.Task, o observed, st object.Status) {
 	st.Container, st.PID, st.ExitCode = r.container, o.pid, o.exit
 	st.Networks, st.Ports = r.reported.Networks, r.reported.Ports
 	st.Started = r.reported.Started
+	st.StopsFirst = r.reported.StopsFirst
 	st.OOM = withFinalKill(r.reported.OOM, o)
 	if st.State == swarm.TaskStateRunning {
 		st.Networks, st.Ports = r.a.endpoints(r.container, t)

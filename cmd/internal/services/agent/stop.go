@@ -46,6 +46,7 @@ func (r *runner) stop(ctx context.Context, t *object.Task, o observed) error {
 		cancelRouted()
 	}
 	cancel()
+	r.runPreStop(ctx, t)
 	if err := ctx.Err(); err != nil {
 		return err // the next daemon goes on
 	}
@@ -54,7 +55,7 @@ func (r *runner) stop(ctx context.Context, t *object.Task, o observed) error {
 	if err := r.a.stopContainer(ctx, r.container); err != nil {
 		return err
 	}
-	r.logHealthOutput(o)
+	r.logEpilogue(o)
 	return nil
 }
 

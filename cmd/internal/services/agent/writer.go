@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
@@ -23,13 +24,28 @@ const writerPause = 100 * time.Millisecond
 // secondServerPause is longer, because that wait lasts until a user acts, and each look reads the open files of the other server.
 const secondServerPause = time.Second
 
-// startOnStorage starts the container as soon as the host's storage admits it, and reports meanwhile what it waits for.
-func (r *runner) startOnStorage(ctx context.Context, t *object.Task) error {
-	terms := volume.MountRequirements{Identities: t.Volumes, Overlaps: !t.SoleWriter && len(t.Volumes) == 0} // older tasks have no SoleWriter
-	terms.Leaving = func(w volume.Writer) bool {
-		return (!terms.Overlaps || w.Labels[object.LabelService] != t.Service) && r.a.leaving(ctx, w)
+// sightingsOfDatabase is how often a predecessor must seem to be a database. An upload is an open file too, but only for a moment.
+const sightingsOfDatabase = 20
+
+// storageTerms says beside which other writers a task may start.
+func (r *runner) storageTerms(ctx context.Context, t *object.Task) volume.MountRequirements {
+	overlaps := !t.SoleWriter && len(t.Volumes) == 0 // older tasks have no SoleWriter
+	if t.StartsFirst {
+		overlaps = r.reported.StopsFirst == ""
 	}
 
+	isLeaving := func(w volume.Writer) bool {
+		if w.Labels[object.LabelService] == t.Service {
+			return !overlaps && r.a.leaving(ctx, w)
+		}
+		return r.a.leaving(ctx, w) && !r.a.sharesStorage(ctx, t, w)
+	}
+	return volume.MountRequirements{Identities: t.Volumes, Overlaps: overlaps, UnlessDatabase: t.StartsFirst, Leaving: isLeaving}
+}
+
+// startOnStorage starts the container as soon as the host's storage admits it, and reports meanwhile what it waits for.
+func (r *runner) startOnStorage(ctx context.Context, t *object.Task) error {
+	databaseSightings := 0
 	defer func() {
 		r.reported.SecondServer = false
 		r.reportWait("")
@@ -38,14 +54,22 @@ func (r *runner) startOnStorage(ctx context.Context, t *object.Task) error {
 		if err := r.awaitMembership(ctx, t); err != nil {
 			return err
 		}
-		err := r.a.cfg.Containers.ContainerStartOn(ctx, r.container, terms)
+		err := r.a.cfg.Containers.ContainerStartOn(ctx, r.container, r.storageTerms(ctx, t))
 		busy, waits := errors.AsType[*volume.BusyError](err)
 		if !waits {
 			return err
 		}
 
-		r.reported.SecondServer = busy.Kind == volume.SecondServer
-		r.reportWait(busy.Error())
+		if busy.Kind == volume.Database {
+			databaseSightings++
+		} else {
+			r.reported.SecondServer = busy.Kind == volume.SecondServer
+			r.reportWait(busy.Error())
+		}
+		if databaseSightings == sightingsOfDatabase && r.reported.StopsFirst == "" {
+			r.reported.StopsFirst = busy.Why
+			r.a.reporter.put(r.id, r.reported)
+		}
 
 		pause := writerPause
 		if r.reported.SecondServer {
@@ -110,10 +134,36 @@ func (a *Agent) leaving(ctx context.Context, w volume.Writer) bool {
 	if err != nil || s == nil {
 		return false
 	}
-	writes := func(t *object.Task) bool {
-		return slices.ContainsFunc(volumebinding.Writable(t), func(m mount.Mount) bool { return m.Source == w.Source })
+	return writesTo(t, w.Source) && !writesTo(volumebinding.Example(s, t.Slot), w.Source)
+}
+
+func writesTo(t *object.Task, source string) bool {
+	return slices.ContainsFunc(volumebinding.Writable(t), func(m mount.Mount) bool { return m.Source == source })
+}
+
+// sharesStorage reports whether another service's replica uses its storage together with t's service, rather than handing it over.
+// A web server must not wait for the last job of a queue worker, only because both mount the uploads.
+func (a *Agent) sharesStorage(ctx context.Context, t *object.Task, w volume.Writer) bool {
+	a.mu.Lock()
+	other := a.view.Tasks[w.Labels[object.LabelTaskID]]
+	predecessor := a.view.Tasks[t.Replaces]
+	a.mu.Unlock()
+	if other == nil {
+		return false
 	}
-	return writes(t) && !writes(volumebinding.Example(s, t.Slot))
+	if predecessor != nil && writesTo(predecessor, w.Source) && hasRunBeside(predecessor, other) {
+		return true
+	}
+
+	s, err := a.service(ctx, other.Service)
+	isReplaced := err == nil && s != nil && !s.Stopped() && other.Desired != swarm.TaskStateRemove
+	return isReplaced && writesTo(volumebinding.Example(s, other.Slot), w.Source)
+}
+
+// hasRunBeside reports whether a task has served at the same time as one that still runs.
+func hasRunBeside(t, running *object.Task) bool {
+	haveServed := !t.Status.Started.IsZero() && !running.Status.Started.IsZero()
+	return haveServed && t.Node == running.Node && (!t.Ended() || t.Status.Time.After(running.Status.Started))
 }
 
 // reportWait reports what keeps the container from starting, or with "" that nothing does. For one that serves, it reports

@@ -33,6 +33,11 @@ func (c *Control) checkOptions(ctx context.Context, s *swarm.ServiceSpec, o obje
 	if o.Err != nil {
 		return nil, invalid("service %s: %v", s.Name, o.Err)
 	}
+	if len(o.Run.PostStart)+len(o.Run.PreStop) > 0 {
+		if err := c.Require(node.FeatureHooks, "service "+s.Name+" has post_start or pre_stop, and so"); err != nil {
+			return nil, err
+		}
+	}
 	if err := c.requireDevices(s.Name, o); err != nil {
 		return nil, err
 	}

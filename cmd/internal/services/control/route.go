@@ -22,6 +22,7 @@ import (
 const (
 	keyRouted       = "routed-service/"
 	keyRouteOptions = "route-options/"
+	keyRouteCheck   = "route-check/"
 )
 
 // routeMarks says which services get each mark.
@@ -33,6 +34,7 @@ var routeMarks = []struct {
 }{
 	{keyRouted, routed, node.FeatureRoutes, "has a route"},
 	{keyRouteOptions, hasRouteOptions, node.FeatureRouteOptions, "has a route with options, or an ACME certificate for a wildcard or an address"},
+	{keyRouteCheck, hasRouteCheck, node.FeatureRouteChecks, "has a route with check or forwarded"},
 }
 
 // markRoutes returns the writes that update a service's marks, unless a host is too old for one. was is nil for a new service.
@@ -128,6 +130,10 @@ func routed(spec *swarm.ServiceSpec) bool { return spec != nil && len(routing.Of
 
 func hasRouteOptions(spec *swarm.ServiceSpec) bool {
 	return spec != nil && api.NeedsRouteOptions(spec.Labels)
+}
+
+func hasRouteCheck(spec *swarm.ServiceSpec) bool {
+	return spec != nil && api.NeedsRouteChecks(spec.Labels)
 }
 
 // claimsMore reports whether a service gets other routes, or a port that routes need.

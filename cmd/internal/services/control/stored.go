@@ -71,6 +71,10 @@ func Kinds(c *Control) kinds.Table {
 			Key: keyRouteOptions, Noun: "route option", Access: hidden, Backup: kinds.SameCluster,
 			Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent, Since: node.FeatureRouteOptions,
 		},
+		{
+			Key: keyRouteCheck, Noun: "route check", Access: hidden, Backup: kinds.SameCluster,
+			Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent, Since: node.FeatureRouteChecks,
+		},
 
 		{
 			Key: object.KeyReplacement, Noun: "secret or config update", Access: filtered, Backup: kinds.Saved,

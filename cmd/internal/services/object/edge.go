@@ -23,7 +23,8 @@ const (
 type Edge struct {
 	api.EdgeSettings // without ACME: see ReadACME
 
-	Thumbprint string `json:",omitempty"` // of the ACME account's key; the leader sets it
+	Thumbprint  string   `json:",omitempty"` // of the ACME account's key; the leader sets it
+	Maintenance []string `json:",omitempty"` // the names of the routes that answer 503
 
 	Rev store.Revision `json:"-"` // 0 if it was never written
 }
@@ -33,6 +34,11 @@ func ReadEdge(ctx context.Context, s store.Store, fresh bool) (e Edge, err error
 	unchanged, err := store.GetJSON(ctx, s, KeyEdge, fresh, &e)
 	e.Rev, e.Version = unchanged.Rev, uint64(unchanged.Rev)
 	return e, err
+}
+
+// InMaintenance reports whether a route's visitors get its 503 page.
+func (e Edge) InMaintenance(route api.Route) bool {
+	return slices.Contains(e.Maintenance, route.Name())
 }
 
 // Serves reports whether a host that runs containers has a proxy, and so gets the certificates' keys. nodeLabels are those of

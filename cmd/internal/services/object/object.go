@@ -165,6 +165,9 @@ type Task struct {
 	// SoleWriter is set if the task must not run beside another of its replica, and Gated until it has been told to start.
 	SoleWriter bool `json:"soleWriter,omitempty"`
 	Gated      bool `json:"gated,omitempty"`
+	// StartsFirst is set if the task is to start on its predecessor's storage before that stops, even as a SoleWriter. Its host
+	// has the last word: see Status.StopsFirst.
+	StartsFirst bool `json:"startsFirst,omitempty"`
 	// Failures counts by node how the slot's tasks have failed since one last ran well.
 	Failures map[string]int `json:"failures,omitempty"`
 	// ShortRuns counts the runs in a row before this task that ended within StableRun. Only a compose service's tasks have it.
@@ -207,6 +210,8 @@ type Status struct {
 	ExitCode  int    `json:"exitCode,omitempty"`
 	// SecondServer is set while the task cannot start, because another container runs the same server on its files.
 	SecondServer bool `json:"secondServer,omitempty"`
+	// StopsFirst says why the host has refused Task.StartsFirst, as in "runs PostgreSQL". The predecessor must then stop.
+	StopsFirst string `json:"stopsFirst,omitempty"`
 	// Down is set while a task in the state running does not serve, and says why. It is being stopped or is paused, or its
 	// container has ended and there was no leader to tell.
 	Down string `json:"down,omitempty"`

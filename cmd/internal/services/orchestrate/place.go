@@ -39,6 +39,10 @@ func (p *plan) place(s *object.Service, t, before *object.Task, startFirst bool)
 	p.join(t)
 	p.unended[t.Name] = append(p.unended[t.Name], t)
 	t.SoleWriter = p.soleWriter(s, t)
+	if startFirst && beside && before != nil && before.Node == node {
+		hasStorage := t.SoleWriter || len(volumebinding.Writable(t)) > 0
+		t.StartsFirst = hasStorage && p.CanStartFirst && volumebinding.AsksStartFirst(s)
+	}
 	if t.Gated = t.SoleWriter; t.Gated || !beside {
 		p.desire(t, swarm.TaskStateReady)
 	}

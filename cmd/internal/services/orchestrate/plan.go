@@ -28,6 +28,8 @@ type State struct {
 	Now   time.Time
 	// EdgeNetwork is the ID of the network that proxies reach tasks by, or "" while there is none.
 	EdgeNetwork string
+	// CanStartFirst is set if all hosts know Task.StartsFirst.
+	CanStartFirst bool
 	// Stack returns a stack's record, which is empty if there is none. It may be nil.
 	Stack func(name string) api.Stack
 	// DependsOn returns a service's depends_on. It may be nil.

@@ -18,9 +18,13 @@ import (
 // clockCheck bounds the wait for a job's time, because a step of the clock wakes nobody.
 const clockCheck = 15 * time.Second
 
+// skipAfter is how late a run may begin before its time counts as missed. An election takes less.
+const skipAfter = 2 * time.Minute
+
 // scheduledJob begins and ends runs, and returns the slots of the one in progress.
 func (p *plan) scheduledJob(s *object.Service, tasks []*object.Task) []*slot {
 	timer, fired := p.timer(s)
+	fired = fired && !p.dropsTime(s)
 	if was := s.Runs.Timer; !fired && (timer.Schedule != was.Schedule || !timer.Next.Equal(was.Next)) { // only a run uses a time up
 		s.Runs.Timer, p.changed = timer, true
 	}
@@ -38,6 +42,20 @@ func (p *plan) scheduledJob(s *object.Service, tasks []*object.Task) []*slot {
 		s.Runs.Timer, s.Runs.Triggered, s.Runs.Active, p.changed = timer, false, true, true
 	}
 	return nil
+}
+
+// dropsTime reports whether the job's labels forgo the run whose time has come. During a run the time stays due, so that a run which
+// hangs is reported.
+func (p *plan) dropsTime(s *object.Service) bool {
+	due, last := s.Runs.Timer.Next, s.Runs.Last
+	switch {
+	case s.Runs.Active:
+		return false
+	case last != nil && due.Before(last.Ended):
+		hasRun := last.Error == "" || last.Task != "" // or else it has only waited
+		return hasRun && s.Spec.Labels[api.LabelConcurrency] == api.ConcurrencyForbid
+	}
+	return p.Now.Sub(due) > skipAfter && s.Spec.Labels[api.LabelMissedFires] == api.MissedFiresSkip
 }
 
 // timer returns the job's timer as it is now, and whether it has fired.

@@ -206,3 +206,25 @@ func TestUpdateOfAPeriodicService(t *testing.T) {
 		t.Errorf("update: %+v\n%s", u, w)
 	}
 }
+
+func TestMissedTimeIsSkipped(t *testing.T) {
+	w := newJobSim(t, 1, func(s *swarm.ServiceSpec) { s.Labels[api.LabelMissedFires] = api.MissedFiresSkip })
+	w.run(90 * time.Second)
+	w.now = w.now.Add(time.Hour)
+	w.newLeader()
+	w.run(20 * time.Second)
+	w.want(1, "")
+	w.run(time.Minute)
+	w.want(2, "")
+}
+
+func TestTimeDuringARunIsSkipped(t *testing.T) {
+	for concurrency, want := range map[string]bool{api.ConcurrencyForbid: true, "queue": false} {
+		s := &object.Service{}
+		s.Spec.Labels = map[string]string{api.LabelConcurrency: concurrency}
+		s.Runs.Last = &api.JobRun{Ended: s.Runs.Timer.Next.Add(time.Second)}
+		if got := new(plan).dropsTime(s); got != want {
+			t.Errorf("%s: dropped is %t", concurrency, got)
+		}
+	}
+}

@@ -141,7 +141,11 @@ func (p *plan) handOver(s *object.Service, sl *slot) {
 		if successor.Node == "" && leaving { // the head must leave even without a replacement
 			p.end(head, why)
 		}
-	case running(successor), successor.Desired == swarm.TaskStateReady && (prepared(successor) || !running(head)):
+	case running(successor), successor.StartsFirst && successor.Status.StopsFirst != "":
+		p.end(head, why)
+	case successor.StartsFirst && running(head):
+		p.start(s, successor)
+	case successor.Desired == swarm.TaskStateReady && (prepared(successor) || !running(head)):
 		p.end(head, why)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
-// soleWriter reports whether a task must never run beside an earlier one of its replica. Such a task is always assigned as
-// ready, so that only start lets it run.
+// soleWriter reports whether a task must not run beside an earlier one of its replica, unless it StartsFirst. Such a task is always
+// assigned as ready, so that only start lets it run.
 func (p *plan) soleWriter(s *object.Service, t *object.Task) bool {
 	o := t.Options
 	return t.SoleWriter || s.Scheduled() || o.Exclusive || o.SharesData ||
@@ -39,6 +39,9 @@ func (p *plan) predecessor(s *object.Service, t *object.Task) *object.Task {
 		sibling := o.Slot != t.Slot && o.Desired != swarm.TaskStateShutdown && o.Desired != swarm.TaskStateRemove && o.Service == t.Service
 		if o == t || sibling || o.Ended() || !released(o) {
 			continue
+		}
+		if t.StartsFirst && o.Node == t.Node && o.Service == t.Service {
+			continue // that host knows whether o runs a database, and then holds t back
 		}
 		if sole && p.writesBeside(s, t, o) && !p.outlived(t, o) || !sole && p.stopsBefore(s, t, o) {
 			return o

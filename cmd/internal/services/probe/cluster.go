@@ -23,15 +23,16 @@ const (
 	callTimeout = 2 * time.Second
 )
 
-// RoutesOf returns the routes by which a service is judged: the first route of each port, and then others up to maxRoutes.
+// RoutesOf returns the routes by which a service is judged: the first of each port and those with a path to check, and then others,
+// up to maxRoutes.
 func RoutesOf(serviceLabels map[string]string) []api.Route {
 	all, _ := api.Routes(serviceLabels) // the API refuses invalid routes
 	var first, others []api.Route
 	seenPorts := map[uint16]bool{}
 	for _, route := range all {
 		switch {
-		case route.Redirect != "":
-		case seenPorts[route.Port]:
+		case route.Redirect != "", route.Check == api.CheckOff:
+		case seenPorts[route.Port] && !route.HasCheckPath():
 			others = append(others, route)
 		default:
 			first = append(first, route)
@@ -56,6 +57,8 @@ type Cluster struct {
 	Store store.Store
 	// Ask sends Call to a host.
 	Ask func(ctx context.Context, nodeID string, request Request) (Response, error)
+	// FailingVisitors returns api.ReplicaProbe.VisitorsFail, by the routes' Host+Path. Optional.
+	FailingVisitors func(ctx context.Context) map[string]bool
 }
 
 // Probe requests routes, which are given by service name, from the replicas that serve. It leaves out a replica whose host cannot
@@ -97,6 +100,16 @@ func (c Cluster) Probe(ctx context.Context, routes map[string][]api.Route, timeo
 			}
 		})
 	}
+
+	var visitorsFail map[string]bool
+	if c.FailingVisitors != nil {
+		visitorsFail = c.FailingVisitors(ctx)
+	}
 	calls.Wait()
-	return slices.Concat(probes...)
+
+	all := slices.Concat(probes...)
+	for i, probe := range all {
+		all[i].VisitorsFail = visitorsFail[probe.Route.Host+probe.Route.Path]
+	}
+	return all
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/orchestrate"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
@@ -109,6 +110,11 @@ func (f Facts) serviceProgress(service *object.Service, tasks []*object.Task) (p
 	for _, task := range unfinished {
 		if task.Status.SecondServer && f.isUnderWay(task) {
 			progress.Refusal = task.Status.Err
+		}
+	}
+	for _, r := range count.Replicas {
+		if len(r.tasks) > 0 && r.tasks[0].Version == service.Version {
+			progress.StopsFirst = cmp.Or(progress.StopsFirst, untrusted.Line(r.tasks[0].Status.StopsFirst))
 		}
 	}
 	progress.Awaited = f.awaitedTaskID(unfinished)

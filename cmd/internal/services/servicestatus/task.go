@@ -63,6 +63,8 @@ func (f Facts) Outage(task *object.Task) string {
 		return "host " + f.hostName(task.Node) + " cannot be reached from " + f.hostName(f.Self)
 	case f.isHostDown(task):
 		return "host " + f.hostName(task.Node) + " is down"
+	case task.Iteration != nil && task.Status.Down == "": // a job has exited, and its host is about to say how
+		return ""
 	case task.State() == swarm.TaskStateRunning && task.Wanted():
 		return cmp.Or(task.Status.Down, "its container on "+f.hostName(task.Node)+" has stopped serving")
 	}

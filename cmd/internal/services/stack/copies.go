@@ -178,13 +178,20 @@ func (r *rolloutRunner) warnOfData(state *clusterState, h *history, steps plan) 
 	if current := h.Current(); current != nil && hasChangedData {
 		copies = h.copiesSince(current.Number)
 	}
-	h.Rollout.Warnings = appendUnique(h.Rollout.Warnings, notesOnData(state, steps, copies))
+
+	notes := notesOnData(state, steps, copies)
+	for _, progress := range r.rollout.services {
+		if progress.Action != keep && progress.verdict.Replicas.Completed > 0 && state.isOneShot(progress.ReleaseService) {
+			notes = append(notes, progress.Spec.Name+" has run, and what it did is not undone")
+		}
+	}
+	h.Rollout.Warnings = appendUnique(h.Rollout.Warnings, notes)
 }
 
 // notesOnData says which volumes have moved on since the release that a rollback's steps return to.
 func notesOnData(state *clusterState, steps plan, copies []api.VolumeCopy) (notes []string) {
 	for _, c := range copies {
-		notes = append(notes, fmt.Sprintf("the data in volume %s has moved on, and is not rolled back. "+
+		notes = append(notes, fmt.Sprintf("the data in volume %s may have moved on, and is not rolled back. "+
 			"If the earlier release cannot use it, go back to the copy of %s: %s", c.Volume, c.Time.Format(time.RFC3339), c.RestoreCommand()))
 	}
 

@@ -78,6 +78,7 @@ func newPlan(state *clusterState, release *api.ReleaseSpec, toRemove []string, t
 		case st != nil:
 			st.planFreedPorts(current.Spec, acquired)
 			st.warnOfPortDowntime(current.Spec)
+			st.explainOrder(state)
 		case slices.Contains(toRemove, name):
 			p = append(p, removalStep(state.withNetworkNames(current.Spec), acquired))
 			st = p.step(name)

@@ -337,6 +337,15 @@ func (r *rollout) status(p *stepProgress) string {
 		const mayComplete = false
 		return "restarting after: " + api.TaskFailure(*p.verdict.FailedTask, mayComplete)
 	}
+	return p.startingStatus()
+}
+
+// startingStatus is the status of a step that is under way, and meets no obstacle.
+func (p *stepProgress) startingStatus() string {
+	if api.IsJob(p.Spec) && p.awaitedTask != nil && p.awaitedTask.Status.State == swarm.TaskStateRunning {
+		return "at work: minictl service logs -f " + p.Spec.Name + " shows its output"
+	}
+	replicas := p.verdict.Replicas
 	return fmt.Sprintf("starting (%d/%d)", replicas.Running+replicas.Completed, replicas.Wanted)
 }
 

@@ -3,6 +3,7 @@ package stack
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -56,6 +57,7 @@ func (r *rollout) toAPI(recorded []api.ServiceProgress) []api.ServiceProgress {
 			Begun:   progress.begun,
 			Done:    progress.done,
 		}
+		entry.Routine = !progress.begun || entry.Status == progress.startingStatus()
 		if oldEntry := findProgress(recorded, entry.Service); oldEntry != nil && progress.failed != nil {
 			// Keep the description of the failure, so that the replica's log is fetched only once.
 			entry.Failure = oldEntry.Failure
@@ -71,6 +73,10 @@ func (r *rolloutRunner) updateProgress(ctx context.Context, state *clusterState,
 	for i, progress := range r.rollout.services {
 		if progress.isExcused() {
 			r.warnings = append(r.warnings, progress.Spec.Name+" was down before this deploy, and its database goes on without it: see minictl cluster status")
+		}
+		if why := progress.verdict.Replicas.StopsFirst; why != "" && progress.Action != keep {
+			r.warnings = append(r.warnings, fmt.Sprintf("%s stops first despite order: start-first, because it %s. "+
+				"Two databases on the same files would damage them", progress.Spec.Name, why))
 		}
 		if progress.failed == nil {
 			continue

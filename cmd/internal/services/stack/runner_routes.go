@@ -71,6 +71,7 @@ func (r *rolloutRunner) verifyRoutes(ctx context.Context, state *clusterState) e
 	}
 	v, probe := r.routeTracker.Evaluate(r.plan.Baseline, probes, monitor, time.Now())
 	if v.State == api.VerdictReady {
+		r.warnings = append(r.warnings, r.plan.Baseline.Warnings(probes)...)
 		return nil
 	}
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
@@ -80,6 +81,9 @@ func (s *Stacks) startRollout(d *deployment) (needsRollout bool, err error) {
 	supersedes := h.hasActiveRollout()
 	if supersedes {
 		h.setRolloutState(api.ReleaseSuperseded)
+	}
+	if len(d.req.ShownNotes) > 0 {
+		h.ShownNotes = untrusted.First(d.req.ShownNotes, api.MaxShownNotes)
 	}
 	siteChanged := d.recordSite()
 	number, releaseChanged := d.recordRelease(now)

@@ -77,6 +77,9 @@ func (tb *Table) placementAdvice(s *object.Service, t *object.Task) (out []strin
 // ScalingAdvice returns a warning if more replicas of a service that had one would not see its data.
 func (tb *Table) ScalingAdvice(s *object.Service) []string {
 	t := Example(s, tb.onlySlot(s))
+	if hosts := filter(tb.given.Nodes, func(n object.Node) bool { return meets(t.Spec, n) }); len(hosts) <= 1 {
+		return nil
+	}
 	for _, m := range named(t) {
 		if tb.Bound(s, t) && !portable(m) && !templated(m) {
 			return []string{fmt.Sprintf("service %s has the local volume %s: replicas on one host share it, and other hosts have a copy "+

@@ -82,10 +82,16 @@ func PerSlot(t *object.Task) bool {
 // KeepsAddresses reports whether a task of s has data of its own on n, and never runs beside its predecessor. Such data often holds
 // the addresses of a cluster's members.
 func KeepsAddresses(s *object.Service, t *object.Task, n object.Node) bool {
-	if !t.SoleWriter || t.Iteration != nil || HasDisposableData(&s.Spec) || len(Writable(t)) == 0 {
+	if !t.SoleWriter || t.Iteration != nil || HasDisposableData(&s.Spec) || AsksStartFirst(s) || len(Writable(t)) == 0 {
 		return false
 	}
 	return Single(&s.Spec) || PerSlot(t) || len(Local(t, n)) > 0
+}
+
+// AsksStartFirst reports whether a compose file wants a replica to run beside its predecessor, and nothing but storage is in the way.
+func AsksStartFirst(s *object.Service) bool {
+	isStartFirst := s.Spec.UpdateConfig != nil && s.Spec.UpdateConfig.Order == swarm.UpdateOrderStartFirst
+	return isStartFirst && s.FromCompose() && !s.Options.Exclusive
 }
 
 func nextSlot(t *object.Task) { t.Slot++ }

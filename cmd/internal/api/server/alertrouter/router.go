@@ -21,7 +21,7 @@ type Backend interface {
 	AlertAdd(ctx context.Context, spec api.AlertSpec) (api.Alert, error)
 	AlertRemove(ctx context.Context, name string) error
 	AlertTest(ctx context.Context, name string) error
-	AlertSilence(ctx context.Context, d time.Duration) error
+	AlertSilence(ctx context.Context, stack string, d time.Duration) error
 	ProblemHistory(ctx context.Context) []api.ProblemRecord
 }
 
@@ -33,6 +33,7 @@ func (rt *Router) Routes() []router.Route {
 		router.HandleNoResult(endpoint.AlertRemove, rt.remove),
 		router.HandleNoResult(endpoint.AlertTest, rt.test),
 		router.HandleNoResult(endpoint.AlertSilence, rt.silence),
+		router.HandleNoResult(endpoint.StackSilence, rt.silence),
 		router.Handle(endpoint.ProblemHistory, rt.history),
 	}
 	if rt.Backend == nil {
@@ -59,7 +60,7 @@ func (rt *Router) test(r *router.Request, _ api.None) error {
 }
 
 func (rt *Router) silence(r *router.Request, silence api.AlertSilence) error {
-	return rt.Backend.AlertSilence(r.Context(), silence.Duration)
+	return rt.Backend.AlertSilence(r.Context(), r.Name, silence.Duration)
 }
 
 func (rt *Router) history(r *router.Request, _ api.None) ([]api.ProblemRecord, error) {

@@ -23,6 +23,7 @@ func (rt *Router) Routes() []router.Route {
 		router.Handle(endpoint.RouteList, rt.routeList),
 		router.Handle(endpoint.Probe, rt.probe),
 		router.HandleStream(endpoint.RouteLogs, rt.routeLogs),
+		router.HandleNoResult(endpoint.RouteMaintenance, rt.routeMaintenance),
 		router.Handle(endpoint.EdgeSettings, rt.edgeSettings),
 		router.HandleNoResult(endpoint.EdgeUpdate, rt.edgeUpdate),
 		router.HandleStream(endpoint.EdgeRoot, rt.edgeRoot),
@@ -42,6 +43,7 @@ type Backend interface {
 	RouteNames(ctx context.Context) ([]string, error)
 	// RouteLogs writes the access logs of all hosts as api.LogLines.
 	RouteLogs(ctx context.Context, o api.LogsOptions, w io.Writer) error
+	RouteMaintenance(ctx context.Context, request api.RouteMaintenance) error
 	EdgeSettings(ctx context.Context) (api.EdgeSettings, error)
 	// EdgeUpdate replaces the settings if their Version is still current.
 	EdgeUpdate(ctx context.Context, settings api.EdgeSettings) error
@@ -59,6 +61,10 @@ func (rt *Router) probe(r *router.Request, request api.ProbeRequest) (api.ProbeR
 
 func (rt *Router) routeLogs(w http.ResponseWriter, r *router.Request, opts api.LogsOptions) error {
 	return router.SendLogLines(w, func(out io.Writer) error { return rt.Backend.RouteLogs(r.Context(), opts, out) })
+}
+
+func (rt *Router) routeMaintenance(r *router.Request, request api.RouteMaintenance) error {
+	return rt.Backend.RouteMaintenance(r.Context(), request)
 }
 
 func (rt *Router) edgeSettings(r *router.Request, _ api.None) (api.EdgeSettings, error) {

@@ -134,7 +134,7 @@ func Down(members []cluster.Member) []string {
 func (v View) describeVoters(voters []cluster.Member) string {
 	switch who := strings.Join(Names(voters), ", "); {
 	case len(v.Members) == 1 && !v.Self.Witness:
-		return fmt.Sprintf("One host, %s. minictl cluster token prints what the next one has to type.", v.Self.Name)
+		return fmt.Sprintf("One host, %s. minictl node add USER@HOST adds the next.", v.Self.Name)
 	case len(voters) == 1:
 		return fmt.Sprintf("%s; the quorum needs the manager %s.", v.howMany(), who)
 	case len(voters) == 0 && v.Self.IsWorker(): // with an external store there are none

@@ -115,7 +115,16 @@ func (v *Volumes) checkWriters(ctx context.Context, r *run, others []*run) (warn
 		}
 		holders = append(holders, v.describeHolder(other))
 	}
-	return writers.Decide(v.describeNewcomer(ctx, r), holders)
+
+	newcomer := v.describeNewcomer(ctx, r)
+	for _, holder := range holders {
+		if r.terms.UnlessDatabase && writers.Replica(holder.Spec) == writers.Replica(&r.spec) {
+			if err := writers.CheckOverlap(newcomer, holder); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return writers.Decide(newcomer, holders)
 }
 
 // Started records the process of a container that was admitted.

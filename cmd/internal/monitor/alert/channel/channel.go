@@ -21,12 +21,24 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 )
 
-// Timeout bounds one delivery.
+// Timeout bounds an HTTP request, and the login to a mail server.
 const Timeout = 15 * time.Second
+
+// mailTimeout is RFC 5321's wait for a server to confirm a mail. A client that gives up earlier sends duplicates.
+const mailTimeout = 10 * time.Minute
+
+// TimeoutOf bounds one delivery.
+func TimeoutOf(alertType api.AlertType) time.Duration {
+	if alertType == api.AlertSMTP {
+		return mailTimeout
+	}
+	return Timeout
+}
 
 // Channel is a checked URL with its type.
 type Channel struct {
 	Type api.AlertType
+	Done []int // from the api.DeliveryError of the last attempt with the same message
 	url  *url.URL
 }
 
@@ -110,11 +122,11 @@ func (c Channel) check() error {
 
 // Send makes one attempt to deliver a message. It returns nil only if the receiver has accepted the message.
 func (c Channel) Send(ctx context.Context, m api.AlertMessage) error {
-	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	ctx, cancel := context.WithTimeout(ctx, TimeoutOf(c.Type))
 	defer cancel()
 
 	if c.Type == api.AlertSMTP {
-		return sendMail(ctx, c.url, m)
+		return c.sendMail(ctx, m)
 	}
 	return c.sendHTTP(ctx, m)
 }

@@ -7,10 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"html"
+	"io"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 )
@@ -37,9 +39,40 @@ func (c Channel) sendHTTP(ctx context.Context, m api.AlertMessage) error {
 	defer resp.Body.Close()
 
 	if resp.StatusCode/100 != 2 {
-		return fmt.Errorf("the server answered %d %s%s", resp.StatusCode, http.StatusText(resp.StatusCode), c.statusHint(resp.StatusCode))
+		text := fmt.Sprintf("the server answered %d %s%s", resp.StatusCode, http.StatusText(resp.StatusCode), c.statusHint(resp.StatusCode))
+		return &api.DeliveryError{Text: text, RetryAfter: retryAfter(resp), IsPermanent: slices.Contains(permanentStatuses, resp.StatusCode)}
+	}
+
+	// Healthchecks gives 200 also for a request that it ignores.
+	const longestVerdict = 32
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, longestVerdict))
+	switch string(bytes.TrimSpace(body)) {
+	case "OK (not found)":
+		return &api.DeliveryError{Text: "the monitor has no check with this URL", IsPermanent: true}
+	case "OK (rate limited)":
+		return &api.DeliveryError{Text: "the monitor has ignored the request, because it gets too many", RetryAfter: time.Minute}
 	}
 	return nil
+}
+
+// permanentStatuses usually mean that a webhook or its token was deleted.
+var permanentStatuses = []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusGone}
+
+const maxRetryAfter = 24 * time.Hour
+
+// retryAfter returns the least pause before the next request.
+func retryAfter(resp *http.Response) time.Duration {
+	header := resp.Header.Get("Retry-After")
+	if pause, err := time.ParseDuration(header + "s"); err == nil {
+		return min(pause, maxRetryAfter)
+	}
+	if at, err := http.ParseTime(header); err == nil {
+		return min(time.Until(at), maxRetryAfter)
+	}
+	if resp.StatusCode == http.StatusTooManyRequests {
+		return time.Minute
+	}
+	return 0
 }
 
 func (c Channel) statusHint(status int) string {

@@ -9,8 +9,10 @@ import (
 	"net"
 	"net/textproto"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/wneessen/go-mail"
 
@@ -46,8 +48,8 @@ func newMail(u *url.URL) (*mail.Msg, error) {
 	return msg, nil
 }
 
-func sendMail(ctx context.Context, u *url.URL, m api.AlertMessage) error {
-	msg, err := newMail(u)
+func (c Channel) sendMail(ctx context.Context, m api.AlertMessage) error {
+	msg, err := newMail(c.url)
 	if err != nil {
 		return err
 	}
@@ -55,28 +57,63 @@ func sendMail(ctx context.Context, u *url.URL, m api.AlertMessage) error {
 	msg.SetGenHeader("Auto-Submitted", "auto-generated")
 	msg.SetBodyString(mail.TypeTextPlain, m.Text+"\n")
 
-	client, err := mail.NewClient(u.Hostname(), mailOptions(ctx, u)...)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	options := append(mailOptions(ctx, c.url), mail.WithHELO(senderDomain(msg)), mail.WithTimeout(mailTimeout))
+	client, err := mail.NewClient(c.url.Hostname(), options...)
 	if err != nil {
 		return errors.New("the URL's port is invalid")
 	}
-	if err := client.DialWithContext(ctx); err != nil {
-		return mailError(cmp.Or(ctx.Err(), err))
+
+	loginTimer := time.AfterFunc(Timeout, func() { cancel(context.DeadlineExceeded) })
+	err = client.DialWithContext(ctx)
+	loginTimer.Stop()
+	if err != nil {
+		return mailError(cmp.Or(context.Cause(ctx), err))
 	}
 	defer client.Close()
+	return c.sendToEach(ctx, client, msg, m)
+}
 
-	// Each recipient gets a mail of their own, because go-mail sends to nobody if the server refuses one address.
-	var firstErr error
-	for _, recipient := range msg.GetTo() {
+// senderDomain stands in for this host's full name, which servers demand and most hosts lack.
+func senderDomain(msg *mail.Msg) string {
+	address := msg.GetFrom()[0].Address
+	return address[strings.LastIndexByte(address, '@')+1:]
+}
+
+// sendToEach gives each recipient a mail of their own, because go-mail sends to nobody if the server refuses one address.
+func (c Channel) sendToEach(ctx context.Context, client *mail.Client, msg *mail.Msg, m api.AlertMessage) error {
+	const firstPermanentCode = 500
+
+	done := slices.Clone(c.Done)
+	var temporary, permanent error
+	for i, recipient := range msg.GetTo() {
+		if slices.Contains(done, i) {
+			continue
+		}
 		msg.ToMailAddress(recipient)
-		msg.SetMessageID()
-		firstErr = cmp.Or(firstErr, client.Send(msg))
+		msg.SetMessageIDWithValue(fmt.Sprintf("%s.%d@%s", m.ID, i, senderDomain(msg))) // mailboxes drop a repetition
+
+		err := client.Send(msg)
+		refusal, isRefusal := errors.AsType[*mail.SendError](err)
+		switch {
+		case err == nil, isRefusal && refusal.Reason == mail.ErrSMTPReset: // that step follows the confirmation
+			done = append(done, i)
+		case isRefusal && refusal.ErrorCode() >= firstPermanentCode:
+			permanent = err
+		default:
+			temporary = err
+		}
 	}
 
-	// A retry for one deleted mailbox would flood the others. A test is not retried, and must reach all.
-	if firstErr == nil || msg.IsDelivered() && m.Status != api.AlertStatusTest {
+	// One deleted mailbox must not hold up the later messages to the others. A test must reach all.
+	if len(done) > 0 && m.Status != api.AlertStatusTest {
+		permanent = nil
+	}
+	if temporary == nil && permanent == nil {
 		return nil
 	}
-	return mailError(cmp.Or(ctx.Err(), firstErr))
+	return &api.DeliveryError{Text: mailError(cmp.Or(ctx.Err(), temporary, permanent)).Error(), Done: done, IsPermanent: temporary == nil}
 }
 
 func mailOptions(ctx context.Context, u *url.URL) []mail.Option {
@@ -139,7 +176,8 @@ func mailError(err error) error {
 	var refusal *mail.SendError
 	switch {
 	case errors.As(err, &refusal):
-		return fmt.Errorf("the mail server answered %d on %s", refusal.ErrorCode(), refusal.Reason)
+		codes := strings.TrimSpace(fmt.Sprint(refusal.ErrorCode(), " ", refusal.EnhancedStatusCode()))
+		return fmt.Errorf("the mail server answered %s on %s", codes, refusal.Reason)
 	case !errors.As(err, &reply):
 		return connectionError(err, "the server does not offer SMTP with STARTTLS and a login; a password is never sent unencrypted")
 	case reply.Code == badCredentials:

@@ -33,6 +33,8 @@ type Journal struct {
 	Incidents  []Incident          `json:"incidents,omitempty"`  // ordered by ID
 	Deliveries map[string]Delivery `json:"deliveries,omitempty"` // by alert ID
 	Silence    Silence             `json:"silence,omitzero"`
+
+	StackSilences map[string]Silence `json:"stackSilences,omitempty"` // by stack
 }
 
 // ID identifies an incident.
@@ -50,6 +52,10 @@ type Incident struct {
 	// ExplainedBy is the key of the problem that this problem follows from, if any.
 	ExplainedBy string   `json:"explainedBy,omitempty"`
 	Hosts       []string `json:"hosts,omitempty"`
+	// Outage is set if the problem left its service without any replica.
+	Outage bool `json:"outage,omitempty"`
+	// GoneSince is set while a problem that has flapped is gone, but its incident stays open in case it returns.
+	GoneSince time.Time `json:"goneSince,omitzero"`
 	// Probed is set if doctor's background probes have found the problem.
 	Probed bool             `json:"probed,omitempty"`
 	Stages map[string]Stage `json:"stages,omitempty"` // by alert ID
@@ -90,10 +96,18 @@ type Silence struct {
 	Until   time.Time `json:"until"`
 }
 
-// IsSilenced reports whether messages are held back. It ignores a silence that only a wrong clock can have made so long.
-func (j Journal) IsSilenced(now time.Time) bool {
-	remaining := j.Silence.Until.Sub(now)
+// IsActive ignores a silence that only a wrong clock can have made so long.
+func (s Silence) IsActive(now time.Time) bool {
+	remaining := s.Until.Sub(now)
 	return remaining > 0 && remaining <= api.MaxAlertSilence+time.Hour
+}
+
+// IsSilenced reports whether all messages are held back.
+func (j Journal) IsSilenced(now time.Time) bool { return j.Silence.IsActive(now) }
+
+// SilencedStacks returns the stacks whose messages are held back, sorted.
+func (j Journal) SilencedStacks(now time.Time) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(j.StackSilences)), func(stack string) bool { return !j.StackSilences[stack].IsActive(now) })
 }
 
 // NextVersion returns the Version for the next change of an incident.
@@ -119,6 +133,7 @@ func (j Journal) Open() (open []Incident) {
 func (j Journal) History(now time.Time) (records []api.ProblemRecord) {
 	for _, incident := range j.Incidents {
 		if incident.IsOpen() || now.Sub(incident.End) <= HistoryPeriod {
+			incident.End = cmp.Or(incident.End, incident.GoneSince)
 			records = append(records, incident.ProblemRecord)
 		}
 	}
@@ -127,7 +142,7 @@ func (j Journal) History(now time.Time) (records []api.ProblemRecord) {
 
 // IsEmpty reports whether merging j would change no journal.
 func (j Journal) IsEmpty() bool {
-	return len(j.Incidents) == 0 && len(j.Deliveries) == 0 && j.Silence.Version == 0
+	return len(j.Incidents) == 0 && len(j.Deliveries) == 0 && j.Silence.Version == 0 && len(j.StackSilences) == 0
 }
 
 // Digest is equal for equal journals.
@@ -150,10 +165,17 @@ func (j Journal) Merge(other Journal) Journal {
 	}
 	pruneDeliveries(deliveries)
 
+	silences := map[string]Silence{}
+	maps.Copy(silences, j.StackSilences)
+	for stack, silence := range other.StackSilences {
+		silences[stack] = newer(silences[stack], silences[stack].Version, silence, silence.Version)
+	}
+
 	return Journal{
-		Incidents:  pruneAndSort(slices.Collect(maps.Values(incidents))),
-		Deliveries: deliveries,
-		Silence:    newer(j.Silence, j.Silence.Version, other.Silence, other.Silence.Version),
+		StackSilences: silences,
+		Incidents:     pruneAndSort(slices.Collect(maps.Values(incidents))),
+		Deliveries:    deliveries,
+		Silence:       newer(j.Silence, j.Silence.Version, other.Silence, other.Silence.Version),
 	}
 }
 

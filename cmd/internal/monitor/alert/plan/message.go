@@ -75,18 +75,37 @@ func rank(incident journal.Incident) int {
 	return 0
 }
 
+// title names a site that is down before all else.
 func title(records []api.ProblemRecord) string {
-	if len(records) == 1 {
-		return records[0].Headline
+	line := records[0].Headline
+	if i := slices.IndexFunc(records, func(r api.ProblemRecord) bool { return len(r.Sites) > 0 }); i >= 0 {
+		line = records[i].Sites[0] + " is down: " + line
 	}
-	return fmt.Sprintf("%s (and %d more)", records[0].Headline, len(records)-1)
+	if len(records) == 1 {
+		return line
+	}
+	return fmt.Sprintf("%s (and %d more)", line, len(records)-1)
+}
+
+// details returns the lines that say what a problem means for visitors, and what has caused it.
+func details(record api.ProblemRecord) (lines []string) {
+	if len(record.Sites) > 0 {
+		lines = append(lines, "  Down for visitors: "+strings.Join(record.Sites, ", "))
+	}
+	if record.Cause != "" {
+		lines = append(lines, "  "+record.Cause)
+	}
+	if record.Release > 0 {
+		lines = append(lines, fmt.Sprintf("  This follows release %d of %s.", record.Release, record.Stack))
+	}
+	return lines
 }
 
 func text(m api.AlertMessage) string {
 	var lines []string
 	for _, record := range m.Started {
 		lines = append(lines, strings.ToUpper(record.Severity)+": "+record.Headline)
-		lines = append(lines, cure(record)...)
+		lines = slices.Concat(lines, details(record), cure(record))
 	}
 	for _, record := range m.Ended {
 		lines = append(lines, fmt.Sprintf("RESOLVED after %s: %s", max(record.End.Sub(record.Start), 0), record.Headline))

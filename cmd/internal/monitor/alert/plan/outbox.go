@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"errors"
 	"slices"
 	"time"
 
@@ -12,6 +13,9 @@ import (
 const (
 	heartbeatInterval = time.Minute
 	maxRetryDelay     = time.Minute
+	// refusedRetryDelay applies once a URL seems to be invalid. Chat services ban clients that keep repeating such requests.
+	refusedRetryDelay = 30 * time.Minute
+	refusedRetryStep  = 5 * time.Minute
 	// failuresToReport is how many attempts in a row must fail before the status reports the alert.
 	failuresToReport = 3
 )
@@ -25,15 +29,24 @@ const (
 
 // Alert is a destination of messages.
 type Alert struct {
-	ID   string        `json:"id"` // new each time that an alert is added
-	Name string        `json:"name"`
-	Type api.AlertType `json:"type"`
+	ID    string        `json:"id"` // new each time that an alert is added
+	Name  string        `json:"name"`
+	Type  api.AlertType `json:"type"`
+	Stack string        `json:"stack,omitempty"` // empty for the whole cluster
+}
+
+// concerns reports whether the alert is to hear of one of the open incidents.
+func (a Alert) concerns(incident journal.Incident, open []journal.Incident) bool {
+	isConsequence := func(other journal.Incident) bool { return other.Stack == a.Stack && other.ExplainedBy == incident.Key }
+	isInScope := a.Stack == "" || incident.Stack == a.Stack || slices.ContainsFunc(open, isConsequence)
+	return isInScope && !isFailureOf(a, incident)
 }
 
 // Attempt is one try to deliver a message.
 type Attempt struct {
 	Message api.AlertMessage // empty for a heartbeat
 	Retries int              // how many attempts in a row have failed before
+	Done    []int            // see api.DeliveryError
 
 	began     time.Time
 	onSuccess []journal.Incident // with the stages that the message brings them to
@@ -44,7 +57,6 @@ type Round struct {
 	Now         time.Time
 	Journal     journal.Journal
 	Observation Observation
-	Alerts      []Alert
 }
 
 // Outbox paces one alert's messages. It has no queue: each message is made anew from what the alert has not been told.
@@ -54,8 +66,9 @@ type Outbox struct {
 	isSending bool
 	failures  int
 	notBefore time.Time
-	sent      []time.Time // within stormWindow
-	lastOpen  int         // Open of the last message
+	sent      []time.Time      // within stormWindow
+	lastOpen  int              // how many problems went on, according to the last message
+	done      map[string][]int // by the ID of the last message, if only some recipients have it
 }
 
 // MarkDue returns the changes that make the open incidents due for the alert. A due incident is sent even if it ends first.
@@ -63,8 +76,10 @@ func (o *Outbox) MarkDue(now time.Time, j journal.Journal) (changes journal.Jour
 	if j.IsSilenced(now) || o.Alert.Type == api.AlertHeartbeat {
 		return changes
 	}
-	for _, incident := range j.Open() {
-		if incident.Stages[o.Alert.ID] == journal.NotDue && !isFailureOf(o.Alert, incident) {
+	open := j.Open()
+	for _, incident := range open {
+		isSilenced := j.StackSilences[incident.Stack].IsActive(now) || j.StackSilences[o.Alert.Stack].IsActive(now)
+		if incident.Stages[o.Alert.ID] == journal.NotDue && !isSilenced && o.Alert.concerns(incident, open) {
 			changes.Incidents = append(changes.Incidents, incident.WithStage(o.Alert.ID, journal.Due))
 		}
 	}
@@ -80,16 +95,16 @@ func (o *Outbox) Next(r Round) (attempt Attempt, ok bool) {
 
 	attempt = Attempt{Retries: o.failures, began: now}
 	if o.Alert.Type == api.AlertHeartbeat {
-		// A missing heartbeat raises an alarm, which a silence is meant to prevent.
-		o.isSending = j.IsSilenced(now) || isAllWell(r)
-		return attempt, o.isSending
+		o.isSending = true
+		return attempt, true
 	}
 
-	attempt.onSuccess = news(j, r.Observation, o.Alert.ID)
+	attempt.onSuccess = news(r, o.Alert.ID)
 	if j.IsSilenced(now) || len(attempt.onSuccess) == 0 {
 		return Attempt{}, false
 	}
 	attempt.Message = compose(now, r.Observation.Observer, o.Alert.ID, attempt.onSuccess, j)
+	attempt.Done = o.done[attempt.Message.ID]
 	o.isSending = !o.isThrottled(now, attempt.Message)
 	return attempt, o.isSending
 }
@@ -104,9 +119,9 @@ func (o *Outbox) isThrottled(now time.Time, m api.AlertMessage) bool {
 func (o *Outbox) Finish(now time.Time, j journal.Journal, attempt Attempt, err error) journal.Journal {
 	o.isSending = false
 	if err != nil {
-		o.notBefore = now.Add(min(time.Duration(o.failures)*Interval, maxRetryDelay))
-		o.failures++
-		if o.failures < failuresToReport {
+		delay := o.noteFailure(attempt, err)
+		o.notBefore = now.Add(delay)
+		if o.failures < failuresToReport && delay <= maxRetryDelay {
 			return journal.Journal{}
 		}
 		return RecordDelivery(now, j, o.Alert, err)
@@ -123,6 +138,26 @@ func (o *Outbox) Finish(now time.Time, j journal.Journal, attempt Attempt, err e
 	changes := RecordDelivery(now, j, o.Alert, nil)
 	changes.Incidents = attempt.onSuccess
 	return changes
+}
+
+// noteFailure returns the pause before the next attempt.
+func (o *Outbox) noteFailure(attempt Attempt, err error) time.Duration {
+	delay := min(time.Duration(o.failures)*Interval, maxRetryDelay)
+	o.failures++
+
+	failure, isAnswer := errors.AsType[*api.DeliveryError](err)
+	if !isAnswer {
+		return delay
+	}
+	o.done = map[string][]int{attempt.Message.ID: failure.Done}
+	if failure.IsPermanent && o.failures >= failuresToReport {
+		// The pause grows, because a receiver behind a proxy gives 404 while it restarts.
+		delay = min(time.Duration(o.failures-failuresToReport+1)*refusedRetryStep, refusedRetryDelay)
+	}
+	if failure.RetryAfter > 0 {
+		delay = max(delay, failure.RetryAfter+Interval/2) // Next may be so much early
+	}
+	return delay
 }
 
 // RecordDelivery returns the change that stores a delivery's outcome. A heartbeat that keeps working changes nothing, so that
@@ -146,37 +181,29 @@ func RecordDelivery(now time.Time, j journal.Journal, alert Alert, err error) jo
 	return journal.Journal{Deliveries: map[string]journal.Delivery{alert.ID: delivery}}
 }
 
-// isAllWell ignores the failures of heartbeats, which could never end if they stopped the heartbeats. It also ignores an incident
-// that is open only in case its problem returns, which takes minutes for one that has flapped.
-func isAllWell(r Round) bool {
-	for _, incident := range r.Journal.Open() {
-		isOfHeartbeat := slices.ContainsFunc(r.Alerts, func(a Alert) bool { return a.Type == api.AlertHeartbeat && isFailureOf(a, incident) })
-		isGone := r.Observation.covers(incident) && !r.Observation.shows(incident)
-		if !isOfHeartbeat && !isGone {
-			return false
-		}
-	}
-	return true
-}
-
 func isFailureOf(alert Alert, incident journal.Incident) bool {
 	return incident.Code == problem.AlertFailing.Code && incident.Subject == alert.Name
 }
 
 // news returns the incidents that an alert is to hear of now, each with its next stage. The consequences of a problem that goes on
-// are worth no message of their own, and wait for the next one.
-func news(j journal.Journal, o Observation, alertID string) (incidents []journal.Incident) {
+// wait for the next message, unless visitors notice them.
+func news(r Round, alertID string) (incidents []journal.Incident) {
+	j, o := r.Journal, r.Observation
 	isOpen := openKeys(j)
 	isWorthMessage := false
 	for _, incident := range j.Incidents {
 		if incident.IsOpen() && !o.shows(incident) {
 			continue // it is about to end, or only a manager that was cut off has seen it
 		}
+		if j.StackSilences[incident.Stack].IsActive(r.Now) {
+			continue
+		}
 
 		stage := incident.Stages[alertID]
 		if next := nextStage(incident, stage); next > stage {
 			incidents = append(incidents, incident.WithStage(alertID, next))
-			isWorthMessage = isWorthMessage || !isOpen[incident.ExplainedBy]
+			isOfSite := len(incident.Sites) > 0 || incident.Code == problem.RouteFailing.Code
+			isWorthMessage = isWorthMessage || isOfSite || !isOpen[incident.ExplainedBy]
 		}
 	}
 

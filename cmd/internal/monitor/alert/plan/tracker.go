@@ -5,6 +5,7 @@
 package plan
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -61,6 +62,19 @@ type Problem struct {
 	Probed   bool          // see journal.Incident
 	// Tentative is set if the cause is a host that may only have stalled. Short spells of such a problem do not add up.
 	Tentative bool
+
+	Outage  bool // see journal.Incident
+	Release int  // see api.ProblemRecord
+	Sites   []string
+	// Reason is the finding's Cause, if that is known to quote no container.
+	Reason string
+}
+
+// isWorseThan reports whether a problem is news to someone who knows its open incident.
+func (p Problem) isWorseThan(incident journal.Incident) bool {
+	hasNewCause := p.ExplainedBy != "" && p.ExplainedBy != incident.ExplainedBy
+	hasNewRelease := incident.Stack != "" && p.Release > incident.Release // a sender before protocol 6 records neither
+	return (p.Outage && !incident.Outage) || hasNewCause || hasNewRelease
 }
 
 // shows reports whether the observation has an incident's problem.
@@ -91,6 +105,8 @@ type timer struct {
 	firstSeen       time.Time
 	used            float64
 	usedUnexplained float64 // counts only while no other problem explains this one
+	usedWorse       float64 // counts only while the problem is worse than its open incident says
+	worseSince      time.Time
 	wasExplained    bool
 	wasTentative    bool // when it was last observed
 }
@@ -111,6 +127,7 @@ func (t *Tracker) Observe(now time.Time, j journal.Journal, o Observation) journ
 	t.advanceTimers(now, j, present)
 
 	changes := slices.Concat(t.begun(j, o, present), t.worsened(j, present), t.ended(now, j, o, present))
+	changes = append(changes, t.paused(now, j, present, changes)...)
 	version := j.NextVersion()
 	for i := range changes {
 		changes[i].Version = version
@@ -134,6 +151,7 @@ func (t *Tracker) advanceTimers(now time.Time, j journal.Journal, present map[st
 		}
 	}
 
+	open := openByKey(j)
 	for key, p := range present {
 		tm := t.timers[key]
 		if tm == nil {
@@ -144,6 +162,14 @@ func (t *Tracker) advanceTimers(now time.Time, j journal.Journal, present map[st
 		tm.wasTentative = p.Tentative
 		share := elapsed / max(DefaultGrace, p.Grace, present[p.ExplainedBy].Grace).Seconds()
 		tm.used = min(tm.used+share, 1)
+		if tm.usedWorse == 0 {
+			tm.worseSince = now
+		}
+		if incident, isOpen := open[key]; isOpen && p.isWorseThan(incident) {
+			tm.usedWorse = min(tm.usedWorse+share, 1)
+		} else {
+			tm.usedWorse = max(tm.usedWorse-recovery, 0)
+		}
 		switch {
 		case p.ExplainedBy != "":
 			tm.wasExplained = true
@@ -189,6 +215,48 @@ func (t *Tracker) begun(j journal.Journal, o Observation, present map[string]Pro
 			begin(p)
 		}
 	}
+
+	for key, incident := range openByKey(j) {
+		p, tm := present[key], t.timers[key]
+		isCauseKnown := !p.Tentative && (p.ExplainedBy == "" || isOpen[p.ExplainedBy])
+		if p.isWorseThan(incident) && isCauseKnown && tm.usedWorse >= threshold {
+			tm.firstSeen = tm.worseSince
+			tm.usedWorse = 0
+			tm.usedUnexplained = 0
+			incidents = append(incidents, superseded(incident, tm.worseSince))
+			begin(p)
+		}
+	}
+	return incidents
+}
+
+// superseded ends an incident without a message, because a worse one takes its place.
+func superseded(incident journal.Incident, at time.Time) journal.Incident {
+	incident.End = timestamp(at)
+	incident.Stages = maps.Clone(incident.Stages)
+	for alertID := range incident.Stages {
+		incident.Stages[alertID] = journal.EndSent
+	}
+	return incident
+}
+
+// paused returns the open incidents whose GoneSince changes, unless they are among the other changes.
+func (t *Tracker) paused(now time.Time, j journal.Journal, present map[string]Problem, changes []journal.Incident) (incidents []journal.Incident) {
+	for _, incident := range j.Open() {
+		_, isPresent := present[incident.Key]
+		since, isGone := t.goneSince[incident.ID]
+		switch {
+		case slices.ContainsFunc(changes, func(changed journal.Incident) bool { return changed.ID == incident.ID }):
+			continue
+		case isPresent && !incident.GoneSince.IsZero():
+			incident.GoneSince = time.Time{}
+		case isGone && incident.GoneSince.IsZero() && now.Sub(since) > clearTime:
+			incident.GoneSince = timestamp(since)
+		default:
+			continue
+		}
+		incidents = append(incidents, incident)
+	}
 	return incidents
 }
 
@@ -203,6 +271,7 @@ func newIncident(number uint64, p Problem, start time.Time, o Observation) journ
 		ExplainedBy:   p.ExplainedBy,
 		Hosts:         p.Hosts,
 		Probed:        p.Probed,
+		Outage:        p.Outage,
 	}
 }
 
@@ -217,6 +286,10 @@ func newRecord(p Problem, start time.Time, seenFrom string) api.ProblemRecord {
 		On:       p.On,
 		Start:    timestamp(start),
 		SeenFrom: seenFrom,
+		Cause:    p.Reason,
+		Stack:    untrusted.Line(p.Stack),
+		Release:  p.Release,
+		Sites:    p.Sites,
 	}
 }
 
@@ -257,6 +330,9 @@ func (t *Tracker) ended(now time.Time, j journal.Journal, o Observation, present
 			since = now
 		}
 		goneSince[incident.ID] = since
+		if isAboutToBegin(incident.Stack, j, o) {
+			continue // an all-clear would be wrong
+		}
 
 		remaining := timeToClear(j, incident) - now.Sub(since).Round(time.Second)
 		isAnyDue = isAnyDue || remaining <= 0
@@ -271,6 +347,22 @@ func (t *Tracker) ended(now time.Time, j journal.Journal, o Observation, present
 		return nil
 	}
 	return incidents
+}
+
+// isAboutToBegin reports whether a stack has an error that is still within its grace.
+func isAboutToBegin(stack string, j journal.Journal, o Observation) bool {
+	isOpen := openKeys(j)
+	return stack != "" && slices.ContainsFunc(o.Problems, func(p Problem) bool {
+		return p.Stack == stack && p.Severity == api.SeverityError && !isOpen[p.Identity]
+	})
+}
+
+func openByKey(j journal.Journal) map[string]journal.Incident {
+	open := map[string]journal.Incident{}
+	for _, incident := range j.Open() {
+		open[incident.Key] = incident
+	}
+	return open
 }
 
 func timeToClear(j journal.Journal, incident journal.Incident) time.Duration {

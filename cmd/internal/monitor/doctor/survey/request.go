@@ -23,6 +23,10 @@ const requestTimeout = 10 * time.Second
 // checkAnswers requests a route's URL from each of its replicas. It returns false if one has failed.
 func (t *tracer) checkAnswers(ctx context.Context, route api.RouteStatus) bool {
 	const what = "request to each replica"
+	if route.Check == api.CheckOff {
+		t.skip(what, "the route has check=off")
+		return true
+	}
 	probes := t.s.edge.ProbeRoute(ctx, route, requestTimeout)
 	if len(probes) == 0 {
 		t.skip(what, "their hosts do not respond, or have an older minictl")
@@ -31,7 +35,7 @@ func (t *tracer) checkAnswers(ctx context.Context, route api.RouteStatus) bool {
 	return t.step(what, probes[0].Result.String(), doctor.CheckAnswers(route, probes))
 }
 
-// checkSites requests one route of each service from its replicas. The status knows only of the sites that have had visitors.
+// checkSites requests one route of each service from its replicas. The status may be a minute behind.
 func (t *tracer) checkSites(ctx context.Context) {
 	const what = "sites"
 	if t.s.edge == nil {
@@ -65,7 +69,7 @@ func firstRouteOfEachService(all []api.RouteStatus) (first []api.RouteStatus) {
 	seen := map[string]bool{}
 	for _, route := range all {
 		hasReplica := route.Redirect == "" && route.Shadowed == "" && route.Ready > 0
-		if hasReplica && !seen[route.Service] {
+		if hasReplica && route.Check != api.CheckOff && !route.Maintenance && !seen[route.Service] {
 			seen[route.Service] = true
 			first = append(first, route)
 		}
@@ -102,6 +106,8 @@ func (t *tracer) checkVisit(ctx context.Context, site doctor.Site, at doctor.Add
 	answer := result.String()
 	if site.Route.Refuses(result) {
 		answer += ", since the route is restricted"
+	} else if site.Route.Maintenance {
+		answer += ", since the route is in maintenance"
 	}
 	t.step("request as a visitor", answer, findings)
 }

@@ -1,0 +1,72 @@
+package verdict
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+)
+
+// Baseline says how routes have answered just before a change. It is stored. Each entry is a route's name, which has no spaces, after
+// a prefix.
+type Baseline []string
+
+// gradePrefixes mark the grades that a route has reached. Hosts before protocol 6 know only the first two.
+var gradePrefixes = map[api.Grade]string{api.GradeSlow: "busy ", api.GradeRejected: "", api.GradeAnswered: "answered ", api.GradeGood: "good "}
+
+// servedPrefix marks a route whose visitors got no errors.
+const servedPrefix = "served "
+
+// NewBaseline records the best answer that any replica has given for each route.
+func NewBaseline(probes []api.ReplicaProbe) Baseline {
+	var entries Baseline
+	for _, probe := range probes {
+		grade := probe.Result.Grade(probe.Route)
+		for reached := api.GradeSlow; reached <= grade; reached++ {
+			entries = append(entries, gradePrefixes[reached]+probe.Route.Name())
+		}
+		if grade > api.GradeSlow && !probe.VisitorsFail {
+			entries = append(entries, servedPrefix+probe.Route.Name())
+		}
+	}
+	slices.Sort(entries)
+	return slices.Compact(entries)
+}
+
+// Has reports whether a change is judged by a route.
+func (b Baseline) Has(route api.Route) bool { return b.grade(route) > api.GradeBroken }
+
+// For returns the entries of one route.
+func (b Baseline) For(route api.Route) Baseline {
+	return slices.DeleteFunc(slices.Clone(b), func(entry string) bool { return !strings.HasSuffix(" "+entry, " "+route.Name()) })
+}
+
+func (b Baseline) grade(route api.Route) (best api.Grade) {
+	for grade, prefix := range gradePrefixes {
+		if slices.Contains(b, prefix+route.Name()) {
+			best = max(best, grade)
+		}
+	}
+	return best
+}
+
+// isWorse reports whether a route fails its check now, and did better in b.
+func (b Baseline) isWorse(now Baseline, route api.Route) bool {
+	return now.grade(route) < b.grade(route) && now.grade(route).FailsAfter(b.grade(route))
+}
+
+func (b Baseline) wasServed(route api.Route) bool {
+	return slices.Contains(b, servedPrefix+route.Name())
+}
+
+// Warnings names the routes that have gone from a success to a 4xx. That fails no change, because a new login looks the same.
+func (b Baseline) Warnings(probes []api.ReplicaProbe) (warnings []string) {
+	for _, probe := range probes {
+		if b.grade(probe.Route) == api.GradeGood && probe.Result.Grade(probe.Route) == api.GradeAnswered {
+			warnings = append(warnings, fmt.Sprintf("%s worked before this change, and now gives %s. "+
+				"With the route's option check=/, that would fail a release", probe.Route.CheckURL(), probe.Result))
+		}
+	}
+	return warnings
+}

@@ -1,0 +1,105 @@
+package composefile
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+)
+
+// MountState says what stands for a relative mount on the hosts. The first deploy chooses it, and the stack stores it. It changes
+// only if the files set another, or if the path becomes writable or read-only.
+type MountState string
+
+// The states, as the key x-mount has them.
+const (
+	MountCopy MountState = "copy" // a config, which every deploy sends
+	MountSync MountState = "sync" // a volume that gets the edits, until a container writes to it
+	MountData MountState = "data" // a volume that is filled once
+	MountHost MountState = "host" // the path in the project's folder on the stack's home
+)
+
+const keyMount = "x-mount"
+
+// readOnlyMark follows the stored state of a path that no service could write to.
+const readOnlyMark = ",ro"
+
+// Mount is a relative mount with its state.
+type Mount struct {
+	Path  string
+	State MountState
+	IsNew bool // the stack has stored another state, or none
+}
+
+// String describes the mount for a plan.
+func (m Mount) String() string {
+	meaning := map[MountState]string{
+		MountCopy: "is sent with each deploy",
+		MountSync: "is a volume that gets your edits until a container writes to it",
+		MountData: "is a volume that is filled once",
+		MountHost: "is in the project's folder on the server",
+	}
+	return fmt.Sprintf("%s %s (%s: %s)", m.Path, meaning[m.State], keyMount, m.State)
+}
+
+// readGivenStates reads the keys x-mount. Writable paths that lie within each other share their storage, and so their state.
+func (f *folder) readGivenStates() {
+	for name, s := range sorted(f.t.model.AllServices()) {
+		for _, v := range s.Volumes {
+			text, isGiven := v.Extensions[keyMount]
+			if !isGiven {
+				continue
+			}
+			if err := f.giveState(v, MountState(fmt.Sprint(text))); err != nil {
+				f.t.refuse([]string{"services", name, "volumes"}, "%s of %s: %v", keyMount, v.Target, err)
+			}
+		}
+	}
+}
+
+func (f *folder) giveState(v types.ServiceVolumeConfig, state MountState) error {
+	top := f.top(f.local(v.Source))
+	switch {
+	case !slices.Contains([]MountState{MountCopy, MountSync, MountData, MountHost}, state):
+		return fmt.Errorf("%q is unknown: choose copy, sync, data or host", state)
+	case v.Type != types.VolumeTypeBind || absolute(v.Source):
+		return errors.New("it is only for a path of the project, such as ./uploads")
+	case state == MountCopy && slices.Contains(f.live, f.local(v.Source)):
+		return errors.New("a copy cannot be written to: make every mount of the path read-only, or choose sync")
+	case state == MountHost && f.t.site.Folder == "":
+		return errors.New("the project's folder is on no server: choose data, or mount an absolute path")
+	case f.given[top] != "" && f.given[top] != state:
+		return fmt.Errorf("another mount of %s has %s: keep one", f.written(top), f.given[top])
+	}
+	f.given[top] = state
+	return nil
+}
+
+// knownState returns the state that the files or the stack have for a path, or "".
+func (f *folder) knownState(local string) MountState {
+	text, wasReadOnly := strings.CutSuffix(f.stored.Get(f.written(f.top(local))), readOnlyMark)
+	stored := MountState(text)
+	if wasReadOnly == slices.Contains(f.live, local) || (stored == MountHost && f.t.site.Folder == "") {
+		stored = ""
+	}
+	return cmp.Or(f.given[f.top(local)], stored)
+}
+
+// record notes a path's state for the plan and for the stack.
+func (f *folder) record(local string, state MountState) {
+	name, text := f.written(f.top(local)), string(state)
+	if !slices.Contains(f.live, local) {
+		text += readOnlyMark
+	}
+	f.states.Set(name, text)
+	f.t.app.Mounts = appendNew(f.t.app.Mounts, Mount{Path: name, State: state, IsNew: f.stored.Get(name) != text})
+	f.t.app.MountStates = f.states.Encode()
+}
+
+// stateOf returns the recorded state of a topmost path.
+func (f *folder) stateOf(top string) MountState {
+	return MountState(strings.TrimSuffix(f.states.Get(f.written(top)), readOnlyMark))
+}

@@ -1,0 +1,64 @@
+package composefile
+
+import (
+	"archive/tar"
+	"io/fs"
+	"strconv"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+)
+
+// disown prepares a file for a volume with api.LabelUnowned. Directories are open to all, because many images start as root and then
+// change to a user that nobody else knows.
+func disown(_ string, h *tar.Header) {
+	h.Uid = 0
+	h.Gid = 0
+	if h.Typeflag == tar.TypeDir {
+		h.Mode |= int64(fs.ModePerm)
+	}
+}
+
+// adjustAttributes returns the fileTree.adjust for a secret, a config or a read-only mount.
+func (s *service) adjustAttributes(target string, givenMode *types.FileMode) func(string, *tar.Header) {
+	keep := s.keepAttributes(target, givenMode)
+	if !s.t.checkout.IsDesktop {
+		return keep
+	}
+
+	return func(name string, h *tar.Header) {
+		// The owner is none of the container's users, so all may read and search what the owner may.
+		const ownerReads, ownerExecutes, allRead, allExecute = 0o400, 0o100, 0o444, 0o111
+		if h.Mode&ownerReads != 0 {
+			h.Mode |= allRead
+		}
+		if h.Mode&ownerExecutes != 0 {
+			h.Mode |= allExecute
+		}
+		if keep != nil {
+			keep(name, h)
+		}
+	}
+}
+
+// noteUnwritable says if the service's user cannot write to a directory that it mounts for writing. info is nil for a missing path.
+func (s *service) noteUnwritable(v types.ServiceVolumeConfig, info fs.FileInfo) {
+	user, group, _ := strings.Cut(s.User, ":")
+	uid, err := strconv.Atoi(user)
+	if err != nil || uid == 0 || v.ReadOnly || s.t.checkout.IsDesktop {
+		return
+	}
+
+	h := &tar.Header{Typeflag: tar.TypeDir}
+	if info != nil {
+		if h, err = tarHeader(info, ""); err != nil {
+			return
+		}
+	}
+	const groupWrites, othersWrite = 0o020, 0o002
+	mayWrite := h.Uid == uid || h.Mode&othersWrite != 0 || (h.Mode&groupWrites != 0 && strconv.Itoa(h.Gid) == group)
+	if h.Typeflag == tar.TypeDir && !mayWrite {
+		s.note("%s runs as user %d, but its volume at %s starts as that of user %d. If it must write there:\n"+
+			"  minictl compose run --rm --no-deps -u 0 --entrypoint chown %[1]s -R %[2]d %[3]s", s.Name, uid, v.Target, h.Uid)
+	}
+}

@@ -1,0 +1,120 @@
+package proxy
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/httpprobe"
+	"github.com/minictl/minictl/runtime/wait"
+)
+
+// A quiet site has too few visitors to show that it is broken, or that it is cured. So one of the cluster's proxies checks the routes
+// every minute, and any proxy does after a visitor's error. A check is the request that a deploy sends, and never a visitor's own.
+
+const (
+	checkInterval = time.Minute
+	checkTimeout  = 10 * time.Second
+	// recheckInterval is the least time between two checks of a route.
+	recheckInterval = 3 * time.Second
+	// checkGrace is how long a check must keep failing to be reported.
+	checkGrace = 3 * recheckInterval
+	// maxCheckedRoutes limits the regular checks of a service, which may have thousands of routes.
+	maxCheckedRoutes = 8
+)
+
+// checkState is what the proxy knows from the checks of one route.
+type checkState struct {
+	failure atomic.Pointer[api.ProbeResult] // nil unless the check keeps failing
+
+	running sync.Mutex // held by checkUntilSound, which alone uses the fields below
+	turn    int        // chooses the upstream
+	best    api.Grade
+	path    string // the option check under which best was reached
+}
+
+// checkRoutes checks the routes at intervals, while that is this proxy's duty.
+func (p *Proxy) checkRoutes() {
+	for range wait.Every(p.done, checkInterval) {
+		t := p.table.Load()
+		if !t.ChecksRoutes {
+			continue
+		}
+
+		checked := map[string]int{}
+		for _, route := range t.Routes {
+			checked[route.Service]++
+			if checked[route.Service] <= maxCheckedRoutes || route.Check != "" {
+				p.startCheck(t.routes[route.Host+route.Path])
+			}
+		}
+	}
+}
+
+// isChecked reports whether a check can say anything about the route. The status reports missing replicas by itself.
+func (r *route) isChecked() bool {
+	return r.Check != api.CheckOff && !r.Maintenance && len(r.upstreams) > 0
+}
+
+// startCheck checks a route in the background, unless that is under way.
+func (p *Proxy) startCheck(r *route) {
+	if r.isChecked() && r.counts.check.running.TryLock() {
+		go p.checkUntilSound(r.key, r.counts)
+	}
+}
+
+func (p *Proxy) checkUntilSound(key string, counts *counts) {
+	state := &counts.check
+	defer state.running.Unlock()
+	defer state.failure.Store(nil)
+	state.turn++
+
+	var failingSince time.Time
+	for wait.Sleep(p.done, recheckInterval) {
+		r := p.table.Load().routes[key]
+		if r == nil || r.counts != counts || !r.isChecked() {
+			return
+		}
+
+		result, fails := r.check()
+		if !fails {
+			return
+		}
+		failingSince = cmp.Or(failingSince, time.Now())
+		if time.Since(failingSince) >= checkGrace {
+			state.failure.Store(&result)
+		}
+	}
+}
+
+// check requests the route's check from one of the upstreams that get visitors.
+func (r *route) check() (result api.ProbeResult, fails bool) {
+	state := &r.counts.check
+	candidates := slices.DeleteFunc(slices.Clone(r.upstreams), func(u *upstream) bool { return !u.isSound() })
+	if len(candidates) == 0 {
+		candidates = r.upstreams
+	}
+	u := candidates[state.turn%len(candidates)]
+
+	ctx, cancel := context.WithTimeout(u.inTable, checkTimeout) // an open connection would delay the replica's stop
+	defer cancel()
+	dial := func(ctx context.Context, _ string) (net.Conn, error) { return u.dial(ctx, checkTimeout) }
+	checked := api.Route{Host: r.Host, Path: r.Path, Plain: r.Plain, Strip: r.Strip, RouteOptions: api.RouteOptions{Check: r.Check}}
+	result = httpprobe.Replica(ctx, dial, checked)
+
+	grade := result.Grade(checked)
+	if state.path != r.Check || grade > state.best {
+		state.path = r.Check
+		state.best = grade
+	}
+	if grade == api.GradeGood {
+		r.counts.paths.Worked(http.MethodGet, cmp.Or(r.Check, r.Path, "/"))
+	}
+	return result, grade.FailsAfter(state.best) && !u.isRemoved()
+}

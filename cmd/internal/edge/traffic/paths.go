@@ -1,0 +1,41 @@
+package traffic
+
+import (
+	"hash/fnv"
+	"sync/atomic"
+)
+
+// pathSlots is how many paths are remembered as working, and as failing. A new path may displace another.
+const pathSlots = 256
+
+// Paths decides which of a route's failed requests say something about the site. A crawler can request a page that has never worked
+// all night. Paths keeps only hashes, and is ready for use as the zero value.
+type Paths struct {
+	anyWorked      atomic.Bool
+	worked, failed [pathSlots]atomic.Uint32
+}
+
+// hashOf never returns 0, which is an empty slot.
+func hashOf(method, path string) uint32 {
+	hash := fnv.New32a()
+	hash.Write([]byte(method))
+	hash.Write([]byte(path))
+	return max(1, hash.Sum32())
+}
+
+// Worked records a request that has succeeded.
+func (p *Paths) Worked(method, path string) {
+	hash := hashOf(method, path)
+	if slot := &p.worked[hash%pathSlots]; slot.Load() != hash {
+		slot.Store(hash)
+		p.anyWorked.Store(true)
+	}
+}
+
+// Failed records a request that has failed, and reports whether it counts. A path that used to work always does, and any other once.
+// While nothing has worked, all count.
+func (p *Paths) Failed(method, path string) (counts bool) {
+	hash := hashOf(method, path)
+	isFirstFailure := p.failed[hash%pathSlots].Swap(hash) != hash
+	return isFirstFailure || p.worked[hash%pathSlots].Load() == hash || !p.anyWorked.Load()
+}

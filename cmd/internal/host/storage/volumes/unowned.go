@@ -1,0 +1,57 @@
+package volumes
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"syscall"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/runtime/container"
+)
+
+// GiveUnowned gives a container's volumes with api.LabelUnowned to its user, unless they have got an owner before.
+func (v *Volumes) GiveUnowned(s *container.Spec, uid, gid int) error {
+	for _, m := range mountsOf(s) {
+		e := v.find(m.Name)
+		if uid == 0 || m.ReadOnly || e == nil || e.record().Labels[api.LabelUnowned] == "" {
+			continue
+		}
+		if err := chownFromRoot(v.Path(m.Name), uid, gid); err != nil {
+			return fmt.Errorf("give volume %s to user %d: %w", m.Name, uid, err)
+		}
+	}
+	return nil
+}
+
+// chownFromRoot gives away root's files in dir. dir itself comes last, so that an interrupted run is repeated, and a whole one is not.
+func chownFromRoot(dir string, uid, gid int) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+
+	isRoots := func(name string) bool {
+		info, err := root.Lstat(name)
+		return err == nil && info.Sys().(*syscall.Stat_t).Uid == 0
+	}
+	if !isRoots(".") {
+		return nil
+	}
+
+	err = fs.WalkDir(root.FS(), ".", func(name string, _ fs.DirEntry, err error) error {
+		if err == nil && name != "." && isRoots(name) {
+			err = root.Lchown(name, uid, gid)
+		}
+		if errors.Is(err, fs.ErrNotExist) { // another container has removed the file
+			return nil
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return root.Lchown(".", uid, gid)
+}

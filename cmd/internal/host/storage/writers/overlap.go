@@ -1,0 +1,51 @@
+package writers
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/minictl/minictl/runtime/process"
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+// CheckOverlap returns a *volume.BusyError unless a replica may start while its predecessor runs. Two web servers can share their
+// uploads, but two databases cannot share their files.
+func CheckOverlap(successor, predecessor *Container) error {
+	shared, sharesData := predecessor.sharedMount(successor)
+	if !sharesData {
+		return nil
+	}
+	if db := predecessor.knownDatabase(); db != nil {
+		return busy(volume.Database, predecessor, shared, "runs "+db.name)
+	}
+	if successor.consents() {
+		return nil
+	}
+
+	for _, p := range predecessor.Processes() {
+		for _, file := range predecessor.dataFiles(p) {
+			if m := *predecessor.mountOf(file); successor.overlaps(m) {
+				return busy(volume.Database, predecessor, m, fmt.Sprintf("holds %.200q open for writing", file))
+			}
+		}
+	}
+
+	switch {
+	case predecessor.Age < StartupTime:
+		return busy(volume.Undecided, predecessor, shared, "has only just started")
+	case len(predecessor.Processes()) == 0:
+		return busy(volume.Database, predecessor, shared, "does not show its open files")
+	}
+	return nil
+}
+
+// knownDatabase returns the database that a holder runs or is about to start, or nil.
+func (c *Container) knownDatabase() *database {
+	for _, db := range databases {
+		runs := slices.ContainsFunc(c.Processes(), func(p process.Process) bool { return databaseOf(p.Name) == db })
+		if runs || len(db.commandsOf(c)) > 0 {
+			return db
+		}
+	}
+	return nil
+}

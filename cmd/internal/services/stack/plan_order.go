@@ -1,0 +1,31 @@
+package stack
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+)
+
+// explainOrder says if a step leaves its service without a replica for a while, and what would change that.
+func (st *step) explainOrder(state *clusterState) {
+	replacesReplicas := (st.Action == update && st.ReplacesContainers) || st.Action == restart
+	hasOneReplica := st.Spec.Mode.Replicated != nil && replicasOf(st.Spec) == 1
+	if !replacesReplicas || !hasOneReplica || st.Spec.UpdateConfig == nil || !state.isServing(st.Spec.Name) {
+		return
+	}
+
+	resources := filter(exclusiveResourcesOf(st.Spec), func(r exclusiveResource) bool {
+		isIngressPort := r.usage == usagePublished && r.clusterWide
+		return !r.isData() && !isIngressPort
+	})
+	switch {
+	case st.Spec.UpdateConfig.Order == swarm.UpdateOrderStartFirst && !serviceWith(st.Spec).Options.Exclusive:
+	case len(resources) > 0:
+		st.Reasons = append(st.Reasons, "stops first, because only one replica can have "+slices.MinFunc(resources, byName).name)
+	default:
+		st.Reasons = append(st.Reasons, "stops first; if two can run at once, set deploy: {update_config: {order: start-first}}")
+	}
+}
+
+func byName(a, b exclusiveResource) int { return strings.Compare(a.name, b.name) }
