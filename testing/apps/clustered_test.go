@@ -1,10 +1,8 @@
 package apps
 
 import (
-	"context"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -48,9 +46,9 @@ redis-server sentinel.conf --sentinel & exec redis-server redis.conf`
 
 // database is a project with three members, and a client that keeps its connection.
 type database struct {
-	*site
-	name, dir string
-	members   []string
+	*project
+	name    string
+	members []string
 	// isPrimary is a shell command that succeeds in the member whose host is to die.
 	isPrimary string
 	// needsAll is set if it takes no writes while a member is down.
@@ -60,7 +58,8 @@ type database struct {
 // newDatabase deploys a project on three hosts. A fourth, which never dies, is for the commands and the client.
 func newDatabase(t *testing.T, name string, files map[string]string) *database {
 	t.Helper()
-	d := &database{site: newSite(t, "web/patroni"), name: name, dir: t.TempDir(), members: []string{"m1", "m2", "m3"}, isPrimary: "true"}
+	p := &project{site: newSite(t, "web/patroni"), stack: "db", dir: t.TempDir()}
+	d := &database{project: p, name: name, members: []string{"m1", "m2", "m3"}, isPrimary: "true"}
 	d.join("host4")
 	d.minictl("node", "update", "--availability", "drain", "host1")
 
@@ -81,27 +80,6 @@ func newDatabase(t *testing.T, name string, files map[string]string) *database {
 func newMembers(t *testing.T, name, check, script string) *database {
 	t.Helper()
 	return newDatabase(t, name, map[string]string{"compose.yaml": fmt.Sprintf(threeMembers, check, script)})
-}
-
-func (d *database) write(file, text string) {
-	d.t.Helper()
-	if err := os.WriteFile(filepath.Join(d.dir, file), []byte(text), 0o644); err != nil {
-		d.t.Fatal(err)
-	}
-}
-
-// shell runs a command in the project's folder.
-func (d *database) shell(wantCode int, line string) string {
-	d.t.Helper()
-	ctx, cancel := context.WithTimeout(d.t.Context(), 2*patient)
-	defer cancel()
-
-	prefix := fmt.Sprintf("exec 2>&1; export PATH=%s:$PATH COMPOSE_PROJECT_NAME=db PASSWORD=secret; cd %s && ", abs(d.t, "../../bin"), d.dir)
-	out, _, code := d.hosts[0].Run(ctx, "sh", "-c", prefix+line)
-	if code != wantCode {
-		d.t.Fatalf("%s: exit code %d:\n%s", line, code, out)
-	}
-	return strings.TrimSpace(out)
 }
 
 // deployMembers deploys the project with some more keys in each member.

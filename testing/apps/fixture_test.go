@@ -28,14 +28,20 @@ type site struct {
 // newSite loads images from bin/images on the first host.
 func newSite(t *testing.T, images ...string) *site {
 	t.Helper()
+	return newSiteOf(t, 3, images...)
+}
+
+func newSiteOf(t *testing.T, hosts int, images ...string) *site {
+	t.Helper()
 	s := &site{Lab: lab.New(t), t: t}
 	s.web = &http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{DialContext: s.Client("client").Dial, MaxIdleConnsPerHost: 10}}
 
 	s.hosts = []*lab.Host{s.Host("host1")}
 	s.hosts[0].Daemon()
 	s.minictl("cluster", "init", "--advertise-addr", "eth0")
-	s.join("host2")
-	s.join("host3")
+	for i := 2; i <= hosts; i++ {
+		s.join(fmt.Sprint("host", i))
+	}
 
 	for _, image := range images {
 		s.minictl("load", "-q", "-i", abs(t, "../../bin/images/"+image+".tar"))

@@ -32,6 +32,7 @@ func serviceRoutes() []apiRoute {
 		{"GET", "/cluster/routes/logs?stdout=1", false, []string{"tail", "since"}, ""},
 		{"POST", "/cluster/probes", true, nil, ""},
 		{"GET", "/cluster/edge", false, nil, ""},
+		{"PUT", "/cluster/routes/maintenance", true, nil, ""},
 		{"PUT", "/cluster/edge", true, nil, ""},
 		{"GET", "/cluster/edge/ca", false, nil, ""},
 		{"GET", "/cluster/stacks", false, nil, ""},
@@ -89,6 +90,7 @@ func serviceRoutes() []apiRoute {
 		{"POST", "/cluster/alerts", true, nil, ""},
 		{"POST", "/cluster/alerts/ID/test", false, nil, ""},
 		{"DELETE", "/cluster/alerts/ID", false, nil, ""},
+		{"PUT", "/cluster/silence/ID", true, nil, ""},
 		{"PUT", "/cluster/silence", true, nil, ""},
 		{"GET", "/cluster/history", false, nil, ""},
 	}

@@ -135,3 +135,17 @@ func Patroni(ctx context.Context, base Image) (Image, error) {
 	img.Config.User = "postgres"
 	return img, err
 }
+
+// Django builds django:latest, which stands in for the base image of the example shop. It has Debian's builds of the shop's libraries,
+// and a pip that only compiles them.
+func Django(ctx context.Context, base Image) (Image, error) {
+	packages, err := wholePackages(ctx, []string{"gunicorn", "python3-django", "python3-psycopg2", "python3-rq"})
+	if err != nil {
+		return Image{}, fmt.Errorf("bake django: %w", err)
+	}
+	pip, err := Layer([]File{{Path: "usr/bin/pip", Mode: 0o755, Body: []byte("#!/bin/sh\nexec python3 -m compileall -q /usr/lib/python3*\n")}})
+
+	img := server(base, "django", packages)
+	img.Layers = append(img.Layers, pip)
+	return img, err
+}
