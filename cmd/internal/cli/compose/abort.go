@@ -32,7 +32,8 @@ func (a abortRule) isTriggeredBy(exited replica) bool {
 	}
 	// A job such as a migration has to complete before the tests can run.
 	isPreparation := a.codeFrom != "" && exited.service.name != a.codeFrom && api.IsJob(exited.service.Service.Spec)
-	return !a.onFailure && !isPreparation
+	isHook := exited.service.Service.Spec.Labels[api.LabelPreStartOf] != ""
+	return !a.onFailure && !isPreparation && !isHook
 }
 
 // resultCode is the exit code of a replica that has ended. It is not 0 if the replica could not start, or was lost.

@@ -100,6 +100,11 @@ func (p *project) createOneOff(ctx context.Context, name string, o runOptions, r
 			return nil, err
 		}
 	}
+	if p.declares(name) {
+		if err := p.model.CheckManualRun(name); err != nil {
+			return nil, err
+		}
+	}
 	if !o.noDeps {
 		if err := p.startDependencies(ctx, name); err != nil {
 			return nil, err
@@ -135,7 +140,10 @@ func (p *project) startDependencies(ctx context.Context, name string) error {
 		needed = closure([]service{s}, p.services, func(in, other service) bool { return order.edge(in, other) != nil })
 	}
 	if p.declares(name) {
-		err = p.model.Model().ForEachService([]string{name}, func(dependency string, _ *types.ServiceConfig) error {
+		err = p.model.Model().ForEachService([]string{name}, func(dependency string, config *types.ServiceConfig) error {
+			if config.Deploy != nil && config.Deploy.Labels[api.LabelPreStartOf] == name {
+				return nil // as in compose, a one-off has no pre_start hooks
+			}
 			if s, err := p.service(dependency); err != nil && dependency != name {
 				missing = append(missing, dependency)
 			} else if err == nil && !s.among(needed) {
@@ -148,7 +156,10 @@ func (p *project) startDependencies(ctx context.Context, name string) error {
 		}
 	}
 
-	if stopped := slices.DeleteFunc(needed, func(s service) bool { return s.name == name || !s.isStopped() }); len(stopped) > 0 {
+	needsNoStart := func(s service) bool {
+		return s.name == name || s.Service.Spec.Labels[api.LabelPreStartOf] == name || !s.isStopped()
+	}
+	if stopped := slices.DeleteFunc(needed, needsNoStart); len(stopped) > 0 {
 		if err := p.applyChange(ctx, stopped, order, p.starting()); err != nil {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 )
@@ -82,6 +83,13 @@ func preStartService(project string, parent types.ServiceConfig, hook types.PreS
 func (s *service) hidesVolumeFromHooks() bool {
 	isAnonymous := func(v types.ServiceVolumeConfig) bool { return v.Type == types.VolumeTypeVolume && v.Source == "" }
 	return len(s.PreStart) > 0 && slices.ContainsFunc(s.Volumes, isAnonymous)
+}
+
+// sharesDataWithHooks reports whether pre_start hooks can write to the data of a running replica, which expects no second writer.
+func (s *service) sharesDataWithHooks() bool {
+	isWritable := func(v types.ServiceVolumeConfig) bool { return v.Source != "" && !v.ReadOnly }
+	startsFirst := value(value(s.Deploy).UpdateConfig).Order == string(swarm.UpdateOrderStartFirst)
+	return len(s.PreStart) > 0 && !startsFirst && slices.ContainsFunc(s.Volumes, isWritable)
 }
 
 // hooks translates post_start or pre_stop.

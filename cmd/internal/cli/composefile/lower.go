@@ -48,6 +48,10 @@ func (s *service) lower() {
 	spec.Privileges = lowerSecurity(h)
 
 	options := api.RunOptions{Name: s.ContainerName, Config: c, HostConfig: h, Endpoints: s.endpoints}
+	if s.sharesDataWithHooks() {
+		s.note("in an update, the pre_start hooks of %s run while its old replica still uses the volumes. "+
+			"Work that needs them alone, such as a repair of a database, belongs in the entrypoint", s.Name)
+	}
 	options.PostStart = s.hooks("post_start", s.PostStart)
 	options.PreStop = s.hooks("pre_stop", s.PreStop)
 	if label := encode(options); label != "{}" {

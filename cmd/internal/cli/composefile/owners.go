@@ -3,13 +3,15 @@ package composefile
 import (
 	"archive/tar"
 	"io/fs"
+	"path"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// disown prepares a file for a volume with api.LabelUnowned. Directories are open to all, because many images start as root and then
+// disown prepares a file for a volume with api.LabelUnowned. What the owner may write, all may, because many images start as root and then
 // change to a user that nobody else knows.
 func disown(_ string, h *tar.Header) {
 	h.Uid = 0
@@ -17,6 +19,17 @@ func disown(_ string, h *tar.Header) {
 	if h.Typeflag == tar.TypeDir {
 		h.Mode |= int64(fs.ModePerm)
 	}
+
+	// A private file stays so, because programs such as ssh refuse a key that others can read.
+	const usualMode, allWrite = 0o644, 0o222
+	if h.Typeflag == tar.TypeReg && h.Mode&usualMode == usualMode && !isConfiguration(h.Name) {
+		h.Mode |= allWrite
+	}
+}
+
+// isConfiguration reports whether a file is named like those that MySQL and others ignore if all may write to them.
+func isConfiguration(name string) bool {
+	return slices.Contains([]string{".cnf", ".conf", ".cfg", ".yml", ".yaml"}, path.Ext(name))
 }
 
 // adjustAttributes returns the fileTree.adjust for a secret, a config or a read-only mount.

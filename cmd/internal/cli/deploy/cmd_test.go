@@ -90,9 +90,20 @@ func TestInputsAreRecordedOnlyIfKnown(t *testing.T) {
 	}
 }
 
+// planThenRollout answers a deploy's first request with a plan alone, and the next with a finished rollout.
+func planThenRollout(steps string) http.HandlerFunc {
+	rollout := "null"
+	return func(w http.ResponseWriter, r *http.Request) {
+		body := `{"Steps": [` + steps + `], "Rollout": ` + rollout + `}`
+		rollout = `{"State": "deployed"}`
+		clitest.JSON(200, body)(w, r)
+	}
+}
+
 func TestNotesAreShownOnce(t *testing.T) {
 	const file = "name: shop\nservices: {a: {image: one, environment: [A=1], expose: [80]}, b: {restart: always, build: {cache_to: [type=gha]}}}"
 	first := cluster(t, map[string]string{"compose.yaml": file}, `{"Service": "shop_a", "Action": "create"}`, func() {})
+	first.Handle("POST /cluster/stacks/shop/releases", planThenRollout(`{"Service": "shop_a", "Action": "create"}`))
 	if r := clitest.Run(t, first, "deploy", "--no-build"); !strings.Contains(r.Out, "Note: a will not come back") {
 		t.Fatalf("%+v", r)
 	}

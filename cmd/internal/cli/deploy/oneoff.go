@@ -26,9 +26,6 @@ type OneOff struct {
 // Prepare builds or pulls the service's image, creates its networks and the volumes that hold copies of project folders,
 // and then calls use with the service's spec. These objects are protected from pruning until use returns.
 func (o OneOff) Prepare(ctx context.Context, c *console.Console, use func(*api.OneOffFiles) error) error {
-	if err := o.Project.CheckManualRun(o.Service); err != nil {
-		return err
-	}
 	d, err := newDeployer(c, options{pull: o.Pull, forceBuild: o.Build})
 	if err != nil {
 		return err

@@ -25,7 +25,7 @@ func (x *exchange) recordOutcome(now time.Time) {
 		if now.Sub(x.start) >= minAbandonedWait && !isGRPC(x.req) && x.upstream.hang.silent.Load() {
 			counts.recent.Add(now, traffic.Unanswered)
 		}
-	case isServerError(x.status):
+	case isServerError(x.status), x.isNewlyRejected():
 		if counts.paths.Failed(x.req.Method, x.req.URL.Path) {
 			counts.recent.Add(now, traffic.ServerError)
 			x.proxy.startCheck(x.route)
@@ -36,6 +36,12 @@ func (x *exchange) recordOutcome(now time.Time) {
 			counts.paths.Worked(x.req.Method, x.req.URL.Path)
 		}
 	}
+}
+
+// isNewlyRejected reports whether a page that used to work gives 400, although the request has no input that could be wrong.
+func (x *exchange) isNewlyRejected() bool {
+	hasNoInput := x.req.Method == http.MethodGet && x.req.URL.RawQuery == ""
+	return x.status == http.StatusBadRequest && hasNoInput && x.route.counts.paths.HasWorked(x.req.Method, x.req.URL.Path)
 }
 
 // isServerError leaves out the two statuses with which a sound server rejects a scanner's method or protocol.

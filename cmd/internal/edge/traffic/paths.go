@@ -23,13 +23,26 @@ func hashOf(method, path string) uint32 {
 	return max(1, hash.Sum32())
 }
 
-// Worked records a request that has succeeded.
+// Worked records a request that has succeeded. A path that used to work and now fails keeps its slot, which it could not regain.
 func (p *Paths) Worked(method, path string) {
 	hash := hashOf(method, path)
-	if slot := &p.worked[hash%pathSlots]; slot.Load() != hash {
-		slot.Store(hash)
+	worked, failed := &p.worked[hash%pathSlots], &p.failed[hash%pathSlots]
+	if failed.Load() == hash {
+		failed.Store(0)
+	}
+
+	previous := worked.Load()
+	isBroken := previous != 0 && previous == failed.Load()
+	if previous != hash && !isBroken {
+		worked.Store(hash)
 		p.anyWorked.Store(true)
 	}
+}
+
+// HasWorked reports whether such a request is known to have succeeded.
+func (p *Paths) HasWorked(method, path string) bool {
+	hash := hashOf(method, path)
+	return p.worked[hash%pathSlots].Load() == hash
 }
 
 // Failed records a request that has failed, and reports whether it counts. A path that used to work always does, and any other once.
@@ -37,5 +50,5 @@ func (p *Paths) Worked(method, path string) {
 func (p *Paths) Failed(method, path string) (counts bool) {
 	hash := hashOf(method, path)
 	isFirstFailure := p.failed[hash%pathSlots].Swap(hash) != hash
-	return isFirstFailure || p.worked[hash%pathSlots].Load() == hash || !p.anyWorked.Load()
+	return isFirstFailure || p.HasWorked(method, path) || !p.anyWorked.Load()
 }

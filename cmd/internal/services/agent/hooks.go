@@ -22,7 +22,9 @@ func (r *runner) runPostStart(ctx context.Context, t *object.Task, o observed) (
 	}
 
 	r.hookedStart = o.started
-	failure := r.runHooks(ctx, "post_start", t.Options.Run.PostStart)
+	limited, cancel := context.WithTimeout(ctx, slowStart)
+	defer cancel()
+	failure := r.runHooks(limited, "post_start", t.Options.Run.PostStart)
 
 	// If the container has exited meanwhile, that is the cause, and its own exit code says more.
 	if now, err := r.observe(ctx); err == nil && now.alive() && ctx.Err() == nil && failure != "" {

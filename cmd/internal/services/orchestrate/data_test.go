@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/volume"
 )
@@ -329,6 +330,22 @@ func TestRemoteWriterWaitsForItsUser(t *testing.T) {
 	w.nodes = w.nodes[1:]
 	w.run(10 * time.Second)
 	wantLive(t, w, "db", "1:n2:v1:running")
+}
+
+// Only the predecessor's own host could see a database on the volume.
+func TestRemoteWriterStartsFirstOnlyOnItsHost(t *testing.T) {
+	w := newSim(t, 2)
+	w.create("db", 1, nfs, func(s *swarm.ServiceSpec) {
+		s.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst}
+		s.TaskTemplate.ContainerSpec.Labels = map[string]string{api.LabelOwnNames: "true"}
+	})
+	w.run(10 * time.Second)
+	w.lasts = w.alive
+	w.node(1).Spec.Availability = swarm.NodeAvailabilityDrain
+	w.run(time.Minute)
+	if n := w.writers("db"); n > 1 {
+		t.Fatalf("%d writers\n%s", n, w)
+	}
 }
 
 func TestRenamedRemoteWriterWaits(t *testing.T) {

@@ -43,6 +43,9 @@ func (p *plan) place(s *object.Service, t, before *object.Task, startFirst bool)
 		hasStorage := t.SoleWriter || len(volumebinding.Writable(t)) > 0
 		t.StartsFirst = hasStorage && p.CanStartFirst && volumebinding.AsksStartFirst(s)
 	}
+	if before != nil && before.Node != node && p.needsHostToJudgeOverlap(s, t) {
+		t.SoleWriter = true
+	}
 	if t.Gated = t.SoleWriter; t.Gated || !beside {
 		p.desire(t, swarm.TaskStateReady)
 	}
@@ -110,6 +113,9 @@ func (p *plan) pick(s *object.Service, t *object.Task) (node string, code object
 func (p *plan) stay(s *object.Service, t *object.Task) func(object.Node) int {
 	before := p.tasks[t.Replaces]
 	local := volumebinding.MountsHostPath(t) || t.Options.OfHost
+	if before != nil && len(before.Remote) > 0 && p.needsHostToJudgeOverlap(s, before) {
+		local = true
+	}
 	if before == nil || s == p.rebalancing || !local && (len(t.Failures) == 0 || !running(before)) {
 		return nil
 	}

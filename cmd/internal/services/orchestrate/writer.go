@@ -18,6 +18,12 @@ func (p *plan) soleWriter(s *object.Service, t *object.Task) bool {
 		len(volumebinding.Local(t, p.nodes[t.Node])) > 0 || stopFirst(s) && len(volumebinding.Writable(t)) > 0
 }
 
+// needsHostToJudgeOverlap reports whether a task may start beside its predecessor only on the same host. No other host can see whether
+// the predecessor runs a database on their volume of a file server.
+func (p *plan) needsHostToJudgeOverlap(s *object.Service, t *object.Task) bool {
+	return volumebinding.AsksStartFirst(s) && volumebinding.Single(&s.Spec) && len(volumebinding.Remote(t, p.nodes[t.Node])) > 0
+}
+
 // disown stops the task of a host that is down, once its address has gone to a successor. It would otherwise be the one to
 // stay when that host returns.
 func (p *plan) disown(sl *slot) {

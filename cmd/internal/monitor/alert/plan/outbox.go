@@ -118,7 +118,7 @@ func (o *Outbox) isThrottled(now time.Time, m api.AlertMessage) bool {
 // Finish takes an attempt's outcome, and returns the changes to the journal.
 func (o *Outbox) Finish(now time.Time, j journal.Journal, attempt Attempt, err error) journal.Journal {
 	o.isSending = false
-	if err != nil {
+	if err != nil && !o.givesUpOnRecipients(err) {
 		delay := o.noteFailure(attempt, err)
 		o.notBefore = now.Add(delay)
 		if o.failures < failuresToReport && delay <= maxRetryDelay {
@@ -135,9 +135,17 @@ func (o *Outbox) Finish(now time.Time, j journal.Journal, attempt Attempt, err e
 		o.lastOpen = attempt.Message.Open
 	}
 
-	changes := RecordDelivery(now, j, o.Alert, nil)
+	changes := RecordDelivery(now, j, o.Alert, err)
 	changes.Incidents = attempt.onSuccess
 	return changes
+}
+
+// givesUpOnRecipients reports whether a mail counts as sent although some recipients lack it. Otherwise one full mailbox would make each
+// later message to the others repeat this one.
+func (o *Outbox) givesUpOnRecipients(err error) bool {
+	const attemptsToOutlastGreylisting = 25
+	failure, isAnswer := errors.AsType[*api.DeliveryError](err)
+	return isAnswer && len(failure.Done) > 0 && o.failures >= attemptsToOutlastGreylisting
 }
 
 // noteFailure returns the pause before the next attempt.

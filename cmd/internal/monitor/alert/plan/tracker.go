@@ -70,13 +70,6 @@ type Problem struct {
 	Reason string
 }
 
-// isWorseThan reports whether a problem is news to someone who knows its open incident.
-func (p Problem) isWorseThan(incident journal.Incident) bool {
-	hasNewCause := p.ExplainedBy != "" && p.ExplainedBy != incident.ExplainedBy
-	hasNewRelease := incident.Stack != "" && p.Release > incident.Release // a sender before protocol 6 records neither
-	return (p.Outage && !incident.Outage) || hasNewCause || hasNewRelease
-}
-
 // shows reports whether the observation has an incident's problem.
 func (o Observation) shows(incident journal.Incident) bool {
 	return slices.ContainsFunc(o.Problems, func(p Problem) bool { return p.Identity == incident.Key })
@@ -98,6 +91,7 @@ type Tracker struct {
 	lastObserved time.Time
 	timers       map[string]*timer // by the problem's key
 	goneSince    map[journal.ID]time.Time
+	wasGone      map[journal.ID]bool // the open incidents whose problem has been absent at some time
 }
 
 // timer measures which share of its grace a problem has used up, from 0 to 1.
@@ -165,7 +159,7 @@ func (t *Tracker) advanceTimers(now time.Time, j journal.Journal, present map[st
 		if tm.usedWorse == 0 {
 			tm.worseSince = now
 		}
-		if incident, isOpen := open[key]; isOpen && p.isWorseThan(incident) {
+		if incident, isOpen := open[key]; isOpen && t.isWorse(p, incident) {
 			tm.usedWorse = min(tm.usedWorse+share, 1)
 		} else {
 			tm.usedWorse = max(tm.usedWorse-recovery, 0)
@@ -182,6 +176,13 @@ func (t *Tracker) advanceTimers(now time.Time, j journal.Journal, present map[st
 		timers[key] = tm
 	}
 	t.timers = timers
+}
+
+// isWorse reports whether a problem is news to someone who knows its open incident.
+func (t *Tracker) isWorse(p Problem, incident journal.Incident) bool {
+	hasNewCause := p.ExplainedBy != "" && p.ExplainedBy != incident.ExplainedBy
+	hasNewRelease := incident.Stack != "" && p.Release > incident.Release // a sender before protocol 6 records neither
+	return (p.Outage && !incident.Outage) || hasNewCause || (hasNewRelease && t.wasGone[incident.ID])
 }
 
 // wasConsequence reports whether an earlier sender has recorded a problem as another's consequence.
@@ -219,7 +220,7 @@ func (t *Tracker) begun(j journal.Journal, o Observation, present map[string]Pro
 	for key, incident := range openByKey(j) {
 		p, tm := present[key], t.timers[key]
 		isCauseKnown := !p.Tentative && (p.ExplainedBy == "" || isOpen[p.ExplainedBy])
-		if p.isWorseThan(incident) && isCauseKnown && tm.usedWorse >= threshold {
+		if t.isWorse(p, incident) && isCauseKnown && tm.usedWorse >= threshold {
 			tm.firstSeen = tm.worseSince
 			tm.usedWorse = 0
 			tm.usedUnexplained = 0
@@ -319,14 +320,17 @@ func (t *Tracker) ended(now time.Time, j journal.Journal, o Observation, present
 	const almost = clearTime - 2*Interval
 
 	goneSince := map[journal.ID]time.Time{}
+	wasGone := map[journal.ID]bool{}
 	isAnyDue := false
 	for _, incident := range j.Open() {
+		wasGone[incident.ID] = t.wasGone[incident.ID]
 		if _, isPresent := present[incident.Key]; isPresent || !o.covers(incident) {
 			continue
 		}
 
-		since, wasGone := t.goneSince[incident.ID]
-		if !wasGone {
+		wasGone[incident.ID] = true
+		since, isKnown := t.goneSince[incident.ID]
+		if !isKnown {
 			since = now
 		}
 		goneSince[incident.ID] = since
@@ -342,6 +346,7 @@ func (t *Tracker) ended(now time.Time, j journal.Journal, o Observation, present
 		}
 	}
 	t.goneSince = goneSince
+	t.wasGone = wasGone
 
 	if !isAnyDue {
 		return nil
