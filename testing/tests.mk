@@ -95,6 +95,7 @@ end-to-end: bin/select #: test: real daemons in the lab
 
 test-ci: TIER := ci
 test-ci: e2e-programs bin/select #: ci: the tests that declare this tier
+	@testing/restic.sh
 	packages=$$(bin/select packages $(TIER)) && $(gotest) -p 1 $$packages
 
 # A name such as HEAD~1 means another commit tomorrow.
@@ -119,6 +120,7 @@ test-long: #: long-packages, long-end-to-end and race
 
 long-packages long-end-to-end: TIER := release
 long-packages: e2e-programs bin/select #: release-check: the packages' tests that declare this tier
+	@testing/restic.sh
 	packages=$$(bin/select packages $(TIER) | grep -v /testing/e2e) && $(gotest) $$packages
 
 long-end-to-end: e2e-programs bin/minictl-race bin/select #: release-check: the end-to-end tests that declare this tier
@@ -156,6 +158,7 @@ test-guide: guide-programs #: release-check: docs/guide.md, typed as it is writt
 
 test-soak: TIER := soak
 test-soak: e2e-programs bin/select #: soak: the tests that declare this tier
+	@testing/restic.sh
 	packages=$$(bin/select packages $(TIER)) && $(gotest) -p 1 $$packages
 
 virtual-time: TIER := all

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
@@ -15,7 +17,11 @@ import (
 )
 
 // A volume can be a directory of the host, which its options bind. A transfer assembles the new contents of such a volume beside that
-// directory, so that a rename puts them in place. A symlink in the transfer's own directory leads there.
+// directory, so that a rename puts them in place. A symlink in the transfer's own directory leads there. A mount point cannot be
+// renamed. If it is empty, the contents are assembled inside it.
+
+// stagePrefix begins the name of the directory in which a transfer assembles the contents.
+const stagePrefix = ".minictl-"
 
 // Directory returns the directory of the host that the volume binds, or "".
 func (v *Volume) Directory() string {
@@ -42,17 +48,35 @@ func Replaceable(dir string) bool {
 	return err == nil && len(inside) == 0
 }
 
-// HasFiles reports whether a directory has entries, or cannot be read.
+// HasFiles reports whether a directory has entries other than a transfer's stage and an empty lost+found, or cannot be read.
 func HasFiles(dir string) bool {
-	isEmpty, err := empty(dir)
-	return !isEmpty && !errors.Is(err, fs.ErrNotExist)
+	f, err := os.Open(dir)
+	if err != nil {
+		return !errors.Is(err, fs.ErrNotExist)
+	}
+	defer f.Close()
+
+	for {
+		names, err := f.Readdirnames(1)
+		if err != nil {
+			return !errors.Is(err, io.EOF)
+		}
+		isOfNewDisk := names[0] == "lost+found" && !HasFiles(filepath.Join(dir, names[0]))
+		if !isOfNewDisk && !strings.HasPrefix(names[0], stagePrefix) {
+			return true
+		}
+	}
 }
 
 // AssembleBeside makes a transfer assemble a volume's contents on the file system of dir.
 func (l *Local) AssembleBeside(transfer, name, dir string) error {
 	incoming := l.Incoming(transfer).dir
-	stage := filepath.Join(filepath.Dir(dir), fmt.Sprintf(".minictl-%.12s-%.200s", transfer, name))
-	if err := errors.Join(os.MkdirAll(incoming, 0o701), os.MkdirAll(filepath.Dir(dir), 0o755)); err != nil {
+	parent := filepath.Dir(dir)
+	if !Replaceable(dir) && !HasFiles(dir) {
+		parent = dir
+	}
+	stage := filepath.Join(parent, fmt.Sprintf("%s%.12s-%.200s", stagePrefix, transfer, name))
+	if err := errors.Join(os.MkdirAll(incoming, 0o701), os.MkdirAll(parent, 0o755)); err != nil {
 		return err
 	}
 
@@ -63,7 +87,13 @@ func (l *Local) AssembleBeside(transfer, name, dir string) error {
 	if err := os.Mkdir(stage, 0o700); err != nil {
 		return err
 	}
-	return syncDirs(filepath.Dir(dir))
+	return syncDirs(parent)
+}
+
+// AssemblesInside reports whether AssembleBeside has put its stage into dir itself.
+func (l *Local) AssemblesInside(transfer, name, dir string) bool {
+	stage, err := os.Readlink(filepath.Join(l.Incoming(transfer).dir, name))
+	return err == nil && filepath.Dir(stage) == dir
 }
 
 // removeAssembledBeside removes the directories that AssembleBeside has made for a transfer, or for all if the argument is empty.
@@ -84,7 +114,11 @@ func (l *Local) InstallDirectory(transfer, name, dir string) error {
 	if _, err := os.Stat(filepath.Join(from.dir, name)); err != nil {
 		return fmt.Errorf("the disk of %s may not be mounted: %w", dir, err)
 	}
-	if !from.Missing(name) {
+	if l.AssemblesInside(transfer, name, dir) {
+		if err := moveEntries(from.Path(name), dir); err != nil {
+			return err
+		}
+	} else if !from.Missing(name) {
 		if err := replace(dir, from.Path(name)); err != nil {
 			return err
 		}
@@ -97,4 +131,31 @@ func (l *Local) InstallDirectory(transfer, name, dir string) error {
 		return err
 	}
 	return l.Sync(name)
+}
+
+// moveEntries durably gives dir the entries and the attributes of assembled. It can be repeated after a crash.
+func moveEntries(assembled, dir string) error {
+	from, err := os.Open(assembled)
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	to, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	defer to.Close()
+
+	names, err := from.Readdirnames(-1)
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		// Unlike os.Rename, this replaces the empty lost+found of a new disk.
+		if err := unix.Renameat(fd(from), name, fd(to), name); err != nil {
+			return fmt.Errorf("move %s into %s: %w", name, dir, err)
+		}
+	}
+	const ignoresRefusals = true // a mounted share may not let root choose owners
+	return errors.Join(copyAttributes(from, to, ignoresRefusals), to.Sync())
 }

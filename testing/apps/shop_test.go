@@ -47,13 +47,9 @@ func newShop(t *testing.T, hosts int) *shop {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(s.minictl("route", "ca")))
 	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return outside.Dial(ctx, network, s.hosts[hosts-1].Addr().String()+":443")
+		return outside.Dial(ctx, network, s.hosts[len(s.hosts)-1].Addr().String()+":443")
 	}
 	s.browser = &http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{DialContext: dial, TLSClientConfig: &tls.Config{RootCAs: roots}}}
-
-	var visitor sync.WaitGroup
-	visitor.Go(s.visit)
-	t.Cleanup(visitor.Wait)
 	return s
 }
 
@@ -137,11 +133,16 @@ func (s *shop) wantUndisturbed() {
 	}
 }
 
-// awaitAlert waits for a message that blames the last release.
-func (s *shop) awaitAlert(pattern string) {
+// awaitBlame waits for a message that blames the last release.
+func (s *shop) awaitBlame(pattern string) {
 	s.t.Helper()
 	number := s.shell(0, "minictl stack history --format '{{.Release}}' | sed -n 1p")
-	want := regexp.MustCompile("(?s)" + pattern + ".*release " + number + " of shop")
+	s.awaitAlert(pattern + ".*release " + number + " of shop")
+}
+
+func (s *shop) awaitAlert(pattern string) {
+	s.t.Helper()
+	want := regexp.MustCompile("(?s)" + pattern)
 	s.Eventually(2*patient, func() error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -186,7 +187,7 @@ func (s *shop) makeBadReleases() {
 	s.wantMatch(s.release(1, "views.py", `s/size=None/typo=None/`), `many visitors of https://shop.internal get errors`+recovers)
 
 	s.release(0, "worker.py", `1i import os, threading; threading.Timer(15, os._exit, [73]).start()`)
-	s.awaitAlert(`shop_worker.*exit \(73\)`)
+	s.awaitBlame(`shop_worker.*exit \(73\)`)
 
 	s.write("shop/migrations/0002_rename.py", `from django.db import migrations
 class Migration(migrations.Migration):
@@ -195,7 +196,7 @@ class Migration(migrations.Migration):
 	out := s.release(1, "views.py", "")
 	s.t.Log(out)
 	s.wantMatch(out, `(?s)volume restore shop_db.*Visitors now get:.*gives 500`)
-	s.awaitAlert(`Visitors of shop.internal are not served`)
+	s.awaitBlame(`Visitors of shop.internal are not served`)
 }
 
 func TestShop(t *testing.T) {
@@ -204,6 +205,10 @@ func TestShop(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newShop(t, hosts)
+			var visitor sync.WaitGroup
+			visitor.Go(s.visit)
+			t.Cleanup(visitor.Wait)
+
 			s.makeGoodReleases()
 			s.makeBadReleases()
 		})

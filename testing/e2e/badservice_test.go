@@ -38,6 +38,7 @@ func serviceRoutes() []apiRoute {
 		{"GET", "/cluster/stacks", false, nil, ""},
 		{"GET", "/cluster/stacks/ID", false, nil, ""},
 		{"GET", "/cluster/stacks/ID/builds", false, nil, "shop"},
+		{"POST", "/cluster/relocation", true, nil, ""},
 		{"GET", "/cluster/stacks/ID/dependencies", false, nil, "shop"},
 		{"POST", "/cluster/stacks/ID/secret-names", true, nil, "shop"},
 		{"POST", "/cluster/images/join", false, []string{"tag", "current", "dryRun"}, ""},

@@ -58,10 +58,10 @@ func TestCopiesOfAFolder(t *testing.T) {
 	// The lab's hosts share the folder.
 	write(serve, daily)
 	h2.Halt()
-	wantMatch(t, "node rm", p.run(h1, 0, "minictl node rm --force host2 2>&1"), `newest copy:\n +minictl volume restore shop_data-`)
+	wantMatch(t, "node rm", p.run(h1, 0, "minictl node rm --force host2 2>&1"), `\n +minictl node evacuate host2`)
 	restore := "minictl volume restore --force " + advice[1] + " 2>&1"
 	wantMatch(t, "over other files", p.run(h1, 1, restore), `has files that belong to no volume`)
-	p.run(h1, 0, "rm -r data && "+restore+" && minictl deploy --home host1")
+	p.run(h1, 0, "rm -r data && minictl node evacuate --force host2 && minictl deploy")
 	wantMatch(t, "the folder", p.run(h1, 0, "cat data/rows"), rows)
 	wantMatch(t, "the replica", h1.MustMinictl("service", "exec", "shop_db", "cat", "/data/rows"), rows)
 }

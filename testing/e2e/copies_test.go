@@ -121,7 +121,7 @@ func TestCopies(t *testing.T) {
 	// Its host is cut off, and returns after the restore.
 	l.Unplug(h1)
 	l.Eventually(patient, func() error {
-		if got := h2.MustMinictl("service", "ps", "--no-trunc", "db"); !strings.Contains(got, "`minictl volume restore data --from host3`") {
+		if got := h2.MustMinictl("service", "ps", "--no-trunc", "db"); !strings.Contains(got, "`minictl node evacuate host") {
 			return errf("no hint:\n%s", got)
 		}
 		return nil

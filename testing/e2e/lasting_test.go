@@ -130,7 +130,7 @@ func TestKeptConnections(t *testing.T) {
 
 	l.Unplug(h2)
 	awaitPrinted(l, h1, "logs of-plain", "ended")
-	awaitPrinted(l, h1, "service ps --no-trunc db", "minictl volume restore data")
+	awaitPrinted(l, h1, "service ps --no-trunc db", "minictl node evacuate host")
 	h1.MustMinictl("volume", "restore", "data", "--from", "host3", "--force")
 	awaitPrinted(l, h1, "logs of-db", "ended\n"+greeting+"$") // the replica has kept its address
 

@@ -195,7 +195,6 @@ func TestBackupAfterLossOfAllServers(t *testing.T) {
 
 	fresh := l.PublicHost("fresh")
 	s := bareServers(t, l, laptop, fresh)
-	installRestic(t, fresh)
 	s.want(t, 0, `new, encrypted cluster`, "node", "add", sshTo(fresh))
 	s.want(t, 0, `CERTIFICATE`, "route", "ca") // the new cluster makes a CA of its own
 	s.want(t, 0, `backups of another cluster.*minictl backup restore`, o.initArgs()...)

@@ -30,7 +30,7 @@ func TestRestoreLeavesNoOldServer(t *testing.T) {
 
 	t.Log("the host is cut off, and removed")
 	l.Unplug(h1)
-	awaitPrinted(l, h2, "service ps --no-trunc db", "minictl volume restore data")
+	awaitPrinted(l, h2, "service ps --no-trunc db", "minictl node evacuate host")
 	wantMatch(t, "restore", h2.MustMinictl("volume", "restore", "data", "--force"), "Switch host1 off first")
 	h2.MustMinictl("node", "rm", "host1")
 	keepsCounting(l, h1)

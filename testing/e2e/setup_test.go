@@ -32,6 +32,7 @@ func newServers(t *testing.T, l *lab.Lab, laptop *lab.Host, hosts ...*lab.Host) 
 	for _, h := range hosts { // these are the machine's own
 		h.MustRun("sh", "-ec", "for d in /usr/local/bin /usr/local/lib /usr/local/share /var/backups; do mount -t tmpfs -o mode=755 none $d; done")
 		h.MustRun("sh", "-ec", "mkdir -p /etc/pki/tls/certs; echo none >/etc/pki/tls/certs/ca-bundle.crt") // or node add would run apt
+		installRestic(t, h)                                                                                // likewise
 	}
 
 	ssh := sshd.StartAll(t, l, "22", systemd+":/usr/local/bin:/usr/sbin:/usr/bin", hosts...)

@@ -44,3 +44,28 @@ func upgradeCopies(t *testing.T) {
 		wantMatch(t, "the row", source.MustMinictl("service", "exec", "shop_db", "cat", "/data/row"), "^"+itoa(i)+`\n$`)
 	}
 }
+
+// upgradeBackup restores the older release's backup on a new cluster of this one.
+func upgradeBackup(t *testing.T) {
+	t.Helper()
+	w := newReleases(t)
+	o := newOffsite(t)
+	lost := o.newCluster(w.l, "host1")
+	if out, _, _ := lost.Minictl("backup", "--help"); !strings.Contains(out, "restic") {
+		t.Log("the older release has no off-site backups")
+		return
+	}
+
+	p := newAppFolder(t, "shop")
+	p.write("compose.yaml", strings.Replace(copiedFile, "{x-copies", "{driver_opts: {type: none, o: bind, device: /run/disk}, x-copies", 1))
+	mountNewDisk(lost, "/run/disk")
+	p.run(lost, 0, w.old+" deploy && echo roses >/run/disk/row")
+	o.run(lost, 0, w.old+" "+strings.Join(o.initArgs("--every 0"), " ")+" && "+w.old+" backup now")
+	lost.Halt()
+
+	fresh := o.newCluster(w.l, "fresh")
+	w.install(t, fresh, w.next, fresh)
+	mountNewDisk(fresh, "/run/disk")
+	o.run(fresh, 0, w.next+" "+strings.Join(o.initArgs(), " ")+" && "+w.next+" backup restore --force")
+	wantMatch(t, "the row", fresh.MustMinictl("service", "exec", "shop_db", "cat", "/data/row")+sh(fresh, "cat /run/disk/row"), `^roses\nroses`)
+}

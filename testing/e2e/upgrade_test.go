@@ -31,6 +31,7 @@ func TestUpgrade(t *testing.T) {
 		{"leader last", func(t *testing.T) { upgradeInTurn(t, false) }, false},
 		{"roles", upgradeRoles, true},
 		{"copies", upgradeCopies, true},
+		{"off-site backup", upgradeBackup, true},
 		{"stack", upgradeStack, true},
 		{"features beside an older leader", func(t *testing.T) { upgradeFeatures(t, false) }, true},
 		{"features beside an older follower", func(t *testing.T) { upgradeFeatures(t, true) }, false},

@@ -65,6 +65,8 @@ const (
 	FeatureStartFirst    Feature = 6 // a replica with a volume may start beside its predecessor
 	FeatureHooks         Feature = 6 // compose's post_start and pre_stop
 	FeatureRouteChecks   Feature = 6 // the routes' options check and forwarded, and their maintenance
+	FeatureFollowData    Feature = 6 // the leader moves a deploy's own constraints after the data
+	FeatureRehearsal     Feature = 6 // a restored cluster that leaves the outside alone
 	FeatureStackAlerts   Feature = 6 // alerts and silences for one stack
 )
 

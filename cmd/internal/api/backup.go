@@ -1,6 +1,9 @@
 package api
 
-import "time"
+import (
+	"regexp"
+	"time"
+)
 
 // The default and the limits of BackupPolicy.Every.
 const (
@@ -36,6 +39,8 @@ type BackupSpec struct {
 	Env        map[string]string `json:",omitzero"`
 	Options    []string          `json:",omitzero"` // restic's --option, as KEY=VALUE
 	Policy     *BackupPolicy     `json:",omitempty"`
+	// URLPassword replaces the password in the present repository's URL.
+	URLPassword string `json:",omitempty"`
 }
 
 // BackupStatus is the setting without its credentials, and how the backups have gone.
@@ -87,12 +92,18 @@ type BackupRestoreRequest struct {
 	Skip []string `json:",omitempty"`
 	// Hosts says which host takes the place of each lost one, by name. minictl chooses for the others.
 	Hosts map[string]string `json:",omitempty"`
+	// Rehearsal is for a trial while the real cluster runs on; see RehearsalLimits.
+	Rehearsal bool `json:",omitempty"`
 }
+
+// RehearsalLimits says how a rehearsal differs from the real cluster.
+const RehearsalLimits = "It takes no backups, runs no scheduled jobs, sends no alerts, orders no certificates and mounts no file servers."
 
 // BackupRestorePlan is what a restore from a backup would do.
 type BackupRestorePlan struct {
-	Backup Backup
-	Notes  []string `json:",omitempty"`
+	Backup    Backup
+	Notes     []string `json:",omitempty"`
+	Rehearsal bool     `json:",omitempty"`
 
 	// Volume is set for the restore of one volume, and the other fields for that of everything.
 	Volume   *VolumeRestorePlan `json:",omitempty"`
@@ -100,4 +111,17 @@ type BackupRestorePlan struct {
 	Volumes  []VolumeCopy       `json:",omitempty"` // Host gets the volume
 	Services []string           `json:",omitempty"`
 	Objects  map[string]int     `json:",omitempty"` // how many secrets, images and so on, by noun
+}
+
+// repositoryPassword goes on to the last @, because people leave slashes and @ in passwords unescaped.
+var repositoryPassword = regexp.MustCompile(`://[^:/]*:(.+)@`)
+
+// RedactRepository returns a repository's location as BackupStatus shows it, and the password that its URL has, if any.
+func RedactRepository(location string) (redacted, password string) {
+	at := repositoryPassword.FindStringSubmatchIndex(location)
+	if at == nil {
+		return location, ""
+	}
+	start, end := at[2], at[3]
+	return location[:start] + "***" + location[end:], location[start:end]
 }

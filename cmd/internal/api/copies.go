@@ -159,6 +159,8 @@ type VolumeRestoreRequest struct {
 	To string `json:",omitempty"` // by default the volume's host if that is up, or else the copy's
 	// With has the other volumes that the user has agreed to, if the copy is chosen by its ID.
 	With []string `json:",omitzero"`
+	// Detach ends the request before the replicas have started.
+	Detach bool `json:",omitempty"`
 }
 
 // VolumeRestorePlan is what a restore would do.
@@ -174,4 +176,6 @@ type VolumeRestorePlan struct {
 	Alternative *VolumeCopy `json:",omitempty"`
 	// HomeDown is set if Home does not answer, so that its containers cannot be stopped.
 	HomeDown bool `json:",omitempty"`
+	// Notes say on which disks the data will be, where that may surprise.
+	Notes []string `json:",omitempty"`
 }

@@ -144,6 +144,8 @@ type StackRollout struct {
 	Warnings  []string `json:",omitempty"`
 	Error     string   `json:",omitempty"` // if the State is deployed, of services that the plan has not touched
 	UndoError string   `json:",omitempty"`
+	// DataWarnings are those of the Warnings that say what a rollback does not undo.
+	DataWarnings []string `json:",omitempty"`
 }
 
 // ServiceProgress is how far a rollout has come with one service.

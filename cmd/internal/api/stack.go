@@ -157,6 +157,8 @@ func (r *ReleaseSpec) Service(name string) *ReleaseService {
 type ReleaseService struct {
 	Spec      swarm.ServiceSpec
 	DependsOn []Dependency `json:",omitempty"`
+	// HasGivenConstraints is set if the constraints are the files' own. Otherwise the deploy has added them, and they follow the data.
+	HasGivenConstraints bool `json:",omitempty"`
 }
 
 // Image returns the reference that a service runs.
@@ -179,3 +181,15 @@ const (
 	ConditionHealthy   Condition = "service_healthy"
 	ConditionCompleted Condition = "service_completed_successfully"
 )
+
+// RelocationRequest asks that another host take the place of one that deploys have chosen, for services without volumes and as a home.
+type RelocationRequest struct {
+	From string // a hostname
+	To   string `json:",omitempty"` // without it, nothing changes
+}
+
+// Relocation describes the services whose constraint names one host.
+type Relocation struct {
+	Following []string          `json:",omitempty"`
+	Staying   map[string]string `json:",omitempty"` // the reason and the cure, by service
+}

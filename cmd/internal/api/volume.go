@@ -18,5 +18,9 @@ type BoundVolumes struct {
 	Host     string
 	Volumes  []string
 	Replicas []string
-	Targets  []string // hosts that could take them
+	Targets  []string // hosts that could take them, the managers first
+	// Device is a directory or a disk of the host that one of the volumes is. No move takes that along.
+	Device string `json:",omitempty"`
+	// HasProjectFiles is set if one of the volumes stands for a relative mount.
+	HasProjectFiles bool `json:",omitempty"`
 }

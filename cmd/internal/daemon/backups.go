@@ -27,6 +27,8 @@ func (d *daemon) newBackups() *backup.Backups {
 			Keyring:  d.cluster.Secrets,
 			Networks: d.host.Networks,
 			Services: d.services,
+			Peers:    d.cluster.Peers,
+			Verdicts: d.verdicts,
 			Synced:   d.host.Quorum.Synced,
 		},
 	})

@@ -53,7 +53,7 @@ func runLeaderLoops(
 		runner.Run(ctx,
 			leader.Loop(orchestrator),
 			leadership.Loop{Name: "secret updates", Run: services.RollReplacements},
-			leadership.Loop{Name: "scheduled copies", Run: newSnapshotCoordinator(cl, h, runner.Log).Lead},
+			leadership.Loop{Name: "scheduled copies", Run: newSnapshotCoordinator(cl, h, runner.Log, nil).Lead},
 		)
 		return nil
 	})
@@ -75,6 +75,7 @@ func (d *daemon) runApplicationLoops(ctx context.Context, isLeader func() bool) 
 
 	runner.Run(ctx,
 		leadership.Loop{Name: "rollouts", Run: d.stacks.Lead},
+		leadership.Loop{Name: "constraints", Run: d.stacks.FollowData},
 		leadership.Loop{Name: "backups", Run: d.backups.Lead},
 		leadership.Loop{Name: "certificates", Run: issuer.Run},
 	)

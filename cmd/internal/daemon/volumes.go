@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/host/storage/images"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
@@ -35,7 +37,7 @@ func (d *daemon) newMover() *move.Mover {
 
 // buildSnapshots prepares this host to take, store and restore snapshots of volumes.
 func (d *daemon) buildSnapshots() (err error) {
-	d.snapshotCoordinator = newSnapshotCoordinator(d.cluster, d.host, d.log)
+	d.snapshotCoordinator = newSnapshotCoordinator(d.cluster, d.host, d.log, d.verdicts)
 	d.snapshotHost, err = snapshot.NewHost(snapshot.HostConfig{
 		Log:        d.log.With("component", "copies"),
 		Node:       func() string { return string(d.cluster.View.Self().ID) },
@@ -47,15 +49,21 @@ func (d *daemon) buildSnapshots() (err error) {
 	return err
 }
 
-func newSnapshotCoordinator(cl *cluster.Cluster, h *host.Host, log *slog.Logger) *snapshot.Coordinator {
+func newSnapshotCoordinator(cl *cluster.Cluster, h *host.Host, log *slog.Logger, verdicts verdict.Source) *snapshot.Coordinator {
 	return snapshot.NewCoordinator(snapshot.Config{
-		Log:     log.With("component", "copies"),
-		Cluster: cl.View,
-		Store:   cl.LocalStore.Store(),
-		Peers:   cl.Peers,
-		Nodes:   h.Members,
-		Explain: h.Quorum.Explain,
+		Log:      log.With("component", "copies"),
+		Cluster:  cl.View,
+		Store:    cl.LocalStore.Store(),
+		Peers:    cl.Peers,
+		Nodes:    h.Members,
+		Explain:  h.Quorum.Explain,
+		Verdicts: verdicts,
 	})
+}
+
+// verdicts is a verdict.Source for the parts that are built before the services.
+func (d *daemon) verdicts(ctx context.Context, request api.VerdictRequest) (api.VerdictResponse, error) {
+	return d.reporter().Verdicts(ctx, request)
 }
 
 // transferAPI joins this host's volumes with their moves.

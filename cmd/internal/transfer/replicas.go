@@ -23,8 +23,6 @@ const (
 	// startTimeout is how long a command waits for all its replicas to start on the target.
 	startTimeout      = time.Minute
 	startPollInterval = 50 * time.Millisecond
-	// maxFailures is how many failed tasks make a replica count as crashing.
-	maxFailures = 3
 )
 
 // StopTimeout returns how long to wait for replicas to stop, given the longest of their stop grace periods.
@@ -49,7 +47,7 @@ func Rebind(txn *store.Txn, binding object.Binding, target object.Node, instance
 	return nil
 }
 
-// ReplicaWaiter waits for replicas to start after they were rebound.
+// ReplicaWaiter waits for replicas to start after they were rebound. Whether they then work is for package verdict to say.
 type ReplicaWaiter struct {
 	Store store.Store
 	// UsesNewVolumes tells a task on the transferred volumes from its predecessor, which may still be listed as running.
@@ -57,10 +55,8 @@ type ReplicaWaiter struct {
 	// SkipStopped silently passes over a replica none of whose tasks is meant to run, as in a service that is scaled to zero.
 	SkipStopped bool
 
-	// Monitor is how long one task must keep running to count as started.
-	Monitor time.Duration
-	// OnCrashing, if set, ends the wait for a replica whose tasks keep failing on the new volumes. status is the last error.
-	OnCrashing func(replica object.Replica, status string)
+	// OnFailed, if set, ends the wait for a replica once a task has failed on the new volumes.
+	OnFailed func(replica object.Replica)
 	// OnStarted is called when a replica runs, or has completed as a job.
 	OnStarted func(replica object.Replica)
 	// OnTimeout is called for a replica that has not started in time. status is its newest task's error or state.
@@ -74,7 +70,7 @@ func (w ReplicaWaiter) Wait(ctx context.Context, replicas []object.Replica) {
 
 	var pending []*startingReplica
 	for _, replica := range replicas {
-		pending = append(pending, &startingReplica{Replica: replica, failedTasks: map[string]bool{}})
+		pending = append(pending, &startingReplica{Replica: replica})
 	}
 	_ = Poll(ctx, startPollInterval, func() (bool, error) {
 		pending = slices.DeleteFunc(pending, func(replica *startingReplica) bool { return w.observe(ctx, replica) })
@@ -82,22 +78,14 @@ func (w ReplicaWaiter) Wait(ctx context.Context, replicas []object.Replica) {
 	})
 
 	for _, replica := range pending {
-		if len(replica.failedTasks) > 0 && w.OnCrashing != nil {
-			w.OnCrashing(replica.Replica, replica.failure)
-		} else {
-			w.OnTimeout(replica.Replica, replica.status)
-		}
+		w.OnTimeout(replica.Replica, replica.status)
 	}
 }
 
 // startingReplica is what a ReplicaWaiter has seen of a replica.
 type startingReplica struct {
 	object.Replica
-	status       string // of the newest task
-	runningTask  string
-	runningSince time.Time
-	failedTasks  map[string]bool // on the new volumes
-	failure      string          // of the last of those
+	status string // of the newest task
 }
 
 // observe reads a replica's tasks, and reports whether the wait for it is over.
@@ -107,14 +95,9 @@ func (w ReplicaWaiter) observe(ctx context.Context, replica *startingReplica) (i
 		return false
 	}
 
-	for _, task := range tasks {
-		if task.State() == swarm.TaskStateFailed && w.UsesNewVolumes(task) {
-			replica.failedTasks[task.ID] = true
-			replica.failure = task.Status.Err
-		}
-	}
-	if len(replica.failedTasks) >= maxFailures && w.OnCrashing != nil {
-		w.OnCrashing(replica.Replica, replica.failure)
+	hasFailed := func(task *object.Task) bool { return task.State() == swarm.TaskStateFailed && w.UsesNewVolumes(task) }
+	if w.OnFailed != nil && slices.ContainsFunc(tasks, hasFailed) {
+		w.OnFailed(replica.Replica)
 		return true
 	}
 
@@ -122,21 +105,13 @@ func (w ReplicaWaiter) observe(ctx context.Context, replica *startingReplica) (i
 		tasks = slices.DeleteFunc(tasks, func(task *object.Task) bool { return !isActive(task) })
 	}
 	if len(tasks) == 0 {
-		return w.SkipStopped && len(replica.failedTasks) == 0
+		return w.SkipStopped
 	}
 
 	task := tasks[len(tasks)-1]
 	replica.status = cmp.Or(task.Status.Err, task.Waiting, string(task.State()))
 	hasStarted := task.State() == swarm.TaskStateRunning || task.State() == swarm.TaskStateComplete
 	if !hasStarted || !task.Wanted() || !w.UsesNewVolumes(task) {
-		return false
-	}
-
-	if replica.runningTask != task.ID {
-		replica.runningTask = task.ID
-		replica.runningSince = time.Now()
-	}
-	if time.Since(replica.runningSince) < w.Monitor {
 		return false
 	}
 	w.OnStarted(replica.Replica)

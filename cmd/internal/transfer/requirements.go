@@ -21,6 +21,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/runtime/fstimeout"
 )
 
@@ -40,6 +41,8 @@ type Requirements struct {
 	Auth        string            `json:"auth,omitempty"` // the registry credentials, in the form in which the store has them
 	Ports       []object.HostPort `json:"ports,omitempty"`
 	BindSources []string          `json:"paths,omitempty"`
+	// Directories are where a restore would put volumes, by their names.
+	Directories map[string]string `json:"directories,omitempty"`
 }
 
 // PrepareResult is the answer to [CallPrepare]. The zero value means that the replica can start.
@@ -48,6 +51,8 @@ type PrepareResult struct {
 	PullError string `json:"noImage,omitempty"`
 	// Refusal says which bind source or port is not available.
 	Refusal string `json:"refusal,omitempty"`
+	// LacksDirectory is set if a restore would have to create one of the Directories.
+	LacksDirectory bool `json:"lacksDirectory,omitempty"`
 }
 
 // RefusalError returns the refusal as an error for the user, or nil if there is none.
@@ -88,6 +93,7 @@ func (v *View) Requirements(replica object.Replica, targetID string) Requirement
 func PrepareHandler(local *volumes.Volumes, fetchImage func(ctx context.Context, ref, auth string) error) rpc.Handler {
 	return CallPrepare.Handle(func(ctx context.Context, required Requirements) (PrepareResult, error) {
 		result := PrepareResult{Refusal: findUnmetRequirement(ctx, local, required)}
+		checkDirectories(local, required.Directories, &result)
 		if result.Refusal != "" || required.Image == "" {
 			return result, nil
 		}
@@ -97,6 +103,43 @@ func PrepareHandler(local *volumes.Volumes, fetchImage func(ctx context.Context,
 		}
 		return result, nil
 	})
+}
+
+func checkDirectories(local *volumes.Volumes, directories map[string]string, result *PrepareResult) {
+	for name, dir := range directories {
+		err := local.Touch(dir, func() error {
+			if _, err := os.Stat(dir); err != nil {
+				return err
+			}
+			return local.CheckDirectory(name, dir)
+		})
+		if errors.Is(err, fs.ErrNotExist) {
+			result.LacksDirectory = true
+		} else if err != nil {
+			result.Refusal = apierror.Sentence(err)
+		}
+	}
+}
+
+// CheckDestination asks a host whether it can take a volume that it lacks. The note says if the files would not be on their own disk.
+func CheckDestination(ctx context.Context, peers rpc.Sender, target object.Node, storage volumebinding.Storage) (note string, err error) {
+	if storage.Kind == volumebinding.Disk {
+		return fmt.Sprintf("%s was on the disk %s, and becomes a plain volume on %s.", storage.Source, storage.Device, target.Name()), nil
+	}
+	if storage.Kind != volumebinding.Directory {
+		return "", nil
+	}
+
+	result, err := Call(ctx, peers, CallPrepare, target.ID, Requirements{Directories: map[string]string{storage.Source: storage.Device}})
+	switch {
+	case err != nil:
+		return "", err
+	case result.Refusal != "":
+		return "", apierror.Conflict("%s", result.Refusal)
+	case result.LacksDirectory:
+		return fmt.Sprintf("%s is created on %s. If it belongs on a disk of its own, mount that first.", storage.Device, target.Name()), nil
+	}
+	return "", nil
 }
 
 // findUnmetRequirement describes the first bind source or port that is not available on this host, or returns "".
@@ -116,7 +159,11 @@ func findUnmetRequirement(ctx context.Context, local *volumes.Volumes, required 
 	}
 
 	for _, port := range required.Ports {
-		if isPortInUse(ctx, port) {
+		err := tryListen(ctx, port)
+		if errors.Is(err, syscall.EADDRNOTAVAIL) && port.HasOwnAddress() {
+			return fmt.Sprintf("its port %d is on %s, which is no address of that host: change the port", port.PublishedPort, port.Addr)
+		}
+		if errors.Is(err, syscall.EADDRINUSE) {
 			return fmt.Sprintf("its port %d is in use by a container or another program: free that, or choose another host",
 				port.PublishedPort)
 		}
@@ -124,9 +171,9 @@ func findUnmetRequirement(ctx context.Context, local *volumes.Volumes, required 
 	return ""
 }
 
-// isPortInUse tries to listen on a port of this host. That also detects containers' ports, because the daemon holds a socket for each
+// tryListen listens briefly on a port of this host. That also detects containers' ports, because the daemon holds a socket for each
 // port that it publishes.
-func isPortInUse(ctx context.Context, port object.HostPort) bool {
+func tryListen(ctx context.Context, port object.HostPort) error {
 	host := ""
 	if port.Addr.IsValid() {
 		host = port.Addr.String()
@@ -142,11 +189,11 @@ func isPortInUse(ctx context.Context, port object.HostPort) bool {
 	case network.TCP, "":
 		socket, err = config.Listen(ctx, "tcp", address)
 	default:
-		return false
+		return nil
 	}
 
 	if err == nil {
 		_ = socket.Close()
 	}
-	return errors.Is(err, syscall.EADDRINUSE)
+	return err
 }

@@ -167,7 +167,10 @@ func (c *simCluster) boot(h *host) {
 		Log: log, Node: self, Peers: d, Containers: d, Volumes: d.volumes, Dir: h.root + "/copies",
 	})
 	c.must(err)
-	d.copies = snapshot.NewCoordinator(snapshot.Config{Log: log, Cluster: d, Store: st, Peers: d, Nodes: d, Explain: d.Explain})
+	noFailures := func(context.Context, api.VerdictRequest) (api.VerdictResponse, error) {
+		return api.VerdictResponse{}, nil
+	}
+	d.copies = snapshot.NewCoordinator(snapshot.Config{Log: log, Cluster: d, Store: st, Peers: d, Nodes: d, Explain: d.Explain, Verdicts: noFailures})
 	d.mover = move.New(move.Config{
 		Log: log, Cluster: d, Store: st, Peers: d, Nodes: d, Containers: d, Volumes: d.volumes, Images: d, Explain: d.Explain,
 		Fetch: func(context.Context, string, string) error { return nil },

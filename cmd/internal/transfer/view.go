@@ -3,6 +3,7 @@ package transfer
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
+	clusternode "github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
@@ -76,9 +78,16 @@ func (l *ViewLoader) Load(ctx context.Context, fresh bool) (View, error) {
 	return view, nil
 }
 
-// LoadTasks adds the tasks in the local store to a view. A placement check needs them. It is a separate step because the loops that
-// load a view every few seconds do not.
+// LoadTasks prepares a view for placement checks. It adds the tasks in the local store, and drops the constraints that would follow
+// the data. It is a separate step because the loops that load a view every few seconds need neither.
 func (l *ViewLoader) LoadTasks(ctx context.Context, view *View) (err error) {
+	isOlder := func(member cluster.Member) bool { return !member.Supports(clusternode.FeatureFollowData) }
+	if !slices.ContainsFunc(l.Cluster.Members(), isOlder) {
+		for name, service := range view.Services {
+			view.Services[name] = volumebinding.WithoutPin(ctx, l.Store, service)
+		}
+	}
+
 	view.Tasks, err = object.Tasks(ctx, l.Store, store.ReadLocal)
 	return err
 }
@@ -194,3 +203,18 @@ func isTaskOf(task *object.Task, service *object.Service, replica object.Replica
 }
 
 func isActive(task *object.Task) bool { return task.Wanted() && !task.Ended() }
+
+// Inventory lists the storage of all services.
+func (v *View) Inventory() []volumebinding.Storage {
+	return volumebinding.Inventory(slices.Collect(maps.Values(v.Services))...)
+}
+
+// StorageOf returns what the services say of a volume. One that none mounts counts as plain.
+func (v *View) StorageOf(name string) volumebinding.Storage {
+	for _, storage := range v.Inventory() {
+		if storage.Source == name && storage.Kind != volumebinding.PlainVolume {
+			return storage
+		}
+	}
+	return volumebinding.Storage{Source: name}
+}

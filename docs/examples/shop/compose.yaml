@@ -55,7 +55,7 @@ jobs:
 volumes:
   db: {x-copies: {every: 15m}}
   uploads: {x-copies: {every: 1h}}
-  queue: {}
+  queue: {x-copies: {every: 15m}}
 
 secrets:
   db_password: {environment: DB_PASSWORD}

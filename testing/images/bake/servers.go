@@ -45,7 +45,7 @@ func Postgres(ctx context.Context, base Image) (Image, error) {
 		File{Path: "etc/passwd", Mode: 0o644, Body: []byte(passwd + "postgres:x:999:999::/var/lib/postgresql:/bin/sh\n")},
 		File{Path: "usr/bin/postgres", Mode: 0o755, Body: []byte(postgresScript)},
 		client("pg_dump"), client("pg_restore"), client("psql"), client("pg_isready"),
-		File{Path: "usr/share/zoneinfo/", Mode: 0o755},
+		File{Path: "usr/share/zoneinfo/UTC", Mode: 0o644, Body: zoneUTC()},
 		File{Path: "var/lib/postgresql/", Mode: 0o1777})
 	if err != nil {
 		return Image{}, fmt.Errorf("bake postgres: %w", err)
@@ -55,6 +55,13 @@ func Postgres(ctx context.Context, base Image) (Image, error) {
 	img.Config.Volumes = map[string]struct{}{"/var/lib/postgresql": {}}
 	img.Config.StopSignal = "SIGINT" // on SIGTERM it would wait for its clients
 	return img, nil
+}
+
+// zoneUTC returns a TZif file (RFC 8536) with one type of local time and no transitions.
+func zoneUTC() []byte {
+	const unusedAndZeroCounts, zeroOffset = 32, 6
+	oneTypeFourCharacters := []byte{0, 0, 0, 1, 0, 0, 0, 4}
+	return slices.Concat([]byte("TZif"), make([]byte, unusedAndZeroCounts), oneTypeFourCharacters, make([]byte, zeroOffset), []byte("UTC\x00"))
 }
 
 // client puts one of PostgreSQL's programs on the PATH.

@@ -47,6 +47,13 @@ var (
 		Access:  api.AllowWitness | api.RequireCluster,
 	}
 
+	StackRelocate = api.Endpoint[api.RelocationRequest, api.Relocation]{
+		Method:  http.MethodPost,
+		Path:    "/cluster/relocation",
+		Summary: "Give another host to the services and stacks for which deploys have chosen one.",
+		Access:  api.RequireCluster,
+	}
+
 	StackSecretNames = api.Endpoint[api.StackSecrets, map[string]string]{
 		Method:  http.MethodPost,
 		Path:    "/cluster/stacks/{id}/secret-names",

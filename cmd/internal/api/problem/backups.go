@@ -38,6 +38,14 @@ var (
 		Cure:     "minictl backup check",
 		Remedy:   "Remove the cause that is named.",
 	})
+	Rehearsal = declare(Data, Problem{
+		Code:     "rehearsal",
+		Severity: api.SeverityWarning,
+		Headline: "This cluster is a rehearsal of a restore",
+		Meaning:  api.RehearsalLimits,
+		Remedy:   "To make it the real one, remove its services, and run `minictl backup restore` without `--rehearsal`.",
+		One:      "only a rehearsal",
+	})
 	RestoreUnfinished = declare(Data, Problem{
 		Code:     "restore-unfinished",
 		Severity: api.SeverityWarning,

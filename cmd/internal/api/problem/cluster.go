@@ -49,11 +49,12 @@ var (
 	})
 
 	HostDown = declare(Cluster, Problem{
-		Code:           "host-down",
-		Severity:       api.SeverityError,
-		Headline:       "Host {host} is down",
-		Meaning:        "It is powered off or disconnected, or its daemon does not answer.",
-		Remedy:         "Start it, or check its network. If it is running, `minictl doctor` says why it cannot be reached.",
+		Code:     "host-down",
+		Severity: api.SeverityError,
+		Headline: "Host {host} is down",
+		Meaning:  "It is powered off or disconnected, or its daemon does not answer.",
+		Remedy: "Start it, or check its network. If it is running, `minictl doctor` says why it cannot be reached. " +
+			"If it is gone for good, `minictl node evacuate` brings its data back from copies.",
 		One:            "1 of {hosts} down",
 		Many:           "%d of {hosts} down",
 		Diagnoses:      disconnections,

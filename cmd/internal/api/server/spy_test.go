@@ -910,3 +910,8 @@ func (s *spyBackend) DockerRemains(ctx context.Context, project string) (api.Rem
 	s.record(ctx, "DockerRemains", project)
 	return api.Remains{}, nil
 }
+
+func (s *spyBackend) StackRelocate(ctx context.Context, req api.RelocationRequest) (api.Relocation, error) {
+	s.record(ctx, "StackRelocate", req)
+	return api.Relocation{}, nil
+}

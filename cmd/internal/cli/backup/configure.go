@@ -121,10 +121,12 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if spec.Repository != "" && spec.Repository != present.Repository {
+		location, urlPassword := api.RedactRepository(spec.Repository)
+		if location != "" && location != present.Repository {
 			return errors.New("the env file sets RESTIC_REPOSITORY, which only init changes:\n    minictl backup init --env-file FILE")
 		}
 		spec.Repository = ""
+		spec.URLPassword = urlPassword
 		spec.Policy = o.applyTo(present.BackupPolicy, cmd.Flags())
 		return configure(ctx, c, daemon, spec)
 	})

@@ -32,6 +32,7 @@ func newRestoreCommand(c *console.Console) *cobra.Command {
 restore everything into a cluster that has no services. The command lists what it
 will do, and asks. It deletes no data, and can be repeated if it is interrupted.`,
 		Example: `  minictl backup restore
+  minictl backup restore --rehearsal
   minictl backup restore --replace db1=host2
   minictl backup restore shop_pgdata --at 48h`,
 		Args:                  console.Between(0, 1),
@@ -55,6 +56,7 @@ will do, and asks. It deletes no data, and can be repeated if it is interrupted.
 	flags.StringVar(&req.To, "to", "", "Host to restore the volume on (default: its own, if that is up)")
 	flags.StringVar(&req.From, "from", "", "Host that had the volume, if several had one of that name")
 	flags.BoolVar(&req.Only, "only", false, "Leave the volumes that were copied together with this one as they are")
+	flags.BoolVar(&req.Rehearsal, "rehearsal", false, "Restore on a spare server, without disturbing the real cluster")
 	console.AddForceFlag(flags, &force)
 	_ = cmd.RegisterFlagCompletionFunc("to", complete.NodeFlag(c))
 	return cmd
@@ -65,6 +67,9 @@ func runRestore(ctx context.Context, c *console.Console, cl *client.Client, req 
 	plan, err := daemon.BackupRestorePlan(ctx, req)
 	if err != nil {
 		return err
+	}
+	if req.Rehearsal && !plan.Rehearsal {
+		return errors.New("the daemon knows no --rehearsal. First run:\n    minictl cluster upgrade")
 	}
 	if force {
 		fmt.Fprintln(c.Out, describePlan(plan))
@@ -88,7 +93,7 @@ func runRestore(ctx context.Context, c *console.Console, cl *client.Client, req 
 	if len(plan.Services) > 0 {
 		awaitRoutes(ctx, c, cl)
 	}
-	if plan.Objects["certificate"] > 0 {
+	if plan.Objects["certificate"] > 0 && !plan.Rehearsal {
 		fmt.Fprintln(c.Out, "If the hosts have new addresses, change the DNS records of the names that this lists:\n    minictl route ls")
 	}
 	return nil

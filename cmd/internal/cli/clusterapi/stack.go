@@ -64,3 +64,8 @@ func (c *Client) StackDeploy(ctx context.Context, name string, req api.StackDepl
 func (c *Client) StackSecretNames(ctx context.Context, name string, req api.StackSecrets) (map[string]string, error) {
 	return call(ctx, c, endpoint.StackSecretNames, name, req)
 }
+
+// StackRelocate gives another host to the services and stacks for which deploys have chosen one.
+func (c *Client) StackRelocate(ctx context.Context, req api.RelocationRequest) (api.Relocation, error) {
+	return call(ctx, c, endpoint.StackRelocate, noName, req)
+}

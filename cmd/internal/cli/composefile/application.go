@@ -140,3 +140,9 @@ type VolumeBinding struct {
 	Service, Volume, Host string
 	Anonymous             bool // and not one that the service has given up
 }
+
+// Released returns the service as a release has it, with its final spec.
+func (s Service) Released(spec swarm.ServiceSpec) api.ReleaseService {
+	hasConstraints := len(value(spec.TaskTemplate.Placement).Constraints) > 0
+	return api.ReleaseService{Spec: spec, DependsOn: s.DependsOn, HasGivenConstraints: hasConstraints && !s.AtHome}
+}

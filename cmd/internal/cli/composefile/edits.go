@@ -145,7 +145,6 @@ func (a *Application) chooseFiles(ctx context.Context, v Volume, instances []Vol
 			isInRelease = deployedTree.Digest() == packed.tree.Digest() && !v.source.addsExecutables(packed.tree, deployedTree.Executables())
 		}
 		lacking := only(state.Names, func(name string) bool { return !packed.tree.HasFile(name) })
-		wasFilled := instance.Labels[api.LabelFilling] != "" || state.Current != filetree.Tree{}.Digest()
 
 		switch {
 		case instance.Files == nil:
@@ -160,8 +159,8 @@ func (a *Application) chooseFiles(ctx context.Context, v Volume, instances []Vol
 		case state.Written && !hasFiles:
 			a.reportEdits(v, instance, fmt.Sprintf("a container has written to the volume %s on %s: "+
 				"copy them with minictl compose cp, or add :ro to every mount of %s"+ifData, v.Name, instance.Host, v.Path))
-		case state.Written, !wasFilled: // it has these very files, or never got the project's
-		case !isInRelease: // an edit that can arrive
+		case state.Written: // it has these very files
+		case !isInRelease: // an edit that can arrive, or a volume that has started empty after a loss
 			needsConfig = true
 			removed = appendNew(removed, lacking...)
 		case state.Current != packed.tree.Digest():

@@ -56,24 +56,12 @@ func (s *service) mount(v types.ServiceVolumeConfig, m mount.Mount) {
 	s.container().Mounts = append(s.container().Mounts, m)
 }
 
-// alike reports whether a path means the same on every host. What else is among the CA certificates may be the user's own.
-func alike(source string) bool {
-	trees := []string{
-		"/etc/localtime", "/etc/timezone", "/usr/share/zoneinfo", "/usr/share/ca-certificates/mozilla",
-		"/lib/modules", "/usr/lib/modules", "/sys/fs/cgroup", "/dev/null", "/dev/random", "/dev/urandom",
-	}
-	return slices.ContainsFunc(trees, func(dir string) bool { return within(source, dir) }) || slices.Contains([]string{
-		"/etc/ssl/certs", "/etc/ssl/certs/ca-certificates.crt", "/etc/ssl/certs/ca-bundle.crt", "/etc/ssl/certs/ca-bundle.trust.crt",
-		"/etc/ca-certificates", "/etc/ca-certificates/extracted/tls-ca-bundle.pem", "/usr/share/ca-certificates",
-	}, source)
-}
-
 func (s *service) mountHostPath(v types.ServiceVolumeConfig) {
 	source := path.Clean(v.Source)
 	switch name := path.Base(source); {
 	case !path.IsAbs(source):
 		s.refuse("volumes", "%s is a path of this computer, not of a host: write it relative to the project's folder", v.Source)
-	case alike(source):
+	case rules.IsSameOnAllHosts(source):
 	case name == "docker.sock" || name == "minictl.sock":
 		s.need(true, "it mounts "+source+", which shows only that host's containers")
 		s.paths = append(s.paths, hostPath{path: source})

@@ -11,6 +11,8 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/network"
 	mobyvolume "github.com/moby/moby/api/types/volume"
+
+	rules "github.com/minictl/minictl/runtime/container"
 )
 
 // AddUnapplied adds to what is not applied.
@@ -90,14 +92,14 @@ func (n Network) meets(has, want network.IPAMConfig) bool {
 // MountsPaths reports whether the service mounts files that are its host's own.
 func (s Service) MountsPaths() bool {
 	return slices.ContainsFunc(s.Spec.TaskTemplate.ContainerSpec.Mounts, func(m mount.Mount) bool {
-		return m.Type == mount.TypeBind && !alike(m.Source)
+		return m.Type == mount.TypeBind && !rules.IsSameOnAllHosts(m.Source)
 	})
 }
 
 // CompareMounts adds the paths that a host has replaced since it gave them to a replica, as far as the files mount them.
 func (a *Application) CompareMounts(s Service, host string, replaced []string) {
 	replaced = only(replaced, func(source string) bool {
-		return !alike(source) &&
+		return !rules.IsSameOnAllHosts(source) &&
 			slices.ContainsFunc(s.Spec.TaskTemplate.ContainerSpec.Mounts, func(m mount.Mount) bool { return m.Source == escape(source) })
 	})
 

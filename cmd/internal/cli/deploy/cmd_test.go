@@ -42,7 +42,7 @@ func cluster(t *testing.T, files map[string]string, steps string, listing func()
 	d.Handle("/cluster/stacks/{name}", clitest.JSON(200, `{}`))
 	d.Handle("/cluster/stacks/shop/claim", clitest.JSON(200, `{}`))
 	d.Handle("GET /cluster/stacks/shop/builds", clitest.JSON(200, `[]`))
-	d.Handle("POST /cluster/stacks/shop/releases", clitest.JSON(200, `{"Steps": [`+steps+`], "Rollout": {"State": "deployed"}}`))
+	d.Handle("/cluster/stacks/shop/releases", clitest.JSON(200, `{"Steps": [`+steps+`], "Rollout": {"State": "deployed"}}`))
 	d.Handle("GET /images/{name}/json", clitest.JSON(200, anImage))
 	d.Handle("GET /images/gone/json", clitest.Fail(404, "no such image"))
 	return d

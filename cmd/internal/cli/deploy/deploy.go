@@ -293,7 +293,7 @@ func draftRelease(stack *stackState, app *composefile.Application) *api.ReleaseS
 	release := &api.ReleaseSpec{}
 	for _, service := range app.Services {
 		spec := stack.withNetworkNames(service.Spec)
-		release.Services = append(release.Services, api.ReleaseService{Spec: spec, DependsOn: service.DependsOn})
+		release.Services = append(release.Services, service.Released(spec))
 	}
 	return release
 }

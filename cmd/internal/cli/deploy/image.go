@@ -85,7 +85,7 @@ func (r *imageResolver) pinAll(ctx context.Context, app *composefile.Application
 			return fmt.Errorf("service %s: %w", service.Spec.Name, err)
 		}
 		spec = r.stack.withNetworkNames(spec) // the compose files may refer to a network by ID
-		release.Services = append(release.Services, api.ReleaseService{Spec: spec, DependsOn: service.DependsOn})
+		release.Services = append(release.Services, service.Released(spec))
 	}
 
 	r.volumeNamer = r.nameAnonymousVolumes(r.stack, release.Services, r.imageVolumes)

@@ -56,7 +56,9 @@ func (p *progress) show(rollout *api.StackRollout, now time.Time) {
 	}
 
 	for p.warningsShown < len(rollout.Warnings) {
-		p.printAbove("WARNING: " + console.Printable(rollout.Warnings[p.warningsShown]) + "\n")
+		if warning := rollout.Warnings[p.warningsShown]; !slices.Contains(rollout.DataWarnings, warning) { // RolloutError has those
+			p.printAbove("WARNING: " + console.Printable(warning) + "\n")
+		}
 		p.warningsShown++
 	}
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -180,12 +179,10 @@ func (d *deployer) withVisitors(ctx context.Context, stack *stackState, failure 
 		specs = append(specs, service.Spec)
 	}
 
-	var routes strings.Builder
-	route.Await(ctx, d.cluster, &routes, io.Discard, specs, route.ShortTimeout)
-	if routes.Len() == 0 {
-		return failure
+	if visitors := route.Visitors(ctx, d.cluster, specs); visitors != "" {
+		return fmt.Errorf("%w\n%s", failure, strings.TrimSuffix(visitors, "\n"))
 	}
-	return fmt.Errorf("%w\nVisitors now get:\n%s", failure, strings.TrimSuffix(routes.String(), "\n"))
+	return failure
 }
 
 // taskWarnings returns the errors of tasks that run nonetheless, such as a port that some host could not open.

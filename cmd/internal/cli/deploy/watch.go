@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -92,13 +93,18 @@ func (d *deployer) pollRollout(
 
 // RolloutError returns nil unless a rollout has failed. The error says in which state the stack was left.
 func RolloutError(stackName string, r *api.StackRollout) error {
+	var onData strings.Builder
+	for _, warning := range r.DataWarnings {
+		onData.WriteString("\nWARNING: " + warning)
+	}
+
 	switch {
 	case r.State == api.ReleaseRolledBack:
-		return errors.New(r.Error + "\nThe stack was rolled back")
+		return errors.New(r.Error + "\nThe stack was rolled back" + onData.String())
 	case r.UndoError != "":
 		return fmt.Errorf("%s\nThe rollback has failed too: %s\n"+
-			"The stack may be partly updated: deploy again, or run minictl stack rollback %s",
-			r.Error, r.UndoError, stackName)
+			"The stack may be partly updated: deploy again, or run minictl stack rollback %s%s",
+			r.Error, r.UndoError, stackName, &onData)
 	case r.State == api.ReleaseFailed:
 		return fmt.Errorf("%s\nThe services that were created stay, for minictl service logs. Deploy again, or run minictl stack rm %s",
 			r.Error, stackName)

@@ -18,6 +18,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/evacuate"
 	"github.com/minictl/minictl/cmd/internal/cli/inspect"
 )
 
@@ -25,6 +26,7 @@ import (
 func NewCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{Use: "node COMMAND", Short: "Manage the cluster's hosts", Example: "  minictl node ls\n  minictl node rm host3"}
 	cmd.AddCommand(newListCommand(c), newInspectCommand(c), newRemoveCommand(c), newUpdateCommand(c), newPromoteCommand(c), newDemoteCommand(c))
+	cmd.AddCommand(evacuate.NewCommand(c))
 	return cmd
 }
 

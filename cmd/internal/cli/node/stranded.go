@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"github.com/moby/moby/client"
@@ -40,44 +39,19 @@ func prepareRemovalWarnings(ctx context.Context, cl *client.Client, ref string) 
 	copies, _ := clusterapi.New(cl).VolumeCopyStatus(ctx)
 	found, _ := cl.NodeInspect(ctx, ref, client.NodeInspectOptions{})
 	return func(w io.Writer) {
-		warnOfRemoval(w, stranded, copies)
+		warnOfRemoval(w, stranded)
 		xcopies.WarnOfDeparture(w, copies, found.Node.Description.Hostname)
 	}
 }
 
-// restoreCommands returns the commands that bring a group's volumes back from copies on other hosts, or nil if a volume has none.
-func restoreCommands(g api.BoundVolumes, copies []api.VolumeCopyStatus) (commands []string) {
-	var restored []string
-	for _, name := range g.Volumes {
-		s := api.CopyStatusOf(copies, name, g.Host)
-		if s.Newest == nil || slices.Equal(s.KeptOn, []string{g.Host}) {
-			return nil
-		}
-		if !slices.Contains(restored, name) {
-			commands = append(commands, "minictl volume restore "+name)
-			restored = append(restored, s.Newest.With...)
-		}
-	}
-	return commands
-}
-
 // warnOfRemoval names the replicas whose data has left the cluster with a host.
-func warnOfRemoval(w io.Writer, groups []api.BoundVolumes, copies []api.VolumeCopyStatus) {
+func warnOfRemoval(w io.Writer, groups []api.BoundVolumes) {
+	var replicas []string
 	for _, g := range groups {
-		if commands := restoreCommands(g, copies); commands != nil {
-			fmt.Fprintf(w, "Warning: %s cannot run without the data on %s. Join that host again, or restore the newest copy:\n  %s\n",
-				strings.Join(g.Replicas, ", "), g.Host, strings.Join(commands, "\n  "))
-			continue
-		}
-
-		fmt.Fprintf(w, "Warning: %s cannot run without the data on %s. Join that host again, or restore a backup on another:\n",
-			strings.Join(g.Replicas, ", "), g.Host)
-
-		for _, name := range g.Volumes {
-			fmt.Fprintf(w, "  minictl volume import %s < %[1]s.tar\n", name)
-		}
-		for _, replica := range g.Replicas {
-			fmt.Fprintf(w, "  minictl service bind %s HOST\n", replica)
-		}
+		replicas = append(replicas, g.Replicas...)
+	}
+	if len(replicas) > 0 {
+		fmt.Fprintf(w, "Warning: %s cannot run without the data on %s. Join that host again, or go on without it:\n"+
+			"  minictl node evacuate %[2]s\n", strings.Join(replicas, ", "), groups[0].Host)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -41,6 +42,16 @@ func Await(ctx context.Context, cl Prober, out, progress io.Writer, services []s
 	if f := filterOf(services); len(f) > 0 {
 		awaitListed(ctx, cl, out, progress, patience, func() ([]api.RouteStatus, error) { return cl.Routes(ctx, f) })
 	}
+}
+
+// Visitors returns the lines that say what visitors of some services get now, or "" if the services have no routes.
+func Visitors(ctx context.Context, cl Prober, services []swarm.ServiceSpec) string {
+	var routes strings.Builder
+	Await(ctx, cl, &routes, io.Discard, services, ShortTimeout)
+	if routes.Len() == 0 {
+		return ""
+	}
+	return "Visitors now get:\n" + routes.String()
 }
 
 func awaitListed(ctx context.Context, cl Prober, out, progress io.Writer, patience time.Duration, list func() ([]api.RouteStatus, error)) {

@@ -171,6 +171,12 @@ func (a *addition) install(ctx context.Context) error {
 			return err
 		}
 	}
+	if p.Restic {
+		say(a.c, "Installing restic")
+		if err := h.do(ctx, "restic", h.Installer); err != nil {
+			say(a.c, "Going on without restic, which only off-site backups need: %v", err)
+		}
+	}
 
 	if p.Config != nil {
 		if err := h.write(ctx, "/etc/minictl/daemon.json", len(p.Config), bytes.NewReader(p.Config)); err != nil {

@@ -75,6 +75,18 @@ step_packages() {
 	fi
 }
 
+# step_restic INSTALLER fails on Debian 11 and Ubuntu 22.04, whose restic is too old, and on RHEL without EPEL.
+step_restic() {
+	if [ "$1" = dnf ] && dnf_offers restic; then
+		quietly dnf --assumeyes install restic
+	elif [ "$1" = apt-get ] && apt_update && apt_offers restic 0.14; then
+		quietly apt install restic
+	else
+		echo "$1 has no restic 0.14 or newer: put one from https://restic.net into /usr/local/bin" >&2
+		return 1
+	fi
+}
+
 # await_apt fails if another installation goes on for too long. A broken package is no reason: it may be the one to be replaced.
 step_await_apt() { ! (export LC_ALL=C && apt check 2>&1) | grep '^E: Unable to acquire' >&2; }
 

@@ -108,6 +108,7 @@ func DescribeRestore(p api.VolumeRestorePlan, source string) string {
 		lines = append(lines, fmt.Sprintf("Note: the volume %s after its copy of %s (%s). To restore that one instead:\n  %s",
 			other.LastBefore, stamp(other.Time), size(other.Size), other.RestoreCommand()))
 	}
+	lines = append(lines, p.Notes...)
 	if p.HomeDown {
 		lines = append(lines, "Switch "+p.Home+" off first: if it is only cut off, its containers go on accepting writes that will be lost.")
 	}

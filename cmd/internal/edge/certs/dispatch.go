@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cluster/data/keyring"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // maxJobs is the number of jobs of each kind that may run at the same time.
@@ -38,6 +39,9 @@ func (r *reconciler) dispatch(ctx context.Context) {
 	r.syncClock(ctx, 30*time.Second)
 
 	jobs := r.dueJobs()
+	if object.IsRehearsal(ctx, r.Store) {
+		jobs = slices.DeleteFunc(jobs, func(j job) bool { return j.kind != localJob })
+	}
 	slices.SortFunc(jobs, func(a, b job) int {
 		return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.name, b.name))
 	})

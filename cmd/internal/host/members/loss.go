@@ -73,18 +73,12 @@ func errLeavingWithData(self cluster.Node, bindings []*object.Binding) error {
 		self.Name, strings.Join(replicas, ", "), where, strings.Join(volumes, " "))
 }
 
-// errDownWithData advises one restore, which also brings back the volumes that were copied together with that one. The next attempt
-// names the volumes that remain.
 func errDownWithData(n cluster.Node, bindings []*object.Binding) error {
-	replicas, volumes := boundNames(bindings)
+	replicas, _ := boundNames(bindings)
 	return apierror.New(errdefs.ErrFailedPrecondition, "%s is down, and has the data of %s.\n"+
-		"If it is gone for good, restore the data from a copy, and then repeat this command:\n"+
-		"    minictl volume restore %s\n"+
-		"If it can be started again, move the data while it is up:\n"+
-		"    minictl volume move --from %[1]s %[4]s HOST\n"+
-		"Or add --force. The replicas then wait for a restore, or for:\n"+
-		"    minictl service bind SERVICE HOST",
-		n.Name, strings.Join(replicas, ", "), volumes[0], strings.Join(volumes, " "))
+		"Bring that to other hosts first. If you can start %[1]s again before you do, nothing is lost:\n"+
+		"    minictl node evacuate %[1]s\n"+
+		"Or add --force. The replicas then wait for that command", n.Name, strings.Join(replicas, ", "))
 }
 
 // boundNames returns the sorted names of the bindings' replicas and volumes, each once.

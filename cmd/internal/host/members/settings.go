@@ -91,7 +91,7 @@ func (ms *Members) initSettings(ctx context.Context, spec swarm.Spec) error {
 }
 
 func (ms *Members) putSettings(ctx context.Context, was object.Settings, spec swarm.Spec) error {
-	now := object.Settings{Spec: spec, Created: ms.metaOf(was).CreatedAt, Updated: time.Now().UTC()}
+	now := object.Settings{Spec: spec, Created: ms.metaOf(was).CreatedAt, Updated: time.Now().UTC(), Rehearsal: was.Rehearsal}
 	unchanged := []store.Cond{{Key: object.KeySettings, Rev: was.Rev}}
 	return store.PutJSON(ctx, ms.cfg.LocalStore.Store(), unchanged, map[string]any{object.KeySettings: now})
 }

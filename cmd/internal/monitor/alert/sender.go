@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/monitor/alert/channel"
 	"github.com/minictl/minictl/cmd/internal/monitor/alert/plan"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // callDeliver has another manager make an attempt, because the sender may be the one host that cannot reach the URL.
@@ -95,7 +96,9 @@ func (s *sender) round(ctx context.Context) {
 		s.cfg.Log.Debug("read the alerts", "err", err)
 		return
 	}
-	s.startAttempts(ctx, plan.Round{Now: now, Observation: observation}, alerts)
+	if !object.IsRehearsal(ctx, s.cfg.Store) { // its heartbeat would hide the death of the real cluster
+		s.startAttempts(ctx, plan.Round{Now: now, Observation: observation}, alerts)
+	}
 }
 
 func (s *sender) startAttempts(ctx context.Context, round plan.Round, alerts []storedAlert) {

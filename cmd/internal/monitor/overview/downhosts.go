@@ -72,3 +72,13 @@ func (v View) stackOf(service string) string {
 	}
 	return ""
 }
+
+// cureOfLostHost returns the command for a host whose data replicas wait for, or "". The command says what it would lose, and asks.
+func (v View) cureOfLostHost(h Host) string {
+	for _, s := range v.Services {
+		if slices.ContainsFunc(s.Replicas, func(r servicestatus.Replica) bool { return r.Missing() && v.hasDataOn(r, h) }) {
+			return "minictl node evacuate " + h.Name
+		}
+	}
+	return ""
+}

@@ -73,6 +73,7 @@ func findFaults(v View) []api.Finding {
 			add(problem.HostDown.New(h.Name, api.Finding{
 				Hosts: []string{h.Name},
 				Cause: fmt.Sprintf("Host %s is down%s.", h.Name, ran(h)),
+				Cure:  v.cureOfLostHost(h),
 			}))
 		}
 	}

@@ -6,6 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -66,6 +69,11 @@ func (c *Control) ServiceBind(ctx context.Context, ref string, req api.BindReque
 		if err != nil {
 			return store.Txn{}, err
 		}
+		if c.Require(node.FeatureFollowData, "") == nil {
+			for i, s := range state.Services {
+				state.Services[i] = volumebinding.WithoutPin(ctx, c.Store, s)
+			}
+		}
 		s, err := serviceKind.among(state.Services, ref)
 		if err != nil {
 			return store.Txn{}, err
@@ -84,6 +92,23 @@ func (c *Control) ServiceBind(ctx context.Context, ref string, req api.BindReque
 		return writeBindings(table.Changes())
 	})
 	return made, err
+}
+
+// ChangePin keeps a service on another host; see volumebinding/pin.go. That is no update, which would run a migration again.
+func (c *Control) ChangePin(ctx context.Context, ref, from, to string) error {
+	changed := func(spec swarm.ServiceSpec) swarm.ServiceSpec {
+		spec = api.CloneSpec(spec)
+		if volumebinding.PinnedHost(spec) == from {
+			spec.TaskTemplate.Placement.Constraints = volumebinding.PinTo(to)
+		}
+		return spec
+	}
+	return c.requestOfLeader(ctx, "move service "+ref, ref, func(s *object.Service) {
+		s.SetSpec(changed(s.Spec))
+		if s.Previous != nil {
+			s.Previous = new(changed(*s.Previous))
+		}
+	})
 }
 
 func writeBindings(put, drop []*object.Binding) (txn store.Txn, err error) {

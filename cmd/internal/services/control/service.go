@@ -313,7 +313,7 @@ func (c *Control) ServiceRebalance(ctx context.Context, ref string) error {
 	return c.requestOfLeader(ctx, "rebalance service "+s.Spec.Name, s.ID, func(s *object.Service) { s.Rebalance = true })
 }
 
-// requestOfLeader stores a request in a service's record, and leaves its spec as it is.
+// requestOfLeader stores a request in a service's record, and starts no update.
 func (c *Control) requestOfLeader(ctx context.Context, what, ref string, setRequest func(*object.Service)) error {
 	_, err := c.commit(ctx, what, func(ctx context.Context, _ bool) (store.Txn, error) {
 		now, err := serviceKind.one(ctx, c, ref)

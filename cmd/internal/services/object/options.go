@@ -180,3 +180,8 @@ func (t *Task) Mounts() []mount.Mount {
 	}
 	return append(slices.Clip(t.Spec.ContainerSpec.Mounts), t.Options.Binds...)
 }
+
+// HasOwnAddress reports whether the port is on an address that not every host has.
+func (p HostPort) HasOwnAddress() bool {
+	return p.Addr.IsValid() && !p.Addr.IsLoopback() && !p.Addr.IsUnspecified()
+}

@@ -26,6 +26,9 @@ type Settings struct {
 	Spec    swarm.Spec `json:"spec"`
 	Created time.Time  `json:"created"`
 	Updated time.Time  `json:"updated"`
+	// Rehearsal is set in a trial copy of a cluster that may still run. It must leave that cluster's jobs, alerts, certificates, file
+	// servers and backups alone.
+	Rehearsal bool `json:"rehearsal,omitempty"`
 
 	Rev store.Revision `json:"-"` // 0 if they were never written
 }
@@ -37,6 +40,12 @@ func ReadSettings(ctx context.Context, s store.Store, fresh bool) (Settings, err
 		return Settings{}, err
 	}
 	return decodeSettings(p)
+}
+
+// IsRehearsal returns Settings.Rehearsal from this host's copy of the store.
+func IsRehearsal(ctx context.Context, s store.Store) bool {
+	settings, _ := ReadSettings(ctx, s, store.ReadLocal) // what a rehearsal must not use comes from the same store
+	return settings.Rehearsal
 }
 
 func decodeSettings(p store.Pair) (Settings, error) {

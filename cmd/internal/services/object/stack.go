@@ -81,28 +81,30 @@ func LocalStack(ctx context.Context, s store.Store, name string) api.Stack {
 	return stack
 }
 
-// LocalDependencies returns a service's depends_on in its stack's current release, from this host's copy of the store. The
-// result is empty if that release is missing or unreadable.
+// LocalDependencies returns a service's depends_on in its stack's current release; see LocalRelease.
 func LocalDependencies(ctx context.Context, s store.Store, service *Service) []api.Dependency {
-	stack := LocalStack(ctx, s, service.Spec.Labels[api.LabelStack])
-	current := stack.Current()
-	if current == nil {
-		return nil
-	}
-
-	pair, exists, err := store.Get(ctx, s, ReleaseKey(stack.Name, current.Number), store.ReadLocal)
-	if err != nil || !exists {
-		return nil
-	}
-	release, err := Unpack[Release](pair.Value)
-	if err != nil {
-		return nil
-	}
-
-	if recorded := release.Service(service.Spec.Name); recorded != nil {
+	if recorded := LocalRelease(ctx, s, service.Spec.Labels[api.LabelStack]).Service(service.Spec.Name); recorded != nil {
 		return recorded.DependsOn
 	}
 	return nil
+}
+
+// LocalRelease returns a stack's current release, from this host's copy of the store. It is empty if that is missing or unreadable.
+func LocalRelease(ctx context.Context, s store.Store, stack string) *Release {
+	current := LocalStack(ctx, s, stack).Current()
+	if current == nil {
+		return &Release{}
+	}
+
+	pair, exists, err := store.Get(ctx, s, ReleaseKey(stack, current.Number), store.ReadLocal)
+	if err != nil || !exists {
+		return &Release{}
+	}
+	release, err := Unpack[Release](pair.Value)
+	if err != nil {
+		return &Release{}
+	}
+	return release
 }
 
 // Releases reads the stored releases of all stacks.

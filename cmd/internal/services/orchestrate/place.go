@@ -15,6 +15,10 @@ import (
 // place assigns t, which replaces before. With startFirst it looks for room for both. Otherwise, or if that fails, t
 // may reuse the resources of before, and waits for it to end.
 func (p *plan) place(s *object.Service, t, before *object.Task, startFirst bool) {
+	if volumebinding.PinnedHost(s.Spec) != "" && t.Version == s.Version {
+		t.Spec.Placement = s.Spec.TaskTemplate.Placement // a pin changes without an update
+	}
+
 	node, code, waiting := "", object.Wait(""), ""
 	if startFirst || before == nil {
 		node, code, waiting = p.pick(s, t)
@@ -59,6 +63,10 @@ func sharesNetwork(t *object.Task) bool {
 
 // pick returns the node for a task, or else why it waits.
 func (p *plan) pick(s *object.Service, t *object.Task) (node string, code object.Wait, waiting string) {
+	if p.Settings.Rehearsal && len(volumebinding.StorageOfKind(volumebinding.FileServer, s)) > 0 {
+		return "", object.WaitData, schedule.Unsuitable("this cluster is a rehearsal, which mounts nothing from file servers")
+	}
+
 	tied, waiting := p.joinable(t)
 	if waiting != "" {
 		return "", object.WaitJoined, waiting

@@ -60,7 +60,7 @@ func (p *plan) dropsTime(s *object.Service) bool {
 
 // timer returns the job's timer as it is now, and whether it has fired.
 func (p *plan) timer(s *object.Service) (cron.Timer, bool) {
-	if s.Paused() {
+	if s.Paused() || p.Settings.Rehearsal {
 		return cron.Timer{}, false
 	}
 

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -71,8 +73,12 @@ func (s *Stacks) planCopies(ctx context.Context, d *deployment) error {
 		schedules[sched.Volume] = sched
 	}
 	maps.DeleteFunc(schedules, func(name string, _ api.CopySchedule) bool {
-		hasData := slices.ContainsFunc(bindings, func(b *object.Binding) bool { return b.Volume == name })
-		return !hasData
+		own := filter(bindings, func(b *object.Binding) bool { return b.Volume == name })
+		isDown := slices.ContainsFunc(own, func(b *object.Binding) bool {
+			return !slices.ContainsFunc(d.state.nodes, func(n swarm.Node) bool { return n.ID == b.Node && n.Status.State == swarm.NodeStateReady })
+		})
+		// One lost member of a database must not block the application's releases.
+		return len(own) == 0 || (isDown && !slices.ContainsFunc(d.steps, func(st step) bool { return d.isMeantToChangeData(st, name) }))
 	})
 	d.copyFirst = d.newCopyPlan(schedules)
 	return nil
@@ -92,8 +98,19 @@ func (d *deployment) newCopyPlan(schedules scheduleTable) copyPlan {
 	return p
 }
 
-// mayChangeData reports whether a step gives a volume another writer, or runs a migration, which can reach any of the stack's data.
+// mayChangeData reports whether a step can reach a volume's data. Any new program can, through the database that writes it: many
+// applications migrate as they start.
 func (d *deployment) mayChangeData(st step, volumeName string) bool {
+	return d.isMeantToChangeData(st, volumeName) || (st.startsOtherProgram() && writesTo(d.target.release, volumeName))
+}
+
+func (st step) startsOtherProgram() bool {
+	isStopped := st.Action == keep || st.Action == remove || st.Spec.Labels[api.LabelStopped] != ""
+	return !isStopped && (st.ReplacesContainers || st.Action == create || st.Action == replace)
+}
+
+// isMeantToChangeData reports whether a step gives a volume another writer, or runs a migration.
+func (d *deployment) isMeantToChangeData(st step, volumeName string) bool {
 	if st.Action == keep || st.Action == remove || st.Spec.Labels[api.LabelStopped] != "" {
 		return false
 	}
@@ -106,9 +123,7 @@ func (d *deployment) mayChangeData(st step, volumeName string) bool {
 	if isAwaited || d.state.isOneShot(st.ReleaseService) {
 		return writesTo(d.target.release, volumeName)
 	}
-
-	isOtherProgram := st.ReplacesContainers || st.Action == create || st.Action == replace
-	return isOtherProgram && slices.Contains(writtenVolumes(st.Spec), volumeName)
+	return st.startsOtherProgram() && slices.Contains(writtenVolumes(st.Spec), volumeName)
 }
 
 // awaitCopies makes a new rollout begin with the copies of some volumes.
@@ -179,13 +194,32 @@ func (r *rolloutRunner) warnOfData(state *clusterState, h *history, steps plan) 
 		copies = h.copiesSince(current.Number)
 	}
 
-	notes := notesOnData(state, steps, copies)
+	notes := append(notesOnData(state, steps, copies), h.notesOnFirstAttempt(copies)...)
 	for _, progress := range r.rollout.services {
 		if progress.Action != keep && progress.verdict.Replicas.Completed > 0 && state.isOneShot(progress.ReleaseService) {
 			notes = append(notes, progress.Spec.Name+" has run, and what it did is not undone")
 		}
 	}
 	h.Rollout.Warnings = appendUnique(h.Rollout.Warnings, notes)
+	h.Rollout.DataWarnings = notes
+}
+
+// notesOnFirstAttempt names the copies from before the first of several failed releases, which may have done the damage already.
+func (h *history) notesOnFirstAttempt(named []api.VolumeCopy) (notes []string) {
+	var first []api.VolumeCopy
+	for _, release := range h.Releases {
+		if h.Current() == nil || release.Number <= h.Current().Number || release.Number == h.Rollout.Release {
+			continue
+		}
+		for _, c := range filter(release.Copies, func(c api.VolumeCopy) bool { return !hasCopyOf(first, c.Volume) }) {
+			first = append(first, c)
+			if !slices.ContainsFunc(named, func(other api.VolumeCopy) bool { return other.ID == c.ID }) {
+				notes = append(notes, fmt.Sprintf("release %d had failed already. The copy from before that first attempt is of %s: %s",
+					release.Number, c.Time.Format(time.RFC3339), c.RestoreCommand()))
+			}
+		}
+	}
+	return notes
 }
 
 // notesOnData says which volumes have moved on since the release that a rollback's steps return to.
@@ -201,8 +235,13 @@ func notesOnData(state *clusterState, steps plan, copies []api.VolumeCopy) (note
 			continue
 		}
 		for _, name := range writtenVolumes(current.Spec) {
+			staysInService := slices.ContainsFunc(steps, func(other step) bool {
+				return other.Action != remove && slices.Contains(writtenVolumes(other.Spec), name)
+			})
 			nextImage := nextWriter(steps, st, name).Image()
-			if nextImage != current.Spec.TaskTemplate.ContainerSpec.Image && !hasCopyOf(copies, name) {
+			if !staysInService && !isWrittenOutside(state, steps, name) {
+				notes = append(notes, fmt.Sprintf("what %s has written to volume %s stays there, and is no longer in service", st.Spec.Name, name))
+			} else if nextImage != current.Spec.TaskTemplate.ContainerSpec.Image && !hasCopyOf(copies, name) {
 				notes = append(notes, fmt.Sprintf("what the later image of %s has written to volume %s is not rolled back", st.Spec.Name, name))
 			}
 		}
@@ -218,4 +257,14 @@ func nextWriter(steps plan, st step, volume string) api.ReleaseService {
 		}
 	}
 	return st.ReleaseService
+}
+
+// isWrittenOutside reports whether a service that the steps leave alone writes to a volume.
+func isWrittenOutside(state *clusterState, steps plan, volume string) bool {
+	for _, service := range state.ownServices() {
+		if steps.step(service.Spec.Name) == nil && slices.Contains(writtenVolumes(service.Spec), volume) {
+			return true
+		}
+	}
+	return false
 }

@@ -201,7 +201,7 @@ func (c *dataCheck) exclusionReason(service *object.Service, nodeID string) stri
 	}
 
 	// The client adds this constraint to keep a service on the stack's home, the host with the project's files.
-	if slices.Equal(constraints, onlyOn(c.newSite.Home)) {
+	if slices.Equal(constraints, volumebinding.PinTo(c.newSite.Home)) {
 		return "the service belongs on " + c.newSite.Home + ", the stack's home, which --home changes"
 	}
 	return "the service has the constraints " + strings.Join(constraints, ", ")

@@ -7,6 +7,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
 // atPresentHome returns an earlier release as it would run at the stack's present home, if the stack cannot return to the
@@ -30,7 +31,7 @@ func atPresentHome(state *clusterState, earlier *api.ReleaseSpec, home string) *
 		}
 
 		moved.Services[i].Spec = api.CloneSpec(service.Spec)
-		moved.Services[i].Spec.TaskTemplate.Placement.Constraints = onlyOn(home)
+		moved.Services[i].Spec.TaskTemplate.Placement.Constraints = volumebinding.PinTo(home)
 		if slices.ContainsFunc(service.Spec.TaskTemplate.ContainerSpec.Mounts, isVolumeMount) {
 			canReturn = false
 		}
@@ -42,12 +43,8 @@ func atPresentHome(state *clusterState, earlier *api.ReleaseSpec, home string) *
 	return &moved
 }
 
-// onlyOn returns the constraints by which a deploy keeps a service on one host.
-func onlyOn(host string) []string { return []string{"node.hostname==" + host} }
-
 func isKeptOn(spec swarm.ServiceSpec, host string) bool {
-	placement := spec.TaskTemplate.Placement
-	return placement != nil && slices.Equal(placement.Constraints, onlyOn(host))
+	return host != "" && volumebinding.PinnedHost(spec) == host
 }
 
 func isVolumeMount(m mount.Mount) bool { return m.Type == mount.TypeVolume }

@@ -7,6 +7,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
 func TestRollbackAfterTheHomeHasMoved(t *testing.T) {
@@ -22,7 +23,7 @@ func TestRollbackAfterTheHomeHasMoved(t *testing.T) {
 		"it can return":          {swarm.NodeStateReady, nil, "new", "old"},
 	} {
 		specOn := func(host string) swarm.ServiceSpec {
-			task := swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Mounts: tt.mounts}, Placement: &swarm.Placement{Constraints: onlyOn(host)}}
+			task := swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Mounts: tt.mounts}, Placement: &swarm.Placement{Constraints: volumebinding.PinTo(host)}}
 			return swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "shop_db", Labels: map[string]string{api.LabelStack: "shop"}}, TaskTemplate: task}
 		}
 		state := &clusterState{

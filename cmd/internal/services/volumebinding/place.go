@@ -231,6 +231,7 @@ func (v *Verdict) Explain(refusal func(node string) string) string {
 // lossHint says what to do if a binding's data is lost: restore its newest copy, if a host that is up keeps one. A worker may have
 // made its copy up, so that comes last.
 func (tb *Table) lossHint(b *object.Binding) string {
+	isHostLost := b.Global == "" && tb.node(b).Status.State != swarm.NodeStateReady
 	for _, worker := range []bool{false, true} {
 		var newest object.Snapshot
 		for _, n := range tb.given.Nodes {
@@ -244,10 +245,16 @@ func (tb *Table) lossHint(b *object.Binding) string {
 			}
 		}
 
+		if newest.Host != "" && isHostLost {
+			return fmt.Sprintf("`minictl node evacuate %s` goes back to its copy of %s", b.Host, newest.Time.UTC().Format(time.RFC3339))
+		}
 		if newest.Host != "" {
 			return fmt.Sprintf("`minictl volume restore %s --from %s` goes back to its copy of %s",
 				b.Volume, newest.Host, newest.Time.UTC().Format(time.RFC3339))
 		}
+	}
+	if isHostLost {
+		return "`minictl node evacuate " + b.Host + "` offers to start it empty, since no host that is up has a copy"
 	}
 	return bindHint(b.Replica)
 }

@@ -7,9 +7,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/image"
@@ -20,12 +22,17 @@ const maxLeftOut = 100
 
 var errInterrupted = apierror.Unavailable("the work was interrupted, as by a stop of the daemon: repeat the command")
 
+var errRehearsal = apierror.Conflict("this cluster is a rehearsal, and only reads the repository: run the command on the real cluster")
+
 var errNothingToSave = apierror.Conflict("there is nothing to back up: this cluster has no services, and no volume has copies")
 
 // BackupStatus returns the setting and the last outcomes. It needs neither a leader nor the repository.
 func (b *Backups) BackupStatus(ctx context.Context) (api.BackupStatus, error) {
 	s, err := b.loadSetting(ctx, store.ReadLocal)
-	now := time.Now()
+	next := s.nextBackup(time.Now())
+	if object.IsRehearsal(ctx, b.cfg.Store) {
+		next = time.Time{}
+	}
 	return api.BackupStatus{
 		Repository:   s.Location,
 		Cluster:      b.clusterName(),
@@ -33,20 +40,26 @@ func (b *Backups) BackupStatus(ctx context.Context) (api.BackupStatus, error) {
 		BackupPolicy: s.Policy,
 		Last:         s.Last,
 		LeftOut:      s.LeftOut,
-		Next:         s.nextBackup(now),
+		Next:         next,
 		Checked:      s.Checks.Succeeded,
 		Running:      err == nil && b.isRunning(ctx, s),
-		Problems:     s.findings(now),
+		Problems:     b.Findings(ctx),
 	}, err
 }
 
-// Findings returns what is wrong with the backups, and contacts nobody.
-func (b *Backups) Findings(ctx context.Context) []api.Finding {
+// Findings returns what is wrong with the backups. It contacts other hosts only during a restore.
+func (b *Backups) Findings(ctx context.Context) (all []api.Finding) {
 	s, err := b.loadSetting(ctx, store.ReadLocal)
-	if err != nil {
-		return nil
+	isRestoring := s.Restore != nil && b.isRunning(ctx, s)
+	if err == nil && !isRestoring {
+		all = s.findings(time.Now())
 	}
-	return s.findings(time.Now())
+	if !object.IsRehearsal(ctx, b.cfg.Store) {
+		return all
+	}
+
+	all = slices.DeleteFunc(all, func(f api.Finding) bool { return !problem.RestoreUnfinished.Is(f) })
+	return append(all, problem.Rehearsal.New("", api.Finding{Cause: "This cluster is a rehearsal of a restore. " + api.RehearsalLimits}))
 }
 
 // BackupList returns the backups of all clusters in the repository.
@@ -159,6 +172,11 @@ func (b *Backups) dispatchRestore(ctx context.Context, kind jobKind, req api.Bac
 		return result{}, apierror.Invalid("--to, --from and --only need a volume; for a whole backup, choose hosts with --replace OLD=NEW")
 	case req.Volume != "" && len(req.Hosts)+len(req.Skip) > 0:
 		return result{}, apierror.Invalid("--replace and --skip are for a whole backup; choose the host of one volume with --to")
+	case req.Volume != "" && req.Rehearsal:
+		return result{}, apierror.Invalid("--rehearsal restores a whole backup into a spare cluster: leave the volume out")
+	}
+	if err := b.cfg.Cluster.Require(node.FeatureRehearsal, "a rehearsal"); err != nil && req.Rehearsal {
+		return result{}, err
 	}
 	s, err := b.loadSetting(ctx, store.ReadFromLeader)
 	if err != nil {

@@ -28,7 +28,8 @@ func (b *Backups) BackupConfigure(ctx context.Context, spec api.BackupSpec, prog
 	}
 
 	// The policy can be changed while the repository is out of reach.
-	if changesAccess := spec.Repository != "" || spec.Password != "" || spec.Env != nil || spec.Options != nil; changesAccess {
+	changesAccess := spec.Repository != "" || spec.Password != "" || spec.URLPassword != "" || spec.Env != nil || spec.Options != nil
+	if changesAccess {
 		opened, err := b.dispatch(ctx, request{Kind: jobOpen, Setting: next, MayCreate: spec.Repository != ""}, progress)
 		if err != nil {
 			return err
@@ -68,6 +69,9 @@ func (b *Backups) newSetting(ctx context.Context, spec api.BackupSpec) (s settin
 		}
 	}
 
+	if spec.URLPassword != "" {
+		repo.Location = strings.Replace(repo.String(), "***", spec.URLPassword, 1)
+	}
 	repo.Password = cmp.Or(spec.Password, repo.Password)
 	if spec.Env != nil {
 		repo.Env = spec.Env

@@ -19,7 +19,7 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-const installAdvice = "Install it there; on Debian and Ubuntu:\n    apt-get install restic"
+const installAdvice = "Install version 0.14 or newer there; from Debian 12 and Ubuntu 24.04 on:\n    apt-get install restic"
 
 var (
 	// streamJob has a manager run a job. The stream carries events as JSON, and closing it cancels the job.
@@ -91,7 +91,8 @@ func (b *Backups) runnersFor(s setting) []node.Member {
 func (b *Backups) dispatch(ctx context.Context, req request, progress api.Progress) (result, error) {
 	var firstErr error
 	var lacking []string
-	for _, runner := range b.runnersFor(req.Setting) {
+	runners := b.runnersFor(req.Setting)
+	for i, runner := range runners {
 		res, err := b.runOn(ctx, runner, req, progress)
 		switch {
 		case err != nil:
@@ -102,6 +103,9 @@ func (b *Backups) dispatch(ctx context.Context, req request, progress api.Progre
 			lacking = append(lacking, runner.Name)
 		case res.TryAnother:
 			firstErr = cmp.Or(firstErr, apierror.Conflict("%s", res.Failure))
+			if i+1 < len(runners) {
+				printf(progress, "%s. Trying %s", strings.TrimSuffix(res.Failure, "."), runners[i+1].Name)
+			}
 		default:
 			return res, apierror.Conflict("%s", res.Failure)
 		}
@@ -168,7 +172,7 @@ func (b *Backups) Handlers() rpc.Handlers {
 	return rpc.Handlers{
 		streamJob.Handle(b.serveJob),
 		callIsRunning.Handle(func(context.Context, struct{}) (bool, error) { return b.writing.isHeld() || b.restoring.isHeld(), nil }),
-		callHasRestic.Handle(func(context.Context, struct{}) (bool, error) { return restic.IsInstalled(), nil }),
+		callHasRestic.Handle(func(ctx context.Context, _ struct{}) (bool, error) { return restic.CheckProgram(ctx) == nil, nil }),
 	}
 }
 

@@ -10,9 +10,13 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/history"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/restic"
 )
+
+// slowOpen is how long a user waits for the repository without a word.
+const slowOpen = 8 * time.Second
 
 // job is a request on the manager that runs restic for it.
 type job struct {
@@ -29,7 +33,7 @@ type job struct {
 func (j *job) run(ctx context.Context) error {
 	if err := j.open(ctx); err != nil {
 		j.result.LacksRestic = errors.Is(err, restic.ErrNotInstalled)
-		j.result.TryAnother = !errors.Is(err, restic.ErrWrongPassword)
+		j.result.TryAnother = !errors.Is(err, restic.ErrWrongPassword) && !errors.Is(err, restic.ErrRefused)
 		return fmt.Errorf("%s cannot open %s: %w", j.cfg.Cluster.Self().Name, j.Setting.Location, err)
 	}
 
@@ -71,6 +75,9 @@ func (j *job) holding(ctx context.Context, turn slot, work func(context.Context)
 		return errors.New("another repository was chosen meanwhile: repeat the command")
 	}
 	j.Setting = latest
+	if turn == j.writing && object.IsRehearsal(ctx, j.cfg.Store) { // even a check takes a lock, which would hold the real cluster up
+		return errRehearsal
+	}
 	return work(ctx)
 }
 
@@ -79,7 +86,16 @@ func (j *job) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	j.repo = restic.Client{Repository: repo, Dir: j.cfg.Dir}
+	if err := restic.CheckProgram(ctx); err != nil {
+		return err
+	}
+	self := j.cfg.Cluster.Self()
+	j.repo = restic.Client{Repository: repo, Dir: j.cfg.Dir, Hostname: fmt.Sprintf("%.40s-%.12s", self.Name, self.ID), NoRetries: j.Kind == jobOpen}
+
+	slow := time.AfterFunc(slowOpen, func() {
+		printf(j.progress, "%s has no answer from %s yet. If none comes, check that address and the firewalls on the way.", self.Name, repo)
+	})
+	defer slow.Stop()
 
 	snapshots, err := j.repo.Snapshots(ctx, history.Tag)
 	j.existing = history.List(snapshots, j.clusterName())

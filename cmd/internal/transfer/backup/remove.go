@@ -13,28 +13,35 @@ import (
 )
 
 // removeExpired thins this cluster's backups. It leaves that to the next backup while the repository is damaged or in use.
-func (j *job) removeExpired(ctx context.Context) error {
+func (j *job) removeExpired(ctx context.Context, snapshots []restic.Snapshot) error {
 	if j.Setting.Damage != "" || !j.restoring.tryAcquire() {
 		return nil
 	}
 	defer j.restoring.release()
 
-	snapshots, err := j.repo.Snapshots(ctx, history.Tag)
-	if err != nil {
-		return err
-	}
 	expired := history.Expired(snapshots, j.clusterName(), j.Setting.Policy.Keep)
 	if len(expired) == 0 {
 		return nil
 	}
 
 	printf(j.progress, "Removing old backups")
-	err = j.repo.Forget(ctx, expired)
+	err := j.repo.Forget(ctx, expired)
 	if errors.Is(err, restic.ErrLocked) {
 		printf(j.progress, "They stay until the next backup, because another restic uses the repository.")
 		return nil
 	}
 	return err
+}
+
+// makeRoom thins the backups before a new attempt, because the last one may have failed on a full repository.
+func (j *job) makeRoom(ctx context.Context) {
+	snapshots, err := j.repo.Snapshots(ctx, history.Tag)
+	if err == nil {
+		err = j.removeExpired(ctx, snapshots)
+	}
+	if err != nil {
+		printf(j.progress, "Warning: old backups cannot be removed: %v", err)
+	}
 }
 
 // remove removes the backups that a user has named, or none.

@@ -16,6 +16,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/history"
+	"github.com/minictl/minictl/cmd/internal/transfer/backup/restic"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/site"
 	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
 	"github.com/minictl/minictl/runtime/diskspace"
@@ -59,7 +60,12 @@ func (j *job) restore(ctx context.Context) error {
 }
 
 func (r *restorer) dump(ctx context.Context, file string, w io.Writer) error {
-	return r.repo.Dump(ctx, r.chosen.Snapshots[file], file, w)
+	err := r.repo.Dump(ctx, r.chosen.Snapshots[file], file, w)
+	if errors.Is(err, restic.ErrDamaged) && strings.HasPrefix(file, "volume-") {
+		return fmt.Errorf("%w. To get the files that are intact, in an empty directory:\n"+
+			"    restic restore --no-lock --target . %.12s; tar -x --ignore-zeros --numeric-owner -f %s", err, r.chosen.Snapshots[file], file)
+	}
+	return err
 }
 
 func (r *restorer) readManifest(ctx context.Context) error {
@@ -119,7 +125,14 @@ func (r *restorer) restoreSite(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := r.cfg.Site.CheckHosts(ctx, plan); err != nil {
+		return err
+	}
+	policy, note := r.choosePolicy()
 	r.result.Plan = plan.Summary
+	if note != "" && !plan.Choices.Rehearsal {
+		r.result.Plan.Notes = append(r.result.Plan.Notes, note)
+	}
 	if r.Kind == jobPlan {
 		return nil
 	}
@@ -133,10 +146,12 @@ func (r *restorer) restoreSite(ctx context.Context) error {
 	}
 	err = r.updateSetting(ctx, func(s *setting) {
 		s.Restore = nil
+		s.Policy = policy
 		s.Since = time.Now().UTC()
 		s.Backups = attempts{Succeeded: s.Since} // the repository has all that the cluster has
 		if !r.chosen.Own {
 			s.Predecessor = r.chosen.Cluster
+			s.RestoredAsOf = r.chosen.Time
 		}
 	})
 	if err != nil {
@@ -151,11 +166,30 @@ func (r *restorer) restoreSite(ctx context.Context) error {
 	return nil
 }
 
+// choosePolicy returns the lost cluster's schedule and retention of backups, unless the user has chosen others for this one.
+func (r *restorer) choosePolicy() (policy api.BackupPolicy, note string) {
+	own, saved := r.Setting.Policy, r.manifest.Policy
+	switch {
+	case saved == nil:
+		return own, "The backup does not say how often backups were taken, and how many were kept. See minictl backup status."
+	case *saved == own:
+		return own, ""
+	case own == api.DefaultBackupPolicy():
+		return *saved, "Backups are taken and kept as in the lost cluster."
+	}
+	return own, "Backups are taken and kept as this cluster was told, and not as in the lost one."
+}
+
 // choices returns those of an interrupted restore, unless the user asks for another backup or other hosts. That starts over.
 func (r *restorer) choices() site.Choices {
-	requested := site.Choices{Backup: r.chosen.ID, Hosts: r.Restore.Hosts}
+	requested := site.Choices{Backup: r.chosen.ID, Hosts: r.Restore.Hosts, Rehearsal: r.Restore.Rehearsal}
 	earlier := r.Setting.Restore
-	if earlier == nil || earlier.Backup != requested.Backup {
+	if earlier == nil {
+		return requested
+	}
+
+	requested.Rehearsal = requested.Rehearsal || earlier.Rehearsal // a forgotten flag must not make a rehearsal real
+	if earlier.Backup != requested.Backup || earlier.Rehearsal != requested.Rehearsal {
 		return requested
 	}
 	for lost, successor := range requested.Hosts {

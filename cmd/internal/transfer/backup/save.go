@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -25,6 +26,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
 	"github.com/minictl/minictl/runtime/diskspace"
 	"github.com/minictl/minictl/runtime/image/bundle"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // saver is the state of one backup while it is written.
@@ -46,6 +48,9 @@ func (j *job) save(ctx context.Context) error {
 	defer closeExports()
 
 	printf(j.progress, "Backing up to %s from %s", j.Setting.Location, j.cfg.Cluster.Self().Name)
+	if j.Setting.Backups.Failures > 0 {
+		j.makeRoom(ctx)
+	}
 	exports, err := j.cfg.Copies.OpenNewest(ctx)
 	if err != nil {
 		return err
@@ -62,6 +67,7 @@ func (j *job) save(ctx context.Context) error {
 		Own:      true,
 	}
 	s.manifest.LeftOut = exports.LeftOut
+	s.manifest.Policy = &j.Setting.Policy
 
 	// The images come first, because nothing keeps a deploy from removing them.
 	if err := s.saveImages(ctx); err != nil {
@@ -76,6 +82,10 @@ func (j *job) save(ctx context.Context) error {
 	if err := s.saveManifest(ctx); err != nil {
 		return err
 	}
+	snapshots, listErr := j.repo.Snapshots(ctx, history.Tag)
+	if err := s.verify(ctx, snapshots); err != nil {
+		return fmt.Errorf("backup %s cannot be read back: %w", s.summary.ID, cmp.Or(listErr, err))
+	}
 
 	for _, what := range s.manifest.LeftOut {
 		printf(j.progress, "Left out: %s.", what)
@@ -88,11 +98,24 @@ func (j *job) save(ctx context.Context) error {
 	printf(j.progress, "Saved backup %s: %s, of which %s was new.",
 		s.summary.ID, units.HumanSize(float64(s.summary.Size)), units.HumanSize(float64(s.added)))
 
-	if err := j.removeExpired(ctx); err != nil {
+	if listErr != nil {
+		return fmt.Errorf("backup %s was saved, but old ones cannot be listed: %w", s.summary.ID, listErr)
+	}
+	if err := j.removeExpired(ctx, snapshots); err != nil {
 		return fmt.Errorf("backup %s was saved, but old ones cannot be removed: %w. If the repository is append-only:\n"+
 			"    minictl backup update --keep-all", s.summary.ID, err)
 	}
 	return nil
+}
+
+// verify finds and opens the new backup as a restore would.
+func (s *saver) verify(ctx context.Context, snapshots []restic.Snapshot) error {
+	for _, listed := range history.List(snapshots, s.clusterName()) {
+		if listed.ID == s.summary.ID {
+			return (&restorer{job: s.job, chosen: listed}).readManifest(ctx)
+		}
+	}
+	return errors.New("the repository does not list it")
 }
 
 // saveVolumes saves volumes that were copied together.
@@ -178,7 +201,7 @@ func (s *saver) saveImages(ctx context.Context) error {
 func (s *saver) saveManifest(ctx context.Context) error {
 	s.summary.Partial = len(s.missing) > 0
 	s.manifest.LeftOut = append(s.manifest.LeftOut, s.missing...)
-	tags := history.ManifestTags(s.summary, s.Setting.Predecessor, len(s.files))
+	tags := history.ManifestTags(s.summary, history.Origin{Cluster: s.Setting.Predecessor, Time: s.Setting.RestoredAsOf}, len(s.files))
 	err := s.saveFile(ctx, history.ManifestFile, tags, func(_ context.Context, w io.Writer) error {
 		return json.NewEncoder(w).Encode(s.manifest)
 	})
@@ -196,7 +219,7 @@ func (s *saver) saveFile(ctx context.Context, file string, tags []string, write 
 		return nil
 	}
 	save := func(ctx context.Context) error {
-		saved, err := s.repo.Save(ctx, history.Host(s.summary.Cluster), file, tags, source)
+		saved, err := s.saveOnceUnlocked(ctx, file, tags, source)
 		if err != nil {
 			return err
 		}
@@ -208,11 +231,35 @@ func (s *saver) saveFile(ctx context.Context, file string, tags []string, write 
 		return nil
 	}
 
+	var err error
 	if dir := s.repo.Directory(); dir != "" {
 		// The directory may share its disk with the volumes.
-		return diskspace.Keep(ctx, diskspace.At(dir), save)
+		err = diskspace.Keep(ctx, diskspace.At(dir), save)
+	} else {
+		err = save(ctx)
 	}
-	return save(ctx)
+
+	// Servers have no common way to say that they are full.
+	if _, isOfSource := errors.AsType[sourceError](err); err != nil && !isOfSource && !errors.Is(err, restic.ErrLocked) {
+		return fmt.Errorf("%w. If the repository is full, keep fewer backups with minictl backup update, or remove some with minictl backup rm", err)
+	}
+	return err
+}
+
+// saveOnceUnlocked waits while another cluster checks or thins the same repository.
+func (s *saver) saveOnceUnlocked(ctx context.Context, file string, tags []string, source func(context.Context, io.Writer) error) (restic.Saved, error) {
+	const lockPatience, lockRetry = 10 * time.Minute, 20 * time.Second
+	deadline := time.Now().Add(lockPatience)
+	for {
+		saved, err := s.repo.Save(ctx, history.Host(s.summary.Cluster), file, tags, source)
+		if !errors.Is(err, restic.ErrLocked) || time.Now().After(deadline) {
+			return saved, err
+		}
+		printf(s.progress, "Waiting for another restic to release the repository")
+		if !wait.Sleep(ctx, lockRetry) {
+			return saved, err
+		}
+	}
 }
 
 // showProgress returns a writer that moves a progress bar.

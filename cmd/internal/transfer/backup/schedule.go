@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/image"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -126,7 +127,7 @@ func (s setting) findings(now time.Time) (all []api.Finding) {
 func (b *Backups) Lead(ctx context.Context) error {
 	for wait.Sleep(ctx, pollInterval) {
 		s, err := b.loadSetting(ctx, store.ReadLocal)
-		if err != nil {
+		if err != nil || object.IsRehearsal(ctx, b.cfg.Store) {
 			continue
 		}
 		if err := b.runDueWork(ctx, s, time.Now()); err != nil && ctx.Err() == nil {

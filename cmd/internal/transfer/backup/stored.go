@@ -60,8 +60,9 @@ type setting struct {
 	Damage string `json:"damage,omitempty"`
 
 	// Restore is set from the start of a whole backup's restore to its end. Predecessor is the cluster that took that backup.
-	Restore     *site.Choices `json:"restore,omitempty"`
-	Predecessor string        `json:"predecessor,omitempty"`
+	Restore      *site.Choices `json:"restore,omitempty"`
+	Predecessor  string        `json:"predecessor,omitempty"`
+	RestoredAsOf time.Time     `json:"restoredAsOf,omitzero"` // the time of that backup
 }
 
 var errNotSetUp = apierror.Conflict("off-site backups are not set up. To choose a repository:\n" +

@@ -216,17 +216,23 @@ func (m *Mover) serveInstances(_ context.Context, req moveRequest) (instancesRes
 	return resp, nil
 }
 
-// NodeVolumes returns the volumes that tie replicas to a host.
+// NodeVolumes returns the volumes that tie replicas to a host, which may have been removed from the cluster.
 func (m *Mover) NodeVolumes(ctx context.Context, ref string) ([]api.BoundVolumes, error) {
-	node, err := m.inspectNode(ctx, ref)
-	if err != nil {
-		return nil, err
-	}
 	v, err := m.loadView(ctx, store.ReadLocal)
 	if err != nil {
 		return nil, err
 	}
-	return v.boundVolumeGroups(node.ID), nil
+	node, err := m.inspectNode(ctx, ref)
+	if err == nil {
+		return v.boundVolumeGroups(node.ID), nil
+	}
+
+	for _, binding := range v.Bindings {
+		if binding.Host == ref && !v.HasNode(binding.Node) {
+			return v.boundVolumeGroups(binding.Node), nil
+		}
+	}
+	return nil, err
 }
 
 func commaList(names []string) string { return strings.Join(names, ", ") }

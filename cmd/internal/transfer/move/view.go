@@ -1,12 +1,14 @@
 package move
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/volume"
 )
@@ -143,27 +145,38 @@ func (v *view) boundVolumeGroups(nodeID string) []api.BoundVolumes {
 		seen = append(seen, names...)
 
 		replicas := slices.DeleteFunc(v.BoundReplicas(nodeID, names), func(r object.Replica) bool { return v.Services[r.Service] == nil })
-		groups = append(groups, api.BoundVolumes{
-			Host:     v.Node(nodeID).Name(),
+		group := api.BoundVolumes{
+			Host:     cmp.Or(v.Node(nodeID).Name(), binding.Host),
 			Volumes:  names,
 			Replicas: transfer.ReplicaNames(replicas),
 			Targets:  v.possibleTargets(nodeID, names),
-		})
+		}
+		for _, name := range names {
+			storage := v.StorageOf(name)
+			group.Device = cmp.Or(group.Device, storage.Device)
+			group.HasProjectFiles = group.HasProjectFiles || storage.Kind == volumebinding.ProjectFiles
+		}
+		groups = append(groups, group)
 	}
 	return groups
 }
 
 // possibleTargets returns the names of the hosts to which the named volumes could move.
 func (v *view) possibleTargets(sourceID string, names []string) []string {
-	var hostnames []string
+	var managers, workers []string
 	for _, node := range v.Nodes {
 		hasNameConflict := slices.ContainsFunc(names, func(name string) bool { return transfer.HasLiveVolume(node, name) })
 		if node.ID == sourceID || hasNameConflict {
 			continue
 		}
-		if v.CheckPlacement(transfer.Placement{Volumes: names, From: sourceID, Target: node}) == nil {
-			hostnames = append(hostnames, node.Name())
+		if v.CheckPlacement(transfer.Placement{Volumes: names, From: sourceID, Target: node}) != nil {
+			continue
+		}
+		if node.Worker {
+			workers = append(workers, node.Name())
+		} else {
+			managers = append(managers, node.Name())
 		}
 	}
-	return hostnames
+	return append(managers, workers...)
 }

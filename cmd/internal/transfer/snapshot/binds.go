@@ -1,19 +1,14 @@
 package snapshot
 
 import (
-	"cmp"
 	"context"
-	"maps"
 	"slices"
-
-	"github.com/moby/moby/api/types/mount"
 
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
-	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -26,23 +21,21 @@ func (c *Coordinator) UncopiedPaths(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 
-	paths := map[string]bool{}
-	for _, service := range v.Services {
-		for _, m := range volumebinding.Writable(volumebinding.Example(service, 1)) {
-			if m.Type == mount.TypeBind {
-				paths[m.Source] = true
-			}
+	var paths []string
+	for _, storage := range v.Inventory() {
+		if storage.Kind == volumebinding.HostPath && !storage.ReadOnly {
+			paths = append(paths, storage.Source)
 		}
 	}
-	return slices.Sorted(maps.Keys(paths)), nil
+	return paths, nil
 }
 
-// directoriesFor returns where a target is to create the volumes that replace bind mounts, by name. The paths come from the services,
+// directoriesFor returns where a target is to create the volumes that are directories, by name. The paths come from the services,
 // because a snapshot may be a worker's.
 func (s *session) directoriesFor(v *view, target object.Node, restored []volume.Volume) (map[string]string, error) {
 	directories := map[string]string{}
 	for _, vol := range restored {
-		if _, exists := target.Volume(vol.Name); exists || !vol.ReplacesBind() {
+		if _, exists := target.Volume(vol.Name); exists || (!vol.ReplacesBind() && v.directoryOf(vol.Name) == "") {
 			continue
 		}
 		if err := s.cfg.Cluster.Require(node.FeatureBindCopies, "a restore of a bind mount"); err != nil {
@@ -59,13 +52,23 @@ func (s *session) directoriesFor(v *view, target object.Node, restored []volume.
 }
 
 func (v *view) directoryOf(name string) string {
-	for _, service := range v.Services {
-		for _, m := range service.Mounts() {
-			options := cmp.Or(m.VolumeOptions, &mount.VolumeOptions{})
-			if m.Source == name && options.Labels[container.BindLabel] != "" && options.DriverConfig != nil {
-				return options.DriverConfig.Options["device"]
-			}
-		}
+	if storage := v.StorageOf(name); storage.Kind == volumebinding.Directory {
+		return storage.Device
 	}
 	return ""
+}
+
+// outsideBackups names the storage that no backup brings back as it was, each with the reason.
+func (v *view) outsideBackups() (all []string) {
+	for _, storage := range v.Inventory() {
+		switch storage.Kind {
+		case volumebinding.HostPath:
+			all = append(all, "bind mount "+storage.Source+": it has no copies")
+		case volumebinding.FileServer:
+			all = append(all, describeVolume(storage.Source, "it is on a file server, which needs a backup of its own"))
+		case volumebinding.Disk:
+			all = append(all, "the disk "+storage.Device+": a restore makes "+storage.Source+" a plain volume")
+		}
+	}
+	return slices.Compact(all)
 }

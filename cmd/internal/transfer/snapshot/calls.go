@@ -98,6 +98,8 @@ type offerOrder struct {
 	Names     []string      `json:"names,omitempty"`
 	RestoreID string        `json:"restore,omitempty"` // if set, offer the volumes that this restore replaces, and ignore Names
 	MaxPause  time.Duration `json:"maxPause"`          // how long the containers may be frozen
+	// OnlyNamed leaves out the other volumes that the same containers write to.
+	OnlyNamed bool `json:"onlyNamed,omitempty"`
 	// AcceptRevert is set if the user wants to go on with data that has gone back in time.
 	AcceptRevert bool `json:"acceptRevert,omitempty"`
 }

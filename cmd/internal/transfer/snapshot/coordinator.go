@@ -14,6 +14,7 @@ import (
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 )
@@ -40,6 +41,8 @@ type Config struct {
 	Store   store.Store
 	Peers   rpc.Sender
 	Nodes   transfer.Nodes
+	// Verdicts judges services after a restore. A coordinator that only runs schedules needs none.
+	Verdicts verdict.Source
 	// Explain turns an error of the store into an error for the user.
 	Explain func(action string, err error) error
 }

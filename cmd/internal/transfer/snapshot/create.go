@@ -42,6 +42,8 @@ type snapshotJob struct {
 	keep       int           // as for retention.PolicyFor
 	maxPause   time.Duration // how long the volumes' containers may be frozen
 	verify     bool          // check the previous snapshot for damage, even if that was done recently
+	onlyNamed  bool          // see offerOrder
+	maxSize    int64         // in bytes; 0 is no limit
 }
 
 // snapshotResult describes a snapshot that was taken.
@@ -227,12 +229,16 @@ func (s *session) takeSnapshot(v *view, job snapshotJob) (_ snapshotResult, err 
 	offered, err := sendOrder(s, streamOffer, job.source, offerOrder{
 		order:        order{ID: id, PeerID: job.backupHost.ID},
 		Names:        job.names,
+		OnlyNamed:    job.onlyNamed,
 		RestoreID:    job.restoreID,
 		MaxPause:     job.maxPause,
 		AcceptRevert: job.reason == api.CopyManual,
 	})
 	if err != nil || len(offered.Volumes) == 0 {
 		return snapshotResult{}, err
+	}
+	if job.maxSize > 0 && offered.Size > job.maxSize {
+		return snapshotResult{}, errTooLarge
 	}
 
 	// Check the offered volumes rather than job.names: the source adds the other volumes that the same containers write to.

@@ -3,7 +3,6 @@ package snapshot
 import (
 	"cmp"
 	"context"
-	"errors"
 	"io"
 	"slices"
 	"time"
@@ -68,13 +67,13 @@ type Exports struct {
 	Open     []Export
 	LeftOut  []string // data for which nobody has asked for regular copies
 	Missing  []string // volumes that should be among Open
-	Outdated []string // volumes with a schedule that have got no new snapshot
+	Outdated []string // volumes that have got no new snapshot
 }
 
-// OpenNewest takes a snapshot of each volume with a schedule, and then opens the newest snapshot of every volume that has any.
+// OpenNewest takes a snapshot of each volume that belongs in a backup, and then opens the newest snapshot of every volume that has any.
 func (c *Coordinator) OpenNewest(ctx context.Context) (Exports, error) {
 	var exports Exports
-	failures, err := c.refreshSnapshots(ctx)
+	refreshed, err := c.refreshSnapshots(ctx)
 	if err != nil {
 		return exports, err
 	}
@@ -83,7 +82,7 @@ func (c *Coordinator) OpenNewest(ctx context.Context) (Exports, error) {
 		return exports, err
 	}
 
-	for _, group := range v.selectExports(&exports, failures, time.Now()) {
+	for _, group := range v.selectExports(&exports, refreshed, time.Now()) {
 		export, err := c.openExport(ctx, v, group)
 		if err == nil {
 			exports.Open = append(exports.Open, export)
@@ -94,80 +93,41 @@ func (c *Coordinator) OpenNewest(ctx context.Context) (Exports, error) {
 		}
 	}
 
-	paths, err := c.UncopiedPaths(ctx)
-	for _, source := range paths {
-		exports.LeftOut = append(exports.LeftOut, "bind mount "+source+": it has no copies")
-	}
-	return exports, err
-}
-
-// refreshSnapshots keeps a backup from being as old as both intervals together. It returns why volumes have got no new snapshot.
-func (c *Coordinator) refreshSnapshots(ctx context.Context) (failures map[lineage]string, err error) {
-	v, err := c.loadView(ctx, store.ReadFromLeader)
-	if err != nil {
-		return nil, err
-	}
-
-	failures = map[lineage]string{}
-	taken := map[lineage]bool{}
-	for _, inst := range v.instances() {
-		sched := v.scheduleOf(inst)
-		if sched == nil || taken[inst.lineage()] {
-			continue
-		}
-		result, err := c.refreshSnapshot(ctx, v, inst, sched)
-		if err != nil {
-			failures[inst.lineage()] = apierror.Sentence(err)
-			continue
-		}
-		for _, name := range result.names {
-			taken[instanceOn(inst.node, name).lineage()] = true
-		}
-	}
-	return failures, ctx.Err()
-}
-
-func (c *Coordinator) refreshSnapshot(ctx context.Context, v *view, inst instance, sched *object.Schedule) (snapshotResult, error) {
-	if sched.Failure != "" {
-		// A failing schedule backs off, because each attempt may pause the writers.
-		return snapshotResult{}, errors.New(sched.Failure)
-	}
-	job, err := v.planSnapshot(inst, sched)
-	if err != nil {
-		return snapshotResult{}, err
-	}
-	job.keep = keepAll
-	return c.runJob(ctx, v, job, discardProgress{})
+	exports.LeftOut = append(exports.LeftOut, v.outsideBackups()...)
+	return exports, nil
 }
 
 // selectExports returns each volume's newest usable snapshot, grouped by ID. It notes in exports what that does not cover.
-func (v *view) selectExports(exports *Exports, failures map[lineage]string, now time.Time) (groups [][]object.Snapshot) {
+func (v *view) selectExports(exports *Exports, refreshed map[lineage]refreshResult, now time.Time) (groups [][]object.Snapshot) {
 	for _, l := range v.currentLineages() {
 		sched := v.scheduleOfLineage(l)
 		all := v.trustedSnapshotsOf(l)
 		usable := filter(all, func(snap object.Snapshot) bool { return transfer.IsUp(v.nodeByName(snap.Host)) && !snap.Incomplete })
-		if safer := filter(usable, v.isOnChosenHost); len(safer) > 0 {
+		if fresh := filter(usable, func(snap object.Snapshot) bool { return snap.ID == refreshed[l].id }); len(fresh) > 0 {
+			usable = fresh
+		} else if safer := filter(usable, v.isOnChosenHost); len(safer) > 0 {
 			usable = safer
 		}
 
 		snap := newestOf(usable)
 		switch {
-		case len(all) == 0 && sched == nil:
+		case len(all) == 0 && sched == nil && refreshed[l].failure == "":
 			exports.LeftOut = append(exports.LeftOut, describeVolume(l.name, "it has no copies"))
 			continue
 		case len(usable) == 0:
-			exports.Missing = append(exports.Missing, describeVolume(l.name, "no host that is up has a whole copy"))
+			exports.Missing = append(exports.Missing, describeVolume(l.name, cmp.Or(refreshed[l].failure, "no host that is up has a whole copy")))
 			continue
 		case sched == nil && !v.isOnChosenHost(snap) && len(v.bindingsOf(l)) == 0:
 			// The worker may have made both the volume and the snapshot up.
 			exports.LeftOut = append(exports.LeftOut, describeVolume(l.name, "only its own worker has a copy, and no schedule asks for one"))
 			continue
-		case failures[l] != "":
-			exports.Outdated = append(exports.Outdated, describeVolume(l.name, "its newest copy is from "+snap.Age(now)+": "+failures[l]))
+		case refreshed[l].failure != "":
+			exports.Outdated = append(exports.Outdated, describeVolume(l.name, "its newest copy is from "+snap.Age(now)+": "+refreshed[l].failure))
+		case refreshed[l].id != "":
 		case sched != nil && isLate(snap, sched, now):
 			exports.Outdated = append(exports.Outdated, describeVolume(l.name, "its newest copy is from "+snap.Age(now)))
 		case sched == nil && !slices.ContainsFunc(snap.With, func(name string) bool { return v.schedules[name] != nil }):
-			reason := "what was written after " + snap.Time.UTC().Format(time.RFC3339) + ", because its copies have no schedule"
+			reason := "what was written after " + snap.Time.UTC().Format(time.RFC3339) + ", because only its copies are left"
 			exports.LeftOut = append(exports.LeftOut, describeVolume(l.name, reason))
 		}
 

@@ -65,11 +65,11 @@ func TestExportNamesWhatItLacks(t *testing.T) {
 
 		w.schedule(time.Minute, api.CopyOptions{To: "b"})
 		w.down.Store("a", true)
-		if _, exports := w.backUp(); len(exports.Open) != 1 || len(exports.Outdated) != 1 {
+		if _, exports := w.backUp(); len(exports.Open) != 1 || len(exports.Outdated) != 2 {
 			t.Errorf("without a new copy: %+v", exports)
 		}
 		w.pass(5 * time.Minute)
-		if _, exports := w.backUp(); len(exports.Open) != 1 || len(exports.Outdated) != 1 {
+		if _, exports := w.backUp(); len(exports.Open) != 1 || len(exports.Outdated) != 2 {
 			t.Errorf("with a late copy: %+v", exports)
 		}
 
@@ -98,5 +98,44 @@ func TestArchivesGoOnlyToTheTarget(t *testing.T) {
 		w.archives.Put("restore", &sharedArchives{Archives: &saved, targetID: "a"})
 		_, err := streamFetchArchive.Open(t.Context(), member{w, "w"}, "c", stepRequest{ID: "restore", Volume: "data"})
 		wantError(t, err, "given up")
+	})
+}
+
+func TestBackupHasThePresentData(t *testing.T) {
+	for name, prepare := range map[string]func(*world){
+		"after one copy by hand": func(w *world) { must(w.t, w.copy(api.CopyOptions{})) },
+		"while the host of the copies is down": func(w *world) {
+			w.schedule(time.Hour, api.CopyOptions{To: "b"})
+			w.down.Store("b", true)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				prepare(w)
+				w.write("a", "2")
+				saved, exports := w.backUp()
+				if len(exports.Open) != 1 || len(exports.Missing)+len(exports.Outdated)+len(exports.LeftOut) > 0 {
+					t.Fatalf("got %+v", exports)
+				}
+
+				w.write("a", "3")
+				must(t, w.Import(t.Context(), saved, api.VolumeRestoreRequest{CopyRef: api.CopyRef{Volume: "data"}}, discardProgress{}))
+				w.wantRows("a 2 2")
+			})
+		})
+	}
+}
+
+func TestFrequentBackupsThinTheCopies(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.schedule(time.Hour, api.CopyOptions{Keep: 2})
+		for _, rows := range []string{"2", "3", "4", "5"} {
+			w.write("a", rows)
+			w.backUp()
+			w.pass(time.Minute)
+		}
+		if list, err := w.VolumeCopyList(t.Context(), "data"); err != nil || len(list.Copies) != 2 {
+			t.Errorf("got %+v, %v", list, err)
+		}
 	})
 }

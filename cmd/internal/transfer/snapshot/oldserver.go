@@ -1,15 +1,36 @@
 package snapshot
 
 import (
+	"context"
 	"slices"
+	"time"
 
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
+	"github.com/minictl/minictl/runtime/wait"
 )
+
+// powerOffDetection is how long a host that was switched off can pass for one that only lacks its daemon.
+const powerOffDetection = 15 * time.Second
+
+// awaitOldServerGone is checkOldServerCanStop, but refuses only once the host's state is certain.
+func (c *Coordinator) awaitOldServerGone(ctx context.Context, v *view, plan restorePlan) error {
+	ctx, cancel := context.WithTimeout(ctx, powerOffDetection)
+	defer cancel()
+
+	refusal := v.checkOldServerCanStop(plan)
+	for refusal != nil && wait.Sleep(ctx, time.Second) {
+		if now, err := c.views.Load(ctx, store.ReadLocal); err == nil && now.Node(plan.currentHost.ID).Status.State == swarm.NodeStateDown {
+			return nil
+		}
+	}
+	return refusal
+}
 
 // checkOldServerCanStop refuses a restore while a replica runs on the present data, on a host that is up without its daemon. Nothing could
 // stop that replica, and its clients would go on writing to data that the restore has replaced.

@@ -88,20 +88,16 @@ func (c *Coordinator) convert(ctx context.Context, v *view, inst instance, enabl
 
 // awaitRestart waits until the replicas run in other tasks than those of the view.
 func (s *session) awaitRestart(ctx context.Context, v *view, replicas []object.Replica) (err error) {
-	fail := func(replica object.Replica, status string) {
-		err = cmp.Or(err, apierror.Conflict("%s does not run yet (%s). See:\n  minictl service ps %s", replica, status, replica.Service))
+	isNew := func(task *object.Task) bool {
+		return !slices.ContainsFunc(v.Tasks, func(old *object.Task) bool { return old.ID == task.ID && old.State() == task.State() })
 	}
-	waiter := transfer.ReplicaWaiter{
-		Store:       s.cfg.Store,
-		SkipStopped: true,
-		UsesNewVolumes: func(task *object.Task) bool {
-			return !slices.ContainsFunc(v.Tasks, func(old *object.Task) bool { return old.ID == task.ID && old.State() == task.State() })
-		},
-		OnStarted:  func(replica object.Replica) { s.printf("%s runs again.", replica) },
-		OnTimeout:  fail,
-		OnCrashing: fail,
+	for _, r := range s.judgeRestarts(ctx, v, replicas, isNew) {
+		if status := cmp.Or(r.failure, r.waiting); status != "" {
+			err = cmp.Or(err, apierror.Conflict("%s does not run yet (%s). See:\n  minictl service ps %s", r.Replica, status, r.Service))
+		} else {
+			s.printf("%s runs again.", r.Replica)
+		}
 	}
-	waiter.Wait(ctx, replicas)
 	return err
 }
 

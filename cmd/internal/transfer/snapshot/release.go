@@ -55,23 +55,13 @@ func (c *Coordinator) CopyBeforeRelease(ctx context.Context, schedules []object.
 	return copies, nil
 }
 
-// takeReleaseSnapshot falls back on the volume's own host. A snapshot there undoes a bad release just as well.
 func (c *Coordinator) takeReleaseSnapshot(
 	ctx context.Context, v *view, inst instance, sched object.Schedule,
 ) (result snapshotResult, hostname string, err error) {
 	if present := v.scheduleOf(inst); present != nil {
 		sched.Local = present.Local
 	}
-	job, err := v.planSnapshot(inst, &sched)
+	job, _ := v.planSnapshot(inst, &sched) // it fails only to find a backup host
 	job.reason = api.CopyRelease
-	if err == nil {
-		result, err = c.runJob(ctx, v, job, discardProgress{})
-	}
-
-	if err != nil && job.backupHost.ID != inst.node.ID {
-		c.cfg.Log.Warn("the copy before a release stays on the volume's host", "volume", inst.Name, "err", err)
-		job.backupHost = inst.node
-		result, err = c.runJob(ctx, v, job, discardProgress{})
-	}
-	return result, job.backupHost.Name(), err
+	return c.runWithFallback(ctx, v, job)
 }

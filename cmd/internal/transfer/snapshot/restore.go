@@ -71,10 +71,11 @@ func (c *Coordinator) runRestore(ctx context.Context, v *view, plan restorePlan,
 		return !slices.ContainsFunc(restored, isMissing)
 	})
 
-	if service := v.serviceExcludedFrom(plan.target, plan.affectedBindings(v.Bindings)); service != nil {
-		// The plan has ignored these constraints, because no host that is up meets them.
-		s.warnOfConstraints(service, plan.target)
-	} else if err := s.awaitReplicas(ctx, v, v.affectedReplicas(plan), restored); err != nil {
+	replicas := s.withoutExcluded(v, v.affectedReplicas(plan), plan.target)
+	if req.Detach {
+		replicas = nil
+	}
+	if err := s.awaitReplicas(ctx, v, replicas, restored); err != nil {
 		return fmt.Errorf("restored %s to %s, but %w", names, targetName, err)
 	}
 	s.printf("Restored %s to %s.", names, targetName)
@@ -237,6 +238,21 @@ func (c *Coordinator) commitRestore(ctx context.Context, plan restorePlan, resto
 	return c.explainStoreError("bind the replicas", err)
 }
 
+// withoutExcluded warns of the services whose constraints the plan has ignored, and returns the replicas of the others.
+func (s *session) withoutExcluded(v *view, replicas []object.Replica, target object.Node) (allowed []object.Replica) {
+	warned := map[string]bool{}
+	for _, replica := range replicas {
+		service := v.Services[replica.Service]
+		if len(transfer.UnmetConstraints(service.Spec.TaskTemplate.Placement, target)) == 0 {
+			allowed = append(allowed, replica)
+		} else if !warned[replica.Service] {
+			warned[replica.Service] = true
+			s.warnOfConstraints(service, target)
+		}
+	}
+	return allowed
+}
+
 func (s *session) warnOfConstraints(service *object.Service, target object.Node) {
 	s.printf("Warning: service %s waits, because its constraints exclude %s. Run %s",
 		service.Spec.Name, target.Name(), removeConstraintsCommand(service, target))
@@ -248,22 +264,19 @@ func (s *session) warnOfConstraints(service *object.Service, target object.Node)
 
 // awaitReplicas waits for the replicas to start on the restored volumes, and tells the user about each. It fails if one keeps crashing.
 func (s *session) awaitReplicas(ctx context.Context, v *view, replicas []object.Replica, restored []volume.Volume) (err error) {
-	waiter := transfer.ReplicaWaiter{
-		Store:       s.cfg.Store,
-		SkipStopped: true,
-		Monitor:     v.longestMonitor(replicas),
-		UsesNewVolumes: func(task *object.Task) bool {
-			return slices.ContainsFunc(restored, func(vol volume.Volume) bool { return task.Volumes[vol.Name] == vol.ID })
-		},
-		OnStarted: func(replica object.Replica) { s.printf("%s runs on the restored data.", replica) },
-		OnTimeout: func(replica object.Replica, status string) {
-			s.printf("Warning: %s does not run yet (%s). See minictl service ps %s", replica, status, replica.Service)
-		},
-		OnCrashing: func(replica object.Replica, status string) {
-			err = cmp.Or(err, apierror.Conflict("%s keeps failing on that data (%s). It may need an earlier copy, the image that wrote "+
-				"the data, or a longer start_period to recover. See:\n  minictl service logs %s", replica, status, replica.Service))
-		},
+	usesNewVolumes := func(task *object.Task) bool {
+		return slices.ContainsFunc(restored, func(vol volume.Volume) bool { return task.Volumes[vol.Name] == vol.ID })
 	}
-	waiter.Wait(ctx, replicas)
+	for _, r := range s.judgeRestarts(ctx, v, replicas, usesNewVolumes) {
+		switch {
+		case r.failure != "":
+			err = cmp.Or(err, apierror.Conflict("%s keeps failing on that data (%s). It may need an earlier copy, the image that wrote "+
+				"the data, or a longer start_period to recover. See:\n  minictl service logs %s", r.Replica, r.failure, r.Service))
+		case r.waiting != "":
+			s.printf("Warning: %s does not run yet (%s). See minictl service ps %s", r.Replica, r.waiting, r.Service)
+		default:
+			s.printf("%s runs on the restored data.", r.Replica)
+		}
+	}
 	return err
 }

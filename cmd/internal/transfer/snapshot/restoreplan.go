@@ -32,6 +32,7 @@ type restorePlan struct {
 	// currentHost has the data that the restore replaces. It may be down or have left the cluster. It is zero if there is no such data.
 	currentHost object.Node
 	target      object.Node // gets the restored volumes
+	notes       []string    // see transfer.CheckDestination
 }
 
 func (p restorePlan) isInPlace() bool { return p.target.ID == p.currentHost.ID }
@@ -70,6 +71,7 @@ func (v *view) describePlan(plan restorePlan) api.VolumeRestorePlan {
 	return api.VolumeRestorePlan{
 		Copy:     plan.snapshot.VolumeCopy,
 		To:       plan.target.Name(),
+		Notes:    plan.notes,
 		Home:     plan.currentHost.Name(),
 		HomeDown: plan.currentHost.ID != "" && !transfer.IsUp(plan.currentHost),
 		Lost:     max(0, time.Since(plan.snapshot.Time)),
@@ -117,7 +119,7 @@ func (c *Coordinator) completePlan(ctx context.Context, v *view, plan restorePla
 	}
 
 	plan.currentHost = v.findCurrentHost(plan.snapshot)
-	if err := v.checkOldServerCanStop(plan); err != nil {
+	if err := c.awaitOldServerGone(ctx, v, plan); err != nil {
 		return nil, plan, err
 	}
 	if err := v.checkOtherVolumes(plan); err != nil {
@@ -128,7 +130,7 @@ func (c *Coordinator) completePlan(ctx context.Context, v *view, plan restorePla
 	if req.To == "" {
 		candidates = v.targetCandidates(plan)
 	}
-	plan.target, err = c.chooseTarget(ctx, v, plan, candidates)
+	plan, err = c.chooseTarget(ctx, v, plan, candidates)
 	if err != nil {
 		return nil, plan, err
 	}

@@ -62,24 +62,53 @@ func (v *view) hasVolumesOutsideSnapshot(plan restorePlan) bool {
 	})
 }
 
-// chooseTarget returns the first candidate that passes all checks. If there is none, the error says why the first one fails.
-func (c *Coordinator) chooseTarget(ctx context.Context, v *view, plan restorePlan, candidates []object.Node) (object.Node, error) {
+// chooseTarget gives the plan the first candidate that passes all checks, and prefers one that has the volumes' directories. If there
+// is none, the error says why the first one fails.
+func (c *Coordinator) chooseTarget(ctx context.Context, v *view, plan restorePlan, candidates []object.Node) (restorePlan, error) {
 	var firstRefusal error
+	var withNotes []restorePlan
 	for _, candidate := range candidates {
 		plan.target = candidate
 		err := c.checkTarget(ctx, v, plan)
 		if err == nil {
-			return candidate, nil
+			plan.notes, err = c.checkDestinations(ctx, v, plan)
+		}
+		if err == nil && len(plan.notes) == 0 {
+			return plan, nil
+		}
+		if err == nil {
+			withNotes = append(withNotes, plan)
+			continue
 		}
 
 		err = fmt.Errorf("cannot restore %s to %s: %w", commaList(plan.names), candidate.Name(), err)
 		if !errdefs.IsConflict(err) {
 			// Only a conflict shows that the host is unsuitable. A lost request must not send the data to another host.
-			return object.Node{}, err
+			return plan, err
 		}
 		firstRefusal = cmp.Or(firstRefusal, err)
 	}
-	return object.Node{}, firstRefusal
+
+	if len(withNotes) > 0 {
+		return withNotes[0], nil
+	}
+	return plan, firstRefusal
+}
+
+func (c *Coordinator) checkDestinations(ctx context.Context, v *view, plan restorePlan) (notes []string, err error) {
+	for _, name := range plan.names {
+		if _, exists := plan.target.Volume(name); exists || plan.isInPlace() {
+			continue
+		}
+		note, err := transfer.CheckDestination(ctx, c.cfg.Peers, plan.target, v.StorageOf(name))
+		if err != nil {
+			return nil, err
+		}
+		if note != "" {
+			notes = append(notes, note)
+		}
+	}
+	return notes, nil
 }
 
 // checkTarget returns an error unless the plan's target can take the volumes and start their replicas. It changes nothing.
@@ -90,7 +119,8 @@ func (c *Coordinator) checkTarget(ctx context.Context, v *view, plan restorePlan
 	if err := v.checkSnapshotOrigin(plan); err != nil {
 		return err
 	}
-	if !hasRoom(plan.target, plan.snapshot) {
+	hasDirectory := slices.ContainsFunc(plan.names, func(name string) bool { return v.directoryOf(name) != "" })
+	if !hasDirectory && !hasRoom(plan.target, plan.snapshot) {
 		return apierror.Conflict("it has %s free, and the copy has %s: make room there, or choose another host with --to",
 			units.HumanSize(float64(*plan.target.Room)), units.HumanSize(float64(plan.snapshot.RestoredSize())))
 	}
@@ -227,6 +257,8 @@ func (v *view) checkChangeOfHost(plan restorePlan) error {
 func (c *Coordinator) checkRequirements(ctx context.Context, v *view, replicas []object.Replica, target object.Node) error {
 	for _, replica := range replicas {
 		required := v.Requirements(replica, target.ID)
+		// The address may have been lost with its host. Only a deploy changes it, and that needs the data first.
+		required.Ports = slices.DeleteFunc(slices.Clone(required.Ports), object.HostPort.HasOwnAddress)
 		if len(required.BindSources) == 0 && len(required.Ports) == 0 {
 			continue
 		}

@@ -100,6 +100,9 @@ func (h *Host) openVolumes(ctx context.Context, o *offer) error {
 	if err != nil {
 		return err
 	}
+	if o.OnlyNamed {
+		names = slices.Sorted(slices.Values(o.Names))
+	}
 	for _, name := range names {
 		reader, err := h.cfg.Volumes.Read(name)
 		if err != nil {

@@ -2,13 +2,14 @@ package snapshot
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/moby/moby/api/types/mount"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/cmd/internal/transfer"
+	"github.com/minictl/minictl/runtime/container"
 )
 
 // Managers are trusted, but workers are not. A worker may lie about the volumes and snapshots that it has, and must not get data
@@ -92,13 +93,10 @@ func (v *view) serviceForbiddingCopies(worker object.Node, bindings []*object.Bi
 // says where the directory is, and not whom the user trusts.
 func (v *view) isKeptAtDirectory(name string) bool {
 	service := v.Services[name]
-	if service == nil || service.Spec.TaskTemplate.Placement == nil {
-		return false
+	replacesBind := func(m mount.Mount) bool {
+		return m.VolumeOptions != nil && m.VolumeOptions.Labels[container.BindLabel] != ""
 	}
-
-	constraints := service.Spec.TaskTemplate.Placement.Constraints
-	namesOneHost := len(constraints) == 1 && strings.HasPrefix(constraints[0], "node.hostname==")
-	return namesOneHost && slices.ContainsFunc(service.Mounts(), func(m mount.Mount) bool { return v.directoryOf(m.Source) != "" })
+	return service != nil && volumebinding.PinnedHost(service.Spec) != "" && slices.ContainsFunc(service.Mounts(), replacesBind)
 }
 
 // serviceExcludedFrom returns the first of the bindings' services whose placement constraints exclude a node, or nil.

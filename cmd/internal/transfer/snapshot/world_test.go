@@ -30,6 +30,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
@@ -92,7 +93,7 @@ func inWorld(t *testing.T, test func(*testing.T, *world)) {
 			w.boot(id, t.TempDir())
 		}
 		w.Coordinator = NewCoordinator(Config{
-			Log: log, Cluster: member{w, "c"}, Store: uncancellableStore{w.Store}, Peers: member{w, "c"}, Nodes: w,
+			Log: log, Cluster: member{w, "c"}, Store: uncancellableStore{w.Store}, Peers: member{w, "c"}, Nodes: w, Verdicts: w.verdicts,
 			Explain: func(_ string, err error) error { return err },
 		})
 
@@ -471,4 +472,20 @@ type hangUp struct {
 func (h hangUp) Close() error {
 	h.cancel()
 	return nil
+}
+
+// verdicts judges db, which is the only service, by its stored tasks.
+func (w *world) verdicts(ctx context.Context, request api.VerdictRequest) (api.VerdictResponse, error) {
+	db := api.Rollout{Service: swarm.Service{ID: "db"}, ReplicaCount: api.ReplicaCount{Wanted: 1}}
+	state := verdict.ClusterState{Now: time.Now()}
+	tasks, err := object.Tasks(ctx, w.Store, store.ReadLocal)
+	must(w.t, err)
+	for _, task := range tasks {
+		state.Tasks = append(state.Tasks, swarm.Task{ID: task.ID, ServiceID: "db", Status: swarm.TaskStatus{State: task.State(), Err: task.Status.Err}})
+		if task.State() == swarm.TaskStateRunning {
+			db.Running++
+		}
+	}
+	state.Services = []api.Rollout{db}
+	return verdict.Respond(request, state)
 }

@@ -24,6 +24,7 @@ func (rt *Router) Routes() []router.Route {
 		router.HandleNoResult(endpoint.StackRemove, rt.stackRemove),
 		router.Handle(endpoint.StackBuilds, rt.stackBuilds),
 		router.Handle(endpoint.StackDependencies, rt.stackDependencies),
+		router.Handle(endpoint.StackRelocate, rt.stackRelocate),
 		router.Handle(endpoint.StackSecretNames, rt.stackSecretNames),
 		router.Handle(endpoint.StackClaim, rt.stackClaim),
 		router.HandleNoResult(endpoint.StackUnclaim, rt.stackUnclaim),
@@ -42,6 +43,7 @@ type Backend interface {
 	StackInspect(ctx context.Context, name string) (api.Stack, error)
 	StackBuilds(ctx context.Context, name string) ([]api.ReleaseImage, error)
 	StackDependencies(ctx context.Context, name string) (map[string][]api.Dependency, error)
+	StackRelocate(ctx context.Context, req api.RelocationRequest) (api.Relocation, error)
 	StackSecretNames(ctx context.Context, name string, req api.StackSecrets) (map[string]string, error)
 	StackRemove(ctx context.Context, name string, forgetSite bool) error
 	StackClaim(ctx context.Context, name string, c api.StackClaim) (api.StackClaimResponse, error)
@@ -93,4 +95,8 @@ func (rt *Router) stackDeploy(r *router.Request, req api.StackDeploy) (api.Stack
 
 func (rt *Router) imageJoin(r *router.Request, req endpoint.ImageJoinRequest) (api.JoinedImage, error) {
 	return rt.Images.ImageJoin(r.Context(), req.Tag, req.Current, req.DryRun)
+}
+
+func (rt *Router) stackRelocate(r *router.Request, req api.RelocationRequest) (api.Relocation, error) {
+	return rt.Backend.StackRelocate(r.Context(), req)
 }

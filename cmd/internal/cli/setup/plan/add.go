@@ -51,6 +51,7 @@ const (
 // Addition is the plan of node add, in the order of its steps.
 type Addition struct {
 	Packages []string
+	Restic   bool      // it is installed, if the distribution has a suitable one
 	Config   []byte    // a new daemon.json; nil if it stays
 	Install  *Install  // nil if the program stays
 	Restart  bool      // the daemon, which Install does too
@@ -97,6 +98,7 @@ func Add(h Host, c *Cluster, src *source.Source, req Request) (Addition, error) 
 
 	a.checkHost(h, &no)
 	a.Context = a.Role != api.RoleWorker && !h.Witness
+	a.Restic = a.Role != api.RoleWorker && !h.Witness && h.LacksRestic && h.Installer != ""
 	a.Group = a.Context && h.User != ""
 	return a, no.err()
 }
@@ -321,6 +323,7 @@ func (a Addition) Steps(h Host, src *source.Source) (steps []string) {
 	}
 
 	add(len(a.Packages) > 0, "install %s with %s", strings.Join(a.Packages, ", "), h.Installer)
+	add(a.Restic, "install restic for off-site backups, if %s has version 0.14 or newer", h.Installer)
 	add(a.Config != nil, "name it %s in /etc/minictl/daemon.json", a.Name)
 	add(a.Install != nil, "install minictl %s from %s, %v", src.Version, src.Name, a.Install)
 	add(a.Install != nil || a.Restart, "start the daemon, now and at every boot")

@@ -27,8 +27,9 @@ type Facts struct {
 	NoExec                            bool  // that file system is mounted noexec
 
 	Lacks          []string // the packages that minictl or its installation needs
-	Installer      string   // apt-get, dnf, or empty
-	DockersRuntime bool     // its only OCI runtime belongs to Docker's package
+	LacksRestic    bool
+	Installer      string // apt-get, dnf, or empty
+	DockersRuntime bool   // its only OCI runtime belongs to Docker's package
 
 	Addresses    []netip.Addr
 	Routes       []netip.Prefix
@@ -99,7 +100,7 @@ func (f *Facts) set(key, value string) (err error) {
 
 	marks := map[string]*bool{
 		"systemd": &f.Systemd, "used": &f.Used, "kept": &f.Kept, "unit": &f.HasUnit, "active": &f.Active, "witness": &f.Witness,
-		"docker": &f.HasDocker,
+		"docker": &f.HasDocker, "lacks-restic": &f.LacksRestic,
 		"noexec": &f.NoExec, "userns": &f.UserNamespace, "dockers-runtime": &f.DockersRuntime, "firewall-open": &f.FirewallOpen,
 	}
 	if to := marks[key]; to != nil {

@@ -32,6 +32,7 @@ software() {
 	elif has dnf; then
 		echo installer=dnf
 	fi
+	has restic || echo lacks-restic=yes
 	has runc || has crun || echo "lacks=crun or runc" # host.sh chooses, once it knows what the repositories offer
 	if ! has runc && has apt-get; then # host.sh would not install a crun before 1.21 either
 		crun --version | awk -F '[ .]' 'NR == 1 && $3 * 1000 + $4 < 1021 { print "lacks=runc" }'

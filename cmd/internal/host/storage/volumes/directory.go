@@ -23,14 +23,10 @@ func (v *Volumes) installableAt(r volume.Volume) error {
 		return v.installable(r.Name)
 	}
 
-	if !volume.Replaceable(dir) {
-		return apierror.Conflict("%s involves a mount or a symlink, and cannot be replaced in one step: restore to another host with --to, "+
-			"or empty it and use minictl volume export --copy and import", dir)
+	if err := v.CheckDirectory(r.Name, dir); err != nil {
+		return err
 	}
 	e := v.find(r.Name)
-	if e == nil && volume.HasFiles(dir) {
-		return apierror.Conflict("%s has files that belong to no volume: move them away first", dir)
-	}
 
 	place := volume.PlaceOf(&v.guard, dir)
 	isInside := func(m container.Mount) bool { return slices.Contains(v.place(m), place[0]) }
@@ -49,6 +45,20 @@ func (v *Volumes) installableAt(r volume.Volume) error {
 	return nil
 }
 
+// CheckDirectory returns an error if a restore cannot put the named volume's files into dir.
+func (v *Volumes) CheckDirectory(name, dir string) error {
+	switch {
+	case !volume.HasFiles(dir):
+		return nil
+	case v.find(name) == nil:
+		return apierror.Conflict("%s has files that belong to no volume: move them away first", dir)
+	case !volume.Replaceable(dir):
+		return apierror.Conflict("%s involves a mount or a symlink, and cannot be replaced in one step: "+
+			"stop its services and move its files away, or choose another host", dir)
+	}
+	return nil
+}
+
 // markDirectories ties the new records to the assembled directories, so that the replaced ones never pass for them. a.mu must be held.
 func (a *Arrival) markDirectories() (err error) {
 	for i := range a.claimed {
@@ -56,7 +66,15 @@ func (a *Arrival) markDirectories() (err error) {
 		if r.Directory() == "" {
 			continue
 		}
-		r.Mark, r.System, err = volume.Mark(a.place().Path(r.Name))
+		marked := a.place().Path(r.Name)
+		isInside := a.v.local.AssemblesInside(a.id, r.Name, r.Directory())
+		if isInside {
+			marked = r.Directory()
+		}
+		if isInside == volume.Replaceable(r.Directory()) {
+			return apierror.Conflict("%s was mounted or unmounted meanwhile: repeat the command", r.Directory())
+		}
+		r.Mark, r.System, err = volume.Mark(marked)
 		if err != nil {
 			return err
 		}

@@ -35,11 +35,15 @@ func Choose(all []Backup, req api.BackupRestoreRequest) (chosen Backup, notes []
 		return chosen, nil, fmt.Errorf("the IDs of several backups begin with %s: give more of it", req.ID)
 	}
 
-	heads := newestOfEachCluster(candidates)
+	heads := newestOfEachCluster(candidates, req.Volume != "")
 	if len(heads) > 1 {
 		return chosen, nil, ambiguityError(heads)
 	}
 	chosen = heads[0]
+	if !chosen.Own && slices.ContainsFunc(candidates, func(b Backup) bool { return b.Cluster == chosen.Origin.Cluster }) {
+		notes = append(notes, fmt.Sprintf("Cluster %s was itself restored from a backup. If that was only a trial, add --cluster %s.",
+			chosen.Cluster, chosen.Origin.Cluster))
+	}
 	withServices := filter(candidates, func(b Backup) bool { return b.Cluster == chosen.Cluster && b.Services > 0 })
 	if req.Volume == "" && chosen.Services == 0 && len(withServices) > 0 {
 		return Backup{}, nil, fmt.Errorf("backup %s was taken after all services were removed. The last one with services is from %s:\n"+
@@ -59,9 +63,9 @@ func Choose(all []Backup, req api.BackupRestoreRequest) (chosen Backup, notes []
 	return chosen, notes, nil
 }
 
-// newestOfEachCluster leaves out a cluster that has taken no backup since its successor began to. One that has was not lost: the
-// restore was a rehearsal. So was any restore from this very cluster.
-func newestOfEachCluster(all []Backup) (heads []Backup) {
+// newestOfEachCluster leaves out a cluster whose last backup another cluster has gone on from. If it has a later backup, the two
+// histories have forked, and only the user knows which is the real one. In a cluster that still runs, that is its own.
+func newestOfEachCluster(all []Backup, isRunning bool) (heads []Backup) {
 	seen := map[string]bool{}
 	for _, b := range all {
 		if seen[b.Cluster] {
@@ -69,10 +73,11 @@ func newestOfEachCluster(all []Backup) (heads []Backup) {
 		}
 		seen[b.Cluster] = true
 
-		successors := filter(all, func(other Backup) bool { return other.Predecessor == b.Cluster })
-		isSucceeded := !b.Own && len(successors) > 0 && successors[len(successors)-1].Time.After(b.Time)
-		isRehearsal := slices.ContainsFunc(all, func(other Backup) bool { return other.Own && other.Cluster == b.Predecessor })
-		if !isSucceeded && !isRehearsal {
+		isContinued := !b.Own && slices.ContainsFunc(all, func(other Backup) bool {
+			return other.Origin.Cluster == b.Cluster && (!b.Time.After(other.Origin.Time) || (other.Own && isRunning))
+		})
+		isForkOfOwn := slices.ContainsFunc(all, func(other Backup) bool { return other.Own && other.Cluster == b.Origin.Cluster })
+		if !isContinued && !isForkOfOwn {
 			heads = append(heads, b)
 		}
 	}
@@ -83,6 +88,9 @@ func ambiguityError(heads []Backup) error {
 	var choices strings.Builder
 	for _, b := range heads {
 		fmt.Fprintf(&choices, "\n    --cluster %s   # %s, %s", b.Cluster, b.Time.Format(time.RFC3339), units.HumanSize(float64(b.Size)))
+		if b.Origin.Cluster != "" {
+			choices.WriteString(", restored from " + b.Origin.Cluster)
+		}
 		if b.Own {
 			choices.WriteString(", this cluster")
 		}

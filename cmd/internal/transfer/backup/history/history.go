@@ -35,12 +35,17 @@ const hostPrefix = "minictl-"
 // Backup is a finished backup.
 type Backup struct {
 	api.Backup
-	// Predecessor is the cluster from whose backup this one's cluster was restored, if any.
-	Predecessor string
+	Origin Origin
 	// Snapshots has restic's ID for each file.
 	Snapshots map[string]string
 
 	lineages []string // of its volumes
+}
+
+// Origin is the backup from which a cluster was restored, if any.
+type Origin struct {
+	Cluster string
+	Time    time.Time // unknown in the backups of 0.2.0, and then earlier than any other
 }
 
 // Host returns the hostname in a cluster's snapshots.
@@ -56,14 +61,14 @@ func VolumeTags(backupID string, vol volume.Volume) []string {
 }
 
 // ManifestTags returns the tags of the manifest, which follows that many other files. With them, a list need not read any file.
-func ManifestTags(b api.Backup, predecessor string, files int) []string {
+func ManifestTags(b api.Backup, origin Origin, files int) []string {
 	tags := append(Tags(b.ID), fmt.Sprint("files=", files), fmt.Sprint("services=", b.Services), fmt.Sprint("size=", b.Size),
 		fmt.Sprint("time=", b.Time.UnixMilli()))
 	if b.Partial {
 		tags = append(tags, "partial")
 	}
-	if predecessor != "" {
-		tags = append(tags, "after="+predecessor)
+	if origin.Cluster != "" {
+		tags = append(tags, "after="+origin.Cluster, fmt.Sprint("after-time=", origin.Time.UnixMilli()))
 	}
 	return tags
 }
@@ -110,7 +115,7 @@ func assemble(id string, parts []restic.Snapshot) (b Backup, isFinished bool) {
 	b.Services = int(tagNumber(manifest, "services"))
 	b.Size = tagNumber(manifest, "size")
 	b.Partial = slices.Contains(manifest.Tags, "partial")
-	b.Predecessor = tagValue(manifest, "after")
+	b.Origin = Origin{Cluster: tagValue(manifest, "after"), Time: time.UnixMilli(tagNumber(manifest, "after-time"))}
 	return b, manifest.ID != "" && int64(len(b.Snapshots)) > tagNumber(manifest, "files")
 }
 

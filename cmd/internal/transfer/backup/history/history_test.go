@@ -30,7 +30,7 @@ func snapshotsOf(all ...taken) (snapshots []restic.Snapshot) {
 			snapshots = append(snapshots, restic.Snapshot{ID: id + file, Time: day(b.day), Hostname: Host(b.cluster), Paths: []string{"/" + file}, Tags: tags})
 		}
 		add("tar", VolumeTags(id, volume.Volume{Name: "pgdata", ID: b.lineage}))
-		add(ManifestFile, ManifestTags(api.Backup{ID: id, Time: day(b.day), Partial: b.partial}, b.after, 1))
+		add(ManifestFile, ManifestTags(api.Backup{ID: id, Time: day(b.day), Partial: b.partial}, Origin{Cluster: b.after, Time: day(1)}, 1))
 	}
 	return snapshots
 }
@@ -104,6 +104,7 @@ func TestChoose(t *testing.T) {
 		"named cluster":             {[]taken{old(1), {cluster: "own", day: 2}}, request{Cluster: "old"}, "old-1."},
 		"lost twice":                {[]taken{old(1), restored}, request{}, "next-3."},
 		"lost after a rehearsal":    {[]taken{old(1), restored, old(4)}, request{}, "several clusters"},
+		"a spare backs up last":     {[]taken{old(1), old(2), restored}, request{}, "restored from old"},
 		"alive after a rehearsal":   {[]taken{{cluster: "own", day: 1}, {cluster: "test", day: 2, after: "own"}}, request{}, "own-1."},
 	} {
 		chosen, _, err := Choose(List(snapshotsOf(c.all...), "own"), c.req)

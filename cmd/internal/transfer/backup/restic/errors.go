@@ -16,13 +16,17 @@ import (
 // The failures that callers tell apart.
 var (
 	ErrNotInstalled  = errors.New("restic is not installed")
+	ErrTooOld        = errors.New("its restic is too old")
+	ErrRefused       = errors.New("the storage refuses the credentials")
+	ErrUnreachable   = errors.New("the storage cannot be reached")
 	ErrWrongPassword = errors.New("the password is not that of the repository")
-	// ErrNoRepository may also mean, before restic 0.17, that the server is unreachable or refuses the credentials.
+	// ErrNoRepository may also mean that the server denies access to it.
 	ErrNoRepository = errors.New("found no repository")
 	ErrLocked       = errors.New("another restic has locked the repository; the lock of a lost host ends after 30 minutes")
 	ErrDamaged      = errors.New("the repository is damaged")
 
-	errStalled = errors.New("restic has made no progress")
+	errStalled    = errors.New("restic has made no progress")
+	errWouldRetry = errors.New("restic would retry")
 )
 
 // Exit codes from restic 0.17 on. Before, all failures have the code 1.
@@ -42,7 +46,7 @@ func (r Repository) explainExit(exit *os.ProcessState, stderr string) error {
 	case code == exitLocked || strings.Contains(stderr, "repository is already locked"):
 		return fmt.Errorf("%w (%s)", ErrLocked, summary)
 	case code == exitNoRepository || (code == 1 && strings.Contains(stderr, "unable to open config file")):
-		return fmt.Errorf("%w (%s)", ErrNoRepository, summary)
+		return fmt.Errorf("%w (%s)", whyNoConfig(stderr), summary)
 	case isDamage(stderr):
 		return fmt.Errorf("%w (%s)", ErrDamaged, summary)
 	case code < 0:
@@ -51,14 +55,37 @@ func (r Repository) explainExit(exit *os.ProcessState, stderr string) error {
 	return fmt.Errorf("restic: %s", summary)
 }
 
+// explainRetry returns the error that restic was about to retry. From 0.18 on, it retries even a wrong key for a quarter of an hour.
+func (r Repository) explainRetry(stderr string) error {
+	if match := retryLine.FindStringSubmatch(stderr); match != nil {
+		stderr = match[1]
+	}
+	return fmt.Errorf("%w (%s)", whyNoConfig(stderr), r.summarize(stderr))
+}
+
+// whyNoConfig tells a missing repository from one that cannot be read.
+func whyNoConfig(stderr string) error {
+	switch {
+	case refusedKey.MatchString(stderr):
+		return ErrRefused
+	case noConnection.MatchString(stderr):
+		return ErrUnreachable
+	}
+	return ErrNoRepository
+}
+
 var (
+	retryLine    = regexp.MustCompile(`returned error, retrying after \S+: (.*)\n`)
+	refusedKey   = regexp.MustCompile(`(?i)access key id|signature we calculated|401 Unauthorized`)
+	noConnection = regexp.MustCompile(`dial tcp|x509: |tls: `)
+
 	skippedSnapshot = regexp.MustCompile(`(could not|failed to) load snapshot|Ignoring "`)
-	failedCheck     = regexp.MustCompile(`repository contains errors|LoadIndex returned errors`)
+	failedCheck     = regexp.MustCompile(`repository contains errors|LoadIndex returned errors|cannot dump file`)
 	badData         = regexp.MustCompile(`verification failed|does not match|invalid data|unexpected (file size|pack id)|` +
 		`does not exist|not found in (index|repository)|could not be found`)
 )
 
-// isDamage reports whether a check has seen wrong or missing data. restic's own verdict is the same if the network fails midway.
+// isDamage reports whether a check or a dump has seen wrong or missing data. restic's own verdict is the same if the network fails midway.
 func isDamage(stderr string) bool {
 	return failedCheck.MatchString(stderr) && badData.MatchString(stderr)
 }

@@ -35,16 +35,7 @@ type command struct {
 	timeout time.Duration                          // starts over with each write to stdin or stdout
 }
 
-// IsInstalled reports whether this host has restic.
-func IsInstalled() bool {
-	_, err := exec.LookPath(program)
-	return err == nil
-}
-
 func (c Client) run(ctx context.Context, cmd command) error {
-	if !IsInstalled() {
-		return ErrNotInstalled
-	}
 	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
 		return err
 	}
@@ -57,7 +48,11 @@ func (c Client) run(ctx context.Context, cmd command) error {
 
 	var stderr tail
 	process := c.newProcess(ctx, cmd.args)
-	process.Stderr = io.MultiWriter(&stderr, cmp.Or(cmd.stderr, io.Discard))
+	process.Stderr = Observe(io.MultiWriter(&stderr, cmp.Or(cmd.stderr, io.Discard)), func(int) {
+		if c.NoRetries && retryLine.Match(stderr) {
+			cancel(errWouldRetry)
+		}
+	})
 	process.Stdout = Observe(cmp.Or(cmd.stdout, io.Discard), noteProgress)
 	stdin, err := process.StdinPipe()
 	if err != nil {
@@ -67,7 +62,7 @@ func (c Client) run(ctx context.Context, cmd command) error {
 	// The kernel sends Pdeathsig when the thread ends that has started the process.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	if err := process.Start(); err != nil {
+	if err := startAs(c.Hostname, process); err != nil {
 		return fmt.Errorf("start restic: %w", err)
 	}
 	// If memory runs out, a database must not be killed in favor of its backup. The daemon's own score is below zero.
@@ -87,6 +82,8 @@ func (c Client) run(ctx context.Context, cmd command) error {
 	switch {
 	case errors.Is(cause, errStalled):
 		return fmt.Errorf("%w for %s. %s", errStalled, cmd.timeout, c.summarize(string(stderr)))
+	case errors.Is(cause, errWouldRetry):
+		return c.explainRetry(string(stderr))
 	case cause != nil:
 		return cause
 	case exitErr != nil:

@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // Repository is all that it takes to open a repository. Its JSON form is stored, sealed.
@@ -23,9 +25,7 @@ var (
 	backendPrefix = regexp.MustCompile(`^(s3|sftp|rest|b2|azure|gs|swift|rclone):.`)
 	variableName  = regexp.MustCompile(`^[A-Za-z_]\w*$`)
 	optionForm    = regexp.MustCompile(`^\w+\.[\w-]+=[^\x00]*$`)
-	// urlPassword goes on to the last @, because people leave slashes and @ in passwords unescaped.
-	urlPassword = regexp.MustCompile(`://[^:/]*:(.+)@`)
-	secretName  = regexp.MustCompile(`(?i)KEY|SECRET|PASS|TOKEN|SAS|ACCOUNT_ID|P_PROXY|S_PROXY`)
+	secretName    = regexp.MustCompile(`(?i)KEY|SECRET|PASS|TOKEN|SAS|ACCOUNT_ID|P_PROXY|S_PROXY`)
 )
 
 // Validate refuses what restic would misread. Its errors quote no value.
@@ -38,7 +38,7 @@ func (r Repository) Validate() error {
 	case strings.ContainsRune(r.Password, 0):
 		return errors.New("the repository's password is not text")
 	}
-	if start := strings.Index(r.Location, ":http"); start >= 0 && urlPassword.MatchString(r.Location) {
+	if start := strings.Index(r.Location, ":http"); start >= 0 && r.String() != r.Location {
 		// restic's complaint would quote a part of the password.
 		if _, err := url.Parse(r.Location[start+1:]); err != nil {
 			return errors.New("invalid repository: in its URL, write the password's special characters with %, such as %2F for /")
@@ -71,18 +71,16 @@ func (r Repository) Directory() string {
 
 // String returns the location without a password.
 func (r Repository) String() string {
-	if at := urlPassword.FindStringSubmatchIndex(r.Location); at != nil {
-		return r.Location[:at[2]] + "***" + r.Location[at[3]:]
-	}
-	return r.Location
+	redacted, _ := api.RedactRepository(r.Location)
+	return redacted
 }
 
 // redact removes the credentials from a text.
 func (r Repository) redact(text string) string {
 	secrets := []string{r.Password}
-	if match := urlPassword.FindStringSubmatch(r.Location); match != nil {
-		unescaped, _ := url.PathUnescape(match[1])
-		secrets = append(secrets, match[1], unescaped)
+	if _, password := api.RedactRepository(r.Location); password != "" {
+		unescaped, _ := url.PathUnescape(password)
+		secrets = append(secrets, password, unescaped)
 	}
 	for name, value := range r.Env {
 		if secretName.MatchString(name) {

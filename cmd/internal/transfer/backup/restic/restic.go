@@ -26,6 +26,11 @@ type Client struct {
 	Repository
 	// Dir is for restic's cache and temporary files. /tmp may be in memory.
 	Dir string
+	// Hostname is the name in restic's locks, and needs root. It must be unique: restic removes a lock that has its own hostname and an
+	// unknown PID, and a prune then deletes what that lock's holder is uploading.
+	Hostname string
+	// NoRetries makes the first failed request an error, for a user who may have mistyped something.
+	NoRetries bool
 }
 
 // Snapshot is one of restic's snapshots.

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/docker/go-units"
-	"github.com/moby/moby/api/types/mount"
 
 	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/data/kinds"
@@ -29,6 +28,7 @@ type Choices struct {
 	Backup    string            `json:"backup"`
 	Hosts     map[string]string `json:"hosts"`     // the successor of each lost host, by name
 	VolumeIDs map[string]string `json:"volumeIDs"` // of the restored volumes, by file
+	Rehearsal bool              `json:"rehearsal,omitempty"`
 }
 
 // Plan is a manifest, rewritten for the present hosts.
@@ -66,7 +66,7 @@ func NewPlan(m *Manifest, present Present, choices Choices) (*Plan, error) {
 	}
 
 	p := &Plan{manifest: m, present: present, hosts: hosts, hasBegunServices: hasBegunServices, blocked: map[string]bool{}}
-	p.Choices = Choices{Backup: choices.Backup, Hosts: map[string]string{}, VolumeIDs: map[string]string{}}
+	p.Choices = Choices{Backup: choices.Backup, Hosts: map[string]string{}, VolumeIDs: map[string]string{}, Rehearsal: choices.Rehearsal}
 	for name, successor := range hosts.successors {
 		p.Choices.Hosts[name] = successor.Name()
 	}
@@ -95,7 +95,13 @@ func NewPlan(m *Manifest, present Present, choices Choices) (*Plan, error) {
 	if len(p.services) == 0 && len(p.copies) == 0 {
 		return nil, fmt.Errorf("this backup would restore no service and no volume: choose another with --at\n%s", strings.Join(p.Summary.Notes, "\n"))
 	}
-	p.notef("If the old cluster still runs, both will run the scheduled jobs, send the alerts and call the heartbeats.")
+	if choices.Rehearsal {
+		p.notef("This cluster becomes a rehearsal. %s\nIts services do run with the real secrets, and may send mail or reach other servers.",
+			api.RehearsalLimits)
+	} else {
+		p.notef("If the old cluster still runs, add --rehearsal. Otherwise both will run the jobs, send the alerts and take backups.")
+	}
+	p.Summary.Rehearsal = choices.Rehearsal
 	p.Summary.Hosts = p.Choices.Hosts
 	p.Summary.Objects = map[string]int{
 		"image":       len(m.Images),
@@ -147,6 +153,9 @@ func (p *Plan) planVolumes(earlierIDs map[string]string) error {
 		saved.Volumes = slices.Clone(saved.Volumes)
 		for i := range saved.Volumes {
 			vol := &saved.Volumes[i]
+			if storage := p.manifest.storageOf(*vol); storage.Kind == volumebinding.Directory {
+				vol.BindSource = storage.Device // 0.2.0 has recorded it only for bind mounts
+			}
 			vol.ID = cmp.Or(earlierIDs[vol.File], volume.NextGeneration(vol.ID, p.knownIDs(vol.Name)...))
 			vol.RevertedFrom = ""
 			p.Choices.VolumeIDs[vol.File] = vol.ID
@@ -168,6 +177,23 @@ func (p *Plan) planVolumes(earlierIDs map[string]string) error {
 		p.copies = append(p.copies, saved)
 	}
 	return nil
+}
+
+func (m *Manifest) view() *transfer.View {
+	saved := &transfer.View{Services: map[string]*object.Service{}}
+	for _, service := range m.Services {
+		saved.Services[service.Spec.Name] = service
+	}
+	return saved
+}
+
+// storageOf returns what the services say of a saved volume. A mere namesake, which may be a worker's, has no claim to their directory.
+func (m *Manifest) storageOf(vol snapshot.ExportedVolume) volumebinding.Storage {
+	alone := snapshot.Exported{Volumes: []snapshot.ExportedVolume{vol}}
+	if !slices.ContainsFunc(m.Bindings, func(binding *object.Binding) bool { return indexOfBound(alone, binding) >= 0 }) {
+		return volumebinding.Storage{Source: vol.Name}
+	}
+	return m.view().StorageOf(vol.Name)
 }
 
 // boundCopiesFirst lets a replica's volume win if two of one name meet on a host.
@@ -220,11 +246,7 @@ func (p *Plan) knownIDs(name string) (ids []string) {
 // planBindings binds each replica to its restored volume. A replica whose volume is not restored stays bound to the lost data, so it
 // waits instead of starting empty.
 func (p *Plan) planBindings() {
-	saved := transfer.View{Services: map[string]*object.Service{}}
-	for _, service := range p.manifest.Services {
-		saved.Services[service.Spec.Name] = service
-	}
-
+	saved := p.manifest.view()
 	var waiting []*object.Binding
 	for _, old := range p.manifest.Bindings {
 		binding := *old
@@ -260,6 +282,9 @@ func (p *Plan) planBindings() {
 		}
 		p.notef("%s waits for its volume %s. To start it on an empty one:\n    minictl service bind --empty %[1]s %[3]s",
 			replica, binding.Volume, binding.Host)
+		if saved.StorageOf(binding.Volume).Kind == volumebinding.ProjectFiles {
+			p.notef("    minictl deploy   # sends the project's files again")
+		}
 	}
 }
 
@@ -285,16 +310,17 @@ func (p *Plan) planService(saved *object.Service) {
 
 	constraints := constraintsOf(&service.Spec)
 	devices := object.ParseOptions(service.Spec.TaskTemplate).Devices
-	lostPaths := p.lostPaths(&service)
+	lostPaths, _ := p.lostPaths(&service)
 	switch {
 	case service.Stopped():
 	case slices.Contains(p.manifest.Finished, name):
 		markStopped(&service)
 		p.notef("%s runs only once, so it is restored as stopped.", name)
 	case len(lostPaths) > 0:
-		markStopped(&service)
-		p.notef("%s is restored as stopped, because the backup lacks %s. Put the files there, and start it:\n"+
-			"    minictl service update --label-rm %s %[1]s", name, strings.Join(lostPaths, ", "), api.LabelStopped)
+		p.keepStopped(&service, "the backup lacks "+strings.Join(lostPaths, ", ")+". Put the files there")
+	case p.Choices.Rehearsal && len(volumebinding.StorageOfKind(volumebinding.FileServer, &service)) > 0:
+		p.blocked[name] = true
+		p.notef("%s does not run in a rehearsal, because it mounts a file server.", name)
 	case !slices.ContainsFunc(p.nodes, func(n object.Node) bool { return schedule.Meets(constraints, n) }):
 		p.blocked[name] = true
 		p.notef("%s waits, because no host meets its constraints: %s.", name, strings.Join(constraints, ", "))
@@ -304,18 +330,28 @@ func (p *Plan) planService(saved *object.Service) {
 	}
 }
 
-// lostPaths returns the host's paths that a service writes to, and that no restored volume covers. No binding guards those.
-func (p *Plan) lostPaths(service *object.Service) (paths []string) {
-	for _, m := range volumebinding.Writable(volumebinding.Example(service, 1)) {
+// lostPaths returns the host's paths that a service mounts, and that no restored volume covers. No binding guards those.
+func (p *Plan) lostPaths(service *object.Service) (written, read []string) {
+	for _, storage := range volumebinding.StorageOfKind(volumebinding.HostPath, service) {
 		covers := func(vol snapshot.ExportedVolume) bool {
-			return vol.BindSource != "" && strings.HasPrefix(m.Source+"/", vol.BindSource+"/")
+			return vol.BindSource != "" && strings.HasPrefix(storage.Source+"/", vol.BindSource+"/")
 		}
-		isRestored := slices.ContainsFunc(p.copies, func(saved snapshot.Exported) bool { return slices.ContainsFunc(saved.Volumes, covers) })
-		if m.Type == mount.TypeBind && !isRestored {
-			paths = append(paths, m.Source)
+		switch {
+		case slices.ContainsFunc(p.copies, func(saved snapshot.Exported) bool { return slices.ContainsFunc(saved.Volumes, covers) }):
+		case storage.ReadOnly:
+			read = append(read, storage.Source)
+		default:
+			written = append(written, storage.Source)
 		}
 	}
-	return paths
+	return written, read
+}
+
+// keepStopped takes a reason that ends with what the user is to do.
+func (p *Plan) keepStopped(service *object.Service, reason string) {
+	markStopped(service)
+	p.notef("%s is restored as stopped, because %s, and start it:\n    minictl service update --label-rm %s %[1]s",
+		service.Spec.Name, reason, api.LabelStopped)
 }
 
 func markStopped(service *object.Service) {

@@ -1,11 +1,13 @@
 package site
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"strings"
+	"time"
 
 	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/data/node"
@@ -26,6 +28,9 @@ type Data interface {
 // Restore carries a plan out, and can be repeated from any point. No service exists before all volumes and bindings do, so none can
 // start on an empty volume.
 func (s *Site) Restore(ctx context.Context, p *Plan, data Data, progress api.Progress) error {
+	if err := s.restoreSettings(ctx, p); err != nil {
+		return err
+	}
 	if err := s.restoreObjects(ctx, p); err != nil {
 		return err
 	}
@@ -49,6 +54,25 @@ func followsServices(kind string) bool {
 	return kind == object.KeyStack || kind == object.KeySchedule || kind == object.KeyReplacement
 }
 
+// restoreSettings comes first, so that a rehearsal is one before it has any alert or job.
+func (s *Site) restoreSettings(ctx context.Context, p *Plan) error {
+	if err := s.putRecords(ctx, p, func(kind string) bool { return kind == object.KeySettings }); err != nil {
+		return err
+	}
+	_, err := store.Update(ctx, s.Store, func() (store.Txn, error) {
+		settings, err := object.ReadSettings(ctx, s.Store, store.ReadFromLeader)
+		if err != nil || settings.Rehearsal == p.Choices.Rehearsal {
+			return store.Txn{}, err
+		}
+		settings.Rehearsal = p.Choices.Rehearsal
+		settings.Updated = time.Now().UTC()
+		settings.Created = cmp.Or(settings.Created, settings.Updated)
+		put, err := object.Put(object.KeySettings, settings)
+		return store.Txn{If: []store.Cond{{Key: put.Key, Rev: settings.Rev}}, Then: []store.Op{put}}, err
+	})
+	return err
+}
+
 // restoreObjects restores what services refer to.
 func (s *Site) restoreObjects(ctx context.Context, p *Plan) error {
 	if err := s.Keyring.AddKeys(ctx, p.manifest.Keys); err != nil {
@@ -64,7 +88,7 @@ func (s *Site) restoreObjects(ctx context.Context, p *Plan) error {
 			return fmt.Errorf("set the labels of %s: %w", n.Name(), err)
 		}
 	}
-	return s.putRecords(ctx, p, func(kind string) bool { return !followsServices(kind) })
+	return s.putRecords(ctx, p, func(kind string) bool { return !followsServices(kind) && kind != object.KeySettings })
 }
 
 func (s *Site) setLabels(ctx context.Context, n object.Node) error {

@@ -8,19 +8,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/moby/moby/api/types/swarm"
-
-	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/transfer"
 )
 
-const (
-	// startTimeout is how long a restore waits for services to run. A database has to replay its log first.
-	startTimeout      = 3 * time.Minute
-	startPollInterval = 200 * time.Millisecond
-)
+// startTimeout is how long a restore waits for services to run. A database has to replay its log first.
+const startTimeout = 3 * time.Minute
 
 // restoreServices creates each service once those run that it depends on, as a deploy does. A service without a restart policy gets
 // only one attempt to reach its database.
@@ -50,7 +44,7 @@ func (s *Site) restoreServices(ctx context.Context, p *Plan, progress api.Progre
 		for _, other := range needed {
 			create(other)
 		}
-		s.awaitRunning(waitCtx, p, needed)
+		s.Verdicts.Await(waitCtx, p.meantToRun(needed), nil, 0)
 
 		progress.Stream("Creating service " + name + "\n")
 		if err := s.Services.Recreate(ctx, service); err != nil {
@@ -65,35 +59,21 @@ func (s *Site) restoreServices(ctx context.Context, p *Plan, progress api.Progre
 	return errors.Join(errs...)
 }
 
-// AwaitServices fails unless each restored service that is meant to run has a running replica in time.
+// AwaitServices fails unless each restored service that is meant to run is ready in time, and stays so.
 func (s *Site) AwaitServices(ctx context.Context, p *Plan) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	if pending := s.awaitRunning(ctx, p, p.services); len(pending) > 0 {
-		return fmt.Errorf("all is restored, but these services do not run yet: %s. See:\n    minictl service ps %s",
-			strings.Join(pending, ", "), pending[0])
+	if unready := s.Verdicts.Await(ctx, p.meantToRun(p.services), nil, verdict.StablePeriod); len(unready) > 0 {
+		return fmt.Errorf("all is restored, but:\n  %s", strings.Join(verdict.DescribeUnready(unready), "\n  "))
 	}
 	return nil
 }
 
-// awaitRunning returns the names of the services that do not run when ctx ends.
-func (s *Site) awaitRunning(ctx context.Context, p *Plan, services []*object.Service) (pending []string) {
+func (p *Plan) meantToRun(services []*object.Service) (names []string) {
 	for _, service := range services {
-		replicated := service.Spec.Mode.Replicated
-		isScaledToZero := replicated != nil && replicated.Replicas != nil && *replicated.Replicas == 0
-		if !service.Stopped() && !service.Scheduled() && !isScaledToZero && !p.blocked[service.Spec.Name] {
-			pending = append(pending, service.Spec.Name)
+		if !service.Stopped() && !service.Scheduled() && !p.blocked[service.Spec.Name] {
+			names = append(names, service.Spec.Name)
 		}
 	}
-
-	_ = transfer.Poll(ctx, startPollInterval, func() (bool, error) {
-		tasks, _ := object.Tasks(ctx, s.Store, store.ReadLocal) // the next round tries again
-		for _, task := range tasks {
-			if task.State() == swarm.TaskStateRunning || task.State() == swarm.TaskStateComplete {
-				pending = slices.DeleteFunc(pending, func(name string) bool { return name == task.Name })
-			}
-		}
-		return len(pending) == 0, nil
-	})
-	return pending
+	return names
 }

@@ -16,8 +16,10 @@ import (
 	"github.com/minictl/minictl/cluster/data/keyring"
 	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/data/kinds"
+	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
@@ -43,6 +45,7 @@ type Manifest struct {
 	Copies  []snapshot.Exported `json:"copies"`
 	Images  []bundle.Image      `json:"images"`
 	LeftOut []string            `json:"leftOut,omitempty"`
+	Policy  *api.BackupPolicy   `json:"policy,omitempty"` // of the backups themselves
 }
 
 // Host is a member at the time of a backup.
@@ -86,6 +89,8 @@ type Site struct {
 	Keyring  Keyring
 	Networks Networks
 	Services Services
+	Peers    rpc.Sender
+	Verdicts verdict.Source
 	// Synced returns when all live hosts have the store's latest changes.
 	Synced func(ctx context.Context) error
 }

@@ -1,0 +1,65 @@
+package verdict
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/runtime/wait"
+)
+
+const awaitInterval = 200 * time.Millisecond
+
+// Source answers requests for verdicts, as a daemon does.
+type Source func(context.Context, api.VerdictRequest) (api.VerdictResponse, error)
+
+// Await waits for services that start without an update, as after a restore, and so without its monitor period. It returns once each
+// has failed or all others have been ready for monitor, or when ctx ends. The result has the verdicts of those that are not ready.
+func (fetch Source) Await(ctx context.Context, services, earlierTasks []string, monitor time.Duration) map[string]api.Verdict {
+	request := api.VerdictRequest{EarlierTasks: earlierTasks}
+	unready := map[string]api.Verdict{}
+	for _, name := range services {
+		request.Services = append(request.Services, api.WatchedService{Service: name})
+		unready[name] = api.Verdict{State: api.VerdictConverging}
+	}
+
+	lastConverging := time.Now()
+	for len(services) > 0 {
+		response, err := fetch(ctx, request)
+		if err == nil {
+			request.History = response.History
+			unready = response.Verdicts
+			maps.DeleteFunc(unready, func(_ string, v api.Verdict) bool { return v.State == api.VerdictReady })
+		}
+
+		isConverging := func(name string) bool { return unready[name].State == api.VerdictConverging }
+		if err != nil || slices.ContainsFunc(services, isConverging) {
+			lastConverging = time.Now()
+		} else if time.Since(lastConverging) >= monitor {
+			break
+		}
+		if !wait.Sleep(ctx, awaitInterval) {
+			break
+		}
+	}
+	return unready
+}
+
+// DescribeUnready returns a line for each result of Await.
+func DescribeUnready(unready map[string]api.Verdict) (lines []string) {
+	for _, name := range slices.Sorted(maps.Keys(unready)) {
+		v := unready[name]
+		switch {
+		case v.FailedTask != nil:
+			lines = append(lines, fmt.Sprintf("%s keeps failing (%s): see minictl service logs %[1]s", name, api.TaskFailure(*v.FailedTask, false)))
+		case v.Reason != "":
+			lines = append(lines, name+" does not run: "+v.Reason)
+		default:
+			lines = append(lines, name+" does not run yet: see minictl service ps "+name)
+		}
+	}
+	return lines
+}

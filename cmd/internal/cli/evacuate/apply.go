@@ -1,0 +1,155 @@
+package evacuate
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/verdict"
+	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
+	"github.com/minictl/minictl/cmd/internal/cli/route"
+	"github.com/minictl/minictl/cmd/internal/cli/volume"
+)
+
+// startTimeout is how long the command waits for the services. A database has to replay its log first.
+const startTimeout = 3 * time.Minute
+
+// apply goes on after a failure, because one volume must not keep the others from coming back.
+func (e *evacuation) apply(ctx context.Context) error {
+	var moved []string
+	for _, g := range e.groups {
+		if err := e.applyGroup(ctx, g); err != nil {
+			e.addObstacle(strings.Join(g.Volumes, ", "), err)
+			continue
+		}
+		if g.HasProjectFiles && len(g.empty) > 0 {
+			e.obstacles = append(e.obstacles, strings.Join(g.Replicas, ", ")+": to send the project's files again, run minictl deploy")
+			continue
+		}
+		for _, replica := range g.Replicas {
+			service, _ := splitReplica(replica)
+			moved = append(moved, service)
+		}
+	}
+
+	if _, err := e.cluster.StackRelocate(ctx, api.RelocationRequest{From: e.host, To: e.successor}); err != nil {
+		e.addObstacle("the services without volumes", err)
+	}
+	if e.isUp && len(e.obstacles) == 0 {
+		if err := e.drain(ctx); err != nil {
+			e.addObstacle("drain", err)
+		}
+	}
+	return e.report(ctx, moved)
+}
+
+func (e *evacuation) applyGroup(ctx context.Context, g group) error {
+	if e.isUp {
+		return e.follow(e.cluster.VolumeMove(ctx, api.VolumeMoveRequest{Volumes: g.Volumes, From: e.host, To: g.to}))
+	}
+	if found, err := e.docker.NodeInspect(ctx, e.host, client.NodeInspectOptions{}); err == nil && found.Node.Status.State == swarm.NodeStateReady {
+		return fmt.Errorf("%s is back with its data: to move that, repeat the command", e.host)
+	}
+
+	for _, restore := range g.restores {
+		confirmed := api.CopyRef{Volume: restore.Copy.Volume, From: restore.Copy.Host, ID: restore.Copy.ID, Only: len(restore.Copy.With) == 0}
+		req := api.VolumeRestoreRequest{CopyRef: confirmed, To: g.to, With: restore.Copy.With, Detach: true}
+		if err := e.follow(e.cluster.VolumeRestore(ctx, req)); err != nil {
+			return err
+		}
+	}
+
+	if len(g.empty) == 0 {
+		return nil
+	}
+	for _, replica := range g.Replicas {
+		service, slot := splitReplica(replica)
+		if _, err := e.cluster.Bind(ctx, service, api.BindRequest{Slot: slot, Node: g.to, Empty: true}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// splitReplica takes a name such as db.1.
+func splitReplica(name string) (service string, slot int) {
+	suffix := path.Ext(name)
+	slot, _ = strconv.Atoi(strings.TrimPrefix(suffix, "."))
+	return strings.TrimSuffix(name, suffix), slot
+}
+
+func (e *evacuation) follow(progress io.ReadCloser, err error) error {
+	if err != nil {
+		return err
+	}
+	return volume.Follow(e.console, progress, "repeat the command")
+}
+
+func (e *evacuation) drain(ctx context.Context) error {
+	found, err := e.docker.NodeInspect(ctx, e.host, client.NodeInspectOptions{})
+	if err != nil {
+		return err
+	}
+	found.Node.Spec.Availability = swarm.NodeAvailabilityDrain
+	_, err = e.docker.NodeUpdate(ctx, found.Node.ID, client.NodeUpdateOptions{Version: found.Node.Version, Spec: found.Node.Spec})
+	return err
+}
+
+// report waits for the services, and prints what visitors get.
+func (e *evacuation) report(ctx context.Context, moved []string) error {
+	services, err := e.docker.ServiceList(ctx, client.ServiceListOptions{})
+	if err != nil {
+		return err
+	}
+	tasks, err := e.docker.TaskList(ctx, client.TaskListOptions{})
+	if err != nil {
+		return err
+	}
+
+	fmt.Fprintln(e.console.Out, "Waiting for the services to run")
+	poller := clusterapi.NewPoller(e.docker)
+	waitCtx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	awaited := e.servicesToAwait(services.Items, tasks.Items, moved)
+	unready := verdict.Source(poller.Verdicts).Await(waitCtx, awaited, verdict.EarlierTasks(tasks.Items), verdict.StablePeriod)
+	e.obstacles = append(e.obstacles, verdict.DescribeUnready(unready)...)
+
+	if len(e.obstacles) == 0 {
+		fmt.Fprintf(e.console.Out, "No service needs %s any more.\n", e.host)
+	}
+	if len(e.obstacles) == 0 && e.nodeID != "" && !e.isUp {
+		fmt.Fprintf(e.console.Out, "Take its address out of your DNS records, and remove it:\n    minictl node rm %s\n", e.host)
+	}
+
+	var specs []swarm.ServiceSpec
+	for _, service := range services.Items {
+		specs = append(specs, service.Spec)
+	}
+	fmt.Fprint(e.console.Out, route.Visitors(ctx, poller, specs))
+	if len(e.obstacles) > 0 {
+		return e.unfinished()
+	}
+	return nil
+}
+
+// servicesToAwait returns the services whose data has moved, and if nothing stays behind, all others that had replicas on the host.
+func (e *evacuation) servicesToAwait(services []swarm.Service, tasks []swarm.Task, moved []string) (names []string) {
+	for _, service := range services {
+		name := service.Spec.Name
+		wasThere := slices.ContainsFunc(tasks, func(task swarm.Task) bool { return task.ServiceID == service.ID && task.NodeID == e.nodeID })
+		isAffected := slices.Contains(moved, name) || (wasThere && len(e.obstacles) == 0)
+		if isAffected && service.Spec.Mode.Replicated != nil && e.relocation.Staying[name] == "" {
+			names = append(names, name)
+		}
+	}
+	return names
+}

@@ -1,0 +1,87 @@
+// Package evacuate implements minictl node evacuate. It combines the daemon's moves, restores and bindings. Each of these is whole or
+// nothing, so a repeated command goes on with what is left.
+package evacuate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/moby/moby/client"
+	"github.com/spf13/cobra"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
+	"github.com/minictl/minictl/cmd/internal/cli/complete"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
+)
+
+type options struct {
+	to    string
+	force bool
+	empty bool
+}
+
+// NewCommand returns minictl node evacuate.
+func NewCommand(c *console.Console) *cobra.Command {
+	var o options
+	cmd := &cobra.Command{
+		Use:   "evacuate [OPTIONS] NODE",
+		Short: "Bring a host's volumes and services to other hosts",
+		Long: `Bring a host's volumes and services to other hosts. If the host is down, its volumes
+are restored from their newest copies. If it is up, they are moved, and it is drained.
+The command lists what it will do and what would be lost, and asks.`,
+		Example:               "  minictl node evacuate host2\n  minictl node evacuate host2 --to host4",
+		Args:                  console.Exactly(1),
+		ValidArgsFunction:     complete.Then(complete.Hosts(c), complete.None),
+		DisableFlagsInUseLine: true,
+		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, args []string) error {
+			e := &evacuation{options: o, console: c, docker: cl, cluster: clusterapi.New(cl), host: args[0]}
+			return e.run(ctx)
+		}),
+	}
+	cmd.Flags().StringVar(&o.to, "to", "", "Host that gets the volumes (default: chosen for each)")
+	cmd.Flags().BoolVar(&o.empty, "empty", false, "With --force, let volumes without a copy start empty")
+	console.AddForceFlag(cmd.Flags(), &o.force)
+	_ = cmd.RegisterFlagCompletionFunc("to", complete.NodeFlag(c))
+	return cmd
+}
+
+// evacuation is one run of the command.
+type evacuation struct {
+	options
+	console *console.Console
+	docker  *client.Client
+	cluster *clusterapi.Client
+
+	host   string
+	nodeID string // empty if the host was removed from the cluster
+	isUp   bool
+
+	groups     []group
+	relocation api.Relocation
+	successor  string   // gets the services without volumes
+	obstacles  []string // what stays behind, and why
+}
+
+func (e *evacuation) run(ctx context.Context) error {
+	if err := e.plan(ctx); err != nil {
+		return err
+	}
+	if len(e.groups)+len(e.relocation.Following) == 0 && len(e.obstacles) > 0 {
+		return e.unfinished()
+	}
+
+	if e.force {
+		fmt.Fprintln(e.console.Out, e.describe())
+	} else if ok, err := e.console.Confirm(ctx, false, e.describe()); !ok {
+		return cmp.Or(err, errors.New("nothing was changed"))
+	}
+	return e.apply(ctx)
+}
+
+func (e *evacuation) unfinished() error {
+	return fmt.Errorf("not everything of %s runs elsewhere:\n  %s", e.host, strings.Join(e.obstacles, "\n  "))
+}

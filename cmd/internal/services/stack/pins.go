@@ -1,0 +1,165 @@
+package stack
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
+	"github.com/minictl/minictl/runtime/wait"
+)
+
+// This file changes pins, the constraints by which deploys keep services on one host; see volumebinding/pin.go.
+
+// FollowData pins services to the hosts that their volumes were moved or restored to. It is the Run function of a leadership.Loop.
+func (s *Stacks) FollowData(ctx context.Context) error {
+	var watchers sync.WaitGroup
+	ctx, cancel := context.WithCancel(ctx)
+	defer watchers.Wait()
+	defer cancel()
+
+	changed, err := s.watchPrefixes(ctx, &watchers, object.KeyBinding)
+	if err != nil {
+		return err
+	}
+	for {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return nil
+		}
+		if err := s.pinToData(ctx); err != nil && wait.Sleep(ctx, pollInterval) {
+			s.Log.Debug("cannot make constraints follow the data; will retry", "err", err)
+			changed.Send()
+		}
+	}
+}
+
+func (s *Stacks) pinToData(ctx context.Context) error {
+	state, err := s.Services.BindState(ctx, store.ReadLocal)
+	if err != nil {
+		return err
+	}
+	bindings := volumebinding.New(state)
+
+	var errs []error
+	for _, service := range state.Services {
+		pinned := volumebinding.PinnedHost(service.Spec)
+		if pinned == "" {
+			continue
+		}
+		hosts := bindings.DataHosts(service.Spec.Name)
+		if len(hosts) == 1 && hosts[0] != pinned && s.whyPinStays(ctx, service) == "" {
+			errs = append(errs, s.changePin(ctx, service, hosts[0]))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (s *Stacks) whyPinStays(ctx context.Context, service *object.Service) string {
+	return volumebinding.WhyPinStays(service, object.LocalRelease(ctx, s.store(), service.Spec.Labels[api.LabelStack]))
+}
+
+// changePin changes the service last, so that an interrupted change is noticed and repeated.
+func (s *Stacks) changePin(ctx context.Context, service *object.Service, to string) error {
+	name, from := service.Spec.Name, volumebinding.PinnedHost(service.Spec)
+	if err := s.relocateHistory(ctx, service.Spec.Labels[api.LabelStack], name, api.RelocationRequest{From: from, To: to}); err != nil {
+		return err
+	}
+	return s.Services.ChangePin(ctx, service.ID, from, to)
+}
+
+// relocateHistory changes a service's pin in the kept releases, to which a rollback may return. The home follows its last service.
+func (s *Stacks) relocateHistory(ctx context.Context, stack, service string, move api.RelocationRequest) error {
+	for _, release := range object.LocalStack(ctx, s.store(), stack).Releases {
+		// Together, the releases might not fit into a transaction.
+		err := s.updateStore(ctx, "relocate stack "+stack, func(ctx context.Context) (store.Txn, error) {
+			h, err := s.loadHistory(ctx, stack)
+			switch {
+			case err != nil:
+				return store.Txn{}, err
+			case h.hasActiveRollout():
+				return store.Txn{}, apierror.Unavailable("%s is being deployed: repeat the command when that has ended", stack)
+			case !h.relocate(release.Number, service, move):
+				return store.Txn{}, nil
+			}
+			return h.saveTxn()
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (h *history) relocate(number int, service string, move api.RelocationRequest) (hasChanged bool) {
+	release := h.specs[number]
+	if release == nil {
+		return false
+	}
+	if recorded := release.Service(service); recorded != nil && isKeptOn(recorded.Spec, move.From) {
+		recorded.Spec.TaskTemplate.Placement.Constraints = volumebinding.PinTo(move.To)
+		hasChanged = true
+	}
+
+	isHomeInUse := slices.ContainsFunc(release.Services, func(s api.ReleaseService) bool { return isKeptOn(s.Spec, move.From) })
+	if release.Home == move.From && !isHomeInUse {
+		release.Home = move.To
+		if release == h.lastDeployedSpec() {
+			h.Home = move.To
+		}
+		hasChanged = true
+	}
+	h.unsavedSpecs = append(h.unsavedSpecs, number)
+	return hasChanged
+}
+
+// StackRelocate changes the pins and the homes that no data takes along from a host.
+func (s *Stacks) StackRelocate(ctx context.Context, req api.RelocationRequest) (api.Relocation, error) {
+	result := api.Relocation{Staying: map[string]string{}}
+	if err := s.Services.Require(node.FeatureFollowData, "the evacuation of a host"); err != nil {
+		return result, err
+	}
+	state, err := s.Services.BindState(ctx, store.ReadFromLeader)
+	if err != nil {
+		return result, err
+	}
+	if req.To != "" && !slices.ContainsFunc(state.Nodes, func(n object.Node) bool { return n.Name() == req.To }) {
+		return result, apierror.NotFound("the cluster has no host %.80q: see minictl node ls", req.To)
+	}
+
+	bindings := volumebinding.New(state)
+	for _, service := range filter(state.Services, func(service *object.Service) bool { return isKeptOn(service.Spec, req.From) }) {
+		name := service.Spec.Name
+		if reason := s.whyPinStays(ctx, service); reason != "" {
+			result.Staying[name] = reason
+			continue
+		}
+
+		result.Following = append(result.Following, name)
+		if req.To != "" && len(bindings.DataHosts(name)) == 0 {
+			if err := s.changePin(ctx, service, req.To); err != nil {
+				return result, err
+			}
+		}
+	}
+	slices.Sort(result.Following)
+	return result, s.relocateHomes(ctx, req)
+}
+
+func (s *Stacks) relocateHomes(ctx context.Context, req api.RelocationRequest) error {
+	stacks, err := object.Stacks(ctx, s.store(), store.ReadLocal)
+	for _, stack := range stacks {
+		if req.To != "" && stack.Home == req.From {
+			const noService = ""
+			err = errors.Join(err, s.relocateHistory(ctx, stack.Name, noService, req))
+		}
+	}
+	return err
+}

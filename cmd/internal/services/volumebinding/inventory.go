@@ -1,0 +1,76 @@
+package volumebinding
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/mount"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+// StorageKind says where a mount's files are, and so what can bring them back after the loss of a host.
+type StorageKind int
+
+// The kinds of storage. The first four are volumes, which can have copies.
+const (
+	PlainVolume  StorageKind = iota
+	ProjectFiles             // a volume that stands for a relative mount
+	Directory                // a volume that is a directory of its host
+	Disk                     // a volume that is a block device
+	FileServer               // a volume on NFS or the like, which outlasts the host
+	HostPath                 // a bind mount, of whose files the cluster knows nothing
+)
+
+// Storage is a mount whose files outlast a container.
+type Storage struct {
+	Kind     StorageKind
+	Source   string // the volume's name, or the bind mount's path
+	Device   string // of a Directory, a Disk or a FileServer
+	ReadOnly bool
+}
+
+// Inventory lists the storage of services, sorted by source. The status, backups, restores and moves all go by it.
+func Inventory(services ...*object.Service) (all []Storage) {
+	for _, s := range services {
+		for _, m := range s.Mounts() {
+			if storage, isLasting := storageOf(s, m); isLasting && !slices.Contains(all, storage) {
+				all = append(all, storage)
+			}
+		}
+	}
+	slices.SortStableFunc(all, func(a, b Storage) int { return strings.Compare(a.Source, b.Source) })
+	return all
+}
+
+// StorageOfKind is Inventory for one kind.
+func StorageOfKind(kind StorageKind, services ...*object.Service) []Storage {
+	return filter(Inventory(services...), func(storage Storage) bool { return storage.Kind == kind })
+}
+
+func storageOf(s *object.Service, m mount.Mount) (storage Storage, isLasting bool) {
+	record := volume.Volume{Options: options(m)}
+	storage = Storage{Source: m.Source, Device: record.Options["device"], ReadOnly: m.ReadOnly}
+
+	switch {
+	case m.Type == mount.TypeBind:
+		storage.Kind = HostPath
+		return storage, !container.Plumbing(m.Source) && !container.IsSameOnAllHosts(m.Source)
+	case m.Type != mount.TypeVolume || m.Source == "":
+		return storage, false
+	case volume.Shared(record.Options):
+		storage.Kind = FileServer
+	case portable(m): // in memory
+		return storage, false
+	case record.Directory() != "":
+		storage.Kind = Directory
+	case storage.Device != "":
+		storage.Kind = Disk
+	case api.StandsForPath(s.Spec.Labels[api.LabelStack], m.Source):
+		storage.Kind = ProjectFiles
+	}
+	return storage, true
+}

@@ -1,0 +1,71 @@
+package volumebinding
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+// A pin is the constraint by which a deploy keeps a service on one host, as when several replicas share a volume. No user has asked for
+// that host. So a pin does not keep the data from going elsewhere, and the leader then changes the pin.
+
+const pinPrefix = "node.hostname=="
+
+// PinTo returns the constraints that pin a service to a host.
+func PinTo(host string) []string { return []string{pinPrefix + host} }
+
+// PinnedHost returns the host that a service's only constraint names, or "".
+func PinnedHost(spec swarm.ServiceSpec) string {
+	placement := spec.TaskTemplate.Placement
+	if placement == nil || len(placement.Constraints) != 1 || !strings.HasPrefix(placement.Constraints[0], pinPrefix) {
+		return ""
+	}
+	return strings.TrimPrefix(placement.Constraints[0], pinPrefix)
+}
+
+// WhyPinStays returns why a service with a PinnedHost must not be given another, or "" if it may. release is its stack's current one.
+func WhyPinStays(s *object.Service, release *object.Release) string {
+	recorded := release.Service(s.Spec.Name)
+	if recorded == nil || recorded.HasGivenConstraints || PinnedHost(recorded.Spec) == "" {
+		return "its own constraint names that host: change that"
+	}
+
+	const cure = ". Prepare another host, and run minictl deploy --home HOST --switch-storage"
+	if paths := StorageOfKind(HostPath, s); len(paths) > 0 {
+		return "it mounts " + paths[0].Source + ", which has no copies" + cure
+	}
+	hasAddress := slices.ContainsFunc(s.Options.Ports, object.HostPort.HasOwnAddress)
+	if hasAddress || (s.Options.Run != nil && len(s.Options.Run.HostConfig.Devices) > 0) {
+		return "it needs an address or a device of that host" + cure
+	}
+	return ""
+}
+
+// WithoutPin returns a service as a check for another host must see it.
+func WithoutPin(ctx context.Context, st store.Store, s *object.Service) *object.Service {
+	if PinnedHost(s.Spec) == "" || WhyPinStays(s, object.LocalRelease(ctx, st, s.Spec.Labels[api.LabelStack])) != "" {
+		return s
+	}
+	unpinned := *s
+	unpinned.Spec = api.CloneSpec(s.Spec)
+	unpinned.Spec.TaskTemplate.Placement.Constraints = nil
+	return &unpinned
+}
+
+// DataHosts returns the names of the hosts with the volumes that a service mounts.
+func (tb *Table) DataHosts(service string) (hosts []string) {
+	for _, b := range tb.All() {
+		host := cmp.Or(tb.members[b.Node].Name(), b.Host)
+		if b.Service == service && tb.mounted(b) && !slices.Contains(hosts, host) {
+			hosts = append(hosts, host)
+		}
+	}
+	return hosts
+}

@@ -1,0 +1,66 @@
+package site
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/schedule"
+	"github.com/minictl/minictl/cmd/internal/transfer"
+)
+
+// CheckHosts completes a plan with what only the hosts know: their directories and their addresses.
+func (s *Site) CheckHosts(ctx context.Context, p *Plan) error {
+	for _, saved := range p.copies {
+		target := p.hosts.successorOf(saved.Host)
+		for _, vol := range saved.Volumes {
+			if existing, _ := target.Volume(vol.Name); existing.ID == vol.ID || p.hasBegunServices {
+				continue // an earlier attempt has restored it
+			}
+			note, err := transfer.CheckDestination(ctx, s.Peers, target, p.manifest.storageOf(vol))
+			if err != nil {
+				return fmt.Errorf("cannot restore %s to %s: %w", vol.Name, target.Name(), err)
+			}
+			if note != "" {
+				p.notef("%s", note)
+			}
+		}
+	}
+
+	for _, service := range p.services {
+		if err := s.checkRequirements(ctx, p, service); err != nil {
+			return fmt.Errorf("check the hosts of %s: %w", service.Spec.Name, err)
+		}
+	}
+	return nil
+}
+
+// checkRequirements keeps a service stopped if no host has the files that it reads, or the address of its port.
+func (s *Site) checkRequirements(ctx context.Context, p *Plan, service *object.Service) error {
+	var required transfer.Requirements
+	_, required.BindSources = p.lostPaths(service)
+	for _, port := range service.Options.Ports {
+		if port.HasOwnAddress() {
+			required.Ports = append(required.Ports, port)
+		}
+	}
+	if service.Stopped() || p.present.Services[service.Spec.Name] != nil || len(required.BindSources)+len(required.Ports) == 0 {
+		return nil
+	}
+
+	var refusal string
+	for _, host := range p.nodes {
+		if !schedule.Available(host) || !schedule.Meets(constraintsOf(&service.Spec), host) {
+			continue
+		}
+		result, err := transfer.Call(ctx, s.Peers, transfer.CallPrepare, host.ID, required)
+		if err != nil || result.Refusal == "" {
+			return err
+		}
+		refusal = "on " + host.Name() + " " + result.Refusal
+	}
+	if refusal != "" {
+		p.keepStopped(service, refusal)
+	}
+	return nil
+}

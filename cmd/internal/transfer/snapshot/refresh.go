@@ -1,0 +1,107 @@
+package snapshot
+
+import (
+	"context"
+	"errors"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
+	"github.com/minictl/minictl/cmd/internal/transfer"
+)
+
+// This file takes the snapshots for an off-site backup, so that the backup is as recent as its date says.
+
+// maxUnaskedSize is how large a replica's project files may be, for a backup to copy them although nobody has asked for copies.
+const maxUnaskedSize = 64 << 20
+
+var errTooLarge = errors.New("the volumes are too large to be copied unasked")
+
+// refreshResult has a volume's new snapshot, or why it has got none.
+type refreshResult struct{ id, failure string }
+
+func (c *Coordinator) refreshSnapshots(ctx context.Context) (map[lineage]refreshResult, error) {
+	v, err := c.loadView(ctx, store.ReadFromLeader)
+	if err != nil {
+		return nil, err
+	}
+
+	// The scheduled volumes come first, because their snapshots take other volumes along.
+	scheduled := filter(v.instances(), func(inst instance) bool { return v.scheduleOf(inst) != nil })
+	results := map[lineage]refreshResult{}
+	for _, inst := range append(scheduled, filter(v.instances(), v.isBackedUpUnscheduled)...) {
+		if _, isDone := results[inst.lineage()]; isDone {
+			continue
+		}
+
+		job := v.planRefresh(inst)
+		taken, _, err := c.runWithFallback(ctx, v, job)
+		if errors.Is(err, errTooLarge) && len(job.names) > 1 { // ./app.conf beside a large ./data
+			job.names = job.names[:1]
+			taken, _, err = c.runWithFallback(ctx, v, job)
+		}
+
+		switch {
+		case errors.Is(err, errTooLarge):
+		case err != nil:
+			for _, name := range job.names {
+				results[instanceOn(inst.node, name).lineage()] = refreshResult{failure: apierror.Sentence(err)}
+			}
+		default:
+			for _, name := range taken.names {
+				results[instanceOn(inst.node, name).lineage()] = refreshResult{id: taken.id}
+			}
+		}
+	}
+	return results, ctx.Err()
+}
+
+// isBackedUpUnscheduled reports whether a volume belongs in backups even without a schedule: it has a copy, or a project's files.
+func (v *view) isBackedUpUnscheduled(inst instance) bool {
+	copies := v.trustedSnapshotsOf(inst.lineage())
+	if v.isBound(inst) {
+		return len(copies) > 0 || v.StorageOf(inst.Name).Kind == volumebinding.ProjectFiles
+	}
+
+	// An earlier generation, or a worker's invention, must not get into the backup.
+	copies = filter(copies, v.isOnChosenHost)
+	return len(copies) > 0 && v.findCurrentHost(copies[0]).ID == inst.node.ID
+}
+
+// planRefresh leaves the backup host out if none is available.
+func (v *view) planRefresh(inst instance) snapshotJob {
+	if sched := v.scheduleOf(inst); sched != nil {
+		job, _ := v.planSnapshot(inst, sched)
+		return job
+	}
+
+	job, _ := v.planSnapshot(inst, &object.Schedule{})
+	copies := v.trustedSnapshotsOf(inst.lineage())
+	job.onlyNamed = true
+	job.names = filter(job.names, func(name string) bool {
+		other := instanceOn(inst.node, name)
+		return len(v.trustedSnapshotsOf(other.lineage())) > 0 || (len(copies) == 0 && v.isBackedUpUnscheduled(other))
+	})
+	if len(copies) == 0 {
+		job.maxSize = maxUnaskedSize
+	} else if v.StorageOf(inst.Name).Kind != volumebinding.ProjectFiles {
+		job.backupHost = v.nodeByName(copies[0].Host) // the user's choice
+	}
+	return job
+}
+
+// runWithFallback takes a snapshot on the volume's own host if the backup host cannot. That serves a release or a backup just as well.
+func (c *Coordinator) runWithFallback(ctx context.Context, v *view, job snapshotJob) (result snapshotResult, hostname string, err error) {
+	if !transfer.IsUp(job.backupHost) {
+		job.backupHost = job.source
+	}
+	result, err = c.runJob(ctx, v, job, discardProgress{})
+
+	if err != nil && job.backupHost.ID != job.source.ID && !errors.Is(err, errTooLarge) {
+		c.cfg.Log.Warn("a copy stays on the volume's own host", "volume", job.names[0], "err", err)
+		job.backupHost = job.source
+		result, err = c.runJob(ctx, v, job, discardProgress{})
+	}
+	return result, job.backupHost.Name(), err
+}

@@ -1,0 +1,59 @@
+package snapshot
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/transfer"
+)
+
+const verdictTimeout = time.Minute
+
+// restart is how a replica has fared after a change of its volumes. It runs if both texts are empty.
+type restart struct {
+	object.Replica
+	waiting string // why it has not started
+	failure string
+}
+
+// judgeRestarts waits until each replica that is meant to run has a new task, and then for the verdicts on their services.
+func (s *session) judgeRestarts(ctx context.Context, v *view, replicas []object.Replica, isNew func(*object.Task) bool) (all []restart) {
+	var services []string
+	noteStart := func(replica object.Replica) {
+		all = append(all, restart{Replica: replica})
+		services = append(services, replica.Service)
+	}
+	waiter := transfer.ReplicaWaiter{
+		Store:          s.cfg.Store,
+		SkipStopped:    true,
+		UsesNewVolumes: isNew,
+		OnStarted:      noteStart,
+		OnFailed:       noteStart,
+		OnTimeout: func(replica object.Replica, status string) {
+			all = append(all, restart{Replica: replica, waiting: cmp.Or(status, "no task")})
+		},
+	}
+	waiter.Wait(ctx, replicas)
+
+	var earlierTasks []string
+	tasks, _ := object.Tasks(ctx, s.cfg.Store, store.ReadLocal) // without them, earlier failures count too
+	for _, task := range slices.DeleteFunc(tasks, isNew) {
+		earlierTasks = append(earlierTasks, task.ID)
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, verdictTimeout)
+	defer cancel()
+	unready := s.cfg.Verdicts.Await(ctx, services, earlierTasks, v.longestMonitor(replicas))
+	for i := range all {
+		// Without a failed task, the service only lacks other replicas.
+		if failed := unready[all[i].Service].FailedTask; failed != nil {
+			all[i].failure = api.TaskFailure(*failed, false)
+		}
+	}
+	return all
+}
