@@ -238,8 +238,10 @@ bench-edge: #: bench: the proxy's figures, beside Caddy and Traefik
 test-starved: preflight build images bin/bench #: bench: the least share of a core with which nine managers keep their leader
 	bin/bench -only starved -docker=false
 
-picture: test-deps #: docs/page.png, the web page as a browser shows it
-	$(GO) test -tags $(TAGS) -count=1 -run 'TestBrowser/down' ./cmd/internal/monitor/webui -docs $(CURDIR)/docs/page.png
+picture: apps-deps e2e-programs bin/images/web/wordpress.tar #: docs/page.png, the dashboard of the example shop
+	mkdir -p bin/pictures
+	TIER=all $(GO) test -tags $(TAGS) -count=1 -timeout 20m -run TestShopOnTheCharts ./testing/apps -pictures $(CURDIR)/bin/pictures
+	cp bin/pictures/light.png docs/page.png
 
 # Fixtures
 

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/minictl/minictl/testing/lab"
@@ -29,7 +28,7 @@ func TestShopAfterLosses(t *testing.T) {
 		_, err := s.products(http.MethodPost)
 		s.must(err)
 		s.Eventually(patient, func() error {
-			if page, err := s.products(http.MethodGet); strings.Count(page, "Tulip") != products || !strings.Contains(page, `"waiting": 0`) {
+			if page, err := s.products(http.MethodGet); page != fmt.Sprintf(`{"count": %d, "waiting": 0}`, products) {
 				return fmt.Errorf("want %d products, all seen by the worker: %s, %w", products, page, err)
 			}
 			return nil

@@ -93,6 +93,7 @@ func serviceRoutes() []apiRoute {
 		{"DELETE", "/cluster/alerts/ID", false, nil, ""},
 		{"PUT", "/cluster/silence/ID", true, nil, ""},
 		{"PUT", "/cluster/silence", true, nil, ""},
+		{"GET", "/cluster/stats", false, []string{"since", "until"}, ""},
 		{"GET", "/cluster/history", false, nil, ""},
 	}
 }

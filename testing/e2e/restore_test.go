@@ -87,7 +87,7 @@ func TestEveryMountComesBack(t *testing.T) {
 
 	o.typeOn(fresh, 0, `another cluster`, o.initArgs()...)
 	sh(fresh, "touch /run/disk2/other")
-	o.typeOn(fresh, 1, `^minictl: cannot restore .*/run/disk2 has files`, "backup restore --force")
+	o.typeOn(fresh, 1, `^minictl: [^\n]*cannot restore .*/run/disk2 has files`, "backup restore --force")
 	sh(fresh, "rm /run/disk2/other")
 	o.typeOn(fresh, 0, `app_cache.1 waits.*app_media is restored as stopped.*/run/media.*Restored backup`, "backup restore --force")
 	wantFiles(fresh)
@@ -116,7 +116,7 @@ volumes: {data: {}}`)
 	wantMatch(t, "the files", p.run(manager, 0, read), `^conf ran\n$`)
 
 	p.run(manager, 0, `minictl node update --availability active host2 && minictl node evacuate --force host1 --to host2 &&
-		minictl node update --availability active host1`)
+		minictl node update --availability active host1 && minictl container prune -f && minictl volume rm $(minictl volume ls -q)`)
 	worker.Halt()
 	awaitPrinted(l, manager, "node ls", `host2 +Down`)
 	wantMatch(t, "the loss", p.run(manager, 1, "minictl node evacuate --force --empty host2"), `run minictl deploy\n$`)

@@ -17,6 +17,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/container"
 	"github.com/minictl/minictl/cmd/internal/cli/contexts"
+	"github.com/minictl/minictl/cmd/internal/cli/dashboard"
 	"github.com/minictl/minictl/cmd/internal/cli/doctor"
 	"github.com/minictl/minictl/cmd/internal/cli/image"
 	"github.com/minictl/minictl/cmd/internal/cli/licenses"
@@ -103,7 +104,7 @@ func newRoot(c *console.Console, services func(*console.Console) []*cobra.Comman
 		addGroup(root, groupOf(cmd.Name(), groupRest), cmd)
 	}
 
-	addGroup(root, groupMain, doctor.NewCommand(c))
+	addGroup(root, groupMain, doctor.NewCommand(c), dashboard.NewCommand(c))
 	addGroup(root, groupRest, newCompletionCommand(c), newDNSCommand(c), licenses.NewCommand(c))
 	if services != nil {
 		addServices(root, services(c))

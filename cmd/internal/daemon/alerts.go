@@ -38,9 +38,7 @@ func (d *daemon) alertHandlers() rpc.Handlers {
 // runAlerts tells the sender of alerts about this host's problems, and does the sender's work whenever that falls to this host.
 func (d *daemon) runAlerts(ctx context.Context, g *errgroup.Group, o *overview.Overview) {
 	notifier := overview.Notifier{
-		Report: func(ctx context.Context, request overview.Request) (overview.Report, error) {
-			return overview.Call.Do(ctx, d.cluster.Peers, d.cluster.View.Self().ID, request)
-		},
+		Report:   d.readOwnReport,
 		Probed:   d.survey.Probed,
 		Follower: func() string { return string(d.alerts.Sender()) },
 		Notify: func(ctx context.Context, node string, notice overview.Notice) error {

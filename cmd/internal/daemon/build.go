@@ -96,6 +96,7 @@ func (d *daemon) build(ctx context.Context) error {
 	d.survey.SetEdge(doctorEdge{d.edge, d.edgeStatus()})
 
 	d.alerts = d.newAlerts()
+	d.stats = d.newStats()
 	d.backups = d.newBackups()
 	d.proxy = d.newProxy()
 	d.cluster.Start(d.handlers())

@@ -54,7 +54,7 @@ func (d *daemon) handlers() cluster.Handlers {
 		d.backups.Handlers(),
 		d.snapshotCoordinator.Handlers(),
 		d.probeHandlers(),
-		rpc.Handlers{certs.Handler()},
+		rpc.Handlers{certs.Handler(), d.recorder.Handler()},
 	)
 
 	return cluster.Handlers{

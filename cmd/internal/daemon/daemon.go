@@ -22,6 +22,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/monitor/alert"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor/survey"
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
+	"github.com/minictl/minictl/cmd/internal/monitor/stats"
 	"github.com/minictl/minictl/cmd/internal/services/agent"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/imagegc"
@@ -136,6 +137,8 @@ type daemon struct {
 	mover               *move.Mover
 	snapshotHost        *snapshot.Host
 	snapshotCoordinator *snapshot.Coordinator
+	recorder            stats.Recorder
+	stats               *stats.Collector
 	services            *control.Control
 	agent               atomic.Pointer[agent.Agent]
 	imageGC             *imagegc.Collector

@@ -11,6 +11,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 	"github.com/minictl/minictl/cmd/internal/monitor/webui"
 	"github.com/minictl/minictl/cmd/internal/services/control"
@@ -79,7 +80,10 @@ func (d *daemon) observe(ctx context.Context, networks map[string]bool) (service
 // page shows the overview.
 func (d *daemon) page(o *overview.Overview) webui.Config {
 	return webui.Config{
-		Log: d.log.With("component", "web"), Version: d.cfg.Version, Look: o.Watch,
+		Log: d.log.With("component", "web"), Version: d.cfg.Version, Look: o.Watch, Stats: d.stats.ClusterStats,
+		Stack: func(ctx context.Context, name string) api.Stack {
+			return object.LocalStack(ctx, d.services.Store, name)
+		},
 		BuiltIn: func(n network.Summary) bool {
 			return n.Name == network.NetworkBridge || n.Name == network.NetworkHost || n.Name == network.NetworkNone || n.Name == d.cfg.GatewayBridge || n.Ingress
 		},

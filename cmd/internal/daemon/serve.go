@@ -80,6 +80,10 @@ func (d *daemon) serve(ctx context.Context) error {
 		return nil
 	})
 	d.runAlerts(gctx, g, o)
+	g.Go(func() error {
+		d.stats.Run(gctx)
+		return nil
+	})
 
 	runner := newLeaderRunner(gctx, g, d.cluster, d.log)
 	if err := runLeaderLoops(gctx, g, runner, d.cluster, h, d.members); err != nil {
@@ -152,6 +156,7 @@ func (d *daemon) newAPI(o *overview.Overview, webPage http.Handler, partitionMer
 	backends.Contents, backends.OneOff, backends.Edge = d.services, d.oneOffs.manager, d.edgeStatus()
 	backends.Alerts = d.alerts
 	backends.Backups = d.backups
+	backends.Stats = d.stats
 	backends.Disk = diskAPI{d.host.System, d.imageGC}
 	return server.New(backends)
 }

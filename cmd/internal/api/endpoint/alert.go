@@ -55,6 +55,14 @@ var (
 		Status:  http.StatusNoContent,
 	}
 
+	ClusterStats = api.Endpoint[api.StatsRequest, api.Stats]{
+		Method:  http.MethodGet,
+		Path:    "/cluster/stats",
+		Summary: "Sum up the hosts' and services' use of resources, and the routes' requests, over a period of the last week.",
+		Access:  api.ManagersOnly,
+		Query:   statsQuery,
+	}
+
 	ProblemHistory = api.Endpoint[api.None, []api.ProblemRecord]{
 		Method:  http.MethodGet,
 		Path:    "/cluster/history",
@@ -62,3 +70,12 @@ var (
 		Access:  api.ManagersOnly,
 	}
 )
+
+func statsQuery(req *api.StatsRequest) []api.Param {
+	return []api.Param{
+		optionalTimeParam("since", &req.Since),
+		optionalTimeParam("until", &req.Until),
+		optionalStringParam("service", &req.Service),
+		flagParam("series", &req.Series),
+	}
+}

@@ -35,9 +35,15 @@ var (
 func LogsQuery(opts *api.LogsOptions) []api.Param { return logsParams(opts, optionalStringParam) }
 
 func stackLogsQuery(opts *api.StackLogsOptions) []api.Param {
+	requireSubject := func() error {
+		if opts.Stack == "" && len(opts.Services) == 0 { // a service may be in no stack
+			return apierror.Invalid("the parameter stack is missing")
+		}
+		return nil
+	}
 	return append(logsParams(&opts.LogsOptions, stringParam),
-		requiredStringParam("stack", &opts.Stack, "the parameter stack is missing"),
-		listParam("service", &opts.Services),
+		stringParam("stack", &opts.Stack),
+		afterDecode(listParam("service", &opts.Services), requireSubject),
 		stringParam("node", &opts.Node),
 		optionalIntParam("slot", &opts.Slot),
 		optionalIntParam("release", &opts.Release),

@@ -60,6 +60,8 @@ type Config struct {
 	Disk systemrouter.Disk
 	// Backups takes and restores off-site backups. Optional.
 	Backups backuprouter.Backend
+	// Stats keeps the past use of resources. Optional.
+	Stats clusterrouter.StatsBackend
 	// OneOff serves compose run. A witness has none.
 	OneOff servicerouter.OneOffBackend
 	// Doctor diagnoses connectivity. Optional.
@@ -114,6 +116,7 @@ func (cfg Config) routes(membership router.Membership) []router.Route {
 		&stackrouter.Router{Backend: cfg.Stacks, Images: cfg.Joins},
 		&edgerouter.Router{Backend: cfg.Edge},
 		&alertrouter.Router{Backend: cfg.Alerts},
+		&clusterrouter.StatsRouter{Backend: cfg.Stats},
 		&backuprouter.Router{Backend: cfg.Backups},
 	}
 

@@ -36,3 +36,8 @@ func (s *spyBackend) ProblemHistory(ctx context.Context) []api.ProblemRecord {
 	s.record(ctx, "ProblemHistory")
 	return nil
 }
+
+func (s *spyBackend) ClusterStats(ctx context.Context, req api.StatsRequest) (api.Stats, error) {
+	s.record(ctx, "ClusterStats", req)
+	return api.Stats{}, nil
+}

@@ -46,7 +46,7 @@ func (s *spyBackend) config() Config {
 		Log:       slog.New(slog.DiscardHandler),
 		Container: s, Exec: s, Network: s, Volume: s, Transfer: s, Image: s, Files: s, Registry: s, Build: s, System: s,
 		Cluster: s, Remote: s, Service: s, Secret: s, Configs: s, Contents: s, Logs: s, Copies: s, Stacks: s, Joins: s,
-		Edge: s, OneOff: s, Doctor: s, Overview: s, Alerts: s, Backups: s, Disk: s,
+		Edge: s, OneOff: s, Doctor: s, Overview: s, Alerts: s, Backups: s, Stats: s, Disk: s,
 	}
 }
 

@@ -31,7 +31,7 @@ func NewCommand(c *console.Console) *cobra.Command {
 		Example: "  minictl cluster init --advertise-addr eth0\n  minictl cluster status"}
 	cmd.AddCommand(newInitCommand(c), newJoinCommand(c), newTokenCommand(c), newLeaveCommand(c), newStatusCommand(c),
 		newPsCommand(c), newClaimCommand(c), newFindCommand(c), newAdvertiseCommand(c), newRecoverCommand(c), newRejoinCommand(c),
-		newBackupCommand(c), newRestoreCommand(c), newAcceptCommand(c), newCACommand(c), newUpdateCommand(c))
+		newBackupCommand(c), newRestoreCommand(c), newAcceptCommand(c), newCACommand(c), newUpdateCommand(c), newStatsCommand(c))
 	return cmd
 }
 

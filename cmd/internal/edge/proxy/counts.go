@@ -17,6 +17,7 @@ type counts struct {
 	latency  []atomic.Uint64   // a counter for each of wire.LatencyBuckets, and one for slower requests
 	sum      atomic.Int64      // the total latency, in nanoseconds
 	recent   traffic.Window    // see outcome.go
+	times    [traffic.Buckets]atomic.Uint64
 	paths    traffic.Paths
 	check    checkState
 }
@@ -32,6 +33,7 @@ func (c *counts) add(status int, failed bool, took time.Duration) {
 
 	bucket, _ := slices.BinarySearch(wire.LatencyBuckets, took)
 	c.latency[bucket].Add(1)
+	c.times[traffic.BucketOf(took)].Add(1)
 	c.sum.Add(int64(took))
 }
 
@@ -41,6 +43,7 @@ func (c *counts) read(route, service string) wire.Counts {
 		Route:       route,
 		Service:     service,
 		Requests:    map[int]uint64{},
+		Times:       map[int]uint64{},
 		Errors:      c.errors.Load(),
 		Recent:      c.recent.Samples(time.Now()),
 		FailedCheck: c.check.failure.Load(),
@@ -53,6 +56,11 @@ func (c *counts) read(route, service string) wire.Counts {
 	}
 	for i := range c.latency {
 		out.Latency = append(out.Latency, c.latency[i].Load())
+	}
+	for bucket := range c.times {
+		if n := c.times[bucket].Load(); n > 0 {
+			out.Times[bucket] = n
+		}
 	}
 	return out
 }

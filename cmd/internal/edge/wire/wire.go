@@ -105,6 +105,8 @@ type Counts struct {
 	Latency []uint64
 	// Sum is the total of all latencies.
 	Sum time.Duration
+	// Times is a finer Latency: the buckets of a traffic.Histogram that are not empty.
+	Times map[int]uint64 `json:",omitempty"`
 
 	// Recent describes only the latest requests.
 	Recent []traffic.Sample `json:",omitempty"`

@@ -13,8 +13,9 @@ type CPU struct {
 	Used  int `json:"used"` // percent of them all
 }
 
-// cpuWindow is the shortest time over which a CPU is averaged. A shorter one would make the page flicker.
-const cpuWindow = 10 * time.Second
+// cpuWindow is the shortest time over which a CPU is averaged. A shorter one would make the page flicker. Each regular
+// check gets a new reading, even if it comes a little early.
+const cpuWindow = checkInterval - time.Second
 
 // cpuMeter averages the use of the processors between two readings. The first covers the time since boot.
 type cpuMeter struct {

@@ -319,7 +319,7 @@ func (o *Overview) Look(ctx context.Context) View {
 	return o.look(context.WithoutCancel(ctx), Request{})
 }
 
-// Watch is Look with the services' Load, which the hosts measure for no other caller.
+// Watch is Look with the services' Load, which the hosts send to no other caller.
 func (o *Overview) Watch(ctx context.Context) View {
 	return o.look(context.WithoutCancel(ctx), Request{Usage: true})
 }

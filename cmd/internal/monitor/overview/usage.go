@@ -56,8 +56,8 @@ func addLoads(services []Service, hosts []Host) {
 // Stats is the engine's source of a container's counters.
 type Stats func(ctx context.Context, ref string, stream, oneShot bool, send func(container.StatsResponse) error) error
 
-// Processor time is averaged between two readings. These are taken only while somebody looks at the page, so the first look has
-// to make do with two in quick succession.
+// Processor time is averaged between two readings. The first look after the daemon's start has to
+// make do with two in quick succession.
 const (
 	usageWindow = 4 * time.Second // the shortest time, so that the page does not flicker
 	usageStale  = time.Minute     // the longest

@@ -18,10 +18,7 @@ import (
 	"github.com/minictl/minictl/testing/browser"
 )
 
-var (
-	docs   = flag.String("docs", "", "write the manual's picture of the page to this file")
-	folder = flag.String("pictures", "", "write a picture of each case to this folder")
-)
+var folder = flag.String("pictures", "", "write a picture of each case to this folder")
 
 // serve shows what view holds at the moment.
 func serve(t *testing.T, view *atomic.Pointer[overview.View]) string {
@@ -78,9 +75,6 @@ func TestBrowser(t *testing.T) {
 			p := b.Open(t, serve(t, &view), tt.screen)
 			if *folder != "" {
 				write(t, filepath.Join(*folder, tt.name+".png"), p.Picture(!strings.HasPrefix(tt.name, "crowded")))
-			}
-			if *docs != "" && tt.name == "down" {
-				write(t, *docs, p.Picture(false))
 			}
 
 			if tt.screen.NoScript {

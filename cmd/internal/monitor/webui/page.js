@@ -1,6 +1,18 @@
 // Polls the page and replaces only the parts that changed, which keeps the scroll position.
 const live = document.getElementById("live");
+const service = new URLSearchParams(location.search).get("service") ?? "";
 let tag = null;
+
+// Strings among the children become text, and never markup.
+function element(name, className, ...children) {
+  const made = document.createElement(name);
+  made.className = className;
+  made.append(...children);
+  return made;
+}
+
+const formatTime = (time, more) =>
+  new Date(time).toLocaleString([], { month: "short", day: "numeric", hour: "2-digit", minute: "2-digit", hourCycle: "h23", ...more });
 
 // What the reader has opened or closed stays so. Other folds follow the page, which opens a stack that is in trouble.
 const chosen = new Map();
@@ -11,7 +23,7 @@ document.addEventListener("click", ({ target }) => {
 
 async function refresh() {
   try {
-    const answer = await fetch(location.pathname, { headers: tag ? { "If-None-Match": tag } : {} });
+    const answer = await fetch("?" + new URLSearchParams({ service, parts: "" }), { headers: tag ? { "If-None-Match": tag } : {} });
     if (answer.status === 200) {
       const page = new DOMParser().parseFromString(await answer.text(), "text/html");
       document.title = page.title;

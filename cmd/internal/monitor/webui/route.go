@@ -3,6 +3,7 @@ package webui
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -28,6 +29,9 @@ func showRoutes(v overview.View) routes {
 	var troubled, fine []route
 	for _, r := range v.Routes {
 		row := route{r, targetLabel(r), certificateLabel(r, v.At)}
+		if r.Ready > 0 && v.RouteFailure(r) != "" {
+			row.Target = label{"visitors get errors", "error"}
+		}
 		if slices.ContainsFunc([]string{row.Target.Class, row.Secured.Class}, func(c string) bool { return c == "error" || c == "warning" }) {
 			troubled = append(troubled, row)
 		} else {
@@ -45,6 +49,8 @@ func targetLabel(r api.RouteStatus) label {
 	switch {
 	case r.Shadowed != "":
 		return label{"shadowed by " + r.Shadowed, "warning"}
+	case r.Maintenance:
+		return label{"in maintenance", "warning"}
 	case r.Redirect != "":
 		return label{Text: "redirects to " + r.Redirect}
 	case r.Wanted == 0:
@@ -72,3 +78,6 @@ func certificateLabel(r api.RouteStatus, now time.Time) label {
 	}
 	return out
 }
+
+// IsWildcard reports whether the route has no one address to link to.
+func (r route) IsWildcard() bool { return strings.Contains(r.Host, "*") }

@@ -20,18 +20,22 @@ type stack struct {
 	Name     string
 	Services []service
 	Open     bool
-	Release  *release // the last; nil unless minictl deploy has made the stack
+	Release  *release  // the last; nil unless minictl deploy has made the stack
+	History  []release // the newest first
 }
 
-// release is a stack's last release.
+// release is one of a stack's releases.
 type release struct {
 	api.Release
-	Age string
+	Age       string
+	IsRunning bool
 }
 
 // Label shows the release's state.
 func (r release) Label() label {
 	switch {
+	case r.IsRunning:
+		return label{"running", "ok"}
 	case !r.State.Ended():
 		return label{string(r.State), "busy"}
 	case r.State == api.ReleaseFailed || r.State == api.ReleaseRolledBack:
@@ -84,7 +88,7 @@ func stacks(v overview.View, all []row) (out []stack, others []row) {
 	for name, services := range in {
 		s := stack{Name: name, Services: services}
 		if r, ok := v.Releases[name]; ok {
-			s.Release = &release{r, ago(v.At, r.Time)}
+			s.Release = &release{Release: r, Age: ago(v.At, r.Time)}
 		}
 
 		class := s.Label().Class

@@ -1,42 +1,64 @@
-// Package webui serves the cluster's status page: problems first, then hosts, services by stack, other containers, volumes,
-// networks and paths. The page is read-only, loads no external resources and works without JavaScript; with JavaScript it
-// updates in place. All text from users and containers is escaped.
+// Package webui serves the cluster's status page: problems and sites first, then charts, hosts, services by stack, other containers,
+// volumes, networks, paths and notes. Each service has a page of its own. The pages are read-only and load no external resources. With
+// JavaScript they draw the charts and update in place. All text from users and containers is escaped.
+//
+// Everything is served at one path, and the query selects it. So minictl dashboard can relay the page below any prefix.
 package webui
 
 import (
 	"bytes"
 	"context"
 	"crypto/sha256"
-	_ "embed"
+	"embed"
 	"encoding/base64"
 	"encoding/hex"
+	"encoding/json"
 	"html/template"
 	"log/slog"
 	"net/http"
+	"strings"
+	"time"
 
 	"github.com/moby/moby/api/types/network"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 )
 
-//go:embed page.html
-var pageHTML string
+// The directory uplot has the unchanged files of uPlot 1.6.32, from its package on npm.
+//
+//go:embed *.html *.css *.js uplot/*.css uplot/*.js
+var files embed.FS
 
-//go:embed page.css
-var style string
-
-//go:embed page.js
-var script string
+func concatenate(names ...string) string {
+	var all strings.Builder
+	for _, name := range names {
+		content, _ := files.ReadFile(name) // they are embedded
+		all.Write(content)
+	}
+	return all.String()
+}
 
 // Config is what the page needs.
 type Config struct {
 	Log     *slog.Logger
 	Version string
 	Look    func(context.Context) overview.View
+	// Stats and Stack are nil on a witness.
+	Stats func(context.Context, api.StatsRequest) (api.Stats, error)
+	Stack func(ctx context.Context, name string) api.Stack
 	// BuiltIn reports whether minictl created a network itself. Such networks are listed last.
 	BuiltIn func(network.Summary) bool
+}
+
+type handler struct {
+	Config
+	template *template.Template
+	style    template.CSS
+	script   template.JS
+	policy   string
 }
 
 // New returns the page's handler. Its content security policy allows only the page's own script.
@@ -45,38 +67,68 @@ func New(cfg Config) http.Handler {
 		"ago": ago, "count": count, "few": firstFew, "some": some, "image": image, "shorten": shorten, "spans": spans,
 		"cores": cores, "size": size, "commit": commit,
 	}
-	tmpl := template.Must(template.New("page").Funcs(funcs).Parse(pageHTML))
+	script := concatenate("uplot/uPlot.iife.min.js", "page.js", "charts.js", "logs.js")
 	sum := sha256.Sum256([]byte(script))
-	policy := "default-src 'none'; style-src 'unsafe-inline'; connect-src 'self'; frame-ancestors 'none'; base-uri 'none'; " +
-		"form-action 'none'; script-src 'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) + "'"
+	return &handler{
+		Config:   cfg,
+		template: template.Must(template.New("page.html").Funcs(funcs).ParseFS(files, "*.html")),
+		style:    template.CSS(concatenate("uplot/uPlot.min.css", "page.css", "charts.css")), //nolint:gosec // our own files
+		script:   template.JS(script),                                                        //nolint:gosec // our own files
+		policy: "default-src 'none'; style-src 'unsafe-inline'; connect-src 'self'; frame-ancestors 'none'; base-uri 'none'; " +
+			"form-action 'none'; script-src 'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) + "'",
+	}
+}
 
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var b bytes.Buffer
-		if err := tmpl.Execute(&b, show(cfg, cfg.Look(r.Context()))); err != nil {
-			cfg.Log.Error("render web page", "err", err)
-			http.Error(w, "the page could not be rendered; see the daemon's log", http.StatusInternalServerError)
-			return
-		}
+// ServeHTTP implements http.Handler.
+func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Cache-Control", "no-store")
+	w.Header().Set("Content-Security-Policy", h.policy)
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	w.Header().Set("Referrer-Policy", "no-referrer")
 
-		h := w.Header()
-		h.Set("Content-Type", "text/html; charset=utf-8")
-		h.Set("Cache-Control", "no-store")
-		h.Set("Content-Security-Policy", policy)
-		h.Set("X-Content-Type-Options", "nosniff")
-		h.Set("Referrer-Policy", "no-referrer")
+	if r.URL.Query().Has("stats") && h.Stats != nil {
+		h.serveStats(w, r)
+	} else {
+		h.servePage(w, r)
+	}
+}
 
-		sum := sha256.Sum256(b.Bytes())
-		tag := `"` + hex.EncodeToString(sum[:12]) + `"`
-		h.Set("ETag", tag)
-		if r.Header.Get("If-None-Match") == tag { // the script polls every two seconds
-			w.WriteHeader(http.StatusNotModified)
-			return
-		}
+func (h *handler) serveStats(w http.ResponseWriter, r *http.Request) {
+	length, _ := time.ParseDuration(r.URL.Query().Get("stats")) // an empty period is refused
+	stats, err := h.Stats(r.Context(), api.StatsRequest{Since: time.Now().Add(-length), Service: r.URL.Query().Get("service"), Series: true})
+	if err != nil {
+		http.Error(w, apierror.Sentence(err), http.StatusBadRequest)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(stats) // the browser may have gone
+}
 
-		if _, err := w.Write(b.Bytes()); err != nil {
-			cfg.Log.Debug("web page not sent", "err", err)
-		}
-	})
+func (h *handler) servePage(w http.ResponseWriter, r *http.Request) {
+	c := show(h.Config, h.Look(r.Context()))
+	c.addReleases(r.Context(), h.Config)
+	c.Page = showService(c, r.URL.Query().Get("service"))
+	if isRefresh := r.URL.Query().Has("parts"); !isRefresh {
+		c.Style = h.style
+		c.Script = h.script
+	}
+
+	var page bytes.Buffer
+	if err := h.template.Execute(&page, c); err != nil {
+		h.Log.Error("render web page", "err", err)
+		http.Error(w, "the page could not be rendered; see the daemon's log", http.StatusInternalServerError)
+		return
+	}
+
+	sum := sha256.Sum256(page.Bytes())
+	tag := `"` + hex.EncodeToString(sum[:12]) + `"`
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.Header().Set("ETag", tag)
+	if r.Header.Get("If-None-Match") == tag { // the script polls every two seconds
+		w.WriteHeader(http.StatusNotModified)
+		return
+	}
+	_, _ = w.Write(page.Bytes()) // the browser may have gone
 }
 
 // content is what the template shows.
@@ -94,6 +146,9 @@ type content struct {
 	Volumes    volumes
 	Networks   networks
 	Paths      paths
+	Notes      []finding
+	HasCharts  bool
+	Page       *servicePage // nil on the first page
 }
 
 // finding is a problem and how long it has lasted.
@@ -108,12 +163,17 @@ const maxFindings = 5
 
 func show(cfg Config, v overview.View) content {
 	c := content{
-		View: v, Version: cfg.Version, Style: template.CSS(style), Script: template.JS(script), //nolint:gosec // our own files
+		View: v, Version: cfg.Version, HasCharts: cfg.Stats != nil && !v.OnWorker(),
 		Routes: showRoutes(v), Volumes: showVolumes(v), Networks: showNetworks(v, cfg.BuiltIn), Paths: showPaths(v),
 	}
 
 	for _, incident := range problem.Incidents(v.Findings) {
-		c.First = append(c.First, finding{incident, problem.Describe(incident.Finding), ago(v.At, incident.Since)})
+		shown := finding{incident, problem.Describe(incident.Finding), ago(v.At, incident.Since)}
+		if incident.IsProblem() {
+			c.First = append(c.First, shown)
+		} else {
+			c.Notes = append(c.Notes, shown)
+		}
 	}
 	if len(c.First) > maxFindings+1 { // a fold of one would save nothing
 		c.First, c.Further = c.First[:maxFindings], c.First[maxFindings:]
@@ -138,6 +198,9 @@ func (c content) RiskSentences() []string { return api.DescribeRisks(c.Risks(), 
 func (c content) Title() string {
 	mark := map[string]string{"": "✓", api.SeverityWarning: "!", api.SeverityError: "✗"}[c.Worst()]
 	title := mark + " " + c.Verdict
+	if c.Page != nil {
+		title = c.Page.Name
+	}
 	if self := c.Self(); self != "" {
 		title += " · " + self
 	}

@@ -1,0 +1,23 @@
+package clusterapi
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/endpoint"
+)
+
+// Stats returns the use of resources over a period.
+func (c *Client) Stats(ctx context.Context, req api.StatsRequest) (api.Stats, error) {
+	stats, err := call(ctx, c, endpoint.ClusterStats, noName, req)
+	if errdefs.IsNotFound(err) && req.Service == "" {
+		err = errdefs.ErrNotImplemented.WithMessage("this daemon is too old to keep stats:\n    minictl cluster upgrade")
+	}
+	return stats, err
+}
+
+// Transport carries any request to the daemon.
+func (c *Client) Transport() http.RoundTripper { return c.http.Transport }

@@ -1,0 +1,54 @@
+package dashboard
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+)
+
+// echoDaemon answers with the request that it has got.
+type echoDaemon struct{}
+
+func (d echoDaemon) Transport() http.RoundTripper { return d }
+
+func (echoDaemon) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	fmt.Fprintf(w, "daemon got %s%s.", r.URL.RequestURI(), r.Header.Get("Cookie"))
+	return w.Result(), nil
+}
+
+func (echoDaemon) StackLogs(_ context.Context, _ api.StackLogsOptions, handle func(api.LogLine) error) error {
+	return errors.Join(handle(api.LogLine{Text: []byte("fine\n")}), handle(api.LogLine{Host: "a", Slot: 2, Text: []byte("\x1b[31mERROR\r\n")}))
+}
+
+func TestWhomTheDashboardAnswers(t *testing.T) {
+	s := newServer("127.0.0.1:4000", echoDaemon{})
+	page := s.url(s.secret)
+	for _, c := range []struct{ name, method, url, header, want string }{
+		{"the page", "GET", page + "?service=web", "Cookie: a=b", "200 daemon got /?service=web."},
+		{"a search", "GET", page + "logs?search=error", "", `200 {"Replica":"2@a","Text":"ERROR"}`},
+		{"the ticket", "GET", s.url(s.ticket), "", "302"},
+		{"the ticket again", "GET", s.url(s.ticket), "", "403"},
+		{"no secret", "GET", "http://127.0.0.1:4000/logs", "", "403"},
+		{"another host name", "GET", strings.Replace(page, "127.0.0.1", "evil.example", 1), "", "403"},
+		{"another site", "GET", page, "Origin: https://evil.example", "403"},
+		{"another local port", "GET", page, "Sec-Fetch-Site: same-site", "403"},
+		{"a write", "POST", page, "", "405"},
+		{"the rest of the API", "GET", page + "../secrets", "", "404"},
+	} {
+		w, r := httptest.NewRecorder(), httptest.NewRequest(c.method, c.url, nil)
+		if key, value, isSet := strings.Cut(c.header, ": "); isSet {
+			r.Header.Set(key, value)
+		}
+		s.ServeHTTP(w, r)
+		if got := fmt.Sprint(w.Code, w.Body); !strings.HasPrefix(got, c.want) {
+			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,37 @@
+package daemon
+
+import (
+	"context"
+	"path/filepath"
+	"time"
+
+	"github.com/minictl/minictl/cmd/internal/monitor/overview"
+	"github.com/minictl/minictl/cmd/internal/monitor/stats"
+)
+
+func (d *daemon) newStats() *stats.Collector {
+	return &stats.Collector{
+		Log:      d.log.With("component", "stats"),
+		Archive:  stats.NewArchive(filepath.Join(d.cfg.DataRoot, "stats")),
+		Cluster:  d.cluster.View,
+		Peers:    d.cluster.Peers,
+		Store:    d.cluster.LocalStore.Store(),
+		Problems: d.alerts.ProblemHistory,
+	}
+}
+
+// readOwnReport makes this host's regular report, which is also a reading for the stats.
+func (d *daemon) readOwnReport(ctx context.Context, request overview.Request) (overview.Report, error) {
+	request.Usage = true
+	report, err := overview.Call.Do(ctx, d.cluster.Peers, d.cluster.View.Self().ID, request)
+	if err != nil {
+		return report, err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // the next reading has these requests too
+	defer cancel()
+	routes, err := d.edge.Counts(ctx)
+	lacksRoutes := err != nil || (report.Proxy.Wanted && !report.Proxy.Running)
+	d.recorder.Record(time.Now(), stats.Reading{Report: report, Routes: routes, LacksRoutes: lacksRoutes, OOMKills: d.host.Engine.OOMKills})
+	return report, nil
+}

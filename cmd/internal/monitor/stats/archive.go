@@ -1,0 +1,122 @@
+package stats
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+)
+
+// The files take at most 48 MB together. The minutes reach an hour further than a day, so that a day's chart has only those.
+const (
+	minutesKept    = 25 * 60
+	minuteSlotSize = 24 << 10
+
+	halfHour         minute = 30
+	halfHoursKept           = int64(api.StatsKept/time.Minute) / int64(halfHour)
+	halfHourSlotSize        = 32 << 10
+)
+
+// Archive stores the whole cluster's samples: by the minute for a day, and by the half hour for a week.
+type Archive struct {
+	dir string
+	mu  sync.Mutex // also lets only one query at a time take processor time and memory
+}
+
+// NewArchive returns the archive in a directory, which is created when it is first used.
+func NewArchive(dir string) *Archive { return &Archive{dir: dir} }
+
+// rings are an Archive's open files.
+type rings struct{ minutes, halfHours ring }
+
+func (a *Archive) use(work func(rings) error) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if err := os.MkdirAll(a.dir, 0o700); err != nil {
+		return err
+	}
+
+	minutes, err := os.OpenFile(filepath.Join(a.dir, "minutes.v1"), os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	defer minutes.Close()
+	halfHours, err := os.OpenFile(filepath.Join(a.dir, "half-hours.v1"), os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	defer halfHours.Close()
+
+	return work(rings{
+		minutes:   ring{file: minutes, period: 1, slots: minutesKept, slotSize: minuteSlotSize},
+		halfHours: ring{file: halfHours, period: halfHour, slots: halfHoursKept, slotSize: halfHourSlotSize},
+	})
+}
+
+// erase is for a host that is no longer a manager.
+func (a *Archive) erase() error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return os.RemoveAll(a.dir)
+}
+
+// add adds hosts' frames of one minute, by the hosts' names. It passes over a host that it has already, as after a restart.
+func (a *Archive) add(at minute, byHost map[string][]byte) error {
+	return a.use(func(r rings) error {
+		sum := frame{}
+		addHost := func(s *sample) { sum.of(s.subject).addHost(s) }
+		stored, exists := r.minutes.read(at)
+		decode(stored.frame, addHost)
+
+		hasNews := false
+		for host, encoded := range byHost {
+			if sum[subject{api.StatsHost, host}] == nil {
+				decode(encoded, addHost)
+				hasNews = true
+			}
+		}
+		if !hasNews {
+			return nil
+		}
+
+		var thinErr error
+		if overwritten := minute(r.minutes.header(at).Start); !exists && overwritten > 0 {
+			thinErr = r.thin(overwritten - overwritten%halfHour)
+		}
+		return errors.Join(thinErr, r.minutes.write(at, 1, sum))
+	})
+}
+
+// thin sums a half hour up, before the first of its minutes is overwritten.
+func (r rings) thin(start minute) error {
+	if _, isDone := r.halfHours.read(start); isDone {
+		return nil
+	}
+
+	sum := frame{}
+	var recorded uint64
+	r.scan(start, start+halfHour, func(stored slot) {
+		recorded += stored.recorded
+		decode(stored.frame, func(s *sample) { sum.of(s.subject).addLater(s) })
+	})
+	return r.halfHours.write(start, recorded, sum)
+}
+
+// scan visits the slots that begin in a period, the oldest first.
+func (r rings) scan(from, to minute, visit func(slot)) {
+	for at := from; at < to; at++ {
+		if at%halfHour == 0 {
+			if stored, exists := r.halfHours.read(at); exists {
+				visit(stored)
+				at += halfHour - 1
+				continue
+			}
+		}
+		if stored, exists := r.minutes.read(at); exists {
+			visit(stored)
+		}
+	}
+}

@@ -1,0 +1,204 @@
+
+// Draws api.Stats with uPlot. A line is a mean, and the band above it reaches to the peak.
+const chartHeight = 150;
+const lineColors = 8; // --n0 and so on, in page.css
+const eventColors = { release: "--busy", oom: "--bad", problem: "--amber" };
+
+const round = (value) => +value.toPrecision(3);
+const percent = (value) => +value.toFixed(1) + " %";
+const seconds = (value) => (value < 1 ? round(value * 1000) + " ms" : round(value) + " s");
+const bytes = (value) => (value < 2 ** 30 ? round(value / 2 ** 20) + " MiB" : round(value / 2 ** 30) + " GiB");
+const powersOfTwo = Array.from({ length: 50 }, (_, exponent) => 2 ** exponent);
+
+// The scale reaches at least to leastTop, so that noise does not look like load.
+const chartKinds = [
+  { kind: "route", metric: "Requests", title: "Requests a minute", format: round, leastTop: 1 },
+  { kind: "route", metric: "Errors", title: "Errors (5xx) a minute", format: round, leastTop: 1 },
+  { kind: "route", metric: "Median", title: "Response time, median", format: seconds, leastTop: 0.01 },
+  { kind: "route", metric: "P95", title: "Response time, 95th percentile", format: seconds, leastTop: 0.01 },
+  { kind: "service", metric: "CPU", title: "CPU of services (100 % is one core)", format: percent, leastTop: 10 },
+  { kind: "service", metric: "Memory", title: "Memory of services", format: bytes, leastTop: 2 ** 20, steps: powersOfTwo },
+  { kind: "host", metric: "CPU", title: "CPU of hosts", format: percent, leastTop: 100 },
+  { kind: "host", metric: "Memory", title: "Memory of hosts", format: percent, leastTop: 100 },
+  { kind: "host", metric: "Disk", title: "Disk of hosts", format: percent, leastTop: 100 },
+];
+
+let hours = +sessionStorage.getItem("hours") || 1;
+let zoom = null; // the range of times that the reader has selected
+let plots = [];
+
+const color = (name) => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
+const unixTime = (text) => Date.parse(text) / 1000;
+
+async function loadCharts() {
+  for (const button of document.querySelectorAll("#periods button")) button.ariaPressed = +button.dataset.hours === hours;
+  const note = document.getElementById("chart-note");
+  const asked = hours;
+  try {
+    const answer = await fetch("?" + new URLSearchParams({ service, stats: hours + "h" }));
+    if (!answer.ok) throw new Error(await answer.text());
+    const stats = await answer.json();
+    if (asked !== hours) return;
+
+    drawCharts(stats);
+    note.textContent = plots.length
+      ? "Lines are means, bands reach to the peaks, and the legends give both. Drag to zoom, and double-click to return."
+      : "Nothing was recorded in this period. The first values take a minute or two.";
+  } catch (error) {
+    note.textContent = "The charts are not up to date: " + error.message;
+  }
+}
+
+function drawCharts(stats) {
+  const container = document.getElementById("plots");
+  container.style.minHeight = container.offsetHeight + "px"; // keeps the scroll position
+  for (const plot of plots) plot.destroy();
+  container.replaceChildren();
+
+  plots = [];
+  for (const chart of chartKinds) {
+    const subjects = (stats.Subjects ?? []).filter((subject) => subject.Kind === chart.kind);
+    if (subjects.length > 0) plots.push(drawChart(container, chart, subjects, stats));
+  }
+  requestAnimationFrame(() => (container.style.minHeight = ""));
+
+  const describe = (event) => element("li", "event-" + event.Kind, element("time", "dim", formatTime(event.Time)), " ", event.Text);
+  document.getElementById("events").replaceChildren(...(stats.Events ?? []).map(describe).reverse());
+}
+
+// A subject has the same color in all charts, if there are enough colors.
+function linesOf(chart, subjects) {
+  const shown = subjects.filter((subject) => subject.Metrics[chart.metric]?.Means);
+  const colored = subjects.length <= lineColors ? subjects : shown;
+  return shown.map((subject) => ({
+    ...subject.Metrics[chart.metric],
+    name: subject.Name,
+    color: color("--n" + colored.indexOf(subject)),
+    value: element("span", "dim tight"),
+  }));
+}
+
+function drawChart(container, chart, subjects, stats) {
+  const lines = linesOf(chart, subjects);
+  const step = stats.Step / 1e9;
+  const since = unixTime(stats.Since);
+  const times = lines[0].Means.map((_, i) => since + (i + 0.5) * step);
+  const whole = [since, unixTime(stats.Until) + step];
+
+  const remark = element("small", "");
+  const area = element("div", "plot");
+  const legend = element("ul", "", ...lines.map((line) => legendEntry(chart, line)));
+  const figure = element("figure", "card", element("figcaption", "", chart.title, " ", remark), area, legend);
+  figure.id = chart.kind + "-" + chart.metric;
+  container.append(figure);
+
+  // Without a position, the legend is of the whole period.
+  const showValues = (i) => {
+    const selection = lines.length < subjects.length ? `highest ${lines.length} of ${subjects.length}` : "";
+    remark.textContent = i == null ? selection : formatTime((since + i * step) * 1000);
+    for (const line of lines) {
+      const values = i == null ? [line.Mean, line.Peak] : [line.Means[i], line.Peaks[i]];
+      line.value.textContent = values[0] == null ? "no data" : values.map(chart.format).join(" / ");
+    }
+  };
+  showValues(null);
+
+  const axis = { stroke: color("--dim"), font: "11px system-ui", grid: { stroke: color("--line"), width: 1 }, ticks: { show: false } };
+  const options = {
+    width: area.clientWidth,
+    height: chartHeight,
+    padding: [8, 16, 0, 0],
+    legend: { show: false },
+    cursor: { y: false, sync: { key: "charts" }, points: { show: false }, drag: { setScale: false } },
+    scales: {
+      x: { range: () => zoom ?? whole },
+      y: { range: (_plot, _least, most) => [0, chart.kind === "host" ? chart.leastTop : Math.max(most * 1.1, chart.leastTop)] },
+    },
+    axes: [
+      { ...axis, size: 22, values: (_plot, ticks) => ticks.map(formatTick) },
+      { ...axis, size: 58, space: 26, ...(chart.steps && { incrs: chart.steps }), values: (_plot, ticks) => ticks.map(chart.format) },
+    ],
+    series: [{}, ...lines.flatMap((line) => [seriesOf(line, line.color, 1.6), seriesOf(line, line.color + "55", 0.7)])],
+    bands: lines.map((line, i) => ({ series: [2 * i + 2, 2 * i + 1], fill: line.color + "22" })),
+    hooks: {
+      drawAxes: [(plot) => drawEvents(plot, stats.Events ?? [])],
+      setCursor: [(plot) => showValues(plot.cursor.idx)],
+      setSelect: [zoomToSelection],
+    },
+  };
+  return new uPlot(options, [times, ...lines.flatMap((line) => [line.Means, line.Peaks])], area);
+}
+
+function legendEntry(chart, line) {
+  const name = element(chart.kind === "service" && !service ? "a" : "span", "", line.name);
+  name.href = "?" + new URLSearchParams({ service: line.name });
+  const entry = element("li", "", name, " ", line.value);
+  entry.style.setProperty("--mark", line.color);
+  return entry;
+}
+
+// A value between two gaps, as of a short job, makes no line. It gets a dot.
+function seriesOf(line, stroke, width) {
+  const alone = [...line.Means.keys()].filter((i) => line.Means[i] != null && line.Means[i - 1] == null && line.Means[i + 1] == null);
+  return { stroke, width, points: { show: false, filter: alone, size: 4, fill: stroke } };
+}
+
+function formatTick(tick) {
+  const time = new Date(tick * 1000);
+  const isMidnight = time.getHours() === 0 && time.getMinutes() === 0;
+  return time.toLocaleString([], isMidnight ? { month: "short", day: "numeric" } : { timeStyle: "short", hourCycle: "h23" });
+}
+
+// A problem is a bar above the chart, and any other event a vertical line.
+function drawEvents(plot, events) {
+  const { left, top, width, height } = plot.bbox;
+  const pixel = devicePixelRatio;
+  plot.ctx.save();
+  plot.ctx.globalAlpha = 0.7;
+  for (const event of events) {
+    const start = Math.max(plot.valToPos(unixTime(event.Time), "x", true), left);
+    const end = Math.min(plot.valToPos(unixTime(event.End ?? event.Time), "x", true), left + width);
+    if (start > end) continue;
+
+    plot.ctx.fillStyle = color(eventColors[event.Kind]);
+    plot.ctx.fillRect(start - 2 * pixel, top - 6 * pixel, end - start + 5 * pixel, 5 * pixel);
+    if (!event.End) plot.ctx.fillRect(start, top, pixel, height);
+  }
+  plot.ctx.restore();
+}
+
+function zoomToSelection(plot) {
+  const { left, width } = plot.select;
+  if (width > 2) setZoom([plot.posToVal(left, "x"), plot.posToVal(left + width, "x")]);
+}
+
+function setZoom(range) {
+  zoom = range;
+  // All charts report the same selection, and must still have the old scale when they do.
+  setTimeout(() => {
+    for (const plot of plots) {
+      plot.setSelect({ width: 0 }, false);
+      plot.setData(plot.data);
+    }
+  });
+}
+
+if (document.getElementById("charts")) {
+  document.getElementById("charts").hidden = false;
+  document.getElementById("plots").addEventListener("dblclick", () => setZoom(null));
+  document.getElementById("periods").addEventListener("click", ({ target }) => {
+    hours = +target.dataset.hours || hours;
+    zoom = null;
+    sessionStorage.setItem("hours", hours);
+    loadCharts();
+  });
+  new ResizeObserver(() => {
+    for (const plot of plots) plot.setSize({ width: plot.root.parentElement.clientWidth, height: chartHeight });
+  }).observe(document.getElementById("plots"));
+
+  const loadIfVisible = () => document.hidden || loadCharts();
+  matchMedia("(prefers-color-scheme: dark)").addEventListener("change", loadCharts);
+  document.addEventListener("visibilitychange", loadIfVisible);
+  setInterval(loadIfVisible, 60_000);
+  loadCharts();
+}

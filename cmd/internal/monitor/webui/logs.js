@@ -1,0 +1,70 @@
+
+// Follows a service's logs. Only minictl dashboard serves them, and the daemon answers 404.
+const maxLogLines = 2000;
+const logRetryDelay = 5000;
+let logRequest = null;
+
+async function followLogs() {
+  logRequest?.abort();
+  // A browser opens only six connections to one server, so a hidden tab gives its own up.
+  if (document.hidden) return;
+
+  logRequest = new AbortController();
+  const signal = logRequest.signal;
+  const query = new URLSearchParams({
+    service,
+    stack: document.getElementById("logs").dataset.stack,
+    search: document.getElementById("search").value,
+    since: Math.floor(Date.now() / 1000) - hours * 3600,
+  });
+
+  try {
+    const answer = await fetch("logs?" + query, { signal });
+    if (!answer.ok) return;
+    document.getElementById("no-logs").hidden = true;
+    document.getElementById("log-view").hidden = false;
+    document.getElementById("lines").replaceChildren();
+    await readLogs(answer.body.pipeThrough(new TextDecoderStream()).getReader());
+  } catch {
+    // The page's header says if the connection is lost.
+  }
+  setTimeout(() => signal.aborted || followLogs(), logRetryDelay);
+}
+
+async function readLogs(reader) {
+  let unfinished = "";
+  for (let part = await reader.read(); !part.done; part = await reader.read()) {
+    const lines = (unfinished + part.value).split("\n");
+    unfinished = lines.pop();
+    addLogLines(lines.slice(-maxLogLines).map((line) => JSON.parse(line)));
+  }
+}
+
+function addLogLines(entries) {
+  const view = document.getElementById("lines");
+  const wasAtEnd = view.scrollHeight - view.scrollTop - view.clientHeight < 8;
+  for (const entry of entries) {
+    const prefix = entry.Time ? `${formatTime(entry.Time, { second: "2-digit" })} ${entry.Replica} ` : "";
+    const line = element("div", entry.Time ? "" : "warning", element("span", "dim", prefix), entry.Text);
+    line.time = entry.Time ? Date.parse(entry.Time) : (view.lastChild?.time ?? 0);
+
+    // Each replica's lines are in order, but the replicas do not arrive in step.
+    let earlier = view.lastChild;
+    while (earlier && earlier.time > line.time) earlier = earlier.previousSibling;
+    view.insertBefore(line, earlier ? earlier.nextSibling : view.firstChild);
+  }
+
+  while (view.childElementCount > maxLogLines) view.firstChild.remove();
+  if (wasAtEnd) view.scrollTop = view.scrollHeight;
+}
+
+if (document.getElementById("logs")) {
+  let typing;
+  document.getElementById("search").addEventListener("input", () => {
+    clearTimeout(typing);
+    typing = setTimeout(followLogs, 400);
+  });
+  document.getElementById("periods")?.addEventListener("click", followLogs);
+  document.addEventListener("visibilitychange", followLogs);
+  followLogs();
+}
