@@ -14,6 +14,8 @@ type Instance struct {
 	ID   string `json:"id"` // see Volume.Identity
 	// Portable is set if the contents are not on the host's disks.
 	Portable bool `json:"portable,omitempty"`
+	// HasDevice is set if the contents are in a directory or on a disk that the volume's options name.
+	HasDevice bool `json:"hasDevice,omitempty"`
 	// Importing is set while an archive fills the volume. A new volume has no ID until then.
 	Importing bool `json:"importing,omitempty"`
 	// Restoring is set while a copy is about to replace it. Replicas must get off it.
@@ -42,7 +44,8 @@ func (v *Volume) Identity() string {
 func (v *Volume) Instance() Instance {
 	return Instance{
 		Name: v.Name, ID: v.Identity(), Portable: Portable(v.Options), Unmounted: v.Unmounted, MovedTo: v.MovedTo, Superseded: v.Superseded,
-		Serial: v.History.Serial, RevertedFrom: v.RevertedFrom,
+		HasDevice: v.Device() != "",
+		Serial:    v.History.Serial, RevertedFrom: v.RevertedFrom,
 	}
 }
 

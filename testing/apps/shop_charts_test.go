@@ -114,7 +114,7 @@ func TestShopOnTheCharts(t *testing.T) {
 
 	s.awaitPage(page, `events.innerText.includes("Release 2 of shop") && /release 2 running/.test(releases.innerText)`)
 	s.awaitPage(page, `lines.innerText.includes("<img src=x> kept 50") && !document.querySelector("img")`)
-	page.Eval(`search.value = "KEPT 50"; search.dispatchEvent(new Event("input"))`, nil)
+	page.Eval(`search.value = "KEPT 50"; search.dispatchEvent(new Event("change"))`, nil)
 	s.awaitPage(page, `lines.childElementCount == 1`)
 	public := chromium.Open(t, "http://127.0.0.1:7947/?service=shop_web", wide)
 	s.awaitPage(public, `plots.length > 0 && (await fetch("logs")).status == 404 && !document.body.innerText.includes("kept")`)

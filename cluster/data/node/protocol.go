@@ -67,6 +67,7 @@ const (
 	FeatureRouteChecks   Feature = 6 // the routes' options check and forwarded, and their maintenance
 	FeatureFollowData    Feature = 6 // the leader moves a deploy's own constraints after the data
 	FeatureRehearsal     Feature = 6 // a restored cluster that leaves the outside alone
+	FeatureStats         Feature = 6 // hosts record their load
 	FeatureStackAlerts   Feature = 6 // alerts and silences for one stack
 )
 

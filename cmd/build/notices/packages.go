@@ -22,6 +22,7 @@ type linkedPackage struct {
 
 // listedPackage is an entry of go list -json.
 type listedPackage struct {
+	EmbedFiles []string
 	ImportPath string
 	Dir        string
 	Standard   bool
@@ -33,7 +34,7 @@ type listedPackage struct {
 
 // list returns all packages of a build.
 func list(b Build) ([]listedPackage, error) {
-	args := []string{"list", "-deps", "-json=ImportPath,Dir,Standard,Module", "-tags=" + b.Tags}
+	args := []string{"list", "-deps", "-json=ImportPath,Dir,Standard,Module,EmbedFiles", "-tags=" + b.Tags}
 	cmd := exec.Command("go", append(args, b.Packages...)...)
 	cmd.Env = append(os.Environ(), b.Env...)
 	cmd.Stderr = os.Stderr
@@ -57,7 +58,11 @@ func list(b Build) ([]listedPackage, error) {
 func thirdParty(listed []listedPackage) []linkedPackage {
 	var packages []linkedPackage
 	for _, p := range listed {
-		if p.Standard || p.Module.Main {
+		if p.Standard {
+			continue
+		}
+		if p.Module.Main {
+			packages = append(packages, embeddedLibraries(p)...)
 			continue
 		}
 
@@ -71,4 +76,14 @@ func thirdParty(listed []listedPackage) []linkedPackage {
 		}
 	}
 	return packages
+}
+
+// embeddedLibraries returns the directories, such as that of a JavaScript library, that a package embeds together with their licence.
+func embeddedLibraries(p listedPackage) (libraries []linkedPackage) {
+	for _, file := range p.EmbedFiles {
+		if dir, isLicence := strings.CutSuffix(file, "/LICENSE"); isLicence {
+			libraries = append(libraries, linkedPackage{module: dir, root: filepath.Join(p.Dir, dir), dir: "."})
+		}
+	}
+	return libraries
 }

@@ -80,6 +80,8 @@ const (
 	CopyManual  CopyReason = "manual"  // by any other command
 	CopyRelease CopyReason = "release" // before a deploy that may change the data
 	CopyRestore CopyReason = "restore" // of the data that a restore replaces
+	CopyBackup  CopyReason = "backup"  // for an off-site backup, of a volume with copies but no schedule
+	CopyProject CopyReason = "project" // likewise, of a project's files, for which nobody has asked
 )
 
 // DataLoss is an event after which a volume lacks what it had. It completes the words "the last copy before the volume".
@@ -159,6 +161,8 @@ type VolumeRestoreRequest struct {
 	To string `json:",omitempty"` // by default the volume's host if that is up, or else the copy's
 	// With has the other volumes that the user has agreed to, if the copy is chosen by its ID.
 	With []string `json:",omitzero"`
+	// LostID is that of a volume on a lost host. It selects the newest whole copy of that very volume on a host that is up.
+	LostID string `json:",omitempty"`
 	// Detach ends the request before the replicas have started.
 	Detach bool `json:",omitempty"`
 }
@@ -179,3 +183,6 @@ type VolumeRestorePlan struct {
 	// Notes say on which disks the data will be, where that may surprise.
 	Notes []string `json:",omitempty"`
 }
+
+// PowerOffDetection is how long a host that was switched off can pass for one that only lacks its daemon.
+const PowerOffDetection = 15 * time.Second

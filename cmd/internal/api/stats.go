@@ -22,6 +22,7 @@ type Stats struct {
 	Step         time.Duration // between the values of a series, which begins at Since
 	Subjects     []StatsSubject
 	Events       []StatsEvent // the oldest first
+	Warning      string       `json:",omitempty"`
 }
 
 // StatsKind says what was measured.
@@ -60,6 +61,7 @@ func (k StatsKind) Metrics() []string {
 type StatsSubject struct {
 	Kind    StatsKind
 	Name    string
+	Until   time.Time // the end of its last measurement
 	Metrics map[string]StatsMetric
 }
 
@@ -75,6 +77,6 @@ type StatsMetric struct {
 type StatsEvent struct {
 	Kind string // release, oom or problem
 	Time time.Time
-	End  time.Time `json:",omitzero"` // of a problem
+	End  time.Time `json:",omitzero"` // of a problem, or of a period with kills
 	Text string
 }

@@ -18,7 +18,12 @@ type BoundVolumes struct {
 	Host     string
 	Volumes  []string
 	Replicas []string
-	Targets  []string // hosts that could take them, the managers first
+	Targets  []string          // hosts that could take them, the managers first
+	IDs      map[string]string `json:",omitempty"` // of the volumes, by name
+	// OtherHost has further volumes of the replicas, as after an interrupted evacuation.
+	OtherHost string `json:",omitempty"`
+	// OnlyDaemonDown is set if the replicas are taken to run on, although nobody can stop them.
+	OnlyDaemonDown bool `json:",omitempty"`
 	// Device is a directory or a disk of the host that one of the volumes is. No move takes that along.
 	Device string `json:",omitempty"`
 	// HasProjectFiles is set if one of the volumes stands for a relative mount.

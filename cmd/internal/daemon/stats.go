@@ -22,7 +22,7 @@ func (d *daemon) newStats() *stats.Collector {
 
 // readOwnReport makes this host's regular report, which is also a reading for the stats.
 func (d *daemon) readOwnReport(ctx context.Context, request overview.Request) (overview.Report, error) {
-	request.Usage = true
+	request.RegularUsage = true
 	report, err := overview.Call.Do(ctx, d.cluster.Peers, d.cluster.View.Self().ID, request)
 	if err != nil {
 		return report, err

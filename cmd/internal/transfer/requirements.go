@@ -124,7 +124,7 @@ func checkDirectories(local *volumes.Volumes, directories map[string]string, res
 // CheckDestination asks a host whether it can take a volume that it lacks. The note says if the files would not be on their own disk.
 func CheckDestination(ctx context.Context, peers rpc.Sender, target object.Node, storage volumebinding.Storage) (note string, err error) {
 	if storage.Kind == volumebinding.Disk {
-		return fmt.Sprintf("%s was on the disk %s, and becomes a plain volume on %s.", storage.Source, storage.Device, target.Name()), nil
+		return fmt.Sprintf("%s was on %s, and becomes a plain volume on %s.", storage.Source, storage.Device, target.Name()), nil
 	}
 	if storage.Kind != volumebinding.Directory {
 		return "", nil

@@ -206,7 +206,11 @@ func isActive(task *object.Task) bool { return task.Wanted() && !task.Ended() }
 
 // Inventory lists the storage of all services.
 func (v *View) Inventory() []volumebinding.Storage {
-	return volumebinding.Inventory(slices.Collect(maps.Values(v.Services))...)
+	all := volumebinding.Inventory(slices.Collect(maps.Values(v.Services))...)
+	for i := range all {
+		all[i] = all[i].AsOn(v.Nodes)
+	}
+	return all
 }
 
 // StorageOf returns what the services say of a volume. One that none mounts counts as plain.

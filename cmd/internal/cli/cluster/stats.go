@@ -49,6 +49,9 @@ For a service, 100% CPU is one core. minictl dashboard shows the same as charts.
 			if err != nil {
 				return err
 			}
+			if stats.Warning != "" {
+				c.Warn([]string{stats.Warning})
+			}
 			if format == "json" {
 				return json.NewEncoder(c.Out).Encode(stats)
 			}
@@ -111,7 +114,11 @@ func writeStats(out io.Writer, stats api.Stats) error {
 		fmt.Fprintln(w, "\nTIME\tEVENT")
 	}
 	for _, event := range stats.Events {
-		fmt.Fprintf(w, "%s\t%s\n", event.Time.Local().Format(dated), console.Printable(event.Text))
+		when := event.Time.Local().Format(dated)
+		if event.End.Sub(event.Time) > time.Minute {
+			when += " to " + event.End.Local().Format(layout)
+		}
+		fmt.Fprintf(w, "%s\t%s\n", when, console.Printable(event.Text))
 	}
 	return w.Flush()
 }

@@ -1,6 +1,7 @@
 package clusterapi
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 
@@ -13,7 +14,11 @@ import (
 // Stats returns the use of resources over a period.
 func (c *Client) Stats(ctx context.Context, req api.StatsRequest) (api.Stats, error) {
 	stats, err := call(ctx, c, endpoint.ClusterStats, noName, req)
-	if errdefs.IsNotFound(err) && req.Service == "" {
+	if errdefs.IsNotFound(err) && req.Service != "" {
+		_, routeErr := c.Stats(ctx, api.StatsRequest{})
+		return stats, cmp.Or(routeErr, err)
+	}
+	if errdefs.IsNotFound(err) {
 		err = errdefs.ErrNotImplemented.WithMessage("this daemon is too old to keep stats:\n    minictl cluster upgrade")
 	}
 	return stats, err

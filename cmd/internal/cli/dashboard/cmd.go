@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/moby/moby/client"
-	"github.com/pkg/browser"
 	"github.com/spf13/cobra"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
@@ -33,15 +33,20 @@ Only this computer can reach it, under a secret address, until you press Ctrl-C.
 		ValidArgsFunction:     complete.None,
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, _ []string) error {
+			c.Daemon.OnlyReads = true
 			if _, err := cl.Ping(ctx, client.PingOptions{}); err != nil {
 				return err
+			}
+			daemon := clusterapi.NewPoller(cl)
+			if _, err := daemon.Stats(ctx, api.StatsRequest{}); err != nil {
+				c.Warn([]string{"the page has no charts: " + c.Explain(err)})
 			}
 			listener, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port))
 			if err != nil {
 				return fmt.Errorf("%w: choose another --port, or leave it out", err)
 			}
 
-			s := newServer(listener.Addr().String(), clusterapi.NewPoller(cl))
+			s := newServer(listener.Addr().String(), daemon)
 			fmt.Fprintln(c.Out, s.url(s.secret))
 			fmt.Fprintln(c.Err, "Press Ctrl-C to stop.")
 			if !noOpen {
@@ -56,7 +61,7 @@ Only this computer can reach it, under a secret address, until you press Ctrl-C.
 }
 
 func open(c *console.Console, url string) {
-	if err := browser.OpenURL(url); err != nil {
+	if err := openBrowser(url); err != nil {
 		fmt.Fprintf(c.Err, "Cannot start a browser (%v): open that address yourself.\n", err)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 )
 
-// firstLines is how many lines of each replica the page gets before it follows them. A search reads all of its period.
+// firstLines is how many lines of each replica the page gets before it follows them. A search or a zoom reads all of its period.
 const firstLines = "300"
 
 // logEntry is a line of the response, which has one JSON object on each.
@@ -29,9 +29,10 @@ func (s *server) serveLogs(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	search := strings.ToLower(query.Get("search"))
 	opts := api.StackLogsOptions{Stack: query.Get("stack"), Services: []string{query.Get("service")}}
-	opts.Follow = true
+	opts.Until = query.Get("until")
+	opts.Follow = opts.Until == ""
 	opts.Tail = firstLines
-	if search != "" {
+	if search != "" || !opts.Follow {
 		opts.Tail = "all"
 		opts.Since = query.Get("since")
 	}

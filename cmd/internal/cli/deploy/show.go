@@ -54,8 +54,8 @@ func (d *deployer) showSteps(plan api.StackPlan, skipped []string, resources []r
 		fmt.Fprintf(out, "  %-8s volume %s (empty)\n", api.ActionCreate, name)
 	}
 
-	for _, name := range plan.CopyFirst {
-		fmt.Fprintf(out, "  %-8s volume %s, before anything changes\n", "copy", name)
+	if len(plan.CopyFirst) > 0 {
+		fmt.Fprintf(out, "  %-8s volume %s, before anything changes\n", "copy", strings.Join(plan.CopyFirst, ", "))
 	}
 	for _, change := range d.scheduleChanges {
 		verb := api.ActionCreate

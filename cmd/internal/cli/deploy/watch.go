@@ -106,8 +106,8 @@ func RolloutError(stackName string, r *api.StackRollout) error {
 			"The stack may be partly updated: deploy again, or run minictl stack rollback %s%s",
 			r.Error, r.UndoError, stackName, &onData)
 	case r.State == api.ReleaseFailed:
-		return fmt.Errorf("%s\nThe services that were created stay, for minictl service logs. Deploy again, or run minictl stack rm %s",
-			r.Error, stackName)
+		return fmt.Errorf("%s\nThe services that were created stay, for minictl service logs. Deploy again, or run minictl stack rm %s%s",
+			r.Error, stackName, &onData)
 	}
 	return nil
 }

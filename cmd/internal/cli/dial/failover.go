@@ -31,7 +31,8 @@ func (e *ContextError) Error() string { return e.text }
 
 // failoverDialer connects a command to the host of an ssh context, or to another manager of that host's cluster.
 //
-// It chooses before the command's first byte is sent, and never again. So no request can arrive at two managers.
+// It chooses before the command's first byte is sent, and never again unless Options.OnlyReads is set. So no change can
+// arrive at two managers.
 type failoverDialer struct {
 	name    string // of the context
 	record  clusterRecord
@@ -77,7 +78,15 @@ func (d *failoverDialer) dial(ctx context.Context, network, addr string) (net.Co
 	if c.err != nil {
 		return nil, &net.OpError{Op: "dial", Net: "ssh", Err: c.err}
 	}
-	return c.winner.dialer.dial(ctx, network, addr)
+	conn, err := c.winner.dialer.dial(ctx, network, addr)
+	if err != nil && d.options.OnlyReads {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if d.latest == c {
+			d.latest = nil
+		}
+	}
+	return conn, err
 }
 
 // currentChoice starts a search unless one runs, has succeeded or has just failed. No caller's context ends it, since others wait too.

@@ -35,14 +35,14 @@ func (e *evacuation) apply(ctx context.Context) error {
 			e.obstacles = append(e.obstacles, strings.Join(g.Replicas, ", ")+": to send the project's files again, run minictl deploy")
 			continue
 		}
-		for _, replica := range g.Replicas {
-			service, _ := splitReplica(replica)
-			moved = append(moved, service)
-		}
+		moved = append(moved, g.services()...)
 	}
 
-	if _, err := e.cluster.StackRelocate(ctx, api.RelocationRequest{From: e.host, To: e.successor}); err != nil {
-		e.addObstacle("the services without volumes", err)
+	// On a host that is up, they may need a service that stays.
+	if !e.isUp || len(e.obstacles) == 0 {
+		if _, err := e.cluster.StackRelocate(ctx, api.RelocationRequest{From: e.host, To: e.successor}); err != nil {
+			e.addObstacle("the services without volumes", err)
+		}
 	}
 	if e.isUp && len(e.obstacles) == 0 {
 		if err := e.drain(ctx); err != nil {
@@ -60,10 +60,8 @@ func (e *evacuation) applyGroup(ctx context.Context, g group) error {
 		return fmt.Errorf("%s is back with its data: to move that, repeat the command", e.host)
 	}
 
-	for _, restore := range g.restores {
-		confirmed := api.CopyRef{Volume: restore.Copy.Volume, From: restore.Copy.Host, ID: restore.Copy.ID, Only: len(restore.Copy.With) == 0}
-		req := api.VolumeRestoreRequest{CopyRef: confirmed, To: g.to, With: restore.Copy.With, Detach: true}
-		if err := e.follow(e.cluster.VolumeRestore(ctx, req)); err != nil {
+	for _, r := range g.restores {
+		if err := e.applyRestore(ctx, r); err != nil {
 			return err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
@@ -32,6 +33,7 @@ func NewCommand(c *console.Console) *cobra.Command {
 		Short: "Bring a host's volumes and services to other hosts",
 		Long: `Bring a host's volumes and services to other hosts. If the host is down, its volumes
 are restored from their newest copies. If it is up, they are moved, and it is drained.
+Directories and disks of a host that is up are not moved.
 The command lists what it will do and what would be lost, and asks.`,
 		Example:               "  minictl node evacuate host2\n  minictl node evacuate host2 --to host4",
 		Args:                  console.Exactly(1),
@@ -39,6 +41,7 @@ The command lists what it will do and what would be lost, and asks.`,
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, args []string) error {
 			e := &evacuation{options: o, console: c, docker: cl, cluster: clusterapi.New(cl), host: args[0]}
+			e.listBackups = sync.OnceValues(func() ([]api.Backup, error) { return e.loadBackups(ctx) })
 			return e.run(ctx)
 		}),
 	}
@@ -52,9 +55,10 @@ The command lists what it will do and what would be lost, and asks.`,
 // evacuation is one run of the command.
 type evacuation struct {
 	options
-	console *console.Console
-	docker  *client.Client
-	cluster *clusterapi.Client
+	console     *console.Console
+	docker      *client.Client
+	cluster     *clusterapi.Client
+	listBackups func() ([]api.Backup, error)
 
 	host   string
 	nodeID string // empty if the host was removed from the cluster

@@ -16,18 +16,42 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // group is volumes that must be on one host, with the way in which they get to another.
 type group struct {
 	api.BoundVolumes
 	to       string
-	restores []api.VolumeRestorePlan
+	restores []restore
 	empty    []string // the volumes without a copy
 }
 
+func (g group) services() (names []string) {
+	for _, replica := range g.Replicas {
+		name, _ := splitReplica(replica)
+		names = append(names, name)
+	}
+	return names
+}
+
+// loadVolumes fails while the host's containers run on without their daemon. A host that was just switched off can look the same.
+func (e *evacuation) loadVolumes(ctx context.Context) ([]api.BoundVolumes, error) {
+	deadline := time.Now().Add(api.PowerOffDetection)
+	for {
+		bound, err := e.cluster.NodeVolumes(ctx, e.host)
+		if err != nil || len(bound) == 0 || !bound[0].OnlyDaemonDown {
+			return bound, err
+		}
+		if time.Now().After(deadline) || !wait.Sleep(ctx, time.Second) {
+			return nil, fmt.Errorf("only the daemon of %s is down, so its containers still run, and what they accept would be lost. "+
+				"Switch %[1]s off, or start its daemon, and repeat the command", e.host)
+		}
+	}
+}
+
 func (e *evacuation) plan(ctx context.Context) error {
-	bound, err := e.cluster.NodeVolumes(ctx, e.host)
+	bound, err := e.loadVolumes(ctx)
 	if err != nil {
 		return err
 	}
@@ -41,20 +65,26 @@ func (e *evacuation) plan(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	copies, err := e.cluster.VolumeCopyStatus(ctx)
-	if err != nil {
-		return err
-	}
 
+	// The services that a deploy has kept on one host may reach each other through it, so they stay together.
+	var commonHost string
 	for _, volumes := range bound {
-		g := group{BoundVolumes: volumes, to: e.to}
-		if err := e.planGroup(ctx, &g, copies); err != nil {
+		g := group{BoundVolumes: volumes, to: cmp.Or(volumes.OtherHost, e.to)}
+		isPinned := slices.ContainsFunc(g.services(), func(name string) bool { return slices.Contains(e.relocation.Following, name) })
+		if isPinned {
+			g.to = cmp.Or(g.to, commonHost)
+		}
+		if err := e.planGroup(ctx, &g); err != nil {
 			e.addObstacle(strings.Join(g.Volumes, ", "), err)
 			continue
 		}
 		e.groups = append(e.groups, g)
-		e.successor = e.groups[0].to
+		if isPinned {
+			commonHost = g.to
+		}
 	}
+	e.successor = cmp.Or(commonHost, e.successor)
+
 	for _, service := range slices.Sorted(maps.Keys(e.relocation.Staying)) {
 		e.obstacles = append(e.obstacles, service+" stays, because "+e.relocation.Staying[service])
 	}
@@ -93,13 +123,13 @@ func (e *evacuation) findHosts(ctx context.Context) error {
 	return errors.New("no other manager is ready and active: add one with minictl node add, or name a worker with --to")
 }
 
-func (e *evacuation) planGroup(ctx context.Context, g *group, copies []api.VolumeCopyStatus) error {
+func (e *evacuation) planGroup(ctx context.Context, g *group) error {
 	if e.isUp && g.Device != "" {
 		return fmt.Errorf("%s cannot be moved while in use. Stop its services, and run minictl volume copy %s and minictl volume restore %[2]s --to HOST",
 			g.Device, g.Volumes[0])
 	}
 	if !e.isUp {
-		if err := e.planRestores(ctx, g, copies); err != nil {
+		if err := e.planRestores(ctx, g); err != nil {
 			return err
 		}
 	}
@@ -109,66 +139,6 @@ func (e *evacuation) planGroup(ctx context.Context, g *group, copies []api.Volum
 	}
 	if g.to == "" {
 		g.to = g.Targets[0]
-	}
-	return nil
-}
-
-func (e *evacuation) planRestores(ctx context.Context, g *group, copies []api.VolumeCopyStatus) error {
-	var planned []string
-	for _, name := range g.Volumes {
-		status := api.CopyStatusOf(copies, name, e.host)
-		if status.Newest == nil || slices.Equal(status.KeptOn, []string{e.host}) {
-			g.empty = append(g.empty, name)
-			continue
-		}
-		if slices.Contains(planned, name) {
-			continue
-		}
-
-		restore, err := e.planRestore(ctx, status, g.to)
-		if err != nil {
-			return err
-		}
-		if slices.ContainsFunc(restore.Copy.With, func(other string) bool { return slices.Contains(planned, other) }) {
-			restore.Copy.With = nil // another copy has them
-		}
-		g.to = restore.To
-		g.restores = append(g.restores, restore)
-		planned = slices.Concat(planned, []string{name}, restore.Copy.With)
-	}
-	return e.checkMayStartEmpty(ctx, g.empty)
-}
-
-func (e *evacuation) planRestore(ctx context.Context, status api.VolumeCopyStatus, to string) (api.VolumeRestorePlan, error) {
-	req := api.VolumeRestoreRequest{CopyRef: api.CopyRef{Volume: status.Volume}, To: to}
-
-	// The daemon would ask which copy is meant, if the lost host has some, or other hosts have volumes of that name.
-	if status.Newest.Host != e.host {
-		req.From = status.Newest.Host
-		req.ID = status.Newest.ID
-	} else if others := slices.DeleteFunc(slices.Clone(status.KeptOn), func(host string) bool { return host == e.host }); len(others) == 1 {
-		req.From = others[0]
-	}
-
-	restore, err := e.cluster.VolumeRestorePlan(ctx, req)
-	if err == nil && restore.Home != e.host {
-		err = fmt.Errorf("the newest copy of %s is of another host's volume: see minictl volume copies %[1]s", status.Volume)
-	}
-	return restore, err
-}
-
-func (e *evacuation) checkMayStartEmpty(ctx context.Context, names []string) error {
-	if len(names) == 0 {
-		return nil
-	}
-	backups, _ := e.cluster.BackupStatus(ctx) // they may not be set up
-	for _, name := range names {
-		if backups.Last != nil && slices.Contains(backups.Last.Volumes, name) {
-			return fmt.Errorf("no host has a copy of %s, but the off-site backup does: run minictl backup restore %[1]s", name)
-		}
-	}
-	if e.force && !e.empty {
-		return fmt.Errorf("no other host has a copy of %s: add --empty to start without that data", strings.Join(names, ", "))
 	}
 	return nil
 }
@@ -185,11 +155,14 @@ func (e *evacuation) describe() string {
 			add("move", "%s to %s, which restarts %s", strings.Join(g.Volumes, ", "), g.to, strings.Join(g.Replicas, ", "))
 		}
 		for _, restore := range g.restores {
-			add("restore", "%s on %s, from the copy of %s: the writes of the last %s are lost",
-				strings.Join(append([]string{restore.Copy.Volume}, restore.Copy.With...), ", "), g.to,
+			add("restore", "%s on %s, from the %s of %s: the writes of the last %s are lost",
+				strings.Join(restore.volumes(), ", "), g.to, restore.source(),
 				restore.Copy.Time.Local().Format(time.DateTime), restore.Lost.Round(time.Second))
 			for _, note := range restore.Notes {
 				add("", "%s", note)
+			}
+			if other := restore.Alternative; other != nil {
+				add("", "The volume %s after an earlier copy, which this restores instead: %s", other.LastBefore, other.RestoreCommand())
 			}
 		}
 		for _, name := range g.empty {
@@ -197,7 +170,7 @@ func (e *evacuation) describe() string {
 		}
 	}
 	if len(e.relocation.Following) > 0 {
-		add("follow", "%s, which a deploy had kept on %s", strings.Join(e.relocation.Following, ", "), e.host)
+		add("follow", "%s, whose constraint names %s", strings.Join(e.relocation.Following, ", "), e.host)
 	}
 	for _, obstacle := range e.obstacles {
 		add("leave", "%s", obstacle)

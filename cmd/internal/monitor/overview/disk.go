@@ -44,6 +44,12 @@ func (f *Report) diskHealth() DiskHealth {
 	return DiskHealth{Usage: usage, Threshold: earlierThreshold}
 }
 
+// UsableDisk is Disk without the reserved blocks, so that its used share is the one that df prints.
+func (f *Report) UsableDisk() Capacity {
+	usage := f.diskHealth()
+	return Capacity{Free: usage.FreeBytes, Size: usage.UsedBytes + usage.FreeBytes}
+}
+
 func findDiskFaults(h Host, add func(api.Finding)) {
 	disk := h.Report.diskHealth()
 	switch {

@@ -50,11 +50,12 @@ type Reporter struct {
 
 	Traffic func(ctx context.Context) traffic.Report // may be nil
 
-	mu     sync.Mutex // guards the cached report, which concurrent callers share
-	at     time.Time
-	cached Report
-	cpu    cpuMeter
-	usage  usageMeter
+	mu           sync.Mutex // guards the cached report, which concurrent callers share
+	at           time.Time
+	cached       Report
+	cpu          cpuMeter
+	usage        usageMeter
+	regularUsage usageMeter
 }
 
 // Request asks a host for its Report.
@@ -62,6 +63,8 @@ type Request struct {
 	MaxAge time.Duration `json:"maxAge,omitempty"` // of a report that was made for another caller; a second is always allowed
 	Fresh  bool          `json:"fresh,omitempty"`  // not even that
 	Usage  bool          `json:"usage,omitempty"`
+	// RegularUsage is like Usage, but covers all the time since the last such request, whoever else has looked meanwhile.
+	RegularUsage bool `json:"regularUsage,omitempty"`
 
 	patient bool // the hosts may be overloaded, and their reports matter most then
 }
@@ -85,6 +88,8 @@ func (t *Reporter) Serve(ctx context.Context, r Request) (Report, error) {
 	f := t.cached
 	if r.Usage {
 		f.Usage = t.usage.read(ctx, t.Stats, f.Containers)
+	} else if r.RegularUsage {
+		f.Usage = t.regularUsage.read(ctx, t.Stats, f.Containers)
 	}
 	return f, nil
 }

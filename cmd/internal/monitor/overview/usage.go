@@ -56,7 +56,7 @@ func addLoads(services []Service, hosts []Host) {
 // Stats is the engine's source of a container's counters.
 type Stats func(ctx context.Context, ref string, stream, oneShot bool, send func(container.StatsResponse) error) error
 
-// Processor time is averaged between two readings. The first look after the daemon's start has to
+// Processor time is averaged between two readings. The first look at the page has to
 // make do with two in quick succession.
 const (
 	usageWindow = 4 * time.Second // the shortest time, so that the page does not flicker

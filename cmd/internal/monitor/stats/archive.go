@@ -67,7 +67,13 @@ func (a *Archive) erase() error {
 func (a *Archive) add(at minute, byHost map[string][]byte) error {
 	return a.use(func(r rings) error {
 		sum := frame{}
-		addHost := func(s *sample) { sum.of(s.subject).addHost(s) }
+		var recorded uint64
+		addHost := func(s *sample) {
+			sum.of(s.subject).addHost(s)
+			if s.kind == api.StatsRoute {
+				recorded = 1
+			}
+		}
 		stored, exists := r.minutes.read(at)
 		decode(stored.frame, addHost)
 
@@ -86,7 +92,20 @@ func (a *Archive) add(at minute, byHost map[string][]byte) error {
 		if overwritten := minute(r.minutes.header(at).Start); !exists && overwritten > 0 {
 			thinErr = r.thin(overwritten - overwritten%halfHour)
 		}
-		return errors.Join(thinErr, r.minutes.write(at, 1, sum))
+		return errors.Join(thinErr, r.minutes.write(at, recorded, sum))
+	})
+}
+
+// forgetFuture empties the next minutes, which have samples if the clock was set back.
+func (a *Archive) forgetFuture(now minute) error {
+	const longestInterval = 10
+	return a.use(func(r rings) (err error) {
+		for at := now + 1; at <= now+longestInterval; at++ {
+			if stored, _ := r.minutes.read(at); len(stored.frame) > 0 {
+				err = errors.Join(err, r.minutes.write(at, 0, frame{}))
+			}
+		}
+		return err
 	})
 }
 

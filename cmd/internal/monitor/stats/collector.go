@@ -91,7 +91,7 @@ func (c *Collector) collect(ctx context.Context) error {
 		}
 	}
 	c.next = next
-	return nil
+	return c.Archive.forgetFuture(now)
 }
 
 // fetch returns an empty response for a member that gives none, as one of an earlier release does.
@@ -132,7 +132,7 @@ type workerClaims struct {
 
 func (w workerClaims) allow(worker node.ID, s subject) bool {
 	if s.kind == api.StatsRoute {
-		return w.routes[s.name]
+		return s == anyRoute || w.routes[s.name]
 	}
 	return slices.Contains(w.services[worker], s.name)
 }

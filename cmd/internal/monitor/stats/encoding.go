@@ -24,7 +24,7 @@ var kinds = []api.StatsKind{api.StatsHost, api.StatsService, api.StatsRoute}
 // maxValue is above all real values, and keeps any number of sums finite.
 const maxValue = 1 << 60
 
-// encode returns at most limit bytes. If not all fits, it keeps the hosts, and in turn the largest services and the busiest routes.
+// encode returns at most limit bytes. If not all fits, it keeps the hosts, the largest services and the busiest routes.
 func (f frame) encode(limit int) (encoded []byte) {
 	byKind := map[api.StatsKind][]*sample{}
 	for _, s := range f {
@@ -32,21 +32,22 @@ func (f frame) encode(limit int) (encoded []byte) {
 	}
 	services, routes := largestFirst(byKind[api.StatsService], memory), largestFirst(byKind[api.StatsRoute], requests)
 
-	ordered := byKind[api.StatsHost]
-	for i := range max(len(services), len(routes)) {
-		if i < len(services) {
-			ordered = append(ordered, services[i])
-		}
-		if i < len(routes) {
-			ordered = append(ordered, routes[i])
-		}
-	}
-
-	for _, s := range ordered {
-		if longer := s.appendTo(encoded); len(longer) <= limit {
+	add := func(samples []*sample, limit int) (rest []*sample) {
+		for i, s := range samples {
+			longer := s.appendTo(encoded)
+			if len(longer) > limit {
+				return samples[i:]
+			}
 			encoded = longer
 		}
+		return nil
 	}
+
+	// Neither kind can take the other's half.
+	add(byKind[api.StatsHost], limit)
+	services = add(services, limit/2)
+	add(routes, limit)
+	add(services, limit)
 	return encoded
 }
 
@@ -102,7 +103,7 @@ func decode(encoded []byte, visit func(*sample)) {
 		if s.kind == api.StatsRoute {
 			times = traffic.Histogram{}
 			for count := d.number(); count > 0; count = d.number() {
-				times[d.index(traffic.Buckets)] = count
+				times[d.index(traffic.Buckets)] = min(count, math.MaxUint32)
 			}
 		}
 		if d.hasFailed {

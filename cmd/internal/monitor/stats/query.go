@@ -31,6 +31,7 @@ func periodOf(req api.StatsRequest, now time.Time) (period, error) {
 	p.step = (p.to-p.from-1)/maxSteps + 1
 	if mayBeThinned := minuteOf(now)-p.from > minutesKept-halfHour; mayBeThinned {
 		p.step = halfHour
+		p.to = min((p.to+halfHour-1)/halfHour*halfHour, minuteOf(now))
 	}
 	p.from -= p.from % p.step // so that a chart does not change its shape with each minute
 	return p, nil
@@ -57,7 +58,7 @@ func (r rings) summarize(p period, isWanted func(subject) bool) api.Stats {
 	r.scan(p.from, p.to, func(stored slot) {
 		recorded += stored.recorded
 		decode(stored.frame, func(s *sample) {
-			if !isWanted(s.subject) {
+			if s.subject == anyRoute || !isWanted(s.subject) {
 				return
 			}
 			total := totals.of(s.subject)
@@ -67,8 +68,9 @@ func (r rings) summarize(p period, isWanted func(subject) bool) api.Stats {
 				}
 			}
 			total.addLater(s)
+			total.end = stored.end
 			if s.oomKills > 0 {
-				result.Events = newest(append(result.Events, api.StatsEvent{Kind: "oom", Time: stored.start.time(), Text: s.name + " ran out of memory"}))
+				result.Events = addKill(result.Events, s.name, stored)
 			}
 		})
 	})
@@ -80,12 +82,25 @@ func (r rings) summarize(p period, isWanted func(subject) bool) api.Stats {
 				metrics[name] = api.StatsMetric{Mean: float32(mean), Peak: float32(total.gauges[i].peak), PeakAt: peakAt[&total.gauges[i]]}
 			}
 		}
-		result.Subjects = append(result.Subjects, api.StatsSubject{Kind: total.kind, Name: total.name, Metrics: metrics})
+		result.Subjects = append(result.Subjects, api.StatsSubject{Kind: total.kind, Name: total.name, Until: total.end.time(), Metrics: metrics})
 	}
 	slices.SortFunc(result.Subjects, func(a, b api.StatsSubject) int {
 		return cmp.Or(cmp.Compare(slices.Index(kinds, a.Kind), slices.Index(kinds, b.Kind)), cmp.Compare(a.Name, b.Name))
 	})
 	return result
+}
+
+// addKill makes one event of a service's kills that follow each other closely.
+func addKill(events []api.StatsEvent, service string, during slot) []api.StatsEvent {
+	const closely = 10 * time.Minute
+	kill := api.StatsEvent{Kind: "oom", Time: during.start.time(), End: during.end.time(), Text: service + " ran out of memory"}
+	for i, earlier := range slices.Backward(events) {
+		if earlier.Text == kill.Text && kill.Time.Sub(earlier.End) < closely {
+			events[i].End = kill.End
+			return events
+		}
+	}
+	return newest(append(events, kill))
 }
 
 func newest(events []api.StatsEvent) []api.StatsEvent { return events[max(0, len(events)-maxEvents):] }
@@ -96,14 +111,16 @@ type series struct {
 	position int
 }
 
-// chooseSeries returns, for each metric, the subjects with the highest peaks.
-func chooseSeries(subjects []api.StatsSubject) (chosen []series) {
+// chooseSeries returns, for each metric, the subjects with the highest peaks, and the hosts that have gone silent before a time.
+func chooseSeries(subjects []api.StatsSubject, until time.Time) (chosen []series) {
 	for _, kind := range kinds {
 		ofKind := slices.DeleteFunc(slices.Clone(subjects), func(s api.StatsSubject) bool { return s.Kind != kind })
 		for position, name := range kind.Metrics() {
 			slices.SortStableFunc(ofKind, func(a, b api.StatsSubject) int { return cmp.Compare(b.Metrics[name].Peak, a.Metrics[name].Peak) })
-			for _, s := range ofKind[:min(len(ofKind), maxSeries)] {
-				chosen = append(chosen, series{s, position})
+			for rank, s := range ofKind {
+				if rank < maxSeries || (kind == api.StatsHost && s.Until.Before(until)) {
+					chosen = append(chosen, series{s, position})
+				}
 			}
 		}
 	}
@@ -112,7 +129,11 @@ func chooseSeries(subjects []api.StatsSubject) (chosen []series) {
 
 // addSeries reads the period a second time, because the series of all subjects would not fit into memory.
 func (r rings) addSeries(p period, subjects []api.StatsSubject) {
-	chosen := chooseSeries(subjects)
+	if len(subjects) == 0 {
+		return
+	}
+	latest := slices.MaxFunc(subjects, func(a, b api.StatsSubject) int { return a.Until.Compare(b.Until) })
+	chosen := chooseSeries(subjects, latest.Until)
 	for start := p.from; start < p.to; start += p.step {
 		sum := frame{}
 		for _, line := range chosen {

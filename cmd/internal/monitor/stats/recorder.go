@@ -43,8 +43,9 @@ type Recorder struct {
 	finished map[minute][]byte
 
 	// These counters are nil before the first reading, which only sets them: proxies and containers outlast the daemon.
-	routes   map[string]wire.Counts
-	oomKills map[string]int // by container ID
+	routes     map[string]wire.Counts
+	oomKills   map[string]int // by container ID
+	routesRead time.Time
 }
 
 // Record takes a reading.
@@ -57,12 +58,16 @@ func (r *Recorder) Record(now time.Time, reading Reading) {
 	host := r.sums.of(subject{kind: api.StatsHost}) // the manager knows its name
 	host.gauges[cpu].observe(float64(reading.CPU.Used))
 	host.gauges[memory].observe(percentUsed(reading.Memory))
-	host.gauges[disk].observe(percentUsed(reading.Disk))
+	host.gauges[disk].observe(percentUsed(reading.UsableDisk()))
 
 	r.recordServices(reading)
 	r.recordOOMKills(reading)
+	if now.Sub(r.routesRead) > time.Minute {
+		r.routes = nil // the requests since then would make a false peak
+	}
 	if !reading.LacksRoutes {
 		r.recordRoutes(reading.Routes)
+		r.routesRead = now
 	}
 }
 
@@ -112,6 +117,7 @@ func (r *Recorder) recordRoutes(all []wire.Counts) {
 
 	latest := map[string]wire.Counts{}
 	for _, now := range all {
+		r.sums.of(anyRoute)
 		before := r.routes[now.Route]
 		latest[now.Route] = wire.Counts{Requests: now.Requests, Times: now.Times}
 		if hasDecreased(before.Requests, now.Requests) || hasDecreased(before.Times, now.Times) {

@@ -18,9 +18,9 @@ type ring struct {
 
 // slot is a stored frame.
 type slot struct {
-	start    minute
-	recorded uint64 // how many minutes of the period have samples
-	frame    []byte
+	start, end minute
+	recorded   uint64 // in how many of its minutes a proxy has answered
+	frame      []byte
 }
 
 // slotHeader precedes the frame, in little-endian order.
@@ -56,7 +56,7 @@ func (r ring) read(start minute) (s slot, exists bool) {
 	if _, err := r.file.ReadAt(whole, r.offset(start)); err != nil || crc32.ChecksumIEEE(whole[checksumSize:]) != header.Checksum {
 		return slot{}, false
 	}
-	return slot{start: start, recorded: uint64(header.Recorded), frame: whole[headerSize:]}, true
+	return slot{start: start, end: start + r.period, recorded: uint64(header.Recorded), frame: whole[headerSize:]}, true
 }
 
 func (r ring) write(start minute, recorded uint64, f frame) error {

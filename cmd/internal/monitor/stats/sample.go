@@ -32,6 +32,9 @@ type subject struct {
 	name string
 }
 
+// anyRoute has an empty sample in each minute in which a proxy has answered. It tells routes without requests from a gap.
+var anyRoute = subject{kind: api.StatsRoute}
+
 // gauge is one metric over some minutes.
 type gauge struct {
 	sum  float64 // of the minutes' means
@@ -45,6 +48,7 @@ type sample struct {
 	gauges   [maxGauges]gauge
 	oomKills uint64
 	times    *traffic.Histogram // only for a route
+	end      minute             // of the last of its minutes; only a query sets it
 }
 
 // addLater adds the sample of other minutes.
@@ -85,8 +89,8 @@ func (s *sample) percentile(position int) float64 {
 	return s.times.Quantile(share).Seconds()
 }
 
-// mean returns a gauge's mean over a period of which so many minutes were recorded. A route without requests has no sample, and
-// counts as zero. A host or a service without a sample was not there.
+// mean returns a gauge's mean over a period in which the routes were recorded for so many minutes.
+// A route without requests has no sample, and counts as zero. A host or a service without a sample was not there.
 func (s *sample) mean(position int, recorded uint64) (value float64, isKnown bool) {
 	switch {
 	case s.kind != api.StatsRoute:

@@ -174,7 +174,7 @@ func FuzzWorkersFrame(f *testing.F) {
 	f.Fuzz(func(t *testing.T, encoded []byte) {
 		claims := workerClaims{services: map[node.ID][]string{"w": {"customer-stack_web0"}}}
 		decode(attribute(encoded, "worker", func(s subject) bool { return claims.allow("w", s) }), func(s *sample) {
-			if _, err := json.Marshal(float32(s.gauges[0].sum)); err != nil || (s.name != "worker" && s.name != "customer-stack_web0") {
+			if _, err := json.Marshal(float32(s.gauges[0].sum)); err != nil || !slices.Contains([]string{"", "worker", "customer-stack_web0"}, s.name) {
 				t.Errorf("accepted %+v", s)
 			}
 		})
@@ -199,5 +199,27 @@ func BenchmarkWeek(b *testing.B) {
 		info, err := os.Stat(filepath.Join(a.dir, name))
 		must(b, err)
 		b.ReportMetric(float64(info.Size())/1e6, name+"-MB")
+	}
+}
+
+func TestSilentProxyLeavesAGapAndNoPeak(t *testing.T) {
+	a, h := NewArchive(t.TempDir()), &host{name: "a", served: map[time.Duration]uint64{}}
+	for i := range 8 {
+		at := noon.Add(time.Duration(i) * 30 * time.Second)
+		h.served[time.Second] += 10
+		if i/2 == 1 {
+			h.Record(at, Reading{LacksRoutes: true})
+		} else {
+			h.read(at, 0)
+		}
+	}
+	h.advance(noon.Add(4 * time.Minute))
+	for at, encoded := range h.finished {
+		must(t, a.add(at, map[string][]byte{"a": attribute(encoded, "a", anySubject)}))
+	}
+
+	metrics, _ := ask(t, a, noon, noon.Add(4*time.Minute))
+	if got, _ := json.Marshal(metrics["shop Requests"].Peaks); string(got) != "[10,null,10,20]" {
+		t.Errorf("got %s", got)
 	}
 }

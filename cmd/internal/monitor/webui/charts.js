@@ -44,6 +44,7 @@ async function loadCharts() {
     note.textContent = plots.length
       ? "Lines are means, bands reach to the peaks, and the legends give both. Drag to zoom, and double-click to return."
       : "Nothing was recorded in this period. The first values take a minute or two.";
+    if (stats.Warning) note.append(" ", element("span", "warning", stats.Warning));
   } catch (error) {
     note.textContent = "The charts are not up to date: " + error.message;
   }
@@ -62,7 +63,8 @@ function drawCharts(stats) {
   }
   requestAnimationFrame(() => (container.style.minHeight = ""));
 
-  const describe = (event) => element("li", "event-" + event.Kind, element("time", "dim", formatTime(event.Time)), " ", event.Text);
+  const when = (event) => formatTime(event.Time) + (unixTime(event.End) - unixTime(event.Time) > 60 ? " to " + formatTime(event.End) : "");
+  const describe = (event) => element("li", "event-" + event.Kind, element("time", "dim", when(event)), " ", event.Text);
   document.getElementById("events").replaceChildren(...(stats.Events ?? []).map(describe).reverse());
 }
 
@@ -73,7 +75,7 @@ function linesOf(chart, subjects) {
   return shown.map((subject) => ({
     ...subject.Metrics[chart.metric],
     name: subject.Name,
-    color: color("--n" + colored.indexOf(subject)),
+    color: color("--n" + (colored.indexOf(subject) % lineColors)),
     value: element("span", "dim tight"),
   }));
 }
@@ -149,7 +151,7 @@ function formatTick(tick) {
   return time.toLocaleString([], isMidnight ? { month: "short", day: "numeric" } : { timeStyle: "short", hourCycle: "h23" });
 }
 
-// A problem is a bar above the chart, and any other event a vertical line.
+// An event is a bar above the chart. All but problems also have a vertical line at their start.
 function drawEvents(plot, events) {
   const { left, top, width, height } = plot.bbox;
   const pixel = devicePixelRatio;
@@ -162,7 +164,7 @@ function drawEvents(plot, events) {
 
     plot.ctx.fillStyle = color(eventColors[event.Kind]);
     plot.ctx.fillRect(start - 2 * pixel, top - 6 * pixel, end - start + 5 * pixel, 5 * pixel);
-    if (!event.End) plot.ctx.fillRect(start, top, pixel, height);
+    if (event.Kind !== "problem") plot.ctx.fillRect(start, top, pixel, height);
   }
   plot.ctx.restore();
 }
@@ -173,7 +175,9 @@ function zoomToSelection(plot) {
 }
 
 function setZoom(range) {
+  if (String(zoom) === String(range)) return;
   zoom = range;
+  document.dispatchEvent(new Event("period"));
   // All charts report the same selection, and must still have the old scale when they do.
   setTimeout(() => {
     for (const plot of plots) {
@@ -190,6 +194,7 @@ if (document.getElementById("charts")) {
     hours = +target.dataset.hours || hours;
     zoom = null;
     sessionStorage.setItem("hours", hours);
+    document.dispatchEvent(new Event("period"));
     loadCharts();
   });
   new ResizeObserver(() => {

@@ -15,7 +15,8 @@ async function followLogs() {
     service,
     stack: document.getElementById("logs").dataset.stack,
     search: document.getElementById("search").value,
-    since: Math.floor(Date.now() / 1000) - hours * 3600,
+    since: Math.floor(zoom ? zoom[0] : Date.now() / 1000 - hours * 3600),
+    until: zoom ? Math.ceil(zoom[1]) : "",
   });
 
   try {
@@ -25,6 +26,7 @@ async function followLogs() {
     document.getElementById("log-view").hidden = false;
     document.getElementById("lines").replaceChildren();
     await readLogs(answer.body.pipeThrough(new TextDecoderStream()).getReader());
+    if (zoom) return;
   } catch {
     // The page's header says if the connection is lost.
   }
@@ -59,12 +61,9 @@ function addLogLines(entries) {
 }
 
 if (document.getElementById("logs")) {
-  let typing;
-  document.getElementById("search").addEventListener("input", () => {
-    clearTimeout(typing);
-    typing = setTimeout(followLogs, 400);
-  });
-  document.getElementById("periods")?.addEventListener("click", followLogs);
+  document.getElementById("search").addEventListener("change", followLogs);
+  document.addEventListener("period", followLogs);
+  document.addEventListener("reconnect", followLogs);
   document.addEventListener("visibilitychange", followLogs);
   followLogs();
 }

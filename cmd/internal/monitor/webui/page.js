@@ -2,6 +2,7 @@
 const live = document.getElementById("live");
 const service = new URLSearchParams(location.search).get("service") ?? "";
 let tag = null;
+let failures = 0;
 
 // Strings among the children become text, and never markup.
 function element(name, className, ...children) {
@@ -23,7 +24,9 @@ document.addEventListener("click", ({ target }) => {
 
 async function refresh() {
   try {
-    const answer = await fetch("?" + new URLSearchParams({ service, parts: "" }), { headers: tag ? { "If-None-Match": tag } : {} });
+    const options = { headers: tag ? { "If-None-Match": tag } : {}, signal: AbortSignal.timeout(15_000) };
+    const answer = await fetch("?" + new URLSearchParams({ service, parts: "" }), options);
+    if (answer.status !== 200 && answer.status !== 304) throw new Error(answer.statusText);
     if (answer.status === 200) {
       const page = new DOMParser().parseFromString(await answer.text(), "text/html");
       document.title = page.title;
@@ -37,14 +40,16 @@ async function refresh() {
       if (focused) document.getElementById(focused)?.firstElementChild.focus({ preventScroll: true });
       tag = answer.headers.get("ETag");
     }
-    const fresh = answer.status === 200 || answer.status === 304;
-    live.textContent = fresh ? "live" : "HTTP error " + answer.status;
-    live.className = fresh ? "" : "error";
+    if (live.className === "error") document.dispatchEvent(new Event("reconnect"));
+    live.textContent = "live";
+    live.className = "";
+    failures = 0;
   } catch {
     if (live.className !== "error") live.textContent = "no answer since " + new Date().toLocaleTimeString();
     live.className = "error";
+    failures++;
   }
-  setTimeout(next, 2000);
+  setTimeout(next, Math.min(2000 * 2 ** failures, 30_000)); // each attempt may be a new ssh login
 }
 function next() {
   if (document.hidden) document.addEventListener("visibilitychange", next, { once: true });

@@ -29,7 +29,7 @@ import (
 
 // The directory uplot has the unchanged files of uPlot 1.6.32, from its package on npm.
 //
-//go:embed *.html *.css *.js uplot/*.css uplot/*.js
+//go:embed *.html *.css *.js uplot
 var files embed.FS
 
 func concatenate(names ...string) string {

@@ -63,7 +63,7 @@ func sharesNetwork(t *object.Task) bool {
 
 // pick returns the node for a task, or else why it waits.
 func (p *plan) pick(s *object.Service, t *object.Task) (node string, code object.Wait, waiting string) {
-	if p.Settings.Rehearsal && len(volumebinding.StorageOfKind(volumebinding.FileServer, s)) > 0 {
+	if p.Settings.Rehearsal && volumebinding.MountsFileServer(s, p.Nodes) {
 		return "", object.WaitData, schedule.Unsuitable("this cluster is a rehearsal, which mounts nothing from file servers")
 	}
 

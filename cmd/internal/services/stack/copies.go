@@ -78,7 +78,11 @@ func (s *Stacks) planCopies(ctx context.Context, d *deployment) error {
 			return !slices.ContainsFunc(d.state.nodes, func(n swarm.Node) bool { return n.ID == b.Node && n.Status.State == swarm.NodeStateReady })
 		})
 		// One lost member of a database must not block the application's releases.
-		return len(own) == 0 || (isDown && !slices.ContainsFunc(d.steps, func(st step) bool { return d.isMeantToChangeData(st, name) }))
+		isSkipped := isDown && !slices.ContainsFunc(d.steps, func(st step) bool { return d.isMeantToChangeData(st, name) })
+		if isSkipped && slices.ContainsFunc(d.steps, func(st step) bool { return d.mayChangeData(st, name) }) {
+			d.target.notes = append(d.target.notes, "volume "+name+" gets no copy before this release, because its host is down")
+		}
+		return len(own) == 0 || isSkipped
 	})
 	d.copyFirst = d.newCopyPlan(schedules)
 	return nil
@@ -202,6 +206,15 @@ func (r *rolloutRunner) warnOfData(state *clusterState, h *history, steps plan) 
 	}
 	h.Rollout.Warnings = appendUnique(h.Rollout.Warnings, notes)
 	h.Rollout.DataWarnings = notes
+}
+
+// warnOfDataWithoutRollback is warnOfData for a stack that has no release to return to, as after compose down.
+func (h *history) warnOfDataWithoutRollback() {
+	for _, c := range h.copiesSince(0) {
+		h.Rollout.DataWarnings = append(h.Rollout.DataWarnings, fmt.Sprintf("the data in volume %s may have changed. "+
+			"The copy from before the first attempt is of %s: %s", c.Volume, c.Time.Format(time.RFC3339), c.RestoreCommand()))
+	}
+	h.Rollout.Warnings = appendUnique(h.Rollout.Warnings, h.Rollout.DataWarnings)
 }
 
 // notesOnFirstAttempt names the copies from before the first of several failed releases, which may have done the damage already.

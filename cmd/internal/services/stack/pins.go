@@ -11,6 +11,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/schedule"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -42,6 +43,9 @@ func (s *Stacks) FollowData(ctx context.Context) error {
 }
 
 func (s *Stacks) pinToData(ctx context.Context) error {
+	if hasOlderHost := s.Services.Require(node.FeatureFollowData, "") != nil; hasOlderHost {
+		return nil
+	}
 	state, err := s.Services.BindState(ctx, store.ReadLocal)
 	if err != nil {
 		return err
@@ -135,7 +139,13 @@ func (s *Stacks) StackRelocate(ctx context.Context, req api.RelocationRequest) (
 	}
 
 	bindings := volumebinding.New(state)
-	for _, service := range filter(state.Services, func(service *object.Service) bool { return isKeptOn(service.Spec, req.From) }) {
+	for _, service := range state.Services {
+		allowed := filter(state.Nodes, func(n object.Node) bool { return schedule.Allows(service, n) })
+		hasNoOtherHost := len(allowed) == 1 && allowed[0].Name() == req.From && !isGlobal(service.Spec)
+		if !isKeptOn(service.Spec, req.From) && !hasNoOtherHost {
+			continue
+		}
+
 		name := service.Spec.Name
 		if reason := s.whyPinStays(ctx, service); reason != "" {
 			result.Staying[name] = reason

@@ -288,6 +288,7 @@ func (r *rolloutRunner) finishPhase(ctx context.Context, state *clusterState, h 
 		h.updateUnverified(state)
 	case r.plan.Rollback == nil:
 		// The stack has no successful release to return to.
+		h.warnOfDataWithoutRollback()
 		h.Rollout.Error = message
 		h.setRolloutState(api.ReleaseFailed)
 	default:

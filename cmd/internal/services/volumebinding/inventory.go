@@ -46,6 +46,27 @@ func Inventory(services ...*object.Service) (all []Storage) {
 	return all
 }
 
+// AsOn corrects the kind of an external volume, whose options only its hosts know. A host is not asked for the path, which a worker
+// could choose freely.
+func (s Storage) AsOn(nodes []object.Node) Storage {
+	for _, n := range nodes {
+		switch instance, _ := n.Volume(s.Source); {
+		case s.Kind != PlainVolume:
+		case instance.Portable:
+			s.Kind = FileServer
+		case instance.HasDevice:
+			s.Kind = Disk
+			s.Device = "a device of " + n.Name()
+		}
+	}
+	return s
+}
+
+// MountsFileServer reports whether a service has a FileServer, external or not.
+func MountsFileServer(s *object.Service, nodes []object.Node) bool {
+	return slices.ContainsFunc(Inventory(s), func(storage Storage) bool { return storage.AsOn(nodes).Kind == FileServer })
+}
+
 // StorageOfKind is Inventory for one kind.
 func StorageOfKind(kind StorageKind, services ...*object.Service) []Storage {
 	return filter(Inventory(services...), func(storage Storage) bool { return storage.Kind == kind })

@@ -30,11 +30,11 @@ func PinnedHost(spec swarm.ServiceSpec) string {
 	return strings.TrimPrefix(placement.Constraints[0], pinPrefix)
 }
 
-// WhyPinStays returns why a service with a PinnedHost must not be given another, or "" if it may. release is its stack's current one.
+// WhyPinStays returns why a service that is tied to one host must not be given another, or "" if it may. release is its stack's current one.
 func WhyPinStays(s *object.Service, release *object.Release) string {
 	recorded := release.Service(s.Spec.Name)
-	if recorded == nil || recorded.HasGivenConstraints || PinnedHost(recorded.Spec) == "" {
-		return "its own constraint names that host: change that"
+	if recorded == nil || recorded.HasGivenConstraints || PinnedHost(recorded.Spec) == "" || PinnedHost(s.Spec) == "" {
+		return "its own constraints or its image suit no other host: change that"
 	}
 
 	const cure = ". Prepare another host, and run minictl deploy --home HOST --switch-storage"

@@ -107,7 +107,7 @@ func TestTwinIsNotTheData(t *testing.T) {
 			t.Fatalf("with %d hosts: %+v", len(nodes), bindings[0])
 		}
 	}
-	if wait := tb.Where(db, Example(db, 1), 0).Wait; !strings.Contains(wait, "service bind db.1") {
+	if wait := tb.Where(db, Example(db, 1), 0).Wait; !strings.Contains(wait, "node evacuate a") {
 		t.Errorf("without the source: %q", wait)
 	}
 

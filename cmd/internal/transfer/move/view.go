@@ -5,6 +5,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -151,14 +153,29 @@ func (v *view) boundVolumeGroups(nodeID string) []api.BoundVolumes {
 			Replicas: transfer.ReplicaNames(replicas),
 			Targets:  v.possibleTargets(nodeID, names),
 		}
-		for _, name := range names {
-			storage := v.StorageOf(name)
-			group.Device = cmp.Or(group.Device, storage.Device)
-			group.HasProjectFiles = group.HasProjectFiles || storage.Kind == volumebinding.ProjectFiles
-		}
+		v.addDetails(&group, nodeID)
 		groups = append(groups, group)
 	}
 	return groups
+}
+
+// addDetails adds what an evacuation must know of a group.
+func (v *view) addDetails(group *api.BoundVolumes, nodeID string) {
+	group.OnlyDaemonDown = v.Node(nodeID).Status.State == swarm.NodeStateUnknown
+	for _, name := range group.Volumes {
+		storage := v.StorageOf(name)
+		group.Device = cmp.Or(group.Device, storage.Device)
+		group.HasProjectFiles = group.HasProjectFiles || storage.Kind == volumebinding.ProjectFiles
+	}
+
+	group.IDs = map[string]string{}
+	for _, binding := range v.Bindings {
+		if binding.Node == nodeID && slices.Contains(group.Volumes, binding.Volume) {
+			group.IDs[binding.Volume] = cmp.Or(group.IDs[binding.Volume], binding.ID)
+		} else if slices.Contains(group.Replicas, binding.String()) && len(v.MountsOf(binding)) > 0 {
+			group.OtherHost = binding.Host
+		}
+	}
 }
 
 // possibleTargets returns the names of the hosts to which the named volumes could move.

@@ -153,6 +153,7 @@ func (d Decision) keepByReason(snapshots []object.Snapshot) (routine []object.Sn
 		switch {
 		case snap.Replaced || snap.Reason == api.CopyManual:
 			d.raise(snap, Needed)
+		case snap.Reason == api.CopyBackup || snap.Reason == api.CopyProject: // it stays while it is the newest
 		case snap.Reason == api.CopyRelease:
 			releases = append(releases, snap)
 		default:

@@ -67,7 +67,7 @@ func (v *view) outsideBackups() (all []string) {
 		case volumebinding.FileServer:
 			all = append(all, describeVolume(storage.Source, "it is on a file server, which needs a backup of its own"))
 		case volumebinding.Disk:
-			all = append(all, "the disk "+storage.Device+": a restore makes "+storage.Source+" a plain volume")
+			all = append(all, "the place of "+storage.Source+" on "+storage.Device+": a restore makes it a plain volume")
 		}
 	}
 	return slices.Compact(all)

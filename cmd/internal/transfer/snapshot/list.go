@@ -110,6 +110,27 @@ func (v *view) chooseSnapshot(ref api.CopyRef) (object.Snapshot, error) {
 	return newest, nil
 }
 
+// newestOfLost serves api.VolumeRestoreRequest.LostID. Its error is "not found" only if no other host has a snapshot, up or down.
+func (v *view) newestOfLost(l lineage) (object.Snapshot, error) {
+	if whole := filter(v.trustedSnapshotsOf(l), func(snap object.Snapshot) bool { return !snap.Incomplete }); len(whole) > 0 {
+		return newestOf(whole), nil
+	}
+	if len(v.unreachableSnapshotsOf(l)) > 0 {
+		return object.Snapshot{}, v.unreachableCopiesError(api.CopyRef{Volume: l.name}, nil)
+	}
+	if slices.ContainsFunc(v.allSnapshots(), func(snap object.Snapshot) bool { return lineageOf(snap) == l }) {
+		return object.Snapshot{}, apierror.Conflict("the copies of %s are damaged, or on a worker: choose from minictl volume copies %[1]s", l.name)
+	}
+	return object.Snapshot{}, apierror.NotFound("no other host has a copy of %s", l.name)
+}
+
+// unreachableSnapshotsOf returns what the hosts that do not answer have reported, but not the volume's own host.
+func (v *view) unreachableSnapshotsOf(l lineage) []object.Snapshot {
+	return filter(v.reportedSnapshots, func(snap object.Snapshot) bool {
+		return lineageOf(snap) == l && slices.Contains(v.unreachableHosts, snap.Host) && snap.Host != v.findCurrentHost(snap).Name()
+	})
+}
+
 // unreachableCopiesError names the hosts that do not answer, and the best snapshot on the others.
 func (v *view) unreachableCopiesError(ref api.CopyRef, candidates []object.Snapshot) error {
 	cause := fmt.Sprintf("%s keeps copies of %s, and does not answer", commaList(v.unreachableHosts), ref.Volume)

@@ -9,18 +9,16 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// powerOffDetection is how long a host that was switched off can pass for one that only lacks its daemon.
-const powerOffDetection = 15 * time.Second
-
 // awaitOldServerGone is checkOldServerCanStop, but refuses only once the host's state is certain.
 func (c *Coordinator) awaitOldServerGone(ctx context.Context, v *view, plan restorePlan) error {
-	ctx, cancel := context.WithTimeout(ctx, powerOffDetection)
+	ctx, cancel := context.WithTimeout(ctx, api.PowerOffDetection)
 	defer cancel()
 
 	refusal := v.checkOldServerCanStop(plan)

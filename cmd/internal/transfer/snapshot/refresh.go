@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
@@ -16,7 +17,7 @@ import (
 // maxUnaskedSize is how large a replica's project files may be, for a backup to copy them although nobody has asked for copies.
 const maxUnaskedSize = 64 << 20
 
-var errTooLarge = errors.New("the volumes are too large to be copied unasked")
+var errTooLarge = errors.New("it has grown beyond 64 MiB: give its mount x-copies, or remove its copies to leave it out")
 
 // refreshResult has a volume's new snapshot, or why it has got none.
 type refreshResult struct{ id, failure string }
@@ -43,7 +44,7 @@ func (c *Coordinator) refreshSnapshots(ctx context.Context) (map[lineage]refresh
 		}
 
 		switch {
-		case errors.Is(err, errTooLarge):
+		case errors.Is(err, errTooLarge) && len(v.trustedSnapshotsOf(inst.lineage())) == 0: // no backup has had it
 		case err != nil:
 			for _, name := range job.names {
 				results[instanceOn(inst.node, name).lineage()] = refreshResult{failure: apierror.Sentence(err)}
@@ -77,18 +78,26 @@ func (v *view) planRefresh(inst instance) snapshotJob {
 	}
 
 	job, _ := v.planSnapshot(inst, &object.Schedule{})
-	copies := v.trustedSnapshotsOf(inst.lineage())
+	job.keep = keepAll // the user's own copies stay
 	job.onlyNamed = true
+	wanted := v.wantedSnapshotsOf(inst)
 	job.names = filter(job.names, func(name string) bool {
 		other := instanceOn(inst.node, name)
-		return len(v.trustedSnapshotsOf(other.lineage())) > 0 || (len(copies) == 0 && v.isBackedUpUnscheduled(other))
+		return v.isBackedUpUnscheduled(other) && (len(v.wantedSnapshotsOf(other)) > 0) == (len(wanted) > 0)
 	})
-	if len(copies) == 0 {
+	if len(wanted) > 0 {
+		job.reason = api.CopyBackup
+		job.backupHost = v.nodeByName(wanted[0].Host)
+	} else {
+		job.reason = api.CopyProject
 		job.maxSize = maxUnaskedSize
-	} else if v.StorageOf(inst.Name).Kind != volumebinding.ProjectFiles {
-		job.backupHost = v.nodeByName(copies[0].Host) // the user's choice
 	}
 	return job
+}
+
+// wantedSnapshotsOf returns the snapshots which show that a user wants a volume copied.
+func (v *view) wantedSnapshotsOf(inst instance) []object.Snapshot {
+	return filter(v.trustedSnapshotsOf(inst.lineage()), func(snap object.Snapshot) bool { return snap.Reason != api.CopyProject })
 }
 
 // runWithFallback takes a snapshot on the volume's own host if the backup host cannot. That serves a release or a backup just as well.

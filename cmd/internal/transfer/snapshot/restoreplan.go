@@ -64,6 +64,11 @@ func (c *Coordinator) VolumeRestorePlan(ctx context.Context, req api.VolumeResto
 	if !req.NamesOne() {
 		result.Alternative = v.alternativeTo(plan.snapshot)
 	}
+	for _, snap := range v.unreachableSnapshotsOf(lineageOf(plan.snapshot)) {
+		if req.LostID != "" && snap.Number > plan.snapshot.Number {
+			result.Notes = append(result.Notes, snap.Host+" has a newer copy, but does not answer.")
+		}
+	}
 	return result, nil
 }
 
@@ -90,7 +95,11 @@ func (c *Coordinator) planRestore(ctx context.Context, req api.VolumeRestoreRequ
 		return nil, plan, err
 	}
 
-	plan.snapshot, err = v.chooseSnapshot(req.CopyRef)
+	if req.LostID != "" {
+		plan.snapshot, err = v.newestOfLost(newLineage(req.Volume, req.LostID))
+	} else {
+		plan.snapshot, err = v.chooseSnapshot(req.CopyRef)
+	}
 	if err != nil {
 		return nil, plan, err
 	}

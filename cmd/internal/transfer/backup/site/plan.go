@@ -184,7 +184,22 @@ func (m *Manifest) view() *transfer.View {
 	for _, service := range m.Services {
 		saved.Services[service.Spec.Name] = service
 	}
+	for _, host := range m.Hosts {
+		lost := object.Node{Volumes: host.Volumes}
+		lost.Description.Hostname = host.Name
+		saved.Nodes = append(saved.Nodes, lost)
+	}
 	return saved
+}
+
+// missingShare returns a service's external volume that was on a file server, and that no present host has, or "".
+func (p *Plan) missingShare(service *object.Service) string {
+	for _, storage := range volumebinding.StorageOfKind(volumebinding.PlainVolume, service) {
+		if storage.AsOn(p.manifest.view().Nodes).Kind == volumebinding.FileServer && storage.AsOn(p.nodes).Kind != volumebinding.FileServer {
+			return storage.Source
+		}
+	}
+	return ""
 }
 
 // storageOf returns what the services say of a saved volume. A mere namesake, which may be a worker's, has no claim to their directory.
@@ -318,7 +333,9 @@ func (p *Plan) planService(saved *object.Service) {
 		p.notef("%s runs only once, so it is restored as stopped.", name)
 	case len(lostPaths) > 0:
 		p.keepStopped(&service, "the backup lacks "+strings.Join(lostPaths, ", ")+". Put the files there")
-	case p.Choices.Rehearsal && len(volumebinding.StorageOfKind(volumebinding.FileServer, &service)) > 0:
+	case p.missingShare(&service) != "":
+		p.keepStopped(&service, "no host has its external volume "+p.missingShare(&service)+". Create that with its options")
+	case p.Choices.Rehearsal && volumebinding.MountsFileServer(&service, p.nodes):
 		p.blocked[name] = true
 		p.notef("%s does not run in a rehearsal, because it mounts a file server.", name)
 	case !slices.ContainsFunc(p.nodes, func(n object.Node) bool { return schedule.Meets(constraints, n) }):

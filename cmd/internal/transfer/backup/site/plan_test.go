@@ -183,3 +183,12 @@ func TestRecordsThatBothClustersHave(t *testing.T) {
 		t.Errorf("writes %v, with the notes %q", p.writes, p.Summary.Notes)
 	}
 }
+
+func TestExternalShareDoesNotComeBackEmpty(t *testing.T) {
+	m := lostSite()
+	m.Copies, m.Bindings = nil, nil
+	m.Hosts[1].Volumes = []volume.Instance{{Name: "data", Portable: true}}
+	if p := mustPlan(t, m, hostsNamed("x"), Choices{}); !p.services[0].Stopped() {
+		t.Errorf("db would start on a new local volume, with the notes %q", p.Summary.Notes)
+	}
+}

@@ -24,6 +24,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
 	"github.com/minictl/minictl/runtime/image/bundle"
+	"github.com/minictl/minictl/runtime/volume"
 )
 
 // Format is the version of a Manifest.
@@ -55,6 +56,8 @@ type Host struct {
 	Worker bool              `json:"worker,omitempty"`
 	Arch   string            `json:"arch,omitempty"`
 	Labels map[string]string `json:"labels,omitempty"`
+	// Volumes are those that are not below its data root.
+	Volumes []volume.Instance `json:"volumes,omitempty"`
 }
 
 // Record is a key of the cluster's store.
@@ -105,6 +108,7 @@ func (s *Site) Capture(ctx context.Context) (*Manifest, error) {
 	for _, host := range present.Nodes {
 		m.Hosts = append(m.Hosts, Host{
 			ID: host.ID, Name: host.Name(), Worker: host.Worker, Arch: host.Description.Platform.Architecture, Labels: host.Spec.Labels,
+			Volumes: slices.DeleteFunc(slices.Clone(host.Volumes), func(v volume.Instance) bool { return !v.Portable && !v.HasDevice }),
 		})
 	}
 

@@ -1,0 +1,7 @@
+//go:build !linux
+
+package dashboard
+
+import "github.com/pkg/browser"
+
+func openBrowser(url string) error { return browser.OpenURL(url) }
