@@ -24,5 +24,5 @@ func (c *Client) Stats(ctx context.Context, req api.StatsRequest) (api.Stats, er
 	return stats, err
 }
 
-// Transport carries any request to the daemon.
-func (c *Client) Transport() http.RoundTripper { return c.http.Transport }
+// Transport returns the client's connection to the daemon, for requests that are no calls of the API.
+func Transport(c *Client) http.RoundTripper { return c.http.Transport }

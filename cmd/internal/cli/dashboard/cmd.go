@@ -46,7 +46,7 @@ Only this computer can reach it, under a secret address, until you press Ctrl-C.
 				return fmt.Errorf("%w: choose another --port, or leave it out", err)
 			}
 
-			s := newServer(listener.Addr().String(), daemon)
+			s := newServer(listener.Addr().String(), daemon, clusterapi.Transport(daemon))
 			fmt.Fprintln(c.Out, s.url(s.secret))
 			fmt.Fprintln(c.Err, "Press Ctrl-C to stop.")
 			if !noOpen {

@@ -16,7 +16,6 @@ import (
 
 // daemon is the part of a daemon's API that the browser can reach.
 type daemon interface {
-	Transport() http.RoundTripper
 	StackLogs(ctx context.Context, opts api.StackLogsOptions, handle func(api.LogLine) error) error
 }
 
@@ -33,9 +32,9 @@ type server struct {
 	isTicketUsed atomic.Bool
 }
 
-func newServer(address string, d daemon) *server {
+func newServer(address string, d daemon, toDaemon http.RoundTripper) *server {
 	page := &httputil.ReverseProxy{
-		Transport: d.Transport(),
+		Transport: toDaemon,
 		ErrorLog:  slog.NewLogLogger(slog.DiscardHandler, slog.LevelError),
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.Out.URL = &url.URL{Scheme: "http", Host: "localhost", Path: "/", RawQuery: r.In.URL.RawQuery}

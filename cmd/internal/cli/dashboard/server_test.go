@@ -15,8 +15,6 @@ import (
 // echoDaemon answers with the request that it has got.
 type echoDaemon struct{}
 
-func (d echoDaemon) Transport() http.RoundTripper { return d }
-
 func (echoDaemon) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
 	fmt.Fprintf(w, "daemon got %s%s.", r.URL.RequestURI(), r.Header.Get("Cookie"))
@@ -28,7 +26,7 @@ func (echoDaemon) StackLogs(_ context.Context, _ api.StackLogsOptions, handle fu
 }
 
 func TestWhomTheDashboardAnswers(t *testing.T) {
-	s := newServer("127.0.0.1:4000", echoDaemon{})
+	s := newServer("127.0.0.1:4000", echoDaemon{}, echoDaemon{})
 	page := s.url(s.secret)
 	for _, c := range []struct{ name, method, url, header, want string }{
 		{"the page", "GET", page + "?service=web", "Cookie: a=b", "200 daemon got /?service=web."},
