@@ -375,7 +375,7 @@ func TestBackupInterrupted(t *testing.T) {
 	o.typeOn(manager, 0, `Removed`, "backup rm --force", ids[1])
 	o.typeOn(manager, 0, "^"+ids[0]+"\n$", "backup ls -q")
 
-	wantMatch(t, "a deploy of the same files", project.run(manager, 0, "minictl deploy"), `keep +service +\S*store`)
+	wantMatch(t, "a deploy of the same files", project.run(manager, 0, "minictl deploy"), `keep +3 services\n +update +service notes_migrate`)
 	project.write("compose.yaml", strings.Replace(offsiteNotes, `"true"`, "echo migrated", 1))
 	wantMatch(t, "a new migration", project.run(manager, 0, "minictl deploy >/dev/null && minictl service logs notes_migrate"), `migrated`)
 	wantNotes(t, manager, "first")

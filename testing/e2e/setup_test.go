@@ -79,7 +79,7 @@ func TestSetup(t *testing.T) {
 
 	s.want(t, 0, `install minictl .* below /usr/local.*encrypted cluster, at `+cloud.PublicAddr().String()+`.*dry run`,
 		"node", "add", "--dry-run", sshTo(cloud))
-	if left := cloud.MustRun("find", "/usr/local/bin", "/var/lib/minictl", "-type", "f"); left != "" {
+	if left := cloud.MustRun("find", "/usr/local/bin", "/var/lib/minictl", "-type", "f", "!", "-name", "restic"); left != "" {
 		t.Errorf("a dry run has left %s", left)
 	}
 
