@@ -200,10 +200,10 @@ proof: test-deps build server-images bin/proof #: soak: a database under random 
 
 simulation = GOGC=400 MINICTL_SIM_SEED=$(or $(SEED),$$RANDOM) MINICTL_SIM_HOSTS=50 $(verbosetest) -timeout 2h -run TestSimulation ./cluster
 
-chaos: deps build images bin/minictl-failpoint bin/chaos proof #: soak: the proof, then random faults of networks and hosts: FOR=1h SEED=7
+chaos: deps build images bin/minictl-failpoint bin/chaos proof #: soak: the proof, then random faults of networks and hosts: FOR=1h SEED=7 FAST_PATH=1
 	$(simulation)
 	MINICTL_SIM_WORKERS=47 $(simulation)
-	bin/chaos $(if $(SEED),-seed $(SEED)) $(if $(FOR),-for $(FOR)) -keep bin/chaos-logs
+	bin/chaos $(if $(SEED),-seed $(SEED)) $(if $(FOR),-for $(FOR)) $(if $(FAST_PATH),-fast-path) -keep bin/chaos-logs
 
 test-quiet: test-deps build server-images bin/proof #: soak: visitors and 20 good deploys, which must send no alert: FOR=1h
 	bin/proof -quiet -for $(or $(FOR),1h) -keep bin/proof-logs

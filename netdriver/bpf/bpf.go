@@ -13,6 +13,7 @@ import (
 const (
 	Continue = -1 // TC_ACT_UNSPEC: on to the next classifier, and then the usual way
 	Drop     = 2  // TC_ACT_SHOT
+	Discard  = 4  // TC_ACT_STOLEN: like Drop, but not counted
 )
 
 // raising keeps one load from taking another's raised limit for the original.

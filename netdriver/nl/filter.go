@@ -8,18 +8,31 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Filter is one of our BPF classifiers on a device's ingress. Its value is its priority.
+// Filter is one of our BPF classifiers, by default on a device's ingress. Its value is its priority.
 type Filter uint16
 
 // The filters, in the order in which they run.
 const (
-	GuardFilter    Filter = iota + 1
-	FastPathFilter        // only a daemon of protocol 3 attaches it
+	GuardFilter Filter = iota + 1
+	FastPathFilter
 )
+
+// The fast path's filters on the host's own interface. They run after those of its administrator.
+const (
+	TunnelInFilter  Filter = 0xfe00 + iota
+	TunnelOutFilter        // on the egress
+)
+
+func (f Filter) parent() uint32 {
+	if f == TunnelOutFilter {
+		return netlink.HANDLE_MIN_EGRESS
+	}
+	return netlink.HANDLE_MIN_INGRESS
+}
 
 // Filter returns the name of a device's classifier, or "" if there is none.
 func (c *Conn) Filter(index int, which Filter) (string, error) {
-	list, err := c.h.FilterList(ref(index), netlink.HANDLE_MIN_INGRESS)
+	list, err := c.h.FilterList(ref(index), which.parent())
 	if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOENT) { // no such qdisc
 		return "", nil
 	}
@@ -75,6 +88,6 @@ func (c *Conn) RemoveFilter(index int, which Filter) error {
 // on identifies the filter on a device.
 func (f Filter) on(index int) *netlink.BpfFilter {
 	return &netlink.BpfFilter{DirectAction: true, FilterAttrs: netlink.FilterAttrs{
-		LinkIndex: index, Parent: netlink.HANDLE_MIN_INGRESS, Handle: 1, Priority: uint16(f), Protocol: unix.ETH_P_ALL,
+		LinkIndex: index, Parent: f.parent(), Handle: 1, Priority: uint16(f), Protocol: unix.ETH_P_ALL,
 	}}
 }

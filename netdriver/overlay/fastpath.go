@@ -1,12 +1,118 @@
 package overlay
 
 import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/netdriver/fastpath"
 	"github.com/minictl/minictl/netdriver/nl"
+	"github.com/minictl/minictl/netdriver/sandbox"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
-// clearFastPath detaches the classifier with which protocol 3 led frames past the bridge. Nothing keeps its table of
+// fastPathRetry is the pause after the fast path has failed to start, or was damaged.
+const fastPathRetry = 10 * time.Second
+
+// RunFastPath leads packets past the host's IP stack until ctx ends; see package fastpath. It reports each state, also an unchanged one.
+func (d *Driver) RunFastPath(ctx context.Context, report func(fastpath.State)) {
+	for ctx.Err() == nil {
+		if err := d.serveFastPath(ctx, report); err != nil {
+			report(fastpath.State{Obstacle: err.Error()})
+			wait.Sleep(ctx, fastPathRetry)
+		}
+	}
+}
+
+// serveFastPath returns nil when ctx ends or the data path changes.
+func (d *Driver) serveFastPath(ctx context.Context, report func(fastpath.State)) error {
+	d.mu.Lock()
+	host, err := fastpath.Open(d.path)
+	d.fast.Store(host)
+	ids := slices.Collect(maps.Keys(d.networks))
+	d.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	defer d.closeFastPath()
+
+	for _, id := range ids {
+		nw := d.acquire(id)
+		if c, err := nl.At(d.file(id)); err == nil {
+			d.syncFastPath(c, nw)
+			c.Close()
+		}
+		nw.mu.Unlock()
+	}
+
+	for range wait.Every(ctx, fastpath.ProbeInterval) {
+		state, err := host.Probe()
+		if err != nil || d.fast.Load() != host {
+			return err
+		}
+		report(state)
+	}
+	return nil
+}
+
+// closeFastPath returns only when no packet takes the fast path any more, even if another caller has begun to close it.
+func (d *Driver) closeFastPath() {
+	host := d.fast.Load()
+	if host == nil {
+		return
+	}
+	if err := host.Close(); err != nil {
+		d.log.Warn("cannot remove all of the fast path", "err", err)
+	}
+	d.fast.CompareAndSwap(host, nil)
+}
+
+// syncFastPath gives the fast path a network's present ports and FDB. If that fails, the network works without it.
+func (d *Driver) syncFastPath(c *nl.Conn, nw *network) {
+	host := d.fast.Load()
+	if host == nil {
+		return
+	}
+
+	var err error
+	if described := d.describeForFastPath(c, nw); len(described.Ports) > 0 {
+		err = host.Set(c, described)
+	} else {
+		err = host.Remove(d.file(nw.id))
+	}
+	if err != nil {
+		d.log.Warn("a network does without the fast path", "network", nw.id, "err", err)
+	}
+}
+
+// describeForFastPath returns no ports for a network that must take the usual path.
+func (d *Driver) describeForFastPath(c *nl.Conn, nw *network) (described fastpath.Network) {
+	if nw.spec == nil || nw.seen.tunnel == 0 || Encrypted(nw.spec.Options) {
+		return described
+	}
+	if o, _ := parse(*nw.spec); o.open { // its containers may take any MAC, which only the bridge learns
+		return described
+	}
+	tunnel, err := c.Link(tunnelName)
+	if err != nil {
+		return described
+	}
+
+	described = fastpath.Network{Namespace: d.file(nw.id), VNI: nw.spec.VNI, Remote: nw.seen.fdb}
+	attached, _ := sandbox.Attached(c, tunnel.Master)
+	for _, a := range attached {
+		local := nw.endpoints[a.ID]
+		if mac, isKnown := nl.MAC(local.endpoint.MAC); isKnown {
+			described.Ports = append(described.Ports, fastpath.Port{Index: a.Port.Index, MAC: mac, Sandbox: local.sandbox.Path})
+		}
+	}
+	return described
+}
+
+// clearFastPath detaches the classifier with which an earlier daemon led frames past the bridge. Nothing keeps its table of
 // ports right any more, so it must go before the network first changes.
 func (nw *network) clearFastPath(c *nl.Conn) error {
 	if nw.cleared {
@@ -14,6 +120,9 @@ func (nw *network) clearFastPath(c *nl.Conn) error {
 	}
 
 	err := c.EachLink(func(l nl.Link) error {
+		if l.Master == 0 {
+			return nil // an uplink still delivers packets, until fastpath.Prune
+		}
 		if err := c.RemoveFilter(l.Index, nl.FastPathFilter); !errdefs.IsNotFound(err) {
 			return err
 		}

@@ -16,11 +16,13 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/antispoof"
+	"github.com/minictl/minictl/netdriver/fastpath"
 	"github.com/minictl/minictl/netdriver/nl"
 	"github.com/minictl/minictl/netdriver/sandbox"
 )
@@ -33,8 +35,9 @@ type Config struct {
 
 // Driver creates overlay networks. Its methods must be called from the daemon's own network namespace.
 type Driver struct {
-	log *slog.Logger
-	dir string
+	log  *slog.Logger
+	dir  string
+	fast atomic.Pointer[fastpath.Host] // nil unless RunFastPath has opened it
 
 	mu       sync.Mutex
 	path     netdriver.DataPath
@@ -57,7 +60,7 @@ type network struct {
 
 	seen    observed
 	opened  bool // the last attempt to set up its devices for the data path has succeeded
-	cleared bool // the namespace has no fast path of an earlier release
+	cleared bool // the namespace has no fast path of an earlier daemon
 }
 
 // localEndpoint is an endpoint on this host.
@@ -117,7 +120,7 @@ func (d *Driver) Ensure(ctx context.Context, n netdriver.Network) error {
 func (d *Driver) Remove(_ context.Context, n netdriver.Network) error {
 	nw := d.acquire(n.ID)
 	defer nw.mu.Unlock()
-	if err := removeNamespace(d.file(n.ID)); err != nil {
+	if err := d.removeNamespace(d.file(n.ID)); err != nil {
 		return fmt.Errorf("remove network %s: %w", n.Name, err)
 	}
 
@@ -150,7 +153,7 @@ func (d *Driver) Join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 		delete(nw.endpoints, e.ID)
 		nw.seen.expire() // an earlier daemon's port for it may still be there
 		if !present {    // the namespace was made for this endpoint
-			err = errors.Join(err, removeNamespace(d.file(n.ID)))
+			err = errors.Join(err, d.removeNamespace(d.file(n.ID)))
 		}
 		return netdriver.Attachment{}, err
 	}
@@ -198,6 +201,7 @@ func (d *Driver) join(ctx context.Context, nw *network, id netdriver.EndpointID)
 				nw.recordMAC(a.Addr(), mac)
 			}
 		}
+		d.syncFastPath(c, nw)
 		return want.mtu, nil
 	}
 
@@ -269,6 +273,9 @@ func (d *Driver) SetPeers(ctx context.Context, id netdriver.NetworkID, peers []n
 // joined.
 func (d *Driver) SetDataPath(ctx context.Context, p netdriver.DataPath) error {
 	d.mu.Lock()
+	if p != d.path {
+		d.closeFastPath() // first, because the new path may be an encrypted one
+	}
 	d.path, d.pathSet = p, true
 	ids := slices.Sorted(maps.Keys(d.networks))
 	d.mu.Unlock()

@@ -43,7 +43,7 @@ func (d *Driver) Prune(_ context.Context, keep []netdriver.NetworkID) error {
 		if kept[file] {
 			continue
 		}
-		if err := removeNamespace(file); err != nil {
+		if err := d.removeNamespace(file); err != nil {
 			errs = append(errs, fmt.Errorf("prune network %s: %w", id, err))
 		}
 	}

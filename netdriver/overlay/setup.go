@@ -46,6 +46,7 @@ func (d *Driver) ensure(ctx context.Context, nw *network) error {
 		}
 		errs = append(errs, nw.attach(ctx, c, want, id))
 	}
+	d.syncFastPath(c, nw)
 	return errors.Join(errs...)
 }
 
@@ -335,7 +336,11 @@ func (nw *network) attach(ctx context.Context, c *nl.Conn, want deviceSpec, id n
 }
 
 // removeNamespace removes a network's namespace and its devices, if it exists.
-func removeNamespace(file string) error {
+func (d *Driver) removeNamespace(file string) error {
+	if host := d.fast.Load(); host != nil {
+		_ = host.Remove(file) // its link goes with the namespace anyway
+	}
+
 	c, err := nl.At(file)
 	if errdefs.IsNotFound(err) || !sandbox.Exists(file) {
 		return sandbox.Remove(file) // at most a stale file

@@ -163,6 +163,8 @@ func (d *Driver) syncTables(ctx context.Context, c *nl.Conn, nw *network) (todo 
 		return plan{}, err
 	}
 
+	defer d.syncFastPath(c, nw)
+
 	tunnel, err := c.Link(tunnelName)
 	if errdefs.IsNotFound(err) {
 		nw.seen = observed{}

@@ -154,6 +154,7 @@ func (b *bench) parts() []part {
 		{"pull", b.pull},
 		{"names", b.names},
 		{"net-overlay", b.acrossHosts},
+		{"net-fast", b.onFastPath},
 		{"net-local", func() error { return b.onOneHost("overlay on one host", overlay) }},
 		{"net-bridge", func() error { return b.onOneHost("bridge", "bridge") }},
 		{"net-port", b.publishedPort},

@@ -15,6 +15,31 @@ const netRounds = 60
 // usualKinds returns the kinds of probes that most paths are measured with.
 func usualKinds() []string { return []string{"tcp1", "udp", "rr", "conns"} }
 
+// onFastPath compares the overlay with the wire under it, while the fast path is on.
+func (b *bench) onFastPath() error {
+	if err := b.cluster(); err != nil {
+		return err
+	}
+	wire, err := b.betweenHosts("the wire", b.h1, b.h2, b.h2.Addr().String())
+	if err != nil {
+		return err
+	}
+	wire.targets = map[string]float64{"tcp1": 0.85, "udp": 0.85, "rr": 1.1}
+
+	defer b.h1.MustMinictl("cluster", "update", "--fast-path=false")
+	lay := func(e *engine) (*path, error) {
+		p, err := b.betweenContainers(e, e.second, overlay)
+		if err != nil || e != b.ours {
+			return p, err
+		}
+		if out := b.h1.MustMinictl("cluster", "update", "--fast-path"); strings.Contains(out, "usual path") {
+			return nil, errors.New(out)
+		}
+		return p, nil
+	}
+	return b.compareEngines("overlay with the fast path", usualKinds(), lay, wire)
+}
+
 // acrossHosts compares the overlay with the wire under it. The wire's packets pass the hosts' firewall, too, so two machines without one
 // show what that costs, and what any VXLAN does.
 func (b *bench) acrossHosts() error {

@@ -49,6 +49,7 @@ func main() {
 	flag.StringVar(&o.images, "images", "bin/images", "where make images puts them")
 	flag.StringVar(&o.keep, "keep", "", "a directory for the hosts' logs of seeds that fail")
 	flag.StringVar(&o.encrypt, "encrypt", "", "yes or no; by default, by the seed")
+	flag.BoolVar(&o.fastPath, "fast-path", false, "turn the fast path on, and encrypt no cluster")
 	accidents := flag.String("accidents", strings.Join(accidentOps, ","), "those that end the episodes; empty: none")
 	flag.Parse()
 
@@ -78,6 +79,7 @@ type options struct {
 	episodes, rounds int
 	images, keep     string
 	encrypt          string
+	fastPath         bool
 	accidents        []string
 	limits           outage.Limits
 }
@@ -142,14 +144,17 @@ func (o options) play(ctx context.Context, tb lab.TB, seed uint64, total *counts
 		workers = int(seed % 3)
 	}
 
+	if o.fastPath {
+		o.encrypt = "no"
+	}
 	if o.encrypt == "" { // neighbouring seeds differ, and every size and number of workers gets both
 		o.encrypt = [2]string{"no", "yes"}[(seed+seed/12)%2]
 	}
 
 	began := time.Now()
 	log := func(s string) { tb.Logf("%8.3f %s", time.Since(began).Seconds(), s) }
-	log(fmt.Sprintf("seed %d: %d hosts; again: chaos -seed %d -hosts %d -workers %d -episodes %d -rounds %d -encrypt %s -accidents '%s'",
-		seed, hosts, seed, hosts, workers, o.episodes, o.rounds, o.encrypt, strings.Join(o.accidents, ",")))
+	log(fmt.Sprintf("seed %d: %d hosts; again: chaos -seed %d -hosts %d -workers %d -episodes %d -rounds %d -encrypt %s -fast-path=%t -accidents '%s'",
+		seed, hosts, seed, hosts, workers, o.episodes, o.rounds, o.encrypt, o.fastPath, strings.Join(o.accidents, ",")))
 	w, err := newWorld(ctx, tb, o, firstRoles(hosts, workers), began, log)
 	if err != nil {
 		return err

@@ -157,6 +157,10 @@ func newWorld(ctx context.Context, tb lab.TB, o options, is roles, began time.Ti
 		return nil, err
 	}
 
+	if o.fastPath {
+		log(w.hosts[0].MustMinictl("cluster", "update", "--fast-path"))
+	}
+
 	for _, h := range w.hosts {
 		w.before = append(w.before, traces(h))
 	}

@@ -1,6 +1,8 @@
 package e2e
 
 import (
+	"flag"
+	"strings"
 	"testing"
 
 	"github.com/minictl/minictl/testing/lab"
@@ -16,4 +18,78 @@ func TestFastPathSetting(t *testing.T) {
 	h.MustRun("sh", "-c", `echo '{"fast-path": true}' > /run/daemon.json`)
 	h.Daemon("--config-file", "/run/daemon.json")
 	wantMatch(t, "docker info", h.MustDocker("info", "-f", "{{.SystemStatus}}"), `Overlay Fast Path off`)
+}
+
+var withFastPath = flag.Bool("fast-path", false, "turn the fast path on in the clusters of join, pair and three")
+
+// initCluster makes a host the first of a cluster, and returns what cluster init has printed.
+func initCluster(h *lab.Host) string {
+	out := h.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
+	if *withFastPath {
+		h.MustMinictl("cluster", "update", "--fast-path")
+	}
+	return out
+}
+
+// TestFastPath judges the path of a worker's pings by a counter in the manager's firewall.
+func TestFastPath(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	manager, worker := start(t, l, "host1"), start(t, l, "host2")
+	manager.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
+	joinWorker(t, manager, worker)
+	for _, network := range []string{"front", "back"} {
+		manager.MustMinictl("network", "create", "-d", "overlay", network)
+		manager.MustMinictl("run", "-d", "--init", "--name", network+"1", "--network", network, "busybox", "sleep", "900")
+		worker.MustMinictl("run", "-d", "--init", "--name", network+"2", "--network", network, "busybox", "sleep", "900")
+	}
+	manager.MustRun("nft", "table ip admin { chain c { type filter hook input priority 0; udp dport 4789 meta length > 1000 counter; }; }")
+	awaitPath := func(wantFast bool) {
+		t.Helper()
+		l.Eventually(soon, func() error {
+			before := manager.MustRun("nft", "list table ip admin")
+			worker.MustMinictl("exec", "front2", "ping", "-c1", "-W20", "-s1000", "front1")
+			if isFast := manager.MustRun("nft", "list table ip admin") == before; isFast != wantFast {
+				return errf("the ping has skipped the firewall: %v", isFast)
+			}
+			return nil
+		})
+	}
+
+	awaitPath(false)
+	wantMatch(t, "turning it on", manager.MustMinictl("cluster", "update", "--fast-path"), `rules no longer see`)
+	awaitPath(true)
+	wantMatch(t, "info", worker.MustMinictl("info"), `Overlay Fast Path: on`)
+	awaitPrinted(l, manager, "cluster status", `fast path is active on host1 and host2`)
+
+	t.Log("a daemon is killed")
+	address := addressOf(manager, "back1")
+	manager.KillDaemon()
+	awaitPath(false)
+	manager.Daemon()
+	awaitPath(true)
+
+	t.Log("a network is closed to the worker")
+	manager.MustMinictl("network", "update", "--workers=false", "back")
+	l.Eventually(soon, func() error {
+		before := manager.MustMinictl("exec", "back1", "grep", "^Icmp:", "/proc/net/snmp")
+		worker.Minictl("exec", "back2", "ping", "-c1", "-W1", address)
+		if manager.MustMinictl("exec", "back1", "grep", "^Icmp:", "/proc/net/snmp") != before {
+			return errf("the worker's ping arrives")
+		}
+		return nil
+	})
+
+	wantMatch(t, "turning it off", manager.MustMinictl("cluster", "update", "--fast-path=false"), `is off`)
+	awaitPath(false)
+	if links := manager.MustRun("ip", "link"); strings.Contains(links, "minifast") {
+		t.Errorf("links are left:\n%s", links)
+	}
+
+	t.Log("encryption takes precedence")
+	manager.MustMinictl("cluster", "update", "--fast-path")
+	awaitPath(true)
+	manager.MustMinictl("cluster", "update", "--encrypt")
+	awaitPrinted(l, manager, "cluster status", `host1 and host2 take the usual path: the cluster is encrypted`)
+	worker.MustMinictl("exec", "front2", "ping", "-c1", "-W20", "front1")
 }

@@ -112,7 +112,7 @@ func pair(t *testing.T, l *lab.Lab) (h1, h2 *lab.Host) {
 
 func join(t *testing.T, h1, h2 *lab.Host) {
 	t.Helper()
-	h2.MustMinictl(joinLine(t, h1.MustMinictl("cluster", "init", "--advertise-addr", "eth0"))...)
+	h2.MustMinictl(joinLine(t, initCluster(h1))...)
 }
 
 // joinWorker makes h a worker in the manager's cluster, which must be open already.

@@ -16,7 +16,7 @@ import (
 func three(t *testing.T, l *lab.Lab, flags ...string) []*lab.Host {
 	t.Helper()
 	h1 := start(t, l, "host1", flags...)
-	line := joinLine(t, h1.MustMinictl("cluster", "init", "--advertise-addr", "eth0"))
+	line := joinLine(t, initCluster(h1))
 	hosts := []*lab.Host{h1}
 	for _, name := range []string{"host2", "host3"} {
 		h := l.Host(name)

@@ -68,6 +68,7 @@ const (
 	FeatureFollowData    Feature = 6 // the leader moves a deploy's own constraints after the data
 	FeatureRehearsal     Feature = 6 // a restored cluster that leaves the outside alone
 	FeatureStats         Feature = 6 // hosts record their load
+	FeatureFastPath      Feature = 6 // overlay packets may skip the hosts' IP stacks
 	FeatureStackAlerts   Feature = 6 // alerts and silences for one stack
 )
 

@@ -33,6 +33,8 @@ type ClusterUpdateRequest struct {
 	DataPathMTU *int `json:"DataPathMTU,omitempty"`
 	// FailoverDelay is how long a host may be silent before its replicas are replaced, in nanoseconds.
 	FailoverDelay *time.Duration `json:"FailoverDelay,omitempty"`
+	// FastPath lets overlay packets skip the hosts' IP stacks and firewalls.
+	FastPath *bool `json:"FastPath,omitempty"`
 }
 
 // MaxFailoverDelay bounds ClusterUpdateRequest.FailoverDelay.

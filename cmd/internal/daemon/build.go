@@ -242,7 +242,8 @@ func (d *daemon) addNetworking(cfg *host.Config, fw *firewall.Firewall) {
 	if err := sandbox.ShareDir(netnsDir); err != nil {
 		d.log.Warn("prepare the directory of network namespaces", "err", err)
 	}
-	cfg.Overlay = overlay.New(overlay.Config{Log: d.log, NetnsDir: netnsDir})
+	d.overlay = overlay.New(overlay.Config{Log: d.log, NetnsDir: netnsDir})
+	cfg.Overlay = d.overlay
 	cfg.WireGuard = wireGuard(d.cfg, d.log)
 	cfg.Plugins = remote.New(remote.Config{Log: d.log, Sockets: remote.SocketDir, Specs: remote.SpecDirs(), Sandboxes: dir, Barred: d.barPlugins})
 

@@ -20,6 +20,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/edge/supervisor"
 	"github.com/minictl/minictl/cmd/internal/host/config"
 	"github.com/minictl/minictl/netdriver/bridge"
+	"github.com/minictl/minictl/netdriver/fastpath"
 	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/netdriver/macvlan"
 	"github.com/minictl/minictl/netdriver/mesh"
@@ -151,6 +152,7 @@ func removeNetwork(ctx context.Context, cfg config.Config, log *slog.Logger) err
 		bridge.New(bridge.Config{Log: log, Firewall: fw}).Prune(ctx, nil),
 		macvlan.New(parentlink.Config{Log: log, Sandboxes: dir}).Prune(ctx, nil),
 		mesh.Prune(),
+		fastpath.Prune(ctx),
 		fw.Sync(ctx), // with nothing desired, this deletes the table
 		fw.Close(),
 	)

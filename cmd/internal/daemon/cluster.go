@@ -43,6 +43,7 @@ func (d *daemon) handlers() cluster.Handlers {
 		DiskHealth: d.diskHealth,
 		UnsafeRunc: func(ctx context.Context) string { return d.host.System.UnsafeRunc(ctx).Version },
 		Traffic:    d.edge.Traffic,
+		FastPath:   d.fastPath.Load,
 	}
 	calls := slices.Concat(
 		d.images.Handlers(), d.mover.Handlers(), d.snapshotHost.Handlers(), d.survey.Handlers(), d.inUse.Handlers(),

@@ -33,7 +33,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/transfer/move"
 	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
 	"github.com/minictl/minictl/dnsd"
+	"github.com/minictl/minictl/netdriver/fastpath"
 	"github.com/minictl/minictl/netdriver/firewall"
+	"github.com/minictl/minictl/netdriver/overlay"
 	"github.com/minictl/minictl/runtime/cdi"
 	"github.com/minictl/minictl/runtime/ctrd/buildkit"
 	"github.com/minictl/minictl/runtime/wait"
@@ -137,27 +139,30 @@ type daemon struct {
 	mover               *move.Mover
 	snapshotHost        *snapshot.Host
 	snapshotCoordinator *snapshot.Coordinator
-	recorder            stats.Recorder
-	stats               *stats.Collector
-	services            *control.Control
-	agent               atomic.Pointer[agent.Agent]
-	imageGC             *imagegc.Collector
-	dropped             *rejoin.Record
-	stacks              *stack.Stacks
-	edge                *supervisor.Supervisor
-	stopEdge            func() error
-	oneOffs             oneOffs
-	survey              *survey.Survey
-	alerts              *alert.Alerts
-	backups             *backup.Backups
-	follower            overview.Follower
-	proxy               *remote.Proxy
-	firewall            *firewall.Firewall
-	resolver            *dnsd.Server
-	members             wait.Wakeup // a host has joined, left or failed
-	seen                wait.Wakeup // the same, for the overview
-	stood               wait.Wakeup // the same, for whileHost
-	closer              []func() error
+
+	overlay  *overlay.Driver
+	fastPath atomic.Pointer[fastpath.State] // nil while it is off
+	recorder stats.Recorder
+	stats    *stats.Collector
+	services *control.Control
+	agent    atomic.Pointer[agent.Agent]
+	imageGC  *imagegc.Collector
+	dropped  *rejoin.Record
+	stacks   *stack.Stacks
+	edge     *supervisor.Supervisor
+	stopEdge func() error
+	oneOffs  oneOffs
+	survey   *survey.Survey
+	alerts   *alert.Alerts
+	backups  *backup.Backups
+	follower overview.Follower
+	proxy    *remote.Proxy
+	firewall *firewall.Firewall
+	resolver *dnsd.Server
+	members  wait.Wakeup // a host has joined, left or failed
+	seen     wait.Wakeup // the same, for the overview
+	stood    wait.Wakeup // the same, for whileHost
+	closer   []func() error
 	// halting: containers are restored only to be stopped.
 	halting bool
 }

@@ -118,6 +118,7 @@ func (d *daemon) serve(ctx context.Context) error {
 
 	g.Go(func() error { return partitionMerger.Run(gctx) })
 	g.Go(func() error { d.dropped.Run(gctx, d.cluster.LocalStore.Store(), d.cluster.View.Epoch); return nil })
+	g.Go(func() error { return d.followFastPath(gctx) })
 	g.Go(func() error { return d.mover.Run(gctx) })
 	g.Go(func() error { return d.snapshotHost.CollectGarbage(gctx) })
 	g.Go(func() error {

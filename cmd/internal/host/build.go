@@ -5,6 +5,7 @@ import (
 	"errors"
 	"path/filepath"
 
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/host/engine"
 	"github.com/minictl/minictl/cmd/internal/host/members"
 	"github.com/minictl/minictl/cmd/internal/host/network/admission"
@@ -24,6 +25,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/quorum"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/host/sysinfo"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/runtime/container"
 )
@@ -333,6 +335,10 @@ func (h *Host) buildCommands() {
 		Engine:     h.Engine,
 
 		ProxyWarnings: func() []string { return h.Edge.Warnings() },
+		IsFastPathOn: func(ctx context.Context) bool {
+			settings, _ := object.ReadSettings(ctx, cfg.LocalStore.Steady(), store.ReadLocal)
+			return settings.FastPath
+		},
 	})
 }
 

@@ -134,6 +134,22 @@ var (
 		Cure:     "minictl cluster update --encrypt",
 	})
 
+	FastPath = declare(Paths, Problem{
+		Code:     "fast-path",
+		Severity: api.SeverityNote,
+		Headline: "The fast path is active on all hosts",
+		Meaning:  "Overlay packets skip most firewall rules.",
+		Remedy:   "`minictl cluster update --fast-path=false` turns it off.",
+	})
+
+	FastPathPartial = declare(Paths, Problem{
+		Code:     "fast-path-partial",
+		Severity: api.SeverityNote,
+		Headline: "The fast path is not active everywhere",
+		Meaning:  "The other packets take the usual path.",
+		Remedy:   "Remove the cause that is named, or turn it off with `minictl cluster update --fast-path=false`.",
+	})
+
 	UserspaceWireGuard = declare(Paths, Problem{
 		Code:     "userspace-wireguard",
 		Severity: api.SeverityNote,

@@ -32,10 +32,10 @@ type updateClient interface {
 
 func newUpdateCommand(c *console.Console) *cobra.Command {
 	var (
-		req                      api.ClusterUpdateRequest
-		encrypt, detach          bool
-		mtu                      int
-		failoverDelay, heartbeat time.Duration
+		req                       api.ClusterUpdateRequest
+		encrypt, fastPath, detach bool
+		mtu                       int
+		failoverDelay, heartbeat  time.Duration
 	)
 
 	cmd := &cobra.Command{
@@ -58,6 +58,7 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 
 	fs := cmd.Flags()
 	fs.BoolVar(&encrypt, "encrypt", false, encryptUsage)
+	fs.BoolVar(&fastPath, "fast-path", false, "Speed up containers' traffic between hosts, which then skips most firewall rules")
 	fs.BoolVar(&req.RotateKeys, "rotate-keys", false, "Have every host replace its WireGuard key")
 	fs.IntVar(&mtu, "data-path-mtu", 0, mtuUsage)
 	fs.DurationVar(&failoverDelay, "failover-delay", 0, "How long a host may be silent before its replicas are replaced, from 1s to 24h (at first 15s)")
@@ -69,6 +70,9 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 	cmd.RunE = withClient(c, func(ctx context.Context, cl *clusterapi.Client, _ []string) error {
 		if fs.Changed("encrypt") {
 			req.Encrypt = &encrypt
+		}
+		if fs.Changed("fast-path") {
+			req.FastPath = &fastPath
 		}
 		if fs.Changed("data-path-mtu") {
 			req.DataPathMTU = &mtu
@@ -85,7 +89,10 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 				return err
 			}
 		}
-		return runUpdate(ctx, cl, c, req, detach)
+		if err := runUpdate(ctx, cl, c, req, detach); err != nil || req.FastPath == nil {
+			return err
+		}
+		return reportFastPath(ctx, cl, c.Out, fastPath)
 	})
 
 	return cmd

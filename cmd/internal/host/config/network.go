@@ -58,7 +58,7 @@ func (n *Networks) flags(f *pflag.FlagSet) {
 	f.StringArrayVar(&n.OpenFirewall, "open-firewall", nil,
 		"PORT/tcp or PORT/udp to keep open in the host's plain nftables or iptables rules, along with containers' traffic")
 
-	f.Bool("fast-path", false, "no effect: overlay networks always forward through their bridges")
+	f.Bool("fast-path", false, "no effect: use minictl cluster update --fast-path")
 
 	n.Options = networkOptions{}
 	f.Var(n.Options, "default-network-opt",

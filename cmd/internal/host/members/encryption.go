@@ -27,10 +27,17 @@ func (ms *Members) ClusterUpdate(ctx context.Context, req api.ClusterUpdateReque
 	}
 
 	if req.FailoverDelay != nil {
-		err := ms.setFailoverDelay(ctx, *req.FailoverDelay)
-		if err != nil || req == (api.ClusterUpdateRequest{FailoverDelay: req.FailoverDelay}) {
+		if err := ms.setFailoverDelay(ctx, *req.FailoverDelay); err != nil {
 			return err
 		}
+	}
+	if req.FastPath != nil {
+		if err := ms.setFastPath(ctx, *req.FastPath); err != nil {
+			return err
+		}
+	}
+	if req.Encrypt == nil && !req.RotateKeys && req.DataPathMTU == nil {
+		return nil
 	}
 
 	err := ms.cfg.Encryption.Update(ctx, encryption.Change{Encrypt: req.Encrypt, RotateKeys: req.RotateKeys, MTU: req.DataPathMTU})

@@ -11,6 +11,7 @@ import (
 	mobycontainer "github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -74,6 +75,28 @@ func (ms *Members) setFailoverDelay(ctx context.Context, delay time.Duration) er
 	return ms.SwarmUpdate(ctx, ms.metaOf(settings).Version.Index, settings.Spec)
 }
 
+// setFastPath changes that setting alone.
+func (ms *Members) setFastPath(ctx context.Context, on bool) error {
+	if err := ms.cfg.Cluster.Require(node.FeatureFastPath, "the fast path"); err != nil && on {
+		return err
+	}
+	if on && ms.cfg.Cluster.Self().Tunnel.Encrypted {
+		return apierror.Conflict("the fast path is only for unencrypted clusters")
+	}
+
+	ctx, cancel := ms.cfg.Quorum.WithLeader(ctx)
+	defer cancel()
+	settings, err := object.ReadSettings(ctx, ms.cfg.LocalStore.Store(), store.ReadFromLeader)
+	if err == nil {
+		settings.FastPath = on
+		err = ms.putSettings(ctx, settings, settings.Spec)
+	}
+	if err != nil {
+		return ms.cfg.Quorum.Explain("set the fast path", err)
+	}
+	return ms.cfg.Quorum.Synced(ctx)
+}
+
 func errSettingsChanged() error {
 	return apierror.Invalid("update out of sequence: the cluster's settings were changed by somebody else; look at them again")
 }
@@ -91,7 +114,10 @@ func (ms *Members) initSettings(ctx context.Context, spec swarm.Spec) error {
 }
 
 func (ms *Members) putSettings(ctx context.Context, was object.Settings, spec swarm.Spec) error {
-	now := object.Settings{Spec: spec, Created: ms.metaOf(was).CreatedAt, Updated: time.Now().UTC(), Rehearsal: was.Rehearsal}
+	now := was
+	now.Spec = spec
+	now.Created = ms.metaOf(was).CreatedAt
+	now.Updated = time.Now().UTC()
 	unchanged := []store.Cond{{Key: object.KeySettings, Rev: was.Rev}}
 	return store.PutJSON(ctx, ms.cfg.LocalStore.Store(), unchanged, map[string]any{object.KeySettings: now})
 }

@@ -171,7 +171,11 @@ func (sys *System) describe(ctx context.Context) (system.Info, error) {
 
 	addKernel(&i, cfg.Host)
 	sys.addSettings(&i)
-	i.SystemStatus = [][2]string{{"Overlay Fast Path", "off"}} // for programs that read a release's line
+	fastPath := "off"
+	if cfg.IsFastPathOn(ctx) {
+		fastPath = "on"
+	}
+	i.SystemStatus = [][2]string{{"Overlay Fast Path", fastPath}}
 	sys.addRuntime(ctx, &i)
 	sys.countContainers(&i)
 	return i, nil

@@ -69,6 +69,7 @@ type Config struct {
 	Volumes    *volumes.Volumes
 
 	ProxyWarnings func() []string
+	IsFastPathOn  func(context.Context) bool
 }
 
 // System describes one daemon.

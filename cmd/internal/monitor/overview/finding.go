@@ -104,6 +104,7 @@ func findFaults(v View) []api.Finding {
 	findWarnings(v.Hosts, add)
 	findSilentHosts(v.Hosts, add)
 	findUnsafeRunc(v.Hosts, add)
+	describeFastPath(v.Hosts, add)
 	findDuplicates(v.Hosts, add)
 	return out
 }

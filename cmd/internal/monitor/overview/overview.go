@@ -27,6 +27,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/edge/traffic"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
+	"github.com/minictl/minictl/netdriver/fastpath"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
@@ -49,7 +50,8 @@ type Report struct {
 	// HungReplicas are the IDs of the containers, on any host, that this host's proxy avoids because they answer nothing.
 	HungReplicas []string `json:"hungReplicas,omitempty"`
 
-	Dropped []api.DroppedService `json:"dropped,omitempty"`
+	FastPath *fastpath.State      `json:"fastPath,omitempty"` // nil while it is off
+	Dropped  []api.DroppedService `json:"dropped,omitempty"`
 
 	Paths map[string]api.Path `json:"paths,omitempty"` // to the other hosts, by node ID
 	Usage map[string]Usage    `json:"usage,omitempty"` // of the replicas, by container ID; only on request

@@ -20,6 +20,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/edge/traffic"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/netdriver/fastpath"
 )
 
 // Call asks a host for its Report, which may list thousands of containers.
@@ -48,7 +49,8 @@ type Reporter struct {
 	Logs    func(ctx context.Context) []api.LogUsage // the largest first; may be nil
 	Dropped func() []api.DroppedService              // may be nil
 
-	Traffic func(ctx context.Context) traffic.Report // may be nil
+	Traffic  func(ctx context.Context) traffic.Report // may be nil
+	FastPath func() *fastpath.State                   // may be nil
 
 	mu           sync.Mutex // guards the cached report, which concurrent callers share
 	at           time.Time
@@ -127,6 +129,9 @@ func (t *Reporter) report(ctx context.Context) (Report, error) {
 	f.LargestLog = t.largestLog(ctx, f.diskHealth())
 	if t.UnsafeRunc != nil {
 		f.UnsafeRunc = t.UnsafeRunc(ctx)
+	}
+	if t.FastPath != nil {
+		f.FastPath = t.FastPath()
 	}
 	if t.Dropped != nil {
 		f.Dropped = t.Dropped()

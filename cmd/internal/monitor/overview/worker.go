@@ -34,6 +34,11 @@ func (f Report) fromWorker(nodes []api.ClusterNodeStatus) Report {
 		}
 	}
 
+	if f.FastPath != nil {
+		out.FastPath = new(*f.FastPath)
+		out.FastPath.Obstacle = untrusted.Quote(f.FastPath.Obstacle)
+	}
+
 	out.DiskHealth = f.DiskHealth
 	out.DiskHealth.Reclaimed = untrusted.Quote(f.DiskHealth.Reclaimed)
 	out.LargestLog = f.LargestLog

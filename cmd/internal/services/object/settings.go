@@ -26,6 +26,8 @@ type Settings struct {
 	Spec    swarm.Spec `json:"spec"`
 	Created time.Time  `json:"created"`
 	Updated time.Time  `json:"updated"`
+	// FastPath lets overlay packets skip the hosts' firewalls.
+	FastPath bool `json:"fastPath,omitempty"`
 	// Rehearsal is set in a trial copy of a cluster that may still run. It must leave that cluster's jobs, alerts, certificates, file
 	// servers and backups alone.
 	Rehearsal bool `json:"rehearsal,omitempty"`

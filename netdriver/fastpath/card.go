@@ -1,0 +1,67 @@
+package fastpath
+
+import (
+	"errors"
+	"fmt"
+	"unsafe"
+
+	"github.com/cilium/ebpf/features"
+	"golang.org/x/sys/unix"
+
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/nl"
+)
+
+// findCard returns the interface of a data path, or why the fast path cannot use that.
+func findCard(c *nl.Conn, path netdriver.DataPath) (nl.Link, error) {
+	switch {
+	case path.Namespace != "":
+		return nl.Link{}, errors.New("the cluster is encrypted")
+	case !path.Addr.Unmap().Is4():
+		return nl.Link{}, errors.New("its data path has no IPv4 address")
+	}
+
+	// Before that, bpf_skb_adjust_room cannot add an Ethernet header, and fails only when it runs.
+	const linux513 = 5<<16 | 13<<8
+	if version, err := features.LinuxVersionCode(); err != nil || version < linux513 {
+		return nl.Link{}, errors.New("it needs Linux 5.13 or newer")
+	}
+
+	card, err := c.LinkWith(path.Addr.Unmap())
+	if err != nil {
+		return card, err
+	}
+	if _, isEthernet := nl.MAC(card.MAC); !isEthernet {
+		return card, fmt.Errorf("%s is no Ethernet interface", card.Name)
+	}
+
+	// The VXLAN device merges TCP segments if the card has not. Across a veth, they are never split.
+	if card.Kind != "veth" && !mergesSegments(card.Name) {
+		return card, fmt.Errorf("TCP would be slower until you run ethtool -K %s gro on", card.Name)
+	}
+	return card, nil
+}
+
+// mergesSegments reports whether an interface has generic receive offload on.
+func mergesSegments(name string) bool {
+	socket, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return false
+	}
+	defer unix.Close(socket)
+
+	type ethtoolValue struct{ command, data uint32 }
+	request := struct { // struct ifreq
+		name  [unix.IFNAMSIZ]byte
+		value *ethtoolValue
+		_     [16]byte
+	}{value: &ethtoolValue{command: unix.ETHTOOL_GGRO}}
+	copy(request.name[:], name)
+
+	_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(socket), unix.SIOCETHTOOL, uintptr(unsafe.Pointer(&request)))
+	return errno == 0 && request.value.data != 0
+}
+
+func detachCard(c *nl.Conn, index int) error {
+	return errors.Join(c.RemoveFilter(index, nl.TunnelInFilter), c.RemoveFilter(index, nl.TunnelOutFilter))
+}

@@ -1,0 +1,129 @@
+// Package fastpath carries overlay packets between containers and the host's interface with BPF, past the bridge, the VXLAN device and
+// the host's IP stack. Whatever it does not know takes the usual path, which stays complete. DESIGN.md has the reasons.
+package fastpath
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/nl"
+	"github.com/minictl/minictl/runtime/wait"
+)
+
+// State says how far a host uses the fast path.
+type State struct {
+	Obstacle string `json:"obstacle,omitempty"` // why it does not at all
+	Peers    int    `json:"peers,omitempty"`    // the hosts with which it shares a network
+	Active   int    `json:"active,omitempty"`   // those of them whose packets take the fast path
+}
+
+// Host is the fast path of one data path. Its methods must be called from the host's network namespace.
+type Host struct {
+	programs
+	conn   *nl.Conn
+	card   nl.Link
+	prober *prober
+
+	mu          sync.Mutex
+	networks    map[string]*network // by the path of the namespace; nil after Close
+	peers       map[peer]bool
+	lastRenewal uint64 // see monotonicNow
+}
+
+// Open attaches the programs to a data path's interface.
+func Open(path netdriver.DataPath) (*Host, error) {
+	conn, err := nl.Here()
+	if err != nil {
+		return nil, err
+	}
+	h := &Host{conn: conn, networks: map[string]*network{}}
+	h.self = netip.AddrPortFrom(path.Addr.Unmap(), path.Port)
+	if err := h.open(path); err != nil {
+		return nil, errors.Join(err, h.Close())
+	}
+	return h, nil
+}
+
+func (h *Host) open(path netdriver.DataPath) (err error) {
+	if h.card, err = findCard(h.conn, path); err != nil {
+		return err
+	}
+	if h.tables, err = newTables(); err != nil {
+		return err
+	}
+	if h.prober, err = newProber(h.self, h.headers(probeVNI)[vxlanFlags:]); err != nil {
+		return err
+	}
+	return cmp.Or(attach(h.conn, nl.TunnelInFilter, h.decapsulate(), h.card.Index), attach(h.conn, nl.TunnelOutFilter, h.learn(), h.card.Index))
+}
+
+// Close returns all packets to the usual path, and removes what the Host has made. Later calls of its methods do nothing.
+func (h *Host) Close() (err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.networks == nil {
+		return nil
+	}
+
+	for namespace := range h.networks {
+		err = errors.Join(err, h.remove(namespace))
+	}
+	h.networks = nil
+	if h.prober != nil {
+		h.prober.close()
+		err = errors.Join(err, detachCard(h.conn, h.card.Index))
+	}
+	h.conn.Close()
+	return errors.Join(err, h.tables.close())
+}
+
+// Probe keeps the fast path open for the peers that the firewall allows. After an error, the Host must be closed.
+func (h *Host) Probe() (State, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.networks == nil {
+		return State{}, nil
+	}
+
+	if name, err := h.conn.Filter(h.card.Index, nl.TunnelOutFilter); err != nil || name == "" {
+		return State{}, fmt.Errorf("%s has lost its filters", h.card.Name)
+	}
+	for _, nw := range h.networks {
+		if uplink, _ := h.conn.LinkAt(nw.hostUplink); !uplink.Up {
+			return State{}, fmt.Errorf("the link %s is down", nw.uplinkName())
+		}
+		if err := h.excludeRouters(nw); err != nil {
+			return State{}, err
+		}
+	}
+	return h.renewLeases(), nil
+}
+
+// Prune removes what a daemon that was killed has left in the host's namespace. It must not be called while a Host is open.
+func Prune(ctx context.Context) error {
+	return nl.With(func(c *nl.Conn) error {
+		links, err := c.Links()
+		if err != nil {
+			return err
+		}
+		for _, link := range links {
+			if link.Master == 0 { // a bridge's port has no address
+				_ = detachCard(c, link.Index) // the link may just have gone
+			}
+		}
+
+		// That daemon's programs use the uplinks until their leases end.
+		isUplink := func(link nl.Link) bool { return link.Kind == "veth" && strings.HasPrefix(link.Name, uplinkPrefix) }
+		if !slices.ContainsFunc(links, isUplink) || !wait.Sleep(ctx, leaseTime) {
+			return ctx.Err()
+		}
+		return c.DeleteMatching(isUplink)
+	})
+}

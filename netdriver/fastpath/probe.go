@@ -1,0 +1,138 @@
+package fastpath
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"net/netip"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// ProbeInterval is how often Host.Probe must be called.
+	ProbeInterval = 400 * time.Millisecond
+	// leaseTime outlasts one lost probe. Together with the interval, it bounds how long a new firewall rule has no effect.
+	leaseTime = 1400 * time.Millisecond
+	// probeVNI is below those of networks. A probe has no frame, so no VXLAN device would take it anyway.
+	probeVNI = 254
+)
+
+// peer is another host's IPv4 address.
+type peer = [4]byte
+
+// prober sends probes through the kernel's usual path, and reads those that the firewall has let in.
+type prober struct {
+	sender, receiver int // sockets
+	port             int
+	payload          []byte
+}
+
+func newProber(self netip.AddrPort, payload []byte) (*prober, error) {
+	p := &prober{port: int(self.Port()), payload: payload}
+	var senderErr, receiverErr error
+	p.sender, senderErr = unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
+
+	// The port belongs to the VXLAN devices. A raw socket gets a copy of each packet that has passed the firewall (raw(7)).
+	p.receiver, receiverErr = unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, unix.IPPROTO_UDP)
+
+	address := &unix.SockaddrInet4{Addr: self.Addr().As4()}
+	if err := cmp.Or(senderErr, receiverErr, p.passOnlyProbes(), unix.Bind(p.sender, address), unix.Bind(p.receiver, address)); err != nil {
+		p.close()
+		return nil, fmt.Errorf("open the sockets for probes: %w", err)
+	}
+	return p, nil
+}
+
+func (p *prober) passOnlyProbes() error {
+	word := wireVNI(probeVNI)
+	filter := []unix.SockFilter{
+		{Code: unix.BPF_LD | unix.BPF_B | unix.BPF_ABS, K: 0},
+		{Code: unix.BPF_JMP | unix.BPF_JEQ, K: plainIPv4, Jf: 5},
+		{Code: unix.BPF_LD | unix.BPF_H | unix.BPF_ABS, K: udpPort - outerIP},
+		{Code: unix.BPF_JMP | unix.BPF_JEQ, K: uint32(p.port), Jf: 3},
+		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: vxlanVNI - outerIP},
+		{Code: unix.BPF_JMP | unix.BPF_JEQ, K: binary.BigEndian.Uint32(word[:]), Jf: 1},
+		{Code: unix.BPF_RET, K: overhead},
+		{Code: unix.BPF_RET, K: 0}, // each failed test jumps here
+	}
+	return unix.SetsockoptSockFprog(p.receiver, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]})
+}
+
+func (p *prober) close() {
+	_ = unix.Close(p.sender)
+	_ = unix.Close(p.receiver)
+}
+
+// received returns the peers whose probes have arrived since the last call.
+func (p *prober) received() map[peer]bool {
+	heard := map[peer]bool{}
+	header := make([]byte, ipSize)
+	for range 4 * maxPeers { // a flood must not keep the caller here
+		if n, _ := unix.Read(p.receiver, header); n < ipSize {
+			break
+		}
+		heard[peer(header[outerSource-outerIP:])] = true
+	}
+	return heard
+}
+
+// connect directs the next probe to a peer, and returns the MTU of the path.
+func (p *prober) connect(to peer) (mtu int, err error) {
+	if err := unix.Connect(p.sender, &unix.SockaddrInet4{Addr: to, Port: p.port}); err != nil {
+		return 0, err
+	}
+	_, _ = unix.GetsockoptInt(p.sender, unix.SOL_SOCKET, unix.SO_ERROR) // the last peer's refusal would fail this probe
+	return unix.GetsockoptInt(p.sender, unix.IPPROTO_IP, unix.IP_MTU)
+}
+
+// send needs no result: without the probe, the peer's route expires.
+func (p *prober) send() { _, _ = unix.Write(p.sender, p.payload) }
+
+// monotonicNow reads the programs' clock.
+func monotonicNow() uint64 {
+	var now unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &now) // every kernel has it
+	return uint64(now.Nano())
+}
+
+// renewLeases probes all peers. h.mu must be held.
+func (h *Host) renewLeases() (state State) {
+	now := monotonicNow()
+	heard := h.prober.received()
+	if now-h.lastRenewal > uint64(ProbeInterval*3/2) {
+		clear(heard) // the daemon has stood still, so these probes may be older than a rule
+	}
+	h.lastRenewal = now
+
+	peers := map[peer]bool{}
+	for _, nw := range h.networks {
+		maps.Copy(peers, nw.peers)
+	}
+	for address := range h.peers {
+		if !peers[address] {
+			_ = h.leases.Delete(address) // it may never have had one
+			_ = h.routes.Delete(address)
+		}
+	}
+	h.peers = peers
+
+	for address := range peers {
+		mtu, err := h.prober.connect(address)
+		if err == nil && heard[address] {
+			err = h.leases.Put(address, lease{Until: now + uint64(leaseTime), MTU: uint32(mtu)})
+		}
+		if err == nil {
+			h.prober.send()
+		}
+
+		var learned route
+		if h.routes.Lookup(address, &learned) == nil && learned.Lease.Until > now {
+			state.Active++
+		}
+	}
+	state.Peers = len(peers)
+	return state
+}

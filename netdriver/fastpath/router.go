@@ -1,0 +1,48 @@
+package fastpath
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/minictl/minictl/netdriver/nl"
+)
+
+// BPF cannot tell the kernel that a packet which it has stripped is no tunnel packet any more. A socket does not mind, but a card that
+// is to segment such a packet would. So containers that forward packets, such as a VPN's, receive by the usual path.
+
+// excludeRouters looks for containers that have begun to forward. Large networks are checked less often. h.mu must be held.
+func (h *Host) excludeRouters(nw *network) error {
+	const perPort = 20 * time.Millisecond
+	if time.Since(nw.routersChecked) < time.Second+time.Duration(len(nw.isRouter))*perPort {
+		return nil
+	}
+	nw.routersChecked = time.Now()
+
+	hasChanged := false
+	for port, isRouter := range nw.isRouter {
+		if !isRouter && hasForwarded(port.Sandbox) {
+			nw.isRouter[port] = true
+			hasChanged = true
+		}
+	}
+	if !hasChanged {
+		return nil
+	}
+	return h.writeEntries(nw)
+}
+
+// hasForwarded reports whether a namespace has ever forwarded an IPv4 packet, or cannot be asked.
+func hasForwarded(namespace string) bool {
+	var counters []byte
+	_ = nl.Enter(namespace, func() (err error) {
+		counters, err = os.ReadFile("/proc/thread-self/net/snmp")
+		return err
+	})
+
+	// The first line names the counters, and the second has their values.
+	names, rest, _ := strings.Cut(string(counters), "\n")
+	i, values := slices.Index(strings.Fields(names), "ForwDatagrams"), strings.Fields(rest)
+	return i < 0 || i >= len(values) || values[i] != "0"
+}
