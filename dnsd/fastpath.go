@@ -61,51 +61,60 @@ func (c *fastConn) ReadFrom(b []byte) (int, net.Addr, error) {
 
 // simpleQuery is an A or AAAA query without unusual flags or options.
 type simpleQuery struct {
-	name   string // as asked, without the last dot
-	end    int    // of the question, in bytes from the message's start
-	qtype  uint16
-	opt    bool // asked with EDNS0
-	secure bool // the DO bit
-	size   int  // of the largest response that the client accepts
+	name     string // as asked, without the last dot
+	end      int    // of the question, in bytes from the message's start
+	qtype    uint16
+	opt      bool // asked with EDNS0
+	dnssecOK bool // the DO bit
+	size     int  // of the largest response that the client accepts
 }
-
-// The sizes of RFC 1035 section 4.1 and RFC 6891 section 6.1.2, in bytes.
-const (
-	headerLen  = 12
-	maxLabel   = 63
-	maxNameLen = 255
-	optLen     = 11
-)
 
 // parseSimple parses a simpleQuery. ok is false for any other packet, well-formed or not.
 func parseSimple(b []byte) (q simpleQuery, ok bool) {
-	// Not a response, the standard opcode, one question, no records but the OPT.
-	if len(b) < headerLen || b[2]&0xf8 != 0 || binary.BigEndian.Uint16(b[4:]) != 1 ||
-		binary.BigEndian.Uint32(b[6:]) != 0 || b[10] != 0 || b[11] > 1 {
+	if !hasSimpleHeader(b) {
 		return q, false
 	}
 
 	name, at, ok := simpleName(b, headerLen)
-	if !ok || len(b) < at+4 || binary.BigEndian.Uint16(b[at+2:]) != dns.ClassINET {
+	if !ok || len(b) < at+typeClassLen || binary.BigEndian.Uint16(b[at+2:]) != dns.ClassINET {
 		return q, false
 	}
 
-	q = simpleQuery{name: name, end: at + 4, qtype: binary.BigEndian.Uint16(b[at:]), size: dns.MinMsgSize}
+	q = simpleQuery{name: name, end: at + typeClassLen, qtype: binary.BigEndian.Uint16(b[at:]), size: dns.MinMsgSize}
 	if q.qtype != dns.TypeA && q.qtype != dns.TypeAAAA {
 		return q, false
 	}
-	if b[11] == 0 {
+	if binary.BigEndian.Uint16(b[additionalCountAt:]) == 0 {
 		return q, len(b) == q.end
 	}
 
-	// The OPT record must have the root name, version 0 and no options.
-	o := b[q.end:]
-	if len(o) != optLen || o[0] != 0 || binary.BigEndian.Uint16(o[1:]) != dns.TypeOPT || o[6] != 0 || binary.BigEndian.Uint16(o[9:]) != 0 {
+	opt := b[q.end:]
+	if !isSimpleOPT(opt) {
 		return q, false
 	}
 
-	q.opt, q.secure, q.size = true, o[7]&0x80 != 0, max(q.size, int(binary.BigEndian.Uint16(o[3:])))
+	q.opt = true
+	q.dnssecOK = opt[optFlagsAt]&flagDNSSECOK != 0
+	q.size = max(q.size, int(binary.BigEndian.Uint16(opt[optUDPSizeAt:])))
 	return q, true
+}
+
+// hasSimpleHeader reports whether b is a standard query with one question, and no records except one for EDNS0.
+func hasSimpleHeader(b []byte) bool {
+	return len(b) >= headerLen &&
+		b[highFlagsAt]&(flagResponse|opcodeMask) == 0 &&
+		binary.BigEndian.Uint16(b[questionCountAt:]) == 1 &&
+		binary.BigEndian.Uint16(b[answerCountAt:]) == 0 &&
+		binary.BigEndian.Uint16(b[authorityCountAt:]) == 0 &&
+		binary.BigEndian.Uint16(b[additionalCountAt:]) <= 1
+}
+
+// isSimpleOPT reports whether b is an OPT record with the root name, version 0 and no options.
+func isSimpleOPT(b []byte) bool {
+	return len(b) == optLen && b[0] == 0 &&
+		binary.BigEndian.Uint16(b[optTypeAt:]) == dns.TypeOPT &&
+		b[optVersionAt] == 0 &&
+		binary.BigEndian.Uint16(b[optDataLenAt:]) == 0
 }
 
 // simpleName parses an uncompressed name of letters, digits, - and _, which needs no escaping.
@@ -148,11 +157,11 @@ func (v View) fastAnswer(out, query []byte, q simpleQuery) (answer []byte, ok bo
 		return out, false
 	}
 
-	// Copy the ID and the RD and CD flags, and set QR and RA (RFC 1035 section 4.1.1).
-	const qr, rd, ra, cd = 0x80, 0x01, 0x80, 0x10
-	out = append(out, query[0], query[1], qr|query[2]&rd, ra|query[3]&cd, 0, 1)
+	highFlags := flagResponse | query[highFlagsAt]&flagRecursionDesired
+	lowFlags := flagRecursionAvailable | query[lowFlagsAt]&flagCheckingDisabled
+	out = append(out, query[0], query[1], highFlags, lowFlags, 0, 1) // the query's ID, the flags, one question
 	out = binary.BigEndian.AppendUint16(out, uint16(len(addrs)))
-	out = append(out, 0, 0, 0, query[11])
+	out = append(out, 0, 0, 0, query[additionalCountAt+1]) // no authority records; an OPT if the query has one
 	out = append(out, query[headerLen:q.end]...)
 
 	if n := len(addrs); n > 0 {
@@ -164,8 +173,8 @@ func (v View) fastAnswer(out, query []byte, q simpleQuery) (answer []byte, ok bo
 
 	if q.opt {
 		out = append(out, 0, 0, byte(dns.TypeOPT), maxUDP>>8, maxUDP&0xff, 0, 0, 0, 0, 0, 0)
-		if q.secure {
-			out[len(out)-4] = 0x80
+		if q.dnssecOK {
+			out[len(out)-optLen+optFlagsAt] = flagDNSSECOK
 		}
 	}
 	return out, len(out) <= q.size
@@ -173,7 +182,8 @@ func (v View) fastAnswer(out, query []byte, q simpleQuery) (answer []byte, ok bo
 
 // appendAddress appends a record whose name is a compression pointer to the question (RFC 1035 section 4.1.4).
 func appendAddress(out []byte, rrtype uint16, a netip.Addr) []byte {
-	out = append(out, 0xc0, headerLen, 0, byte(rrtype), 0, dns.ClassINET, 0, 0, 0, ttl)
+	const pointer = 0xc0 // the next byte is the offset of the name
+	out = append(out, pointer, headerLen, 0, byte(rrtype), 0, dns.ClassINET, 0, 0, 0, ttl)
 	if rrtype == dns.TypeA {
 		b := a.As4()
 		return append(append(out, 0, byte(len(b))), b[:]...)

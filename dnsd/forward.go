@@ -183,7 +183,7 @@ func ask(ctx context.Context, req *dns.Msg, up netip.AddrPort, dial Dial, overTC
 	for {
 		raw, err := conn.ReadMsgHeader(nil)
 		if err != nil && ctx.Err() == nil && errors.Is(err, dns.ErrShortRead) {
-			continue
+			continue // shorter than a DNS header; the real response may still come
 		}
 		if err != nil {
 			return nil, fmt.Errorf("ask %s: %w", up, err)
@@ -197,17 +197,17 @@ func ask(ctx context.Context, req *dns.Msg, up netip.AddrPort, dial Dial, overTC
 
 // answers reports whether raw is a response to query, as opposed to a stray or forged packet.
 func answers(raw []byte, query *dns.Msg) bool {
-	if len(raw) < headerLen || binary.BigEndian.Uint16(raw) != query.Id || raw[2]&0x80 == 0 {
+	if len(raw) < headerLen || binary.BigEndian.Uint16(raw) != query.Id || raw[highFlagsAt]&flagResponse == 0 {
 		return false
 	}
 
-	if binary.BigEndian.Uint16(raw[4:]) == 0 {
+	if binary.BigEndian.Uint16(raw[questionCountAt:]) == 0 {
 		// Servers that refuse may leave the question out.
-		return raw[3]&0xf != dns.RcodeSuccess
+		return rcode(raw) != dns.RcodeSuccess
 	}
 
 	name, off, err := dns.UnpackDomainName(raw, headerLen)
-	if err != nil || off+4 > len(raw) {
+	if err != nil || off+typeClassLen > len(raw) {
 		return false
 	}
 

@@ -71,10 +71,10 @@ func (s *Server) count(o Outcome) { s.outcomes[o].Add(1) }
 
 // rcode returns a packed message's response code (RFC 1035 section 4.1.1).
 func rcode(raw []byte) int {
-	if len(raw) < 4 {
+	if len(raw) <= lowFlagsAt {
 		return dns.RcodeFormatError
 	}
-	return int(raw[3] & 0x0f)
+	return int(raw[lowFlagsAt] & rcodeMask)
 }
 
 // client is one container's pair of sockets.
@@ -316,7 +316,8 @@ func (s *Server) resolve(ctx context.Context, c *client, req *dns.Msg, v View, o
 		s.count(Missing)
 		return pack(reply(req, v.rcodeForUnknown(q.Name), nil), req, overTCP)
 	}
-	if v.Internal && v.Dial == nil || len(v.Upstreams) == 0 {
+	mayForward := !v.Internal || v.Dial != nil
+	if !mayForward || len(v.Upstreams) == 0 {
 		s.count(NoUpstream)
 		return pack(reply(req, dns.RcodeServerFailure, nil), req, overTCP)
 	}
@@ -344,6 +345,7 @@ func (s *Server) resolve(ctx context.Context, c *client, req *dns.Msg, v View, o
 		return raw, nil
 	}
 
+	// The response exceeds the client's UDP size limit, and must be unpacked to be truncated.
 	m := new(dns.Msg)
 	if err := m.Unpack(raw); err != nil {
 		return pack(reply(req, dns.RcodeServerFailure, nil), req, overTCP)

@@ -159,13 +159,14 @@ func reverseAddr(name string) (netip.Addr, bool) {
 		return a, err == nil && a.Is4()
 	}
 
+	const nibblesLen = 32 + 31 // hexadecimal digits in reverse order, and the dots between them
 	s, ok := strings.CutSuffix(name, ".ip6.arpa")
-	if !ok || len(s) != 63 {
+	if !ok || len(s) != nibblesLen {
 		return netip.Addr{}, false
 	}
 
 	var text []byte
-	for i := 62; i >= 0; i -= 2 {
+	for i := nibblesLen - 1; i >= 0; i -= 2 {
 		if !isHex(s[i]) || i > 0 && s[i-1] != '.' {
 			return netip.Addr{}, false
 		}
