@@ -42,12 +42,12 @@ type Subnet struct {
 	// Pool and Space are an IPAM plugin's pool ID and address space. They are empty with the built-in allocator.
 	Pool  string `json:"pool,omitempty"`
 	Space string `json:"space,omitempty"`
-	// PluginGateway is the gateway as that plugin wrote it. It may be a mere sign for its network driver: Calico's is 0.0.0.0/0.
+	// PluginGateway is the gateway as the IPAM plugin returned it. It may be only a marker for the plugin's network
+	// driver: Calico returns 0.0.0.0/0.
 	PluginGateway netip.Prefix `json:"pluginGateway,omitzero"`
 }
 
-// Overlaps reports whether the subnet claims a part of p. A pool of all addresses claims none: it is a plugin's way to name no
-// subnet.
+// Overlaps reports whether the subnet overlaps p. A /0 prefix overlaps nothing: plugins use it to mean "no subnet".
 func (s Subnet) Overlaps(p netip.Prefix) bool {
 	return s.Prefix.Bits() > 0 && p.Bits() > 0 && s.Prefix.Overlaps(p)
 }
@@ -102,14 +102,15 @@ type Endpoint struct {
 	DNS        DNS               // the container's resolver settings, for the same drivers
 	Routes     []Route           // additional routes through the interface
 	Options    map[string]string // the user's driver options
-	Answers    []uint16          // if any, it only accepts TCP connections to these ports, and opens none; honoured by overlays
+	Answers    []uint16          // if set, only inbound TCP connections to these ports work; honoured by overlays
 	Quiet      bool              // the caller advertises its addresses, so the driver must not
 
 	// OutboundIPv6 says that Ports lead to Address, as if the endpoint had no Address6.
 	OutboundIPv6 bool
 
-	// Unchanged says that the endpoint has been joined just so before, perhaps by an earlier daemon. If its port is still in place, the
-	// driver need not configure the sandbox: that takes most of a daemon's start, and undoes the routes that a container has set itself.
+	// Unchanged means that the endpoint was joined with the same settings before, perhaps by an earlier daemon. If its
+	// bridge port still exists, the driver need not configure the sandbox again. Reconfiguring takes most of a daemon's
+	// startup time, and overwrites routes that the container has set itself.
 	Unchanged bool
 }
 

@@ -52,7 +52,8 @@ type Spec struct {
 	MAC       net.HardwareAddr
 	Addresses []netip.Addr
 	Host      Host
-	// Answers, if any, makes the port passive: of IP it sends only TCP over IPv4, opens no connection, and accepts them only on these.
+	// Answers, if not empty, makes the endpoint passive: it can accept connections on these TCP ports, but cannot open
+	// any. All IP traffic other than TCP over IPv4 is dropped.
 	Answers []uint16
 }
 
@@ -93,7 +94,7 @@ func Set(c *nl.Conn, index int, s Spec) error {
 	return Replace(c, index, s)
 }
 
-// Replace installs the guard on a port, whatever that had before.
+// Replace installs the guard on a port, replacing any existing guard.
 func Replace(c *nl.Conn, index int, s Spec) error {
 	if len(s.MAC) != macLen {
 		return fmt.Errorf("guard port: MAC %q: %w", s.MAC, errdefs.ErrInvalidArgument)
@@ -125,7 +126,8 @@ const (
 	frameLen  = 14
 )
 
-// program assembles the classifier for a spec. It treats truncated frames as spoofed.
+// program assembles the classifier for a spec. It treats truncated frames as spoofed. A jump to the label "pass"
+// accepts the frame, and a jump to "shot" drops it (TC_ACT_SHOT). R6 holds the __sk_buff throughout.
 func program(s Spec) asm.Instructions {
 	var v4, v6 []netip.Addr
 	for _, a := range s.Addresses {
@@ -191,19 +193,21 @@ func (p *writer) ipv4(own []netip.Addr, answers []uint16) {
 	p.oneOf(packet+src, own)
 }
 
-// passive drops all but TCP (RFC 9293), and of its handshakes all but the answers from some ports. Established connections outlast a
-// change of those. IP options and fragments could hide the flags.
+// passive drops non-TCP packets, SYNs, and SYN-ACKs from any source port that is not in ports (RFC 9293). Established
+// connections therefore survive a change of ports. IP options and fragments are dropped: they could hide the TCP flags.
 func (p *writer) passive(ports []uint16) {
 	const (
 		ipLen, fragment, protocol, tcp = 20, 6, 9, 6
 		flags, syn, ack                = ipLen + 13, 0x02, 0x10
+		ipv4NoOptions                  = 0x45 // version 4, and a header of 5 words
 	)
+	fragmentMask := int32(binary.NativeEndian.Uint16([]byte{0x3f, 0xff})) // "more fragments" and the fragment offset
 
 	p.read(frameLen, packet, flags+1)
-	p.add(asm.LoadMem(asm.R0, asm.RFP, packet, asm.Byte), asm.JNE.Imm(asm.R0, 0x45, "shot"),
+	p.add(asm.LoadMem(asm.R0, asm.RFP, packet, asm.Byte), asm.JNE.Imm(asm.R0, ipv4NoOptions, "shot"),
 		asm.LoadMem(asm.R0, asm.RFP, packet+protocol, asm.Byte), asm.JNE.Imm(asm.R0, tcp, "shot"),
 		asm.LoadMem(asm.R0, asm.RFP, packet+fragment, asm.Half),
-		asm.JSet.Imm(asm.R0, int32(binary.NativeEndian.Uint16([]byte{0x3f, 0xff})), "shot"),
+		asm.JSet.Imm(asm.R0, fragmentMask, "shot"),
 		asm.LoadMem(asm.R0, asm.RFP, packet+flags, asm.Byte), asm.And.Imm(asm.R0, syn|ack),
 		asm.JEq.Imm(asm.R0, syn, "shot"), asm.JNE.Imm(asm.R0, syn|ack, "answer"))
 
@@ -320,6 +324,7 @@ func (p *writer) oneOf(at int16, own []netip.Addr) {
 	p.add(asm.Ja.Label("shot"))
 }
 
+// end adds the labels "pass" and "shot". An accepted frame for the host's MAC bypasses the bridge.
 func (p *writer) end(host Host) {
 	p.label("pass")
 	if host.Index != 0 {

@@ -30,7 +30,7 @@ import (
 // TCP connections, so that its clients need not wait for a timeout.
 type Services map[netip.Addr][]netip.Addr
 
-// Spec is what one sandbox's table translates.
+// Spec is the desired content of one sandbox's table.
 type Spec struct {
 	Services Services
 	Sources  Sources
@@ -57,17 +57,18 @@ func New(log *slog.Logger) *Balancer {
 
 // sandbox is the state of a namespace that has or had a table.
 type sandbox struct {
-	path string
-	owed atomic.Pointer[Spec] // what Set has put off; written with mu held
+	path     string
+	deferred atomic.Pointer[Spec] // the spec that Set has deferred, or nil; written with mu held
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	kernel *kernel    // nil before the first use and after a failure
 	flows  *os.File   // the namespace's nf_conntrack_count
 	known  bool       // have matches the kernel's table
 	have   Spec
 	gone   bool
 
-	// datagrams is set once conntrack has listed a connectionless flow to a service. It may be older than the table's counter.
+	// datagrams is set once conntrack has listed a connectionless flow to a service. The table's notTCP counter misses
+	// such a flow if the flow began before the table counted it.
 	datagrams bool
 }
 
@@ -106,8 +107,8 @@ func (b *Balancer) Adopt(_ context.Context, path string) error {
 
 // Set replaces all services of a sandbox. No table is created until there is a service.
 //
-// If all that is new is addresses without backends, they wait for the next change, Flush or Repair. Every service begins that way,
-// and most clients do not call it before its first backend is ready.
+// A change that only adds addresses without backends is deferred until the next change, Flush or Repair. Every service
+// starts without backends, and most clients do not connect before the first backend is ready.
 func (b *Balancer) Set(_ context.Context, path string, w Spec) error {
 	w = Spec{maps.Clone(w.Services), maps.Clone(w.Sources)}
 	s := b.find(path, !w.isEmpty())
@@ -120,34 +121,34 @@ func (b *Balancer) Set(_ context.Context, path string, w Spec) error {
 
 	switch {
 	case s.gone || s.known && s.have.equal(w):
-		s.owed.Store(nil)
+		s.deferred.Store(nil)
 		return nil
 	case s.known && addsOnlyRefusals(s.have, w):
-		s.owed.Store(&w)
+		s.deferred.Store(&w)
 		return nil
 	}
 	return s.commit(w)
 }
 
-// Flush writes what Set has put off for a sandbox. It costs next to nothing otherwise.
+// Flush writes the change that Set has deferred for a sandbox. It is cheap if there is none.
 func (b *Balancer) Flush(path string) error {
 	s := b.find(path, false)
-	if s == nil || s.owed.Load() == nil {
+	if s == nil || s.deferred.Load() == nil {
 		return nil
 	}
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	if w := s.owed.Load(); w != nil && !s.gone {
+	if w := s.deferred.Load(); w != nil && !s.gone {
 		return s.commit(*w)
 	}
 	return nil
 }
 
-// commit writes w, which replaces what is owed.
+// commit writes w and discards any deferred spec.
 func (s *sandbox) commit(w Spec) error {
-	defer s.owed.Store(nil) // only afterwards, so that a concurrent Flush waits
+	defer s.deferred.Store(nil) // only afterwards, so that a concurrent Flush waits
 
 	if err := s.write(w); err != nil {
 		return fmt.Errorf("balance services in %s: %w", s.path, err)
@@ -186,10 +187,13 @@ func (s *sandbox) write(w Spec) (err error) {
 		}
 	}
 
-	// Most containers speak only TCP to services, which spares them a search at every replica's stop.
-	stale := unsettled(before.Services, w.Services)
+	stale := withStaleFlows(before.Services, w.Services)
 	formerSources := before.Sources.without(w.Sources)
-	if len(stale)+len(formerSources) == 0 || !adds(before.Services, w.Services) && !s.datagrams && s.kernel.onlyTCP() {
+	if len(stale)+len(formerSources) == 0 {
+		return nil
+	}
+	// Most containers use only TCP with services, and need no conntrack dump each time that a replica stops.
+	if !addsAddress(before.Services, w.Services) && !s.datagrams && s.kernel.onlyTCP() {
 		return nil
 	}
 	return s.deleteStale(stale, formerSources)
@@ -228,8 +232,8 @@ func (s *sandbox) forget() {
 }
 
 // deleteStale deletes the connectionless flows to the addresses of w that lead to none of their backends, so that their
-// next packet picks one. The flows from former sources go too, since they would catch packets to the service's address as their
-// replies. TCP and SCTP connections are left to finish.
+// next packet picks one. It also deletes flows that were translated by the removed Sources in former: conntrack would
+// mistake packets to the service's address for their replies. TCP and SCTP connections are left to finish.
 func (s *sandbox) deleteStale(w Services, former Sources) error {
 	if none, err := s.idle(); err != nil || none {
 		return err // a conntrack dump takes milliseconds even if it is empty
@@ -269,7 +273,7 @@ func (b *Balancer) Forget(path string) {
 }
 
 // Repair rewrites the tables that were changed from inside their sandboxes and returns their number. It also removes
-// empty tables that no connection needs any more, and writes what Set has put off.
+// empty tables that no connection needs any more, and writes the changes that Set has deferred.
 func (b *Balancer) Repair(ctx context.Context) (repaired int, err error) {
 	b.mu.Lock()
 	all := slices.Collect(maps.Values(b.sandboxes))

@@ -151,8 +151,8 @@ func dispatch(f nft.Family, services *nftables.Set) []expr.Any {
 
 // hooks returns the base chains, for the container's own connections and for those that it forwards.
 //
-// Each is there twice. A packet that is in a chain during a commit has the old rules but the new elements, and may find no backend.
-// The second chain sees only what the first has left untranslated, and begins with the new rules.
+// Each hook has two chains. A packet that traverses a chain during a commit sees the old rules with the new set
+// elements, and may find no backend. The second chain retries such untranslated packets with the new rules.
 func hooks(t *nftables.Table) []*nftables.Chain {
 	chain := func(name string, hook *nftables.ChainHook, later nftables.ChainPriority) *nftables.Chain {
 		return &nftables.Chain{Name: name, Table: t, Type: nftables.ChainTypeNAT, Hooknum: hook, Priority: new(*nftables.ChainPriorityNATDest + later)}
@@ -260,7 +260,7 @@ func (k *kernel) onlyTCP() bool {
 	return err == nil && ok && n == 0
 }
 
-// rule returns the rule that decides in an address's chain.
+// rule returns the last rule of a service's chain: DNAT to a backend, or a TCP reset if there are no backends.
 func (k *kernel) rule(t *nftables.Table, f nft.Family, backends []netip.Addr, sandbox string) ([]expr.Any, error) {
 	if len(backends) == 0 {
 		// Only TCP: a rejected datagram fails its sendto with EPERM, which senders of logs and metrics do not expect.
@@ -346,7 +346,7 @@ func (k *kernel) differs(w Spec) (bool, error) {
 		if err != nil {
 			return false, fmt.Errorf("list chain %s: %w", c.Name, err)
 		}
-		want := 2 // one counts and one decides
+		want := 2 // a service's chain has the notTCP counter, and the DNAT or reject rule
 		switch {
 		case c.Name == sourceChain().Name:
 			want = 1 + len(families)

@@ -40,9 +40,9 @@ func plan(have, want Services) []change {
 	return append(removals, updates...)
 }
 
-// unsettled returns the addresses that may have stale flows, with their backends in want: those that lose a backend, and
-// those that gain their first. A flow that began without a backend stays untranslated for as long as it has packets.
-func unsettled(have, want Services) Services {
+// withStaleFlows returns the services that may have stale flows, with their backends in want. These are the services
+// that lose a backend or had none. A flow that began without a backend stays untranslated as long as it is active.
+func withStaleFlows(have, want Services) Services {
 	out := Services{}
 	for _, c := range plan(have, want) {
 		lost := func(b netip.Addr) bool { return !slices.Contains(c.backends, b) }
@@ -53,8 +53,8 @@ func unsettled(have, want Services) Services {
 	return out
 }
 
-// adds reports whether want has a new address. Flows to it may have begun before the table could count them.
-func adds(have, want Services) bool {
+// addsAddress reports whether want has a new address. Flows to it may have begun before the table could count them.
+func addsAddress(have, want Services) bool {
 	for a := range want {
 		if _, had := have[a]; !had {
 			return true
@@ -79,7 +79,7 @@ func rotated(backends []netip.Addr, sandbox string) []netip.Addr {
 	return out[:min(len(out), maxBackends)]
 }
 
-// layout numbers the form of the table. A release that writes other rules for the same spec must raise it.
+// layout is the version of the table's format. A release that writes different rules for the same spec must raise it.
 const layout = 2
 
 // stamp identifies a table's content, and the generation of the ruleset that has it. With it the next daemon need neither list

@@ -11,8 +11,8 @@ import (
 	"github.com/minictl/minictl/netdriver/nft"
 )
 
-// Sources maps the addresses of other containers to those that the sandbox's programs see their connections come from. The receiver
-// translates them, so that an old and a new replica can appear under one address while neither has it on the wire.
+// Sources maps another container's real address to the source address that programs in the sandbox see. The receiving
+// sandbox does the SNAT, so an old and a new replica can appear under one address that neither uses on the wire.
 type Sources map[netip.Addr]netip.Addr
 
 // without returns the entries that other does not have.

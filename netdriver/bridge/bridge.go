@@ -157,7 +157,8 @@ func (d *Driver) join(ctx context.Context, c *nl.Conn, n netdriver.Network, o op
 	return nil
 }
 
-// bridgeFor sets up the bridge for an endpoint. That takes time for every port, so unchanged endpoints have it done once.
+// bridgeFor sets up and returns an endpoint's bridge. The setup is slow with many ports, so it is skipped for an
+// unchanged endpoint if an earlier Join has done it and the bridge is up.
 func (d *Driver) bridgeFor(ctx context.Context, c *nl.Conn, n netdriver.Network, o options, e netdriver.Endpoint) (nl.Link, error) {
 	b := d.bridge(o.name)
 	if e.Unchanged && b.ensured == n.ID {

@@ -21,12 +21,13 @@ func reference() []string {
 	}
 }
 
-// foreign returns the configuration's other plugins.
+// foreign returns the configuration's plugins that are not reference plugins.
 func (c conf) foreign() []string {
 	return slices.DeleteFunc(c.programs(), func(name string) bool { return slices.Contains(reference(), name) })
 }
 
-// shared names what may confuse a container's endpoints on two networks, or returns "".
+// shared describes a third-party plugin or configuration name that c and o have in common, or returns "". Either can
+// make plugins confuse a container's endpoints on the two networks.
 func (c conf) shared(o conf) string {
 	for _, name := range c.foreign() {
 		if slices.Contains(o.foreign(), name) {
@@ -39,8 +40,9 @@ func (c conf) shared(o conf) string {
 	return ""
 }
 
-// makeRoom refuses a new endpoint that plugins may take for a working sibling. It deletes those that a failed DEL has left, since a
-// later DEL would hit the new one. The container's lock must be held.
+// makeRoom refuses a new endpoint that plugins could confuse with a working endpoint of the same container. It deletes
+// conflicting endpoints that a failed DEL has left, since a later DEL would hit the new endpoint. The container's lock
+// must be held.
 func (d *Driver) makeRoom(ctx context.Context, c conf, fresh *record) error {
 	siblings, err := d.records(func(r *record) bool { return short(r.Container) == short(fresh.Container) })
 	if err != nil {
@@ -67,7 +69,7 @@ func (d *Driver) makeRoom(ctx context.Context, c conf, fresh *record) error {
 	return nil
 }
 
-// short returns as much of a container's ID as the records of all releases have.
+// short truncates a container ID to 12 digits. The records of some releases hold no more than that.
 func short(container string) string { return container[:min(12, len(container))] }
 
 // lock waits until no plugin runs for a container. The specification forbids parallel calls, even for different endpoints.

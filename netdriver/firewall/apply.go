@@ -21,9 +21,9 @@ type kernel struct {
 	log  *slog.Logger
 	conn *nft.Conn
 
-	// The table was last known to be as planned in generation intact. The plan was this layout.
-	intact uint32 // 0: never
-	layout *layout
+	// The kernel's table is known to have matched layout in the ruleset generation verifiedGen.
+	verifiedGen uint32 // 0: never
+	layout      *layout
 }
 
 func (k *kernel) dial() (*nftables.Conn, error) {
@@ -70,7 +70,7 @@ func (k *kernel) close() error {
 func (k *kernel) apply(l *layout) error {
 	write := func() error { return k.commit(l, false) }
 	if k.untouched() && l.sameRules(k.layout) {
-		changed := l.setsUnlike(k.layout)
+		changed := l.changedSets(k.layout)
 		if len(changed) == 0 {
 			return nil
 		}
@@ -86,14 +86,14 @@ func (k *kernel) apply(l *layout) error {
 		return fmt.Errorf("commit nftables table %s: %w", tableName, err)
 	}
 
-	if k.intact != 0 && k.generation() == k.intact+1 { // nobody else has written meanwhile
-		k.intact, k.layout = k.intact+1, l
+	if k.verifiedGen != 0 && k.generation() == k.verifiedGen+1 { // nobody else has written meanwhile
+		k.verifiedGen, k.layout = k.verifiedGen+1, l
 	}
 	return nil
 }
 
 // untouched reports whether the table is known to equal k.layout.
-func (k *kernel) untouched() bool { return k.intact != 0 && k.generation() == k.intact }
+func (k *kernel) untouched() bool { return k.verifiedGen != 0 && k.generation() == k.verifiedGen }
 
 // sameRules reports whether two layouts differ in nothing but their sets' elements. Ports and members are only elements.
 func (l *layout) sameRules(o *layout) bool {
@@ -101,8 +101,8 @@ func (l *layout) sameRules(o *layout) bool {
 		slices.EqualFunc(l.sets, o.sets, func(a, b filledSet) bool { return reflect.DeepEqual(a.set, b.set) })
 }
 
-// setsUnlike returns the sets that have other elements in a layout with the same rules.
-func (l *layout) setsUnlike(o *layout) (changed []filledSet) {
+// changedSets returns the sets of l that have different elements in o. The layouts must satisfy sameRules.
+func (l *layout) changedSets(o *layout) (changed []filledSet) {
 	for i, s := range l.sets {
 		if !reflect.DeepEqual(s.elements, o.sets[i].elements) {
 			changed = append(changed, s)

@@ -37,8 +37,8 @@ func (f *Firewall) SetBarred(ctx context.Context, tunnels []Tunnel) error {
 	return f.barInside()
 }
 
-// GuardTunnel has SetBarred apply in another network namespace too, where the overlays' packets arrive decrypted on a UDP
-// port. An empty path ends that.
+// GuardTunnel applies the rules of SetBarred in the WireGuard device's network namespace too, where VXLAN packets
+// arrive decrypted on udpPort. namespace is a path; an empty path stops the updates.
 func (f *Firewall) GuardTunnel(_ context.Context, namespace string, udpPort uint16) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -51,11 +51,11 @@ func (f *Firewall) GuardTunnel(_ context.Context, namespace string, udpPort uint
 	return f.barInside()
 }
 
-// inside is the namespace that GuardTunnel has named.
+// inside is the state of our table in the namespace that was passed to GuardTunnel.
 type inside struct {
 	namespace string
 	port      uint16
-	written   []Tunnel // what its table bars
+	written   []Tunnel // the tunnels that the table drops
 	ignored   string   // see Firewall.ignored
 }
 
@@ -74,7 +74,7 @@ func (in inside) plan(t *nftables.Table, tunnels []Tunnel) *layout {
 // differs describes the first difference between the namespace's table and what was written, or returns "".
 func (in inside) differs() (string, error) {
 	l := in.plan(&nftables.Table{Name: tableName, Family: nftables.TableFamilyINet}, in.written)
-	if l == nil { // there is nothing to lose
+	if l == nil { // no rules were written, so none can be missing
 		return "", nil
 	}
 
@@ -106,7 +106,7 @@ func (f *Firewall) RepairTunnel(context.Context) (diff string, err error) {
 	return diff, err
 }
 
-// barInside replaces the table in that namespace. There is none while nothing is barred. Callers hold mu.
+// barInside rewrites the table in GuardTunnel's namespace, or removes it if no tunnel is barred. Callers hold mu.
 func (f *Firewall) barInside() error {
 	if f.inside.namespace == "" {
 		return nil

@@ -34,7 +34,7 @@ func (b Block) Cause() string {
 		return fmt.Sprintf("the chain %s of table %s %s does not let TCP port %d in: no client reaches the cluster's routes through this host%s",
 			b.Chain, b.Family, b.Table, b.Port, map[string]string{"ip6": " by IPv6"}[b.Family])
 	}
-	if b.WireGuard { // a tunnel that this host begins gets its answers
+	if b.WireGuard { // handshakes that this host initiates still work
 		return fmt.Sprintf("the chain %s of table %s %s lets UDP port %d in from no member: other hosts cannot begin a WireGuard tunnel to this one",
 			b.Chain, b.Family, b.Table, b.Port)
 	}
@@ -160,8 +160,8 @@ func (f *Firewall) Blocks(context.Context) ([]Block, error) {
 	return out, nil
 }
 
-// ExpectWireGuard has Blocks check WireGuard's port instead of VXLAN's, with packets from the given hosts. A host that nobody
-// dials gives none. A port of 0 goes back to VXLAN's. The table does not change.
+// ExpectWireGuard makes Blocks check WireGuard's port instead of VXLAN's, with packets from the given addresses. from
+// is empty if no host connects to this one. A udpPort of 0 selects VXLAN's port again. The table does not change.
 func (f *Firewall) ExpectWireGuard(udpPort uint16, from []netip.Addr) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -87,12 +87,12 @@ func (f *Firewall) Sync(ctx context.Context) error {
 // conntrack sample, so those of an earlier daemon are accepted and added to the spec. A read error counts as a
 // mismatch: the write that follows reports it.
 func (f *Firewall) adopt() bool {
-	shared := f.spec.clone()
+	withQuota := f.spec.clone()
 	if _, capacity, err := conntrackUsage(); err == nil {
-		shared.quota.capacity = capacity
+		withQuota.quota.capacity = capacity
 	}
 
-	for _, sp := range []spec{shared, f.spec} {
+	for _, sp := range []spec{withQuota, f.spec} {
 		if diff, err := f.kernel.differs(plan(sp)); diff == "" && err == nil {
 			f.spec = sp
 			return true
@@ -172,7 +172,8 @@ func (f *Firewall) change(ctx context.Context, what string, edit func(*spec) err
 		return err
 	}
 
-	if !f.held && !(f.written && next.equal(f.spec) && f.kernel.present() == !next.empty()) {
+	upToDate := func() bool { return f.written && next.equal(f.spec) && f.kernel.present() == !next.empty() }
+	if !f.held && !upToDate() {
 		if err := f.write(ctx, next); err != nil {
 			return fmt.Errorf("%s: %w", what, err)
 		}

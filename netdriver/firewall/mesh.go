@@ -99,8 +99,8 @@ func (f *Firewall) SetMesh(ctx context.Context, m Mesh) error {
 }
 
 // staleMeshFlows returns a filter for UDP flows whose destination is no longer a target of their port. It returns nil
-// if no UDP port changed. A neighbour's flow stays unless another container here can take it: what its container still sends
-// would otherwise count as a new flow, and go straight to the client.
+// if no UDP port changed. A flow that a neighbour forwarded is kept unless another local container can take it over.
+// Otherwise the old container's remaining replies would count as a new flow, and go straight to the client.
 func staleMeshFlows(before, after []MeshPort, transit []netip.Prefix) func(nl.Flow) bool {
 	was, is := udpPorts(before), udpPorts(after)
 	targets := map[uint16][]netip.AddrPort{}
@@ -131,8 +131,8 @@ func staleMeshFlows(before, after []MeshPort, transit []netip.Prefix) func(nl.Fl
 			return false
 		}
 
-		passing := f.Reply.Src == f.Orig.Dst && f.Reply.Dst != f.Orig.Src
-		return changed && f.Proto == protocols["udp"] && !passing && !slices.Contains(now, f.Reply.Src)
+		onlySNAT := f.Reply.Src == f.Orig.Dst && f.Reply.Dst != f.Orig.Src // an outbound flow to the same port number
+		return changed && f.Proto == protocols["udp"] && !onlySNAT && !slices.Contains(now, f.Reply.Src)
 	}
 }
 
@@ -171,9 +171,10 @@ type meshRules struct {
 // Incoming packets are marked as early as possible, so that they pass other programs' reverse path filters (firewalld's
 // IPv6_rpfilter). VPNs overwrite marks at priority mangle, so the one that counts for routing is set after that.
 func (l *layout) planMesh(t *nftables.Table, m Mesh, ifs interfaces, nats []nat) (r meshRules) {
-	// Without its route, a forwarded connection would take the host's default route, in clear. The replies of one outlive the mesh.
-	astray := rule([]expr.Any{meta(expr.MetaKeyOIFNAME, reg1), notIn(ifs.bridges)}, drop())
-	strayReply := rule(fromNeighbour(), isReply(), astray)
+	// If its mesh route is missing, a forwarded connection would take the host's default route, unencrypted. The rule
+	// for replies is needed even without a mesh, because connections can outlive the mesh.
+	dropUnlessToBridge := rule([]expr.Any{meta(expr.MetaKeyOIFNAME, reg1), notIn(ifs.bridges)}, drop())
+	strayReply := rule(fromNeighbour(), isReply(), dropUnlessToBridge)
 	r.forward = [][]expr.Any{strayReply}
 	if m.Interface == "" {
 		return r
@@ -200,7 +201,8 @@ func (l *layout) planMesh(t *nftables.Table, m Mesh, ifs interfaces, nats []nat)
 	leaving := [][]expr.Any{rule(nats[0].Match(), to, clampMSS(m.MTU-headers4)), rule(nats[1].Match(), to, clampMSS(m.MTU-headers6))}
 	leaving = append(leaving, strayReply) // again, for the host's errors, which quote the client's data
 	for _, p := range m.Transit {
-		leaving = append(leaving, rule(destinationIn(p), ctDNAT(), isOriginal(), astray)) // a client may be in that range
+		// Match only the original direction, because a client may be in the transit range too.
+		leaving = append(leaving, rule(destinationIn(p), ctDNAT(), isOriginal(), dropUnlessToBridge))
 	}
 	l.base(t, "mesh_leave", nftables.ChainTypeFilter, nftables.ChainHookPostrouting, *nftables.ChainPriorityMangle, leaving...)
 
@@ -412,12 +414,16 @@ func sourceIsLocal() []expr.Any {
 
 // clampMSS limits the maximum segment size in SYN packets (RFC 9293 section 3.7.1). The kernel never raises it.
 func clampMSS(size int) []expr.Any {
-	const flags, synRst, syn, maxseg, at, length = 13, 0x06, 0x02, 2, 2, 2
+	const (
+		flags, synRst, syn = 13, 0x06, 0x02 // the offset of the TCP flags, and masks for them
+		maxseg, at, length = 2, 2, 2        // the MSS option's kind, and the offset and size of its value
+		minMSS             = 536
+	)
 	return []expr.Any{
 		meta(expr.MetaKeyL4PROTO, reg1), equals(unix.IPPROTO_TCP),
 		&expr.Payload{DestRegister: reg1, Base: expr.PayloadBaseTransportHeader, Offset: flags, Len: 1},
 		&expr.Bitwise{SourceRegister: reg1, DestRegister: reg1, Len: 1, Mask: []byte{synRst}, Xor: []byte{0}}, equals(syn),
-		&expr.Immediate{Register: reg1, Data: bePort(uint16(max(size, 536)))},
+		&expr.Immediate{Register: reg1, Data: bePort(uint16(max(size, minMSS)))},
 		&expr.Exthdr{SourceRegister: reg1, Type: maxseg, Offset: at, Len: length, Op: expr.ExthdrOpTcpopt},
 	}
 }

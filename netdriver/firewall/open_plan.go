@@ -29,13 +29,13 @@ type jumpPlan struct {
 	needed bool  // the chain has our jump afterwards
 	remove []int // ascending
 	insert bool
-	before int // the number of rules means the chain's end
+	before int // the index to insert at; len(rules) appends
 }
 
 // planJumps plans the jumps to one of our chains, for all chains of a table. needed is false if no jump remains.
 //
-// If the default denial is in a subchain, the jump goes there, behind that chain's specific rules. A subchain that several rules lead
-// to is not entered: it may be where the bans end too.
+// If the default denial is in a subchain, the jump goes there, after that chain's specific rules. A subchain with
+// several callers gets no jump: rules that ban specific clients may lead there too.
 func planJumps(chains map[string]foreignChain, wanted bool) (plans map[string]jumpPlan, needed bool) {
 	callers := map[string]int{}
 	var toOpen []string

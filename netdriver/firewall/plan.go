@@ -56,7 +56,7 @@ func plan(sp spec) *layout {
 	return l
 }
 
-// Each base chain takes every packet's time, so those that can share one do.
+// Every base chain adds to the cost of each packet, so all rules for the same hook and priority share one chain.
 
 func (l *layout) prerouting(t *nftables.Table, rules ...[]expr.Any) {
 	l.base(t, "prerouting", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityRaw, rules...)
@@ -74,27 +74,33 @@ func (l *layout) forward(t *nftables.Table, rules ...[]expr.Any) {
 type interfaces struct {
 	bridges, internal, icc, trusted *nftables.Set
 
-	anyInternal bool // a look-up in an empty set takes time too
+	anyInternal bool // if false, forwarding skips the set internal: even an empty set costs a lookup
 }
 
 // nat holds the sets and maps of one IP family.
 type nat struct {
 	fam
-	masquerade, neighbours, byAddr, byPort *nftables.Set
-	gateways, reach                        *nftables.Set
-	rangesByAddr, rangesByPort, sources    *nftables.Set
-	open, routed, direct, private          *nftables.Set
+	masquerade           *nftables.Set // subnets that are masqueraded
+	sources              *nftables.Set // maps a subnet to its fixed SNAT address
+	neighbours           *nftables.Set // pairs of bridge and subnet, which identify hairpin traffic
+	gateways             *nftables.Set // the host's addresses on the bridges
+	reach                *nftables.Set // pairs of a bridge and a gateway that its containers may reach
+	byAddr, rangesByAddr *nftables.Set // DNAT maps for ports published on one host address
+	byPort, rangesByPort *nftables.Set // DNAT maps for ports published on all host addresses
+	open, routed         *nftables.Set // bridges in the modes Unprotected and Routed
+	direct               *nftables.Set // ports that are open at the containers' own addresses
+	private              *nftables.Set // ports published on a loopback address; nil for IPv6
 }
 
 // planBridges adds the sets and chains for the bridges.
 func (l *layout) planBridges(t *nftables.Table, sp spec, ifs interfaces) {
-	var nats []nat
+	var nats []nat // IPv4 at index 0, IPv6 at index 1
 	for _, f := range families {
 		nats = append(nats, l.natSets(t, f, sp))
 	}
 
 	mesh := l.planMesh(t, sp.mesh, ifs, nats)
-	begin, beginWith := l.planQuota(t, sp.quota, ifs.bridges)
+	quotaFromBridge, quotaToBridge := l.planQuota(t, sp.quota, ifs.bridges)
 	l.prerouting(t, loopbackRules(ifs, nats[0])...)
 
 	l.regular(t, "to_ports", append(portRules(nats), mesh.published...)...)
@@ -103,14 +109,14 @@ func (l *layout) planBridges(t *nftables.Table, sp spec, ifs interfaces) {
 	// A link-local client cannot be routed to a bridge. Its packets go to the socket that reserves the port.
 	linkLocal := rule(nats[1].onLinkOnly(), []expr.Any{meta(expr.MetaKeyIIFNAME, reg1), notIn(ifs.bridges)}, accept())
 	l.base(t, "publish", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, *nftables.ChainPriorityNATDest,
-		slices.Concat(begin, mesh.arriving, [][]expr.Any{linkLocal, toPorts})...)
+		slices.Concat(quotaFromBridge, mesh.arriving, [][]expr.Any{linkLocal, toPorts})...)
 
 	// ::1 cannot be translated: IPv6 has no route_localnet, so the kernel drops replies to ::1 from a bridge. Such
 	// packets go to that socket too.
 	l.base(t, "publish_local", nftables.ChainTypeNAT, nftables.ChainHookOutput, *nftables.ChainPriorityNATDest,
 		rule(nats[1].toLoopback6(), accept()), rule(nats[1].onLinkOnly(), accept()), toPorts)
 
-	l.regular(t, "to_bridge", slices.Concat(beginWith, toBridgeRules(ifs, nats))...)
+	l.regular(t, "to_bridge", slices.Concat(quotaToBridge, toBridgeRules(ifs, nats))...)
 	l.forward(t, slices.Concat(mesh.forward, forwardRules(ifs, nats))...)
 	l.regular(t, "from_bridge", slices.Concat(mesh.toHost, hostRules(ifs, nats))...)
 
@@ -272,7 +278,7 @@ func (l *layout) planGuard(t *nftables.Table, g guard, barred []Tunnel, bridges 
 	}
 
 	// Filter at input, not at prerouting: fragments are reassembled by then, and tunnels in transit are unaffected.
-	// What is left of the port's packets comes from no bridge, so it can skip the bridges' rules.
+	// Tunnel packets from bridges are dropped first, so the remaining tunnel packets can skip the bridges' rules.
 	l.input(t, append(rules, rule(udpTo(g.port), accept()))...)
 	l.prerouting(t, received...)
 	l.base(t, "tunnel_sent", nftables.ChainTypeFilter, nftables.ChainHookOutput, *nftables.ChainPriorityRaw, sent...)

@@ -148,7 +148,9 @@ func (c *census) count(b nl.Connection) (more bool) {
 	inside := func(a netip.Addr) bool {
 		return slices.ContainsFunc(c.containers, func(p netip.Prefix) bool { return p.Contains(a) })
 	}
-	if !slices.Contains(c.gateways, b.From) && (inside(b.From) || b.Proto == unix.IPPROTO_TCP && b.Assured && inside(b.By)) {
+	establishedTCP := b.Proto == unix.IPPROTO_TCP && b.Assured
+	charged := inside(b.From) || establishedTCP && inside(b.By)
+	if charged && !slices.Contains(c.gateways, b.From) {
 		c.begun[b.From]++
 	}
 	c.seen++

@@ -28,7 +28,7 @@ func (f *Firewall) Repair(ctx context.Context) (diff string, err error) {
 
 	f.syncForeignChains(f.spec.bridges)
 
-	// Listing the table takes longer than writing it, and each write brings a caller here.
+	// Our own writes also trigger Repair. Avoid listing the table then, which takes longer than writing it.
 	if f.kernel.untouched() {
 		return "", nil
 	}
@@ -38,7 +38,7 @@ func (f *Firewall) Repair(ctx context.Context) (diff string, err error) {
 		return "", err
 	}
 	if diff == "" {
-		f.ignored, f.kernel.intact, f.kernel.layout = "", gen, l
+		f.ignored, f.kernel.verifiedGen, f.kernel.layout = "", gen, l
 	}
 	if diff == f.ignored {
 		return "", nil

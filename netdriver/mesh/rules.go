@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	// usualPriority is that of the neighbours' routing rules, unless other rules come earlier.
+	// usualPriority is the priority of the neighbours' routing rules, unless another program's rules come earlier.
 	usualPriority = 4789
-	// Rules below reservedPriority are never overtaken. That leaves room for those that are added without a priority.
+	// priorityAmong ignores rules below reservedPriority. That leaves room for rules that are added without a priority.
 	reservedPriority = 16
 )
 
@@ -26,7 +26,8 @@ func priorityAmong(rules []nl.Rule) int {
 	return priority
 }
 
-// rules returns the routing rules. Those that send a neighbour's mark to its table get the priority, and the others precede them.
+// rules returns the routing rules. The rules that select a neighbour's table by packet mark get the given priority. The
+// other rules come just before them.
 func (p plan) rules(priority int) []nl.Rule {
 	var first, neighbours []nl.Rule
 	for _, route := range p.routes {
@@ -37,8 +38,8 @@ func (p plan) rules(priority int) []nl.Rule {
 		six, mark := route.Via.Is6(), firewall.PacketMark(route.Table)
 		neighbours = append(neighbours, nl.Rule{Six: six, Priority: priority, Mark: mark, Mask: ^uint32(0), Table: route.Table})
 
-		// What comes from a neighbour goes to a container. The kernel checks the reverse path of replies with the same look-up
-		// once a VPN has set src_valid_mark.
+		// Packets from a neighbour are for a container, and so use the main table. The kernel checks the reverse path
+		// of replies with the same lookup once a VPN has set src_valid_mark.
 		arriving := nl.Rule{Six: six, Priority: priority - 1, Input: p.mesh.Interface, Mark: firewall.MeshPacketMarks, Mask: firewall.MeshMask}
 		if !slices.Contains(first, arriving) {
 			first = append(first, arriving)

@@ -8,11 +8,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// demoted is a metric behind those that programs give their routes.
+// demoted is added to a route's metric, to rank the route after any route with a usual metric.
 const demoted = 1 << 30
 
-// WithDefaultsDemoted calls fn, which may add default routes as if there were none. The present ones carry the traffic until it
-// does, and replace those of fn afterwards.
+// WithDefaultsDemoted raises the metrics of the default routes while fn runs, so that fn can add default routes without
+// a conflict. The old routes carry the traffic until fn adds its own, and replace fn's routes afterwards.
 func (c *Conn) WithDefaultsDemoted(fn func() error) error {
 	err := c.shiftDefaults(0, demoted)
 	if err == nil {
@@ -36,7 +36,7 @@ func (c *Conn) shiftDefaults(from, to int) error {
 		if fromIPNet(r.Dst).Bits() != 0 || metric < 0 || metric >= demoted { // only routes of other families than IP lack Dst
 			continue
 		}
-		r.Flags &= unix.RTNH_F_ONLINK // the kernel refuses those that report a state
+		r.Flags &= unix.RTNH_F_ONLINK // the kernel rejects status flags, such as RTNH_F_LINKDOWN
 		shifted := r
 		shifted.Priority = to + metric
 		err = errors.Join(err, c.swapRoute(r, shifted))

@@ -9,7 +9,7 @@ import (
 	"github.com/minictl/minictl/netdriver"
 )
 
-// minIPv6MTU is the least that IPv6 needs of a link (RFC 8200, section 5). The kernel takes IPv6 off a device with less.
+// minIPv6MTU is IPv6's minimum link MTU (RFC 8200, section 5). The kernel disables IPv6 on a device with a smaller MTU.
 const minIPv6MTU = 1280
 
 // checkIPv6 refuses an IPv6 network whose MTU would be too small. asked is its option, or 0.

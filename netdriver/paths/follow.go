@@ -24,7 +24,7 @@ func (p *Paths) Run(ctx context.Context, changed func()) {
 			return
 		}
 
-		if lanes, other := p.chooseLanes(); other {
+		if lanes, differ := p.chooseLanes(); differ {
 			changed()
 			p.save(lanes)
 		}
@@ -48,17 +48,18 @@ func (p *Paths) round(ctx context.Context) {
 	p.ping()
 }
 
-// ping sends one round: to each peer directly, and through the relays while it may need one. Callers hold op.
+// ping pings each peer directly, and also through the relays unless the direct lane is in use and has no recent loss.
+// Callers hold op.
 func (p *Paths) ping() {
 	p.mu.Lock()
 	p.seq++
 	seq, now, pinged := p.seq, time.Now(), map[netip.Addr]*history{}
 	for _, peer := range p.spec.Peers {
 		_, lost := p.history(direct.address(peer.Number)).recent(now)
-		sure := p.lanes[peer.ID] == direct && lost == 0 && p.history(direct.address(peer.Number)).works(now)
+		directIsHealthy := p.lanes[peer.ID] == direct && lost == 0 && p.history(direct.address(peer.Number)).works(now)
 
 		for _, l := range p.spec.lanesTo(peer.ID) {
-			if a := l.address(peer.Number); l == direct || !sure {
+			if a := l.address(peer.Number); l == direct || !directIsHealthy {
 				pinged[a] = p.history(a)
 				pinged[a].send(seq, now)
 			}
@@ -72,6 +73,7 @@ func (p *Paths) ping() {
 	}
 }
 
+// noteAnswer records a ping reply, and wakes Run if the reply's lane was not working.
 func (p *Paths) noteAnswer(from netip.Addr, seq uint16) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -86,11 +88,12 @@ func (p *Paths) noteAnswer(from netip.Addr, seq uint16) {
 	p.answered.Send()
 }
 
-// tryFor is how many rounds a silent peer is tried at one endpoint: enough for WireGuard to repeat its handshake.
-const tryFor = 6
+// roundsPerEndpoint is how long a silent peer is tried at one endpoint: enough for WireGuard to repeat its handshake.
+const roundsPerEndpoint = 6
 
-// nextEndpoints returns where to try the peers that have been silent for long enough. Their last packet may have come from an
-// address that is no longer theirs. Those that have to call first are there too, so that SetEndpoint lets them.
+// nextEndpoints returns the next endpoint to try for each peer that has been silent for another roundsPerEndpoint: the
+// peer's address may have changed. A peer without endpoints gets the zero value, so that SetEndpoint still resets its
+// session and the peer can connect to this host.
 func (p *Paths) nextEndpoints() map[string]netip.AddrPort {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -103,8 +106,8 @@ func (p *Paths) nextEndpoints() map[string]netip.AddrPort {
 
 		n := p.silent[peer.ID] + 1
 		silent[peer.ID] = n
-		if n%tryFor == 0 {
-			next[peer.ID] = peer.endpoint(n / tryFor)
+		if n%roundsPerEndpoint == 0 {
+			next[peer.ID] = peer.endpoint(n / roundsPerEndpoint)
 		}
 	}
 	p.silent = silent
@@ -112,8 +115,8 @@ func (p *Paths) nextEndpoints() map[string]netip.AddrPort {
 	return next
 }
 
-// chooseLanes returns the lanes that are not direct, and whether they are others than before.
-func (p *Paths) chooseLanes() (lanes map[string]lane, other bool) {
+// chooseLanes picks each peer's lane. It returns the relayed lanes by peer ID, and whether any lane has changed.
+func (p *Paths) chooseLanes() (lanes map[string]lane, changed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
@@ -130,10 +133,10 @@ func (p *Paths) chooseLanes() (lanes map[string]lane, other bool) {
 		}
 	}
 
-	other = !maps.Equal(lanes, p.lanes)
+	changed = !maps.Equal(lanes, p.lanes)
 	p.lanes = maps.Clone(lanes)
 
-	return lanes, other
+	return lanes, changed
 }
 
 // save only logs a failure: the next daemon then sends directly until its first pings are answered.

@@ -63,8 +63,8 @@ func (h *history) works(now time.Time) bool {
 	return answered > 0
 }
 
-// figures returns the median round trip and the share of lost pings. They begin after the last outage, which is no property of
-// the path.
+// figures returns the median round trip time and the share of lost pings. Only pings since the last outage (streak
+// losses in a row) count, because an outage says nothing about the path's quality.
 func (h *history) figures(now time.Time) (roundTrip time.Duration, loss float64) {
 	var (
 		times      []time.Duration
@@ -95,8 +95,8 @@ func (h *history) figures(now time.Time) (roundTrip time.Duration, loss float64)
 	return times[len(times)/2], 1 - float64(len(times))/float64(count)
 }
 
-// choose returns the lane to send in. A lane that works is left only for a better one that has proved itself, and one that
-// does not for any that does.
+// choose returns the lane to use, out of lanes, which is ordered best first. A working lane is replaced only by a
+// better lane that has answered streak pings in a row. A broken lane is replaced by the best working lane.
 func choose(current lane, lanes []lane, of func(lane) *history, now time.Time) lane {
 	if !slices.Contains(lanes, current) {
 		current = direct

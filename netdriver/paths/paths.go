@@ -45,7 +45,7 @@ type Config struct {
 // Paths is this host's paths to the others. It is safe for concurrent use.
 type Paths struct {
 	cfg      Config
-	answered wait.Wakeup // a peer has answered that had not
+	answered wait.Wakeup // signalled by a reply on a lane that was not working
 
 	op     sync.Mutex // held while the device or pinger is used
 	pinger *pinger    // nil while there is no tunnel
@@ -81,7 +81,7 @@ func (p *Paths) Set(ctx context.Context, s Spec) (wireguard.Changes, error) {
 	s = s.distinct()
 
 	p.mu.Lock()
-	news := !reflect.DeepEqual(p.spec, s)
+	pingNow := !reflect.DeepEqual(p.spec, s)
 	p.spec = s
 	p.mu.Unlock()
 
@@ -89,7 +89,7 @@ func (p *Paths) Set(ctx context.Context, s Spec) (wireguard.Changes, error) {
 	if changes.Namespace {
 		p.stopPinger()
 
-		// Until there is a pinger again, no loss would outdate the old answers.
+		// Without a pinger no losses are recorded, so the old replies would keep the lanes marked as working.
 		p.mu.Lock()
 		clear(p.histories)
 		p.mu.Unlock()
@@ -99,13 +99,13 @@ func (p *Paths) Set(ctx context.Context, s Spec) (wireguard.Changes, error) {
 	}
 
 	if p.pinger == nil {
-		news = true
+		pingNow = true
 		if p.pinger, err = listen(p.cfg.Device.Namespace(), p.noteAnswer); err != nil {
 			return changes, err
 		}
 	}
 
-	if news || changes.Repaired > 0 {
+	if pingNow || changes.Repaired > 0 {
 		p.ping() // which begins the handshakes
 	}
 
@@ -150,7 +150,7 @@ func (p *Paths) stopPinger() {
 
 // Path is the way to one peer.
 type Path struct {
-	Relay     string // its ID; empty: none
+	Relay     string // the relay's ID, or empty for a direct path
 	Works     bool
 	RoundTrip time.Duration
 	Loss      float64 // 0 to 1
@@ -182,7 +182,7 @@ func (p *Paths) Address(id string, number uint32) netip.Addr {
 	return p.lanes[id].address(number)
 }
 
-// history returns that of an address. Callers hold mu.
+// history returns the ping history of an address, or a new, unregistered history. Callers hold mu.
 func (p *Paths) history(a netip.Addr) *history {
 	if h := p.histories[a]; h != nil {
 		return h

@@ -10,7 +10,8 @@ import (
 // maxRelays is the number of hosts that may forward packets between others.
 const maxRelays = 3
 
-// Overhead is what WireGuard adds to a packet over IPv6, in bytes. Over IPv4 the 20 to spare cover PPPoE and the like.
+// Overhead is the bytes that WireGuard adds to a packet over IPv6. IPv4 needs 20 fewer, which leaves room for PPPoE and
+// the like.
 const Overhead = 80
 
 // Spec is the desired state of this host's tunnel.
@@ -47,8 +48,8 @@ type lane int
 
 const direct lane = 0
 
-// firstOctet is that of the direct lane's addresses. They are of the reserved range 240.0.0.0/4, so that nobody takes them for
-// real ones, and exist only in the tunnel's namespace.
+// firstOctet is the first byte of the direct lane's addresses. Lane addresses exist only in the tunnel's namespace.
+// They are in the reserved range 240.0.0.0/4, so that they cannot be mistaken for real addresses.
 const firstOctet = 248
 
 // address returns a host's address in the lane.
@@ -113,8 +114,8 @@ func (s Spec) distinct() Spec {
 	return s
 }
 
-// device returns the state of the WireGuard device. A relay is believed about its whole lane, and every other host only about
-// its own address.
+// device returns the desired state of the WireGuard device. A relay's allowed IPs include its whole lane. Any other
+// peer is allowed only its own addresses.
 func (s Spec) device() wireguard.Spec {
 	own, relays := s.laneOf(s.Self.ID)
 	d := wireguard.Spec{PrivateKey: s.PrivateKey, Port: s.Port, MTU: s.MTU - Overhead, Forward: relays}

@@ -67,8 +67,9 @@ func sniffAccepted(at netip.AddrPort) (*os.File, error) {
 	if at.Addr().Is6() {
 		family = unix.AF_INET6
 		rules, err = bpf.Assemble([]bpf.Instruction{
-			bpf.LoadAbsolute{Off: 2, Size: 2}, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: uint32(at.Port()), SkipTrue: 3},
-			bpf.LoadAbsolute{Off: udpHeader + 4, Size: 4}, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: vni << 8, SkipTrue: 1},
+			bpf.LoadAbsolute{Off: dstPortAt, Size: 2},
+			bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: uint32(at.Port()), SkipTrue: 3},
+			bpf.LoadAbsolute{Off: vniAt, Size: 4}, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: vni << 8, SkipTrue: 1},
 			bpf.RetConstant{Val: 1 << 16}, bpf.RetConstant{},
 		})
 	}

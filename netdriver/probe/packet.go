@@ -28,6 +28,12 @@ const (
 	label          = len(Token{}) + 2 // the token and the packet's size
 )
 
+// Offsets from the start of the UDP header. The VNI is the upper 24 bits of the word at vniAt.
+const (
+	dstPortAt = 2
+	vniAt     = udpHeader + 4
+)
+
 // etherType is IEEE 802 local experimental 1, which no host responds to.
 const etherType = 0x88b5
 
@@ -81,23 +87,33 @@ func outer(packet []byte) (from netip.Addr, frame []byte) {
 
 // filter returns a socket filter that passes only probes, so that other traffic is not copied to user space.
 func filter(port uint16, six bool) ([]bpf.RawInstruction, error) {
+	const (
+		ipv4FragmentAt, ipv4ProtocolAt = 6, 9
+		ipv6NextHeaderAt, ipv6Len      = 6, 40
+	)
 	isProbe := bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: vni << 8, SkipTrue: 1}
 	take, leave := bpf.RetConstant{Val: 1 << 16}, bpf.RetConstant{}
 	if six {
 		return bpf.Assemble([]bpf.Instruction{
-			bpf.LoadAbsolute{Off: 6, Size: 1}, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.IPPROTO_UDP, SkipTrue: 5},
-			bpf.LoadAbsolute{Off: 42, Size: 2}, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: uint32(port), SkipTrue: 3},
-			bpf.LoadAbsolute{Off: 52, Size: 4}, isProbe,
+			bpf.LoadAbsolute{Off: ipv6NextHeaderAt, Size: 1},
+			bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.IPPROTO_UDP, SkipTrue: 5},
+			bpf.LoadAbsolute{Off: ipv6Len + dstPortAt, Size: 2},
+			bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: uint32(port), SkipTrue: 3},
+			bpf.LoadAbsolute{Off: ipv6Len + vniAt, Size: 4}, isProbe,
 			take, leave,
 		})
 	}
 
 	return bpf.Assemble([]bpf.Instruction{
-		bpf.LoadAbsolute{Off: 9, Size: 1}, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.IPPROTO_UDP, SkipTrue: 8},
-		bpf.LoadAbsolute{Off: 6, Size: 2}, bpf.JumpIf{Cond: bpf.JumpBitsSet, Val: 0x1fff, SkipTrue: 6}, // not the first fragment
+		bpf.LoadAbsolute{Off: ipv4ProtocolAt, Size: 1},
+		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.IPPROTO_UDP, SkipTrue: 8},
+		bpf.LoadAbsolute{Off: ipv4FragmentAt, Size: 2},
+		bpf.JumpIf{Cond: bpf.JumpBitsSet, Val: 0x1fff, SkipTrue: 6}, // not the first fragment
+		// Make the indirect loads relative to the end of the IP header.
 		bpf.LoadMemShift{Off: 0},
-		bpf.LoadIndirect{Off: 2, Size: 2}, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: uint32(port), SkipTrue: 3},
-		bpf.LoadIndirect{Off: udpHeader + 4, Size: 4}, isProbe,
+		bpf.LoadIndirect{Off: dstPortAt, Size: 2},
+		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: uint32(port), SkipTrue: 3},
+		bpf.LoadIndirect{Off: vniAt, Size: 4}, isProbe,
 		take, leave,
 	})
 }

@@ -46,8 +46,8 @@ func Attach(ctx context.Context, c *nl.Conn, p Interface) error {
 	return nil
 }
 
-// adopt puts an endpoint's port right, and reports whether its pair works then. It leaves the inside of the sandbox as it is, but for
-// the MTU. A port has a carrier only while its peer is up.
+// adopt repairs an endpoint's existing bridge port, and reports whether the veth pair then works. Inside the sandbox it
+// changes only the MTU. The port's carrier (Oper) proves that the sandbox's end is up.
 func adopt(ctx context.Context, c *nl.Conn, p Interface) bool {
 	port, _, err := findPort(c, p.Endpoint.ID)
 	switch {
@@ -59,7 +59,8 @@ func adopt(ctx context.Context, c *nl.Conn, p Interface) bool {
 	return resize(c, port, p) == nil && setGuard(c, port, false, p) == nil
 }
 
-// resize sets the MTU of a pair. The port comes last, so that its MTU stands for both ends, also after a crash.
+// resize sets the MTU of both ends of a veth pair. The port is changed last, so a port with the right MTU implies that
+// both ends have it, even after a crash.
 func resize(c *nl.Conn, port nl.Link, p Interface) error {
 	if port.MTU == p.MTU {
 		return nil
@@ -295,7 +296,7 @@ func setPort(c *nl.Conn, port nl.Link, fresh bool, p Interface) error {
 	}
 
 	if port.Up && port.Master == p.Bridge {
-		return nil // it came up with what follows, which an endpoint never changes
+		return nil // enslave has already run, and its settings never change for an endpoint
 	}
 	return enslave(c, port, p)
 }
@@ -348,7 +349,8 @@ func setGuard(c *nl.Conn, port nl.Link, fresh bool, p Interface) error {
 	return antispoof.Set(c, port.Index, w)
 }
 
-// The kernel reports a carrier from a work queue, normally within a millisecond. It may put that of a bridge off for a second.
+// Timeouts for awaitUp. The kernel reports a carrier from a work queue, normally within a millisecond. It may delay a
+// bridge's carrier by a second.
 const (
 	upTime       = 10 * time.Second // for a port that must come up, however busy the host is
 	announceTime = 2 * time.Second  // for a device that may have no carrier

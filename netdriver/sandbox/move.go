@@ -123,5 +123,5 @@ func Announce(ctx context.Context, c *nl.Conn, p Interface) error {
 	if len(l.MAC) == 0 {
 		return nil
 	}
-	return in.SetMAC(l.Index, l.MAC)
+	return in.SetMAC(l.Index, l.MAC) // makes the kernel advertise the addresses; see announce
 }

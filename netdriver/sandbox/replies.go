@@ -16,8 +16,8 @@ const (
 	replyTable    = 32700
 )
 
-// Replies are what a container sends to one family's clients of its published ports. They must leave the way that the requests came,
-// even if another interface has the default route.
+// Replies describes the packets that a container sends to clients of its published ports, in one IP family. Replies
+// must leave through the interface that received the requests, even if another interface has the default route.
 type Replies struct {
 	Interface string
 	From, Via netip.Addr
@@ -40,7 +40,7 @@ func (r Replies) Route(s netdriver.Sandbox) error {
 	if err != nil {
 		return err
 	}
-	if err := r.setRules(in, have, append(r.byPort(), r.bySource(), r.nearby())); err != nil {
+	if err := r.setRules(in, have, append(r.byPort(), r.bySource(), r.mainTableFirst())); err != nil {
 		return err
 	}
 	return in.SetGatewayRoute(l.Index, r.route())
@@ -64,7 +64,7 @@ func (r Replies) Unroute(s netdriver.Sandbox) error {
 // setRules replaces the family's rules for replies, including those of the endpoint that had the ports before.
 func (r Replies) setRules(in *nl.Conn, have, want []nl.Rule) (err error) {
 	for _, rule := range have {
-		ours := rule == r.nearby() || rule.Table == replyTable && rule.Six == r.From.Is6()
+		ours := rule == r.mainTableFirst() || rule.Table == replyTable && rule.Six == r.From.Is6()
 		if ours && !slices.Contains(want, rule) {
 			err = errors.Join(err, in.DeleteRule(rule))
 		}
@@ -79,8 +79,9 @@ func (r Replies) route() nl.GatewayRoute {
 	return nl.GatewayRoute{To: nl.DefaultPrefix(r.Via), Via: r.Via, Table: replyTable}
 }
 
-// nearby keeps the routes to the container's own networks in force.
-func (r Replies) nearby() nl.Rule {
+// mainTableFirst returns the rule that tries the main table first, except for its default route, so that the
+// container's own networks stay reachable.
+func (r Replies) mainTableFirst() nl.Rule {
 	return nl.Rule{Six: r.From.Is6(), Priority: replyPriority, NoDefault: true}
 }
 
@@ -88,7 +89,8 @@ func (r Replies) bySource() nl.Rule {
 	return nl.Rule{Six: r.From.Is6(), Priority: replyPriority + 1, From: netip.PrefixFrom(r.From, r.From.BitLen()), Table: replyTable}
 }
 
-// byPort selects the replies of UDP sockets that leave their source address to the route. A range of ports takes one rule.
+// byPort returns the rules for UDP sockets that are not bound to an address. Their replies have no source address until
+// they are routed, so the rules match the source port. Consecutive ports share one rule.
 func (r Replies) byPort() []nl.Rule {
 	rule := nl.Rule{Six: r.From.Is6(), Priority: replyPriority + 2, Table: replyTable}
 	if !rule.Six { // IPv6's rules cannot ask for a missing source

@@ -8,8 +8,9 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// WatchLinks calls changed after links change in the calling thread's namespace, until ctx ends. It leaves out endpoints' ports,
-// which come and go with containers. When one of those has been deleted or has left its bridge, it calls lost, which must not block.
+// WatchLinks calls changed after links change in the calling thread's namespace, until ctx ends. Endpoints' bridge
+// ports do not count, because they come and go with containers. If such a port is deleted or leaves its bridge,
+// WatchLinks calls lost, which must not block.
 func WatchLinks(ctx context.Context, changed func(), lost func(netdriver.EndpointID)) error {
 	return nl.WatchLinks(ctx, func(l nl.Link, gone bool) bool {
 		id, _, ours := parseAlias(l.Alias)

@@ -50,7 +50,7 @@ type Device struct {
 
 	mu     sync.Mutex
 	memory memory
-	last   *Spec // what the last Set achieved; nil if it failed
+	last   *Spec // the spec that the last Set applied; nil if that Set failed
 	anew   bool  // the namespace was made, and no Set has succeeded since
 }
 
@@ -70,7 +70,7 @@ func New(c Config) *Device {
 // Namespace returns the path of the namespace's file.
 func (d *Device) Namespace() string { return d.namespace.path }
 
-// Set makes the device as the spec says, and restores what others have changed. It touches only what differs.
+// Set applies the spec to the device, and undoes other programs' changes. It writes only the settings that differ.
 func (d *Device) Set(ctx context.Context, spec Spec) (Changes, error) {
 	if spec.PrivateKey == (Key{}) || spec.Port == 0 || spec.MTU <= 0 {
 		return Changes{}, fmt.Errorf("set up WireGuard: it needs a key, a port and an MTU: %w", errdefs.ErrInvalidArgument)
@@ -97,7 +97,7 @@ func (d *Device) Set(ctx context.Context, spec Spec) (Changes, error) {
 	return changes, nil
 }
 
-// set returns how many things it found different from the last spec.
+// set implements Set. drift is the number of settings that no longer matched the previous spec.
 func (d *Device) set(ctx context.Context, spec Spec) (drift int, err error) {
 	made, restored, err := d.namespace.ensure(ctx)
 	d.anew = d.anew || made
@@ -133,7 +133,7 @@ func (d *Device) set(ctx context.Context, spec Spec) (drift int, err error) {
 		d.tune(in, link)
 	}
 
-	// A port that is taken must not keep a removed peer connected.
+	// Run all three steps even if one fails: a removed peer must be disconnected even if the UDP port is in use.
 	err = errors.Join(d.setPort(ctx, link, have, spec.Port), setLink(in, link, spec), d.setPeers(ctx, link, have, spec))
 	if errors.Is(err, unix.EADDRINUSE) {
 		err = fmt.Errorf("UDP port %d is taken: end the program that has it, which `ss -ulpn sport = %[1]d` shows: %w", spec.Port, err)
@@ -158,9 +158,10 @@ func (d *Device) setPeers(ctx context.Context, link nl.Link, have *wgtypes.Devic
 	return nil
 }
 
-// SetEndpoint forces a peer's endpoint; the zero value keeps the present one. If the peer has been silent, SetEndpoint also drops the session: the
-// next packet then starts a handshake, for which WireGuard would wait up to 15 seconds. The date of the peer's last handshake goes
-// with it. WireGuard takes every earlier one for a replay, so a peer whose clock has gone back could not call.
+// SetEndpoint overrides a peer's endpoint; the zero value keeps the current endpoint. If the peer has been silent,
+// SetEndpoint also drops its session, so that the next packet starts a handshake at once instead of after up to 15
+// seconds. That also clears the timestamp of the peer's last handshake. WireGuard rejects older timestamps as replays,
+// so a peer could otherwise not connect after its clock was set back.
 func (d *Device) SetEndpoint(ctx context.Context, id string, endpoint netip.AddrPort) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -192,6 +193,7 @@ func (d *Device) aim(ctx context.Context, id string, endpoint netip.AddrPort) er
 		steps[0].Endpoint = net.UDPAddrFromAddrPort(endpoint)
 	}
 	if d.memory.silent(known.Key, time.Now()) {
+		// Removing the peer and adding it again drops its session.
 		steps[0].AllowedIPs = peer.AllowedIPs
 		steps = slices.Insert(steps, 0, wgtypes.PeerConfig{PublicKey: peer.PublicKey, Remove: true})
 	}
@@ -220,7 +222,7 @@ func (d *Device) Status() (Status, error) {
 	return status, nil
 }
 
-// read asks the device, and remembers what it says of the peers.
+// read returns the link and the device's state, and records the peers' endpoints and activity in d.memory.
 func (d *Device) read(ctx context.Context) (nl.Link, *wgtypes.Device, error) {
 	in, err := nl.At(d.namespace.path)
 	if err != nil {

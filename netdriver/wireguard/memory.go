@@ -18,14 +18,14 @@ import (
 // silence is how long a peer that is pinged every second may be unheard before its session counts as lost.
 const silence = 2500 * time.Millisecond
 
-// record is what is kept of a peer across restarts and reboots.
+// record is the state of a peer that is saved across restarts and reboots.
 type record struct {
 	Key     Key            `json:"key"`
 	Wished  netip.AddrPort `json:"wished,omitzero"`  // the last Peer.Endpoint
 	Learned netip.AddrPort `json:"learned,omitzero"` // where its packets came from since
 }
 
-// outdatedBy reports whether a peer's endpoint is news, which overrides where it was last heard.
+// outdatedBy reports whether a known peer's configured endpoint has changed. The new endpoint then overrides Learned.
 func (r record) outdatedBy(p Peer) bool {
 	return r.Key != Key{} && p.Endpoint.IsValid() && p.Endpoint != r.Wished
 }
@@ -49,8 +49,8 @@ type hearing struct {
 	at    time.Time
 }
 
-// memory holds what the device cannot: which key is whose, and the endpoints for a device that is made anew. Its file only
-// saves time, so trouble with it is logged and fails nothing.
+// memory holds the state that the device cannot: the key of each peer ID, and the endpoints to restore in a recreated
+// device. The file is only a cache, so errors in loading or saving it are only logged.
 type memory struct {
 	log  *slog.Logger
 	file string

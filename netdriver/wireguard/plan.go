@@ -10,7 +10,7 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 )
 
-// admit returns the peers that the device can hold, in the form in which it reports them. See Spec.Peers.
+// admit returns the spec's valid peers (see Spec.Peers), normalized to the form in which the device reports them.
 func admit(spec Spec, known map[string]record) []Peer {
 	holders := make(map[Key]string)
 	for _, p := range spec.Peers {
@@ -82,6 +82,7 @@ func planPeer(p Peer, entries map[Key]wgtypes.Peer, known record) (step wgtypes.
 	entry, exists := entries[p.Key]
 	step.PublicKey = wgtypes.Key(p.Key)
 
+	// Prefer the endpoint in use, even under the peer's previous key, unless the spec names a new endpoint.
 	endpoint := cmp.Or(endpointOf(entries[known.Key]), endpointOf(entry), known.Learned, p.Endpoint)
 	if known.outdatedBy(p) {
 		endpoint = p.Endpoint
@@ -100,6 +101,7 @@ func planPeer(p Peer, entries map[Key]wgtypes.Peer, known record) (step wgtypes.
 		step.AllowedIPs = append(step.AllowedIPs, net.IPNet{IP: prefix.Addr().AsSlice(), Mask: mask})
 	}
 
+	// This package never enables these two settings, so another program has.
 	meddled := entry.PresharedKey != wgtypes.Key{} || entry.PersistentKeepaliveInterval != 0
 	if meddled {
 		step.PresharedKey, step.PersistentKeepaliveInterval = new(wgtypes.Key), new(time.Duration)
@@ -107,7 +109,7 @@ func planPeer(p Peer, entries map[Key]wgtypes.Peer, known record) (step wgtypes.
 	return step, !exists || meddled || step.Endpoint != nil || step.ReplaceAllowedIPs || len(step.AllowedIPs) > 0
 }
 
-// splitRemovals returns a plan without its removals, and those.
+// splitRemovals separates the peer removals, which plan puts last, from the rest of a change.
 func splitRemovals(change wgtypes.Config) (rest, removals wgtypes.Config) {
 	if i := slices.IndexFunc(change.Peers, func(p wgtypes.PeerConfig) bool { return p.Remove }); i >= 0 {
 		change.Peers, removals.Peers = change.Peers[:i], change.Peers[i:]
@@ -120,7 +122,7 @@ func size(change wgtypes.Config) int {
 	return len(change.Peers) + count(change.PrivateKey != nil, change.FirewallMark != nil)
 }
 
-// deviceDrift counts what a device has lost of the spec that it was given. Endpoints are free to move.
+// deviceDrift counts the differences between a device and the spec that it was given. Roamed endpoints do not count.
 func deviceDrift(given Spec, have *wgtypes.Device) int {
 	return size(plan(given, have, remember(given.Peers, nil))) + count(have.ListenPort != int(given.Port))
 }

@@ -13,7 +13,7 @@ type Key [32]byte
 // Public returns the public key of a private one. Any 32 bytes are a private key: they are clamped as RFC 7748 says.
 func (k Key) Public() Key { return Key(wgtypes.Key(k).PublicKey()) }
 
-// Spec is the whole wish for the device.
+// Spec is the desired state of the device.
 type Spec struct {
 	PrivateKey Key
 	Port       uint16 // UDP, on all addresses of the host's namespace
@@ -21,8 +21,9 @@ type Spec struct {
 	Addresses  []netip.Prefix // IPv4. Their connected routes are the namespace's only ones, and choose the source address
 	Forward    bool           // this host relays between its peers
 
-	// Peers describe themselves, so a bad one must not fail the others. A peer is left out if its key is zero, this host's or
-	// another peer's. Of two with one key, the one that had it before stays, or else the first.
+	// Each peer supplies its own settings, so an invalid peer is skipped and does not fail the others. A peer is
+	// invalid if its key is zero, this host's or another peer's. If two peers have the same key, the key's previous
+	// owner is kept, or else the first peer.
 	Peers []Peer
 }
 
@@ -39,10 +40,10 @@ type Peer struct {
 	Allowed []netip.Prefix
 }
 
-// Changes tells what Set did that its caller has to know. It is valid beside an error, too.
+// Changes reports the side effects of Set. It is valid even if Set returns an error.
 type Changes struct {
-	Namespace bool // it was made anew: sockets in the old one are dead
-	Repaired  int  // things that others had changed since the last Set
+	Namespace bool // the namespace was created, so sockets in a previous namespace no longer work
+	Repaired  int  // the number of settings that other programs had changed since the last Set
 }
 
 // Status is what the device reports.
@@ -51,7 +52,7 @@ type Status struct {
 	Peers     map[string]PeerStatus // by Peer.ID
 }
 
-// PeerStatus is what the device knows of a peer. A change of its key starts it from zero, and so may SetEndpoint.
+// PeerStatus is the device's state for one peer. A new peer key resets it, and SetEndpoint may too.
 type PeerStatus struct {
 	Endpoint       netip.AddrPort
 	Handshake      time.Time // the latest; zero if there was none
