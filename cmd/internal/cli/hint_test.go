@@ -197,10 +197,13 @@ func TestTablesFit(t *testing.T) {
 	}
 }
 
-func TestHelpOpensWithDeploy(t *testing.T) {
+func TestHelpLeadsFromNodeAddToDeploy(t *testing.T) {
 	help := clitest.Run(t, clitest.Start(t), "--help").Out
-	if !strings.Contains(help, "Examples:\n  minictl deploy\n") || strings.Index(help, "\n  deploy ") > strings.Index(help, "\n  build ") {
-		t.Error(help)
+	top, _, _ := strings.Cut(help, "Common Commands:")
+	for _, want := range []string{"Examples:\n  minictl node add ", "\n  minictl deploy ", "\n  node ", "\n  deploy "} {
+		if !strings.Contains(top, want) {
+			t.Errorf("no %q at the top of the help:\n%s", want, top)
+		}
 	}
 }
 

@@ -67,10 +67,12 @@ func newRoot(c *console.Console, services func(*console.Console) []*cobra.Comman
 	root := &cobra.Command{
 		Use:   "minictl [OPTIONS] COMMAND",
 		Short: "Containers on several hosts that reach each other by name",
-		Example: `  minictl deploy
-  minictl compose logs -f
-  minictl -H ssh://root@host1 cluster status
-  minictl run -d --name web -p 8080:80 nginx`,
+		Example: `  minictl node add ssh://root@203.0.113.7   # set up a server as a new cluster
+  minictl node add ssh://root@203.0.113.8   # add another server
+  minictl deploy                            # run this directory's compose file
+  minictl compose logs -f                   # follow its logs on all hosts
+  minictl cluster status                    # see problems and their fixes
+  minictl run -d -p 8080:80 nginx           # docker's commands work too`,
 		Version:           c.Version,
 		SilenceErrors:     true,
 		SilenceUsage:      true,
@@ -89,13 +91,13 @@ func newRoot(c *console.Console, services func(*console.Console) []*cobra.Comman
 	c.Daemon.AddFlags(root.Flags())
 	root.Flags().BoolVarP(&c.Debug, "debug", "D", os.Getenv("MINICTL_DEBUG") != "", "Print the requests to the daemon")
 
-	root.AddGroup(&cobra.Group{ID: groupApps, Title: "Applications:"},
+	root.AddGroup(&cobra.Group{ID: groupApps, Title: "Hosts and Applications:"},
 		&cobra.Group{ID: groupMain, Title: "Common Commands:"},
 		&cobra.Group{ID: groupNouns, Title: "Management Commands:"},
 		&cobra.Group{ID: groupRest, Title: "Commands:"})
 
-	addGroup(root, groupNouns, cluster.NewCommand(c), node.NewCommand(c), network.NewCommand(c), route.NewCommand(c), alert.NewCommand(c),
-		backup.NewCommand(c),
+	addGroup(root, groupApps, cluster.NewCommand(c), node.NewCommand(c))
+	addGroup(root, groupNouns, network.NewCommand(c), route.NewCommand(c), alert.NewCommand(c), backup.NewCommand(c),
 		volume.NewCommand(c), container.NewCommand(c), image.NewCommand(c), system.NewCommand(c), contexts.NewCommand(c))
 	addServices(root, setup.Commands(c))
 	_ = root.RegisterFlagCompletionFunc("context", contexts.Complete())
@@ -114,7 +116,7 @@ func newRoot(c *console.Console, services func(*console.Console) []*cobra.Comman
 	inheritRootFlags(root)
 	setUpNode(root, c)
 	setUpFailover(root, c)
-	addGroup(root, groupMain, daemon...)
+	addGroup(root, groupRest, daemon...)
 	refuseUnknown(root)
 	return root
 }

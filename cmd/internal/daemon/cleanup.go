@@ -39,7 +39,7 @@ type cleaning struct{ wanted, force, purge bool }
 func (c *cleaning) flags(f *pflag.FlagSet) {
 	f.BoolVar(&c.wanted, "cleanup", false, "remove what a stopped daemon left in the kernel: "+
 		"links, rules, namespaces, mounts, cgroups, sysctls; images and volumes stay")
-	f.BoolVar(&c.force, "force", false, "with --cleanup: end containers that still run")
+	f.BoolVar(&c.force, "force", false, "with --cleanup: kill containers that are still running")
 	f.BoolVar(&c.purge, "purge", false, "with --cleanup: remove --data-root, too, with all images, containers and volumes")
 }
 

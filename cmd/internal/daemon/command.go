@@ -28,16 +28,24 @@ func Command(version string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "daemon [OPTIONS]",
 		Short: "Run the daemon on this host",
-		Long: "Run the daemon on this host. It needs no configuration: a host alone is a cluster of one, with overlay networks\n" +
-			"that work at once. Ending it leaves containers running; the next one takes them up again.\n\n" +
-			"SIGHUP makes it read its configuration file again. While it runs there can change: debug, log-level and labels, how registries\n" +
-			"are reached, and what containers get that do not say.\n\n" +
-			"With --cluster-store an etcd, Consul or ZooKeeper that you run holds the cluster's state. Hosts whose daemons are started\n" +
-			"with it find each other there, without cluster init or join.\n\n" +
-			"With --halt it ends the daemon that runs, and all containers: each as stop would, and those that their restart policy wants\n" +
-			"come back with the next daemon. systemd does this before the host goes down; other inits have to be told.\n\n" +
-			"With --cleanup nothing is run: what a stopped daemon and its containers left in the kernel is removed, as a reboot\n" +
-			"would.",
+		Long: `Run the daemon on this host. It needs no configuration: a single host is a
+cluster of one, with working overlay networks. Containers keep running while the
+daemon is stopped or restarted.
+
+SIGHUP reloads the configuration file. These settings can be reloaded: debug,
+log-level, labels, registry settings and container defaults. If any other
+setting has changed, the reload applies nothing.
+
+With --cluster-store, your own etcd, Consul or ZooKeeper holds the cluster's
+state. Hosts that use the same store form a cluster without cluster init or
+join.
+
+--halt stops the running daemon and all containers. Their restart policies apply
+when the daemon next starts. systemd does this at shutdown; with another init
+system, set it up yourself.
+
+--cleanup removes what a stopped daemon and its containers left in the kernel,
+as a reboot would, and exits.`,
 		Example: `  minictl daemon
   minictl daemon --data-root /srv/minictl --debug
   minictl daemon -H unix:///run/minictl/minictl.sock -H unix:///var/run/docker.sock
@@ -103,7 +111,7 @@ func Command(version string) *cobra.Command {
 
 	cfg.Flags(cmd.Flags())
 	cmd.Flags().BoolVar(&validate, "validate", false, "check the configuration and exit")
-	cmd.Flags().BoolVar(&halts, "halt", false, "end the running daemon and all containers, as before the host goes down")
+	cmd.Flags().BoolVar(&halts, "halt", false, "stop the running daemon and all containers, as for a shutdown")
 	clean.flags(cmd.Flags())
 	return cmd
 }

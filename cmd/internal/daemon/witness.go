@@ -45,11 +45,14 @@ func WitnessCommand(version string) *cobra.Command {
 	all := pflag.NewFlagSet("witness", pflag.ContinueOnError)
 	cmd := &cobra.Command{
 		Use:   "witness [OPTIONS]",
-		Short: "Vote in a cluster of other hosts, and run no containers",
-		Long: "Vote in a cluster of other hosts, and run no containers. Of two hosts only one votes, and if it dies the other has\n" +
-			"no leader until an operator recovers. With a witness, any two of the three suffice. It needs port 7946 (TCP and UDP)\n" +
-			"and no runc, and touches neither links nor firewall.\n\n" +
-			"--join and --token are needed once; afterwards it knows its cluster. minictl cluster leave, on it, ends that.",
+		Short: "Run a witness, which votes in a cluster but runs no containers",
+		Long: `Run a witness, which votes in a cluster but runs no containers. With a witness
+on a third machine, a cluster of two managers survives the loss of either. A
+witness needs port 7946 (TCP and UDP). It needs no runc, and does not change
+network interfaces or the firewall.
+
+--join and --token are needed only for the first start. To remove the witness,
+run minictl cluster leave on its machine.`,
 		Example: `  minictl witness --join 192.168.66.11 --token MCTL1-...
   minictl witness`,
 		Args: cobra.NoArgs,
@@ -84,10 +87,10 @@ func WitnessCommand(version string) *cobra.Command {
 	}
 
 	cmd.Flags().StringVar(&join.Remote, "join", "", "HOST[:PORT] of any manager of the cluster")
-	cmd.Flags().StringVar(&join.Token, "token", "", "its join token: minictl cluster token, on a manager, prints it")
-	cmd.Flags().StringVar(&join.AdvertiseAddr, "advertise-addr", "", "address or interface that the others reach this machine by")
-	cmd.Flags().StringVar(&join.ListenAddr, "listen-addr", "", "address or interface to listen on, if it differs")
-	cmd.Flags().BoolVar(&join.DialOut, "dial-out", false, "the others cannot dial this machine")
+	cmd.Flags().StringVar(&join.Token, "token", "", "join token for a manager, from minictl cluster token")
+	cmd.Flags().StringVar(&join.AdvertiseAddr, "advertise-addr", "", "address or interface advertised to other hosts")
+	cmd.Flags().StringVar(&join.ListenAddr, "listen-addr", "", "address or interface to listen on, if not the advertised one")
+	cmd.Flags().BoolVar(&join.DialOut, "dial-out", false, "only connect outward, for a machine that other hosts cannot reach")
 	return cmd
 }
 

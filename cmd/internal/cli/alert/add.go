@@ -30,7 +30,7 @@ func newAddCommand(c *console.Console) *cobra.Command {
 		Use:     "add [OPTIONS] NAME [URL|-]",
 		Aliases: []string{"create"},
 		Short:   "Send the cluster's problems to a URL",
-		Long: `Send the cluster's problems to a URL, once that has accepted a test message.
+		Long: `Send the cluster's problems to a URL. The URL must first accept a test message.
 
   Slack      https://hooks.slack.com/services/...
   Discord    https://discord.com/api/webhooks/...
@@ -53,7 +53,8 @@ read from standard input.`,
 	}
 
 	fs := cmd.Flags()
-	fs.StringVar(&o.alertType, "type", "", "Format for a server of your own: webhook, slack, discord, ntfy or telegram (default: by the URL)")
+	fs.StringVar(&o.alertType, "type", "",
+		"Message format: webhook, slack, discord, ntfy or telegram (default: detected from the URL)")
 	fs.BoolVar(&o.heartbeat, "heartbeat", false, "Call the URL every minute to show that the cluster is alive, and send no messages")
 	fs.BoolVar(&o.noTest, "no-test", false, "Add the alert without a test message")
 	fs.StringVar(&o.stack, "stack", "", "Report only this stack's problems, and their causes")

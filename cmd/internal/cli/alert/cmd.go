@@ -74,10 +74,10 @@ func newSilenceCommand(c *console.Console) *cobra.Command {
 	var stack string
 	cmd := &cobra.Command{
 		Use:   "silence [OPTIONS] DURATION",
-		Short: "Hold back messages for a time",
-		Long: `Hold back messages for up to 7 days, as during maintenance. Heartbeats go on.
-Problems that outlast the silence are reported at its end. A duration of 0 ends
-the silence.`,
+		Short: "Silence alerts for a time",
+		Long: `Silence alerts for up to 7 days, for example during maintenance. Heartbeats
+continue. Problems that remain when the silence ends are reported then. A
+duration of 0 ends the silence.`,
 		Example:               "  minictl alert silence 2h\n  minictl alert silence --stack staging 1d\n  minictl alert silence 0",
 		Args:                  console.Exactly(1),
 		ValidArgsFunction:     complete.None,
@@ -86,7 +86,7 @@ the silence.`,
 			return runSilence(ctx, c, clusterapi.New(cl), stack, args[0])
 		}),
 	}
-	cmd.Flags().StringVar(&stack, "stack", "", "Hold back only the messages about this stack")
+	cmd.Flags().StringVar(&stack, "stack", "", "Silence only the messages about this stack")
 	_ = cmd.RegisterFlagCompletionFunc("stack", complete.Stacks(c))
 	return cmd
 }

@@ -25,8 +25,9 @@ var errDeclined = errors.New("nothing was changed")
 func NewCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backup COMMAND",
-		Short: "Keep volumes, state and images off site, with restic",
-		Example: `  minictl backup init s3:https://s3.example.com/shop --password-file pw --env-file keys
+		Short: "Manage off-site backups of volumes, stacks and images, with restic",
+		Example: `  minictl backup init s3:https://s3.example.com/shop --env-file backup.env
+  minictl backup status
   minictl backup restore`,
 	}
 	cmd.AddCommand(newInitCommand(c), newUpdateCommand(c), newStatusCommand(c), newDisableCommand(c),
@@ -56,7 +57,7 @@ func newCheckCommand(c *console.Console) *cobra.Command {
 	var req api.BackupCheckRequest
 	cmd := &cobra.Command{
 		Use:                   "check [OPTIONS]",
-		Short:                 "Read the backups back, to find damage",
+		Short:                 "Check the backups for damage by reading them",
 		Example:               "  minictl backup check\n  minictl backup check --read-data-subset 10%",
 		Args:                  console.NoArgs,
 		ValidArgsFunction:     complete.None,
@@ -102,7 +103,7 @@ func newDisableCommand(c *console.Console) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:                   "disable [OPTIONS]",
-		Short:                 "End backups, and forget the repository's credentials",
+		Short:                 "Turn backups off, and forget the repository's credentials",
 		Example:               "  minictl backup disable",
 		Args:                  console.NoArgs,
 		ValidArgsFunction:     complete.None,

@@ -30,10 +30,10 @@ func (o *settingOptions) addFlags(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&o.envFiles, "env-file", nil, "File with variables for restic, such as AWS_ACCESS_KEY_ID")
 	flags.StringArrayVarP(&o.options, "option", "o", nil, "Extended option of restic, such as s3.region=eu-west-1")
 	flags.Var((*duration.Flag)(&o.policy.Every), "every", "Interval between backups, or 0 for no schedule")
-	flags.IntVar(&keep.Last, "keep-last", keep.Last, "Keep this many of the latest backups")
-	flags.IntVar(&keep.Daily, "keep-daily", keep.Daily, "Keep the last backup of this many days")
-	flags.IntVar(&keep.Weekly, "keep-weekly", keep.Weekly, "Keep the last backup of this many weeks")
-	flags.IntVar(&keep.Monthly, "keep-monthly", keep.Monthly, "Keep the last backup of this many months")
+	flags.IntVar(&keep.Last, "keep-last", keep.Last, "Number of most recent backups to keep")
+	flags.IntVar(&keep.Daily, "keep-daily", keep.Daily, "Number of daily backups to keep")
+	flags.IntVar(&keep.Weekly, "keep-weekly", keep.Weekly, "Number of weekly backups to keep")
+	flags.IntVar(&keep.Monthly, "keep-monthly", keep.Monthly, "Number of monthly backups to keep")
 	flags.BoolVar(&keep.All, "keep-all", false, "Never remove a backup, as an append-only repository requires")
 }
 
@@ -63,10 +63,13 @@ func newInitCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "init [OPTIONS] [REPOSITORY]",
 		Short: "Choose the restic repository for regular backups",
-		Long: `Choose the restic repository for regular backups, and create it if need be.
-The files are read once, here. The managers keep their contents encrypted.
-An env file may also set RESTIC_REPOSITORY and RESTIC_PASSWORD.`,
-		Example: `  minictl backup init s3:https://s3.example.com/shop --password-file pw --env-file keys
+		Long: `Choose the restic repository for regular backups, and create it if it does not
+exist.
+
+The password file and the env files are read once, on this machine. The managers
+store their contents encrypted. An env file may also set RESTIC_REPOSITORY and
+RESTIC_PASSWORD.`,
+		Example: `  minictl backup init s3:https://s3.example.com/shop --env-file backup.env
   minictl backup init sftp:backup@nas.example.com:shop --password-file pw --every 6h`,
 		Args:                  console.Between(0, 1),
 		ValidArgsFunction:     complete.None,

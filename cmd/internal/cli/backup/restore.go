@@ -28,9 +28,12 @@ func newRestoreCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore [OPTIONS] [VOLUME]",
 		Short: "Restore one volume, or everything into a new cluster",
-		Long: `Restore one volume, with those that were copied together with it. Without a volume,
-restore everything into a cluster that has no services. The command lists what it
-will do, and asks. It deletes no data, and can be repeated if it is interrupted.`,
+		Long: `Restore VOLUME from an off-site backup, along with the volumes that were copied
+together with it. Without VOLUME, restore everything into a cluster that has no
+services.
+
+The command prints its plan and asks you to confirm. It deletes no data, and you
+can repeat it if it is interrupted.`,
 		Example: `  minictl backup restore
   minictl backup restore --rehearsal
   minictl backup restore --replace db1=host2
@@ -55,7 +58,7 @@ will do, and asks. It deletes no data, and can be repeated if it is interrupted.
 	flags.StringSliceVar(&req.Skip, "skip", nil, `Volume or service to leave out, or "images"`)
 	flags.StringVar(&req.To, "to", "", "Host to restore the volume on (default: its own, if that is up)")
 	flags.StringVar(&req.From, "from", "", "Host that had the volume, if several had one of that name")
-	flags.BoolVar(&req.Only, "only", false, "Leave the volumes that were copied together with this one as they are")
+	flags.BoolVar(&req.Only, "only", false, "Do not restore the other volumes that were copied together with this one")
 	flags.BoolVar(&req.Rehearsal, "rehearsal", false, "Restore on a spare server, without disturbing the real cluster")
 	console.AddForceFlag(flags, &force)
 	_ = cmd.RegisterFlagCompletionFunc("to", complete.NodeFlag(c))

@@ -24,7 +24,7 @@ func newStatusCommand(c *console.Console) *cobra.Command {
 	var format string
 	cmd := &cobra.Command{
 		Use:                   "status [OPTIONS]",
-		Short:                 "Show the setting, the last backup and what it leaves out",
+		Short:                 "Show the backup settings, the last backup and what it left out",
 		Example:               "  minictl backup status",
 		Args:                  console.NoArgs,
 		ValidArgsFunction:     complete.None,

@@ -18,8 +18,11 @@ func newAdvertiseCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "advertise [OPTIONS] ADDRESS",
 		Short: "Change the address at which the other hosts reach this one",
-		Long: "Change the address at which the other hosts reach this one. ADDRESS is an IP address or an interface, with an optional\n" +
-			"port. Containers keep running. The address is not tested: if the others do not follow, run the command again with the old one.",
+		Long: `Change the address at which the other hosts reach this one. ADDRESS is an IP
+address or an interface, with an optional port. Containers keep running.
+
+The address is not tested. If the other hosts cannot reach it, run the command
+again with the old address.`,
 		Example:               "  minictl cluster advertise 203.0.113.7\n  minictl cluster advertise eth1",
 		Args:                  console.Exactly(1),
 		ValidArgsFunction:     complete.None,

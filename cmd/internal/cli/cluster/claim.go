@@ -16,9 +16,10 @@ func newClaimCommand(c *console.Console) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "claim [OPTIONS]",
-		Short: "Put this copy of a host in the place of the original",
-		Long: "Put this machine, which was started from a copy of a host's disk, in the place of that host. It is refused while the\n" +
-			"original is up. If the original returns, it is kept out as the copy.",
+		Short: "Make this clone of a host replace the original",
+		Long: `Make this machine, which was booted from a clone or snapshot of a host's disk,
+replace that host. The command fails while the original is up. If the original
+returns later, it is treated as a clone and kept out of the cluster.`,
 		Example:               "  minictl cluster claim",
 		Args:                  console.NoArgs,
 		ValidArgsFunction:     complete.None,

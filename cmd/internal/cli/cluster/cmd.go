@@ -182,7 +182,8 @@ func newJoinCommand(c *console.Console) *cobra.Command {
 	fs.StringVar(&req.Token, "token", "", "Token for entry into the cluster")
 	fs.StringVar(&req.AdvertiseAddr, "advertise-addr", "",
 		"Address or interface advertised to other hosts (default: that of the route to HOST, or the public one behind NAT)")
-	fs.BoolVar(&req.DialOut, "dial-out", false, "Other hosts cannot dial this one; needs an encrypted cluster")
+	fs.BoolVar(&req.DialOut, "dial-out", false,
+		"Only connect outward, for a host that others cannot reach; needs an encrypted cluster")
 	listenFlag(cmd, &req.ListenAddr)
 	fs.StringVar(&req.DataPathAddr, "data-path-addr", "",
 		"Address or interface for container traffic (default: --advertise-addr)")

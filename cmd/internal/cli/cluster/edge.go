@@ -38,10 +38,10 @@ type edgeFlags struct {
 func addEdgeFlags(cmd *cobra.Command) *edgeFlags {
 	fs := pflag.NewFlagSet("", pflag.ContinueOnError)
 	f := &edgeFlags{set: fs, acme: addACMEFlags(fs)}
-	fs.StringVar(&f.email, "acme-email", "", "Order certificates for routes under this address, and accept the CA's terms")
+	fs.StringVar(&f.email, "acme-email", "", "Email address for ordering the routes' certificates; accepts the CA's terms")
 	fs.StringVar(&f.directory, "acme-directory", "", "URL of the CA's ACME directory (default: Let's Encrypt's)")
 	fs.StringVar(&f.ca, "acme-ca", "", "File with the root certificate of a private ACME server")
-	fs.StringSliceVar(&f.trust, "trusted-proxy-add", nil, "Believe X-Forwarded-For and the PROXY protocol from this address or prefix")
+	fs.StringSliceVar(&f.trust, "trusted-proxy-add", nil, "Trust X-Forwarded-For and the PROXY protocol from this address or prefix")
 	fs.StringSliceVar(&f.distrust, "trusted-proxy-rm", nil, "Stop trusting this address or prefix")
 	fs.BoolVar(&f.accessLog, "access-log", false, "Log the requests to routes, for minictl route logs")
 	fs.StringVar(&f.serving, "edge-hosts", "", `Hosts that answer for routes, and get their private keys ("all", "managers")`)

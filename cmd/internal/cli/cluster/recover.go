@@ -25,10 +25,13 @@ func newRecoverCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "recover [OPTIONS]",
 		Short: "Make this host the leader after the cluster has lost its quorum",
-		Long: "Make this host the leader after too many managers were lost for good. Changes that were not replicated to this host\n" +
-			"are lost. If the other hosts return, they rejoin automatically and their containers keep running.\n\n" +
-			"After a manager or the cluster store has gone back to a snapshot, it makes this host's state the cluster's, and first\n" +
-			"lists what differs on the other hosts.",
+		Long: `Make this host the leader after too many managers were lost for good. Changes
+that were not replicated to this host are lost. If the other hosts return, they
+rejoin automatically and their containers keep running.
+
+Also use this command after a manager or the external store was reverted to a
+snapshot. It lists how the other hosts differ, and then makes the cluster use
+this host's state.`,
 		Example:               "  minictl cluster recover\n  minictl cluster recover --force",
 		Args:                  console.NoArgs,
 		ValidArgsFunction:     complete.None,

@@ -27,11 +27,17 @@ func newRejoinCommand(c *console.Console) *cobra.Command {
 	var force, dismiss bool
 	cmd := &cobra.Command{
 		Use:   "rejoin [OPTIONS] [NODE|ADDRESS]",
-		Short: "Abandon this partition's state and join the other partition",
-		Long: "Abandon this partition's state and join the other partition, after a restore or after minictl cluster recover was run in\n" +
-			"both. NODE is a manager there; it is needed only if there are several. The replicas that will stop are listed first.\n" +
-			"All other containers keep running.\n\n" +
-			"A host that the cluster does not list, or that knows none of its managers, needs --token and the ADDRESS of a manager.",
+		Short: "Rejoin the cluster after a restore or a split brain",
+		Long: `Abandon the state on this side of a split cluster, and join the other side. Use
+this after minictl cluster restore, or after minictl cluster recover was run on
+both sides. NODE is a manager on the other side, and is needed only if there are
+several.
+
+The command first lists the replicas that will stop. All other containers keep
+running.
+
+A host that the cluster does not list, or that knows none of its managers, needs
+--token and the ADDRESS of a manager.`,
 		Example:               "  minictl cluster rejoin\n  minictl cluster rejoin host2\n  minictl cluster rejoin --token MCTL1-… 192.168.66.11",
 		Args:                  console.Between(0, 1),
 		ValidArgsFunction:     complete.None,
@@ -51,7 +57,7 @@ func newRejoinCommand(c *console.Console) *cobra.Command {
 	fs := cmd.Flags()
 	console.AddForceFlag(fs, &force)
 	fs.StringVar(&req.Token, "token", "", "Join token, as minictl cluster token prints it on a manager")
-	fs.BoolVar(&dismiss, "dismiss", false, "Only take the services that an earlier rejoin has stopped out of the status")
+	fs.BoolVar(&dismiss, "dismiss", false, "Only clear the status warning about services that an earlier rejoin stopped")
 	return cmd
 }
 

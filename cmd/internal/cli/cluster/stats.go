@@ -27,8 +27,9 @@ func newStatsCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "stats [OPTIONS] [SERVICE]",
 		Short: "Show the past load of hosts, services and routes",
-		Long: `Show the means and peaks of a period in the last week, and its releases and problems.
-For a service, 100% CPU is one core. minictl dashboard shows the same as charts.`,
+		Long: `Show the average and peak load during a period in the last week, with that
+period's releases and problems. For a service, 100% CPU is one core. minictl
+dashboard shows the same data as charts.`,
 		Example:               "  minictl cluster stats --since 12h\n  minictl cluster stats --since 7d --format json shop_web",
 		Args:                  console.Between(0, 1),
 		ValidArgsFunction:     complete.Then(complete.Services(c), complete.None),

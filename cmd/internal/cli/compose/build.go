@@ -63,7 +63,7 @@ func (g *global) forImages(cmd *cobra.Command, withDeps string, do func(context.
 func (g *global) newBuildCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "build [OPTIONS] [SERVICE...]",
-		Short:   "Build the services' images, and change nothing that runs",
+		Short:   "Build the services' images without deploying them",
 		Example: "  minictl compose build --no-cache web",
 	}
 
@@ -75,7 +75,7 @@ func (g *global) newBuildCommand() *cobra.Command {
 	fs.String("ssh", "", "SSH agent socket or keys to expose to the build")
 	fs.String("progress", "", "")
 	_ = fs.MarkHidden("progress")
-	push := fs.Bool("push", false, "Push the images that the files name")
+	push := fs.Bool("push", false, "Push the images that are named in the compose files")
 
 	fs.StringP("memory", "m", "", "")
 	refuseFlag(cmd, "memory", "BuildKit has no such limit: leave it out")
@@ -138,11 +138,11 @@ func forLaterDeploy(ctx context.Context) context.Context {
 func (g *global) newPushCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "push [OPTIONS] [SERVICE...]",
-		Short:   "Push the built images that the files name; a deploy needs no registry",
+		Short:   "Push the built images that are named in the compose files (a deploy needs no registry)",
 		Example: "  minictl compose push web",
 	}
 
-	ignore := cmd.Flags().Bool("ignore-push-failures", false, "Push what can be, and only warn of the rest")
+	ignore := cmd.Flags().Bool("ignore-push-failures", false, "Warn about images that cannot be pushed, and continue")
 	quiet := cmd.Flags().BoolP("quiet", "q", false, "Push without printing progress information")
 	return g.forImages(cmd, "include-deps", func(ctx context.Context, d declared) error {
 		if *quiet {
@@ -192,14 +192,14 @@ func (g *global) transfer(ref, done string, ignoreFailure bool, do func() error)
 func (g *global) newPullCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "pull [OPTIONS] [SERVICE...]",
-		Short:   "Pull the services' images, for the next up",
+		Short:   "Pull the services' images without deploying them",
 		Example: "  minictl compose pull",
 	}
 
 	fs := cmd.Flags()
 	ignoreSwitches(cmd, "parallel", "no-parallel")
 	skipBuildable := fs.Bool("ignore-buildable", false, "Leave out the images that can be built")
-	ignore := fs.Bool("ignore-pull-failures", false, "Pull what can be, and only warn of the rest")
+	ignore := fs.Bool("ignore-pull-failures", false, "Warn about images that cannot be pulled, and continue")
 	policy := fs.String("policy", "", `Override pull_policy ("missing", "always")`)
 	quiet := fs.BoolP("quiet", "q", false, "Pull without printing progress information")
 

@@ -32,8 +32,9 @@ func NewCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "compose [OPTIONS] COMMAND",
 		Short: "Run an application with docker compose's commands, on all hosts",
-		Long: "Run an application with docker compose's commands, on all hosts. The project is that of the folder, or the stack that -p\n" +
-			"names. Services have their short names.",
+		Long: `Run an application with docker compose's commands, on all hosts. The commands
+act on the project in the current directory, or on the stack given with -p. Name
+services as in the compose file: web, not shop_web.`,
 		Example: `  minictl compose up -d
   minictl compose logs -f web
   minictl -H ssh://root@host1 compose -p shop ps`,
@@ -45,7 +46,8 @@ func NewCommand(c *console.Console) *cobra.Command {
 	deploy.AddFileFlags(fs, &g.files)
 	fs.StringVar(&g.ansi, "ansi", "auto", `When to print colours ("never", "always", "auto")`)
 	fs.StringVar(&g.progress, "progress", "auto", `How to show progress ("auto", "tty", "plain", "quiet")`)
-	fs.BoolVar(&g.allResources, "all-resources", false, "Let config show the networks, volumes and secrets that no service uses")
+	fs.BoolVar(&g.allResources, "all-resources", false,
+		"With config, include the networks, volumes and secrets that no service uses")
 	fs.Int("parallel", -1, "") // it limits docker compose's own requests, which the cluster makes here
 	fs.BoolVar(&g.noANSI, "no-ansi", false, "")
 	fs.StringVar(&g.files.Dir, "workdir", "", "")

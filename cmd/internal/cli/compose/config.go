@@ -27,10 +27,11 @@ type configOptions struct {
 func (g *global) newConfigCommand() *cobra.Command {
 	var o configOptions
 	cmd := &cobra.Command{
-		Use:               "config [OPTIONS] [SERVICE...]",
-		Aliases:           []string{"convert"},
-		Short:             "Print the files, merged and with their variables filled in",
-		Long:              "Print the files, merged and with their variables filled in. This needs no daemon: up --dry-run says what one would do.",
+		Use:     "config [OPTIONS] [SERVICE...]",
+		Aliases: []string{"convert"},
+		Short:   "Print the compose files, merged and with their variables filled in",
+		Long: `Print the compose files, merged and with their variables filled in. This needs
+no daemon. To see what a deploy would change, run minictl deploy --dry-run.`,
 		Example:           "  minictl compose config\n  minictl compose config --services",
 		ValidArgsFunction: g.completeServices,
 		RunE: func(cmd *cobra.Command, names []string) error {
@@ -53,7 +54,7 @@ func (g *global) newConfigCommand() *cobra.Command {
 	fs.BoolVarP(&o.quiet, "quiet", "q", false, "Only check the files, and print nothing")
 	fs.BoolVar(&o.noInterpolate, "no-interpolate", false, "Leave the variables as they are written")
 	fs.BoolVar(&o.variables, "variables", false, "List the files' variables and their defaults")
-	fs.BoolVar(&o.environment, "environment", false, "List the values that variables get")
+	fs.BoolVar(&o.environment, "environment", false, "Print the environment used to fill in variables")
 	fs.BoolVar(&o.services, "services", false, "List the services' names")
 	fs.BoolVar(&o.volumes, "volumes", false, "List the volumes' names")
 	fs.BoolVar(&o.networks, "networks", false, "List the networks' names")

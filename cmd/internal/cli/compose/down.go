@@ -33,18 +33,19 @@ func (g *global) newDownCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "down [OPTIONS] [SERVICE...]",
 		Short: "Remove the services and networks, on all hosts",
-		Long: "Remove the services, dependents first, and then the networks, secrets, configs and history. Volumes stay unless -v is given.\n" +
-			"With names, only those services go, and the ones that depend on them.",
+		Long: `Remove the services, dependents first, and then the networks, secrets, configs
+and release history. Volumes are kept unless you add -v. If you name services,
+only they and their dependents are removed.`,
 		Example: "  minictl compose down\n  minictl compose -p shop down -v --rmi local",
 	}
 
 	var o downOptions
 	g.addDryRun(cmd)
 	timeout, fs := addTimeout(cmd), cmd.Flags()
-	fs.BoolVarP(&o.volumes, "volumes", "v", false, "Remove the files' named and anonymous volumes on all hosts, except external ones")
+	fs.BoolVarP(&o.volumes, "volumes", "v", false, "Remove the project's named and anonymous volumes on all hosts, except external ones")
 	fs.BoolVar(&o.volumes, "volume", false, "") // docker compose takes this spelling too
 	_ = fs.MarkHidden("volume")
-	fs.BoolVar(&o.orphans, "remove-orphans", false, "Also remove the services that the files no longer have, and the containers of run")
+	fs.BoolVar(&o.orphans, "remove-orphans", false, "Also remove one-off containers, and services not in the compose files")
 	fs.StringVar(&o.images, "rmi", "", `Remove the services' images on all hosts: "all", or "local" for those without a name in the files`)
 
 	return g.verb(cmd, func(ctx context.Context, p *project, names []string) error {
@@ -239,7 +240,7 @@ func (g *global) newRemoveCommand() *cobra.Command {
 
 	fs := cmd.Flags()
 	force := fs.BoolP("force", "f", false, "Don't ask to confirm removal")
-	stop := fs.BoolP("stop", "s", false, "Also remove services that run")
+	stop := fs.BoolP("stop", "s", false, "Also stop and remove running services")
 	volumes := fs.BoolP("volumes", "v", false, "Remove their anonymous volumes")
 	fs.BoolP("all", "a", false, "") // docker compose ignores it too
 	_ = fs.MarkHidden("all")

@@ -88,7 +88,8 @@ func (g *global) newExecCommand() *cobra.Command {
 	fs.StringP("user", "u", "", "Run the command as this user")
 	fs.StringP("workdir", "w", "", "Working directory inside the container")
 	env := fs.StringArrayP("env", "e", nil, "Set environment variables")
-	noTTY := fs.BoolP("no-tty", "T", false, "Allocate no pseudo-TTY (default: only if input and output are terminals)")
+	noTTY := fs.BoolP("no-tty", "T", false,
+		"Do not allocate a pseudo-TTY (default: allocate one if input and output are terminals)")
 	interactive, tty := fs.BoolP("interactive", "i", true, ""), fs.BoolP("tty", "t", true, "")
 	_, _ = fs.MarkHidden("interactive"), fs.MarkHidden("tty")
 

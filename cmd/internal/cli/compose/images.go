@@ -30,7 +30,7 @@ type imageRow struct {
 func (g *global) newImagesCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "images [OPTIONS] [SERVICE...]",
-		Short:   "List the images that the replicas have",
+		Short:   "List the images that the replicas use",
 		Example: "  minictl compose images",
 	}
 	format := cmd.Flags().String("format", "table", tableOrJSONHelp)

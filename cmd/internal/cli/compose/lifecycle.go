@@ -41,9 +41,10 @@ func (g *global) changing(cmd *cobra.Command, do func(ctx context.Context, p *pr
 func (g *global) newStopCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "stop [OPTIONS] [SERVICE...]",
-		Short: "Stop services, and keep them",
-		Long: "Stop services, dependents first. They keep their data, their logs and their number of replicas, and stay stopped until\n" +
-			"start or a deploy, also through reboots.",
+		Short: "Stop services without removing them",
+		Long: `Stop services, dependents first. They keep their data, their logs and their
+number of replicas. They stay stopped, even after a reboot, until you start or
+deploy them.`,
 		Example: "  minictl compose stop worker",
 	}
 
@@ -124,8 +125,9 @@ func (g *global) newRestartCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restart [OPTIONS] [SERVICE...]",
 		Short: "Replace the replicas of services, one by one",
-		Long: "Give services new replicas of the image and settings that they have, by a rolling update. Changes to the files need up.\n" +
-			"A one-shot service runs again only if it is named.",
+		Long: `Replace the replicas of services in a rolling update, with the same image and
+settings. To apply changes to the compose files, use minictl deploy. A one-shot
+service runs again only if you name it.`,
 		Example: "  minictl compose restart web",
 	}
 

@@ -35,12 +35,12 @@ func (g *global) newLogsCommand() *cobra.Command {
 
 func addLogsFlags(cmd *cobra.Command) *logsOptions {
 	o, fs := &logsOptions{}, cmd.Flags()
-	fs.BoolVarP(&o.follow, "follow", "f", false, "Follow log output, also of the replicas that come later")
+	fs.BoolVarP(&o.follow, "follow", "f", false, "Follow log output, including replicas that start later")
 	fs.IntVar(&o.index, "index", 0, "Show only the replica with this number")
 	fs.StringVar(&o.since, "since", "", `Show logs since timestamp (e.g. "2013-01-02T13:23:37Z") or relative (e.g. "42m" for 42 minutes)`)
 	fs.StringVar(&o.until, "until", "", `Show logs before a timestamp (e.g. "2013-01-02T13:23:37Z") or relative (e.g. "42m" for 42 minutes)`)
 	fs.StringVarP(&o.tail, "tail", "n", "all", "Number of lines to show from the end of each replica's log")
-	fs.IntVar(&o.release, "release", 0, "Show only the containers of this release of stack history, also if it has failed")
+	fs.IntVar(&o.release, "release", 0, "Show only the logs of this release, even a failed one (see minictl stack history)")
 	o.addLayoutFlags(fs, "t")
 	return o
 }

@@ -36,11 +36,11 @@ func (g *global) newPsCommand() *cobra.Command {
 
 	var o psOptions
 	fs := cmd.Flags()
-	fs.BoolVarP(&o.all, "all", "a", false, "Also show the replicas that have stopped, and the containers of run")
+	fs.BoolVarP(&o.all, "all", "a", false, "Also show stopped replicas and one-off containers")
 	fs.StringVar(&o.filter, "filter", "", "Filter by a property: status=STATUS")
 	fs.StringVar(&o.Format, "format", "", console.FormatHelp)
 	fs.BoolVar(&o.NoTrunc, "no-trunc", false, "Don't truncate output")
-	fs.BoolVar(&o.orphans, "orphans", true, "Include the services that the files no longer have")
+	fs.BoolVar(&o.orphans, "orphans", true, "Include services that are no longer in the compose files")
 	fs.BoolVarP(&o.Quiet, "quiet", "q", false, "Only display the containers' IDs")
 	fs.BoolVar(&o.services, "services", false, "Only display the services' names")
 	fs.StringArrayVar(&o.statuses, "status", nil, "Filter by status: paused, restarting, removing, running, dead, created or exited")

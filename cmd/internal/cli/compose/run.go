@@ -24,10 +24,14 @@ func (g *global) newRunCommand() *cobra.Command {
 	var o runOptions
 	cmd := &cobra.Command{
 		Use:   "run [OPTIONS] SERVICE [COMMAND] [ARG...]",
-		Short: "Run a one-off command in a new container of a service, where its data is",
-		Long: "Run a command in a new container with the image, variables, secrets, networks and mounts of a service, as the last release\n" +
-			"that succeeded has them. A service that is not deployed is taken from the files. The container gets none of its traffic.\n" +
-			"With --rm it is stopped if this command is killed or loses its connection, unless -d is given.",
+		Short: "Run a one-off command in a new container of a service, on the host with its data",
+		Long: `Run a command in a new container with a service's image, variables, secrets,
+networks and mounts. These come from the last successful release, or from the
+compose files if the service is not deployed. The container gets none of the
+service's traffic.
+
+With --rm and without -d, the container is stopped if this command is killed or
+loses its connection.`,
 		Example: `  minictl compose run --rm web ./manage.py shell
   minictl compose run --rm -T db pg_dump -h db shop > shop.sql`,
 		Args:              console.AtLeast(1),

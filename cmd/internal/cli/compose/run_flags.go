@@ -45,7 +45,8 @@ func (o *runOptions) addFlags(cmd *cobra.Command) {
 	fs.BoolVarP(&o.Detach, "detach", "d", false, "Run container in background and print container ID")
 	fs.StringVar(&o.Name, "name", "", "Assign a name to the container")
 	fs.BoolVarP(&o.Stdin, "interactive", "i", true, "Keep STDIN open even if not attached")
-	fs.BoolVarP(&o.noTTY, "no-tty", "T", false, "Allocate no pseudo-TTY (default: only if input and output are terminals)")
+	fs.BoolVarP(&o.noTTY, "no-tty", "T", false,
+		"Do not allocate a pseudo-TTY (default: allocate one if input and output are terminals)")
 	fs.BoolVarP(&o.tty, "tty", "t", true, "")
 	_ = fs.MarkHidden("tty")
 
@@ -62,8 +63,8 @@ func (o *runOptions) addFlags(cmd *cobra.Command) {
 	fs.BoolVarP(&o.ServicePorts, "service-ports", "P", false, "Publish the service's ports on the container's host")
 
 	fs.BoolVar(&o.noDeps, "no-deps", false, "Don't start the services that it depends on")
-	fs.BoolVar(&o.removeOrphans, "remove-orphans", false, "Remove the services that the files no longer have, and exited containers of run")
-	fs.BoolVar(&o.build, "build", false, "Build the image, and run the service as the files have it")
+	fs.BoolVar(&o.removeOrphans, "remove-orphans", false, "Remove exited one-off containers, and services not in the compose files")
+	fs.BoolVar(&o.build, "build", false, "Build the image, and take the service's settings from the compose files")
 	fs.StringVar(&o.pull, "pull", "policy", `Pull the image before running ("always", "missing", "never")`)
 	fs.BoolVarP(&o.quiet, "quiet", "q", false, "Don't print anything to STDOUT")
 	fs.BoolVar(&o.quietBuild, "quiet-build", false, "Don't announce a build")

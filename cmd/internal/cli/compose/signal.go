@@ -22,7 +22,7 @@ func (g *global) newKillCommand() *cobra.Command {
 	}
 
 	signal := cmd.Flags().StringP("signal", "s", "SIGKILL", "Signal to send to the replicas")
-	orphans := cmd.Flags().Bool("remove-orphans", false, "Include the services that the files no longer have")
+	orphans := cmd.Flags().Bool("remove-orphans", false, "Include services that are no longer in the compose files")
 	return g.changing(cmd, func(ctx context.Context, p *project, chosen []service, _ graph) error {
 		if *orphans && cmd.Flags().NArg() == 0 {
 			chosen = append(chosen, p.orphans()...)
@@ -73,7 +73,7 @@ func (g *global) newPauseCommand() *cobra.Command {
 func (g *global) newUnpauseCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "unpause [OPTIONS] [SERVICE...]",
-		Short:   "Let paused services go on",
+		Short:   "Unpause the processes of services",
 		Example: "  minictl compose unpause worker",
 	}
 	g.addDryRun(cmd)

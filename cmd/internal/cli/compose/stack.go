@@ -44,7 +44,7 @@ func NewStackLogsCommand(c *console.Console) *cobra.Command {
 
 // AddVolumesFlag gives stack rm the flag -v, with which it is compose down -v.
 func AddVolumesFlag(c *console.Console, rm *cobra.Command) {
-	volumes := rm.Flags().BoolP("volumes", "v", false, "Wait for the stack's end, and remove its volumes on all hosts, as compose down -v does")
+	volumes := rm.Flags().BoolP("volumes", "v", false, "Wait until the stack is removed, then remove its volumes on all hosts")
 	plain := rm.RunE
 
 	rm.RunE = func(cmd *cobra.Command, names []string) error {
@@ -69,7 +69,7 @@ func AddVolumesFlag(c *console.Console, rm *cobra.Command) {
 func NewServiceRestartCommand(c *console.Console) *cobra.Command {
 	return &cobra.Command{
 		Use:                   "restart SERVICE...",
-		Short:                 "Replace a service's replicas one by one, with the image that it has",
+		Short:                 "Replace a service's replicas one by one, with the same image",
 		Example:               "  minictl service restart shop_web",
 		Args:                  console.AtLeast(1),
 		ValidArgsFunction:     complete.Services(c),

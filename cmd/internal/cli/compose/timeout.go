@@ -18,7 +18,7 @@ const defaultGrace = 10 * time.Second
 
 // addTimeout adds the flag --timeout. The returned function gives the flag's value, or nil if the user has not set it.
 func addTimeout(cmd *cobra.Command) func() *int {
-	seconds := cmd.Flags().IntP("timeout", "t", 0, "Kill what has not stopped after so many seconds (default: stop_grace_period)")
+	seconds := cmd.Flags().IntP("timeout", "t", 0, "Seconds to wait before killing a container (default: stop_grace_period)")
 	return func() *int {
 		if cmd.Flags().Changed("timeout") {
 			return seconds

@@ -38,10 +38,15 @@ type upScope struct {
 func (g *global) newUpCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "up [OPTIONS] [SERVICE...]",
-		Short: "Build and deploy the project, or some services with those that they depend on",
-		Long: "Build and deploy the project, as minictl deploy does, and follow its logs until all services have exited. Ctrl-C stops nothing.\n" +
-			"With -d the command returns once all replicas are ready, and the cluster still rolls back an update that fails soon after.\n" +
-			"With --exit-code-from or --abort-on-container-*, nothing is rolled back, and the services stop when the command ends.",
+		Short: "Build and deploy the project, or the named services and their dependencies",
+		Long: `Build and deploy the project, as minictl deploy does, and follow its logs until
+all services have exited. Ctrl-C leaves the services running.
+
+With -d, the command returns once all replicas are ready. The cluster still
+rolls back an update that fails soon after.
+
+With --exit-code-from or --abort-on-container-*, nothing is rolled back, and the
+services stop when the command ends.`,
 		Example: `  minictl compose up -d
   minictl compose up --wait
   minictl compose -p ci up --exit-code-from tests`,
@@ -53,8 +58,8 @@ func (g *global) newUpCommand() *cobra.Command {
 	o.AddFlags(g.c, cmd)
 	o.logs.addLayoutFlags(fs, "")
 	timeout := addTimeout(cmd)
-	fs.BoolVarP(&o.detach, "detach", "d", false, "Return once the replicas are ready, and follow no logs")
-	fs.BoolVar(&o.Wait, "wait", false, "Stay until the release has succeeded or is rolled back, and follow no logs")
+	fs.BoolVarP(&o.detach, "detach", "d", false, "Return once the replicas are ready, without following logs")
+	fs.BoolVar(&o.Wait, "wait", false, "Wait until the release has succeeded or is rolled back, without following logs")
 	fs.IntVar(&o.WaitSeconds, "wait-timeout", 0, "Roll back if the services are not ready after this many seconds")
 	fs.BoolVar(&o.NoStart, "no-start", false, "Leave new and changed services stopped")
 	fs.StringArrayVar(&o.attach, "attach", nil, "Follow the logs of only these services")

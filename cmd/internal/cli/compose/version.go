@@ -14,7 +14,7 @@ func (g *global) newVersionCommand() *cobra.Command {
 	var short bool
 	cmd := &cobra.Command{
 		Use:               "version [OPTIONS]",
-		Short:             "Show the version, which is minictl's",
+		Short:             "Show the minictl version",
 		Example:           "  minictl compose version --short",
 		Args:              console.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,

@@ -29,7 +29,7 @@ func (o *ListOptions) AddFlags(fs *pflag.FlagSet, quietHelp, filterHelp string) 
 
 // AddNoTrunc registers --no-trunc for a list whose only shortening is that of [Console.Table].
 func (o *ListOptions) AddNoTrunc(fs *pflag.FlagSet) {
-	fs.BoolVar(&o.NoTrunc, "no-trunc", false, "Do not narrow the table to the terminal's width")
+	fs.BoolVar(&o.NoTrunc, "no-trunc", false, "Do not truncate the table to the terminal's width")
 }
 
 // List calls list with the format to print in: that of --format, else the one configured in config.json, else "table".

@@ -22,8 +22,9 @@ func NewServiceExecCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "exec [OPTIONS] SERVICE[.REPLICA] COMMAND [ARG...]",
 		Short: "Execute a command in a replica, on whichever host it runs",
-		Long: "Execute a command in a replica of a service, on whichever host it runs. Name the replica as 'minictl service ps'\n" +
-			"does, or only the service for the first one that runs. With --node, only the replicas on that host count.",
+		Long: `Execute a command in a replica of a service, on whichever host it runs. Name a
+replica as minictl service ps shows it, or name the service to use its first
+running replica. With --node, only the replicas on that host are considered.`,
 		Example: `  minictl service exec -it shop_web sh
   minictl service exec shop_web.2 cat /etc/hostname`,
 		Args:                  console.AtLeast(2),

@@ -31,7 +31,7 @@ func newForwardCommand(c *console.Console) *cobra.Command {
 		Use:   "port-forward [OPTIONS] SERVICE[.REPLICA]|CONTAINER [[ADDRESS:]LOCAL:]PORT...",
 		Short: "Forward local ports to a service or a container, on whichever host it runs",
 		Long: "Forward TCP ports of this machine to a replica of a service, or to a container, until interrupted. Connections travel\n" +
-			"through the API, so no port opens on a host. After an update or a move, new ones reach the new replica.",
+			"through the API, so no port opens on a host. After an update or a move, new connections reach the new replica.",
 		Example: `  minictl port-forward shop_db 5432
   minictl port-forward shop_web 8080:80 :9090    # the second on a free port`,
 		Args:                  console.AtLeast(2),

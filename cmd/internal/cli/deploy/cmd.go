@@ -23,8 +23,12 @@ func NewCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "deploy [OPTIONS] [SERVICE...]",
 		Short: "Build and run a compose project on the cluster",
-		Long: "Build and run a compose project on the cluster, as a stack. The files mean what they mean to docker compose.\n" +
-			"Only what has changed is touched. The command waits, and the cluster rolls the stack back if a service fails.",
+		Long: `Build and run a compose project on the cluster, as a stack. Run it in the
+directory with your compose file. It needs no registry, and updates only what
+has changed.
+
+The command waits until the services are ready. If one fails, the cluster rolls
+back to the previous release, if there is one.`,
 		Example: `  minictl deploy
   minictl deploy -f compose.yaml -f production.yaml -p shop --dry-run
   minictl -H ssh://root@host1 deploy`,
@@ -39,7 +43,7 @@ func NewCommand(c *console.Console) *cobra.Command {
 
 	fs := cmd.Flags()
 	AddFileFlags(fs, &files)
-	fs.BoolVar(&opts.prune, "prune", false, "Remove the services and networks that the files no longer have")
+	fs.BoolVar(&opts.prune, "prune", false, "Remove services and networks that are no longer in the compose files")
 	addProjectFlags(fs, &opts)
 	addSharedFlags(fs, &opts)
 	addTimeoutFlag(fs, &opts)
@@ -54,7 +58,7 @@ func NewCommand(c *console.Console) *cobra.Command {
 // AddFileFlags adds docker compose's flags that choose a project.
 func AddFileFlags(fs *pflag.FlagSet, files *composefile.Options) {
 	fs.StringArrayVarP(&files.Files, "file", "f", nil, "Compose configuration files")
-	fs.StringVarP(&files.Name, "project-name", "p", "", "Project name, which is the stack's")
+	fs.StringVarP(&files.Name, "project-name", "p", "", "Project name, which is also the stack's name")
 	fs.StringVar(&files.Dir, "project-directory", "", "Specify an alternate working directory (default: that of the first file)")
 	fs.StringArrayVar(&files.Profiles, "profile", nil, "Specify a profile to enable")
 	fs.StringArrayVar(&files.EnvFiles, "env-file", nil, "Specify an alternate environment file")
@@ -62,21 +66,23 @@ func AddFileFlags(fs *pflag.FlagSet, files *composefile.Options) {
 
 // addProjectFlags adds the flags of deploy and compose up.
 func addProjectFlags(fs *pflag.FlagSet, o *options) {
-	fs.BoolVar(&o.forceBuild, "build", false, "Run the builder even if nothing has changed, or a pull policy prefers another image")
-	fs.BoolVar(&o.noBuild, "no-build", false, "Build no image, and use those that exist")
+	fs.BoolVar(&o.forceBuild, "build", false, "Build images even if nothing has changed, or pull_policy prefers another image")
+	fs.BoolVar(&o.noBuild, "no-build", false, "Use existing images instead of building")
 	fs.StringVar(&o.pull, "pull", "", `Pull images before running ("always", "missing", "never")`)
-	fs.StringVar(&o.home, "home", "", "Host for the services that need one machine (default: that of the first deploy)")
+	fs.StringVar(&o.home, "home", "", "Host for services that use a host's paths, devices or network (default: the first deploy's)")
 	fs.BoolVar(&o.noDeps, "no-deps", false, "Leave out the services that the named ones depend on")
-	fs.BoolVar(&o.recreate, "force-recreate", false, "Give the named services, or all, new replicas even if nothing has changed")
-	fs.BoolVar(&o.recreateDeps, "always-recreate-deps", false, "Give the services that the named ones depend on new replicas")
+	fs.BoolVar(&o.recreate, "force-recreate", false, "Replace the replicas even if nothing has changed")
+	fs.BoolVar(&o.recreateDeps, "always-recreate-deps", false, "Replace the replicas of the named services' dependencies")
 	fs.BoolVarP(&o.renewAnonymous, "renew-anon-volumes", "V", false, "Give the services new, empty anonymous volumes")
 }
 
 // addSharedFlags adds the flags of deploy, compose up and stack rollback.
 func addSharedFlags(fs *pflag.FlagSet, o *options) {
 	fs.BoolVar(&o.dryRun, "dry-run", false, "Print the plan, and change nothing")
-	fs.BoolVar(&o.skipCopy, "skip-copy", false, "Do not copy scheduled volumes before changing their writers")
-	fs.BoolVar(&o.switchStorage, "switch-storage", false, "Let paths that have data get other storage, or the project's files again")
+	fs.BoolVar(&o.skipCopy, "skip-copy", false, "Skip the copy that is first taken of volumes with scheduled copies")
+	fs.BoolVar(&o.switchStorage, "switch-storage", false,
+		"Allow a mount that has data to switch to another volume or directory; the data is not moved. In a deploy, also "+
+			"let the project's files replace restored files in a relative mount, and delete files that the project lacks")
 	fs.BoolVar(&o.withAuth, "with-registry-auth", false, "Send registry credentials to the hosts")
 }
 
@@ -154,9 +160,12 @@ func NewRollbackCommand(c *console.Console) *cobra.Command {
 	var to int
 	cmd := &cobra.Command{
 		Use:   "rollback [OPTIONS] [STACK]",
-		Short: "Take a stack back to an earlier release",
-		Long: "Take a stack back to an earlier release: images, settings, files and secrets go back, and so does the list of services.\n" +
-			"Volumes are not touched. Without --to it undoes the last deploy. Run it again to undo the rollback.",
+		Short: "Roll a stack back to an earlier release",
+		Long: `Roll a stack back to an earlier release, with that release's services, images,
+settings, files and secrets. Data in volumes is not rolled back.
+
+Without --to, the command undoes the last deploy. Run it again to undo the
+rollback.`,
 		Example: `  minictl stack rollback shop
   minictl stack rollback --to 12 shop`,
 		Args:                  console.Between(0, 1),

@@ -49,7 +49,7 @@ func NewHistoryCommand(c *console.Console) *cobra.Command {
 	}
 
 	cmd.Flags().StringVar(&opts.Format, "format", "", `Format the output: "table", "json" or a Go template`)
-	cmd.Flags().BoolVar(&opts.NoTrunc, "no-trunc", false, "Do not narrow the table, and say in it why a release has failed")
+	cmd.Flags().BoolVar(&opts.NoTrunc, "no-trunc", false, "Do not truncate the table, and include why a release failed")
 	return cmd
 }
 

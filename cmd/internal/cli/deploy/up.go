@@ -42,8 +42,8 @@ type Observer interface {
 // AddFlags adds the flags that compose up and compose create have in common.
 func (u *Up) AddFlags(c *console.Console, cmd *cobra.Command) {
 	fs := cmd.Flags()
-	fs.BoolVar(&u.flags.prune, "remove-orphans", false, "Remove the services and networks that the files no longer have")
-	fs.StringArrayVar(&u.flags.scale, "scale", nil, "Run SERVICE=NUM replicas, whatever the files say")
+	fs.BoolVar(&u.flags.prune, "remove-orphans", false, "Remove services and networks that are no longer in the compose files")
+	fs.StringArrayVar(&u.flags.scale, "scale", nil, "Set the number of replicas (SERVICE=NUM), overriding the compose files")
 	fs.BoolVar(&u.flags.limits.NoRecreate, "no-recreate", false, "Only start and scale the services that exist, even if the files have changed")
 	addProjectFlags(fs, &u.flags)
 	addSharedFlags(fs, &u.flags)

@@ -38,12 +38,13 @@ func NewCommand(c *console.Console) *cobra.Command {
 		Use:   "doctor [OPTIONS] [[FROM] TO[:PORT] | URL]",
 		Short: "Diagnose why hosts or containers cannot reach each other",
 		Long: `Every host probes every other on the ports that the cluster uses. Each problem
-is reported with its cause and the command that cures it. Given two containers
-or services, doctor traces a packet from the first to the second, or to one of
-its ports. Given one service, it connects to its published ports on every host.
-Given a route's name or URL, it follows a visitor: DNS, ports 80 and 443, the
-certificate and the replicas. Whatever cluster status calls a problem counts
-too, even if doctor cannot find its cause.
+is reported with its cause and the command that fixes it. The problems in
+minictl cluster status are included, even if doctor cannot find their cause.
+
+Given two containers or services, doctor traces a packet from the first to the
+second, or to one of its ports. Given one service, it connects to the service's
+published ports on every host. Given a route's name or URL, it checks DNS,
+ports 80 and 443, the certificate and the replicas.
 
 Without arguments, each host also starts and removes one trial container.
 Nothing is changed without --fix. The exit status is 0 if nothing is wrong,
@@ -94,7 +95,7 @@ Nothing is changed without --fix. The exit status is 0 if nothing is wrong,
 
 	fs := cmd.Flags()
 	fs.BoolVar(&asJSON, "json", false, "Print the report as JSON")
-	fs.BoolVar(&fix, "fix", false, "Run the reversible cures for this host, asking before each")
+	fs.BoolVar(&fix, "fix", false, "Apply the reversible fixes on this host, asking before each")
 	fs.StringVar(&bundle, "report", "", "Write the findings and the cluster's state to a support bundle `file` (.tgz)")
 	fs.StringVar(&req.Host, "host", "", "Check whether this host could form a cluster with the one at `address`")
 	fs.BoolVar(&req.Encrypt, "encrypt", false, "With --host, check the ports of an encrypted cluster")

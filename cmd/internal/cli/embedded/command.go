@@ -16,7 +16,7 @@ func Commands(args []string) []*cobra.Command {
 	exec := func() error { return execDaemon(place(args), args, os.Environ()) }
 	return []*cobra.Command{
 		command("daemon [OPTIONS]", "Run the daemon on this host", exec),
-		command("witness [OPTIONS]", "Vote in a cluster of other hosts, and run no containers", exec),
+		command("witness [OPTIONS]", "Run a witness, which votes in a cluster but runs no containers", exec),
 	}
 }
 

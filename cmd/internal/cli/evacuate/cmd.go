@@ -30,11 +30,17 @@ func NewCommand(c *console.Console) *cobra.Command {
 	var o options
 	cmd := &cobra.Command{
 		Use:   "evacuate [OPTIONS] NODE",
-		Short: "Bring a host's volumes and services to other hosts",
-		Long: `Bring a host's volumes and services to other hosts. If the host is down, its volumes
-are restored from their newest copies. If it is up, they are moved, and it is drained.
-Directories and disks of a host that is up are not moved.
-The command lists what it will do and what would be lost, and asks.`,
+		Short: "Move a host's volumes and services to other hosts",
+		Long: `Move a host's volumes and services to other hosts.
+
+If the host is up, its volumes are moved and the host is drained. Volumes that
+are directories or disks of the host are not moved.
+
+If the host is down, its volumes are restored from their newest copies or
+backups, and later writes are lost. Make sure that the host is switched off
+first.
+
+The command prints its plan and what would be lost, and asks you to confirm.`,
 		Example:               "  minictl node evacuate host2\n  minictl node evacuate host2 --to host4",
 		Args:                  console.Exactly(1),
 		ValidArgsFunction:     complete.Then(complete.Hosts(c), complete.None),
@@ -45,7 +51,7 @@ The command lists what it will do and what would be lost, and asks.`,
 			return e.run(ctx)
 		}),
 	}
-	cmd.Flags().StringVar(&o.to, "to", "", "Host that gets the volumes (default: chosen for each)")
+	cmd.Flags().StringVar(&o.to, "to", "", "Host that gets the volumes (default: chosen automatically)")
 	cmd.Flags().BoolVar(&o.empty, "empty", false, "With --force, let volumes without a copy start empty")
 	console.AddForceFlag(cmd.Flags(), &o.force)
 	_ = cmd.RegisterFlagCompletionFunc("to", complete.NodeFlag(c))

@@ -17,7 +17,7 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 	var workers bool
 	cmd := &cobra.Command{
 		Use:                   "update [OPTIONS] NETWORK",
-		Short:                 "Close an overlay network to workers' own containers, or open it",
+		Short:                 "Allow or forbid workers' standalone containers on an overlay network",
 		Example:               "  minictl network update --workers=false ov_net1",
 		Args:                  console.Exactly(1),
 		ValidArgsFunction:     complete.Networks(c),
@@ -42,6 +42,7 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 		return nil
 	})
 
-	cmd.Flags().BoolVar(&workers, "workers", false, "Whether workers may attach their own containers; services' tasks always may")
+	cmd.Flags().BoolVar(&workers, "workers", false,
+		"Allow workers to attach standalone containers; replicas of services can always attach")
 	return cmd
 }

@@ -24,7 +24,8 @@ import (
 
 // NewCommand returns the minictl node command.
 func NewCommand(c *console.Console) *cobra.Command {
-	cmd := &cobra.Command{Use: "node COMMAND", Short: "Manage the cluster's hosts", Example: "  minictl node ls\n  minictl node rm host3"}
+	cmd := &cobra.Command{Use: "node COMMAND", Short: "Manage the cluster's hosts",
+		Example: "  minictl node add ssh://root@203.0.113.7\n  minictl node ls\n  minictl node rm host3"}
 	cmd.AddCommand(newListCommand(c), newInspectCommand(c), newRemoveCommand(c), newUpdateCommand(c), newPromoteCommand(c), newDemoteCommand(c))
 	cmd.AddCommand(evacuate.NewCommand(c))
 	return cmd

@@ -20,9 +20,10 @@ import (
 
 func newPromoteCommand(c *console.Console) *cobra.Command {
 	return roleCommand(c, swarm.NodeRoleManager, &cobra.Command{
-		Use:     "promote NODE [NODE...]",
-		Short:   "Promote one or more nodes to manager in the swarm",
-		Long:    "Make workers managers. A manager gets the cluster's whole state and all its keys, and may be chosen to vote.",
+		Use:   "promote NODE [NODE...]",
+		Short: "Promote one or more nodes to manager in the swarm",
+		Long: `Promote workers to managers. A manager gets the cluster's whole state and all
+its keys, and may be chosen as a voter.`,
 		Example: "  minictl node promote host4",
 	})
 }
@@ -31,8 +32,11 @@ func newDemoteCommand(c *console.Console) *cobra.Command {
 	return roleCommand(c, swarm.NodeRoleWorker, &cobra.Command{
 		Use:   "demote NODE [NODE...]",
 		Short: "Demote one or more nodes from manager in the swarm",
-		Long: "Make managers or trusted workers workers. Each loses its rights at once and erases the cluster's keys, while its\n" +
-			"containers keep running. The join tokens are revoked.",
+		Long: `Demote managers to workers. A demoted host loses its rights at once and erases
+the cluster's keys. Its containers keep running. The join tokens are revoked.
+
+This also works on a worker from an older version that still holds the cluster's
+keys.`,
 		Example: "  minictl node demote host2",
 	})
 }

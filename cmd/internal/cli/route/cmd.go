@@ -17,18 +17,18 @@ import (
 func NewCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "route COMMAND",
-		Short: "Show the names that the hosts serve over HTTPS",
-		Long: "Show the names that the hosts serve over HTTPS.\n\n" +
-			"A service gets a route with x-routes in its file, service create --route or service update --route-add:\n" +
+		Short: "Manage routes: the names that the hosts serve over HTTPS",
+		Long: "Manage routes: the names that the hosts serve over HTTPS.\n\n" +
+			"A service gets a route with x-routes in its compose file, service create --route or service update --route-add:\n" +
 			"  [http://]HOST[/PATH]:PORT[,strip][,issuer=acme|cluster][,cert=SECRET[,key=SECRET]]\n" +
 			"  [http://]HOST[/PATH],redirect=HOST\n\n" +
 			"Further options follow after commas:\n" +
-			"  check=/PATH         judge releases and the site's health by this path; off for none\n" +
+			"  check=/PATH         path for the route's health check; check=off disables it\n" +
 			"  forwarded           pass on the X-Forwarded-Host of a trusted proxy\n" +
 			"  sticky              keep each visitor on one replica\n" +
 			"  compress            compress text with gzip\n" +
 			"  stream              do not buffer bodies\n" +
-			"  auth=SECRET         ask for a password from a file of htpasswd\n" +
+			"  auth=SECRET         ask for a password from an htpasswd file\n" +
 			"  allow=PREFIX        let only these addresses in; may be repeated\n" +
 			"  hsts                make browsers insist on HTTPS\n" +
 			"  header=NAME:VALUE   set a response header; may be repeated; %20 is a space, %2C a comma\n" +

@@ -24,9 +24,9 @@ func newLogsCommand(c *console.Console) *cobra.Command {
 	var format string
 	cmd := &cobra.Command{
 		Use:   "logs [OPTIONS]",
-		Short: "Show the requests that all hosts have answered",
-		Long: "Show the requests that all hosts have answered, in the order of time.\n" +
-			"They are logged after minictl cluster update --access-log.",
+		Short: "Show the routes' access log from all hosts",
+		Long: `Show the routes' access log from all hosts, oldest request first. Turn the log
+on with minictl cluster update --access-log.`,
 		Example:               "  minictl route logs -f --tail 20\n  minictl route logs --since 10m --format json",
 		Args:                  console.NoArgs,
 		ValidArgsFunction:     complete.None,

@@ -18,7 +18,7 @@ func newMaintenanceCommand(c *console.Console) *cobra.Command {
 	return &cobra.Command{
 		Use:   "maintenance NAME on|off",
 		Short: "Show a site's visitors a maintenance page",
-		Long: "Answer a site's visitors with status 503 and the route's error-page. This includes the routes for longer paths.\n" +
+		Long: "Answer a site's visitors with status 503 and the route's error-page. This includes the paths below NAME.\n" +
 			"The services keep running, and you can deploy meanwhile.",
 		Example:           "  minictl route maintenance shop.example.com on\n  minictl route maintenance shop.example.com off",
 		Args:              console.Exactly(2),

@@ -25,10 +25,12 @@ func bind(c *console.Console) *cobra.Command {
 	var req api.BindRequest
 	cmd := &cobra.Command{
 		Use:   "bind [OPTIONS] SERVICE[.SLOT] HOST",
-		Short: "Choose the host whose volumes a replica runs on",
-		Long: "Choose the host whose volumes a replica runs on: when several hosts have a volume of its name, or when its data\n" +
-			"is lost. No data is copied or removed; `minictl volume move` takes it along. Single replicas that shared a volume\n" +
-			"stay together.",
+		Short: "Bind a replica to the volumes on a host",
+		Long: `Bind a replica to the volumes on HOST, so that it runs there. Use this if
+several hosts have a volume of the same name, or with --empty if the data is
+lost. Single replicas that shared a volume stay together.
+
+No data is moved or removed. To move the data too, use minictl volume move.`,
 		Args:                  console.Exactly(2),
 		ValidArgsFunction:     complete.Each(complete.Replicas(c), complete.Hosts(c)),
 		DisableFlagsInUseLine: true,

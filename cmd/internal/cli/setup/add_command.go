@@ -67,9 +67,10 @@ Repeating the command is harmless.`,
 	fs := cmd.Flags()
 	fs.StringVar((*string)(&o.Role), "role", "", `Role of the host: "manager" (default) or "worker"`)
 	fs.StringVar(&o.Name, "name", "", "Name of the host in the cluster (default: its host name)")
-	fs.StringVar(&o.Advertise, "advertise-addr", "", "Address or interface at which other hosts reach it (default: found, also behind NAT)")
-	fs.BoolVar(&o.DialOut, "dial-out", false, "Other hosts cannot dial this one (default: found, if it is behind a router)")
-	fs.BoolVar(&o.isNew, "new", false, "Start another cluster, whatever the current context is")
+	fs.StringVar(&o.Advertise, "advertise-addr", "",
+		"Address or interface advertised to other hosts (default: detected, even behind NAT)")
+	fs.BoolVar(&o.DialOut, "dial-out", false, "Only connect outward, for a host that others cannot reach (default: detected)")
+	fs.BoolVar(&o.isNew, "new", false, "Start a new cluster instead of joining that of the current context")
 	fs.BoolVar(&encrypt, "encrypt", true, "Encrypt the containers' traffic in a new cluster")
 	fs.BoolVar(&firewall, "open-firewall", false, "Let the cluster, visitors and containers through the host's firewall (default: ask)")
 	fs.StringSliceVar(&pools, "default-addr-pool", nil, "Address `ranges` for a new cluster's overlay subnets (default 10.0.0.0/8)")

@@ -27,7 +27,7 @@ func newRebootCommand(c *console.Console) *cobra.Command {
 	cmd = &cobra.Command{
 		Use:   "reboot [OPTIONS] [NODE...]",
 		Short: "Reboot hosts one at a time, over ssh",
-		Long: `Reboot the named hosts, or all, as after a kernel update.
+		Long: `Reboot the named hosts, or all, for example after a kernel update.
 
 The command first says which services and containers will pause or stop. Then
 it takes one host at a time, the leader last: it moves the replicas that can
@@ -54,7 +54,7 @@ at a host that does not return.`,
 	o.addConfirmFlags(cmd)
 	o.addFleetFlags(cmd, defaultRebootTimeout)
 	cmd.Flags().BoolVarP(&all, "all", "a", false, "Reboot every host")
-	cmd.Flags().BoolVarP(&force, "force", "f", false, "Interrupt deploys, jobs and backups, and go on if replicas fail to move")
+	cmd.Flags().BoolVarP(&force, "force", "f", false, "Interrupt deploys, jobs and backups, and continue if replicas fail to move")
 	return cmd
 }
 

@@ -24,13 +24,13 @@ func newUpgradeCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "upgrade [OPTIONS] [NODE...]",
 		Short: "Upgrade every host to this client's version, over ssh",
-		Long: `Upgrade every host, or those named, to this client's version. Containers keep
-running.
+		Long: `Upgrade every host, or the named hosts, to this client's version. Containers
+keep running.
 
-All hosts are checked over ssh, and the cluster is backed up. Then they are
-upgraded one by one, the leader last. The command waits until each is well,
-stops at the first that is not, and prints the way back. Repeating it goes on
-where it stopped.`,
+The command checks all hosts over ssh and backs up the cluster's state. It then
+upgrades one host at a time, the leader last. If a host does not become healthy,
+the command stops and prints how to roll that host back. Repeat the command to
+continue.`,
 		Example: `  minictl cluster upgrade
   minictl cluster upgrade --from bin/release host3
   minictl cluster upgrade --ssh home=ssh://admin@192.168.1.11`,

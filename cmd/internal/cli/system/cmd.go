@@ -14,7 +14,7 @@ func Commands(c *console.Console, version string) []*cobra.Command {
 
 // NewCommand returns the minictl system command.
 func NewCommand(c *console.Console) *cobra.Command {
-	cmd := &cobra.Command{Use: "system COMMAND", Short: "Show the daemon's state", Example: "  minictl system info"}
+	cmd := &cobra.Command{Use: "system COMMAND", Short: "Show the daemon's state, and remove unused data", Example: "  minictl system info"}
 	cmd.AddCommand(newInfoCommand(c), newEventsCommand(c), newDfCommand(c), newPruneCommand(c), newDialStdioCommand(c))
 	return cmd
 }

@@ -71,9 +71,9 @@ func newExportCommand(c *console.Console) *cobra.Command {
 	}
 
 	addWhichFlags(c, cmd, &ref)
-	cmd.Flags().BoolVar(&ofCopy, "copy", false, "Export what minictl volume copy has taken, by default the newest, from any host")
+	cmd.Flags().BoolVar(&ofCopy, "copy", false, "Export a copy of the volume, from any host (default: the newest copy)")
 	cmd.Flags().BoolVarP(&force, "force", "f", false,
-		"Export the volume even if its data has moved to another host, or a copy without its damaged files")
+		"Export a volume even if it has moved to another host; with --copy, skip damaged files")
 	cmd.Flags().BoolVar(&ref.Only, "only", false, "Export a copy even if another volume with data was mounted inside it")
 	cmd.Flags().StringVarP(&output, "output", "o", "", "Write to a file instead of standard output")
 	return cmd

@@ -21,9 +21,13 @@ func newCopyCommand(c *console.Console) *cobra.Command {
 	var req api.VolumeCopyRequest
 	cmd := &cobra.Command{
 		Use:   "copy [OPTIONS] VOLUME [HOST]",
-		Short: "Copy a volume that is in use, once or regularly",
-		Long: "Copy a volume that is in use, with the other volumes of its replica, as they are at one instant. The containers that write\n" +
-			"are paused for the last changes. HOST keeps the copy; without it, minictl chooses another host if there is one.",
+		Short: "Take a copy of a volume, once or on a schedule",
+		Long: `Take a copy of a volume while it is in use. The copy is a snapshot of all the
+replica's volumes at one instant. Containers that write to them are paused while
+the last changes are copied.
+
+The copy is stored on HOST. By default it goes to another manager, or stays on
+the volume's own host if there is none.`,
 		Example: `  minictl volume copy pgdata host3
   minictl volume copy pgdata --every 15m
   minictl volume copy pgdata --every 0`,
@@ -34,7 +38,7 @@ func newCopyCommand(c *console.Console) *cobra.Command {
 
 	fs := cmd.Flags()
 	fs.StringVar(&req.From, "from", "", "Host to copy from, if several have a volume of that name")
-	fs.Var((*duration.Flag)(&req.Every), "every", "Copy now and then at this interval, such as 15m or 1d; 0 ends the schedule")
+	fs.Var((*duration.Flag)(&req.Every), "every", "Copy now, and repeat at this interval, such as 15m or 1d; 0 ends the schedule")
 	fs.IntVar(&req.Keep, "keep", 0,
 		fmt.Sprintf("Number of copies to keep (default: the schedule's, or %d and hourly and daily ones)", api.DefaultCopiesKept))
 	fs.DurationVar(&req.MaxPause, "max-pause", 0,

@@ -21,8 +21,11 @@ func newMoveCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "move [OPTIONS] VOLUME [VOLUME...] HOST",
 		Short: "Move volumes, and the replicas that use them, to another host",
-		Long: "Move volumes to another host. They are copied while in use. Then their replicas stop, the rest is copied and verified,\n" +
-			"and the replicas start on the new host. The old copy stays, read-only, until you remove it.",
+		Long: `Move volumes to another host. The data is transferred while the replicas run.
+Then they stop, the last changes are transferred and verified, and the replicas
+start on the new host.
+
+The old host keeps its volume, read-only, until you remove it.`,
 		Example:               "  minictl volume move pgdata host3\n  minictl volume move --from host1 pgdata pgwal host3",
 		Args:                  console.AtLeast(2),
 		ValidArgsFunction:     complete.Then(complete.ClusterVolumes(c), complete.Both(complete.ClusterVolumes(c), complete.Hosts(c))),

@@ -15,14 +15,17 @@ import (
 func newReflinksCommand(c *console.Console) *cobra.Command {
 	enable := newConvertCommand(c, "enable", true)
 	enable.Short = "Put a volume on a file system with reflinks"
-	enable.Long = "Put a volume on an XFS of its own, in a file on the same disk. Copies then clone its large files instead of reading them\n" +
-		"during the pause. The file grows with the data. The volume's replicas restart once, and its host needs xfsprogs."
+	enable.Long = `Move a volume into its own XFS file system, stored in a file on the same disk
+that grows with the data. Taking a copy then needs a shorter pause, because
+large files are cloned instead of read.
+
+The volume's replicas restart once. The host needs xfsprogs.`
 
 	disable := newConvertCommand(c, "disable", false)
 	disable.Short = "Make a volume a plain directory again"
 	disable.Long = "Make a volume a plain directory again, and free the space of its file system. Its replicas restart once."
 
-	cmd := &cobra.Command{Use: "reflinks COMMAND", Short: "Shorten the pause that copies of a large database take", Example: enable.Example}
+	cmd := &cobra.Command{Use: "reflinks COMMAND", Short: "Shorten the pause while a large database is copied", Example: enable.Example}
 	cmd.AddCommand(enable, disable)
 	return cmd
 }

@@ -23,9 +23,12 @@ func newRestoreCommand(c *console.Console) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "restore [OPTIONS] VOLUME",
-		Short: "Put a copy of a volume into service",
-		Long: "Put a copy of a volume into service, by default the newest, with the volumes that were copied together with it. The command\n" +
-			"says how much time is lost, and asks. The present data is not deleted.",
+		Short: "Restore a volume from a copy",
+		Long: `Restore a volume from a copy, by default the newest. Volumes that were copied
+together are restored together.
+
+The command says how much time you will lose, and asks you to confirm. The
+current data is not deleted.`,
 		Example: `  minictl volume restore pgdata
   minictl volume restore pgdata --at 2h
   minictl volume restore pgdata --from host3 --to host2 --force`,
@@ -40,7 +43,7 @@ func newRestoreCommand(c *console.Console) *cobra.Command {
 
 	addWhichFlags(c, cmd, &req.CopyRef)
 	cmd.Flags().StringVar(&req.To, "to", "", "Host to restore on (default: the volume's if that is up, or else the copy's)")
-	cmd.Flags().BoolVar(&req.Only, "only", false, "Leave the volumes that were copied together with this one as they are")
+	cmd.Flags().BoolVar(&req.Only, "only", false, "Do not restore the other volumes that were copied together with this one")
 	console.AddForceFlag(cmd.Flags(), &force)
 	_ = cmd.RegisterFlagCompletionFunc("to", complete.NodeFlag(c))
 	return cmd

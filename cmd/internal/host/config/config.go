@@ -92,7 +92,7 @@ func (c *Config) Flags(f *pflag.FlagSet) {
 
 	f.StringArrayVar(&c.Labels, "label", nil, "KEY=VALUE label of this host, for info and engine.labels constraints")
 	f.StringVar(&c.NodeName, "node-name", "", "this host's name in its cluster (default: the host name)")
-	f.StringVar(&c.GatewayBridge, "gateway-bridge", api.GatewayLink, "name of the bridge that leads overlay containers outside")
+	f.StringVar(&c.GatewayBridge, "gateway-bridge", api.GatewayLink, "name of the bridge for overlay containers' external traffic")
 	f.Var(pools{&c.AddressPools}, "default-address-pool",
 		"base=PREFIX,size=BITS, IPv4 or IPv6 pool for the subnets of this host's own networks")
 	c.Networks.flags(f)
@@ -108,9 +108,10 @@ func (c *Config) Flags(f *pflag.FlagSet) {
 		"with --cluster-store: address or interface that other hosts reach this one by, [:PORT] if not 7946")
 
 	f.StringVar(&c.HostDNS, "host-dns", "",
-		"address, such as 127.0.0.153, where programs of this host may ask for containers' names; see minictl dns (default: nowhere)")
+		"address, such as 127.0.0.153, of a DNS server that resolves container names for this host's programs; see "+
+			"minictl dns (default: none)")
 	f.IntVar(&c.DiskThreshold, "disk-threshold", diskspace.DefaultThreshold,
-		"percentage of the disk's use, from 10 to 99, above which the build cache and old images are deleted, and the status warns")
+		"disk usage in percent (10 to 99) above which the build cache and old images are deleted, and the status warns")
 	f.StringVar(&c.Metrics, "metrics-addr", "", "HOST:PORT to serve Prometheus metrics on, at /metrics (default: none)")
 	f.StringVar(&c.Web, "web", "127.0.0.1:7947", "address of the read-only web page, off for none")
 
@@ -123,7 +124,7 @@ func (c *Config) Flags(f *pflag.FlagSet) {
 
 	f.StringArrayVar(&c.Registries.Insecure, "insecure-registry", nil,
 		"registry (host[:port] or CIDR) to reach without checking its certificate, or by plain HTTP")
-	f.StringArrayVar(&c.Registries.Mirrors, "registry-mirror", nil, "URL to ask for docker.io's images first")
+	f.StringArrayVar(&c.Registries.Mirrors, "registry-mirror", nil, "URL of a mirror to try first for docker.io images")
 	f.IntVar(&c.Registries.Downloads, "max-concurrent-downloads", image.Downloads, "layers of an image that are pulled at the same time")
 	f.IntVar(&c.Registries.Uploads, "max-concurrent-uploads", image.Uploads, "layers of an image that are pushed at the same time")
 	c.Proxies.flags(f)

@@ -27,7 +27,7 @@ type TLS struct {
 
 func (t *TLS) flags(f *pflag.FlagSet) {
 	f.BoolVar(&t.On, "tls", false, "use TLS on tcp:// hosts; implied by --tlsverify")
-	f.BoolVar(&t.Verify, "tlsverify", false, "use TLS on tcp:// hosts and let in only clients with a certificate of --tlscacert's")
+	f.BoolVar(&t.Verify, "tlsverify", false, "use TLS on tcp:// hosts, and require client certificates signed by --tlscacert")
 	f.StringVar(&t.CA, "tlscacert", filepath.Join(configDir, "ca.pem"), "trust certificates signed only by this CA")
 	f.StringVar(&t.Cert, "tlscert", filepath.Join(configDir, "cert.pem"), "path to TLS certificate file")
 	f.StringVar(&t.Key, "tlskey", filepath.Join(configDir, "key.pem"), "path to TLS key file")

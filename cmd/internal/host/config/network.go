@@ -46,15 +46,15 @@ func (n *Networks) flags(f *pflag.FlagSet) {
 	f.StringVar(&n.FixedCIDR, "fixed-cidr", "", "IPv4 range for containers on the default bridge")
 	f.StringVar(&n.FixedCIDR6, "fixed-cidr-v6", "", "IPv6 range for containers on the default bridge")
 	f.IntVar(&n.MTU, "mtu", 0, "MTU of the default bridge in bytes (default 1500)")
-	f.BoolVar(&n.ICC, "icc", true, "containers on the default bridge reach each other")
+	f.BoolVar(&n.ICC, "icc", true, "allow containers on the default bridge to reach each other")
 	f.BoolVar(&n.Masquerade, "ip-masq", true, "masquerade traffic that leaves the default bridge")
 	f.StringVar(&n.HostIP, "ip", "", "host address for published ports on the default bridge (default: every address)")
 
 	f.BoolVar(&n.Proxy, "userland-proxy", true,
 		"proxy published ports that NAT cannot forward: on ::1, and from IPv6 to IPv4-only containers")
-	f.BoolVar(&n.IPTables, "iptables", true, "write packet rules; cannot be switched off")
-	f.BoolVar(&n.IP6Tables, "ip6tables", true, "write packet rules for IPv6; cannot be switched off")
-	f.BoolVar(&n.Forward, "ip-forward", true, "switch the host's forwarding on; cannot be switched off")
+	f.BoolVar(&n.IPTables, "iptables", true, "add firewall rules; cannot be switched off")
+	f.BoolVar(&n.IP6Tables, "ip6tables", true, "add IPv6 firewall rules; cannot be switched off")
+	f.BoolVar(&n.Forward, "ip-forward", true, "enable IP forwarding on the host; cannot be switched off")
 	f.StringArrayVar(&n.OpenFirewall, "open-firewall", nil,
 		"PORT/tcp or PORT/udp to keep open in the host's plain nftables or iptables rules, along with containers' traffic")
 
