@@ -16,8 +16,8 @@ import (
 	"github.com/minio/highwayhash"
 )
 
-// Add keeps a pass that follows the version base, and returns the new version. That is then verified and on disk. What a failure
-// leaves behind is for Sweep.
+// Add stores a pass that is relative to version base, and returns the new version's number. On success the version is
+// verified and synced to disk. Sweep removes the files that a failed Add leaves behind.
 func (r Repository) Add(from io.Reader, base int) (n int, err error) {
 	if err := os.MkdirAll(string(r), 0o700); err != nil {
 		return 0, err
@@ -70,7 +70,7 @@ type adder struct {
 	in   io.Reader
 	last *version
 
-	n     int
+	n     int // number of the new version
 	enc   *gob.Encoder
 	pack  *os.File
 	size  int64 // of pack
@@ -84,13 +84,13 @@ func (a *adder) run(list io.Writer) error {
 	z, _ := gzip.NewWriterLevel(out, gzip.BestSpeed) // the level is valid
 	a.enc = gob.NewEncoder(z)
 
-	for !a.over {
+	for !a.done {
 		e, path, err := a.next()
 		if err != nil {
 			return err
 		}
 		if err := a.entry(e, path); err != nil {
-			return at(path, err)
+			return withPath(path, err)
 		}
 	}
 
@@ -131,7 +131,7 @@ func (a *adder) entry(e *entry, path string) error {
 	}
 }
 
-// keep takes a file over from the version before.
+// keep copies the rows of an unchanged file from the base version.
 func (a *adder) keep(e *entry, was *row) error {
 	if was == nil || was.Entry == nil {
 		return errDiffers
@@ -147,7 +147,8 @@ func (a *adder) keep(e *entry, was *row) error {
 	return err
 }
 
-// block stores a block, unless the version before has it. That may be so although it was sent.
+// block records a block, and stores its data unless the base version has the same data. Even a block that was sent may
+// turn out to be unchanged.
 func (a *adder) block(b block) error {
 	is, data := row{Offset: b.Offset, Hash: b.Hash, Len: b.Len, CRC: b.CRC}, a.buf[:b.Len]
 	was := a.last.block(b.Offset)
@@ -180,7 +181,8 @@ func (a *adder) block(b block) error {
 	return a.enc.Encode(is)
 }
 
-// repair overwrites a damaged block for the older versions that share it, if data is what the block had. Verify shows the outcome.
+// repair overwrites a damaged block for the older versions that share it, if data matches the block's checksum and
+// hash. Errors are ignored: Verify reports a block that is still damaged.
 func (a *adder) repair(damaged *row, data []byte) {
 	key, err := a.key()
 	if err != nil || checksum(data) != damaged.CRC || highwayhash.Sum64(data, key[:]) != damaged.Hash {
@@ -195,7 +197,7 @@ func (a *adder) repair(damaged *row, data []byte) {
 	_, _ = pack.WriteAt(data, damaged.At)
 }
 
-// store appends a block to the pack, and compares what that then has with the original.
+// store appends a block to the pack file, reads it back, and compares its checksum with the sender's.
 func (a *adder) store(data []byte, b block) error {
 	if _, err := a.pack.WriteAt(data, a.size); err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 	"github.com/minictl/minictl/runtime/archive"
 )
 
-// Archive writes a version as a tar, like that of the directory which it was made from. It leaves out the files in skip.
+// Archive writes version n as a tar archive, like an archive of the original directory. It omits the paths in skip.
 func (r Repository) Archive(ctx context.Context, w io.Writer, n int, skip map[string]bool) (err error) {
 	// A file's header needs all its extents, so one reader is a file ahead of the other.
 	ahead, err := r.open(n)
@@ -52,12 +52,12 @@ func (r Repository) Archive(ctx context.Context, w io.Writer, n int, skip map[st
 	}
 
 	if ahead.failed != nil {
-		return nil // the archive must lack its end
+		return nil // omit the tar trailer; the deferred ahead.close reports the error
 	}
 	return out.Close()
 }
 
-// contents reads the file that its rows are at, from start to end.
+// contents reads the data of the file at which rows is positioned. Reads must be in ascending order of offset.
 type contents struct {
 	Repository
 	*rows

@@ -26,7 +26,7 @@ const (
 // Take has to read each file that has changed. With reflinks it clones them instead, and Send finds their changed blocks.
 // After Sender.TrackChanges it skips the other files. Only a Repository can receive such a pass.
 type Capture struct {
-	// Untracked says why Take had to visit all of many files.
+	// Untracked is the reason why change tracking failed, so that Take had to visit every file.
 	Untracked error
 	// ReadTime is how long Take has read files that it would have cloned with reflinks.
 	ReadTime time.Duration
@@ -35,9 +35,9 @@ type Capture struct {
 	s       *Sender
 	spool   *os.File // the pass; with clones, it has the position of each changed file instead of its blocks
 
-	clones *os.File // all changed files, one behind the other; nil without reflinks
-	end    int64
-	drafts map[inode]archive.Extent // the room of the files that were cloned before Take
+	clones *os.File                 // all changed files, concatenated; nil without reflinks
+	end    int64                    // offset of the first unreserved byte in clones
+	drafts map[inode]archive.Extent // the ranges in clones of the files that were cloned before Take
 }
 
 // NewCapture prepares the last pass, while the directory may still be in use.
@@ -47,7 +47,7 @@ func (s *Sender) NewCapture(ctx context.Context) (c *Capture, err error) {
 		return nil, err
 	}
 
-	// Clones take space beside the files. Without any, the files can still be read.
+	// Clones need space on the directory's disk. If that disk is full, Take reads the files instead.
 	if diskspace.Grow(diskspace.At(s.dir)) == nil {
 		c.clones = cloneTarget(s.dir)
 	}
@@ -68,7 +68,8 @@ func HasReflinks(dir string) bool {
 	return f != nil && f.Close() == nil
 }
 
-// cloneTarget returns a file without a name into which the files in dir can be cloned, or nil. That must be on the same mount.
+// cloneTarget returns an unnamed file into which the files in dir can be cloned, or nil. The file is created in dir,
+// because cloning works only within one mount.
 func cloneTarget(dir string) *os.File {
 	probe, err := os.OpenFile(dir, os.O_RDWR|unix.O_TMPFILE, 0o600)
 	if err != nil {
@@ -98,8 +99,9 @@ func (c *Capture) keepReserve(ctx context.Context, fn func(context.Context) erro
 // flush writes dirty pages back, since a clone would wait for them.
 func (c *Capture) flush() error { return os.NewSyscallError("syncfs", unix.Syncfs(fd(c.clones))) }
 
-// draft clones the large files that have changed, for Take to clone them again. A clone takes its time by the extent, and each copy
-// leaves a database's files in more of them. But XFS skips those that are shared already, twenty times as fast.
+// draft clones the large changed files in advance, so that Take is faster when it clones them again. Cloning time grows
+// with the number of extents, and each copy fragments a database's files further. XFS skips extents that are already
+// shared, which is twenty times as fast. On other file systems draft does nothing.
 func (c *Capture) draft(ctx context.Context) error {
 	var fs unix.Statfs_t
 	if err := unix.Fstatfs(fd(c.clones), &fs); err != nil || fs.Type != unix.XFS_SUPER_MAGIC {
@@ -112,12 +114,12 @@ func (c *Capture) draft(ctx context.Context) error {
 	return errors.Join(p.run(ctx, nil), c.s.last.rewind())
 }
 
-// draftFile leaves a file to Take if that shrinks meanwhile, or cannot be cloned.
+// draftFile clones a large file in steps. If the file shrinks meanwhile or cannot be cloned, the rest is left to Take.
 func (c *Capture) draftFile(ctx context.Context, f *os.File, e *entry) error {
 	if e.Size < minClone {
 		return nil
 	}
-	room := c.reserve(2 * e.Size) // it may grow
+	room := c.reserve(2 * e.Size) // the file may grow before Take
 	c.drafts[e.inode] = room
 
 	for rest := (archive.Extent{End: wholeBlocks(e.Size)}); rest.Len() > 0; {
@@ -136,10 +138,10 @@ func (c *Capture) draftFile(ctx context.Context, f *os.File, e *entry) error {
 	return nil
 }
 
-// wholeBlocks rounds a size down.
+// wholeBlocks rounds size down to a multiple of blockSize.
 func wholeBlocks(size int64) int64 { return size - size%blockSize }
 
-// reserve returns unused room in c.clones.
+// reserve allocates a block-aligned range of at least size bytes in c.clones.
 func (c *Capture) reserve(size int64) archive.Extent {
 	start := c.end
 	c.end += wholeBlocks(size + blockSize - 1)
@@ -186,14 +188,15 @@ func (c *Capture) takeFile(ctx context.Context, p *pass, f *os.File, e *entry) e
 	return errors.Join(c.put(f, room.Start, e.Size), p.enc.Encode(room.Start))
 }
 
-// clone clones a part of a file that lies in c.clones from start on. Some cannot be, such as those without copy-on-write on Btrfs.
+// clone clones a part of f into c.clones, where the file begins at offset start, and reports whether that worked. Some
+// files cannot be cloned, such as Btrfs files without copy-on-write.
 func (c *Capture) clone(f *os.File, start int64, part archive.Extent) bool {
 	return unix.IoctlFileCloneRange(fd(c.clones), &unix.FileCloneRange{
 		Src_fd: int64(fd(f)), Src_offset: uint64(part.Start), Src_length: uint64(part.Len()), Dest_offset: uint64(start + part.Start),
 	}) == nil
 }
 
-// put puts a file into c.clones, over its draft if it has one. What is not cloned is copied.
+// put stores f at offset start of c.clones, overwriting any draft there. It copies the data that it does not clone.
 func (c *Capture) put(f *os.File, start, size int64) error {
 	rest := archive.Extent{End: size}
 	if size >= minClone && c.clone(f, start, archive.Extent{End: wholeBlocks(size)}) {

@@ -8,13 +8,13 @@ import (
 
 const (
 	// maxDirty is how many files are synced one by one. For more, syncing the file system is faster, although that also
-	// waits for what other programs have written.
+	// waits for other programs' writes.
 	maxDirty = 128
-	// writeBehind is the number of bytes after which the disk is put to work, so that little is left for the end.
+	// writeBehind is the number of bytes after which writeback is started, to keep the final sync short.
 	writeBehind = 8 << 20
 )
 
-// dirty tracks what a pass has changed and must bring to disk.
+// dirty tracks the files that a pass has changed and must sync to disk.
 type dirty struct {
 	fds   []int
 	bytes int
@@ -29,7 +29,7 @@ func (d *dirty) wrote(f *os.File, bytes int) {
 
 func (d *dirty) add(f *os.File) error {
 	if len(d.fds) > maxDirty {
-		return nil
+		return nil // sync will sync the whole file system
 	}
 
 	n, err := unix.FcntlInt(f.Fd(), unix.F_DUPFD_CLOEXEC, 0)

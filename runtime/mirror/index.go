@@ -14,7 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// stamp changes whenever a file does. The zero stamp stands for a file that may change without notice.
+// stamp is the metadata that shows whether a file has changed since the last pass. The zero stamp matches no file, and
+// is recorded for a file that could change without getting new timestamps.
 type stamp struct {
 	Inode        inode
 	Size         int64
@@ -22,12 +23,14 @@ type stamp struct {
 	Process      uint64
 }
 
-// process keeps a stamp from outliving this process. A power cut can lose a file's new timestamps, and keep its new contents.
+// process is a random ID of this process, which invalidates all stamps at a restart. That is needed because a power cut
+// can lose a file's new timestamps and keep its new contents.
 var process = rand.Uint64()
 
 type inode struct{ Dev, Ino uint64 }
 
-// row records a file that was sent or, if Path is empty, a block of the file before.
+// row is a record in an index or in a Repository's tree file. It describes a file or, if Path is empty, a block of the
+// preceding file.
 type row struct {
 	Path  string
 	Kind  uint32
@@ -37,18 +40,18 @@ type row struct {
 	Offset int64
 	Hash   uint64
 
-	// A Repository knows more.
+	// Only a Repository sets these fields.
 	Entry *entry // of a file; without a name, the row ends a directory
 	Len   int
 	CRC   uint32
-	Pack  int // the version that brought the block
-	At    int64
+	Pack  int   // number of the pack file that holds the block
+	At    int64 // the block's offset in the pack file
 }
 
 func (r *row) isBlock() bool { return r.Path == "" && r.Entry == nil }
 
-// index records what one pass has sent, in a file without a name. The next pass walks in the same order, and so reads it
-// from start to end. The zero index records nothing.
+// index lists the files and block hashes of one pass, in an unlinked temporary file. The next pass walks in the same
+// order, and so reads the index sequentially. The zero index records nothing.
 type index struct {
 	file *os.File
 	buf  *bufio.Writer
@@ -59,10 +62,10 @@ type index struct {
 	in *bufio.Reader // is read by rows
 	rows
 
-	tracker *tracker // of the changes since the pass began; may be nil
+	tracker *tracker // tracks the changes since the pass began; may be nil
 }
 
-// scratchFile returns a file without a name.
+// scratchFile creates an unlinked temporary file in dir.
 func scratchFile(dir string) (*os.File, error) {
 	f, err := os.CreateTemp(dir, ".index-")
 	if err != nil {
@@ -143,6 +146,7 @@ func readRows(r io.Reader) rows {
 	return x
 }
 
+// pop returns head, and decodes the following row into head.
 func (x *rows) pop() *row {
 	r, next := x.head, new(row)
 	if err := x.dec.Decode(next); err != nil {

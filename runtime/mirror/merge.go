@@ -12,7 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// merger makes a whole pass of a Capture: the captured entries, and between them those of the last pass that Take has skipped.
+// merger turns a Capture into a complete pass. It interleaves the captured entries with the unchanged files that
+// Capture.Take skipped, which it reads from the index of the last pass.
 type merger struct {
 	capture *Capture
 	pass    *pass
@@ -27,7 +28,7 @@ func newMerger(c *Capture, w io.Writer) *merger {
 }
 
 func (m *merger) run(ctx context.Context) error {
-	for !m.entries.over {
+	for !m.entries.done {
 		e, name, err := m.entries.next()
 		if err != nil {
 			return err
@@ -36,11 +37,11 @@ func (m *merger) run(ctx context.Context) error {
 			continue // skipped entries may come before the directory's end
 		}
 		if err := m.writeCaptured(ctx, e, name); err != nil {
-			return at(name, err)
+			return withPath(name, err)
 		}
 	}
 
-	const afterAllPaths = "~" // they begin with a dot
+	const afterAllPaths = "~" // every path begins with ".", which sorts before "~"
 	if err := m.writeSkippedBefore(afterAllPaths); err != nil {
 		return err
 	}
@@ -58,6 +59,7 @@ func (m *merger) writeCaptured(ctx context.Context, e *entry, name string) error
 		return m.copyBlocks()
 	}
 
+	// With reflinks, the spool holds only the file's offset in the clones file. Find the changed blocks now.
 	var start int64
 	if err := m.entries.decode(&start); err != nil {
 		return err
@@ -66,6 +68,7 @@ func (m *merger) writeCaptured(ctx context.Context, e *entry, name string) error
 	return m.pass.blocks(ctx, m.capture.clones, start, e.Size)
 }
 
+// writeSkippedBefore writes a keep entry for each file of the last pass that sorts before name and that Take skipped.
 func (m *merger) writeSkippedBefore(name string) error {
 	last := m.pass.last
 	key := walkOrder(name)

@@ -35,15 +35,15 @@ type action int
 const (
 	create action = iota // replace whatever has that name
 	patch                // update the file or directory of the last pass
-	keep                 // it is as in the last pass
-	link                 // make it a hard link to Target
+	keep                 // the file is unchanged since the last pass
+	link                 // create a hard link to Target
 )
 
-// entry describes a file of any type. One without a name ends a directory.
+// entry describes a file of any type. An entry without a name marks the end of a directory.
 type entry struct {
 	Name     string
 	Action   action
-	Mode     uint32 // with the type
+	Mode     uint32 // st_mode: file type and permissions
 	UID, GID uint32
 	Size     int64
 	Mtime    unix.Timespec
@@ -64,12 +64,12 @@ func (e *entry) hasBlocks() bool {
 	return e.kind() == unix.S_IFREG && (e.Action == create || e.Action == patch)
 }
 
-// valid reports whether the entry's name is one that a directory can have.
-func (e *entry) valid() bool {
+// hasValidName rejects ".", ".." and names with a slash, which do not name a child of the entry's directory.
+func (e *entry) hasValidName() bool {
 	return e.Name != "." && e.Name != ".." && !strings.Contains(e.Name, "/")
 }
 
-// block is a part of a file. What no block covers is a hole. An empty block ends the file.
+// block is a part of a file. Ranges without a block are holes. An empty block marks the end of the file.
 type block struct {
 	Offset int64
 	Len    int
@@ -105,8 +105,8 @@ func sortedNames(dir *os.File) ([]string, error) {
 	return names, err
 }
 
-// at names the file that an error is about, unless a deeper one is named already.
-func at(path string, err error) error {
+// withPath adds a file's path to err, unless a deeper level of the walk has already added a path.
+func withPath(path string, err error) error {
 	if named, ok := err.(*os.PathError); err == nil || ok && named.Op == "copy" { //nolint:errorlint // never wrapped
 		return err
 	}

@@ -77,6 +77,8 @@ func (r *receiver) directory(parent *os.File, self *entry, path string) error {
 			return err
 		}
 
+		// Both lists are sorted. Remove the local names up to e.Name, or all remaining names at the directory's end.
+		// Only a file that e keeps or patches stays.
 		for ; len(old) > 0 && (e.Name == "" || old[0] <= e.Name); old = old[1:] {
 			if old[0] == e.Name && (e.Action == keep || e.Action == patch) {
 				continue
@@ -91,7 +93,7 @@ func (r *receiver) directory(parent *os.File, self *entry, path string) error {
 			break
 		}
 		if err := r.entry(dir, &e, path+"/"+e.Name); err != nil {
-			return at(path+"/"+e.Name, err)
+			return withPath(path+"/"+e.Name, err)
 		}
 		changed = changed || e.Action == create || e.Action == link
 	}
@@ -103,7 +105,7 @@ func (r *receiver) directory(parent *os.File, self *entry, path string) error {
 }
 
 func (r *receiver) entry(dir *os.File, e *entry, path string) error {
-	if !e.valid() {
+	if !e.hasValidName() {
 		return errMalformed
 	}
 
@@ -148,7 +150,7 @@ func makeEmpty(dir *os.File, e *entry) error {
 	return unix.Mknodat(fd(dir), e.Name, e.kind()|0o600, int(e.Device))
 }
 
-// verify checks what an earlier pass has left. Checking the type also ensures that no device is opened as a file.
+// verify compares the file from an earlier pass with e. The type check also ensures that no device is opened as a file.
 func verify(dir *os.File, e *entry) error {
 	var st unix.Stat_t
 	if err := unix.Fstatat(fd(dir), e.Name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
@@ -204,7 +206,7 @@ func (r *receiver) file(dir *os.File, e *entry) error {
 	}
 }
 
-// block writes a block if it was sent, and in any case compares what the file has there with the original.
+// block writes a block's data if it was sent. It always reads the range back, and verifies the sender's checksum.
 func (r *receiver) block(f *os.File, b block) error {
 	data := r.buf[:b.Len]
 	if b.Sent {

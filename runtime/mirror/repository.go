@@ -21,14 +21,14 @@ import (
 
 // Repository is the path of a directory that keeps versions of one tree. Versions count from 1; 0 stands for none.
 //
-//	key      what the blocks' hashes are keyed with
+//	key      the key of the block hashes
 //	N.tree   version N: a row for each file and each of its blocks, in the order of a pass; gob, gzipped
-//	N.pack   the blocks that version N brought, one behind the other
+//	N.pack   the blocks that version N added, concatenated
 //
 // A block that is unchanged stays where it is, so versions share it on any file system. Nothing in a repository can be run or
 // opened as a device, whatever the tree has.
 //
-// Add and Sweep must take turns. A version can be read at any time, as long as Sweep keeps it.
+// Add and Sweep must not run concurrently. A version can be read at any time, as long as Sweep keeps it.
 type Repository string
 
 const treeExt, packExt = ".tree", ".pack"
@@ -66,7 +66,7 @@ func (r Repository) open(n int) (*version, error) {
 		return nil, fmt.Errorf("%w: %w", errDamaged, err)
 	}
 
-	// The checksum is at the end, and no row may be believed before.
+	// gzip's checksum is at the end, so read the whole file once before trusting any row.
 	z, err := gzip.NewReader(f)
 	if err == nil {
 		_, err = io.Copy(io.Discard, z)
@@ -112,7 +112,7 @@ func (r Repository) read(b *row, buf *[blockSize]byte) ([]byte, error) {
 	}
 
 	if err != nil {
-		return nil, fmt.Errorf("%w: %v", errDamaged, err) //nolint:errorlint // it must not pass for the end of a stream
+		return nil, fmt.Errorf("%w: %v", errDamaged, err) //nolint:errorlint // callers must not see io.EOF
 	}
 	if checksum(data) != b.CRC {
 		return nil, fmt.Errorf("%w: %s differs at byte %d", errDamaged, f.Name(), b.At)
@@ -163,7 +163,9 @@ func (r Repository) Index(ctx context.Context, w io.Writer, n int, damaged map[s
 	err = r.each(ctx, n, func(is *row) error {
 		short := row{Offset: is.Offset, Hash: is.Hash}
 		if e := is.Entry; e != nil {
-			listed, short = e.Name != "" && e.Action != link && !damaged[is.Path], row{Path: is.Path, Kind: e.kind(), Stamp: e.Stamp}
+			// listed also applies to the block rows that follow this file.
+			listed = e.Name != "" && e.Action != link && !damaged[is.Path]
+			short = row{Path: is.Path, Kind: e.kind(), Stamp: e.Stamp}
 		}
 		if !listed {
 			return nil
@@ -173,7 +175,8 @@ func (r Repository) Index(ctx context.Context, w io.Writer, n int, damaged map[s
 	return cmp.Or(err, out.Flush())
 }
 
-// key returns the repository's key, and makes both at first. If it is lost, all is sent once more.
+// key returns the hash key, and creates the repository's directory and the key if they are missing. With a new key no
+// stored hash matches, so unchanged blocks are sent again.
 func (r Repository) key() (hashKey, error) {
 	path, key := filepath.Join(string(r), "key"), newHashKey()
 	b, err := os.ReadFile(path)

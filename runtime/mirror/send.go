@@ -19,8 +19,12 @@ import (
 	"github.com/minictl/minictl/runtime/archive"
 )
 
-// settleTime is how old a change must be for the next one to get another timestamp, on the coarsest file system.
+// settleTime is the coarsest timestamp resolution of any file system. A file that changed more recently than this could
+// change again and keep its timestamps.
 const settleTime = 2 * time.Second
+
+// flushEvery is the distance between the file offsets at which an unchanged block flushes the stream.
+const flushEvery = 64 * blockSize
 
 // hashKey is random, so that no content can be made to look unchanged.
 type hashKey [highwayhash.Size]byte
@@ -104,7 +108,8 @@ func (p *pass) run(ctx context.Context, selected *selection) error {
 	return errors.Join(p.next.rewind(), p.out.Flush())
 }
 
-// pass is one walk. It goes by descriptors and follows no symlink, so a container cannot lead it out of the directory.
+// pass is one walk of the directory. It opens files relative to their parent's descriptor and follows no symlink, so a
+// container cannot make it read outside the directory.
 type pass struct {
 	*Sender
 	out   *bufio.Writer
@@ -114,10 +119,11 @@ type pass struct {
 	links map[inode]string // first path of each hard-linked file
 	buf   [blockSize]byte
 
-	contents func(context.Context, *os.File, *entry) error // of a file that has changed
-	final    bool                                          // it is in a hurry, and leaves the index as it is
+	contents func(context.Context, *os.File, *entry) error // handles a changed file's data
+	final    bool                                          // for a Capture: no writeback and no new index
 }
 
+// entry sends a file's entry, followed by the file's blocks or the directory's selected children.
 func (p *pass) entry(ctx context.Context, dir *os.File, name, path string, selected *selection) error {
 	f, err := openAt(dir, name, unix.O_PATH)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -147,13 +153,14 @@ func (p *pass) entry(ctx context.Context, dir *os.File, name, path string, selec
 		p.next.tracker.add(f, e, path, position)
 	}
 	if e.Action == create || e.Action == link {
-		selected.selectWhole() // nothing is left of what was below this path
+		selected.selectWhole() // the last pass's entries below this path are obsolete
 	}
 
 	switch {
 	case e.kind() == unix.S_IFDIR:
 		return p.directory(ctx, f, path, selected)
 	case e.Action == keep && !p.final:
+		// Carry the unchanged file's block hashes over to the new index.
 		for p.last.atBlock() {
 			p.next.add(*p.last.pop())
 		}
@@ -173,37 +180,39 @@ func (p *pass) describe(f *os.File, name, path string) (e *entry, err error) {
 
 	e = &entry{Name: name, Mode: st.Mode, UID: st.Uid, GID: st.Gid, Size: st.Size, Mtime: st.Mtim, Device: st.Rdev}
 	e.inode = inode{st.Dev, st.Ino}
-	is := row{Path: path, Kind: e.kind(), Mode: e.Mode, Stamp: stamp{e.inode, st.Size, st.Mtim, st.Ctim, process}}
+	current := row{Path: path, Kind: e.kind(), Mode: e.Mode, Stamp: stamp{e.inode, st.Size, st.Mtim, st.Ctim, process}}
 
-	e.isHardLinked = is.Kind != unix.S_IFDIR && st.Nlink > 1
+	e.isHardLinked = current.Kind != unix.S_IFDIR && st.Nlink > 1
 	if e.isHardLinked {
-		if first, ok := p.links[is.Stamp.Inode]; ok {
+		if first, ok := p.links[current.Stamp.Inode]; ok {
 			e.Action, e.Target = link, first
 			return e, nil
 		}
-		p.links[is.Stamp.Inode] = path
+		p.links[current.Stamp.Inode] = path
 	}
 
-	switch was := p.last.find(path); {
-	case was == nil || was.Kind != is.Kind:
-	case was.Stamp == is.Stamp:
+	switch previous := p.last.find(path); {
+	case previous == nil || previous.Kind != current.Kind: // the action stays create
+	case previous.Stamp == current.Stamp:
 		e.Action = keep
-	case is.Kind == unix.S_IFREG || is.Kind == unix.S_IFDIR:
+	case current.Kind == unix.S_IFREG || current.Kind == unix.S_IFDIR:
 		e.Action = patch
 	}
 
 	if e.Action == keep {
-		p.next.add(is)
+		p.next.add(current)
 		return e, nil
 	}
 
-	if time.Unix(st.Ctim.Unix()).After(settled) || is.Kind == unix.S_IFREG && (p.final || !trapMappedWrites(f)) {
-		is.Stamp = stamp{}
+	// If a later write might leave the timestamps unchanged, clear the stamp, so that the next pass reads the file.
+	changedRecently := time.Unix(st.Ctim.Unix()).After(settled)
+	if changedRecently || current.Kind == unix.S_IFREG && (p.final || !trapMappedWrites(f)) {
+		current.Stamp = stamp{}
 	}
-	p.next.add(is)
-	e.Stamp = is.Stamp
+	p.next.add(current)
+	e.Stamp = current.Stamp
 
-	if is.Kind == unix.S_IFLNK {
+	if current.Kind == unix.S_IFLNK {
 		n, err := unix.Readlinkat(fd(f), "", p.buf[:])
 		if err != nil {
 			return nil, err
@@ -254,7 +263,7 @@ func (p *pass) directory(ctx context.Context, f *os.File, path string, selected 
 
 	for _, name := range names {
 		if err := p.entry(ctx, dir, name, path+"/"+name, selected.child(name)); err != nil {
-			return at(path+"/"+name, err)
+			return withPath(path+"/"+name, err)
 		}
 	}
 	return p.enc.Encode(entry{})
@@ -269,7 +278,8 @@ func (p *pass) file(ctx context.Context, file *os.File, e *entry) error {
 	return p.contents(ctx, f, e)
 }
 
-// blocks sends a file that lies in f from start on, which is a multiple of blockSize.
+// blocks sends size bytes of f as the blocks of one file, skipping holes. start is the file's offset in f, and must be
+// a multiple of blockSize.
 func (p *pass) blocks(ctx context.Context, f *os.File, start, size int64) error {
 	for offset, end := start, start+size; offset < end; {
 		data, err := archive.NextData(f, archive.Extent{Start: offset, End: end})
@@ -295,10 +305,11 @@ func (p *pass) block(f *os.File, start, offset int64, data []byte) error {
 	}
 	clear(data[n:]) // the file has shrunk, which the next pass will see
 
-	is, was := row{Offset: offset, Hash: highwayhash.Sum64(data, p.key[:])}, p.last.block(offset)
-	p.next.add(is)
+	current, previous := row{Offset: offset, Hash: highwayhash.Sum64(data, p.key[:])}, p.last.block(offset)
+	p.next.add(current)
 
-	b := block{Offset: offset, Len: len(data), CRC: checksum(data), Hash: is.Hash, Sent: was == nil || was.Hash != is.Hash}
+	changed := previous == nil || previous.Hash != current.Hash
+	b := block{Offset: offset, Len: len(data), CRC: checksum(data), Hash: current.Hash, Sent: changed}
 	if err := p.enc.Encode(b); err != nil {
 		return err
 	}
@@ -308,7 +319,7 @@ func (p *pass) block(f *os.File, start, offset int64, data []byte) error {
 		_, err = p.out.Write(data)
 		return err
 	}
-	if offset%(64*blockSize) == 0 {
+	if offset%flushEvery == 0 {
 		return p.out.Flush() // let the receiver verify meanwhile
 	}
 	return nil

@@ -15,7 +15,8 @@ import (
 
 const pageSize = 4096
 
-// Sweep removes all versions but those to keep, and frees the blocks that none of these has. It can be interrupted at any point.
+// Sweep removes the versions that are not in keep, and frees the blocks that no kept version uses. It is safe to
+// interrupt at any point.
 func (r Repository) Sweep(ctx context.Context, keep []int) error {
 	if len(keep) == 0 {
 		return os.RemoveAll(string(r))
@@ -43,8 +44,8 @@ func (r Repository) Sweep(ctx context.Context, keep []int) error {
 	return err
 }
 
-// used returns the parts of each pack that some versions have, in order. It skips a version whose list is damaged: that
-// is of no use any more, and must not make the repository grow for ever.
+// used returns the sorted byte ranges that the versions refer to, by pack number. It skips a version with a damaged
+// tree file, which cannot be restored and must not make the repository grow forever.
 func (r Repository) used(ctx context.Context, versions []int) (map[int][]archive.Extent, error) {
 	used := map[int][]archive.Extent{}
 	for _, n := range versions {
@@ -55,8 +56,10 @@ func (r Repository) used(ctx context.Context, versions []int) (map[int][]archive
 			return nil
 		})
 
-		// An error of the system may pass.
-		if _, ofSystem := errors.AsType[*fs.PathError](err); ofSystem && !errors.Is(err, fs.ErrNotExist) || ctx.Err() != nil {
+		// After a transient I/O error the version may still be intact, so its blocks must not be freed.
+		_, isIOError := errors.AsType[*fs.PathError](err)
+		mayBeTransient := isIOError && !errors.Is(err, fs.ErrNotExist)
+		if mayBeTransient || ctx.Err() != nil {
 			return nil, cmp.Or(ctx.Err(), err)
 		}
 
@@ -71,7 +74,7 @@ func (r Repository) used(ctx context.Context, versions []int) (map[int][]archive
 	return used, nil
 }
 
-// extend appends e, or joins it with the last extent if it begins in that or at its end.
+// extend appends e to all, or merges e into the last extent if e begins inside that extent or at its end.
 func extend(all []archive.Extent, e archive.Extent) []archive.Extent {
 	if i := len(all) - 1; i >= 0 && all[i].Start <= e.Start && e.Start <= all[i].End {
 		all[i].End = max(all[i].End, e.End)
@@ -80,7 +83,7 @@ func extend(all []archive.Extent, e archive.Extent) []archive.Extent {
 	return append(all, e)
 }
 
-// trim frees all of a pack but the parts in use.
+// trim frees the unused ranges of a pack file. It punches holes, so that the used blocks keep their offsets.
 func (r Repository) trim(pack int, used []archive.Extent) error {
 	if len(used) == 0 {
 		return os.Remove(r.path(pack, packExt))
@@ -94,7 +97,10 @@ func (r Repository) trim(pack int, used []archive.Extent) error {
 
 	var end int64
 	for _, e := range used {
-		if err := punch(f, (end+pageSize-1)/pageSize*pageSize, e.Start/pageSize*pageSize); err != nil && !errors.Is(err, unix.EOPNOTSUPP) {
+		// Only the whole pages between two used ranges can be freed.
+		holeStart := (end + pageSize - 1) / pageSize * pageSize
+		holeEnd := e.Start / pageSize * pageSize
+		if err := punch(f, holeStart, holeEnd); err != nil && !errors.Is(err, unix.EOPNOTSUPP) {
 			return err
 		}
 		end = e.End

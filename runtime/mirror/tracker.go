@@ -33,7 +33,7 @@ var errInnerMount = errors.New("it contains a mount or a subvolume")
 //   - its file had no event, and is not open for writing, and
 //   - its file has no other name. The first of several names carries the contents, and any rename can change which that is.
 //
-// Events name files by their IDs. A table on disk leads from these to the rows of the pass's index.
+// Events name files by their IDs. A table on disk maps these IDs to the rows of the pass's index.
 type tracker struct {
 	watcher *fswatch.Watcher
 	root    inode
@@ -51,11 +51,17 @@ type tracker struct {
 // tableRow has a file's ID, its inode number and the position of its row in the index.
 type tableRow [tableRowSize]byte
 
-const tableRowSize = 24
+// The byte offsets of a tableRow's fields, and its size.
+const (
+	idAt         = 0
+	inodeAt      = 8
+	positionAt   = 16
+	tableRowSize = 24
+)
 
-func (r *tableRow) id() fswatch.FileID { return fswatch.FileID(binary.NativeEndian.Uint64(r[0:])) }
-func (r *tableRow) inode() uint64      { return binary.NativeEndian.Uint64(r[8:]) }
-func (r *tableRow) position() int64    { return int64(binary.NativeEndian.Uint64(r[16:])) }
+func (r *tableRow) id() fswatch.FileID { return fswatch.FileID(binary.NativeEndian.Uint64(r[idAt:])) }
+func (r *tableRow) inode() uint64      { return binary.NativeEndian.Uint64(r[inodeAt:]) }
+func (r *tableRow) position() int64    { return int64(binary.NativeEndian.Uint64(r[positionAt:])) }
 
 // TrackChanges makes each further pass watch for changes, if the directory has many files. That shortens Capture.Take.
 func (s *Sender) TrackChanges() {
@@ -123,23 +129,24 @@ func (t *tracker) add(f *os.File, e *entry, path string, position int64) {
 		t.err = fmt.Errorf("over %d of its files are new or have hard links", maxSelected)
 	}
 	if e.Action == link {
-		return // it has no row
+		return // a further hard link has no row in the index
 	}
 
 	var r tableRow
-	binary.NativeEndian.PutUint64(r[0:], uint64(id))
-	binary.NativeEndian.PutUint64(r[8:], e.inode.Ino)
-	binary.NativeEndian.PutUint64(r[16:], uint64(position))
+	binary.NativeEndian.PutUint64(r[idAt:], uint64(id))
+	binary.NativeEndian.PutUint64(r[inodeAt:], e.inode.Ino)
+	binary.NativeEndian.PutUint64(r[positionAt:], uint64(position))
 	_, _ = t.out.Write(r[:]) // Flush reports an error
 	t.rows++
 }
 
-// changedPaths ends the tracking. The directory must be at rest, and x is the index of the pass.
+// changedPaths stops the tracking, and returns the paths that may have changed. Nothing may write to dir during the
+// call. x is the index of the tracked pass.
 func (t *tracker) changedPaths(dir string, x *index, openFiles OpenFiles) (*selection, error) {
 	if t.err != nil {
 		return nil, t.err
 	}
-	// In this order, a file that is closed meanwhile is among either.
+	// List the open files first, so that a file that is closed meanwhile is either listed or reported by the watcher.
 	open, openErr := openFiles()
 	changes, watchErr := t.watcher.Stop()
 	if err := cmp.Or(openErr, watchErr, t.checkRoot(dir), t.out.Flush()); err != nil {

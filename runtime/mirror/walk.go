@@ -8,16 +8,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// walk reads the entries of a pass. What follows a file's entry is left to the caller.
+// walk decodes and validates the entries of a pass, and keeps track of their paths. The caller must read the blocks
+// that follow a file's entry before it calls next again.
 type walk struct {
 	dec  *gob.Decoder
-	dir  string // empty before the first entry, and after the last
-	over bool
+	dir  string // path of the current directory; empty before the first entry and after the last
+	done bool   // the root directory has ended
 }
 
-// next returns an entry and its path, which is empty for the end of a directory. After the last it returns io.EOF.
+// next returns the next entry and its path, such as "./a/b". At the end of a directory, both are empty. After the end
+// of the root directory, next returns io.EOF.
 func (w *walk) next() (e *entry, path string, err error) {
-	if w.over {
+	if w.done {
 		return nil, "", io.EOF
 	}
 
@@ -26,21 +28,23 @@ func (w *walk) next() (e *entry, path string, err error) {
 		return nil, "", err
 	}
 
+	isFirst := w.dir == ""
+	isValid := e.hasValidName() && e.Action >= create && e.Action <= link && e.Size >= 0
 	switch {
-	case w.dir == "" && e.Name == "." && e.kind() == unix.S_IFDIR:
+	case isFirst && e.Name == "." && e.kind() == unix.S_IFDIR:
 		path = "."
-	case w.dir == "" || !e.valid() || e.Action < create || e.Action > link || e.Size < 0:
+	case isFirst || !isValid: // a pass must begin with the root directory
 		return nil, "", errMalformed
-	case e.Name == "":
+	case e.Name == "": // the directory has ended, so continue in its parent
 		w.dir = w.dir[:max(0, strings.LastIndexByte(w.dir, '/'))]
-		w.over = w.dir == ""
+		w.done = w.dir == ""
 		return &entry{}, "", nil
 	default:
 		path = w.dir + "/" + e.Name
 	}
 
 	if e.kind() == unix.S_IFDIR {
-		if e.Action == link {
+		if e.Action == link { // directories cannot have hard links
 			return nil, "", errMalformed
 		}
 		w.dir = path
@@ -48,7 +52,7 @@ func (w *walk) next() (e *entry, path string, err error) {
 	return e, path, nil
 }
 
-// decode reads a value that must be there.
+// decode reads the next gob value. It returns io.ErrUnexpectedEOF at the end of the stream.
 func (w *walk) decode(v any) error {
 	err := w.dec.Decode(v)
 	if err == io.EOF { //nolint:errorlint // never wrapped
