@@ -10,20 +10,21 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// containerd's garbage collector deletes files shortly after their layer's record or their lease. It misses a removal if
-// containerd exits in between. An external one also does if a collection is already running. The files then stay until the next
-// metadata change, which on a quiet host can take days. collect covers the first case, nudge the second.
+// containerd's garbage collector deletes a layer's files shortly after the layer's record or lease is removed. It
+// misses the removal if containerd exits in between. An external containerd also misses a removal during a running
+// collection. The files then stay until the next metadata change, which on a quiet host can take days. collect covers
+// the first case, nudge the second.
 
 // nudgeAfter is the time within which containerd collects a removal that it has noticed.
 const nudgeAfter = 3 * time.Second
 
-// collect makes containerd delete the files of all removed layers, by creating and removing one more.
+// collect makes containerd delete the files of all removed layers, by creating and removing an empty layer.
 func collect(ctx context.Context, sn snapshots.Snapshotter) error {
 	const name = "minictl/collect"
 	if _, err := sn.Prepare(ctx, name, ""); err != nil && !errdefs.IsAlreadyExists(err) {
 		return fmt.Errorf("collect removed layers: %w", err)
 	}
-	if err := sn.Remove(ctx, name); err != nil && !errdefs.IsNotFound(err) { // unless it was collected itself
+	if err := sn.Remove(ctx, name); err != nil && !errdefs.IsNotFound(err) { // the layer may be collected already
 		return fmt.Errorf("collect removed layers: %w", err)
 	}
 	return nil

@@ -15,10 +15,11 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// A collection follows a removal after collectAfter, so that a burst of them shares one. Other changes can leave garbage too, such
-// as a tag that moves, and are collected after each collectEvery.
 const (
+	// collectAfter is the delay before a garbage collection, so that a burst of removals shares one collection.
 	collectAfter = time.Second
+	// collectEvery is the number of metadata changes that triggers a collection even without a removal. Other changes,
+	// such as moving a tag, can leave garbage too.
 	collectEvery = 100
 )
 
@@ -28,7 +29,7 @@ type collector struct {
 	db      *metadata.DB
 	due     wait.Wakeup
 	changes atomic.Int64
-	running sync.RWMutex // locked by a collection, and for reading by between
+	running sync.RWMutex // write-locked during a collection, read-locked by tryInTransaction
 }
 
 func newCollector(db *metadata.DB) *collector {
@@ -41,7 +42,7 @@ func newCollector(db *metadata.DB) *collector {
 	return c
 }
 
-// run collects once, and then whenever it is due, until ctx ends.
+// run collects once, and then whenever a collection is due, until ctx ends.
 func (c *collector) run(ctx context.Context) {
 	for pause := (wait.Backoff{Min: collectAfter, Max: 5 * collectAfter}); pause.Sleep(ctx); {
 		if _, err := c.ScheduleAndWait(ctx); err != nil {
@@ -63,19 +64,21 @@ func (c *collector) ScheduleAndWait(ctx context.Context) (gc.Stats, error) {
 	defer c.running.Unlock()
 
 	select {
-	case <-c.due: // this collection covers it
+	case <-c.due: // this collection serves the pending request too
 	default:
 	}
-	stats, err := c.db.GarbageCollect(context.WithoutCancel(ctx)) // one that is cut short forgets which files are left to delete
+	// A canceled collection would forget which files are left to delete.
+	stats, err := c.db.GarbageCollect(context.WithoutCancel(ctx))
 	if err != nil {
 		c.due.Send()
 	}
 	return stats, err
 }
 
-// between runs fn in one transaction if no collection runs, and else without. A collection would delete a layer whose record is
-// not committed yet, and takes containerd's locks in the other order.
-func (c *collector) between(ctx context.Context, fn func(context.Context) error) error {
+// tryInTransaction runs fn in one metadata transaction or, during a garbage collection, without an enclosing
+// transaction. The two must not overlap: the collection would delete a layer with an uncommitted record, and it takes
+// containerd's locks in the opposite order.
+func (c *collector) tryInTransaction(ctx context.Context, fn func(context.Context) error) error {
 	if !c.running.TryRLock() {
 		return fn(ctx)
 	}

@@ -33,7 +33,7 @@ func (t *Task) Delete(ctx context.Context) (ExitStatus, error) {
 		if serr != nil || status != "created" {
 			return ExitStatus{}, fmt.Errorf("delete task: %w", err)
 		}
-		// It never ran anything, so killing it loses nothing.
+		// The task was never started, so killing it loses nothing.
 		if err := t.kill(ctx); err != nil {
 			return ExitStatus{}, fmt.Errorf("delete task: %w", err)
 		}
@@ -113,7 +113,7 @@ func (t *Task) Destroy(ctx context.Context) error {
 	return err
 }
 
-// clearLastRun removes what is left of a container's last task: containerd keeps one whose deletion has run out of time.
+// clearLastRun removes the leftovers of a container's previous task. containerd keeps a task if its deletion timed out.
 func (r *Runtime) clearLastRun(ctx context.Context, id string) error {
 	r.mu.Lock()
 	last := r.tasks[id]

@@ -27,10 +27,10 @@ const (
 	safeCrun   = "1.28"
 )
 
-// release is a version's three numbers, and that of its release candidate.
+// release is a version: major, minor, patch, and the release candidate's number.
 type release [4]int
 
-// final stands for the candidate's number in a release that is no candidate.
+// final is the candidate number of a final release, so that the release sorts after its candidates.
 const final = math.MaxInt
 
 // parseRelease reads a version such as 1.1.5+ds1, 1.5.0-rc.2 or 1.0.0~rc93.

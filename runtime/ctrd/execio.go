@@ -24,20 +24,20 @@ const stdinTimeout = 5 * time.Second
 
 // execStdio moves an exec's streams between FIFOs and its Stream.
 type execStdio struct {
-	dir    string
-	opts   ExecOptions
-	cfg    cio.Config
-	stdin  *os.File      // nil: none, or before ready
-	ready  chan struct{} // closed when stdin can be written, or never will be
-	out    []execOutput
-	keep   []*os.File // hold the FIFOs open until the shim has its own ends
-	pumps  sync.WaitGroup
-	r      *io.PipeReader
-	w      *io.PipeWriter
-	moved  atomic.Int64 // reads so far
-	inPipe atomic.Int32 // pumps that wait for the stream's reader
-	ended  chan struct{}
-	once   sync.Once
+	dir     string
+	opts    ExecOptions
+	cfg     cio.Config
+	stdin   *os.File      // nil: none, or before ready
+	ready   chan struct{} // closed when stdin can be written, or never will be
+	out     []execOutput
+	keep    []*os.File // hold the FIFOs open until the shim has its own ends
+	pumps   sync.WaitGroup
+	r       *io.PipeReader
+	w       *io.PipeWriter
+	reads   atomic.Int64 // number of FIFO reads that returned data
+	writing atomic.Int32 // number of pumps that wait for the stream's reader
+	ended   chan struct{}
+	once    sync.Once
 }
 
 // execOutput is one output stream, with docker's stream number and whether the client asked for it.
@@ -128,26 +128,27 @@ func (s *execStdio) start() {
 // pump reads one stream to its end. When the stream's reader has closed, the rest
 // is dropped, so that the process is not held up.
 func (s *execStdio) pump(o execOutput) {
-	const header = 8
+	// Docker's frame header: the stream number, three zeros, and the payload's length.
+	const header, lengthAt = 8, 4
 	defer o.file.Close()
 
 	buf := make([]byte, header+32<<10)
 	for {
 		n, err := o.Read(buf[header:])
 		if n > 0 {
-			s.moved.Add(1)
+			s.reads.Add(1)
 			if o.wanted {
 				chunk := buf[header : header+n]
 				if !s.opts.TTY {
 					buf[0] = o.number
-					binary.BigEndian.PutUint32(buf[4:], uint32(n))
+					binary.BigEndian.PutUint32(buf[lengthAt:], uint32(n))
 					chunk = buf[:header+n]
 				}
-				s.inPipe.Add(1)
+				s.writing.Add(1)
 				if _, werr := s.w.Write(chunk); werr != nil {
 					o.wanted = false
 				}
-				s.inPipe.Add(-1)
+				s.writing.Add(-1)
 			}
 		}
 		if err != nil {
@@ -201,14 +202,14 @@ func (s *execStdio) drain(ping func() error) {
 	tick := time.NewTicker(lingerTime)
 	defer tick.Stop()
 
-	for moved := s.moved.Load(); ; {
+	for reads := s.reads.Load(); ; {
 		select {
 		case <-s.ended:
 			return
 		case <-tick.C:
 		}
 
-		for pings := 0; pings < shimPings && s.silent(moved); pings++ {
+		for pings := 0; pings < shimPings && s.idleSince(reads); pings++ {
 			if err := ping(); err != nil {
 				break // the shim is gone
 			}
@@ -219,13 +220,13 @@ func (s *execStdio) drain(ping func() error) {
 			}
 		}
 
-		if s.silent(moved) {
+		if s.idleSince(reads) {
 			s.stopWaiting()
 			<-s.ended
 			s.close()
 			return
 		}
-		moved = s.moved.Load()
+		reads = s.reads.Load()
 	}
 }
 
@@ -236,8 +237,10 @@ func (s *execStdio) stopWaiting() {
 	}
 }
 
-// silent reports whether the read count is still moved and no pump is blocked on the reader.
-func (s *execStdio) silent(moved int64) bool { return s.moved.Load() == moved && s.inPipe.Load() == 0 }
+// idleSince reports whether s.reads still has the given value, and no pump is blocked on the stream's reader.
+func (s *execStdio) idleSince(reads int64) bool {
+	return s.reads.Load() == reads && s.writing.Load() == 0
+}
 
 // closeStdin closes the write end of stdin. Call it only after ready is closed.
 func (s *execStdio) closeStdin() {
@@ -277,7 +280,7 @@ func (e *execStream) Read(p []byte) (int, error) { return e.s.r.Read(p) }
 // Write implements io.Writer: the process's stdin. Before Start it waits.
 func (e *execStream) Write(p []byte) (int, error) {
 	if e.s.cfg.Stdin == "" {
-		return len(p), nil // not asked for: docker drops it
+		return len(p), nil // as in docker, an exec without stdin discards input
 	}
 	<-e.s.ready
 	if e.s.stdin == nil {

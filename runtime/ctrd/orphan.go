@@ -117,8 +117,8 @@ func removeFile(path string) error {
 // shimsOf finds a container's shims.
 func (r *Runtime) shimsOf(id string) []int {
 	var out []int
-	for pid, of := range r.shims() {
-		if of == id {
+	for pid, containerID := range r.shims() {
+		if containerID == id {
 			out = append(out, pid)
 		}
 	}
@@ -158,7 +158,8 @@ func cgroupProcesses(path string) []int {
 	return slices.Compact(out)
 }
 
-// endCgroup kills what is in a cgroup and below it, and removes it in every hierarchy; it fails while there are processes.
+// endCgroup kills the processes of a cgroup and its descendants, and removes these cgroups in every hierarchy. It fails
+// until the processes have exited.
 func endCgroup(path string) error {
 	var errs []error
 	for _, d := range cgroupDirs(path) {

@@ -57,15 +57,15 @@ type Config struct {
 	Log *slog.Logger
 }
 
-// Runtime is one containerd with our namespace in it.
+// Runtime manages the containers in minictl's namespace of one containerd.
 type Runtime struct {
 	cfg         Config
 	log         *slog.Logger
 	client      *containerd.Client
-	records     containers.Store // can take part in a transaction of together
+	records     containers.Store // can take part in a transaction of batchWrites
 	snapshotter string
 	shim        string // absolute path of the unpacked shim
-	launcher    string // what the embedded containerd runs in its place
+	launcher    string // the program that the embedded containerd runs to start a shim; see launcherScript
 	server      *embedded
 	images      *imagestore.Store
 	version     string

@@ -188,8 +188,8 @@ func serverConfig(cfg Config) *srvconfig.Config {
 		Version: version.ConfigVersion,
 		Root:    cfg.Root,
 		State:   cfg.State,
-		// At its start containerd kills the container of a shim that misses the first limit, by default 5 s. One that is swapped
-		// out can. A dead shim costs no time, since it refuses the connection.
+		// At start-up containerd kills a container if its shim does not answer within shim.load. A swapped-out shim can
+		// miss the default of 5 s. A dead shim costs no time, since it refuses the connection.
 		Timeouts: map[string]string{
 			"io.containerd.timeout.shim.load":     "30s",
 			"io.containerd.timeout.shim.cleanup":  "15s",

@@ -42,12 +42,12 @@ func (r *Runtime) Create(ctx context.Context, id, imageID string, labels map[str
 	}
 
 	create := func(ctx context.Context) error { return r.create(ctx, rec, identity.ChainID(layers).String()) }
-	if err = r.together(ctx, create); errdefs.IsNotFound(err) {
+	if err = r.batchWrites(ctx, create); errdefs.IsNotFound(err) {
 		// Pulled or imported, never unpacked.
 		if err := r.images.Unpack(ctx, img.Target(), nil); err != nil {
 			return fmt.Errorf("create container: unpack image %s: %w", img.Name(), err)
 		}
-		err = r.together(ctx, create)
+		err = r.batchWrites(ctx, create)
 	}
 	if err != nil {
 		return fmt.Errorf("create container: %w", err)
@@ -61,7 +61,7 @@ func (r *Runtime) CreateEmpty(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	return r.together(r.ctx(ctx), func(ctx context.Context) error { return r.create(ctx, rec, "") })
+	return r.batchWrites(r.ctx(ctx), func(ctx context.Context) error { return r.create(ctx, rec, "") })
 }
 
 func (r *Runtime) newRecord(id, image string, labels map[string]string) (containers.Container, error) {
@@ -76,13 +76,13 @@ func (r *Runtime) newRecord(id, image string, labels map[string]string) (contain
 	}, nil
 }
 
-// together runs fn in one transaction of an embedded containerd's metadata, where each of its changes would take two syncs.
-// Copies of whole images are left out, since they would hold up all other changes.
-func (r *Runtime) together(ctx context.Context, fn func(context.Context) error) error {
+// batchWrites runs fn in one metadata transaction of the embedded containerd if possible, because each separate change
+// costs two syncs. The native snapshotter is excluded: it copies whole images, which would block all other changes.
+func (r *Runtime) batchWrites(ctx context.Context, fn func(context.Context) error) error {
 	if r.server == nil || r.snapshotter == native {
 		return fn(ctx)
 	}
-	return r.server.gc.between(ctx, fn)
+	return r.server.gc.tryInTransaction(ctx, fn)
 }
 
 // create makes the writable layer, and stores the record. The label keeps the layer from containerd's garbage
@@ -93,7 +93,8 @@ func (r *Runtime) create(ctx context.Context, rec containers.Container, parent s
 		"containerd.io/gc.root": time.Now().UTC().Format(time.RFC3339),
 		labelContainer:          rec.ID,
 	}))
-	if err == nil && parent != "" && upperDir(mounts) == "" { // it is a copy of the image, which revive could not make again
+	if err == nil && parent != "" && upperDir(mounts) == "" {
+		// Without overlayfs the layer is a copy of the image, which restoreLayerDirs cannot recreate after a power cut.
 		err = syncFS(mounts[0].Source)
 	}
 	if err != nil {
@@ -115,9 +116,9 @@ func syncFS(dir string) error {
 	return root.Sync()
 }
 
-// revive makes the directories of a writable layer again if a power cut came before they were on disk. Nothing in them can
-// have been synced, so nothing is lost. To sync them instead would slow every run.
-func revive(ctx context.Context, sn snapshots.Snapshotter, id string) error {
+// restoreLayerDirs recreates the directories of a writable layer if a power cut came before they were on disk. No file
+// in them can have been synced, so no durable data is lost. Syncing them at creation would slow every run.
+func restoreLayerDirs(ctx context.Context, sn snapshots.Snapshotter, id string) error {
 	mounts, err := sn.Mounts(ctx, id)
 	upper := upperDir(mounts)
 	if err != nil || upper == "" || exists(upper) {
@@ -161,7 +162,7 @@ func (r *Runtime) Remove(ctx context.Context, id string) error {
 	ctx = r.ctx(ctx)
 	layers := r.snapshotterOf(ctx, id)
 	defer r.scheduleNudge()
-	return r.together(ctx, func(ctx context.Context) error {
+	return r.batchWrites(ctx, func(ctx context.Context) error {
 		if err := r.records.Delete(ctx, id); err != nil && !errdefs.IsNotFound(err) {
 			return fmt.Errorf("remove container: %w", err)
 		}
@@ -214,8 +215,8 @@ func (r *Runtime) bundle(id string) string {
 	return filepath.Join(r.cfg.State, "io.containerd.runtime.v2.task", Namespace, id)
 }
 
-// sweep removes what a crash leaves behind: writable layers without a container, exec FIFOs and leases. It revives the
-// other layers.
+// sweep cleans up after a crash. It removes exec FIFOs, leases and the writable layers that have no container, and
+// restores missing directories of the other writable layers.
 func (r *Runtime) sweep(ctx context.Context) error {
 	ctx = r.ctx(ctx)
 	ids, err := r.Containers(ctx)
@@ -244,7 +245,7 @@ func (r *Runtime) sweep(ctx context.Context) error {
 	}
 
 	for _, name := range layers {
-		err = errors.Join(err, revive(ctx, sn, name))
+		err = errors.Join(err, restoreLayerDirs(ctx, sn, name))
 	}
 
 	_ = os.RemoveAll(r.execDir())

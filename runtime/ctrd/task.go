@@ -35,7 +35,7 @@ type TaskOptions struct {
 	Spec *specs.Spec
 	OCI  string // the name of an OCI runtime; "": the default
 	Log  logs.Config
-	// StdinOnce ends the container's input with the first client's.
+	// StdinOnce closes the container's stdin when the first client's input ends.
 	TTY, OpenStdin, StdinOnce bool
 	// Netns is the path of the network namespace; "" leaves it to Spec.
 	Netns string
@@ -133,8 +133,8 @@ func (r *Runtime) createExternal(
 	})
 }
 
-// createEmbedded hands the spec to containerd's task manager, which keeps it in the bundle. A reboot ends its use, so it need
-// not be synced to the record.
+// createEmbedded passes the spec directly to containerd's task manager, which keeps it in the bundle. The spec is not
+// needed after a reboot, so this saves a synced write to the container's record.
 func (r *Runtime) createEmbedded(
 	ctx context.Context, c containerd.Container, spec typeurl.Any, io cio.Config, o *options.Options,
 ) (containerd.Task, error) {
@@ -152,7 +152,7 @@ func (r *Runtime) createEmbedded(
 		IO: runtime.IO{Terminal: io.Terminal, Stdin: io.Stdin, Stdout: io.Stdout},
 	})
 	if err != nil {
-		return nil, errgrpc.ToNative(errgrpc.ToGRPC(err)) // worded as by the API
+		return nil, errgrpc.ToNative(errgrpc.ToGRPC(err)) // the same error as containerd's API would return
 	}
 
 	task, err := c.Task(ctx, nil)
@@ -162,12 +162,12 @@ func (r *Runtime) createEmbedded(
 	if err != nil {
 		undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 		defer cancel()
-		_, _ = r.server.tasks.Delete(undo, c.ID()) // else the next daemon destroys it
+		_, _ = r.server.tasks.Delete(undo, c.ID()) // if this fails, the next daemon destroys the task
 	}
 	return task, err
 }
 
-// specOf returns the spec of a container's task, or at least what newTask reads of it.
+// specOf returns the spec of a container's task, or at least the fields that newTask reads.
 func (r *Runtime) specOf(ctx context.Context, c containerd.Container) (*specs.Spec, error) {
 	if r.server == nil {
 		return c.Spec(ctx)
@@ -313,8 +313,8 @@ func (t *Task) Resize(ctx context.Context, h, w uint32) error {
 	return t.task.Resize(t.rt.ctx(ctx), w, h)
 }
 
-// exitNotice bounds the wait for the news of an exit.
-const exitNotice = 5 * time.Second
+// exitStatusTimeout is how long a failed Pause waits for the shim to report that the process has exited.
+const exitStatusTimeout = 5 * time.Second
 
 // Pause freezes all processes of the container.
 func (t *Task) Pause(ctx context.Context) error {
@@ -327,7 +327,7 @@ func (t *Task) Pause(ctx context.Context) error {
 	select {
 	case <-t.exit.done:
 		return fmt.Errorf("container is not running: %w", errdefs.ErrFailedPrecondition)
-	case <-time.After(exitNotice):
+	case <-time.After(exitStatusTimeout):
 	case <-ctx.Done():
 	}
 	return err
@@ -378,7 +378,7 @@ func withNetns(s *specs.Spec, path string) *specs.Spec {
 		out.Root = &specs.Root{}
 	}
 
-	if out.Root.Path == "" { // the bundle's own: containerd mounts it there
+	if out.Root.Path == "" { // containerd mounts the root at "rootfs" in the bundle
 		root := *out.Root
 		root.Path = "rootfs"
 		out.Root = &root
