@@ -17,25 +17,25 @@ import (
 	"time"
 )
 
-// FreezerProgram is the name under which a program must call FreezerMain.
+// FreezerProgram is argv[0] of Frozen's helper process. A program started under this name must call FreezerMain.
 const FreezerProgram = "minictl-freezer"
 
-// ErrThawed means that the time was up.
+// ErrThawed means that the cgroups were thawed because the time limit of Frozen had expired.
 var ErrThawed = errors.New("thawed early")
 
 // exitThawed is the freezer's exit code for ErrThawed.
 const exitThawed = 3
 
-// Frozen calls fn while no process of some cgroups runs, and returns for how long they were frozen. dirs are their directories in
-// the hierarchy that has the freezer.
+// Frozen freezes cgroups, calls fn, thaws the cgroups, and returns how long they were frozen. dirs are the cgroups'
+// directories in the hierarchy that has the freezer.
 //
-// They thaw after limit whatever happens, and at once if this process dies, because another process freezes and thaws them. fn's
-// context then ends, and the error is ErrThawed.
+// A helper process freezes and thaws the cgroups, so that they thaw at once if this process dies, and after limit at
+// the latest. When limit expires, fn's context is canceled and Frozen returns ErrThawed.
 func Frozen(ctx context.Context, dirs []string, limit time.Duration, fn func(context.Context) error) (time.Duration, error) {
 	var stderr bytes.Buffer
 	cmd := &exec.Cmd{
 		Path: "/proc/self/exe", // works even if an upgrade has removed the file
-		// A program that forgets to call FreezerMain stumbles over the flag, rather than doing its usual work.
+		// A program that forgets to call FreezerMain fails on the unknown flag, instead of doing its usual work.
 		Args: append([]string{FreezerProgram, limitFlag + limit.String()}, dirs...),
 		Dir:  "/", Stderr: &stderr, SysProcAttr: &syscall.SysProcAttr{Setsid: true},
 	}
@@ -51,10 +51,12 @@ func Frozen(ctx context.Context, dirs []string, limit time.Duration, fn func(con
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	context.AfterFunc(ctx, func() { release.Close() })
+	context.AfterFunc(ctx, func() { release.Close() }) // EOF on stdin tells the helper to thaw
 
+	// The helper's first line means that the cgroups are frozen. Its second line, or EOF, ends the pause.
 	lines := bufio.NewScanner(stdout)
-	frozen, thawed := lines.Scan(), make(chan time.Duration)
+	frozen := lines.Scan()
+	thawed := make(chan time.Duration)
 	go func() {
 		lines.Scan()
 		cancel()
@@ -64,28 +66,29 @@ func Frozen(ctx context.Context, dirs []string, limit time.Duration, fn func(con
 
 	err = ctx.Err()
 	if frozen {
-		err = cmp.Or(fn(ctx), ctx.Err()) // once ctx has ended, they may have run
+		err = cmp.Or(fn(ctx), ctx.Err()) // once ctx has ended, the processes may have resumed
 	}
 	cancel()
 	pause := <-thawed
 
-	switch ended := cmd.Wait(); {
-	case ended == nil:
+	switch waitErr := cmd.Wait(); {
+	case waitErr == nil:
 		return pause, err
 	case cmd.ProcessState.ExitCode() == exitThawed:
 		return limit, ErrThawed
 	default:
-		Thaw(dirs...)
-		return pause, errors.New("freeze: " + cmp.Or(strings.TrimSpace(stderr.String()), ended.Error()))
+		Thaw(dirs...) // the helper may have been killed before it could thaw
+		return pause, errors.New("freeze: " + cmp.Or(strings.TrimSpace(stderr.String()), waitErr.Error()))
 	}
 }
 
 const limitFlag = "--limit="
 
-// FreezerMain is the other process of Frozen. It prints a line when all is frozen, and thaws it when its input ends. Then it prints
-// how long that was.
+// FreezerMain is the main function of Frozen's helper process. It freezes the cgroups, prints a line, and thaws them
+// when stdin is closed or the limit expires. On success it then prints the duration of the pause.
 func FreezerMain() (exit int) {
-	signal.Ignore(syscall.SIGPIPE, syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM) // it ends soon, and must thaw first
+	// A signal must not end the helper before it has thawed the cgroups. The helper exits soon anyway.
+	signal.Ignore(syscall.SIGPIPE, syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM)
 
 	limit, err := time.ParseDuration(strings.TrimPrefix(os.Args[1], limitFlag))
 	if err != nil {
@@ -105,11 +108,11 @@ func FreezerMain() (exit int) {
 		fmt.Fprintln(os.Stdout, "frozen")
 		<-ctx.Done()
 	}
-	late := errors.Is(ctx.Err(), context.DeadlineExceeded)
+	timedOut := errors.Is(ctx.Err(), context.DeadlineExceeded)
 	Thaw(dirs...)
 
 	switch {
-	case late:
+	case timedOut:
 		return exitThawed
 	case err != nil:
 		fmt.Fprintln(os.Stderr, err)
@@ -119,7 +122,8 @@ func FreezerMain() (exit int) {
 	return 0
 }
 
-// freeze returns when no process runs. In v1, one that was forking meanwhile takes another write.
+// freeze freezes the cgroups, and waits until all of them are frozen. It repeats the request, because in cgroup v1 a
+// process that was forking meanwhile needs another write.
 func freeze(ctx context.Context, dirs []string) error {
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
@@ -147,11 +151,11 @@ func freeze(ctx context.Context, dirs []string) error {
 // Thaw lets the processes of cgroups run.
 func Thaw(dirs ...string) {
 	for _, dir := range dirs {
-		_ = setFrozen(dir, false) // it may be gone
+		_ = setFrozen(dir, false) // the cgroup may have been removed
 	}
 }
 
-// FreezerOf returns the one of a cgroup's directories in which it can be frozen, or "".
+// FreezerOf takes a cgroup's directories in all hierarchies, and returns the directory that has a freezer, or "".
 func FreezerOf(dirs []string) string {
 	for _, file := range []string{"freezer.state", "cgroup.freeze"} {
 		for _, dir := range dirs {
