@@ -59,8 +59,8 @@ func ownProcs() (string, error) {
 	return "", fmt.Errorf("find the own cgroup below %s: %w", cgroupRoot, fs.ErrNotExist)
 }
 
-// cgroupsOf returns the candidate directories of a container that has just been created. Its process may move below them later.
-// The hierarchies in which it shares the shim's cgroup are left out.
+// cgroupsOf returns the candidate cgroup directories of a container's main process. Call it right after creation, since
+// the process may move to a child cgroup later. Hierarchies in which it shares the shim's cgroup are left out.
 func cgroupsOf(pid int) (dirs []string) {
 	own, err := os.ReadFile("/proc/self/cgroup")
 	its, err2 := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/cgroup")

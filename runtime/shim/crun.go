@@ -69,8 +69,9 @@ func (o *execOOMScore) addStarting(ctx context.Context, n int) {
 	}
 }
 
-// deleteTask also succeeds if an interrupted deletion has already removed crun's record of the container. containerd's task service
-// knows only runc's words for that. It has then closed the streams and unmounted the root, but still lists the container.
+// deleteTask deletes the task, and also succeeds if an interrupted deletion has already removed crun's record of the
+// container. containerd's task service recognizes only runc's error message for that case. After crun's error, the
+// service has closed the streams and unmounted the root, but still lists the container.
 func (s *service) deleteTask(ctx context.Context, r *taskapi.DeleteRequest) (*taskapi.DeleteResponse, error) {
 	resp, err := s.TTRPCTaskService.Delete(ctx, r)
 	if err == nil || !strings.HasSuffix(err.Error(), r.ID+"`: No such file or directory") {

@@ -16,8 +16,17 @@ import (
 // zeros, payload length (big endian).
 const frameHeader = 8
 
-// hub hands output to the attached clients. Each gets everything from its attach
-// on; the slowest one sets the pace.
+// frameLengthAt is the offset of the payload length in the header.
+const frameLengthAt = 4
+
+// The stream numbers in the header.
+const (
+	frameStdout = 1
+	frameStderr = 2
+)
+
+// hub broadcasts a container's output to the attached clients. A client gets all output from the time that it attaches.
+// Writes block, so the slowest client limits the rate.
 type hub struct {
 	raw   bool         // TTY: no frames
 	sends atomic.Int32 // the calls of send that are under way
@@ -68,13 +77,13 @@ func (h *hub) send(stream string, chunk []byte) {
 	h.sends.Add(1)
 	defer h.sends.Add(-1)
 
-	number := byte(1)
+	number := byte(frameStdout)
 	if stream == logs.Stderr {
-		number = 2
+		number = frameStderr
 	}
 
 	chunk[0], chunk[1], chunk[2], chunk[3] = number, 0, 0, 0
-	binary.BigEndian.PutUint32(chunk[4:], uint32(len(chunk)-frameHeader))
+	binary.BigEndian.PutUint32(chunk[frameLengthAt:], uint32(len(chunk)-frameHeader))
 	if h.raw {
 		chunk = chunk[frameHeader:]
 	}
@@ -94,7 +103,7 @@ func (h *hub) wanting(number byte) []*client {
 	defer h.mu.Unlock()
 	var out []*client
 	for c := range h.clients {
-		if number == 1 && c.stdout || number == 2 && c.stderr {
+		if number == frameStdout && c.stdout || number == frameStderr && c.stderr {
 			out = append(out, c)
 		}
 	}
@@ -112,15 +121,16 @@ func (h *hub) end() {
 	clear(h.clients)
 }
 
-// lastOutput is more than the pipes of a container that has ended can hold.
+// lastOutput is an upper bound for the bytes left in the pipes of a container that has exited.
 const lastOutput = 4 << 20
 
-// makeRoom lets each client's socket hold that many bytes, which the kernel still delivers after the shim has ended.
-func (h *hub) makeRoom(size int) {
+// setSendBuffers sets the size of each client's socket send buffer. The kernel delivers buffered output even after the
+// shim has exited.
+func (h *hub) setSendBuffers(size int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for c := range h.clients {
-		if raw, err := c.conn.SyscallConn(); err == nil { // without the room, drain drops a client that stalls
+		if raw, err := c.conn.SyscallConn(); err == nil { // on failure, drain drops a client that stalls
 			_ = raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, size) })
 		}
 	}
@@ -164,7 +174,7 @@ func hungUp(c *net.UnixConn) (hup bool) {
 	return hup || err != nil
 }
 
-// finish ends the output towards a client; what was written before still reaches it.
+// finish sends EOF to the client, after the output that is already written.
 func (c *client) finish() {
 	c.once.Do(func() {
 		_ = c.conn.CloseWrite()

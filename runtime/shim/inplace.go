@@ -67,8 +67,8 @@ func startInPlace() error {
 	return detachStdio()
 }
 
-// listenForTasks opens the server's socket as listenerFD. The daemon removes its file: a shim that did so while it exits could remove
-// that of the container's next run.
+// listenForTasks opens the server's socket as listenerFD. Removing the socket file afterwards is left to the daemon,
+// because an exiting shim could remove the socket of the container's next run.
 func listenForTasks(address string) error {
 	if err := shim.RemoveSocket(address); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -88,7 +88,7 @@ func listenForTasks(address string) error {
 	return unix.Dup3(int(file.Fd()), listenerFD, unix.O_CLOEXEC)
 }
 
-// detachStdio closes the pipes whose end the launcher and containerd wait for.
+// detachStdio redirects stdio to /dev/null, because the launcher and containerd wait for EOF on these pipes.
 func detachStdio() error {
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {

@@ -100,7 +100,7 @@ func (s *service) Create(ctx context.Context, r *taskapi.CreateTaskRequest) (*ta
 	return resp, nil
 }
 
-// Start starts a process. Only an exec moves one into the cgroup at this point.
+// Start starts a process. Only an exec enters the cgroup now; the main process did so in Create.
 func (s *service) Start(ctx context.Context, r *taskapi.StartRequest) (*taskapi.StartResponse, error) {
 	if r.ExecID != "" {
 		go expectMove(ctx)
@@ -112,8 +112,8 @@ func (s *service) Start(ctx context.Context, r *taskapi.StartRequest) (*taskapi.
 	return s.TTRPCTaskService.Start(ctx, r)
 }
 
-// Kill signals the main process itself. The task service would start runc for that, and a host that shuts down would start it for
-// all containers at once.
+// Kill signals the main process directly. The task service would run runc for each signal, which at a host's shutdown
+// means one runc for every container at once.
 func (s *service) Kill(ctx context.Context, r *taskapi.KillRequest) (*emptypb.Empty, error) {
 	s.mu.Lock()
 	main, bundle, dirs := s.main, s.bundle, s.cgroups
@@ -121,7 +121,8 @@ func (s *service) Kill(ctx context.Context, r *taskapi.KillRequest) (*emptypb.Em
 
 	// In a shared pid namespace the other processes do not die with the main one, so runc gives SIGKILL to them all.
 	sig := syscall.Signal(r.Signal)
-	if main == nil || r.ExecID != "" || r.All || sig == syscall.SIGKILL && runc.ShouldKillAllOnExit(ctx, bundle) {
+	targetsMainOnly := r.ExecID == "" && !r.All
+	if main == nil || !targetsMainOnly || sig == syscall.SIGKILL && runc.ShouldKillAllOnExit(ctx, bundle) {
 		return s.TTRPCTaskService.Kill(ctx, r)
 	}
 
@@ -177,8 +178,8 @@ func (s *service) Pids(ctx context.Context, r *taskapi.PidsRequest) (*taskapi.Pi
 	return &taskapi.PidsResponse{Processes: []*tasktypes.ProcessInfo{{Pid: st.Pid}}}, nil
 }
 
-// processes reads the container's cgroup, as "runc ps" would. containerd asks every shim when the daemon starts, and each start of
-// runc takes time for every container's mounts.
+// processes lists the processes in the container's cgroup without running "runc ps". containerd asks every shim when
+// the daemon starts, and runc's start-up time grows with the mounts of all containers.
 func (s *service) processes() (found []*tasktypes.ProcessInfo) {
 	s.mu.Lock()
 	dirs := s.cgroups

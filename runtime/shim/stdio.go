@@ -35,7 +35,7 @@ type stdio struct {
 
 	output    sync.WaitGroup // the pumps
 	accepting sync.WaitGroup
-	moved     atomic.Int64 // chunks, for drain
+	moved     atomic.Int64 // number of chunks copied, by which drain detects progress
 }
 
 // logWriter keeps output: a logs.Writer or a logs.Queue.
@@ -229,10 +229,10 @@ func (s *stdio) pump(o output) {
 	}
 }
 
-// drain waits for the streams to end while they make progress. Each client may be behind by room bytes. When the streams stall
-// all the same, it first drops the clients, because the log matters more.
+// drain waits for the output streams to end, as long as they make progress. Each client's socket buffers up to room
+// bytes. If the streams still stall, drain first drops the clients, because the log matters more.
 func (s *stdio) drain(room int) {
-	s.hub.makeRoom(room)
+	s.hub.setSendBuffers(room)
 
 	done := make(chan struct{})
 	go func() { s.output.Wait(); close(done) }()
@@ -252,7 +252,8 @@ func (s *stdio) drain(room int) {
 		} else {
 			idle++
 		}
-		if idle == 1 && s.hub.sends.Load() > 0 { // otherwise no client is the cause: on a busy host, output may just be late
+		// Drop the clients only if a send is blocked. On a busy host, the output may just be late.
+		if idle == 1 && s.hub.sends.Load() > 0 {
 			s.hub.unblock()
 		}
 		moved = now
