@@ -7,11 +7,11 @@ import (
 	"strings"
 )
 
-// An identity is a lineage, and from its second generation on "+", a number, "." and a random word. The generation grows whenever
-// data is put back into service while another host may still have its own version. So whatever compares identities tells the two
-// apart, also if both hosts have come to the same number.
+// The identity of a volume's data has the form LINEAGE or, from the second generation on, LINEAGE+NUMBER.RANDOM. The
+// number grows whenever data is put back into service while another host may still have its own version. The random
+// part keeps the two identities distinct even if both hosts reach the same number.
 
-// Lineage returns what all generations of an identity have in common.
+// Lineage returns the part of an identity that all its generations share.
 func Lineage(id string) string {
 	lineage, _, _ := strings.Cut(id, "+")
 	return lineage
@@ -32,7 +32,7 @@ func Supersedes(id, old string) bool {
 	return Lineage(id) == Lineage(old) && generation(id) > generation(old)
 }
 
-// NextGeneration returns an identity that supersedes id, and those of the others that have its lineage.
+// NextGeneration returns an identity that supersedes id, and every identity in others with the same lineage.
 func NextGeneration(id string, others ...string) string {
 	for _, other := range others {
 		if Supersedes(other, id) {

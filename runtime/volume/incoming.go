@@ -57,8 +57,8 @@ func (l *Local) Installable(name string) bool {
 	return err == nil && len(inside) == 0
 }
 
-// Install durably makes what a transfer has assembled the volume's contents. RemoveIncoming removes the former contents.
-// It can be repeated after a crash.
+// Install durably replaces a volume's contents with the directory that a transfer has assembled. RemoveIncoming removes
+// the former contents. Install can be repeated after a crash.
 func (l *Local) Install(transfer, name string) error {
 	if from := l.Incoming(transfer); !from.Missing(name) {
 		if err := l.removeFileSystem(name); err != nil {
@@ -78,7 +78,7 @@ func (l *Local) Install(transfer, name string) error {
 	return l.Sync(name)
 }
 
-// replace moves an assembled directory to dir, and what was there beside the place that it came from.
+// replace renames assembled to dir, after it has moved an existing dir to assembled+".old".
 func replace(dir, assembled string) error {
 	if err := ignoreGone(os.Rename(dir, assembled+".old")); err != nil {
 		return err

@@ -15,8 +15,8 @@ import (
 	"github.com/minictl/minictl/runtime/archive"
 )
 
-// Data outside the data root can be missing or replaced while the volume's record stays, as when a disk is not mounted. So its
-// directory gets a mark, which the record keeps.
+// Data outside the data root can be missing or replaced while the volume's record stays, as when a disk is not mounted.
+// To detect that, the directory gets a mark: a random ID in an extended attribute, which the record also stores.
 
 // Device returns the directory or the disk that holds the volume's data, or "" if its options name none on this host.
 func (v *Volume) Device() string {
@@ -36,8 +36,8 @@ func (l *Local) External(v *Volume) bool {
 	return unix.Stat(l.dir, &home) == nil && unix.Stat(l.Path(v.Name), &own) == nil && home.Dev != own.Dev
 }
 
-// Mark durably marks a directory, and returns the mark and its file system. One that is there stays: several volumes may have
-// one device. A directory in memory gets none, since it is meant to be empty after a boot.
+// Mark durably marks a directory, and returns the mark and the ID of the file system. An existing mark is kept, since
+// several volumes may share a device. A directory in memory gets no mark, since it is meant to be empty after a boot.
 func Mark(name string) (mark, system string, err error) {
 	if inMemory(name) {
 		return "", "", nil
@@ -101,7 +101,8 @@ func markOf(dir string) string {
 	return string(b[:n])
 }
 
-// fingerprint stands in for the mark of a directory that takes none: its file system's type, and its inode where that lasts.
+// fingerprint replaces the mark for a directory that cannot store the extended attribute. It consists of the file
+// system's type and, on file systems with stable inode numbers, the directory's inode number.
 func fingerprint(dir string) string {
 	var system unix.Statfs_t
 	var st unix.Stat_t
@@ -115,8 +116,8 @@ func fingerprint(dir string) string {
 	return fmt.Sprintf("%x-%d", uint32(system.Type), st.Ino)
 }
 
-// Look returns the volume's record, with Substitute or Unmounted set if its data is not what was marked. Of a disk that is not
-// mounted it can only tell whether it is attached.
+// Look returns the volume's record, with Substitute set if other data has replaced the marked data, or Unmounted set if
+// the data is missing. For a block device that is not mounted, Look only checks that the device exists.
 func (l *Local) Look(v Volume, mounted bool) Volume {
 	if v.Mark == "" {
 		v.Unmounted = v.Inherited() && vacant(v.Device())
@@ -135,7 +136,7 @@ func (l *Local) Look(v Volume, mounted bool) Volume {
 	}
 
 	switch mark, fallback := markOf(dir), fingerprint(dir); {
-	case mark == v.Mark || fallback == v.Mark:
+	case mark == v.Mark || fallback == v.Mark: // the expected data
 	case mark != "":
 		v.Substitute = mark
 	default:
