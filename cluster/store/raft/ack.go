@@ -7,7 +7,7 @@ import (
 	hraft "github.com/hashicorp/raft"
 )
 
-// acks holds the last message of raft's own stream that each follower has accepted. The zero value is ready for use.
+// acks records each follower's replication progress. Heartbeats and nudges do not count. The zero value is usable.
 type acks struct {
 	mu   sync.Mutex
 	last map[hraft.ServerID]ack
@@ -16,7 +16,7 @@ type acks struct {
 // ack says that a follower had the log up to index in a term, and knew it to be committed up to commit.
 type ack struct {
 	term, index, commit uint64
-	outdated            chan struct{} // closed by the next one
+	outdated            chan struct{} // closed when a newer ack replaces this one
 }
 
 // of returns a follower's last ack. The caller holds s.mu.
@@ -30,7 +30,7 @@ func (s *acks) of(id hraft.ServerID) ack {
 	return s.last[id]
 }
 
-// note takes note that a follower has accepted req.
+// note records that a follower has accepted req.
 func (s *acks) note(id hraft.ServerID, req *hraft.AppendEntriesRequest) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -39,7 +39,7 @@ func (s *acks) note(id hraft.ServerID, req *hraft.AppendEntriesRequest) {
 	s.last[id] = ack{req.Term, req.PrevLogEntry + uint64(len(req.Entries)), req.LeaderCommitIndex, make(chan struct{})}
 }
 
-// await returns a follower's first ack of the log up to index in a term. The error is ctx's.
+// await waits until a follower has acknowledged the log up to index in the given term. It fails only if ctx ends.
 func (s *acks) await(ctx context.Context, id hraft.ServerID, term, index uint64) (ack, error) {
 	for {
 		s.mu.Lock()

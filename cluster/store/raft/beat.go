@@ -10,8 +10,9 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// isSpare reports whether a member is a learner among more than MaxVoters. No election waits for a spare, so it need not notice
-// soon that its leader is gone. It hears from the leader only every spareBeat, which saves most of a large idle cluster's work.
+// isSpare reports whether a member is a spare: a learner in a cluster of more than MaxVoters members. No election waits
+// for a spare, so a spare need not detect a lost leader quickly. It gets a heartbeat only every spareBeat, which saves
+// most of a large idle cluster's work.
 func isSpare(r *hraft.Raft, id hraft.ServerID) bool {
 	all := r.GetConfiguration().Configuration().Servers
 	return len(all) > MaxVoters && slices.ContainsFunc(all, func(s hraft.Server) bool { return s.ID == id && s.Suffrage != hraft.Voter })
@@ -20,25 +21,25 @@ func isSpare(r *hraft.Raft, id hraft.ServerID) bool {
 // beats records when each follower has answered, and holds a spare's heartbeats back until they are due.
 type beats struct {
 	mu        sync.Mutex
-	followers map[hraft.ServerID]*pulse
+	followers map[hraft.ServerID]*beatState
 }
 
-// pulse is what decides when a follower's next heartbeat is due.
-type pulse struct {
-	heard    time.Time // when the last message that it has accepted was sent; zero: a heartbeat is due now
-	answered time.Time // when it last accepted a message
+// beatState determines when a follower's next heartbeat is due.
+type beatState struct {
+	heard    time.Time // send time of the last accepted message; zero: a heartbeat is due now
+	answered time.Time // when the follower last accepted a message
 	hurried  wait.Wakeup
 }
 
-// of returns a follower's pulse. The caller holds s.mu.
-func (s *beats) of(id hraft.ServerID) *pulse {
+// of returns a follower's beatState. The caller holds s.mu.
+func (s *beats) of(id hraft.ServerID) *beatState {
 	if s.followers[id] == nil {
-		s.followers[id] = &pulse{hurried: wait.NewWakeup()}
+		s.followers[id] = &beatState{hurried: wait.NewWakeup()}
 	}
 	return s.followers[id]
 }
 
-// await returns once a follower has heard nothing for every, is hurried, or closed is closed.
+// await blocks until the follower's last accepted message is older than every, hurry is called, or closed is closed.
 func (s *beats) await(id hraft.ServerID, every time.Duration, closed <-chan struct{}) {
 	for {
 		s.mu.Lock()

@@ -158,7 +158,7 @@ func TestLeaderIsExpectedBeforeItsLossIsNoted(t *testing.T) {
 		waitLeader(t, follower)
 		<-time.After(2 * SlowFailover)
 
-		if until, why := follower.expected(); !until.After(time.Now()) {
+		if until, why := follower.leaderDeadline(); !until.After(time.Now()) {
 			t.Errorf("the request gives up before an election: %s", why)
 		}
 	})

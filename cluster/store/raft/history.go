@@ -13,7 +13,7 @@ import (
 // History returns how the replica has come to its state.
 func (b *Backend) History() history.History { return history.Of(b.fsm.mem) }
 
-// prepared passes a transaction through Config.Prepare. Each term of each start is a tenure.
+// prepared passes a transaction through Config.Prepare. The tenure argument changes with each Open and each term.
 func (b *Backend) prepared(ctx context.Context, t store.Txn) (store.Txn, error) {
 	if b.prepare == nil {
 		return t, nil
@@ -27,8 +27,8 @@ type Mark struct {
 	Term  uint64 `json:"term"`
 }
 
-// Committed returns the last entry that raft has committed on this host since Open, if the log still has it. It may be no
-// transaction, but raft never applies another that a leader puts in its place.
+// Committed returns the last entry that raft has committed on this host since Open, if the log still has the entry. The
+// entry need not be a transaction. It matters anyway: raft never applies an entry that replaces a committed one.
 func (b *Backend) Committed() Mark {
 	var entry hraft.Log
 	if b.logs.GetLog(b.raft.CommitIndex(), &entry) != nil {
@@ -37,19 +37,23 @@ func (b *Backend) Committed() Mark {
 	return Mark{entry.Index, entry.Term}
 }
 
-// Lacks reports whether this host leads without an entry that a peer has applied or committed, which raft rules out unless disks
-// have gone back in time. The peer was at index, at and committed, and afterwards in term, which is 0 if unknown.
+// Lacks reports whether this host is the leader but lacks an entry that a peer has applied or committed. That can only
+// happen if a disk was rolled back. index, at and committed are the peer's applied index, position and last committed
+// entry. term is the peer's term, read after the other three, or 0 if unknown.
 //
 // It needs no quorum, so a new leader can ask before it replicates.
 func (b *Backend) Lacks(index uint64, at history.Position, committed Mark, term uint64) bool {
 	own := b.Term()
-	if !b.IsLeader() || (term == 0 || term > own) && !b.onlyVoter() {
-		return false // a later leader may have committed it
+	peerMayBeAhead := term == 0 || term > own
+	if !b.IsLeader() || peerMayBeAhead && !b.onlyVoter() {
+		return false // a later leader may have committed the entry
 	}
 
 	var entry hraft.Log
-	lacks := max(index, committed.Index) > b.raft.LastIndex() || b.logs.GetLog(committed.Index, &entry) == nil && entry.Term != committed.Term
+	logTooShort := max(index, committed.Index) > b.raft.LastIndex()
+	lacks := logTooShort || b.logs.GetLog(committed.Index, &entry) == nil && entry.Term != committed.Term
 
+	// After a rollback, different entries can have the same index and term. So compare the transaction IDs too.
 	if at.Txn != "" && b.logs.GetLog(uint64(at.Rev), &entry) == nil {
 		t, _ := decodeCommand(entry.Data)
 		lacks = lacks || entry.Type != hraft.LogCommand || t.ID != "" && t.ID != at.Txn

@@ -7,12 +7,12 @@ import (
 	hraft "github.com/hashicorp/raft"
 )
 
-// leadership is what this host believes about the leader.
+// leadership is this host's view of the current leader.
 type leadership struct {
 	mu      sync.Mutex
 	id      string        // "" when there is none
-	term    uint64        // in which id was noted
-	since   time.Time     // of id
+	term    uint64        // the term in which id was set
+	since   time.Time     // when id was set
 	last    string        // the last known leader
 	heard   bool          // a leader has been seen since Open
 	changed chan struct{} // closed when id changes
@@ -33,8 +33,8 @@ func (b *Backend) Leader() (id string, ok bool) {
 // IsLeader reports whether this host considers itself the leader. It may have been deposed without knowing yet.
 func (b *Backend) IsLeader() bool { return b.raft.State() == hraft.Leader }
 
-// leaderChanged returns a channel that is closed at the next change of what
-// Leader returns. To miss none, get the channel first and ask Leader after it.
+// leaderChanged returns a channel that is closed when the result of Leader next changes. Call leaderChanged before
+// Leader, so that no change is missed.
 func (b *Backend) leaderChanged() <-chan struct{} {
 	b.leader.mu.Lock()
 	defer b.leader.mu.Unlock()
@@ -105,7 +105,7 @@ func (b *Backend) noteLeader() {
 
 // prepareToLead closes ready once this host has applied all entries of earlier terms, and so can serve fresh reads.
 func (b *Backend) prepareToLead(ready chan struct{}) {
-	// A barrier that raft takes while it shuts down is never answered: the wait ends with the backend.
+	// Raft never completes a barrier that it accepts during shutdown, so b.ctx must end the wait.
 	if err := awaitFuture(b.ctx, b, func() hraft.Future { return b.raft.Barrier(0) }); err != nil {
 		return // leadership was lost again; the next term has its own barrier
 	}
@@ -119,14 +119,14 @@ func (b *Backend) prepareToLead(ready chan struct{}) {
 	}
 }
 
-// expected returns how long to wait for a leader, and the explanation to give if none appears.
-func (b *Backend) expected() (until time.Time, why string) {
+// leaderDeadline returns how long to wait for a leader, and the explanation to give if none appears.
+func (b *Backend) leaderDeadline() (until time.Time, why string) {
 	b.leader.mu.Lock()
 	since := b.leader.since
 	lossIsNoted := b.leader.id == ""
 	b.leader.mu.Unlock()
 
-	// Leader reports a loss a moment before it is noted. Until then, since is when the old leader took office.
+	// Leader reports a lost leader just before noteLeader does. Until then, since still refers to the old leader.
 	if !lossIsNoted {
 		return time.Now().Add(maxPause), "the leader is changing"
 	}
@@ -142,7 +142,7 @@ func (b *Backend) expected() (until time.Time, why string) {
 		return since.Add(grace), "no majority of the managers " + list(voters) + " can be reached"
 	case voters[0] == b.node:
 		why := "this host is the only voting manager and cannot elect itself"
-		if err := b.logs.room(); err != nil {
+		if err := b.logs.diskFullErr(); err != nil {
 			why += ": " + err.Error()
 		}
 		return since.Add(SlowFailover), why
@@ -184,6 +184,7 @@ func (b *Backend) LeaderState() LeaderState {
 	since, heard := l.since, l.heard
 	l.mu.Unlock()
 
+	// A learner in a large cluster gets fewer heartbeats, so it must tolerate a longer silence.
 	var slack time.Duration
 	if isSpare(b.raft, hraft.ServerID(b.node)) {
 		slack = spareBeat
@@ -203,7 +204,7 @@ func (b *Backend) LeaderState() LeaderState {
 	case heard || time.Since(b.opened) > contactGrace+slack:
 		return LeaderNone
 	}
-	return LeaderReachable // it is too early to say
+	return LeaderReachable // just opened: the first heartbeat may still arrive
 }
 
 // hearsMajority reports whether a majority of the voters has answered this leader within suspectAfter.

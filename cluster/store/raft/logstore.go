@@ -221,9 +221,8 @@ func (l *logStore) StoreLogs(entries []*hraft.Log) error {
 	return err
 }
 
-// closeHole removes what lies in front of a hole. Such a hole means that a
-// snapshot was installed and the daemon stopped before raft removed the old
-// entries; the snapshot covers them.
+// closeHole deletes all entries if there is a gap between the last entry and index next. A gap means that a snapshot
+// was installed and the daemon stopped before raft removed the old entries. The snapshot covers them.
 func closeHole(b *bolt.Bucket, next uint64) error {
 	if k, _ := b.Cursor().Last(); k == nil || binary.BigEndian.Uint64(k)+1 >= next {
 		return nil
@@ -338,8 +337,8 @@ func (l *logStore) write(fn func(*bolt.Tx) error) error {
 	return err
 }
 
-// room returns the disk-full error of a write since the last stored entry, or nil.
-func (l *logStore) room() error {
+// diskFullErr returns the disk-full error of a write since the last stored entry, or nil.
+func (l *logStore) diskFullErr() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.full

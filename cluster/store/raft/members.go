@@ -117,7 +117,7 @@ func (b *Backend) change(ctx context.Context, what string, do func() hraft.Futur
 		return b.notLeader(what)
 	}
 	if errdefs.IsResourceExhausted(err) && b.onlyVoter() {
-		return fmt.Errorf("%s: %w", what, err) // as in LocalTxn
+		return fmt.Errorf("%s: %w", what, err) // final: the disk is full, and no other voter could take over
 	}
 	if err != nil {
 		return b.raftError(what, err)

@@ -87,10 +87,11 @@ func (n *nudger) send(id string, x *nudge) {
 	}
 }
 
-// inform has a follower learn of all that is committed now. An absent one is raft's business.
+// inform sends a follower the current commit index. Errors are ignored, because raft retries an unreachable follower.
 //
-// A commit does not wait for the spares, so most of them would reject a nudge that came at once. It follows their entries instead,
-// unless those were sent late enough to tell them. A busy leader thus sends fewer messages.
+// A commit does not wait for the spares (see isSpare), so most spares would reject an immediate nudge. A spare is
+// nudged only after it has acknowledged the entries, and only if they carried an older commit index. A busy leader thus
+// sends fewer messages.
 func (n *nudger) inform(ctx context.Context, id hraft.ServerID) {
 	if !isSpare(n.b.raft, id) {
 		_ = n.reach(ctx, id)
@@ -107,7 +108,7 @@ func (n *nudger) inform(ctx context.Context, id hraft.ServerID) {
 	}
 }
 
-// reach returns nil once a follower has accepted a nudge for all that is committed now.
+// reach returns nil once a follower has accepted a nudge for the current commit index.
 func (n *nudger) reach(ctx context.Context, id hraft.ServerID) error {
 	req, err := n.message()
 	if err != nil {
@@ -117,6 +118,7 @@ func (n *nudger) reach(ctx context.Context, id hraft.ServerID) error {
 		return err
 	}
 
+	// The follower lacks the committed entry. Wait until raft has replicated the entry, and nudge again.
 	if _, err := n.b.followers.acks.await(ctx, id, req.Term, req.PrevLogEntry); err != nil {
 		return fmt.Errorf("host %s has not received entry %d yet: %w", id, req.PrevLogEntry, err)
 	}

@@ -11,28 +11,30 @@ import (
 	hraft "github.com/hashicorp/raft"
 )
 
-// patient is a transport that keeps the entries for an absent follower, and sends them again when it answers a heartbeat.
+// retryTransport wraps raft's transport. It holds the entries for an unreachable follower, and resends them as soon as
+// the follower answers a heartbeat. It also delays the heartbeats to spares; see isSpare.
 //
 // Raft doubles its pause after each failure to replicate, up to ten seconds, and nothing cuts a pause short. A follower that
 // returns would hear from its leader at once, and yet stay behind for that long.
-type patient struct {
+type retryTransport struct {
 	*hraft.NetworkTransport
-	closed <-chan struct{}
-	vet    func(hraft.ServerID) error // see Config.CheckFollower
-	waits  func(id string) bool       // see Config.Waits
-	beats  beats
-	acks   acks
-	raft   atomic.Pointer[hraft.Raft] // nil until it has started
+	closed        <-chan struct{}
+	checkFollower func(hraft.ServerID) error // see Config.CheckFollower
+	waits         func(id string) bool       // see Config.Waits
+	beats         beats
+	acks          acks
+	raft          atomic.Pointer[hraft.Raft] // nil until raft has started
 
-	mu     sync.Mutex
-	absent map[hraft.ServerID]chan struct{} // whose last heartbeat has failed; the next one's end closes the channel
+	mu sync.Mutex
+	// absent has a channel for each follower that missed its last heartbeat. The end of the next heartbeat closes it.
+	absent map[hraft.ServerID]chan struct{}
 }
 
-// withPatience returns the transport for raft's own use. The caller tells it of that raft.
-func withPatience(ctx context.Context, network *hraft.NetworkTransport, c Config) *patient {
-	p := &patient{NetworkTransport: network, closed: ctx.Done(), absent: map[hraft.ServerID]chan struct{}{}}
-	p.waits, p.beats.followers = c.Waits, map[hraft.ServerID]*pulse{}
-	p.vet = func(id hraft.ServerID) error {
+// newRetryTransport wraps network. The caller must set the field raft once raft has started.
+func newRetryTransport(ctx context.Context, network *hraft.NetworkTransport, c Config) *retryTransport {
+	p := &retryTransport{NetworkTransport: network, closed: ctx.Done(), absent: map[hraft.ServerID]chan struct{}{}}
+	p.waits, p.beats.followers = c.Waits, map[hraft.ServerID]*beatState{}
+	p.checkFollower = func(id hraft.ServerID) error {
 		if c.CheckFollower == nil {
 			return nil
 		}
@@ -42,13 +44,13 @@ func withPatience(ctx context.Context, network *hraft.NetworkTransport, c Config
 }
 
 // AppendEntries implements raft.Transport.
-func (t *patient) AppendEntries(id hraft.ServerID, to hraft.ServerAddress, req *hraft.AppendEntriesRequest, resp *hraft.AppendEntriesResponse) error {
+func (t *retryTransport) AppendEntries(id hraft.ServerID, to hraft.ServerAddress, req *hraft.AppendEntriesRequest, resp *hraft.AppendEntriesResponse) error {
 	if isHeartbeat(req) {
 		return t.heartbeat(id, to, req, resp)
 	}
 
 	send := func() error {
-		if err := t.vet(id); err != nil {
+		if err := t.checkFollower(id); err != nil {
 			return err
 		}
 		err := t.exchange(id, to, req, resp)
@@ -69,8 +71,8 @@ func isHeartbeat(req *hraft.AppendEntriesRequest) bool {
 	return req.PrevLogEntry == 0 && req.LeaderCommitIndex == 0 && len(req.Entries) == 0
 }
 
-// heartbeat sends a heartbeat. One for a spare waits until it is due.
-func (t *patient) heartbeat(id hraft.ServerID, to hraft.ServerAddress, req *hraft.AppendEntriesRequest, resp *hraft.AppendEntriesResponse) error {
+// heartbeat sends a heartbeat. A heartbeat to a spare is delayed until it is due.
+func (t *retryTransport) heartbeat(id hraft.ServerID, to hraft.ServerAddress, req *hraft.AppendEntriesRequest, resp *hraft.AppendEntriesResponse) error {
 	if t.hearsRarely(id) {
 		t.beats.await(id, spareBeat, t.closed)
 		if !t.leads(id, req.Term) {
@@ -83,10 +85,10 @@ func (t *patient) heartbeat(id hraft.ServerID, to hraft.ServerAddress, req *hraf
 	return err
 }
 
-// exchange sends one message, which stands in for a heartbeat if it is accepted.
-func (t *patient) exchange(id hraft.ServerID, to hraft.ServerAddress, req *hraft.AppendEntriesRequest, resp *hraft.AppendEntriesResponse) error {
+// exchange sends one AppendEntries request. Any accepted request counts as a heartbeat.
+func (t *retryTransport) exchange(id hraft.ServerID, to hraft.ServerAddress, req *hraft.AppendEntriesRequest, resp *hraft.AppendEntriesResponse) error {
 	if slices.ContainsFunc(req.Entries, func(e *hraft.Log) bool { return e.Type == hraft.LogConfiguration }) {
-		t.beats.hurry(id) // it may be a spare no more
+		t.beats.hurry(id) // after the configuration change, the follower may no longer be a spare
 	}
 
 	sent := time.Now()
@@ -100,16 +102,16 @@ func (t *patient) exchange(id hraft.ServerID, to hraft.ServerAddress, req *hraft
 }
 
 // hearsRarely reports whether a message every spareBeat is enough for a follower.
-func (t *patient) hearsRarely(id hraft.ServerID) bool {
+func (t *retryTransport) hearsRarely(id hraft.ServerID) bool {
 	r := t.raft.Load()
 	return r != nil && isSpare(r, id) && (t.waits == nil || t.waits(string(id)))
 }
 
 // InstallSnapshot implements raft.Transport.
-func (t *patient) InstallSnapshot(
+func (t *retryTransport) InstallSnapshot(
 	id hraft.ServerID, to hraft.ServerAddress, req *hraft.InstallSnapshotRequest, resp *hraft.InstallSnapshotResponse, data io.Reader,
 ) error {
-	if err := t.vet(id); err != nil {
+	if err := t.checkFollower(id); err != nil {
 		return err
 	}
 
@@ -120,8 +122,8 @@ func (t *patient) InstallSnapshot(
 	return err
 }
 
-// awaitLog reports whether a follower acknowledges all that is in the log now, within catchUpWait.
-func (t *patient) awaitLog(ctx context.Context, id hraft.ServerID) bool {
+// awaitLog reports whether a follower acknowledges the current last log entry within catchUpWait.
+func (t *retryTransport) awaitLog(ctx context.Context, id hraft.ServerID) bool {
 	ctx, cancel := context.WithTimeout(ctx, catchUpWait)
 	defer cancel()
 
@@ -130,7 +132,8 @@ func (t *patient) awaitLog(ctx context.Context, id hraft.ServerID) bool {
 	return err == nil
 }
 
-func (t *patient) noteHeartbeat(id hraft.ServerID, err error) {
+// noteHeartbeat wakes awaitReturn, and marks the follower as absent if the heartbeat failed.
+func (t *retryTransport) noteHeartbeat(id hraft.ServerID, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
@@ -143,8 +146,9 @@ func (t *patient) noteHeartbeat(id hraft.ServerID, err error) {
 	}
 }
 
-// awaitReturn reports whether a follower was absent and is back. Raft's heartbeats go on for as long as it waits.
-func (t *patient) awaitReturn(id hraft.ServerID, term uint64) bool {
+// awaitReturn waits until an absent follower answers one of the heartbeats that raft keeps sending. It returns false if
+// the follower was not absent, the heartbeats stop, this host no longer leads the follower, or the backend closes.
+func (t *retryTransport) awaitReturn(id hraft.ServerID, term uint64) bool {
 	for waited := false; t.leads(id, term); waited = true {
 		t.mu.Lock()
 		next := t.absent[id]
@@ -165,7 +169,7 @@ func (t *patient) awaitReturn(id hraft.ServerID, term uint64) bool {
 }
 
 // leads reports whether this host still leads in a term, with id among its followers.
-func (t *patient) leads(id hraft.ServerID, term uint64) bool {
+func (t *retryTransport) leads(id hraft.ServerID, term uint64) bool {
 	r := t.raft.Load()
 	if r == nil || r.State() != hraft.Leader || r.CurrentTerm() != term {
 		return false

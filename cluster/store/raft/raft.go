@@ -43,9 +43,11 @@ type Config struct {
 	// CheckFollower must return nil before entries or a snapshot go to a follower. Raft takes entries with the same term and index for
 	// equal, and overwrites others, which is wrong once a disk has gone back in time. Optional.
 	CheckFollower func(ctx context.Context, id string) error
-	// Waits reports whether a member's release waits long enough for a spare's rare heartbeats; see isSpare. Nil: all do.
+	// Waits reports whether a member's version of minictl tolerates the rare heartbeats that learners get in a large
+	// cluster; see isSpare. If Waits is nil, all members tolerate them.
 	Waits func(id string) bool
-	// MajorityAlive reports whether enough voters are up to elect a leader. Otherwise requests do not wait for one. Nil: they are.
+	// MajorityAlive reports whether enough voters are up to elect a leader. If not, requests wait for a leader only for
+	// majorityGrace. A nil function counts as true.
 	MajorityAlive func() bool
 	// LogReserve is how many bytes the log keeps allocated ahead, so that this host goes on following when its disk is full.
 	LogReserve int
@@ -75,7 +77,7 @@ type Backend struct {
 	forward Forwarder
 	prepare history.PrepareFunc
 	opened  time.Time
-	run     string // differs with each Open
+	run     string // a random ID, new with each Open
 
 	majorityAlive func() bool
 	logReserve    int
@@ -86,7 +88,7 @@ type Backend struct {
 	raft  *hraft.Raft
 
 	leader    leadership
-	followers *patient // nil without a Stream
+	followers *retryTransport // nil without a Stream
 	nudges    *nudger
 	confirms  *confirmer
 
@@ -161,7 +163,7 @@ func (b *Backend) start(c Config) error {
 
 	trans := b.trans
 	if network, ok := trans.(*hraft.NetworkTransport); ok {
-		b.followers = withPatience(b.ctx, network, c)
+		b.followers = newRetryTransport(b.ctx, network, c)
 		trans = b.followers
 	}
 	if b.raft, err = hraft.NewRaft(conf, b.fsm, b.logs, b.logs, snaps, trans); err != nil {
@@ -183,8 +185,7 @@ func raftConfig(node string, log *slog.Logger) *hraft.Config {
 	conf := hraft.DefaultConfig()
 	conf.LocalID = hraft.ServerID(node)
 
-	// One nanosecond more than elect will set: raft looks at its timer again
-	// when the time-out shrinks.
+	// elect lowers this timeout by the extra nanosecond, which makes raft check its timer at once.
 	conf.HeartbeatTimeout = HeartbeatTimeout + 1
 	conf.ElectionTimeout = electionTimeout
 	conf.LeaderLeaseTimeout = HeartbeatTimeout
@@ -286,8 +287,8 @@ func (b *Backend) saveApplied() {
 		if err := b.logs.SaveApplied(saved); err != nil {
 			b.log.Warn("cannot save the applied index", "err", err)
 		}
-		if b.logReserve > 0 && !b.onlyVoter() { // makeRoom sees to a sole voter
-			_ = b.logs.db.Room(b.logReserve) // on a full disk, what is left of the reserve has to do
+		if b.logReserve > 0 && !b.onlyVoter() { // makeRoom keeps a sole voter's headroom
+			_ = b.logs.db.Room(b.logReserve) // fails on a full disk; the log then uses the remaining reserve
 		}
 	}
 }
@@ -350,5 +351,5 @@ func (b *Backend) WaitApplied(ctx context.Context, index uint64) error {
 	return nil
 }
 
-// IsFull reports whether the disk has had no room for the last entries, so that the replica does not follow.
-func (b *Backend) IsFull() bool { return b.logs.room() != nil && !b.onlyVoter() }
+// IsFull reports whether replication to this host is stalled by a full disk. It is false for a sole voter.
+func (b *Backend) IsFull() bool { return b.logs.diskFullErr() != nil && !b.onlyVoter() }

@@ -14,23 +14,31 @@ import (
 // castagnoli is the polynomial that processors compute in hardware.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// entryHead is the length of an entry's fixed part, behind the checksum.
-const entryHead = 8 + 1 + 8 + 4
+// checksumLen is the length of the CRC-32C at the start of every record.
+const checksumLen = 4
+
+// The layout of a log entry's fixed part, which follows the checksum and starts with the term.
+const (
+	typeOffset       = 8
+	appendedAtOffset = typeOffset + 1
+	dataLenOffset    = appendedAtOffset + 8
+	entryHead        = dataLenOffset + 4 // the length of the fixed part
+)
 
 func indexKey(index uint64) []byte { return binary.BigEndian.AppendUint64(nil, index) }
 
 // seal puts a checksum of key and value in front of the value.
 func seal(key, val []byte) []byte {
 	sum := crc32.Update(crc32.Checksum(key, castagnoli), castagnoli, val)
-	return append(binary.BigEndian.AppendUint32(make([]byte, 0, 4+len(val)), sum), val...)
+	return append(binary.BigEndian.AppendUint32(make([]byte, 0, checksumLen+len(val)), sum), val...)
 }
 
-// unseal checks and removes what seal added. The result is part of rec.
+// unseal verifies and strips the checksum. The result shares memory with rec.
 func unseal(key, rec []byte) ([]byte, error) {
-	if len(rec) < 4 {
+	if len(rec) < checksumLen {
 		return nil, fmt.Errorf("record %x is %d bytes long", key, len(rec))
 	}
-	val := rec[4:]
+	val := rec[checksumLen:]
 	if sum := crc32.Update(crc32.Checksum(key, castagnoli), castagnoli, val); sum != binary.BigEndian.Uint32(rec) {
 		return nil, fmt.Errorf("the checksum of record %x is wrong", key)
 	}
@@ -53,7 +61,7 @@ func encodeEntry(e *hraft.Log) []byte {
 	return seal(indexKey(e.Index), b)
 }
 
-// decodeEntry reads a record into e and shares nothing with it.
+// decodeEntry decodes a record into e. e shares no memory with rec.
 func decodeEntry(key, rec []byte, e *hraft.Log) error {
 	if len(key) != 8 {
 		return fmt.Errorf("a key of the log is %d bytes long", len(key))
@@ -67,7 +75,7 @@ func decodeEntry(key, rec []byte, e *hraft.Log) error {
 		return errors.New("an entry of the log is too short")
 	}
 
-	n := binary.BigEndian.Uint32(b[17:])
+	n := binary.BigEndian.Uint32(b[dataLenOffset:])
 	if uint64(n) > uint64(len(b)-entryHead) {
 		return errors.New("an entry of the log is shorter than it says")
 	}
@@ -75,10 +83,10 @@ func decodeEntry(key, rec []byte, e *hraft.Log) error {
 	*e = hraft.Log{
 		Index: binary.BigEndian.Uint64(key),
 		Term:  binary.BigEndian.Uint64(b),
-		Type:  hraft.LogType(b[8]),
+		Type:  hraft.LogType(b[typeOffset]),
 	}
 
-	if at := int64(binary.BigEndian.Uint64(b[9:])); at != 0 {
+	if at := int64(binary.BigEndian.Uint64(b[appendedAtOffset:])); at != 0 {
 		e.AppendedAt = time.Unix(0, at)
 	}
 	b = b[entryHead:]

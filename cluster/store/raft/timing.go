@@ -13,14 +13,15 @@ const (
 	// a voter must each save a vote, which is four flushes in all. So no round succeeds if a flush takes two seconds.
 	electionTimeout = 4 * time.Second
 
-	// SlowFailover is when a lost leader has a successor, even if the first two rounds of voting elect nobody and the disks are slow.
+	// SlowFailover is the time needed to replace a lost leader if the first two rounds of voting elect nobody and the
+	// disks are slow.
 	SlowFailover = 3*HeartbeatTimeout + 5*electionTimeout
 
 	// majorityGrace is how long after losing its leader a host keeps its callers waiting, although it reaches no majority.
 	majorityGrace = 5 * time.Second
 
-	// spareBeat is how often a spare hears from its leader; see isSpare. An idle leader repeats its commit index a little sooner, so
-	// it sends a spare nothing else.
+	// spareBeat is the heartbeat interval for learners in a large cluster; see isSpare. An idle leader repeats its
+	// commit index slightly more often, and that message replaces the heartbeat.
 	spareBeat = 2 * commitTimeout
 
 	// contactGrace is how long after Open a host waits to hear from the only
@@ -62,7 +63,7 @@ const (
 
 // Sizes.
 const (
-	// MaxVoters is how many members vote in a large cluster. Package voters sees to that.
+	// MaxVoters is how many members vote in a large cluster. Package voters enforces the limit.
 	MaxVoters = 5
 
 	// batchEntries is how many entries go into one write or one message.
@@ -78,7 +79,7 @@ const (
 	// were away briefly.
 	trailingEntries = 1024
 
-	// keepSnapshots is how many lie on the disk: the newest, and the one
-	// before it, which may just be on its way to a follower.
+	// keepSnapshots is the number of snapshots on disk: the newest, and the previous one, which a follower may still be
+	// downloading.
 	keepSnapshots = 2
 )

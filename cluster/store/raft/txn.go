@@ -61,32 +61,33 @@ func (b *Backend) Range(ctx context.Context, prefix string, fresh bool) (pairs [
 	return pairs, rev, err
 }
 
-// noKey is a prefix of no key. A range of it is just the leader's revision, in every release.
+// noKey is a prefix that matches no key. Reading it returns just the leader's revision, with any version of minictl.
 const noKey = "\x00"
 
-// followerRange reads the replica once it has the leader's revision. Only a replica that does not follow gets the leader's values.
+// followerRange serves a fresh read on a follower. It waits until the local replica has the leader's revision, and
+// reads locally. If the replica does not catch up in time, followerRange fetches the values from the leader.
 func (b *Backend) followerRange(ctx context.Context, leader, prefix string) ([]store.Pair, store.Revision, error) {
 	_, rev, err := b.forward.Range(ctx, leader, noKey)
 	if err != nil {
 		return nil, 0, err
 	}
 
-	patience := catchUpWait
+	timeout := catchUpWait
 	if !slices.ContainsFunc(b.Configuration(), func(p Peer) bool { return p.ID == b.node }) {
-		patience = 0
+		timeout = 0 // raft does not replicate to a host outside its configuration
 	}
-	if b.catchUp(ctx, rev, patience) != nil {
+	if b.catchUp(ctx, rev, timeout) != nil {
 		return b.forward.Range(ctx, leader, prefix)
 	}
 	return b.fsm.mem.Range(ctx, prefix, false)
 }
 
-// catchUp waits until the replica has a revision, for at most patience. It does not wait while the disk has no room for the log.
-func (b *Backend) catchUp(ctx context.Context, rev store.Revision, patience time.Duration) error {
-	if b.logs.room() != nil {
-		patience = 0
+// catchUp waits up to timeout for the replica to reach a revision. It does not wait while the disk is full.
+func (b *Backend) catchUp(ctx context.Context, rev store.Revision, timeout time.Duration) error {
+	if b.logs.diskFullErr() != nil {
+		timeout = 0
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return b.WaitApplied(ctx, uint64(rev))
 }
@@ -102,7 +103,7 @@ func (b *Backend) LocalTxn(ctx context.Context, t store.Txn) (store.Revision, er
 		return 0, err
 	}
 	if err := b.Usable(); err != nil {
-		return 0, b.elsewhere("apply transaction", err)
+		return 0, b.stoppedError("apply transaction", err)
 	}
 	if rev, done, err := b.precheck(ctx, t); done {
 		return rev, err
@@ -167,7 +168,7 @@ func (b *Backend) precheck(ctx context.Context, t store.Txn) (rev store.Revision
 	if _, done, err := b.fsm.mem.Check(t); !done && err == nil {
 		return 0, false, nil
 	}
-	if b.current(ctx, "apply transaction") != nil {
+	if b.awaitCurrent(ctx, "apply transaction") != nil {
 		return 0, false, nil // fall back to the log
 	}
 	b.logged.mu.Lock() // keeps an attempt from finishing between the two checks
@@ -211,19 +212,19 @@ func (l *logged) end(id string) {
 // LocalRange is a fresh Range on the leader; ErrUnavailable on any other host.
 func (b *Backend) LocalRange(ctx context.Context, prefix string) ([]store.Pair, store.Revision, error) {
 	if err := b.Usable(); err != nil {
-		return nil, 0, b.elsewhere("read "+prefix, err)
+		return nil, 0, b.stoppedError("read "+prefix, err)
 	}
-	if err := b.current(ctx, "read "+prefix); err != nil {
+	if err := b.awaitCurrent(ctx, "read "+prefix); err != nil {
 		return nil, 0, err
 	}
 	return b.fsm.mem.Range(ctx, prefix, true)
 }
 
-// current returns nil once the leader's replica holds every transaction acknowledged before the call.
+// awaitCurrent returns nil once the leader's replica holds every transaction acknowledged before the call.
 //
 // That requires that the leader has applied the entries of earlier terms (b.leader.ready) and still leads after the
 // call began (confirmer). It applies its own entries before it acknowledges them.
-func (b *Backend) current(ctx context.Context, what string) error {
+func (b *Backend) awaitCurrent(ctx context.Context, what string) error {
 	if !b.IsLeader() {
 		return b.raftError(what, hraft.ErrNotLeader)
 	}
@@ -252,9 +253,9 @@ func (b *Backend) current(ctx context.Context, what string) error {
 	return nil
 }
 
-// ask runs a request on the leader: here if this host leads, and there otherwise. It retries until it has an answer, no
-// leader can be expected, or ctx ends. Both functions must be idempotent.
-func (b *Backend) ask(ctx context.Context, what string, here func() error, there remote) error {
+// ask runs a request on the leader: it calls local if this host leads, and forward otherwise. It retries until it has
+// an answer, no leader can be expected, or ctx ends. Both functions must be idempotent.
+func (b *Backend) ask(ctx context.Context, what string, local func() error, forward remote) error {
 	var last error
 	backoff := wait.Backoff{Min: retryPause, Max: maxPause}
 	for {
@@ -266,13 +267,14 @@ func (b *Backend) ask(ctx context.Context, what string, here func() error, there
 
 		switch {
 		case known && leader == b.node:
-			last = here()
+			last = local()
 		case known && b.forward == nil:
 			return fmt.Errorf("%s: host %s is the leader and there is no way to ask it: %w", what, leader, errdefs.ErrUnavailable)
 		case known:
-			last = b.whileLeader(ctx, leader, there)
+			last = b.whileLeader(ctx, leader, forward)
 		}
-		if known && (last == nil || !errdefs.IsUnavailable(last) && ctx.Err() == nil) {
+		isFinal := last == nil || !errdefs.IsUnavailable(last) && ctx.Err() == nil
+		if known && isFinal {
 			return last
 		}
 
@@ -280,12 +282,12 @@ func (b *Backend) ask(ctx context.Context, what string, here func() error, there
 		// broken connection does not prove one.
 		until := time.Now().Add(backoff.Next())
 		if !known {
-			if b.logs.room() != nil && b.onlyVoter() {
+			if b.logs.diskFullErr() != nil && b.onlyVoter() {
 				if err := b.logs.probe(); err != nil {
-					return fmt.Errorf("%s: %w", what, err) // and no leader until there is room
+					return fmt.Errorf("%s: %w", what, err) // a sole voter cannot elect itself while its disk is full
 				}
 			}
-			if giveUp, why := b.expected(); !time.Now().Before(giveUp) {
+			if giveUp, why := b.leaderDeadline(); !time.Now().Before(giveUp) {
 				return noLeader(what, why, last)
 			}
 		}
@@ -300,8 +302,9 @@ func (b *Backend) ask(ctx context.Context, what string, here func() error, there
 // remote makes a request of another host.
 type remote func(ctx context.Context, leader string) error
 
-// whileLeader runs a request until another host leads. A leader that hangs keeps its connections, and never answers.
-func (b *Backend) whileLeader(ctx context.Context, leader string, there remote) error {
+// whileLeader forwards a request to leader, and cancels the request if another host becomes the leader. A leader that
+// hangs keeps its connections open, and never answers.
+func (b *Backend) whileLeader(ctx context.Context, leader string, forward remote) error {
 	tenure, end := context.WithCancel(ctx)
 	defer end()
 
@@ -319,14 +322,14 @@ func (b *Backend) whileLeader(ctx context.Context, leader string, there remote) 
 		}
 	}()
 
-	err := there(tenure, leader)
+	err := forward(tenure, leader)
 	if err != nil && tenure.Err() != nil && ctx.Err() == nil {
 		return fmt.Errorf("host %s leads no more: %w", leader, errdefs.ErrUnavailable)
 	}
 	return err
 }
 
-// pause waits for a change that may bring a leader that answers.
+// pause sleeps until the given time, or until the leader changes, ctx ends or the backend closes.
 func (b *Backend) pause(ctx context.Context, until time.Time, changed <-chan struct{}) {
 	timer := time.NewTimer(time.Until(until))
 	defer timer.Stop()
@@ -349,7 +352,7 @@ func noLeader(what, why string, last error) error {
 // lack of a leader rather than by the caller.
 func (b *Backend) timeout(ctx context.Context, what string, last error) error {
 	if last == nil {
-		_, why := b.expected()
+		_, why := b.leaderDeadline()
 		last = errors.New(why)
 	}
 	return fmt.Errorf("%s: no leader answered in time: %s (%w, %w)", what, last.Error(), errdefs.ErrUnavailable, context.Cause(ctx))
@@ -366,15 +369,15 @@ func (b *Backend) Usable() error {
 	return nil
 }
 
-// elsewhere turns the error of a stopped replica into ErrUnavailable, so that a forwarding host retries with the next
-// leader.
-func (b *Backend) elsewhere(what string, err error) error {
+// stoppedError turns the error of a stopped replica into ErrUnavailable, so that a forwarding host retries with the
+// next leader.
+func (b *Backend) stoppedError(what string, err error) error {
 	return fmt.Errorf("%s: host %s leads no more: %s: %w", what, b.node, err.Error(), errdefs.ErrUnavailable)
 }
 
 // raftError classifies a raft error as ErrUnavailable: a retry may succeed later or elsewhere.
 func (b *Backend) raftError(what string, err error) error {
-	if errdefs.IsResourceExhausted(err) { // here; the next leader may have room
+	if errdefs.IsResourceExhausted(err) { // this host's disk is full; the next leader may have room
 		return fmt.Errorf("%s: host %s: %s: %w", what, b.node, err.Error(), errdefs.ErrUnavailable)
 	}
 	if errors.Is(err, hraft.ErrNotLeader) {
