@@ -20,8 +20,9 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// A leader has all that any member has applied, unless it has gone back in time. So it compares histories with a member before it
-// gives that member any state, and regularly after that. A member that has gone back is merely behind, and catches up.
+// A leader has every transaction that any member has applied, unless the leader's state was rolled back. So the leader
+// compares histories with a member before sending it any state, and regularly after that. A member that was rolled back
+// is merely behind, and catches up.
 
 const (
 	compareEvery = 30 * time.Second
@@ -70,7 +71,7 @@ func (rep *LocalStore) prepare(ctx context.Context, t store.Txn, h history.Histo
 
 	epoch := rep.local.State().Epoch
 	if rep.IsExternal() {
-		epoch = "" // a host writes there before it knows the cluster's
+		epoch = "" // a host writes there before it knows the cluster's epoch
 	}
 	return h.Begin(t, epoch, tenure), rep.halted()
 }
@@ -78,7 +79,7 @@ func (rep *LocalStore) prepare(ctx context.Context, t store.Txn, h history.Histo
 // CompareHistories keeps comparing the members' histories with this host's while it leads, and tells them of a fork, until ctx
 // ends. No transaction is written before it runs.
 func (rep *LocalStore) CompareHistories(ctx context.Context) {
-	for closed(rep.Backend()) { // until this machine knows that it is no copy
+	for closed(rep.Backend()) { // the store stays closed until this machine knows that it is not a clone
 		select {
 		case <-rep.reopened:
 		case <-ctx.Done():
@@ -97,8 +98,9 @@ func (rep *LocalStore) CompareHistories(ctx context.Context) {
 	}
 }
 
-// leadsFirst waits for the first leader since this voter's start, and reports whether that is this host. Being elected proves
-// nothing: its voters may have gone back with it. Another leader counts once it has had the time to hear the members.
+// leadsFirst waits for the first leader since this voter's start, and reports whether that is this host. An election
+// does not prove the leader's history, because the voters may have been rolled back too. So another leader counts only
+// after firstContact, when it has had time to compare with the members.
 func (rep *LocalStore) leadsFirst(ctx context.Context, b Backend) bool {
 	for leaderless := time.Now(); !leads(b); {
 		if _, led := leaderOf(b); !led {
@@ -127,7 +129,8 @@ func (rep *LocalStore) contactMembers(ctx context.Context) {
 			for id != self {
 				if leads(c.backend) && rep.peers.Listening() {
 					err := rep.compare(ctx, c, id)
-					if err == nil || errors.As(err, new(apartError)) || !n.DialOut { // or it has yet to call
+					// Retry only a dial-out member, which may not have connected to this host yet.
+					if err == nil || errors.As(err, new(apartError)) || !n.DialOut {
 						return
 					}
 				}
@@ -140,6 +143,8 @@ func (rep *LocalStore) contactMembers(ctx context.Context) {
 	wg.Wait()
 }
 
+// compareDue has the leader compare histories with each live member that has not matched recently. During a fork it
+// calls all live members, because the call also tells them of the fork.
 func (rep *LocalStore) compareDue(ctx context.Context) {
 	c := rep.comparison()
 	if !leads(c.backend) {
@@ -199,7 +204,8 @@ func (rep *LocalStore) AdmitWorker(ctx context.Context, index uint64, at history
 	return rep.judge(ctx, c, rpc.Peer(ctx), termOf(c.backend), appliedBody{Index: index, At: at})
 }
 
-// judge compares what a member has reported during term with this host's history. Only a leader notes the result.
+// judge compares the position that a member reported during term with this host's history, and returns an apartError if
+// they have diverged. Only a leader records the result.
 func (rep *LocalStore) judge(ctx context.Context, c *comparison, id node.ID, term uint64, theirs appliedBody) error {
 	b, manager, ahead := c.backend, rep.local.IsManager(id), false
 	leading := leads(b)
@@ -209,7 +215,7 @@ func (rep *LocalStore) judge(ctx context.Context, c *comparison, id node.ID, ter
 	} else if leading && theirs.Index > b.AppliedIndex() {
 		leader, err := asLeader(b)
 		if err == nil {
-			_, _, err = leader.LocalRange(ctx, keyspace.Cluster) // after which this host has all that was committed
+			_, _, err = leader.LocalRange(ctx, keyspace.Cluster) // a fresh read waits for all committed transactions
 		}
 		if err != nil {
 			return err
@@ -226,6 +232,7 @@ func (rep *LocalStore) judge(ctx context.Context, c *comparison, id node.ID, ter
 		return nil
 	}
 
+	// A proven fork halts the cluster. So a worker's position counts as proof only if a manager has sealed it.
 	proven := manager || h.Sealed(theirs.At) && (differs || theirs.At.Rev > h.Rev)
 	if leading && c.noteApart(id, parting{proven, h.Rev}) {
 		rep.log.Error("the cluster's state has gone back in time: a member has applied changes that it lacks; see `minictl cluster status`",

@@ -15,11 +15,12 @@ import (
 	"github.com/minictl/minictl/cluster/store/journal"
 )
 
-// Fork says that the cluster's state has gone back in time: members have applied what the leader, or the external store, lacks.
+// Fork reports that the cluster's state was rolled back: members have applied transactions that the leader, or the
+// external store, lacks.
 type Fork struct {
 	By      node.ID   `json:"by"`              // the leader; with an external store, a manager that has noticed
-	Store   bool      `json:"store,omitempty"` // it is the external store that has gone back
-	Members []node.ID `json:"members"`         // that have applied more or other things, sorted
+	Store   bool      `json:"store,omitempty"` // the external store was rolled back
+	Members []node.ID `json:"members"`         // the members with additional or different transactions, sorted
 	// Halted means that nothing is written until an operator has chosen a history. A worker halts the cluster only with a
 	// position that a manager has sealed. Without one, it is merely left without its feed.
 	Halted bool `json:"halted,omitempty"`
@@ -44,14 +45,14 @@ func (rep *LocalStore) Fork() *Fork {
 	return c.told
 }
 
-// foundFork returns what this host has found as the leader, or nil.
+// foundFork returns the fork that this host has detected itself, or nil.
 func (rep *LocalStore) foundFork(c *comparison) *Fork {
 	c.mu.Lock()
 	apart := maps.Clone(c.apart)
 	c.mu.Unlock()
 
 	_, external := c.backend.(*externalBackend)
-	if external && len(apart) > 0 { // another manager may have chosen since
+	if external && len(apart) > 0 { // another manager may have chosen a history since
 		horizon := historyOf(c.backend).Horizon()
 		maps.DeleteFunc(apart, func(_ node.ID, p parting) bool { return p.at < horizon })
 	}
@@ -62,7 +63,7 @@ func (rep *LocalStore) foundFork(c *comparison) *Fork {
 	}
 
 	f := &Fork{By: rep.local.Self().ID, Store: external}
-	if setBack { // then those that differ from this host are the ones that went back with the store
+	if setBack { // list only this host: the members that differ from it were rolled back with the store
 		apart = map[node.ID]parting{f.By: {proven: true}}
 	}
 	if f.Members = rep.local.StillMembers(slices.Sorted(maps.Keys(apart))); len(f.Members) == 0 {
@@ -81,17 +82,17 @@ func (rep *LocalStore) halted() error {
 	return nil
 }
 
-// toldFor is how long a leader's word on a fork counts. It repeats it every second.
+// toldFor is how long a leader's report of a fork stays valid. The leader repeats the report every second.
 const toldFor = 5 * time.Second
 
-// comparison is what is known of how one backend's history relates to the members'.
+// comparison holds the results of comparing one backend's history with the members' histories.
 type comparison struct {
 	backend Backend
 
 	mu     sync.Mutex
 	agreed map[node.ID]agreement
 	apart  map[node.ID]parting
-	told   *Fork
+	told   *Fork // the fork that a leader last reported
 	toldAt time.Time
 }
 
@@ -103,8 +104,8 @@ type agreement struct {
 
 // parting says that a member was found on another history.
 type parting struct {
-	proven bool
-	at     store.Revision // this host's, then
+	proven bool           // the evidence is strong enough to halt the cluster; see Fork.Halted
+	at     store.Revision // this host's revision at the time
 }
 
 func newComparison(b Backend) *comparison {
@@ -127,7 +128,7 @@ func (c *comparison) agrees(id node.ID, maxAge time.Duration) bool {
 	return ok && a.term == term && time.Since(a.at) < maxAge
 }
 
-// doubt has a member compared again, since it may have started from another disk.
+// doubt forces a new comparison with a member, which may have restarted from another disk.
 func (rep *LocalStore) doubt(id node.ID) {
 	c := rep.comparison()
 	if c == nil {
@@ -146,7 +147,7 @@ func (c *comparison) noteAgreed(id node.ID, term uint64) {
 	delete(c.apart, id)
 }
 
-// noteApart reports whether it is news.
+// noteApart records that a member's history has diverged, and reports whether that was unknown before.
 func (c *comparison) noteApart(id node.ID, p parting) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

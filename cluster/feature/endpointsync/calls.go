@@ -83,7 +83,8 @@ func (r *Replicator) apply(ctx context.Context, u records.Update) (records.Outco
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), applyTimeout)
 	defer cancel()
 
-	// After a timeout the owner sends its records again. They are no news then, but must still take effect.
+	// After a timeout the owner resends its records. The merge then finds no change, but the daemon must still apply
+	// the records, so the affected networks are remembered.
 	networks := r.table.takeUnapplied(u.Owner, out.Networks)
 	if err = r.NotifyChanged(ctx, networks); err != nil && ctx.Err() != nil {
 		r.table.setUnapplied(u.Owner, networks)

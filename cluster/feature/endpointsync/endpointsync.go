@@ -28,7 +28,7 @@ type Host interface {
 	Known() map[node.ID]node.Node
 	// Live returns the other members that are alive.
 	Live() []node.Node
-	// IsManager reports whether a node is a member whose word counts.
+	// IsManager reports whether a node is a manager. Only managers are trusted to relay other hosts' records.
 	IsManager(node.ID) bool
 	// StateOf returns a member's state.
 	StateOf(node.ID) node.State
@@ -60,7 +60,7 @@ type Replicator struct {
 	events *queue
 	lags   lags
 	probes probes
-	asking singleflight.Group // by owner and version
+	asking singleflight.Group // deduplicates askOwner calls by owner and version
 
 	handlers  atomic.Pointer[Handlers] // nil until Start
 	ready     atomic.Bool              // the daemon has applied the records from before Start
@@ -101,7 +101,7 @@ type Owned struct {
 	// Awaited is set if the owner is down, but may only have stalled. The endpoint is then a last resort.
 	Awaited bool
 
-	// Worker is set if the owner is one. This package checks nothing that a worker says of its own endpoints.
+	// Worker is set if the owner is a worker. This package does not verify a worker's claims about its own endpoints.
 	Worker bool
 }
 
@@ -118,7 +118,7 @@ func (r *Replicator) Records(network string) []Owned {
 		up[id] = r.host.StateOf(id).HostUp()
 		if !up[id] {
 			awaited[id] = r.host.IsAwaited(id)
-			up[id] = awaited[id] || r.host.StateOf(id).HostUp() // it may have returned between the two questions
+			up[id] = awaited[id] || r.host.StateOf(id).HostUp() // the host may have come back since the first check
 		}
 	}
 

@@ -11,10 +11,18 @@ import (
 
 // event is one piece of work for Run. Exactly one field is set.
 type event struct {
-	change   *liveness.Change
-	behind   node.ID // it has not acknowledged this host's latest records
-	versions *versions
-	members  bool // just call OnMembers
+	change   *liveness.Change // a member's state has changed
+	behind   node.ID          // this member has not acknowledged this host's latest records
+	versions *versions        // another member's digest has arrived by gossip
+	members  bool             // just call OnMembers
+}
+
+// affectsMembers reports whether the event requires a call of OnMembers. A change between Up and Busy does not.
+func (ev event) affectsMembers() bool {
+	if ev.members {
+		return true
+	}
+	return ev.change != nil && (!ev.change.Was.Alive() || !ev.change.Now.Alive())
 }
 
 // StateChanged reports a change of a member's state. It does not block.
@@ -39,7 +47,7 @@ func (r *Replicator) Run(ctx context.Context) {
 
 		changed := false
 		for _, ev := range r.events.take() {
-			changed = changed || ev.members || ev.change != nil && (!ev.change.Was.Alive() || !ev.change.Now.Alive())
+			changed = changed || ev.affectsMembers()
 			r.handle(ctx, &wg, ev)
 		}
 		if changed {
@@ -51,7 +59,7 @@ func (r *Replicator) Run(ctx context.Context) {
 func (r *Replicator) handle(ctx context.Context, wg *sync.WaitGroup, ev event) {
 	switch {
 	case ev.change != nil:
-		r.follow(ctx, wg, *ev.change)
+		r.handleStateChange(ctx, wg, *ev.change)
 	case ev.behind != "":
 		r.events.coalesce(wg, ev.behind, func(more <-chan struct{}) { r.catchUp(ctx, ev.behind, more) })
 	case ev.versions != nil:
@@ -59,16 +67,18 @@ func (r *Replicator) handle(ctx context.Context, wg *sync.WaitGroup, ev event) {
 	}
 }
 
-// follow suspends or restores a member's records, and exchanges records with one that has come up.
-func (r *Replicator) follow(ctx context.Context, wg *sync.WaitGroup, c liveness.Change) {
+// handleStateChange suspends or restores a member's records, and exchanges records with a member that has come up.
+func (r *Replicator) handleStateChange(ctx context.Context, wg *sync.WaitGroup, c liveness.Change) {
+	// The records are unchanged, but Owned.Alive, Owned.Awaited and the set of saved records depend on the owner's
+	// state.
 	if c.Was.HostUp() != c.Now.HostUp() || c.GivenUp {
 		r.table.changed.Send()
 		r.NotifyChanged(ctx, r.table.networks(c.ID))
 	}
 
 	switch {
-	case c.Final && !r.host.StateOf(c.ID).Alive(): // it may have just returned
-		r.table.markSynced(c.ID)
+	case c.Final && !r.host.StateOf(c.ID).Alive(): // check again: the member may have come back since the event
+		r.table.markSynced(c.ID) // CaughtUp must not wait for a member that is gone
 	case c.Now.Alive() && !c.Was.Alive():
 		r.events.coalesce(wg, c.ID, func(more <-chan struct{}) { r.catchUp(ctx, c.ID, more) })
 	}

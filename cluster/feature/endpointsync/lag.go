@@ -12,17 +12,17 @@ import (
 type lags struct {
 	mu     sync.Mutex
 	behind map[node.ID]lag
-	pushes map[node.ID]int // how many of Publish's are under way
+	pushes map[node.ID]int // the number of pushes that Publish has in flight
 }
 
-// lag is what one member lacks.
+// lag describes how far one member is behind.
 type lag struct {
-	version records.Version // the newest that it has missed
+	version records.Version // the newest version that the member has missed
 	since   time.Time
-	late    bool // Publish does not wait for it
+	late    bool // Publish does not wait for the member
 }
 
-// beginPush counts a push to a member. If that one is late, it adds the version to its lag instead and reports false.
+// beginPush counts a push to a member. If the member is late, beginPush records v as missed instead, and returns false.
 func (ls *lags) beginPush(id node.ID, v records.Version) bool {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -80,8 +80,8 @@ func (ls *lags) add(id node.ID, v records.Version) {
 	ls.behind[id] = l
 }
 
-// caughtUp notes that a member has acknowledged a snapshot. It is waited for again even if there has been a change meanwhile, or
-// a distant one would stay late for as long as containers keep starting.
+// caughtUp records that a member has acknowledged a snapshot. Publish waits for the member again, even if it has missed
+// a newer change meanwhile. Otherwise a distant member would stay late for as long as containers keep starting.
 func (ls *lags) caughtUp(id node.ID, v records.Version) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -94,7 +94,7 @@ func (ls *lags) caughtUp(id node.ID, v records.Version) {
 	}
 }
 
-// since returns from when on a member has lacked a change, if it does.
+// since reports whether a member lacks a change, and when the member fell behind.
 func (ls *lags) since(id node.ID) (_ time.Time, lacks bool) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -112,7 +112,7 @@ func (ls *lags) needsCatchUp(id node.ID) bool {
 	return lacks && ls.pushes[id] == 0
 }
 
-// forget is for a host with a new identity, whose versions begin anew.
+// forget clears all lags. It is called when this host gets a new identity, which restarts its versions.
 func (ls *lags) forget() {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()

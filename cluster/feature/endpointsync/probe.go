@@ -8,7 +8,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 )
 
-// ProbeMembers starts the wait for silent members ahead of a Publish. It calls every live member in the background, and Publish
+// ProbeMembers detects unresponsive members ahead of a Publish. It calls every live member in the background. Publish
 // does not wait for a member while that call has been unanswered for longer than timeout.
 func (r *Replicator) ProbeMembers(ctx context.Context, timeout time.Duration) {
 	for _, n := range r.host.Live() {
@@ -28,7 +28,7 @@ func (r *Replicator) probe(ctx context.Context, id node.ID, timeout time.Duratio
 	ctx, cancel := context.WithTimeout(ctx, timeout+callTimeout)
 	defer cancel()
 
-	// No owner has the empty ID, so every release sends an empty reply. An error is not silence either.
+	// No owner has the empty ID, so every version of minictl sends an empty reply. Only the call's duration matters.
 	_, _ = callSnapshots.Do(ctx, r.host, id, snapshotsRequest{Owners: []string{""}})
 }
 

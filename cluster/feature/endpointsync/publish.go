@@ -11,7 +11,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/records"
 )
 
-// pushPerMember lengthens callTimeout for a push. The member may have one from every host to apply.
+// pushPerMember scales a push's timeout with the cluster's size. The receiver may have a push from every host to apply.
 const pushPerMember = 200 * time.Millisecond
 
 // Publish changes this host's records and waits until every live member has applied the change or ctx ends.
@@ -29,16 +29,16 @@ func (r *Replicator) Publish(ctx context.Context, put []records.Record, del []st
 		return nil, err
 	}
 
-	patience := max(callTimeout, time.Duration(len(live))*pushPerMember)
+	timeout := max(callTimeout, time.Duration(len(live))*pushPerMember)
 	if deadline, ok := ctx.Deadline(); ok {
-		patience = max(patience, time.Until(deadline))
+		timeout = max(timeout, time.Until(deadline))
 	}
 
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, n := range live {
 		wg.Go(func() {
-			if !r.deliver(ctx, n.ID, u, patience) {
+			if !r.deliver(ctx, n.ID, u, timeout) {
 				mu.Lock()
 				missing = append(missing, n.Name)
 				mu.Unlock()
@@ -51,20 +51,20 @@ func (r *Replicator) Publish(ctx context.Context, put []records.Record, del []st
 	return missing, err
 }
 
-// deliver pushes an update to a member that is not late, and reports whether it was acknowledged before ctx ended or the
-// member's probe timed out.
+// deliver pushes an update to a member, and reports whether the member acknowledged it before ctx ended or the member's
+// probe timed out. A member that is already late with an earlier update is left to catchUp.
 //
-// The push goes on for patience, whatever ctx does. A member that is only busy would get busier from being sent everything
-// again, on a new connection.
-func (r *Replicator) deliver(ctx context.Context, id node.ID, u records.Update, patience time.Duration) bool {
+// The push continues for up to timeout even if ctx ends. Aborting it would mean sending a full snapshot on a new
+// connection, which makes a busy member busier.
+func (r *Replicator) deliver(ctx context.Context, id node.ID, u records.Update, timeout time.Duration) bool {
 	if !r.lags.beginPush(id, u.Version) {
-		r.remind(id)
+		r.scheduleCatchUp(id)
 		return false
 	}
 
 	acknowledged := make(chan bool, 1)
 	go func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 		defer cancel()
 
 		err := r.push(ctx, id, u)
@@ -73,7 +73,7 @@ func (r *Replicator) deliver(ctx context.Context, id node.ID, u records.Update, 
 		}
 
 		r.lags.endPush(id, u.Version, err == nil)
-		r.remind(id)
+		r.scheduleCatchUp(id)
 		acknowledged <- err == nil
 	}()
 
@@ -85,12 +85,12 @@ func (r *Replicator) deliver(ctx context.Context, id node.ID, u records.Update, 
 	}
 
 	r.lags.overdue(id, u.Version)
-	r.remind(id) // the push may just have ended
+	r.scheduleCatchUp(id) // the push may just have ended
 	return false
 }
 
-// remind schedules the catch-up of a member that lacks a change, unless a push to it is still under way.
-func (r *Replicator) remind(id node.ID) {
+// scheduleCatchUp queues a catch-up for a member that lacks a change, unless a push to the member is still under way.
+func (r *Replicator) scheduleCatchUp(id node.ID) {
 	if r.lags.needsCatchUp(id) {
 		r.events.add(event{behind: id})
 	}
@@ -100,7 +100,7 @@ func (r *Replicator) remind(id node.ID) {
 func (r *Replicator) behind() (names []string) {
 	for _, n := range r.host.Live() {
 		if _, lacks := r.lags.since(n.ID); lacks {
-			r.remind(n.ID)
+			r.scheduleCatchUp(n.ID)
 			names = append(names, n.Name)
 		}
 	}

@@ -61,7 +61,7 @@ func (r *Replicator) compare(ctx context.Context, v versions) {
 		}
 	}
 
-	r.remind(v.From) // catchUp may have given up on it
+	r.scheduleCatchUp(v.From) // catchUp may have given up on the sender
 
 	missing := slices.DeleteFunc(r.table.missing(v.Versions), func(owner string) bool {
 		if owner == string(v.From) || !r.host.StateOf(node.ID(owner)).Alive() {
@@ -82,8 +82,8 @@ func (r *Replicator) compare(ctx context.Context, v versions) {
 	}
 }
 
-// askOwner fetches a member's snapshot, unless a version has arrived meanwhile. A host that starts gets the digests of all members
-// at once, and each names every owner.
+// askOwner fetches a snapshot from its owner, unless version want has arrived meanwhile. Concurrent calls share one
+// fetch, because a starting host gets the digests of all members at once, and each digest lists every owner.
 func (r *Replicator) askOwner(ctx context.Context, owner string, want records.Version) error {
 	_, err, _ := r.asking.Do(fmt.Sprint(owner, want), func() (any, error) {
 		if len(r.table.missing(map[string]records.Version{owner: want})) == 0 {
@@ -100,11 +100,12 @@ func (r *Replicator) askOwner(ctx context.Context, owner string, want records.Ve
 // catchUp exchanges snapshots with a member, retrying with backoff while it is alive. A signal on more cuts the backoff
 // short. An attempt that has run out of time doubles the time of the next, since the member may be busy with it.
 func (r *Replicator) catchUp(ctx context.Context, id node.ID, more <-chan struct{}) {
-	backoff, timeouts := wait.Backoff{Min: 100 * time.Millisecond, Max: 10 * time.Second}, wait.Backoff{Min: callTimeout, Max: applyTimeout}
+	backoff := wait.Backoff{Min: 100 * time.Millisecond, Max: 10 * time.Second}
+	timeouts := wait.Backoff{Min: callTimeout, Max: applyTimeout}
 	timeout := timeouts.Next()
 	for pause := backoff.Next(); pause < backoff.Max; pause = backoff.Next() {
 		if !r.host.StateOf(id).Alive() {
-			return // follow starts over
+			return // handleStateChange starts a new catch-up when the member is back
 		}
 
 		call, cancel := context.WithTimeout(ctx, timeout)
@@ -131,8 +132,8 @@ func (r *Replicator) catchUp(ctx context.Context, id node.ID, more <-chan struct
 	}
 }
 
-// Fetch merges the snapshots that member from has of the given owners, or of all owners if none is given. A worker
-// speaks only for itself.
+// Fetch downloads and merges the snapshots of the given owners, or of all owners if none is given. If from is a worker,
+// only that worker's own snapshot is accepted.
 func (r *Replicator) Fetch(ctx context.Context, client rpc.Sender, from node.ID, owners []string) error {
 	reply, err := callSnapshots.Do(ctx, client, from,
 		snapshotsRequest{Owners: owners})
@@ -140,7 +141,8 @@ func (r *Replicator) Fetch(ctx context.Context, client rpc.Sender, from node.ID,
 		return err
 	}
 	for _, u := range reply.Updates {
-		if u.Owner == string(r.host.Self().ID) || len(owners) > 0 && !slices.Contains(owners, u.Owner) {
+		requested := len(owners) == 0 || slices.Contains(owners, u.Owner)
+		if u.Owner == string(r.host.Self().ID) || !requested {
 			continue
 		}
 		if u.Owner != string(from) && !r.host.IsManager(from) {

@@ -12,14 +12,14 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// table is a records.Table that is safe for concurrent use, with what is known of each member's records.
+// table is a records.Table that is safe for concurrent use. It also tracks each member's sync status.
 type table struct {
 	mu      sync.Mutex
 	records *records.Table
-	owners  map[string]chan struct{} // full while one owner's change is merged and applied
+	owners  map[string]chan struct{} // one lock for each owner; see lockOwner
 	synced  map[node.ID]bool         // members that have sent their records since startup, or are gone
 
-	unapplied map[string][]string // by owner: the networks for which the daemon ran out of time
+	unapplied map[string][]string // by owner: the networks for which OnRecords timed out
 
 	news    chan struct{} // closed at the next change of synced or of remote records
 	changed wait.Wakeup   // wakes saveLoop
@@ -70,14 +70,14 @@ func (t *table) nodesChanged(old, next map[node.ID]node.Node) []string {
 		if !here {
 			nets = t.records.Drop(string(id))
 		} else if now.DataPath != was.DataPath || now.IsWorker() != was.IsWorker() {
-			nets = t.records.Networks(string(id)) // packets for its endpoints go elsewhere now, or its word counts differently
+			nets = t.records.Networks(string(id)) // Owned.VTEP or Owned.Worker of these records has changed
 		}
 		for _, n := range nets {
 			networks[n] = true
 		}
 	}
 
-	for id := range next { // its records may have come before its node record
+	for id := range next { // a new node's endpoint records may have arrived before its node record
 		if _, here := old[id]; !here {
 			for _, n := range t.records.Networks(string(id)) {
 				networks[n] = true
@@ -137,7 +137,7 @@ func (t *table) lockOwner(id string) (unlock func()) {
 	return func() { <-m }
 }
 
-// takeUnapplied returns networks together with those that were left of an owner's last update, sorted.
+// takeUnapplied clears an owner's unapplied networks, and returns their sorted union with networks.
 func (t *table) takeUnapplied(owner string, networks []string) []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -5,9 +5,9 @@
 // way in which stored data reaches a worker. A fresh read asks the leader for its revision, and waits until the stream has
 // delivered that. Writes go to the leader, which authorizes them.
 //
-// The Follower on a worker reads the leader's stream, whose heartbeats tell it that the leader is there. With an external
-// store every manager counts as a leader. When the stream ends or falls silent it asks all managers who leads. If none
-// does, or none that it reaches, it fetches the newest state that any of them has.
+// The Follower on a worker reads the leader's stream. Heartbeats in the stream show that the leader is alive. With an
+// external store every manager counts as a leader. When the stream ends or falls silent, the Follower asks all managers
+// for their status. If no reachable manager leads, the Follower fetches the newest state that any of them has.
 //
 // The copy is saved in a file, so that tasks come back after a reboot without a manager. Secrets in it are sealed with a key
 // of the worker's own.

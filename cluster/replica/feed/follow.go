@@ -22,7 +22,7 @@ import (
 // deadAfter is how long a stream may deliver no byte before its leader counts as lost. Raft's followers take as long.
 const deadAfter = raft.HeartbeatTimeout
 
-// slack returns by how much a slow stream lengthens the timeouts.
+// slack returns the time to add to timeouts if this worker has asked for slow heartbeats.
 func (f *Follower) slack() time.Duration {
 	if r := f.asked.Load(); r != nil {
 		return r.beat() - heartbeat
@@ -57,8 +57,9 @@ func (f *Follower) loseLeader() {
 	}
 }
 
-// watch returns when a stream is to be given up: it is silent, and another manager leads or searchTimeout has passed. A leader
-// that was only busy goes on with its streams, and need not send every worker the whole state again.
+// watch blocks until the stream from source should be abandoned: the stream is silent, and either another manager leads
+// or searchTimeout has passed. The extra wait lets a leader that was only busy resume its streams, without sending
+// every worker the whole state again.
 func (f *Follower) watch(ctx context.Context, client rpc.Sender, source node.ID, heard <-chan struct{}) {
 	for {
 		select {
@@ -74,12 +75,12 @@ func (f *Follower) watch(ctx context.Context, client rpc.Sender, source node.ID,
 	}
 }
 
-// resumes reports whether a silent stream is heard again in time.
+// resumes reports whether a silent stream delivers data within searchTimeout, and before another manager leads.
 func (f *Follower) resumes(ctx context.Context, client rpc.Sender, source node.ID, heard <-chan struct{}) bool {
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
 
-	// The source is asked too: after a reboot, it then resets the connection.
+	// Poll the source too. If it has rebooted, the call makes it reset the stale connection.
 	for answers := f.askAll(ctx, client, f.cfg.Managers()); ; {
 		select {
 		case <-heard:
@@ -94,14 +95,14 @@ func (f *Follower) resumes(ctx context.Context, client rpc.Sender, source node.I
 	}
 }
 
-// read applies a manager's updates until its stream ends or is given up, or it is a manager no more.
+// read applies the updates from source until the stream ends, watch abandons it, or source is no longer a manager.
 func (f *Follower) read(source node.ID) error {
 	client := f.cfg.Client()
 	if client == nil {
 		return errNotListening
 	}
 
-	r := request{f.cfg.Key, f.AppliedIndex(), f.Position(), f.cfg.Members() > raft.MaxVoters}
+	r := request{Key: f.cfg.Key, Index: f.AppliedIndex(), At: f.Position(), Slow: f.cfg.Members() > raft.MaxVoters}
 	f.asked.Store(&r)
 
 	ctx, cancel := context.WithCancel(f.ctx)
@@ -121,6 +122,7 @@ func (f *Follower) read(source node.ID) error {
 	}
 	defer stream.Close()
 
+	// Signal each read rather than each update, so that a large update on a slow link does not count as silence.
 	lines := json.NewDecoder(readerFunc(func(b []byte) (int, error) {
 		heard.Send()
 		return stream.Read(b)
@@ -150,7 +152,7 @@ func (f *Follower) read(source node.ID) error {
 	}
 }
 
-// adopt makes pairs, the result of u, the copy.
+// adopt replaces the worker's copy with pairs, the state after update u. first marks a stream's first update.
 func (f *Follower) adopt(u update, pairs []store.Pair, first bool) error {
 	have := f.AppliedIndex()
 	if u.Index < have {

@@ -22,15 +22,15 @@ import (
 
 // Config is what Open needs.
 type Config struct {
-	File string      // holds the copy
-	Key  keyring.Key // that managers seal secrets with
+	File string      // path of the worker's saved copy of the store
+	Key  keyring.Key // managers encrypt this worker's secrets with this key
 	Log  *slog.Logger
 
-	// Managers lists the hosts whose word counts, sorted.
+	// Managers returns the IDs of the managers, sorted. The Follower accepts a feed from no other host.
 	Managers func() []node.ID
 	// Members counts the cluster's hosts.
 	Members func() int
-	// Client returns what calls in the current session, or nil while this host is not listening.
+	// Client returns the current RPC client, or nil while this host is not listening.
 	Client func() rpc.Sender
 	// ScaleTimeout lengthens a timeout if a manager is far away.
 	ScaleTimeout func(id node.ID, onLAN time.Duration) time.Duration
@@ -47,10 +47,10 @@ type Follower struct {
 	applied store.Progress
 	at      atomic.Pointer[history.Position]
 	leader  leadership
-	asked   atomic.Pointer[request] // for the latest stream
+	asked   atomic.Pointer[request] // the request that opened the latest stream
 
 	saving  sync.Mutex  // serializes Save
-	unsaved wait.Wakeup // holds a token while the file is behind
+	unsaved wait.Wakeup // signaled when the copy has changes to save
 
 	ctx     context.Context // ends with Close
 	cancel  context.CancelFunc
@@ -98,10 +98,10 @@ func (f *Follower) Usable() error {
 	return nil
 }
 
-// AppliedIndex returns the index of the managers' state that the copy stands for.
+// AppliedIndex returns the index of the last transaction that the worker's copy reflects.
 func (f *Follower) AppliedIndex() uint64 { return f.applied.Index() }
 
-// Position returns that of the managers' state that the copy stands for. It is zero if they have not said.
+// Position returns the copy's position in the store's history, or zero if the manager did not send one.
 func (f *Follower) Position() history.Position {
 	if at := f.at.Load(); at != nil {
 		return *at
@@ -132,7 +132,7 @@ func (f *Follower) Range(ctx context.Context, prefix string, fresh bool) ([]stor
 	return f.mem.Range(ctx, prefix, false)
 }
 
-// catchUp waits until the copy has all that the leader had committed at the time of the call.
+// catchUp waits until the copy has every transaction that the leader had committed at the time of the call.
 func (f *Follower) catchUp(ctx context.Context, leader string) error {
 	client := f.cfg.Client()
 	if client == nil {
@@ -184,6 +184,7 @@ func (f *Follower) ask(ctx context.Context, what string, do func(ctx context.Con
 		}
 
 		if leader != "" {
+			// Cancel the call if the leader changes or is lost, because a leader that hangs never answers.
 			call, cancel := context.WithCancel(ctx)
 			stop := context.AfterFunc(tenure, cancel)
 			err := do(call, leader)

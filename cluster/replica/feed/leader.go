@@ -9,21 +9,21 @@ import (
 	"github.com/minictl/minictl/cluster/store/raft"
 )
 
-// These are close to package raft's, so that a worker judges its leader as a learner does.
+// These timeouts are close to package raft's, so that a worker and a raft learner judge the leader alike.
 const (
-	silence       = 2 * heartbeat   // makes a leader suspect
-	contactGrace  = 2 * time.Second // to find the leader after Open
-	electionGrace = 5 * time.Second // to find the next one, unless a majority of the voters is alive
+	silence       = 2 * heartbeat   // a leader that is silent for this long is suspect
+	contactGrace  = 2 * time.Second // how long requests wait for a leader after Open
+	electionGrace = 5 * time.Second // how long they wait for a new leader; awaitsElection can extend it
 )
 
-// leadership is what a worker knows of the leader.
+// leadership is a worker's view of the current leader.
 type leadership struct {
 	mu     sync.Mutex
-	id     string // "" while there is none
-	last   string
-	status Status    // the latest of any manager
-	heard  time.Time // from a leader
-	giveUp time.Time // when requests stop waiting for one
+	id     string    // "" while there is no leader
+	last   string    // the last known leader
+	status Status    // from the latest update, even if its sender does not lead
+	heard  time.Time // when the last update from a leader arrived
+	giveUp time.Time // when requests stop waiting for a leader
 
 	tenure context.Context // ends when id changes
 	end    context.CancelFunc
@@ -34,7 +34,7 @@ func (l *leadership) init() {
 	l.tenure, l.end = context.WithCancel(context.Background())
 }
 
-// set changes the leader, and reports whether it is another one. l.mu must be held.
+// set records the leader, and reports whether the leader has changed. l.mu must be held.
 func (l *leadership) set(id string) bool {
 	if id == l.id {
 		return false
@@ -77,7 +77,7 @@ func (l *leadership) current() (id string, tenure context.Context, giveUp time.T
 	return l.id, l.tenure, l.giveUp
 }
 
-// Leader returns the manager whose feed this worker follows, if that one leads.
+// Leader returns the manager that streams to this worker, if that manager is the leader.
 func (f *Follower) Leader() (id string, ok bool) {
 	id, _, _ = f.leader.current()
 	return id, id != ""
@@ -92,7 +92,7 @@ func (f *Follower) LeaderState() raft.LeaderState {
 	switch {
 	case l.id != "" && time.Since(l.heard) > patience:
 		return raft.LeaderSuspect
-	case l.id != "", l.heard.IsZero() && time.Now().Before(l.giveUp): // or it is too early to say
+	case l.id != "", l.heard.IsZero() && time.Now().Before(l.giveUp): // just after Open, assume a leader
 		return raft.LeaderReachable
 	}
 	return raft.LeaderNone
@@ -132,7 +132,7 @@ func (f *Follower) lastStatus() Status {
 // IsLeader returns false.
 func (*Follower) IsLeader() bool { return false }
 
-// Unapplied returns 0: a feed carries only what is committed.
+// Unapplied returns 0: a feed carries only committed state.
 func (*Follower) Unapplied() uint64 { return 0 }
 
 // Err returns nil: a feed carries values, not commands that a release might not know.

@@ -11,14 +11,15 @@ import (
 )
 
 const (
-	// searchTimeout is how long a manager may take to answer. All workers ask at once, and most of all a leader that is busy.
+	// searchTimeout is how long a manager may take to answer. It allows for a busy leader that all workers ask at once.
 	searchTimeout = 4 * time.Second
 
-	// The pause before a manager is asked again doubles.
+	// The bounds of the exponential backoff between two status calls to one manager.
 	searchPause    = 20 * time.Millisecond
 	searchPauseMax = 500 * time.Millisecond
 
-	// pausePerMember lengthens that pause beyond fewMembers, so that managers have time left to elect a leader.
+	// Each member beyond fewMembers adds pausePerMember to the minimum pause, so that the status calls leave the
+	// managers time to elect a leader.
 	pausePerMember = 25 * time.Millisecond
 	fewMembers     = 10
 )
@@ -29,7 +30,8 @@ type answer struct {
 	from node.ID
 }
 
-// search returns the first manager to say that it leads, or else the one with the newest state if that is news here.
+// search picks the manager to read a feed from: the first manager to report that it leads. Without a leader, search
+// picks the manager with the newest state, if that state is newer than this worker's copy.
 func (f *Follower) search(ctx context.Context) (source node.ID, ok bool) {
 	client, managers := f.cfg.Client(), f.cfg.Managers()
 	if client == nil {
@@ -53,6 +55,7 @@ func (f *Follower) search(ctx context.Context) (source node.ID, ok bool) {
 				source, newest = a.from, a.Index
 			}
 		case <-recheck.C:
+			// Settle for a manager that does not lead, or let the caller start over with the new client or managers.
 			if source != "" || f.cfg.Client() != client || !slices.Equal(f.cfg.Managers(), managers) {
 				return source, source != ""
 			}
@@ -62,22 +65,23 @@ func (f *Follower) search(ctx context.Context) (source node.ID, ok bool) {
 	}
 }
 
-// askAll returns the managers' answers until ctx ends.
+// askAll polls the status of each manager until ctx ends, and delivers the answers on the returned channel.
 func (f *Follower) askAll(ctx context.Context, client rpc.Sender, managers []node.ID) <-chan answer {
-	answers, least := make(chan answer), time.Duration(f.cfg.Members()-fewMembers)*pausePerMember
+	answers := make(chan answer)
+	minPause := time.Duration(f.cfg.Members()-fewMembers) * pausePerMember
 	for _, id := range managers {
-		f.running.Go(func() { keepAsking(ctx, client, id, least, answers) })
+		f.running.Go(func() { keepAsking(ctx, client, id, minPause, answers) })
 	}
 	return answers
 }
 
-// keepAsking asks a manager for its status, one call at a time, until ctx ends. After an answer it pauses for least or longer.
-func keepAsking(ctx context.Context, client rpc.Sender, id node.ID, least time.Duration, answers chan<- answer) {
+// keepAsking polls one manager's status until ctx ends. After an answer it pauses for at least minPause.
+func keepAsking(ctx context.Context, client rpc.Sender, id node.ID, minPause time.Duration, answers chan<- answer) {
 	backoff := wait.Backoff{Min: searchPause, Max: searchPauseMax}
 	for {
 		pause := backoff.Next()
 		if st, err := callStatus.Do(ctx, client, id, struct{}{}); err == nil {
-			pause = max(pause, least)
+			pause = max(pause, minPause)
 			backoff.Min = 2 * pause
 			select {
 			case answers <- answer{st, id}:

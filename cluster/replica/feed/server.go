@@ -20,7 +20,7 @@ import (
 	"github.com/minictl/minictl/cluster/store/history"
 )
 
-// Source is a manager's replica. Two are equal if they are the same one.
+// Source is a manager's replica. Sources are compared with ==, and must be equal only for the same replica.
 type Source interface {
 	authz.Leader
 	WaitApplied(ctx context.Context, index uint64) error
@@ -33,9 +33,9 @@ type Server struct {
 	Policy authz.Policy
 	// Source returns this host's current replica. It fails on a worker.
 	Source func() (Source, error)
-	// Sealer returns what seals secrets with a worker's key.
+	// Sealer returns an authz.Sealer that encrypts secrets with a worker's key.
 	Sealer func(keyring.Key) authz.Sealer
-	// Admit returns an error if the caller's copy, at that index and position, is of another history than this host's.
+	// Admit returns an error if the caller's copy, at that index and position, has diverged from this host's history.
 	Admit func(ctx context.Context, index uint64, at history.Position) error
 }
 
@@ -90,7 +90,7 @@ func (s Server) serve(ctx context.Context, shared *states, r request) (io.ReadCl
 	return f, nil
 }
 
-// feed is one worker's stream. It makes an update whenever it is read, so a slow worker gets fewer and holds nothing up.
+// feed is one worker's stream. Updates are built on demand in Read, so a slow worker gets fewer and blocks nobody.
 type feed struct {
 	ctx    context.Context // of the request
 	cancel context.CancelFunc
@@ -99,8 +99,8 @@ type feed struct {
 	beat   time.Duration
 	view   *authz.View
 
-	last  *update      // nil before the first
-	state *state       // of which the worker has its share
+	last  *update      // nil before the first update
+	state *state       // the unfiltered state that the last update was built from
 	line  bytes.Buffer // the unread rest of last
 }
 
@@ -141,7 +141,7 @@ func (f *feed) next() error {
 
 	u := update{Status: f.src.Status()} // before the state is read, which is therefore no older than the index
 	if f.last != nil && u.Index == f.last.Index && !f.view.Incomplete() {
-		u.Rev = f.last.Rev
+		u.Rev = f.last.Rev // nothing has changed: send a heartbeat
 	} else if err := f.compare(&u); err != nil {
 		return err
 	}
@@ -165,6 +165,7 @@ func (f *feed) compare(u *update) error {
 	if f.state == nil {
 		u.Put = f.view.Of(now.pairs)
 	} else {
+		// Collect the changes of the filtered keys first, then of the keys that the worker sees unfiltered.
 		c := f.states.between(f.state, now)
 		u.Put, u.Del = diff(f.view.Refilter(now.pairs, c.keys))
 		u.Put = append(u.Put, slices.DeleteFunc(slices.Clone(c.put), func(p store.Pair) bool { return !f.view.Shows(p.Key) })...)

@@ -32,7 +32,7 @@ type state struct {
 type change struct {
 	put  []store.Pair
 	del  []string
-	keys []string // of both
+	keys []string // the keys of put and del
 }
 
 // at returns the state at an index that src has applied, or a later one.
@@ -55,7 +55,7 @@ func (ss *states) at(ctx context.Context, src Source, index uint64) (*state, err
 	return ss.latest, nil
 }
 
-// between returns what has changed from one state to a later one. The caller must not change it.
+// between returns the difference from one state to a later one. The result is cached, and must not be modified.
 func (ss *states) between(was, now *state) change {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()

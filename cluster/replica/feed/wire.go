@@ -21,7 +21,7 @@ var (
 )
 
 // heartbeat is the longest pause between two updates. With many workers, heartbeats are most of an idle leader's work.
-// So in a cluster of more than raft.MaxVoters hosts, they ask for slowBeat.
+// So in a cluster of more than raft.MaxVoters hosts, workers ask for slowBeat.
 const (
 	heartbeat = 400 * time.Millisecond
 	slowBeat  = 2 * time.Second
@@ -32,9 +32,9 @@ type request struct {
 	Key   keyring.Key `json:"key"`   // seals the secrets
 	Index uint64      `json:"index"` // the worker has this state, and must not get an older one
 
-	At history.Position `json:"at,omitzero"` // of that state
+	At history.Position `json:"at,omitzero"` // the history position of the worker's state
 
-	Slow bool `json:"slow,omitempty"` // slowBeat will do; earlier releases neither send nor heed it
+	Slow bool `json:"slow,omitempty"` // asks for slowBeat; older versions neither send nor read this field
 }
 
 // beat returns the longest pause that the worker expects.
@@ -45,27 +45,27 @@ func (r request) beat() time.Duration {
 	return heartbeat
 }
 
-// Status is what a manager says of itself.
+// Status is a manager's report of its own replica.
 type Status struct {
-	Index uint64      `json:"index"` // of the last transaction that it has applied
+	Index uint64      `json:"index"` // the index of the last applied transaction
 	Leads bool        `json:"leads,omitempty"`
 	Term  uint64      `json:"term,omitempty"`
 	Peers []raft.Peer `json:"peers,omitempty"`
 }
 
-// update is one line of a stream. The first one holds the whole state, and each later one the changes. That goes
-// for Peers too.
+// update is one JSON line of a stream. The first update holds the whole state, and each later update only the changes.
+// Likewise, Peers is omitted while it is unchanged.
 type update struct {
 	Status
 	Rev store.Revision `json:"rev"`
 	Put []store.Pair   `json:"put,omitempty"`
 	Del []string       `json:"del,omitempty"`
 
-	At history.Position `json:"at,omitzero"` // a heartbeat has none, nor has an earlier release
+	At history.Position `json:"at,omitzero"` // zero in a heartbeat, and from a manager of an older version
 }
 
-// diff returns what turns was into now. Both are sorted by key. A value can change without its revision, because what a
-// worker sees of one key depends on others.
+// diff returns the puts and deletions that turn was into now. Both must be sorted by key. A value can change without
+// its revision, because a worker's filtered view of one key depends on other keys.
 func diff(was, now []store.Pair) (put []store.Pair, del []string) {
 	for len(was) > 0 || len(now) > 0 {
 		switch {
@@ -83,7 +83,7 @@ func diff(was, now []store.Pair) (put []store.Pair, del []string) {
 	return put, del
 }
 
-// apply returns sorted pairs with the update's changes. It reuses their memory.
+// apply applies the update to pairs, which must be sorted by key. It reuses the slice's memory.
 func (u update) apply(pairs []store.Pair) []store.Pair {
 	find := func(key string) (int, bool) {
 		return slices.BinarySearchFunc(pairs, key, func(p store.Pair, key string) int { return strings.Compare(p.Key, key) })
