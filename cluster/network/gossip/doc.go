@@ -5,13 +5,13 @@
 // over TCP is marked dead within five seconds of that probe. Members are named by node ID. Their metadata carries their
 // name, cluster and epoch (see fence.Fence), and packets from another cluster or epoch are ignored.
 //
-// Beyond ten members, one that is slow has more time for that probe, as long as its kernel answers. So has one to which
-// the prober has no connection yet; see patient.go.
+// In a cluster of more than ten, a slow member gets more time for the TCP probe, as long as its kernel acknowledges the
+// data. Connecting to a member gets more time too; see patient.go.
 //
 // memberlist eventually forgets dead members, so this package keeps retrying every known peer that is absent. A
 // partition therefore heals however long it lasted.
 //
-// Whoever has the key can say anything about anybody. So only members are listed.
+// Anyone with the gossip key can forge messages about any node, so only nodes that the Layer expects are listed.
 //
 // Periodically and at each join, two members exchange a small state of the Layer over TCP. The cluster uses it for
 // record digests, which repair lost updates.

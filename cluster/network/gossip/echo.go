@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Echo is what the failure detector's recent probes say of the path to a member.
+// Echo is the latency and packet loss to a member, measured by the failure detector's recent probes.
 type Echo struct {
 	RoundTrip time.Duration // the median; 0 if no probe was answered
 	Loss      float64       // the share of probes without a direct answer in time, 0 to 1
@@ -16,6 +16,9 @@ type Echo struct {
 
 // echoWindow is how many probes of each member count.
 const echoWindow = 100
+
+// tcpPingRoundTrips is the number of round trips that a TCP ping takes.
+const tcpPingRoundTrips = 4
 
 // lost stands for the round trip of a probe that was not answered.
 const lost time.Duration = -1
@@ -54,14 +57,16 @@ func (e *echoes) NotifyPingComplete(n *memberlist.Node, rtt time.Duration, _ []b
 	e.add(n.Name, max(rtt, 0))
 }
 
-// missed is memberlist's DisableTcpPingsForNode, the only hook that it calls when a probe gets no direct answer.
+// missed records a lost probe, and reports whether to skip the fallback TCP ping. It is called from
+// DisableTcpPingsForNode, the only hook that memberlist calls when a probe gets no direct answer.
 //
-// A ping by TCP takes four round trips. A distant member would only log that it was broken off, for every lost packet. It is
-// still tried after two misses in a row, when memberlist allows it more time.
+// A TCP ping to a distant member cannot finish within the probe, and the member would log an aborted connection for
+// every lost packet. The ping is still tried after two misses in a row, when memberlist allows more time.
 func (e *echoes) missed(id string) (disable bool) {
 	e.mu.Lock()
 	all := e.probes[id]
-	disable = 4*summarize(all).RoundTrip > probeInterval-probeTimeout && all[len(all)-1] != lost
+	tooDistant := tcpPingRoundTrips*summarize(all).RoundTrip > probeInterval-probeTimeout // false if all is empty
+	disable = tooDistant && all[len(all)-1] != lost
 	e.mu.Unlock()
 
 	e.add(id, lost)

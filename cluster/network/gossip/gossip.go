@@ -136,9 +136,10 @@ func (g *Gossip) listConfig() *memberlist.Config {
 	c.GossipInterval, c.GossipNodes = gossipInterval, gossipNodes
 	c.DeadNodeReclaimTime = time.Nanosecond // a dead member may come back with another address at once: the ID is its key
 	c.RequireNodeNames = true
-	c.EnableCompression = false // its tables take more time for each packet than all the rest
+	c.EnableCompression = false // setting up the compressor costs more than all other work on a packet
 	c.Ping = &g.echoes
-	c.DisableTcpPingsForNode = func(id string) bool { return g.echoes.missed(id) && g.grace() == 0 } // a busy member looks distant
+	// A large cluster never skips the TCP ping, because a busy member's round trips look like a distant member's.
+	c.DisableTcpPingsForNode = func(id string) bool { return g.echoes.missed(id) && g.grace() == 0 }
 	d := delegate{g}
 	c.Delegate, c.Events, c.Alive, c.Conflict = d, d, d, d
 	return c
@@ -179,7 +180,8 @@ func (g *Gossip) Join(ctx context.Context, peers []Peer) (int, error) {
 	return joined, nil
 }
 
-// exchange exchanges state with a peer, or waits for the exchange that is under way: a host that joins also finds all peers absent.
+// exchange exchanges state with a peer. Concurrent calls share one exchange, because on a joining host the retry loop
+// contacts the same peers as the join.
 func (g *Gossip) exchange(p Peer) error {
 	to := p.ID + "/" + p.Addr.String()
 	_, err, _ := g.exchanges.Do(to, func() (any, error) {
@@ -298,7 +300,9 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 
 	// memberlist fails every exchange of state while it lists one node that is incompatible with another.
 	const spoken = memberlist.ProtocolVersion2Compatible
-	if n.PMin > spoken || n.PMax < spoken || n.PCur != spoken || n.DMin != 0 || n.DCur != 0 {
+	sameProtocol := n.PMin <= spoken && n.PMax >= spoken && n.PCur == spoken
+	sameDelegateVersion := n.DMin == 0 && n.DCur == 0
+	if !sameProtocol || !sameDelegateVersion {
 		return fmt.Errorf("node %s speaks another version of gossip", n.Name)
 	}
 

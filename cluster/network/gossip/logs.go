@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// warnEvery is how often one of memberlist's complaints is a warning. It repeats them for every packet that a firewall refuses,
-// or that a stranger sends.
+// warnEvery is the minimum interval between two warnings for the same memberlist error; repeats are logged as debug.
+// memberlist logs an error for every packet that a firewall refuses or that a non-member sends.
 const warnEvery = time.Hour
 
 // newLogger turns memberlist's lines ("[WARN] memberlist: text") into records of to.
@@ -22,17 +22,17 @@ type lineWriter struct {
 	warned map[string]warning // by the place in memberlist's source, since the texts vary without limit
 }
 
-// warning is the last one of its kind.
+// warning records when a line of memberlist's source last caused a warning.
 type warning struct {
 	at      time.Time
 	repeats int // since then
 }
 
-// Write takes one line, as log.Logger calls it: never twice at once.
+// Write logs one line. It needs no lock, because log.Logger serializes its calls.
 func (w *lineWriter) Write(p []byte) (int, error) {
 	place, line, _ := bytes.Cut(p, []byte(": "))
 	level, text := splitLine(line)
-	if strings.Contains(text, `unacceptable label ""`) { // the caller has given up before its first byte
+	if strings.Contains(text, `unacceptable label ""`) { // the peer closed the stream without sending a byte
 		level = slog.LevelDebug
 	}
 

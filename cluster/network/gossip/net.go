@@ -20,20 +20,20 @@ type Network interface {
 	Streams() net.Listener
 	// Packets is the socket for packets. Gossip closes it when it stops.
 	Packets() net.PacketConn
-	// DetouredPackets delivers the packets that arrive another way.
+	// DetouredPackets delivers the packets that do not arrive on that socket.
 	DetouredPackets() <-chan []byte
 	// SendPacket sends a packet to the node id, expected at addr. Private addresses are not unique.
 	SendPacket(id string, addr netip.AddrPort, packet []byte) error
-	// TakesBare reports whether a node's release reads packets without a label.
+	// TakesBare reports whether a node's version of minictl accepts packets without memberlist's label header.
 	TakesBare(id string) bool
-	// Acknowledges reports whether a node's kernel is known to take what is sent on streams to it.
+	// Acknowledges reports whether a node's kernel is known to acknowledge the data sent on streams to the node.
 	Acknowledges(id string) bool
 }
 
 // fabric adapts a Network to memberlist.
 //
-// The label is more than a quarter of a probe, so packets travel without it and the receiver puts its own back. The encryption
-// covers the label, and fails if the sender had another.
+// memberlist's label header (the cluster and epoch) is more than a quarter of a probe's size. So the sender strips the
+// label, and the receiver inserts its own. Decryption authenticates the label, and fails if the two labels differ.
 type fabric struct {
 	life    context.Context // ends dials
 	net     Network
@@ -78,7 +78,8 @@ func (f *fabric) readPackets() {
 	}
 }
 
-// readDetoured needs no sender's address: memberlist answers to the name inside the packet.
+// readDetoured passes DetouredPackets to memberlist. They need no source address, because memberlist replies to the
+// node named in the packet.
 func (f *fabric) readDetoured() {
 	for {
 		select {
@@ -90,13 +91,14 @@ func (f *fabric) readDetoured() {
 	}
 }
 
-// lastEncryption is the highest first byte of a packet that memberlist has encrypted.
-const lastEncryption = 1
+// maxEncryptionVersion is memberlist's highest encryption version. An encrypted packet starts with its version byte.
+const maxEncryptionVersion = 1
 
-// receive hands a packet to memberlist. What is no gossip stays without a label, and is dropped without a warning.
+// receive hands a packet to memberlist, and restores the label if the packet starts like an encrypted one. Foreign
+// packets stay without a label, so memberlist drops them without a warning.
 func (f *fabric) receive(b []byte, from net.Addr) {
-	if len(b) > 0 && b[0] <= lastEncryption {
-		b, _ = memberlist.AddLabelHeaderToPacket(b, f.label) // memberlist has checked its length
+	if len(b) > 0 && b[0] <= maxEncryptionVersion {
+		b, _ = memberlist.AddLabelHeaderToPacket(b, f.label) // memberlist has checked the label's length
 	}
 
 	select {
@@ -151,7 +153,7 @@ func (f *fabric) DialAddressTimeout(a memberlist.Address, timeout time.Duration)
 		return nil, fmt.Errorf("open gossip stream to %s: no node ID", a.Addr)
 	}
 
-	grace := f.grace() // also for a handshake, which a joining host has with all members at once
+	grace := f.grace() // extends the dial too, because a joining host has handshakes with all members at once
 	ctx, cancel := context.WithTimeout(f.life, timeout+grace)
 	defer cancel()
 
@@ -159,7 +161,7 @@ func (f *fabric) DialAddressTimeout(a memberlist.Address, timeout time.Duration)
 	if err != nil || grace == 0 {
 		return conn, err
 	}
-	return &patient{conn, grace, func() bool { return f.net.Acknowledges(a.Name) }}, nil
+	return &graceConn{conn, grace, func() bool { return f.net.Acknowledges(a.Name) }}, nil
 }
 
 func (f *fabric) StreamCh() <-chan net.Conn { return f.streams }

@@ -19,20 +19,22 @@ func (g *Gossip) grace() time.Duration {
 	return wait.Stretch(probeInterval, 1+len(g.listed)) - probeInterval
 }
 
-// patient is a stream that waits for a late answer, if the other host's kernel answers. A dead host is found as soon as without it.
-type patient struct {
+// graceConn is a stream that extends its read deadline once by grace, if the other host's kernel still acknowledges
+// data. A dead host gets no extension, so its detection is not delayed.
+type graceConn struct {
 	net.Conn
 	grace  time.Duration
 	hostUp func() bool
 }
 
-// SetDeadline implements net.Conn. This host may have used the time up itself.
-func (c *patient) SetDeadline(t time.Time) error {
+// SetDeadline implements net.Conn. It leaves the peer a minimum time to answer, because this host may have been so slow
+// that t has already passed.
+func (c *graceConn) SetDeadline(t time.Time) error {
 	return c.Conn.SetDeadline(time.Now().Add(max(time.Until(t), probeInterval-probeTimeout)))
 }
 
 // Read implements net.Conn.
-func (c *patient) Read(b []byte) (int, error) {
+func (c *graceConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if n > 0 || !os.IsTimeout(err) || c.grace == 0 || !c.hostUp() {
 		return n, err

@@ -48,7 +48,7 @@ func TestOnlyALiveHostGetsGrace(t *testing.T) {
 	for up, want := range map[bool]time.Duration{false: wait, true: wait + grace} {
 		synctest.Test(t, func(t *testing.T) {
 			near, _ := net.Pipe()
-			c, began := &patient{near, grace, func() bool { return up }}, time.Now()
+			c, began := &graceConn{near, grace, func() bool { return up }}, time.Now()
 			if err := c.SetDeadline(began.Add(-time.Second)); err != nil {
 				t.Fatal(err)
 			}

@@ -16,8 +16,8 @@ const (
 	retryIdle = 2 * time.Second // nobody is absent
 )
 
-// retryPerMember lengthens the shortest pause. All members call an absent one, and must not keep it absent if it has only been
-// too busy to answer probes.
+// retryPerMember scales the minimum pause with the cluster's size. All members call an absent member, and their calls
+// must not overload a member that was only too busy to answer probes.
 const retryPerMember = 100 * time.Millisecond
 
 // retry keeps contacting absent peers, with backoff.

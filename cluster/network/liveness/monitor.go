@@ -33,7 +33,7 @@ type Network interface {
 	Probe(ctx context.Context, id node.ID, toConnect, toAnswer time.Duration) error
 	// Exchange has gossip exchange its state with a member.
 	Exchange(ctx context.Context, id node.ID) error
-	// Detour returns what links and tunnels say of a dial-out member.
+	// Detour returns the state of a dial-out member's link and tunnel.
 	Detour(id node.ID) Detour
 	// ScaleTimeoutFor lengthens a timeout by the distance to a member.
 	ScaleTimeoutFor(id node.ID, onLAN time.Duration) time.Duration
@@ -41,12 +41,13 @@ type Network interface {
 	Drop(id node.ID)
 }
 
-// Change is a member's passage from one state to another, or the end of the probes or of the wait for one that was down already.
+// Change reports a member's new state. Was equals Now if the member was already down, and its probes or its failover
+// delay have ended.
 type Change struct {
 	ID       node.ID
 	Was, Now node.State
-	Final    bool // it is down, and no longer probed
-	GivenUp  bool // it is down, and has just ceased to be awaited
+	Final    bool // the member is down, and no longer probed
+	GivenUp  bool // the member is down, and its failover delay has just ended
 }
 
 // Monitor holds the state of each other member. It is safe for concurrent use.
@@ -67,7 +68,7 @@ type Monitor struct {
 	changed       chan struct{} // closed at the next Change
 }
 
-// entry is what the Monitor keeps of a member.
+// entry is the Monitor's state for one member.
 type entry struct {
 	verdict
 	node   node.Node
@@ -154,7 +155,7 @@ func (m *Monitor) Await(ctx context.Context, id node.ID) error {
 	}
 }
 
-// Refresh takes note of what the node table and gossip say now.
+// Refresh updates the members' states from the current node table and gossip's list.
 func (m *Monitor) Refresh() {
 	m.refreshing.Lock()
 	defer m.refreshing.Unlock()
@@ -192,7 +193,8 @@ func (m *Monitor) Refresh() {
 	}
 }
 
-// follow closes the connections to a member's old address, if it has come back at another before they were closed. The caller holds m.mu.
+// follow records a member's gossip address. If the address has changed while connections may still be open, follow
+// probes the member, and closes the connections if there is no answer. The caller holds m.mu.
 func (m *Monitor) follow(en *entry, addr netip.AddrPort) {
 	moved := addr != en.addr && en.addr.IsValid() && (en.state.Alive() || !en.lost.IsZero())
 	en.addr = addr
@@ -202,13 +204,14 @@ func (m *Monitor) follow(en *entry, addr netip.AddrPort) {
 
 	id := en.node.ID
 	m.wg.Go(func() {
-		if answerOf(m.net.Probe(m.life, id, probeTimeout, probeTimeout)) == silence { // or else the move may be a lie
+		if answerOf(m.net.Probe(m.life, id, probeTimeout, probeTimeout)) == silence { // gossip can be forged
 			m.net.Drop(id)
 		}
 	})
 }
 
-// Answered takes note that a member has answered an exchange of gossip. It cannot refute every report of its death.
+// Answered marks a member as up because it has answered a gossip exchange. Gossip's list alone is not enough, since a
+// member cannot refute every report of its death.
 func (m *Monitor) Answered(id node.ID) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -220,8 +223,8 @@ func (m *Monitor) Answered(id node.ID) {
 	}
 }
 
-// MarkAbsentDown takes the members that are not alive for down, except those that are expected. It is for a host that has been away, and
-// cannot know whether they have rebooted.
+// MarkAbsentDown marks all members that are not alive as down, except the expected members. A host calls it after an
+// absence, when it cannot know whether the other hosts have rebooted.
 func (m *Monitor) MarkAbsentDown(expected ...node.Node) {
 	m.Refresh()
 

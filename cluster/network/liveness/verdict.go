@@ -9,14 +9,16 @@ import (
 const (
 	// BusyLimit is how long a member may be busy without one authenticated answer.
 	BusyLimit = time.Minute
-	// GossipGrace is how long gossip has to find a daemon that answers at a member's port. After that it is taken for another cluster's.
+	// GossipGrace is how long gossip has to list a daemon that answers at a member's port. After that, the daemon is
+	// assumed to belong to another cluster.
 	GossipGrace = 5 * time.Second
 	// SilenceGrace is how long a host without a daemon may be silent. It tolerates packet loss but is shorter than a reboot.
 	SilenceGrace = 3 * time.Second
 
 	// startGrace replaces GossipGrace for a daemon that was away. Its start may be slow.
 	startGrace = time.Minute
-	// dropGrace is how long the connections to a daemon that hangs are kept. New ones from all members would only make it busier.
+	// dropGrace is how long the connections to a hung daemon stay open. If all members reconnected, the daemon would
+	// only get busier.
 	dropGrace = 5 * time.Second
 )
 
@@ -27,15 +29,15 @@ const (
 	notAsked answer = iota
 	silence
 	kernel   // the host refuses the connection, or accepts it for a daemon that hangs
-	stranger // a daemon that has time, and is not this member in this epoch
-	daemon   // some daemon, however slowly
+	stranger // a responsive daemon that is not this member in this epoch
+	daemon   // an unidentified daemon, which may be slow
 	member   // this member's daemon, authenticated
 )
 
-// evidence is what is known of a member at one moment.
+// evidence holds the observations of a member at one moment.
 type evidence struct {
 	offline bool // this host's own port is closed
-	listed  bool // by gossip
+	listed  bool // gossip lists the member as alive
 	answer  answer
 	dialOut bool
 	Detour  // if dialOut
@@ -43,12 +45,13 @@ type evidence struct {
 	failoverDelay time.Duration
 }
 
-// Detour is what is known of a dial-out host, whose kernel cannot be asked to refuse a connection.
+// Detour holds the observations of a dial-out member. Such a host accepts no connections, so a probe of its port cannot
+// tell a stopped daemon from a dead host.
 type Detour struct {
-	TooEarly bool // it has had no time to call this host
-	HungUp   bool // it has just closed its link, as it does when only its daemon stops
-	Tunnel   bool // this host pings it through a tunnel
-	Pong     bool // and it answers
+	TooEarly bool // the member has not had time to connect to this host
+	HungUp   bool // the member has just closed its link, as it does when only its daemon stops
+	Tunnel   bool // this host pings the member through a tunnel
+	Pong     bool // the member answers these pings
 }
 
 // onlyHost reports whether the member's host answers without its daemon.
@@ -67,14 +70,14 @@ func (e evidence) onlyHost() bool {
 // verdict is a member's state, and as much of its past as the next verdict depends on.
 type verdict struct {
 	state   node.State
-	final   bool // it is down, and only its daemon can change that: the host may have rebooted
-	awaited bool // it is down, but not yet for the failover delay
+	final   bool // the member is down, and only its daemon can change that: the host may have rebooted
+	awaited bool // the member is down, but not yet for the failover delay
 	drop    bool // its connections are to be closed now
 
-	since     time.Time // when it came into this state, or its host last answered without a daemon
-	lost      time.Time // when it ceased to be alive; zero once its connections are closed
+	since     time.Time // when the member entered this state, or its host last answered without a daemon
+	lost      time.Time // when the member stopped being alive; zero once its connections are closed
 	restarted bool      // its host has answered without a daemon
-	misses    int       // probes in a row that met silence
+	misses    int       // consecutive unanswered probes
 }
 
 // next returns the verdict after new evidence. It is the only place that decides a member's state.
@@ -95,20 +98,24 @@ func (v verdict) next(e evidence, now time.Time) verdict {
 		v.state = node.Down
 	}
 
-	// Any member can gossip, and must not cut raft's connections that way. So a daemon that answers keeps them.
-	v.drop = !v.lost.IsZero() && e.answer < stranger && (!e.onlyHost() || now.Sub(v.lost) >= dropGrace)
+	// Keep the connections to a daemon that answers. Otherwise any member could cut raft's connections by gossiping
+	// that the daemon is dead.
+	noDaemonAnswers := e.answer < stranger
+	v.drop = !v.lost.IsZero() && noDaemonAnswers && (!e.onlyHost() || now.Sub(v.lost) >= dropGrace)
 	if v.drop {
 		v.lost = time.Time{}
 	}
 	return v
 }
 
-// unlisted judges a member that was alive and has not proved so again. A busy daemon misses gossip's probes like a dead one.
+// unlisted returns the verdict for a member that was alive, but that gossip no longer lists. A busy daemon misses
+// gossip's probes like a dead one, so the member first counts as Busy, for up to BusyLimit.
 func (v verdict) unlisted(e evidence, now time.Time) verdict {
 	switch {
 	case e.offline:
 		return verdict{state: node.DaemonDown, since: now}
 	case e.answer != notAsked && e.answer != daemon:
+		// The probe found no daemon that could be this member's, so the member is not merely busy.
 	case v.state == node.Up:
 		return verdict{state: node.Busy, since: now}
 	case now.Sub(v.since) < BusyLimit:
@@ -119,7 +126,8 @@ func (v verdict) unlisted(e evidence, now time.Time) verdict {
 
 // probed judges the host of a member that is not alive.
 //
-// A daemon that answers is never given up at once: gossip's verdict takes seconds, and may be on the daemon before this one.
+// A daemon that answers always gets a grace period: gossip's verdict takes seconds, and may concern the daemon's
+// previous run.
 func (v verdict) probed(e evidence, now time.Time) verdict {
 	waited := now.Sub(v.since)
 	switch {
