@@ -20,7 +20,7 @@ import (
 	"github.com/minictl/minictl/cluster/store/memstore"
 )
 
-// TestWorkerAllowed has the worker w ask for changes. The manager a is up, and c is not.
+// TestWorkerAllowed checks which writes the worker w may make. The manager a is up, and the node c is down.
 func TestWorkerAllowed(t *testing.T) {
 	t.Parallel()
 
@@ -67,53 +67,53 @@ func TestWorkerAllowed(t *testing.T) {
 		op   store.Op
 		want string // empty: allowed
 	}{
-		{"it moves", record(w, func(n *node.Node) { *n = at(*n, "10.0.0.22") }), ""},
-		{"it describes its machine", record(w, func(n *node.Node) { n.CPUs, n.Labels = 999, map[string]string{"disk": "ssd"} }), ""},
-		{"to a manager's address", record(w, func(n *node.Node) { *n = at(*n, "10.0.0.1") }), "the address 10.0.0.1 is host1's"},
-		{"to the address that it calls from", record(w, func(n *node.Node) { *n = at(*n, "10.0.0.3") }), ""},
-		{"its tunnel does", record(w, func(n *node.Node) { n.DataPath = netip.MustParseAddr("::ffff:10.0.0.1") }), "is host1's"},
-		{"it begins to only dial out", record(w, func(n *node.Node) { n.DialOut = true }), "settled when it joins"},
-		{"it promotes itself", record(w, func(n *node.Node) { n.Role = node.Manager }), "not its own to change"},
-		{"it drops its role", record(w, func(n *node.Node) { n.Role = "" }), "not its own to change"},
-		{"it takes a name that constraints ask for", record(w, func(n *node.Node) { n.Name = "db" }), "not its own to change"},
-		{"it takes an ID", record(w, func(n *node.Node) { n.ID = "a" }), "no record of this node"},
-		{"it clears the operator's screen", record(w, func(n *node.Node) { n.Version = "\x1b[2J" }), "control character"},
-		{"behind a huge number", put("address/n/10.1.0.2", `{"x":1e999,"node":"w","name":"\u009b2J"}`), "control character"},
-		{"one that no host could save", put("node/w", strings.Replace(string(record(w, func(*node.Node) {}).Value), "{", `{"joined":"2020-01-01T00:00:00+24:00",`, 1)), "no record"},
-		{"an unreadable record", put("node/w", "{"), "no record of this node"},
-		{"another's record", record(a, func(*node.Node) {}), "only updates its own"},
-		{"a new member", record(at(node.Node{ID: "x", Name: "x"}, "10.0.0.9"), func(*node.Node) {}), "only updates its own"},
-		{"a member that is down is removed", del("node/c"), "only updates its own"},
-		{"it labels itself", put("node-spec/w", `{"labels":{"db":"yes"}}`), "it is a worker"},
+		{"move to an unused address", record(w, func(n *node.Node) { *n = at(*n, "10.0.0.22") }), ""},
+		{"update own CPUs and machine labels", record(w, func(n *node.Node) { n.CPUs, n.Labels = 999, map[string]string{"disk": "ssd"} }), ""},
+		{"move to a manager's address", record(w, func(n *node.Node) { *n = at(*n, "10.0.0.1") }), "the address 10.0.0.1 is host1's"},
+		{"move to the request's source address", record(w, func(n *node.Node) { *n = at(*n, "10.0.0.3") }), ""},
+		{"move own tunnel to a manager's IPv4-mapped address", record(w, func(n *node.Node) { n.DataPath = netip.MustParseAddr("::ffff:10.0.0.1") }), "is host1's"},
+		{"switch to dial-out only", record(w, func(n *node.Node) { n.DialOut = true }), "settled when it joins"},
+		{"promote self to manager", record(w, func(n *node.Node) { n.Role = node.Manager }), "not its own to change"},
+		{"clear own role", record(w, func(n *node.Node) { n.Role = "" }), "not its own to change"},
+		{"rename self to match a constraint", record(w, func(n *node.Node) { n.Name = "db" }), "not its own to change"},
+		{"take another node's ID", record(w, func(n *node.Node) { n.ID = "a" }), "no record of this node"},
+		{"terminal escape in the version", record(w, func(n *node.Node) { n.Version = "\x1b[2J" }), "control character"},
+		{"terminal escape after an overflowing number", put("address/n/10.1.0.2", `{"x":1e999,"node":"w","name":"\u009b2J"}`), "control character"},
+		{"join time that cannot be encoded again", put("node/w", strings.Replace(string(record(w, func(*node.Node) {}).Value), "{", `{"joined":"2020-01-01T00:00:00+24:00",`, 1)), "no record"},
+		{"malformed node record", put("node/w", "{"), "no record of this node"},
+		{"write another node's record", record(a, func(*node.Node) {}), "only updates its own"},
+		{"add a node", record(at(node.Node{ID: "x", Name: "x"}, "10.0.0.9"), func(*node.Node) {}), "only updates its own"},
+		{"remove a node that is down", del("node/c"), "only updates its own"},
+		{"set labels in own node spec", put("node-spec/w", `{"labels":{"db":"yes"}}`), "it is a worker"},
 
-		{"a free address", put("address/n/10.1.0.4", mine), ""},
-		{"its own is used", put("address/n/10.1.0.2", mine), ""},
-		{"its own is freed", del("address/n/10.1.0.2"), ""},
-		{"a free one is freed", del("address/n/10.1.0.4"), ""},
-		{"next in the queue", put("address/n/10.1.0.1", `{"node":"a","endpoint":"e","heir":{"node":"w"}}`), ""},
-		{"a damaged one is mended", put("address/n/10.1.0.6", mine), ""},
-		{"a damaged one is freed", del("address/n/10.1.0.6"), "takes it by itself"},
-		{"one for a service", put("address/n/10.1.0.4", `{"node":"","endpoint":"s"}`), "takes it by itself"},
-		{"another's", put("address/n/10.1.0.1", mine), "the address is node a's"},
-		{"another's, spelled otherwise", put("address/n/::ffff:10.1.0.1", mine), "no address"},
-		{"that of a host that is down", put("address/n/10.1.0.3", mine), "the address is node c's"},
-		{"a service's", put("address/n/10.1.0.5", mine), "the address is node"},
-		{"a service's is freed", del("address/n/10.1.0.5"), "the address is node"},
-		{"on no network", put("address/m/10.1.0.4", mine), "no such network"},
-		{"a lease that nobody could read", put("address/n/10.1.0.2", `{"node":"w","static":"yes"}`), "no lease"},
-		{"a huge one", put("address/n/10.1.0.2", mine+strings.Repeat(" ", authz.MaxLease)), "no lease"},
+		{"lease a free address", put("address/n/10.1.0.4", mine), ""},
+		{"update own lease", put("address/n/10.1.0.2", mine), ""},
+		{"delete own lease", del("address/n/10.1.0.2"), ""},
+		{"delete a lease that does not exist", del("address/n/10.1.0.4"), ""},
+		{"queue for another node's address", put("address/n/10.1.0.1", `{"node":"a","endpoint":"e","heir":{"node":"w"}}`), ""},
+		{"replace a corrupt lease", put("address/n/10.1.0.6", mine), ""},
+		{"delete a corrupt lease", del("address/n/10.1.0.6"), "takes it by itself"},
+		{"lease an address for a service", put("address/n/10.1.0.4", `{"node":"","endpoint":"s"}`), "takes it by itself"},
+		{"take another node's lease", put("address/n/10.1.0.1", mine), "the address is node a's"},
+		{"take another node's lease in IPv4-mapped form", put("address/n/::ffff:10.1.0.1", mine), "no address"},
+		{"take the lease of a node that is down", put("address/n/10.1.0.3", mine), "the address is node c's"},
+		{"take a service's lease", put("address/n/10.1.0.5", mine), "the address is node"},
+		{"delete a service's lease", del("address/n/10.1.0.5"), "the address is node"},
+		{"lease on an unknown network", put("address/m/10.1.0.4", mine), "no such network"},
+		{"lease with a field of the wrong type", put("address/n/10.1.0.2", `{"node":"w","static":"yes"}`), "no lease"},
+		{"oversized lease", put("address/n/10.1.0.2", mine+strings.Repeat(" ", authz.MaxLease)), "no lease"},
 
-		{"a network is used", put("use/n", "e"), ""},
-		{"no network is", put("use/m", "e"), "no use of a network"},
-		{"a network is made", put("network/m", "{}"), "it is a worker"},
-		{"or removed", del("network/n"), "it is a worker"},
+		{"mark a network as used", put("use/n", "e"), ""},
+		{"mark an unknown network as used", put("use/m", "e"), "no use of a network"},
+		{"create a network", put("network/m", "{}"), "it is a worker"},
+		{"delete a network", del("network/n"), "it is a worker"},
 
-		{"it has settled", put("takeover", `{"by":"a","settling":["c"]}`), ""},
-		{"all have", put("takeover", `{"by":"a"}`), "only reports that it has settled"},
-		{"with a field twice", put("takeover", `{"by":5,"by":"a","settling":["c"]}`), "only reports that it has settled"},
-		{"it took over", put("takeover", `{"by":"w","settling":["c"]}`), "only reports that it has settled"},
+		{"remove self from a takeover's settling list", put("takeover", `{"by":"a","settling":["c"]}`), ""},
+		{"clear a takeover's settling list", put("takeover", `{"by":"a"}`), "only reports that it has settled"},
+		{"takeover record with a duplicate field", put("takeover", `{"by":5,"by":"a","settling":["c"]}`), "only reports that it has settled"},
+		{"name self as the node that took over", put("takeover", `{"by":"w","settling":["c"]}`), "only reports that it has settled"},
 
-		{"all tokens go", store.Op{Key: "token/", Prefix: true}, "key by key"},
+		{"delete all tokens by prefix", store.Op{Key: "token/", Prefix: true}, "key by key"},
 		{"a key without a rule", put("unheard-of/1", "{}"), "no rule allows that"},
 	} {
 		err := kinds.Base().Policy().Check(r, store.Txn{Then: []store.Op{c.op}})
@@ -272,9 +272,9 @@ func TestAddressesOfHostsThatOnlyDialOut(t *testing.T) {
 		n       node.Node
 		allowed bool
 	}{
-		{"another home has the same address", at("w", home, true), true},
-		{"a home keeps nobody from an address", at("w", home, false), true},
-		{"its router's address leads to another member", at("w", router, true), false},
+		{"two dial-out hosts share a private address", at("w", home, true), true},
+		{"an ordinary host takes a dial-out host's address", at("w", home, false), true},
+		{"a dial-out host claims its router's address, which another member has", at("w", router, true), false},
 	} {
 		if err := authz.CheckAddresses(c.n, netip.MustParseAddr(router), nodes); (err == nil) != c.allowed {
 			t.Errorf("%s: %v", c.what, err)
