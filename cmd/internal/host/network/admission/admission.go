@@ -1,8 +1,8 @@
-// Package admission decides how much of a worker's endpoint records this host believes. Records bypass the store, and a worker may be
-// compromised. So each is checked against this host's copy of the store, which says whose an address is and who runs a task.
+// Package admission validates the endpoint records that workers publish. Records bypass the store, and a worker may be
+// compromised. So each record is checked against the address leases and tasks in this host's copy of the store.
 //
-// Records stay stored as they arrived, and are judged whenever they are read: judge.go and names.go, which are pure. A record
-// may arrive before the lease or the task that backs it, so a verdict can change later; follow.go applies that.
+// Records are stored as they arrived, and are validated when read, by the pure functions in judge.go and names.go. A
+// record may arrive before its lease or task, so a verdict can change later; follow.go applies such changes.
 package admission
 
 import (
@@ -40,7 +40,7 @@ type Takeover interface {
 	RecoveryPending() bool
 }
 
-// Config is what a [Validator] is built from.
+// Config holds the dependencies of a [Validator].
 type Config struct {
 	Log      *slog.Logger
 	Cluster  Cluster
@@ -53,7 +53,7 @@ type Config struct {
 	CatchUp func(ctx context.Context) error
 }
 
-// Validator stands between the members' records and all that reads them.
+// Validator filters the members' endpoint records for all readers on this host.
 type Validator struct {
 	cfg  Config
 	wake wait.Wakeup
@@ -61,20 +61,20 @@ type Validator struct {
 
 	mu      sync.Mutex
 	facts   *facts            // nil until there is a worker
-	rulings map[string]ruling // by network: the last that a reader got
+	rulings map[string]ruling // by network: the result that Records last returned
 	stale   map[string]bool   // networks whose verdicts have changed since Run applied them
 	news    chan struct{}     // closed when the store changes
 }
 
-// ruling is the outcome of a hearing. It holds while the facts and the records stay the same.
+// ruling is the cached result of validating a network's records. It is valid until the facts or the records change.
 type ruling struct {
 	facts          *facts
-	said, believed []cluster.Owned
+	said, believed []cluster.Owned // the records as published, and as accepted
 	verdicts       []verdict
 	doubts         map[objection]doubt
 }
 
-// doubt is the history of an objection.
+// doubt records when an objection first arose, and whether it has been logged.
 type doubt struct {
 	since  time.Time
 	logged bool
@@ -85,7 +85,8 @@ func New(cfg Config) *Validator {
 	return &Validator{cfg: cfg, wake: wait.NewWakeup(), rulings: map[string]ruling{}, stale: map[string]bool{}, news: make(chan struct{})}
 }
 
-// Records returns a network's endpoints on all hosts, sorted by address, without what workers have no right to say.
+// Records returns a network's endpoints on all hosts, sorted by address. Workers' invalid records are trimmed or
+// dropped.
 func (v *Validator) Records(network string) []cluster.Owned {
 	said := v.cfg.Records.Records(network)
 	if !slices.ContainsFunc(said, func(r cluster.Owned) bool { return r.Worker }) {
@@ -103,7 +104,7 @@ func (v *Validator) Records(network string) []cluster.Owned {
 	return slices.Clone(v.rulings[network].believed)
 }
 
-// rule replaces a network's ruling. If the verdicts differ from those that the last reader got, Run applies the network again.
+// rule replaces a network's ruling. If the verdicts have changed, Run applies the network again.
 // v.mu must be held.
 func (v *Validator) rule(network string, now ruling) {
 	last := v.rulings[network]

@@ -17,12 +17,12 @@ const (
 	logAfter = 5 * time.Second
 	// maxLogged bounds the objections that are logged at a time. A worker may have thousands of records.
 	maxLogged = 10
-	// again is the pause before work that is left over is looked at again.
-	again = time.Second
+	// retryDelay is the pause after a round that left work unfinished.
+	retryDelay = time.Second
 )
 
-// Await is called when a member has sent records on some networks, before they are applied and acknowledged. It waits briefly
-// for the store to back those that it has only just been unable to.
+// Await is called when a member has sent records on some networks, before the records are applied and acknowledged. If
+// a record has just failed validation, Await waits briefly for its lease or task to reach this host's store.
 func (v *Validator) Await(ctx context.Context, from cluster.NodeID, networks []string) {
 	for {
 		v.mu.Lock()
@@ -91,7 +91,7 @@ func (v *Validator) Run(ctx context.Context, apply func(ctx context.Context, net
 	for {
 		var later <-chan time.Time
 		if !v.round(ctx, apply) {
-			later = time.After(again)
+			later = time.After(retryDelay)
 		}
 
 		select {
@@ -155,7 +155,7 @@ func (v *Validator) followEpoch(ctx context.Context) bool {
 	return v.facts.epoch == epoch
 }
 
-// takeStale returns the networks to apply again, and forgets the rulings on all but those that workers are on.
+// takeStale returns the networks to apply again, and drops the rulings of networks without workers' records.
 func (v *Validator) takeStale() []string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -172,7 +172,7 @@ func (v *Validator) takeStale() []string {
 	return slices.Sorted(maps.Keys(v.stale))
 }
 
-// logDoubts logs each objection that has lasted, once. It reports false if some are too young.
+// logDoubts logs each objection once, after it has lasted for logAfter. It reports false if some are still too new.
 func (v *Validator) logDoubts() (done bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

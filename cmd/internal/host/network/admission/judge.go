@@ -21,33 +21,39 @@ import (
 
 const noSuchTask = "it runs no such task of the service that it announces"
 
-// objection is what is wrong with one record.
+const (
+	macLen          = 6
+	macMulticastBit = 1 // in the first byte
+	macIPv4Offset   = 2 // a MAC that is derived from an IPv4 address ends with that address
+)
+
+// objection identifies a record, and gives the reason why the record was trimmed or dropped.
 type objection struct {
 	owner        cluster.NodeID
 	record, name string
-	why          string // empty: nothing, but its task has been told to stop
+	why          string // empty if the record is valid, but its task has been told to stop
 }
 
-// verdict is the fate of a record that is not believed as it stands.
+// verdict is the result for a record that is not accepted unchanged.
 type verdict struct {
 	objection
-	kept *cluster.Record // what is left of it; nil: nothing
+	kept *cluster.Record // the trimmed record; nil if the record is dropped
 }
 
-// hearing is the judgement of one network's records.
+// hearing is the state of validating one network's records. Managers and this host are trusted; other workers are not.
 type hearing struct {
 	*facts
 	key     string           // of the network in the records
 	network *catalog.Network // nil: the store has none of that key
 
-	trusted map[string]bool                // the IDs of the endpoints and containers of hosts that are believed
+	trusted map[string]bool                // the IDs of trusted hosts' endpoints and containers
 	macs    map[string][]*cluster.Owned    // the records that hold their addresses by right, by MAC
 	taken   map[*object.Task]bool          // the tasks that have a record
-	shown   map[netip.Addr]bool            // the addresses of hosts that are believed
-	ports   map[cluster.NodeID]portBudgets // what each worker may still announce
+	shown   map[netip.Addr]bool            // the addresses in trusted hosts' records
+	ports   map[cluster.NodeID]portBudgets // the ports that each worker may still announce
 }
 
-// judge returns what is to be believed of a network's records, and the verdicts on those that it has changed or left out.
+// judge returns a network's accepted records, and a verdict for each record that it has trimmed or dropped.
 func (f *facts) judge(key string, self cluster.NodeID, all []cluster.Owned) (believed []cluster.Owned, verdicts []verdict) {
 	h := &hearing{
 		facts: f, key: key, network: f.networks.get(key), trusted: map[string]bool{}, macs: map[string][]*cluster.Owned{},
@@ -94,7 +100,7 @@ func (f *facts) judge(key string, self cluster.NodeID, all []cluster.Owned) (bel
 	return believed, verdicts
 }
 
-// refuse says why a worker may not have an endpoint at all, if so.
+// refuse returns the reason to drop a worker's whole record, or "".
 func (h *hearing) refuse(r cluster.Owned) (why string) {
 	switch {
 	case h.trusted[r.ID] || h.trusted[r.Container]:
@@ -122,21 +128,25 @@ func (h *hearing) refuseAddress(r cluster.Owned, a netip.Addr) (why string) {
 		return fmt.Sprintf("%s is not an address for the network's containers", a)
 	}
 
-	// The service's names lead to such an address, also while its replica is down and any host can lease it.
+	// A service's names resolve to the address that it keeps, even while its replica is down and any host can lease it.
 	s, t := h.keeper(h.network, a), h.taskOf(r)
 	isEntitled := s == nil || t != nil && (t.Name == s.Spec.Name || slices.Contains(t.Options.Addresses[h.network.Name], a))
 	if !isEntitled {
 		return fmt.Sprintf("the address %s belongs to service %s", a, s.Spec.Name)
 	}
 
+	l := h.holder(h.key, a)
+	isLeasedToOwner := l != nil && l.Node == r.Owner
 	// After a takeover, a worker may have leases that the store has lost. It reclaims them when it is back.
-	if l := h.holder(h.key, a); l != nil && l.Node == r.Owner || l == nil && h.recovering && !h.shown[a] {
+	leaseMayBeLost := l == nil && h.recovering && !h.shown[a]
+	if isLeasedToOwner || leaseMayBeLost {
 		return ""
 	}
 	return fmt.Sprintf("the address %s is not leased to it", a)
 }
 
-// refuseMAC says why an endpoint's MAC would draw the frames of others, if so. An overlay has one forwarding row for each MAC.
+// refuseMAC returns the reason to drop a record if its MAC would attract other endpoints' frames, and otherwise "". An
+// overlay has one forwarding entry for each MAC.
 func (h *hearing) refuseMAC(r cluster.Owned) (why string) {
 	if h.network == nil || h.network.Driver != netdriver.TypeOverlay {
 		return ""
@@ -144,19 +154,21 @@ func (h *hearing) refuseMAC(r cluster.Owned) (why string) {
 
 	mac, err := net.ParseMAC(r.MAC)
 	switch {
-	case err != nil || len(mac) != 6 || mac[0]&1 != 0 || bytes.Equal(mac, make([]byte, 6)): // the row of zeros is the default route
+	case err != nil || len(mac) != macLen || mac[0]&macMulticastBit != 0 || bytes.Equal(mac, make([]byte, macLen)):
+		// The forwarding entry of the all-zero MAC is the overlay's default route.
 		return "its MAC is not one of a single interface"
 	case bytes.Equal(mac, ipam.MAC(r.Address)):
 		return ""
 	}
 
-	a := netip.AddrFrom4([4]byte(mac[2:]))
+	a := netip.AddrFrom4([4]byte(mac[macIPv4Offset:]))
 	inSubnet := slices.ContainsFunc(h.network.Subnets, func(s netdriver.Subnet) bool { return s.Prefix.Contains(a) })
 	if l := h.holder(h.key, a); inSubnet && bytes.Equal(mac, ipam.MAC(a)) && (l == nil || l.Node != r.Owner) {
 		return fmt.Sprintf("its MAC is that of the address %s, which is not leased to it", a)
 	}
 
-	// Several IPv6 addresses lead to one MAC. Among workers the lowest has it, which is the kind that hosts assign by themselves.
+	// Several IPv6 addresses map to one MAC. Among workers the lowest address wins, because hosts assign low addresses
+	// automatically.
 	derived := func(o *cluster.Owned) bool { return bytes.Equal(mac, ipam.MAC(cmp.Or(o.Address, o.Address6))) }
 	for _, o := range h.macs[string(mac)] {
 		prevails := o.Worker && derived(&r) && (!derived(o) || r.Address6.Less(o.Address6))
@@ -167,7 +179,8 @@ func (h *hearing) refuseMAC(r cluster.Owned) (why string) {
 	return ""
 }
 
-// trim returns a record without the service, names and ports that its owner's tasks do not account for, and says which those are.
+// trim returns a record without the service, names and ports that its owner's tasks do not account for. why is the
+// first reason for a removal.
 func (h *hearing) trim(r cluster.Owned) (kept *cluster.Record, why string) {
 	t := h.taskOf(r)
 	if h.taken[t] { // more endpoints would get more of the service's connections
@@ -190,10 +203,10 @@ func (h *hearing) trim(r cluster.Owned) (kept *cluster.Record, why string) {
 	return &r.Record, cmp.Or(service, names, ports)
 }
 
-// service returns an endpoint's mark if that is the one of its task, t.
+// service returns the service that an endpoint announces if it matches the endpoint's task t, and otherwise nil.
 //
-// A task loses the mark as soon as it is told to stop, without the word of its host. That is just ahead of an honest host's
-// withdrawal, and after a start-first successor has been confirmed.
+// A task leaves its service as soon as it is told to stop, without waiting for its host. That is just before an honest
+// host withdraws the task, and after a start-first successor has been confirmed.
 func (h *hearing) service(said *cluster.Service, t *object.Task) (_ *cluster.Service, why string) {
 	names := attachment(t, h.key)
 	switch {

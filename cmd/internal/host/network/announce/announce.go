@@ -18,8 +18,8 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// publishTimeout bounds how long run waits for other hosts to confirm an endpoint's record. A busy host may stand still for a
-// second. One that is dead costs this wait once, since the next run does not wait for a host that is late already.
+// publishTimeout limits the wait for other hosts to confirm an endpoint's record. A busy host may stall for a second. A
+// dead host costs this wait only once, because the next Publish does not wait for a host that is already late.
 const publishTimeout = 1500 * time.Millisecond
 
 // probeDelay is far longer than a leader normally takes to assign an address.
@@ -40,13 +40,13 @@ type Records interface {
 	ProbeMembers(ctx context.Context, timeout time.Duration)
 }
 
-// Names caches what it derives from records.
+// Names is the cache of DNS names that are derived from records.
 type Names interface {
 	Invalidate(endpoints []state.Endpoint)
 	RecordsChanged(keys []string)
 }
 
-// Config is what an [Announcer] is built from.
+// Config holds the dependencies of an [Announcer].
 type Config struct {
 	Log        *slog.Logger
 	Background *background.Group
@@ -129,8 +129,9 @@ func (an *Announcer) Publish(ctx context.Context, put []cluster.Record, del []st
 	return warnings
 }
 
-// ProbeIfSlow is for a request to the leader that precedes a Publish. Unless done is called soon, the wait for silent hosts begins
-// during that request. A host that was just cut off would otherwise wait for the leader, and then as long again for the others.
+// ProbeIfSlow probes the members, unless done is called within probeDelay. Call it before a request to the leader that
+// precedes a Publish. A newly partitioned host then waits for the leader and for the other hosts at the same time,
+// instead of one after the other.
 func (an *Announcer) ProbeIfSlow() (done func()) {
 	timer := time.AfterFunc(an.cfg.Cluster.ScaleTimeout(probeDelay), func() {
 		an.cfg.Records.ProbeMembers(an.cfg.Background.Context(), an.cfg.Cluster.ScaleTimeout(publishTimeout))

@@ -39,7 +39,7 @@ type Records interface {
 	Records(network string) []cluster.Owned
 }
 
-// Config is what a [Backends] is built from.
+// Config holds the dependencies of a [Backends].
 type Config struct {
 	Log        *slog.Logger
 	Containers *inventory.Inventory
@@ -97,7 +97,7 @@ func (bs *Backends) List(containerID string, t *object.Task) {
 }
 
 // Serve adds a task's container to its service's names, addresses and ports on all hosts. It may be called again.
-// It returns when all live hosts have confirmed; missing lists those that did not in time.
+// It returns when all live hosts have confirmed; missing lists the hosts that did not in time.
 func (bs *Backends) Serve(ctx context.Context, containerID string, t *object.Task) (missing []string, err error) {
 	c, err := bs.cfg.Containers.Find(containerID)
 	if err != nil {
@@ -147,7 +147,7 @@ func (bs *Backends) Withdraw(ctx context.Context, containerID string) (missing [
 	return missing, err
 }
 
-// served returns what a task's container serves with these endpoints.
+// served returns the service names, virtual IPs and ports that a task's container serves through its endpoints.
 func served(t *object.Task, endpoints []state.Endpoint) *state.Service {
 	s := &state.Service{ID: t.Service, Name: t.Name, Ports: portsOf(t)}
 	for _, ep := range endpoints {
@@ -184,13 +184,13 @@ func virtualIPs(all []swarm.EndpointVirtualIP, networkID string) (v4, v6 netip.A
 	return v4, v6
 }
 
-// announce applies a change in what a container serves, here and on the other hosts. It returns those that did not confirm in
-// time.
+// announce applies a change of a container's service membership, here and on the other hosts. It returns the hosts that
+// did not confirm in time.
 func (bs *Backends) announce(ctx context.Context, c *inventory.Container, networks []string) (missing []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, serveTimeout)
 	defer cancel()
 
-	// One client here whose rules cannot be written, perhaps because it is exiting, must not keep the news from all others.
+	// Writing one local container's rules may fail, perhaps because it is exiting. Tell the other hosts regardless.
 	err = bs.UpdateNetworks(context.WithoutCancel(ctx), networks)
 
 	spec, st := c.Spec(), c.Status()

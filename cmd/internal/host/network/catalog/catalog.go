@@ -36,7 +36,7 @@ type LocalStore interface {
 	ScaleTimeout(onLAN time.Duration) time.Duration
 }
 
-// Config is what a [Catalog] is built of.
+// Config holds the dependencies of a [Catalog].
 type Config struct {
 	State      *state.DB
 	LocalStore LocalStore

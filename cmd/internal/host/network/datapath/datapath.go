@@ -42,7 +42,7 @@ type Overlay interface {
 	SetDataPath(ctx context.Context, d netdriver.DataPath) error
 }
 
-// Config is what a [DataPath] is built from.
+// Config holds the dependencies of a [DataPath].
 type Config struct {
 	Log     *slog.Logger
 	Witness bool // a witness has no data path

@@ -33,7 +33,7 @@ type Guard interface {
 	RepairTunnel(ctx context.Context) (diff string, err error)
 }
 
-// TunnelConfig is what a [Tunnel] is built from.
+// TunnelConfig holds the dependencies of a [Tunnel].
 type TunnelConfig struct {
 	Log     *slog.Logger
 	Cluster Cluster

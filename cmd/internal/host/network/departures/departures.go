@@ -43,7 +43,7 @@ type Sockets interface {
 	Notify(sandbox string, aborted []tcpabort.Connection) error
 }
 
-// Config is what a [Watcher] is built from.
+// Config holds the dependencies of a [Watcher].
 type Config struct {
 	Log        *slog.Logger
 	Containers *inventory.Inventory

@@ -56,7 +56,7 @@ type Balancer interface {
 	Flush(path string) error
 }
 
-// Config is what [Names] is built from.
+// Config holds the dependencies of [Names].
 type Config struct {
 	Log           *slog.Logger
 	GatewayBridge string

@@ -20,7 +20,7 @@ import (
 // change is a change of a running container's endpoints in progress.
 //
 // A new endpoint is in the container's status before it is in the kernel, and an old one stays there until it has left the
-// kernel. So a daemon that dies in between finds what to finish.
+// kernel. So after a crash in between, the next daemon can finish the change from the status.
 type change struct {
 	e      *Endpoints
 	c      *inventory.Container
@@ -28,8 +28,8 @@ type change struct {
 	sb     netdriver.Sandbox
 	before []state.Endpoint
 	now    []state.Endpoint
-	gone   []state.Endpoint // those of now that are no longer requested
-	fresh  []state.Endpoint // those of now that were just created
+	gone   []state.Endpoint // the endpoints in now that are no longer requested
+	fresh  []state.Endpoint // the endpoints in now that this change has created
 	undo   undo.Steps
 }
 
@@ -51,6 +51,7 @@ func (e *Endpoints) reconcile(ctx context.Context, c *inventory.Container) (err 
 		return err
 	}
 
+	// Plugins reveal their routes only when they create an endpoint, so their networks need a second plan.
 	replan := slices.ContainsFunc(plans, func(p endpointPlan) bool { return p.gatewayUnknown() || p.awaitsCNI() })
 	r.undo.Add(func(context.Context) {
 		r.now = r.before
@@ -156,7 +157,7 @@ func (r *change) moveGateway(ctx context.Context, plans []endpointPlan) error {
 			continue
 		}
 		if !reserved {
-			r.e.cfg.Ports.Release(r.spec.Name) // those that it held while a plugin had the ports
+			r.e.cfg.Ports.Release(r.spec.Name) // the host ports that stayed reserved while a plugin forwarded them
 			var err error
 			if ports, err = r.e.cfg.Ports.Reserve(ctx, &r.spec, *ep, p.ports, &r.undo); err != nil {
 				r.now = was
@@ -181,7 +182,7 @@ func (r *change) moveGateway(ctx context.Context, plans []endpointPlan) error {
 			}
 		})
 		if n.CNI() && slices.ContainsFunc(r.gone, func(ep state.Endpoint) bool { return ep.ID == was[i].ID }) {
-			continue // its ports can only go with it
+			continue // a CNI endpoint's ports are removed only together with the endpoint
 		}
 		if err := errors.Join(failpoint.Step("lead"), r.e.cfg.Networks.Join(ctx, n, &r.now[i], r.sb, nil)); err != nil {
 			return fmt.Errorf("change the gateway to network %s: %w", n.Name, err)

@@ -39,7 +39,7 @@ type Balancer interface {
 	Forget(path string)
 }
 
-// Config is what [Endpoints] is built from.
+// Config holds the dependencies of [Endpoints].
 type Config struct {
 	Log        *slog.Logger
 	SandboxDir string // where containers' network namespaces are mounted

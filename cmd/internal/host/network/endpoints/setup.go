@@ -16,8 +16,8 @@ import (
 	"github.com/minictl/minictl/runtime/ctrd"
 )
 
-// Setup is the network half of one start. The engine calls its methods in the order in which they are declared, between the
-// steps of the runtime. Each adds to u what reverts it.
+// Setup sets up the networking for one start of a container. The engine calls the methods in the order of their
+// declaration, between the steps of the runtime. Each method adds its rollback steps to u.
 type Setup struct {
 	e         *Endpoints
 	container *inventory.Container
@@ -130,7 +130,7 @@ func (s *Setup) ServeNames(ctx context.Context, task *ctrd.Task, u *undo.Steps) 
 // Commit puts the endpoints into the container's status, and lets it reach services. It returns warnings for the user.
 //
 // The engine saves the status once the process runs. After a crash before that, the next daemon sweeps up the endpoints that no
-// container has. Only those of libnetwork's plugins cannot be listed, and are saved at once.
+// container has. Endpoints of libnetwork plugins cannot be listed for that cleanup, so Commit saves them at once.
 func (s *Setup) Commit(ctx context.Context, u *undo.Steps) (warnings []string) {
 	cfg, c := &s.e.cfg, s.container
 	c.Edit(func(st *state.Status) {

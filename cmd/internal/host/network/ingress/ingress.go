@@ -56,7 +56,7 @@ type Records interface {
 	Records(network string) []cluster.Owned
 }
 
-// Config is what an [Ingress] is built from.
+// Config holds the dependencies of an [Ingress].
 type Config struct {
 	Log        *slog.Logger
 	State      *state.DB

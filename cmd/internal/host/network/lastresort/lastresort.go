@@ -1,7 +1,8 @@
-// Package lastresort decides what is left of the endpoints of a host that has fallen silent, until the cluster gives that host up.
+// Package lastresort trims the endpoint records of an awaited host: a host that is down but may only have stalled, and
+// for which the cluster's failover delay has not passed yet.
 //
-// Whatever another host offers too is withdrawn at once. The rest stays, so that a connection to a service's last replica waits out a
-// stall instead of being refused.
+// Names, ports and services that a healthy host also offers are withdrawn at once. The rest stays, so that a connection
+// to a service's last replica waits for a stalled host instead of being refused.
 package lastresort
 
 import (
@@ -13,24 +14,25 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state"
 )
 
-// Trim returns a network's records, in which the awaited ones keep only what no sound host offers. local returns the services that this
-// host's containers serve, whose records are published only after its own rules have changed.
+// Trim returns a network's records, with the awaited records stripped of everything that a healthy host offers. local
+// returns the services of this host's containers. records may lack these services, because this host publishes its
+// records only after it has changed its own rules.
 func Trim(records []cluster.Owned, local func() []*state.Service) []cluster.Owned {
 	if !slices.ContainsFunc(records, func(r cluster.Owned) bool { return r.Awaited }) {
 		return records
 	}
 
-	sound := offersOf(records, local())
+	healthy := offersOf(records, local())
 	trimmed := slices.Clone(records)
 	for i, r := range trimmed {
 		if r.Awaited {
-			trimmed[i] = sound.removeFrom(r)
+			trimmed[i] = healthy.removeFrom(r)
 		}
 	}
 	return trimmed
 }
 
-// offers is what the sound hosts provide on a network.
+// offers holds the addresses, names, services and ports of the healthy hosts on a network.
 type offers struct {
 	addresses map[netip.Addr]bool
 	macs      map[string]bool
@@ -85,7 +87,7 @@ func (o offers) add(r cluster.Record) {
 	}
 }
 
-// removeFrom returns a record without what is on offer elsewhere. It does not change the slices that the record shares.
+// removeFrom returns r without the names, ports and service that o has. It does not modify r's shared slices.
 func (o offers) removeFrom(r cluster.Owned) cluster.Owned {
 	if o.addresses[r.Address] || o.addresses[r.Address6] || o.macs[r.MAC] {
 		// A successor has taken over a fixed address.

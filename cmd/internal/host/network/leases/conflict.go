@@ -20,7 +20,7 @@ type networkConflict struct {
 	conflict
 }
 
-// conflicts are those that Reconcile found last.
+// conflicts holds the address conflicts that the last Reconcile found.
 type conflicts struct {
 	mu   sync.Mutex
 	list []networkConflict
@@ -51,7 +51,7 @@ func has(list []networkConflict, endpoint string) bool {
 	return endpoint != "" && slices.ContainsFunc(list, func(c networkConflict) bool { return c.mine.Endpoint == endpoint })
 }
 
-// setConflicts hides the endpoints that are newly in conflict, and shows those that no longer are.
+// setConflicts withdraws the records of newly conflicting endpoints, and republishes records once a conflict ends.
 func (r *Reconciler) setConflicts(ctx context.Context, now []networkConflict) {
 	before := r.leases.conflicts.all()
 	r.leases.conflicts.set(now)
@@ -68,6 +68,7 @@ func (r *Reconciler) setConflicts(ctx context.Context, now []networkConflict) {
 
 	for _, c := range before {
 		if c.mine.Endpoint != "" && !has(now, c.mine.Endpoint) && !r.host.Show(ctx, c.mine.Container) {
+			// The container is busy. Keep the conflict, so that the next round tries again.
 			r.leases.conflicts.add(c)
 			r.leases.Wake()
 		}
@@ -128,8 +129,8 @@ func (l *Leases) networkGone(ctx context.Context, name string, ep state.Endpoint
 	return fmt.Sprintf("%s Remove it, or run it anew on another.", out)
 }
 
-// Arbitrate leaves only the lease's holder alive, where several hosts' records have one address. A host that was cut off returns with
-// its old endpoint, before it finds the conflict.
+// Arbitrate resolves records of several hosts that have the same address: only the lease holder's record stays Alive. A
+// host that returns from a partition announces its old endpoint before it detects the conflict.
 func (l *Leases) Arbitrate(networkID string, records []cluster.Owned) {
 	shown := make(map[netip.Addr]int, len(records))
 	for _, r := range records {

@@ -42,7 +42,7 @@ func (l *Leases) takeGlobal(ctx context.Context, n *catalog.Network, pool ipam.P
 		return a, err
 	}
 
-	if l.cfg.Cluster.Standing() != machine.Host { // the reserve is the original's
+	if l.cfg.Cluster.Standing() != machine.Host { // a cloned host must not use the original host's reserve
 		return a, l.cfg.Explain("take an address on network "+n.Name, err)
 	}
 
@@ -120,7 +120,8 @@ func (l *Leases) takeFromStore(ctx context.Context, n *catalog.Network, pool ipa
 	return asked, apierror.Unavailable("take an address of network %s: too many others want one; try again", n.Name)
 }
 
-// claim writes an address's key, which must be as it was read. An address of another host is claimed by that host.
+// claim writes an address's key, on the condition that the key is unchanged since old was read. If another host holds
+// the address, that host is asked to run the transaction.
 func (l *Leases) claim(ctx context.Context, n *catalog.Network, a netip.Addr, want, old lease, past history) error {
 	value, err := want.over(old)
 	if err != nil {
@@ -166,9 +167,8 @@ func (l *Leases) stillThere(ctx context.Context, n *catalog.Network) (*catalog.N
 	return catalog.Pick(all, n.ID)
 }
 
-// mayTake refuses a requested address that is in use.
-// An unused one of this host passes to the container on the local list first. Another host's is requested from it at
-// the start.
+// mayTake refuses a requested address that is in use. If this host holds the address unused, mayTake assigns it to the
+// container in the local reserve first. Another host is asked for an unused address only when the container starts.
 func (l *Leases) mayTake(ctx context.Context, n *catalog.Network, asked netip.Addr, held, want lease) error {
 	if held.Node != want.Node {
 		if held.Endpoint != "" || want.Endpoint == "" || !l.alive(held.Node) {
@@ -203,8 +203,8 @@ func (l *Leases) next(n *catalog.Network, pool ipam.Pool, held map[netip.Addr]le
 	return past.choose(pool, used)
 }
 
-// place returns the address whose position in a pool is this host's among the members. All hosts join the ingress network at once,
-// and would otherwise race for each address in turn.
+// place returns the pool's nth address, where n is this host's index among the hosts. All hosts join the ingress
+// network at once, and would otherwise race for each address in turn.
 func (l *Leases) place(pool ipam.Pool) (netip.Addr, error) {
 	self := l.cfg.Cluster.Self().ID
 	before := slices.IndexFunc(cluster.Hosts(l.cfg.Cluster.Members()), func(m cluster.Member) bool { return m.ID == self })
@@ -237,7 +237,7 @@ func (l *Leases) giveBack(ctx context.Context, networkID string, a netip.Addr, e
 	}
 }
 
-// ending names the endpoint whose use of an address ends, or else the container whose request for it does.
+// ending names either an endpoint that stops using an address, or a container that stops requesting an address.
 type ending struct{ endpoint, container string }
 
 // apply returns the lease after the ending, and whether it is concerned at all. A request outlasts its container's endpoint.
@@ -257,8 +257,8 @@ func (e ending) apply(h lease) (next lease, concerned bool) {
 	}
 }
 
-// change replaces an address's lease by what fn makes of it; fn reports whether the lease is concerned at all. A lease that is
-// neither used nor requested is deleted, or passes to a container that requests the address.
+// change replaces an address's lease with fn's result, unless fn reports false. A lease that is neither used nor
+// requested is deleted, or passes to a container that requests the address.
 func (l *Leases) change(ctx context.Context, networkID string, a netip.Addr, fn func(lease) (lease, bool)) error {
 	_, err := store.Update(ctx, l.cfg.LocalStore.Store(), func() (store.Txn, error) { return l.planChange(ctx, networkID, a, fn) })
 	return err
@@ -333,7 +333,7 @@ func (l *Leases) Clear(ctx context.Context, n *catalog.Network) (txn store.Txn, 
 // Holder is a container that holds an address.
 type Holder struct{ Name, Endpoint, Node string }
 
-// holderName returns what the holder of a lease is called now: the container may have been renamed since.
+// holderName returns the current name of a lease's container, which may have been renamed since it took the lease.
 func (l *Leases) holderName(networkID string, h lease) string {
 	for _, r := range l.cfg.Records.Records(networkID) {
 		if r.Container == h.Container {
@@ -387,7 +387,7 @@ func (l *Leases) shares(pool ipam.Pool, held map[netip.Addr]lease) string {
 		} else if h.damaged {
 			name = "damaged records"
 		}
-		used[name] += 0
+		used[name] += 0 // creates the key, so that a host with only reserved addresses is listed
 		if h.reserved() {
 			reserved[name]++
 		} else {

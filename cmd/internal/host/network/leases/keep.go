@@ -14,8 +14,8 @@ import (
 	"github.com/minictl/minictl/netdriver/ipam"
 )
 
-// Keep returns the addresses that a replica keeps on its task's overlays, by network ID. The first time it chooses them, and prefers
-// those that the task has. The replica's containers then request them like fixed addresses.
+// Keep returns the addresses that a replica keeps on its task's overlays, by network ID. The first call chooses the
+// addresses, and prefers the task's current ones. The replica's containers then request them like fixed addresses.
 func (l *Leases) Keep(ctx context.Context, replica object.Replica, t *object.Task) (map[string][]netip.Addr, error) {
 	networks, _, err := l.cfg.Networks.Global(ctx, store.ReadLocal)
 	if err != nil {
@@ -26,7 +26,7 @@ func (l *Leases) Keep(ctx context.Context, replica object.Replica, t *object.Tas
 	for _, attachment := range t.Spec.Networks {
 		n, err := catalog.Pick(networks, attachment.Target)
 		if err != nil || n.Driver != netdriver.TypeOverlay || n.IPAM != "" {
-			continue // each host or a plugin has the say
+			continue // the addresses are assigned by each host, or by a plugin
 		}
 
 		for _, pool := range ipam.Pools(n.Subnets) {
@@ -47,7 +47,7 @@ func (l *Leases) Keep(ctx context.Context, replica object.Replica, t *object.Tas
 
 // planKeep fills in kept.Address, and returns the transaction that makes it binding, unless it is so already.
 func (l *Leases) planKeep(ctx context.Context, n *catalog.Network, pool ipam.Pool, t *object.Task, kept *object.KeptAddress) (store.Txn, error) {
-	// A host may go back to an older release. What is kept by then stays so.
+	// A host may be downgraded to a release without address history. Addresses that are already kept stay kept.
 	if err := l.requireHistory(); err != nil && len(l.readHistory(ctx, n).binding) == 0 {
 		return store.Txn{}, err
 	}
@@ -79,7 +79,7 @@ func (l *Leases) planKeep(ctx context.Context, n *catalog.Network, pool ipam.Poo
 	if *kept == past.kept[a] {
 		return store.Txn{}, nil
 	}
-	// Whoever takes a free address is conditional on its history, so only one of the two transactions commits.
+	// A concurrent claim of a free address is conditional on the address's history, so only one transaction commits.
 	return store.Txn{If: []store.Cond{{Key: addressKey(n.ID, a), Rev: held[a].rev}}, Then: past.keep(*kept)}, nil
 }
 

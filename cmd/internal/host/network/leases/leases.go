@@ -2,7 +2,7 @@
 //
 // On a local network that is a table in memory (local.go). On a global network an address is a key in the cluster's
 // store, address/<network>/<ip>, and the host that creates the key has the address (global.go). The lowest free address
-// is taken first, but those that services have had come last (history.go).
+// is taken first, but services' former addresses come last (history.go).
 //
 // Containers must also start while the cluster has no leader. So every host has a reserve on each network: addresses
 // whose keys name the host but no container. The host lists them in its own state, and assigns them without asking
@@ -75,7 +75,7 @@ type Containers interface {
 	Records() []state.Container
 }
 
-// Config is what a [Leases] is built of.
+// Config holds the dependencies of a [Leases].
 type Config struct {
 	Log        *slog.Logger
 	NodeName   string
@@ -86,7 +86,7 @@ type Config struct {
 	Records    Records
 	Takeover   Takeover
 	Containers Containers
-	// Explain turns an error of the store into one for the user: which hosts are missing, and what to do.
+	// Explain turns an error of the store into an error for the user, with the missing hosts and advice.
 	Explain func(what string, err error) error
 	// Witness is a host that only votes: it has no addresses.
 	Witness bool

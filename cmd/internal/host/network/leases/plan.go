@@ -8,11 +8,12 @@ import (
 	"github.com/minictl/minictl/netdriver/ipam"
 )
 
-// view is what is known of one global network's addresses.
+// view is the input of plan: the state of one global network's addresses. Each leased address is a key in the store.
+// "The list" is this host's local record of its reserve, the addresses that it may assign without a leader.
 type view struct {
 	self      string
 	held      map[netip.Addr]lease // in the store
-	uses      map[netip.Addr]lease // what this host's containers have or, without an endpoint, request
+	uses      map[netip.Addr]lease // the addresses that this host's containers have or, without an endpoint, request
 	reserve   map[netip.Addr]lease // this host's list
 	fixed     map[netip.Addr]bool  // services' addresses, which no reserve gets
 	busy      func(container string) bool
@@ -26,17 +27,17 @@ type view struct {
 type step struct {
 	addr     netip.Addr
 	put      *lease // nil: delete the key
-	strike   bool   // take the address off the list before
-	list     bool   // put it on the list after, free or requested
-	unlist   bool   // take it off the list after: it is leased like any other now
+	strike   bool   // remove the address from the list before the transaction
+	list     bool   // add the address to the list afterwards, as free or requested
+	unlist   bool   // remove the address from the list afterwards: it now has an ordinary lease
 	listOnly bool   // the key is right, the list is wrong
 }
 
 // fillsReserve reports whether the step adds a free address to the reserve.
 func (s step) fillsReserve() bool { return s.list && s.put.reserved() }
 
-// batches groups steps into transactions, in order. Each transaction wakes every host, so a reserve is filled by one. Other
-// steps go alone, and hold up no other if they fail.
+// batches groups steps into transactions, in order. Each transaction wakes every host, so consecutive steps that fill a
+// reserve share a transaction. Every other step gets its own, so that a conflict does not delay the rest.
 func batches(steps []step) (out [][]step) {
 	for i, s := range steps {
 		if i > 0 && s.fillsReserve() && steps[i-1].fillsReserve() {
@@ -70,11 +71,12 @@ func plan(v view) (steps []step, conflicts []conflict) {
 		held, stored := v.held[a]
 		use, used := v.uses[a]
 		own, listed := v.reserve[a]
-		mine := stored && held.Node == v.self || held.damaged && (listed || use.Endpoint != "") // a mere request proves nothing
+		// A damaged lease counts as this host's if the address is listed or in use here. A request is not enough.
+		mine := stored && held.Node == v.self || held.damaged && (listed || use.Endpoint != "")
 		switch {
-		case !used && !listed && !mine:
+		case !used && !listed && !mine: // another host's or a service's address
 		case v.busy(use.Container) || v.busy(own.Container) || mine && v.busy(held.Container):
-		case used && use.Endpoint == "":
+		case used && use.Endpoint == "": // requested, but not in use
 			steps = append(steps, planRequest(v, a, use)...)
 		case used && stored && !mine:
 			conflicts = append(conflicts, conflict{a, use, held})
@@ -82,14 +84,14 @@ func plan(v view) (steps []step, conflicts []conflict) {
 			if listed {
 				steps = append(steps, step{addr: a, listOnly: true, unlist: true})
 			}
-		case used:
+		case used: // the key is missing or out of date
 			use.Node = v.self
 			steps = append(steps, step{addr: a, put: &use, unlist: listed})
 		case listed && !mine: // the network or this host was removed meanwhile
 			steps = append(steps, step{addr: a, listOnly: true, strike: true})
 		case listed || held.reserved():
 			free = append(free, a)
-		default:
+		default: // this host's lease is no longer used
 			steps = append(steps, step{addr: a})
 		}
 	}
@@ -100,7 +102,7 @@ func plan(v view) (steps []step, conflicts []conflict) {
 	return append(steps, withdraw(v, free)...), conflicts
 }
 
-// planRequest makes an address that a container of this host requests this host's, and lists it, unless another host has it.
+// planRequest leases and lists an address that a local container requests, unless another host holds the address.
 func planRequest(v view, a netip.Addr, request lease) []step {
 	held, stored := v.held[a]
 	own, listed := v.reserve[a]

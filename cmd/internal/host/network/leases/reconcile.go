@@ -32,7 +32,7 @@ var errBusy = errors.New("some containers are in the middle of a step")
 
 // Host is the rest of this host, as far as addresses concern it.
 type Host interface {
-	// AtRest returns the holders of addresses that are not in the middle of a step, and the IDs of those that are.
+	// AtRest returns the address holders that have no life-cycle step in progress, and the IDs of the busy holders.
 	AtRest() (holders []state.Container, busy map[string]bool)
 	// KeepNetworks adds the networks that this host created in a partition to the cluster.
 	KeepNetworks(ctx context.Context) error
@@ -42,7 +42,8 @@ type Host interface {
 	Show(ctx context.Context, container string) bool
 }
 
-// Reconciler corrects the leases by what the host uses. It is built after the packages that take addresses from Leases.
+// Reconciler makes the leases match the addresses that this host uses. It is built after the packages that take
+// addresses from Leases.
 type Reconciler struct {
 	leases *Leases
 	host   Host
@@ -55,7 +56,7 @@ func NewReconciler(l *Leases, h Host) *Reconciler { return &Reconciler{leases: l
 // Wake has the Reconciler compare the leases now.
 func (l *Leases) Wake() { l.wake.Send() }
 
-// membership is what Reconcile takes from the members.
+// membership is the part of the member list that Reconcile depends on.
 type membership struct {
 	self  identity
 	hosts int
@@ -78,13 +79,13 @@ func (r *Reconciler) MembersChanged(ctx context.Context) {
 	}
 
 	// A host that is cut off may lose addresses meanwhile. Run keeps trying until it is back.
-	led := slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Leader && m.Alive() })
-	if !led || r.seen.self != was.self || l.Partition() != "" || len(l.conflicts.all()) > 0 || l.resized(ctx, was.hosts, r.seen.hosts) {
+	hasLeader := slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Leader && m.Alive() })
+	if !hasLeader || r.seen.self != was.self || l.Partition() != "" || len(l.conflicts.all()) > 0 || l.resized(ctx, was.hosts, r.seen.hosts) {
 		l.Wake()
 	}
 }
 
-// resized reports whether some reserve has another size for another number of hosts.
+// resized reports whether a change in the number of hosts changes the desired size of any reserve.
 func (l *Leases) resized(ctx context.Context, was, now int) bool {
 	if was == now {
 		return false
@@ -155,8 +156,8 @@ func (r *Reconciler) Run(ctx context.Context) {
 	}
 }
 
-// concernsRequest reports whether an address was given back that a container of this host may request, or has passed to one,
-// or is damaged.
+// concernsRequest reports whether a change of a lease needs a Reconcile: the lease is damaged, or an address that a
+// local container requests was released or has passed to that container.
 func (l *Leases) concernsRequest(ev store.Event) bool {
 	_, a, err := parseAddressKey(ev.Pair.Key)
 	if err != nil {
@@ -290,14 +291,15 @@ func (l *Leases) reconcileNetwork(
 		v.fixed[a] = true
 	}
 	steps, found := plan(v)
-	mends := func(s step) bool { return held[s.addr].damaged }
+	repairsLease := func(s step) bool { return held[s.addr].damaged }
 
 	var full error // other steps go on, since they may free space
 	for _, batch := range batches(steps) {
 		switch err := l.apply(ctx, n, batch, v); {
 		case errdefs.IsResourceExhausted(err):
 			full = err
-		case errdefs.IsPermissionDenied(err) && slices.ContainsFunc(batch, mends): // a leader of protocol 3 lets no worker do that
+		case errdefs.IsPermissionDenied(err) && slices.ContainsFunc(batch, repairsLease):
+			// A leader of protocol 3 does not let a worker repair a damaged lease.
 		case err != nil:
 			return nil, err
 		}
@@ -367,7 +369,7 @@ func (l *Leases) commit(ctx context.Context, n *catalog.Network, steps []step, v
 	return nil
 }
 
-// op returns the step's change of its key, which has the lease held.
+// op returns the store operation for the step. held is the address's current lease.
 func (s step) op(networkID string, held lease) (store.Op, error) {
 	key := addressKey(networkID, s.addr)
 	if s.put == nil {

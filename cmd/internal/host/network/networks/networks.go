@@ -74,7 +74,7 @@ type Tunnel interface {
 	Address(id cluster.NodeID) netip.Addr
 }
 
-// Config is what [Networks] is built from.
+// Config holds the dependencies of [Networks].
 type Config struct {
 	Log      *slog.Logger
 	NodeName string
@@ -117,9 +117,9 @@ type Networks struct {
 
 	mu       sync.Mutex                  // serialises networks' life-cycle steps, and guards the maps
 	creating map[string]*catalog.Network // by ID: local networks that plugins are creating
-	removing map[string]bool             // by ID: those that plugins are removing
+	removing map[string]bool             // by ID: networks that plugins are removing
 	attached map[string]map[string]bool  // network ID -> IDs of this host's endpoints in the kernel
-	peered   map[string]bool             // the attached networks whose driver has its peers; SetPeers keeps those up to date
+	peered   map[string]bool             // attached networks with peers set in the driver; SetPeers updates them
 
 	restored   atomic.Bool // see Restored
 	pending    pendingDeletes

@@ -25,7 +25,7 @@ type Overlap struct {
 	Hidden  netip.Prefix // a route, a gateway, a name server or the host's own address
 }
 
-// String says what is lost, and what to do.
+// String describes the overlap's effect and its remedy.
 func (o Overlap) String() string {
 	n := o.Network
 	s := fmt.Sprintf("network %s (%s) overlaps %s, which this host reaches another way: ", n.Name, o.Subnet, o.Hidden)
@@ -73,7 +73,7 @@ func (ns *Networks) OverlapsOf(networks ...*catalog.Network) (out []Overlap, err
 	return out, nil
 }
 
-// hides returns what a network's subnet takes from the host or its containers, if anything.
+// hides returns a route or address that a network's subnet makes unreachable for the host or its containers, if any.
 // A route that is wider than an overlay does not count: the subnet was presumably cut from it on purpose.
 func hides(n *catalog.Network, subnet netip.Prefix, routes []netip.Prefix, links map[string][]netip.Prefix) netip.Prefix {
 	if n.Driver == netdriver.TypeBridge {
@@ -132,7 +132,8 @@ func (ns *Networks) surroundings() (routes []netip.Prefix, links map[string][]ne
 
 // OverlapWarnings returns the lines for docker info about the networks that the host itself has an address on.
 func (ns *Networks) OverlapWarnings(ctx context.Context) (out []string) {
-	found, _ := ns.Overlaps(ctx, func(n *catalog.Network) bool { return n.Ingress || !n.Global() && !n.Template() }) // info goes on
+	// The error is ignored, because docker info must not fail over a warning.
+	found, _ := ns.Overlaps(ctx, func(n *catalog.Network) bool { return n.Ingress || !n.Global() && !n.Template() })
 	for _, o := range found {
 		out = append(out, "WARNING: "+o.String())
 	}
@@ -145,7 +146,7 @@ func (ns *Networks) OverlapWarnings(ctx context.Context) (out []string) {
 // TransitOverlap returns a warning if hosts forward services' ports by addresses that this host reaches another way, or else "".
 // The host stays on the ingress network: other clients are served, and another subnet would not help.
 func (ns *Networks) TransitOverlap(ctx context.Context) string {
-	all, _ := ns.cfg.Catalog.All(ctx) // what cannot be read gives no warning
+	all, _ := ns.cfg.Catalog.All(ctx) // unreadable networks cause no warning
 	if ns.cfg.Routes == nil || ns.cfg.Addresses == nil || !slices.ContainsFunc(all, func(n *catalog.Network) bool { return n.Ingress }) {
 		return ""
 	}
@@ -162,7 +163,7 @@ func (ns *Networks) TransitOverlap(ctx context.Context) string {
 
 // OffIngress returns the IDs of the members that stay off the ingress network, going by the routes that they announce.
 func (ns *Networks) OffIngress(ctx context.Context) (ids []string) {
-	all, _ := ns.cfg.Catalog.All(ctx) // what cannot be read keeps nobody off
+	all, _ := ns.cfg.Catalog.All(ctx) // if the ingress network is unreadable, no member is reported
 	i := slices.IndexFunc(all, func(n *catalog.Network) bool { return n.Ingress })
 	if i < 0 {
 		return nil

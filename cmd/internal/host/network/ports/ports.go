@@ -25,7 +25,7 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// Config is what [Ports] is built from.
+// Config holds the dependencies of [Ports].
 type Config struct {
 	Catalog   *catalog.Catalog
 	Allocator *portmap.Allocator

@@ -31,7 +31,7 @@ type Networks interface {
 	Rejoin(ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox) error
 }
 
-// Config is what a [Repairer] is built from.
+// Config holds the dependencies of a [Repairer].
 type Config struct {
 	Log        *slog.Logger
 	Catalog    *catalog.Catalog
@@ -44,7 +44,7 @@ type Config struct {
 
 	// UnlessTearingDown calls fn unless a container's links are being removed.
 	UnlessTearingDown func(fn func())
-	// RetryPorts has the services' ports opened that were in use. It does not block.
+	// RetryPorts triggers another attempt to open the services' ports that were in use. It does not block.
 	RetryPorts func()
 
 	WatchRules  background.Watch // the host's packet rules, whoever writes them
@@ -52,7 +52,8 @@ type Config struct {
 	WatchLinks  LinkWatch
 }
 
-// LinkWatch is a [background.Watch] of the host's links. Of endpoints' ports it tells only that one is lost, whoever has removed it.
+// LinkWatch is a [background.Watch] of the host's links. For an endpoint's port it reports only the removal, by calling
+// lost, even if this daemon has removed the port.
 type LinkWatch func(ctx context.Context, changed func(), lost func(netdriver.EndpointID)) error
 
 // With returns the Watch that passes lost ports to a function, which must not block.
@@ -116,8 +117,8 @@ func (rp *Repairer) Run(ctx context.Context) {
 		case <-tick.C:
 		case <-wake:
 		case <-ownRules:
-			rp.cfg.RetryPorts()   // a container may have given one up
-			check = rp.FindBlocks // a new bridge or member may meet old rules
+			rp.cfg.RetryPorts()   // a container may have released a port
+			check = rp.FindBlocks // existing rules may block a new bridge or member
 		case <-policy:
 			check = rp.repairPorts
 		case <-ctx.Done():
@@ -133,7 +134,8 @@ func (rp *Repairer) Run(ctx context.Context) {
 // stepWait bounds the wait for the end of a container's life-cycle step.
 const stepWait = 5 * time.Second
 
-// needs reports whether a container has an endpoint, once it has ended a step that may be removing it.
+// needs reports whether a container still has the endpoint. It first waits up to stepWait for the container's current
+// life-cycle step, which may be removing the endpoint.
 func (rp *Repairer) needs(id netdriver.EndpointID) bool {
 	has := func(c *inventory.Container) bool {
 		return slices.ContainsFunc(c.Status().Endpoints, func(ep state.Endpoint) bool { return ep.ID == string(id) })
@@ -151,13 +153,14 @@ func (rp *Repairer) needs(id netdriver.EndpointID) bool {
 	return false
 }
 
-// A round takes time for every container. Resting keeps a program that changes rules all the time from filling a processor.
+// After a round, Run pauses for restFactor times the round's duration, up to longestRest. A round takes time for every
+// container, so a program that keeps changing rules would otherwise make Run use a whole processor.
 const (
 	restFactor  = 9
 	longestRest = 5 * time.Second
 )
 
-// rest waits, but restores the packet rules meanwhile: a host without them is open.
+// rest waits for d, but still restores the packet rules, because a host without them has no firewall.
 func (rp *Repairer) rest(ctx context.Context, d time.Duration, rules wait.Wakeup) {
 	for over := time.After(d); ; {
 		select {
