@@ -1,8 +1,8 @@
 // Package backup keeps a cluster's volumes, state and images in a restic repository, and restores them.
 //
 // Any manager accepts a command, and the leader runs the schedule. Both hand the work, as a job, to the first manager that can open the
-// repository (dispatch.go), and record its outcome in the store. A job ends with its caller. What it leaves unfinished in the repository
-// is no backup, and is removed later.
+// repository (dispatch.go), and record its outcome in the store. A job is cancelled when its caller disconnects.
+// The snapshots of an unfinished job do not count as a backup, and are removed later.
 //
 // Package restic runs the program, history knows how snapshots form backups, and site saves and recreates the cluster's state.
 package backup
@@ -58,8 +58,8 @@ type Config struct {
 // Backups is one host's part in off-site backups. It implements backuprouter.Backend.
 type Backups struct {
 	cfg Config
-	// writing is held for a backup or a check, and restoring for a restore, which must not have to wait for those. The removal of old
-	// backups holds both.
+	// writing is held during a backup or a check. A restore holds restoring instead, so that it need not wait for
+	// either. The removal of old backups holds both locks.
 	writing, restoring slot
 }
 

@@ -17,7 +17,7 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// maxLeftOut bounds the stored list of what a backup lacks. The backup itself has the whole list.
+// maxLeftOut limits the stored list of items that a backup left out. The backup itself has the whole list.
 const maxLeftOut = 100
 
 var errInterrupted = apierror.Unavailable("the work was interrupted, as by a stop of the daemon: repeat the command")
@@ -47,7 +47,7 @@ func (b *Backups) BackupStatus(ctx context.Context) (api.BackupStatus, error) {
 	}, err
 }
 
-// Findings returns what is wrong with the backups. It contacts other hosts only during a restore.
+// Findings returns the problems of the backups. It contacts other hosts only during a restore.
 func (b *Backups) Findings(ctx context.Context) (all []api.Finding) {
 	s, err := b.loadSetting(ctx, store.ReadLocal)
 	isRestoring := s.Restore != nil && b.isRunning(ctx, s)
@@ -101,7 +101,7 @@ func (b *Backups) BackupCreate(ctx context.Context, progress api.Progress) error
 	return cmp.Or(err, recordErr)
 }
 
-// isEmpty reports whether a backup would be worth nothing, as in a new cluster that is about to be restored.
+// isEmpty reports whether the cluster has neither services nor volume copies, like a new cluster before a restore.
 func (b *Backups) isEmpty(ctx context.Context) bool {
 	services, _, err := b.cfg.Store.Range(ctx, object.KeyService, store.ReadLocal)
 	if err != nil || len(services) > 0 {

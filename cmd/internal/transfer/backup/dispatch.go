@@ -43,7 +43,7 @@ const (
 type request struct {
 	Kind      jobKind                  `json:"kind"`
 	Setting   setting                  `json:"setting"`
-	MayCreate bool                     `json:"mayCreate,omitempty"` // the repository
+	MayCreate bool                     `json:"mayCreate,omitempty"` // create the repository if it is missing
 	Remove    []string                 `json:"remove,omitempty"`
 	Subset    string                   `json:"subset,omitempty"`
 	Restore   api.BackupRestoreRequest `json:"restore,omitzero"`
@@ -58,7 +58,7 @@ type event struct {
 
 type result struct {
 	Failure string `json:"failure,omitempty"`
-	// TryAnother is set if the job has not begun, for a reason that another manager may not have. LacksRestic is one.
+	// TryAnother is set if the job could not start here, but might on another manager, for example if LacksRestic.
 	TryAnother  bool `json:"tryAnother,omitempty"`
 	LacksRestic bool `json:"lacksRestic,omitempty"`
 
@@ -70,8 +70,8 @@ type result struct {
 	runner node.Member
 }
 
-// runnersFor returns the managers that may run a job, in the order in which all hosts ask them. So jobs meet on one host, where they
-// take turns and find restic's cache.
+// runnersFor returns the managers that may run a job, in the order in which to try them. All hosts use the same order,
+// so that jobs run on the same manager and share its locks and restic's cache.
 func (b *Backups) runnersFor(s setting) []node.Member {
 	var first, others []node.Member
 	for _, m := range b.cfg.Cluster.Members() {
@@ -121,11 +121,13 @@ func (b *Backups) dispatch(ctx context.Context, req request, progress api.Progre
 		"If another manager has it too, run there:\n    minictl backup init %[1]s --password-file FILE", req.Setting.Location, req.Setting.Host)
 }
 
+// runOn runs a job on one manager and relays its progress. The error is a failure to communicate; a failure of the job
+// is in result.Failure.
 func (b *Backups) runOn(ctx context.Context, runner node.Member, req request, progress api.Progress) (result, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
-		// The connections of a hung daemon stay open.
+		// Cancel the job if the runner goes down. The connections of a hung daemon stay open, so no read would fail.
 		for wait.Sleep(ctx, time.Second) {
 			if !cluster.StateOf(b.cfg.Cluster.Members(), string(runner.ID)).Alive() {
 				cancel()

@@ -15,17 +15,17 @@ import (
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/restic"
 )
 
-// slowOpen is how long a user waits for the repository without a word.
+// slowOpen is how long opening the repository may take before the user gets a hint about the delay.
 const slowOpen = 8 * time.Second
 
-// job is a request on the manager that runs restic for it.
+// job is the state of one request, on the manager that runs restic.
 type job struct {
 	*Backups
 	request
 	progress api.Progress
 
 	repo     restic.Client
-	existing []history.Backup // when the job began
+	existing []history.Backup // the repository's backups when the job began
 	listErr  error            // why existing may be incomplete
 	result   result
 }
@@ -47,25 +47,26 @@ func (j *job) run(ctx context.Context) error {
 		}
 		return nil
 	case jobSave:
-		return j.holding(ctx, j.writing, j.save)
+		return j.withLock(ctx, j.writing, j.save)
 	case jobRemove:
-		return j.holding(ctx, j.writing, j.remove)
+		return j.withLock(ctx, j.writing, j.remove)
 	case jobCheck:
-		return j.holding(ctx, j.writing, j.check)
+		return j.withLock(ctx, j.writing, j.check)
 	case jobPlan:
 		return j.restore(ctx)
 	case jobRestore:
-		return j.holding(ctx, j.restoring, j.restore)
+		return j.withLock(ctx, j.restoring, j.restore)
 	}
 	return fmt.Errorf("the minictl on %s knows no job %q: upgrade it", j.cfg.Cluster.Self().Name, j.Kind)
 }
 
-// holding runs work in its turn, with the setting as earlier jobs have left it.
-func (j *job) holding(ctx context.Context, turn slot, work func(context.Context) error) error {
-	if err := turn.acquire(ctx, j.progress); err != nil {
+// withLock runs work while holding lock. It reloads j.Setting first, because the setting may have changed during the
+// wait for the lock.
+func (j *job) withLock(ctx context.Context, lock slot, work func(context.Context) error) error {
+	if err := lock.acquire(ctx, j.progress); err != nil {
 		return err
 	}
-	defer turn.release()
+	defer lock.release()
 
 	latest, err := j.loadSetting(ctx, store.ReadFromLeader)
 	if err != nil {
@@ -75,12 +76,15 @@ func (j *job) holding(ctx context.Context, turn slot, work func(context.Context)
 		return errors.New("another repository was chosen meanwhile: repeat the command")
 	}
 	j.Setting = latest
-	if turn == j.writing && object.IsRehearsal(ctx, j.cfg.Store) { // even a check takes a lock, which would hold the real cluster up
+	// A cluster that rehearses a restore shares the real cluster's repository, and must only read. Even a check locks
+	// the repository, which would block the real cluster.
+	if lock == j.writing && object.IsRehearsal(ctx, j.cfg.Store) {
 		return errRehearsal
 	}
 	return work(ctx)
 }
 
+// open sets j.repo and lists the backups into j.existing. It creates a missing repository if j.MayCreate is set.
 func (j *job) open(ctx context.Context) error {
 	repo, err := j.unseal(j.Setting)
 	if err != nil {
@@ -100,6 +104,7 @@ func (j *job) open(ctx context.Context) error {
 	snapshots, err := j.repo.Snapshots(ctx, history.Tag)
 	j.existing = history.List(snapshots, j.clusterName())
 	if errors.Is(err, restic.ErrDamaged) {
+		// Continue, because the backups that could be listed may still be usable.
 		j.listErr = err
 		return nil
 	}
@@ -113,6 +118,7 @@ func (j *job) open(ctx context.Context) error {
 	return nil
 }
 
+// describeRepository tells the user if the repository has backups of another cluster.
 func (j *job) describeRepository(ctx context.Context) {
 	i := slices.IndexFunc(j.existing, func(b history.Backup) bool { return !b.Own })
 	if i < 0 {
@@ -125,6 +131,7 @@ func (j *job) describeRepository(ctx context.Context) {
 	}
 }
 
+// check verifies the repository's data. Damage is reported in j.result.Damage, and is not an error of the job.
 func (j *job) check(ctx context.Context) error {
 	printf(j.progress, "Reading back %s of %s on %s", cmp.Or(j.Subset, "all"), j.Setting.Location, j.cfg.Cluster.Self().Name)
 	err := j.repo.Check(ctx, j.Subset)
@@ -136,7 +143,7 @@ func (j *job) check(ctx context.Context) error {
 		return err
 	}
 
-	// To restic, a repository whose snapshots were deleted is sound.
+	// restic's check does not notice deleted snapshots, so look for the last backup or a newer one.
 	snapshots, err := j.repo.Snapshots(ctx, history.Tag)
 	if err != nil {
 		return err

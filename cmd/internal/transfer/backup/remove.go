@@ -12,7 +12,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/restic"
 )
 
-// removeExpired thins this cluster's backups. It leaves that to the next backup while the repository is damaged or in use.
+// removeExpired removes this cluster's backups that the retention policy no longer keeps. While the repository is
+// damaged or in use, the removal is left to the next backup.
 func (j *job) removeExpired(ctx context.Context, snapshots []restic.Snapshot) error {
 	if j.Setting.Damage != "" || !j.restoring.tryAcquire() {
 		return nil
@@ -33,7 +34,7 @@ func (j *job) removeExpired(ctx context.Context, snapshots []restic.Snapshot) er
 	return err
 }
 
-// makeRoom thins the backups before a new attempt, because the last one may have failed on a full repository.
+// makeRoom removes expired backups before a retry, because the last attempt may have failed on a full repository.
 func (j *job) makeRoom(ctx context.Context) {
 	snapshots, err := j.repo.Snapshots(ctx, history.Tag)
 	if err == nil {
@@ -44,7 +45,7 @@ func (j *job) makeRoom(ctx context.Context) {
 	}
 }
 
-// remove removes the backups that a user has named, or none.
+// remove removes the backups that a user has named. If any ID is refused, no backup is removed.
 func (j *job) remove(ctx context.Context) error {
 	if j.Setting.Restore != nil || !j.restoring.tryAcquire() {
 		return errors.New("no backup is removed until the restore has finished")

@@ -98,7 +98,7 @@ func (r *restorer) restoreVolume(ctx context.Context) error {
 	}
 
 	from := snapshot.Archives{Exported: matches[0], Write: r.dump}
-	from.ID = r.chosen.ID // messages say what to give --at
+	from.ID = r.chosen.ID // messages quote this ID as the value for --at
 	req := api.VolumeRestoreRequest{CopyRef: api.CopyRef{Volume: name, Only: r.Restore.Only}, To: r.Restore.To}
 	if r.Kind == jobPlan {
 		plan, err := r.cfg.Copies.PlanImport(ctx, from, req)
@@ -166,7 +166,8 @@ func (r *restorer) restoreSite(ctx context.Context) error {
 	return nil
 }
 
-// choosePolicy returns the lost cluster's schedule and retention of backups, unless the user has chosen others for this one.
+// choosePolicy returns the backup schedule and retention to use after the restore. The policy in the backup applies,
+// unless the user has changed this cluster's policy from the default.
 func (r *restorer) choosePolicy() (policy api.BackupPolicy, note string) {
 	own, saved := r.Setting.Policy, r.manifest.Policy
 	switch {
@@ -180,7 +181,8 @@ func (r *restorer) choosePolicy() (policy api.BackupPolicy, note string) {
 	return own, "Backups are taken and kept as this cluster was told, and not as in the lost one."
 }
 
-// choices returns those of an interrupted restore, unless the user asks for another backup or other hosts. That starts over.
+// choices returns the stored choices of an interrupted restore, so that the restore resumes. If the user asks for
+// another backup or other hosts, or newly for a rehearsal, the restore starts over with the requested choices.
 func (r *restorer) choices() site.Choices {
 	requested := site.Choices{Backup: r.chosen.ID, Hosts: r.Restore.Hosts, Rehearsal: r.Restore.Rehearsal}
 	earlier := r.Setting.Restore
@@ -212,7 +214,8 @@ func (r *restorer) RestoreImages(ctx context.Context, all []bundle.Image) error 
 	}
 	printf(r.progress, "Restoring the images")
 
-	// Layers are read in any order. Without a name, the file's space is freed even if the daemon is killed.
+	// Layers are read in any order, so buffer the archive in a file. The file is unlinked at once, so that its space is
+	// freed even if the daemon is killed.
 	spool, err := os.CreateTemp(r.cfg.Dir, "images")
 	if err != nil {
 		return err

@@ -36,13 +36,14 @@ type saver struct {
 	summary  api.Backup
 	files    []string
 	added    int64
-	missing  []string // what should be in the backup, each with the reason
+	missing  []string // the volumes and images that could not be saved, each with the reason
 }
 
-// sourceError is a failure to read from the cluster. It spoils one file, whereas a failure of the repository spoils the backup.
+// sourceError is a failure to read from the cluster. The backup continues without the affected file, whereas an error
+// of the repository aborts the backup.
 type sourceError struct{ error }
 
-// save takes a backup. What cannot be read does not keep the rest from being saved, but fails the job.
+// save takes a backup. If a volume or image cannot be read, save stores the rest and then returns an error.
 func (j *job) save(ctx context.Context) error {
 	ctx, closeExports := context.WithCancel(ctx)
 	defer closeExports()
@@ -133,7 +134,7 @@ func (s *saver) saveVolumes(ctx context.Context, export snapshot.Export) error {
 			defer archive.Close()
 			return restic.AlignTar(s.showProgress(w, vol.Name, vol.Size), archive)
 		})
-		if _, isOfSource := errors.AsType[sourceError](err); isOfSource {
+		if _, isSourceErr := errors.AsType[sourceError](err); isSourceErr {
 			s.missing = append(s.missing, "volume "+vol.Name+": "+untrusted.Line(err.Error()))
 			continue
 		}
@@ -150,7 +151,7 @@ func (s *saver) saveVolumes(ctx context.Context, export snapshot.Export) error {
 	return nil
 }
 
-// saveImages saves the services' images that no registry has, and those that deploys have built for the kept releases.
+// saveImages saves the services' images that no registry has, and the images that were built for the kept releases.
 func (s *saver) saveImages(ctx context.Context) error {
 	archive := s.cfg.Images.NewBundle()
 	seen := map[string]bool{}
@@ -185,7 +186,7 @@ func (s *saver) saveImages(ctx context.Context) error {
 	err := s.saveFile(ctx, history.ImagesFile, history.Tags(s.summary.ID), func(ctx context.Context, w io.Writer) error {
 		return archive.Write(ctx, s.showProgress(w, "images", 0))
 	})
-	if _, isOfSource := errors.AsType[sourceError](err); isOfSource {
+	if _, isSourceErr := errors.AsType[sourceError](err); isSourceErr {
 		s.missing = append(s.missing, "the images: "+untrusted.Line(err.Error()))
 		return nil
 	}
@@ -197,7 +198,7 @@ func (s *saver) saveImages(ctx context.Context) error {
 	return nil
 }
 
-// saveManifest makes the files that were saved so far a backup.
+// saveManifest writes the manifest. Only then do the files that were saved so far count as a backup.
 func (s *saver) saveManifest(ctx context.Context) error {
 	s.summary.Partial = len(s.missing) > 0
 	s.manifest.LeftOut = append(s.manifest.LeftOut, s.missing...)
@@ -224,7 +225,7 @@ func (s *saver) saveFile(ctx context.Context, file string, tags []string, write 
 			return err
 		}
 		s.files = append(s.files, file)
-		if file != history.ManifestFile { // its tags state the size
+		if file != history.ManifestFile { // the manifest's tags already state the backup's size
 			s.summary.Size += saved.Size
 			s.added += min(saved.Added, saved.Size) // restic counts its own records too
 		}
@@ -240,16 +241,17 @@ func (s *saver) saveFile(ctx context.Context, file string, tags []string, write 
 	}
 
 	// Servers have no common way to say that they are full.
-	if _, isOfSource := errors.AsType[sourceError](err); err != nil && !isOfSource && !errors.Is(err, restic.ErrLocked) {
+	if _, isSourceErr := errors.AsType[sourceError](err); err != nil && !isSourceErr && !errors.Is(err, restic.ErrLocked) {
 		return fmt.Errorf("%w. If the repository is full, keep fewer backups with minictl backup update, or remove some with minictl backup rm", err)
 	}
 	return err
 }
 
-// saveOnceUnlocked waits while another cluster checks or thins the same repository.
+// saveOnceUnlocked saves a file. It retries for up to lockTimeout while the repository is locked, as when another
+// cluster checks it or removes old backups.
 func (s *saver) saveOnceUnlocked(ctx context.Context, file string, tags []string, source func(context.Context, io.Writer) error) (restic.Saved, error) {
-	const lockPatience, lockRetry = 10 * time.Minute, 20 * time.Second
-	deadline := time.Now().Add(lockPatience)
+	const lockTimeout, lockRetry = 10 * time.Minute, 20 * time.Second
+	deadline := time.Now().Add(lockTimeout)
 	for {
 		saved, err := s.repo.Save(ctx, history.Host(s.summary.Cluster), file, tags, source)
 		if !errors.Is(err, restic.ErrLocked) || time.Now().After(deadline) {

@@ -25,11 +25,14 @@ const (
 
 	firstRetry   = time.Minute
 	longestRetry = 4 * time.Hour
+	// maxRetryDoublings keeps the exponential backoff from overflowing.
+	maxRetryDoublings = 16
 
 	// Each check reads one of checkParts parts of the data.
 	checkInterval = 24 * time.Hour
 	checkParts    = 30
-	// toleratedCheckFailures outlast, with their pauses, the lock of a lost host.
+	// toleratedCheckFailures is how many checks in a row may fail unreported. The retry delays add up to enough time
+	// for the repository lock of a lost host to expire.
 	toleratedCheckFailures = 6
 
 	maxFailureLength = 1000
@@ -38,7 +41,7 @@ const (
 // attempts records how a recurring job has gone.
 type attempts struct {
 	Succeeded time.Time `json:"succeeded,omitzero"` // the start of the last success
-	Failed    time.Time `json:"failed,omitzero"`    // the end of the last failure since
+	Failed    time.Time `json:"failed,omitzero"`    // the end of the last failure; zero after a success
 	Failures  int       `json:"failures,omitempty"` // in a row
 	Failure   string    `json:"failure,omitempty"`
 }
@@ -58,7 +61,7 @@ func (a attempts) next(interval time.Duration, now time.Time) time.Time {
 	last := a.Succeeded
 	if a.Failures > 0 {
 		last = a.Failed
-		interval = min(firstRetry<<min(a.Failures-1, 16), longestRetry, interval)
+		interval = min(firstRetry<<min(a.Failures-1, maxRetryDoublings), longestRetry, interval)
 	}
 	// A time far in the future comes from a wrong clock, and must not stop the backups.
 	if now.Sub(last).Abs() >= interval {
@@ -67,7 +70,7 @@ func (a attempts) next(interval time.Duration, now time.Time) time.Time {
 	return last.Add(interval)
 }
 
-// nextBackup returns zero if none is scheduled.
+// nextBackup returns when the next backup is due, or the zero time if none is scheduled.
 func (s setting) nextBackup(now time.Time) time.Time {
 	if s.Policy.Every == 0 || s.Restore != nil {
 		return time.Time{}
@@ -85,6 +88,7 @@ func (s setting) nextSubset() string {
 	return fmt.Sprintf("%d/%d", s.PartsChecked%checkParts+1, checkParts)
 }
 
+// recordCheck stores a check's result. Only a check of all data, with an empty subset, clears earlier damage.
 func (s *setting) recordCheck(subset, damage string) {
 	if damage != "" || subset == "" {
 		s.Damage = damage

@@ -38,7 +38,7 @@ func Kinds() kinds.Table {
 	}}
 }
 
-// setting is the stored choice of a repository, and how the backups to it have gone.
+// setting is the stored backup configuration, with the outcomes of the latest backups and checks.
 type setting struct {
 	Location string           `json:"location"` // without a password; empty if there is no setting
 	Sealed   []byte           `json:"sealed"`   // a restic.Repository
@@ -56,7 +56,7 @@ type setting struct {
 
 	Checks       attempts `json:"checks,omitzero"`
 	PartsChecked int      `json:"partsChecked,omitempty"`
-	// Damage is what a check has found. Only a check of all data clears it.
+	// Damage describes the corruption that a check has found. Only a check of all data clears it.
 	Damage string `json:"damage,omitempty"`
 
 	// Restore is set from the start of a whole backup's restore to its end. Predecessor is the cluster that took that backup.
