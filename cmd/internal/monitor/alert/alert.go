@@ -3,8 +3,8 @@
 // One manager, the sender, observes the cluster every few seconds. The sender is the live manager with the lowest ID, as each host
 // sees it. That takes no election, so a cluster without a quorum has a sender, and a split cluster has one on each side.
 //
-//	plan      decides what has begun and ended, and which message is due
-//	journal   the incidents, and what each alert has been told; every manager has a copy
+//	plan      decides when an incident begins and ends, and which message is due
+//	journal   the incidents, and which were sent to each alert (a destination of messages); every manager has a copy
 //	channel   delivers a message to a URL
 //
 // The alerts themselves are in the cluster's store, with sealed URLs. The sender reads its own replica of the store.
@@ -39,10 +39,10 @@ type Sealer interface {
 	OpenWithin(ctx context.Context, sealed []byte) ([]byte, error)
 }
 
-// Config is what Alerts needs.
+// Config holds the dependencies of [Alerts].
 type Config struct {
 	Log     *slog.Logger
-	File    string // of this host's copy of the journal
+	File    string // the path of this host's copy of the journal
 	Store   store.Store
 	Sealer  Sealer
 	Cluster Cluster

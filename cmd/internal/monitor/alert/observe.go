@@ -12,7 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
 
-// The graces of the problems that a good upgrade or deploy brings with it.
+// Grace periods: how long a problem may last unreported, if a successful upgrade or deploy can also cause it.
 const (
 	restartGrace = 40 * time.Second // a daemon restarts, or a replica does during a deploy
 	outageGrace  = time.Minute      // the proxies hold visitors' requests for so long
@@ -20,7 +20,7 @@ const (
 	startGrace   = 10 * time.Minute // an image is pulled, a program starts, a first certificate is ordered
 )
 
-// Observe reduces a view to what the planner needs. onlyProbed is the second result of overview.Follower.Look.
+// Observe converts a view into the input of package plan. onlyProbed is the second result of overview.Follower.Look.
 func Observe(v overview.View, onlyProbed map[string]bool) plan.Observation {
 	o := plan.Observation{
 		Observer:   v.Self(),
@@ -61,7 +61,7 @@ func Observe(v overview.View, onlyProbed map[string]bool) plan.Observation {
 const (
 	maxSites  = 5
 	maxReason = 300 // bytes
-	// recentRelease is how long a release stays the first suspect. A nightly job shows its fault only the next night.
+	// recentRelease is how long messages name a release as a likely cause. A nightly job fails only the next night.
 	recentRelease = 24 * time.Hour
 )
 
@@ -98,8 +98,8 @@ func isOfAwaitedHost(v overview.View, f api.Finding) bool {
 	return isAwaited && problem.IsAny(f, problem.HostDown, problem.WitnessDown)
 }
 
-// causeOf returns the identity of the problem whose message covers a finding, or "". That visitors are not served is news even to
-// someone who knows of a service's trouble, and must not wait for that service's grace.
+// causeOf returns the identity of the problem that explains a finding, or "". A failing route never counts as explained
+// by a service's problem: the outage deserves its own message, without waiting for the service's grace period.
 func causeOf(f api.Finding, byKey map[string]api.Finding) string {
 	cause, hasCause := byKey[f.ExplainedBy]
 	if !hasCause || problem.RouteFailing.Is(f) && cause.Service != "" {

@@ -95,7 +95,8 @@ func (r *replica) merge(changes journal.Journal) snapshot {
 	return r.own
 }
 
-// keepSaved writes the journal after each change, until ctx ends. No message waits for that, because the disk may be the problem.
+// keepSaved writes the journal after each change, until ctx ends. Messages do not wait for the write, because a failing
+// disk may be the problem to report.
 func (r *replica) keepSaved(ctx context.Context) {
 	for ctx.Err() == nil || len(r.unsaved) > 0 {
 		select {
@@ -143,6 +144,8 @@ func (r *replica) sync(ctx context.Context, managers []node.Member) (failed []no
 	return failed
 }
 
+// syncWith sends a peer the changes since the last exchange. If the journals still differ, the peer replies with its
+// whole journal, and a second call sends the entries that the peer lacks.
 func (r *replica) syncWith(ctx context.Context, peer node.ID) error {
 	own := r.merge(journal.Journal{})
 	r.mu.Lock()

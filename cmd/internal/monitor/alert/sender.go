@@ -49,7 +49,8 @@ func (a *Alerts) Run(ctx context.Context, observe func(context.Context) plan.Obs
 	}
 }
 
-// syncPartners returns all managers on the sender, and the sender on the other managers.
+// syncPartners returns the hosts to exchange the journal with: all managers if this host is the sender, and otherwise
+// only the sender.
 func (a *Alerts) syncPartners() []node.Member {
 	self := a.cfg.Cluster.Self()
 	managers := a.managers()
@@ -78,6 +79,7 @@ type outcome struct {
 	err     error
 }
 
+// round observes the cluster, records the incidents and starts the deliveries that are due, if this host is the sender.
 func (s *sender) round(ctx context.Context) {
 	j := s.journal.current() // on a demoted host, this erases the journal
 	if s.Sender() != s.cfg.Cluster.Self().ID {
@@ -96,12 +98,14 @@ func (s *sender) round(ctx context.Context) {
 		s.cfg.Log.Debug("read the alerts", "err", err)
 		return
 	}
-	if !object.IsRehearsal(ctx, s.cfg.Store) { // its heartbeat would hide the death of the real cluster
+	// A cluster that rehearses a restore sends nothing: its heartbeats would hide an outage of the real cluster.
+	if !object.IsRehearsal(ctx, s.cfg.Store) {
 		s.startAttempts(ctx, plan.Round{Now: now, Observation: observation}, alerts)
 	}
 }
 
 func (s *sender) startAttempts(ctx context.Context, round plan.Round, alerts []storedAlert) {
+	// Rebuild the map, to drop the outboxes of removed alerts.
 	outboxes := map[string]*plan.Outbox{}
 	for _, alert := range alerts {
 		outboxes[alert.ID] = s.outboxes[alert.ID]

@@ -1,4 +1,4 @@
-// Package journal is the record of the cluster's problems, and of what each alert has been told of them.
+// Package journal records the cluster's problems, and which problems were sent to each alert.
 //
 // Problems must be recorded without a quorum, so the journal is not in the cluster's store. Each manager has a copy and may change
 // it. Merge brings the copies together: in any order, it gives the same result. Counters order the changes, because clocks
@@ -22,7 +22,7 @@ import (
 // MaxEnded is how many ended incidents a journal keeps.
 const MaxEnded = 1000
 
-// maxDeliveries bounds the deliveries, among which those of removed alerts remain.
+// maxDeliveries limits Journal.Deliveries, which keeps the entries of removed alerts too.
 const maxDeliveries = 5 * api.MaxAlerts
 
 // HistoryPeriod is how far History looks back.
@@ -70,7 +70,7 @@ func (i Incident) WithStage(alertID string, stage Stage) Incident {
 	return i
 }
 
-// Stage says how much an alert has been told of an incident. A stage only advances.
+// Stage is the progress of an incident's notifications to one alert. A stage only advances.
 type Stage int
 
 // The stages, in their order.
@@ -96,7 +96,8 @@ type Silence struct {
 	Until   time.Time `json:"until"`
 }
 
-// IsActive ignores a silence that only a wrong clock can have made so long.
+// IsActive reports whether the silence is in effect. A silence far above the maximum length comes from a wrong clock,
+// and is ignored.
 func (s Silence) IsActive(now time.Time) bool {
 	remaining := s.Until.Sub(now)
 	return remaining > 0 && remaining <= api.MaxAlertSilence+time.Hour
@@ -179,7 +180,7 @@ func (j Journal) Merge(other Journal) Journal {
 	}
 }
 
-// ChangesSince returns what must be merged into an earlier journal to get j.
+// ChangesSince returns the changes to merge into an earlier journal to get j.
 func (j Journal) ChangesSince(earlier Journal) Journal {
 	known := earlier.incidentsByID()
 	j.Incidents = slices.DeleteFunc(slices.Clone(j.Incidents), func(incident Incident) bool {

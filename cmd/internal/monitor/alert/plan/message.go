@@ -31,7 +31,7 @@ func newMessage(now time.Time, sender, identity string) api.AlertMessage {
 	}
 }
 
-// compose returns the message that brings an alert the news of some incidents.
+// compose returns the message that reports the given incidents to an alert.
 func compose(now time.Time, sender, alertID string, incidents []journal.Incident, j journal.Journal) api.AlertMessage {
 	var identity strings.Builder
 	for _, incident := range incidents {
@@ -75,7 +75,7 @@ func rank(incident journal.Incident) int {
 	return 0
 }
 
-// title names a site that is down before all else.
+// title returns the first record's headline. If any record names a site that is down, the title starts with that site.
 func title(records []api.ProblemRecord) string {
 	line := records[0].Headline
 	if i := slices.IndexFunc(records, func(r api.ProblemRecord) bool { return len(r.Sites) > 0 }); i >= 0 {
@@ -87,7 +87,7 @@ func title(records []api.ProblemRecord) string {
 	return fmt.Sprintf("%s (and %d more)", line, len(records)-1)
 }
 
-// details returns the lines that say what a problem means for visitors, and what has caused it.
+// details returns the lines about a problem's affected sites, cause and preceding release.
 func details(record api.ProblemRecord) (lines []string) {
 	if len(record.Sites) > 0 {
 		lines = append(lines, "  Down for visitors: "+strings.Join(record.Sites, ", "))

@@ -20,7 +20,7 @@ const (
 	failuresToReport = 3
 )
 
-// After stormCount messages within stormWindow, further news is collected for stormPause.
+// After stormCount messages within stormWindow, further messages are sent at least stormPause apart.
 const (
 	stormCount  = 20
 	stormWindow = time.Hour
@@ -35,7 +35,8 @@ type Alert struct {
 	Stack string        `json:"stack,omitempty"` // empty for the whole cluster
 }
 
-// concerns reports whether the alert is to hear of one of the open incidents.
+// concerns reports whether an open incident should be sent to the alert. An alert for one stack gets that stack's
+// incidents and their causes. No alert gets the incident about its own failing deliveries.
 func (a Alert) concerns(incident journal.Incident, open []journal.Incident) bool {
 	isConsequence := func(other journal.Incident) bool { return other.Stack == a.Stack && other.ExplainedBy == incident.Key }
 	isInScope := a.Stack == "" || incident.Stack == a.Stack || slices.ContainsFunc(open, isConsequence)
@@ -49,26 +50,27 @@ type Attempt struct {
 	Done    []int            // see api.DeliveryError
 
 	began     time.Time
-	onSuccess []journal.Incident // with the stages that the message brings them to
+	onSuccess []journal.Incident // the message's incidents, with the stages to record after delivery
 }
 
-// Round is what an Outbox decides from.
+// Round is the input of Outbox.Next.
 type Round struct {
 	Now         time.Time
 	Journal     journal.Journal
 	Observation Observation
 }
 
-// Outbox paces one alert's messages. It has no queue: each message is made anew from what the alert has not been told.
+// Outbox decides when to send one alert's messages. It has no queue: each attempt builds a new message from the
+// journal's unsent changes.
 type Outbox struct {
 	Alert Alert
 
 	isSending bool
-	failures  int
+	failures  int // failed attempts in a row
 	notBefore time.Time
-	sent      []time.Time      // within stormWindow
-	lastOpen  int              // how many problems went on, according to the last message
-	done      map[string][]int // by the ID of the last message, if only some recipients have it
+	sent      []time.Time      // the times of the deliveries within stormWindow
+	lastOpen  int              // the number of open problems that the last delivered message stated
+	done      map[string][]int // by message ID: the recipients that a partly failed attempt need not repeat
 }
 
 // MarkDue returns the changes that make the open incidents due for the alert. A due incident is sent even if it ends first.
@@ -99,7 +101,7 @@ func (o *Outbox) Next(r Round) (attempt Attempt, ok bool) {
 		return attempt, true
 	}
 
-	attempt.onSuccess = news(r, o.Alert.ID)
+	attempt.onSuccess = incidentsToSend(r, o.Alert.ID)
 	if j.IsSilenced(now) || len(attempt.onSuccess) == 0 {
 		return Attempt{}, false
 	}
@@ -109,6 +111,8 @@ func (o *Outbox) Next(r Round) (attempt Attempt, ok bool) {
 	return attempt, o.isSending
 }
 
+// isThrottled reports whether the rate limit delays m. A message with open problems is never delayed if the previous
+// message said that all problems were resolved.
 func (o *Outbox) isThrottled(now time.Time, m api.AlertMessage) bool {
 	o.sent = slices.DeleteFunc(o.sent, func(at time.Time) bool { return now.Sub(at) > stormWindow })
 	correctsAllClear := o.lastOpen == 0 && m.Open > 0
@@ -148,7 +152,7 @@ func (o *Outbox) givesUpOnRecipients(err error) bool {
 	return isAnswer && len(failure.Done) > 0 && o.failures >= attemptsToOutlastGreylisting
 }
 
-// noteFailure returns the pause before the next attempt.
+// noteFailure records a failed attempt, and returns the delay before the next attempt.
 func (o *Outbox) noteFailure(attempt Attempt, err error) time.Duration {
 	delay := min(time.Duration(o.failures)*Interval, maxRetryDelay)
 	o.failures++
@@ -163,7 +167,7 @@ func (o *Outbox) noteFailure(attempt Attempt, err error) time.Duration {
 		delay = min(time.Duration(o.failures-failuresToReport+1)*refusedRetryStep, refusedRetryDelay)
 	}
 	if failure.RetryAfter > 0 {
-		delay = max(delay, failure.RetryAfter+Interval/2) // Next may be so much early
+		delay = max(delay, failure.RetryAfter+Interval/2) // Next may start an attempt Interval/2 early
 	}
 	return delay
 }
@@ -193,15 +197,15 @@ func isFailureOf(alert Alert, incident journal.Incident) bool {
 	return incident.Code == problem.AlertFailing.Code && incident.Subject == alert.Name
 }
 
-// news returns the incidents that an alert is to hear of now, each with its next stage. The consequences of a problem that goes on
-// wait for the next message, unless visitors notice them.
-func news(r Round, alertID string) (incidents []journal.Incident) {
+// incidentsToSend returns the incidents to send to an alert now, each with its next stage. An incident that another
+// open incident explains triggers no message, unless it affects a site or route. It is included in the next message.
+func incidentsToSend(r Round, alertID string) (incidents []journal.Incident) {
 	j, o := r.Journal, r.Observation
 	isOpen := openKeys(j)
 	isWorthMessage := false
 	for _, incident := range j.Incidents {
 		if incident.IsOpen() && !o.shows(incident) {
-			continue // it is about to end, or only a manager that was cut off has seen it
+			continue // the incident is about to end, or only a partitioned manager has seen it
 		}
 		if j.StackSilences[incident.Stack].IsActive(r.Now) {
 			continue
@@ -210,8 +214,8 @@ func news(r Round, alertID string) (incidents []journal.Incident) {
 		stage := incident.Stages[alertID]
 		if next := nextStage(incident, stage); next > stage {
 			incidents = append(incidents, incident.WithStage(alertID, next))
-			isOfSite := len(incident.Sites) > 0 || incident.Code == problem.RouteFailing.Code
-			isWorthMessage = isWorthMessage || isOfSite || !isOpen[incident.ExplainedBy]
+			affectsVisitors := len(incident.Sites) > 0 || incident.Code == problem.RouteFailing.Code
+			isWorthMessage = isWorthMessage || affectsVisitors || !isOpen[incident.ExplainedBy]
 		}
 	}
 
@@ -221,8 +225,10 @@ func news(r Round, alertID string) (incidents []journal.Incident) {
 	return incidents
 }
 
+// nextStage returns the stage that an incident would reach if it were sent now.
 func nextStage(incident journal.Incident, stage journal.Stage) journal.Stage {
-	// A manager that was cut off saw all other hosts as down. Once it is back, that is nothing to tell.
+	// An incident that ended before it was sent is still reported, unless it is a consequence or was seen without a
+	// leader (SeenFrom). A partitioned manager sees all other hosts as down, which is not worth reporting afterwards.
 	isWorthLateMessage := incident.SeenFrom == "" && incident.ExplainedBy == ""
 
 	switch {

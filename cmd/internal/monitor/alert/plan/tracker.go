@@ -21,17 +21,19 @@ const Interval = 5 * time.Second
 // DefaultGrace is how long a problem must last to become an incident. An election or a replica's restart takes less.
 const DefaultGrace = 20 * time.Second
 
-// maxPause is how long the timers are kept without an observation. A daemon that keeps crashing takes the sender's role again and
-// again, and the manager that stands in must still get to report that.
+// maxPause is how long the timers are kept without an observation. A daemon in a crash loop takes the sender's role
+// back at each start. The manager that substitutes in between must keep its timers, or it would never report the
+// crashes.
 const maxPause = time.Minute
 
-// outlastGraces is how many graces a consequence may go on without its cause, as a database does while it starts after a reboot.
+// outlastGraces is how many grace periods a problem may continue after its cause has ended, before it is reported on
+// its own. For example, a database is still starting after its host has rebooted.
 const outlastGraces = 2
 
 // How long a problem must be gone for its incident to end.
 const (
 	clearTime = 30 * time.Second
-	// A restarted daemon has forgotten what its probes had found, and needs two surveys to find it again.
+	// A restarted daemon has lost its probes' findings, and needs two rounds of probes to find them again.
 	probedClearTime   = 90 * time.Second
 	flappingClearTime = 15 * time.Minute
 )
@@ -42,7 +44,7 @@ const (
 	flapWindow = time.Hour
 )
 
-// Observation is what one manager knows of the cluster's problems at one moment.
+// Observation is one manager's view of the cluster's problems at one moment.
 type Observation struct {
 	Observer   string // the manager's name
 	Problems   []Problem
@@ -66,7 +68,7 @@ type Problem struct {
 	Outage  bool // see journal.Incident
 	Release int  // see api.ProblemRecord
 	Sites   []string
-	// Reason is the finding's Cause, if that is known to quote no container.
+	// Reason is the finding's Cause. It is set only if Cause is known to contain no output of a container.
 	Reason string
 }
 
@@ -94,7 +96,7 @@ type Tracker struct {
 	wasGone      map[journal.ID]bool // the open incidents whose problem has been absent at some time
 }
 
-// timer measures which share of its grace a problem has used up, from 0 to 1.
+// timer measures the fraction of its grace period that a problem has used up. At 1 the problem is due.
 type timer struct {
 	firstSeen       time.Time
 	used            float64
@@ -130,11 +132,12 @@ func (t *Tracker) Observe(now time.Time, j journal.Journal, o Observation) journ
 }
 
 func (t *Tracker) advanceTimers(now time.Time, j journal.Journal, present map[string]Problem) {
-	// If this daemon has stood still, it knows nothing of the time between.
+	// Cap the elapsed time: if this daemon was stalled, the problems may not have lasted throughout.
 	elapsed := min(now.Sub(t.lastObserved), 2*Interval).Round(time.Second).Seconds()
 	t.lastObserved = now
 
-	// A timer runs backwards at half its speed, so that a problem which comes and goes adds up.
+	// While a problem is absent, its timer runs backwards at half the default speed, so that an intermittent problem
+	// still becomes due.
 	recovery := elapsed / DefaultGrace.Seconds() / 2
 	timers := map[string]*timer{}
 	for key, tm := range t.timers {
@@ -178,7 +181,8 @@ func (t *Tracker) advanceTimers(now time.Time, j journal.Journal, present map[st
 	t.timers = timers
 }
 
-// isWorse reports whether a problem is news to someone who knows its open incident.
+// isWorse reports whether a problem needs a new incident in place of its open one: the problem has become an outage,
+// has a new cause, or has returned with a newer release.
 func (t *Tracker) isWorse(p Problem, incident journal.Incident) bool {
 	hasNewCause := p.ExplainedBy != "" && p.ExplainedBy != incident.ExplainedBy
 	hasNewRelease := incident.Stack != "" && p.Release > incident.Release // a sender before protocol 6 records neither
@@ -193,11 +197,12 @@ func wasConsequence(j journal.Journal, key string) bool {
 // begun returns the new incidents. A consequence becomes an incident only together with its cause, or after it.
 func (t *Tracker) begun(j journal.Journal, o Observation, present map[string]Problem) (incidents []journal.Incident) {
 	isOpen := openKeys(j)
+	isNewRootCause := func(key string, p Problem) bool { return !isOpen[key] && !p.Tentative && p.ExplainedBy == "" }
 
-	// When one problem is due, those that are half due go into the same message.
+	// When one problem is due, the problems that have used half of their grace period go into the same message.
 	threshold := 1.0
 	for key, p := range present {
-		if !isOpen[key] && !p.Tentative && p.ExplainedBy == "" && t.timers[key].usedUnexplained >= 1 {
+		if isNewRootCause(key, p) && t.timers[key].usedUnexplained >= 1 {
 			threshold = 0.5
 		}
 	}
@@ -207,7 +212,7 @@ func (t *Tracker) begun(j journal.Journal, o Observation, present map[string]Pro
 		incidents = append(incidents, newIncident(j.NextVersion(), p, t.timers[p.Identity].firstSeen, o))
 	}
 	for key, p := range present {
-		if !isOpen[key] && !p.Tentative && p.ExplainedBy == "" && t.timers[key].usedUnexplained >= threshold {
+		if isNewRootCause(key, p) && t.timers[key].usedUnexplained >= threshold {
 			begin(p)
 		}
 	}
@@ -217,6 +222,7 @@ func (t *Tracker) begun(j journal.Journal, o Observation, present map[string]Pro
 		}
 	}
 
+	// A problem that has become worse gets a new incident, so that it is reported again.
 	for key, incident := range openByKey(j) {
 		p, tm := present[key], t.timers[key]
 		isCauseKnown := !p.Tentative && (p.ExplainedBy == "" || isOpen[p.ExplainedBy])
@@ -315,7 +321,8 @@ func (t *Tracker) worsened(j journal.Journal, present map[string]Problem) (incid
 	return incidents
 }
 
-// ended returns the incidents that end now. When one is due to end, those that are almost due go into the same message.
+// ended returns the incidents that end now. When one incident is due to end, the incidents that are almost due end too,
+// so that they share a message.
 func (t *Tracker) ended(now time.Time, j journal.Journal, o Observation, present map[string]Problem) (incidents []journal.Incident) {
 	const almost = clearTime - 2*Interval
 
@@ -370,6 +377,7 @@ func openByKey(j journal.Journal) map[string]journal.Incident {
 	return open
 }
 
+// timeToClear returns how long an incident's problem must be absent for the incident to end.
 func timeToClear(j journal.Journal, incident journal.Incident) time.Duration {
 	recentEnds := 0
 	for _, earlier := range j.Incidents {
