@@ -9,7 +9,7 @@ EARLIER_RELEASES := $(filter-out $(LAST_RELEASE),$(RELEASES))
 # The stages of each tier. A test chooses its tier with the package testing/tier. Fuzzing is last, since a finding adds a source file.
 STAGES_ci      := vet check test clients test-ci test-upgrade test-stock-sample
 STAGES_release := long-packages long-end-to-end $(EARLIER_RELEASES:%=data-of-%) test-distance test-swarm test-apps test-guide
-STAGES_soak    := test-soak race virtual-time test-kernel test-crun test-rpm test-databases test-https $(EARLIER_RELEASES:%=upgrade-from-%)
+STAGES_soak    := test-soak race virtual-time test-kernel test-crun test-fast-path test-rpm test-databases test-https $(EARLIER_RELEASES:%=upgrade-from-%)
 STAGES_soak    += long-distance chaos test-quiet test-systems test-stock-12 test-stock fuzz
 
 # The targets' parameters. They count only on make's command line, because stages.sh records a stage as whole.
@@ -153,7 +153,7 @@ test-guide: guide-programs #: release-check: docs/guide.md, typed as it is writt
 
 # Parts of soak
 
-.PHONY: test-soak virtual-time test-kernel test-crun test-rpm test-databases test-https long-distance fuzz proof chaos test-quiet
+.PHONY: test-soak virtual-time test-kernel test-crun test-fast-path test-rpm test-databases test-https long-distance fuzz proof chaos test-quiet
 .PHONY: test-systems test-guest test-arm64 test-stock test-stock-12
 
 test-soak: TIER := soak
@@ -172,6 +172,9 @@ test-kernel: test-deps build images #: soak: the packages that use the kernel, o
 test-crun: e2e-programs #: soak: CI's end-to-end tests, on hosts that have Debian 13's crun and no runc
 	@testing/crun.sh
 	MINICTL_CRUN=$(CURDIR)/bin/peer/crun/crun $(MAKE) -j1 --keep-going end-to-end test-ci
+
+test-fast-path: e2e-programs #: soak: the tutorial and the tests of lasting connections, with the fast path on
+	$(verbosetest) -timeout 45m -run '^Test(Tutorial|KeptConnections|PortOnEveryHost)$$' ./testing/e2e -fast-path
 
 test-rpm: test-deps build images #: soak: installs and removes the rpm with Debian's rpm and dnf
 	@testing/deps.sh rpm

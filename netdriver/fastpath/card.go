@@ -35,6 +35,10 @@ func findCard(c *nl.Conn, path netdriver.DataPath) (nl.Link, error) {
 		return card, fmt.Errorf("%s is no Ethernet interface", card.Name)
 	}
 
+	if c.HasIngressQdisc(card.Index) {
+		return card, fmt.Errorf("%s has a qdisc of the kind ingress, where clsact is needed", card.Name)
+	}
+
 	// The VXLAN device merges TCP segments if the card has not. Across a veth, they are never split.
 	if card.Kind != "veth" && !mergesSegments(card.Name) {
 		return card, fmt.Errorf("TCP would be slower until you run ethtool -K %s gro on", card.Name)
@@ -63,5 +67,10 @@ func mergesSegments(name string) bool {
 }
 
 func detachCard(c *nl.Conn, index int) error {
-	return errors.Join(c.RemoveFilter(index, nl.TunnelInFilter), c.RemoveFilter(index, nl.TunnelOutFilter))
+	ours, _ := c.Filter(index, nl.TunnelInFilter)
+	err := errors.Join(c.RemoveFilter(index, nl.TunnelInFilter), c.RemoveFilter(index, nl.TunnelOutFilter))
+	if err != nil || ours == "" {
+		return err
+	}
+	return c.RemoveEmptyClsact(index)
 }

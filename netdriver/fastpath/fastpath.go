@@ -34,6 +34,7 @@ type Host struct {
 	mu          sync.Mutex
 	networks    map[string]*network // by the path of the namespace; nil after Close
 	peers       map[peer]bool
+	failure     error  // of Set
 	lastRenewal uint64 // see monotonicNow
 }
 
@@ -92,6 +93,9 @@ func (h *Host) Probe() (State, error) {
 		return State{}, nil
 	}
 
+	if h.failure != nil {
+		return State{}, h.failure
+	}
 	if name, err := h.conn.Filter(h.card.Index, nl.TunnelOutFilter); err != nil || name == "" {
 		return State{}, fmt.Errorf("%s has lost its filters", h.card.Name)
 	}

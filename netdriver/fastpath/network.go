@@ -51,7 +51,8 @@ func (n Network) key(mac nl.HardwareAddr) endpointKey {
 	return endpointKey{VNI: wireVNI(n.VNI), MAC: mac}
 }
 
-// Set adds or updates a network. c is connected to its namespace. After an error, the network takes the usual path.
+// Set adds or updates a network. c is connected to its namespace. After an error, the network takes the usual path,
+// and Probe reports the error.
 func (h *Host) Set(c *nl.Conn, n Network) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -59,13 +60,16 @@ func (h *Host) Set(c *nl.Conn, n Network) error {
 		return nil
 	}
 	if err := h.set(c, n); err != nil {
+		if !errdefs.IsNotFound(err) { // a container's link may just have gone
+			h.failure = err
+		}
 		return errors.Join(err, h.remove(n.Namespace))
 	}
 	return nil
 }
 
 func (h *Host) set(c *nl.Conn, n Network) error {
-	if _, err := c.Link(innerUplink); err != nil || h.networks[n.Namespace] == nil { // the namespace may have been made anew
+	if nw := h.networks[n.Namespace]; nw == nil || !isUplinkIntact(c, innerUplink) || !isUplinkIntact(h.conn, nw.uplinkName()) {
 		if err := h.remove(n.Namespace); err != nil {
 			return err
 		}
@@ -87,6 +91,16 @@ func (h *Host) set(c *nl.Conn, n Network) error {
 	nw.Network = n
 	nw.isRouter = isRouter
 	return cmp.Or(h.writeEntries(nw), attach(c, nl.FastPathFilter, h.encapsulate(n.VNI, nw.uplink), added...))
+}
+
+// isUplinkIntact is false if the namespace was made anew, or another program has changed this end of the uplink.
+func isUplinkIntact(c *nl.Conn, name string) bool {
+	link, err := c.Link(name)
+	if err != nil || !link.Up {
+		return false
+	}
+	filter, _ := c.Filter(link.Index, nl.FastPathFilter)
+	return filter != ""
 }
 
 func (h *Host) add(c *nl.Conn, n Network) error {

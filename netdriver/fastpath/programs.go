@@ -166,9 +166,14 @@ func (p programs) decapsulate() asm.Instructions {
 
 	a := newAssembler()
 	a.requireZero(skbType) // PACKET_HOST
-	p.requireTunnelPacket(a, outerDestination, innerIP)
+	p.requireTunnelPacket(a, outerDestination, innerProtocol+1)
 	a.requireEqual(innerType, typeIPv4()...)
-	a.add(load(asm.R0, outerTOS, asm.Byte), asm.And.Imm(asm.R0, congested), asm.JEq.Imm(asm.R0, congested, miss))
+
+	// The kernel must split a batch of UDP datagrams for their socket, and cannot once the tunnel's headers are gone.
+	a.add(asm.LoadMem(asm.R0, regPacket, skbSegmentSize, asm.Word), asm.JEq.Imm(asm.R0, 0, "deliverable"))
+	a.requireEqual(innerProtocol, unix.IPPROTO_TCP)
+
+	a.add(load(asm.R0, outerTOS, asm.Byte).WithSymbol("deliverable"), asm.And.Imm(asm.R0, congested), asm.JEq.Imm(asm.R0, congested, miss))
 	p.requireRoute(a, outerSource)
 	p.requireKnownSender(a)
 	a.requireEntry(regEntry, p.local, vxlanVNI)

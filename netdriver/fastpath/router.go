@@ -9,7 +9,7 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// BPF cannot tell the kernel that a packet which it has stripped is no tunnel packet any more. A socket does not mind, but a card that
+// BPF cannot tell the kernel that a packet which it has stripped is no tunnel packet any more. A TCP socket does not mind, but a card that
 // is to segment such a packet would. So containers that forward packets, such as a VPN's, receive by the usual path.
 
 // excludeRouters looks for containers that have begun to forward. Large networks are checked less often. h.mu must be held.

@@ -3,8 +3,10 @@ package nl
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/vishvananda/netlink"
+	rawnl "github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 )
 
@@ -65,10 +67,7 @@ func (c *Conn) IngressDrops() (map[int]uint64, error) {
 
 // SetFilter attaches a BPF program to a device in direct-action mode (tc-bpf(8)), in place of the previous one.
 func (c *Conn) SetFilter(index int, which Filter, fd int, name string) error {
-	q := &netlink.GenericQdisc{QdiscType: "clsact", QdiscAttrs: netlink.QdiscAttrs{
-		LinkIndex: index, Handle: netlink.MakeHandle(0xffff, 0), Parent: netlink.HANDLE_CLSACT,
-	}}
-	if err := c.h.QdiscAdd(q); err != nil && !errors.Is(err, unix.EEXIST) {
+	if err := c.h.QdiscAdd(clsact(index)); err != nil && !errors.Is(err, unix.EEXIST) {
 		return wrap(err, "add a clsact qdisc to link", index)
 	}
 	f := which.on(index)
@@ -90,4 +89,34 @@ func (f Filter) on(index int) *netlink.BpfFilter {
 	return &netlink.BpfFilter{DirectAction: true, FilterAttrs: netlink.FilterAttrs{
 		LinkIndex: index, Parent: f.parent(), Handle: 1, Priority: uint16(f), Protocol: unix.ETH_P_ALL,
 	}}
+}
+
+func clsact(index int) netlink.Qdisc {
+	return &netlink.GenericQdisc{QdiscType: "clsact", QdiscAttrs: netlink.QdiscAttrs{
+		LinkIndex: index, Handle: netlink.MakeHandle(0xffff, 0), Parent: netlink.HANDLE_CLSACT,
+	}}
+}
+
+// HasIngressQdisc reports whether a device has the older qdisc that takes the place of clsact, and has no hook for the egress.
+func (c *Conn) HasIngressQdisc(index int) bool {
+	list, _ := c.h.QdiscList(ref(index))
+	return slices.ContainsFunc(list, func(q netlink.Qdisc) bool { return q.Type() == "ingress" })
+}
+
+// RemoveEmptyClsact removes the qdisc that SetFilter adds, unless it still has anybody's filters.
+func (c *Conn) RemoveEmptyClsact(index int) error {
+	for _, parent := range []uint32{netlink.HANDLE_MIN_INGRESS, netlink.HANDLE_MIN_EGRESS} {
+		// FilterList would leave out the kinds of filter that the library cannot parse.
+		var filters [][]byte
+		err := c.Do(func() (err error) {
+			request := rawnl.NewNetlinkRequest(unix.RTM_GETTFILTER, unix.NLM_F_DUMP)
+			request.AddData(&rawnl.TcMsg{Ifindex: int32(index), Parent: parent})
+			filters, err = request.Execute(unix.NETLINK_ROUTE, unix.RTM_NEWTFILTER)
+			return err
+		})
+		if err != nil || len(filters) > 0 {
+			return wrap(err, "list the filters of link", index)
+		}
+	}
+	return wrap(ignoreMissing(c.h.QdiscDel(clsact(index))), "remove the clsact qdisc of link", index)
 }

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/minictl/minictl/netdriver/fastpath"
 	"github.com/minictl/minictl/netdriver/netdrivertest"
 	"github.com/minictl/minictl/netdriver/nl"
@@ -141,7 +143,7 @@ func TestFastPathUnderAnOpenConnection(t *testing.T) {
 
 	p.stopA()
 	echo() // the kernel of a checks the headers that b still makes
-	if left, _ := netdrivertest.Run(p.a.Path, "sh", "-c", "ip link; tc filter show dev eth0 ingress"); strings.Contains(left, "fast") {
+	if left, _ := netdrivertest.Run(p.a.Path, "sh", "-c", "ip link; tc qdisc show dev eth0"); strings.Contains(left, "minifast") || strings.Contains(left, "clsact") {
 		t.Errorf("left behind:\n%s", left)
 	}
 	p.a.startFastPath(t)
@@ -213,6 +215,36 @@ func TestFastPathLeavesUnknownSendersToTheFirewall(t *testing.T) {
 	reach(t, intruder, 5, false)
 	if after, _ := netdrivertest.Run(target, "grep", "^Icmp:", "/proc/net/snmp"); after != before {
 		t.Error("a packet has entered the closed network")
+	}
+}
+
+// TestFastPathDeliversBatchedDatagrams sends as QUIC's libraries do.
+func TestFastPathDeliversBatchedDatagrams(t *testing.T) {
+	t.Parallel()
+	const size, count = 1000, 3
+	p := newFastPair(t)
+	var receiver net.PacketConn
+	listenErr := nl.Enter(p.two, func() (err error) {
+		receiver, err = net.ListenPacket("udp", "10.0.0.3:7")
+		return err
+	})
+	sendErr := nl.Enter(p.one, func() error {
+		socket, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+		return errors.Join(err,
+			unix.SetsockoptInt(socket, unix.IPPROTO_UDP, unix.UDP_SEGMENT, size),
+			unix.Sendto(socket, make([]byte, size*count), 0, &unix.SockaddrInet4{Addr: [4]byte{10, 0, 0, 3}, Port: 7}),
+			unix.Close(socket))
+	})
+	if err := errors.Join(listenErr, sendErr); err != nil {
+		t.Fatal(err)
+	}
+	defer receiver.Close()
+
+	_ = receiver.SetDeadline(time.Now().Add(time.Minute))
+	for range count {
+		if n, _, err := receiver.ReadFrom(make([]byte, size*count)); n != size {
+			t.Fatalf("got %d bytes: %v", n, err)
+		}
 	}
 }
 
