@@ -54,7 +54,7 @@ func (h Host) FromWorker(known Host) Host {
 	}
 
 	if len(h.Obstacles) > 0 {
-		cause := fmt.Sprintf("the worker %s reports that its firewall drops its containers' traffic; doctor has the cure there", known.Name)
+		cause := fmt.Sprintf("the worker %s reports that its firewall drops its containers' traffic; doctor has the fix there", known.Name)
 		out.Obstacles = []Obstacle{{Cause: cause, Cure: "minictl doctor"}}
 	}
 	return out
@@ -133,7 +133,7 @@ func (x fault) attribute(f *api.Finding, hosts map[string]Host) {
 
 	workers := slices.DeleteFunc(sorted(slices.Concat(x.from, x.to)), func(name string) bool { return name == x.at || !hosts[name].Worker })
 	f.On, f.Cure, f.Undo = "", "", ""
-	f.Advice = fmt.Sprintf("Only workers say so (%s), so doctor prints no command for %s. The manual lists the cure for %s.",
+	f.Advice = fmt.Sprintf("Only workers say so (%s), so doctor prints no command for %s. The manual lists the fix for %s.",
 		strings.Join(workers, ", "), x.at, x.kind.Code)
 }
 

@@ -138,7 +138,7 @@ func (c *dataCheck) addNote(format string, args ...any) {
 	c.notes = append(c.notes, fmt.Sprintf(format, args...))
 }
 
-const switchStorageHint = "if that is what you want, add --switch-storage: it copies nothing, and removes nothing"
+const switchStorageHint = "if that is what you want, add --switch-storage: it copies nothing, and removes no volume"
 
 // result returns the findings. Storage switches become notes if the user has allowed them, and refusals otherwise.
 func (c *dataCheck) result() dataCheckResult {
