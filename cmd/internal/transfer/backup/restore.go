@@ -146,7 +146,12 @@ func (r *restorer) restoreSite(ctx context.Context) error {
 	}
 	err = r.updateSetting(ctx, func(s *setting) {
 		s.Restore = nil
-		s.Policy = policy
+		if !s.hasRepositoryOf(r.Setting) {
+			return
+		}
+		if s.Policy == r.Setting.Policy { // a change during the restore stays
+			s.Policy = policy
+		}
 		s.Since = time.Now().UTC()
 		s.Backups = attempts{Succeeded: s.Since} // the repository has all that the cluster has
 		if !r.chosen.Own {
