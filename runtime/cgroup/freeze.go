@@ -45,7 +45,11 @@ func Frozen(ctx context.Context, dirs []string, limit time.Duration, fn func(con
 		return 0, err
 	}
 	stdout, err := cmd.StdoutPipe()
-	if err := cmp.Or(err, cmd.Start()); err != nil {
+	if err != nil {
+		release.Close()
+		return 0, err
+	}
+	if err := cmd.Start(); err != nil {
 		return 0, fmt.Errorf("start %s: %w", FreezerProgram, err)
 	}
 
