@@ -6,7 +6,7 @@
 // name, cluster and epoch (see fence.Fence), and packets from another cluster or epoch are ignored.
 //
 // In a cluster of more than ten, a slow member gets more time for the TCP probe, as long as its kernel acknowledges the
-// data. Connecting to a member gets more time too; see patient.go.
+// data. Connecting to a member gets more time too; see grace.go.
 //
 // memberlist eventually forgets dead members, so this package keeps retrying every known peer that is absent. A
 // partition therefore heals however long it lasted.

@@ -81,9 +81,7 @@ func (f *Follower) keepSaved() {
 		select {
 		case <-f.unsaved:
 		default:
-			if !failed {
-				continue
-			}
+			continue
 		}
 
 		err := f.Save()
@@ -91,5 +89,8 @@ func (f *Follower) keepSaved() {
 			f.cfg.Log.Warn("this worker's tasks may not come back after a reboot without a manager", "err", err)
 		}
 		failed = err != nil
+		if failed {
+			f.unsaved.Send() // the next round tries again, and so does Close
+		}
 	}
 }
