@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"cmp"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -90,7 +91,7 @@ func doctorWithWorker(t *testing.T, l *lab.Lab, manager, worker *lab.Host) {
 		awaitPrinted(l, c.host, c.args, c.want)
 	}
 
-	page := fetch(t, worker, "http://127.0.0.1:7947/")
+	page := regexp.MustCompile(`(?s)<script.*?</script>`).ReplaceAllString(fetch(t, worker, "http://127.0.0.1:7947/"), "")
 	if !strings.Contains(page, "guest") || strings.Contains(page, "client") || strings.Contains(page, "<h2>Services") {
 		t.Errorf("the worker's page should show its own containers and nothing else:\n%s", page)
 	}

@@ -47,7 +47,7 @@ func wantGreen(t *testing.T, l *lab.Lab, manager, worker *lab.Host) {
 	const wayOut = `If the distribution has no update, .* /usr/local/sbin/runc`
 	awaitPrinted(l, manager, "cluster status", `^`+well+`\n\n- Note: `+note+`.*\n  `+wayOut+`.*\n\nNODE `)
 	awaitPrinted(l, worker, "cluster status", `^All is well on this worker`)
-	pageSays(t, l, manager, well+` note `+note+`.* `+wayOut)
+	pageSays(t, l, manager, well+` .* Notes note `+note+`.* `+wayOut)
 	l.Eventually(patient, func() error { // as in the status, a busy worker is missed for a moment
 		const want = `minictl_findings{severity="error"} 0\n.*"note"} 1\n.*"warning"} 0\n`
 		if got := fetch(t, manager, "http://127.0.0.1:9323/metrics"); !regexp.MustCompile(want).MatchString(got) {
