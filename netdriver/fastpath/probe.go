@@ -39,7 +39,11 @@ func newProber(self netip.AddrPort, payload []byte) (*prober, error) {
 	p.receiver, receiverErr = unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, unix.IPPROTO_UDP)
 
 	address := &unix.SockaddrInet4{Addr: self.Addr().As4()}
-	if err := cmp.Or(senderErr, receiverErr, p.passOnlyProbes(), unix.Bind(p.sender, address), unix.Bind(p.receiver, address)); err != nil {
+	err := cmp.Or(senderErr, receiverErr, p.passOnlyProbes(), unix.Bind(p.sender, address), unix.Bind(p.receiver, address))
+	if err == nil {
+		_, err = p.connect(address.Addr) // an unconnected socket would be an open port
+	}
+	if err != nil {
 		p.close()
 		return nil, fmt.Errorf("open the sockets for probes: %w", err)
 	}

@@ -90,6 +90,6 @@ func TestFastPath(t *testing.T) {
 	manager.MustMinictl("cluster", "update", "--fast-path")
 	awaitPath(true)
 	manager.MustMinictl("cluster", "update", "--encrypt")
-	awaitPrinted(l, manager, "cluster status", `host1 and host2 take the usual path: the cluster is encrypted`)
-	worker.MustMinictl("exec", "front2", "ping", "-c1", "-W20", "front1")
+	awaitPrinted(l, manager, "cluster status", `host2 take the usual path: "the cluster is encrypted".*host1 take the usual path`)
+	awaitPrinted(l, worker, "exec front2 ping -c1 -W2 front1", `1 packets received`)
 }
