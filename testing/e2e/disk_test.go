@@ -101,7 +101,7 @@ func refusedWhenFull(t *testing.T, h *lab.Host, make string) {
 	remove := map[string][]string{"run": {"rm", "-f"}, "create": {"rm"}, "network": {"network", "rm"}, "volume": {"volume", "rm"}}
 	noun, _, _ := strings.Cut(make, " ")
 	var made []string
-	for i := range 300 {
+	for i := range 2000 { // state.db allocates space for hundreds of records ahead
 		name := fmt.Sprint("extra", i)
 		_, errOut, code := h.Minictl(strings.Fields(strings.Replace(make, "NAME", name, 1))...)
 		if code == 0 {
