@@ -12,6 +12,9 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
+// OldestLinux is 5.13, as a LINUX_VERSION_CODE. Before it, bpf_skb_adjust_room cannot add an Ethernet header, and fails only when it runs.
+const OldestLinux = 5<<16 | 13<<8
+
 // findCard returns the interface of a data path, or why the fast path cannot use that.
 func findCard(c *nl.Conn, path netdriver.DataPath) (nl.Link, error) {
 	switch {
@@ -21,9 +24,7 @@ func findCard(c *nl.Conn, path netdriver.DataPath) (nl.Link, error) {
 		return nl.Link{}, errors.New("its data path has no IPv4 address")
 	}
 
-	// Before that, bpf_skb_adjust_room cannot add an Ethernet header, and fails only when it runs.
-	const linux513 = 5<<16 | 13<<8
-	if version, err := features.LinuxVersionCode(); err != nil || version < linux513 {
+	if version, err := features.LinuxVersionCode(); err != nil || version < OldestLinux {
 		return nl.Link{}, errors.New("it needs Linux 5.13 or newer")
 	}
 

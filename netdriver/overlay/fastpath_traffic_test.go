@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cilium/ebpf/features"
 	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/netdriver/fastpath"
@@ -53,6 +54,9 @@ func (n *node) startFastPath(t *testing.T) (stop func()) {
 
 func newFastPair(t *testing.T) *fastPair {
 	t.Helper()
+	if version, err := features.LinuxVersionCode(); err == nil && version < fastpath.OldestLinux {
+		t.Skip("this kernel is too old for the fast path")
+	}
 	p, w := &fastPair{}, testNetwork(0)
 	p.a, p.b = nodes(t)
 	p.one = p.a.join(t, w, 2, "one")
