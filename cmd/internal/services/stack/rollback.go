@@ -69,13 +69,14 @@ func (p rollbackPlan) steps(state *clusterState, failed *rollout) plan {
 
 	var toRestart []string
 	for _, service := range p.Restore {
-		switch {
-		case shouldRestore(state, failed, service.Spec.Name):
-			target.Services = append(target.Services, service)
-		case state.service(service.Spec.Name) != nil && failed.hasEditedFilesOf(service):
-			// Only the start of a replica brings the earlier files back, and a failed migration does not start again.
-			target.Services = append(target.Services, service)
+		// Only the start of a replica brings the earlier files back. The earlier replicas may still run: after a failed
+		// migration, or if their successors have started first.
+		needsItsFiles := state.service(service.Spec.Name) != nil && failed.hasEditedFilesOf(service)
+		if needsItsFiles {
 			toRestart = append(toRestart, service.Spec.Name)
+		}
+		if needsItsFiles || shouldRestore(state, failed, service.Spec.Name) {
+			target.Services = append(target.Services, service)
 		}
 	}
 	return newPlan(state, target, p.Remove, toRestart...)
