@@ -61,6 +61,7 @@ func TestFastPath(t *testing.T) {
 	awaitPath(true)
 	wantMatch(t, "info", worker.MustMinictl("info"), `Overlay Fast Path: on`)
 	awaitPrinted(l, manager, "cluster status", `fast path is active on host1 and host2`)
+	awaitPrinted(l, manager, "doctor", `fast path is active`)
 
 	t.Log("a daemon is killed")
 	address := addressOf(manager, "back1")

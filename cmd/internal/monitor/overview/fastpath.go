@@ -40,6 +40,9 @@ func describeFastPath(hosts []Host, add func(api.Finding)) {
 		note = problem.FastPathPartial
 		sentences = append(sentences, "Packets of "+list(lacking[reason])+" take the usual path: "+reason+".")
 	}
+	if len(active) == 0 {
+		sentences = append(sentences, "To turn the fast path off, run `minictl cluster update --fast-path=false`.")
+	}
 	add(note.New("", api.Finding{Cause: strings.Join(sentences, " ")}))
 }
 

@@ -19,7 +19,8 @@ func (o *Overview) Problems(ctx context.Context) []api.Finding {
 
 	problems := v.problems()
 	for _, f := range v.Findings {
-		if problem.WrongClock.Is(f) && !f.IsProblem() { // no probe sees that all clocks have jumped alike
+		// No probe sees that all clocks have jumped alike, or which path packets take.
+		if !f.IsProblem() && problem.IsAny(f, problem.WrongClock, problem.FastPath, problem.FastPathPartial) {
 			problems = append(problems, f)
 		}
 	}
