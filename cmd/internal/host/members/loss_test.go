@@ -74,7 +74,7 @@ func TestHostWithDataStays(t *testing.T) {
 
 	removeDownHost := func(ctx context.Context, force bool) error { return ms.NodeRemove(ctx, "b", force) }
 	needsForce(t, "is down, and has the data of db.2.\n", removeDownHost)
-	needsForce(t, "repeat this command:\n    minictl volume restore pg\n", removeDownHost)
+	needsForce(t, "\n    minictl node evacuate ", removeDownHost)
 	if err := ms.NodeRemove(t.Context(), "c", false); !errors.Is(err, errFirm{}) {
 		t.Errorf("with the data of a removed service: %v", err)
 	}

@@ -44,7 +44,7 @@ func TestSummary(t *testing.T) {
 		want        []string
 		not         string
 	}{
-		{"A", "a", cluster.Status{HasLeader: true}, nil, []string{"One host, a. minictl cluster token"}, "Without"},
+		{"A", "a", cluster.Status{HasLeader: true}, nil, []string{"One host, a. minictl node add"}, "Without"},
 		{"A b", "a", cluster.Status{HasLeader: true}, map[cluster.NodeID]uint64{"a": 0, "b": 0},
 			[]string{"2 hosts; the quorum needs the manager a", "Without a, " + away, "minictl cluster recover is run on another.", "All hosts are up to date."}, "Down"},
 		{"A b", "b", cluster.Status{HasLeader: true}, map[cluster.NodeID]uint64{"a": 0, "b": 12},
