@@ -66,6 +66,63 @@ func TestReleasesWithUploads(t *testing.T) {
 	wantMatch(t, "web's first address", inReplica(p, h, "client", "wget -qO- "+address+"/order"), `start 4$`)
 }
 
+func TestRollbackBringsFilesBackToReplicasThatStillRun(t *testing.T) {
+	t.Parallel()
+	_, h, p := startAlone(t)
+	p.write("www/index.html", "first")
+	p.write("compose.yaml", `
+services:
+  web:
+    image: busybox
+    init: true
+    restart: always
+    x-routes: ["http://shop.test:80"]
+    volumes: [{type: bind, source: ./www, target: /www, x-mount: sync}]
+    command: sh -c '! grep broken /www/index.html && exec httpd -f -h /www'
+    deploy: {update_config: {monitor: 100ms, order: start-first}}
+`)
+	p.run(h, 0, "minictl deploy")
+	p.write("www/index.html", "broken")
+	p.run(h, 1, "minictl deploy")
+	wantMatch(t, "the site", p.run(h, 0, curlShop), `^first 200$`)
+}
+
+func TestRequestsWaitForAMove(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	h1, h2 := pair(t, l)
+	h1.MustMinictl("volume", "create", "p_www")
+	p := newAppFolder(t, "p")
+	p.write("compose.yaml", `
+services:
+  web:
+    image: busybox
+    restart: always
+    stop_grace_period: 1s
+    x-routes: ["http://shop.test:80"]
+    volumes: ["www:/www"]
+    pre_start: [{command: touch /www/index.html}]
+    command: httpd -f -h /www
+    deploy: {replicas: 2, update_config: {monitor: 100ms, order: start-first}}
+volumes: {www: {}}
+`)
+	p.run(h1, 0, "minictl deploy")
+
+	moved := make(chan string, 1)
+	go func() {
+		out, errs, _ := h1.Minictl("volume", "move", "p_www", "host2")
+		moved <- out + errs
+	}()
+	for len(moved) == 0 {
+		if got := h2.MustRun("sh", "-c", curlShop); strings.TrimSpace(got) != "200" {
+			t.Errorf("a visitor got %s\n%s", got, h2.MustMinictl("service", "ps", "--no-trunc", "p_web"))
+		}
+	}
+	if said := <-moved; len(serviceContainers(h2, "p_web")) != 2 {
+		t.Errorf("the replicas have not moved:\n%s", said)
+	}
+}
+
 func TestHooksAndJobs(t *testing.T) {
 	t.Parallel()
 	_, h, p := startAlone(t)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -87,6 +88,8 @@ func (m *Mover) releaseHolds(ctx context.Context, moveID string) error {
 
 // rebindReplicas binds the replicas of a committed move to the target, and deletes the holds in the same transaction.
 func (m *Mover) rebindReplicas(ctx context.Context, moveID string) error {
+	const reportTimeout = transfer.CallTimeout / 2 // the target may have died since its commit
+	began := time.Now()
 	return transfer.Poll(ctx, transfer.DowntimePollInterval, func() (done bool, err error) {
 		byMove, err := m.loadHolds(ctx, store.ReadFromLeader)
 		if err != nil {
@@ -106,6 +109,10 @@ func (m *Mover) rebindReplicas(ctx context.Context, moveID string) error {
 			// Wait for the reports. The leader goes by them, and would bind the replicas back to the source.
 			return false, nil
 		}
+		if slices.ContainsFunc(holds, v.lacksTargetsReport) && time.Since(began) < reportTimeout {
+			// The leader would take the data for missing, and the proxies would give up the requests that wait for the replicas.
+			return false, nil
+		}
 
 		txn, err := v.rebindTxn(holds)
 		if err != nil {
@@ -117,6 +124,12 @@ func (m *Mover) rebindReplicas(ctx context.Context, moveID string) error {
 		}
 		return true, err
 	})
+}
+
+// lacksTargetsReport is false on a source that is a worker, which never sees that report.
+func (v *view) lacksTargetsReport(h hold) bool {
+	seesTarget := v.workerID == "" || v.workerID == h.Handover.Node
+	return seesTarget && !transfer.HasLiveVolume(v.Node(h.Handover.Node), h.Volume)
 }
 
 // isReportedOnSourceOnly reports whether the hosts' lists of volumes in the store still show a moved volume on its source alone.
