@@ -42,11 +42,11 @@ const (
 // Options are the flags that select the daemon.
 type Options struct {
 	Host, Context string
-	Node          string            // the host that the daemon passes commands on to; only the flag sets it
-	Batch         bool              // ssh must ask the user nothing
-	AnyManager    bool              // the command is not about one host, so a context may send it to another manager
+	Node          string // the host that the daemon passes commands on to; only the flag sets it
+	Batch         bool   // ssh must ask the user nothing
+	AnyManager    bool   // the command is not about one host, so a context may send it to another manager
 	// OnlyReads lets a command that runs for long, and changes nothing, go on with another manager.
-	OnlyReads bool
+	OnlyReads     bool
 	Warn          func(text string) // tells the user that it does
 	tls, verify   bool
 	ca, cert, key string
