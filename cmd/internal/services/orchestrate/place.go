@@ -110,10 +110,19 @@ func (p *plan) pick(s *object.Service, t *object.Task) (node string, code object
 	if len(tied) > 0 && slices.ContainsFunc(p.Nodes, fitsElsewhere) {
 		code, why = object.WaitJoined, p.explainTie(s, t, p.nodes[tied[0]], v)
 	}
+	if t.WaitsFor == object.WaitHold && p.isPinnedAwayFromData(s) {
+		code = object.WaitHold // a move ends only when the pin has followed the data, and requests must wait until then
+	}
 	if why != "" {
 		return "", code, schedule.Unsuitable(why)
 	}
 	return "", object.WaitHost, waiting
+}
+
+func (p *plan) isPinnedAwayFromData(s *object.Service) bool {
+	pinned := volumebinding.PinnedHost(s.Spec)
+	hosts := p.data.DataHosts(s.Spec.Name)
+	return pinned != "" && len(hosts) == 1 && hosts[0] != pinned
 }
 
 // stay ranks the predecessor's host first if other hosts may lack something: the files behind a bind mount, a device,
