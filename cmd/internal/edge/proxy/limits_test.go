@@ -53,7 +53,11 @@ func (c pipeFrom) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.ParseIP(c.
 
 func (l *pipes) dial(from string) net.Conn {
 	near, far := net.Pipe()
-	l.conns <- pipeFrom{far, from}
+	select {
+	case l.conns <- pipeFrom{far, from}:
+	case <-l.closed: // a check can begin in the instant in which a test ends
+		far.Close()
+	}
 	return near
 }
 
