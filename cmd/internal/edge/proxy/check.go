@@ -82,11 +82,12 @@ func (p *Proxy) checkUntilSound(key string, counts *counts) {
 			return
 		}
 
+		began := time.Now()
 		result, fails := r.check()
 		if !fails {
 			return
 		}
-		failingSince = cmp.Or(failingSince, time.Now())
+		failingSince = cmp.Or(failingSince, began) // the wait for an answer that never came counts too
 		if time.Since(failingSince) >= checkGrace {
 			state.failure.Store(&result)
 		}

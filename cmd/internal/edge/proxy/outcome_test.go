@@ -77,6 +77,21 @@ func TestWhichRequestsFailARoute(t *testing.T) {
 	}
 }
 
+func TestFrozenSiteWithOneVisitorFailsWithin20Seconds(t *testing.T) {
+	simulate(t, func(t *testing.T, s sim) {
+		defer s.replaceApp(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }).Close()
+		conn := s.send(visitor, getOf("/"))
+		pass(2 * time.Second)
+		conn.Close()
+
+		pass(18 * time.Second)
+		if got := s.Counts()[0]; !isFailing(got) {
+			t.Errorf("%+v", got)
+		}
+		pass(2 * time.Hour)
+	})
+}
+
 func (s sim) replaceApp(app http.HandlerFunc) io.Closer {
 	upstream, server := newPipes(), &http.Server{Handler: app}
 	go func() { _ = server.Serve(upstream) }()
