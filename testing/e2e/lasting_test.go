@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"github.com/minictl/minictl/testing/lab"
 	"github.com/minictl/minictl/testing/tier"
 )
@@ -170,7 +172,13 @@ volumes: {db1: {}, db2: {}}
 	second := h1.MustMinictl("service", "ps", "-q", "p_db2")
 	wantMatch(t, "a bad release", p.run(h1, 1, "V=bad minictl deploy"), `(?s)updated one at a time.*p_db1 has failed`)
 	wantMatch(t, "the second member's tasks", h1.MustMinictl("service", "ps", "-q", "p_db2"), "^"+second+"$")
-	wantMatch(t, "a good release", p.run(h1, 0, "V=2 minictl deploy"), "waits for p_db1")
+	p.run(h1, 0, "V=2 minictl deploy")
+	updateOf := func(name string) *swarm.UpdateStatus {
+		return inspect[swarm.Service](t, h1.MustMinictl("service", "inspect", name)).UpdateStatus
+	}
+	if ended, began := updateOf("p_db1").CompletedAt, updateOf("p_db2").StartedAt; began.Before(*ended) {
+		t.Errorf("the second member's update began at %s, before the first one's ended at %s", began, ended)
+	}
 
 	h2.Halt()
 	awaitPrinted(l, h1, "service ls -f name=p_db", "0/1")
