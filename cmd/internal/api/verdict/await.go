@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -29,6 +31,9 @@ func (fetch Source) Await(ctx context.Context, services, earlierTasks []string, 
 	lastConverging := time.Now()
 	for len(services) > 0 {
 		response, err := fetch(ctx, request)
+		if err == nil && excuseAbortedUpdates(request.Services, response.Verdicts) {
+			continue
+		}
 		if err == nil {
 			request.History = response.History
 			unready = response.Verdicts
@@ -46,6 +51,20 @@ func (fetch Source) Await(ctx context.Context, services, earlierTasks []string, 
 		}
 	}
 	return unready
+}
+
+// excuseAbortedUpdates marks paused and rolled back updates as earlier ones, and reports whether it has found a new one. A service
+// keeps such a status from a failed release, which is often the very reason for a restore.
+func excuseAbortedUpdates(services []api.WatchedService, verdicts map[string]api.Verdict) (hasChanged bool) {
+	for i, service := range services {
+		update := &swarm.UpdateStatus{State: verdicts[service.Service].UpdateState}
+		isAborted := IsPaused(update) || IsRolledBack(update)
+		if isAborted && !wasAbortedEarlier(update, service.EarlierUpdate) {
+			services[i].EarlierUpdate = update
+			hasChanged = true
+		}
+	}
+	return hasChanged
 }
 
 // DescribeUnready returns a line for each result of Await.
