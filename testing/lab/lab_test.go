@@ -387,7 +387,11 @@ func TestPowerCutKeepsTheDiskAlone(t *testing.T) {
 	l := New(t)
 	h := l.Host("host1")
 	h.MustRun("sh", "-c", "touch /run/lost /var/lib/minictl/kept; mkdir -p /sys/fs/cgroup/*/minictl/x")
-	p := h.Start("sh", "-c", "sleep 600 & sleep 601")
+
+	// A process that is still starting can fail by itself while the host goes down. So this one says when it only waits.
+	h.MustRun("mkfifo", "/run/started", "/run/never")
+	p := h.Start("sh", "-c", "sleep 600 & echo >/run/started; read line </run/never")
+	h.MustRun("cat", "/run/started")
 	h.Halt()
 	if code, err := p.Wait(0); err != nil || code != 137 {
 		t.Errorf("process after the power cut: %d, %v", code, err)
