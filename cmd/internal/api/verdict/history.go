@@ -85,7 +85,7 @@ func (e *evaluation) updateTimers() {
 	e.updateTimer(&h.HostDownSince, e.replicas.StopUnconfirmed)
 
 	daemonDown := slices.ContainsFunc(e.tasks, func(task swarm.Task) bool {
-		return !hasEnded(task) && e.cluster.nodeState(task.NodeID) == swarm.NodeStateUnknown
+		return !api.TaskEnded(task) && e.cluster.nodeState(task.NodeID) == swarm.NodeStateUnknown
 	})
 	e.updateTimer(&h.DaemonDownSince, daemonDown)
 	if daemonDown && !e.hasTimedOut(h.DaemonDownSince) {

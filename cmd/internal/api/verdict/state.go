@@ -59,16 +59,8 @@ func (c ClusterState) nodeState(id string) swarm.NodeState {
 func (c ClusterState) hasUnreachableTask() bool {
 	return slices.ContainsFunc(c.Tasks, func(task swarm.Task) bool {
 		state := c.nodeState(task.NodeID)
-		return !hasEnded(task) && state != "" && state != swarm.NodeStateReady
+		return !api.TaskEnded(task) && state != "" && state != swarm.NodeStateReady
 	})
-}
-
-func hasEnded(task swarm.Task) bool {
-	switch task.Status.State {
-	case swarm.TaskStateComplete, swarm.TaskStateFailed, swarm.TaskStateRejected, swarm.TaskStateShutdown, swarm.TaskStateOrphaned:
-		return true
-	}
-	return false
 }
 
 // isWaiting reports whether a task has not started yet, and its error says what it waits for.

@@ -23,6 +23,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/inspect"
 	"github.com/minictl/minictl/cmd/internal/cli/jobs"
 	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
+	"github.com/minictl/minictl/cmd/internal/pkg/plural"
 )
 
 // NewCommand returns the minictl cluster command.
@@ -201,7 +202,7 @@ func runJoin(ctx context.Context, cl joinClient, c *console.Console, req api.Clu
 	if res.NodeRole == api.RoleWorker {
 		as = "worker"
 	}
-	fmt.Fprintf(out, "This host joined the cluster as %s %s (%s): %s.\n", as, res.NodeName, res.NodeID, nodes(res.Nodes))
+	fmt.Fprintf(out, "This host joined the cluster as %s %s (%s): %s.\n", as, res.NodeName, res.NodeID, plural.Count(res.Nodes, "node"))
 	writeNotice(out, res.Notice)
 	if len(res.Unreached) > 0 {
 		fmt.Fprintf(out, "Warning: the containers of these hosts cannot be reached yet: %s. Is that UDP port open? minictl doctor says more.\n",
@@ -209,13 +210,6 @@ func runJoin(ctx context.Context, cl joinClient, c *console.Console, req api.Clu
 	}
 	c.Warn(res.Warnings)
 	return nil
-}
-
-func nodes(n int) string {
-	if n == 1 {
-		return "1 node"
-	}
-	return fmt.Sprintf("%d nodes", n)
 }
 
 func newLeaveCommand(c *console.Console) *cobra.Command {

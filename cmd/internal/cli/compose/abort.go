@@ -61,7 +61,7 @@ func newExitTracker(rule abortRule, watched []service, before []swarm.Task) *exi
 	t := &exitTracker{rule: rule, watched: watched, seen: map[string]bool{}, hasExit: map[string]bool{}}
 	for _, task := range before {
 		isOfStopped := slices.ContainsFunc(watched, func(s service) bool { return s.Service.ID == task.ServiceID && s.isStopped() })
-		t.seen[task.ID] = ended(task) || !wanted(task) || isOfStopped
+		t.seen[task.ID] = api.TaskEnded(task) || !api.TaskWanted(task) || isOfStopped
 	}
 	return t
 }
@@ -71,7 +71,7 @@ func (t *exitTracker) observe(tasks []swarm.Task) bool {
 	var exits []replica
 	for _, s := range t.watched {
 		for _, task := range tasks {
-			if task.ServiceID == s.Service.ID && ended(task) && !t.seen[task.ID] {
+			if task.ServiceID == s.Service.ID && api.TaskEnded(task) && !t.seen[task.ID] {
 				t.seen[task.ID] = true
 				t.hasExit[s.name] = true
 				exits = append(exits, replica{service: s, task: task})

@@ -295,7 +295,7 @@ func (r *changeRunner) tasksOf(st *step) []swarm.Task {
 // replicasYetToStop returns the replicas that must end before a step is finished.
 func (r *changeRunner) replicasYetToStop(st *step) (replicas []replica) {
 	for _, task := range r.tasksOf(st) {
-		if !ended(task) && (r.change.stopsReplicas || isToldToStop(task)) {
+		if !api.TaskEnded(task) && (r.change.stopsReplicas || isToldToStop(task)) {
 			replicas = append(replicas, replica{service: st.service, task: task, host: hostOf(r.hosts, task)})
 		}
 	}
@@ -306,7 +306,7 @@ func (r *changeRunner) replicasYetToStop(st *step) (replicas []replica) {
 // leader does not replace them, because they still serve.
 func (r *changeRunner) replicasThatStay(st *step) (replicas []replica) {
 	for _, task := range r.tasksOf(st) {
-		if !r.change.stopsReplicas && wanted(task) && hasProcess(task) {
+		if !r.change.stopsReplicas && api.TaskWanted(task) && api.TaskHasProcess(task) {
 			replicas = append(replicas, replica{service: st.service, task: task, host: hostOf(r.hosts, task)})
 		}
 	}
@@ -326,7 +326,7 @@ func (r *changeRunner) replicasToldToStop() (replicas []replica) {
 }
 
 // isToldToStop reports whether a task's container still runs although the leader no longer wants the task.
-func isToldToStop(task swarm.Task) bool { return !wanted(task) && hasProcess(task) }
+func isToldToStop(task swarm.Task) bool { return !api.TaskWanted(task) && api.TaskHasProcess(task) }
 
 // update gives a service a copy of its spec, changed by edit.
 func (p *project) update(ctx context.Context, s service, edit func(*swarm.ServiceSpec)) error {

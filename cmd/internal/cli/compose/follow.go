@@ -165,7 +165,7 @@ func (r *logReader) catchUpOn(ctx context.Context, one replica) error {
 		return err
 	}
 
-	if !ended(one.task) || one.id() == "" || r.positions[prefix].exited {
+	if !api.TaskEnded(one.task) || one.id() == "" || r.positions[prefix].exited {
 		return nil
 	}
 	return r.print(one.service, api.LogLine{Slot: one.task.Slot, Host: one.host.name, Exited: new(one.exitCode())})

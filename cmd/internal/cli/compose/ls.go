@@ -96,7 +96,7 @@ func listProjects(ctx context.Context, p *project, all bool) (rows []listed, err
 		states[s.Service.Spec.Labels[api.LabelStack]] = map[container.ContainerState]int{}
 	}
 	for _, r := range replicas {
-		if all || !ended(r.task) {
+		if all || !api.TaskEnded(r.task) {
 			states[r.service.Service.Spec.Labels[api.LabelStack]][r.state()]++
 		}
 	}

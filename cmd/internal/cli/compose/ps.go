@@ -110,7 +110,7 @@ func (p *project) rows(ctx context.Context, services []service, o psOptions) ([]
 		return nil, err
 	}
 	if !o.all && len(o.statuses) == 0 {
-		replicas = slices.DeleteFunc(replicas, func(r replica) bool { return ended(r.task) })
+		replicas = slices.DeleteFunc(replicas, func(r replica) bool { return api.TaskEnded(r.task) })
 	}
 
 	var rows []*psRow

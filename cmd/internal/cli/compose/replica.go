@@ -10,6 +10,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // stateUnknown is the state of a replica whose host is down.
@@ -47,7 +49,7 @@ func replicasOf(services []service, tasks []swarm.Task, hosts []host) (out []rep
 	for _, s := range services {
 		var all []replica
 		for _, t := range tasks {
-			if t.ServiceID == s.Service.ID && (t.DesiredState != swarm.TaskStateRemove || hasProcess(t)) {
+			if t.ServiceID == s.Service.ID && (t.DesiredState != swarm.TaskStateRemove || api.TaskHasProcess(t)) {
 				all = append(all, replica{service: s, task: t, host: hostOf(hosts, t)})
 			}
 		}
@@ -124,7 +126,7 @@ func (p *project) running(ctx context.Context, names []string) ([]replica, error
 	}
 
 	all, err := p.replicas(ctx, services)
-	return slices.DeleteFunc(all, func(r replica) bool { return !hasProcess(r.task) }), err
+	return slices.DeleteFunc(all, func(r replica) bool { return !api.TaskHasProcess(r.task) }), err
 }
 
 // checkContainer says why a replica's container is out of reach.
@@ -167,16 +169,16 @@ func (r replica) exitCode() int {
 	return 0
 }
 
-func (r replica) runs() bool { return r.host.up && hasProcess(r.task) }
+func (r replica) runs() bool { return r.host.up && api.TaskHasProcess(r.task) }
 
 func (r replica) serves() bool {
-	return wanted(r.task) && r.task.Status.State == swarm.TaskStateRunning
+	return api.TaskServes(r.task)
 }
 
 // state is the replica's in docker's words, as far as its task tells.
 func (r replica) state() container.ContainerState {
 	switch {
-	case ended(r.task):
+	case api.TaskEnded(r.task):
 		return container.StateExited
 	case r.runs():
 		return container.StateRunning
@@ -205,19 +207,4 @@ func (r replica) status() string {
 	default:
 		return "Waiting: " + cmp.Or(why, r.task.Status.Message)
 	}
-}
-
-// hasProcess includes a task that is not ready yet.
-func hasProcess(t swarm.Task) bool {
-	return t.Status.ContainerStatus != nil && (t.Status.State == swarm.TaskStateRunning || t.Status.State == swarm.TaskStateStarting)
-}
-
-func ended(t swarm.Task) bool {
-	return slices.Contains([]swarm.TaskState{
-		swarm.TaskStateComplete, swarm.TaskStateShutdown, swarm.TaskStateFailed, swarm.TaskStateRejected, swarm.TaskStateOrphaned,
-	}, t.Status.State)
-}
-
-func wanted(t swarm.Task) bool {
-	return t.DesiredState != swarm.TaskStateShutdown && t.DesiredState != swarm.TaskStateRemove
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 func (g *global) newKillCommand() *cobra.Command {
@@ -127,7 +129,7 @@ func (p *project) runningContainers(ctx context.Context, services []service, one
 	if err != nil {
 		return nil, err
 	}
-	all = slices.DeleteFunc(all, func(r replica) bool { return !hasProcess(r.task) })
+	all = slices.DeleteFunc(all, func(r replica) bool { return !api.TaskHasProcess(r.task) })
 	all = append(all, oneOffs...)
 	if len(all) == 0 {
 		fmt.Fprintf(p.c.Err, "No replica is running: see %s ps -a\n", p.command())

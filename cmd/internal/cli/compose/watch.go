@@ -150,10 +150,10 @@ func (p *project) wait(ctx context.Context, names []string) (code int, err error
 		left = slices.DeleteFunc(left, func(r replica) bool {
 			i := slices.IndexFunc(tasks, func(t swarm.Task) bool { return t.ID == r.task.ID })
 			switch {
-			case i < 0 || ended(tasks[i]) && (tasks[i].Status.ContainerStatus == nil || tasks[i].Status.State == swarm.TaskStateOrphaned):
+			case i < 0 || endedWithoutExitCode(tasks[i]):
 				p.c.Warn([]string{r.name() + " has ended without an exit code"})
 				code = max(code, 1)
-			case ended(tasks[i]):
+			case api.TaskEnded(tasks[i]):
 				r.task = tasks[i]
 				fmt.Fprintf(p.c.Out, "container %q exited with status code %d\n", r.id(), r.exitCode())
 				code = max(code, r.exitCode())
@@ -164,4 +164,9 @@ func (p *project) wait(ctx context.Context, names []string) (code int, err error
 		})
 	}
 	return code, nil
+}
+
+// endedWithoutExitCode reports whether a task has ended before it had a container, or was lost with its host.
+func endedWithoutExitCode(task swarm.Task) bool {
+	return api.TaskEnded(task) && (task.Status.ContainerStatus == nil || task.Status.State == swarm.TaskStateOrphaned)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/checkout"
 	"github.com/minictl/minictl/cmd/internal/pkg/filetree"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 )
 
 // This file plans how the edits of a relative mount get into the volume that stands for it; see api/projectfiles.go.
@@ -144,7 +145,7 @@ func (a *Application) chooseFiles(ctx context.Context, v Volume, instances []Vol
 		} else if deployedTree != nil {
 			isInRelease = deployedTree.Digest() == packed.tree.Digest() && !v.source.addsExecutables(packed.tree, deployedTree.Executables())
 		}
-		lacking := only(state.Names, func(name string) bool { return !packed.tree.HasFile(name) })
+		lacking := xslices.Filter(state.Names, func(name string) bool { return !packed.tree.HasFile(name) })
 
 		switch {
 		case instance.Files == nil:
@@ -207,7 +208,8 @@ func (a *Application) addEdits(ctx context.Context, v Volume, packed packedFiles
 
 	a.Configs = append(a.Configs, v.source.toConfig(packed.archive))
 	a.Notes = append(a.Notes, "the edited "+v.Path+" travels to its volume as a config, which is not encrypted")
-	if names := only(packed.tree.Files(), func(name string) bool { return sensitive.MatchString(path.Base(name)) }); len(names) > 0 {
+	isSensitive := func(name string) bool { return sensitive.MatchString(path.Base(name)) }
+	if names := xslices.Filter(packed.tree.Files(), isSensitive); len(names) > 0 {
 		a.Notes = append(a.Notes, fmt.Sprintf(showsSecrets, some(names)))
 	}
 	return true

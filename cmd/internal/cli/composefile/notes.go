@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 )
 
 // NotesOn returns the notes that are worth saying when the services with these full names change. The others were said before.
@@ -52,7 +53,7 @@ const stopsUnhealthy = "an unhealthy replica of %s is stopped, where compose lea
 
 // NoteImageChecks says what a health check does here, of the services that have theirs from their image alone.
 func (a *Application) NoteImageChecks(checked []string) {
-	services := only(a.Services, func(s Service) bool {
+	services := xslices.Filter(a.Services, func(s Service) bool {
 		return slices.Contains(checked, s.Spec.Name) && !api.IsJob(s.Spec) && s.Spec.TaskTemplate.ContainerSpec.Healthcheck == nil
 	})
 
@@ -92,7 +93,7 @@ func (t *translation) noteTraps(all []*service) {
 // having returns the services with replicas that have something, and a list of their names.
 func having(all []*service, has func(*service) bool) ([]*service, string) {
 	var names []string
-	concerned := only(all, func(s *service) bool { return s.GetScale() > 0 && has(s) })
+	concerned := xslices.Filter(all, func(s *service) bool { return s.GetScale() > 0 && has(s) })
 	for _, s := range concerned {
 		names = append(names, s.Name)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/routing"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 )
 
 // enable turns on the profiles of the services that a command names, and applies --scale.
@@ -80,11 +81,11 @@ func (p *Project) Select(app *Application, names []string, alone bool) *Applicat
 	}
 
 	out := *app
-	out.Services = only(app.Services, func(s Service) bool { return chosen[s.Spec.Name] })
-	out.Networks = only(app.Networks, func(n Network) bool { return used["network "+n.Name] })
-	out.Volumes = only(app.Volumes, func(v Volume) bool { return used["volume "+v.Name] })
-	out.Secrets = only(app.Secrets, func(s swarm.SecretSpec) bool { return used["secret "+s.Name] })
-	out.Configs = only(app.Configs, func(c swarm.ConfigSpec) bool { return used["config "+c.Name] })
+	out.Services = xslices.Filter(app.Services, func(s Service) bool { return chosen[s.Spec.Name] })
+	out.Networks = xslices.Filter(app.Networks, func(n Network) bool { return used["network "+n.Name] })
+	out.Volumes = xslices.Filter(app.Volumes, func(v Volume) bool { return used["volume "+v.Name] })
+	out.Secrets = xslices.Filter(app.Secrets, func(s swarm.SecretSpec) bool { return used["secret "+s.Name] })
+	out.Configs = xslices.Filter(app.Configs, func(c swarm.ConfigSpec) bool { return used["config "+c.Name] })
 	out.Builds = neededBuilds(app.Builds, used)
 
 	for _, s := range app.Services {
@@ -131,10 +132,6 @@ func uses(spec swarm.ServiceSpec, used map[string]bool) {
 	for _, r := range c.Configs {
 		used["config "+r.ConfigName] = true
 	}
-}
-
-func only[T any](all []T, keep func(T) bool) []T {
-	return slices.DeleteFunc(slices.Clone(all), func(v T) bool { return !keep(v) })
 }
 
 // FullName returns the cluster's name for a service of the files.

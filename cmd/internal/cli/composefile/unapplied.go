@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	mobyvolume "github.com/moby/moby/api/types/volume"
 
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	rules "github.com/minictl/minictl/runtime/container"
 )
 
@@ -98,7 +99,7 @@ func (s Service) MountsPaths() bool {
 
 // CompareMounts adds the paths that a host has replaced since it gave them to a replica, as far as the files mount them.
 func (a *Application) CompareMounts(s Service, host string, replaced []string) {
-	replaced = only(replaced, func(source string) bool {
+	replaced = xslices.Filter(replaced, func(source string) bool {
 		return !rules.IsSameOnAllHosts(source) &&
 			slices.ContainsFunc(s.Spec.TaskTemplate.ContainerSpec.Mounts, func(m mount.Mount) bool { return m.Source == escape(source) })
 	})

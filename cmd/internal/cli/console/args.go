@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/minictl/minictl/cmd/internal/pkg/plural"
 )
 
 // NoArgs refuses any argument.
@@ -48,18 +50,11 @@ func wanted(low, high int) string {
 	case high == 0:
 		return "no arguments"
 	case low == high:
-		return plural("exactly", low)
+		return "exactly " + plural.Count(low, "argument")
 	case high < 0:
-		return plural("at least", low)
+		return "at least " + plural.Count(low, "argument")
 	}
 	return fmt.Sprintf("%d to %d arguments", low, high)
-}
-
-func plural(how string, n int) string {
-	if n == 1 {
-		return how + " 1 argument"
-	}
-	return fmt.Sprintf("%s %d arguments", how, n)
 }
 
 // EachError calls do for every name, as docker does for commands that take several objects. It prints each name that

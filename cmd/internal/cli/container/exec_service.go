@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
@@ -68,7 +69,7 @@ func findReplica(ctx context.Context, c *console.Console, ref string) (swarm.Tas
 		return swarm.Task{}, err
 	}
 
-	tasks := slices.DeleteFunc(list.Items, func(t swarm.Task) bool { return !hasProcess(t) || named && !isReplica(t, replica) })
+	tasks := slices.DeleteFunc(list.Items, func(t swarm.Task) bool { return !api.TaskHasProcess(t) || named && !isReplica(t, replica) })
 	if !slices.ContainsFunc(tasks, isWanted) {
 		tasks = slices.DeleteFunc(tasks, func(t swarm.Task) bool { return isStranded(ctx, cl, t) })
 	}
@@ -80,11 +81,6 @@ func findReplica(ctx context.Context, c *console.Console, ref string) (swarm.Tas
 		return swarm.Task{}, fmt.Errorf("replica %s is not running%s: see `minictl service ps %s`", ref, where, service)
 	}
 	return swarm.Task{}, fmt.Errorf("no replica of service %s is running%s: see `minictl service ps %s`", service, where, service)
-}
-
-// hasProcess includes a task that is not ready yet, since that is one which people want to look into.
-func hasProcess(t swarm.Task) bool {
-	return t.Status.ContainerStatus != nil && (t.Status.State == swarm.TaskStateRunning || t.Status.State == swarm.TaskStateStarting)
 }
 
 // isWanted reports whether a task is meant to go on. A job's is meant to complete.

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/forward"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
@@ -86,7 +86,7 @@ func (t *target) replica(ctx context.Context) (destination, error) {
 	if err != nil {
 		return destination{}, err
 	}
-	ready := task.Status.State == swarm.TaskStateRunning && task.DesiredState != swarm.TaskStateShutdown
+	ready := api.TaskServes(task)
 	return destination{task.NodeID, task.Status.ContainerStatus.ContainerID, ready}, nil
 }
 

@@ -53,7 +53,7 @@ func (s *stackState) addressesOf(service *swarm.Service) []address {
 
 	// Any other port is open only where a task runs.
 	for _, task := range s.tasksOf(service) {
-		if !isRunning(task) {
+		if !api.TaskServes(task) {
 			continue
 		}
 

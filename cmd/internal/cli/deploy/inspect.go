@@ -110,7 +110,7 @@ func planInspections(stack *stackState, app *composefile.Application, bindings [
 		}
 
 		for _, task := range stack.tasksOf(existing) {
-			if !isRunning(task) {
+			if !api.TaskServes(task) {
 				continue
 			}
 			for _, m := range task.Spec.ContainerSpec.Mounts {

@@ -189,7 +189,7 @@ func (d *deployer) withVisitors(ctx context.Context, stack *stackState, failure 
 func taskWarnings(stack *stackState) (warnings []string) {
 	for _, service := range stack.ownServices() {
 		for _, task := range stack.tasksOf(&service) {
-			if isRunning(task) && task.Status.Err != "" {
+			if api.TaskServes(task) && task.Status.Err != "" {
 				warnings = append(warnings, service.Spec.Name+": "+task.Status.Err)
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 )
 
@@ -24,7 +25,7 @@ func (d *deployer) resolveSite(project *composefile.Project, stack *stackState) 
 		cluster.Hosts = append(cluster.Hosts, node.Description.Hostname)
 	}
 	for _, service := range stack.ownServices() {
-		hasRunningTask := slices.ContainsFunc(stack.tasksOf(&service), isRunning)
+		hasRunningTask := slices.ContainsFunc(stack.tasksOf(&service), api.TaskServes)
 		cluster.Services = append(cluster.Services, composefile.Deployed{Spec: service.Spec, Runs: hasRunningTask})
 	}
 	return project.Site(cluster, caller), nil

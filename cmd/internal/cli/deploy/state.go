@@ -202,12 +202,6 @@ func (s *stackState) tasksOf(service *swarm.Service) []swarm.Task {
 	return slices.DeleteFunc(slices.Clone(s.tasks), func(t swarm.Task) bool { return t.ServiceID != service.ID })
 }
 
-// isRunning reports whether a task runs and is not being stopped.
-func isRunning(task swarm.Task) bool {
-	isStopping := task.DesiredState == swarm.TaskStateShutdown || task.DesiredState == swarm.TaskStateRemove
-	return task.Status.State == swarm.TaskStateRunning && !isStopping
-}
-
 // withNetworkNames returns spec with network names in place of network IDs, which is the form that a release stores.
 func (s *stackState) withNetworkNames(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	spec.TaskTemplate.Networks = slices.Clone(spec.TaskTemplate.Networks)

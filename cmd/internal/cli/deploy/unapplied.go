@@ -56,7 +56,7 @@ func (h *hostInspection) reportUnapplied(app *composefile.Application, plan api.
 // completedAt returns when a job last completed. It returns the zero time if the service is running or has a schedule.
 func (s *stackState) completedAt(name string) (last time.Time) {
 	service := s.service(name)
-	if service == nil || api.Scheduled(&service.Spec) || slices.ContainsFunc(s.tasksOf(service), isRunning) {
+	if service == nil || api.Scheduled(&service.Spec) || slices.ContainsFunc(s.tasksOf(service), api.TaskServes) {
 		return last
 	}
 

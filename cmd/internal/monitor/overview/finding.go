@@ -16,6 +16,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
+	"github.com/minictl/minictl/cmd/internal/pkg/plural"
 )
 
 // littleShare is the part of a host's memory, a 20th, below which little is free.
@@ -145,7 +146,7 @@ func ran(h Host) string {
 	if n == 0 {
 		return ""
 	}
-	return "; it was running " + count(n, "container", "containers")
+	return "; it was running " + plural.Count(n, "container")
 }
 
 // Running counts the running containers in the host's last report.
@@ -187,7 +188,7 @@ func hostFaults(v View, h Host, add func(api.Finding)) {
 		} else {
 			f.Since = time.Time{} // the last start is not when the loop began
 			f.Cause = fmt.Sprintf("Container %s keeps restarting: %s, last exit code %d%s",
-				name, count(c.Restarts, "restart", "restarts"), c.ExitCode, because(c.Why))
+				name, plural.Count(c.Restarts, "restart"), c.ExitCode, because(c.Why))
 			add(problem.ContainerRestarting.New(c.subject(h), f))
 		}
 	}
@@ -255,13 +256,6 @@ func (c Container) looping(now time.Time) bool {
 // Bad reports whether the container needs attention.
 func (c Container) Bad(now time.Time) bool {
 	return c.Health == "unhealthy" || c.State == "dead" || c.looping(now)
-}
-
-func count(n int, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return fmt.Sprintf("%d %s", n, many)
 }
 
 func bytes(n uint64) string { return units.BytesSize(float64(n)) }

@@ -16,6 +16,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
+	"github.com/minictl/minictl/cmd/internal/pkg/plural"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
@@ -92,7 +93,7 @@ func (s Service) fault() api.Finding {
 		})
 	}
 
-	wanted := count(int(s.Wanted), "replica", "replicas") //nolint:gosec // a few thousand at most
+	wanted := plural.Count(int(s.Wanted), "replica") //nolint:gosec // a few thousand at most
 	lack := fmt.Sprintf("has %d of %s", s.Serving+s.Completed, wanted)
 
 	// Repeated failures come first, so that the problem stays the same while the replica comes and goes.

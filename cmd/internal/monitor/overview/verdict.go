@@ -8,6 +8,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/problem"
+	"github.com/minictl/minictl/cmd/internal/pkg/plural"
 )
 
 // combine returns the status's own findings and those from elsewhere, with their causes. The worst come first, and those of one
@@ -73,7 +74,7 @@ func verdict(v View) string {
 		return sentenceCase(strings.Join(words, ", "))
 	}
 
-	containers := count(running, "container", "containers") + " running"
+	containers := plural.Count(running, "container") + " running"
 	if running == 0 {
 		containers = "no containers running"
 	}
@@ -110,9 +111,9 @@ func problemWords(findings []api.Finding, hosts int) (words []string) {
 	}
 	switch {
 	case others > 0 && len(words) > 0:
-		words = append(words, count(others, "other problem", "other problems"))
+		words = append(words, plural.Count(others, "other problem"))
 	case others > 0:
-		words = append(words, count(others, "problem", "problems"))
+		words = append(words, plural.Count(others, "problem"))
 	}
 	return words
 }

@@ -50,14 +50,6 @@ func some(list []string) string {
 	return fmt.Sprintf("%s and %d more", strings.Join(f.First, ", "), f.More)
 }
 
-// count returns "1 noun" or "2 nouns".
-func count(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}
-
 var digest = regexp.MustCompile(`\bsha256:([0-9a-f]{12})[0-9a-f]{52}\b`)
 
 // shorten cuts the digests in a text to twelve digits, as docker does with IDs.

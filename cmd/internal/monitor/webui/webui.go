@@ -25,6 +25,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
+	"github.com/minictl/minictl/cmd/internal/pkg/plural"
 )
 
 // The directory uplot has the unchanged files of uPlot 1.6.32, from its package on npm.
@@ -64,7 +65,7 @@ type handler struct {
 // New returns the page's handler. Its content security policy allows only the page's own script.
 func New(cfg Config) http.Handler {
 	funcs := template.FuncMap{
-		"ago": ago, "count": count, "few": firstFew, "some": some, "image": image, "shorten": shorten, "spans": spans,
+		"ago": ago, "count": plural.Count, "few": firstFew, "some": some, "image": image, "shorten": shorten, "spans": spans,
 		"cores": cores, "size": size, "commit": commit,
 	}
 	script := concatenate("uplot/uPlot.iife.min.js", "page.js", "charts.js", "logs.js")

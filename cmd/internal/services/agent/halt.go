@@ -4,8 +4,6 @@ import (
 	"context"
 	"sync"
 
-	"github.com/moby/moby/api/types/swarm"
-
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -31,7 +29,7 @@ func (a *Agent) redundantTasks() (redundant []*object.Task) {
 	var running []*object.Task
 	a.mu.Lock()
 	for _, t := range a.view.Tasks {
-		if t.Wanted() && t.State() == swarm.TaskStateRunning && t.Status.Down == "" {
+		if t.Serves() {
 			running = append(running, t)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
@@ -138,7 +139,7 @@ func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
 
 	action, st := next(&now, o)
 	st.Time = time.Now().UTC() // before any wait for a leader: an update goes by how soon its task has failed
-	if object.Rank(st.State) > object.Rank(swarm.TaskStateRunning) && r.restartLocally(ctx, &now, o, st) {
+	if api.IsFinalState(st.State) && r.restartLocally(ctx, &now, o, st) {
 		return true
 	}
 

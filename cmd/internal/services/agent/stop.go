@@ -137,7 +137,7 @@ func (a *Agent) siblings(t *object.Task) (serves, waits bool) {
 		if o.Name != t.Name || o.ID == t.ID || !o.Wanted() || o.Ended() {
 			continue
 		}
-		if o.State() == swarm.TaskStateRunning && o.Status.Down == "" {
+		if o.Serves() {
 			serving = append(serving, o.Node)
 		} else {
 			waits = true

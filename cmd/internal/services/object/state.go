@@ -32,7 +32,7 @@ func Rank(s swarm.TaskState) int { return slices.Index(states, s) }
 // State returns the state that the task's host reported, or before that the state implied by its assignment.
 func (t *Task) State() swarm.TaskState {
 	switch {
-	case t.Lost && !ended(t.Status.State):
+	case t.Lost && !api.IsFinalState(t.Status.State):
 		return swarm.TaskStateOrphaned
 	case t.Status.State != "":
 		return t.Status.State
@@ -43,9 +43,7 @@ func (t *Task) State() swarm.TaskState {
 }
 
 // Ended reports whether the task is in a terminal state.
-func (t *Task) Ended() bool { return ended(t.State()) }
-
-func ended(s swarm.TaskState) bool { return Rank(s) > Rank(swarm.TaskStateRunning) }
+func (t *Task) Ended() bool { return api.IsFinalState(t.State()) }
 
 // Host returns the node that the task is assigned or pinned to: docker's NodeID.
 func (t *Task) Host() string { return cmp.Or(t.Node, t.For) }
@@ -95,6 +93,12 @@ func Older(a, b *Task) int { return cmp.Or(a.Created.Compare(b.Created), cmp.Com
 // Wanted reports whether the task is meant to run, or to have run to its end.
 func (t *Task) Wanted() bool {
 	return Rank(t.Desired) <= Rank(swarm.TaskStateRunning) || t.Desired == swarm.TaskStateComplete
+}
+
+// Serves reports whether the task is meant to go on, and was ready for connections when its host last reported.
+// The host may have died since.
+func (t *Task) Serves() bool {
+	return t.Wanted() && t.State() == swarm.TaskStateRunning && t.Status.Down == ""
 }
 
 // Unreplaced reports whether the task has ended by itself, and the leader has yet to decide on a successor.

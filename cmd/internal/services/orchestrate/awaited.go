@@ -41,7 +41,7 @@ func (p *plan) hasVisitors(s *object.Service) bool {
 func (p *plan) responds(t *object.Task) bool { return !p.unreachable(t) && !p.awaited[t.ID] }
 
 func (p *plan) serves(t *object.Task) bool {
-	return live(t) && running(t) && t.Status.Down == "" && p.nodes[t.Node].Status.State != swarm.NodeStateDown
+	return t.Serves() && p.nodes[t.Node].Status.State != swarm.NodeStateDown
 }
 
 // isReplaced reports whether a later task has taken t's place without waiting for t to end.

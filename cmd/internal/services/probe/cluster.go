@@ -7,8 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/moby/moby/api/types/swarm"
-
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/verdict"
@@ -84,8 +82,7 @@ func (c Cluster) Probe(ctx context.Context, routes map[string][]api.Route, timeo
 	probes := make([][]api.ReplicaProbe, len(tasks))
 	asked := map[string]int{}
 	for i, task := range tasks {
-		serves := task.Wanted() && task.State() == swarm.TaskStateRunning && task.Status.Down == ""
-		if !serves || len(routes[task.Name]) == 0 || asked[task.Name] == maxReplicas {
+		if !task.Serves() || len(routes[task.Name]) == 0 || asked[task.Name] == maxReplicas {
 			continue
 		}
 		asked[task.Name]++

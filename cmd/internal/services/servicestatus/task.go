@@ -92,8 +92,7 @@ func (f Facts) Addresses(task *object.Task, attachment object.Attached) []netip.
 // IsStale reports whether a task has stopped receiving connections since its record was read. The leader may then
 // know of a successor that this host's copy of the store lacks.
 func (f Facts) IsStale(task *object.Task) bool {
-	storedAsServing := task.Wanted() && task.State() == swarm.TaskStateRunning && task.Status.Down == ""
-	return storedAsServing && !f.Leaderless && !f.isHostDown(task) && f.isUnrouted(task)
+	return task.Serves() && !f.Leaderless && !f.isHostDown(task) && f.isUnrouted(task)
 }
 
 // isHostDown reports whether the task's host is dead, cut off or removed.

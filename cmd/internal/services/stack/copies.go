@@ -14,6 +14,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -73,7 +74,7 @@ func (s *Stacks) planCopies(ctx context.Context, d *deployment) error {
 		schedules[sched.Volume] = sched
 	}
 	maps.DeleteFunc(schedules, func(name string, _ api.CopySchedule) bool {
-		own := filter(bindings, func(b *object.Binding) bool { return b.Volume == name })
+		own := xslices.Filter(bindings, func(b *object.Binding) bool { return b.Volume == name })
 		isDown := slices.ContainsFunc(own, func(b *object.Binding) bool {
 			return !slices.ContainsFunc(d.state.nodes, func(n swarm.Node) bool { return n.ID == b.Node && n.Status.State == swarm.NodeStateReady })
 		})
@@ -91,7 +92,7 @@ func (s *Stacks) planCopies(ctx context.Context, d *deployment) error {
 func (d *deployment) newCopyPlan(schedules scheduleTable) copyPlan {
 	p := copyPlan{Required: !isRollbackRequest(d.req) && d.req.Spec.Schedules != nil}
 	for _, name := range slices.Sorted(maps.Keys(schedules)) {
-		steps := filter(d.steps, func(st step) bool { return d.mayChangeData(st, name) })
+		steps := xslices.Filter(d.steps, func(st step) bool { return d.mayChangeData(st, name) })
 		if len(steps) > 0 {
 			p.Schedules = append(p.Schedules, schedules[name])
 		}
@@ -179,7 +180,7 @@ func (h *history) copiesSince(number int) (copies []api.VolumeCopy) {
 		if release.Number <= number || release.State == api.ReleaseRolledBack {
 			continue
 		}
-		copies = append(copies, filter(release.Copies, func(c api.VolumeCopy) bool { return !hasCopyOf(copies, c.Volume) })...)
+		copies = append(copies, xslices.Filter(release.Copies, func(c api.VolumeCopy) bool { return !hasCopyOf(copies, c.Volume) })...)
 	}
 	return copies
 }
@@ -224,7 +225,7 @@ func (h *history) notesOnFirstAttempt(named []api.VolumeCopy) (notes []string) {
 		if h.Current() == nil || release.Number <= h.Current().Number || release.Number == h.Rollout.Release {
 			continue
 		}
-		for _, c := range filter(release.Copies, func(c api.VolumeCopy) bool { return !hasCopyOf(first, c.Volume) }) {
+		for _, c := range xslices.Filter(release.Copies, func(c api.VolumeCopy) bool { return !hasCopyOf(first, c.Volume) }) {
 			first = append(first, c)
 			if !slices.ContainsFunc(named, func(other api.VolumeCopy) bool { return other.ID == c.ID }) {
 				notes = append(notes, fmt.Sprintf("release %d had failed already. The copy from before that first attempt is of %s: %s",

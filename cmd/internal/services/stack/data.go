@@ -7,6 +7,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
@@ -94,7 +95,7 @@ func checkData(stackName string, inventory dataInventory, newSite api.StackSite,
 
 // servicesAfter returns the cluster's services as they would be after a plan.
 func servicesAfter(current []*object.Service, p plan) []*object.Service {
-	services := filter(current, func(service *object.Service) bool { return p.step(service.Spec.Name) == nil })
+	services := xslices.Filter(current, func(service *object.Service) bool { return p.step(service.Spec.Name) == nil })
 	for _, st := range p {
 		if st.Action != remove {
 			services = append(services, serviceFromSpec(st.Spec))

@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
@@ -36,7 +37,7 @@ func (c *dataCheck) checkVolumeAccess(service *object.Service, bindings *volumeb
 
 	allInstances := c.volumeInstances()
 	for _, name := range plainVolumeNames(service, bindings, hosts) {
-		instances := filter(allInstances, func(instance volumeInstance) bool { return instance.name == name })
+		instances := xslices.Filter(allInstances, func(instance volumeInstance) bool { return instance.name == name })
 		isReachable := slices.ContainsFunc(instances, func(instance volumeInstance) bool {
 			return containsHost(hosts, instance.node.ID)
 		})
@@ -107,7 +108,7 @@ func (c *dataCheck) checkHostChanges(oldService, newService *object.Service, old
 	// The data is where the replicas last ran. If that is not known, the data may be on any host that was eligible.
 	dataHosts := oldHosts
 	if ids := c.lastHosts[oldService.Spec.Name]; len(ids) > 0 {
-		dataHosts = filter(oldHosts, func(node object.Node) bool { return slices.Contains(ids, node.ID) })
+		dataHosts = xslices.Filter(oldHosts, func(node object.Node) bool { return slices.Contains(ids, node.ID) })
 	}
 
 	losesDataHost := !containsAllHosts(newHosts, dataHosts)
@@ -152,7 +153,7 @@ func (c *dataCheck) checkHostChanges(oldService, newService *object.Service, old
 // eligibleHosts returns the hosts on which a service's replicas could run, given its placement and its volumes. If a
 // replica would have to wait for its volumes, eligibleHosts returns no hosts, and the reason.
 func (c *dataCheck) eligibleHosts(service *object.Service, bindings *volumebinding.Table) (hosts []object.Node, blockedReason string) {
-	allowed := filter(c.nodes, func(node object.Node) bool { return schedule.Allows(service, node) })
+	allowed := xslices.Filter(c.nodes, func(node object.Node) bool { return schedule.Allows(service, node) })
 	if isGlobal(service.Spec) {
 		return allowed, ""
 	}
@@ -167,7 +168,7 @@ func (c *dataCheck) eligibleHosts(service *object.Service, bindings *volumebindi
 
 		candidates := allowed
 		if verdict.Allow != nil {
-			candidates = filter(allowed, verdict.Allow)
+			candidates = xslices.Filter(allowed, verdict.Allow)
 		}
 		if len(candidates) == 0 {
 			return nil, verdict.Explain(func(nodeID string) string { return c.exclusionReason(service, nodeID) })
@@ -236,7 +237,7 @@ func plainVolumeNames(service *object.Service, bindings *volumebinding.Table, ho
 	for _, task := range exampleTasks(service, bindings) {
 		// Leave out the volumes with driver options, which have their files elsewhere.
 		containerSpec := *task.Spec.ContainerSpec
-		containerSpec.Mounts = filter(containerSpec.Mounts, func(m mount.Mount) bool {
+		containerSpec.Mounts = xslices.Filter(containerSpec.Mounts, func(m mount.Mount) bool {
 			return len(storage{Mount: m}.driverOptions()) == 0
 		})
 		task.Spec.ContainerSpec = &containerSpec

@@ -10,6 +10,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/mounts"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/runtime/container"
 )
 
@@ -103,7 +104,7 @@ func containsResource(resources []exclusiveResource, name string) bool {
 
 // conflictingResources returns the wanted resources that the daemon would refuse while another service has the held ones.
 func conflictingResources(held, wanted []exclusiveResource) []exclusiveResource {
-	return filter(wanted, func(resource exclusiveResource) bool {
+	return xslices.Filter(wanted, func(resource exclusiveResource) bool {
 		return slices.ContainsFunc(held, func(other exclusiveResource) bool {
 			return other.name == resource.name && (other.clusterWide || resource.clusterWide)
 		})
@@ -116,7 +117,7 @@ func (s *clusterState) acquiredResources(newSpec swarm.ServiceSpec) []exclusiveR
 	if current := s.service(newSpec.Name); current != nil {
 		held = exclusiveResourcesOf(current.Spec)
 	}
-	return filter(exclusiveResourcesOf(newSpec), func(resource exclusiveResource) bool {
+	return xslices.Filter(exclusiveResourcesOf(newSpec), func(resource exclusiveResource) bool {
 		return !containsResource(held, resource.name)
 	})
 }

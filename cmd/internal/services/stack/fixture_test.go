@@ -131,7 +131,7 @@ func (s *clusterState) count() {
 func (s *clusterState) addTask(name string, state swarm.TaskState) *swarm.Task {
 	for i, t := range s.tasks {
 		if t.ServiceID == name {
-			if s.tasks[i].DesiredState = swarm.TaskStateShutdown; !hasEnded(t) {
+			if s.tasks[i].DesiredState = swarm.TaskStateShutdown; !api.TaskEnded(t) {
 				s.tasks[i].Status.State = swarm.TaskStateShutdown
 			}
 		}

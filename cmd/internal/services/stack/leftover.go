@@ -7,6 +7,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 )
 
 // leftoverSpecs returns the specs that a stack's record keeps after the stack is removed, so that a later deploy can
@@ -16,7 +17,7 @@ import (
 // release is the stack's last successfully deployed version, or nil. earlier holds the specs that an earlier removal has kept.
 func leftoverSpecs(release *api.ReleaseSpec, earlier []swarm.ServiceSpec) []swarm.ServiceSpec {
 	// An earlier spec is outdated if its service has been deployed again since.
-	specs := filter(earlier, func(spec swarm.ServiceSpec) bool { return release.Service(spec.Name) == nil })
+	specs := xslices.Filter(earlier, func(spec swarm.ServiceSpec) bool { return release.Service(spec.Name) == nil })
 	if release == nil {
 		return specs
 	}

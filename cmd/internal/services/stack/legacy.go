@@ -10,6 +10,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -132,7 +133,7 @@ func (s *Stacks) loadLegacyConfigs(ctx context.Context, stackName, role string) 
 	if err != nil {
 		return nil, err
 	}
-	return filter(configs, func(config *object.Config) bool {
+	return xslices.Filter(configs, func(config *object.Config) bool {
 		owner, configRole := legacyRole(config)
 		return configRole == role && (stackName == allStacks || owner == stackName)
 	}), nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -58,7 +59,7 @@ func (s *Stacks) keepSecretName(ctx context.Context, ref *swarm.SecretReference,
 	if err != nil {
 		return err
 	}
-	requested := filter(secrets, func(secret *object.Secret) bool {
+	requested := xslices.Filter(secrets, func(secret *object.Secret) bool {
 		return secret.Spec.Name == ref.SecretName && secret.Spec.Labels[api.LabelDeploy] == api.RoleFile
 	})
 	if len(requested) == 0 {
@@ -71,7 +72,7 @@ func (s *Stacks) keepSecretName(ctx context.Context, ref *swarm.SecretReference,
 
 	spec := requested[0].Spec
 	wanted := api.StackSecret{Name: spec.Name, Labels: spec.Labels, Template: templateOf(spec), Digest: digest.FromBytes(data)}
-	name, err := s.findSecret(filter(secrets, func(secret *object.Secret) bool { return isCurrent[secret.Spec.Name] }), wanted)
+	name, err := s.findSecret(xslices.Filter(secrets, func(secret *object.Secret) bool { return isCurrent[secret.Spec.Name] }), wanted)
 	if name != "" {
 		ref.SecretName = name
 	}

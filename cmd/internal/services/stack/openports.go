@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 )
@@ -69,7 +70,7 @@ func publicAddress(nodes []swarm.Node, spec swarm.ServiceSpec, port object.HostP
 		candidates = []netip.Addr{port.Addr}
 	}
 
-	if public := filter(candidates, api.Public); len(public) > 0 {
+	if public := xslices.Filter(candidates, api.Public); len(public) > 0 {
 		return slices.MinFunc(public, netip.Addr.Compare)
 	}
 	return netip.Addr{}

@@ -10,6 +10,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
@@ -140,7 +141,7 @@ func (s *Stacks) StackRelocate(ctx context.Context, req api.RelocationRequest) (
 
 	bindings := volumebinding.New(state)
 	for _, service := range state.Services {
-		allowed := filter(state.Nodes, func(n object.Node) bool { return schedule.Allows(service, n) })
+		allowed := xslices.Filter(state.Nodes, func(n object.Node) bool { return schedule.Allows(service, n) })
 		hasNoOtherHost := len(allowed) == 1 && allowed[0].Name() == req.From && !isGlobal(service.Spec)
 		if !isKeptOn(service.Spec, req.From) && !hasNoOtherHost {
 			continue

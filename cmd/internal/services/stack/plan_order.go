@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 )
 
 // explainOrder says if a step leaves its service without a replica for a while, and what would change that.
@@ -15,7 +17,7 @@ func (st *step) explainOrder(state *clusterState) {
 		return
 	}
 
-	resources := filter(exclusiveResourcesOf(st.Spec), func(r exclusiveResource) bool {
+	resources := xslices.Filter(exclusiveResourcesOf(st.Spec), func(r exclusiveResource) bool {
 		isIngressPort := r.usage == usagePublished && r.clusterWide
 		return !r.isData() && !isIngressPort
 	})

@@ -88,7 +88,7 @@ func newRollout(steps plan, earlierTasks []string) *rollout {
 // endedTasks returns the IDs of the stack's tasks that have ended.
 func (s *clusterState) endedTasks() (ids []string) {
 	for _, task := range s.tasks {
-		if hasEnded(task) {
+		if api.TaskEnded(task) {
 			ids = append(ids, task.ID)
 		}
 	}
@@ -111,7 +111,7 @@ func (r *rollout) observe(state *clusterState, now time.Time) {
 	r.stopping = ""
 	for _, task := range state.tasks {
 		name, mustStop := r.mustStopFirst[task.ServiceID]
-		if mustStop && !hasEnded(task) && !state.isOnDownHost(task) {
+		if mustStop && !api.TaskEnded(task) && !state.isOnDownHost(task) {
 			r.stopping = name
 			break
 		}

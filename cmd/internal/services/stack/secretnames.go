@@ -16,6 +16,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -34,8 +35,8 @@ func (s *Stacks) StackSecretNames(ctx context.Context, name string, req api.Stac
 	}
 
 	// An earlier client may have stored the same content under a second name.
-	secrets = filter(secrets, func(secret *object.Secret) bool { return secret.Spec.Labels[api.LabelStack] == name })
-	inUse := filter(secrets, func(secret *object.Secret) bool {
+	secrets = xslices.Filter(secrets, func(secret *object.Secret) bool { return secret.Spec.Labels[api.LabelStack] == name })
+	inUse := xslices.Filter(secrets, func(secret *object.Secret) bool {
 		return slices.ContainsFunc(services, func(service *object.Service) bool {
 			return slices.Contains(referencesOf(service.Spec), objectRef{kindSecret, secret.Spec.Name})
 		})

@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 )
 
 // This file has accessors for Docker's service and task types.
@@ -62,16 +63,7 @@ func portsOf(spec swarm.ServiceSpec) []swarm.PortConfig {
 func withoutPorts(spec swarm.ServiceSpec, ports []swarm.PortConfig) swarm.ServiceSpec {
 	spec = api.CloneSpec(spec)
 	if spec.EndpointSpec != nil {
-		spec.EndpointSpec.Ports = filter(portsOf(spec), func(port swarm.PortConfig) bool { return !slices.Contains(ports, port) })
+		spec.EndpointSpec.Ports = xslices.Filter(portsOf(spec), func(port swarm.PortConfig) bool { return !slices.Contains(ports, port) })
 	}
 	return spec
-}
-
-// hasEnded reports whether a task is in a final state.
-func hasEnded(task swarm.Task) bool {
-	switch task.Status.State {
-	case swarm.TaskStateComplete, swarm.TaskStateFailed, swarm.TaskStateRejected, swarm.TaskStateShutdown, swarm.TaskStateOrphaned:
-		return true
-	}
-	return false
 }

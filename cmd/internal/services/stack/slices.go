@@ -15,11 +15,6 @@ func find[T any](items []T, matches func(*T) bool) *T {
 	return nil
 }
 
-// filter returns a new slice with the items that match.
-func filter[T any](items []T, matches func(T) bool) []T {
-	return slices.DeleteFunc(slices.Clone(items), func(item T) bool { return !matches(item) })
-}
-
 // sortedUnique returns a sorted copy of values without duplicates.
 func sortedUnique(values []string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(values)))

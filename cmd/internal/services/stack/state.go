@@ -8,6 +8,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/verdict"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -92,7 +93,7 @@ func (s *clusterState) owns(labels map[string]string) bool { return labels[api.L
 
 // ownServices returns the services that belong to the stack.
 func (s *clusterState) ownServices() []swarm.Service {
-	return filter(s.services, func(service swarm.Service) bool { return s.owns(service.Spec.Labels) })
+	return xslices.Filter(s.services, func(service swarm.Service) bool { return s.owns(service.Spec.Labels) })
 }
 
 // runningRelease describes the stack's current services in the form of a release, without depends_on.
@@ -132,7 +133,7 @@ func (s *clusterState) isOnDownHost(task swarm.Task) bool {
 
 // tasksOf returns a service's tasks.
 func (s *clusterState) tasksOf(service *swarm.Service) []swarm.Task {
-	return filter(s.tasks, func(task swarm.Task) bool { return task.ServiceID == service.ID })
+	return xslices.Filter(s.tasks, func(task swarm.Task) bool { return task.ServiceID == service.ID })
 }
 
 // hasSpec reports whether the service that spec names exists, and has an equivalent spec.

@@ -7,6 +7,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 )
 
 // compose create, up --no-start and up --exit-code-from deploy services without starting them, so their rollout succeeds even if
@@ -48,7 +49,7 @@ func (h *history) updateUnverified(state *clusterState) {
 	if current == nil {
 		return
 	}
-	current.Unverified = filter(current.Unverified, func(name string) bool {
+	current.Unverified = xslices.Filter(current.Unverified, func(name string) bool {
 		service := h.lastDeployedSpec().Service(name)
 		return service != nil && !state.hasWorked(service.Spec, current.Time)
 	})
@@ -126,6 +127,6 @@ func (h *history) lastVerifiedService(name string) *api.ReleaseService {
 
 // lastVerifiedBefore returns the last verified release with a lower number, or nil.
 func (h *history) lastVerifiedBefore(number int) *api.Release {
-	older := filter(h.Releases, func(release api.Release) bool { return release.Number < number && isVerified(release) })
+	older := xslices.Filter(h.Releases, func(release api.Release) bool { return release.Number < number && isVerified(release) })
 	return api.Stack{Releases: older}.Current()
 }

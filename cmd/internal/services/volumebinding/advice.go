@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 	"github.com/minictl/minictl/runtime/container"
@@ -21,7 +22,7 @@ func (tb *Table) Advice(s *object.Service) (out []string) {
 	}
 
 	name, t := s.Spec.Name, Example(s, 1)
-	hosts := filter(tb.given.Nodes, func(n object.Node) bool { return meets(t.Spec, n) })
+	hosts := xslices.Filter(tb.given.Nodes, func(n object.Node) bool { return meets(t.Spec, n) })
 	if Single(&s.Spec) && s.Spec.Mode.Replicated != nil {
 		t.Slot = tb.onlySlot(s)
 		out = tb.placementAdvice(s, t)
@@ -29,12 +30,12 @@ func (tb *Table) Advice(s *object.Service) (out []string) {
 
 	// A cluster of one may grow, so only a constraint counts as keeping a replica in place.
 	pinned := len(hosts) <= 1 && t.Spec.Placement != nil && len(t.Spec.Placement.Constraints) > 0
-	free := filter(hosts, func(n object.Node) bool { return len(Local(t, n)) == 0 })
+	free := xslices.Filter(hosts, func(n object.Node) bool { return len(Local(t, n)) == 0 })
 	if pinned || len(free) == 0 {
 		return out
 	}
 
-	for _, m := range filter(Writable(t), func(m mount.Mount) bool { return m.Type == mount.TypeBind }) {
+	for _, m := range xslices.Filter(Writable(t), func(m mount.Mount) bool { return m.Type == mount.TypeBind }) {
 		out = append(out, fmt.Sprintf("service %s writes to the bind mount %s, and is free to move to a host where that path has other data. "+
 			"Use a volume, add --constraint node.hostname==HOST, or mount it readonly.", name, m.Source))
 	}
@@ -77,7 +78,7 @@ func (tb *Table) placementAdvice(s *object.Service, t *object.Task) (out []strin
 // ScalingAdvice returns a warning if more replicas of a service that had one would not see its data.
 func (tb *Table) ScalingAdvice(s *object.Service) []string {
 	t := Example(s, tb.onlySlot(s))
-	if hosts := filter(tb.given.Nodes, func(n object.Node) bool { return meets(t.Spec, n) }); len(hosts) <= 1 {
+	if hosts := xslices.Filter(tb.given.Nodes, func(n object.Node) bool { return meets(t.Spec, n) }); len(hosts) <= 1 {
 		return nil
 	}
 	for _, m := range named(t) {

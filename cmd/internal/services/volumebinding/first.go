@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 	"github.com/minictl/minictl/runtime/volume"
@@ -25,7 +26,7 @@ const (
 
 // first limits a task by those of its volumes that are not bound yet.
 func (tb *Table) first(v *Verdict, s *object.Service, t *object.Task, bound []*object.Binding, age time.Duration) {
-	unbound := filter(named(t), func(m mount.Mount) bool {
+	unbound := xslices.Filter(named(t), func(m mount.Mount) bool {
 		return !portable(m) && !slices.ContainsFunc(bound, func(b *object.Binding) bool { return b.Volume == expand(m, t, tb.node(b)) })
 	})
 	if len(unbound) == 0 {
@@ -55,7 +56,7 @@ func (tb *Table) first(v *Verdict, s *object.Service, t *object.Task, bound []*o
 	}
 
 	for _, m := range perHost { // copies that nobody uses are taken before new ones are made
-		unused := filter(tb.sites(m, t), func(at site) bool { return meets(t.Spec, at.Node) && tb.unused(at) })
+		unused := xslices.Filter(tb.sites(m, t), func(at site) bool { return meets(t.Spec, at.Node) && tb.unused(at) })
 		if v.sites == nil && tb.amongNext(v.replica, len(unused)) {
 			v.sites = unused
 		}
@@ -140,13 +141,13 @@ func (tb *Table) amongNext(r object.Replica, n int) bool {
 
 // candidates returns the copies that may be the data of a replica that has only one, and whether it matters which it gets.
 func (tb *Table) candidates(t *object.Task, all []site) (sites []site, distinct bool) {
-	allowed := filter(all, func(at site) bool { return meets(t.Spec, at.Node) })
+	allowed := xslices.Filter(all, func(at site) bool { return meets(t.Spec, at.Node) })
 	if len(allowed) == 0 {
 		// Constraints part it from other services. But data that nobody uses was probably meant for it, so it waits.
-		return filter(all, tb.unused), false
+		return xslices.Filter(all, tb.unused), false
 	}
 
-	if shared := filter(allowed, func(at site) bool { return len(tb.singlesOn(place{at.ID, at.volume})) > 0 }); len(shared) > 0 {
+	if shared := xslices.Filter(allowed, func(at site) bool { return len(tb.singlesOn(place{at.ID, at.volume})) > 0 }); len(shared) > 0 {
 		return shared, true
 	}
 	return allowed, slices.ContainsFunc(allowed, tb.unused) // the others are some service's copies per host
@@ -204,7 +205,7 @@ func (tb *Table) companions(s *object.Service) []*object.Service {
 // stackPause returns how long to wait for more services of the stack that s is in.
 func (tb *Table) stackPause(s *object.Service) (wait time.Duration) {
 	stack := s.Spec.Labels[api.LabelStack]
-	if stack == "" || len(filter(tb.given.Nodes, func(n object.Node) bool { return meets(s.Spec.TaskTemplate, n) })) < 2 {
+	if stack == "" || len(xslices.Filter(tb.given.Nodes, func(n object.Node) bool { return meets(s.Spec.TaskTemplate, n) })) < 2 {
 		return 0
 	}
 	for _, o := range tb.given.Services {

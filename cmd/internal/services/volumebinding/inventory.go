@@ -7,6 +7,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/volume"
@@ -69,7 +70,7 @@ func MountsFileServer(s *object.Service, nodes []object.Node) bool {
 
 // StorageOfKind is Inventory for one kind.
 func StorageOfKind(kind StorageKind, services ...*object.Service) []Storage {
-	return filter(Inventory(services...), func(storage Storage) bool { return storage.Kind == kind })
+	return xslices.Filter(Inventory(services...), func(storage Storage) bool { return storage.Kind == kind })
 }
 
 func storageOf(s *object.Service, m mount.Mount) (storage Storage, isLasting bool) {

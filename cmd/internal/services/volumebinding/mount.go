@@ -7,6 +7,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/template"
 	"github.com/minictl/minictl/runtime/container"
@@ -63,7 +64,7 @@ func Example(s *object.Service, slot int) *object.Task {
 
 // Writable returns the mounts through which a task writes data that outlives it.
 func Writable(t *object.Task) []mount.Mount {
-	return filter(t.Mounts(), func(m mount.Mount) bool {
+	return xslices.Filter(t.Mounts(), func(m mount.Mount) bool {
 		switch {
 		case m.ReadOnly:
 			return false
@@ -98,7 +99,7 @@ func nextSlot(t *object.Task) { t.Slot++ }
 
 // MountsHostPath reports whether a task depends on files that may differ from host to host.
 func MountsHostPath(t *object.Task) bool {
-	return len(filter(t.Mounts(), func(m mount.Mount) bool { return m.Type == mount.TypeBind && !container.Plumbing(m.Source) })) > 0
+	return slices.ContainsFunc(t.Mounts(), func(m mount.Mount) bool { return m.Type == mount.TypeBind && !container.Plumbing(m.Source) })
 }
 
 // Local returns the names of the volumes that the task keeps on n's disks if it runs there.
@@ -142,7 +143,7 @@ func driver(m mount.Mount) mount.Driver {
 
 // named returns the mounts of the local driver's volumes that the task's successor would use too.
 func named(t *object.Task) []mount.Mount {
-	return filter(t.Mounts(), func(m mount.Mount) bool {
+	return xslices.Filter(t.Mounts(), func(m mount.Mount) bool {
 		d := driver(m).Name
 		return m.Type == mount.TypeVolume && m.Source != "" && (d == "" || d == volume.Driver) &&
 			!varies(m, t, func(o *object.Task) { o.ID += "x" })

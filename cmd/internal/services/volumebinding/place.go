@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 	"github.com/minictl/minictl/runtime/volume"
@@ -189,7 +190,7 @@ func (v *Verdict) narrow(sites []site) {
 		return
 	}
 
-	both := filter(v.sites, func(s site) bool { return among(sites, s.Node) })
+	both := xslices.Filter(v.sites, func(s site) bool { return among(sites, s.Node) })
 	if len(both) == 0 {
 		v.Wait = fmt.Sprintf("%s, but %s; `minictl volume move %s %s` brings them together",
 			describe(v.sites), describe(sites), sites[0].volume, v.sites[0].Name())
@@ -270,13 +271,4 @@ func bindHint(r object.Replica) string {
 // meets leaves platforms out: data on a host of the wrong processor is still the replica's, which waits rather than start empty.
 func meets(spec swarm.TaskSpec, n object.Node) bool {
 	return spec.Placement == nil || schedule.Meets(spec.Placement.Constraints, n)
-}
-
-func filter[T any](all []T, keep func(T) bool) (out []T) {
-	for _, v := range all {
-		if keep(v) {
-			out = append(out, v)
-		}
-	}
-	return out
 }

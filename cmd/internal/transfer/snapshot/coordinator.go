@@ -15,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/verdict"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 )
@@ -116,7 +117,7 @@ func (c *Coordinator) loadLiveView(ctx context.Context, name string, fresh bool)
 
 	for i := range v.Nodes {
 		host := &v.Nodes[i]
-		host.Snapshots = filter(host.Snapshots, func(snap object.Snapshot) bool { return snap.Volume == name })
+		host.Snapshots = xslices.Filter(host.Snapshots, func(snap object.Snapshot) bool { return snap.Volume == name })
 		if !answered[i] && len(host.Snapshots) > 0 {
 			v.unreachableHosts = append(v.unreachableHosts, host.Name())
 			host.Snapshots = nil

@@ -16,6 +16,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/cmd/internal/transfer/retention"
@@ -162,11 +163,11 @@ func (v *view) backupHostFor(inst instance, sched *object.Schedule) (object.Node
 
 // chooseBackupHost picks another manager to store a volume's next snapshot, or the volume's own host if the cluster has none.
 func (v *view) chooseBackupHost(inst instance) (object.Node, error) {
-	managers := filter(v.Nodes, func(host object.Node) bool { return !host.Worker && host.ID != inst.node.ID })
+	managers := xslices.Filter(v.Nodes, func(host object.Node) bool { return !host.Worker && host.ID != inst.node.ID })
 	if len(managers) == 0 {
 		return inst.node, nil
 	}
-	managers = filter(managers, transfer.IsUp)
+	managers = xslices.Filter(managers, transfer.IsUp)
 	if len(managers) == 0 {
 		// Do not fall back to the volume's own host: the status would show the data as safer than it is.
 		return object.Node{}, apierror.Unavailable("cannot copy %s: all other managers are down; start or add one, "+

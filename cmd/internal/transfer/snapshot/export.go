@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/volume"
@@ -102,10 +103,10 @@ func (v *view) selectExports(exports *Exports, refreshed map[lineage]refreshResu
 	for _, l := range v.currentLineages() {
 		sched := v.scheduleOfLineage(l)
 		all := v.trustedSnapshotsOf(l)
-		usable := filter(all, func(snap object.Snapshot) bool { return transfer.IsUp(v.nodeByName(snap.Host)) && !snap.Incomplete })
-		if fresh := filter(usable, func(snap object.Snapshot) bool { return snap.ID == refreshed[l].id }); len(fresh) > 0 {
+		usable := xslices.Filter(all, func(snap object.Snapshot) bool { return transfer.IsUp(v.nodeByName(snap.Host)) && !snap.Incomplete })
+		if fresh := xslices.Filter(usable, func(snap object.Snapshot) bool { return snap.ID == refreshed[l].id }); len(fresh) > 0 {
 			usable = fresh
-		} else if safer := filter(usable, v.isOnChosenHost); len(safer) > 0 {
+		} else if safer := xslices.Filter(usable, v.isOnChosenHost); len(safer) > 0 {
 			usable = safer
 		}
 

@@ -7,6 +7,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer/retention"
 	"github.com/minictl/minictl/runtime/volume"
@@ -88,7 +89,7 @@ func (v *view) markLosses(snapshots []object.Snapshot) []object.Snapshot {
 		decision := retention.Decide(group, retention.Policy{})
 		maps.Copy(losses, decision.LastBefore)
 
-		namesakes := filter(v.instances(), func(inst instance) bool { return inst.Name == decision.Newest.Volume })
+		namesakes := xslices.Filter(v.instances(), func(inst instance) bool { return inst.Name == decision.Newest.Volume })
 		exists := slices.ContainsFunc(namesakes, func(inst instance) bool { return inst.lineage() == lineageOf(decision.Newest) })
 		// A later generation has come from a restore, and has not started empty.
 		isCreatedAgain := slices.ContainsFunc(namesakes, func(inst instance) bool { return inst.ID == inst.lineage().id })

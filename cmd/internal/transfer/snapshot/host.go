@@ -14,6 +14,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/diskspace"
@@ -155,7 +156,7 @@ func (h *Host) serveSupersede(ctx context.Context, req supersedeRequest) (struct
 func (h *Host) listWriters(ctx context.Context, names []string) ([]container.Summary, error) {
 	containers, err := transfer.ContainersUsing(ctx, h.cfg.Containers, names)
 	isWritableMount := func(m container.MountPoint) bool { return m.RW && slices.Contains(names, m.Name) }
-	writers := filter(containers, func(c container.Summary) bool {
+	writers := xslices.Filter(containers, func(c container.Summary) bool {
 		return transfer.IsRunning(c) && slices.ContainsFunc(c.Mounts, isWritableMount)
 	})
 	return writers, err

@@ -11,6 +11,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 )
 
 // This file restores volumes from an off-site backup. The coordinator takes the part of the backup host: the target fetches tar
@@ -95,7 +96,7 @@ func (c *Coordinator) planImport(ctx context.Context, from Archives, req api.Vol
 		return nil, restorePlan{}, err
 	}
 	if req.Only {
-		from.Volumes = filter(from.Volumes, func(vol ExportedVolume) bool { return vol.Name == req.Volume })
+		from.Volumes = xslices.Filter(from.Volumes, func(vol ExportedVolume) bool { return vol.Name == req.Volume })
 	}
 	for _, vol := range from.Volumes {
 		exists := slices.ContainsFunc(v.instances(), func(inst instance) bool { return inst.Name == vol.Name })

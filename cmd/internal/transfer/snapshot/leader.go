@@ -11,6 +11,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/leadership"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
@@ -85,7 +86,7 @@ func (l *leaderLoop) startDueSnapshots(ctx context.Context, v *view) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	instances := filter(v.instances(), func(inst instance) bool { return v.scheduleOf(inst) != nil })
+	instances := xslices.Filter(v.instances(), func(inst instance) bool { return v.scheduleOf(inst) != nil })
 	scheduled := map[lineage]*attempts{}
 	for _, inst := range instances {
 		scheduled[inst.lineage()] = cmp.Or(l.attempts[inst.lineage()], &attempts{})

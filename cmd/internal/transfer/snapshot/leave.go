@@ -9,6 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/volume"
 )
@@ -17,8 +18,8 @@ import (
 
 // reliance returns ReliesOn and Substitute of api.VolumeCopyStatus. inst has no node if only snapshots are left of the volume.
 func (v *view) reliance(inst instance, sched *object.Schedule, now time.Time) (reliesOn, substitute string) {
-	elsewhere := filter(v.trustedSnapshotsOf(inst.lineage()), func(snap object.Snapshot) bool { return snap.Host != inst.node.Name() })
-	usable := filter(elsewhere, func(snap object.Snapshot) bool { return v.riskOf(snap, inst) == "" && !isLate(snap, sched, now) })
+	elsewhere := xslices.Filter(v.trustedSnapshotsOf(inst.lineage()), func(snap object.Snapshot) bool { return snap.Host != inst.node.Name() })
+	usable := xslices.Filter(elsewhere, func(snap object.Snapshot) bool { return v.riskOf(snap, inst) == "" && !isLate(snap, sched, now) })
 	if len(elsewhere) == 0 || len(usable) > 1 {
 		return "", ""
 	}
@@ -26,7 +27,7 @@ func (v *view) reliance(inst instance, sched *object.Schedule, now time.Time) (r
 	reliesOn = slices.Concat(usable, elsewhere)[0].Host
 
 	without := *v
-	without.Nodes = filter(v.Nodes, func(host object.Node) bool { return host.Name() != reliesOn })
+	without.Nodes = xslices.Filter(v.Nodes, func(host object.Node) bool { return host.Name() != reliesOn })
 	next, err := without.chooseBackupHost(inst)
 	if err != nil || next.ID == inst.node.ID {
 		return reliesOn, ""

@@ -13,6 +13,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -72,7 +73,7 @@ func (v *view) chooseSnapshot(ref api.CopyRef) (object.Snapshot, error) {
 		candidates = v.preferredSnapshots(candidates, ref.At)
 	}
 	// A source knows the IDs of its snapshots, and chooses the numbers and times that it reports.
-	if safer := filter(candidates, v.isOnChosenHost); len(safer) > 0 {
+	if safer := xslices.Filter(candidates, v.isOnChosenHost); len(safer) > 0 {
 		candidates = safer
 	}
 
@@ -112,7 +113,7 @@ func (v *view) chooseSnapshot(ref api.CopyRef) (object.Snapshot, error) {
 
 // newestOfLost serves api.VolumeRestoreRequest.LostID. Its error is "not found" only if no other host has a snapshot, up or down.
 func (v *view) newestOfLost(l lineage) (object.Snapshot, error) {
-	if whole := filter(v.trustedSnapshotsOf(l), func(snap object.Snapshot) bool { return !snap.Incomplete }); len(whole) > 0 {
+	if whole := xslices.Filter(v.trustedSnapshotsOf(l), func(snap object.Snapshot) bool { return !snap.Incomplete }); len(whole) > 0 {
 		return newestOf(whole), nil
 	}
 	if len(v.unreachableSnapshotsOf(l)) > 0 {
@@ -126,7 +127,7 @@ func (v *view) newestOfLost(l lineage) (object.Snapshot, error) {
 
 // unreachableSnapshotsOf returns what the hosts that do not answer have reported, but not the volume's own host.
 func (v *view) unreachableSnapshotsOf(l lineage) []object.Snapshot {
-	return filter(v.reportedSnapshots, func(snap object.Snapshot) bool {
+	return xslices.Filter(v.reportedSnapshots, func(snap object.Snapshot) bool {
 		return lineageOf(snap) == l && slices.Contains(v.unreachableHosts, snap.Host) && snap.Host != v.findCurrentHost(snap).Name()
 	})
 }
@@ -170,7 +171,7 @@ func (v *view) mayMissBetterSnapshot(ref api.CopyRef, candidates []object.Snapsh
 // preferredSnapshots narrows the candidates by one preference after the other. A preference that no candidate meets is skipped.
 func (v *view) preferredSnapshots(candidates []object.Snapshot, requestedTime time.Time) []object.Snapshot {
 	prefer := func(isBetter func(object.Snapshot) bool) {
-		if better := filter(candidates, isBetter); len(better) > 0 {
+		if better := xslices.Filter(candidates, isBetter); len(better) > 0 {
 			candidates = better
 		}
 	}
@@ -282,7 +283,7 @@ func (v *view) checkExport(ref api.CopyRef, snap object.Snapshot, now time.Time)
 
 	nested := snap.Nested
 	if isOfEarlierRelease := snap.Reason == ""; isOfEarlierRelease {
-		nested = filter(v.nestedVolumes(lineageOf(snap)), func(name string) bool { return slices.Contains(snap.With, name) })
+		nested = xslices.Filter(v.nestedVolumes(lineageOf(snap)), func(name string) bool { return slices.Contains(snap.With, name) })
 	}
 	if len(nested) > 0 && !ref.Only {
 		var commands strings.Builder

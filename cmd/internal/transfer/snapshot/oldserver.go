@@ -11,6 +11,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/runtime/wait"
@@ -39,7 +40,7 @@ func (v *view) checkOldServerCanStop(plan restorePlan) error {
 	}
 
 	// The message should name the server, rather than a service that only reads.
-	writers := filter(v.Tasks, func(task *object.Task) bool {
+	writers := xslices.Filter(v.Tasks, func(task *object.Task) bool {
 		return slices.ContainsFunc(volumebinding.Writable(task), func(m mount.Mount) bool { return slices.Contains(plan.names, m.Source) })
 	})
 	for _, task := range slices.Concat(writers, v.Tasks) {

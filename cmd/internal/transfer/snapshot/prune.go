@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer/retention"
 	"github.com/minictl/minictl/runtime/diskspace"
@@ -119,7 +120,7 @@ func (s *snapshotStore) deleteAndSweep(ctx context.Context, repos []*repository,
 
 	s.mu.Lock()
 	// A user may have removed some meanwhile.
-	err := s.deleteRecords(filter(s.records, func(rec *record) bool { return slices.Contains(records, rec) }))
+	err := s.deleteRecords(xslices.Filter(s.records, func(rec *record) bool { return slices.Contains(records, rec) }))
 	s.mu.Unlock()
 
 	s.notify(records[0].Volumes)

@@ -16,6 +16,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/ctrd"
@@ -64,7 +65,7 @@ func (c *Coordinator) convert(ctx context.Context, v *view, inst instance, enabl
 		verb, outcome = "enable", "enabled"
 	}
 	subject := inst.Name + " on " + inst.node.Name()
-	replicas := filter(v.BoundReplicas(inst.node.ID, []string{inst.Name}), v.ShouldRun)
+	replicas := xslices.Filter(v.BoundReplicas(inst.node.ID, []string{inst.Name}), v.ShouldRun)
 
 	s := c.newSession(ctx, progress)
 	result, err := sendOrder(s, streamConvert, inst.node, convertOrder{

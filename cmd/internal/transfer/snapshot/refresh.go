@@ -7,6 +7,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/cmd/internal/transfer"
@@ -29,9 +30,9 @@ func (c *Coordinator) refreshSnapshots(ctx context.Context) (map[lineage]refresh
 	}
 
 	// The scheduled volumes come first, because their snapshots take other volumes along.
-	scheduled := filter(v.instances(), func(inst instance) bool { return v.scheduleOf(inst) != nil })
+	scheduled := xslices.Filter(v.instances(), func(inst instance) bool { return v.scheduleOf(inst) != nil })
 	results := map[lineage]refreshResult{}
-	for _, inst := range append(scheduled, filter(v.instances(), v.isBackedUpUnscheduled)...) {
+	for _, inst := range append(scheduled, xslices.Filter(v.instances(), v.isBackedUpUnscheduled)...) {
 		if _, isDone := results[inst.lineage()]; isDone {
 			continue
 		}
@@ -66,7 +67,7 @@ func (v *view) isBackedUpUnscheduled(inst instance) bool {
 	}
 
 	// An earlier generation, or a worker's invention, must not get into the backup.
-	copies = filter(copies, v.isOnChosenHost)
+	copies = xslices.Filter(copies, v.isOnChosenHost)
 	return len(copies) > 0 && v.findCurrentHost(copies[0]).ID == inst.node.ID
 }
 
@@ -81,7 +82,7 @@ func (v *view) planRefresh(inst instance) snapshotJob {
 	job.keep = keepAll // the user's own copies stay
 	job.onlyNamed = true
 	wanted := v.wantedSnapshotsOf(inst)
-	job.names = filter(job.names, func(name string) bool {
+	job.names = xslices.Filter(job.names, func(name string) bool {
 		other := instanceOn(inst.node, name)
 		return v.isBackedUpUnscheduled(other) && (len(v.wantedSnapshotsOf(other)) > 0) == (len(wanted) > 0)
 	})
@@ -97,7 +98,7 @@ func (v *view) planRefresh(inst instance) snapshotJob {
 
 // wantedSnapshotsOf returns the snapshots which show that a user wants a volume copied.
 func (v *view) wantedSnapshotsOf(inst instance) []object.Snapshot {
-	return filter(v.trustedSnapshotsOf(inst.lineage()), func(snap object.Snapshot) bool { return snap.Reason != api.CopyProject })
+	return xslices.Filter(v.trustedSnapshotsOf(inst.lineage()), func(snap object.Snapshot) bool { return snap.Reason != api.CopyProject })
 }
 
 // runWithFallback takes a snapshot on the volume's own host if the backup host cannot. That serves a release or a backup just as well.

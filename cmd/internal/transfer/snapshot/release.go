@@ -8,6 +8,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 )
@@ -24,7 +25,7 @@ func (c *Coordinator) CopyBeforeRelease(ctx context.Context, schedules []object.
 	for _, sched := range schedules {
 		byVolume[sched.Volume] = sched
 	}
-	instances := filter(v.instances(), func(inst instance) bool {
+	instances := xslices.Filter(v.instances(), func(inst instance) bool {
 		_, isNamed := byVolume[inst.Name]
 		return isNamed && slices.ContainsFunc(v.bindingsOf(inst.lineage()), func(b *object.Binding) bool { return b.Node == inst.node.ID })
 	})

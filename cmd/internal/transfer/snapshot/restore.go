@@ -15,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/volume"
@@ -95,7 +96,7 @@ func (s *session) stageRestore(v *view, plan restorePlan, restoreID string) ([]v
 	if err != nil {
 		return nil, err
 	}
-	restored := filter(shared.Volumes, func(vol volume.Volume) bool { return plan.lineages[vol.Name] == newLineage(vol.Name, vol.ID) })
+	restored := xslices.Filter(shared.Volumes, func(vol volume.Volume) bool { return plan.lineages[vol.Name] == newLineage(vol.Name, vol.ID) })
 	if !slices.Equal(volumeNames(restored), plan.names) {
 		return nil, apierror.Conflict("the copy on %s has other volumes than it was said to", plan.backupHost.Name())
 	}

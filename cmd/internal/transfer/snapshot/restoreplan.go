@@ -10,6 +10,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/volume"
@@ -39,7 +40,7 @@ func (p restorePlan) isInPlace() bool { return p.target.ID == p.currentHost.ID }
 
 // affectedBindings selects the bindings that tie replicas to the volumes which the restore replaces.
 func (p restorePlan) affectedBindings(all []*object.Binding) []*object.Binding {
-	return filter(all, func(b *object.Binding) bool { return b.Node == p.currentHost.ID && slices.Contains(p.names, b.Volume) })
+	return xslices.Filter(all, func(b *object.Binding) bool { return b.Node == p.currentHost.ID && slices.Contains(p.names, b.Volume) })
 }
 
 // affectedReplicas returns the replicas of existing services that a restore rebinds.
@@ -80,7 +81,7 @@ func (v *view) describePlan(plan restorePlan) api.VolumeRestorePlan {
 		Home:     plan.currentHost.Name(),
 		HomeDown: plan.currentHost.ID != "" && !transfer.IsUp(plan.currentHost),
 		Lost:     max(0, time.Since(plan.snapshot.Time)),
-		Replicas: transfer.ReplicaNames(filter(v.affectedReplicas(plan), v.ShouldRun)),
+		Replicas: transfer.ReplicaNames(xslices.Filter(v.affectedReplicas(plan), v.ShouldRun)),
 	}
 }
 
@@ -204,14 +205,14 @@ func (v *view) findCurrentHost(snap object.Snapshot) object.Node {
 	}
 
 	// Replicas may be bound to another volume of that name, which has taken its place. That counts only if all are on one host.
-	sameName := filter(v.Bindings, func(b *object.Binding) bool { return b.Volume == snap.Volume })
-	deployed := filter(sameName, func(b *object.Binding) bool { return v.Services[b.Service] != nil })
+	sameName := xslices.Filter(v.Bindings, func(b *object.Binding) bool { return b.Volume == snap.Volume })
+	deployed := xslices.Filter(sameName, func(b *object.Binding) bool { return v.Services[b.Service] != nil })
 	if areOnOneHost(deployed) {
 		return v.hostOfBinding(deployed[0])
 	}
 
 	// The volume may exist without replicas. Earlier restores may have left several generations of it: take the latest.
-	generations := filter(v.instances(), func(inst instance) bool { return inst.lineage() == lineageOf(snap) })
+	generations := xslices.Filter(v.instances(), func(inst instance) bool { return inst.lineage() == lineageOf(snap) })
 	if areOnOneHost(sameName) {
 		// A lost host cannot retire the volume that a restore has replaced. No replica will return to that one.
 		generations = slices.DeleteFunc(generations, v.hasSnapshotOfSuccessor)

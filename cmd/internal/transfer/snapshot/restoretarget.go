@@ -11,6 +11,7 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 	"github.com/minictl/minictl/cmd/internal/transfer"
@@ -126,7 +127,7 @@ func (c *Coordinator) checkTarget(ctx context.Context, v *view, plan restorePlan
 	}
 
 	bound := v.BoundReplicas(plan.currentHost.ID, plan.names)
-	mustStart := filter(bound, func(r object.Replica) bool { return v.Services[r.Service] != nil && v.ShouldRun(r) })
+	mustStart := xslices.Filter(bound, func(r object.Replica) bool { return v.Services[r.Service] != nil && v.ShouldRun(r) })
 	if len(mustStart) == 0 && plan.isInPlace() {
 		// The data stays on its host and nothing has to start, so the services' constraints and images do not matter.
 		return nil
@@ -181,7 +182,7 @@ func (v *view) restorePlacement(plan restorePlan) (transfer.Placement, error) {
 		IgnoreStopped: true,
 	}
 
-	allowedHosts := filter(v.Nodes, func(node object.Node) bool {
+	allowedHosts := xslices.Filter(v.Nodes, func(node object.Node) bool {
 		return transfer.IsUp(node) && v.serviceExcludedFrom(node, bindings) == nil
 	})
 	if service := v.serviceExcludedFrom(plan.target, bindings); service != nil {
@@ -192,7 +193,7 @@ func (v *view) restorePlacement(plan restorePlan) (transfer.Placement, error) {
 				service.Spec.Name, removeConstraintsCommand(service, plan.target))
 		}
 		placement.IgnoreConstraints = true
-		allowedHosts = filter(v.Nodes, func(node object.Node) bool { return transfer.IsUp(node) && !node.Worker })
+		allowedHosts = xslices.Filter(v.Nodes, func(node object.Node) bool { return transfer.IsUp(node) && !node.Worker })
 	}
 
 	if service := v.serviceWithoutImageFor(plan.target, bindings); service != nil {

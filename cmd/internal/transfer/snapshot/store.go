@@ -20,6 +20,7 @@ import (
 	"github.com/minictl/minictl/cluster/store/atomicfile"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/diskspace"
 	"github.com/minictl/minictl/runtime/mirror"
@@ -304,7 +305,7 @@ func (s *snapshotStore) deleteRecords(records []*record) error {
 // remove deletes snapshots, and frees their space.
 func (s *snapshotStore) remove(ctx context.Context, ids []string) error {
 	s.mu.Lock()
-	records := filter(s.records, func(rec *record) bool { return slices.Contains(ids, rec.ID) })
+	records := xslices.Filter(s.records, func(rec *record) bool { return slices.Contains(ids, rec.ID) })
 	err := s.deleteRecords(records)
 	s.mu.Unlock()
 

@@ -6,6 +6,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/cmd/internal/transfer"
@@ -86,7 +87,7 @@ func (v *view) checkBackupHost(backupHost object.Node, inst instance) error {
 
 // serviceForbiddingCopies returns the first of the bindings' services whose constraints keep snapshots from a worker, or nil.
 func (v *view) serviceForbiddingCopies(worker object.Node, bindings []*object.Binding) *object.Service {
-	return v.serviceExcludedFrom(worker, filter(bindings, func(b *object.Binding) bool { return !v.isKeptAtDirectory(b.Service) }))
+	return v.serviceExcludedFrom(worker, xslices.Filter(bindings, func(b *object.Binding) bool { return !v.isKeptAtDirectory(b.Service) }))
 }
 
 // isKeptAtDirectory reports whether a service's only constraint is the one that a deploy adds for a bind mount with copies. That

@@ -9,6 +9,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/cmd/internal/transfer/retention"
@@ -84,7 +85,7 @@ func (v *view) instances() []instance {
 
 // bindingsOf returns the bindings that tie replicas to any instance of a lineage.
 func (v *view) bindingsOf(l lineage) []*object.Binding {
-	return filter(v.Bindings, func(b *object.Binding) bool { return newLineage(b.Volume, b.ID) == l })
+	return xslices.Filter(v.Bindings, func(b *object.Binding) bool { return newLineage(b.Volume, b.ID) == l })
 }
 
 // isBound reports whether a replica of an existing service is bound to exactly this instance.
@@ -97,10 +98,10 @@ func (v *view) isBound(inst instance) bool {
 // findInstance returns the volume that a user means by a name: the only one of that name, or else the only one with replicas. Unless
 // nodeID is empty, only that node is searched.
 func (v *view) findInstance(name, nodeID string) (instance, error) {
-	candidates := filter(v.instances(), func(inst instance) bool {
+	candidates := xslices.Filter(v.instances(), func(inst instance) bool {
 		return inst.Name == name && (nodeID == "" || inst.node.ID == nodeID)
 	})
-	if bound := filter(candidates, v.isBound); len(bound) == 1 {
+	if bound := xslices.Filter(candidates, v.isBound); len(bound) == 1 {
 		candidates = bound
 	}
 
@@ -133,8 +134,8 @@ func (v *view) missingVolumeError(name string) error {
 // volumeGroup returns an instance's name, followed by the names of the other volumes on that host that its writers write to.
 func (v *view) volumeGroup(inst instance) []string {
 	names := []string{inst.Name}
-	ownBindings := filter(v.bindingsOf(inst.lineage()), v.mayWrite)
-	for _, binding := range filter(v.Bindings, v.mayWrite) {
+	ownBindings := xslices.Filter(v.bindingsOf(inst.lineage()), v.mayWrite)
+	for _, binding := range xslices.Filter(v.Bindings, v.mayWrite) {
 		other := instanceOn(inst.node, binding.Volume)
 		sharesReplica := slices.ContainsFunc(ownBindings, func(own *object.Binding) bool { return own.Replica == binding.Replica })
 		isOnSameHost := binding.Node == inst.node.ID && other.ID == binding.ID && other.isInService()
@@ -191,11 +192,6 @@ func (v *view) snapshotsWhere(matches func(backupHost object.Node, snap object.S
 
 func (v *view) allSnapshots() []object.Snapshot {
 	return v.snapshotsWhere(func(object.Node, object.Snapshot) bool { return true })
-}
-
-// filter returns a new slice with the elements that match.
-func filter[T any](all []T, matches func(T) bool) []T {
-	return slices.DeleteFunc(slices.Clone(all), func(element T) bool { return !matches(element) })
 }
 
 func volumeNames(all []volume.Volume) []string {

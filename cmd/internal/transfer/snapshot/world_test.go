@@ -34,6 +34,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/cmd/internal/transfer/move"
@@ -199,7 +200,7 @@ func (w *world) move(to string) error {
 }
 
 func (w *world) memberIDs() []string {
-	return filter([]string{"a", "b", "c", "w"}, func(id string) bool {
+	return xslices.Filter([]string{"a", "b", "c", "w"}, func(id string) bool {
 		_, hasLeft := w.left.Load(id)
 		return !hasLeft
 	})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/replica"
+	"github.com/minictl/minictl/cmd/internal/pkg/plural"
 )
 
 const untilChosen = "Containers go on, but nothing in the cluster changes until you choose a history"
@@ -31,10 +32,10 @@ func (v View) Fork() (cause, advice string) {
 	}
 
 	cause = fmt.Sprintf("%s has gone back in time, as after a snapshot or a restore: it lacks changes that %s %s applied. %s.",
-		back, newer, plural(f.Members, "has", "have"), untilChosen)
+		back, newer, plural.Choose(f.Members, "has", "have"), untilChosen)
 	if !f.Halted {
 		cause = fmt.Sprintf("%s may have gone back in time, as after a snapshot or a restore: %s %s to have applied changes that it lacks, "+
-			"and %s no new tasks.", back, newer, plural(f.Members, "claims", "claim"), plural(f.Members, "gets", "get"))
+			"and %s no new tasks.", back, newer, plural.Choose(f.Members, "claims", "claim"), plural.Choose(f.Members, "gets", "get"))
 	}
 
 	where := v.nameOf(string(f.By)) + " to go on with the older state"
@@ -85,7 +86,7 @@ func choice(self cluster.Node, r cluster.RecoveryPlan, members []cluster.Member)
 	}
 	if len(r.Silent) > 0 {
 		out = append(out, fmt.Sprintf("No answer from %s: what only %s is not listed, and may be dropped.",
-			strings.Join(namesOf(members, r.Silent), ", "), plural(r.Silent, "it has", "they have")))
+			strings.Join(namesOf(members, r.Silent), ", "), plural.Choose(r.Silent, "it has", "they have")))
 	}
 	return out
 }

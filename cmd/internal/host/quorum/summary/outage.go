@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/fence"
 	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/pkg/plural"
 )
 
 // recoverHint is what to type when the voters are gone for good.
@@ -87,11 +88,11 @@ func (v View) findOutage() outage {
 // majorityGone: too few voters are up.
 func (v View) majorityGone(down []cluster.Member) outage {
 	command, where := v.remedy()
-	is := plural(down, "it is", "they are")
-	why := silentWords(down, plural(down, "votes", "vote")+" in this cluster", v.Status.Since, v.Now) + v.mayBeUp(down)
+	is := plural.Choose(down, "it is", "they are")
+	why := silentWords(down, plural.Choose(down, "votes", "vote")+" in this cluster", v.Status.Since, v.Now) + v.mayBeUp(down)
 	return outage{
 		why:  why,
-		hint: fmt.Sprintf("bring %s back, or, if %s gone for good, run \"%s\" %s", plural(down, "it", "them"), is, command, where),
+		hint: fmt.Sprintf("bring %s back, or, if %s gone for good, run \"%s\" %s", plural.Choose(down, "it", "them"), is, command, where),
 		says: []string{
 			"There is no leader: " + why + ".",
 			fmt.Sprintf("When %s back, all goes on by itself. If %s gone for good: %s, %s.", is, is, command, where),
@@ -121,7 +122,7 @@ func (v View) cutOff(others, up []cluster.Member, st cluster.Status, now time.Ti
 	if len(to) == 0 {
 		to = up
 	}
-	hint := fmt.Sprintf("%s %s up: if it stays so, %s", strings.Join(Names(up), ", "), plural(up, "is", "are"), v.whereToLook(to))
+	hint := fmt.Sprintf("%s %s up: if it stays so, %s", strings.Join(Names(up), ", "), plural.Choose(up, "is", "are"), v.whereToLook(to))
 	why := leaderWords(others, st, now)
 	return outage{why: why, hint: hint, says: []string{fmt.Sprintf("This host has no leader: %s, and %s.", why, hint)}}
 }
@@ -142,7 +143,7 @@ func leaderWords(others []cluster.Member, st cluster.Status, now time.Time) stri
 // silentWords name hosts that do something and say nothing: "host1 (192.168.66.11), which votes in this cluster, has not
 // been heard for 12s".
 func silentWords(missing []cluster.Member, does string, since, now time.Time) string {
-	return fmt.Sprintf("%s, which %s, %s not been heard for %s", addressedNames(missing), does, plural(missing, "has", "have"), lengthOf(since, now))
+	return fmt.Sprintf("%s, which %s, %s not been heard for %s", addressedNames(missing), does, plural.Choose(missing, "has", "have"), lengthOf(since, now))
 }
 
 // addressedNames are names with addresses, for an operator who has to go and look.
@@ -156,13 +157,6 @@ func addressedNames(members []cluster.Member) string {
 
 func lengthOf(since, now time.Time) string {
 	return max(now.Sub(since), time.Second).Round(time.Second).String()
-}
-
-func plural[T any](list []T, one, many string) string {
-	if len(list) == 1 {
-		return one
-	}
-	return many
 }
 
 // Names returns the members' names.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cmd/internal/pkg/plural"
 )
 
 // relays returns the members through which those that only dial out talk to each other: those that are up, or those that are down.
@@ -79,5 +80,5 @@ func (v View) mayBeUp(down []cluster.Member) string {
 		return ""
 	}
 	return fmt.Sprintf("; %s may be up, but this host hears %s only through a manager that can be dialled",
-		strings.Join(Names(far), ", "), plural(far, "it", "them"))
+		strings.Join(Names(far), ", "), plural.Choose(far, "it", "them"))
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/pkg/plural"
 )
 
 // Managers returns the hosts that take commands for the cluster and can recover it, which includes trusted workers.
@@ -46,7 +47,7 @@ func (v View) Roles(exposed []string) (out []string) {
 
 	if len(exposed) > 0 {
 		out = append(out, fmt.Sprintf("%s had the key of the cluster's certificate authority before %s demoted: "+
-			"minictl cluster ca rotate replaces it.", strings.Join(exposed, ", "), plural(exposed, "it was", "they were")))
+			"minictl cluster ca rotate replaces it.", strings.Join(exposed, ", "), plural.Choose(exposed, "it was", "they were")))
 	}
 	return out
 }
@@ -106,8 +107,8 @@ func (v View) unserved() outage {
 	up := slices.DeleteFunc(slices.Clone(managers), func(m cluster.Member) bool { return !m.Alive() })
 
 	o := outage{
-		why:  silentWords(managers, plural(managers, "manages", "manage")+" this cluster", v.Status.Since, v.Now),
-		hint: "bring " + plural(managers, "it", "them") + " back",
+		why:  silentWords(managers, plural.Choose(managers, "manages", "manage")+" this cluster", v.Status.Since, v.Now),
+		hint: "bring " + plural.Choose(managers, "it", "them") + " back",
 	}
 	if len(up) > 0 {
 		o.why = "no manager has served it the cluster's state for " + lengthOf(v.Status.Since, v.Now)

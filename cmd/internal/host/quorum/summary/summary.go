@@ -11,6 +11,7 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/plural"
 )
 
 // View is what this host knows of its cluster at one moment.
@@ -76,8 +77,8 @@ func (v View) Summary() []string {
 		slices.Sort(who)
 		out = append(out, fmt.Sprintf("Not back yet: %s. Until %s, or minictl node rm%s removes %s, %s, "+
 			"and new ones are given from the middle of each network.",
-			strings.Join(who, ", "), plural(who, "it is", "they are"), v.onManager(), plural(who, "it", "them"),
-			plural(who, "its addresses stay its own", "their addresses stay theirs")))
+			strings.Join(who, ", "), plural.Choose(who, "it is", "they are"), v.onManager(), plural.Choose(who, "it", "them"),
+			plural.Choose(who, "its addresses stay its own", "their addresses stay theirs")))
 	}
 
 	others := slices.DeleteFunc(slices.Clone(v.Members), func(m cluster.Member) bool { return m.ID == v.Self.ID })
@@ -117,16 +118,16 @@ func Down(members []cluster.Member) []string {
 	var out []string
 	if awaited := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return !m.Awaited }); len(awaited) > 0 {
 		out = append(out, fmt.Sprintf("Down: %s. That may be a stall, so %s containers keep their names until the failover delay has passed.",
-			strings.Join(Names(awaited), ", "), plural(awaited, "its", "their")))
+			strings.Join(Names(awaited), ", "), plural.Choose(awaited, "its", "their")))
 	}
 	if len(hidden) > 0 {
 		out = append(out, fmt.Sprintf("Down: %s. %s containers' names are hidden until %s.", strings.Join(Names(hidden), ", "),
-			plural(hidden, "Its", "Their"), plural(hidden, "it returns", "they return")))
+			plural.Choose(hidden, "Its", "Their"), plural.Choose(hidden, "it returns", "they return")))
 	}
 	if len(stay) > 0 {
 		out = append(out, fmt.Sprintf("Down: %s. %s containers' names stay while the host answers, and are hidden then until %s.",
 			strings.Join(Names(stay), ", "),
-			plural(stay, "Its", "Their"), plural(stay, "it returns", "they return")))
+			plural.Choose(stay, "Its", "Their"), plural.Choose(stay, "it returns", "they return")))
 	}
 	return out
 }
@@ -161,10 +162,10 @@ func (v View) howMany() string {
 		s = "1 host"
 	}
 	if workers := v.workers(); len(workers) > 0 {
-		s += fmt.Sprintf(" (%d %s)", len(workers), plural(workers, "worker", "workers"))
+		s += fmt.Sprintf(" (%d %s)", len(workers), plural.Choose(workers, "worker", "workers"))
 	}
 	if len(witnesses) > 0 {
-		s += fmt.Sprintf(" and the %s %s", plural(witnesses, "witness", "witnesses"), strings.Join(Names(witnesses), ", "))
+		s += fmt.Sprintf(" and the %s %s", plural.Choose(witnesses, "witness", "witnesses"), strings.Join(Names(witnesses), ", "))
 	}
 	return s
 }
@@ -211,7 +212,7 @@ func heardNames(list []cluster.Member) string {
 	if len(up) == 0 {
 		return "none is"
 	}
-	return fmt.Sprintf("only %s %s", strings.Join(Names(up), ", "), plural(up, "is", "are"))
+	return fmt.Sprintf("only %s %s", strings.Join(Names(up), ", "), plural.Choose(up, "is", "are"))
 }
 
 // noLeaderWords say why there is no leader, what works without one, and what to do.

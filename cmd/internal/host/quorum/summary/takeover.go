@@ -10,6 +10,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/fence"
+	"github.com/minictl/minictl/cmd/internal/pkg/plural"
 )
 
 // Recovery describes what a recovery would do: which hosts are missing, which are up, and what happens to both.
@@ -21,13 +22,13 @@ func Recovery(self cluster.Node, r cluster.RecoveryPlan, members []cluster.Membe
 	var out []string
 	if len(r.Missing) > 0 {
 		out = append(out, fmt.Sprintf("Not heard for %s: %s, which %s in this cluster.",
-			lengthOf(since, now), addressedNames(r.Missing), plural(r.Missing, "votes", "vote")))
+			lengthOf(since, now), addressedNames(r.Missing), plural.Choose(r.Missing, "votes", "vote")))
 	}
 
 	up := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return !m.Alive() || m.ID == self.ID })
 	if len(up) > 0 {
 		out = append(out, fmt.Sprintf("Up, and heard here: %s. %s by %s, containers running.", addressedNames(up),
-			plural(up, "It follows", "They follow"), plural(up, "itself", "themselves")))
+			plural.Choose(up, "It follows", "They follow"), plural.Choose(up, "itself", "themselves")))
 	} else {
 		out = append(out, "No other host is heard here.")
 	}
@@ -43,7 +44,7 @@ func Recovery(self cluster.Node, r cluster.RecoveryPlan, members []cluster.Membe
 		slices.Sort(away)
 		out = append(out, fmt.Sprintf("Until minictl node rm, the addresses and reserves of %s stay %s. "+
 			"A host that returns rejoins automatically, and its containers keep running.",
-			strings.Join(away, ", "), plural(away, "its own", "theirs")))
+			strings.Join(away, ", "), plural.Choose(away, "its own", "theirs")))
 	}
 	return out
 }

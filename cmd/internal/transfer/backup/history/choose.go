@@ -10,6 +10,7 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 )
 
 // maxFallback is how much older than a partial backup a complete one may be, to be chosen unasked.
@@ -21,7 +22,7 @@ func Choose(all []Backup, req api.BackupRestoreRequest) (chosen Backup, notes []
 	if len(all) == 0 {
 		return chosen, nil, errors.New("the repository has no backup. See whether it is the right one:\n    minictl backup status")
 	}
-	candidates := filter(all, func(b Backup) bool {
+	candidates := xslices.Filter(all, func(b Backup) bool {
 		hasVolume := req.Volume == "" || slices.Contains(b.Volumes, req.Volume)
 		isInTime := req.At.IsZero() || b.Time.Unix() <= req.At.Unix()
 		return hasVolume && isInTime && strings.HasPrefix(b.ID, req.ID) && strings.HasPrefix(b.Cluster, req.Cluster)
@@ -44,12 +45,12 @@ func Choose(all []Backup, req api.BackupRestoreRequest) (chosen Backup, notes []
 		notes = append(notes, fmt.Sprintf("Cluster %s was itself restored from a backup. If that was only a trial, add --cluster %s.",
 			chosen.Cluster, chosen.Origin.Cluster))
 	}
-	withServices := filter(candidates, func(b Backup) bool { return b.Cluster == chosen.Cluster && b.Services > 0 })
+	withServices := xslices.Filter(candidates, func(b Backup) bool { return b.Cluster == chosen.Cluster && b.Services > 0 })
 	if req.Volume == "" && chosen.Services == 0 && len(withServices) > 0 {
 		return Backup{}, nil, fmt.Errorf("backup %s was taken after all services were removed. The last one with services is from %s:\n"+
 			"    minictl backup restore --at %s", chosen.ID, withServices[0].Time.Format(time.RFC3339), withServices[0].ID)
 	}
-	whole := filter(candidates, func(b Backup) bool { return b.Cluster == chosen.Cluster && !b.Partial })
+	whole := xslices.Filter(candidates, func(b Backup) bool { return b.Cluster == chosen.Cluster && !b.Partial })
 	if req.Volume == "" && chosen.Partial && len(whole) > 0 {
 		if chosen.Time.Sub(whole[0].Time) > maxFallback {
 			return Backup{}, nil, fmt.Errorf("the newest backup lacks a volume or an image, and the last complete one is much older. "+

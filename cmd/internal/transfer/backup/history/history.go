@@ -132,7 +132,3 @@ func tagNumber(snap restic.Snapshot, key string) int64 {
 	n, _ := strconv.ParseInt(tagValue(snap, key), 10, 64)
 	return n
 }
-
-func filter(all []Backup, matches func(Backup) bool) []Backup {
-	return slices.DeleteFunc(slices.Clone(all), func(b Backup) bool { return !matches(b) })
-}

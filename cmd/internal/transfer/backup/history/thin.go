@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/restic"
 )
 
@@ -16,13 +17,13 @@ const abandonedAfter = 24 * time.Hour
 // Expired returns the IDs of the snapshots that a cluster may remove. They are all its own. The present time plays no part, so
 // neither a wrong clock nor a long outage expires anything.
 func Expired(snapshots []restic.Snapshot, ownCluster string, keep api.BackupKeep) (ids []string) {
-	own := filter(List(snapshots, ownCluster), func(b Backup) bool { return b.Own })
+	own := xslices.Filter(List(snapshots, ownCluster), func(b Backup) bool { return b.Own })
 	if keep.All || len(own) == 0 {
 		return nil
 	}
 
 	// Partial backups must not push out the whole ones.
-	whole := filter(own, func(b Backup) bool { return !b.Partial })
+	whole := xslices.Filter(own, func(b Backup) bool { return !b.Partial })
 	kept := slices.Concat(keptByCount(own, keep), keptByCount(whole, keep), lastOfEachVolume(own))
 
 	hasManifest := map[string]bool{}
