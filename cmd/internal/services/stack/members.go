@@ -71,6 +71,16 @@ func (st *step) planMember(state *clusterState, others []string) {
 	}
 }
 
+// requireMembersStoppedBy makes a rollback wait for the members that were up before the failed rollout. Such a member may
+// have its earlier spec again and be restarting. Until it is ready, the database cannot afford to lose another.
+func (p plan) requireMembersStoppedBy(failed *rollout) {
+	for i := range p {
+		if before := failed.progressOf(p[i].Spec.Name); before != nil && !before.IsMissingMember {
+			p[i].IsMissingMember = false
+		}
+	}
+}
+
 // isServing reports whether the named service has a ready replica.
 func (s *clusterState) isServing(name string) bool {
 	service := s.service(name)

@@ -79,7 +79,10 @@ func (p rollbackPlan) steps(state *clusterState, failed *rollout) plan {
 			target.Services = append(target.Services, service)
 		}
 	}
-	return newPlan(state, target, p.Remove, toRestart...)
+
+	steps := newPlan(state, target, p.Remove, toRestart...)
+	steps.requireMembersStoppedBy(failed)
+	return steps
 }
 
 // shouldRestore reports whether the named service gets its earlier spec back after a failed rollout. A service that the
