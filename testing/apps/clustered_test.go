@@ -90,7 +90,10 @@ func (d *database) deployMembers(wantCode int, keys string) {
 		override += fmt.Sprintf("  %s: {%s}\n", member, keys)
 	}
 	d.write("compose.override.yaml", override)
-	d.shell(wantCode, "minictl deploy")
+	d.t.Log(d.shell(wantCode, "minictl deploy"))
+	if err := d.wantServices(false); err != nil {
+		d.t.Fatalf("the deploy has ended before its members are healthy: %v", err)
+	}
 }
 
 // awaitWrites waits until ten more writes are acknowledged, which takes a second.
