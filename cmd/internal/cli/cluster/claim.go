@@ -30,9 +30,9 @@ returns later, it is treated as a clone and kept out of the cluster.`,
 				return err
 			}
 
-			warning := fmt.Sprintf("The replicas of %s will run on this machine's volumes, without what %[1]s has written since the copy was made.",
+			warning := fmt.Sprintf("The replicas of %s will run on this machine's volumes, without what %[1]s has written since it was cloned.",
 				st.SelfName())
-			if ok, err := c.Confirm(ctx, force || st.Standing == "", warning); !ok { // the daemon refuses a host that is no copy
+			if ok, err := c.Confirm(ctx, force || st.Standing == "", warning); !ok { // the daemon refuses a host that is not a clone
 				return cmp.Or(err, errDeclined())
 			}
 			if err := cl.Claim(ctx); err != nil {

@@ -46,7 +46,8 @@ func (r *reboot) lock(ctx context.Context) (unlock func(), err error) {
 	}, nil
 }
 
-// holdClaim takes or renews the claim, unless another run has it.
+// holdClaim takes or renews the claim, unless another run has it. Unlike a deploy, a run may take an expired claim again:
+// the reboot of its manager interrupts the renewals, and the run checks the cluster anew before each host.
 func (r *reboot) holdClaim(ctx context.Context) error {
 	if !r.clustered {
 		return nil
