@@ -1,7 +1,7 @@
 // Package admission validates the endpoint records that workers publish. Records bypass the store, and a worker may be
 // compromised. So each record is checked against the address leases and tasks in this host's copy of the store.
 //
-// Records are stored as they arrived, and are validated when read, by the pure functions in judge.go and names.go. A
+// Records are stored as they arrived, and are validated when read, by the pure functions in validate.go and names.go. A
 // record may arrive before its lease or task, so a verdict can change later; follow.go applies such changes.
 package admission
 
@@ -55,70 +55,76 @@ type Config struct {
 
 // Validator filters the members' endpoint records for all readers on this host.
 type Validator struct {
-	cfg  Config
-	wake wait.Wakeup
-	bars bars
+	cfg            Config
+	wake           wait.Wakeup
+	blockedTunnels blockedTunnels
 
-	mu      sync.Mutex
-	facts   *facts            // nil until there is a worker
-	rulings map[string]ruling // by network: the result that Records last returned
-	stale   map[string]bool   // networks whose verdicts have changed since Run applied them
-	news    chan struct{}     // closed when the store changes
+	mu           sync.Mutex
+	facts        *facts                  // nil until there is a worker
+	results      map[string]cachedResult // by network: the result that Records last returned
+	stale        map[string]bool         // networks whose verdicts have changed since Run applied them
+	storeChanged chan struct{}           // closed when the store changes
 }
 
-// ruling is the cached result of validating a network's records. It is valid until the facts or the records change.
-type ruling struct {
-	facts          *facts
-	said, believed []cluster.Owned // the records as published, and as accepted
-	verdicts       []verdict
-	doubts         map[objection]doubt
+// cachedResult is the result of validating a network's records. It is valid until the facts or the records change.
+type cachedResult struct {
+	facts               *facts
+	published, accepted []cluster.Owned
+	verdicts            []verdict
+	violations          map[violation]violationState
 }
 
-// doubt records when an objection first arose, and whether it has been logged.
-type doubt struct {
+// violationState records when a violation first arose, and whether it has been logged.
+type violationState struct {
 	since  time.Time
 	logged bool
 }
 
 // New returns the Validator of a host.
 func New(cfg Config) *Validator {
-	return &Validator{cfg: cfg, wake: wait.NewWakeup(), rulings: map[string]ruling{}, stale: map[string]bool{}, news: make(chan struct{})}
+	return &Validator{
+		cfg:          cfg,
+		wake:         wait.NewWakeup(),
+		results:      map[string]cachedResult{},
+		stale:        map[string]bool{},
+		storeChanged: make(chan struct{}),
+	}
 }
 
 // Records returns a network's endpoints on all hosts, sorted by address. Workers' invalid records are trimmed or
 // dropped.
 func (v *Validator) Records(network string) []cluster.Owned {
-	said := v.cfg.Records.Records(network)
-	if !slices.ContainsFunc(said, func(r cluster.Owned) bool { return r.Worker }) {
-		return said
+	published := v.cfg.Records.Records(network)
+	if !slices.ContainsFunc(published, func(r cluster.Owned) bool { return r.Worker }) {
+		return published
 	}
 
 	v.mu.Lock()
 	defer v.mu.Unlock()
 
-	if f, last := v.current(), v.rulings[network]; last.facts != f || !reflect.DeepEqual(last.said, said) {
-		now := ruling{facts: f, said: said}
-		now.believed, now.verdicts = f.judge(network, v.cfg.Cluster.Self().ID, said)
-		v.rule(network, now)
+	if f, last := v.current(), v.results[network]; last.facts != f || !reflect.DeepEqual(last.published, published) {
+		now := cachedResult{facts: f, published: published}
+		now.accepted, now.verdicts = f.validate(network, v.cfg.Cluster.Self().ID, published)
+		v.storeResult(network, now)
 	}
-	return slices.Clone(v.rulings[network].believed)
+	return slices.Clone(v.results[network].accepted)
 }
 
-// rule replaces a network's ruling. If the verdicts have changed, Run applies the network again.
-// v.mu must be held.
-func (v *Validator) rule(network string, now ruling) {
-	last := v.rulings[network]
+// storeResult replaces a network's cached result. If the verdicts have changed, Run applies the network again. v.mu
+// must be held.
+func (v *Validator) storeResult(network string, now cachedResult) {
+	last := v.results[network]
 
-	now.doubts = map[objection]doubt{}
-	for _, is := range now.verdicts {
-		if d, known := last.doubts[is.objection]; known {
-			now.doubts[is.objection] = d
-		} else if is.why != "" {
-			now.doubts[is.objection] = doubt{since: time.Now()}
+	now.violations = map[violation]violationState{}
+	for _, verdict := range now.verdicts {
+		if state, known := last.violations[verdict.violation]; known {
+			now.violations[verdict.violation] = state
+		} else if verdict.why != "" {
+			now.violations[verdict.violation] = violationState{since: time.Now()}
 		}
 	}
 
-	v.rulings[network] = now
+	v.results[network] = now
 	if !reflect.DeepEqual(now.verdicts, last.verdicts) {
 		v.stale[network] = true
 		v.wake.Send()

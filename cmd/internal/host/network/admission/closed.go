@@ -20,13 +20,14 @@ type Firewall interface {
 	SetBarred(ctx context.Context, tunnels []firewall.Tunnel) error
 }
 
-// bars are the tunnels that the firewall was last told to drop.
-type bars struct {
+// blockedTunnels are the tunnels that the firewall was last told to drop.
+type blockedTunnels struct {
 	mu      sync.Mutex
 	tunnels []firewall.Tunnel
 }
 
-// Admit refuses a container of this host on a network where the other hosts would not believe its record.
+// Admit refuses a worker's container on a network that is closed to workers, unless the container runs a task on that
+// network. The other hosts would reject the container's endpoint record.
 func (v *Validator) Admit(ctx context.Context, n *catalog.Network, container string) error {
 	self := v.cfg.Cluster.Self()
 	if !n.ClosedToWorkers() || !self.IsWorker() {
@@ -47,7 +48,8 @@ func (v *Validator) Admit(ctx context.Context, n *catalog.Network, container str
 		"Run the container on a manager or as a service, or open the network from a manager:\n    minictl network update --workers=true %[1]s", n.Name, self.Name)
 }
 
-// CutOff returns the workers' own containers on a network, as "NAME on HOST". They lose it when it is closed.
+// CutOff lists, as "NAME on HOST", the containers that would lose a network if it were closed to workers: the
+// containers on workers that run no task on the network.
 func (v *Validator) CutOff(network string) (containers []string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -72,8 +74,8 @@ func printable(text string) string {
 // Block has the firewall drop the packets that workers send into closed networks on which they have no task. Without a record
 // such a worker gets no answers, but could still send.
 func (v *Validator) Block(ctx context.Context) error {
-	v.bars.mu.Lock()
-	defer v.bars.mu.Unlock()
+	v.blockedTunnels.mu.Lock()
+	defer v.blockedTunnels.mu.Unlock()
 
 	var tunnels []firewall.Tunnel
 	self, members := v.cfg.Cluster.Self().ID, v.cfg.Cluster.Members()
@@ -83,13 +85,13 @@ func (v *Validator) Block(ctx context.Context) error {
 		v.mu.Unlock()
 	}
 
-	if slices.Equal(tunnels, v.bars.tunnels) {
+	if slices.Equal(tunnels, v.blockedTunnels.tunnels) {
 		return nil
 	}
 
 	err := v.cfg.Firewall.SetBarred(ctx, tunnels)
 	if err == nil {
-		v.bars.tunnels = tunnels
+		v.blockedTunnels.tunnels = tunnels
 	}
 	return err
 }
@@ -103,11 +105,13 @@ func (f *facts) barred(self cluster.NodeID, members []cluster.Member) (tunnels [
 			continue
 		}
 
-		// By address, so that a worker cannot shut out another host by claiming that one's.
+		// Allow by address rather than by host, so that a worker cannot get another host blocked by claiming that
+		// host's address.
 		allowed := map[netip.Addr]bool{}
 		for _, m := range members {
 			hasTask := slices.ContainsFunc(f.onHost[m.ID], func(t *object.Task) bool { return attachment(t, id) != nil })
-			if !m.IsWorker() || m.ID == self || hasTask || n.Edge && f.onEdge(m.ID, id) {
+			isTrusted := !m.IsWorker() || m.ID == self
+			if isTrusted || hasTask || n.Edge && f.onEdge(m.ID, id) {
 				for _, from := range sources(m.Node, encrypts) {
 					allowed[from] = true
 				}

@@ -22,7 +22,7 @@ func (f *facts) hasProxy(worker cluster.NodeID) bool {
 	return edge.Serves(true, labels)
 }
 
-// onEdge reports whether a worker has any business on the edge network.
+// onEdge reports whether a worker may use the edge network: it runs a proxy, or a task with a route.
 func (f *facts) onEdge(worker cluster.NodeID, network string) bool {
 	return f.hasProxy(worker) || slices.ContainsFunc(f.onHost[worker], func(t *object.Task) bool { return routed(t, network) })
 }

@@ -36,7 +36,7 @@ func TestEdge(t *testing.T) {
 	replica := of(record("w1", "web.1.runs", "10.0.0.10", as("web-id")))
 
 	w := edgeWorld()
-	check(t, w.facts(), []judged{
+	check(t, w.facts(), []validationCase{
 		{"a proxy", "edge", proxy, "(proxy)", ""},
 		{"a replica", "edge", replica, "(web.1.runs) serves", ""},
 		{"one told to stop", "edge", of(record("w1", "web.1.stopping", "10.0.0.10", as("web-id"))), "(web.1.stopping)", ""},
@@ -66,7 +66,7 @@ func TestEdge(t *testing.T) {
 	put(optedOut, keyspace.SpecPrefix+"w2", cluster.NodeSpec{Labels: map[string]string{api.LabelEdge: "false"}})
 	put(managersOnly, object.KeyEdge, object.Edge{EdgeSettings: api.EdgeSettings{ManagersOnly: true}})
 	for _, w := range []world{optedOut, managersOnly} {
-		check(t, w.facts(), []judged{
+		check(t, w.facts(), []validationCase{
 			{"an unwanted proxy", "edge", proxy, "", "no proxy"},
 			{"a replica without a proxy", "edge", replica, "(web.1.runs) serves", ""},
 		})

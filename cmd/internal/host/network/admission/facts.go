@@ -14,7 +14,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// facts is one state of the store, as far as records are checked against it. It never changes.
+// facts is an immutable snapshot of the store's objects that endpoint records are validated against.
 type facts struct {
 	cluster, epoch string
 	rev            store.Revision
@@ -27,21 +27,21 @@ type facts struct {
 	tasks    table[object.Task]
 	statuses table[object.Status]
 	specs    table[cluster.NodeSpec]
-	edge     table[object.Edge] // one, whose ID is empty
+	edge     table[object.Edge] // a single entry with an empty ID
 
 	running  map[string]*object.Task   // the tasks that have a host and have not ended, by lower-case container name
-	named    map[string][]*object.Task // those of them whose service has chosen the container's name, by that name
+	named    map[string][]*object.Task // the running tasks with a custom container name, by that name
 	onHost   map[cluster.NodeID][]*object.Task
 	reserved reserved
 }
 
-// lease says who has an address. A service's has no node.
+// lease names the host that holds an address. Node is empty for a service's virtual IP.
 type lease struct{ Node cluster.NodeID }
 
 // current returns the facts of this host's copy of the store. v.mu must be held.
 //
-// After a rejoin the copy is empty or replays history. Running traffic would stop for that, so the old epoch's facts stay until
-// followEpoch replaces them.
+// After a rejoin, the copy is empty or replays history. Validating against it would interrupt running traffic, so the
+// old epoch's facts stay until followEpoch replaces them.
 func (v *Validator) current() *facts {
 	_, rev, _ := v.cfg.Store.Range(context.Background(), keyspace.Epochs, false) // any small range tells the revision
 	switch was := v.facts; {
@@ -55,7 +55,7 @@ func (v *Validator) current() *facts {
 	return v.facts
 }
 
-// read reads this host's copy of the store, which always answers. v.mu must be held.
+// read builds new facts from this host's copy of the store. Reading that copy cannot fail. v.mu must be held.
 func (v *Validator) read() *facts {
 	pairs, rev, _ := v.cfg.Store.Range(context.Background(), "", false)
 	f := newFacts(pairs, v.facts)
@@ -65,7 +65,7 @@ func (v *Validator) read() *facts {
 	return f
 }
 
-// newFacts decodes the store's sorted pairs. It reuses what has not changed since old, which may be nil.
+// newFacts decodes the store's sorted pairs. It reuses the unchanged values of old, which may be nil.
 func newFacts(pairs []store.Pair, old *facts) *facts {
 	if old == nil {
 		old = &facts{}
@@ -116,7 +116,7 @@ func (f *facts) holder(network string, a netip.Addr) *lease {
 	return f.leases.get(network + "/" + a.String())
 }
 
-// keeper returns the service that has fixed an address or whose replica keeps it, or nil.
+// keeper returns the service that owns an address, as a fixed address or as the kept address of a replica, or nil.
 func (f *facts) keeper(n *catalog.Network, a netip.Addr) *object.Service {
 	for _, s := range f.services.all {
 		if slices.Contains(s.Options.Addresses[n.Name], a) {
@@ -137,7 +137,7 @@ func (f *facts) taskOf(r cluster.Owned) *object.Task {
 		return t
 	}
 
-	for _, t := range f.named[r.Name] { // a successor is to have the same name
+	for _, t := range f.named[r.Name] { // a task and its replacement share a custom container name
 		if t.Node == string(r.Owner) && t.Status.Container == r.Container {
 			return t
 		}
@@ -145,7 +145,7 @@ func (f *facts) taskOf(r cluster.Owned) *object.Task {
 	return nil
 }
 
-// attachment returns a task's name and aliases on a network, or nil if it is not on it. t may be nil.
+// attachment returns a task's service name and aliases on a network, or nil if t is nil or not on the network.
 func attachment(t *object.Task, network string) (names []string) {
 	if t == nil {
 		return nil
@@ -163,11 +163,11 @@ func attachment(t *object.Task, network string) (names []string) {
 type table[T any] struct {
 	prefix  string
 	pairs   []store.Pair // sorted by key
-	values  []*T         // of pairs; nil: unreadable
-	changed bool         // since the table before
+	values  []*T         // parallel to pairs; nil if the value cannot be decoded
+	changed bool         // the pairs differ from the previous table's
 }
 
-// next returns the table for another state of the store. It decodes only what has changed.
+// next returns the table for another state of the store. It decodes only the changed values.
 func (t table[T]) next(pairs []store.Pair, prefix string) table[T] {
 	from, _ := slices.BinarySearchFunc(pairs, prefix, compareKey)
 	to := from
@@ -179,7 +179,7 @@ func (t table[T]) next(pairs []store.Pair, prefix string) table[T] {
 		return t
 	}
 
-	// A copy, which does not keep the store's other values alive.
+	// Clone the pairs, because a subslice would keep the store's other values in memory.
 	now := table[T]{prefix: prefix, pairs: slices.Clone(pairs[from:to]), values: make([]*T, to-from), changed: true}
 	old := 0
 	for i, p := range now.pairs {

@@ -13,9 +13,9 @@ import (
 const (
 	// storeLag is how long a new record may wait for the lease or task that backs it. Its owner waits 500 ms for the answer.
 	storeLag = 300 * time.Millisecond
-	// logAfter is the age from which an objection is no longer put down to a lagging store.
+	// logAfter is the age from which a violation can no longer be explained by a lagging store.
 	logAfter = 5 * time.Second
-	// maxLogged bounds the objections that are logged at a time. A worker may have thousands of records.
+	// maxLogged bounds the violations that are logged at a time. A worker may have thousands of records.
 	maxLogged = 10
 	// retryDelay is the pause after a round that left work unfinished.
 	retryDelay = time.Second
@@ -26,7 +26,7 @@ const (
 func (v *Validator) Await(ctx context.Context, from cluster.NodeID, networks []string) {
 	for {
 		v.mu.Lock()
-		news := v.news
+		storeChanged := v.storeChanged
 		v.mu.Unlock()
 
 		for _, network := range v.cfg.Records.WorkerNetworks() {
@@ -35,18 +35,18 @@ func (v *Validator) Await(ctx context.Context, from cluster.NodeID, networks []s
 			}
 		}
 
-		doubted := v.newestDoubt(from, networks)
-		if doubted.IsZero() {
+		violatedAt := v.newestViolation(from, networks)
+		if violatedAt.IsZero() {
 			return
 		}
 
-		left := time.Until(doubted.Add(v.cfg.Cluster.ScaleTimeout(storeLag)))
+		left := time.Until(violatedAt.Add(v.cfg.Cluster.ScaleTimeout(storeLag)))
 		if left <= 0 {
 			return
 		}
 
 		select {
-		case <-news:
+		case <-storeChanged:
 		case <-time.After(left):
 			return
 		case <-ctx.Done():
@@ -55,13 +55,13 @@ func (v *Validator) Await(ctx context.Context, from cluster.NodeID, networks []s
 	}
 }
 
-// newestDoubt returns when the last objection to a host's records on some networks arose.
-func (v *Validator) newestDoubt(owner cluster.NodeID, networks []string) (newest time.Time) {
+// newestViolation returns when the latest violation in a host's records on some networks arose.
+func (v *Validator) newestViolation(owner cluster.NodeID, networks []string) (newest time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 
 	for _, network := range networks {
-		for o, d := range v.rulings[network].doubts {
+		for o, d := range v.results[network].violations {
 			if o.owner == owner && d.since.After(newest) {
 				newest = d.since
 			}
@@ -84,7 +84,7 @@ func (v *Validator) Run(ctx context.Context, apply func(ctx context.Context, net
 	defer wg.Wait()
 	wg.Go(func() { // apart from the loop below, so that Await does not wait for the kernel
 		for range changes {
-			v.announceNews()
+			v.signalStoreChange()
 		}
 	})
 
@@ -103,16 +103,16 @@ func (v *Validator) Run(ctx context.Context, apply func(ctx context.Context, net
 	}
 }
 
-func (v *Validator) announceNews() {
+func (v *Validator) signalStoreChange() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 
-	close(v.news)
-	v.news = make(chan struct{})
+	close(v.storeChanged)
+	v.storeChanged = make(chan struct{})
 	v.wake.Send()
 }
 
-// round judges all workers' records anew. It reports false if there is more to do even while nothing changes.
+// round revalidates all workers' records. It reports false if it must run again even if nothing changes.
 func (v *Validator) round(ctx context.Context, apply func(context.Context, []string) error) (done bool) {
 	caughtUp := v.followEpoch(ctx)
 
@@ -130,7 +130,7 @@ func (v *Validator) round(ctx context.Context, apply func(context.Context, []str
 	if err != nil && ctx.Err() == nil {
 		v.cfg.Log.Warn("cannot keep workers off closed networks, will retry", "err", err)
 	}
-	return v.logDoubts() && caughtUp && err == nil
+	return v.logViolations() && caughtUp && err == nil
 }
 
 // followEpoch replaces the facts of an earlier epoch once this host's copy of the store has caught up. It reports false until then.
@@ -155,16 +155,16 @@ func (v *Validator) followEpoch(ctx context.Context) bool {
 	return v.facts.epoch == epoch
 }
 
-// takeStale returns the networks to apply again, and drops the rulings of networks without workers' records.
+// takeStale returns the networks to apply again, and drops the results of networks without workers' records.
 func (v *Validator) takeStale() []string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 
 	workers := v.cfg.Records.WorkerNetworks()
-	for network := range v.rulings {
+	for network := range v.results {
 		if !slices.Contains(workers, network) {
-			v.rule(network, ruling{})
-			delete(v.rulings, network)
+			v.storeResult(network, cachedResult{})
+			delete(v.results, network)
 		}
 	}
 
@@ -172,20 +172,20 @@ func (v *Validator) takeStale() []string {
 	return slices.Sorted(maps.Keys(v.stale))
 }
 
-// logDoubts logs each objection once, after it has lasted for logAfter. It reports false if some are still too new.
-func (v *Validator) logDoubts() (done bool) {
+// logViolations logs each violation once, after it has lasted for logAfter. It reports false if some are still too new.
+func (v *Validator) logViolations() (done bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 
 	done, logged := true, 0
-	for network, r := range v.rulings {
-		for o, d := range r.doubts {
+	for network, r := range v.results {
+		for o, d := range r.violations {
 			if d.logged || time.Since(d.since) < logAfter {
 				done = done && d.logged
 				continue
 			}
 
-			r.doubts[o] = doubt{since: d.since, logged: true}
+			r.violations[o] = violationState{since: d.since, logged: true}
 			logged++
 			if logged <= maxLogged {
 				v.cfg.Log.Warn("ignoring what a worker says of an endpoint",

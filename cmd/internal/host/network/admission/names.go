@@ -10,11 +10,11 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// reserved holds the names that only a service's replicas answer to, folded.
+// reserved holds the DNS names that only a service's replicas may publish. The names are normalized by fold.
 type reserved struct {
 	plain     map[string]map[string]bool // by network ID
 	qualified map[string]bool            // NAME.NETWORK, which a plain name of that form would hide on any network
-	beside    map[string][]string        // by network ID: the networks that some service is on as well
+	beside    map[string][]string        // by network ID: all networks of the services on that network
 }
 
 // fold returns a name as the resolver compares it. Unlike the resolver it folds all of Unicode, which only reserves more.
@@ -32,8 +32,8 @@ func (f *facts) spellings(names []string, network string) (plain, qualified []st
 	return plain, qualified
 }
 
-// withChosen adds the name that a service has chosen for its container.
-func withChosen(names []string, o object.Options) []string {
+// withContainerName adds the name that a service has chosen for its container.
+func withContainerName(names []string, o object.Options) []string {
 	if o.Name != "" {
 		return append(names, o.Name)
 	}
@@ -48,7 +48,7 @@ func (f *facts) reserveNames() reserved {
 				out.plain[on.Target] = map[string]bool{}
 			}
 
-			plain, qualified := f.spellings(withChosen(append([]string{s.Spec.Name}, on.Aliases...), s.Options), on.Target)
+			plain, qualified := f.spellings(withContainerName(append([]string{s.Spec.Name}, on.Aliases...), s.Options), on.Target)
 			for _, name := range plain {
 				out.plain[on.Target][name] = true
 			}
@@ -66,22 +66,23 @@ func (f *facts) reserveNames() reserved {
 	return out
 }
 
-// has reports whether a folded name on a network would hide a service. A replica on two networks takes the first that has the
-// name, so the services of both count.
+// has reports whether a folded name on a network would shadow a service's name. A replica on two networks resolves a
+// name on the first network that has it, so the services of both networks count.
 func (r reserved) has(network, name string) bool {
 	return r.qualified[name] || slices.ContainsFunc(r.beside[network], func(id string) bool { return r.plain[id][name] })
 }
 
-// names returns a record's name and names without those of other services and their tasks. t is its task, or nil.
-func (h *hearing) names(r cluster.Owned, t *object.Task) (name string, names []string, why string) {
-	foreign := func(name string) bool {
+// names returns a record's container name and DNS names, without the names that belong to other services and their
+// tasks. t is the record's task, or nil.
+func (v *validation) names(r cluster.Owned, t *object.Task) (name string, names []string, why string) {
+	mustDrop := func(name string) bool {
 		folded := fold(name)
-		switch other := h.taskNamed(folded); {
-		case other != nil && other.Node != string(r.Owner):
-		case !h.reserved.has(h.key, folded):
+		switch other := v.taskNamed(folded); {
+		case other != nil && other.Node != string(r.Owner): // the name of another host's task
+		case !v.reserved.has(v.key, folded):
 			return false
-		case h.answersTo(t, folded):
-			return !t.Wanted()
+		case v.answersTo(t, folded):
+			return !t.Wanted() // a stopping task loses its service's names, which is no violation
 		}
 
 		why = fmt.Sprintf("the name %.255q belongs to a service", name)
@@ -89,16 +90,17 @@ func (h *hearing) names(r cluster.Owned, t *object.Task) (name string, names []s
 	}
 
 	name, names = r.Name, r.Names
-	if slices.ContainsFunc(names, foreign) {
-		names = slices.DeleteFunc(slices.Clone(names), foreign)
+	if slices.ContainsFunc(names, mustDrop) {
+		names = slices.DeleteFunc(slices.Clone(names), mustDrop)
 	}
-	if foreign(name) {
-		name = r.Container[:min(len(r.Container), 12)]
+	if mustDrop(name) {
+		const shortIDLen = 12
+		name = r.Container[:min(len(r.Container), shortIDLen)]
 	}
 	return name, names, why
 }
 
-// taskNamed returns the task whose container a folded name means, with or without a network after it, or nil.
+// taskNamed returns the running task with a folded container name, or nil. The name may end in ".NETWORK".
 func (f *facts) taskNamed(name string) *object.Task {
 	const labels = 3 // SERVICE.PLACE.TASK
 
@@ -115,7 +117,7 @@ func (f *facts) answersTo(t *object.Task, name string) bool {
 	}
 
 	for _, on := range t.Spec.Networks {
-		plain, qualified := f.spellings(withChosen(attachment(t, on.Target), t.Options), on.Target)
+		plain, qualified := f.spellings(withContainerName(attachment(t, on.Target), t.Options), on.Target)
 		if slices.Contains(plain, name) || slices.Contains(qualified, name) {
 			return true
 		}

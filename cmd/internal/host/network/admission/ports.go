@@ -19,8 +19,8 @@ type port struct {
 
 // portBudget is how many containers a host may still announce behind a port.
 type portBudget struct {
-	four, six int // its wanted tasks
-	tasks     int // with those that are stopping
+	four, six int // remaining for IPv4 and IPv6; each starts at the number of tasks that should run
+	tasks     int // all of the host's tasks for the port, including stopping tasks
 }
 
 type portBudgets map[port]portBudget
@@ -46,24 +46,24 @@ func budgetsOf(tasks []*object.Task) portBudgets {
 }
 
 // portsOf returns a record's ports, with no more containers behind each than its owner has wanted tasks.
-func (h *hearing) portsOf(r cluster.Owned) (kept []cluster.Port, why string) {
+func (v *validation) portsOf(r cluster.Owned) (kept []cluster.Port, why string) {
 	if len(r.Ports) == 0 {
 		return r.Ports, ""
 	}
 
-	if h.ports[r.Owner] == nil {
-		h.ports[r.Owner] = budgetsOf(h.onHost[r.Owner])
+	if v.ports[r.Owner] == nil {
+		v.ports[r.Owner] = budgetsOf(v.onHost[r.Owner])
 	}
 
 	for _, p := range r.Ports {
 		key := port{p.Proto, p.Port}
-		b := h.ports[r.Owner][key]
+		b := v.ports[r.Owner][key]
 		if max(p.Four, p.Six) > b.tasks {
 			why = fmt.Sprintf("it announces more containers behind port %d/%s than it has tasks", p.Port, p.Proto)
 		}
 
 		p.Four, p.Six = min(p.Four, b.four), min(p.Six, b.six)
-		h.ports[r.Owner][key] = portBudget{b.four - p.Four, b.six - p.Six, b.tasks}
+		v.ports[r.Owner][key] = portBudget{b.four - p.Four, b.six - p.Six, b.tasks}
 		if p.Four+p.Six > 0 {
 			kept = append(kept, p)
 		}

@@ -27,8 +27,8 @@ const (
 	macIPv4Offset   = 2 // a MAC that is derived from an IPv4 address ends with that address
 )
 
-// objection identifies a record, and gives the reason why the record was trimmed or dropped.
-type objection struct {
+// violation identifies a record, and gives the reason why the record was trimmed or dropped.
+type violation struct {
 	owner        cluster.NodeID
 	record, name string
 	why          string // empty if the record is valid, but its task has been told to stop
@@ -36,12 +36,12 @@ type objection struct {
 
 // verdict is the result for a record that is not accepted unchanged.
 type verdict struct {
-	objection
+	violation
 	kept *cluster.Record // the trimmed record; nil if the record is dropped
 }
 
-// hearing is the state of validating one network's records. Managers and this host are trusted; other workers are not.
-type hearing struct {
+// validation is one pass over a network's records. Managers and this host are trusted; other workers are not.
+type validation struct {
 	*facts
 	key     string           // of the network in the records
 	network *catalog.Network // nil: the store has none of that key
@@ -53,92 +53,92 @@ type hearing struct {
 	ports   map[cluster.NodeID]portBudgets // the ports that each worker may still announce
 }
 
-// judge returns a network's accepted records, and a verdict for each record that it has trimmed or dropped.
-func (f *facts) judge(key string, self cluster.NodeID, all []cluster.Owned) (believed []cluster.Owned, verdicts []verdict) {
-	h := &hearing{
+// validate returns a network's accepted records, and a verdict for each record that it has trimmed or dropped.
+func (f *facts) validate(key string, self cluster.NodeID, all []cluster.Owned) (accepted []cluster.Owned, verdicts []verdict) {
+	v := &validation{
 		facts: f, key: key, network: f.networks.get(key), trusted: map[string]bool{}, macs: map[string][]*cluster.Owned{},
 		taken: map[*object.Task]bool{}, shown: map[netip.Addr]bool{}, ports: map[cluster.NodeID]portBudgets{},
 	}
-	suspect := func(r cluster.Owned) bool { return r.Worker && r.Owner != self }
+	isUntrusted := func(r cluster.Owned) bool { return r.Worker && r.Owner != self }
 
 	for _, r := range all {
-		if !suspect(r) && r.Alive && !r.Awaited {
-			h.trusted[r.ID], h.trusted[r.Container], h.shown[r.Address], h.shown[r.Address6] = true, true, true, true
+		if !isUntrusted(r) && r.Alive && !r.Awaited {
+			v.trusted[r.ID], v.trusted[r.Container], v.shown[r.Address], v.shown[r.Address6] = true, true, true, true
 		}
 	}
 
 	refusals := make([]string, len(all))
 	for i, r := range all {
-		if suspect(r) {
-			refusals[i] = h.refuse(r)
+		if isUntrusted(r) {
+			refusals[i] = v.refuse(r)
 		}
 		if mac, err := net.ParseMAC(r.MAC); err == nil && refusals[i] == "" && r.Alive && !r.Awaited {
-			h.macs[string(mac)] = append(h.macs[string(mac)], &all[i])
+			v.macs[string(mac)] = append(v.macs[string(mac)], &all[i])
 		}
 	}
 
-	believed = make([]cluster.Owned, 0, len(all))
+	accepted = make([]cluster.Owned, 0, len(all))
 	for i, r := range all {
-		if !suspect(r) {
-			believed = append(believed, r)
+		if !isUntrusted(r) {
+			accepted = append(accepted, r)
 			continue
 		}
 
-		is := verdict{objection: objection{r.Owner, r.ID, r.Name, cmp.Or(refusals[i], h.refuseMAC(r))}}
-		if is.why == "" {
-			is.kept, is.why = h.trim(r)
+		result := verdict{violation: violation{r.Owner, r.ID, r.Name, cmp.Or(refusals[i], v.refuseMAC(r))}}
+		if result.why == "" {
+			result.kept, result.why = v.trim(r)
 		}
 
-		if is.kept == nil || !reflect.DeepEqual(is.kept, &all[i].Record) {
-			verdicts = append(verdicts, is)
+		if result.kept == nil || !reflect.DeepEqual(result.kept, &all[i].Record) {
+			verdicts = append(verdicts, result)
 		}
-		if is.kept != nil {
-			r.Record = *is.kept
-			believed = append(believed, r)
+		if result.kept != nil {
+			r.Record = *result.kept
+			accepted = append(accepted, r)
 		}
 	}
-	return believed, verdicts
+	return accepted, verdicts
 }
 
 // refuse returns the reason to drop a worker's whole record, or "".
-func (h *hearing) refuse(r cluster.Owned) (why string) {
+func (v *validation) refuse(r cluster.Owned) (why string) {
 	switch {
-	case h.trusted[r.ID] || h.trusted[r.Container]:
+	case v.trusted[r.ID] || v.trusted[r.Container]:
 		return "its endpoint or container is another host's"
-	case strings.Contains(h.key, "/"): // each host has its own instance of the network, and there are no leases
+	case strings.Contains(v.key, "/"): // each host has its own instance of the network, and there are no leases
 		return ""
-	case h.network == nil:
+	case v.network == nil:
 		return "the cluster has no such network"
-	case h.network.ClosedToWorkers() && attachment(h.taskOf(r), h.key) == nil:
+	case v.network.ClosedToWorkers() && attachment(v.taskOf(r), v.key) == nil:
 		return "the network is closed to workers' own containers"
-	case h.network.Edge && !routed(h.taskOf(r), h.key) && !h.hasProxy(r.Owner):
+	case v.network.Edge && !routed(v.taskOf(r), v.key) && !v.hasProxy(r.Owner):
 		return "it has no proxy, and runs no such task with a route"
 	case r.Address.Is6() || r.Address6.Is4() || r.Address6.Is4In6() || r.Address6.Zone() != "":
 		return "an address is malformed"
 	}
-	return cmp.Or(h.refuseAddress(r, r.Address), h.refuseAddress(r, r.Address6))
+	return cmp.Or(v.refuseAddress(r, r.Address), v.refuseAddress(r, r.Address6))
 }
 
-func (h *hearing) refuseAddress(r cluster.Owned, a netip.Addr) (why string) {
+func (v *validation) refuseAddress(r cluster.Owned, a netip.Addr) (why string) {
 	if !a.IsValid() {
 		return ""
 	}
 
-	if _, err := h.network.Pool(a); err != nil {
+	if _, err := v.network.Pool(a); err != nil {
 		return fmt.Sprintf("%s is not an address for the network's containers", a)
 	}
 
 	// A service's names resolve to the address that it keeps, even while its replica is down and any host can lease it.
-	s, t := h.keeper(h.network, a), h.taskOf(r)
-	isEntitled := s == nil || t != nil && (t.Name == s.Spec.Name || slices.Contains(t.Options.Addresses[h.network.Name], a))
+	s, t := v.keeper(v.network, a), v.taskOf(r)
+	isEntitled := s == nil || t != nil && (t.Name == s.Spec.Name || slices.Contains(t.Options.Addresses[v.network.Name], a))
 	if !isEntitled {
 		return fmt.Sprintf("the address %s belongs to service %s", a, s.Spec.Name)
 	}
 
-	l := h.holder(h.key, a)
+	l := v.holder(v.key, a)
 	isLeasedToOwner := l != nil && l.Node == r.Owner
 	// After a takeover, a worker may have leases that the store has lost. It reclaims them when it is back.
-	leaseMayBeLost := l == nil && h.recovering && !h.shown[a]
+	leaseMayBeLost := l == nil && v.recovering && !v.shown[a]
 	if isLeasedToOwner || leaseMayBeLost {
 		return ""
 	}
@@ -147,8 +147,8 @@ func (h *hearing) refuseAddress(r cluster.Owned, a netip.Addr) (why string) {
 
 // refuseMAC returns the reason to drop a record if its MAC would attract other endpoints' frames, and otherwise "". An
 // overlay has one forwarding entry for each MAC.
-func (h *hearing) refuseMAC(r cluster.Owned) (why string) {
-	if h.network == nil || h.network.Driver != netdriver.TypeOverlay {
+func (v *validation) refuseMAC(r cluster.Owned) (why string) {
+	if v.network == nil || v.network.Driver != netdriver.TypeOverlay {
 		return ""
 	}
 
@@ -162,15 +162,15 @@ func (h *hearing) refuseMAC(r cluster.Owned) (why string) {
 	}
 
 	a := netip.AddrFrom4([4]byte(mac[macIPv4Offset:]))
-	inSubnet := slices.ContainsFunc(h.network.Subnets, func(s netdriver.Subnet) bool { return s.Prefix.Contains(a) })
-	if l := h.holder(h.key, a); inSubnet && bytes.Equal(mac, ipam.MAC(a)) && (l == nil || l.Node != r.Owner) {
+	inSubnet := slices.ContainsFunc(v.network.Subnets, func(s netdriver.Subnet) bool { return s.Prefix.Contains(a) })
+	if l := v.holder(v.key, a); inSubnet && bytes.Equal(mac, ipam.MAC(a)) && (l == nil || l.Node != r.Owner) {
 		return fmt.Sprintf("its MAC is that of the address %s, which is not leased to it", a)
 	}
 
 	// Several IPv6 addresses map to one MAC. Among workers the lowest address wins, because hosts assign low addresses
 	// automatically.
 	derived := func(o *cluster.Owned) bool { return bytes.Equal(mac, ipam.MAC(cmp.Or(o.Address, o.Address6))) }
-	for _, o := range h.macs[string(mac)] {
+	for _, o := range v.macs[string(mac)] {
 		prevails := o.Worker && derived(&r) && (!derived(o) || r.Address6.Less(o.Address6))
 		if o.Owner != r.Owner && !prevails {
 			return fmt.Sprintf("an endpoint of another host has its MAC, %s", mac)
@@ -181,23 +181,23 @@ func (h *hearing) refuseMAC(r cluster.Owned) (why string) {
 
 // trim returns a record without the service, names and ports that its owner's tasks do not account for. why is the
 // first reason for a removal.
-func (h *hearing) trim(r cluster.Owned) (kept *cluster.Record, why string) {
-	t := h.taskOf(r)
-	if h.taken[t] { // more endpoints would get more of the service's connections
+func (v *validation) trim(r cluster.Owned) (kept *cluster.Record, why string) {
+	t := v.taskOf(r)
+	if v.taken[t] { // more endpoints would get more of the service's connections
 		t = nil
 	} else if t != nil {
-		h.taken[t] = true
+		v.taken[t] = true
 	}
 
 	var service, names, ports string
-	r.Service, service = h.service(r.Service, t)
+	r.Service, service = v.service(r.Service, t)
 	if r.ReplicaOf != "" && (t == nil || t.Service != r.ReplicaOf) { // its connections would seem to come from that service
 		r.ReplicaOf = ""
 		service = noSuchTask
 	}
-	r.Name, r.Names, names = h.names(r, t)
-	r.Ports, ports = h.portsOf(r)
-	if h.network != nil && h.network.Edge && len(r.Names) > 0 {
+	r.Name, r.Names, names = v.names(r, t)
+	r.Ports, ports = v.portsOf(r)
+	if v.network != nil && v.network.Edge && len(r.Names) > 0 {
 		r.Names, names = nil, "the edge network has no names"
 	}
 	return &r.Record, cmp.Or(service, names, ports)
@@ -207,12 +207,12 @@ func (h *hearing) trim(r cluster.Owned) (kept *cluster.Record, why string) {
 //
 // A task leaves its service as soon as it is told to stop, without waiting for its host. That is just before an honest
 // host withdraws the task, and after a start-first successor has been confirmed.
-func (h *hearing) service(said *cluster.Service, t *object.Task) (_ *cluster.Service, why string) {
-	names := attachment(t, h.key)
+func (v *validation) service(published *cluster.Service, t *object.Task) (_ *cluster.Service, why string) {
+	names := attachment(t, v.key)
 	switch {
-	case said == nil:
+	case published == nil:
 		return nil, ""
-	case names == nil && !routed(t, h.key) || h.network == nil || said.ID != t.Service:
+	case names == nil && !routed(t, v.key) || v.network == nil || published.ID != t.Service:
 		return nil, noSuchTask
 	case !t.Wanted():
 		return nil, ""
@@ -221,7 +221,7 @@ func (h *hearing) service(said *cluster.Service, t *object.Task) (_ *cluster.Ser
 	own := cluster.Service{ID: t.Service, Names: names}
 	for _, vip := range t.Endpoint.VirtualIPs {
 		switch a := vip.Addr.Addr(); {
-		case vip.NetworkID != h.key || !a.IsValid() || t.Endpoint.Spec.Mode == swarm.ResolutionModeDNSRR:
+		case vip.NetworkID != v.key || !a.IsValid() || t.Endpoint.Spec.Mode == swarm.ResolutionModeDNSRR:
 		case a.Is4():
 			own.VIP = a
 		default:
@@ -229,8 +229,8 @@ func (h *hearing) service(said *cluster.Service, t *object.Task) (_ *cluster.Ser
 		}
 	}
 
-	if !reflect.DeepEqual(*said, own) {
+	if !reflect.DeepEqual(*published, own) {
 		return nil, "the service's names or addresses are not those of its task"
 	}
-	return said, ""
+	return published, ""
 }

@@ -148,7 +148,7 @@ func describe(records []cluster.Owned) string {
 	return strings.Join(out, ", ")
 }
 
-type judged struct {
+type validationCase struct {
 	what, network string
 	records       []cluster.Owned
 	want, why     string
@@ -156,27 +156,27 @@ type judged struct {
 
 func of(records ...cluster.Owned) []cluster.Owned { return records }
 
-func check(t *testing.T, f *facts, cases []judged) {
+func check(t *testing.T, f *facts, cases []validationCase) {
 	t.Helper()
 	for _, c := range cases {
-		said := describe(c.records)
-		believed, verdicts := f.judge(c.network, "self", c.records)
+		published := describe(c.records)
+		accepted, verdicts := f.validate(c.network, "self", c.records)
 
 		why := ""
 		for _, v := range verdicts {
 			why += v.why
 		}
-		if got := describe(believed); got != c.want || !strings.Contains(why, c.why) || (why == "") != (c.why == "") {
+		if got := describe(accepted); got != c.want || !strings.Contains(why, c.why) || (why == "") != (c.why == "") {
 			t.Errorf("%s: believed %q because %q, want %q because %q", c.what, got, why, c.want, c.why)
 		}
-		if describe(c.records) != said {
+		if describe(c.records) != published {
 			t.Errorf("%s: the stored records were changed", c.what)
 		}
 	}
 }
 
 func TestAddresses(t *testing.T) {
-	check(t, newWorld().facts(), []judged{
+	check(t, newWorld().facts(), []validationCase{
 		{"leased", "open", of(record("w1", "a", "10.0.0.10", six("fd00::10"))), "a", ""},
 		{"a manager's word", "open", of(record("m", "web", "10.0.0.99", serves)), "web serves", ""},
 		{"this host's word", "closed", of(record("self", "a", "10.0.0.99")), "a", ""},
@@ -198,7 +198,7 @@ func TestAddresses(t *testing.T) {
 func TestAddressesAfterATakeover(t *testing.T) {
 	f := newWorld().facts()
 	f.recovering = true
-	check(t, f, []judged{
+	check(t, f, []validationCase{
 		{"nobody's", "open", of(record("w1", "a", "10.0.0.99")), "a", ""},
 		{"another's", "open", of(record("w1", "a", "10.0.0.20")), "", "not leased"},
 		{"used by a manager", "open", of(
@@ -209,7 +209,7 @@ func TestAddressesAfterATakeover(t *testing.T) {
 
 func TestMACs(t *testing.T) {
 	const chosen = "02:00:00:00:00:07"
-	check(t, newWorld().facts(), []judged{
+	check(t, newWorld().facts(), []validationCase{
 		{"chosen", "open", of(record("w1", "a", "10.0.0.10", mac(chosen))), "a", ""},
 		{"of its other address", "open", of(record("w1", "a", "10.0.0.10", mac("02:42:0a:00:00:0b"))), "a", ""},
 		{"of another's address", "open", of(record("w1", "a", "10.0.0.10", mac("02:42:0a:00:00:1e"))), "", "MAC"},
@@ -234,7 +234,7 @@ func TestMACs(t *testing.T) {
 
 func TestReplicas(t *testing.T) {
 	task := func(name string, edits ...edit) []cluster.Owned { return of(record("w1", name, "10.0.0.10", edits...)) }
-	check(t, newWorld().facts(), []judged{
+	check(t, newWorld().facts(), []validationCase{
 		{"its task", "open", task("web.1.runs", serves), "web.1.runs serves", ""},
 		{"told to stop", "open", task("web.1.stopping", serves), "web.1.stopping", ""},
 		{"ended", "open", task("web.1.ended", serves), "web.1.ended", "no such task"},
@@ -262,7 +262,7 @@ func TestReplicaWithAChosenName(t *testing.T) {
 	put(w, object.KeyTask+"runs", object.Task{ID: "runs", Service: "web-id", Name: "web", Node: "w1", Desired: "running", Spec: spec, Endpoint: vips})
 	put(w, object.KeyStatus+"runs", object.Status{Node: "w1", State: "running", Container: "c10.0.0.10"})
 
-	check(t, w.facts(), []judged{
+	check(t, w.facts(), []validationCase{
 		{"its task", "open", of(record("w1", "front", "10.0.0.10", serves)), "front serves", ""},
 		{"another container", "open", of(record("w1", "front", "10.0.0.11", serves)), "(c10.0.0.11)", "no such task"},
 		{"another host", "open", of(record("w2", "front", "10.0.0.20")), "(c10.0.0.20)", "belongs to a service"},
@@ -271,7 +271,7 @@ func TestReplicaWithAChosenName(t *testing.T) {
 
 func TestNames(t *testing.T) {
 	own := func(names ...string) []cluster.Owned { return of(record("w1", "a", "10.0.0.10", aliases(names...))) }
-	check(t, newWorld().facts(), []judged{
+	check(t, newWorld().facts(), []validationCase{
 		{"of its own", "open", own("b", "web.example"), "a b web.example", ""},
 		{"a service's", "open", own("web", "WWW.", "tasks.web", "web.open-net", "tasks.www.open-net", "b"), "a b", "belongs to a service"},
 		{"that a replica on both networks would get", "open", own("db"), "a", "belongs to a service"},
@@ -288,7 +288,7 @@ func TestNames(t *testing.T) {
 
 func TestPorts(t *testing.T) {
 	host := func(edits ...edit) []cluster.Owned { return of(record("w1", "in", "10.0.0.10", edits...)) }
-	check(t, newWorld().facts(), []judged{
+	check(t, newWorld().facts(), []validationCase{
 		{"its task's", "open", host(ports(80, 1)), "in 80:1/1", ""},
 		{"with one that is told to stop", "open", host(ports(80, 2)), "in 80:1/1", ""},
 		{"too many", "open", host(ports(80, 1000)), "in 80:1/1", "more containers"},
@@ -300,7 +300,7 @@ func TestPorts(t *testing.T) {
 
 func TestClosedNetwork(t *testing.T) {
 	f := newWorld().facts()
-	check(t, f, []judged{
+	check(t, f, []validationCase{
 		{"a task", "closed", of(record("w1", "web.1.runs", "10.0.0.10")), "web.1.runs", ""},
 		{"one that drains", "closed", of(record("w1", "web.1.stopping", "10.0.0.10")), "web.1.stopping", ""},
 		{"a manager's container", "closed", of(record("m", "a", "10.0.0.30")), "a", ""},
@@ -322,8 +322,8 @@ func TestClosedNetwork(t *testing.T) {
 	}
 }
 
-// BenchmarkJudge is a host's work for one more container among 1,000 of workers: the store has changed, and the network is read.
-func BenchmarkJudge(b *testing.B) {
+// BenchmarkValidate measures revalidating a network with 1,000 containers of workers after a change in the store.
+func BenchmarkValidate(b *testing.B) {
 	w, a := newWorld(), addr("10.0.1.0")
 	var records []cluster.Owned
 	for range 1000 {
@@ -335,8 +335,8 @@ func BenchmarkJudge(b *testing.B) {
 	f := w.facts()
 	pairs := slices.Concat(f.leases.pairs[1:], f.networks.pairs, f.services.pairs, f.statuses.pairs, f.tasks.pairs)
 	for b.Loop() {
-		if believed, _ := newFacts(pairs, f).judge("open", "self", records); len(believed) != len(records) {
-			b.Fatal(len(believed))
+		if accepted, _ := newFacts(pairs, f).validate("open", "self", records); len(accepted) != len(records) {
+			b.Fatal(len(accepted))
 		}
 	}
 }
@@ -350,13 +350,13 @@ func TestOnlyAReplicaHasItsServicesAddresses(t *testing.T) {
 	ofWeb := func(r *cluster.Owned) { r.ReplicaOf = "web-id" }
 
 	for name, want := range map[string]bool{"web.1.runs": true, "box": false} {
-		believed, _ := w.facts().judge("open", "m", []cluster.Owned{record("w1", name, "10.0.0.10")})
-		if (len(believed) == 1) != want {
-			t.Errorf("%s with the kept address: %+v", name, believed)
+		accepted, _ := w.facts().validate("open", "m", []cluster.Owned{record("w1", name, "10.0.0.10")})
+		if (len(accepted) == 1) != want {
+			t.Errorf("%s with the kept address: %+v", name, accepted)
 		}
-		believed, _ = w.facts().judge("open", "m", []cluster.Owned{record("w1", name, "10.0.0.11", ofWeb)})
-		if len(believed) != 1 || (believed[0].ReplicaOf != "") != want {
-			t.Errorf("%s as a replica: %+v", name, believed)
+		accepted, _ = w.facts().validate("open", "m", []cluster.Owned{record("w1", name, "10.0.0.11", ofWeb)})
+		if len(accepted) != 1 || (accepted[0].ReplicaOf != "") != want {
+			t.Errorf("%s as a replica: %+v", name, accepted)
 		}
 	}
 }
