@@ -42,7 +42,7 @@ func (e *Endpoints) AttachUnlisted(ctx context.Context, spec *container.Spec, u 
 		return status, err
 	}
 
-	// Not create, whose event would name a container that nobody can inspect.
+	// Avoid e.create here: its connect event would name a container that nobody can inspect.
 	ep, err := e.allocate(ctx, spec, plans[0], u)
 	if err != nil {
 		return status, err

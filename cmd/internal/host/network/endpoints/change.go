@@ -72,7 +72,7 @@ func (e *Endpoints) reconcile(ctx context.Context, c *inventory.Container) (err 
 		}
 	}
 
-	if err := r.contestMACs(ctx); err != nil {
+	if err := r.publishAndRecheckMACs(ctx); err != nil {
 		return err
 	}
 	if err := r.moveGateway(ctx, plans); err != nil {

@@ -25,8 +25,8 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// NetworkConnect adds an endpoint to a container.
-// On return a running container has it, and every live host has its record. Other containers get it at their next start.
+// NetworkConnect connects a container to a network. On return, a running container has the endpoint, and every live
+// host has the endpoint's record. A stopped container gets the endpoint at its next start.
 func (e *Endpoints) NetworkConnect(ctx context.Context, ref string, req network.ConnectRequest) (err error) {
 	n, err := e.cfg.Catalog.Find(ctx, ref)
 	if err != nil {
@@ -129,7 +129,7 @@ func (e *Endpoints) keyOf(ctx context.Context, s *container.Spec, n *catalog.Net
 }
 
 // changeNetworks replaces the networks in a container's spec, and applies the change if it is running.
-// prepare reserves what the new networks need. On error nothing has changed. c.Op must be held.
+// prepare reserves the new static addresses. On error nothing has changed. c.Op must be held.
 func (e *Endpoints) changeNetworks(
 	ctx context.Context, c *inventory.Container, old, next *container.Spec, running bool, prepare func(*undo.Steps) error,
 ) (err error) {
@@ -232,8 +232,9 @@ func (e *Endpoints) NetworkDisconnect(ctx context.Context, ref string, req netwo
 // disconnectGone removes the lease and the record that a vanished container left on a network.
 // A container on another live host has not vanished.
 func (e *Endpoints) disconnectGone(ctx context.Context, n *catalog.Network, ref string) error {
+	const shortIDLen = 12
 	fits := func(id, name string) bool {
-		return name == strings.TrimPrefix(ref, "/") || id == ref || len(ref) >= 12 && strings.HasPrefix(id, ref)
+		return name == strings.TrimPrefix(ref, "/") || id == ref || len(ref) >= shortIDLen && strings.HasPrefix(id, ref)
 	}
 
 	missing := apierror.NoSuchContainer(ref)

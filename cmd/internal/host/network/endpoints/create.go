@@ -99,7 +99,8 @@ func (e *Endpoints) allocate(ctx context.Context, spec *container.Spec, p endpoi
 
 	failpoint.Reach("address-taken")
 	chosen := ep.MAC
-	if err := e.cfg.Networks.FixMAC(n, &ep, p.set); err != nil || ep.MAC != chosen { // the driver's is every endpoint's
+	// Some drivers give all endpoints the same MAC, which must not be claimed as unique.
+	if err := e.cfg.Networks.FixMAC(n, &ep, p.set); err != nil || ep.MAC != chosen {
 		return ep, err
 	}
 
@@ -152,7 +153,8 @@ func (e *Endpoints) makeDefault(
 	ctx context.Context, spec *container.Spec, sb netdriver.Sandbox, p endpointPlan, u *undo.Steps,
 ) (state.Endpoint, error) {
 	ep := *p.have
-	if ep.Default == p.gateway && ep.Default6 == p.gateway6 { // a libnetwork plugin's ports come with a route, and CNI has its own
+	if ep.Default == p.gateway && ep.Default6 == p.gateway6 {
+		// No ports are due either: a libnetwork plugin gets ports only with a default route, and CNI publishes its own.
 		return ep, nil
 	}
 	ep.Default, ep.Default6 = p.gateway, p.gateway6
@@ -166,7 +168,8 @@ func (e *Endpoints) makeDefault(
 	return ep, err
 }
 
-// requestCNI fills in what is requested from CNI plugins. Addresses get no prefix length: the plugins know the subnets.
+// requestCNI fills in the DNS settings and addresses to request from CNI plugins. The addresses are /32 or /128,
+// because only the plugins know the subnets.
 func requestCNI(ep *state.Endpoint, spec *container.Spec, asked []netip.Addr) {
 	ep.DNS = discovery.Settings(spec, nil)
 	for _, a := range asked {

@@ -15,10 +15,11 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// A replica's endpoint on the edge network fulfils no key of its spec, like the one on the gateway bridge. So it has no names and no
-// line in /etc/hosts, brings no resolver, and is not among the networks that inspect shows to other proxies.
+// The edge network connects the reverse proxies to replicas. Like an endpoint on the gateway bridge, a replica's edge
+// endpoint has no entry in Spec.Networks. So it has no DNS names and no line in /etc/hosts, does not enable the
+// embedded resolver, and is not among the networks that inspect shows to other proxies.
 
-// edgeInterface is its interface. The others keep their numbers.
+// edgeInterface is the name of the edge endpoint's interface. It does not affect the numbering of ethN.
 const edgeInterface = "mc-edge"
 
 // SetEdge lets the proxies reach a container on some ports, now or from its next start. The zero Edge takes it off their network.
@@ -90,7 +91,8 @@ func edgeEndpoint(all []state.Endpoint) (state.Endpoint, int) {
 	return all[i], i
 }
 
-// planEdge returns the plan for a replica's endpoint on the edge network, if it is to have one. A container may outlast that network.
+// planEdge returns the plan for a replica's edge endpoint. It returns nil if the spec asks for none, or if the edge
+// network has been removed.
 func planEdge(spec *container.Spec, all []*catalog.Network) []endpointPlan {
 	i := slices.IndexFunc(all, func(n *catalog.Network) bool { return n.Edge && n.ID == spec.Edge.Network })
 	if i < 0 {
@@ -99,7 +101,7 @@ func planEdge(spec *container.Spec, all []*catalog.Network) []endpointPlan {
 	return []endpointPlan{{network: all[i], iface: edgeInterface}}
 }
 
-// checkEdge keeps all but the proxies from naming the edge network.
+// checkEdge refuses an explicit attachment to the edge network, unless the container is a proxy.
 func checkEdge(spec *container.Spec, n *catalog.Network) error {
 	if _, proxy := spec.Config.Labels[api.LabelEdgeProxy]; n.Edge && !proxy {
 		return apierror.Forbidden("network %s is not manually attachable: a service gets there with --route, or x-routes in its file", n.Name)

@@ -49,8 +49,8 @@ func (m *macClaims) drop(endpoints ...state.Endpoint) {
 	})
 }
 
-// claimMAC refuses an endpoint's MAC if another on the network has it. An endpoint without one gets that of its address, or else a
-// random one. The claim lasts until u runs, or the caller drops it.
+// claimMAC reserves an endpoint's MAC on a network, and fails if the MAC is in use. An endpoint without a MAC gets one
+// derived from its IP address or, if that is in use, a random one. The claim lasts until u runs or the caller drops it.
 func (e *Endpoints) claimMAC(n *catalog.Network, spec *container.Spec, ep *state.Endpoint, u *undo.Steps) error {
 	e.macs.mu.Lock()
 	defer e.macs.mu.Unlock()
@@ -64,7 +64,7 @@ func (e *Endpoints) claimMAC(n *catalog.Network, spec *container.Spec, ep *state
 	case holder != "" && chosen:
 		return macInUse(n, *ep, holder)
 	case holder != "":
-		mac := net.HardwareAddr{0x02, 0x43, 0, 0, 0, 0} // locally administered, and no address's
+		mac := net.HardwareAddr{0x02, 0x43, 0, 0, 0, 0} // locally administered, and distinct from derived MACs
 		rand.Read(mac[2:])
 		ep.MAC = mac.String()
 	}
@@ -75,7 +75,8 @@ func (e *Endpoints) claimMAC(n *catalog.Network, spec *container.Spec, ep *state
 	return nil
 }
 
-// localHolder names what else on this host has an endpoint's MAC, if anything. e.macs.mu must be held.
+// localHolder describes the gateway or other local container that has an endpoint's MAC, or returns "". e.macs.mu must
+// be held.
 func (e *Endpoints) localHolder(n *catalog.Network, containerID string, ep state.Endpoint) string {
 	isGateways := func(s netdriver.Subnet) bool { return ipam.MAC(s.Gateway).String() == ep.MAC }
 	if (n.Driver == netdriver.TypeOverlay || n.Driver == netdriver.TypeBridge) && slices.ContainsFunc(n.Subnets, isGateways) {
@@ -90,8 +91,8 @@ func (e *Endpoints) localHolder(n *catalog.Network, containerID string, ep state
 	return ""
 }
 
-// remoteHolder names a container of another live host that has an endpoint's MAC, if any. One with the same address is a predecessor,
-// whose record is on its way out: the lease is this endpoint's.
+// remoteHolder describes the container on another live host that has an endpoint's MAC, or returns "". A record with
+// the endpoint's IP address is ignored: the endpoint holds the lease, so that record is about to be removed.
 func (e *Endpoints) remoteHolder(n *catalog.Network, ep state.Endpoint) string {
 	if !n.Global() {
 		return ""
@@ -99,15 +100,16 @@ func (e *Endpoints) remoteHolder(n *catalog.Network, ep state.Endpoint) string {
 
 	self := e.cfg.Cluster.Self().ID
 	for _, r := range e.cfg.Records.Records(n.ID) {
-		if r.MAC == ep.MAC && r.Alive && !r.Awaited && r.Owner != self && cmp.Or(r.Address, r.Address6) != firstAddress(ep) {
+		onOtherLiveHost := r.Alive && !r.Awaited && r.Owner != self
+		if r.MAC == ep.MAC && onOtherLiveHost && cmp.Or(r.Address, r.Address6) != firstAddress(ep) {
 			return "container " + r.Name + " on " + cluster.NameOf(e.cfg.Cluster.Members(), string(r.Owner))
 		}
 	}
 	return ""
 }
 
-// contested returns those of a container's new endpoints whose MAC a user may have chosen on another host as well.
-func contested(spec *container.Spec, fresh []state.Endpoint) []state.Endpoint {
+// withUserMAC returns the new endpoints with a user-specified MAC, which may have been chosen on another host too.
+func withUserMAC(spec *container.Spec, fresh []state.Endpoint) []state.Endpoint {
 	return slices.DeleteFunc(slices.Clone(fresh), func(ep state.Endpoint) bool {
 		set := spec.Networks[ep.Key]
 		return set == nil || len(set.MacAddress) == 0
@@ -126,9 +128,10 @@ func (e *Endpoints) recheckMACs(ctx context.Context, endpoints []state.Endpoint)
 	return nil
 }
 
-// contestMACs publishes the contested endpoints ahead of the rest of a change, which cannot be undone.
-func (r *change) contestMACs(ctx context.Context) error {
-	pub, chosen := r.e.cfg.Announcer, contested(&r.spec, r.fresh)
+// publishAndRecheckMACs publishes the new endpoints with a user-specified MAC, and checks them for duplicates. It runs
+// before the part of a change that cannot be undone.
+func (r *change) publishAndRecheckMACs(ctx context.Context) error {
+	pub, chosen := r.e.cfg.Announcer, withUserMAC(&r.spec, r.fresh)
 	records := pub.Records(&r.spec, chosen, r.c.Status().Serves)
 	r.undo.Add(func(ctx context.Context) { pub.Publish(ctx, nil, announce.IDs(records)) })
 

@@ -40,7 +40,8 @@ type endpointPlan struct {
 // gatewayUnknown reports whether the driver must create the endpoint before its gateway is known.
 func (p *endpointPlan) gatewayUnknown() bool { return p.byPlugin && p.have == nil }
 
-// awaitsCNI reports whether CNI plugins have yet to show how much the endpoint needs the default routes.
+// awaitsCNI reports whether CNI plugins have yet to create the endpoint. Until then it is unknown whether the endpoint
+// depends on the default routes.
 func (p *endpointPlan) awaitsCNI() bool { return p.network.CNI() && p.have == nil }
 
 // plan returns the endpoints that a container should have, in order, and which of them get the default routes and the ports.
@@ -93,7 +94,7 @@ func (e *Endpoints) plan(ctx context.Context, spec *container.Spec, have []state
 	return out, nameInterfaces(out, have)
 }
 
-// addOutboundIPv6 gives a container on IPv4 networks a way out of a host that has only IPv6.
+// addOutboundIPv6 gives a container on IPv4 networks outbound IPv6 if the host has only IPv6.
 func (e *Endpoints) addOutboundIPv6(plans []endpointPlan, all []*catalog.Network) error {
 	needed := e.cfg.Networks.IPv6Only()
 	for i := range plans {
@@ -107,7 +108,7 @@ func (e *Endpoints) addOutboundIPv6(plans []endpointPlan, all []*catalog.Network
 		if err != nil {
 			return err
 		}
-		isGateway := p.key == "" // it may have IPv6 for other containers' sake
+		isGateway := p.key == "" // the gateway bridge may already have IPv6 for other containers
 		p.network = n
 		p.outbound6 = n.OutboundIPv6 || isGateway
 	}
@@ -172,8 +173,9 @@ func disablesIPv6(spec *container.Spec, set *network.EndpointSettings) bool {
 	return spec.HostConfig.Sysctls["net.ipv6.conf.all.disable_ipv6"] == "1"
 }
 
-// assignGateways chooses the endpoints of the default routes and of the ports. The ports are on IPv4's gateway, or on IPv6's if there
-// is none. If those are two bridges, each serves its own family, so that replies leave the way that requests came.
+// assignGateways chooses the endpoints that get the default routes and the published ports. The ports go to the IPv4
+// gateway endpoint, or else to the IPv6 one. If these are on two different bridges, each publishes for its own family,
+// so that replies leave by the interface that requests came in on.
 func assignGateways(plans []endpointPlan, published []portmap.Request) {
 	via, via6 := gatewayOf(plans, false), gatewayOf(plans, true)
 	if via >= 0 {
@@ -183,8 +185,12 @@ func assignGateways(plans []endpointPlan, published []portmap.Request) {
 		plans[defaultOf(plans, via6, true, len(published) > 0)].gateway6 = true
 	}
 
-	if i := cmp.Or(via+1, via6+1) - 1; i >= 0 {
-		plans[i].publishes, plans[i].ports = true, published
+	publisher := via
+	if publisher < 0 {
+		publisher = via6
+	}
+	if publisher >= 0 {
+		plans[publisher].publishes, plans[publisher].ports = true, published
 	}
 	if len(published) == 0 || via < 0 || via6 < 0 || via == via6 {
 		return
@@ -206,7 +212,7 @@ func sharePorts(endpoints []state.Endpoint) int {
 	return to
 }
 
-// blocksLinks reports whether the endpoint is on a default bridge whose containers are kept apart.
+// blocksLinks reports whether the endpoint is on a default bridge with inter-container communication disabled.
 func (p *endpointPlan) blocksLinks() bool {
 	return p.network.Predefined() && p.network.Options[bridge.OptionICC] == "false"
 }
@@ -261,34 +267,35 @@ func needsGatewayBridge(plans []endpointPlan) bool {
 
 // gatewayOf returns the index of the endpoint that is a family's gateway, or -1. As in docker, priority comes before the name.
 func gatewayOf(plans []endpointPlan, v6 bool) int {
-	return first(plans, func(p *endpointPlan) bool { return p.routes(v6) })
+	return bestGateway(plans, func(p *endpointPlan) bool { return p.routes(v6) })
 }
 
-// defaultOf returns the index of the endpoint with a family's default route: the gateway via, unless another of its priority cannot
-// do without. The ports stay behind then, except that libnetwork's protocol gives a plugin both or neither.
+// defaultOf returns the index of the endpoint that gets a family's default route. That is via, unless an endpoint of at
+// least the same priority depends on the route; see hasOnlyHostAddress. Published ports stay on via. libnetwork's
+// protocol gives a plugin both route and ports or neither, so with ports the route never moves to or from a plugin.
 func defaultOf(plans []endpointPlan, via int, v6, withPorts bool) int {
-	needy := first(plans, func(p *endpointPlan) bool {
-		tied := withPorts && (p.byPlugin || plans[via].byPlugin)
-		return !tied && p.routes(v6) && p.alone(v6) && priority(p) >= priority(&plans[via])
+	dependent := bestGateway(plans, func(p *endpointPlan) bool {
+		routeTiedToPorts := withPorts && (p.byPlugin || plans[via].byPlugin)
+		return !routeTiedToPorts && p.routes(v6) && p.hasOnlyHostAddress(v6) && priority(p) >= priority(&plans[via])
 	})
-	if needy < 0 {
+	if dependent < 0 {
 		return via
 	}
-	return needy
+	return dependent
 }
 
-// first returns the index of the best gateway among the endpoints that fit, or -1.
-func first(plans []endpointPlan, fits func(*endpointPlan) bool) int {
+// bestGateway returns the index of the best gateway among the endpoints that fit, or -1.
+func bestGateway(plans []endpointPlan, fits func(*endpointPlan) bool) int {
 	best := -1
 	for i := range plans {
-		if fits(&plans[i]) && (best < 0 || before(&plans[i], &plans[best])) {
+		if fits(&plans[i]) && (best < 0 || isBetterGateway(&plans[i], &plans[best])) {
 			best = i
 		}
 	}
 	return best
 }
 
-func before(a, b *endpointPlan) bool {
+func isBetterGateway(a, b *endpointPlan) bool {
 	switch {
 	case a.hasCNIPorts() != b.hasCNIPorts():
 		return a.hasCNIPorts()
@@ -296,14 +303,15 @@ func before(a, b *endpointPlan) bool {
 		return priority(a) > priority(b)
 	case a.network.CNI() != b.network.CNI(): // prefer a network that is known to have a gateway
 		return b.network.CNI()
-	case a.yields() != b.yields():
-		return b.yields()
+	case a.isLastChoice() != b.isLastChoice():
+		return b.isLastChoice()
 	}
 	return a.network.Name < b.network.Name
 }
 
-// alone reports whether the endpoint's address has no neighbours, like Calico's: even its own network lies behind the gateway.
-func (p *endpointPlan) alone(v6 bool) bool {
+// hasOnlyHostAddress reports whether the endpoint has a /32 or /128 address and a gateway, as with Calico. Such an
+// endpoint reaches even its own network through the gateway.
+func (p *endpointPlan) hasOnlyHostAddress(v6 bool) bool {
 	if p.have == nil {
 		return false
 	}
@@ -311,9 +319,10 @@ func (p *endpointPlan) alone(v6 bool) bool {
 	return own.IsSingleIP() && gateway.IsValid()
 }
 
-// yields reports whether the endpoint is like those of Calico's libnetwork plugin, which forwards no ports, and has a route to its subnet.
-func (p *endpointPlan) yields() bool {
-	return p.byPlugin && p.alone(false) &&
+// isLastChoice reports whether the endpoint looks like one from Calico's libnetwork plugin. Other gateways are
+// preferred, because the plugin forwards no ports and the endpoint already has a route to its subnet.
+func (p *endpointPlan) isLastChoice() bool {
+	return p.byPlugin && p.hasOnlyHostAddress(false) &&
 		slices.ContainsFunc(p.have.Routes, func(r netdriver.Route) bool { return r.To.Overlaps(p.have.Address) })
 }
 

@@ -17,7 +17,8 @@ import (
 // optionIfname is docker's endpoint option for the name of the interface.
 const optionIfname = "com.docker.network.endpoint.ifname"
 
-// InferMode sets a missing network mode to none if that is a requested endpoint: that network exists only as a mode.
+// InferMode changes an unset or default network mode to "none" if the request has an endpoint on the network "none".
+// That network exists only as a mode.
 func InferMode(h *mobycontainer.HostConfig, nc *network.NetworkingConfig) {
 	if nc == nil || h.NetworkMode != "" && !h.NetworkMode.IsDefault() {
 		return
@@ -27,9 +28,9 @@ func InferMode(h *mobycontainer.HostConfig, nc *network.NetworkingConfig) {
 	}
 }
 
-// SetNetworks validates the requested endpoints and stores them in the spec.
-// The network mode adds its network only if none is requested, or a container that asks for an internal one would get a way out.
-// The mode's comes first, then those in order, then the rest by name: docker's API carries no order.
+// SetNetworks validates the requested endpoints and stores them in the spec. The network mode adds its network only if
+// no endpoint is requested; otherwise a container on an internal network would get outside access. Docker's API does
+// not order endpoints, so the mode's network comes first, then the networks listed in order, then the rest by name.
 func SetNetworks(s *container.Spec, nc *network.NetworkingConfig, order []string) error {
 	mode := s.HostConfig.NetworkMode
 	if mode.IsContainer() || mode.IsHost() || mode.IsNone() {

@@ -11,7 +11,7 @@ import (
 	"github.com/minictl/minictl/runtime/ctrd"
 )
 
-// Restore joins a running container's endpoints again after a restart of the daemon; drivers repair only what is missing.
+// Restore joins a running container's endpoints again after a restart of the daemon; drivers repair only missing parts.
 // Without a task the resolver is not resumed.
 func (e *Endpoints) Restore(ctx context.Context, c *inventory.Container, task *ctrd.Task) error {
 	spec, st := c.Spec(), c.Status()
@@ -37,6 +37,7 @@ func (e *Endpoints) Restore(ctx context.Context, c *inventory.Container, task *c
 		}
 	}
 
+	// A plugin may have changed the endpoints while joining them.
 	if byPlugin {
 		c.Update(func(s *state.Status) { s.Endpoints = now })
 	}

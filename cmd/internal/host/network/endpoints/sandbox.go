@@ -12,7 +12,8 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// sandboxFor creates a container's network namespace, or returns the one that it shares. The host's is the zero value.
+// sandboxFor creates a container's network namespace, or returns the namespace that it shares with another container.
+// It returns the zero Sandbox for host networking.
 func (e *Endpoints) sandboxFor(ctx context.Context, spec *container.Spec, u *undo.Steps) (sb netdriver.Sandbox, err error) {
 	switch mode := spec.HostConfig.NetworkMode; {
 	case mode.IsHost():
@@ -52,7 +53,7 @@ func (e *Endpoints) sandboxOf(ref string) (sb netdriver.Sandbox, err error) {
 	return netdriver.Sandbox{ID: other.ID, Path: st.SandboxPath}, nil
 }
 
-// SweepSandboxes removes the network namespaces that no container has. A crash during a start leaves such.
+// SweepSandboxes removes the network namespaces that no container has. A crash during a start leaves them behind.
 func (e *Endpoints) SweepSandboxes() {
 	used := map[string]bool{}
 	for _, c := range e.cfg.Containers.All() {
@@ -65,8 +66,9 @@ func (e *Endpoints) SweepSandboxes() {
 	}
 	for _, name := range all {
 		if path := filepath.Join(e.cfg.SandboxDir, filepath.Base(name)); !used[path] {
-			// The kernel would delete them later, when their overlay may have taken their addresses for local ones.
-			_ = e.cfg.Sandboxes.DeleteInterfaces(path) // it may be a mere file
+			// Delete the interfaces now. The kernel would do so later, and by then their overlay may have taken their
+			// addresses for local ones.
+			_ = e.cfg.Sandboxes.DeleteInterfaces(path) // path may be a plain file, not a namespace
 			if err := e.removeSandbox(path); err != nil {
 				e.cfg.Log.Error("remove an unused network namespace", "err", err)
 			}

@@ -174,5 +174,5 @@ func (s *Setup) Publish(ctx context.Context, u *undo.Steps) (warnings []string, 
 		return nil, err
 	}
 	warnings = pub.Publish(ctx, records, nil)
-	return warnings, s.e.recheckMACs(ctx, contested(&s.spec, s.endpoints))
+	return warnings, s.e.recheckMACs(ctx, withUserMAC(&s.spec, s.endpoints))
 }

@@ -14,8 +14,9 @@ import (
 
 // Teardown takes a stopped container off its networks.
 //
-// Other hosts forget it first, then its kernel objects go, then its addresses are freed. So no host sends to an address that
-// has been reused. Addresses leased from the cluster are not freed yet: the caller passes the result to Release.
+// The order ensures that no host sends to a reused address: other hosts drop the container's records, then its
+// interfaces are deleted, then its addresses are freed. Addresses leased from the cluster are not freed yet: the caller
+// passes the returned endpoints to Release.
 func (e *Endpoints) Teardown(ctx context.Context, c *inventory.Container) (left []state.Endpoint) {
 	spec, status := c.Spec(), c.Status()
 	e.cfg.Names.Stop(c)
@@ -23,7 +24,8 @@ func (e *Endpoints) Teardown(ctx context.Context, c *inventory.Container) (left 
 	e.cfg.Backends.Exited(ctx, c)
 	failpoint.Reach("leave-told")
 
-	// One call removes several interfaces faster than their drivers would. But CNI plugins expect to find theirs.
+	// Deleting all interfaces at once is faster than leaving each to its driver. But CNI plugins expect their
+	// interfaces to still exist.
 	byCNI := func(ep state.Endpoint) bool { return ep.Driver == netdriver.TypeCNI }
 	if len(status.Endpoints) > 1 && !slices.ContainsFunc(status.Endpoints, byCNI) {
 		e.unplugging.RLock()

@@ -15,8 +15,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// A service may fix its replica's address. The replica's container then requests and takes it like any other with --ip. What
-// is here covers the times when no such container exists, or its host is down.
+// A service may specify a fixed address for its replica. The replica's container requests and takes the address like
+// any container with --ip. This file protects the address while no such container exists, or its host is down.
 
 // fixed returns the addresses that services have fixed on a network.
 func (l *Leases) fixed(ctx context.Context, n *catalog.Network) map[netip.Addr]bool {
@@ -24,7 +24,8 @@ func (l *Leases) fixed(ctx context.Context, n *catalog.Network) map[netip.Addr]b
 	pairs, _, _ := l.cfg.LocalStore.Store().Range(ctx, object.KeyService, false) // this host's copy always answers
 	for _, p := range pairs {
 		var s object.Service
-		if !bytes.Contains(p.Value, []byte("IPAMConfig")) || json.Unmarshal(p.Value, &s) != nil { // every start comes through here
+		// This runs at every container start, so decode only the services that can have a fixed address.
+		if !bytes.Contains(p.Value, []byte("IPAMConfig")) || json.Unmarshal(p.Value, &s) != nil {
 			continue
 		}
 		for _, a := range s.Options.Addresses[n.Name] {
@@ -40,7 +41,8 @@ func (l *Leases) spared(ctx context.Context, n *catalog.Network, past history) m
 	maps.Copy(out, past.binding)
 	maps.Copy(out, l.requested(n))
 
-	// The store and the reserve know of these, unless a disk has gone back in time.
+	// Skip the addresses in other hosts' records too. The store and the reserve already account for them, unless a disk
+	// was restored to an older state.
 	self := l.self()
 	for _, r := range l.cfg.Records.Records(n.ID) {
 		for _, p := range r.Addresses() {
@@ -52,8 +54,9 @@ func (l *Leases) spared(ctx context.Context, n *catalog.Network, past history) m
 	return out
 }
 
-// CheckFixed refuses an address that a service's replica could not take on a network. own tells its containers by their names.
-// One that another container has chosen passes, since that may be the replica of a service that was just removed.
+// CheckFixed refuses a fixed address that a service's replica could not take on a network. own reports whether a
+// container name belongs to the service. Another container's static address is accepted, since that container may be
+// the replica of a service that was just removed.
 func (l *Leases) CheckFixed(ctx context.Context, service, network string, a netip.Addr, own func(name string) bool) error {
 	ctx, cancel := l.cfg.LocalStore.WithLeader(ctx, cluster.LongLeaderWait)
 	defer cancel()
@@ -65,7 +68,7 @@ func (l *Leases) CheckFixed(ctx context.Context, service, network string, a neti
 
 	i := slices.IndexFunc(all, func(n *catalog.Network) bool { return n.Name == network && n.IPAM == "" })
 	if i < 0 {
-		return nil // each host or a plugin has the say
+		return nil // each host or an IPAM plugin manages this network's addresses
 	}
 	if _, err := all[i].Pool(a); err != nil {
 		return err
@@ -75,14 +78,17 @@ func (l *Leases) CheckFixed(ctx context.Context, service, network string, a neti
 	if err != nil {
 		return l.cfg.Explain("look up the address "+a.String(), err)
 	}
-	if h := held[a]; h.service() || h.damaged || h.Endpoint != "" && !h.Static && !own(h.Name) {
+	h := held[a]
+	isAutoAssigned := h.Endpoint != "" && !h.Static
+	if h.service() || h.damaged || isAutoAssigned && !own(h.Name) {
 		return l.heldElsewhere(all[i], a, h)
 	}
 	return l.readHistory(ctx, all[i]).checkNotKept(all[i], a, service)
 }
 
-// Reassign gives a task that is about to start its own addresses, if an earlier replica's host holds them and is down. A live
-// host yields them by itself. If the host is only cut off, it finds the conflict on its return, and hides that endpoint.
+// Reassign moves the leases of a starting task's fixed and kept addresses away from an earlier replica's host that is
+// down. A live host gives the addresses up itself. A host that was only partitioned detects the conflict on its return,
+// and hides its endpoint.
 func (l *Leases) Reassign(ctx context.Context, t *object.Task, earlier func(container, name string) bool) error {
 	all, _, err := l.cfg.Networks.Global(ctx, false)
 	if err != nil {
@@ -99,7 +105,7 @@ func (l *Leases) Reassign(ctx context.Context, t *object.Task, earlier func(cont
 				continue
 			}
 
-			value, err := heir{t.Node, t.Status.Container, t.ContainerName(), t.Name}.lease().over(h)
+			value, err := heir{t.Node, t.Status.Container, t.ContainerName(), t.Name}.lease().encodeReplacing(h)
 			if err != nil {
 				return err
 			}

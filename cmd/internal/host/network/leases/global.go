@@ -123,7 +123,7 @@ func (l *Leases) takeFromStore(ctx context.Context, n *catalog.Network, pool ipa
 // claim writes an address's key, on the condition that the key is unchanged since old was read. If another host holds
 // the address, that host is asked to run the transaction.
 func (l *Leases) claim(ctx context.Context, n *catalog.Network, a netip.Addr, want, old lease, past history) error {
-	value, err := want.over(old)
+	value, err := want.encodeReplacing(old)
 	if err != nil {
 		return err
 	}
@@ -282,13 +282,13 @@ func (l *Leases) planChange(ctx context.Context, networkID string, a netip.Addr,
 
 	op := store.Op{Key: p.Key, Delete: true}
 	if next.Static || next.Endpoint != "" {
-		value, err := next.over(old)
+		value, err := next.encodeReplacing(old)
 		if err != nil {
 			return store.Txn{}, err
 		}
 		op = store.Op{Key: p.Key, Value: value}
 	}
-	if leaves := op.Delete || next.Node != old.Node; leaves && old.Node == l.self() && !l.reserve.letGo(old.Node, networkID, a) {
+	if leaves := op.Delete || next.Node != old.Node; leaves && old.Node == l.self() && !l.reserve.removeUnlessUsed(old.Node, networkID, a) {
 		return store.Txn{}, nil // a container was given the address while there was no leader: Reconcile tells the cluster
 	}
 

@@ -16,19 +16,20 @@ import (
 	"github.com/minictl/minictl/netdriver/ipam"
 )
 
-// Clients remember addresses: nginx until it is reloaded, and a Redis Cluster for good. So the store remembers them too. An address
-// that a replica has freed is not assigned again soon, and one that is kept for a service or a replica only if no other is left.
+// Clients cache addresses: nginx until it is reloaded, and a Redis Cluster forever. So the store records former
+// holders. An address that a replica has freed is not reused soon. An address that is kept for a service or a replica
+// is reused only if no other is left.
 
 const (
 	keyFreed = keyspace.FreedPrefix // <network>/<ip>
 
-	// maxFreed is how many freed addresses of a pool rest at a time. It bounds their keys in a large subnet.
+	// maxFreed is how many freed addresses of a pool are held back from reuse. It bounds their keys in a large subnet.
 	maxFreed = 256
 	// maxRemembered is how many addresses stay kept on networks that were removed.
 	maxRemembered = 1024
 )
 
-// history is who has had the addresses of one network.
+// history holds the freed and the kept addresses of one network.
 type history struct {
 	freed   map[netip.Addr]store.Revision
 	kept    map[netip.Addr]object.KeptAddress
@@ -76,6 +77,7 @@ func (h history) choose(pool ipam.Pool, used func(netip.Addr) bool) (netip.Addr,
 			kept = append(kept, a)
 		}
 	}
+	// Addresses that are not kept have revision 0 in h.kept, so they sort before all kept addresses.
 	byAge := func(a, b netip.Addr) int {
 		return cmp.Or(cmp.Compare(h.kept[a].Rev, h.kept[b].Rev), cmp.Compare(h.freed[a], h.freed[b]), a.Compare(b))
 	}
@@ -102,7 +104,7 @@ func (h history) unchanged(n *catalog.Network, a netip.Addr) store.Cond {
 	return store.Cond{Key: object.KeptAddressesOn(n.Name) + a.String(), Rev: h.kept[a].Rev}
 }
 
-// keep returns the writes that make an address its owner's only one of that family.
+// keep returns the writes that store a kept address, and delete its owner's other kept addresses of the same family.
 func (h history) keep(kept object.KeptAddress) []store.Op {
 	value, _ := json.Marshal(kept) // names and addresses always encode
 	ops := []store.Op{{Key: kept.Key(), Value: value}}
@@ -114,7 +116,8 @@ func (h history) keep(kept object.KeptAddress) []store.Op {
 	return ops
 }
 
-// remember returns the writes that go with the deletion of a lease.
+// remember returns the writes that add an ended lease to the history. A replica's address is recorded as freed, and a
+// service's virtual IP as kept. Other containers' addresses are not recorded.
 func (l *Leases) remember(ctx context.Context, networkID string, a netip.Addr, ended lease) []store.Op {
 	if ended.Service == "" && !ended.service() || l.requireHistory() != nil {
 		return nil
@@ -131,8 +134,9 @@ func (l *Leases) remember(ctx context.Context, networkID string, a netip.Addr, e
 	return l.readHistory(ctx, n).keep(object.KeptAddress{Replica: object.Replica{Service: ended.Name}, Network: n.Name, NetworkID: n.ID, Address: a})
 }
 
-// forgetNetwork returns the deletions that go with the removal of a network. Its kept addresses stay, because a project that is deployed
-// again brings a network of the same name. Instead, the oldest of the networks that were removed before may go.
+// forgetNetwork returns the history's deletions for a network that is being removed. Its kept addresses stay, because
+// redeploying a project creates a network of the same name. Of the kept addresses on networks removed earlier, only the
+// newest maxRemembered stay.
 func (l *Leases) forgetNetwork(ctx context.Context, n *catalog.Network) ([]store.Op, error) {
 	st := l.cfg.LocalStore.Store()
 	freed, _, freedErr := st.Range(ctx, keyFreed+n.ID+"/", store.ReadLocal)

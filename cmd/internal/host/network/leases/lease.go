@@ -39,7 +39,8 @@ type lease struct {
 	damaged bool
 }
 
-// heir is a container of another host that requests the address too. This host knows its own containers' requests.
+// heir is the container that is next in line for an address. It is on another host than the lease's holder, because the
+// holder's host already knows its own containers' requests.
 type heir struct {
 	Node      string `json:"node"`
 	Container string `json:"container"`
@@ -52,8 +53,8 @@ func (h heir) lease() lease {
 	return lease{Node: h.Node, Container: h.Container, Name: h.Name, Service: h.Service, Static: h.Container != ""}
 }
 
-// heirAfter returns who gets the address after a lease that replaces old: the container that has requested it until now, or
-// else old's own heir.
+// heirAfter returns the heir of l when l replaces old: old's container if it requested the address from another host,
+// or else old's heir. An heir on l's own host is dropped.
 func (l lease) heirAfter(old lease) heir {
 	h := old.Heir
 	if old.Static && old.Node != l.Node {
@@ -70,9 +71,9 @@ func (l lease) reserved() bool {
 	return l.Container == "" && l.Endpoint == "" && !l.Static && !l.damaged
 }
 
-// givesWay reports whether an address that this host holds may pass to another of its containers.
+// canPassTo reports whether an address that this host holds may pass to another of its containers.
 // It must be unused, and a mere request does not displace another request.
-func (l lease) givesWay(to lease) bool {
+func (l lease) canPassTo(to lease) bool {
 	return l.Container == to.Container || l.Endpoint == "" && (to.Endpoint != "" || l.reserved())
 }
 
@@ -87,7 +88,7 @@ func (l lease) bare() lease {
 	return l
 }
 
-// listed returns the lease's entry in a host's own list.
+// listed returns the lease as it is stored in a host's reserve list.
 func (l lease) listed() lease {
 	if l.reserved() {
 		return lease{}
@@ -95,15 +96,16 @@ func (l lease) listed() lease {
 	return l.bare()
 }
 
-// over encodes a lease that replaces old. If the holder is the same, fields added by a newer release are kept.
-func (l lease) over(old lease) ([]byte, error) {
+// encodeReplacing encodes a lease that replaces old. For the same holder, it keeps fields added by a newer release.
+func (l lease) encodeReplacing(old lease) ([]byte, error) {
 	if old.Node != l.Node || old.Container != l.Container {
 		old.was = ""
 	}
 	return store.Carry([]byte(old.was), l)
 }
 
-// readLease never fails: one damaged lease must cost no more than its address.
+// readLease decodes a lease. An unreadable value yields a damaged lease rather than an error, so that it blocks only
+// its own address.
 func readLease(p store.Pair) lease {
 	l := lease{rev: p.Rev, was: string(p.Value)}
 	if json.Unmarshal(p.Value, &l) != nil {
@@ -127,7 +129,7 @@ func (l *Leases) committed(ctx context.Context, networkID string) (map[netip.Add
 	return l.read(ctx, networkID, true)
 }
 
-// known returns them from this host's local store, which may lag.
+// known returns a global network's leases from this host's local store, which may lag.
 func (l *Leases) known(ctx context.Context, networkID string) (map[netip.Addr]lease, error) {
 	return l.read(ctx, networkID, false)
 }

@@ -49,8 +49,9 @@ func (l *Leases) takeLocal(n *catalog.Network, pool ipam.Pool, asked netip.Addr,
 	return a, nil
 }
 
-// chooseLocal gives an address to an endpoint: the asked one, unless it has a holder, or the lowest that is free and not
-// requested.
+// chooseLocal assigns an address to an endpoint: asked if that is valid, or else the lowest address that is free and
+// not requested. If another endpoint has asked's lease, chooseLocal assigns nothing and returns that endpoint as
+// holder.
 func (l *Leases) chooseLocal(
 	n *catalog.Network, pool ipam.Pool, asked netip.Addr, endpoint string, requested map[netip.Addr]bool,
 ) (a netip.Addr, holder string, err error) {

@@ -380,7 +380,7 @@ func (s step) op(networkID string, held lease) (store.Op, error) {
 	if !put.reserved() {
 		put.Heir = put.heirAfter(lease{Heir: held.Heir})
 	}
-	value, err := put.over(held)
+	value, err := put.encodeReplacing(held)
 	return store.Op{Key: key, Value: value}, err
 }
 

@@ -80,8 +80,8 @@ func (l *Leases) DropRequest(ctx context.Context, n *catalog.Network, a netip.Ad
 	l.giveBack(ctx, n.ID, a, ending{container: containerID})
 }
 
-// FreeGone frees the addresses of containers whose host is gone, and reports whether there were any.
-// matches selects the containers; ref is the user's name for them.
+// FreeGone frees the addresses of vanished containers, and reports whether there were any. It fails for a container on
+// another live host. matches selects the containers; ref is the user's name for them.
 func (l *Leases) FreeGone(ctx context.Context, n *catalog.Network, ref string, matches func(id, name string) bool) (found bool, err error) {
 	held, err := l.committed(ctx, n.ID)
 	if err != nil {
@@ -113,8 +113,8 @@ func requests(c state.Container, a netip.Addr) bool {
 	return false
 }
 
-// successor returns the lease that follows when one ends: another container of this host that requests the address, else the
-// heir. It is empty if there is neither.
+// successor returns the lease that replaces old: the lease of another local container that requests the address, else
+// of old's heir (a waiting container on another host), else the zero lease.
 func (l *Leases) successor(ctx context.Context, networkID string, a netip.Addr, old lease) lease {
 	for _, c := range l.cfg.Containers.Records() {
 		if c.Spec.ID == old.Container || !requests(c, a) {
@@ -136,7 +136,8 @@ func (l *Leases) successor(ctx context.Context, networkID string, a netip.Addr, 
 	return old.Heir.lease()
 }
 
-// queue makes a container of this host the heir of an address that another host has, unless there is an heir.
+// queue records a local container as next in line (the heir) for an address that another host holds, unless the lease
+// already has an heir.
 func (l *Leases) queue(ctx context.Context, networkID string, a netip.Addr, want lease) {
 	ctx, done := l.cfg.LocalStore.WithLeader(ctx, cluster.ShortLeaderWait)
 	defer done()

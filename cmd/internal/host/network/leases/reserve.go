@@ -18,8 +18,8 @@ import (
 	"github.com/minictl/minictl/netdriver/ipam"
 )
 
-// reserve is this host's stored list of the addresses that it may assign without asking.
-// Besides the free ones it holds those assigned without a leader, and those requested by stopped containers.
+// reserve is this host's persistent list of the addresses that it may assign without the cluster's leader. The list
+// holds free addresses, addresses assigned while there was no leader, and addresses requested by stopped containers.
 type reserve struct {
 	mu    sync.Mutex
 	state *state.DB
@@ -70,7 +70,7 @@ func (r *reserve) list(node, networkID string) (addrs map[netip.Addr]lease, ok b
 	return maps.Clone(n.Addrs), true
 }
 
-// change applies fn to a copy of a network's list. It saves the copy first, so that a struck address cannot return
+// change applies fn to a copy of a network's list. It saves the copy first, so that a removed address cannot return
 // after a crash.
 func (r *reserve) change(node, networkID string, fn func(addrs map[netip.Addr]lease)) error {
 	r.mu.Lock()
@@ -112,8 +112,8 @@ func (r *reserve) forget(known func(node, networkID string) bool) error {
 	return nil
 }
 
-// take gives an address of a pool: the asked one, or the lowest that is free and that no container requests. ok is false if
-// there is none.
+// take assigns a listed address of a pool to want: asked if that is valid, or else the lowest address that is free and
+// not requested. ok is false if there is no such address.
 func (r *reserve) take(
 	networkID string, pool ipam.Pool, asked netip.Addr, requested map[netip.Addr]bool, want lease,
 ) (a netip.Addr, ok bool, err error) {
@@ -123,7 +123,11 @@ func (r *reserve) take(
 			if _, in := pool.Holding(one); !in {
 				continue
 			}
-			if asked.IsValid() && (one != asked || !holder.givesWay(want)) || !asked.IsValid() && (!holder.reserved() || requested[one]) {
+			isUsable := holder.reserved() && !requested[one]
+			if asked.IsValid() {
+				isUsable = one == asked && holder.canPassTo(want)
+			}
+			if !isUsable {
 				continue
 			}
 			addrs[one] = want
@@ -142,7 +146,7 @@ func (r *reserve) claim(networkID string, a netip.Addr, key, want lease) (holder
 		if !listed {
 			now = key
 		}
-		if holder, ok = now, now.givesWay(want); ok && listed {
+		if holder, ok = now, now.canPassTo(want); ok && listed {
 			addrs[a] = want
 		}
 	})
@@ -162,9 +166,9 @@ func (r *reserve) strike(node, networkID string, a netip.Addr, seen lease) bool 
 	return same && err == nil
 }
 
-// letGo removes an address from the list before its key is deleted, or both this host and the cluster could assign it.
-// It reports false if a container uses the address.
-func (r *reserve) letGo(node, networkID string, a netip.Addr) bool {
+// removeUnlessUsed removes an address from the list, and reports false if a container uses the address. It must precede
+// the deletion of the address's key, or both this host and the cluster could assign the address.
+func (r *reserve) removeUnlessUsed(node, networkID string, a netip.Addr) bool {
 	list, _ := r.list(node, networkID)
 	if _, listed := list[a]; !listed {
 		return true
@@ -179,7 +183,8 @@ func (r *reserve) letGo(node, networkID string, a netip.Addr) bool {
 	return free && err == nil
 }
 
-// yield takes an address off the list for another host. False if it is not there, or a container of this host uses it.
+// yield removes an address from the list so that another host can take it. It reports false if the address is not
+// listed, or a local container uses it.
 func (r *reserve) yield(node, networkID string, a netip.Addr) bool {
 	free := false
 	err := r.change(node, networkID, func(addrs map[netip.Addr]lease) {
@@ -191,8 +196,8 @@ func (r *reserve) yield(node, networkID string, a netip.Addr) bool {
 	return free && err == nil
 }
 
-// giveBack ends an endpoint's, or a container's, use of an address on the list. ok is false if the address is not there, or is
-// struck off now because the cluster can be told at once.
+// giveBack ends an endpoint's or a container's use of a listed address. ok is false if the list has no such use, or if
+// giveBack has removed the address because the store can be updated at once.
 func (r *reserve) giveBack(node, networkID string, a netip.Addr, noLeader bool, end ending) (ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -313,7 +318,7 @@ func (l *Leases) noteAsked(ctx context.Context, networkID string, a netip.Addr, 
 	}
 }
 
-// holds reports whether an address's lease is still this one, as far as this host knows: it knows what it has written itself.
+// holds reports whether want is still an address's lease in the local store, which has all of this host's own writes.
 func (l *Leases) holds(ctx context.Context, networkID string, a netip.Addr, want lease) bool {
 	h, ok := l.knownAt(ctx, networkID, a)
 	return ok && h.same(want)
@@ -361,7 +366,7 @@ func (l *Leases) setAside(n *catalog.Network) map[netip.Addr]lease {
 		return out
 	}
 
-	members, part, has := cluster.Hosts(l.cfg.Cluster.Members()), l.Partition(), l.heard(n)
+	members, part, has := cluster.Hosts(l.cfg.Cluster.Members()), l.Partition(), l.observedAddresses(n)
 	for _, pool := range ipam.Pools(n.Subnets) {
 		size := pool.ReserveSize(len(members))
 		for _, m := range members {
@@ -377,9 +382,9 @@ func (l *Leases) setAside(n *catalog.Network) map[netip.Addr]lease {
 	return out
 }
 
-// heard returns a network's addresses that appear in containers or records. The store has no leases yet for a network
-// from another partition.
-func (l *Leases) heard(n *catalog.Network) map[netip.Addr]bool {
+// observedAddresses returns a network's addresses that appear in containers or records. The store has no leases yet for
+// a network from another partition.
+func (l *Leases) observedAddresses(n *catalog.Network) map[netip.Addr]bool {
 	out := map[netip.Addr]bool{}
 	for _, c := range l.cfg.Containers.Records() {
 		for a := range l.usesOf(c, []*catalog.Network{n})[n.ID] {

@@ -24,8 +24,8 @@ func serviceLease(serviceID, name string) lease {
 // service reports whether a service has the address.
 func (l lease) service() bool { return l.Node == "" && l.Endpoint != "" }
 
-// ServiceAddresses returns a service's virtual IP for each of a network's families, IPv4 first: its current ones, else
-// those that a service of its name has had, else free ones.
+// ServiceAddresses returns a service's virtual IP for each IP family of a network, IPv4 first. It prefers the current
+// address, then the address of a removed service of the same name, then a free address.
 //
 // The caller commits take together with the service, so a failed create leaks no address. Current leases are rewritten,
 // so that a concurrent attempt to free them fails.
@@ -87,7 +87,7 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID string, s *obje
 			}
 		}
 
-		value, err := serviceLease(serviceID, name).over(held[a])
+		value, err := serviceLease(serviceID, name).encodeReplacing(held[a])
 		if err != nil {
 			return nil, take, err
 		}
@@ -99,8 +99,9 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID string, s *obje
 	return out, take, nil
 }
 
-// fromReserves has a live host give a reserved address to a service, and notes that in held. The largest reserve gives way first.
-// Only its owner can commit that, so the lease precedes the service. The leader frees it if the service never comes.
+// fromReserves takes an address for a service from a live host's reserve, largest reserve first, and updates held. Only
+// the reserve's host can commit that change, so the lease is written before the service. The leader frees the lease if
+// the service is never created.
 func (l *Leases) fromReserves(
 	ctx context.Context, n *catalog.Network, pool ipam.Pool, held map[netip.Addr]lease, past history, want lease,
 ) (netip.Addr, error) {
