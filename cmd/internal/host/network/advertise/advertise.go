@@ -1,4 +1,5 @@
-// Package advertise finds the addresses by which other hosts reach this one, and the ones on its interfaces that they lead to.
+// Package advertise determines the addresses that this host advertises to other hosts, and the local addresses that it
+// binds. The two differ behind NAT.
 package advertise
 
 import (
@@ -14,12 +15,12 @@ import (
 
 // Flags are a host's addresses as a user gives them: each an IP address or an interface, or empty.
 type Flags struct {
-	// Advertise and Listen may have a port. Each supplies what the other leaves out.
+	// Advertise and Listen may have a port. An address or port that one omits is taken from the other.
 	Advertise, Listen string
 	DataPath          string
 	DataPathPort      uint16
 
-	// Towards is a host whose route selects the default address. Empty means the outside.
+	// Towards is a host whose route selects the default address. Empty selects the default route.
 	Towards string
 }
 
@@ -43,7 +44,8 @@ func (f Flags) Options() (o cluster.InitOptions, err error) {
 	return options(advertised, bound, cmp.Or(dataPath.Addr(), advertised.Addr()), f.DataPathPort)
 }
 
-// control returns the control port as it is advertised, and as it is bound. flag is the name of Advertise.
+// control returns the advertised and the bound address of the control port. flag is the command-line flag that
+// f.Advertise came from, for error messages.
 func (f Flags) control(flag string) (advertised, bound netip.AddrPort, err error) {
 	if advertised, err = parse(f.Advertise, flag); err != nil {
 		return advertised, bound, err
@@ -58,7 +60,7 @@ func (f Flags) control(flag string) (advertised, bound netip.AddrPort, err error
 		_, err = interfaceOf(own)
 	case isLocal(public):
 		own = public
-	case public.IsValid():
+	case public.IsValid(): // no interface has the advertised address, so assume NAT
 		own, err = defaultAddress(f.Towards, public, "--listen-addr")
 	default:
 		own, err = defaultAddress(f.Towards, public, flag)
@@ -86,7 +88,7 @@ func options(advertised, bound netip.AddrPort, dataPath netip.Addr, port uint16)
 	return o, err
 }
 
-// checkTranslated refuses an address that NAT cannot lead to own.
+// checkTranslated refuses an advertised address that NAT cannot translate to the local address own.
 func checkTranslated(public, own netip.Addr) error {
 	switch {
 	case public.Is4() != own.Is4():
@@ -98,7 +100,8 @@ func checkTranslated(public, own netip.Addr) error {
 	return nil
 }
 
-// Notice says which of a host's advertised addresses no interface has, since that may be a typing error. It is empty if none.
+// Notice returns a warning if no interface has an advertised address, since that may be a typo. Otherwise it returns
+// "".
 func Notice(n cluster.Node) string {
 	switch {
 	case n.Bind.IsValid() && !isLocal(n.Addr.Addr()):
@@ -109,8 +112,8 @@ func Notice(n cluster.Node) string {
 	return ""
 }
 
-// CheckReached refuses a loopback address for a host that joins others: they would wait for it in vain. The first host of a
-// cluster may have one, as with docker, until others are to join it.
+// CheckReached refuses a loopback address for a host that joins a cluster, because the members could not reach it. As
+// with docker, a cluster's first host may use a loopback address until other hosts are to join.
 func CheckReached(a netip.Addr, flag string) error {
 	if !a.IsLoopback() {
 		return nil
@@ -119,10 +122,11 @@ func CheckReached(a netip.Addr, flag string) error {
 		"give %s an address or an interface that others reach; this host's interfaces are %s", a, flag, interfaceNames())
 }
 
-// ForStore resolves --cluster-advertise: an address or interface, with the control port if it is not 7946; or nothing, for
-// the address that leads to the store's server.
+// ForStore resolves --cluster-advertise, which is an address or an interface with an optional control port (default
+// 7946). If the flag is empty, ForStore uses the source address of the route to the store's server.
 func ForStore(advertise, server string) (cluster.InitOptions, error) {
-	// Ports of dockerd's API, which its --cluster-advertise named. Nothing of a cluster listens there.
+	// Ignore the ports of dockerd's API, which dockerd's --cluster-advertise named. minictl's cluster does not listen
+	// there.
 	advertise = strings.TrimSuffix(strings.TrimSuffix(advertise, ":2375"), ":2376")
 
 	advertised, bound, err := Flags{Advertise: advertise, Towards: server}.control("--cluster-advertise")
@@ -143,8 +147,8 @@ func IPv6Only() bool {
 	return !addressTo(outside4).IsGlobalUnicast() && addressTo(outside6).IsGlobalUnicast()
 }
 
-// defaultAddress returns this host's address on the way to another, or else to the outside. If public is valid, the result must
-// be one that NAT can lead it to.
+// defaultAddress returns the source address of the route to the host towards, else of the default route, else this
+// host's only IPv4 address. If public is valid, it prefers an address that NAT can translate public to.
 func defaultAddress(towards string, public netip.Addr, flag string) (netip.Addr, error) {
 	if a := addressTo(towards); a.IsValid() && (!public.IsValid() || a.Is4() == public.Is4() && !a.IsLoopback()) {
 		return a, nil
@@ -165,14 +169,15 @@ func defaultAddress(towards string, public netip.Addr, flag string) (netip.Addr,
 	return a, nil
 }
 
-// addressTo returns this host's address on the way to another. It is invalid if no route leads there. No packet is sent.
+// addressTo returns the source address of the route to remote, or the zero Addr without a route. No packet is sent.
 func addressTo(remote string) netip.Addr {
 	host, _ := split(remote)
 	if host == "" {
 		return netip.Addr{}
 	}
 
-	c, err := net.Dial("udp", net.JoinHostPort(host, "9"))
+	const discardPort = "9" // any port will do: connecting a UDP socket only looks up the route
+	c, err := net.Dial("udp", net.JoinHostPort(host, discardPort))
 	if err != nil {
 		return netip.Addr{}
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// parse resolves an IP address or an interface's name, with or without a port. What s leaves out is zero.
+// parse resolves an IP address or an interface's name, with or without a port. Omitted parts are zero.
 func parse(s, flag string) (netip.AddrPort, error) {
 	host, digits := split(s)
 	port, err := strconv.ParseUint(cmp.Or(digits, "0"), 10, 16)
@@ -85,15 +85,15 @@ func interfaceAddress(s, flag string) (netip.Addr, error) {
 	return netip.Addr{}, apierror.Invalid("interface %s has several addresses (%v): give %s one of them", s, v4, flag)
 }
 
-// onlyAddress returns the IPv4 address of a host that has but one, as on a network without a way out; "" otherwise. The bridges of
-// containers, minictl's and docker's, do not count.
+// onlyAddress returns this host's IPv4 address if there is exactly one, and otherwise "". It serves hosts without a
+// default route. Loopback, link-local addresses and the bridges of minictl and docker do not count.
 func onlyAddress(all []net.Interface, _ error) string {
 	found := ""
 	for _, i := range all {
 		if i.Flags&net.FlagLoopback != 0 || containersBridge.MatchString(i.Name) {
 			continue
 		}
-		addrs, _ := i.Addrs() // one that has gone has none
+		addrs, _ := i.Addrs() // an interface that was just removed has no addresses
 		for _, a := range addrs {
 			p, err := netip.ParsePrefix(a.String())
 			if err != nil || !p.Addr().Is4() || p.Addr().IsLinkLocalUnicast() {
@@ -149,7 +149,8 @@ func (Host) Interface(a netip.Addr) (name string, ok bool) {
 	return i.Name, err == nil
 }
 
-// Address implements cluster.Addresses. A link-local address (RFC 3927, RFC 4291) is what an interface has without DHCP.
+// Address implements cluster.Addresses. It skips link-local addresses (RFC 3927, RFC 4291), which an interface has even
+// without DHCP.
 func (Host) Address(iface string, like netip.Addr) (netip.Addr, bool) {
 	i, err := net.InterfaceByName(iface)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/minictl/minictl/netdriver/balance"
 )
 
-// Balancer translates services' addresses to tasks' inside the sandbox at path; see netdriver/balance.
+// Balancer translates services' virtual IPs to task addresses in the network namespace at path; see netdriver/balance.
 type Balancer interface {
 	Set(ctx context.Context, path string, w balance.Spec) error
 }
@@ -25,8 +25,8 @@ type Balancer interface {
 // parallelWrites is how many sandboxes are updated at once. The kernel mostly waits during an update.
 const parallelWrites = 8
 
-// UpdateNetworks updates the balancing rules of all local containers on some networks, and the proxy's table. What is unchanged costs
-// little.
+// UpdateNetworks updates the balancing rules of all local containers on some networks, and the proxy's routing table.
+// It is cheap if nothing has changed.
 func (bs *Backends) UpdateNetworks(ctx context.Context, networks []string) error {
 	err := bs.Update(ctx, bs.containersOn(networks)...)
 	return errors.Join(err, bs.cfg.UpdateProxy(ctx, networks))
@@ -84,7 +84,7 @@ func (bs *Backends) Update(ctx context.Context, containers ...*inventory.Contain
 		}
 
 		g.Go(func() error {
-			if err := bs.cfg.Balancer.Set(ctx, st.SandboxPath, desired); !lost(st.SandboxPath, err) {
+			if err := bs.cfg.Balancer.Set(ctx, st.SandboxPath, desired); !isSandboxGone(st.SandboxPath, err) {
 				errs[i] = err
 			}
 			return nil
@@ -95,9 +95,9 @@ func (bs *Backends) Update(ctx context.Context, containers ...*inventory.Contain
 	return errors.Join(errs...)
 }
 
-// lost reports whether err says that a sandbox no longer exists, as after a reboot. Such a one needs no rules.
-func lost(sandbox string, err error) bool {
-	if errors.Is(err, unix.EINVAL) { // one that is being removed is a plain file for a moment
+// isSandboxGone reports whether err means that a sandbox no longer exists, as after a reboot, and so needs no rules.
+func isSandboxGone(sandbox string, err error) bool {
+	if errors.Is(err, unix.EINVAL) { // a sandbox that is being removed is a plain file for a moment
 		var st unix.Statfs_t
 		return unix.Statfs(sandbox, &st) != nil || st.Type != unix.NSFS_MAGIC
 	}

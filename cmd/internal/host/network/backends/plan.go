@@ -11,7 +11,7 @@ import (
 	"github.com/minictl/minictl/netdriver/balance"
 )
 
-// networkRules is what the sandboxes on one network translate.
+// networkRules holds the address translations for the containers on one network.
 type networkRules struct {
 	services balance.Services
 	sources  map[string]balance.Sources // by service ID
@@ -30,7 +30,7 @@ func planRules(services []directory.Service, endpoints []cluster.Record) *networ
 
 	for _, s := range services {
 		for _, vip := range s.VIPs {
-			rules.services[vip] = nil
+			rules.services[vip] = nil // a virtual IP without backends refuses connections
 		}
 		rules.addVacantAddresses(s, replicas[s.ID], inUse)
 		if s.Single {
@@ -56,8 +56,8 @@ func (rules *networkRules) addBackend(address netip.Addr, r cluster.Record) {
 	}
 }
 
-// addVacantAddresses treats a replica's own address as a virtual one while no container has it. It then refuses connections, or leads to
-// a successor that has lost its volume and with it the address.
+// addVacantAddresses treats a replica's fixed or kept address as a virtual IP while no container has the address.
+// Connections are then refused, or go to a replacement that has lost its volume and therefore the address.
 func (rules *networkRules) addVacantAddresses(s directory.Service, replicas []cluster.Record, inUse map[netip.Addr]bool) {
 	for place, addresses := range s.Own {
 		for _, address := range addresses {
@@ -75,7 +75,8 @@ func (rules *networkRules) addVacantAddresses(s directory.Service, replicas []cl
 	}
 }
 
-// sourcesOf lets a single replica, and its successor during an update, appear under the addresses that its name has.
+// sourcesOf returns the source translations for a service with a single replica. Connections from the replica, and from
+// its replacement during an update, appear to come from the addresses that the service's name resolves to.
 func sourcesOf(s directory.Service, replicas []cluster.Record) balance.Sources {
 	sources := balance.Sources{}
 	for _, r := range replicas {
@@ -99,7 +100,8 @@ func inFamilyOf(a netip.Addr, r cluster.Record) netip.Addr {
 	return netip.Addr{}
 }
 
-// addTo adds the rules to those of a sandbox. The replicas of its own service keep their addresses, by which they tell each other apart.
+// addTo adds the rules to a sandbox's spec. It omits the source translations of the sandbox's own service, because
+// replicas tell each other apart by their real addresses.
 func (rules *networkRules) addTo(spec balance.Spec, ownService string) {
 	maps.Copy(spec.Services, rules.services)
 	for service, sources := range rules.sources {

@@ -18,9 +18,8 @@ const freshTimeout = time.Second
 // freshPoll is how often the local store is checked meanwhile.
 const freshPoll = 5 * time.Millisecond
 
-// Look calls look with all networks. If that returns a not-found error, it is called again once the local store has caught
-// up.
-// A daemon that has just started may lag even behind its own last writes.
+// Look calls look with all networks. If look returns a not-found error, Look waits for the local store to catch up and
+// calls it again. The store of a daemon that has just started may lack even the daemon's own last writes.
 func (c *Catalog) Look(ctx context.Context, look func(all []*Network) error) error {
 	all, err := c.All(ctx)
 	if err != nil {
@@ -42,10 +41,10 @@ func (c *Catalog) Look(ctx context.Context, look func(all []*Network) error) err
 
 // Unconfirmed reports a network that is missing here, while no leader can confirm that it does not exist.
 type Unconfirmed struct {
-	Cause error // says what is missing and who does not answer
+	Cause error // names the missing network and the unreachable hosts
 }
 
-// Error says what is missing and who does not answer.
+// Error returns the message of the cause.
 func (u *Unconfirmed) Error() string { return u.Cause.Error() }
 
 // Unwrap returns the class: as far as this host knows, there is no such network.

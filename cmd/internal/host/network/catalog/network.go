@@ -27,24 +27,24 @@ type Network struct {
 	Name        string             `json:"name"`
 	Created     time.Time          `json:"created"`
 	Scope       string             `json:"scope"`
-	AskedScope  string             `json:"askedScope,omitempty"` // the request's word for it
+	AskedScope  string             `json:"askedScope,omitempty"` // the scope as the request spelled it
 	Driver      string             `json:"driver"`
 	EnableIPv6  bool               `json:"enableIPv6,omitempty"`
 	DisableIPv4 bool               `json:"disableIPv4,omitempty"`
-	Subnets     []netdriver.Subnet `json:"subnets,omitempty"` // of IPv4 first
+	Subnets     []netdriver.Subnet `json:"subnets,omitempty"` // IPv4 first
 	VNI         uint32             `json:"vni,omitempty"`
 	Internal    bool               `json:"internal,omitempty"`
 	Attachable  bool               `json:"attachable,omitempty"`
-	Ingress     bool               `json:"ingress,omitempty"` // of the hosts themselves, for services' ports
+	Ingress     bool               `json:"ingress,omitempty"` // connects the hosts, for services' ports
 	Edge        bool               `json:"edge,omitempty"`    // between the proxies and the replicas of services with routes
 	Options     map[string]string  `json:"options,omitempty"`
 	Labels      map[string]string  `json:"labels,omitempty"`
 	IPAMOptions map[string]string  `json:"ipamOptions,omitempty"`
 	IPAM        string             `json:"ipam,omitempty"`  // the plugin that manages the addresses; empty: minictl does
 	State       map[string]string  `json:"state,omitempty"` // options that the driver's plugin added for all hosts
-	Asked       json.RawMessage    `json:"asked,omitempty"` // of the default bridge: the settings it follows; none: docker's
+	Asked       json.RawMessage    `json:"asked,omitempty"` // the default bridge's settings; empty: docker's
 
-	// OutboundIPv6 means that nobody has asked for the IPv6 subnet: it is the way out of a host without IPv4.
+	// OutboundIPv6 means that the IPv6 subnet was added automatically, for outbound traffic on a host without IPv4.
 	OutboundIPv6 bool `json:"outboundIPv6,omitempty"`
 
 	ConfigFrom string                 `json:"configFrom,omitempty"` // the name of a config-only network
@@ -58,11 +58,11 @@ type Network struct {
 // Global reports whether all hosts of the cluster have the network.
 func (n *Network) Global() bool { return n.Scope == ScopeGlobal }
 
-// HasReserves reports whether hosts set addresses of a global network aside for their containers. A plugin's addresses are its own to
-// give, and the ingress network has no containers.
+// HasReserves reports whether each host reserves some addresses of a global network for its containers. Hosts cannot
+// reserve an IPAM plugin's addresses, and the ingress network has no containers.
 func (n *Network) HasReserves() bool { return n.IPAM == "" && !n.Ingress }
 
-// Predefined reports whether the network is one of those that every host has from the start: bridge, host and none.
+// Predefined reports whether the network is bridge, host or none, which every host has from the start.
 func (n *Network) Predefined() bool {
 	return !n.Global() && (n.Name == network.NetworkBridge || n.Name == network.NetworkHost || n.Name == network.NetworkNone)
 }
@@ -70,12 +70,12 @@ func (n *Network) Predefined() bool {
 // CNI reports whether CNI plugins choose the addresses of the network's endpoints.
 func (n *Network) CNI() bool { return n.Driver == netdriver.TypeCNI }
 
-// OnWire reports whether the network's containers stand on the wire of one of the host's interfaces.
+// OnWire reports whether the network attaches containers directly to the LAN of a host interface.
 func (n *Network) OnWire() bool {
 	return n.Driver == netdriver.TypeMacvlan || n.Driver == netdriver.TypeIPvlan
 }
 
-// CalledBy reports whether a user may mean the network by ref; another network may be meant as well.
+// CalledBy reports whether ref is the network's name or a prefix of its ID. ref may match other networks too.
 func (n *Network) CalledBy(ref string) bool {
 	return n.Name == ref || ref != "" && strings.HasPrefix(n.ID, ref)
 }
@@ -149,8 +149,8 @@ func (n *Network) View() network.Network {
 	return v
 }
 
-// Pool returns the pool that an address would be of. The error is errdefs.ErrInvalidArgument if it is of none, or may not be
-// given.
+// Pool returns the network's pool for an address's IP family. The error is errdefs.ErrInvalidArgument if the address is
+// outside the pool or cannot be assigned.
 func (n *Network) Pool(a netip.Addr) (ipam.Pool, error) {
 	var pool ipam.Pool
 	for _, p := range ipam.Pools(n.Subnets) {
@@ -161,7 +161,7 @@ func (n *Network) Pool(a netip.Addr) (ipam.Pool, error) {
 	return pool, pool.Check(a)
 }
 
-// CheckAddresses refuses addresses that are of none of the network's pools, or may not be given.
+// CheckAddresses refuses addresses that are outside the network's pools or cannot be assigned.
 func (n *Network) CheckAddresses(asked []netip.Addr) error {
 	for _, a := range asked {
 		if _, err := n.Pool(a); err != nil {

@@ -135,7 +135,9 @@ func (n *Network) SortSubnets() {
 // DropGateways removes the automatically chosen gateways of the given families.
 func (n *Network) DropGateways(v4, v6 bool) {
 	for i, s := range n.Subnets {
-		if is6 := s.Prefix.Addr().Is6(); (is6 && v6 || !is6 && v4) && !slices.Contains(n.gateways, s.Gateway) {
+		is6 := s.Prefix.Addr().Is6()
+		isSelected := is6 && v6 || !is6 && v4
+		if isSelected && !slices.Contains(n.gateways, s.Gateway) {
 			n.Subnets[i].Gateway = netip.Addr{}
 		}
 	}

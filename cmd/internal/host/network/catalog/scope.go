@@ -8,7 +8,7 @@ import (
 	"github.com/minictl/minictl/netdriver"
 )
 
-// Scopes of networks. Docker has two words for a network that all hosts share, and records have the older one.
+// Scopes of networks. Docker calls a network that all hosts share "global" or "swarm". Network.Scope uses "global".
 const (
 	ScopeLocal  = "local"
 	ScopeGlobal = "global"
@@ -42,8 +42,8 @@ func (n *Network) listedScope() string {
 	return cmp.Or(n.AskedScope, n.Scope)
 }
 
-// InspectedScope returns the scope in a network's description. Stack deploy and Portainer's agent look there, and take no
-// word but "swarm" for a network that services can use.
+// InspectedScope returns the scope that network inspect shows. Stack deploy and Portainer's agent read it, and accept
+// only "swarm" for a network that services can use.
 func (n *Network) InspectedScope() string {
 	if n.Driver == netdriver.TypeOverlay {
 		return cmp.Or(n.AskedScope, ScopeSwarm)

@@ -15,7 +15,7 @@ import (
 // takes no subnet. There are two kinds: a host's config-only network, and the cluster's record of a per-host network.
 func (n *Network) Template() bool { return n.Request != nil }
 
-// ConfigOnly reports whether the network holds settings for those created with --config-from.
+// ConfigOnly reports whether the network holds settings for networks created with --config-from.
 func (n *Network) ConfigOnly() bool { return n.Template() && n.Request.ConfigOnly }
 
 // PerHost reports whether the network has a local driver and the scope swarm. Each host makes its own instance, under
@@ -41,7 +41,7 @@ func ConfigOf(req network.CreateRequest) string {
 	return cmp.Or(req.ConfigFrom, &network.ConfigReference{}).Network
 }
 
-// CheckConfig refuses settings that are on the wrong side of --config-only and --config-from.
+// CheckConfig refuses settings that cannot be combined with --config-only or --config-from.
 func CheckConfig(req network.CreateRequest) error {
 	ipam := cmp.Or(req.IPAM, &network.IPAM{})
 	addresses := len(ipam.Config)+len(ipam.Options) > 0 || cmp.Or(ipam.Driver, "default") != "default" ||
@@ -59,7 +59,7 @@ func CheckConfig(req network.CreateRequest) error {
 	return nil
 }
 
-// Configured returns a request with the settings of this host's config-only network that it refers to.
+// Configured fills a request with the settings of the local config-only network that --config-from names, if any.
 func (c *Catalog) Configured(req network.CreateRequest) (network.CreateRequest, error) {
 	from := ConfigOf(req)
 	if from == "" {

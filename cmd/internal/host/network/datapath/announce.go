@@ -16,8 +16,9 @@ func (dp *DataPath) FollowRoutes(ctx context.Context) {
 	})
 }
 
-// AnnounceRoutes announces the prefixes that this host routes elsewhere, so that new subnets avoid them.
-// Its local networks are left out, since every host has the same ones, unless one keeps it off the ingress network.
+// AnnounceRoutes tells the cluster the prefixes that this host has routes to, so that new subnets avoid them. Subnets
+// of local networks are omitted, since every host has the same ones. A prefix that overlaps the ingress network, and so
+// keeps this host off that network, is always announced.
 func (dp *DataPath) AnnounceRoutes() {
 	routes, err := dp.cfg.Routes()
 	if err != nil {

@@ -21,7 +21,8 @@ func (dp *DataPath) Report() encryption.Report { return dp.cfg.Tunnel.Report() }
 // tunnelCheck is how often the tunnel is compared with the kernel, and a data path that failed is applied again.
 const tunnelCheck = 2 * time.Second
 
-// FollowTunnel keeps the tunnel in repair, and the overlays on its best paths, until ctx ends.
+// FollowTunnel repairs the encrypted tunnel periodically, and updates the overlays' peers when the best path to a host
+// changes. It runs until ctx ends.
 func (dp *DataPath) FollowTunnel(ctx context.Context) {
 	t := dp.cfg.Tunnel
 	defer t.paths.Close()
@@ -29,19 +30,20 @@ func (dp *DataPath) FollowTunnel(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() {
-		t.paths.Run(ctx, func() { dp.failed(ctx, dp.cfg.Networks.SetPeers(ctx, dp.cfg.Networks.Attached())) })
+		t.paths.Run(ctx, func() { dp.logTunnelError(ctx, dp.cfg.Networks.SetPeers(ctx, dp.cfg.Networks.Attached())) })
 	})
 
 	for range wait.Every(ctx, tunnelCheck) {
 		t.repair(ctx)
-		if dp.behind() {
-			dp.failed(ctx, dp.Apply(ctx))
+		if dp.needsApply() {
+			dp.logTunnelError(ctx, dp.Apply(ctx))
 		}
 	}
 }
 
-// behind reports whether an overlay may be on another path than the tunnel's state calls for.
-func (dp *DataPath) behind() bool {
+// needsApply reports whether encryption is on and the overlays may be out of date: the last Apply failed, the tunnel
+// was recreated, or the data path has changed.
+func (dp *DataPath) needsApply() bool {
 	dp.mu.Lock()
 	defer dp.mu.Unlock()
 
@@ -50,7 +52,7 @@ func (dp *DataPath) behind() bool {
 	return now.encrypted && (!dp.followed || dp.made != now.made || dp.path != now.dataPath(dp.cfg.Cluster.Self()))
 }
 
-func (dp *DataPath) failed(ctx context.Context, err error) {
+func (dp *DataPath) logTunnelError(ctx context.Context, err error) {
 	if err != nil && ctx.Err() == nil {
 		dp.cfg.Log.Error("follow the tunnel", "err", err)
 	}
@@ -59,8 +61,8 @@ func (dp *DataPath) failed(ctx context.Context, err error) {
 // pathsWait bounds AwaitPaths. It covers a handshake that has to be repeated.
 const pathsWait = 8 * time.Second
 
-// AwaitPaths waits until the live hosts answer through the tunnel, so that the next container reaches theirs. It returns those
-// that still do not.
+// AwaitPaths waits until the live hosts answer through the tunnel, so that a new container can reach their containers.
+// It returns the hosts that have not answered in time.
 func (dp *DataPath) AwaitPaths(ctx context.Context) []cluster.Member {
 	ctx, cancel := context.WithTimeout(ctx, pathsWait)
 	defer cancel()

@@ -12,13 +12,15 @@ import (
 	"github.com/minictl/minictl/netdriver/tcpabort"
 )
 
-// closeGrace lets the last packets of a container that has ended arrive, and one search serve the containers that end together.
+// closeGrace delays aborting the connections to a container that has exited. Its last packets can still arrive, and one
+// search for connections covers all containers that exit together.
 const closeGrace = time.Second
 
-// retryPauses follow the searches that have failed in some sandbox.
+// retryPauses are the delays before repeating a search for connections that has failed in some sandbox.
 var retryPauses = []time.Duration{time.Second, 10 * time.Second, time.Minute}
 
-// notifyPauses precede the notices to a peer that has returned. There are several, because its host may not forward yet.
+// notifyPauses are the delays before telling a peer that has returned about its aborted connections. The peer is told
+// several times, because its host may not forward packets yet.
 var notifyPauses = []time.Duration{time.Second, 3 * time.Second, 10 * time.Second, 30 * time.Second}
 
 // peer is an endpoint that local containers may have connections with.
@@ -27,7 +29,7 @@ type peer struct {
 	Owner   cluster.NodeID
 	Replica string `json:",omitempty"` // see replicaOf
 
-	Awaited bool      `json:",omitempty"` // its host is silent, and the failure detector counts the failover delay
+	Awaited bool      `json:",omitempty"` // its host was seen down, within the failover delay
 	Deleted bool      `json:",omitempty"` // it has no record any more
 	AbortAt time.Time `json:",omitzero"`  // zero unless it seems to be gone
 	Retries int       `json:",omitempty"` // of the search for its connections
@@ -38,19 +40,20 @@ type peer struct {
 	Notices  int                              `json:",omitempty"` // sent since its return
 }
 
-// peers are those of one network, by endpoint ID.
+// peers holds the peers on one network, by endpoint ID.
 type peers map[string]*peer
 
 // observation is the state of a network.
 type observation struct {
 	records       []cluster.Owned
-	changed       time.Time // no container that is new in the records has started before
+	changed       time.Time // containers that are new in records started no earlier than this
 	failoverDelay time.Duration
 	isUp          map[cluster.NodeID]bool // the hosts whose daemons answer, and whose records are thus complete
 	virtual       func(cluster.Record) []netip.Addr
 }
 
-// replicaOf identifies the place in a service that an endpoint's container has, or returns "".
+// replicaOf returns "SERVICE_ID.PLACE" for a replica's endpoint, and otherwise "". A task and its replacement have the
+// same value.
 func replicaOf(r cluster.Record) string {
 	if r.ServiceID() == "" {
 		return ""
@@ -86,13 +89,13 @@ func (ps peers) observe(o observation) {
 			}
 		}
 		switch {
-		case p.Deleted && o.isUp[p.Owner]:
+		case p.Deleted && o.isUp[p.Owner]: // its host has removed the endpoint
 			p.abortBy(o.changed.Add(closeGrace))
 		case !p.Reused.IsZero(), isServed[p.Replica]: // it has been replaced
 			p.abortBy(o.changed)
-		case r.Awaited:
+		case r.Awaited: // its host is down, but may only have stalled
 			p.Awaited = true
-		case p.Awaited:
+		case p.Awaited: // the failover delay is over
 			p.abortBy(o.changed)
 		default: // this daemon has not seen its host fall silent
 			p.abortBy(o.changed.Add(o.failoverDelay))
@@ -100,7 +103,7 @@ func (ps peers) observe(o observation) {
 	}
 }
 
-// add takes note of an endpoint whose host is up.
+// add records an endpoint of a live host, and cancels any pending abort of its connections.
 func (ps peers) add(r cluster.Owned, o observation) {
 	p := cmp.Or(ps[r.ID], &peer{})
 	ps[r.ID] = p
@@ -109,7 +112,7 @@ func (ps peers) add(r cluster.Owned, o observation) {
 		p.NotifyAt = o.changed.Add(notifyPauses[0])
 	}
 
-	// The service may be removed before its replica, so the addresses only add up.
+	// The service may be removed before its replica, so virtual IPs are never dropped from the list.
 	virtual := slices.Concat(p.Virtual, o.virtual(r.Record))
 	slices.SortFunc(virtual, netip.Addr.Compare)
 	p.Peer = tcpabort.Peer{Addresses: state.Addrs(r.Addresses()), Virtual: slices.Compact(virtual)}
@@ -121,8 +124,9 @@ func (ps peers) add(r cluster.Owned, o observation) {
 	p.AbortAt = time.Time{}
 }
 
-// noteSuccessor records since when another container may have had connections at the peer's address. On another host it is out of reach
-// until this daemon knows of it. On the same host it is not, and this daemon may have been down.
+// noteSuccessor records the earliest time at which another container may have had connections at the peer's address. A
+// successor on another host is unreachable until this daemon learns of it. A successor on the peer's host is reachable
+// from its creation, even while this daemon is down.
 func (p *peer) noteSuccessor(successor cluster.Owned, learned time.Time) {
 	p.Reused = earliest(p.Reused, learned)
 	if successor.Owner == p.Owner && successor.Created != 0 {
@@ -132,7 +136,7 @@ func (p *peer) noteSuccessor(successor cluster.Owned, learned time.Time) {
 
 func (p *peer) abortBy(deadline time.Time) { p.AbortAt = earliest(p.AbortAt, deadline) }
 
-// noteAborted remembers those of a sandbox's aborted connections that were the peer's.
+// noteAborted records which of a sandbox's aborted connections went to the peer.
 func (p *peer) noteAborted(sandbox string, aborted []tcpabort.Connection) {
 	for _, c := range aborted {
 		if !slices.Contains(p.Addresses, c.Remote.Addr()) {

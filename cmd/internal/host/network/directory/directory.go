@@ -1,5 +1,6 @@
-// Package directory knows the names and addresses of the services on each network, whether or not they have a replica.
-// It reads them from the store. Which replicas are ready is not here but in the endpoints' records, which need no leader.
+// Package directory indexes the names and addresses of the services on each network, including services without a
+// replica. It reads them from the store. The readiness of replicas is in the endpoint records instead, which need no
+// leader.
 package directory
 
 import (
@@ -25,8 +26,8 @@ type Directory struct {
 	zones    map[string]*dnsd.Zone // by network ID; built on demand
 }
 
-// Load reads the services once. It must precede the first use: rules that are written from an empty directory lack the addresses of
-// services without tasks, so that connections to those hang where they should be refused.
+// Load reads the services once, and must precede the first use. Balancing rules written from an empty directory would
+// lack the services without tasks, so connections to these services would hang instead of being refused.
 func (d *Directory) Load(ctx context.Context, log *slog.Logger, st store.Store) {
 	pairs, _, _ := st.Range(ctx, object.KeyService, false) // Follow waits for a store that is not open yet
 
@@ -34,7 +35,7 @@ func (d *Directory) Load(ctx context.Context, log *slog.Logger, st store.Store) 
 	for i, p := range pairs {
 		batch[i].Pair = p
 	}
-	d.take(ctx, log, st, object.NewView(), batch)
+	d.applyBatch(ctx, log, st, object.NewView(), batch)
 }
 
 // Follow keeps the directory up to date until ctx ends, and passes the networks whose services have changed to apply. At first that is
@@ -47,15 +48,15 @@ func (d *Directory) Follow(ctx context.Context, log *slog.Logger, st store.Store
 
 	view, loaded := object.NewView(), d.networks()
 	for batch := range changes {
-		if err := apply(ctx, append(d.take(ctx, log, st, view, batch), loaded...)); err != nil && ctx.Err() == nil {
+		if err := apply(ctx, append(d.applyBatch(ctx, log, st, view, batch), loaded...)); err != nil && ctx.Err() == nil {
 			log.Warn("apply services' addresses", "err", err)
 		}
 		loaded = nil
 	}
 }
 
-// take adds a batch's services to view, makes that the index, and returns the networks that have changed.
-func (d *Directory) take(ctx context.Context, log *slog.Logger, st store.Store, view *object.View, batch []store.Event) (changed []string) {
+// applyBatch applies store events to view, rebuilds the index from view, and returns the networks that have changed.
+func (d *Directory) applyBatch(ctx context.Context, log *slog.Logger, st store.Store, view *object.View, batch []store.Event) (changed []string) {
 	if _, err := view.Apply(batch); err != nil {
 		log.Error("read services", "err", err)
 	}
@@ -75,13 +76,13 @@ func (d *Directory) take(ctx context.Context, log *slog.Logger, st store.Store, 
 	return d.set(services)
 }
 
-// network is what the names of deployed services depend on.
+// network holds the data needed to find the fixed and kept addresses of deployed services on a network.
 type network struct {
 	name string // empty unless it is an overlay
 	kept []object.KeptAddress
 }
 
-// readNetwork reads this host's copy of the store, which always answers.
+// readNetwork reads an overlay network from this host's copy of the store. Other networks yield the zero value.
 func readNetwork(ctx context.Context, st store.Store, id string) network {
 	var n catalog.Network
 	if _, err := store.GetJSON(ctx, st, catalog.KeyNetwork+id, store.ReadLocal, &n); err != nil || n.Driver != netdriver.TypeOverlay {

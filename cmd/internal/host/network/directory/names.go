@@ -18,7 +18,7 @@ func TaskNames(names []string) (out []string) {
 	return out
 }
 
-// Hosts returns the names that services have without any replica.
+// Hosts returns the DNS entries that services have even while no replica runs.
 func Hosts(services []Service) (hosts []dnsd.Host) {
 	for _, s := range services {
 		hosts = append(hosts, s.hosts()...)
@@ -38,8 +38,9 @@ func (d *Directory) Zone(networkID, networkName string) *dnsd.Zone {
 	return d.zones[networkID]
 }
 
-// InStack returns what a lower-case name means to a container of a stack, on the given networks. Every stack calls its database
-// "db". Where another stack's is in sight too, "db" means "STACK_db", even while that has no replica.
+// InStack returns the name to resolve when a stack's container on the given networks looks up a lower-case name. Many
+// stacks have a service "db". If the container can also see another stack's "db", the name becomes "STACK_db", even
+// while that service has no replica.
 func (d *Directory) InStack(stack string, networks []string, name string) string {
 	short := strings.TrimPrefix(name, tasksPrefix)
 	full := strings.ToLower(stack) + "_" + short

@@ -23,17 +23,19 @@ type Service struct {
 	Stack string
 	Names []string     // its own, then its aliases; lower case
 	VIPs  []netip.Addr // none with dnsrr
-	// Addrs is where the names lead. It is VIPs, unless the service is Single and its replica has lasting addresses of its own.
+	// Addrs are the addresses that Names resolve to: VIPs, unless the service is Single and its replica has fixed or
+	// kept addresses.
 	Addrs []netip.Addr
 
-	// Deployed is set for a service of minictl deploy, whose names are compose's rather than Swarm's. Only then is the rest set.
+	// Deployed marks a service of minictl deploy, which follows compose's naming rather than Swarm's. The fields below
+	// are set only for such a service.
 	Deployed bool
 	// Single is set if the service has one replica. Its connections seem to come from Addrs.
 	Single bool
-	// Own holds the fixed and kept addresses of the replicas, by their places.
+	// Own holds the fixed and kept addresses of the replicas, by place: the slot number, such as "1".
 	Own map[string][]netip.Addr
 
-	reverseName string // of Addrs
+	reverseName string // answers PTR queries for Addrs
 	prefix      string // of the replicas' names, such as "shop-web-", if there are several
 }
 
@@ -62,7 +64,8 @@ func (s *Service) addOwnAddresses(kept []object.KeptAddress, fixed []netip.Addr)
 		}
 	}
 
-	// A service that once had more replicas may be left with another than the first. The address is then translated to that one.
+	// After scaling down, the remaining replica may not be in slot 1. Slot 1's address is then translated to that
+	// replica.
 	if s.Single {
 		s.Addrs = firstOfEachFamily(slices.Concat(s.Own[first], s.VIPs))
 	}
@@ -79,8 +82,9 @@ func firstOfEachFamily(addrs []netip.Addr) (first []netip.Addr) {
 
 var hyphens = strings.NewReplacer("_", "-", ".", "-")
 
-// addComposeNames sorts out the names that compose gives to containers. Only the first container's name is among the aliases: the
-// others would replace all replicas whenever their number changes.
+// addComposeNames derives reverseName and prefix from compose's container names, and adds the hostname to Names. The
+// aliases contain only the first container's name, such as shop-web-1: listing every container would replace all
+// replicas whenever the service is scaled.
 func (s *Service) addComposeNames(service *object.Service) {
 	s.reverseName = s.Names[0]
 	first := slices.IndexFunc(s.Names, func(name string) bool { return hyphens.Replace(name) == hyphens.Replace(s.Names[0])+"-1" })
@@ -120,7 +124,7 @@ func (s Service) LastingAddresses(container string) []netip.Addr {
 	return slices.Concat(append(slices.Collect(maps.Values(s.Own)), s.VIPs)...)
 }
 
-// hosts returns the names that the service has without any replica.
+// hosts returns the DNS entries that the service has even while no replica runs.
 func (s Service) hosts() (hosts []dnsd.Host) {
 	if len(s.Addrs) > 0 {
 		hosts = append(hosts, dnsd.Host{Names: append([]string{s.reverseName}, s.Names...), Addrs: s.Addrs})
@@ -133,24 +137,26 @@ func (s Service) hosts() (hosts []dnsd.Host) {
 	return hosts
 }
 
-// HostsOf returns the names of a replica of a deployed service. The service's own names lead to the replica's addresses only with dnsrr.
+// HostsOf returns the DNS entries for a replica of a deployed service. The service's names resolve to s.Addrs or, if
+// there are none (dnsrr), to the replica's addresses.
 func (s Service) HostsOf(r cluster.Record) []dnsd.Host {
 	own := state.Addrs(r.Addresses())
-	isFirstReplicas := func(name string) bool { return strings.EqualFold(name, s.ReplicaName("1")) }
-	isServices := func(name string) bool { return len(s.Addrs) > 0 && s.HasName(name) }
+	isFirstReplicaName := func(name string) bool { return strings.EqualFold(name, s.ReplicaName("1")) }
+	isServiceName := func(name string) bool { return len(s.Addrs) > 0 && s.HasName(name) }
 
 	var hosts []dnsd.Host
 	if s.Single && slices.Equal(own, s.Addrs) {
 		hosts = append(hosts, dnsd.Host{Names: []string{s.reverseName}, Addrs: own}) // the first host of an address has its reverse name
 	}
-	names := slices.DeleteFunc(slices.Clone(r.Names), func(name string) bool { return isServices(name) || isFirstReplicas(name) })
+	names := slices.DeleteFunc(slices.Clone(r.Names), func(name string) bool { return isServiceName(name) || isFirstReplicaName(name) })
 	hosts = append(hosts, dnsd.Host{Names: names, Addrs: own})
 	if r.Service == nil {
 		return hosts
 	}
 
-	// The record has the aliases of the replica's own release, less those that a silent host has lost to others.
-	names = slices.DeleteFunc(slices.Clone(r.Service.Names), isFirstReplicas)
+	// The record has the aliases of the replica's own release. If its host is down, aliases that other endpoints have
+	// taken over are missing.
+	names = slices.DeleteFunc(slices.Clone(r.Service.Names), isFirstReplicaName)
 	addrs := s.Addrs
 	if len(addrs) == 0 {
 		addrs = own

@@ -13,8 +13,8 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// Mounts returns the bind mounts of resolv.conf, hostname and hosts. A container in another's network namespace gets that one's
-// files.
+// Mounts returns the bind mounts of resolv.conf, hostname and hosts. A container that shares another container's
+// network namespace shares these files too.
 func (nm *Names) Mounts(s *container.Spec) ([]specs.Mount, error) {
 	owner, err := nm.cfg.Containers.NetworkOwner(s)
 	if err != nil {
@@ -40,7 +40,7 @@ func writeFile(path string, content []byte) error {
 	return os.WriteFile(path, content, 0o644)
 }
 
-// WriteFiles writes the three files for a container with these endpoints.
+// WriteFiles writes resolv.conf, hostname and hosts for a container with these endpoints.
 func (nm *Names) WriteFiles(spec *container.Spec, endpoints []state.Endpoint) error {
 	dir := nm.cfg.Containers.Dir(spec.ID)
 	hosts, err := nm.hostsFile(spec, endpoints)
@@ -65,13 +65,15 @@ func (nm *Names) WriteFiles(spec *container.Spec, endpoints []state.Endpoint) er
 	return writeResolv(dir, resolv)
 }
 
-// The container's resolv.conf, and the digest of what was last written to it. A file that the user has edited is left alone.
+// File names of a container's resolv.conf, and of the digest of the content that the daemon last wrote. The digest
+// detects edits by the user, which are never overwritten.
 const (
 	resolvName   = "resolv.conf"
 	resolvDigest = "resolv.conf.sha256"
 )
 
-// edited reports whether resolv.conf has changed since the daemon wrote it. Empty files are the work of a power cut.
+// edited reports whether resolv.conf has changed since the daemon wrote it. An empty file or digest does not count as
+// an edit, because a power cut can leave either empty.
 func edited(dir string, content []byte) bool {
 	sum, err := os.ReadFile(filepath.Join(dir, resolvDigest))
 	return err == nil && len(sum) > 0 && len(content) > 0 && string(sum) != digestOf(content)

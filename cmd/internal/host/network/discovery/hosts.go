@@ -95,8 +95,8 @@ func hostsLines(spec *container.Spec, ep state.Endpoint) string {
 	return lines
 }
 
-// hostGateways returns the addresses of host-gateway for a container: the gateways of the bridges with its default routes, IPv4
-// first. The default bridge's is the fallback.
+// hostGateways returns the addresses that host-gateway resolves to in a container, IPv4 first: the gateways of the
+// bridges that provide its default routes, or else the default bridge's gateway.
 func (nm *Names) hostGateways(endpoints []state.Endpoint) ([]netip.Addr, error) {
 	var out []netip.Addr
 	for _, ep := range endpoints {

@@ -70,9 +70,9 @@ func (nm *Names) ResolveLinks(spec *container.Spec) error {
 		return nil
 	}
 
-	const sense = "This would result in undefined behavior"
+	const undefinedBehavior = "This would result in undefined behavior"
 	if h.NetworkMode != network.NetworkBridge {
-		return apierror.Invalid("conflicting options: %s type networking can't be used with links. %s", h.NetworkMode, sense)
+		return apierror.Invalid("conflicting options: %s type networking can't be used with links. %s", h.NetworkMode, undefinedBehavior)
 	}
 
 	links := slices.Clone(h.Links)
@@ -86,7 +86,7 @@ func (nm *Names) ResolveLinks(spec *container.Spec) error {
 			return apierror.Invalid("could not get container for %s: %v", target, err) // a 404 would make clients pull the image
 		}
 		if c.Spec().HostConfig.NetworkMode.IsHost() {
-			return apierror.Invalid("conflicting options: host type networking can't be used with links. %s", sense)
+			return apierror.Invalid("conflicting options: host type networking can't be used with links. %s", undefinedBehavior)
 		}
 		links[i] = c.ID + ":" + alias
 	}
@@ -102,7 +102,7 @@ type bridgeLink struct {
 	status state.Status
 }
 
-// bridgeLinks returns a container's links on the default bridge, without those to removed containers.
+// bridgeLinks returns a container's links on the default bridge, except links to removed containers.
 func (nm *Names) bridgeLinks(spec *container.Spec) []bridgeLink {
 	var out []bridgeLink
 	for id, alias := range spec.BridgeLinks() {
@@ -139,7 +139,8 @@ func (l *bridgeLink) hostsLines() (lines []string) {
 	return lines
 }
 
-// WithLinkEnv returns spec with the environment variables of its links; its own take precedence. The targets must be running.
+// WithLinkEnv returns spec with the environment variables of its links. The container's own variables take precedence.
+// The linked containers must be running.
 func (nm *Names) WithLinkEnv(spec *container.Spec) (*container.Spec, error) {
 	var env []string
 	for _, l := range nm.bridgeLinks(spec) {
@@ -185,7 +186,7 @@ func (nm *Names) UpdateLinks(c *inventory.Container) {
 	}
 }
 
-// rewriteLink replaces the lines of a link in the hosts file of the container that has it.
+// rewriteLink replaces the lines of a link in the hosts file of the container with that ID.
 func (nm *Names) rewriteLink(id string, l *bridgeLink, lines []string) error {
 	path := filepath.Join(nm.cfg.Containers.Dir(id), "hosts")
 	old, err := os.ReadFile(path)

@@ -18,9 +18,8 @@ import (
 // hostResolvConf lists the host's own name servers.
 const hostResolvConf = "/etc/resolv.conf"
 
-// resolvFile returns a container's resolv.conf. It names the embedded resolver if the container has one, else the host's
-// servers.
-// On the host's network it is the host's file.
+// resolvFile returns a container's resolv.conf. It names the embedded resolver if the container has one, else the
+// host's servers. A container on the host's network without DNS overrides gets the host's file unchanged.
 func (nm *Names) resolvFile(spec *container.Spec, endpoints []state.Endpoint) ([]byte, error) {
 	set := nm.overrides(spec, endpoints)
 	if spec.HostConfig.NetworkMode.IsHost() && len(set.Servers)+len(set.Search)+len(set.Options) == 0 {
@@ -115,7 +114,7 @@ func Settings(spec *container.Spec, endpoints []state.Endpoint) netdriver.DNS {
 	return out
 }
 
-// overrides returns Settings, with the daemon's defaults for what they leave open.
+// overrides returns Settings, with the daemon's defaults for the empty fields.
 func (nm *Names) overrides(spec *container.Spec, endpoints []state.Endpoint) dnsd.ResolvOptions {
 	o, own := nm.cfg.DNS, Settings(spec, endpoints)
 	if len(own.Servers) > 0 {

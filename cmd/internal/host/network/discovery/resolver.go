@@ -130,8 +130,8 @@ func (nm *Names) Serve(ctx context.Context, c *inventory.Container, task *ctrd.T
 	return nil
 }
 
-// ForBuild returns the resolv.conf of a build's step, which spec describes as a container. If the step needs the resolver, that
-// answers until u is run.
+// ForBuild returns the resolv.conf of a build step, which spec describes as a container. If the step needs the embedded
+// resolver, ForBuild starts it, and running u stops it.
 func (nm *Names) ForBuild(ctx context.Context, spec *container.Spec, status state.Status, u *undo.Steps) ([]byte, error) {
 	if nm.NeedsResolver(spec, status.Endpoints) {
 		sockets, err := nm.Listen(ctx, status.SandboxPath)

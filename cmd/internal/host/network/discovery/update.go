@@ -57,7 +57,7 @@ func (nm *Names) updateHosts(spec *container.Spec, before, after []state.Endpoin
 	return nil
 }
 
-// hostsChanges returns the lines of /etc/hosts that go and come with a change of endpoints.
+// hostsChanges returns the lines of /etc/hosts to remove and to add when the endpoints change.
 func (nm *Names) hostsChanges(spec *container.Spec, before, after []state.Endpoint) (drop map[string]bool, add []string, err error) {
 	was, err := nm.hostGateways(before)
 	if err != nil {

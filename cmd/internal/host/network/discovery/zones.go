@@ -65,7 +65,8 @@ func (nm *Names) MembersChanged() {
 	clear(nm.zones)
 }
 
-// hostsOf returns the named endpoints of a network: those in live members' records, plus this host's own for a local network.
+// hostsOf returns the DNS entries of an endpoint's network. They come from live members' records and, for a local
+// network, from this host's containers.
 func (nm *Names) hostsOf(ep state.Endpoint) []dnsd.Host {
 	var hosts []dnsd.Host
 	if !ep.OnCluster() {
@@ -83,7 +84,7 @@ func (nm *Names) hostsOf(ep state.Endpoint) []dnsd.Host {
 		return !r.Alive || !ep.OnCluster() && r.Owner == nm.cfg.Cluster.Self().ID
 	})
 
-	// The numbered names come first, because the first name of an address is its reverse name.
+	// Replica names such as shop-web-2 come first, because the first name of an address answers PTR queries.
 	for replica, r := range byReplica(records) {
 		if name := nm.cfg.Directory.Find(ep.NetworkID, replica.service).ReplicaName(replica.place); name != "" {
 			hosts = append(hosts, dnsd.Host{Names: []string{name}, Addrs: state.Addrs(r.Addresses())})
@@ -129,7 +130,7 @@ func (nm *Names) viewer(c *inventory.Container) func() dnsd.View {
 	}
 }
 
-// view returns what the resolver currently knows for one container.
+// view returns the zones, in lookup order, and the upstream settings for one container's queries.
 func (nm *Names) view(spec container.Spec, status state.Status) dnsd.View {
 	v := dnsd.View{Internal: true}
 	named := userDefined(&spec) // the default bridge alone has no names, as with docker
@@ -173,9 +174,9 @@ func (nm *Names) view(spec container.Spec, status state.Status) dnsd.View {
 	return v
 }
 
-// ownZones leads a service's names to the replica that asks, and then to its other replicas, as they do under compose. Programs listen
-// on their own name, and health checks connect to it, while the service's address belongs to no interface and leads only to healthy
-// replicas.
+// ownZones resolves a service's names to the querying replica first, and then to the other replicas, as compose does.
+// Programs listen on their own name, and health checks connect to it. The virtual IP would not work for either: no
+// interface has it, and it forwards only to healthy replicas.
 func (nm *Names) ownZones(spec *container.Spec, endpoints []state.Endpoint) (zones []*dnsd.Zone) {
 	place := object.PlaceOf(spec.Name)
 	for _, ep := range endpoints {
@@ -204,8 +205,8 @@ func (nm *Names) siblings(ep state.Endpoint, self replica) (addrs []netip.Addr) 
 	return addrs
 }
 
-// addServices lets a view resolve services that have no ready replica. They come last, so that an alias that several services
-// share leads to those that answer.
+// addServices lets a view resolve services that have no ready replica. These zones come last, so that an alias shared
+// by several services resolves to the services with ready replicas.
 func (nm *Names) addServices(v *dnsd.View, stack string, endpoints []state.Endpoint) {
 	var networks []string
 	for _, ep := range endpoints {

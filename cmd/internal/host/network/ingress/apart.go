@@ -24,7 +24,7 @@ func (in *Ingress) keepApart(ctx context.Context, n *catalog.Network) (apart boo
 	return apart, err
 }
 
-// setHidden reports whether the value is news.
+// setHidden sets the prefix that Hidden returns, and reports whether it has changed.
 func (in *Ingress) setHidden(now *netip.Prefix) (changed bool) {
 	was := in.Hidden()
 	in.hidden.Store(now)
@@ -34,7 +34,8 @@ func (in *Ingress) setHidden(now *netip.Prefix) (changed bool) {
 	return changed
 }
 
-// Hidden returns what the ingress network would hide from this host, which is off it for that reason. Otherwise it is invalid.
+// Hidden returns the prefix that this host could no longer reach if it joined the ingress network. The prefix is valid
+// only while the host stays off the network for that reason.
 func (in *Ingress) Hidden() netip.Prefix {
 	if p := in.hidden.Load(); p != nil {
 		return *p

@@ -23,7 +23,7 @@ import (
 	"github.com/minictl/minictl/netdriver/ipam"
 )
 
-// holder returns the ID that stands for this host where leases and records name a container.
+// holder returns the pseudo container ID in the leases and the record of this host's ingress endpoint.
 func (in *Ingress) holder() string { return "ingress-" + string(in.cfg.Cluster.Self().ID) }
 
 // findNetwork returns the ingress network, or errdefs.ErrNotFound.
@@ -67,7 +67,8 @@ func creator(members []cluster.Member) cluster.NodeID {
 	return able[max(0, slices.IndexFunc(able, func(m cluster.Member) bool { return m.Leader }))].ID
 }
 
-// awaitNetwork waits for another host to create the ingress network. All hosts hear of the first port at once.
+// awaitNetwork waits for another host to create the ingress network. All hosts see the first published port at the same
+// time, and would otherwise race to create it.
 func (in *Ingress) awaitNetwork(ctx context.Context) error {
 	if _, err := in.findNetwork(ctx, false); !errdefs.IsNotFound(err) {
 		return err
@@ -98,7 +99,7 @@ func (in *Ingress) createNetwork(ctx context.Context) (*catalog.Network, error) 
 
 	n := newNetwork(true)
 	err := in.cfg.Networks.CreateGlobal(ctx, n)
-	if errors.Is(err, netdriver.ErrNoRoomForIPv6) { // nobody has asked for IPv6
+	if errors.Is(err, netdriver.ErrNoRoomForIPv6) { // IPv6 is optional, since no user has asked for it
 		n = newNetwork(false)
 		err = in.cfg.Networks.CreateGlobal(ctx, n)
 	}
@@ -119,8 +120,8 @@ func (in *Ingress) createNetwork(ctx context.Context) (*catalog.Network, error) 
 	return in.findNetwork(ctx, true)
 }
 
-// newNetwork describes the ingress network.
-// Its ports are not guarded, because hosts forward packets with the clients' source addresses. No container can join it.
+// newNetwork returns the record of a new ingress network. Anti-spoofing is off, because hosts forward packets with the
+// clients' source addresses. No container can join the network.
 func newNetwork(ipv6 bool) *catalog.Network {
 	return &catalog.Network{
 		ID:         state.NewID(),
@@ -139,7 +140,7 @@ func (in *Ingress) join(ctx context.Context) error {
 	self := in.cfg.Cluster.Self()
 	waits := self.IsWorker() || cmp.Or(creator(in.cfg.Cluster.Members()), self.ID) != self.ID
 	if waits && in.away.Load() == 0 {
-		// A manager that has waited in vain tries by itself, and so learns what is in the way.
+		// If the wait fails, a manager tries to create the network itself, which reveals the cause.
 		if err := in.awaitNetwork(ctx); err != nil && self.IsWorker() {
 			return err
 		}
@@ -157,7 +158,7 @@ func (in *Ingress) join(ctx context.Context) error {
 
 // createEndpoint creates the endpoint. in.mu must be held.
 func (in *Ingress) createEndpoint(ctx context.Context) (err error) {
-	if in.away.Load() > 0 {
+	if in.away.Load() > 0 { // see Suspend
 		return nil
 	}
 

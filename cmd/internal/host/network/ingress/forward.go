@@ -14,7 +14,7 @@ import (
 	"github.com/minictl/minictl/netdriver/portmap"
 )
 
-// RecordsChanged updates the forwarding if the ingress network is among those whose records changed.
+// RecordsChanged updates the forwarding if networks includes the ingress network.
 func (in *Ingress) RecordsChanged(ctx context.Context, networks []string) error {
 	if ep := in.endpoint.Load(); ep == nil || !slices.Contains(networks, ep.NetworkID) {
 		return nil
@@ -149,7 +149,8 @@ func (in *Ingress) portTargets(draining bool) map[openPort][]netip.AddrPort {
 	return out
 }
 
-// reachedAt returns a container's addresses on the bridges with its default routes, so that replies come back through the host.
+// reachedAt returns the addresses to forward a container's ports to. They are on the bridges that provide the
+// container's default routes, so that replies come back through the host.
 func reachedAt(endpoints []state.Endpoint) []netip.Addr {
 	var out []netip.Addr
 	for _, ep := range endpoints {

@@ -24,7 +24,7 @@ type openPort struct {
 
 func (p openPort) String() string { return fmt.Sprintf("%d/%s", p.port, p.proto) }
 
-// heldPort names a port's service. taken is why the port could not be reserved on this host, if so.
+// heldPort is the state of a service's port on this host. taken is the error of reserving the port, or "".
 type heldPort struct{ service, taken string }
 
 // owner returns the name under which the port is reserved.
@@ -47,8 +47,8 @@ func (in *Ingress) servicePorts(ctx context.Context) (map[openPort]string, error
 	return out, nil
 }
 
-// portsAgain is the pause after a failure to open ports.
-const portsAgain = 5 * time.Second
+// portsRetryDelay is the pause after a failure to open ports.
+const portsRetryDelay = 5 * time.Second
 
 // Run follows the services' ports, and the hosts that have tasks for them, until ctx ends.
 func (in *Ingress) Run(ctx context.Context) {
@@ -69,7 +69,7 @@ func (in *Ingress) Run(ctx context.Context) {
 			in.wake.Send()
 		default:
 			in.cfg.Log.Warn("services' ports are not open on this host yet, will retry", "err", err)
-			again = time.After(portsAgain)
+			again = time.After(portsRetryDelay)
 		}
 
 		if records := in.Record(); records != nil {
@@ -114,7 +114,7 @@ func (in *Ingress) Sync(ctx context.Context) error {
 		return nil
 	case len(wanted) == 0:
 		removed, err := in.networkRemoved(ctx)
-		if err != nil { // no change would wake Run again
+		if err != nil { // Run must retry, because no store change may follow
 			return err
 		}
 		if removed {
@@ -123,7 +123,7 @@ func (in *Ingress) Sync(ctx context.Context) error {
 	}
 
 	switch err := in.join(ctx); {
-	case errors.Is(err, errNoPorts): // Run is about to hear of that change
+	case errors.Is(err, errNoPorts): // the last port was just removed, which will wake Run
 		return nil
 	case err != nil:
 		return err
@@ -143,8 +143,8 @@ func sortedPorts[T any](m map[openPort]T) []openPort {
 	return slices.SortedFunc(maps.Keys(m), func(a, b openPort) int { return cmp.Or(cmp.Compare(a.port, b.port), cmp.Compare(a.proto, b.proto)) })
 }
 
-// holdPorts reserves the services' ports on this host, and releases those that no service has. A port in use is retried next
-// time.
+// holdPorts reserves the services' ports on this host, and releases ports that are no longer wanted. A port that is in
+// use is retried on the next call. in.mu must be held.
 func (in *Ingress) holdPorts(ctx context.Context, wanted map[openPort]string) {
 	held := in.ports
 	for p, h := range held {

@@ -28,7 +28,7 @@ func (ps *Ports) Map(s *container.Spec, st *state.Status) network.PortMap {
 		}
 	}
 
-	// Clients take the first binding for the IPv4 one, whatever the order of the endpoints.
+	// Clients assume that the first binding is IPv4, whatever the order of the endpoints.
 	if slices.ContainsFunc(st.Endpoints, func(ep state.Endpoint) bool { return ep.PortFamily != 0 }) {
 		for _, bindings := range out {
 			slices.SortStableFunc(bindings, func(a, b network.PortBinding) int { return a.HostIP.BitLen() - b.HostIP.BitLen() })
@@ -37,7 +37,8 @@ func (ps *Ports) Map(s *container.Spec, st *state.Status) network.PortMap {
 	return out
 }
 
-// bindings returns what docker shows for a mapping. A port that is open at the container's own address has no host port.
+// bindings returns a port mapping's bindings as docker shows them. A port that is reached directly at the container's
+// address, as in routed mode, has no host port.
 func (ps *Ports) bindings(ep *state.Endpoint, m netdriver.PortMapping) []network.PortBinding {
 	n := ps.cfg.Catalog.LocalByID(ep.NetworkID)
 

@@ -16,18 +16,18 @@ import (
 // ShareConnections keeps any container from filling the host's connection-tracking table, until ctx ends.
 // It logs each offender at most once a minute.
 func (rp *Repairer) ShareConnections(ctx context.Context) {
-	told := map[string]time.Time{}
-	tell := func(spent []netip.Addr) {
-		for _, who := range rp.owners(spent) {
-			if time.Since(told[who]) > time.Minute {
-				told[who] = time.Now()
+	loggedAt := map[string]time.Time{}
+	logOverQuota := func(overQuota []netip.Addr) {
+		for _, who := range rp.owners(overQuota) {
+			if time.Since(loggedAt[who]) > time.Minute {
+				loggedAt[who] = time.Now()
 				rp.cfg.Log.Warn("new connections are refused: the source has used up its share of connection tracking", "of", who)
 			}
 		}
 	}
 
 	for {
-		err := rp.cfg.Firewall.EnforceQuotas(ctx, tell)
+		err := rp.cfg.Firewall.EnforceQuotas(ctx, logOverQuota)
 		if ctx.Err() != nil {
 			return
 		}
@@ -41,7 +41,7 @@ func (rp *Repairer) ShareConnections(ctx context.Context) {
 	}
 }
 
-// owners names the local containers that have these addresses. Other addresses stand for themselves.
+// owners returns the names of the local containers that have these addresses. Other addresses are returned as text.
 func (rp *Repairer) owners(addrs []netip.Addr) []string {
 	names := map[netip.Addr]string{}
 	for _, c := range rp.cfg.Containers.All() {

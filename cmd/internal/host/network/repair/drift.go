@@ -16,11 +16,11 @@ type drift struct {
 	mu       sync.Mutex
 	repaired map[string]int
 	last     time.Time // of the last repair
-	found    string    // what was wrong then
+	found    string    // the fault that the last repair fixed
 	blocks   []firewall.Block
 }
 
-// Kinds returns the kinds of repairs: the rule table, links, and the two kinds of overlay rows.
+// Kinds returns the kinds of repairs: the nftables table, links, and the overlays' FDB and neighbour entries.
 func Kinds() []string { return []string{"nft", "link", "fdb", "neighbour"} }
 
 func (d *drift) add(kind string, n int, found string) {
@@ -52,7 +52,7 @@ func (d *drift) block(now []firewall.Block) (fresh []firewall.Block) {
 	return fresh
 }
 
-// summary says what was repaired, how often and when last, or returns "".
+// summary describes the repairs by kind and the latest repair, or returns "" if there were none.
 func (d *drift) summary() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
