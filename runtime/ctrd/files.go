@@ -78,6 +78,7 @@ func onDisposableThread(fn func() error, done chan<- error) {
 		done <- fn()
 		return
 	}
+	// This is the main thread. Keeping it locked forces the new goroutine onto another thread.
 	inner := make(chan error, 1)
 	go onDisposableThread(fn, inner)
 	err := <-inner

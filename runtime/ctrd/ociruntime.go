@@ -102,7 +102,7 @@ func (k *ociRuntimes) inspect(ctx context.Context, name, path string) (OCIRuntim
 	}
 	info.Escapes = findEscapes(info.Version, func() string { return changelog(ctx, name, path, string(text)) })
 
-	if ctx.Err() != nil { // a busy host's silence says nothing about the binary
+	if ctx.Err() != nil { // do not cache a timeout: the host may only be busy
 		return info, err
 	}
 

@@ -39,14 +39,15 @@ func solveOptions(o image.Build, tar io.Reader) client.SolveOpt {
 	return opt
 }
 
-// solve runs a build, relays its progress, and returns the image's ID. own, if set, runs here in place of the frontend.
+// solve runs a build, relays its progress, and returns the image's ID. If own is set, that function runs in this
+// process instead of the frontend that opt names.
 func solve(ctx context.Context, c *client.Client, opt client.SolveOpt, own gateway.BuildFunc, o image.Build, p image.Progress) (string, error) {
 	display, err := progressui.NewDisplay(streamWriter{p}, progressui.PlainMode)
 	if err != nil {
 		return "", err
 	}
 
-	// Both read until the channel is closed, even if ctx is cancelled: Solve sends until it returns.
+	// The goroutine reads until the channel is closed, even if ctx is cancelled: Solve sends until it returns.
 	var g errgroup.Group
 	steps := make(chan *client.SolveStatus)
 	g.Go(func() error {
@@ -73,7 +74,8 @@ func solve(ctx context.Context, c *client.Client, opt client.SolveOpt, own gatew
 	return res.ExporterResponse[exptypes.ExporterImageConfigDigestKey], nil
 }
 
-// solveInSession is solve for a client that has opened a session of its own. BuildKit's client cannot borrow one.
+// solveInSession is solve for a client that has opened its own session. It calls the control API directly, because
+// BuildKit's Go client cannot use another client's session.
 func solveInSession(ctx context.Context, c *client.Client, opt client.SolveOpt, o image.Build) (id string, err error) {
 	req := &controlapi.SolveRequest{
 		Ref:           identity.NewID(),
@@ -108,8 +110,9 @@ func solveInSession(ctx context.Context, c *client.Client, opt client.SolveOpt, 
 	return id, err
 }
 
-// solveUploadInSession is for a client that uploads its context but keeps its logins in a session, as dockerode does. A build has only
-// one session, so another takes the upload: builds that run at the same time share their steps.
+// solveUploadInSession is for a client that uploads its context but keeps its logins in a session, as dockerode does. A
+// build has only one session, so an outer build reads the upload and stays open during the real build. This works
+// because concurrent builds share their steps.
 func solveUploadInSession(ctx context.Context, c *client.Client, opt client.SolveOpt, o image.Build) (id string, err error) {
 	hold := contexts.Prepare(func(ctx context.Context, _ gateway.Client) (_ *gateway.Result, err error) {
 		id, err = solveInSession(ctx, c, opt, o)

@@ -44,7 +44,7 @@ type Builtin struct {
 	isEmpty atomic.Bool // the cache is known to be empty
 }
 
-// NewBuiltin returns a Builtin, and removes what a killed daemon's has left.
+// NewBuiltin returns a Builtin, and removes the cgroups that the worker of a killed daemon has left.
 func NewBuiltin(cfg Config) *Builtin {
 	CleanUp()
 	return &Builtin{cfg: cfg, worker: newOnDemand(idleTime, func(ctx context.Context) (process, error) { return startChild(ctx, cfg) })}
@@ -64,7 +64,7 @@ func (b *Builtin) Dial(ctx context.Context) (net.Conn, error) {
 
 // client returns BuildKit's client, or the reason why the worker does not start.
 func (b *Builtin) client(ctx context.Context) (*client.Client, error) {
-	// gRPC would garble the reason, so it gets a worker that runs.
+	// Start the worker first, because gRPC would garble the error of a failed start.
 	started, err := b.Dial(ctx)
 	if err != nil {
 		return nil, err
@@ -149,8 +149,8 @@ func (b *Builtin) Cache(ctx context.Context) ([]build.CacheRecord, error) {
 	return out, nil
 }
 
-// Prune deletes from the build cache what no running build uses. If that means all, it also gets rid of a cache that keeps the
-// worker from starting.
+// Prune deletes build cache records that no running build uses. If o has no filter or limit, Prune also discards a
+// damaged cache that keeps the worker from starting.
 func (b *Builtin) Prune(ctx context.Context, o image.CachePrune) (report build.CachePruneReport, err error) {
 	if b.neverBuilt() {
 		return report, nil
@@ -193,8 +193,8 @@ func (b *Builtin) Prune(ctx context.Context, o image.CachePrune) (report build.C
 	return report, nil
 }
 
-// Shrink deletes the oldest of the build cache until freeBytes are free on its disk, or all of it for 0. It reports whether it has
-// deleted anything. It does not start the worker for a cache that it has emptied before.
+// Shrink deletes the oldest cache records until freeBytes are free on the disk, or all records if freeBytes is 0. It
+// reports whether anything was deleted. The worker is not started for a cache that is known to be empty.
 func (b *Builtin) Shrink(ctx context.Context, freeBytes uint64) (deleted bool, err error) {
 	if b.isEmpty.Load() {
 		return false, nil

@@ -29,7 +29,7 @@ var errBroken = errdefs.ErrUnavailable.WithMessage("if the build cache is damage
 type child struct {
 	socket string
 	kill   context.CancelFunc
-	gone   chan struct{} // closed once nothing is left of it
+	gone   chan struct{} // closed after the process has exited and has been cleaned up
 }
 
 // startChild returns when the worker serves. ctx bounds only the start.
@@ -64,7 +64,7 @@ func (c *child) dial(ctx context.Context) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "unix", c.socket)
 }
 
-// stop kills the worker. There is nothing to save: its databases are as they must be after any crash.
+// stop kills the worker. No graceful shutdown is needed, because the worker's databases must survive a crash anyway.
 func (c *child) stop() {
 	c.kill()
 	<-c.gone
@@ -141,7 +141,7 @@ func execWorker(ctx context.Context, cfg worker.Config, log io.Writer) (*exec.Cm
 // childLog takes the worker's standard error. BuildKit complains there of every cancelled build, so it is logged as debug.
 type childLog struct {
 	log   *slog.Logger
-	crash string // the beginning of the Go runtime's last words
+	crash string // the beginning of a panic or fatal error message
 }
 
 // Write implements io.Writer.
@@ -156,7 +156,8 @@ func (l *childLog) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// CleanUp removes the cgroups of RUN steps, which are all that outlasts a worker. Those of another daemon's running steps stay.
+// CleanUp removes the cgroups of RUN steps, the only resources that outlast a worker. The cgroups of another daemon's
+// running steps stay, because rmdir fails on a cgroup with processes.
 func CleanUp() {
 	for _, below := range []string{"/*/*", "/*", ""} {
 		for _, hierarchy := range []string{"/sys/fs/cgroup", "/sys/fs/cgroup/*"} { // v2, v1

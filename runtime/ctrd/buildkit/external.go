@@ -81,6 +81,7 @@ func (b *External) Build(ctx context.Context, o image.Build, tar io.Reader, p im
 	id, err = solve(ctx, c, opt, contexts.Prepare(withImages(here)), o, p)
 	pw.CloseWithError(err)
 
+	// The pipe passes each side's error to the other side. Report the error of the side that failed first.
 	switch loadErr := <-loaded; {
 	case loadErr != nil && (err == nil || !errors.Is(loadErr, err) && strings.Contains(err.Error(), loadErr.Error())):
 		return "", fmt.Errorf("build: %w", loadErr)
@@ -92,7 +93,7 @@ func (b *External) Build(ctx context.Context, o image.Build, tar io.Reader, p im
 	return id, nil
 }
 
-// offered returns the local images that a build may begin with. Of two with one name, the later counts.
+// offered returns the local images that a build may use as base images. If two have the same name, the later wins.
 func (b *External) offered(ctx context.Context, o image.Build) ([]image.Image, error) {
 	if o.Pull && len(o.Bases) == 0 {
 		return nil, nil
@@ -131,7 +132,7 @@ func (b *External) dial(ctx context.Context) (*client.Client, error) {
 	return c, nil
 }
 
-// renamed returns the images that some pinned references mean, each with no other name than its reference's tag.
+// renamed returns the images that the NAME:TAG@DIGEST references select, each with NAME:TAG as its only name.
 func renamed(here []image.Image, refs []string) (out []image.Image) {
 	for _, ref := range refs {
 		d := image.DigestOf(ref)

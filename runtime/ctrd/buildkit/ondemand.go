@@ -21,26 +21,26 @@ type onDemand struct {
 	idle  time.Duration
 	start func(context.Context) (process, error)
 
-	// turn guards the rest. It is a channel, so that a client can give up while another's start takes long.
-	turn    chan struct{}
+	// sem is the lock for the fields below. It is a channel, so that a client can stop waiting during a slow start.
+	sem     chan struct{}
 	running process // or nil
 	open    int     // connections
-	dials   int     // ever, which tells an idle timer that it is outdated
+	dials   int     // total connections so far; a change invalidates a pending idle timer
 	timer   *time.Timer
 	closed  bool
 }
 
 func newOnDemand(idle time.Duration, start func(context.Context) (process, error)) *onDemand {
-	return &onDemand{idle: idle, start: start, turn: make(chan struct{}, 1)}
+	return &onDemand{idle: idle, start: start, sem: make(chan struct{}, 1)}
 }
 
-func (d *onDemand) lock()   { d.turn <- struct{}{} }
-func (d *onDemand) unlock() { <-d.turn }
+func (d *onDemand) lock()   { d.sem <- struct{}{} }
+func (d *onDemand) unlock() { <-d.sem }
 
 // dial connects to the process, and starts one if none answers.
 func (d *onDemand) dial(ctx context.Context) (net.Conn, error) {
 	select {
-	case d.turn <- struct{}{}:
+	case d.sem <- struct{}{}:
 		defer d.unlock()
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
@@ -59,12 +59,12 @@ func (d *onDemand) dial(ctx context.Context) (net.Conn, error) {
 	return &countedConn{Conn: conn, release: sync.OnceFunc(d.release)}, nil
 }
 
-// connect needs the turn.
+// connect dials the process, and starts a new process if none answers. The caller must hold the lock.
 func (d *onDemand) connect(ctx context.Context) (net.Conn, error) {
 	// A client that has given up must not look like a process that has died.
-	patient := context.WithoutCancel(ctx)
+	dialCtx := context.WithoutCancel(ctx)
 	if d.running != nil {
-		if conn, err := d.running.dial(patient); err == nil {
+		if conn, err := d.running.dial(dialCtx); err == nil {
 			return conn, nil
 		}
 		d.stop()
@@ -76,13 +76,14 @@ func (d *onDemand) connect(ctx context.Context) (net.Conn, error) {
 	}
 
 	d.running = started
-	conn, err := started.dial(patient)
+	conn, err := started.dial(dialCtx)
 	if err != nil {
 		d.stop()
 	}
 	return conn, err
 }
 
+// release counts a closed connection, and starts the idle timer after the last one.
 func (d *onDemand) release() {
 	d.lock()
 	defer d.unlock()
@@ -105,7 +106,7 @@ func (d *onDemand) release() {
 	})
 }
 
-// stop needs the turn.
+// stop ends the process, if one runs. The caller must hold the lock.
 func (d *onDemand) stop() {
 	if d.running != nil {
 		d.running.stop()

@@ -54,7 +54,7 @@ func withImages(here []image.Image) gateway.BuildFunc {
 	}
 }
 
-// parseStages leaves it to the builder to say what is wrong with a Dockerfile.
+// parseStages returns a Dockerfile's stages. It ignores syntax errors, which the builder reports later.
 func parseStages(dockerfile []byte) []instructions.Stage {
 	parsed, err := parser.Parse(bytes.NewReader(dockerfile))
 	if err != nil {
@@ -64,8 +64,8 @@ func parseStages(dockerfile []byte) []instructions.Stage {
 	return stages
 }
 
-// withoutStages takes the names of stages from some images: a named context would replace the stage, with all its steps. One that
-// begins with the image of its own name then gets the registry's, and is refused if the local one is from nowhere else.
+// withoutStages removes the tags that equal a stage's name, because a named context would replace that stage and all
+// its steps. "FROM x AS x" then pulls x from the registry, so it is refused if the local x has no registry digest.
 func withoutStages(images []image.Image, stages []instructions.Stage) ([]image.Image, error) {
 	images = slices.Clone(images)
 	for _, s := range stages {

@@ -22,14 +22,15 @@ import (
 	"github.com/minictl/minictl/runtime/archive"
 )
 
-// Labels of a layer's snapshot that was whole and on disk: where its files are, and their tally then. A layer without them
-// was unpacked by a release that did not sync, and a power cut may have emptied its files.
+// These labels are set on a layer's snapshot once its files are complete and synced. They hold the layer's directory,
+// and the result of tally at that time. A layer without the labels was unpacked by a version that did not sync, and a
+// power cut may have emptied its files.
 const (
 	labelDir   = "minictl/dir"
 	labelTally = "minictl/tally"
 )
 
-// apply makes sure that the snapshotter has the last layer of diffs, whole and on disk. It reports whether it was damaged.
+// apply unpacks and syncs the last layer of diffs, unless the layer is intact. It reports whether it made a repair.
 func (s *Store) apply(ctx context.Context, blob ocispec.Descriptor, diffs []digest.Digest) (repaired bool, err error) {
 	sn := s.client.SnapshotService(s.snapshotter)
 	name, top := chainID(diffs), len(diffs)-1
@@ -58,9 +59,10 @@ func (s *Store) apply(ctx context.Context, blob ocispec.Descriptor, diffs []dige
 	}
 
 	fresh := topDir(mounts)
-	if err := sn.Commit(ctx, name, key, snapshots.WithLabels(seal(fresh))); !errdefs.IsAlreadyExists(err) {
+	if err := sn.Commit(ctx, name, key, snapshots.WithLabels(integrityLabels(fresh))); !errdefs.IsAlreadyExists(err) {
 		return false, err
 	}
+	// The layer exists already: either it failed the check above, or another pull has just committed it.
 	return s.repair(ctx, sn, name, fresh)
 }
 
@@ -92,21 +94,21 @@ func (s *Store) repair(ctx context.Context, sn snapshots.Snapshotter, name, fres
 		s.log.Warn("repaired a damaged layer; restart the containers that run on it", "layer", name)
 	}
 
-	_, err = sn.Update(ctx, snapshots.Info{Name: name, Labels: seal(dir)}, "labels."+labelDir, "labels."+labelTally)
+	_, err = sn.Update(ctx, snapshots.Info{Name: name, Labels: integrityLabels(dir)}, "labels."+labelDir, "labels."+labelTally)
 	return repaired, err
 }
 
-// intact reports whether a layer exists, and is as it was sealed.
+// intact reports whether a layer exists, and still has the entry count and size that its labels record.
 func intact(ctx context.Context, sn snapshots.Snapshotter, name string) bool {
 	info, err := sn.Stat(ctx, name)
 	return err == nil && info.Labels[labelDir] != "" && info.Labels[labelTally] == tally(info.Labels[labelDir])
 }
 
-func seal(dir string) map[string]string {
+func integrityLabels(dir string) map[string]string {
 	return map[string]string{labelDir: dir, labelTally: tally(dir)}
 }
 
-// tally counts what it can see of the entries below dir, and the bytes of the files among them.
+// tally returns the number of entries in dir and the total size of its files. Unreadable entries are skipped.
 func tally(dir string) string {
 	var entries, size int64
 	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {

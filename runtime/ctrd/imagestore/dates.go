@@ -12,19 +12,21 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// Dates order the images of a tag across hosts. They are a Lamport clock that keeps to the wall clock where it can: a tag that is set
-// gets a date after all that are known for it. No date is ever moved back, so a clock that is wrong now cannot spoil a right one.
+// Dates order the images of a tag across hosts. They form a Lamport clock that follows the wall clock where possible:
+// setting a tag gives it a date after all dates known for that tag. Dates never move back, so a wrong clock cannot
+// spoil a correct date.
 
-// labelStored on a manifest holds a date that the image has got from elsewhere than this host's clock, and that was ahead of it.
+// labelStored on a manifest holds a date of the image that was ahead of this host's clock; see keepDate.
 const labelStored = "minictl/stored"
 
 // Elsewhere returns the latest date that others know for a tag, or zero. made is set unless the image comes from a registry.
 type Elsewhere func(ctx context.Context, tag string, made bool) time.Time
 
-// DateAfter makes each tag that is set later than what others know of it. Call it before the store is used.
+// DateAfter makes each new tag's date later than the date that known returns. Call it before the store is used.
 func (s *Store) DateAfter(known Elsewhere) { s.elsewhere = known }
 
-// knownElsewhere returns the date that a name must follow, if it is a tag and is about to be set anew with these labels.
+// knownElsewhere returns the latest date that other hosts know for a tag. It returns zero for a name that is not a tag
+// or is pending, and if labels already hold a date.
 func (s *Store) knownElsewhere(ctx context.Context, name string, labels map[string]string) time.Time {
 	if s.elsewhere == nil || labels[labelTagged] != "" || strings.Contains(name, "@") || image.IsPending(name) {
 		return time.Time{}
@@ -32,8 +34,8 @@ func (s *Store) knownElsewhere(ctx context.Context, name string, labels map[stri
 	return s.elsewhere(ctx, image.Familiar(name), labels[labelRepoDigest] == "")
 }
 
-// keepDate lets the image of a record whose date is ahead of the clock keep that date, also without the name. Otherwise an earlier tag
-// would pass for newer than the image.
+// keepDate copies a record's date to its manifest if the date is ahead of the clock, so that the date outlives the
+// name. Otherwise an earlier tag would appear newer than the image.
 func (s *Store) keepDate(ctx context.Context, rec record) error {
 	at, d := rec.tagged(), rec.Target.Digest
 	if !at.After(time.Now()) || !at.After(s.keptDate(ctx, d)) {
@@ -47,9 +49,9 @@ func (s *Store) keepDate(ctx context.Context, rec record) error {
 	return nil
 }
 
-// keptDate returns what keepDate has kept for a manifest, or zero.
+// keptDate returns the date that keepDate has stored for a manifest, or zero.
 func (s *Store) keptDate(ctx context.Context, manifest digest.Digest) time.Time {
-	info, _ := s.client.ContentStore().Info(ctx, manifest) // the callers go on to use it
+	info, _ := s.client.ContentStore().Info(ctx, manifest) // the callers' own use of the manifest reports errors
 	at, _ := time.Parse(time.RFC3339Nano, info.Labels[labelStored])
 	return at
 }

@@ -95,7 +95,7 @@ func (s *Store) assemble(ctx context.Context, target ocispec.Descriptor, h layer
 	return m.Config.Digest.String(), nil
 }
 
-// unpack applies the layers to the snapshotter in order, skipping those that it has whole.
+// unpack applies the layers to the snapshotter in order, skipping layers that are already intact.
 func (s *Store) unpack(ctx context.Context, m ocispec.Manifest, diffs []digest.Digest, h layerHooks) error {
 	if len(diffs) != len(m.Layers) {
 		return fmt.Errorf("unpack image: %d layers for %d digests in its configuration: %w",

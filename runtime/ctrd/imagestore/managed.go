@@ -13,7 +13,8 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// Managed records are a layer of their own: they come and go without a user's command, so a user's image never depends on one.
+// A managed record is an image name that the host creates and removes for services, without a user's command. A user's
+// image therefore never depends on a managed record.
 const (
 	labelManaged  = "minictl/managed"  // see image.Name
 	labelStack    = "minictl/stack"    // likewise
@@ -71,7 +72,7 @@ func (s *Store) SetReleaseTag(ctx context.Context, t image.ReleaseTag) error {
 		return err
 	}
 
-	// All hosts give the tag one time, so that none passes for having a newer image.
+	// All hosts give the tag the same date, so that no host appears to have a newer image.
 	labels := map[string]string{labelStack: t.Stack, labelTagged: t.Since.Format(time.RFC3339Nano)}
 	if !t.Built {
 		labels[labelRepoDigest] = pinned
@@ -131,7 +132,7 @@ func (s *Store) Drop(ctx context.Context, n image.Name, isUnused func() (bool, e
 	return dropped, err
 }
 
-// ifManaged calls do for a name's record, unless it is gone, or a user has taken it since n was read.
+// ifManaged calls do with a name's record, unless the record is gone, unmanaged or points to another image by now.
 func (s *Store) ifManaged(ctx context.Context, n image.Name, do func(context.Context, record) error) error {
 	s.naming.Lock()
 	defer s.naming.Unlock()
@@ -159,7 +160,7 @@ func (r record) byDigest() string {
 	return name
 }
 
-// keepByDigest gives a record's image a managed name that is a digest, unless it has that name.
+// keepByDigest adds name, a repository@digest, as a managed name of a record's image, unless the name exists.
 func (s *Store) keepByDigest(ctx context.Context, name string, of record) error {
 	rec := images.Image{Name: name, Target: of.Target, Labels: map[string]string{labelManaged: "true", labelRepoDigest: name}}
 	if _, err := s.client.ImageService().Create(ctx, rec); err != nil && !errdefs.IsAlreadyExists(err) {

@@ -42,6 +42,7 @@ func (s *Store) Offer(ctx context.Context, ref string) (image.Offer, error) {
 			continue
 		}
 		root := s.rootOf(ctx, rec)
+		// A digest may name either the index or the platform's manifest.
 		if byDigest && root.Digest != digested.Digest() {
 			if root = bare(rec.Target); root.Digest != digested.Digest() {
 				continue

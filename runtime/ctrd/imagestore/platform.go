@@ -38,7 +38,7 @@ func choosePlatform(
 		return best, nil, err
 	}
 	if len(stored) == 1 {
-		return bare(stored[0]), nil, nil // its configuration has the last word on the platform
+		return bare(stored[0]), nil, nil // the caller checks the platform in the image's configuration
 	}
 
 	found := rank(stored, match)

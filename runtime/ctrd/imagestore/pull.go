@@ -27,7 +27,8 @@ func (s *Store) Pull(ctx context.Context, ref, platform string, auth *image.Auth
 		return nil
 	}
 
-	// A repair needs only the stored blobs, and an image that was built in the cluster has no registry.
+	// Repair the local image even though the pull failed. A repair needs only the stored blobs, and an image that was
+	// built in the cluster has no registry.
 	if img, missing := s.Image(ctx, ref); missing == nil {
 		if failed := s.Unpack(ctx, img.Target, p); failed != nil {
 			s.log.Warn("cannot check an image's layers", "image", ref, "err", failed)
@@ -213,18 +214,18 @@ func (p *pull) layers(ctx context.Context, target ocispec.Descriptor) (string, e
 	p.fetched = true
 	g, gctx := errgroup.WithContext(ctx)
 	g.SetLimit(cmp.Or(p.store.registries().Downloads, image.Downloads) + 1) // one more: the goroutine that starts them
-	here := make([]chan struct{}, len(m.Layers))
+	downloaded := make([]chan struct{}, len(m.Layers))
 	had := make([]bool, len(m.Layers)) // each is written before its channel is closed
 
 	for i, l := range m.Layers {
-		here[i] = make(chan struct{})
+		downloaded[i] = make(chan struct{})
 		p.out.Status("Pulling fs layer", image.ShortID(l.Digest.String()), 0, 0)
 	}
 
 	g.Go(func() error {
 		for i, l := range m.Layers {
 			g.Go(func() error {
-				defer close(here[i])
+				defer close(downloaded[i])
 				var err error
 				had[i], err = p.layer(gctx, l)
 				return err
@@ -237,7 +238,7 @@ func (p *pull) layers(ctx context.Context, target ocispec.Descriptor) (string, e
 		out: p.out,
 		ready: func(i int) error {
 			select {
-			case <-here[i]:
+			case <-downloaded[i]:
 			case <-gctx.Done():
 				return context.Cause(gctx)
 			}

@@ -27,8 +27,9 @@ const (
 	danglingPrefix = "dangling@"
 	// labelRepoDigest holds the repository@digest that the registry reported. The digest may be that of an index.
 	labelRepoDigest = "minictl/repo-digest"
-	// labelTagged holds a name's date, unless that is the record's own. The copy of a member's old tag must not pass for the
-	// cluster's newest, nor a new tag for older than one that a wrong clock has dated.
+	// labelTagged holds the date at which a name was set, and overrides the record's UpdatedAt. Without it, a fresh
+	// copy of another host's old tag would appear to be the cluster's newest, and a new tag could appear older than a
+	// tag that was dated by a wrong clock.
 	labelTagged = "minictl/tagged"
 )
 
@@ -121,7 +122,8 @@ func named(img image.Image, rec images.Image) image.Image {
 		img.RepoTags = add(img.RepoTags, image.Familiar(rec.Name))
 
 		at := rec.UpdatedAt
-		if r := (record{Image: rec}); r.managed() || r.tagged().After(at) { // the host rewrites a managed one without any news
+		// The host also rewrites a managed record when the tag has not changed, so UpdatedAt is misleading there.
+		if r := (record{Image: rec}); r.managed() || r.tagged().After(at) {
 			at = r.tagged()
 		}
 		if at.After(img.Tagged) {
@@ -304,7 +306,8 @@ func (s *Store) setName(
 		displaced = old.id
 	}
 
-	// A pull for a service does not take a user's name. compose build hands its own over by tagging, since a builder cannot mark it.
+	// A pull for a service does not turn a user's name into a managed name. compose build does so on purpose, by
+	// tagging the image again, because a builder cannot mark a name as managed.
 	isHandedOver := labels == nil && image.IsPrepared(ctx)
 	staysUsers := same && !old.managed() && !isHandedOver
 
@@ -340,8 +343,9 @@ func (s *Store) setName(
 	return displaced, s.dropDangling(ctx, recs, target)
 }
 
-// keepDisplaced keeps the image of a name that is about to get another. It keeps its registry digest, to which a service may be
-// pinned, unless that is the new image's too and so means another platform's part.
+// keepDisplaced keeps the old image of a name that is about to move. The old image keeps its registry digest, because a
+// service may be pinned to it. The exception is a digest that the new image has too: both images are then platforms of
+// the same index.
 func (s *Store) keepDisplaced(ctx context.Context, recs []record, old record, repoDigest string) error {
 	if old.Labels[labelRepoDigest] == repoDigest {
 		old.Labels = map[string]string{labelManaged: old.Labels[labelManaged]}
@@ -435,6 +439,7 @@ func (s *Store) removeName(ctx context.Context, rec record, plan image.Removal, 
 	return nil
 }
 
+// nameDangling gives an image a placeholder record, unless the image has an unmanaged record.
 func (s *Store) nameDangling(ctx context.Context, id string, m ocispec.Descriptor) error {
 	recs, _, err := s.records(ctx)
 	if err != nil {

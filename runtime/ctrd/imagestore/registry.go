@@ -119,7 +119,7 @@ func (s *Store) registryHost(host string, auth *image.Auth) (docker.RegistryHost
 		transport = docker.NewHTTPFallback(hangupFallback{transport})
 	}
 
-	client := &http.Client{Transport: impatient{transport}}
+	client := &http.Client{Transport: stallTimeoutTransport{transport}}
 	h := docker.RegistryHost{
 		Client: client, Host: host, Scheme: "https", Path: "/v2",
 		Capabilities: docker.HostCapabilityPull | docker.HostCapabilityResolve | docker.HostCapabilityPush,
@@ -148,6 +148,7 @@ func (t hangupFallback) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := t.RoundTripper.RoundTrip(r.WithContext(httptrace.WithClientTrace(r.Context(), trace)))
 
 	if failed := handshake.Load(); err != nil && failed != nil && (errors.Is(*failed, io.EOF) || errors.Is(*failed, syscall.ECONNRESET)) {
+		// Imitate the error for a plain HTTP reply, which containerd recognizes.
 		return nil, tls.RecordHeaderError{Msg: "the server hung up on TLS", RecordHeader: [5]byte([]byte("HTTP/"))}
 	}
 	return resp, err

@@ -104,6 +104,7 @@ func (s *Store) dropPulls(ctx context.Context, of func(name string) bool, opts .
 
 	for i, l := range all {
 		var o []leases.DeleteOpt
+		// Only the last deletion gets the options, so that a synchronous garbage collection runs once.
 		if i == len(all)-1 {
 			o = opts
 		}

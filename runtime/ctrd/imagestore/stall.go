@@ -13,19 +13,20 @@ import (
 // stallTimeout is how long a registry may send nothing in the middle of a response, or take nothing in the middle of a request.
 const stallTimeout = time.Minute
 
-// impatient ends a download or an upload that has stalled. Keep-alives do not notice a proxy that holds the connection open.
-type impatient struct{ http.RoundTripper }
+// stallTimeoutTransport cancels a download or an upload that has stalled. Keep-alives do not notice a proxy that holds
+// the connection open.
+type stallTimeoutTransport struct{ http.RoundTripper }
 
 // RoundTrip implements http.RoundTripper.
-func (t impatient) RoundTrip(r *http.Request) (*http.Response, error) {
+func (t stallTimeoutTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	ctx, cancel := context.WithCancelCause(r.Context())
 	r = r.WithContext(ctx)
 
-	deaf := fmt.Errorf("%s has taken nothing for a minute: %w", r.URL.Host, io.ErrUnexpectedEOF)
+	errUploadStalled := fmt.Errorf("%s has taken nothing for a minute: %w", r.URL.Host, io.ErrUnexpectedEOF)
 	if r.Body != nil && r.Body != http.NoBody {
-		timer := time.AfterFunc(stallTimeout, func() { cancel(deaf) })
+		timer := time.AfterFunc(stallTimeout, func() { cancel(errUploadStalled) })
 		timer.Stop()
-		upload := &impatientUpload{ReadCloser: r.Body, timer: timer}
+		upload := &stallTimeoutUpload{ReadCloser: r.Body, timer: timer}
 		defer upload.answered()
 		r.Body = upload
 	}
@@ -33,25 +34,25 @@ func (t impatient) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := t.RoundTripper.RoundTrip(r)
 	if err != nil {
 		cancel(nil)
-		if errors.Is(context.Cause(ctx), deaf) {
-			err = deaf
+		if errors.Is(context.Cause(ctx), errUploadStalled) {
+			err = errUploadStalled
 		}
 		return nil, err
 	}
 
-	resp.Body = &impatientBody{resp.Body, r.URL.Host, func() { cancel(nil) }}
+	resp.Body = &stallTimeoutBody{resp.Body, r.URL.Host, func() { cancel(nil) }}
 	return resp, nil
 }
 
-// impatientUpload runs its timer while the transport sends what it has read.
-type impatientUpload struct {
+// stallTimeoutUpload is a request body. Its timer runs between reads, while the transport sends the data.
+type stallTimeoutUpload struct {
 	io.ReadCloser
 	timer *time.Timer
 	over  atomic.Bool
 }
 
 // Read implements io.Reader.
-func (u *impatientUpload) Read(p []byte) (int, error) {
+func (u *stallTimeoutUpload) Read(p []byte) (int, error) {
 	u.timer.Stop()
 	n, err := u.ReadCloser.Read(p)
 	if !u.over.Load() {
@@ -60,19 +61,19 @@ func (u *impatientUpload) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (u *impatientUpload) answered() {
+func (u *stallTimeoutUpload) answered() {
 	u.over.Store(true)
 	u.timer.Stop()
 }
 
-type impatientBody struct {
+type stallTimeoutBody struct {
 	io.ReadCloser
 	host   string
 	cancel func()
 }
 
 // Read implements io.Reader. A stall counts as a broken connection, after which a download is resumed.
-func (b *impatientBody) Read(p []byte) (int, error) {
+func (b *stallTimeoutBody) Read(p []byte) (int, error) {
 	timer := time.AfterFunc(stallTimeout, b.cancel)
 	n, err := b.ReadCloser.Read(p)
 	if !timer.Stop() {
@@ -82,7 +83,7 @@ func (b *impatientBody) Read(p []byte) (int, error) {
 }
 
 // Close implements io.Closer.
-func (b *impatientBody) Close() error {
+func (b *stallTimeoutBody) Close() error {
 	defer b.cancel()
 	return b.ReadCloser.Close()
 }

@@ -28,7 +28,7 @@ func (trickle) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func TestStalledDownloadEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		resp, err := impatient{trickle{}}.RoundTrip(httptest.NewRequest(http.MethodGet, "https://registry.test/", nil))
+		resp, err := stallTimeoutTransport{trickle{}}.RoundTrip(httptest.NewRequest(http.MethodGet, "https://registry.test/", nil))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -55,7 +55,7 @@ func (d deaf) RoundTrip(r *http.Request) (*http.Response, error) {
 func TestStalledUploadEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		taken := 0
-		_, err := impatient{deaf{&taken}}.RoundTrip(httptest.NewRequest(http.MethodPut, "https://registry.test/", strings.NewReader("layer")))
+		_, err := stallTimeoutTransport{deaf{&taken}}.RoundTrip(httptest.NewRequest(http.MethodPut, "https://registry.test/", strings.NewReader("layer")))
 		if taken != 3 || !transient(err) {
 			t.Errorf("after %d bytes: %v", taken, err)
 		}

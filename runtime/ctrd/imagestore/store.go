@@ -42,7 +42,7 @@ type Store struct {
 
 	pulls     activePulls
 	repairing sync.Mutex
-	naming    sync.Mutex // from reading whose a name is to changing it
+	naming    sync.Mutex // held from checking whether a name is managed until changing the name
 
 	dropping    sync.Mutex                  // lets one Drop run at a time
 	pendingDrop atomic.Pointer[pendingDrop] // nil unless a Drop runs

@@ -1,4 +1,4 @@
-// Package contexts makes an archive or a Git repository mean to a build what the same files mean in a folder.
+// Package contexts makes a build from an archive or a Git repository behave like a build from a folder.
 //
 // BuildKit's frontend takes some tar dialects for a Dockerfile, keeps an archive's owners, and applies .dockerignore only to
 // folders. So it is handed the finished files instead. The work is done by BuildKit, which may be on another machine.
@@ -19,9 +19,9 @@ import (
 
 // Options of the frontend. The first is also the name of an input.
 const (
-	keyContext    = dockerui.DefaultLocalNameContext
-	keyDockerfile = "filename"
-	keyElsewhere  = "dockerfilekey" // the client's folder with the Dockerfile, if that is not in the context
+	keyContext       = dockerui.DefaultLocalNameContext
+	keyDockerfile    = "filename"
+	keyDockerfileDir = "dockerfilekey" // the client's folder with a Dockerfile outside the context
 )
 
 // Prepare returns a frontend that prepares the context, and then calls build.
@@ -37,7 +37,7 @@ func Prepare(build gateway.BuildFunc) gateway.BuildFunc {
 		maps.Copy(p.inputs, inputs)
 
 		switch _, isGit, _ := dockerui.DetectGitContext(p.opts[keyContext], nil); {
-		case p.opts["contextsubdir"] != "": // none of docker's clients
+		case p.opts["contextsubdir"] != "": // left unchanged: none of docker's clients sets this option
 		case isGit:
 			err = p.fromGit(ctx)
 		case p.opts[keyContext] != "":
@@ -52,7 +52,7 @@ func Prepare(build gateway.BuildFunc) gateway.BuildFunc {
 	}
 }
 
-// prepared is a build with other options and inputs.
+// prepared wraps a gateway client, and overrides the options and inputs that the frontend sees.
 type prepared struct {
 	gateway.Client
 	opts   map[string]string
@@ -87,7 +87,7 @@ func (p *prepared) fromGit(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return p.use(ctx, all, "!.git") // which is there only on request
+	return p.use(ctx, all, "!.git") // .git is only checked out on request, so never ignore it
 }
 
 // fromURL reads a download, or an upload, which has a URL in the session. A Dockerfile alone is left to the frontend.
@@ -102,7 +102,8 @@ func (p *prepared) fromURL(ctx context.Context) error {
 		return err
 	}
 
-	// docker's command lines know as few dialects as BuildKit, and send the others as the Dockerfile of an empty context.
+	// docker's clients recognize only the tar dialects that BuildKit does. They send any other archive as the
+	// Dockerfile of an empty context, so that file is unpacked too.
 	all, err := p.unpack(ctx, download, name)
 	if err == nil && all.hasArchive(ctx, p.dockerfile()) {
 		all, err = p.unpack(ctx, all, p.dockerfile())
@@ -113,7 +114,8 @@ func (p *prepared) fromURL(ctx context.Context) error {
 	return p.use(ctx, all)
 }
 
-// buildFolder looks for an archive that buildx has sent as the Dockerfile only after a failure, to spare other builds the transfer.
+// buildFolder builds from the client's folder. After a failure it checks whether buildx has sent an archive as the
+// Dockerfile, and if so builds from that archive. Checking first would cost every build an extra transfer.
 func (p *prepared) buildFolder(ctx context.Context, build gateway.BuildFunc) (*gateway.Result, error) {
 	res, failure := build(ctx, p.Client)
 	if failure == nil {
@@ -125,7 +127,7 @@ func (p *prepared) buildFolder(ctx context.Context, build gateway.BuildFunc) (*g
 		return nil, failure
 	}
 
-	delete(p.opts, keyElsewhere)
+	delete(p.opts, keyDockerfileDir)
 	all, err := p.unpack(ctx, sent, p.dockerfile())
 	if err == nil {
 		err = p.use(ctx, all)
@@ -138,12 +140,12 @@ func (p *prepared) buildFolder(ctx context.Context, build gateway.BuildFunc) (*g
 
 // besideDockerfile fetches a file from the client's folder with the Dockerfile.
 func (p *prepared) besideDockerfile(ctx context.Context, name string) (files, error) {
-	folder := cmp.Or(p.opts[keyElsewhere], dockerui.DefaultLocalNameDockerfile)
+	folder := cmp.Or(p.opts[keyDockerfileDir], dockerui.DefaultLocalNameDockerfile)
 	return p.load(ctx, llb.Local(folder, llb.SessionID(p.BuildOpts().SessionID), llb.SharedKeyHint(folder),
 		llb.FollowPaths([]string{name}), llb.Differ(llb.DiffNone, false), dockerui.WithInternalName("load "+name)))
 }
 
-// use makes the files that are not ignored the context. The Dockerfile is found even if it is ignored.
+// use sets the build context to all, minus the ignored files. The Dockerfile is found even if it is ignored.
 func (p *prepared) use(ctx context.Context, all files, exceptions ...string) error {
 	patterns, err := p.ignored(ctx, all)
 	if err != nil {
@@ -179,7 +181,7 @@ func (p *prepared) load(ctx context.Context, state llb.State) (files, error) {
 	return files{state, ref}, err
 }
 
-// unpack gives all files to root, as COPY promises. SDKs pack them with the user's ID.
+// unpack extracts an archive and makes root the owner, as COPY promises. SDKs pack files with the user's ID.
 func (p *prepared) unpack(ctx context.Context, from files, archive string) (files, error) {
 	action := llb.Copy(from.state, archive, "/", &llb.CopyInfo{AttemptUnpack: true}, llb.WithUIDGID(0, 0))
 	return p.load(ctx, llb.Scratch().File(action, dockerui.WithInternalName("unpack build context")))
@@ -193,7 +195,7 @@ func (f files) hasArchive(ctx context.Context, name string) bool {
 // ignored returns the patterns of the Dockerfile's own ignore file, or else those of the context's.
 func (p *prepared) ignored(ctx context.Context, all files) (_ []string, err error) {
 	in, name := all, p.dockerfile()+dockerui.DefaultDockerignoreName
-	if p.opts[keyElsewhere] != "" {
+	if p.opts[keyDockerfileDir] != "" {
 		if in, err = p.besideDockerfile(ctx, name); err != nil {
 			return nil, err
 		}

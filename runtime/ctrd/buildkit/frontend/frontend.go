@@ -1,4 +1,4 @@
-// Package frontend holds what the clients of BuildKit's Dockerfile frontend share: minictl build, and the daemon on behalf
+// Package frontend is shared by the clients of BuildKit's Dockerfile frontend: minictl build, and the daemon on behalf
 // of docker's classic builder. It compiles on every system.
 package frontend
 
@@ -28,7 +28,7 @@ const (
 	Name = "dockerfile.v0"
 	// Exporter makes a build's result one of the host's images.
 	Exporter = "moby"
-	// LabelHostGateway on a worker is what host-gateway means in --add-host.
+	// LabelHostGateway is the worker label with the address that replaces host-gateway in --add-host.
 	LabelHostGateway = "org.mobyproject.buildkit.worker.moby.host-gateway-ip"
 )
 
@@ -143,5 +143,5 @@ func Reason(err error) string {
 	return prefixes.ReplaceAllString(text, "")
 }
 
-// prefixes are those that BuildKit's client and gRPC put before a cause.
+// prefixes matches the texts that BuildKit's client and gRPC put before the cause of an error.
 var prefixes = regexp.MustCompile(`^((failed to (solve|receive status|run Build function)|error reading from server): |rpc error: code = \w+ desc = )*`)

@@ -57,7 +57,7 @@ func openCache(ctx context.Context, root string, ls leases.Manager, damaged bool
 // marker names the lease which shows that containerd's half belongs to the cache with this ID.
 func marker(id string) string { return "cache-" + id }
 
-// collector returns a function that has containerd delete what no lease holds, and waits for that.
+// collector returns a function that runs containerd's garbage collection, by deleting a lease synchronously.
 func collector(ls leases.Manager) func(context.Context) (gc.Stats, error) {
 	return func(ctx context.Context) (gc.Stats, error) {
 		l, err := ls.Create(ctx, leases.WithRandomID(), leases.WithExpiration(time.Hour))
@@ -89,8 +89,9 @@ func cachePolicy(root string) ([]client.PruneInfo, error) {
 	return out, nil
 }
 
-// keepRoom ends a build that reaches the disk's reserve, and empties the cache, which holds what the build has written.
-func (w *hostWorker) keepRoom(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (res any, err error) {
+// guardDiskSpace is a gRPC interceptor that cancels a build when only the disk's reserve is left. It then empties the
+// cache, which holds the files that the build has written.
+func (w *hostWorker) guardDiskSpace(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (res any, err error) {
 	if info.FullMethod != controlapi.Control_Solve_FullMethodName {
 		return next(ctx, req)
 	}

@@ -23,10 +23,10 @@ const buildsCached = 10
 // deploys keeps the cache from growing with each deploy, which BuildKit's own limits would allow up to 100 GB.
 type deploys struct {
 	w  *hostWorker
-	mu sync.Mutex // of the file
+	mu sync.Mutex // guards deploys.json
 }
 
-// deployed is one build of a deploy. A record does not name its build, so it belongs to the one during which it was created.
+// deployed is one build of a deploy. Cache records do not name their build, so they are matched by creation time.
 type deployed struct {
 	Repository string
 	From, To   time.Time
@@ -55,6 +55,7 @@ func (d *deploys) intercept(ctx context.Context, req any, _ *grpc.UnaryServerInf
 	return res, err
 }
 
+// tidy adds a build to deploys.json, and prunes the outdated cache records of the same repository.
 func (d *deploys) tidy(ctx context.Context, latest deployed) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -62,7 +63,7 @@ func (d *deploys) tidy(ctx context.Context, latest deployed) error {
 	var builds []deployed
 	file := filepath.Join(d.w.cfg.Databases(), "deploys.json")
 	if text, err := os.ReadFile(file); err == nil {
-		_ = json.Unmarshal(text, &builds) // BuildKit's limits are left for what a damaged file has listed
+		_ = json.Unmarshal(text, &builds) // if the file is damaged, BuildKit's own limits still apply
 	}
 
 	records, err := d.w.DiskUsage(ctx, client.DiskUsageInfo{})
@@ -79,7 +80,7 @@ func (d *deploys) tidy(ctx context.Context, latest deployed) error {
 		return err
 	}
 
-	// A layer that others lie on stays, and is tried again next time.
+	// BuildKit keeps a layer that is the parent of other layers. The next call tries that layer again.
 	prune := client.PruneInfo{All: true}
 	for _, id := range stale {
 		prune.Filter = append(prune.Filter, "id=="+id)
@@ -87,8 +88,9 @@ func (d *deploys) tidy(ctx context.Context, latest deployed) error {
 	return d.w.Prune(ctx, nil, prune)
 }
 
-// outdated returns the records that earlier builds of the latest build's image have made, and that nothing has used during its last
-// ones. It also returns the builds that still matter.
+// outdated returns the builds to keep in the list, and the IDs of stale cache records. A record is stale if an older
+// build of the latest build's repository created it, and nothing has used it since the oldest of that repository's last
+// buildsCached builds began. Cache mounts are never stale.
 func outdated(builds []deployed, records []*client.UsageInfo) (left []deployed, stale []string) {
 	var count int
 	var since time.Time

@@ -80,6 +80,7 @@ func (e hostExport) Export(
 	return res, finalize, written, nil
 }
 
+// keep asks the daemon to add the exported manifest to the host's images.
 func (e hostExport) keep(ctx context.Context, src *exporter.Source, info exporter.ExportBuildInfo, manifest ocispec.Descriptor) error {
 	if images.IsIndexType(manifest.MediaType) {
 		return errors.New("an image here has one platform and no attestations: build for one --platform at a time")

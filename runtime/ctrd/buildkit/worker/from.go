@@ -28,7 +28,7 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// FROM means one of the host's images, and the daemon pulls what is missing. So a base image comes from wherever a
+// FROM uses the host's images, and the daemon pulls missing ones. So a base image comes from wherever a
 // container's would, other members included, and the next build needs no registry. Only for another platform does BuildKit
 // pull by itself, into its cache: the daemon would move the tag to an image that cannot run here.
 
@@ -56,7 +56,7 @@ func (w *hostWorker) ResolveSourceMetadata(
 		return w.Worker.ResolveSourceMetadata(ctx, op, opt, sm, job)
 	}
 
-	if o := opt.ImageOpt; o != nil { // the image of a syntax line comes without
+	if o := opt.ImageOpt; o != nil { // nil for the image of a "# syntax=" line
 		id.Platform = o.Platform
 		if id.ResolveMode, err = resolver.ParseImageResolveMode(o.ResolveMode); err != nil {
 			return nil, err
@@ -172,7 +172,7 @@ func (w *hostWorker) pull(ctx context.Context, id *containerimage.ImageIdentifie
 	return err
 }
 
-// credentials asks the build's client for a registry's. It returns nil if there are none.
+// credentials asks the build's client for a registry's credentials. It returns nil if there are none.
 func credentials(ctx context.Context, sm *session.Manager, g session.Group, registry string) (*image.Auth, error) {
 	if registry == "docker.io" {
 		registry = "registry-1.docker.io" // the name that clients know
@@ -233,7 +233,8 @@ func (f *from) CacheKey(ctx context.Context, job solver.JobContext, index int) (
 		return f.remote.CacheKey(ctx, job, index)
 	}
 
-	// By the configuration, which names the layers' contents: hosts may have one image under different manifests.
+	// The key is the configuration's digest, which covers the layers' contents. Hosts may have the same image under
+	// different manifests.
 	return digest.FromBytes(f.local.config).String(), f.local.digest.String(), nil, true, nil
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// Host is what the daemon does for the worker.
+// Host is the set of operations that the daemon performs for the worker.
 type Host interface {
 	// BaseImage returns the manifest of one of the host's images. Its digest is empty if there is no such image.
 	BaseImage(ctx context.Context, ref string) (ocispec.Descriptor, error)
@@ -35,7 +35,7 @@ type Sandbox struct {
 	ResolvConf []byte
 }
 
-// Settings are those of the daemon's that a reload may change while the worker runs.
+// Settings are the daemon settings that a reload may change while the worker runs.
 type Settings struct {
 	Registries  image.Registries
 	HostGateway netip.Addr // what host-gateway means in --add-host
@@ -89,6 +89,7 @@ func ServeHost(ctx context.Context, l net.Listener, h Host) {
 	}
 }
 
+// answer serves one call. If the call creates a sandbox, answer removes the sandbox when the call ends.
 func answer(ctx context.Context, conn net.Conn, h Host) {
 	defer conn.Close()
 
@@ -167,7 +168,8 @@ func (d daemon) call(ctx context.Context, req request, progress func(layerStatus
 	return res, err
 }
 
-// hold is like call, but the daemon keeps what it has made until end is called. That returns when it is gone.
+// hold is like call, but leaves the connection open, so that the daemon keeps the call's sandbox. end closes the
+// connection, and returns after the daemon has removed the sandbox.
 func (d daemon) hold(ctx context.Context, req request, progress func(layerStatus)) (_ reply, end func(), err error) {
 	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: string(d)})
 	if err != nil {

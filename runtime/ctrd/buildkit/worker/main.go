@@ -1,8 +1,8 @@
 // Package worker is BuildKit as a child process of the daemon, on the daemon's containerd.
 //
-// The process is the first of its own PID and mount namespaces. However it ends, the kernel takes every RUN step and mount
-// with it. Its cache is in a containerd namespace of its own, which no release of the daemon sweeps; blobs that an image has
-// too are stored once. What only the daemon can do, the worker asks of it: see Host.
+// The worker is PID 1 in its own PID and mount namespaces, so the kernel removes every RUN step and mount when the
+// worker exits. The cache is in a separate containerd namespace, which no version of the daemon cleans up. Blobs that
+// are shared with an image are stored once. The worker calls back into the daemon through Host.
 package worker
 
 import (
@@ -52,10 +52,10 @@ func (c Config) HostSocket() string { return filepath.Join(c.State, "host.sock")
 // Databases returns the directory with the worker's half of the cache. A worker that finds it gone deletes containerd's half.
 func (c Config) Databases() string { return filepath.Join(c.Root, c.Snapshotter) }
 
-// scratch returns a path in the file system that only the worker sees, and that goes with it.
+// scratch returns a path in a tmpfs that only the worker sees, and that disappears when the worker exits.
 func (c Config) scratch(name string) string { return filepath.Join(c.State, "scratch", name) }
 
-// The worker inherits the daemon's root directory as this descriptor. What the daemon mounts later is seen only through it.
+// The worker inherits the daemon's root directory as this descriptor, its only way to see the daemon's later mounts.
 const (
 	hostRootFD = 3
 	hostRoot   = "/proc/1/fd/3"
@@ -108,7 +108,7 @@ func run(ctx context.Context) error {
 	return fmt.Errorf("serve: %w", server.Serve(l))
 }
 
-// isolate furnishes the new namespaces, and drops what is meant for the daemon alone.
+// isolate sets up the mounts of the new namespaces and the OOM score, and unsets systemd's variables.
 func isolate(cfg Config) error {
 	unix.CloseOnExec(hostRootFD)
 

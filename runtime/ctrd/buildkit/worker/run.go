@@ -18,8 +18,9 @@ import (
 	"github.com/minictl/minictl/runtime/oci"
 )
 
-// runtimeScript stands between BuildKit and the OCI runtime. It keeps the runtime's records beside itself, where they go with
-// the worker. And it drops --keep, which runc before 1.1 and Debian 12's crun lack, so that delete finds nothing left.
+// runtimeScript wraps the OCI runtime for BuildKit. It puts the runtime's state beside the script, in the worker's
+// tmpfs. It drops --keep, which runc before 1.1 and Debian 12's crun lack. The container is then already gone when
+// BuildKit deletes it, so delete gets --force.
 const runtimeScript = `#!/bin/sh
 for arg; do
 	shift
@@ -32,7 +33,7 @@ done
 exec %s --root "$0.state" "$@"
 `
 
-// newExecutor returns what runs the RUN steps.
+// newExecutor returns the executor of RUN steps.
 func newExecutor(cfg Config, d daemon) (executor.Executor, error) {
 	script := cfg.scratch("runtime")
 	if err := os.WriteFile(script, fmt.Appendf(nil, runtimeScript, cfg.Runtime), 0o700); err != nil {

@@ -45,7 +45,7 @@ func newServer(ctx context.Context, cfg Config) (*grpc.Server, error) {
 	}
 
 	server := grpc.NewServer(
-		grpc.ChainUnaryInterceptor(grpcerrors.UnaryServerInterceptor, newUnsynced(cfg).intercept, w.keepRoom, (&deploys{w: w}).intercept),
+		grpc.ChainUnaryInterceptor(grpcerrors.UnaryServerInterceptor, newUnsynced(cfg).intercept, w.guardDiskSpace, (&deploys{w: w}).intercept),
 		grpc.StreamInterceptor(grpcerrors.StreamServerInterceptor),
 		grpc.MaxRecvMsgSize(defaults.DefaultMaxRecvMsgSize),
 		grpc.MaxSendMsgSize(defaults.DefaultMaxSendMsgSize),

@@ -56,7 +56,8 @@ func (u *unsynced) begin() error {
 	return errors.Join(os.WriteFile(u.inMemory, nil, 0o600), os.WriteFile(u.onDisk, nil, 0o600), u.flush(unix.Fsync))
 }
 
-// end leaves the marks if it fails, which at worst costs the cache.
+// end syncs the cache and removes the mark on disk after the last running build. If that fails, the mark stays, and at
+// worst the cache is discarded after a reboot.
 func (u *unsynced) end() {
 	u.mu.Lock()
 	defer u.mu.Unlock()

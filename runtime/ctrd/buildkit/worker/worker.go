@@ -66,7 +66,7 @@ func (w *hostWorker) options(ctx context.Context, c *containerd.Client) (opt bas
 
 	opt = base.WorkerOpt{
 		Root: cfg.Databases(),
-		// Without label.Snapshotter: buildx would take that as leave to send indexes, and an image here is one manifest.
+		// Omit label.Snapshotter: with that label buildx sends indexes, but an image here is one manifest.
 		Labels:          map[string]string{label.Executor: "oci", label.Hostname: hostname},
 		Platforms:       []ocispec.Platform{platforms.Normalize(platforms.DefaultSpec())},
 		BuildkitVersion: client.BuildkitVersion{Package: version.Package, Version: version.Version},
@@ -113,7 +113,7 @@ func (w *hostWorker) registryHosts(host string) ([]docker.RegistryHost, error) {
 	return imagestore.RegistryHosts(res.Settings.Registries, host)
 }
 
-// noGit stands in for the source of Git repositories, to say what is missing.
+// noGit replaces BuildKit's Git source if git is not installed, to give a helpful error.
 type noGit struct{ source.Source }
 
 // Schemes implements source.Source.
