@@ -18,7 +18,7 @@ type aclEntry struct {
 	ID          uint32
 }
 
-// The tags. That of a named user or group is twice that of the file's own.
+// The kernel's ACL tags. aclUser and aclGroup mean the file's owners; a named user or group has twice that value.
 const (
 	aclUser  = 0x01
 	aclGroup = 0x04
@@ -26,8 +26,8 @@ const (
 	aclOther = 0x20
 )
 
-// addACLs adds to xattrs the ACLs that GNU tar's --acls and bsdtar record as text. Those that it has already win, since they
-// hold numbers where the text may have names.
+// addACLs adds to xattrs the ACLs that GNU tar's --acls and bsdtar record as text. ACLs that are already in xattrs take
+// precedence, since they hold numeric IDs where the text may have names.
 func addACLs(xattrs map[string]string, h *tar.Header) error {
 	for _, kind := range []string{"access", "default"} {
 		name, text := "system.posix_acl_"+kind, h.PAXRecords["SCHILY.acl."+kind]

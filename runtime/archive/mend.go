@@ -13,8 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Mend makes dir equal to good, a twin on the same file system, by moving over what is missing or differs. All else is left
-// alone, so dir may have readers. Nobody else may write to either. Mend syncs dir, and reports whether it has changed it.
+// Mend repairs dir from good, an intact copy on the same file system, by moving over the files that are missing or
+// differ. Other files are left alone, so dir may have readers. Nobody else may write to either directory. Mend syncs
+// dir, and reports whether dir has changed.
 func Mend(ctx context.Context, dir, good string) (changed bool, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return false, err
@@ -68,10 +69,10 @@ func mend(ctx context.Context, path, good string) (changed bool, err error) {
 	if !changed && have.equal(want) {
 		return false, nil
 	}
-	return true, withPath(path, want.giveTo(path))
+	return true, withPath(path, want.applyTo(path))
 }
 
-// description is all that there is to a file, but for its contents.
+// description is a file's metadata.
 type description struct {
 	unix.Stat_t
 	target string
@@ -101,14 +102,14 @@ func describe(path string) (d description, err error) {
 
 func (d *description) isDir() bool { return d.Mode&unix.S_IFMT == unix.S_IFDIR }
 
-// equal ignores times: what an archive only implies has the time of its unpacking.
+// equal ignores times, because a directory without an archive entry has the time at which it was unpacked.
 func (d *description) equal(o description) bool {
 	return d.Mode == o.Mode && d.Uid == o.Uid && d.Gid == o.Gid && d.Rdev == o.Rdev && d.target == o.target &&
 		(d.isDir() || d.Size == o.Size) && maps.Equal(d.xattrs, o.xattrs)
 }
 
-// giveTo sets the attributes of a directory.
-func (d *description) giveTo(dir string) error {
+// applyTo sets the attributes of a directory.
+func (d *description) applyTo(dir string) error {
 	f, err := os.Open(dir)
 	if err != nil {
 		return err

@@ -103,7 +103,7 @@ func (r *Root) Stat(p string) (Stat, error) {
 	return s, nil
 }
 
-// Differs reports whether p leads to a file, and that is not the one which os.Stat has described.
+// Differs reports whether p exists and is a different file than other.
 func (r *Root) Differs(p string, other fs.FileInfo) bool {
 	fd, err := r.open(p, unix.O_PATH)
 	if err != nil {

@@ -88,6 +88,7 @@ func (p *packer) sparse(f io.ReaderAt, h *tar.Header, data []Extent) error {
 	return err
 }
 
+// padding returns the zeros that round size up to a whole tar block.
 func padding(size int64) []byte { return make([]byte, -size&(tarBlock-1)) }
 
 // sparseHeader encodes h for a body of the given size. archive/tar reads sparse records but refuses to write them

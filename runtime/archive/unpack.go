@@ -97,7 +97,7 @@ func (r *Root) unpack(ctx context.Context, in io.Reader, p string, o UnpackOptio
 	}
 }
 
-// counter counts the zeros at the end of what was read, as far as an end marker needs them.
+// counter counts the trailing zero bytes of the data read so far, to detect tar's end marker of two zero blocks.
 type counter struct {
 	io.Reader
 	zeros int
@@ -108,6 +108,7 @@ func (c *counter) Read(b []byte) (int, error) {
 	n, err := c.Reader.Read(b)
 	tail := b[max(0, n-2*tarBlock):n]
 	if data := len(bytes.TrimRight(tail, "\x00")); data > 0 {
+		// Restart the count: after the addition below, only the zeros behind the data remain.
 		c.zeros = -data
 	}
 	c.zeros += len(tail)

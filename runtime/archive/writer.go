@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Writer writes what Pack does with Exact, of files that are not in a directory.
+// Writer writes the same format as Pack with Exact, but the caller supplies each file's metadata and contents.
 type Writer struct{ p packer }
 
 // File is an entry of an archive.
@@ -19,7 +19,7 @@ type File struct {
 	HardLink bool
 	Xattrs   map[string]string
 
-	Data []Extent // what is not a hole, in order
+	Data []Extent // the ranges that are not holes, in order
 	Body io.ReaderAt
 }
 
@@ -45,9 +45,9 @@ func (w *Writer) Add(f File) error {
 
 	data, last := f.Data, len(f.Data)-1
 	switch {
-	case last >= maxExtents:
+	case last >= maxExtents: // the remaining holes are written as zeros
 		data = append(data[:maxExtents:maxExtents], Extent{data[maxExtents].Start, h.Size})
-	case last < 0 || data[last].End < h.Size:
+	case last < 0 || data[last].End < h.Size: // an empty extent marks a final hole
 		data = append(data, Extent{h.Size, h.Size})
 	}
 	return withPath(f.Name, w.p.contents(f.Body, h, data))

@@ -15,8 +15,8 @@ import (
 // VolumeMark is the extended attribute by which a host recognises a volume's directory.
 const VolumeMark = "trusted.minictl.volume"
 
-// ofHost reports whether an attribute is each host's own, so that it is neither copied nor removed.
-func ofHost(name string) bool { return name == "security.selinux" || name == VolumeMark }
+// isHostSpecific reports whether an attribute belongs to the host, so that it is neither copied nor removed.
+func isHostSpecific(name string) bool { return name == "security.selinux" || name == VolumeMark }
 
 // Xattrs returns the extended attributes, which include ACLs, of an open file. O_PATH suffices.
 func Xattrs(fd int) (map[string]string, error) {
@@ -27,7 +27,7 @@ func Xattrs(fd int) (map[string]string, error) {
 
 	all := map[string]string{}
 	for name := range strings.SplitSeq(list, "\x00") {
-		if name == "" || ofHost(name) {
+		if name == "" || isHostSpecific(name) {
 			continue
 		}
 
@@ -106,7 +106,7 @@ func restoreXattrs(fd int, h *tar.Header) error {
 		}
 
 		space, _, _ := strings.Cut(name, ".")
-		if slices.Contains([]string{"user", "trusted", "security", "system"}, space) && !ofHost(name) {
+		if slices.Contains([]string{"user", "trusted", "security", "system"}, space) && !isHostSpecific(name) {
 			all[name] = value
 		}
 	}

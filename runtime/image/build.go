@@ -23,7 +23,7 @@ type Build struct {
 	NoCache bool
 	// Pull fetches base images from their registries even if they are present locally.
 	Pull bool
-	// Bases are local images as NAME:TAG@DIGEST, which their tags mean in this build. Only an external BuildKit is told this way.
+	// Bases pin tags to local images for this build, as NAME:TAG@DIGEST. Only an external BuildKit uses the field.
 	Bases []string
 	// Platform is os/arch[/variant]; empty is the builder's own.
 	Platform string

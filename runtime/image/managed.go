@@ -13,7 +13,7 @@ import (
 type Name struct {
 	Ref string `json:"ref"` // in docker's short form
 	ID  string `json:"id"`
-	// Digests are those by which a service may be pinned to the image: the manifest's, and the registry's.
+	// Digests are the manifest's and the registry's digest. A service may be pinned to either.
 	Digests []digest.Digest `json:"digests"`
 	Tagged  time.Time       `json:"-"`
 
@@ -21,14 +21,14 @@ type Name struct {
 	Managed bool `json:"-"`
 	// Prepared is set for a managed name that was made ahead of its service, as by compose build. It stays until it has been needed.
 	Prepared bool `json:"-"`
-	// Stack is the one whose current release a managed tag stands for.
+	// Stack names the stack that uses this managed tag in its current release.
 	Stack string `json:"stack,omitempty"`
 }
 
 // Is reports whether a pinned reference means the name's image.
 func (n Name) Is(ref string) bool { return slices.Contains(n.Digests, DigestOf(ref)) }
 
-// Meant returns the names that a reference means: by their digest, their tag or their ID.
+// Meant returns the names that match a reference by digest, tag or ID prefix.
 func Meant(names []Name, ref string) (meant []Name) {
 	tag, hex := TagOf(ref), strings.TrimPrefix(ref, "sha256:")
 	for _, n := range names {
@@ -39,7 +39,7 @@ func Meant(names []Name, ref string) (meant []Name) {
 	return meant
 }
 
-// ReleaseTag is what a stack's current release means by a tag.
+// ReleaseTag is the image that a tag points to in a stack's current release.
 type ReleaseTag struct {
 	Ref   string    `json:"ref"` // NAME:TAG@DIGEST
 	Stack string    `json:"stack"`
@@ -49,7 +49,8 @@ type ReleaseTag struct {
 
 type managedKey struct{}
 
-// Manage returns a context in which a pull or a tag makes a managed name. It travels with a request as a containerd lease does.
+// Manage returns a context in which a pull or a tag creates a managed name; see Name.Managed. The context carries this
+// flag through a request, as it does a containerd lease.
 func Manage(ctx context.Context) context.Context { return context.WithValue(ctx, managedKey{}, true) }
 
 // IsManaged reports whether ctx comes from Manage.

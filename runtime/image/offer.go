@@ -44,11 +44,12 @@ type Resolution struct {
 	Local     bool               // as in Offer
 	Warning   string             // why this may not be the image that the user meant
 	Parts     string             // whose images the processors get, if Ref joins several
-	// Shadows is set if that is because a host has built or loaded another under the same tag.
+	// Shadows is set if the reason for Warning is that a host has built or loaded another image under the same tag.
 	Shadows bool
 }
 
-// After returns the date of what happens now, and so after all the earlier dates. That is now, unless a clock is wrong or has been.
+// After returns a date for a new event that is later than all earlier dates. That is now, unless a clock is or was
+// wrong.
 func After(now time.Time, earlier ...time.Time) time.Time {
 	for _, t := range earlier {
 		if !now.After(t) {

@@ -136,7 +136,7 @@ func Find(all []Image, ref string) (img Image, byID bool, err error) {
 		want := reference.FamiliarString(n)
 		named := func(i Image) bool { return slices.Contains(i.RepoTags, want) || slices.Contains(i.RepoDigests, want) }
 
-		// The parts of an index share its digest, and the one that runs here comes first.
+		// The platforms of an index share its digest. Prefer the image that runs on this host.
 		at := slices.IndexFunc(all, func(i Image) bool { return named(i) && ForeignPlatform(i) == "" })
 		if at < 0 {
 			at = slices.IndexFunc(all, named)

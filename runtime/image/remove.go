@@ -121,7 +121,7 @@ func oneReference(img Image) bool {
 	return len(repos) <= 1
 }
 
-// SpareTags returns the tags by which none of an image's users asked for it. If that is all of them, the last one stays.
+// SpareTags returns the image's tags that no container refers to. If no tag is in use, the last tag is left out.
 func SpareTags(img Image, users []User) []string {
 	spare := slices.DeleteFunc(slices.Sorted(slices.Values(img.RepoTags)), func(tag string) bool {
 		return slices.ContainsFunc(users, func(u User) bool { return u.needs(tag) })
@@ -132,7 +132,7 @@ func SpareTags(img Image, users []User) []string {
 	return spare
 }
 
-// needs reports whether u.Ref depends on a tag. A digest does, since it goes with its repository's last tag.
+// needs reports whether u.Ref depends on a tag. A digest does, since it is removed with its repository's last tag.
 func (u User) needs(tag string) bool {
 	n, err := ParseName(u.Ref)
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// filledLink is a symlink beside a directory that Fill has populated. Its target is the summary of what the image put there.
-// If a power cut loses it, those files count as data.
+// filledLink is a symlink beside a directory that Fill has populated. Its target is a hash of the image's files; see
+// summary. If a power cut loses the link, the files count as user data.
 const filledLink = "_filled"
 
 // Exists reports whether anything is in the volume's place.
@@ -21,7 +21,7 @@ func (l *Local) Exists(name string) bool {
 	return err == nil
 }
 
-// HoldsData reports whether removing the volume would lose files that do not come from an image, or if that cannot be told.
+// HoldsData reports whether the volume has files that do not come from an image. It returns true if in doubt.
 func (l *Local) HoldsData(name string) bool {
 	entries, err := os.ReadDir(filepath.Join(l.dir, name))
 	foreign := func(e fs.DirEntry) bool {

@@ -16,9 +16,10 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// A volume can be a directory of the host, which its options bind. A transfer assembles the new contents of such a volume beside that
-// directory, so that a rename puts them in place. A symlink in the transfer's own directory leads there. A mount point cannot be
-// renamed. If it is empty, the contents are assembled inside it.
+// A volume's options can bind a directory of the host. A transfer assembles the new contents of such a volume in a
+// staging directory beside the host directory, so that a rename installs them. A symlink in the transfer's own
+// directory points to the staging directory. A mount point cannot be renamed, so an empty mount point gets the staging
+// directory inside.
 
 // stagePrefix begins the name of the directory in which a transfer assembles the contents.
 const stagePrefix = ".minictl-"

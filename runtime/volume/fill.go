@@ -49,6 +49,7 @@ func (l *Local) Fill(ctx context.Context, v *Volume, root, target string) error 
 	return nil
 }
 
+// fillPlain fills a volume without options: it copies src to a staging directory, then moves the entries to dst.
 func (l *Local) fillPlain(ctx context.Context, v *Volume, src, dst *os.File) (err error) {
 	stage := filepath.Join(l.dir, v.Name, fillDir)
 	if err := errors.Join(os.RemoveAll(stage), os.Mkdir(stage, 0o700)); err != nil {
@@ -66,7 +67,7 @@ func (l *Local) fillPlain(ctx context.Context, v *Volume, src, dst *os.File) (er
 		return err
 	}
 
-	if v.For != "" { // it may go with that container
+	if v.For != "" { // the volume may be removed together with its container
 		_ = l.noteFilled(v.Name, stage) // without the note, the files count as data
 	}
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Instance is what other hosts know of a volume. Several hosts can have a volume of one name, with unrelated contents.
+// Instance describes a volume to other hosts. Several hosts can have a volume of one name, with unrelated contents.
 type Instance struct {
 	Name string `json:"name"`
 	ID   string `json:"id"` // see Volume.Identity
@@ -18,13 +18,13 @@ type Instance struct {
 	HasDevice bool `json:"hasDevice,omitempty"`
 	// Importing is set while an archive fills the volume. A new volume has no ID until then.
 	Importing bool `json:"importing,omitempty"`
-	// Restoring is set while a copy is about to replace it. Replicas must get off it.
+	// Restoring is set while a copy is about to replace the volume. Replicas must stop using the volume.
 	Restoring bool `json:"restoring,omitempty"`
 	// Converting is set as well if the copy is of the present data, on another file system.
 	Converting bool `json:"converting,omitempty"`
 	// Unmounted is set while the disk with the data is missing.
 	Unmounted bool `json:"unmounted,omitempty"`
-	// MovedTo names the host that took the volume over. What is left here is out of date.
+	// MovedTo names the host that took the volume over. The data on this host is out of date.
 	MovedTo    string `json:"movedTo,omitempty"`
 	Superseded bool   `json:"superseded,omitempty"` // see Volume
 
@@ -40,7 +40,7 @@ func (v *Volume) Identity() string {
 	return cmp.Or(v.ID, strconv.FormatInt(v.Created.UnixNano(), 36))
 }
 
-// Instance returns what other hosts need to know of the volume.
+// Instance returns the volume's description for other hosts.
 func (v *Volume) Instance() Instance {
 	return Instance{
 		Name: v.Name, ID: v.Identity(), Portable: Portable(v.Options), Unmounted: v.Unmounted, MovedTo: v.MovedTo, Superseded: v.Superseded,

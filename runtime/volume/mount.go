@@ -157,7 +157,8 @@ func (l *Local) Mount(v *Volume) error {
 		// Otherwise Unmount would propagate to the mounts inside the source, and unmount them on the host too.
 		err = unix.Mount("", at, "", unix.MS_SLAVE|unix.MS_REC, "")
 	}
-	if err == nil && m.flags&unix.MS_BIND != 0 && m.flags&^uintptr(unix.MS_BIND|unix.MS_REC) != 0 {
+	isBindWithFlags := m.flags&unix.MS_BIND != 0 && m.flags&^uintptr(unix.MS_BIND|unix.MS_REC) != 0
+	if err == nil && isBindWithFlags {
 		// A new bind inherits its source's flags; changing them takes a remount.
 		err = unix.Mount("", at, "", m.flags&^unix.MS_REC|unix.MS_REMOUNT, "")
 		if err != nil {
@@ -171,7 +172,7 @@ func (l *Local) Mount(v *Volume) error {
 	return nil
 }
 
-// isMountPoint reports whether something is mounted on a directory. It does not enter that, and so asks no server.
+// isMountPoint reports whether dir is a mount point. It does not enter the mount, so a hung server cannot block it.
 func isMountPoint(dir string) (bool, error) {
 	parent, err := os.OpenFile(path.Dir(dir), unix.O_PATH, 0)
 	if err != nil {

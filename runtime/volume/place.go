@@ -11,7 +11,8 @@ import (
 	"github.com/minictl/minictl/runtime/fstimeout"
 )
 
-// Place identifies storage however it is named. It holds a file or directory, and then each directory above it.
+// Place identifies a file or directory, regardless of symlinks and bind mounts. The first element is the file itself,
+// followed by each ancestor up to the root.
 type Place []location
 
 // location is one file or directory.
@@ -20,7 +21,7 @@ type location struct {
 	inode string // with its device; empty if the file does not exist, or was not looked at
 }
 
-// is prefers the inodes, because a directory may be mounted under several paths.
+// is reports whether two locations are the same. It prefers inodes, because a directory may have several mounts.
 func (l location) is(other location) bool {
 	if l.inode != "" && other.inode != "" {
 		return l.inode == other.inode
@@ -49,7 +50,8 @@ func (p Place) PathTo(inner Place) (relative string, found bool) {
 	return "", false
 }
 
-// PlaceOf returns the place of a path on the host, which need not exist yet. What does not answer is known by its name.
+// PlaceOf returns the place of a path on the host, which need not exist yet. On a file system that does not respond,
+// locations have a path but no inode.
 func PlaceOf(g *fstimeout.Guard, name string) Place {
 	var found Place
 	switch err := g.Do(name, func() error { found = placeOf(name); return nil }); {

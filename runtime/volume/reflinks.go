@@ -30,7 +30,7 @@ func (l *Local) FileSystems() (all []loopfs.FileSystem) {
 	return append(all, l.incomingFileSystems("")...)
 }
 
-// incomingFileSystems returns those of a transfer, or of all transfers if the argument is empty.
+// incomingFileSystems returns the file systems of a transfer, or of all transfers if the argument is empty.
 func (l *Local) incomingFileSystems(transfer string) (all []loopfs.FileSystem) {
 	transfers, _ := os.ReadDir(l.Incoming("").dir)
 	for _, dir := range transfers {
@@ -87,6 +87,7 @@ func (l *Local) createMountPoint(name string) error {
 	return os.Symlink(unmountedTarget, l.Path(name))
 }
 
+// isBareMountPoint reports whether the dangling _data symlink is visible, which means that nothing is mounted.
 func (l *Local) isBareMountPoint(name string) bool {
 	target, _ := os.Readlink(l.Path(name))
 	return target == unmountedTarget

@@ -109,10 +109,11 @@ func (m *mountSpec) explain(mountErr error) error {
 		_ = unix.FsconfigCreate(fs)
 	}
 
+	const severityPrefixLen = len("e ")
 	msg := make([]byte, 1024)
 	n, err := unix.Read(fs, msg) // "e nfs: Unknown parameter 'x'"
-	if err != nil || n < 3 {
+	if err != nil || n <= severityPrefixLen {
 		return mountErr
 	}
-	return fmt.Errorf("%w (%s)", mountErr, strings.TrimSpace(string(msg[2:n])))
+	return fmt.Errorf("%w (%s)", mountErr, strings.TrimSpace(string(msg[severityPrefixLen:n])))
 }

@@ -7,15 +7,15 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// MountRequirements are what a replica asks of its storage at a start. Other containers have the zero value.
+// MountRequirements are the conditions on a replica's storage at its start. Other containers have the zero value.
 type MountRequirements struct {
 	// Identities holds, by name, the identities of the volumes that the replica is bound to.
 	Identities map[string]string
-	// Overlaps is set if it may run beside an earlier container of the same replica.
+	// Overlaps is set if the container may run beside an earlier container of the same replica.
 	Overlaps bool
-	// UnlessDatabase takes Overlaps back if that container runs a database.
+	// UnlessDatabase cancels Overlaps if the earlier container runs a database.
 	UnlessDatabase bool
-	// Leaving reports whether a writer to the same storage is on its way out, so that the replica waits for its end.
+	// Leaving reports whether a writer to the same storage is about to stop. The replica then waits for its exit.
 	Leaving func(Writer) bool
 }
 

@@ -51,7 +51,7 @@ type Volume struct {
 	Arrived time.Time `json:"arrived,omitzero"`
 	// Substitute overrides the identity while the directory is not the original one; see Local.Substitute.
 	Substitute string `json:"-"`
-	// Disowned sets a Substitute apart from the same one on the host that this disk was copied from.
+	// Disowned is a random prefix for Substitute, so that a cloned disk does not share identities with its original.
 	Disowned string `json:"disowned,omitempty"`
 	// Mark recognises data outside the data root, and Unmounted is set while an empty directory or nothing is in its place;
 	// see Local.Look.
@@ -59,13 +59,14 @@ type Volume struct {
 	Unmounted bool   `json:"-"`
 	// System identifies the file system that the mark was made on.
 	System string `json:"system,omitempty"`
-	// Unused is set on a volume with a device until that is marked. Without either, the record is from an earlier release.
+	// Unused is set on a volume with a device until the volume gets its Mark. If such a volume has neither, an earlier
+	// version wrote the record.
 	Unused bool `json:"unused,omitempty"`
 	// MovedTo names the host that took the volume over.
 	MovedTo string `json:"movedTo,omitempty"`
-	// Superseded is set as well if that was no move: the data here may have what the other's lacks.
+	// Superseded is set with MovedTo if the takeover was not a move. This host may have data that the other lacks.
 	Superseded bool `json:"superseded,omitempty"`
-	// Handover is set until that host has confirmed it.
+	// Handover is set until the host in MovedTo has confirmed the move.
 	Handover Handover `json:"handover,omitzero"`
 	// For is the container that the volume was created for. If that container's creation is interrupted, the volume is
 	// removed.
@@ -172,7 +173,7 @@ func (l *Local) RemoveStaging(name string) error {
 	return nil
 }
 
-// Empty reports whether the volume has no entries, or only what a new file system has.
+// Empty reports whether the volume has no entries, or only an empty lost+found.
 func (l *Local) Empty(name string) (bool, error) {
 	is, err := empty(l.Path(name))
 	if err != nil {
