@@ -41,7 +41,7 @@ func (r Registry) Dirs() []string { return append([]string{}, r.dirs...) }
 // Refresh makes Follow read the files. It does not wait.
 func (r Registry) Refresh() { r.used.Send() }
 
-// List returns the sorted names of the devices, and what is wrong with the files that were skipped.
+// List returns the sorted names of the devices, and an error text for each file that was skipped.
 func (r Registry) List() (names, problems []string) {
 	defer r.Refresh()
 	found := r.read()
@@ -114,7 +114,8 @@ func (r Registry) Inject(spec *specs.Spec, requests []mobycontainer.DeviceReques
 	return container.DeviceAccess{Env: added.Process.Env, Groups: added.Process.User.AdditionalGids}, nil
 }
 
-// checkMounts detects a file that an upgrade of the driver has outdated: it names libraries by their versions.
+// checkMounts fails if a bind's source is missing. CDI files name libraries by version, so a driver upgrade causes
+// this.
 func checkMounts(mounts []specs.Mount) error {
 	for _, m := range mounts {
 		isBind := m.Type == "bind" || slices.Contains(m.Options, "bind") || slices.Contains(m.Options, "rbind")

@@ -45,7 +45,7 @@ func (d Defaults) Fill(c *container.Config, h *container.HostConfig) {
 	h.ExtraHosts = d.Hosts(h.ExtraHosts)
 }
 
-// UsesInit reports whether a container starts with an init. One that does not say follows the daemon's setting at each start.
+// UsesInit reports whether a container starts with an init. If h.Init is unset, the daemon's current default applies.
 func (d Defaults) UsesInit(h *container.HostConfig) bool {
 	if h.Init == nil {
 		return d.Init

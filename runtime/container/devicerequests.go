@@ -80,7 +80,7 @@ func validateCDIRequest(r container.DeviceRequest) error {
 	return nil
 }
 
-// SelectDevices returns the CDI devices that serve the requests, among those that a host has, and the requests that it cannot serve.
+// SelectDevices returns the available CDI devices that satisfy the requests, and the requests that stay unmet.
 func SelectDevices(requests []container.DeviceRequest, available []string) (names []string, unmet []container.DeviceRequest) {
 	for _, r := range requests {
 		selected, ok := selectDevices(r, available)
@@ -149,7 +149,7 @@ func DescribeDevices(requests []container.DeviceRequest) string {
 	return strings.Join(parts, " and ")
 }
 
-// DeviceAdvice says how a host that has the hardware comes to offer what a request asks for.
+// DeviceAdvice tells the operator how to make the requested device available on a host that has the hardware.
 func DeviceAdvice(r container.DeviceRequest) string {
 	driver := r.Driver
 	if driver == DriverCDI && len(r.DeviceIDs) > 0 {
@@ -195,7 +195,8 @@ func ReplaceNVIDIARuntime(c *container.Config, h *container.HostConfig) {
 	}
 }
 
-// DeviceAccess is what CDI devices add to a container's main process. Execs and health checks need it too.
+// DeviceAccess holds the variables and groups that CDI devices add to a container's main process. Execs and health
+// checks need them too.
 type DeviceAccess struct {
 	Env    []string `json:"env,omitempty"`
 	Groups []uint32 `json:"groups,omitempty"`

@@ -76,7 +76,7 @@ func (k *Check) Next(status container.HealthStatus, ran time.Duration) time.Dura
 	return k.Interval
 }
 
-// starting reports whether the start period lasts. It must end also if the clock has gone back to long before the start.
+// starting reports whether the container is in its start period. Abs ends the period if the clock is set far back.
 func (k *Check) starting(ran time.Duration) bool { return ran.Abs() < k.StartPeriod }
 
 // Apply records one result. Failures during the start period do not count before the first success.

@@ -81,7 +81,7 @@ func (m *Mount) Overlaps(dirs ...string) bool {
 	return slices.ContainsFunc(dirs, func(dir string) bool { return within(dir, source) || within(source, dir) })
 }
 
-// CheckDataRoot refuses a bind from the daemon's data directory that would not see the host unmount what is below it.
+// CheckDataRoot refuses a bind from the daemon's data directory, unless the host's unmounts propagate into the bind.
 func (m *Mount) CheckDataRoot(root string) error {
 	if m.Type != mount.TypeBind || !within(path.Clean(m.Source), root) || m.Propagation == "rslave" || m.Propagation == "rshared" {
 		return nil

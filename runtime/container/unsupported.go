@@ -37,6 +37,7 @@ func knownRuntime(name string) bool {
 	return slices.Contains([]string{"", "runc", "io.containerd.runc.v2", "crun"}, name)
 }
 
+// names collects the flags to list in an error message.
 type names []string
 
 func (n *names) add(cond bool, name string) {

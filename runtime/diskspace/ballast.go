@@ -67,8 +67,8 @@ func allocate(path string, size int64) error {
 	return nil
 }
 
-// ReleaseIfFull deletes half of the files if the file system is full. Whatever has filled it may take that space too, and the
-// other half is for the start after that.
+// ReleaseIfFull deletes half of the files if the file system is full. The other half is kept for the next start,
+// because the program that filled the disk may use up the freed space too.
 func (b Ballast) ReleaseIfFull() {
 	dir, err := os.Open(string(b))
 	if err != nil {

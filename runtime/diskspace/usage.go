@@ -3,7 +3,7 @@ package diskspace
 // DefaultThreshold is the percentage of use from which a disk is short of space, as for Kubernetes' kubelet.
 const DefaultThreshold = 85
 
-// ampleBytes is free space that is never short. A percentage alone would call a disk short that has a terabyte free.
+// ampleBytes of free space are always enough. A percentage alone would report a shortage with a terabyte free.
 const ampleBytes = 100 << 30
 
 // With less than this free, hardly a container can start.

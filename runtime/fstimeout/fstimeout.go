@@ -1,4 +1,4 @@
-// Package fstimeout keeps a file system that has stopped answering from holding up more than its own users.
+// Package fstimeout puts a timeout on file system calls, so that a hung file system blocks only its own users.
 //
 // A system call on such a file system cannot be cancelled. So it runs in a goroutine of its own, which the caller stops waiting for.
 // Until it has returned, further calls on that path fail at once, or their threads would pile up.
@@ -37,7 +37,7 @@ func Is(err error) bool {
 	return is
 }
 
-// Guard runs calls that may hang, and knows those that do. The zero value is ready for use.
+// Guard runs calls that may hang, and tracks the overdue calls. The zero value is ready for use.
 type Guard struct {
 	mounts mountTable
 	probes singleflight.Group // by device
@@ -46,7 +46,7 @@ type Guard struct {
 	overdue map[*call]bool
 }
 
-// call is one call on a path. device is set if it has asked a server, and so speaks for that whole file system.
+// call is one call on a path. device is set for a probe of a server; if a probe hangs, the whole device counts as hung.
 type call struct{ path, device string }
 
 // Check returns an *Error unless the file system of a path answers. The path need not exist.
@@ -80,8 +80,8 @@ func (g *Guard) Do(path string, fn func() error) error {
 	return g.Run(path, Limit, func(func()) error { return fn() })
 }
 
-// Run calls fn, which works on a path, and returns an *Error once that has taken limit. Long work calls alive after each step, which
-// starts the time anew. After an *Error fn may still be running, so the caller must not read what it writes.
+// Run calls fn, which works on path, and returns an *Error if fn takes longer than limit. Long work calls alive after
+// each step to restart the timer. After an *Error fn may still be running, so the caller must not read fn's results.
 func (g *Guard) Run(path string, limit time.Duration, fn func(alive func()) error) error {
 	return g.run(&call{path: path}, limit, fn)
 }
@@ -112,7 +112,7 @@ func (g *Guard) run(c *call, limit time.Duration, fn func(alive func()) error) e
 
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if len(done) > 0 {
+	if len(done) > 0 { // fn returned just as the timer fired
 		return <-done
 	}
 	if g.overdue == nil {
@@ -149,7 +149,7 @@ func (g *Guard) Hung() (paths []string) {
 	return slices.Compact(paths)
 }
 
-// Served reports whether a path is on a file system that has a server, which it does not ask.
+// Served reports whether a path is on a file system with a server, such as NFS or FUSE. The server is not contacted.
 func (g *Guard) Served(path string) bool {
 	if g.refusal(path, "") != nil {
 		return false
@@ -158,7 +158,8 @@ func (g *Guard) Served(path string) bool {
 	return device != ""
 }
 
-// server returns the device of a path's file system if that has a server. The way there leads over disks, which may hang too.
+// server returns the device of a path's file system if that has a server, or "". Resolving the path reads local disks,
+// which may hang too.
 func (g *Guard) server(path string) (string, error) {
 	var device string
 	if err := g.Run(path, Limit, func(func()) error { device = deviceOf(g.mounts.served(), path); return nil }); err != nil {

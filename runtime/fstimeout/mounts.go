@@ -27,14 +27,16 @@ type mountTable struct {
 	devices map[string]string
 }
 
-// served returns their devices by mount point. The map must not be modified. It is empty if /proc cannot be read.
+// served maps the mount points that have a server to their devices. The map must not be modified. It is empty if /proc
+// cannot be read.
 func (t *mountTable) served() map[string]string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
 	if t.file == nil {
 		const name = "/proc/self/mountinfo"
-		fd, err := unix.Open(name, unix.O_RDONLY|unix.O_CLOEXEC, 0) // after os.Open, Go's poller would use up the news of a change
+		// With os.Open, Go's poller would consume the POLLPRI event that signals a change.
+		fd, err := unix.Open(name, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 		if err != nil {
 			return nil
 		}
@@ -74,8 +76,8 @@ func (t *mountTable) has(device string) bool {
 // maxLinks is how many symlinks the kernel follows in one path.
 const maxLinks = 40
 
-// deviceOf returns the device of the innermost of the served mounts that a path leads through, or "". It follows symlinks only
-// until it meets the first of these, and so touches none.
+// deviceOf returns the device of the innermost mount in served that a path leads through, or "". It stops following
+// symlinks at the first such mount, so that no server is contacted.
 func deviceOf(served map[string]string, path string) (device string) {
 	at, rest := "/", strings.Split(path, "/")
 	for links := 0; len(rest) > 0; {

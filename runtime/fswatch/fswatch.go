@@ -34,7 +34,7 @@ type Watcher struct {
 	once   sync.Once
 	reader sync.WaitGroup
 
-	// These belong to the reader until that has ended.
+	// Only the reader goroutine may use these fields until it has exited.
 	changes Changes
 	err     error
 }
@@ -96,7 +96,7 @@ func (w *Watcher) run() {
 	}
 }
 
-// readQueue reads until the queue has been empty once, which a short read shows. On a busy host it does not stay so.
+// readQueue reads events until a short read shows that the queue was drained. On a busy host, EAGAIN may never come.
 func (w *Watcher) readQueue(buf []byte) error {
 	for {
 		n, err := unix.Read(w.fd, buf)

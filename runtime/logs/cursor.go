@@ -19,12 +19,12 @@ type cursor struct {
 	size       int64  // uncompressed size at the time of opening
 	off        int64  // file offset of buf[0]
 	buf        []byte // read but not yet returned
-	last       []byte // what was just before off when the end was reached; nil once reading goes on
+	last       []byte // the bytes before off when the end was reached; nil once reading goes on
 }
 
 const readSize = 32 << 10
 
-// lastSize is enough for the time with which an entry ends.
+// lastSize is the length of cursor.last. It covers the timestamp at the end of an entry.
 const lastSize = 64
 
 // before returns the bytes just before the cursor, or fewer if the file has shrunk.
@@ -34,8 +34,8 @@ func (c *cursor) before() []byte {
 	return b[:n]
 }
 
-// noteEnd is called at the end of the file, and checkEnd when reading goes on. They take the cursor back to the start of a file that
-// somebody has truncated, as logrotate does, even if it has grown again since.
+// noteEnd saves the bytes before the cursor at the end of the file. It rewinds if the file was truncated, as by
+// logrotate.
 func (c *cursor) noteEnd() (rewound bool) {
 	c.last = c.before()
 	if rewound = int64(len(c.last)) < min(c.off, lastSize); rewound {
@@ -44,6 +44,7 @@ func (c *cursor) noteEnd() (rewound bool) {
 	return rewound
 }
 
+// checkEnd rewinds if the bytes that noteEnd saved have changed: the file was truncated, and may have grown again.
 func (c *cursor) checkEnd() {
 	if c.last != nil && !bytes.Equal(c.last, c.before()) {
 		c.off = 0

@@ -265,7 +265,7 @@ func (w *Writer) forward(e Entry) error {
 	return err
 }
 
-// note begins a batch with a report of what was dropped.
+// note starts an empty buffer with an entry that reports the number of dropped entries, if any.
 func (w *Writer) note(at time.Time) {
 	if w.dropped == 0 || len(w.buf) > 0 {
 		return
@@ -317,7 +317,7 @@ func (w *Writer) commit() {
 // drop counts the entries in buf[from:] as lost.
 func (w *Writer) drop(from int, err error) {
 	w.dropped += bytes.Count(w.buf[from:], []byte{'\n'})
-	if w.noted {
+	if w.noted { // the notice is not one of the container's entries
 		w.dropped--
 	}
 	var pe *os.PathError
@@ -354,8 +354,9 @@ func (w *Writer) rotate() error {
 	return old.Close()
 }
 
-// shift renumbers the files and removes the oldest. It frees a number in both forms before the next file takes it: after a crash,
-// removeLeftovers would take a plain file beside an older compressed one for its original.
+// shift renumbers the files and removes the oldest. Both the plain and the compressed file leave a number before the
+// next file takes it. Otherwise, after a crash, removeLeftovers could mistake a plain file for the original of an older
+// compressed file, and delete it.
 func (w *Writer) shift() error {
 	last := max(w.limits.MaxFiles-1, 0)
 	for i := last; i >= 0; i-- {
@@ -385,7 +386,7 @@ func numbered(i int) string {
 	return fmt.Sprintf("%s.%d", fileName, i)
 }
 
-// Close writes what is held and closes the file.
+// Close writes the partial lines and closes the sink and the file.
 func (w *Writer) Close() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -15,7 +15,8 @@ import (
 
 const (
 	loopMajor = 7
-	// A device keeps the setting of disableDiscard for its next user. Other programs get the lowest free number, so these stay ours.
+	// A loop device keeps the setting of disableDiscard for its next user. So minictl uses high device numbers, while
+	// other programs get the lowest free number.
 	firstDevice = 1000
 	maxDevices  = 1000
 
@@ -25,8 +26,8 @@ const (
 
 // attach returns the file's loop device, which is released once it is neither open nor mounted.
 //
-// Two devices on one file would destroy it. An earlier one can outlive its mount point, as in a container's mount namespace. So each
-// device holds a lock on the file, and one that is found is used again.
+// Two loop devices on one file would corrupt the file system, and an earlier device can outlive its mount point, as in
+// a container's mount namespace. So each device holds a lock on the file, and an existing device is reused.
 func attach(file *os.File) (*os.File, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), releaseTimeout)
 	defer cancel()

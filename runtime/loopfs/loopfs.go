@@ -66,18 +66,21 @@ func (fs FileSystem) Create(size int64) error {
 	return allocate(file, size)
 }
 
+// statBlockSize is the unit of Stat_t.Blocks, in bytes.
+const statBlockSize = 512
+
 // allocate durably extends a file to at least size bytes, and fills its holes.
 func allocate(file *os.File, size int64) error {
 	var st unix.Stat_t
 	if err := unix.Fstat(fd(file), &st); err != nil {
 		return err
 	}
-	if st.Size >= size && st.Blocks*512 >= st.Size {
+	if st.Size >= size && st.Blocks*statBlockSize >= st.Size {
 		return nil
 	}
 
 	size = max(size, st.Size)
-	err := diskspace.Fits(diskspace.Of(fd(file)), max(0, size-st.Blocks*512))
+	err := diskspace.Fits(diskspace.Of(fd(file)), max(0, size-st.Blocks*statBlockSize))
 	if err == nil {
 		err = unix.Fallocate(fd(file), 0, 0, size)
 	}
@@ -123,7 +126,7 @@ func (fs FileSystem) Mount() error {
 	}
 	defer device.Close()
 
-	// A copy of the data root has the same UUID. It is attach that prevents two mounts of one file.
+	// nouuid is needed because a copy of the data root has the same UUID. attach prevents two mounts of one file.
 	switch err := unix.Mount(device.Name(), fs.Dir, "xfs", 0, "nouuid"); {
 	case errors.Is(err, unix.ENODEV):
 		return fmt.Errorf("mount %s: the kernel lacks the module xfs", fs.File)

@@ -19,8 +19,8 @@ func headroom(used int64) int64 { return max(minHeadroom, used/2) }
 // SizeFor returns the size of a new file system for some bytes of data.
 func SizeFor(data int64) int64 { return (data + headroom(data)) / sizeStep * sizeStep }
 
-// growthFor returns how many bytes to add to a file system. It never gets more free space than the disk is left with. So it
-// cannot fill the disk with headroom, and is nearly full only if the disk is.
+// growthFor returns how many bytes to add to a file system. Growth never leaves the file system with more free space
+// than the disk. So headroom cannot fill the disk, and the file system is nearly full only if the disk is.
 func growthFor(used, free, freeOnDisk int64) int64 {
 	if free >= headroom(used)/2 {
 		return 0

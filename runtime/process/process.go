@@ -15,7 +15,7 @@ type Process struct {
 	Args    []string
 	Dir     string   // the working directory
 	Written []string // the regular files that it has open for writing
-	Locked  []string // those of them on which it holds a lock
+	Locked  []string // the files in Written on which the process holds a lock
 }
 
 // InContainer returns the processes that share the mount namespace of pid, which includes those of exec.
@@ -74,7 +74,7 @@ func writtenFiles(dir string) (written, locked []string) {
 // isOpenForWriting goes by the permissions of a descriptor's link, which show the mode in which the file was opened.
 func isOpenForWriting(link string) bool {
 	info, err := os.Lstat(link)
-	return err == nil && info.Mode().Perm()&0o200 != 0
+	return err == nil && info.Mode().Perm()&unix.S_IWUSR != 0
 }
 
 // isNamedRegularFile uses cached attributes only, because the file's server may not answer.

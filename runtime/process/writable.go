@@ -110,14 +110,16 @@ func addMapped(inodes map[uint64]bool, dir string) error {
 		return err
 	}
 	for line := range strings.Lines(string(maps)) {
+		const permissionsField, inodeField, pathField = 1, 4, 5
 		fields := strings.Fields(line) // addresses, permissions, offset, device, inode, path
-		if len(fields) < 6 || !strings.HasSuffix(fields[1], "s") {
+		isSharedFile := len(fields) > pathField && strings.HasSuffix(fields[permissionsField], "s")
+		if !isSharedFile {
 			continue
 		}
-		if fields[5] == ioURing {
+		if fields[pathField] == ioURing {
 			return errIOURing
 		}
-		inode, err := strconv.ParseUint(fields[4], 10, 64)
+		inode, err := strconv.ParseUint(fields[inodeField], 10, 64)
 		if err != nil {
 			return err
 		}

@@ -71,7 +71,7 @@ func fail(err error, code int) int {
 	return code
 }
 
-// skippedPIDs is more than the IDs of the Go runtime's threads vary from one start to the next.
+// skippedPIDs exceeds the amount by which the Go runtime's thread IDs vary between starts.
 const skippedPIDs = 16
 
 // skipPIDs leaves a gap between the IDs of the init's threads and the program's pid. Otherwise a pid file from before a crash could name

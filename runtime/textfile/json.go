@@ -127,6 +127,7 @@ func explainSyntax(text []byte, at int, err error) error {
 		hint = fmt.Sprintf("%c is no quotation mark here: want \"", r)
 	case r == '\u00a0' || r == '\u200b' || r == '\ufeff' || r == '\u2003':
 		hint = fmt.Sprintf("an invisible character (%U), often copied from web pages: retype this line", r)
+	// A string directly follows the end of a value. "e" and "l" are the last letters of true, false and null.
 	case r == '"' && slices.Contains([]byte(`"}]el0123456789`), last):
 		line, hint = lineAt(text, len(before)), "a comma is missing at the end of the line"
 	case r == '\n' && bytes.Count(text[bytes.LastIndexByte(text[:at], '\n')+1:at], []byte{'"'})%2 == 1:

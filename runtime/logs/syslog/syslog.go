@@ -46,6 +46,13 @@ const (
 	retryDelay = 10 * time.Second
 )
 
+// Facilities of RFC 5424, section 6.2.1.
+const (
+	facilityDaemon = 3
+	maxFacility    = 23
+	facilityShift  = 3 // a priority holds the facility above the bits of the severity
+)
+
 // schemeTLS is TCP with TLS.
 const schemeTLS = "tcp+tls"
 
@@ -59,10 +66,10 @@ type Config struct {
 
 // Parse reads the options. It opens nothing.
 func Parse(o map[string]string) (c Config, err error) {
-	c = Config{facility: 3, format: o[optFormat], tls: o} // 3 is daemon
+	c = Config{facility: facilityDaemon, format: o[optFormat], tls: o}
 	if f := o[optFacility]; f != "" {
 		if c.facility = slices.Index(facilities(), f); c.facility < 0 {
-			if c.facility, err = strconv.Atoi(f); err != nil || c.facility < 0 || c.facility > 23 {
+			if c.facility, err = strconv.Atoi(f); err != nil || c.facility < 0 || c.facility > maxFacility {
 				return c, fmt.Errorf("invalid syslog facility %q: want one of %s, or 0 to 23", f, strings.Join(facilities(), ", "))
 			}
 		}
@@ -202,9 +209,9 @@ func (w *Writer) Send(at time.Time, fromStderr, _ bool, line []byte) error {
 
 // message formats a line exactly as docker's driver does.
 func (w *Writer) message(at time.Time, fromStderr bool, line string) string {
-	priority, pid := w.c.facility<<3|severityInfo, os.Getpid()
+	priority, pid := w.c.facility<<facilityShift|severityInfo, os.Getpid()
 	if fromStderr {
-		priority = w.c.facility<<3 | severityError
+		priority = w.c.facility<<facilityShift | severityError
 	}
 
 	var out string

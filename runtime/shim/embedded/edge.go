@@ -72,8 +72,8 @@ func edgeFiles() (map[string][]byte, error) {
 	return map[string][]byte{EdgeProgram: text}, err
 }
 
-// ownFiles returns the running program, which a plain go build has instead of the proxy. With cgo it needs its loader, and in /lib
-// the libraries that it has loaded.
+// ownFiles returns a root file system with the running program as the proxy, because a plain go build embeds no proxy.
+// With cgo, the result includes the dynamic loader and, in /lib, the loaded libraries.
 func ownFiles() (map[string][]byte, error) {
 	text, err := os.ReadFile("/proc/self/exe")
 	if err != nil {
@@ -106,7 +106,7 @@ func ownFiles() (map[string][]byte, error) {
 	return root, err
 }
 
-// addLibrary ignores what is no library.
+// addLibrary adds a shared library to root under its SONAME. Other files are ignored.
 func addLibrary(root map[string][]byte, path string) {
 	lib, err := elf.Open(path)
 	if err != nil {
@@ -116,6 +116,6 @@ func addLibrary(root map[string][]byte, path string) {
 
 	names, _ := lib.DynString(elf.DT_SONAME)
 	for _, name := range names {
-		root["lib/"+name], _ = os.ReadFile(path) // the loader names one that is damaged
+		root["lib/"+name], _ = os.ReadFile(path) // the loader reports a damaged library
 	}
 }

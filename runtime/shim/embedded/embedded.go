@@ -99,7 +99,8 @@ func unpack(gz []byte, dir, name string, mode os.FileMode) (string, error) {
 	}
 
 	// gzip ends with the content's checksum and size, so an intact copy is recognized without decompressing.
-	checksum := binary.LittleEndian.Uint32(gz[len(gz)-8:])
+	const gzipTrailerSize = 8
+	checksum := binary.LittleEndian.Uint32(gz[len(gz)-gzipTrailerSize:])
 	path := pathOf(dir, name, gz)
 	return path, place(path, z, checksum, mode)
 }
