@@ -66,10 +66,10 @@ func compare(hosts []host, earliest time.Time) (faults []Fault) {
 	return faults
 }
 
-// group is hosts whose clocks agree with the first one's.
+// group holds hosts that agree on the time with the group's first host.
 type group []host
 
-// strongest returns the group that has most in its favour, and the other hosts.
+// strongest returns the group that ranks highest by group.compare, and the other hosts.
 func strongest(hosts []host) (best group, rest []host) {
 	for _, center := range hosts {
 		g, others := group{center}, []host(nil)
@@ -88,7 +88,7 @@ func strongest(hosts []host) (best group, rest []host) {
 	return best, rest
 }
 
-// compare counts first the hosts that have no doubt of their clocks.
+// compare ranks two groups by their number of hosts that are not Doubtful, and then by size.
 func (g group) compare(o group) int {
 	return cmp.Or(cmp.Compare(g.sure(), o.sure()), cmp.Compare(len(g), len(o)))
 }

@@ -8,28 +8,28 @@ import (
 )
 
 const (
-	// longestRest is how long a host may have been off without a doubt of its clock.
-	longestRest = 30 * 24 * time.Hour
-	// longestDoubt is how long a clock must keep its new time to be believed, if nothing confirms that.
+	// maxDowntime is the longest gap since the saved time that counts as downtime, and not as a clock step.
+	maxDowntime = 30 * 24 * time.Hour
+	// longestDoubt is the time after which a clock step is accepted even without confirmation.
 	longestDoubt = 24 * time.Hour
 	saveEvery    = time.Hour
 )
 
-// memory is the time that this host believes: its wall clock's, but for steps that nothing has confirmed.
+// memory tracks the believed time: this host's wall clock, without any steps (jumps) that are still unconfirmed.
 type memory struct {
 	believed running
-	rest     time.Duration // how far that may lag, since the daemon was off
-	saved    running       // what the file would say if it ran on
+	rest     time.Duration // how far believed may lag because the daemon was off
+	saved    running       // the last saved time, plus the time since
 }
 
-// recall returns the memory of a daemon that starts at now. A missing or damaged file raises no doubt.
+// recall loads the believed time from file. If the file is missing or damaged, now is believed.
 func recall(file string, now time.Time) memory {
 	var last time.Time
 	text, err := os.ReadFile(file)
 	if err != nil || last.UnmarshalText(text) != nil {
 		return memory{believed: runFrom(now)}
 	}
-	return memory{believed: runFrom(last), rest: longestRest}
+	return memory{believed: runFrom(last), rest: maxDowntime}
 }
 
 func remember(file string, t time.Time) error {
@@ -44,7 +44,8 @@ func (m *memory) step(now time.Time) time.Duration {
 	return 0
 }
 
-// observe believes the wall clock unless it is in doubt, and reports whether now is to be saved.
+// observe adopts now as the believed time, unless the clock has made a recent, unconfirmed step. It reports whether the
+// caller should save now to the file.
 func (m *memory) observe(now time.Time, confirmed bool) (save bool) {
 	if m.step(now) != 0 && !confirmed && time.Since(m.believed.at) < longestDoubt {
 		return false

@@ -24,7 +24,7 @@ const (
 	callTimeout = 5 * time.Second // a reading is off by half of this at most
 )
 
-// reading is what a host says of its clock.
+// reading is a host's report of its own clock.
 type reading struct {
 	Time     time.Time `json:"time"`
 	Doubtful bool      `json:"doubtful,omitempty"` // it was never set, or has stepped
@@ -58,7 +58,7 @@ type Watch struct {
 	others map[node.ID]sample
 }
 
-// sample is what came of asking a member.
+// sample is the result of the last request for a member's time.
 type sample struct {
 	name     string
 	asked    time.Time
@@ -73,7 +73,7 @@ func runFrom(t time.Time) running { return running{t.Round(0), time.Now()} }
 func (r running) isSet() bool     { return !r.at.IsZero() }
 func (r running) now() time.Time  { return r.was.Add(time.Since(r.at)) }
 
-// New returns a Watch that remembers what an earlier one has believed.
+// New returns a Watch that starts from the time saved in cfg.File.
 func New(cfg Config) *Watch {
 	w := &Watch{cfg: cfg, others: map[node.ID]sample{}}
 	w.memory = recall(cfg.File, w.now())
@@ -159,7 +159,8 @@ func (w *Watch) ask(ctx context.Context, id node.ID) {
 	}
 }
 
-// reconsider returns the time that this host believes, and whether to save it.
+// reconsider checks the wall clock against the time service and the other members. It returns the current time, and
+// whether to save that as the believed time.
 func (w *Watch) reconsider() (believed time.Time, save bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -184,7 +185,7 @@ func (w *Watch) answers() (all []host) {
 	return all
 }
 
-// TimeOf returns what a member's clock shows, if that is known. This host's stands in for that of a release which does not tell.
+// TimeOf returns a member's wall clock time, if known. If the member is too old to report it, this host's time is used.
 func (w *Watch) TimeOf(id node.ID) (_ time.Time, known bool) {
 	if n, _ := w.cfg.Host.Node(id); !n.Supports(node.FeatureClockCheck) {
 		return w.now(), true

@@ -26,8 +26,9 @@ const (
 	askEvery     = 2 * time.Second
 	confessEvery = 10 * time.Second
 
-	// calm is how long refusals raise no doubt after a change of address or standing. Gossip takes seconds to give the old address up.
-	calm = 15 * time.Second
+	// refusalGrace is how long this host ignores being refused as a clone after a change of address or standing. Gossip
+	// takes seconds to forget the old address.
+	refusalGrace = 15 * time.Second
 )
 
 // Config is what a Guard is built from.
@@ -44,7 +45,8 @@ type Config struct {
 	Become func(ctx context.Context, id node.ID, change func(*statedir.State)) error
 }
 
-// Guard decides this machine's standing, and answers other machines that ask about theirs. It is safe for concurrent use.
+// Guard decides this machine's standing: whether it is the real member, or a clone started from a copy of the member's
+// disk. It also answers other machines' inquiries. It is safe for concurrent use.
 type Guard struct {
 	cfg    Config
 	memory *memory
@@ -56,7 +58,7 @@ type Guard struct {
 	vacant time.Time // since when nothing has spoken against this machine; guarded by turn
 
 	mu      sync.Mutex
-	changed time.Time // see calm
+	changed time.Time // see refusalGrace
 }
 
 // New returns a Guard, which decides nothing until Run.
@@ -81,7 +83,8 @@ func (g *Guard) Start(ctx context.Context, newAddress bool) error {
 	return nil
 }
 
-// MayMove reports whether this host may take a new address now. A machine that was cloned with its memory notices no other change.
+// MayMove reports whether this host may take a new address now. It rechecks the hardware identifiers, because a new
+// address is the only change that a machine notices if it was cloned while running.
 func (g *Guard) MayMove() bool {
 	if g.cfg.Local.State().Standing != machine.Host {
 		return false
@@ -107,10 +110,10 @@ func (g *Guard) noteChange() {
 func (g *Guard) justChanged() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return time.Since(g.changed) < calm
+	return time.Since(g.changed) < refusalGrace
 }
 
-// Run follows up doubts until ctx ends.
+// Run rechecks this machine's standing whenever there is a sign that it is a clone, until ctx ends.
 func (g *Guard) Run(ctx context.Context) {
 	var doubter node.ID
 	for {
@@ -152,7 +155,7 @@ func (g *Guard) inTurn(ctx context.Context, do func(statedir.State) error) error
 	}
 }
 
-// doubt has the host stand back if there is reason to. by is the member that has refused it as a copy, if any.
+// doubt takes this machine out of the cluster if it may be a clone. by is the member that has refused it, if any.
 func (g *Guard) doubt(ctx context.Context, st statedir.State, by node.ID) error {
 	switch {
 	case !st.Clustered:
@@ -165,7 +168,7 @@ func (g *Guard) doubt(ctx context.Context, st statedir.State, by node.ID) error 
 		return g.become(ctx, st, machine.Waiting)
 	}
 
-	// The only manager has nobody but workers to tell it, whose word must not stop it.
+	// A worker's refusal alone must not stop a host. But a sole manager hears only from workers, so verify the claim.
 	g.noteChange()
 	if g.findSuccessor(ctx, st, by) {
 		return g.become(ctx, st, machine.Copy)
@@ -173,7 +176,7 @@ func (g *Guard) doubt(ctx context.Context, st statedir.State, by node.ID) error 
 	return nil
 }
 
-// ask is one round of a waiting machine.
+// ask sends one inquiry for a Waiting machine, and changes the standing if the replies decide it.
 func (g *Guard) ask(ctx context.Context, st statedir.State) error {
 	switch found := g.inquire(ctx, st, machine.Ask); {
 	case ctx.Err() != nil:
@@ -221,7 +224,7 @@ func (g *Guard) Withdraw(ctx context.Context, leave func() error) error {
 	return err
 }
 
-// succeed makes this machine the host in another's place. moves is the most that a member knows of.
+// succeed makes this machine the member, replacing the old machine. moves is the highest known node.Node.Moves.
 func (g *Guard) succeed(ctx context.Context, was statedir.State, moves int) error {
 	g.noteChange()
 	g.cfg.Log.Warn("this machine takes the place of the one whose disk it has", "name", was.Self.Name)

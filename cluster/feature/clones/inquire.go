@@ -19,7 +19,7 @@ const (
 	searchTimeout  = 2 * time.Second
 	inquiryTimeout = searchTimeout + 3*time.Second
 
-	// maxMoves bounds what a worker can add to the count.
+	// maxMoves limits how far one reply can raise node.Node.Moves, because a worker may lie.
 	maxMoves = 1000
 )
 
@@ -31,8 +31,8 @@ type findings struct {
 	isolated bool // there are members to ask, and none is within reach
 }
 
-// inquire asks all members that can be dialled, and whatever is at the host's own address: the one on this disk, and any that a
-// member knows, since the host may have moved after the disk was copied.
+// inquire asks all dialable members whether this machine is a clone. It also looks for the original host at the address
+// on this disk and at each address that a member reports, since the host may have moved after the disk was copied.
 func (g *Guard) inquire(ctx context.Context, st statedir.State, why machine.Purpose) findings {
 	var (
 		q       = g.inquiry(st, why)
@@ -80,7 +80,8 @@ func (g *Guard) inquire(ctx context.Context, st statedir.State, why machine.Purp
 			if err != nil {
 				return
 			}
-			if n.IsWorker() && (!q.Foreign || why == machine.Claim) { // its word may only add to a doubt that the marks have raised
+			// A worker's ruling counts only if the hardware has changed, and never against an operator's claim.
+			if n.IsWorker() && (!q.Foreign || why == machine.Claim) {
 				r.Ruling = machine.Vacant
 			}
 			note(r)
@@ -94,7 +95,8 @@ func (g *Guard) inquire(ctx context.Context, st statedir.State, why machine.Purp
 	return found
 }
 
-// findSuccessor reports whether a machine with this host's key and more moves answers where a member says that the host is.
+// findSuccessor asks a member for this node's address. It reports whether a machine that has replaced this one answers
+// there: a machine with the same key and a higher node.Node.Moves.
 func (g *Guard) findSuccessor(ctx context.Context, st statedir.State, member node.ID) bool {
 	q := g.inquiry(st, machine.Locate)
 	n, _ := g.cfg.Local.Node(member)
@@ -152,12 +154,14 @@ func (g *Guard) Reply(ctx context.Context, id node.ID, from netip.Addr, q machin
 	return r
 }
 
-// rule says whether a machine, whose port is closed, may be the host n.
+// rule decides whether the inquiring machine may be the member n. That machine's port is closed, so any daemon that
+// answers with n's key is on another machine.
 func (g *Guard) rule(ctx context.Context, n node.Node, from netip.Addr, q machine.Inquiry) machine.Ruling {
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
 
-	inItsPlace := !n.DialOut && (from == n.Addr.Addr() || from == n.LocalAddr().Addr()) // then it is what answers there
+	// At the member's own address, the host that answers probes is the inquiring machine itself.
+	hasSameAddress := !n.DialOut && (from == n.Addr.Addr() || from == n.LocalAddr().Addr())
 	switch {
 	case g.cfg.Peers.Answers(ctx, n.ID):
 		return machine.Taken
@@ -167,7 +171,7 @@ func (g *Guard) rule(ctx context.Context, n node.Node, from netip.Addr, q machin
 		return machine.Excluded
 	case !q.Foreign && q.Moves < n.Moves && q.Epoch == g.cfg.Local.State().Epoch: // a restored backup counts anew
 		return machine.Excluded
-	case !inItsPlace && g.cfg.Peers.StateOf(n.ID).HostUp():
+	case !hasSameAddress && g.cfg.Peers.StateOf(n.ID).HostUp():
 		return machine.Unsure
 	}
 	return machine.Vacant

@@ -20,9 +20,9 @@ import (
 )
 
 const (
-	// maxCopies is how many copies of one member are remembered, and how many are named.
+	// maxCopies limits the clones of one member that are saved, and that Copies lists.
 	maxCopies = 16
-	// namedFor is how long a copy is named after it was last heard. One that is deleted needs no command.
+	// namedFor is how long Copies lists a clone after its last message, so a deleted clone disappears by itself.
 	namedFor = 3 * confessEvery
 )
 
@@ -32,7 +32,7 @@ type Clone struct {
 	Addr netip.Addr // that it calls from
 }
 
-// Copies returns those that have been heard lately, sorted.
+// Copies returns the clones that have reported themselves recently, sorted.
 func (g *Guard) Copies() []Clone {
 	members, m := g.cfg.Local.Known(), g.memory
 
@@ -49,7 +49,7 @@ type file struct {
 	Copies map[node.ID][]machine.Marks `json:"copies,omitempty"` // the oldest first
 }
 
-// memory is what a host knows of machines: its own, and the copies of members. It needs no leader.
+// memory holds the hardware identifiers (marks) of this machine and of known clones. It is local, and needs no leader.
 type memory struct {
 	path string
 	log  *slog.Logger
@@ -75,7 +75,7 @@ func load(path string, log *slog.Logger) *memory {
 	return m
 }
 
-// save needs m.mu held. What cannot be saved still holds until the daemon ends.
+// save writes the file. After a failure the data stays in effect until the daemon exits. The caller holds m.mu.
 func (m *memory) save() {
 	b, err := json.Marshal(m.file)
 	if err == nil {
@@ -116,7 +116,7 @@ func (m *memory) knows(of node.ID, marks machine.Marks) bool {
 	return slices.ContainsFunc(m.file.Copies[of], sameAs(marks))
 }
 
-// hear notes a copy, and reports whether it is news. Its marks are kept only if they tell it from the host.
+// hear records a clone, and reports whether it is new. Its marks are saved only if they differ from the original's.
 func (m *memory) hear(of node.ID, from netip.Addr, q machine.Inquiry, members map[node.ID]node.Node) (news bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -142,13 +142,13 @@ func (m *memory) hear(of node.ID, from netip.Addr, q machine.Inquiry, members ma
 	return !known
 }
 
-// expire needs m.mu held.
+// expire drops the clones of former members, and stops listing silent clones. The caller holds m.mu.
 func (m *memory) expire(members map[node.ID]node.Node) {
 	maps.DeleteFunc(m.heard, func(c Clone, at time.Time) bool { return members[c.Of].ID == "" || time.Since(at) > namedFor })
 	maps.DeleteFunc(m.file.Copies, func(of node.ID, _ []machine.Marks) bool { return members[of].ID == "" })
 }
 
-// forget is for a machine that is no copy any more.
+// forget drops a machine that is no longer a clone.
 func (m *memory) forget(of node.ID, from netip.Addr, marks machine.Marks) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

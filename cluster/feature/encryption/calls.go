@@ -55,14 +55,14 @@ func (k *Reconciler) serveKey(ctx context.Context, key node.TunnelKey) (struct{}
 	return struct{}{}, nil
 }
 
-// A member may tell keyBurst keys at once, and then one every keyInterval. Each reconfigures the tunnel, and holds this host's
-// own change of keys back for a while. A key that is refused still arrives with its host's record.
+// A member may announce keyBurst keys at once, and then one every keyInterval. Each key reconfigures the tunnel, and
+// delays this host's own key rotation. A refused key still arrives later with the member's node record.
 const (
 	keyBurst    = 10
 	keyInterval = 10 * time.Second
 )
 
-// hear notes a member's key, unless it has told too many.
+// hear records a key that a member has announced, unless the member exceeds the rate limit.
 func (k *Reconciler) hear(id node.ID, key node.TunnelKey) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -88,7 +88,7 @@ func (k *Reconciler) serveReport(context.Context, struct{}) (Report, error) {
 	return k.report(t), nil
 }
 
-// report adds to the tunnel's own what keeps this host from following, such as a full disk.
+// report returns the tunnel's report. If that has no fault, it adds the last error of Follow, such as a full disk.
 func (k *Reconciler) report(t Tunnel) Report {
 	r := t.Report()
 
@@ -115,8 +115,8 @@ func (k *Reconciler) ask(ctx context.Context) map[node.ID]Report {
 	return reports
 }
 
-// away names the hosts that answer through the tunnel while their daemons do not, and so would not hear of a new key. Gossip
-// alone cannot tell: it notices a stop late, and takes a host that only dials out for gone.
+// away names the hosts that seem up although their daemons do not answer. Such hosts would miss a new key. Gossip alone
+// cannot tell: it notices a stopped daemon late, and then takes a dial-out host for dead.
 func (k *Reconciler) away(ctx context.Context) (names []string) {
 	t := k.device()
 	if t == nil {

@@ -115,7 +115,7 @@ func TestQueue(t *testing.T) {
 			if q.due(ahead, false) {
 				t.Fatalf("due behind %d hosts in a queue that moves", ahead)
 			}
-			<-time.After(patience - time.Second)
+			<-time.After(maxTurnWait - time.Second)
 		}
 
 		if <-time.After(time.Second); !q.due(1, false) {
@@ -130,7 +130,7 @@ func TestQueue(t *testing.T) {
 func TestQueueWaitsOnceForADaemon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var first, second queue
-		for range patience / time.Second {
+		for range maxTurnWait / time.Second {
 			if first.due(0, true) || second.due(1, true) {
 				t.Fatal("due while a daemon has only just gone")
 			}

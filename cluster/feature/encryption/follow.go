@@ -15,7 +15,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// Follow brings this host in line with the settings now, and its record in line with the host.
+// Follow applies the cluster's encryption settings to this host's key and tunnel, and then updates its node record.
 func (k *Reconciler) Follow(ctx context.Context) error {
 	select {
 	case k.turn <- struct{}{}:
@@ -51,7 +51,7 @@ func (k *Reconciler) Follow(ctx context.Context) error {
 		set.MTU = st.PathMTU
 	}
 
-	if tunnel != nil && recorded && k.cfg.Host.Listening() { // else it could tell nobody
+	if tunnel != nil && recorded && k.cfg.Host.Listening() { // a new key must be announced
 		if err := k.followKey(ctx, tunnel, set); err != nil {
 			return err
 		}
@@ -99,7 +99,7 @@ func (k *Reconciler) followKey(ctx context.Context, tunnel Tunnel, set Settings)
 	return nil
 }
 
-// followPhase saves what else the settings ask of this host, and then has the tunnel follow.
+// followPhase saves the phase and the MTU of the settings in this host's state, and applies them to the tunnel.
 func (k *Reconciler) followPhase(ctx context.Context, tunnel Tunnel, set Settings) error {
 	userspace := tunnel != nil && tunnel.Report().Userspace
 	follow := func(st *statedir.State) {
@@ -116,13 +116,14 @@ func (k *Reconciler) followPhase(ctx context.Context, tunnel Tunnel, set Setting
 		return nil
 	}
 
-	// Users act on the word that a host encrypts, so its packets move first.
+	// Users rely on the Encrypted flag, so move the traffic into the tunnel before saving the flag.
 	if tunnel != nil && now.Self.Tunnel.Encrypted && !was.Self.Tunnel.Encrypted {
 		k.mu.Lock()
 		k.switched = was.Self.ID
 		k.mu.Unlock()
 
-		// A network that fails has lost its plain path all the same, and must not keep the host from encrypting after a boot.
+		// Ignore the error: a network that fails has lost its unencrypted path anyway, and the flag must be saved so
+		// that the host encrypts after a reboot.
 		_ = tunnel.Apply(ctx)
 		k.cfg.Log.Info("this host encrypts from now on")
 	}
@@ -167,8 +168,8 @@ func (k *Reconciler) publish(ctx context.Context) error {
 	return node.Update(ctx, k.cfg.Store, func() node.Node { return k.cfg.Host.State().Self })
 }
 
-// hasTurn reports whether this host may replace its key now. Its calls also open the connections, for packets wait from the
-// switch until the others are told.
+// hasTurn reports whether this host may replace its key now. Its calls also open the connections to the other hosts in
+// advance, because traffic stalls from the change of key until those hosts are told.
 func (k *Reconciler) hasTurn(ctx context.Context, generation uint64) bool {
 	away := k.away(ctx)
 
@@ -188,22 +189,22 @@ func (k *Reconciler) ahead(generation uint64) (count int) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 
-	if time.Since(k.heard) < settle {
+	if time.Since(k.heard) < keySettleTime {
 		count++
 	}
 
 	return count
 }
 
-// settle is how long a host's turn lasts after it has told its key. The next key would drop the packets that still wait for
-// the handshakes.
-const settle = 2 * time.Second
+// keySettleTime is the wait after another host has announced a key. An earlier change of key would drop the packets
+// that still wait for the handshakes.
+const keySettleTime = 2 * time.Second
 
-// patience is how long a host waits for a daemon that is away, and in a queue that does not move. No member may keep the others
-// from replacing their keys.
-const patience = time.Minute
+// maxTurnWait is how long a host waits for a stopped daemon, and in a queue that does not move. No member may keep the
+// others from replacing their keys.
+const maxTurnWait = time.Minute
 
-// queue is this host's place among those that replace their keys.
+// queue tracks this host's position in a key rotation, in which the hosts replace their keys one at a time.
 type queue struct {
 	ahead        int
 	began, moved time.Time
@@ -216,12 +217,12 @@ func (q *queue) due(ahead int, away bool) bool {
 		*q = queue{ahead: ahead, began: now, moved: now}
 	}
 
-	held := away && now.Sub(q.began) < patience
+	held := away && now.Sub(q.began) < maxTurnWait
 	if held || ahead < q.ahead {
 		q.ahead, q.moved = ahead, now
 	}
 
-	if held || ahead > 0 && now.Sub(q.moved) < patience {
+	if held || ahead > 0 && now.Sub(q.moved) < maxTurnWait {
 		return false
 	}
 

@@ -29,7 +29,7 @@ func newKey(owner node.ID, generation uint64) (seed []byte, public node.TunnelKe
 
 func claim(owner node.ID) []byte { return []byte("minictl tunnel key of " + owner) }
 
-// privateKey converts a seed (RFC 8032 section 5.1.5).
+// privateKey derives the X25519 private key from a seed, by hashing and clamping it (RFC 8032 section 5.1.5).
 func privateKey(seed []byte) Key {
 	sum := sha512.Sum512(seed)
 	key := Key(sum[:32])

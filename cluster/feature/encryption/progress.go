@@ -14,7 +14,8 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// Progress says, a sentence each, what keeps the last Update from being complete. It fails if that was called off.
+// Progress returns one sentence for each reason why the last Update is incomplete. It fails if encryption is off, as it
+// is after a canceled switch.
 func (k *Reconciler) Progress(ctx context.Context) ([]string, error) {
 	set, _, _, err := read(ctx, k.cfg.Store, true)
 	if err != nil {
@@ -107,8 +108,8 @@ func obstacles(nodes map[node.ID]node.Node, reports map[node.ID]Report) (out []s
 	return out
 }
 
-// lagging names the hosts that have yet to encrypt, or to replace their keys, or else the daemons for which those wait. A host
-// that is down gets a new key when it returns.
+// lagging names the hosts that have yet to encrypt or to replace their keys. If stopped daemons delay the new keys, it
+// names those daemons instead. A host that is down gets a new key when it returns.
 func (k *Reconciler) lagging(ctx context.Context, nodes map[node.ID]node.Node, generation uint64) (out []string) {
 	var old []string
 	for _, n := range hosts(nodes) {

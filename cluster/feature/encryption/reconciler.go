@@ -55,9 +55,9 @@ type Reconciler struct {
 
 	mu       sync.Mutex
 	tunnel   Tunnel                     // nil until Start
-	told     map[node.ID]node.TunnelKey // what members have said of their keys, ahead of their records
-	heard    time.Time                  // when one last did
-	rested   map[node.ID]time.Time      // when each may tell keyBurst keys again
+	told     map[node.ID]node.TunnelKey // announced keys that are not in the node records yet
+	heard    time.Time                  // when a member last announced a key
+	rested   map[node.ID]time.Time      // when each member may announce keyBurst keys again
 	switched node.ID                    // this host, from when it begins to move its packets
 	fault    string                     // why Follow fails
 }
@@ -92,7 +92,7 @@ type Keys struct {
 	MTU       int             // see Settings
 }
 
-// Keys needs neither the store nor other members, so that a host encrypts from the moment it boots.
+// Keys returns the tunnel's configuration. It needs neither the store nor other members, so a host encrypts from boot.
 func (k *Reconciler) Keys() Keys {
 	st := k.cfg.Host.State()
 	if !st.Clustered {
@@ -209,7 +209,7 @@ func (k *Reconciler) Run(ctx context.Context) {
 	}
 }
 
-// noteFault keeps the outcome of Follow for the reports, and logs a new failure. Waiting for a leader is none.
+// noteFault saves the result of Follow for reports, and logs a new failure. It ignores conflicts and a missing leader.
 func (k *Reconciler) noteFault(ctx context.Context, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -46,7 +46,7 @@ func read(ctx context.Context, s store.Store, fresh bool) (set Settings, unchang
 	return set, unchanged, unchanged.Rev != 0, err
 }
 
-// given returns the settings in effect: a manager that encrypts outweighs a store that has forgotten it.
+// given returns the effective settings. If any manager encrypts, the phase is On, even if the store has lost that.
 func (set Settings) given(nodes map[node.ID]node.Node) Settings {
 	if node.ManagerEncrypts(nodes) {
 		set.Phase = On
@@ -96,8 +96,8 @@ func (set Settings) with(c Change, nodes map[node.ID]node.Node) (Settings, error
 	return set, checkMembers(nodes)
 }
 
-// newestKey returns the highest generation of the hosts' keys, which is ahead of a store that was restored. It ignores a record
-// that would use the numbers up.
+// newestKey returns the highest generation of the hosts' keys, which may exceed that of a restored store. It ignores
+// huge generations, so that a bad record cannot overflow the counter.
 func newestKey(nodes map[node.ID]node.Node) (generation uint64) {
 	for _, n := range nodes {
 		if n.Tunnel.Generation < math.MaxUint32 {
@@ -130,7 +130,7 @@ func checkMembers(nodes map[node.ID]node.Node) error {
 	return node.Require(nodes, node.FeatureEncryption, "encryption or a data path MTU")
 }
 
-// twinOf returns another node with the same number.
+// twinOf returns another node with the same ID.Number, and therefore the same address in the tunnel.
 func twinOf(id node.ID, nodes map[node.ID]node.Node) (node.Node, bool) {
 	for _, n := range nodes {
 		if n.ID != id && n.ID.Number() == id.Number() {

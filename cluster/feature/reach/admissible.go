@@ -48,7 +48,7 @@ func dialOutObstacle(n node.Node, nodes map[node.ID]node.Node) string {
 	return strings.Join(steps, ", and ")
 }
 
-// howToEncrypt says what a cluster in clear needs.
+// howToEncrypt returns advice for the operator of an unencrypted cluster.
 func howToEncrypt(nodes map[node.ID]node.Node) string {
 	for _, n := range nodes {
 		if n.Tunnel.Preparing() && !n.IsWorker() {

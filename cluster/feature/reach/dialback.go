@@ -15,7 +15,7 @@ import (
 	"github.com/minictl/minictl/cluster/network/transport"
 )
 
-// request asks a manager to dial back.
+// request asks a manager to connect back to a joining host, to find an address at which the host is reachable.
 type request struct {
 	Token   string     `json:"token"` // the join token's secret
 	Secret  secret     `json:"secret"`
@@ -97,8 +97,8 @@ func (c *Checker) serveDialBack(ctx context.Context, r request) (verdict, error)
 // source returns the caller's address as a record would have it.
 func source(ctx context.Context) netip.Addr { return rpc.Source(ctx).Unmap().WithZone("") }
 
-// needed returns the managers that a joining host cannot do without: this one and the leader. If only their own LAN can dial
-// those, one of the others speaks for the rest of the cluster.
+// needed returns the managers that must be able to connect with a joining host: this one and the leader. If both only
+// dial out, it adds a live manager that can be dialled, to represent the hosts outside their LAN.
 func (c *Checker) needed() []node.Node {
 	needed := []node.Node{c.cfg.Local.Self()}
 	id, _ := c.cfg.Leader()
@@ -123,7 +123,7 @@ func (c *Checker) locate(ctx context.Context, tr *transport.Transport, j joiner)
 		return c.locateBehindNAT(ctx, tr, j)
 	}
 
-	if err := c.probe(ctx, tr, j.at(j.Node.Addr), patience); err != nil {
+	if err := c.probe(ctx, tr, j.at(j.Node.Addr), probeTimeout); err != nil {
 		return verdict{}, errUnreached(c.cfg.Local.Self(), j, err)
 	}
 	return verdict{}, nil
@@ -138,9 +138,9 @@ func (c *Checker) locateBehindNAT(ctx context.Context, tr *transport.Transport, 
 	defer cancel()
 
 	own := make(chan error, 1)
-	wg.Go(func() { own <- c.probe(ctx, tr, j.at(j.Node.Addr), haste) })
+	wg.Go(func() { own <- c.probe(ctx, tr, j.at(j.Node.Addr), natSilenceLimit) })
 
-	failure := c.probe(ctx, tr, j.at(netip.AddrPortFrom(j.seen, j.Node.Addr.Port())), haste)
+	failure := c.probe(ctx, tr, j.at(netip.AddrPortFrom(j.seen, j.Node.Addr.Port())), natSilenceLimit)
 	switch {
 	case failure == nil:
 		return verdict{Public: j.seen}, nil
@@ -162,7 +162,7 @@ func (c *Checker) serveDialJoiner(ctx context.Context, t target) (failure string
 		return "", err
 	}
 
-	if err := c.probe(ctx, s.Transport, t, patience); err != nil {
+	if err := c.probe(ctx, s.Transport, t, probeTimeout); err != nil {
 		failure = err.Error()
 	}
 	return failure, nil

@@ -14,7 +14,8 @@ import (
 	"github.com/minictl/minictl/cluster/network/transport"
 )
 
-// secret is shared by a joining host and the managers that dial it. It tells that host from whatever else has the address.
+// secret is shared by a joining host and the managers that dial it back. A challenge signed with the secret
+// distinguishes that host from any other server at the address.
 type secret [16]byte
 
 type nonce [8]byte
@@ -27,7 +28,7 @@ func (s secret) challenge() (question, answer transport.ProbeToken) {
 	return s.sign("question", n), s.sign("answer", n)
 }
 
-// answer returns the reply to a packet, if that is a question of someone who knows the secret.
+// answer returns the reply to a packet, if the packet is a challenge signed with the secret.
 func (s secret) answer(packet []byte) (reply []byte, ok bool) {
 	question, ok := transport.ParseProbe(packet)
 	n := nonce(question[:])
@@ -48,8 +49,8 @@ func (s secret) sign(what string, n nonce) transport.ProbeToken {
 // probeSize is the length of a question and of an answer.
 func probeSize() int { return len(transport.ProbeToken{}.Packet()) }
 
-// openDoor answers questions on the control port until shut is called.
-func openDoor(ctx context.Context, w transport.Network, addr netip.AddrPort, s secret) (shut func(), err error) {
+// serveChallenges answers the managers' challenges on the control port, by TCP and UDP, until shut is called.
+func serveChallenges(ctx context.Context, w transport.Network, addr netip.AddrPort, s secret) (shut func(), err error) {
 	streams, packets, err := w.Listen(ctx, addr)
 	if err != nil {
 		return nil, err
@@ -92,7 +93,7 @@ func (s secret) answerPackets(packets net.PacketConn) {
 func (s secret) answerStream(ctx context.Context, conn net.Conn) {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	conn.SetDeadline(time.Now().Add(patience))
+	conn.SetDeadline(time.Now().Add(probeTimeout))
 
 	b := make([]byte, probeSize())
 	if _, err := io.ReadFull(conn, b); err != nil {

@@ -22,7 +22,7 @@ const (
 
 // sighting is a manager's answer to a member that has sent its advertised address.
 type sighting struct {
-	// Moved is the address that the member comes from, if that leads to it and the one in its record does not.
+	// Moved is the member's source address, if the member is reachable there and not at its recorded address.
 	Moved netip.Addr `json:"moved,omitzero"`
 }
 
@@ -46,14 +46,15 @@ func (c *Checker) Follow(ctx context.Context, move func(was, now netip.Addr)) {
 	}
 }
 
-// replaces reports whether a can be a host's new public address. A manager on its LAN sees its own or the router's inner one.
+// replaces reports whether a can be the host's new public address. A manager on the same LAN sees the private address
+// of the host or of its router, and neither may replace a public one.
 func replaces(a netip.Addr, self node.Node) bool {
 	was := self.Addr.Addr()
 
 	return a.IsValid() && a != was && a != self.LocalAddr().Addr() && a.Is4() == was.Is4() && (was.IsPrivate() || !a.IsPrivate())
 }
 
-// ask returns the address that the manager whose turn it is has found this host moved to, if any.
+// ask asks one manager, chosen by turn, for this host's new address. The result is invalid if there is none.
 func (c *Checker) ask(ctx context.Context, self node.Node, turn int) netip.Addr {
 	s := c.cfg.Peers.Session()
 	if s == nil || self.Addr.Addr() == self.LocalAddr().Addr() {
@@ -119,7 +120,7 @@ func (c *Checker) serveSeen(ctx context.Context, advertised netip.AddrPort) (sig
 	return sighting{Moved: seen}, nil
 }
 
-// mayLook keeps a member from having this host dial much more often than Follow does.
+// mayLook rate-limits the dials that one member can cause, to twice the rate at which Follow asks.
 func (c *Checker) mayLook(id node.ID) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

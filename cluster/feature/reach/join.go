@@ -34,7 +34,7 @@ func (j Join) Try(ctx context.Context) (node.Node, error) {
 	r := request{Token: j.Token.Secret, Node: j.Self, From: addrOf(j.Conn.LocalAddr()).Addr(), Guessed: j.Guessed}
 	rand.Read(r.Secret[:])
 
-	shut, err := openDoor(ctx, j.Network, j.Self.LocalAddr(), r.Secret)
+	shut, err := serveChallenges(ctx, j.Network, j.Self.LocalAddr(), r.Secret)
 	if err != nil {
 		return j.Self, err
 	}

@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	// patience bounds a probe. It outlasts two lost SYNs, and lets a join fail within five seconds.
-	patience = 3500 * time.Millisecond
-	// haste ends a probe that has had no sign of life, where that is to be expected: most routers drop what they do not forward.
-	// It is counted in pauses between packets and not by the clock, which also runs while a busy manager does not.
-	haste = (1 + 2 + 4) * firstResend
+	// probeTimeout bounds a probe. It outlasts two lost SYNs, and lets a join fail within five seconds.
+	probeTimeout = 3500 * time.Millisecond
+	// natSilenceLimit ends an unanswered probe early for a host behind NAT, since most routers silently drop packets to
+	// unforwarded ports. It counts the pauses between packets, not wall time, so a manager's stall does not count.
+	natSilenceLimit = (1 + 2 + 4) * firstResend
 	// firstResend is the pause after the first packet. It doubles, so that a probe has six packets at most.
 	firstResend = 100 * time.Millisecond
 )
@@ -40,7 +40,8 @@ type target struct {
 	Secret secret         `json:"secret"`
 }
 
-// dialable keeps a remote caller from naming what only this host or its link reaches, and groups of hosts.
+// dialable rejects multicast and broadcast addresses. It allows a loopback or link-local address only if the caller has
+// connected from such an address.
 func (t target) dialable() bool {
 	a := t.Addr.Addr()
 
@@ -59,7 +60,7 @@ func (c *Checker) probe(ctx context.Context, tr *transport.Transport, t target, 
 
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 
 	if t.Addr.Addr() != t.Seen {
@@ -132,8 +133,8 @@ func (c *Checker) askByTCP(ctx context.Context, t target, connected *atomic.Bool
 	return errStranger
 }
 
-// askByUDP asks from the control port, as gossip will, until it hears the answer or ctx ends. After each pause it
-// calls unanswered with the sum of them.
+// askByUDP sends a challenge from the control port, which gossip will use too, until the answer arrives or ctx ends.
+// After each pause it calls unanswered with the total of the pauses so far.
 func askByUDP(ctx context.Context, tr *transport.Transport, t target, unanswered func(time.Duration)) bool {
 	question, answer := t.Secret.challenge()
 	heard := make(chan struct{})

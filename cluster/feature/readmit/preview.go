@@ -7,25 +7,25 @@ import (
 	"github.com/minictl/minictl/cluster/network/rpc"
 )
 
-// The calls that ask what a return would mean. They change nothing, and are refused as the return would be.
+// These calls are the dry run of a rejoin. They change nothing, and are refused if the rejoin would be.
 var (
 	CallPreview        = rpc.Call[Question, Preview]{Name: "rejoin-preview", Callers: rpc.Members, Idempotent: true}
 	CallPreviewByToken = rpc.Call[Question, Preview]{Name: "return-preview", Callers: rpc.Anyone, Idempotent: true}
 )
 
-// Work is what runs in a partition.
+// Work is the workload of a partition, one part of a split cluster.
 type Work struct {
 	Tasks    []string `json:"tasks,omitempty"`    // IDs
 	Services []string `json:"services,omitempty"` // names
 	Networks []string `json:"networks,omitempty"` // IDs
 }
 
-// Question asks what would become of some work.
+// Question asks how a rejoin would affect the caller's Work.
 type Question struct {
 	Request
 	Work Work `json:"work"`
 
-	// Those of a host that comes with a token.
+	// Secret and Node are set only by a host that rejoins with a join token.
 	Secret string  `json:"secret,omitempty"`
 	Node   node.ID `json:"node,omitempty"`
 }

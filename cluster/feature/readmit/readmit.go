@@ -20,7 +20,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// Request is what a host says of itself when it asks to come back.
+// Request describes a host that asks to rejoin.
 type Request struct {
 	Fence     fence.Fence `json:"fence"`
 	Discard   bool        `json:"discard,omitempty"`   // an operator chose to abandon the sender's partition
@@ -40,11 +40,11 @@ type Config struct {
 	Accepted func(node.ID) error
 	// AddPast adds to this host's past epochs.
 	AddPast func([]string)
-	// Lacking returns the part of some work that a store lacks. Without it, nothing is lacking.
+	// Lacking returns the tasks, services and networks of a Work that the store does not have. Optional.
 	Lacking func(context.Context, store.Store, Work) (Work, error)
 }
 
-// Server serves the hosts that come back. Any manager's can, as long as there is a leader.
+// Server handles requests to rejoin. Any manager can serve them while there is a leader.
 type Server struct{ cfg Config }
 
 // New returns a Server.
@@ -127,7 +127,7 @@ func (srv *Server) Admitted(ctx context.Context, n node.Node, r Request) error {
 		return nil
 	}
 
-	if n.IsWorker() { // its word on epochs counts for nothing
+	if n.IsWorker() { // a worker is not trusted to mark epochs as past
 		return srv.supersede(ctx, n.ID, nil)
 	}
 	return srv.supersede(ctx, n.ID, append(r.Fence.Past, r.Fence.Epoch))
@@ -156,7 +156,7 @@ func (srv *Server) checkEncryption(ctx context.Context, r Request) error {
 		"run `minictl cluster update --encrypt --detach` on %s first: %w", srv.cfg.Local.Self().Name, errdefs.ErrFailedPrecondition)
 }
 
-// supersede records a host's return, after which those still in the epochs that it has left follow by themselves.
+// supersede records a host's rejoin, and marks the epochs in left as past. Hosts still in them then rejoin too.
 func (srv *Server) supersede(ctx context.Context, id node.ID, left []string) error {
 	past, err := srv.cfg.Ledger.Readmit(ctx, id, left)
 	if err == nil {

@@ -33,7 +33,8 @@ type Backend interface {
 	WaitApplied(ctx context.Context, index uint64) error
 }
 
-// Ledger maintains the Record on behalf of one host. It is safe for concurrent use.
+// Ledger reads and updates the Record of the last takeover (`cluster recover`). Each takeover starts a new epoch, a
+// generation of the store, which the other hosts must rejoin. A Ledger is safe for concurrent use.
 type Ledger struct {
 	store store.Store
 	stash *Stash
@@ -116,7 +117,7 @@ func (l *Ledger) Accept(ctx context.Context, id node.ID) error {
 	})
 }
 
-// ReadmitWorker records that a missing worker has rejoined. Its word on the epoch that it comes from counts for nothing.
+// ReadmitWorker records that a missing worker has rejoined. It marks no epochs as past, since a worker is not trusted.
 func (l *Ledger) ReadmitWorker(ctx context.Context, peer node.ID) error {
 	return l.update(ctx, l.host.State().Epoch, func(t *Record, _ *store.Txn) (bool, error) {
 		i := slices.Index(t.Missing, peer)

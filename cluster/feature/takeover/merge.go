@@ -16,8 +16,8 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// StashEpoch stashes the current epoch's keys, except for those that a takeover drops. The other partition numbers its revisions
-// as this one does up to shared.
+// StashEpoch saves the keys that must survive when this host abandons its store for that of another partition. The
+// saved keys are called leftovers. shared is the last revision that means the same in both partitions.
 func (l *Ledger) StashEpoch(ctx context.Context, table kinds.Table, shared store.Revision) error {
 	all, _, err := l.host.Backend().Range(ctx, "", false)
 	if err != nil {

@@ -77,8 +77,8 @@ func (s *Stash) Update(change func([]Leftover) []Leftover) error {
 	return atomicfile.Write(s.path, b)
 }
 
-// Replace replaces the leftovers of epoch with pairs. Those of other epochs stay, unless pairs has the same key.
-// Those with a revision above shared are Forked.
+// Replace replaces the leftovers of epoch with pairs. Leftovers of other epochs stay, unless pairs has the same key.
+// Pairs with a revision above shared are marked Forked.
 func (s *Stash) Replace(epoch string, pairs []store.Pair, shared store.Revision) error {
 	return s.Update(func(old []Leftover) []Leftover {
 		old = slices.DeleteFunc(old, func(o Leftover) bool {

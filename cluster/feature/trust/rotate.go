@@ -135,7 +135,7 @@ func (m *Manager) apply(ctx context.Context, st step) error {
 	return store.PutJSON(ctx, m.store, st.cond, st.put, st.del...)
 }
 
-// status returns what this host uses.
+// status returns the digests of the keys and CAs that this host uses.
 func (m *Manager) status() (status, error) {
 	cred := m.host.Credentials()
 	if cred == nil {
