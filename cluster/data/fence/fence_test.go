@@ -19,16 +19,16 @@ func TestFence(t *testing.T) {
 		want      Relation
 	}{
 		{"oneself", b, b, Same},
-		{"one that knows more of the past", b, merged, Same},
+		{"peer knows more past epochs", b, merged, Same},
 		{"another cluster", b, Fence{Cluster: "d", Epoch: "2.b"}, Foreign},
-		{"who has slept", b, first, Behind},
-		{"who has slept through two", again, first, Behind},
-		{"having slept", first, b, Ahead},
+		{"peer missed a takeover", b, first, Behind},
+		{"peer missed two takeovers", again, first, Behind},
+		{"this host missed a takeover", first, b, Ahead},
 		{"both taken over", b, x, Split},
-		{"one of them twice: more is not right", b, again, Split},
-		{"the other way round", again, b, Split},
-		{"who was given up", merged, x, Behind},
-		{"having been given up", x, merged, Ahead},
+		{"split, peer has more takeovers", b, again, Split},
+		{"split, this host has more takeovers", again, b, Split},
+		{"peer's epoch was abandoned", merged, x, Behind},
+		{"this host's epoch was abandoned", x, merged, Ahead},
 		{"no epoch at all", b, Fence{Cluster: "c"}, Split},
 	} {
 		if got := c.own.Compare(c.them); got != c.want {

@@ -34,11 +34,11 @@ func TestVerdicts(t *testing.T) {
 		final bool
 	}{
 		"the host dies": {up, []step{{0, unlisted, busy, keep}, {0, silent, noDaemon, keep}, {1, silent, noDaemon, drop}, {1, silent, down, keep}}, true},
-		"only its daemon ends a host's being down": {
+		"a down host stays down until gossip lists it": {
 			noDaemon, []step{{0, silent, noDaemon, keep}, {1, silent, down, keep}, {2, refuses, down, keep}, {3, listed, up, keep}}, false,
 		},
-		"a rumor is refuted":      {up, []step{{0, unlisted, busy, keep}, {1, listed, up, keep}}, false},
-		"a rumor is irrefutable":  {up, []step{{0, unlisted, busy, keep}, {0, proves, up, keep}, {9 * minute, proves, up, keep}}, false},
+		"gossip lists it again":   {up, []step{{0, unlisted, busy, keep}, {1, listed, up, keep}}, false},
+		"unlisted, but verified":  {up, []step{{0, unlisted, busy, keep}, {0, proves, up, keep}, {9 * minute, proves, up, keep}}, false},
 		"it is busy for a while":  {up, []step{{9 * minute, unlisted, busy, keep}, {10*minute - 1, answers, busy, keep}}, false},
 		"it is busy for good":     {busy, []step{{59, answers, busy, keep}, {60, answers, noDaemon, keep}, {65, answers, down, keep}}, true},
 		"a stranger has its port": {busy, []step{{1, other, noDaemon, keep}, {5, answers, noDaemon, keep}, {6, answers, down, keep}}, true},
@@ -49,17 +49,17 @@ func TestVerdicts(t *testing.T) {
 		"a host without a daemon dies": {
 			noDaemon, []step{{9, refuses, noDaemon, keep}, {10, silent, noDaemon, keep}, {11, silent, noDaemon, keep}, {12, silent, down, keep}}, true,
 		},
-		"misses count in a row":        {noDaemon, []step{{0, silent, noDaemon, keep}, {1, answers, noDaemon, keep}, {2, silent, noDaemon, keep}}, false},
-		"nothing is hidden unprobed":   {noDaemon, []step{{9 * minute, unlisted, noDaemon, keep}}, false},
-		"this host closes its port":    {up, []step{{0, offline, noDaemon, keep}, {1, silent, noDaemon, keep}}, false},
-		"given up, and its host is up": {down, []step{{0, refuses, down, keep}}, true},
-		"given up, and it may come":    {down, []step{{4, answers, down, keep}}, false},
+		"misses count in a row":      {noDaemon, []step{{0, silent, noDaemon, keep}, {1, answers, noDaemon, keep}, {2, silent, noDaemon, keep}}, false},
+		"never down without a probe": {noDaemon, []step{{9 * minute, unlisted, noDaemon, keep}}, false},
+		"this host closes its port":  {up, []step{{0, offline, noDaemon, keep}, {1, silent, noDaemon, keep}}, false},
+		"down, only kernel answers":  {down, []step{{0, refuses, down, keep}}, true},
+		"down, but a daemon answers": {down, []step{{4, answers, down, keep}}, false},
 
-		"no link, too early":   {noDaemon, []step{{0, noLink(Detour{}), noDaemon, keep}, {1, noLink(Detour{TooEarly: true, Tunnel: true}), noDaemon, keep}}, false},
-		"no link, it hung up":  {noDaemon, []step{{0, noLink(Detour{HungUp: true}), noDaemon, keep}, {9, noLink(Detour{HungUp: true}), noDaemon, keep}}, false},
-		"no link, pings pass":  {noDaemon, []step{{0, noLink(Detour{}), noDaemon, keep}, {9, noLink(Detour{Tunnel: true, Pong: true}), noDaemon, keep}}, false},
-		"no link, pings fail":  {noDaemon, []step{{0, noLink(Detour{}), noDaemon, keep}, {1, noLink(Detour{Tunnel: true, HungUp: true}), down, keep}}, true},
-		"no link, and no more": {noDaemon, []step{{0, noLink(Detour{}), noDaemon, keep}, {1, noLink(Detour{}), down, keep}}, true},
+		"no link, too early":  {noDaemon, []step{{0, noLink(Detour{}), noDaemon, keep}, {1, noLink(Detour{TooEarly: true, Tunnel: true}), noDaemon, keep}}, false},
+		"no link, it hung up": {noDaemon, []step{{0, noLink(Detour{HungUp: true}), noDaemon, keep}, {9, noLink(Detour{HungUp: true}), noDaemon, keep}}, false},
+		"no link, pings pass": {noDaemon, []step{{0, noLink(Detour{}), noDaemon, keep}, {9, noLink(Detour{Tunnel: true, Pong: true}), noDaemon, keep}}, false},
+		"no link, pings fail": {noDaemon, []step{{0, noLink(Detour{}), noDaemon, keep}, {1, noLink(Detour{Tunnel: true, HungUp: true}), down, keep}}, true},
+		"no link, no tunnel":  {noDaemon, []step{{0, noLink(Detour{}), noDaemon, keep}, {1, noLink(Detour{}), down, keep}}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			v := verdict{state: c.from, since: time.Unix(0, 0)}

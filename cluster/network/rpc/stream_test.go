@@ -57,10 +57,10 @@ func TestStreamsEndAsTheirReadersDo(t *testing.T) {
 	})
 
 	for name, tc := range map[string]struct{ refused, end error }{
-		"well":                  {nil, io.EOF},
-		"not at all":            {errdefs.ErrNotFound, nil},
-		"badly":                 {nil, fmt.Errorf("disk: %w", errdefs.ErrDataLoss)},
-		"badly, with much text": {nil, fmt.Errorf("%s: %w", strings.Repeat("\n\x01ö", 3000), errdefs.ErrDataLoss)},
+		"clean end":       {nil, io.EOF},
+		"refused at open": {errdefs.ErrNotFound, nil},
+		"read error":      {nil, fmt.Errorf("disk: %w", errdefs.ErrDataLoss)},
+		"long read error": {nil, fmt.Errorf("%s: %w", strings.Repeat("\n\x01ö", 3000), errdefs.ErrDataLoss)},
 	} {
 		refused, end = tc.refused, tc.end
 		r, err := streamBytes.Open(t.Context(), c, "node1", question{"go"})

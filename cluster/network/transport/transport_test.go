@@ -152,7 +152,7 @@ func TestRefusals(t *testing.T) {
 		"before a takeover": {ca, fence.Fence{Cluster: "c", Epoch: "1.a"}, true, bID, "from before a takeover"},
 		"two takeovers":     {ca, fence.Fence{Cluster: "c", Epoch: "2.x"}, true, bID, "two partitions"},
 		"another authority": {authority(t), epoch, true, bID, "certificate"},
-		"not whom it meant": {ca, epoch, true, strings.Repeat("0", 25), "certificate"},
+		"wrong server ID":   {ca, epoch, true, strings.Repeat("0", 25), "certificate"},
 	} {
 		own := book{bID: b.Addr(), tc.id: b.Addr()}
 		a, aID := member(t, tc.ca, tc.epoch, own)
@@ -308,9 +308,9 @@ func TestRejoinProtocol(t *testing.T) {
 		theirs fence.Fence
 		ok     bool
 	}{
-		"from before":        {fence.Fence{Cluster: "c", Epoch: "1.a"}, true},
-		"from beside":        {fence.Fence{Cluster: "c", Epoch: "2.x", Past: []string{"1.a"}}, true},
-		"from after":         {fence.Fence{Cluster: "c", Epoch: "3.d", Past: []string{"1.a", "2.b"}}, true},
+		"earlier epoch":      {fence.Fence{Cluster: "c", Epoch: "1.a"}, true},
+		"split epoch":        {fence.Fence{Cluster: "c", Epoch: "2.x", Past: []string{"1.a"}}, true},
+		"later epoch":        {fence.Fence{Cluster: "c", Epoch: "3.d", Past: []string{"1.a", "2.b"}}, true},
 		"of another cluster": {fence.Fence{Cluster: "d", Epoch: "1.a"}, false},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -42,11 +42,11 @@ func TestContradicts(t *testing.T) {
 		before, after string // the tenures
 		written       int    // after going back
 	}{
-		"as much":                        {"a", "b", 3},
-		"more than any ID is remembered": {"a", "b", 10_000},
-		"resumed with its memory":        {"a", "a", 5},
-		"by an earlier release":          {"", "", 5},
-		"a snapshot before the upgrade":  {"", "b", 10_000},
+		"equally many writes":           {"a", "b", 3},
+		"fork older than the kept IDs":  {"a", "b", 10_000},
+		"resumed with its memory":       {"a", "a", 5},
+		"by an earlier release":         {"", "", 5},
+		"a snapshot before the upgrade": {"", "b", 10_000},
 	} {
 		t.Run(name, func(t *testing.T) {
 			snapshot := newReplica().write(t, "1", c.before, 5)
@@ -105,11 +105,11 @@ func TestForked(t *testing.T) {
 		later  History
 		shared store.Revision // 0: no fork
 	}{
-		"went further":    {further, takeOver(base), 0},
-		"stayed behind":   {base, takeOver(further), 0},
-		"went back":       {base.clone(t).write(t, "1", "c", 9), takeOver(further), 5},
-		"within a tenure": {further.clone(t).write(t, "1", "b", 2), takeOver(further.clone(t).write(t, "1", "b", 7)), 9},
-		"no history told": {further, History{}, 0},
+		"ahead of the takeover":  {further, takeOver(base), 0},
+		"behind the takeover":    {base, takeOver(further), 0},
+		"reverted and rewritten": {base.clone(t).write(t, "1", "c", 9), takeOver(further), 5},
+		"fork within a tenure":   {further.clone(t).write(t, "1", "b", 2), takeOver(further.clone(t).write(t, "1", "b", 7)), 9},
+		"empty later history":    {further, History{}, 0},
 	} {
 		if shared, ok := Of(c.own.Store).Forked(c.later, "1"); shared != c.shared || ok != (c.shared > 0) {
 			t.Errorf("%s: %d, %v; want %d", name, shared, ok, c.shared)

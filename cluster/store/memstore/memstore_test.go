@@ -177,17 +177,17 @@ func TestGrows(t *testing.T) {
 		then []store.Op
 		want bool
 	}{
-		"nothing":                        {nil, false},
-		"new":                            {[]store.Op{put("b", "")}, true},
-		"another value as long":          {[]store.Op{put("a/1", "5678")}, false},
-		"a longer one":                   {[]store.Op{put("a/1", "56789")}, true},
-		"gone":                           {[]store.Op{{Key: "a/2", Delete: true}}, false},
-		"gone, and something new":        {[]store.Op{{Key: "a/2", Delete: true}, put("b", "1234")}, false},
-		"gone, and something larger":     {[]store.Op{{Key: "a/2", Delete: true}, put("b", "12345")}, true},
-		"all gone, and something new":    {[]store.Op{{Key: "a/", Prefix: true, Delete: true}, put("b", "0123456789abcdef")}, false},
-		"all gone, and something larger": {[]store.Op{{Key: "a/", Prefix: true, Delete: true}, put("b", "0123456789abcdefghi")}, true},
-		"none of a prefix":               {[]store.Op{{Key: "z/", Prefix: true}}, false},
-		"absent":                         {[]store.Op{{Key: "c", Delete: true}, put("b", "")}, true},
+		"nothing":                      {nil, false},
+		"new":                          {[]store.Op{put("b", "")}, true},
+		"overwrite, same length":       {[]store.Op{put("a/1", "5678")}, false},
+		"overwrite, longer":            {[]store.Op{put("a/1", "56789")}, true},
+		"delete":                       {[]store.Op{{Key: "a/2", Delete: true}}, false},
+		"delete, put no more":          {[]store.Op{{Key: "a/2", Delete: true}, put("b", "1234")}, false},
+		"delete, put more":             {[]store.Op{{Key: "a/2", Delete: true}, put("b", "12345")}, true},
+		"delete prefix, put no more":   {[]store.Op{{Key: "a/", Prefix: true, Delete: true}, put("b", "0123456789abcdef")}, false},
+		"delete prefix, put more data": {[]store.Op{{Key: "a/", Prefix: true, Delete: true}, put("b", "0123456789abcdefghi")}, true},
+		"delete unused prefix":         {[]store.Op{{Key: "z/", Prefix: true}}, false},
+		"delete absent key, put":       {[]store.Op{{Key: "c", Delete: true}, put("b", "")}, true},
 	} {
 		if got := s.Grows(store.Txn{Then: c.then}); got != c.want {
 			t.Errorf("%s: %v", name, got)
