@@ -15,7 +15,8 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// lease is an address's value. It has every field, because one of the wrong type would make the value unreadable.
+// lease is the stored record of who holds an IP address. Heir is the next in line for the address. Unused fields are
+// declared too, so that decoding catches a field of the wrong type, which would make the record unreadable.
 type lease struct {
 	Node                      node.ID
 	Endpoint, Container, Name string
@@ -27,7 +28,7 @@ type lease struct {
 	}
 }
 
-// maxLease bounds what a worker stores under an address or as a network's last use, in bytes.
+// maxLease limits the size in bytes of a lease, or of a mark of use, that a worker writes.
 const maxLease = 4096
 
 var errNotTaker = errors.New("whoever wants a free address takes it by itself")
@@ -46,12 +47,17 @@ func ManagerAddress(r *Request, op store.Op) error {
 	network, _ := splitAddress(op.Key)
 	if change, ok := r.last[network]; ok {
 		_, before := r.Get(network)
-		if !before && !change.Delete || change.Delete && op.Delete && was.Endpoint == "" {
+		createsNetwork := !before && !change.Delete
+		freesWithNetwork := change.Delete && op.Delete && was.Endpoint == ""
+		if createsNetwork || freesWithNetwork {
 			return nil
 		}
 	}
 
-	if exists && !r.protected(was.Node) || !exists && op.Delete || op.Delete && r.last[node.Key(was.Node)].Delete {
+	isUnprotected := exists && !r.protected(was.Node)
+	deletesNothing := !exists && op.Delete
+	freesWithNode := op.Delete && r.last[node.Key(was.Node)].Delete
+	if isUnprotected || deletesNothing || freesWithNode {
 		return nil
 	}
 
@@ -92,7 +98,8 @@ func WorkerAddress(r *Request, op store.Op) error {
 	return nil
 }
 
-// workerLease decodes what a worker wants to write. Every host must be able to read it, and under one key only.
+// workerLease decodes the lease that a worker wants to write. Every host must be able to decode the lease, and the key
+// must hold the IP in canonical form, so that one address cannot have two keys.
 func workerLease(op store.Op) (l lease, err error) {
 	_, ip := splitAddress(op.Key)
 	if a, err := netip.ParseAddr(ip); err != nil || a.WithZone("").Unmap().String() != ip {

@@ -31,8 +31,8 @@ type Guard struct {
 	Refused func(caller node.ID, err error)
 }
 
-// Txn commits t if caller is a member and may make the change. Both hold at the time of the commit, so a node that was
-// just removed or demoted gets no last write in.
+// Txn commits t if caller is a member and may make the change. Both must still hold at the commit, so a node that was
+// just removed or demoted cannot make one last write.
 func (g Guard) Txn(ctx context.Context, caller node.ID, t store.Txn) (store.Revision, error) {
 	for fresh := false; ; fresh = true {
 		record, member, err := g.member(ctx, caller, fresh)

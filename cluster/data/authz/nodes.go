@@ -55,7 +55,7 @@ func ManagerName(r *Request, op store.Op) error {
 	return fmt.Errorf("the name is node %s's", was)
 }
 
-// WorkerNode lets a worker describe its machine. Constraints go by the name and the role, so those stay.
+// WorkerNode lets a worker update its own node record, except for the name and role, which placement constraints use.
 func WorkerNode(r *Request, op store.Op) error {
 	was := r.Caller
 	now, err := node.Decode(op.Value)
@@ -74,11 +74,11 @@ func WorkerNode(r *Request, op store.Op) error {
 	return CheckAddresses(now, r.From, r.Nodes)
 }
 
-// CheckAddresses keeps a worker from claiming another node's address. An address may change hands, though: a connection from
-// one of the other node's addresses shows that its record is out of date.
+// CheckAddresses keeps a worker from claiming another node's address. Addresses can be reassigned, though: if the
+// worker connects from one of the other node's addresses, that node's record is out of date.
 //
-// A host that only dials out owns no address, since every home has the same ones and it is found by its key. Its connections
-// show nothing either: they come from its router, which may forward ports to another member.
+// A dial-out host owns no address: private addresses repeat across LANs, and the host is found by its key. Its source
+// address proves nothing either, because that is its router's, which may forward ports to another member.
 func CheckAddresses(n node.Node, from netip.Addr, nodes map[node.ID]node.Node) error {
 	for _, a := range []netip.Addr{n.Addr.Addr(), n.DataPath} {
 		for id, o := range nodes {

@@ -65,7 +65,8 @@ type Request struct {
 	From netip.Addr
 	// Nodes holds all members.
 	Nodes map[node.ID]node.Node
-	// Active holds those of them that are up and raft's peers. Managers may clean up after all others, workers included.
+	// Active holds the members that are up and are raft peers. Managers may delete or change the records of all other
+	// members, including workers.
 	Active map[node.ID]bool
 
 	last map[string]store.Op // the final operation on each key

@@ -46,8 +46,8 @@ func sameExcept(field string, a, b []byte) bool {
 	return was != nil && reflect.DeepEqual(was, is)
 }
 
-// fields returns those of a JSON object, or nil if it is none or names a field twice. A map would show only the last value,
-// while a struct takes in both.
+// fields returns the fields of a JSON object, or nil if the input is no object or repeats a field. A repeated field
+// could hide a change: a map keeps only the last value, while a struct decodes both.
 func fields(object []byte) map[string]json.RawMessage {
 	d := json.NewDecoder(bytes.NewReader(object))
 	if open, _ := d.Token(); open != json.Delim('{') || !json.Valid(object) {

@@ -15,11 +15,13 @@ import (
 type Sealer interface {
 	// Seal encrypts plain with the worker's own key.
 	Seal(plain []byte) ([]byte, error)
-	// Reseal is Seal for what the cluster's key has sealed. It fails at once if this host lacks that key.
+	// Reseal re-encrypts for the worker a secret that the cluster's key has encrypted. It fails at once if this host
+	// lacks the cluster's key.
 	Reseal(sealed []byte) ([]byte, error)
 }
 
-// View derives what one worker sees from one state of the store after another. It is not safe for concurrent use.
+// View filters successive states of the store down to the keys that one worker may read. It is not safe for concurrent
+// use.
 type View struct {
 	Worker node.ID
 
@@ -31,7 +33,7 @@ type View struct {
 	current *share // the one that is being made
 }
 
-// share is one filter's last result.
+// share caches the last result of one Rule.Filter.
 type share struct {
 	Rule
 	pairs []store.Pair

@@ -8,7 +8,8 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Fence identifies a cluster and its epoch. Only hosts that agree on both work together.
+// Fence identifies a cluster and its epoch. Only hosts that agree on both work together. An epoch is a generation of
+// the store; each takeover (`cluster recover`) starts a new one.
 type Fence struct {
 	Cluster string   `json:"cluster"`        // UUID
 	Epoch   string   `json:"epoch"`          // "<counter>.<random>"; concurrent takeovers differ in the random part

@@ -124,8 +124,8 @@ func (n *Node) Request() ([]byte, error) {
 // workerUnit is the organizational unit in a worker's certificate. Managers have none, as in releases without roles.
 const workerUnit = "worker"
 
-// IsWorker reports whether a certificate was issued to a worker. That is for a joining host, which has nothing else to go
-// by. Members ask their node table.
+// IsWorker reports whether a certificate was issued to a worker. A joining host has no other source for a peer's role.
+// Members use their node table instead.
 func IsWorker(cert *x509.Certificate) bool {
 	return slices.Contains(cert.Subject.OrganizationalUnit, workerUnit)
 }

@@ -111,8 +111,8 @@ func ParseToken(text string) (Token, error) {
 	return t, nil
 }
 
-// CheckExpiry returns an error if the token has expired by the clock of the manager that has it, or is dated over a day ahead of
-// that: one from a wrong clock would else admit hosts for years.
+// CheckExpiry returns an error if the token has expired at now, the manager's time, or was issued over a day after now.
+// A token issued with a wrong clock could otherwise admit hosts for years.
 func (t Token) CheckExpiry(now time.Time) error {
 	var why string
 	switch left, expires := t.Expires.Sub(now), t.Expires.Format(time.RFC3339); {

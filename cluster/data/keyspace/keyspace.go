@@ -42,7 +42,8 @@ const (
 	// AddressPrefix is followed by "<network>/<ip>". The value must name its owner in the JSON field "node", so that the
 	// address is freed when that node leaves.
 	AddressPrefix = "address/"
-	// FreedPrefix is followed by "<network>/<ip>". A replica has had the address, and the key's revision says how lately.
+	// FreedPrefix is followed by "<network>/<ip>". The key marks an address that a service's replica has had, and its
+	// revision says how recently.
 	FreedPrefix = "address-freed/"
 )
 
@@ -66,7 +67,7 @@ const (
 	PortsPrefix   = "task-ports/"
 )
 
-// Kind returns what names a key's kind: the key up to its first slash, or all of it.
+// Kind returns the key up to and including its first slash, or the whole key if it has no slash.
 func Kind(key string) string {
 	if i := strings.IndexByte(key, '/'); i >= 0 {
 		return key[:i+1]

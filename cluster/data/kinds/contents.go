@@ -35,7 +35,7 @@ func (k Kind) Object(p store.Pair) Object {
 	return Object{Noun: k.Noun, ID: id, Name: cmp.Or(v.Name, v.Spec.Name, id), Ingress: v.Ingress, Edge: v.Edge, Removal: k.Removal}
 }
 
-// Contents returns the local replica's objects of the Kept kinds. Each can be removed once those before it are gone.
+// Contents returns the objects of the Kept kinds in the local store, in an order in which they can be removed.
 func (t Table) Contents(ctx context.Context, s store.Store) (out []Object, err error) {
 	for _, k := range slices.Backward(t) {
 		if k.Leave != Kept {

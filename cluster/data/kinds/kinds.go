@@ -53,7 +53,8 @@ const (
 	SameCluster // saved by `cluster backup` alone: another cluster writes its own
 )
 
-// Takeover is what becomes of the keys that were written in a partition which is then abandoned.
+// Takeover says how a kind's keys are treated when a split cluster reunites, if they were written in the partition that
+// is abandoned.
 type Takeover int
 
 // The values of Takeover.
@@ -63,7 +64,7 @@ const (
 	Stashed          // set aside for code of its own, as nodes and networks have
 )
 
-// Leave is what a command does that would discard a store: join, restore, and leave on the last host.
+// Leave says whether a kind's keys block the commands that discard a store: join, restore, and leave on the last host.
 type Leave int
 
 // The values of Leave.
@@ -84,7 +85,7 @@ const (
 // AnyRelease is the Since of a kind that the last release knows, and that does no harm beside earlier ones.
 const AnyRelease node.Feature = -1
 
-// Table lists kinds, each after those that it refers to.
+// Table lists kinds in dependency order: a kind follows the kinds that it refers to.
 type Table []Kind
 
 // Check returns an error unless every kind is declared fully, and once.

@@ -10,8 +10,8 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// MergeFunc adds a key from an abandoned partition to the cluster, or returns why it cannot. what names the object. left holds all
-// that is left of the partition, by key.
+// MergeFunc copies a key from the abandoned partition of a split cluster into the store, or returns why it cannot. left
+// holds that partition's unmerged values by key. The string result names the object for messages.
 type MergeFunc func(ctx context.Context, key string, left map[string][]byte) (what string, err error)
 
 // ErrReplaced is why an object's changes are lost if the cluster has that object too.

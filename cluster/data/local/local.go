@@ -30,7 +30,8 @@ type Host struct {
 	nodesChanged chan struct{} // closed at the next change of nodes
 }
 
-// Load reads the state in dir and starts a new incarnation. template is this host's record while it is a cluster of one.
+// Load reads the state in dir and raises the incarnation, a number that grows with each start. template is this host's
+// node record while the host is standalone.
 func Load(dir statedir.Dir, template node.Node, log *slog.Logger) (*Host, error) {
 	st, err := dir.Load()
 	if err != nil {

@@ -52,7 +52,7 @@ func (h *Host) IsWorker(id node.ID) bool {
 	return n.IsWorker()
 }
 
-// IsManager reports whether a node is a member whose word counts.
+// IsManager reports whether a node is a member with a manager's rights.
 func (h *Host) IsManager(id node.ID) bool {
 	n, ok := h.Node(id)
 	return ok && !n.IsWorker()

@@ -5,7 +5,8 @@ import (
 	"net/netip"
 )
 
-// Standing says whether a machine is the member whose key it has. Only the Host takes part in the cluster.
+// Standing says whether a machine is the real member (Host), or may be a clone that was started from a copy of the
+// member's disk, and so has its key. Only the Host takes part in the cluster.
 type Standing string
 
 // The standings.
@@ -30,14 +31,14 @@ type Purpose string
 
 // The purposes.
 const (
-	Ask      Purpose = "ask"      // whether it may be the host
+	Ask      Purpose = "ask"      // asks whether the sender may act as the member
 	Claim    Purpose = "claim"    // the same, on an operator's order
-	Locate   Purpose = "locate"   // only where the host is
-	Confess  Purpose = "confess"  // it knows that it is a copy
-	Withdraw Purpose = "withdraw" // it is giving up the key
+	Locate   Purpose = "locate"   // asks only for the member's address
+	Confess  Purpose = "confess"  // reports that the sender is a clone
+	Withdraw Purpose = "withdraw" // reports that the sender gives up the member's key
 )
 
-// Inquiry is what a machine with a member's key says to the members, in place of joining them.
+// Inquiry is the message that a possible clone sends to the members instead of connecting as a member.
 type Inquiry struct {
 	Purpose Purpose `json:"purpose"`
 	Marks   Marks   `json:"marks"`
@@ -46,12 +47,12 @@ type Inquiry struct {
 	Moves   int     `json:"moves,omitempty"` // see node.Node
 }
 
-// Ruling is a member's opinion of a machine. A greater one outweighs a lesser.
+// Ruling is a member's opinion on whether the inquiring machine is a clone. Among several, the greatest value wins.
 type Ruling int
 
 // The rulings.
 const (
-	Vacant   Ruling = iota // nothing speaks against it
+	Vacant   Ruling = iota // there is no sign of another machine with this key
 	Unsure                 // the host answers, although its daemon does not
 	Excluded               // it was found to be a copy before, or another machine has taken its place
 	Taken                  // another daemon with its key answers

@@ -45,7 +45,7 @@ type Node struct {
 	// need not be unique.
 	DialOut bool `json:"dialOut,omitempty"`
 
-	// Moves counts how often another machine has taken this host's place. A machine that knows of fewer is an earlier one.
+	// Moves counts how often another machine has replaced this host. A machine with a lower count has been replaced.
 	Moves int `json:"moves,omitempty"`
 
 	// Leaving is set while the host stops its containers in order to leave. It gets no new ones meanwhile.

@@ -84,10 +84,10 @@ func formerName(ctx context.Context, s store.Store, n Node) []store.Op {
 	return []store.Op{{Key: NameKey(was.Name), Delete: true}}
 }
 
-// Update replaces a node's record with what current returns, but keeps a stored role. It does nothing if the record is unchanged or
-// the node has been removed.
+// Update replaces a node's record with the result of current, but keeps a stored role. It does nothing if the record is
+// unchanged or the node has been removed.
 //
-// What it writes is taken after the read, which may wait long for a leader. So it never puts an older record over a newer one.
+// Update calls current again after its read, which may wait long for a leader, so it never writes a stale record.
 func Update(ctx context.Context, s store.Store, current func() Node) error {
 	p, ok, err := store.Get(ctx, s, Key(current().ID), true)
 	n := current()

@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// Relays reports whether n carries control traffic between the members that only dial out. A worker could drop it at will.
+// Relays reports whether n forwards control traffic between dial-out members, which accept no connections. Workers
+// never relay, because they are not trusted to deliver the traffic.
 func (n Node) Relays() bool { return n.ID != "" && !n.IsWorker() && !n.DialOut }
 
 // MaxPacketRelays is how many relays the tunnel has addresses for.
@@ -19,21 +20,23 @@ func PacketRelays(members []Member) []Member {
 	return relays[:min(len(relays), MaxPacketRelays)]
 }
 
-// Cut is what is lost with a relay. The records do not tell which hosts share a LAN, and so need none.
+// Cut describes the connectivity that is lost with a relay. It may overstate the loss: hosts on one LAN need no relay,
+// but node records do not show which hosts share a LAN.
 type Cut struct {
-	Hosts   []string // the sorted names of those that lose each other; empty if nothing is lost
-	Control bool     // false if only their containers do, because a relay of control traffic remains
+	Hosts   []string // the sorted names of the hosts that can no longer reach each other, if any
+	Control bool     // false if only their containers are cut off, because a relay of control traffic remains
 }
 
-// CutWithout returns what is lost if a member leaves or is demoted, and only the live ones go on. The next oldest takes its place.
+// CutWithout returns the Cut if a member leaves or is demoted. The next oldest relay replaces the member, and only live
+// relays count.
 func CutWithout(members []Member, id ID) Cut {
 	return cut(members, id, PacketRelays(slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return m.ID == id })))
 }
 
-// CutIfDead returns what is lost if a member dies.
+// CutIfDead returns the Cut if a member dies, and so stays in the list of PacketRelays.
 func CutIfDead(members []Member, id ID) Cut { return cut(members, id, PacketRelays(members)) }
 
-// cut returns what is lost without a member, given the PacketRelays after that.
+// cut returns the Cut for the loss of the member id. after is the list of PacketRelays after the loss.
 func cut(members []Member, id ID, after []Member) Cut {
 	carried := slices.ContainsFunc(PacketRelays(members), func(m Member) bool { return m.ID == id })
 	packets := slices.ContainsFunc(after, func(m Member) bool { return m.ID != id && m.Alive() })

@@ -16,7 +16,7 @@ type Tunnel struct {
 // Preparing reports whether the host has begun the switch to encryption, and still sends in clear.
 func (t Tunnel) Preparing() bool { return t.Key != nil && !t.Encrypted }
 
-// SwitchUnderWay is what a user is told who needs encryption while the hosts are Preparing.
+// SwitchUnderWay is the message for a command that needs encryption while the hosts are still Preparing.
 const SwitchUnderWay = "the switch to encryption is under way, and `minictl cluster status` says what it waits for"
 
 // TunnelKey is the public half of a host's key; see package encryption.
@@ -42,7 +42,7 @@ func (id ID) Number() uint32 {
 	return 1 + (uint32(sum[0])<<16|uint32(sum[1])<<8|uint32(sum[2]))%(1<<24-2)
 }
 
-// ManagerEncrypts reports whether a manager sends only through its tunnel. A worker's word does not make a cluster encrypted.
+// ManagerEncrypts reports whether any manager sends only through its tunnel. Workers' records are not trusted for this.
 func ManagerEncrypts(nodes map[ID]Node) bool {
 	for _, n := range nodes {
 		if n.Tunnel.Encrypted && !n.IsWorker() {

@@ -75,7 +75,8 @@ func (v Version) Compare(o Version) int {
 	return cmp.Or(cmp.Compare(v.Incarnation, o.Incarnation), cmp.Compare(v.Counter, o.Counter))
 }
 
-// Update is one owner's snapshot (Full), or what changed in it between the versions Base and Version.
+// Update carries the endpoint records of one host, the owner: either all of them (Full), or the changes between the
+// versions Base and Version.
 type Update struct {
 	Owner   string   `json:"owner"`
 	Version Version  `json:"version"`
@@ -85,7 +86,8 @@ type Update struct {
 	Del     []string `json:"del,omitempty"` // record IDs
 }
 
-// These bound a snapshot, as protection against a faulty or hostile member. A joining host gets all in one answer.
+// These limits on one owner's records guard against a faulty or hostile member. A joining host gets all owners' records
+// in one response.
 const (
 	maxRecords = 65536
 	maxBytes   = 16 << 20

@@ -10,7 +10,8 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Table is one host's view of every owner's snapshot. It is not safe for concurrent use.
+// Table holds the endpoint records of all hosts, as one versioned snapshot for each owning host. It is not safe for
+// concurrent use.
 type Table struct {
 	self   string
 	owners map[string]*snapshot

@@ -23,7 +23,8 @@ const (
 	versionEncrypted = 2
 )
 
-// State is the content of cluster.json: what a host must know before it can contact other members.
+// State is the content of cluster.json: the data that a host needs before it can contact other members. An epoch is a
+// generation of the store; each takeover (`cluster recover`) starts a new one.
 type State struct {
 	Version     int         `json:"version"`
 	Cluster     string      `json:"cluster"` // UUID
@@ -80,7 +81,10 @@ func decodeState(b []byte) (State, error) {
 func newUUID() string {
 	var b [16]byte
 	rand.Read(b[:]) // documented never to fail
-	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
+	const versionMask, version4 = 0xf0, 0x40
+	const variantMask, variantRFC = 0xc0, 0x80
+	b[6] = b[6]&^versionMask | version4
+	b[8] = b[8]&^variantMask | variantRFC
 	s := hex.EncodeToString(b[:])
 	return strings.Join([]string{s[:8], s[8:12], s[12:16], s[16:20], s[20:]}, "-")
 }
