@@ -119,7 +119,7 @@ func (s *streams) Dial(ctx context.Context, id string) (net.Conn, error) {
 // Listener implements raft.StreamLayer.
 func (s *streams) Listener() net.Listener { return s.incoming }
 
-// AcceptRaft passes managers' raft connections to the current backend. Raft believes whatever it reads.
+// AcceptRaft passes raft connections to the current backend. It accepts only managers, as raft trusts all its input.
 func (rep *LocalStore) AcceptRaft(l net.Listener) {
 	for {
 		conn, err := l.Accept()

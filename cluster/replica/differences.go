@@ -21,7 +21,7 @@ import (
 
 var callObjects = rpc.Call[struct{}, map[string]object]{Name: "objects", Callers: rpc.Managers, Idempotent: true}
 
-// object is what a local store has under one key of a kind that users know.
+// object summarizes one stored object that is visible to users, such as a service or a node.
 type object struct {
 	Name string         `json:"name"`
 	Rev  store.Revision `json:"rev"`
@@ -82,7 +82,7 @@ func compareDifferences(a, b Difference) int {
 	return cmp.Or(cmp.Compare(a.Change, b.Change), cmp.Compare(a.Noun, b.Noun), cmp.Compare(a.Name, b.Name))
 }
 
-// differences compares two local stores. Unless theirs is whole, what it lacks says nothing.
+// differences compares two local stores. whole is false for a worker's filtered store, where missing keys are normal.
 func (rep *LocalStore) differences(own, theirs map[string]object, whole bool) (out []Difference) {
 	add := func(c Change, key string, o object) {
 		if noun := rep.nounOf(key); noun != "" {

@@ -15,7 +15,7 @@ func (rep *LocalStore) Steady() store.Store { return rep.steady.store }
 // ExpectRefill says that the next backend starts empty, and is complete once it has rev.
 func (rep *LocalStore) ExpectRefill(rev store.Revision) { rep.steady.refill = rev }
 
-// steady follows the local store from one complete backend to the next.
+// steady holds the store that Steady returns. It switches to a new backend only once that backend has caught up.
 type steady struct {
 	store  *stable.Store
 	refill store.Revision // what the next backend needs; 0: nothing

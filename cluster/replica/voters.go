@@ -107,7 +107,8 @@ func (rep *LocalStore) serveForget(ctx context.Context, r memberRequest) (applie
 	}
 
 	if rep.local.IsWorker(r.ID) {
-		// Hanging up must not get a worker counted before its removal commits, and an error may hide a commit.
+		// Detach from the caller, so that hanging up cannot raise workersLeft before the removal commits. Count even
+		// after an error, because the removal may have committed anyway.
 		detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), forgetTimeout)
 		defer cancel()
 		defer rep.workersLeft.Add(1)

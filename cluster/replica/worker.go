@@ -39,7 +39,7 @@ func (rep *LocalStore) openFeed() (Backend, error) {
 	}), nil
 }
 
-// FeedSource returns the current backend as what workers' feeds are made of.
+// FeedSource returns the current backend as the source of feeds, the filtered copies of the store that workers get.
 func (rep *LocalStore) FeedSource() (feed.Source, error) {
 	b := rep.Backend()
 	leader, err := asLeader(b)
@@ -122,7 +122,7 @@ func (rep *LocalStore) Switch(ctx context.Context, toFeed bool, catchUp func(Bac
 	return errors.Join(old.Close(), rep.Erase())
 }
 
-// Erase deletes the files of the backend that is not in use. On a worker those hold what only managers may know.
+// Erase deletes the files of the backend that is not in use. On a worker these files hold data for managers only.
 func (rep *LocalStore) Erase() error {
 	st, dir := rep.local.State(), rep.local.Dir()
 

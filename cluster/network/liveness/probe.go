@@ -20,11 +20,11 @@ const (
 )
 
 const (
-	// kernelPatience is how long the host of a live member may take to accept a connection. It adds to each failover.
+	// kernelPatience is how long a live member's kernel may take to accept a connection. It adds to each failover.
 	kernelPatience = 100 * time.Millisecond
-	// daemonPatience tells a busy daemon from one that hangs.
+	// daemonPatience is how long a daemon may take to answer before it counts as hung, and not as busy.
 	daemonPatience = 5 * time.Second
-	// probeTimeout replaces both once a member is not alive. A daemon that answers within it has time.
+	// probeTimeout replaces both once a member is not alive. A daemon that answers within it is not overloaded.
 	probeTimeout = 500 * time.Millisecond
 )
 
@@ -66,7 +66,8 @@ func (m *Monitor) askDaemon(ctx context.Context, id node.ID, first bool) answer 
 		return a
 	}
 
-	// A daemon that has time must show that it is this member, and in this epoch. That also has it refute gossip's verdict.
+	// The daemon answered quickly, so make it prove that it is this member, in this epoch. The exchange also makes the
+	// daemon refute gossip's report of its death.
 	began = time.Now()
 	switch err := m.net.Exchange(ctx, id); {
 	case err == nil:

@@ -5,7 +5,7 @@ import "sync"
 const (
 	header = 12       // the bytes that yamux puts before each write
 	bulk   = 4 << 10  // a write from this size on is part of a transfer
-	turn   = 32 << 10 // what one transfer sends before the others
+	turn   = 32 << 10 // the bytes that one transfer sends before other streams get to write
 )
 
 // backlog counts the streams' bytes that wait for the connection. yamux sends them in order of arrival and would take each

@@ -110,7 +110,7 @@ func (s *Session) Closed() bool { return s.conn.closed.Load() }
 // Close ends the connection and its streams. It does not block.
 func (s *Session) Close() error { return s.conn.Close() }
 
-// watched is the connection below a Session.
+// watched wraps a Session's connection to record when data last arrived, and how the connection ended.
 type watched struct {
 	Conn
 	deadAfter time.Duration

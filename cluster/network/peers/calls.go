@@ -10,10 +10,10 @@ import (
 	"github.com/minictl/minictl/cluster/network/transport"
 )
 
-// Serve sets what the daemon serves beside the session's own calls. Until then, members get rpc.ErrStarting for those.
+// Serve adds the daemon's handlers to the session's own. Until then, calls to the daemon get rpc.ErrStarting.
 func (ps *Peers) Serve(handlers rpc.Handlers) { ps.handlers.Store(&handlers) }
 
-// Send implements rpc.Sender for all members. This host answers only what its daemon serves.
+// Send implements rpc.Sender for all members. A call to this host itself reaches only the daemon's handlers.
 func (ps *Peers) Send(ctx context.Context, to node.ID, r rpc.Request) (io.ReadCloser, error) {
 	if to == ps.local.Self().ID {
 		if daemon := ps.handlers.Load(); daemon != nil {
@@ -62,7 +62,7 @@ func (s *Session) serve(protocol transport.Protocol) {
 	s.wg.Go(func() { server.Serve(s.Transport.Listener(protocol)) })
 }
 
-// Revoke ends what a node has open by rights that it has just lost.
+// Revoke ends the revocable requests and the raft connections of a node that was just demoted or removed.
 func (ps *Peers) Revoke(id node.ID) {
 	s := ps.Session()
 	if s == nil {

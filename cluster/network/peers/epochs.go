@@ -19,7 +19,7 @@ import (
 // sightingTTL is how long a sighting or a refusal stays valid. Connections are retried every few seconds.
 const sightingTTL = 15 * time.Second
 
-// sighting is a contact with a member in another epoch.
+// sighting is a contact with a member in another epoch: another generation of the store, after a `cluster recover`.
 type sighting struct {
 	fence fence.Fence
 	addr  netip.AddrPort // its advertised address; invalid if it sent none
@@ -76,7 +76,7 @@ func (ps *Peers) Superseded() <-chan node.ID { return ps.superseded }
 func (ps *Peers) sighted(peer string, theirs fence.Fence, addr netip.AddrPort) {
 	id, own := node.ID(peer), ps.local.State().Fence()
 	if ps.local.IsWorker(id) && own.Compare(theirs) != fence.Behind {
-		return // whoever followed a worker into its epoch would take its word for who is a manager
+		return // following a worker into its epoch would mean trusting its list of managers
 	}
 	ps.mu.Lock()
 	old := ps.sightings[id]
@@ -112,8 +112,8 @@ func (ps *Peers) SightedSince(id node.ID, t time.Time) bool {
 	return !ps.sightings[id].at.Before(t)
 }
 
-// Revisit renews the sightings of members that have moved. Nothing else does if they cannot call this host. Without any sighting,
-// it tries all managers.
+// Revisit refreshes sightings by dialing the members that were seen at a new address, since they may be unable to call
+// this host. If there is no recent sighting, it dials all managers.
 func (ps *Peers) Revisit(ctx context.Context) {
 	ps.mu.Lock()
 	s, sightings := ps.sess, maps.Clone(ps.sightings)

@@ -84,10 +84,10 @@ func (ps *Peers) StateOf(id node.ID) node.State {
 	return ps.Liveness.State(id)
 }
 
-// IsAwaited is that of liveness.Monitor.
+// IsAwaited calls liveness.Monitor.IsAwaited.
 func (ps *Peers) IsAwaited(id node.ID) bool { return ps.Liveness.IsAwaited(id) }
 
-// Alive reports whether a member's daemon runs. None does for a host that is not listening.
+// Alive reports whether a member's daemon runs. It is always false while this host is not listening.
 func (ps *Peers) Alive(id node.ID) bool {
 	s := ps.Session()
 	return s != nil && s.Alive(string(id))
@@ -108,7 +108,7 @@ func (ps *Peers) Live() []node.Node {
 	return out
 }
 
-// LiveManagers returns those of Live that are no workers.
+// LiveManagers returns the other managers that are alive.
 func (ps *Peers) LiveManagers() []node.Node { return slices.DeleteFunc(ps.Live(), node.Node.IsWorker) }
 
 // address prefers gossip's address: a member that has moved cannot update its node record until the leader reaches it.

@@ -79,8 +79,8 @@ func (ps *Peers) Removed() bool {
 	return last.removed && time.Since(last.at) <= sightingTTL && len(ps.LiveManagers()) == 0
 }
 
-// IsClone reports whether the host at addr has the key of a member that is up elsewhere. Gossip says where it is up,
-// and any member can gossip, so the host at the recorded address is never the copy.
+// IsClone reports whether the host at addr has the key of a member that gossip shows up at another address. Any member
+// can forge gossip, so the host at the address in the node record is never taken for the clone.
 func (ps *Peers) IsClone(id node.ID, addr netip.AddrPort) bool {
 	s := ps.Session()
 	if s == nil {

@@ -188,8 +188,8 @@ func (d directory) Authorize(ctx context.Context, id string, addr netip.AddrPort
 // network implements gossip.Network with the transport.
 type network struct{ *transport.Transport }
 
-// TakesBare goes by the connection, which only such releases share. The node's record would be wrong for a while after a downgrade,
-// and reading it may wait for the disk.
+// TakesBare checks for a shared connection, because only releases that accept bare packets open one. The node's record
+// would be wrong for a while after a downgrade, and reading it may wait for the disk.
 func (n network) TakesBare(id string) bool { return n.Connected(id) }
 
 func (n network) Dial(ctx context.Context, id, addr string) (net.Conn, error) {

@@ -11,7 +11,8 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 )
 
-// frame is a message on a link. It is encoded as its kind, the lengths of to (1 byte) and body (2 bytes, network order), and those.
+// frame is a message on a link. Its encoding is: kind (1 byte), len(to) (1 byte), len(body) (2 bytes, network order),
+// to, body.
 type frame struct {
 	kind byte // an unknown one is ignored
 	to   node.ID

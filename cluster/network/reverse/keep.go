@@ -20,8 +20,8 @@ const (
 	redialLAN     = 30 * time.Second // most dial-out hosts are on other LANs, and one that starts on this one calls at once
 )
 
-// keep links to a member again and again, until gone is closed. The last link is left to the transport to drop, since the reply
-// to a member that leaves has yet to cross it.
+// keep maintains a link, a multiplexed connection, to a member, and redials until gone is closed. It does not close the
+// last link, which must still carry the reply to a leaving member. The transport drops that link later.
 func (ls *Links) keep(ctx context.Context, gone <-chan struct{}, port Port, id node.ID) {
 	backoff := wait.Backoff{Min: 2 * redialMin}
 	for {

@@ -27,7 +27,8 @@ type Port interface {
 	ReceivePacket([]byte)
 }
 
-// Links are this host's links, for as long as its port is open. They are safe for concurrent use.
+// Links holds the multiplexed connections that dial-out hosts open so that members can reach them. It lives as long as
+// the control port is open, and is safe for concurrent use.
 type Links struct {
 	self    node.Node
 	table   Members
@@ -117,7 +118,7 @@ func (ls *Links) member(id node.ID) node.Node {
 	return ls.members[id]
 }
 
-// add puts l into use, in place of the one that its peer has given up.
+// add registers l, and closes any earlier link with the same peer and direction.
 func (ls *Links) add(l *link) {
 	ls.change(func() {
 		links := ls.side(l)

@@ -43,7 +43,7 @@ func (ls *Links) onward(from *link, to node.ID) *link {
 	return ls.accepted[to]
 }
 
-// relayPacket leaves half of the queue to this host's own packets.
+// relayPacket forwards a packet to its destination. It leaves half of the link's queue to this host's own packets.
 func (ls *Links) relayPacket(from *link, f frame) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -70,12 +70,12 @@ func (ls *Links) relayStream(ctx context.Context, from *link, in net.Conn, to no
 	defer context.AfterFunc(ctx, func() { out.Close() })()
 
 	var wg sync.WaitGroup
-	wg.Go(func() { pour(out, in) })
-	pour(in, out)
+	wg.Go(func() { copyAndClose(out, in) })
+	copyAndClose(in, out)
 	wg.Wait()
 }
 
-func pour(to, from net.Conn) {
+func copyAndClose(to, from net.Conn) {
 	io.Copy(to, from) // the two ends notice what is missing
 	to.Close()
 }

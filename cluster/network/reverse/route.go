@@ -29,7 +29,8 @@ func (ls *Links) Dial(ctx context.Context, id node.ID) (net.Conn, error) {
 	return ls.open(ctx, id)
 }
 
-// awaitLAN gives a link on the LAN a head start, once. A stream stays on its route, and is kept open for long.
+// awaitLAN waits for a direct link to the member, until lanWait after the first dial. Streams are long-lived and never
+// change their route, so a stream that starts through a relay would stay there.
 func (ls *Links) awaitLAN(ctx context.Context, id node.ID) {
 	ls.mu.Lock()
 	first := cmp.Or(ls.sought[id], time.Now())
@@ -89,7 +90,7 @@ func (ls *Links) Send(id node.ID, packet []byte) (taken bool) {
 	return true
 }
 
-// Via returns the host to which this one sends what is for a member: that member, a relay, or "" if no link leads there.
+// Via returns the next hop toward a member: the member itself, a relay, or "" if no link leads there.
 func (ls *Links) Via(id node.ID) node.ID {
 	if l, _ := ls.watchRoute(id); l != nil {
 		return l.peer

@@ -37,7 +37,7 @@ func newTransport(dial Dialer) *http.Transport {
 	}
 }
 
-// Close drops what no caller waits on.
+// Close closes the idle connections.
 func (c *Client) Close() {
 	c.usual.CloseIdleConnections()
 	c.bulk.CloseIdleConnections()

@@ -31,7 +31,7 @@ type Error struct {
 // Is lets errors.Is match ErrStarting.
 func (e *Error) Is(target error) bool { return e.Starting && target == ErrStarting }
 
-// Error implements error. It leaves out what could command an operator's terminal.
+// Error implements error. It removes control characters, which could manipulate an operator's terminal.
 func (e *Error) Error() string { return sanitize.Text(e.Message) }
 
 // Unwrap returns the error's class, or errdefs.ErrUnknown for a class from a newer release.
@@ -44,7 +44,7 @@ func (e *Error) Unwrap() error {
 	return errdefs.ErrUnknown
 }
 
-// classes is the table of what crosses the wire, most specific first.
+// classes maps the error classes to their names on the wire, most specific first.
 var classes = []struct {
 	name string
 	err  error

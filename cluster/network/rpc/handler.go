@@ -15,13 +15,13 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 )
 
-// Callers are those who may make a call.
+// Callers says which hosts may make a call.
 type Callers int
 
 // The callers, fewest first. A call that names none is denied to all.
 const (
 	Managers Callers = iota + 1
-	Members          // the handler keeps workers to their own affairs
+	Members          // the handler restricts a worker to its own data
 	Anyone           // the handler authenticates the caller
 )
 
@@ -70,7 +70,8 @@ type Handler struct {
 	Name    string
 	Callers Callers
 
-	// Revocable requests count towards MaxStreams, and end with their caller's rights. All streams are.
+	// Revocable requests count towards MaxStreams, and end when the caller is demoted or removed. All streams are
+	// revocable.
 	Revocable bool
 
 	streams bool
@@ -133,14 +134,14 @@ func (hs Handlers) Find(name string) (Handler, error) {
 	return Handler{}, fmt.Errorf("%s: %w", name, errUnknown)
 }
 
-// Send implements Sender for what a host asks itself.
+// Send implements Sender for a host's calls to itself.
 func (hs Handlers) Send(ctx context.Context, _ node.ID, r Request) (io.ReadCloser, error) {
 	h, err := hs.Find(r.Name)
 	if err != nil {
 		return nil, err
 	}
 
-	ctx = context.WithValue(ctx, callerKey{}, (*caller)(nil)) // it may be serving another
+	ctx = context.WithValue(ctx, callerKey{}, (*caller)(nil)) // ctx may come from another host's call
 	if r.duplex {
 		return h.Serve(ctx, r.Body)
 	}

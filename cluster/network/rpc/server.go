@@ -18,7 +18,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 )
 
-// The wire.
+// The constants of the wire format.
 const (
 	pathPrefix     = "/v1/"
 	trailerError   = "Minictl-Error"  // carries the error of a stream that has begun
@@ -158,14 +158,14 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request) error {
 	if r.Header.Get("Upgrade") == duplexProtocol {
 		return splice(w, out, end)
 	}
-	if err := pour(ctx, w, out); err != nil {
+	if err := copyFlush(ctx, w, out); err != nil {
 		w.Header().Set(http.TrailerPrefix+trailerError, string(encodeError(err, maxTrailerText)))
 	}
 	return nil
 }
 
-// pour copies from to w, flushing after each read. A stream that ctx has cut short must not pass for complete.
-func pour(ctx context.Context, w http.ResponseWriter, from io.Reader) error {
+// copyFlush copies from to w, flushing after each read. A stream that ctx has cut short must not pass for complete.
+func copyFlush(ctx context.Context, w http.ResponseWriter, from io.Reader) error {
 	out, b := http.NewResponseController(w), make([]byte, streamBuffer)
 	w.Header().Set("Content-Type", "application/octet-stream")
 

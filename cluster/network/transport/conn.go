@@ -20,7 +20,7 @@ type Conn struct {
 	owner    *Transport
 }
 
-// NetConn returns what is below TLS.
+// NetConn returns the underlying connection, without TLS.
 func (c *Conn) NetConn() net.Conn { return c.below }
 
 // Close closes the connection and forgets it.

@@ -12,8 +12,8 @@ import (
 // headStart is how long the recorded address is tried alone.
 const headStart = 250 * time.Millisecond
 
-// route is where a node is looked for. If a member is said to have left its recorded address, both are tried: the record lags
-// behind a host that has moved, and what is said may be a lie.
+// route holds the addresses at which to dial a node: first the recorded one, second the one from gossip. If they
+// differ, both are tried, because the record lags behind a move and gossip can be forged.
 type route struct{ id, first, second string }
 
 func (r route) has(addr string) bool { return addr == r.first || addr == r.second }
@@ -31,7 +31,7 @@ func (t *Transport) routeTo(id string) (route, error) {
 	return route{id, recorded.String(), said.String()}, nil
 }
 
-// Dial opens a connection of its own to a member; see Open.
+// Dial opens a dedicated connection to a member. Open uses the shared connection instead.
 func (t *Transport) Dial(ctx context.Context, id string, p Protocol) (*Conn, error) {
 	to, err := t.routeTo(id)
 	if err != nil {
@@ -40,7 +40,7 @@ func (t *Transport) Dial(ctx context.Context, id string, p Protocol) (*Conn, err
 	return t.dial(ctx, to, p)
 }
 
-// dial returns the connection to the first address, unless that fails or the one to the second is there sooner despite headStart.
+// dial races the route's two addresses. It dials the second after headStart, or as soon as the first has failed.
 func (t *Transport) dial(ctx context.Context, to route, p Protocol) (*Conn, error) {
 	if to.first == to.second || t.detours(to.id, p) {
 		return t.DialAddr(ctx, to.id, to.second, p)

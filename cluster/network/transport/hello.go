@@ -54,7 +54,8 @@ type Refusal struct {
 func (r Refusal) Error() string { return r.Reason + ": " + errdefs.ErrPermissionDenied.Error() }
 func (r Refusal) Unwrap() error { return errdefs.ErrPermissionDenied }
 
-// refusal leaves out the names of the error's classes. In protocol 3, they are all that marks a copy.
+// refusal converts the answer to a Refusal, and strips the error classes from its text. Protocol 3 has no field Copy,
+// and marks a clone only in that text.
 func (a answer) refusal() Refusal {
 	reason := strings.TrimSuffix(sanitize.Line(a.Refused), ": "+errdefs.ErrPermissionDenied.Error())
 	reason, named := strings.CutSuffix(reason, ": "+ErrCopy.Error())

@@ -10,10 +10,10 @@ import (
 	"github.com/minictl/minictl/cluster/data/machine"
 )
 
-// Inquire sends q to the node id at addr, from a host whose own port may be closed. Of cfg it uses Addr, Credentials, Fence,
-// Network and Release. The nodes know each other by their keys, so the age of a disk does not matter.
+// Inquire sends q, a possible clone's inquiry, to the node id at addr. This host's port may be closed. Of cfg it uses
+// Addr, Credentials, Fence, Network and Release. Both ends authenticate by key, so an old disk's certificate works.
 //
-// A release that knows no inquiries takes it for a handshake, and can only tell of a host that has a link to it.
+// An older release treats the inquiry as a handshake, and detects a clone only if the original has a link to it.
 func Inquire(ctx context.Context, cfg Config, id string, addr netip.AddrPort, q machine.Inquiry) (machine.Reply, error) {
 	conn, err := cfg.Network.Dial(ctx, cfg.Addr.Addr(), addr.String())
 	if err != nil {
@@ -55,7 +55,7 @@ func (t *Transport) reply(ctx context.Context, c *Conn, q machine.Inquiry) error
 	return errInquiry
 }
 
-// checkMoves keeps out a machine whose place another has taken.
+// checkMoves rejects a machine that another machine with the same key has replaced; see node.Node.Moves.
 func (t *Transport) checkMoves(id string, moves int) error {
 	if t.cfg.Replaced == nil {
 		return nil

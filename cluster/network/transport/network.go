@@ -45,8 +45,8 @@ func (Kernel) Listen(ctx context.Context, addr netip.AddrPort) (net.Listener, ne
 	return nil, nil, fmt.Errorf("listen on %v: %w: %w", addr, err, errdefs.ErrUnavailable)
 }
 
-// Dial implements Network. A deadline counts against the other host, not against this process: if that runs too late to notice a
-// connection in time, it still gets it.
+// Dial implements Network. If the kernel has connected but this process was too slow to notice before the deadline,
+// Dial still returns the connection, so that a local stall is not blamed on the other host.
 func (Kernel) Dial(ctx context.Context, from netip.Addr, to string) (net.Conn, error) {
 	var d net.Dialer
 	if from.IsValid() {

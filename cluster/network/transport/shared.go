@@ -37,7 +37,7 @@ type shared struct {
 	conn *Conn
 }
 
-// sharedDial is the one attempt that all who need a connection to an address wait for. It outlives them.
+// sharedDial is a dial in progress, for which all callers with the same route wait. It continues if they give up.
 type sharedDial struct {
 	began  time.Time
 	cancel context.CancelFunc
@@ -95,8 +95,8 @@ func (t *Transport) open(ctx context.Context, to route, p Protocol) (*Conn, erro
 	return c, nil
 }
 
-// sharedOn returns the connection along a route, or nil. A member that has restarted or moved may have left another behind,
-// which is silent. A clone's has another address.
+// sharedOn returns the open connection along a route that last received data, or nil. That skips a stale connection
+// from before the member restarted or moved. A clone's connection is skipped because it has another address.
 func (t *Transport) sharedOn(to route) (best *shared) {
 	anywhere := t.detours(to.id, Shared)
 
@@ -146,8 +146,8 @@ func (t *Transport) dialShared(to route) *sharedDial {
 	return d
 }
 
-// crossed settles which connection stays if two members dial each other at once: that of the lower ID. Its host holds back
-// its answer to the other until its own handshake has ended, and reports whether that has succeeded.
+// crossed reports whether the incoming connection c is redundant because both members dialed at once. The dial of the
+// host with the lower ID wins: that host waits here for its own dial, and rejects c if the dial succeeds.
 func (t *Transport) crossed(c *Conn) bool {
 	to := route{c.Peer, c.listens, c.listens}
 
@@ -194,7 +194,8 @@ func (t *Transport) share(c *Conn) error {
 	// A router that has got a new address has forgotten its connections, and this end would take long to notice.
 	for _, old := range t.shared[c.Peer] {
 		moved := origin(old.conn.RemoteAddr()) != origin(c.RemoteAddr())
-		if moved && c.hello != nil && old.conn.hello != nil && (anywhere || old.conn.listens == c.listens) {
+		bothIncoming := c.hello != nil && old.conn.hello != nil
+		if moved && bothIncoming && (anywhere || old.conn.listens == c.listens) {
 			t.wg.Go(func() { old.Close() })
 		}
 	}

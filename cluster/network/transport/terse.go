@@ -14,20 +14,20 @@ const (
 	recentSize  = 512 // the longest piece that is remembered
 )
 
-// terse is a connection on which a write that repeats a recent one takes two bytes. An idle raft says the same few things all the
-// time, in words that are longer than the packets' headers.
+// terse compresses a connection: a write that repeats a recent one takes two bytes. An idle raft keeps sending the same
+// few messages, which are longer than the packets' headers.
 //
-// Each piece has a head of two bytes, in network order. Below recentCount it is an index into the recent pieces. Otherwise that
-// many bytes follow, less recentCount.
+// Writes are split into pieces, each with a two-byte header n in network order. If n < recentCount, n is the index of a
+// recent piece. Otherwise n-recentCount bytes follow.
 //
-// One goroutine may read while another writes. After an error, the connection is of no use.
+// One goroutine may read while another writes. After an error, the connection is unusable.
 type terse struct {
 	net.Conn
 	sent, received recent
 	unread         []byte
 }
 
-// recent holds the last short pieces that were spelled out in one direction. Both ends keep it alike.
+// recent holds the last short pieces that were sent in full in one direction. Both ends keep identical copies.
 type recent [recentCount][]byte
 
 func (r *recent) add(piece []byte) {

@@ -58,7 +58,7 @@ type Peers interface {
 	Authorize(ctx context.Context, id string, addr netip.AddrPort) error
 	// Address returns a node's listening address.
 	Address(id string) (netip.AddrPort, bool)
-	// Recorded returns the address in a node's record, which may be outdated but is no hearsay.
+	// Recorded returns the address in a node's record, which may be outdated but does not depend on gossip.
 	Recorded(id string) (netip.AddrPort, bool)
 	// Shares reports whether a node's release knows the protocol Shared.
 	Shares(id string) bool
@@ -79,7 +79,7 @@ type Config struct {
 	Detour      Detour  // nil: all members can be dialled
 	Release     int     // this release's node.Node.Protocol
 	Moves       int     // this host's node.Node.Moves
-	// Encrypted reports whether this host's containers' traffic is, which releases that name no number cannot do.
+	// Encrypted reports whether this host encrypts containers' traffic. Peers that send no Release cannot encrypt.
 	Encrypted func() bool
 	// Met is called for a member in another epoch, with its listening address.
 	Met func(node string, theirs fence.Fence, addr netip.AddrPort)
@@ -252,7 +252,7 @@ func (t *Transport) deliver(ctx context.Context, c *Conn) error {
 	return t.listeners[c.protocol].Deliver(ctx, c)
 }
 
-// level tells a refusal from a caller that has given up waiting.
+// level returns the log level for a failed admission: Warn for a refusal, Debug if the caller has only gone away.
 func level(err error) slog.Level {
 	if errdefs.IsUnavailable(err) && !errdefs.IsPermissionDenied(err) {
 		return slog.LevelDebug
@@ -260,7 +260,7 @@ func level(err error) slog.Level {
 	return slog.LevelWarn
 }
 
-// admit checks fence and membership of a caller with a good certificate and answers it.
+// admit reads an authenticated caller's hello, checks its cluster, epoch and membership, and sends the answer.
 func (t *Transport) admit(ctx context.Context, c *Conn, p Protocol) error {
 	var theirs hello
 	if err := readFrame(c, &theirs); err != nil {
@@ -410,13 +410,15 @@ func (t *Transport) DialAddr(ctx context.Context, id, addr string, p Protocol) (
 func (t *Transport) untrusted(id string, p Protocol, err error) bool {
 	var theirs *tls.CertificateVerificationError
 	var own *net.OpError
-	if t.cfg.Untrusted != nil && !p.byKey() && (errors.As(err, &theirs) || errors.As(err, &own) && own.Op == "remote error") {
+	isCertificateError := errors.As(err, &theirs) || errors.As(err, &own) && own.Op == "remote error"
+	if t.cfg.Untrusted != nil && !p.byKey() && isCertificateError {
 		t.cfg.Untrusted(id)
 		return true
 	}
 	return false
 }
 
+// introduce is the client's side of admit: it sends the hello and checks the answer.
 func (t *Transport) introduce(c *Conn) error {
 	own := hello{Fence: *t.fence.Load(), Addr: t.Addr(), Release: t.cfg.Release, Run: t.run, Moves: t.cfg.Moves, Terse: c.protocol == Raft}
 	if err := writeFrame(c, own); err != nil {

@@ -55,8 +55,8 @@ func planVoters(self string, peers []raft.Peer, alive func(id string) bool) (pro
 	return nil, ""
 }
 
-// planDialable amends planVoters, so that hosts that can be dialled vote in place of remote ones: two of those hear each other only
-// through a third host. A remote leader keeps its vote until it has handed over; see Group.LeadNearby.
+// planDialable amends planVoters to prefer dialable hosts over remote (dial-out) ones, because two remote hosts reach
+// each other only through a relay. A remote leader keeps its vote until it has handed over; see Group.LeadNearby.
 func planDialable(self string, peers []raft.Peer, alive, remote func(id string) bool) (promote []string, demote string) {
 	var voters int
 	var remoteVoters, candidates []string

@@ -22,7 +22,7 @@ import (
 	"github.com/minictl/minictl/cluster/store/memstore"
 )
 
-// History is how a replica has come to its state. It holds secrets, and is for managers only.
+// History identifies the transactions that have led to a replica's state. It holds secrets, and is for managers only.
 type History struct {
 	Rev       store.Revision     `json:"rev"`
 	Timelines []store.Pair       `json:"timelines,omitempty"` // oldest first; each begins at its revision
@@ -65,8 +65,8 @@ func (h History) seal(p Position) []byte {
 	return mac.Sum(nil)[:16]
 }
 
-// Contradicts reports whether h has passed p's revision in another state. It is false where h cannot tell: beyond its end,
-// and before what it remembers.
+// Contradicts reports whether h had a different state than p at p's revision. It returns false if that revision is
+// after h.Rev or before h.Horizon.
 func (h History) Contradicts(p Position) bool {
 	if p.Rev == 0 || p.Rev > h.Rev {
 		return false
@@ -85,7 +85,8 @@ func (h History) at(rev store.Revision) Position {
 		p.Timeline = h.Timelines[n-1].Key
 	}
 
-	// Transactions that change nothing repeat the revision before them, so the oldest that is remembered may not have made its own.
+	// Require i > 0: a transaction that changes nothing repeats the previous revision, so the oldest remembered
+	// transaction may not be the one that created its revision.
 	i := sort.Search(len(h.Recent), func(i int) bool { return h.Recent[i].Rev >= rev })
 	if i > 0 && i < len(h.Recent) && h.Recent[i].Rev == rev {
 		p.Txn = h.Recent[i].ID
@@ -93,8 +94,8 @@ func (h History) at(rev store.Revision) Position {
 	return p
 }
 
-// Forked compares h, which ends in epoch, with the history of a later epoch. If the two had parted before that one began, it
-// returns the last revision that they share. One that merely went further than the other has not parted from it.
+// Forked compares h, which ends in epoch, with the history of a later epoch. If the two diverged before the later epoch
+// began, it returns their last shared revision. A history that only extends the other has not diverged.
 func (h History) Forked(later History, epoch string) (shared store.Revision, ok bool) {
 	end, known := later.endOf(epoch)
 	end = min(end, h.Rev)

@@ -17,7 +17,8 @@ const Prefix = "history/"
 // maxTimelines is how many the store keeps. A daemon's start or an election adds one.
 const maxTimelines = 512
 
-// timeline is the value of a timeline's key.
+// timeline is the value of a timeline's key. A timeline is a run of revisions that begins with a writer's first
+// transaction after its start or election.
 type timeline struct {
 	After  store.Revision `json:"after"`            // the writer's revision before it
 	Secret []byte         `json:"secret"`           // seals positions; handed on within an epoch
@@ -34,8 +35,8 @@ func epochOf(p store.Pair) string {
 	return epoch
 }
 
-// PrepareFunc amends or refuses a transaction that this host is about to add to h. tenure is unique, and changes whenever the
-// store may have been elsewhere in between.
+// PrepareFunc amends or refuses a transaction that this host is about to add to h. tenure is a unique name for this
+// host's current period as a writer. It changes after an interruption, such as an election or an outage of the store.
 type PrepareFunc func(ctx context.Context, t store.Txn, h History, tenure string) (store.Txn, error)
 
 // Begin returns t, extended to begin a timeline unless h has one of that tenure. An empty epoch continues h's.
@@ -91,7 +92,7 @@ func (h History) secret(epoch string) []byte {
 	return nil
 }
 
-// Horizon returns the first revision that h answers for.
+// Horizon returns the oldest revision at which h can detect a contradiction.
 func (h History) Horizon() store.Revision {
 	for _, p := range slices.Backward(h.Timelines) {
 		if decode(p).Chosen {

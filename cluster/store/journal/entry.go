@@ -13,11 +13,10 @@ import (
 	"github.com/minictl/minictl/cluster/store/memstore"
 )
 
-// format is what this daemon writes and the newest it understands.
+// format is the format version that this daemon writes, and the newest that it reads.
 const format = 1
 
-// partSize is the most that goes into one value: Consul takes 512 KiB of base64,
-// ZooKeeper 1 MiB, and the head goes along.
+// partSize limits one value. Consul takes 512 KiB of base64 and ZooKeeper 1 MiB, and the request also holds the head.
 const partSize = 256 << 10
 
 const (
@@ -44,7 +43,7 @@ func numberOf(key string) (uint64, bool) {
 	return n, err == nil
 }
 
-// head is the value everybody compares and swaps.
+// head points to the journal's last entry and newest snapshot. Every writer updates it by compare-and-swap.
 type head struct {
 	Format   int          `json:"v"`
 	Journal  string       `json:"journal"` // random; chosen by the first writer
@@ -59,7 +58,7 @@ type snapshotRef struct {
 	Parts int    `json:"parts"`
 }
 
-// oldest is the number up to which the entries are in the snapshot.
+// oldest returns the index of the last entry that the snapshot covers, or 0 without a snapshot.
 func (h head) oldest() uint64 {
 	if h.Snapshot == nil {
 		return 0

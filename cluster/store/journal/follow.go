@@ -68,7 +68,7 @@ func (s *Store) await() {
 // errMoved means that a newer snapshot has replaced the keys that head referred to.
 var errMoved = errors.New("the journal moved on while it was read")
 
-// catchUp reads the journal to its end; the caller has the turn.
+// catchUp reads the journal to its end. The caller holds the lock s.turn.
 func (s *Store) catchUp(ctx context.Context) error {
 	var incomplete uint64 // version of the last head that referred to a missing key
 	for {

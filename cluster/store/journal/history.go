@@ -85,7 +85,7 @@ func (s *Store) continues(i image) error {
 	return nil
 }
 
-// leap is how many numbers Replace skips, so that the journal ends beyond the replica of every host.
+// leap is how many entry indexes Replace skips, so that the journal ends beyond the replica of every host.
 const leap = 1 << 24
 
 // Replace makes this host's replica the content of the external store. Every other host then takes that state, whatever it had.

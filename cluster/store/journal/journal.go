@@ -70,7 +70,7 @@ type Config struct {
 // retryPause is the time between two attempts to reach a store that is away.
 const retryPause = 500 * time.Millisecond
 
-// Store is this host's end of the journal. It is a store.Store.
+// Store implements store.Store by replaying a journal of transactions, kept in an external store, into memory.
 type Store struct {
 	cfg Config
 	log *slog.Logger
@@ -222,7 +222,7 @@ func (s *Store) txn(ctx context.Context, t store.Txn) (store.Revision, error) {
 	}
 }
 
-// begin takes the turn. It fails at once if the store is marked unavailable.
+// begin takes the lock s.turn, which end releases. It fails at once if the store is marked unavailable.
 func (s *Store) begin(ctx context.Context) error {
 	if err := s.Usable(); err != nil {
 		return err

@@ -64,7 +64,7 @@ func (s *Store) fetchSnapshot(ctx context.Context, h head) (image, error) {
 	return i, s.continues(i)
 }
 
-// keepSnapshots writes one when this host's entry has made it due.
+// keepSnapshots writes a snapshot whenever an entry that this host appends makes one due.
 func (s *Store) keepSnapshots() {
 	for {
 		select {
@@ -78,8 +78,7 @@ func (s *Store) keepSnapshots() {
 	}
 }
 
-// snapshot writes the present state, makes head point to it, and deletes what
-// it makes useless.
+// snapshot writes the current state, points the head to it, and deletes the older entries and snapshots.
 func (s *Store) snapshot(ctx context.Context) error {
 	if err := s.begin(ctx); err != nil {
 		return err
@@ -107,8 +106,7 @@ func (s *Store) snapshot(ctx context.Context) error {
 	return s.tidy(ctx, ref)
 }
 
-// pointTo swaps the head until it names the snapshot. errMoved: it names a
-// newer one.
+// pointTo updates the head to name the snapshot. It returns errMoved if the head names another that is at least as new.
 func (s *Store) pointTo(ctx context.Context, ref snapshotRef) error {
 	if err := s.begin(ctx); err != nil {
 		return err

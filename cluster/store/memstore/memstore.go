@@ -145,7 +145,7 @@ func (s *Store) apply(rev store.Revision, t store.Txn) (store.Revision, error) {
 	return s.rev, nil
 }
 
-// do carries out one change and notes what was there before it.
+// do applies one operation, and records the original pairs in before.
 func (s *Store) do(op store.Op, rev store.Revision, before map[string]*store.Pair) {
 	from, to := s.span(op.Key)
 	if !op.Prefix {

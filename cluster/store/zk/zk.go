@@ -169,7 +169,7 @@ func (n *names) Init(servers []string) error { n.servers = servers; return nil }
 // Len implements zk.HostProvider.
 func (n *names) Len() int { return len(n.servers) }
 
-// Next implements zk.HostProvider. After a whole round the client rests.
+// Next implements zk.HostProvider. round is true once all servers have been tried, which makes the client pause.
 func (n *names) Next() (server string, round bool) {
 	server, round = n.servers[n.next], n.tried > 0 && n.tried%len(n.servers) == 0
 	n.next, n.tried = (n.next+1)%len(n.servers), n.tried+1
@@ -418,7 +418,7 @@ func (r *Remote) Delete(ctx context.Context, keys ...string) error {
 	return err
 }
 
-// watch is one that has been set and not fired yet.
+// watch is a ZooKeeper watch that has been set and has not fired yet.
 type watch struct {
 	key     string
 	version uint64
