@@ -7,29 +7,31 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
-	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/cmd/internal/transfer"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 )
 
 // This file takes the snapshots for an off-site backup, so that the backup is as recent as its date says.
 
-// maxUnaskedSize is how large a replica's project files may be, for a backup to copy them although nobody has asked for copies.
-const maxUnaskedSize = 64 << 20
+// maxProjectFilesSize limits the project files (relative mounts) that a backup copies for a replica by default, when
+// the user has not asked for copies.
+const maxProjectFilesSize = 64 << 20
 
 var errTooLarge = errors.New("it has grown beyond 64 MiB: give its mount x-copies, or remove its copies to leave it out")
 
-// refreshResult has a volume's new snapshot, or why it has got none.
+// refreshResult has the ID of a volume's new snapshot, or the reason why the snapshot failed.
 type refreshResult struct{ id, failure string }
 
+// refreshSnapshots takes a new snapshot of each volume that belongs in a backup.
 func (c *Coordinator) refreshSnapshots(ctx context.Context) (map[lineage]refreshResult, error) {
 	v, err := c.loadView(ctx, store.ReadFromLeader)
 	if err != nil {
 		return nil, err
 	}
 
-	// The scheduled volumes come first, because their snapshots take other volumes along.
+	// The scheduled volumes come first, because their snapshots may include other volumes.
 	scheduled := xslices.Filter(v.instances(), func(inst instance) bool { return v.scheduleOf(inst) != nil })
 	results := map[lineage]refreshResult{}
 	for _, inst := range append(scheduled, xslices.Filter(v.instances(), v.isBackedUpUnscheduled)...) {
@@ -39,13 +41,15 @@ func (c *Coordinator) refreshSnapshots(ctx context.Context) (map[lineage]refresh
 
 		job := v.planRefresh(inst)
 		taken, _, err := c.runWithFallback(ctx, v, job)
-		if errors.Is(err, errTooLarge) && len(job.names) > 1 { // ./app.conf beside a large ./data
+		if errors.Is(err, errTooLarge) && len(job.names) > 1 {
+			// Retry with this volume alone. It may be a small ./app.conf beside a large ./data.
 			job.names = job.names[:1]
 			taken, _, err = c.runWithFallback(ctx, v, job)
 		}
 
 		switch {
-		case errors.Is(err, errTooLarge) && len(v.trustedSnapshotsOf(inst.lineage())) == 0: // no backup has had it
+		case errors.Is(err, errTooLarge) && len(v.trustedSnapshotsOf(inst.lineage())) == 0:
+			// The volume has no earlier snapshot either, so leaving it out is not a failure.
 		case err != nil:
 			for _, name := range job.names {
 				results[instanceOn(inst.node, name).lineage()] = refreshResult{failure: apierror.Sentence(err)}
@@ -66,12 +70,12 @@ func (v *view) isBackedUpUnscheduled(inst instance) bool {
 		return len(copies) > 0 || v.StorageOf(inst.Name).Kind == volumebinding.ProjectFiles
 	}
 
-	// An earlier generation, or a worker's invention, must not get into the backup.
+	// Exclude an outdated generation of the volume, and a volume that a worker has falsely reported.
 	copies = xslices.Filter(copies, v.isOnChosenHost)
 	return len(copies) > 0 && v.findCurrentHost(copies[0]).ID == inst.node.ID
 }
 
-// planRefresh leaves the backup host out if none is available.
+// planRefresh returns the job that snapshots a volume for a backup. The job has no backup host if none is available.
 func (v *view) planRefresh(inst instance) snapshotJob {
 	if sched := v.scheduleOf(inst); sched != nil {
 		job, _ := v.planSnapshot(inst, sched)
@@ -82,6 +86,7 @@ func (v *view) planRefresh(inst instance) snapshotJob {
 	job.keep = keepAll // the user's own copies stay
 	job.onlyNamed = true
 	wanted := v.wantedSnapshotsOf(inst)
+	// Do not mix volumes that the user wants copied with mere project files, which have a size limit.
 	job.names = xslices.Filter(job.names, func(name string) bool {
 		other := instanceOn(inst.node, name)
 		return v.isBackedUpUnscheduled(other) && (len(v.wantedSnapshotsOf(other)) > 0) == (len(wanted) > 0)
@@ -91,7 +96,7 @@ func (v *view) planRefresh(inst instance) snapshotJob {
 		job.backupHost = v.nodeByName(wanted[0].Host)
 	} else {
 		job.reason = api.CopyProject
-		job.maxSize = maxUnaskedSize
+		job.maxSize = maxProjectFilesSize
 	}
 	return job
 }
@@ -101,7 +106,8 @@ func (v *view) wantedSnapshotsOf(inst instance) []object.Snapshot {
 	return xslices.Filter(v.trustedSnapshotsOf(inst.lineage()), func(snap object.Snapshot) bool { return snap.Reason != api.CopyProject })
 }
 
-// runWithFallback takes a snapshot on the volume's own host if the backup host cannot. That serves a release or a backup just as well.
+// runWithFallback runs a snapshot job, and stores the snapshot on the volume's own host if the backup host is down or
+// fails. A local snapshot is good enough for a release or an off-site backup.
 func (c *Coordinator) runWithFallback(ctx context.Context, v *view, job snapshotJob) (result snapshotResult, hostname string, err error) {
 	if !transfer.IsUp(job.backupHost) {
 		job.backupHost = job.source

@@ -14,14 +14,15 @@ import (
 
 const verdictTimeout = time.Minute
 
-// restart is how a replica has fared after a change of its volumes. It runs if both texts are empty.
+// restart is the outcome of restarting a replica after its volumes changed. It runs if waiting and failure are empty.
 type restart struct {
 	object.Replica
 	waiting string // why it has not started
 	failure string
 }
 
-// judgeRestarts waits until each replica that is meant to run has a new task, and then for the verdicts on their services.
+// judgeRestarts waits until each replica that is meant to run has a new task, and then until the replicas' services are
+// ready or have failed. isNew identifies the tasks that use the changed volumes.
 func (s *session) judgeRestarts(ctx context.Context, v *view, replicas []object.Replica, isNew func(*object.Task) bool) (all []restart) {
 	var services []string
 	noteStart := func(replica object.Replica) {

@@ -13,11 +13,11 @@ import (
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 )
 
-// maxFallback is how much older than a partial backup a complete one may be, to be chosen unasked.
+// maxFallback is how much older than a partial backup a complete backup may be, for Choose to prefer it by default.
 const maxFallback = 24 * time.Hour
 
-// Choose returns the backup that a restore means, with notes on others that the user may prefer. It never guesses between clusters,
-// so a new cluster's backups cannot hide those of the lost one.
+// Choose returns the backup that a restore request selects, with notes on backups that the user may prefer. all is
+// sorted newest first. Choose never guesses between clusters, so a new cluster's backups cannot hide a lost cluster's.
 func Choose(all []Backup, req api.BackupRestoreRequest) (chosen Backup, notes []string, err error) {
 	if len(all) == 0 {
 		return chosen, nil, errors.New("the repository has no backup. See whether it is the right one:\n    minictl backup status")
@@ -50,6 +50,7 @@ func Choose(all []Backup, req api.BackupRestoreRequest) (chosen Backup, notes []
 		return Backup{}, nil, fmt.Errorf("backup %s was taken after all services were removed. The last one with services is from %s:\n"+
 			"    minictl backup restore --at %s", chosen.ID, withServices[0].Time.Format(time.RFC3339), withServices[0].ID)
 	}
+	// A restore of the whole cluster prefers a recent complete backup to a newer partial one.
 	whole := xslices.Filter(candidates, func(b Backup) bool { return b.Cluster == chosen.Cluster && !b.Partial })
 	if req.Volume == "" && chosen.Partial && len(whole) > 0 {
 		if chosen.Time.Sub(whole[0].Time) > maxFallback {
@@ -64,8 +65,11 @@ func Choose(all []Backup, req api.BackupRestoreRequest) (chosen Backup, notes []
 	return chosen, notes, nil
 }
 
-// newestOfEachCluster leaves out a cluster whose last backup another cluster has gone on from. If it has a later backup, the two
-// histories have forked, and only the user knows which is the real one. In a cluster that still runs, that is its own.
+// newestOfEachCluster returns the newest backup of each cluster that the user may mean.
+//
+// A cluster is omitted if another cluster was restored from its last backup. If the old cluster has taken a backup
+// since, the histories have forked, and only the user knows which is the real one. This cluster's own history wins over
+// clusters restored from it and, if isRunning (a restore of one volume), over the cluster that it came from.
 func newestOfEachCluster(all []Backup, isRunning bool) (heads []Backup) {
 	seen := map[string]bool{}
 	for _, b := range all {

@@ -1,8 +1,8 @@
-// Package history reads restic's list of snapshots as a list of backups, and decides which backup a restore takes and which may go.
-// It is pure.
+// Package history groups restic's snapshots into backups, and decides which backup to restore and which to delete. It
+// does no I/O.
 //
-// A backup is several snapshots of one file each, which share a tag. The manifest is written last, and counts the others. Without it
-// or without one of them, the snapshots are no backup.
+// A backup is several snapshots of one file each, which share a tag. The manifest is written last, and records the
+// number of other files. A backup counts as finished only if the manifest and all these files exist.
 package history
 
 import (
@@ -39,7 +39,7 @@ type Backup struct {
 	// Snapshots has restic's ID for each file.
 	Snapshots map[string]string
 
-	lineages []string // of its volumes
+	lineages []string // the "data" tag of each volume; see VolumeTags
 }
 
 // Origin is the backup from which a cluster was restored, if any.
@@ -54,13 +54,15 @@ func Host(clusterName string) string { return hostPrefix + clusterName }
 // Tags returns the tags that all of a backup's snapshots have.
 func Tags(backupID string) []string { return []string{Tag, "backup=" + backupID} }
 
-// VolumeTags returns the tags of a volume's snapshot. They tell it from a later volume of that name, which has started empty.
+// VolumeTags returns the tags of a volume's snapshot. The "data" tag hashes the volume's lineage, the part of its ID
+// that survives restores. It distinguishes the volume from a later volume of the same name that started empty.
 func VolumeTags(backupID string, vol volume.Volume) []string {
 	lineage := sha256.Sum256([]byte(vol.Name + "/" + volume.Lineage(vol.ID)))
 	return append(Tags(backupID), "volume="+vol.Name, "data="+hex.EncodeToString(lineage[:6]))
 }
 
-// ManifestTags returns the tags of the manifest, which follows that many other files. With them, a list need not read any file.
+// ManifestTags returns the tags of the manifest's snapshot. files is the number of other files in the backup. The tags
+// summarize the backup, so that List need not download any file.
 func ManifestTags(b api.Backup, origin Origin, files int) []string {
 	tags := append(Tags(b.ID), fmt.Sprint("files=", files), fmt.Sprint("services=", b.Services), fmt.Sprint("size=", b.Size),
 		fmt.Sprint("time=", b.Time.UnixMilli()))

@@ -6,23 +6,23 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/restic"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 )
 
-// abandonedAfter is how much older than the newest backup the snapshots of an unfinished one must be. A manager that is cut off may
-// still be working on it.
+// abandonedAfter is how much older than the newest backup an unfinished backup's snapshots must be to expire. Until
+// then, a partitioned manager may still be writing that backup.
 const abandonedAfter = 24 * time.Hour
 
-// Expired returns the IDs of the snapshots that a cluster may remove. They are all its own. The present time plays no part, so
-// neither a wrong clock nor a long outage expires anything.
+// Expired returns the IDs of ownCluster's snapshots that the retention policy no longer keeps. It ignores the current
+// time, so neither a wrong clock nor a long outage expires anything.
 func Expired(snapshots []restic.Snapshot, ownCluster string, keep api.BackupKeep) (ids []string) {
 	own := xslices.Filter(List(snapshots, ownCluster), func(b Backup) bool { return b.Own })
 	if keep.All || len(own) == 0 {
 		return nil
 	}
 
-	// Partial backups must not push out the whole ones.
+	// Count the complete backups separately too, so that a series of partial backups cannot expire them.
 	whole := xslices.Filter(own, func(b Backup) bool { return !b.Partial })
 	kept := slices.Concat(keptByCount(own, keep), keptByCount(whole, keep), lastOfEachVolume(own))
 
@@ -56,6 +56,8 @@ func keptByCount(all []Backup, keep api.BackupKeep) []string {
 	)
 }
 
+// lastOfEachPeriod returns the ID of the newest backup in each of the last count periods that have a backup. all is
+// sorted newest first.
 func lastOfEachPeriod(all []Backup, count int, periodOf func(Backup) string) (ids []string) {
 	var previous string
 	for _, b := range all {
@@ -67,7 +69,8 @@ func lastOfEachPeriod(all []Backup, count int, periodOf func(Backup) string) (id
 	return ids
 }
 
-// lastOfEachVolume keeps the data of a volume that was lost, or has started empty.
+// lastOfEachVolume returns the ID of the newest backup of each volume. Keeping these backups preserves the data of a
+// volume that was lost, or was replaced by an empty one.
 func lastOfEachVolume(all []Backup) (ids []string) {
 	seen := map[string]bool{}
 	for _, b := range all {

@@ -9,19 +9,22 @@ import (
 )
 
 const (
-	// minChunkSize is how much restic's chunker reads after a cut before it looks for the next.
+	// minChunkSize is how much restic reads after a chunk boundary before it looks for the next boundary.
 	minChunkSize = 512 << 10
-	// minAlignedSize is the size from which a file is worth a spacer.
+	// minAlignedSize is the size of the smallest file that AlignTar aligns.
 	minAlignedSize = 4 << 20
 	tarBlockSize   = 512
 )
 
-// AlignTar copies a tar archive, and makes restic begin a chunk at each large file.
+// AlignTar copies a tar archive, and inserts a spacer before each large file so that restic begins a chunk there.
 //
-// restic cuts at any 64 zero bytes, which nearly every page of a database has. Such a file is cut at even distances from wherever the
-// first cut falls, so a change in the files before it would have all of it sent again. A spacer is too long to be skipped and has no
-// place to cut, so the cut falls on the zeros after it. It is a comment to tar, and compresses to almost nothing.
+// restic can end a chunk at any 64 zero bytes, which nearly every page of a database has. Such a file is therefore
+// split at even distances from its first chunk boundary. A change in an earlier file would shift all boundaries, and
+// the whole file would be uploaded again. A spacer is as long as the smallest chunk and contains no boundary, so the
+// chunk ends at the zeros after it. The spacer is a PAX comment, which tar ignores and which compresses very well.
 func AlignTar(w io.Writer, archive io.Reader) error {
+	// The tar reader only finds the entries. sink copies their raw bytes: file contents directly to w, and headers to a
+	// buffer, so that a spacer can be written before them.
 	var headers bytes.Buffer
 	var offset int64
 	sink := &observer{note: func(n int) { offset += int64(n) }}

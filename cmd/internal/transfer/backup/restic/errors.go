@@ -63,7 +63,7 @@ func (r Repository) explainRetry(stderr string) error {
 	return fmt.Errorf("%w (%s)", whyNoConfig(stderr), r.summarize(stderr))
 }
 
-// whyNoConfig tells a missing repository from one that cannot be read.
+// whyNoConfig classifies a failure to read the repository's config file.
 func whyNoConfig(stderr string) error {
 	switch {
 	case refusedKey.MatchString(stderr):
@@ -85,7 +85,8 @@ var (
 		`does not exist|not found in (index|repository)|could not be found`)
 )
 
-// isDamage reports whether a check or a dump has seen wrong or missing data. restic's own verdict is the same if the network fails midway.
+// isDamage reports whether a check or a dump has seen wrong or missing data. failedCheck alone is not enough, because
+// restic prints the same messages if the network fails midway.
 func isDamage(stderr string) bool {
 	return failedCheck.MatchString(stderr) && badData.MatchString(stderr)
 }
@@ -93,7 +94,7 @@ func isDamage(stderr string) bool {
 // stackFrame matches the lines of the stack traces that restic prints with some errors.
 var stackFrame = regexp.MustCompile(`^(github\.com/|golang\.org/|main\.|runtime\.)|\.(go|s):\d+$`)
 
-// summarize returns the first and the last lines of restic's complaints as one line, without credentials.
+// summarize joins the first two lines and the last line of restic's stderr, without credentials and stack traces.
 func (r Repository) summarize(stderr string) string {
 	const maxLine = 300
 

@@ -35,6 +35,7 @@ type command struct {
 	timeout time.Duration                          // starts over with each write to stdin or stdout
 }
 
+// run runs restic until it exits, ctx ends, or cmd.timeout passes without progress.
 func (c Client) run(ctx context.Context, cmd command) error {
 	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
 		return err
@@ -59,13 +60,13 @@ func (c Client) run(ctx context.Context, cmd command) error {
 		return err
 	}
 
-	// The kernel sends Pdeathsig when the thread ends that has started the process.
+	// The kernel sends Pdeathsig when the thread that started the process exits, so keep that thread alive.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	if err := startAs(c.Hostname, process); err != nil {
 		return fmt.Errorf("start restic: %w", err)
 	}
-	// If memory runs out, a database must not be killed in favor of its backup. The daemon's own score is below zero.
+	// Make the OOM killer choose restic rather than a database. restic would inherit the daemon's negative score.
 	_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", process.Process.Pid), []byte("1000"), 0)
 
 	var feeding sync.WaitGroup
@@ -92,14 +93,14 @@ func (c Client) run(ctx context.Context, cmd command) error {
 	return nil
 }
 
-// feed writes restic's input, and returns the error of its source. It closes stdin only after a success, because restic takes any
-// end of its input for the end of a whole file.
+// feed copies source to restic's stdin, and returns source's error. It closes stdin only on success, because restic
+// treats any EOF as the end of a complete file.
 func feed(ctx context.Context, stdin io.WriteCloser, source func(context.Context, io.Writer) error, noteProgress func(int)) error {
 	if source != nil {
 		w := &observer{w: stdin, note: noteProgress}
 		err := source(ctx, w)
 		if w.hasFailed {
-			return nil // restic has ended, and says why
+			return nil // restic has exited, and its own error says more than the broken pipe
 		}
 		if err != nil {
 			return err
@@ -116,16 +117,17 @@ func (c Client) newProcess(ctx context.Context, args []string) *exec.Cmd {
 	}
 	process.Env = c.environment()
 	process.Dir = "/"
-	// In a session of its own, ssh finds no terminal to ask on. restic must die with the daemon, whose death ends its input.
+	// Setsid keeps ssh from prompting on a terminal. Pdeathsig kills restic with the daemon, because restic would
+	// otherwise see EOF on stdin and save a truncated file.
 	process.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
 	process.Cancel = func() error { return process.Process.Signal(os.Interrupt) }
 	process.WaitDelay = interruptTimeout
 	return process
 }
 
-// environment returns restic's variables. Of two with one name, the later counts.
+// environment returns restic's environment variables. If a name occurs twice, the later value wins.
 func (c Client) environment() []string {
-	// restic's buffers grow with the number of processors, and its heap to twice what it uses.
+	// Limit restic's memory: its buffers grow with the number of processors, and its heap to twice the live data.
 	env := []string{"GOMAXPROCS=2", "GOGC=25", "HOME=/root", "TMPDIR=" + c.Dir, "RESTIC_CACHE_DIR=" + filepath.Join(c.Dir, "cache")}
 	inherited := []string{"PATH", "HOME", "SSL_CERT_FILE", "SSL_CERT_DIR", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY"}
 	for _, variable := range os.Environ() {
@@ -164,7 +166,7 @@ func (t *tail) Write(p []byte) (int, error) {
 	const limit = 64 << 10
 	*t = append(*t, p...)
 	if len(*t) > limit {
-		// Half a line could have half a credential, which would not be recognized.
+		// Drop the partial first line. It could hold part of a credential, which redact would not recognize.
 		_, *t, _ = bytes.Cut((*t)[len(*t)-limit:], []byte("\n"))
 	}
 	return len(p), nil

@@ -27,7 +27,7 @@ type Client struct {
 	// Dir is for restic's cache and temporary files. /tmp may be in memory.
 	Dir string
 	// Hostname is the name in restic's locks, and needs root. It must be unique: restic removes a lock that has its own hostname and an
-	// unknown PID, and a prune then deletes what that lock's holder is uploading.
+	// unknown PID, and a prune then deletes the data that the lock's holder is uploading.
 	Hostname string
 	// NoRetries makes the first failed request an error, for a user who may have mistyped something.
 	NoRetries bool
@@ -53,7 +53,7 @@ func (c Client) Init(ctx context.Context) error {
 	return c.run(ctx, command{args: []string{"init"}, timeout: openTimeout})
 }
 
-// Snapshots lists the snapshots with a tag. It takes no lock. With ErrDamaged, it returns those that could be read.
+// Snapshots lists the snapshots with a tag. It takes no lock. With ErrDamaged, it also returns the readable snapshots.
 func (c Client) Snapshots(ctx context.Context, tag string) ([]Snapshot, error) {
 	var out bytes.Buffer
 	var stderr tail
@@ -69,12 +69,13 @@ func (c Client) Snapshots(ctx context.Context, tag string) ([]Snapshot, error) {
 	return all, err
 }
 
-// Save stores what write produces as a snapshot with one file. If write fails, there is no snapshot. write may be called twice.
+// Save stores write's output as a snapshot with one file. If write fails, there is no snapshot. write may be called
+// twice, because a locked repository causes a retry.
 func (c Client) Save(ctx context.Context, host, file string, tags []string, write func(context.Context, io.Writer) error) (Saved, error) {
 	var out bytes.Buffer
 	var written int64
 	err := c.runLocking(ctx, command{
-		// With --force, restic takes nothing over from an earlier snapshot of that name unread.
+		// --force makes restic read all input, rather than reuse the file from an earlier snapshot.
 		args:    []string{"backup", "--json", "--quiet", "--force", "--stdin", "--stdin-filename", file, "--host", host, "--tag", strings.Join(tags, ",")},
 		stdout:  &out,
 		timeout: stallTimeout,
@@ -119,8 +120,9 @@ func (c Client) Check(ctx context.Context, subset string) error {
 	return c.runLocking(ctx, command{args: []string{"check", "--quiet", read}, timeout: maintenanceTimeout})
 }
 
-// runLocking runs a command that locks the repository. restic never passes over a lock by itself, however old. Its unlock removes
-// only stale locks: those of a dead process on this host, and those that were not renewed for 30 minutes.
+// runLocking runs a command that locks the repository. If the repository is locked, it runs restic unlock and retries
+// once, because restic never ignores a lock, however old. unlock removes only stale locks: locks of a dead process on
+// this host, and locks that were not renewed for 30 minutes.
 func (c Client) runLocking(ctx context.Context, cmd command) error {
 	err := c.run(ctx, cmd)
 	if !errors.Is(err, ErrLocked) {

@@ -9,7 +9,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/transfer"
 )
 
-// CheckHosts completes a plan with what only the hosts know: their directories and their addresses.
+// CheckHosts asks the target hosts about the directories and addresses that a plan needs, and updates the plan. It
+// fails if a volume cannot be restored to its destination.
 func (s *Site) CheckHosts(ctx context.Context, p *Plan) error {
 	for _, saved := range p.copies {
 		target := p.hosts.successorOf(saved.Host)
@@ -54,6 +55,7 @@ func (s *Site) checkRequirements(ctx context.Context, p *Plan, service *object.S
 			continue
 		}
 		result, err := transfer.Call(ctx, s.Peers, transfer.CallPrepare, host.ID, required)
+		// One suitable host is enough.
 		if err != nil || result.Refusal == "" {
 			return err
 		}

@@ -21,7 +21,8 @@ type hostMap struct {
 	successors map[string]object.Node // by the lost host's name
 }
 
-// mapHosts gives each lost host a successor: the one that the user has chosen, or its namesake, or the best of the others.
+// mapHosts gives each lost host a successor: the host that the user has chosen, or else the host with the same name, or
+// else the best available host. The lost hosts with the most data are mapped first.
 func mapHosts(m *Manifest, nodes []object.Node, chosen map[string]string) (hostMap, error) {
 	hosts := hostMap{lost: slices.Clone(m.Hosts), successors: map[string]object.Node{}}
 	sizes := map[string]int64{}
@@ -46,11 +47,12 @@ func mapHosts(m *Manifest, nodes []object.Node, chosen map[string]string) (hostM
 		hosts.successors[lost.Name] = available[i]
 	}
 
-	for _, onlyNamesakes := range []bool{true, false} {
+	for _, onlySameName := range []bool{true, false} {
 		for _, lost := range hosts.lost {
 			candidates := slices.DeleteFunc(slices.Clone(available), func(n object.Node) bool {
+				// Workers are less trusted, so only the user may give a manager's data to a worker.
 				exposesData := n.Worker && !lost.Worker
-				return exposesData || (onlyNamesakes && !strings.EqualFold(n.Name(), lost.Name))
+				return exposesData || (onlySameName && !strings.EqualFold(n.Name(), lost.Name))
 			})
 			if _, isMapped := hosts.successors[lost.Name]; !isMapped && len(candidates) > 0 {
 				hosts.successors[lost.Name] = hosts.bestFor(lost, candidates, sizes)
@@ -63,7 +65,8 @@ func mapHosts(m *Manifest, nodes []object.Node, chosen map[string]string) (hostM
 	return hosts, nil
 }
 
-// bestFor prefers a host with room, then the same processor, the same role, the fewest lost hosts to stand for, and the least data.
+// bestFor picks a lost host's successor. It prefers, in this order: enough disk space, the same architecture, the same
+// role, the fewest lost hosts assigned so far, and the least data assigned so far.
 func (h hostMap) bestFor(lost Host, candidates []object.Node, sizes map[string]int64) object.Node {
 	penalty := func(isBad bool) int64 {
 		if isBad {
@@ -109,7 +112,8 @@ func (h hostMap) predecessorsOf(n object.Node) []Host {
 	return slices.DeleteFunc(slices.Clone(h.lost), func(lost Host) bool { return h.successors[lost.Name].ID != n.ID })
 }
 
-// soleSuccessorOf is like successorOf, but only if the successor stands for no other host. It is for what keeps hosts apart.
+// soleSuccessorOf is like successorOf, but returns the zero Node if the successor replaces several hosts. It is for
+// settings that need two distinct hosts, such as a != constraint or the destination of a volume's copies.
 func (h hostMap) soleSuccessorOf(nameOrID string) object.Node {
 	if successor := h.successorOf(nameOrID); len(h.predecessorsOf(successor)) == 1 {
 		return successor
@@ -148,8 +152,9 @@ func constraintsOf(spec *swarm.ServiceSpec) []string {
 	return cmp.Or(spec.TaskTemplate.Placement, &swarm.Placement{}).Constraints
 }
 
-// labelsFor returns a present host's labels with those that it inherits. Of several lost hosts it inherits only what constraints ask
-// for: a label that kept the proxy off one of them must not keep it off the only host.
+// labelsFor returns a present host's labels, merged with the labels of the lost hosts that it replaces. If it replaces
+// several, it inherits only labels that a constraint requires: a label that disabled the proxy on one lost host must
+// not disable it on the only remaining host.
 func (h hostMap) labelsFor(n object.Node, services []*object.Service) map[string]string {
 	var constraints []string
 	for _, service := range services {

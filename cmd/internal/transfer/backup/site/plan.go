@@ -23,7 +23,10 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// Choices are what a restore decides at its start. They are stored until its end, so that a repeated restore goes the same way.
+// A lost host is a host of the cluster that was backed up. Its successor is the present host that takes its place. A
+// binding is the record that ties a replica to its volume and to that volume's host.
+
+// Choices are the decisions made at the start of a restore. They are stored until its end, so that a retry reuses them.
 type Choices struct {
 	Backup    string            `json:"backup"`
 	Hosts     map[string]string `json:"hosts"`     // the successor of each lost host, by name
@@ -41,14 +44,15 @@ type Plan struct {
 	hosts            hostMap
 	nodes            []object.Node       // with the labels that they inherit
 	copies           []snapshot.Exported // with their new IDs
-	writes           []store.Op          // of the records
-	hasBegunServices bool                // an earlier attempt has come that far, so the volumes and records may have changed since
+	writes           []store.Op          // restore the manifest's records
+	hasBegunServices bool                // an earlier attempt created services; volumes and records may have changed
 	bindings         []*object.Binding
 	services         []*object.Service
 	blocked          map[string]bool // the services that will not run until the user acts
 }
 
-// NewPlan returns what a restore would do, or why it must not begin. Only the choices of an interrupted restore have VolumeIDs.
+// NewPlan plans a restore, or returns the reason why it must not begin. choices.VolumeIDs is set only when an
+// interrupted restore is retried.
 func NewPlan(m *Manifest, present Present, choices Choices) (*Plan, error) {
 	isRepeated := choices.VolumeIDs != nil
 	hasBegunServices := isRepeated && slices.ContainsFunc(m.Services, func(service *object.Service) bool {
@@ -116,7 +120,8 @@ func (p *Plan) notef(format string, args ...any) {
 	p.Summary.Notes = append(p.Summary.Notes, fmt.Sprintf(format, args...))
 }
 
-// checkIsNew refuses a cluster in which the restore would mix two states.
+// checkIsNew refuses a cluster that has services, or has a different secret, config or network under a name that the
+// backup uses. The restore would mix two clusters' states.
 func checkIsNew(m *Manifest, present Present) error {
 	if names := slices.Sorted(maps.Keys(present.Services)); len(names) > 0 {
 		return fmt.Errorf("a whole backup is restored only into a cluster without services, and this one has %s. "+
@@ -141,6 +146,8 @@ func checkIsNew(m *Manifest, present Present) error {
 	return nil
 }
 
+// planVolumes assigns each saved volume a target host and a new ID, and checks the targets' free space. earlierIDs are
+// the IDs that an interrupted restore has assigned, by file.
 func (p *Plan) planVolumes(earlierIDs map[string]string) error {
 	needed := map[string]int64{} // by node ID
 	for _, saved := range p.manifest.boundCopiesFirst() {
@@ -179,6 +186,7 @@ func (p *Plan) planVolumes(earlierIDs map[string]string) error {
 	return nil
 }
 
+// view returns the services and hosts of the cluster that was backed up.
 func (m *Manifest) view() *transfer.View {
 	saved := &transfer.View{Services: map[string]*object.Service{}}
 	for _, service := range m.Services {
@@ -202,7 +210,8 @@ func (p *Plan) missingShare(service *object.Service) string {
 	return ""
 }
 
-// storageOf returns what the services say of a saved volume. A mere namesake, which may be a worker's, has no claim to their directory.
+// storageOf returns a saved volume's storage as the services' mounts define it. A volume without a binding counts as
+// plain: it only shares the name, may come from a worker, and must not be restored into the services' directory.
 func (m *Manifest) storageOf(vol snapshot.ExportedVolume) volumebinding.Storage {
 	alone := snapshot.Exported{Volumes: []snapshot.ExportedVolume{vol}}
 	if !slices.ContainsFunc(m.Bindings, func(binding *object.Binding) bool { return indexOfBound(alone, binding) >= 0 }) {
@@ -211,7 +220,8 @@ func (m *Manifest) storageOf(vol snapshot.ExportedVolume) volumebinding.Storage 
 	return m.view().StorageOf(vol.Name)
 }
 
-// boundCopiesFirst lets a replica's volume win if two of one name meet on a host.
+// boundCopiesFirst returns the saved copies, starting with the ones that a replica is bound to. So the replica's volume
+// wins if two volumes of one name are mapped to the same host.
 func (m *Manifest) boundCopiesFirst() []snapshot.Exported {
 	var bound, others []snapshot.Exported
 	for _, saved := range m.Copies {
@@ -224,6 +234,7 @@ func (m *Manifest) boundCopiesFirst() []snapshot.Exported {
 	return append(bound, others...)
 }
 
+// indexOfBound returns the index of the binding's volume in saved.Volumes, or -1.
 func indexOfBound(saved snapshot.Exported, binding *object.Binding) int {
 	return slices.IndexFunc(saved.Volumes, func(vol snapshot.ExportedVolume) bool {
 		return vol.Name == binding.Volume && volume.Lineage(vol.ID) == volume.Lineage(binding.ID)
@@ -246,7 +257,8 @@ func (p *Plan) obstacleTo(saved snapshot.Exported, target object.Node) string {
 	return ""
 }
 
-// knownIDs returns the IDs that a restored volume must supersede, or its replica would follow one of them.
+// knownIDs returns the IDs that a restored volume's ID must supersede. Otherwise its replica would use another
+// generation of the volume.
 func (p *Plan) knownIDs(name string) (ids []string) {
 	for _, binding := range p.manifest.Bindings {
 		ids = append(ids, binding.ID)
@@ -285,7 +297,7 @@ func (p *Plan) planBindings() {
 	}
 
 	for _, binding := range waiting {
-		// The replicas of a global service become one if their hosts do.
+		// Replicas of a global service merge into one if their hosts have the same successor.
 		if slices.ContainsFunc(p.bindings, func(other *object.Binding) bool { return other.Key() == binding.Key() }) {
 			continue
 		}
@@ -313,6 +325,7 @@ func (p *Plan) restoredVolume(binding *object.Binding) (id, host string) {
 	return "", ""
 }
 
+// planService adds a service to the plan, and marks it as stopped or blocked if it cannot or should not run.
 func (p *Plan) planService(saved *object.Service) {
 	name := saved.Spec.Name
 	service := *saved
@@ -347,7 +360,8 @@ func (p *Plan) planService(saved *object.Service) {
 	}
 }
 
-// lostPaths returns the host's paths that a service mounts, and that no restored volume covers. No binding guards those.
+// lostPaths returns the sources of a service's writable and read-only bind mounts that no restored volume covers. Bind
+// mounts have no binding that would make the replica wait for its data.
 func (p *Plan) lostPaths(service *object.Service) (written, read []string) {
 	for _, storage := range volumebinding.StorageOfKind(volumebinding.HostPath, service) {
 		covers := func(vol snapshot.ExportedVolume) bool {
@@ -364,7 +378,7 @@ func (p *Plan) lostPaths(service *object.Service) (written, read []string) {
 	return written, read
 }
 
-// keepStopped takes a reason that ends with what the user is to do.
+// keepStopped marks a service as stopped, and adds a note. reason must end with an instruction for the user.
 func (p *Plan) keepStopped(service *object.Service, reason string) {
 	markStopped(service)
 	p.notef("%s is restored as stopped, because %s, and start it:\n    minictl service update --label-rm %s %[1]s",

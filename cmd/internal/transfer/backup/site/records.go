@@ -14,7 +14,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// planRecords decides what to write for each record but the networks, also where this cluster has a value of its own.
+// planRecords plans the store writes for the saved records, and resolves conflicts with this cluster's own records. It
+// skips networks, which restoreObjects recreates.
 func (p *Plan) planRecords() error {
 	own := map[string][]byte{}
 	for _, record := range p.present.Records {
@@ -40,7 +41,7 @@ func (p *Plan) planRecords() error {
 			if put.Value, err = mergeSettings(put.Value, ownValue); err != nil {
 				return fmt.Errorf("read %s: %w", record.Key, err)
 			}
-		case kind.Leave == kinds.Kept: // a user has made it
+		case kind.Leave == kinds.Kept: // a user has created this cluster's record
 			p.notef("This cluster keeps its own %s.", name)
 			continue
 		default:
@@ -51,7 +52,7 @@ func (p *Plan) planRecords() error {
 	return nil
 }
 
-// mergeSettings returns the saved settings with those that the user has given the new cluster, as with node add --acme-email.
+// mergeSettings overlays the saved settings with the new cluster's own, such as the one from node add --acme-email.
 func mergeSettings(saved, own []byte) ([]byte, error) {
 	var fields map[string]json.RawMessage
 	if err := errors.Join(json.Unmarshal(saved, &fields), json.Unmarshal(own, &fields)); err != nil {
@@ -118,7 +119,8 @@ func (h hostMap) rewriteRelease(release *object.Release) {
 	}
 }
 
-// rewriteSchedule lets minictl choose where the copies go if the chosen host has no successor of its own.
+// rewriteSchedule maps a volume's copy schedule to the new hosts, and resets its status. If the destination host has no
+// successor of its own, the destination is cleared, so that minictl chooses one.
 func (h hostMap) rewriteSchedule(sched *object.Schedule) {
 	backupHost := h.soleSuccessorOf(sched.BackupHost)
 	sched.BackupHost = backupHost.ID

@@ -34,7 +34,7 @@ func (s *Site) Restore(ctx context.Context, p *Plan, data Data, progress api.Pro
 	if err := s.restoreObjects(ctx, p); err != nil {
 		return err
 	}
-	// The releases are stored by now, and keep the collector away from their images.
+	// The releases are stored by now, and protect their images from garbage collection.
 	if err := data.RestoreImages(ctx, p.manifest.Images); err != nil {
 		return fmt.Errorf("restore the images: %w", err)
 	}
@@ -48,13 +48,14 @@ func (s *Site) Restore(ctx context.Context, p *Plan, data Data, progress api.Pro
 	return errors.Join(servicesErr, s.putRecords(ctx, p, followsServices))
 }
 
-// followsServices reports whether a kind is restored last. The leader would delete the history of a stack without services, and a
-// schedule would be late by the time that its volume is there.
+// followsServices reports whether records of a kind are restored after the services. Otherwise the leader would delete
+// the history of a stack that has no services yet, and a copy schedule would be overdue before its volume exists.
 func followsServices(kind string) bool {
 	return kind == object.KeyStack || kind == object.KeySchedule || kind == object.KeyReplacement
 }
 
-// restoreSettings comes first, so that a rehearsal is one before it has any alert or job.
+// restoreSettings restores the cluster's settings, and sets the flag for a rehearsal (a trial restore). It must run
+// first, so that the flag is in place before any alert or job exists.
 func (s *Site) restoreSettings(ctx context.Context, p *Plan) error {
 	if err := s.putRecords(ctx, p, func(kind string) bool { return kind == object.KeySettings }); err != nil {
 		return err
@@ -73,7 +74,7 @@ func (s *Site) restoreSettings(ctx context.Context, p *Plan) error {
 	return err
 }
 
-// restoreObjects restores what services refer to.
+// restoreObjects restores the keys, networks, node labels and records that services refer to.
 func (s *Site) restoreObjects(ctx context.Context, p *Plan) error {
 	if err := s.Keyring.AddKeys(ctx, p.manifest.Keys); err != nil {
 		return err
@@ -118,7 +119,9 @@ func (s *Site) putRecords(ctx context.Context, p *Plan, includes func(kind strin
 	return s.Synced(ctx)
 }
 
+// restoreVolumes restores the volumes' data, and then binds the replicas to the volumes.
 func (s *Site) restoreVolumes(ctx context.Context, p *Plan, data Data, progress api.Progress) error {
+	// An earlier attempt has finished this step, and its services may have written to the volumes since.
 	if p.hasBegunServices {
 		return nil
 	}

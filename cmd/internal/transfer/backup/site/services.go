@@ -16,8 +16,8 @@ import (
 // startTimeout is how long a restore waits for services to run. A database has to replay its log first.
 const startTimeout = 3 * time.Minute
 
-// restoreServices creates each service once those run that it depends on, as a deploy does. A service without a restart policy gets
-// only one attempt to reach its database.
+// restoreServices creates each service after its dependencies run, as a deploy does. The order matters because a
+// service without a restart policy gets only one attempt to reach its database.
 func (s *Site) restoreServices(ctx context.Context, p *Plan, progress api.Progress) error {
 	dependencies := map[string][]api.Dependency{}
 	for _, release := range p.manifest.Releases() { // the latest wins
@@ -44,6 +44,7 @@ func (s *Site) restoreServices(ctx context.Context, p *Plan, progress api.Progre
 		for _, other := range needed {
 			create(other)
 		}
+		// Create the service even if a dependency is not ready in time. AwaitServices reports the failures.
 		s.Verdicts.Await(waitCtx, p.meantToRun(needed), nil, 0)
 
 		progress.Stream("Creating service " + name + "\n")

@@ -1,7 +1,8 @@
-// Package site saves what users have put into a cluster, and recreates it in another one.
+// Package site saves the objects that users have created in a cluster, and recreates them in another cluster.
 //
-// Unlike `cluster restore`, that revives no member. The new cluster keeps its own identity, hosts and encryption, and all that referred
-// to a lost host is made to refer to the host that takes its place. [NewPlan] works that out and is pure; [Site.Restore] carries it out.
+// Unlike `cluster restore`, it restores no cluster member. The new cluster keeps its own identity, hosts and
+// encryption. References to a lost host are rewritten to its successor, the host that takes its place. [NewPlan]
+// computes the changes without I/O, and [Site.Restore] applies them.
 package site
 
 import (
@@ -30,7 +31,7 @@ import (
 // Format is the version of a Manifest.
 const Format = 1
 
-// Manifest is a backup's file cluster.json: the cluster's state, and what the other files hold.
+// Manifest is a backup's file cluster.json: the cluster's state, and an index of the backup's other files.
 type Manifest struct {
 	Format    int    `json:"format"`
 	Encrypted bool   `json:"encrypted,omitempty"`
@@ -40,8 +41,8 @@ type Manifest struct {
 	// Finished names the services that had run to their end, such as migrations.
 	Finished []string          `json:"finished,omitempty"`
 	Bindings []*object.Binding `json:"bindings"`
-	Records  []Record          `json:"records"` // all other keys, each after those that it refers to
-	Keys     []keyring.Key     `json:"keys"`    // open what is sealed in services and records
+	Records  []Record          `json:"records"` // all other keys, in dependency order
+	Keys     []keyring.Key     `json:"keys"`    // decrypt the sealed values in services and records
 
 	Copies  []snapshot.Exported `json:"copies"`
 	Images  []bundle.Image      `json:"images"`
@@ -56,7 +57,7 @@ type Host struct {
 	Worker bool              `json:"worker,omitempty"`
 	Arch   string            `json:"arch,omitempty"`
 	Labels map[string]string `json:"labels,omitempty"`
-	// Volumes are those that are not below its data root.
+	// Volumes lists only the volumes that are stored outside the host's data root.
 	Volumes []volume.Instance `json:"volumes,omitempty"`
 }
 
@@ -86,7 +87,7 @@ type Services interface {
 // Site reads and writes one cluster.
 type Site struct {
 	Store store.Store
-	// Kinds are the daemon's, without those of kinds.Base.
+	// Kinds are the daemon's kinds of store keys, excluding kinds.Base.
 	Kinds    kinds.Table
 	Views    *transfer.ViewLoader
 	Keyring  Keyring
@@ -154,7 +155,8 @@ func (m *Manifest) nameNetworks(networks []object.Network) error {
 	return nil
 }
 
-// hasFinished reports whether a service would not run again by itself, although it would in a cluster that lacks its tasks.
+// hasFinished reports whether a service is an unscheduled job, or has completed and will not be restarted. Tasks are
+// not backed up, so the new cluster would run such a service again.
 func hasFinished(service *object.Service, tasks []*object.Task) bool {
 	if api.IsJob(service.Spec) {
 		return !service.Scheduled()
@@ -177,7 +179,7 @@ func hasFinished(service *object.Service, tasks []*object.Task) bool {
 	return hasCompleted
 }
 
-// Present is what a cluster has now.
+// Present is the current state of a cluster.
 type Present struct {
 	transfer.View
 	Records   []Record // the whole store
@@ -199,7 +201,8 @@ func (s *Site) ReadPresent(ctx context.Context) (Present, error) {
 	return present, err
 }
 
-// Releases returns the kept releases of all stacks. It passes over a damaged one, which nobody can roll back to.
+// Releases returns the kept releases of all stacks, sorted by number. It skips damaged releases, which no rollback can
+// use.
 func (m *Manifest) Releases() (releases []*object.Release) {
 	for _, record := range ofKind(m.Records, object.KeyRelease) {
 		if release, err := object.Unpack[object.Release](record.Value); err == nil {
