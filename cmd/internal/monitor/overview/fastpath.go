@@ -46,6 +46,7 @@ func describeFastPath(hosts []Host, add func(api.Finding)) {
 	add(note.New("", api.Finding{Cause: strings.Join(sentences, " ")}))
 }
 
+// whyNoFastPath returns why some or all of a host's overlay packets do not take the fast path, or "".
 func whyNoFastPath(state *fastpath.State) string {
 	switch {
 	case state == nil:

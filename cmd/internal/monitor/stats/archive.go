@@ -10,7 +10,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// The files take at most 48 MB together. The minutes reach an hour further than a day, so that a day's chart has only those.
+// The two ring files take at most 48 MB together. Minutes are kept for 25 hours, so that a day's chart needs no
+// half-hour samples.
 const (
 	minutesKept    = 25 * 60
 	minuteSlotSize = 24 << 10
@@ -32,6 +33,7 @@ func NewArchive(dir string) *Archive { return &Archive{dir: dir} }
 // rings are an Archive's open files.
 type rings struct{ minutes, halfHours ring }
 
+// use locks the archive, opens its files, and calls work with them.
 func (a *Archive) use(work func(rings) error) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -56,14 +58,15 @@ func (a *Archive) use(work func(rings) error) error {
 	})
 }
 
-// erase is for a host that is no longer a manager.
+// erase deletes the archive. It is called on workers, which may have been managers before.
 func (a *Archive) erase() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return os.RemoveAll(a.dir)
 }
 
-// add adds hosts' frames of one minute, by the hosts' names. It passes over a host that it has already, as after a restart.
+// add merges the hosts' encoded frames (sets of samples) into one minute's slot. byHost is keyed by host name. A host
+// that the slot already includes is skipped, because minutes are fetched again after a restart.
 func (a *Archive) add(at minute, byHost map[string][]byte) error {
 	return a.use(func(r rings) error {
 		sum := frame{}
@@ -77,17 +80,18 @@ func (a *Archive) add(at minute, byHost map[string][]byte) error {
 		stored, exists := r.minutes.read(at)
 		decode(stored.frame, addHost)
 
-		hasNews := false
+		hasNewHost := false
 		for host, encoded := range byHost {
 			if sum[subject{api.StatsHost, host}] == nil {
 				decode(encoded, addHost)
-				hasNews = true
+				hasNewHost = true
 			}
 		}
-		if !hasNews {
+		if !hasNewHost {
 			return nil
 		}
 
+		// If the write will overwrite an old minute, save that minute's half hour first.
 		var thinErr error
 		if overwritten := minute(r.minutes.header(at).Start); !exists && overwritten > 0 {
 			thinErr = r.thin(overwritten - overwritten%halfHour)
@@ -109,7 +113,7 @@ func (a *Archive) forgetFuture(now minute) error {
 	})
 }
 
-// thin sums a half hour up, before the first of its minutes is overwritten.
+// thin downsamples 30 minutes into one half-hour slot. It must run before the first of these minutes is overwritten.
 func (r rings) thin(start minute) error {
 	if _, isDone := r.halfHours.read(start); isDone {
 		return nil

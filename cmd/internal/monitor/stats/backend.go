@@ -46,7 +46,9 @@ func (c *Collector) ClusterStats(ctx context.Context, req api.StatsRequest) (api
 	}
 
 	for _, event := range c.events(ctx, func(name string) bool { return req.Service == "" || name == "" || name == stack }) {
-		if event.Time.Before(cmp.Or(req.Until, time.Now())) && !cmp.Or(event.End, event.Time).Before(result.Since) {
+		startsBeforeEnd := event.Time.Before(cmp.Or(req.Until, time.Now()))
+		endsBeforeStart := cmp.Or(event.End, event.Time).Before(result.Since)
+		if startsBeforeEnd && !endsBeforeStart {
 			result.Events = append(result.Events, event)
 		}
 	}
@@ -60,9 +62,10 @@ func (c *Collector) ClusterStats(ctx context.Context, req api.StatsRequest) (api
 	return result, nil
 }
 
-// events returns the releases and the problems of some stacks. The page without a login shows them, so they quote no container.
+// events returns the releases and problems of the wanted stacks. The web page shows events without a login, so their
+// texts must not include a container's output.
 func (c *Collector) events(ctx context.Context, isWanted func(stack string) bool) (events []api.StatsEvent) {
-	stacks, _ := object.Stacks(ctx, c.Store, store.ReadLocal) // the charts do without
+	stacks, _ := object.Stacks(ctx, c.Store, store.ReadLocal) // on error, the charts only lack the releases
 	for _, stack := range stacks {
 		for _, release := range stack.Releases {
 			if isWanted(stack.Name) {

@@ -54,6 +54,7 @@ func (c *Collector) Run(ctx context.Context) {
 	}
 }
 
+// collect fetches the hosts' new frames, each with one minute's samples, and adds them to the archive.
 func (c *Collector) collect(ctx context.Context) error {
 	if c.Cluster.Self().IsWorker() {
 		return c.Archive.erase()
@@ -72,6 +73,7 @@ func (c *Collector) collect(ctx context.Context) error {
 			next[member.ID] = minuteOf(responses[i].Now)
 		}
 
+		// Convert the member's minutes to this host's clock.
 		clockOffset := minute(time.Since(responses[i].Now).Round(time.Minute) / time.Minute)
 		for at, encoded := range responses[i].Frames {
 			at += clockOffset
@@ -94,7 +96,8 @@ func (c *Collector) collect(ctx context.Context) error {
 	return c.Archive.forgetFuture(now)
 }
 
-// fetch returns an empty response for a member that gives none, as one of an earlier release does.
+// fetch asks the members for their new frames in parallel. The response is empty for a member that is down or fails the
+// call, as an older minictl does.
 func (c *Collector) fetch(ctx context.Context, members []node.Member) []minutesResponse {
 	ctx, cancel := context.WithTimeout(ctx, collectTimeout)
 	defer cancel()
@@ -110,7 +113,7 @@ func (c *Collector) fetch(ctx context.Context, members []node.Member) []minutesR
 	return responses
 }
 
-// attribute gives a frame its host's name, and leaves out what that host has no say in.
+// attribute sets the host's name in an encoded frame, and drops the samples that the host is not allowed to report.
 func attribute(encoded []byte, host string, isAllowed func(subject) bool) []byte {
 	f := frame{}
 	own := f.of(subject{api.StatsHost, host})
@@ -124,7 +127,7 @@ func attribute(encoded []byte, host string, isAllowed func(subject) bool) []byte
 	return f.encode(minuteSlotSize)
 }
 
-// workerClaims is what workers may report on: the services of their own tasks, and the routes that exist.
+// workerClaims lists the subjects that workers may report on: the services of their own tasks, and existing routes.
 type workerClaims struct {
 	services map[node.ID][]string
 	routes   map[string]bool

@@ -43,7 +43,7 @@ func (f frame) encode(limit int) (encoded []byte) {
 		return nil
 	}
 
-	// Neither kind can take the other's half.
+	// Services first get only half of the space, so that they cannot crowd out the routes. Then they get any remainder.
 	add(byKind[api.StatsHost], limit)
 	services = add(services, limit/2)
 	add(routes, limit)
@@ -113,7 +113,7 @@ func decode(encoded []byte, visit func(*sample)) {
 	}
 }
 
-// decoder returns zeros once it has failed.
+// decoder reads the fields of an encoded frame. After the first invalid field, all reads return zero.
 type decoder struct {
 	rest      []byte
 	hasFailed bool

@@ -20,6 +20,7 @@ const (
 // period is the minutes that a query reads, in whole steps.
 type period struct{ from, to, step minute }
 
+// periodOf clamps a request's period to the archive's range, and chooses the step between a chart's values.
 func periodOf(req api.StatsRequest, now time.Time) (period, error) {
 	until := cmp.Or(req.Until, now)
 	since := cmp.Or(req.Since, until.Add(-time.Hour))
@@ -29,6 +30,7 @@ func periodOf(req api.StatsRequest, now time.Time) (period, error) {
 	}
 
 	p.step = (p.to-p.from-1)/maxSteps + 1
+	// Samples older than about a day exist only by the half hour.
 	if mayBeThinned := minuteOf(now)-p.from > minutesKept-halfHour; mayBeThinned {
 		p.step = halfHour
 		p.to = min((p.to+halfHour-1)/halfHour*halfHour, minuteOf(now))
@@ -49,6 +51,7 @@ func (a *Archive) query(p period, withSeries bool, isWanted func(subject) bool) 
 	return result, err
 }
 
+// summarize returns each wanted subject's means and peaks over the whole period, and the OOM kills.
 func (r rings) summarize(p period, isWanted func(subject) bool) api.Stats {
 	result := api.Stats{Since: p.from.time(), Until: p.to.time(), Step: time.Duration(p.step) * time.Minute}
 	totals := frame{}
@@ -90,12 +93,12 @@ func (r rings) summarize(p period, isWanted func(subject) bool) api.Stats {
 	return result
 }
 
-// addKill makes one event of a service's kills that follow each other closely.
+// addKill adds an event for a service's OOM kill, or extends the service's previous event if that is recent.
 func addKill(events []api.StatsEvent, service string, during slot) []api.StatsEvent {
-	const closely = 10 * time.Minute
+	const mergeWindow = 10 * time.Minute
 	kill := api.StatsEvent{Kind: "oom", Time: during.start.time(), End: during.end.time(), Text: service + " ran out of memory"}
 	for i, earlier := range slices.Backward(events) {
-		if earlier.Text == kill.Text && kill.Time.Sub(earlier.End) < closely {
+		if earlier.Text == kill.Text && kill.Time.Sub(earlier.End) < mergeWindow {
 			events[i].End = kill.End
 			return events
 		}
@@ -108,10 +111,11 @@ func newest(events []api.StatsEvent) []api.StatsEvent { return events[max(0, len
 // series is one line of a chart.
 type series struct {
 	api.StatsSubject
-	position int
+	position int // the metric's index in Kind.Metrics()
 }
 
-// chooseSeries returns, for each metric, the subjects with the highest peaks, and the hosts that have gone silent before a time.
+// chooseSeries returns, for each metric, the subjects with the highest peaks, and the hosts that stopped reporting
+// before until.
 func chooseSeries(subjects []api.StatsSubject, until time.Time) (chosen []series) {
 	for _, kind := range kinds {
 		ofKind := slices.DeleteFunc(slices.Clone(subjects), func(s api.StatsSubject) bool { return s.Kind != kind })
@@ -127,7 +131,8 @@ func chooseSeries(subjects []api.StatsSubject, until time.Time) (chosen []series
 	return chosen
 }
 
-// addSeries reads the period a second time, because the series of all subjects would not fit into memory.
+// addSeries fills in Means and Peaks for the subjects that chooseSeries selects. It reads the period a second time,
+// because the series of all subjects would not fit into memory.
 func (r rings) addSeries(p period, subjects []api.StatsSubject) {
 	if len(subjects) == 0 {
 		return
@@ -155,6 +160,7 @@ func (r rings) addSeries(p period, subjects []api.StatsSubject) {
 	}
 }
 
+// extend appends one step's mean and peak to the series, or nil if nothing was measured.
 func (line series) extend(s *sample, recorded uint64) {
 	var mean, peak *float32
 	if value, isKnown := s.mean(line.position, recorded); isKnown {

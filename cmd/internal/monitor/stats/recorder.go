@@ -13,10 +13,10 @@ import (
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 )
 
-// minutesHeld is how long a manager may be away without a gap in its archive.
+// minutesHeld is how many finished minutes a host keeps in memory. A manager that is down for longer gets a gap.
 const minutesHeld = 60
 
-// callMinutes asks a host for the minutes that it has finished since one of its own.
+// callMinutes asks a host for the samples of its finished minutes, starting at a minute by that host's clock.
 var callMinutes = rpc.Call[minute, minutesResponse]{
 	Name: "stats/minutes", Callers: rpc.Managers, Idempotent: true, MaxResponse: 2 * minutesHeld * minuteSlotSize,
 }
@@ -42,7 +42,8 @@ type Recorder struct {
 	sums     frame
 	finished map[minute][]byte
 
-	// These counters are nil before the first reading, which only sets them: proxies and containers outlast the daemon.
+	// The counters of the previous reading, or nil. The first reading only sets them, because proxies and containers
+	// outlive the daemon, so their counters need not start at zero.
 	routes     map[string]wire.Counts
 	oomKills   map[string]int // by container ID
 	routesRead time.Time
@@ -102,7 +103,8 @@ func (r *Recorder) recordOOMKills(reading Reading) {
 
 		before := r.oomKills[c.ID]
 		counts[c.ID] = max(before, reading.OOMKills(c.ID))
-		if c.Why == overview.WhyOutOfMemory { // it has ended, and its counter is gone
+		if c.Why == overview.WhyOutOfMemory {
+			// The container has exited, and its counter is gone. MaxInt makes this kill count only once.
 			counts[c.ID] = math.MaxInt
 		}
 		if r.oomKills != nil && counts[c.ID] > before {
@@ -112,12 +114,13 @@ func (r *Recorder) recordOOMKills(reading Reading) {
 	r.oomKills = counts
 }
 
+// recordRoutes adds the increase of the proxy's counters since the previous reading.
 func (r *Recorder) recordRoutes(all []wire.Counts) {
 	const class5xx = 5
 
 	latest := map[string]wire.Counts{}
 	for _, now := range all {
-		r.sums.of(anyRoute)
+		r.sums.of(anyRoute) // creates the sample that shows that the proxy has answered
 		before := r.routes[now.Route]
 		latest[now.Route] = wire.Counts{Requests: now.Requests, Times: now.Times}
 		if hasDecreased(before.Requests, now.Requests) || hasDecreased(before.Times, now.Times) {
@@ -154,6 +157,7 @@ func (r *Recorder) advance(now time.Time) {
 		return
 	}
 
+	// A route's values are totals for the minute. The other subjects' values are averaged over the readings.
 	for _, s := range r.sums {
 		for i := range s.gauges {
 			if g := &s.gauges[i]; s.kind == api.StatsRoute {

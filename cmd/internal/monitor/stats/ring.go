@@ -7,8 +7,8 @@ import (
 	"os"
 )
 
-// ring is a file with a slot for each of the last periods. A new period overwrites the oldest. Nothing is flushed: after a power cut,
-// a slot with a wrong checksum is a gap in the charts.
+// ring is a ring buffer in a file, with one fixed-size slot per period. A new period overwrites the oldest. The file is
+// never synced: after a power cut, a slot with a wrong checksum is a gap in the charts.
 type ring struct {
 	file     *os.File
 	period   minute
@@ -16,7 +16,7 @@ type ring struct {
 	slotSize int64
 }
 
-// slot is a stored frame.
+// slot is one period's encoded samples, as read from a ring.
 type slot struct {
 	start, end minute
 	recorded   uint64 // in how many of its minutes a proxy has answered
@@ -40,7 +40,7 @@ func (r ring) capacity() int { return int(r.slotSize) - headerSize }
 
 func (r ring) offset(start minute) int64 { return int64(start/r.period) % r.slots * r.slotSize }
 
-// header returns that of the slot in a period's place, which may be of another period. It is zero if there is none.
+// header returns the header at a period's offset, or zero if there is none. It may belong to another period.
 func (r ring) header(start minute) (header slotHeader) {
 	_ = binary.Read(io.NewSectionReader(r.file, r.offset(start), headerSize), binary.LittleEndian, &header)
 	return header

@@ -1,7 +1,8 @@
-// Package stats keeps a week of the cluster's use of processors, memory and disks, and of its routes' requests.
+// Package stats keeps a week of the cluster's CPU, memory and disk usage, and of its routes' requests.
 //
-// Each host's [Recorder] sums its readings up by the minute, and holds the last hour in memory. Each manager's [Collector] fetches
-// these minutes and adds them up in its [Archive], two files of fixed size. So a query asks no other host, and a dead host's past stays.
+// Each host's [Recorder] aggregates its readings by the minute, and holds the last hour in memory. Each manager's
+// [Collector] fetches these minutes and merges them into its [Archive], two files of fixed size. So a query asks no
+// other host, and a dead host's history remains available.
 package stats
 
 import (
@@ -27,6 +28,7 @@ func minuteOf(t time.Time) minute { return minute(t.Unix() / 60) }
 
 func (m minute) time() time.Time { return time.Unix(int64(m)*60, 0).UTC() }
 
+// subject identifies a measured host, service or route.
 type subject struct {
 	kind api.StatsKind
 	name string
@@ -41,7 +43,7 @@ type gauge struct {
 	peak float64
 }
 
-// sample is what was measured of one subject over some minutes.
+// sample holds one subject's measurements over one or more minutes.
 type sample struct {
 	subject
 	minutes  uint64 // in which it was measured
@@ -89,7 +91,7 @@ func (s *sample) percentile(position int) float64 {
 	return s.times.Quantile(share).Seconds()
 }
 
-// mean returns a gauge's mean over a period in which the routes were recorded for so many minutes.
+// mean returns a gauge's mean over a period. recorded is the number of its minutes in which a proxy answered.
 // A route without requests has no sample, and counts as zero. A host or a service without a sample was not there.
 func (s *sample) mean(position int, recorded uint64) (value float64, isKnown bool) {
 	switch {

@@ -17,6 +17,7 @@ type servicePage struct {
 	Releases []release // of its stack
 }
 
+// showService extracts one service's page from the content of the cluster's page. It returns nil for an empty name.
 func showService(c content, name string) *servicePage {
 	if name == "" {
 		return nil

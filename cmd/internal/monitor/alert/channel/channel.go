@@ -1,7 +1,7 @@
 // Package channel delivers one message to one URL: a webhook, a chat, a mail server or a heartbeat monitor.
 //
-// Any part of a URL may be a secret, and a server may repeat the URL in its answer. So the errors of this package are made
-// only of its own words and of status codes. They wrap nothing.
+// Any part of a URL may be a secret, and a server may repeat the URL in its response. So this package's errors contain
+// only fixed text and status codes, and wrap no other error.
 package channel
 
 import (
@@ -38,7 +38,7 @@ func TimeoutOf(alertType api.AlertType) time.Duration {
 // Channel is a checked URL with its type.
 type Channel struct {
 	Type api.AlertType
-	Done []int // from the api.DeliveryError of the last attempt with the same message
+	Done []int // indexes of the mail recipients that already have the message; from the last api.DeliveryError
 	url  *url.URL
 }
 
@@ -95,7 +95,7 @@ func detectType(u *url.URL) api.AlertType {
 	return api.AlertWebhook
 }
 
-// check refuses a URL that lacks what the channel's type needs.
+// check validates the URL for the channel's type.
 func (c Channel) check() error {
 	if isMail(c.url) != (c.Type == api.AlertSMTP) {
 		return apierror.Invalid("invalid URL: mail needs smtp:// or smtps://, and the other types need https:// or http://")

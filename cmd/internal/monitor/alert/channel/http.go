@@ -29,7 +29,7 @@ func (c Channel) sendHTTP(ctx context.Context, m api.AlertMessage) error {
 
 	client := http.Client{
 		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true},
-		// A redirect would turn the POST into a GET, perhaps of a login page, whose 200 would pass for a delivery.
+		// A redirect would turn the POST into a GET, perhaps of a login page. Its 200 would look like a delivery.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	resp, err := client.Do(req.WithContext(ctx))
@@ -43,9 +43,9 @@ func (c Channel) sendHTTP(ctx context.Context, m api.AlertMessage) error {
 		return &api.DeliveryError{Text: text, RetryAfter: retryAfter(resp), IsPermanent: slices.Contains(permanentStatuses, resp.StatusCode)}
 	}
 
-	// Healthchecks gives 200 also for a request that it ignores.
-	const longestVerdict = 32
-	body, _ := io.ReadAll(io.LimitReader(resp.Body, longestVerdict))
+	// The heartbeat monitor Healthchecks.io responds with 200 even if it ignores a request. Only the body differs.
+	const maxBodyBytes = 32
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxBodyBytes))
 	switch string(bytes.TrimSpace(body)) {
 	case "OK (not found)":
 		return &api.DeliveryError{Text: "the monitor has no check with this URL", IsPermanent: true}
@@ -60,7 +60,7 @@ var permanentStatuses = []int{http.StatusUnauthorized, http.StatusForbidden, htt
 
 const maxRetryAfter = 24 * time.Hour
 
-// retryAfter returns the least pause before the next request.
+// retryAfter returns the minimum delay before the next request. Retry-After holds either seconds or a date.
 func retryAfter(resp *http.Response) time.Duration {
 	header := resp.Header.Get("Retry-After")
 	if pause, err := time.ParseDuration(header + "s"); err == nil {
@@ -118,7 +118,7 @@ func discordRequest(u url.URL, m api.AlertMessage) (*http.Request, error) {
 		} `json:"allowed_mentions"`
 	}
 	body.Content = codeBlock(m.Text)
-	body.AllowedMentions.Parse = []string{}
+	body.AllowedMentions.Parse = []string{} // an empty list disables mentions such as @everyone
 
 	query := u.Query()
 	query.Set("wait", "true") // otherwise Discord reports success for a message that it then drops

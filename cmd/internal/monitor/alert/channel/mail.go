@@ -75,7 +75,8 @@ func (c Channel) sendMail(ctx context.Context, m api.AlertMessage) error {
 	return c.sendToEach(ctx, client, msg, m)
 }
 
-// senderDomain stands in for this host's full name, which servers demand and most hosts lack.
+// senderDomain returns the domain of the From address. It replaces this host's fully qualified name, which mail servers
+// require and most hosts lack.
 func senderDomain(msg *mail.Msg) string {
 	address := msg.GetFrom()[0].Address
 	return address[strings.LastIndexByte(address, '@')+1:]
@@ -92,12 +93,13 @@ func (c Channel) sendToEach(ctx context.Context, client *mail.Client, msg *mail.
 			continue
 		}
 		msg.ToMailAddress(recipient)
-		msg.SetMessageIDWithValue(fmt.Sprintf("%s.%d@%s", m.ID, i, senderDomain(msg))) // mailboxes drop a repetition
+		// A retry has the same Message-ID, so that mailboxes drop duplicates.
+		msg.SetMessageIDWithValue(fmt.Sprintf("%s.%d@%s", m.ID, i, senderDomain(msg)))
 
 		err := client.Send(msg)
 		refusal, isRefusal := errors.AsType[*mail.SendError](err)
 		switch {
-		case err == nil, isRefusal && refusal.Reason == mail.ErrSMTPReset: // that step follows the confirmation
+		case err == nil, isRefusal && refusal.Reason == mail.ErrSMTPReset: // RSET comes after the mail was accepted
 			done = append(done, i)
 		case isRefusal && refusal.ErrorCode() >= firstPermanentCode:
 			permanent = err
@@ -106,7 +108,7 @@ func (c Channel) sendToEach(ctx context.Context, client *mail.Client, msg *mail.
 		}
 	}
 
-	// One deleted mailbox must not hold up the later messages to the others. A test must reach all.
+	// One deleted mailbox must not block later messages to the other recipients. A test message must reach them all.
 	if len(done) > 0 && m.Status != api.AlertStatusTest {
 		permanent = nil
 	}
@@ -127,7 +129,8 @@ func mailOptions(ctx context.Context, u *url.URL) []mail.Option {
 	case u.User != nil:
 		options = append(options, mail.WithTLSPolicy(mail.TLSMandatory))
 	default:
-		// A relay without a login often has a self-signed certificate. Where plain text is accepted, refusing that protects nothing.
+		// A relay without a login often has a self-signed certificate. Verifying it would protect nothing, because this
+		// policy accepts plain text too.
 		options = append(options, mail.WithTLSPolicy(mail.TLSOpportunistic), mail.WithTLSConfig(&tls.Config{InsecureSkipVerify: true}))
 	}
 
@@ -169,6 +172,7 @@ func mailDialer(ctx context.Context, startsWithTLS bool) mail.DialContextFunc {
 	}
 }
 
+// mailError describes an SMTP failure by its status codes. It omits the server's text, which may contain secrets.
 func mailError(err error) error {
 	const badCredentials = 535
 
