@@ -4,7 +4,7 @@ import (
 	"time"
 )
 
-// StatsKept is how long the managers keep the use of resources.
+// StatsKept is how long the managers keep resource usage statistics.
 const StatsKept = 7 * 24 * time.Hour
 
 // StatsRequest is the query of GET /cluster/stats.
@@ -40,13 +40,13 @@ const (
 	MetricCPU      = "CPU"      // in percent: of all cores for a host, and of one core for a service
 	MetricMemory   = "Memory"   // in percent for a host, and in bytes for a service
 	MetricDisk     = "Disk"     // in percent
-	MetricRequests = "Requests" // a minute
-	MetricErrors   = "Errors"   // responses with a 5xx status, a minute
+	MetricRequests = "Requests" // per minute
+	MetricErrors   = "Errors"   // responses with a 5xx status, per minute
 	MetricMedian   = "Median"   // of the times until the response header, in seconds
 	MetricP95      = "P95"      // their 95th percentile
 )
 
-// Metrics returns the metrics that subjects of this kind have. Their order is stored.
+// Metrics returns the metrics that subjects of this kind have. Their order is part of the on-disk format.
 func (k StatsKind) Metrics() []string {
 	switch k {
 	case StatsHost:
@@ -65,7 +65,7 @@ type StatsSubject struct {
 	Metrics map[string]StatsMetric
 }
 
-// StatsMetric sums one metric up. For a percentile, Mean is that of all requests, and Peak that of the worst minute.
+// StatsMetric summarizes one metric. For a percentile, Mean covers all requests, and Peak is the worst minute's value.
 type StatsMetric struct {
 	Mean, Peak float32
 	PeakAt     time.Time `json:",omitzero"`

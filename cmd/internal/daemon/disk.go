@@ -47,7 +47,8 @@ func (d *daemon) diskHealth() overview.DiskHealth {
 	}
 }
 
-// storeError is control.Config.StoreError.
+// storeError returns an error while a full disk keeps this host's copy of the store from being updated. It implements
+// control.Config.StoreError.
 func (d *daemon) storeError() error {
 	if !d.cluster.LocalStore.IsFull() {
 		return nil
@@ -56,7 +57,7 @@ func (d *daemon) storeError() error {
 		"or free space there; minictl system df shows what takes it", d.cluster.View.Self().Name)
 }
 
-// ballastOf returns the space that lets a daemon start on a full disk.
+// ballastOf returns the ballast: disk space that is reserved so that the daemon can start on a full disk.
 func ballastOf(cfg config.Config) diskspace.Ballast {
 	return diskspace.Ballast(filepath.Join(cfg.DataRoot, "reserve"))
 }

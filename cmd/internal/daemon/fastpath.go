@@ -34,7 +34,7 @@ func (d *daemon) followFastPath(ctx context.Context) error {
 	return nil
 }
 
-// awaitFastPathSetting returns false if the changes end before the setting has a value.
+// awaitFastPathSetting waits until the setting FastPath equals value. It returns false if changes is closed first.
 func awaitFastPathSetting(ctx context.Context, st store.Store, changes <-chan []store.Event, value bool) bool {
 	for range changes {
 		if settings, _ := object.ReadSettings(ctx, st, store.ReadLocal); settings.FastPath == value {

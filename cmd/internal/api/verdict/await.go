@@ -15,11 +15,12 @@ import (
 
 const awaitInterval = 200 * time.Millisecond
 
-// Source answers requests for verdicts, as a daemon does.
+// Source fetches verdicts: a daemon's judgments of whether services are ready, still converging, or have failed.
 type Source func(context.Context, api.VerdictRequest) (api.VerdictResponse, error)
 
-// Await waits for services that start without an update, as after a restore, and so without its monitor period. It returns once each
-// has failed or all others have been ready for monitor, or when ctx ends. The result has the verdicts of those that are not ready.
+// Await waits for services that start without a rolling update, as after a restore, and so have no monitor period of
+// their own. It returns when no service has been converging for the duration monitor, or when ctx ends. The result has
+// the verdicts of the services that are not ready.
 func (fetch Source) Await(ctx context.Context, services, earlierTasks []string, monitor time.Duration) map[string]api.Verdict {
 	request := api.VerdictRequest{EarlierTasks: earlierTasks}
 	unready := map[string]api.Verdict{}
@@ -31,6 +32,7 @@ func (fetch Source) Await(ctx context.Context, services, earlierTasks []string, 
 	lastConverging := time.Now()
 	for len(services) > 0 {
 		response, err := fetch(ctx, request)
+		// If the request has changed, these verdicts are outdated. Ask again at once.
 		if err == nil && excuseAbortedUpdates(request.Services, response.Verdicts) {
 			continue
 		}
@@ -53,8 +55,9 @@ func (fetch Source) Await(ctx context.Context, services, earlierTasks []string, 
 	return unready
 }
 
-// excuseAbortedUpdates marks paused and rolled back updates as earlier ones, and reports whether it has found a new one. A service
-// keeps such a status from a failed release, which is often the very reason for a restore.
+// excuseAbortedUpdates records paused and rolled back updates in EarlierUpdate, so that they do not count as failures,
+// and reports whether it has changed services. A service keeps such a status from a failed release, which is often the
+// reason for the restore.
 func excuseAbortedUpdates(services []api.WatchedService, verdicts map[string]api.Verdict) (hasChanged bool) {
 	for i, service := range services {
 		update := &swarm.UpdateStatus{State: verdicts[service.Service].UpdateState}

@@ -8,8 +8,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// Baseline says how routes have answered just before a change. It is stored. Each entry is a route's name, which has no spaces, after
-// a prefix.
+// Baseline records how well routes responded just before a change, for comparison afterwards. It is stored. Each entry
+// is a prefix and a route's name, which has no spaces: "good example.com". A route has an entry for each grade that it
+// reached or exceeded.
 type Baseline []string
 
 // gradePrefixes mark the grades that a route has reached. Hosts before protocol 6 know only the first two.
@@ -34,7 +35,7 @@ func NewBaseline(probes []api.ReplicaProbe) Baseline {
 	return slices.Compact(entries)
 }
 
-// Has reports whether a change is judged by a route.
+// Has reports whether a route was better than broken before the change. If so, the change is judged by it.
 func (b Baseline) Has(route api.Route) bool { return b.grade(route) > api.GradeBroken }
 
 // For returns the entries of one route.
@@ -60,7 +61,8 @@ func (b Baseline) wasServed(route api.Route) bool {
 	return slices.Contains(b, servedPrefix+route.Name())
 }
 
-// Warnings names the routes that have gone from a success to a 4xx. That fails no change, because a new login looks the same.
+// Warnings names the routes that have gone from a success to a 4xx. That does not fail a change, because a newly added
+// login has the same effect.
 func (b Baseline) Warnings(probes []api.ReplicaProbe) (warnings []string) {
 	for _, probe := range probes {
 		if b.grade(probe.Route) == api.GradeGood && probe.Result.Grade(probe.Route) == api.GradeAnswered {

@@ -12,8 +12,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// convertPreStart makes a one-shot service of each pre_start hook. Each waits for the hook before it, and their service for the last.
-// scale overrides numbers of replicas.
+// convertPreStart turns each pre_start hook into a one-shot service. Each hook depends on the previous hook, and the
+// parent service depends on the last. scale overrides the number of replicas, by service.
 func (p *Project) convertPreStart(model *types.Project, scale map[string]int) {
 	for _, services := range []types.Services{model.Services, model.DisabledServices} {
 		for name, s := range sorted(services) {
@@ -67,7 +67,8 @@ func preStartService(project string, parent types.ServiceConfig, hook types.PreS
 		}
 	}
 
-	// The parent's old replicas still serve. The hook must take neither their names and addresses, nor a proxy's requests for them.
+	// The parent's old replicas still serve while the hook runs. Clear the inherited settings that would give the hook
+	// their names and addresses, or make a proxy send it their requests.
 	s.Hostname = ""
 	s.MacAddress = ""
 	s.LabelFiles = nil

@@ -35,10 +35,10 @@ func (p *Project) convertJobs(model *types.Project) {
 			s.Deploy.Labels = scheduleLabels(schedules[0])
 			if _, err := cron.Parse(s.Deploy.Labels[api.LabelSchedule]); err != nil {
 				refuse("triggers", err.Error())
-				s.Deploy.Labels = nil // so that it is refused once
+				s.Deploy.Labels = nil // avoids a second error for the same schedule
 			}
 		case !isAwaited[name]:
-			s.SetScale(0) // a deploy brings its image, for compose run
+			s.SetScale(0) // a manual job: a deploy only provides its image, for compose run
 		}
 
 		for other := range sorted(job.DependsOn) {
@@ -59,7 +59,7 @@ func (p *Project) convertJobs(model *types.Project) {
 	model.DisabledJobs = nil
 }
 
-// awaitedJobs returns the jobs that a service depends on, directly or through other jobs. A deploy runs those.
+// awaitedJobs returns the jobs that a deploy runs: each job that a service depends on, directly or through other jobs.
 func awaitedJobs(model *types.Project) map[string]bool {
 	jobs := model.AllJobs()
 	isAwaited := map[string]bool{}

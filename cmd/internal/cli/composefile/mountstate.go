@@ -10,11 +10,11 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// MountState says what stands for a relative mount on the hosts. The first deploy chooses it, and the stack stores it. It changes
-// only if the files set another, or if the path becomes writable or read-only.
+// MountState says how the hosts provide a relative bind mount, such as ./uploads. The first deploy chooses the state,
+// and the stack stores it. It changes only if the compose files set another, or the path becomes writable or read-only.
 type MountState string
 
-// The states, as the key x-mount has them.
+// The values of the key x-mount.
 const (
 	MountCopy MountState = "copy" // a config, which every deploy sends
 	MountSync MountState = "sync" // a volume that gets the edits, until a container writes to it
@@ -60,6 +60,7 @@ func (f *folder) readGivenStates() {
 	}
 }
 
+// giveState validates a mount's x-mount value, and records it in f.given.
 func (f *folder) giveState(v types.ServiceVolumeConfig, state MountState) error {
 	top := f.top(f.local(v.Source))
 	switch {
@@ -78,11 +79,13 @@ func (f *folder) giveState(v types.ServiceVolumeConfig, state MountState) error 
 	return nil
 }
 
-// knownState returns the state that the files or the stack have for a path, or "".
+// knownState returns a path's state from x-mount, or else the state that the stack has stored if it still fits, or "".
 func (f *folder) knownState(local string) MountState {
 	text, wasReadOnly := strings.CutSuffix(f.stored.Get(f.written(f.top(local))), readOnlyMark)
 	stored := MountState(text)
-	if wasReadOnly == slices.Contains(f.live, local) || (stored == MountHost && f.t.site.Folder == "") {
+	isReadOnly := !slices.Contains(f.live, local)
+	lacksHostFolder := stored == MountHost && f.t.site.Folder == ""
+	if wasReadOnly != isReadOnly || lacksHostFolder {
 		stored = ""
 	}
 	return cmp.Or(f.given[f.top(local)], stored)

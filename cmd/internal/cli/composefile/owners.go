@@ -11,8 +11,8 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// disown prepares a file for a volume with api.LabelUnowned. What the owner may write, all may, because many images start as root and then
-// change to a user that nobody else knows.
+// disown prepares a file from a Mac or Windows for a volume with api.LabelUnowned. It makes root the owner and lets
+// everyone write, because many images start as root and then switch to a user that is not known in advance.
 func disown(_ string, h *tar.Header) {
 	h.Uid = 0
 	h.Gid = 0
@@ -27,7 +27,7 @@ func disown(_ string, h *tar.Header) {
 	}
 }
 
-// isConfiguration reports whether a file is named like those that MySQL and others ignore if all may write to them.
+// isConfiguration reports whether a file is named like a config file, which MySQL and others ignore if world-writable.
 func isConfiguration(name string) bool {
 	return slices.Contains([]string{".cnf", ".conf", ".cfg", ".yml", ".yaml"}, path.Ext(name))
 }
@@ -40,7 +40,7 @@ func (s *service) adjustAttributes(target string, givenMode *types.FileMode) fun
 	}
 
 	return func(name string, h *tar.Header) {
-		// The owner is none of the container's users, so all may read and search what the owner may.
+		// A desktop's user does not exist in the container, so give everyone the owner's read and execute permissions.
 		const ownerReads, ownerExecutes, allRead, allExecute = 0o400, 0o100, 0o444, 0o111
 		if h.Mode&ownerReads != 0 {
 			h.Mode |= allRead

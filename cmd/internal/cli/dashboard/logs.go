@@ -12,10 +12,11 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 )
 
-// firstLines is how many lines of each replica the page gets before it follows them. A search or a zoom reads all of its period.
+// firstLines is how many past lines of each replica the page gets before it follows the log. The limit does not apply
+// to a search, or to a period with an end.
 const firstLines = "300"
 
-// logEntry is a line of the response, which has one JSON object on each.
+// logEntry is one line of the response, which is newline-delimited JSON.
 type logEntry struct {
 	Time    string `json:",omitempty"`
 	Replica string `json:",omitempty"` // empty for a message of minictl
@@ -25,6 +26,7 @@ type logEntry struct {
 // terminalCodes matches the escape sequences with which programs color their logs.
 var terminalCodes = regexp.MustCompile(`\x1b\[[0-9;?]*[A-Za-z]`)
 
+// serveLogs streams a service's log to the browser, filtered by the query's search text and period.
 func (s *server) serveLogs(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	search := strings.ToLower(query.Get("search"))

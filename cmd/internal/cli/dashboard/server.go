@@ -25,9 +25,11 @@ type server struct {
 	daemon  daemon
 	page    http.Handler
 
-	// secret begins each path. A cookie would also go to every other port of 127.0.0.1.
+	// secret authenticates the browser, as the first segment of each path. A cookie would leak to every other port of
+	// 127.0.0.1.
 	secret string
-	// ticket leads to the secret once. It is for the browser's command line, which other users of this computer can read.
+	// ticket is a single-use key that redirects to the secret's URL. The browser is started with the ticket, because
+	// other users of this computer can read its command line.
 	ticket       string
 	isTicketUsed atomic.Bool
 }
@@ -73,6 +75,8 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// isFromOtherSite reports whether a page of another origin has sent the request. Browsers label a request from another
+// port of 127.0.0.1 as same-site.
 func isFromOtherSite(r *http.Request) bool {
 	site, origin := r.Header.Get("Sec-Fetch-Site"), r.Header.Get("Origin")
 	return site == "cross-site" || site == "same-site" || (origin != "" && origin != "http://"+r.Host)

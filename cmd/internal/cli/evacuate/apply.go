@@ -23,7 +23,7 @@ import (
 // startTimeout is how long the command waits for the services. A database has to replay its log first.
 const startTimeout = 3 * time.Minute
 
-// apply goes on after a failure, because one volume must not keep the others from coming back.
+// apply carries out the plan. It continues after a failure, so that one volume does not block the recovery of others.
 func (e *evacuation) apply(ctx context.Context) error {
 	var moved []string
 	for _, g := range e.groups {
@@ -38,7 +38,8 @@ func (e *evacuation) apply(ctx context.Context) error {
 		moved = append(moved, g.services()...)
 	}
 
-	// On a host that is up, they may need a service that stays.
+	// Relocate the services without volumes. If the host is up and anything stays on it, leave them too, because they
+	// may need a service that stays.
 	if !e.isUp || len(e.obstacles) == 0 {
 		if _, err := e.cluster.StackRelocate(ctx, api.RelocationRequest{From: e.host, To: e.successor}); err != nil {
 			e.addObstacle("the services without volumes", err)
@@ -52,6 +53,8 @@ func (e *evacuation) apply(ctx context.Context) error {
 	return e.report(ctx, moved)
 }
 
+// applyGroup moves a group's volumes if the host is up. Otherwise it restores them from copies, and lets the replicas
+// start with empty volumes where no copy exists.
 func (e *evacuation) applyGroup(ctx context.Context, g group) error {
 	if e.isUp {
 		return e.follow(e.cluster.VolumeMove(ctx, api.VolumeMoveRequest{Volumes: g.Volumes, From: e.host, To: g.to}))
@@ -78,7 +81,7 @@ func (e *evacuation) applyGroup(ctx context.Context, g group) error {
 	return nil
 }
 
-// splitReplica takes a name such as db.1.
+// splitReplica splits a replica's name, such as db.1.
 func splitReplica(name string) (service string, slot int) {
 	suffix := path.Ext(name)
 	slot, _ = strconv.Atoi(strings.TrimPrefix(suffix, "."))
@@ -102,7 +105,7 @@ func (e *evacuation) drain(ctx context.Context) error {
 	return err
 }
 
-// report waits for the services, and prints what visitors get.
+// report waits for the services, and prints how their routes respond. It fails if the evacuation is incomplete.
 func (e *evacuation) report(ctx context.Context, moved []string) error {
 	services, err := e.docker.ServiceList(ctx, client.ServiceListOptions{})
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// group is volumes that must be on one host, with the way in which they get to another.
+// group is a set of volumes that must stay on one host, with the plan for getting them to their new host.
 type group struct {
 	api.BoundVolumes
 	to       string
@@ -35,7 +35,8 @@ func (g group) services() (names []string) {
 	return names
 }
 
-// loadVolumes fails while the host's containers run on without their daemon. A host that was just switched off can look the same.
+// loadVolumes returns the host's volumes that replicas are bound to. It fails if the host's containers still run
+// without their daemon. A host that was just switched off can look the same, so loadVolumes retries for a while.
 func (e *evacuation) loadVolumes(ctx context.Context) ([]api.BoundVolumes, error) {
 	deadline := time.Now().Add(api.PowerOffDetection)
 	for {
@@ -50,6 +51,7 @@ func (e *evacuation) loadVolumes(ctx context.Context) ([]api.BoundVolumes, error
 	}
 }
 
+// plan decides where the host's volumes and services go. Anything that cannot leave is recorded in e.obstacles.
 func (e *evacuation) plan(ctx context.Context) error {
 	bound, err := e.loadVolumes(ctx)
 	if err != nil {
@@ -95,7 +97,7 @@ func (e *evacuation) addObstacle(subject string, err error) {
 	e.obstacles = append(e.obstacles, subject+": "+apierror.Sentence(err))
 }
 
-// findHosts resolves the user's names, and chooses a successor.
+// findHosts looks up the host to evacuate, and chooses its successor: the host from --to, or an available manager.
 func (e *evacuation) findHosts(ctx context.Context) error {
 	found, err := e.docker.NodeInspect(ctx, e.host, client.NodeInspectOptions{})
 	if err != nil && !errdefs.IsNotFound(err) {
@@ -123,6 +125,7 @@ func (e *evacuation) findHosts(ctx context.Context) error {
 	return errors.New("no other manager is ready and active: add one with minictl node add, or name a worker with --to")
 }
 
+// planGroup chooses a group's new host and, if the old host is down, the copies to restore.
 func (e *evacuation) planGroup(ctx context.Context, g *group) error {
 	if e.isUp && g.Device != "" {
 		return fmt.Errorf("%s cannot be moved while in use. Stop its services, and run minictl volume copy %s and minictl volume restore %[2]s --to HOST",
@@ -143,7 +146,7 @@ func (e *evacuation) planGroup(ctx context.Context, g *group) error {
 	return nil
 }
 
-// describe returns the question before the evacuation.
+// describe returns the plan as text, for the confirmation prompt.
 func (e *evacuation) describe() string {
 	lines := []string{"Plan for " + e.host + ":"}
 	add := func(action, format string, args ...any) {

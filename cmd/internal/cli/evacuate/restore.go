@@ -16,7 +16,7 @@ import (
 // backupTimeout keeps a repository that does not answer from holding up the restore of copies.
 const backupTimeout = 30 * time.Second
 
-// restore brings volumes back that were copied together.
+// restore is the plan for restoring one copy, which may hold several volumes.
 type restore struct {
 	api.VolumeRestorePlan
 	isOffSite bool
@@ -54,7 +54,8 @@ func (e *evacuation) planRestores(ctx context.Context, g *group) error {
 	return nil
 }
 
-// withoutOverlaps takes each volume's newest copy. A copy brings its other volumes along only if it is the newest of those too.
+// withoutOverlaps reduces one restore per volume to a list that restores each volume once. A copy of several volumes is
+// restored as a whole only if it is the newest copy of each of them.
 func withoutOverlaps(all []restore) (chosen []restore) {
 	newest := map[string]string{}
 	for _, r := range all {
@@ -74,7 +75,7 @@ func withoutOverlaps(all []restore) (chosen []restore) {
 	return chosen
 }
 
-// findNewest returns nil if neither a host nor an off-site backup has the volume.
+// findNewest plans the restore of a volume's newest copy, on a host or in an off-site backup. It returns nil for none.
 func (e *evacuation) findNewest(ctx context.Context, g *group, name string) (*restore, error) {
 	if g.IDs[name] == "" {
 		return nil, nil // it was never created
@@ -95,7 +96,8 @@ func (e *evacuation) findNewest(ctx context.Context, g *group, name string) (*re
 	return &restore{VolumeRestorePlan: onHost}, err
 }
 
-// findBackup returns the off-site backup of a volume, if it has later data than a copy. A backup's own copy may be on the lost host.
+// findBackup plans a restore from an off-site backup, if that has data from after copied, or returns nil. A backup can
+// be newer than all remaining copies, because the copy that it was made from may be on the lost host.
 func (e *evacuation) findBackup(ctx context.Context, name, to string, copied time.Time) (*restore, error) {
 	ctx, cancel := context.WithTimeout(ctx, backupTimeout)
 	defer cancel()
@@ -122,7 +124,7 @@ func (e *evacuation) loadBackups(ctx context.Context) ([]api.Backup, error) {
 	ctx, cancel := context.WithTimeout(ctx, backupTimeout)
 	defer cancel()
 	if _, err := e.cluster.BackupStatus(ctx); errdefs.IsConflict(err) {
-		return nil, nil // they are not set up
+		return nil, nil // off-site backups are not set up
 	}
 	return e.cluster.BackupList(ctx)
 }

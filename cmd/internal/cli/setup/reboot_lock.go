@@ -12,8 +12,9 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// Two runs of node reboot could each take a member of one database down. So a run holds the claim that deploys use, under a name that no
-// compose project can have. The claim of a killed run expires by itself.
+// rebootClaim names the lock that keeps two runs of node reboot from each taking down a member of one database. The
+// lock is a stack claim, the lease that deploys use, under a name that no compose project can have. The claim of a
+// killed run expires by itself.
 const rebootClaim = "node.reboot"
 
 // lock takes the claim, and renews it until unlock is called.
@@ -23,6 +24,7 @@ func (r *reboot) lock(ctx context.Context) (unlock func(), err error) {
 
 	if err := r.holdClaim(ctx); err != nil {
 		say(r.c, "Waiting: %s", r.c.Explain(err))
+		// Wait long enough for the claim of a killed run to expire.
 		if err := await(ctx, 3*api.ClaimLasts/2, func() error { return r.holdClaim(ctx) }); err != nil {
 			return nil, err
 		}

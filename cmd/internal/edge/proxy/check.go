@@ -15,8 +15,9 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// A quiet site has too few visitors to show that it is broken, or that it is cured. So one of the cluster's proxies checks the routes
-// every minute, and any proxy does after a visitor's error. A check is the request that a deploy sends, and never a visitor's own.
+// This file has the active health checks. A quiet site has too few requests to show that it is broken or has recovered.
+// So one of the cluster's proxies checks the routes every minute, and any proxy checks a route after a visitor's
+// request has failed. A check sends the same probe as a deploy, and never replays a visitor's request.
 
 const (
 	checkInterval = time.Minute
@@ -29,17 +30,17 @@ const (
 	maxCheckedRoutes = 8
 )
 
-// checkState is what the proxy knows from the checks of one route.
+// checkState holds the results of one route's checks.
 type checkState struct {
 	failure atomic.Pointer[api.ProbeResult] // nil unless the check keeps failing
 
-	running sync.Mutex // held by checkUntilSound, which alone uses the fields below
+	running sync.Mutex // held by checkUntilHealthy, which alone uses the fields below
 	turn    int        // chooses the upstream
 	best    api.Grade
-	path    string // the option check under which best was reached
+	path    string // the route's Check option at the time that best was reached
 }
 
-// checkRoutes checks the routes at intervals, while that is this proxy's duty.
+// checkRoutes checks the routes at intervals, while the routing table assigns the regular checks to this proxy.
 func (p *Proxy) checkRoutes() {
 	for range wait.Every(p.done, checkInterval) {
 		t := p.table.Load()
@@ -57,7 +58,7 @@ func (p *Proxy) checkRoutes() {
 	}
 }
 
-// isChecked reports whether a check can say anything about the route. The status reports missing replicas by itself.
+// isChecked reports whether the route should be checked. A route without replicas is reported by the status anyway.
 func (r *route) isChecked() bool {
 	return r.Check != api.CheckOff && !r.Maintenance && len(r.upstreams) > 0
 }
@@ -65,11 +66,13 @@ func (r *route) isChecked() bool {
 // startCheck checks a route in the background, unless that is under way.
 func (p *Proxy) startCheck(r *route) {
 	if r.isChecked() && r.counts.check.running.TryLock() {
-		go p.checkUntilSound(r.key, r.counts)
+		go p.checkUntilHealthy(r.key, r.counts)
 	}
 }
 
-func (p *Proxy) checkUntilSound(key string, counts *counts) {
+// checkUntilHealthy repeats a route's check until it passes, or the route is removed or no longer checked. The caller
+// must have locked counts.check.running, which checkUntilHealthy unlocks.
+func (p *Proxy) checkUntilHealthy(key string, counts *counts) {
 	state := &counts.check
 	defer state.running.Unlock()
 	defer state.failure.Store(nil)
@@ -94,7 +97,7 @@ func (p *Proxy) checkUntilSound(key string, counts *counts) {
 	}
 }
 
-// check requests the route's check from one of the upstreams that get visitors.
+// check probes one of the route's upstreams, a healthy one if possible.
 func (r *route) check() (result api.ProbeResult, fails bool) {
 	state := &r.counts.check
 	candidates := slices.DeleteFunc(slices.Clone(r.upstreams), func(u *upstream) bool { return !u.isSound() })
@@ -110,6 +113,7 @@ func (r *route) check() (result api.ProbeResult, fails bool) {
 	result = httpprobe.Replica(ctx, dial, checked)
 
 	grade := result.Grade(checked)
+	// A 400 is a failure only if the same path has done better before, so remember the best grade.
 	if state.path != r.Check || grade > state.best {
 		state.path = r.Check
 		state.best = grade

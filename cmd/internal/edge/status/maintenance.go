@@ -13,8 +13,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// RouteMaintenance begins or ends the maintenance of the routes at and below a name. That is stored apart from their services, so
-// that it lasts through a deploy.
+// RouteMaintenance turns maintenance mode on or off for the routes at and below a name. The mode is stored in the edge
+// settings rather than in the services, so that it survives a deploy.
 func (b *Backend) RouteMaintenance(ctx context.Context, request api.RouteMaintenance) error {
 	name, err := api.ParseRouteName(request.Name)
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 // pathSlots is how many paths are remembered as working, and as failing. A new path may displace another.
 const pathSlots = 256
 
-// Paths decides which of a route's failed requests say something about the site. A crawler can request a page that has never worked
-// all night. Paths keeps only hashes, and is ready for use as the zero value.
+// Paths decides which of a route's failed requests count as signs of an outage. Not all do: a crawler may keep
+// requesting a page that has never worked. Paths stores only hashes. The zero value is ready for use.
 type Paths struct {
 	anyWorked      atomic.Bool
 	worked, failed [pathSlots]atomic.Uint32
@@ -23,7 +23,8 @@ func hashOf(method, path string) uint32 {
 	return max(1, hash.Sum32())
 }
 
-// Worked records a request that has succeeded. A path that used to work and now fails keeps its slot, which it could not regain.
+// Worked records a successful request. It does not evict a path that used to work and now fails, because that path
+// could not regain its slot, and its failures would stop counting.
 func (p *Paths) Worked(method, path string) {
 	hash := hashOf(method, path)
 	worked, failed := &p.worked[hash%pathSlots], &p.failed[hash%pathSlots]
@@ -45,8 +46,8 @@ func (p *Paths) HasWorked(method, path string) bool {
 	return p.worked[hash%pathSlots].Load() == hash
 }
 
-// Failed records a request that has failed, and reports whether it counts. A path that used to work always does, and any other once.
-// While nothing has worked, all count.
+// Failed records a failed request, and reports whether the failure counts. A path that used to work always counts, and
+// any other path only the first time. Until some request has succeeded, every failure counts.
 func (p *Paths) Failed(method, path string) (counts bool) {
 	hash := hashOf(method, path)
 	isFirstFailure := p.failed[hash%pathSlots].Swap(hash) != hash

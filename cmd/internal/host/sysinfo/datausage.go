@@ -14,19 +14,22 @@ import (
 )
 
 // countedElsewhere matches the paths below the daemon's directory that hold images, containers with their logs, volumes and the
-// build cache. Other rows of system df have those.
+// build cache. Other rows of system df count these paths.
 var countedElsewhere = []string{"containerd/*.content.*", "containerd/*.snapshotter.*/snapshots", "containers", "volumes"}
 
-// DataUsage measures the rest of the daemon's directory.
+// statBlockSize is the unit of Stat_t.Blocks, in bytes.
+const statBlockSize = 512
+
+// DataUsage measures the daemon's directory, except for the paths in countedElsewhere.
 func (sys *System) DataUsage(ctx context.Context) []api.DataUsage {
 	copies := api.DataUsage{Type: "Volume Copies"}
 	own := api.DataUsage{Type: "Daemon"}
-	seen := map[uint64]bool{} // the inodes that have several names
+	seen := map[uint64]bool{} // hard-linked inodes, which count only once
 
 	_ = fs.WalkDir(os.DirFS(sys.cfg.Root), ".", func(name string, entry fs.DirEntry, _ error) error {
 		var st unix.Stat_t
 		if entry == nil || unix.Lstat(filepath.Join(sys.cfg.Root, name), &st) != nil || seen[st.Ino] {
-			return ctx.Err() // files come and go
+			return ctx.Err() // skip a file that has vanished or is already counted
 		}
 		if entry.IsDir() && isCountedElsewhere(name) {
 			return fs.SkipDir
@@ -36,9 +39,9 @@ func (sys *System) DataUsage(ctx context.Context) []api.DataUsage {
 			seen[st.Ino] = true
 		}
 		if strings.HasPrefix(name, "copies/") {
-			copies.Size += st.Blocks * 512
+			copies.Size += st.Blocks * statBlockSize
 		} else {
-			own.Size += st.Blocks * 512
+			own.Size += st.Blocks * statBlockSize
 		}
 		return ctx.Err()
 	})

@@ -10,8 +10,8 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// obeyWhileFull asks the leader which tasks are to stop, for as long as this host's copy of the store cannot tell. Otherwise a
-// replaced release would go on serving beside the new one, perhaps on a schema that it does not know.
+// obeyWhileFull polls the leader for tasks to stop while a full disk keeps this host's copy of the store outdated.
+// Otherwise a replaced release would keep serving beside the new one, perhaps on a schema that it does not know.
 func (a *Agent) obeyWhileFull(ctx context.Context) {
 	for range wait.Every(ctx, compareEvery) {
 		if !a.storeIsFull() || !a.cfg.HasLeader() {
@@ -35,7 +35,7 @@ func (a *Agent) stopIfUnwanted(ctx context.Context, known *object.Task) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	// If the view has moved on meanwhile, the store follows again and delivers the order itself.
+	// If the task has changed in the view, the local store is being updated again, and will deliver the stop itself.
 	if r := a.runners[known.ID]; r != nil && a.view.Tasks[known.ID] == known {
 		stopped := *known
 		stopped.Desired = swarm.TaskStateShutdown

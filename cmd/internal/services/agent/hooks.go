@@ -12,11 +12,13 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// runPostStart runs a task's post_start hooks once for each start of its container, and reports whether there was work. A daemon that
-// finds the task still starting runs them again, because they may have been cut short.
+// runPostStart runs a task's post_start hooks once per start of its container, and reports whether it ran them. A
+// restarted daemon runs them again if the task is still starting, because they may have been interrupted.
 func (r *runner) runPostStart(ctx context.Context, t *object.Task, o observed) (hasRun bool) {
+	// An adopted container was already reported as running by an earlier daemon, so its hooks have finished.
 	isAdopted := r.startedAt.IsZero() && r.reported.State == swarm.TaskStateRunning
-	isDue := o.alive() && t.Wanted() && !t.Ended() && r.why == "" && !isAdopted && !o.started.Equal(r.hookedStart)
+	keepsRunning := o.alive() && t.Wanted() && !t.Ended() && r.why == ""
+	isDue := keepsRunning && !isAdopted && !o.started.Equal(r.hookedStart)
 	if !isDue || t.Options.Run == nil || len(t.Options.Run.PostStart) == 0 {
 		return false
 	}
@@ -26,15 +28,16 @@ func (r *runner) runPostStart(ctx context.Context, t *object.Task, o observed) (
 	defer cancel()
 	failure := r.runHooks(limited, "post_start", t.Options.Run.PostStart)
 
-	// If the container has exited meanwhile, that is the cause, and its own exit code says more.
+	// A failed hook is a reason to stop the container. If the container has exited meanwhile, the exit made the hook
+	// fail, and the container's exit code says more.
 	if now, err := r.observe(ctx); err == nil && now.alive() && ctx.Err() == nil && failure != "" {
 		r.why = failure
 	}
 	return true
 }
 
-// runPreStop runs a task's pre_stop hooks. Unlike in compose, one that fails or hangs does not prevent the stop, which nobody may be
-// there to repeat.
+// runPreStop runs a task's pre_stop hooks. Unlike in compose, a hook that fails or hangs does not prevent the stop,
+// because no user may be present to retry.
 func (r *runner) runPreStop(ctx context.Context, t *object.Task) {
 	if t.Options.Run == nil {
 		return
@@ -44,7 +47,8 @@ func (r *runner) runPreStop(ctx context.Context, t *object.Task) {
 	r.runHooks(ctx, "pre_stop", t.Options.Run.PreStop)
 }
 
-// runHooks runs hooks in turn, and says why one has failed. Its output may hold secrets, and is kept for the container's log.
+// runHooks runs hooks in order until one fails, and returns the reason or "". The failed hook's output may hold
+// secrets, so it is kept for the container's log and left out of the reason.
 func (r *runner) runHooks(ctx context.Context, key string, hooks []api.Hook) (failure string) {
 	for i, hook := range hooks {
 		code, output, err := r.a.cfg.RunHook(ctx, r.container, hook)

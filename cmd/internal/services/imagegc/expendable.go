@@ -9,7 +9,7 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// preparedGrace is how long the image of a compose build or pull waits for its deploy, even on a disk that is short of space.
+// preparedGrace is how long an image from compose build or pull is kept for its deploy, even if disk space is short.
 const preparedGrace = time.Hour
 
 // expendable is an image that may be deleted for lack of space.
@@ -21,7 +21,8 @@ type expendable struct {
 	release    inuse.OldRelease // zero if no release needs it
 }
 
-// findExpendable returns the images to give up, in order: the unused ones, and then those of old releases, each the oldest first.
+// findExpendable returns the images that may be deleted, in order: unused images, and then images of old releases.
+// Within each group, the oldest comes first.
 func findExpendable(names []image.Name, usage inuse.Usage, users func(imageID string) []image.User, now time.Time) []expendable {
 	namesOf := map[string][]image.Name{}
 	for _, name := range names {
@@ -31,7 +32,7 @@ func findExpendable(names []image.Name, usage inuse.Usage, users func(imageID st
 	keepsImage := func(name image.Name) bool {
 		return !name.Managed || name.Prepared && now.Sub(name.Tagged) < preparedGrace
 	}
-	// The container of a replica that has ended is only history. Any other is a user's.
+	// A stopped replica's container may be removed with its image. Other stopped containers belong to a user.
 	needsImage := func(user image.User) bool { return user.Running || !user.Replica }
 
 	var unused, ofReleases []expendable

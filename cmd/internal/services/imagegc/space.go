@@ -40,7 +40,7 @@ type Disk struct {
 	RemoveContainer func(ctx context.Context, id string) error
 }
 
-// reclaimed is what one reclamation has deleted.
+// reclaimed records the deletions of one call of reclaim.
 type reclaimed struct {
 	at         time.Time
 	buildCache bool
@@ -80,18 +80,18 @@ func (c *Collector) RunReclaimer(ctx context.Context) {
 	}
 }
 
-// ReclaimSpace is for a build or a pull that has run out of space, and whose need nobody knows. It frees up to half of the disk: with
-// that much free, another disk must have been full, such as an external builder's.
+// ReclaimSpace frees space after a build or a pull has run out of it. The amount needed is unknown, so the goal is a
+// half-empty disk. If that much is free, another disk must have been full, such as an external builder's.
 func (c *Collector) ReclaimSpace(ctx context.Context) api.ReclaimedSpace {
 	const half = 50
 	began := time.Now()
 	c.reclaim(ctx, half)
 
-	// RunReclaimer may have been first, but too late for that build or pull.
+	// Include recent deletions: RunReclaimer may have freed the space already, but too late for the build or pull.
 	return api.ReclaimedSpace{Deleted: c.reclaimedSince(began.Add(-2 * diskPoll))}
 }
 
-// Reclaimed says what this host has last deleted for lack of space, or returns "" if that is long ago.
+// Reclaimed describes this host's last deletions for lack of space, or returns "" if they are older than noteTime.
 func (c *Collector) Reclaimed() string { return c.reclaimedSince(time.Now().Add(-noteTime)) }
 
 func (c *Collector) reclaimedSince(since time.Time) string {
@@ -101,7 +101,8 @@ func (c *Collector) reclaimedSince(since time.Time) string {
 	return ""
 }
 
-// reclaim deletes what is expendable, the cheapest to replace first, until at most goal percent of the disk are used.
+// reclaim deletes build cache and then images, the cheapest to replace first, until the disk is at most goal percent
+// full.
 func (c *Collector) reclaim(ctx context.Context, goal int) {
 	c.reclaiming.Lock()
 	defer c.reclaiming.Unlock()
@@ -126,7 +127,7 @@ func (c *Collector) reclaimBuildCache(ctx context.Context, goal int, done *recla
 		return nil
 	}
 
-	// BuildKit only estimates what a deletion frees, and knows nothing of inodes. If its choice is not enough, all goes.
+	// BuildKit only estimates the freed space, and ignores inodes. If the first pass is not enough, delete all cache.
 	for _, freeBytes := range []uint64{disk.Usage().WantedBytes(goal - 1), 0} {
 		if !disk.Usage().IsShort(goal) {
 			return nil
@@ -193,7 +194,7 @@ func (c *Collector) deleteImage(ctx context.Context, img expendable) (deleted bo
 		return slices.ContainsFunc(latest, func(e expendable) bool { return e.id == img.id && len(e.containers) == 0 }), err
 	}
 
-	// Run may drop the names first, now that the containers are gone.
+	// Now that the containers are gone, Collector.Run may drop the names first. The image still counts as deleted.
 	deleted = len(img.containers) > 0
 	for _, name := range img.names {
 		dropped, err := c.cfg.Images.Drop(ctx, name, isUnused)

@@ -7,7 +7,8 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// OldRelease names a release that is older than its stack's previous one. A host that is short of space gives up its images.
+// OldRelease names a release that is older than its stack's previous release. A host that is short of disk space may
+// delete the release's images.
 type OldRelease struct {
 	Stack  string `json:"stack"`
 	Number int    `json:"number"`

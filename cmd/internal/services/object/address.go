@@ -13,11 +13,11 @@ import (
 // KeyKeptAddress is the prefix of the kept addresses; see KeptAddress.Key.
 const KeyKeptAddress = "service-address/"
 
-// KeptAddress says whose an address is beyond the life of a container: it is a replica's own, or the virtual one of a service that has
-// gone. It goes by names, so that it outlasts both the service and the network.
+// KeptAddress reserves an IP address beyond the life of a container. It is either a replica's address, or the virtual
+// IP of a removed service. The record refers to the service and the network by name, so that it outlives both.
 //
-// A replica's address is binding while the service and the network with these IDs exist. Otherwise it is only the first choice of a
-// service that returns, and the last choice of all others.
+// A replica's reservation is strict while the service and the network with these IDs exist. Otherwise it is only a
+// preference: the first choice for a recreated service of that name, and the last choice for all other services.
 type KeptAddress struct {
 	Replica              // without a slot or a node for a virtual address
 	Network   string     `json:"network"` // name
@@ -34,7 +34,8 @@ func (k *KeptAddress) Key() string { return KeptAddressesOn(k.Network) + k.Addre
 // KeptAddressesOn returns the prefix of the keys for the network with that name.
 func KeptAddressesOn(network string) string { return KeyKeptAddress + url.PathEscape(network) + "/" }
 
-// KeptAddresses returns the addresses below a prefix. A damaged record has no owner.
+// KeptAddresses returns the addresses below a key prefix. A damaged record is returned without an owner, with the
+// network and the address from its key.
 func KeptAddresses(ctx context.Context, s store.Store, prefix string, fresh bool) ([]KeptAddress, error) {
 	pairs, _, err := s.Range(ctx, prefix, fresh)
 

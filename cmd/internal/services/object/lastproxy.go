@@ -8,7 +8,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 )
 
-// RefuseIfRouted is the answer to a change that would remove the last proxy.
+// RefuseIfRouted returns a conflict if any service has a route. It guards changes that would remove the last proxy.
 func RefuseIfRouted(ctx context.Context, s store.Store) error {
 	services, err := Services(ctx, s, store.ReadLocal)
 	for _, service := range services {

@@ -8,8 +8,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// findAwaited finds the tasks that are not replaced yet, because their host may only have stalled. A replacement would run beside
-// the original, which harms a scheduler, and its host may lack the room.
+// findAwaited sets p.awaited to the tasks that are not replaced yet, because their host may only have stalled. A
+// replacement would run beside the original, which harms an application such as a job scheduler, and the replacement's
+// host may lack the resources.
 func (p *plan) findAwaited(tasks []*object.Task) {
 	p.awaited = map[string]bool{}
 	if !slices.ContainsFunc(p.Nodes, func(n object.Node) bool { return object.IsAwaited(n.Node) }) {
@@ -31,13 +32,13 @@ func (p *plan) findAwaited(tasks []*object.Task) {
 	}
 }
 
-// hasVisitors reports whether a route or a port of all hosts leads to the service.
+// hasVisitors reports whether the service has an HTTP route or an ingress port.
 func (p *plan) hasVisitors(s *object.Service) bool {
 	isOnAllHosts := func(port swarm.PortConfig) bool { return port.PublishMode != swarm.PortConfigPublishModeHost }
 	return len(p.routedPorts(s)) > 0 || slices.ContainsFunc(s.Endpoint.Ports, isOnAllHosts)
 }
 
-// responds reports whether the task's host is neither given up nor waited for.
+// responds reports whether the task's host is neither unreachable nor suspected of having stalled.
 func (p *plan) responds(t *object.Task) bool { return !p.unreachable(t) && !p.awaited[t.ID] }
 
 func (p *plan) serves(t *object.Task) bool {

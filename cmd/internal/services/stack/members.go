@@ -12,10 +12,11 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
-// Several services may be the members of one replicated database; see volumebinding.OtherMembers. Such a database goes on without one
-// member. So a rollout stops one member at a time, and does not insist on one that was down before.
+// Several services may be the members of one replicated database; see volumebinding.OtherMembers. Such a database
+// tolerates the loss of one member. So a rollout stops one member at a time, and does not require an unchanged member
+// to become ready if it was down before.
 
-// planMembers marks the steps whose services are members, and tells the user of that guess.
+// planMembers marks the steps that concern database members. Membership may be a guess, so the plan mentions it.
 func (p plan) planMembers(state *clusterState) {
 	services := map[string]*object.Service{}
 	for _, current := range state.ownServices() {
@@ -54,7 +55,7 @@ func (st *step) planMember(state *clusterState, others []string) {
 		st.Reasons = append(st.Reasons, reason)
 	}
 
-	// A member that is down has nothing to lose, and may become ready only together with the others.
+	// A member that is down does not wait for its turn: it serves nobody, and may become ready only with the others.
 	switch {
 	case st.Action == create:
 		explain("prefers a host of its own")
@@ -94,7 +95,7 @@ func (r *rollout) awaitedMember(p *stepProgress, beginning []*stepProgress) *ste
 		other := r.progressOf(name)
 		switch {
 		case other == nil || other.Action == create: // a new member may need the others' new settings
-		case other.failed != nil && !other.isResponsible():
+		case other.failed != nil && !other.isResponsible(): // an unchanged member has failed
 		case other.begun && !other.done, other.failed != nil, slices.Contains(beginning, other):
 			return other
 		}
@@ -102,5 +103,5 @@ func (r *rollout) awaitedMember(p *stepProgress, beginning []*stepProgress) *ste
 	return nil
 }
 
-// isExcused reports whether the rollout goes on without a step's service.
+// isExcused reports whether the rollout continues without a step's service: an unchanged member that is still down.
 func (p *stepProgress) isExcused() bool { return p.IsMissingMember && !p.isResponsible() && !p.done }

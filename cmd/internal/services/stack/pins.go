@@ -17,7 +17,8 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// This file changes pins, the constraints by which deploys keep services on one host; see volumebinding/pin.go.
+// This file changes pins. A pin is the constraint that a deploy adds to keep a service on one host; see
+// volumebinding/pin.go. A stack's home is the host that has its devices, absolute paths and ports on one address.
 
 // FollowData pins services to the hosts that their volumes were moved or restored to. It is the Run function of a leadership.Loop.
 func (s *Stacks) FollowData(ctx context.Context) error {
@@ -43,6 +44,7 @@ func (s *Stacks) FollowData(ctx context.Context) error {
 	}
 }
 
+// pinToData changes each movable pin to the host that has all of the service's volumes.
 func (s *Stacks) pinToData(ctx context.Context) error {
 	if hasOlderHost := s.Services.Require(node.FeatureFollowData, "") != nil; hasOlderHost {
 		return nil
@@ -71,7 +73,8 @@ func (s *Stacks) whyPinStays(ctx context.Context, service *object.Service) strin
 	return volumebinding.WhyPinStays(service, object.LocalRelease(ctx, s.store(), service.Spec.Labels[api.LabelStack]))
 }
 
-// changePin changes the service last, so that an interrupted change is noticed and repeated.
+// changePin pins a service to another host. It updates the stack's releases first and the service last, so that an
+// interrupted change is noticed and repeated.
 func (s *Stacks) changePin(ctx context.Context, service *object.Service, to string) error {
 	name, from := service.Spec.Name, volumebinding.PinnedHost(service.Spec)
 	if err := s.relocateHistory(ctx, service.Spec.Labels[api.LabelStack], name, api.RelocationRequest{From: from, To: to}); err != nil {
@@ -80,7 +83,7 @@ func (s *Stacks) changePin(ctx context.Context, service *object.Service, to stri
 	return s.Services.ChangePin(ctx, service.ID, from, to)
 }
 
-// relocateHistory changes a service's pin in the kept releases, to which a rollback may return. The home follows its last service.
+// relocateHistory changes a service's pin in the kept releases, to which a rollback may return.
 func (s *Stacks) relocateHistory(ctx context.Context, stack, service string, move api.RelocationRequest) error {
 	for _, release := range object.LocalStack(ctx, s.store(), stack).Releases {
 		// Together, the releases might not fit into a transaction.
@@ -103,6 +106,7 @@ func (s *Stacks) relocateHistory(ctx context.Context, stack, service string, mov
 	return nil
 }
 
+// relocate changes a service's pin in one release. The release's home moves too, once no service is pinned to it.
 func (h *history) relocate(number int, service string, move api.RelocationRequest) (hasChanged bool) {
 	release := h.specs[number]
 	if release == nil {
@@ -125,7 +129,8 @@ func (h *history) relocate(number int, service string, move api.RelocationReques
 	return hasChanged
 }
 
-// StackRelocate changes the pins and the homes that no data takes along from a host.
+// StackRelocate moves stack homes, and the pins of services without volumes, from one host to another. FollowData moves
+// the other pins. If req.To is empty, StackRelocate only reports which services would move or stay.
 func (s *Stacks) StackRelocate(ctx context.Context, req api.RelocationRequest) (api.Relocation, error) {
 	result := api.Relocation{Staying: map[string]string{}}
 	if err := s.Services.Require(node.FeatureFollowData, "the evacuation of a host"); err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// StorageKind says where a mount's files are, and so what can bring them back after the loss of a host.
+// StorageKind says where a mount's files are, which decides how they can be recovered after the loss of a host.
 type StorageKind int
 
 // The kinds of storage. The first four are volumes, which can have copies.
@@ -23,7 +23,7 @@ const (
 	Directory                // a volume that is a directory of its host
 	Disk                     // a volume that is a block device
 	FileServer               // a volume on NFS or the like, which outlasts the host
-	HostPath                 // a bind mount, of whose files the cluster knows nothing
+	HostPath                 // a bind mount; the cluster does not track its files
 )
 
 // Storage is a mount whose files outlast a container.
@@ -47,8 +47,8 @@ func Inventory(services ...*object.Service) (all []Storage) {
 	return all
 }
 
-// AsOn corrects the kind of an external volume, whose options only its hosts know. A host is not asked for the path, which a worker
-// could choose freely.
+// AsOn returns s with the kind that the nodes report, because only the hosts know an external volume's options. The
+// device's path is not taken from a host's report, which a worker could forge.
 func (s Storage) AsOn(nodes []object.Node) Storage {
 	for _, n := range nodes {
 		switch instance, _ := n.Volume(s.Source); {
@@ -73,6 +73,7 @@ func StorageOfKind(kind StorageKind, services ...*object.Service) []Storage {
 	return xslices.Filter(Inventory(services...), func(storage Storage) bool { return storage.Kind == kind })
 }
 
+// storageOf classifies a mount. isLasting is false if the mount has no data to preserve, as with a tmpfs.
 func storageOf(s *object.Service, m mount.Mount) (storage Storage, isLasting bool) {
 	record := volume.Volume{Options: options(m)}
 	storage = Storage{Source: m.Source, Device: record.Options["device"], ReadOnly: m.ReadOnly}

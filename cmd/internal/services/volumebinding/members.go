@@ -13,8 +13,8 @@ import (
 // LabelGroup on a service names the database that it is a member of, within its stack. NoGroup says that it is a member of none.
 const LabelGroup, NoGroup = "io.minictl.group", "none"
 
-// OtherMembers returns the names of the services that form one replicated database with s. Unless LabelGroup says otherwise, those are
-// the services of a stack that have the same image, and a volume of their own each.
+// OtherMembers returns the names of the services that form one replicated database with s. Without LabelGroup, services
+// count as members if they share a stack and an image, and each has a volume of its own.
 func OtherMembers(s *object.Service, all []*object.Service) (names []string) {
 	group := groupOf(s, all)
 	if group == "" {
@@ -35,6 +35,7 @@ func isNeighbour(a, b *object.Service) bool {
 	return a.Spec.Name != b.Spec.Name && a.Spec.Labels[api.LabelStack] == b.Spec.Labels[api.LabelStack]
 }
 
+// groupOf returns a key that the members of one database share within a stack, or "" if s cannot be a member.
 func groupOf(s *object.Service, all []*object.Service) string {
 	label := s.Spec.Labels[LabelGroup]
 	switch {

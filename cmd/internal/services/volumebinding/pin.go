@@ -13,8 +13,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// A pin is the constraint by which a deploy keeps a service on one host, as when several replicas share a volume. No user has asked for
-// that host. So a pin does not keep the data from going elsewhere, and the leader then changes the pin.
+// A pin is the constraint that a deploy adds to keep a service on one host, as when several replicas share a volume.
+// The user has not chosen that host. So the volumes may still be moved, and the leader then updates the pin.
 
 const pinPrefix = "node.hostname=="
 
@@ -30,7 +30,8 @@ func PinnedHost(spec swarm.ServiceSpec) string {
 	return strings.TrimPrefix(placement.Constraints[0], pinPrefix)
 }
 
-// WhyPinStays returns why a service that is tied to one host must not be given another, or "" if it may. release is its stack's current one.
+// WhyPinStays returns why a service that is tied to one host cannot move, or "" if it can. release is the current
+// release of the service's stack.
 func WhyPinStays(s *object.Service, release *object.Release) string {
 	recorded := release.Service(s.Spec.Name)
 	if recorded == nil || recorded.HasGivenConstraints || PinnedHost(recorded.Spec) == "" || PinnedHost(s.Spec) == "" {
@@ -48,7 +49,8 @@ func WhyPinStays(s *object.Service, release *object.Release) string {
 	return ""
 }
 
-// WithoutPin returns a service as a check for another host must see it.
+// WithoutPin returns a copy of s without its pin, for checking whether another host suits the service. It returns s
+// itself if there is no pin, or the pin must stay.
 func WithoutPin(ctx context.Context, st store.Store, s *object.Service) *object.Service {
 	if PinnedHost(s.Spec) == "" || WhyPinStays(s, object.LocalRelease(ctx, st, s.Spec.Labels[api.LabelStack])) != "" {
 		return s

@@ -18,6 +18,7 @@ func CheckOverlap(successor, predecessor *Container) error {
 	if db := predecessor.knownDatabase(); db != nil {
 		return busy(volume.Database, predecessor, shared, "runs "+db.name)
 	}
+	// The label api.LabelSharedData overrides the guesses below, but not a known database.
 	if successor.consents() {
 		return nil
 	}
@@ -30,6 +31,7 @@ func CheckOverlap(successor, predecessor *Container) error {
 		}
 	}
 
+	// No shared file is open for writing. That proves nothing during startup, or if no process is visible.
 	switch {
 	case predecessor.Age < StartupTime:
 		return busy(volume.Undecided, predecessor, shared, "has only just started")
@@ -39,7 +41,7 @@ func CheckOverlap(successor, predecessor *Container) error {
 	return nil
 }
 
-// knownDatabase returns the database that a holder runs or is about to start, or nil.
+// knownDatabase returns the database that the container runs or is about to start, or nil.
 func (c *Container) knownDatabase() *database {
 	for _, db := range databases {
 		runs := slices.ContainsFunc(c.Processes(), func(p process.Process) bool { return databaseOf(p.Name) == db })
