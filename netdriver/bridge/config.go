@@ -47,7 +47,7 @@ type options struct {
 	noAddress  bool
 	isDefault  bool
 	mtu        int
-	open       bool // containers may send with any source
+	open       bool // anti-spoofing is off: containers may use any source address
 	mode4      firewall.Mode
 	mode6      firewall.Mode
 	trusted    []string
@@ -80,7 +80,7 @@ func parse(n netdriver.Network) (options, error) {
 
 	if text := n.Options[OptionMTU]; text != "" {
 		v, err := strconv.Atoi(text)
-		if err != nil || v != 0 && (v < minMTU || v > maxMTU) {
+		if err != nil || (v != 0 && (v < minMTU || v > maxMTU)) {
 			return o, invalidOption(OptionMTU, text, fmt.Sprintf("an MTU in %d … %d", minMTU, maxMTU))
 		}
 		if v != 0 { // in docker, 0 selects the default
@@ -93,6 +93,7 @@ func parse(n netdriver.Network) (options, error) {
 			return o, invalidOption(OptionHostBinding, text, "an IP address")
 		}
 	}
+	// The prefix must leave room for a two-digit interface number.
 	if text := n.Options[OptionPrefix]; text != "" && (!validName(text) || len(text) > maxName-2) {
 		return o, invalidOption(OptionPrefix, text, "the beginning of an interface name: at most 13 characters, no slash, colon or space")
 	}

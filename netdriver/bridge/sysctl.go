@@ -27,6 +27,7 @@ func setSysctls(n netdriver.Network, name string, own bool) error {
 		return setIPv6(name)
 	}
 
+	// The network has no IPv6. Disable IPv6 only on a bridge that we created.
 	if !own {
 		return nil
 	}

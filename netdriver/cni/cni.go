@@ -38,7 +38,7 @@ type Config struct {
 	AddLimit time.Duration // time limit for ADD across a network's plugins; default 30 s
 	// Step, if set, is called at each failpoint. An error fails that step.
 	Step func(name string) error
-	// Barred, if set, says why no plugin may run now.
+	// Barred, if set, is called before each plugin runs. An error prevents the run and gives the reason.
 	Barred func() error
 }
 
@@ -133,8 +133,9 @@ func (d *Driver) Prune(ctx context.Context, keep []netdriver.NetworkID) error {
 	return err
 }
 
-// Join runs ADD, unless the endpoint exists. The plugins choose what e leaves unset, and the Attachment reports it. A
-// first Join without gateways keeps the sandbox's default routes, or else the plugins'. A later Join sets them as e specifies.
+// Join runs ADD, unless the endpoint exists. The plugins choose the settings that e leaves unset, and the Attachment
+// reports them. If e has no gateways, the first Join keeps the sandbox's existing default routes, or the plugins'
+// default routes if the sandbox had none. A later Join sets the default routes as e specifies.
 func (d *Driver) Join(ctx context.Context, n netdriver.Network, e netdriver.Endpoint, s netdriver.Sandbox) (netdriver.Attachment, error) {
 	defer d.lock(s.ID)()
 	made, err := d.join(ctx, n, e, s)
@@ -169,7 +170,7 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	fresh := &record{
 		Endpoint: e.ID, Network: n.ID, Name: n.Name, Container: s.ID, Interface: e.Interface, Sandbox: s.Path, Options: n.Options,
 	}
-	if r != nil { // in another sandbox, or incomplete
+	if r != nil { // the endpoint is in another sandbox, or incomplete
 		d.log.Info("an endpoint is made again", "network", n.Name, "endpoint", string(e.ID), "interface", e.Interface)
 		fresh.Args = r.Args
 	} else if fresh.Args, err = c.capabilityArgs(n, e); err != nil {
@@ -186,7 +187,7 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 		return none, fmt.Errorf("network %s: the sandbox already has an interface %s: %w", n.Name, e.Interface, errdefs.ErrAlreadyExists)
 	}
 
-	if err := d.exec.barred(); err != nil { // before there is a record, which only a DEL removes
+	if err := d.exec.barred(); err != nil { // check before saving a record, which only a DEL removes
 		return none, err
 	}
 	if err := d.makeRoom(ctx, c, fresh); err != nil {
@@ -251,7 +252,7 @@ func (d *Driver) add(ctx context.Context, c conf, r *record, e netdriver.Endpoin
 	}
 	defer in.Close()
 
-	// Plugins expect to be alone. Beside another default route Calico fails, and Weave omits its own.
+	// Plugins expect a sandbox without a default route. If one exists, Calico fails and Weave omits its own.
 	err = in.WithDefaultsDemoted(func() error {
 		result, err := d.client(c).AddNetworkList(ctx, c.list, r.runtimeConf())
 		if err != nil {
@@ -328,13 +329,13 @@ func (d *Driver) delete(ctx context.Context, r *record) error {
 	return d.forget(r.Endpoint)
 }
 
-// abandon takes an endpoint out of its sandbox without the plugins. The next DEL gets no sandbox, because the interface's name may
-// be another endpoint's by then.
+// abandon deletes an endpoint's interface after a failed DEL. It also clears the record's sandbox, because another
+// endpoint may use the interface's name by the time DEL is retried.
 func (d *Driver) abandon(r *record) (err error) {
 	if r.Sandbox == "" {
 		return nil
 	}
-	if l, missing := linkIn(r.Sandbox, r.Interface); missing == nil {
+	if l, findErr := linkIn(r.Sandbox, r.Interface); findErr == nil {
 		err = sandbox.Do(r.Sandbox, func() error { return nl.With(func(in *nl.Conn) error { return in.Delete(l.Index) }) })
 	}
 	r.Sandbox = ""
@@ -525,7 +526,7 @@ func (r *record) setDefaultRoutes(made status, e netdriver.Endpoint) error {
 			return err
 		}
 		switch {
-		case f.asked.IsValid() && dev == l.Index && via == f.asked:
+		case f.asked.IsValid() && dev == l.Index && via == f.asked: // the route is already correct
 		case f.asked.IsValid():
 			err = in.SetRoute(l.Index, f.all, f.asked)
 		case f.own.IsValid() && dev == l.Index:

@@ -33,7 +33,7 @@ const (
 	// optionClusterNames controls whether container names resolve across hosts, on networks with the same name and
 	// configuration. The default depends on the plugins; see spanning.
 	optionClusterNames = "cluster-names"
-	// optionMultiAttach says that the plugins tell a container's interfaces apart; see makeRoom.
+	// optionMultiAttach declares that the plugins support several interfaces per container; see makeRoom.
 	optionMultiAttach = "multi-attach"
 )
 
@@ -84,7 +84,8 @@ func parse(options map[string]string) (conf, error) {
 	}
 
 	c.spans = slices.ContainsFunc(c.list.Plugins, func(p *libcni.PluginConfig) bool { return slices.Contains(spanning(), p.Network.Type) })
-	c.multiAttach = !c.spans // for the networks of earlier releases, whose containers must start again; Resolve sets the option
+	// Resolve always sets optionMultiAttach. This default lets containers start on networks stored without the option.
+	c.multiAttach = !c.spans
 	for option, to := range map[string]*bool{optionClusterNames: &c.spans, optionMultiAttach: &c.multiAttach} {
 		if asked, ok := options[option]; ok {
 			if *to, err = strconv.ParseBool(asked); err != nil {
@@ -266,7 +267,7 @@ func readBounded(path string) ([]byte, error) {
 	return text, nil
 }
 
-// programs names the configuration's plugins, those for IPAM too.
+// programs returns the executable names of the configuration's plugins, including IPAM plugins.
 func (c conf) programs() []string {
 	var out []string
 	for _, p := range c.list.Plugins {
@@ -357,8 +358,8 @@ func (args capabilityArgs) capabilities() map[string]any {
 	return out
 }
 
-// environment returns CNI_ARGS, the older way to ask for an address and the only one that Calico reads. It takes just one.
-// Without IgnoreUnknown, plugins that expect other keys fail.
+// environment returns CNI_ARGS, the older way to request an address and the only way that Calico supports. CNI_ARGS can
+// hold just one address. Without IgnoreUnknown, plugins that expect other keys fail.
 func (args capabilityArgs) environment() [][2]string {
 	if len(args.IPs) != 1 {
 		return nil

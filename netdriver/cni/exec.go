@@ -118,7 +118,7 @@ func commandOf(environ []string) string {
 // limited keeps the first maxOutput bytes.
 type limited struct {
 	buf  bytes.Buffer // not embedded: io.Copy would call its ReadFrom and bypass Write
-	more bool
+	more bool         // output was discarded
 }
 
 // Write discards the excess instead of failing, so that the plugin never blocks.
@@ -149,8 +149,8 @@ func (e *pluginError) Unwrap() error { return e.err }
 // failed builds an error from a failed plugin's output. The specification requires JSON on stdout, but plugins print
 // anything on either stream.
 func failed(plugin, command string, stdout []byte, stderr string, err error) error {
-	var said types.Error
-	if json.Unmarshal(stdout, &said) != nil || said.Msg == "" && said.Code == 0 {
+	var reported types.Error
+	if json.Unmarshal(stdout, &reported) != nil || (reported.Msg == "" && reported.Code == 0) {
 		text := strings.TrimSpace(strings.TrimSpace(string(stdout)) + "\n" + strings.TrimSpace(stderr))
 		if text == "" {
 			text = "it says nothing"
@@ -158,18 +158,18 @@ func failed(plugin, command string, stdout []byte, stderr string, err error) err
 		return &pluginError{plugin, command, fmt.Errorf("%s (%w)", clip(text), err)}
 	}
 
-	text := clip(said.Msg)
-	if said.Details != "" {
-		text += "; " + clip(said.Details)
+	text := clip(reported.Msg)
+	if reported.Details != "" {
+		text += "; " + clip(reported.Details)
 	}
-	return &pluginError{plugin, command, fmt.Errorf("%s (code %d)%w", text, said.Code, class(said.Code))}
+	return &pluginError{plugin, command, fmt.Errorf("%s (code %d)%w", text, reported.Code, class(reported.Code))}
 }
 
 // clip truncates a plugin's message.
 func clip(s string) string {
-	const most = 2000
-	if len(s) > most {
-		return s[:most] + " …"
+	const maxLen = 2000
+	if len(s) > maxLen {
+		return s[:maxLen] + " …"
 	}
 	return s
 }

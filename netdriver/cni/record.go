@@ -19,11 +19,11 @@ import (
 type record struct {
 	Endpoint  netdriver.EndpointID `json:"endpoint"`
 	Network   netdriver.NetworkID  `json:"network"`
-	Name      string               `json:"name"`      // the network's
-	Container string               `json:"container"` // as ADD got it: earlier releases gave 12 digits
+	Name      string               `json:"name"`      // the network's name
+	Container string               `json:"container"` // the ID passed to ADD; 12 digits in old records
 	Interface string               `json:"interface"`
 	Sandbox   string               `json:"sandbox"` // path of the network namespace; empty after a failed DEL
-	Options   map[string]string    `json:"options"` // the network's
+	Options   map[string]string    `json:"options"` // the network's options
 	Args      capabilityArgs       `json:"wishes"`
 	Result    json.RawMessage      `json:"result,omitempty"` // of ADD; empty if ADD did not complete
 	// The default gateways observed after ADD, used if the result has none.
@@ -93,7 +93,7 @@ func (d *Driver) forget(id netdriver.EndpointID) error {
 }
 
 // records returns the matching records, ordered by endpoint ID. An unreadable record is an error.
-func (d *Driver) records(fits func(*record) bool) ([]*record, error) {
+func (d *Driver) records(matches func(*record) bool) ([]*record, error) {
 	entries, err := os.ReadDir(d.recordDir())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -106,13 +106,13 @@ func (d *Driver) records(fits func(*record) bool) ([]*record, error) {
 	for _, f := range entries {
 		id, ok := strings.CutSuffix(f.Name(), ".json")
 		if !ok {
-			continue // unfinished
+			continue // a temporary file of save
 		}
 		r, err := d.load(netdriver.EndpointID(id))
 		if err != nil {
 			return nil, err
 		}
-		if r != nil && fits(r) {
+		if r != nil && matches(r) {
 			out = append(out, r)
 		}
 	}
@@ -121,5 +121,6 @@ func (d *Driver) records(fits func(*record) bool) ([]*record, error) {
 	return out, nil
 }
 
-// Disown forgets all endpoints without a DEL. That includes libcni's cache, from which a GC would send one.
+// Disown deletes all records without running DEL. It also deletes libcni's cache, because GC would run DEL for the
+// cached endpoints.
 func (d *Driver) Disown() error { return os.RemoveAll(d.dir) }

@@ -14,12 +14,12 @@ import (
 // decode extracts the settings of one sandbox interface from a result of any CNI version.
 func decode(text []byte, iface string) (netdriver.Decided, error) {
 	at := netdriver.Decided{}
-	said, err := create.CreateFromBytes(text)
+	parsed, err := create.CreateFromBytes(text)
 	if err != nil {
 		return at, err
 	}
 
-	r, err := current.GetResult(said)
+	r, err := current.GetResult(parsed)
 	if err != nil {
 		return at, err
 	}
@@ -60,7 +60,7 @@ func belongsTo(r *current.Result, ip *current.IPConfig, iface string) bool {
 		return true
 	}
 	i := r.Interfaces[*ip.Interface]
-	return i == nil || i.Sandbox != "" && i.Name == iface
+	return i == nil || (i.Sandbox != "" && i.Name == iface)
 }
 
 // prefix converts an address and mask.

@@ -54,8 +54,8 @@ func Check(s netdriver.Subnet, addr netip.Addr) error {
 		return errdefs.ErrInvalidArgument.WithMessage(
 			fmt.Sprintf("no configured subnet contains IP address %s", addr))
 	}
-	// A plugin knows best what its pool has to give. Calico gives the first and the last address, too.
-	if addr == s.Gateway || s.Pool == "" && newReserved(s).has(addr) {
+	// In an IPAM plugin's pool only the gateway is reserved. Calico also assigns the first and the last address.
+	if addr == s.Gateway || (s.Pool == "" && newReserved(s).has(addr)) {
 		return errdefs.ErrPermissionDenied.WithMessage("Address already in use")
 	}
 	return nil

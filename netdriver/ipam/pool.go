@@ -53,10 +53,10 @@ func DefaultSize(bases []netip.Prefix) int {
 // applies to IPv4, and IPv6 uses /64. Errors are errdefs.ErrInvalidArgument.
 func Blocks(bases []netip.Prefix, size int) ([]Block, error) {
 	out := make([]Block, 0, len(bases))
-	mixed := DefaultSize(bases) == defaultSize
+	hasIPv4 := DefaultSize(bases) == defaultSize
 	for i, base := range bases {
 		size := size
-		if mixed && base.Addr().Is6() {
+		if hasIPv4 && base.Addr().Is6() {
 			size = max(defaultSize6, base.Bits())
 		}
 		if err := (Block{base, size}).Check(); err != nil {
@@ -117,8 +117,8 @@ func NextPool(blocks []Block, taken, routes []netip.Prefix) (netip.Prefix, error
 		"all predefined address pools have been fully subnetted: give the network a range of its own with --subnet")
 }
 
-// NextPoolAvoiding is like NextPool, but prefers a subnet outside of the ranges that are only presumed to be in use. It never
-// chooses a subnet inside a route for their sake.
+// NextPoolAvoiding is like NextPool, but also tries to avoid the ranges that are only presumed to be in use. Avoiding
+// the routes takes precedence over avoiding the presumed ranges.
 func NextPoolAvoiding(blocks []Block, taken, routes, presumed []netip.Prefix) (netip.Prefix, error) {
 	first, err := NextPool(blocks, taken, routes)
 	if err != nil {
@@ -127,7 +127,7 @@ func NextPoolAvoiding(blocks []Block, taken, routes, presumed []netip.Prefix) (n
 
 	routed := func(p netip.Prefix) bool { return slices.ContainsFunc(routes, p.Overlaps) }
 	preferred, err := NextPool(blocks, slices.Concat(taken, presumed), routes)
-	if err != nil || routed(preferred) && !routed(first) {
+	if err != nil || (routed(preferred) && !routed(first)) {
 		return first, nil
 	}
 	return preferred, nil
@@ -143,27 +143,28 @@ func widths(routes []netip.Prefix) []int {
 	return slices.Compact(out)
 }
 
+// firstFree returns the lowest subnet of b that overlaps no taken prefix.
 func firstFree(b Block, taken []netip.Prefix) (netip.Prefix, bool) {
 	base := b.Base.Masked()
 	if !base.IsValid() || b.Size < base.Bits() || b.Size > base.Addr().BitLen() {
 		return netip.Prefix{}, false
 	}
 
-	here := inside(base, taken)
+	obstacles := inside(base, taken)
 	end := lastOf(base)
 	for at := base.Addr(); at.IsValid() && at.Compare(end) <= 0; {
 		c := netip.PrefixFrom(at, b.Size)
 		// A prefix that ends before this candidate cannot overlap a later one.
-		for len(here) > 0 && lastOf(here[0]).Less(at) {
-			here = here[1:]
+		for len(obstacles) > 0 && lastOf(obstacles[0]).Less(at) {
+			obstacles = obstacles[1:]
 		}
-		if len(here) == 0 || !here[0].Overlaps(c) {
+		if len(obstacles) == 0 || !obstacles[0].Overlaps(c) {
 			return c, true
 		}
 
 		// The wider of the two ends on a subnet boundary, so the next candidate is aligned.
 		next := lastOf(c)
-		if l := lastOf(here[0]); next.Less(l) {
+		if l := lastOf(obstacles[0]); next.Less(l) {
 			next = l
 		}
 		at = next.Next()
@@ -173,17 +174,17 @@ func firstFree(b Block, taken []netip.Prefix) (netip.Prefix, bool) {
 
 // inside returns the prefixes that overlap base, sorted by first address and then widest first.
 func inside(base netip.Prefix, taken []netip.Prefix) []netip.Prefix {
-	var here []netip.Prefix
+	var obstacles []netip.Prefix
 	for _, t := range taken {
 		if t.IsValid() && t.Bits() > 0 && t.Overlaps(base) {
-			here = append(here, t.Masked())
+			obstacles = append(obstacles, t.Masked())
 		}
 	}
-	slices.SortFunc(here, func(a, b netip.Prefix) int {
+	slices.SortFunc(obstacles, func(a, b netip.Prefix) int {
 		if c := a.Addr().Compare(b.Addr()); c != 0 {
 			return c
 		}
 		return a.Bits() - b.Bits()
 	})
-	return here
+	return obstacles
 }

@@ -80,12 +80,13 @@ func (d *Driver) CheckBeside(n netdriver.Network, others []netdriver.Network) er
 	if n.Options[parentlink.OptionParent] == "" {
 		return nil
 	}
-	mine, err := read(n)
+	mine, err := parseSettings(n)
 	if err != nil {
 		return err
 	}
 	for _, o := range others {
-		if theirs, err := read(o); err == nil && o.Options[parentlink.OptionParent] == n.Options[parentlink.OptionParent] && theirs != mine {
+		sameParent := o.Options[parentlink.OptionParent] == n.Options[parentlink.OptionParent]
+		if theirs, err := parseSettings(o); err == nil && sameParent && theirs != mine {
 			return fmt.Errorf("network %s is already using parent interface %s in another mode, and an interface has one: %w",
 				o.Name, n.Options[parentlink.OptionParent], errdefs.ErrPermissionDenied)
 		}
@@ -93,34 +94,34 @@ func (d *Driver) CheckBeside(n netdriver.Network, others []netdriver.Network) er
 	return nil
 }
 
-// port holds a parent's ipvlan settings.
-type port struct {
+// parentSettings holds a parent's ipvlan settings.
+type parentSettings struct {
 	mode nl.IPvlanMode
 	flag nl.IPvlanFlag
 }
 
 func parse(n netdriver.Network) (parentlink.DeviceSpec, error) {
-	p, err := read(n)
+	p, err := parseSettings(n)
 	add := func(c *nl.Conn, name string, parent int, _ net.HardwareAddr, ns string) error {
 		return c.AddIPvlan(name, parent, p.mode, p.flag, ns)
 	}
 	return parentlink.DeviceSpec{SharesMAC: true, Add: add}, err
 }
 
-// read parses the mode and flag. The error texts are docker's.
-func read(n netdriver.Network) (port, error) {
+// parseSettings parses the mode and flag. The error texts are docker's.
+func parseSettings(n netdriver.Network) (parentSettings, error) {
 	modes := map[string]nl.IPvlanMode{"": nl.IPvlanL2, "l2": nl.IPvlanL2, "l3": nl.IPvlanL3, "l3s": nl.IPvlanL3S}
 	flags := map[string]nl.IPvlanFlag{"": nl.IPvlanBridge, "bridge": nl.IPvlanBridge, "private": nl.IPvlanPrivate, "vepa": nl.IPvlanVEPA}
 	mode, ok := modes[n.Options[optionMode]]
 	if !ok {
-		return port{}, fmt.Errorf("requested ipvlan mode '%s' is not valid, 'l2' mode is the ipvlan driver default (l2, l3, l3s): %w",
+		return parentSettings{}, fmt.Errorf("requested ipvlan mode '%s' is not valid, 'l2' mode is the ipvlan driver default (l2, l3, l3s): %w",
 			n.Options[optionMode], errdefs.ErrInvalidArgument)
 	}
 	flag, ok := flags[n.Options[optionFlag]]
 	if !ok {
-		return port{}, fmt.Errorf("requested ipvlan flag '%s' is not valid, 'bridge' is the ipvlan driver default (bridge, "+
+		return parentSettings{}, fmt.Errorf("requested ipvlan flag '%s' is not valid, 'bridge' is the ipvlan driver default (bridge, "+
 			"private, vepa): %w",
 			n.Options[optionFlag], errdefs.ErrInvalidArgument)
 	}
-	return port{mode, flag}, nil
+	return parentSettings{mode, flag}, nil
 }

@@ -21,7 +21,7 @@ const optionMTU = "com.docker.network.driver.mtu"
 // OptionVNI selects the VXLAN identifier. Docker takes one per subnet, but here all subnets of a network share one.
 const OptionVNI = "com.docker.network.driver.overlay.vxlanid_list"
 
-// optionEncrypted demands what an encrypted cluster gives to all its networks.
+// optionEncrypted requires encryption for a network. An encrypted cluster encrypts all networks even without it.
 const optionEncrypted = "encrypted"
 
 // Encrypted reports whether a network's packets must never travel in clear. As in docker, the option needs no value.
@@ -45,7 +45,7 @@ const (
 // options is the parsed form of a network's options.
 type options struct {
 	mtu  int  // 0: not given
-	open bool // containers may send with any source
+	open bool // anti-spoofing is off: containers may use any source address
 }
 
 // parse reads the options and checks the rest of the network.
@@ -98,13 +98,13 @@ func askedVNI(n netdriver.Network) (uint32, error) {
 
 // deviceSpec is the desired state of a network's devices.
 type deviceSpec struct {
-	file     string // of the namespace
+	file     string // the path of the network's namespace
 	id       netdriver.NetworkID
 	gateways []netip.Prefix // br0's addresses
 	subnets  []netip.Prefix
 	mac      net.HardwareAddr // br0's
 	mtu      int              // bytes
-	open     bool             // the ports are not guarded
+	open     bool             // anti-spoofing is off
 	tunnel   nl.VXLAN         // its Local is invalid while there is no data path
 	home     string           // the namespace of the tunnel's socket; empty: the daemon's
 	keep     bool             // the data path is not known yet, so keep an existing tunnel
@@ -135,7 +135,9 @@ func (d *Driver) deviceSpec(nw *network) (deviceSpec, error) {
 	}
 	want.mac = ipam.MAC(first)
 
-	if path.Addr.IsValid() && (path.Namespace != "" || !Encrypted(n.Options)) {
+	// A network that requires encryption gets no tunnel on an unencrypted data path.
+	pathIsEncrypted := path.Namespace != ""
+	if path.Addr.IsValid() && (pathIsEncrypted || !Encrypted(n.Options)) {
 		want.home = path.Namespace
 		want.tunnel = nl.VXLAN{VNI: n.VNI, Port: path.Port, Local: path.Addr.Unmap(), Static: true}
 	}
@@ -152,7 +154,7 @@ func innerMTU(asked int, path netdriver.DataPath) int {
 	if path.Addr.Is6() && !path.Addr.Is4In6() {
 		room = outer - overheadIPv6
 	}
-	if asked == 0 || path.Addr.IsValid() && asked > room {
+	if asked == 0 || (path.Addr.IsValid() && asked > room) {
 		return room
 	}
 	return asked

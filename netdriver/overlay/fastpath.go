@@ -17,7 +17,8 @@ import (
 // fastPathRetry is the pause after the fast path has failed to start, or was damaged.
 const fastPathRetry = 10 * time.Second
 
-// RunFastPath leads packets past the host's IP stack until ctx ends; see package fastpath. It reports each state, also an unchanged one.
+// RunFastPath makes overlay packets bypass the host's IP stack until ctx ends; see package fastpath. It calls report
+// after every probe or failure, even if the state is unchanged.
 func (d *Driver) RunFastPath(ctx context.Context, report func(fastpath.State)) {
 	for ctx.Err() == nil {
 		if err := d.serveFastPath(ctx, report); err != nil {
@@ -27,7 +28,7 @@ func (d *Driver) RunFastPath(ctx context.Context, report func(fastpath.State)) {
 	}
 }
 
-// serveFastPath returns nil when ctx ends or the data path changes.
+// serveFastPath opens the fast path and probes it periodically. It returns nil when ctx ends or the data path changes.
 func (d *Driver) serveFastPath(ctx context.Context, report func(fastpath.State)) error {
 	d.mu.Lock()
 	host, err := fastpath.Open(d.path)
@@ -88,12 +89,13 @@ func (d *Driver) syncFastPath(c *nl.Conn, nw *network) {
 	}
 }
 
-// describeForFastPath returns no ports for a network that must take the usual path.
+// describeForFastPath returns a network's ports and FDB. The result has no ports if the network must not use the fast
+// path.
 func (d *Driver) describeForFastPath(c *nl.Conn, nw *network) (described fastpath.Network) {
 	if nw.spec == nil || nw.seen.tunnel == 0 || Encrypted(nw.spec.Options) {
 		return described
 	}
-	if o, _ := parse(*nw.spec); o.open { // its containers may take any MAC, which only the bridge learns
+	if o, _ := parse(*nw.spec); o.open { // without anti-spoofing, containers may use MACs that only the bridge learns
 		return described
 	}
 	tunnel, err := c.Link(tunnelName)
@@ -112,8 +114,8 @@ func (d *Driver) describeForFastPath(c *nl.Conn, nw *network) (described fastpat
 	return described
 }
 
-// clearFastPath detaches the classifier with which an earlier daemon led frames past the bridge. Nothing keeps its table of
-// ports right any more, so it must go before the network first changes.
+// clearFastPath detaches an earlier daemon's fast path classifiers from the bridge's ports. Their BPF maps are no
+// longer updated, so the classifiers must be removed before the network first changes.
 func (nw *network) clearFastPath(c *nl.Conn) error {
 	if nw.cleared {
 		return nil

@@ -55,12 +55,12 @@ type network struct {
 	spec      *netdriver.Network
 	endpoints map[netdriver.EndpointID]localEndpoint
 	peers     []netdriver.Peer
-	lastMAC   map[netip.Addr]nl.HardwareAddr // what containers may have cached; omits MACs derived from IPv4 addresses
+	lastMAC   map[netip.Addr]nl.HardwareAddr // MACs that containers may have cached, unless derived from IPv4
 	peersSet  bool                           // until SetPeers is called, an earlier daemon's entries are kept
 
 	seen    observed
 	opened  bool // the last attempt to set up its devices for the data path has succeeded
-	cleared bool // the namespace has no fast path of an earlier daemon
+	cleared bool // an earlier daemon's fast path is gone; see clearFastPath
 }
 
 // localEndpoint is an endpoint on this host.
@@ -151,7 +151,7 @@ func (d *Driver) Join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	mtu, err := d.join(ctx, nw, e.ID)
 	if err != nil {
 		delete(nw.endpoints, e.ID)
-		nw.seen.expire() // an earlier daemon's port for it may still be there
+		nw.seen.expire() // an earlier daemon's port for the endpoint may still exist
 		if !present {    // the namespace was made for this endpoint
 			err = errors.Join(err, d.removeNamespace(d.file(n.ID)))
 		}
@@ -170,9 +170,10 @@ func (d *Driver) join(ctx context.Context, nw *network, id netdriver.EndpointID)
 		return 0, err
 	}
 
-	// The first of the inherited endpoints has set up the network, and its entries leave room for the others.
-	_, listed := nw.seen.inherited[id]
-	ready := listed && nw.endpoints[id].endpoint.Unchanged && nw.opened
+	// Skip the set-up for an unchanged endpoint that an earlier daemon attached, if the network has been set up since.
+	// The tunnel's entries already exclude the addresses of all such endpoints.
+	_, isInherited := nw.seen.inherited[id]
+	ready := isInherited && nw.endpoints[id].endpoint.Unchanged && nw.opened
 	delete(nw.seen.inherited, id)
 
 	var c *nl.Conn
@@ -195,7 +196,7 @@ func (d *Driver) join(ctx context.Context, nw *network, id netdriver.EndpointID)
 		err = nw.attach(ctx, c, want, id)
 	}
 	if err == nil {
-		if e := nw.endpoints[id].endpoint; len(e.MAC) > 0 { // Attach has announced it
+		if e := nw.endpoints[id].endpoint; len(e.MAC) > 0 { // Attach has announced the MAC
 			mac, _ := nl.MAC(e.MAC)
 			for _, a := range e.Addresses() {
 				nw.recordMAC(a.Addr(), mac)
@@ -289,8 +290,9 @@ func (d *Driver) SetDataPath(ctx context.Context, p netdriver.DataPath) error {
 	return errors.Join(errs...)
 }
 
-// MTU returns the configured MTU, capped at what the tunnels carry in one piece. The links of an IPv6 network may have more, but
-// forwarded clients' segments must not: those forbid fragments, and the ICMP error often does not reach them.
+// MTU returns the configured MTU, capped at the size that the tunnels carry unfragmented. The links of an IPv6 network
+// may have a larger MTU, but forwarded clients' segments must fit this one: the clients forbid fragmentation, and often
+// do not receive the ICMP error.
 func (d *Driver) MTU(n netdriver.Network) (int, error) {
 	o, err := parse(n)
 	path, _ := d.dataPath()

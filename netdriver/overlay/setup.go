@@ -68,7 +68,7 @@ func (d *Driver) open(ctx context.Context, nw *network, want *deviceSpec) (*nl.C
 		return nil, err
 	}
 
-	if tunnel, _ := c.Link(tunnelName); !tunnel.Up { // going down has cost it its neighbours
+	if tunnel, _ := c.Link(tunnelName); !tunnel.Up { // the kernel flushes the neighbours of a link that goes down
 		nw.seen.expire()
 	}
 
@@ -187,8 +187,8 @@ func bypassNetfilter() error {
 	return nil
 }
 
-// dropWrongTunnel deletes a tunnel device that differs, because most VXLAN parameters are immutable. It comes before all
-// other steps, so that none that fails can leave packets going out in clear.
+// dropWrongTunnel deletes a tunnel device that differs, because most VXLAN parameters are immutable. It runs before all
+// other changes, so that a failure in a later step cannot leave an unencrypted tunnel in use.
 func dropWrongTunnel(c *nl.Conn, want deviceSpec) error {
 	have, err := c.Link(tunnelName)
 	if want.keep || errdefs.IsNotFound(err) {
@@ -212,9 +212,10 @@ func tunnelMatches(c *nl.Conn, have nl.Link, want deviceSpec) (bool, error) {
 		return false, nil
 	}
 
+	// Only an unencrypted tunnel has a specific local address.
 	if !have.VXLAN.Local.IsUnspecified() {
-		daemons, err := c.NSID(nl.Self)
-		if err == nil && have.PeerNS != daemons {
+		daemonNSID, err := c.NSID(nl.Self)
+		if err == nil && have.PeerNS != daemonNSID {
 			err = fmt.Errorf("namespace %s is in use by a daemon in another network namespace; "+
 				"give each daemon a directory of its own: %w",
 				want.file, errdefs.ErrConflict)
@@ -253,8 +254,8 @@ func setTunnel(c *nl.Conn, want deviceSpec) error {
 // device starts under a unique name, because some kernels check names in that namespace too.
 func addTunnel(c *nl.Conn, want deviceSpec) error {
 	tempName := "vx-" + strconv.FormatUint(uint64(want.tunnel.VNI), 16) + "-" + string(want.id[:min(5, len(want.id))])
-	if half, err := c.Link(tempName); err == nil { // left by a crash
-		if err := c.Delete(half.Index); err != nil {
+	if leftover, err := c.Link(tempName); err == nil { // left by a crash
+		if err := c.Delete(leftover.Index); err != nil {
 			return err
 		}
 	}

@@ -62,7 +62,8 @@ func derive(topo topology) tables {
 		mac, ok := nl.MAC(p.MAC)
 		addr, host := p.Address.Unmap(), p.VTEP.Unmap()
 		// A tunnel has one family and cannot reach hosts of the other.
-		if !ok || !addr.IsValid() || !host.IsValid() || host == topo.self || host.Is4() != topo.self.Is4() || addrs[addr] {
+		isReachable := host.IsValid() && host.Is4() == topo.self.Is4()
+		if !ok || !addr.IsValid() || !isReachable || host == topo.self || addrs[addr] {
 			continue
 		}
 		addrs[addr] = true
@@ -110,7 +111,7 @@ func compare[K comparable](want, have []nl.Entry, key func(nl.Entry) K) (set, de
 
 	for _, r := range have {
 		w, ok := wanted[key(r)]
-		if !ok || r != w && count[key(r)] > 1 {
+		if !ok || (r != w && count[key(r)] > 1) {
 			del = append(del, r)
 		}
 	}
@@ -123,15 +124,15 @@ func compare[K comparable](want, have []nl.Entry, key func(nl.Entry) K) (set, de
 	return set, del
 }
 
-// observed is what a network's namespace holds, as far as its tunnel's entries depend on it. A reading takes time for every
-// endpoint, so the driver keeps it up to date with its own changes. Repair finds those of other programs.
+// observed caches the kernel state on which a tunnel's entries depend. Reading that state takes time for every
+// endpoint, so the driver applies its own changes to the cache. Repair detects changes by other programs.
 type observed struct {
-	tunnel int // its index; 0 if there is none, or if the namespace must be read again
+	tunnel int // the tunnel's link index; 0 if there is no tunnel, or if the cache has expired
 	tables
 	inherited map[netdriver.EndpointID][]netip.Addr // the endpoints that an earlier daemon attached, until they join or leave
 }
 
-// expire has the next change read the namespace.
+// expire makes the next syncTables read the kernel's state again.
 func (o *observed) expire() { o.tunnel = 0 }
 
 // observe reads a namespace.

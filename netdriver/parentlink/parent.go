@@ -54,6 +54,7 @@ func add(c *nl.Conn, n netdriver.Network, p parent) (nl.Link, error) {
 	if p.dummy {
 		err = c.AddDummy(p.name)
 	} else {
+		// A named parent can be created only if it is a VLAN of an existing interface.
 		base := nl.Link{}
 		err = errdefs.ErrNotFound
 		if p.vlan != 0 {
@@ -93,7 +94,7 @@ func add(c *nl.Conn, n netdriver.Network, p parent) (nl.Link, error) {
 func (d *Driver) release(c *nl.Conn, n netdriver.Network) error {
 	p, err := d.kind.parent(n)
 	if err != nil {
-		return nil // with invalid options, none was ever created
+		return nil // no parent was created for invalid options
 	}
 
 	l, err := c.Link(p.name)

@@ -1,5 +1,5 @@
-// Package parentlink implements what macvlan and ipvlan share. Their containers appear as separate machines on the segment of
-// a host interface, the parent.
+// Package parentlink is the common code of the macvlan and ipvlan drivers. Their containers appear as separate machines
+// on the segment of a host interface, the parent.
 //
 // The gateway is a router on that segment, and the kernel keeps the host and these containers from reaching each other.
 // An endpoint's device exists only in its sandbox, where its alias identifies it.
@@ -25,7 +25,7 @@ import (
 	"github.com/minictl/minictl/netdriver/sandbox"
 )
 
-// Kind holds what differs between macvlan and ipvlan.
+// Kind holds the settings that differ between macvlan and ipvlan.
 type Kind struct {
 	Type  string // the driver's name, and the kernel's link kind
 	Dummy string // name prefix of dummy parents
@@ -134,6 +134,7 @@ func (d *Driver) Join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	return netdriver.Attachment{Interface: e.Interface, MTU: mtu}, nil
 }
 
+// join implements Join and returns the device's MTU. d.mu must be held.
 func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endpoint, s netdriver.Sandbox) (size int, err error) {
 	if err := ctx.Err(); err != nil {
 		return 0, err
@@ -160,7 +161,7 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	}
 
 	if spec.SharesMAC {
-		e.MAC = nil // setting it would change the parent's too
+		e.MAC = nil // setting the device's MAC would change the parent's too
 	}
 	if size == 0 || size > parent.MTU {
 		size = parent.MTU
@@ -229,15 +230,15 @@ func (d *Driver) Leave(_ context.Context, n netdriver.Network, e netdriver.Endpo
 	return nil
 }
 
-// leaveElsewhere removes the endpoint from every sandbox but one.
-func (d *Driver) leaveElsewhere(e netdriver.Endpoint, but string) error {
+// leaveElsewhere removes the endpoint from every sandbox except the one at keepPath.
+func (d *Driver) leaveElsewhere(e netdriver.Endpoint, keepPath string) error {
 	names, err := sandbox.List(d.dir)
 	if err != nil {
 		return err
 	}
 	var errs []error
 	for _, name := range names {
-		if path := filepath.Join(d.dir, name); path != but {
+		if path := filepath.Join(d.dir, name); path != keepPath {
 			errs = append(errs, d.remove(path, e.ID))
 		}
 	}

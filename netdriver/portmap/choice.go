@@ -78,7 +78,8 @@ func parseRange(b []byte) (first, last uint16) {
 			return uint16(lo), uint16(hi)
 		}
 	}
-	return 32768, 60999
+	const defaultFirst, defaultLast = 32768, 60999
+	return defaultFirst, defaultLast
 }
 
 // parseReserved parses ip_local_reserved_ports, such as "8080,9148-9150".

@@ -20,7 +20,7 @@ func (s socket) Close() error { return unix.Close(int(s)) }
 // binder creates the sockets.
 type binder struct {
 	dropAll *ebpf.Program // a filter shared by all UDP sockets; nil if eBPF is unavailable
-	checked bool
+	checked bool          // loading dropAll has been attempted
 }
 
 // hold binds a port. For an invalid ip it binds a dual-stack socket. It falls back to IPv4 if the host has no IPv6, or
@@ -37,6 +37,7 @@ func (b *binder) hold(proto string, ip netip.Addr, port uint16) ([]socket, error
 	return list(s, err)
 }
 
+// list converts the result of bind to a slice, which is empty if no socket was needed.
 func list(s socket, err error) ([]socket, error) {
 	if err != nil || s < 0 {
 		return nil, err

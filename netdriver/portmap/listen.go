@@ -10,8 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Listen lets connections queue at an owner's TCP port, and returns duplicates of its sockets for the process that is to accept them.
-// The caller closes these. The queue lasts until Refuse or the port's release, whatever becomes of that process.
+// Listen starts listening on an owner's TCP port, and returns duplicates of the sockets for the process that will
+// accept the connections. The caller closes the duplicates. Connections queue until Refuse or the port's release, even
+// if that process exits.
 func (a *Allocator) Listen(owner string, port uint16) (files []*os.File, err error) {
 	err = a.eachSocket(owner, port, func(fd int) error {
 		// Accepted connections inherit the option. Without it they would block the port after its release.
@@ -41,8 +42,8 @@ func (a *Allocator) Refuse(owner string, port uint16) error {
 	return a.eachSocket(owner, port, claimTCP)
 }
 
-// Adopt reserves a TCP port with a duplicate of a socket that an earlier daemon has got from Listen. It refuses any other file, and
-// does nothing if the owner has that address already.
+// Adopt reserves a TCP port by duplicating f, a socket that Listen returned in an earlier daemon. Adopt rejects any
+// other file, and does nothing if the owner already holds the socket's address.
 func (a *Allocator) Adopt(owner string, port uint16, f *os.File) error {
 	raw, err := f.SyscallConn()
 	if err != nil {
@@ -71,6 +72,7 @@ func (a *Allocator) Adopt(owner string, port uint16, f *os.File) error {
 	return nil
 }
 
+// eachSocket calls fn for each socket that reserves an owner's TCP port.
 func (a *Allocator) eachSocket(owner string, port uint16, fn func(fd int) error) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()

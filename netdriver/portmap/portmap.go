@@ -55,6 +55,7 @@ type slot struct {
 	port  uint16
 }
 
+// claim is one owner's reservation of a slot on one host address.
 type claim struct {
 	owner string
 	ip    netip.Addr
@@ -72,7 +73,7 @@ func (a *Allocator) Reserve(ctx context.Context, owner string, reqs []Request) (
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	// Those with the least choice go first, so that no other request takes their port.
+	// Requests with the fewest possible ports go first, so that no other request takes their port.
 	order := make([]int, len(reqs))
 	for i := range order {
 		order[i] = i
@@ -102,7 +103,7 @@ func (a *Allocator) Restore(owner string, ports []netdriver.PortMapping) error {
 	var errs []error
 	for _, m := range ports {
 		s := slot{m.Proto, m.HostPort}
-		if m.HostPort == 0 || a.has(s, owner, m.HostIP) { // 0: open at the container's own address
+		if m.HostPort == 0 || a.has(s, owner, m.HostIP) { // port 0 is not translated, so there is nothing to hold
 			continue
 		}
 		socks, err := a.bind.hold(m.Proto, m.HostIP, m.HostPort)
@@ -137,13 +138,14 @@ func (a *Allocator) Release(owner string) {
 	}
 }
 
-// ReleasePort frees one port of an owner, without a look at all the others.
+// ReleasePort frees one port of an owner. Unlike Release, it does not scan all reservations.
 func (a *Allocator) ReleasePort(owner, proto string, port uint16) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.drop(slot{proto, port}, func(c claim) bool { return c.owner == owner })
 }
 
+// reserve claims the first free port that satisfies r. a.mu must be held.
 func (a *Allocator) reserve(ctx context.Context, owner string, r Request) (netdriver.PortMapping, error) {
 	ports, err := a.candidates(r)
 	if err != nil {

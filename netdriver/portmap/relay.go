@@ -12,8 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Target is where a reserved port is proxied to for the IPv6 clients that NAT cannot serve: those that connect to ::1,
-// or to a container without IPv6. The container sees the host's address, and the connections end with the daemon.
+// Target is the container address to which a reserved port is proxied. The proxy serves the IPv6 clients that NAT
+// cannot: clients of ::1, and clients of a container without IPv6. The container sees the host's address, and the
+// connections end with the daemon.
 type Target struct {
 	Proto    string // tcp or udp
 	HostIP   netip.Addr
@@ -149,6 +150,7 @@ func (r *relay) start() error {
 	return nil
 }
 
+// control adds a socket to the epoll instance or removes it, depending on op.
 func (r *relay) control(op int, s socket) error {
 	raw, err := r.poll.SyscallConn()
 	if err != nil {

@@ -98,9 +98,9 @@ func (p *plugin) call(ctx context.Context, limit time.Duration, kind, method str
 	backoff := wait.Backoff{Min: time.Second, Max: limit}
 	for {
 		err := p.try(bound, kind, method, in, out)
-		var gone *unreachable
+		var transportErr *unreachable
 		switch {
-		case err == nil || !errors.As(err, &gone):
+		case err == nil || !errors.As(err, &transportErr):
 			return err
 		case ctx.Err() != nil && !errors.Is(ctx.Err(), context.DeadlineExceeded):
 			return ctx.Err()
@@ -112,10 +112,10 @@ func (p *plugin) call(ctx context.Context, limit time.Duration, kind, method str
 		delay := backoff.Next()
 		if deadline, ok := bound.Deadline(); ok && time.Until(deadline) <= delay {
 			return fmt.Errorf("plugin %s cannot be reached for %s.%s (tried for %s): start it, then try again: %w: %w",
-				p.name, kind, method, time.Since(began).Round(100*time.Millisecond), gone.err, errdefs.ErrUnavailable)
+				p.name, kind, method, time.Since(began).Round(100*time.Millisecond), transportErr.err, errdefs.ErrUnavailable)
 		}
 
-		p.log.Warn("the plugin is unreachable, retrying", "method", kind+"."+method, "wait", delay, "err", gone.err)
+		p.log.Warn("the plugin is unreachable, retrying", "method", kind+"."+method, "wait", delay, "err", transportErr.err)
 		if !wait.Sleep(bound, delay) {
 			return ctx.Err()
 		}
@@ -152,8 +152,8 @@ func (p *plugin) try(ctx context.Context, kind, method string, in, out any) erro
 
 // drop forgets a peer after a transport error, because a new process may answer next time.
 func (p *plugin) drop(to *peer, err error) {
-	var gone *unreachable
-	if !errors.As(err, &gone) {
+	var transportErr *unreachable
+	if !errors.As(err, &transportErr) {
 		return
 	}
 	p.mu.Lock()
@@ -168,9 +168,9 @@ func (p *plugin) describe(ctx context.Context, kind string) (*peer, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.Timeout)
 	defer cancel()
 	to, err := p.connect(ctx, kind)
-	var gone *unreachable
-	if errors.As(err, &gone) {
-		return nil, fmt.Errorf("plugin %s cannot be reached: start it, then try again: %w: %w", p.name, gone.err, errdefs.ErrUnavailable)
+	var transportErr *unreachable
+	if errors.As(err, &transportErr) {
+		return nil, fmt.Errorf("plugin %s cannot be reached: start it, then try again: %w: %w", p.name, transportErr.err, errdefs.ErrUnavailable)
 	}
 	return to, err
 }
@@ -209,7 +209,7 @@ func (to *peer) is(at pluginAddr) bool {
 	if to.at.network != at.network || to.at.addr != at.addr || (now == nil) != (to.socket == nil) {
 		return false
 	}
-	return now == nil || os.SameFile(now, to.socket) && now.ModTime().Equal(to.socket.ModTime())
+	return now == nil || (os.SameFile(now, to.socket) && now.ModTime().Equal(to.socket.ModTime()))
 }
 
 // stat returns the file info of a unix socket, or nil.
@@ -305,10 +305,10 @@ func decode(name, method string, status int, answer []byte, out any) error {
 		return fmt.Errorf("plugin %s answers %s with more than %d bytes", name, method, maxAnswer)
 	}
 
-	var complaint struct{ Err, Error string }
-	bad := json.Unmarshal(answer, &complaint)
-	switch message := complaint.Err + complaint.Error; {
-	case bad == nil && message != "":
+	var failure struct{ Err, Error string }
+	parseErr := json.Unmarshal(answer, &failure)
+	switch message := failure.Err + failure.Error; {
+	case parseErr == nil && message != "":
 		return &refusal{name, method, printable(message)}
 	case status == http.StatusNotFound:
 		return fmt.Errorf("plugin %s: %s: %w", name, method, errNoMethod)
@@ -316,8 +316,8 @@ func decode(name, method string, status int, answer []byte, out any) error {
 		return &refusal{name, method, printable(fmt.Sprintf("status %d: %s", status, answer))}
 	case len(bytes.TrimSpace(answer)) == 0:
 		return nil // some plugins send an empty body instead of {}
-	case bad != nil:
-		return fmt.Errorf("plugin %s answers %s with invalid JSON: %w", name, method, bad)
+	case parseErr != nil:
+		return fmt.Errorf("plugin %s answers %s with invalid JSON: %w", name, method, parseErr)
 	case out == nil:
 		return nil
 	}

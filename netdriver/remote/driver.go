@@ -190,7 +190,7 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 		return at, nil
 	}
 
-	if d.created[n.ID][e.ID] { // in another sandbox, or its interface is gone
+	if d.created[n.ID][e.ID] { // the endpoint is in another sandbox, or has lost its interface
 		if err := d.leave(ctx, n, e); err != nil {
 			return at, err
 		}
@@ -230,7 +230,7 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	if !e.Address6.IsValid() {
 		chosen.dropIPv6()
 	}
-	if !n.Internal { // where gateways go unused
+	if !n.Internal { // an internal network's gateways are not used, so its routes stay routes
 		chosen.promoteDefaults()
 	}
 	chosen.routeSubnets(n, e)
@@ -246,6 +246,7 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 		NoGateway: chosen.noGateway,
 	}
 
+	// A plugin may create an endpoint without an interface.
 	if chosen.link == "" {
 		return at, d.external(ctx, n, e, false)
 	}
@@ -360,9 +361,10 @@ const optionIfname = "com.docker.network.endpoint.ifname"
 // planned name if it has the plugin's prefix, and the lowest free name with that prefix.
 func nameIn(s netdriver.Sandbox, e netdriver.Endpoint, chosen choices) (string, error) {
 	digits := strings.TrimPrefix(e.Interface, chosen.prefix)
-	planned := digits != e.Interface && digits != "" && strings.Trim(digits, "0123456789") == ""
+	plannedHasPrefix := digits != e.Interface && digits != "" && strings.Trim(digits, "0123456789") == ""
+	pluginAcceptsPlanned := chosen.name == "" && (chosen.prefix == "" || plannedHasPrefix)
 	switch {
-	case e.Options[optionIfname] != "" || chosen.name == "" && (chosen.prefix == "" || planned):
+	case e.Options[optionIfname] != "" || pluginAcceptsPlanned:
 		return e.Interface, nil
 	case chosen.name != "":
 		return chosen.name, nil
@@ -494,8 +496,8 @@ func (d *Driver) Info(ctx context.Context, n netdriver.NetworkID, e netdriver.En
 	return out, err
 }
 
-// Forwards reports whether the plugin says that it publishes ports for an endpoint. Its answer to ProgramExternalConnectivity
-// does not tell: Calico agrees, and does nothing.
+// Forwards reports whether the plugin lists published ports for an endpoint. A successful ProgramExternalConnectivity
+// is no proof: Calico accepts that call and does nothing.
 func (d *Driver) Forwards(ctx context.Context, n netdriver.NetworkID, e netdriver.EndpointID) bool {
 	var answer struct {
 		Value struct {

@@ -44,7 +44,7 @@ type Config struct {
 	Specs     []string // the directories of spec files
 	Sandboxes string   // the directory of all sandboxes, which is searched for endpoints
 	Timeout   time.Duration
-	// Barred, if set, says why no plugin may be called now.
+	// Barred, if set, is called before each request. An error prevents the request and gives the reason.
 	Barred func() error
 }
 
@@ -114,8 +114,8 @@ func (p *Plugins) Present(name string) error {
 	return err
 }
 
-// Answers checks that a plugin runs: one that has died may have left its socket. The request is HTTP's own ping, OPTIONS *, because
-// plugins log and act on the protocol's calls. Any response will do.
+// Answers checks that a plugin is running, since a dead plugin may have left its socket behind. It sends OPTIONS *,
+// because plugins log and act on the protocol's own calls. Any response counts as success.
 func (p *Plugins) Answers(ctx context.Context, name string) error {
 	at, err := locate(p.cfg, name)
 	if err != nil {

@@ -35,6 +35,7 @@ type Capabilities struct {
 	GwAllocChecker    bool   // it implements GwAllocCheck
 }
 
+// check fills in the default ConnectivityScope and validates both scopes.
 func (c *Capabilities) check(name string) error {
 	if c.ConnectivityScope == "" {
 		c.ConnectivityScope = c.Scope
@@ -91,6 +92,12 @@ type external struct {
 	Options map[string]any
 }
 
+// The types of a static route in a response to Join.
+const (
+	routeViaNextHop = 0
+	routeOnLink     = 1
+)
+
 // joined is a plugin's answer to Join.
 type joined struct {
 	InterfaceName struct{ SrcName, DstName, DstPrefix string }
@@ -98,7 +105,7 @@ type joined struct {
 	GatewayIPv6   string
 	StaticRoutes  []struct {
 		Destination string
-		RouteType   int // 0: by NextHop, 1: on the link
+		RouteType   int // routeViaNextHop or routeOnLink
 		NextHop     string
 	}
 	DisableGatewayService bool
@@ -237,7 +244,8 @@ func (d *choices) parseInterface(given, answer endpointInterface) (err error) {
 	}
 
 	if answer.MacAddress != "" {
-		if d.mac, err = net.ParseMAC(answer.MacAddress); err != nil || len(d.mac) != 6 || d.mac[0]&1 != 0 {
+		const macLen, multicastBit = 6, 0x01
+		if d.mac, err = net.ParseMAC(answer.MacAddress); err != nil || len(d.mac) != macLen || d.mac[0]&multicastBit != 0 {
 			return fmt.Errorf("its MAC address %q is not a unicast Ethernet address", printable(answer.MacAddress))
 		}
 	}
@@ -274,12 +282,12 @@ func (d *choices) parseJoin(j joined) (err error) {
 
 		out := netdriver.Route{To: to.Masked()}
 		switch {
-		case r.RouteType == 0:
+		case r.RouteType == routeViaNextHop:
 			out.Via, err = netip.ParseAddr(r.NextHop)
 			if err != nil || out.Via.Zone() != "" || out.Via.Is6() != to.Addr().Is6() {
 				return fmt.Errorf("it wants a route to %s by %q, which is not an address of that family", to, printable(r.NextHop))
 			}
-		case r.RouteType != 1:
+		case r.RouteType != routeOnLink:
 			return fmt.Errorf("it wants a route to %s of the type %d: there are 0 (by a next hop) and 1 (on the link)", to, r.RouteType)
 		}
 
@@ -297,8 +305,8 @@ func (d *choices) dropIPv6() {
 	d.routes = slices.DeleteFunc(d.routes, func(r netdriver.Route) bool { return r.To.Addr().Is6() })
 }
 
-// routeSubnets adds routes to the network's subnets for addresses that have no neighbours on their link, such as Calico's. The
-// network then stays reachable when another has the default route.
+// routeSubnets adds routes to the network's subnets if the endpoint's address is a /32 or /128, as with Calico. The
+// subnets then stay reachable when another network has the default route.
 func (d *choices) routeSubnets(n netdriver.Network, e netdriver.Endpoint) {
 	for _, s := range n.Subnets {
 		own, via := e.Address, d.gateway
@@ -312,8 +320,8 @@ func (d *choices) routeSubnets(n netdriver.Network, e netdriver.Endpoint) {
 	}
 }
 
-// promoteDefaults turns static default routes into gateways. As routes, they would replace another network's whatever its
-// priority, and leave the sandbox without any when they go.
+// promoteDefaults turns static default routes into gateways. A static route would replace another network's default
+// route regardless of priority, and its removal would leave the sandbox without a default route.
 func (d *choices) promoteDefaults() {
 	d.routes = slices.DeleteFunc(d.routes, func(r netdriver.Route) bool {
 		switch {
