@@ -43,7 +43,7 @@ func normal(e expr.Any) expr.Any {
 	case *expr.Ct:
 		n := *e
 		n.Register = register(n.Register)
-		if n.SourceRegister { // the library does not read it back
+		if n.SourceRegister { // the library does not decode the source register
 			n.SourceRegister, n.Register = false, 0
 		}
 		return &n
@@ -97,7 +97,7 @@ func sameChain(want, have *nftables.Chain) bool {
 }
 
 func equal[T comparable](a, b *T) bool {
-	return a == nil && b == nil || a != nil && b != nil && *a == *b
+	return (a == nil && b == nil) || (a != nil && b != nil && *a == *b)
 }
 
 // sameSet reports whether two sets have the same flags, key size and value size.

@@ -37,9 +37,9 @@ func flushUntranslated(ctx context.Context, sp spec) error {
 	staleMesh := staleMeshFlows(nil, sp.mesh.Ports, sp.mesh.Transit)
 
 	_, err := nl.DeleteFlows(ctx, func(f nl.Flow) bool {
-		private := f.Proto != protocols["tcp"] && f.Reply.Dst == f.Orig.Src &&
+		missedMasquerade := f.Proto != protocols["tcp"] && f.Reply.Dst == f.Orig.Src &&
 			slices.ContainsFunc(inside, func(p netip.Prefix) bool { return p.Contains(f.Orig.Src.Addr()) })
-		return private || staleUDP(f, ports) || staleMesh != nil && staleMesh(f)
+		return missedMasquerade || staleUDP(f, ports) || (staleMesh != nil && staleMesh(f))
 	})
 	return err
 }
@@ -51,13 +51,13 @@ func staleUDP(f nl.Flow, changed []Port) bool {
 		return false
 	}
 
-	passing := f.Reply.Src == f.Orig.Dst && f.Reply.Dst != f.Orig.Src
+	inTransit := f.Reply.Src == f.Orig.Dst && f.Reply.Dst != f.Orig.Src
 	for _, p := range changed {
 		k, err := p.key()
 		if err != nil || f.Orig.Dst.Port() != k.port || f.Orig.Dst.Addr().Is4() != k.is4 {
 			continue
 		}
-		if (!k.ip.IsValid() || k.ip == f.Orig.Dst.Addr()) && !passing {
+		if (!k.ip.IsValid() || k.ip == f.Orig.Dst.Addr()) && !inTransit {
 			return true
 		}
 	}

@@ -28,6 +28,7 @@ func (f *Firewall) syncDockerChain(bridges map[string]Bridge) {
 	}
 }
 
+// passDocker updates our chain in each IP family that has a DOCKER-USER chain.
 func (k *kernel) passDocker(bridges []string) error {
 	c, err := k.dial()
 	if err != nil {
@@ -48,7 +49,8 @@ func (k *kernel) passDocker(bridges []string) error {
 			return all[i]
 		}
 		user, ours := find(dockerUser), find(dockerOurs)
-		if user == nil || ours == nil && len(bridges) == 0 {
+		nothingToDo := ours == nil && len(bridges) == 0
+		if user == nil || nothingToDo {
 			continue
 		}
 
@@ -75,7 +77,7 @@ func passChain(c *nftables.Conn, user, ours *nftables.Chain, bridges []string) e
 	rules = slices.DeleteFunc(rules, func(r *nftables.Rule) bool { return !jumpsTo(r, dockerOurs) })
 	if ours != nil && len(bridges) > 0 {
 		have, err := c.GetRules(ours.Table, ours)
-		if err != nil || len(rules) == 1 && sameRules(want, have) {
+		if err != nil || (len(rules) == 1 && sameRules(want, have)) { // the jump and the chain are already correct
 			return err
 		}
 	}

@@ -118,6 +118,7 @@ func (ev *evaluator) follow(chain string, p packet) (ruling, error) {
 	return ev.followRules(rules, p)
 }
 
+// followRules evaluates rules in order, including the chains that they jump to, until a rule decides.
 func (ev *evaluator) followRules(rules []*nftables.Rule, p packet) (ruling, error) {
 	for _, r := range rules {
 		v, err := ev.apply(r, p)
@@ -146,7 +147,7 @@ func (ev *evaluator) followRules(rules []*nftables.Rule, p packet) (ruling, erro
 func (ev *evaluator) apply(r *nftables.Rule, p packet) (*expr.Verdict, error) {
 	next := &expr.Verdict{Kind: expr.VerdictContinue}
 	regs := map[uint32][]byte{} // register contents; nil if unknown
-	unsure := false
+	unsure := false             // the rule tests an unknown property of the packet
 	for _, e := range r.Exprs {
 		fits := true
 		switch e := e.(type) {
@@ -174,7 +175,7 @@ func (ev *evaluator) apply(r *nftables.Rule, p packet) (*expr.Verdict, error) {
 			if err != nil || v != nil {
 				return v, err
 			}
-			known := regs[e.SourceRegister] != nil && (found || p.port == 0 || !ranges) // a range may hold it
+			known := regs[e.SourceRegister] != nil && (found || p.port == 0 || !ranges) // a range may contain the key
 			unsure = unsure || !known
 			fits = !known || found != e.Invert
 		case *expr.Match:
@@ -184,7 +185,7 @@ func (ev *evaluator) apply(r *nftables.Rule, p packet) (*expr.Verdict, error) {
 		case *expr.Verdict:
 			assumed := p.port != 0 && e.Kind == expr.VerdictAccept
 			if p.arbitrary {
-				assumed = e.Kind == expr.VerdictReturn // as in a guard against floods, which drops only the excess
+				assumed = e.Kind == expr.VerdictReturn // a flood limiter returns all but the excess packets
 			}
 			if unsure && !assumed {
 				return next, nil
@@ -312,7 +313,8 @@ func (p packet) meta(key expr.MetaKey) []byte {
 	return nil
 }
 
-// ifindex returns what "iif lo" compares. A link that is missing has 0, which no rule names.
+// ifindex returns a link's index as a register value, for rules such as "iif lo". A missing link has index 0, which no
+// rule names.
 func ifindex(name string) []byte {
 	c, err := nl.Here()
 	if err != nil {

@@ -35,6 +35,7 @@ func equals(b ...byte) expr.Any  { return &expr.Cmp{Op: expr.CmpOpEq, Register: 
 func differs(b ...byte) expr.Any { return &expr.Cmp{Op: expr.CmpOpNeq, Register: reg1, Data: b} }
 func bePort(port uint16) []byte  { return binary.BigEndian.AppendUint16(nil, port) }
 
+// ifname pads an interface name with zeros, as the kernel stores it.
 func ifname(name string) []byte {
 	return append([]byte(name), make([]byte, unix.IFNAMSIZ-len(name))...)
 }
@@ -107,6 +108,7 @@ func local() []expr.Any {
 	}
 }
 
+// loadPort loads the destination port into a register.
 func loadPort(reg uint32) expr.Any {
 	return &expr.Payload{DestRegister: reg, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2}
 }
@@ -167,7 +169,7 @@ func (f fam) toLoopback6() []expr.Any {
 func ctState(bits uint32) []expr.Any { return nft.CtBits(expr.CtKeySTATE, bits) }
 func ctDNAT() []expr.Any             { return nft.CtBits(expr.CtKeySTATUS, ipsDstNat) }
 
-// established matches packets of connections that have been answered, and those that belong to them.
+// established matches packets in the conntrack states ESTABLISHED and RELATED.
 func established() []expr.Any { return ctState(expr.CtStateBitESTABLISHED | expr.CtStateBitRELATED) }
 
 // noDNAT matches packets of connections whose destination was not rewritten.

@@ -5,8 +5,9 @@ import (
 	"slices"
 )
 
-// meshSpan is a mesh port, or a range from it to last whose ports lead to the same addresses and keep their numbers.
-// The kernel fills an interval map in quadratic time, so a range must not take an element for each port.
+// meshSpan is one port of the routing mesh, or the range from Port to last. All ports of a range have the same target
+// addresses and keep their numbers. The kernel fills an interval map in quadratic time, so a range must not take an
+// element for each port.
 type meshSpan struct {
 	MeshPort
 	last uint16
@@ -34,13 +35,14 @@ func meshSpans(ports []MeshPort) (singles, ranges []meshSpan) {
 	return singles, ranges
 }
 
+// continues reports whether s extends a range that ends with prev.
 func (s MeshPort) continues(prev MeshPort) bool {
 	return s.Proto == prev.Proto && s.Port == prev.Port+1 && slices.EqualFunc(s.Targets, prev.Targets, func(a, b Target) bool {
 		return a.To.Addr() == b.To.Addr() && a.Weight == b.Weight && a.To.Port() == s.Port && b.To.Port() == prev.Port
 	})
 }
 
-// value returns a target as the span's map holds it.
+// value encodes a target as a map value: the address for a range, or the address and port for a single port.
 func (s meshSpan) value(t Target) []byte {
 	if s.last != s.Port {
 		return t.To.Addr().AsSlice()
@@ -48,8 +50,8 @@ func (s meshSpan) value(t Target) []byte {
 	return slices.Concat(t.To.Addr().AsSlice(), padded(bePort(t.To.Port())))
 }
 
-// longRange is the number of ports from which a range gets no fallback, which takes an element for each port.
-// A shorter range may well be the adjacent ports of several services.
+// longRange is the size of the smallest range that gets no fallback. A fallback takes an element for each port. Shorter
+// ranges get one, because they may be the adjacent ports of several services.
 const longRange = 100
 
 // outsideLongRanges returns each port that is in no long range, as a span of its own.

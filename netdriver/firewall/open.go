@@ -20,8 +20,8 @@ type HostPort struct {
 	Number uint16
 }
 
-// OpenHostFirewall has the host's plain nftables and iptables rules accept these ports, and the traffic of our bridges. Call it
-// before Sync. Without ports, Sync removes the rules that an earlier process has added.
+// OpenHostFirewall makes the host's plain nftables and iptables rules accept these ports, and the traffic of our
+// bridges. Call it before Sync. Without ports, Sync removes the rules that an earlier process has added.
 func (f *Firewall) OpenHostFirewall(ports []HostPort) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -33,8 +33,8 @@ func (f *Firewall) OpenHostFirewall(ports []HostPort) {
 type opening struct {
 	ports          []HostPort
 	bridges        []string
-	foreignBridges []string // packets for these are left to the firewall, which may protect Docker's containers by its policy
-	uplinks        [2]string
+	foreignBridges []string  // left to the host's firewall, as its policy may protect Docker's containers
+	uplinks        [2]string // the host's uplink interfaces for IPv4 and IPv6
 }
 
 func (o opening) wanted() bool { return len(o.ports) > 0 }

@@ -47,7 +47,8 @@ func (f *Firewall) reopenLegacy() error {
 	return openLegacy(o)
 }
 
-// legacyPrograms returns the installed programs whose filter table is in use. Running another would load its table.
+// legacyPrograms returns the paths of iptables-legacy and ip6tables-legacy, each only if it is installed and its filter
+// table is loaded. Running the program would otherwise load the table.
 func legacyPrograms() (programs []string) {
 	for _, family := range []string{"ip", "ip6"} {
 		tables, _ := os.ReadFile("/proc/thread-self/net/" + family + "_tables_names") // missing without the kernel module
@@ -110,6 +111,7 @@ type legacyTable struct {
 	rules    map[string][]string // without "-A CHAIN"
 }
 
+// parseLegacy parses the output of iptables --list-rules.
 func parseLegacy(listing string) legacyTable {
 	t := legacyTable{policies: map[string]string{}, rules: map[string][]string{}}
 	for line := range strings.Lines(listing) {
@@ -156,8 +158,8 @@ func (t legacyTable) plan(base, ours string, want []string, o opening) (commands
 	return commands
 }
 
-// legacyJump returns the commands for a jumpPlan. Jumps are deleted by their text, since a number may mean another rule by now. If
-// that takes the wrong one of two jumps, the next round moves the other.
+// legacyJump returns the commands for a jumpPlan. Jumps are deleted by their text, since rule numbers may have changed.
+// If that deletes the wrong one of two identical jumps, the next check moves the remaining jump.
 func legacyJump(chain, ours string, p jumpPlan) (commands []string) {
 	number := p.before + 1
 	for _, i := range p.remove {
@@ -172,6 +174,7 @@ func legacyJump(chain, ours string, p jumpPlan) (commands []string) {
 	return commands
 }
 
+// classify describes a rule for planJumps. ours is the name of our chain.
 func (t legacyTable) classify(rule, ours string, uplinkNames [2]string) foreignRule {
 	out := foreignRule{target: rule[strings.LastIndexByte(rule, ' ')+1:]} // a jump to a chain has no options
 	switch target := generalTarget(rule, uplinkNames); {
@@ -201,7 +204,7 @@ func (t legacyTable) denies(target string, uplinkNames [2]string, visited map[st
 
 	for _, rule := range t.rules[target] {
 		next := generalTarget(rule, uplinkNames)
-		if next == "ACCEPT" || strings.HasSuffix(rule, "-j RETURN") { // a guard against floods returns all but the excess
+		if next == "ACCEPT" || strings.HasSuffix(rule, "-j RETURN") { // a flood limiter returns all but the excess
 			return false
 		}
 		if t.denies(next, uplinkNames, visited) {

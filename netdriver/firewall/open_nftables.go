@@ -11,7 +11,7 @@ import (
 	"github.com/google/nftables/xt"
 )
 
-// openNftables applies an opening to the foreign tables of nftables, which include those of iptables-nft.
+// openNftables makes other programs' nftables tables, including the tables of iptables-nft, accept the traffic in o.
 func (k *kernel) openNftables(o opening) error {
 	var errs []error
 	for _, family := range tableFamilies {
@@ -36,7 +36,7 @@ func (k *kernel) openFamily(family tableFamily, o opening) error {
 	for _, ev := range tables {
 		hasOurChains := ev.chains[openInputChain] != nil || ev.chains[openForwardChain] != nil
 		locked := ev.table.Name == "firewalld" // firewalld admits no other writer
-		if locked || !o.wanted() && !hasOurChains {
+		if locked || (!o.wanted() && !hasOurChains) {
 			continue
 		}
 		inTable := func(err error) error { return fmt.Errorf("table %s %s: %w", family.name, ev.table.Name, err) }
@@ -50,8 +50,8 @@ func (k *kernel) openFamily(family tableFamily, o opening) error {
 	return errors.Join(unreadable...)
 }
 
-// loadChains reads all rules of a table. A chain with a rule that the library cannot decode is left out from then on, so that it does
-// not keep the other chains closed.
+// loadChains reads all rules of a table. A chain with a rule that the library cannot decode is removed from ev, so that
+// the other chains can still be opened.
 func loadChains(ev *evaluator) error {
 	var errs []error
 	for name := range ev.chains {
@@ -93,10 +93,11 @@ func arbitraryPackets(family tableFamily, uplinkNames [2]string) (toHost, forwar
 	const port, bridge = 48999, "minictl-any"
 	for i, uplink := range uplinkNames {
 		six := i == 1
-		unseen := six && !family.six || !six && !family.four
-		// In a table for both families, a rule that drops all of the family which the host lacks is not the default denial.
-		lacking := family.four && family.six && uplink == "" && uplinkNames[1-i] != ""
-		if unseen || lacking {
+		tableLacksFamily := (six && !family.six) || (!six && !family.four)
+		// A dual-stack table may drop all packets of a family that the host does not use. That is not the default
+		// denial.
+		hostLacksFamily := family.four && family.six && uplink == "" && uplinkNames[1-i] != ""
+		if tableLacksFamily || hostLacksFamily {
 			continue
 		}
 		udp := packet{in: uplink, six: six, port: port, tracked: true, arbitrary: true}
@@ -130,6 +131,7 @@ func classifyChains(ev *evaluator, hook nftables.ChainHook, ours string, packets
 	return chains, nil
 }
 
+// classify describes a rule for planJumps, by simulating the groups of packets from arbitraryPackets.
 func classify(ev *evaluator, r *nftables.Rule, ours string, packets [][]packet) (out foreignRule, err error) {
 	if jumpsTo(r, ours) {
 		return foreignRule{kind: ourJump}, nil
@@ -211,6 +213,7 @@ func writeOpening(ev *evaluator, name string, want [][]expr.Any, jumps map[strin
 	return c.Flush()
 }
 
+// queueJump adds the planned changes of the jumps from chain base to chain ours to the transaction.
 func queueJump(ev *evaluator, base, ours string, p jumpPlan) error {
 	rules := ev.rules[base]
 	added := &nftables.Rule{Table: ev.table, Chain: ev.chains[base], Exprs: jump(ours)}

@@ -66,8 +66,10 @@ func runs(ports []Port) []run {
 	for _, p := range ports {
 		if n := len(out); n > 0 {
 			last := &out[n-1]
-			if p.HostPort == p.Target.Port() && last.HostPort == last.Target.Port() && p.Proto == last.Proto && p.HostIP == last.HostIP &&
-				p.Target.Addr() == last.Target.Addr() && p.HostPort == last.HostPort+last.length {
+			keepNumbers := p.HostPort == p.Target.Port() && last.HostPort == last.Target.Port()
+			sameAddresses := p.HostIP == last.HostIP && p.Target.Addr() == last.Target.Addr()
+			isNext := p.Proto == last.Proto && p.HostPort == last.HostPort+last.length
+			if keepNumbers && sameAddresses && isNext {
 				last.length++
 				continue
 			}

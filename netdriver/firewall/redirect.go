@@ -45,7 +45,7 @@ func RedirectDNS(ctx context.Context, nsPath string, udp, tcp uint16) error {
 func queueRedirect(c *nftables.Conn, udp, tcp uint16) {
 	t := &nftables.Table{Name: dnsTable, Family: nftables.TableFamilyIPv4}
 	c.AddTable(t)
-	c.DelTable(t)
+	c.DelTable(t) // added first, because deleting a missing table would fail the transaction
 	c.AddTable(t)
 
 	// Queries and replies are both local, so the output hook sees them all. The chains run on either side of conntrack
@@ -74,14 +74,15 @@ const dnsPort = 53
 // Offsets of the ports in the TCP and UDP headers.
 const sourcePort, destinationPort = 0, 2
 
-// setPort rewrites a port in packets whose IP header has the resolver's address at the offset address.
-func setPort(address uint32, proto byte, at uint32, from, to uint16, sum uint32) []expr.Any {
+// setPort returns a rule that rewrites a port in packets to or from the resolver. addressAt is the offset of the
+// resolver's address in the IP header. portAt and checksumAt are offsets in the transport header.
+func setPort(addressAt uint32, proto byte, portAt uint32, from, to uint16, checksumAt uint32) []expr.Any {
 	return []expr.Any{
-		families[0].Load(address, reg1), equals(resolverAddr.AsSlice()...),
+		families[0].Load(addressAt, reg1), equals(resolverAddr.AsSlice()...),
 		meta(expr.MetaKeyL4PROTO, reg1), equals(proto),
-		&expr.Payload{DestRegister: reg1, Base: expr.PayloadBaseTransportHeader, Offset: at, Len: 2}, equals(bePort(from)...),
+		&expr.Payload{DestRegister: reg1, Base: expr.PayloadBaseTransportHeader, Offset: portAt, Len: 2}, equals(bePort(from)...),
 		&expr.Immediate{Register: reg1, Data: bePort(to)},
-		&expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: reg1, Base: expr.PayloadBaseTransportHeader, Offset: at, Len: 2,
-			CsumType: expr.CsumTypeInet, CsumOffset: sum},
+		&expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: reg1, Base: expr.PayloadBaseTransportHeader, Offset: portAt, Len: 2,
+			CsumType: expr.CsumTypeInet, CsumOffset: checksumAt},
 	}
 }

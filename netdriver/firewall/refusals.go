@@ -66,7 +66,7 @@ func (ev *evaluator) refuses(w Wanted, out bool, others []netip.Addr, uplinkName
 		}
 
 		for _, a := range others {
-			if a.Is4() && !four || a.Is6() && !six {
+			if (a.Is4() && !four) || (a.Is6() && !six) {
 				continue
 			}
 			ok, err := ev.passes(ch, packetOf(w, out, a, uplinkNames))

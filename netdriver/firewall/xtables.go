@@ -8,7 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// matches evaluates the xtables matches that ufw and docker use. The bits come from xt_conntrack.h.
+// matches evaluates the xtables matches that ufw and docker use. same reports whether the packet matches, and is
+// meaningful only if known is true. The bits come from xt_conntrack.h.
 func (p packet) matches(e *expr.Match) (same, known bool) {
 	switch m := e.Info.(type) {
 	case *xt.Comment:
@@ -23,14 +24,18 @@ func (p packet) matches(e *expr.Match) (same, known bool) {
 		if p.port != 0 && !p.tracked {
 			state = isUntracked // by our notrack rules
 		}
-		return (m.StateMask&state != 0) != (m.InvertFlags&byState != 0), m.MatchFlags&^stateAlias == byState
+		hasState := m.StateMask&state != 0
+		inverted := m.InvertFlags&byState != 0
+		testsOnlyState := m.MatchFlags&^stateAlias == byState
+		return hasState != inverted, testsOnlyState
 	case *xt.Udp: // iptables before 1.8.8 writes every port as such a match
 		source, destination := m.InvFlags&xt.UdpInvSrcPorts == 0, m.InvFlags&xt.UdpInvDestPorts == 0
 		return within(somePort, m.SrcPorts) == source && within(p.port, m.DstPorts) == destination, p.port != 0
 	case *xt.Tcp:
 		source, destination := m.InvFlags&xt.TcpInvSrcPorts == 0, m.InvFlags&xt.TcpInvDestPorts == 0
 		same = within(somePort, m.SrcPorts) == source && within(p.port, m.DstPorts) == destination
-		return same, p.port != 0 && (!same || m.FlagsMask == 0 && m.Option == 0)
+		testsOnlyPorts := m.FlagsMask == 0 && m.Option == 0
+		return same, p.port != 0 && (!same || testsOnlyPorts)
 	case *xt.Unknown:
 		if e.Name == "limit" {
 			return true, p.arbitrary

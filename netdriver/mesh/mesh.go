@@ -39,7 +39,7 @@ type Mesh struct {
 
 	mu      sync.Mutex
 	spec    *Spec    // nil before Set and after Clear
-	written *routing // for spec; nil: the kernel has to be asked
+	written *routing // the routing written for spec; nil if it must be read from the kernel
 	home    *os.File
 }
 
@@ -69,14 +69,15 @@ func (m *Mesh) Sandbox() (netdriver.Sandbox, error) {
 	return netdriver.Sandbox{ID: "host", Path: fmt.Sprintf("/proc/self/fd/%d", m.home.Fd())}, nil
 }
 
-// Set writes what differs from the last spec. The interface must exist if the host has addresses. Routes are added before, and removed
-// after, the rules that need them.
+// Set applies the differences from the last spec. The interface must exist if the host has addresses. Routes are added
+// before, and removed after, the rules that need them.
 func (m *Mesh) Set(ctx context.Context, spec Spec) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
 	if m.written != nil && m.spec.Interface == spec.Interface && slices.Equal(m.spec.Self.Addresses, spec.Self.Addresses) {
-		if _, err := m.apply(ctx, spec, m.written); err == nil { // else another program has interfered
+		// Try the cached routing first. This fails if another program has changed the kernel's state.
+		if _, err := m.apply(ctx, spec, m.written); err == nil {
 			m.spec = &spec
 			return nil
 		}
@@ -102,19 +103,20 @@ func (m *Mesh) Clear(ctx context.Context) error {
 	return nil
 }
 
-// endForwarded ends the connections that this host forwards to others. They would keep their transit addresses, and find the
-// default route.
+// endForwarded ends the connections that this host forwards to other hosts. Otherwise their packets would still be
+// translated to transit addresses, and leave by the default route.
 func (m *Mesh) endForwarded(ctx context.Context) error {
 	if m.spec == nil {
 		return nil
 	}
 
 	transit := m.spec.transit()
-	if err := m.firewall.SetMesh(ctx, firewall.Mesh{Interface: m.spec.Interface, Transit: transit}); err != nil { // no new ones
+	// Remove the ports first, so that no new connections are forwarded.
+	if err := m.firewall.SetMesh(ctx, firewall.Mesh{Interface: m.spec.Interface, Transit: transit}); err != nil {
 		return err
 	}
 
-	_, _ = nl.DeleteFlows(ctx, func(f nl.Flow) bool { // a host must be able to leave without that
+	_, _ = nl.DeleteFlows(ctx, func(f nl.Flow) bool { // best effort: a failure must not keep the host from leaving
 		return f.Reply.Src != f.Orig.Dst && slices.ContainsFunc(transit, func(p netip.Prefix) bool { return p.Contains(f.Reply.Src.Addr()) })
 	})
 	return nil

@@ -32,7 +32,7 @@ type Port struct {
 	Proto  string // tcp, udp or sctp
 	Port   uint16
 	Here   []netip.AddrPort // the local containers that serve it
-	Others []Count          // those of other hosts
+	Others []Count          // how many containers serve it on each other host
 	Taken  bool             // in other use on this host, so only forwarded connections are served
 }
 
@@ -154,6 +154,7 @@ func (spec Spec) transit() []netip.Prefix {
 //
 // IPv4 uses the reserved range 240.0.0.0/4 (RFC 1112 section 4), and IPv6 the receiver's subnet.
 func transitAddr(to netip.Addr, from, host uint16) netip.Addr {
+	// The last three bytes of an IPv4 transit address are the 12-bit numbers of the sender and the receiver.
 	if to.Is4() {
 		return netip.AddrFrom4([4]byte{TransitRange.Addr().As4()[0], byte(from >> 4), byte(from<<4) | byte(host>>8), byte(host)})
 	}

@@ -1,5 +1,5 @@
-// Package nft holds what the packages that write nftables rules share: connections, IP families and basic expressions.
-// It has no rules of its own.
+// Package nft holds the shared code for writing nftables rules: connections, IP families and basic expressions. It has
+// no rules of its own.
 package nft
 
 import (
@@ -57,15 +57,16 @@ func (c *Conn) CloseInBackground() { go func() { _ = c.CloseLasting() }() }
 
 // Generation returns a counter that every transaction in the namespace increments.
 func (c *Conn) Generation() (uint32, error) {
+	const headerLen = 4 // struct nfgenmsg, which precedes the attributes
 	got, err := c.raw.Execute(netlink.Message{
 		Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETGEN, Flags: netlink.Request},
-		Data:   make([]byte, 4), // struct nfgenmsg
+		Data:   make([]byte, headerLen),
 	})
-	if err != nil || len(got) != 1 || len(got[0].Data) < 4 {
+	if err != nil || len(got) != 1 || len(got[0].Data) < headerLen {
 		return 0, fmt.Errorf("ask for the rules' generation: %d answers: %w", len(got), err)
 	}
 
-	d, err := netlink.NewAttributeDecoder(got[0].Data[4:])
+	d, err := netlink.NewAttributeDecoder(got[0].Data[headerLen:])
 	if err != nil {
 		return 0, fmt.Errorf("read the rules' generation: %w", err)
 	}

@@ -12,7 +12,7 @@ import (
 // Reg1 is the first of the kernel's 16-byte registers. The expressions of this package work on it.
 const Reg1 = unix.NFT_REG_1
 
-// Family holds what differs between IPv4 and IPv6.
+// Family holds the parameters that differ between IPv4 and IPv6.
 type Family struct {
 	Suffix   string // for the names of sets
 	NFProto  byte

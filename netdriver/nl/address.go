@@ -21,7 +21,9 @@ func (c *Conn) Addresses(index int) ([]netip.Prefix, error) {
 
 	var list []netip.Prefix
 	for _, a := range all {
-		if p := fromIPNet(a.IPNet); p.IsValid() && !p.Addr().Is6() || p.IsValid() && !p.Addr().IsLinkLocalUnicast() {
+		p := fromIPNet(a.IPNet)
+		isLinkLocal6 := p.Addr().Is6() && p.Addr().IsLinkLocalUnicast()
+		if p.IsValid() && !isLinkLocal6 {
 			list = append(list, p)
 		}
 	}
@@ -41,7 +43,7 @@ func (c *Conn) RoutableAddresses() (map[string][]netip.Prefix, error) {
 		if p.Addr().IsLinkLocalUnicast() {
 			continue
 		}
-		if l, err := c.LinkAt(a.LinkIndex); err == nil { // else it has just gone
+		if l, err := c.LinkAt(a.LinkIndex); err == nil { // the device may just have been deleted
 			out[l.Name] = append(out[l.Name], p)
 		}
 	}
@@ -92,7 +94,7 @@ func (c *Conn) SetAddresses(index int, want []netip.Prefix) error {
 	return c.AddAddresses(index, missing)
 }
 
-// AddAddresses is SetAddresses for a device that has no others.
+// AddAddresses adds addresses to a device. Unlike SetAddresses, it does not list or remove existing addresses.
 func (c *Conn) AddAddresses(index int, list []netip.Prefix) error {
 	for _, p := range list {
 		a := &netlink.Addr{IPNet: toIPNet(p)}
@@ -142,7 +144,7 @@ type Route struct {
 	Via   netip.Addr // invalid if it is on-link
 }
 
-// MainRoutes lists the main table's routes of both families, of each destination the preferred one first.
+// MainRoutes lists the main table's routes of both families. For each destination, the preferred route comes first.
 func (c *Conn) MainRoutes() ([]Route, error) {
 	routes, err := dump(func() ([]netlink.Route, error) { return c.h.RouteList(nil, netlink.FAMILY_ALL) })
 	if err != nil {
@@ -210,7 +212,8 @@ type HardwareAddr [6]byte
 
 // MAC copies a hardware address; ok is false unless it is a unicast Ethernet address.
 func MAC(a net.HardwareAddr) (m HardwareAddr, ok bool) {
-	if len(a) != len(m) || a[0]&1 != 0 {
+	const multicastBit = 0x01
+	if len(a) != len(m) || a[0]&multicastBit != 0 {
 		return m, false
 	}
 	copy(m[:], a)

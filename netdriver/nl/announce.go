@@ -42,15 +42,16 @@ func (c *Conn) Announce(index int, entries []Entry) error {
 // override flag set.
 func advertisement(addr netip.Addr, mac HardwareAddr) []byte {
 	const hopLimit, override, targetLink = 255, 0x20, 2
+	const typeAdvertisement, checksumAt, ipVersion6 = 136, 2, 0x60
 	ip, all := addr.As16(), netip.IPv6LinkLocalAllNodes().As16()
-	icmp := append([]byte{136, 0, 0, 0, override, 0, 0, 0}, ip[:]...)
+	icmp := append([]byte{typeAdvertisement, 0, 0, 0, override, 0, 0, 0}, ip[:]...)
 	icmp = append(append(icmp, targetLink, 1), mac[:]...)
-	binary.BigEndian.PutUint16(icmp[2:], checksum(ip, all, icmp))
+	binary.BigEndian.PutUint16(icmp[checksumAt:], checksum(ip, all, icmp))
 
-	f := append([]byte{0x33, 0x33}, all[12:]...) // RFC 2464 section 7
+	f := append([]byte{0x33, 0x33}, all[12:]...) // the group's multicast MAC (RFC 2464 section 7)
 	f = append(f, mac[:]...)
 	f = binary.BigEndian.AppendUint16(f, unix.ETH_P_IPV6)
-	f = append(f, 0x60, 0, 0, 0)
+	f = append(f, ipVersion6, 0, 0, 0)
 	f = binary.BigEndian.AppendUint16(f, uint16(len(icmp)))
 	f = append(f, unix.IPPROTO_ICMPV6, hopLimit)
 	f = append(append(f, ip[:]...), all[:]...)
@@ -75,7 +76,7 @@ func checksum(src, dst [16]byte, icmp []byte) uint16 {
 func arpFrame(addr netip.Addr, mac HardwareAddr) []byte {
 	ip := addr.As4()
 	f := make([]byte, 0, 42)
-	f = append(f, 255, 255, 255, 255, 255, 255)
+	f = append(f, 255, 255, 255, 255, 255, 255) // the broadcast MAC
 	f = append(f, mac[:]...)
 	f = binary.BigEndian.AppendUint16(f, unix.ETH_P_ARP)
 	f = binary.BigEndian.AppendUint16(f, 1) // Ethernet
@@ -84,6 +85,6 @@ func arpFrame(addr netip.Addr, mac HardwareAddr) []byte {
 	f = binary.BigEndian.AppendUint16(f, 1) // request
 	f = append(f, mac[:]...)
 	f = append(f, ip[:]...)
-	f = append(f, 0, 0, 0, 0, 0, 0)
+	f = append(f, 0, 0, 0, 0, 0, 0) // the target MAC, unused in a request
 	return append(f, ip[:]...)
 }

@@ -107,13 +107,15 @@ func attributes(b []byte) iter.Seq2[int, []byte] {
 			if size < unix.SizeofNlAttr || size > len(b) || !yield(kind, b[unix.SizeofNlAttr:size]) {
 				return
 			}
-			b = b[min((size+3)&^3, len(b)):]
+			paddedSize := (size + unix.NLA_ALIGNTO - 1) &^ (unix.NLA_ALIGNTO - 1)
+			b = b[min(paddedSize, len(b)):]
 		}
 	}
 }
 
 // DeleteFlows deletes the matching conntrack entries in the calling thread's network namespace and returns their
-// number. A dump walks the table of all namespaces. It takes one to find that nothing matches, and two more to delete.
+// number. Each dump walks the table of all namespaces, and deleting takes a dump per IP family. So DeleteFlows first
+// checks with a single dump whether any entry matches.
 func DeleteFlows(ctx context.Context, match func(Flow) bool) (int, error) {
 	if found, err := HasFlow(match); err == nil && !found {
 		return 0, nil

@@ -19,7 +19,7 @@ const (
 	FastPathFilter
 )
 
-// The fast path's filters on the host's own interface. They run after those of its administrator.
+// The fast path's filters on the host's own interface. They run after the administrator's filters.
 const (
 	TunnelInFilter  Filter = 0xfe00 + iota
 	TunnelOutFilter        // on the egress
@@ -97,13 +97,13 @@ func clsact(index int) netlink.Qdisc {
 	}}
 }
 
-// HasIngressQdisc reports whether a device has the older qdisc that takes the place of clsact, and has no hook for the egress.
+// HasIngressQdisc reports whether a device has the older ingress qdisc, which excludes clsact and has no egress hook.
 func (c *Conn) HasIngressQdisc(index int) bool {
 	list, _ := c.h.QdiscList(ref(index))
 	return slices.ContainsFunc(list, func(q netlink.Qdisc) bool { return q.Type() == "ingress" })
 }
 
-// RemoveEmptyClsact removes the qdisc that SetFilter adds, unless it still has anybody's filters.
+// RemoveEmptyClsact removes the qdisc that SetFilter adds, unless a filter of any program is still attached.
 func (c *Conn) RemoveEmptyClsact(index int) error {
 	for _, parent := range []uint32{netlink.HANDLE_MIN_INGRESS, netlink.HANDLE_MIN_EGRESS} {
 		// FilterList would leave out the kinds of filter that the library cannot parse.

@@ -34,8 +34,8 @@ func (c *Conn) Routes(except ...string) ([]netip.Prefix, error) {
 	seen := map[netip.Prefix]bool{}
 	add := func(p netip.Prefix) {
 		a := p.Addr()
-		everywhere := a.Is6() && (a.IsLinkLocalUnicast() || a.IsMulticast() || a.IsLoopback())
-		if p.IsValid() && p.Bits() > 0 && !everywhere && !seen[p] {
+		isSpecial6 := a.Is6() && (a.IsLinkLocalUnicast() || a.IsMulticast() || a.IsLoopback())
+		if p.IsValid() && p.Bits() > 0 && !isSpecial6 && !seen[p] {
 			out, seen[p] = append(out, p), true
 		}
 	}
@@ -57,14 +57,15 @@ func WatchRoutes(ctx context.Context, changed func()) error {
 	return watch(ctx, "routes", netlink.RouteSubscribe, always, changed)
 }
 
-// WatchLinks is like WatchRoutes, for the changes of links that matter. matters sees every change at once.
+// WatchLinks is like WatchRoutes, for the link changes for which matters returns true. The calls to matters are not
+// debounced.
 func WatchLinks(ctx context.Context, matters func(l Link, gone bool) bool, changed func()) error {
 	last := map[int]Link{}
 	return watch(ctx, "links", netlink.LinkSubscribe, func(u netlink.LinkUpdate) bool {
-		// A bridge repeats the news of its ports in its own family, with less detail. It also reports its features whenever a port
-		// comes or goes, which is no change of the Link.
+		// Skip redundant events. A bridge repeats its ports' events as AF_BRIDGE, with less detail. A bridge also
+		// reports its features whenever a port is added or removed, which changes no field of Link.
 		l, gone := read(u.Link), u.Header.Type == unix.RTM_DELLINK
-		if u.Family == unix.AF_BRIDGE || !gone && reflect.DeepEqual(l, last[l.Index]) {
+		if u.Family == unix.AF_BRIDGE || (!gone && reflect.DeepEqual(l, last[l.Index])) {
 			return false
 		}
 
@@ -78,24 +79,25 @@ func WatchLinks(ctx context.Context, matters func(l Link, gone bool) bool, chang
 
 func always[T any](T) bool { return true }
 
+// watch subscribes to netlink updates, and calls changed once for each burst of updates that matter.
 func watch[T any](ctx context.Context, what string, subscribe func(chan<- T, <-chan struct{}) error, matters func(T) bool, changed func()) error {
 	updates := make(chan T, 64)
 	if err := subscribe(updates, ctx.Done()); err != nil {
 		return fmt.Errorf("watch %s: %w", what, err)
 	}
 
-	var over <-chan time.Time // nil between bursts
+	var burstEnd <-chan time.Time // nil between bursts
 	for {
 		select {
 		case u, ok := <-updates:
 			if !ok && ctx.Err() == nil {
 				return fmt.Errorf("watch %s: the netlink subscription was closed", what)
 			}
-			if ok && matters(u) && over == nil {
-				over = time.After(debounce)
+			if ok && matters(u) && burstEnd == nil {
+				burstEnd = time.After(debounce)
 			}
-		case <-over:
-			over = nil
+		case <-burstEnd:
+			burstEnd = nil
 			changed()
 		case <-ctx.Done():
 			return nil

@@ -48,7 +48,7 @@ func (r Rule) rule() *netlink.Rule {
 	return out
 }
 
-// Rules lists the rules of both families. It leaves out what a Rule cannot express, such as other selectors.
+// Rules lists the rules of both families. It omits the attributes that Rule has no field for.
 func (c *Conn) Rules() ([]Rule, error) {
 	var out []Rule
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {

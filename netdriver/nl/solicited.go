@@ -28,7 +28,7 @@ func AwaitSolicited(ctx context.Context, device string, addrs ...netip.Addr) err
 		backoff := wait.Backoff{Min: 200 * time.Microsecond, Max: 20 * time.Millisecond} // a late work queue means a busy host
 		for a.Is6() {
 			b, err := os.ReadFile("/proc/thread-self/net/igmp6")
-			if errors.Is(err, os.ErrNotExist) || err == nil && joined(string(b), device, a) {
+			if errors.Is(err, os.ErrNotExist) || (err == nil && joined(string(b), device, a)) {
 				break
 			}
 			if err != nil {

@@ -30,9 +30,9 @@ const (
 type TCPSocket struct {
 	State         TCPState
 	Local, Remote netip.AddrPort
-	SinceReceived time.Duration // of data, not of keepalives
-	SinceSent     time.Duration // likewise
-	SinceAcked    time.Duration // by the peer, in the handshake at least
+	SinceReceived time.Duration // since data last arrived; keepalives do not count
+	SinceSent     time.Duration // since data was last sent; keepalives do not count
+	SinceAcked    time.Duration // since the peer's last ACK, which may be from the handshake
 	Unread        uint32        // bytes; the peer's FIN counts as one
 	Queued        uint32        // the bytes that the program has not read, or the peer has not acknowledged
 	Inode         uint32        // 0 unless a program has the socket open
@@ -69,6 +69,7 @@ type diagTimes struct {
 	DataSent, _, DataReceived, AckReceived uint32
 }
 
+// execute sends a sock_diag(7) request for TCP and returns the response messages.
 func (r diagRequest) execute(command, flags int) ([][]byte, error) {
 	r.Protocol = unix.IPPROTO_TCP
 	body, err := binary.Append(nil, binary.NativeEndian, r)
