@@ -128,7 +128,8 @@ func simpleName(b []byte, from int) (name string, end int, ok bool) {
 			return "", 0, false
 		}
 		for _, c := range b[at : at+l] {
-			if !(c >= 'a' && c <= 'z' || c >= '0' && c <= '9' || c >= 'A' && c <= 'Z' || c == '-' || c == '_') {
+			isAlphanumeric := (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || (c >= 'A' && c <= 'Z')
+			if !isAlphanumeric && c != '-' && c != '_' {
 				return "", 0, false
 			}
 			text[n] = c
@@ -172,6 +173,8 @@ func (v View) fastAnswer(out, query []byte, q simpleQuery) (answer []byte, ok bo
 	}
 
 	if q.opt {
+		// The OPT record has the root name and our UDP size. Its extended code, version, flags and data length are
+		// zero.
 		out = append(out, 0, 0, byte(dns.TypeOPT), maxUDP>>8, maxUDP&0xff, 0, 0, 0, 0, 0, 0)
 		if q.dnssecOK {
 			out[len(out)-optLen+optFlagsAt] = flagDNSSECOK

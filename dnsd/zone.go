@@ -22,6 +22,7 @@ type Zone struct {
 	ptr     map[netip.Addr]string // fully qualified
 }
 
+// entry holds the addresses of one name.
 type entry struct {
 	v4, v6  []netip.Addr
 	ordered bool
@@ -167,11 +168,11 @@ func reverseAddr(name string) (netip.Addr, bool) {
 
 	var text []byte
 	for i := nibblesLen - 1; i >= 0; i -= 2 {
-		if !isHex(s[i]) || i > 0 && s[i-1] != '.' {
+		if !isHex(s[i]) || (i > 0 && s[i-1] != '.') {
 			return netip.Addr{}, false
 		}
 		text = append(text, s[i])
-		if i%8 == 0 && i > 0 {
+		if i%8 == 0 && i > 0 { // after every fourth digit
 			text = append(text, ':')
 		}
 	}

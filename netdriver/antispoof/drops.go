@@ -7,7 +7,8 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// Drops totals the frames dropped by all guards. Unlike the kernel's counters, the total outlives removed ports.
+// Drops totals the frames dropped by all anti-spoofing filters. Unlike the kernel's counters, the total outlives
+// removed ports.
 type Drops struct {
 	mu    sync.Mutex
 	ports map[port]uint64
@@ -40,6 +41,7 @@ func (d *Drops) Count(namespaces ...string) uint64 {
 	return d.total
 }
 
+// count stores the drop counter of each filtered port of a namespace in now.
 func count(ns string, now map[port]uint64) (err error) {
 	open := nl.Here
 	if ns != "" {

@@ -13,7 +13,7 @@ import (
 // The registers that keep their values across calls.
 const (
 	regPacket = asm.R6 // struct __sk_buff
-	regEntry  = asm.R7 // of a table of endpoints, or of the leases
+	regEntry  = asm.R7 // the value found in the map remote, local or leases
 	regRoute  = asm.R8
 	regLength = asm.R9
 )
@@ -51,9 +51,9 @@ const (
 	innerProtocol    = 73
 	innerTCPOffset   = 96
 
-	// scratch is free for other data, and aligned for any.
+	// scratch is the position of temporary data. It is 8-byte aligned on the stack.
 	scratch = 102
-	// stackBase is where position 0 is. It aligns the words of the outer IP header.
+	// stackBase is the offset of position 0 from the frame pointer. It aligns the words of the outer IP header.
 	stackBase = -142
 )
 
@@ -63,7 +63,7 @@ const (
 	overhead     = innerEthernet
 )
 
-// miss labels the end at which a program has done nothing to the packet.
+// miss is the label of the exit for packets that a program leaves unchanged.
 const miss = "miss"
 
 // assembler writes a program. Each of its require methods jumps to miss unless the condition holds.
@@ -98,13 +98,14 @@ func (a *assembler) requireBytes(start, end int16) {
 	a.add(asm.JNE.Imm(asm.R0, 0, miss))
 }
 
-// writeBytes is the reverse of requireBytes. It is for a packet that was resized, and so drops that if it fails.
+// writeBytes is the reverse of requireBytes. A failure drops the packet, which has already been resized.
 func (a *assembler) writeBytes(start, end int16) {
 	a.transfer(asm.FnSkbStoreBytes, start, end)
 	a.add(asm.JEq.Imm(asm.R0, 0, "written"), asm.Mov.Imm(asm.R0, bpf.Discard), asm.Return())
 	a.add(asm.Mov.Imm(asm.R0, 0).WithSymbol("written"))
 }
 
+// transfer calls a BPF helper that copies between the start of the packet and the stack.
 func (a *assembler) transfer(helper asm.BuiltinFunc, start, end int16) {
 	a.pointTo(asm.R3, start)
 	a.add(asm.Mov.Reg(asm.R1, regPacket), asm.Mov.Imm(asm.R2, 0), asm.Mov.Imm(asm.R4, int32(end-start)), asm.Mov.Imm(asm.R5, 0), helper.Call())

@@ -12,10 +12,11 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// OldestLinux is 5.13, as a LINUX_VERSION_CODE. Before it, bpf_skb_adjust_room cannot add an Ethernet header, and fails only when it runs.
+// OldestLinux is 5.13, as a LINUX_VERSION_CODE. On older kernels bpf_skb_adjust_room cannot add an Ethernet header, and
+// the failure shows only at run time.
 const OldestLinux = 5<<16 | 13<<8
 
-// findCard returns the interface of a data path, or why the fast path cannot use that.
+// findCard returns the host interface that has the data path's address. An error says why the fast path cannot be used.
 func findCard(c *nl.Conn, path netdriver.DataPath) (nl.Link, error) {
 	switch {
 	case path.Namespace != "":
@@ -40,7 +41,8 @@ func findCard(c *nl.Conn, path netdriver.DataPath) (nl.Link, error) {
 		return card, fmt.Errorf("%s has a qdisc of the kind ingress, where clsact is needed", card.Name)
 	}
 
-	// The VXLAN device merges TCP segments if the card has not. Across a veth, they are never split.
+	// The fast path needs GRO on the interface, because it bypasses the VXLAN device, which otherwise merges TCP
+	// segments. A veth never splits segments.
 	if card.Kind != "veth" && !mergesSegments(card.Name) {
 		return card, fmt.Errorf("TCP would be slower until you run ethtool -K %s gro on", card.Name)
 	}
@@ -67,6 +69,7 @@ func mergesSegments(name string) bool {
 	return errno == 0 && request.value.data != 0
 }
 
+// detachCard removes our filters from an interface, and then the clsact qdisc if we used it and it is now empty.
 func detachCard(c *nl.Conn, index int) error {
 	ours, _ := c.Filter(index, nl.TunnelInFilter)
 	err := errors.Join(c.RemoveFilter(index, nl.TunnelInFilter), c.RemoveFilter(index, nl.TunnelOutFilter))

@@ -1,5 +1,6 @@
-// Package fastpath carries overlay packets between containers and the host's interface with BPF, past the bridge, the VXLAN device and
-// the host's IP stack. Whatever it does not know takes the usual path, which stays complete. DESIGN.md has the reasons.
+// Package fastpath forwards overlay packets between containers and the host's interface with BPF, bypassing the bridge,
+// the VXLAN device and the host's IP stack. Packets that the programs do not recognize take the usual path, which stays
+// fully configured. DESIGN.md has the reasons.
 package fastpath
 
 import (
@@ -19,9 +20,9 @@ import (
 
 // State says how far a host uses the fast path.
 type State struct {
-	Obstacle string `json:"obstacle,omitempty"` // why it does not at all
-	Peers    int    `json:"peers,omitempty"`    // the hosts with which it shares a network
-	Active   int    `json:"active,omitempty"`   // those of them whose packets take the fast path
+	Obstacle string `json:"obstacle,omitempty"` // why the fast path is off, if it is
+	Peers    int    `json:"peers,omitempty"`    // the number of hosts that share a network with this host
+	Active   int    `json:"active,omitempty"`   // the number of peers reached by the fast path
 }
 
 // Host is the fast path of one data path. Its methods must be called from the host's network namespace.
@@ -34,7 +35,7 @@ type Host struct {
 	mu          sync.Mutex
 	networks    map[string]*network // by the path of the namespace; nil after Close
 	peers       map[peer]bool
-	failure     error  // of Set
+	failure     error  // an error of Set, for Probe to report
 	lastRenewal uint64 // see monotonicNow
 }
 
@@ -65,7 +66,7 @@ func (h *Host) open(path netdriver.DataPath) (err error) {
 	return cmp.Or(attach(h.conn, nl.TunnelInFilter, h.decapsulate(), h.card.Index), attach(h.conn, nl.TunnelOutFilter, h.learn(), h.card.Index))
 }
 
-// Close returns all packets to the usual path, and removes what the Host has made. Later calls of its methods do nothing.
+// Close returns all packets to the usual path, and removes the links, filters and maps. Later method calls do nothing.
 func (h *Host) Close() (err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -110,7 +111,8 @@ func (h *Host) Probe() (State, error) {
 	return h.renewLeases(), nil
 }
 
-// Prune removes what a daemon that was killed has left in the host's namespace. It must not be called while a Host is open.
+// Prune removes the filters and uplinks that a killed daemon has left in the host's namespace. It must not be called
+// while a Host is open.
 func Prune(ctx context.Context) error {
 	return nl.With(func(c *nl.Conn) error {
 		links, err := c.Links()
@@ -123,7 +125,7 @@ func Prune(ctx context.Context) error {
 			}
 		}
 
-		// That daemon's programs use the uplinks until their leases end.
+		// The killed daemon's programs use the uplinks until their leases expire, so wait before deleting the uplinks.
 		isUplink := func(link nl.Link) bool { return link.Kind == "veth" && strings.HasPrefix(link.Name, uplinkPrefix) }
 		if !slices.ContainsFunc(links, isUplink) || !wait.Sleep(ctx, leaseTime) {
 			return ctx.Err()

@@ -12,15 +12,16 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// A program can pass a packet into another namespace only through a veth. So each network gets one to the host, its uplink.
+// A BPF program can pass a packet into another namespace only through a veth. So each network's namespace gets a veth
+// pair to the host, called its uplink.
 const (
 	uplinkPrefix = "minifast" // the VNI follows
 	innerUplink  = "fast0"
 )
 
-// Network is what the fast path must know of an overlay.
+// Network describes an overlay network to the fast path.
 type Network struct {
-	Namespace string // its path
+	Namespace string // the path of the network's namespace
 	VNI       uint32
 	Remote    []nl.Entry // the VXLAN device's FDB
 	Ports     []Port
@@ -33,15 +34,15 @@ type Port struct {
 	Sandbox string          // the path of the container's namespace
 }
 
-// network is a Network with what the kernel has of it.
+// network is a Network together with its links and BPF map entries.
 type network struct {
 	Network
-	uplink, hostUplink int // the indexes of its two ends
+	uplink, hostUplink int // the uplink's indexes in the network's and the host's namespace
 	remote             map[endpointKey]peer
 	local              map[endpointKey]localEntry
 	peers              map[peer]bool
 
-	isRouter       map[Port]bool // it has all ports with a filter
+	isRouter       map[Port]bool // by port with a filter: whether the container has forwarded packets
 	routersChecked time.Time
 }
 
@@ -103,6 +104,7 @@ func isUplinkIntact(c *nl.Conn, name string) bool {
 	return filter != ""
 }
 
+// add creates a network's uplink and attaches a program to each end.
 func (h *Host) add(c *nl.Conn, n Network) error {
 	const anyMTU = 1500 // redirected packets are not measured against it
 	name := n.uplinkName()
@@ -132,6 +134,7 @@ func setUpUplink(c *nl.Conn, name string, program asm.Instructions) (index int, 
 	return link.Index, cmp.Or(attach(c, nl.FastPathFilter, program, link.Index), c.SetUp(link.Index))
 }
 
+// writeEntries updates the network's endpoints in the BPF maps. Containers that forward packets get no entry.
 func (h *Host) writeEntries(nw *network) error {
 	remote, local := map[endpointKey]peer{}, map[endpointKey]localEntry{}
 	nw.peers = map[peer]bool{}

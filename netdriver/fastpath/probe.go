@@ -16,14 +16,15 @@ const (
 	ProbeInterval = 400 * time.Millisecond
 	// leaseTime outlasts one lost probe. Together with the interval, it bounds how long a new firewall rule has no effect.
 	leaseTime = 1400 * time.Millisecond
-	// probeVNI is below those of networks. A probe has no frame, so no VXLAN device would take it anyway.
+	// probeVNI is below the VNIs of networks. A probe has no inner frame, so no VXLAN device would accept it anyway.
 	probeVNI = 254
 )
 
 // peer is another host's IPv4 address.
 type peer = [4]byte
 
-// prober sends probes through the kernel's usual path, and reads those that the firewall has let in.
+// prober tests whether the firewall allows VXLAN traffic. It sends probes through the kernel's usual path, and reads
+// the peers' probes that the firewall has accepted.
 type prober struct {
 	sender, receiver int // sockets
 	port             int
@@ -50,6 +51,7 @@ func newProber(self netip.AddrPort, payload []byte) (*prober, error) {
 	return p, nil
 }
 
+// passOnlyProbes attaches a socket filter to the receiver that checks the IP header, the UDP port and the VNI.
 func (p *prober) passOnlyProbes() error {
 	word := wireVNI(probeVNI)
 	filter := []unix.SockFilter{
@@ -88,26 +90,26 @@ func (p *prober) connect(to peer) (mtu int, err error) {
 	if err := unix.Connect(p.sender, &unix.SockaddrInet4{Addr: to, Port: p.port}); err != nil {
 		return 0, err
 	}
-	_, _ = unix.GetsockoptInt(p.sender, unix.SOL_SOCKET, unix.SO_ERROR) // the last peer's refusal would fail this probe
+	_, _ = unix.GetsockoptInt(p.sender, unix.SOL_SOCKET, unix.SO_ERROR) // clear the previous peer's pending error
 	return unix.GetsockoptInt(p.sender, unix.IPPROTO_IP, unix.IP_MTU)
 }
 
-// send needs no result: without the probe, the peer's route expires.
+// send sends a probe to the connected peer. Errors are ignored: without probes, the peer's route expires.
 func (p *prober) send() { _, _ = unix.Write(p.sender, p.payload) }
 
-// monotonicNow reads the programs' clock.
+// monotonicNow returns the time in nanoseconds on the clock that the BPF programs use.
 func monotonicNow() uint64 {
 	var now unix.Timespec
 	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &now) // every kernel has it
 	return uint64(now.Nano())
 }
 
-// renewLeases probes all peers. h.mu must be held.
+// renewLeases extends the lease of each peer from which a probe has arrived, and probes all peers. h.mu must be held.
 func (h *Host) renewLeases() (state State) {
 	now := monotonicNow()
 	heard := h.prober.received()
 	if now-h.lastRenewal > uint64(ProbeInterval*3/2) {
-		clear(heard) // the daemon has stood still, so these probes may be older than a rule
+		clear(heard) // the daemon was stalled, so these probes may predate a new firewall rule
 	}
 	h.lastRenewal = now
 
@@ -117,7 +119,7 @@ func (h *Host) renewLeases() (state State) {
 	}
 	for address := range h.peers {
 		if !peers[address] {
-			_ = h.leases.Delete(address) // it may never have had one
+			_ = h.leases.Delete(address) // the peer may have no lease
 			_ = h.routes.Delete(address)
 		}
 	}

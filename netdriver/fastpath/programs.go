@@ -35,7 +35,8 @@ type programs struct {
 	self netip.AddrPort
 }
 
-// encapsulate runs on a container's port, after its guard. It gives a frame for another host its outer headers, and passes it to the uplink.
+// encapsulate runs on a container's bridge port, after the anti-spoofing filter. It adds the outer headers to a frame
+// for another host, and redirects the packet to the uplink.
 func (p programs) encapsulate(vni uint32, uplink int) asm.Instructions {
 	a := newAssembler()
 	a.requireZero(skbHasVLAN)
@@ -61,7 +62,7 @@ func (p programs) encapsulate(vni uint32, uplink int) asm.Instructions {
 	return a.finish(bpf.Continue)
 }
 
-// headers returns what the outer headers of all packets in a network have in common.
+// headers returns a template of the outer headers, with the fields that are the same for all packets of a network.
 func (p programs) headers(vni uint32) []byte {
 	const outerTTL, defaultTTL = outerProtocol - 1, 64
 	word := wireVNI(vni)
@@ -78,7 +79,7 @@ func (p programs) headers(vni uint32) []byte {
 	return h
 }
 
-// requireRoute sets regRoute for the peer whose address is at a position, if its lease lasts.
+// requireRoute points regRoute to the route of the peer address at a stack position. An expired lease is a miss.
 func (p programs) requireRoute(a *assembler, peer int16) {
 	a.requireEntry(regRoute, p.routes, peer)
 	a.add(asm.FnKtimeGetCoarseNs.Call(), asm.LoadMem(asm.R1, regRoute, leaseUntil, asm.DWord), asm.JGE.Reg(asm.R0, asm.R1, miss))
@@ -89,7 +90,8 @@ func (a *assembler) requireFit() {
 	a.add(asm.LoadMem(regLength, regPacket, skbLength, asm.Word), asm.JGT.Imm(regLength, math.MaxUint16-overhead, miss))
 	a.add(asm.LoadMem(asm.R0, regPacket, skbSegmentSize, asm.Word), asm.JEq.Imm(asm.R0, 0, "sized"))
 
-	// The frames on the wire will be TCP segments. The upper half of that byte counts the TCP header's words.
+	// The packet will be segmented, so compute the size of one TCP segment. The upper four bits at innerTCPOffset are
+	// the TCP header's length in 32-bit words.
 	a.requireBytes(innerEthernet, innerTCPOffset+1)
 	a.requireEqual(innerIP, plainIPv4)
 	a.requireEqual(innerProtocol, unix.IPPROTO_TCP)
@@ -133,7 +135,8 @@ func (programs) transmit(card int) asm.Instructions {
 	return a.code
 }
 
-// requireTunnelPacket reads the headers up to end. They must be those of a whole VXLAN packet, with this host's address at self.
+// requireTunnelPacket reads the headers up to end. It requires an unfragmented VXLAN packet that has this host's
+// address at the position self.
 func (p programs) requireTunnelPacket(a *assembler, self, end int16) {
 	const dontFragment = 0x40
 	want := p.headers(0)
@@ -149,8 +152,8 @@ func (p programs) requireTunnelPacket(a *assembler, self, end int16) {
 	a.requireEqual(vxlanFlags, want[vxlanFlags:vxlanVNI]...)
 }
 
-// requireKnownSender passes only frames of the endpoints that the sending host has on this network. A lease holds for all networks,
-// but the firewall must still drop what a worker sends into a network that is closed to it.
+// requireKnownSender requires that the inner source MAC is an endpoint of the sending host on this network. A lease
+// covers all networks, but the firewall must still drop a worker's packets for a network that the worker may not use.
 func (p programs) requireKnownSender(a *assembler) {
 	const vniSize, macSize = innerEthernet - vxlanVNI, innerType - innerSource
 	a.copyFrom(scratch, asm.RFP, stackBase+vxlanVNI, vniSize)
@@ -197,8 +200,8 @@ func (p programs) deliver(vni uint32) asm.Instructions {
 	return a.finish(bpf.Discard)
 }
 
-// learn runs where packets leave the host's interface. A probe that gets there unchanged has passed routing, firewall and IPsec. It
-// turns its peer's lease into a route.
+// learn runs on the egress of the host's interface. A probe that gets there unchanged has passed routing, firewall and
+// IPsec. The program then stores the peer's lease and the probe's MAC addresses as the peer's route.
 func (p programs) learn() asm.Instructions {
 	a := newAssembler()
 	a.add(asm.LoadMem(asm.R0, regPacket, skbLength, asm.Word), asm.JNE.Imm(asm.R0, overhead, miss))

@@ -9,8 +9,8 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// BPF cannot tell the kernel that a packet which it has stripped is no tunnel packet any more. A TCP socket does not mind, but a card that
-// is to segment such a packet would. So containers that forward packets, such as a VPN's, receive by the usual path.
+// BPF cannot clear the kernel's tunnel flags on a decapsulated packet. A TCP socket ignores the flags, but a network
+// card that segments the packet does not. So containers that forward packets, such as a VPN, receive by the usual path.
 
 // excludeRouters looks for containers that have begun to forward. Large networks are checked less often. h.mu must be held.
 func (h *Host) excludeRouters(nw *network) error {

@@ -26,7 +26,7 @@ type tables struct {
 	routes *ebpf.Map // a peer's IPv4 address → route; only the program learn adds entries
 }
 
-// endpointKey has the bytes in which a VXLAN packet names its destination.
+// endpointKey is a VNI and a destination MAC, laid out as in a VXLAN packet.
 type endpointKey struct {
 	VNI [4]byte
 	MAC nl.HardwareAddr
@@ -38,7 +38,7 @@ func wireVNI(vni uint32) [4]byte { return [4]byte(binary.BigEndian.AppendUint32(
 // localEntry has the indexes of the links that lead to a container.
 type localEntry struct {
 	Uplink uint32 // in the host's namespace
-	Port   uint32 // in the network's
+	Port   uint32 // in the network's namespace
 }
 
 // lease says until when the firewall is taken to accept a peer's packets.
@@ -47,13 +47,13 @@ type lease struct {
 	MTU   uint32 // of the path to the peer
 }
 
-// route is a lease together with the way in which the kernel has sent a probe to that peer.
+// route is a lease together with the Ethernet addresses that the kernel used for a probe to the peer.
 type route struct {
 	Lease lease
 	MACs  [2]nl.HardwareAddr // of the next hop, and of this host
 }
 
-// The offsets of those fields, for the programs.
+// The offsets of the fields of localEntry, lease and route, for the BPF programs.
 const (
 	localUplink, localPort          = 0, 4
 	leaseUntil, leaseMTU, routeMACs = 0, 8, 12
@@ -78,7 +78,7 @@ func (t tables) close() error {
 	return errors.Join(t.remote.Close(), t.local.Close(), t.leases.Close(), t.routes.Close())
 }
 
-// update makes a table's entries from have those of want, and keeps have up to date.
+// update changes a BPF map's entries from have to want, and records each change in have.
 func update[K, V comparable](table *ebpf.Map, have, want map[K]V) error {
 	for key := range have {
 		if _, stays := want[key]; !stays {

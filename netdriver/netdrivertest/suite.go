@@ -243,7 +243,7 @@ func restart(t *testing.T, b *fixture) {
 	}
 }
 
-// inherited has a new driver take over two endpoints, of which the second has lost its interface meanwhile.
+// inherited checks that a new driver takes over two endpoints, and restores the second one's deleted interface.
 func inherited(t *testing.T, b *fixture) {
 	b.visit(t, state{present: true, joined: [2]bool{true, true}}, never)
 	before := b.listing(t)
@@ -264,21 +264,21 @@ func faults(t *testing.T, b *fixture) {
 	missing := netdriver.Sandbox{ID: "gone", Path: filepath.Join(filepath.Dir(b.sandboxes[0].Path), "gone")}
 	conflict := b.Endpoints[1]
 	conflict.Interface = b.Endpoints[0].Interface
-	lost := b.Endpoints[1] // fails at the last step
-	lost.Gateway = netip.MustParseAddr("203.0.113.1")
+	badGateway := b.Endpoints[1] // fails at the last step
+	badGateway.Gateway = netip.MustParseAddr("203.0.113.1")
 	cancelled, cancel := context.WithCancel(context.Background())
 	cancel()
 
 	tries := map[string]func() error{
-		"missing sandbox": func() error { return b.tryJoin(context.Background(), b.Endpoints[1], missing) },
-		"interface taken": func() error { return b.tryJoin(context.Background(), conflict, b.sandboxes[0]) },
-		"gateway afar":    func() error { return b.tryJoin(context.Background(), lost, b.sandboxes[1]) },
-		"cancelled":       func() error { return b.tryJoin(cancelled, b.Endpoints[1], b.sandboxes[1]) },
+		"missing sandbox":  func() error { return b.tryJoin(context.Background(), b.Endpoints[1], missing) },
+		"interface taken":  func() error { return b.tryJoin(context.Background(), conflict, b.sandboxes[0]) },
+		"off-link gateway": func() error { return b.tryJoin(context.Background(), badGateway, b.sandboxes[1]) },
+		"cancelled":        func() error { return b.tryJoin(cancelled, b.Endpoints[1], b.sandboxes[1]) },
 	}
 
 	wants := map[string]func(error) bool{
 		"missing sandbox": errdefs.IsNotFound, "interface taken": errdefs.IsAlreadyExists, "cancelled": isCancelled,
-		"gateway afar": func(err error) bool { return errors.Is(err, syscall.ENETUNREACH) },
+		"off-link gateway": func(err error) bool { return errors.Is(err, syscall.ENETUNREACH) },
 	}
 
 	b.visit(t, state{present: true, joined: [2]bool{true, false}}, never)

@@ -43,7 +43,7 @@ func (p *pinger) read(answered func(netip.Addr, uint16)) {
 	buf := make([]byte, 128)
 	for {
 		n, from, err := p.conn.ReadFrom(buf)
-		if err != nil { // an unconnected socket reports no ICMP errors, so it is closed
+		if err != nil { // the socket was closed: an unconnected socket reports no ICMP errors
 			return
 		}
 
@@ -63,7 +63,7 @@ func (p *pinger) read(answered func(netip.Addr, uint16)) {
 func (p *pinger) send(to netip.Addr, seq uint16) {
 	b, _ := (&icmp.Message{Type: ipv4.ICMPTypeEcho, Body: &icmp.Echo{ID: p.id, Seq: int(seq)}}).Marshal(nil)
 
-	// Pings that wait for a handshake count against the socket's buffer, and must not hold up those to other peers.
+	// Pings that wait for a WireGuard handshake fill the socket's buffer, and must not block the pings to other peers.
 	_ = p.conn.SetWriteDeadline(time.Now().Add(10 * time.Millisecond))
 	_, _ = p.conn.WriteTo(b, &net.IPAddr{IP: to.AsSlice()})
 }

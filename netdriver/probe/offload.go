@@ -31,12 +31,16 @@ const (
 	segments      = 5
 )
 
+// Offsets in the inner IPv4 header.
+const innerLengthAt, innerChecksumAt, innerAddressesAt = 2, 10, 12
+
 // offloadFrame returns an Ethernet frame behind a virtio_net_hdr that requests the offload (packet(7),
 // PACKET_VNET_HDR). The kernel then treats it like a packet from a container's TCP socket.
 func offloadFrame(dst nl.HardwareAddr, t Token, o Offload) []byte {
 	const tcpAt = ethernetHeader + innerIPHeader
+	const vnetHeaderLen, etherTypeAt = 10, 12
 
-	vnet, size := make([]byte, 10), trailer
+	vnet, size := make([]byte, vnetHeaderLen), trailer
 	vnet[0] = unix.VIRTIO_NET_HDR_F_NEEDS_CSUM
 	binary.NativeEndian.PutUint16(vnet[2:], tcpAt+tcpHeader) // hdr_len
 	binary.NativeEndian.PutUint16(vnet[6:], tcpAt)           // csum_start
@@ -49,19 +53,24 @@ func offloadFrame(dst nl.HardwareAddr, t Token, o Offload) []byte {
 	frame := make([]byte, tcpAt+tcpHeader+size)
 	copy(frame, dst[:])
 	copy(frame[len(dst):], []byte{0x02, 0x42})
-	binary.BigEndian.PutUint16(frame[12:], unix.ETH_P_IP)
+	binary.BigEndian.PutUint16(frame[etherTypeAt:], unix.ETH_P_IP)
 	copy(frame[len(frame)-trailer:], append(t[:], byte(o)))
 
 	// The addresses are from TEST-NET-1. The receiving namespace has no address and no route, so nothing replies.
 	ip := frame[ethernetHeader:]
-	ip[0], ip[6], ip[8], ip[9] = 0x45, 0x40, 64, unix.IPPROTO_TCP // version and length, don't fragment, TTL
-	binary.BigEndian.PutUint16(ip[2:], uint16(len(ip)))
-	copy(ip[12:], []byte{192, 0, 2, 1, 192, 0, 2, 2})
-	binary.BigEndian.PutUint16(ip[10:], Checksum(ip[:innerIPHeader]))
+	ip[0] = 0x45 // version and header length
+	ip[6] = 0x40 // don't fragment
+	ip[8] = 64   // TTL
+	ip[9] = unix.IPPROTO_TCP
+	binary.BigEndian.PutUint16(ip[innerLengthAt:], uint16(len(ip)))
+	copy(ip[innerAddressesAt:], []byte{192, 0, 2, 1, 192, 0, 2, 2})
+	binary.BigEndian.PutUint16(ip[innerChecksumAt:], Checksum(ip[:innerIPHeader]))
 
 	// The card expects the sum of the pseudo header in the checksum field.
 	tcp := frame[tcpAt:]
-	tcp[1], tcp[3], tcp[12], tcp[13] = 9, 9, tcpHeader/4<<4, 0x18 // the discard port twice, length, PSH and ACK
+	tcp[1], tcp[3] = 9, 9        // from and to the discard port
+	tcp[12] = tcpHeader / 4 << 4 // header length in words
+	tcp[13] = 0x18               // PSH and ACK
 	binary.BigEndian.PutUint16(tcp[tcpChecksumAt:], ^Checksum(pseudoHeader(ip)))
 	return append(vnet, frame...)
 }
@@ -69,7 +78,7 @@ func offloadFrame(dst nl.HardwareAddr, t Token, o Offload) []byte {
 // readOffload reports whether an inner IP packet is an intact offload probe, or its last segment, and of which kind.
 // It verifies the TCP checksum unless the kernel trusts it.
 func readOffload(ip []byte, t Token, trusted bool) (Offload, bool) {
-	if len(ip) < innerIPHeader+tcpHeader+trailer || int(binary.BigEndian.Uint16(ip[2:])) != len(ip) {
+	if len(ip) < innerIPHeader+tcpHeader+trailer || int(binary.BigEndian.Uint16(ip[innerLengthAt:])) != len(ip) {
 		return NoOffload, false
 	}
 
@@ -82,7 +91,8 @@ func readOffload(ip []byte, t Token, trusted bool) (Offload, bool) {
 
 // pseudoHeader returns the part of an IPv4 packet that the TCP checksum covers (RFC 9293, 3.1).
 func pseudoHeader(ip []byte) []byte {
-	return binary.BigEndian.AppendUint16(slices.Concat(ip[12:20], []byte{0, unix.IPPROTO_TCP}), uint16(len(ip)-innerIPHeader))
+	header := slices.Concat(ip[innerAddressesAt:innerIPHeader], []byte{0, unix.IPPROTO_TCP})
+	return binary.BigEndian.AppendUint16(header, uint16(len(ip)-innerIPHeader))
 }
 
 // Checksum returns the Internet checksum of b (RFC 1071).

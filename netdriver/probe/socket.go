@@ -67,7 +67,7 @@ func readWire(wire *os.File, t Token, seen func(Arrival)) {
 	})
 }
 
-// closeAll closes those of the sockets that were opened.
+// closeAll closes the sockets that are not nil.
 func closeAll(sockets ...*os.File) (err error) {
 	for _, f := range sockets {
 		if f != nil {

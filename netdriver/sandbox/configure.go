@@ -69,7 +69,7 @@ func setInterface(c *nl.Conn, fresh bool, p Interface) error {
 	return setRoutes(c, l.Index, fresh, p)
 }
 
-// notify returns the value of the sysctls that announce relies on.
+// notify returns the value for arp_notify and ndisc_notify, which make the kernel announce an interface's addresses.
 func notify(e netdriver.Endpoint) string {
 	if e.Quiet {
 		return "0"

@@ -74,12 +74,13 @@ func read(r io.Reader, visit func(Socket)) error {
 // parse parses "sl local_address rem_address st … uid timeout inode".
 func parse(line string) (_ Socket, ok bool) {
 	f := strings.Fields(line)
-	if len(f) < 10 {
+	const localAt, remoteAt, stateAt, inodeAt = 1, 2, 3, 9
+	if len(f) <= inodeAt {
 		return Socket{}, false
 	}
 
-	s := Socket{Local: parseAddr(f[1]), Remote: parseAddr(f[2]), Inode: f[9]}
-	state, err := strconv.ParseUint(f[3], 16, 8)
+	s := Socket{Local: parseAddr(f[localAt]), Remote: parseAddr(f[remoteAt]), Inode: f[inodeAt]}
+	state, err := strconv.ParseUint(f[stateAt], 16, 8)
 	s.State = State(state)
 
 	return s, err == nil && s.Local.IsValid() && s.Remote.IsValid()

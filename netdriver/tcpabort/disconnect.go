@@ -13,7 +13,8 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// disconnect ends connections on a kernel that cannot destroy sockets. It borrows their descriptors from the sandbox's processes.
+// disconnect ends connections on a kernel that cannot destroy sockets. It duplicates the sockets' descriptors from the
+// sandbox's processes with pidfd_getfd(2).
 func disconnect(sandbox string, sockets []nl.TCPSocket) error {
 	namespace, err := os.Stat(sandbox)
 	if err != nil {
@@ -80,15 +81,15 @@ func disconnectDescriptor(pid, number int, socket nl.TCPSocket) error {
 		return err
 	}
 
-	// After a shutdown, a reader sees a regular end. That is only right if the peer has sent one. But some kernels refuse a reset
-	// while a thread waits on the socket.
+	// Prefer a reset: after a shutdown a reader sees EOF, which is correct only if the peer has sent a FIN. Shutdown is
+	// also the fallback, because some kernels refuse a reset while a thread waits on the socket.
 	if socket.State != nl.CloseWait && reset(fd) {
 		return nil
 	}
 	return unix.Shutdown(fd, unix.SHUT_RDWR)
 }
 
-// reset dissolves a socket's connection by connecting it to AF_UNSPEC; see connect(2).
+// reset aborts a socket's connection by connecting the socket to AF_UNSPEC; see connect(2).
 func reset(fd int) (ok bool) {
 	address := unix.RawSockaddr{Family: unix.AF_UNSPEC}
 	_, _, errno := unix.Syscall(unix.SYS_CONNECT, uintptr(fd), uintptr(unsafe.Pointer(&address)), unsafe.Sizeof(address))

@@ -13,11 +13,11 @@ import (
 	"github.com/minictl/minictl/netdriver/probe"
 )
 
-// Notify tells a peer that has returned about the connections that Abort has ended meanwhile, whose resets it could not receive.
+// Notify resets the peer's side of connections that Abort ended while the peer was unreachable.
 //
-// A reset counts only with the exact sequence number, which has gone with the socket. So Notify sends a segment with a wrong number. The
-// peer answers with an acknowledgement (RFC 9293, 3.10.7.4), which the sandbox's kernel answers with a valid reset. A connection that
-// exists on both sides takes no harm.
+// A reset needs the exact sequence number, which was lost with the socket. So Notify sends a segment with a wrong
+// number. The peer answers with an ACK (RFC 9293, 3.10.7.4), which the sandbox's kernel answers with a valid reset. A
+// connection that exists on both sides is not affected.
 func (Kernel) Notify(path string, aborted []Connection) error {
 	return nl.Enter(path, func() error {
 		for _, c := range aborted {
@@ -43,16 +43,17 @@ func sendStrayAck(c Connection) error {
 // strayAck returns an empty TCP segment with a random sequence number (RFC 9293, 3.1).
 func strayAck(c Connection) []byte {
 	const headerLen, flagAck = 20, 0x10
+	const sequenceAt, headerLenAt, flagsAt, checksumAt = 4, 12, 13, 16
 
 	segment := make([]byte, headerLen)
 	binary.BigEndian.PutUint16(segment[0:], c.Local.Port())
 	binary.BigEndian.PutUint16(segment[2:], c.Remote.Port())
-	binary.BigEndian.PutUint32(segment[4:], rand.Uint32())
-	segment[12] = headerLen / 4 << 4
-	segment[13] = flagAck
+	binary.BigEndian.PutUint32(segment[sequenceAt:], rand.Uint32())
+	segment[headerLenAt] = headerLen / 4 << 4
+	segment[flagsAt] = flagAck
 
 	// IPv6 lays its pseudo-header out differently, but the sum is the same.
 	pseudoHeader := slices.Concat(c.Local.Addr().AsSlice(), c.Remote.Addr().AsSlice(), []byte{0, unix.IPPROTO_TCP, 0, headerLen})
-	binary.BigEndian.PutUint16(segment[16:], probe.Checksum(append(pseudoHeader, segment...)))
+	binary.BigEndian.PutUint16(segment[checksumAt:], probe.Checksum(append(pseudoHeader, segment...)))
 	return segment
 }

@@ -21,16 +21,17 @@ type Peer struct {
 	Addresses []netip.Addr
 	// Virtual are the addresses that package balance may have translated to the peer's own.
 	Virtual []netip.Addr
-	// Reused is when another container has got the peer's address, if one has. Later connections are that container's.
+	// Reused is when another container got the peer's address, or zero. Later connections belong to that container.
 	Reused time.Time
-	// Vacant is when the peer's address was last known to be free, if it is. A container may get it during the search.
+	// Vacant is when the peer's address was last known to be free, or zero. A container may get the address while Abort
+	// runs.
 	Vacant time.Time
 }
 
 // Connection is a connection as it is on the wire, whatever addresses its socket shows.
 type Connection struct{ Local, Remote netip.AddrPort }
 
-// clockTick exceeds the error in a socket's times.
+// clockTick is a margin for the limited resolution of the times in nl.TCPSocket.
 const clockTick = 20 * time.Millisecond
 
 // Kernel works on the sandboxes of this host.
@@ -111,7 +112,7 @@ func findStale(peers []Peer) (map[nl.TCPSocket]Connection, error) {
 		actual, isTracked := onWire[shown]
 		isPeers := func(p Peer) bool { return p.mayOwn(s, listed) && slices.Contains(p.Addresses, actual.Remote.Addr()) }
 
-		// Conntrack forgets a connection after five idle days. One to a virtual address then leads nowhere.
+		// Conntrack forgets a connection after five idle days. A connection to a virtual address is then broken.
 		isForgotten := !isTracked && s.State != nl.SynSent
 		if isForgotten || slices.ContainsFunc(peers, isPeers) {
 			stale[s] = cmp.Or(actual, shown)
@@ -120,17 +121,19 @@ func findStale(peers []Peer) (map[nl.TCPSocket]Connection, error) {
 	return stale, nil
 }
 
-// mayOwn reports whether a socket is to be aborted, provided that conntrack does not lead it to another container.
+// mayOwn reports whether a socket may be a stale connection to the peer. The caller must still check that conntrack
+// does not translate the connection to another container.
 func (p Peer) mayOwn(s nl.TCPSocket, now time.Time) bool {
 	isDirect := slices.Contains(p.Addresses, s.Remote.Addr())
 	switch {
 	case !isDirect && !slices.Contains(p.Virtual, s.Remote.Addr()):
 		return false
 	case s.State == nl.CloseWait && s.Unread > 1:
-		return false // the program has yet to read the peer's last answer, and then sees the end
+		return false // the program has yet to read the peer's last data, and then gets EOF
 	case s.State == nl.SynSent:
-		return !isDirect && p.Reused.IsZero() // otherwise the next attempt may reach a successor
+		return !isDirect && p.Reused.IsZero() // otherwise a retransmitted SYN may reach the peer's replacement
 	}
+	// A connection that was acknowledged after this time may belong to the address's new owner.
 	until := cmp.Or(p.Reused, p.Vacant)
 	return until.IsZero() || s.SinceAcked > now.Sub(until)+clockTick
 }

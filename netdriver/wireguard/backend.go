@@ -13,7 +13,7 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// The kinds of link that can be the device.
+// The link kinds of the kernel's WireGuard and of wireguard-go.
 const (
 	kindKernel    = "wireguard"
 	kindUserspace = "tuntap"
@@ -32,7 +32,8 @@ func (d *Device) backend(link nl.Link) backend {
 	return d.process
 }
 
-// find returns the link and its configuration, or ErrNotFound if it has to be made anew.
+// find returns the WireGuard link and its configuration, or ErrNotFound if the link must be created. It deletes the
+// link of a wireguard-go process that does not respond.
 func (d *Device) find(ctx context.Context, in *nl.Conn) (nl.Link, *wgtypes.Device, error) {
 	link, err := in.Link(Name)
 	if err != nil {
@@ -51,12 +52,12 @@ func (d *Device) find(ctx context.Context, in *nl.Conn) (nl.Link, *wgtypes.Devic
 	return link, nil, errdefs.ErrNotFound
 }
 
-// create makes the link, which is down and has no configuration.
+// create creates the link, down and unconfigured. It falls back to wireguard-go if the kernel has no WireGuard.
 func (d *Device) create(ctx context.Context, in *nl.Conn) (nl.Link, *wgtypes.Device, error) {
 	if words := d.process.LastWords(); words != "" {
 		d.log.Warn("the WireGuard process has failed", "err", words)
 	}
-	if err := d.process.Stop(ctx); err != nil { // one without a link may still have the port
+	if err := d.process.Stop(ctx); err != nil { // a process that has lost its link may still hold the UDP port
 		return nl.Link{}, nil, err
 	}
 

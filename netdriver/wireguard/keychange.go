@@ -26,8 +26,8 @@ const (
 
 // configurePeers gives a device the spec's key and peers. have is the device's present state, and known has each peer's present key.
 func configurePeers(ctx context.Context, device backend, spec Spec, have *wgtypes.Device, known map[string]record) error {
-	// The news of a key can overtake the packets that the peer has sent before it. Once the new entry exists, WireGuard drops
-	// such data for its source address. And a handshake that arrives late crosses this host's own, so that both fail.
+	// A peer's new key can arrive before the packets that the peer sent with its old key. Once the new entry owns the
+	// peer's addresses, WireGuard drops these packets. A late handshake also collides with this host's, and both fail.
 	have, err := drainInbound(ctx, device, have, replacedKeys(spec, have, known))
 	if err != nil {
 		return err

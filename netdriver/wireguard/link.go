@@ -13,11 +13,13 @@ import (
 
 func isTunnel(l nl.Link) bool { return l.Kind == kindKernel || l.Kind == kindUserspace }
 
-// removeStrays deletes the links that are a way around the device, or that could have its name or its port, and counts them.
-// Others stay: some modules put a link into every namespace, which is down and cannot be deleted.
+// removeStrays deletes the links that could bypass the WireGuard device, or hold its name or port, and counts them.
+// Other links stay: some modules put a link into every namespace, which is down and cannot be deleted.
 func removeStrays(in *nl.Conn) (n int, err error) {
 	err = in.EachLink(func(l nl.Link) error {
-		if l.Name == "lo" || l.Name == Name && isTunnel(l) || l.Name != Name && !isTunnel(l) && !l.Up {
+		isDevice := l.Name == Name && isTunnel(l)
+		isHarmless := l.Name != Name && !isTunnel(l) && !l.Up
+		if l.Name == "lo" || isDevice || isHarmless {
 			return nil
 		}
 		n++
@@ -58,7 +60,7 @@ func setLink(in *nl.Conn, link nl.Link, spec Spec) error {
 	}
 
 	if err := in.EachLink(func(l nl.Link) error {
-		if l.Up || l.Name != "lo" && l.Name != Name {
+		if l.Up || (l.Name != "lo" && l.Name != Name) {
 			return nil
 		}
 		return in.SetUp(l.Index)
@@ -70,7 +72,7 @@ func setLink(in *nl.Conn, link nl.Link, spec Spec) error {
 		return err
 	}
 
-	// A connected route comes back only with its address.
+	// The kernel restores a deleted connected route only when the address is added again.
 	if err := in.SetAddresses(link.Index, nil); err != nil {
 		return err
 	}
@@ -97,7 +99,7 @@ func isRouted(in *nl.Conn, addresses []netip.Prefix) (bool, error) {
 	return !slices.ContainsFunc(addresses, lost), err
 }
 
-// linkDrift counts what setLink would change. What cannot be read is left for setLink to report.
+// linkDrift counts the differences that setLink would correct. It ignores read errors, which setLink reports.
 func linkDrift(in *nl.Conn, link nl.Link, spec Spec) int {
 	addresses, _ := in.Addresses(link.Index)
 	addressed := len(addresses) == len(spec.Addresses) && len(without(spec.Addresses, addresses)) == 0

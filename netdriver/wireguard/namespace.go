@@ -13,11 +13,11 @@ import (
 	"github.com/minictl/minictl/netdriver/sandbox"
 )
 
-// namespace is the device's network namespace. It is mounted twice, so that it can be put back after `ip netns delete`. With
-// one mount it would live on through its sockets, out of reach, and its device would keep the UDP port.
+// namespace is the device's network namespace. It is mounted twice, so that it can be restored after `ip netns delete`.
+// With one mount, open sockets would keep the deleted namespace alive, and its device would hold the UDP port.
 type namespace struct {
-	path   string // for everyone
-	anchor string // out of sight
+	path   string // the mount that other packages and tools use
+	anchor string // the backup mount, in a private directory
 }
 
 // ensure mounts the namespace in both places. It reports whether it made the namespace, or restored one mount from the other.
@@ -52,7 +52,7 @@ func sameFile(a, b string) bool {
 	return errX == nil && errY == nil && os.SameFile(x, y)
 }
 
-// mount makes a namespace appear at another path, in place of what is there.
+// mount bind-mounts a namespace at another path, replacing any file or mount there.
 func mount(from, to string) error {
 	if err := sandbox.Remove(to); err != nil {
 		return err

@@ -9,19 +9,19 @@ const (
 	// maxBacklog is how many packets may be on their way through the process in one direction.
 	maxBacklog = 512
 
-	// stall is how long a backlog may stand still, with nobody delivering, before its packets count as dropped.
+	// stall is how long a full backlog may go without any delivery before its packets count as dropped.
 	stall = 2 * time.Millisecond
 )
 
 // backlog bounds the memory of one direction. wireguard-go gives each packet 64 KiB, and would queue over 100,000 of them if
 // they come faster than they leave. While the backlog is full, packets wait in the kernel, which drops the excess.
 //
-// wireguard-go does not tell when it drops a packet, so the count is an upper bound, which is corrected when it stands still.
+// wireguard-go does not report dropped packets, so the count is an upper bound. wait resets the count after a stall.
 type backlog struct {
 	mu         sync.Mutex
 	packets    int
-	delivering int           // calls in progress, which may block for long
-	delivered  int           // calls that have ended
+	delivering int           // deliveries in progress, which may block for long
+	delivered  int           // deliveries that have ended
 	room       chan struct{} // closed once the backlog is half empty; nil if nobody waits
 }
 

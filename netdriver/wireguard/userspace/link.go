@@ -13,7 +13,7 @@ import (
 
 const tunPath = "/dev/net/tun"
 
-// headerSize is that of the virtio_net_hdr before each packet, which lets wireguard-go write many packets as one.
+// headerSize is the size of the virtio_net_hdr before each packet, which lets wireguard-go write many packets as one.
 const headerSize = 10
 
 // queueLength is how many packets the kernel keeps while the process waits for a processor. With the usual 500, one TCP stream
@@ -57,7 +57,8 @@ func openLink(fd, inside int) (*link, error) {
 		return nil, err
 	}
 
-	// Read wants finished packets. The offloads cover only plain TCP and UDP, which the link does not carry.
+	// Read cannot segment packets or fill in checksums, so turn the offloads off. They cover only plain TCP and UDP,
+	// which the link does not carry.
 	if err := unix.IoctlSetInt(fd, unix.TUNSETOFFLOAD, 0); err != nil {
 		return nil, fmt.Errorf("turn off the offloads of %s: %w", name, err)
 	}
@@ -75,8 +76,8 @@ func openLink(fd, inside int) (*link, error) {
 	return &link{Device: dev, name: name, raw: raw, inside: inside, events: make(chan tun.Event, 1)}, err
 }
 
-// Read waits for a packet, and returns it with all that are queued behind it. wireguard-go's own returns a single one, which
-// then is encrypted, sent, received and delivered alone.
+// Read waits for a packet, and returns a batch of the queued packets. wireguard-go's own Read returns a single packet,
+// which is then encrypted, sent, received and delivered without batching.
 func (l *link) Read(bufs [][]byte, sizes []int, offset int) (n int, err error) {
 	l.sending.wait()
 
@@ -117,7 +118,7 @@ func (l *link) MTU() (int, error) {
 	return int(request.Uint32()), err
 }
 
-// Events tells of nothing but the MTU: the port and the sessions stay while the link is down.
+// Events reports only MTU changes, so that the UDP port and the sessions survive while the link is down.
 func (l *link) Events() <-chan tun.Event { return l.events }
 
 // checkMTU makes wireguard-go ask for the MTU again.

@@ -13,7 +13,8 @@ import (
 // memoryLimit is where the garbage collector starts to work harder.
 const memoryLimit = 192 << 20
 
-// Main is the process. A program whose os.Args[0] is Program must call it and exit with its result.
+// Main is the entry point of the wireguard-go process. If os.Args[0] is Program, the program must call Main and exit
+// with its result.
 func Main() int {
 	if err := serve(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -56,6 +57,7 @@ func serve() error {
 				failed <- err
 				return
 			}
+			// The link is not monitored, so check for a new MTU whenever the daemon connects.
 			link.checkMTU()
 			go dev.IpcHandle(c)
 		}

@@ -45,11 +45,12 @@ const longWait = 30 * time.Second
 
 // Process is a handle on the process, whether or not it runs.
 type Process struct {
-	Dir      string        // for its files; only root may enter it
+	Dir      string        // holds the process's files; accessible only to root
 	Patience time.Duration // a process that takes longer to report its state counts as hung
 }
 
-// Start creates a link in a namespace, and starts the process for it in the calling thread's. No process may be running.
+// Start creates a TUN link in namespace, and starts the process in the calling thread's namespace. An earlier process
+// must have been stopped.
 func (p Process) Start(ctx context.Context, link, namespace string) error {
 	if err := p.start(ctx, link, namespace); err != nil {
 		return errors.Join(fmt.Errorf("start %s: %w", Program, err), p.Stop(context.WithoutCancel(ctx)))
@@ -60,7 +61,7 @@ func (p Process) Start(ctx context.Context, link, namespace string) error {
 func (p Process) start(ctx context.Context, link, namespace string) error {
 	cmd := &exec.Cmd{
 		Path: "/proc/self/exe", // works even if an upgrade has removed the file
-		// A program that forgets to call Main stumbles over the flag, rather than doing its usual work.
+		// A program that forgets to call Main fails on the unknown flag, rather than doing its usual work.
 		Args:        []string{Program, "--link=" + link},
 		Env:         []string{"GOTRACEBACK=none"}, // a trace shows arguments, and so perhaps a key
 		Dir:         "/",
@@ -82,7 +83,7 @@ func (p Process) start(ctx context.Context, link, namespace string) error {
 	return nil
 }
 
-// spawn starts a command with the files that Main expects, and keeps none of them.
+// spawn starts cmd with the file descriptors that Main expects, and closes the daemon's copies.
 func (p Process) spawn(cmd *exec.Cmd, link, namespace string) error {
 	var tun, inside, listener, lock, log *os.File
 	defer func() {
@@ -135,7 +136,7 @@ func (p Process) listen() (f *os.File, err error) {
 	return f, err
 }
 
-// atSocket calls fn with a path of the socket that fits into an address, however long Dir is.
+// atSocket calls fn with a short path to the control socket. A path below Dir could be too long for sockaddr_un.
 func (p Process) atSocket(fn func(path string) error) error {
 	dir, err := os.Open(p.Dir)
 	if err != nil {
@@ -145,7 +146,7 @@ func (p Process) atSocket(fn func(path string) error) error {
 	return fn(fmt.Sprintf("/proc/self/fd/%d/%s", dir.Fd(), socketFile))
 }
 
-// LastWords returns the first line of what a failed process has said, or "".
+// LastWords returns the first line that the process wrote to standard error, or "".
 func (p Process) LastWords() string {
 	text, _ := os.ReadFile(filepath.Join(p.Dir, logFile))
 	line, _, _ := strings.Cut(string(text), "\n")
@@ -166,6 +167,7 @@ func (p Process) Stop(ctx context.Context) error {
 	return nil
 }
 
+// kill sends SIGKILL to the process, if it runs, and waits for its exit.
 func (p Process) kill(ctx context.Context) error {
 	pid, err := p.PID()
 	if pid == 0 {
@@ -181,7 +183,7 @@ func (p Process) kill(ctx context.Context) error {
 	}
 	defer unix.Close(handle)
 
-	if still, err := p.PID(); still != pid { // it has ended, and the handle may be another's
+	if still, err := p.PID(); still != pid { // the process has exited, and its PID may have been reused
 		return err
 	}
 	if err := unix.PidfdSendSignal(handle, unix.SIGKILL, nil, 0); err != nil && !errors.Is(err, unix.ESRCH) {

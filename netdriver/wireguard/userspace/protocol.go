@@ -18,8 +18,8 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 )
 
-// This file is a client of https://www.wireguard.com/xplatform. wgctrl's own looks only in /var/run/wireguard, and waits for a
-// hung process for ever.
+// This file is a client of https://www.wireguard.com/xplatform. wgctrl's client looks only in /var/run/wireguard, and
+// has no timeout for a hung process.
 
 // Device returns the device's configuration and counters, or ErrUnavailable if the process is gone or hung.
 func (p Process) Device(ctx context.Context) (*wgtypes.Device, error) {
@@ -78,6 +78,7 @@ func (p Process) ask(ctx context.Context, request string) (lines []string, err e
 	return nil, fmt.Errorf("%s does not answer: %w: %w", Program, err, errdefs.ErrUnavailable)
 }
 
+// format encodes a change as the body of a set request.
 func format(change wgtypes.Config) string {
 	var b strings.Builder
 	if change.PrivateKey != nil {
@@ -119,7 +120,7 @@ func format(change wgtypes.Config) string {
 	return b.String()
 }
 
-// parse reads an answer, which ends with an error number. Of the private key it keeps only the public one.
+// parse parses a response, which ends with an errno line. The private key is used only to derive the public key.
 func parse(lines []string) (*wgtypes.Device, error) {
 	d := &wgtypes.Device{Type: wgtypes.Userspace}
 	for _, line := range lines {
@@ -139,7 +140,7 @@ func parse(lines []string) (*wgtypes.Device, error) {
 			d.Peers = append(d.Peers, wgtypes.Peer{})
 		}
 		if !parseField(d, name, value) {
-			return nil, fmt.Errorf("%s gives a bad %s", Program, name) // the value may be a key
+			return nil, fmt.Errorf("%s gives a bad %s", Program, name) // omit the value, which may be a key
 		}
 	}
 	return nil, fmt.Errorf("%s gives half an answer", Program)

@@ -15,10 +15,11 @@ import (
 	"golang.zx2c4.com/wireguard/conn"
 )
 
-// The kernel takes and delivers a train of packets as one datagram (UDP_SEGMENT and UDP_GRO in udp(7)). All but the last are of one size.
+// A train is a batch of packets that the kernel sends or receives as one datagram (UDP_SEGMENT and UDP_GRO in udp(7)).
+// All packets but the last have the same size.
 const (
 	maxTrain      = 64
-	maxTrainBytes = 65507 // what IPv4 leaves to UDP
+	maxTrainBytes = 65507 // the largest UDP payload over IPv4
 )
 
 // socketBuffer is how many bytes wait in the kernel, in each direction, while the process waits for a processor.
@@ -28,15 +29,15 @@ const socketBuffer = 7 << 20
 type socket struct {
 	udp    *net.UDPConn
 	raw    syscall.RawConn
-	trains atomic.Bool // they can be sent
+	trains atomic.Bool // sending with UDP_SEGMENT works
 
-	control [128]byte // receive's
+	control [128]byte // the buffer of receive for control messages
 }
 
 func listen(six bool, port uint16) (*socket, error) {
-	network, level, tellAddress := "udp4", unix.IPPROTO_IP, unix.IP_PKTINFO
+	network, level, pktinfoOption := "udp4", unix.IPPROTO_IP, unix.IP_PKTINFO
 	if six {
-		network, level, tellAddress = "udp6", unix.IPPROTO_IPV6, unix.IPV6_RECVPKTINFO
+		network, level, pktinfoOption = "udp6", unix.IPPROTO_IPV6, unix.IPV6_RECVPKTINFO
 	}
 
 	udp, err := net.ListenUDP(network, &net.UDPAddr{Port: int(port)})
@@ -46,13 +47,13 @@ func listen(six bool, port uint16) (*socket, error) {
 
 	s := &socket{udp: udp}
 	if s.raw, err = udp.SyscallConn(); err == nil {
-		err = s.set(level, tellAddress, 1)
+		err = s.set(level, pktinfoOption, 1)
 	}
 	if err != nil {
 		return nil, errors.Join(err, udp.Close())
 	}
 
-	// These only make it faster. The forced sizes need more privilege than a container has.
+	// These options only improve speed, so errors are ignored. The forced sizes need privileges that a container lacks.
 	for _, size := range []int{unix.SO_RCVBUF, unix.SO_SNDBUF, unix.SO_RCVBUFFORCE, unix.SO_SNDBUFFORCE} {
 		_ = s.set(unix.SOL_SOCKET, size, socketBuffer)
 	}
@@ -69,7 +70,7 @@ func (s *socket) set(level, option, value int) error {
 
 func (s *socket) port() uint16 { return s.udp.LocalAddr().(*net.UDPAddr).AddrPort().Port() }
 
-// receive waits for a packet, and returns it with those that are queued behind it. Each buffer has room for a whole train.
+// receive waits for a packet, and returns a batch of the queued packets. Each buffer has room for a whole train.
 func (s *socket) receive(bufs [][]byte, sizes []int, from []conn.Endpoint) (n int, err error) {
 	var failed error
 	err = s.raw.Read(func(fd uintptr) (done bool) {
@@ -138,8 +139,9 @@ func (s *socket) send(packets [][]byte, to *endpoint) error {
 			}
 		}
 
-		// The kernel refuses a train whose packets exceed the path's MTU, but fragments single ones. It also refuses the source
-		// address that the peer last wrote to, if the host has lost it.
+		// Send the packets one by one: the kernel rejects a train whose packets exceed the path MTU, but fragments
+		// single packets. Retry without the source address, which the kernel rejects if the host no longer has that
+		// address.
 		for one := range slices.Chunk(train, 1) {
 			err := s.write(one, to)
 			if err != nil && to.SrcIP().IsValid() {

@@ -10,17 +10,17 @@ import (
 	"golang.zx2c4.com/wireguard/conn"
 )
 
-// sockets are the device's UDP sockets, one for each IP family, with a bound on what they take in.
+// sockets implements conn.Bind with one UDP socket for each IP family. Receiving pauses while the backlog is full.
 //
-// They stand in for wireguard-go's own, which forget the address that a packet was sent to. The answer must come from that
-// address, as the kernel's WireGuard has it, or the peer's router drops it.
+// wireguard-go's own implementation loses the local address that a packet was sent to. The reply must come from that
+// address, as with the kernel's WireGuard, or the peer's router drops the reply.
 type sockets struct {
 	sending, receiving *backlog
 
 	four, six atomic.Pointer[socket] // nil while closed, and for a family that the kernel lacks
 }
 
-// Open opens the sockets on a port. Port 0, with which the device starts, may become another in each family.
+// Open opens the sockets on a port. With port 0, which the device starts with, each family may get a different port.
 func (s *sockets) Open(port uint16) (receivers []conn.ReceiveFunc, actual uint16, err error) {
 	for _, family := range []struct {
 		six  bool
@@ -90,11 +90,11 @@ func (*sockets) ParseEndpoint(text string) (conn.Endpoint, error) {
 	return &endpoint{peer: peer}, err
 }
 
-// endpoint is where a peer is, and which of this host's addresses it last wrote to. It implements conn.Endpoint.
+// endpoint is a peer's address, and the local address that the peer last sent to. It implements conn.Endpoint.
 type endpoint struct {
 	peer    netip.AddrPort
 	own     netip.Addr  // invalid: the route chooses
-	cleared atomic.Bool // own no longer counts
+	cleared atomic.Bool // ClearSrc was called, so own is ignored
 }
 
 func (e *endpoint) ClearSrc()           { e.cleared.Store(true) }
