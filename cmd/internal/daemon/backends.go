@@ -18,7 +18,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/imagegc"
 )
 
-// Some consumers declare one interface whose methods are in two or three packages. These types join them, by embedding alone.
+// Some consumers declare one interface whose methods belong to several types. These types join them by embedding alone.
 type (
 	networkAPI struct {
 		*networks.Networks
@@ -31,18 +31,41 @@ type (
 		*eventlog.Feed
 	}
 
+	containerAPI struct {
+		*engine.Creator
+		*engine.Lifecycle
+		*engine.Editor
+		*engine.Inspector
+		*engine.Attacher
+		*engine.Logs
+	}
+
+	crashedContainers struct {
+		*engine.Filesystems
+		*engine.Logs
+		*engine.Inspector
+	}
+
+	snapshotContainers struct {
+		*engine.Lifecycle
+		*engine.Inspector
+	}
+
 	containersWithEvents struct {
-		*engine.Engine
+		*engine.Creator
+		*engine.Lifecycle
+		*engine.Editor
+		*engine.Inspector
 		*eventlog.Feed
 	}
 
 	containersWithInfo struct {
-		*engine.Engine
+		*engine.Inspector
 		*sysinfo.System
 	}
 
 	doctorHost struct {
-		*engine.Engine
+		*engine.Inspector
 		*networks.Networks
 		*endpointsync.Replicator // the endpoints' records
 	}
@@ -61,13 +84,19 @@ type (
 
 func viewOf(h *host.Host) clusterView { return clusterView{h.Members, h.Networks, h.Quorum} }
 
+func containersOf(h *host.Host) containersWithEvents {
+	e := h.Engine
+	return containersWithEvents{e.Creator, e.Lifecycle, e.Editor, e.Inspector, h.Events}
+}
+
 // apiOf returns the API's back ends that every host has, a witness too.
 func apiOf(h *host.Host, doctor *survey.Survey, proxy *remote.Proxy, log *slog.Logger) server.Config {
+	e := h.Engine
 	return server.Config{
 		Log:       log.With("component", "api"),
-		Container: h.Engine,
-		Exec:      h.Engine,
-		Files:     h.Engine,
+		Container: containerAPI{e.Creator, e.Lifecycle, e.Editor, e.Inspector, e.Attacher, e.Logs},
+		Exec:      e.Execs,
+		Files:     e.Filesystems,
 		Network:   networkAPI{h.Networks, h.Endpoints},
 		System:    systemAPI{h.System, h.Members, h.Events},
 		Cluster:   h.Members,

@@ -27,7 +27,7 @@ func (d *daemon) newBuilder(rt *ctrd.Runtime) images.Builder {
 		Log:  d.log.With("component", "builder"),
 		Host: builderHost{d, rt},
 		Runtime: func() (string, error) {
-			return ctrd.FindOCI(d.host.Engine.DefaultRuntime(rt.OCIRuntimes(context.Background())).Name)
+			return ctrd.FindOCI(d.host.Engine.Runtimes.DefaultRuntime(rt.OCIRuntimes(context.Background())).Name)
 		},
 		Worker: worker.Config{
 			Root:        filepath.Join(d.cfg.DataRoot, "builder"),

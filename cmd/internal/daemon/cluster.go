@@ -37,9 +37,12 @@ func (d *daemon) newProxy() *remote.Proxy {
 // handlers returns how this host serves and follows the other members.
 func (d *daemon) handlers() cluster.Handlers {
 	reporter := &overview.Reporter{
-		Root: d.cfg.DataRoot, Engine: containersWithInfo{d.host.Engine, d.host.System}, Stats: d.host.Engine.ContainerStats,
-		Paths: d.host.Members.Paths, Proxy: d.proxyReport, Recheck: d.host.Repairer.FindBlocks, Dropped: d.dropped.Dropped,
-		Logs:       d.host.Engine.LogUsage,
+		Root:   d.cfg.DataRoot,
+		Engine: containersWithInfo{d.host.Engine.Inspector, d.host.System},
+		Stats:  d.host.Engine.Inspector.ContainerStats,
+		Paths:  d.host.Members.Paths, Proxy: d.proxyReport, Recheck: d.host.Repairer.FindBlocks,
+		Dropped:    d.dropped.Dropped,
+		Logs:       d.host.Engine.Logs.LogUsage,
 		DiskHealth: d.diskHealth,
 		UnsafeRunc: func(ctx context.Context) string { return d.host.System.UnsafeRunc(ctx).Version },
 		Traffic:    d.edge.Traffic,
@@ -48,7 +51,10 @@ func (d *daemon) handlers() cluster.Handlers {
 	calls := slices.Concat(
 		d.images.Handlers(), d.mover.Handlers(), d.snapshotHost.Handlers(), d.survey.Handlers(), d.inUse.Handlers(),
 		rpc.Handlers{overview.Call.Handle(reporter.Serve), d.proxy.Handler(), d.imageGC.Handler()},
-		rpc.Handlers{logs.Serve(hostLogs{d.host.Engine, d.edge}), logs.ServeArchive(d.host.Engine.ArchivedLogs)},
+		rpc.Handlers{
+			logs.Serve(hostLogs{d.host.Engine.Logs, d.edge}),
+			logs.ServeArchive(d.host.Engine.Logs.ArchivedLogs),
+		},
 		rpc.Handlers{d.edge.Handler(), d.edge.TrafficHandler()},
 		d.oneOffs.host.Handlers(),
 		d.alertHandlers(),

@@ -6,6 +6,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cmd/internal/host"
+	"github.com/minictl/minictl/cmd/internal/host/engine"
 	"github.com/minictl/minictl/cmd/internal/monitor/alert"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor/survey"
 	"github.com/minictl/minictl/cmd/internal/transfer/move"
@@ -22,7 +23,9 @@ func TestWhatWorkersMayCall(t *testing.T) {
 		"overview/notice", // only makes a manager ask sooner, at a pace that the manager sets
 	}
 
-	calls := (&daemon{host: &host.Host{}, survey: &survey.Survey{}, mover: &move.Mover{}, alerts: &alert.Alerts{}}).handlers().Calls
+	emptyHost := &host.Host{Engine: &engine.Engine{}}
+	d := &daemon{host: emptyHost, survey: &survey.Survey{}, mover: &move.Mover{}, alerts: &alert.Alerts{}}
+	calls := d.handlers().Calls
 	for i, h := range calls {
 		want := rpc.Managers
 		if slices.Contains(open, h.Name) {

@@ -99,14 +99,14 @@ func Run(ctx context.Context, cfg config.Config, log *slog.Logger, reload func()
 		return err
 	}
 
-	limit := d.host.Engine.HaltTime() + haltMargin
+	limit := d.host.Engine.Lifecycle.HaltTime() + haltMargin
 	end.allow(limit)
 	if err := noteHalt(cfg.ExecRoot, limit); err != nil {
 		log.Warn("tell --halt how long to wait", "err", err)
 	}
 
 	// The sender of the signal retries the containers that fail to stop.
-	if err := d.host.Engine.Halt(context.WithoutCancel(ctx), false); err != nil {
+	if err := d.host.Engine.Lifecycle.Halt(context.WithoutCancel(ctx), false); err != nil {
 		log.Error("end all containers", "err", err)
 	}
 	return nil

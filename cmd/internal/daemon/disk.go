@@ -21,7 +21,7 @@ func (d *daemon) newImageGC(local *imagestore.Store) *imagegc.Collector {
 		Threshold: d.cfg.DiskThreshold,
 		RemoveContainer: func(ctx context.Context, id string) error {
 			const force, volumes = false, false
-			return d.host.Engine.ContainerRemove(ctx, id, force, volumes)
+			return d.host.Engine.Lifecycle.ContainerRemove(ctx, id, force, volumes)
 		},
 	}
 	if d.builder != nil {

@@ -54,19 +54,19 @@ func (d *daemon) proxyReport() overview.Proxy {
 
 // hostLogs serves the logs that managers may read on this host: the logs of its tasks, and the log of its proxy.
 type hostLogs struct {
-	engine *engine.Engine
-	edge   *supervisor.Supervisor
+	containers *engine.Logs
+	edge       *supervisor.Supervisor
 }
 
 // TaskLogs implements logs.Host. The special ID logs.Proxy selects the proxy's log.
 func (h hostLogs) TaskLogs(ctx context.Context, id string, o api.LogsOptions, w io.Writer) error {
 	if id != logs.Proxy {
-		return h.engine.TaskLogs(ctx, id, o, w)
+		return h.containers.TaskLogs(ctx, id, o, w)
 	}
 
 	containerID := h.edge.State().Container
 	if containerID == "" {
 		return nil // no proxy is running
 	}
-	return h.engine.ContainerLogs(ctx, containerID, o, w)
+	return h.containers.ContainerLogs(ctx, containerID, o, w)
 }

@@ -58,7 +58,7 @@ func (d *daemon) edgeSupervisorConfig(allocator *portmap.Allocator) supervisor.C
 			Version:     sync.OnceValues(embedded.EdgeVersion),
 			WriteRootFS: embedded.WriteEdge,
 		},
-		Containers:          containersWithEvents{d.host.Engine, d.host.Events},
+		Containers:          containersOf(d.host),
 		Images:              d.images,
 		Allocator:           allocator,
 		RestartingPublisher: d.restartingPublisher,

@@ -92,9 +92,9 @@ func halt(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 		if tried { // they have had their time
 			allow(haltMargin)
 		} else {
-			allow(d.host.Engine.HaltTime() + haltMargin)
+			allow(d.host.Engine.Lifecycle.HaltTime() + haltMargin)
 		}
-		err = d.host.Engine.Halt(ctx, tried)
+		err = d.host.Engine.Lifecycle.Halt(ctx, tried)
 	}
 	return errors.Join(err, d.close())
 }

@@ -27,7 +27,7 @@ func (d *daemon) newOneOffs() oneOffs {
 		host: &oneoff.Host{
 			Translator: agent.Translator{Images: d.images, NetworkName: d.networkName},
 			Log:        d.log.With("component", "oneoff"),
-			Containers: containersWithEvents{h.Engine, h.Events},
+			Containers: containersOf(h),
 			Volumes:    d.volumes,
 			Files:      files.Tasks{Dir: filepath.Join(d.cfg.ExecRoot, "oneoffs")},
 		},

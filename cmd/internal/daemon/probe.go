@@ -12,7 +12,7 @@ import (
 
 // hostProber returns the sender of requests to this host's replicas.
 func (d *daemon) hostProber() probe.Host {
-	return probe.Host{Inspect: d.host.Engine.ContainerInspect, EdgeAddress: d.host.Endpoints.EdgeAddress}
+	return probe.Host{Inspect: d.host.Engine.Inspector.ContainerInspect, EdgeAddress: d.host.Endpoints.EdgeAddress}
 }
 
 // probeHandlers returns the calls with which managers try this host's replicas, proxy and published ports.

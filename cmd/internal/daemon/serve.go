@@ -53,7 +53,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	d.services.Events(gctx, d.cluster.LocalStore.Kinds(), h.Members.PublishEvent)
 	for _, l := range d.api {
 		g.Go(func() error {
-			h.Engine.AwaitBoot(gctx)
+			h.Engine.Lifecycle.AwaitBoot(gctx)
 			return server.Serve(gctx, d.log.With("component", "api"), l, handler)
 		})
 	}
@@ -72,7 +72,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	})
 
 	if figures != nil {
-		g.Go(func() error { return counts.Run(gctx, containersWithEvents{h.Engine, h.Events}) })
+		g.Go(func() error { return counts.Run(gctx, containersOf(h)) })
 	}
 
 	g.Go(func() error {
@@ -122,7 +122,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	g.Go(func() error { return d.mover.Run(gctx) })
 	g.Go(func() error { return d.snapshotHost.CollectGarbage(gctx) })
 	g.Go(func() error {
-		h.Engine.AwaitBoot(gctx)
+		h.Engine.Lifecycle.AwaitBoot(gctx)
 		freeStartupGarbage(gctx)
 		return nil
 	})

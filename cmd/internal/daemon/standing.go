@@ -44,7 +44,7 @@ func (d *daemon) stopReplicas(ctx context.Context) {
 	replicas := slices.DeleteFunc(d.host.Containers.All(), func(c *inventory.Container) bool {
 		return !c.Status().Running() || !object.IsTaskContainer(c.Spec().Name, c.Spec().Config.Labels)
 	})
-	if err := d.host.Engine.StopAll(ctx, replicas); err != nil && ctx.Err() == nil {
+	if err := d.host.Engine.Lifecycle.StopAll(ctx, replicas); err != nil && ctx.Err() == nil {
 		d.log.Error("stop the replicas on this copy of a host", "err", err)
 	}
 }

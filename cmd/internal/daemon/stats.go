@@ -32,6 +32,8 @@ func (d *daemon) readOwnReport(ctx context.Context, request overview.Request) (o
 	defer cancel()
 	routes, err := d.edge.Counts(ctx)
 	lacksRoutes := err != nil || (report.Proxy.Wanted && !report.Proxy.Running)
-	d.recorder.Record(time.Now(), stats.Reading{Report: report, Routes: routes, LacksRoutes: lacksRoutes, OOMKills: d.host.Engine.OOMKills})
+	d.recorder.Record(time.Now(), stats.Reading{
+		Report: report, Routes: routes, LacksRoutes: lacksRoutes, OOMKills: d.host.Engine.Inspector.OOMKills,
+	})
 	return report, nil
 }

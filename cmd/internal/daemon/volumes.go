@@ -24,7 +24,7 @@ func (d *daemon) newMover() *move.Mover {
 		Store:      d.cluster.LocalStore.Store(),
 		Peers:      d.cluster.Peers,
 		Nodes:      d.host.Members,
-		Containers: d.host.Engine,
+		Containers: d.host.Engine.Inspector,
 		Volumes:    d.volumes,
 		Explain:    d.host.Quorum.Explain,
 		Images:     d.images,
@@ -42,7 +42,7 @@ func (d *daemon) buildSnapshots() (err error) {
 		Log:        d.log.With("component", "copies"),
 		Node:       func() string { return string(d.cluster.View.Self().ID) },
 		Peers:      d.cluster.Peers,
-		Containers: d.host.Engine,
+		Containers: snapshotContainers{d.host.Engine.Lifecycle, d.host.Engine.Inspector},
 		Volumes:    d.volumes,
 		Dir:        filepath.Join(d.cfg.DataRoot, "copies"),
 	})

@@ -187,7 +187,7 @@ func (h *Host) buildEndpoints() {
 		Balancer:   cfg.Balancer,
 		InConflict: h.Leases.InConflict,
 
-		ServingChanged: func(c *inventory.Container) { h.Engine.ServingChanged(c) },
+		ServingChanged: func(c *inventory.Container) { h.Engine.Inspector.ServingChanged(c) },
 		UpdateProxy:    func(ctx context.Context, networks []string) error { return h.Edge.RecordsChanged(ctx, networks) },
 	})
 
@@ -301,7 +301,7 @@ func (h *Host) buildCommands() {
 		Ingress:    h.Ingress,
 		DataPath:   h.DataPath,
 		Tunnel:     h.Tunnel,
-		Engine:     h.Engine,
+		Lifecycle:  h.Engine.Lifecycle,
 		Repairer:   h.Repairer,
 
 		CheckCopies: cfg.CheckCopies,
@@ -332,7 +332,7 @@ func (h *Host) buildCommands() {
 		Ingress:    h.Ingress,
 		Repairer:   h.Repairer,
 		Members:    h.Members,
-		Engine:     h.Engine,
+		OCI:        h.Engine.Runtimes,
 
 		ProxyWarnings: func() []string { return h.Edge.Warnings() },
 		IsFastPathOn: func(ctx context.Context) bool {

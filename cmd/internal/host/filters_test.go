@@ -28,7 +28,7 @@ func TestNamesAreFilteredByPatterns(t *testing.T) {
 		"^web": {"web1", "web2"}, "^/web": {"web1", "web2"}, "web": {"myweb", "web1", "web2"}, "^/?web[2-9]$": {"web2"}, "2": {"web2"}, "(": nil, "^web$": nil,
 	} {
 		f := api.Filters{"name": {pattern: true}}
-		list, err := h.Engine.ContainerList(t.Context(), api.ListOptions{All: true, Filters: f})
+		list, err := h.Engine.Inspector.ContainerList(t.Context(), api.ListOptions{All: true, Filters: f})
 		if err != nil {
 			t.Fatal(err)
 		}

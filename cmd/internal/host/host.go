@@ -95,7 +95,7 @@ func (h *Host) Restore(ctx context.Context) error {
 		return err
 	}
 
-	h.Engine.Restore(ctx)
+	h.Engine.Restorer.Restore(ctx)
 	if err := h.Ingress.Restore(ctx); err != nil {
 		h.log("ingress").Error("restore services' ports", "err", err)
 	}
@@ -121,7 +121,7 @@ func (h *Host) Restore(ctx context.Context) error {
 	})
 
 	h.Networks.Restored()
-	h.Engine.StartAtBoot()
+	h.Engine.Lifecycle.StartAtBoot()
 	h.background.Loop(h.Networks.RunPlugins)
 	h.background.Loop(h.Networks.RemoveOrphans)
 	h.background.Loop(h.Ingress.Run)
@@ -156,7 +156,7 @@ func (h *Host) load(ctx context.Context) error {
 // sweep removes what a crash between creating something and recording it has left.
 func (h *Host) sweep(ctx context.Context) error {
 	h.Networks.SweepEndpoints(ctx) // while their sandboxes exist
-	h.Engine.Sweep(ctx)
+	h.Engine.Restorer.Sweep(ctx)
 	h.Endpoints.SweepSandboxes()
 	h.Networks.Sweep(ctx)
 	if err := h.cfg.Firewall.Sync(ctx); err != nil {
@@ -203,7 +203,7 @@ func (h *Host) MembersChanged() {
 // Close stops the background work. Containers keep running, and the next daemon takes them over.
 func (h *Host) Close() {
 	h.background.Stop()
-	h.Engine.SaveHealth()
+	h.Engine.Health.SaveHealth()
 }
 
 func (h *Host) log(component string) *slog.Logger { return h.cfg.Log.With("component", component) }

@@ -20,13 +20,15 @@ const (
 )
 
 // admit asks whether a container may start on its storage, and waits while it is too early to tell.
-func (e *Engine) admit(ctx context.Context, s *container.Spec, terms volume.MountRequirements) (warnings []string, err error) {
+func (lc *Lifecycle) admit(
+	ctx context.Context, s *container.Spec, terms volume.MountRequirements,
+) (warnings []string, err error) {
 	deadline := time.Now().Add(admitTimeout)
 	for {
-		warnings, err = e.cfg.Volumes.Admit(ctx, s, terms)
+		warnings, err = lc.volumes.Admit(ctx, s, terms)
 		busy, isBusy := errors.AsType[*volume.BusyError](err)
 		isUndecided := isBusy && busy.Kind == volume.Undecided
-		if !isUndecided || e.halting.Load() || time.Now().After(deadline) || !wait.Sleep(ctx, admitPause) {
+		if !isUndecided || lc.halting.Load() || time.Now().After(deadline) || !wait.Sleep(ctx, admitPause) {
 			return warnings, err
 		}
 	}

@@ -11,13 +11,33 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/pkg/background"
 	"github.com/minictl/minictl/runtime/ctrd"
 )
 
+// Attacher connects clients to containers' standard streams and terminals.
+type Attacher struct {
+	background *background.Group
+	events     *eventlog.Feed
+	containers *inventory.Inventory
+
+	logs *Logs
+}
+
+func newAttacher(cfg Config, logs *Logs) *Attacher {
+	return &Attacher{
+		background: cfg.Background,
+		events:     cfg.Events,
+		containers: cfg.Containers,
+		logs:       logs,
+	}
+}
+
 // ContainerTTY reports whether a container's output is one raw stream.
-func (e *Engine) ContainerTTY(_ context.Context, ref string) (bool, error) {
-	c, err := e.cfg.Containers.Find(ref)
+func (a *Attacher) ContainerTTY(_ context.Context, ref string) (bool, error) {
+	c, err := a.containers.Find(ref)
 	if err != nil {
 		return false, err
 	}
@@ -25,8 +45,8 @@ func (e *Engine) ContainerTTY(_ context.Context, ref string) (bool, error) {
 }
 
 // ContainerAttach connects a client with a container's streams, now or as soon as it starts.
-func (e *Engine) ContainerAttach(ctx context.Context, ref string, opts api.AttachOptions) (api.Stream, error) {
-	c, err := e.cfg.Containers.Find(ref)
+func (a *Attacher) ContainerAttach(ctx context.Context, ref string, opts api.AttachOptions) (api.Stream, error) {
+	c, err := a.containers.Find(ref)
 	if err != nil {
 		return nil, err
 	}
@@ -40,26 +60,29 @@ func (e *Engine) ContainerAttach(ctx context.Context, ref string, opts api.Attac
 	}
 
 	o := ctrd.AttachOptions{Stdin: opts.Stdin && c.Spec().Config.OpenStdin, Stdout: opts.Stdout, Stderr: opts.Stderr}
-	e.event(c, events.ActionAttach)
+	publishEvent(a.events, c, events.ActionAttach)
 	var live api.Stream
 	switch {
 	case !opts.Stream:
 		live = emptyStream{}
 	default:
-		if live, err = e.liveStream(ctx, c, o, opts); err != nil {
+		if live, err = a.liveStream(ctx, c, o, opts); err != nil {
 			return nil, err
 		}
 	}
 
-	live = escapable(live, c.Spec().Config.Tty && opts.Stdin, keys, func() { e.event(c, events.ActionDetach) })
+	detached := func() { publishEvent(a.events, c, events.ActionDetach) }
+	live = escapable(live, c.Spec().Config.Tty && opts.Stdin, keys, detached)
 	if opts.Logs {
-		return e.withLogs(ctx, c, opts, live), nil
+		return a.withLogs(ctx, c, opts, live), nil
 	}
 	return live, nil
 }
 
 // liveStream attaches to the current run, or else to the next one.
-func (e *Engine) liveStream(ctx context.Context, c *inventory.Container, o ctrd.AttachOptions, opts api.AttachOptions) (api.Stream, error) {
+func (a *Attacher) liveStream(
+	ctx context.Context, c *inventory.Container, o ctrd.AttachOptions, opts api.AttachOptions,
+) (api.Stream, error) {
 	task, next := c.TaskOrNext(o)
 	if task == nil {
 		return next, nil
@@ -70,31 +93,35 @@ func (e *Engine) liveStream(ctx context.Context, c *inventory.Container, o ctrd.
 		if !errdefs.IsNotFound(err) && !task.Exited() {
 			return nil, err
 		}
-		s = e.endedStream(ctx, c, opts)
+		s = a.endedStream(ctx, c, opts)
 	}
 	return c.UntilExit(task, s), nil
 }
 
 // endedStream replays from the log the output of a run that has just ended, together with its shim.
-func (e *Engine) endedStream(ctx context.Context, c *inventory.Container, opts api.AttachOptions) api.Stream {
+func (a *Attacher) endedStream(ctx context.Context, c *inventory.Container, opts api.AttachOptions) api.Stream {
 	if opts.Logs || !opts.Stdout && !opts.Stderr {
 		return emptyStream{} // withLogs shows it
 	}
-	return e.loggedSince(ctx, c, opts, c.Began(), emptyStream{})
+	return a.loggedSince(ctx, c, opts, c.Began(), emptyStream{})
 }
 
 // withLogs returns a stream of the logged output followed by the live output.
-func (e *Engine) withLogs(ctx context.Context, c *inventory.Container, opts api.AttachOptions, live api.Stream) api.Stream {
-	return e.loggedSince(ctx, c, opts, time.Time{}, live)
+func (a *Attacher) withLogs(
+	ctx context.Context, c *inventory.Container, opts api.AttachOptions, live api.Stream,
+) api.Stream {
+	return a.loggedSince(ctx, c, opts, time.Time{}, live)
 }
 
-func (e *Engine) loggedSince(ctx context.Context, c *inventory.Container, opts api.AttachOptions, since time.Time, live api.Stream) api.Stream {
+func (a *Attacher) loggedSince(
+	ctx context.Context, c *inventory.Container, opts api.AttachOptions, since time.Time, live api.Stream,
+) api.Stream {
 	o := api.LogsOptions{Stdout: opts.Stdout, Stderr: opts.Stderr, Tail: "all"}
 	if !since.IsZero() {
 		o.Since = since.Format(time.RFC3339Nano)
 	}
 	pr, pw := io.Pipe()
-	e.cfg.Background.Go(func() { _ = pw.CloseWithError(e.ContainerLogs(ctx, c.ID, o, pw)) })
+	a.background.Go(func() { _ = pw.CloseWithError(a.logs.ContainerLogs(ctx, c.ID, o, pw)) })
 	return &loggedStream{Stream: live, both: io.MultiReader(pr, live), past: pr}
 }
 
@@ -126,8 +153,8 @@ func (emptyStream) CloseWrite() error { return nil }
 func (emptyStream) Close() error { return nil }
 
 // ContainerResize sets the terminal's size.
-func (e *Engine) ContainerResize(ctx context.Context, ref string, height, width uint32) error {
-	c, err := e.cfg.Containers.Find(ref)
+func (a *Attacher) ContainerResize(ctx context.Context, ref string, height, width uint32) error {
+	c, err := a.containers.Find(ref)
 	if err != nil {
 		return err
 	}

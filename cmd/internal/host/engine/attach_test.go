@@ -21,12 +21,14 @@ func TestWrongDetachKeysAreRefusedBeforeAnythingIsAttached(t *testing.T) {
 	h := hosttest.New(t, memstore.New(), "a")
 	ctr := h.AddContainer(t, "tty")
 	ctr.Spec().Config.Tty, ctr.Spec().Config.OpenStdin = true, true
-	_, err := h.Engine.ContainerAttach(t.Context(), "tty", api.AttachOptions{Stream: true, Stdin: true, Stdout: true, DetachKeys: "ctrl-nothing"})
+	attach := api.AttachOptions{Stream: true, Stdin: true, Stdout: true, DetachKeys: "ctrl-nothing"}
+	_, err := h.Engine.Attacher.ContainerAttach(t.Context(), "tty", attach)
 	if !errdefs.IsInvalidArgument(err) || ctr.EarlyClients() > 0 {
 		t.Errorf("attach: %v, %d wait for the start", err, ctr.EarlyClients())
 	}
 	ctr.Edit(func(s *state.Status) { s.State = mobycontainer.StateRunning })
-	if _, err := h.Engine.ExecCreate(t.Context(), "tty", mobycontainer.ExecCreateRequest{Cmd: []string{"sh"}, Tty: true, DetachKeys: "ctrl-nothing"}); !errdefs.IsInvalidArgument(err) {
+	exec := mobycontainer.ExecCreateRequest{Cmd: []string{"sh"}, Tty: true, DetachKeys: "ctrl-nothing"}
+	if _, err := h.Engine.Execs.ExecCreate(t.Context(), "tty", exec); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("exec: %v", err)
 	}
 }
@@ -37,7 +39,7 @@ func TestAttachBetweenTwoRuns(t *testing.T) {
 	ctr := h.AddContainer(t, "once")
 	ctr.SetTask(&ctrd.Task{}) // its shim is gone
 	ctr.Edit(func(s *state.Status) { s.State = mobycontainer.StateExited })
-	s, err := h.Engine.ContainerAttach(t.Context(), "once", api.AttachOptions{Stream: true, Stdout: true})
+	s, err := h.Engine.Attacher.ContainerAttach(t.Context(), "once", api.AttachOptions{Stream: true, Stdout: true})
 	if err != nil || ctr.EarlyClients() != 1 {
 		t.Fatalf("attach: %v, %d wait for the start", err, ctr.EarlyClients())
 	}
@@ -56,7 +58,7 @@ func TestAttachAfterTheEnd(t *testing.T) {
 	}
 	after := time.Now()
 	ctr.Edit(func(s *state.Status) { s.StartedAt = after.Add(time.Minute) }) // a start is noted when it has succeeded
-	w, err := logs.NewWriter(h.Engine.LogDir(ctr.ID), logs.Limits{}, nil)
+	w, err := logs.NewWriter(h.Engine.Logs.LogDir(ctr.ID), logs.Limits{}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +77,7 @@ func TestAttachAfterTheEnd(t *testing.T) {
 		{api.AttachOptions{Stdout: true}, "\x01\x00\x00\x00\x00\x00\x00\x04out\n"}, {api.AttachOptions{Stderr: true}, "\x02\x00\x00\x00\x00\x00\x00\x04err\n"},
 		{api.AttachOptions{Stdin: true}, ""}, {api.AttachOptions{Stdout: true, Logs: true}, ""},
 	} {
-		s := h.Engine.EndedStream(t.Context(), ctr, c.opts)
+		s := h.Engine.Attacher.EndedStream(t.Context(), ctr, c.opts)
 		got, err := io.ReadAll(s)
 		if string(got) != c.want || err != nil {
 			t.Errorf("%+v: %q, %v, want %q", c.opts, got, err, c.want)

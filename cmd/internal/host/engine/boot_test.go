@@ -10,7 +10,7 @@ func TestAwaitBoot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		waited := func(starts ...<-chan struct{}) time.Duration {
 			began := time.Now()
-			(&Engine{booting: starts}).AwaitBoot(t.Context())
+			(&Lifecycle{booting: starts}).AwaitBoot(t.Context())
 			return time.Since(began)
 		}
 

@@ -24,13 +24,13 @@ import (
 )
 
 // ContainerChanges lists a container's changes to its image's files, without the mount points that every start creates.
-func (e *Engine) ContainerChanges(ctx context.Context, ref string) ([]mobycontainer.FilesystemChange, error) {
-	ctr, err := e.cfg.Containers.Find(ref)
+func (fsys *Filesystems) ContainerChanges(ctx context.Context, ref string) ([]mobycontainer.FilesystemChange, error) {
+	ctr, err := fsys.containers.Find(ref)
 	if err != nil {
 		return nil, err
 	}
 
-	changes, err := e.cfg.Files.Changes(ctx, ctr.ID, madeForMounts)
+	changes, err := fsys.files.Changes(ctx, ctr.ID, madeForMounts)
 	if err != nil {
 		return nil, err
 	}
@@ -56,8 +56,8 @@ func madeForMounts(path string) bool {
 }
 
 // ContainerCommit creates an image from a container, which is paused meanwhile if o.Pause is set.
-func (e *Engine) ContainerCommit(ctx context.Context, ref string, o api.CommitOptions) (_ string, err error) {
-	c, err := e.cfg.Containers.Find(ref)
+func (fsys *Filesystems) ContainerCommit(ctx context.Context, ref string, o api.CommitOptions) (_ string, err error) {
+	c, err := fsys.containers.Find(ref)
 	if err != nil {
 		return "", err
 	}
@@ -83,14 +83,14 @@ func (e *Engine) ContainerCommit(ctx context.Context, ref string, o api.CommitOp
 		defer resume()
 	}
 
-	id, err := e.cfg.Files.Commit(ctx, c.ID, spec.ImageID, imagestore.CommitOptions{
+	id, err := fsys.files.Commit(ctx, c.ID, spec.ImageID, imagestore.CommitOptions{
 		Name: o.Ref, Author: o.Author, Comment: o.Comment, CreatedBy: strings.Join(spec.Config.Cmd, " "), Config: config,
 	})
 	if err != nil {
 		return "", err
 	}
 
-	e.event(c, events.ActionCommit, "comment", o.Comment, "imageID", id, "imageRef", o.Ref)
+	publishEvent(fsys.events, c, events.ActionCommit, "comment", o.Comment, "imageID", id, "imageRef", o.Ref)
 	return id, nil
 }
 

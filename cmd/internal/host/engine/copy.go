@@ -18,19 +18,44 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/runtime/archive"
 	"github.com/minictl/minictl/runtime/container"
 )
 
+// Filesystems reads and writes containers' files, for cp, export, diff and commit. It also passes a replica's writable
+// layer on to the replica's next container.
+type Filesystems struct {
+	events     *eventlog.Feed
+	containers *inventory.Inventory
+	volumes    *volumes.Volumes
+	files      Files
+
+	mounter *mounter
+	users   *userCache
+}
+
+func newFilesystems(cfg Config, mounter *mounter, users *userCache) *Filesystems {
+	return &Filesystems{
+		events:     cfg.Events,
+		containers: cfg.Containers,
+		volumes:    cfg.Volumes,
+		files:      cfg.Files,
+		mounter:    mounter,
+		users:      users,
+	}
+}
+
 // ContainerStatPath describes one path of a container.
-func (e *Engine) ContainerStatPath(ctx context.Context, ref, path string) (mobycontainer.PathStat, error) {
-	c, err := e.cfg.Containers.Find(ref)
+func (fsys *Filesystems) ContainerStatPath(ctx context.Context, ref, path string) (mobycontainer.PathStat, error) {
+	c, err := fsys.containers.Find(ref)
 	if err != nil {
 		return mobycontainer.PathStat{}, err
 	}
 	var out mobycontainer.PathStat
-	err = e.files(ctx, c, path, func(root *archive.Root) (err error) {
+	err = fsys.withRoot(ctx, c, path, func(root *archive.Root) (err error) {
 		out, err = statPath(root, ref, path)
 		return err
 	})
@@ -57,14 +82,16 @@ func pathError(err error, ref, path string) error {
 }
 
 // ContainerArchive writes a path of a container as a tar archive. Once the path is found, it calls begin for the writer.
-func (e *Engine) ContainerArchive(ctx context.Context, ref, path string, begin func(mobycontainer.PathStat) io.Writer) error {
-	c, err := e.cfg.Containers.Find(ref)
+func (fsys *Filesystems) ContainerArchive(
+	ctx context.Context, ref, path string, begin func(mobycontainer.PathStat) io.Writer,
+) error {
+	c, err := fsys.containers.Find(ref)
 	if err != nil {
 		return err
 	}
 
 	clean := archive.Clean(path)
-	err = e.files(ctx, c, path, func(root *archive.Root) error {
+	err = fsys.withRoot(ctx, c, path, func(root *archive.Root) error {
 		st, err := statPath(root, ref, path)
 		if err != nil {
 			return err
@@ -72,20 +99,22 @@ func (e *Engine) ContainerArchive(ctx context.Context, ref, path string, begin f
 		return root.Pack(ctx, begin(st), clean, archive.PackOptions{Name: archive.ArchiveName(clean)})
 	})
 	if err == nil {
-		e.event(c, events.ActionArchivePath)
+		publishEvent(fsys.events, c, events.ActionArchivePath)
 	}
 	return err
 }
 
 // ContainerExtract unpacks a tar archive into a directory of a container.
-func (e *Engine) ContainerExtract(ctx context.Context, ref, path string, o api.ExtractOptions, r io.Reader) error {
-	c, err := e.cfg.Containers.Find(ref)
+func (fsys *Filesystems) ContainerExtract(
+	ctx context.Context, ref, path string, o api.ExtractOptions, r io.Reader,
+) error {
+	c, err := fsys.containers.Find(ref)
 	if err != nil {
 		return err
 	}
 
 	spec := c.Spec()
-	done, err := e.cfg.Volumes.Borrow(&spec)
+	done, err := fsys.volumes.Borrow(&spec)
 	if err != nil {
 		return err
 	}
@@ -93,12 +122,12 @@ func (e *Engine) ContainerExtract(ctx context.Context, ref, path string, o api.E
 
 	unpack := archive.UnpackOptions{KeepKind: o.NoOverwriteDirNonDir}
 	if o.CopyUIDGID {
-		if unpack.Owner, err = e.owner(ctx, c); err != nil {
+		if unpack.Owner, err = fsys.owner(ctx, c); err != nil {
 			return err
 		}
 	}
 
-	err = e.files(ctx, c, path, func(root *archive.Root) error {
+	err = fsys.withRoot(ctx, c, path, func(root *archive.Root) error {
 		// The trailing slash follows a final symlink: the archive goes into the directory that it points to.
 		if _, err := root.Stat(archive.Clean(path + "/")); err != nil {
 			if errors.Is(err, unix.ENOTDIR) {
@@ -112,13 +141,13 @@ func (e *Engine) ContainerExtract(ctx context.Context, ref, path string, o api.E
 		return apierror.Forbidden("container rootfs or the mounted volume is marked read-only: %v", err)
 	}
 	if err == nil {
-		e.event(c, events.ActionExtractToDir)
+		publishEvent(fsys.events, c, events.ActionExtractToDir)
 	}
 	return err
 }
 
 // owner returns the container's user, or nil if it has none set.
-func (e *Engine) owner(ctx context.Context, c *inventory.Container) (*archive.Owner, error) {
+func (fsys *Filesystems) owner(ctx context.Context, c *inventory.Container) (*archive.Owner, error) {
 	spec := c.Spec()
 	if spec.Config.User == "" {
 		return nil, nil
@@ -127,27 +156,29 @@ func (e *Engine) owner(ctx context.Context, c *inventory.Container) (*archive.Ow
 		c.Op.Lock() // its root is mounted for a moment, which a start must not do at the same time
 		defer c.Op.Unlock()
 	}
-	u, _, err := e.user(ctx, &spec)
+	u, _, err := fsys.users.lookup(ctx, &spec)
 	if err != nil {
 		return nil, err
 	}
 	return &archive.Owner{UID: int(u.UID), GID: int(u.GID)}, nil
 }
 
-// files calls fn with a container's root: the process's view if it is running, else its layer with its mounts.
+// withRoot calls fn with a container's root: the process's view if it is running, else its layer with its mounts.
 // A stopped container cannot be started meanwhile. fn works on path, so the mounts above and below that must answer.
-func (e *Engine) files(ctx context.Context, c *inventory.Container, path string, fn func(*archive.Root) error) error {
+func (fsys *Filesystems) withRoot(
+	ctx context.Context, c *inventory.Container, path string, fn func(*archive.Root) error,
+) error {
 	within := func(inner, outer string) bool { return outer == "/" || strings.HasPrefix(inner+"/", outer+"/") }
 	path = filepath.Join("/", path)
 	apart := func(m container.Mount) bool {
 		return c.Status().Running() && !within(path, m.Target) && !within(m.Target, path)
 	}
-	if err := e.cfg.Volumes.Reach(slices.DeleteFunc(slices.Clone(c.Spec().Mounts), apart)...); err != nil {
+	if err := fsys.volumes.Reach(slices.DeleteFunc(slices.Clone(c.Spec().Mounts), apart)...); err != nil {
 		return err
 	}
 
 	if st := c.Status(); st.Running() {
-		err := e.cfg.Files.ProcessFiles(c.ID, st.Pid, fn)
+		err := fsys.files.ProcessFiles(c.ID, st.Pid, fn)
 		if !errdefs.IsUnavailable(err) {
 			return err
 		}
@@ -165,24 +196,25 @@ func (e *Engine) files(ctx context.Context, c *inventory.Container, path string,
 	case c.Removed():
 		return apierror.NoSuchContainer(c.ID)
 	case st.Running():
-		return e.cfg.Files.ProcessFiles(c.ID, st.Pid, fn)
+		return fsys.files.ProcessFiles(c.ID, st.Pid, fn)
 	}
 
-	defer e.unpinSubpaths(c.ID)
-	binds, err := e.bindsOf(spec)
+	defer fsys.mounter.unpinSubpaths(c.ID)
+	binds, err := fsys.mounter.bindsOf(spec)
 	if err != nil {
 		return err
 	}
-	return e.cfg.Files.StoppedFiles(ctx, c.ID, binds, spec.HostConfig.ReadonlyRootfs, fn)
+	return fsys.files.StoppedFiles(ctx, c.ID, binds, spec.HostConfig.ReadonlyRootfs, fn)
 }
 
 // bindsOf returns the bind mounts that a start would make, without a task's secrets and configs, which have gone with its end.
-func (e *Engine) bindsOf(s container.Spec) ([]specs.Mount, error) {
+func (mt *mounter) bindsOf(s container.Spec) ([]specs.Mount, error) {
 	s.Mounts = slices.DeleteFunc(slices.Clone(s.Mounts), func(m container.Mount) bool {
-		return m.Type == mount.TypeBind && strings.HasPrefix(m.Source, filepath.Clean(e.cfg.ExecRoot)+"/") && absent(m.Source)
+		inExecRoot := strings.HasPrefix(m.Source, filepath.Clean(mt.execRoot)+"/")
+		return m.Type == mount.TypeBind && inExecRoot && absent(m.Source)
 	})
 
-	mounts, err := e.userMounts(&s)
+	mounts, err := mt.userMounts(&s)
 	if err != nil {
 		return nil, err
 	}
@@ -190,8 +222,8 @@ func (e *Engine) bindsOf(s container.Spec) ([]specs.Mount, error) {
 }
 
 // ContainerExport writes a container's whole root file system as a tar.
-func (e *Engine) ContainerExport(ctx context.Context, ref string, w io.Writer) error {
-	c, err := e.cfg.Containers.Find(ref)
+func (fsys *Filesystems) ContainerExport(ctx context.Context, ref string, w io.Writer) error {
+	c, err := fsys.containers.Find(ref)
 	if err != nil {
 		return err
 	}
@@ -199,9 +231,9 @@ func (e *Engine) ContainerExport(ctx context.Context, ref string, w io.Writer) e
 		c.Op.Lock()
 		defer c.Op.Unlock()
 	}
-	if err := e.cfg.Files.Export(ctx, c.ID, w); err != nil {
+	if err := fsys.files.Export(ctx, c.ID, w); err != nil {
 		return err
 	}
-	e.event(c, events.ActionExport)
+	publishEvent(fsys.events, c, events.ActionExport)
 	return nil
 }

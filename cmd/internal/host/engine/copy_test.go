@@ -42,7 +42,7 @@ func TestFilesOfAnEndedTask(t *testing.T) {
 		}
 	})
 
-	_, err := h.Engine.ContainerStatPath(t.Context(), "db", "/data")
+	_, err := h.Engine.Filesystems.ContainerStatPath(t.Context(), "db", "/data")
 	if err != nil || !slices.Contains(files.targets, "/data") || slices.Contains(files.targets, "/run/secrets/key") {
 		t.Errorf("it has binds at %v: %v", files.targets, err)
 	}
@@ -50,7 +50,7 @@ func TestFilesOfAnEndedTask(t *testing.T) {
 	if err := os.Remove(data); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := h.Engine.ContainerStatPath(t.Context(), "db", "/data"); !errdefs.IsInvalidArgument(err) {
+	if _, err := h.Engine.Filesystems.ContainerStatPath(t.Context(), "db", "/data"); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("without a directory of the user's: %v", err)
 	}
 }

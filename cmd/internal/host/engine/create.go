@@ -16,10 +16,14 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
 	"github.com/minictl/minictl/cmd/internal/host/network/endpoints"
+	"github.com/minictl/minictl/cmd/internal/host/network/leases"
 	"github.com/minictl/minictl/cmd/internal/host/network/ports"
 	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
 	"github.com/minictl/minictl/cmd/internal/pkg/undo"
 	"github.com/minictl/minictl/runtime/container"
@@ -27,11 +31,47 @@ import (
 	"github.com/minictl/minictl/runtime/oci"
 )
 
+// Creator validates requests for new containers, and creates the containers.
+type Creator struct {
+	nodeName   string
+	host       oci.Host
+	defaultLog mobycontainer.LogConfig
+	defaults   func() container.Defaults
+	events     *eventlog.Feed
+	state      *state.DB
+	containers *inventory.Inventory
+	volumes    *volumes.Volumes
+	leases     *leases.Leases
+	names      *discovery.Names
+	runtime    Runtime
+	images     Images
+
+	mounter *mounter
+}
+
+func newCreator(cfg Config, mounter *mounter) *Creator {
+	return &Creator{
+		nodeName:   cfg.NodeName,
+		host:       cfg.Host,
+		defaultLog: cfg.DefaultLog,
+		defaults:   cfg.Defaults,
+		events:     cfg.Events,
+		state:      cfg.State,
+		containers: cfg.Containers,
+		volumes:    cfg.Volumes,
+		leases:     cfg.Leases,
+		names:      cfg.Names,
+		runtime:    cfg.Runtime,
+		images:     cfg.Images,
+		mounter:    mounter,
+	}
+}
+
 // ContainerCreate creates a container without starting it. req.Config must not be nil.
-func (e *Engine) ContainerCreate(
+func (cr *Creator) ContainerCreate(
 	ctx context.Context, name string, o api.CreateOptions, req mobycontainer.CreateRequest,
 ) (resp mobycontainer.CreateResponse, err error) {
-	img, err := e.cfg.Images.Image(ctx, req.Config.Image)
+	img, err := cr.images.Image(ctx, req.Config.Image)
 	if err != nil {
 		return resp, err
 	}
@@ -40,29 +80,29 @@ func (e *Engine) ContainerCreate(
 		return resp, err
 	}
 
-	spec, warnings, err := e.newSpec(name, o, req, img)
+	spec, warnings, err := cr.newSpec(name, o, req, img)
 	if err != nil {
 		return resp, err
 	}
 
-	if err := pickOCI(spec.HostConfig, e.cfg.Runtime.OCIRuntimes(ctx)); err != nil {
+	if err := pickOCI(spec.HostConfig, cr.runtime.OCIRuntimes(ctx)); err != nil {
 		return resp, err
 	}
 	if o.FlatReadOnly {
 		container.FlattenReadOnly(spec.Mounts)
 	}
 
-	c, err := e.cfg.Containers.Add(spec)
+	c, err := cr.containers.Add(spec)
 	if err != nil {
 		return resp, err
 	}
 	defer c.Op.Unlock()
 
-	if err := e.create(ctx, c, spec); err != nil {
+	if err := cr.create(ctx, c, spec); err != nil {
 		return resp, err
 	}
 
-	e.event(c, events.ActionCreate)
+	publishEvent(cr.events, c, events.ActionCreate)
 	warnings = append(warnings, oci.Warnings(spec.HostConfig)...)
 	if odd := image.ForeignPlatform(img); odd != "" && o.Platform == "" {
 		warnings = append(warnings, odd)
@@ -71,10 +111,10 @@ func (e *Engine) ContainerCreate(
 }
 
 // create gives a new container its volumes, addresses, directory, snapshot and record, or removes it again. c.Op must be held.
-func (e *Engine) create(ctx context.Context, c *inventory.Container, spec *container.Spec) (err error) {
+func (cr *Creator) create(ctx context.Context, c *inventory.Container, spec *container.Spec) (err error) {
 	var u undo.Steps
 	u.Add(func(context.Context) {
-		e.cfg.Containers.Remove(c)
+		cr.containers.Remove(c)
 		c.MarkRemoved()
 	})
 	defer func() {
@@ -83,12 +123,12 @@ func (e *Engine) create(ctx context.Context, c *inventory.Container, spec *conta
 		}
 	}()
 
-	if err := e.cfg.Volumes.Take(spec, &u); err != nil {
+	if err := cr.volumes.Take(spec, &u); err != nil {
 		return err
 	}
 
 	for _, key := range spec.NetworkOrder {
-		if err := e.cfg.Leases.Request(ctx, spec, key, &u); err != nil {
+		if err := cr.leases.Request(ctx, spec, key, &u); err != nil {
 			return err
 		}
 	}
@@ -97,39 +137,43 @@ func (e *Engine) create(ctx context.Context, c *inventory.Container, spec *conta
 		return err
 	}
 
-	u.Add(func(context.Context) { _ = os.RemoveAll(e.cfg.Containers.Dir(c.ID)) })
-	if err := os.MkdirAll(e.cfg.Containers.Dir(c.ID), 0o710); err != nil {
+	u.Add(func(context.Context) { _ = os.RemoveAll(cr.containers.Dir(c.ID)) })
+	if err := os.MkdirAll(cr.containers.Dir(c.ID), 0o710); err != nil {
 		return fmt.Errorf("make container's directory: %w", err)
 	}
 
 	labels := map[string]string{"minictl/name": spec.Name}
-	u.Add(func(ctx context.Context) { _ = e.cfg.Runtime.Remove(ctx, c.ID) })
-	if err := errors.Join(failpoint.Step("create-snapshot"), e.cfg.Runtime.Create(ctx, c.ID, spec.ImageID, labels)); err != nil {
+	u.Add(func(ctx context.Context) { _ = cr.runtime.Remove(ctx, c.ID) })
+	err = errors.Join(failpoint.Step("create-snapshot"), cr.runtime.Create(ctx, c.ID, spec.ImageID, labels))
+	if err != nil {
 		return err
 	}
-	if err := errors.Join(failpoint.Step("create-volumes"), e.cfg.Volumes.Fill(ctx, spec)); err != nil {
+	if err := errors.Join(failpoint.Step("create-volumes"), cr.volumes.Fill(ctx, spec)); err != nil {
 		return err
 	}
 
-	u.Add(func(context.Context) { _ = e.cfg.State.Delete(state.Containers, c.ID) })
-	if err := errors.Join(e.cfg.State.Add(state.Containers, c.ID, c.Record()), failpoint.Step("create-state")); err != nil {
+	u.Add(func(context.Context) { _ = cr.state.Delete(state.Containers, c.ID) })
+	err = errors.Join(cr.state.Add(state.Containers, c.ID, c.Record()), failpoint.Step("create-state"))
+	if err != nil {
 		return fmt.Errorf("keep container: %w", err)
 	}
 	return nil
 }
 
 // newSpec turns a request into the stored spec. The warnings are about limits that this kernel lacks.
-func (e *Engine) newSpec(name string, o api.CreateOptions, req mobycontainer.CreateRequest, img image.Image) (*container.Spec, []string, error) {
+func (cr *Creator) newSpec(
+	name string, o api.CreateOptions, req mobycontainer.CreateRequest, img image.Image,
+) (*container.Spec, []string, error) {
 	c, h := req.Config, req.HostConfig
 	if h == nil {
 		h = &mobycontainer.HostConfig{}
 	}
 
-	if h.CgroupnsMode == "" && !e.cfg.Host.CgroupV2 && (h.Privileged || o.HostCgroupns) {
+	if h.CgroupnsMode == "" && !cr.host.CgroupV2 && (h.Privileged || o.HostCgroupns) {
 		h.CgroupnsMode = mobycontainer.CgroupnsModeHost // whatever the daemon's default: such containers expect to see the host's cgroups
 	}
 
-	warnings, err := e.completeConfig(c, h, img)
+	warnings, err := cr.completeConfig(c, h, img)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -143,15 +187,15 @@ func (e *Engine) newSpec(name string, o api.CreateOptions, req mobycontainer.Cre
 		Platform: "linux", Config: c, HostConfig: h,
 	}
 	endpoints.InferMode(h, req.NetworkingConfig)
-	if err := e.resolveNamespaces(s); err != nil {
+	if err := cr.resolveNamespaces(s); err != nil {
 		return nil, nil, err
 	}
-	if err := e.cfg.Names.ResolveLinks(s); err != nil {
+	if err := cr.names.ResolveLinks(s); err != nil {
 		return nil, nil, err
 	}
 
 	container.FillResources(&h.Resources)
-	oci.Fill(h, e.cfg.Host)
+	oci.Fill(h, cr.host)
 	if _, err := container.NewLog(s); err != nil {
 		return nil, nil, err
 	}
@@ -159,14 +203,16 @@ func (e *Engine) newSpec(name string, o api.CreateOptions, req mobycontainer.Cre
 		return nil, nil, err
 	}
 
-	if err := e.resolveMounts(s); err != nil {
+	if err := cr.mounter.resolveMounts(s); err != nil {
 		return nil, nil, err
 	}
 	return s, warnings, endpoints.SetNetworks(s, req.NetworkingConfig, o.NetworkOrder)
 }
 
 // completeConfig merges the image's and the daemon's defaults into a request, and validates the result.
-func (e *Engine) completeConfig(c *mobycontainer.Config, h *mobycontainer.HostConfig, img image.Image) ([]string, error) {
+func (cr *Creator) completeConfig(
+	c *mobycontainer.Config, h *mobycontainer.HostConfig, img image.Image,
+) ([]string, error) {
 	if err := cmp.Or(container.ValidateShared(c, h), container.ValidateEnv(c.Env)); err != nil { // before the image's settings are merged in
 		return nil, err
 	}
@@ -184,8 +230,8 @@ func (e *Engine) completeConfig(c *mobycontainer.Config, h *mobycontainer.HostCo
 	}
 
 	container.ReplaceNVIDIARuntime(c, h)
-	container.DefaultLog(&h.LogConfig, e.cfg.DefaultLog)
-	e.cfg.Defaults().Fill(c, h)
+	container.DefaultLog(&h.LogConfig, cr.defaultLog)
+	cr.defaults().Fill(c, h)
 	if err := container.Validate(c, h); err != nil {
 		return nil, err
 	}
@@ -193,10 +239,10 @@ func (e *Engine) completeConfig(c *mobycontainer.Config, h *mobycontainer.HostCo
 		return nil, err
 	}
 
-	if err := errors.Join(oci.ValidateDevices(h), oci.ValidateHost(h, e.cfg.Host)); err != nil {
+	if err := errors.Join(oci.ValidateDevices(h), oci.ValidateHost(h, cr.host)); err != nil {
 		return nil, err
 	}
-	warnings := oci.DropMissing(&h.Resources, e.cfg.Host)
+	warnings := oci.DropMissing(&h.Resources, cr.host)
 
 	if len(c.Entrypoint)+len(c.Cmd) == 0 {
 		return nil, apierror.Invalid("no command specified")
@@ -205,10 +251,10 @@ func (e *Engine) completeConfig(c *mobycontainer.Config, h *mobycontainer.HostCo
 }
 
 // resolveNamespaces checks the containers whose namespaces s joins, and sets its hostname and network mode accordingly.
-func (e *Engine) resolveNamespaces(s *container.Spec) error {
+func (cr *Creator) resolveNamespaces(s *container.Spec) error {
 	c, h := s.Config, s.HostConfig
 	if h.NetworkMode.IsContainer() {
-		owner, err := e.cfg.Containers.NetworkOwner(s)
+		owner, err := cr.containers.NetworkOwner(s)
 		if err != nil {
 			return apierror.Invalid("%v", err) // a 404 would make clients pull the image
 		}
@@ -219,7 +265,7 @@ func (e *Engine) resolveNamespaces(s *container.Spec) error {
 		if ref == "" {
 			continue
 		}
-		if _, err := e.cfg.Containers.Find(ref); err != nil {
+		if _, err := cr.containers.Find(ref); err != nil {
 			return apierror.Invalid("%v", err) // as above
 		}
 	}
@@ -227,7 +273,7 @@ func (e *Engine) resolveNamespaces(s *container.Spec) error {
 	if c.Hostname == "" {
 		c.Hostname = s.Short()
 		if h.NetworkMode.IsHost() || h.UTSMode.IsHost() {
-			c.Hostname = e.cfg.NodeName
+			c.Hostname = cr.nodeName
 		}
 	}
 	if c.NetworkDisabled {
@@ -241,8 +287,8 @@ func (e *Engine) resolveNamespaces(s *container.Spec) error {
 }
 
 // ContainerRename renames a container. If it is running, the new name resolves on every host on return.
-func (e *Engine) ContainerRename(ctx context.Context, ref, name string) error {
-	c, err := e.cfg.Containers.Find(ref)
+func (e *Editor) ContainerRename(ctx context.Context, ref, name string) error {
+	c, err := e.containers.Find(ref)
 	if err != nil {
 		return err
 	}
@@ -263,10 +309,10 @@ func (e *Engine) ContainerRename(ctx context.Context, ref, name string) error {
 		return apierror.Invalid("Renaming a container with the same name as its current name")
 	}
 
-	if err := e.cfg.Containers.Rename(c, name); err != nil {
+	if err := e.containers.Rename(c, name); err != nil {
 		return err
 	}
-	e.cfg.Endpoints.Renamed(ctx, c, old)
-	e.event(c, events.ActionRename, "oldName", "/"+old)
+	e.endpoints.Renamed(ctx, c, old)
+	publishEvent(e.events, c, events.ActionRename, "oldName", "/"+old)
 	return nil
 }

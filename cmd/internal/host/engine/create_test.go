@@ -24,7 +24,7 @@ func TestRenameOfAContainerThatIsRemovedMeanwhile(t *testing.T) {
 	h := hosttest.New(t, memstore.New(), "a")
 	ctr := h.AddContainer(t, "old")
 	ctr.MarkRemoved() // as a client sees it that found the container and then waited for its lock
-	if err := h.Engine.ContainerRename(t.Context(), "old", "new"); !errdefs.IsNotFound(err) {
+	if err := h.Engine.Editor.ContainerRename(t.Context(), "old", "new"); !errdefs.IsNotFound(err) {
 		t.Errorf("rename: %v", err)
 	}
 	if ctr, err := h.Containers.Find("new"); !errdefs.IsNotFound(err) {
@@ -64,7 +64,8 @@ func TestContainerThatIsBeingMade(t *testing.T) {
 	h.Reconfigure(t, func(cfg *host.Config) { cfg.Runtime, cfg.Images = rt, anyImage{} })
 	made := make(chan error, 1)
 	go func() {
-		_, err := h.Engine.ContainerCreate(t.Context(), "web", api.CreateOptions{}, mobycontainer.CreateRequest{Config: &mobycontainer.Config{Image: "busybox"}})
+		req := mobycontainer.CreateRequest{Config: &mobycontainer.Config{Image: "busybox"}}
+		_, err := h.Engine.Creator.ContainerCreate(t.Context(), "web", api.CreateOptions{}, req)
 		made <- err
 	}()
 
@@ -78,7 +79,7 @@ func TestContainerThatIsBeingMade(t *testing.T) {
 		ctr.Op.Unlock()
 	}
 
-	removed, err := h.Engine.ContainerWait(t.Context(), "web", mobycontainer.WaitConditionRemoved)
+	removed, err := h.Engine.Lifecycle.ContainerWait(t.Context(), "web", mobycontainer.WaitConditionRemoved)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,7 +91,7 @@ func TestContainerThatIsBeingMade(t *testing.T) {
 	if len(removed) != 1 {
 		t.Error("who waits for its end waits for ever")
 	}
-	if _, err := h.Engine.ContainerStart(t.Context(), "web"); !errdefs.IsNotFound(err) {
+	if _, err := h.Engine.Lifecycle.ContainerStart(t.Context(), "web"); !errdefs.IsNotFound(err) {
 		t.Errorf("start: %v", err)
 	}
 
@@ -124,7 +125,8 @@ func TestRefusedAtCreate(t *testing.T) {
 		"invalid CPU shares (-1): value must be a positive integer":      {Resources: mobycontainer.Resources{CPUShares: -1}},
 		"invalid volume specification: 'a:b:c:d': want [SOURCE:]TARGET[": {Binds: []string{"a:b:c:d"}},
 	} {
-		_, err := e.Engine.ContainerCreate(t.Context(), "web", api.CreateOptions{}, mobycontainer.CreateRequest{Config: &mobycontainer.Config{Image: "busybox"}, HostConfig: h})
+		req := mobycontainer.CreateRequest{Config: &mobycontainer.Config{Image: "busybox"}, HostConfig: h}
+		_, err := e.Engine.Creator.ContainerCreate(t.Context(), "web", api.CreateOptions{}, req)
 		if !errdefs.IsInvalidArgument(err) || errdefs.IsNotFound(err) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}

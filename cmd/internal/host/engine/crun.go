@@ -20,7 +20,7 @@ import (
 
 // adaptToImageForCrun handles two things in an image on which crun fails with a message that misleads. Reading the image costs a
 // mount, which a container is spared that has no mounts of its own and runs a program from the PATH.
-func (e *Engine) adaptToImageForCrun(ctx context.Context, s *container.Spec, spec *specs.Spec) error {
+func (b *taskBuilder) adaptToImageForCrun(ctx context.Context, s *container.Spec, spec *specs.Spec) error {
 	var program string
 	if command := slices.Concat(s.Config.Entrypoint, s.Config.Cmd); len(command) > 0 {
 		program = command[0]
@@ -30,7 +30,7 @@ func (e *Engine) adaptToImageForCrun(ctx context.Context, s *container.Spec, spe
 		return nil
 	}
 
-	return e.cfg.Files.RootFS(ctx, s.ID, func(root string) error {
+	return b.files.RootFS(ctx, s.ID, func(root string) error {
 		resolveDanglingTargets(root, spec.Mounts)
 		return checkLineEnds(root, spec, program)
 	})

@@ -17,8 +17,8 @@ import (
 )
 
 // ContainerDial connects to a TCP port from inside a container's network namespace: on its loopback, or else on an address of its own.
-func (e *Engine) ContainerDial(ctx context.Context, ref string, port uint16) (*net.TCPConn, error) {
-	c, err := e.cfg.Containers.Find(ref)
+func (e *Execs) ContainerDial(ctx context.Context, ref string, port uint16) (*net.TCPConn, error) {
+	c, err := e.containers.Find(ref)
 	if err != nil {
 		return nil, err
 	}

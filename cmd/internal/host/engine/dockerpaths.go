@@ -19,12 +19,12 @@ const dockerVolumes = "/var/lib/docker/volumes"
 
 // standIn returns a bind with our socket or volumes in place of docker's, if the host lacks those. Nothing is created at
 // docker's paths, so docker can be installed or started later.
-func (e *Engine) standIn(m container.Mount) container.Mount {
+func (mt *mounter) standIn(m container.Mount) container.Mount {
 	switch {
-	case isDockerSocket(m.Source) && len(e.cfg.Sockets) > 0 && !listening(m.Source):
-		m.Source = e.cfg.Sockets[0]
+	case isDockerSocket(m.Source) && len(mt.sockets) > 0 && !listening(m.Source):
+		m.Source = mt.sockets[0]
 	case filepath.Clean(m.Source) == dockerVolumes && absent(m.Source):
-		m.Source = filepath.Join(e.cfg.Root, "volumes")
+		m.Source = filepath.Join(mt.root, "volumes")
 		_ = os.Mkdir(m.Source, 0o701) // as the first volume would; the mount reports a failure
 		if m.Propagation == "" || m.Propagation == "rprivate" {
 			m.Propagation = "rslave" // or the container would keep volumes' file systems mounted
@@ -34,20 +34,20 @@ func (e *Engine) standIn(m container.Mount) container.Mount {
 }
 
 // renewSockets gives a running container this daemon's API sockets in place of an earlier daemon's.
-func (e *Engine) renewSockets(s container.Spec, pid int) {
+func (mt *mounter) renewSockets(s container.Spec, pid int) {
 	for _, m := range s.Mounts {
-		if m.Type != mount.TypeBind || !isDockerSocket(m.Source) && !e.isAPISocket(m.Source) {
+		if m.Type != mount.TypeBind || !isDockerSocket(m.Source) && !mt.isAPISocket(m.Source) {
 			continue
 		}
-		if err := e.cfg.Files.RebindSocket(s.ID, pid, e.standIn(m).Source, m.Target, m.ReadOnly); err != nil {
-			e.cfg.Log.Warn("a container cannot reach the API until it is restarted", "container", s.ID, "err", err)
+		if err := mt.files.RebindSocket(s.ID, pid, mt.standIn(m).Source, m.Target, m.ReadOnly); err != nil {
+			mt.log.Warn("a container cannot reach the API until it is restarted", "container", s.ID, "err", err)
 		}
 	}
 }
 
 // isAPISocket compares names first, because a look at another bind's source could hang on a file server.
-func (e *Engine) isAPISocket(path string) bool {
-	return slices.ContainsFunc(e.cfg.Sockets, func(own string) bool {
+func (mt *mounter) isAPISocket(path string) bool {
+	return slices.ContainsFunc(mt.sockets, func(own string) bool {
 		return filepath.Base(own) == filepath.Base(path) && sameFile(own, path)
 	})
 }

@@ -1,19 +1,9 @@
-// Package engine runs containers: it implements docker's container commands on top of the runtime, and takes running
-// containers over after a restart of the daemon.
-//
-// A container's life is in create.go, start.go, stop.go, exit.go, restart.go and remove.go. Its record and its locks are in
-// package inventory, its networks in package endpoints.
-//
-// A step that fails reverts what it has done, with a context of its own, so a client that disconnects leaves nothing behind.
 package engine
 
 import (
 	"context"
 	"io"
 	"log/slog"
-	"path/filepath"
-	"sync"
-	"sync/atomic"
 
 	mobycontainer "github.com/moby/moby/api/types/container"
 	"github.com/opencontainers/runtime-spec/specs-go"
@@ -27,7 +17,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/pkg/background"
-	"github.com/minictl/minictl/cmd/internal/services/logarchive"
 	"github.com/minictl/minictl/runtime/archive"
 	"github.com/minictl/minictl/runtime/cdi"
 	"github.com/minictl/minictl/runtime/container"
@@ -98,24 +87,40 @@ type Config struct {
 	Init func(dir string) (string, error)
 }
 
-// Engine is the API's back end for containers, execs and containers' files.
+// Engine holds the parts that other packages use. The package comment lists their jobs.
 type Engine struct {
-	cfg        Config
-	users      userCache
-	logArchive *logarchive.Archive
-	restored   chan struct{}     // closed by StartAtBoot: nothing restarts automatically before
-	booting    []<-chan struct{} // the starts of StartAtBoot, which alone writes it
-	halting    atomic.Bool       // see Halt
-
-	mu    sync.RWMutex // guards execs and trial
-	execs map[string]*execution
-	trial *trial // nil unless one is under way
+	Logs        *Logs
+	Execs       *Execs
+	Health      *HealthChecker
+	Creator     *Creator
+	Lifecycle   *Lifecycle
+	Restorer    *Restorer
+	Editor      *Editor
+	Inspector   *Inspector
+	Attacher    *Attacher
+	Filesystems *Filesystems
+	Trials      *TrialRunner
+	Runtimes    *OCIRuntimes
 }
 
-// New returns an engine. Restore must run before it serves requests.
+// New returns an engine. [Restorer.Restore] must run before the engine serves requests.
 func New(cfg Config) *Engine {
-	e := &Engine{cfg: cfg, restored: make(chan struct{}), execs: map[string]*execution{}}
-	e.logArchive = logarchive.New(filepath.Join(cfg.Root, "log-archive"))
-	e.halting.Store(cfg.Halting)
+	mounts := newMounter(cfg)
+	users := &userCache{roots: cfg.Files}
+	logs := newLogs(cfg)
+	tasks := newTaskBuilder(cfg, mounts, users, logs)
+
+	e := &Engine{Logs: logs}
+	e.Execs = newExecs(cfg)
+	e.Health = newHealthChecker(cfg, e.Execs)
+	e.Creator = newCreator(cfg, mounts)
+	e.Lifecycle = newLifecycle(cfg, mounts, logs, e.Execs, e.Health, tasks)
+	e.Restorer = newRestorer(cfg, mounts, e.Health, e.Lifecycle)
+	e.Editor = newEditor(cfg)
+	e.Inspector = newInspector(cfg, logs, e.Execs)
+	e.Attacher = newAttacher(cfg, logs)
+	e.Filesystems = newFilesystems(cfg, mounts, users)
+	e.Trials = newTrialRunner(cfg, tasks, e.Creator)
+	e.Runtimes = newOCIRuntimes(cfg)
 	return e
 }

@@ -8,14 +8,15 @@ import (
 
 	"github.com/moby/moby/api/types/events"
 
+	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// event publishes a container event. more are attributes, as pairs of key and value.
-func (e *Engine) event(c *inventory.Container, action events.Action, more ...string) {
+// publishEvent publishes a container event. more are attributes, as pairs of key and value.
+func publishEvent(feed *eventlog.Feed, c *inventory.Container, action events.Action, more ...string) {
 	spec := c.Spec()
-	e.cfg.Events.Publish(containerEvent(&spec, action, more...))
+	feed.Publish(containerEvent(&spec, action, more...))
 }
 
 func containerEvent(spec *container.Spec, action events.Action, more ...string) events.Message {

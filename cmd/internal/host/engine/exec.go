@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"maps"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -21,8 +23,11 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/exitcode"
+	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
 	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/pkg/background"
 	"github.com/minictl/minictl/runtime/ctrd"
 	"github.com/minictl/minictl/runtime/oci"
 )
@@ -48,9 +53,35 @@ type execution struct {
 	proc    *ctrd.Exec
 }
 
+// Execs runs commands inside running containers: clients' execs, hooks and health probes. It also connects to the
+// containers' ports.
+type Execs struct {
+	log        *slog.Logger
+	host       oci.Host
+	background *background.Group
+	events     *eventlog.Feed
+	containers *inventory.Inventory
+	names      *discovery.Names
+
+	mu    sync.RWMutex          // guards execs
+	execs map[string]*execution // by ID; without hooks and probes
+}
+
+func newExecs(cfg Config) *Execs {
+	return &Execs{
+		log:        cfg.Log,
+		host:       cfg.Host,
+		background: cfg.Background,
+		events:     cfg.Events,
+		containers: cfg.Containers,
+		names:      cfg.Names,
+		execs:      map[string]*execution{},
+	}
+}
+
 // ExecCreate prepares a command in a running container.
-func (e *Engine) ExecCreate(_ context.Context, ref string, req mobycontainer.ExecCreateRequest) (string, error) {
-	c, err := e.cfg.Containers.Find(ref)
+func (e *Execs) ExecCreate(_ context.Context, ref string, req mobycontainer.ExecCreateRequest) (string, error) {
+	c, err := e.containers.Find(ref)
 	if err != nil {
 		return "", err
 	}
@@ -83,11 +114,11 @@ func (e *Engine) ExecCreate(_ context.Context, ref string, req mobycontainer.Exe
 	e.execs[x.id] = x
 	e.mu.Unlock()
 
-	e.event(c, events.Action("exec_create: "+strings.Join(req.Cmd, " ")), "execID", x.id)
+	publishEvent(e.events, c, events.Action("exec_create: "+strings.Join(req.Cmd, " ")), "execID", x.id)
 	return x.id, nil
 }
 
-func (e *Engine) findExec(id string) (*execution, error) {
+func (e *Execs) findExec(id string) (*execution, error) {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	if x, ok := e.execs[id]; ok {
@@ -97,7 +128,7 @@ func (e *Engine) findExec(id string) (*execution, error) {
 }
 
 // dropExecs forgets the execs that never started in a container that has ended. Clients still ask for the others' exit codes.
-func (e *Engine) dropExecs(containerID string) {
+func (e *Execs) dropExecs(containerID string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 
@@ -109,13 +140,13 @@ func (e *Engine) dropExecs(containerID string) {
 }
 
 // ExecStart runs a created exec.
-func (e *Engine) ExecStart(ctx context.Context, id string, req mobycontainer.ExecStartRequest) (api.Stream, error) {
+func (e *Execs) ExecStart(ctx context.Context, id string, req mobycontainer.ExecStartRequest) (api.Stream, error) {
 	x, err := e.findExec(id)
 	if err != nil {
 		return nil, err
 	}
 
-	c, err := e.cfg.Containers.Find(x.containerID)
+	c, err := e.containers.Find(x.containerID)
 	if err != nil {
 		return nil, err
 	}
@@ -168,14 +199,14 @@ func (e *Engine) ExecStart(ctx context.Context, id string, req mobycontainer.Exe
 	x.proc, x.running, x.pid = proc, true, proc.Pid()
 	x.mu.Unlock()
 
-	e.event(c, events.Action("exec_start: "+strings.Join(x.req.Cmd, " ")), "execID", id)
+	publishEvent(e.events, c, events.Action("exec_start: "+strings.Join(x.req.Cmd, " ")), "execID", id)
 	ended := make(chan struct{})
-	e.cfg.Background.Go(func() { e.watchExec(ctx, c, x, exit, ended) })
+	e.background.Go(func() { e.watchExec(ctx, c, x, exit, ended) })
 	if req.Detach {
 		return nil, nil
 	}
 
-	left := func() { e.event(c, events.ActionExecDetach, "execID", id) }
+	left := func() { publishEvent(e.events, c, events.ActionExecDetach, "execID", id) }
 	return escapable(inventory.HoldEOF(proc.Stream(), ended), x.req.Tty, x.keys, left), nil
 }
 
@@ -201,16 +232,18 @@ func (x *execution) endedBefore(t time.Time) bool {
 	return x.code != nil && x.ended.Before(t)
 }
 
-func (e *Engine) watchExec(ctx context.Context, c *inventory.Container, x *execution, exit <-chan ctrd.ExitStatus, ended chan struct{}) {
+func (e *Execs) watchExec(
+	ctx context.Context, c *inventory.Container, x *execution, exit <-chan ctrd.ExitStatus, ended chan struct{},
+) {
 	select {
 	case st := <-exit:
 		x.end(int(st.Code))
 		close(ended) // clients need not wait for the cleanup
 		if err := x.proc.Delete(ctx); err != nil && !errdefs.IsNotFound(err) {
-			e.cfg.Log.Debug("delete exec", "container", c.ID, "err", err)
+			e.log.Debug("delete exec", "container", c.ID, "err", err)
 		}
-		e.event(c, events.ActionExecDie, "execID", x.id, "exitCode", strconv.Itoa(int(st.Code)))
-	case <-e.cfg.Background.Context().Done():
+		publishEvent(e.events, c, events.ActionExecDie, "execID", x.id, "exitCode", strconv.Itoa(int(st.Code)))
+	case <-e.background.Context().Done():
 		close(ended)
 	}
 }
@@ -232,20 +265,22 @@ func execUser(c *inventory.Container, asked string) (_ specs.User, home string, 
 }
 
 // process returns the OCI process of an exec.
-func (e *Engine) process(c *inventory.Container, x *execution, req mobycontainer.ExecStartRequest) (*specs.Process, error) {
+func (e *Execs) process(
+	c *inventory.Container, x *execution, req mobycontainer.ExecStartRequest,
+) (*specs.Process, error) {
 	user, home, err := execUser(c, x.req.User)
 	if err != nil {
 		return nil, err
 	}
 
 	spec := c.Spec()
-	linked, err := e.cfg.Names.WithLinkEnv(&spec)
+	linked, err := e.names.WithLinkEnv(&spec)
 	if err != nil {
 		linked = &spec // a linked container has stopped since
 	}
 
 	p, err := oci.Exec(linked, oci.ExecInput{
-		Args: x.req.Cmd, Env: x.req.Env, Cwd: x.req.WorkingDir, TTY: x.req.Tty, User: user, Home: home, Host: e.cfg.Host,
+		Args: x.req.Cmd, Env: x.req.Env, Cwd: x.req.WorkingDir, TTY: x.req.Tty, User: user, Home: home, Host: e.host,
 		Privileged: x.req.Privileged, Devices: c.Status().Devices,
 	})
 	if err != nil {
@@ -263,7 +298,7 @@ func (e *Engine) process(c *inventory.Container, x *execution, req mobycontainer
 }
 
 // ExecInspect returns the state of an exec.
-func (e *Engine) ExecInspect(_ context.Context, id string) (mobycontainer.ExecInspectResponse, error) {
+func (e *Execs) ExecInspect(_ context.Context, id string) (mobycontainer.ExecInspectResponse, error) {
 	x, err := e.findExec(id)
 	if err != nil {
 		return mobycontainer.ExecInspectResponse{}, err
@@ -280,12 +315,12 @@ func (e *Engine) ExecInspect(_ context.Context, id string) (mobycontainer.ExecIn
 }
 
 // ExecResize sets the size of an exec's terminal.
-func (e *Engine) ExecResize(ctx context.Context, id string, height, width uint32) error {
+func (e *Execs) ExecResize(ctx context.Context, id string, height, width uint32) error {
 	x, err := e.findExec(id)
 	if err != nil {
 		return err
 	}
-	if c, err := e.cfg.Containers.Find(x.containerID); err != nil || !c.Status().Running() {
+	if c, err := e.containers.Find(x.containerID); err != nil || !c.Status().Running() {
 		return apierror.Conflict("container %s is not running", x.containerID)
 	}
 
@@ -299,4 +334,18 @@ func (e *Engine) ExecResize(ctx context.Context, id string, height, width uint32
 		return err
 	}
 	return apierror.Conflict("exec %s is not running", id) // it has exited
+}
+
+// execIDs returns a container's execs that have not exited.
+func (e *Execs) execIDs(containerID string) []string {
+	e.mu.RLock()
+	defer e.mu.RUnlock()
+	var out []string
+	for id, x := range e.execs {
+		if x.containerID == containerID && !x.endedBefore(time.Now().Add(time.Hour)) {
+			out = append(out, id)
+		}
+	}
+	slices.Sort(out)
+	return out
 }

@@ -17,26 +17,26 @@ import (
 )
 
 // watch waits for a container's exit, and cleans up after it.
-func (e *Engine) watch(c *inventory.Container, task *ctrd.Task, exit <-chan ctrd.ExitStatus, gone chan struct{}) {
+func (lc *Lifecycle) watch(c *inventory.Container, task *ctrd.Task, exit <-chan ctrd.ExitStatus, gone chan struct{}) {
 	var st ctrd.ExitStatus
 	select {
 	case st = <-exit:
-	case <-e.cfg.Background.Context().Done():
+	case <-lc.background.Context().Done():
 		return // the next daemon resumes the watch
 	}
 
 	c.Op.Lock()
 	defer c.Op.Unlock()
 
-	ctx, cancel := undo.Detach(e.cfg.Background.Context())
+	ctx, cancel := undo.Detach(lc.background.Context())
 	defer cancel()
 
 	// The network is torn down while runc and the shim clean up: both take about equally long.
 	left := make(chan []state.Endpoint, 1)
-	go func() { left <- e.teardown(ctx, c) }()
+	go func() { left <- lc.teardown(ctx, c) }()
 	if d, err := task.Delete(context.WithoutCancel(ctx)); err != nil { // it has a longer limit of its own
 		if !errdefs.IsNotFound(err) {
-			e.cfg.Log.Error("delete task", "container", c.ID, "err", err)
+			lc.log.Error("delete task", "container", c.ID, "err", err)
 		}
 	} else if st.Err != nil {
 		st = d
@@ -48,22 +48,22 @@ func (e *Engine) watch(c *inventory.Container, task *ctrd.Task, exit <-chan ctrd
 	// A slow shim may have used up the time, and the addresses must still be given back.
 	ctx, cancel = undo.Detach(ctx)
 	defer cancel()
-	e.finished(ctx, c, st, endpoints)
+	lc.finished(ctx, c, st, endpoints)
 	close(gone)
 
 	if c.Spec().HostConfig.AutoRemove && !c.Restarting() {
-		if err := e.remove(context.WithoutCancel(ctx), c); err != nil {
-			e.cfg.Log.Error("remove container after its exit", "container", c.ID, "err", err)
+		if err := lc.remove(context.WithoutCancel(ctx), c); err != nil {
+			lc.log.Error("remove container after its exit", "container", c.ID, "err", err)
 		}
 	}
 }
 
 // finished records the exit of a container whose network is already torn down, and notifies waiting clients. c.Op must be held.
-func (e *Engine) finished(ctx context.Context, c *inventory.Container, st ctrd.ExitStatus, left []state.Endpoint) {
-	e.stopMonitor(c)
-	e.dropExecs(c.ID)
+func (lc *Lifecycle) finished(ctx context.Context, c *inventory.Container, st ctrd.ExitStatus, left []state.Endpoint) {
+	stopMonitor(c)
+	lc.execs.dropExecs(c.ID)
 	spec := c.Spec()
-	e.cfg.Volumes.Unmount(&spec)
+	lc.volumes.Unmount(&spec)
 
 	at := st.At
 	if at.IsZero() {
@@ -72,7 +72,7 @@ func (e *Engine) finished(ctx context.Context, c *inventory.Container, st ctrd.E
 
 	end := c.Status()
 	end.ExitCode, end.FinishedAt = int(st.Code), at.UTC()
-	again := e.shouldRestart(c, &end)
+	again := lc.shouldRestart(c, &end)
 	happened := exitEvents(&spec, &end, st.OOM, c.TakeStopping())
 
 	exited := func(s *state.Status) {
@@ -84,12 +84,12 @@ func (e *Engine) finished(ctx context.Context, c *inventory.Container, st ctrd.E
 	}
 
 	c.CheckpointAhead(exited)
-	e.cfg.Endpoints.Release(ctx, left) // first: a client that sees the exit may reuse the address or remove the network
+	lc.endpoints.Release(ctx, left) // first: a client that sees the exit may reuse the address or remove the network
 
 	c.Update(func(s *state.Status) {
 		exited(s)
 		for _, m := range happened { // under the lock, so that status and events appear together
-			e.cfg.Events.Publish(m)
+			lc.events.Publish(m)
 		}
 	})
 
@@ -97,7 +97,7 @@ func (e *Engine) finished(ctx context.Context, c *inventory.Container, st ctrd.E
 	c.Exited()
 
 	if again {
-		e.restartLater(c)
+		lc.restartLater(c)
 	}
 }
 
@@ -117,10 +117,10 @@ func exitEvents(spec *container.Spec, end *state.Status, oom, stopped bool) (out
 }
 
 // teardown removes a stopped container's network and shared memory. The result is for endpoints.Release.
-func (e *Engine) teardown(ctx context.Context, c *inventory.Container) []state.Endpoint {
-	left := e.cfg.Endpoints.Teardown(ctx, c)
+func (lc *Lifecycle) teardown(ctx context.Context, c *inventory.Container) []state.Endpoint {
+	left := lc.endpoints.Teardown(ctx, c)
 	if c.Spec().HostConfig.IpcMode.IsShareable() {
-		e.removeShm(c.ID)
+		lc.mounter.removeShm(c.ID)
 	}
 	return left
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 )
 
-func (e *Engine) LogDir(id string) string { return e.logDir(id) }
+func (lg *Logs) LogDir(id string) string { return lg.logDir(id) }
 
-func (e *Engine) EndedStream(ctx context.Context, c *inventory.Container, o api.AttachOptions) api.Stream {
-	return e.endedStream(ctx, c, o)
+func (a *Attacher) EndedStream(ctx context.Context, c *inventory.Container, o api.AttachOptions) api.Stream {
+	return a.endedStream(ctx, c, o)
 }

@@ -12,10 +12,12 @@ import (
 
 // Freeze calls fn while some containers do not run, and returns for how long they were frozen. It is cgroup.Frozen with that limit.
 // Unlike a pause, it shows nowhere: commands and health checks wait for it. The IDs must be sorted, which is the order of locks.
-func (e *Engine) Freeze(ctx context.Context, ids []string, limit time.Duration, fn func(context.Context) error) (time.Duration, error) {
+func (lc *Lifecycle) Freeze(
+	ctx context.Context, ids []string, limit time.Duration, fn func(context.Context) error,
+) (time.Duration, error) {
 	var dirs []string
 	for _, id := range ids {
-		c, err := e.cfg.Containers.Find(id)
+		c, err := lc.containers.Find(id)
 		if err != nil {
 			continue // it has been removed
 		}

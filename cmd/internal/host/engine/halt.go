@@ -22,10 +22,10 @@ const (
 
 // Halt stops all containers in parallel because the host is shutting down, each with its own signal and timeout. In a hurry none gets
 // more than the default timeout. Their restart policies bring them back with the next daemon. The API must be closed already.
-func (e *Engine) Halt(ctx context.Context, hurry bool) error {
-	e.halting.Store(true)
+func (lc *Lifecycle) Halt(ctx context.Context, hurry bool) error {
+	lc.halting.Store(true)
 
-	all := e.cfg.Containers.All()
+	all := lc.containers.All()
 	errs := make([]error, len(all))
 	var wg sync.WaitGroup
 	for i, c := range all {
@@ -40,7 +40,7 @@ func (e *Engine) Halt(ctx context.Context, hurry bool) error {
 			if !c.Status().Running() {
 				return
 			}
-			if err := e.stop(ctx, c, "", new(int(wait/time.Second))); err != nil {
+			if err := lc.stop(ctx, c, "", new(int(wait/time.Second))); err != nil {
 				errs[i] = fmt.Errorf("end container %s: %w", c.Spec().Name, err)
 			}
 		})
@@ -57,8 +57,8 @@ func haltWait(c *inventory.Container) time.Duration {
 }
 
 // HaltTime returns the longest stop timeout that Halt may wait for.
-func (e *Engine) HaltTime() (longest time.Duration) {
-	for _, c := range e.cfg.Containers.All() {
+func (lc *Lifecycle) HaltTime() (longest time.Duration) {
+	for _, c := range lc.containers.All() {
 		if c.Status().Active() {
 			longest = max(longest, haltWait(c))
 		}
@@ -67,18 +67,18 @@ func (e *Engine) HaltTime() (longest time.Duration) {
 }
 
 // stoppedByUser disables a container's restart policy, unless the host is shutting down.
-func (e *Engine) stoppedByUser(c *inventory.Container) {
-	if e.halting.Load() {
+func (lc *Lifecycle) stoppedByUser(c *inventory.Container) {
+	if lc.halting.Load() {
 		c.Edit(func(s *state.Status) { s.Interrupted = true })
-		e.cfg.Background.Go(c.Checkpoint) // the signal must not wait for a data root that hangs
+		lc.background.Go(c.Checkpoint) // the signal must not wait for a data root that hangs
 	} else if _, err := c.TaskToSignal(); err == nil { // else it runs on
 		c.Update(func(s *state.Status) { s.ManuallyStopped = true })
 	}
 }
 
 // ContainerEnd reports whether a container's last run was told to stop, and whether the host went down under it.
-func (e *Engine) ContainerEnd(id string) (stopped, interrupted bool) {
-	c, err := e.cfg.Containers.Find(id)
+func (lc *Lifecycle) ContainerEnd(id string) (stopped, interrupted bool) {
+	c, err := lc.containers.Find(id)
 	if err != nil {
 		return false, false
 	}
@@ -90,13 +90,13 @@ func (e *Engine) ContainerEnd(id string) (stopped, interrupted bool) {
 const parallelStops = 32
 
 // StopAll stops containers in parallel, since each may take its whole timeout. A failure does not stop the others.
-func (e *Engine) StopAll(ctx context.Context, containers []*inventory.Container) error {
+func (lc *Lifecycle) StopAll(ctx context.Context, containers []*inventory.Container) error {
 	errs := make([]error, len(containers))
 	var g errgroup.Group
 	g.SetLimit(parallelStops)
 	for i, c := range containers {
 		g.Go(func() error {
-			errs[i] = e.stop(ctx, c, "", nil)
+			errs[i] = lc.stop(ctx, c, "", nil)
 			return nil
 		})
 	}

@@ -18,7 +18,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/pkg/background"
 	"github.com/minictl/minictl/cmd/internal/pkg/undo"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/ctrd"
@@ -34,9 +36,27 @@ const outputGrace = 2 * time.Second
 // probeFailed is docker's exit code for a probe that could not run or took too long.
 const probeFailed = -1
 
+// HealthChecker runs containers' health checks, and records the results.
+type HealthChecker struct {
+	background *background.Group
+	events     *eventlog.Feed
+	containers *inventory.Inventory
+
+	execs *Execs
+}
+
+func newHealthChecker(cfg Config, execs *Execs) *HealthChecker {
+	return &HealthChecker{
+		background: cfg.Background,
+		events:     cfg.Events,
+		containers: cfg.Containers,
+		execs:      execs,
+	}
+}
+
 // monitorHealth starts a running container's health check, if it has one.
 // A fresh run begins as "starting"; a restored or unpaused container keeps its health.
-func (e *Engine) monitorHealth(c *inventory.Container, task *ctrd.Task, fresh bool) {
+func (hc *HealthChecker) monitorHealth(c *inventory.Container, task *ctrd.Task, fresh bool) {
 	spec := c.Spec()
 	check := container.NewCheck(spec.Config)
 	if check == nil {
@@ -55,22 +75,23 @@ func (e *Engine) monitorHealth(c *inventory.Container, task *ctrd.Task, fresh bo
 		})
 	}
 
-	ctx := c.Monitor.Start(e.cfg.Background.Context())
-	e.cfg.Background.Go(func() {
+	ctx := c.Monitor.Start(hc.background.Context())
+	hc.background.Go(func() {
 		watchHealth(ctx, check, c.Status, earlyChecksOf(&spec), func(ctx context.Context) mobycontainer.HealthcheckResult {
 			for {
 				began := time.Now()
-				if r := e.probe(ctx, c, task, check); r.ExitCode == 0 || !c.Freeze.Since(began) { // or else the failure says nothing
+				r := hc.probe(ctx, c, task, check)
+				if r.ExitCode == 0 || !c.Freeze.Since(began) { // a probe that failed during a freeze is repeated
 					return r
 				}
 			}
-		}, func(r mobycontainer.HealthcheckResult) { e.probed(ctx, c, check, r) })
+		}, func(r mobycontainer.HealthcheckResult) { hc.probed(ctx, c, check, r) })
 	})
 }
 
 // stopMonitor ends the check of a container that no longer runs. As with docker it counts as unhealthy from then on,
 // without an event.
-func (e *Engine) stopMonitor(c *inventory.Container) {
+func stopMonitor(c *inventory.Container) {
 	if !c.Monitor.Stop() {
 		return
 	}
@@ -122,7 +143,9 @@ func watchHealth(ctx context.Context, check *container.Check, status func() stat
 // probed records a probe's result.
 // Only a change of health is saved at once, or healthy containers would keep the disk busy. Other results are saved with the
 // next change, or when the daemon stops.
-func (e *Engine) probed(ctx context.Context, c *inventory.Container, check *container.Check, r mobycontainer.HealthcheckResult) {
+func (hc *HealthChecker) probed(
+	ctx context.Context, c *inventory.Container, check *container.Check, r mobycontainer.HealthcheckResult,
+) {
 	var before, after mobycontainer.Health
 	c.Edit(func(s *state.Status) {
 		if s.Health != nil && ctx.Err() == nil {
@@ -137,15 +160,17 @@ func (e *Engine) probed(ctx context.Context, c *inventory.Container, check *cont
 
 	c.Checkpoint()
 	if before.Status != after.Status {
-		e.event(c, events.Action(fmt.Sprintf("%s: %s", events.ActionHealthStatus, after.Status)))
+		publishEvent(hc.events, c, events.Action(fmt.Sprintf("%s: %s", events.ActionHealthStatus, after.Status)))
 	}
 }
 
 // probe runs the check's command once in the container.
-func (e *Engine) probe(ctx context.Context, c *inventory.Container, task *ctrd.Task, check *container.Check) mobycontainer.HealthcheckResult {
+func (hc *HealthChecker) probe(
+	ctx context.Context, c *inventory.Container, task *ctrd.Task, check *container.Check,
+) mobycontainer.HealthcheckResult {
 	r := mobycontainer.HealthcheckResult{Start: time.Now().UTC(), ExitCode: probeFailed}
 	out := &clippedBuffer{limit: probeOutput}
-	code, err := e.runInside(ctx, c, task, mobycontainer.ExecCreateRequest{Cmd: check.Args}, check.Timeout, out)
+	code, err := hc.execs.runInside(ctx, c, task, mobycontainer.ExecCreateRequest{Cmd: check.Args}, check.Timeout, out)
 	r.End, r.Output = time.Now().UTC(), out.String()
 	if err != nil {
 		r.Output = strings.TrimSuffix(err.Error()+": "+r.Output, ": ")
@@ -156,8 +181,8 @@ func (e *Engine) probe(ctx context.Context, c *inventory.Container, task *ctrd.T
 }
 
 // RunHook runs a command in a container until it exits or ctx ends. It returns the exit code and the beginning of the output.
-func (e *Engine) RunHook(ctx context.Context, id string, hook api.Hook) (code int, output string, err error) {
-	c, err := e.cfg.Containers.Find(id)
+func (e *Execs) RunHook(ctx context.Context, id string, hook api.Hook) (code int, output string, err error) {
+	c, err := e.containers.Find(id)
 	if err != nil {
 		return 0, "", err
 	}
@@ -174,7 +199,7 @@ func (e *Engine) RunHook(ctx context.Context, id string, hook api.Hook) (code in
 }
 
 // runInside runs a probe or a hook.
-func (e *Engine) runInside(
+func (e *Execs) runInside(
 	ctx context.Context, c *inventory.Container, task *ctrd.Task, req mobycontainer.ExecCreateRequest, timeout time.Duration, out *clippedBuffer,
 ) (int, error) {
 	x := &execution{id: state.NewID(), containerID: c.ID, req: req}
@@ -184,14 +209,14 @@ func (e *Engine) runInside(
 	}
 
 	command := strings.Join(req.Cmd, " ")
-	e.event(c, events.Action("exec_create: "+command), "execID", x.id)
+	publishEvent(e.events, c, events.Action("exec_create: "+command), "execID", x.id)
 	proc, err := task.Exec(ctx, x.id, p, ctrd.ExecOptions{Stdout: true, Stderr: true})
 	if err != nil {
 		return 0, execError(err)
 	}
 	defer func() {
 		if err := proc.Delete(context.WithoutCancel(ctx)); err != nil && !errdefs.IsNotFound(err) {
-			e.cfg.Log.Debug("delete health probe", "container", c.ID, "err", err)
+			e.log.Debug("delete health probe", "container", c.ID, "err", err)
 		}
 	}()
 
@@ -211,7 +236,7 @@ func (e *Engine) runInside(
 		return 0, execError(err)
 	}
 
-	e.event(c, events.Action("exec_start: "+command), "execID", x.id)
+	publishEvent(e.events, c, events.Action("exec_start: "+command), "execID", x.id)
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 
@@ -222,7 +247,7 @@ func (e *Engine) runInside(
 		case <-time.After(min(timeout, outputGrace)):
 		case <-ctx.Done():
 		}
-		e.event(c, events.ActionExecDie, append(exitAttr(int(st.Code)), "execID", x.id)...)
+		publishEvent(e.events, c, events.ActionExecDie, append(exitAttr(int(st.Code)), "execID", x.id)...)
 		return int(st.Code), nil
 	case <-timer.C:
 		err = apierror.Unavailable("Health check exceeded timeout (%v)", timeout)
@@ -235,8 +260,8 @@ func (e *Engine) runInside(
 }
 
 // endProbe kills a probe that took too long, or whose container has been stopped or paused.
-func (e *Engine) endProbe(proc *ctrd.Exec, exit <-chan ctrd.ExitStatus) {
-	ctx, cancel := undo.Detach(e.cfg.Background.Context())
+func (e *Execs) endProbe(proc *ctrd.Exec, exit <-chan ctrd.ExitStatus) {
+	ctx, cancel := undo.Detach(e.background.Context())
 	defer cancel()
 	if proc.Kill(ctx, syscall.SIGKILL) != nil {
 		return // gone already, and its container may be as well
@@ -244,7 +269,7 @@ func (e *Engine) endProbe(proc *ctrd.Exec, exit <-chan ctrd.ExitStatus) {
 	select {
 	case <-exit:
 	case <-time.After(time.Second): // give up on a probe that is frozen or hangs in the kernel
-	case <-e.cfg.Background.Context().Done():
+	case <-e.background.Context().Done():
 	}
 }
 
@@ -288,8 +313,8 @@ func healthSummary(s *state.Status) *mobycontainer.HealthSummary {
 }
 
 // SaveHealth saves the probes' results that are only in memory. The daemon calls it when it stops.
-func (e *Engine) SaveHealth() {
-	for _, c := range e.cfg.Containers.All() {
+func (hc *HealthChecker) SaveHealth() {
+	for _, c := range hc.containers.All() {
 		if c.Status().Health != nil {
 			c.Checkpoint()
 		}

@@ -10,39 +10,39 @@ import (
 // InheritFiles gives a container that has never run the writable layer of the latest of its predecessors that has files.
 // predecessors are container IDs, newest first. Nothing happens while that predecessor runs, or if it has another image.
 // The call can be repeated, also after a crash.
-func (e *Engine) InheritFiles(ctx context.Context, id string, predecessors []string) error {
-	heir, err := e.cfg.Containers.Find(id)
+func (fsys *Filesystems) InheritFiles(ctx context.Context, id string, predecessors []string) error {
+	heir, err := fsys.containers.Find(id)
 	if err != nil {
 		return err
 	}
 	heir.Op.Lock()
 	defer heir.Op.Unlock()
 
-	if e.hasFiles(ctx, heir) {
+	if fsys.hasFiles(ctx, heir) {
 		return nil
 	}
 	for _, predecessorID := range predecessors {
-		predecessor, err := e.cfg.Containers.Find(predecessorID)
-		if err == nil && e.hasFiles(ctx, predecessor) {
-			return e.takeLayer(ctx, heir, predecessor)
+		predecessor, err := fsys.containers.Find(predecessorID)
+		if err == nil && fsys.hasFiles(ctx, predecessor) {
+			return fsys.takeLayer(ctx, heir, predecessor)
 		}
 	}
 	return nil
 }
 
 // hasFiles reports whether a container has run, or holds the layer of one that has.
-func (e *Engine) hasFiles(ctx context.Context, c *inventory.Container) bool {
+func (fsys *Filesystems) hasFiles(ctx context.Context, c *inventory.Container) bool {
 	status := c.Status()
 	if !status.StartedAt.IsZero() {
 		return true
 	}
-	inode, err := e.cfg.Files.LayerInode(ctx, c.ID)
+	inode, err := fsys.files.LayerInode(ctx, c.ID)
 	return err == nil && inode == status.InheritedLayer
 }
 
 // takeLayer exchanges the heir's unused layer for the predecessor's. heir.Op must be held. The newer container is always
 // locked first.
-func (e *Engine) takeLayer(ctx context.Context, heir, predecessor *inventory.Container) error {
+func (fsys *Filesystems) takeLayer(ctx context.Context, heir, predecessor *inventory.Container) error {
 	if err := predecessor.AwaitOp(stepTimeout); err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func (e *Engine) takeLayer(ctx context.Context, heir, predecessor *inventory.Con
 	if predecessor.Removed() || predecessor.Status().Active() || predecessor.Spec().ImageID != heir.Spec().ImageID {
 		return nil
 	}
-	inode, err := e.cfg.Files.LayerInode(ctx, predecessor.ID)
+	inode, err := fsys.files.LayerInode(ctx, predecessor.ID)
 	if err != nil {
 		return err
 	}
@@ -61,5 +61,5 @@ func (e *Engine) takeLayer(ctx context.Context, heir, predecessor *inventory.Con
 	if err := heir.Save(); err != nil {
 		return err
 	}
-	return e.cfg.Files.SwapLayers(ctx, heir.ID, predecessor.ID)
+	return fsys.files.SwapLayers(ctx, heir.ID, predecessor.ID)
 }

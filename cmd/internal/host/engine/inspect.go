@@ -3,22 +3,59 @@ package engine
 import (
 	"context"
 	"path/filepath"
-	"slices"
 	"time"
 
 	mobycontainer "github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 
 	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
+	"github.com/minictl/minictl/cmd/internal/host/network/ports"
 	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
+	"github.com/minictl/minictl/cmd/internal/pkg/background"
 	"github.com/minictl/minictl/runtime/container"
-	"github.com/minictl/minictl/runtime/logs"
 	"github.com/minictl/minictl/runtime/oci"
 )
 
+// Inspector reports containers' configuration, status, processes and resource usage. It changes no container.
+type Inspector struct {
+	host       oci.Host
+	background *background.Group
+	events     *eventlog.Feed
+	containers *inventory.Inventory
+	volumes    *volumes.Volumes
+	ports      *ports.Ports
+	names      *discovery.Names
+	files      Files
+	images     Images
+
+	logs  *Logs
+	execs *Execs
+}
+
+func newInspector(cfg Config, logs *Logs, execs *Execs) *Inspector {
+	return &Inspector{
+		host:       cfg.Host,
+		background: cfg.Background,
+		events:     cfg.Events,
+		containers: cfg.Containers,
+		volumes:    cfg.Volumes,
+		ports:      cfg.Ports,
+		names:      cfg.Names,
+		files:      cfg.Files,
+		images:     cfg.Images,
+		logs:       logs,
+		execs:      execs,
+	}
+}
+
 // ContainerInspect describes a container in docker's form.
-func (e *Engine) ContainerInspect(ctx context.Context, ref string, size bool) (mobycontainer.InspectResponse, error) {
-	c, err := e.cfg.Containers.Find(ref)
+func (in *Inspector) ContainerInspect(
+	ctx context.Context, ref string, size bool,
+) (mobycontainer.InspectResponse, error) {
+	c, err := in.containers.Find(ref)
 	if err != nil {
 		return mobycontainer.InspectResponse{}, err
 	}
@@ -32,18 +69,18 @@ func (e *Engine) ContainerInspect(ctx context.Context, ref string, size bool) (m
 		Args:            args[1:],
 		Image:           s.ImageID,
 		Name:            "/" + s.Name,
-		ResolvConfPath:  filepath.Join(e.cfg.Containers.Dir(s.ID), "resolv.conf"),
-		HostnamePath:    filepath.Join(e.cfg.Containers.Dir(s.ID), "hostname"),
-		HostsPath:       filepath.Join(e.cfg.Containers.Dir(s.ID), "hosts"),
-		LogPath:         e.logPath(&s),
+		ResolvConfPath:  filepath.Join(in.containers.Dir(s.ID), "resolv.conf"),
+		HostnamePath:    filepath.Join(in.containers.Dir(s.ID), "hostname"),
+		HostsPath:       filepath.Join(in.containers.Dir(s.ID), "hosts"),
+		LogPath:         in.logs.logPath(&s),
 		Driver:          "overlayfs",
 		Platform:        s.Platform,
 		HostConfig:      s.HostConfig,
 		Config:          s.Config,
-		Mounts:          e.mountPoints(&s),
-		ExecIDs:         e.execIDs(s.ID),
+		Mounts:          in.mountPoints(&s),
+		ExecIDs:         in.execs.execIDs(s.ID),
 		RestartCount:    st.RestartCount,
-		AppArmorProfile: e.appArmor(&s),
+		AppArmorProfile: in.appArmor(&s),
 		State: &mobycontainer.State{
 			Status:     st.State,
 			Running:    st.Active(),
@@ -59,20 +96,20 @@ func (e *Engine) ContainerInspect(ctx context.Context, ref string, size bool) (m
 			FinishedAt: stamp(st.FinishedAt),
 		},
 		NetworkSettings: &mobycontainer.NetworkSettings{
-			SandboxKey: st.SandboxPath, Ports: e.cfg.Ports.Map(&s, &st), Networks: endpointSettings(&s, &st),
+			SandboxKey: st.SandboxPath, Ports: in.ports.Map(&s, &st), Networks: endpointSettings(&s, &st),
 		},
 	}
 
 	if st.SandboxPath != "" {
 		r.NetworkSettings.SandboxID = s.ID
 	}
-	if links := e.cfg.Names.InspectLinks(&s); len(links) > 0 {
+	if links := in.names.InspectLinks(&s); len(links) > 0 {
 		h := *s.HostConfig
 		h.Links, r.HostConfig = links, &h
 	}
 
 	if size {
-		own, whole := e.containerSizes(ctx, &s)
+		own, whole := in.containerSizes(ctx, &s)
 		r.SizeRw, r.SizeRootFs = &own, &whole
 	}
 	return r, nil
@@ -80,8 +117,8 @@ func (e *Engine) ContainerInspect(ctx context.Context, ref string, size bool) (m
 
 // ContainerMAC returns the MAC address that was requested on a container's first network, or nil.
 // A generated one does not count: a tool that recreates the container would pin it.
-func (e *Engine) ContainerMAC(id string) network.HardwareAddr {
-	c, err := e.cfg.Containers.Find(id)
+func (in *Inspector) ContainerMAC(id string) network.HardwareAddr {
+	c, err := in.containers.Find(id)
 	if err != nil {
 		return nil
 	}
@@ -93,38 +130,16 @@ func (e *Engine) ContainerMAC(id string) network.HardwareAddr {
 	return s.Networks[s.NetworkOrder[0]].MacAddress
 }
 
-// logPath returns the current log file, which docker shows only for the json-file driver.
-func (e *Engine) logPath(s *container.Spec) string {
-	if s.HostConfig.LogConfig.Type != container.LogJSON {
-		return ""
-	}
-	return logs.Path(e.logDir(s.ID))
-}
-
-func (e *Engine) appArmor(s *container.Spec) string {
+func (in *Inspector) appArmor(s *container.Spec) string {
 	sec, err := container.NewSecurity(s.HostConfig.SecurityOpt)
 	if err != nil {
 		return "" // create would have refused it
 	}
-	return oci.AppArmor(s.HostConfig, sec, e.cfg.Host)
+	return oci.AppArmor(s.HostConfig, sec, in.host)
 }
 
 // stamp formats a time as docker does, the zero time included.
 func stamp(t time.Time) string { return t.Format(time.RFC3339Nano) }
-
-// execIDs returns a container's execs that have not exited.
-func (e *Engine) execIDs(containerID string) []string {
-	e.mu.RLock()
-	defer e.mu.RUnlock()
-	var out []string
-	for id, x := range e.execs {
-		if x.containerID == containerID && !x.endedBefore(time.Now().Add(time.Hour)) {
-			out = append(out, id)
-		}
-	}
-	slices.Sort(out)
-	return out
-}
 
 // endpointSettings returns the requested endpoints with their current status.
 func endpointSettings(s *container.Spec, st *state.Status) map[string]*network.EndpointSettings {
@@ -165,4 +180,17 @@ func endpointSettings(s *container.Spec, st *state.Status) map[string]*network.E
 		}
 	}
 	return out
+}
+
+// containerSizes returns the size of a container's own layer, and that plus its image's; -1 if unknown.
+func (in *Inspector) containerSizes(ctx context.Context, s *container.Spec) (own, whole int64) {
+	own, err := in.files.Usage(ctx, s.ID)
+	if err != nil {
+		return -1, -1
+	}
+	img, err := in.images.Image(ctx, s.ImageID)
+	if err != nil {
+		return own, -1
+	}
+	return own, own + img.Size
 }

@@ -22,7 +22,7 @@ import (
 const labelTask = "com.docker.swarm.task.id"
 
 // ContainerList implements docker ps.
-func (e *Engine) ContainerList(ctx context.Context, o api.ListOptions) ([]mobycontainer.Summary, error) {
+func (in *Inspector) ContainerList(ctx context.Context, o api.ListOptions) ([]mobycontainer.Summary, error) {
 	f := o.Filters
 	if err := f.Only("id", "name", "label", "status", "exited", "ancestor", "network", "before", "since", "publish", "expose", "volume", "health", "is-task"); err != nil {
 		return nil, err
@@ -44,23 +44,23 @@ func (e *Engine) ContainerList(ctx context.Context, o api.ListOptions) ([]mobyco
 		return nil, err
 	}
 
-	bounds, err := e.listBounds(f)
+	bounds, err := in.listBounds(f)
 	if err != nil {
 		return nil, err
 	}
 
-	links := e.cfg.Containers.LinkNames()
+	links := in.containers.LinkNames()
 	out := []mobycontainer.Summary{}
-	for _, c := range e.cfg.Containers.All() {
+	for _, c := range in.containers.All() {
 		s, st := c.Spec(), c.Status()
 		everything := o.All || o.Limit > 0 || len(f["status"]) > 0 || len(f["exited"]) > 0
-		if !everything && !st.Active() || !bounds.Contains(s.Created) || !e.matches(f, &s, &st) {
+		if !everything && !st.Active() || !bounds.Contains(s.Created) || !in.matches(f, &s, &st) {
 			continue
 		}
-		sum := e.summary(&s, &st)
+		sum := in.summary(&s, &st)
 		sum.Names = append(sum.Names, links[s.ID]...)
 		if o.Size {
-			sum.SizeRw, sum.SizeRootFs = e.containerSizes(ctx, &s)
+			sum.SizeRw, sum.SizeRootFs = in.containerSizes(ctx, &s)
 		}
 		out = append(out, sum)
 		if o.Limit > 0 && len(out) == o.Limit {
@@ -70,9 +70,9 @@ func (e *Engine) ContainerList(ctx context.Context, o api.ListOptions) ([]mobyco
 	return out, nil
 }
 
-func (e *Engine) listBounds(f api.Filters) (s filters.Span, err error) {
+func (in *Inspector) listBounds(f api.Filters) (s filters.Span, err error) {
 	for ref := range f["before"] {
-		c, err := e.cfg.Containers.Find(ref)
+		c, err := in.containers.Find(ref)
 		if err != nil {
 			return s, err
 		}
@@ -80,7 +80,7 @@ func (e *Engine) listBounds(f api.Filters) (s filters.Span, err error) {
 	}
 
 	for ref := range f["since"] {
-		c, err := e.cfg.Containers.Find(ref)
+		c, err := in.containers.Find(ref)
 		if err != nil {
 			return s, err
 		}
@@ -89,7 +89,7 @@ func (e *Engine) listBounds(f api.Filters) (s filters.Span, err error) {
 	return s, nil
 }
 
-func (e *Engine) matches(f api.Filters, s *container.Spec, st *state.Status) bool {
+func (in *Inspector) matches(f api.Filters, s *container.Spec, st *state.Status) bool {
 	ports := func(want string, have map[network.Port]bool) bool {
 		r, _ := network.ParsePortRange(want) // an invalid one has no protocol
 		for p := range have {
@@ -105,7 +105,7 @@ func (e *Engine) matches(f api.Filters, s *container.Spec, st *state.Status) boo
 		exposed[p] = true
 	}
 
-	for p, bindings := range e.cfg.Ports.Map(s, st) {
+	for p, bindings := range in.ports.Map(s, st) {
 		if len(bindings) > 0 {
 			published[p], exposed[p] = true, true
 			for _, b := range bindings {
@@ -131,7 +131,9 @@ func (e *Engine) matches(f api.Filters, s *container.Spec, st *state.Status) boo
 			return slices.ContainsFunc(st.Endpoints, func(ep state.Endpoint) bool { return ep.NetworkName == v || ep.NetworkID == v }) || s.Networks[v] != nil
 		}) &&
 		f.Any("volume", func(v string) bool {
-			return slices.ContainsFunc(e.mountPoints(s), func(m mobycontainer.MountPoint) bool { return m.Name == v || m.Source == v || m.Destination == v })
+			return slices.ContainsFunc(in.mountPoints(s), func(m mobycontainer.MountPoint) bool {
+				return m.Name == v || m.Source == v || m.Destination == v
+			})
 		}) &&
 		f.Any("publish", func(v string) bool { return ports(v, published) }) &&
 		f.Any("expose", func(v string) bool { return ports(v, exposed) }) &&
@@ -139,19 +141,20 @@ func (e *Engine) matches(f api.Filters, s *container.Spec, st *state.Status) boo
 		f.Any("is-task", func(v string) bool { return (v == "true" || v == "1") == (s.Config.Labels[labelTask] != "") })
 }
 
-func (e *Engine) summary(s *container.Spec, st *state.Status) mobycontainer.Summary {
+func (in *Inspector) summary(s *container.Spec, st *state.Status) mobycontainer.Summary {
 	r := mobycontainer.Summary{
 		ID: s.ID, Names: []string{"/" + s.Name}, Image: s.Image, ImageID: s.ImageID, Command: commandLine(s.Args()),
 		Created: s.Created.Unix(), Labels: s.Config.Labels, State: st.State, Status: st.Text(time.Now()), Ports: []mobycontainer.PortSummary{},
-		NetworkSettings: &mobycontainer.NetworkSettingsSummary{Networks: endpointSettings(s, st)}, Mounts: e.mountPoints(s),
-		Health: healthSummary(st),
+		NetworkSettings: &mobycontainer.NetworkSettingsSummary{Networks: endpointSettings(s, st)},
+		Mounts:          in.mountPoints(s),
+		Health:          healthSummary(st),
 	}
 	r.HostConfig.NetworkMode, r.HostConfig.Annotations = string(s.HostConfig.NetworkMode), s.HostConfig.Annotations
 	if !st.Running() {
 		return r
 	}
 
-	for p, bindings := range e.cfg.Ports.Map(s, st) {
+	for p, bindings := range in.ports.Map(s, st) {
 		bindings = slices.DeleteFunc(bindings, func(b network.PortBinding) bool { return b.HostPort == "" }) // routed
 		if len(bindings) == 0 {
 			r.Ports = append(r.Ports, mobycontainer.PortSummary{PrivatePort: p.Num(), Type: string(p.Proto())})

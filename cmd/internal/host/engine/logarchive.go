@@ -15,7 +15,7 @@ import (
 
 // archiveLog keeps the log of a compose replica's container that is about to be removed, be it with its task or by a prune.
 // TaskLogs reads it by its segment's ID. c.Op must be held.
-func (e *Engine) archiveLog(ctx context.Context, c *inventory.Container) {
+func (lg *Logs) archiveLog(ctx context.Context, c *inventory.Container) {
 	spec, status := c.Spec(), c.Status()
 	origin, isReplica := logOrigin(spec)
 	if !isReplica {
@@ -23,12 +23,13 @@ func (e *Engine) archiveLog(ctx context.Context, c *inventory.Container) {
 	}
 
 	run := logarchive.Run{Container: c.ID, Duration: status.FinishedAt.Sub(status.StartedAt)}
-	run.FollowsGap = slices.ContainsFunc(e.cfg.Containers.All(), func(other *inventory.Container) bool {
+	run.FollowsGap = slices.ContainsFunc(lg.containers.All(), func(other *inventory.Container) bool {
 		otherOrigin, _ := logOrigin(other.Spec())
 		return otherOrigin == origin && other.Spec().Created.Before(spec.Created) && !other.Status().Active()
 	})
-	if err := e.logArchive.Add(context.WithoutCancel(ctx), origin, run, e.logDir(c.ID)); err != nil {
-		e.cfg.Log.Warn("cannot keep the log of a removed container", "container", c.ID, "service", origin.Service, "err", err)
+	if err := lg.archive.Add(context.WithoutCancel(ctx), origin, run, lg.logDir(c.ID)); err != nil {
+		lg.log.Warn("cannot keep the log of a removed container",
+			"container", c.ID, "service", origin.Service, "err", err)
 	}
 }
 
@@ -53,9 +54,12 @@ func logOrigin(spec container.Spec) (logarchive.Origin, bool) {
 }
 
 // ArchivedLogs lists the logs that archiveLog has kept.
-func (e *Engine) ArchivedLogs() []logarchive.Segment { return e.logArchive.Segments() }
+func (lg *Logs) ArchivedLogs() []logarchive.Segment { return lg.archive.Segments() }
 
 // PruneArchivedLogs removes the archived logs of some stacks, and those beyond the archive's limits.
-func (e *Engine) PruneArchivedLogs(removedStacks []string) error {
-	return e.logArchive.Prune(removedStacks)
+func (lg *Logs) PruneArchivedLogs(removedStacks []string) error {
+	return lg.archive.Prune(removedStacks)
 }
+
+// archiveSize returns the bytes in all archived logs.
+func (lg *Logs) archiveSize() int64 { return lg.archive.Size() }

@@ -6,9 +6,11 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"log/slog"
 	"maps"
 	"math"
 	"net/url"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"time"
@@ -19,18 +21,36 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/filters"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/services/logarchive"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/logs"
 )
 
+// Logs reads and measures containers' logs, and archives the logs of removed replicas.
+type Logs struct {
+	log        *slog.Logger
+	containers *inventory.Inventory
+
+	archive *logarchive.Archive
+}
+
+func newLogs(cfg Config) *Logs {
+	return &Logs{
+		log:        cfg.Log,
+		containers: cfg.Containers,
+		archive:    logarchive.New(filepath.Join(cfg.Root, "log-archive")),
+	}
+}
+
 // ContainerLogs writes a container's output as the Engine API frames it: raw with a TTY, multiplexed without.
-func (e *Engine) ContainerLogs(ctx context.Context, ref string, o api.LogsOptions, w io.Writer) error {
-	c, err := e.cfg.Containers.Find(ref)
+func (lg *Logs) ContainerLogs(ctx context.Context, ref string, o api.LogsOptions, w io.Writer) error {
+	c, err := lg.containers.Find(ref)
 	if err != nil {
 		return err
 	}
-	return e.writeLogs(ctx, c, o, framer{tty: c.Spec().Config.Tty, stamps: o.Timestamps, details: o.Details, goesOn: map[string]bool{}}, w)
+	f := framer{tty: c.Spec().Config.Tty, stamps: o.Timestamps, details: o.Details, goesOn: map[string]bool{}}
+	return lg.writeLogs(ctx, c, o, f, w)
 }
 
 // taskLabels identify a container's task. docker's CLI expects them in the details of each log line.
@@ -38,13 +58,13 @@ var taskLabels = []string{object.LabelNode, object.LabelService, object.LabelTas
 
 // TaskLogs writes the output of a container that belongs to a service's task, multiplexed also if it has a terminal. Each
 // piece of a long line begins with time and details, since other tasks' lines come between them.
-func (e *Engine) TaskLogs(ctx context.Context, id string, o api.LogsOptions, w io.Writer) error {
+func (lg *Logs) TaskLogs(ctx context.Context, id string, o api.LogsOptions, w io.Writer) error {
 	f := framer{stamps: o.Timestamps, details: o.Details, task: map[string]string{}}
-	if dir, isArchived := e.logArchive.Dir(id); isArchived {
+	if dir, isArchived := lg.archive.Dir(id); isArchived {
 		return writeLogDir(ctx, dir, nil, o, f, w)
 	}
 
-	c, err := e.cfg.Containers.Find(id)
+	c, err := lg.containers.Find(id)
 	if err != nil {
 		return err
 	}
@@ -55,10 +75,10 @@ func (e *Engine) TaskLogs(ctx context.Context, id string, o api.LogsOptions, w i
 		}
 		f.task[l] = labels[l]
 	}
-	return e.writeLogs(ctx, c, o, f, w)
+	return lg.writeLogs(ctx, c, o, f, w)
 }
 
-func (e *Engine) writeLogs(ctx context.Context, c *inventory.Container, o api.LogsOptions, f framer, w io.Writer) error {
+func (lg *Logs) writeLogs(ctx context.Context, c *inventory.Container, o api.LogsOptions, f framer, w io.Writer) error {
 	spec := c.Spec()
 	if !o.Stdout && !o.Stderr {
 		return apierror.Invalid("Bad parameters: you must choose at least one stream")
@@ -68,7 +88,7 @@ func (e *Engine) writeLogs(ctx context.Context, c *inventory.Container, o api.Lo
 		return apierror.Unsupported("configured logging driver does not support reading")
 	}
 
-	return writeLogDir(ctx, e.logDir(c.ID), c.Gone(), o, f, w)
+	return writeLogDir(ctx, lg.logDir(c.ID), c.Gone(), o, f, w)
 }
 
 // writeLogDir writes the log in dir. done is closed when the log's writer has ended, and nil if there is none.
@@ -100,8 +120,8 @@ func writeLogDir(ctx context.Context, dir string, done <-chan struct{}, o api.Lo
 }
 
 // AppendToLog adds a line to the error output of a stopped container, if this host stores its log.
-func (e *Engine) AppendToLog(id, line string) error {
-	c, err := e.cfg.Containers.Find(id)
+func (lg *Logs) AppendToLog(id, line string) error {
+	c, err := lg.containers.Find(id)
 	if err != nil {
 		return err
 	}
@@ -113,7 +133,7 @@ func (e *Engine) AppendToLog(id, line string) error {
 	if err != nil || log.None || c.Removed() || c.Status().Active() {
 		return err
 	}
-	writer, err := logs.NewWriter(e.logDir(c.ID), logs.Limits{}, log.Attrs)
+	writer, err := logs.NewWriter(lg.logDir(c.ID), logs.Limits{}, log.Attrs)
 	if err != nil {
 		return err
 	}
@@ -208,4 +228,14 @@ func (f *framer) head(entry logs.Entry) []byte {
 		out = append(out, url.QueryEscape(k)+"="+url.QueryEscape(attrs[k])...)
 	}
 	return append(out, ' ')
+}
+
+func (lg *Logs) logDir(id string) string { return filepath.Join(lg.containers.Dir(id), "log") }
+
+// logPath returns the current log file, which docker shows only for the json-file driver.
+func (lg *Logs) logPath(s *container.Spec) string {
+	if s.HostConfig.LogConfig.Type != container.LogJSON {
+		return ""
+	}
+	return logs.Path(lg.logDir(s.ID))
 }

@@ -12,12 +12,12 @@ import (
 )
 
 // LogUsage lists the logs that are not empty, the largest first.
-func (e *Engine) LogUsage(context.Context) []api.LogUsage {
+func (lg *Logs) LogUsage(context.Context) []api.LogUsage {
 	var all []api.LogUsage
-	for _, c := range e.cfg.Containers.All() {
+	for _, c := range lg.containers.All() {
 		spec := c.Spec()
-		usage := api.LogUsage{Container: spec.Name, Active: !prunable(c.Status().State), Size: e.logSize(c.ID)}
-		if file, err := os.Stat(e.logPath(&spec)); err == nil {
+		usage := api.LogUsage{Container: spec.Name, Active: !prunable(c.Status().State), Size: lg.logSize(c.ID)}
+		if file, err := os.Stat(lg.logPath(&spec)); err == nil {
 			usage.PathSize = file.Size()
 		}
 		if usage.Size > 0 {
@@ -25,7 +25,7 @@ func (e *Engine) LogUsage(context.Context) []api.LogUsage {
 		}
 	}
 
-	if size := e.logArchive.Size(); size > 0 {
+	if size := lg.archive.Size(); size > 0 {
 		all = append(all, api.LogUsage{Container: "earlier-replicas", Active: true, Size: size})
 	}
 
@@ -34,8 +34,8 @@ func (e *Engine) LogUsage(context.Context) []api.LogUsage {
 }
 
 // logSize returns the bytes in a container's log, with the rotated files. It skips files that are removed meanwhile.
-func (e *Engine) logSize(id string) (size int64) {
-	_ = filepath.Walk(e.logDir(id), func(_ string, file fs.FileInfo, err error) error {
+func (lg *Logs) logSize(id string) (size int64) {
+	_ = filepath.Walk(lg.logDir(id), func(_ string, file fs.FileInfo, err error) error {
 		if err == nil && file.Mode().IsRegular() {
 			size += file.Size()
 		}

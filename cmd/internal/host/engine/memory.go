@@ -23,8 +23,8 @@ func MemoryTotal() int64 {
 }
 
 // OOMKills returns how many processes of a running container the kernel has killed for lack of memory since its start.
-func (e *Engine) OOMKills(id string) int {
-	c, err := e.cfg.Containers.Find(id)
+func (in *Inspector) OOMKills(id string) int {
+	c, err := in.containers.Find(id)
 	if err != nil {
 		return 0
 	}

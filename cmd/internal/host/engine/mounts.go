@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"log/slog"
 	"path/filepath"
 	"slices"
 
@@ -9,27 +10,57 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
 	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/oci"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
+// mounter prepares the host's side of containers' mounts: binds, volumes and their subpaths, the API's sockets, and
+// shared memory.
+type mounter struct {
+	log        *slog.Logger
+	root       string
+	execRoot   string
+	sockets    []string
+	host       oci.Host
+	containers *inventory.Inventory
+	volumes    *volumes.Volumes
+	names      *discovery.Names
+	files      Files
+}
+
+func newMounter(cfg Config) *mounter {
+	return &mounter{
+		log:        cfg.Log,
+		root:       cfg.Root,
+		execRoot:   cfg.ExecRoot,
+		sockets:    cfg.Sockets,
+		host:       cfg.Host,
+		containers: cfg.Containers,
+		volumes:    cfg.Volumes,
+		names:      cfg.Names,
+		files:      cfg.Files,
+	}
+}
+
 // resolveMounts computes a new container's mounts: --volumes-from, then its own flags, then the image's volumes. It names
 // anonymous volumes.
-func (e *Engine) resolveMounts(s *container.Spec) error {
-	requested, err := container.Mounts(s.HostConfig, e.cfg.Root, e.cfg.ExecRoot)
+func (mt *mounter) resolveMounts(s *container.Spec) error {
+	requested, err := container.Mounts(s.HostConfig, mt.root, mt.execRoot)
 	if err != nil {
 		return err
 	}
 
 	for _, m := range requested {
-		if err := m.CheckDataRoot(e.cfg.Root); err != nil {
+		if err := m.CheckDataRoot(mt.root); err != nil {
 			return err
 		}
-		if m := e.standIn(m); m.Type == mount.TypeBind {
-			if err := e.cfg.Volumes.CheckBind(m); err != nil {
+		if m := mt.standIn(m); m.Type == mount.TypeBind {
+			if err := mt.volumes.CheckBind(m); err != nil {
 				return err
 			}
 		}
@@ -41,7 +72,7 @@ func (e *Engine) resolveMounts(s *container.Spec) error {
 		if err != nil {
 			return err
 		}
-		other, err := e.cfg.Containers.Find(ref)
+		other, err := mt.containers.Find(ref)
 		if err != nil {
 			return apierror.Invalid("%v", err) // a 404 would make clients pull the image
 		}
@@ -72,29 +103,29 @@ func (e *Engine) resolveMounts(s *container.Spec) error {
 
 // userMounts returns a container's binds, volumes, tmpfs and files in /etc, outer ones first. Call unpinSubpaths once they
 // are mounted.
-func (e *Engine) userMounts(s *container.Spec) ([]specs.Mount, error) {
+func (mt *mounter) userMounts(s *container.Spec) ([]specs.Mount, error) {
 	mounts := oci.Tmpfs(s.HostConfig)
-	etc, err := e.cfg.Names.Mounts(s)
+	etc, err := mt.names.Mounts(s)
 	if err != nil {
 		return nil, err
 	}
 
 	for i, m := range s.Mounts {
-		m = e.standIn(m)
+		m = mt.standIn(m)
 		source := m.Source
 		switch {
 		case m.Subpath != "":
-			source, err = e.pinSubpath(s.ID, i, m)
+			source, err = mt.pinSubpath(s.ID, i, m)
 		case m.Type == mount.TypeVolume:
-			source = e.cfg.Volumes.Path(m.Name)
+			source = mt.volumes.Path(m.Name)
 		default:
-			m, err = e.cfg.Volumes.PrepareBind(m, e.cfg.Root, e.cfg.ExecRoot)
+			m, err = mt.volumes.PrepareBind(m, mt.root, mt.execRoot)
 		}
 		if err != nil {
 			return nil, err
 		}
 
-		bind, err := oci.Bind(m, source, e.cfg.Host)
+		bind, err := oci.Bind(m, source, mt.host)
 		if err != nil {
 			return nil, err
 		}
@@ -108,7 +139,7 @@ func (e *Engine) userMounts(s *container.Spec) ([]specs.Mount, error) {
 }
 
 // mountPoints returns the mounts in docker's form.
-func (e *Engine) mountPoints(s *container.Spec) []mobycontainer.MountPoint {
+func (in *Inspector) mountPoints(s *container.Spec) []mobycontainer.MountPoint {
 	out := []mobycontainer.MountPoint{}
 	for _, m := range s.Mounts {
 		p := mobycontainer.MountPoint{
@@ -121,7 +152,7 @@ func (e *Engine) mountPoints(s *container.Spec) []mobycontainer.MountPoint {
 			Propagation: mount.Propagation(m.Propagation),
 		}
 		if m.Type == mount.TypeVolume {
-			p.Source, p.Driver = e.cfg.Volumes.Path(m.Name), volume.Driver
+			p.Source, p.Driver = in.volumes.Path(m.Name), volume.Driver
 		}
 		out = append(out, p)
 	}

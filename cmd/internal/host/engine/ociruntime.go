@@ -10,6 +10,8 @@ import (
 	mobycontainer "github.com/moby/moby/api/types/container"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/ctrd"
 )
 
@@ -33,9 +35,24 @@ func pickOCI(h *mobycontainer.HostConfig, have []ctrd.OCIRuntime) error {
 	return nil
 }
 
+// OCIRuntimes reports which of the installed OCI runtimes, such as runc and crun, the containers use.
+type OCIRuntimes struct {
+	defaults   func() container.Defaults
+	containers *inventory.Inventory
+	runtime    Runtime
+}
+
+func newOCIRuntimes(cfg Config) *OCIRuntimes {
+	return &OCIRuntimes{
+		defaults:   cfg.Defaults,
+		containers: cfg.Containers,
+		runtime:    cfg.Runtime,
+	}
+}
+
 // DefaultRuntime returns the OCI runtime of containers that name none, or the zero value if none is installed.
-func (e *Engine) DefaultRuntime(have []ctrd.OCIRuntime) ctrd.OCIRuntime {
-	if i := slices.Index(ociNames(have), ociName(e.cfg.Defaults().Runtime)); i >= 0 {
+func (rt *OCIRuntimes) DefaultRuntime(have []ctrd.OCIRuntime) ctrd.OCIRuntime {
+	if i := slices.Index(ociNames(have), ociName(rt.defaults().Runtime)); i >= 0 {
 		return have[i]
 	}
 	if len(have) == 0 {
@@ -72,14 +89,14 @@ func ociNames(have []ctrd.OCIRuntime) []string {
 }
 
 // RuntimesInUse returns the default OCI runtime, and any other that a container has or would start with.
-func (e *Engine) RuntimesInUse(ctx context.Context) []ctrd.OCIRuntime {
-	have := e.cfg.Runtime.OCIRuntimes(ctx)
+func (rt *OCIRuntimes) RuntimesInUse(ctx context.Context) []ctrd.OCIRuntime {
+	have := rt.runtime.OCIRuntimes(ctx)
 	if len(have) < 2 {
 		return have
 	}
 
-	used := map[string]bool{e.DefaultRuntime(have).Name: true}
-	for _, c := range e.cfg.Containers.All() {
+	used := map[string]bool{rt.DefaultRuntime(have).Name: true}
+	for _, c := range rt.containers.All() {
 		used[cmp.Or(ociName(c.Spec().HostConfig.Runtime), have[0].Name)] = true
 	}
 	return slices.DeleteFunc(have, func(o ctrd.OCIRuntime) bool { return !used[o.Name] })

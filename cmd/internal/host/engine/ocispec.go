@@ -16,49 +16,91 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
 	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
+	"github.com/minictl/minictl/runtime/cdi"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/oci"
 )
 
+// taskBuilder turns a container's spec into an OCI specification, and into a task that is ready to start.
+type taskBuilder struct {
+	root       string
+	host       oci.Host
+	devices    cdi.Registry
+	defaults   func() container.Defaults
+	containers *inventory.Inventory
+	volumes    *volumes.Volumes
+	names      *discovery.Names
+	runtime    Runtime
+	files      Files
+	unpackInit func(dir string) (string, error)
+
+	mounter *mounter
+	users   *userCache
+	logs    *Logs
+}
+
+func newTaskBuilder(cfg Config, mounter *mounter, users *userCache, logs *Logs) *taskBuilder {
+	return &taskBuilder{
+		root:       cfg.Root,
+		host:       cfg.Host,
+		devices:    cfg.Devices,
+		defaults:   cfg.Defaults,
+		containers: cfg.Containers,
+		volumes:    cfg.Volumes,
+		names:      cfg.Names,
+		runtime:    cfg.Runtime,
+		files:      cfg.Files,
+		unpackInit: cfg.Init,
+		mounter:    mounter,
+		users:      users,
+		logs:       logs,
+	}
+}
+
 // ociSpec builds the container's runtime specification.
-func (e *Engine) ociSpec(ctx context.Context, s *container.Spec, netns, runtime string) (*specs.Spec, []string, error) {
-	mounts, err := e.userMounts(s)
+func (b *taskBuilder) ociSpec(
+	ctx context.Context, s *container.Spec, netns, runtime string,
+) (*specs.Spec, []string, error) {
+	mounts, err := b.mounter.userMounts(s)
 	if err != nil {
 		return nil, nil, err
 	}
 
-	user, home, err := e.user(ctx, s)
+	user, home, err := b.users.lookup(ctx, s)
 	if err != nil {
 		return nil, nil, err
 	}
 
-	linked, err := e.cfg.Names.WithLinkEnv(s)
+	linked, err := b.names.WithLinkEnv(s)
 	if err != nil {
 		return nil, nil, err
 	}
 
-	w := oci.Input{Spec: linked, User: user, Home: home, Netns: netns, Mounts: mounts, Runtime: runtime, Host: e.cfg.Host}
-	if err := e.addShared(s, &w); err != nil {
+	w := oci.Input{Spec: linked, User: user, Home: home, Netns: netns, Mounts: mounts, Runtime: runtime, Host: b.host}
+	if err := b.addShared(s, &w); err != nil {
 		return nil, nil, err
 	}
 
 	spec, warnings, err := oci.Build(w)
 	if err == nil && runtime == "crun" {
-		err = cmp.Or(e.inheritRestrictions(spec.Mounts), e.adaptToImageForCrun(ctx, s, spec))
+		err = cmp.Or(b.inheritRestrictions(spec.Mounts), b.adaptToImageForCrun(ctx, s, spec))
 	}
 	return spec, warnings, err
 }
 
 // inheritRestrictions adds options such as ro and noexec to each bind whose source has them. crun remounts every bind, which
 // drops the options that are not named. runc does that only to a bind with the option ro, so those stay as they are under docker.
-func (e *Engine) inheritRestrictions(mounts []specs.Mount) error {
+func (b *taskBuilder) inheritRestrictions(mounts []specs.Mount) error {
 	for i, m := range mounts {
 		if m.Type != "bind" || slices.Contains(m.Options, "ro") {
 			continue
 		}
 
-		restrictions, err := e.cfg.Volumes.Restrictions(m.Source)
+		restrictions, err := b.volumes.Restrictions(m.Source)
 		if err != nil {
 			return err
 		}
@@ -68,7 +110,7 @@ func (e *Engine) inheritRestrictions(mounts []specs.Mount) error {
 }
 
 // addShared adds what a container shares with the host or with other containers: devices, namespaces, shared memory, init.
-func (e *Engine) addShared(s *container.Spec, w *oci.Input) (err error) {
+func (b *taskBuilder) addShared(s *container.Spec, w *oci.Input) (err error) {
 	h := s.HostConfig
 	if w.Devices, err = hostDevices(h); err != nil {
 		return err
@@ -79,7 +121,7 @@ func (e *Engine) addShared(s *container.Spec, w *oci.Input) (err error) {
 	}
 
 	if h.PidMode.IsContainer() {
-		st, _, err := e.donor("PID", h.PidMode.Container())
+		st, _, err := b.donor("PID", h.PidMode.Container())
 		if err != nil {
 			return err
 		}
@@ -88,11 +130,11 @@ func (e *Engine) addShared(s *container.Spec, w *oci.Input) (err error) {
 
 	switch {
 	case h.IpcMode.IsShareable():
-		if w.ShmDir, err = e.makeShm(s); err != nil {
+		if w.ShmDir, err = b.mounter.makeShm(s); err != nil {
 			return err
 		}
 	case h.IpcMode.IsContainer():
-		st, donor, err := e.donor("IPC", h.IpcMode.Container())
+		st, donor, err := b.donor("IPC", h.IpcMode.Container())
 		if err != nil {
 			return err
 		}
@@ -100,12 +142,12 @@ func (e *Engine) addShared(s *container.Spec, w *oci.Input) (err error) {
 			return apierror.Invalid("cannot join IPC of a container %s: non-shareable IPC (hint: use IpcMode:shareable for the donor container)",
 				h.IpcMode.Container())
 		}
-		w.IPCNS, w.ShmDir = fmt.Sprintf("/proc/%d/ns/ipc", st.Pid), e.shmDir(donor.ID)
+		w.IPCNS, w.ShmDir = fmt.Sprintf("/proc/%d/ns/ipc", st.Pid), b.mounter.shmDir(donor.ID)
 	}
 
 	// Only a pid 1 inherits orphans.
-	if e.cfg.Defaults().UsesInit(h) && (h.PidMode == "" || h.PidMode.IsPrivate()) {
-		if w.Init, err = e.cfg.Init(filepath.Join(e.cfg.Root, "init")); err != nil {
+	if b.defaults().UsesInit(h) && (h.PidMode == "" || h.PidMode.IsPrivate()) {
+		if w.Init, err = b.unpackInit(filepath.Join(b.root, "init")); err != nil {
 			return err
 		}
 	}
@@ -113,8 +155,8 @@ func (e *Engine) addShared(s *container.Spec, w *oci.Input) (err error) {
 }
 
 // donor returns the running container whose namespace another one joins.
-func (e *Engine) donor(what, ref string) (state.Status, container.Spec, error) {
-	c, err := e.cfg.Containers.Find(ref)
+func (b *taskBuilder) donor(what, ref string) (state.Status, container.Spec, error) {
+	c, err := b.containers.Find(ref)
 	if err != nil {
 		return state.Status{}, container.Spec{}, err
 	}
@@ -130,13 +172,13 @@ func (e *Engine) donor(what, ref string) (state.Status, container.Spec, error) {
 
 // shmDir returns where the /dev/shm of an --ipc shareable container is mounted.
 // It is on the host, because a mount inside a container cannot be bound into another.
-func (e *Engine) shmDir(id string) string {
-	return filepath.Join(e.cfg.ExecRoot, "shm", state.ShortID(id))
+func (mt *mounter) shmDir(id string) string {
+	return filepath.Join(mt.execRoot, "shm", state.ShortID(id))
 }
 
-func (e *Engine) makeShm(s *container.Spec) (string, error) {
-	dir := e.shmDir(s.ID)
-	e.removeShm(s.ID)
+func (mt *mounter) makeShm(s *container.Spec) (string, error) {
+	dir := mt.shmDir(s.ID)
+	mt.removeShm(s.ID)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", fmt.Errorf("make shared memory: %w", err)
 	}
@@ -151,12 +193,12 @@ func (e *Engine) makeShm(s *container.Spec) (string, error) {
 }
 
 // removeShm unmounts the shared memory. Containers that still use it keep it.
-func (e *Engine) removeShm(id string) {
-	dir := e.shmDir(id)
+func (mt *mounter) removeShm(id string) {
+	dir := mt.shmDir(id)
 	if err := unix.Unmount(dir, unix.MNT_DETACH); err != nil && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.EINVAL) {
-		e.cfg.Log.Error("unmount shared memory", "container", id, "err", err)
+		mt.log.Error("unmount shared memory", "container", id, "err", err)
 	}
 	if err := os.Remove(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		e.cfg.Log.Error("remove shared memory", "container", id, "err", err)
+		mt.log.Error("remove shared memory", "container", id, "err", err)
 	}
 }

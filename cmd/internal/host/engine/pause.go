@@ -15,8 +15,8 @@ import (
 )
 
 // ContainerPause freezes all processes of a container.
-func (e *Engine) ContainerPause(ctx context.Context, ref string) error {
-	c, err := e.cfg.Containers.Find(ref)
+func (lc *Lifecycle) ContainerPause(ctx context.Context, ref string) error {
+	c, err := lc.containers.Find(ref)
 	if err != nil {
 		return err
 	}
@@ -33,30 +33,30 @@ func (e *Engine) ContainerPause(ctx context.Context, ref string) error {
 		return apierror.Conflict("container %s is already paused", ref)
 	}
 
-	e.pauseMonitor(c)
+	pauseMonitor(c)
 	if err := task.Pause(ctx); err != nil {
-		e.monitorHealth(c, task, false)
+		lc.health.monitorHealth(c, task, false)
 		return fmt.Errorf("cannot pause container %s: %w", ref, err)
 	}
 
 	c.Update(func(s *state.Status) { s.State = mobycontainer.StatePaused })
-	e.event(c, events.ActionPause)
+	publishEvent(lc.events, c, events.ActionPause)
 	return nil
 }
 
 // pauseMonitor ends the health check, whose probes would freeze too. Docker calls a paused container unhealthy. A replica keeps its
 // health instead, because an unhealthy one is stopped.
-func (e *Engine) pauseMonitor(c *inventory.Container) {
+func pauseMonitor(c *inventory.Container) {
 	if spec := c.Spec(); object.IsTaskContainer(spec.Name, spec.Config.Labels) {
 		c.Monitor.Stop()
 		return
 	}
-	e.stopMonitor(c)
+	stopMonitor(c)
 }
 
 // ContainerUnpause resumes a paused container.
-func (e *Engine) ContainerUnpause(ctx context.Context, ref string) error {
-	c, err := e.cfg.Containers.Find(ref)
+func (lc *Lifecycle) ContainerUnpause(ctx context.Context, ref string) error {
+	c, err := lc.containers.Find(ref)
 	if err != nil {
 		return err
 	}
@@ -76,24 +76,24 @@ func (e *Engine) ContainerUnpause(ctx context.Context, ref string) error {
 		return fmt.Errorf("cannot unpause container %s: %w", ref, err)
 	}
 
-	e.unpaused(c, task)
+	lc.unpaused(c, task)
 	return nil
 }
 
 // unpaused records that a container is running again.
-func (e *Engine) unpaused(c *inventory.Container, task *ctrd.Task) {
+func (lc *Lifecycle) unpaused(c *inventory.Container, task *ctrd.Task) {
 	c.Update(func(s *state.Status) { s.State = mobycontainer.StateRunning })
-	e.monitorHealth(c, task, false)
-	e.event(c, events.ActionUnPause)
+	lc.health.monitorHealth(c, task, false)
+	publishEvent(lc.events, c, events.ActionUnPause)
 }
 
 // thaw resumes a paused container, which cannot act on its stop signal otherwise.
-func (e *Engine) thaw(ctx context.Context, c *inventory.Container, task *ctrd.Task) {
+func (lc *Lifecycle) thaw(ctx context.Context, c *inventory.Container, task *ctrd.Task) {
 	if c.Status().State != mobycontainer.StatePaused {
 		return
 	}
 	if err := task.Resume(ctx); err != nil {
-		e.cfg.Log.Debug("unpause a container that is being stopped", "container", c.ID, "err", err)
+		lc.log.Debug("unpause a container that is being stopped", "container", c.ID, "err", err)
 	}
 
 	var paused bool
@@ -103,6 +103,6 @@ func (e *Engine) thaw(ctx context.Context, c *inventory.Container, task *ctrd.Ta
 		}
 	})
 	if paused {
-		e.event(c, events.ActionUnPause)
+		publishEvent(lc.events, c, events.ActionUnPause)
 	}
 }

@@ -16,8 +16,8 @@ import (
 )
 
 // ContainerRemove removes a container, and its anonymous volumes if asked to. On return its name and addresses are free.
-func (e *Engine) ContainerRemove(ctx context.Context, ref string, force, volumes bool) error {
-	c, err := e.cfg.Containers.Find(ref)
+func (lc *Lifecycle) ContainerRemove(ctx context.Context, ref string, force, volumes bool) error {
+	c, err := lc.containers.Find(ref)
 	if err != nil {
 		return err
 	}
@@ -27,11 +27,11 @@ func (e *Engine) ContainerRemove(ctx context.Context, ref string, force, volumes
 			return apierror.Conflict("cannot remove container %q: container is %s: stop the container before removing or force remove",
 				"/"+c.Spec().Name, st.State)
 		}
-		if _, err := e.cancelRestart(c); err != nil {
+		if _, err := lc.cancelRestart(c); err != nil {
 			return err
 		}
 		if c.Status().Running() {
-			if err := e.kill(ctx, c); err != nil {
+			if err := lc.kill(ctx, c); err != nil {
 				return err
 			}
 		}
@@ -49,9 +49,9 @@ func (e *Engine) ContainerRemove(ctx context.Context, ref string, force, volumes
 		return apierror.Conflict("cannot remove container %q: it has been started meanwhile", "/"+c.Spec().Name)
 	}
 
-	e.archiveLog(ctx, c)
+	lc.logs.archiveLog(ctx, c)
 	c.Edit(func(s *state.Status) { s.RemoveVolumes = volumes })
-	return e.remove(ctx, c)
+	return lc.remove(ctx, c)
 }
 
 // spent reports whether a --rm container has had its only run.
@@ -70,24 +70,24 @@ func requestsAddress(spec *container.Spec) bool {
 }
 
 // remove removes a container that is not running. c.Op must be held.
-func (e *Engine) remove(ctx context.Context, c *inventory.Container) error {
+func (lc *Lifecycle) remove(ctx context.Context, c *inventory.Container) error {
 	ctx, cancel := context.WithTimeout(ctx, clearTimeout)
 	defer cancel()
 
-	if err := e.erase(ctx, c); err != nil {
+	if err := lc.erase(ctx, c); err != nil {
 		err = fmt.Errorf("remove container %s: %w", c.ID[:12], err)
 		c.RemovalFailed(err)
 		return err
 	}
 
-	e.cfg.Containers.Remove(c)
-	e.event(c, events.ActionDestroy)
+	lc.containers.Remove(c)
+	publishEvent(lc.events, c, events.ActionDestroy)
 	c.MarkRemoved()
 	return nil
 }
 
 // erase deletes all that is stored of a container.
-func (e *Engine) erase(ctx context.Context, c *inventory.Container) error {
+func (lc *Lifecycle) erase(ctx context.Context, c *inventory.Container) error {
 	if err := failpoint.Step("remove"); err != nil {
 		return err
 	}
@@ -98,29 +98,29 @@ func (e *Engine) erase(ctx context.Context, c *inventory.Container) error {
 	}
 
 	failpoint.Reach("remove-marked")
-	if err := e.cfg.Runtime.Remove(ctx, c.ID); err != nil {
+	if err := lc.runtime.Remove(ctx, c.ID); err != nil {
 		c.Update(func(s *state.Status) { s.State = mobycontainer.StateDead })
 		return err
 	}
 
 	failpoint.Reach("remove-snapshot")
-	if err := os.RemoveAll(e.cfg.Containers.Dir(c.ID)); err != nil {
+	if err := os.RemoveAll(lc.containers.Dir(c.ID)); err != nil {
 		return err
 	}
 
 	failpoint.Reach("remove-folder")
 	spec, st := c.Spec(), c.Status()
 	st.RemoveVolumes = st.RemoveVolumes || spec.HostConfig.AutoRemove
-	e.cfg.Volumes.Drop(&spec, st.Status)
+	lc.volumes.Drop(&spec, st.Status)
 	failpoint.Reach("remove-volumes")
 	// The record of a spent container may outlive a crash, unless the next daemon would give up its static addresses a second time.
 	if spent(&spec, &st) && !requestsAddress(&spec) {
-		e.cfg.State.DropContainer(c.ID)
-	} else if err := e.cfg.State.Delete(state.Containers, c.ID); err != nil {
+		lc.state.DropContainer(c.ID)
+	} else if err := lc.state.Delete(state.Containers, c.ID); err != nil {
 		return err
 	}
 
 	failpoint.Reach("remove-state")
-	e.cfg.Leases.DropRequests(ctx, &spec)
+	lc.leases.DropRequests(ctx, &spec)
 	return nil
 }

@@ -14,23 +14,23 @@ import (
 
 // ContainerReplaced returns the sources of a running container's binds that lead to another file than when it started, or to none.
 // A bind holds on to its file through a new checkout, an editor's rename or a link that is moved.
-func (e *Engine) ContainerReplaced(_ context.Context, ref string) (sources []string, err error) {
-	c, err := e.cfg.Containers.Find(ref)
+func (fsys *Filesystems) ContainerReplaced(_ context.Context, ref string) (sources []string, err error) {
+	c, err := fsys.containers.Find(ref)
 	if err != nil {
 		return nil, err
 	}
 
-	err = e.cfg.Files.ProcessFiles(c.ID, c.Status().Pid, func(root *archive.Root) error {
+	err = fsys.files.ProcessFiles(c.ID, c.Status().Pid, func(root *archive.Root) error {
 		for _, m := range c.Spec().Mounts {
-			if m.Type != mount.TypeBind || isDockerSocket(m.Source) || e.isAPISocket(m.Source) { // those are renewed
-				continue
+			if m.Type != mount.TypeBind || isDockerSocket(m.Source) || fsys.mounter.isAPISocket(m.Source) {
+				continue // renewSockets keeps the binds of sockets current
 			}
 
-			if e.cfg.Volumes.Reach(m) != nil {
+			if fsys.volumes.Reach(m) != nil {
 				continue // nobody can tell
 			}
 
-			now, err := os.Stat(e.standIn(m).Source)
+			now, err := os.Stat(fsys.mounter.standIn(m).Source)
 			if errors.Is(err, fs.ErrNotExist) || err == nil && root.Differs(m.Target, now) {
 				sources = append(sources, m.Source)
 			}

@@ -15,13 +15,13 @@ import (
 
 // shouldRestart reports whether the restart policy wants another run, and if so advances the back-off. c.Op must be held.
 // Exits found while the daemon starts are left to StartAtBoot.
-func (e *Engine) shouldRestart(c *inventory.Container, end *state.Status) bool {
+func (lc *Lifecycle) shouldRestart(c *inventory.Container, end *state.Status) bool {
 	select {
-	case <-e.restored:
+	case <-lc.restored:
 	default:
 		return false
 	}
-	if e.halting.Load() || !container.ShouldRestart(c.Spec().HostConfig.RestartPolicy, &end.Status) {
+	if lc.halting.Load() || !container.ShouldRestart(c.Spec().HostConfig.RestartPolicy, &end.Status) {
 		return false
 	}
 	c.Backoff.Next(end.FinishedAt.Sub(end.StartedAt).Abs())
@@ -29,20 +29,21 @@ func (e *Engine) shouldRestart(c *inventory.Container, end *state.Status) bool {
 }
 
 // restartLater starts a container once its back-off is over, and then closes the returned channel. c.Op need not be held.
-func (e *Engine) restartLater(c *inventory.Container) <-chan struct{} {
+func (lc *Lifecycle) restartLater(c *inventory.Container) <-chan struct{} {
 	tried := make(chan struct{})
-	next := c.Backoff.Arm(e.cfg.Background.Context())
-	e.cfg.Background.Go(func() {
+	next := c.Backoff.Arm(lc.background.Context())
+	lc.background.Go(func() {
 		defer close(tried)
 
-		if !next.Wait(e.restored) {
+		if !next.Wait(lc.restored) {
 			return
 		}
 		c.Op.Lock()
 		defer c.Op.Unlock()
 		// The restart may have been cancelled while waiting for the lock.
-		if !next.Cancelled() && !e.halting.Load() && !c.Removed() && c.Status().State == mobycontainer.StateRestarting {
-			e.startAgain(context.WithoutCancel(e.cfg.Background.Context()), c)
+		isWanted := !next.Cancelled() && !lc.halting.Load() && !c.Removed()
+		if isWanted && c.Status().State == mobycontainer.StateRestarting {
+			lc.startAgain(context.WithoutCancel(lc.background.Context()), c)
 		}
 	})
 	return tried
@@ -50,29 +51,29 @@ func (e *Engine) restartLater(c *inventory.Container) <-chan struct{} {
 
 // startAgain is an automatic restart. c.Op must be held.
 // Docker gives up if it fails. Here that counts as a failed run, so a host that boots before its cluster's leader keeps trying.
-func (e *Engine) startAgain(ctx context.Context, c *inventory.Container) {
-	_, err := e.start(ctx, c, volume.MountRequirements{})
+func (lc *Lifecycle) startAgain(ctx context.Context, c *inventory.Container) {
+	_, err := lc.start(ctx, c, volume.MountRequirements{})
 	if err == nil {
 		return
 	}
 
-	e.cfg.Log.Error("start a container again", "container", c.ID, "err", err)
-	e.startFailed(c, err)
+	lc.log.Error("start a container again", "container", c.ID, "err", err)
+	lc.startFailed(c, err)
 	now := time.Now().UTC()
 	end := c.Status()
 	end.StartedAt, end.FinishedAt = now, now // it lasted no time at all
-	if !e.shouldRestart(c, &end) {
+	if !lc.shouldRestart(c, &end) {
 		c.Update(func(s *state.Status) { s.State = mobycontainer.StateExited })
 		return
 	}
 
 	c.Update(func(s *state.Status) { s.RestartCount++ })
-	e.restartLater(c)
+	lc.restartLater(c)
 }
 
 // cancelRestart cancels a pending restart because the user stops the container, and reports whether there was one.
-func (e *Engine) cancelRestart(c *inventory.Container) (bool, error) {
-	if e.halting.Load() {
+func (lc *Lifecycle) cancelRestart(c *inventory.Container) (bool, error) {
+	if lc.halting.Load() {
 		return false, nil // the next daemon starts it
 	}
 	if err := c.AwaitOp(stepTimeout); err != nil {
@@ -89,18 +90,19 @@ func (e *Engine) cancelRestart(c *inventory.Container) (bool, error) {
 	return true, nil
 }
 
-// StartAtBoot enables restart policies, and starts the containers that they want running. It follows Restore.
-func (e *Engine) StartAtBoot() {
-	close(e.restored)
-	if e.halting.Load() {
+// StartAtBoot enables restart policies, and starts the containers that they want running.
+// It follows [Restorer.Restore].
+func (lc *Lifecycle) StartAtBoot() {
+	close(lc.restored)
+	if lc.halting.Load() {
 		return
 	}
-	for _, c := range slices.Backward(e.cfg.Containers.All()) { // the oldest first: others may join its network
-		e.startAtBoot(c)
+	for _, c := range slices.Backward(lc.containers.All()) { // the oldest first: others may join its network
+		lc.startAtBoot(c)
 	}
 }
 
-func (e *Engine) startAtBoot(c *inventory.Container) {
+func (lc *Lifecycle) startAtBoot(c *inventory.Container) {
 	c.Op.Lock() // an exit noticed right now is handled before or after, not in between
 	defer c.Op.Unlock()
 	st := c.Status()
@@ -114,18 +116,18 @@ func (e *Engine) startAtBoot(c *inventory.Container) {
 			s.RestartCount = 0 // as after a user's start
 		}
 	})
-	e.booting = append(e.booting, e.restartLater(c))
+	lc.booting = append(lc.booting, lc.restartLater(c))
 }
 
 // bootWait bounds AwaitBoot: a start may wait for a cluster that can only be repaired through the API.
 const bootWait = 5 * time.Second
 
 // AwaitBoot waits until StartAtBoot's containers have had their first try, so that a boot script finds them running.
-func (e *Engine) AwaitBoot(ctx context.Context) {
+func (lc *Lifecycle) AwaitBoot(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, bootWait)
 	defer cancel()
 
-	for _, tried := range e.booting {
+	for _, tried := range lc.booting {
 		select {
 		case <-tried:
 		case <-ctx.Done():

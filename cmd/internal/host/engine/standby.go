@@ -14,8 +14,8 @@ import (
 
 // ContainerOnStandby reports whether a replica with Traefik's labels runs but is to get no requests: it does not serve yet, or no
 // longer, and another on this host does.
-func (e *Engine) ContainerOnStandby(id string) bool {
-	c, err := e.cfg.Containers.Find(id)
+func (in *Inspector) ContainerOnStandby(id string) bool {
+	c, err := in.containers.Find(id)
 	if err != nil {
 		return false
 	}
@@ -24,19 +24,19 @@ func (e *Engine) ContainerOnStandby(id string) bool {
 	if !st.Running() || st.Serves != nil || !object.ForTraefik(labels) {
 		return false
 	}
-	return slices.ContainsFunc(e.cfg.Containers.All(), func(other *inventory.Container) bool {
+	return slices.ContainsFunc(in.containers.All(), func(other *inventory.Container) bool {
 		s := other.Status().Serves
 		return s != nil && s.ID == labels[object.LabelService]
 	})
 }
 
 // ServingChanged makes Traefik look at a replica again.
-func (e *Engine) ServingChanged(c *inventory.Container) {
+func (in *Inspector) ServingChanged(c *inventory.Container) {
 	switch {
 	case !object.ForTraefik(c.Spec().Config.Labels):
 	case c.Status().Serves != nil:
-		e.event(c, events.ActionHealthStatus+": serving")
+		publishEvent(in.events, c, events.ActionHealthStatus+": serving")
 	default:
-		e.event(c, events.ActionHealthStatus+": withdrawn")
+		publishEvent(in.events, c, events.ActionHealthStatus+": withdrawn")
 	}
 }

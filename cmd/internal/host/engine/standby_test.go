@@ -24,7 +24,7 @@ func TestOnlyServingReplicasAreForTraefik(t *testing.T) {
 	want := func(when, standby string, err error) {
 		t.Helper()
 		for _, id := range []string{old, next, hidden} {
-			if got := h.Engine.ContainerOnStandby(id); err != nil || got != (id == standby) {
+			if got := h.Engine.Inspector.ContainerOnStandby(id); err != nil || got != (id == standby) {
 				t.Errorf("%s: %s is on standby: %v, %v", when, id, got, err)
 			}
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
@@ -27,18 +26,18 @@ import (
 )
 
 // ContainerStart starts a container. It returns, with warnings, when the process runs and every live host knows its names.
-func (e *Engine) ContainerStart(ctx context.Context, ref string) ([]string, error) {
-	return e.startOn(ctx, ref, volume.MountRequirements{})
+func (lc *Lifecycle) ContainerStart(ctx context.Context, ref string) ([]string, error) {
+	return lc.startOn(ctx, ref, volume.MountRequirements{})
 }
 
 // ContainerStartOn starts a replica's container on its terms. After a *volume.BusyError nothing has changed.
-func (e *Engine) ContainerStartOn(ctx context.Context, ref string, terms volume.MountRequirements) error {
-	_, err := e.startOn(ctx, ref, terms)
+func (lc *Lifecycle) ContainerStartOn(ctx context.Context, ref string, terms volume.MountRequirements) error {
+	_, err := lc.startOn(ctx, ref, terms)
 	return err
 }
 
-func (e *Engine) startOn(ctx context.Context, ref string, terms volume.MountRequirements) ([]string, error) {
-	c, err := e.cfg.Containers.Find(ref)
+func (lc *Lifecycle) startOn(ctx context.Context, ref string, terms volume.MountRequirements) ([]string, error) {
+	c, err := lc.containers.Find(ref)
 	if err != nil {
 		return nil, err
 	}
@@ -60,16 +59,16 @@ func (e *Engine) startOn(ctx context.Context, ref string, terms volume.MountRequ
 		c.Update(func(s *state.Status) { s.RestartCount = 0 })
 	}
 
-	warnings, err := e.start(ctx, c, terms)
+	warnings, err := lc.start(ctx, c, terms)
 	if _, busy := errors.AsType[*volume.BusyError](err); busy && terms.Leaving != nil { // a replica tries again
 		return nil, err
 	}
 	if err != nil {
-		e.startFailed(c, err)
+		lc.startFailed(c, err)
 		if c.Spec().HostConfig.AutoRemove {
 			// docker's client waits for the removal of what --rm never started.
-			if rerr := e.remove(context.WithoutCancel(ctx), c); rerr != nil {
-				e.cfg.Log.Error("remove container that did not start", "container", c.ID, "err", rerr)
+			if rerr := lc.remove(context.WithoutCancel(ctx), c); rerr != nil {
+				lc.log.Error("remove container that did not start", "container", c.ID, "err", rerr)
 			}
 		}
 		return nil, err
@@ -78,7 +77,7 @@ func (e *Engine) startOn(ctx context.Context, ref string, terms volume.MountRequ
 }
 
 // startFailed records why a start failed, with docker's exit code, and releases the clients that waited for it.
-func (e *Engine) startFailed(c *inventory.Container, err error) {
+func (lc *Lifecycle) startFailed(c *inventory.Container, err error) {
 	code := exitcode.Of(err)
 	c.Update(func(s *state.Status) {
 		s.Error, s.ExitCode = err.Error(), code
@@ -97,8 +96,7 @@ func refusedSetting(err error) bool {
 
 // run is one start in progress.
 type run struct {
-	e        *Engine
-	c        *inventory.Container
+	c        *inventory.Container // nil for the trial container, as is network
 	spec     container.Spec
 	undo     undo.Steps
 	network  *endpoints.Setup
@@ -108,30 +106,32 @@ type run struct {
 }
 
 // start runs a container, or leaves nothing behind. c.Op must be held.
-func (e *Engine) start(ctx context.Context, c *inventory.Container, terms volume.MountRequirements) (warnings []string, err error) {
-	r := &run{e: e, c: c, spec: c.Spec()}
+func (lc *Lifecycle) start(
+	ctx context.Context, c *inventory.Container, terms volume.MountRequirements,
+) (warnings []string, err error) {
+	r := &run{c: c, spec: c.Spec()}
 	defer func() {
 		if err != nil {
 			r.undo.Run(ctx)
 		}
 	}()
 
-	if r.warnings, err = e.admit(ctx, &r.spec, terms); err != nil {
+	if r.warnings, err = lc.admit(ctx, &r.spec, terms); err != nil {
 		return nil, err
 	}
-	r.undo.Add(func(context.Context) { e.cfg.Volumes.Unmount(&r.spec) })
+	r.undo.Add(func(context.Context) { lc.volumes.Unmount(&r.spec) })
 
-	if r.network, err = e.cfg.Endpoints.Prepare(ctx, c, &r.undo); err != nil {
+	if r.network, err = lc.endpoints.Prepare(ctx, c, &r.undo); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(e.cfg.Volumes.Mount(&r.spec), failpoint.Step("mount")); err != nil {
+	if err := errors.Join(lc.volumes.Mount(&r.spec), failpoint.Step("mount")); err != nil {
 		return nil, err
 	}
 
 	// runc and the network take about equally long, so they are prepared in parallel.
 	var g errgroup.Group
 	var netUndo undo.Steps
-	g.Go(func() error { return r.makeTask(ctx, r.network.Netns()) })
+	g.Go(func() error { return lc.tasks.makeTask(ctx, r, r.network.Netns()) })
 	g.Go(func() error { return r.network.Join(ctx, &netUndo) })
 	err = g.Wait()
 	r.undo.Append(netUndo)
@@ -142,35 +142,36 @@ func (e *Engine) start(ctx context.Context, c *inventory.Container, terms volume
 	if err := r.network.ServeNames(ctx, r.task, &r.undo); err != nil {
 		return nil, err
 	}
-	if err := r.begin(ctx); err != nil {
+	if err := lc.begin(ctx, r); err != nil {
 		return nil, err
 	}
 
 	for _, w := range r.warnings {
-		e.cfg.Log.Warn("started a container with a warning", "container", c.ID, "warning", w)
+		lc.log.Warn("started a container with a warning", "container", c.ID, "warning", w)
 	}
 	return r.warnings, nil
 }
 
-func (r *run) makeTask(ctx context.Context, netns string) error {
+// makeTask creates r.task in the network namespace at the path netns, without starting the task.
+func (b *taskBuilder) makeTask(ctx context.Context, r *run, netns string) error {
 	if r.spec.HostConfig.IpcMode.IsShareable() {
-		r.undo.Add(func(context.Context) { r.e.removeShm(r.spec.ID) })
+		r.undo.Add(func(context.Context) { b.mounter.removeShm(r.spec.ID) })
 	}
 
-	program, warning := startOCI(r.spec.HostConfig.Runtime, r.e.cfg.Runtime.OCIRuntimes(ctx))
+	program, warning := startOCI(r.spec.HostConfig.Runtime, b.runtime.OCIRuntimes(ctx))
 	if warning != "" {
 		r.warnings = append(r.warnings, warning)
 	}
 
-	defer r.e.unpinSubpaths(r.spec.ID)
-	spec, warnings, err := r.e.ociSpec(ctx, &r.spec, netns, program)
+	defer b.mounter.unpinSubpaths(r.spec.ID)
+	spec, warnings, err := b.ociSpec(ctx, &r.spec, netns, program)
 	if err != nil {
 		return err
 	}
-	if err := r.e.cfg.Volumes.GiveUnowned(&r.spec, int(spec.Process.User.UID), int(spec.Process.User.GID)); err != nil {
+	if err := b.volumes.GiveUnowned(&r.spec, int(spec.Process.User.UID), int(spec.Process.User.GID)); err != nil {
 		return err
 	}
-	if r.devices, err = r.e.cfg.Devices.Inject(spec, r.spec.HostConfig.DeviceRequests); err != nil {
+	if r.devices, err = b.devices.Inject(spec, r.spec.HostConfig.DeviceRequests); err != nil {
 		return exitcode.NotCommand(err)
 	}
 
@@ -181,7 +182,7 @@ func (r *run) makeTask(ctx context.Context, netns string) error {
 		return err
 	}
 	if !log.None {
-		log.Dir = r.e.logDir(r.spec.ID)
+		log.Dir = b.logs.logDir(r.spec.ID)
 	}
 
 	c := r.spec.Config
@@ -198,7 +199,7 @@ func (r *run) makeTask(ctx context.Context, netns string) error {
 		return err
 	}
 
-	task, err := r.e.cfg.Runtime.NewTask(ctx, r.spec.ID, o)
+	task, err := b.runtime.NewTask(ctx, r.spec.ID, o)
 	if err != nil {
 		return startError(err)
 	}
@@ -219,7 +220,7 @@ func startError(err error) error {
 }
 
 // begin publishes the endpoints and then starts the process. Other hosts could not answer its first packets otherwise.
-func (r *run) begin(ctx context.Context) error {
+func (lc *Lifecycle) begin(ctx context.Context, r *run) error {
 	r.warnings = append(r.warnings, r.network.Commit(ctx, &r.undo)...)
 	if err := errors.Join(r.c.ConnectEarly(ctx, r.task, &r.undo), failpoint.Step("begin")); err != nil {
 		return err
@@ -237,13 +238,15 @@ func (r *run) begin(ctx context.Context) error {
 	}
 	failpoint.Reach("began")
 
-	r.e.cfg.Volumes.Started(&r.spec, r.task.Pid())
-	r.e.started(r.c, r.task, exit, r.devices)
+	lc.volumes.Started(&r.spec, r.task.Pid())
+	lc.started(r.c, r.task, exit, r.devices)
 	return nil
 }
 
 // started records that a container is running, and begins to watch it.
-func (e *Engine) started(c *inventory.Container, task *ctrd.Task, exit <-chan ctrd.ExitStatus, devices container.DeviceAccess) {
+func (lc *Lifecycle) started(
+	c *inventory.Container, task *ctrd.Task, exit <-chan ctrd.ExitStatus, devices container.DeviceAccess,
+) {
 	gone := c.SetTask(task)
 	c.Update(func(s *state.Status) {
 		s.State, s.Pid, s.StartedAt, s.ManuallyStopped = mobycontainer.StateRunning, task.Pid(), time.Now().UTC(), false
@@ -251,10 +254,8 @@ func (e *Engine) started(c *inventory.Container, task *ctrd.Task, exit <-chan ct
 		s.Devices = devices
 		s.ExitCode, s.OOMKilled, s.FinishedAt = 0, false, time.Time{}
 	})
-	e.cfg.Names.UpdateLinks(c)
-	e.event(c, events.ActionStart)
-	e.monitorHealth(c, task, true)
-	e.cfg.Background.Go(func() { e.watch(c, task, exit, gone) })
+	lc.names.UpdateLinks(c)
+	publishEvent(lc.events, c, events.ActionStart)
+	lc.health.monitorHealth(c, task, true)
+	lc.background.Go(func() { lc.watch(c, task, exit, gone) })
 }
-
-func (e *Engine) logDir(id string) string { return filepath.Join(e.cfg.Containers.Dir(id), "log") }

@@ -8,12 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/minictl/minictl/runtime/wait"
-
 	mobycontainer "github.com/moby/moby/api/types/container"
 
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/runtime/cgroup"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // statsInterval is docker's time between two samples.
@@ -22,15 +21,17 @@ const statsInterval = time.Second
 // ContainerStats sends usage samples, each with the CPU time of the one before. A stopped container's are empty.
 // With stream it sends one per interval until ctx ends or send fails. Otherwise it sends one: at once for oneShot, else after
 // an interval.
-func (e *Engine) ContainerStats(ctx context.Context, ref string, stream, oneShot bool, send func(mobycontainer.StatsResponse) error) error {
-	c, err := e.cfg.Containers.Find(ref)
+func (in *Inspector) ContainerStats(
+	ctx context.Context, ref string, stream, oneShot bool, send func(mobycontainer.StatsResponse) error,
+) error {
+	c, err := in.containers.Find(ref)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(e.cfg.Background.Context(), cancel)()
-	return sampled(ctx, stream, oneShot, func() (mobycontainer.StatsResponse, bool) { return e.sample(c) }, send)
+	defer context.AfterFunc(in.background.Context(), cancel)()
+	return sampled(ctx, stream, oneShot, func() (mobycontainer.StatsResponse, bool) { return in.sample(c) }, send)
 }
 
 // sampled implements the timing of ContainerStats. take reports false once the container is removed.
@@ -63,7 +64,7 @@ func sampled(
 }
 
 // sample reads a container's current usage.
-func (e *Engine) sample(c *inventory.Container) (mobycontainer.StatsResponse, bool) {
+func (in *Inspector) sample(c *inventory.Container) (mobycontainer.StatsResponse, bool) {
 	spec, task, pid := c.Spec(), c.Task(), c.Status().Pid
 	s := mobycontainer.StatsResponse{ID: c.ID, Name: "/" + spec.Name, OSType: "linux"}
 	if c.Removed() {

@@ -31,21 +31,21 @@ const clearTimeout = time.Minute
 const stepTimeout = time.Minute
 
 // ContainerStop sends the stop signal, and kills the container if it does not exit in time.
-func (e *Engine) ContainerStop(ctx context.Context, ref, sig string, timeout *int) error {
-	c, err := e.cfg.Containers.Find(ref)
+func (lc *Lifecycle) ContainerStop(ctx context.Context, ref, sig string, timeout *int) error {
+	c, err := lc.containers.Find(ref)
 	if err != nil {
 		return err
 	}
-	if cancelled, err := e.cancelRestart(c); cancelled || err != nil {
+	if cancelled, err := lc.cancelRestart(c); cancelled || err != nil {
 		return err
 	}
 	if !c.Status().Running() {
 		return errdefs.ErrNotModified.WithMessage("Container already stopped")
 	}
-	return e.stop(ctx, c, sig, timeout)
+	return lc.stop(ctx, c, sig, timeout)
 }
 
-func (e *Engine) stop(ctx context.Context, c *inventory.Container, sig string, timeout *int) error {
+func (lc *Lifecycle) stop(ctx context.Context, c *inventory.Container, sig string, timeout *int) error {
 	spec := c.Spec()
 	if sig == "" {
 		sig = spec.Config.StopSignal
@@ -66,11 +66,11 @@ func (e *Engine) stop(ctx context.Context, c *inventory.Container, sig string, t
 
 	c.MarkStopping()
 
-	e.stoppedByUser(c)
-	if err := errors.Join(failpoint.Step("stop"), e.signal(ctx, c, s)); err != nil {
+	lc.stoppedByUser(c)
+	if err := errors.Join(failpoint.Step("stop"), lc.signal(ctx, c, s)); err != nil {
 		return err
 	}
-	defer e.stayDown(c)
+	defer lc.stayDown(c)
 
 	var limit <-chan time.Time
 	if wait >= 0 { // negative: for ever
@@ -80,7 +80,7 @@ func (e *Engine) stop(ctx context.Context, c *inventory.Container, sig string, t
 	if ended, err := c.WaitGone(ctx, limit); ended || err != nil {
 		return err
 	}
-	return e.kill(ctx, c)
+	return lc.kill(ctx, c)
 }
 
 // stopWait returns the time that a container gets between its stop signal and SIGKILL. A negative one is for ever.
@@ -93,22 +93,22 @@ func stopWait(c *inventory.Container) time.Duration {
 
 // stayDown cancels the restart of a container that exited by itself just before it was signalled. It also waits for the removal that
 // follows the exit of a --rm container, so that its name is free when stop returns.
-func (e *Engine) stayDown(c *inventory.Container) {
+func (lc *Lifecycle) stayDown(c *inventory.Container) {
 	if c.Status().Running() {
 		return
 	}
-	if _, err := e.cancelRestart(c); err != nil {
-		e.cfg.Log.Error("cancel a restart", "container", c.ID, "err", err)
+	if _, err := lc.cancelRestart(c); err != nil {
+		lc.log.Error("cancel a restart", "container", c.ID, "err", err)
 	}
 }
 
 // kill ends the process and waits until that is cleaned up.
-func (e *Engine) kill(ctx context.Context, c *inventory.Container) error {
-	e.stoppedByUser(c)
-	if err := errors.Join(failpoint.Step("kill"), e.signal(ctx, c, syscall.SIGKILL)); err != nil {
+func (lc *Lifecycle) kill(ctx context.Context, c *inventory.Container) error {
+	lc.stoppedByUser(c)
+	if err := errors.Join(failpoint.Step("kill"), lc.signal(ctx, c, syscall.SIGKILL)); err != nil {
 		return err
 	}
-	defer e.stayDown(c)
+	defer lc.stayDown(c)
 
 	task := c.Task()
 	ended, err := c.WaitGone(ctx, time.After(killTimeout))
@@ -128,7 +128,7 @@ func (e *Engine) kill(ctx context.Context, c *inventory.Container) error {
 }
 
 // signal signals a container's process. A process that has already exited is not an error.
-func (e *Engine) signal(ctx context.Context, c *inventory.Container, s syscall.Signal) error {
+func (lc *Lifecycle) signal(ctx context.Context, c *inventory.Container, s syscall.Signal) error {
 	task, err := c.TaskToSignal()
 	if task == nil {
 		return err
@@ -139,9 +139,9 @@ func (e *Engine) signal(ctx context.Context, c *inventory.Container, s syscall.S
 	if err := task.Kill(ctx, s, false); err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("cannot kill container: %s: %w", c.ID[:12], err)
 	}
-	e.event(c, events.ActionKill, "signal", strconv.Itoa(int(s)))
+	publishEvent(lc.events, c, events.ActionKill, "signal", strconv.Itoa(int(s)))
 	if s == syscall.SIGKILL || s == stopSignal(c.Spec().Config) {
-		e.thaw(ctx, c, task)
+		lc.thaw(ctx, c, task)
 	}
 	return nil
 }
@@ -155,8 +155,8 @@ func stopSignal(c *mobycontainer.Config) syscall.Signal {
 }
 
 // ContainerKill sends a signal, SIGKILL unless told otherwise.
-func (e *Engine) ContainerKill(ctx context.Context, ref, sig string) error {
-	c, err := e.cfg.Containers.Find(ref)
+func (lc *Lifecycle) ContainerKill(ctx context.Context, ref, sig string) error {
+	c, err := lc.containers.Find(ref)
 	if err != nil {
 		return err
 	}
@@ -168,44 +168,44 @@ func (e *Engine) ContainerKill(ctx context.Context, ref, sig string) error {
 		}
 	}
 
-	if cancelled, err := e.cancelRestart(c); cancelled || err != nil {
+	if cancelled, err := lc.cancelRestart(c); cancelled || err != nil {
 		return err
 	}
 	if !c.Status().Running() {
 		return apierror.Conflict("cannot kill container: %s: container %s is not running", ref, c.ID)
 	}
 	if s == syscall.SIGKILL {
-		return e.kill(ctx, c)
+		return lc.kill(ctx, c)
 	}
 
 	// Docker treats every signal as a stop, so a reload by SIGHUP would switch the restart policy off.
 	if s == stopSignal(c.Spec().Config) {
-		e.stoppedByUser(c)
+		lc.stoppedByUser(c)
 	}
-	return e.signal(ctx, c, s)
+	return lc.signal(ctx, c, s)
 }
 
 // ContainerRestart stops a container if it runs, and starts it.
-func (e *Engine) ContainerRestart(ctx context.Context, ref, sig string, timeout *int) error {
-	c, err := e.cfg.Containers.Find(ref)
+func (lc *Lifecycle) ContainerRestart(ctx context.Context, ref, sig string, timeout *int) error {
+	c, err := lc.containers.Find(ref)
 	if err != nil {
 		return err
 	}
 	defer c.BeginRestart()()
 
-	if _, err := e.cancelRestart(c); err != nil {
+	if _, err := lc.cancelRestart(c); err != nil {
 		return err
 	}
 	if c.Status().Running() {
-		if err := e.stop(ctx, c, sig, timeout); err != nil {
+		if err := lc.stop(ctx, c, sig, timeout); err != nil {
 			return err
 		}
 	}
 
-	if _, err := e.ContainerStart(ctx, c.ID); err != nil {
+	if _, err := lc.ContainerStart(ctx, c.ID); err != nil {
 		return err
 	}
 
-	e.event(c, events.ActionRestart)
+	publishEvent(lc.events, c, events.ActionRestart)
 	return nil
 }

@@ -19,7 +19,7 @@ func TestStopWaitsForAStepOnlyAfterTheExit(t *testing.T) {
 			c.Op.Lock()
 			defer c.Op.Unlock()
 
-			go func() { new(Engine).stayDown(c); done <- struct{}{} }()
+			go func() { new(Lifecycle).stayDown(c); done <- struct{}{} }()
 			if synctest.Wait(); (len(done) == 0) != waits {
 				t.Errorf("%s: waits is not %v", now, waits)
 			}

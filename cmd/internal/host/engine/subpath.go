@@ -17,14 +17,14 @@ import (
 )
 
 // subpathsDir returns where the parts of volumes that a container mounts are bound until it has them.
-func (e *Engine) subpathsDir(id string) string {
-	return filepath.Join(e.cfg.ExecRoot, "subpaths", state.ShortID(id))
+func (mt *mounter) subpathsDir(id string) string {
+	return filepath.Join(mt.execRoot, "subpaths", state.ShortID(id))
 }
 
 // pinSubpath binds a volume's subpath to a place that no container can change, and returns that. Given the path itself,
 // runc would follow a symlink that another user of the volume has put there meanwhile. Call unpinSubpaths afterwards.
-func (e *Engine) pinSubpath(id string, index int, m container.Mount) (string, error) {
-	root, err := os.Open(e.cfg.Volumes.Path(m.Name))
+func (mt *mounter) pinSubpath(id string, index int, m container.Mount) (string, error) {
+	root, err := os.Open(mt.volumes.Path(m.Name))
 	if err != nil {
 		return "", err
 	}
@@ -41,7 +41,7 @@ func (e *Engine) pinSubpath(id string, index int, m container.Mount) (string, er
 	}
 	defer unix.Close(fd)
 
-	at := filepath.Join(e.subpathsDir(id), strconv.Itoa(index))
+	at := filepath.Join(mt.subpathsDir(id), strconv.Itoa(index))
 	if err := bindAt(at, "/proc/self/fd/"+strconv.Itoa(fd)); err != nil {
 		return "", fmt.Errorf("mount %s of volume %s: %w", m.Subpath, m.Name, err)
 	}
@@ -70,8 +70,8 @@ func bindAt(at, source string) error {
 }
 
 // unpinSubpaths undoes pinSubpath. A container that has the mounts keeps them.
-func (e *Engine) unpinSubpaths(id string) {
-	dir := e.subpathsDir(id)
+func (mt *mounter) unpinSubpaths(id string) {
+	dir := mt.subpathsDir(id)
 	pinned, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return
@@ -83,6 +83,6 @@ func (e *Engine) unpinSubpaths(id string) {
 		err = errors.Join(err, os.Remove(at))
 	}
 	if err = errors.Join(err, os.Remove(dir)); err != nil {
-		e.cfg.Log.Error("unmount the subpaths of volumes", "container", id, "err", err)
+		mt.log.Error("unmount the subpaths of volumes", "container", id, "err", err)
 	}
 }

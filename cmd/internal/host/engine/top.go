@@ -21,8 +21,8 @@ import (
 var renamedPID = regexp.MustCompile(`(\S*)=\s*(PID\S*)|\bpid=`)
 
 // ContainerTop lists a container's processes as this host's ps shows them.
-func (e *Engine) ContainerTop(ctx context.Context, ref, args string) (mobycontainer.TopResponse, error) {
-	c, err := e.cfg.Containers.Find(ref)
+func (in *Inspector) ContainerTop(ctx context.Context, ref, args string) (mobycontainer.TopResponse, error) {
+	c, err := in.containers.Find(ref)
 	if err != nil {
 		return mobycontainer.TopResponse{}, err
 	}
@@ -55,7 +55,7 @@ func (e *Engine) ContainerTop(ctx context.Context, ref, args string) (mobycontai
 
 	top, err := parsePS(out, pids)
 	if err == nil {
-		e.event(c, events.ActionTop)
+		publishEvent(in.events, c, events.ActionTop)
 	}
 	return top, err
 }

@@ -8,8 +8,8 @@ import (
 )
 
 // ContainerUnlink removes the legacy link with a name such as web/db. Both containers stay.
-func (e *Engine) ContainerUnlink(_ context.Context, name string) error {
-	if _, err := e.cfg.Containers.Find(name); err != nil {
+func (e *Editor) ContainerUnlink(_ context.Context, name string) error {
+	if _, err := e.containers.Find(name); err != nil {
 		return err
 	}
 
@@ -18,7 +18,7 @@ func (e *Engine) ContainerUnlink(_ context.Context, name string) error {
 		return apierror.Conflict("Conflict, cannot remove the default link name of the container: name a link, as in %s/ALIAS", owner)
 	}
 
-	c, err := e.cfg.Containers.Find(owner)
+	c, err := e.containers.Find(owner)
 	if err != nil {
 		return err
 	}
@@ -29,5 +29,5 @@ func (e *Engine) ContainerUnlink(_ context.Context, name string) error {
 	if c.Removed() {
 		return apierror.NoSuchContainer(name)
 	}
-	return e.cfg.Names.Unlink(c, alias)
+	return e.names.Unlink(c, alias)
 }

@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"os"
 	"runtime"
 	"slices"
@@ -13,23 +14,49 @@ import (
 	"github.com/moby/moby/api/types/events"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
+	"github.com/minictl/minictl/cmd/internal/host/network/endpoints"
+	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/ctrd"
 	"github.com/minictl/minictl/runtime/oci"
 )
 
+// Editor changes an existing container's name, limits, restart policy and links.
+type Editor struct {
+	log        *slog.Logger
+	host       oci.Host
+	events     *eventlog.Feed
+	containers *inventory.Inventory
+	names      *discovery.Names
+	endpoints  *endpoints.Endpoints
+}
+
+func newEditor(cfg Config) *Editor {
+	return &Editor{
+		log:        cfg.Log,
+		host:       cfg.Host,
+		events:     cfg.Events,
+		containers: cfg.Containers,
+		names:      cfg.Names,
+		endpoints:  cfg.Endpoints,
+	}
+}
+
 // ContainerUpdate changes the limits and the restart policy of a container, at once if it runs. All or nothing.
-func (e *Engine) ContainerUpdate(ctx context.Context, ref string, u mobycontainer.UpdateConfig) (mobycontainer.UpdateResponse, error) {
+func (e *Editor) ContainerUpdate(
+	ctx context.Context, ref string, u mobycontainer.UpdateConfig,
+) (mobycontainer.UpdateResponse, error) {
 	resp := mobycontainer.UpdateResponse{Warnings: []string{}}
-	c, err := e.cfg.Containers.Find(ref)
+	c, err := e.containers.Find(ref)
 	if err != nil {
 		return resp, err
 	}
 	if err := e.checkUpdate(&u); err != nil {
 		return resp, err
 	}
-	resp.Warnings = append(resp.Warnings, oci.DropMissing(&u.Resources, e.cfg.Host)...)
+	resp.Warnings = append(resp.Warnings, oci.DropMissing(&u.Resources, e.host)...)
 
 	c.Op.Lock()
 	defer c.Op.Unlock()
@@ -64,16 +91,18 @@ func (e *Engine) ContainerUpdate(ctx context.Context, ref string, u mobycontaine
 	c.EditSpec(func(s *container.Spec) { s.HostConfig = &h })
 
 	c.Checkpoint()
-	e.event(c, events.ActionUpdate)
+	publishEvent(e.events, c, events.ActionUpdate)
 	return resp, nil
 }
 
 // applyLimits changes a running container's limits, and restores the old ones if the kernel refuses any.
-func (e *Engine) applyLimits(ctx context.Context, c *inventory.Container, task *ctrd.Task, h *mobycontainer.HostConfig) error {
+func (e *Editor) applyLimits(
+	ctx context.Context, c *inventory.Container, task *ctrd.Task, h *mobycontainer.HostConfig,
+) error {
 	old := c.Spec().HostConfig
-	if err := task.Update(ctx, oci.UpdatedResources(h, e.cfg.Host)); err != nil {
-		if uerr := task.Update(context.WithoutCancel(ctx), oci.UpdatedResources(old, e.cfg.Host)); uerr != nil {
-			e.cfg.Log.Error("give a container its old limits again", "container", c.ID, "err", uerr)
+	if err := task.Update(ctx, oci.UpdatedResources(h, e.host)); err != nil {
+		if uerr := task.Update(context.WithoutCancel(ctx), oci.UpdatedResources(old, e.host)); uerr != nil {
+			e.log.Error("give a container its old limits again", "container", c.ID, "err", uerr)
 		}
 		return fmt.Errorf("cannot update container %s: %w", c.ID, err)
 	}
@@ -81,11 +110,11 @@ func (e *Engine) applyLimits(ctx context.Context, c *inventory.Container, task *
 }
 
 // checkUpdate refuses by name what can't be changed.
-func (e *Engine) checkUpdate(u *mobycontainer.UpdateConfig) error {
+func (e *Editor) checkUpdate(u *mobycontainer.UpdateConfig) error {
 	if fixed := container.FixedResources(&u.Resources); len(fixed) > 0 {
 		return apierror.Unsupported("minictl does not support changing %s; make a new container instead", strings.Join(fixed, ", "))
 	}
-	if err := oci.ValidateHost(&mobycontainer.HostConfig{Resources: u.Resources}, e.cfg.Host); err != nil {
+	if err := oci.ValidateHost(&mobycontainer.HostConfig{Resources: u.Resources}, e.host); err != nil {
 		return err
 	}
 	if u.RestartPolicy.Name == "" {

@@ -29,6 +29,8 @@ type userFiles struct{ passwd, group []byte }
 // userCache keeps root's entry per image: most containers run as root, and mounting each one's root file system just to
 // read that again would double a start's mounts.
 type userCache struct {
+	roots Files
+
 	mu    sync.Mutex
 	files map[string]userFiles // by image ID
 }
@@ -43,15 +45,15 @@ func (c *userCache) add(imageID string, files userFiles) {
 	c.files[imageID] = files
 }
 
-// user resolves the user of a container's process, and its home directory.
-func (e *Engine) user(ctx context.Context, s *container.Spec) (specs.User, string, error) {
+// lookup resolves the user of a container's process, and its home directory.
+func (c *userCache) lookup(ctx context.Context, s *container.Spec) (specs.User, string, error) {
 	asked, extra := s.Config.User, s.HostConfig.GroupAdd
-	e.users.mu.Lock()
-	files, ok := e.users.files[s.ImageID]
-	e.users.mu.Unlock()
+	c.mu.Lock()
+	files, ok := c.files[s.ImageID]
+	c.mu.Unlock()
 
 	if !ok || oci.NeedsFiles(asked, extra) {
-		err := e.cfg.Files.RootFS(ctx, s.ID, func(root string) (err error) {
+		err := c.roots.RootFS(ctx, s.ID, func(root string) (err error) {
 			files, err = readUserFiles(root)
 			return err
 		})
@@ -60,7 +62,7 @@ func (e *Engine) user(ctx context.Context, s *container.Spec) (specs.User, strin
 		}
 
 		if !ok {
-			e.users.add(s.ImageID, files)
+			c.add(s.ImageID, files)
 		}
 	}
 	return oci.User(asked, files.passwd, files.group, extra)

@@ -7,8 +7,10 @@ import (
 )
 
 // ContainerWait registers a wait before it returns, so that a following start cannot be missed.
-func (e *Engine) ContainerWait(ctx context.Context, ref string, condition mobycontainer.WaitCondition) (<-chan mobycontainer.WaitResponse, error) {
-	c, err := e.cfg.Containers.Find(ref)
+func (lc *Lifecycle) ContainerWait(
+	ctx context.Context, ref string, condition mobycontainer.WaitCondition,
+) (<-chan mobycontainer.WaitResponse, error) {
+	c, err := lc.containers.Find(ref)
 	if err != nil {
 		return nil, err
 	}

@@ -113,7 +113,7 @@ type Config struct {
 	Ingress    *ingress.Ingress
 	DataPath   *datapath.DataPath
 	Tunnel     *datapath.Tunnel
-	Engine     *engine.Engine
+	Lifecycle  *engine.Lifecycle
 	Repairer   *repair.Repairer
 	Dropped    *rejoin.Record
 

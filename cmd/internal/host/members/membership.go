@@ -203,7 +203,7 @@ func (ms *Members) ClusterLeave(ctx context.Context, force bool) error {
 	if err != nil {
 		return err
 	}
-	if err := ms.cfg.Engine.StopAll(ctx, ms.onOverlays()); err != nil {
+	if err := ms.cfg.Lifecycle.StopAll(ctx, ms.onOverlays()); err != nil {
 		return err
 	}
 

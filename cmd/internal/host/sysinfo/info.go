@@ -46,7 +46,7 @@ func (sys *System) Version(ctx context.Context) (system.VersionResponse, error) 
 	}
 
 	v.Components = append(v.Components, system.ComponentVersion{Name: "containerd", Version: sys.cfg.Runtime.Version()})
-	if o := sys.cfg.Engine.DefaultRuntime(sys.cfg.Runtime.OCIRuntimes(ctx)); o.Version != "" {
+	if o := sys.cfg.OCI.DefaultRuntime(sys.cfg.Runtime.OCIRuntimes(ctx)); o.Version != "" {
 		v.Components = append(v.Components, system.ComponentVersion{Name: o.Name, Version: o.Version})
 	}
 	return v, nil
@@ -94,7 +94,7 @@ func (sys *System) Info(ctx context.Context) (system.Info, error) {
 		i.Warnings = slices.Insert(i.Warnings, 0, "WARNING: "+w)
 	}
 	advice := map[string]string{"runc": api.ReplaceRunc, "crun": api.ReplaceCrun}
-	for _, o := range sys.cfg.Engine.RuntimesInUse(ctx) {
+	for _, o := range sys.cfg.OCI.RuntimesInUse(ctx) {
 		if w := o.Warning(); w != "" {
 			i.Warnings = slices.Insert(i.Warnings, 0, "WARNING: "+w+". "+advice[o.Name])
 		}
@@ -222,7 +222,7 @@ func (sys *System) addRuntime(ctx context.Context, i *system.Info) {
 	i.InitBinary, i.InitCommit.ID, i.ContainerdCommit.ID = "minictl-init", sys.cfg.Version, rt.Version()
 
 	installed := rt.OCIRuntimes(ctx)
-	usual := sys.cfg.Engine.DefaultRuntime(installed)
+	usual := sys.cfg.OCI.DefaultRuntime(installed)
 	i.DefaultRuntime, i.RuncCommit.ID = usual.Name, usual.Version // docker's client calls it runc's, whichever it is
 
 	i.Runtimes = map[string]system.RuntimeWithStatus{}
@@ -233,7 +233,7 @@ func (sys *System) addRuntime(ctx context.Context, i *system.Info) {
 
 // UnsafeRunc returns runc if it is in use and a container could break out of it, or else the zero value. Only Info reports lesser flaws.
 func (sys *System) UnsafeRunc(ctx context.Context) ctrd.OCIRuntime {
-	for _, o := range sys.cfg.Engine.RuntimesInUse(ctx) {
+	for _, o := range sys.cfg.OCI.RuntimesInUse(ctx) {
 		if o.Name == "runc" && o.AllowsBreakout() {
 			return o
 		}

@@ -65,7 +65,7 @@ type Config struct {
 	Ingress    *ingress.Ingress
 	Repairer   *repair.Repairer
 	Members    *members.Members
-	Engine     *engine.Engine
+	OCI        *engine.OCIRuntimes
 	Volumes    *volumes.Volumes
 
 	ProxyWarnings func() []string
