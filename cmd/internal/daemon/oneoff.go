@@ -28,7 +28,7 @@ func (d *daemon) newOneOffs() oneOffs {
 			Translator: agent.Translator{Images: d.images, NetworkName: d.networkName},
 			Log:        d.log.With("component", "oneoff"),
 			Containers: containersOf(h),
-			Volumes:    d.volumes,
+			Volumes:    d.volumes.Inventory,
 			Files:      files.Tasks{Dir: filepath.Join(d.cfg.ExecRoot, "oneoffs")},
 		},
 	}

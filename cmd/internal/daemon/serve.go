@@ -148,11 +148,13 @@ func (d *daemon) serve(ctx context.Context) error {
 func (d *daemon) newAPI(o *overview.Overview, webPage http.Handler, partitionMerger *control.PartitionMerger) http.Handler {
 	backends := apiOf(d.host, d.survey, d.proxy, d.log)
 	backends.Page, backends.Overview, backends.Cluster = webPage, o, clusterAPI{d.host.Members, partitionMerger}
-	backends.Image, backends.Registry, backends.Build, backends.Volume = d.images, d.images, d.images, d.volumes
+	backends.Image, backends.Registry, backends.Build = d.images, d.images, d.images
+	backends.Volume = d.volumes.Commands
 	if d.builder != nil {
 		backends.Builder = d.builder
 	}
-	backends.Transfer, backends.Copies, backends.Stacks, backends.Joins = transferAPI{d.volumes, d.mover}, d.snapshotCoordinator, d.stacks, d.images
+	backends.Transfer = transferAPI{d.volumes.Commands, d.volumes.ProjectFiles, d.mover}
+	backends.Copies, backends.Stacks, backends.Joins = d.snapshotCoordinator, d.stacks, d.images
 	backends.Service, backends.Secret, backends.Configs, backends.Logs = d.reporter(), d.services, d.services, taskLogs(d.cluster)
 	backends.Contents, backends.OneOff, backends.Edge = d.services, d.oneOffs.manager, d.edgeStatus()
 	backends.Alerts = d.alerts

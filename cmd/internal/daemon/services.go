@@ -8,7 +8,6 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/host/storage/images"
-	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/services/agent"
 	"github.com/minictl/minictl/cmd/internal/services/inuse"
 	"github.com/minictl/minictl/runtime/oomscore"
@@ -33,7 +32,7 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 		Node:       func() string { return string(cl.View.Self().ID) },
 		Containers: containersOf(h),
 		Images:     images.ForServices{Images: d.images},
-		Volumes:    d.volumes,
+		Volumes:    d.volumes.Inventory,
 		Snapshots:  d.snapshotHost.NewestSnapshots,
 		Room:       d.snapshotHost.Room,
 		DiskFull:   func() bool { return d.diskUsage().IsFull() },
@@ -54,7 +53,7 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 
 		IsElecting:   func() bool { return !cl.LocalStore.HasLeader() && cl.LocalStore.LeaderExpected() },
 		StoreIsFull:  cl.LocalStore.IsFull,
-		ProjectFiles: &volumes.FileUpdater{Volumes: d.volumes, Containers: h.Engine.Lifecycle},
+		ProjectFiles: d.volumes.NewFileUpdater(h.Engine.Lifecycle),
 		NetworkName:  d.networkName,
 		Alive:        func(node string) bool { return cluster.StateOf(cl.View.Members(), node).Alive() },
 	}

@@ -68,6 +68,7 @@ func (d *daemon) verdicts(ctx context.Context, request api.VerdictRequest) (api.
 
 // transferAPI joins this host's volumes with their moves.
 type transferAPI struct {
-	*volumes.Volumes
+	*volumes.Commands
+	*volumes.ProjectFiles
 	*move.Mover
 }

@@ -48,7 +48,8 @@ func TestEveryFieldOfVolumes(t *testing.T) {
 		"ClusterVolumeSpec": {Refused: "cluster volume"},
 	}, func(req *volume.CreateRequest) fields.Outcome {
 		h := hosttest.New(t, memstore.New(), "host1")
-		v, err := volumes.New(volumes.Config{Events: eventlog.New(), State: h.State, Dir: t.TempDir()}).VolumeCreate(t.Context(), *req)
+		vols := volumes.New(volumes.Config{Events: eventlog.New(), State: h.State, Dir: t.TempDir()})
+		v, err := vols.Commands.VolumeCreate(t.Context(), *req)
 		return fields.Outcome{Err: err, Effect: []any{v.Name, v.Labels}}
 	})
 }

@@ -113,8 +113,8 @@ func (h *Host) Restore(ctx context.Context) error {
 	h.background.Loop(h.Repairer.ShareConnections)
 	h.background.Loop(h.Names.Run)
 	h.background.Loop(h.Departures.Run)
-	h.background.Loop(h.cfg.Volumes.Watch)
-	h.background.Loop(h.cfg.Volumes.MaintainFileSystems)
+	h.background.Loop(h.cfg.Volumes.Runs.Watch)
+	h.background.Loop(h.cfg.Volumes.FileSystems.Maintain)
 	h.background.Loop(func(ctx context.Context) { h.Admission.Run(ctx, h.DataPath.RecordsChanged) })
 	h.background.Loop(func(ctx context.Context) {
 		h.Directory.Follow(ctx, h.log("directory"), h.cfg.LocalStore.Steady(), h.servicesChanged)

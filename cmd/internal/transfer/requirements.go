@@ -107,11 +107,11 @@ func PrepareHandler(local *volumes.Volumes, fetchImage func(ctx context.Context,
 
 func checkDirectories(local *volumes.Volumes, directories map[string]string, result *PrepareResult) {
 	for name, dir := range directories {
-		err := local.Touch(dir, func() error {
+		err := local.Storage.Touch(dir, func() error {
 			if _, err := os.Stat(dir); err != nil {
 				return err
 			}
-			return local.CheckDirectory(name, dir)
+			return local.Arrivals.CheckDirectory(name, dir)
 		})
 		if errors.Is(err, fs.ErrNotExist) {
 			result.LacksDirectory = true
@@ -146,7 +146,7 @@ func CheckDestination(ctx context.Context, peers rpc.Sender, target object.Node,
 func findUnmetRequirement(ctx context.Context, local *volumes.Volumes, required Requirements) string {
 	for _, path := range required.BindSources {
 		// Touch gives up if the path's file system hangs.
-		err := local.Touch(path, func() error {
+		err := local.Storage.Touch(path, func() error {
 			_, err := os.Stat(path)
 			return err
 		})

@@ -185,7 +185,8 @@ func (c *simCluster) boot(h *host) {
 
 	tasks := agent.New(agent.Config{
 		Log: log, Store: st, Node: self, Containers: d, Crashes: d, Images: d, Balancer: d, Edge: d, Ports: d,
-		Volumes: d.volumes, Snapshots: d.snapshots.NewestSnapshots, HasLeader: always, Alive: func(string) bool { return true },
+		Volumes: d.volumes.Inventory, Snapshots: d.snapshots.NewestSnapshots,
+		HasLeader: always, Alive: func(string) bool { return true },
 		Files: files.Tasks{Source: files.Source{Store: st, Open: d.Open}, Dir: h.root + "/tasks", Hostname: h.name},
 	})
 	for _, run := range []func(context.Context) error{tasks.Run, d.mover.Run, d.snapshots.CollectGarbage} {

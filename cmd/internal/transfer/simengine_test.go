@@ -119,7 +119,7 @@ func (d *daemon) ContainerCreate(
 		return container.CreateResponse{}, err
 	}
 	spec := runtime.Spec{ID: name, Name: name, ImageID: req.Image, Config: req.Config, HostConfig: req.HostConfig, Mounts: mounts}
-	if err := d.volumes.Take(&spec, &undo.Steps{}); err != nil {
+	if err := d.volumes.Lifecycle.Take(&spec, &undo.Steps{}); err != nil {
 		return container.CreateResponse{}, err
 	}
 
@@ -135,11 +135,11 @@ func (d *daemon) ContainerStartOn(ctx context.Context, id string, terms volume.M
 	if err != nil {
 		return err
 	}
-	if _, err := d.volumes.Admit(ctx, &c.spec, terms); err != nil {
+	if _, err := d.volumes.Runs.Admit(ctx, &c.spec, terms); err != nil {
 		return err
 	}
-	if err := d.volumes.Mount(&c.spec); err != nil {
-		d.volumes.Unmount(&c.spec)
+	if err := d.volumes.Mounter.Mount(&c.spec); err != nil {
+		d.volumes.Mounter.Unmount(&c.spec)
 		return err
 	}
 
@@ -151,7 +151,7 @@ func (d *daemon) ContainerStartOn(ctx context.Context, id string, terms volume.M
 			d.t.Errorf("%s is a second server on the volume of %s", id, d.host.name)
 		}
 	})
-	d.volumes.Started(&c.spec, c.Pid)
+	d.volumes.Runs.Started(&c.spec, c.Pid)
 	d.crashIfBroken(c)
 	return err
 }
@@ -170,7 +170,7 @@ func (d *daemon) exit(id string, code int) error {
 	if err != nil {
 		return err
 	}
-	d.volumes.Unmount(&c.spec)
+	d.volumes.Mounter.Unmount(&c.spec)
 	d.Publish(events.Message{Type: events.ContainerEventType, Actor: events.Actor{ID: id, Attributes: c.spec.Config.Labels}})
 	return nil
 }
@@ -189,8 +189,8 @@ func (d *daemon) ContainerRemove(_ context.Context, id string, _, _ bool) error 
 	if err != nil {
 		return err
 	}
-	d.volumes.Unmount(&c.spec)
-	d.volumes.Drop(&c.spec, c.Status)
+	d.volumes.Mounter.Unmount(&c.spec)
+	d.volumes.Lifecycle.Drop(&c.spec, c.Status)
 	return nil
 }
 

@@ -299,7 +299,9 @@ func (w *walk) removeData() {
 	w.repairHosts()
 	w.logf("remove the volumes")
 	for _, h := range w.hosts {
-		w.eventually(time.Minute, func() error { return h.daemon.volumes.VolumeRemove(w.t.Context(), "data", true) })
+		w.eventually(time.Minute, func() error {
+			return h.daemon.volumes.Commands.VolumeRemove(w.t.Context(), "data", true)
+		})
 	}
 	w.succeed(w.manager().stacks.StackRemove(w.t.Context(), w.file.project, true))
 	w.pass(time.Second)

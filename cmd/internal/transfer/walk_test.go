@@ -195,7 +195,7 @@ func (w *walk) withCrash(command func(*daemon) error) error {
 	return command(w.manager())
 }
 
-func (h *host) rowsFile() string { return h.daemon.volumes.Path("data") + "/rows" }
+func (h *host) rowsFile() string { return h.daemon.volumes.Storage.Path("data") + "/rows" }
 
 func (w *walk) insert() {
 	w.serial++

@@ -146,7 +146,7 @@ func (w *walk) removeLeftover(h *host) {
 				w.succeed(err)
 			}
 		}
-		return h.daemon.volumes.VolumeRemove(w.t.Context(), "data", true)
+		return h.daemon.volumes.Commands.VolumeRemove(w.t.Context(), "data", true)
 	})
 	w.pass(time.Second)
 }
@@ -194,7 +194,7 @@ func (w *walk) pruneVolumes() {
 	w.logf("prune")
 	w.pass(2 * time.Second)
 	for _, h := range w.hostsWhere((*host).isUp) {
-		_, err := h.daemon.volumes.VolumePrune(w.t.Context(), api.Filters{"all": {"true": true}})
+		_, err := h.daemon.volumes.Commands.VolumePrune(w.t.Context(), api.Filters{"all": {"true": true}})
 		w.succeed(err)
 	}
 }

@@ -25,7 +25,7 @@ func (lc *Lifecycle) admit(
 ) (warnings []string, err error) {
 	deadline := time.Now().Add(admitTimeout)
 	for {
-		warnings, err = lc.volumes.Admit(ctx, s, terms)
+		warnings, err = lc.volumes.Runs.Admit(ctx, s, terms)
 		busy, isBusy := errors.AsType[*volume.BusyError](err)
 		isUndecided := isBusy && busy.Kind == volume.Undecided
 		if !isUndecided || lc.halting.Load() || time.Now().After(deadline) || !wait.Sleep(ctx, admitPause) {

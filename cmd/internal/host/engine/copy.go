@@ -114,7 +114,7 @@ func (fsys *Filesystems) ContainerExtract(
 	}
 
 	spec := c.Spec()
-	done, err := fsys.volumes.Borrow(&spec)
+	done, err := fsys.volumes.Mounter.Borrow(&spec)
 	if err != nil {
 		return err
 	}
@@ -173,7 +173,7 @@ func (fsys *Filesystems) withRoot(
 	apart := func(m container.Mount) bool {
 		return c.Status().Running() && !within(path, m.Target) && !within(m.Target, path)
 	}
-	if err := fsys.volumes.Reach(slices.DeleteFunc(slices.Clone(c.Spec().Mounts), apart)...); err != nil {
+	if err := fsys.volumes.Storage.Reach(slices.DeleteFunc(slices.Clone(c.Spec().Mounts), apart)...); err != nil {
 		return err
 	}
 

@@ -123,7 +123,7 @@ func (cr *Creator) create(ctx context.Context, c *inventory.Container, spec *con
 		}
 	}()
 
-	if err := cr.volumes.Take(spec, &u); err != nil {
+	if err := cr.volumes.Lifecycle.Take(spec, &u); err != nil {
 		return err
 	}
 
@@ -148,7 +148,7 @@ func (cr *Creator) create(ctx context.Context, c *inventory.Container, spec *con
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(failpoint.Step("create-volumes"), cr.volumes.Fill(ctx, spec)); err != nil {
+	if err := errors.Join(failpoint.Step("create-volumes"), cr.volumes.Mounter.Fill(ctx, spec)); err != nil {
 		return err
 	}
 

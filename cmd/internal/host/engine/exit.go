@@ -63,7 +63,7 @@ func (lc *Lifecycle) finished(ctx context.Context, c *inventory.Container, st ct
 	stopMonitor(c)
 	lc.execs.dropExecs(c.ID)
 	spec := c.Spec()
-	lc.volumes.Unmount(&spec)
+	lc.volumes.Mounter.Unmount(&spec)
 
 	at := st.At
 	if at.IsZero() {

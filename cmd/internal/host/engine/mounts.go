@@ -60,7 +60,7 @@ func (mt *mounter) resolveMounts(s *container.Spec) error {
 			return err
 		}
 		if m := mt.standIn(m); m.Type == mount.TypeBind {
-			if err := mt.volumes.CheckBind(m); err != nil {
+			if err := mt.volumes.Storage.CheckBind(m); err != nil {
 				return err
 			}
 		}
@@ -117,9 +117,9 @@ func (mt *mounter) userMounts(s *container.Spec) ([]specs.Mount, error) {
 		case m.Subpath != "":
 			source, err = mt.pinSubpath(s.ID, i, m)
 		case m.Type == mount.TypeVolume:
-			source = mt.volumes.Path(m.Name)
+			source = mt.volumes.Storage.Path(m.Name)
 		default:
-			m, err = mt.volumes.PrepareBind(m, mt.root, mt.execRoot)
+			m, err = mt.volumes.Storage.PrepareBind(m, mt.root, mt.execRoot)
 		}
 		if err != nil {
 			return nil, err
@@ -152,7 +152,7 @@ func (in *Inspector) mountPoints(s *container.Spec) []mobycontainer.MountPoint {
 			Propagation: mount.Propagation(m.Propagation),
 		}
 		if m.Type == mount.TypeVolume {
-			p.Source, p.Driver = in.volumes.Path(m.Name), volume.Driver
+			p.Source, p.Driver = in.volumes.Storage.Path(m.Name), volume.Driver
 		}
 		out = append(out, p)
 	}

@@ -100,7 +100,7 @@ func (b *taskBuilder) inheritRestrictions(mounts []specs.Mount) error {
 			continue
 		}
 
-		restrictions, err := b.volumes.Restrictions(m.Source)
+		restrictions, err := b.volumes.Storage.Restrictions(m.Source)
 		if err != nil {
 			return err
 		}

@@ -111,7 +111,7 @@ func (lc *Lifecycle) erase(ctx context.Context, c *inventory.Container) error {
 	failpoint.Reach("remove-folder")
 	spec, st := c.Spec(), c.Status()
 	st.RemoveVolumes = st.RemoveVolumes || spec.HostConfig.AutoRemove
-	lc.volumes.Drop(&spec, st.Status)
+	lc.volumes.Lifecycle.Drop(&spec, st.Status)
 	failpoint.Reach("remove-volumes")
 	// The record of a spent container may outlive a crash, unless the next daemon would give up its static addresses a second time.
 	if spent(&spec, &st) && !requestsAddress(&spec) {

@@ -26,7 +26,7 @@ func (fsys *Filesystems) ContainerReplaced(_ context.Context, ref string) (sourc
 				continue // renewSockets keeps the binds of sockets current
 			}
 
-			if fsys.volumes.Reach(m) != nil {
+			if fsys.volumes.Storage.Reach(m) != nil {
 				continue // nobody can tell
 			}
 

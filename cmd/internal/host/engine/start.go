@@ -119,12 +119,12 @@ func (lc *Lifecycle) start(
 	if r.warnings, err = lc.admit(ctx, &r.spec, terms); err != nil {
 		return nil, err
 	}
-	r.undo.Add(func(context.Context) { lc.volumes.Unmount(&r.spec) })
+	r.undo.Add(func(context.Context) { lc.volumes.Mounter.Unmount(&r.spec) })
 
 	if r.network, err = lc.endpoints.Prepare(ctx, c, &r.undo); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(lc.volumes.Mount(&r.spec), failpoint.Step("mount")); err != nil {
+	if err := errors.Join(lc.volumes.Mounter.Mount(&r.spec), failpoint.Step("mount")); err != nil {
 		return nil, err
 	}
 
@@ -168,7 +168,7 @@ func (b *taskBuilder) makeTask(ctx context.Context, r *run, netns string) error 
 	if err != nil {
 		return err
 	}
-	if err := b.volumes.GiveUnowned(&r.spec, int(spec.Process.User.UID), int(spec.Process.User.GID)); err != nil {
+	if err := b.volumes.Mounter.GiveUnowned(&r.spec, int(spec.Process.User.UID), int(spec.Process.User.GID)); err != nil {
 		return err
 	}
 	if r.devices, err = b.devices.Inject(spec, r.spec.HostConfig.DeviceRequests); err != nil {
@@ -238,7 +238,7 @@ func (lc *Lifecycle) begin(ctx context.Context, r *run) error {
 	}
 	failpoint.Reach("began")
 
-	lc.volumes.Started(&r.spec, r.task.Pid())
+	lc.volumes.Runs.Started(&r.spec, r.task.Pid())
 	lc.started(r.c, r.task, exit, r.devices)
 	return nil
 }

@@ -24,7 +24,7 @@ func (mt *mounter) subpathsDir(id string) string {
 // pinSubpath binds a volume's subpath to a place that no container can change, and returns that. Given the path itself,
 // runc would follow a symlink that another user of the volume has put there meanwhile. Call unpinSubpaths afterwards.
 func (mt *mounter) pinSubpath(id string, index int, m container.Mount) (string, error) {
-	root, err := os.Open(mt.volumes.Path(m.Name))
+	root, err := os.Open(mt.volumes.Storage.Path(m.Name))
 	if err != nil {
 		return "", err
 	}

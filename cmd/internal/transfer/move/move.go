@@ -209,7 +209,7 @@ func (m *Mover) refreshInstances(ctx context.Context, v *view, names []string) {
 func (m *Mover) serveInstances(_ context.Context, req moveRequest) (instancesResponse, error) {
 	var resp instancesResponse
 	for _, name := range req.Names {
-		if instance, err := m.cfg.Volumes.Instance(name); err == nil {
+		if instance, err := m.cfg.Volumes.Inventory.Instance(name); err == nil {
 			resp.Instances = append(resp.Instances, instance)
 		}
 	}

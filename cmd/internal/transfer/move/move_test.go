@@ -173,7 +173,7 @@ func (w *world) report(ctx context.Context) {
 	_ = transfer.Poll(ctx, time.Second, func() (bool, error) {
 		reports := map[string]any{}
 		for id, m := range w.movers {
-			reports[object.KeyStorage+string(id)] = object.Storage{Instances: m.cfg.Volumes.Instances()}
+			reports[object.KeyStorage+string(id)] = object.Storage{Instances: m.cfg.Volumes.Inventory.Instances()}
 		}
 		return false, store.PutJSON(ctx, w.Store, nil, reports)
 	})
@@ -210,10 +210,15 @@ func newWorld(t *testing.T, workers string, f fault) *world {
 	}
 
 	v := w.movers["a"].cfg.Volumes
-	_, err := v.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: "data"})
-	must(t, err, os.WriteFile(v.Path("data")+"/rows", []byte("1"), 0o600))
+	_, err := v.Commands.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: "data"})
+	must(t, err, os.WriteFile(v.Storage.Path("data")+"/rows", []byte("1"), 0o600))
 
-	b := object.Binding{Replica: object.Replica{Service: "db", Slot: 1}, Volume: "data", Node: "a", ID: v.Instances()[0].ID}
+	b := object.Binding{
+		Replica: object.Replica{Service: "db", Slot: 1},
+		Volume:  "data",
+		Node:    "a",
+		ID:      v.Inventory.Instances()[0].ID,
+	}
 	must(t, store.PutJSON(t.Context(), w.Store, nil, map[string]any{b.Key(): b}))
 	go w.report(t.Context())
 	return w
@@ -223,8 +228,9 @@ func newWorld(t *testing.T, workers string, f fault) *world {
 func (w *world) live(t *testing.T) (hosts string) {
 	t.Helper()
 	for id, m := range w.movers {
-		if c, err := m.cfg.Volumes.Instance("data"); err == nil && c.MovedTo == "" && !m.hasLeftCluster(t.Context(), string(id)) {
-			_, err := os.Stat(m.cfg.Volumes.Path("data") + "/rows")
+		if c, err := m.cfg.Volumes.Inventory.Instance("data"); err == nil && c.MovedTo == "" &&
+			!m.hasLeftCluster(t.Context(), string(id)) {
+			_, err := os.Stat(m.cfg.Volumes.Storage.Path("data") + "/rows")
 			must(t, err)
 			hosts += string(id)
 		}
@@ -260,8 +266,8 @@ func suffer(t *testing.T, workers string, f fault) (struck bool) {
 
 	a := w.movers["a"]
 	holds, err := w.movers["c"].loadHolds(t.Context(), true)
-	if must(t, err); len(holds)+len(a.cfg.Volumes.Unresolved()) > 0 {
-		t.Errorf("left: %v, %v", holds, a.cfg.Volumes.Unresolved())
+	if must(t, err); len(holds)+len(a.cfg.Volumes.Departures.Unresolved()) > 0 {
+		t.Errorf("left: %v, %v", holds, a.cfg.Volumes.Departures.Unresolved())
 	}
 
 	bindings, err := object.Bindings(t.Context(), w, true)
@@ -274,8 +280,9 @@ func suffer(t *testing.T, workers string, f fault) (struck bool) {
 		t.Errorf("live on %q, bound to %s, after %v", live, bindings[0].Node, result)
 	}
 
-	own, _ := a.cfg.Volumes.Instance("data")
-	if twin, err := w.movers["b"].cfg.Volumes.Instance("data"); err == nil && own.MovedTo == "" && own.ID == twin.ID {
+	own, _ := a.cfg.Volumes.Inventory.Instance("data")
+	if twin, err := w.movers["b"].cfg.Volumes.Inventory.Instance("data"); err == nil && own.MovedTo == "" &&
+		own.ID == twin.ID {
 		t.Errorf("if b joins again, its copy passes for the data: %+v", twin)
 	}
 	return struck

@@ -91,7 +91,7 @@ func TestAWorkerSendsOnlyWhatWasOrdered(t *testing.T) {
 		}
 
 		must(t, w.send(ctx, "a", "c", request{Op: "commit", Move: "m1"}))
-		if v, err := w.movers["c"].cfg.Volumes.VolumeInspect(ctx, "data"); err != nil || len(v.Options) > 0 {
+		if v, err := w.movers["c"].cfg.Volumes.Commands.VolumeInspect(ctx, "data"); err != nil || len(v.Options) > 0 {
 			t.Errorf("the volume has the options %v, %v", v.Options, err)
 		}
 	})
@@ -141,7 +141,7 @@ func TestMoveBetweenHostsOfProtocol3(t *testing.T) {
 		w.legacy = true
 		must(t, w.movers["c"].VolumeMove(t.Context(), api.VolumeMoveRequest{Volumes: []string{"data"}, To: "b"}, silent{}))
 
-		if got, err := os.ReadFile(w.movers["b"].cfg.Volumes.Path("data") + "/rows"); string(got) != "1" {
+		if got, err := os.ReadFile(w.movers["b"].cfg.Volumes.Storage.Path("data") + "/rows"); string(got) != "1" {
 			t.Errorf("%q, %v", got, err)
 		}
 	})
@@ -167,7 +167,8 @@ func TestTheManagerChecksForAWorker(t *testing.T) {
 		}
 
 		must(t, move("c"))
-		if _, err := os.Stat(w.movers["c"].cfg.Volumes.Path("data") + "/rows"); err != nil || !strings.Contains(said.String(), "Stopping db.1") {
+		if _, err := os.Stat(w.movers["c"].cfg.Volumes.Storage.Path("data") + "/rows"); err != nil ||
+			!strings.Contains(said.String(), "Stopping db.1") {
 			t.Errorf("%v, after:\n%s", err, &said)
 		}
 	})

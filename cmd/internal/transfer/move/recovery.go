@@ -48,7 +48,7 @@ func (m *Mover) recoverHandovers(ctx context.Context) error {
 	defer cancel()
 
 	var errs []error
-	for handover := range m.cfg.Volumes.Unresolved() {
+	for handover := range m.cfg.Volumes.Departures.Unresolved() {
 		if m.outgoing.Get(handover.Move) != nil {
 			// The move is still in progress, and resolves its own handover.
 			continue
@@ -80,7 +80,7 @@ func (m *Mover) resolveHandover(ctx context.Context, handover volume.Handover) (
 	}
 
 	if !committed {
-		if err := m.cfg.Volumes.Resolve(handover, rollbackOutcome); err != nil {
+		if err := m.cfg.Volumes.Departures.Resolve(handover, rollbackOutcome); err != nil {
 			return false, err
 		}
 		return false, m.releaseHolds(ctx, handover.Move)
@@ -90,7 +90,7 @@ func (m *Mover) resolveHandover(ctx context.Context, handover volume.Handover) (
 		return true, err
 	}
 	failpoint.Reach("move-rebound")
-	return true, m.cfg.Volumes.Resolve(handover, volumes.Taken)
+	return true, m.cfg.Volumes.Departures.Resolve(handover, volumes.Taken)
 }
 
 func (m *Mover) askOutcome(ctx context.Context, handover volume.Handover) (committed bool, err error) {
@@ -151,13 +151,13 @@ func (m *Mover) recoverHolds(ctx context.Context) error {
 
 func (m *Mover) recoverHoldsOfMove(ctx context.Context, sourceID string, handover volume.Handover) error {
 	moveID := handover.Move
-	committedHere, err := m.cfg.Volumes.Arrived(moveID)
+	committedHere, err := m.cfg.Volumes.Arrivals.Arrived(moveID)
 	if err != nil {
 		return err
 	}
 
 	switch {
-	case m.outgoing.Get(moveID) != nil || m.cfg.Volumes.Unresolved()[handover]:
+	case m.outgoing.Get(moveID) != nil || m.cfg.Volumes.Departures.Unresolved()[handover]:
 		// This host is the source. The move in progress, or recoverHandovers, ends the holds.
 		return nil
 	case committedHere:

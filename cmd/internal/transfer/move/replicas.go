@@ -47,7 +47,7 @@ func (o *outgoingMove) warnOfAnonymousVolumes(ctx context.Context) error {
 
 	for _, c := range containers {
 		for _, m := range c.Mounts {
-			if !slices.Contains(o.names, m.Name) && o.cfg.Volumes.AnonymousData(m.Name) {
+			if !slices.Contains(o.names, m.Name) && o.cfg.Volumes.Inventory.AnonymousData(m.Name) {
 				o.printf("Warning: %s has files at %s in the anonymous volume %s, which is not copied and stays on %s.",
 					transfer.ContainerName(c), m.Destination, m.Name, o.sourceName)
 			}

@@ -132,7 +132,7 @@ func (o *outgoingMove) moveVolumes(ctx context.Context) error {
 func (o *outgoingMove) prepare(ctx context.Context, abort context.CancelCauseFunc) error {
 	req := expectRequest{MoveID: o.id, SourceID: o.selfID()}
 	for _, name := range o.names {
-		departure, err := o.cfg.Volumes.Depart(name, o.targetName)
+		departure, err := o.cfg.Volumes.Departures.Depart(name, o.targetName)
 		if err != nil {
 			return err
 		}
@@ -256,7 +256,7 @@ func (o *outgoingMove) finish(ctx context.Context, moveErr error) error {
 	names := commaList(o.names)
 	errNotMoved := apierror.WithNote(fmt.Errorf("move %s to %s: %w", names, o.targetName, moveErr), "the data stays on "+o.sourceName)
 
-	if hasRetired := o.cfg.Volumes.Unresolved()[o.handover()]; !hasRetired {
+	if hasRetired := o.cfg.Volumes.Departures.Unresolved()[o.handover()]; !hasRetired {
 		_ = o.releaseHolds(ctx, o.id)
 		return errNotMoved
 	}

@@ -30,7 +30,7 @@ func (m *Mover) serveExpect(ctx context.Context, req expectRequest) (io.ReadClos
 		return nil, err
 	}
 
-	arrival, err := m.cfg.Volumes.Expect(req.MoveID, m.nodeName(ctx, req.SourceID), req.Volumes, req.Size)
+	arrival, err := m.cfg.Volumes.Arrivals.Expect(req.MoveID, m.nodeName(ctx, req.SourceID), req.Volumes, req.Size)
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +72,7 @@ func (m *Mover) serveFetch(ctx context.Context, req stepRequest) (struct{}, erro
 	}
 
 	// A pass without changes writes nothing, so test the disk. A hung disk must show now, while the source can still keep the volumes.
-	return struct{}{}, m.cfg.Volumes.Probe()
+	return struct{}{}, m.cfg.Volumes.Storage.Probe()
 }
 
 // serveCommit takes the staged volumes over. This decides the move.
@@ -108,7 +108,7 @@ func (m *Mover) finalizeOutcome(moveID string) (committed bool, err error) {
 			return false, err
 		}
 	}
-	return m.cfg.Volumes.Arrived(moveID)
+	return m.cfg.Volumes.Arrivals.Arrived(moveID)
 }
 
 // withCancelOnClose returns a context that also ends when done is closed. done may be nil.

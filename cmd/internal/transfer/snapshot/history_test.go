@@ -63,7 +63,7 @@ func TestRestoreNamesTheLastCopyBeforeALoss(t *testing.T) {
 func TestCopyDuringAMoveIsNoRevert(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		must(t, w.copy(api.CopyOptions{}))
-		departure, err := w.volumes("a").Depart("data", "c")
+		departure, err := w.volumes("a").Departures.Depart("data", "c")
 		must(t, err)
 		defer departure.Close()
 		sent := departure.Record()

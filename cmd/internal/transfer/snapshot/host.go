@@ -61,11 +61,16 @@ type Host struct {
 
 // NewHost reads the records of the snapshots that this host stores.
 func NewHost(cfg HostConfig) (*Host, error) {
-	snapshots, err := openSnapshotStore(cfg.Dir, cfg.Log, cfg.Volumes.SnapshotsChanged)
+	snapshots, err := openSnapshotStore(cfg.Dir, cfg.Log, cfg.Volumes.Readings.SnapshotsChanged)
 	if err != nil {
 		return nil, err
 	}
-	return &Host{cfg: cfg, snapshots: snapshots, volumeDisk: cfg.Volumes.Disk(), probeDisk: cfg.Volumes.Probe}, nil
+	return &Host{
+		cfg:        cfg,
+		snapshots:  snapshots,
+		volumeDisk: cfg.Volumes.Storage.Disk(),
+		probeDisk:  cfg.Volumes.Storage.Probe,
+	}, nil
 }
 
 // CollectGarbage frees the space of the snapshots that an earlier run of the daemon did not finish.
@@ -118,10 +123,14 @@ func (h *Host) callerID(ctx context.Context) string {
 
 // serveList returns this host's volumes, and all its snapshots of the named volume.
 func (h *Host) serveList(_ context.Context, name string) (object.Storage, error) {
-	storage := object.Storage{Instances: h.cfg.Volumes.Instances(), Snapshots: h.snapshots.list(name), Room: h.exactRoom()}
+	storage := object.Storage{
+		Instances: h.cfg.Volumes.Inventory.Instances(),
+		Snapshots: h.snapshots.list(name),
+		Room:      h.exactRoom(),
+	}
 	// Instances leaves out anonymous volumes, but the user may have asked for one.
 	isListed := slices.ContainsFunc(storage.Instances, func(inst volume.Instance) bool { return inst.Name == name })
-	if inst, err := h.cfg.Volumes.Instance(name); err == nil && !isListed {
+	if inst, err := h.cfg.Volumes.Inventory.Instance(name); err == nil && !isListed {
 		storage.Instances = append(storage.Instances, inst)
 	}
 	return storage, nil
@@ -135,7 +144,7 @@ func (h *Host) serveRemove(ctx context.Context, req removeRequest) (struct{}, er
 // to the volume, since nobody would ever see their writes.
 func (h *Host) serveSupersede(ctx context.Context, req supersedeRequest) (struct{}, error) {
 	name := req.Volume.Name
-	retired, err := h.cfg.Volumes.Supersede(name, req.Volume.ID, req.SuccessorHost)
+	retired, err := h.cfg.Volumes.Departures.Supersede(name, req.Volume.ID, req.SuccessorHost)
 	if err != nil || !retired {
 		return struct{}{}, err
 	}

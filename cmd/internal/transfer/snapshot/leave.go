@@ -63,7 +63,7 @@ func (c *Coordinator) CheckLeave(ctx context.Context, local *Host) error {
 
 // checkWorkerLeave counts the snapshots of all other hosts' volumes, because a worker does not know what the rest of the cluster stores.
 func (h *Host) checkWorkerLeave(hostname string) error {
-	own := h.cfg.Volumes.Instances()
+	own := h.cfg.Volumes.Inventory.Instances()
 	var names []string
 	for _, snap := range h.NewestSnapshots() {
 		isOwn := slices.ContainsFunc(own, func(inst volume.Instance) bool { return inst.Name == snap.Volume && inst.MovedTo == "" })

@@ -120,7 +120,7 @@ func (h *Host) serveConvert(ctx context.Context, req convertOrder) (io.ReadClose
 }
 
 func (h *Host) convert(ctx context.Context, req convertOrder, report progressFunc) (err error) {
-	conversion, err := h.cfg.Volumes.Convert(state.NewID(), req.Volume, req.Enable)
+	conversion, err := h.cfg.Volumes.Arrivals.Convert(state.NewID(), req.Volume, req.Enable)
 	if err != nil {
 		return err
 	}

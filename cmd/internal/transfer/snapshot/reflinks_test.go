@@ -34,7 +34,7 @@ func TestCommandsWarnOfLostReflinks(t *testing.T) {
 				w.boot("a", large)
 				w.boot("b", small)
 				w.createBound("a")
-				conversion, err := w.volumes("a").Convert("t1", "data", true)
+				conversion, err := w.volumes("a").Arrivals.Convert("t1", "data", true)
 				must(t, err)
 				conversion.Vacate()
 				must(t, conversion.Finish(t.Context()), conversion.Close())

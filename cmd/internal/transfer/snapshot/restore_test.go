@@ -68,7 +68,7 @@ func TestRestoreOfOneVolume(t *testing.T) {
 
 func TestRestoreSparesANamesakeOfAnotherVolumeInTheCopy(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		must(t, w.move("w"), w.volumes("a").VolumeRemove(t.Context(), "wal", false))
+		must(t, w.move("w"), w.volumes("a").Commands.VolumeRemove(t.Context(), "wal", false))
 		w.bind("site", "a", w.create("a", "wal"))
 		must(t, w.copy(api.CopyOptions{To: "b"}))
 		wantError(t, w.restore(api.CopyRef{}, "a"), "it has another volume named wal")
@@ -81,7 +81,7 @@ func TestRestoreSparesANamesakeOfAnotherVolumeInTheCopy(t *testing.T) {
 
 func TestDamagedBlock(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		log := w.volumes("a").Path("data") + "/log"
+		log := w.volumes("a").Storage.Path("data") + "/log"
 		must(t, os.WriteFile(log, []byte("log"), 0o600))
 		w.schedule(24*time.Hour, api.CopyOptions{})
 		first := api.CopyRef{ID: w.copies()[0].ID}
@@ -119,7 +119,7 @@ func TestReplicaCrashesOnTheRestoredData(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		must(t, w.copy(api.CopyOptions{}))
 		setTask := func(id string, state swarm.TaskState) {
-			data, _ := w.volumes("a").Instance("data")
+			data, _ := w.volumes("a").Inventory.Instance("data")
 			w.put(object.KeyTask+id, object.Task{
 				ID: id, Name: "db", Slot: 1, Node: "a", Desired: swarm.TaskStateRunning, Volumes: map[string]string{"data": data.ID},
 			})
@@ -143,9 +143,9 @@ func TestNeitherCopyNorMoveChoosesADirectory(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		parent := t.TempDir()
 		records := []volume.Volume{{Name: "sent", ID: "x", Options: container.DirectoryOptions(parent + "/chosen")}}
-		moved, err := w.volumes("b").Expect("move", "w", records, 0)
+		moved, err := w.volumes("b").Arrivals.Expect("move", "w", records, 0)
 		must(t, err)
-		restored, err := w.volumes("c").Revert("restore", records, 0, nil)
+		restored, err := w.volumes("c").Arrivals.Revert("restore", records, 0, nil)
 		must(t, err)
 		must(t, moved.Commit(), restored.Commit())
 		if files, _ := os.ReadDir(parent); len(files) > 0 {
@@ -157,7 +157,8 @@ func TestNeitherCopyNorMoveChoosesADirectory(t *testing.T) {
 func TestInterruptedRestoreLeavesNothingBesideADirectory(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		parent := t.TempDir()
-		_, err := w.volumes("b").Revert("restore", []volume.Volume{{Name: "dir"}}, 0, map[string]string{"dir": parent + "/data"})
+		_, err := w.volumes("b").Arrivals.Revert("restore", []volume.Volume{{Name: "dir"}}, 0,
+			map[string]string{"dir": parent + "/data"})
 		must(t, err)
 		during, _ := os.ReadDir(parent)
 		w.boot("b", w.copyDisk("b"))
@@ -170,18 +171,19 @@ func TestInterruptedRestoreLeavesNothingBesideADirectory(t *testing.T) {
 func TestUnfinishedRestoreOfADirectoryBlocksOnlyItsVolume(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		parent := t.TempDir()
-		arrival, err := w.volumes("b").Revert("id", []volume.Volume{{Name: "dir"}}, 0, map[string]string{"dir": parent + "/data"})
+		arrival, err := w.volumes("b").Arrivals.Revert("id", []volume.Volume{{Name: "dir"}}, 0,
+			map[string]string{"dir": parent + "/data"})
 		obstacle := parent + "/.minictl-id-dir/_data.old"
 		must(t, err, os.Mkdir(parent+"/data", 0o700), os.MkdirAll(obstacle+"/x", 0o700))
 		wantError(t, arrival.Commit(), "rename")
 
 		w.boot("b", w.copyDisk("b"))
-		_, err = w.volumes("b").Depart("dir", "c")
+		_, err = w.volumes("b").Departures.Depart("dir", "c")
 		wantError(t, err, "unfinished restore")
 
 		must(t, os.RemoveAll(obstacle))
 		w.boot("b", w.copyDisk("b"))
-		_, err = w.volumes("b").Instance("dir")
+		_, err = w.volumes("b").Inventory.Instance("dir")
 		must(t, err)
 	})
 }
@@ -213,7 +215,7 @@ func TestRestoreAfterDownReplacesTheVolumeOfTheNextDeploy(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		must(t, w.copy(api.CopyOptions{To: "b"}))
 		for _, name := range []string{"data", "wal"} {
-			must(t, w.volumes("a").VolumeRemove(t.Context(), name, false))
+			must(t, w.volumes("a").Commands.VolumeRemove(t.Context(), name, false))
 		}
 		w.createBound("c")
 		_, err := w.Txn(t.Context(), store.Txn{Then: []store.Op{{Key: object.KeyService + "db", Delete: true}}})
@@ -229,7 +231,8 @@ func TestRestoreAfterDownIgnoresALostHostsReplacedVolume(t *testing.T) {
 		w.down.Store("a", true)
 		must(t, w.restore(api.CopyRef{}, "b"), w.copy(api.CopyOptions{To: "c"}))
 
-		must(t, w.volumes("b").VolumeRemove(t.Context(), "data", true), w.volumes("b").VolumeRemove(t.Context(), "wal", true))
+		must(t, w.volumes("b").Commands.VolumeRemove(t.Context(), "data", true),
+			w.volumes("b").Commands.VolumeRemove(t.Context(), "wal", true))
 		w.createBound("b")
 		_, err := w.Txn(t.Context(), store.Txn{Then: []store.Op{{Key: object.KeyService + "db", Delete: true}}})
 		must(t, err)

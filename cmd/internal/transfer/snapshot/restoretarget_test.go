@@ -131,7 +131,7 @@ func TestRestoreRefusesAHostWhereTheReplicaCannotStart(t *testing.T) {
 					w.down.Store("a", true)
 				}
 				w.wantRows("a 12 12")
-				if left := w.volumes("b").Instances(); len(left) > 0 {
+				if left := w.volumes("b").Inventory.Instances(); len(left) > 0 {
 					t.Errorf("b has %v", left)
 				}
 

@@ -176,7 +176,8 @@ func TestExportDoesNotOmitANestedVolume(t *testing.T) {
 
 		must(t, w.copy(api.CopyOptions{}))
 		_, err := w.export(api.CopyRef{})
-		must(t, err, os.WriteFile(w.volumes("a").Path("inner.1")+"/rows", []byte("1"), 0o600), w.copy(api.CopyOptions{}))
+		must(t, err, os.WriteFile(w.volumes("a").Storage.Path("inner.1")+"/rows", []byte("1"), 0o600),
+			w.copy(api.CopyOptions{}))
 
 		w.putService() // the copy must know by itself
 		_, err = w.export(api.CopyRef{})

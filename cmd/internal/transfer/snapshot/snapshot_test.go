@@ -63,8 +63,9 @@ func TestHostReturnsAfterARestore(t *testing.T) {
 		w.down.Delete("a")
 		w.pass(time.Minute)
 		w.wantRows("b 1 1")
-		for _, c := range w.volumes("a").Instances() {
-			if rows, _ := os.ReadFile(w.volumes("a").Path(c.Name) + "/rows"); !c.Superseded || c.MovedTo != "b" || string(rows) != "12" {
+		for _, c := range w.volumes("a").Inventory.Instances() {
+			if rows, _ := os.ReadFile(w.volumes("a").Storage.Path(c.Name) + "/rows"); !c.Superseded ||
+				c.MovedTo != "b" || string(rows) != "12" {
 				t.Errorf("the old volume is %+v, with %q", c, rows)
 			}
 		}
@@ -78,7 +79,7 @@ func TestHostReturnsAfterARestore(t *testing.T) {
 
 func TestRestoreOverAVolumeThatWasMadeAgain(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		must(t, w.copy(api.CopyOptions{}), w.volumes("a").VolumeRemove(t.Context(), "data", false))
+		must(t, w.copy(api.CopyOptions{}), w.volumes("a").Commands.VolumeRemove(t.Context(), "data", false))
 		b := object.Binding{Replica: object.Replica{Service: "db", Slot: 1}, Volume: "data", Node: "a", Host: "a", ID: w.create("a", "data").ID}
 		w.put(b.Key(), b)
 
@@ -110,8 +111,8 @@ func TestFailureAtEachRequest(t *testing.T) {
 					t.Errorf("%s, failing from request %d on: db finds %q", name, n, got)
 				}
 				for id := range w.hosts {
-					left, _ := filepath.Glob(w.volumes(id).Path(".incoming") + "/../*")
-					if c, _ := w.volumes(id).Instance("data"); len(left) > 0 || c.Restoring {
+					left, _ := filepath.Glob(w.volumes(id).Storage.Path(".incoming") + "/../*")
+					if c, _ := w.volumes(id).Inventory.Instance("data"); len(left) > 0 || c.Restoring {
 						t.Errorf("%s, request %d: %s has %q, %+v", name, n, id, left, c)
 					}
 				}
@@ -226,8 +227,9 @@ func TestCopiesSurviveTheDaemonAndFreeTheirSpace(t *testing.T) {
 		}
 
 		var archive bytes.Buffer
-		must(t, w.VolumeCopyExport(t.Context(), api.CopyRef{Volume: "wal"}, &archive), w.volumes("c").VolumeImport(t.Context(), "back", nil, &archive))
-		if rows, err := os.ReadFile(w.volumes("c").Path("back") + "/rows"); string(rows) != "1" {
+		must(t, w.VolumeCopyExport(t.Context(), api.CopyRef{Volume: "wal"}, &archive),
+			w.volumes("c").Commands.VolumeImport(t.Context(), "back", nil, &archive))
+		if rows, err := os.ReadFile(w.volumes("c").Storage.Path("back") + "/rows"); string(rows) != "1" {
 			t.Errorf("exported %q: %v", rows, err)
 		}
 
@@ -312,12 +314,14 @@ func TestHungDiskEndsARestore(t *testing.T) {
 		// The backup host hangs while it takes the present data, for which the replicas have been stopped.
 		thawed := make(chan struct{})
 		w.hosts["b"].probeDisk = func() error { <-thawed; return nil }
-		_, err := w.hosts["b"].snapshots.lockRepository(t.Context(), volume.Volume{Name: "data", ID: w.volumes("a").Instances()[0].ID})
+		_, err := w.hosts["b"].snapshots.lockRepository(t.Context(),
+			volume.Volume{Name: "data", ID: w.volumes("a").Inventory.Instances()[0].ID})
 		must(t, err)
 		err = w.restore(api.CopyRef{}, "")
 		w.pass(time.Second)
 
-		if c, _ := w.volumes("a").Instance("data"); err == nil || !strings.Contains(err.Error(), "the disk of b") || w.volumes("a").Instances()[0].Restoring {
+		if c, _ := w.volumes("a").Inventory.Instance("data"); err == nil ||
+			!strings.Contains(err.Error(), "the disk of b") || w.volumes("a").Inventory.Instances()[0].Restoring {
 			t.Errorf("%+v: %v", c, err)
 		}
 		close(thawed)
@@ -344,7 +348,7 @@ func TestScheduleOutlivesItsVolume(t *testing.T) {
 		w.create("c", "plain")
 		must(t, w.VolumeCopy(t.Context(), api.VolumeCopyRequest{Volume: "plain", Every: time.Minute, CopyOptions: api.CopyOptions{Keep: 1}}, discardProgress{}))
 		w.pass(time.Second)
-		must(t, w.volumes("c").VolumeRemove(t.Context(), "plain", false))
+		must(t, w.volumes("c").Commands.VolumeRemove(t.Context(), "plain", false))
 		w.create("c", "plain")
 
 		w.pass(5 * time.Minute)

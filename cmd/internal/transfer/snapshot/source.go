@@ -104,7 +104,7 @@ func (h *Host) openVolumes(ctx context.Context, o *offer) error {
 		names = slices.Sorted(slices.Values(o.Names))
 	}
 	for _, name := range names {
-		reader, err := h.cfg.Volumes.Read(name)
+		reader, err := h.cfg.Volumes.Readings.Read(name)
 		if err != nil {
 			return err
 		}
@@ -120,14 +120,14 @@ func (h *Host) withRelatedVolumes(ctx context.Context, names []string) ([]string
 		return nil, err
 	}
 
-	instances := h.cfg.Volumes.Instances()
+	instances := h.cfg.Volumes.Inventory.Instances()
 	all := slices.Clone(names)
 	for _, writer := range writers {
 		for _, m := range writer.Mounts {
 			isNested := slices.ContainsFunc(writer.Mounts, func(outer container.MountPoint) bool {
 				return slices.Contains(names, outer.Name) && strings.HasPrefix(m.Destination, outer.Destination+"/")
 			})
-			if isNested && !slices.Contains(names, m.Name) && h.cfg.Volumes.AnonymousData(m.Name) {
+			if isNested && !slices.Contains(names, m.Name) && h.cfg.Volumes.Inventory.AnonymousData(m.Name) {
 				return nil, apierror.Conflict("container %s has its files at %s in an anonymous volume, so the copy would lack them: "+
 					"export that volume, %s, import it under a name, and mount it there",
 					transfer.ContainerName(writer), m.Destination, m.Name)
@@ -219,7 +219,7 @@ func (h *Host) loadIndex(ctx context.Context, o *offer, reader *volumes.Reading)
 
 	o.hasIndex[name] = true
 	// Keep cancels ctx before the disk is full. Resume takes no context, so closing its input stops it.
-	return diskspace.Keep(ctx, h.cfg.Volumes.Disk(), func(ctx context.Context) error {
+	return diskspace.Keep(ctx, h.cfg.Volumes.Storage.Disk(), func(ctx context.Context) error {
 		stop := context.AfterFunc(ctx, func() { index.Close() })
 		defer stop()
 		return reader.Resume(index)
@@ -274,21 +274,23 @@ func (h *Host) capture(ctx context.Context, o *offer) (result captureResult, err
 }
 
 func (h *Host) freezeAndCapture(ctx context.Context, o *offer) (captureResult, error) {
-	writerIDs := h.cfg.Volumes.Writers(o.readers)
+	writerIDs := h.cfg.Volumes.Readings.Writers(o.readers)
 	// Take the time before the freeze: every write that was acknowledged by then is in the snapshot.
 	start := time.Now().UTC()
 
 	pause, err := h.cfg.Containers.Freeze(ctx, writerIDs, o.MaxPause, func(ctx context.Context) error {
 		failpoint.Reach("copy-frozen")
 		// AtRest fails with ErrMounted if anything but the frozen containers can write to the volumes.
-		return h.cfg.Volumes.AtRest(o.readers, writerIDs, func() error { return h.saveLastChanges(ctx, o, writerIDs) })
+		return h.cfg.Volumes.Readings.AtRest(o.readers, writerIDs, func() error {
+			return h.saveLastChanges(ctx, o, writerIDs)
+		})
 	})
 	return captureResult{Time: start, Pause: pause}, err
 }
 
 func (h *Host) saveLastChanges(ctx context.Context, o *offer, frozenIDs []string) error {
 	openFiles := sync.OnceValues(func() (map[uint64]bool, error) { return process.WritableInodes(frozenIDs) })
-	return diskspace.Keep(ctx, h.cfg.Volumes.Disk(), func(ctx context.Context) error {
+	return diskspace.Keep(ctx, h.cfg.Volumes.Storage.Disk(), func(ctx context.Context) error {
 		for _, name := range o.allNames {
 			if err := o.captures[name].Take(ctx, openFiles); err != nil {
 				return fmt.Errorf("capture the last changes of %s: %w", name, err)

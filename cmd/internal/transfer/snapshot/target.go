@@ -26,7 +26,7 @@ import (
 // before that call, the staged data is discarded and the present volumes are used again.
 func (h *Host) serveRestore(ctx context.Context, req restoreOrder) (io.ReadCloser, error) {
 	names := volumeNames(req.Volumes)
-	arrival, err := h.cfg.Volumes.Revert(req.ID, req.Volumes, req.Size, req.Directories)
+	arrival, err := h.cfg.Volumes.Arrivals.Revert(req.ID, req.Volumes, req.Size, req.Directories)
 	if err != nil {
 		return nil, err
 	}

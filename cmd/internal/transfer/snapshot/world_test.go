@@ -283,8 +283,8 @@ func (w *world) volumes(host string) *volumes.Volumes { return w.host(host).cfg.
 
 func (w *world) create(host, name string) volume.Instance {
 	w.pass(time.Millisecond) // the time identifies it
-	_, err := w.volumes(host).VolumeCreate(w.t.Context(), mobyvolume.CreateRequest{Name: name})
-	c, _ := w.volumes(host).Instance(name)
+	_, err := w.volumes(host).Commands.VolumeCreate(w.t.Context(), mobyvolume.CreateRequest{Name: name})
+	c, _ := w.volumes(host).Inventory.Instance(name)
 	must(w.t, err)
 	return c
 }
@@ -292,7 +292,7 @@ func (w *world) create(host, name string) volume.Instance {
 // write sets the rows of both volumes.
 func (w *world) write(host, rows string) {
 	for _, name := range []string{"data", "wal"} {
-		must(w.t, os.WriteFile(w.volumes(host).Path(name)+"/rows", []byte(rows), 0o600))
+		must(w.t, os.WriteFile(w.volumes(host).Storage.Path(name)+"/rows", []byte(rows), 0o600))
 	}
 }
 
@@ -303,10 +303,10 @@ func (w *world) rows() string {
 
 	found := []string{bindings[0].Node}
 	for _, b := range bindings {
-		if c, _ := w.volumes(b.Node).Instance(b.Volume); c.Check(b.ID) != nil || b.Node != found[0] {
+		if c, _ := w.volumes(b.Node).Inventory.Instance(b.Volume); c.Check(b.ID) != nil || b.Node != found[0] {
 			return ""
 		}
-		rows, _ := os.ReadFile(w.volumes(b.Node).Path(b.Volume) + "/rows")
+		rows, _ := os.ReadFile(w.volumes(b.Node).Storage.Path(b.Volume) + "/rows")
 		found = append(found, string(rows))
 	}
 	return strings.Join(found, " ")
@@ -345,7 +345,11 @@ func (w *world) report(ctx context.Context) {
 	for wait.Sleep(ctx, 500*time.Millisecond) {
 		for _, id := range w.memberIDs() {
 			if h := w.host(id); w.up(id) {
-				report := object.Storage{Instances: h.cfg.Volumes.Instances(), Snapshots: h.NewestSnapshots(), Room: h.Room()}
+				report := object.Storage{
+					Instances: h.cfg.Volumes.Inventory.Instances(),
+					Snapshots: h.NewestSnapshots(),
+					Room:      h.Room(),
+				}
 				_ = store.PutJSON(ctx, w.Store, nil, map[string]any{object.KeyStorage + id: report})
 			}
 		}

@@ -18,24 +18,24 @@ import (
 
 // VolumeExport writes a volume's contents as a tar archive. It is not a snapshot. An old copy takes force, or a
 // nightly export would save it for ever.
-func (v *Volumes) VolumeExport(ctx context.Context, name string, force bool, warn func(string), w io.Writer) error {
-	done, err := v.borrow(name, true)
+func (c *Commands) VolumeExport(ctx context.Context, name string, force bool, warn func(string), w io.Writer) error {
+	done, err := c.mounter.borrow(name, true)
 	if err != nil {
 		return err
 	}
 	defer done()
 
-	e := v.find(name) // a borrowed volume stays
+	e := c.table.find(name) // a borrowed volume stays
 	if !force {
-		if err := v.checkCurrent(ctx, e.record(), warn); err != nil {
+		if err := c.checkCurrent(ctx, e.record(), warn); err != nil {
 			return err
 		}
 	}
 
-	v.countExport(e, 1)
-	defer v.countExport(e, -1)
+	c.table.countExport(e, 1)
+	defer c.table.countExport(e, -1)
 
-	root, err := archive.Open(v.Path(name))
+	root, err := archive.Open(c.storage.Path(name))
 	if err != nil {
 		return err
 	}
@@ -49,11 +49,11 @@ func (v *Volumes) VolumeExport(ctx context.Context, name string, force bool, war
 }
 
 // checkCurrent refuses a copy that a move, a restore or service bind has left behind, and warns if it cannot tell.
-func (v *Volumes) checkCurrent(ctx context.Context, r *volume.Volume, warn func(string)) error {
+func (c *Commands) checkCurrent(ctx context.Context, r *volume.Volume, warn func(string)) error {
 	host := r.MovedTo
 	if host == "" {
 		var err error
-		if host, err = v.cfg.Needs.Successor(ctx, r.Instance()); err != nil {
+		if host, err = c.needs.Successor(ctx, r.Instance()); err != nil {
 			warn(fmt.Sprintf("cannot tell whether volume %s here is still the one in use: %v", r.Name, err))
 		}
 	}
@@ -65,35 +65,31 @@ func (v *Volumes) checkCurrent(ctx context.Context, r *volume.Volume, warn func(
 		"export that with minictl --node %[2]s volume export %[1]s, or add --force to export this one", r.Name, host)
 }
 
-func (v *Volumes) countExport(e *entry, n int) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	e.exports += n
-}
-
 // VolumeImport fills a new or empty volume from a tar archive. Unless the volume is a mount, a failure changes nothing.
 // Only a new one gets the labels.
-func (v *Volumes) VolumeImport(ctx context.Context, name string, labels map[string]string, archive io.Reader) (err error) {
-	a := &Arrival{v: v, id: state.NewID()}
+func (c *Commands) VolumeImport(
+	ctx context.Context, name string, labels map[string]string, archive io.Reader,
+) (err error) {
+	a := &Arrival{arrivals: c.arrivals, id: state.NewID()}
 	defer func() { err = errors.Join(err, a.Close()) }()
 
 	if err := a.add(volume.Volume{Name: name, Created: time.Now().UTC(), Labels: labels}, importing); err != nil {
 		return err
 	}
-	v.publish(name, events.ActionImport, nil)
+	c.table.publish(name, events.ActionImport, nil)
 
-	if e := v.find(name); e != nil {
-		done, err := v.takeEmpty(e)
+	if e := c.table.find(name); e != nil {
+		done, err := c.takeEmpty(e)
 		if err != nil {
 			return err
 		}
 		defer done()
 
-		if len(e.record().Options) > 0 || !v.local.Installable(name) { // a rename cannot reach another file system
-			if err := v.amend(e, func(r *volume.Volume) { markRestored(r, a.id) }); err != nil {
+		if len(e.record().Options) > 0 || !c.local.Installable(name) { // a rename cannot reach another file system
+			if err := c.table.amend(e, func(r *volume.Volume) { markRestored(r, a.id) }); err != nil {
 				return err
 			}
-			return unpack(ctx, archive, v.local, name)
+			return unpack(ctx, archive, c.local, name)
 		}
 		a.claimed[0] = e.essence()
 		markRestored(&a.claimed[0], a.id)
@@ -107,16 +103,16 @@ func (v *Volumes) VolumeImport(ctx context.Context, name string, labels map[stri
 }
 
 // takeEmpty mounts and freezes a claimed volume, provided that an import would overwrite nothing.
-func (v *Volumes) takeEmpty(e *entry) (done func(), err error) {
+func (c *Commands) takeEmpty(e *entry) (done func(), err error) {
 	if o := e.record().Options; volume.Portable(o) && !volume.Shared(o) {
 		return nil, apierror.Invalid("volume %s is in memory, and would lose its contents at once: import under another name", e.Name)
 	}
-	if done, err = v.borrow(e.Name, false); err != nil {
+	if done, err = c.mounter.borrow(e.Name, false); err != nil {
 		return nil, err
 	}
 
-	mounts, _ := v.freeze(e)
-	switch empty, failed := v.local.Empty(e.Name); {
+	mounts, _ := c.table.freeze(e)
+	switch empty, failed := c.local.Empty(e.Name); {
 	case failed != nil:
 		err = failed
 	case !empty:

@@ -24,7 +24,8 @@ func must(t *testing.T, errs ...error) {
 func withData(t *testing.T, dir string) *Volumes {
 	t.Helper()
 	v := open(t, dir)
-	_, err := v.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: "data", Labels: map[string]string{"a": "b"}})
+	_, err := v.Commands.VolumeCreate(t.Context(),
+		mobyvolume.CreateRequest{Name: "data", Labels: map[string]string{"a": "b"}})
 	must(t, err)
 	return v
 }
@@ -43,7 +44,7 @@ func TestArchivesKeepEverything(t *testing.T) {
 	const pack = `tar -c --sparse --sparse-version=0.0 --xattrs --sort=name --pax-option=exthdr.name=x,delete=atime,delete=ctime .`
 
 	v := withData(t, t.TempDir())
-	data := v.Path("data")
+	data := v.Storage.Path("data")
 	shell(t, data, `mkdir d; echo a > d/file; ln d/file hard; ln -s /nowhere soft; mkfifo pipe; : > empty; truncate -s 1M hole
 		truncate -s 8M sparse; echo b >> sparse; truncate -s 16M sparse; cp sparse d/`+strings.Repeat("ü", 100)+`
 		chown -h 70:71 . soft hard 2>/dev/null || true; chmod 4750 hard; chmod 700 .`, nil)
@@ -55,14 +56,15 @@ func TestArchivesKeepEverything(t *testing.T) {
 	want := shell(t, data, pack, nil)
 
 	var ours bytes.Buffer
-	must(t, v.VolumeExport(t.Context(), "data", false, nil, &ours))
+	must(t, v.Commands.VolumeExport(t.Context(), "data", false, nil, &ours))
 	extracted := t.TempDir()
 	shell(t, extracted, "tar -xp --xattrs --numeric-owner", ours.Bytes())
 
-	must(t, v.VolumeImport(t.Context(), "ours", nil, &ours))
-	must(t, v.VolumeImport(t.Context(), "gnu", nil, bytes.NewReader(shell(t, data, "tar -cz --sparse --xattrs .", nil))))
+	must(t, v.Commands.VolumeImport(t.Context(), "ours", nil, &ours))
+	must(t, v.Commands.VolumeImport(t.Context(), "gnu", nil,
+		bytes.NewReader(shell(t, data, "tar -cz --sparse --xattrs .", nil))))
 
-	for _, dir := range []string{extracted, v.Path("ours"), v.Path("gnu")} {
+	for _, dir := range []string{extracted, v.Storage.Path("ours"), v.Storage.Path("gnu")} {
 		if got := shell(t, dir, pack, nil); !bytes.Equal(got, want) {
 			t.Errorf("%s differs:\n%s", dir, shell(t, dir, "ls -lasR --full-time . "+data, nil))
 		}
@@ -75,23 +77,24 @@ func TestImportIsAllOrNothing(t *testing.T) {
 
 	for n := 0; n < len(archive); n += 256 {
 		for _, name := range []string{"new", "data"} {
-			if err := v.VolumeImport(t.Context(), name, nil, bytes.NewReader(archive[:n])); !errdefs.IsInvalidArgument(err) {
+			if err := v.Commands.VolumeImport(t.Context(), name, nil,
+				bytes.NewReader(archive[:n])); !errdefs.IsInvalidArgument(err) {
 				t.Fatalf("%d of %d bytes: %v", n, len(archive), err)
 			}
 		}
 	}
-	if left := shell(t, v.cfg.Dir, "find . -type f", nil); len(left) > 0 || names(t, v, nil) != "data" {
+	if left := shell(t, v.Storage.dir, "find . -type f", nil); len(left) > 0 || names(t, v, nil) != "data" {
 		t.Errorf("left: %s %s", left, names(t, v, nil))
 	}
 
-	must(t, v.Mount(user("c", false, "data")))
-	if err := v.VolumeImport(t.Context(), "data", nil, bytes.NewReader(archive)); !errdefs.IsConflict(err) {
+	must(t, v.Mounter.Mount(user("c", false, "data")))
+	if err := v.Commands.VolumeImport(t.Context(), "data", nil, bytes.NewReader(archive)); !errdefs.IsConflict(err) {
 		t.Errorf("import under a running container: %v", err)
 	}
-	v.Unmount(user("c", false, "data"))
+	v.Mounter.Unmount(user("c", false, "data"))
 
-	must(t, v.VolumeImport(t.Context(), "data", nil, bytes.NewReader(archive)))
-	if err := v.VolumeImport(t.Context(), "data", nil, bytes.NewReader(archive)); !errdefs.IsConflict(err) {
+	must(t, v.Commands.VolumeImport(t.Context(), "data", nil, bytes.NewReader(archive)))
+	if err := v.Commands.VolumeImport(t.Context(), "data", nil, bytes.NewReader(archive)); !errdefs.IsConflict(err) {
 		t.Errorf("import over data: %v", err)
 	}
 }
@@ -99,15 +102,17 @@ func TestImportIsAllOrNothing(t *testing.T) {
 func TestImportLosesNothing(t *testing.T) {
 	v := withData(t, t.TempDir())
 	archive := shell(t, t.TempDir(), "echo a > a; tar -c --pax-option=SCHILY.xattr.com.apple.quarantine:=1 -H pax a", nil)
-	if err := v.VolumeImport(t.Context(), "two", nil, bytes.NewReader(bytes.Repeat(archive, 2))); !errdefs.IsInvalidArgument(err) {
+	if err := v.Commands.VolumeImport(t.Context(), "two", nil,
+		bytes.NewReader(bytes.Repeat(archive, 2))); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("two archives in a row: %v", err)
 	}
 
 	disk := t.TempDir()
-	shell(t, v.cfg.Dir, "mkdir -p unknown/_data/files; rmdir data/_data; ln -s "+disk+" data/_data", nil)
-	wantConflict(t, "over files without a record", v.VolumeImport(t.Context(), "unknown", nil, bytes.NewReader(archive)))
+	shell(t, v.Storage.dir, "mkdir -p unknown/_data/files; rmdir data/_data; ln -s "+disk+" data/_data", nil)
+	wantConflict(t, "over files without a record",
+		v.Commands.VolumeImport(t.Context(), "unknown", nil, bytes.NewReader(archive)))
 
-	must(t, v.VolumeImport(t.Context(), "data", nil, bytes.NewReader(archive)))
+	must(t, v.Commands.VolumeImport(t.Context(), "data", nil, bytes.NewReader(archive)))
 	shell(t, disk, "test -f a", nil)
 }
 
@@ -115,11 +120,12 @@ func TestImportOfOtherArchives(t *testing.T) {
 	v := open(t, t.TempDir())
 	for name, pack := range map[string]string{"twice": "find d | tar -cT -", "dump": "tar -cg snar d", "label": "tar -cV monday d"} {
 		archive := shell(t, t.TempDir(), "mkdir d; echo a > d/a; ln d/a d/b; "+pack, nil)
-		must(t, v.VolumeImport(t.Context(), name, nil, bytes.NewReader(archive)))
-		shell(t, v.Path(name), "test -s d/a -a d/a -ef d/b", nil)
+		must(t, v.Commands.VolumeImport(t.Context(), name, nil, bytes.NewReader(archive)))
+		shell(t, v.Storage.Path(name), "test -s d/a -a d/a -ef d/b", nil)
 	}
 
-	if err := v.VolumeImport(t.Context(), "sql", nil, strings.NewReader("SELECT 1;")); err == nil || !strings.Contains(err.Error(), "not a tar") {
+	if err := v.Commands.VolumeImport(t.Context(), "sql", nil, strings.NewReader("SELECT 1;")); err == nil ||
+		!strings.Contains(err.Error(), "not a tar") {
 		t.Error(err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -18,6 +19,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
 	"github.com/minictl/minictl/runtime/diskspace"
+	"github.com/minictl/minictl/runtime/fstimeout"
 	"github.com/minictl/minictl/runtime/mirror"
 	"github.com/minictl/minictl/runtime/volume"
 )
@@ -29,10 +31,25 @@ type receipt struct {
 	Pending []volume.Volume `json:"pending,omitempty"` // still to be installed
 }
 
+// Arrivals installs the volumes that come from a move, a restore, an import or a conversion.
+type Arrivals struct {
+	log         *slog.Logger
+	db          *state.DB
+	dir         string // parent directory of the volumes
+	local       *volume.Local
+	guard       *fstimeout.Guard
+	table       *table
+	storage     *Storage
+	fileSystems *FileSystems
+	runs        *Runs
+	mounter     *Mounter
+	readings    *Readings
+}
+
 // Arrival assembles volumes out of sight, until Commit makes them this host's all at once.
 type Arrival struct {
-	v  *Volumes
-	id string
+	arrivals *Arrivals
+	id       string
 
 	lostReflinks map[string]string // fixed once the arrival has begun
 
@@ -45,16 +62,18 @@ type Arrival struct {
 var errEnded = apierror.Conflict("the transfer was given up")
 
 // Expect begins the arrival of volumes of the given total size from the named host.
-func (v *Volumes) Expect(id, host string, records []volume.Volume, size int64) (*Arrival, error) {
+func (as *Arrivals) Expect(id, host string, records []volume.Volume, size int64) (*Arrival, error) {
 	records = slices.Clone(records)
 	for i := range records {
 		records[i].Options = nil // the sender, which may be a worker, must not choose a path
 	}
-	return v.expect(id, "is arriving from "+host, records, size, v.replaceable)
+	return as.expect(id, "is arriving from "+host, records, size, as.replaceable)
 }
 
-func (v *Volumes) expect(id, why string, records []volume.Volume, size int64, replaceable func(volume.Volume) error) (*Arrival, error) {
-	a := &Arrival{v: v, id: id}
+func (as *Arrivals) expect(
+	id, why string, records []volume.Volume, size int64, replaceable func(volume.Volume) error,
+) (*Arrival, error) {
+	a := &Arrival{arrivals: as, id: id}
 	if err := volume.CheckName(id); err != nil { // it names a directory
 		return nil, err
 	}
@@ -62,7 +81,7 @@ func (v *Volumes) expect(id, why string, records []volume.Volume, size int64, re
 	for _, r := range records {
 		err := a.add(r, why)
 		if err == nil {
-			err = cmp.Or(replaceable(r), v.installableAt(r))
+			err = cmp.Or(replaceable(r), as.installableAt(r))
 		}
 		if err != nil {
 			return nil, errors.Join(err, a.Close())
@@ -71,7 +90,7 @@ func (v *Volumes) expect(id, why string, records []volume.Volume, size int64, re
 
 	// With several disks, only Receive can tell what each has to take.
 	hasDirectory := slices.ContainsFunc(records, isDirectory)
-	if err := diskspace.Fits(diskspace.At(v.cfg.Dir), size); err != nil && !hasDirectory {
+	if err := diskspace.Fits(diskspace.At(as.dir), size); err != nil && !hasDirectory {
 		return nil, errors.Join(apierror.Conflict("%v", err), a.Close())
 	}
 	a.keepReflinks(size)
@@ -79,8 +98,8 @@ func (v *Volumes) expect(id, why string, records []volume.Volume, size int64, re
 }
 
 // replaceable allows a volume to take the place of nothing but the copy that it once left here.
-func (v *Volumes) replaceable(r volume.Volume) error {
-	e := v.find(r.Name)
+func (as *Arrivals) replaceable(r volume.Volume) error {
+	e := as.table.find(r.Name)
 	if e == nil {
 		return nil
 	}
@@ -92,23 +111,24 @@ func (v *Volumes) replaceable(r volume.Volume) error {
 		return unresolved(old)
 	}
 
-	if mounts, _ := v.freeze(e); mounts > 0 {
+	if mounts, _ := as.table.freeze(e); mounts > 0 {
 		return apierror.Conflict("its old copy of %s is in use: stop what minictl ps --filter volume=%[1]s lists there", r.Name)
 	}
 	return nil
 }
 
 // installable returns an error if installing a volume would fail, or would replace files that no record knows of.
-func (v *Volumes) installable(name string) error {
-	if own := v.local.FileSystem(name); own.Exists() && !own.IsMounted() {
+func (as *Arrivals) installable(name string) error {
+	if own := as.local.FileSystem(name); own.Exists() && !own.IsMounted() {
 		return apierror.Conflict("%s may hold data, but cannot be mounted. Set it aside first:\n    mv -i %[1]s %s",
-			own.File, filepath.Join(filepath.Dir(v.cfg.Dir), name+".xfs"))
+			own.File, filepath.Join(filepath.Dir(as.dir), name+".xfs"))
 	}
-	if !v.local.Installable(name) {
-		return apierror.Conflict("%s involves a mount or a symlink, and cannot be replaced: remove that first", v.Path(name))
+	if !as.local.Installable(name) {
+		return apierror.Conflict("%s involves a mount or a symlink, and cannot be replaced: remove that first",
+			as.storage.Path(name))
 	}
-	if empty, err := v.local.Empty(name); err == nil && !empty && v.find(name) == nil {
-		return apierror.Conflict("%s has files that belong to no volume: move them away first", v.Path(name))
+	if empty, err := as.local.Empty(name); err == nil && !empty && as.table.find(name) == nil {
+		return apierror.Conflict("%s has files that belong to no volume: move them away first", as.storage.Path(name))
 	}
 	return nil
 }
@@ -117,7 +137,7 @@ func (a *Arrival) add(r volume.Volume, why string) error {
 	if err := volume.CheckName(r.Name); err != nil {
 		return err
 	}
-	if err := a.v.claim(r.Name, why); err != nil {
+	if err := a.arrivals.table.claim(r.Name, why); err != nil {
 		return err
 	}
 	a.claimed = append(a.claimed, volume.Volume{
@@ -126,7 +146,8 @@ func (a *Arrival) add(r volume.Volume, why string) error {
 	})
 
 	if dir := r.Directory(); dir != "" {
-		if err := a.v.guard.Run(dir, slowLimit, func(func()) error { return a.v.local.AssembleBeside(a.id, r.Name, dir) }); err != nil {
+		assemble := func(func()) error { return a.arrivals.local.AssembleBeside(a.id, r.Name, dir) }
+		if err := a.arrivals.guard.Run(dir, slowLimit, assemble); err != nil {
 			return err
 		}
 	}
@@ -136,7 +157,7 @@ func (a *Arrival) add(r volume.Volume, why string) error {
 	return a.place().Sync(r.Name)
 }
 
-func (a *Arrival) place() *volume.Local { return a.v.local.Incoming(a.id) }
+func (a *Arrival) place() *volume.Local { return a.arrivals.local.Incoming(a.id) }
 
 // Receive applies one pass of a Departure or a copy. It stops before the disk is full.
 func (a *Arrival) Receive(ctx context.Context, name string, open func(context.Context) (io.ReadCloser, error)) error {
@@ -171,7 +192,7 @@ func (a *Arrival) Commit() error {
 	}
 
 	for _, r := range a.claimed {
-		if err := a.v.installableAt(r); err != nil {
+		if err := a.arrivals.installableAt(r); err != nil {
 			return err
 		}
 	}
@@ -179,7 +200,7 @@ func (a *Arrival) Commit() error {
 	if err := a.markDirectories(); err != nil {
 		return err
 	}
-	if err := a.v.cfg.State.Add(state.Arrivals, a.id, receipt{a.id, a.claimed}); err != nil {
+	if err := a.arrivals.db.Add(state.Arrivals, a.id, receipt{a.id, a.claimed}); err != nil {
 		return err
 	}
 	a.committed = true
@@ -197,18 +218,18 @@ func (a *Arrival) End() error {
 
 func (a *Arrival) end() error {
 	if a.committed && len(a.claimed) > 0 {
-		if err := a.v.install(receipt{a.id, a.claimed}); err != nil {
+		if err := a.arrivals.install(receipt{a.id, a.claimed}); err != nil {
 			return err
 		}
 	}
 
 	for _, r := range a.claimed {
 		if a.committed {
-			a.v.reveal(r)
+			a.arrivals.reveal(r)
 		} else {
-			a.v.unclaim(r.Name)
+			a.arrivals.table.unclaim(r.Name)
 			if a.vacated {
-				a.v.publish(r.Name, events.ActionUpdate, nil)
+				a.arrivals.table.publish(r.Name, events.ActionUpdate, nil)
 			}
 		}
 	}
@@ -221,55 +242,48 @@ func (a *Arrival) Close() error {
 	if err := a.End(); err != nil {
 		return err
 	}
-	return a.v.local.RemoveIncoming(a.id)
+	return a.arrivals.local.RemoveIncoming(a.id)
 }
 
 // install gives committed volumes their directories and records. It can be repeated.
-func (v *Volumes) install(c receipt) error {
+func (as *Arrivals) install(c receipt) error {
 	for _, r := range c.Pending {
-		err := v.installContents(c.ID, r)
+		err := as.installContents(c.ID, r)
 		if err == nil {
 			failpoint.Reach("move-installed")
-			err = v.cfg.State.Put(state.Volumes, r.Name, r)
+			err = as.db.Put(state.Volumes, r.Name, r)
 		}
 		if err != nil {
 			return fmt.Errorf("install volume %s: %w", r.Name, err)
 		}
 	}
-	return v.cfg.State.Put(state.Arrivals, c.ID, receipt{ID: c.ID})
+	return as.db.Put(state.Arrivals, c.ID, receipt{ID: c.ID})
 }
 
 // reveal makes an installed volume visible and usable in one step.
-func (v *Volumes) reveal(r volume.Volume) {
-	action := events.ActionUpdate
+func (as *Arrivals) reveal(r volume.Volume) {
 	if r.Reflinks {
-		_ = v.local.Mount(&r) // each use tries again, and reports the error
-		v.fileSystemAdded.Send()
+		_ = as.local.Mount(&r) // each use tries again, and reports the error
+		as.fileSystems.notifyAdded()
 	}
 
-	v.mu.Lock()
-	if e := v.byName[r.Name]; e != nil {
-		e.stored.Store(&r)
-		e.lookout.last.Store(nil) // that was of the replaced data
-	} else {
-		v.byName[r.Name], action = newEntry(r), events.ActionCreate
+	action := events.ActionUpdate
+	if isNew := as.table.putArrived(r); isNew {
+		action = events.ActionCreate
 	}
-	delete(v.claims, r.Name)
-	v.mu.Unlock()
-
-	v.publish(r.Name, action, nil)
+	as.table.publish(r.Name, action, nil)
 }
 
 // Arrived reports whether this host has ever taken the volumes of a transfer.
-func (v *Volumes) Arrived(id string) (found bool, err error) {
-	err = state.Each(v.cfg.State, state.Arrivals, func(c receipt) { found = found || c.ID == id })
+func (as *Arrivals) Arrived(id string) (found bool, err error) {
+	err = state.Each(as.db, state.Arrivals, func(c receipt) { found = found || c.ID == id })
 	return found, err
 }
 
 // finishArrivals installs what an earlier daemon has committed, and discards the rest.
-func (v *Volumes) finishArrivals() error {
+func (as *Arrivals) finishArrivals() error {
 	var all []receipt
-	if err := state.Each(v.cfg.State, state.Arrivals, func(c receipt) { all = append(all, c) }); err != nil {
+	if err := state.Each(as.db, state.Arrivals, func(c receipt) { all = append(all, c) }); err != nil {
 		return err
 	}
 
@@ -278,10 +292,10 @@ func (v *Volumes) finishArrivals() error {
 		if len(c.Pending) == 0 {
 			continue
 		}
-		err := v.install(c)
+		err := as.install(c)
 		if err != nil && slices.ContainsFunc(c.Pending, isDirectory) {
 			// A user's disk must not keep the daemon from starting.
-			v.blockUnfinished(c, err)
+			as.blockUnfinished(c, err)
 			hasUnfinished = true
 		} else if err != nil {
 			return err
@@ -291,8 +305,8 @@ func (v *Volumes) finishArrivals() error {
 		return nil // the next start needs the assembled files
 	}
 
-	if err := v.local.RemoveIncoming(""); err != nil {
-		v.cfg.Log.Error("remove partly received volumes", "err", err)
+	if err := as.local.RemoveIncoming(""); err != nil {
+		as.log.Error("remove partly received volumes", "err", err)
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package volumes
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"time"
 
@@ -14,12 +15,26 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/filters"
 	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/runtime/fstimeout"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
+// Commands implements the API's volume commands: docker's own, export and import.
+type Commands struct {
+	log       *slog.Logger
+	events    *eventlog.Feed
+	needs     Needs
+	local     *volume.Local
+	table     *table
+	storage   *Storage
+	lifecycle *Lifecycle
+	mounter   *Mounter
+	arrivals  *Arrivals
+}
+
 // VolumeCreate creates a volume. As in docker, it returns an existing volume of that name.
-func (v *Volumes) VolumeCreate(_ context.Context, req mobyvolume.CreateRequest) (mobyvolume.Volume, error) {
+func (c *Commands) VolumeCreate(_ context.Context, req mobyvolume.CreateRequest) (mobyvolume.Volume, error) {
 	if req.ClusterVolumeSpec != nil {
 		return mobyvolume.Volume{}, apierror.Unsupported("minictl does not support cluster volumes; a volume belongs to one host")
 	}
@@ -36,11 +51,11 @@ func (v *Volumes) VolumeCreate(_ context.Context, req mobyvolume.CreateRequest) 
 		return mobyvolume.Volume{}, err
 	}
 
-	e, _, err := v.obtain(want, "")
+	e, _, err := c.lifecycle.obtain(want, "")
 	if err != nil {
 		return mobyvolume.Volume{}, err
 	}
-	return v.view(e), nil
+	return c.view(e), nil
 }
 
 // Check validates a volume's name and options.
@@ -61,11 +76,11 @@ func anonymousLabels(more map[string]string) map[string]string {
 }
 
 // view returns the volume in docker's form.
-func (v *Volumes) view(e *entry) mobyvolume.Volume {
+func (c *Commands) view(e *entry) mobyvolume.Volume {
 	r := e.record()
 	view := mobyvolume.Volume{
-		Name: e.Name, Driver: volume.Driver, Mountpoint: v.local.Path(e.Name), CreatedAt: r.Created.Format(time.RFC3339),
-		Labels: r.Labels, Options: r.Options, Scope: "local",
+		Name: e.Name, Driver: volume.Driver, Mountpoint: c.local.Path(e.Name),
+		CreatedAt: r.Created.Format(time.RFC3339), Labels: r.Labels, Options: r.Options, Scope: "local",
 	}
 	if r.MovedTo != "" {
 		view.Status = map[string]any{api.VolumeMovedTo: r.MovedTo}
@@ -82,16 +97,16 @@ func (v *Volumes) view(e *entry) mobyvolume.Volume {
 }
 
 // VolumeInspect returns a volume by its exact name.
-func (v *Volumes) VolumeInspect(_ context.Context, name string) (mobyvolume.Volume, error) {
-	e := v.find(name)
+func (c *Commands) VolumeInspect(_ context.Context, name string) (mobyvolume.Volume, error) {
+	e := c.table.find(name)
 	if e == nil {
 		return mobyvolume.Volume{}, notFound(name)
 	}
-	return v.view(e), nil
+	return c.view(e), nil
 }
 
 // VolumeList lists the volumes that match f.
-func (v *Volumes) VolumeList(_ context.Context, f filters.Set) ([]mobyvolume.Volume, error) {
+func (c *Commands) VolumeList(_ context.Context, f filters.Set) ([]mobyvolume.Volume, error) {
 	if err := f.Only("name", "driver", "label", "dangling"); err != nil {
 		return nil, err
 	}
@@ -101,36 +116,36 @@ func (v *Volumes) VolumeList(_ context.Context, f filters.Set) ([]mobyvolume.Vol
 	}
 
 	out := []mobyvolume.Volume{}
-	for _, e := range v.all() {
+	for _, e := range c.table.all() {
 		if f.Labels("label", e.record().Labels) &&
 			f.Is("driver", volume.Driver) &&
 			f.Named("name", e.Name) &&
-			(dangling == nil || *dangling == (len(v.usersOf(e)) == 0)) {
-			out = append(out, v.view(e))
+			(dangling == nil || *dangling == (len(c.table.usersOf(e)) == 0)) {
+			out = append(out, c.view(e))
 		}
 	}
 	return out, nil
 }
 
 // VolumeUsage lists all volumes with their disk usage, or -1 where that is unknown.
-func (v *Volumes) VolumeUsage(context.Context) ([]mobyvolume.Volume, error) {
+func (c *Commands) VolumeUsage(context.Context) ([]mobyvolume.Volume, error) {
 	out := []mobyvolume.Volume{}
-	for _, e := range v.all() {
-		view := v.view(e)
-		size, err := v.usage(e)
+	for _, e := range c.table.all() {
+		view := c.view(e)
+		size, err := c.storage.usage(e)
 		if err != nil {
-			v.cfg.Log.Warn("measure a volume", "volume", e.Name, "err", err)
+			c.log.Warn("measure a volume", "volume", e.Name, "err", err)
 			size = -1 // unknown
 		}
-		view.UsageData = &mobyvolume.UsageData{RefCount: int64(len(v.usersOf(e))), Size: size}
+		view.UsageData = &mobyvolume.UsageData{RefCount: int64(len(c.table.usersOf(e))), Size: size}
 		out = append(out, view)
 	}
 	return out, nil
 }
 
 // VolumeRemove deletes an unused volume and its contents. With force, a missing volume is not an error.
-func (v *Volumes) VolumeRemove(_ context.Context, name string, force bool) error {
-	e := v.find(name)
+func (c *Commands) VolumeRemove(_ context.Context, name string, force bool) error {
+	e := c.table.find(name)
 	if e == nil {
 		if force {
 			return nil
@@ -139,17 +154,17 @@ func (v *Volumes) VolumeRemove(_ context.Context, name string, force bool) error
 	}
 
 	// Check before locking, so that the error does not wait for a running copy.
-	if users := v.usersOf(e); len(users) > 0 {
+	if users := c.table.usersOf(e); len(users) > 0 {
 		return inUse(name, users)
 	}
 
 	e.op.Lock()
 	defer e.op.Unlock()
-	return v.remove(e)
+	return c.lifecycle.remove(e)
 }
 
 // VolumePrune removes unused anonymous volumes, or all unused volumes with the filter all. It spares those that are needed.
-func (v *Volumes) VolumePrune(ctx context.Context, f filters.Set) (mobyvolume.PruneReport, error) {
+func (c *Commands) VolumePrune(ctx context.Context, f filters.Set) (mobyvolume.PruneReport, error) {
 	r := mobyvolume.PruneReport{VolumesDeleted: []string{}}
 	if err := f.Only("all", "label", "label!"); err != nil {
 		return r, err
@@ -159,26 +174,26 @@ func (v *Volumes) VolumePrune(ctx context.Context, f filters.Set) (mobyvolume.Pr
 		return r, err
 	}
 
-	for _, e := range v.all() {
+	for _, e := range c.table.all() {
 		if ctx.Err() != nil {
 			return r, ctx.Err()
 		}
-		if !all && !e.record().Anonymous() || !f.Prunes(e.record().Labels) || len(v.usersOf(e)) > 0 {
+		if !all && !e.record().Anonymous() || !f.Prunes(e.record().Labels) || len(c.table.usersOf(e)) > 0 {
 			continue
 		}
 
-		size, err := v.usage(e)
+		size, err := c.storage.usage(e)
 		if err != nil {
-			v.cfg.Log.Warn("measure a volume", "volume", e.Name, "err", err)
+			c.log.Warn("measure a volume", "volume", e.Name, "err", err)
 		}
 
-		if needed, err := v.needed(ctx, e); err != nil {
+		if needed, err := c.needed(ctx, e); err != nil {
 			return r, err
 		} else if needed {
 			continue
 		}
 
-		if err := v.VolumeRemove(ctx, e.Name, true); errdefs.IsConflict(err) || fstimeout.Is(err) {
+		if err := c.VolumeRemove(ctx, e.Name, true); errdefs.IsConflict(err) || fstimeout.Is(err) {
 			continue // a container started using it, or it has to wait for the next prune
 		} else if err != nil {
 			return r, err
@@ -188,17 +203,17 @@ func (v *Volumes) VolumePrune(ctx context.Context, f filters.Set) (mobyvolume.Pr
 		r.SpaceReclaimed += uint64(max(size, 0))
 	}
 
-	v.cfg.Events.Pruned(events.VolumeEventType, r.SpaceReclaimed)
+	c.events.Pruned(events.VolumeEventType, r.SpaceReclaimed)
 	return r, nil
 }
 
 // needed reports whether a volume must stay unless a user names it. Containers, moves and exports keep it even then; see condemn.
-func (v *Volumes) needed(ctx context.Context, e *entry) (bool, error) {
+func (c *Commands) needed(ctx context.Context, e *entry) (bool, error) {
 	if e.record().MovedTo != "" { // the last copy, if its new host is lost
 		return true, nil
 	}
 	if e.record().Labels[api.LabelFilling] != "" { // it stands for a folder of a project
 		return true, nil
 	}
-	return v.cfg.Needs.Volume(ctx, e.record().Instance())
+	return c.needs.Volume(ctx, e.record().Instance())
 }

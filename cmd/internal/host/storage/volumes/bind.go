@@ -16,18 +16,18 @@ import (
 )
 
 // CheckBind refuses a new container's bind if its source must exist, and does not.
-func (v *Volumes) CheckBind(b container.Mount) error {
+func (s *Storage) CheckBind(b container.Mount) error {
 	if b.Create {
 		return nil
 	}
-	return v.guard.Do(b.Source, func() error { return missingSource(b) })
+	return s.guard.Do(b.Source, func() error { return missingSource(b) })
 }
 
 // PrepareBind creates a missing source directory for -v, as docker does, and refuses it for --mount. It returns the bind to make.
 // roots are the daemon's own directories.
-func (v *Volumes) PrepareBind(b container.Mount, roots ...string) (container.Mount, error) {
+func (s *Storage) PrepareBind(b container.Mount, roots ...string) (container.Mount, error) {
 	prepared := b
-	if err := v.guard.Do(b.Source, func() error { return prepareBind(&prepared, roots) }); err != nil {
+	if err := s.guard.Do(b.Source, func() error { return prepareBind(&prepared, roots) }); err != nil {
 		return b, err
 	}
 	return prepared, nil
@@ -50,9 +50,9 @@ func prepareBind(b *container.Mount, roots []string) error {
 }
 
 // Restrictions returns those of the options ro, nosuid, nodev and noexec that the mount of a bind's source has.
-func (v *Volumes) Restrictions(source string) ([]string, error) {
+func (s *Storage) Restrictions(source string) ([]string, error) {
 	var stat unix.Statfs_t
-	if err := v.guard.Do(source, func() error { return unix.Statfs(source, &stat) }); err != nil {
+	if err := s.guard.Do(source, func() error { return unix.Statfs(source, &stat) }); err != nil {
 		return nil, fmt.Errorf("read the mount options of %s: %w", source, err)
 	}
 

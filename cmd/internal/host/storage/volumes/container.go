@@ -20,7 +20,7 @@ func mountsOf(s *container.Spec) []container.Mount {
 }
 
 // Take registers a new container as a user of its volumes, creating those that do not exist.
-func (v *Volumes) Take(s *container.Spec, u *undo.Steps) error {
+func (l *Lifecycle) Take(s *container.Spec, u *undo.Steps) error {
 	for _, m := range mountsOf(s) {
 		want := volume.Volume{Name: m.Name, Created: time.Now().UTC(), Labels: m.Labels, Options: m.Options}
 		if m.Anonymous {
@@ -28,15 +28,15 @@ func (v *Volumes) Take(s *container.Spec, u *undo.Steps) error {
 		}
 		want.For = s.ID
 
-		e, made, err := v.obtain(want, s.ID)
+		e, made, err := l.obtain(want, s.ID)
 		if err != nil {
 			return err
 		}
 		u.Add(func(context.Context) {
-			v.release(e, s.ID)
+			l.table.release(e, s.ID)
 			if made && e.record().For == s.ID {
-				v.discard(e, v.unmake)
-				v.clearCreator(e, s.ID) // in case it stays
+				l.discard(e, l.unmake)
+				l.clearCreator(e, s.ID) // in case it stays
 			}
 		})
 	}
@@ -45,72 +45,57 @@ func (v *Volumes) Take(s *container.Spec, u *undo.Steps) error {
 
 // Drop unregisters a removed container from its volumes. With st.RemoveVolumes, it removes the container's anonymous
 // volumes that have no other user. Otherwise it removes those of a task that hold no data, or that come from a crash loop.
-func (v *Volumes) Drop(s *container.Spec, st container.Status) {
+func (l *Lifecycle) Drop(s *container.Spec, st container.Status) {
 	for _, m := range mountsOf(s) {
-		e := v.find(m.Name)
+		e := l.table.find(m.Name)
 		if e == nil {
 			continue
 		}
-		v.release(e, s.ID)
+		l.table.release(e, s.ID)
 
 		switch service := serviceOf(s); {
-		case m.Anonymous && (st.RemoveVolumes || crashed(s, st) && v.crashes(service, m.Target) >= keptCrashes):
-			v.discard(e, v.remove)
+		case m.Anonymous && (st.RemoveVolumes || crashed(s, st) && l.crashes(service, m.Target) >= keptCrashes):
+			l.discard(e, l.remove)
 		case m.Anonymous && service != "":
-			v.discard(e, v.tidy)
-			v.label(e, service, m.Target, crashed(s, st))
+			l.discard(e, l.tidy)
+			l.label(e, service, m.Target, crashed(s, st))
 		}
-		v.clearCreator(e, s.ID)
+		l.clearCreator(e, s.ID)
 	}
 }
 
-func (v *Volumes) release(e *entry, user string) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	delete(e.users, user)
-	delete(e.mounted, user)
-}
-
 // discard removes a volume in one of the ways, unless that refuses.
-func (v *Volumes) discard(e *entry, remove func(*entry) error) {
+func (l *Lifecycle) discard(e *entry, remove func(*entry) error) {
 	e.op.Lock()
 	defer e.op.Unlock()
 	if err := remove(e); err != nil && !errdefs.IsConflict(err) && !errdefs.IsNotFound(err) {
-		v.cfg.Log.Error("remove volume", "volume", e.Name, "err", err)
+		l.log.Error("remove volume", "volume", e.Name, "err", err)
 	}
 }
 
 // clearCreator clears a volume's For field, so that Sweep keeps the volume after that container is gone.
-func (v *Volumes) clearCreator(e *entry, container string) {
+func (l *Lifecycle) clearCreator(e *entry, container string) {
 	e.op.Lock()
 	defer e.op.Unlock()
 	if container == "" || e.record().For != container {
 		return
 	}
 
-	if err := v.keep(e); err != nil {
-		v.cfg.Log.Error("keep a volume without its first container", "volume", e.Name, "err", err)
+	if err := l.table.keep(e); err != nil {
+		l.log.Error("keep a volume without its first container", "volume", e.Name, "err", err)
 	}
-}
-
-// keep makes a volume independent of the container that it was created for. e.op must be held.
-func (v *Volumes) keep(e *entry) error {
-	if e.gone || e.record().For == "" {
-		return nil
-	}
-	return v.update(e, func(r *volume.Volume) { r.For = "" })
 }
 
 // Fill populates a new container's empty volumes from its image.
-func (v *Volumes) Fill(ctx context.Context, s *container.Spec) error {
+func (mt *Mounter) Fill(ctx context.Context, s *container.Spec) error {
 	// Check first, because mounting the container's root is expensive.
-	empty := slices.DeleteFunc(mountsOf(s), func(m container.Mount) bool { return m.NoCopy || !v.fillable(m.Name) })
+	empty := slices.DeleteFunc(mountsOf(s), func(m container.Mount) bool { return m.NoCopy || !mt.fillable(m.Name) })
 	if len(empty) == 0 {
 		return nil
 	}
-	return v.cfg.RootFS(ctx, s.ID, func(root string) error {
+	return mt.rootFS(ctx, s.ID, func(root string) error {
 		for _, m := range empty {
-			if err := v.fill(ctx, root, m); err != nil {
+			if err := mt.fill(ctx, root, m); err != nil {
 				return err
 			}
 		}
@@ -118,8 +103,8 @@ func (v *Volumes) Fill(ctx context.Context, s *container.Spec) error {
 	})
 }
 
-func (v *Volumes) fillable(name string) bool {
-	e := v.find(name)
+func (mt *Mounter) fillable(name string) bool {
+	e := mt.table.find(name)
 	if e == nil || !e.record().Fillable() {
 		return false
 	}
@@ -128,32 +113,32 @@ func (v *Volumes) fillable(name string) bool {
 	}
 
 	var empty bool
-	err := v.guard.Do(v.Path(name), func() (err error) { empty, err = v.local.Empty(name); return err })
+	err := mt.guard.Do(mt.storage.Path(name), func() (err error) { empty, err = mt.local.Empty(name); return err })
 	return err != nil || empty
 }
 
-func (v *Volumes) fill(ctx context.Context, root string, m container.Mount) error {
-	e := v.find(m.Name)
+func (mt *Mounter) fill(ctx context.Context, root string, m container.Mount) error {
+	e := mt.table.find(m.Name)
 	if e == nil {
 		return notFound(m.Name)
 	}
-	if err := v.reach(e); err != nil {
+	if err := mt.storage.reach(e); err != nil {
 		return err
 	}
 
 	e.op.Lock()
 	defer e.op.Unlock()
-	if v.admit(e, false) != nil {
+	if mt.table.admit(e, false) != nil {
 		return nil // the container's start says why
 	}
-	if err := v.checkPresent(e); err != nil {
+	if err := mt.checkPresent(e); err != nil {
 		return err
 	}
 
-	v.local.Renew(e.record())
-	if err := v.attach(e, ""); err != nil {
+	mt.local.Renew(e.record())
+	if err := mt.attach(e, ""); err != nil {
 		return err
 	}
-	err := v.local.Fill(ctx, e.record(), root, m.Target)
-	return errors.Join(err, v.unmountUnused(e))
+	err := mt.local.Fill(ctx, e.record(), root, m.Target)
+	return errors.Join(err, mt.unmountUnused(e))
 }

@@ -28,22 +28,22 @@ type Conversion struct {
 }
 
 // Convert begins to enable or disable a volume's reflinks.
-func (v *Volumes) Convert(id, name string, enable bool) (*Conversion, error) {
-	done, err := v.borrow(name, false) // fails if the data is missing or out of date
+func (as *Arrivals) Convert(id, name string, enable bool) (*Conversion, error) {
+	done, err := as.mounter.borrow(name, false) // fails if the data is missing or out of date
 	if err != nil {
 		return nil, err
 	}
 	defer done()
 
-	e := v.find(name) // a borrowed volume stays
-	if err := v.checkConvertible(e.record(), enable); err != nil {
+	e := as.table.find(name) // a borrowed volume stays
+	if err := as.checkConvertible(e.record(), enable); err != nil {
 		return nil, err
 	}
-	size, err := v.allocated(name)
+	size, err := as.storage.allocated(name)
 	if err != nil {
 		return nil, err
 	}
-	arrival, err := v.expect(id, converting, []volume.Volume{{Name: name}}, size, v.checkNoBindMounts)
+	arrival, err := as.expect(id, converting, []volume.Volume{{Name: name}}, size, as.runs.checkNoBindMounts)
 	if err != nil {
 		return nil, err
 	}
@@ -53,11 +53,12 @@ func (v *Volumes) Convert(id, name string, enable bool) (*Conversion, error) {
 			return nil, errors.Join(err, arrival.Close())
 		}
 	}
-	return &Conversion{Arrival: arrival, Size: size, e: e, sender: mirror.NewSender(v.Path(name), v.cfg.Dir)}, nil
+	sender := mirror.NewSender(as.storage.Path(name), as.dir)
+	return &Conversion{Arrival: arrival, Size: size, e: e, sender: sender}, nil
 }
 
-func (v *Volumes) checkConvertible(r *volume.Volume, enable bool) error {
-	hasReflinks := r.Reflinks || mirror.HasReflinks(v.Path(r.Name))
+func (as *Arrivals) checkConvertible(r *volume.Volume, enable bool) error {
+	hasReflinks := r.Reflinks || mirror.HasReflinks(as.storage.Path(r.Name))
 	switch {
 	case hasReflinks == enable:
 		return ErrNoConversion
@@ -72,12 +73,13 @@ func (v *Volumes) checkConvertible(r *volume.Volume, enable bool) error {
 }
 
 // checkNoBindMounts refuses the containers that reach a volume by its path. They would be left with the replaced files.
-func (v *Volumes) checkNoBindMounts(r volume.Volume) error {
-	place := volume.PlaceOf(&v.guard, v.Path(r.Name))
-	for id, run := range v.running() {
+func (rs *Runs) checkNoBindMounts(r volume.Volume) error {
+	place := volume.PlaceOf(rs.guard, rs.storage.Path(r.Name))
+	for id, run := range rs.running() {
 		for _, m := range run.spec.Mounts {
-			if _, isInside := place.PathTo(v.place(m)); isInside && m.Name != r.Name {
-				return apierror.Conflict("container %.12s uses %s by another mount: stop it first", id, v.Path(r.Name))
+			if _, isInside := place.PathTo(rs.storage.place(m)); isInside && m.Name != r.Name {
+				return apierror.Conflict("container %.12s uses %s by another mount: stop it first", id,
+					rs.storage.Path(r.Name))
 			}
 		}
 	}
@@ -112,7 +114,7 @@ func (c *Conversion) Finish(ctx context.Context) error {
 	if r := c.e.record(); r.MovedTo != "" {
 		return retired(r)
 	}
-	if err := c.v.checkNoBindMounts(*c.e.record()); err != nil {
+	if err := c.arrivals.runs.checkNoBindMounts(*c.e.record()); err != nil {
 		return err
 	}
 

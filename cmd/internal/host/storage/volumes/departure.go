@@ -3,33 +3,40 @@ package volumes
 import (
 	"errors"
 
-	"github.com/moby/moby/api/types/events"
-
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/runtime/mirror"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
+// Departures hands volumes over to other hosts, and retires the copies that stay here.
+type Departures struct {
+	dir     string // parent directory of the volumes
+	table   *table
+	storage *Storage
+}
+
 // Departure is a volume that is being copied to another host. It cannot be removed until Close.
 type Departure struct {
 	*mirror.Sender
-	v *Volumes
-	e *entry
+	table   *table
+	storage *Storage
+	e       *entry
 }
 
 // Depart begins a volume's move to the named host.
-func (v *Volumes) Depart(name, host string) (*Departure, error) {
-	if err := v.claim(name, "is moving to "+host); err != nil {
+func (ds *Departures) Depart(name, host string) (*Departure, error) {
+	if err := ds.table.claim(name, "is moving to "+host); err != nil {
 		return nil, err
 	}
 
-	e := v.find(name)
+	e := ds.table.find(name)
 	if err := movable(name, e); err != nil {
-		v.unclaim(name)
+		ds.table.unclaim(name)
 		return nil, err
 	}
-	v.markMoving(name)
-	return &Departure{Sender: mirror.NewSender(v.Path(name), v.cfg.Dir), v: v, e: e}, nil
+	ds.table.markMoving(name)
+	sender := mirror.NewSender(ds.storage.Path(name), ds.dir)
+	return &Departure{Sender: sender, table: ds.table, storage: ds.storage, e: e}, nil
 }
 
 func movable(name string, e *entry) error {
@@ -72,29 +79,29 @@ func (d *Departure) Record() volume.Volume {
 }
 
 // Size returns the disk space that the volume takes, in bytes.
-func (d *Departure) Size() (int64, error) { return d.v.allocated(d.e.Name) }
+func (d *Departure) Size() (int64, error) { return d.storage.allocated(d.e.Name) }
 
 // Freeze refuses all further mounts until Close, and reports whether the last one has ended. Exports may go on.
 func (d *Departure) Freeze() (idle bool) {
-	mounts, exports := d.v.freeze(d.e)
+	mounts, exports := d.table.freeze(d.e)
 	return mounts == exports
 }
 
 // Retire durably gives the volume up. It cannot be removed until Resolve tells whether the other host has taken it.
 func (d *Departure) Retire(host string, h volume.Handover) error {
-	return d.v.amend(d.e, func(r *volume.Volume) { r.MovedTo, r.Handover, r.For = host, h, "" })
+	return d.table.amend(d.e, func(r *volume.Volume) { r.MovedTo, r.Handover, r.For = host, h, "" })
 }
 
 // Close ends the departure. Unless the volume is retired, it can be used as before.
 func (d *Departure) Close() {
 	d.Sender.Close()
-	d.v.unclaim(d.e.Name)
+	d.table.unclaim(d.e.Name)
 }
 
 // Unresolved returns the handovers that await Resolve.
-func (v *Volumes) Unresolved() map[volume.Handover]bool {
+func (ds *Departures) Unresolved() map[volume.Handover]bool {
 	open := map[volume.Handover]bool{}
-	for _, e := range v.all() {
+	for _, e := range ds.table.all() {
 		if h := e.record().Handover; h.Move != "" {
 			open[h] = true
 		}
@@ -113,12 +120,12 @@ const (
 )
 
 // Resolve ends a handover.
-func (v *Volumes) Resolve(h volume.Handover, o Outcome) (err error) {
-	for _, e := range v.all() {
+func (ds *Departures) Resolve(h volume.Handover, o Outcome) (err error) {
+	for _, e := range ds.table.all() {
 		if e.record().Handover != h {
 			continue
 		}
-		err = errors.Join(err, v.amend(e, func(r *volume.Volume) {
+		err = errors.Join(err, ds.table.amend(e, func(r *volume.Volume) {
 			r.Handover = (volume.Handover{})
 			if o != Taken {
 				r.MovedTo = ""
@@ -129,16 +136,4 @@ func (v *Volumes) Resolve(h volume.Handover, o Outcome) (err error) {
 		}))
 	}
 	return err
-}
-
-// amend changes a volume's record, and announces that.
-func (v *Volumes) amend(e *entry, change func(*volume.Volume)) error {
-	e.op.Lock()
-	defer e.op.Unlock()
-
-	if err := v.update(e, change); err != nil {
-		return err
-	}
-	v.publish(e.Name, events.ActionUpdate, nil)
-	return nil
 }

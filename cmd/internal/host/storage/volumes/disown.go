@@ -10,8 +10,8 @@ import (
 // Disown gives every volume a new identity. It is for a copy of a host, whose data must never be taken for the original's.
 func (v *Volumes) Disown() error {
 	var errs []error
-	for _, e := range v.all() {
-		errs = append(errs, v.amend(e, func(r *volume.Volume) { r.ID, r.Disowned = rand.Text(), rand.Text() }))
+	for _, e := range v.table.all() {
+		errs = append(errs, v.table.amend(e, func(r *volume.Volume) { r.ID, r.Disowned = rand.Text(), rand.Text() }))
 	}
 	return errors.Join(errs...)
 }

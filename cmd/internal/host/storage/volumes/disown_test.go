@@ -12,21 +12,21 @@ import (
 func TestDisown(t *testing.T) {
 	v := open(t, t.TempDir())
 	for _, name := range []string{"kept", "recreated"} {
-		_, err := v.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: name})
+		_, err := v.Commands.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: name})
 		must(t, err)
 	}
-	must(t, os.Remove(v.Path("recreated")))
+	must(t, os.Remove(v.Storage.Path("recreated")))
 	v = restart(t, v)
 
-	before := v.Instances()
+	before := v.Inventory.Instances()
 	must(t, v.Disown())
-	after := v.Instances()
+	after := v.Inventory.Instances()
 	for i, c := range after {
 		if c.ID == before[i].ID {
 			t.Errorf("volume %s keeps its identity", c.Name)
 		}
 	}
-	if later := restart(t, v).Instances(); len(later) != 2 || !slices.Equal(later, after) {
+	if later := restart(t, v).Inventory.Instances(); len(later) != 2 || !slices.Equal(later, after) {
 		t.Errorf("%v becomes %v at a restart", after, later)
 	}
 }

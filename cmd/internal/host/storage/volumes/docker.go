@@ -16,10 +16,10 @@ const dockerRoot = "/var/lib/docker"
 
 // DockerRemains returns what Docker's own engine has of a compose project on this host. It reads that engine's files, because it may
 // be stopped or uninstalled, and a call to its socket would make systemd start it.
-func (v *Volumes) DockerRemains(_ context.Context, project string) (api.Remains, error) {
+func (c *Commands) DockerRemains(_ context.Context, project string) (api.Remains, error) {
 	r := remainsIn(os.DirFS(dockerRoot), project)
 	for name := range r.Volumes {
-		if v.find(name) != nil { // it has been imported
+		if c.table.find(name) != nil { // it has been imported
 			delete(r.Volumes, name)
 		}
 	}

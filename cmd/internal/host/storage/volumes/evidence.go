@@ -22,34 +22,35 @@ import (
 // This file gathers the facts on which package writers decides.
 
 // describeNewcomer returns the facts about a container that is about to start.
-func (v *Volumes) describeNewcomer(ctx context.Context, r *run) *writers.Container {
+func (rs *Runs) describeNewcomer(ctx context.Context, r *run) *writers.Container {
 	return &writers.Container{
 		Spec:     &r.spec,
 		Mounts:   r.mounts(),
-		Commands: sync.OnceValue(func() []writers.Command { return v.commandsBeforeStart(ctx, &r.spec) }),
+		Commands: sync.OnceValue(func() []writers.Command { return rs.commandsBeforeStart(ctx, &r.spec) }),
 	}
 }
 
 // describeHolder returns the facts about a container that has been admitted.
-func (v *Volumes) describeHolder(r *run) *writers.Container {
+func (rs *Runs) describeHolder(r *run) *writers.Container {
 	return &writers.Container{
 		Spec:      &r.spec,
 		Mounts:    r.mounts(),
 		Commands:  r.commands,
-		Processes: sync.OnceValue(func() []process.Process { return v.processesOf(r) }),
+		Processes: sync.OnceValue(func() []process.Process { return rs.processesOf(r) }),
 		Started:   r.pid != 0,
 		Age:       time.Since(r.since).Abs(), // the clock may have been set back since an earlier daemon started it
 	}
 }
 
 // locateMounts finds the storage of a container's writable mounts. pid is 0 if the container has no process.
-func (v *Volumes) locateMounts(s *container.Spec, pid int) (mounts []writers.Mount) {
+func (rs *Runs) locateMounts(s *container.Spec, pid int) (mounts []writers.Mount) {
 	for _, m := range writable(s) {
-		located := writers.Mount{Source: cmp.Or(m.Name, m.Source), Target: m.Target, Legacy: v.legacy[legacyMountOf(s, m)]}
+		isLegacy := rs.legacy[legacyMountOf(s, m)]
+		located := writers.Mount{Source: cmp.Or(m.Name, m.Source), Target: m.Target, Legacy: isLegacy}
 		if m.Type == mount.TypeBind && pid != 0 {
-			located.Place = volume.PlaceOfBind(&v.guard, m.Source, v.processRoot(pid), m.Target)
+			located.Place = volume.PlaceOfBind(rs.guard, m.Source, rs.processRoot(pid), m.Target)
 		} else {
-			located.Place = v.place(m)
+			located.Place = rs.storage.place(m)
 		}
 		mounts = append(mounts, located)
 	}
@@ -57,10 +58,10 @@ func (v *Volumes) locateMounts(s *container.Spec, pid int) (mounts []writers.Mou
 }
 
 // processesOf gives up after a while, because the command line of a process cannot be read while it hangs in a mapped file.
-func (v *Volumes) processesOf(r *run) []process.Process {
+func (rs *Runs) processesOf(r *run) []process.Process {
 	var found []process.Process
-	err := v.guard.Run(v.processRoot(r.pid), fstimeout.Limit, func(func()) error {
-		found = v.cfg.Processes(r.pid)
+	err := rs.guard.Run(rs.processRoot(r.pid), fstimeout.Limit, func(func()) error {
+		found = rs.processes(r.pid)
 		return nil
 	})
 	if err != nil {
@@ -71,28 +72,30 @@ func (v *Volumes) processesOf(r *run) []process.Process {
 
 // commandsBeforeStart returns the commands of a container that does not run. Mounting its root is expensive, so the result is kept
 // for as long as the container waits.
-func (v *Volumes) commandsBeforeStart(ctx context.Context, s *container.Spec) []writers.Command {
-	v.mu.Lock()
-	known, found := v.waiting[s.ID]
-	v.mu.Unlock()
+func (rs *Runs) commandsBeforeStart(ctx context.Context, s *container.Spec) []writers.Command {
+	rs.mu.Lock()
+	known, found := rs.waiting[s.ID]
+	rs.mu.Unlock()
 	if found && time.Since(known.readAt) < rereadScriptsAfter {
 		return known.commands
 	}
 
 	var commands []writers.Command
-	err := v.cfg.RootFS(ctx, s.ID, func(root string) error {
-		commands = writers.Commands(s, v.fileReader(s, root))
+	err := rs.rootFS(ctx, s.ID, func(root string) error {
+		commands = writers.Commands(s, rs.fileReader(s, root))
 		return nil
 	})
 	if err != nil {
-		v.cfg.Log.Warn("cannot read a container's start scripts", "container", s.ID, "err", err)
+		rs.log.Warn("cannot read a container's start scripts", "container", s.ID, "err", err)
 		return writers.Commands(s, nil)
 	}
 
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	maps.DeleteFunc(v.waiting, func(_ string, c cachedCommands) bool { return time.Since(c.readAt) >= rereadScriptsAfter })
-	v.waiting[s.ID] = cachedCommands{commands: commands, readAt: time.Now()}
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	maps.DeleteFunc(rs.waiting, func(_ string, c cachedCommands) bool {
+		return time.Since(c.readAt) >= rereadScriptsAfter
+	})
+	rs.waiting[s.ID] = cachedCommands{commands: commands, readAt: time.Now()}
 	return commands
 }
 
@@ -105,7 +108,7 @@ type cachedCommands struct {
 }
 
 // fileReader reads a container's files from its root directory, or from the source of the mount that covers them.
-func (v *Volumes) fileReader(s *container.Spec, root string) writers.ReadFile {
+func (rs *Runs) fileReader(s *container.Spec, root string) writers.ReadFile {
 	return func(file string) []byte {
 		var covering container.Mount
 		for _, m := range s.Mounts {
@@ -119,13 +122,14 @@ func (v *Volumes) fileReader(s *container.Spec, root string) writers.ReadFile {
 		case covering.Target == "":
 			return readScript(root, file)
 		case covering.Type == mount.TypeVolume:
-			dir, below = v.Path(covering.Name), filepath.Join(covering.Subpath, below)
+			dir, below = rs.storage.Path(covering.Name), filepath.Join(covering.Subpath, below)
 		case below == "": // the file itself is mounted
 			dir, below = "/", covering.Source
 		}
 
 		var text []byte
-		if err := v.guard.Do(filepath.Join(dir, below), func() error { text = readScript(dir, below); return nil }); err != nil {
+		err := rs.guard.Do(filepath.Join(dir, below), func() error { text = readScript(dir, below); return nil })
+		if err != nil {
 			return nil
 		}
 		return text

@@ -3,6 +3,8 @@ package volumes
 import (
 	"time"
 
+	"github.com/moby/moby/api/types/events"
+
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/runtime/volume"
 )
@@ -22,12 +24,12 @@ func (r *Reading) AdvanceHistory(latest LatestSnapshot, acceptRevert bool) (volu
 	r.e.op.Lock()
 	defer r.e.op.Unlock()
 
-	if r.v.isMoving(r.e.Name) || r.e.record().MovedTo != "" {
+	if r.table.isMoving(r.e.Name) || r.e.record().MovedTo != "" {
 		// The target has the record already, and would seem to have gone back in time. The snapshot shares the last one's serial.
 		return r.e.record().History, nil
 	}
 
-	err := r.v.update(r.e, func(record *volume.Volume) {
+	err := r.table.update(r.e, func(record *volume.Volume) {
 		if acceptRevert {
 			record.RevertedFrom = ""
 		}
@@ -44,20 +46,20 @@ func (r *Reading) AdvanceHistory(latest LatestSnapshot, acceptRevert bool) (volu
 	if err != nil {
 		return volume.History{}, err
 	}
-	r.v.SnapshotsChanged(r.e.Name)
+	r.table.publish(r.e.Name, events.ActionCopy, nil)
 	return r.e.record().History, nil
 }
 
 // markMoving stops the history of a claimed volume until the claim ends.
-func (v *Volumes) markMoving(name string) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.claims[name].departs = true
+func (t *table) markMoving(name string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.claims[name].departs = true
 }
 
-func (v *Volumes) isMoving(name string) bool {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	c := v.claims[name]
+func (t *table) isMoving(name string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	c := t.claims[name]
 	return c != nil && c.departs
 }

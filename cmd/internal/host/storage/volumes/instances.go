@@ -2,31 +2,42 @@ package volumes
 
 import (
 	"cmp"
+	"log/slog"
 	"slices"
 	"strings"
 
+	"github.com/minictl/minictl/runtime/fstimeout"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
 // importing is the claim of VolumeImport.
 const importing = "is being imported"
 
+// Inventory reports which volumes this host has, and whether their data is present.
+type Inventory struct {
+	log     *slog.Logger
+	local   *volume.Local
+	guard   *fstimeout.Guard
+	table   *table
+	storage *Storage
+}
+
 // Instances returns the named volumes, sorted by name. Those that are being imported count, so that replicas wait for them.
 // Of a disk that hangs it tells what was last seen.
-func (v *Volumes) Instances() []volume.Instance {
-	v.survey()
-	return v.recorded()
+func (inv *Inventory) Instances() []volume.Instance {
+	inv.survey()
+	return inv.table.recorded()
 }
 
 // watched reports whether a volume's data may be missing while its record is there.
 func watched(r *volume.Volume) bool { return r.Mark != "" || r.Inherited() }
 
 // survey looks at the data that is outside the data root.
-func (v *Volumes) survey() {
+func (inv *Inventory) survey() {
 	var looks []<-chan struct{}
-	for _, e := range v.all() {
+	for _, e := range inv.table.all() {
 		if watched(e.record()) {
-			looks = append(looks, e.lookout.look(func() sight { return v.see(e) }))
+			looks = append(looks, e.lookout.look(func() sight { return inv.see(e) }))
 		}
 	}
 
@@ -36,48 +47,48 @@ func (v *Volumes) survey() {
 }
 
 // see returns what is in the place of a volume's data, or what was last there if that does not answer.
-func (v *Volumes) see(e *entry) sight {
+func (inv *Inventory) see(e *entry) sight {
 	last := e.lookout.last.Load()
-	if last != nil && *last == (sight{}) && v.guard.Served(cmp.Or(e.record().Device(), v.Path(e.Name))) {
+	if last != nil && *last == (sight{}) && inv.guard.Served(cmp.Or(e.record().Device(), inv.storage.Path(e.Name))) {
 		return *last // it is still mounted, and each question to a server takes a process
 	}
 
-	r, err := v.look(e)
+	r, err := inv.look(e)
 	switch {
 	case err != nil:
 		return *cmp.Or(last, &sight{})
 	case r.Inherited() && !r.Unmounted && r.Fillable(): // nothing is written to a read-only device
-		v.adopt(e)
+		inv.adopt(e)
 	}
 	return sight{r.Substitute, r.Unmounted}
 }
 
 // look checks whether a volume's data is there. That may wait for a disk, so no lock must be held.
-func (v *Volumes) look(e *entry) (volume.Volume, error) {
-	if err := v.reach(e); err != nil {
+func (inv *Inventory) look(e *entry) (volume.Volume, error) {
+	if err := inv.storage.reach(e); err != nil {
 		return volume.Volume{}, err
 	}
 
-	r := v.local.Look(*e.record(), v.isMounted(e))
+	r := inv.local.Look(*e.record(), inv.table.isMounted(e))
 	if r.Unmounted || r.Substitute != "" { // the last container may just have ended
-		r = v.local.Look(*e.record(), v.isMounted(e))
+		r = inv.local.Look(*e.record(), inv.table.isMounted(e))
 	}
 	return r, nil
 }
 
-func (v *Volumes) recorded() []volume.Instance {
-	v.mu.Lock()
-	defer v.mu.Unlock()
+func (t *table) recorded() []volume.Instance {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 
 	out := []volume.Instance{}
-	for name, e := range v.byName {
+	for name, e := range t.byName {
 		if r := *e.record(); !r.Anonymous() { // even while it is being removed, which may fail
 			if seen := e.lookout.last.Load(); seen != nil && watched(&r) {
 				r.Substitute, r.Unmounted = seen.substitute, seen.unmounted
 			}
 
 			c := r.Instance()
-			if claim := v.claims[name]; claim != nil {
+			if claim := t.claims[name]; claim != nil {
 				c.Importing = claim.why == importing
 				c.Converting = claim.why == converting && claim.frozen
 				c.Restoring = c.Converting || (claim.why == restoring && claim.frozen)
@@ -85,8 +96,8 @@ func (v *Volumes) recorded() []volume.Instance {
 			out = append(out, c)
 		}
 	}
-	for name, c := range v.claims {
-		if c.why == importing && v.byName[name] == nil {
+	for name, c := range t.claims {
+		if c.why == importing && t.byName[name] == nil {
 			out = append(out, volume.Instance{Name: name, Importing: true})
 		}
 	}
@@ -96,12 +107,12 @@ func (v *Volumes) recorded() []volume.Instance {
 }
 
 // Instance returns one volume, which may be anonymous. It waits for its disk, and returns a *fstimeout.Error if that does not answer.
-func (v *Volumes) Instance(name string) (volume.Instance, error) {
-	e := v.find(name)
+func (inv *Inventory) Instance(name string) (volume.Instance, error) {
+	e := inv.table.find(name)
 	if e == nil {
 		return volume.Instance{}, notFound(name)
 	}
 
-	r, err := v.look(e)
+	r, err := inv.look(e)
 	return r.Instance(), err
 }

@@ -33,31 +33,31 @@ func serviceOf(s *container.Spec) string {
 }
 
 // label says whose data a task's anonymous volume holds, if it has stayed.
-func (v *Volumes) label(e *entry, service, target string, crashed bool) {
+func (l *Lifecycle) label(e *entry, service, target string, crashed bool) {
 	e.op.Lock()
 	defer e.op.Unlock()
-	if e.gone || len(v.usersOf(e)) > 0 {
+	if e.gone || len(l.table.usersOf(e)) > 0 {
 		return
 	}
 
-	v.cfg.Log.Warn("keep a task's anonymous volume for its data", "volume", e.Name, "service", service, "path", target)
-	size, _ := v.allocated(e.Name) // as far as it can be read
+	l.log.Warn("keep a task's anonymous volume for its data", "volume", e.Name, "service", service, "path", target)
+	size, _ := l.storage.allocated(e.Name) // as far as it can be read
 
-	err := v.update(e, func(r *volume.Volume) {
+	err := l.table.update(e, func(r *volume.Volume) {
 		labels := map[string]string{api.LabelKeptService: service, api.LabelKeptPath: target, api.LabelKeptSize: strconv.FormatInt(size, 10)}
 		labels[api.LabelKeptCrashed] = strconv.FormatBool(crashed)
 		maps.Copy(labels, r.Labels)
 		r.Labels, r.For = labels, ""
 	})
 	if err != nil {
-		v.cfg.Log.Error("label a kept volume", "volume", e.Name, "err", err)
+		l.log.Error("label a kept volume", "volume", e.Name, "err", err)
 	}
 }
 
 // kept returns the labels of the kept volumes that nobody has taken into use.
-func (v *Volumes) kept() (out []map[string]string) {
-	for _, e := range v.all() {
-		if labels := e.record().Labels; labels[api.LabelKeptService] != "" && len(v.usersOf(e)) == 0 {
+func (l *Lifecycle) kept() (out []map[string]string) {
+	for _, e := range l.table.all() {
+		if labels := e.record().Labels; labels[api.LabelKeptService] != "" && len(l.table.usersOf(e)) == 0 {
 			out = append(out, labels)
 		}
 	}
@@ -73,8 +73,8 @@ func crashed(s *container.Spec, st container.Status) bool {
 }
 
 // crashes counts the volumes that a service's crashed tasks have left of a path.
-func (v *Volumes) crashes(service, target string) (n int) {
-	for _, labels := range v.kept() {
+func (l *Lifecycle) crashes(service, target string) (n int) {
+	for _, labels := range l.kept() {
 		if labels[api.LabelKeptService] == service && labels[api.LabelKeptPath] == target && labels[api.LabelKeptCrashed] == "true" {
 			n++
 		}
@@ -83,9 +83,9 @@ func (v *Volumes) crashes(service, target string) (n int) {
 }
 
 // keptWarnings says if kept volumes take much space.
-func (v *Volumes) keptWarnings() []string {
+func (l *Lifecycle) keptWarnings() []string {
 	var total int64
-	for _, labels := range v.kept() {
+	for _, labels := range l.kept() {
 		size, _ := strconv.ParseInt(labels[api.LabelKeptSize], 10, 64)
 		total += size
 	}
@@ -98,7 +98,7 @@ func (v *Volumes) keptWarnings() []string {
 }
 
 // AnonymousData reports whether a volume is anonymous, and has files that do not come from an image.
-func (v *Volumes) AnonymousData(name string) bool {
-	e := v.find(name)
-	return e != nil && e.record().Anonymous() && len(e.record().Options) == 0 && v.holdsData(name)
+func (inv *Inventory) AnonymousData(name string) bool {
+	e := inv.table.find(name)
+	return e != nil && e.record().Anonymous() && len(e.record().Options) == 0 && inv.storage.holdsData(name)
 }

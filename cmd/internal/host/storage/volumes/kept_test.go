@@ -28,14 +28,14 @@ func createTask(t *testing.T, v *Volumes, name string) *container.Spec {
 	t.Helper()
 	root := t.TempDir()
 	save(t, filepath.Join(root, name, "conf"), "default")
-	v.cfg.RootFS = func(_ context.Context, _ string, fn func(string) error) error { return fn(root) }
+	v.Mounter.rootFS = func(_ context.Context, _ string, fn func(string) error) error { return fn(root) }
 
 	s := user(name, true, name)
 	s.Name = "db.1." + name
 	s.Config = &mobycontainer.Config{Labels: map[string]string{
 		object.LabelTaskName: s.Name, object.LabelTaskID: name, object.LabelServiceName: "db",
 	}}
-	must(t, v.Take(s, &undo.Steps{}), v.Fill(t.Context(), s))
+	must(t, v.Lifecycle.Take(s, &undo.Steps{}), v.Mounter.Fill(t.Context(), s))
 	return s
 }
 
@@ -49,8 +49,8 @@ func TestATasksDataOutlivesIt(t *testing.T) {
 		"asked":   func(dir string) { save(t, dir+"/rows", "1") },
 	} {
 		s := createTask(t, v, name)
-		run(v.Path(name))
-		v.Drop(s, container.Status{RemoveVolumes: name == "asked"})
+		run(v.Storage.Path(name))
+		v.Lifecycle.Drop(s, container.Status{RemoveVolumes: name == "asked"})
 	}
 
 	v = restart(t, v)
@@ -62,7 +62,7 @@ func TestATasksDataOutlivesIt(t *testing.T) {
 	if got := v.Warnings(); got != nil {
 		t.Error(got)
 	}
-	must(t, v.amend(v.find("added"), func(r *volume.Volume) { r.Labels[api.LabelKeptSize] = "2000000000" }))
+	must(t, v.table.amend(v.table.find("added"), func(r *volume.Volume) { r.Labels[api.LabelKeptSize] = "2000000000" }))
 	if got := v.Warnings(); len(got) != 1 {
 		t.Errorf("of 2 GB it says %q", got)
 	}
@@ -72,10 +72,10 @@ func TestACrashLoopFillsNoDisk(t *testing.T) {
 	v, began := open(t, t.TempDir()), time.Unix(1, 0)
 	end := func(name string, st container.Status) (kept bool) {
 		s := createTask(t, v, name)
-		save(t, v.Path(name)+"/rows", "1")
+		save(t, v.Storage.Path(name)+"/rows", "1")
 		s.Created, s.Mounts[0].Target = began, "/d"
-		v.Drop(s, st)
-		return v.find(name) != nil
+		v.Lifecycle.Drop(s, st)
+		return v.table.find(name) != nil
 	}
 
 	late := began.Add(time.Hour)
@@ -108,12 +108,16 @@ func TestACrashLoopFillsNoDisk(t *testing.T) {
 func TestUndoRemovesOnlyWhatItMade(t *testing.T) {
 	for _, crash := range []bool{false, true} {
 		v := open(t, t.TempDir())
-		files := []string{v.Path("data") + "/rows", v.Path("beside") + ".bak/rows", v.Path("meanwhile") + "/rows"}
+		files := []string{
+			v.Storage.Path("data") + "/rows",
+			v.Storage.Path("beside") + ".bak/rows",
+			v.Storage.Path("meanwhile") + "/rows",
+		}
 		save(t, files[0], "1")
 		save(t, files[1], "1")
 
 		var u undo.Steps
-		must(t, v.Take(user("c1", false, "data", "beside", "meanwhile", "new"), &u))
+		must(t, v.Lifecycle.Take(user("c1", false, "data", "beside", "meanwhile", "new"), &u))
 		save(t, files[2], "1")
 
 		if crash {
@@ -126,7 +130,7 @@ func TestUndoRemovesOnlyWhatItMade(t *testing.T) {
 			_, err := os.Stat(file)
 			must(t, err)
 		}
-		if v.local.Exists("new") {
+		if v.Storage.local.Exists("new") {
 			t.Errorf("crash %t: the new volume is left", crash)
 		}
 	}

@@ -31,8 +31,8 @@ func legacyMountOf(s *container.Spec, m container.Mount) legacyMount {
 }
 
 // loadLegacyMounts reads the record, or makes it if there is none.
-func (v *Volumes) loadLegacyMounts(containers []state.Container) {
-	file := filepath.Join(filepath.Dir(v.cfg.Dir), legacyFile)
+func (rs *Runs) loadLegacyMounts(containers []state.Container) {
+	file := filepath.Join(filepath.Dir(rs.dir), legacyFile)
 
 	var mounts []legacyMount
 	text, err := os.ReadFile(file)
@@ -40,12 +40,12 @@ func (v *Volumes) loadLegacyMounts(containers []state.Container) {
 		mounts = mountsInUse(containers)
 		text, _ = json.Marshal(mounts)
 		if err := atomicwriter.WriteFile(file, text, 0o600); err != nil { // a daemon must start on a full disk
-			v.cfg.Log.Warn("cannot record the mounts in use", "err", err)
+			rs.log.Warn("cannot record the mounts in use", "err", err)
 		}
 	}
 
 	for _, m := range mounts {
-		v.legacy[m] = true
+		rs.legacy[m] = true
 	}
 }
 

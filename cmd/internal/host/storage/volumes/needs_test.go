@@ -33,48 +33,52 @@ func (n *needs) Successor(context.Context, volume.Instance) (string, error) {
 func TestPruneSparesWhatIsNeeded(t *testing.T) {
 	v, all := open(t, t.TempDir()), filters.Set{"all": {"true": true}}
 	for _, name := range []string{"idle", "needed"} {
-		_, err := v.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: name})
+		_, err := v.Commands.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: name})
 		must(t, err)
 	}
 
-	v.cfg.Needs = &needs{err: errdefs.ErrUnavailable}
-	if _, err := v.VolumePrune(t.Context(), all); !errors.Is(err, errdefs.ErrUnavailable) || names(t, v, nil) != "idle needed" {
+	v.Commands.needs = &needs{err: errdefs.ErrUnavailable}
+	if _, err := v.Commands.VolumePrune(t.Context(), all); !errors.Is(err, errdefs.ErrUnavailable) ||
+		names(t, v, nil) != "idle needed" {
 		t.Errorf("without an answer: %v, and %q are left", err, names(t, v, nil))
 	}
 
-	v.cfg.Needs = &needs{volumes: []string{"needed"}}
-	if _, err := v.VolumePrune(t.Context(), all); err != nil || names(t, v, nil) != "needed" {
+	v.Commands.needs = &needs{volumes: []string{"needed"}}
+	if _, err := v.Commands.VolumePrune(t.Context(), all); err != nil || names(t, v, nil) != "needed" {
 		t.Errorf("%v, and %q are left", err, names(t, v, nil))
 	}
-	must(t, v.VolumeRemove(t.Context(), "needed", false))
+	must(t, v.Commands.VolumeRemove(t.Context(), "needed", false))
 }
 
 func TestPruneSparesProjectFolders(t *testing.T) {
 	v := open(t, t.TempDir())
-	_, err := v.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: "folder", Labels: map[string]string{api.LabelFilling: "{}"}})
+	_, err := v.Commands.VolumeCreate(t.Context(),
+		mobyvolume.CreateRequest{Name: "folder", Labels: map[string]string{api.LabelFilling: "{}"}})
 	must(t, err)
 
-	if _, err := v.VolumePrune(t.Context(), filters.Set{"all": {"true": true}}); err != nil || names(t, v, nil) != "folder" {
+	if _, err := v.Commands.VolumePrune(t.Context(), filters.Set{"all": {"true": true}}); err != nil ||
+		names(t, v, nil) != "folder" {
 		t.Errorf("%v, and %q are left", err, names(t, v, nil))
 	}
 }
 
 func TestExportOfAnOldCopyTakesForce(t *testing.T) {
 	v := open(t, t.TempDir())
-	_, err := v.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: "data"})
+	_, err := v.Commands.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: "data"})
 	must(t, err)
 
-	v.cfg.Needs = &needs{successor: "b"}
-	wantConflict(t, "after service bind", v.VolumeExport(t.Context(), "data", false, nil, io.Discard))
+	v.Commands.needs = &needs{successor: "b"}
+	wantConflict(t, "after service bind", v.Commands.VolumeExport(t.Context(), "data", false, nil, io.Discard))
 
 	warned := false
-	v.cfg.Needs = &needs{err: errdefs.ErrUnavailable}
-	if err := v.VolumeExport(t.Context(), "data", false, func(string) { warned = true }, io.Discard); err != nil || !warned {
+	v.Commands.needs = &needs{err: errdefs.ErrUnavailable}
+	if err := v.Commands.VolumeExport(t.Context(), "data", false, func(string) { warned = true },
+		io.Discard); err != nil || !warned {
 		t.Errorf("without an answer: %v, warned: %t", err, warned)
 	}
 
-	v.cfg.Needs = &needs{}
-	must(t, v.amend(v.find("data"), func(r *volume.Volume) { r.MovedTo = "b" }))
-	wantConflict(t, "after a move", v.VolumeExport(t.Context(), "data", false, nil, io.Discard))
-	must(t, v.VolumeExport(t.Context(), "data", true, nil, io.Discard))
+	v.Commands.needs = &needs{}
+	must(t, v.table.amend(v.table.find("data"), func(r *volume.Volume) { r.MovedTo = "b" }))
+	wantConflict(t, "after a move", v.Commands.VolumeExport(t.Context(), "data", false, nil, io.Discard))
+	must(t, v.Commands.VolumeExport(t.Context(), "data", true, nil, io.Discard))
 }

@@ -18,31 +18,33 @@ func withDevice(t *testing.T, dir string) (v *Volumes, id string) {
 	v = open(t, t.TempDir())
 	must(t, os.Mkdir(dir, 0o700))
 	createWith(t, v, "data", "none", dir, "bind")
-	return v, v.Instances()[0].ID
+	return v, v.Inventory.Instances()[0].ID
 }
 
 // runOn runs a replica that is bound to an identity, or without one a plain container.
 func runOn(v *Volumes, id string) error {
 	s := writer("c", "data", nil)
-	defer v.Unmount(s)
-	return errors.Join(admit(v, s, volume.MountRequirements{Identities: map[string]string{"data": id}}), v.Mount(s))
+	defer v.Mounter.Unmount(s)
+	return errors.Join(admit(v, s, volume.MountRequirements{Identities: map[string]string{"data": id}}),
+		v.Mounter.Mount(s))
 }
 
 func TestDeviceOfAnEarlierRelease(t *testing.T) {
 	dir := need.DiskDir(t) + "/mnt"
 	v, id := withDevice(t, dir)
-	must(t, v.amend(v.find("data"), func(r *volume.Volume) { r.Unused = false }))
+	must(t, v.table.amend(v.table.find("data"), func(r *volume.Volume) { r.Unused = false }))
 
 	v = restart(t, v)
 	must(t, runOn(v, ""))
-	if c, _ := v.Instance("data"); !c.Unmounted {
+	if c, _ := v.Inventory.Instance("data"); !c.Unmounted {
 		t.Errorf("without its disk: %+v", c)
 	}
 	wantConflict(t, "without its disk", runOn(v, id))
 
 	save(t, dir+"/rows", "1")
 	v = restart(t, v)
-	if e := v.find("data"); e.lookout.last.Load() != nil && e.record().Inherited() { // Sweep does not wait for a slow disk
+	// Sweep does not wait for a slow disk
+	if e := v.table.find("data"); e.lookout.last.Load() != nil && e.record().Inherited() {
 		t.Error("a device with files has no mark")
 	}
 	must(t, runOn(v, id))
@@ -76,12 +78,12 @@ func TestAHungDiskHoldsUpNoReport(t *testing.T) {
 		defer close(thaw)
 
 		e := newEntry(volume.Volume{Name: "data", Mark: "m"})
-		v.byName[e.Name] = e
+		v.table.byName[e.Name] = e
 		<-e.lookout.look(func() sight { return sight{substitute: "last"} })
 		e.lookout.look(func() sight { <-thaw; return sight{} })
 
 		for range 2 {
-			if c := v.Instances()[0]; c.ID != "last" || c.Unmounted {
+			if c := v.Inventory.Instances()[0]; c.ID != "last" || c.Unmounted {
 				t.Errorf("%+v", c)
 			}
 		}

@@ -8,8 +8,8 @@ import (
 )
 
 // Probe returns once the volumes' disk has taken a write.
-func (v *Volumes) Probe() error {
-	f, err := os.OpenFile(v.cfg.Dir, os.O_WRONLY|unix.O_TMPFILE, 0o600)
+func (s *Storage) Probe() error {
+	f, err := os.OpenFile(s.dir, os.O_WRONLY|unix.O_TMPFILE, 0o600)
 	if errors.Is(err, unix.EOPNOTSUPP) {
 		return nil // a file with a name could be left behind
 	}

@@ -39,28 +39,34 @@ const (
 	updateRetryDelay = 100 * time.Millisecond
 )
 
+// ProjectFiles finds out whether a volume still has the files that a deploy has put there.
+type ProjectFiles struct {
+	table   *table
+	storage *Storage
+}
+
 // VolumeProjectFiles compares a volume with what deploys have put there.
-func (v *Volumes) VolumeProjectFiles(_ context.Context, name string) (api.ProjectFiles, error) {
-	e := v.find(name)
+func (p *ProjectFiles) VolumeProjectFiles(_ context.Context, name string) (api.ProjectFiles, error) {
+	e := p.table.find(name)
 	if e == nil {
 		return api.ProjectFiles{}, notFound(name)
 	}
-	if err := v.reach(e); err != nil {
+	if err := p.storage.reach(e); err != nil {
 		return api.ProjectFiles{}, err
 	}
-	state, _, err := v.readProjectFiles(e.record())
+	state, _, err := p.readProjectFiles(e.record())
 	return state, err
 }
 
 // readProjectFiles is the one place that decides whether a volume was written to.
-func (v *Volumes) readProjectFiles(r *volume.Volume) (api.ProjectFiles, filetree.Tree, error) {
+func (p *ProjectFiles) readProjectFiles(r *volume.Volume) (api.ProjectFiles, filetree.Tree, error) {
 	state := api.ProjectFiles{Written: true, Deployed: digest.Digest(r.Labels[api.LabelDeployedFiles])}
 	state.Original = cmp.Or(digest.Digest(r.Labels[api.LabelOriginalFiles]), state.Deployed)
 	if len(r.Options) > 0 {
 		return state, nil, nil // no deploy has filled it
 	}
 
-	root, err := os.OpenRoot(v.Path(r.Name))
+	root, err := os.OpenRoot(p.storage.Path(r.Name))
 	if err != nil {
 		return state, nil, err
 	}
@@ -84,7 +90,7 @@ func (v *Volumes) readProjectFiles(r *volume.Volume) (api.ProjectFiles, filetree
 		state.Original = state.Current
 	}
 
-	change, wasInterrupted := loadJSON[filetree.Change](v.beside(r.Name, changeFile))
+	change, wasInterrupted := loadJSON[filetree.Change](p.storage.beside(r.Name, changeFile))
 	restoreID := r.Labels[api.LabelRestore]
 	isHalfUpdated := wasInterrupted && restoreID == "" && change.CanLeave(tree)
 	if state.Current == state.Deployed || isHalfUpdated {
@@ -106,12 +112,12 @@ func markRestored(r *volume.Volume, restoreID string) {
 }
 
 // unmarkRestored lets a restored volume follow its project again, if a release has the same files or is meant to replace them.
-func (v *Volumes) unmarkRestored(ctx context.Context, name string, files []byte) error {
-	e := v.find(name)
+func (u *FileUpdater) unmarkRestored(ctx context.Context, name string, files []byte) error {
+	e := u.table.find(name)
 	if e == nil || e.record().Labels[api.LabelRestore] == "" {
 		return nil
 	}
-	state, err := v.VolumeProjectFiles(ctx, name)
+	state, err := u.projectFiles.VolumeProjectFiles(ctx, name)
 	if err != nil || state.RestoreID == "" {
 		return err
 	}
@@ -128,7 +134,7 @@ func (v *Volumes) unmarkRestored(ctx context.Context, name string, files []byte)
 		return nil
 	}
 
-	return v.amend(e, func(r *volume.Volume) {
+	return u.table.amend(e, func(r *volume.Volume) {
 		if r.Labels[api.LabelRestore] == state.RestoreID {
 			r.Labels = maps.Clone(r.Labels)
 			delete(r.Labels, api.LabelRestore)
@@ -155,15 +161,18 @@ type Freezer interface {
 
 // FileUpdater updates the volumes that stand for paths of projects.
 type FileUpdater struct {
-	Volumes    *Volumes
-	Containers Freezer
+	table        *table
+	storage      *Storage
+	readings     *Readings
+	projectFiles *ProjectFiles
+	containers   Freezer
 
 	mu sync.Mutex // serializes the updates, which go on after the volume's lock is released
 }
 
 // Update gives a volume the files of a gzipped tar archive, or with nil its original files. It leaves a volume alone that was written to.
 func (u *FileUpdater) Update(ctx context.Context, name string, files []byte) error {
-	if err := u.Volumes.unmarkRestored(ctx, name, files); err != nil {
+	if err := u.unmarkRestored(ctx, name, files); err != nil {
 		return err
 	}
 	wanted, err := u.wantedFiles(name, files)
@@ -191,14 +200,14 @@ func (u *FileUpdater) wantedFiles(name string, files []byte) (filetree.Tree, err
 		return tree, nil
 	}
 
-	e := u.Volumes.find(name)
+	e := u.table.find(name)
 	if e == nil || e.record().Labels[api.LabelOriginalFiles] == "" {
 		return nil, nil
 	}
-	if err := u.Volumes.reach(e); err != nil {
+	if err := u.storage.reach(e); err != nil {
 		return nil, err
 	}
-	original, _ := loadJSON[filetree.Tree](u.Volumes.beside(name, originalFile))
+	original, _ := loadJSON[filetree.Tree](u.storage.beside(name, originalFile))
 	if original.Digest().String() != e.record().Labels[api.LabelOriginalFiles] {
 		return nil, nil // the volume has come from another host
 	}
@@ -209,38 +218,37 @@ func (u *FileUpdater) tryUpdate(ctx context.Context, name string, wanted filetre
 	u.mu.Lock()
 	defer u.mu.Unlock()
 
-	v := u.Volumes
-	reading, err := v.Read(name)
+	reading, err := u.readings.Read(name)
 	if err != nil {
 		return err
 	}
 	defer reading.Close()
 
 	// Most starts have nothing to update, and must not pause other containers.
-	if change, _, err := v.planUpdate(reading.e, wanted); err != nil || change == nil {
+	if change, _, err := u.planUpdate(reading.e, wanted); err != nil || change == nil {
 		return err
 	}
 
 	readings := []*Reading{reading}
-	writers := v.Writers(readings)
-	_, err = u.Containers.Freeze(ctx, writers, maxUpdatePause, func(ctx context.Context) error {
-		return v.AtRest(readings, writers, func() error { return v.updateFiles(ctx, reading.e, wanted) })
+	writers := u.readings.Writers(readings)
+	_, err = u.containers.Freeze(ctx, writers, maxUpdatePause, func(ctx context.Context) error {
+		return u.readings.AtRest(readings, writers, func() error { return u.updateFiles(ctx, reading.e, wanted) })
 	})
 	if err != nil {
 		return err
 	}
-	return v.finishUpdate(name)
+	return u.finishUpdate(name)
 }
 
 // planUpdate returns no change if the volume is up to date, or was written to.
-func (v *Volumes) planUpdate(e *entry, wanted filetree.Tree) (*filetree.Change, api.ProjectFiles, error) {
-	state, current, err := v.readProjectFiles(e.record())
+func (u *FileUpdater) planUpdate(e *entry, wanted filetree.Tree) (*filetree.Change, api.ProjectFiles, error) {
+	state, current, err := u.projectFiles.readProjectFiles(e.record())
 	if err != nil || state.Written {
 		return nil, state, err
 	}
 
 	change := &filetree.Change{From: current, To: wanted}
-	_, err = os.Stat(v.beside(e.Name, changeFile))
+	_, err = os.Stat(u.storage.beside(e.Name, changeFile))
 	wasInterrupted := err == nil
 	if change.IsEmpty() && !wasInterrupted {
 		return nil, state, nil
@@ -249,25 +257,25 @@ func (v *Volumes) planUpdate(e *entry, wanted filetree.Tree) (*filetree.Change, 
 }
 
 // updateFiles checks and changes a volume whose writers are frozen. e.op must be held.
-func (v *Volumes) updateFiles(ctx context.Context, e *entry, wanted filetree.Tree) error {
+func (u *FileUpdater) updateFiles(ctx context.Context, e *entry, wanted filetree.Tree) error {
 	const readOnly = false
-	if err := v.admit(e, readOnly); err != nil {
+	if err := u.table.admit(e, readOnly); err != nil {
 		return err
 	}
-	change, state, err := v.planUpdate(e, wanted)
+	change, state, err := u.planUpdate(e, wanted)
 	if err != nil || change == nil {
 		return err
 	}
 
 	if state.Current == state.Original {
-		if err := saveJSON(v.beside(e.Name, originalFile), change.From); err != nil {
+		if err := saveJSON(u.storage.beside(e.Name, originalFile), change.From); err != nil {
 			return err
 		}
 	}
-	if err := saveJSON(v.beside(e.Name, changeFile), change); err != nil {
+	if err := saveJSON(u.storage.beside(e.Name, changeFile), change); err != nil {
 		return err
 	}
-	err = v.update(e, func(r *volume.Volume) {
+	err = u.table.update(e, func(r *volume.Volume) {
 		labels := map[string]string{}
 		maps.Copy(labels, r.Labels)
 		labels[api.LabelOriginalFiles] = state.Original.String()
@@ -278,7 +286,7 @@ func (v *Volumes) updateFiles(ctx context.Context, e *entry, wanted filetree.Tre
 		return err
 	}
 
-	root, err := os.OpenRoot(v.Path(e.Name))
+	root, err := os.OpenRoot(u.storage.Path(e.Name))
 	if err != nil {
 		return err
 	}
@@ -287,8 +295,8 @@ func (v *Volumes) updateFiles(ctx context.Context, e *entry, wanted filetree.Tre
 }
 
 // finishUpdate forgets a change once it is on disk.
-func (v *Volumes) finishUpdate(name string) error {
-	root, err := archive.Open(v.Path(name))
+func (u *FileUpdater) finishUpdate(name string) error {
+	root, err := archive.Open(u.storage.Path(name))
 	if err != nil {
 		return err
 	}
@@ -296,11 +304,11 @@ func (v *Volumes) finishUpdate(name string) error {
 	if err := root.Sync(); err != nil {
 		return err
 	}
-	return os.RemoveAll(v.beside(name, changeFile))
+	return os.RemoveAll(u.storage.beside(name, changeFile))
 }
 
-func (v *Volumes) beside(name, file string) string {
-	return filepath.Join(filepath.Dir(v.Path(name)), file)
+func (s *Storage) beside(name, file string) string {
+	return filepath.Join(filepath.Dir(s.Path(name)), file)
 }
 
 func saveJSON[T any](file string, value T) error {

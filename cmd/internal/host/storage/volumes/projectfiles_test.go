@@ -22,6 +22,7 @@ import (
 // confVolume is a volume whose file app.conf a deploy has filled with "1".
 type confVolume struct {
 	t       *testing.T
+	volumes *Volumes
 	updater *FileUpdater
 	file    string
 
@@ -32,11 +33,12 @@ type confVolume struct {
 func newConfVolume(t *testing.T) *confVolume {
 	t.Helper()
 	v := open(t, t.TempDir())
-	c := &confVolume{t: t, file: filepath.Join(v.Path("conf"), "app.conf"), beforeFreeze: func() {}}
-	c.updater = &FileUpdater{Volumes: v, Containers: c}
+	c := &confVolume{t: t, file: filepath.Join(v.Storage.Path("conf"), "app.conf"), beforeFreeze: func() {}}
+	c.volumes = v
+	c.updater = v.NewFileUpdater(c)
 
 	labels := map[string]string{api.LabelDeployedFiles: filetree.Tree{"app.conf": {Data: []byte("1")}}.Digest().String()}
-	_, err := v.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: "conf", Labels: labels})
+	_, err := v.Commands.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: "conf", Labels: labels})
 	c.must(errors.Join(err, os.WriteFile(c.file, []byte("1"), 0o600)))
 	return c
 }
@@ -132,12 +134,12 @@ func TestInterruptedUpdateIsUndone(t *testing.T) {
 
 // takeCopy returns a function that restores the volume as it is now.
 func (c *confVolume) takeCopy() (restore func(id string)) {
-	v := c.updater.Volumes
-	record := v.find("conf").essence()
+	v := c.volumes
+	record := v.table.find("conf").essence()
 	data, err := os.ReadFile(c.file)
 	c.must(err)
 	return func(id string) {
-		arrival, err := v.Revert(id, []volume.Volume{record}, 0, nil)
+		arrival, err := v.Arrivals.Revert(id, []volume.Volume{record}, 0, nil)
 		c.must(err)
 		c.must(os.WriteFile(filepath.Join(arrival.place().Path("conf"), "app.conf"), data, 0o600))
 		c.must(errors.Join(arrival.Commit(), arrival.Close()))
@@ -182,8 +184,8 @@ func TestRestoredFilesOfTheSameReleaseFollowEdits(t *testing.T) {
 func TestImportedFilesStay(t *testing.T) {
 	c := newConfVolume(t)
 	var exported bytes.Buffer
-	c.must(c.updater.Volumes.VolumeExport(t.Context(), "conf", true, nil, &exported))
+	c.must(c.volumes.Commands.VolumeExport(t.Context(), "conf", true, nil, &exported))
 	c.must(os.Remove(c.file))
-	c.must(c.updater.Volumes.VolumeImport(t.Context(), "conf", nil, &exported))
+	c.must(c.volumes.Commands.VolumeImport(t.Context(), "conf", nil, &exported))
 	c.update(c.archive("2"), "1")
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/fstimeout"
+	"github.com/minictl/minictl/runtime/volume"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
@@ -27,14 +28,25 @@ const (
 	parallelChecks = 32
 )
 
+// Storage locates and accesses the directories of volumes and the sources of binds, on file systems that may hang.
+type Storage struct {
+	dir   string // parent directory of the volumes
+	local *volume.Local
+	guard *fstimeout.Guard
+	table *table
+}
+
+// Path returns the directory that holds a volume's contents.
+func (s *Storage) Path(name string) string { return s.local.Path(name) }
+
 // Touch calls fn, which takes a short look at a user's path. It is fstimeout.Guard.Do.
-func (v *Volumes) Touch(path string, fn func() error) error { return v.guard.Do(path, fn) }
+func (s *Storage) Touch(path string, fn func() error) error { return s.guard.Do(path, fn) }
 
 // Reach returns a *fstimeout.Error unless the storage of all mounts answers.
-func (v *Volumes) Reach(mounts ...container.Mount) error {
+func (s *Storage) Reach(mounts ...container.Mount) error {
 	for _, m := range mounts {
-		for _, path := range v.paths(m) {
-			if err := v.guard.Check(path); err != nil {
+		for _, path := range s.paths(m) {
+			if err := s.guard.Check(path); err != nil {
 				return err
 			}
 		}
@@ -42,47 +54,47 @@ func (v *Volumes) Reach(mounts ...container.Mount) error {
 	return nil
 }
 
-func (v *Volumes) reach(e *entry) error {
-	return v.Reach(container.Mount{Type: mount.TypeVolume, Name: e.Name})
+func (s *Storage) reach(e *entry) error {
+	return s.Reach(container.Mount{Type: mount.TypeVolume, Name: e.Name})
 }
 
 // paths returns the paths on the host that the use of a mount touches.
-func (v *Volumes) paths(m container.Mount) []string {
-	switch e := v.find(m.Name); {
+func (s *Storage) paths(m container.Mount) []string {
+	switch e := s.table.find(m.Name); {
 	case m.Type == mount.TypeBind:
 		return []string{m.Source}
 	case e == nil:
 		return nil
 	case e.record().Device() != "":
-		return []string{e.record().Device(), v.Path(m.Name)}
+		return []string{e.record().Device(), s.Path(m.Name)}
 	}
-	return []string{v.Path(m.Name)}
+	return []string{s.Path(m.Name)}
 }
 
 // checkAll finds out which paths hang, without waiting for each in turn. The guard remembers them.
-func (v *Volumes) checkAll(paths []string) {
+func (s *Storage) checkAll(paths []string) {
 	slices.Sort(paths)
 
 	var g errgroup.Group
 	g.SetLimit(parallelChecks)
 	for _, path := range slices.Compact(paths) {
-		g.Go(func() error { return v.guard.Check(path) })
+		g.Go(func() error { return s.guard.Check(path) })
 	}
 	_ = g.Wait()
 }
 
 // Watch checks the storage of running containers until ctx ends, so that Warnings knows of a hang before a command meets it.
-func (v *Volumes) Watch(ctx context.Context) {
+func (rs *Runs) Watch(ctx context.Context) {
 	for range wait.Every(ctx, watchPause) {
 		var paths []string
-		for _, r := range v.running() {
+		for _, r := range rs.running() {
 			for _, m := range r.spec.Mounts {
-				paths = append(paths, v.paths(m)...)
+				paths = append(paths, rs.storage.paths(m)...)
 			}
 		}
 
 		checked := make(chan struct{})
-		go func() { v.checkAll(paths); close(checked) }()
+		go func() { rs.storage.checkAll(paths); close(checked) }()
 		select {
 		case <-checked:
 		case <-ctx.Done():
@@ -96,43 +108,43 @@ func (v *Volumes) Warnings() (out []string) {
 		out = append(out, fmt.Sprintf("WARNING: the file system of %s does not answer: containers that use it cannot start, "+
 			"and may not stop, until its server or disk is back", strings.Join(hung, ", ")))
 	}
-	return append(out, v.keptWarnings()...)
+	return append(out, v.Lifecycle.keptWarnings()...)
 }
 
 // mountOptions mounts what a volume's options describe. A mount that arrives late is taken over by the next one. e.op must be held.
-func (v *Volumes) mountOptions(e *entry) error {
-	r, dir := e.record(), v.Path(e.Name)
-	if slices.Contains(v.guard.Hung(), dir) { // since the caller has waited for e.op
+func (s *Storage) mountOptions(e *entry) error {
+	r, dir := e.record(), s.Path(e.Name)
+	if slices.Contains(s.guard.Hung(), dir) { // since the caller has waited for e.op
 		return &fstimeout.Error{Path: dir}
 	}
-	return v.guard.Run(dir, slowLimit, func(func()) error { return v.local.Mount(r) })
+	return s.guard.Run(dir, slowLimit, func(func()) error { return s.local.Mount(r) })
 }
 
 // detach undoes mountOptions. The last unmount of a file system waits for its pending writes. e.op must be held.
-func (v *Volumes) detach(e *entry) error {
+func (s *Storage) detach(e *entry) error {
 	r := e.record()
-	return v.guard.Run(v.Path(e.Name), slowLimit, func(func()) error { return v.local.Unmount(r) })
+	return s.guard.Run(s.Path(e.Name), slowLimit, func(func()) error { return s.local.Unmount(r) })
 }
 
 // usage is volume.Local.Usage.
-func (v *Volumes) usage(e *entry) (int64, error) {
+func (s *Storage) usage(e *entry) (int64, error) {
 	r := e.record()
-	return v.measure(e.Name, func(alive func()) (int64, error) { return v.local.Usage(r, alive) })
+	return s.measure(e.Name, func(alive func()) (int64, error) { return s.local.Usage(r, alive) })
 }
 
 // allocated is volume.Local.Allocated.
-func (v *Volumes) allocated(name string) (int64, error) {
-	return v.measure(name, func(alive func()) (int64, error) { return v.local.Allocated(name, alive) })
+func (s *Storage) allocated(name string) (int64, error) {
+	return s.measure(name, func(alive func()) (int64, error) { return s.local.Allocated(name, alive) })
 }
 
 // measure walks through a volume for as long as that gets on.
-func (v *Volumes) measure(name string, walk func(alive func()) (int64, error)) (int64, error) {
-	if err := v.guard.Check(v.Path(name)); err != nil {
+func (s *Storage) measure(name string, walk func(alive func()) (int64, error)) (int64, error) {
+	if err := s.guard.Check(s.Path(name)); err != nil {
 		return 0, err
 	}
 
 	var size int64
-	err := v.guard.Run(v.Path(name), slowLimit, func(alive func()) (err error) { size, err = walk(alive); return err })
+	err := s.guard.Run(s.Path(name), slowLimit, func(alive func()) (err error) { size, err = walk(alive); return err })
 	if fstimeout.Is(err) {
 		return 0, err
 	}
@@ -140,6 +152,6 @@ func (v *Volumes) measure(name string, walk func(alive func()) (int64, error)) (
 }
 
 // holdsData is volume.Local.HoldsData. What does not answer may hold some.
-func (v *Volumes) holdsData(name string) bool {
-	return v.guard.Check(v.Path(name)) != nil || v.local.HoldsData(name)
+func (s *Storage) holdsData(name string) bool {
+	return s.guard.Check(s.Path(name)) != nil || s.local.HoldsData(name)
 }

@@ -9,22 +9,35 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/diskspace"
+	"github.com/minictl/minictl/runtime/fstimeout"
 	"github.com/minictl/minictl/runtime/mirror"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
+// Readings opens volumes for copying while they stay in service, and finds the containers that write to them.
+type Readings struct {
+	dir     string // parent directory of the volumes
+	local   *volume.Local
+	guard   *fstimeout.Guard
+	table   *table
+	storage *Storage
+	runs    *Runs
+	mounter *Mounter
+}
+
 // Reading is a volume that is being copied, and stays in service. It cannot be removed until Close.
 type Reading struct {
 	*mirror.Sender
-	v    *Volumes
-	e    *entry
-	was  *volume.Volume
-	done func()
+	table   *table
+	storage *Storage
+	e       *entry
+	was     *volume.Volume
+	done    func()
 }
 
 // Read begins a copy of a volume.
-func (v *Volumes) Read(name string) (*Reading, error) {
-	switch e := v.find(name); {
+func (rs *Readings) Read(name string) (*Reading, error) {
+	switch e := rs.table.find(name); {
 	case e == nil:
 		return nil, notFound(name)
 	case e.record().MovedTo != "":
@@ -33,25 +46,26 @@ func (v *Volumes) Read(name string) (*Reading, error) {
 		return nil, apierror.Invalid("volume %s is of type %s, and keeps nothing on a host's disks", name, e.record().Options["type"])
 	}
 
-	done, err := v.borrow(name, true)
+	done, err := rs.mounter.borrow(name, true)
 	if err != nil {
 		return nil, err
 	}
 
-	e := v.find(name) // a borrowed volume stays
-	v.countExport(e, 1)
-	return v.reading(e, v.Path(name), func() {
-		v.countExport(e, -1)
+	e := rs.table.find(name) // a borrowed volume stays
+	rs.table.countExport(e, 1)
+	return rs.reading(e, rs.storage.Path(name), func() {
+		rs.table.countExport(e, -1)
 		done()
 	}), nil
 }
 
-func (v *Volumes) reading(e *entry, dir string, done func()) *Reading {
-	return &Reading{Sender: mirror.NewSender(dir, v.cfg.Dir), v: v, e: e, was: e.record(), done: done}
+func (rs *Readings) reading(e *entry, dir string, done func()) *Reading {
+	sender := mirror.NewSender(dir, rs.dir)
+	return &Reading{Sender: sender, table: rs.table, storage: rs.storage, e: e, was: e.record(), done: done}
 }
 
 // Disk returns the file system on which a Reading takes space.
-func (v *Volumes) Disk() diskspace.FileSystem { return diskspace.At(v.cfg.Dir) }
+func (s *Storage) Disk() diskspace.FileSystem { return diskspace.At(s.dir) }
 
 // Record returns the part of the volume's record that goes with its data.
 func (r *Reading) Record() volume.Volume {
@@ -59,7 +73,7 @@ func (r *Reading) Record() volume.Volume {
 }
 
 // Size returns the disk space that the volume takes, in bytes.
-func (r *Reading) Size() (int64, error) { return r.v.allocated(r.e.Name) }
+func (r *Reading) Size() (int64, error) { return r.storage.allocated(r.e.Name) }
 
 // Close ends the reading.
 func (r *Reading) Close() {
@@ -68,15 +82,15 @@ func (r *Reading) Close() {
 }
 
 // Writers returns the running containers that can write to some volumes' storage, by whatever name or path. They are sorted.
-func (v *Volumes) Writers(all []*Reading) (ids []string) {
+func (rs *Readings) Writers(all []*Reading) (ids []string) {
 	var places []volume.Place
 	for _, read := range all {
-		places = append(places, v.local.Place(&v.guard, read.was, ""))
+		places = append(places, rs.local.Place(rs.guard, read.was, ""))
 	}
 
-	for id, r := range v.running() {
+	for id, r := range rs.runs.running() {
 		if slices.ContainsFunc(writable(&r.spec), func(m container.Mount) bool {
-			return slices.ContainsFunc(places, v.place(m).Overlaps)
+			return slices.ContainsFunc(places, rs.storage.place(m).Overlaps)
 		}) {
 			ids = append(ids, id)
 		}
@@ -93,7 +107,7 @@ var errWriterStarted = apierror.Conflict("a container that can write to it has s
 
 // AtRest calls fn if only the frozen containers can write to some volumes, and makes all mounts of these wait for it. The readings must
 // be sorted by name.
-func (v *Volumes) AtRest(all []*Reading, frozen []string, fn func() error) error {
+func (rs *Readings) AtRest(all []*Reading, frozen []string, fn func() error) error {
 	for _, r := range all {
 		r.e.op.Lock()
 		defer r.e.op.Unlock()
@@ -103,7 +117,7 @@ func (v *Volumes) AtRest(all []*Reading, frozen []string, fn func() error) error
 	}
 
 	alone := func() bool {
-		return !slices.ContainsFunc(v.Writers(all), func(id string) bool { return !slices.Contains(frozen, id) })
+		return !slices.ContainsFunc(rs.Writers(all), func(id string) bool { return !slices.Contains(frozen, id) })
 	}
 	if !alone() {
 		return ErrMounted
@@ -126,20 +140,11 @@ func (r *Reading) check() error {
 		return apierror.Conflict("a deploy has updated the files in volume %s meanwhile: try again", r.was.Name)
 	}
 
-	r.v.mu.Lock()
-	defer r.v.mu.Unlock()
-
-	borrowers := 0
-	for id := range r.e.mounted {
-		if !r.e.users[id] {
-			borrowers++
-		}
-	}
-	if borrowers > r.e.exports {
+	if r.table.hasWritingBorrower(r.e) {
 		return ErrMounted
 	}
 	return nil
 }
 
 // SnapshotsChanged publishes that this host has taken, got or removed a copy of a volume, which may be another host's.
-func (v *Volumes) SnapshotsChanged(name string) { v.publish(name, events.ActionCopy, nil) }
+func (rs *Readings) SnapshotsChanged(name string) { rs.table.publish(name, events.ActionCopy, nil) }

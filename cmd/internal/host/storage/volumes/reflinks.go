@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"time"
 
 	"github.com/minictl/minictl/runtime/diskspace"
@@ -13,8 +14,6 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// This file looks after the file systems of the volumes that have volume.Volume.Reflinks.
-
 const (
 	// A file system is checked again before a writer of maxWriteRate bytes a second can have filled it.
 	maxWriteRate     = 4 << 30
@@ -22,30 +21,44 @@ const (
 	maxCheckInterval = 30 * time.Second
 )
 
-// MaintainFileSystems enlarges the volumes' own file systems as they fill, and retries failed mounts, until ctx ends.
-func (v *Volumes) MaintainFileSystems(ctx context.Context) {
+// FileSystems mounts and enlarges the file systems of the volumes that have volume.Volume.Reflinks.
+type FileSystems struct {
+	log     *slog.Logger
+	local   *volume.Local
+	table   *table
+	storage *Storage
+
+	added          wait.Wakeup
+	growthLogPause wait.Period
+}
+
+// Maintain enlarges the volumes' own file systems as they fill, and retries failed mounts, until ctx ends.
+func (f *FileSystems) Maintain(ctx context.Context) {
 	var retryPause wait.Period
 	for {
 		if !retryPause.Lasts() {
 			retryPause.Begin(maxCheckInterval)
-			v.mountFileSystems()
+			f.mountFileSystems()
 		}
 
 		var next <-chan time.Time // a host without such volumes stays idle
-		if all := v.local.FileSystems(); len(all) > 0 {
-			next = time.After(v.growFileSystems(all))
+		if all := f.local.FileSystems(); len(all) > 0 {
+			next = time.After(f.growFileSystems(all))
 		}
 		select {
 		case <-next:
-		case <-v.fileSystemAdded:
+		case <-f.added:
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
+// notifyAdded makes Maintain look for new file systems.
+func (f *FileSystems) notifyAdded() { f.added.Send() }
+
 // growFileSystems returns the time until the next check.
-func (v *Volumes) growFileSystems(all []loopfs.FileSystem) time.Duration {
+func (f *FileSystems) growFileSystems(all []loopfs.FileSystem) time.Duration {
 	interval := maxCheckInterval
 	for _, system := range all {
 		free, err := system.GrowIfNeeded()
@@ -53,51 +66,51 @@ func (v *Volumes) growFileSystems(all []loopfs.FileSystem) time.Duration {
 		case errors.Is(err, loopfs.ErrNotMounted) || errors.Is(err, fs.ErrNotExist):
 		case err == nil:
 			interval = min(interval, time.Duration(float64(free)/maxWriteRate*float64(time.Second)))
-		case !v.growthLogPause.Lasts():
-			v.growthLogPause.Begin(maxCheckInterval)
-			v.cfg.Log.Error("enlarge a volume's file system", "path", system.File, "err", err)
+		case !f.growthLogPause.Lasts():
+			f.growthLogPause.Begin(maxCheckInterval)
+			f.log.Error("enlarge a volume's file system", "path", system.File, "err", err)
 		}
 	}
 	return max(interval, minCheckInterval)
 }
 
 // mountFileSystems mounts the volumes' own file systems. After a failure, each use of the volume tries again, and reports why.
-func (v *Volumes) mountFileSystems() {
-	for _, e := range v.all() {
-		if !e.record().Reflinks || v.local.FileSystem(e.Name).IsMounted() {
+func (f *FileSystems) mountFileSystems() {
+	for _, e := range f.table.all() {
+		if !e.record().Reflinks || f.local.FileSystem(e.Name).IsMounted() {
 			continue
 		}
 
 		e.op.Lock()
-		if v.admit(e, true) == nil {
-			if err := v.mountOptions(e); err != nil {
-				v.cfg.Log.Error("mount a volume's file system", "volume", e.Name, "err", err)
+		if f.table.admit(e, true) == nil {
+			if err := f.storage.mountOptions(e); err != nil {
+				f.log.Error("mount a volume's file system", "volume", e.Name, "err", err)
 			}
 		}
 		e.op.Unlock()
 	}
-	v.fileSystemAdded.Send()
+	f.notifyAdded()
 }
 
 // adoptFileSystem gives a new volume the file system of its name that has lost its record, if there is one. e.op must be held.
-func (v *Volumes) adoptFileSystem(e *entry) error {
+func (f *FileSystems) adoptFileSystem(e *entry) error {
 	r := *e.record()
-	if len(r.Options) > 0 || !v.local.FileSystem(r.Name).Exists() {
+	if len(r.Options) > 0 || !f.local.FileSystem(r.Name).Exists() {
 		return nil
 	}
 
 	r.Reflinks = true
 	e.stored.Store(&r)
 	e.found = true
-	defer v.fileSystemAdded.Send()
-	return v.mountOptions(e)
+	defer f.notifyAdded()
+	return f.storage.mountOptions(e)
 }
 
 // createFileSystem makes a claimed volume, of about size bytes, arrive in a file system of its own.
 func (a *Arrival) createFileSystem(r *volume.Volume, size int64) error {
 	err := a.place().CreateFileSystem(r.Name, loopfs.SizeFor(size))
 	r.Reflinks = err == nil
-	a.v.fileSystemAdded.Send()
+	a.arrivals.fileSystems.notifyAdded()
 	return err
 }
 
@@ -107,7 +120,7 @@ func (a *Arrival) keepReflinks(size int64) {
 	a.lostReflinks = map[string]string{}
 	for i, r := range a.claimed {
 		a.claimed[i].Reflinks = false
-		if !r.Reflinks || isDirectory(r) || mirror.HasReflinks(a.v.cfg.Dir) {
+		if !r.Reflinks || isDirectory(r) || mirror.HasReflinks(a.arrivals.dir) {
 			continue
 		}
 
@@ -116,16 +129,17 @@ func (a *Arrival) keepReflinks(size int64) {
 		if len(a.claimed) > 1 {
 			needed += size // any one of them may have all the data
 		}
-		replaced, _ := a.v.allocated(r.Name) // a restore may have to save that on this disk
+		replaced, _ := a.arrivals.storage.allocated(r.Name) // a restore may have to save that on this disk
 		needed += replaced
 
-		err := diskspace.Fits(a.v.Disk(), needed)
+		err := diskspace.Fits(a.arrivals.storage.Disk(), needed)
 		if err == nil {
 			err = a.createFileSystem(&a.claimed[i], share)
 		}
 		if err != nil {
 			a.lostReflinks[r.Name] = err.Error()
-			a.v.cfg.Log.Warn("a volume arrives without reflinks, so its copies will pause for longer", "volume", r.Name, "err", err)
+			a.arrivals.log.Warn("a volume arrives without reflinks, so its copies will pause for longer",
+				"volume", r.Name, "err", err)
 		}
 	}
 }

@@ -9,31 +9,26 @@ import (
 
 // Restore reads the volumes' records, and finds their users among the containers.
 func (v *Volumes) Restore(containers []state.Container) error {
-	if err := v.finishArrivals(); err != nil {
+	if err := v.Arrivals.finishArrivals(); err != nil {
 		return err
 	}
-	if err := state.Each(v.cfg.State, state.Volumes, func(r volume.Volume) { v.byName[r.Name] = newEntry(r) }); err != nil {
+	if err := v.table.load(); err != nil {
 		return err
 	}
 
-	v.mountFileSystems()
-	v.loadLegacyMounts(containers)
+	v.FileSystems.mountFileSystems()
+	v.Runs.loadLegacyMounts(containers)
 	for _, c := range containers {
 		if c.Status.Running() {
-			v.runs[c.Spec.ID] = v.newRun(c.Spec, volume.MountRequirements{}, c.Status.Pid, c.Status.StartedAt)
+			v.Runs.restoreRun(c)
 		}
 
 		for _, m := range mountsOf(&c.Spec) {
-			e := v.byName[m.Name]
-			if e == nil {
-				if !c.Spec.HostConfig.AutoRemove || c.Status.Running() { // else the container's record has outlived it
-					v.cfg.Log.Error("a container's volume has no record", "container", c.Spec.ID, "volume", m.Name)
-				}
+			if v.table.restoreUser(m.Name, c.Spec.ID, c.Status.Running()) {
 				continue
 			}
-			e.users[c.Spec.ID] = true
-			if c.Status.Running() {
-				e.mounted[c.Spec.ID] = true
+			if !c.Spec.HostConfig.AutoRemove || c.Status.Running() { // else the container's record has outlived it
+				v.log.Error("a container's volume has no record", "container", c.Spec.ID, "volume", m.Name)
 			}
 		}
 	}
@@ -43,30 +38,30 @@ func (v *Volumes) Restore(containers []state.Container) error {
 // Sweep finishes what an earlier daemon left unfinished. exists reports whether there is a container of that ID.
 func (v *Volumes) Sweep(exists func(container string) bool) {
 	var dirs []string
-	for _, e := range v.all() {
-		dirs = append(dirs, v.Path(e.Name))
+	for _, e := range v.table.all() {
+		dirs = append(dirs, v.Storage.Path(e.Name))
 	}
-	v.checkAll(dirs)
+	v.Storage.checkAll(dirs)
 
-	for _, e := range v.all() {
+	for _, e := range v.table.all() {
 		e.op.Lock()
 		err := v.sweep(e, exists)
 		e.op.Unlock()
 		if err != nil {
-			v.cfg.Log.Error("restore volume", "volume", e.Name, "err", err)
+			v.log.Error("restore volume", "volume", e.Name, "err", err)
 		}
 	}
 
-	v.survey() // it marks the devices of an earlier release
+	v.Inventory.survey() // it marks the devices of an earlier release
 }
 
 // sweep brings one volume in line with its record. e.op must be held.
 func (v *Volumes) sweep(e *entry, exists func(container string) bool) error {
 	// Removing a container clears For. If For names a missing container, its creation was interrupted.
 	if r := e.record(); r.Removing || r.For != "" && !exists(r.For) {
-		remove := v.tidy
+		remove := v.Lifecycle.tidy
 		if r.Removing {
-			remove = v.remove
+			remove = v.Lifecycle.remove
 		}
 		if err := remove(e); !errdefs.IsConflict(err) {
 			return err
@@ -75,16 +70,16 @@ func (v *Volumes) sweep(e *entry, exists func(container string) bool) error {
 
 	// Whatever was meant to go has gone, so no later start may take this volume for a leftover.
 	if r := e.record(); r.Removing || r.For != "" {
-		if err := v.update(e, func(r *volume.Volume) { r.Removing, r.For = false, "" }); err != nil {
+		if err := v.table.update(e, func(r *volume.Volume) { r.Removing, r.For = false, "" }); err != nil {
 			return err
 		}
 	}
 
-	if err := v.unmountUnused(e); err != nil {
+	if err := v.Mounter.unmountUnused(e); err != nil {
 		return err
 	}
-	if err := v.guard.Check(v.Path(e.Name)); err != nil {
+	if err := v.guard.Check(v.Storage.Path(e.Name)); err != nil {
 		return err
 	}
-	return v.ensure(e)
+	return v.Mounter.ensure(e)
 }

@@ -16,13 +16,15 @@ const restoring = "is being restored"
 
 // Revert begins the arrival of volumes from a copy. They replace those of their names: Vacate these, and save them with Present.
 // A volume that exists stays where it is. A new one becomes the directory that directories has for its name, if any.
-func (v *Volumes) Revert(id string, records []volume.Volume, size int64, directories map[string]string) (*Arrival, error) {
+func (as *Arrivals) Revert(
+	id string, records []volume.Volume, size int64, directories map[string]string,
+) (*Arrival, error) {
 	records = slices.Clone(records)
 	for i := range records {
 		r := &records[i]
 		markRestored(r, id)
 		r.Options = nil // the copy, which may be a worker's, must not choose a path
-		if e := v.find(r.Name); e != nil {
+		if e := as.table.find(r.Name); e != nil {
 			r.Options = e.record().Options
 			r.Reflinks = e.record().Reflinks
 		} else if dir := directories[r.Name]; dir != "" {
@@ -30,8 +32,8 @@ func (v *Volumes) Revert(id string, records []volume.Volume, size int64, directo
 		}
 	}
 
-	return v.expect(id, restoring, records, size, func(r volume.Volume) error {
-		switch e := v.find(r.Name); {
+	return as.expect(id, restoring, records, size, func(r volume.Volume) error {
+		switch e := as.table.find(r.Name); {
 		case e == nil:
 		case e.record().Handover.Move != "":
 			return unresolved(e.record())
@@ -52,12 +54,12 @@ func (a *Arrival) Vacate() (mounted string) {
 	defer a.mu.Unlock()
 
 	for _, r := range a.claimed {
-		if e := a.v.find(r.Name); e != nil {
-			if mounts, _ := a.v.freeze(e); mounts > 0 {
+		if e := a.arrivals.table.find(r.Name); e != nil {
+			if mounts, _ := a.arrivals.table.freeze(e); mounts > 0 {
 				mounted = cmp.Or(mounted, r.Name)
 			}
 			if !a.vacated {
-				a.v.publish(r.Name, events.ActionUpdate, nil)
+				a.arrivals.table.publish(r.Name, events.ActionUpdate, nil)
 			}
 		}
 	}
@@ -71,9 +73,9 @@ func (a *Arrival) Present() (all []*Reading) {
 	defer a.mu.Unlock()
 
 	for _, r := range a.claimed {
-		if dir := a.v.contentsOf(&r); volume.HasFiles(dir) {
-			if e := a.v.find(r.Name); e != nil {
-				all = append(all, a.v.reading(e, dir, func() {}))
+		if dir := a.arrivals.storage.contentsOf(&r); volume.HasFiles(dir) {
+			if e := a.arrivals.table.find(r.Name); e != nil {
+				all = append(all, a.arrivals.readings.reading(e, dir, func() {}))
 			}
 		}
 	}
@@ -81,13 +83,13 @@ func (a *Arrival) Present() (all []*Reading) {
 }
 
 // Supersede retires a volume, if it still has that identity, because the named host has a later generation of its data.
-func (v *Volumes) Supersede(name, id, host string) (done bool, err error) {
-	e := v.find(name)
+func (ds *Departures) Supersede(name, id, host string) (done bool, err error) {
+	e := ds.table.find(name)
 	if e == nil {
 		return false, nil
 	}
 
-	err = v.amend(e, func(r *volume.Volume) {
+	err = ds.table.amend(e, func(r *volume.Volume) {
 		if done = r.Identity() == id && r.MovedTo == ""; done {
 			r.MovedTo, r.Superseded, r.For = host, true, ""
 		}

@@ -12,13 +12,13 @@ import (
 )
 
 // GiveUnowned gives a container's volumes with api.LabelUnowned to its user, unless they have got an owner before.
-func (v *Volumes) GiveUnowned(s *container.Spec, uid, gid int) error {
+func (mt *Mounter) GiveUnowned(s *container.Spec, uid, gid int) error {
 	for _, m := range mountsOf(s) {
-		e := v.find(m.Name)
+		e := mt.table.find(m.Name)
 		if uid == 0 || m.ReadOnly || e == nil || e.record().Labels[api.LabelUnowned] == "" {
 			continue
 		}
-		if err := chownFromRoot(v.Path(m.Name), uid, gid); err != nil {
+		if err := chownFromRoot(mt.storage.Path(m.Name), uid, gid); err != nil {
 			return fmt.Errorf("give volume %s to user %d: %w", m.Name, uid, err)
 		}
 	}

@@ -49,7 +49,7 @@ func user(id string, anonymous bool, volumes ...string) *container.Spec {
 
 func names(t *testing.T, v *Volumes, f filters.Set) string {
 	t.Helper()
-	list, err := v.VolumeList(t.Context(), f)
+	list, err := v.Commands.VolumeList(t.Context(), f)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,14 +64,16 @@ func TestUse(t *testing.T) {
 	dir := t.TempDir()
 	v := open(t, dir)
 	var undone undo.Steps
-	if err := errors.Join(v.Take(user("c1", false, "both", "one"), &undone), v.Take(user("c2", true, "both", "anon"), &undo.Steps{})); err != nil {
+	if err := errors.Join(v.Lifecycle.Take(user("c1", false, "both", "one"), &undone),
+		v.Lifecycle.Take(user("c2", true, "both", "anon"), &undo.Steps{})); err != nil {
 		t.Fatal(err)
 	}
 
 	if got := names(t, v, nil); got != "anon both one" {
 		t.Error(got)
 	}
-	if err := v.VolumeRemove(t.Context(), "both", true); !errdefs.IsConflict(err) || err.Error() != "remove both: volume is in use - [c1, c2]" {
+	if err := v.Commands.VolumeRemove(t.Context(), "both", true); !errdefs.IsConflict(err) ||
+		err.Error() != "remove both: volume is in use - [c1, c2]" {
 		t.Error(err)
 	}
 
@@ -81,18 +83,19 @@ func TestUse(t *testing.T) {
 		t.Errorf("after the undo: %s", got)
 	}
 
-	v.Drop(user("c2", true, "both", "anon"), container.Status{RemoveVolumes: true})
+	v.Lifecycle.Drop(user("c2", true, "both", "anon"), container.Status{RemoveVolumes: true})
 	if got := names(t, v, nil); got != "" {
 		t.Errorf("after rm -v: %s", got)
 	}
 	if left, err := os.ReadDir(filepath.Join(dir, "volumes")); err != nil || len(left) > 0 {
 		t.Errorf("on the disk: %v", left)
 	}
-	if err := v.VolumeRemove(t.Context(), "both", false); !errdefs.IsNotFound(err) || err.Error() != "get both: no such volume" {
+	if err := v.Commands.VolumeRemove(t.Context(), "both", false); !errdefs.IsNotFound(err) ||
+		err.Error() != "get both: no such volume" {
 		t.Error(err)
 	}
 
-	if err := v.VolumeRemove(t.Context(), "both", true); err != nil {
+	if err := v.Commands.VolumeRemove(t.Context(), "both", true); err != nil {
 		t.Error(err)
 	}
 }
@@ -100,17 +103,17 @@ func TestUse(t *testing.T) {
 func TestPrune(t *testing.T) {
 	v := open(t, t.TempDir())
 	for _, req := range []mobyvolume.CreateRequest{{Name: "red", Labels: map[string]string{"colour": "red"}}, {Name: "blue", Labels: map[string]string{"colour": "blue"}}, {Name: "bare"}, {Name: "used"}} {
-		if _, err := v.VolumeCreate(t.Context(), req); err != nil {
+		if _, err := v.Commands.VolumeCreate(t.Context(), req); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	anonymous, err := v.VolumeCreate(t.Context(), mobyvolume.CreateRequest{})
+	anonymous, err := v.Commands.VolumeCreate(t.Context(), mobyvolume.CreateRequest{})
 	if err != nil || len(anonymous.Name) != 64 {
 		t.Fatal(anonymous, err)
 	}
 
-	if err := v.Take(user("c1", false, "used"), &undo.Steps{}); err != nil {
+	if err := v.Lifecycle.Take(user("c1", false, "used"), &undo.Steps{}); err != nil {
 		t.Fatal(err)
 	}
 
@@ -133,14 +136,14 @@ func TestPrune(t *testing.T) {
 		{filters.Set{"all": all, "label!": set("colour")}, "bare"},
 		{filters.Set{"all": all, "label!": set("colour", "size")}, "blue"}, // it has not all of them
 	} {
-		r, err := v.VolumePrune(t.Context(), tt.f)
+		r, err := v.Commands.VolumePrune(t.Context(), tt.f)
 		if got := strings.Join(r.VolumesDeleted, " "); err != nil || got != tt.want {
 			t.Errorf("%v: %q, %v, want %q", tt.f, got, err, tt.want)
 		}
 	}
 
 	for _, bad := range []filters.Set{{"colour": all}, {"all": set("maybe")}, {"all": set("0", "1")}} {
-		if _, err := v.VolumePrune(t.Context(), bad); !errdefs.IsInvalidArgument(err) {
+		if _, err := v.Commands.VolumePrune(t.Context(), bad); !errdefs.IsInvalidArgument(err) {
 			t.Errorf("%v: %v", bad, err)
 		}
 	}
@@ -155,22 +158,23 @@ func TestRaces(t *testing.T) {
 		wg.Go(func() {
 			for n := range 40 {
 				s := user(fmt.Sprintf("c%d-%d", i, n), false, "data")
-				if err := v.Take(s, &undo.Steps{}); err != nil {
+				if err := v.Lifecycle.Take(s, &undo.Steps{}); err != nil {
 					t.Error(err)
 					return
 				}
-				if _, err := os.Stat(v.local.Path("data")); err != nil {
+				if _, err := os.Stat(v.Storage.local.Path("data")); err != nil {
 					t.Errorf("in use, but: %v", err)
 				}
-				v.Drop(s, container.Status{})
-				if err := v.VolumeRemove(context.Background(), "data", true); err != nil && !errdefs.IsConflict(err) && !errdefs.IsNotFound(err) {
+				v.Lifecycle.Drop(s, container.Status{})
+				if err := v.Commands.VolumeRemove(context.Background(), "data", true); err != nil &&
+					!errdefs.IsConflict(err) && !errdefs.IsNotFound(err) {
 					t.Error(err)
 				}
 			}
 		})
 	}
 	wg.Wait()
-	if err := v.VolumeRemove(t.Context(), "data", true); err != nil {
+	if err := v.Commands.VolumeRemove(t.Context(), "data", true); err != nil {
 		t.Error(err)
 	}
 
@@ -184,10 +188,10 @@ func TestSweep(t *testing.T) {
 	dir := t.TempDir()
 	v := open(t, dir)
 	for _, r := range []volume.Volume{{Name: "whole"}, {Name: "going", Removing: true}, {Name: "lost"}} {
-		if _, err := v.local.Ensure(r.Name); err != nil {
+		if _, err := v.Storage.local.Ensure(r.Name); err != nil {
 			t.Fatal(err)
 		}
-		if err := v.cfg.State.Put(state.Volumes, r.Name, r); err != nil {
+		if err := v.table.db.Put(state.Volumes, r.Name, r); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -214,11 +218,12 @@ func TestSweep(t *testing.T) {
 	}
 
 	files, _ := filepath.Glob(filepath.Join(dir, "volumes/*/*"))
-	if !slices.Equal(files, []string{v.Path("lost"), filepath.Join(dir, "volumes/lost/_substitute"), v.Path("whole")}) {
+	if !slices.Equal(files, []string{v.Storage.Path("lost"), filepath.Join(dir, "volumes/lost/_substitute"),
+		v.Storage.Path("whole")}) {
 		t.Errorf("on the disk: %v", files)
 	}
 
-	send, err := v.cfg.Events.Listen("1", fmt.Sprint(time.Now().Unix()), nil)
+	send, err := v.table.events.Listen("1", fmt.Sprint(time.Now().Unix()), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -236,7 +241,7 @@ func TestRemoveFails(t *testing.T) {
 
 	dir := t.TempDir()
 	v := open(t, dir)
-	if _, err := v.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: "data"}); err != nil {
+	if _, err := v.Commands.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: "data"}); err != nil {
 		t.Fatal(err)
 	}
 
@@ -246,16 +251,18 @@ func TestRemoveFails(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = unix.Unmount(at, unix.MNT_DETACH) })
 
-	if err := v.VolumeRemove(t.Context(), "data", false); !errdefs.IsConflict(err) {
+	if err := v.Commands.VolumeRemove(t.Context(), "data", false); !errdefs.IsConflict(err) {
 		t.Error(err)
 	}
 
 	var kept []volume.Volume
-	if err := state.Each(v.cfg.State, state.Volumes, func(v volume.Volume) { kept = append(kept, v) }); err != nil || len(kept) != 1 || kept[0].Removing {
+	if err := state.Each(v.table.db, state.Volumes, func(v volume.Volume) { kept = append(kept, v) }); err != nil ||
+		len(kept) != 1 || kept[0].Removing {
 		t.Error(kept, err)
 	}
 
-	if err := errors.Join(unix.Unmount(at, unix.MNT_DETACH), v.Take(user("c1", false, "data"), &undo.Steps{})); err != nil {
+	if err := errors.Join(unix.Unmount(at, unix.MNT_DETACH),
+		v.Lifecycle.Take(user("c1", false, "data"), &undo.Steps{})); err != nil {
 		t.Error(err)
 	}
 }

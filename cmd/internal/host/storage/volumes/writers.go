@@ -3,6 +3,7 @@ package volumes
 import (
 	"cmp"
 	"context"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -12,11 +13,31 @@ import (
 	"github.com/moby/moby/api/types/mount"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/storage/writers"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/fstimeout"
+	"github.com/minictl/minictl/runtime/process"
 	"github.com/minictl/minictl/runtime/volume"
 )
+
+// Runs tracks the containers that start or run, and refuses a start that conflicts with another writer of its storage.
+type Runs struct {
+	log         *slog.Logger
+	dir         string // parent directory of the volumes
+	guard       *fstimeout.Guard
+	storage     *Storage
+	rootFS      func(ctx context.Context, container string, fn func(root string) error) error
+	processes   func(pid int) []process.Process
+	processRoot func(pid int) string // tests have no containers
+
+	legacy map[legacyMount]bool // only Restore writes it
+
+	mu          sync.Mutex // guards the maps below
+	byContainer map[string]*run
+	waiting     map[string]cachedCommands // by container
+}
 
 // run is a container from the beginning of its start until its process has ended. It is replaced, and never modified.
 type run struct {
@@ -32,25 +53,34 @@ type run struct {
 	commands func() []writers.Command
 }
 
-func (v *Volumes) newRun(s container.Spec, terms volume.MountRequirements, pid int, since time.Time) *run {
+func (rs *Runs) newRun(s container.Spec, terms volume.MountRequirements, pid int, since time.Time) *run {
 	r := &run{spec: s, terms: terms, pid: pid, since: since}
-	r.mounts = sync.OnceValue(func() []writers.Mount { return v.locateMounts(&s, pid) })
-	r.commands = sync.OnceValue(func() []writers.Command { return writers.Commands(&s, v.fileReader(&s, v.processRoot(pid))) })
+	r.mounts = sync.OnceValue(func() []writers.Mount { return rs.locateMounts(&s, pid) })
+	r.commands = sync.OnceValue(func() []writers.Command {
+		return writers.Commands(&s, rs.fileReader(&s, rs.processRoot(pid)))
+	})
 	return r
+}
+
+// restoreRun records a container that an earlier daemon has started. Only Restore may call it: it takes no lock.
+func (rs *Runs) restoreRun(c state.Container) {
+	rs.byContainer[c.Spec.ID] = rs.newRun(c.Spec, volume.MountRequirements{}, c.Status.Pid, c.Status.StartedAt)
 }
 
 // Admit begins a container's run, which Unmount ends. It returns a *volume.BusyError if a predecessor still writes to the container's
 // storage, or if the container would be a second server there. The warnings name other writers.
-func (v *Volumes) Admit(ctx context.Context, s *container.Spec, terms volume.MountRequirements) (warnings []string, err error) {
-	r := v.newRun(*s, terms, 0, time.Now())
+func (rs *Runs) Admit(
+	ctx context.Context, s *container.Spec, terms volume.MountRequirements,
+) (warnings []string, err error) {
+	r := rs.newRun(*s, terms, 0, time.Now())
 	r.judged = make(chan struct{})
-	defer func() { v.recordVerdict(r, err) }()
+	defer func() { rs.recordVerdict(r, err) }()
 
 	// Of two that start at once, the second sees the first.
-	v.mu.Lock()
-	others := slices.Collect(maps.Values(v.runs))
-	v.runs[s.ID] = r
-	v.mu.Unlock()
+	rs.mu.Lock()
+	others := slices.Collect(maps.Values(rs.byContainer))
+	rs.byContainer[s.ID] = r
+	rs.mu.Unlock()
 
 	others = slices.DeleteFunc(others, func(other *run) bool { return other.spec.ID == s.ID || len(writable(&other.spec)) == 0 })
 	if len(others) == 0 || len(writable(s)) == 0 {
@@ -58,31 +88,31 @@ func (v *Volumes) Admit(ctx context.Context, s *container.Spec, terms volume.Mou
 	}
 	slices.SortFunc(others, func(a, b *run) int { return strings.Compare(a.spec.Name, b.spec.Name) }) // so that the reason stays
 
-	others, err = v.awaitVerdicts(ctx, r, others)
+	others, err = rs.awaitVerdicts(ctx, r, others)
 	if err != nil {
 		return nil, err
 	}
-	return v.checkWriters(ctx, r, others)
+	return rs.checkWriters(ctx, r, others)
 }
 
-func (v *Volumes) recordVerdict(r *run, refusal error) {
+func (rs *Runs) recordVerdict(r *run, refusal error) {
 	defer close(r.judged)
 	if refusal != nil {
-		v.dismiss(r.spec.ID)
+		rs.dismiss(r.spec.ID)
 		return
 	}
 
 	admitted := *r
 	admitted.judged = nil
 	admitted.since = time.Now()
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.runs[r.spec.ID] = &admitted
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	rs.byContainer[r.spec.ID] = &admitted
 }
 
 // awaitVerdicts waits for the earlier starts on r's storage to be judged, and returns the runs that remain there. Containers that are
 // refused, and ask again and again, thus never turn another away.
-func (v *Volumes) awaitVerdicts(ctx context.Context, r *run, earlier []*run) (admitted []*run, err error) {
+func (rs *Runs) awaitVerdicts(ctx context.Context, r *run, earlier []*run) (admitted []*run, err error) {
 	for _, other := range earlier {
 		if !slices.ContainsFunc(other.mounts(), r.overlaps) {
 			continue
@@ -93,7 +123,7 @@ func (v *Volumes) awaitVerdicts(ctx context.Context, r *run, earlier []*run) (ad
 			case <-ctx.Done():
 				return nil, ctx.Err()
 			}
-			other = v.running()[other.spec.ID]
+			other = rs.running()[other.spec.ID]
 		}
 		// If the container is being judged again, it has asked after r, and waits for r's verdict.
 		if other != nil && other.judged == nil {
@@ -107,16 +137,16 @@ func (r *run) overlaps(other writers.Mount) bool {
 	return slices.ContainsFunc(r.mounts(), func(own writers.Mount) bool { return own.Place.Overlaps(other.Place) })
 }
 
-func (v *Volumes) checkWriters(ctx context.Context, r *run, others []*run) (warnings []string, err error) {
+func (rs *Runs) checkWriters(ctx context.Context, r *run, others []*run) (warnings []string, err error) {
 	var holders []*writers.Container
 	for _, other := range others {
 		if err := r.checkPredecessor(other); err != nil {
 			return nil, err
 		}
-		holders = append(holders, v.describeHolder(other))
+		holders = append(holders, rs.describeHolder(other))
 	}
 
-	newcomer := v.describeNewcomer(ctx, r)
+	newcomer := rs.describeNewcomer(ctx, r)
 	for _, holder := range holders {
 		if r.terms.UnlessDatabase && writers.Replica(holder.Spec) == writers.Replica(&r.spec) {
 			if err := writers.CheckOverlap(newcomer, holder); err != nil {
@@ -128,37 +158,37 @@ func (v *Volumes) checkWriters(ctx context.Context, r *run, others []*run) (warn
 }
 
 // Started records the process of a container that was admitted.
-func (v *Volumes) Started(s *container.Spec, pid int) {
-	r := v.newRun(*s, volume.MountRequirements{}, pid, time.Now())
+func (rs *Runs) Started(s *container.Spec, pid int) {
+	r := rs.newRun(*s, volume.MountRequirements{}, pid, time.Now())
 	r.mounts() // while its storage is known to answer, so that no other container's start has to wait for it
 
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if admitted := v.runs[s.ID]; admitted != nil {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if admitted := rs.byContainer[s.ID]; admitted != nil {
 		r.terms = admitted.terms
-		v.runs[s.ID] = r
+		rs.byContainer[s.ID] = r
 	}
-	delete(v.waiting, s.ID)
+	delete(rs.waiting, s.ID)
 }
 
 // running returns the runs by container.
-func (v *Volumes) running() map[string]*run {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return maps.Clone(v.runs)
+func (rs *Runs) running() map[string]*run {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	return maps.Clone(rs.byContainer)
 }
 
-func (v *Volumes) dismiss(container string) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	delete(v.runs, container)
+func (rs *Runs) dismiss(container string) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	delete(rs.byContainer, container)
 }
 
 // required returns the identity that a container's run asks of a volume, or "".
-func (v *Volumes) required(container, name string) string {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if r := v.runs[container]; r != nil {
+func (rs *Runs) required(container, name string) string {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if r := rs.byContainer[container]; r != nil {
 		return r.terms.Identities[name]
 	}
 	return ""
@@ -215,12 +245,12 @@ func writable(s *container.Spec) []container.Mount {
 	})
 }
 
-func (v *Volumes) place(m container.Mount) volume.Place {
+func (s *Storage) place(m container.Mount) volume.Place {
 	if m.Type == mount.TypeBind {
-		return volume.PlaceOf(&v.guard, m.Source)
+		return volume.PlaceOf(s.guard, m.Source)
 	}
-	if e := v.find(m.Name); e != nil {
-		return v.local.Place(&v.guard, e.record(), m.Subpath)
+	if e := s.table.find(m.Name); e != nil {
+		return s.local.Place(s.guard, e.record(), m.Subpath)
 	}
 	return nil
 }

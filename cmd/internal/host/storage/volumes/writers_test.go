@@ -45,7 +45,7 @@ func composed(project, service, source string) *container.Spec {
 }
 
 func admit(v *Volumes, s *container.Spec, terms volume.MountRequirements) error {
-	_, err := v.Admit(context.Background(), s, terms)
+	_, err := v.Runs.Admit(context.Background(), s, terms)
 	return err
 }
 
@@ -57,7 +57,7 @@ func busy(err error) bool {
 func createWith(t *testing.T, v *Volumes, name, kind, device, o string) {
 	t.Helper()
 	options := map[string]string{"type": kind, "device": device, "o": o}
-	_, err := v.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: name, DriverOpts: options})
+	_, err := v.Commands.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: name, DriverOpts: options})
 	must(t, err)
 }
 
@@ -74,7 +74,8 @@ func TestOneWriterByStorage(t *testing.T) {
 		a, b string
 		same bool
 	}{
-		{"data", "data", true}, {"data", v.Path("data"), true}, {"data", "data/a", true}, {"data/a", "data/b", false},
+		{"data", "data", true}, {"data", v.Storage.Path("data"), true}, {"data", "data/a", true},
+		{"data/a", "data/b", false},
 		{"one", "two", true}, {"one", dir + "/pg/wal", true}, {"one", "data", false}, {"data", "data:ro", false},
 		{dir, dir + "/link/new", true}, {dir + "/pg", dir + "/pg2", false}, {"/run/a.sock", "/run/a.sock", false},
 		{"nfs", "below", true}, {"nfs", "beside", false},
@@ -87,9 +88,9 @@ func TestOneWriterByStorage(t *testing.T) {
 			if err := admit(v, next, terms); busy(err) != c.same {
 				t.Errorf("%s: %v", sources, err)
 			}
-			v.Unmount(old)
+			v.Mounter.Unmount(old)
 			must(t, admit(v, next, terms))
-			v.Unmount(next)
+			v.Mounter.Unmount(next)
 		}
 	}
 }
@@ -114,7 +115,8 @@ func TestWhoMayShare(t *testing.T) {
 	} {
 		v, runs := open(t, t.TempDir()), state.Container{Spec: *c.runs}
 		runs.Status.State = mobycontainer.StateRunning
-		must(t, v.cfg.State.Put(state.Volumes, "data", volume.Volume{Name: "data"}), v.Restore([]state.Container{runs})) // a new daemon
+		// a new daemon
+		must(t, v.table.db.Put(state.Volumes, "data", volume.Volume{Name: "data"}), v.Restore([]state.Container{runs}))
 
 		if err := admit(v, c.starts, c.terms); busy(err) != c.waits {
 			t.Errorf("%s: %v", name, err)
@@ -130,15 +132,15 @@ func TestDeviceIsRecognised(t *testing.T) {
 	at, db, plain := dir+"/mnt", replica("db", "t", "data"), writer("plain", "data", nil)
 	must(t, os.Mkdir(at, 0o700))
 	createWith(t, v, "data", "none", at, "bind")
-	id := v.Instances()[0].ID
+	id := v.Inventory.Instances()[0].ID
 
 	run := func(s *container.Spec, ids map[string]string) error {
-		defer v.Unmount(s)
-		return errors.Join(admit(v, s, volume.MountRequirements{Identities: ids}), v.Mount(s))
+		defer v.Mounter.Unmount(s)
+		return errors.Join(admit(v, s, volume.MountRequirements{Identities: ids}), v.Mounter.Mount(s))
 	}
 	want := func(what string, unmounted, same bool) {
 		t.Helper()
-		if c, _ := v.Instance("data"); c.Unmounted != unmounted || (c.ID == id) != same {
+		if c, _ := v.Inventory.Instance("data"); c.Unmounted != unmounted || (c.ID == id) != same {
 			t.Errorf("%s: %+v", what, c)
 		}
 		if err := run(db, map[string]string{"data": id}); (err == nil) != (same && !unmounted) {
@@ -150,7 +152,7 @@ func TestDeviceIsRecognised(t *testing.T) {
 	}
 
 	want("new", false, true)
-	must(t, v.amend(v.find("data"), func(r *volume.Volume) { r.System = "that of the disk" }))
+	must(t, v.table.amend(v.table.find("data"), func(r *volume.Volume) { r.System = "that of the disk" }))
 	must(t, os.Rename(at, dir+"/disk"))
 	want("no mount point", true, true)
 	v = restart(t, v)
@@ -173,11 +175,11 @@ func TestSharingOutlastsUpgradeAndReboot(t *testing.T) {
 	must(t, v.Restore([]state.Container{{Spec: *service("a", "old"), Status: interrupted}, {Spec: *service("b", "old"), Status: interrupted}}))
 
 	v = restart(t, v)
-	v.processRoot = func(int) string { return t.TempDir() }
-	v.cfg.Processes = func(int) []process.Process { return []process.Process{{Written: []string{"/d/jobs"}}} }
+	v.Runs.processRoot = func(int) string { return t.TempDir() }
+	v.Runs.processes = func(int) []process.Process { return []process.Process{{Written: []string{"/d/jobs"}}} }
 	for _, name := range []string{"b", "a"} {
 		must(t, admit(v, service(name, "new"), volume.MountRequirements{}))
-		v.Started(service(name, "new"), 1)
+		v.Runs.Started(service(name, "new"), 1)
 	}
 	if err := admit(v, service("c", "new"), volume.MountRequirements{}); !busy(err) {
 		t.Errorf("a service from after the upgrade: %v", err)
@@ -189,7 +191,8 @@ func TestSystemMountsCauseNoWaitOrWarning(t *testing.T) {
 		for _, other := range []string{source, "/srv/data"} {
 			v := open(t, t.TempDir())
 			must(t, admit(v, replica("monitor", "t", source), volume.MountRequirements{}))
-			if warnings, err := v.Admit(t.Context(), writer("other", other, nil), volume.MountRequirements{}); err != nil || warnings != nil {
+			if warnings, err := v.Runs.Admit(t.Context(), writer("other", other, nil),
+				volume.MountRequirements{}); err != nil || warnings != nil {
 				t.Errorf("%s beside %s: %q, %v", other, source, warnings, err)
 			}
 		}
@@ -204,14 +207,14 @@ func TestRefusedStartTurnsNoOtherAway(t *testing.T) {
 		second.Config.Cmd = first.Config.Cmd
 
 		slowDisk := make(chan struct{})
-		v.processRoot = func(int) string { return dir }
-		v.cfg.Processes = func(int) []process.Process { return nil }
-		v.cfg.RootFS = func(_ context.Context, _ string, use func(string) error) error {
+		v.Runs.processRoot = func(int) string { return dir }
+		v.Runs.processes = func(int) []process.Process { return nil }
+		v.Runs.rootFS = func(_ context.Context, _ string, use func(string) error) error {
 			<-slowDisk
 			return use(dir)
 		}
 		must(t, admit(v, first, volume.MountRequirements{}))
-		v.Started(first, 1)
+		v.Runs.Started(first, 1)
 
 		var secondErr, backupErr error
 		go func() { secondErr = admit(v, second, volume.MountRequirements{}) }()
@@ -220,7 +223,7 @@ func TestRefusedStartTurnsNoOtherAway(t *testing.T) {
 		synctest.Wait()
 		close(slowDisk)
 		synctest.Wait()
-		if !busy(secondErr) || backupErr != nil || len(v.running()) != 2 {
+		if !busy(secondErr) || backupErr != nil || len(v.Runs.running()) != 2 {
 			t.Errorf("the second server: %v; the backup: %v", secondErr, backupErr)
 		}
 	})

@@ -231,7 +231,7 @@ func (w *walk) advance(d time.Duration) {
 			a.pid = w.serial
 			a.started = time.Now()
 			a.ready = a.started.Add(pick(w, 0, w.longestStart))
-			w.v.Started(a.spec, a.pid)
+			w.v.Runs.Started(a.spec, a.pid)
 		}
 	}
 
@@ -261,7 +261,7 @@ func (w *walk) remove(matches func(*actor) bool) {
 		if !matches(a) {
 			return false
 		}
-		w.v.Unmount(a.spec)
+		w.v.Mounter.Unmount(a.spec)
 		return true
 	})
 }
@@ -284,9 +284,15 @@ func (w *walk) restartDaemon() {
 	}
 
 	root := w.dir + "/" + w.program
-	w.v = New(w.v.cfg)
-	w.v.cfg.RootFS = func(_ context.Context, _ string, use func(string) error) error { return use(root) }
-	w.v.processRoot = func(int) string { return root }
-	w.v.cfg.Processes = w.processes
+	w.v = New(Config{
+		Log:       w.v.log,
+		Events:    w.v.table.events,
+		State:     w.v.table.db,
+		Dir:       w.v.Storage.dir,
+		Needs:     w.v.Commands.needs,
+		RootFS:    func(_ context.Context, _ string, use func(string) error) error { return use(root) },
+		Processes: w.processes,
+	})
+	w.v.Runs.processRoot = func(int) string { return root }
 	must(w.t, w.v.Restore(running))
 }

@@ -1,0 +1,135 @@
+package volumes
+
+import (
+	"fmt"
+	"log/slog"
+
+	"github.com/moby/moby/api/types/events"
+
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/runtime/fstimeout"
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+// Lifecycle creates and removes volumes, and registers containers as their users.
+type Lifecycle struct {
+	log         *slog.Logger
+	db          *state.DB
+	local       *volume.Local
+	guard       *fstimeout.Guard
+	table       *table
+	storage     *Storage
+	fileSystems *FileSystems
+}
+
+// obtain returns the named volume, creating it if necessary. It atomically adds user, unless empty, so that the volume
+// cannot be removed in between.
+func (l *Lifecycle) obtain(want volume.Volume, user string) (e *entry, made bool, err error) {
+	for {
+		e, made, err := l.table.findOrAdd(want, user)
+		if err != nil {
+			return nil, false, err
+		}
+
+		if made {
+			err := l.make(e)
+			e.op.Unlock()
+			return e, true, err
+		}
+
+		e.op.Lock() // wait for a concurrent create or remove
+		gone := e.gone
+		e.op.Unlock()
+		if !gone {
+			if creator := e.record().For; creator != user {
+				l.clearCreator(e, creator) // somebody else wants it too
+			}
+			return e, false, nil
+		}
+	}
+}
+
+// make writes the record before it creates the directory, so that a crash leaves no orphaned directory. e.op must be
+// held.
+func (l *Lifecycle) make(e *entry) error {
+	e.found = l.local.Exists(e.Name)
+	if err := l.fileSystems.adoptFileSystem(e); err != nil {
+		l.table.forget(e)
+		return err
+	}
+
+	err := l.db.Add(state.Volumes, e.Name, e.record())
+	if err == nil {
+		if _, err = l.local.Ensure(e.Name); err == nil && !e.record().Anonymous() {
+			err = l.local.Sync(e.Name) // or a power cut would look like a loss of data
+		}
+		if err == nil {
+			l.table.publish(e.Name, events.ActionCreate, nil)
+			return nil
+		}
+		_ = l.db.Delete(state.Volumes, e.Name)
+	}
+	l.table.forget(e)
+	return fmt.Errorf("create %s: %w", e.Name, err)
+}
+
+// remove deletes a volume with its contents, which only a user can ask for; see tidy. It marks the record first,
+// so that the next daemon finishes a removal that this one could not. e.op must be held.
+func (l *Lifecycle) remove(e *entry) error {
+	return l.unrecord(e, func() error {
+		record := *e.record()
+		record.Removing = true
+		if err := l.db.Put(state.Volumes, e.Name, record); err != nil {
+			return err
+		}
+		if err := l.storage.detach(e); err != nil {
+			return err
+		}
+		// above all, a mount must not arrive during the removal
+		if err := l.guard.Check(l.storage.Path(e.Name)); err != nil {
+			return fmt.Errorf("remove %s: %w", e.Name, err)
+		}
+		return l.local.Remove(&record)
+	})
+}
+
+// tidy removes a volume on the daemon's own accord, and so only if that loses nothing. e.op must be held.
+func (l *Lifecycle) tidy(e *entry) error {
+	if len(l.table.usersOf(e)) > 0 || l.storage.holdsData(e.Name) {
+		return apierror.Conflict("volume %s is in use, or holds data", e.Name)
+	}
+	return l.remove(e)
+}
+
+// unmake takes back what make did: of a directory that was there before, only the record. e.op must be held.
+func (l *Lifecycle) unmake(e *entry) error {
+	if e.found {
+		return l.unrecord(e, func() error { return nil })
+	}
+	return l.tidy(e)
+}
+
+// unrecord deletes the record of a volume that nothing uses, once first has succeeded. e.op must be held.
+func (l *Lifecycle) unrecord(e *entry, first func() error) error {
+	if err := l.table.condemn(e); err != nil {
+		return err
+	}
+
+	err := first()
+	if err == nil {
+		err = l.db.Delete(state.Volumes, e.Name)
+	}
+	if err != nil {
+		// What is left of it can still be used, and removed again.
+		record := *e.record()
+		record.Removing = false
+		_ = l.db.Put(state.Volumes, e.Name, record)
+		l.table.cancelRemoval(e)
+		return err
+	}
+
+	l.table.forget(e)
+	l.table.publish(e.Name, events.ActionDestroy, nil)
+	return nil
+}
