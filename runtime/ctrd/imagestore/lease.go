@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/containerd/containerd/v2/core/leases"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
 // lease keeps the garbage collector from all that is stored with the returned context, until release is called.
@@ -24,4 +25,11 @@ func (s *Store) leaseLayer(ctx context.Context, chainID string) error {
 	id, _ := leases.FromContext(ctx)
 	layer := leases.Resource{ID: chainID, Type: "snapshots/" + s.snapshotter}
 	return s.client.LeasesService().AddResource(ctx, leases.Lease{ID: id}, layer)
+}
+
+// leaseImage adds a manifest to the lease that ctx must have. The image's blobs then outlast the removal of its names.
+func (s *Store) leaseImage(ctx context.Context, manifest ocispec.Descriptor) error {
+	id, _ := leases.FromContext(ctx)
+	blob := leases.Resource{ID: manifest.Digest.String(), Type: "content"}
+	return s.client.LeasesService().AddResource(ctx, leases.Lease{ID: id}, blob)
 }

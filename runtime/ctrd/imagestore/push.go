@@ -79,6 +79,10 @@ func (s *Store) pushOne(ctx context.Context, rec record, auth *image.Auth, out i
 		return err
 	}
 
+	if err := s.leaseImage(ctx, rec.Target); err != nil {
+		return fmt.Errorf("push %s: %w", image.Familiar(rec.Name), err)
+	}
+
 	pusher, err := s.resolver(name, auth).Pusher(ctx, rec.Name)
 	if err != nil {
 		return pushError(name, err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/containerd/containerd/v2/core/images/archive"
 	"github.com/distribution/reference"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/minictl/minictl/runtime/image"
 )
@@ -19,7 +20,7 @@ func (s *Store) Save(ctx context.Context, refs []string, w io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("save images: %w", err)
 	}
-	defer release() // the lease protects against concurrent removal
+	defer release()
 
 	recs, byID, err := s.records(ctx)
 	if err != nil {
@@ -28,11 +29,16 @@ func (s *Store) Save(ctx context.Context, refs []string, w io.Writer) error {
 
 	var opts []archive.ExportOpt
 	for _, ref := range refs {
-		more, err := exportOpts(recs, newestFirst(byID), ref)
+		exports, err := exportsOf(recs, newestFirst(byID), ref)
 		if err != nil {
 			return err
 		}
-		opts = append(opts, more...)
+		for _, e := range exports {
+			if err := s.leaseImage(ctx, e.manifest); err != nil {
+				return fmt.Errorf("save %s: %w", ref, err)
+			}
+			opts = append(opts, archive.WithManifest(e.manifest, e.names...))
+		}
 	}
 
 	if err := archive.Export(ctx, s.client.ContentStore(), w, opts...); err != nil {
@@ -41,13 +47,19 @@ func (s *Store) Save(ctx context.Context, refs []string, w io.Writer) error {
 	return nil
 }
 
-// exportOpts returns the manifests and names to export for one reference.
-func exportOpts(recs []record, all []image.Image, ref string) ([]archive.ExportOpt, error) {
+// export is one manifest in a saved archive.
+type export struct {
+	manifest ocispec.Descriptor
+	names    []string
+}
+
+// exportsOf returns the manifests and names to export for one reference.
+func exportsOf(recs []record, all []image.Image, ref string) ([]export, error) {
 	if names := image.Tags(all, ref); len(names) > 0 {
-		var out []archive.ExportOpt
+		var out []export
 		for _, rec := range recs {
 			if _, ok := names[image.Familiar(rec.Name)]; ok {
-				out = append(out, archive.WithManifest(bare(rec.Target), rec.Name))
+				out = append(out, export{manifest: bare(rec.Target), names: []string{rec.Name}})
 			}
 		}
 		return out, nil
@@ -63,9 +75,9 @@ func exportOpts(recs []record, all []image.Image, ref string) ([]archive.ExportO
 		switch {
 		case rec.id != img.ID:
 		case byID || err != nil || strings.Contains(ref, "@"):
-			return []archive.ExportOpt{archive.WithManifest(bare(rec.Target))}, nil
+			return []export{{manifest: bare(rec.Target)}}, nil
 		case rec.Name == reference.TagNameOnly(named).String():
-			return []archive.ExportOpt{archive.WithManifest(bare(rec.Target), rec.Name)}, nil
+			return []export{{manifest: bare(rec.Target), names: []string{rec.Name}}}, nil
 		}
 	}
 	return nil, image.NotFound(ref)

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http/httptest"
 	"runtime"
 	"slices"
@@ -441,4 +442,26 @@ func TestLoadSeveralPlatforms(t *testing.T) {
 	}
 	delete(both.ByDigest, blobs(t, absent).Manifest.Digest)
 	load("", foreign, false)
+}
+
+func TestSaveOutlastsARemoval(t *testing.T) {
+	r := newHost(t).start(t)
+	ctx := t.Context()
+	if _, err := r.Load(ctx, saved(t, tiny(t, runtime.GOARCH, []string{"a:1"}, "one")), "", new(lines)); err != nil {
+		t.Fatal(err)
+	}
+
+	archive, w := io.Pipe()
+	defer archive.Close()
+	go func() { w.CloseWithError(r.Save(ctx, []string{"a:1"}, w)) }()
+	if _, err := archive.Read(make([]byte, 1)); err != nil {
+		t.Fatal(err)
+	}
+
+	if _, err := r.RemoveImage(ctx, "a:1", false, noUsers); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := io.ReadAll(archive); err != nil {
+		t.Errorf("the removal has broken the save: %v", err)
+	}
 }
