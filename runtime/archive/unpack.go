@@ -257,7 +257,10 @@ func (u *unpacker) clear(pl place, h *tar.Header) (found, error) {
 // removeAll removes a file or directory tree. It fails at mount points.
 func removeAll(pl place) error {
 	err := unix.Unlinkat(pl.dir, pl.base, 0)
-	if err == nil || errors.Is(err, unix.ENOENT) || !errors.Is(err, unix.EISDIR) {
+	if errors.Is(err, unix.ENOENT) {
+		return nil
+	}
+	if !errors.Is(err, unix.EISDIR) {
 		return err
 	}
 

@@ -33,7 +33,7 @@ func allCapabilities() []string {
 }
 
 // capabilities applies --cap-add and --cap-drop to docker's default set. Names are case-insensitive, and CAP_ is
-// optional.
+// optional. A capability in both lists is dropped, which is the safer reading; docker adds it.
 func capabilities(h *mobycontainer.HostConfig) ([]string, error) {
 	if h.Privileged {
 		return allCapabilities(), nil
