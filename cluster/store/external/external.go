@@ -58,6 +58,9 @@ func Parse(address string, options map[string]string) (Spec, error) {
 
 	s := Spec{Scheme: scheme}
 	authority, path, _ := strings.Cut(rest, "/")
+	if strings.Contains(path, "@") { // the errors below would show parts of the password
+		return Spec{}, invalid("%q: write a / in the user name or password as %%2F", redact(address))
+	}
 	if i := strings.LastIndex(authority, "@"); i >= 0 {
 		var err error
 		if s.User, s.Password, err = userOf(authority[:i]); err != nil {

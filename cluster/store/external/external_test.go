@@ -65,8 +65,10 @@ func TestPasswordStays(t *testing.T) {
 	if err != nil || s.User != "me" || s.Password != "s@c" || strings.Contains(s.String(), "s@c") {
 		t.Errorf("%q, %q, %s, %v", s.User, s.Password, s, err)
 	}
-	if _, err := Parse("redis://me:secret@h", nil); !errdefs.IsInvalidArgument(err) || strings.Contains(err.Error(), "secret") {
-		t.Errorf("the error shows it: %v", err)
+	for _, address := range []string{"redis://me:secret@h", "etcd://me:secret/x@h", "etcd://me:1/secret@h"} {
+		if _, err := Parse(address, nil); !errdefs.IsInvalidArgument(err) || strings.Contains(err.Error(), "secret") {
+			t.Errorf("the error shows it: %v", err)
+		}
 	}
 }
 
