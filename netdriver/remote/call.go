@@ -117,7 +117,7 @@ func (p *plugin) call(ctx context.Context, limit time.Duration, kind, method str
 
 		p.log.Warn("the plugin is unreachable, retrying", "method", kind+"."+method, "wait", delay, "err", transportErr.err)
 		if !wait.Sleep(bound, delay) {
-			return ctx.Err()
+			return bound.Err()
 		}
 	}
 }

@@ -160,6 +160,7 @@ func (a *Allocator) RequestAddress(ctx context.Context, pool string, asked netip
 	case err != nil || p.Addr().Is4In6():
 		err = fmt.Errorf("%q is not an address with a prefix length", printable(answer.Address))
 	case asked.IsValid() && p.Addr() != asked:
+		_ = a.ReleaseAddress(ctx, pool, p.Addr()) // the wrong answer is the error to report
 		err = fmt.Errorf("it gave %s where %s was asked for", p.Addr(), asked)
 	default:
 		return p, nil
