@@ -86,7 +86,7 @@ func (l *Lifecycle) remove(e *entry) error {
 		if err := l.storage.detach(e); err != nil {
 			return err
 		}
-		// above all, a mount must not arrive during the removal
+		// A hung mount of the volume must not complete during the removal.
 		if err := l.guard.Check(l.storage.Path(e.Name)); err != nil {
 			return fmt.Errorf("remove %s: %w", e.Name, err)
 		}

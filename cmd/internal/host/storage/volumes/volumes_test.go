@@ -266,3 +266,16 @@ func TestRemoveFails(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestAmendDoesNotReviveARemovedVolume(t *testing.T) {
+	v := open(t, t.TempDir())
+	var creation undo.Steps
+	must(t, v.Lifecycle.Take(user("c1", false, "data"), &creation))
+	e := v.table.find("data")
+	creation.Run(t.Context())
+	must(t, v.Commands.VolumeRemove(t.Context(), "data", true))
+
+	if err := v.table.amend(e, func(r *volume.Volume) { r.MovedTo = "b" }); !errdefs.IsConflict(err) {
+		t.Errorf("amend gives %v, want a conflict", err)
+	}
+}
