@@ -22,7 +22,13 @@ import (
 type (
 	networkAPI struct {
 		*networks.Networks
+		*networks.Reader
 		*endpoints.Endpoints // connect and disconnect
+	}
+
+	backupNetworks struct {
+		*networks.Reader
+		*networks.Global
 	}
 
 	systemAPI struct {
@@ -66,7 +72,8 @@ type (
 
 	doctorHost struct {
 		*engine.Inspector
-		*networks.Networks
+		*networks.Reader
+		*networks.Plugins
 		*endpointsync.Replicator // the endpoints' records
 	}
 
@@ -77,12 +84,12 @@ type (
 
 	clusterView struct {
 		*members.Members
-		*networks.Networks
+		*networks.Reader
 		*quorum.Quorum
 	}
 )
 
-func viewOf(h *host.Host) clusterView { return clusterView{h.Members, h.Networks, h.Quorum} }
+func viewOf(h *host.Host) clusterView { return clusterView{h.Members, h.Networks.Reader, h.Quorum} }
 
 func containersOf(h *host.Host) containersWithEvents {
 	e := h.Engine
@@ -97,7 +104,7 @@ func apiOf(h *host.Host, doctor *survey.Survey, proxy *remote.Proxy, log *slog.L
 		Container: containerAPI{e.Creator, e.Lifecycle, e.Editor, e.Inspector, e.Attacher, e.Logs},
 		Exec:      e.Execs,
 		Files:     e.Filesystems,
-		Network:   networkAPI{h.Networks, h.Endpoints},
+		Network:   networkAPI{h.Networks, h.Networks.Reader, h.Endpoints},
 		System:    systemAPI{h.System, h.Members, h.Events},
 		Cluster:   h.Members,
 		Remote:    proxy,

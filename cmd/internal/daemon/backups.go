@@ -25,7 +25,7 @@ func (d *daemon) newBackups() *backup.Backups {
 			Kinds:    storedKinds(nil, nil),
 			Views:    &transfer.ViewLoader{Cluster: d.cluster.View, Store: st, Nodes: d.host.Members},
 			Keyring:  d.cluster.Secrets,
-			Networks: d.host.Networks,
+			Networks: backupNetworks{d.host.Networks.Reader, d.host.Networks.Global},
 			Services: d.services,
 			Peers:    d.cluster.Peers,
 			Verdicts: d.verdicts,

@@ -91,7 +91,7 @@ func (d *daemon) build(ctx context.Context) error {
 	d.oneOffs = d.newOneOffs()
 	d.stacks = d.newStacks()
 	d.survey = survey.New(d.log.With("component", "doctor"), fw, d.cluster.View, d.cluster.Peers, d.host.Tunnel,
-		doctorHost{d.host.Engine.Inspector, d.host.Networks, d.cluster.Endpoints}, d.reporter())
+		doctorHost{d.host.Engine.Inspector, d.host.Networks.Reader, d.host.Networks.Plugins, d.cluster.Endpoints}, d.reporter())
 	d.survey.SetTrial(d.newTrial(rt))
 	d.survey.SetEdge(doctorEdge{d.edge, d.edgeStatus()})
 

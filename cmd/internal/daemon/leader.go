@@ -43,9 +43,9 @@ func runLeaderLoops(
 		CanStartFirst: func() bool { return cl.View.Require(node.FeatureStartFirst, "") == nil },
 		NodesChanged:  nodesChanged,
 		Workers:       func() []string { return workers(cl) },
-		OffIngress:    h.Networks.OffIngress,
+		OffIngress:    h.Networks.Routes.OffIngress,
 		Addresses:     h.Leases,
-		Edge:          h.Networks,
+		Edge:          h.Networks.Global,
 	}
 	services := control.New(control.Config{Log: runner.Log, Store: cl.LocalStore.Store(), Cluster: viewOf(h)})
 

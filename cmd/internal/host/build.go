@@ -109,7 +109,7 @@ func (h *Host) buildNetworks() {
 	h.Ports = ports.New(ports.Config{
 		Catalog:   h.Catalog,
 		Allocator: cfg.Ports,
-		IsPlugin:  h.Networks.IsPlugin,
+		IsPlugin:  h.Networks.Drivers.IsPlugin,
 		Relayed:   cfg.Relayed,
 	})
 
@@ -122,7 +122,7 @@ func (h *Host) buildNetworks() {
 		Catalog:        h.Catalog,
 		Containers:     h.Containers,
 		Directory:      h.Directory,
-		Networks:       h.Networks,
+		Networks:       h.Networks.Reader,
 		Cluster:        cfg.View,
 		Records:        cfg.Records,
 		Resolver:       cfg.Resolver,
@@ -154,7 +154,7 @@ func (h *Host) buildEndpoints() {
 		Records:     cfg.Records,
 		Names:       h.Names,
 		Changed:     h.Departures.Changed,
-		RecordKeyOf: h.Networks.RecordKeyOf,
+		RecordKeyOf: h.Networks.Reader.RecordKeyOf,
 		InConflict:  h.Leases.InConflict,
 	})
 
@@ -211,6 +211,12 @@ func (h *Host) buildEndpoints() {
 	})
 }
 
+// repairNetworks implements repair.Networks.
+type repairNetworks struct {
+	*networks.Drivers
+	*networks.Attachments
+}
+
 // buildUpkeep builds what follows the cluster and the kernel.
 func (h *Host) buildUpkeep() {
 	cfg := &h.cfg
@@ -220,7 +226,7 @@ func (h *Host) buildUpkeep() {
 		Log:         h.log("datapath"),
 		Witness:     cfg.Witness,
 		Catalog:     h.Catalog,
-		Networks:    h.Networks,
+		Networks:    h.Networks.Attachments,
 		Names:       h.Names,
 		Departures:  h.Departures,
 		Backends:    h.Backends,
@@ -239,7 +245,7 @@ func (h *Host) buildUpkeep() {
 		Log:               h.log("repair"),
 		Catalog:           h.Catalog,
 		Containers:        h.Containers,
-		Networks:          h.Networks,
+		Networks:          repairNetworks{h.Networks.Drivers, h.Networks.Attachments},
 		Firewall:          cfg.Firewall,
 		Overlay:           cfg.Overlay,
 		Balancer:          cfg.Balancer,
@@ -306,7 +312,7 @@ func (h *Host) buildCommands() {
 
 		CheckCopies: cfg.CheckCopies,
 
-		Disown:     func() error { return errors.Join(cfg.Volumes.Disown(), h.Networks.Disown()) },
+		Disown:     func() error { return errors.Join(cfg.Volumes.Disown(), h.Networks.Plugins.Disown()) },
 		SetLeaving: func(ctx context.Context, on bool) { cfg.Announcer.SetLeaving(ctx, on) },
 		EndProxy:   func(ctx context.Context) (func(), error) { return h.Edge.Suspend(ctx) },
 	})

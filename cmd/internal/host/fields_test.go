@@ -35,7 +35,7 @@ func TestEveryFieldOfNetworks(t *testing.T) {
 			return fields.Outcome{Err: err}
 		}
 
-		n, err := ns.NetworkInspect(t.Context(), r.ID, "", false)
+		n, err := ns.Reader.NetworkInspect(t.Context(), r.ID, "", false)
 		n.ID, n.Created = "", time.Time{}
 		return fields.Outcome{Err: err, Effect: n.Network}
 	})

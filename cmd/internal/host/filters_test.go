@@ -45,7 +45,7 @@ func TestNamesAreFilteredByPatterns(t *testing.T) {
 			continue // networks have no slash
 		}
 
-		nets, err := h.Networks.NetworkList(t.Context(), f)
+		nets, err := h.Networks.Reader.NetworkList(t.Context(), f)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -67,7 +67,8 @@ func TestFiltersThatCannotBeRead(t *testing.T) {
 	if _, err := h.Networks.NetworkPrune(t.Context(), api.Filters{"until": {"yesterday": true}}); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("prune until yesterday: %v", err)
 	}
-	if _, err := h.Networks.NetworkList(t.Context(), api.Filters{"dangling": {"perhaps": true}}); !errdefs.IsInvalidArgument(err) {
+	notBool := api.Filters{"dangling": {"perhaps": true}}
+	if _, err := h.Networks.Reader.NetworkList(t.Context(), notBool); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("list perhaps dangling: %v", err)
 	}
 }

@@ -122,8 +122,8 @@ func (h *Host) Restore(ctx context.Context) error {
 
 	h.Networks.Restored()
 	h.Engine.Lifecycle.StartAtBoot()
-	h.background.Loop(h.Networks.RunPlugins)
-	h.background.Loop(h.Networks.RemoveOrphans)
+	h.background.Loop(h.Networks.Plugins.Run)
+	h.background.Loop(h.Networks.PerHost.RemoveOrphans)
 	h.background.Loop(h.Ingress.Run)
 	h.Edge.Restored()
 	return nil
@@ -131,7 +131,7 @@ func (h *Host) Restore(ctx context.Context) error {
 
 // load reads the stored networks, services, containers and volumes.
 func (h *Host) load(ctx context.Context) error {
-	if err := h.Networks.Load(); err != nil {
+	if err := h.Networks.Local.Load(); err != nil {
 		return err
 	}
 
@@ -155,10 +155,10 @@ func (h *Host) load(ctx context.Context) error {
 
 // sweep removes what a crash between creating something and recording it has left.
 func (h *Host) sweep(ctx context.Context) error {
-	h.Networks.SweepEndpoints(ctx) // while their sandboxes exist
+	h.Networks.Attachments.SweepEndpoints(ctx) // while their sandboxes exist
 	h.Engine.Restorer.Sweep(ctx)
 	h.Endpoints.SweepSandboxes()
-	h.Networks.Sweep(ctx)
+	h.Networks.Attachments.Sweep(ctx)
 	if err := h.cfg.Firewall.Sync(ctx); err != nil {
 		return fmt.Errorf("write the firewall's rules: %w", err)
 	}
@@ -187,7 +187,7 @@ func (h *Host) MembersChanged() {
 	h.Admission.MembersChanged()
 	h.Members.Changed()
 	h.Ingress.Wake()
-	h.Networks.MembersChanged()
+	h.Networks.Plugins.MembersChanged()
 	h.Edge.MembersChanged()
 
 	life := h.background.Context()

@@ -31,7 +31,7 @@ func (l leaseHost) AtRest() (holders []state.Container, busy map[string]bool) {
 }
 
 // KeepNetworks adds the networks that this host created in a partition to the cluster.
-func (l leaseHost) KeepNetworks(ctx context.Context) error { return l.h.Networks.MergeOwn(ctx) }
+func (l leaseHost) KeepNetworks(ctx context.Context) error { return l.h.Networks.Global.MergeOwn(ctx) }
 
 // Hide withdraws endpoints' records from the other hosts.
 func (l leaseHost) Hide(ctx context.Context, endpoints []string) {

@@ -134,7 +134,7 @@ func NewCluster(t *testing.T, n int) (hosts []*Host, network string) {
 	ov := &catalog.Network{
 		ID: state.NewID(), Name: "ov", Driver: netdriver.TypeOverlay, Scope: catalog.ScopeGlobal, Subnets: Subnet(t, "10.0.0.0/26"),
 	}
-	if err := hosts[0].Networks.CreateGlobal(t.Context(), ov); err != nil {
+	if err := hosts[0].Networks.Global.Create(t.Context(), ov); err != nil {
 		t.Fatal(err)
 	}
 	return hosts, ov.ID

@@ -117,7 +117,7 @@ type Config struct {
 	Repairer   *repair.Repairer
 	Dropped    *rejoin.Record
 
-	Disown func() error // see the methods of volumes.Volumes and networks.Networks
+	Disown func() error // see the methods of volumes.Volumes and networks.Plugins
 	// CheckCopies returns an error if the cluster needs the copies of volumes that this host keeps. It is nil on a witness.
 	CheckCopies func(context.Context) error
 

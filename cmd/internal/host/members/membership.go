@@ -43,7 +43,7 @@ func (ms *Members) ClusterInit(ctx context.Context, req api.ClusterInitRequest) 
 		return r, ms.cfg.Membership.Init(ctx, o)
 	}
 
-	forget, err := ms.cfg.Networks.SetPools(ctx, req.AddrPools, req.AddrPoolBits)
+	forget, err := ms.cfg.Networks.Subnets.SetPools(ctx, req.AddrPools, req.AddrPoolBits)
 	if err != nil {
 		return r, err
 	}

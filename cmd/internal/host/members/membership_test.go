@@ -142,7 +142,10 @@ func TestLastOneLeaves(t *testing.T) {
 	}
 
 	for _, name := range []string{"ov2", "ov1"} {
-		if err := h.Networks.CreateGlobal(t.Context(), &catalog.Network{ID: state.NewID(), Name: name, Driver: "overlay", Scope: catalog.ScopeGlobal, Created: time.Now()}); err != nil {
+		n := &catalog.Network{
+			ID: state.NewID(), Name: name, Driver: "overlay", Scope: catalog.ScopeGlobal, Created: time.Now(),
+		}
+		if err := h.Networks.Global.Create(t.Context(), n); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -16,12 +16,13 @@ func (ms *Members) entryWarnings(ctx context.Context) (out []string) {
 		return out
 	}
 
-	overlaps, _ := ms.cfg.Networks.Overlaps(ctx, (*catalog.Network).Global) // the host is a member either way, and doctor tells too
+	// The host is a member either way, and doctor tells too.
+	overlaps, _ := ms.cfg.Networks.Routes.Overlaps(ctx, (*catalog.Network).Global)
 	for _, o := range overlaps {
 		out = append(out, o.String())
 	}
-	out = append(out, ms.cfg.Networks.ProviderWarnings(ctx)...)
-	if s := ms.cfg.Networks.TransitOverlap(ctx); s != "" {
+	out = append(out, ms.cfg.Networks.Routes.ProviderWarnings(ctx)...)
+	if s := ms.cfg.Networks.Routes.TransitOverlap(ctx); s != "" {
 		out = append(out, s)
 	}
 	return out

@@ -22,7 +22,7 @@ func TestJoinTellsOfOverlaps(t *testing.T) {
 	})
 	for _, name := range []string{"ov", catalog.IngressName} {
 		n := &catalog.Network{ID: state.NewID(), Name: name, Driver: "overlay", Scope: catalog.ScopeGlobal, Ingress: name == catalog.IngressName}
-		if err := h.Networks.CreateGlobal(t.Context(), n); err != nil {
+		if err := h.Networks.Global.Create(t.Context(), n); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -88,7 +88,7 @@ func (sys *System) Info(ctx context.Context) (system.Info, error) {
 		return i, err
 	}
 
-	i.Warnings = append(i.Warnings, sys.cfg.Networks.PluginWarnings(ctx)...)
+	i.Warnings = append(i.Warnings, sys.cfg.Networks.Plugins.PluginWarnings(ctx)...)
 	sys.addDevices(&i)
 	for _, w := range slices.Backward(oci.MissingControllers(sys.cfg.Host)) {
 		i.Warnings = slices.Insert(i.Warnings, 0, "WARNING: "+w)
@@ -132,7 +132,7 @@ func (sys *System) Problems(ctx context.Context) ([]string, error) {
 
 	ctx, cancel := context.WithTimeout(ctx, pluginGlance)
 	defer cancel()
-	return append(i.Warnings, sys.cfg.Networks.PluginWarnings(ctx)...), nil
+	return append(i.Warnings, sys.cfg.Networks.Plugins.PluginWarnings(ctx)...), nil
 }
 
 func (sys *System) describe(ctx context.Context) (system.Info, error) {
@@ -163,10 +163,12 @@ func (sys *System) describe(ctx context.Context) (system.Info, error) {
 		return system.Info{}, err
 	}
 	i.Images = len(images)
-	i.Plugins = system.PluginsInfo{Volume: []string{"local"}, Network: cfg.Networks.DriverTypes(ctx), Log: container.LogDrivers()}
+	drivers := cfg.Networks.Reader.DriverTypes(ctx)
+	i.Plugins = system.PluginsInfo{Volume: []string{"local"}, Network: drivers, Log: container.LogDrivers()}
 	i.Warnings = slices.Concat(
-		cfg.Repairer.Warnings(), cfg.Ingress.Warnings(), cfg.ProxyWarnings(), cfg.Networks.Warnings(), cfg.Volumes.Warnings(),
-		cfg.Networks.OverlapWarnings(ctx), cfg.Members.Warnings(ctx),
+		cfg.Repairer.Warnings(), cfg.Ingress.Warnings(), cfg.ProxyWarnings(),
+		cfg.Networks.Plugins.PendingWarnings(), cfg.Volumes.Warnings(),
+		cfg.Networks.Routes.OverlapWarnings(ctx), cfg.Members.Warnings(ctx),
 	)
 
 	addKernel(&i, cfg.Host)

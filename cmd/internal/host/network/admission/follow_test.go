@@ -220,7 +220,7 @@ func TestClosingANetwork(t *testing.T) {
 		p, ctx := newPair(t), t.Context()
 		closed, open := api.NetworkUpdateRequest{Workers: new(false)}, api.NetworkUpdateRequest{Workers: new(true)}
 		shown := func() int {
-			n, err := p.manager.Networks.NetworkInspect(ctx, "ov", "", false)
+			n, err := p.manager.Networks.Reader.NetworkInspect(ctx, "ov", "", false)
 			p.must(err)
 			return len(n.Containers)
 		}

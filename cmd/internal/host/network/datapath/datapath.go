@@ -48,7 +48,7 @@ type Config struct {
 	Witness bool // a witness has no data path
 
 	Catalog    *catalog.Catalog
-	Networks   *networks.Networks
+	Networks   *networks.Attachments
 	Names      *discovery.Names
 	Departures *departures.Watcher
 	Backends   *backends.Backends

@@ -35,7 +35,8 @@ func TestOneNetworkStuck(t *testing.T) {
 	o := &stuckOverlay{}
 	h.Reconfigure(t, func(cfg *host.Config) { cfg.Overlay = o })
 	other := &catalog.Network{ID: "other", Driver: netdriver.TypeOverlay, Scope: catalog.ScopeGlobal}
-	if err := h.Networks.Join(t.Context(), other, &state.Endpoint{ID: "e1"}, netdriver.Sandbox{}, nil); err != nil {
+	ep := &state.Endpoint{ID: "e1"}
+	if err := h.Networks.Attachments.Join(t.Context(), other, ep, netdriver.Sandbox{}, nil); err != nil {
 		t.Fatal(err)
 	}
 	o.peers = 0

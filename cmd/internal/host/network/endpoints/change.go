@@ -175,16 +175,17 @@ func (r *change) moveGateway(ctx context.Context, plans []endpointPlan) error {
 
 	r.save()
 	for _, i := range changed {
-		n := r.e.cfg.Networks.Of(ctx, was[i])
+		n := r.e.cfg.Networks.Reader.NetworkOf(ctx, was[i])
 		r.undo.Add(func(ctx context.Context) {
-			if err := r.e.cfg.Networks.Join(ctx, n, &was[i], r.sb, nil); err != nil {
+			if err := r.e.cfg.Networks.Attachments.Join(ctx, n, &was[i], r.sb, nil); err != nil {
 				r.e.cfg.Log.Error("revert a change of the gateway", "container", r.c.ID, "network", n.Name, "err", err)
 			}
 		})
 		if n.CNI() && slices.ContainsFunc(r.gone, func(ep state.Endpoint) bool { return ep.ID == was[i].ID }) {
 			continue // a CNI endpoint's ports are removed only together with the endpoint
 		}
-		if err := errors.Join(failpoint.Step("lead"), r.e.cfg.Networks.Join(ctx, n, &r.now[i], r.sb, nil)); err != nil {
+		err := errors.Join(failpoint.Step("lead"), r.e.cfg.Networks.Attachments.Join(ctx, n, &r.now[i], r.sb, nil))
+		if err != nil {
 			return fmt.Errorf("change the gateway to network %s: %w", n.Name, err)
 		}
 	}
@@ -223,7 +224,7 @@ func (r *change) finish(ctx context.Context) {
 	failpoint.Reach("reshape-told")
 
 	for _, ep := range r.fresh {
-		e.cfg.Networks.EndpointEvent(e.cfg.Networks.Of(ctx, ep), events.ActionConnect, c.ID)
+		e.cfg.Networks.Events.PublishEndpoint(e.cfg.Networks.Reader.NetworkOf(ctx, ep), events.ActionConnect, c.ID)
 	}
 
 	if !e.cfg.Names.NeedsResolver(&r.spec, after) {
@@ -231,7 +232,7 @@ func (r *change) finish(ctx context.Context) {
 	}
 
 	for _, ep := range r.gone {
-		e.cfg.Networks.Leave(ctx, e.cfg.Networks.Of(ctx, ep), ep)
+		e.cfg.Networks.Attachments.Leave(ctx, e.cfg.Networks.Reader.NetworkOf(ctx, ep), ep)
 	}
 
 	failpoint.Reach("reshape-left")
@@ -254,9 +255,9 @@ func (r *change) finish(ctx context.Context) {
 	}
 
 	for _, ep := range r.gone {
-		n := e.cfg.Networks.Of(ctx, ep)
-		e.cfg.Networks.ReleaseAddresses(ctx, n, &ep)
-		e.cfg.Networks.EndpointEvent(n, events.ActionDisconnect, c.ID)
+		n := e.cfg.Networks.Reader.NetworkOf(ctx, ep)
+		e.cfg.Networks.Addresses.ReleaseAll(ctx, n, &ep)
+		e.cfg.Networks.Events.PublishEndpoint(n, events.ActionDisconnect, c.ID)
 	}
 }
 

@@ -224,7 +224,7 @@ func (e *Endpoints) NetworkDisconnect(ctx context.Context, ref string, req netwo
 		return err
 	}
 	if !running && nerr == nil {
-		e.cfg.Networks.EndpointEvent(n, events.ActionDisconnect, c.ID)
+		e.cfg.Networks.Events.PublishEndpoint(n, events.ActionDisconnect, c.ID)
 	}
 	return nil
 }
@@ -258,7 +258,7 @@ func (e *Endpoints) disconnectGone(ctx context.Context, n *catalog.Network, ref 
 	}
 
 	e.cfg.Announcer.Publish(ctx, nil, stale)
-	e.cfg.Networks.EndpointEvent(n, events.ActionDisconnect, ref)
+	e.cfg.Networks.Events.PublishEndpoint(n, events.ActionDisconnect, ref)
 	return nil
 }
 

@@ -38,7 +38,7 @@ func (e *Endpoints) create(ctx context.Context, spec *container.Spec, sb netdriv
 		return ep, err
 	}
 	failpoint.Reach("joined")
-	e.cfg.Networks.EndpointEvent(p.network, events.ActionConnect, spec.ID)
+	e.cfg.Networks.Events.PublishEndpoint(p.network, events.ActionConnect, spec.ID)
 	return ep, nil
 }
 
@@ -79,7 +79,7 @@ func (e *Endpoints) allocate(ctx context.Context, spec *container.Spec, p endpoi
 
 	if p.set != nil && len(p.set.MacAddress) > 0 {
 		ep.MAC = net.HardwareAddr(p.set.MacAddress).String()
-	} else if err := e.cfg.Networks.ChooseMAC(ctx, n, &ep); err != nil {
+	} else if err := e.cfg.Networks.Addresses.ChooseMAC(ctx, n, &ep); err != nil {
 		return ep, err
 	}
 
@@ -100,7 +100,7 @@ func (e *Endpoints) allocate(ctx context.Context, spec *container.Spec, p endpoi
 	failpoint.Reach("address-taken")
 	chosen := ep.MAC
 	// Some drivers give all endpoints the same MAC, which must not be claimed as unique.
-	if err := e.cfg.Networks.FixMAC(n, &ep, p.set); err != nil || ep.MAC != chosen {
+	if err := e.cfg.Networks.Drivers.FixMAC(n, &ep, p.set); err != nil || ep.MAC != chosen {
 		return ep, err
 	}
 
@@ -119,13 +119,13 @@ func (e *Endpoints) allocateAddress(
 	n := p.network
 	asked := container.StaticAddress(p.set, pool.Is6())
 	user := leases.UserOf(spec, ep.ID, asked.IsValid() && n.IPAM == "")
-	addr, err := e.cfg.Networks.TakeAddress(ctx, n, pool, asked, user, ep.MAC)
+	addr, err := e.cfg.Networks.Addresses.Take(ctx, n, pool, asked, user, ep.MAC)
 	if err != nil {
 		return exitcode.NotCommand(err)
 	}
 
 	id := ep.ID
-	u.Add(func(ctx context.Context) { e.cfg.Networks.ReleaseAddress(ctx, n, addr.Addr(), id) })
+	u.Add(func(ctx context.Context) { e.cfg.Networks.Addresses.Release(ctx, n, addr.Addr(), id) })
 
 	var gateway netip.Addr
 	if s, ok := pool.Holding(addr.Addr()); ok && p.hasGateway() {
@@ -142,7 +142,7 @@ func (e *Endpoints) allocateAddress(
 
 // join creates an endpoint in the kernel.
 func (e *Endpoints) join(ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox, u *undo.Steps) error {
-	if err := errors.Join(failpoint.Step("join"), e.cfg.Networks.Join(ctx, n, ep, sb, u)); err != nil {
+	if err := errors.Join(failpoint.Step("join"), e.cfg.Networks.Attachments.Join(ctx, n, ep, sb, u)); err != nil {
 		return fmt.Errorf("join network %s: %w", n.Name, exitcode.NotCommand(err))
 	}
 	return nil

@@ -64,7 +64,8 @@ func (e *Endpoints) setAnswers(ctx context.Context, c *inventory.Container, port
 	}
 
 	ep.Answers = ports
-	if err := e.join(ctx, e.cfg.Networks.Of(ctx, ep), &ep, netdriver.Sandbox{ID: c.ID, Path: st.SandboxPath}, nil); err != nil {
+	sb := netdriver.Sandbox{ID: c.ID, Path: st.SandboxPath}
+	if err := e.join(ctx, e.cfg.Networks.Reader.NetworkOf(ctx, ep), &ep, sb, nil); err != nil {
 		return err
 	}
 	c.Update(func(s *state.Status) { s.Endpoints[i] = ep })

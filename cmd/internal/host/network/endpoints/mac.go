@@ -120,7 +120,7 @@ func withUserMAC(spec *container.Spec, fresh []state.Endpoint) []state.Endpoint 
 // that at least one of the hosts sees the other's.
 func (e *Endpoints) recheckMACs(ctx context.Context, endpoints []state.Endpoint) error {
 	for _, ep := range endpoints {
-		n := e.cfg.Networks.Of(ctx, ep)
+		n := e.cfg.Networks.Reader.NetworkOf(ctx, ep)
 		if holder := e.remoteHolder(n, ep); holder != "" {
 			return macInUse(n, ep, holder)
 		}

@@ -70,7 +70,7 @@ func (e *Endpoints) plan(ctx context.Context, spec *container.Spec, have []state
 		return !p.network.Internal && p.network.Has(true) && !p.network.OutboundIPv6
 	})
 	if needsGatewayBridge(out) {
-		gw, err := e.cfg.Networks.GatewayBridge(ctx, all, wantsIPv6)
+		gw, err := e.cfg.Networks.Local.GatewayBridge(ctx, all, wantsIPv6)
 		if err != nil {
 			return nil, err
 		}
@@ -96,7 +96,7 @@ func (e *Endpoints) plan(ctx context.Context, spec *container.Spec, have []state
 
 // addOutboundIPv6 gives a container on IPv4 networks outbound IPv6 if the host has only IPv6.
 func (e *Endpoints) addOutboundIPv6(plans []endpointPlan, all []*catalog.Network) error {
-	needed := e.cfg.Networks.IPv6Only()
+	needed := e.cfg.Networks.Routes.IPv6Only()
 	for i := range plans {
 		p := &plans[i]
 		if !needed { // the host may have lacked IPv4 only for a while
@@ -104,7 +104,7 @@ func (e *Endpoints) addOutboundIPv6(plans []endpointPlan, all []*catalog.Network
 			continue
 		}
 
-		n, err := e.cfg.Networks.WithOutboundIPv6(p.network, all)
+		n, err := e.cfg.Networks.Local.WithOutboundIPv6(p.network, all)
 		if err != nil {
 			return err
 		}
@@ -125,7 +125,7 @@ func (e *Endpoints) requested(
 		if err != nil {
 			return nil, err
 		}
-		if n, err = e.cfg.Networks.Instance(ctx, n); err != nil {
+		if n, err = e.cfg.Networks.PerHost.Instance(ctx, n); err != nil {
 			return nil, err
 		}
 
@@ -140,7 +140,8 @@ func (e *Endpoints) requested(
 			return nil, apierror.Invalid("container cannot be connected to %s network together with others", n.Name)
 		}
 
-		p := endpointPlan{network: n, key: key, set: spec.Networks[key], byPlugin: e.cfg.Networks.IsPlugin(n.Driver)}
+		byPlugin := e.cfg.Networks.Drivers.IsPlugin(n.Driver)
+		p := endpointPlan{network: n, key: key, set: spec.Networks[key], byPlugin: byPlugin}
 		for i := range have {
 			if have[i].NetworkID == n.ID && have[i].Key != "" {
 				p.have = &have[i]

@@ -24,16 +24,16 @@ func (e *Endpoints) Restore(ctx context.Context, c *inventory.Container, task *c
 	now, changing, byPlugin := slices.Clone(st.Endpoints), inChange(c), false
 	for i := range now {
 		ep := &now[i]
-		n := e.cfg.Networks.Of(ctx, *ep)
-		byPlugin = byPlugin || n.CNI() || e.cfg.Networks.IsPlugin(n.Driver)
+		n := e.cfg.Networks.Reader.NetworkOf(ctx, *ep)
+		byPlugin = byPlugin || n.CNI() || e.cfg.Networks.Drivers.IsPlugin(n.Driver)
 		if !n.Global() && !n.CNI() {
 			e.cfg.Leases.Hold(n, *ep)
 		}
 		errs = append(errs, e.cfg.Ports.Restore(spec.Name, ep))
 		if changing {
-			errs = append(errs, e.cfg.Networks.Join(ctx, n, ep, sb, nil))
+			errs = append(errs, e.cfg.Networks.Attachments.Join(ctx, n, ep, sb, nil))
 		} else {
-			errs = append(errs, e.cfg.Networks.Rejoin(ctx, n, ep, sb))
+			errs = append(errs, e.cfg.Networks.Attachments.Rejoin(ctx, n, ep, sb))
 		}
 	}
 

@@ -36,15 +36,15 @@ func (e *Endpoints) Teardown(ctx context.Context, c *inventory.Container) (left 
 	}
 
 	for _, ep := range status.Endpoints {
-		n := e.cfg.Networks.Of(ctx, ep)
-		e.cfg.Networks.Leave(ctx, n, ep)
+		n := e.cfg.Networks.Reader.NetworkOf(ctx, ep)
+		e.cfg.Networks.Attachments.Leave(ctx, n, ep)
 		failpoint.Reach("leave-unplugged")
 		if n.Global() && n.IPAM == "" {
 			left = append(left, ep)
 		} else {
-			e.cfg.Networks.ReleaseAddresses(ctx, n, &ep)
+			e.cfg.Networks.Addresses.ReleaseAll(ctx, n, &ep)
 		}
-		e.cfg.Networks.EndpointEvent(n, events.ActionDisconnect, c.ID)
+		e.cfg.Networks.Events.PublishEndpoint(n, events.ActionDisconnect, c.ID)
 	}
 
 	e.cfg.Ports.Release(spec.Name)
@@ -68,7 +68,7 @@ func (e *Endpoints) Teardown(ctx context.Context, c *inventory.Container) (left 
 // second time, when another host may have them.
 func (e *Endpoints) Release(ctx context.Context, left []state.Endpoint) {
 	for _, ep := range left {
-		e.cfg.Networks.ReleaseAddresses(ctx, e.cfg.Networks.Of(ctx, ep), &ep)
+		e.cfg.Networks.Addresses.ReleaseAll(ctx, e.cfg.Networks.Reader.NetworkOf(ctx, ep), &ep)
 		failpoint.Reach("leave-freed")
 	}
 }

@@ -10,7 +10,7 @@ import (
 // keepApart takes this host off the network, or keeps it off, if an address there would hide a part of its own LAN. It reports
 // whether that is so. Such a host serves the ports from its own tasks alone. in.mu must be held.
 func (in *Ingress) keepApart(ctx context.Context, n *catalog.Network) (apart bool, err error) {
-	overlaps, err := in.cfg.Networks.OverlapsOf(n)
+	overlaps, err := in.cfg.Networks.Routes.OverlapsOf(n)
 	if err != nil {
 		return false, err
 	}

@@ -98,10 +98,10 @@ func (in *Ingress) createNetwork(ctx context.Context) (*catalog.Network, error) 
 	}
 
 	n := newNetwork(true)
-	err := in.cfg.Networks.CreateGlobal(ctx, n)
+	err := in.cfg.Networks.Global.Create(ctx, n)
 	if errors.Is(err, netdriver.ErrNoRoomForIPv6) { // IPv6 is optional, since no user has asked for it
 		n = newNetwork(false)
-		err = in.cfg.Networks.CreateGlobal(ctx, n)
+		err = in.cfg.Networks.Global.Create(ctx, n)
 	}
 
 	if errdefs.IsConflict(err) {
@@ -116,7 +116,7 @@ func (in *Ingress) createNetwork(ctx context.Context) (*catalog.Network, error) 
 		return nil, err
 	}
 
-	in.cfg.Networks.Event(n, events.ActionCreate)
+	in.cfg.Networks.Events.Publish(n, events.ActionCreate)
 	return in.findNetwork(ctx, true)
 }
 
@@ -225,7 +225,7 @@ func (in *Ingress) attach(ctx context.Context, n *catalog.Network, ep *state.End
 	if err != nil {
 		return err
 	}
-	if err := in.cfg.Networks.Join(ctx, n, ep, host, u); err != nil {
+	if err := in.cfg.Networks.Attachments.Join(ctx, n, ep, host, u); err != nil {
 		return fmt.Errorf("join network %s: %w", n.Name, err)
 	}
 	return nil
@@ -246,10 +246,10 @@ func (in *Ingress) leave(ctx context.Context) error {
 	}
 
 	in.cfg.Announcer.Publish(ctx, nil, []string{ep.ID})
-	n := in.cfg.Networks.Of(ctx, *ep)
-	in.cfg.Networks.Leave(ctx, n, *ep)
+	n := in.cfg.Networks.Reader.NetworkOf(ctx, *ep)
+	in.cfg.Networks.Attachments.Leave(ctx, n, *ep)
 	in.endpoint.Store(nil)
-	in.cfg.Networks.ReleaseAddresses(ctx, n, ep)
+	in.cfg.Networks.Addresses.ReleaseAll(ctx, n, ep)
 	return in.cfg.State.Delete(state.Ingress, string(state.Ingress))
 }
 
@@ -258,8 +258,9 @@ func (in *Ingress) Restore(ctx context.Context) error {
 	var errs []error
 	err := state.Each(in.cfg.State, state.Ingress, func(ep state.Endpoint) {
 		in.endpoint.Store(&ep)
-		n := in.cfg.Networks.Of(ctx, ep)
-		if overlaps, _ := in.cfg.Networks.OverlapsOf(n); len(overlaps) > 0 { // the host has booted on another LAN; Run does the rest
+		n := in.cfg.Networks.Reader.NetworkOf(ctx, ep)
+		// The host has booted on another LAN; Run does the rest.
+		if overlaps, _ := in.cfg.Networks.Routes.OverlapsOf(n); len(overlaps) > 0 {
 			in.setHidden(&overlaps[0].Hidden)
 			return
 		}

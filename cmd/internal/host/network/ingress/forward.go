@@ -74,7 +74,7 @@ func (in *Ingress) addNetwork(ctx context.Context, w *mesh.Spec, ports map[openP
 		w.Subnets = append(w.Subnets, s.Prefix)
 	}
 
-	if s, ok := in.cfg.Networks.Driver(n).(netdriver.Sizer); ok {
+	if s, ok := in.cfg.Networks.Drivers.Driver(n).(netdriver.Sizer); ok {
 		if w.MTU, err = s.MTU(n.ForDriver()); err != nil {
 			return err
 		}

@@ -47,14 +47,14 @@ func parseAdvertising(options map[string]string) (advertising, error) {
 }
 
 // advertise sends a new endpoint's messages in the background.
-func (ns *Networks) advertise(a advertising, e netdriver.Endpoint, sb netdriver.Sandbox) {
-	ns.cfg.Background.Go(func() {
+func (as *Attachments) advertise(a advertising, e netdriver.Endpoint, sb netdriver.Sandbox) {
+	as.background.Go(func() {
 		for i := range a.count {
-			if i > 0 && !wait.Sleep(ns.cfg.Background.Context(), time.Duration(a.ms)*time.Millisecond) {
+			if i > 0 && !wait.Sleep(as.background.Context(), time.Duration(a.ms)*time.Millisecond) {
 				return
 			}
 			if err := sandbox.Advertise(sb, e); err != nil { // it may be gone already
-				ns.cfg.Log.Debug("advertise an endpoint's addresses", "endpoint", string(e.ID), "err", err)
+				as.log.Debug("advertise an endpoint's addresses", "endpoint", string(e.ID), "err", err)
 			}
 		}
 	})

@@ -14,12 +14,12 @@ import (
 
 // Recreate creates a global network from its record in an off-site backup, unless the cluster has one of that name. The network keeps
 // its subnets, except those that the new hosts use otherwise.
-func (ns *Networks) Recreate(ctx context.Context, record []byte) error {
+func (g *Global) Recreate(ctx context.Context, record []byte) error {
 	n := &catalog.Network{}
 	if err := json.Unmarshal(record, n); err != nil {
 		return fmt.Errorf("read a network's record: %w", err)
 	}
-	others, _, err := ns.cfg.Catalog.Global(ctx, store.ReadFromLeader)
+	others, _, err := g.catalog.Global(ctx, store.ReadFromLeader)
 	if err != nil {
 		return err
 	}
@@ -28,7 +28,7 @@ func (ns *Networks) Recreate(ctx context.Context, record []byte) error {
 		return nil
 	}
 
-	routes, err := ns.clusterRoutes()
+	routes, err := g.routes.clusterRoutes()
 	if err != nil {
 		return err
 	}
@@ -36,7 +36,7 @@ func (ns *Networks) Recreate(ctx context.Context, record []byte) error {
 	for _, route := range routes {
 		taken = append(taken, route.Prefix)
 	}
-	for _, other := range append(others, ns.cfg.Catalog.Local()...) {
+	for _, other := range append(others, g.catalog.Local()...) {
 		for _, subnet := range other.Subnets {
 			taken = append(taken, subnet.Prefix)
 		}
@@ -45,7 +45,7 @@ func (ns *Networks) Recreate(ctx context.Context, record []byte) error {
 		return n.Driver == netdriver.TypeOverlay && slices.ContainsFunc(taken, subnet.Overlaps)
 	})
 
-	if err := ns.CreateGlobal(ctx, n); err != nil {
+	if err := g.Create(ctx, n); err != nil {
 		return fmt.Errorf("network %s: %w", n.Name, err)
 	}
 	return nil

@@ -2,8 +2,6 @@ package networks
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -17,16 +15,13 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/state"
-	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
 	"github.com/minictl/minictl/netdriver"
-	"github.com/minictl/minictl/netdriver/bridge"
-	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/netdriver/parentlink"
 )
 
 // NetworkCreate creates a network: a local one on this host, an overlay in the whole cluster.
 func (ns *Networks) NetworkCreate(ctx context.Context, req network.CreateRequest) (network.CreateResponse, error) {
-	n, err := ns.record(ctx, req)
+	n, err := ns.parser.parse(ctx, req)
 	if err != nil {
 		return network.CreateResponse{}, err
 	}
@@ -35,7 +30,7 @@ func (ns *Networks) NetworkCreate(ctx context.Context, req network.CreateRequest
 		return network.CreateResponse{}, err
 	}
 
-	if r, ok := ns.Driver(n).(optionResolver); ok {
+	if r, ok := ns.Drivers.Driver(n).(optionResolver); ok {
 		if n.Options, err = r.Resolve(ctx, n.Name, n.Options); err != nil {
 			return network.CreateResponse{}, err
 		}
@@ -44,24 +39,24 @@ func (ns *Networks) NetworkCreate(ctx context.Context, req network.CreateRequest
 	automatic := len(n.Subnets) == 0
 	switch {
 	case n.ConfigOnly():
-		err = ns.createConfig(ctx, n)
+		err = ns.Local.createConfig(ctx, n)
 	case n.PerHost():
-		err = ns.createPerHost(ctx, n)
+		err = ns.PerHost.create(ctx, n)
 	case n.Global():
-		err = ns.CreateGlobal(ctx, n)
-	case ns.usesPlugins(n):
-		err = ns.createWithPlugins(ctx, n)
+		err = ns.Global.Create(ctx, n)
+	case ns.Drivers.usesPlugins(n):
+		err = ns.Local.createWithPlugins(ctx, n)
 	default:
-		err = ns.createLocal(ctx, n)
+		err = ns.Local.create(ctx, n)
 	}
 	if err != nil {
 		return network.CreateResponse{}, err
 	}
-	ns.Event(n, events.ActionCreate)
+	ns.Events.Publish(n, events.ActionCreate)
 
-	warnings := []string{ns.unknownOptions(n), ns.hidesMembers(n)}
+	warnings := []string{ns.Drivers.unknownOptions(n), ns.Routes.hidesMembers(n)}
 	if automatic {
-		warnings = append(warnings, ns.exhaustionWarning(n))
+		warnings = append(warnings, ns.Subnets.exhaustionWarning(n))
 	}
 	warnings = slices.DeleteFunc(warnings, func(s string) bool { return s == "" })
 	return network.CreateResponse{ID: n.ID, Warning: strings.Join(warnings, "; ")}, nil
@@ -69,7 +64,7 @@ func (ns *Networks) NetworkCreate(ctx context.Context, req network.CreateRequest
 
 // checkManager refuses, in docker's words, to let a worker create, change or remove one of the cluster's networks.
 func (ns *Networks) checkManager(verb string, n *catalog.Network) error {
-	if !n.Global() && !n.PerHost() || !ns.cfg.Cluster.Self().IsWorker() {
+	if !n.Global() && !n.PerHost() || !ns.cluster.Self().IsWorker() {
 		return nil
 	}
 	return apierror.Forbidden("Cannot %s a multi-host network from a worker node. Please %[1]s the network from a manager node.", verb)
@@ -80,8 +75,16 @@ type optionResolver interface {
 	Resolve(ctx context.Context, network string, options map[string]string) (map[string]string, error)
 }
 
+// requestParser validates create requests and turns them into network records.
+type requestParser struct {
+	driverOptions map[string]map[string]string // the daemon's defaults, by driver
+	catalog       *catalog.Catalog
+
+	drivers *Drivers
+}
+
 // newNetwork validates a request and returns the record, without the subnets and the VNI that are still to be chosen.
-func (ns *Networks) newNetwork(ctx context.Context, req network.CreateRequest) (*catalog.Network, error) {
+func (rp *requestParser) newNetwork(ctx context.Context, req network.CreateRequest) (*catalog.Network, error) {
 	n := &catalog.Network{
 		ID: state.NewID(), Name: req.Name, Created: time.Now().UTC(), Scope: catalog.ScopeLocal, Driver: req.Driver, Internal: req.Internal,
 		Attachable: req.Attachable, Options: req.Options, Labels: req.Labels, ConfigFrom: catalog.ConfigOf(req),
@@ -105,7 +108,7 @@ func (ns *Networks) newNetwork(ctx context.Context, req network.CreateRequest) (
 			"it makes the network %s itself, with the first service that has a port", catalog.IngressName)
 	}
 
-	ns.defaultOptions(n)
+	rp.defaultOptions(n)
 	if n.OnWire() && n.Options[parentlink.OptionParent] == "" {
 		n.Internal = true // without a parent it gets a dummy link, which leads nowhere
 	}
@@ -126,7 +129,7 @@ func (ns *Networks) newNetwork(ctx context.Context, req network.CreateRequest) (
 	if err := n.CheckWorkers(); err != nil {
 		return nil, err
 	}
-	if n.Scope, err = ns.findDriver(ctx, n); err != nil {
+	if n.Scope, err = rp.drivers.findDriver(ctx, n); err != nil {
 		return nil, err
 	}
 	if n.Global() {
@@ -139,23 +142,7 @@ func (ns *Networks) newNetwork(ctx context.Context, req network.CreateRequest) (
 	if err := n.SetIPAM(req); err != nil {
 		return nil, err
 	}
-	return n, ns.findManager(ctx, n)
-}
-
-// besideChecker is a driver whose networks can conflict with each other.
-type besideChecker interface {
-	CheckBeside(n netdriver.Network, others []netdriver.Network) error
-}
-
-// networksOf returns the networks of one driver, in the driver's form.
-func networksOf(all []*catalog.Network, driver string) []netdriver.Network {
-	var out []netdriver.Network
-	for _, n := range all {
-		if n.Driver == driver && !n.Template() {
-			out = append(out, n.ForDriver())
-		}
-	}
-	return out
+	return n, rp.drivers.checkIPAMPlugin(ctx, n)
 }
 
 // Options that enable or disable an address family if the request itself does not.
@@ -184,65 +171,9 @@ func familyOptions(options map[string]string, req *network.CreateRequest) error 
 	return nil
 }
 
-func (ns *Networks) createLocal(ctx context.Context, n *catalog.Network) error {
-	ns.mu.Lock()
-	defer ns.mu.Unlock()
-
-	all, err := ns.cfg.Catalog.All(ctx)
-	if err != nil {
-		return err
-	}
-
-	all = slices.DeleteFunc(ns.withCreating(all), func(o *catalog.Network) bool { return o.ID == n.ID && o.Template() })
-	if err := catalog.CheckName(all, n.Name); err != nil {
-		return err
-	}
-
-	if err := ns.chooseSubnets(n, all, ns.localBlocks(), ns.localULA()); err != nil {
-		return err
-	}
-	if err := ns.checkHostLAN(n); err != nil {
-		return err
-	}
-
-	d := ns.Driver(n)
-	if err := d.Check(n.ForDriver()); err != nil {
-		return err
-	}
-
-	n.DropGateways(gatewayless(n))
-
-	if b, ok := d.(besideChecker); ok {
-		if err := b.CheckBeside(n.ForDriver(), networksOf(all, n.Driver)); err != nil {
-			return err
-		}
-	}
-	if err := errors.Join(failpoint.Step("network-ensure"), d.Ensure(ctx, n.ForDriver())); err != nil {
-		return errors.Join(fmt.Errorf("create network %s: %w", n.Name, err), d.Remove(context.WithoutCancel(ctx), n.ForDriver()))
-	}
-
-	if err := errors.Join(failpoint.Step("network-keep"), ns.cfg.Catalog.Keep(n)); err != nil {
-		return errors.Join(err, d.Remove(context.WithoutCancel(ctx), n.ForDriver()))
-	}
-	return nil
-}
-
-// gatewayless reports the families in which nothing would use a gateway's address, so that a container can have it.
-func gatewayless(n *catalog.Network) (v4, v6 bool) {
-	if !n.Internal {
-		return false, false
-	}
-	if n.OnWire() {
-		return true, true
-	}
-
-	inhibited, _ := strconv.ParseBool(n.Options[bridge.OptionNoAddress])
-	return inhibited || n.GatewayMode(false) == firewall.Isolated, n.GatewayMode(true) == firewall.Isolated
-}
-
 // defaultOptions adds the daemon's default driver options to a user-defined network.
-func (ns *Networks) defaultOptions(n *catalog.Network) {
-	defaults := ns.cfg.Defaults.Options[n.Driver]
+func (rp *requestParser) defaultOptions(n *catalog.Network) {
+	defaults := rp.driverOptions[n.Driver]
 	if len(defaults) == 0 {
 		return
 	}
@@ -256,8 +187,8 @@ type optionLister interface{ Options() []string }
 
 // unknownOptions returns a warning about options that the driver ignores. They are kept, as in docker: some are the user's
 // notes.
-func (ns *Networks) unknownOptions(n *catalog.Network) string {
-	d, ok := ns.Driver(n).(optionLister)
+func (ds *Drivers) unknownOptions(n *catalog.Network) string {
+	d, ok := ds.Driver(n).(optionLister)
 	if !ok {
 		return ""
 	}

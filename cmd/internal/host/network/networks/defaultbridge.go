@@ -24,53 +24,55 @@ import (
 // updateBridge applies the daemon's settings to the network called bridge, but only while no container uses it.
 // An automatically chosen subnet also changes if another link of the host has taken it: Docker starts first, and prefers the
 // same one.
-func (ns *Networks) updateBridge(ctx context.Context) error {
-	want, err := ns.wantedBridge()
+func (l *Local) updateBridge(ctx context.Context) error {
+	want, err := l.wantedBridge()
 	if err != nil {
 		return err
 	}
 
 	var others []*catalog.Network
-	for _, n := range ns.cfg.Catalog.Local() {
+	for _, n := range l.catalog.Local() {
 		switch {
 		case n.Name != network.NetworkBridge:
 			others = append(others, n)
-		case bytes.Equal(n.Asked, want.Asked) && (len(want.Subnets) > 0 || !errdefs.IsPermissionDenied(ns.checkHostLAN(n))):
+		case bytes.Equal(n.Asked, want.Asked) &&
+			(len(want.Subnets) > 0 || !errdefs.IsPermissionDenied(l.routes.checkHostLAN(n))):
 			return nil
 		default:
 			want.ID, want.Created = n.ID, n.Created
 		}
 	}
 
-	if users := ns.cfg.Containers.EndpointsOn(want.ID); len(users) > 0 {
+	if users := l.containers.EndpointsOn(want.ID); len(users) > 0 {
 		names := make([]string, len(users))
 		for i, u := range users {
 			names[i] = u.Name
 		}
 		slices.Sort(names)
-		ns.cfg.Log.Warn("the default bridge keeps its settings while containers are on it: stop them and start the daemon again",
+		l.log.Warn("the default bridge keeps its settings while containers are on it: "+
+			"stop them and start the daemon again",
 			"containers", strings.Join(names, ","))
 		return nil
 	}
 
-	if err := ns.pruneBridges(ctx, others); err != nil { // or the old link's subnet would count as taken
+	if err := l.drivers.pruneBridges(ctx, others); err != nil { // or the old link's subnet would count as taken
 		return err
 	}
-	if err := ns.chooseSubnets(want, others, ns.bridgeBlocks(), ns.localULA()); err != nil {
+	if err := l.subnets.choose(want, others, l.subnets.bridgeBlocks(), l.subnets.localULA()); err != nil {
 		return err
 	}
-	if err := ns.checkHostLAN(want); err != nil {
+	if err := l.routes.checkHostLAN(want); err != nil {
 		return err
 	}
-	if err := ns.drivers[want.Driver].Check(want.ForDriver()); err != nil {
+	if err := l.drivers.builtin[want.Driver].Check(want.ForDriver()); err != nil {
 		return err
 	}
-	return ns.cfg.Catalog.Keep(want)
+	return l.catalog.Keep(want)
 }
 
 // pruneBridges removes our bridges, except those of the given networks.
-func (ns *Networks) pruneBridges(ctx context.Context, except []*catalog.Network) error {
-	p, ok := ns.drivers[netdriver.TypeBridge].(pruner)
+func (ds *Drivers) pruneBridges(ctx context.Context, except []*catalog.Network) error {
+	p, ok := ds.builtin[netdriver.TypeBridge].(pruner)
 	if !ok {
 		return nil
 	}
@@ -83,8 +85,8 @@ func (ns *Networks) pruneBridges(ctx context.Context, except []*catalog.Network)
 }
 
 // wantedBridge returns the default bridge as configured, without the subnets that are still to be chosen.
-func (ns *Networks) wantedBridge() (*catalog.Network, error) {
-	req := ns.cfg.Defaults.Bridge
+func (l *Local) wantedBridge() (*catalog.Network, error) {
+	req := l.bridgeRequest
 	n := &catalog.Network{
 		ID: state.NewID(), Name: network.NetworkBridge, Created: time.Now().UTC(), Scope: catalog.ScopeLocal, Driver: netdriver.TypeBridge,
 		Options: map[string]string{
@@ -105,8 +107,8 @@ func (ns *Networks) wantedBridge() (*catalog.Network, error) {
 }
 
 // DefaultGateway returns the host's address on the default bridge.
-func (ns *Networks) DefaultGateway() (netip.Addr, error) {
-	for _, n := range ns.cfg.Catalog.Local() {
+func (rd *Reader) DefaultGateway() (netip.Addr, error) {
+	for _, n := range rd.catalog.Local() {
 		if n.Name == "bridge" {
 			return n.Subnets[0].Gateway, nil
 		}

@@ -19,16 +19,16 @@ func TestBridgeBesideDocker(t *testing.T) {
 	h.Reconfigure(t, func(cfg *host.Config) { cfg.Drivers = []netdriver.Driver{anyBridge{}} })
 	on := func(link string) {
 		subnet := netip.MustParsePrefix("172.17.0.0/16")
-		h.Networks.Config().Routes = func() ([]netip.Prefix, error) { return []netip.Prefix{subnet}, nil }
-		h.Networks.Config().Addresses = func() (map[string][]netip.Prefix, error) {
+		h.Networks.Routes.SetRoutes(func() ([]netip.Prefix, error) { return []netip.Prefix{subnet}, nil })
+		h.Networks.Routes.SetAddresses(func() (map[string][]netip.Prefix, error) {
 			return map[string][]netip.Prefix{link: {netip.PrefixFrom(subnet.Addr().Next(), subnet.Bits())}}, nil
-		}
+		})
 	}
 
 	var id string
 	settled := func(what, want string) {
 		t.Helper()
-		if err := h.Networks.UpdateBridge(t.Context()); err != nil {
+		if err := h.Networks.Local.UpdateBridge(t.Context()); err != nil {
 			t.Fatalf("%s: %v", what, err)
 		}
 		for _, n := range h.Catalog.Local() {
@@ -49,8 +49,8 @@ func TestBridgeBesideDocker(t *testing.T) {
 	settled("beside docker", "172.18.0.0/16")
 	settled("from then on", "172.18.0.0/16")
 
-	h.Networks.Config().Defaults.Bridge = request("bridge", nil, nil, "172.17.0.0/16")
-	h.Networks.Config().Addresses = nil
+	h.Networks.Local.SetBridge(request("bridge", nil, nil, "172.17.0.0/16"))
+	h.Networks.Routes.SetAddresses(nil)
 	settled("as asked", "172.17.0.0/16")
 	on("docker0")
 	settled("as asked, beside docker", "172.17.0.0/16")

@@ -16,28 +16,35 @@ import (
 	"github.com/minictl/minictl/netdriver/remote"
 )
 
+// Drivers finds the network driver and the IPAM plugin of a network.
+type Drivers struct {
+	registry *remote.Plugins // may be nil
+
+	builtin map[string]netdriver.Driver // by type; does not change after New
+}
+
 // Driver returns a network's driver: a built-in one, or the plugin of that name, whether or not it is running.
-func (ns *Networks) Driver(n *catalog.Network) netdriver.Driver {
-	if d, ok := ns.drivers[n.Driver]; ok {
+func (ds *Drivers) Driver(n *catalog.Network) netdriver.Driver {
+	if d, ok := ds.builtin[n.Driver]; ok {
 		return d
 	}
-	if ns.cfg.Plugins == nil {
+	if ds.registry == nil {
 		return nil
 	}
-	return ns.cfg.Plugins.Driver(n.Driver)
+	return ds.registry.Driver(n.Driver)
 }
 
 // plugin returns a network's libnetwork plugin, or nil if its driver is built in.
-func (ns *Networks) plugin(n *catalog.Network) *remote.Driver {
-	if ns.cfg.Plugins == nil || ns.drivers[n.Driver] != nil {
+func (ds *Drivers) plugin(n *catalog.Network) *remote.Driver {
+	if ds.registry == nil || ds.builtin[n.Driver] != nil {
 		return nil
 	}
-	return ns.cfg.Plugins.Driver(n.Driver)
+	return ds.registry.Driver(n.Driver)
 }
 
 // findDriver checks that a new network's driver exists, and returns the network's scope.
-func (ns *Networks) findDriver(ctx context.Context, n *catalog.Network) (scope string, err error) {
-	if ns.drivers[n.Driver] != nil {
+func (ds *Drivers) findDriver(ctx context.Context, n *catalog.Network) (scope string, err error) {
+	if ds.builtin[n.Driver] != nil {
 		if n.Driver == netdriver.TypeOverlay {
 			return catalog.ScopeGlobal, nil
 		}
@@ -45,7 +52,7 @@ func (ns *Networks) findDriver(ctx context.Context, n *catalog.Network) (scope s
 	}
 
 	missing := fmt.Errorf("plugin %q not found: %w", n.Driver, errdefs.ErrNotFound)
-	if d := ns.plugin(n); d != nil {
+	if d := ds.plugin(n); d != nil {
 		caps, err := d.Capabilities(ctx)
 		if err == nil {
 			return caps.Scope, nil
@@ -56,15 +63,15 @@ func (ns *Networks) findDriver(ctx context.Context, n *catalog.Network) (scope s
 		missing = err
 	}
 	return "", apierror.NotFound("could not find plugin %s in v1 plugin registry: minictl has the drivers %s: %v",
-		n.Driver, ns.driverNames(), missing)
+		n.Driver, ds.driverNames(), missing)
 }
 
 // DriverTypes lists the built-in drivers, and the plugins that have networks.
-func (ns *Networks) DriverTypes(ctx context.Context) []string {
-	names := slices.Collect(maps.Keys(ns.drivers))
-	all, err := ns.cfg.Catalog.All(ctx)
+func (rd *Reader) DriverTypes(ctx context.Context) []string {
+	names := slices.Collect(maps.Keys(rd.drivers.builtin))
+	all, err := rd.catalog.All(ctx)
 	if err != nil {
-		ns.cfg.Log.Debug("list the plugins of networks", "err", err)
+		rd.log.Debug("list the plugins of networks", "err", err)
 	}
 	for _, n := range all {
 		names = append(names, n.Driver)
@@ -74,8 +81,9 @@ func (ns *Networks) DriverTypes(ctx context.Context) []string {
 }
 
 // driverNames lists the drivers that users may choose, for an error message.
-func (ns *Networks) driverNames() string {
-	names := slices.DeleteFunc(slices.Sorted(maps.Keys(ns.drivers)), func(n string) bool { return n == netdriver.TypeHost || n == netdriver.TypeNull })
+func (ds *Drivers) driverNames() string {
+	isReserved := func(n string) bool { return n == netdriver.TypeHost || n == netdriver.TypeNull }
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(ds.builtin)), isReserved)
 	out := ""
 	for i, n := range names {
 		switch {
@@ -90,8 +98,8 @@ func (ns *Networks) driverNames() string {
 }
 
 // FixMAC sets the endpoint's MAC address if its driver allows only one.
-func (ns *Networks) FixMAC(n *catalog.Network, ep *state.Endpoint, set *network.EndpointSettings) error {
-	f, ok := ns.drivers[n.Driver].(netdriver.MACFixer)
+func (ds *Drivers) FixMAC(n *catalog.Network, ep *state.Endpoint, set *network.EndpointSettings) error {
+	f, ok := ds.builtin[n.Driver].(netdriver.MACFixer)
 	if !ok {
 		return nil
 	}
@@ -119,11 +127,11 @@ type spanner interface {
 
 // RecordKey returns the key of a network in the members' endpoint records, or "" if the network is local to this host.
 // Networks that each host creates share a key if they have the same name and span.
-func (ns *Networks) RecordKey(n *catalog.Network) string {
+func (rd *Reader) RecordKey(n *catalog.Network) string {
 	if n.Global() {
 		return n.ID
 	}
-	s, ok := ns.Driver(n).(spanner)
+	s, ok := rd.drivers.Driver(n).(spanner)
 	if !ok {
 		return ""
 	}
@@ -135,18 +143,18 @@ func (ns *Networks) RecordKey(n *catalog.Network) string {
 }
 
 // RecordKeyOf is RecordKey for an endpoint's network, which may have been removed.
-func (ns *Networks) RecordKeyOf(ep state.Endpoint) string {
+func (rd *Reader) RecordKeyOf(ep state.Endpoint) string {
 	if ep.OnCluster() {
 		return ep.NetworkID
 	}
-	n := ns.cfg.Catalog.LocalByID(ep.NetworkID)
+	n := rd.catalog.LocalByID(ep.NetworkID)
 	if n == nil {
 		return ""
 	}
-	return ns.RecordKey(n)
+	return rd.RecordKey(n)
 }
 
 // IsPlugin reports whether a driver is a libnetwork plugin.
-func (ns *Networks) IsPlugin(driver string) bool {
-	return ns.plugin(&catalog.Network{Driver: driver}) != nil
+func (ds *Drivers) IsPlugin(driver string) bool {
+	return ds.plugin(&catalog.Network{Driver: driver}) != nil
 }

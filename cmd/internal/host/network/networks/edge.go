@@ -23,11 +23,11 @@ const (
 )
 
 // EnsureEdge returns the ID of the edge network, which it creates if need be. It works on a witness.
-func (ns *Networks) EnsureEdge(ctx context.Context) (id string, err error) {
-	if n, err := ns.cfg.Catalog.Edge(ctx, false); !errdefs.IsNotFound(err) {
+func (g *Global) EnsureEdge(ctx context.Context) (id string, err error) {
+	if n, err := g.catalog.Edge(ctx, false); !errdefs.IsNotFound(err) {
 		return idOf(n, err)
 	}
-	if err := ns.cfg.Cluster.Require(node.FeatureRoutes, "serving routes"); err != nil {
+	if err := g.cluster.Require(node.FeatureRoutes, "serving routes"); err != nil {
 		return "", err
 	}
 
@@ -35,13 +35,13 @@ func (ns *Networks) EnsureEdge(ctx context.Context) (id string, err error) {
 		ID: state.NewID(), Name: api.EdgeNetwork, Created: time.Now().UTC(), Scope: catalog.ScopeGlobal, Driver: netdriver.TypeOverlay,
 		Internal: true, Edge: true,
 	}
-	err = ns.CreateGlobal(ctx, n)
+	err = g.Create(ctx, n)
 	if errdefs.IsConflict(err) { // this host's copy of the store is behind, or an earlier release gave the name away
-		if n, err = ns.cfg.Catalog.Edge(ctx, true); errdefs.IsNotFound(err) {
+		if n, err = g.catalog.Edge(ctx, true); errdefs.IsNotFound(err) {
 			err = fmt.Errorf("routes need the name %[1]s for their network, and another one has it: minictl network rm %[1]s", api.EdgeNetwork)
 		}
 	} else if err == nil {
-		ns.Event(n, events.ActionCreate)
+		g.events.Publish(n, events.ActionCreate)
 	}
 	return idOf(n, err)
 }
@@ -54,17 +54,17 @@ func idOf(n *catalog.Network, err error) (string, error) {
 }
 
 // RemoveEdge removes the edge network, if there is one and the last proxy and replica have left it.
-func (ns *Networks) RemoveEdge(ctx context.Context) error {
-	n, err := ns.cfg.Catalog.Edge(ctx, false)
+func (g *Global) RemoveEdge(ctx context.Context) error {
+	n, err := g.catalog.Edge(ctx, false)
 	if err == nil {
-		err = ns.removeGlobal(ctx, n)
+		err = g.remove(ctx, n)
 	}
 
 	switch {
 	case errdefs.IsNotFound(err), errdefs.IsPermissionDenied(err):
 		return nil
 	case err == nil:
-		ns.Event(n, events.ActionDestroy)
+		g.events.Publish(n, events.ActionDestroy)
 	}
 	return err
 }

@@ -22,8 +22,8 @@ func TestEdgeNetworkIsTheLeaders(t *testing.T) {
 		t.Errorf("taking its name: %v", err)
 	}
 
-	id, err := witness.Networks.EnsureEdge(ctx)
-	if again, _ := h.Networks.EnsureEdge(ctx); err != nil || again != id {
+	id, err := witness.Networks.Global.EnsureEdge(ctx)
+	if again, _ := h.Networks.Global.EnsureEdge(ctx); err != nil || again != id {
 		t.Fatalf("%q, then %q: %v", id, again, err)
 	}
 
@@ -38,7 +38,7 @@ func TestEdgeNetworkIsTheLeaders(t *testing.T) {
 	}
 
 	for range 2 {
-		if err := witness.Networks.RemoveEdge(ctx); err != nil {
+		if err := witness.Networks.Global.RemoveEdge(ctx); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -50,10 +50,10 @@ func TestEdgeNetworkIsTheLeaders(t *testing.T) {
 func TestEdgeSubnet(t *testing.T) {
 	for pool, bits := range map[string]int{"10.0.0.0/8": 20, "10.50.0.0/20": 22, "10.50.0.0/23": 24} {
 		h, base := hosttest.New(t, memstore.New(), "host1"), netip.MustParsePrefix(pool)
-		if _, err := h.Networks.SetPools(t.Context(), []netip.Prefix{base}, 0); err != nil {
+		if _, err := h.Networks.Subnets.SetPools(t.Context(), []netip.Prefix{base}, 0); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := h.Networks.EnsureEdge(t.Context()); err != nil {
+		if _, err := h.Networks.Global.EnsureEdge(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 

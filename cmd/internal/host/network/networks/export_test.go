@@ -2,6 +2,9 @@ package networks
 
 import (
 	"context"
+	"net/netip"
+
+	"github.com/moby/moby/api/types/network"
 
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/netdriver/ipam"
@@ -14,11 +17,12 @@ const (
 	OptionIPv6 = optionIPv6
 )
 
-func (ns *Networks) Config() *Config                        { return &ns.cfg }
-func (ns *Networks) ClusterULA() ipam.Block                 { return ns.clusterULA() }
-func (ns *Networks) UpdateBridge(ctx context.Context) error { return ns.updateBridge(ctx) }
-func (ns *Networks) CheckHostLAN(n *catalog.Network) error  { return ns.checkHostLAN(n) }
+func (rt *Routes) SetRoutes(f func() ([]netip.Prefix, error))               { rt.ownRoutes = f }
+func (rt *Routes) SetAddresses(f func() (map[string][]netip.Prefix, error)) { rt.ownAddresses = f }
 
-func (ns *Networks) RemoveGlobal(ctx context.Context, n *catalog.Network) error {
-	return ns.removeGlobal(ctx, n)
-}
+func (rt *Routes) CheckHostLAN(n *catalog.Network) error { return rt.checkHostLAN(n) }
+func (sn *Subnets) ClusterULA() ipam.Block               { return sn.clusterULA() }
+func (l *Local) SetBridge(req network.CreateRequest)     { l.bridgeRequest = req }
+func (l *Local) UpdateBridge(ctx context.Context) error  { return l.updateBridge(ctx) }
+
+func (g *Global) Remove(ctx context.Context, n *catalog.Network) error { return g.remove(ctx, n) }

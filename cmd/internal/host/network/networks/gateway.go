@@ -15,13 +15,13 @@ import (
 
 // GatewayBridge returns the bridge through which containers on overlays reach the outside, and creates it on first use.
 // It gets an IPv6 subnet when the first container needs one.
-func (ns *Networks) GatewayBridge(ctx context.Context, all []*catalog.Network, v6 bool) (*catalog.Network, error) {
-	ns.mu.Lock()
-	defer ns.mu.Unlock()
+func (l *Local) GatewayBridge(ctx context.Context, all []*catalog.Network, v6 bool) (*catalog.Network, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 
 	var n *catalog.Network
-	for _, o := range ns.cfg.Catalog.Local() {
-		if o.Name == ns.cfg.Defaults.GatewayBridge {
+	for _, o := range l.catalog.Local() {
+		if o.Name == l.gatewayName {
 			n = o
 		}
 	}
@@ -32,37 +32,41 @@ func (ns *Networks) GatewayBridge(ctx context.Context, all []*catalog.Network, v
 	if n != nil {
 		wider := *n // a copy: records are immutable
 		wider.Subnets, wider.EnableIPv6 = slices.Clone(n.Subnets), true
-		if err := ns.chooseSubnets(&wider, all, ns.localBlocks(), ns.localULA()); err != nil {
+		if err := l.subnets.choose(&wider, all, l.subnets.localBlocks(), l.subnets.localULA()); err != nil {
 			return nil, err
 		}
-		return &wider, ns.cfg.Catalog.Keep(&wider)
+		return &wider, l.catalog.Keep(&wider)
 	}
 
-	n = ns.newGateway()
+	n = l.newGateway()
 	n.EnableIPv6 = v6
 	if err := catalog.CheckName(all, n.Name); err != nil {
 		return nil, err
 	}
 
-	if err := ns.chooseSubnets(n, all, ns.localBlocks(), ns.localULA()); err != nil {
+	if err := l.subnets.choose(n, all, l.subnets.localBlocks(), l.subnets.localULA()); err != nil {
 		return nil, err
 	}
-	if err := ns.cfg.Catalog.Keep(n); err != nil {
+	if err := l.catalog.Keep(n); err != nil {
 		return nil, err
 	}
 
-	ns.Event(n, events.ActionCreate)
+	l.events.Publish(n, events.ActionCreate)
 	return n, nil
 }
 
 // newGateway returns the gateway bridge's record: no traffic between its containers, masquerading to the outside.
-func (ns *Networks) newGateway() *catalog.Network {
+func (l *Local) newGateway() *catalog.Network {
 	return &catalog.Network{
 		ID:      state.NewID(),
-		Name:    ns.cfg.Defaults.GatewayBridge,
+		Name:    l.gatewayName,
 		Created: time.Now().UTC(),
 		Scope:   catalog.ScopeLocal,
 		Driver:  netdriver.TypeBridge,
-		Options: map[string]string{bridge.OptionICC: "false", bridge.OptionMasquerade: "true", bridge.OptionName: ns.cfg.Defaults.GatewayBridge},
+		Options: map[string]string{
+			bridge.OptionICC:        "false",
+			bridge.OptionMasquerade: "true",
+			bridge.OptionName:       l.gatewayName,
+		},
 	}
 }

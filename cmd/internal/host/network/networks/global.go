@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash/fnv"
+	"log/slog"
 	"slices"
 
 	"github.com/containerd/errdefs"
@@ -13,6 +14,8 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/host/network/leases"
+	"github.com/minictl/minictl/cmd/internal/host/quorum"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
 	"github.com/minictl/minictl/cmd/internal/pkg/undo"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -27,8 +30,26 @@ const (
 	lastVNI  = 1<<24 - 1
 )
 
-// CreateGlobal commits name, VNI and subnets in one transaction, and returns when every live host knows the network.
-func (ns *Networks) CreateGlobal(ctx context.Context, n *catalog.Network) (err error) {
+// Global creates, changes and removes the networks that span hosts, by transactions on the cluster's store.
+type Global struct {
+	log      *slog.Logger
+	catalog  *catalog.Catalog
+	leases   *leases.Leases
+	quorum   *quorum.Quorum
+	cluster  Cluster
+	store    store.Store
+	recovery Recovery
+	overlay  Overlay // nil on a witness
+
+	events    *Events
+	drivers   *Drivers
+	routes    *Routes
+	subnets   *Subnets
+	addresses *Addresses
+}
+
+// Create commits name, VNI and subnets in one transaction, and returns when every live host knows the network.
+func (g *Global) Create(ctx context.Context, n *catalog.Network) (err error) {
 	var u, attempt undo.Steps // what plugins allocated once, and what they allocated for this attempt
 	defer func() {
 		if err != nil {
@@ -38,9 +59,9 @@ func (ns *Networks) CreateGlobal(ctx context.Context, n *catalog.Network) (err e
 	}()
 
 	if n.IPAM != "" {
-		skip4, skip6, err := ns.skipGateway(ctx, n)
+		skip4, skip6, err := g.drivers.skipGateway(ctx, n)
 		if err == nil {
-			err = ns.requestPools(ctx, n, skip4, skip6, &u)
+			err = g.addresses.requestPools(ctx, n, skip4, skip6, &u)
 		}
 		if err != nil {
 			return fmt.Errorf("create network %s: %w", n.Name, err)
@@ -48,31 +69,31 @@ func (ns *Networks) CreateGlobal(ctx context.Context, n *catalog.Network) (err e
 	}
 
 	asked := slices.Clone(n.Subnets)
-	ctx, cancel := ns.cfg.Quorum.WithLeader(ctx)
+	ctx, cancel := g.quorum.WithLeader(ctx)
 	defer cancel()
 
-	err = ns.commit(ctx, "create network "+n.Name, func() (store.Txn, error) {
+	err = g.commit(ctx, "create network "+n.Name, func() (store.Txn, error) {
 		attempt.Run(ctx) // another host may have created or removed a network meanwhile: choose again
 
 		n.Subnets = slices.Clone(asked)
-		cond, err := ns.cfg.Catalog.Generation(ctx)
+		cond, err := g.catalog.Generation(ctx)
 		if err != nil {
-			return store.Txn{}, ns.cfg.Quorum.Explain("create network "+n.Name, err)
+			return store.Txn{}, g.quorum.Explain("create network "+n.Name, err)
 		}
 
-		others, _, err := ns.cfg.Catalog.Global(ctx, true)
+		others, _, err := g.catalog.Global(ctx, true)
 		if err != nil {
-			return store.Txn{}, ns.cfg.Quorum.Explain("create network "+n.Name, err)
+			return store.Txn{}, g.quorum.Explain("create network "+n.Name, err)
 		}
 
-		if err := ns.fillGlobal(ctx, n, others); err != nil {
+		if err := g.fillGlobal(ctx, n, others); err != nil {
 			return store.Txn{}, err
 		}
-		if err := ns.allocateGlobal(ctx, n, &attempt); err != nil {
+		if err := g.allocateGlobal(ctx, n, &attempt); err != nil {
 			return store.Txn{}, err
 		}
 
-		ops, err := ns.creationOps(n)
+		ops, err := g.creationOps(n)
 		if err != nil {
 			return store.Txn{}, err
 		}
@@ -84,86 +105,87 @@ func (ns *Networks) CreateGlobal(ctx context.Context, n *catalog.Network) (err e
 	}
 
 	failpoint.Reach("network-decided")
-	return ns.cfg.Quorum.Synced(ctx)
+	return g.quorum.Synced(ctx)
 }
 
 // commit is store.Update with the store's errors explained. Those of plan stay as they are.
-func (ns *Networks) commit(ctx context.Context, what string, plan func() (store.Txn, error)) error {
+func (g *Global) commit(ctx context.Context, what string, plan func() (store.Txn, error)) error {
 	var refusal error
-	_, err := store.Update(ctx, ns.cfg.Store, func() (txn store.Txn, _ error) {
+	_, err := store.Update(ctx, g.store, func() (txn store.Txn, _ error) {
 		txn, refusal = plan()
 		return txn, refusal
 	})
 	if err != nil && refusal == nil {
-		return ns.cfg.Quorum.Explain(what, err)
+		return g.quorum.Explain(what, err)
 	}
 	return err
 }
 
 // creationOps returns what the creating transaction writes: the network's record, and every host's reserved addresses.
-func (ns *Networks) creationOps(n *catalog.Network) ([]store.Op, error) {
+func (g *Global) creationOps(n *catalog.Network) ([]store.Op, error) {
 	value, err := json.Marshal(n)
 	if err != nil {
 		return nil, err
 	}
 	ops := []store.Op{{Key: catalog.KeyNetwork + n.ID, Value: value}, {Key: catalog.KeyNetworks, Value: []byte(n.ID)}}
-	reserves, err := ns.cfg.Leases.SetAside(n)
+	reserves, err := g.leases.SetAside(n)
 	return append(ops, reserves...), err
 }
 
 // fillGlobal chooses a VNI and subnets that no other network has.
-func (ns *Networks) fillGlobal(ctx context.Context, n *catalog.Network, others []*catalog.Network) error {
-	local := ns.cfg.Catalog.Local()
-	if err := ns.checkClusterName(ctx, n, others); err != nil {
+func (g *Global) fillGlobal(ctx context.Context, n *catalog.Network, others []*catalog.Network) error {
+	local := g.catalog.Local()
+	if err := g.checkClusterName(ctx, n, others); err != nil {
 		return err
 	}
 
-	partition := ns.cfg.Leases.Partition() // another partition may have created networks unknown here
-	blocks, ula, err := ns.overlayBlocks(ctx)
+	partition := g.leases.Partition() // another partition may have created networks unknown here
+	blocks, ula, err := g.subnets.overlayBlocks(ctx)
 	if err != nil {
-		return ns.cfg.Quorum.Explain("create network "+n.Name, err)
+		return g.quorum.Explain("create network "+n.Name, err)
 	}
 
 	switch {
 	case n.Edge:
-		blocks = edgeBlocks(blocks, ns.cfg.Cluster.ID()+partition)
+		blocks = edgeBlocks(blocks, g.cluster.ID()+partition)
 	case partition != "":
 		blocks, ula = ipam.BlocksApart(blocks, partition), ipam.BlocksApart(ula, partition)
 	}
 
 	if n.Driver == netdriver.TypeOverlay {
-		if n.VNI, err = ns.chooseVNI(n, others, partition); err != nil {
+		if n.VNI, err = g.chooseVNI(n, others, partition); err != nil {
 			return err
 		}
 	}
 
 	if n.IPAM == "" {
-		kept, _ := object.KeptAddresses(ctx, ns.cfg.Store, object.KeyKeptAddress, store.ReadLocal) // this host's copy always answers
+		// This host's copy always answers.
+		kept, _ := object.KeptAddresses(ctx, g.store, object.KeyKeptAddress, store.ReadLocal)
 		blocks, avoid := considerKept(n, blocks, kept)
 		ula, avoid6 := considerKept(n, ula, kept)
-		if err := ns.chooseSubnets(n, append(others, local...), blocks, ula, append(avoid, avoid6...)...); err != nil {
+		if err := g.subnets.choose(n, append(others, local...), blocks, ula, append(avoid, avoid6...)...); err != nil {
 			return err
 		}
 	}
-	if err := ns.checkEncrypted(n); err != nil || n.Edge { // that one has nothing to check, and a witness has no driver
+	if err := g.checkEncrypted(n); err != nil || n.Edge { // that one has nothing to check, and a witness has no driver
 		return err
 	}
 
-	return ns.Driver(n).Check(n.ForDriver())
+	return g.drivers.Driver(n).Check(n.ForDriver())
 }
 
 // checkEncrypted refuses a network that would only look encrypted.
-func (ns *Networks) checkEncrypted(n *catalog.Network) error {
-	if n.Driver != netdriver.TypeOverlay || !overlay.Encrypted(n.Options) || ns.cfg.Cluster.Self().Tunnel.Encrypted {
+func (g *Global) checkEncrypted(n *catalog.Network) error {
+	if n.Driver != netdriver.TypeOverlay || !overlay.Encrypted(n.Options) || g.cluster.Self().Tunnel.Encrypted {
 		return nil
 	}
 
-	if ns.cfg.Cluster.Self().Tunnel.Preparing() {
+	if g.cluster.Self().Tunnel.Preparing() {
 		return apierror.Invalid("option encrypted: this cluster is not encrypted yet: %s", node.SwitchUnderWay)
 	}
 
 	command := "minictl cluster update --encrypt"
-	if !ns.cfg.Cluster.Clustered() {
+	if !g.cluster.Clustered() {
 		command = "minictl cluster init --encrypt"
 	}
 
@@ -171,10 +193,10 @@ func (ns *Networks) checkEncrypted(n *catalog.Network) error {
 }
 
 // chooseVNI returns the requested VXLAN identifier if it is free, or a free one if none was requested.
-func (ns *Networks) chooseVNI(n *catalog.Network, others []*catalog.Network, partition string) (_ uint32, err error) {
+func (g *Global) chooseVNI(n *catalog.Network, others []*catalog.Network, partition string) (_ uint32, err error) {
 	var asked uint32
 	if !n.Edge {
-		if asked, err = ns.cfg.Overlay.AskedVNI(n.ForDriver()); err != nil {
+		if asked, err = g.overlay.AskedVNI(n.ForDriver()); err != nil {
 			return 0, err
 		}
 	}

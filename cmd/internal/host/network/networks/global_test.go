@@ -117,13 +117,13 @@ func TestRemovedOnce(t *testing.T) {
 	st := memstore.New()
 	h1, h2 := hosttest.New(t, st, "h1"), hosttest.New(t, st, "h2")
 	n := &catalog.Network{ID: state.NewID(), Name: "ov", Driver: "overlay", Scope: catalog.ScopeGlobal}
-	if err := h1.Networks.CreateGlobal(t.Context(), n); err != nil {
+	if err := h1.Networks.Global.Create(t.Context(), n); err != nil {
 		t.Fatal(err)
 	}
-	if err := h1.Networks.RemoveGlobal(t.Context(), n); err != nil {
+	if err := h1.Networks.Global.Remove(t.Context(), n); err != nil {
 		t.Fatal(err)
 	}
-	if err := h2.Networks.RemoveGlobal(t.Context(), n); !errdefs.IsNotFound(err) {
+	if err := h2.Networks.Global.Remove(t.Context(), n); !errdefs.IsNotFound(err) {
 		t.Errorf("the second: %v", err)
 	}
 }
@@ -136,7 +136,7 @@ func TestPruneGoesOn(t *testing.T) {
 	ids := map[string]string{}
 	for _, name := range []string{"a", "b", "c", "d"} {
 		n := &catalog.Network{ID: state.NewID(), Name: name, Driver: "overlay", Scope: catalog.ScopeGlobal, Created: time.Now()}
-		if err := h1.Networks.CreateGlobal(t.Context(), n); err != nil {
+		if err := h1.Networks.Global.Create(t.Context(), n); err != nil {
 			t.Fatal(err)
 		}
 		ids[name] = n.ID
@@ -167,7 +167,7 @@ func TestPruneLeavesWhatIsUsedHere(t *testing.T) {
 	l := &hosttest.LocalStore{Store: memstore.New()}
 	h := hosttest.New(t, l, "a")
 	n := &catalog.Network{ID: state.NewID(), Name: "used", Driver: "overlay", Scope: catalog.ScopeGlobal, Created: time.Now()}
-	if err := h.Networks.CreateGlobal(t.Context(), n); err != nil {
+	if err := h.Networks.Global.Create(t.Context(), n); err != nil {
 		t.Fatal(err)
 	}
 
@@ -200,7 +200,7 @@ func TestPeersWithOneAddress(t *testing.T) {
 		h.Cluster.Remote = append(h.Cluster.Remote, cluster.Owned{Record: record, Owner: id, VTEP: netip.MustParseAddr("192.168.1.2"), Alive: true})
 	}
 
-	got, err := h.Networks.NetworkInspect(t.Context(), "ov", "", false)
+	got, err := h.Networks.Reader.NetworkInspect(t.Context(), "ov", "", false)
 	if want := "[{b 192.168.1.2} {c 192.168.1.2}]"; err != nil || fmt.Sprint(got.Peers) != want {
 		t.Errorf("the peers are %v (%v), want %s", got.Peers, err, want)
 	}

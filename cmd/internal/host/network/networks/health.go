@@ -22,33 +22,33 @@ type delegator interface {
 }
 
 // Carrier names the plugin that carries a network's packets, if any, and returns the network's RecordKey.
-func (ns *Networks) Carrier(ctx context.Context, networkID string) (plugin, key string) {
-	all, _ := ns.cfg.Catalog.All(ctx) // then the network is not found
+func (rd *Reader) Carrier(ctx context.Context, networkID string) (plugin, key string) {
+	all, _ := rd.catalog.All(ctx) // then the network is not found
 	n, err := catalog.Pick(all, networkID)
 	if err != nil {
 		return "", ""
 	}
 
-	if d, ok := ns.drivers[n.Driver].(delegator); ok {
+	if d, ok := rd.drivers.builtin[n.Driver].(delegator); ok {
 		plugin = d.Plugin(n.ForDriver())
-	} else if ns.plugin(n) != nil {
+	} else if rd.drivers.plugin(n) != nil {
 		plugin = n.Driver
 	}
-	return plugin, ns.RecordKey(n)
+	return plugin, rd.RecordKey(n)
 }
 
 // PluginFaults says, by network name, which plugin does not answer and why. If ctx ends first, those still awaited are not blamed.
-func (ns *Networks) PluginFaults(ctx context.Context) map[string]string {
+func (ps *Plugins) PluginFaults(ctx context.Context) map[string]string {
 	asking, cancel := context.WithTimeoutCause(ctx, askTime, fmt.Errorf("no answer within %s", askTime))
 	defer cancel()
 
-	all, _ := ns.cfg.Catalog.All(ctx) // networks that are not known yet wait for no plugin
+	all, _ := ps.catalog.All(ctx) // networks that are not known yet wait for no plugin
 	faults := map[string]string{}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, n := range all {
 		wg.Go(func() {
-			if err := ns.askPluginsOf(asking, n); err != nil && ctx.Err() == nil {
+			if err := ps.askPluginsOf(asking, n); err != nil && ctx.Err() == nil {
 				mu.Lock()
 				defer mu.Unlock()
 				faults[n.Name] = err.Error()
@@ -59,16 +59,16 @@ func (ns *Networks) PluginFaults(ctx context.Context) map[string]string {
 	return faults
 }
 
-func (ns *Networks) askPluginsOf(ctx context.Context, n *catalog.Network) error {
-	if d, ok := ns.drivers[n.Driver].(delegator); ok {
+func (ps *Plugins) askPluginsOf(ctx context.Context, n *catalog.Network) error {
+	if d, ok := ps.drivers.builtin[n.Driver].(delegator); ok {
 		return d.Ready(ctx, n.ForDriver())
 	}
-	if ns.cfg.Plugins == nil {
+	if ps.registry == nil {
 		return nil
 	}
 
-	for _, name := range ns.pluginsOf(n) {
-		if err := ns.cfg.Plugins.Answers(ctx, name); err != nil {
+	for _, name := range ps.drivers.pluginsOf(n) {
+		if err := ps.registry.Answers(ctx, name); err != nil {
 			return err
 		}
 	}
@@ -77,11 +77,11 @@ func (ns *Networks) askPluginsOf(ctx context.Context, n *catalog.Network) error 
 
 // PluginWarnings lists, for docker info, the networks that wait for a plugin, and the replicas whose ports one may not forward.
 // Nobody sees the warnings of a replica's start.
-func (ns *Networks) PluginWarnings(ctx context.Context) (out []string) {
-	for name, why := range ns.PluginFaults(ctx) {
+func (ps *Plugins) PluginWarnings(ctx context.Context) (out []string) {
+	for name, why := range ps.PluginFaults(ctx) {
 		out = append(out, fmt.Sprintf("WARNING: network %s waits for its plugin: %s", name, why))
 	}
-	for _, c := range ns.cfg.Containers.All() {
+	for _, c := range ps.containers.All() {
 		for _, ep := range c.Status().Endpoints {
 			if !ep.PortsUnconfirmed {
 				continue

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 
 	"github.com/containerd/errdefs"
 
@@ -24,21 +25,31 @@ import (
 // poolTries bounds how often an address manager is asked for another pool because its choice overlaps a route.
 const poolTries = 64
 
-// manager returns a network's address manager, a libnetwork IPAM plugin.
-func (ns *Networks) manager(n *catalog.Network) (*remote.Allocator, error) {
-	if ns.cfg.Plugins == nil {
-		return nil, apierror.NotFound("plugin %q not found", n.IPAM)
-	}
-	return ns.cfg.Plugins.Allocator(n.IPAM), nil
+// Addresses allocates and releases the addresses of endpoints, and the pools of networks that use an IPAM plugin.
+type Addresses struct {
+	leases *leases.Leases
+
+	drivers  *Drivers
+	pending  *pendingDeletes
+	routes   *Routes
+	restored *atomic.Bool // false while the daemon starts
 }
 
-// findManager checks that a new network's address manager is running and supported.
-func (ns *Networks) findManager(ctx context.Context, n *catalog.Network) error {
+// ipamPlugin returns a network's address manager, a libnetwork IPAM plugin.
+func (ds *Drivers) ipamPlugin(n *catalog.Network) (*remote.Allocator, error) {
+	if ds.registry == nil {
+		return nil, apierror.NotFound("plugin %q not found", n.IPAM)
+	}
+	return ds.registry.Allocator(n.IPAM), nil
+}
+
+// checkIPAMPlugin checks that a new network's address manager is running and supported.
+func (ds *Drivers) checkIPAMPlugin(ctx context.Context, n *catalog.Network) error {
 	if n.IPAM == "" {
 		return nil
 	}
 
-	a, err := ns.manager(n)
+	a, err := ds.ipamPlugin(n)
 	forgets := false
 	if err == nil {
 		forgets, err = a.NeedsReplay(ctx)
@@ -55,8 +66,8 @@ func (ns *Networks) findManager(ctx context.Context, n *catalog.Network) error {
 }
 
 // requestPools has the address manager choose the subnets and gateways that the user left open. u releases them.
-func (ns *Networks) requestPools(ctx context.Context, n *catalog.Network, skip4, skip6 bool, u *undo.Steps) error {
-	a, err := ns.manager(n)
+func (ad *Addresses) requestPools(ctx context.Context, n *catalog.Network, skip4, skip6 bool, u *undo.Steps) error {
+	a, err := ad.drivers.ipamPlugin(n)
 	if err != nil {
 		return err
 	}
@@ -80,7 +91,7 @@ func (ns *Networks) requestPools(ctx context.Context, n *catalog.Network, skip4,
 		if s.Prefix.Addr().Is6() {
 			skip = skip6
 		}
-		if s, err = ns.requestPool(ctx, a, n, s, space, skip, u); err != nil {
+		if s, err = ad.requestPool(ctx, a, n, s, space, skip, u); err != nil {
 			return err
 		}
 		got = append(got, s)
@@ -90,7 +101,7 @@ func (ns *Networks) requestPools(ctx context.Context, n *catalog.Network, skip4,
 	return nil
 }
 
-func (ns *Networks) requestPool(
+func (ad *Addresses) requestPool(
 	ctx context.Context, a *remote.Allocator, n *catalog.Network, s netdriver.Subnet, space string, skip bool, u *undo.Steps,
 ) (netdriver.Subnet, error) {
 	req := remote.PoolRequest{Space: space, Range: s.Range, Options: n.IPAMOptions, V6: s.Prefix.Addr().Is6()}
@@ -99,24 +110,24 @@ func (ns *Networks) requestPool(
 		req.Prefix = s.Prefix
 	} else if !n.Global() {
 		var err error
-		if routes, err = ns.clusterRoutes(); err != nil {
+		if routes, err = ad.routes.clusterRoutes(); err != nil {
 			return s, err
 		}
 	}
 
-	p, err := ns.freePool(ctx, a, n, req, routes)
+	p, err := ad.freePool(ctx, a, n, req, routes)
 	if err != nil {
 		return s, err
 	}
 
 	s.Prefix, s.Pool, s.Space = p.Prefix, p.ID, space
-	u.Add(func(ctx context.Context) { ns.returnPool(ctx, n, p.ID) })
+	u.Add(func(ctx context.Context) { ad.returnPool(ctx, n, p.ID) })
 
 	if !s.Gateway.IsValid() && p.Gateway.IsValid() {
 		s.PluginGateway = p.Gateway
 		if s.Prefix.Contains(p.Gateway.Addr()) {
 			s.Gateway = p.Gateway.Addr()
-		} else if ns.plugin(n) == nil {
+		} else if ad.drivers.plugin(n) == nil {
 			return s, apierror.Invalid("plugin %s gives %s the gateway %s, which the driver %s cannot use: give the plugin's own --driver",
 				n.IPAM, s.Prefix, p.Gateway, n.Driver)
 		}
@@ -126,14 +137,14 @@ func (ns *Networks) requestPool(
 			return s, fmt.Errorf("gateway of %s: %w", s.Prefix, err)
 		}
 		s.Gateway, s.PluginGateway = gw.Addr(), gw
-		u.Add(func(ctx context.Context) { ns.returnTo(ctx, n, p.ID, gw.Addr()) })
+		u.Add(func(ctx context.Context) { ad.returnTo(ctx, n, p.ID, gw.Addr()) })
 	}
 
 	for name, aux := range s.Aux {
 		if _, err := a.RequestAddress(ctx, p.ID, aux, nil); err != nil {
 			return s, fmt.Errorf("auxiliary address %s: %w", name, err)
 		}
-		u.Add(func(ctx context.Context) { ns.returnTo(ctx, n, p.ID, aux) })
+		u.Add(func(ctx context.Context) { ad.returnTo(ctx, n, p.ID, aux) })
 	}
 	return s, nil
 }
@@ -143,13 +154,13 @@ func (ns *Networks) requestPool(
 // Overlapping pools are held until a better one is found, or the manager would offer them again. Failing that, the first pool
 // that lies only inside wider routes is used. A manager that offers the same pool twice has just one for all networks, as
 // weave's and Calico's do, and the route is probably its own.
-func (ns *Networks) freePool(
+func (ad *Addresses) freePool(
 	ctx context.Context, a *remote.Allocator, n *catalog.Network, req remote.PoolRequest, routes []hostRoute,
 ) (remote.Pool, error) {
 	var held []remote.Pool
 	release := func() {
 		for _, p := range held {
-			ns.returnPool(context.WithoutCancel(ctx), n, p.ID)
+			ad.returnPool(context.WithoutCancel(ctx), n, p.ID)
 		}
 		held = nil
 	}
@@ -186,89 +197,90 @@ func (ns *Networks) freePool(
 }
 
 // returnPools releases a removed network's pools in docker's order: gateway, auxiliary addresses, pool.
-func (ns *Networks) returnPools(ctx context.Context, n *catalog.Network) {
+func (ad *Addresses) returnPools(ctx context.Context, n *catalog.Network) {
 	if n.IPAM == "" {
 		return
 	}
 	for _, s := range n.Subnets {
 		if s.Gateway.IsValid() {
-			ns.returnTo(ctx, n, s.Pool, s.Gateway)
+			ad.returnTo(ctx, n, s.Pool, s.Gateway)
 		}
 		for _, aux := range s.Aux {
-			ns.returnTo(ctx, n, s.Pool, aux)
+			ad.returnTo(ctx, n, s.Pool, aux)
 		}
-		ns.returnPool(ctx, n, s.Pool)
+		ad.returnPool(ctx, n, s.Pool)
 	}
 }
 
-func (ns *Networks) returnPool(ctx context.Context, n *catalog.Network, pool string) {
-	a, err := ns.manager(n)
+func (ad *Addresses) returnPool(ctx context.Context, n *catalog.Network, pool string) {
+	a, err := ad.drivers.ipamPlugin(n)
 	if err == nil {
 		err = a.ReleasePool(ctx, pool)
 	}
 	if err != nil {
-		ns.deleteLater(pendingDelete{Plugin: n.IPAM, Network: n.ID, NetworkName: n.Name, Pool: pool}, err)
+		ad.pending.add(pendingDelete{Plugin: n.IPAM, Network: n.ID, NetworkName: n.Name, Pool: pool}, err)
 	}
 }
 
-func (ns *Networks) returnTo(ctx context.Context, n *catalog.Network, pool string, addr netip.Addr) {
+func (ad *Addresses) returnTo(ctx context.Context, n *catalog.Network, pool string, addr netip.Addr) {
 	err := errStarting
-	if a, merr := ns.manager(n); merr != nil {
+	if a, merr := ad.drivers.ipamPlugin(n); merr != nil {
 		err = merr
-	} else if ns.restored.Load() {
+	} else if ad.restored.Load() {
 		err = a.ReleaseAddress(ctx, pool, addr)
 	}
 	if err != nil {
-		ns.deleteLater(pendingDelete{Plugin: n.IPAM, Network: n.ID, NetworkName: n.Name, Pool: pool, Address: addr}, err)
+		missed := pendingDelete{Plugin: n.IPAM, Network: n.ID, NetworkName: n.Name, Pool: pool, Address: addr}
+		ad.pending.add(missed, err)
 	}
 }
 
 // returnAddress releases an endpoint's address to the network's manager.
-func (ns *Networks) returnAddress(ctx context.Context, n *catalog.Network, addr netip.Addr) {
+func (ad *Addresses) returnAddress(ctx context.Context, n *catalog.Network, addr netip.Addr) {
 	for _, s := range n.Subnets {
 		if s.Prefix.Contains(addr) && s.Pool != "" {
-			ns.returnTo(ctx, n, s.Pool, addr)
+			ad.returnTo(ctx, n, s.Pool, addr)
 			return
 		}
 	}
 }
 
-// TakeAddress leases the requested address to an endpoint, or one that minictl or the network's manager chooses.
+// Take leases the requested address to an endpoint, or one that minictl or the network's manager chooses.
 // Some managers need the endpoint's MAC address.
-func (ns *Networks) TakeAddress(
+func (ad *Addresses) Take(
 	ctx context.Context, n *catalog.Network, pool ipam.Pool, asked netip.Addr, user leases.User, mac string,
 ) (netip.Prefix, error) {
 	if n.IPAM == "" {
-		return ns.cfg.Leases.Take(ctx, n, pool, asked, user)
+		return ad.leases.Take(ctx, n, pool, asked, user)
 	}
 	if asked.IsValid() {
 		if err := pool.Check(asked); err != nil {
 			return netip.Prefix{}, err
 		}
 	}
-	return ns.requestAddress(ctx, n, pool, asked, user, mac)
+	return ad.requestAddress(ctx, n, pool, asked, user, mac)
 }
 
-// ReleaseAddresses releases all of an endpoint's addresses.
-func (ns *Networks) ReleaseAddresses(ctx context.Context, n *catalog.Network, ep *state.Endpoint) {
+// ReleaseAll releases all of an endpoint's addresses.
+func (ad *Addresses) ReleaseAll(ctx context.Context, n *catalog.Network, ep *state.Endpoint) {
 	for _, p := range ep.Addresses() {
-		ns.ReleaseAddress(ctx, n, p.Addr(), ep.ID)
+		ad.Release(ctx, n, p.Addr(), ep.ID)
 	}
 }
 
-// ReleaseAddress ends a lease, and notifies the network's manager if it has one.
-func (ns *Networks) ReleaseAddress(ctx context.Context, n *catalog.Network, a netip.Addr, endpoint string) {
-	ns.cfg.Leases.Release(ctx, n, a, endpoint)
+// Release ends a lease, and notifies the network's manager if it has one.
+func (ad *Addresses) Release(ctx context.Context, n *catalog.Network, a netip.Addr, endpoint string) {
+	ad.leases.Release(ctx, n, a, endpoint)
 	if n.IPAM != "" {
-		ns.returnAddress(ctx, n, a)
+		ad.returnAddress(ctx, n, a)
 	}
 }
 
 // requestAddress has the network's manager choose an endpoint's address. On a global network the cluster must record it, too.
-func (ns *Networks) requestAddress(
+func (ad *Addresses) requestAddress(
 	ctx context.Context, n *catalog.Network, pool ipam.Pool, asked netip.Addr, user leases.User, mac string,
 ) (netip.Prefix, error) {
-	a, err := ns.manager(n)
+	a, err := ad.drivers.ipamPlugin(n)
 	if err != nil {
 		return netip.Prefix{}, err
 	}
@@ -289,12 +301,12 @@ func (ns *Networks) requestAddress(
 			continue
 		}
 		if !s.Prefix.Contains(got.Addr()) {
-			ns.returnTo(ctx, n, s.Pool, got.Addr())
+			ad.returnTo(ctx, n, s.Pool, got.Addr())
 			return got, fmt.Errorf("plugin %s gave %s, which is not of its pool %s", n.IPAM, got, s.Prefix)
 		}
 
-		if err := ns.cfg.Leases.Note(ctx, n, pool, got.Addr(), user); err != nil {
-			ns.returnTo(ctx, n, s.Pool, got.Addr())
+		if err := ad.leases.Note(ctx, n, pool, got.Addr(), user); err != nil {
+			ad.returnTo(ctx, n, s.Pool, got.Addr())
 			return got, err
 		}
 		return got, nil // with the plugin's prefix length: Calico's pool is 0.0.0.0/0, its addresses are /32
@@ -303,12 +315,12 @@ func (ns *Networks) requestAddress(
 }
 
 // ChooseMAC gives an endpoint a random MAC address if the network's manager needs one before it chooses addresses.
-func (ns *Networks) ChooseMAC(ctx context.Context, n *catalog.Network, ep *state.Endpoint) error {
+func (ad *Addresses) ChooseMAC(ctx context.Context, n *catalog.Network, ep *state.Endpoint) error {
 	if n.IPAM == "" {
 		return nil
 	}
 
-	a, err := ns.manager(n)
+	a, err := ad.drivers.ipamPlugin(n)
 	if err != nil {
 		return err
 	}

@@ -3,48 +3,81 @@ package networks
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
+	"sync"
+	"sync/atomic"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/pkg/background"
 	"github.com/minictl/minictl/cmd/internal/pkg/undo"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/remote"
 	"github.com/minictl/minictl/netdriver/sandbox"
 )
 
+// Attachments creates and removes this host's endpoints through their drivers, and tracks which networks they use.
+type Attachments struct {
+	log         *slog.Logger
+	gatewayName string // the name of the gateway bridge
+	background  *background.Group
+	catalog     *catalog.Catalog
+	containers  *inventory.Inventory
+	cluster     Cluster
+	records     Records
+	tunnel      Tunnel
+	overlay     Overlay // nil on a witness
+	setSysctl   func(path, key, value string) error
+
+	drivers  *Drivers
+	pending  *pendingDeletes
+	restored *atomic.Bool // false while the daemon starts
+
+	// mu guards the maps, and serialises the changes that built-in drivers make in the kernel. Local shares it.
+	mu       *sync.Mutex
+	attached map[string]map[string]bool // network ID -> IDs of this host's endpoints in the kernel
+	peered   map[string]bool            // by network ID: the driver has received the initial peers
+	removing map[string]bool            // by network ID: a removal is in progress, so joins are refused
+}
+
 // Join has the network's driver create an endpoint in the kernel, or repair it. u is nil for an endpoint that is
 // in use, and removes any other.
-func (ns *Networks) Join(ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox, u *undo.Steps) error {
-	return ns.join(ctx, n, ep, sb, u, false)
+func (as *Attachments) Join(
+	ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox, u *undo.Steps,
+) error {
+	return as.join(ctx, n, ep, sb, u, false)
 }
 
 // Rejoin is Join for an endpoint that has not changed since its last one. Only what is missing is made again.
-func (ns *Networks) Rejoin(ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox) error {
-	return ns.join(ctx, n, ep, sb, nil, true)
+func (as *Attachments) Rejoin(ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox) error {
+	return as.join(ctx, n, ep, sb, nil, true)
 }
 
-func (ns *Networks) join(ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox, u *undo.Steps, unchanged bool) error {
-	if err := ns.attach(n, ep.ID); err != nil {
+func (as *Attachments) join(
+	ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox, u *undo.Steps, unchanged bool,
+) error {
+	if err := as.attach(n, ep.ID); err != nil {
 		return err
 	}
 	if u != nil {
-		u.Add(func(ctx context.Context) { ns.Leave(ctx, n, *ep) })
+		u.Add(func(ctx context.Context) { as.Leave(ctx, n, *ep) })
 	}
 
 	var err error
-	switch d := ns.plugin(n); {
+	switch d := as.drivers.plugin(n); {
 	case d != nil:
-		err = ns.pluginJoin(ctx, d, n, ep, sb, u != nil)
+		err = as.pluginJoin(ctx, d, n, ep, sb, u != nil)
 	case n.CNI():
-		err = ns.cniJoin(ctx, n, ep, sb)
+		err = as.cniJoin(ctx, n, ep, sb)
 	default:
 		e := ep.ForDriver()
 		e.Unchanged = unchanged
-		err = ns.builtinJoin(ctx, n, e, sb, u != nil)
+		err = as.builtinJoin(ctx, n, e, sb, u != nil)
 	}
 	if err != nil {
 		return err
@@ -52,7 +85,7 @@ func (ns *Networks) join(ctx context.Context, n *catalog.Network, ep *state.Endp
 	if err := routeReplies(ep, sb, u == nil && !unchanged); err != nil {
 		return err
 	}
-	return ns.setSysctls(*ep, sb)
+	return as.setSysctls(*ep, sb)
 }
 
 // routeReplies gives an endpoint a route for replies while it has a family's ports without its default route. Only one that
@@ -73,60 +106,75 @@ func routeReplies(ep *state.Endpoint, sb netdriver.Sandbox, changed bool) (err e
 }
 
 // attach registers an endpoint, which keeps its network from being removed.
-func (ns *Networks) attach(n *catalog.Network, id string) error {
-	ns.mu.Lock()
-	defer ns.mu.Unlock()
-	if ns.removing[n.ID] || n.CNI() && ns.cfg.Catalog.LocalByID(n.ID) == nil {
+func (as *Attachments) attach(n *catalog.Network, id string) error {
+	as.mu.Lock()
+	defer as.mu.Unlock()
+	if as.removing[n.ID] || n.CNI() && as.catalog.LocalByID(n.ID) == nil {
 		return apierror.NotFound("network %s not found", n.Name)
 	}
-	ns.register(n.ID, id)
+	as.register(n.ID, id)
 	return nil
 }
 
-// register adds to ns.attached. ns.mu must be held.
-func (ns *Networks) register(networkID, endpointID string) {
-	if ns.attached[networkID] == nil {
-		ns.attached[networkID] = map[string]bool{}
+// register adds to as.attached. as.mu must be held.
+func (as *Attachments) register(networkID, endpointID string) {
+	if as.attached[networkID] == nil {
+		as.attached[networkID] = map[string]bool{}
 	}
-	ns.attached[networkID][endpointID] = true
+	as.attached[networkID][endpointID] = true
 }
 
-// detach unregisters an endpoint, and reports whether the network's kernel objects must go with it. ns.mu must be held.
-func (ns *Networks) detach(n *catalog.Network, id string) (last bool) {
-	delete(ns.attached[n.ID], id)
-	if last = ns.lazy(n) && len(ns.attached[n.ID]) == 0; last {
-		delete(ns.attached, n.ID)
-		delete(ns.peered, n.ID)
+// detach unregisters an endpoint, and reports whether the network's kernel objects must go with it. as.mu must be held.
+func (as *Attachments) detach(n *catalog.Network, id string) (last bool) {
+	delete(as.attached[n.ID], id)
+	if last = as.lazy(n) && len(as.attached[n.ID]) == 0; last {
+		delete(as.attached, n.ID)
+		delete(as.peered, n.ID)
 	}
 	return last
 }
 
+// hasEndpoints reports whether a network has registered endpoints. as.mu must be held.
+func (as *Attachments) hasEndpoints(networkID string) bool { return len(as.attached[networkID]) > 0 }
+
+// setRemoving records whether a network is being removed, in which case joins are refused. as.mu must be held.
+func (as *Attachments) setRemoving(networkID string, removing bool) {
+	as.removing[networkID] = removing
+}
+
+// clearRemoving undoes setRemoving. as.mu must be held.
+func (as *Attachments) clearRemoving(networkID string) { delete(as.removing, networkID) }
+
 // builtinJoin has a built-in driver create the endpoint.
 // It holds the lock, because a lazy network's link comes with the first endpoint and goes with the last.
-func (ns *Networks) builtinJoin(ctx context.Context, n *catalog.Network, e netdriver.Endpoint, sb netdriver.Sandbox, unused bool) error {
-	ns.mu.Lock()
-	defer ns.mu.Unlock()
+func (as *Attachments) builtinJoin(
+	ctx context.Context, n *catalog.Network, e netdriver.Endpoint, sb netdriver.Sandbox, unused bool,
+) error {
+	as.mu.Lock()
+	defer as.mu.Unlock()
 
-	d := ns.drivers[n.Driver]
+	d := as.drivers.builtin[n.Driver]
 	a, _ := parseAdvertising(n.Options) // earlier releases stored bad values, which stay without effect
 	e.Quiet = a.asked
 	if _, err := d.Join(ctx, n.ForDriver(), e, sb); err != nil {
 		return err
 	}
 	if a.asked && unused {
-		ns.advertise(a, e, sb)
+		as.advertise(a, e, sb)
 	}
-	if ps, ok := d.(netdriver.PeerSetter); ok && !ns.peered[n.ID] {
-		err := ps.SetPeers(ctx, netdriver.NetworkID(n.ID), ns.peers(n.ID))
-		ns.peered[n.ID] = err == nil
+	if ps, ok := d.(netdriver.PeerSetter); ok && !as.peered[n.ID] {
+		err := ps.SetPeers(ctx, netdriver.NetworkID(n.ID), as.peers(n.ID))
+		as.peered[n.ID] = err == nil
 		return err
 	}
 	return nil
 }
 
 // cniJoin has CNI plugins create the endpoint, and adopts their result. The lock is not held.
-func (ns *Networks) cniJoin(ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox) error {
-	d := ns.drivers[n.Driver]
+func (as *Attachments) cniJoin(
+	ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox,
+) error {
+	d := as.drivers.builtin[n.Driver]
 	at, err := d.Join(ctx, n.ForDriver(), ep.ForDriver(), sb)
 	if err != nil || at.Decided == nil || !adoptResult(ep, *at.Decided) {
 		return err
@@ -136,10 +184,10 @@ func (ns *Networks) cniJoin(ctx context.Context, n *catalog.Network, ep *state.E
 }
 
 // pluginJoin has a libnetwork plugin create the endpoint, and adopts its result. The lock is not held.
-func (ns *Networks) pluginJoin(
+func (as *Attachments) pluginJoin(
 	ctx context.Context, d *remote.Driver, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox, unused bool,
 ) error {
-	if !ns.restored.Load() {
+	if !as.restored.Load() {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, pluginAtStart)
 		defer cancel()
@@ -152,7 +200,7 @@ func (ns *Networks) pluginJoin(
 		ep.Interface = at.Interface
 		adoptResult(ep, *at.Decided)
 	}
-	if unused || ns.restored.Load() { // a restored endpoint keeps the earlier answer
+	if unused || as.restored.Load() { // a restored endpoint keeps the earlier answer
 		ep.PortsUnconfirmed = len(ep.Ports) > 0 && !d.Forwards(ctx, netdriver.NetworkID(n.ID), netdriver.EndpointID(ep.ID))
 	}
 	return nil
@@ -168,34 +216,34 @@ func adoptResult(ep *state.Endpoint, d netdriver.Decided) (changed bool) {
 }
 
 // Leave removes an endpoint from the kernel, and a lazy network with its last endpoint on this host.
-func (ns *Networks) Leave(ctx context.Context, n *catalog.Network, ep state.Endpoint) {
-	d := ns.Driver(n)
-	if n.CNI() || ns.plugin(n) != nil {
-		ns.pluginLeave(ctx, d, n, ep)
+func (as *Attachments) Leave(ctx context.Context, n *catalog.Network, ep state.Endpoint) {
+	d := as.drivers.Driver(n)
+	if n.CNI() || as.drivers.plugin(n) != nil {
+		as.pluginLeave(ctx, d, n, ep)
 		return
 	}
 
-	ns.mu.Lock()
-	defer ns.mu.Unlock()
+	as.mu.Lock()
+	defer as.mu.Unlock()
 	if err := d.Leave(ctx, n.ForDriver(), ep.ForDriver()); err != nil {
-		ns.cfg.Log.Error("leave network", "network", n.Name, "endpoint", ep.ID, "err", err)
+		as.log.Error("leave network", "network", n.Name, "endpoint", ep.ID, "err", err)
 	}
-	if !ns.detach(n, ep.ID) {
+	if !as.detach(n, ep.ID) {
 		return
 	}
 	if err := d.Remove(ctx, n.ForDriver()); err != nil {
-		ns.cfg.Log.Error("remove network's kernel objects", "network", n.Name, "err", err)
+		as.log.Error("remove network's kernel objects", "network", n.Name, "err", err)
 	}
 }
 
 // pluginLeave has a plugin of either kind delete an endpoint, now or once it answers again. The lock is not held.
-func (ns *Networks) pluginLeave(ctx context.Context, d netdriver.Driver, n *catalog.Network, ep state.Endpoint) {
+func (as *Attachments) pluginLeave(ctx context.Context, d netdriver.Driver, n *catalog.Network, ep state.Endpoint) {
 	err := errStarting
-	if ns.restored.Load() || n.CNI() { // CNI plugins need the sandbox, which is about to go
+	if as.restored.Load() || n.CNI() { // CNI plugins need the sandbox, which is about to go
 		err = d.Leave(ctx, n.ForDriver(), ep.ForDriver())
 	}
 	if err != nil {
-		ns.deleteLater(pendingDelete{
+		as.pending.add(pendingDelete{
 			Plugin:      n.Driver,
 			Network:     n.ID,
 			NetworkName: n.Name,
@@ -204,23 +252,34 @@ func (ns *Networks) pluginLeave(ctx context.Context, d netdriver.Driver, n *cata
 			Names:       ep.Names,
 		}, err)
 	}
-	ns.mu.Lock()
-	last := ns.detach(n, ep.ID)
-	ns.mu.Unlock()
+	as.mu.Lock()
+	last := as.detach(n, ep.ID)
+	as.mu.Unlock()
 	if err == nil && last {
-		ns.pluginRemove(ctx, d, n)
+		as.pluginRemove(ctx, d, n)
+	}
+}
+
+// finishPluginLeave unregisters an endpoint that a plugin has deleted on a retry. If it was the last endpoint of a
+// lazy network, the plugin deletes the network too.
+func (as *Attachments) finishPluginLeave(ctx context.Context, d netdriver.Driver, n *catalog.Network, id string) {
+	as.mu.Lock()
+	last := as.detach(n, id)
+	as.mu.Unlock()
+	if last {
+		as.pluginRemove(ctx, d, n)
 	}
 }
 
 // pluginRemove has a plugin delete a global network that has no endpoints left on this host.
-func (ns *Networks) pluginRemove(ctx context.Context, d netdriver.Driver, n *catalog.Network) {
+func (as *Attachments) pluginRemove(ctx context.Context, d netdriver.Driver, n *catalog.Network) {
 	err := d.Remove(ctx, n.ForDriver())
 	if err != nil && !errdefs.IsFailedPrecondition(err) { // a failed precondition means that the network has an endpoint again
-		ns.deleteLater(pendingDelete{Plugin: n.Driver, Network: n.ID, NetworkName: n.Name, Global: n.Global()}, err)
+		as.pending.add(pendingDelete{Plugin: n.Driver, Network: n.ID, NetworkName: n.Name, Global: n.Global()}, err)
 	}
 }
 
 // lazy reports whether a network has kernel objects on this host only while it has endpoints here.
-func (ns *Networks) lazy(n *catalog.Network) bool {
-	return n.Global() || n.Name == ns.cfg.Defaults.GatewayBridge
+func (as *Attachments) lazy(n *catalog.Network) bool {
+	return n.Global() || n.Name == as.gatewayName
 }

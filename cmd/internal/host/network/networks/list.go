@@ -3,6 +3,7 @@ package networks
 import (
 	"cmp"
 	"context"
+	"log/slog"
 	"maps"
 	"net"
 	"net/netip"
@@ -11,15 +12,34 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/host/network/leases"
+	"github.com/minictl/minictl/cmd/internal/host/quorum"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/ipam"
 )
 
+// Reader lists, inspects and looks up networks. It changes nothing.
+type Reader struct {
+	log        *slog.Logger
+	catalog    *catalog.Catalog
+	leases     *leases.Leases
+	containers *inventory.Inventory
+	quorum     *quorum.Quorum
+	cluster    Cluster
+	records    Records
+	store      store.Store
+
+	drivers *Drivers
+}
+
 // NetworkList implements docker network ls.
-func (ns *Networks) NetworkList(ctx context.Context, f api.Filters) ([]network.Summary, error) {
+func (rd *Reader) NetworkList(ctx context.Context, f api.Filters) ([]network.Summary, error) {
 	if err := f.Only("id", "name", "driver", "scope", "type", "label", "dangling"); err != nil {
 		return nil, err
 	}
@@ -35,14 +55,14 @@ func (ns *Networks) NetworkList(ctx context.Context, f api.Filters) ([]network.S
 		return nil, err
 	}
 
-	all, err := ns.cfg.Catalog.All(ctx)
+	all, err := rd.catalog.All(ctx)
 	if err != nil {
 		return nil, err
 	}
 
 	out := []network.Summary{}
 	for _, n := range all {
-		if matchNetwork(f, n) && (dangling == nil || !n.Predefined() && *dangling == ns.isEmpty(n)) {
+		if matchNetwork(f, n) && (dangling == nil || !n.Predefined() && *dangling == rd.isEmpty(n)) {
 			out = append(out, network.Summary{Network: n.View()})
 		}
 	}
@@ -50,8 +70,8 @@ func (ns *Networks) NetworkList(ctx context.Context, f api.Filters) ([]network.S
 }
 
 // isEmpty reports whether a network has no endpoints.
-func (ns *Networks) isEmpty(n *catalog.Network) bool {
-	return len(ns.cfg.Containers.EndpointsOn(n.ID)) == 0 && len(ns.cfg.Records.Records(n.ID)) == 0
+func (rd *Reader) isEmpty(n *catalog.Network) bool {
+	return len(rd.containers.EndpointsOn(n.ID)) == 0 && len(rd.records.Records(n.ID)) == 0
 }
 
 func matchNetwork(f api.Filters, n *catalog.Network) bool {
@@ -64,9 +84,9 @@ func matchNetwork(f api.Filters, n *catalog.Network) bool {
 }
 
 // NetworkInspect describes a network, with its containers on every live host.
-func (ns *Networks) NetworkInspect(ctx context.Context, ref, scope string, verbose bool) (api.NetworkInspect, error) {
+func (rd *Reader) NetworkInspect(ctx context.Context, ref, scope string, verbose bool) (api.NetworkInspect, error) {
 	var n *catalog.Network
-	err := ns.cfg.Catalog.Look(ctx, func(all []*catalog.Network) (err error) {
+	err := rd.catalog.Look(ctx, func(all []*catalog.Network) (err error) {
 		if scope != "" {
 			all = slices.DeleteFunc(all, func(n *catalog.Network) bool {
 				// Clients also look for "host" and "bridge" in the swarm's scope, for services.
@@ -85,16 +105,16 @@ func (ns *Networks) NetworkInspect(ctx context.Context, ref, scope string, verbo
 	if scope == catalog.ScopeSwarm && n.Predefined() {
 		r.ID = n.Name // as in services' specs, where --network-rm looks for it
 	}
-	if s, ok := ns.Driver(n).(netdriver.Sizer); ok && len(n.Subnets) > 0 {
+	if s, ok := rd.drivers.Driver(n).(netdriver.Sizer); ok && len(n.Subnets) > 0 {
 		if r.MTU, err = s.MTU(n.ForDriver()); err != nil {
 			return r, err
 		}
 	}
 
 	if n.Global() {
-		ns.globalEndpoints(n, &r.Inspect)
+		rd.globalEndpoints(n, &r.Inspect)
 	} else {
-		for _, u := range ns.cfg.Containers.EndpointsOn(n.ID) {
+		for _, u := range rd.containers.EndpointsOn(n.ID) {
 			r.Containers[u.ContainerID] = network.EndpointResource{
 				Name: u.Name, EndpointID: u.Endpoint.ID, MacAddress: network.HardwareAddr(u.Endpoint.HardwareAddr()),
 				IPv4Address: u.Endpoint.Address, IPv6Address: u.Endpoint.Address6,
@@ -103,7 +123,7 @@ func (ns *Networks) NetworkInspect(ctx context.Context, ref, scope string, verbo
 	}
 
 	if verbose {
-		if r.Services, err = ns.byService(ctx, n, ns.tasks(ctx, n, &r.Inspect)); err != nil {
+		if r.Services, err = rd.byService(ctx, n, rd.tasks(ctx, n, &r.Inspect)); err != nil {
 			return api.NetworkInspect{}, err
 		}
 	}
@@ -117,7 +137,7 @@ func (ns *Networks) NetworkInspect(ctx context.Context, ref, scope string, verbo
 				}
 			}
 		}
-		used, reserves, err := ns.cfg.Leases.Used(ctx, n, shown)
+		used, reserves, err := rd.leases.Used(ctx, n, shown)
 		if err != nil {
 			return api.NetworkInspect{}, err
 		}
@@ -143,9 +163,9 @@ func usage(subnets []netdriver.Subnet, used []netip.Addr) network.SubnetStatuses
 	return out
 }
 
-func (ns *Networks) globalEndpoints(n *catalog.Network, r *network.Inspect) {
+func (rd *Reader) globalEndpoints(n *catalog.Network, r *network.Inspect) {
 	peers := map[cluster.NodeID]netip.Addr{} // hosts behind routers may have the same address
-	for _, rec := range ns.cfg.Records.Records(n.ID) {
+	for _, rec := range rd.records.Records(n.ID) {
 		if !rec.Alive {
 			continue
 		}
@@ -170,7 +190,7 @@ func (ns *Networks) globalEndpoints(n *catalog.Network, r *network.Inspect) {
 		}
 	}
 
-	members := ns.cfg.Cluster.Members()
+	members := rd.cluster.Members()
 	for id, ip := range peers {
 		r.Peers = append(r.Peers, network.PeerInfo{Name: cluster.NameOf(members, string(id)), IP: ip})
 	}
@@ -179,13 +199,13 @@ func (ns *Networks) globalEndpoints(n *catalog.Network, r *network.Inspect) {
 
 // tasks returns the endpoints as a verbose inspect shows them: with their hosts, and with the plugin's information on local
 // ones.
-func (ns *Networks) tasks(ctx context.Context, n *catalog.Network, r *network.Inspect) []network.Task {
+func (rd *Reader) tasks(ctx context.Context, n *catalog.Network, r *network.Inspect) []network.Task {
 	hosts := map[string]netip.Addr{}
-	for _, rec := range ns.cfg.Records.Records(n.ID) {
+	for _, rec := range rd.records.Records(n.ID) {
 		hosts[rec.ID] = rec.VTEP
 	}
 
-	local := ns.pluginInfo(ctx, n)
+	local := rd.pluginInfo(ctx, n)
 	var out []network.Task
 	for _, c := range r.Containers {
 		ip := c.IPv4Address
@@ -202,4 +222,16 @@ func (ns *Networks) tasks(ctx context.Context, n *catalog.Network, r *network.In
 
 	slices.SortFunc(out, func(a, b network.Task) int { return a.EndpointIP.Compare(b.EndpointIP) })
 	return out
+}
+
+// NetworkOf returns an endpoint's network. For a removed network it returns enough of the record to leave it.
+func (rd *Reader) NetworkOf(ctx context.Context, ep state.Endpoint) *catalog.Network {
+	if n, err := rd.catalog.Find(ctx, ep.NetworkID); err == nil {
+		return n
+	}
+	n := &catalog.Network{ID: ep.NetworkID, Name: ep.NetworkName, Driver: ep.Driver, Scope: catalog.ScopeLocal}
+	if ep.OnCluster() {
+		n.Scope = catalog.ScopeGlobal
+	}
+	return n
 }

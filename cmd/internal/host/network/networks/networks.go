@@ -1,10 +1,3 @@
-// Package networks creates, lists and removes networks, and has their drivers create and remove endpoints.
-//
-// A network's record is in package catalog, and its addresses are in package leases. This package chooses subnets and VXLAN
-// identifiers, and tracks which endpoints are in the kernel, so that no network is removed under one. Which endpoints a
-// container should have is for package endpoints to say.
-//
-// Plugins are other programs and may hang, so they are called without the lock that all networks share.
 package networks
 
 import (
@@ -14,7 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/api/types/network"
 
 	"github.com/minictl/minictl/cluster"
@@ -110,68 +102,185 @@ type Config struct {
 	SetSysctl func(path, key, value string) error
 }
 
-// Networks are the networks known on this host.
+// Networks passes the API's create, update and remove requests to the part that manages that kind of network.
+// For everything else, callers use the exported parts directly.
 type Networks struct {
-	cfg     Config
-	drivers map[string]netdriver.Driver // built in, by type
+	Events      *Events
+	Drivers     *Drivers
+	Routes      *Routes
+	Subnets     *Subnets
+	Addresses   *Addresses
+	Attachments *Attachments
+	Plugins     *Plugins
+	Local       *Local
+	Global      *Global
+	PerHost     *PerHost
+	Reader      *Reader
 
-	mu       sync.Mutex                  // serialises networks' life-cycle steps, and guards the maps
-	creating map[string]*catalog.Network // by ID: local networks that plugins are creating
-	removing map[string]bool             // by ID: networks that plugins are removing
-	attached map[string]map[string]bool  // network ID -> IDs of this host's endpoints in the kernel
-	peered   map[string]bool             // attached networks with peers set in the driver; SetPeers updates them
+	gatewayName string // the name of the gateway bridge
+	catalog     *catalog.Catalog
+	containers  *inventory.Inventory
+	quorum      *quorum.Quorum
+	cluster     Cluster
+	cutOff      func(networkID string) []string
 
-	restored   atomic.Bool // see Restored
-	pending    pendingDeletes
-	pluginWake wait.Wakeup
+	parser   *requestParser
+	restored *atomic.Bool // see Restored
 }
 
-// New returns Networks without the local networks, which Load reads.
+// New builds Networks and its parts. It does not read the stored local networks: see [Local.Load].
 func New(cfg Config) *Networks {
 	ns := &Networks{
-		cfg:        cfg,
-		drivers:    map[string]netdriver.Driver{},
-		creating:   map[string]*catalog.Network{},
-		removing:   map[string]bool{},
-		attached:   map[string]map[string]bool{},
-		peered:     map[string]bool{},
-		pluginWake: wait.NewWakeup(),
+		gatewayName: cfg.Defaults.GatewayBridge,
+		catalog:     cfg.Catalog,
+		containers:  cfg.Containers,
+		quorum:      cfg.Quorum,
+		cluster:     cfg.Cluster,
+		cutOff:      cfg.CutOff,
+		restored:    new(atomic.Bool),
+	}
+	ns.Events = &Events{feed: cfg.Events}
+	ns.Drivers = &Drivers{registry: cfg.Plugins, builtin: builtinDrivers(cfg)}
+	ns.parser = &requestParser{driverOptions: cfg.Defaults.Options, catalog: cfg.Catalog, drivers: ns.Drivers}
+	ns.Reader = &Reader{
+		log:        cfg.Log,
+		catalog:    cfg.Catalog,
+		leases:     cfg.Leases,
+		containers: cfg.Containers,
+		quorum:     cfg.Quorum,
+		cluster:    cfg.Cluster,
+		records:    cfg.Records,
+		store:      cfg.Store,
+		drivers:    ns.Drivers,
 	}
 
-	for _, d := range cfg.Drivers {
-		ns.drivers[d.Type()] = d
-	}
-	if cfg.Overlay != nil {
-		ns.drivers[cfg.Overlay.Type()] = cfg.Overlay
-	}
+	pending := &pendingDeletes{log: cfg.Log, db: cfg.State, list: map[string]pendingDelete{}}
+	ns.buildAddressing(cfg, pending)
+	ns.buildHostParts(cfg, pending)
+	ns.buildClusterParts(cfg)
 	return ns
 }
 
-// Event publishes an event about a network.
-func (ns *Networks) Event(n *catalog.Network, action events.Action) {
-	ns.cfg.Events.Publish(event(n, action))
-}
-
-// EndpointEvent publishes an event about a container on a network.
-func (ns *Networks) EndpointEvent(n *catalog.Network, action events.Action, container string) {
-	m := event(n, action)
-	m.Actor.Attributes["container"] = container
-	ns.cfg.Events.Publish(m)
-}
-
-func event(n *catalog.Network, action events.Action) events.Message {
-	attrs := map[string]string{"name": n.Name, "type": n.Driver}
-	return events.Message{Type: events.NetworkEventType, Action: action, Actor: events.Actor{ID: n.ID, Attributes: attrs}}
-}
-
-// Of returns an endpoint's network. For a removed network it returns enough of the record to leave it.
-func (ns *Networks) Of(ctx context.Context, ep state.Endpoint) *catalog.Network {
-	if n, err := ns.cfg.Catalog.Find(ctx, ep.NetworkID); err == nil {
-		return n
+// buildAddressing builds the parts that choose subnets and addresses.
+func (ns *Networks) buildAddressing(cfg Config, pending *pendingDeletes) {
+	ns.Routes = &Routes{
+		nodeName:     cfg.NodeName,
+		catalog:      cfg.Catalog,
+		cluster:      cfg.Cluster,
+		ownRoutes:    cfg.Routes,
+		ownAddresses: cfg.Addresses,
+		ipv6Only:     cfg.IPv6Only,
 	}
-	n := &catalog.Network{ID: ep.NetworkID, Name: ep.NetworkName, Driver: ep.Driver, Scope: catalog.ScopeLocal}
-	if ep.OnCluster() {
-		n.Scope = catalog.ScopeGlobal
+	ns.Subnets = &Subnets{
+		log:        cfg.Log,
+		hostID:     cfg.HostID,
+		localPools: cfg.Defaults.AddressPools,
+		quorum:     cfg.Quorum,
+		cluster:    cfg.Cluster,
+		store:      cfg.Store,
+		routes:     ns.Routes,
 	}
-	return n
+	ns.Addresses = &Addresses{
+		leases:   cfg.Leases,
+		drivers:  ns.Drivers,
+		pending:  pending,
+		routes:   ns.Routes,
+		restored: ns.restored,
+	}
+}
+
+// buildHostParts builds the parts that change this host's networks and endpoints.
+func (ns *Networks) buildHostParts(cfg Config, pending *pendingDeletes) {
+	kernelMu := new(sync.Mutex)
+	ns.Attachments = &Attachments{
+		log:         cfg.Log,
+		gatewayName: cfg.Defaults.GatewayBridge,
+		background:  cfg.Background,
+		catalog:     cfg.Catalog,
+		containers:  cfg.Containers,
+		cluster:     cfg.Cluster,
+		records:     cfg.Records,
+		tunnel:      cfg.Tunnel,
+		overlay:     cfg.Overlay,
+		setSysctl:   cfg.SetSysctl,
+		drivers:     ns.Drivers,
+		pending:     pending,
+		restored:    ns.restored,
+		mu:          kernelMu,
+		attached:    map[string]map[string]bool{},
+		peered:      map[string]bool{},
+		removing:    map[string]bool{},
+	}
+	ns.Plugins = &Plugins{
+		log:         cfg.Log,
+		db:          cfg.State,
+		catalog:     cfg.Catalog,
+		containers:  cfg.Containers,
+		cluster:     cfg.Cluster,
+		registry:    cfg.Plugins,
+		drivers:     ns.Drivers,
+		pending:     pending,
+		attachments: ns.Attachments,
+		wake:        wait.NewWakeup(),
+	}
+	ns.Local = &Local{
+		log:           cfg.Log,
+		bridgeRequest: cfg.Defaults.Bridge,
+		gatewayName:   cfg.Defaults.GatewayBridge,
+		catalog:       cfg.Catalog,
+		leases:        cfg.Leases,
+		containers:    cfg.Containers,
+		events:        ns.Events,
+		drivers:       ns.Drivers,
+		pending:       pending,
+		routes:        ns.Routes,
+		subnets:       ns.Subnets,
+		addresses:     ns.Addresses,
+		attachments:   ns.Attachments,
+		plugins:       ns.Plugins,
+		mu:            kernelMu,
+		creating:      map[string]*catalog.Network{},
+	}
+}
+
+// buildClusterParts builds the parts that write networks to the cluster's store.
+func (ns *Networks) buildClusterParts(cfg Config) {
+	ns.Global = &Global{
+		log:       cfg.Log,
+		catalog:   cfg.Catalog,
+		leases:    cfg.Leases,
+		quorum:    cfg.Quorum,
+		cluster:   cfg.Cluster,
+		store:     cfg.Store,
+		recovery:  cfg.Recovery,
+		overlay:   cfg.Overlay,
+		events:    ns.Events,
+		drivers:   ns.Drivers,
+		routes:    ns.Routes,
+		subnets:   ns.Subnets,
+		addresses: ns.Addresses,
+	}
+	ns.PerHost = &PerHost{
+		log:     cfg.Log,
+		catalog: cfg.Catalog,
+		quorum:  cfg.Quorum,
+		store:   cfg.Store,
+		events:  ns.Events,
+		drivers: ns.Drivers,
+		local:   ns.Local,
+		global:  ns.Global,
+		parser:  ns.parser,
+	}
+}
+
+// builtinDrivers indexes the configured drivers by type.
+func builtinDrivers(cfg Config) map[string]netdriver.Driver {
+	drivers := map[string]netdriver.Driver{}
+	for _, d := range cfg.Drivers {
+		drivers[d.Type()] = d
+	}
+	if cfg.Overlay != nil {
+		drivers[cfg.Overlay.Type()] = cfg.Overlay
+	}
+	return drivers
 }

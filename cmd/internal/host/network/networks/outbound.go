@@ -11,19 +11,19 @@ import (
 )
 
 // IPv6Only reports whether this host reaches the outside only by IPv6.
-func (ns *Networks) IPv6Only() bool { return ns.cfg.IPv6Only != nil && ns.cfg.IPv6Only() }
+func (rt *Routes) IPv6Only() bool { return rt.ipv6Only != nil && rt.ipv6Only() }
 
 // WithOutboundIPv6 gives an IPv4 bridge an IPv6 subnet, as its containers' way out of a host without IPv4.
 // It returns the network's current record. Other networks are returned as they are.
-func (ns *Networks) WithOutboundIPv6(n *catalog.Network, all []*catalog.Network) (*catalog.Network, error) {
-	if n.Has(true) || !ns.isPlainBridge(n) || !fitsIPv6(n) {
+func (l *Local) WithOutboundIPv6(n *catalog.Network, all []*catalog.Network) (*catalog.Network, error) {
+	if n.Has(true) || !l.isPlainBridge(n) || !fitsIPv6(n) {
 		return n, nil
 	}
 
-	ns.mu.Lock()
-	defer ns.mu.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
 
-	current := ns.cfg.Catalog.LocalByID(n.ID)
+	current := l.catalog.LocalByID(n.ID)
 	switch {
 	case current == nil: // removed meanwhile
 		return n, nil
@@ -36,18 +36,19 @@ func (ns *Networks) WithOutboundIPv6(n *catalog.Network, all []*catalog.Network)
 	wider.Subnets = append(slices.Clone(current.Subnets), netdriver.Subnet{Prefix: catalog.AnySize(true)})
 
 	// Only IPv6 is chosen, so a clash of IPv4 subnets that has arisen since the bridge was created is no reason to fail.
-	others := slices.DeleteFunc(slices.Concat(all, ns.cfg.Catalog.Local()), func(o *catalog.Network) bool { return !o.Has(true) })
-	if err := ns.chooseSubnets(&wider, others, ns.localBlocks(), ns.localULA()); err != nil {
+	lacksIPv6 := func(o *catalog.Network) bool { return !o.Has(true) }
+	others := slices.DeleteFunc(slices.Concat(all, l.catalog.Local()), lacksIPv6)
+	if err := l.subnets.choose(&wider, others, l.subnets.localBlocks(), l.subnets.localULA()); err != nil {
 		return nil, err
 	}
-	return &wider, ns.cfg.Catalog.Keep(&wider)
+	return &wider, l.catalog.Keep(&wider)
 }
 
 // isPlainBridge reports whether a network is a masquerading bridge whose link and addresses only minictl manages. A link that the
 // user has named may be the host's own, on its LAN.
-func (ns *Networks) isPlainBridge(n *catalog.Network) bool {
+func (l *Local) isPlainBridge(n *catalog.Network) bool {
 	masquerades, _ := strconv.ParseBool(cmp.Or(n.Options[bridge.OptionMasquerade], "true")) // validated with the request
-	ownLink := n.Options[bridge.OptionName] == "" || n.Predefined() || n.Name == ns.cfg.Defaults.GatewayBridge
+	ownLink := n.Options[bridge.OptionName] == "" || n.Predefined() || n.Name == l.gatewayName
 	return n.Driver == netdriver.TypeBridge && !n.Internal && n.IPAM == "" && masquerades && ownLink
 }
 

@@ -43,21 +43,21 @@ func (o Overlap) String() string {
 }
 
 // Overlaps returns the overlaps of the networks that match.
-func (ns *Networks) Overlaps(ctx context.Context, match func(*catalog.Network) bool) ([]Overlap, error) {
-	all, err := ns.cfg.Catalog.All(ctx)
+func (rt *Routes) Overlaps(ctx context.Context, match func(*catalog.Network) bool) ([]Overlap, error) {
+	all, err := rt.catalog.All(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return ns.OverlapsOf(slices.DeleteFunc(all, func(n *catalog.Network) bool { return !match(n) })...)
+	return rt.OverlapsOf(slices.DeleteFunc(all, func(n *catalog.Network) bool { return !match(n) })...)
 }
 
 // OverlapsOf compares networks with this host's present routes and addresses. It returns at most one Overlap for each.
-func (ns *Networks) OverlapsOf(networks ...*catalog.Network) (out []Overlap, err error) {
-	if len(networks) == 0 || ns.cfg.Routes == nil || ns.cfg.Addresses == nil {
+func (rt *Routes) OverlapsOf(networks ...*catalog.Network) (out []Overlap, err error) {
+	if len(networks) == 0 || rt.ownRoutes == nil || rt.ownAddresses == nil {
 		return nil, nil
 	}
 
-	routes, links, err := ns.surroundings()
+	routes, links, err := rt.surroundings()
 	if err != nil {
 		return nil, err
 	}
@@ -120,24 +120,24 @@ func bridgeHides(
 }
 
 // surroundings returns this host's routes, and its addresses by interface.
-func (ns *Networks) surroundings() (routes []netip.Prefix, links map[string][]netip.Prefix, err error) {
-	if links, err = ns.cfg.Addresses(); err != nil {
+func (rt *Routes) surroundings() (routes []netip.Prefix, links map[string][]netip.Prefix, err error) {
+	if links, err = rt.ownAddresses(); err != nil {
 		return nil, nil, fmt.Errorf("list this host's addresses: %w", err)
 	}
-	if routes, err = ns.cfg.Routes(); err != nil {
+	if routes, err = rt.ownRoutes(); err != nil {
 		return nil, nil, fmt.Errorf("list this host's routes: %w", err)
 	}
 	return routes, links, nil
 }
 
 // OverlapWarnings returns the lines for docker info about the networks that the host itself has an address on.
-func (ns *Networks) OverlapWarnings(ctx context.Context) (out []string) {
+func (rt *Routes) OverlapWarnings(ctx context.Context) (out []string) {
 	// The error is ignored, because docker info must not fail over a warning.
-	found, _ := ns.Overlaps(ctx, func(n *catalog.Network) bool { return n.Ingress || !n.Global() && !n.Template() })
+	found, _ := rt.Overlaps(ctx, func(n *catalog.Network) bool { return n.Ingress || !n.Global() && !n.Template() })
 	for _, o := range found {
 		out = append(out, "WARNING: "+o.String())
 	}
-	if s := ns.TransitOverlap(ctx); s != "" {
+	if s := rt.TransitOverlap(ctx); s != "" {
 		out = append(out, "WARNING: "+s)
 	}
 	return out
@@ -145,13 +145,14 @@ func (ns *Networks) OverlapWarnings(ctx context.Context) (out []string) {
 
 // TransitOverlap returns a warning if hosts forward services' ports by addresses that this host reaches another way, or else "".
 // The host stays on the ingress network: other clients are served, and another subnet would not help.
-func (ns *Networks) TransitOverlap(ctx context.Context) string {
-	all, _ := ns.cfg.Catalog.All(ctx) // unreadable networks cause no warning
-	if ns.cfg.Routes == nil || ns.cfg.Addresses == nil || !slices.ContainsFunc(all, func(n *catalog.Network) bool { return n.Ingress }) {
+func (rt *Routes) TransitOverlap(ctx context.Context) string {
+	all, _ := rt.catalog.All(ctx) // unreadable networks cause no warning
+	hasIngress := slices.ContainsFunc(all, func(n *catalog.Network) bool { return n.Ingress })
+	if rt.ownRoutes == nil || rt.ownAddresses == nil || !hasIngress {
 		return ""
 	}
 
-	routes, links, _ := ns.surroundings()
+	routes, links, _ := rt.surroundings()
 	hidden := within(mesh.TransitRange, routes, links)
 	if !hidden.IsValid() {
 		return ""
@@ -162,14 +163,14 @@ func (ns *Networks) TransitOverlap(ctx context.Context) string {
 }
 
 // OffIngress returns the IDs of the members that stay off the ingress network, going by the routes that they announce.
-func (ns *Networks) OffIngress(ctx context.Context) (ids []string) {
-	all, _ := ns.cfg.Catalog.All(ctx) // if the ingress network is unreadable, no member is reported
+func (rt *Routes) OffIngress(ctx context.Context) (ids []string) {
+	all, _ := rt.catalog.All(ctx) // if the ingress network is unreadable, no member is reported
 	i := slices.IndexFunc(all, func(n *catalog.Network) bool { return n.Ingress })
 	if i < 0 {
 		return nil
 	}
 
-	for _, m := range ns.cfg.Cluster.Members() {
+	for _, m := range rt.cluster.Members() {
 		if slices.ContainsFunc(all[i].Subnets, func(s netdriver.Subnet) bool { return within(s.Prefix, m.Routes, nil).IsValid() }) {
 			ids = append(ids, string(m.ID))
 		}
@@ -179,8 +180,8 @@ func (ns *Networks) OffIngress(ctx context.Context) (ids []string) {
 
 // inTheWay reports whether n is the ingress network and overlaps a member's route or private network. Then it may be removed
 // although services publish ports, and the hosts make another.
-func (ns *Networks) inTheWay(n *catalog.Network) bool {
-	return n.Ingress && slices.ContainsFunc(ns.cfg.Cluster.Members(), func(m cluster.Member) bool {
+func (rt *Routes) inTheWay(n *catalog.Network) bool {
+	return n.Ingress && slices.ContainsFunc(rt.cluster.Members(), func(m cluster.Member) bool {
 		around := slices.Concat(m.Routes, providerNetworks(m.Node))
 		return slices.ContainsFunc(n.Subnets, func(s netdriver.Subnet) bool { return slices.ContainsFunc(around, s.Prefix.Overlaps) })
 	})

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net/netip"
 	"slices"
@@ -15,8 +16,10 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/remote"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // pluginAtStart bounds how long a starting daemon waits for a plugin to restore one endpoint.
@@ -77,56 +80,82 @@ func (d *pendingDelete) network() *catalog.Network {
 	return n
 }
 
-// pendingDeletes is the list of them. It is also stored, so it outlives the daemon.
+// pendingDeletes lists the deletes that must be retried. The list is stored, so it survives a daemon restart.
 type pendingDeletes struct {
-	mu   sync.Mutex
-	list map[string]pendingDelete
+	log *slog.Logger
+	db  *state.DB
+
+	mu   sync.Mutex               // guards list
+	list map[string]pendingDelete // by ID
 }
 
-func (d *pendingDeletes) all() []pendingDelete {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return slices.SortedFunc(maps.Values(d.list), func(a, b pendingDelete) int {
+func (pd *pendingDeletes) all() []pendingDelete {
+	pd.mu.Lock()
+	defer pd.mu.Unlock()
+	return slices.SortedFunc(maps.Values(pd.list), func(a, b pendingDelete) int {
 		return cmp.Or(cmp.Compare(a.turn, b.turn), strings.Compare(a.describe(), b.describe()))
 	})
 }
 
 // failed notes a failed attempt. CNI plugins may refuse one endpoint for good, so it goes behind the others.
-func (d *pendingDeletes) failed(id string, why error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if p, ok := d.list[id]; ok {
+func (pd *pendingDeletes) failed(id string, why error) {
+	pd.mu.Lock()
+	defer pd.mu.Unlock()
+	if p, ok := pd.list[id]; ok {
 		p.why = why
 		if p.cni() {
 			p.turn++
 		}
-		d.list[id] = p
+		pd.list[id] = p
 	}
 }
 
-// deleteLater records a delete that a plugin missed. It is retried until the plugin answers.
-func (ns *Networks) deleteLater(d pendingDelete, why error) {
+// add records a delete that a plugin missed. It is retried until the plugin answers.
+func (pd *pendingDeletes) add(d pendingDelete, why error) {
 	d.ID, d.why = cmp.Or(d.Endpoint, state.NewID()), why // an endpoint is listed once
-	ns.cfg.Log.Warn("a plugin missed a delete, will retry", "plugin", d.Plugin, "object", d.describe(), "err", why)
-	ns.pending.mu.Lock()
-	if ns.pending.list == nil {
-		ns.pending.list = map[string]pendingDelete{}
-	}
-	ns.pending.list[d.ID] = d
-	ns.pending.mu.Unlock()
-	if err := ns.cfg.State.Put(state.PendingDeletes, d.ID, d); err != nil {
-		ns.cfg.Log.Error("save a pending delete", "plugin", d.Plugin, "err", err)
+	pd.log.Warn("a plugin missed a delete, will retry", "plugin", d.Plugin, "object", d.describe(), "err", why)
+	pd.mu.Lock()
+	pd.list[d.ID] = d
+	pd.mu.Unlock()
+	if err := pd.db.Put(state.PendingDeletes, d.ID, d); err != nil {
+		pd.log.Error("save a pending delete", "plugin", d.Plugin, "err", err)
 	}
 }
 
-// adoptPlugins restores the drivers' knowledge of what an earlier daemon told their plugins.
-func (ns *Networks) adoptPlugins() error {
-	if ns.cfg.Plugins == nil {
+func (pd *pendingDeletes) remove(id string) error {
+	pd.mu.Lock()
+	delete(pd.list, id)
+	pd.mu.Unlock()
+	return pd.db.Delete(state.PendingDeletes, id)
+}
+
+// restore lists a delete that is already stored. It takes no lock, so it may be called only while the daemon starts.
+func (pd *pendingDeletes) restore(d pendingDelete) { pd.list[d.ID] = d }
+
+// Plugins retries the deletes that plugins missed, sends plugins the cluster's members, and checks their health.
+type Plugins struct {
+	log        *slog.Logger
+	db         *state.DB
+	catalog    *catalog.Catalog
+	containers *inventory.Inventory
+	cluster    Cluster
+	registry   *remote.Plugins // may be nil
+
+	drivers     *Drivers
+	pending     *pendingDeletes
+	attachments *Attachments
+
+	wake wait.Wakeup // starts the next round of Run early
+}
+
+// restore restores the drivers' knowledge of what an earlier daemon told their plugins.
+func (ps *Plugins) restore() error {
+	if ps.registry == nil {
 		return nil
 	}
 
 	adopt := func(n *catalog.Network, endpoints ...string) {
-		if d := ns.plugin(n); d != nil {
+		if d := ps.drivers.plugin(n); d != nil {
 			var ids []netdriver.EndpointID
 			for _, id := range endpoints {
 				ids = append(ids, netdriver.EndpointID(id))
@@ -134,21 +163,18 @@ func (ns *Networks) adoptPlugins() error {
 			d.Adopt(netdriver.NetworkID(n.ID), ids...)
 		}
 	}
-	for _, n := range ns.cfg.Catalog.Local() {
+	for _, n := range ps.catalog.Local() {
 		adopt(n)
 	}
 
-	for _, c := range ns.cfg.Containers.All() {
+	for _, c := range ps.containers.All() {
 		for _, ep := range c.Status().Endpoints {
 			adopt(&catalog.Network{ID: ep.NetworkID, Driver: ep.Driver}, ep.ID)
 		}
 	}
 
-	return state.Each(ns.cfg.State, state.PendingDeletes, func(d pendingDelete) {
-		if ns.pending.list == nil {
-			ns.pending.list = map[string]pendingDelete{}
-		}
-		ns.pending.list[d.ID] = d
+	return state.Each(ps.db, state.PendingDeletes, func(d pendingDelete) {
+		ps.pending.restore(d)
 		switch {
 		case d.Pool != "":
 		case d.Endpoint != "":
@@ -159,9 +185,9 @@ func (ns *Networks) adoptPlugins() error {
 	})
 }
 
-// RunPlugins retries pending deletes, and keeps plugins informed of the cluster's members, until ctx ends.
-func (ns *Networks) RunPlugins(ctx context.Context) {
-	if ns.cfg.Plugins == nil {
+// Run retries pending deletes, and keeps plugins informed of the cluster's members, until ctx ends.
+func (ps *Plugins) Run(ctx context.Context) {
+	if ps.registry == nil {
 		return
 	}
 
@@ -169,11 +195,11 @@ func (ns *Networks) RunPlugins(ctx context.Context) {
 	defer tick.Stop()
 
 	for {
-		ns.retryDeletes(ctx, func(pendingDelete) bool { return true })
-		ns.announceNodes(ctx)
+		ps.retryDeletes(ctx, func(pendingDelete) bool { return true })
+		ps.announceNodes(ctx)
 		select {
 		case <-tick.C:
-		case <-ns.pluginWake:
+		case <-ps.wake:
 		case <-ctx.Done():
 			return
 		}
@@ -181,55 +207,48 @@ func (ns *Networks) RunPlugins(ctx context.Context) {
 }
 
 // retryDeletes retries the pending deletes that which selects. The error lists those that remain.
-func (ns *Networks) retryDeletes(ctx context.Context, which func(pendingDelete) bool) error {
+func (ps *Plugins) retryDeletes(ctx context.Context, which func(pendingDelete) bool) error {
 	missing := map[string]error{} // by queue
-	for _, d := range ns.pending.all() {
+	for _, d := range ps.pending.all() {
 		if !which(d) || missing[d.queue()] != nil {
 			continue
 		}
 
-		if err := ns.retryDelete(ctx, d); err != nil {
-			ns.pending.failed(d.ID, err)
+		if err := ps.retryDelete(ctx, d); err != nil {
+			ps.pending.failed(d.ID, err)
 			missing[d.queue()] = fmt.Errorf("plugin %s still has %s: %w", d.Plugin, d.describe(), err)
-			ns.cfg.Log.Debug("a pending delete failed again", "plugin", d.Plugin, "object", d.describe(), "err", err)
+			ps.log.Debug("a pending delete failed again", "plugin", d.Plugin, "object", d.describe(), "err", err)
 			continue
 		}
 
-		ns.cfg.Log.Info("a pending delete succeeded", "plugin", d.Plugin, "object", d.describe())
-		if err := ns.dropDelete(d.ID); err != nil {
-			ns.cfg.Log.Error("remove a pending delete", "plugin", d.Plugin, "err", err)
+		ps.log.Info("a pending delete succeeded", "plugin", d.Plugin, "object", d.describe())
+		if err := ps.pending.remove(d.ID); err != nil {
+			ps.log.Error("remove a pending delete", "plugin", d.Plugin, "err", err)
 		}
 	}
 	return errors.Join(slices.Collect(maps.Values(missing))...)
 }
 
-func (ns *Networks) dropDelete(id string) error {
-	ns.pending.mu.Lock()
-	delete(ns.pending.list, id)
-	ns.pending.mu.Unlock()
-	return ns.cfg.State.Delete(state.PendingDeletes, id)
-}
-
 // Disown forgets what plugins hold for this host, and tells them nothing. On a copy of a host, all of that is the original's.
-func (ns *Networks) Disown() (err error) {
-	if books, ok := ns.drivers[netdriver.TypeCNI].(bookkeeper); ok {
+func (ps *Plugins) Disown() (err error) {
+	if books, ok := ps.drivers.builtin[netdriver.TypeCNI].(bookkeeper); ok {
 		err = books.Disown()
 	}
-	for _, d := range ns.pending.all() {
-		err = errors.Join(err, ns.dropDelete(d.ID))
+	for _, d := range ps.pending.all() {
+		err = errors.Join(err, ps.pending.remove(d.ID))
 	}
 	return err
 }
 
-func (ns *Networks) retryDelete(ctx context.Context, d pendingDelete) error {
+func (ps *Plugins) retryDelete(ctx context.Context, d pendingDelete) error {
 	if !d.cni() {
-		if err := ns.cfg.Plugins.Present(d.Plugin); err != nil {
+		if err := ps.registry.Present(d.Plugin); err != nil {
 			return err
 		}
 	}
 
 	if d.Pool != "" {
-		a := ns.cfg.Plugins.Allocator(d.Plugin)
+		a := ps.registry.Allocator(d.Plugin)
 		if d.Address.IsValid() {
 			return a.ReleaseAddress(ctx, d.Pool, d.Address)
 		}
@@ -237,49 +256,44 @@ func (ns *Networks) retryDelete(ctx context.Context, d pendingDelete) error {
 	}
 
 	n := d.network()
-	dr := ns.Driver(n)
+	dr := ps.drivers.Driver(n)
 	if d.Endpoint != "" {
 		if err := dr.Leave(ctx, n.ForDriver(), netdriver.Endpoint{ID: netdriver.EndpointID(d.Endpoint)}); err != nil {
 			return err
 		}
-		ns.mu.Lock()
-		last := ns.detach(n, d.Endpoint)
-		ns.mu.Unlock()
-		if last {
-			ns.pluginRemove(ctx, dr, n)
-		}
+		ps.attachments.finishPluginLeave(ctx, dr, n, d.Endpoint)
 		return nil
 	}
 	return dr.Remove(ctx, n.ForDriver())
 }
 
 // announceNodes sends the live hosts to the plugins that connect hosts.
-func (ns *Networks) announceNodes(ctx context.Context) {
-	if !ns.cfg.Cluster.Clustered() {
+func (ps *Plugins) announceNodes(ctx context.Context) {
+	if !ps.cluster.Clustered() {
 		return
 	}
 
-	self := ns.cfg.Cluster.Self().ID
+	self := ps.cluster.Self().ID
 	var nodes []remote.Node
-	for _, m := range cluster.Hosts(ns.cfg.Cluster.Members()) {
+	for _, m := range cluster.Hosts(ps.cluster.Members()) {
 		if m.Alive() && m.Addr.IsValid() {
 			nodes = append(nodes, remote.Node{Addr: m.Addr.Addr(), Self: m.ID == self})
 		}
 	}
 
-	for _, d := range ns.cfg.Plugins.Drivers() {
-		if ns.cfg.Plugins.Present(d.Type()) != nil {
+	for _, d := range ps.registry.Drivers() {
+		if ps.registry.Present(d.Type()) != nil {
 			continue
 		}
 		if err := d.SetNodes(ctx, nodes); err != nil {
-			ns.cfg.Log.Debug("cannot send the members to a plugin, will retry", "plugin", d.Type(), "err", err)
+			ps.log.Debug("cannot send the members to a plugin, will retry", "plugin", d.Type(), "err", err)
 		}
 	}
 }
 
-// Warnings lists the pending deletes for docker info.
-func (ns *Networks) Warnings() (out []string) {
-	for _, d := range ns.pending.all() {
+// PendingWarnings lists the pending deletes for docker info.
+func (ps *Plugins) PendingWarnings() (out []string) {
+	for _, d := range ps.pending.all() {
 		line := fmt.Sprintf("WARNING: plugin %s missed a delete, which is repeated until it answers: %s", d.Plugin, d.describe())
 		if d.why != nil {
 			line += fmt.Sprintf(" (%v)", d.why)
@@ -290,9 +304,9 @@ func (ns *Networks) Warnings() (out []string) {
 }
 
 // pluginsOf returns the names of the plugins that a network uses.
-func (ns *Networks) pluginsOf(n *catalog.Network) []string {
+func (ds *Drivers) pluginsOf(n *catalog.Network) []string {
 	var out []string
-	if ns.plugin(n) != nil {
+	if ds.plugin(n) != nil {
 		out = append(out, n.Driver)
 	}
 	if n.IPAM != "" && n.IPAM != n.Driver {
@@ -301,5 +315,5 @@ func (ns *Networks) pluginsOf(n *catalog.Network) []string {
 	return out
 }
 
-// MembersChanged has RunPlugins inform the plugins now.
-func (ns *Networks) MembersChanged() { ns.pluginWake.Send() }
+// MembersChanged has Run inform the plugins now.
+func (ps *Plugins) MembersChanged() { ps.wake.Send() }

@@ -34,8 +34,8 @@ func ChosenPools(ctx context.Context, s store.Store, fresh bool) (p Pools, ok bo
 }
 
 // overlayBlocks returns the ranges for overlays' subnets, by family.
-func (ns *Networks) overlayBlocks(ctx context.Context) (v4, v6 []ipam.Block, err error) {
-	p, _, err := ChosenPools(ctx, ns.cfg.Store, true)
+func (sn *Subnets) overlayBlocks(ctx context.Context) (v4, v6 []ipam.Block, err error) {
+	p, _, err := ChosenPools(ctx, sn.store, true)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -57,13 +57,13 @@ func (ns *Networks) overlayBlocks(ctx context.Context) (v4, v6 []ipam.Block, err
 		v4 = ipam.DefaultOverlay()
 	}
 	if len(v6) == 0 {
-		v6 = []ipam.Block{ns.clusterULA()}
+		v6 = []ipam.Block{sn.clusterULA()}
 	}
 	return v4, v6, nil
 }
 
 // SetPools stores the pools of a cluster that is about to be created, and returns a function that removes them again.
-func (ns *Networks) SetPools(ctx context.Context, bases []netip.Prefix, bits int) (forget func(), err error) {
+func (sn *Subnets) SetPools(ctx context.Context, bases []netip.Prefix, bits int) (forget func(), err error) {
 	if len(bases) == 0 {
 		usual := ipam.DefaultOverlay()[0]
 		if bits == 0 || bits == usual.Size {
@@ -83,41 +83,41 @@ func (ns *Networks) SetPools(ctx context.Context, bases []netip.Prefix, bits int
 		return nil, err
 	}
 
-	if _, err := ns.cfg.Store.Txn(ctx, store.Txn{Then: []store.Op{{Key: keyPools, Value: value}}}); err != nil {
-		return nil, ns.cfg.Quorum.Explain("choose address pools", err)
+	if _, err := sn.store.Txn(ctx, store.Txn{Then: []store.Op{{Key: keyPools, Value: value}}}); err != nil {
+		return nil, sn.quorum.Explain("choose address pools", err)
 	}
 
 	return func() {
 		ctx, cancel := undo.Detach(ctx)
 		defer cancel()
-		if _, err := ns.cfg.Store.Txn(ctx, store.Txn{Then: []store.Op{{Key: keyPools, Delete: true}}}); err != nil {
-			ns.cfg.Log.Error("forget address pools", "err", err)
+		if _, err := sn.store.Txn(ctx, store.Txn{Then: []store.Op{{Key: keyPools, Delete: true}}}); err != nil {
+			sn.log.Error("forget address pools", "err", err)
 		}
 	}, nil
 }
 
 // clusterULA returns the range for the IPv6 subnets of global networks. It differs from every host's own.
-func (ns *Networks) clusterULA() ipam.Block { return ipam.ULA("cluster " + ns.cfg.Cluster.ID()) }
+func (sn *Subnets) clusterULA() ipam.Block { return ipam.ULA("cluster " + sn.cluster.ID()) }
 
 // localBlocks returns the ranges for local networks' IPv4 subnets: the configured ones, or docker's from 172.18.0.0/16 on.
-func (ns *Networks) localBlocks() []ipam.Block {
-	if chosen := ns.chosenBlocks(false); len(chosen) > 0 {
+func (sn *Subnets) localBlocks() []ipam.Block {
+	if chosen := sn.chosenBlocks(false); len(chosen) > 0 {
 		return chosen
 	}
 	return ipam.DefaultLocal()
 }
 
 // localULA returns the ranges for their IPv6 subnets: the configured ones, or this host's unique local range.
-func (ns *Networks) localULA() []ipam.Block {
-	if chosen := ns.chosenBlocks(true); len(chosen) > 0 {
+func (sn *Subnets) localULA() []ipam.Block {
+	if chosen := sn.chosenBlocks(true); len(chosen) > 0 {
 		return chosen
 	}
-	return []ipam.Block{ipam.ULA(ns.cfg.HostID)}
+	return []ipam.Block{ipam.ULA(sn.hostID)}
 }
 
-func (ns *Networks) chosenBlocks(v6 bool) []ipam.Block {
+func (sn *Subnets) chosenBlocks(v6 bool) []ipam.Block {
 	var out []ipam.Block
-	for _, b := range ns.cfg.Defaults.AddressPools {
+	for _, b := range sn.localPools {
 		if b.Base.Addr().Is6() == v6 {
 			out = append(out, b)
 		}
@@ -126,8 +126,8 @@ func (ns *Networks) chosenBlocks(v6 bool) []ipam.Block {
 }
 
 // bridgeBlocks returns the ranges for the default bridge's subnet: the configured ones, or docker's from 172.17.0.0/16 on.
-func (ns *Networks) bridgeBlocks() []ipam.Block {
-	if chosen := ns.chosenBlocks(false); len(chosen) > 0 {
+func (sn *Subnets) bridgeBlocks() []ipam.Block {
+	if chosen := sn.chosenBlocks(false); len(chosen) > 0 {
 		return chosen
 	}
 	return append([]ipam.Block{{Base: netip.MustParsePrefix("172.17.0.0/16"), Size: 16}}, ipam.DefaultLocal()...)

@@ -32,22 +32,22 @@ func providerNetworks(host cluster.Node) (out []netip.Prefix) {
 }
 
 // ownProviderNetworks returns the private networks around this host, by its current routes.
-func (ns *Networks) ownProviderNetworks() []netip.Prefix {
-	if ns.cfg.Routes == nil { // a witness
+func (rt *Routes) ownProviderNetworks() []netip.Prefix {
+	if rt.ownRoutes == nil { // a witness
 		return nil
 	}
 
-	self := ns.cfg.Cluster.Self()
-	if routes, err := ns.cfg.Routes(); err == nil { // otherwise the announced routes count
+	self := rt.cluster.Self()
+	if routes, err := rt.ownRoutes(); err == nil { // otherwise the announced routes count
 		self.Routes = routes
 	}
 	return providerNetworks(self)
 }
 
 // allProviderNetworks returns the private networks around all hosts.
-func (ns *Networks) allProviderNetworks() []netip.Prefix {
-	out := ns.ownProviderNetworks()
-	for _, m := range ns.cfg.Cluster.Members() {
+func (rt *Routes) allProviderNetworks() []netip.Prefix {
+	out := rt.ownProviderNetworks()
+	for _, m := range rt.cluster.Members() {
 		out = append(out, providerNetworks(m.Node)...)
 	}
 	return out
@@ -55,15 +55,15 @@ func (ns *Networks) allProviderNetworks() []netip.Prefix {
 
 // ProviderWarnings tells a host that has joined which overlays lie in the private network around it. The extent of that network is a
 // guess, so this is said once, and is no problem in the cluster's status. Networks that Overlaps reports are left out.
-func (ns *Networks) ProviderWarnings(ctx context.Context) (out []string) {
-	all, _ := ns.cfg.Catalog.All(ctx) // what cannot be read gives no warning
-	overlaps, _ := ns.OverlapsOf(all...)
+func (rt *Routes) ProviderWarnings(ctx context.Context) (out []string) {
+	all, _ := rt.catalog.All(ctx) // what cannot be read gives no warning
+	overlaps, _ := rt.OverlapsOf(all...)
 	all = slices.DeleteFunc(all, func(n *catalog.Network) bool {
 		reported := slices.ContainsFunc(overlaps, func(o Overlap) bool { return o.Network == n })
 		return reported || n.Driver != netdriver.TypeOverlay
 	})
 
-	for _, provider := range ns.ownProviderNetworks() {
+	for _, provider := range rt.ownProviderNetworks() {
 		if warning := providerWarning(provider, all); warning != "" {
 			out = append(out, warning)
 		}
@@ -99,11 +99,11 @@ func providerWarning(provider netip.Prefix, networks []*catalog.Network) string 
 }
 
 // exhaustionWarning returns a warning if docker's default pools had no subnet left for a bridge outside this host's private network.
-func (ns *Networks) exhaustionWarning(n *catalog.Network) string {
-	if n.Driver != netdriver.TypeBridge || len(ns.chosenBlocks(false)) > 0 {
+func (sn *Subnets) exhaustionWarning(n *catalog.Network) string {
+	if n.Driver != netdriver.TypeBridge || len(sn.chosenBlocks(false)) > 0 {
 		return ""
 	}
-	for _, provider := range ns.ownProviderNetworks() {
+	for _, provider := range sn.routes.ownProviderNetworks() {
 		if warning := providerWarning(provider, []*catalog.Network{n}); warning != "" {
 			return "no other subnet was free, and " + warning
 		}

@@ -30,10 +30,10 @@ func TestSubnetsAvoidProviderNetworks(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := hosttest.New(t, memstore.New(), "host1")
-			h.Networks.Config().Routes = func() ([]netip.Prefix, error) { return prefixList(c.ownRoutes), nil }
+			h.Networks.Routes.SetRoutes(func() ([]netip.Prefix, error) { return prefixList(c.ownRoutes), nil })
 			member := cluster.Node{ID: "host2", Name: "host2", Addr: netip.MustParseAddrPort(c.memberAddr + ":7946"), Routes: prefixList(c.memberRoutes)}
 			h.Cluster.Hosts = []cluster.Member{{Node: member, State: cluster.Up}}
-			if _, err := h.Networks.SetPools(t.Context(), prefixList(c.pool), 0); err != nil {
+			if _, err := h.Networks.Subnets.SetPools(t.Context(), prefixList(c.pool), 0); err != nil {
 				t.Fatal(err)
 			}
 

@@ -15,8 +15,8 @@ import (
 
 // MergeOwn adds the networks that this host created while the cluster recovered without it: a user was told that they exist.
 // A network that conflicts with one of the cluster's is logged and left out. Its containers keep running, isolated.
-func (ns *Networks) MergeOwn(ctx context.Context) error {
-	pairs, err := ns.cfg.Recovery.UnmergedNetworks(ctx)
+func (g *Global) MergeOwn(ctx context.Context) error {
+	pairs, err := g.recovery.UnmergedNetworks(ctx)
 	if err != nil || len(pairs) == 0 {
 		return err
 	}
@@ -24,31 +24,32 @@ func (ns *Networks) MergeOwn(ctx context.Context) error {
 	for _, p := range pairs {
 		n := &catalog.Network{}
 		if err := json.Unmarshal(p.Value, n); err != nil {
-			ns.cfg.Log.Warn("a network from before a takeover cannot be read", "key", p.Key, "err", err)
+			g.log.Warn("a network from before a takeover cannot be read", "key", p.Key, "err", err)
 			continue
 		}
-		err := ns.merge(ctx, n)
+		err := g.merge(ctx, n)
 		if errdefs.IsUnavailable(err) || ctx.Err() != nil {
 			return errors.Join(err, ctx.Err()) // the caller retries
 		}
 		if err != nil {
-			ns.cfg.Log.Error("cannot add a network created during a partition to the cluster", "network", n.Name, "id", n.ID, "err", err)
+			g.log.Error("cannot add a network created during a partition to the cluster",
+				"network", n.Name, "id", n.ID, "err", err)
 			continue
 		}
-		ns.cfg.Log.Info("added a network created during a partition to the cluster", "network", n.Name, "id", n.ID)
+		g.log.Info("added a network created during a partition to the cluster", "network", n.Name, "id", n.ID)
 	}
-	return ns.cfg.Recovery.MarkMerged(ctx, pairs)
+	return g.recovery.MarkMerged(ctx, pairs)
 }
 
 // merge adds a network to the cluster unchanged, because its VNI and subnets are in the kernel already.
-func (ns *Networks) merge(ctx context.Context, n *catalog.Network) error {
-	_, err := store.Update(ctx, ns.cfg.Store, func() (store.Txn, error) {
-		cond, err := ns.cfg.Catalog.Generation(ctx)
+func (g *Global) merge(ctx context.Context, n *catalog.Network) error {
+	_, err := store.Update(ctx, g.store, func() (store.Txn, error) {
+		cond, err := g.catalog.Generation(ctx)
 		if err != nil {
 			return store.Txn{}, err
 		}
 
-		others, _, err := ns.cfg.Catalog.Global(ctx, true)
+		others, _, err := g.catalog.Global(ctx, true)
 		if err != nil {
 			return store.Txn{}, err
 		}
@@ -60,7 +61,7 @@ func (ns *Networks) merge(ctx context.Context, n *catalog.Network) error {
 			return store.Txn{}, err
 		}
 
-		ops, err := ns.creationOps(n)
+		ops, err := g.creationOps(n)
 		return store.Txn{If: []store.Cond{cond}, Then: ops}, err
 	})
 	return err

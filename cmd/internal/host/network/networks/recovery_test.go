@@ -32,7 +32,7 @@ func TestRecoveryPending(t *testing.T) {
 		h.Cluster.InEpoch, h.Cluster.Partitioned = part.epoch, part.cautious
 		for i := range 2 {
 			n := &catalog.Network{ID: state.NewID(), Name: fmt.Sprint("net", i), Driver: netdriver.TypeOverlay, Scope: catalog.ScopeGlobal}
-			if err := h.Networks.CreateGlobal(t.Context(), n); err != nil {
+			if err := h.Networks.Global.Create(t.Context(), n); err != nil {
 				t.Fatal(err)
 			}
 			p := n.Subnets[0].Prefix
@@ -60,7 +60,10 @@ func TestUnheard(t *testing.T) {
 	h2.LocalStore.Cut(t)
 	h2.Cluster.NoLeader = true
 	h2.Cluster.Hosts = []cluster.Member{{Node: cluster.Node{ID: "host1", Name: "host1", Addr: netip.MustParseAddrPort("192.0.2.1:7946")}, Voter: true}}
-	if err := h1.Networks.CreateGlobal(ctx, &catalog.Network{ID: state.NewID(), Name: "new", Driver: netdriver.TypeOverlay, Scope: catalog.ScopeGlobal}); err != nil {
+	n := &catalog.Network{
+		ID: state.NewID(), Name: "new", Driver: netdriver.TypeOverlay, Scope: catalog.ScopeGlobal,
+	}
+	if err := h1.Networks.Global.Create(ctx, n); err != nil {
 		t.Fatal(err)
 	}
 

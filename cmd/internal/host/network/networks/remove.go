@@ -24,7 +24,7 @@ import (
 
 // NetworkRemove removes a network that no container uses.
 func (ns *Networks) NetworkRemove(ctx context.Context, ref string) error {
-	n, err := ns.cfg.Catalog.Find(ctx, ref)
+	n, err := ns.catalog.Find(ctx, ref)
 	if u := (*catalog.Unconfirmed)(nil); errors.As(err, &u) {
 		return u.Cause // a "not found" would pass for success
 	}
@@ -43,21 +43,21 @@ func (ns *Networks) NetworkRemove(ctx context.Context, ref string) error {
 
 	switch {
 	case n.ConfigOnly():
-		err = ns.removeConfig(n)
+		err = ns.Local.removeConfig(n)
 	case n.PerHost():
-		err = ns.removePerHost(ctx, n)
+		err = ns.PerHost.remove(ctx, n)
 	case n.Global():
-		err = ns.removeGlobal(ctx, n)
-	case ns.usesPlugins(n):
-		err = ns.removeWithPlugins(ctx, n)
+		err = ns.Global.remove(ctx, n)
+	case ns.Drivers.usesPlugins(n):
+		err = ns.Local.removeWithPlugins(ctx, n)
 	default:
-		err = ns.removeLocal(ctx, n)
+		err = ns.Local.remove(ctx, n)
 	}
 	if err != nil {
 		return err
 	}
 
-	ns.Event(n, events.ActionDestroy)
+	ns.Events.Publish(n, events.ActionDestroy)
 	return nil
 }
 
@@ -68,26 +68,27 @@ func activeEndpoints(n *catalog.Network, holders []string) error {
 	return apierror.Forbidden("error while removing network: network %s has active endpoints (%s)", n.Name, strings.Join(holders, ", "))
 }
 
-func (ns *Networks) removeLocal(ctx context.Context, n *catalog.Network) error {
-	ns.mu.Lock()
-	defer ns.mu.Unlock()
-	if err := ns.checkUnused(n); err != nil {
+func (l *Local) remove(ctx context.Context, n *catalog.Network) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err := l.checkUnused(n); err != nil {
 		return err
 	}
-	if n.CNI() && len(ns.attached[n.ID]) > 0 {
+	if n.CNI() && l.attachments.hasEndpoints(n.ID) {
 		return activeEndpoints(n, []string{inTransition})
 	}
-	if err := errors.Join(failpoint.Step("network-unmake"), ns.Driver(n).Remove(ctx, n.ForDriver())); err != nil {
+	err := errors.Join(failpoint.Step("network-unmake"), l.drivers.Driver(n).Remove(ctx, n.ForDriver()))
+	if err != nil {
 		return fmt.Errorf("remove network %s: %w", n.Name, err)
 	}
 	failpoint.Reach("network-unmade")
-	return ns.forget(n)
+	return l.forget(n)
 }
 
 // checkUnused refuses a local network that has endpoints.
-func (ns *Networks) checkUnused(n *catalog.Network) error {
+func (l *Local) checkUnused(n *catalog.Network) error {
 	var holders []string
-	for _, use := range ns.cfg.Containers.EndpointsOn(n.ID) {
+	for _, use := range l.containers.EndpointsOn(n.ID) {
 		holders = append(holders, fmt.Sprintf("name:%q id:%q", use.Name, state.ShortID(use.Endpoint.ID)))
 	}
 	if len(holders) > 0 {
@@ -97,45 +98,45 @@ func (ns *Networks) checkUnused(n *catalog.Network) error {
 }
 
 // forget removes a local network's record and its leases.
-func (ns *Networks) forget(n *catalog.Network) error {
-	if err := ns.cfg.Catalog.Forget(n); err != nil {
+func (l *Local) forget(n *catalog.Network) error {
+	if err := l.catalog.Forget(n); err != nil {
 		return err
 	}
-	ns.cfg.Leases.Forget(n)
+	l.leases.Forget(n)
 	return nil
 }
 
-func (ns *Networks) removeGlobal(ctx context.Context, n *catalog.Network) error {
-	ctx, cancel := ns.cfg.Quorum.WithLeader(ctx)
+func (g *Global) remove(ctx context.Context, n *catalog.Network) error {
+	ctx, cancel := g.quorum.WithLeader(ctx)
 	defer cancel()
 
-	err := ns.commit(ctx, "remove network "+n.Name, func() (store.Txn, error) {
-		services, err := ns.leftByServices(ctx, n)
+	err := g.commit(ctx, "remove network "+n.Name, func() (store.Txn, error) {
+		services, err := g.leftByServices(ctx, n)
 		if err != nil {
 			return store.Txn{}, err
 		}
 
-		if n.Ingress && !ns.inTheWay(n) {
-			if err := ns.checkNoPorts(ctx); err != nil {
+		if n.Ingress && !g.routes.inTheWay(n) {
+			if err := g.checkNoPorts(ctx); err != nil {
 				return store.Txn{}, err
 			}
 		}
 
-		record, there, err := store.Get(ctx, ns.cfg.Store, catalog.KeyNetwork+n.ID, true)
+		record, there, err := store.Get(ctx, g.store, catalog.KeyNetwork+n.ID, true)
 		if err != nil {
-			return store.Txn{}, ns.cfg.Quorum.Explain("remove network "+n.Name, err)
+			return store.Txn{}, g.quorum.Explain("remove network "+n.Name, err)
 		}
 		if !there { // removed by another host
 			return store.Txn{}, apierror.NotFound("network %s not found", n.Name)
 		}
 
-		txn, users, err := ns.cfg.Leases.Clear(ctx, n)
+		txn, users, err := g.leases.Clear(ctx, n)
 		if err != nil {
-			return store.Txn{}, ns.cfg.Quorum.Explain("remove network "+n.Name, err)
+			return store.Txn{}, g.quorum.Explain("remove network "+n.Name, err)
 		}
 
 		// No service wants the replicas that are left, and their hosts cannot say that they have ended.
-		users = slices.DeleteFunc(users, func(u leases.Holder) bool { return ns.down(u.Node) && ns.isReplica(ctx, u) })
+		users = slices.DeleteFunc(users, func(u leases.Holder) bool { return g.down(u.Node) && g.isReplica(ctx, u) })
 		if len(users) > 0 {
 			var holders []string
 			for _, u := range users {
@@ -156,17 +157,17 @@ func (ns *Networks) removeGlobal(ctx context.Context, n *catalog.Network) error 
 	}
 
 	failpoint.Reach("network-removed")
-	ns.freeGlobal(ctx, n)
-	return ns.cfg.Quorum.Synced(ctx)
+	g.freeGlobal(ctx, n)
+	return g.quorum.Synced(ctx)
 }
 
 // isReplica reports whether the holder of an address is a task's container.
-func (ns *Networks) isReplica(ctx context.Context, u leases.Holder) bool {
+func (g *Global) isReplica(ctx context.Context, u leases.Holder) bool {
 	if object.TaskOf(u.Name) != "" {
 		return true
 	}
 
-	tasks, _ := object.Tasks(ctx, ns.cfg.Store, false) // without them it counts as a user's
+	tasks, _ := object.Tasks(ctx, g.store, false) // without them it counts as a user's
 	return slices.ContainsFunc(tasks, func(t *object.Task) bool { return t.Node == u.Node && t.Called(u.Name) })
 }
 
@@ -178,7 +179,7 @@ func (ns *Networks) NetworkPrune(ctx context.Context, f api.Filters) (network.Pr
 		return network.PruneReport{}, err
 	}
 
-	all, err := ns.cfg.Catalog.All(ctx)
+	all, err := ns.catalog.All(ctx)
 	if err != nil {
 		return network.PruneReport{}, err
 	}
@@ -186,10 +187,12 @@ func (ns *Networks) NetworkPrune(ctx context.Context, f api.Filters) (network.Pr
 	var failed []error
 	report := network.PruneReport{NetworksDeleted: []string{}}
 	for _, n := range all {
-		if n.Predefined() || n.Ingress || n.Edge || n.ConfigOnly() || n.Name == ns.cfg.Defaults.GatewayBridge || !p.Takes(n.Labels, n.Created) {
+		exempt := n.Predefined() || n.Ingress || n.Edge || n.ConfigOnly() || n.Name == ns.gatewayName
+		if exempt || !p.Takes(n.Labels, n.Created) {
 			continue
 		}
-		if len(ns.cfg.Containers.EndpointsOn(n.ID)) > 0 || ns.hasServices(ctx, n) { // known locally, so no leader is needed
+		// Known locally, so no leader is needed.
+		if len(ns.containers.EndpointsOn(n.ID)) > 0 || ns.Global.hasServices(ctx, n) {
 			continue
 		}
 		switch err := ns.NetworkRemove(ctx, n.ID); {

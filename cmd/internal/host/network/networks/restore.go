@@ -16,28 +16,28 @@ import (
 
 // Restore prepares the networks for the containers that an earlier daemon left. Networks and containers must be loaded.
 func (ns *Networks) Restore(ctx context.Context) error {
-	if err := ns.updateBridge(ctx); err != nil {
+	if err := ns.Local.updateBridge(ctx); err != nil {
 		return fmt.Errorf("set up the default bridge: %w", err)
 	}
-	if err := ns.adoptPlugins(); err != nil {
+	if err := ns.Plugins.restore(); err != nil {
 		return err
 	}
 
 	ns.awaitNetworks(ctx)
-	ns.expectEndpoints()
+	ns.Attachments.expectEndpoints()
 	return nil
 }
 
 // expectEndpoints registers the endpoints of the containers that were running. Otherwise one that has exited meanwhile could
 // count as its network's last, and take the network from those that are yet to be restored.
-func (ns *Networks) expectEndpoints() {
-	for _, c := range ns.cfg.Containers.All() {
+func (as *Attachments) expectEndpoints() {
+	for _, c := range as.containers.All() {
 		if st := c.Status(); st.Running() {
-			ns.mu.Lock()
+			as.mu.Lock()
 			for _, ep := range st.Endpoints {
-				ns.register(ep.NetworkID, ep.ID)
+				as.register(ep.NetworkID, ep.ID)
 			}
-			ns.mu.Unlock()
+			as.mu.Unlock()
 		}
 	}
 }
@@ -46,13 +46,13 @@ func (ns *Networks) expectEndpoints() {
 func (ns *Networks) Restored() { ns.restored.Store(true) }
 
 // Load reads the local networks, and creates host and none if they are missing.
-func (ns *Networks) Load() error {
-	if err := ns.cfg.Catalog.Restore(); err != nil {
+func (l *Local) Load() error {
+	if err := l.catalog.Restore(); err != nil {
 		return err
 	}
 
 	have := map[string]bool{}
-	for _, n := range ns.cfg.Catalog.Local() {
+	for _, n := range l.catalog.Local() {
 		have[n.Name] = true
 		if n.Predefined() && n.Driver == netdriver.TypeBridge {
 			n.Options[bridge.OptionDefault] = "true" // older records do not have it
@@ -64,7 +64,7 @@ func (ns *Networks) Load() error {
 			continue
 		}
 		n := &catalog.Network{ID: state.NewID(), Name: name, Created: time.Now().UTC(), Scope: catalog.ScopeLocal, Driver: driver}
-		if err := ns.cfg.Catalog.Keep(n); err != nil {
+		if err := l.catalog.Keep(n); err != nil {
 			return err
 		}
 	}
@@ -73,15 +73,15 @@ func (ns *Networks) Load() error {
 
 // awaitNetworks waits for the global networks that running containers are on. Their endpoints cannot be repaired without them.
 func (ns *Networks) awaitNetworks(ctx context.Context) {
-	all, err := ns.cfg.Catalog.All(ctx)
+	all, err := ns.catalog.All(ctx)
 	if err != nil {
 		return
 	}
-	for _, c := range ns.cfg.Containers.All() {
+	for _, c := range ns.containers.All() {
 		for _, ep := range c.Status().Endpoints {
 			known := slices.ContainsFunc(all, func(n *catalog.Network) bool { return n.ID == ep.NetworkID })
 			if ep.OnCluster() && !known {
-				_ = ns.cfg.Catalog.Refresh(ctx) // endpoints on networks that are still missing are not repaired
+				_ = ns.catalog.Refresh(ctx) // endpoints on networks that are still missing are not repaired
 				return
 			}
 		}
@@ -94,35 +94,35 @@ type pruner interface {
 }
 
 // Sweep sets up or repairs the local networks, and removes the kernel objects of networks that are not used here.
-func (ns *Networks) Sweep(ctx context.Context) {
-	all, err := ns.cfg.Catalog.All(ctx)
+func (as *Attachments) Sweep(ctx context.Context) {
+	all, err := as.catalog.All(ctx)
 	if err != nil {
-		ns.cfg.Log.Error("list networks", "err", err)
+		as.log.Error("list networks", "err", err)
 		return
 	}
 
-	ns.mu.Lock()
-	defer ns.mu.Unlock()
+	as.mu.Lock()
+	defer as.mu.Unlock()
 
 	var keep []netdriver.NetworkID
-	for id := range ns.attached {
+	for id := range as.attached {
 		keep = append(keep, netdriver.NetworkID(id))
 	}
 
 	for _, n := range all {
-		if ns.lazy(n) || n.Template() {
+		if as.lazy(n) || n.Template() {
 			continue
 		}
 		keep = append(keep, netdriver.NetworkID(n.ID))
-		if err := ns.Driver(n).Ensure(ctx, n.ForDriver()); err != nil {
-			ns.cfg.Log.Error("repair network", "network", n.Name, "err", err)
+		if err := as.drivers.Driver(n).Ensure(ctx, n.ForDriver()); err != nil {
+			as.log.Error("repair network", "network", n.Name, "err", err)
 		}
 	}
 
-	for _, d := range ns.drivers {
+	for _, d := range as.drivers.builtin {
 		if p, ok := d.(pruner); ok {
 			if err := p.Prune(ctx, keep); err != nil {
-				ns.cfg.Log.Error("remove what no network uses", "driver", d.Type(), "err", err)
+				as.log.Error("remove what no network uses", "driver", d.Type(), "err", err)
 			}
 		}
 	}
@@ -141,47 +141,50 @@ type bookkeeper interface {
 
 // SweepEndpoints removes the endpoints of CNI networks that no container has. The others are checked in the background, since
 // that may take a while.
-func (ns *Networks) SweepEndpoints(ctx context.Context) {
-	for _, n := range ns.cfg.Catalog.Local() {
+func (as *Attachments) SweepEndpoints(ctx context.Context) {
+	for _, n := range as.catalog.Local() {
 		if !n.CNI() {
 			continue
 		}
-		books, ok := ns.drivers[n.Driver].(bookkeeper)
+		books, ok := as.drivers.builtin[n.Driver].(bookkeeper)
 		if !ok {
 			continue
 		}
 
 		var valid []netdriver.EndpointID
-		for _, u := range ns.cfg.Containers.EndpointsOn(n.ID) {
+		for _, u := range as.containers.EndpointsOn(n.ID) {
 			valid = append(valid, netdriver.EndpointID(u.Endpoint.ID))
 		}
 		listed, err := books.Endpoints(n.ForDriver())
 		if err != nil {
-			ns.cfg.Log.Error("list endpoints", "network", n.Name, "err", err)
+			as.log.Error("list endpoints", "network", n.Name, "err", err)
 			continue
 		}
 
 		for _, id := range listed {
-			pending := slices.ContainsFunc(ns.pending.all(), func(d pendingDelete) bool { return d.Endpoint == string(id) })
+			isEndpoint := func(d pendingDelete) bool { return d.Endpoint == string(id) }
+			pending := slices.ContainsFunc(as.pending.all(), isEndpoint)
 			if !pending && !slices.Contains(valid, id) {
-				ns.cfg.Log.Info("remove an endpoint that no container has", "network", n.Name, "endpoint", string(id))
-				ns.Leave(ctx, n, state.Endpoint{ID: string(id)})
+				as.log.Info("remove an endpoint that no container has", "network", n.Name, "endpoint", string(id))
+				as.Leave(ctx, n, state.Endpoint{ID: string(id)})
 			}
 		}
-		ns.cfg.Background.Go(func() { ns.checkEndpoints(ns.cfg.Background.Context(), n, books, valid) })
+		as.background.Go(func() { as.checkEndpoints(as.background.Context(), n, books, valid) })
 	}
 }
 
 // checkEndpoints logs how a CNI network's endpoints changed while no daemon ran, and runs the plugins' garbage collection.
 // It never repairs: only the plugins know how.
-func (ns *Networks) checkEndpoints(ctx context.Context, n *catalog.Network, books bookkeeper, valid []netdriver.EndpointID) {
+func (as *Attachments) checkEndpoints(
+	ctx context.Context, n *catalog.Network, books bookkeeper, valid []netdriver.EndpointID,
+) {
 	for _, id := range valid {
 		if err := books.Verify(ctx, n.ForDriver(), id); err != nil && ctx.Err() == nil {
-			ns.cfg.Log.Warn("CNI check of an endpoint failed: restart its container if it is unreachable",
+			as.log.Warn("CNI check of an endpoint failed: restart its container if it is unreachable",
 				"network", n.Name, "endpoint", string(id), "err", err)
 		}
 	}
 	if err := books.Collect(ctx, n.ForDriver()); err != nil && ctx.Err() == nil {
-		ns.cfg.Log.Error("run CNI garbage collection", "network", n.Name, "err", err)
+		as.log.Error("run CNI garbage collection", "network", n.Name, "err", err)
 	}
 }

@@ -21,8 +21,18 @@ type hostRoute struct {
 	host string
 }
 
+// Routes reads the routes and addresses of the cluster's hosts, and finds the networks that overlap them.
+type Routes struct {
+	nodeName     string
+	catalog      *catalog.Catalog
+	cluster      Cluster
+	ownRoutes    func() ([]netip.Prefix, error)            // nil on a witness
+	ownAddresses func() (map[string][]netip.Prefix, error) // may be nil
+	ipv6Only     func() bool                               // may be nil
+}
+
 // clusterRoutes returns every host's routes and addresses: this host's current ones, the others' as last announced.
-func (ns *Networks) clusterRoutes() ([]hostRoute, error) {
+func (rt *Routes) clusterRoutes() ([]hostRoute, error) {
 	var out []hostRoute
 	add := func(host string, routes []netip.Prefix) {
 		for _, r := range routes {
@@ -30,27 +40,27 @@ func (ns *Networks) clusterRoutes() ([]hostRoute, error) {
 		}
 	}
 
-	if ns.cfg.Routes != nil { // a witness's do not matter
-		own, err := ns.cfg.Routes()
+	if rt.ownRoutes != nil { // a witness's do not matter
+		own, err := rt.ownRoutes()
 		if err != nil {
 			return nil, fmt.Errorf("list this host's routes: %w", err)
 		}
-		add(ns.cfg.NodeName, own)
+		add(rt.nodeName, own)
 	}
 
-	if ns.cfg.Addresses != nil {
-		links, err := ns.cfg.Addresses()
+	if rt.ownAddresses != nil {
+		links, err := rt.ownAddresses()
 		if err != nil {
 			return nil, fmt.Errorf("list this host's addresses: %w", err)
 		}
 		for _, addrs := range links {
 			for _, p := range addrs {
-				add(ns.cfg.NodeName, []netip.Prefix{netip.PrefixFrom(p.Addr(), p.Addr().BitLen())})
+				add(rt.nodeName, []netip.Prefix{netip.PrefixFrom(p.Addr(), p.Addr().BitLen())})
 			}
 		}
 	}
 
-	for _, m := range ns.cfg.Cluster.Members() {
+	for _, m := range rt.cluster.Members() {
 		add(m.Name, m.Routes)
 		if a := m.Addr.Addr(); a.IsValid() {
 			add(m.Name, []netip.Prefix{netip.PrefixFrom(a, a.BitLen())})
@@ -81,11 +91,11 @@ func describeRoutes(blocks []ipam.Block, routes []hostRoute) string {
 
 // checkHostLAN refuses a bridge whose subnet the host is on itself.
 // The host's packets to its gateway and its name servers would go to the containers.
-func (ns *Networks) checkHostLAN(n *catalog.Network) error {
-	if n.Driver != netdriver.TypeBridge || ns.cfg.Addresses == nil {
+func (rt *Routes) checkHostLAN(n *catalog.Network) error {
+	if n.Driver != netdriver.TypeBridge || rt.ownAddresses == nil {
 		return nil
 	}
-	around, links, err := ns.surroundings()
+	around, links, err := rt.surroundings()
 	if err != nil {
 		return err
 	}
@@ -120,11 +130,11 @@ func hiddenBy(subnet netip.Prefix, links map[string][]netip.Prefix, around []net
 }
 
 // hidesMembers returns a warning if an overlay's subnet contains a member's address or one of its routes, which its containers then cannot reach.
-func (ns *Networks) hidesMembers(n *catalog.Network) string {
+func (rt *Routes) hidesMembers(n *catalog.Network) string {
 	if !n.Global() {
 		return ""
 	}
-	for _, m := range ns.cfg.Cluster.Members() {
+	for _, m := range rt.cluster.Members() {
 		for _, s := range n.Subnets {
 			if a := m.Addr.Addr(); s.Overlaps(netip.PrefixFrom(a, a.BitLen())) {
 				return fmt.Sprintf("%s has the address %s, which is in %s: containers on %s reach neither it nor others of its network there; "+

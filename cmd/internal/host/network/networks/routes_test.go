@@ -18,9 +18,9 @@ import (
 // A bridge may not shadow the host's own network, or the parts of it that the host needs. Other subnets are allowed.
 func TestHostsOwnNetwork(t *testing.T) {
 	h := hosttest.New(t, memstore.New(), "host1")
-	h.Networks.Config().Routes = func() ([]netip.Prefix, error) {
+	h.Networks.Routes.SetRoutes(func() ([]netip.Prefix, error) {
 		return []netip.Prefix{netip.MustParsePrefix("10.20.0.0/16"), netip.MustParsePrefix("10.20.0.1/32")}, nil
-	}
+	})
 
 	for _, c := range []struct {
 		what, subnet string
@@ -39,14 +39,14 @@ func TestHostsOwnNetwork(t *testing.T) {
 		{"by a bridge without an address", "10.20.0.0/16", catalog.Network{Options: map[string]string{bridge.OptionNoAddress: "true"}}, ""},
 		{"by macvlan", "10.20.0.0/16", catalog.Network{Driver: netdriver.TypeMacvlan}, ""},
 	} {
-		h.Networks.Config().Addresses = func() (map[string][]netip.Prefix, error) {
+		h.Networks.Routes.SetAddresses(func() (map[string][]netip.Prefix, error) {
 			return map[string][]netip.Prefix{"eth0": {netip.MustParsePrefix("10.20.7.5/16"), netip.MustParsePrefix("10.30.0.9/32"), netip.MustParsePrefix("fd00:20::5/64")}}, nil
-		}
+		})
 		if c.n.Driver == "" {
 			c.n.Driver = netdriver.TypeBridge
 		}
 		c.n.Subnets = hosttest.Subnet(t, c.subnet)
-		err := h.Networks.CheckHostLAN(&c.n)
+		err := h.Networks.Routes.CheckHostLAN(&c.n)
 		if c.want == "" && err != nil || c.want != "" && (!errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s: %v, want %q", c.what, err, c.want)
 		}
@@ -75,7 +75,8 @@ func TestRoutesAreNoReason(t *testing.T) {
 		t.Errorf("ov has %s", got)
 	}
 
-	if _, err := h.Networks.SetPools(t.Context(), []netip.Prefix{netip.MustParsePrefix("10.0.2.0/24")}, 24); err != nil {
+	routed := []netip.Prefix{netip.MustParsePrefix("10.0.2.0/24")}
+	if _, err := h.Networks.Subnets.SetPools(t.Context(), routed, 24); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := h.Networks.NetworkCreate(t.Context(), request("nope", nil, nil)); err == nil || !strings.Contains(err.Error(), "(host1 routes 10.0.2.0/24); give one with --subnet") {

@@ -28,11 +28,12 @@ func TestScope(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		n, err := there.NetworkInspect(t.Context(), c.req.Name, "", false)
+		n, err := there.Reader.NetworkInspect(t.Context(), c.req.Name, "", false)
 		if err != nil || n.Scope != c.inspected {
 			t.Errorf("inspect %s: scope %q, %v; want %s", c.req.Name, n.Scope, err, c.inspected)
 		}
-		list, err := there.NetworkList(t.Context(), api.Filters{"name": {c.req.Name: true}, "scope": {"swarm": true}})
+		filters := api.Filters{"name": {c.req.Name: true}, "scope": {"swarm": true}}
+		list, err := there.Reader.NetworkList(t.Context(), filters)
 		if err != nil || len(list) != 1 || list[0].Scope != c.listed {
 			t.Errorf("list %s: %+v, %v; want scope %s", c.req.Name, list, err, c.listed)
 		}

@@ -27,30 +27,30 @@ const (
 
 // leftByServices refuses to remove a network that services use, or waits until their last tasks have left.
 // The returned condition holds while no service is created.
-func (ns *Networks) leftByServices(ctx context.Context, n *catalog.Network) (store.Cond, error) {
-	names, _, err := store.Get(ctx, ns.cfg.Store, object.KeyNames, true)
+func (g *Global) leftByServices(ctx context.Context, n *catalog.Network) (store.Cond, error) {
+	names, _, err := store.Get(ctx, g.store, object.KeyNames, true)
 	var stuck *object.Task
 	if err == nil {
-		stuck, err = awaitTasks(ctx, ns.cfg.Store, n.ID, ns.down)
+		stuck, err = awaitTasks(ctx, g.store, n.ID, g.down)
 	}
 	if stuck != nil {
 		err = apierror.Invalid("%s, which %s has not stopped yet: see minictl cluster status, and try again",
-			keptBy(n.ID, "task", stuck.ID), cluster.NameOf(ns.cfg.Cluster.Members(), stuck.Node))
+			keptBy(n.ID, "task", stuck.ID), cluster.NameOf(g.cluster.Members(), stuck.Node))
 	}
 	if errdefs.IsInvalidArgument(err) { // a refusal, in docker's words
 		return store.Cond{}, err
 	}
 	if err != nil {
-		return store.Cond{}, ns.cfg.Quorum.Explain("remove network "+n.Name, err)
+		return store.Cond{}, g.quorum.Explain("remove network "+n.Name, err)
 	}
 	return store.Cond{Key: object.KeyNames, Rev: names.Rev}, nil
 }
 
 // checkNoPorts refuses while a service needs the ingress network. The condition of leftByServices covers new ports too.
-func (ns *Networks) checkNoPorts(ctx context.Context) error {
-	services, err := object.Services(ctx, ns.cfg.Store, true)
+func (g *Global) checkNoPorts(ctx context.Context) error {
+	services, err := object.Services(ctx, g.store, true)
 	if err != nil {
-		return ns.cfg.Quorum.Explain("remove network "+catalog.IngressName, err)
+		return g.quorum.Explain("remove network "+catalog.IngressName, err)
 	}
 
 	everywhere := func(p swarm.PortConfig) bool { return p.PublishMode != swarm.PortConfigPublishModeHost }
@@ -64,8 +64,8 @@ func (ns *Networks) checkNoPorts(ctx context.Context) error {
 }
 
 // down reports whether a host is gone. One that lacks only its daemon is not: its containers still send.
-func (ns *Networks) down(node string) bool {
-	return node != string(ns.cfg.Cluster.Self().ID) && !cluster.StateOf(ns.cfg.Cluster.Members(), node).HostUp()
+func (g *Global) down(node string) bool {
+	return node != string(g.cluster.Self().ID) && !cluster.StateOf(g.cluster.Members(), node).HostUp()
 }
 
 // awaitTasks waits for a network's tasks to shut down, because docker stack rm removes networks right after their services. It
@@ -141,11 +141,11 @@ func attached(t *swarm.TaskSpec, network string) bool {
 }
 
 // hasServices reports whether services or tasks use a network, by this host's copy of the store.
-func (ns *Networks) hasServices(ctx context.Context, n *catalog.Network) bool {
+func (g *Global) hasServices(ctx context.Context, n *catalog.Network) bool {
 	if !n.InScope(catalog.ScopeSwarm) {
 		return false
 	}
-	ending, err := usersOf(ctx, ns.cfg.Store, n.ID, false)
+	ending, err := usersOf(ctx, g.store, n.ID, false)
 	return ending != nil || err != nil
 }
 
@@ -154,8 +154,8 @@ func keptBy(network, noun, id string) error {
 }
 
 // ServiceNetworks calls look with all networks known on this host. Services can use the global and per-host networks among them.
-func (ns *Networks) ServiceNetworks(ctx context.Context, look func(all []object.Network) error) error {
-	return ns.cfg.Catalog.Look(ctx, func(all []*catalog.Network) error {
+func (rd *Reader) ServiceNetworks(ctx context.Context, look func(all []object.Network) error) error {
+	return rd.catalog.Look(ctx, func(all []*catalog.Network) error {
 		list := make([]object.Network, 0, len(all))
 		for _, n := range all {
 			list = append(list, forServices(n))

@@ -2,20 +2,37 @@ package networks
 
 import (
 	"fmt"
+	"log/slog"
 	"net/netip"
 	"slices"
 
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/host/quorum"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/ipam"
 )
 
-// chooseSubnets checks that the requested subnets overlap no other network, and chooses the missing ones.
+// Subnets chooses subnets from the address pools of the daemon and of the cluster.
+type Subnets struct {
+	log        *slog.Logger
+	hostID     string
+	localPools []ipam.Block
+	quorum     *quorum.Quorum
+	cluster    Cluster
+	store      store.Store
+
+	routes *Routes
+}
+
+// choose checks that the requested subnets overlap no other network, and chooses the missing ones.
 // A chosen subnet is the next of blocks, or of ula for IPv6, that also avoids every host's routes, and if possible
 // the private networks around the hosts and the addresses in avoid.
-func (ns *Networks) chooseSubnets(n *catalog.Network, others []*catalog.Network, blocks, ula []ipam.Block, avoid ...netip.Prefix) error {
+func (sn *Subnets) choose(
+	n *catalog.Network, others []*catalog.Network, blocks, ula []ipam.Block, avoid ...netip.Prefix,
+) error {
 	var taken []netip.Prefix
 	for _, o := range others {
 		if o.ID == n.ID {
@@ -48,7 +65,7 @@ func (ns *Networks) chooseSubnets(n *catalog.Network, others []*catalog.Network,
 		}
 	}
 
-	routes, err := ns.clusterRoutes()
+	routes, err := sn.routes.clusterRoutes()
 	if err != nil {
 		return err
 	}
@@ -61,7 +78,8 @@ func (ns *Networks) chooseSubnets(n *catalog.Network, others []*catalog.Network,
 		if s.Prefix.Addr().Is6() {
 			from = ula
 		}
-		if n.Subnets[i], err = nextSubnet(s.Prefix, from, taken, slices.Concat(ns.allProviderNetworks(), avoid), routes); err != nil {
+		unwanted := slices.Concat(sn.routes.allProviderNetworks(), avoid)
+		if n.Subnets[i], err = nextSubnet(s.Prefix, from, taken, unwanted, routes); err != nil {
 			return err
 		}
 		taken = append(taken, n.Subnets[i].Prefix)

@@ -37,7 +37,7 @@ func TestSubnetsChosen(t *testing.T) {
 	on, off := new(bool), new(bool)
 	*on = true
 	h := hosttest.New(t, memstore.New(), "host")
-	ula := h.Networks.ClusterULA().Base
+	ula := h.Networks.Subnets.ClusterULA().Base
 	nth := func(n byte) string {
 		a := ula.Addr().As16()
 		a[7] = n
@@ -114,7 +114,7 @@ func TestChosenPools(t *testing.T) {
 			bases = append(bases, netip.MustParsePrefix(b))
 		}
 
-		if _, err := h.Networks.SetPools(t.Context(), bases, c.bits); err != nil {
+		if _, err := h.Networks.Subnets.SetPools(t.Context(), bases, c.bits); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := h.Networks.NetworkCreate(t.Context(), request("n", nil, &on)); err != nil {

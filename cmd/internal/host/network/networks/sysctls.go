@@ -15,7 +15,7 @@ import (
 const OptionSysctls = "com.docker.network.endpoint.sysctls"
 
 // setSysctls applies the settings that the user requested for the endpoint's interface.
-func (ns *Networks) setSysctls(ep state.Endpoint, sb netdriver.Sandbox) error {
+func (as *Attachments) setSysctls(ep state.Endpoint, sb netdriver.Sandbox) error {
 	if ep.Sysctls == "" {
 		return nil
 	}
@@ -28,7 +28,7 @@ func (ns *Networks) setSysctls(ep state.Endpoint, sb netdriver.Sandbox) error {
 	for i, key := range keys {
 		path := strings.ReplaceAll(key, ".", "/")
 		path = strings.Replace(path, "/IFNAME/", "/"+ep.Interface+"/", 1)
-		err := ns.cfg.SetSysctl(sb.Path, path, values[i])
+		err := as.setSysctl(sb.Path, path, values[i])
 		if errdefs.IsNotFound(err) {
 			return apierror.Invalid("invalid %s %q: the kernel has no such setting", OptionSysctls, key)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"time"
@@ -14,13 +15,29 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/host/quorum"
 )
 
 // orphanRetry is the pause between attempts to remove an instance that is in use, or while there is no leader.
 const orphanRetry = 10 * time.Second
 
-// record returns the record that a request creates.
-func (ns *Networks) record(ctx context.Context, req network.CreateRequest) (*catalog.Network, error) {
+// PerHost manages networks that have a local driver and swarm scope. The cluster stores a template of such a network,
+// from which each host creates its own local network, called an instance.
+type PerHost struct {
+	log     *slog.Logger
+	catalog *catalog.Catalog
+	quorum  *quorum.Quorum
+	store   store.Store
+
+	events  *Events
+	drivers *Drivers
+	local   *Local
+	global  *Global
+	parser  *requestParser
+}
+
+// parse returns the record that a request creates.
+func (rp *requestParser) parse(ctx context.Context, req network.CreateRequest) (*catalog.Network, error) {
 	if err := catalog.CheckConfig(req); err != nil {
 		return nil, err
 	}
@@ -28,63 +45,63 @@ func (ns *Networks) record(ctx context.Context, req network.CreateRequest) (*cat
 		req.Driver = "" // the network that uses it chooses
 	}
 
-	n, err := ns.newNetwork(ctx, req)
+	n, err := rp.newNetwork(ctx, req)
 	switch {
 	case err != nil:
 		return nil, err
-	case n.PerHost() && ns.usesPlugins(n):
+	case n.PerHost() && rp.drivers.usesPlugins(n):
 		return nil, perHostPlugin(n)
 	case n.PerHost() || req.ConfigOnly:
 		n.MakeTemplate(req)
 	case n.ConfigFrom != "":
-		return ns.configured(ctx, req)
+		return rp.configured(ctx, req)
 	}
 	return n, nil
 }
 
-func (ns *Networks) configured(ctx context.Context, req network.CreateRequest) (*catalog.Network, error) {
+func (rp *requestParser) configured(ctx context.Context, req network.CreateRequest) (*catalog.Network, error) {
 	req.Options = maps.Clone(req.Options)
-	req, err := ns.cfg.Catalog.Configured(req)
+	req, err := rp.catalog.Configured(req)
 	if err != nil {
 		return nil, err
 	}
-	return ns.newNetwork(ctx, req)
+	return rp.newNetwork(ctx, req)
 }
 
 func perHostPlugin(n *catalog.Network) error {
 	return apierror.Unsupported("minictl does not support --ipam-driver for %s networks of the scope swarm", n.Driver)
 }
 
-func (ns *Networks) createConfig(ctx context.Context, n *catalog.Network) error {
-	if err := ns.claimName(ctx, n); err != nil {
+func (l *Local) createConfig(ctx context.Context, n *catalog.Network) error {
+	if err := l.claimName(ctx, n); err != nil {
 		return err
 	}
-	defer ns.unclaimName(n)
+	defer l.unclaimName(n)
 
-	return ns.cfg.Catalog.Keep(n)
+	return l.catalog.Keep(n)
 }
 
-func (ns *Networks) removeConfig(n *catalog.Network) error {
-	for _, user := range ns.cfg.Catalog.Local() {
+func (l *Local) removeConfig(n *catalog.Network) error {
+	for _, user := range l.catalog.Local() {
 		if user.ConfigFrom == n.Name {
 			return apierror.Forbidden("configuration network %q is in use by network %s", n.Name, user.Name)
 		}
 	}
-	return ns.cfg.Catalog.Forget(n)
+	return l.catalog.Forget(n)
 }
 
-func (ns *Networks) createPerHost(ctx context.Context, n *catalog.Network) error {
-	return ns.commitSynced(ctx, "create network "+n.Name, func(ctx context.Context) (store.Txn, error) {
-		cond, err := ns.cfg.Catalog.Generation(ctx)
+func (ph *PerHost) create(ctx context.Context, n *catalog.Network) error {
+	return ph.global.commitSynced(ctx, "create network "+n.Name, func(ctx context.Context) (store.Txn, error) {
+		cond, err := ph.catalog.Generation(ctx)
 		if err != nil {
-			return store.Txn{}, ns.cfg.Quorum.Explain("create network "+n.Name, err)
+			return store.Txn{}, ph.quorum.Explain("create network "+n.Name, err)
 		}
 
-		global, _, err := ns.cfg.Catalog.Global(ctx, true)
+		global, _, err := ph.catalog.Global(ctx, true)
 		if err != nil {
-			return store.Txn{}, ns.cfg.Quorum.Explain("create network "+n.Name, err)
+			return store.Txn{}, ph.quorum.Explain("create network "+n.Name, err)
 		}
-		if err := ns.checkClusterName(ctx, n, global); err != nil {
+		if err := ph.global.checkClusterName(ctx, n, global); err != nil {
 			return store.Txn{}, err
 		}
 
@@ -95,38 +112,38 @@ func (ns *Networks) createPerHost(ctx context.Context, n *catalog.Network) error
 }
 
 // checkClusterName refuses a name that a global, per-host or local network has.
-func (ns *Networks) checkClusterName(ctx context.Context, n *catalog.Network, global []*catalog.Network) error {
-	perHost, err := ns.cfg.Catalog.PerHost(ctx, true)
+func (g *Global) checkClusterName(ctx context.Context, n *catalog.Network, global []*catalog.Network) error {
+	perHost, err := g.catalog.PerHost(ctx, true)
 	if err != nil {
-		return ns.cfg.Quorum.Explain("create network "+n.Name, err)
+		return g.quorum.Explain("create network "+n.Name, err)
 	}
-	return catalog.CheckName(slices.Concat(global, perHost, ns.cfg.Catalog.Local()), n.Name)
+	return catalog.CheckName(slices.Concat(global, perHost, g.catalog.Local()), n.Name)
 }
 
-// removePerHost removes the template and this host's instance. The other hosts follow in RemoveOrphans.
-func (ns *Networks) removePerHost(ctx context.Context, n *catalog.Network) error {
-	return ns.commitSynced(ctx, "remove network "+n.Name, func(ctx context.Context) (store.Txn, error) {
-		unused, err := ns.leftByServices(ctx, n)
-		if instance := ns.cfg.Catalog.LocalByID(n.ID); err == nil && instance != nil {
-			err = ns.removeLocal(ctx, instance)
+// remove removes the template and this host's instance. The other hosts follow in RemoveOrphans.
+func (ph *PerHost) remove(ctx context.Context, n *catalog.Network) error {
+	return ph.global.commitSynced(ctx, "remove network "+n.Name, func(ctx context.Context) (store.Txn, error) {
+		unused, err := ph.global.leftByServices(ctx, n)
+		if instance := ph.catalog.LocalByID(n.ID); err == nil && instance != nil {
+			err = ph.local.remove(ctx, instance)
 		}
 		return store.Txn{If: []store.Cond{unused}, Then: []store.Op{{Key: catalog.KeyPerHost + n.ID, Delete: true}}}, err
 	})
 }
 
 // commitSynced is commit that fails without a leader, and waits for the live hosts.
-func (ns *Networks) commitSynced(ctx context.Context, what string, plan func(context.Context) (store.Txn, error)) error {
-	ctx, cancel := ns.cfg.Quorum.WithLeader(ctx)
+func (g *Global) commitSynced(ctx context.Context, what string, plan func(context.Context) (store.Txn, error)) error {
+	ctx, cancel := g.quorum.WithLeader(ctx)
 	defer cancel()
 
-	if err := ns.commit(ctx, what, func() (store.Txn, error) { return plan(ctx) }); err != nil {
+	if err := g.commit(ctx, what, func() (store.Txn, error) { return plan(ctx) }); err != nil {
 		return err
 	}
-	return ns.cfg.Quorum.Synced(ctx)
+	return g.quorum.Synced(ctx)
 }
 
 // Instance returns the network that this host's containers join for n. It makes that of a per-host network on first use.
-func (ns *Networks) Instance(ctx context.Context, n *catalog.Network) (*catalog.Network, error) {
+func (ph *PerHost) Instance(ctx context.Context, n *catalog.Network) (*catalog.Network, error) {
 	if !n.Template() {
 		return n, nil
 	}
@@ -134,29 +151,29 @@ func (ns *Networks) Instance(ctx context.Context, n *catalog.Network) (*catalog.
 		return nil, apierror.Forbidden("cannot create endpoint on configuration-only network %s", n.Name)
 	}
 
-	instance, err := ns.configured(ctx, *n.Request)
+	instance, err := ph.parser.configured(ctx, *n.Request)
 	if err != nil {
 		return nil, fmt.Errorf("set up network %s: %w", n.Name, err)
 	}
-	if ns.usesPlugins(instance) {
+	if ph.drivers.usesPlugins(instance) {
 		return nil, perHostPlugin(instance)
 	}
 
 	instance.ID, instance.Created = n.ID, n.Created
-	if err := ns.createLocal(ctx, instance); err != nil {
-		if made := ns.cfg.Catalog.LocalByID(n.ID); made != nil { // for another container, meanwhile
+	if err := ph.local.create(ctx, instance); err != nil {
+		if made := ph.catalog.LocalByID(n.ID); made != nil { // for another container, meanwhile
 			return made, nil
 		}
 		return nil, fmt.Errorf("set up network %s: %w", n.Name, err)
 	}
 
-	ns.Event(instance, events.ActionCreate)
+	ph.events.Publish(instance, events.ActionCreate)
 	return instance, nil
 }
 
 // RemoveOrphans removes this host's instances of networks that the cluster no longer has, until ctx ends.
-func (ns *Networks) RemoveOrphans(ctx context.Context) {
-	changes, err := ns.cfg.Store.Watch(ctx, catalog.KeyPerHost)
+func (ph *PerHost) RemoveOrphans(ctx context.Context) {
+	changes, err := ph.store.Watch(ctx, catalog.KeyPerHost)
 	if err != nil {
 		return // the cluster is closed
 	}
@@ -173,29 +190,29 @@ func (ns *Networks) RemoveOrphans(ctx context.Context) {
 			}
 		}
 
-		for _, n := range ns.cfg.Catalog.Local() {
-			if err := ns.removeOrphan(ctx, n); err != nil {
-				ns.cfg.Log.Debug("remove a per-host network later", "network", n.Name, "err", err)
+		for _, n := range ph.catalog.Local() {
+			if err := ph.removeOrphan(ctx, n); err != nil {
+				ph.log.Debug("remove a per-host network later", "network", n.Name, "err", err)
 				retry = time.After(orphanRetry)
 			}
 		}
 	}
 }
 
-func (ns *Networks) removeOrphan(ctx context.Context, n *catalog.Network) error {
+func (ph *PerHost) removeOrphan(ctx context.Context, n *catalog.Network) error {
 	if !n.PerHost() {
 		return nil
 	}
 
-	ctx, cancel := ns.cfg.Quorum.WithLeader(ctx)
+	ctx, cancel := ph.quorum.WithLeader(ctx)
 	defer cancel()
-	if _, exists, err := store.Get(ctx, ns.cfg.Store, catalog.KeyPerHost+n.ID, true); exists || err != nil {
+	if _, exists, err := store.Get(ctx, ph.store, catalog.KeyPerHost+n.ID, true); exists || err != nil {
 		return err
 	}
 
-	if err := ns.removeLocal(ctx, n); err != nil {
+	if err := ph.local.remove(ctx, n); err != nil {
 		return err
 	}
-	ns.Event(n, events.ActionDestroy)
+	ph.events.Publish(n, events.ActionDestroy)
 	return nil
 }

@@ -28,7 +28,7 @@ func TestPerHostNetwork(t *testing.T) {
 
 	var loop sync.WaitGroup
 	t.Cleanup(loop.Wait)
-	loop.Go(func() { there.Networks.RemoveOrphans(ctx) })
+	loop.Go(func() { there.Networks.PerHost.RemoveOrphans(ctx) })
 
 	want := func(err error, text string) {
 		t.Helper()
@@ -48,7 +48,7 @@ func TestPerHostNetwork(t *testing.T) {
 
 	template, err := there.Catalog.Find(ctx, "lan")
 	want(err, "")
-	_, err = there.Networks.Instance(ctx, template)
+	_, err = there.Networks.PerHost.Instance(ctx, template)
 	want(err, `configuration network "wiring" does not exist on this host`)
 
 	subnet := netip.MustParsePrefix("192.0.2.0/24")
@@ -58,7 +58,7 @@ func TestPerHostNetwork(t *testing.T) {
 	}), "")
 
 	for range 2 { // as for two containers that start together
-		n, err := there.Networks.Instance(ctx, template)
+		n, err := there.Networks.PerHost.Instance(ctx, template)
 		want(err, "")
 		if n.ID != template.ID || n.Subnets[0].Prefix != subnet || n.Options["parent"] != "eth7" || n.Internal {
 			t.Errorf("the instance is %+v", n)

@@ -17,7 +17,7 @@ import (
 
 // NetworkUpdate closes an overlay to workers' own containers, or opens it. On return the live hosts know.
 func (ns *Networks) NetworkUpdate(ctx context.Context, ref string, req api.NetworkUpdateRequest) (res api.NetworkUpdateResponse, err error) {
-	n, err := ns.cfg.Catalog.Find(ctx, ref)
+	n, err := ns.catalog.Find(ctx, ref)
 	if err != nil {
 		return res, err
 	}
@@ -36,29 +36,29 @@ func (ns *Networks) NetworkUpdate(ctx context.Context, ref string, req api.Netwo
 		return res, apierror.Invalid("network %s takes no containers: to keep proxies off workers, run minictl cluster update --edge-hosts managers",
 			n.Name)
 	}
-	if err := ns.cfg.Cluster.Require(node.FeatureNetworkUpdate, "updating network "+n.Name); err != nil {
+	if err := ns.cluster.Require(node.FeatureNetworkUpdate, "updating network "+n.Name); err != nil {
 		return res, apierror.Conflict("%v", err)
 	}
 
-	ctx, cancel := ns.cfg.Quorum.WithLeader(ctx)
+	ctx, cancel := ns.quorum.WithLeader(ctx)
 	defer cancel()
 
-	if err := ns.setLabel(ctx, n, catalog.LabelWorkers, strconv.FormatBool(*req.Workers)); err != nil {
+	if err := ns.Global.setLabel(ctx, n, catalog.LabelWorkers, strconv.FormatBool(*req.Workers)); err != nil {
 		return res, err
 	}
 
 	if !*req.Workers {
-		res.CutOff = ns.cfg.CutOff(n.ID)
+		res.CutOff = ns.cutOff(n.ID)
 	}
-	return res, ns.cfg.Quorum.Synced(ctx)
+	return res, ns.quorum.Synced(ctx)
 }
 
 // setLabel changes one label of a global network.
-func (ns *Networks) setLabel(ctx context.Context, n *catalog.Network, label, value string) error {
-	return ns.commit(ctx, "update network "+n.Name, func() (store.Txn, error) {
-		record, there, err := store.Get(ctx, ns.cfg.Store, catalog.KeyNetwork+n.ID, true)
+func (g *Global) setLabel(ctx context.Context, n *catalog.Network, label, value string) error {
+	return g.commit(ctx, "update network "+n.Name, func() (store.Txn, error) {
+		record, there, err := store.Get(ctx, g.store, catalog.KeyNetwork+n.ID, true)
 		if err != nil {
-			return store.Txn{}, ns.cfg.Quorum.Explain("update network "+n.Name, err)
+			return store.Txn{}, g.quorum.Explain("update network "+n.Name, err)
 		}
 		if !there {
 			return store.Txn{}, apierror.NotFound("network %s not found", n.Name)

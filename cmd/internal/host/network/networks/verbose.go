@@ -13,10 +13,12 @@ import (
 )
 
 // byService returns a network's services by name, each with its endpoints. As in docker, other containers are under "".
-func (ns *Networks) byService(ctx context.Context, n *catalog.Network, endpoints []network.Task) (map[string]network.ServiceInfo, error) {
-	services, err := object.Services(ctx, ns.cfg.Store, false)
+func (rd *Reader) byService(
+	ctx context.Context, n *catalog.Network, endpoints []network.Task,
+) (map[string]network.ServiceInfo, error) {
+	services, err := object.Services(ctx, rd.store, false)
 	if err != nil {
-		return nil, ns.cfg.Quorum.Explain("list the services of network "+n.Name, err)
+		return nil, rd.quorum.Explain("list the services of network "+n.Name, err)
 	}
 
 	out, chosen := map[string]network.ServiceInfo{}, map[string]string{}
