@@ -10,15 +10,15 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// Docker's options for how a new endpoint tells its neighbours of its addresses.
+// Docker's options for the unsolicited ARP and neighbour advertisements that announce a new endpoint's addresses.
 const (
 	optionAdvertiseCount = "com.docker.network.advertise_addr_nmsgs"
 	optionAdvertiseEvery = "com.docker.network.advertise_addr_ms"
 )
 
-// advertising is their parsed form.
+// advertising holds a network's advertisement options: the number of messages, and the milliseconds between them.
 type advertising struct {
-	asked     bool // else the driver leaves it to the kernel, which is cheaper
+	asked     bool // an option is set; otherwise the kernel sends the advertisements, which is cheaper
 	count, ms int
 }
 
@@ -46,14 +46,14 @@ func parseAdvertising(options map[string]string) (advertising, error) {
 	return a, nil
 }
 
-// advertise sends a new endpoint's messages in the background.
+// advertise announces a new endpoint's addresses to its neighbours, in the background.
 func (as *Attachments) advertise(a advertising, e netdriver.Endpoint, sb netdriver.Sandbox) {
 	as.background.Go(func() {
 		for i := range a.count {
 			if i > 0 && !wait.Sleep(as.background.Context(), time.Duration(a.ms)*time.Millisecond) {
 				return
 			}
-			if err := sandbox.Advertise(sb, e); err != nil { // it may be gone already
+			if err := sandbox.Advertise(sb, e); err != nil { // the endpoint may have been removed already
 				as.log.Debug("advertise an endpoint's addresses", "endpoint", string(e.ID), "err", err)
 			}
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/minictl/minictl/netdriver"
 )
 
-// Recreate creates a global network from its record in an off-site backup, unless the cluster has one of that name. The network keeps
-// its subnets, except those that the new hosts use otherwise.
+// Recreate creates a global network from its record in an off-site backup, unless the cluster already has that network.
+// An overlay keeps its subnets, except any that overlap a host's route or another network.
 func (g *Global) Recreate(ctx context.Context, record []byte) error {
 	n := &catalog.Network{}
 	if err := json.Unmarshal(record, n); err != nil {

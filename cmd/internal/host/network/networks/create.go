@@ -62,7 +62,8 @@ func (ns *Networks) NetworkCreate(ctx context.Context, req network.CreateRequest
 	return network.CreateResponse{ID: n.ID, Warning: strings.Join(warnings, "; ")}, nil
 }
 
-// checkManager refuses, in docker's words, to let a worker create, change or remove one of the cluster's networks.
+// checkManager returns Docker's error if this host is a worker and n is a cluster-wide network. verb names the refused
+// operation.
 func (ns *Networks) checkManager(verb string, n *catalog.Network) error {
 	if !n.Global() && !n.PerHost() || !ns.cluster.Self().IsWorker() {
 		return nil
@@ -110,7 +111,7 @@ func (rp *requestParser) newNetwork(ctx context.Context, req network.CreateReque
 
 	rp.defaultOptions(n)
 	if n.OnWire() && n.Options[parentlink.OptionParent] == "" {
-		n.Internal = true // without a parent it gets a dummy link, which leads nowhere
+		n.Internal = true // macvlan or ipvlan without a parent uses a dummy link, with no external access
 	}
 
 	err := familyOptions(n.Options, &req)
@@ -122,7 +123,7 @@ func (rp *requestParser) newNetwork(ctx context.Context, req network.CreateReque
 		return nil, err
 	}
 
-	if req.ConfigOnly { // it has no driver
+	if req.ConfigOnly { // a config-only network has no driver to check
 		return n, n.SetIPAM(req)
 	}
 
@@ -151,7 +152,8 @@ const (
 	optionIPv6 = "com.docker.network.enable_ipv6"
 )
 
-// familyOptions copies the two options into the request. If the request sets a family itself, it deletes the option.
+// familyOptions applies optionIPv4 and optionIPv6 to the request. If the request already enables or disables an address
+// family, that family's option is deleted instead.
 func familyOptions(options map[string]string, req *network.CreateRequest) error {
 	for name, said := range map[string]**bool{optionIPv4: &req.EnableIPv4, optionIPv6: &req.EnableIPv6} {
 		text, ok := options[name]
@@ -185,8 +187,8 @@ func (rp *requestParser) defaultOptions(n *catalog.Network) {
 // optionLister is a driver that can list its options.
 type optionLister interface{ Options() []string }
 
-// unknownOptions returns a warning about options that the driver ignores. They are kept, as in docker: some are the user's
-// notes.
+// unknownOptions returns a warning about options that the driver ignores, or "". As in Docker, such options are stored
+// anyway, because some users keep notes in them.
 func (ds *Drivers) unknownOptions(n *catalog.Network) string {
 	d, ok := ds.Driver(n).(optionLister)
 	if !ok {

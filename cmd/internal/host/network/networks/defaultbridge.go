@@ -21,9 +21,9 @@ import (
 	"github.com/minictl/minictl/netdriver/bridge"
 )
 
-// updateBridge applies the daemon's settings to the network called bridge, but only while no container uses it.
-// An automatically chosen subnet also changes if another link of the host has taken it: Docker starts first, and prefers the
-// same one.
+// updateBridge applies the daemon's settings to the default bridge network, unless containers use that network. It also
+// replaces an automatically chosen subnet that another link of the host has taken. That happens when Docker starts
+// first, because Docker prefers the same subnet.
 func (l *Local) updateBridge(ctx context.Context) error {
 	want, err := l.wantedBridge()
 	if err != nil {
@@ -37,6 +37,7 @@ func (l *Local) updateBridge(ctx context.Context) error {
 			others = append(others, n)
 		case bytes.Equal(n.Asked, want.Asked) &&
 			(len(want.Subnets) > 0 || !errdefs.IsPermissionDenied(l.routes.checkHostLAN(n))):
+			// The settings are unchanged, and the subnet is either configured or still free.
 			return nil
 		default:
 			want.ID, want.Created = n.ID, n.Created
@@ -70,7 +71,7 @@ func (l *Local) updateBridge(ctx context.Context) error {
 	return l.catalog.Keep(want)
 }
 
-// pruneBridges removes our bridges, except those of the given networks.
+// pruneBridges removes the bridge links that minictl created, except for the given networks.
 func (ds *Drivers) pruneBridges(ctx context.Context, except []*catalog.Network) error {
 	p, ok := ds.builtin[netdriver.TypeBridge].(pruner)
 	if !ok {
@@ -97,7 +98,7 @@ func (l *Local) wantedBridge() (*catalog.Network, error) {
 		},
 	}
 	maps.Copy(n.Options, req.Options)
-	if req.IPAM != nil || req.EnableIPv6 != nil || len(req.Options) > 0 { // otherwise empty, like records of older versions
+	if req.IPAM != nil || req.EnableIPv6 != nil || len(req.Options) > 0 { // Asked stays empty for default settings
 		var err error
 		if n.Asked, err = json.Marshal(req); err != nil {
 			return nil, err

@@ -13,7 +13,8 @@ import (
 	"github.com/minictl/minictl/netdriver"
 )
 
-// TestBridgeBesideDocker: the default bridge leaves its subnet to a link that had it first after a reboot, unless it was asked for.
+// TestBridgeBesideDocker checks that the default bridge moves to another subnet if another link has taken its subnet,
+// unless that subnet was configured.
 func TestBridgeBesideDocker(t *testing.T) {
 	h := hosttest.New(t, memstore.New(), "host1")
 	h.Reconfigure(t, func(cfg *host.Config) { cfg.Drivers = []netdriver.Driver{anyBridge{}} })

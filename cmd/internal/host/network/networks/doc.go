@@ -24,6 +24,6 @@
 //
 // # Locks
 //
-// Local and Attachments share one mutex, because removing a network and joining it must exclude each other. Plugins are
-// other programs and may hang, so requests call them without that mutex. The mutex of pendingDeletes comes last.
+// Local and Attachments share one mutex, because removing a network and joining it must exclude each other. Plugins
+// may hang, so endpoints join and leave their networks without that mutex. The mutex of pendingDeletes comes last.
 package networks

@@ -118,15 +118,15 @@ func (ds *Drivers) FixMAC(n *catalog.Network, ep *state.Endpoint, set *network.E
 	return nil
 }
 
-// spanner is a driver whose networks can span hosts although each host creates its own, as with flannel.
-// Their containers must resolve by name on all those hosts.
+// spanner is a driver whose networks can span hosts although each host creates its own network, as with flannel. The
+// names of containers on such a network must resolve on every host that has the network.
 type spanner interface {
 	// Span identifies the wider network that n is part of, or returns "" if n is local to this host.
 	Span(n netdriver.Network) string
 }
 
-// RecordKey returns the key of a network in the members' endpoint records, or "" if the network is local to this host.
-// Networks that each host creates share a key if they have the same name and span.
+// RecordKey returns the key under which hosts share a network's endpoint records, or "" if the network is local to this
+// host. Networks that each host creates separately share a key if they have the same driver, span and name.
 func (rd *Reader) RecordKey(n *catalog.Network) string {
 	if n.Global() {
 		return n.ID

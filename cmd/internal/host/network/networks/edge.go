@@ -22,7 +22,8 @@ const (
 	edgeBits = 20
 )
 
-// EnsureEdge returns the ID of the edge network, which it creates if need be. It works on a witness.
+// EnsureEdge returns the ID of the edge network, the overlay between the reverse proxies and the replicas of services
+// with routes. It creates the network if necessary. It also works on a witness, a member that has no network drivers.
 func (g *Global) EnsureEdge(ctx context.Context) (id string, err error) {
 	if n, err := g.catalog.Edge(ctx, false); !errdefs.IsNotFound(err) {
 		return idOf(n, err)
@@ -36,7 +37,7 @@ func (g *Global) EnsureEdge(ctx context.Context) (id string, err error) {
 		Internal: true, Edge: true,
 	}
 	err = g.Create(ctx, n)
-	if errdefs.IsConflict(err) { // this host's copy of the store is behind, or an earlier release gave the name away
+	if errdefs.IsConflict(err) { // this host's copy of the store is stale, or a user's network has the name
 		if n, err = g.catalog.Edge(ctx, true); errdefs.IsNotFound(err) {
 			err = fmt.Errorf("routes need the name %[1]s for their network, and another one has it: minictl network rm %[1]s", api.EdgeNetwork)
 		}
@@ -53,7 +54,7 @@ func idOf(n *catalog.Network, err error) (string, error) {
 	return n.ID, nil
 }
 
-// RemoveEdge removes the edge network, if there is one and the last proxy and replica have left it.
+// RemoveEdge removes the edge network. It does nothing if the network is missing or still has endpoints.
 func (g *Global) RemoveEdge(ctx context.Context) error {
 	n, err := g.catalog.Edge(ctx, false)
 	if err == nil {
@@ -69,8 +70,9 @@ func (g *Global) RemoveEdge(ctx context.Context) error {
 	return err
 }
 
-// edgeBlocks returns where the edge network's subnet is looked for. It takes at most a quarter of a pool, and keeps away from the
-// pool's start: there it would be in the way of subnets that users name, and hide the networks of many a site from the replicas.
+// edgeBlocks returns the ranges to search for the edge network's subnet. The preferred subnet is large, but grows to at
+// most a quarter of a pool. The search avoids the start of a pool, because subnets that users choose and LANs are often
+// there.
 func edgeBlocks(pools []ipam.Block, seed string) []ipam.Block {
 	large := slices.Clone(pools)
 	for i, b := range large {

@@ -13,8 +13,8 @@ import (
 	"github.com/minictl/minictl/netdriver/bridge"
 )
 
-// GatewayBridge returns the bridge through which containers on overlays reach the outside, and creates it on first use.
-// It gets an IPv6 subnet when the first container needs one.
+// GatewayBridge returns the bridge through which containers on overlays reach the outside, and creates its record on
+// first use. If v6 is set, the bridge gets an IPv6 subnet too. all lists the existing networks.
 func (l *Local) GatewayBridge(ctx context.Context, all []*catalog.Network, v6 bool) (*catalog.Network, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

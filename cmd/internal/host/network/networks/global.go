@@ -48,9 +48,10 @@ type Global struct {
 	addresses *Addresses
 }
 
-// Create commits name, VNI and subnets in one transaction, and returns when every live host knows the network.
+// Create stores a new global network with its name, VXLAN identifier (VNI) and subnets in one transaction. It then
+// waits briefly for the live hosts to learn of the network.
 func (g *Global) Create(ctx context.Context, n *catalog.Network) (err error) {
-	var u, attempt undo.Steps // what plugins allocated once, and what they allocated for this attempt
+	var u, attempt undo.Steps // u releases the IPAM pools; attempt undoes one try of the transaction
 	defer func() {
 		if err != nil {
 			attempt.Run(ctx)
@@ -108,7 +109,8 @@ func (g *Global) Create(ctx context.Context, n *catalog.Network) (err error) {
 	return g.quorum.Synced(ctx)
 }
 
-// commit is store.Update with the store's errors explained. Those of plan stay as they are.
+// commit runs the transaction that plan returns, and plans again after a conflict. Errors of the store get an
+// explanation for the user, with what as the operation's name. Errors of plan are returned unchanged.
 func (g *Global) commit(ctx context.Context, what string, plan func() (store.Txn, error)) error {
 	var refusal error
 	_, err := store.Update(ctx, g.store, func() (txn store.Txn, _ error) {
@@ -121,7 +123,7 @@ func (g *Global) commit(ctx context.Context, what string, plan func() (store.Txn
 	return err
 }
 
-// creationOps returns what the creating transaction writes: the network's record, and every host's reserved addresses.
+// creationOps returns the store writes that create a network: its record, and the addresses reserved for each host.
 func (g *Global) creationOps(n *catalog.Network) ([]store.Op, error) {
 	value, err := json.Marshal(n)
 	if err != nil {
@@ -132,7 +134,7 @@ func (g *Global) creationOps(n *catalog.Network) ([]store.Op, error) {
 	return append(ops, reserves...), err
 }
 
-// fillGlobal chooses a VNI and subnets that no other network has.
+// fillGlobal validates a new global network, and chooses a VNI and subnets that no other network has.
 func (g *Global) fillGlobal(ctx context.Context, n *catalog.Network, others []*catalog.Network) error {
 	local := g.catalog.Local()
 	if err := g.checkClusterName(ctx, n, others); err != nil {
@@ -159,7 +161,7 @@ func (g *Global) fillGlobal(ctx context.Context, n *catalog.Network, others []*c
 	}
 
 	if n.IPAM == "" {
-		// This host's copy always answers.
+		// The error is ignored, because reading this host's copy of the store needs no leader.
 		kept, _ := object.KeptAddresses(ctx, g.store, object.KeyKeptAddress, store.ReadLocal)
 		blocks, avoid := considerKept(n, blocks, kept)
 		ula, avoid6 := considerKept(n, ula, kept)
@@ -167,14 +169,15 @@ func (g *Global) fillGlobal(ctx context.Context, n *catalog.Network, others []*c
 			return err
 		}
 	}
-	if err := g.checkEncrypted(n); err != nil || n.Edge { // that one has nothing to check, and a witness has no driver
+	// The edge network skips the driver's check: it has no options, and a witness, which has no drivers, may create it.
+	if err := g.checkEncrypted(n); err != nil || n.Edge {
 		return err
 	}
 
 	return g.drivers.Driver(n).Check(n.ForDriver())
 }
 
-// checkEncrypted refuses a network that would only look encrypted.
+// checkEncrypted refuses an overlay with the option "encrypted" unless the cluster encrypts the traffic between hosts.
 func (g *Global) checkEncrypted(n *catalog.Network) error {
 	if n.Driver != netdriver.TypeOverlay || !overlay.Encrypted(n.Options) || g.cluster.Self().Tunnel.Encrypted {
 		return nil
@@ -220,8 +223,9 @@ func (g *Global) chooseVNI(n *catalog.Network, others []*catalog.Network, partit
 	return vni, nil
 }
 
-// freeVNI returns the lowest unused identifier, or 0 if there is none.
-// A partition searches the upper half first, from a hash of its name, so that other partitions are unlikely to choose the same.
+// freeVNI returns the lowest unused identifier, or 0 if there is none. If the cluster may be split, partition names
+// this host's side. The search then starts in the upper half, at a hash of that name, so that two sides are unlikely to
+// choose the same identifier.
 func freeVNI(used map[uint32]bool, partition string) uint32 {
 	const half = (lastVNI - firstVNI + 1) / 2
 	if partition != "" {

@@ -79,7 +79,7 @@ func TestCreateGlobal(t *testing.T) {
 	}
 }
 
-// TestAskedVNI gives a network the VXLAN identifier that was asked for, once, and passes over it afterwards.
+// TestAskedVNI checks that a requested VXLAN identifier is granted once, and is skipped by automatic allocation.
 func TestAskedVNI(t *testing.T) {
 	h := hosttest.New(t, memstore.New(), "host")
 	create := func(name, asked string) error {
@@ -128,7 +128,7 @@ func TestRemovedOnce(t *testing.T) {
 	}
 }
 
-// TestPruneGoesOn: a network that another host has removed meanwhile, and one that cannot be removed, keep none of the others.
+// TestPruneGoesOn checks that prune continues after a network that is already removed, and after a failed removal.
 func TestPruneGoesOn(t *testing.T) {
 	st := memstore.New()
 	l := &hosttest.LocalStore{Store: st}
@@ -188,7 +188,7 @@ func TestPruneLeavesWhatIsUsedHere(t *testing.T) {
 	}
 }
 
-// Two homes may give their hosts the same address.
+// Hosts behind different NAT routers may have the same address.
 func TestPeersWithOneAddress(t *testing.T) {
 	h := hosttest.New(t, memstore.New(), "a")
 	if _, err := h.Networks.NetworkCreate(t.Context(), network.CreateRequest{Name: "ov", Driver: "overlay"}); err != nil {

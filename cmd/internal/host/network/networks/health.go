@@ -12,10 +12,10 @@ import (
 	"github.com/minictl/minictl/netdriver"
 )
 
-// askTime is how long a plugin may take to show that it runs.
+// askTime is the timeout of a plugin's health check.
 const askTime = 3 * time.Second
 
-// delegator is a built-in driver that leaves the work to other programs, as CNI's does.
+// delegator is a built-in driver that runs external programs, such as the CNI driver.
 type delegator interface {
 	Plugin(n netdriver.Network) string
 	Ready(ctx context.Context, n netdriver.Network) error
@@ -23,7 +23,7 @@ type delegator interface {
 
 // Carrier names the plugin that carries a network's packets, if any, and returns the network's RecordKey.
 func (rd *Reader) Carrier(ctx context.Context, networkID string) (plugin, key string) {
-	all, _ := rd.catalog.All(ctx) // then the network is not found
+	all, _ := rd.catalog.All(ctx) // after an error, Pick finds no network
 	n, err := catalog.Pick(all, networkID)
 	if err != nil {
 		return "", ""
@@ -37,12 +37,13 @@ func (rd *Reader) Carrier(ctx context.Context, networkID string) (plugin, key st
 	return plugin, rd.RecordKey(n)
 }
 
-// PluginFaults says, by network name, which plugin does not answer and why. If ctx ends first, those still awaited are not blamed.
+// PluginFaults checks the plugins of all networks, and returns the error messages by network name. Checks that are
+// still running when ctx ends are not reported.
 func (ps *Plugins) PluginFaults(ctx context.Context) map[string]string {
 	asking, cancel := context.WithTimeoutCause(ctx, askTime, fmt.Errorf("no answer within %s", askTime))
 	defer cancel()
 
-	all, _ := ps.catalog.All(ctx) // networks that are not known yet wait for no plugin
+	all, _ := ps.catalog.All(ctx) // after an error, there are no networks to check
 	faults := map[string]string{}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -59,6 +60,7 @@ func (ps *Plugins) PluginFaults(ctx context.Context) map[string]string {
 	return faults
 }
 
+// askPluginsOf returns an error if one of a network's plugins is not ready.
 func (ps *Plugins) askPluginsOf(ctx context.Context, n *catalog.Network) error {
 	if d, ok := ps.drivers.builtin[n.Driver].(delegator); ok {
 		return d.Ready(ctx, n.ForDriver())
@@ -75,8 +77,9 @@ func (ps *Plugins) askPluginsOf(ctx context.Context, n *catalog.Network) error {
 	return nil
 }
 
-// PluginWarnings lists, for docker info, the networks that wait for a plugin, and the replicas whose ports one may not forward.
-// Nobody sees the warnings of a replica's start.
+// PluginWarnings returns warnings for docker info about plugins that do not answer, and plugins that have not confirmed
+// that they forward a service's ports. The ports are reported here because no client sees the warnings of a replica's
+// start.
 func (ps *Plugins) PluginWarnings(ctx context.Context) (out []string) {
 	for name, why := range ps.PluginFaults(ctx) {
 		out = append(out, fmt.Sprintf("WARNING: network %s waits for its plugin: %s", name, why))

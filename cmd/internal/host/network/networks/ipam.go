@@ -22,7 +22,7 @@ import (
 	"github.com/minictl/minictl/netdriver/remote"
 )
 
-// poolTries bounds how often an address manager is asked for another pool because its choice overlaps a route.
+// poolTries limits how many pools are requested from an IPAM plugin in search of one that overlaps no route.
 const poolTries = 64
 
 // Addresses allocates and releases the addresses of endpoints, and the pools of networks that use an IPAM plugin.
@@ -35,7 +35,7 @@ type Addresses struct {
 	restored *atomic.Bool // false while the daemon starts
 }
 
-// ipamPlugin returns a network's address manager, a libnetwork IPAM plugin.
+// ipamPlugin returns the client of a network's libnetwork IPAM plugin.
 func (ds *Drivers) ipamPlugin(n *catalog.Network) (*remote.Allocator, error) {
 	if ds.registry == nil {
 		return nil, apierror.NotFound("plugin %q not found", n.IPAM)
@@ -43,7 +43,7 @@ func (ds *Drivers) ipamPlugin(n *catalog.Network) (*remote.Allocator, error) {
 	return ds.registry.Allocator(n.IPAM), nil
 }
 
-// checkIPAMPlugin checks that a new network's address manager is running and supported.
+// checkIPAMPlugin checks that a new network's IPAM plugin, if it has one, is running and supported.
 func (ds *Drivers) checkIPAMPlugin(ctx context.Context, n *catalog.Network) error {
 	if n.IPAM == "" {
 		return nil
@@ -65,7 +65,8 @@ func (ds *Drivers) checkIPAMPlugin(ctx context.Context, n *catalog.Network) erro
 	return nil
 }
 
-// requestPools has the address manager choose the subnets and gateways that the user left open. u releases them.
+// requestPools allocates a network's subnets and gateways from its IPAM plugin, and adds their release to u. skip4 and
+// skip6 mean that the driver needs no gateway in that address family.
 func (ad *Addresses) requestPools(ctx context.Context, n *catalog.Network, skip4, skip6 bool, u *undo.Steps) error {
 	a, err := ad.drivers.ipamPlugin(n)
 	if err != nil {
@@ -101,6 +102,8 @@ func (ad *Addresses) requestPools(ctx context.Context, n *catalog.Network, skip4
 	return nil
 }
 
+// requestPool allocates one subnet with its gateway and auxiliary addresses. With skip, it requests a gateway only if
+// the user specified one.
 func (ad *Addresses) requestPool(
 	ctx context.Context, a *remote.Allocator, n *catalog.Network, s netdriver.Subnet, space string, skip bool, u *undo.Steps,
 ) (netdriver.Subnet, error) {
@@ -151,9 +154,9 @@ func (ad *Addresses) requestPool(
 
 // freePool requests a pool that overlaps no route.
 //
-// Overlapping pools are held until a better one is found, or the manager would offer them again. Failing that, the first pool
-// that lies only inside wider routes is used. A manager that offers the same pool twice has just one for all networks, as
-// weave's and Calico's do, and the route is probably its own.
+// Overlapping pools stay allocated during the search, so that the plugin does not offer them again. If all pools
+// overlap, the first that overlaps only wider routes is used. A pool that is offered twice is accepted: the plugin then
+// has one pool for all networks, as Weave and Calico do, and probably added the route itself.
 func (ad *Addresses) freePool(
 	ctx context.Context, a *remote.Allocator, n *catalog.Network, req remote.PoolRequest, routes []hostRoute,
 ) (remote.Pool, error) {
@@ -181,7 +184,7 @@ func (ad *Addresses) freePool(
 		single := slices.ContainsFunc(held, func(h remote.Pool) bool { return h.ID == p.ID })
 		held = append(held, p)
 		if single {
-			release() // first: a plugin without reference counts would otherwise drop the pool that is kept
+			release() // before the request, or a plugin without reference counts would free the returned pool
 			return a.RequestPool(ctx, req)
 		}
 	}
@@ -212,6 +215,7 @@ func (ad *Addresses) returnPools(ctx context.Context, n *catalog.Network) {
 	}
 }
 
+// returnPool releases a pool to the IPAM plugin. A failed release is retried later.
 func (ad *Addresses) returnPool(ctx context.Context, n *catalog.Network, pool string) {
 	a, err := ad.drivers.ipamPlugin(n)
 	if err == nil {
@@ -222,6 +226,8 @@ func (ad *Addresses) returnPool(ctx context.Context, n *catalog.Network, pool st
 	}
 }
 
+// returnTo releases an address to a pool of the IPAM plugin. If that fails, or the daemon is still starting, the
+// release is queued for a retry.
 func (ad *Addresses) returnTo(ctx context.Context, n *catalog.Network, pool string, addr netip.Addr) {
 	err := errStarting
 	if a, merr := ad.drivers.ipamPlugin(n); merr != nil {
@@ -235,7 +241,7 @@ func (ad *Addresses) returnTo(ctx context.Context, n *catalog.Network, pool stri
 	}
 }
 
-// returnAddress releases an endpoint's address to the network's manager.
+// returnAddress releases an endpoint's address to the IPAM plugin's pool that contains the address.
 func (ad *Addresses) returnAddress(ctx context.Context, n *catalog.Network, addr netip.Addr) {
 	for _, s := range n.Subnets {
 		if s.Prefix.Contains(addr) && s.Pool != "" {
@@ -245,8 +251,8 @@ func (ad *Addresses) returnAddress(ctx context.Context, n *catalog.Network, addr
 	}
 }
 
-// Take leases the requested address to an endpoint, or one that minictl or the network's manager chooses.
-// Some managers need the endpoint's MAC address.
+// Take leases an address to an endpoint: asked if that is valid, or else an address that minictl or the network's IPAM
+// plugin chooses. mac is the endpoint's MAC address, which some IPAM plugins need.
 func (ad *Addresses) Take(
 	ctx context.Context, n *catalog.Network, pool ipam.Pool, asked netip.Addr, user leases.User, mac string,
 ) (netip.Prefix, error) {
@@ -268,7 +274,7 @@ func (ad *Addresses) ReleaseAll(ctx context.Context, n *catalog.Network, ep *sta
 	}
 }
 
-// Release ends a lease, and notifies the network's manager if it has one.
+// Release ends the lease of an address, and notifies the network's IPAM plugin if there is one.
 func (ad *Addresses) Release(ctx context.Context, n *catalog.Network, a netip.Addr, endpoint string) {
 	ad.leases.Release(ctx, n, a, endpoint)
 	if n.IPAM != "" {
@@ -276,7 +282,7 @@ func (ad *Addresses) Release(ctx context.Context, n *catalog.Network, a netip.Ad
 	}
 }
 
-// requestAddress has the network's manager choose an endpoint's address. On a global network the cluster must record it, too.
+// requestAddress allocates an endpoint's address from the network's IPAM plugin, and records the lease.
 func (ad *Addresses) requestAddress(
 	ctx context.Context, n *catalog.Network, pool ipam.Pool, asked netip.Addr, user leases.User, mac string,
 ) (netip.Prefix, error) {
@@ -314,7 +320,7 @@ func (ad *Addresses) requestAddress(
 	return netip.Prefix{}, fmt.Errorf("take an address of network %s: %w", n.Name, errors.Join(errs...))
 }
 
-// ChooseMAC gives an endpoint a random MAC address if the network's manager needs one before it chooses addresses.
+// ChooseMAC gives an endpoint a random MAC address if the network's IPAM plugin needs one to choose addresses.
 func (ad *Addresses) ChooseMAC(ctx context.Context, n *catalog.Network, ep *state.Endpoint) error {
 	if n.IPAM == "" {
 		return nil

@@ -45,15 +45,15 @@ type Attachments struct {
 	removing map[string]bool            // by network ID: a removal is in progress, so joins are refused
 }
 
-// Join has the network's driver create an endpoint in the kernel, or repair it. u is nil for an endpoint that is
-// in use, and removes any other.
+// Join creates or repairs an endpoint through the network's driver. For a new endpoint, Join adds the endpoint's
+// removal to u. For an endpoint that is already in use, u must be nil.
 func (as *Attachments) Join(
 	ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox, u *undo.Steps,
 ) error {
 	return as.join(ctx, n, ep, sb, u, false)
 }
 
-// Rejoin is Join for an endpoint that has not changed since its last one. Only what is missing is made again.
+// Rejoin repairs an endpoint that has not changed since its last Join. It recreates only the missing kernel objects.
 func (as *Attachments) Rejoin(ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox) error {
 	return as.join(ctx, n, ep, sb, nil, true)
 }
@@ -88,8 +88,9 @@ func (as *Attachments) join(
 	return as.setSysctls(*ep, sb)
 }
 
-// routeReplies gives an endpoint a route for replies while it has a family's ports without its default route. Only one that
-// has changed may have such a route to lose.
+// routeReplies makes replies from published ports leave through the endpoint that publishes them, in each address
+// family where that endpoint lacks the default route. If the endpoint has changed, a reply route that is no longer
+// needed is removed.
 func routeReplies(ep *state.Endpoint, sb netdriver.Sandbox, changed bool) (err error) {
 	for v6, isDefault := range map[bool]bool{false: ep.Default, true: ep.Default6} {
 		own, gateway := ep.Family(v6)
@@ -105,7 +106,7 @@ func routeReplies(ep *state.Endpoint, sb netdriver.Sandbox, changed bool) (err e
 	return err
 }
 
-// attach registers an endpoint, which keeps its network from being removed.
+// attach registers an endpoint. It fails if the network is being removed, or is a CNI network that no longer exists.
 func (as *Attachments) attach(n *catalog.Network, id string) error {
 	as.mu.Lock()
 	defer as.mu.Unlock()
@@ -116,7 +117,7 @@ func (as *Attachments) attach(n *catalog.Network, id string) error {
 	return nil
 }
 
-// register adds to as.attached. as.mu must be held.
+// register records that an endpoint is on a network. as.mu must be held.
 func (as *Attachments) register(networkID, endpointID string) {
 	if as.attached[networkID] == nil {
 		as.attached[networkID] = map[string]bool{}
@@ -124,7 +125,8 @@ func (as *Attachments) register(networkID, endpointID string) {
 	as.attached[networkID][endpointID] = true
 }
 
-// detach unregisters an endpoint, and reports whether the network's kernel objects must go with it. as.mu must be held.
+// detach unregisters an endpoint, and reports whether it was the last endpoint of a lazy network. The caller must then
+// remove the network from the kernel. as.mu must be held.
 func (as *Attachments) detach(n *catalog.Network, id string) (last bool) {
 	delete(as.attached[n.ID], id)
 	if last = as.lazy(n) && len(as.attached[n.ID]) == 0; last {
@@ -145,8 +147,8 @@ func (as *Attachments) setRemoving(networkID string, removing bool) {
 // clearRemoving undoes setRemoving. as.mu must be held.
 func (as *Attachments) clearRemoving(networkID string) { delete(as.removing, networkID) }
 
-// builtinJoin has a built-in driver create the endpoint.
-// It holds the lock, because a lazy network's link comes with the first endpoint and goes with the last.
+// builtinJoin creates an endpoint through a built-in driver. unused means that the endpoint is new. It holds as.mu,
+// because the first endpoint of a lazy network creates the network's link, and the last endpoint removes that link.
 func (as *Attachments) builtinJoin(
 	ctx context.Context, n *catalog.Network, e netdriver.Endpoint, sb netdriver.Sandbox, unused bool,
 ) error {
@@ -154,7 +156,7 @@ func (as *Attachments) builtinJoin(
 	defer as.mu.Unlock()
 
 	d := as.drivers.builtin[n.Driver]
-	a, _ := parseAdvertising(n.Options) // earlier releases stored bad values, which stay without effect
+	a, _ := parseAdvertising(n.Options) // invalid values in a stored record are ignored
 	e.Quiet = a.asked
 	if _, err := d.Join(ctx, n.ForDriver(), e, sb); err != nil {
 		return err
@@ -170,7 +172,7 @@ func (as *Attachments) builtinJoin(
 	return nil
 }
 
-// cniJoin has CNI plugins create the endpoint, and adopts their result. The lock is not held.
+// cniJoin creates an endpoint through CNI plugins, and copies their result into ep. It runs without as.mu.
 func (as *Attachments) cniJoin(
 	ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox,
 ) error {
@@ -183,7 +185,8 @@ func (as *Attachments) cniJoin(
 	return err
 }
 
-// pluginJoin has a libnetwork plugin create the endpoint, and adopts its result. The lock is not held.
+// pluginJoin creates an endpoint through a libnetwork plugin, and copies the result into ep. unused means that the
+// endpoint is new. It runs without as.mu.
 func (as *Attachments) pluginJoin(
 	ctx context.Context, d *remote.Driver, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox, unused bool,
 ) error {
@@ -200,13 +203,14 @@ func (as *Attachments) pluginJoin(
 		ep.Interface = at.Interface
 		adoptResult(ep, *at.Decided)
 	}
-	if unused || as.restored.Load() { // a restored endpoint keeps the earlier answer
+	if unused || as.restored.Load() { // while the daemon starts, an existing endpoint keeps its stored value
 		ep.PortsUnconfirmed = len(ep.Ports) > 0 && !d.Forwards(ctx, netdriver.NetworkID(n.ID), netdriver.EndpointID(ep.ID))
 	}
 	return nil
 }
 
-// adoptResult copies what a plugin chose into the endpoint, and reports whether a gateway changed.
+// adoptResult copies the addresses, routes and DNS settings that a plugin chose into the endpoint, and reports whether
+// a gateway changed.
 func adoptResult(ep *state.Endpoint, d netdriver.Decided) (changed bool) {
 	changed = ep.Gateway != d.Gateway || ep.Gateway6 != d.Gateway6
 	ep.Address, ep.Address6, ep.MAC = d.Address, d.Address6, d.MAC.String()
@@ -215,7 +219,8 @@ func adoptResult(ep *state.Endpoint, d netdriver.Decided) (changed bool) {
 	return changed
 }
 
-// Leave removes an endpoint from the kernel, and a lazy network with its last endpoint on this host.
+// Leave removes an endpoint from the kernel. After the last endpoint of a lazy network, it removes the network's kernel
+// objects too.
 func (as *Attachments) Leave(ctx context.Context, n *catalog.Network, ep state.Endpoint) {
 	d := as.drivers.Driver(n)
 	if n.CNI() || as.drivers.plugin(n) != nil {
@@ -236,10 +241,11 @@ func (as *Attachments) Leave(ctx context.Context, n *catalog.Network, ep state.E
 	}
 }
 
-// pluginLeave has a plugin of either kind delete an endpoint, now or once it answers again. The lock is not held.
+// pluginLeave deletes an endpoint through a CNI or libnetwork plugin, or queues the delete for a retry. It calls the
+// plugin without as.mu.
 func (as *Attachments) pluginLeave(ctx context.Context, d netdriver.Driver, n *catalog.Network, ep state.Endpoint) {
 	err := errStarting
-	if as.restored.Load() || n.CNI() { // CNI plugins need the sandbox, which is about to go
+	if as.restored.Load() || n.CNI() { // a CNI delete cannot wait: it needs the sandbox, which is removed next
 		err = d.Leave(ctx, n.ForDriver(), ep.ForDriver())
 	}
 	if err != nil {

@@ -103,7 +103,7 @@ func (rd *Reader) NetworkInspect(ctx context.Context, ref, scope string, verbose
 	r := api.NetworkInspect{Inspect: network.Inspect{Network: n.View(), Containers: map[string]network.EndpointResource{}}}
 	r.Scope, r.VNI = n.InspectedScope(), n.VNI
 	if scope == catalog.ScopeSwarm && n.Predefined() {
-		r.ID = n.Name // as in services' specs, where --network-rm looks for it
+		r.ID = n.Name // service specs use the name as the ID, and --network-rm compares the two
 	}
 	if s, ok := rd.drivers.Driver(n).(netdriver.Sizer); ok && len(n.Subnets) > 0 {
 		if r.MTU, err = s.MTU(n.ForDriver()); err != nil {
@@ -163,8 +163,9 @@ func usage(subnets []netdriver.Subnet, used []netip.Addr) network.SubnetStatuses
 	return out
 }
 
+// globalEndpoints adds a global network's containers on all live hosts to r, and lists their hosts as peers.
 func (rd *Reader) globalEndpoints(n *catalog.Network, r *network.Inspect) {
-	peers := map[cluster.NodeID]netip.Addr{} // hosts behind routers may have the same address
+	peers := map[cluster.NodeID]netip.Addr{} // by node, because hosts behind NAT may have the same address
 	for _, rec := range rd.records.Records(n.ID) {
 		if !rec.Alive {
 			continue
@@ -197,8 +198,8 @@ func (rd *Reader) globalEndpoints(n *catalog.Network, r *network.Inspect) {
 	slices.SortFunc(r.Peers, func(a, b network.PeerInfo) int { return cmp.Or(a.IP.Compare(b.IP), cmp.Compare(a.Name, b.Name)) })
 }
 
-// tasks returns the endpoints as a verbose inspect shows them: with their hosts, and with the plugin's information on local
-// ones.
+// tasks returns the endpoints for a verbose inspect, each with its host's address. This host's endpoints also get the
+// information that the network's plugin has about them.
 func (rd *Reader) tasks(ctx context.Context, n *catalog.Network, r *network.Inspect) []network.Task {
 	hosts := map[string]netip.Addr{}
 	for _, rec := range rd.records.Records(n.ID) {
@@ -224,7 +225,8 @@ func (rd *Reader) tasks(ctx context.Context, n *catalog.Network, r *network.Insp
 	return out
 }
 
-// NetworkOf returns an endpoint's network. For a removed network it returns enough of the record to leave it.
+// NetworkOf returns an endpoint's network. If the network is not found, it returns a partial record that is sufficient
+// for [Attachments.Leave].
 func (rd *Reader) NetworkOf(ctx context.Context, ep state.Endpoint) *catalog.Network {
 	if n, err := rd.catalog.Find(ctx, ep.NetworkID); err == nil {
 		return n

@@ -60,6 +60,8 @@ func networksOf(all []*catalog.Network, driver string) []netdriver.Network {
 	return out
 }
 
+// create chooses the subnets of a network with a built-in driver, sets the network up in the kernel, and stores its
+// record.
 func (l *Local) create(ctx context.Context, n *catalog.Network) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -69,6 +71,7 @@ func (l *Local) create(ctx context.Context, n *catalog.Network) error {
 		return err
 	}
 
+	// This host's instance of a per-host network has the ID and name of the cluster's template. That is no conflict.
 	all = slices.DeleteFunc(l.withCreating(all), func(o *catalog.Network) bool { return o.ID == n.ID && o.Template() })
 	if err := catalog.CheckName(all, n.Name); err != nil {
 		return err
@@ -104,7 +107,8 @@ func (l *Local) create(ctx context.Context, n *catalog.Network) error {
 	return nil
 }
 
-// gatewayless reports the families in which nothing would use a gateway's address, so that a container can have it.
+// gatewayless reports the address families in which a network needs no gateway. A container can then have the gateway's
+// usual address.
 func gatewayless(n *catalog.Network) (v4, v6 bool) {
 	if !n.Internal {
 		return false, false

@@ -25,7 +25,7 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// Cluster knows this host and the other members.
+// Cluster describes this host and the cluster's other members.
 type Cluster interface {
 	ID() string
 	Clustered() bool
@@ -34,7 +34,7 @@ type Cluster interface {
 	Members() []cluster.Member
 }
 
-// Records holds the endpoint records of all hosts.
+// Records provides the endpoint records that hosts share: the names and addresses of their containers.
 type Records interface {
 	Records(network string) []cluster.Owned
 }
@@ -57,11 +57,11 @@ type Overlay interface {
 type Defaults struct {
 	Bridge        network.CreateRequest        // the network called bridge; the zero value is docker's default
 	Options       map[string]map[string]string // driver options of user-defined networks, by driver
-	AddressPools  []ipam.Block                 // for local networks' subnets; a family without any uses docker's
+	AddressPools  []ipam.Block                 // for local subnets; Docker's by default, per address family
 	GatewayBridge string                       // the name of the gateway bridge, and of its link
 }
 
-// Tunnel knows the way to each host in an encrypted cluster.
+// Tunnel provides each host's address inside the tunnel of an encrypted cluster.
 type Tunnel interface {
 	Address(id cluster.NodeID) netip.Addr
 }
@@ -87,12 +87,12 @@ type Config struct {
 	Tunnel     Tunnel
 
 	Drivers []netdriver.Driver // the built-in ones except Overlay
-	Overlay Overlay            // nil on a witness
+	Overlay Overlay            // nil on a witness, a member that votes but runs no containers
 	Plugins *remote.Plugins    // may be nil
 
-	// CutOff names the containers that closing a network to workers takes off it.
+	// CutOff lists the containers that lose access to a network when the network is closed to workers.
 	CutOff func(networkID string) []string
-	// Routes returns the prefixes that this host routes elsewhere, with its gateways and name servers. Subnets avoid them.
+	// Routes returns this host's routed prefixes, gateways and name servers. New subnets avoid them.
 	Routes func() ([]netip.Prefix, error)
 	// Addresses returns this host's addresses by interface. It may be nil.
 	Addresses func() (map[string][]netip.Prefix, error)

@@ -13,8 +13,8 @@ import (
 // IPv6Only reports whether this host reaches the outside only by IPv6.
 func (rt *Routes) IPv6Only() bool { return rt.ipv6Only != nil && rt.ipv6Only() }
 
-// WithOutboundIPv6 gives an IPv4 bridge an IPv6 subnet, as its containers' way out of a host without IPv4.
-// It returns the network's current record. Other networks are returned as they are.
+// WithOutboundIPv6 adds an IPv6 subnet to a plain IPv4 bridge, so that its containers can reach the outside from an
+// IPv6-only host. It returns the updated record. Any other network is returned unchanged.
 func (l *Local) WithOutboundIPv6(n *catalog.Network, all []*catalog.Network) (*catalog.Network, error) {
 	if n.Has(true) || !l.isPlainBridge(n) || !fitsIPv6(n) {
 		return n, nil
@@ -35,7 +35,7 @@ func (l *Local) WithOutboundIPv6(n *catalog.Network, all []*catalog.Network) (*c
 	wider.OutboundIPv6 = true
 	wider.Subnets = append(slices.Clone(current.Subnets), netdriver.Subnet{Prefix: catalog.AnySize(true)})
 
-	// Only IPv6 is chosen, so a clash of IPv4 subnets that has arisen since the bridge was created is no reason to fail.
+	// Ignore IPv4-only networks: an existing IPv4 overlap must not prevent choosing an IPv6 subnet.
 	lacksIPv6 := func(o *catalog.Network) bool { return !o.Has(true) }
 	others := slices.DeleteFunc(slices.Concat(all, l.catalog.Local()), lacksIPv6)
 	if err := l.subnets.choose(&wider, others, l.subnets.localBlocks(), l.subnets.localULA()); err != nil {
@@ -44,8 +44,8 @@ func (l *Local) WithOutboundIPv6(n *catalog.Network, all []*catalog.Network) (*c
 	return &wider, l.catalog.Keep(&wider)
 }
 
-// isPlainBridge reports whether a network is a masquerading bridge whose link and addresses only minictl manages. A link that the
-// user has named may be the host's own, on its LAN.
+// isPlainBridge reports whether a network is a masquerading bridge that only minictl manages. A link that the user has
+// named does not count, because it may be an existing bridge on the host's LAN.
 func (l *Local) isPlainBridge(n *catalog.Network) bool {
 	masquerades, _ := strconv.ParseBool(cmp.Or(n.Options[bridge.OptionMasquerade], "true")) // validated with the request
 	ownLink := n.Options[bridge.OptionName] == "" || n.Predefined() || n.Name == l.gatewayName

@@ -17,8 +17,8 @@ import (
 	"github.com/minictl/minictl/netdriver/mesh"
 )
 
-// Overlap is a network whose subnet covers something that this host reaches another way. New subnets avoid that, but a host may
-// join, or come to a LAN, later.
+// Overlap describes a network's subnet that covers a route or an address of this host. New subnets avoid overlaps, but
+// a host may join the cluster or move to another LAN later.
 type Overlap struct {
 	Network *catalog.Network
 	Subnet  netip.Prefix
@@ -42,7 +42,7 @@ func (o Overlap) String() string {
 	return s + "only one of the two works. Stop its containers, and run: minictl network rm " + n.Name
 }
 
-// Overlaps returns the overlaps of the networks that match.
+// Overlaps is OverlapsOf for all networks that match accepts.
 func (rt *Routes) Overlaps(ctx context.Context, match func(*catalog.Network) bool) ([]Overlap, error) {
 	all, err := rt.catalog.All(ctx)
 	if err != nil {
@@ -106,7 +106,8 @@ func within(subnet netip.Prefix, routes []netip.Prefix, links map[string][]netip
 	return slices.MinFunc(covered, netip.Prefix.Compare)
 }
 
-// bridgeHides is hiddenBy for one of a bridge's subnets.
+// bridgeHides returns the host's link and address that a bridge's subnet would shadow, or "" as the link if there is
+// none. The bridge's own link is ignored.
 func bridgeHides(
 	n *catalog.Network, subnet netip.Prefix, routes []netip.Prefix, links map[string][]netip.Prefix,
 ) (link string, on netip.Prefix) {
@@ -130,7 +131,8 @@ func (rt *Routes) surroundings() (routes []netip.Prefix, links map[string][]neti
 	return routes, links, nil
 }
 
-// OverlapWarnings returns the lines for docker info about the networks that the host itself has an address on.
+// OverlapWarnings returns overlap warnings for docker info. It checks the local networks and the ingress network, on
+// which the host itself has an address.
 func (rt *Routes) OverlapWarnings(ctx context.Context) (out []string) {
 	// The error is ignored, because docker info must not fail over a warning.
 	found, _ := rt.Overlaps(ctx, func(n *catalog.Network) bool { return n.Ingress || !n.Global() && !n.Template() })
@@ -143,8 +145,9 @@ func (rt *Routes) OverlapWarnings(ctx context.Context) (out []string) {
 	return out
 }
 
-// TransitOverlap returns a warning if hosts forward services' ports by addresses that this host reaches another way, or else "".
-// The host stays on the ingress network: other clients are served, and another subnet would not help.
+// TransitOverlap returns a warning if a route or address of this host lies in mesh.TransitRange, which hosts use to
+// forward published ports to each other. Otherwise it returns "". The host stays on the ingress network despite the
+// overlap: clients outside the range are served, and another ingress subnet would not help.
 func (rt *Routes) TransitOverlap(ctx context.Context) string {
 	all, _ := rt.catalog.All(ctx) // unreadable networks cause no warning
 	hasIngress := slices.ContainsFunc(all, func(n *catalog.Network) bool { return n.Ingress })
@@ -162,7 +165,8 @@ func (rt *Routes) TransitOverlap(ctx context.Context) string {
 		mesh.TransitRange, hidden)
 }
 
-// OffIngress returns the IDs of the members that stay off the ingress network, going by the routes that they announce.
+// OffIngress returns the IDs of the members that do not join the ingress network, because its subnet covers a route
+// that they announce.
 func (rt *Routes) OffIngress(ctx context.Context) (ids []string) {
 	all, _ := rt.catalog.All(ctx) // if the ingress network is unreadable, no member is reported
 	i := slices.IndexFunc(all, func(n *catalog.Network) bool { return n.Ingress })
@@ -178,8 +182,8 @@ func (rt *Routes) OffIngress(ctx context.Context) (ids []string) {
 	return ids
 }
 
-// inTheWay reports whether n is the ingress network and overlaps a member's route or private network. Then it may be removed
-// although services publish ports, and the hosts make another.
+// inTheWay reports whether n is the ingress network and overlaps a member's route or private network. Such a network
+// may be removed even while services publish ports. The hosts then create a new ingress network.
 func (rt *Routes) inTheWay(n *catalog.Network) bool {
 	return n.Ingress && slices.ContainsFunc(rt.cluster.Members(), func(m cluster.Member) bool {
 		around := slices.Concat(m.Routes, providerNetworks(m.Node))

@@ -10,7 +10,8 @@ import (
 	"github.com/minictl/minictl/netdriver"
 )
 
-// SetPeers passes the remote endpoints of some networks to the overlay driver.
+// SetPeers passes the other hosts' endpoints to the overlay driver, for each given network ID that has endpoints on
+// this host.
 func (as *Attachments) SetPeers(ctx context.Context, networks []string) error {
 	as.mu.Lock()
 	defer as.mu.Unlock()

@@ -28,8 +28,8 @@ const pluginAtStart = 2 * time.Second
 // retryEvery is how often pending deletes are retried.
 const retryEvery = 5 * time.Second
 
-// pendingDelete is a delete that a libnetwork plugin missed, or the plugins of the driver cni.
-// It is for an address, a pool (no Address), an endpoint (no Pool), or a network (no Endpoint either).
+// pendingDelete is a failed or postponed delete for a libnetwork or CNI plugin. The object to delete is the first of
+// Address, Pool, Endpoint and Network that is set.
 type pendingDelete struct {
 	ID          string     `json:"id"`
 	Plugin      string     `json:"plugin"`
@@ -41,14 +41,15 @@ type pendingDelete struct {
 	Pool        string     `json:"pool,omitempty"`
 	Address     netip.Addr `json:"address,omitzero"`
 
-	why  error // of this daemon's last attempt
-	turn int   // lower ones are tried first
+	why  error // the error of the last attempt; not stored
+	turn int   // deletes with a lower turn are retried first
 }
 
 // cni reports whether the delete is for CNI plugins.
 func (d *pendingDelete) cni() bool { return d.Plugin == netdriver.TypeCNI && d.Endpoint != "" }
 
-// queue identifies the deletes that are put off when one of them fails. Each CNI network has plugins of its own.
+// queue returns the key of a group of deletes. When one delete fails, the rest of its group waits for the next round.
+// Deletes are grouped by plugin, or by network for CNI, where each network has its own plugins.
 func (d *pendingDelete) queue() string {
 	if d.cni() {
 		return d.Network
@@ -56,7 +57,7 @@ func (d *pendingDelete) queue() string {
 	return d.Plugin
 }
 
-// describe names what the plugin still holds.
+// describe names the object to delete, for messages.
 func (d *pendingDelete) describe() string {
 	switch {
 	case d.Address.IsValid():
@@ -71,7 +72,7 @@ func (d *pendingDelete) describe() string {
 	return "network " + d.NetworkName
 }
 
-// network returns enough of the network to leave it.
+// network returns a partial network record that is sufficient for the driver's Leave and Remove.
 func (d *pendingDelete) network() *catalog.Network {
 	n := &catalog.Network{ID: d.Network, Name: d.NetworkName, Driver: d.Plugin, Scope: catalog.ScopeLocal}
 	if d.Global {
@@ -89,6 +90,7 @@ type pendingDeletes struct {
 	list map[string]pendingDelete // by ID
 }
 
+// all returns the deletes in the order in which they are retried.
 func (pd *pendingDeletes) all() []pendingDelete {
 	pd.mu.Lock()
 	defer pd.mu.Unlock()
@@ -97,7 +99,8 @@ func (pd *pendingDeletes) all() []pendingDelete {
 	})
 }
 
-// failed notes a failed attempt. CNI plugins may refuse one endpoint for good, so it goes behind the others.
+// failed records a failed attempt. A CNI delete moves back in the order, because CNI plugins may refuse one endpoint
+// permanently, which must not block the other endpoints.
 func (pd *pendingDeletes) failed(id string, why error) {
 	pd.mu.Lock()
 	defer pd.mu.Unlock()
@@ -122,6 +125,7 @@ func (pd *pendingDeletes) add(d pendingDelete, why error) {
 	}
 }
 
+// remove drops a delete from the list and from the database.
 func (pd *pendingDeletes) remove(id string) error {
 	pd.mu.Lock()
 	delete(pd.list, id)
@@ -148,7 +152,7 @@ type Plugins struct {
 	wake wait.Wakeup // starts the next round of Run early
 }
 
-// restore restores the drivers' knowledge of what an earlier daemon told their plugins.
+// restore loads the stored pending deletes, and tells each plugin's driver which networks and endpoints already exist.
 func (ps *Plugins) restore() error {
 	if ps.registry == nil {
 		return nil
@@ -206,7 +210,8 @@ func (ps *Plugins) Run(ctx context.Context) {
 	}
 }
 
-// retryDeletes retries the pending deletes that which selects. The error lists those that remain.
+// retryDeletes retries each pending delete for which the filter returns true. It returns the first failure of each
+// queue.
 func (ps *Plugins) retryDeletes(ctx context.Context, which func(pendingDelete) bool) error {
 	missing := map[string]error{} // by queue
 	for _, d := range ps.pending.all() {
@@ -229,7 +234,8 @@ func (ps *Plugins) retryDeletes(ctx context.Context, which func(pendingDelete) b
 	return errors.Join(slices.Collect(maps.Values(missing))...)
 }
 
-// Disown forgets what plugins hold for this host, and tells them nothing. On a copy of a host, all of that is the original's.
+// Disown forgets this host's CNI endpoints and pending deletes without calling any plugin. It is for a cloned host,
+// where these objects belong to the original host.
 func (ps *Plugins) Disown() (err error) {
 	if books, ok := ps.drivers.builtin[netdriver.TypeCNI].(bookkeeper); ok {
 		err = books.Disown()
@@ -240,6 +246,7 @@ func (ps *Plugins) Disown() (err error) {
 	return err
 }
 
+// retryDelete sends one pending delete to its plugin.
 func (ps *Plugins) retryDelete(ctx context.Context, d pendingDelete) error {
 	if !d.cni() {
 		if err := ps.registry.Present(d.Plugin); err != nil {
@@ -267,7 +274,7 @@ func (ps *Plugins) retryDelete(ctx context.Context, d pendingDelete) error {
 	return dr.Remove(ctx, n.ForDriver())
 }
 
-// announceNodes sends the live hosts to the plugins that connect hosts.
+// announceNodes sends the addresses of the live hosts to the plugins of multi-host networks.
 func (ps *Plugins) announceNodes(ctx context.Context) {
 	if !ps.cluster.Clustered() {
 		return
@@ -315,5 +322,5 @@ func (ds *Drivers) pluginsOf(n *catalog.Network) []string {
 	return out
 }
 
-// MembersChanged has Run inform the plugins now.
+// MembersChanged wakes Run, which sends the cluster's members to the plugins.
 func (ps *Plugins) MembersChanged() { ps.wake.Send() }

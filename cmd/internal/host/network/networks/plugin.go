@@ -13,10 +13,10 @@ import (
 	"github.com/minictl/minictl/netdriver"
 )
 
-// usesPlugins reports whether the network's driver or its address manager is a plugin.
+// usesPlugins reports whether a network has a libnetwork plugin as its driver or for IPAM.
 func (ds *Drivers) usesPlugins(n *catalog.Network) bool { return n.IPAM != "" || ds.plugin(n) != nil }
 
-// createWithPlugins creates a local network that uses plugins. The lock is not held while they are called.
+// createWithPlugins creates a local network that uses plugins. Plugins may hang, so it calls them without l.mu.
 func (l *Local) createWithPlugins(ctx context.Context, n *catalog.Network) (err error) {
 	var u undo.Steps
 	defer func() {
@@ -40,6 +40,7 @@ func (l *Local) createWithPlugins(ctx context.Context, n *catalog.Network) (err 
 		return err
 	}
 
+	// If only IPAM is a plugin, the driver is built in and runs under the lock.
 	if l.drivers.plugin(n) == nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -77,7 +78,7 @@ func (l *Local) unclaimName(n *catalog.Network) {
 	delete(l.creating, n.ID)
 }
 
-// choosePluginSubnets chooses the subnets of a local network, or has its address manager choose them.
+// choosePluginSubnets chooses and reserves the subnets of a local network, or requests them from its IPAM plugin.
 func (l *Local) choosePluginSubnets(ctx context.Context, n *catalog.Network, u *undo.Steps) error {
 	skip4, skip6, err := l.drivers.skipGateway(ctx, n)
 	if err != nil {
@@ -112,15 +113,16 @@ func (ds *Drivers) skipGateway(ctx context.Context, n *catalog.Network) (skip4, 
 	return false, false, nil
 }
 
-// withCreating adds the networks that are being created. l.mu must be held.
+// withCreating appends the networks that are being created to all. l.mu must be held.
 func (l *Local) withCreating(all []*catalog.Network) []*catalog.Network {
 	return append(all, slices.Collect(maps.Values(l.creating))...)
 }
 
-// errStarting is why deletes are postponed while the daemon starts: plugins may start after it.
+// errStarting is the reason recorded for a delete that is postponed while the daemon starts, when plugins may not be
+// running yet.
 var errStarting = errors.New("the daemon starts")
 
-// removeWithPlugins removes a local network that uses plugins. The lock is not held while they are called.
+// removeWithPlugins removes a local network that uses plugins. Plugins may hang, so it calls them without l.mu.
 func (l *Local) removeWithPlugins(ctx context.Context, n *catalog.Network) error {
 	pl := l.drivers.plugin(n)
 	l.mu.Lock()
@@ -132,6 +134,7 @@ func (l *Local) removeWithPlugins(ctx context.Context, n *catalog.Network) error
 		err = l.drivers.Driver(n).Remove(ctx, n.ForDriver())
 	}
 
+	// Refuse new endpoints while the lock is released.
 	l.attachments.setRemoving(n.ID, err == nil)
 	l.mu.Unlock()
 	defer func() {
@@ -140,6 +143,7 @@ func (l *Local) removeWithPlugins(ctx context.Context, n *catalog.Network) error
 		l.mu.Unlock()
 	}()
 	if err == nil && pl != nil {
+		// The plugin must be running, and must first delete the endpoints that it missed.
 		if _, err = pl.Capabilities(ctx); err == nil {
 			err = l.plugins.retryDeletes(ctx, func(d pendingDelete) bool { return d.Network == n.ID && d.Pool == "" })
 		}
@@ -164,7 +168,8 @@ func (l *Local) removeWithPlugins(ctx context.Context, n *catalog.Network) error
 	return l.forget(n)
 }
 
-// allocateGlobal lets a plugin allocate what it needs for a global network that is about to be created.
+// allocateGlobal asks the driver plugin, if any, to allocate the cluster-wide resources of a new network, and adds
+// their release to u.
 func (g *Global) allocateGlobal(ctx context.Context, n *catalog.Network, u *undo.Steps) error {
 	d := g.drivers.plugin(n)
 	if d == nil {
@@ -190,12 +195,13 @@ func (g *Global) allocateGlobal(ctx context.Context, n *catalog.Network, u *undo
 	return nil
 }
 
-// freeGlobal lets plugins free what they allocated for a removed global network.
+// freeGlobal releases the resources of a removed global network in its driver plugin and its IPAM plugin.
 func (g *Global) freeGlobal(ctx context.Context, n *catalog.Network) {
 	g.freePlugin(ctx, n)
 	g.addresses.returnPools(ctx, n)
 }
 
+// freePlugin undoes allocateGlobal. A failure is only logged.
 func (g *Global) freePlugin(ctx context.Context, n *catalog.Network) {
 	d := g.drivers.plugin(n)
 	if d == nil {

@@ -12,10 +12,10 @@ import (
 	"github.com/minictl/minictl/netdriver/ipam"
 )
 
-// keyPools is the store's key for the ranges that overlays' subnets are cut from, if cluster init was given any.
+// keyPools is the store's key for the cluster's address pools. The key exists only if cluster init configured pools.
 const keyPools = keyspace.Pools
 
-// Pools are the ranges stored at keyPools.
+// Pools are the address ranges from which overlay subnets are allocated.
 type Pools struct {
 	Bases []netip.Prefix `json:"bases"`
 	Bits  int            `json:"bits"` // prefix length of each subnet; see ipam.Blocks
@@ -96,7 +96,7 @@ func (sn *Subnets) SetPools(ctx context.Context, bases []netip.Prefix, bits int)
 	}, nil
 }
 
-// clusterULA returns the range for the IPv6 subnets of global networks. It differs from every host's own.
+// clusterULA returns the unique local IPv6 range for global networks. It differs from the ranges for local networks.
 func (sn *Subnets) clusterULA() ipam.Block { return ipam.ULA("cluster " + sn.cluster.ID()) }
 
 // localBlocks returns the ranges for local networks' IPv4 subnets: the configured ones, or docker's from 172.18.0.0/16 on.
@@ -107,7 +107,8 @@ func (sn *Subnets) localBlocks() []ipam.Block {
 	return ipam.DefaultLocal()
 }
 
-// localULA returns the ranges for their IPv6 subnets: the configured ones, or this host's unique local range.
+// localULA returns the ranges for local networks' IPv6 subnets: the configured pools, or this host's unique local
+// range.
 func (sn *Subnets) localULA() []ipam.Block {
 	if chosen := sn.chosenBlocks(true); len(chosen) > 0 {
 		return chosen
@@ -115,6 +116,7 @@ func (sn *Subnets) localULA() []ipam.Block {
 	return []ipam.Block{ipam.ULA(sn.hostID)}
 }
 
+// chosenBlocks returns the daemon's configured address pools of one address family.
 func (sn *Subnets) chosenBlocks(v6 bool) []ipam.Block {
 	var out []ipam.Block
 	for _, b := range sn.localPools {

@@ -13,8 +13,8 @@ import (
 	"github.com/minictl/minictl/netdriver"
 )
 
-// providerNetworks returns the private networks around a host; see api.ProviderNetwork. They follow from its addresses, and from the
-// single addresses among its routes, which are its gateways and name servers.
+// providerNetworks guesses the private networks, such as a cloud's VPC, that a host is in; see api.ProviderNetwork. It
+// uses the host's addresses and single-address routes, which are the host's gateways and name servers.
 func providerNetworks(host cluster.Node) (out []netip.Prefix) {
 	addrs := []netip.Addr{host.LocalAddr().Addr(), host.LocalDataPath()}
 	for _, route := range host.Routes {
@@ -31,20 +31,20 @@ func providerNetworks(host cluster.Node) (out []netip.Prefix) {
 	return out
 }
 
-// ownProviderNetworks returns the private networks around this host, by its current routes.
+// ownProviderNetworks returns providerNetworks for this host, using its current routes.
 func (rt *Routes) ownProviderNetworks() []netip.Prefix {
-	if rt.ownRoutes == nil { // a witness
+	if rt.ownRoutes == nil { // a witness runs no containers
 		return nil
 	}
 
 	self := rt.cluster.Self()
-	if routes, err := rt.ownRoutes(); err == nil { // otherwise the announced routes count
+	if routes, err := rt.ownRoutes(); err == nil { // after an error, use the last announced routes
 		self.Routes = routes
 	}
 	return providerNetworks(self)
 }
 
-// allProviderNetworks returns the private networks around all hosts.
+// allProviderNetworks returns providerNetworks for all hosts.
 func (rt *Routes) allProviderNetworks() []netip.Prefix {
 	out := rt.ownProviderNetworks()
 	for _, m := range rt.cluster.Members() {
@@ -53,10 +53,11 @@ func (rt *Routes) allProviderNetworks() []netip.Prefix {
 	return out
 }
 
-// ProviderWarnings tells a host that has joined which overlays lie in the private network around it. The extent of that network is a
-// guess, so this is said once, and is no problem in the cluster's status. Networks that Overlaps reports are left out.
+// ProviderWarnings returns warnings about overlays that lie in this host's private network. The size of that network is
+// a guess, so the warnings appear only when the host joins, and not in the cluster's status. Networks that Overlaps
+// reports are left out.
 func (rt *Routes) ProviderWarnings(ctx context.Context) (out []string) {
-	all, _ := rt.catalog.All(ctx) // what cannot be read gives no warning
+	all, _ := rt.catalog.All(ctx) // unreadable networks cause no warning
 	overlaps, _ := rt.OverlapsOf(all...)
 	all = slices.DeleteFunc(all, func(n *catalog.Network) bool {
 		reported := slices.ContainsFunc(overlaps, func(o Overlap) bool { return o.Network == n })
@@ -71,7 +72,8 @@ func (rt *Routes) ProviderWarnings(ctx context.Context) (out []string) {
 	return out
 }
 
-// providerWarning lists the networks that lie in a provider's network, each with its cure. It returns "" if there are none.
+// providerWarning lists the networks that overlap a provider's network, each with advice on how to move it. It returns
+// "" if there are none.
 func providerWarning(provider netip.Prefix, networks []*catalog.Network) string {
 	var lines []string
 	for _, n := range networks {
@@ -98,7 +100,8 @@ func providerWarning(provider netip.Prefix, networks []*catalog.Network) string 
 		provider, strings.Join(lines, ""))
 }
 
-// exhaustionWarning returns a warning if docker's default pools had no subnet left for a bridge outside this host's private network.
+// exhaustionWarning returns a warning if a bridge's automatically chosen subnet lies in this host's private network.
+// That happens only when Docker's default pools have no other subnet left.
 func (sn *Subnets) exhaustionWarning(n *catalog.Network) string {
 	if n.Driver != netdriver.TypeBridge || len(sn.chosenBlocks(false)) > 0 {
 		return ""

@@ -13,8 +13,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 )
 
-// MergeOwn adds the networks that this host created while the cluster recovered without it: a user was told that they exist.
-// A network that conflicts with one of the cluster's is logged and left out. Its containers keep running, isolated.
+// MergeOwn adds to the cluster the networks that this host created while the cluster recovered without this host. They
+// must not be lost, because their creation was confirmed to a user. A network that conflicts with a network of the
+// cluster is logged and skipped. Its containers keep running, isolated.
 func (g *Global) MergeOwn(ctx context.Context) error {
 	pairs, err := g.recovery.UnmergedNetworks(ctx)
 	if err != nil || len(pairs) == 0 {

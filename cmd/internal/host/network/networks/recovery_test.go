@@ -19,8 +19,7 @@ import (
 	"github.com/minictl/minictl/netdriver"
 )
 
-// TestRecoveryPending: after a takeover the missing hosts may still be making networks, and another one may have taken over, too: what each
-// part chooses, the others do not.
+// TestRecoveryPending checks that the partitions of a split cluster choose different subnets and VXLAN identifiers.
 func TestRecoveryPending(t *testing.T) {
 	nets, vnis := map[netip.Prefix]string{}, map[uint32]string{}
 	for _, part := range []struct {
@@ -44,7 +43,7 @@ func TestRecoveryPending(t *testing.T) {
 	}
 }
 
-// A host that is cut off says that a network it does not know may exist, and does not report its removal as done.
+// TestUnheard checks that a host without a leader reports that an unknown network may exist, and fails to remove it.
 func TestUnheard(t *testing.T) {
 	ctx := t.Context()
 	hosts, _ := hosttest.NewCluster(t, 2)
@@ -77,8 +76,8 @@ func TestUnheard(t *testing.T) {
 	}
 }
 
-// TestKeepOwnNetworks: what an old leader made alone becomes the cluster's if it conflicts with nothing, and is otherwise
-// left alone.
+// TestKeepOwnNetworks checks that networks created by an isolated former leader are added to the cluster, unless they
+// conflict with the cluster's networks.
 func TestKeepOwnNetworks(t *testing.T) {
 	ctx := t.Context()
 	hosts, _ := hosttest.NewCluster(t, 2)

@@ -26,7 +26,7 @@ import (
 func (ns *Networks) NetworkRemove(ctx context.Context, ref string) error {
 	n, err := ns.catalog.Find(ctx, ref)
 	if u := (*catalog.Unconfirmed)(nil); errors.As(err, &u) {
-		return u.Cause // a "not found" would pass for success
+		return u.Cause // the network may exist, and clients treat "not found" as already removed
 	}
 	if err != nil {
 		return err
@@ -64,10 +64,12 @@ func (ns *Networks) NetworkRemove(ctx context.Context, ref string) error {
 // inTransition describes an endpoint that is in the kernel but in no container's status.
 const inTransition = "of a container that starts or stops just now"
 
+// activeEndpoints returns Docker's error for removing a network that is in use.
 func activeEndpoints(n *catalog.Network, holders []string) error {
 	return apierror.Forbidden("error while removing network: network %s has active endpoints (%s)", n.Name, strings.Join(holders, ", "))
 }
 
+// remove deletes an unused network with a built-in driver from the kernel and from the catalog.
 func (l *Local) remove(ctx context.Context, n *catalog.Network) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -106,6 +108,7 @@ func (l *Local) forget(n *catalog.Network) error {
 	return nil
 }
 
+// remove deletes a global network and its leases from the cluster's store, unless a service or a container uses it.
 func (g *Global) remove(ctx context.Context, n *catalog.Network) error {
 	ctx, cancel := g.quorum.WithLeader(ctx)
 	defer cancel()
@@ -135,7 +138,7 @@ func (g *Global) remove(ctx context.Context, n *catalog.Network) error {
 			return store.Txn{}, g.quorum.Explain("remove network "+n.Name, err)
 		}
 
-		// No service wants the replicas that are left, and their hosts cannot say that they have ended.
+		// Ignore replicas on hosts that are down: no service needs them, and their hosts cannot report their exit.
 		users = slices.DeleteFunc(users, func(u leases.Holder) bool { return g.down(u.Node) && g.isReplica(ctx, u) })
 		if len(users) > 0 {
 			var holders []string
@@ -143,7 +146,7 @@ func (g *Global) remove(ctx context.Context, n *catalog.Network) error {
 				holders = append(holders, fmt.Sprintf("name:%q id:%q", u.Name, state.ShortID(u.Endpoint)))
 			}
 			slices.Sort(holders)
-			return store.Txn{}, activeEndpoints(n, slices.Compact(holders)) // one with IPv6 holds two addresses
+			return store.Txn{}, activeEndpoints(n, slices.Compact(holders)) // a dual-stack endpoint appears twice
 		}
 
 		txn.If = append(txn.If, store.Cond{Key: catalog.KeyNetwork + n.ID, Rev: record.Rev}, services)
@@ -167,12 +170,12 @@ func (g *Global) isReplica(ctx context.Context, u leases.Holder) bool {
 		return true
 	}
 
-	tasks, _ := object.Tasks(ctx, g.store, false) // without them it counts as a user's
+	tasks, _ := object.Tasks(ctx, g.store, false) // after an error, the holder counts as a user's container
 	return slices.ContainsFunc(tasks, func(t *object.Task) bool { return t.Node == u.Node && t.Called(u.Name) })
 }
 
-// NetworkPrune removes the unused networks that match the filters. A failure, such as a missing leader, does not stop the
-// others' removal. As in Swarm, the ingress network goes only if it is named.
+// NetworkPrune removes the unused networks that match the filters. It continues after a failure, such as a missing
+// leader. As in Swarm, it never removes the ingress network.
 func (ns *Networks) NetworkPrune(ctx context.Context, f api.Filters) (network.PruneReport, error) {
 	p, err := filters.NewPrune(f)
 	if err != nil {
@@ -191,14 +194,15 @@ func (ns *Networks) NetworkPrune(ctx context.Context, f api.Filters) (network.Pr
 		if exempt || !p.Takes(n.Labels, n.Created) {
 			continue
 		}
-		// Known locally, so no leader is needed.
+		// These checks use only local data, so skipping a used network needs no leader.
 		if len(ns.containers.EndpointsOn(n.ID)) > 0 || ns.Global.hasServices(ctx, n) {
 			continue
 		}
 		switch err := ns.NetworkRemove(ctx, n.ID); {
 		case err == nil:
 			report.NetworksDeleted = append(report.NetworksDeleted, n.Name)
-		case errdefs.IsPermissionDenied(err), errdefs.IsNotFound(err): // used, not a worker's to remove, or another host was faster
+		case errdefs.IsPermissionDenied(err), errdefs.IsNotFound(err):
+			// The network is in use, this host is a worker, or another host has already removed the network.
 		default:
 			failed = append(failed, err)
 		}

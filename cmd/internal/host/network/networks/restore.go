@@ -14,7 +14,8 @@ import (
 	"github.com/minictl/minictl/netdriver/bridge"
 )
 
-// Restore prepares the networks for the containers that an earlier daemon left. Networks and containers must be loaded.
+// Restore prepares the networks for the containers that existed before the daemon started. Networks and containers must
+// be loaded.
 func (ns *Networks) Restore(ctx context.Context) error {
 	if err := ns.Local.updateBridge(ctx); err != nil {
 		return fmt.Errorf("set up the default bridge: %w", err)
@@ -28,8 +29,9 @@ func (ns *Networks) Restore(ctx context.Context) error {
 	return nil
 }
 
-// expectEndpoints registers the endpoints of the containers that were running. Otherwise one that has exited meanwhile could
-// count as its network's last, and take the network from those that are yet to be restored.
+// expectEndpoints registers the endpoints of the containers that were running when the daemon stopped. Otherwise,
+// cleaning up after an exited container could remove a network's link while containers that are not yet restored still
+// use it.
 func (as *Attachments) expectEndpoints() {
 	for _, c := range as.containers.All() {
 		if st := c.Status(); st.Running() {
@@ -42,10 +44,11 @@ func (as *Attachments) expectEndpoints() {
 	}
 }
 
-// Restored marks the end of the daemon's start. Until then no plugin is waited for.
+// Restored marks the end of the daemon's start. Until then, deletes of endpoints and addresses in libnetwork plugins
+// are postponed, and joins through these plugins have a short timeout.
 func (ns *Networks) Restored() { ns.restored.Store(true) }
 
-// Load reads the local networks, and creates host and none if they are missing.
+// Load reads the stored local networks, and creates the networks "host" and "none" if they are missing.
 func (l *Local) Load() error {
 	if err := l.catalog.Restore(); err != nil {
 		return err
@@ -55,7 +58,7 @@ func (l *Local) Load() error {
 	for _, n := range l.catalog.Local() {
 		have[n.Name] = true
 		if n.Predefined() && n.Driver == netdriver.TypeBridge {
-			n.Options[bridge.OptionDefault] = "true" // older records do not have it
+			n.Options[bridge.OptionDefault] = "true" // a stored record may lack the option
 		}
 	}
 
@@ -71,7 +74,8 @@ func (l *Local) Load() error {
 	return nil
 }
 
-// awaitNetworks waits for the global networks that running containers are on. Their endpoints cannot be repaired without them.
+// awaitNetworks waits for this host's copy of the store to catch up if a container is on an unknown global network.
+// Repairing an endpoint needs the network's record.
 func (ns *Networks) awaitNetworks(ctx context.Context) {
 	all, err := ns.catalog.All(ctx)
 	if err != nil {
@@ -88,7 +92,7 @@ func (ns *Networks) awaitNetworks(ctx context.Context) {
 	}
 }
 
-// pruner is a driver that can tell its own kernel objects from others'.
+// pruner is a driver that can remove its kernel objects for all networks except the ones in keep.
 type pruner interface {
 	Prune(ctx context.Context, keep []netdriver.NetworkID) error
 }
@@ -133,14 +137,14 @@ type bookkeeper interface {
 	Endpoints(n netdriver.Network) ([]netdriver.EndpointID, error)
 	// Verify returns an error that says how an endpoint has changed since it was created.
 	Verify(ctx context.Context, n netdriver.Network, id netdriver.EndpointID) error
-	// Collect removes what plugins keep for endpoints that are not on the list.
+	// Collect releases the plugins' resources for endpoints that are not on the list.
 	Collect(ctx context.Context, n netdriver.Network) error
 	// Disown empties the list.
 	Disown() error
 }
 
-// SweepEndpoints removes the endpoints of CNI networks that no container has. The others are checked in the background, since
-// that may take a while.
+// SweepEndpoints removes the CNI endpoints that belong to no container. It checks the remaining CNI endpoints in the
+// background, because the checks may be slow.
 func (as *Attachments) SweepEndpoints(ctx context.Context) {
 	for _, n := range as.catalog.Local() {
 		if !n.CNI() {

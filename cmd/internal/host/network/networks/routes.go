@@ -15,7 +15,7 @@ import (
 	"github.com/minictl/minictl/netdriver/ipam"
 )
 
-// hostRoute is a prefix that a host routes somewhere.
+// hostRoute is a route's destination or an address, with the name of the host that has it.
 type hostRoute struct {
 	netip.Prefix
 	host string
@@ -31,7 +31,7 @@ type Routes struct {
 	ipv6Only     func() bool                               // may be nil
 }
 
-// clusterRoutes returns every host's routes and addresses: this host's current ones, the others' as last announced.
+// clusterRoutes returns the routes and addresses of all hosts. For other hosts, it uses their last announcement.
 func (rt *Routes) clusterRoutes() ([]hostRoute, error) {
 	var out []hostRoute
 	add := func(host string, routes []netip.Prefix) {
@@ -40,7 +40,7 @@ func (rt *Routes) clusterRoutes() ([]hostRoute, error) {
 		}
 	}
 
-	if rt.ownRoutes != nil { // a witness's do not matter
+	if rt.ownRoutes != nil { // a witness runs no containers, so its routes do not matter
 		own, err := rt.ownRoutes()
 		if err != nil {
 			return nil, fmt.Errorf("list this host's routes: %w", err)
@@ -69,7 +69,8 @@ func (rt *Routes) clusterRoutes() ([]hostRoute, error) {
 	return out, nil
 }
 
-// describeRoutes lists the routes that take subnets of blocks, for an error message. It returns "" if none does.
+// describeRoutes lists, for an error message, the routes that make subnets in blocks unavailable. It returns "" if
+// there are none.
 func describeRoutes(blocks []ipam.Block, routes []hostRoute) string {
 	var out []string
 	for _, r := range routes {
@@ -89,8 +90,8 @@ func describeRoutes(blocks []ipam.Block, routes []hostRoute) string {
 	return " (" + strings.Join(out, ", ") + ")"
 }
 
-// checkHostLAN refuses a bridge whose subnet the host is on itself.
-// The host's packets to its gateway and its name servers would go to the containers.
+// checkHostLAN refuses a bridge with a subnet that shadows the host's LAN. The host's packets to its gateway and its
+// name servers would go to the containers.
 func (rt *Routes) checkHostLAN(n *catalog.Network) error {
 	if n.Driver != netdriver.TypeBridge || rt.ownAddresses == nil {
 		return nil
@@ -114,9 +115,9 @@ func (rt *Routes) checkHostLAN(n *catalog.Network) error {
 	return nil
 }
 
-// hiddenBy returns the link and address whose network a subnet would shadow: all of it, or a part with the host's address or
-// one of around.
-// A wider subnet shadows nothing, because the narrower route wins.
+// hiddenBy returns the link and address of a LAN that subnet would shadow. That is the case if subnet lies within the
+// LAN, and contains the host's address or a single address in around (a gateway or name server). A subnet wider than
+// the LAN shadows nothing, because the narrower route wins.
 func hiddenBy(subnet netip.Prefix, links map[string][]netip.Prefix, around []netip.Prefix) (link string, on netip.Prefix) {
 	needed := func(p netip.Prefix) bool { return p.IsSingleIP() && subnet.Contains(p.Addr()) }
 	for _, link := range slices.Sorted(maps.Keys(links)) {
@@ -129,7 +130,8 @@ func hiddenBy(subnet netip.Prefix, links map[string][]netip.Prefix, around []net
 	return "", netip.Prefix{}
 }
 
-// hidesMembers returns a warning if an overlay's subnet contains a member's address or one of its routes, which its containers then cannot reach.
+// hidesMembers returns a warning if a global network's subnet contains a member's address or route. Containers on the
+// network cannot reach these destinations.
 func (rt *Routes) hidesMembers(n *catalog.Network) string {
 	if !n.Global() {
 		return ""

@@ -53,7 +53,8 @@ func TestHostsOwnNetwork(t *testing.T) {
 	}
 }
 
-// TestRoutesAreNoReason: a member's VPN leaves the others, and itself, their networks; what does stand in the way is named.
+// TestRoutesAreNoReason checks that a member's wide VPN routes do not prevent creating networks, and that messages name
+// the route or address that does conflict.
 func TestRoutesAreNoReason(t *testing.T) {
 	h := hosttest.New(t, memstore.New(), "host1")
 	vpn := []netip.Prefix{netip.MustParsePrefix("0.0.0.0/1"), netip.MustParsePrefix("128.0.0.0/1"), netip.MustParsePrefix("10.0.0.0/8"), netip.MustParsePrefix("8000::/1")}

@@ -19,14 +19,15 @@ import (
 )
 
 const (
-	// lateEnd is how long a task may take to end, beyond one grace period for its connections and one for its program.
+	// lateEnd is the extra time that a task gets to stop, after one grace period for draining its connections and
+	// another for stopping its process.
 	lateEnd = 15 * time.Second
-	// hostsAgain is the interval at which a removal looks whether the hosts that it waits for have gone down.
+	// hostsAgain is how often awaitTasks checks whether the hosts of the remaining tasks have gone down.
 	hostsAgain = time.Second
 )
 
-// leftByServices refuses to remove a network that services use, or waits until their last tasks have left.
-// The returned condition holds while no service is created.
+// leftByServices returns an error if a service uses the network, and otherwise waits for the network's remaining tasks
+// to stop. The returned condition makes a transaction fail if a service is created in the meantime.
 func (g *Global) leftByServices(ctx context.Context, n *catalog.Network) (store.Cond, error) {
 	names, _, err := store.Get(ctx, g.store, object.KeyNames, true)
 	var stuck *object.Task
@@ -37,7 +38,7 @@ func (g *Global) leftByServices(ctx context.Context, n *catalog.Network) (store.
 		err = apierror.Invalid("%s, which %s has not stopped yet: see minictl cluster status, and try again",
 			keptBy(n.ID, "task", stuck.ID), cluster.NameOf(g.cluster.Members(), stuck.Node))
 	}
-	if errdefs.IsInvalidArgument(err) { // a refusal, in docker's words
+	if errdefs.IsInvalidArgument(err) { // the network is in use; keep Docker's message
 		return store.Cond{}, err
 	}
 	if err != nil {
@@ -46,7 +47,8 @@ func (g *Global) leftByServices(ctx context.Context, n *catalog.Network) (store.
 	return store.Cond{Key: object.KeyNames, Rev: names.Rev}, nil
 }
 
-// checkNoPorts refuses while a service needs the ingress network. The condition of leftByServices covers new ports too.
+// checkNoPorts returns an error if a service publishes a port through the ingress network. The condition that
+// leftByServices returns also detects ports that are published after this check.
 func (g *Global) checkNoPorts(ctx context.Context) error {
 	services, err := object.Services(ctx, g.store, true)
 	if err != nil {
@@ -63,13 +65,15 @@ func (g *Global) checkNoPorts(ctx context.Context) error {
 	return nil
 }
 
-// down reports whether a host is gone. One that lacks only its daemon is not: its containers still send.
+// down reports whether another host is down. A host where only the daemon has stopped counts as up, because its
+// containers still use the network.
 func (g *Global) down(node string) bool {
 	return node != string(g.cluster.Self().ID) && !cluster.StateOf(g.cluster.Members(), node).HostUp()
 }
 
-// awaitTasks waits for a network's tasks to shut down, because docker stack rm removes networks right after their services. It
-// returns a task that has not in time. A host that is down stops its tasks when it returns, and is not waited for.
+// awaitTasks waits for a network's tasks to shut down, because docker stack rm removes networks right after their
+// services. After a timeout, it returns one of the remaining tasks. Tasks on a host that is down are ignored: the host
+// stops them when it returns.
 func awaitTasks(ctx context.Context, s store.Store, network string, down func(node string) bool) (stuck *object.Task, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -104,7 +108,8 @@ func awaitTasks(ctx context.Context, s store.Store, network string, down func(no
 	}
 }
 
-// usersOf refuses a network that a service or a wanted task uses. Otherwise it returns the tasks that are shutting down.
+// usersOf returns an error if a service, or a task that should keep running, uses the network. Otherwise it returns the
+// network's tasks that are shutting down.
 func usersOf(ctx context.Context, s store.Store, network string, fresh bool) (ending []*object.Task, err error) {
 	services, err := object.Services(ctx, s, fresh)
 	if err != nil {
@@ -149,6 +154,7 @@ func (g *Global) hasServices(ctx context.Context, n *catalog.Network) bool {
 	return ending != nil || err != nil
 }
 
+// keptBy returns Docker's error for a network that a service or a task uses.
 func keptBy(network, noun, id string) error {
 	return apierror.Invalid("rpc error: code = FailedPrecondition desc = network %s is in use by %s %s", network, noun, id)
 }
@@ -164,6 +170,7 @@ func (rd *Reader) ServiceNetworks(ctx context.Context, look func(all []object.Ne
 	})
 }
 
+// forServices converts a network record to the form that the service packages use.
 func forServices(n *catalog.Network) object.Network {
 	v := object.Network{Network: swarm.Network{
 		ID: n.ID, Meta: swarm.Meta{Version: swarm.Version{Index: uint64(n.Rev)}, CreatedAt: n.Created, UpdatedAt: n.Created},
@@ -183,7 +190,7 @@ func forServices(n *catalog.Network) object.Network {
 		v.Spec.ConfigFrom = &network.ConfigReference{Network: n.ConfigFrom}
 	}
 	if n.InScope(catalog.ScopeSwarm) {
-		v.PerHost = n.PerHost() && n.Rev != 0 // an instance may outlive its template
+		v.PerHost = n.PerHost() && n.Rev != 0 // Rev is 0 if the cluster has already removed the network
 		v.Spec.Scope = catalog.ScopeSwarm
 		v.Unchanged = n.Unchanged()
 		v.Global, v.Plugin = n.Global(), n.Global() && n.Driver != netdriver.TypeOverlay

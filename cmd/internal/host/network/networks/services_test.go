@@ -13,8 +13,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// Removing a network right after its service, as docker stack rm does, waits for the tasks. A service or a wanted task
-// keeps it.
+// TestNetworkOfServices checks that removing a network right after its service, as docker stack rm does, waits for the
+// tasks. A service, or a task that should keep running, prevents the removal.
 func TestNetworkOfServices(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := memstore.New()
@@ -60,7 +60,7 @@ func TestNetworkOfServices(t *testing.T) {
 			t.Errorf("a task that does not end: %v", err)
 		}
 
-		// The longest grace period counts, and a host that is down does not.
+		// The wait follows the longest grace period, and ignores tasks on a host that is down.
 		put(object.KeyTask+"task2", object.Task{ID: "task2", Node: "a", Spec: spec})
 		put(object.KeyTask+"task3", object.Task{ID: "task3", Node: "down", Spec: spec})
 		task.Spec.ContainerSpec = &swarm.ContainerSpec{StopGracePeriod: new(time.Hour)}

@@ -27,9 +27,9 @@ type Subnets struct {
 	routes *Routes
 }
 
-// choose checks that the requested subnets overlap no other network, and chooses the missing ones.
-// A chosen subnet is the next of blocks, or of ula for IPv6, that also avoids every host's routes, and if possible
-// the private networks around the hosts and the addresses in avoid.
+// choose checks that a network's requested subnets overlap no other network, and chooses the missing subnets: IPv4 from
+// blocks, IPv6 from ula. A chosen subnet avoids the hosts' routes and, if possible, their private networks and the
+// prefixes in avoid.
 func (sn *Subnets) choose(
 	n *catalog.Network, others []*catalog.Network, blocks, ula []ipam.Block, avoid ...netip.Prefix,
 ) error {
@@ -55,6 +55,7 @@ func (sn *Subnets) choose(
 		}
 	}
 
+	// A prefix such as 0.0.0.0/22 requests any subnet of that size, and a /0 requests the pool's default size.
 	if !slices.ContainsFunc(n.Subnets, func(s netdriver.Subnet) bool { return catalog.OnlySize(s.Prefix) || s.Prefix.Bits() == 0 }) {
 		return nil
 	}
@@ -89,8 +90,9 @@ func (sn *Subnets) choose(
 	return nil
 }
 
-// considerKept lets a project that was removed find its subnet again, because its volumes may hold its replicas' addresses. It returns
-// blocks with the network's former subnet first, and the addresses that replicas keep on other networks.
+// considerKept gives a recreated network its former subnet if possible, because data in volumes may contain the
+// replicas' addresses. It returns blocks with the former subnet first, and the addresses to avoid, which are kept for
+// replicas on other networks.
 func considerKept(n *catalog.Network, blocks []ipam.Block, kept []object.KeptAddress) (_ []ipam.Block, avoid []netip.Prefix) {
 	var former []ipam.Block
 	for _, k := range kept {

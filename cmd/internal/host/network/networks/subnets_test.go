@@ -14,7 +14,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/networks"
 )
 
-// request is docker network create with these subnets.
+// request returns a request to create an overlay with the given subnets.
 func request(name string, ipv4, ipv6 *bool, subnets ...string) network.CreateRequest {
 	r := network.CreateRequest{Name: name, Driver: "overlay", EnableIPv4: ipv4, EnableIPv6: ipv6, IPAM: &network.IPAM{}}
 	for _, s := range subnets {
@@ -32,7 +32,7 @@ func option(r network.CreateRequest, key, value string) network.CreateRequest {
 	return r
 }
 
-// TestSubnetsChosen: what a network gets by what was asked for, and what is refused in words.
+// TestSubnetsChosen checks the subnets, or the error message, that each request results in.
 func TestSubnetsChosen(t *testing.T) {
 	on, off := new(bool), new(bool)
 	*on = true
@@ -94,7 +94,7 @@ func TestSubnetsChosen(t *testing.T) {
 	}
 }
 
-// TestChosenPools cuts subnets of each family from the ranges that were chosen for it, else from the usual ones.
+// TestChosenPools checks that each address family uses its configured pools, or else the default pools.
 func TestChosenPools(t *testing.T) {
 	on := true
 	for _, c := range []struct {

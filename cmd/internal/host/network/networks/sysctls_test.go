@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// FuzzEndpointSysctls wants that no setting gets out of the endpoint's own interface.
+// FuzzEndpointSysctls checks that every accepted setting applies only to the endpoint's own interface.
 func FuzzEndpointSysctls(f *testing.F) {
 	f.Add("net.ipv4.conf.IFNAME.log_martians=1,net.ipv4.conf.ifname.forwarding=0")
 	f.Fuzz(func(t *testing.T, s string) {

@@ -18,7 +18,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/quorum"
 )
 
-// orphanRetry is the pause between attempts to remove an instance that is in use, or while there is no leader.
+// orphanRetry is the delay before RemoveOrphans tries again, for example because a network was in use or there was no
+// leader.
 const orphanRetry = 10 * time.Second
 
 // PerHost manages networks that have a local driver and swarm scope. The cluster stores a template of such a network,
@@ -36,13 +37,14 @@ type PerHost struct {
 	parser  *requestParser
 }
 
-// parse returns the record that a request creates.
+// parse validates a create request and returns the network's record. For a config-only or per-host network, the record
+// is a template: it stores the request, and has no kernel objects.
 func (rp *requestParser) parse(ctx context.Context, req network.CreateRequest) (*catalog.Network, error) {
 	if err := catalog.CheckConfig(req); err != nil {
 		return nil, err
 	}
 	if req.ConfigOnly {
-		req.Driver = "" // the network that uses it chooses
+		req.Driver = "" // the network created with --config-from chooses the driver
 	}
 
 	n, err := rp.newNetwork(ctx, req)
@@ -59,6 +61,7 @@ func (rp *requestParser) parse(ctx context.Context, req network.CreateRequest) (
 	return n, nil
 }
 
+// configured returns the record for a request, after applying the config-only network named by --config-from, if any.
 func (rp *requestParser) configured(ctx context.Context, req network.CreateRequest) (*catalog.Network, error) {
 	req.Options = maps.Clone(req.Options)
 	req, err := rp.catalog.Configured(req)
@@ -72,6 +75,7 @@ func perHostPlugin(n *catalog.Network) error {
 	return apierror.Unsupported("minictl does not support --ipam-driver for %s networks of the scope swarm", n.Driver)
 }
 
+// createConfig stores a config-only network.
 func (l *Local) createConfig(ctx context.Context, n *catalog.Network) error {
 	if err := l.claimName(ctx, n); err != nil {
 		return err
@@ -81,6 +85,7 @@ func (l *Local) createConfig(ctx context.Context, n *catalog.Network) error {
 	return l.catalog.Keep(n)
 }
 
+// removeConfig removes a config-only network, unless a local network was created from it.
 func (l *Local) removeConfig(n *catalog.Network) error {
 	for _, user := range l.catalog.Local() {
 		if user.ConfigFrom == n.Name {
@@ -90,6 +95,7 @@ func (l *Local) removeConfig(n *catalog.Network) error {
 	return l.catalog.Forget(n)
 }
 
+// create stores the template of a per-host network in the cluster's store.
 func (ph *PerHost) create(ctx context.Context, n *catalog.Network) error {
 	return ph.global.commitSynced(ctx, "create network "+n.Name, func(ctx context.Context) (store.Txn, error) {
 		cond, err := ph.catalog.Generation(ctx)
@@ -120,7 +126,7 @@ func (g *Global) checkClusterName(ctx context.Context, n *catalog.Network, globa
 	return catalog.CheckName(slices.Concat(global, perHost, g.catalog.Local()), n.Name)
 }
 
-// remove removes the template and this host's instance. The other hosts follow in RemoveOrphans.
+// remove deletes the template and this host's instance. Other hosts delete their instances in RemoveOrphans.
 func (ph *PerHost) remove(ctx context.Context, n *catalog.Network) error {
 	return ph.global.commitSynced(ctx, "remove network "+n.Name, func(ctx context.Context) (store.Txn, error) {
 		unused, err := ph.global.leftByServices(ctx, n)
@@ -131,7 +137,8 @@ func (ph *PerHost) remove(ctx context.Context, n *catalog.Network) error {
 	})
 }
 
-// commitSynced is commit that fails without a leader, and waits for the live hosts.
+// commitSynced calls commit, and then waits briefly for the live hosts to apply the change. It fails if the cluster has
+// no leader.
 func (g *Global) commitSynced(ctx context.Context, what string, plan func(context.Context) (store.Txn, error)) error {
 	ctx, cancel := g.quorum.WithLeader(ctx)
 	defer cancel()
@@ -142,7 +149,8 @@ func (g *Global) commitSynced(ctx context.Context, what string, plan func(contex
 	return g.quorum.Synced(ctx)
 }
 
-// Instance returns the network that this host's containers join for n. It makes that of a per-host network on first use.
+// Instance returns this host's instance of the per-host network n, and creates the instance on first use. A network
+// that is not a template is returned unchanged.
 func (ph *PerHost) Instance(ctx context.Context, n *catalog.Network) (*catalog.Network, error) {
 	if !n.Template() {
 		return n, nil
@@ -161,7 +169,7 @@ func (ph *PerHost) Instance(ctx context.Context, n *catalog.Network) (*catalog.N
 
 	instance.ID, instance.Created = n.ID, n.Created
 	if err := ph.local.create(ctx, instance); err != nil {
-		if made := ph.catalog.LocalByID(n.ID); made != nil { // for another container, meanwhile
+		if made := ph.catalog.LocalByID(n.ID); made != nil { // a concurrent call has created the instance
 			return made, nil
 		}
 		return nil, fmt.Errorf("set up network %s: %w", n.Name, err)
@@ -199,6 +207,7 @@ func (ph *PerHost) RemoveOrphans(ctx context.Context) {
 	}
 }
 
+// removeOrphan removes n if it is an instance and the leader confirms that its template no longer exists.
 func (ph *PerHost) removeOrphan(ctx context.Context, n *catalog.Network) error {
 	if !n.PerHost() {
 		return nil

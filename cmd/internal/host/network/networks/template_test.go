@@ -14,7 +14,7 @@ import (
 	"github.com/minictl/minictl/netdriver"
 )
 
-// macvlan leaves the kernel alone.
+// macvlan is a fake driver that does not change the kernel.
 type macvlan struct{ hosttest.Overlay }
 
 func (macvlan) Type() string { return netdriver.TypeMacvlan }

@@ -15,7 +15,8 @@ import (
 	"github.com/minictl/minictl/netdriver"
 )
 
-// NetworkUpdate closes an overlay to workers' own containers, or opens it. On return the live hosts know.
+// NetworkUpdate sets whether containers that workers start themselves may join an overlay. It then waits briefly for
+// the live hosts to apply the change.
 func (ns *Networks) NetworkUpdate(ctx context.Context, ref string, req api.NetworkUpdateRequest) (res api.NetworkUpdateResponse, err error) {
 	n, err := ns.catalog.Find(ctx, ref)
 	if err != nil {
@@ -64,7 +65,7 @@ func (g *Global) setLabel(ctx context.Context, n *catalog.Network, label, value 
 			return store.Txn{}, apierror.NotFound("network %s not found", n.Name)
 		}
 
-		// The leader compares all other fields byte by byte.
+		// Re-encode only the labels: the leader requires all other fields to stay the same, byte by byte.
 		var labelled struct {
 			Labels map[string]string `json:"labels"`
 		}

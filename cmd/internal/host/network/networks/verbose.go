@@ -12,7 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// byService returns a network's services by name, each with its endpoints. As in docker, other containers are under "".
+// byService groups a network's endpoints by service name. As in Docker, containers without a service are under "".
 func (rd *Reader) byService(
 	ctx context.Context, n *catalog.Network, endpoints []network.Task,
 ) (map[string]network.ServiceInfo, error) {
@@ -21,6 +21,7 @@ func (rd *Reader) byService(
 		return nil, rd.quorum.Explain("list the services of network "+n.Name, err)
 	}
 
+	// chosen maps a custom container name to the name of its service.
 	out, chosen := map[string]network.ServiceInfo{}, map[string]string{}
 	for _, s := range services {
 		if attached(&s.Spec.TaskTemplate, n.ID) {
@@ -34,6 +35,7 @@ func (rd *Reader) byService(
 	for _, ep := range endpoints {
 		name := chosen[ep.Name]
 		if object.TaskOf(ep.Name) != "" {
+			// A task's default container name starts with its service's name and a dot.
 			name, _, _ = strings.Cut(ep.Name, ".")
 		}
 
