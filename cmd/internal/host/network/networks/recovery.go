@@ -75,7 +75,7 @@ func checkConflicts(n *catalog.Network, others []*catalog.Network) error {
 	}
 
 	for _, o := range others {
-		if o.VNI == n.VNI {
+		if n.VNI != 0 && o.VNI == n.VNI { // a plugin's network has no VNI
 			return apierror.Conflict("network %s has its VXLAN identifier, %d", o.Name, n.VNI)
 		}
 		for _, s := range o.Subnets {
