@@ -65,7 +65,7 @@ func newDatabase(t *testing.T, name string, files map[string]string) *database {
 
 	t.Cleanup(func() {
 		if t.Failed() {
-			out, errOut, _ := d.hosts[0].Minictl("stack", "logs", "--tail", "150", "db")
+			out, errOut, _ := d.hosts[0].Minictl("stack", "logs", "db")
 			t.Log(out, errOut)
 		}
 	})

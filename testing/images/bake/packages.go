@@ -43,8 +43,9 @@ func wholePackages(ctx context.Context, packages []string, extra ...File) ([]byt
 		}
 	}
 
+	// LLVM is left out, so PostgreSQL's JIT module must go too. Otherwise costly queries fail, such as the one of pg_rewind.
 	tar := exec.CommandContext(ctx, "tar", "-c", "-C", root, "--sort=name", "--mtime="+Epoch().Format(time.RFC3339), "--owner=0", "--group=0",
-		"--exclude=./usr/share/doc", "--exclude=./usr/share/man", "--exclude=./usr/share/locale", ".")
+		"--exclude=./usr/share/doc", "--exclude=./usr/share/man", "--exclude=./usr/share/locale", "--exclude=llvmjit.so", ".")
 	tar.Stderr = os.Stderr
 	return tar.Output()
 }
