@@ -13,11 +13,12 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// pinger sends ICMP echo requests in the tunnel's namespace. The peers' kernels answer, whether or not their daemons run.
+// pinger sends ICMP echo requests to other hosts from the network namespace of the WireGuard tunnel. The peers' kernels
+// answer, whether or not their daemons run.
 type pinger struct {
 	conn net.PacketConn
-	id   int
-	done chan struct{}
+	id   int           // the echo identifier, which tells our replies from those to other programs
+	done chan struct{} // closed when read has returned
 }
 
 // listen opens a pinger, which calls answered for each reply until it is closed.

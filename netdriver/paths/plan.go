@@ -14,7 +14,7 @@ const maxRelays = 3
 // the like.
 const Overhead = 80
 
-// Spec is the desired state of this host's tunnel.
+// Spec is the desired state of this host's WireGuard tunnel to the other hosts.
 type Spec struct {
 	PrivateKey wireguard.Key
 	Port       uint16 // UDP
@@ -22,19 +22,20 @@ type Spec struct {
 
 	Self   Host
 	Peers  []Host
-	Relays []string // IDs, in the same order on every host; at most maxRelays count
+	Relays []string // IDs of the hosts that forward, in the same order on every host; at most maxRelays are used
 }
 
 // Host is one end of a tunnel.
 type Host struct {
 	ID     string
-	Number uint32 // unique, of 24 bits
+	Number uint32 // unique, of 24 bits; the last three bytes of the host's addresses in the tunnel
 	Key    wireguard.Key
-	// Endpoints are tried in turn while the host does not answer. Without any, it has to call first.
+	// Endpoints are the host's UDP addresses, which are tried in turn while the host does not answer. A host without
+	// any has to send the first packet.
 	Endpoints []netip.AddrPort
 }
 
-// endpoint returns where to look for the host at the nth try, or the zero value if it has to call first.
+// endpoint returns the address for the nth attempt to reach the host, or the zero value if the host has none.
 func (h Host) endpoint(n int) netip.AddrPort {
 	if len(h.Endpoints) == 0 {
 		return netip.AddrPort{}
@@ -43,7 +44,8 @@ func (h Host) endpoint(n int) netip.AddrPort {
 	return h.Endpoints[n%len(h.Endpoints)]
 }
 
-// A lane is one way between two hosts: direct, or through the first, second or third relay.
+// A lane is one way between two hosts: direct, or through the first, second or third relay. Every host has one address
+// in each lane, so a sender chooses the lane by the address that it sends to.
 type lane int
 
 const direct lane = 0
@@ -129,7 +131,7 @@ func (s Spec) device() wireguard.Spec {
 			p.Endpoint = h.Endpoints[0]
 		}
 
-		if relays {
+		if relays { // this host is a relay, so it also exchanges packets with the peer in the lane that it relays
 			p.Allowed = append(p.Allowed, netip.PrefixFrom(own.address(h.Number), 32))
 		}
 		if l, ok := s.laneOf(h.ID); ok {

@@ -36,7 +36,7 @@ func (a *Allocator) candidates(r Request) (iter.Seq[uint16], error) {
 }
 
 // localRange yields the ephemeral ports, starting after the last one allocated. That delays the reuse of a freed port,
-// so that its old clients do not reach another container.
+// so that its old clients do not reach another container. If the sysctls cannot be read, the kernel's defaults apply.
 func (a *Allocator) localRange(proto string) iter.Seq[uint16] {
 	rangeText, _ := os.ReadFile(localRangePath)
 	first, last := parseRange(rangeText)
@@ -48,7 +48,8 @@ func (a *Allocator) localRange(proto string) iter.Seq[uint16] {
 	return cycle(first, last, start, parseReserved(reservedText))
 }
 
-// advance moves the allocation cursor forward to a restored ephemeral port.
+// advance makes localRange continue after a port that was allocated before the daemon restarted. It ignores a port
+// outside the ephemeral range.
 func (a *Allocator) advance(proto string, port uint16) {
 	rangeText, _ := os.ReadFile(localRangePath)
 	if first, last := parseRange(rangeText); first <= port && port <= last {

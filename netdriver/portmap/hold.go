@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// socket is a file descriptor that reserves a port. It is not a net.Conn, so that ten thousand of them cost only kernel
-// memory.
+// socket is a file descriptor that reserves a published port, whose traffic NAT rules send to the container. It is not
+// a net.Conn, so that ten thousand of them cost only kernel memory.
 type socket int
 
 // Close releases the port.
@@ -110,8 +110,8 @@ func claimTCP(fd int) error {
 	return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 0)
 }
 
-// discardInput attaches a filter that drops everything sent to a socket. All sockets share one eBPF program. The
-// fallback is a classic filter, which costs a copy per socket.
+// discardInput attaches a filter that drops everything sent to a socket, so that datagrams do not queue up unread. All
+// sockets share one eBPF program. The fallback is a classic filter, which costs a copy per socket.
 func (b *binder) discardInput(fd int) error {
 	if !b.checked {
 		b.checked = true

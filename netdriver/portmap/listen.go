@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Listen starts listening on an owner's TCP port, and returns duplicates of the sockets for the process that will
-// accept the connections. The caller closes the duplicates. Connections queue until Refuse or the port's release, even
-// if that process exits.
+// Listen starts listening on a TCP port that was reserved under the name owner, and returns duplicates of the sockets
+// for the process that will accept the connections. The caller closes the duplicates. Connections queue until Refuse or
+// the port's release, even if that process exits.
 func (a *Allocator) Listen(owner string, port uint16) (files []*os.File, err error) {
 	err = a.eachSocket(owner, port, func(fd int) error {
 		// Accepted connections inherit the option. Without it they would block the port after its release.
@@ -39,7 +39,7 @@ func (a *Allocator) Listen(owner string, port uint16) (files []*os.File, err err
 
 // Refuse undoes Listen, for the duplicates too. The port stays reserved.
 func (a *Allocator) Refuse(owner string, port uint16) error {
-	return a.eachSocket(owner, port, claimTCP)
+	return a.eachSocket(owner, port, claimTCP) // claimTCP leaves a socket bound, but not listening
 }
 
 // Adopt reserves a TCP port by duplicating f, a socket that Listen returned in an earlier daemon. Adopt rejects any

@@ -39,14 +39,15 @@ func (r Request) choices() int {
 	return int(r.Last) - int(r.First) + 1
 }
 
-// Allocator tracks port reservations in the network namespace it is used in. It is safe for concurrent use.
+// Allocator tracks port reservations in the network namespace it is used in. It is safe for concurrent use. Each
+// reservation has an owner, which is a name that the caller chooses, such as a container's name.
 type Allocator struct {
 	mu   sync.Mutex
 	held map[slot][]claim
-	bind binder
+	bind binder            // opens the sockets that reserve the ports
 	last map[string]uint16 // the last ephemeral port allocated, by protocol
 
-	relay relay
+	relay relay // the userland proxy behind Relay
 }
 
 // slot is a port number of one protocol. It can have several claims on distinct addresses.
@@ -84,6 +85,7 @@ func (a *Allocator) Reserve(ctx context.Context, owner string, reqs []Request) (
 	for _, i := range order {
 		m, err := a.reserve(ctx, owner, reqs[i])
 		if err != nil {
+			// Roll back. The entries of got that are still zero match no claim.
 			for _, m := range got {
 				a.drop(slot{m.Proto, m.HostPort}, func(c claim) bool { return c.owner == owner && c.ip == m.HostIP })
 			}
@@ -111,7 +113,7 @@ func (a *Allocator) Restore(owner string, ports []netdriver.PortMapping) error {
 			errs = append(errs, fmt.Errorf("hold port %s again: %w", show(m.HostIP, m.HostPort), err))
 		}
 		a.held[s] = append(a.held[s], claim{owner, m.HostIP, socks})
-		a.advance(m.Proto, m.HostPort)
+		a.advance(m.Proto, m.HostPort) // new ephemeral ports start after this one
 	}
 	return errors.Join(errs...)
 }

@@ -44,8 +44,9 @@ type listener struct {
 	udp   map[udpClient]*udpFlow
 }
 
-// Relay replaces an owner's proxy targets and resets the connections of those removed. It skips ports without a socket,
-// such as one that another process took while the daemon was down.
+// Relay replaces the proxy targets of the ports that were reserved under the name owner, and resets the connections of
+// the removed targets. It skips ports without a socket, such as one that another process took while the daemon was
+// down.
 func (a *Allocator) Relay(owner string, targets []Target) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -101,7 +102,8 @@ func (r *relay) listen(s socket, owner string, t Target) error {
 	return nil
 }
 
-// activate makes a reserved socket receive traffic.
+// activate makes a reserved socket receive traffic. A socket that only reserves a port does not listen (TCP), or has a
+// filter that drops all datagrams (UDP).
 func activate(s socket, proto string) error {
 	if err := unix.SetNonblock(int(s), true); err != nil {
 		return err
@@ -201,7 +203,7 @@ func (r *relay) accept(s socket) {
 		}
 
 		if a, ok := from.(*unix.SockaddrInet6); !ok || netip.AddrFrom16(a.Addr).Is4In6() {
-			reset(c) // IPv4 clients must not bypass the packet rules
+			reset(c) // IPv4 clients may reach the container only through the firewall's NAT rules
 			return
 		}
 		if t, ok := c.(*net.TCPConn); ok {

@@ -26,7 +26,8 @@ type udpClient struct {
 // udpFlow is one client's socket to the container.
 type udpFlow struct{ conn net.Conn }
 
-// forwardDatagrams sends a listener's pending datagrams to the container. r.mu must be held.
+// forwardDatagrams proxies the datagrams that wait at a published host port to the container. Each client gets its own
+// socket, so that the container's replies can be told apart. r.mu must be held.
 func (r *relay) forwardDatagrams(l *listener) {
 	buf, oob := make([]byte, maxDatagram), make([]byte, 128)
 	for range perTurn {
@@ -37,7 +38,7 @@ func (r *relay) forwardDatagrams(l *listener) {
 
 		a, ok := from.(*unix.SockaddrInet6)
 		if !ok || netip.AddrFrom16(a.Addr).Is4In6() {
-			continue // IPv4 clients must not bypass the packet rules
+			continue // IPv4 clients may reach the container only through the firewall's NAT rules
 		}
 
 		client := udpClient{addr: netip.AddrPortFrom(netip.AddrFrom16(a.Addr), uint16(a.Port)), zone: a.ZoneId, at: destinationOf(oob[:noob])}
@@ -103,7 +104,7 @@ func (r *relay) answer(l *listener, client udpClient, f *udpFlow) {
 
 		_ = f.conn.SetReadDeadline(time.Now().Add(udpIdle))
 		r.mu.Lock()
-		if r.listeners[l.sock] == l {
+		if r.listeners[l.sock] == l { // otherwise the listener is closed, and its descriptor may have been reused
 			to := &unix.SockaddrInet6{Port: int(client.addr.Port()), Addr: client.addr.Addr().As16(), ZoneId: client.zone}
 			_, _ = unix.SendmsgN(int(l.sock), buf[:n], unix.PktInfo6(&client.at), to, unix.MSG_DONTWAIT)
 		}

@@ -12,12 +12,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Door watches for probes to a UDP port that another program holds and that ignores them, such as WireGuard's. A raw socket
-// takes the place of the VXLAN device: the kernel gives it a copy of each packet that has passed the firewall (raw(7)).
+// Door watches for probes, which are VXLAN test packets from another host, at a UDP port whose program ignores them,
+// such as WireGuard's. No VXLAN device can receive on that port, so Door uses a raw socket: the kernel gives it a copy
+// of each packet that has passed the firewall (raw(7)).
 type Door struct {
-	token          Token
-	six            bool
-	wire, accepted *os.File
+	token          Token    // only probes that carry this token are reported
+	six            bool     // IPv6
+	wire, accepted *os.File // sockets that see the probes before and after the firewall
 	close          sync.Once
 }
 
@@ -41,6 +42,7 @@ func (d *Door) Run(ctx context.Context, seen func(Arrival)) {
 	wg.Go(func() { readWire(d.wire, d.token, seen) })
 
 	readPackets(d.accepted, func(packet []byte, _ bool) {
+		// Find the encapsulated frame. outer expects an IP header, which an IPv6 raw socket does not deliver.
 		_, frame := outer(packet)
 		if d.six {
 			frame = packet[min(len(packet), udpHeader+tunnelHeader):]
@@ -66,6 +68,8 @@ func sniffAccepted(at netip.AddrPort) (*os.File, error) {
 	rules, err := filter(at.Port(), false)
 	if at.Addr().Is6() {
 		family = unix.AF_INET6
+		// Pass only packets with this port and the probes' VNI, which is the upper 24 bits of its word. The filter
+		// returns the number of bytes to keep: the whole packet, or none.
 		rules, err = bpf.Assemble([]bpf.Instruction{
 			bpf.LoadAbsolute{Off: dstPortAt, Size: 2},
 			bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: uint32(at.Port()), SkipTrue: 3},

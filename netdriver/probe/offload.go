@@ -21,7 +21,9 @@ const (
 	SegmentationOffload         // cutting a large TCP packet into segments
 )
 
-// An offload probe is a TCP packet over IPv4 whose payload ends in a trailer. Sizes are in bytes.
+// An offload probe is a test packet that one host sends to another through VXLAN, and that arrives intact only if the
+// offload works. It is a TCP packet over IPv4 whose payload ends in a trailer. The Token in the trailer tells the
+// receiver which test the packet belongs to. Sizes are in bytes.
 const (
 	innerIPHeader = 20
 	tcpHeader     = 20
@@ -52,6 +54,7 @@ func offloadFrame(dst nl.HardwareAddr, t Token, o Offload) []byte {
 
 	frame := make([]byte, tcpAt+tcpHeader+size)
 	copy(frame, dst[:])
+	// The source is a locally administered MAC address.
 	copy(frame[len(dst):], []byte{0x02, 0x42})
 	binary.BigEndian.PutUint16(frame[etherTypeAt:], unix.ETH_P_IP)
 	copy(frame[len(frame)-trailer:], append(t[:], byte(o)))
@@ -75,8 +78,8 @@ func offloadFrame(dst nl.HardwareAddr, t Token, o Offload) []byte {
 	return append(vnet, frame...)
 }
 
-// readOffload reports whether an inner IP packet is an intact offload probe, or its last segment, and of which kind.
-// It verifies the TCP checksum unless the kernel trusts it.
+// readOffload reports whether a decapsulated IP packet is an intact offload probe, or its last segment, and of which
+// kind. It verifies the TCP checksum unless trusted is set, which means that the kernel would not verify it either.
 func readOffload(ip []byte, t Token, trusted bool) (Offload, bool) {
 	if len(ip) < innerIPHeader+tcpHeader+trailer || int(binary.BigEndian.Uint16(ip[innerLengthAt:])) != len(ip) {
 		return NoOffload, false

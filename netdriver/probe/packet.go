@@ -55,6 +55,7 @@ func payload(t Token, size int, six bool) []byte {
 	b[0] = 0x08 // the VNI is valid
 	binary.BigEndian.PutUint32(b[4:], vni<<8)
 
+	// The inner Ethernet frame is a broadcast from a locally administered MAC address.
 	frame := b[tunnelHeader:]
 	copy(frame, []byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x02, 0x42})
 	binary.BigEndian.PutUint16(frame[12:], etherType)
@@ -92,6 +93,7 @@ func filter(port uint16, six bool) ([]bpf.RawInstruction, error) {
 		ipv6NextHeaderAt, ipv6Len      = 6, 40
 	)
 	isProbe := bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: vni << 8, SkipTrue: 1}
+	// A filter returns the number of bytes to keep. Every jump that is taken lands on leave, which drops the packet.
 	take, leave := bpf.RetConstant{Val: 1 << 16}, bpf.RetConstant{}
 	if six {
 		return bpf.Assemble([]bpf.Instruction{

@@ -14,8 +14,9 @@ import (
 // MaxPackets bounds one Send.
 const MaxPackets = 64
 
-// Send sends one probe of each size in bytes, including the outer IP header; 0 means the smallest. It reports which
-// probes left this host, whose firewall or interface MTU may reject them.
+// Send sends one probe, a VXLAN test packet that the receiving host recognizes by t, of each size. Sizes are in bytes
+// and include the outer IP header; 0 means the smallest. Send reports which probes left this host, whose firewall
+// (EPERM) or interface MTU (EMSGSIZE) may reject them.
 func Send(from netip.Addr, to netip.AddrPort, t Token, sizes []int) (left []bool, err error) {
 	if len(sizes) > MaxPackets {
 		return nil, fmt.Errorf("send probes to %s: %d packets, at most %d", to, len(sizes), MaxPackets)

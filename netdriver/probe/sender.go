@@ -10,13 +10,14 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// Sender sends offload probes. They go through a real VXLAN device, because the network card handles a packet as
+// Sender sends offload probes, which are test packets that arrive intact only if the network card's checksum or
+// segmentation offload works. They go through a real VXLAN device, because the network card handles a packet as
 // encapsulated only if the kernel encapsulated it. A Sender is safe for concurrent use.
 type Sender struct {
-	port   *Port
-	conn   *nl.Conn
-	index  int // of the device
-	socket int
+	port   *Port    // owns the device, and deletes it after its last user
+	conn   *nl.Conn // netlink, in the network namespace that the device has to itself
+	index  int      // of the device
+	socket int      // a packet socket in that namespace; -1 until it is open
 }
 
 // Sender returns a Sender for a local address and VXLAN port.
@@ -47,12 +48,15 @@ func (s *Sender) open() (err error) {
 	if s.socket, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0); err != nil {
 		return fmt.Errorf("open packet socket: %w", err)
 	}
+	// With this option each frame starts with a header that requests the offload.
 	return unix.SetsockoptInt(s.socket, unix.SOL_PACKET, unix.PACKET_VNET_HDR, 1)
 }
 
-// Send sends one probe for each Offload to the host at to, which must use the same VXLAN port.
+// Send sends one probe for each Offload to the host at to, which must use the same VXLAN port. That host recognizes the
+// probes by t.
 func (s *Sender) Send(to netip.Addr, t Token) error {
-	// Each token has its own MAC address, so that one device can probe several hosts at once.
+	// Each token has its own MAC address, so that one device can probe several hosts at once. The first byte, 0x02,
+	// makes the address a locally administered one.
 	entry := nl.Entry{Address: to, MAC: nl.HardwareAddr{0x02}}
 	copy(entry.MAC[1:], t[:])
 	if err := s.conn.SetFDB(s.index, entry); err != nil {

@@ -43,7 +43,7 @@ func attach(fd int, rules []bpf.RawInstruction) error {
 	return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]})
 }
 
-// sniffWire opens a socket that captures the probes to a port before the firewall sees them.
+// sniffWire opens a socket that captures the probes (VXLAN test packets) to a port before the firewall sees them.
 func sniffWire(at netip.AddrPort) (*os.File, error) {
 	protocol := uint16(unix.ETH_P_IP)
 	if at.Addr().Is6() {
@@ -57,7 +57,7 @@ func sniffWire(at netip.AddrPort) (*os.File, error) {
 	return sniff(unix.SOCK_DGRAM, protocol, rules)
 }
 
-// readWire reports the probes on a socket from sniffWire until it is closed.
+// readWire reports the probes that carry the token t on a socket from sniffWire, until the socket is closed.
 func readWire(wire *os.File, t Token, seen func(Arrival)) {
 	readPackets(wire, func(packet []byte, _ bool) {
 		from, frame := outer(packet)
@@ -85,7 +85,8 @@ func readPackets(from *os.File, do func(packet []byte, trusted bool)) {
 		return
 	}
 
-	// Only the headers of a plain probe matter, and an offload probe fits whole.
+	// Longer packets are truncated. That is harmless: only the start of a probe for the MTU matters, and a probe for
+	// the card's offloads, whose checksum is verified, fits whole.
 	packet, control := make([]byte, 4096), make([]byte, 64)
 	for {
 		var n, controlLen int
@@ -99,7 +100,7 @@ func readPackets(from *os.File, do func(packet []byte, trusted bool)) {
 			return
 		case err == nil:
 			do(packet[:n], status(control[:controlLen])&(unix.TP_STATUS_CSUMNOTREADY|unix.TP_STATUS_CSUM_VALID) != 0)
-		case !errors.Is(err, unix.ENETDOWN) && !errors.Is(err, unix.EINTR):
+		case !errors.Is(err, unix.ENETDOWN) && !errors.Is(err, unix.EINTR): // the socket stays usable after these two
 			return
 		}
 	}

@@ -14,7 +14,8 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// device is the VXLAN device for probes. It has an anonymous network namespace to itself.
+// device is the VXLAN device for probes, the test packets that show what gets from one host to another. It has an
+// anonymous network namespace to itself.
 const device = "probe0"
 
 // Arrival is one sighting of a probe.
@@ -23,7 +24,7 @@ type Arrival struct {
 	Accepted bool       `json:"taken"`         // seen after decapsulation rather than on the interface
 	From     netip.Addr `json:"from,omitzero"` // outer source address, unless Accepted
 
-	// Offload is set for an offload probe that arrived intact. Such an Arrival has no Size.
+	// Offload is set for a probe that tests a network card's offload and arrived intact. Such an Arrival has no Size.
 	Offload Offload `json:"offload,omitempty"`
 }
 
@@ -38,9 +39,9 @@ type Port struct {
 // Watch captures the probes with one token, from Listen until Close.
 type Watch struct {
 	port           *Port
-	token          Token
-	wire, accepted *os.File
-	offloaded      *os.File
+	token          Token    // identifies one series of probes
+	wire, accepted *os.File // sockets that see plain probes before the firewall, and after decapsulation
+	offloaded      *os.File // a socket that sees offload probes after decapsulation
 	close          sync.Once
 }
 

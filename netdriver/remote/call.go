@@ -41,7 +41,7 @@ const mediaType = "application/vnd.docker.plugins.v1.2+json"
 // errNoMethod is a plugin's 404 response. Some methods are optional.
 var errNoMethod = errors.New("not implemented by the plugin")
 
-// plugin is the client for one named plugin.
+// plugin is the client for one named docker network or IPAM plugin.
 type plugin struct {
 	name string
 	cfg  Config
@@ -135,7 +135,7 @@ func (p *plugin) notify(ctx context.Context, kind, method string, in any) error 
 
 // try makes one attempt at a call.
 func (p *plugin) try(ctx context.Context, kind, method string, in, out any) error {
-	if p.cfg.Barred != nil {
+	if p.cfg.Barred != nil { // the daemon forbids calls if this machine may be a clone of another host
 		if err := p.cfg.Barred(); err != nil {
 			return err
 		}
@@ -163,7 +163,7 @@ func (p *plugin) drop(to *peer, err error) {
 	}
 }
 
-// describe returns the peer for its capabilities. It makes a single, time-limited attempt.
+// describe returns the peer, so that the caller can read its capabilities. It makes a single, time-limited attempt.
 func (p *plugin) describe(ctx context.Context, kind string) (*peer, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.Timeout)
 	defer cancel()

@@ -22,10 +22,10 @@ import (
 // notifyTimeout is the time limit for notifications. It is short, so that a hung plugin does not hold up a removal.
 const notifyTimeout = 4 * time.Second
 
-// Driver manages the networks of one plugin, in the calling thread's namespace.
+// Driver manages the networks of one docker network plugin, in the calling thread's namespace.
 type Driver struct {
 	plugin    *plugin
-	sandboxes string
+	sandboxes string // the directory of the sandboxes, which are the containers' network namespaces
 	timeout   time.Duration
 
 	mu sync.Mutex // one change at a time
@@ -34,7 +34,7 @@ type Driver struct {
 
 	nodesMu sync.Mutex
 	nodes   map[Node]bool // the members announced to nodesOf
-	nodesOf *peer
+	nodesOf *peer         // the plugin's process at the last SetNodes
 }
 
 // Node is a cluster member, as announced to plugins with global connectivity.
@@ -96,6 +96,7 @@ func (d *Driver) SkipGateway(ctx context.Context, n netdriver.Network, v4, v6 bo
 // Allocate calls AllocateNetwork, once per cluster-wide network. It returns the options that every host must pass to
 // Ensure.
 func (d *Driver) Allocate(ctx context.Context, n netdriver.Network) (map[string]string, error) {
+	// The subnets of a cluster-wide network default to the global address space.
 	v4, v6 := pools(n, true)
 	var answer struct{ Options map[string]string }
 	options := n.Options
@@ -177,6 +178,7 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 		return at, err
 	}
 
+	// Look for the interface of an earlier Join. A missing sandbox gives ErrNotFound too, and must fail the Join.
 	have, err := sandbox.FindMoved(s.Path, e.ID)
 	switch {
 	case err == nil:
@@ -186,7 +188,7 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 		return at, err
 	}
 
-	if d.created[n.ID][e.ID] && e.Interface == "" { // an endpoint without an interface
+	if d.created[n.ID][e.ID] && e.Interface == "" { // already joined, and the plugin gave the endpoint no interface
 		return at, nil
 	}
 
@@ -230,12 +232,14 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	if !e.Address6.IsValid() {
 		chosen.dropIPv6()
 	}
-	if !n.Internal { // an internal network's gateways are not used, so its routes stay routes
+	// Turn the plugin's static default routes into gateways.
+	if !n.Internal { // an internal network's gateways are not used, so it keeps the routes
 		chosen.promoteDefaults()
 	}
-	chosen.routeSubnets(n, e)
+	chosen.routeSubnets(n, e) // a /32 or /128 address needs explicit routes to the network's subnets
 
 	e.Routes = chosen.routes
+	// The caller stores the plugin's choices, and passes them back in e when it calls Join again.
 	at.Decided = &netdriver.Decided{
 		Address:   e.Address,
 		Address6:  e.Address6,
@@ -252,7 +256,7 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	}
 
 	at.Interface, at.MTU, err = d.moveIn(ctx, &e, s, chosen)
-	at.Decided.MAC = e.MAC
+	at.Decided.MAC = e.MAC // moveIn fills in the link's MAC if e had none
 	if err != nil {
 		return at, err
 	}
@@ -358,7 +362,7 @@ func (d *Driver) moveIn(ctx context.Context, e *netdriver.Endpoint, s netdriver.
 const optionIfname = "com.docker.network.endpoint.ifname"
 
 // nameIn chooses the interface's name in the sandbox. In order of preference: the user's name, the plugin's name, the
-// planned name if it has the plugin's prefix, and the lowest free name with that prefix.
+// name that the daemon planned (e.Interface) if it has the plugin's prefix, and the lowest free name with that prefix.
 func nameIn(s netdriver.Sandbox, e netdriver.Endpoint, chosen choices) (string, error) {
 	digits := strings.TrimPrefix(e.Interface, chosen.prefix)
 	plannedHasPrefix := digits != e.Interface && digits != "" && strings.Trim(digits, "0123456789") == ""
@@ -465,6 +469,7 @@ func (d *Driver) leave(ctx context.Context, n netdriver.Network, e netdriver.End
 		errs = append(errs, d.notify(ctx, "Leave", ref))
 	}
 
+	// The endpoint does not name its sandbox, so try all of them.
 	names, err := sandbox.List(d.sandboxes)
 	errs = append(errs, err)
 	for _, name := range names {

@@ -21,7 +21,8 @@ type ipamCapabilities struct {
 	RequiresRequestReplay bool
 }
 
-// Allocator is the client of an IPAM plugin. The plugin keeps its own state, so every request needs a release.
+// Allocator is the client of a docker IPAM plugin. The plugin keeps its own state, so the caller must release every
+// pool and address that it has requested.
 type Allocator struct{ plugin *plugin }
 
 func (a *Allocator) call(ctx context.Context, limit time.Duration, method string, in, out any) error {
@@ -73,7 +74,7 @@ type PoolRequest struct {
 type Pool struct {
 	ID      string
 	Prefix  netip.Prefix
-	Gateway netip.Prefix // set if it came with the pool; it may lie outside
+	Gateway netip.Prefix // set if the plugin returned one with the pool; it may lie outside Prefix
 }
 
 // RequestPool allocates a pool.

@@ -40,11 +40,12 @@ func SpecDirs() []string { return []string{specDir, vendorDir} }
 // Config configures Plugins.
 type Config struct {
 	Log       *slog.Logger
-	Sockets   string   // the directory of plugin sockets
-	Specs     []string // the directories of spec files
-	Sandboxes string   // the directory of all sandboxes, which is searched for endpoints
-	Timeout   time.Duration
-	// Barred, if set, is called before each request. An error prevents the request and gives the reason.
+	Sockets   string        // the directory of plugin sockets
+	Specs     []string      // the directories of spec files
+	Sandboxes string        // the directory of the containers' network namespaces, which is searched for endpoints
+	Timeout   time.Duration // for one call; 0 means defaultTimeout
+	// Barred, if set, is called before each request. An error prevents the request and gives the reason. The daemon
+	// uses it to keep a clone of a host from releasing the original's addresses.
 	Barred func() error
 }
 
@@ -191,6 +192,7 @@ func candidates(dir, name, ext string) []string {
 // maxSpec limits the size of a spec file, in bytes.
 const maxSpec = 64 << 10
 
+// readSmall reads a file of at most maxSpec bytes, and converts it to UTF-8 with LF line ends.
 func readSmall(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {

@@ -12,6 +12,9 @@ import (
 	"github.com/minictl/minictl/netdriver"
 )
 
+// This file holds the JSON messages of docker's network plugin protocol, and validates the plugins' responses. A
+// sandbox is a container's network namespace.
+
 // Docker's keys in the free-form options.
 const (
 	keyGeneric  = "com.docker.network.generic"
@@ -87,6 +90,7 @@ type join struct {
 	Options    map[string]any
 }
 
+// external is the request of ProgramExternalConnectivity.
 type external struct {
 	endpointRef
 	Options map[string]any
@@ -120,6 +124,7 @@ type discovery struct {
 	}
 }
 
+// nodeDiscovery is the DiscoveryType for a host that joins or leaves the cluster.
 const nodeDiscovery = 1
 
 // space returns a subnet's address space. Subnets of the built-in allocator get docker's default names.
@@ -138,7 +143,7 @@ func pools(n netdriver.Network, global bool) (v4, v6 []poolData) {
 	v4, v6 = []poolData{}, []poolData{}
 	for _, s := range n.Subnets {
 		d := poolData{AddressSpace: space(s, global), Pool: s.Prefix.String()}
-		if s.PluginGateway.IsValid() {
+		if s.PluginGateway.IsValid() { // passed on as the IPAM plugin returned it, since it may be only a marker
 			d.Gateway = s.PluginGateway.String()
 		} else if s.Gateway.IsValid() {
 			d.Gateway = netip.PrefixFrom(s.Gateway, s.Prefix.Bits()).String()
@@ -212,11 +217,11 @@ func endpointOptions(e netdriver.Endpoint) map[string]any {
 type choices struct {
 	address, address6 netip.Prefix
 	mac               net.HardwareAddr
-	link              string // on the host; "" for none
-	name, prefix      string // in the sandbox; either may be empty
+	link              string // the interface's name on the host; "" for none
+	name, prefix      string // its name in the sandbox, or the prefix for that name; either may be empty
 	gateway, gateway6 netip.Addr
 	routes            []netdriver.Route
-	noGateway         bool // do not add a gateway endpoint to the sandbox
+	noGateway         bool // do not connect the sandbox to the gateway bridge for a default route
 }
 
 // parseInterface validates and stores the response to CreateEndpoint. A plugin may set only the fields left empty.
@@ -292,7 +297,7 @@ func (d *choices) parseJoin(j joined) (err error) {
 		}
 
 		d.routes = append(d.routes, out)
-		d.noGateway = d.noGateway || to.Bits() == 0
+		d.noGateway = d.noGateway || to.Bits() == 0 // the plugin supplies the default route
 	}
 
 	d.noGateway = d.noGateway || j.DisableGatewayService

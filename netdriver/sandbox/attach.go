@@ -17,14 +17,16 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// Interface is the desired state of an endpoint's interface and, for Attach, of its bridge port.
+// Interface is the desired state of an endpoint's interface and, for Attach, of its bridge port. An endpoint is a
+// container's connection to one network. Its interface is the end of a veth pair in the sandbox, the container's
+// network namespace, and its port is the end on the bridge.
 type Interface struct {
 	Endpoint netdriver.Endpoint
 	Sandbox  netdriver.Sandbox
 	Bridge   int            // index of the bridge in the Conn's namespace
 	MTU      int            // bytes, of both ends
 	Isolated bool           // the port exchanges no frames with other isolated ports
-	Open     bool           // no guard: the port accepts any source
+	Open     bool           // the port accepts any source address; see setGuard
 	OnLink   []netip.Prefix // additional destinations reachable without a gateway
 	Host     bool           // the host has an address on the bridge; see antispoof.Host
 }
@@ -32,6 +34,8 @@ type Interface struct {
 // Attach connects a sandbox to a bridge in c's namespace with a veth pair, or repairs the existing pair. It returns
 // once the port is forwarding, so that the first packet is not lost. On error it leaves nothing of the endpoint behind.
 func Attach(ctx context.Context, c *nl.Conn, p Interface) error {
+	// An endpoint that was attached with the same settings before need not be configured again. That shortens the
+	// daemon's start, and keeps the routes that the container has set itself.
 	if p.Endpoint.Unchanged && adopt(ctx, c, p) {
 		return nil
 	}
@@ -82,7 +86,7 @@ func resize(c *nl.Conn, port nl.Link, p Interface) error {
 	return c.SetMTU(port.Index, p.MTU)
 }
 
-// setPair configures both ends of the pair.
+// setPair configures both ends of the pair. fresh means that the pair was just created.
 func setPair(ctx context.Context, c *nl.Conn, port nl.Link, fresh bool, p Interface) error {
 	if err := setPort(c, port, fresh, p); err != nil {
 		return err
@@ -96,6 +100,7 @@ func setPair(ctx context.Context, c *nl.Conn, port nl.Link, fresh bool, p Interf
 		if err := setInterface(in, fresh, p); err != nil {
 			return err
 		}
+		// Wait until the interface answers IPv6 neighbour solicitations.
 		return nl.AwaitSolicited(ctx, p.Endpoint.Interface, allAddrs(p.Endpoint)...)
 	})
 	if in != nil {
@@ -105,6 +110,7 @@ func setPair(ctx context.Context, c *nl.Conn, port nl.Link, fresh bool, p Interf
 		return err
 	}
 
+	// Only a new pair is announced, and announce needs a MAC to set.
 	_, hasMAC := nl.MAC(p.Endpoint.MAC)
 	if err := awaitUp(ctx, c, upTime, port.Index, p.Bridge); err != nil || !fresh || !hasMAC {
 		return err
@@ -244,7 +250,7 @@ func addPair(c *nl.Conn, name string, p Interface) (nl.Link, error) {
 		return nl.Link{}, err
 	}
 
-	// A port without its alias could never be found again.
+	// The link alias holds the endpoint's ID and addresses. A port without it could never be found again.
 	if err := c.SetAlias(port.Index, Alias(p.Endpoint)); err != nil {
 		return nl.Link{}, errors.Join(err, c.Delete(port.Index))
 	}
@@ -287,7 +293,7 @@ func setPort(c *nl.Conn, port nl.Link, fresh bool, p Interface) error {
 
 	// Keep the port itself from sending router solicitations into the network.
 	err := c.Do(func() error { return nl.SetSysctl("net/ipv6/conf/"+port.Name+"/disable_ipv6", "1") })
-	if err != nil && !errdefs.IsNotFound(err) {
+	if err != nil && !errdefs.IsNotFound(err) { // a kernel without IPv6 lacks the sysctl
 		return err
 	}
 
@@ -312,7 +318,7 @@ func enslave(c *nl.Conn, port nl.Link, p Interface) error {
 		return err
 	}
 
-	// A guarded port has only its pinned MAC, so it needs no unknown unicast.
+	// setGuard limits a port to its pinned MAC, so such a port needs no frames for unknown MACs.
 	if err := c.SetFlood(port.Index, p.Open || len(p.Endpoint.MAC) == 0); err != nil {
 		return err
 	}
@@ -325,17 +331,18 @@ func enslave(c *nl.Conn, port nl.Link, p Interface) error {
 	return c.SetUp(port.Index)
 }
 
-// setGuard restricts the port to the endpoint's own addresses. It must run before the port comes up.
+// setGuard installs the port's guard, a BPF filter that lets the container send only from the endpoint's own addresses.
+// It must run before the port comes up.
 func setGuard(c *nl.Conn, port nl.Link, fresh bool, p Interface) error {
 	if p.Open || len(p.Endpoint.MAC) == 0 {
-		if fresh {
+		if fresh { // a new port has no guard to remove
 			return nil
 		}
 		return antispoof.Clear(c, port.Index)
 	}
 
 	w := antispoof.Spec{MAC: p.Endpoint.MAC, Addresses: allAddrs(p.Endpoint), Answers: p.Endpoint.Answers}
-	if p.Host {
+	if p.Host { // the guard delivers frames for the host directly, bypassing the bridge
 		br, err := c.LinkAt(p.Bridge)
 		if err != nil {
 			return err

@@ -12,7 +12,8 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// Configure sets the MTU, MAC, addresses and routes of an interface that is already in the sandbox.
+// Configure sets the MTU, MAC, addresses and routes of an interface that is already in the sandbox, a container's
+// network namespace. It returns once the interface answers IPv6 neighbour solicitations.
 func Configure(ctx context.Context, p Interface) error {
 	return Do(p.Sandbox.Path, func() error {
 		if err := nl.With(func(in *nl.Conn) error { return setInterface(in, false, p) }); err != nil {
@@ -22,8 +23,8 @@ func Configure(ctx context.Context, p Interface) error {
 	})
 }
 
-// setInterface configures the container's end. Both the calling thread and c must be in the sandbox. A fresh interface has no addresses
-// or routes to list.
+// setInterface configures the container's interface. Both the calling thread and c must be in the sandbox. fresh means
+// that the interface was just created, so it has no addresses or routes to list.
 func setInterface(c *nl.Conn, fresh bool, p Interface) error {
 	l, err := c.Link(p.Endpoint.Interface)
 	if err != nil {
@@ -71,7 +72,7 @@ func setInterface(c *nl.Conn, fresh bool, p Interface) error {
 
 // notify returns the value for arp_notify and ndisc_notify, which make the kernel announce an interface's addresses.
 func notify(e netdriver.Endpoint) string {
-	if e.Quiet {
+	if e.Quiet { // the caller announces the addresses itself
 		return "0"
 	}
 	return "1"
@@ -150,6 +151,8 @@ func setRoutes(c *nl.Conn, index int, fresh bool, p Interface) (err error) {
 		want = append(want, nl.Route{Index: index, To: nl.DefaultPrefix(gw), Via: gw})
 	}
 
+	// If any route differs, set all of them in order. Gateways come last, because they may need one of the other
+	// routes.
 	if slices.ContainsFunc(want, func(r nl.Route) bool { return routeTo(have, r.To) != r }) {
 		for _, r := range want {
 			if err := c.SetRoute(index, r.To, r.Via); err != nil {

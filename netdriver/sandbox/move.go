@@ -12,7 +12,8 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// hostNameMarker precedes a moved link's original name at the end of its alias.
+// hostNameMarker precedes a moved link's original name at the end of its alias, the kernel's free-text label of a link.
+// The whole alias reads "minictl endpoint ID ADDRESSES lent as NAME".
 const hostNameMarker = " lent as "
 
 // hostName returns the original name of a link that MoveIn moved. ok is false for any other link.
@@ -24,8 +25,9 @@ func hostName(alias string) (home string, ok bool) {
 	return home, ok && home != ""
 }
 
-// MoveIn moves a link that a plugin created on the host into a sandbox, as the endpoint's interface. Call Configure
-// next. The alias is set first, so that the link is recognizable in either namespace. c is the host's Conn.
+// MoveIn moves a link that a network plugin created on the host into a sandbox (a container's network namespace), as
+// the endpoint's interface. Call Configure next. The alias is set first, so that the link is recognizable in either
+// namespace. c is the host's Conn.
 func MoveIn(c *nl.Conn, link string, e netdriver.Endpoint, s netdriver.Sandbox) error {
 	l, err := c.Link(link)
 	if err != nil {
@@ -114,7 +116,8 @@ func Announce(ctx context.Context, c *nl.Conn, p Interface) error {
 		return ctx.Err()
 	}
 
-	// Frames are lost until the peer's bridge port is forwarding.
+	// Frames are lost until the peer's bridge port is forwarding. The peer may be in another namespace, so check that
+	// the host's link with that index really is the other end of the veth pair.
 	if port, err := c.LinkAt(l.Peer); l.Kind == "veth" && err == nil && port.Kind == "veth" && port.Peer == l.Index {
 		if err := awaitUp(ctx, c, announceTime, port.Index); err != nil {
 			return ctx.Err()
@@ -123,5 +126,5 @@ func Announce(ctx context.Context, c *nl.Conn, p Interface) error {
 	if len(l.MAC) == 0 {
 		return nil
 	}
-	return in.SetMAC(l.Index, l.MAC) // makes the kernel advertise the addresses; see announce
+	return in.SetMAC(l.Index, l.MAC) // even an unchanged MAC makes the kernel advertise the addresses
 }

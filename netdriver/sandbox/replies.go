@@ -10,7 +10,8 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// The rules for replies come shortly before the main table's. One table is enough: only one endpoint has a family's ports.
+// The policy routing rules (ip-rule(8)) for replies come shortly before the main table's rule, at 32766. One table is
+// enough, because in each IP family only one of a container's interfaces serves its published ports.
 const (
 	replyPriority = 32700
 	replyTable    = 32700
@@ -20,11 +21,12 @@ const (
 // must leave through the interface that received the requests, even if another interface has the default route.
 type Replies struct {
 	Interface string
-	From, Via netip.Addr
+	From, Via netip.Addr // the container's address on Interface, and the gateway there
 	Ports     []netdriver.PortMapping
 }
 
-// Route gives the replies a default route of their own. rp_filter finds it too, and so admits the requests.
+// Route gives the replies a default route of their own in the container's network namespace. The kernel's reverse path
+// filter (rp_filter) finds that route too, and so admits the requests.
 func (r Replies) Route(s netdriver.Sandbox) error {
 	in, err := nl.At(s.Path)
 	if err != nil {
@@ -58,6 +60,7 @@ func (r Replies) Unroute(s netdriver.Sandbox) error {
 	if err != nil || !slices.Contains(have, r.bySource()) {
 		return err
 	}
+	// Index 0 matches the route on any interface.
 	return errors.Join(in.DeleteGatewayRoute(0, r.route()), r.setRules(in, have, nil))
 }
 
@@ -85,6 +88,7 @@ func (r Replies) mainTableFirst() nl.Rule {
 	return nl.Rule{Six: r.From.Is6(), Priority: replyPriority, NoDefault: true}
 }
 
+// bySource returns the rule that sends packets from r.From to replyTable.
 func (r Replies) bySource() nl.Rule {
 	return nl.Rule{Six: r.From.Is6(), Priority: replyPriority + 1, From: netip.PrefixFrom(r.From, r.From.BitLen()), Table: replyTable}
 }

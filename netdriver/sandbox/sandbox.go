@@ -186,7 +186,8 @@ func ShareDir(dir string) error {
 	return shareError(dir, unix.Mount("", dir, "none", unix.MS_SHARED|unix.MS_REC, ""))
 }
 
-// UnshareDir undoes ShareDir if dir is empty. Even a lookup in dir keeps it mounted, so this is for when the daemon has stopped.
+// UnshareDir undoes ShareDir if dir is empty. Call it after the daemon has stopped, because even a concurrent path
+// lookup in dir makes the mount busy, and a busy mount is left in place.
 func UnshareDir(dir string) error {
 	if left, err := List(dir); err != nil || len(left) > 0 {
 		return err

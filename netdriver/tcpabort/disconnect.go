@@ -13,8 +13,9 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// disconnect ends connections on a kernel that cannot destroy sockets. It duplicates the sockets' descriptors from the
-// sandbox's processes with pidfd_getfd(2).
+// disconnect ends connections on a kernel that cannot destroy sockets through netlink (SOCK_DESTROY). sandbox is the
+// path of a container's network namespace. disconnect duplicates the sockets' descriptors from the processes in that
+// namespace with pidfd_getfd(2).
 func disconnect(sandbox string, sockets []nl.TCPSocket) error {
 	namespace, err := os.Stat(sandbox)
 	if err != nil {

@@ -13,7 +13,8 @@ import (
 	"github.com/minictl/minictl/netdriver/probe"
 )
 
-// Notify resets the peer's side of connections that Abort ended while the peer was unreachable.
+// Notify resets the peer's side of connections that Abort ended while the peer was unreachable. path is the sandbox,
+// the network namespace of the container that had the connections.
 //
 // A reset needs the exact sequence number, which was lost with the socket. So Notify sends a segment with a wrong
 // number. The peer answers with an ACK (RFC 9293, 3.10.7.4), which the sandbox's kernel answers with a valid reset. A
@@ -30,6 +31,7 @@ func (Kernel) Notify(path string, aborted []Connection) error {
 }
 
 func sendStrayAck(c Connection) error {
+	// This opens a raw socket for IP protocol 6, which is TCP.
 	raw, err := net.DialIP("ip:6", &net.IPAddr{IP: c.Local.Addr().AsSlice()}, &net.IPAddr{IP: c.Remote.Addr().AsSlice()})
 	if err != nil {
 		return err
@@ -49,7 +51,7 @@ func strayAck(c Connection) []byte {
 	binary.BigEndian.PutUint16(segment[0:], c.Local.Port())
 	binary.BigEndian.PutUint16(segment[2:], c.Remote.Port())
 	binary.BigEndian.PutUint32(segment[sequenceAt:], rand.Uint32())
-	segment[headerLenAt] = headerLen / 4 << 4
+	segment[headerLenAt] = headerLen / 4 << 4 // in 32-bit words, in the upper four bits
 	segment[flagsAt] = flagAck
 
 	// IPv6 lays its pseudo-header out differently, but the sum is the same.

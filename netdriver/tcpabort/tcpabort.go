@@ -1,5 +1,5 @@
-// Package tcpabort ends a sandbox's TCP connections to peers that are gone. Left alone, the kernel retransmits for a quarter of an hour,
-// and never notices on a connection that only receives.
+// Package tcpabort ends the TCP connections of a sandbox, a container's network namespace, to peers that are gone. Left
+// alone, the kernel retransmits for a quarter of an hour, and never notices on a connection that only receives.
 package tcpabort
 
 import (
@@ -19,7 +19,7 @@ import (
 // Peer is a container that is gone.
 type Peer struct {
 	Addresses []netip.Addr
-	// Virtual are the addresses that package balance may have translated to the peer's own.
+	// Virtual are the virtual IPs of services, which load balancing in the sandbox may have translated to Addresses.
 	Virtual []netip.Addr
 	// Reused is when another container got the peer's address, or zero. Later connections belong to that container.
 	Reused time.Time
@@ -53,7 +53,7 @@ func (k Kernel) Abort(path string, peers []Peer) (aborted []Connection, err erro
 		sockets := slices.Collect(maps.Keys(stale))
 		err = k.destroy(sockets)
 		if errors.Is(err, errors.ErrUnsupported) {
-			err = disconnect(path, sockets)
+			err = disconnect(path, sockets) // works through the processes' file descriptors instead
 		}
 		return errors.Join(err, untrack(aborted))
 	})
@@ -72,7 +72,8 @@ func (k Kernel) destroy(sockets []nl.TCPSocket) error {
 	return nil
 }
 
-// untrack deletes the conntrack entries of connections. Otherwise the segments of Notify would be given other ports.
+// untrack deletes the conntrack entries of connections. Otherwise NAT would change the ports of the segments that
+// Notify later sends to reset the peer's side.
 func untrack(connections []Connection) error {
 	isAborted := map[Connection]bool{}
 	for _, c := range connections {
@@ -128,7 +129,7 @@ func (p Peer) mayOwn(s nl.TCPSocket, now time.Time) bool {
 	switch {
 	case !isDirect && !slices.Contains(p.Virtual, s.Remote.Addr()):
 		return false
-	case s.State == nl.CloseWait && s.Unread > 1:
+	case s.State == nl.CloseWait && s.Unread > 1: // the peer's FIN counts as one unread byte
 		return false // the program has yet to read the peer's last data, and then gets EOF
 	case s.State == nl.SynSent:
 		return !isDirect && p.Reused.IsZero() // otherwise a retransmitted SYN may reach the peer's replacement

@@ -25,6 +25,7 @@ type backend interface {
 	Configure(context.Context, wgtypes.Config) error
 }
 
+// backend returns the implementation behind a link: the kernel, or the separate process that runs wireguard-go.
 func (d *Device) backend(link nl.Link) backend {
 	if link.Kind == kindKernel {
 		return kernel{d.namespace.path}
@@ -33,7 +34,7 @@ func (d *Device) backend(link nl.Link) backend {
 }
 
 // find returns the WireGuard link and its configuration, or ErrNotFound if the link must be created. It deletes the
-// link of a wireguard-go process that does not respond.
+// link of a wireguard-go process that does not respond. in is a netlink connection to the link's namespace.
 func (d *Device) find(ctx context.Context, in *nl.Conn) (nl.Link, *wgtypes.Device, error) {
 	link, err := in.Link(Name)
 	if err != nil {
@@ -54,13 +55,15 @@ func (d *Device) find(ctx context.Context, in *nl.Conn) (nl.Link, *wgtypes.Devic
 
 // create creates the link, down and unconfigured. It falls back to wireguard-go if the kernel has no WireGuard.
 func (d *Device) create(ctx context.Context, in *nl.Conn) (nl.Link, *wgtypes.Device, error) {
-	if words := d.process.LastWords(); words != "" {
+	if words := d.process.LastWords(); words != "" { // the first line of an earlier process's standard error
 		d.log.Warn("the WireGuard process has failed", "err", words)
 	}
 	if err := d.process.Stop(ctx); err != nil { // a process that has lost its link may still hold the UDP port
 		return nl.Link{}, nil, err
 	}
 
+	// d.noKernel forces the fallback. The kernel's link is created from the host's namespace, so that its UDP socket
+	// stays there.
 	err := error(unix.EOPNOTSUPP)
 	if !d.noKernel {
 		err = nl.With(func(host *nl.Conn) error { return host.AddWireGuard(Name, d.namespace.path) })

@@ -34,7 +34,7 @@ const Name = "mini_wg"
 type Config struct {
 	Log       *slog.Logger
 	NetnsDir  string // where the namespace's file lives; /run/netns makes it visible to `ip netns`
-	RunDir    string // the device's own, emptied by a reboot
+	RunDir    string // a directory for this device alone, emptied by a reboot
 	StateDir  string // survives a reboot
 	Userspace bool   // make the device with wireguard-go even if the kernel has WireGuard
 }
@@ -44,14 +44,14 @@ type Config struct {
 type Device struct {
 	log       *slog.Logger
 	namespace namespace
-	process   userspace.Process
+	process   userspace.Process // wireguard-go, which runs only if the kernel's WireGuard is not used
 	runDir    string
 	noKernel  bool
 
 	mu     sync.Mutex
-	memory memory
-	last   *Spec // the spec that the last Set applied; nil if that Set failed
-	anew   bool  // the namespace was made, and no Set has succeeded since
+	memory memory // each peer's key and last UDP endpoint, saved in a file, and when the peer last sent anything
+	last   *Spec  // the spec that the last Set applied; nil if that Set failed
+	anew   bool   // the namespace was made, and no Set has succeeded since
 }
 
 // New returns a Device. It touches nothing.
@@ -81,11 +81,11 @@ func (d *Device) Set(ctx context.Context, spec Spec) (Changes, error) {
 
 	d.memory.load()
 	spec.Addresses = slices.Clone(spec.Addresses)
-	spec.Peers = admit(spec, d.memory.peers)
+	spec.Peers = admit(spec, d.memory.peers) // drops invalid and duplicate peers
 
 	drift, err := d.set(ctx, spec)
 	changes := Changes{Namespace: d.anew}
-	if d.last != nil {
+	if d.last != nil { // without a previous spec, a difference is no repair
 		changes.Repaired = drift
 	}
 
@@ -112,7 +112,7 @@ func (d *Device) set(ctx context.Context, spec Spec) (drift int, err error) {
 	}
 	defer in.Close()
 
-	strays, err := removeStrays(in)
+	strays, err := removeStrays(in) // links that other programs have put into the namespace
 	drift += strays
 	if err != nil {
 		return drift, err
@@ -121,7 +121,7 @@ func (d *Device) set(ctx context.Context, spec Spec) (drift int, err error) {
 	link, have, err := d.find(ctx, in)
 	if errdefs.IsNotFound(err) {
 		link, have, err = d.create(ctx, in)
-		drift += count(!made)
+		drift += count(!made) // a lost namespace has been counted already
 	} else if err == nil && d.last != nil {
 		drift += linkDrift(in, link, *d.last) + deviceDrift(*d.last, have)
 	}
@@ -130,7 +130,7 @@ func (d *Device) set(ctx context.Context, spec Spec) (drift int, err error) {
 	}
 
 	if d.last == nil || !link.Up { // the link is an earlier daemon's, or new
-		d.tune(in, link)
+		d.tune(in, link) // sets the GRO flush timeout, for throughput
 	}
 
 	// Run all three steps even if one fails: a removed peer must be disconnected even if the UDP port is in use.
@@ -148,6 +148,8 @@ func (d *Device) setPort(ctx context.Context, link nl.Link, have *wgtypes.Device
 	return d.backend(link).Configure(ctx, wgtypes.Config{ListenPort: new(int(port))})
 }
 
+// setPeers applies the spec's key and peers. It first records where the peers' packets come from, and saves these
+// endpoints afterwards.
 func (d *Device) setPeers(ctx context.Context, link nl.Link, have *wgtypes.Device, spec Spec) error {
 	d.memory.observe(have, time.Now())
 	if err := configurePeers(ctx, d.backend(link), spec, have, d.memory.peers); err != nil {
@@ -172,6 +174,7 @@ func (d *Device) SetEndpoint(ctx context.Context, id string, endpoint netip.Addr
 	return nil
 }
 
+// aim implements SetEndpoint. d.mu must be held.
 func (d *Device) aim(ctx context.Context, id string, endpoint netip.AddrPort) error {
 	if endpoint.IsValid() && !usable(endpoint).IsValid() {
 		return errdefs.ErrInvalidArgument

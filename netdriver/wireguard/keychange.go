@@ -10,8 +10,9 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// WireGuard knows a peer only by its key. A peer with a new key therefore gets a new entry in the device, which takes over the
-// addresses of the old entry. WireGuard does not tell when an entry's queues are empty, so both directions are drained by time.
+// WireGuard knows a peer only by its key. A peer with a new key therefore gets a new entry in the device, which takes
+// over the addresses (allowed IPs) of the old entry. WireGuard does not tell when an entry's queues are empty, so this
+// file waits a short time for each direction.
 const (
 	// inboundQuietTime is how long the old entry must have received nothing before it loses its addresses. It is short, because
 	// the peer holds only 128 packets meanwhile.
@@ -33,6 +34,7 @@ func configurePeers(ctx context.Context, device backend, spec Spec, have *wgtype
 		return err
 	}
 
+	// plan lists the differences from the spec, and size counts them. Entries are removed in a second step.
 	change, removals := splitRemovals(plan(spec, have, known))
 	if size(change) > 0 {
 		if err := device.Configure(ctx, change); err != nil {

@@ -11,10 +11,12 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
+// isTunnel reports whether a link is of the kind that the kernel's WireGuard or wireguard-go uses.
 func isTunnel(l nl.Link) bool { return l.Kind == kindKernel || l.Kind == kindUserspace }
 
 // removeStrays deletes the links that could bypass the WireGuard device, or hold its name or port, and counts them.
-// Other links stay: some modules put a link into every namespace, which is down and cannot be deleted.
+// Other links stay: some modules put a link into every namespace, which is down and cannot be deleted. in is a netlink
+// connection to the network namespace that the device has to itself.
 func removeStrays(in *nl.Conn) (n int, err error) {
 	err = in.EachLink(func(l nl.Link) error {
 		isDevice := l.Name == Name && isTunnel(l)
@@ -31,10 +33,10 @@ func removeStrays(in *nl.Conn) (n int, err error) {
 // sysctl is one of the namespace's settings.
 type sysctl struct{ key, value string }
 
-// sysctls lists the settings in the order of writing: a change of ip_forward resets others. A relay sends packets back through
-// the link that they came from, which must not cause redirects.
+// sysctls lists the settings in the order of writing: a change of ip_forward resets others. A host that forwards
+// between its peers sends packets back through the link that they came from, which must not cause ICMP redirects.
 func sysctls(spec Spec) []sysctl {
-	forward := strconv.Itoa(count(spec.Forward))
+	forward := strconv.Itoa(count(spec.Forward)) // "1" or "0"
 	list := []sysctl{{"net/ipv4/ip_forward", forward}, {"net/ipv4/conf/" + Name + "/forwarding", forward}}
 	for _, link := range []string{"all", Name} {
 		list = append(list, sysctl{"net/ipv6/conf/" + link + "/disable_ipv6", "1"})

@@ -15,14 +15,15 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 )
 
-// silence is how long a peer that is pinged every second may be unheard before its session counts as lost.
+// silence is how long nothing may arrive from a peer before its WireGuard session counts as lost. Peers are pinged
+// every second.
 const silence = 2500 * time.Millisecond
 
 // record is the state of a peer that is saved across restarts and reboots.
 type record struct {
 	Key     Key            `json:"key"`
-	Wished  netip.AddrPort `json:"wished,omitzero"`  // the last Peer.Endpoint
-	Learned netip.AddrPort `json:"learned,omitzero"` // where its packets came from since
+	Wished  netip.AddrPort `json:"wished,omitzero"`  // the UDP address that was last configured, in Peer.Endpoint
+	Learned netip.AddrPort `json:"learned,omitzero"` // the UDP address that its packets have come from since then
 }
 
 // outdatedBy reports whether a known peer's configured endpoint has changed. The new endpoint then overrides Learned.
@@ -30,7 +31,8 @@ func (r record) outdatedBy(p Peer) bool {
 	return r.Key != Key{} && p.Endpoint.IsValid() && p.Endpoint != r.Wished
 }
 
-// remember returns the records of the peers that a device was given.
+// remember returns new records for the peers, by ID. Each keeps the Learned of its known record, unless that is
+// outdated.
 func remember(peers []Peer, known map[string]record) map[string]record {
 	next := make(map[string]record, len(peers))
 	for _, p := range peers {
@@ -56,8 +58,8 @@ type memory struct {
 	file string
 
 	peers   map[string]record // by Peer.ID; nil until load
-	saved   map[string]record
-	failing bool // the last attempt to save failed
+	saved   map[string]record // the contents of the file
+	failing bool              // the last attempt to save failed
 	heard   map[Key]hearing
 }
 
@@ -80,8 +82,8 @@ func (m *memory) load() {
 	maps.Copy(m.peers, m.saved)
 }
 
-// observe notes which peers have sent something since the last look, and from where. An endpoint that was only tried is not
-// learned.
+// observe records which peers have sent something since the last call, and from where. The device also reports
+// endpoints that have never answered, so Learned changes only together with the count of received bytes.
 func (m *memory) observe(have *wgtypes.Device, now time.Time) {
 	entries := byKey(have)
 	heard := make(map[Key]hearing, len(entries))

@@ -20,7 +20,8 @@ type namespace struct {
 	anchor string // the backup mount, in a private directory
 }
 
-// ensure mounts the namespace in both places. It reports whether it made the namespace, or restored one mount from the other.
+// ensure mounts the namespace in both places. It reports whether it made the namespace, or restored one mount from the
+// other. sandbox.Exists is true only if a namespace is mounted at the path.
 func (n namespace) ensure(ctx context.Context) (made, restored bool, err error) {
 	if sandbox.Exists(n.anchor) && sameFile(n.anchor, n.path) {
 		return false, false, nil

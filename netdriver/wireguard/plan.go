@@ -10,7 +10,9 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 )
 
-// admit returns the spec's valid peers (see Spec.Peers), normalized to the form in which the device reports them.
+// admit returns the spec's valid peers, normalized to the form in which the device reports them. It drops a peer whose
+// key is zero or this host's. Of peers with the same key it keeps the key's previous owner, or else the first. A prefix
+// goes to the first peer that lists it. known holds each peer's previous key and UDP endpoint, by ID.
 func admit(spec Spec, known map[string]record) []Peer {
 	holders := make(map[Key]string)
 	for _, p := range spec.Peers {
@@ -56,7 +58,7 @@ func plan(spec Spec, have *wgtypes.Device, known map[string]record) wgtypes.Conf
 	if Key(have.PublicKey) != spec.PrivateKey.Public() {
 		change.PrivateKey = new(wgtypes.Key(spec.PrivateKey))
 	}
-	if have.FirewallMark != 0 {
+	if have.FirewallMark != 0 { // this package sets no mark, so another program has
 		change.FirewallMark = new(0)
 	}
 
@@ -78,11 +80,13 @@ func plan(spec Spec, have *wgtypes.Device, known map[string]record) wgtypes.Conf
 	return change
 }
 
+// planPeer returns the change to one peer's entry in the device, and whether any is needed.
 func planPeer(p Peer, entries map[Key]wgtypes.Peer, known record) (step wgtypes.PeerConfig, needed bool) {
 	entry, exists := entries[p.Key]
 	step.PublicKey = wgtypes.Key(p.Key)
 
 	// Prefer the endpoint in use, even under the peer's previous key, unless the spec names a new endpoint.
+	// known.Learned is where the peer's packets last came from, and outlasts the device.
 	endpoint := cmp.Or(endpointOf(entries[known.Key]), endpointOf(entry), known.Learned, p.Endpoint)
 	if known.outdatedBy(p) {
 		endpoint = p.Endpoint
@@ -122,7 +126,8 @@ func size(change wgtypes.Config) int {
 	return len(change.Peers) + count(change.PrivateKey != nil, change.FirewallMark != nil)
 }
 
-// deviceDrift counts the differences between a device and the spec that it was given. Roamed endpoints do not count.
+// deviceDrift counts the differences between a device and the spec that it was given. An endpoint that WireGuard has
+// changed to follow a peer does not count: the records from remember tell plan that the spec's endpoints are not new.
 func deviceDrift(given Spec, have *wgtypes.Device) int {
 	return size(plan(given, have, remember(given.Peers, nil))) + count(have.ListenPort != int(given.Port))
 }

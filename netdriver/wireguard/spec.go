@@ -13,7 +13,7 @@ type Key [32]byte
 // Public returns the public key of a private one. Any 32 bytes are a private key: they are clamped as RFC 7748 says.
 func (k Key) Public() Key { return Key(wgtypes.Key(k).PublicKey()) }
 
-// Spec is the desired state of the device.
+// Spec is the desired state of this host's WireGuard device, which has a network namespace to itself.
 type Spec struct {
 	PrivateKey Key
 	Port       uint16 // UDP, on all addresses of the host's namespace

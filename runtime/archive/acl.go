@@ -76,12 +76,12 @@ func parseACL(text string, h *tar.Header) (acl []aclEntry, err error) {
 func parseACLEntry(text string, h *tar.Header) (aclEntry, error) {
 	fields := strings.Split(text, ":")
 	tags := map[string]uint16{"user": aclUser, "group": aclGroup, "mask": aclMask, "other": aclOther}
-	e := aclEntry{Tag: tags[fields[0]], ID: math.MaxUint32}
+	e := aclEntry{Tag: tags[fields[0]], ID: math.MaxUint32} // the kernel's ID for an entry that names nobody
 	if e.Tag == 0 || len(fields) < 3 || strings.Trim(fields[2], "rwx-") != "" || e.Tag >= aclMask && fields[1] != "" {
 		return e, strconv.ErrSyntax
 	}
 
-	for bit, right := range "xwr" {
+	for bit, right := range "xwr" { // x is 1, w is 2 and r is 4
 		if strings.ContainsRune(fields[2], right) {
 			e.Rights |= 1 << bit
 		}
@@ -107,7 +107,8 @@ func parseACLEntry(text string, h *tar.Header) (aclEntry, error) {
 	return e, nil
 }
 
-// idOf returns the number of a user or group, or "". Unless it is the file's own, this host is asked, as GNU tar does.
+// idOf returns the number of a user or group, or "". The header has the numbers of the file's owner and group. Other
+// names are looked up on this host, as GNU tar does.
 func idOf(tag uint16, name string, h *tar.Header) string {
 	switch {
 	case tag == aclUser && name == h.Uname:

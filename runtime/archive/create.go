@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// create creates an entry at pl, where nothing exists.
+// create creates the file for a tar entry at pl, which is an open directory and a name that does not exist in it yet.
 func (u *unpacker) create(pl place, h *tar.Header, body io.Reader) error {
 	mode := uint32(h.Mode & 0o7777)
 	device := unix.Mkdev(uint32(h.Devmajor), uint32(h.Devminor))
@@ -59,7 +59,8 @@ func (u *unpacker) file(pl place, h *tar.Header, body io.Reader) error {
 	return u.attributes(pl, h)
 }
 
-// fill copies an entry's body, and classifies a truncated archive as invalid input.
+// fill copies an entry's body, and classifies a truncated archive as invalid input. With the option Exact, a sparse
+// file keeps its holes.
 func (u *unpacker) fill(f *os.File, h *tar.Header, body io.Reader) error {
 	var to io.Writer = f
 	if u.o.Exact && isSparse(h) {
@@ -89,7 +90,7 @@ func (u *unpacker) overwrite(pl place, h *tar.Header, body io.Reader) error {
 
 // link creates a hard link. As in tar, its target is relative to the extraction directory.
 func (u *unpacker) link(pl place, h *tar.Header) error {
-	name, err := inside(h.Linkname)
+	name, err := inside(h.Linkname) // rejects a name that leads out of the archive
 	if err != nil {
 		return err
 	}
@@ -123,6 +124,7 @@ func (u *unpacker) attributes(pl place, h *tar.Header) error {
 
 	link := h.Typeflag == tar.TypeSymlink
 	if !link {
+		// fchmod rejects an O_PATH descriptor, so go through its path in /proc/self/fd.
 		if err := unix.Chmod(fdPath(fd), uint32(h.Mode&0o7777)); err != nil {
 			return err
 		}
@@ -137,6 +139,8 @@ func (u *unpacker) attributes(pl place, h *tar.Header) error {
 		return unix.UtimesNanoAt(pl.dir, pl.base, times(h), unix.AT_SYMLINK_NOFOLLOW)
 	}
 
+	// File capabilities are restored even without Exact, if the file system supports them. Like chown, that needs
+	// privileges, so NoChown skips it.
 	if v := h.PAXRecords[xattrKey]; v != "" && h.Typeflag == tar.TypeReg && !u.o.NoChown {
 		if err := unix.Setxattr(fdPath(fd), capability, []byte(v), 0); err != nil && !errors.Is(err, unix.ENOTSUP) {
 			return err
@@ -151,7 +155,8 @@ func times(h *tar.Header) []unix.Timespec {
 	return []unix.Timespec{ts, ts}
 }
 
-// finish sets the directories' times in reverse order of creation, skipping those that are gone.
+// finish sets the directories' times in reverse order of creation, skipping those that are gone. It runs after the last
+// entry, because adding an entry changes its directory's time.
 func (u *unpacker) finish() error {
 	for i := len(u.dirs) - 1; i >= 0; i-- {
 		h := u.dirs[i]

@@ -32,6 +32,7 @@ func Mend(ctx context.Context, dir, good string) (changed bool, err error) {
 	return changed, root.Sync()
 }
 
+// mend repairs one path. It descends if path and good are both directories, and otherwise replaces a path that differs.
 func mend(ctx context.Context, path, good string) (changed bool, err error) {
 	want, err := describe(good)
 	if err := errors.Join(err, ctx.Err()); err != nil {
@@ -47,8 +48,8 @@ func mend(ctx context.Context, path, good string) (changed bool, err error) {
 		if have.equal(want) && (want.Mode&unix.S_IFMT != unix.S_IFREG || sameContents(path, good)) {
 			return false, nil
 		}
-		if want.isDir() || have.isDir() { // rename replaces only like with like
-			_ = os.RemoveAll(path)
+		if want.isDir() || have.isDir() { // rename cannot replace a directory with a file, or the reverse
+			_ = os.RemoveAll(path) // if this fails, so does the rename
 		}
 		return true, os.Rename(good, path)
 	}
@@ -75,7 +76,7 @@ func mend(ctx context.Context, path, good string) (changed bool, err error) {
 // description is a file's metadata.
 type description struct {
 	unix.Stat_t
-	target string
+	target string // of a symlink
 	xattrs map[string]string
 }
 
@@ -93,7 +94,7 @@ func describe(path string) (d description, err error) {
 		d.target, err = readlinkFD(fd)
 	}
 
-	// overlayfs notes these on an upper directory whenever it is mounted.
+	// overlayfs sets these on an upper directory whenever it is mounted, so they are no sign of damage.
 	for _, name := range []string{"uuid", "origin", "impure"} {
 		delete(d.xattrs, "trusted.overlay."+name)
 	}

@@ -58,7 +58,7 @@ type inode struct{ dev, ino uint64 }
 type packer struct {
 	ctx   context.Context
 	exact bool
-	w     io.Writer // below tw
+	w     io.Writer // the stream that tw writes to; sparse files bypass tw, which cannot write them
 	tw    *tar.Writer
 	seen  map[inode]string // first name of each hard-linked file
 	mount uint64           // the one mount to stay on; 0: any
@@ -183,9 +183,9 @@ func (p *packer) file(fd int, h *tar.Header) error {
 	return p.contents(f, h, data)
 }
 
-// contents packs a regular file that has data in the given extents.
+// contents packs a regular file. data lists the ranges that are not holes, and must not be empty.
 func (p *packer) contents(f io.ReaderAt, h *tar.Header, data []Extent) error {
-	if data[0].Len() < h.Size {
+	if data[0].Len() < h.Size { // the file has a hole
 		return p.sparse(f, h, data)
 	}
 

@@ -127,7 +127,7 @@ func (r *Root) follow(p string) string {
 		rest = rest[1:]
 		next := path.Join(done, part) // ".." above the root is the root
 		target, err := r.readlink(next)
-		if err != nil || part == "" || part == "." || part == ".." {
+		if err != nil || part == "" || part == "." || part == ".." { // not a symlink, or missing
 			done = next
 			continue
 		}
@@ -230,6 +230,7 @@ func (r *Root) Mountpoint(p string, isDir bool) (*os.File, error) {
 	return os.NewFile(uintptr(fd), p), nil
 }
 
+// make creates p and its parents, and opens p with O_PATH. It is no error if another process creates p first.
 func (r *Root) make(p string, isDir bool) (int, error) {
 	p = path.Clean("/" + p)
 	dir, err := r.directory("/", path.Dir(p)[1:])

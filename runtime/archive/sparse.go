@@ -38,7 +38,7 @@ func NextData(f *os.File, within Extent) (Extent, error) {
 	if err == nil {
 		end, err = f.Seek(start, unix.SEEK_HOLE)
 	}
-	if errors.Is(err, unix.ENXIO) {
+	if errors.Is(err, unix.ENXIO) { // no data follows the offset
 		return none, nil
 	}
 	return Extent{min(start, within.End), min(end, within.End)}, err
@@ -71,6 +71,7 @@ func (p *packer) sparse(f io.ReaderAt, h *tar.Header, data []Extent) error {
 	}
 	table = append(table, padding(int64(len(table)))...)
 
+	// The entry bypasses the tar writer, so Flush must first write the previous entry's padding.
 	header, err := sparseHeader(h, int64(len(table))+size)
 	if err := errors.Join(err, p.tw.Flush()); err != nil {
 		return err
@@ -92,7 +93,8 @@ func (p *packer) sparse(f io.ReaderAt, h *tar.Header, data []Extent) error {
 func padding(size int64) []byte { return make([]byte, -size&(tarBlock-1)) }
 
 // sparseHeader encodes h for a body of the given size. archive/tar reads sparse records but refuses to write them
-// (golang/go#22735), so they pass under a prefix of equal length, which sorts first and occurs in no path.
+// (golang/go#22735), so they are written with a stand-in prefix, which is then replaced in the encoded bytes. The
+// stand-in has the same length, sorts before the other records and occurs in no path, so nothing else is changed.
 func sparseHeader(h *tar.Header, body int64) ([]byte, error) {
 	const prefix, standIn = "GNU.sparse.", "GNU//parse."
 

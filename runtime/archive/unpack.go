@@ -56,13 +56,14 @@ func (r *Root) Unpack(ctx context.Context, in io.Reader, p string, o UnpackOptio
 	defer unix.Close(fd)
 
 	flat, err := compression.Open(ctx, in)
-	if errdefs.IsNotImplemented(err) {
+	if errdefs.IsNotImplemented(err) { // this host lacks the xz program, which is not the archive's fault
 		return err
 	}
 	if err != nil {
 		return badArchive(err)
 	}
 	defer flat.Close()
+	// Keep cancels the context when the file system is nearly full.
 	return diskspace.Keep(ctx, diskspace.Of(fd), func(ctx context.Context) error { return r.unpack(ctx, flat, p, o) })
 }
 
@@ -75,7 +76,7 @@ func (r *Root) unpack(ctx context.Context, in io.Reader, p string, o UnpackOptio
 			return err
 		}
 
-		counted.zeros = 0
+		counted.zeros = 0 // zeros at the end of the previous file are no end marker
 		h, err := tr.Next()
 		if first && u.o.Exact && (errors.Is(err, tar.ErrHeader) || errors.Is(err, io.ErrUnexpectedEOF)) {
 			return badArchive(errors.New("not a tar archive"))
@@ -124,6 +125,7 @@ func checkEnd(c *counter) error {
 	return err
 }
 
+// onlyZeros is a writer that discards zeros and rejects any other byte.
 type onlyZeros struct{}
 
 // Write implements io.Writer.
@@ -141,7 +143,7 @@ func badArchive(err error) error {
 
 type unpacker struct {
 	root *Root
-	top  string
+	top  string // the destination directory, within root
 	o    UnpackOptions
 	dirs []*tar.Header // their times are set last, because adding entries changes them
 }

@@ -8,7 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Writer writes the same format as Pack with Exact, but the caller supplies each file's metadata and contents.
+// Writer writes a tar that keeps holes and extended attributes, like Pack with Exact, but the caller supplies each
+// file's metadata and contents.
 type Writer struct{ p packer }
 
 // File is an entry of an archive.
@@ -31,7 +32,7 @@ func NewWriter(ctx context.Context, w io.Writer) *Writer {
 // Add packs a file. It reads the body from start to end.
 func (w *Writer) Add(f File) error {
 	h := newHeader(f.Name, &f.Stat)
-	if h == nil {
+	if h == nil { // a file that a tar cannot hold, such as a socket
 		return nil
 	}
 
@@ -45,7 +46,7 @@ func (w *Writer) Add(f File) error {
 
 	data, last := f.Data, len(f.Data)-1
 	switch {
-	case last >= maxExtents: // the remaining holes are written as zeros
+	case last >= maxExtents: // archive/tar reads only so many extents, so the remaining holes are written as zeros
 		data = append(data[:maxExtents:maxExtents], Extent{data[maxExtents].Start, h.Size})
 	case last < 0 || data[last].End < h.Size: // an empty extent marks a final hole
 		data = append(data, Extent{h.Size, h.Size})

@@ -31,7 +31,8 @@ type Registry struct {
 
 // New returns a Registry for the files in dirs. A device in a later directory overrides one of the same name.
 func New(dirs []string) Registry {
-	cdi.SetSpecValidator(listValidator{}) // the library has one for the whole process
+	// listValidator rejects files with empty list entries, on which the library would panic.
+	cdi.SetSpecValidator(listValidator{}) // the library has one validator for the whole process
 	return Registry{dirs: dirs, used: wait.NewWakeup()}
 }
 
@@ -53,8 +54,9 @@ const longestPause = 256 * time.Second
 
 // Follow calls announce with the devices' names, at first and whenever it finds them changed, until ctx ends.
 //
-// It reads the files after each use of the Registry. It also reads them for some minutes after its start and after a change:
-// NVIDIA's file is written at each boot and each upgrade of the driver, at a time that nothing orders against this daemon.
+// It reads the files after each use of the Registry. It also polls them for some minutes after its start and after a
+// change, because NVIDIA's file is written at each boot and each upgrade of the driver, which may be before or after
+// this daemon starts.
 func (r Registry) Follow(ctx context.Context, announce func(names []string)) {
 	announced := r.read().names
 	announce(announced)
@@ -82,6 +84,7 @@ func (r Registry) Follow(ctx context.Context, announce func(names []string)) {
 }
 
 // Inject adds the requested devices to a container's specification: their nodes, mounts, hooks, variables and groups.
+// It returns the variables and groups, which execs and health checks need too.
 func (r Registry) Inject(spec *specs.Spec, requests []mobycontainer.DeviceRequest) (container.DeviceAccess, error) {
 	if len(requests) == 0 {
 		return container.DeviceAccess{}, nil

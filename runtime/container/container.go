@@ -31,7 +31,8 @@ type Spec struct {
 	// Networks are the requested endpoints, by network name or ID as the user wrote it. NetworkOrder orders the keys.
 	Networks     map[string]*network.EndpointSettings `json:"networks,omitempty"`
 	NetworkOrder []string                             `json:"networkOrder,omitempty"`
-	Edge         Edge                                 `json:"edge,omitzero"`
+	// Edge is the network and the ports by which minictl's reverse proxies reach a service's container.
+	Edge Edge `json:"edge,omitzero"`
 	// Mounts are the binds and volumes; every volume has its name.
 	Mounts []Mount `json:"mounts,omitempty"`
 }
@@ -66,7 +67,8 @@ type Status struct {
 	Health *container.Health `json:"health,omitempty"`
 	// NeverHealthy is set from the first start of a container with a health check until that passes.
 	NeverHealthy bool `json:"neverHealthy,omitempty"`
-	// InheritedLayer is the inode number of the writable layer that a replica's container takes over from its predecessor.
+	// InheritedLayer is set if this container replaces an earlier container of the same service replica, and takes over
+	// that container's writable layer. It is the layer's inode number, which shows after a crash whether that was done.
 	InheritedLayer uint64 `json:"inheritedLayer,omitempty"`
 	// SandboxPath is the file of the container's own network namespace, while that exists.
 	SandboxPath string `json:"sandboxPath,omitempty"`

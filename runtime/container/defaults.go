@@ -11,14 +11,14 @@ import (
 // Defaults are the daemon's configured defaults for new containers.
 type Defaults struct {
 	Ulimits         []*container.Ulimit
-	ShmSize         int64 // bytes; 0: docker's
+	ShmSize         int64 // bytes; 0 means docker's default
 	IPC             container.IpcMode
 	Cgroupns        container.CgroupnsMode
 	CgroupParent    string
-	Runtime         string // OCI; "": the host's
+	Runtime         string // the OCI runtime; "" leaves the choice to the host
 	Init            bool
 	NoNewPrivileges bool
-	Seccomp         string // like Security.Seccomp
+	Seccomp         string // a profile's text, "unconfined", or "" for the default profile
 	StopTimeout     *int   // seconds
 	// HostGateway replaces host-gateway in --add-host. If empty, the host's address on the container's network is used.
 	HostGateway []netip.Addr
@@ -60,7 +60,8 @@ func orElse[T comparable](own *T, def T) {
 	}
 }
 
-// fillSecurity leaves a privileged container without a seccomp profile, as docker does.
+// fillSecurity adds the default security options that the container does not set itself. It leaves a privileged
+// container without a seccomp profile, as docker does.
 func (d Defaults) fillSecurity(h *container.HostConfig) {
 	hasOpt := func(what string) bool {
 		return slices.ContainsFunc(h.SecurityOpt, func(o string) bool {

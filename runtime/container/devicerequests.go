@@ -116,7 +116,7 @@ func selectDevices(r container.DeviceRequest, available []string) (names []strin
 
 // cdiNames translates a request as docker does: a count stands for the GPUs with the lowest indexes.
 func (v gpuVendor) cdiNames(r container.DeviceRequest) (names []string) {
-	if r.Count < 0 {
+	if r.Count < 0 { // --gpus all
 		return []string{v.prefix + "all"}
 	}
 	for index := range r.Count {
@@ -153,7 +153,7 @@ func DescribeDevices(requests []container.DeviceRequest) string {
 func DeviceAdvice(r container.DeviceRequest) string {
 	driver := r.Driver
 	if driver == DriverCDI && len(r.DeviceIDs) > 0 {
-		driver, _, _ = strings.Cut(r.DeviceIDs[0], ".com/")
+		driver, _, _ = strings.Cut(r.DeviceIDs[0], ".com/") // nvidia.com/gpu=0 gives nvidia
 	}
 
 	switch driver {

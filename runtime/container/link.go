@@ -54,6 +54,7 @@ func (l *Link) Environment() []string {
 		set("PORT", "%s", url(ports[0]))
 	}
 
+	// Each run of consecutive ports of one protocol gets variables for its start and end.
 	slices.SortStableFunc(ports, func(a, b network.Port) int { return cmp.Compare(a.Proto(), b.Proto()) })
 	for first := 0; first < len(ports); {
 		last := first

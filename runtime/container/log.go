@@ -80,7 +80,8 @@ func NewLog(s *Spec) (Log, error) {
 	return l, err
 }
 
-// limits reads sizes as docker does: powers of ten, and -1 for no limit.
+// limits parses the options for rotation and buffering. It reads max-size as docker does: in powers of ten, with -1 for
+// no limit.
 func (l *Log) limits(o map[string]string) (err error) {
 	if v, ok := o["max-size"]; ok && v != "-1" {
 		if l.MaxSize, err = units.FromHumanSize(v); err != nil || l.MaxSize <= 0 {
@@ -109,6 +110,7 @@ func (l *Log) limits(o map[string]string) (err error) {
 	return nil
 }
 
+// compression parses the option compress. Only rotated files are compressed, so limits must have enabled rotation.
 func (l *Log) compression(c *container.LogConfig) (err error) {
 	if v, ok := c.Config["compress"]; ok {
 		if l.Compress, err = strconv.ParseBool(v); err != nil {
@@ -153,6 +155,7 @@ func logAttrs(s *Spec, o map[string]string) (map[string]string, error) {
 	return attrs, nil
 }
 
+// pickAttrs copies the entries of all whose keys are in the comma-separated list or match the pattern.
 func pickAttrs(to, all map[string]string, list, pattern string) error {
 	for name := range strings.SplitSeq(list, ",") {
 		if v, ok := all[name]; ok {
@@ -301,6 +304,7 @@ func CheckLog(c container.LogConfig) error {
 	if err := validateLog(&c); err != nil {
 		return err
 	}
+	// Check the options' values by parsing them for a dummy container.
 	_, err := NewLog(&Spec{ID: strings.Repeat("0", 64), Config: &container.Config{}, HostConfig: &container.HostConfig{LogConfig: c}})
 	return err
 }
@@ -335,7 +339,7 @@ func orJSON(driver string) string {
 	return driver
 }
 
-// log adds an unknown log driver.
+// log adds --log-driver to n, a list of unsupported flags for an error message, if the driver is unknown.
 func (n *names) log(c *container.LogConfig) {
 	n.add(c.Type != "" && !slices.Contains(LogDrivers(), c.Type), "--log-driver "+c.Type)
 }

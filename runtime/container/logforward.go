@@ -17,7 +17,8 @@ func cacheOptions() []string {
 	return []string{"cache-disabled", "cache-max-size", "cache-max-file", "cache-compress"}
 }
 
-// forwarding parses the options of the journald and syslog drivers.
+// forwarding parses the options of the journald and syslog drivers. It sets l.Forward to the destination's settings,
+// with the driver's name under "driver". The other fields describe the local copy, which the logs command reads.
 func (l *Log) forwarding(s *Spec) (err error) {
 	c := s.HostConfig.LogConfig
 	if v, ok := c.Config["cache-disabled"]; ok {
@@ -26,6 +27,7 @@ func (l *Log) forwarding(s *Spec) (err error) {
 		}
 	}
 
+	// Without their prefix, the cache options are those of a file driver, and go through the same parsers.
 	cache := c
 	cache.Config = map[string]string{"mode": c.Config["mode"]}
 	if v, ok := c.Config["max-buffer-size"]; ok {
@@ -45,6 +47,7 @@ func (l *Log) forwarding(s *Spec) (err error) {
 		return err
 	}
 
+	// logAttrs expands the tag's template. The destination needs a tag even if the user gave none.
 	tagged := maps.Clone(c.Config)
 	if tagged == nil {
 		tagged = map[string]string{}

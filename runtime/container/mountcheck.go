@@ -77,7 +77,8 @@ func checkMount(m *mount.Mount) error {
 		return checkVolume(m)
 	case mount.TypeTmpfs:
 		return checkTmpfs(m)
-	case mount.TypeImage, mount.TypeCluster: // reported by Unsupported
+	case mount.TypeImage, mount.TypeCluster:
+		// These are valid in docker. The function Unsupported reports them as not implemented.
 	default:
 		return errors.New("mount type unknown")
 	}

@@ -154,7 +154,7 @@ func fromMount(w mount.Mount) Mount {
 	return m
 }
 
-// FlattenReadOnly makes read-only binds non-recursive by default.
+// FlattenReadOnly leaves the submounts of read-only binds writable by default, as docker's API did before version 1.44.
 func FlattenReadOnly(mounts []Mount) {
 	for i := range mounts {
 		if m := &mounts[i]; m.Type == mount.TypeBind && m.ReadOnly && m.ReadOnlyBelow == "" {
@@ -191,6 +191,7 @@ func parseVolume(v string) (Mount, error) {
 		case "ro", "readonly":
 			m.ReadOnly = true
 		case "rw", "z", "Z", "cached", "consistent", "delegated":
+			// rw is the default. The SELinux labels and the consistency hints for macOS are ignored.
 		case "nocopy":
 			if m.Type == mount.TypeBind {
 				return Mount{}, fmt.Errorf("invalid mount config for type \"bind\": field VolumeOptions must not be specified: %w",
@@ -223,7 +224,7 @@ func VolumesFrom(v string) (ref string, readOnly bool, err error) {
 			readOnly = true
 		case "rw", "z", "Z":
 		default:
-			if given {
+			if given { // without a colon, the loop sees one empty option
 				return "", false, fmt.Errorf("invalid mode for volumes-from: %s: %w", mode, errdefs.ErrInvalidArgument)
 			}
 		}

@@ -51,7 +51,7 @@ func ValidateResources(r *container.Resources) error {
 	if slices.Contains(r.Ulimits, nil) {
 		return invalidf("invalid ulimit: null")
 	}
-	if s := r.MemorySwappiness; s != nil && (*s < -1 || *s > 100) {
+	if s := r.MemorySwappiness; s != nil && (*s < -1 || *s > 100) { // docker's CLI sends -1 for unset
 		return invalidf("Invalid value: %d, valid memory swappiness range is 0-100", *s)
 	}
 	for _, request := range r.DeviceRequests {
@@ -65,6 +65,7 @@ func ValidateResources(r *container.Resources) error {
 // FillResources applies docker's default of as much swap as memory.
 func FillResources(r *container.Resources) {
 	if r.Memory > 0 && r.MemorySwap == 0 {
+		// MemorySwap limits memory and swap together. min prevents an overflow.
 		r.MemorySwap = r.Memory + min(r.Memory, math.MaxInt64-r.Memory)
 	}
 }

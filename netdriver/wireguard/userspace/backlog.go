@@ -13,8 +13,10 @@ const (
 	stall = 2 * time.Millisecond
 )
 
-// backlog bounds the memory of one direction. wireguard-go gives each packet 64 KiB, and would queue over 100,000 of them if
-// they come faster than they leave. While the backlog is full, packets wait in the kernel, which drops the excess.
+// backlog counts the packets inside wireguard-go in one direction, from the TUN device to the UDP socket or back, to
+// bound their memory. A delivery is a write of packets to the kernel. wireguard-go gives each packet 64 KiB, and would
+// queue over 100,000 of them if they come faster than they leave. While the backlog is full, packets wait in the
+// kernel, which drops the excess.
 //
 // wireguard-go does not report dropped packets, so the count is an upper bound. wait resets the count after a stall.
 type backlog struct {
@@ -75,6 +77,7 @@ func (b *backlog) wait() {
 		}
 		b.mu.Lock()
 
+		// No delivery has run during the whole stall, so wireguard-go has dropped the packets that are still counted.
 		if b.room == room && b.delivering == 0 && b.delivered == before {
 			b.set(0)
 		}

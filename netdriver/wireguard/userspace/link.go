@@ -48,6 +48,8 @@ type link struct {
 	inside int // a socket in the link's namespace
 	events chan tun.Event
 
+	// sending and receiving count the packets inside wireguard-go, to and from the peers. Read waits while sending is
+	// full, which bounds the memory in use.
 	sending, receiving backlog
 }
 
@@ -84,6 +86,7 @@ func (l *link) Read(bufs [][]byte, sizes []int, offset int) (n int, err error) {
 	var failed error
 	err = l.raw.Read(func(fd uintptr) (done bool) {
 		for ; n < len(bufs); n++ {
+			// The packet must start at offset, so its header goes into the spare bytes before that.
 			size, err := unix.Read(int(fd), bufs[n][offset-headerSize:])
 			if errors.Is(err, unix.EAGAIN) {
 				return n > 0

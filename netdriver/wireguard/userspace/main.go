@@ -23,8 +23,10 @@ func Main() int {
 	return 0
 }
 
-// serve runs the device until its link is deleted.
+// serve runs the device until its link is deleted. The fd constants are descriptors inherited from the daemon: a lock
+// file, the control socket, the TUN device, and a socket in the TUN device's network namespace.
 func serve() error {
+	// The daemon finds this process's PID by asking who holds the lock.
 	if err := unix.FcntlFlock(fdLock, unix.F_SETLK, &unix.Flock_t{Type: unix.F_WRLCK}); err != nil {
 		return fmt.Errorf("take the lock: %w", err)
 	}
@@ -43,6 +45,7 @@ func serve() error {
 		return err
 	}
 
+	// The link and the sockets share the counts of queued packets, so each stops reading when the other falls behind.
 	udp := &sockets{sending: &link.sending, receiving: &link.receiving}
 	dev := device.NewDevice(link, udp, device.NewLogger(device.LogLevelSilent, ""))
 	if err := dev.Up(); err != nil {

@@ -72,6 +72,7 @@ func (p Process) start(ctx context.Context, link, namespace string) error {
 	}
 	go func() { _ = cmd.Wait() }() // only reaps it
 
+	// Wait until the process answers a request for its state. p is a copy, so the longer timeout applies only here.
 	p.Patience = longWait
 	if _, err := p.Device(ctx); err != nil {
 		_ = cmd.Process.Kill() // it may have ended
@@ -193,6 +194,7 @@ func (p Process) kill(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, longWait)
 	defer cancel()
 	for ctx.Err() == nil {
+		// A pidfd becomes readable when its process exits. The timeout of 100 ms lets the loop check ctx.
 		if n, _ := unix.Poll([]unix.PollFd{{Fd: int32(handle), Events: unix.POLLIN}}, 100); n > 0 {
 			return nil
 		}

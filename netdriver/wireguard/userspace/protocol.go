@@ -32,7 +32,7 @@ func (p Process) Device(ctx context.Context) (*wgtypes.Device, error) {
 
 // Configure changes the device. It ignores ReplacePeers and UpdateOnly.
 func (p Process) Configure(ctx context.Context, change wgtypes.Config) error {
-	p.Patience = longWait // removing a peer waits for its packets
+	p.Patience = longWait // a longer timeout for this call, because removing a peer waits for its queued packets
 
 	lines, err := p.ask(ctx, "set=1\n"+format(change)+"\n")
 	if err == nil {
@@ -41,7 +41,7 @@ func (p Process) Configure(ctx context.Context, change wgtypes.Config) error {
 	return err
 }
 
-// ask sends a request and returns the lines of the answer.
+// ask sends a request to the control socket of the wireguard-go process, and returns the lines of the answer.
 func (p Process) ask(ctx context.Context, request string) (lines []string, err error) {
 	err = p.atSocket(func(path string) error {
 		c, err := new(net.Dialer).DialContext(ctx, "unix", path)
@@ -131,7 +131,7 @@ func parse(lines []string) (*wgtypes.Device, error) {
 				break
 			}
 			if n != 0 {
-				return nil, fmt.Errorf("%s refuses: %w", Program, syscall.Errno(max(n, -n)))
+				return nil, fmt.Errorf("%s refuses: %w", Program, syscall.Errno(max(n, -n))) // wireguard-go negates it
 			}
 			return d, nil
 		}
@@ -153,7 +153,7 @@ func parseField(d *wgtypes.Device, name, value string) (ok bool) {
 		p = &d.Peers[len(d.Peers)-1]
 	}
 
-	n, err := strconv.ParseInt(value, 10, 64)
+	n, err := strconv.ParseInt(value, 10, 64) // err matters only for the numeric fields
 	switch name {
 	case "private_key":
 		key, ok := parseKey(value)

@@ -74,7 +74,7 @@ func (s *socket) port() uint16 { return s.udp.LocalAddr().(*net.UDPAddr).AddrPor
 func (s *socket) receive(bufs [][]byte, sizes []int, from []conn.Endpoint) (n int, err error) {
 	var failed error
 	err = s.raw.Read(func(fd uintptr) (done bool) {
-		for n == 0 || len(bufs)-n >= maxTrain {
+		for n == 0 || len(bufs)-n >= maxTrain { // read on only while the free buffers can take a whole train
 			size, controlSize, _, sender, err := unix.Recvmsg(int(fd), bufs[n], s.control[:], 0)
 			if errors.Is(err, unix.EAGAIN) {
 				return n > 0
@@ -86,6 +86,7 @@ func (s *socket) receive(bufs [][]byte, sizes []int, from []conn.Endpoint) (n in
 
 			own, each := parseControl(s.control[:controlSize])
 			e := &endpoint{peer: addrPort(sender), own: own}
+			// Give each packet of a train its own buffer. The 1 keeps Chunk from panicking on an empty datagram.
 			for packet := range slices.Chunk(bufs[n][:size], cmp.Or(each, size, 1)) {
 				if n < len(bufs) {
 					sizes[n], from[n] = copy(bufs[n], packet), e

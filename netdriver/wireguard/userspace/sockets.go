@@ -15,7 +15,7 @@ import (
 // wireguard-go's own implementation loses the local address that a packet was sent to. The reply must come from that
 // address, as with the kernel's WireGuard, or the peer's router drops the reply.
 type sockets struct {
-	sending, receiving *backlog
+	sending, receiving *backlog // count and limit the packets inside wireguard-go, to and from the peers
 
 	four, six atomic.Pointer[socket] // nil while closed, and for a family that the kernel lacks
 }
@@ -93,7 +93,7 @@ func (*sockets) ParseEndpoint(text string) (conn.Endpoint, error) {
 // endpoint is a peer's address, and the local address that the peer last sent to. It implements conn.Endpoint.
 type endpoint struct {
 	peer    netip.AddrPort
-	own     netip.Addr  // invalid: the route chooses
+	own     netip.Addr  // if invalid, the kernel chooses the source address
 	cleared atomic.Bool // ClearSrc was called, so own is ignored
 }
 
