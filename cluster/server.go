@@ -13,13 +13,14 @@ import (
 	"github.com/minictl/minictl/cluster/replica/feed"
 )
 
-// portServices routes the traffic that arrives on the control port to the components. It is called each time the port opens.
+// portServices routes the traffic that arrives on the control port, where other hosts connect to this one, to the
+// components. It is called each time the port opens.
 func (c *Cluster) portServices() peers.Services {
 	return peers.Services{
 		Calls:     c.callHandlers(),
 		Raft:      c.LocalStore.AcceptRaft,
-		Digests:   c.Endpoints,    // gossip compares the members' endpoint records by their digests
-		Inquired:  c.Clones.Reply, // a machine asks whether it is a clone of a member
+		Digests:   c.Endpoints,    // gossip compares hashes of the members' lists of container names and addresses
+		Inquired:  c.Clones.Reply, // a machine asks whether it is a clone: a copy of a member's disk, with its key
 		Authorize: c.roster.Authorize,
 		Untrusted: func(id string) {
 			// A TLS handshake with this member has failed for lack of trust. This host's certificate may be outdated.

@@ -21,8 +21,9 @@ type Fork struct {
 	By      node.ID   `json:"by"`              // the leader; with an external store, a manager that has noticed
 	Store   bool      `json:"store,omitempty"` // the external store was rolled back
 	Members []node.ID `json:"members"`         // the members with additional or different transactions, sorted
-	// Halted means that nothing is written until an operator has chosen a history. A worker halts the cluster only with a
-	// position that a manager has sealed. Without one, it is merely left without its feed.
+	// Halted means that nothing is written until an operator has chosen which state to keep. A worker could lie about
+	// the transactions that it has applied, so it halts the cluster only if a manager has signed its claim. Otherwise
+	// the worker merely gets no more updates of the store.
 	Halted bool `json:"halted,omitempty"`
 }
 
@@ -52,7 +53,9 @@ func (rep *LocalStore) foundFork(c *comparison) *Fork {
 	c.mu.Unlock()
 
 	_, external := c.backend.(*externalBackend)
-	if external && len(apart) > 0 { // another manager may have chosen a history since
+	// An operator may since have chosen the state to keep, on another manager. Horizon is then the revision of that
+	// choice, which settles all differences that were found before it.
+	if external && len(apart) > 0 {
 		horizon := historyOf(c.backend).Horizon()
 		maps.DeleteFunc(apart, func(_ node.ID, p parting) bool { return p.at < horizon })
 	}
@@ -85,14 +88,15 @@ func (rep *LocalStore) halted() error {
 // toldFor is how long a leader's report of a fork stays valid. The leader repeats the report every second.
 const toldFor = 5 * time.Second
 
-// comparison holds the results of comparing one backend's history with the members' histories.
+// comparison holds the results of comparing one backend's history with the members' histories. A history is the
+// sequence of transactions that a copy of the store has applied.
 type comparison struct {
 	backend Backend
 
 	mu     sync.Mutex
-	agreed map[node.ID]agreement
-	apart  map[node.ID]parting
-	told   *Fork // the fork that a leader last reported
+	agreed map[node.ID]agreement // the members whose history matches this host's
+	apart  map[node.ID]parting   // the members whose history has diverged
+	told   *Fork                 // the fork that a leader last reported
 	toldAt time.Time
 }
 
@@ -131,7 +135,7 @@ func (c *comparison) agrees(id node.ID, maxAge time.Duration) bool {
 // doubt forces a new comparison with a member, which may have restarted from another disk.
 func (rep *LocalStore) doubt(id node.ID) {
 	c := rep.comparison()
-	if c == nil {
+	if c == nil { // raft has started before Open has returned
 		return
 	}
 
@@ -158,6 +162,7 @@ func (c *comparison) noteApart(id node.ID, p parting) bool {
 	return !known
 }
 
+// hear records the fork that the leader has reported; nil means that there is none.
 func (c *comparison) hear(f *Fork) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -56,7 +56,8 @@ func (f forwarder) Range(ctx context.Context, leader, prefix string) ([]store.Pa
 	return reply.Pairs, reply.Rev, err
 }
 
-// serveTxn commits a forwarded transaction if its sender is authorized.
+// serveTxn commits a forwarded transaction if its sender is authorized. Like serveRange, it fails on a worker
+// (asLeader), and refuses a manager whose copy of the store has diverged from this host's (checkCaller).
 func (rep *LocalStore) serveTxn(ctx context.Context, t store.Txn) (txnReply, error) {
 	leader, err := asLeader(rep.Backend())
 	if err = cmp.Or(err, rep.checkCaller(ctx)); err != nil {
@@ -83,7 +84,8 @@ func (rep *LocalStore) logRefusedWrite(id node.ID, err error) {
 	rep.log.Warn("refused what a member asked for", "node", id, "name", rep.local.NameOf(id), "err", err)
 }
 
-// active returns raft's peers that are members and up.
+// active returns raft's peers that are members and up. The guard protects their node records from changes by other
+// managers.
 func (rep *LocalStore) active() map[node.ID]bool {
 	out := map[node.ID]bool{}
 	for _, p := range rep.Configuration() {

@@ -13,8 +13,9 @@ import (
 	"github.com/minictl/minictl/cluster/store/raft"
 )
 
-// Leader returns the raft leader and whether there is one. With an external store the ID is empty, and the boolean
-// reports whether that store is usable. A cluster that a Fork has halted has none.
+// Leader returns the raft leader and whether there is one. With an external store, such as etcd, the ID is empty, and
+// the boolean reports whether that store is usable. A halted cluster has no leader: its state was found to be rolled
+// back, so it refuses writes until an operator steps in; see Fork.
 func (rep *LocalStore) Leader() (node.ID, bool) {
 	id, ok := leaderOf(rep.Backend())
 	if rep.halted() != nil {
@@ -74,7 +75,7 @@ func (rep *LocalStore) outlook() raft.LeaderState {
 
 	b := rep.Backend()
 	state := leaderState(b)
-	q, elects := b.(Quorum)
+	q, elects := b.(Quorum) // false for an external store
 	if state == raft.LeaderReachable || !elects || b.Usable() != nil {
 		return state
 	}
@@ -107,8 +108,8 @@ func (rep *LocalStore) majorityAlive() bool {
 // Term returns the current raft term, or 0 with an external store.
 func (rep *LocalStore) Term() uint64 { return termOf(rep.Backend()) }
 
-// Stopped returns the error that halted this host's local store, or nil. A local store halts at an entry from a newer release
-// that it cannot apply, because skipping it would make the local stores diverge.
+// Stopped returns the error that stopped this host's local store, or nil. A local store stops at an entry from a newer
+// version of minictl that it cannot apply, because skipping it would make the local stores diverge.
 func (rep *LocalStore) Stopped() error {
 	if q, ok := rep.Backend().(Quorum); ok {
 		return q.Err()
@@ -116,7 +117,8 @@ func (rep *LocalStore) Stopped() error {
 	return nil
 }
 
-// LeaderElsewhere asks the live managers for a leader that this host cannot reach.
+// LeaderElsewhere asks the live managers for a leader that this host cannot reach. who is that leader's name. how is a
+// phrase for an error message, which says whether the leader itself has answered or another manager has named it.
 func (rep *LocalStore) LeaderElsewhere(ctx context.Context) (who, how string, ok bool) {
 	for id, r := range rep.askLive(ctx, callTimeout) {
 		if !rep.local.IsManager(id) {

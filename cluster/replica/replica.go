@@ -28,33 +28,34 @@ import (
 // Config configures a LocalStore.
 type Config struct {
 	Log      *slog.Logger
-	External *External // nil for raft
-	Kinds    kinds.Table
+	External *External   // nil for raft
+	Kinds    kinds.Table // the kinds of keys that the store may hold, and who may read and write them
 }
 
-// LocalStore is this host's copy of the store. Its backend is replaced when the host enters another cluster or epoch.
-// It is safe for concurrent use, but callers must serialize ExpectRefill, Reopen, CloseBackend and Close.
+// LocalStore is this host's copy of the store. Its backend is replaced when the host enters another cluster or epoch. A
+// new epoch begins when `cluster recover` makes one manager the only voter, and the other hosts then rejoin it.
+// LocalStore is safe for concurrent use, but callers must serialize ExpectRefill, Reopen, CloseBackend and Close.
 type LocalStore struct {
 	cfg    Config
 	policy authz.Policy // of cfg.Kinds
 	log    *slog.Logger
 	local  *local.Host
 	peers  *peers.Peers
-	store  *stable.Store
-	steady steady
+	store  *stable.Store // passes requests to whichever backend is current
+	steady steady        // the same, but shows the old state until a new backend has caught up
 
-	contacted chan struct{} // closed once the members have been asked after the start; see firstContact
+	contacted chan struct{} // closed once the members' state has been checked after the start; writes wait for it
 	reopened  wait.Wakeup
 
 	mu       sync.Mutex
 	backend  Backend
-	compared *comparison // of backend
-	streams  *streams
+	compared *comparison // which members have applied the same transactions as backend
+	streams  *streams    // raft's connections
 	opened   time.Time
 
-	yield        atomic.Pointer[YieldFunc] // nil until ServeYield
-	skipLearner  wait.Period               // see awaitLearner
-	keepLead     wait.Period               // see ReconcileVoters
+	yield        atomic.Pointer[YieldFunc] // hands this host's IP addresses over to others; nil until ServeYield
+	skipLearner  wait.Period               // while it lasts, commits do not wait for a second host; see awaitLearner
+	keepLead     wait.Period               // while it lasts, ReconcileVoters does not hand leadership over
 	commits      commitTimes
 	votersPaused atomic.Bool
 	workersLeft  atomic.Uint64
@@ -67,6 +68,8 @@ func Open(ctx context.Context, host *local.Host, others *peers.Peers, cfg Config
 	if err := rep.finishEpoch(ctx); err != nil {
 		return nil, err
 	}
+	// Delete the files left from a former role as manager or worker, and check the configured store against the one
+	// used so far.
 	if err := errors.Join(rep.Erase(), rep.chooseStore(ctx)); err != nil {
 		return nil, err
 	}
@@ -83,7 +86,7 @@ func Open(ctx context.Context, host *local.Host, others *peers.Peers, cfg Config
 }
 
 // Store returns the replicated store. The value stays valid when Join or Leave move the host to another cluster, and
-// watchers receive the difference.
+// watchers receive the difference. The wrapper declared checks each write against Config.Kinds.
 func (rep *LocalStore) Store() store.Store { return declared{rep.store, rep} }
 
 // Backend returns the current backend, which may be closed.
@@ -93,8 +96,12 @@ func (rep *LocalStore) Backend() Backend {
 	return rep.backend
 }
 
+// openBackend opens a worker's feed (a manager's stream of the keys that the worker may see), an external store, or
+// raft. For bootstrap, see Reopen.
 func (rep *LocalStore) openBackend(ctx context.Context, worker, bootstrap bool) (Backend, *streams, error) {
 	id := rep.local.Self().ID
+	// A member that raft dials anew may have restarted from another disk. doubt forgets that its transactions matched
+	// this host's, so that vet compares them again before raft sends it entries.
 	s := &streams{local: rep.local, peers: rep.peers, redial: rep.doubt, incoming: connqueue.New(&net.TCPAddr{})}
 
 	if worker {
@@ -121,6 +128,8 @@ func (rep *LocalStore) openBackend(ctx context.Context, worker, bootstrap bool) 
 	return b, s, nil
 }
 
+// waits reports whether a member's version of minictl tolerates the rare heartbeats that non-voters get in a large
+// cluster.
 func (rep *LocalStore) waits(id string) bool {
 	n, _ := rep.local.Node(node.ID(id))
 	return n.Supports(node.FeatureRaftWaits)
@@ -186,6 +195,7 @@ func (rep *LocalStore) finishEpoch(ctx context.Context) error {
 	return nil
 }
 
+// dropRaft deletes this host's copy of the store, whether a manager's or a worker's, before the host rejoins.
 func (rep *LocalStore) dropRaft() error {
 	if err := errors.Join(os.RemoveAll(rep.local.Dir().Raft()), statedir.RemoveFile(rep.local.Dir().Feed())); err != nil {
 		return err

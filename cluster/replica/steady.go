@@ -8,8 +8,9 @@ import (
 	"github.com/minictl/minictl/cluster/store/stable"
 )
 
-// Steady returns the store for readers that running traffic depends on. After a rejoin, Store is empty and then replays
-// history. Steady shows the abandoned state meanwhile, and moves to the new one in a single step.
+// Steady returns the store for readers that running traffic depends on. A host that rejoins its cluster after `cluster
+// recover` discards its copy of the store, so Store is empty and then replays the cluster's log. Steady shows the
+// discarded state meanwhile, and moves to the new one in a single step.
 func (rep *LocalStore) Steady() store.Store { return rep.steady.store }
 
 // ExpectRefill says that the next backend starts empty, and is complete once it has rev.
@@ -18,7 +19,7 @@ func (rep *LocalStore) ExpectRefill(rev store.Revision) { rep.steady.refill = re
 // steady holds the store that Steady returns. It switches to a new backend only once that backend has caught up.
 type steady struct {
 	store  *stable.Store
-	refill store.Revision // what the next backend needs; 0: nothing
+	refill store.Revision // the revision that the next backend must reach before it is used; 0: none
 
 	cancel  context.CancelFunc // ends the wait for a backend; nil before the first
 	waiting sync.WaitGroup

@@ -18,7 +18,8 @@ import (
 	"github.com/minictl/minictl/cluster/store/raft"
 )
 
-// Configuration returns the voters and learners. An external store has none.
+// Configuration returns raft's peers: the voters, and the learners, which replicate without a vote. An external store
+// has none.
 func (rep *LocalStore) Configuration() []raft.Peer { return peersOf(rep.Backend()) }
 
 // IsPeer reports whether a node is a voter or a learner.
@@ -36,13 +37,13 @@ func (rep *LocalStore) IsVoter(id node.ID) bool {
 	return slices.Contains(peersOf(rep.Backend()), raft.Peer{ID: string(id), Voter: true})
 }
 
-// Voters returns the manager of the current backend's voters. ok is false for an external store.
+// Voters returns the Group that changes the current backend's voters. ok is false for an external store.
 func (rep *LocalStore) Voters() (g voters.Group, ok bool) {
 	return rep.voterGroup(rep.Backend(), rep.peers.Session())
 }
 
-// voterGroup returns the manager of b's voters, with liveness as session s sees it. s may be nil. ok is false for an
-// external store.
+// voterGroup returns the Group that changes b's voters. s holds the connections to the other members, and tells which
+// are alive. s may be nil. ok is false for an external store.
 func (rep *LocalStore) voterGroup(b Backend, s *peers.Session) (g voters.Group, ok bool) {
 	q, ok := b.(voters.Quorum)
 	alive := func(id string) bool { return s != nil && s.Alive(id) }
@@ -55,7 +56,7 @@ func (rep *LocalStore) ReconcileVoters(ctx context.Context) {
 	b, s := rep.Backend(), rep.peers.Session()
 	g, ok := rep.voterGroup(b, s)
 	if !ok || s == nil || rep.votersPaused.Load() || !rep.Leads() {
-		rep.keepLead.Begin(settleTime)
+		rep.keepLead.Begin(settleTime) // restarted on every call, so it runs from when this host begins to lead
 		return
 	}
 
@@ -68,6 +69,7 @@ func (rep *LocalStore) ReconcileVoters(ctx context.Context) {
 	maps.DeleteFunc(managers, func(_ node.ID, n node.Node) bool { return n.IsWorker() })
 	g.Reconcile(ctx, managers)
 
+	// If other hosts cannot dial this leader, as behind NAT, LeadNearby hands over to a voter that they can dial.
 	if !rep.keepLead.Lasts() && g.LeadNearby(ctx) {
 		rep.keepLead.Begin(handOverPause)
 	}
@@ -92,7 +94,8 @@ func (rep *LocalStore) RemovePeer(ctx context.Context, id node.ID) error {
 
 // RemoveNode drops a node from raft, and then from the store.
 func (rep *LocalStore) RemoveNode(ctx context.Context, id node.ID) error {
-	if !rep.local.IsWorker(id) { // removing a peer demotes the voters that are slow to answer
+	// A worker is not in raft, and RemovePeer would needlessly demote the voters that are slow to answer.
+	if !rep.local.IsWorker(id) {
 		if err := rep.RemovePeer(ctx, id); err != nil {
 			return err
 		}
@@ -120,7 +123,8 @@ func (rep *LocalStore) serveForget(ctx context.Context, r memberRequest) (applie
 // forgetTimeout bounds the removal of a worker that has asked for it.
 const forgetTimeout = 10 * time.Second
 
-// WorkersLeft returns a number that grows whenever a worker may have left through this host.
+// WorkersLeft returns a number that grows whenever a worker may have left through this host. Such a worker still knows
+// the gossip key, so the caller then rotates that key.
 func (rep *LocalStore) WorkersLeft() uint64 { return rep.workersLeft.Load() }
 
 // onLeader runs do if this host leads, and otherwise forwards the call to the leader.
@@ -188,6 +192,6 @@ const pingTimeout = time.Second
 func (rep *LocalStore) ping(ctx context.Context, client rpc.Sender, id string) bool {
 	ctx, cancel := context.WithTimeout(ctx, rep.peers.ScaleTimeoutFor(node.ID(id), pingTimeout))
 	defer cancel()
-	_, err := callApplied.Do(ctx, client, node.ID(id), appliedBody{})
+	_, err := callApplied.Do(ctx, client, node.ID(id), appliedBody{}) // asks for its applied index; any answer will do
 	return err == nil
 }

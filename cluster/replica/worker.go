@@ -19,7 +19,7 @@ import (
 	"github.com/minictl/minictl/cluster/store/history"
 )
 
-// openFeed opens a worker's backend.
+// openFeed opens a worker's backend, which follows a feed: a manager's stream of the keys that the worker may see.
 func (rep *LocalStore) openFeed() (Backend, error) {
 	key, err := rep.local.SecretsKey()
 	if err != nil {
@@ -94,7 +94,7 @@ func (rep *LocalStore) Switch(ctx context.Context, toFeed bool, catchUp func(Bac
 
 	rep.mu.Lock()
 	old, oldStreams := rep.backend, rep.streams
-	rep.streams = s
+	rep.streams = s // incoming raft connections must reach the new backend, or it cannot catch up
 	rep.mu.Unlock()
 
 	err = catchUp(next)
@@ -102,6 +102,8 @@ func (rep *LocalStore) Switch(ctx context.Context, toFeed bool, catchUp func(Bac
 		err = f.Save()
 	}
 	if err == nil {
+		// This write makes the switch survive a restart. Abandoned lists the sides of a split cluster that this host
+		// has left and has yet to record in the store. Only managers keep that list.
 		err = rep.local.ChangeState(func(st *statedir.State) { st.Feed, st.Abandoned = toFeed, nil })
 	}
 
@@ -118,11 +120,12 @@ func (rep *LocalStore) Switch(ctx context.Context, toFeed bool, catchUp func(Bac
 	}
 
 	rep.store.Replace(next)
-	rep.steady.replace(next, true)
+	rep.steady.replace(next, true) // true: next has caught up, so the readers of Steady can move at once too
 	return errors.Join(old.Close(), rep.Erase())
 }
 
-// Erase deletes the files of the backend that is not in use. On a worker these files hold data for managers only.
+// Erase deletes the files of the backend that is not in use. On a worker these files hold data for managers only. They
+// are raft's log, the keys that encrypt secrets, and the stash of objects saved from a split cluster.
 func (rep *LocalStore) Erase() error {
 	st, dir := rep.local.State(), rep.local.Dir()
 
@@ -144,6 +147,8 @@ func (rep *LocalStore) HasManagersFiles() bool {
 	})
 }
 
+// sender returns the RPC client, or nil while this host is not listening. It avoids a nil pointer in a non-nil
+// interface.
 func (rep *LocalStore) sender() rpc.Sender {
 	if s := rep.peers.Session(); s != nil {
 		return s

@@ -13,6 +13,9 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
+// Each host reserves a few IP addresses of the cluster's networks, so that it can start containers without a leader. A
+// host that needs an address from another host's reserve asks that host to yield it.
+
 // YieldFunc commits or refuses another member's transaction that takes addresses from this host.
 type YieldFunc func(ctx context.Context, t store.Txn) (store.Revision, error)
 
@@ -29,10 +32,11 @@ func (rep *LocalStore) Yield(ctx context.Context, owner node.ID, t store.Txn) (s
 	if reply.Conflict != nil {
 		return 0, reply.Conflict
 	}
-	_ = rep.Backend().WaitApplied(ctx, uint64(reply.Rev)) // read your writes, as after Txn
+	_ = rep.Backend().WaitApplied(ctx, uint64(reply.Rev)) // lets the caller read its write, which is committed anyway
 	return reply.Rev, nil
 }
 
+// serveYield is the owner's side of Yield. The owner commits t with its own rights, so t may only claim addresses.
 func (rep *LocalStore) serveYield(ctx context.Context, t store.Txn) (txnReply, error) {
 	yield := rep.yield.Load()
 	if yield == nil {
@@ -42,7 +46,9 @@ func (rep *LocalStore) serveYield(ctx context.Context, t store.Txn) (txnReply, e
 		return txnReply{}, fmt.Errorf("yield: this host does not hand over addresses: %w", errdefs.ErrNotImplemented)
 	}
 
-	asker, member, err := authz.Membership(ctx, rep.Backend(), rpc.Peer(ctx)) // a removed node's address would never be freed
+	// member is a condition that fails the transaction if the asker is removed meanwhile. A removed node's address
+	// would never be freed.
+	asker, member, err := authz.Membership(ctx, rep.Backend(), rpc.Peer(ctx))
 	if err != nil {
 		return txnReply{}, err
 	}

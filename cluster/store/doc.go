@@ -5,7 +5,7 @@
 //
 // It holds what needs consensus: which networks exist, who owns an address,
 // which keys and tokens are valid. Data that changes often and has one owner,
-// such as endpoint records and liveness, stays out, because every write costs
+// such as a host's containers and liveness, stays out, because every write costs
 // a round of consensus and a write to disk.
 //
 // # Words
@@ -55,7 +55,7 @@
 //
 // # Backends
 //
-// memstore, in one process and without a disk, is the reference. cluster/raft
+// memstore, in one process and without a disk, is the reference. Package raft
 // is the default. journal runs on etcd, consul or zk, which external selects
 // by address. stable wraps a backend so that it can be replaced. history
 // tells whether two replicas have applied the same transactions.

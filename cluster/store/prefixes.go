@@ -9,6 +9,7 @@ import (
 // Prefixes are read and watched as one, so that their pairs come from one state and their events in one order.
 type Prefixes []string
 
+// common returns the longest prefix that all of ps share. ps must not be empty.
 func (ps Prefixes) common() string {
 	prefix := ps[0]
 	for _, p := range ps {
@@ -40,7 +41,7 @@ func (ps Prefixes) Watch(ctx context.Context, s Store) (<-chan []Event, error) {
 	go func() {
 		defer close(out)
 
-		first := true
+		first := true // the first batch is the present state, and is sent even if it is empty
 		for batch := range in {
 			if batch = slices.DeleteFunc(slices.Clone(batch), func(e Event) bool { return ps.lack(e.Pair.Key) }); len(batch) == 0 && !first {
 				continue

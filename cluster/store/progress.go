@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// Progress is a replica's applied index, for use by backends. The zero value is at index 0. It is safe for concurrent
-// use.
+// Progress holds the index of the last log entry that this host's copy of the store has applied, for use by backends.
+// The zero value is at index 0. It is safe for concurrent use.
 type Progress struct {
 	mu      sync.Mutex
 	index   uint64

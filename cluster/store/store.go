@@ -51,7 +51,7 @@ type Event struct {
 // The values for the parameter fresh of Store.Range, and of the functions that pass it on.
 const (
 	ReadFromLeader = true  // the result includes every transaction that was answered before
-	ReadLocal      = false // the result comes from this host's replica at once, and may lag
+	ReadLocal      = false // the result comes at once from this host's copy, its replica, and may lag
 )
 
 // Store is a map from keys to values that all hosts of a cluster share. All

@@ -40,12 +40,13 @@ type Config struct {
 	Commit func(ctx context.Context, leader string, t store.Txn) (store.Revision, error)
 }
 
-// Follower is a worker's store.Store.
+// Follower is a worker's store.Store. A worker takes no part in raft. It fills a local copy from a feed: a manager's
+// stream of the keys that the worker may see. Writes go to the leader.
 type Follower struct {
 	cfg     Config
-	mem     *memstore.Store
+	mem     *memstore.Store // the worker's copy of the store
 	applied store.Progress
-	at      atomic.Pointer[history.Position]
+	at      atomic.Pointer[history.Position] // see Position
 	leader  leadership
 	asked   atomic.Pointer[request] // the request that opened the latest stream
 
@@ -101,7 +102,8 @@ func (f *Follower) Usable() error {
 // AppliedIndex returns the index of the last transaction that the worker's copy reflects.
 func (f *Follower) AppliedIndex() uint64 { return f.applied.Index() }
 
-// Position returns the copy's position in the store's history, or zero if the manager did not send one.
+// Position returns the copy's position in the store's history, or zero if the manager did not send one. Managers use
+// the position to check that they have applied the same transactions as this worker.
 func (f *Follower) Position() history.Position {
 	if at := f.at.Load(); at != nil {
 		return *at
@@ -117,7 +119,8 @@ func (f *Follower) WaitApplied(ctx context.Context, index uint64) error {
 	return nil
 }
 
-// Watch implements store.Store. A value that changes without its revision causes no event.
+// Watch implements store.Store. The managers' filter can change a value without changing its revision. Such a change
+// causes no event.
 func (f *Follower) Watch(ctx context.Context, prefix string) (<-chan []store.Event, error) {
 	return f.mem.Watch(ctx, prefix)
 }
@@ -139,7 +142,7 @@ func (f *Follower) catchUp(ctx context.Context, leader string) error {
 		return errNotListening
 	}
 
-	rev, err := callBarrier.Do(ctx, client, node.ID(leader), struct{}{})
+	rev, err := callBarrier.Do(ctx, client, node.ID(leader), struct{}{}) // returns the leader's current revision
 	if err != nil {
 		return err
 	}
@@ -178,6 +181,7 @@ const retryPause = 50 * time.Millisecond
 // ask runs an idempotent request on the leader. It retries until it has an answer, no leader can be expected, or ctx ends.
 func (f *Follower) ask(ctx context.Context, what string, do func(ctx context.Context, leader string) error) error {
 	for {
+		// tenure is a context that ends when the leader changes. giveUp is when to stop waiting for a leader.
 		leader, tenure, giveUp := f.leader.current()
 		if err := f.Usable(); err != nil {
 			return err

@@ -16,7 +16,8 @@ const (
 	electionGrace = 5 * time.Second // how long they wait for a new leader; awaitsElection can extend it
 )
 
-// leadership is a worker's view of the current leader.
+// leadership is a worker's view of the current leader. The worker learns it from its feed, the stream of store updates
+// that one manager sends it.
 type leadership struct {
 	mu     sync.Mutex
 	id     string    // "" while there is no leader
@@ -85,6 +86,7 @@ func (f *Follower) Leader() (id string, ok bool) {
 
 // LeaderState estimates whether a request would be answered now.
 func (f *Follower) LeaderState() raft.LeaderState {
+	// slack is the extra time between heartbeats that the workers of a large cluster ask for.
 	l, patience := &f.leader, f.cfg.ScaleTimeout(node.ID(f.LastLeader()), silence+f.slack())
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -129,11 +131,11 @@ func (f *Follower) lastStatus() Status {
 	return f.leader.status
 }
 
-// IsLeader returns false.
+// IsLeader returns false, because a worker never leads.
 func (*Follower) IsLeader() bool { return false }
 
 // Unapplied returns 0: a feed carries only committed state.
 func (*Follower) Unapplied() uint64 { return 0 }
 
-// Err returns nil: a feed carries values, not commands that a release might not know.
+// Err returns nil: a feed carries values, not commands that this version of minictl might not know.
 func (*Follower) Err() error { return nil }

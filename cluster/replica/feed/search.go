@@ -30,8 +30,9 @@ type answer struct {
 	from node.ID
 }
 
-// search picks the manager to read a feed from: the first manager to report that it leads. Without a leader, search
-// picks the manager with the newest state, if that state is newer than this worker's copy.
+// search picks the manager that is to stream the store's changes to this worker: the first manager to report that it
+// leads. Without a leader, search picks the manager with the newest state, if that state is newer than this worker's
+// copy.
 func (f *Follower) search(ctx context.Context) (source node.ID, ok bool) {
 	client, managers := f.cfg.Client(), f.cfg.Managers()
 	if client == nil {
@@ -42,7 +43,8 @@ func (f *Follower) search(ctx context.Context) (source node.ID, ok bool) {
 	defer cancel()
 
 	answers := f.askAll(ctx, client, managers)
-	recheck := time.NewTicker(silence) // by then the leader has answered too, if it is not dead or busy
+	// After silence, which is two heartbeats, the leader has answered too, if it is not dead or busy.
+	recheck := time.NewTicker(silence)
 	defer recheck.Stop()
 
 	for newest := f.AppliedIndex(); ; {
@@ -68,7 +70,7 @@ func (f *Follower) search(ctx context.Context) (source node.ID, ok bool) {
 // askAll polls the status of each manager until ctx ends, and delivers the answers on the returned channel.
 func (f *Follower) askAll(ctx context.Context, client rpc.Sender, managers []node.ID) <-chan answer {
 	answers := make(chan answer)
-	minPause := time.Duration(f.cfg.Members()-fewMembers) * pausePerMember
+	minPause := time.Duration(f.cfg.Members()-fewMembers) * pausePerMember // negative in a small cluster: no minimum
 	for _, id := range managers {
 		f.running.Go(func() { keepAsking(ctx, client, id, minPause, answers) })
 	}
@@ -82,7 +84,7 @@ func keepAsking(ctx context.Context, client rpc.Sender, id node.ID, minPause tim
 		pause := backoff.Next()
 		if st, err := callStatus.Do(ctx, client, id, struct{}{}); err == nil {
 			pause = max(pause, minPause)
-			backoff.Min = 2 * pause
+			backoff.Min = 2 * pause // keep doubling from the pause that is really taken
 			select {
 			case answers <- answer{st, id}:
 			case <-ctx.Done():

@@ -20,7 +20,7 @@ import (
 	"github.com/minictl/minictl/cluster/store/history"
 )
 
-// Source is a manager's replica. Sources are compared with ==, and must be equal only for the same replica.
+// Source is a manager's copy of the store. Sources are compared with ==, and must be equal only for the same copy.
 type Source interface {
 	authz.Leader
 	WaitApplied(ctx context.Context, index uint64) error
@@ -28,7 +28,8 @@ type Source interface {
 	Position() history.Position
 }
 
-// Server serves workers their feeds.
+// Server serves workers their feeds. A feed is a stream of JSON lines: first the part of the store that the worker may
+// see, and then its changes.
 type Server struct {
 	Policy authz.Policy
 	// Source returns this host's current replica. It fails on a worker.
@@ -51,6 +52,7 @@ func (s Server) Handlers() rpc.Handlers {
 			}
 			return src.Status(), nil
 		}),
+		// A worker that needs an up-to-date read asks for the leader's revision, and waits for its feed to reach it.
 		callBarrier.Handle(func(ctx context.Context, _ struct{}) (store.Revision, error) {
 			src, err := s.Source()
 			if err != nil {
@@ -77,6 +79,8 @@ func (s Server) serve(ctx context.Context, shared *states, r request) (io.ReadCl
 	behind, cancel := context.WithTimeout(ctx, heartbeat)
 	defer cancel()
 
+	// The worker must not get an older state than it has. Call Admit even if this host lags, because a worker that is
+	// ahead of the leader reveals that the leader's state was rolled back.
 	lags := src.WaitApplied(behind, r.Index) != nil
 	if err := s.Admit(ctx, r.Index, r.At); err != nil {
 		return nil, fmt.Errorf("serve a feed: %w", err)
@@ -95,9 +99,9 @@ type feed struct {
 	ctx    context.Context // of the request
 	cancel context.CancelFunc
 	src    Source
-	states *states
-	beat   time.Duration
-	view   *authz.View
+	states *states       // caches the store's content for all feeds
+	beat   time.Duration // the longest pause between two updates
+	view   *authz.View   // filters the store for this worker
 
 	last  *update      // nil before the first update
 	state *state       // the unfiltered state that the last update was built from
@@ -140,6 +144,7 @@ func (f *feed) next() error {
 	}
 
 	u := update{Status: f.src.Status()} // before the state is read, which is therefore no older than the index
+	// An incomplete view lacks a secret, so the same state is filtered again.
 	if f.last != nil && u.Index == f.last.Index && !f.view.Incomplete() {
 		u.Rev = f.last.Rev // nothing has changed: send a heartbeat
 	} else if err := f.compare(&u); err != nil {
@@ -148,7 +153,7 @@ func (f *feed) next() error {
 
 	line := u
 	if f.last != nil && slices.Equal(u.Peers, f.last.Peers) {
-		line.Peers = nil
+		line.Peers = nil // the worker keeps the list that it has
 	}
 
 	f.last = &u

@@ -9,10 +9,11 @@ import (
 	"github.com/minictl/minictl/cluster/store/history"
 )
 
-// states reads and compares the states of a manager's store once for all its feeds.
+// states caches the content of a manager's store. The manager streams changes to each worker, and the cache lets all
+// those streams share one read and one comparison.
 type states struct {
 	mu     sync.Mutex
-	latest *state
+	latest *state // the state that was read last; serial is its number
 	serial int
 }
 
@@ -20,9 +21,9 @@ type states struct {
 type state struct {
 	src    Source
 	serial int
-	index  uint64
-	rev    store.Revision
-	at     history.Position
+	index  uint64           // the last applied log entry, which may have changed nothing
+	rev    store.Revision   // the last log entry that changed a key
+	at     history.Position // identifies the transactions that have led to this state
 	pairs  []store.Pair
 
 	changes map[int]change // since earlier states, by their serial; guarded by states.mu
@@ -51,6 +52,7 @@ func (ss *states) at(ctx context.Context, src Source, index uint64) (*state, err
 	}
 
 	ss.serial++
+	// Revisions are log indexes. rev is beyond index if src has applied more since the caller looked.
 	ss.latest = &state{src: src, serial: ss.serial, index: max(index, uint64(rev)), rev: rev, at: at, pairs: pairs, changes: map[int]change{}}
 	return ss.latest, nil
 }

@@ -14,6 +14,8 @@ import (
 	"github.com/minictl/minictl/cluster/store/raft"
 )
 
+// The calls that a worker makes to managers. streamFeed streams the part of the store that the worker may see.
+// callStatus finds out who leads. callBarrier returns the leader's revision, which an up-to-date read waits for.
 var (
 	streamFeed  = rpc.Stream[request]{Name: "stream/feed", Callers: rpc.Members}
 	callStatus  = rpc.Call[struct{}, Status]{Name: "feed-status", Callers: rpc.Members, Idempotent: true}
@@ -29,10 +31,10 @@ const (
 
 // request opens a stream.
 type request struct {
-	Key   keyring.Key `json:"key"`   // seals the secrets
+	Key   keyring.Key `json:"key"`   // the manager encrypts the worker's secrets with it
 	Index uint64      `json:"index"` // the worker has this state, and must not get an older one
 
-	At history.Position `json:"at,omitzero"` // the history position of the worker's state
+	At history.Position `json:"at,omitzero"` // identifies the transactions that have led to the worker's state
 
 	Slow bool `json:"slow,omitempty"` // asks for slowBeat; older versions neither send nor read this field
 }
@@ -45,7 +47,7 @@ func (r request) beat() time.Duration {
 	return heartbeat
 }
 
-// Status is a manager's report of its own replica.
+// Status is a manager's report of its own copy of the store.
 type Status struct {
 	Index uint64      `json:"index"` // the index of the last applied transaction
 	Leads bool        `json:"leads,omitempty"`

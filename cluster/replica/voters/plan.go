@@ -8,6 +8,8 @@ import (
 	"github.com/minictl/minictl/cluster/store/raft"
 )
 
+// Raft's peers are voters or learners. A learner replicates the log without a vote.
+
 // Target returns how many of n nodes should vote. The number is odd. With two voters the loss of either would block
 // commits, so two nodes have one.
 func Target(n int) int {
@@ -55,15 +57,16 @@ func planVoters(self string, peers []raft.Peer, alive func(id string) bool) (pro
 	return nil, ""
 }
 
-// planDialable amends planVoters to prefer dialable hosts over remote (dial-out) ones, because two remote hosts reach
-// each other only through a relay. A remote leader keeps its vote until it has handed over; see Group.LeadNearby.
+// planDialable amends planVoters to prefer dialable hosts over remote ones, which are behind NAT and can only dial out.
+// Two remote hosts reach each other only through a third. A remote leader keeps its vote until it has handed over; see
+// Group.LeadNearby.
 func planDialable(self string, peers []raft.Peer, alive, remote func(id string) bool) (promote []string, demote string) {
 	var voters int
 	var remoteVoters, candidates []string
 	for _, p := range peers {
 		switch {
 		case p.Voter && !alive(p.ID):
-			return planVoters(self, peers, alive) // that comes first
+			return planVoters(self, peers, alive) // replacing a dead voter comes first
 		case p.Voter && remote(p.ID):
 			remoteVoters = append(remoteVoters, p.ID)
 			voters++
@@ -107,7 +110,8 @@ func planPeers(self string, nodes map[node.ID]node.Node, peers []raft.Peer, aliv
 	return "", ""
 }
 
-// witnessesFirst moves witnesses that are learners to the front, so that they are promoted first.
+// witnessesFirst moves witnesses that are learners to the front, so that they are promoted first. A witness is a
+// manager that runs no containers, and exists only to vote.
 func witnessesFirst(peers []raft.Peer, nodes map[node.ID]node.Node) []raft.Peer {
 	waits := func(p raft.Peer) bool { return !p.Voter && nodes[node.ID(p.ID)].Witness }
 	return slices.Concat(

@@ -43,7 +43,7 @@ type Group struct {
 	Alive  func(id string) bool
 	Log    *slog.Logger
 
-	DialsOut func(id string) bool // see node.Node
+	DialsOut func(id string) bool // reports whether a host accepts no connections, as behind NAT, and only dials out
 }
 
 // Reconcile takes one step toward the configuration that nodes, the store's managers, calls for. The leader calls it
@@ -54,7 +54,9 @@ func (g Group) Reconcile(ctx context.Context, nodes map[node.ID]node.Node) {
 	}
 
 	peers := witnessesFirst(dialableFirst(g.Quorum.Configuration(), g.DialsOut), nodes)
-	remote := func(id string) bool { return g.DialsOut(id) && !nodes[node.ID(id)].Witness } // a witness is there to vote
+	// Hosts that only dial out give their votes up to hosts that can be dialled. A witness is exempt: it runs no
+	// containers, and exists only to vote.
+	remote := func(id string) bool { return g.DialsOut(id) && !nodes[node.ID(id)].Witness }
 
 	promote, demote := planDialable(g.Self, peers, g.Alive, remote)
 	if err := g.changeVoter(ctx, promote, demote); err != nil {
@@ -64,7 +66,7 @@ func (g Group) Reconcile(ctx context.Context, nodes map[node.ID]node.Node) {
 
 func (g Group) reconcilePeers(ctx context.Context, nodes map[node.ID]node.Node) error {
 	if _, here := nodes[node.ID(g.Self)]; !here {
-		return nil // a leader that is being dropped, or that has not applied its table yet
+		return nil // a leader that is being dropped, or that has not applied the node records yet
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
@@ -85,6 +87,8 @@ func (g Group) reconcilePeers(ctx context.Context, nodes map[node.ID]node.Node) 
 	return nil
 }
 
+// changeVoter makes a voter of the first candidate in promote for which that succeeds. Otherwise it makes demote, if
+// set, a learner: a peer that replicates without a vote.
 func (g Group) changeVoter(ctx context.Context, promote []string, demote string) error {
 	var errs []error
 	for _, id := range promote { // a lagging learner must not block the other candidates
@@ -134,7 +138,7 @@ func (g Group) HandOver(ctx context.Context) {
 	defer cancel()
 
 	for _, p := range g.Successors(0) {
-		if !p.Voter {
+		if !p.Voter { // the voters come first, so none is left
 			return
 		}
 		err := g.Quorum.TransferLeadership(ctx, p.ID)

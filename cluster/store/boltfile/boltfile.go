@@ -65,7 +65,7 @@ func walkBucket(b *bolt.Bucket) error {
 			return fmt.Errorf("key %q follows key %q", k, last)
 		}
 		last = k
-		if v != nil {
+		if v != nil { // a nil value marks a nested bucket
 			return nil
 		}
 		return walkBucket(b.Bucket(k))
@@ -112,7 +112,7 @@ func (d *DB) Update(fn func(*bolt.Tx) error) error {
 	case err == nil || refused != nil || errors.Is(err, berrors.ErrDatabaseNotOpen) || errors.Is(err, berrors.ErrDatabaseReadOnly):
 		return err
 	case full(err):
-		return fmt.Errorf("%w: %w", err, errdefs.ErrResourceExhausted) // it names the file
+		return fmt.Errorf("%w: %w", err, errdefs.ErrResourceExhausted) // err already names the file
 	}
 	return d.lose(err)
 }
@@ -121,7 +121,7 @@ func (d *DB) Update(fn func(*bolt.Tx) error) error {
 // because bbolt writes to free pages first. The same errno from a sync means that pages were lost.
 func full(err error) bool {
 	var at *fs.PathError
-	if strings.HasPrefix(err.Error(), "file resize error") { // bbolt wraps nothing here
+	if strings.HasPrefix(err.Error(), "file resize error") { // bbolt passes this cause on only as text
 		return true
 	}
 	return errors.As(err, &at) && at.Op == "write" && noRoom(err)
@@ -184,6 +184,7 @@ func fallocate(path string, size int64) error {
 	return f.Sync() // the file's new size, as bbolt does when it makes it longer
 }
 
+// lose stops all further writes after one has been lost, and returns the error of the first such loss.
 func (d *DB) lose(cause error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -1,5 +1,5 @@
-// Package consul keeps a journal in Consul's key/value store. It is the only importer of Consul's client, which also
-// reads settings such as CONSUL_HTTP_TOKEN from the environment.
+// Package consul keeps a journal, the log of the cluster's transactions, in Consul's key/value store. It is the only
+// importer of Consul's client, which also reads settings such as CONSUL_HTTP_TOKEN from the environment.
 package consul
 
 import (
@@ -77,7 +77,8 @@ func (r *Remote) Get(ctx context.Context, key string) (value []byte, version uin
 	return value, version, err
 }
 
-// Swap implements journal.Remote. Index 0 asks for the key to be absent.
+// Swap implements journal.Remote. It atomically writes head, the key that points to the journal's end, and the optional
+// entry, if head is still at version. Version 0 asks for head to be absent.
 func (r *Remote) Swap(ctx context.Context, version uint64, head, entry journal.KV) (now uint64, err error) {
 	ops := api.KVTxnOps{{Verb: api.KVCAS, Key: r.prefix + head.Key, Value: head.Value, Index: version}}
 	if entry.Key != "" {
@@ -127,7 +128,7 @@ func (r *Remote) Keys(ctx context.Context, prefix string) (keys []string, err er
 	return keys, err
 }
 
-// Delete implements journal.Remote. A transaction takes 64 operations.
+// Delete implements journal.Remote. The caller must pass at most 64 keys, Consul's limit for one transaction.
 func (r *Remote) Delete(ctx context.Context, keys ...string) error {
 	var ops api.KVTxnOps
 	for _, k := range keys {
@@ -147,7 +148,7 @@ func (r *Remote) Delete(ctx context.Context, keys ...string) error {
 func (r *Remote) Wait(ctx context.Context, key string, version uint64) error {
 	q := &api.QueryOptions{WaitIndex: version}
 	if left, ok := ctx.Deadline(); ok {
-		q.WaitTime = max(time.Until(left), time.Millisecond)
+		q.WaitTime = max(time.Until(left), time.Millisecond) // 0 would select Consul's default
 	}
 
 	return r.ask(func(c *api.Client) error {

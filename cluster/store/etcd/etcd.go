@@ -1,4 +1,5 @@
-// Package etcd keeps a journal in etcd, through its v3 API. It is the only importer of etcd's client.
+// Package etcd keeps a journal, the log of the cluster's transactions, in etcd, through its v3 API. It is the only
+// importer of etcd's client.
 package etcd
 
 import (
@@ -141,7 +142,8 @@ func (r *Remote) Get(ctx context.Context, key string) ([]byte, uint64, error) {
 	return resp.Kvs[0].Value, uint64(resp.Kvs[0].ModRevision), nil
 }
 
-// Swap implements journal.Remote. A key that does not exist has revision 0.
+// Swap implements journal.Remote. It atomically writes head, the key that points to the journal's end, and the optional
+// entry, if head is still at version. A key that does not exist has revision 0.
 func (r *Remote) Swap(ctx context.Context, version uint64, head, entry journal.KV) (uint64, error) {
 	c, err := r.connect()
 	if err != nil {
@@ -225,7 +227,7 @@ func (r *Remote) Wait(ctx context.Context, key string, version uint64) error {
 
 	for resp := range c.Watch(ctx, r.prefix+key, clientv3.WithRev(from)) {
 		switch err := resp.Err(); {
-		case errors.Is(err, rpctypes.ErrCompacted): // so it has changed, long ago
+		case errors.Is(err, rpctypes.ErrCompacted): // etcd has dropped those revisions, so the key may have changed
 			return nil
 		case err != nil:
 			return err

@@ -90,7 +90,7 @@ func (s *Spec) setToken(option string) error {
 	if option != "" && s.Scheme != Consul {
 		return invalid("option kv.token is Consul's; for %s there is %s://USER:PASSWORD@HOST", s.Scheme, s.Scheme)
 	}
-	if s.Scheme == Consul && s.Password == "" {
+	if s.Scheme == Consul && s.Password == "" { // consul://TOKEN@HOST
 		s.User, s.Token = "", s.User
 	}
 	s.Token = cmp.Or(option, s.Token)
@@ -121,6 +121,7 @@ func userOf(info string) (user, password string, err error) {
 	return user, password, nil
 }
 
+// hostPort validates s and returns it as HOST:PORT, with port as the default. Only an IPv6 host may contain colons.
 func hostPort(s, port string) (string, error) {
 	host, given, err := net.SplitHostPort(s)
 	if err != nil {
@@ -150,6 +151,7 @@ func (s *Spec) setPrefix(path, option string) error {
 	return nil
 }
 
+// setTLS loads the certificates that the options name. It also rejects unknown options of any kind.
 func (s *Spec) setTLS(options map[string]string) error {
 	ca, cert, key := options["kv.cacertfile"], options["kv.certfile"], options["kv.keyfile"]
 	for name := range options {

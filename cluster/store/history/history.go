@@ -1,13 +1,13 @@
-// Package history tells whether two replicas have applied the same transactions, and not only as many.
+// Package history tells whether two replicas of the store have applied the same transactions, and not only as many.
 //
 // A host that goes back to a snapshot of its disk gives the same revisions to other transactions. Two things show that:
 //
 //   - Timelines. A writer's first transaction after it has started or been elected adds a key with a random name below
 //     [Prefix]. All revisions up to the next such key are on that timeline. This reaches back for years.
 //   - The random IDs of the last few thousand transactions, which every replica remembers. They also show a fork within a
-//     timeline: that of a machine that was resumed with its memory, or of a release that begins no timelines.
+//     timeline: that of a machine that was resumed with its memory, or of an older minictl that begins no timelines.
 //
-// Both are ordinary state, so snapshots and earlier releases carry them along.
+// Both are ordinary state, so snapshots and earlier versions of minictl carry them along.
 package history
 
 import (
@@ -34,7 +34,7 @@ type Position struct {
 	Rev      store.Revision `json:"rev"`
 	Timeline string         `json:"timeline,omitempty"`
 	Txn      string         `json:"txn,omitempty"`  // the ID of the transaction that made Rev, if it is remembered
-	Seal     []byte         `json:"seal,omitempty"` // shows that a manager has been there; see History.Sealed
+	Seal     []byte         `json:"seal,omitempty"` // a manager's HMAC of the other fields; see History.Sealed
 }
 
 // Of returns a replica's history.
@@ -51,7 +51,8 @@ func (h History) Position() Position {
 	return p
 }
 
-// Sealed reports whether p comes from a manager of this epoch. A worker passes its position on, and cannot make one up.
+// Sealed reports whether a manager has signed p in this epoch, that is, since the last `cluster recover`. A worker
+// lacks the secret, so it can pass its position on but cannot make one up.
 func (h History) Sealed(p Position) bool { return len(p.Seal) > 0 && hmac.Equal(p.Seal, h.seal(p)) }
 
 func (h History) seal(p Position) []byte {
@@ -66,14 +67,16 @@ func (h History) seal(p Position) []byte {
 }
 
 // Contradicts reports whether h had a different state than p at p's revision. It returns false if that revision is
-// after h.Rev or before h.Horizon.
+// after h.Rev, or before h.Horizon, the oldest revision that h can judge.
 func (h History) Contradicts(p Position) bool {
 	if p.Rev == 0 || p.Rev > h.Rev {
 		return false
 	}
 
 	own := h.at(p.Rev)
-	skipped := p.Rev < h.Rev && len(h.Recent) > 0 && h.Recent[0].Rev < p.Rev // if own has no transaction, there was none
+	// An empty own.Txn may only mean that h has forgotten the ID. But if p.Rev lies within the range that h remembers,
+	// it means that no transaction of h made that revision, which contradicts a p that names one.
+	skipped := p.Rev < h.Rev && len(h.Recent) > 0 && h.Recent[0].Rev < p.Rev
 	differs := own.Timeline != p.Timeline || p.Txn != "" && own.Txn != p.Txn && (own.Txn != "" || skipped)
 	return differs && p.Rev >= h.Horizon()
 }
@@ -105,5 +108,6 @@ func (h History) Forked(later History, epoch string) (shared store.Revision, ok 
 	if !known || end < from || !differs(end) {
 		return 0, false
 	}
+	// Histories that have diverged stay different. So search for the first revision that differs, and step back by one.
 	return from + store.Revision(sort.Search(int(end-from), func(i int) bool { return differs(from + store.Revision(i)) })) - 1, true
 }

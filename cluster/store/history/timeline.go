@@ -11,17 +11,19 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// Prefix is followed by "<epoch>/<tenure>.<random>" in the key of a timeline.
+// Prefix is followed by "<epoch>/<tenure>.<random>" in the key of a timeline. An epoch is the time between two runs of
+// `cluster recover`. For tenure, see PrepareFunc.
 const Prefix = "history/"
 
 // maxTimelines is how many the store keeps. A daemon's start or an election adds one.
 const maxTimelines = 512
 
 // timeline is the value of a timeline's key. A timeline is a run of revisions that begins with a writer's first
-// transaction after its start or election.
+// transaction after its start or election. A host that was rolled back uses the same revisions again, but on a timeline
+// with another random name, which reveals the rollback.
 type timeline struct {
 	After  store.Revision `json:"after"`            // the writer's revision before it
-	Secret []byte         `json:"secret"`           // seals positions; handed on within an epoch
+	Secret []byte         `json:"secret"`           // the HMAC key that signs a Position; the same throughout an epoch
 	Chosen bool           `json:"chosen,omitempty"` // an operator has put this state in the place of all others
 }
 
@@ -55,12 +57,14 @@ func (h History) Begin(t store.Txn, epoch, tenure string) store.Txn {
 	return marked
 }
 
-// Choose returns the transaction after which h contradicts no earlier position, so that every replica takes its state.
+// Choose returns the transaction that records an operator's choice of h over all diverged copies of the store. It moves
+// Horizon to the present, so that no earlier difference counts and every host takes h's state.
 func (h History) Choose() store.Txn {
 	return store.Txn{ID: store.NewID(), Then: h.add(Prefix+random()+"/chosen.", timeline{Chosen: true})}
 }
 
-// add returns the writes of a new timeline. Each has a key of its own, because a second write would move its beginning.
+// add returns the writes that add a timeline and delete the oldest ones beyond maxTimelines. Each timeline has a key of
+// its own, because it begins at its key's revision, which a second write would change.
 func (h History) add(name string, t timeline) []store.Op {
 	t.After = h.Rev
 	if len(t.Secret) == 0 {
@@ -77,7 +81,7 @@ func (h History) add(name string, t timeline) []store.Op {
 
 func random() string { return rand.Text()[:12] }
 
-// epoch returns that of the last timeline.
+// epoch returns the epoch of the last timeline.
 func (h History) epoch() string {
 	if len(h.Timelines) == 0 {
 		return "first"
@@ -99,7 +103,7 @@ func (h History) Horizon() store.Revision {
 			return p.Rev
 		}
 	}
-	if len(h.Timelines) >= maxTimelines {
+	if len(h.Timelines) >= maxTimelines { // older timelines may have been deleted
 		return h.Timelines[0].Rev
 	}
 	return 1

@@ -13,6 +13,8 @@ import (
 	"github.com/minictl/minictl/cluster/store/memstore"
 )
 
+// The journal is a numbered log of transactions in etcd, Consul or ZooKeeper. This file defines its keys and values.
+
 // format is the format version that this daemon writes, and the newest that it reads.
 const format = 1
 
@@ -46,7 +48,7 @@ func numberOf(key string) (uint64, bool) {
 // head points to the journal's last entry and newest snapshot. Every writer updates it by compare-and-swap.
 type head struct {
 	Format   int          `json:"v"`
-	Journal  string       `json:"journal"` // random; chosen by the first writer
+	Journal  string       `json:"journal"` // the journal's random ID, chosen by the first writer
 	Index    uint64       `json:"index"`   // of the last entry
 	Snapshot *snapshotRef `json:"snapshot,omitempty"`
 }
@@ -93,7 +95,7 @@ func decodeHead(b []byte) (head, error) {
 
 func decodeEntry(b []byte) (entry, error) {
 	e, err := decode[entry]("entry", b, func(e entry) int { return e.Format })
-	if err == nil && (e.Txn == nil) != plausible(e.Parts) {
+	if err == nil && (e.Txn == nil) != plausible(e.Parts) { // an entry has either a transaction or parts, never both
 		err = fmt.Errorf("read an entry of the journal: neither a transaction nor parts of one: %w", errdefs.ErrDataLoss)
 	}
 	if err == nil && e.Txn != nil {
@@ -129,7 +131,7 @@ func decodeImage(b []byte) (image, error) {
 // plausible bounds what a damaged value can make this host fetch.
 func plausible(parts int) bool { return parts > 0 && parts <= 10_000 }
 
-// decode returns ErrNotImplemented for a value from a newer release and ErrDataLoss for a corrupt one.
+// decode returns ErrNotImplemented for a value from a newer minictl and ErrDataLoss for a corrupt one.
 func decode[T any](what string, b []byte, formatOf func(T) int) (T, error) {
 	var v T
 	var only struct {

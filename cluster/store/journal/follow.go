@@ -15,6 +15,10 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
+// The journal is a numbered log of transactions in an external store, such as etcd. Its head is the key that names the
+// last entry and the newest snapshot. Each host replays the journal into its replica, a copy in memory. The channel
+// s.turn is a lock: receiving from it takes the lock, and s.end releases it.
+
 // A writer backs off under contention. It learns the new head first and would otherwise win every race.
 const (
 	contentionWindow = 250 * time.Millisecond // how long another host's write counts as recent
@@ -72,7 +76,7 @@ var errMoved = errors.New("the journal moved on while it was read")
 func (s *Store) catchUp(ctx context.Context) error {
 	var incomplete uint64 // version of the last head that referred to a missing key
 	for {
-		covers := s.asked.Load()
+		covers := s.asked.Load() // this read satisfies the Sync calls made so far
 		h, version, err := s.readHead(ctx)
 		if err == nil {
 			err = s.readUpTo(ctx, h, version)
@@ -105,7 +109,7 @@ func (s *Store) readUpTo(ctx context.Context, h head, version uint64) error {
 		return err
 	}
 
-	if s.AppliedIndex() < h.oldest() {
+	if s.AppliedIndex() < h.oldest() { // a snapshot has replaced the next entries
 		if err := s.readSnapshot(ctx, h); err != nil {
 			return err
 		}
@@ -143,7 +147,7 @@ func (s *Store) follows(h head, version uint64) error {
 	defer s.mu.Unlock()
 	const cure = "bring its content back, or begin anew: minictl cluster leave --force on every host, and restart their daemons"
 	switch {
-	case s.journal == "":
+	case s.journal == "": // the replica is empty, so any journal continues it
 		return nil
 	case version == 0:
 		return SetBackError{fmt.Sprintf("%s has lost this cluster's log entries: nothing is there, and this host knows %d of them",
@@ -217,7 +221,7 @@ func (s *Store) advance(journal string, index uint64) {
 	s.journal = journal
 	s.applied.Advance(index)
 	s.mu.Unlock()
-	s.save.Send()
+	s.save.Send() // have the replica saved to disk
 }
 
 // append writes the entry after the replica's last one. It returns ErrConflict if the journal has grown. The caller has
@@ -245,11 +249,12 @@ func (s *Store) append(ctx context.Context, t store.Txn) (store.Revision, error)
 	}
 
 	s.head, s.version = next, version
+	// If another host has written lately, delay the next append by one to three times the duration of this one.
 	if now := time.Now(); now.Sub(s.rival) < contentionWindow {
 		s.yield = now.Add(min(maxYield, time.Duration((1+2*rand.Float64())*float64(now.Sub(began)))))
 	}
 	if next.Index-next.oldest() >= uint64(s.cfg.SnapshotEvery) {
-		s.due.Send()
+		s.due.Send() // have a snapshot written
 	}
 	return s.apply(next.Journal, next.Index, t)
 }
@@ -319,6 +324,8 @@ func (s *Store) unreachable(ctx context.Context, err error) error {
 	first := s.away == nil
 	s.away = err
 	if first {
+		// The store may be restored from a backup during the outage. With a new tenure, the next write adds a random
+		// marker by which hosts can detect that; see package history.
 		s.since, s.tenure = time.Now(), newTenure()
 	}
 
@@ -329,10 +336,11 @@ func (s *Store) unreachable(ctx context.Context, err error) error {
 		s.log.Warn("the cluster store cannot be used; containers keep running, writes wait", "store", s.cfg.Name, "err", err)
 	}
 
-	wake() // the follower finds out when it is back
+	wake() // interrupt await, so that follow polls until the store is back
 	return err
 }
 
+// reached marks the store as available again.
 func (s *Store) reached() {
 	s.mu.Lock()
 	was, since := s.away, s.since

@@ -13,6 +13,9 @@ import (
 	"github.com/minictl/minictl/cluster/store/memstore"
 )
 
+// The journal is a numbered log of transactions in an external store, such as etcd. The replica is this host's copy of
+// the resulting state. This file detects and repairs a journal that was set back, as by restoring a backup.
+
 // SetBackError means that the external store lacks entries which this host has applied, as after a restore. Like any outage, it
 // also matches errdefs.ErrUnavailable.
 type SetBackError struct{ text string }
@@ -34,7 +37,8 @@ func (s *Store) errRewritten() error {
 // History returns how the replica has come to its state.
 func (s *Store) History() history.History { return history.Of(s.mem) }
 
-// prepared passes a transaction through Config.Prepare. A tenure ends with each outage, during which the store may be restored.
+// prepared passes a transaction through Config.Prepare. The tenure is a random name for this host's current period as a
+// writer. It changes with each outage, during which the store may be restored.
 func (s *Store) prepared(ctx context.Context, t store.Txn) (store.Txn, error) {
 	if s.cfg.Prepare == nil || s.ctx.Err() != nil { // a closed store refuses it without a wait
 		return t, nil
@@ -49,14 +53,15 @@ func (s *Store) prepared(ctx context.Context, t store.Txn) (store.Txn, error) {
 func newTenure() string { return store.NewID()[:12] }
 
 // checkLast returns an error unless the replica's last entry is the journal's too. A journal that was set back may have grown
-// to any length since. The caller has the turn.
+// to any length since. The caller holds the lock s.turn.
 func (s *Store) checkLast(ctx context.Context, h head, version uint64) error {
 	index := s.AppliedIndex()
+	// An unchanged version of the head proves an unchanged journal only if there was no outage since the last read.
 	unbroken := s.read && s.Usable() == nil
 	switch {
 	case index == 0, unbroken && version == s.version, index < h.oldest(): // readSnapshot checks the last case
 		return nil
-	case index == h.oldest():
+	case index == h.oldest(): // the snapshot has replaced that entry; fetchSnapshot compares it with the replica
 		_, err := s.fetchSnapshot(ctx, h)
 		return err
 	}
@@ -107,6 +112,8 @@ func (s *Store) Replace(ctx context.Context) error {
 		return fmt.Errorf("%s holds another cluster's log than this host's: %w", s.cfg.Name, errdefs.ErrFailedPrecondition)
 	}
 
+	// Build a snapshot of the replica plus the transaction from Choose, which makes the other hosts accept the snapshot
+	// even if their own state has diverged.
 	i.Index = max(i.Index, h.Index) + leap
 	next := memstore.New()
 	restored := next.Restore(i.State)
@@ -126,6 +133,6 @@ func (s *Store) Replace(ctx context.Context) error {
 		return s.unreachable(ctx, err)
 	}
 
-	_ = s.tidy(ctx, ref) // or the next snapshot does
+	_ = s.tidy(ctx, ref) // deletes the old entries; if that fails, the next snapshot deletes them
 	return s.catchUp(ctx)
 }

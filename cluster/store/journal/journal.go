@@ -67,14 +67,14 @@ type Config struct {
 	Heartbeat     time.Duration // the longest time between two calls; 0: 3 s
 }
 
-// retryPause is the time between two attempts to reach a store that is away.
+// retryPause is the time between two attempts to reach a store that is unavailable.
 const retryPause = 500 * time.Millisecond
 
 // Store implements store.Store by replaying a journal of transactions, kept in an external store, into memory.
 type Store struct {
 	cfg Config
 	log *slog.Logger
-	mem *memstore.Store
+	mem *memstore.Store // the replica: this host's copy of the state
 
 	ctx     context.Context // ends when the store closes
 	cancel  context.CancelFunc
@@ -88,20 +88,20 @@ type Store struct {
 	// turn is a lock that can be awaited with a context. The holder of its token may call the remote and use the fields
 	// below.
 	turn    chan struct{}
-	synced  uint64 // the last request that a sync has covered
-	head    head
+	synced  uint64    // the last request that a sync has covered
+	head    head      // the value of the key that names the journal's last entry and newest snapshot
 	version uint64    // of the head; 0 while there is none
 	read    bool      // the head has been read since Open
 	rival   time.Time // when another host was last seen to have written
-	yield   time.Time // until then the others go first
+	yield   time.Time // this host delays its next write until then, so that other hosts get to write
 
 	mu      sync.Mutex
-	journal string         // the one that is followed; empty before the first entry
-	applied store.Progress // advanced under mu, together with journal
-	away    error          // why the store cannot be used now; nil when the last call went well
-	since   time.Time      // of away
-	tenure  string         // see prepared
-	wake    context.CancelFunc
+	journal string             // the ID of the journal that is followed; empty before the first entry
+	applied store.Progress     // advanced under mu, together with journal
+	away    error              // why the store cannot be used now; nil when the last call went well
+	since   time.Time          // when the outage began
+	tenure  string             // a random name for Config.Prepare, new after Open and after each outage
+	wake    context.CancelFunc // interrupts the wait of the goroutine follow
 }
 
 var _ store.Store = (*Store)(nil)
@@ -178,6 +178,8 @@ func (s *Store) Txn(ctx context.Context, t store.Txn) (store.Revision, error) {
 	return rev, err
 }
 
+// txn checks t's conditions against the replica, and appends t to the journal. If the journal has grown meanwhile, txn
+// reads the new entries and starts over.
 func (s *Store) txn(ctx context.Context, t store.Txn) (store.Revision, error) {
 	t, err := s.prepared(ctx, t)
 	if err != nil {
@@ -195,7 +197,7 @@ func (s *Store) txn(ctx context.Context, t store.Txn) (store.Revision, error) {
 	for fresh, failures := false, 0; ; {
 		base := s.version
 		rev, done, err := s.mem.Check(t)
-		if done {
+		if done { // t's ID is in the journal already
 			return rev, nil
 		}
 		if s.read && err == nil && len(t.Then) > 0 {
@@ -203,7 +205,8 @@ func (s *Store) txn(ctx context.Context, t store.Txn) (store.Revision, error) {
 				return rev, nil
 			}
 			// Either another host was faster or the outcome is unknown, and reading the journal resolves both. Give up
-			// after repeated failures, because the store may be read-only.
+			// after repeated failures, because the store may be read-only. A conflict counts as a failure only if the
+			// head has not moved since the last attempt.
 			if !errdefs.IsConflict(err) || base == lost {
 				failures++
 			}
@@ -237,7 +240,7 @@ func (s *Store) begin(ctx context.Context) error {
 	}
 
 	if err := s.Usable(); err != nil { // it may have failed during the wait
-		if s.ctx.Err() == nil {
+		if s.ctx.Err() == nil { // after Close, the select may have ended without the lock
 			s.end()
 		}
 		return err

@@ -17,12 +17,16 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
+// The replica, this host's state in memory, is saved in two places. A snapshot goes to the external store, where it
+// replaces the journal's older entries; the key "head" names the newest one. The copy is a file on this host's disk,
+// which lets the host restart while the external store is down.
+
 // saveAfter is how far the copy on disk may be behind: after a crash the rest
 // is read from the journal.
 const saveAfter = time.Second
 
-// image captures the replica. Without the turn, the state may be one entry ahead of the index. That is harmless,
-// because the entry's ID keeps it from being applied twice.
+// image captures the replica. Unless the caller holds the lock s.turn (see begin and end), the state may be one entry
+// ahead of the index. That is harmless, because the entry's ID keeps it from being applied twice.
 func (s *Store) image() image {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -116,7 +120,7 @@ func (s *Store) pointTo(ctx context.Context, ref snapshotRef) error {
 	for {
 		switch {
 		case s.head.Snapshot != nil && s.head.Snapshot.Name == ref.Name:
-			return nil // an answer got lost
+			return nil // an earlier swap took effect, but its answer got lost
 		case s.head.oldest() >= ref.Index:
 			return errMoved
 		}
@@ -158,7 +162,7 @@ func (s *Store) tidy(ctx context.Context, ref snapshotRef) error {
 			}
 		}
 
-		for batch := range slices.Chunk(old, 64) {
+		for batch := range slices.Chunk(old, 64) { // Consul's limit for one transaction
 			call, cancel := context.WithTimeout(ctx, s.cfg.CallTimeout)
 			err := s.cfg.Remote.Delete(call, batch...)
 			cancel()

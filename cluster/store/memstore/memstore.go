@@ -1,5 +1,5 @@
 // Package memstore keeps a store in memory: the reference that says what the
-// other backends must do, and the data structure underneath cluster/raft and cluster/store/journal.
+// other backends must do, and the data structure underneath the packages raft and journal.
 package memstore
 
 import (
@@ -29,9 +29,9 @@ type Store struct {
 	mu       sync.RWMutex
 	closed   bool
 	rev      store.Revision
-	pairs    []store.Pair // sorted by key; their Values are never changed
-	ids      []Applied    // oldest first, at most maxIDs
-	idRev    map[string]store.Revision
+	pairs    []store.Pair              // sorted by key; their Values are never changed
+	ids      []Applied                 // oldest first, at most maxIDs
+	idRev    map[string]store.Revision // ids as a map, to give a retried transaction its first result
 	watchers map[*watcher]struct{}
 	running  sync.WaitGroup // the watchers' goroutines
 }
@@ -54,7 +54,8 @@ func New() *Store {
 	return &Store{idRev: map[string]store.Revision{}, watchers: map[*watcher]struct{}{}}
 }
 
-// Range implements store.Store. There is one copy here, so fresh is always true.
+// Range implements store.Store. There is only one copy here, so every read is up to date, whatever the last argument
+// asks for.
 func (s *Store) Range(_ context.Context, prefix string, _ bool) ([]store.Pair, store.Revision, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -19,7 +19,7 @@ const maxPending = 4096
 type watcher struct {
 	prefix  string
 	pending []store.Event
-	stale   bool        // pending was given up: compare instead
+	stale   bool        // pending was dropped, so the next batch comes from compare
 	wake    wait.Wakeup // holds one token when there is something to fetch
 	stop    context.CancelFunc
 

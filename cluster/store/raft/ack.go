@@ -7,7 +7,8 @@ import (
 	hraft "github.com/hashicorp/raft"
 )
 
-// acks records each follower's replication progress. Heartbeats and nudges do not count. The zero value is usable.
+// acks records how much of the leader's log each follower has acknowledged. Only raft's replication counts, not
+// heartbeats or the extra messages with which nudge.go announces a commit. The zero value is usable.
 type acks struct {
 	mu   sync.Mutex
 	last map[hraft.ServerID]ack

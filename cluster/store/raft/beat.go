@@ -10,9 +10,9 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// isSpare reports whether a member is a spare: a learner in a cluster of more than MaxVoters members. No election waits
-// for a spare, so a spare need not detect a lost leader quickly. It gets a heartbeat only every spareBeat, which saves
-// most of a large idle cluster's work.
+// isSpare reports whether a member is a spare: a non-voter in a cluster of more than MaxVoters members. No election
+// waits for a spare, so a spare need not detect a lost leader quickly. It gets a heartbeat only every spareBeat, which
+// saves most of a large idle cluster's work.
 func isSpare(r *hraft.Raft, id hraft.ServerID) bool {
 	all := r.GetConfiguration().Configuration().Servers
 	return len(all) > MaxVoters && slices.ContainsFunc(all, func(s hraft.Server) bool { return s.ID == id && s.Suffrage != hraft.Voter })

@@ -44,8 +44,8 @@ func encodeCommand(t store.Txn) ([]byte, error) {
 	return json.Marshal(c)
 }
 
-// decodeCommand returns ErrNotImplemented for a command from a newer release and ErrDataLoss for a corrupt one. Both
-// stop the replica.
+// decodeCommand returns ErrNotImplemented for a command from a newer version of minictl and ErrDataLoss for a corrupt
+// one. After either error, this host stops applying the log.
 func decodeCommand(b []byte) (store.Txn, error) {
 	var c command
 	d := json.NewDecoder(bytes.NewReader(b))
@@ -69,7 +69,8 @@ func decodeCommand(b []byte) (store.Txn, error) {
 	return t, nil
 }
 
-// refuse returns the error for a command that cannot be decoded.
+// refuse returns the error for a command that cannot be decoded. Valid JSON of the known version is taken to have a
+// field that a newer minictl has added.
 func refuse(b []byte, cause error) error {
 	var head struct {
 		Version int `json:"v"`

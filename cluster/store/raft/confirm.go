@@ -9,10 +9,12 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
+// A fresh read must see every transaction that was committed before it began, so a deposed leader must not answer it.
+
 // confirmer verifies for fresh reads that this host still leads: a majority of the voters must answer a heartbeat sent
 // after the read began. Reads that begin while a heartbeat is in flight share the next one.
 //
-// Raft's VerifyLeader is not enough. It counts learners, and it counts replies to earlier heartbeats. A host that was
+// Raft's VerifyLeader is not enough. It counts non-voters, and it counts replies to earlier heartbeats. A host that was
 // paused for seconds finds such replies waiting although the others have elected a new leader.
 type confirmer struct {
 	b *Backend
@@ -27,7 +29,7 @@ type confirmer struct {
 
 // voterState tracks one voter. At most one goroutine sends to it.
 type voterState struct {
-	busy  bool
+	busy  bool   // a goroutine is running ask for this voter
 	heard uint64 // the newest read that it has confirmed
 }
 

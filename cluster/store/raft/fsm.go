@@ -13,7 +13,8 @@ import (
 	"github.com/minictl/minictl/cluster/store/memstore"
 )
 
-// fsm is raft's state machine, which applies commands to a memstore. It is deterministic.
+// fsm is raft's state machine, which applies commands to a memstore. It is deterministic. The memstore is the replica:
+// this host's copy of the cluster's state.
 type fsm struct {
 	mem     *memstore.Store
 	applied store.Progress // index of the last command applied
@@ -74,7 +75,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 		err = f.mem.Restore(s.state)
 	}
 	if err != nil {
-		if errdefs.IsNotImplemented(err) {
+		if errdefs.IsNotImplemented(err) { // a newer minictl wrote the snapshot, so a retry cannot help
 			f.fail(err)
 		}
 		return err

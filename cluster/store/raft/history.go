@@ -10,10 +10,11 @@ import (
 	"github.com/minictl/minictl/cluster/store/history"
 )
 
-// History returns how the replica has come to its state.
+// History identifies the transactions that have led to this host's copy of the store.
 func (b *Backend) History() history.History { return history.Of(b.fsm.mem) }
 
-// prepared passes a transaction through Config.Prepare. The tenure argument changes with each Open and each term.
+// prepared passes a transaction through Config.Prepare. The last argument names this host's current period as the
+// leader. It changes with each Open (b.run is random) and each term.
 func (b *Backend) prepared(ctx context.Context, t store.Txn) (store.Txn, error) {
 	if b.prepare == nil {
 		return t, nil
@@ -38,8 +39,8 @@ func (b *Backend) Committed() Mark {
 }
 
 // Lacks reports whether this host is the leader but lacks an entry that a peer has applied or committed. That can only
-// happen if a disk was rolled back. index, at and committed are the peer's applied index, position and last committed
-// entry. term is the peer's term, read after the other three, or 0 if unknown.
+// happen if a disk was rolled back. index, at and committed are the peer's applied index, last transaction and last
+// committed entry. term is the peer's term, read after the other three, or 0 if unknown.
 //
 // It needs no quorum, so a new leader can ask before it replicates.
 func (b *Backend) Lacks(index uint64, at history.Position, committed Mark, term uint64) bool {
@@ -55,8 +56,8 @@ func (b *Backend) Lacks(index uint64, at history.Position, committed Mark, term 
 
 	// After a rollback, different entries can have the same index and term. So compare the transaction IDs too.
 	if at.Txn != "" && b.logs.GetLog(uint64(at.Rev), &entry) == nil {
-		t, _ := decodeCommand(entry.Data)
+		t, _ := decodeCommand(entry.Data) // an entry that cannot be decoded has no ID to compare
 		lacks = lacks || entry.Type != hraft.LogCommand || t.ID != "" && t.ID != at.Txn
 	}
-	return lacks && b.Term() == own
+	return lacks && b.Term() == own // the result holds only if this host has led throughout
 }

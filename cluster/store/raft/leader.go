@@ -17,7 +17,7 @@ type leadership struct {
 	heard   bool          // a leader has been seen since Open
 	changed chan struct{} // closed when id changes
 	ready   chan struct{} // closed when this host, as leader in term, has applied all earlier entries
-	isReady bool
+	isReady bool          // ready is closed
 }
 
 func (l *leadership) init() {
@@ -103,13 +103,13 @@ func (b *Backend) noteLeader() {
 	b.running.Go(func() { b.prepareToLead(ready) })
 }
 
-// prepareToLead closes ready once this host has applied all entries of earlier terms, and so can serve fresh reads.
+// prepareToLead closes ready once this host has applied all entries of earlier terms, and so has the latest state.
 func (b *Backend) prepareToLead(ready chan struct{}) {
 	// Raft never completes a barrier that it accepts during shutdown, so b.ctx must end the wait.
 	if err := awaitFuture(b.ctx, b, func() hraft.Future { return b.raft.Barrier(0) }); err != nil {
 		return // leadership was lost again; the next term has its own barrier
 	}
-	b.nudges.broadcast()
+	b.nudges.broadcast() // tell the followers the new commit index at once
 	l := &b.leader
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -147,6 +147,7 @@ func (b *Backend) leaderDeadline() (until time.Time, why string) {
 		}
 		return since.Add(SlowFailover), why
 	default:
+		// No election can replace the only voter. So wait only for its first heartbeat after Open.
 		return b.opened.Add(contactGrace), "host " + voters[0] + ", the only voting manager, does not answer"
 	}
 }
@@ -184,7 +185,7 @@ func (b *Backend) LeaderState() LeaderState {
 	since, heard := l.since, l.heard
 	l.mu.Unlock()
 
-	// A learner in a large cluster gets fewer heartbeats, so it must tolerate a longer silence.
+	// A spare, a non-voter in a large cluster, gets fewer heartbeats, so it must tolerate a longer silence.
 	var slack time.Duration
 	if isSpare(b.raft, hraft.ServerID(b.node)) {
 		slack = spareBeat

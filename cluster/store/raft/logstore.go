@@ -34,7 +34,7 @@ const (
 )
 
 // logStore implements raft's LogStore and StableStore in one bbolt file. StoreLogs is the only write on a transaction's
-// critical path.
+// critical path. Every record carries a checksum, which seal adds and unseal verifies.
 type logStore struct {
 	db      *boltfile.DB
 	path    string
@@ -55,7 +55,7 @@ type logStore struct {
 // applied returns the last applied index, which is saved with each batch of entries.
 func openLog(path, node string, applied func() uint64) (*logStore, error) {
 	l := &logStore{path: path, applied: applied}
-	if err := boltfile.Unbroken(l.damaged, l.open); err != nil {
+	if err := boltfile.Unbroken(l.damaged, l.open); err != nil { // Unbroken turns bbolt's panics into errors
 		return nil, err
 	}
 	prepare := func() error { return l.prepare(node) }

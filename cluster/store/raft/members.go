@@ -56,6 +56,7 @@ func (b *Backend) Promote(ctx context.Context, id string) error {
 	if !b.IsLeader() {
 		return b.notLeader(what)
 	}
+	// reach returns nil once the learner has confirmed that it has the last committed entry.
 	if err := b.nudges.reach(ctx, hraft.ServerID(id)); err != nil {
 		return fmt.Errorf("%s: it does not follow: %w", what, err)
 	}
@@ -101,6 +102,8 @@ func (b *Backend) TransferLeadership(ctx context.Context, id string) error {
 	}
 }
 
+// change runs one of raft's membership operations on the leader, and waits for its result. The callers' arguments 0, 0
+// ask raft for no check of the previous configuration and no timeout; ctx bounds the wait.
 func (b *Backend) change(ctx context.Context, what string, do func() hraft.Future) error {
 	if err := b.Usable(); err != nil {
 		return fmt.Errorf("%s: %w", what, err)

@@ -89,9 +89,9 @@ func (n *nudger) send(id string, x *nudge) {
 
 // inform sends a follower the current commit index. Errors are ignored, because raft retries an unreachable follower.
 //
-// A commit does not wait for the spares (see isSpare), so most spares would reject an immediate nudge. A spare is
-// nudged only after it has acknowledged the entries, and only if they carried an older commit index. A busy leader thus
-// sends fewer messages.
+// A commit does not wait for the spares, the non-voters of a large cluster, so most spares would reject an immediate
+// nudge. A spare is nudged only after it has acknowledged the entries, and only if they carried an older commit index.
+// A busy leader thus sends fewer messages.
 func (n *nudger) inform(ctx context.Context, id hraft.ServerID) {
 	if !isSpare(n.b.raft, id) {
 		_ = n.reach(ctx, id)
@@ -146,7 +146,7 @@ func (n *nudger) message() (*hraft.AppendEntriesRequest, error) {
 	index := n.b.raft.CommitIndex()
 	var entry hraft.Log
 	err := n.b.logs.GetLog(index, &entry)
-	req, lost := n.b.heartbeat()
+	req, lost := n.b.heartbeat() // an empty request for the current term; fails unless this host still leads
 	if lost != nil {
 		return nil, lost
 	}

@@ -41,7 +41,7 @@ type Config struct {
 	// Prepare sees each transaction before this host logs it as the leader. Optional.
 	Prepare history.PrepareFunc
 	// CheckFollower must return nil before entries or a snapshot go to a follower. Raft takes entries with the same term and index for
-	// equal, and overwrites others, which is wrong once a disk has gone back in time. Optional.
+	// equal, and overwrites others, which is wrong once a disk has been restored to an earlier state. Optional.
 	CheckFollower func(ctx context.Context, id string) error
 	// Waits reports whether a member's version of minictl tolerates the rare heartbeats that learners get in a large
 	// cluster; see isSpare. If Waits is nil, all members tolerate them.
@@ -70,7 +70,8 @@ type Peer struct {
 	Voter bool // false for a learner, which replicates but does not vote
 }
 
-// Backend is a store.Store that a cluster's hosts keep among themselves.
+// Backend is a store.Store that a cluster's hosts keep among themselves. Each host applies raft's log to its replica, a
+// copy of the state in memory. A fresh read also checks with the leader, so that it misses no commit.
 type Backend struct {
 	node    string
 	log     *slog.Logger
@@ -88,16 +89,16 @@ type Backend struct {
 	raft  *hraft.Raft
 
 	leader    leadership
-	followers *retryTransport // nil without a Stream
-	nudges    *nudger
-	confirms  *confirmer
+	followers *retryTransport // wraps trans, and tracks the followers' progress; nil without a Stream
+	nudges    *nudger         // tells the followers of each commit at once
+	confirms  *confirmer      // checks for fresh reads that this host still leads
 
 	ctx     context.Context // ends when the backend closes
 	cancel  context.CancelFunc
 	running sync.WaitGroup // the backend's own goroutines
 	pending futures        // raft futures in flight
-	logged  logged
-	gone    chan struct{} // closed after raft has shut down
+	logged  logged         // the IDs of the transactions that are proposed but not yet applied
+	gone    chan struct{}  // closed after raft has shut down
 	close   func() error
 }
 
@@ -107,7 +108,7 @@ var _ store.Store = (*Backend)(nil)
 // committed, whether or not there is a leader. A cluster of one elects itself within milliseconds, and Txn and a fresh
 // Range wait for that.
 //
-// ctx bounds only Open. Damaged files are ErrDataLoss, and files of another node or a newer release are
+// ctx bounds only Open. Damaged files are ErrDataLoss, and files of another node or a newer minictl are
 // ErrFailedPrecondition.
 func Open(ctx context.Context, c Config) (*Backend, error) {
 	if err := ctx.Err(); err != nil {
@@ -326,7 +327,7 @@ func (b *Backend) shutdown() error {
 	return nil
 }
 
-// Err returns why the replica has stopped, such as a command from a newer release or a lost disk write, or nil.
+// Err returns why the replica has stopped, such as a command from a newer minictl or a lost disk write, or nil.
 func (b *Backend) Err() error { return b.fsm.failed() }
 
 // AppliedIndex is the number of the last transaction that this host's replica

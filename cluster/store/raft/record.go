@@ -45,13 +45,13 @@ func unseal(key, rec []byte) ([]byte, error) {
 	return val, nil
 }
 
-// encodeEntry writes an entry as doc.go draws it, without its index, which is
-// the record's key.
+// encodeEntry returns an entry's record: checksum, term, type, time, length of the data, data and extensions. The index
+// is left out, because it is the record's key.
 func encodeEntry(e *hraft.Log) []byte {
 	b := make([]byte, 0, entryHead+len(e.Data)+len(e.Extensions))
 	b = binary.BigEndian.AppendUint64(b, e.Term)
 	b = append(b, byte(e.Type))
-	var at int64 // the zero time has no nanoseconds since 1970
+	var at int64 // 0 stands for the zero time, whose UnixNano is undefined
 	if !e.AppendedAt.IsZero() {
 		at = e.AppendedAt.UnixNano()
 	}

@@ -42,9 +42,9 @@ func Recover(ctx context.Context, c Config) error {
 		return fmt.Errorf("recover store: %w", err)
 	}
 
-	alone := newTransport(c.NodeID, nil, conf.Logger)
+	alone := newTransport(c.NodeID, nil, conf.Logger) // in memory, without a network
 	err = hraft.RecoverCluster(conf, state, logs, logs, snaps, alone, onlyVoter(c.NodeID))
-	if failed := state.failed(); failed != nil {
+	if failed := state.failed(); failed != nil { // an entry or snapshot that could not be applied is the real cause
 		err = failed
 	}
 	if err != nil {

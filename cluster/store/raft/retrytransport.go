@@ -12,17 +12,17 @@ import (
 )
 
 // retryTransport wraps raft's transport. It holds the entries for an unreachable follower, and resends them as soon as
-// the follower answers a heartbeat. It also delays the heartbeats to spares; see isSpare.
+// the follower answers a heartbeat. It also delays the heartbeats to spares, the non-voters of a large cluster.
 //
 // Raft doubles its pause after each failure to replicate, up to ten seconds, and nothing cuts a pause short. A follower that
 // returns would hear from its leader at once, and yet stay behind for that long.
 type retryTransport struct {
 	*hraft.NetworkTransport
 	closed        <-chan struct{}
-	checkFollower func(hraft.ServerID) error // see Config.CheckFollower
-	waits         func(id string) bool       // see Config.Waits
-	beats         beats
-	acks          acks
+	checkFollower func(hraft.ServerID) error // fails unless the follower's applied transactions match this host's
+	waits         func(id string) bool       // reports whether the follower's version tolerates delayed heartbeats
+	beats         beats                      // when each follower's next heartbeat is due; hurry makes it due now
+	acks          acks                       // how much of the log each follower has acknowledged
 	raft          atomic.Pointer[hraft.Raft] // nil until raft has started
 
 	mu sync.Mutex
@@ -160,7 +160,7 @@ func (t *retryTransport) awaitReturn(id hraft.ServerID, term uint64) bool {
 		select {
 		case <-next:
 		case <-time.After(2 * ioTimeout):
-			return false // the failed heartbeat was of an earlier term
+			return false // a heartbeat would have ended by now, so the failed one was of an earlier term
 		case <-t.closed:
 			return false
 		}

@@ -19,14 +19,15 @@ import (
 // A snapshot is a text of JSON lines: a header, one line for every pair in the
 // order of the keys, one for every remembered transaction ID, and a last line
 // with the checksum of all the bytes before it. It is written and read as a
-// stream, compares with diff, and cannot be mistaken for a whole when its end
+// stream, can be compared with diff(1), and cannot pass for complete when its end
 // is missing.
 const (
 	snapshotFormat  = "minictl store"
 	snapshotVersion = 1
 
-	// maxLine is longer than any line can be: base64 of the largest
-	// transaction and a key. A damaged file does not make the reader buffer more.
+	// maxLine is longer than any line can be: base64 of the largest transaction and a key. A damaged file does not make
+	// the reader buffer more. The factor 8 leaves room for JSON's escapes, of up to six bytes for one, and for the rest
+	// of the line.
 	maxLine = store.MaxTxn*4/3 + 8*store.MaxKey
 )
 
@@ -160,7 +161,7 @@ func (l *lineReader) next(v any) error {
 }
 
 func (l *lineReader) end() error {
-	want := fmt.Sprintf("%08x", l.sum.Sum32())
+	want := fmt.Sprintf("%08x", l.sum.Sum32()) // before next adds the last line to the sum
 	var end snapshotEnd
 	if err := l.next(&end); err != nil {
 		return err

@@ -14,13 +14,14 @@ const (
 	electionTimeout = 4 * time.Second
 
 	// SlowFailover is the time needed to replace a lost leader if the first two rounds of voting elect nobody and the
-	// disks are slow.
+	// disks are slow. Noticing the loss takes up to three heartbeat timeouts, and each failed round up to two election
+	// timeouts, which leaves one for the round that succeeds.
 	SlowFailover = 3*HeartbeatTimeout + 5*electionTimeout
 
 	// majorityGrace is how long after losing its leader a host keeps its callers waiting, although it reaches no majority.
 	majorityGrace = 5 * time.Second
 
-	// spareBeat is the heartbeat interval for learners in a large cluster; see isSpare. An idle leader repeats its
+	// spareBeat is the heartbeat interval for non-voters in a large cluster; see isSpare. An idle leader repeats its
 	// commit index slightly more often, and that message replaces the heartbeat.
 	spareBeat = 2 * commitTimeout
 
@@ -32,13 +33,13 @@ const (
 	// suspectAfter is how long a leader may be silent before its state is LeaderSuspect. It outlasts the pause between heartbeats.
 	suspectAfter = time.Second
 
-	// commitTimeout is how often an idle leader repeats its commit index to
-	// each follower. Raft's default of 50 ms is how followers learn it at all;
-	// here nudge.go tells them, and this is only the second chance.
+	// commitTimeout is how often an idle leader repeats its commit index to each follower. Plain raft relies on this to
+	// announce commits, hence its default of 50 ms. Here the leader announces each commit at once (see nudge.go), and
+	// the repetition is only a fallback.
 	commitTimeout = time.Second
 
-	// catchUpWait is how long a follower that keeps up may lag. After that, its fresh reads download the leader's values, and
-	// it is not handed the leadership.
+	// catchUpWait is how long a healthy follower may take to catch up with the leader. After that, reads that must be
+	// up to date download the leader's values, and the follower is not handed the leadership.
 	catchUpWait = time.Second
 
 	// dialTimeout bounds a dial. TCP repeats its request less and less often, so a new dial finds a returning peer sooner.

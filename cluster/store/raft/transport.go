@@ -117,12 +117,14 @@ func newTransport(node string, layer StreamLayer, log hclog.Logger) hraft.Transp
 	}
 
 	return hraft.NewNetworkTransportWithConfig(&hraft.NetworkTransportConfig{
-		Stream:  newStreams(node, layer.Dial, layer.Listener()),
-		MaxPool: 4, // heartbeats, entries, nudges, reads
+		Stream: newStreams(node, layer.Dial, layer.Listener()),
+		// One connection per peer for each of: heartbeats, log entries, announcements of commits, and the leadership
+		// checks before reads.
+		MaxPool: 4,
 		Timeout: ioTimeout,
 		Logger:  log,
 		// One request after another: raft's pipeline stops for ever, and with it
-		// Shutdown, when a follower refuses entries for want of room while the
+		// Shutdown, when a follower refuses entries for lack of disk space while the
 		// next are being sent.
 		MaxRPCsInFlight: 1,
 	})

@@ -44,7 +44,8 @@ func (b *Backend) Txn(ctx context.Context, t store.Txn) (store.Revision, error) 
 	return rev, nil
 }
 
-// Range implements store.Store. Local reads keep working after Close.
+// Range implements store.Store. Local reads keep working after Close. They use the replica, this host's copy of the
+// state, which may lag. A fresh read sees every transaction that was committed before it.
 func (b *Backend) Range(ctx context.Context, prefix string, fresh bool) (pairs []store.Pair, rev store.Revision, err error) {
 	if !fresh {
 		return b.fsm.mem.Range(ctx, prefix, false)
@@ -113,7 +114,7 @@ func (b *Backend) LocalTxn(ctx context.Context, t store.Txn) (store.Revision, er
 		return 0, err
 	}
 
-	t, err := b.prepared(ctx, t)
+	t, err := b.prepared(ctx, t) // Config.Prepare may amend or refuse it
 	if err != nil {
 		return 0, fmt.Errorf("apply transaction: %w", err)
 	}
@@ -141,7 +142,7 @@ func (b *Backend) LocalTxn(ctx context.Context, t store.Txn) (store.Revision, er
 		return 0, b.raftError("apply transaction", err)
 	}
 
-	b.nudges.broadcast()
+	b.nudges.broadcast() // tell the followers of the commit at once
 	r, ok := answer.(result)
 	if !ok {
 		return 0, fmt.Errorf("apply transaction: raft answered %T: %w", answer, errdefs.ErrInternal)
@@ -155,7 +156,7 @@ func (b *Backend) makeRoom(t store.Txn) error {
 	if !b.onlyVoter() || !b.fsm.mem.Grows(t) {
 		return nil
 	}
-	err := b.logs.db.Room(0)
+	err := b.logs.db.Room(0) // allocates just the headroom
 	if !errdefs.IsResourceExhausted(err) {
 		return nil // any other problem surfaces when the log is written
 	}
@@ -165,7 +166,7 @@ func (b *Backend) makeRoom(t store.Txn) error {
 // precheck answers a transaction without writing to the log if it is a duplicate or conflicts with the current state.
 // Conflicts are common when hosts race for the lowest address, and each entry costs every voter a disk write.
 func (b *Backend) precheck(ctx context.Context, t store.Txn) (rev store.Revision, answered bool, err error) {
-	if _, done, err := b.fsm.mem.Check(t); !done && err == nil {
+	if _, done, err := b.fsm.mem.Check(t); !done && err == nil { // neither a duplicate nor a conflict
 		return 0, false, nil
 	}
 	if b.awaitCurrent(ctx, "apply transaction") != nil {
@@ -305,7 +306,7 @@ type remote func(ctx context.Context, leader string) error
 // whileLeader forwards a request to leader, and cancels the request if another host becomes the leader. A leader that
 // hangs keeps its connections open, and never answers.
 func (b *Backend) whileLeader(ctx context.Context, leader string, forward remote) error {
-	tenure, end := context.WithCancel(ctx)
+	tenure, end := context.WithCancel(ctx) // ends when another host leads
 	defer end()
 
 	go func() {
@@ -415,7 +416,7 @@ func await[T any](ctx context.Context, b *Backend, future func() (T, error)) (T,
 	case <-ctx.Done():
 		var none T
 		return none, ctx.Err()
-	case <-b.gone:
+	case <-b.gone: // raft has shut down; prefer an answer that has arrived as well
 		select {
 		case a := <-done:
 			return a.v, a.err

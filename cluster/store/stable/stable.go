@@ -35,6 +35,7 @@ func New(backend store.Store, committed func(context.Context, store.Revision)) *
 	return &Store{backend: backend, committed: committed, replaced: make(chan struct{})}
 }
 
+// current returns the backend, a channel that Replace or Close closes, and whether the Store is still open.
 func (s *Store) current() (store.Store, <-chan struct{}, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -121,11 +122,13 @@ func lastState(ctx context.Context, closed store.Store, prefix string) (<-chan [
 	return in, err
 }
 
+// follow copies a watch's batches from in to out, and continues on each new backend. A backend's first batch is its
+// whole state, so follow adds deletions for the keys that only the old backend had.
 func (s *Store) follow(ctx context.Context, prefix string, in <-chan []store.Event, replaced <-chan struct{}, out chan<- []store.Event) {
 	defer close(out)
-	known := map[string]bool{}
-	var gone map[string]bool // keys of the replaced backend; non-nil until the new one's first batch
-	begun := false           // the first batch is due even if it is empty
+	known := map[string]bool{} // the keys that exist as far as the consumer knows
+	var gone map[string]bool   // keys of the replaced backend; non-nil until the new one's first batch
+	begun := false             // the first batch is due even if it is empty
 	for {
 		var batch []store.Event
 		var ok bool

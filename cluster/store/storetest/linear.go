@@ -85,7 +85,7 @@ func allocate(h *hosts, s store.Store, owner string) (string, error) {
 // call is one call as its caller saw it.
 type call struct {
 	start, end time.Time
-	txn        store.Txn // Then is nil for a fresh Range
+	txn        store.Txn // Then is nil if the call was a Range from the leader
 	rev        store.Revision
 	pairs      []store.Pair
 	conflict   *store.ConflictError
@@ -125,9 +125,8 @@ func checkLinearizable(t *testing.T, h *hosts) {
 	}
 }
 
-// randomCall compares and swaps, deletes, or reads. It compares with what the
-// caller knows from a replica, now or from earlier, so that some swaps are
-// bound to be refused.
+// randomCall compares and swaps, deletes, or reads. A swap expects the key's revision in known, which is refreshed from
+// the host's own copy only two times in three, so that some swaps are bound to be refused.
 func randomCall(h *hosts, s store.Store, rng *rand.Rand, known map[string]store.Revision) (c call, err error) {
 	key := fmt.Sprintf("reg/%d", rng.IntN(4))
 	if rng.IntN(3) > 0 {
@@ -247,7 +246,7 @@ func (c call) fits(states []state, low, high store.Revision) error {
 			if s.pairs[c.conflict.Key].Rev == c.conflict.Have && c.conflict.Have != c.conflict.Want {
 				return nil
 			}
-		case s.rev != c.rev:
+		case s.rev != c.rev: // a successful call must fit the state of its own revision
 		case c.txn.Then == nil:
 			var want []store.Pair
 			for _, p := range s.pairs {

@@ -118,6 +118,7 @@ func (h *hosts) want(prefix, want string) {
 	}
 }
 
+// conflict applies a transaction that has to be refused because key is at revision have.
 func (h *hosts) conflict(t store.Txn, key string, have store.Revision) {
 	h.t.Helper()
 	_, err := h.next().Txn(h.ctx, t)
@@ -323,6 +324,7 @@ func checkInvalid(t *testing.T, h *hosts) {
 	}
 
 	h.want("", "")
+	// A transaction exactly at both limits is accepted. The 2 bytes are "1" and "v".
 	h.put(big[:store.MaxKey]+"=1", "v="+big[:store.MaxTxn-store.MaxKey-2])
 }
 
@@ -340,6 +342,8 @@ func checkValuesAreCopied(t *testing.T, h *hosts) {
 	}
 }
 
+// checkFresh checks that a write is visible at once: on every host to a fresh read, which consults the leader, and on
+// the writer also in its replica, its local copy.
 func checkFresh(t *testing.T, h *hosts) {
 	for i := range 20 {
 		want := fmt.Sprint(i)

@@ -95,6 +95,7 @@ func (v *view) want(want string) {
 	}
 }
 
+// checkWatch checks on each host that a watch delivers the present state as its first batch, and then the changes.
 func checkWatch(t *testing.T, h *hosts) {
 	for i, s := range h.stores {
 		prefix := fmt.Sprintf("w%d/", i)

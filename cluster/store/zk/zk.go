@@ -1,4 +1,5 @@
-// Package zk keeps a journal in a ZooKeeper ensemble. It is the only importer of ZooKeeper's client.
+// Package zk keeps a journal, the log of the cluster's transactions, in a ZooKeeper ensemble. It is the only importer
+// of ZooKeeper's client.
 package zk
 
 import (
@@ -35,7 +36,7 @@ type Remote struct {
 	authenticated bool          // the credentials have been sent
 	news          chan struct{} // closed when the session's state changes
 
-	pending watch // the last that was set; the zero value: none
+	pending watch // the last watch that was set, for Wait to reuse; the zero value: none
 
 	lookup    func(ctx context.Context, host string) ([]string, error)
 	dials     atomic.Uint64
@@ -97,6 +98,7 @@ func (r *Remote) session(ctx context.Context) (*zk.Conn, error) {
 	}
 }
 
+// connect creates the client on first use. It returns the client, r.authenticated and r.news.
 func (r *Remote) connect() (*zk.Conn, bool, <-chan struct{}, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -279,7 +281,8 @@ func (r *Remote) Get(ctx context.Context, key string) ([]byte, uint64, error) {
 
 func versionOf(s *zk.Stat) uint64 { return uint64(s.Version) + 1 }
 
-// Swap implements journal.Remote.
+// Swap implements journal.Remote. It atomically writes head, the key that points to the journal's end, and the optional
+// entry, if head is still at version. Version 0 asks for head to be absent.
 func (r *Remote) Swap(ctx context.Context, version uint64, head, entry journal.KV) (uint64, error) {
 	conn, err := r.session(ctx)
 	if err != nil {
@@ -326,7 +329,7 @@ func swapped(version uint64, answers []zk.MultiResponse, err error) (uint64, err
 	case len(answers) == 0:
 		return 0, zk.ErrUnknown
 	case version == 0:
-		return 1, nil
+		return 1, nil // head was just created, and the response to a creation has no Stat
 	}
 	return versionOf(answers[0].Stat), nil
 }
@@ -374,7 +377,7 @@ func (r *Remote) Put(ctx context.Context, kv journal.KV) error {
 			}
 		}
 		if errors.Is(err, zk.ErrNodeExists) {
-			_, err = conn.Set(r.path(kv.Key), kv.Value, -1)
+			_, err = conn.Set(r.path(kv.Key), kv.Value, -1) // -1 matches any version
 		}
 		return struct{}{}, err
 	})
@@ -438,6 +441,7 @@ func (r *Remote) Wait(ctx context.Context, key string, version uint64) error {
 	r.mu.Unlock()
 
 	if w.fired == nil || w.key != key || w.version != version {
+		// If the key is at another version already, the wait is over and err is nil.
 		if w, err = r.watch(ctx, conn, key); err != nil || w.version != version {
 			return err
 		}

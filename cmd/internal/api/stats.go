@@ -57,7 +57,8 @@ func (k StatsKind) Metrics() []string {
 	return []string{MetricRequests, MetricErrors, MetricMedian, MetricP95}
 }
 
-// StatsSubject is a host, a service with all its replicas, or a route on all proxies.
+// StatsSubject is a host, a service with all its replicas, or a route on all proxies. A route is a host name and path
+// that the cluster's HTTP proxies forward to a service.
 type StatsSubject struct {
 	Kind    StatsKind
 	Name    string
@@ -75,7 +76,7 @@ type StatsMetric struct {
 
 // StatsEvent is something that may explain a change in the metrics.
 type StatsEvent struct {
-	Kind string // release, oom or problem
+	Kind string // release (a stack was deployed), oom (out-of-memory kills) or problem
 	Time time.Time
 	End  time.Time `json:",omitzero"` // of a problem, or of a period with kills
 	Text string

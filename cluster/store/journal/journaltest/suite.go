@@ -75,8 +75,8 @@ func checkRemote(t *testing.T, dial func() journal.Remote) {
 		t.Fatalf("swap without an entry: %v", err)
 	}
 
-	big := slices.Repeat([]byte{0, 'x', 0xff, '"'}, 64<<10) // the maximum size of a part
-	for range 2 {
+	big := slices.Repeat([]byte{0, 'x', 0xff, '"'}, 64<<10) // 256 KiB, the largest value that a journal writes
+	for range 2 {                                           // the second Put overwrites
 		if err := a.Put(ctx, journal.KV{Key: "snapshot/7.N.0", Value: big}); err != nil {
 			t.Fatalf("put: %v", err)
 		}

@@ -18,9 +18,10 @@ const awaitInterval = 200 * time.Millisecond
 // Source fetches verdicts: a daemon's judgments of whether services are ready, still converging, or have failed.
 type Source func(context.Context, api.VerdictRequest) (api.VerdictResponse, error)
 
-// Await waits for services that start without a rolling update, as after a restore, and so have no monitor period of
-// their own. It returns when no service has been converging for the duration monitor, or when ctx ends. The result has
-// the verdicts of the services that are not ready.
+// Await waits for services that start without a rolling update, as after a restore from a backup, so that no update
+// watches them for failures. It returns when no service has been converging for the duration monitor, or when ctx ends.
+// The result has the verdicts of the services that are not ready. earlierTasks holds the IDs of tasks that had failed
+// before, which are ignored.
 func (fetch Source) Await(ctx context.Context, services, earlierTasks []string, monitor time.Duration) map[string]api.Verdict {
 	request := api.VerdictRequest{EarlierTasks: earlierTasks}
 	unready := map[string]api.Verdict{}
@@ -37,7 +38,7 @@ func (fetch Source) Await(ctx context.Context, services, earlierTasks []string, 
 			continue
 		}
 		if err == nil {
-			request.History = response.History
+			request.History = response.History // the daemon's observations so far, which each request hands back
 			unready = response.Verdicts
 			maps.DeleteFunc(unready, func(_ string, v api.Verdict) bool { return v.State == api.VerdictReady })
 		}
@@ -56,7 +57,7 @@ func (fetch Source) Await(ctx context.Context, services, earlierTasks []string, 
 }
 
 // excuseAbortedUpdates records paused and rolled back updates in EarlierUpdate, so that they do not count as failures,
-// and reports whether it has changed services. A service keeps such a status from a failed release, which is often the
+// and reports whether it has changed services. A service keeps such a status from a failed deploy, which is often the
 // reason for the restore.
 func excuseAbortedUpdates(services []api.WatchedService, verdicts map[string]api.Verdict) (hasChanged bool) {
 	for i, service := range services {
@@ -75,7 +76,7 @@ func DescribeUnready(unready map[string]api.Verdict) (lines []string) {
 	for _, name := range slices.Sorted(maps.Keys(unready)) {
 		v := unready[name]
 		switch {
-		case v.FailedTask != nil:
+		case v.FailedTask != nil: // false below: even an exit with code 0 is a failure
 			lines = append(lines, fmt.Sprintf("%s keeps failing (%s): see minictl service logs %[1]s", name, api.TaskFailure(*v.FailedTask, false)))
 		case v.Reason != "":
 			lines = append(lines, name+" does not run: "+v.Reason)

@@ -8,15 +8,20 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
+// A route is a host name and path that the cluster's proxies forward to a service. A probe is a test request for a
+// route to one replica. Its answer gets a grade, from worst to best: broken (such as 5xx), slow (timed out), rejected
+// (400), answered (another 4xx) or good.
+
 // Baseline records how well routes responded just before a change, for comparison afterwards. It is stored. Each entry
 // is a prefix and a route's name, which has no spaces: "good example.com". A route has an entry for each grade that it
 // reached or exceeded.
 type Baseline []string
 
-// gradePrefixes mark the grades that a route has reached. Hosts before protocol 6 know only the first two.
+// gradePrefixes mark the grades that a route has reached. Hosts with an older minictl, before version 6 of the
+// cluster's protocol, know only the first two.
 var gradePrefixes = map[api.Grade]string{api.GradeSlow: "busy ", api.GradeRejected: "", api.GradeAnswered: "answered ", api.GradeGood: "good "}
 
-// servedPrefix marks a route whose visitors got no errors.
+// servedPrefix marks a route that answered its probe, and for which the proxies did not see many real requests fail.
 const servedPrefix = "served "
 
 // NewBaseline records the best answer that any replica has given for each route.
@@ -38,7 +43,7 @@ func NewBaseline(probes []api.ReplicaProbe) Baseline {
 // Has reports whether a route was better than broken before the change. If so, the change is judged by it.
 func (b Baseline) Has(route api.Route) bool { return b.grade(route) > api.GradeBroken }
 
-// For returns the entries of one route.
+// For returns the entries of one route. The space put before each entry lets an entry with the empty prefix match too.
 func (b Baseline) For(route api.Route) Baseline {
 	return slices.DeleteFunc(slices.Clone(b), func(entry string) bool { return !strings.HasSuffix(" "+entry, " "+route.Name()) })
 }

@@ -65,7 +65,8 @@ dashboard shows the same data as charts.`,
 	return cmd
 }
 
-// parsePast takes what docker logs --since does, and days.
+// parsePast parses a time or a duration before now, as docker logs --since does, and also a number of days such as 7d.
+// Empty text gives the zero time, which selects the daemon's default.
 func parsePast(text string) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
@@ -81,6 +82,8 @@ func parsePast(text string) (time.Time, error) {
 	return at, nil
 }
 
+// writeStats prints a table for each kind of subject (hosts, services and HTTP routes), and then the events. The
+// subjects must be grouped by kind.
 func writeStats(out io.Writer, stats api.Stats) error {
 	const dated = "Jan 2 15:04"
 	layout := "15:04"
@@ -102,7 +105,7 @@ func writeStats(out io.Writer, stats api.Stats) error {
 		fmt.Fprint(w, console.Printable(s.Name))
 		for _, name := range s.Kind.Metrics() {
 			m := s.Metrics[name]
-			if m.PeakAt.IsZero() {
+			if m.PeakAt.IsZero() { // nothing was measured
 				fmt.Fprint(w, "\t-")
 				continue
 			}
@@ -139,7 +142,7 @@ func formatMetric(kind api.StatsKind, name string, value float32) string {
 		return units.BytesSize(float64(value))
 	case name == api.MetricRequests || name == api.MetricErrors:
 		return number(value)
-	case value < 1:
+	case value < 1: // the remaining metrics are response times in seconds
 		return number(1000*value) + "ms"
 	}
 	return number(value) + "s"

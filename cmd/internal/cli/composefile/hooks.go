@@ -38,6 +38,8 @@ func (p *Project) convertPreStart(model *types.Project, scale map[string]int) {
 				}
 
 				services[step.Name] = step
+				// The next hook inherits s.DependsOn, which chains the hooks. services[name] still has the original
+				// list.
 				s.DependsOn = types.DependsOnConfig{step.Name: {Condition: types.ServiceConditionCompletedSuccessfully, Required: true}}
 				maps.Copy(s.DependsOn, services[name].DependsOn)
 			}
@@ -53,7 +55,7 @@ func preStartService(project string, parent types.ServiceConfig, hook types.PreS
 	s.Deploy.Placement.Constraints = value(parent.Deploy).Placement.Constraints
 	s.Image = cmp.Or(s.Image, ImageOf(project, parent))
 	if parent.Build != nil && s.Image == ImageOf(project, parent) {
-		s.PullPolicy = types.PullPolicyBuild
+		s.PullPolicy = types.PullPolicyBuild // the parent's build makes the image, so it must not be pulled
 	}
 
 	s.DependsOn = types.DependsOnConfig{}
@@ -72,21 +74,24 @@ func preStartService(project string, parent types.ServiceConfig, hook types.PreS
 	s.Hostname = ""
 	s.MacAddress = ""
 	s.LabelFiles = nil
+	// LabelSharedData stays, because it allows the hook to run on the same files as the parent's containers.
 	maps.DeleteFunc(s.Labels, func(key, text string) bool { return parent.Labels[key] == text && key != api.LabelSharedData })
-	delete(s.Environment, "VIRTUAL_HOST")
+	delete(s.Environment, "VIRTUAL_HOST") // nginx-proxy routes by this variable
 	for name := range s.Networks {
-		s.Networks[name] = nil
+		s.Networks[name] = nil // stay on the network, without aliases or a fixed address
 	}
 	return s
 }
 
-// hidesVolumeFromHooks reports whether the service has an anonymous volume, which compose would share with its pre_start hooks.
+// hidesVolumeFromHooks reports whether the service has an anonymous volume, which compose would share with its
+// pre_start hooks. Here the hooks are separate services, and cannot see it.
 func (s *service) hidesVolumeFromHooks() bool {
 	isAnonymous := func(v types.ServiceVolumeConfig) bool { return v.Type == types.VolumeTypeVolume && v.Source == "" }
 	return len(s.PreStart) > 0 && slices.ContainsFunc(s.Volumes, isAnonymous)
 }
 
-// sharesDataWithHooks reports whether pre_start hooks can write to the data of a running replica, which expects no second writer.
+// sharesDataWithHooks reports whether pre_start hooks can write to the data of a running replica, which expects no
+// second writer. A service that updates start-first is exempt, because its old and new replicas overlap anyway.
 func (s *service) sharesDataWithHooks() bool {
 	isWritable := func(v types.ServiceVolumeConfig) bool { return v.Source != "" && !v.ReadOnly }
 	startsFirst := value(value(s.Deploy).UpdateConfig).Order == string(swarm.UpdateOrderStartFirst)
@@ -101,6 +106,7 @@ func (s *service) hooks(key string, given []types.ServiceHook) (hooks []api.Hook
 		}
 
 		hook := api.Hook{Cmd: h.Command, User: h.User, WorkingDir: h.WorkingDir, Privileged: h.Privileged}
+		// A variable without a value takes it from the project's environment, and is left out if it is unset there.
 		for name, text := range sorted(h.Environment.Resolve(s.t.model.Environment.Resolve)) {
 			if text != nil {
 				hook.Env = append(hook.Env, name+"="+*text)

@@ -10,7 +10,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/pkg/cron"
 )
 
-// convertJobs makes a service of each of the top-level jobs.
+// convertJobs replaces each entry of the compose file's top-level key jobs with a service that runs to completion. A
+// job outside the active profiles becomes a disabled service.
 func (p *Project) convertJobs(model *types.Project) {
 	jobs := model.AllJobs()
 	isAwaited := awaitedJobs(model)
@@ -79,6 +80,8 @@ func awaitedJobs(model *types.Project) map[string]bool {
 	return isAwaited
 }
 
+// scheduleLabels returns the service labels that make the cluster run a job on a schedule. By default, a run that is
+// due during another is dropped, and one run makes up for all that were missed while the cluster was down.
 func scheduleLabels(schedule types.ScheduleConfig) types.Labels {
 	text := cron.DaysToHours(schedule.Cron)
 	if schedule.Timezone != "" {

@@ -10,16 +10,20 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
+// In the methods of folder, f.local makes a mount's source an absolute path on this client, and f.written turns that
+// back into the compose file's form, such as ./uploads. f.live lists the paths that some service can write to, or that
+// overlap those. Such paths share a volume if they are nested, and f.top returns the path at that volume's root.
+
 // MountState says how the hosts provide a relative bind mount, such as ./uploads. The first deploy chooses the state,
 // and the stack stores it. It changes only if the compose files set another, or the path becomes writable or read-only.
 type MountState string
 
 // The values of the key x-mount.
 const (
-	MountCopy MountState = "copy" // a config, which every deploy sends
-	MountSync MountState = "sync" // a volume that gets the edits, until a container writes to it
+	MountCopy MountState = "copy" // a read-only swarm config, which every deploy sends
+	MountSync MountState = "sync" // a volume that gets the user's local edits, until a container writes to it
 	MountData MountState = "data" // a volume that is filled once
-	MountHost MountState = "host" // the path in the project's folder on the stack's home
+	MountHost MountState = "host" // a bind mount of the project's folder on the host that first deployed the stack
 )
 
 const keyMount = "x-mount"
@@ -34,7 +38,7 @@ type Mount struct {
 	IsNew bool // the stack has stored another state, or none
 }
 
-// String describes the mount for a plan.
+// String describes the mount for the plan that a deploy prints.
 func (m Mount) String() string {
 	meaning := map[MountState]string{
 		MountCopy: "is sent with each deploy",
@@ -91,7 +95,7 @@ func (f *folder) knownState(local string) MountState {
 	return cmp.Or(f.given[f.top(local)], stored)
 }
 
-// record notes a path's state for the plan and for the stack.
+// record notes a path's state, for the printed plan and for the stack to store. The next deploy gets it in f.stored.
 func (f *folder) record(local string, state MountState) {
 	name, text := f.written(f.top(local)), string(state)
 	if !slices.Contains(f.live, local) {

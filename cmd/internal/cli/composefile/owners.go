@@ -11,8 +11,9 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// disown prepares a file from a Mac or Windows for a volume with api.LabelUnowned. It makes root the owner and lets
-// everyone write, because many images start as root and then switch to a user that is not known in advance.
+// disown prepares a file from a Mac or Windows, whose owner means nothing in a container, for a volume (see
+// api.LabelUnowned). It makes root the owner and lets everyone write, because many images start as root and then switch
+// to a user that is not known in advance.
 func disown(_ string, h *tar.Header) {
 	h.Uid = 0
 	h.Gid = 0
@@ -32,8 +33,10 @@ func isConfiguration(name string) bool {
 	return slices.Contains([]string{".cnf", ".conf", ".cfg", ".yml", ".yaml"}, path.Ext(name))
 }
 
-// adjustAttributes returns the fileTree.adjust for a secret, a config or a read-only mount.
+// adjustAttributes returns the function that sets each file's owner and mode in the archive of a secret, a config or a
+// read-only mount, or nil if nothing needs changing. givenMode is the mode from the compose file, if any.
 func (s *service) adjustAttributes(target string, givenMode *types.FileMode) func(string, *tar.Header) {
+	// keep, which may be nil, carries over owners and modes from the deployed files. A desktop is a Mac or Windows.
 	keep := s.keepAttributes(target, givenMode)
 	if !s.t.checkout.IsDesktop {
 		return keep
@@ -58,11 +61,13 @@ func (s *service) adjustAttributes(target string, givenMode *types.FileMode) fun
 func (s *service) noteUnwritable(v types.ServiceVolumeConfig, info fs.FileInfo) {
 	user, group, _ := strings.Cut(s.User, ":")
 	uid, err := strconv.Atoi(user)
+	// Only a numeric user can be checked without the image. Root can always write, and disown opens a desktop's
+	// directories to everyone.
 	if err != nil || uid == 0 || v.ReadOnly || s.t.checkout.IsDesktop {
 		return
 	}
 
-	h := &tar.Header{Typeflag: tar.TypeDir}
+	h := &tar.Header{Typeflag: tar.TypeDir} // a missing path counts as a directory of root's
 	if info != nil {
 		if h, err = tarHeader(info, ""); err != nil {
 			return

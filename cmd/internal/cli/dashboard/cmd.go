@@ -33,11 +33,11 @@ Only this computer can reach it, under a secret address, until you press Ctrl-C.
 		ValidArgsFunction:     complete.None,
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, _ []string) error {
-			c.Daemon.OnlyReads = true
+			c.Daemon.OnlyReads = true // allows a switch to another manager if this one fails
 			if _, err := cl.Ping(ctx, client.PingOptions{}); err != nil {
 				return err
 			}
-			daemon := clusterapi.NewPoller(cl)
+			daemon := clusterapi.NewPoller(cl) // a client that keeps its connection between calls
 			if _, err := daemon.Stats(ctx, api.StatsRequest{}); err != nil {
 				c.Warn([]string{"the page has no charts: " + c.Explain(err)})
 			}
@@ -50,6 +50,8 @@ Only this computer can reach it, under a secret address, until you press Ctrl-C.
 			fmt.Fprintln(c.Out, s.url(s.secret))
 			fmt.Fprintln(c.Err, "Press Ctrl-C to stop.")
 			if !noOpen {
+				// Other users can read the browser's command line. So it gets the ticket, a single-use key that
+				// redirects to the secret address.
 				go open(c, s.url(s.ticket)) // some browsers return only when they are closed
 			}
 			return serve(ctx, listener, s)

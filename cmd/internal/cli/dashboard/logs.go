@@ -43,11 +43,12 @@ func (s *server) serveLogs(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("Cache-Control", "no-store")
 	response := http.NewResponseController(w)
-	_ = response.Flush()
+	_ = response.Flush() // send the headers now, because the first line may be long in coming
 	send := func(entry logEntry) error { return errors.Join(json.NewEncoder(w).Encode(entry), response.Flush()) }
 
 	err := s.daemon.StackLogs(r.Context(), opts, func(line api.LogLine) error {
 		entry := entryOf(line)
+		// Missing is a notice that some logs cannot be read. It is shown whatever the search text.
 		if line.Missing == "" && !strings.Contains(strings.ToLower(entry.Text), search) {
 			return nil
 		}
@@ -60,7 +61,7 @@ func (s *server) serveLogs(w http.ResponseWriter, r *http.Request) {
 
 func entryOf(line api.LogLine) logEntry {
 	replica := line.Host
-	if line.Slot > 0 {
+	if line.Slot > 0 { // the replica's number; a global service's replicas have none
 		replica = fmt.Sprintf("%d@%s", line.Slot, line.Host)
 	}
 

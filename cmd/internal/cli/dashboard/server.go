@@ -23,7 +23,7 @@ type daemon interface {
 type server struct {
 	address string
 	daemon  daemon
-	page    http.Handler
+	page    http.Handler // relays the daemon's own web page
 
 	// secret authenticates the browser, as the first segment of each path. A cookie would leak to every other port of
 	// 127.0.0.1.
@@ -58,7 +58,7 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	hasKey := func(want string) bool { return subtle.ConstantTimeCompare([]byte(key), []byte(want)) == 1 }
 
 	switch {
-	case r.Host != s.address || isFromOtherSite(r):
+	case r.Host != s.address || isFromOtherSite(r): // checking Host stops DNS rebinding
 		http.Error(w, "Paste the address that minictl dashboard has printed.", http.StatusForbidden)
 	case r.Method != http.MethodGet:
 		http.Error(w, "This page is read-only.", http.StatusMethodNotAllowed)

@@ -24,6 +24,7 @@ import (
 const startTimeout = 3 * time.Minute
 
 // apply carries out the plan. It continues after a failure, so that one volume does not block the recovery of others.
+// Failures are collected in e.obstacles, the list of what stays behind.
 func (e *evacuation) apply(ctx context.Context) error {
 	var moved []string
 	for _, g := range e.groups {
@@ -31,6 +32,8 @@ func (e *evacuation) apply(ctx context.Context) error {
 			e.addObstacle(strings.Join(g.Volumes, ", "), err)
 			continue
 		}
+		// A volume that starts empty may have held the files of a relative bind mount, such as ./data. Only a deploy
+		// brings those back, so do not wait for these services.
 		if g.HasProjectFiles && len(g.empty) > 0 {
 			e.obstacles = append(e.obstacles, strings.Join(g.Replicas, ", ")+": to send the project's files again, run minictl deploy")
 			continue
@@ -53,8 +56,9 @@ func (e *evacuation) apply(ctx context.Context) error {
 	return e.report(ctx, moved)
 }
 
-// applyGroup moves a group's volumes if the host is up. Otherwise it restores them from copies, and lets the replicas
-// start with empty volumes where no copy exists.
+// applyGroup handles a group: volumes that must stay together on one host. It moves them if the evacuated host is up.
+// Otherwise it restores them from earlier copies or backups, and lets the replicas start with empty volumes where no
+// copy exists (g.empty).
 func (e *evacuation) applyGroup(ctx context.Context, g group) error {
 	if e.isUp {
 		return e.follow(e.cluster.VolumeMove(ctx, api.VolumeMoveRequest{Volumes: g.Volumes, From: e.host, To: g.to}))
@@ -72,6 +76,8 @@ func (e *evacuation) applyGroup(ctx context.Context, g group) error {
 	if len(g.empty) == 0 {
 		return nil
 	}
+	// A replica is tied to the host that has its volumes. Bind ties it to the new host, although volumes are missing
+	// there.
 	for _, replica := range g.Replicas {
 		service, slot := splitReplica(replica)
 		if _, err := e.cluster.Bind(ctx, service, api.BindRequest{Slot: slot, Node: g.to, Empty: true}); err != nil {
@@ -88,6 +94,7 @@ func splitReplica(name string) (service string, slot int) {
 	return strings.TrimSuffix(name, suffix), slot
 }
 
+// follow prints the progress of a move or a restore until it ends.
 func (e *evacuation) follow(progress io.ReadCloser, err error) error {
 	if err != nil {
 		return err
@@ -105,7 +112,7 @@ func (e *evacuation) drain(ctx context.Context) error {
 	return err
 }
 
-// report waits for the services, and prints how their routes respond. It fails if the evacuation is incomplete.
+// report waits for the services, and prints how their public URLs respond. It fails if the evacuation is incomplete.
 func (e *evacuation) report(ctx context.Context, moved []string) error {
 	services, err := e.docker.ServiceList(ctx, client.ServiceListOptions{})
 	if err != nil {
@@ -121,13 +128,14 @@ func (e *evacuation) report(ctx context.Context, moved []string) error {
 	waitCtx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	awaited := e.servicesToAwait(services.Items, tasks.Items, moved)
+	// Wait until the services' state has been settled for StablePeriod, and ignore the tasks that have failed already.
 	unready := verdict.Source(poller.Verdicts).Await(waitCtx, awaited, verdict.EarlierTasks(tasks.Items), verdict.StablePeriod)
 	e.obstacles = append(e.obstacles, verdict.DescribeUnready(unready)...)
 
 	if len(e.obstacles) == 0 {
 		fmt.Fprintf(e.console.Out, "No service needs %s any more.\n", e.host)
 	}
-	if len(e.obstacles) == 0 && e.nodeID != "" && !e.isUp {
+	if len(e.obstacles) == 0 && e.nodeID != "" && !e.isUp { // nodeID is empty if the host has been removed already
 		fmt.Fprintf(e.console.Out, "Take its address out of your DNS records, and remove it:\n    minictl node rm %s\n", e.host)
 	}
 

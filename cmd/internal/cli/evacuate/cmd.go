@@ -1,5 +1,6 @@
-// Package evacuate implements minictl node evacuate. It combines the daemon's moves, restores and bindings. Each of these is whole or
-// nothing, so a repeated command goes on with what is left.
+// Package evacuate implements minictl node evacuate. It combines three operations of the daemon: moving volumes,
+// restoring them, and assigning a replica to another host. Each of these happens completely or not at all, so a
+// repeated command goes on with what is left.
 package evacuate
 
 import (
@@ -70,17 +71,17 @@ type evacuation struct {
 	nodeID string // empty if the host was removed from the cluster
 	isUp   bool
 
-	groups     []group
-	relocation api.Relocation
-	successor  string   // gets the services without volumes
-	obstacles  []string // what stays behind, and why
+	groups     []group        // the sets of volumes that must stay together, each with its new host
+	relocation api.Relocation // the services constrained to the host: Following can move, Staying cannot
+	successor  string         // gets the services without volumes
+	obstacles  []string       // what stays behind, and why
 }
 
 func (e *evacuation) run(ctx context.Context) error {
 	if err := e.plan(ctx); err != nil {
 		return err
 	}
-	if len(e.groups)+len(e.relocation.Following) == 0 && len(e.obstacles) > 0 {
+	if len(e.groups)+len(e.relocation.Following) == 0 && len(e.obstacles) > 0 { // nothing can move
 		return e.unfinished()
 	}
 
